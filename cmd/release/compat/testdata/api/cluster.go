@@ -23,30 +23,40 @@ type Claim struct {
 	Settled  time.Time
 	Marks    []string
 	NewStore bool
+	Replaces func(Home) bool
 	Keep     func(context.Context, Home) error
 }
 
 type Cluster struct {
-	_ [0]func() // no ==
+	*nodeEnv
 }
 
 func (*Cluster) Addr() string
 func (*Cluster) Alone() bool
 func (*Cluster) Announce(ctx context.Context) error
-func (*Cluster) Close(ctx context.Context, keep func(context.Context, Home) error) error
+func (*Cluster) AwaitMembers(ctx context.Context) error
+func (*Cluster) CheckHome(module string) error
+func (*Cluster) ClaimHome(ctx context.Context, claim Claim) (Home, error)
+func (*Cluster) Close(ctx context.Context, saveInStore func(context.Context, Home) error) error
 func (*Cluster) Fault() <-chan error
+func (*Cluster) HasSeeds() bool
 func (*Cluster) Holds(module string) error
 func (*Cluster) Homes() []Home
 func (*Cluster) Instancer(module string) sd.Instancer
+func (*Cluster) JoinAttempted() bool
 func (*Cluster) JoinError() error
 func (*Cluster) Joined() bool
-func (*Cluster) Leave(ctx context.Context) error
+func (*Cluster) Leave(ctx context.Context) (err error)
 func (*Cluster) Lost() []*TakenError
-func (*Cluster) MarkGiven(ctx context.Context, module string, keep func(context.Context, Home) error) error
+func (*Cluster) LostHomes() []*TakenError
+func (*Cluster) LostPeerAddrs() []string
+func (*Cluster) MarkGiven(ctx context.Context, module string, saveInStore func(context.Context, Home) error) error
 func (*Cluster) Meet(ctx context.Context) error
 func (*Cluster) Missing() []string
 func (*Cluster) Place(m Module) error
-func (*Cluster) Release(ctx context.Context, module string, to string)
+func (*Cluster) PrepareHandOver(ctx context.Context, module string, saveInStore func(context.Context, Home) error) error
+func (*Cluster) PushState(ctx context.Context)
+func (*Cluster) Release(ctx context.Context, module string, nextNode string)
 func (*Cluster) Seeded() bool
 func (*Cluster) SetAddr(addr string) error
 func (*Cluster) SetBind(addr string) error
@@ -57,22 +67,32 @@ func (*Cluster) Spread(ctx context.Context)
 func (*Cluster) Start(ctx context.Context) (err error)
 func (*Cluster) Stop()
 func (*Cluster) Tried() bool
+func (*Cluster) UncertifiedNodes() []string
 func (*Cluster) Unplace(name string)
 func (*Cluster) Unproved() []string
 func (*Cluster) View() *View
 func (*Cluster) Watch() (<-chan *View, func())
 
+type ClusterIDConflictError struct {
+	Joined string
+	Kept   string
+}
+
+func (*ClusterIDConflictError) Error() string
+
 const DefaultPort = "7946"
 
-type DoubleError struct {
+type DoubleError = DuplicateNodeError
+
+const Draining State = 2
+
+type DuplicateNodeError struct {
 	Node string
 	Boot string
 	Addr string
 }
 
-func (*DoubleError) Error() string
-
-const Draining State = 2
+func (*DuplicateNodeError) Error() string
 
 var ErrOnlySelf error
 
@@ -80,12 +100,7 @@ var ErrStopped error
 
 const Failing State = 3
 
-type ForeignError struct {
-	Joined string
-	Kept   string
-}
-
-func (*ForeignError) Error() string
+type ForeignError = ClusterIDConflictError
 
 type Home struct {
 	Module  string
@@ -187,7 +202,7 @@ type Params struct {
 	MaxStale   time.Duration
 	Large      bool
 	Keyring    *memberlist.Keyring
-	Trust      *trust.Door
+	Trust      *trust.PeerAuth
 	Transport  memberlist.Transport
 	Log        *slog.Logger
 	Metrics    *Metrics
@@ -232,3 +247,7 @@ type View struct {
 func (*View) Instances(module string) []Instance
 func (*View) Node(name string) (Node, bool)
 func (*View) Peers() int
+
+type nodeEnv struct {
+	_ [0]func() // no ==
+}

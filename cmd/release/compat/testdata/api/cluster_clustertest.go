@@ -9,7 +9,7 @@ import "time"
 
 func At(addr string) func(*cluster.Params)
 
-func Await(t testing.TB, d time.Duration, what string, ok func() bool) time.Duration
+func Await(t testing.TB, timeout time.Duration, description string, condition func() bool) time.Duration
 
 func Boot() string
 
@@ -19,10 +19,10 @@ type Fleet struct {
 }
 
 func (*Fleet) Add(edit func(*cluster.Params)) *Node
-func (*Fleet) Await(d time.Duration, what string, ok func() bool) time.Duration
-func (*Fleet) AwaitAll(nodes []*Node, d time.Duration, what string, ok func(*cluster.View) bool) time.Duration
+func (*Fleet) Await(timeout time.Duration, description string, condition func() bool) time.Duration
+func (*Fleet) AwaitAll(nodes []*Node, timeout time.Duration, description string, condition func(*cluster.View) bool) time.Duration
 func (*Fleet) New(edit func(*cluster.Params)) (*Node, error)
-func (*Fleet) Start(n int) []*Node
+func (*Fleet) Start(nodeCount int) []*Node
 
 type ID struct {
 }
@@ -37,10 +37,11 @@ type Network struct {
 }
 
 func (*Network) Answer(addr string, name string)
-func (*Network) Cut(addrs ...string)
+func (*Network) Cut(isolatedAddrs ...string)
 func (*Network) Heal()
-func (*Network) Lose(share float64)
+func (*Network) Lose(packetFraction float64)
 func (*Network) Probe(ctx context.Context, addr string, node string, boot string) bool
+func (*Network) SetProbeResponder(addr string, name string)
 func (*Network) Transport(addr string) *Transport
 
 func NewFleet(t testing.TB) *Fleet
@@ -59,6 +60,7 @@ type Node struct {
 
 func (*Node) Bye()
 func (*Node) Crash()
+func (*Node) MustLeave()
 
 func Run(t *testing.T, test func(t *testing.T, f *Fleet))
 

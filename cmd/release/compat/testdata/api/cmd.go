@@ -3,10 +3,14 @@ package cmd
 import "holon/modules/broker"
 import "context"
 import "flag"
+import "net/http"
 import "io"
 import "holon/modules"
+import "log/slog"
 
 func Client[S any](in *Invocation) (client S, err error)
+
+func ClientOf[S any](n *Node) (client S, err error)
 
 type Command struct {
 	Name  string
@@ -27,6 +31,14 @@ func (*Invocation) UsageError(message string) error
 
 func Main(all ...modules.Module) int
 
+type Node struct {
+	_ [0]func() // no ==
+}
+
+func (*Node) ServeHTTP(w http.ResponseWriter, r *http.Request)
+func (*Node) Stop() error
+func (*Node) Wait() error
+
 type Program struct {
 	Name       string
 	Version    string
@@ -37,3 +49,9 @@ type Program struct {
 }
 
 func (Program) Main() int
+func (Program) Start(ctx context.Context, options StartOptions) (*Node, error)
+
+type StartOptions struct {
+	Settings map[string]string
+	Log      *slog.Logger
+}

@@ -27,6 +27,7 @@ type BackupS3 struct {
 	Region    string
 	AccessKey string
 	SecretKey string
+	UseRole   bool
 	Insecure  bool
 }
 
@@ -50,6 +51,7 @@ type Config struct {
 	Advertise           string
 	InsecureNetwork     bool
 	Strict              bool
+	KeepRequests        int
 	CAFile              string
 	LBGrace             time.Duration
 	GuardedModules      []string
@@ -116,6 +118,8 @@ const FromEnv Layer = 2
 const FromFile Layer = 1
 
 const FromFlag Layer = 3
+
+const FromProgram Layer = 4
 
 const GiB Bytes = 1073741824
 
@@ -218,6 +222,7 @@ type Section struct {
 
 type Sources struct {
 	Flags    map[string]string
+	Program  map[string]string
 	Env      []string
 	KnownEnv []string
 	File     string

@@ -18,23 +18,19 @@ import "time"
 import "holon/transport/web"
 import "crypto/x509"
 
-type Board struct {
-	_ [0]func() // no ==
-}
+func Adopt(schema string) fx.Option
 
-func (*Board) All() []Standing
-func (*Board) Awaited() string
-func (*Board) AwaitedBy(ask func() string)
-func (*Board) Leaving() bool
-func (*Board) LeavingBy(ask func() bool)
-func (*Board) Look(ctx context.Context) []Standing
-func (*Board) Set(module string, s State)
+type Board = StatusTable
 
 func CallMiddleware(constructor any) fx.Option
 
 func Contracts(all []Module) []contract.Contract
 
+func Database(migrations fs.FS) fx.Option
+
 var ErrSilent error
+
+var ErrStorageTimeout error
 
 func EventMiddleware(constructor any) fx.Option
 
@@ -74,10 +70,12 @@ type Host struct {
 func (*Host) CanMove(module string) error
 func (*Host) CanRestart(module string) error
 func (*Host) Check(ctx context.Context) map[string]error
+func (*Host) ClaimHomes(ctx context.Context, claimHome func(context.Context, *storage.DB) error) error
 func (*Host) ClaimStores(ctx context.Context) error
 func (*Host) CloseStores(ctx context.Context) error
-func (*Host) Events() *events.Office
-func (*Host) Hold(ctx context.Context, module string) (since time.Time, err error)
+func (*Host) Events() *events.Admin
+func (*Host) FailedSchedules() (failed []schedule.State)
+func (*Host) Hold(ctx context.Context, module string) (blockedAt time.Time, err error)
 func (*Host) Inlets() (states []InletState)
 func (*Host) OpenStores(ctx context.Context) error
 func (*Host) Opening() (module string, progress string)
@@ -88,19 +86,22 @@ func (*Host) Remove(module string)
 func (*Host) ResumeRelays()
 func (*Host) RunSchedule(name string) bool
 func (*Host) Schedules(ctx context.Context) ([]schedule.State, error)
-func (*Host) SettleStores(ctx context.Context, agree func(context.Context, *storage.DB) error) error
+func (*Host) SettleStores(ctx context.Context, claimHome func(context.Context, *storage.DB) error) error
 func (*Host) Shutdown(ctx context.Context) error
 func (*Host) Start(ctx context.Context) error
+func (*Host) StartConsumers(ctx context.Context) error
 func (*Host) StartModules(ctx context.Context, names ...string) error
 func (*Host) StartRelays(ctx context.Context) error
 func (*Host) StartRouters(ctx context.Context) error
 func (*Host) Stop()
+func (*Host) StopConsumers()
 func (*Host) StopModules(ctx context.Context, names ...string) error
 func (*Host) StopRelays()
 func (*Host) StopRequests() <-chan StopRequest
 func (*Host) StopRouters()
 func (*Host) StopTimeout() time.Duration
 func (*Host) Store(module string) *storage.DB
+func (*Host) StoreOpenProgress() (module string, progress string)
 func (*Host) Stores() []*storage.DB
 func (*Host) Withdraw(module string)
 
@@ -118,6 +119,8 @@ type InletState struct {
 	Ignored  int64
 }
 
+func Job[E any](topic contract.Topic[E], run any) Option
+
 func Methods(constructor any) fx.Option
 
 type Middleware struct {
@@ -129,33 +132,46 @@ type Middleware struct {
 func (Middleware) Wrap(all ...Module) []Module
 
 type Module struct {
-	Name           string
-	About          string
-	Contract       contract.Contract
-	Needs          []string
-	Uses           []string
-	Grants         []Grant
-	Allows         []Grant
-	Subscribers    []contract.Subscriber
-	Watches        []contract.AnyTopic
-	SurfaceWatches []contract.AnyTopic
-	Public         []contract.AnyTopic
-	Inbound        []contract.AnyTopic
-	Settings       func() any
-	Client         any
-	BaseClient     any
-	Surface        any
-	HTTP           *HTTP
-	Offer          fx.Option
-	StopTimeout    time.Duration
+	Name            string
+	About           string
+	Contract        contract.Contract
+	Needs           []string
+	Uses            []string
+	Grants          []Grant
+	Allows          []Grant
+	Subscribers     []contract.Subscriber
+	Watches         []contract.AnyTopic
+	SurfaceWatches  []contract.AnyTopic
+	Public          []contract.AnyTopic
+	Inbound         []contract.AnyTopic
+	InboundAdapters map[string]broker.Adapter
+	Settings        func() any
+	Client          any
+	BaseClient      any
+	Surface         any
+	HTTP            *HTTP
+	Offer           fx.Option
+	StopTimeout     time.Duration
 }
 
 func (Module) Allow(method contract.Described, to ...string) Module
 func (Module) Grant(method contract.Described, to ...string) Module
+func (Module) With(parts ...any) Module
+
+type ModuleStatus struct {
+	Module string
+	State  State
+	Since  time.Time
+	Fault  error
+}
 
 func Names(all []Module) []string
 
-func NewBoard() *Board
+func New(c contract.Contract, parts ...any) Module
+
+func NewBoard() *StatusTable
+
+func NewStatusTable() *StatusTable
 
 type Node struct {
 	Name      string
@@ -170,6 +186,10 @@ type Node struct {
 	HTTPAddr  string
 	Roots     *x509.CertPool
 }
+
+func On[E any](topic contract.Topic[E], handle any) Option
+
+type Option func(Module) Module
 
 type OwnPortError struct {
 	Address string
@@ -201,11 +221,17 @@ type Ports struct {
 func (*Ports) All() map[string]string
 func (*Ports) Check(ctx context.Context, address string) error
 func (*Ports) Control(_ string, address string, _ syscall.RawConn) error
-func (*Ports) Set(what string, at net.Addr)
+func (*Ports) Set(purpose string, addr net.Addr)
 
 func Presents(constructor any) fx.Option
 
+func ProvideState(constructor any) fx.Option
+
 const Ready State = "ready"
+
+func ResolveNeeds(all []Module) []Module
+
+func Routes(addRoutes any) Option
 
 func Run(constructor any) fx.Option
 
@@ -216,16 +242,28 @@ type Runner interface {
 
 func Schedules(constructor any) fx.Option
 
-type Standing struct {
-	Module string
-	State  State
-	Since  time.Time
-	Fault  error
-}
+func Serve(newClient any, methods any) Option
+
+type Standing = ModuleStatus
 
 const Starting State = "starting"
 
 type State string
+
+type StatusTable struct {
+	_ [0]func() // no ==
+}
+
+func (*StatusTable) All() []ModuleStatus
+func (*StatusTable) AllWithFaults(ctx context.Context) []ModuleStatus
+func (*StatusTable) Awaited() string
+func (*StatusTable) AwaitedBy(waitingFor func() string)
+func (*StatusTable) Leaving() bool
+func (*StatusTable) LeavingBy(isLeaving func() bool)
+func (*StatusTable) Look(ctx context.Context) []ModuleStatus
+func (*StatusTable) Set(module string, state State)
+func (*StatusTable) SetAwaitedFunc(waitingFor func() string)
+func (*StatusTable) SetLeavingFunc(isLeaving func() bool)
 
 type StopRequest struct {
 	Module   string

@@ -4,19 +4,27 @@ import "context"
 import "net/http"
 import "github.com/ThreeDotsLabs/watermill/message"
 import "log/slog"
+import "time"
 import "crypto/tls"
 import "github.com/ThreeDotsLabs/watermill"
 import "crypto/x509"
 
+type Adapter func(Message) (Message, error)
+
 const Binary Mode = "binary"
 
+func BuiltInAdapters() map[string]Adapter
+
 type Env struct {
-	Name    string
-	Program string
-	Node    string
-	Log     *slog.Logger
-	Roots   *x509.CertPool
+	Name      string
+	Program   string
+	Node      string
+	Log       *slog.Logger
+	Roots     *x509.CertPool
+	Positions Positions
 }
+
+var ErrIgnore error
 
 type Event struct {
 	Attributes map[string]string
@@ -34,13 +42,16 @@ type Hook interface {
 }
 
 type Inlet struct {
-	Name   string
-	Module string
-	Types  map[string]string
-	Topic  string
-	Kind   string
-	Source Source
-	Hook   Hook
+	Name     string
+	Module   string
+	Types    map[string]string
+	Topic    string
+	Adapters []Adapter
+	IDHeader string
+	MaxBytes int
+	Kind     string
+	Source   Source
+	Hook     Hook
 }
 
 type Kind struct {
@@ -55,7 +66,9 @@ type Message struct {
 	Key         string
 	ContentType string
 	Attributes  map[string]string
+	Headers     map[string]string
 	Body        []byte
+	Tombstone   bool
 }
 
 func (Message) Event() (Event, error)
@@ -73,9 +86,18 @@ type Outlet struct {
 
 func (Outlet) Subscriber() string
 
+type Positions interface {
+	Floor(ctx context.Context, partition string) (offset int64, at time.Time, err error)
+	Save(ctx context.Context, offsets map[string]int64, beginning bool) error
+}
+
 type Receiver interface {
 	Receive(ctx context.Context, sink Sink) error
 	Shared() bool
+}
+
+type Responder interface {
+	Respond(header http.Header, body []byte) (contentType string, response []byte)
 }
 
 func Results(errs []error) error
@@ -114,6 +136,8 @@ type Target interface {
 	Open(Env) (Sender, error)
 	String() string
 }
+
+const URLHeader = "X-Holon-Url"
 
 type Verifier func(header http.Header, body []byte) (Message, error)
 

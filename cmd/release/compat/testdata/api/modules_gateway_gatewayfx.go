@@ -1,11 +1,11 @@
 package gatewayfx
 
+import "holon/modules/gateway/internal/auth"
 import "holon/configs"
-import "holon/modules/gateway/internal/core"
 import "holon/modules/gateway/internal/edge"
+import "holon/modules/gateway"
 import "net/http"
 import "holon/modules"
-import "holon/modules/gateway/internal/proxy"
 import "holon/modules/gateway/internal/routes"
 import "time"
 import "holon/transport/web"
@@ -20,19 +20,19 @@ type ACME struct {
 	EABHMACKeyFile string
 }
 
-type Certificate = edge.Certificate
+type Certificate = gateway.Certificate
 
-const Closed proxy.Breaker = "closed"
+const Closed gateway.Breaker = "closed"
 
-type Crowd = edge.Crowd
+type Crowd = gateway.Crowd
 
 type Diff = edge.Diff
 
-type Instance = edge.Instance
+type Instance = gateway.Instance
 
-type Issuer = core.Issuer
+type Issuer = auth.Issuer
 
-type IssuerState = edge.IssuerState
+type IssuerState = gateway.IssuerState
 
 func Module() modules.Module
 
@@ -45,6 +45,7 @@ type Options struct {
 	Authenticator any
 	Needs         []string
 	Errors        web.ErrorFormat
+	ErrorPage     web.ErrorPage
 	Lenient       bool
 	Middleware    []func(http.Handler) http.Handler
 }
@@ -62,7 +63,7 @@ func (*RateLimit) Defaults()
 
 type Route = routes.Route
 
-type RouteState = edge.RouteState
+type RouteState = gateway.RouteState
 
 type Routes struct {
 	*edge.Routes
@@ -85,11 +86,14 @@ type Settings struct {
 	MaxConnectionsPerAddress int
 	HTTP2                    string
 	MaxStreams               int
+	PingInterval             time.Duration
+	PingTimeout              time.Duration
 	SlowRequest              time.Duration
 	KeyRefresh               time.Duration
 	TokenCache               int
 	IssuerRefresh            time.Duration
 	Issuers                  []Issuer
+	Docs                     bool
 	TLS                      TLS
 	ACME                     ACME
 	TrustedProxies           []string

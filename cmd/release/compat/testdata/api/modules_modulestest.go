@@ -11,6 +11,7 @@ import "holon/transport/rpc"
 import "log/slog"
 import "holon/transport/status"
 import "testing"
+import "net/url"
 import "holon/transport/web"
 
 func AlsoOnPostgres() Option
@@ -29,7 +30,7 @@ func Delivery(change func(*events.Settings)) Option
 
 func Dir(dir string) Option
 
-func Each(t *testing.T, placed []modules.Module, test func(*testing.T, *Node), options ...Option)
+func Each(t *testing.T, modulesToRun []modules.Module, test func(*testing.T, *Node), options ...Option)
 
 func Elsewhere(m ...modules.Module) Option
 
@@ -53,6 +54,8 @@ func (Mode) OnPostgres() Mode
 
 func Modes() []Mode
 
+func NewJar() http.CookieJar
+
 type Node struct {
 	API      *web.API
 	Metrics  *prometheus.Registry
@@ -61,9 +64,10 @@ type Node struct {
 	_        [0]func() // no ==
 }
 
+func (*Node) AwaitEvents(t *testing.T)
 func (*Node) Do(t *testing.T, r Request) Reply
 func (*Node) DoWithin(t *testing.T, b Budget, r Request) Reply
-func (*Node) Events() *events.Office
+func (*Node) Events() *events.Admin
 func (*Node) Feed(t *testing.T, topic contract.AnyTopic, id string, data any)
 func (*Node) Restart(t *testing.T, module string)
 func (*Node) Serve(module string)
@@ -96,11 +100,13 @@ type Request struct {
 	Token  string
 	Header map[string]string
 	Body   any
+	Form   url.Values
+	Jar    http.CookieJar
 }
 
 func Settings[S any](module string, change func(S)) Option
 
-func Start(t *testing.T, mode Mode, placed []modules.Module, options ...Option) *Node
+func Start(t *testing.T, mode Mode, modulesToRun []modules.Module, options ...Option) *Node
 
 func Together() Option
 

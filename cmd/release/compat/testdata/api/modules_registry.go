@@ -5,6 +5,11 @@ import "holon/transport/contract"
 import "syscall"
 import "time"
 
+type Admin interface {
+	Release(context.Context) Released
+	State() State
+}
+
 var Beat contract.Method[BeatRequest, Lease]
 
 type BeatRequest struct {
@@ -219,6 +224,11 @@ type NodesRequest struct {
 
 const Passing = "passing"
 
+type PeerState struct {
+	Node   string
+	Behind bool
+}
+
 type Pulse struct {
 	Service string
 	ID      string
@@ -264,6 +274,11 @@ type Registration struct {
 	Check        Check
 }
 
+type Released struct {
+	Ended   map[string]int
+	Unasked map[string]string
+}
+
 func Secure(metadata map[string]string) bool
 
 type Service interface {
@@ -281,6 +296,16 @@ type Service interface {
 type Stamp struct {
 	Count uint64
 	Node  string
+}
+
+type State struct {
+	Leases   int
+	Overdue  int
+	Guard    bool
+	Since    string
+	Seq      uint64
+	Learning bool
+	Peers    []PeerState
 }
 
 var Sync contract.Method[SyncRequest, SyncReply]

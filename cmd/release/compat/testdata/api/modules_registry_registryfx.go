@@ -1,18 +1,20 @@
 package registryfx
 
 import "context"
-import "holon/modules/registry/internal/core"
 import "holon/modules"
+import "holon/modules/registry"
 
-type Desk struct {
+type Admin struct {
 }
 
-func (*Desk) Release(ctx context.Context) Released
-func (*Desk) State() State
+func (*Admin) Release(ctx context.Context) Released
+func (*Admin) State() State
+
+type Desk = Admin
 
 func Module() modules.Module
 
-type Released = core.Released
+type Released = registry.Released
 
 type Settings struct {
 	MaxLeases     int
@@ -22,4 +24,4 @@ type Settings struct {
 
 func (*Settings) Validate() error
 
-type State = core.State
+type State = registry.State

@@ -1,26 +1,37 @@
 package storage
 
 import "context"
+import "holon/modules/storage/internal/disk"
 import "holon/transport/formats"
 import "io/fs"
-import "os"
 import "holon/modules/storage/postgres"
 import "github.com/prometheus/client_golang/prometheus"
 import "log/slog"
 import "database/sql"
 import "time"
 
-func Acquire(path string, o Owner) (*Lock, error)
+func Acquire(path string, owner Owner) (*Lock, error)
 
 func AfterCommit(ctx context.Context, fn func()) error
 
-func As[Q, R any](q *Queries[Q], as func(Q) R) *Rows[Q, R]
+func As[Q, R any](q *Queries[Q], convert func(Q) R) *Rows[Q, R]
 
 func Aside(dataDir string) (name string, err error)
+
+func AssignNewID(ctx context.Context, path string, module string, tx DBTX) (storeID string, err error)
 
 func Bind[Q any](db *DB, prepare func(context.Context, DBTX) (Q, error)) *Queries[Q]
 
 func BindLoose[Q any](db *DB, prepare func(context.Context, DBTX) (Q, error)) *Queries[Q]
+
+func BindReadCommitted[Q any](db *DB, prepare func(context.Context, DBTX) (Q, error)) *Queries[Q]
+
+type Cache[V any] struct {
+	_ [0]func() // no ==
+}
+
+func (*Cache[V]) Changed(key string)
+func (*Cache[V]) Get(ctx context.Context, key string, load func(ctx context.Context, key string) (V, error)) (V, error)
 
 type Changes struct {
 	At       time.Time
@@ -32,7 +43,7 @@ type Changes struct {
 	_        [0]func() // no ==
 }
 
-func (Changes) Each(fn func(number uint32, page []byte) error) error
+func (Changes) Each(fn func(pageNumber uint32, page []byte) error) error
 
 func Compact(ctx context.Context, dataDir string, module string) (c Compacted, err error)
 
@@ -74,30 +85,37 @@ type DB struct {
 }
 
 func (*DB) Accepted()
-func (*DB) Admit(ctx context.Context, shared bool) error
+func (*DB) Admit(ctx context.Context, usedByCluster bool) error
+func (*DB) AdoptedSchema() string
 func (*DB) Attach(name string, migrations fs.FS)
 func (*DB) Behind(ctx context.Context, db DBTX) (bool, error)
 func (*DB) Check(ctx context.Context) error
 func (*DB) CheckSchema(ctx context.Context) error
 func (*DB) Claim(ctx context.Context) error
+func (*DB) ClearPlaced()
 func (*DB) Close(ctx context.Context) error
-func (*DB) Confirm(with func(context.Context) error)
+func (*DB) Confirm(check func(context.Context) error)
 func (*DB) Dir() string
-func (*DB) Follow(ctx context.Context, closed string) (*Follower, error)
+func (*DB) Follow(ctx context.Context, resumeToken string) (*Follower, error)
 func (*DB) Free() (int64, error)
 func (*DB) LimitCache(bytes int64)
 func (*DB) Module() string
+func (*DB) NeedsMigration(ctx context.Context, db DBTX) (bool, error)
 func (*DB) Open(ctx context.Context) error
 func (*DB) Placed() bool
 func (*DB) Problems() []Problem
 func (*DB) Progress() string
+func (*DB) RecordHome(ctx context.Context, since time.Time, uniqueToken string) error
 func (*DB) Rehearse(ctx context.Context, tx DBTX) error
 func (*DB) Reusable() int64
+func (*DB) SetOwnershipCheck(check func(context.Context) error)
 func (*DB) Settle(ctx context.Context, since time.Time, mark string) error
 func (*DB) Shared() bool
+func (*DB) SlowWrites(delay time.Duration)
 func (*DB) Stats() Stats
 func (*DB) StoreID() string
 func (*DB) Tenure() Tenure
+func (*DB) Validate(ctx context.Context) error
 func (*DB) Versions() (map[string]int64, error)
 func (*DB) Vet(ctx context.Context) error
 
@@ -108,7 +126,7 @@ type DBTX interface {
 	QueryRowContext(context.Context, string, ...any) *sql.Row
 }
 
-func Edit(ctx context.Context, path string, module string, fn func(context.Context, DBTX) error) (err error)
+func Edit(ctx context.Context, path string, module string, fn func(context.Context, DBTX) error) error
 
 var ErrChangesLost error
 
@@ -119,6 +137,10 @@ var ErrInTransaction error
 func Examine(ctx context.Context, path string, module string) (c Contents, err error)
 
 func FileOf(module string) string
+
+type FileOwner = disk.FileOwner
+
+func FileOwnerOf(dir string) (FileOwner, error)
 
 const Files = 22
 
@@ -156,13 +178,9 @@ type GrantError struct {
 func (*GrantError) Error() string
 func (*GrantError) Unwrap() error
 
-type Heir struct {
-}
+type Heir = FileOwner
 
-func (Heir) Give(f *os.File) error
-func (Heir) GiveDir(dir string) error
-
-func HeirOf(dir string) (Heir, error)
+func HeirOf(dir string) (FileOwner, error)
 
 type InFileError struct {
 	Module string
@@ -182,12 +200,7 @@ func IsSpill(name string) bool
 
 func IsUnique(err error) bool
 
-type Known[V any] struct {
-	_ [0]func() // no ==
-}
-
-func (*Known[V]) Changed(key string)
-func (*Known[V]) Get(ctx context.Context, key string, find func(ctx context.Context, key string) (V, error)) (V, error)
+type Known[V any] = Cache[V]
 
 type LaterSchemaError struct {
 	Module string
@@ -199,19 +212,11 @@ type LaterSchemaError struct {
 
 func (*LaterSchemaError) Error() string
 
-type Lock struct {
-}
-
-func (*Lock) Release() error
+type Lock = disk.Lock
 
 func LockFile(dataDir string, module string) string
 
-type LockedError struct {
-	Path  string
-	Owner Owner
-}
-
-func (*LockedError) Error() string
+type LockedError = disk.LockedError
 
 func Look(ctx context.Context, dataDir string, module string, fn func(context.Context, DBTX) error) error
 
@@ -228,15 +233,23 @@ type LostStoreError struct {
 func (*LostStoreError) Error() string
 func (*LostStoreError) Is(target error) bool
 
+func MakeReplacedDir(dataDir string) (name string, err error)
+
+const MaxOpenFiles = 22
+
+func MayRepeat(db *DB)
+
 func MkdirAllSynced(dir string) error
 
 func NetworkOf(dir string) string
 
 func New(p Params) (*DB, error)
 
-func NewKnown[V any](db *DB, size int) *Known[V]
+func NewCache[V any](db *DB, maxKeys int) *Cache[V]
 
-func NewTally[T any](begin func() T, write func(ctx context.Context, t T) error) *Tally[T]
+func NewKnown[V any](db *DB, size int) *Cache[V]
+
+func NewTally[T any](newValue func() T, flush func(ctx context.Context, t T) error) *Tally[T]
 
 type NewerStoreError struct {
 	Module  string
@@ -282,12 +295,7 @@ type OtherStoreError struct {
 func (*OtherStoreError) Error() string
 func (*OtherStoreError) Is(target error) bool
 
-type Owner struct {
-	PID     int
-	Host    string
-	Node    string
-	Started time.Time
-}
+type Owner = disk.Owner
 
 type Params struct {
 	Module     string
@@ -299,6 +307,7 @@ type Params struct {
 	NewStore   bool
 	Metrics    prometheus.Registerer
 	Server     *Server
+	Adopt      string
 	Twice      bool
 }
 
@@ -323,7 +332,17 @@ func (*Queries[Q]) Read(ctx context.Context, fn func(ctx context.Context, q Q) e
 func (*Queries[Q]) Within(ctx context.Context) (Q, error)
 func (*Queries[Q]) Write(ctx context.Context, fn func(ctx context.Context, q Q) error) error
 
-func ReadChanges(ctx context.Context, followers []*Follower, limit int64, read func([]Changes) error) (err error)
+func ReadChanges(ctx context.Context, followers []*Follower, maxBytes int64, read func([]Changes) error) (err error)
+
+func RecordFileOf(module string) string
+
+func RecordServerStore(dataDir string, module string, storeID string, server string) error
+
+func RecordStore(dataDir string, module string, storeID string) error
+
+func RecordedStore(dataDir string, module string) (storeID string, server string, err error)
+
+func RecordedStoreID(dataDir string, module string) (storeID string, err error)
 
 func Remember(dataDir string, module string, storeID string) error
 
@@ -335,7 +354,9 @@ func Renew(ctx context.Context, path string, module string, tx DBTX) (storeID st
 
 const ReplacedPrefix = "replaced-"
 
-func ReplacedSchema(module string, aside string) string
+func ReplacedSchema(module string, replacedDir string) string
+
+func RestoreDir(dataDir string) string
 
 func Restoring(dataDir string) string
 
@@ -349,6 +370,11 @@ func (*Rows[Q, R]) View(ctx context.Context, fn func(context.Context, R) error) 
 
 func SQL(db *DB) *sql.DB
 
+type SchemaState struct {
+	Schema  bool
+	StoreID string
+}
+
 type Server struct {
 	Database postgres.Config
 	Writers  int
@@ -359,11 +385,13 @@ type Server struct {
 }
 
 func (Server) Schema(module string) (string, error)
-func (Server) StandingOf(ctx context.Context, db DBTX, module string) (Standing, error)
+func (Server) SchemaStateOf(ctx context.Context, db DBTX, module string) (SchemaState, error)
+func (Server) StandingOf(ctx context.Context, db DBTX, module string) (SchemaState, error)
 
 type ServerStats struct {
 	At      string
 	Schema  string
+	Adopted string
 	Writers int
 	Busy    int
 	Retries int64
@@ -381,12 +409,9 @@ func (*Snapshot) Size(ctx context.Context) (bytes int64, err error)
 
 func SpillTo(ctx context.Context, dir string) error
 
-type Standing struct {
-	Schema  bool
-	StoreID string
-}
+type Standing = SchemaState
 
-func StandingOf(ctx context.Context, db DBTX, where string, module string) (Standing, error)
+func StandingOf(ctx context.Context, db DBTX, where string, module string) (SchemaState, error)
 
 type Stats struct {
 	File    int64
@@ -447,4 +472,6 @@ func UniqueKey(err error) string
 
 func View(ctx context.Context, path string, module string, fn func(context.Context, DBTX) error) error
 
-func WithCommit(ctx context.Context, last postgres.Last) error
+func ViewLocked(ctx context.Context, dataDir string, module string, fn func(context.Context, DBTX) error) error
+
+func WithCommit(ctx context.Context, statement postgres.CommitStatement) error

@@ -6,13 +6,15 @@ import "log/slog"
 import "holon/modules/storage"
 import "time"
 
-type BadError struct {
+type BadError = DamagedError
+
+type DamagedError struct {
 	Dir string
 	Err error
 }
 
-func (*BadError) Error() string
-func (*BadError) Unwrap() error
+func (*DamagedError) Error() string
+func (*DamagedError) Unwrap() error
 
 type ExistsError struct {
 	Dir   string
@@ -21,15 +23,9 @@ type ExistsError struct {
 
 func (*ExistsError) Error() string
 
-type FinishedError struct {
-	Dir     string
-	From    string
-	TakenAt time.Time
-	Err     error
-}
+func FindMovedStore(dataDir string, storeID string) (m Manifest, replacedDir string)
 
-func (*FinishedError) Error() string
-func (*FinishedError) Unwrap() error
+type FinishedError = PriorRestoreFinishedError
 
 const Format = 1
 
@@ -41,18 +37,29 @@ type Manifest struct {
 	HeldMicros int64
 	Stopped    bool
 	Stores     []Store
+	Topology   json.RawMessage
 }
 
 func (Manifest) Bytes() (n int64)
 func (Manifest) Modules() []string
 
-func MovedAway(dataDir string, storeID string) (m Manifest, aside string)
+func MovedAway(dataDir string, storeID string) (m Manifest, replacedDir string)
+
+type NoSpaceError struct {
+	Dir      string
+	Need     int64
+	Free     int64
+	Journals bool
+}
+
+func (*NoSpaceError) Error() string
 
 type Params struct {
 	Stores   []*storage.DB
 	To       string
 	Node     string
 	Version  string
+	Topology json.RawMessage
 	Reserve  int64
 	Summary  func(context.Context, storage.DBTX) (map[string]int64, error)
 	Progress func(module string, done int64, total int64)
@@ -61,9 +68,19 @@ type Params struct {
 
 func Parse(text []byte) (m Manifest, err error)
 
-func Read(dir string) (Manifest, error)
+type PriorRestoreFinishedError struct {
+	Dir     string
+	From    string
+	TakenAt time.Time
+	Err     error
+}
 
-func Restore(ctx context.Context, p RestoreParams) (r Restored, err error)
+func (*PriorRestoreFinishedError) Error() string
+func (*PriorRestoreFinishedError) Unwrap() error
+
+func Read(dir string) (m Manifest, err error)
+
+func Restore(ctx context.Context, params RestoreParams) (result RestoreResult, err error)
 
 type RestoreParams struct {
 	From    string
@@ -74,17 +91,19 @@ type RestoreParams struct {
 	Release string
 	Prepare func(ctx context.Context, module string, tx storage.DBTX) (map[string]int64, error)
 	Fetch   func(ctx context.Context, dir string) (Manifest, error)
-	Placed  func(r Restored, memo json.RawMessage) error
+	Placed  func(r RestoreResult, memo json.RawMessage) error
 	Memo    json.RawMessage
 	Log     *slog.Logger
 }
 
-type Restored struct {
+type RestoreResult struct {
 	Manifest Manifest
 	Stores   []RestoredStore
 	Replaced string
 	Finished bool
 }
+
+type Restored = RestoreResult
 
 type RestoredStore struct {
 	Module   string
@@ -92,16 +111,11 @@ type RestoredStore struct {
 	Prepared map[string]int64
 }
 
-type RoomError struct {
-	Dir      string
-	Need     int64
-	Free     int64
-	Journals bool
-}
+type RoomError = NoSpaceError
 
-func (*RoomError) Error() string
+type Stopped = StoppedModules
 
-type Stopped struct {
+type StoppedModules struct {
 	DataDir string
 	Modules []string
 	Move    bool
@@ -120,7 +134,7 @@ type Store struct {
 
 func Take(ctx context.Context, p Params) (m Manifest, err error)
 
-func TakeStopped(ctx context.Context, p Params, s Stopped) (m Manifest, aside string, err error)
+func TakeStopped(ctx context.Context, p Params, s StoppedModules) (m Manifest, replacedDir string, err error)
 
 type TargetError struct {
 	Dir    string

@@ -8,15 +8,18 @@ import "time"
 type Arrivals struct {
 }
 
-func (*Arrivals) ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error)
+func (*Arrivals) ForgetReceipts(ctx context.Context, cutoff time.Time, limit int) (int, error)
 func (*Arrivals) Receive(ctx context.Context, batch []*events.Arrival, committed func(*events.Arrival, []events.Delivery)) error
 
 func End(ctx context.Context, db storage.DBTX) (event string, err error)
 
-func HandledAfter(ctx context.Context, db storage.DBTX, subscriber string, event string) (n int, err error)
+func ForEachEventSince(ctx context.Context, db storage.DBTX, from time.Time, fn func(events.Event) error) error
+
+func HandledAfter(ctx context.Context, db storage.DBTX, subscriber string, afterEventID string) (count int, err error)
+
+func LastEventID(ctx context.Context, db storage.DBTX) (event string, err error)
 
 type Log struct {
-	_ [0]func() // no ==
 }
 
 func (*Log) Again(ctx context.Context, subscriber string, replay string, of []events.Delivery, committed func([]events.Delivery)) error
@@ -57,10 +60,12 @@ func (*Log) Once(ctx context.Context, r events.Receipt, fn func(context.Context)
 func (*Log) OnceEach(ctx context.Context, effects []*events.Effect) error
 func (*Log) Open(ctx context.Context, after int64, limit int) (open []events.Delivery, err error)
 func (*Log) Poll(ctx context.Context, p events.Poll) (open []events.Delivery, revision events.Revision, err error)
-func (*Log) Rejoin(ctx context.Context, subscriber string, topic string, absence time.Duration) (since time.Time, missed time.Time, err error)
+func (*Log) Ports() *events.Ports
+func (*Log) Rejoin(ctx context.Context, subscriber string, topic string, maxAbsence time.Duration) (since time.Time, missed time.Time, err error)
 func (*Log) Replay(ctx context.Context, subscriber string, replay string, topics []string, f events.Filter, committed func([]events.Delivery)) (n int, err error)
 func (*Log) Resume(ctx context.Context) error
 func (*Log) Retry(ctx context.Context, f events.Filter) (revived []events.Delivery, err error)
+func (*Log) Rewind(ctx context.Context, subscriber string, checkpoint string, replay string, gaps []events.Gap, keys []string) error
 func (*Log) SetCheckpoint(ctx context.Context, name string, event string, epoch string) error
 func (*Log) SetTimer(ctx context.Context, t events.Timer, committed func()) error
 func (*Log) Settle(ctx context.Context, outcomes []events.Outcome) error
@@ -75,6 +80,14 @@ func (*Log) Unknown(ctx context.Context, ids []string) (unknown []string, err er
 func New(db *storage.DB) *Log
 
 func NewArrivals(db *storage.DB, log *Log) *Arrivals
+
+type Positions struct {
+}
+
+func (*Positions) Floor(ctx context.Context, partition string) (offset int64, savedAt time.Time, err error)
+func (*Positions) Save(ctx context.Context, offsets map[string]int64, isStart bool) error
+
+func PrepareRestoredLog(ctx context.Context, db storage.DBTX, now time.Time) (map[string]int64, error)
 
 func Rearm(ctx context.Context, db storage.DBTX, now time.Time) (map[string]int64, error)
 

@@ -4,18 +4,27 @@ import "context"
 import "holon/modules/storage/postgres"
 import "holon/modules/storage"
 
-func Begin(p Params) (*Mover, error)
+func Begin(p Params) (*Copier, error)
 
-type DifferError struct {
-	Module string
-	File   string
-	Where  string
-	Tables []string
+type Copier struct {
+	Params
 }
 
-func (*DifferError) Error() string
+func (*Copier) CheckCopyToPostgres(ctx context.Context, module string) (Result, error)
+func (*Copier) CheckCopyToSQLite(ctx context.Context, module string) (Result, error)
+func (*Copier) CheckToFiles(ctx context.Context, module string) (Result, error)
+func (*Copier) CheckToServer(ctx context.Context, module string) (Result, error)
+func (*Copier) Close() error
+func (*Copier) CopyToPostgres(ctx context.Context, module string) (Result, error)
+func (*Copier) CopyToSQLite(ctx context.Context, module string) (Result, error)
+func (*Copier) ToFiles(ctx context.Context, module string) (Result, error)
+func (*Copier) ToServer(ctx context.Context, module string) (Result, error)
+
+type DifferError = MismatchError
 
 var ErrBehind error
+
+var ErrPendingMigrations error
 
 type ExistsError struct {
 	Module  string
@@ -26,15 +35,26 @@ type ExistsError struct {
 
 func (*ExistsError) Error() string
 
-type Mover struct {
-	Params
+type IncompatibleError struct {
+	Module string
+	Table  string
+	Reason string
 }
 
-func (*Mover) CheckToFiles(ctx context.Context, module string) (r Result, err error)
-func (*Mover) CheckToServer(ctx context.Context, module string) (r Result, err error)
-func (*Mover) Close() error
-func (*Mover) ToFiles(ctx context.Context, module string) (r Result, err error)
-func (*Mover) ToServer(ctx context.Context, module string) (r Result, err error)
+func (*IncompatibleError) Error() string
+
+type MismatchError struct {
+	Module string
+	File   string
+	Where  string
+	Tables []string
+}
+
+func (*MismatchError) Error() string
+
+type Mover = Copier
+
+func NewCopier(p Params) (*Copier, error)
 
 type Params struct {
 	DataDir string
@@ -67,10 +87,4 @@ type Table struct {
 	Checksum string
 }
 
-type UnlikeError struct {
-	Module string
-	Table  string
-	Reason string
-}
-
-func (*UnlikeError) Error() string
+type UnlikeError = IncompatibleError

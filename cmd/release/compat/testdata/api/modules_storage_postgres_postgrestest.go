@@ -12,7 +12,7 @@ type Link struct {
 
 func (*Link) Connections() int
 func (*Link) Cut()
-func (*Link) CutIf(lose func(response []byte) bool)
+func (*Link) CutIf(shouldCut func(response []byte) bool)
 func (*Link) RoundTrips() int
 func (*Link) Silence() (end func())
 

@@ -5,16 +5,9 @@ import "log/slog"
 import "holon/modules/storage"
 import "time"
 
-type Book struct {
-	_ [0]func() // no ==
-}
+type Book = Scheduler
 
-func (*Book) Run(name string) bool
-func (*Book) Start(ctx context.Context) error
-func (*Book) States(ctx context.Context) ([]State, error)
-func (*Book) Stop()
-
-func New(db *storage.DB, list []Schedule, log *slog.Logger, now func() time.Time) (*Book, error)
+func New(db *storage.DB, schedules []Schedule, log *slog.Logger, now func() time.Time) (*Scheduler, error)
 
 type Schedule struct {
 	Name string
@@ -22,6 +15,16 @@ type Schedule struct {
 	Zone string
 	Run  func(ctx context.Context) error
 }
+
+type Scheduler struct {
+	_ [0]func() // no ==
+}
+
+func (*Scheduler) Failed() (failed []State)
+func (*Scheduler) Run(name string) bool
+func (*Scheduler) Start(ctx context.Context) error
+func (*Scheduler) States(ctx context.Context) ([]State, error)
+func (*Scheduler) Stop()
 
 type State struct {
 	Name  string

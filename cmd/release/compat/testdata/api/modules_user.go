@@ -94,6 +94,18 @@ type CheckAPIKeyRequest struct {
 	Digest []byte
 }
 
+var CheckLink contract.Method[CheckLinkRequest, CheckLinkReply]
+
+type CheckLinkReply struct {
+	Valid      bool
+	Verified   bool
+	SignInPage string
+}
+
+type CheckLinkRequest struct {
+	Token string
+}
+
 var Contract contract.Contract
 
 var CreateAPIKey contract.Method[CreateAPIKeyRequest, CreateAPIKeyReply]
@@ -132,6 +144,10 @@ type Demoter interface {
 	Demote(ctx context.Context, r DemoteRequest) (User, error)
 }
 
+type Directory interface {
+	ListAccounts(ctx context.Context, r ListRequest) (Page, error)
+}
+
 var EndSessions contract.Method[EndSessionsRequest, EndSessionsReply]
 
 type EndSessionsReply struct {
@@ -140,6 +156,7 @@ type EndSessionsReply struct {
 type EndSessionsRequest struct {
 	ID      string
 	Session string
+	Current bool
 }
 
 var ErrUndeliverable error
@@ -155,6 +172,8 @@ type ExistsRequest struct {
 }
 
 var Find contract.Method[FindRequest, User]
+
+var FindByEmail contract.Method[FindRequest, User]
 
 type FindRequest struct {
 	Email string
@@ -178,6 +197,33 @@ type GoneReply struct {
 type GoneRequest struct {
 	APIKeys []string
 	Users   []string
+}
+
+var ImportAccounts contract.Method[ImportRequest, ImportReply]
+
+type ImportReply struct {
+	Created  int
+	Existing int
+	Refused  map[int]string
+}
+
+type ImportRequest struct {
+	Accounts []ImportedAccount
+	DryRun   bool
+}
+
+type ImportedAccount struct {
+	ID            string
+	Email         string
+	Name          string
+	PasswordHash  string
+	EmailVerified bool
+	Roles         []string
+	CreatedAt     time.Time
+}
+
+type Importer interface {
+	ImportAccounts(ctx context.Context, r ImportRequest) (ImportReply, error)
 }
 
 func IsAPIKeyID(text string) bool
@@ -207,6 +253,10 @@ var Keys contract.Method[KeysRequest, KeySet]
 type KeysRequest struct {
 }
 
+type LinkChecker interface {
+	CheckLink(ctx context.Context, r CheckLinkRequest) (CheckLinkReply, error)
+}
+
 type LinkReply struct {
 }
 
@@ -231,6 +281,8 @@ type ListAPIKeysRequest struct {
 	Cursor string
 	Limit  int
 }
+
+var ListAccounts contract.Method[ListRequest, Page]
 
 var ListMail contract.Method[ListMailRequest, MailQueue]
 
@@ -263,15 +315,16 @@ type LoginRequest struct {
 }
 
 type Mail struct {
-	Kind     MailKind
-	To       string
-	UserID   string
-	Name     string
-	Link     string
-	ValidFor time.Duration
-	Subject  string
-	Text     string
-	HTML     string
+	Kind         MailKind
+	To           string
+	UserID       string
+	Name         string
+	Link         string
+	ValidFor     time.Duration
+	IsNewAddress bool
+	Subject      string
+	Text         string
+	HTML         string
 }
 
 type MailAdmin interface {
@@ -292,6 +345,10 @@ type MailQueue struct {
 	Items   []QueuedMail
 }
 
+type MailResender interface {
+	ResendMail(ctx context.Context, r ResendMailRequest) (ResendMailReply, error)
+}
+
 const MailReset MailKind = "reset"
 
 const MailVerification MailKind = "verification"
@@ -307,6 +364,8 @@ const MaxAPIKeys = 100
 const MaxEmail = 254
 
 const MaxGone = 1000
+
+const MaxImport = 500
 
 const MaxName = 200
 
@@ -376,6 +435,16 @@ type RegisterRequest struct {
 var RequestReset contract.Method[LinkRequest, LinkReply]
 
 var RequestVerification contract.Method[LinkRequest, LinkReply]
+
+var ResendMail contract.Method[ResendMailRequest, ResendMailReply]
+
+type ResendMailReply struct {
+	Queued int64
+}
+
+type ResendMailRequest struct {
+	Email string
+}
 
 var ResetPassword contract.Method[ResetPasswordRequest, User]
 
@@ -489,12 +558,32 @@ type SetRolesRequest struct {
 	Roles []string
 }
 
+var SetSuspended contract.Method[SetSuspendedRequest, User]
+
+type SetSuspendedRequest struct {
+	ID        string
+	Suspended bool
+}
+
 var SignOut contract.Method[SignOutRequest, EndSessionsReply]
 
 type SignOutRequest struct {
 	Email     string
 	Session   string
 	Everybody bool
+}
+
+type Support interface {
+	FindByEmail(ctx context.Context, r FindRequest) (User, error)
+	SetSuspended(ctx context.Context, r SetSuspendedRequest) (User, error)
+	Suspend(ctx context.Context, r SuspendRequest) (User, error)
+}
+
+var Suspend contract.Method[SuspendRequest, User]
+
+type SuspendRequest struct {
+	Email string
+	Undo  bool
 }
 
 var Update contract.Method[UpdateRequest, User]
@@ -519,6 +608,9 @@ type User struct {
 	OrderCount    int64
 	OrderTotals   map[string]int64
 	EmailVerified bool
+	PendingEmail  string
+	Suspended     bool
+	MailLimited   bool
 }
 
 var VerifyEmail contract.Method[VerifyEmailRequest, User]

@@ -16,6 +16,10 @@ type MailSettings struct {
 	Verify     string
 	ResetTTL   time.Duration
 	VerifyTTL  time.Duration
+	SignInPage string
+	Helo       string
+	Timeout    time.Duration
+	PerIP      int
 }
 
 func Module() modules.Module
@@ -28,13 +32,15 @@ type Options struct {
 }
 
 type Settings struct {
-	TokenTTL    time.Duration
-	SessionTTL  time.Duration
-	SessionIdle time.Duration
-	KeyLead     time.Duration
-	Hashes      int
-	Guesses     int
-	Mail        MailSettings
+	TokenTTL     time.Duration
+	SessionTTL   time.Duration
+	SessionIdle  time.Duration
+	KeyLead      time.Duration
+	Hashes       int
+	Guesses      int
+	GuessesPerIP int
+	SignUpClosed bool
+	Mail         MailSettings
 }
 
 func (*Settings) Validate() error

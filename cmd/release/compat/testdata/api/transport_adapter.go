@@ -17,32 +17,38 @@ func (*Adapter) Empty() bool
 func (*Adapter) EndStreams()
 func (*Adapter) Faults() map[string]error
 func (*Adapter) Hold(ctx context.Context, module string) error
-func (*Adapter) Register(module string, h http.Handler, health string) error
+func (*Adapter) Register(module string, h http.Handler, healthPath string) error
 func (*Adapter) Serve(module string)
 func (*Adapter) ServeHere(w http.ResponseWriter, r *http.Request, module string) bool
-func (*Adapter) Serves(module string) (live bool, well bool)
-func (*Adapter) StartChecks(told func(module string, fault error))
+func (*Adapter) ServeLocal(w http.ResponseWriter, r *http.Request, module string) bool
+func (*Adapter) Serves(module string) (serving bool, healthy bool)
+func (*Adapter) StartChecks(onChange func(module string, fault error))
+func (*Adapter) State(module string) (serving bool, healthy bool)
 func (*Adapter) Stop(ctx context.Context) error
 func (*Adapter) StopChecks()
 func (*Adapter) Unregister(ctx context.Context, module string) error
 func (*Adapter) Wait(ctx context.Context) error
 func (*Adapter) Withdraw(module string)
 
-func Address(h http.Header, module string, instance string, from string, host string)
+func Address(h http.Header, module string, instance string, remoteAddr string, host string)
 
-func Dial(dial func(ctx context.Context, network string, addr string) (net.Conn, error), within time.Duration) func(context.Context, string, string) (net.Conn, error)
+func CleanRequestHeaders(h http.Header)
+
+func Dial(dial func(ctx context.Context, network string, addr string) (net.Conn, error), timeout time.Duration) func(context.Context, string, string) (net.Conn, error)
 
 func DropHop(h http.Header)
 
 const Gateway = ".holon-"
 
-func Introduce(h http.Header, who contract.Principal)
+const HeaderPrefix = "X-Holon-"
+
+func Introduce(h http.Header, principal contract.Principal)
 
 func Measure(r *http.Request, module string) (end func(remote bool, httpStatus int, response http.Header))
 
 func New(p Params) *Adapter
 
-func NewPort(a *Adapter, self string, conns int, log *slog.Logger) *Port
+func NewPort(a *Adapter, instanceID string, maxConns int, log *slog.Logger) *Port
 
 const Ours = "X-Holon-"
 
@@ -55,18 +61,38 @@ type Port struct {
 }
 
 func (*Port) Close() error
+func (*Port) CloseUntrusted(isTrusted func(net.Conn) bool)
 func (*Port) Drain(ctx context.Context) error
 func (*Port) InFlight() int
-func (*Port) Review(fine func(net.Conn) bool)
+func (*Port) Review(isTrusted func(net.Conn) bool)
+func (*Port) ServeConn(c net.Conn)
 func (*Port) ServeHTTP(w http.ResponseWriter, r *http.Request)
 func (*Port) Take(c net.Conn)
 
-func Refusal(resp *http.Response) (why string, ok bool)
+func RecordCall(r *http.Request, module string) (end func(remote bool, httpStatus int, response http.Header))
+
+func Refusal(resp *http.Response) (reason string, ok bool)
+
+func RefusalReason(resp *http.Response) (reason string, refused bool)
+
+func RemoveHopByHop(h http.Header)
+
+func RoutePattern(response http.Header) string
+
+func SetPrincipal(h http.Header, principal contract.Principal)
+
+func SetStreaming(h http.Header)
+
+func SetTarget(h http.Header, module string, instance string, remoteAddr string, host string)
+
+func SignPrincipal(h http.Header, auth *trust.PeerAuth)
 
 func Streams(h http.Header)
 
 func Unhop(h http.Header)
 
-func Vouch(h http.Header, by *trust.Door)
+const ViaMarker = ".holon-"
+
+func Vouch(h http.Header, auth *trust.PeerAuth)
 
 func Wrap(h http.Handler, middleware ...func(http.Handler) http.Handler) http.Handler

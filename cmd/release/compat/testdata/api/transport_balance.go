@@ -1,6 +1,7 @@
 package balance
 
 import "sync/atomic"
+import "context"
 import "github.com/go-kit/kit/endpoint"
 import "io"
 import "github.com/prometheus/client_golang/prometheus"
@@ -13,8 +14,11 @@ type Attempt struct {
 }
 
 func (Attempt) Answered()
-func (Attempt) Done(o Outcome)
+func (Attempt) Done(outcome Outcome)
 func (Attempt) Erred()
+func (Attempt) MarkErrorResponse()
+func (Attempt) MarkHealthy()
+func (Attempt) MarkResponding()
 func (Attempt) Works()
 
 const Broken Outcome = 5
@@ -30,10 +34,14 @@ type Entry struct {
 }
 
 func (*Entry) Away() bool
-func (*Entry) Done(o Outcome)
+func (*Entry) Done(outcome Outcome)
 func (*Entry) Endpoint() endpoint.Endpoint
 func (*Entry) Instance() Instance
+func (*Entry) MarkHealthy()
+func (*Entry) Unreachable() bool
 func (*Entry) Works()
+
+var ErrWaitTimeout error
 
 const Erred Outcome = 3
 
@@ -46,8 +54,8 @@ type Guard struct {
 	_ [0]func() // no ==
 }
 
-func (*Guard) Follow(user any, shares func() []Share)
-func (*Guard) Pick(shares []Share, repeatable bool, leaveOut []*Entry) Attempt
+func (*Guard) Follow(key any, listVersions func() []Share)
+func (*Guard) Pick(shares []Share, repeatable bool, exclude []*Entry) Attempt
 func (*Guard) Pulled(version string) bool
 
 type GuardState struct {
@@ -63,9 +71,11 @@ type Guards struct {
 func (*Guards) Collect(to chan<- prometheus.Metric)
 func (*Guards) Describe(to chan<- *prometheus.Desc)
 func (*Guards) Module(name string) *Guard
-func (*Guards) Retry(name string, version string) ([]Pull, error)
-func (*Guards) Routes(names []string) map[string]*Guard
+func (*Guards) Retry(routeOrModule string, version string) ([]Pull, error)
+func (*Guards) Routes(routeNames []string) map[string]*Guard
 func (*Guards) States() []GuardState
+
+const HangThreshold time.Duration = 1000000000
 
 type Instance struct {
 	ID       string
@@ -88,6 +98,8 @@ type Load struct {
 	Calls  uint64
 	Failed uint64
 }
+
+const MaxWait time.Duration = 4000000000
 
 func NewGuards(log *slog.Logger, modules ...string) *Guards
 
@@ -114,6 +126,8 @@ type Pull struct {
 	Why     string
 }
 
+const RetryInterval time.Duration = 50000000
+
 type Set struct {
 	_ [0]func() // no ==
 }
@@ -121,15 +135,16 @@ type Set struct {
 func (*Set) AppendLoads(to []Load) []Load
 func (*Set) Changed() <-chan struct{}
 func (*Set) Endpoint() (endpoint.Endpoint, error)
-func (*Set) Follow(i sd.Instancer, tell func(error)) (stop func())
+func (*Set) Follow(instancer sd.Instancer, onError func(error)) (stop func())
 func (*Set) Instances() []Instance
-func (*Set) Pick(repeatable bool, leaveOut []*Entry) *Entry
+func (*Set) Pick(repeatable bool, exclude []*Entry) *Entry
 func (*Set) PickAt(node string) *Entry
-func (*Set) PickFor(key string, repeatable bool, leaveOut []*Entry) *Entry
-func (*Set) PickWell(repeatable bool, leaveOut []*Entry) *Entry
+func (*Set) PickFor(key string, repeatable bool, exclude []*Entry) *Entry
+func (*Set) PickHealthy(repeatable bool, exclude []*Entry) *Entry
+func (*Set) PickWell(repeatable bool, exclude []*Entry) *Entry
 func (*Set) Shares() (shares []Share)
 func (*Set) States() []State
-func (*Set) Update(instances []string) (gone []io.Closer, bad []error)
+func (*Set) Update(instances []string) (closers []io.Closer, errs []error)
 
 type Share struct {
 	Version string
@@ -158,5 +173,7 @@ type VersionState struct {
 	Pulled   time.Time
 	Why      string
 }
+
+func Wait(ctx context.Context, deadline time.Time, retryAfter time.Duration, changed <-chan struct{}, localChanged <-chan struct{}) error
 
 const Worked Outcome = 0

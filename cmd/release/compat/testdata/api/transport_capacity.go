@@ -4,7 +4,7 @@ import "github.com/prometheus/client_golang/prometheus"
 
 type Collector func() []Use
 
-func (Collector) Collect(to chan<- prometheus.Metric)
+func (Collector) Collect(ch chan<- prometheus.Metric)
 func (Collector) Describe(chan<- *prometheus.Desc)
 
 func Of(resource string, name string, state func() (used int, limit int)) prometheus.Collector

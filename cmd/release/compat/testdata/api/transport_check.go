@@ -9,10 +9,10 @@ type Checker[K comparable, V comparable] struct {
 	_ [0]func() // no ==
 }
 
-func (*Checker[K, V]) Forget(k K)
+func (*Checker[K, V]) Forget(instance K)
 func (*Checker[K, V]) Start(ctx context.Context)
 func (*Checker[K, V]) Stop()
-func (*Checker[K, V]) Watch(k K, of V, target Target, h Health)
+func (*Checker[K, V]) Watch(instance K, version V, target Target, health Health)
 
 type Control func(network string, address string, c syscall.RawConn) error
 
@@ -30,13 +30,15 @@ func New[K, V comparable](p Params[K, V]) *Checker[K, V]
 
 type Params[K comparable, V comparable] struct {
 	Mine    func(K) bool
-	Found   func(k K, of V, h Health)
+	Found   func(k K, version V, h Health)
 	Control Control
 	Roots   *x509.CertPool
 	Probe   func(context.Context, Target) error
 }
 
 const Passing = "passing"
+
+func TLSFailureReason(err error) string
 
 type Target struct {
 	Address     string

@@ -31,6 +31,8 @@ type Call struct {
 	Caller Caller
 }
 
+func CallState(ctx context.Context) (inTransaction bool, caused bool, journal *Journal)
+
 type Caller string
 
 func CauseOf(ctx context.Context) string
@@ -58,6 +60,8 @@ type Described interface {
 
 func EncodeCursor(list string, key string) string
 
+func EncodesAsText(t reflect.Type) bool
+
 type Fact struct {
 	Topic   string
 	Schema  int
@@ -82,7 +86,11 @@ type Info struct {
 func (Info) Allows(c Caller) bool
 func (Info) Module() string
 
+func IsDisplayControl(r rune) bool
+
 func IsModuleName(name string) bool
+
+func IsProtobuf(t reflect.Type) bool
 
 func IsText(s string) bool
 
@@ -91,6 +99,7 @@ type Journal struct {
 }
 
 func (*Journal) Add(started time.Time, b Branch)
+func (*Journal) AddCall(started time.Time, c Call)
 func (*Journal) Calls() (calls []Call, more int)
 func (*Journal) Code() string
 func (*Journal) End() Tree
@@ -116,6 +125,8 @@ func (Method[Req, Resp]) Info() Info
 
 func ModuleItself(c Caller) Principal
 
+func ModulePrincipal(c Caller) Principal
+
 const Node Caller = "node"
 
 type Once struct {
@@ -123,9 +134,9 @@ type Once struct {
 	Fingerprint []byte
 }
 
-func PageLimit(asked int) (int, error)
+func PageLimit(requested int) (int, error)
 
-func Plain(at string, t reflect.Type) error
+func Plain(path string, t reflect.Type) error
 
 type Principal struct {
 	Subject string
@@ -135,19 +146,29 @@ type Principal struct {
 }
 
 func (Principal) Admin() bool
+func (Principal) Anonymous() bool
 func (Principal) Covers(kind string, name string) bool
+func (Principal) External() bool
+func (Principal) HasScopeKind(kind string) bool
 func (Principal) Holds(kind string) bool
 func (Principal) Module() bool
 func (Principal) Nobody() bool
 func (Principal) Outside() bool
-func (Principal) WithWord(w Word) Principal
-func (Principal) Word() Word
+func (Principal) Signature() Signature
+func (Principal) WithSignature(signature Signature) Principal
+func (Principal) WithWord(w Signature) Principal
+func (Principal) Word() Signature
 
 func PrincipalOf(ctx context.Context) Principal
 
 const RoleAdmin = "admin"
 
 const ScopeAll = "*"
+
+type Signature struct {
+	Text string
+	By   string
+}
 
 func Standing(ctx context.Context) (inTransaction bool, caused bool, journal *Journal)
 
@@ -169,7 +190,8 @@ type Topic[E any] struct {
 	Version func(E) int64
 }
 
-func (Topic[E]) Decode(data []byte) (f Fact, err error)
+func (Topic[E]) Decode(data []byte) (Fact, error)
+func (Topic[E]) DecodeWith(unmarshal func(data []byte, to any) error, data []byte) (f Fact, err error)
 func (Topic[E]) Fact(e E) Fact
 func (Topic[E]) Info() TopicInfo
 
@@ -193,6 +215,8 @@ func (Tree) Depth() (depth int)
 
 func Unseen(r rune) bool
 
+func ValidatePlain(path string, t reflect.Type) error
+
 func WithCause(ctx context.Context, event string) context.Context
 
 func WithJournal(ctx context.Context, began time.Time) (context.Context, *Journal)
@@ -201,7 +225,4 @@ func WithPrincipal(ctx context.Context, p Principal) context.Context
 
 func WithinTransaction(ctx context.Context, tx any) context.Context
 
-type Word struct {
-	Text string
-	By   string
-}
+type Word = Signature

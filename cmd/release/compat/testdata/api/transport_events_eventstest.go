@@ -1,8 +1,8 @@
 package eventstest
 
 import "context"
-import "holon/transport/events"
 import "github.com/ThreeDotsLabs/watermill/message"
+import "holon/transport/events/internal/model"
 import "testing"
 import "time"
 
@@ -27,22 +27,22 @@ type Setup struct {
 }
 
 type Store interface {
-	Append(ctx context.Context, e *events.Event, subscribers []string, committed func([]events.Delivery)) error
-	Backlog(ctx context.Context) ([]events.Backlog, error)
+	Append(ctx context.Context, e *model.Event, subscribers []string, committed func([]model.Delivery)) error
+	Backlog(ctx context.Context) ([]model.Backlog, error)
 	Close(t *testing.T)
-	Drop(ctx context.Context, f events.Filter) ([]int64, error)
-	Event(ctx context.Context, id string) (*events.Event, error)
+	Drop(ctx context.Context, f model.Filter) ([]int64, error)
+	Event(ctx context.Context, id string) (*model.Event, error)
 	Forget(ctx context.Context, before time.Time, limit int) (int, error)
 	ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error)
 	Image(t *testing.T, dir string)
-	List(ctx context.Context, f events.Filter) ([]events.Entry, error)
-	Load(ctx context.Context, deliveries []*events.Delivery) error
-	Once(ctx context.Context, r events.Receipt, fn func(context.Context) error) (ran bool, err error)
-	OnceEach(ctx context.Context, effects []*events.Effect) error
-	Open(ctx context.Context, after int64, limit int) ([]events.Delivery, error)
-	Replay(ctx context.Context, subscriber string, replay string, topics []string, f events.Filter, committed func([]events.Delivery)) (int, error)
-	Retry(ctx context.Context, f events.Filter) ([]events.Delivery, error)
-	Settle(ctx context.Context, outcomes []events.Outcome) error
-	Tail(ctx context.Context, after string, limit int) ([]events.Event, error)
+	List(ctx context.Context, f model.Filter) ([]model.Entry, error)
+	Load(ctx context.Context, deliveries []*model.Delivery) error
+	Once(ctx context.Context, r model.Receipt, fn func(context.Context) error) (ran bool, err error)
+	OnceEach(ctx context.Context, effects []*model.Effect) error
+	Open(ctx context.Context, after int64, limit int) ([]model.Delivery, error)
+	Replay(ctx context.Context, subscriber string, replay string, topics []string, f model.Filter, committed func([]model.Delivery)) (int, error)
+	Retry(ctx context.Context, f model.Filter) ([]model.Delivery, error)
+	Settle(ctx context.Context, outcomes []model.Outcome) error
+	Tail(ctx context.Context, after string, limit int) ([]model.Event, error)
 	Update(ctx context.Context, fn func(context.Context) error) error
 }

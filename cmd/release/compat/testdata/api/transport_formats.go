@@ -1,13 +1,13 @@
 package formats
 
-func Decode(what string, text []byte, known int, into any) error
+func Decode(what string, text []byte, maxFormat int, into any) error
 
 type Mark struct {
 	Format  int
 	Release string
 }
 
-func (Mark) Check(what string, known int) error
+func (Mark) Check(what string, maxFormat int) error
 
 type NewerError struct {
 	What    string

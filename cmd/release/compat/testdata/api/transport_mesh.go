@@ -23,13 +23,15 @@ type Node struct {
 	_ [0]func() // no ==
 }
 
-func (*Node) Attach(d *rpc.Dispatcher, a *adapter.Adapter, gatewayConns int) (err error)
+func (*Node) Attach(dispatcher *rpc.Dispatcher, httpAdapter *adapter.Adapter, maxGatewayConns int) (err error)
 func (*Node) Close() error
+func (*Node) CloseUntrusted()
 func (*Node) Drain(ctx context.Context) error
-func (*Node) Follow(module string, tell func([]Instance)) (stop func())
+func (*Node) Follow(module string, onChange func([]Instance)) (stop func())
 func (*Node) InFlight() int
-func (*Node) Listen(ln net.Listener, died func(error))
+func (*Node) Listen(ln net.Listener, onFailure func(error))
 func (*Node) Probe(ctx context.Context, addr string, node string, boot string) bool
+func (*Node) ReconnectIfMethodsAdded()
 func (*Node) Remote() *rpc.Remote
 func (*Node) Renew()
 func (*Node) Review()
@@ -43,7 +45,7 @@ type Params struct {
 	Instancer func(module string) sd.Instancer
 	Version   func(module string, in balance.Instance) string
 	Guards    *balance.Guards
-	Trust     *trust.Door
+	Trust     *trust.PeerAuth
 	Wait      time.Duration
 	Log       *slog.Logger
 	Metrics   prometheus.Registerer

@@ -34,13 +34,14 @@ func (*Dispatcher) Answer(ctx context.Context, r *wire.Request, reply *bytes.Buf
 func (*Dispatcher) For(caller contract.Caller) Link
 func (*Dispatcher) Forward(send func(ctx context.Context, method string, request []byte) (reply []byte, err error))
 func (*Dispatcher) HandleRaw(name string, h wire.Handler) error
+func (*Dispatcher) HandleRequest(ctx context.Context, r *wire.Request, reply *bytes.Buffer) error
 func (*Dispatcher) Hold(ctx context.Context, module string) error
 func (*Dispatcher) Loads() []Load
 func (*Dispatcher) Offered(contracts []contract.Contract) []wire.Module
 func (*Dispatcher) Register(c contract.Contract, handlers ...Handler) error
-func (*Dispatcher) SendRaw(ctx context.Context, caller contract.Caller, name string, body []byte, take func(reply []byte) error) error
+func (*Dispatcher) SendRaw(ctx context.Context, caller contract.Caller, name string, body []byte, decodeReply func(reply []byte) error) error
 func (*Dispatcher) SendRawAt(ctx context.Context, node string, caller contract.Caller, name string, body []byte) error
-func (*Dispatcher) SendRawFor(ctx context.Context, key string, caller contract.Caller, name string, body []byte, take func(reply []byte) error) error
+func (*Dispatcher) SendRawFor(ctx context.Context, key string, caller contract.Caller, name string, body []byte, decodeReply func(reply []byte) error) error
 func (*Dispatcher) Serve(module string)
 func (*Dispatcher) Traffic() []Traffic
 func (*Dispatcher) Unregister(ctx context.Context, module string) error

@@ -38,6 +38,7 @@ func (*Error) Is(target error) bool
 func (*Error) Name() string
 func (*Error) Unwrap() error
 func (*Error) With(detail string, value string) *Error
+func (*Error) WithCause(cause error) *Error
 func (*Error) WithField(field string, message string) *Error
 
 const Exhausted Code = 10
@@ -71,5 +72,7 @@ const Unauthenticated Code = 4
 const Unavailable Code = 11
 
 const Unimplemented Code = 15
+
+func WithoutCause(err error) *Error
 
 func Wrap(cause error) *Error

@@ -15,7 +15,7 @@ type Authority struct {
 
 func (*Authority) Cluster() string
 func (*Authority) Encode() ([]byte, error)
-func (*Authority) Issue(s Subject, now time.Time, lasts time.Duration) (*Bundle, error)
+func (*Authority) Issue(s Subject, now time.Time, lifetime time.Duration) (*Bundle, error)
 func (*Authority) NewToken() Token
 func (*Authority) Next(now time.Time, until time.Time, removed ...string) (*Authority, error)
 
@@ -29,8 +29,16 @@ type Bundle struct {
 func (*Bundle) Aged(now time.Time) bool
 func (*Bundle) Authorities() ([]byte, error)
 func (*Bundle) Encode() ([]byte, error)
+func (*Bundle) HasGossipKey() bool
+func (*Bundle) NeedsRenewal(now time.Time) bool
 func (*Bundle) Renew(ctx context.Context, dial DialFunc, addr string) (*Bundle, error)
 func (*Bundle) Seals() bool
+
+type CertIssuer struct {
+	_ [0]func() // no ==
+}
+
+func (*CertIssuer) OnAdmit(f func(Subject))
 
 func CheckCluster(id string) error
 
@@ -40,32 +48,7 @@ func ClusterOf(text []byte) string
 
 type DialFunc func(ctx context.Context, network string, addr string) (net.Conn, error)
 
-type Door struct {
-	_ [0]func() // no ==
-}
-
-func (*Door) Accept(c net.Conn) (net.Conn, error)
-func (*Door) Chain() Proof
-func (*Door) Cluster() string
-func (*Door) Dial(dial DialFunc) DialFunc
-func (*Door) DialModule(dial DialFunc, module string) DialFunc
-func (*Door) DialPlain(dial DialFunc) DialFunc
-func (*Door) Has(key uint32) bool
-func (*Door) HasSecret() bool
-func (*Door) Key() uint32
-func (*Door) Keys() (ids []uint32)
-func (*Door) Open(packet []byte, from net.Addr) ([]byte, error)
-func (*Door) Outdated() bool
-func (*Door) Plain(to string) bool
-func (*Door) Recheck(greet func())
-func (*Door) Retired(packet []byte) bool
-func (*Door) Said(text []byte, p Proof) (Subject, error)
-func (*Door) SaidUnder(text []byte, p Proof, chain Proof) (Subject, error)
-func (*Door) Seal(packet []byte, key uint32) ([]byte, bool)
-func (*Door) Sign(text []byte) (Proof, error)
-func (*Door) Staff(p *Porter)
-func (*Door) Trusts(c net.Conn) bool
-func (*Door) Vouch(who contract.Principal, deadline time.Time) contract.Word
+type Door = PeerAuth
 
 func EncodeKey(key crypto.Signer) ([]byte, error)
 
@@ -73,7 +56,7 @@ var ErrNoKey error
 
 func File(path string, log *slog.Logger) (Source, error)
 
-func FromSecrets(read func() (string, error), who Subject, log *slog.Logger) (Source, error)
+func FromSecrets(read func() (string, error), subject Subject, log *slog.Logger) (Source, error)
 
 type Invitation struct {
 	Modules  []string
@@ -87,6 +70,7 @@ type Invitations struct {
 
 func (Invitations) Add(t Token, i Invitation, now time.Time) error
 func (Invitations) End(now time.Time) error
+func (Invitations) InvalidateAll(now time.Time) error
 func (Invitations) List(a *Authority, now time.Time) ([]TokenInfo, error)
 func (Invitations) Nodes() (names []string)
 func (Invitations) Revoke(id string, now time.Time) error
@@ -95,17 +79,21 @@ func InvitationsIn(dir string) Invitations
 
 func Issued(a *Authority, s Subject) Source
 
-func IssuedBy(present func() (*Authority, error), s Subject) Source
+func IssuedBy(current func() (*Authority, error), s Subject) Source
 
 const Lifetime time.Duration = 7776000000000000
 
 func NewAuthority(cluster string) (*Authority, error)
 
-func NewDoor(s Source, insecure bool) (*Door, error)
+func NewCertIssuer(current func() (*Authority, error), i Invitations, log *slog.Logger) *CertIssuer
+
+func NewDoor(s Source, insecure bool) (*PeerAuth, error)
 
 func NewKey() (crypto.Signer, error)
 
-func NewPorter(present func() (*Authority, error), i Invitations, log *slog.Logger) *Porter
+func NewPeerAuth(s Source, insecure bool) (*PeerAuth, error)
+
+func NewPorter(current func() (*Authority, error), i Invitations, log *slog.Logger) *CertIssuer
 
 func NewSecret() string
 
@@ -130,20 +118,52 @@ type Peer struct {
 	Subject
 }
 
-func (*Peer) Admit(who contract.Principal, w contract.Word) (_ contract.Principal, proved string, err error)
+func (*Peer) Admit(principal contract.Principal, sig contract.Signature) (_ contract.Principal, proof string, err error)
 func (*Peer) Is(node string) bool
+func (*Peer) MayCallAs(caller string) bool
+func (*Peer) Rejection() error
 func (*Peer) Runs(module string) bool
 func (*Peer) Speaks(caller string) bool
 func (*Peer) Stranger() error
-func (*Peer) Vouch(who contract.Principal, deadline time.Time) contract.Word
+func (*Peer) Vouch(principal contract.Principal, deadline time.Time) contract.Signature
 
-func PeerOf(c net.Conn) *Peer
-
-type Porter struct {
+type PeerAuth struct {
 	_ [0]func() // no ==
 }
 
-func (*Porter) OnAdmit(f func(Subject))
+func (*PeerAuth) Accept(c net.Conn) (net.Conn, error)
+func (*PeerAuth) AllowsPlaintext(to string) bool
+func (*PeerAuth) Chain() Proof
+func (*PeerAuth) Cluster() string
+func (*PeerAuth) Dial(dial DialFunc) DialFunc
+func (*PeerAuth) DialModule(dial DialFunc, module string) DialFunc
+func (*PeerAuth) DialPlain(dial DialFunc) DialFunc
+func (*PeerAuth) Has(key uint32) bool
+func (*PeerAuth) HasGossipKey(key uint32) bool
+func (*PeerAuth) HasSecret() bool
+func (*PeerAuth) Key() uint32
+func (*PeerAuth) Keys() (ids []uint32)
+func (*PeerAuth) Open(packet []byte, from net.Addr) ([]byte, error)
+func (*PeerAuth) Outdated() bool
+func (*PeerAuth) Plain(to string) bool
+func (*PeerAuth) Recheck(reconnect func())
+func (*PeerAuth) Retired(packet []byte) bool
+func (*PeerAuth) Said(text []byte, p Proof) (Subject, error)
+func (*PeerAuth) SaidUnder(text []byte, p Proof, chain Proof) (Subject, error)
+func (*PeerAuth) SawUnknownAuthority() bool
+func (*PeerAuth) Seal(packet []byte, key uint32) ([]byte, bool)
+func (*PeerAuth) SetCertIssuer(p *CertIssuer)
+func (*PeerAuth) Sign(text []byte) (Proof, error)
+func (*PeerAuth) Staff(p *CertIssuer)
+func (*PeerAuth) Trusts(c net.Conn) bool
+func (*PeerAuth) UsesRetiredKey(packet []byte) bool
+func (*PeerAuth) VerifyStatement(text []byte, p Proof) (Subject, error)
+func (*PeerAuth) VerifyStatementWithChain(text []byte, p Proof, chain Proof) (Subject, error)
+func (*PeerAuth) Vouch(principal contract.Principal, deadline time.Time) contract.Signature
+
+func PeerOf(c net.Conn) *Peer
+
+type Porter = CertIssuer
 
 type Proof string
 
@@ -158,6 +178,8 @@ func (*RefusedError) Error() string
 func (*RefusedError) Final() bool
 
 func SameCluster(a string, b string) bool
+
+const SealOverhead = 33
 
 const SealedRoom = 33
 
@@ -184,7 +206,8 @@ type Token struct {
 }
 
 func (Token) ID() string
-func (Token) Join(ctx context.Context, dial DialFunc, addr string, cluster string, who Subject, key crypto.Signer) (*Bundle, error)
+func (Token) IsIssuedBy(a *Authority) bool
+func (Token) Join(ctx context.Context, dial DialFunc, addr string, cluster string, subject Subject, key crypto.Signer) (*Bundle, error)
 func (Token) Of(a *Authority) bool
 func (Token) String() string
 

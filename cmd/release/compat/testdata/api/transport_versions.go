@@ -6,6 +6,7 @@ type Choice struct {
 }
 
 func (Choice) Of(all []string) (chosen []int)
+func (Choice) Select(all []string) (chosen []int)
 
 const Latest = "latest"
 

@@ -3,9 +3,11 @@ package web
 import "context"
 import "holon/transport/contract"
 import "net/http"
+import "io"
 import "net"
 import "net/netip"
 import "github.com/prometheus/client_golang/prometheus"
+import "holon/transport/web/internal/routestats"
 import "log/slog"
 import "holon/transport/status"
 import "time"
@@ -19,14 +21,19 @@ type API struct {
 
 func (*API) Counts() []Count
 func (*API) Document() []byte
-func (*API) Forget(p *Passage)
-func (*API) GoOutside(o Outside)
+func (*API) Forget(p *ProxyRoute)
+func (*API) GoOutside(o ProxyRouter)
 func (*API) LetIn(c *CORS)
+func (*API) PublicURL(r *http.Request) string
+func (*API) RemoveProxyRoute(p *ProxyRoute)
 func (*API) Routes() []RouteInfo
 func (*API) Samples() []RouteSamples
 func (*API) Scheme() string
 func (*API) ServeHTTP(rw http.ResponseWriter, r *http.Request)
 func (*API) ServeModule(w http.ResponseWriter, r *http.Request, module string)
+func (*API) ServesDocs() bool
+func (*API) SetCORS(c *CORS)
+func (*API) SetProxyRouter(router ProxyRouter)
 func (*API) Traffic() []Traffic
 
 type Access uint8
@@ -35,6 +42,21 @@ func Add[In, Out any](a *API, r Route, fn func(context.Context, *In) (*Out, erro
 
 func AddStream[In any](a *API, r Route, mediaType string, fn func(context.Context, *In) (func(*Stream), error))
 
+type Admission interface {
+	Busy() bool
+	Come(hints AdmissionHints, draining <-chan struct{}) (ticket int64, admitted bool)
+	Leave(ticket int64)
+}
+
+type AdmissionHints struct {
+	Known bool
+	Keyed bool
+}
+
+func Admit(w http.ResponseWriter, identify func() (contract.Principal, error), applyLimits func(contract.Principal) error) (contract.Principal, error)
+
+func ArrivalTime(w http.ResponseWriter) time.Time
+
 func Arrived(w http.ResponseWriter) time.Time
 
 type Authenticator interface {
@@ -42,6 +64,8 @@ type Authenticator interface {
 }
 
 func Bearer(header []string) (string, error)
+
+func BodyTimedOut(r *http.Request) bool
 
 type CORS struct {
 	Origins     []string
@@ -58,16 +82,15 @@ type Certificate struct {
 func (*Certificate) Config() *tls.Config
 func (*Certificate) Leaf() *x509.Certificate
 
-type Claim struct {
-	Known bool
-	Keyed bool
-}
+func CheckRoles(principal contract.Principal, roles []string) error
+
+type Claim = AdmissionHints
 
 func ClearTokens(ctx context.Context)
 
 func ClientOf(ctx context.Context) netip.Addr
 
-func Confirm(ctx context.Context, may func(context.Context) error, no func(error)) (stop func())
+func Confirm(ctx context.Context, check func(context.Context) error, onDenied func(error)) (stop func())
 
 type Cookie struct {
 	Name           string
@@ -76,22 +99,13 @@ type Cookie struct {
 	TrustedOrigins []string
 }
 
-type Count struct {
-	Route    string
-	Requests uint64
-	Errors   uint64
-	Took     time.Duration
-}
+type Count = routestats.Count
 
 func Cut(w http.ResponseWriter, code string, why string)
 
 func DefaultLimits() Limits
 
-type Doorman interface {
-	Busy() bool
-	Come(says Claim, leaving <-chan struct{}) (at int64, ok bool)
-	Leave(at int64)
-}
+type Doorman = Admission
 
 var ErrNoToken error
 
@@ -100,6 +114,8 @@ var ErrStreamOver error
 type ErrorFormat struct {
 	_ [0]func() // no ==
 }
+
+type ErrorPage func(w io.Writer, r *http.Request, p *Problem) error
 
 func ErrorsAs[T any](body func(r *http.Request, p *Problem) T) ErrorFormat
 
@@ -124,6 +140,10 @@ type Filter struct {
 	Limit   int
 }
 
+func FromBody[Req, Resp any](method func(context.Context, Req) (Resp, error)) func(context.Context, *JSON[Req]) (*JSON[Resp], error)
+
+func FromParams[Req, Resp any](method func(context.Context, Req) (Resp, error)) func(context.Context, *Req) (*JSON[Resp], error)
+
 type Guard interface {
 	Admit(h http.Header, r *http.Request, route *RouteInfo, who contract.Principal) error
 	Enter(ctx context.Context, r *http.Request, route *RouteInfo, who contract.Principal) (done func(httpStatus int), err error)
@@ -136,6 +156,14 @@ const HTTP2Never = "never"
 const HTTP2OverTLS = "tls"
 
 func Identify(ctx context.Context, a Authenticator, header []string) (contract.Principal, error)
+
+func IsPreflight(r *http.Request) bool
+
+func IsTLS(r *http.Request) bool
+
+type JSON[T any] struct {
+	Body T
+}
 
 func LateBody(r *http.Request) bool
 
@@ -159,15 +187,19 @@ type Limits struct {
 	IdleGrace          time.Duration
 	HTTP2              string
 	MaxStreams         int
+	PingInterval       time.Duration
+	PingTimeout        time.Duration
 }
 
 func (Limits) Describe() []Limit
 
 func LoadCertificate(certFile string, keyFile string, log *slog.Logger) (*Certificate, error)
 
+func MoveStreamToken(r *http.Request) bool
+
 func New(p Params) (*API, error)
 
-func NewRecorder(slow time.Duration) *Recorder
+func NewRecorder(slowThreshold time.Duration) *Recorder
 
 func NewServer(h http.Handler, l Limits, log *slog.Logger) *Server
 
@@ -175,15 +207,15 @@ func Note(w http.ResponseWriter, subject string)
 
 func NoteGRPC(w http.ResponseWriter, code uint32) (httpStatus int)
 
+func OnDrain(ctx context.Context, f func()) (stop func() bool)
+
 func OnLeaving(ctx context.Context, f func()) (stop func() bool)
 
 func OnceOf(ctx context.Context) contract.Once
 
 func OpenStream(w http.ResponseWriter, r *http.Request, mediaType string) *Stream
 
-type Outside interface {
-	Find(r *http.Request) *Passage
-}
+type Outside = ProxyRouter
 
 type Params struct {
 	Title      string
@@ -194,6 +226,8 @@ type Params struct {
 	Schemes    []string
 	Cookie     Cookie
 	Errors     ErrorFormat
+	ErrorPage  ErrorPage
+	NoDocs     bool
 	Lenient    bool
 	Middleware []func(http.Handler) http.Handler
 	Limits     Limits
@@ -202,28 +236,15 @@ type Params struct {
 	Recorder   *Recorder
 	Tracer     trace.TracerProvider
 	Guard      Guard
-	Doorman    Doorman
+	Doorman    Admission
 	Client     func(*http.Request) netip.Addr
+	BaseURL    func(*http.Request) string
 	Front      http.Handler
 	Surfaces   []Surface
 	Prefixes   []string
 }
 
-type Passage struct {
-	Name     string
-	Timeout  time.Duration
-	MaxBody  int64
-	Streams  bool
-	Upgrades bool
-	GRPC     bool
-	Vital    bool
-	Token    bool
-	Module   bool
-	Owner    string
-	CORS     *CORS
-	Handler  http.Handler
-	_        [0]func() // no ==
-}
+type Passage = ProxyRoute
 
 func Preflight(r *http.Request) bool
 
@@ -247,18 +268,42 @@ func (*Problem) Unwrap() error
 
 func ProblemOf(ctx context.Context, err error) *Problem
 
+type ProxyRoute struct {
+	Name     string
+	Timeout  time.Duration
+	MaxBody  int64
+	Streams  bool
+	Upgrades bool
+	GRPC     bool
+	Vital    bool
+	Token    bool
+	Module   bool
+	Owner    string
+	CORS     *CORS
+	Handler  http.Handler
+	_        [0]func() // no ==
+}
+
+type ProxyRouter interface {
+	Find(r *http.Request) *ProxyRoute
+}
+
 const Public Access = 1
+
+func RecheckAccess(ctx context.Context, check func(context.Context) error, onDenied func(error)) (stop func())
 
 type Recorder struct {
 	_ [0]func() // no ==
 }
 
-func (*Recorder) Await(traceID string) (came <-chan Request, stop func())
+func (*Recorder) Await(traceID string) (result <-chan Request, stop func())
 func (*Recorder) List(f Filter) []Request
 
 func RefreshTokenOf(ctx context.Context) string
 
 const Refused = "refused"
+
+func Reply[T any](reply T, err error) (*JSON[T], error)
 
 type Request struct {
 	Time      time.Time
@@ -317,22 +362,9 @@ type RouteInfo struct {
 	Roles  string
 }
 
-type RouteSamples struct {
-	Method   string
-	Route    string
-	Module   string
-	Requests uint64
-	Good     []Sample
-	Failed   []Sample
-	Largest  Sample
-}
+type RouteSamples = routestats.RouteSamples
 
-type Sample struct {
-	Time   time.Time
-	Status int
-	Took   time.Duration
-	Tree   contract.Tree
-}
+type Sample = routestats.Sample
 
 func SchemeOf(ctx context.Context) string
 
@@ -342,12 +374,25 @@ type Server struct {
 }
 
 func (*Server) Connections() int
+func (*Server) EnableTLS(c *tls.Config)
 func (*Server) Full() bool
 func (*Server) InFlight() int
 func (*Server) Lame()
 func (*Server) Secure(c *tls.Config)
+func (*Server) ServeHTTP(w http.ResponseWriter, r *http.Request)
 func (*Server) Shutdown(ctx context.Context) error
-func (*Server) Start(ln net.Listener, died func(error))
+func (*Server) Start(ln net.Listener, onFailure func(error))
+func (*Server) StartDrain()
+
+func SetAbortReason(w http.ResponseWriter, code string, why string)
+
+func SetFailureReason(w http.ResponseWriter, why string)
+
+func SetGRPCStatus(w http.ResponseWriter, code uint32) (httpStatus int)
+
+func SetRoutePattern(w http.ResponseWriter, pattern string)
+
+func SetSubject(w http.ResponseWriter, subject string)
 
 func SetTokens(ctx context.Context, t Tokens)
 
@@ -358,7 +403,7 @@ const Slow = "slow"
 type Stream struct {
 }
 
-func (*Stream) Wait(news <-chan struct{}, d time.Duration) error
+func (*Stream) Wait(wakeup <-chan struct{}, timeout time.Duration) error
 func (*Stream) Write(p []byte) (int, error)
 
 type Surface struct {
@@ -378,16 +423,9 @@ type Tokens struct {
 	RefreshTTL time.Duration
 }
 
-type Traffic struct {
-	Method    string
-	Route     string
-	Requests  uint64
-	PerSecond float64
-	Errors    uint64
-	InFlight  int
-	P50       float64
-	P99       float64
-}
+type Traffic = routestats.Traffic
+
+func WriteBodyTimeout(w http.ResponseWriter, r *http.Request)
 
 func WriteLateBody(w http.ResponseWriter, r *http.Request)
 

@@ -11,7 +11,7 @@ import "go.opentelemetry.io/otel/trace"
 import "holon/transport/trust"
 
 type Conn struct {
-	*link
+	*framedConn
 	_ [0]func() // no ==
 }
 
@@ -20,10 +20,12 @@ func (*Conn) Close() error
 func (*Conn) Done() <-chan struct{}
 func (*Conn) Err() error
 func (*Conn) Going() bool
+func (*Conn) GoingAway() bool
 func (*Conn) InFlight() int
 func (*Conn) Peer() Hello
 func (*Conn) Proved() *trust.Peer
 func (*Conn) Suspect(stop <-chan struct{}) bool
+func (*Conn) VerifiedPeer() *trust.Peer
 
 func DefaultLimits() Limits
 
@@ -116,7 +118,7 @@ type Request struct {
 	Method     string
 	Caller     string
 	Principal  contract.Principal
-	Word       contract.Word
+	Word       contract.Signature
 	Trace      trace.SpanContext
 	Idempotent bool
 	Body       []byte
@@ -136,8 +138,8 @@ func (*Server) Connections() []Peer
 func (*Server) Drain(ctx context.Context) error
 func (*Server) InFlight() int
 func (*Server) Renew()
-func (*Server) Review(fine func(net.Conn) bool)
-func (*Server) Start(ln net.Listener, died func(error))
+func (*Server) Review(isTrusted func(net.Conn) bool)
+func (*Server) Start(ln net.Listener, onFailure func(error))
 
 type ServerParams struct {
 	Handler Handler
@@ -164,5 +166,5 @@ const WhyIdentity = "identity"
 
 const WhyRefused = "refused"
 
-type link struct {
+type framedConn struct {
 }

@@ -1,4 +1,4 @@
-package core
+package auth
 
 import "time"
 
@@ -18,10 +18,3 @@ type Issuer struct {
 
 func (*Issuer) Defaults()
 func (*Issuer) Validate() error
-
-type IssuerState struct {
-	Name    string
-	Keys    int
-	Skipped int
-	Asked   time.Time
-}

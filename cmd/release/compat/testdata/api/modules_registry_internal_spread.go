@@ -1,6 +1,0 @@
-package spread
-
-type State struct {
-	Node   string
-	Behind bool
-}
