@@ -37,7 +37,8 @@
 //
 //	go run holon/cmd/generate [-check] [folder | folder/...]...
 //
-// The default is the current folder. With -check it writes nothing, and fails if a file is out of date.
+// The default is the current folder. With -check it writes nothing, and fails if a file does not match the contract. It accepts
+// the files that an earlier release has generated, as long as the contract is unchanged.
 //
 // The generator reads the files that Go would build, and heeds the build tags that it was built with. Put the tags into GOFLAGS, because
 // "go generate -tags" does not pass them on.
