@@ -3,7 +3,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 MAKEFLAGS += --no-print-directory
 
-# A build is named after its tag, or else after the release that it follows and its commit: 0.3-1a2b3c4d.
+# A build is named after its tag, or else after the release that it follows and its commit: 0.4-1a2b3c4d.
 FOLLOWS := $(shell sed -n 's/^const Release = "\(.*\)"/\1/p' cmd/internal/program/program.go)
 COMMIT  := $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 VERSION ?= $(if $(findstring .,$(COMMIT)),,$(FOLLOWS)-)$(COMMIT)
@@ -218,7 +218,7 @@ generated: ## fail when generated code is not what its source gives
 picture: ## take the README's picture anew: the console during holon demo, in Chromium
 	cd cmd/systemtest/interop/browser && HOLON_README_PICTURE=$(CURDIR)/docs/console.png go test -count=1 -run 'TestDemo$$' .
 
-compat: build ## check the Go API and the OpenAPI document against the latest release, and run a program written for 0.1
+compat: build ## check the Go API and the OpenAPI document against the latest release, and test a program of each release
 	cd cmd/release/compat && $(WITH_BINARY) $(GO_TEST) $(TEST_FLAGS) -count=1 ./...
 
 keep: ## when you make a release: record both APIs, so that make compat guards them
