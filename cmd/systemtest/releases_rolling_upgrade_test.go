@@ -50,7 +50,11 @@ func TestRollingUpgradeFromOlderReleases(t *testing.T) {
 	t.Run("0.1", func(t *testing.T) { // it had no timers and no PostgreSQL
 		checkRollingUpgrade(t, buildRelease(t, "0.1"), binary, []string{"gateway,registry", "user", "order"}, "")
 	})
-	t.Run("0.2", func(t *testing.T) { checkUpgradeOnBothEngines(t, buildRelease(t, "0.2")) })
+	for release := range releaseCommits {
+		if release != "0.1" && release != latestRelease {
+			t.Run(release, func(t *testing.T) { checkUpgradeOnBothEngines(t, buildRelease(t, release)) })
+		}
+	}
 }
 
 func checkUpgradeOnBothEngines(t *testing.T, old string) {

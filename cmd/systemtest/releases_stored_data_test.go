@@ -15,12 +15,16 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"holon/cmd/internal/backup/topology"
+	"holon/cmd/internal/datadir/moves"
 	"holon/modules/modulestest/testenv"
+	"holon/modules/storage"
 	"holon/modules/storage/postgres/postgrestest"
 	"holon/transport/trust"
 )
@@ -83,6 +87,12 @@ func TestKeptReleases(t *testing.T) {
 				(&apiClient{t: t, url: source.URL, token: k.Key}).expect(200, "GET", "/orders/"+k.Orders[len(k.Orders)-1]["id"].(string), "") // the key owner's order
 			})
 		}
+		if !slices.Contains([]string{"0.1", "0.2", "0.3"}, release) {
+			t.Run(release+"/restore after the move", func(t *testing.T) {
+				t.Parallel()
+				checkKeptTopology(t, release)
+			})
+		}
 		for _, backup := range backups {
 			t.Run(release+"/"+backup, func(t *testing.T) {
 				t.Parallel()
@@ -110,6 +120,26 @@ func TestKeptReleases(t *testing.T) {
 			require.NoError(t, errors.Join(err, db.Close()))
 			k.requireDataAndSessions(t, "pgx", database, `"user".sessions`, t.TempDir(), "--database", database)
 		})
+	}
+}
+
+// checkKeptTopology restores the backup that a release took after order had moved away. The data dir must record the same as the one
+// that the release itself restored from that backup.
+func checkKeptTopology(t *testing.T, release string) {
+	dir, k := unpackRelease(t, release)
+	runBinary(t, k.binary(t), "restore", "--config", "none", "--from", filepath.Join(dir, "source-backup"), "--data-dir", filepath.Join(dir, "restored"))
+	for _, name := range []string{"source-restored", "restored"} {
+		records, err := moves.Read(filepath.Join(dir, name))
+		require.NoError(t, err)
+		require.Len(t, records, 1, name)
+		require.Equal(t, []string{"order", "target"}, []string{records[0].Module, records[0].To}, name)
+		origins, err := topology.ReadOrigins(filepath.Join(dir, name), []string{"user"})
+		require.NoError(t, err)
+		storeID, err := storage.RecordedStoreID(filepath.Join(dir, name), "user")
+		require.NoError(t, err)
+		require.Equal(t, storeID, origins["user"].StoreID, name)
+		require.NotEmpty(t, origins["user"].Peers, name)
+		require.False(t, origins["user"].ShouldReplaceDataOnNode("target"), name)
 	}
 }
 
@@ -222,10 +252,11 @@ func releaseFolder(release string) string { return filepath.Join("testdata", "re
 var commentedSetting = regexp.MustCompile(`(?m)^( *)#([a-z_]+:)`)
 
 // TestKeepRelease writes the fixtures of a release for TestKeptReleases, with that release's binary. It runs only on demand;
-// docs/releases.md has the command.
+// CONTRIBUTING.md has the command.
 //
 // The fixtures are the data dir of a node that was killed while events and timers waited, a backup, a continuous backup, two nodes
-// after a move, a certificate, a PostgreSQL dump, a configuration with every setting, and the responses.
+// after a move, the source's backup and its restore, a certificate, a PostgreSQL dump, a configuration with every setting, and the
+// responses.
 func TestKeepRelease(t *testing.T) {
 	if *keepReleaseFlag == "" {
 		t.Skip("on demand: -keep-release RELEASE")
@@ -246,6 +277,8 @@ func TestKeepRelease(t *testing.T) {
 	release("restore", "--from", saved, "--data-dir", filepath.Join(root, "source"), "--config", "none")
 	source, target := startMoveNodes(t, old, root)
 	source.RunCommand("move", "order", "--to", target.Name)
+	release("backup", "--to", filepath.Join(root, "source-backup"), "--data-dir", source.Dir, "--config", "none")
+	release("restore", "--from", filepath.Join(root, "source-backup"), "--data-dir", filepath.Join(root, "source-restored"), "--config", "none")
 	for _, n := range []*process{source, target} {
 		n.Kill()
 		// By the time that a test starts these nodes, their ports may belong to others.

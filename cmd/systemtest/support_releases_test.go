@@ -20,10 +20,10 @@ import (
 )
 
 // latestRelease is the only release that make check builds. make prove builds the others too.
-const latestRelease = "0.3"
+const latestRelease = "0.4"
 
 // releaseCommits has the commit of each release.
-var releaseCommits = map[string]string{"0.1": "47fb551", "0.2": "86a1bbc", "0.3": "59d527e"}
+var releaseCommits = map[string]string{"0.1": "47fb551", "0.2": "86a1bbc", "0.3": "59d527e", "0.4": "fee654d"}
 
 // builtReleases has a func() (string, error) for each release, which builds it once.
 var builtReleases sync.Map
