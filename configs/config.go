@@ -39,8 +39,8 @@ type Config struct {
 	// InsecureNetwork makes the node also accept peers without a certificate, over unencrypted connections.
 	InsecureNetwork bool `yaml:"insecure_network" help:"also accept nodes without a certificate, over unencrypted connections; use it only if you trust every machine in the network"`
 	// Strict is a testing mode that reveals code which would fail on several nodes or on PostgreSQL. Calls within the process are
-	// encoded as if they crossed the network. The function of each write transaction runs twice, as after a retry.
-	Strict bool `yaml:"strict" help:"find code that would fail on several nodes or on PostgreSQL; it encodes calls within this process too, and runs each write function twice"`
+	// encoded as if they crossed the network. The functions of storage.Transact run twice, as after a retry.
+	Strict bool `yaml:"strict" help:"find code that would fail on several nodes or on PostgreSQL; it encodes calls within this process too, and runs transaction functions twice"`
 	// KeepRequests is how many recent requests of any status the node keeps in memory, with their calls, SQL statements, log lines and
 	// events. With 0, a gateway keeps only failed, slow and refused requests.
 	KeepRequests int `yaml:"keep_requests" help:"how many recent requests of any status to keep for the console and holon requests, with their calls, SQL, log lines and events; set it on every node; up to 10000; holon dev keeps 500; 0 means off"`

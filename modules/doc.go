@@ -5,7 +5,8 @@
 // A module is a value of type [Module]. [New] makes one from a contract, and [FromHTTP] from an existing http.Handler. New and
 // [Module.With] take the module's constructors, and these options:
 //   - [Serve] serves the methods of the module's contract, and [Routes] adds HTTP routes.
-//   - [Database] gives the module a database and an outbox for events. [Adopt] does that for tables that exist.
+//   - [Database] gives the module a database and an outbox for events. [Adopt] does that for tables that exist. [Isolation] sets
+//     the default isolation level.
 //   - [On] and [Job] handle events.
 //   - [Run] and [Schedules] do work in the background.
 //

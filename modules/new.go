@@ -2,6 +2,7 @@ package modules
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 	"io/fs"
 	"reflect"
@@ -81,10 +82,10 @@ func Routes(addRoutes any) Option {
 // Database gives the module a database of its own. migrations holds its goose migrations, at its root or in a folder named migrations,
 // as //go:embed leaves them. It is nil for a module without tables.
 //
-// The module's constructors can then take a *sql.DB, an *events.Outbox and an *idempotency.Store. Database is short for [Storage],
-// storage.SQL and storage.MayRepeat, so a transaction's function may run more than once, and must change nothing outside the database.
+// The module's constructors can then take a *sql.DB, an *events.Outbox and an *idempotency.Store. Database is short for [Storage] and
+// storage.SQL. A transaction's function may run more than once, and must change nothing outside the database.
 func Database(migrations fs.FS) fx.Option {
-	return fx.Options(fx.Provide(storage.SQL, fx.Private), fx.Invoke(storage.MayRepeat), Storage(func() (fs.FS, error) {
+	return fx.Options(fx.Provide(storage.SQL, fx.Private), Storage(func() (fs.FS, error) {
 		if migrations != nil {
 			if info, err := fs.Stat(migrations, "migrations"); err == nil && info.IsDir() {
 				return fs.Sub(migrations, "migrations")
@@ -100,13 +101,17 @@ func Database(migrations fs.FS) fx.Option {
 //
 // Since holon's own tables stay out of the adopted schema, existing SQL and migration tools work unchanged. The cost is that holon must
 // qualify the table names in its own statements, and that "holon db copy" cannot copy the module.
-//
-// Existing code may not expect to run twice, so Adopt leaves out storage.MayRepeat.
 func Adopt(schema string) fx.Option {
 	if schema == "" {
 		return fx.Error(fmt.Errorf("modules.Adopt needs the name of a schema, such as %q", "public"))
 	}
 	return fx.Options(fx.Provide(storage.SQL, fx.Private), provideStorage(nil, schema))
+}
+
+// Isolation sets the isolation level of the statements, transactions and event handlers of a module with [Database] or [Adopt], unless
+// they request another. Without it the level is sql.LevelSerializable, whereas PostgreSQL's own default is sql.LevelReadCommitted.
+func Isolation(level sql.IsolationLevel) fx.Option {
+	return fx.Invoke(func(db *storage.DB) error { return db.SetIsolation(level) })
 }
 
 // On subscribes the module to a topic. The function handle takes a context.Context and the event, and returns an error. Its other

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"net/http"
+	"slices"
 	"testing"
 	"testing/fstest"
 
@@ -214,5 +215,32 @@ func TestAdoptedTablesMayHaveHolonsNames(t *testing.T) {
 		_, replayed, err := idempotency.Do(t.Context(), replies, "app.do", contract.Once{Key: "k"}, func(context.Context) (int, error) { return 1, nil })
 		require.NoError(t, err)
 		require.Equal(t, want, replayed)
+	}
+}
+
+// A team's tests run transaction functions twice in every mode, at the module's isolation level.
+func TestTransactionsOfAModule(t *testing.T) {
+	t.Parallel()
+	for _, mode := range append(modulestest.Modes(), modulestest.Modes()[0].OnPostgres()) {
+		t.Run(mode.Name, func(t *testing.T) {
+			query := `SELECT 'read committed'`
+			if !slices.Contains(modulestest.Modes(), mode) {
+				testenv.SkipIfShort(t)
+				query = `SHOW transaction_isolation`
+			}
+			var db *sql.DB
+			var replies *idempotency.Store
+			modulestest.Start(t, mode, []modules.Module{modules.New(contract.Contract{Module: "app"},
+				modules.Isolation(sql.LevelReadCommitted), modules.Database(nil), fx.Populate(&db, &replies))})
+			var levels []string
+			note := func(ctx context.Context) error {
+				levels = append(levels, "")
+				return db.QueryRowContext(ctx, query).Scan(&levels[len(levels)-1])
+			}
+			require.NoError(t, storage.Transact(t.Context(), db, note))
+			_, _, err := idempotency.Do(t.Context(), replies, "app.do", contract.Once{Key: "k"}, func(ctx context.Context) (int, error) { return 0, note(ctx) })
+			require.NoError(t, err)
+			require.Equal(t, slices.Repeat([]string{"read committed"}, 4), levels)
+		})
 	}
 }

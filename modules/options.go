@@ -60,7 +60,7 @@ func provideStorage(migrations func() (fs.FS, error), adoptedSchema string) fx.O
 			}
 			p := storage.Params{
 				Module: string(name), Dir: n.DataDir, Migrations: files, Node: n.Name, Log: log, Metrics: r,
-				NewStore: slices.Contains(n.NewStores, string(name)), Release: n.Version, Twice: place.Strict, Adopt: adoptedSchema,
+				NewStore: slices.Contains(n.NewStores, string(name)), Release: n.Version, Twice: place.Strict, Testing: place.Testing, Adopt: adoptedSchema,
 			}
 			if n.Server != nil {
 				p.Server = n.Server(string(name))

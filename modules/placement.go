@@ -37,6 +37,8 @@ type Placement struct {
 	// Strict turns on checks that reveal mistakes early. Calls inside the process then behave like calls over the network. Functions
 	// that write to the database run twice, as can happen when PostgreSQL retries a transaction.
 	Strict bool
+	// Testing is set by package modulestest. The functions of storage.Transact then run twice, even without Strict.
+	Testing bool
 	// Delivery configures the delivery of events.
 	Delivery events.Settings
 	// Outlets configure which events are sent to external brokers. Inlets configure which messages from brokers become events. Each

@@ -41,7 +41,7 @@
 # --insecure-network, HOLON_INSECURE_NETWORK
 #insecure_network: false
 
-# find code that would fail on several nodes or on PostgreSQL; it encodes calls within this process too, and runs each write function twice
+# find code that would fail on several nodes or on PostgreSQL; it encodes calls within this process too, and runs transaction functions twice
 # --strict, HOLON_STRICT
 #strict: false
 

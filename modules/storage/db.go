@@ -1,7 +1,9 @@
 package storage
 
 import (
+	"cmp"
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -12,8 +14,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/semaphore"
 
+	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/internal/portable"
 	"holon/modules/storage/internal/sqldriver"
+	"holon/modules/storage/internal/writeflag"
 	"holon/transport/contract"
 	"holon/transport/tracedetail"
 	"holon/transport/wake"
@@ -46,8 +50,11 @@ type Params struct {
 	// changes nor migrates that schema, and fails on SQLite.
 	Adopt string
 	// Twice exposes write functions that have side effects, such as appending to an outer variable. It makes the SQLite engine run
-	// each write function, roll it back, and run it again, as PostgreSQL does after a conflict.
+	// each write function, roll it back, and run it again, as PostgreSQL does after a conflict. On PostgreSQL it does that for the
+	// functions of [Transact].
 	Twice bool
+	// Testing runs the functions of Transact twice on both engines. On PostgreSQL it also gives back the IDs of the first run.
+	Testing bool
 }
 
 // DB is one module's database. If the module has the option modules.Storage, its constructor can take a *DB as a parameter, and pass
@@ -60,6 +67,9 @@ type DB struct {
 	// adopted is Params.Adopt.
 	adopted string
 	log     *slog.Logger
+	// isolation is the level of the module's transactions that request none. transactsTwice is Params.Twice or Params.Testing.
+	isolation      sql.IsolationLevel
+	transactsTwice bool
 
 	engine     engine
 	migrations migrationSet
@@ -120,6 +130,7 @@ func New(p Params) (*DB, error) {
 func newDB(p Params) *DB {
 	d := &DB{
 		module: p.Module, adopted: p.Adopt, log: p.Log, metrics: newMetrics(), lifecycleLock: semaphore.NewWeighted(1),
+		isolation: sql.LevelSerializable, transactsTwice: p.Twice || p.Testing,
 		migrations: migrationSet{module: p.Module, release: p.Release, log: p.Log, moduleFiles: portable.ConvertToUTF8(p.Migrations), onPostgres: p.Server != nil},
 		store:      storeIDTracker{module: p.Module, release: p.Release, log: p.Log, dir: p.Dir, newStore: p.NewStore, server: p.Server},
 		diskFull:   diskFullReporter{module: p.Module, log: p.Log},
@@ -139,6 +150,13 @@ func newDB(p Params) *DB {
 // LimitCache sets the total size in bytes of the page caches of all SQLite connections. Go's runtime does not count that memory.
 // LimitCache must be called before Open.
 func (d *DB) LimitCache(bytes int64) { d.engine.limitCache(bytes) }
+
+// SetIsolation sets the isolation level of the module's statements, transactions and event handlers that request none. It must be called
+// before Open, and fails for a level that PostgreSQL lacks. The default is SERIALIZABLE.
+func (d *DB) SetIsolation(level sql.IsolationLevel) (err error) {
+	d.isolation, err = pgdriver.SupportedLevel(cmp.Or(level, sql.LevelSerializable))
+	return err
+}
 
 // SetOwnershipCheck keeps this node from using its SQLite file after another node has taken over the module. From then on, check must
 // return an error.
@@ -250,7 +268,7 @@ func (d *DB) submit(ctx context.Context, r *writeRequest) (reusable bool, err er
 	}
 	defer d.inFlight.End()
 	d.metrics.markModuleUsed(ctx)
-	r.db = d
+	r.db, r.runsTwice = d, d.transactsTwice && (r.Origin == sqldriver.FromTransact || writeflag.RunsTwiceInTests.IsSet(ctx))
 	if tracedetail.Wanted(ctx) {
 		span := tracedetail.Start(ctx, tracedetail.Transaction, d.module)
 		defer func() { tracedetail.End(span, err) }()

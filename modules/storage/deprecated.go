@@ -128,3 +128,8 @@ func RememberServer(dataDir, module, storeID, server string) error {
 func Remembered(dataDir, module string) (storeID string, err error) {
 	return RecordedStoreID(dataDir, module)
 }
+
+// MayRepeat does nothing.
+//
+// Deprecated: Use [ExecOne] to save round trips.
+func MayRepeat(*DB) {}

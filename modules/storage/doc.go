@@ -13,12 +13,13 @@
 //   - [DB] is the module's database. [DB.Shared] means "on PostgreSQL", where several nodes can share the module's data.
 //   - [SQL] returns the database as a *sql.DB, also for GORM and sqlx.
 //   - [Transact] runs a function in a transaction, and [InTx] publishes events in a transaction from BeginTx.
+//   - [TransactAt] takes an isolation level. [ExecOne] changes exactly one row, and saves round trips on PostgreSQL.
 //   - [AfterCommit] runs a function after the commit.
 //   - [UniqueKey] and [IsUnique] recognize a violated unique key.
 //   - [Bind], [DBTX] and [Queries] provide prepared queries instead of a *sql.DB. [Queries.Read] runs them read-only, [Queries.Write] in a
 //     new transaction, and [Queries.Within] in the context's transaction.
 //   - [As] and [Rows] put a module's own store interface over prepared queries.
-//   - [MayRepeat] and [Queries.MayRepeat] save round trips on PostgreSQL.
+//   - [Queries.MayRepeat] makes writes cheaper on SQLite.
 //   - [NewTally] and [Tally] collect changes, and write them once at the end of a transaction.
 //
 // # Rules for write functions
@@ -27,8 +28,8 @@
 // has returned nil is on disk, and visible to every read that starts afterwards.
 //
 // On SQLite a write function runs on a goroutine of this package, and blocks all other writes of its module. It must wait for nothing but
-// its own statements, must not keep the queries that it was given, and must close the rows that it opens. Do not declare constraints that
-// are checked only at the commit (DEFERRABLE INITIALLY DEFERRED), because they also fail the other writes of the transaction.
+// its own statements, must not keep the queries that it was given, and must close the rows that it opens. A deferred foreign key or a
+// ROLLBACK clause can fail a whole transaction. So in a module that uses either, each write has its own transaction and its own sync.
 //
 // # Migrations
 //
@@ -104,24 +105,26 @@
 //  1. sqliteEngine.submit rejects the write if the disk is full. Otherwise writeQueue.submit queues it, and the caller waits.
 //  2. sqliteWriter.loop takes all queued writes as one batch. It never waits for more writes to arrive.
 //  3. sqliteWriter.runBatch begins a transaction, and sqliteTransaction.runWrite runs each function and flushes its tallies inside a
-//     savepoint. If all writes of the batch may repeat, the writer skips the savepoints, and runs the writes again with savepoints if one fails.
+//     savepoint. If all writes of the batch may repeat, the writer skips the savepoints, and if one fails, runs the others again with savepoints.
 //  4. sqliteWriter.finishTransaction commits with one sync, calls the [AfterCommit] functions, and wakes each caller.
 //
 // On PostgreSQL the function runs on the caller's goroutine:
 //
 //  1. postgresWriter.write runs the next steps under the conflictRetrier, which repeats them after a conflict with another transaction.
-//  2. postgresWriter.runAndCommit checks the lease. runWriteFunction then takes a free writeSession, runs the function in a SERIALIZABLE
-//     transaction, and flushes its tallies.
-//  3. If the function may repeat, the driver holds its statements back and speculates on their results. groupCommitter sends the held
-//     statements of many writes in one transaction, and verifies the results. Any other function goes to postgresWriter.finishTransaction.
-//     So does a function that may repeat, if it fails, uses [Freeing], has already sent statements, or has no statements held back.
+//  2. postgresWriter.runAndCommit checks the lease, and begins a transaction on a free writeSession. runWriteFunction runs the function,
+//     and flushes its tallies.
+//  3. The driver sends each statement at once, except those of [ExecOne] and holon's own writes. If it has sent none, groupCommitter sends
+//     the statements of many writes in one transaction. Any other write goes to postgresWriter.finishTransaction. So does a write that
+//     fails, waits or is slow in its group; its function does not run again for that.
 //  4. In both cases postgresWriter.commit checks the lease again and commits. If the response is lost, resolveUnconfirmedCommit finds out
 //     whether the commit took effect.
 //
-// A batch of event handlers is one write, whose parts can fail separately (postgres_parts.go). The driver holds back the statements of each
-// handler that only writes, and guesses no results. It sends the statements after one savepoint, and sends them again without a part whose
-// data the server rejects. So such a failure makes no other handler run again, and the handlers do not need [Queries.MayRepeat]. A handler
-// that has read or has used a Tally cannot be left out, so its failure fails the batch.
+// A batch of event handlers is one write, whose parts can fail separately (parts.go). If a handler could notice the others or leave
+// something to them, the batch is rolled back before the next handler begins. For the next 30 s, each handler has its own transaction.
+//
+// On PostgreSQL, the driver holds back the statements of each handler that only writes. It sends the statements after one savepoint, and
+// sends them again without a part whose data the server rejects. So such a failure makes no other handler run again. A handler that has
+// read or has used a Tally cannot be left out, so its failure fails the batch.
 //
 // The rejected handler runs again, and then gets the error. After a conflict or a timeout, all handlers of the batch run again, and for the
 // next 1 to 30 s each statement is sent at once. A query or a call of RowsAffected in a handler waits for the server, and gets the true
@@ -142,18 +145,18 @@
 //
 // # Isolation and concurrency on PostgreSQL
 //
-// A module's transactions are SERIALIZABLE, because modules rely on a single order of all writes. At a weaker level, a customer could place
-// an order while another transaction deletes that customer. The cost is that a write function may run more than once. Only holon's
-// bookkeeping ([Freeing]) and [BindReadCommitted] use READ COMMITTED.
+// A module's transactions are SERIALIZABLE unless it requests another level, because code that was tested on SQLite relies on a single
+// order of all writes. At a weaker level, a customer could place an order while another transaction deletes that customer. The cost is
+// that a write function may run more than once. holon's bookkeeping ignores the module's level: [Freeing] and the reads of
+// [BindReadCommitted] use READ COMMITTED, and the rest is SERIALIZABLE.
 //
-// Even a read of one statement is a SERIALIZABLE READ ONLY transaction. Otherwise the read could see a state that no order of the writes
-// explains, and a SELECT could write. BEGIN and COMMIT travel in the statement's round trip, and cost about a tenth of the reads per
-// second.
+// Even a read of one statement is a READ ONLY transaction at the module's level. Otherwise the read could see a state that no order of the
+// writes explains, and a SELECT could write. BEGIN and COMMIT travel in the statement's round trip, and cost about a tenth of the reads
+// per second.
 //
-// Only modules that declare MayRepeat get guessed row counts, because other modules may act on a count. The cost for those other modules is
-// a round trip for each statement of a write function. groupCommitter describes how up to 128 writes with guessed counts share a commit.
-// The driver stops guessing for a statement whose guess is wrong in more than one of ten runs. The metric holon_storage_retries_total and
-// `holon describe` count the functions that ran again.
+// A plain statement of a write function costs a round trip, because its caller may act on its count or its error. groupCommitter describes
+// how up to 128 writes with ExecOne share a commit. The metric holon_storage_retries_total and `holon describe` count the functions that
+// ran again.
 //
 // By default a module runs 16 write functions at once. A batch of event handlers and the relay's bookkeeping do not queue behind other
 // writes. They also get connections first, until they hold half of the node's pool. So requests cannot starve the delivery of events.

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -90,6 +91,9 @@ func UniqueKey(err error) string {
 		if found := postgresKeyPattern.FindStringSubmatch(e.Detail); found != nil {
 			return strings.ToLower(e.TableName + "(" + strings.ReplaceAll(found[1], `"`, "") + ")")
 		}
+		if key, known := uniqueKeys.Load([2]string{e.SchemaName, e.ConstraintName}); known && e.Detail == "" {
+			return key.(string)
+		}
 		return strings.ToLower(e.ConstraintName)
 	}
 	e, _ := errors.AsType[*sqlite.Error](err)
@@ -105,6 +109,8 @@ func UniqueKey(err error) string {
 }
 
 var (
+	// uniqueKeys holds the results of UniqueKey by schema and index. Under row-level security, PostgreSQL's error names no columns.
+	uniqueKeys sync.Map
 	// postgresKeyPattern finds the columns in `Key (a, "order")=(1, 2) already exists.`, in any language of the server.
 	postgresKeyPattern = regexp.MustCompile(`^[^(]*\(((?:[\pL\d_$]+|"[^"]+")(?:, (?:[\pL\d_$]+|"[^"]+"))*)\)=\(`)
 	// sqliteKeyPattern finds the index, or the table and the columns, in `unique constraint failed: t.a, t.b (2067)`.

@@ -49,3 +49,8 @@ func SetSQLLimits(db *DB, turn, idle time.Duration) {
 	h := db.sql.get(db)
 	h.Timeouts.Wait, h.Timeouts.Idle = turn, idle
 }
+
+// SetGroupTimeout sets how long the statements of a group commit on PostgreSQL may take.
+func SetGroupTimeout(db *DB, limit time.Duration) {
+	db.engine.(*postgresEngine).writer.groups.timeout = limit
+}

@@ -7,12 +7,15 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/pressly/goose/v3/lock"
 
+	"holon/modules/storage/internal/pgdriver"
+	"holon/modules/storage/internal/shadowing"
 	"holon/modules/storage/internal/sqldriver"
 	"holon/modules/storage/postgres"
 	"holon/transport/status"
@@ -55,13 +58,14 @@ func (p Server) Schema(module string) (string, error) {
 }
 
 // postgresEngine keeps a module's data in a PostgreSQL schema, which other nodes may use at the same time. Transactions are
-// SERIALIZABLE, so they behave as if there were a single writer. When PostgreSQL aborts one because of a conflict, the engine runs it
-// again.
+// SERIALIZABLE by default, so they behave as if there were a single writer. When PostgreSQL aborts one because of a conflict, the engine
+// runs it again.
 type postgresEngine struct {
 	// These fields point into the DB that owns this engine: to its logger, and to the parts that both engines use.
-	log      *slog.Logger
-	progress *openProgress
-	diskFull *diskFullReporter
+	log       *slog.Logger
+	progress  *openProgress
+	diskFull  *diskFullReporter
+	isolation *sql.IsolationLevel
 
 	// id is a random token that identifies this engine as the holder of its schema lease and of the migration lock. node is the node's
 	// name.
@@ -82,11 +86,12 @@ func newPostgresEngine(d *DB, p Params) *postgresEngine {
 	if p.Server.Copy {
 		schema.owner += unfinishedCopySuffix
 	}
-	e := &postgresEngine{log: p.Log, progress: &d.progress, diskFull: &d.diskFull, id: rand.Text(), node: p.Node, schema: schema}
+	e := &postgresEngine{log: p.Log, progress: &d.progress, diskFull: &d.diskFull, isolation: &d.isolation, id: rand.Text(), node: p.Node, schema: schema}
 	e.setup = postgresSchemaSetup{schema: schema, pools: &e.pools, store: &d.store, log: p.Log, program: p.Server.Program, joining: p.Server.Joining}
 	e.lease = schemaLease{schema: schema, pools: &e.pools, id: e.id, node: p.Node}
 	e.retrier.metric = d.metrics.retries
 	e.writer = postgresWriter{module: p.Module, pools: &e.pools, lease: &e.lease, retrier: &e.retrier, metrics: d.metrics}
+	e.writer.trial = trialRunner{schema: schema, pools: &e.pools, rewindsSequences: p.Testing}
 	e.writer.createWriteSessions(p.Server.Writers)
 	return e
 }
@@ -130,6 +135,12 @@ func (e *postgresEngine) start(ctx context.Context, bindings []boundQueries) err
 		if err := e.setup.warnAboutMissingGrants(ctx, e.pools.internal); err != nil {
 			return err
 		}
+		if err := e.setup.checkHidesNoTables(ctx, e.pools.internal); errors.Is(err, shadowing.ErrHidesTables) { // a store with data must open
+			e.log.Warn("the module's schema hides tables from other connections", "hint", err)
+		}
+		if err := e.schema.loadUniqueKeys(ctx, e.pools.internal); err != nil {
+			return err
+		}
 		return e.setup.warnIfFsyncOff(ctx, e.pools.internal)
 	})
 	if err == nil && e.setup.pendingAdmission == nil { // the next start would treat a saved ID as proof that DB.Admit has accepted the schema
@@ -169,7 +180,7 @@ func (e *postgresEngine) retryUntilReachable(ctx context.Context, work func() er
 	waiting := "waiting for the database server at " + e.schema.database.Where()
 	e.progress.setStep(waiting, 0) // a server that is overloaded or silent returns no error for some seconds
 	for logged := false; ; {
-		e.pools.open(e.schema, e.node, len(e.writer.slots))
+		e.pools.open(e.schema, e.node, len(e.writer.slots), *e.isolation)
 		err := work()
 		kind := postgres.KindOf(err)
 		busy := kind == postgres.Busy && sqlState(err) != "57014" // 57014 is query_canceled: a cancelled migration must not run again
@@ -204,17 +215,28 @@ func (e *postgresEngine) read(ctx context.Context, work func(context.Context) er
 	read := func() error {
 		recordingCtx, recorder := postgres.RecordErrors(ctx)
 		err := work(recordingCtx)
-		// Prefer the driver's original error, because the function work may have returned a different error in its place.
-		if driverErr := recorder.Err(); err != nil && postgres.KindOf(driverErr) != postgres.Other && !errors.Is(err, driverErr) {
-			return driverErr
-		}
-		return err
+		return attributeError(err, recorder.Err())
 	}
 	err := e.retrier.run(ctx, read)
 	if postgres.KindOf(err) == postgres.Unavailable && postgres.WasConnected(err) {
 		err = e.retrier.run(ctx, read)
 	}
 	return err
+}
+
+// attributeError decides whose error a read or write has. workErr is the function's result, and driverErr is the error of one of its
+// statements, if any. The function's own error is returned as a *pgdriver.CallerError. It gives way only to a conflict or an outage,
+// which the function may have mistaken for something else.
+func attributeError(workErr, driverErr error) error {
+	// A function can rightly handle a lock that is taken, a timeout and a missing privilege.
+	canHandle := postgres.KindOf(driverErr) == postgres.Other || slices.Contains([]string{"55P03", "57014", "42501"}, sqlState(driverErr))
+	switch {
+	case workErr == nil || errors.Is(workErr, driverErr):
+		return workErr
+	case canHandle:
+		return &pgdriver.CallerError{Err: workErr}
+	}
+	return driverErr
 }
 
 func (e *postgresEngine) checkWritable(ctx context.Context) error {
@@ -238,6 +260,9 @@ const postgresRetryAfter = 2
 func (e *postgresEngine) translateError(err error) error {
 	if err == nil {
 		return nil
+	}
+	if own, ok := err.(*pgdriver.CallerError); ok { //nolint:errorlint // a caller's wrapping must stay
+		return own.Err
 	}
 	if _, isStatus := errors.AsType[*status.Error](err); isStatus {
 		return err

@@ -21,13 +21,23 @@ const (
 	// maxGroupAttempts is how many times a transaction that combines many writes is tried. After that, each write runs in its own
 	// transaction.
 	maxGroupAttempts = 4
+	// groupTimeout limits the time for the statements of a group, because one slow statement delays all writes behind it. After that
+	// time, no groups form for groupPause.
+	groupTimeout, groupPause = 250 * time.Millisecond, 2 * time.Second
+)
+
+var (
+	// errSendAlone means that a write's statements must be sent again, in a transaction of their own.
+	errSendAlone = errors.New("the write has left its group")
+	// errGroupNotCommitted means that the write function must run again, because its commit statements must not be sent twice.
+	errGroupNotCommitted = errors.New("the server has refused the commit of a group")
 )
 
 // groupCommitter commits many writes in one PostgreSQL transaction, with only two round trips.
 //
-// The write functions have already returned, but their statements have not been sent. The driver has buffered each statement, and has
-// reported a guessed result: one changed row. groupCommitter sends the statements write by write, and verifies every guess before the
-// commit. So the outcome is the same as if the functions had run one after another.
+// The write functions have already returned, but the driver has delayed their statements. groupCommitter sends the statements write by
+// write, and commits only if none has failed and none could notice the shared transaction. So the outcome is the same as if the
+// functions had run one after another.
 type groupCommitter struct {
 	module string
 	pools  *postgresPools
@@ -35,14 +45,17 @@ type groupCommitter struct {
 	// postgresWriter.commit.
 	commitSession func(ctx context.Context, session *pgdriver.Session, last []pgdriver.CommitStatement, writes int) error
 	running       sync.WaitGroup
+	// timeout is groupTimeout, except in tests.
+	timeout time.Duration
 
 	mu      sync.Mutex
 	waiting []*pendingWrite
-	// senders is the number of goroutines that are committing groups of writes. mu guards senders, waiting and maxGroupSize.
+	// senders is the number of goroutines that are committing groups of writes. mu guards waiting and all fields below it.
 	senders int
 	// maxGroupSize is the current limit of writes in one transaction. A conflict or a lock timeout halves the limit. Any other outcome
 	// adds 1, up to maxBatchSize.
 	maxGroupSize int
+	pausedUntil  time.Time
 }
 
 // pendingWrite is a write that waits to be committed in one transaction with other writes. Its function has returned, and its SQL
@@ -55,15 +68,18 @@ type pendingWrite struct {
 }
 
 // commit queues the buffered statements of one write, and waits until they are committed together with other writes.
-// pgdriver.ErrSpeculation means that this has failed, and the write function must run again in its own transaction. If ctx ends while
-// the write is still queued, the write is withdrawn.
-func (g *groupCommitter) commit(ctx context.Context, buffered *pgdriver.DelayedStatements, commitStatements []pgdriver.CommitStatement) error {
+// All callers must pass the same options. If ctx ends while the write is still queued, the write is withdrawn.
+func (g *groupCommitter) commit(ctx context.Context, o pgdriver.TxOptions, buffered *pgdriver.DelayedStatements, commitStatements []pgdriver.CommitStatement) error {
 	w := &pendingWrite{statements: buffered, commitStatements: commitStatements, queuedAt: time.Now(), done: make(chan error, 1)}
 	g.mu.Lock()
+	if w.queuedAt.Before(g.pausedUntil) {
+		g.mu.Unlock()
+		return errSendAlone
+	}
 	g.waiting = append(g.waiting, w)
 	if g.senders < g.maxConcurrentCommits() {
 		g.senders++
-		g.running.Go(g.commitWaitingWrites)
+		g.running.Go(func() { g.commitWaitingWrites(o) })
 	}
 	g.mu.Unlock()
 	select {
@@ -94,15 +110,15 @@ func (g *groupCommitter) maxConcurrentCommits() int {
 }
 
 // commitWaitingWrites is a goroutine that commits the waiting writes, one group per transaction, until none are left.
-func (g *groupCommitter) commitWaitingWrites() {
+func (g *groupCommitter) commitWaitingWrites(o pgdriver.TxOptions) {
 	ctx := context.Background() // the server limits the duration of each statement
 	for g.shouldCommitNextGroup() {
 		var group []*pendingWrite
 		err := withSession(ctx, g.pools.grouping, func(session *pgdriver.Session) (err error) {
-			session.Begin(false, true)
+			session.Begin(o)
 			err = session.AcquireConn(ctx) // more writes can arrive while this waits for a connection
 			if group = g.dequeueWriteGroup(); err == nil && len(group) > 0 {
-				group, err = g.commitGroup(ctx, session, group)
+				group, err = g.commitGroup(ctx, session, o, group)
 			}
 			return err
 		})
@@ -141,17 +157,17 @@ func (g *groupCommitter) dequeueWriteGroup() []*pendingWrite {
 // commitGroup sends the buffered statements of several writes, and commits them in one transaction. It returns the writes whose
 // callers are still waiting, and the result to give them.
 //
-// Each write function was told that its statements had changed one row each. If that proves wrong for a write, the write is removed
-// from the group. The statements of the other writes are then sent again, but their functions do not run again.
-func (g *groupCommitter) commitGroup(ctx context.Context, session *pgdriver.Session, group []*pendingWrite) ([]*pendingWrite, error) {
+// A write whose statement fails leaves the group, because the failure may depend on writes that are not committed. The statements of
+// the other writes are then sent again, but their functions do not run again.
+func (g *groupCommitter) commitGroup(ctx context.Context, session *pgdriver.Session, o pgdriver.TxOptions, group []*pendingWrite) ([]*pendingWrite, error) {
 	for try := 0; try < maxGroupAttempts && len(group) > 0; try++ {
-		session.Begin(false, true)
+		session.Begin(o)
 		var commitStatements []pgdriver.CommitStatement
 		for _, w := range group {
 			session.AttachDelayedStatements(w.statements)
 			commitStatements = append(commitStatements, w.commitStatements...)
 		}
-		err := session.Flush(ctx)
+		err := g.flush(ctx, session)
 		flushed := err == nil
 		if flushed {
 			err = g.commitSession(ctx, session, commitStatements, len(group))
@@ -163,20 +179,41 @@ func (g *groupCommitter) commitGroup(ctx context.Context, session *pgdriver.Sess
 		}
 		if rollbackErr := session.Rollback(ctx); kind == postgres.Unavailable {
 			return group, err
-		} else if rollbackErr != nil || flushed { // commit statements must not be sent twice
+		} else if flushed {
+			return group, errGroupNotCommitted
+		} else if rollbackErr != nil || errors.Is(err, errSendAlone) {
 			break
 		}
 		if kind != postgres.Conflict {
 			group = slices.DeleteFunc(group, func(w *pendingWrite) bool {
-				wrong := session.HasWrongRowCountGuess(w.statements)
-				if wrong {
-					w.done <- pgdriver.ErrSpeculation
+				failed := session.HasFailed(w.statements)
+				if failed {
+					w.done <- errSendAlone
 				}
-				return wrong
+				return failed
 			})
 		}
 	}
-	return group, pgdriver.ErrSpeculation
+	return group, errSendAlone
+}
+
+// flush sends the statements of a group. It returns errSendAlone if they are slow, or must not share a transaction.
+func (g *groupCommitter) flush(ctx context.Context, session *pgdriver.Session) error {
+	ctx, cancel := context.WithTimeout(ctx, g.timeout)
+	defer cancel()
+	shareable, err := session.FlushShared(ctx)
+	if err == nil && !shareable {
+		return errSendAlone
+	} else if err == nil || ctx.Err() == nil {
+		return err
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, w := range g.waiting {
+		w.done <- errSendAlone
+	}
+	g.waiting, g.pausedUntil = nil, time.Now().Add(groupPause)
+	return errSendAlone
 }
 
 // adjustGroupSize sets how many writes later transactions may combine. It halves the limit after a conflict or a lock timeout, and

@@ -2,6 +2,7 @@ package storage_test
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -19,7 +20,7 @@ import (
 	"holon/transport/status"
 )
 
-// openRepeatingStore opens a store whose write functions may repeat, so that their statements are held back.
+// openRepeatingStore opens a store whose write functions may repeat.
 func openRepeatingStore(t *testing.T, address string) store {
 	t.Helper()
 	s := newStore(t, postgresParams(t, address))
@@ -43,37 +44,43 @@ const (
 	deleteNote = `DELETE FROM notes WHERE id = $1`
 )
 
-// TestWritesShareRoundTrips checks that writes share round trips and commits. Only the write whose speculation is wrong runs again.
+// execOne runs a statement that fails its transaction with errRefused unless it changes one row.
+func (s store) execOne(ctx context.Context, text string, args ...any) error {
+	return storage.ExecOne(ctx, storage.SQL(s.DB), errRefused, text, args...)
+}
+
+// TestWritesShareRoundTrips checks that writes with ExecOne share round trips and commits. Each has its own outcome, and runs once.
 func TestWritesShareRoundTrips(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	link := postgrestest.StartLink(t, postgrestest.Database(t), 0)
-	s := openRepeatingStore(t, link.Address)
-	const writes = 64
+	h := openSQLFixture(t, postgresParams(t, link.Address))
+	storage.SetGroupTimeout(h.DB, time.Minute)
+	const writes = 128
 	var runs atomic.Int64
-	var inserted [writes]int64
-	insert := func(i int) error {
-		return s.Write(t.Context(), func(ctx context.Context, q *notes) (err error) {
-			inserted[i], err = q.changed(ctx, insertNew, fmt.Sprint(i))
-			runs.Add(1)
-			return err
+	insert := func(id any) error {
+		return storage.Transact(t.Context(), h.sql, func(ctx context.Context) error {
+			defer runs.Add(1)
+			return h.execOne(ctx, insertNew, id)
 		})
 	}
-	require.NoError(t, insert(0))
+	require.NoError(t, insert("0"))
 	runs.Store(0)
 	before, end := link.RoundTrips(), link.Silence()
+	var errs [writes]error
 	var all sync.WaitGroup
 	for i := range writes {
-		all.Go(func() { require.NoError(t, insert(i)) })
+		all.Go(func() { errs[i] = insert(sql.NullString{String: fmt.Sprint(i), Valid: i != 1}) })
 	}
 	require.Eventually(t, func() bool { return runs.Load() == writes }, 10*time.Second, time.Millisecond, "no function waits for the server")
 	end()
 	all.Wait()
 	require.Less(t, link.RoundTrips()-before, writes/2)
-	require.EqualValues(t, writes+1, runs.Load())
-	require.Zero(t, inserted[0])
-	require.NotContains(t, inserted[1:], int64(0))
-	require.Len(t, s.all(t, t.Context()), writes)
+	require.EqualValues(t, writes, runs.Load())
+	require.Equal(t, errRefused, errs[0])
+	require.ErrorContains(t, errs[1], "not-null")
+	require.NoError(t, errors.Join(errs[2:]...))
+	require.Len(t, h.take(t), writes-1)
 }
 
 // TestOutcomesAreTrue lets two nodes add and remove the same few notes in every way. The results that the callers get must add up to the
@@ -83,27 +90,34 @@ func TestOutcomesAreTrue(t *testing.T) {
 	t.Parallel()
 	direct := postgrestest.Database(t)
 	nodes := []store{openRepeatingStore(t, direct), openRepeatingStore(t, postgrestest.Pooler(t, direct, "transaction"))}
-	errTaken := errors.New("taken")
 	// Each way returns by how many notes it has changed the table.
-	ways := []func(ctx context.Context, q *notes, id string) (int64, error){
-		func(ctx context.Context, q *notes, id string) (int64, error) { return q.changed(ctx, insertNew, id) },
-		func(ctx context.Context, q *notes, id string) (int64, error) {
+	ways := []func(ctx context.Context, s store, q *notes, id string) (int64, error){
+		func(ctx context.Context, s store, _ *notes, id string) (int64, error) {
+			return 1, s.execOne(ctx, insertNew, id)
+		},
+		func(ctx context.Context, s store, _ *notes, id string) (int64, error) {
+			return -1, s.execOne(ctx, deleteNote, id)
+		},
+		func(ctx context.Context, _ store, q *notes, id string) (int64, error) {
+			return q.changed(ctx, insertNew, id)
+		},
+		func(ctx context.Context, _ store, q *notes, id string) (int64, error) {
 			n, err := q.changed(ctx, deleteNote, id)
 			return -n, err
 		},
-		func(ctx context.Context, q *notes, id string) (int64, error) {
+		func(ctx context.Context, _ store, q *notes, id string) (int64, error) {
 			if err := q.Insert(ctx, id, "0"); !storage.IsUnique(err) {
 				return 1, err
 			}
-			return 0, errTaken
+			return 0, errRefused
 		},
-		func(ctx context.Context, q *notes, id string) (int64, error) { // it refuses what it has done
+		func(ctx context.Context, _ store, q *notes, id string) (int64, error) { // it refuses what it has done
 			if n, err := q.changed(ctx, deleteNote, id); n == 0 {
 				return 0, err
 			}
-			return 0, errTaken
+			return 0, errRefused
 		},
-		func(ctx context.Context, q *notes, id string) (int64, error) { // it reads what it has written
+		func(ctx context.Context, _ store, q *notes, id string) (int64, error) { // it reads what it has written
 			n, err := q.changed(ctx, insertNew, id)
 			if err == nil {
 				_, err = q.Body(ctx, id)
@@ -118,19 +132,19 @@ func TestOutcomesAreTrue(t *testing.T) {
 		all.Go(func() {
 			random := rand.New(rand.NewPCG(caller, 1))
 			for range 40 {
-				// Most notes are new, or the statements would soon not be guessed any more.
+				// Most notes are new, so that groups form.
 				way, id := ways[0], fmt.Sprint("new", random.Uint64())
 				if random.IntN(3) == 0 {
 					way, id = ways[random.IntN(len(ways))], fmt.Sprint(random.IntN(12))
 				}
 				var by int64
 				err := nodes[caller%2].Write(t.Context(), func(ctx context.Context, q *notes) (err error) {
-					if by, err = way(ctx, q, id); err != nil {
+					if by, err = way(ctx, nodes[caller%2], q, id); err != nil {
 						return err
 					}
 					return storage.AfterCommit(ctx, func() { mu.Lock(); defer mu.Unlock(); want[id] += by })
 				})
-				if !errors.Is(err, errTaken) {
+				if !errors.Is(err, errRefused) {
 					require.NoError(t, err)
 				}
 			}
@@ -145,45 +159,6 @@ func TestOutcomesAreTrue(t *testing.T) {
 	require.Empty(t, got)
 }
 
-// TestWhatIsNotSpeculated checks that results are real for a function without MayRepeat, for a statement whose speculation often fails, and
-// after a savepoint. A loop that runs until no row changes must end.
-func TestWhatIsNotSpeculated(t *testing.T) {
-	testenv.SkipIfShort(t)
-	t.Parallel()
-	address := postgrestest.Database(t)
-	plain, s := openStore(t, postgresParams(t, address)), openRepeatingStore(t, address)
-	seen := func(s store) (all []int64) {
-		require.NoError(t, s.Write(t.Context(), func(ctx context.Context, q *notes) error {
-			n, err := q.changed(ctx, deleteNote, "none")
-			all = append(all, n)
-			return err
-		}))
-		return all
-	}
-	require.Equal(t, []int64{0}, seen(plain))
-	require.Equal(t, []int64{1, 0}, seen(s))
-	require.Eventually(t, func() bool { return len(seen(s)) == 1 }, 10*time.Second, time.Millisecond)
-
-	require.NoError(t, s.insert(t.Context(), "a", "1"))
-	runs := 0
-	require.NoError(t, s.Write(t.Context(), func(ctx context.Context, q *notes) error {
-		runs++
-		_, err := q.db.ExecContext(ctx, "SAVEPOINT try")
-		require.True(t, storage.IsUnique(q.Insert(ctx, "a", "2")))
-		_, undo := q.db.ExecContext(ctx, "ROLLBACK TO try")
-		return errors.Join(err, undo, q.Insert(ctx, "b", "2"))
-	}))
-	require.Equal(t, 1, runs)
-
-	require.NoError(t, s.Write(t.Context(), func(ctx context.Context, q *notes) (err error) {
-		for n := int64(1); n > 0 && err == nil; {
-			n, err = q.changed(ctx, "DELETE FROM notes WHERE id = (SELECT min(id) FROM notes)")
-		}
-		return err
-	}))
-	require.Empty(t, s.all(t, t.Context()))
-}
-
 // TestArgumentsAreCopied checks that a statement which is held back keeps a copy of its arguments.
 func TestArgumentsAreCopied(t *testing.T) {
 	testenv.SkipIfShort(t)
@@ -191,7 +166,7 @@ func TestArgumentsAreCopied(t *testing.T) {
 	s := openRepeatingStore(t, postgrestest.Database(t))
 	require.NoError(t, s.Write(t.Context(), func(ctx context.Context, q *notes) (err error) {
 		for id := []byte("a"); id[0] < 'c' && err == nil; id[0]++ {
-			_, err = q.changed(ctx, `INSERT INTO notes VALUES (convert_from($1, 'UTF8'), '')`, id)
+			err = s.execOne(ctx, `INSERT INTO notes VALUES (convert_from($1, 'UTF8'), '')`, id)
 		}
 		return err
 	}))
@@ -210,37 +185,19 @@ func TestWriteThatWaitsForALock(t *testing.T) {
 	require.NoError(t, err)
 	_, err = tx.ExecContext(t.Context(), "INSERT INTO notes VALUES ('0', ''), ('1', ''), ('2', '')")
 	require.NoError(t, err)
+	require.NoError(t, s.execOne(t.Context(), insertNew, "first")) // the first use of a statement is never delayed
 	var locked sync.WaitGroup
 	var ended atomic.Int32
 	for i := range 3 {
-		locked.Go(func() { require.NoError(t, s.insert(t.Context(), fmt.Sprint(i), "late")); ended.Add(1) })
+		locked.Go(func() { require.NoError(t, s.execOne(t.Context(), insertNew, fmt.Sprint(i))); ended.Add(1) })
 	}
 	for i := range 50 {
-		require.NoError(t, s.insert(t.Context(), fmt.Sprint("free", i), ""))
+		require.NoError(t, s.execOne(t.Context(), insertNew, fmt.Sprint("free", i)))
 	}
 	require.Zero(t, ended.Load())
 	require.NoError(t, tx.Rollback())
 	locked.Wait()
-	require.Len(t, s.all(t, t.Context()), 53)
-}
-
-// TestQueriesThatMayNotRepeat checks that such queries see real results, even when they join a speculative write.
-func TestQueriesThatMayNotRepeat(t *testing.T) {
-	testenv.SkipIfShort(t)
-	t.Parallel()
-	s := newStore(t, postgresParams(t, postgrestest.Database(t)))
-	outer := storage.Bind(s.DB, prepareNotes).MayRepeat()
-	require.NoError(t, s.Open(t.Context()))
-	defer func() { require.NoError(t, s.Close(t.Context())) }()
-	var seen []int64
-	require.NoError(t, outer.Write(t.Context(), func(ctx context.Context, _ *notes) error {
-		q, err := s.Within(ctx)
-		require.NoError(t, err)
-		n, err := q.changed(ctx, deleteNote, "none")
-		seen = append(seen, n)
-		return err
-	}))
-	require.Equal(t, []int64{0}, seen)
+	require.Len(t, s.all(t, t.Context()), 54)
 }
 
 // TestCommitStatements checks that commit statements run directly after their own write. If one cannot read its row, the write is not made
@@ -257,7 +214,7 @@ func TestCommitStatements(t *testing.T) {
 		want[id] = id
 		all.Go(func() {
 			err := s.Write(t.Context(), func(ctx context.Context, q *notes) error {
-				_, err := q.changed(ctx, "UPDATE notes SET body = $1 WHERE id = 'last'", id)
+				err := s.execOne(ctx, "UPDATE notes SET body = $1 WHERE id = 'last'", id)
 				return errors.Join(err, storage.WithCommit(ctx, postgres.CommitStatement{
 					SQL: "INSERT INTO notes SELECT $1, body FROM notes WHERE id = 'last' RETURNING id", Args: []any{id},
 					Row: func(func(...any) error) error {
@@ -279,4 +236,31 @@ func TestCommitStatements(t *testing.T) {
 	got := s.all(t, t.Context())
 	delete(got, "last")
 	require.Equal(t, want, got)
+}
+
+// TestSlowWritesStallNobody keeps slow statements running until other writes have finished, and then cancels them.
+func TestSlowWritesStallNobody(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	address := postgrestest.Database(t)
+	s := openRepeatingStore(t, address)
+	const slow = `INSERT INTO notes SELECT $1, count(*) FROM (SELECT generate_series(1, $2::bigint)) AS n`
+	require.NoError(t, errors.Join(s.execOne(t.Context(), slow, "quick", 1), s.execOne(t.Context(), insertNew, "first")))
+	ctx, cancel := context.WithCancel(t.Context())
+	var all sync.WaitGroup
+	for i := range 3 {
+		all.Go(func() { require.ErrorIs(t, s.execOne(ctx, slow, fmt.Sprint("slow", i), int64(1e12)), context.Canceled) })
+	}
+	isRunning := func() bool {
+		return asAdmin(t, address, `SELECT count(*) FROM pg_stat_activity
+			WHERE datname = current_database() AND state = 'active' AND query LIKE 'INSERT INTO notes SELECT%'`) != "0"
+	}
+	require.Eventually(t, isRunning, 10*time.Second, time.Millisecond)
+	for i := range 10 {
+		require.NoError(t, s.execOne(t.Context(), insertNew, fmt.Sprint(i)))
+	}
+	cancel()
+	all.Wait()
+	require.Eventually(t, func() bool { return !isRunning() }, 10*time.Second, time.Millisecond)
+	require.Len(t, s.all(t, t.Context()), 12)
 }

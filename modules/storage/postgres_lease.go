@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/internal/presence"
 	"holon/modules/storage/postgres"
 )
@@ -147,7 +148,8 @@ func (l *schemaLease) upsertLeaseRow(ctx context.Context) ([]releaseRequirement,
 	rows, err := l.pools.internal.QueryContext(ctx, `WITH renewed AS (
 			INSERT INTO `+l.schema.table(presence.Table)+` (id, node, release, until) VALUES ($1, $2, $3, clock_timestamp() + make_interval(secs => $4))
 			ON CONFLICT (id) DO UPDATE SET until = excluded.until)
-		SELECT coalesce(part, ''), coalesce(version, 0), coalesce(release, '') FROM `+localCommit+` LEFT JOIN `+l.schema.table("holon_needs")+` ON true`,
+		SELECT coalesce(part, ''), coalesce(version, 0), coalesce(release, '') FROM `+localCommit+` LEFT JOIN `+l.schema.table("holon_needs")+` ON true`+
+		pgdriver.OwnStatementSuffix,
 		l.id, l.node, l.schema.migrations.release, presence.LeaseDuration.Seconds())
 	if err != nil {
 		return nil, err

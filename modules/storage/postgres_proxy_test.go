@@ -56,7 +56,7 @@ func TestProxyThatDropsSettings(t *testing.T) {
 		t.Helper()
 		require.ErrorContains(t, newStore(t, nodeAt(t, rewritingProxy(t, address, from, to))).Open(t.Context()), want)
 	}
-	const path, other, public = "set_config('search_path'", "set_config('holon.other'", `the schema "public" instead of "order"`
+	const path, other, public = `"search_path":`, `"holon.other":`, `the schema "public" instead of "order"`
 	const isolation = "ISOLATION LEVEL SERIALIZABLE"
 	refused(isolation, strings.Repeat(" ", len(isolation)), `"read committed" instead of "serializable"`)
 	refused(path, other, public)

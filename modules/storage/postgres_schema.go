@@ -129,6 +129,16 @@ func (s *postgresSchema) collationChanges(ctx context.Context, pool *sql.DB, nam
 	return changes, unknown, err
 }
 
+// loadUniqueKeys adds the unique indexes of the module's tables to uniqueKeys, except those on expressions.
+func (s *postgresSchema) loadUniqueKeys(ctx context.Context, db querier) error {
+	const query = `SELECT nspname::text, i.relname::text, lower(format('%s(%s)', (SELECT relname FROM pg_class WHERE oid = indrelid),
+			(SELECT string_agg(attname, ', ' ORDER BY k) FROM generate_series(0, indnkeyatts - 1) AS k, pg_attribute WHERE (attrelid, attnum) = (indrelid, indkey[k]))))
+		FROM pg_index JOIN pg_class i ON i.oid = indexrelid JOIN pg_namespace n ON n.oid = relnamespace
+		WHERE nspname IN ($1, $2) AND indisunique AND indexprs IS NULL`
+	var schema, index, key string
+	return forEachRow(ctx, db, query, []any{s.name, s.adopted}, []any{&schema, &index, &key}, func() { uniqueKeys.Store([2]string{schema, index}, key) })
+}
+
 // GrantError reports that the node's database role lacks a privilege in a module's schema.
 type GrantError struct {
 	Module, Where string

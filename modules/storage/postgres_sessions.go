@@ -29,8 +29,7 @@ const (
 // postgresPools holds a module's database/sql pools, one for each kind of work. Their connections are virtual sessions. For each
 // transaction, a session borrows a real connection from a pool that the whole node shares.
 type postgresPools struct {
-	// The pools writing and reading use the isolation level SERIALIZABLE. The pool readCommitted is for reads that need only READ
-	// COMMITTED.
+	// The pools writing and reading are for the module's statements. The pool readCommitted is for reads that need only READ COMMITTED.
 	writing, reading, readCommitted *sql.DB
 	// internal is the pool for this package's own tables. Each statement on it commits by itself.
 	internal *sql.DB
@@ -39,13 +38,13 @@ type postgresPools struct {
 }
 
 // open creates the pools, which connect when they are first used.
-func (p *postgresPools) open(schema *postgresSchema, node string, writers int) {
+func (p *postgresPools) open(schema *postgresSchema, node string, writers int, isolation sql.IsolationLevel) {
 	open := func(options postgres.SessionOptions, size int) *sql.DB {
 		options.Schema, options.Name, options.Shared, options.UTC = schema.name, presence.ApplicationName(schema.name, presence.LeasedPrefix+node), true, schema.migrations.isPortable()
 		return schema.database.Open(options, size)
 	}
-	p.writing = open(postgres.SessionOptions{AdoptedSchema: schema.adopted}, 2*writers) // half of the sessions are for resolveUnconfirmedCommit
-	p.reading = open(postgres.SessionOptions{AdoptedSchema: schema.adopted, Reads: true}, maxPostgresReaders)
+	p.writing = open(postgres.SessionOptions{AdoptedSchema: schema.adopted}, writers+maxPostgresReaders) // the extra sessions are for resolveUnconfirmedCommit and sql.Conn
+	p.reading = open(postgres.SessionOptions{AdoptedSchema: schema.adopted, Reads: true, Isolation: isolation}, maxPostgresReaders)
 	p.readCommitted = open(postgres.SessionOptions{AdoptedSchema: schema.adopted, Reads: true, Loose: true}, maxPostgresReaders)
 	p.internal = open(postgres.SessionOptions{Loose: true}, writers)
 	p.grouping = open(postgres.SessionOptions{AdoptedSchema: schema.adopted, LockTimeout: groupLockTimeout}, maxConcurrentGroups)

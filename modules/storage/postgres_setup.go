@@ -15,6 +15,7 @@ import (
 	"github.com/pressly/goose/v3/lock"
 
 	"holon/modules/storage/internal/presence"
+	"holon/modules/storage/internal/shadowing"
 	"holon/modules/storage/internal/sqlitefile"
 	"holon/modules/storage/postgres"
 	"holon/transport/wake"
@@ -98,6 +99,9 @@ func (s *postgresSchemaSetup) validate(ctx context.Context, db querier, record *
 	if err == nil {
 		err = s.checkAdoptedSchema(ctx, db)
 	}
+	if err == nil && info.storeID == "" {
+		err = s.checkHidesNoTables(ctx, db)
+	}
 	if err == nil {
 		err = s.checkSessionSettings(ctx, info.exists)
 	}
@@ -152,6 +156,10 @@ func (s *postgresSchemaSetup) checkAdoptedSchema(ctx context.Context, db querier
 		return fmt.Errorf("it adopts the schema %s, which belongs to module %s: call a method of that module instead", name, info.owner)
 	}
 	return nil
+}
+
+func (s *postgresSchemaSetup) checkHidesNoTables(ctx context.Context, db querier) error {
+	return shadowing.Check(ctx, db.QueryRowContext, s.schema.name, "", s.schema.adopted == "public")
 }
 
 // checkSessionSettings returns an error if the module's sessions do not get their isolation level and search path. A pooler or proxy may drop

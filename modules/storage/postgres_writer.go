@@ -3,11 +3,13 @@ package storage
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"errors"
 	"slices"
 	"time"
 
 	"holon/modules/storage/internal/pgdriver"
+	"holon/modules/storage/internal/sqldriver"
 	"holon/modules/storage/internal/writeflag"
 	"holon/modules/storage/postgres"
 	"holon/transport/wake"
@@ -15,9 +17,7 @@ import (
 
 // postgresWriter runs write functions on PostgreSQL, each on its caller's goroutine. Normally each function has its own transaction.
 //
-// Functions that are safe to repeat ([Queries.MayRepeat]) can share a transaction. The driver buffers their statements, and reports
-// the guess that each statement has changed one row. If a function returns without having needed the server, groupCommitter commits
-// its statements together with other writes. After a wrong guess the function runs again in its own transaction.
+// If the driver has delayed all statements of a function ([ExecOne]), groupCommitter may commit them together with other writes.
 type postgresWriter struct {
 	module  string
 	pools   *postgresPools
@@ -31,6 +31,7 @@ type postgresWriter struct {
 	// handOver passes a session directly to a waiting write that has priority, ahead of the writes that wait on free.
 	handOver chan *writeSession
 	groups   groupCommitter
+	trial    trialRunner
 }
 
 // writeSession is a PostgreSQL session on which one write function runs at a time. Each session has its own prepared queries, and index
@@ -39,6 +40,9 @@ type writeSession struct {
 	index int
 	conn  *pinnedConn
 }
+
+// noBoundQueries is the index of a writeSession that exists for one statement.
+const noBoundQueries = -1
 
 // withDriverSession runs work with exclusive access to the driver's session behind this connection. It fails if the session is closed.
 func (slot *writeSession) withDriverSession(work func(*pgdriver.Session)) error {
@@ -58,7 +62,7 @@ func (w *postgresWriter) createWriteSessions(maxWriters int) {
 	for i := range w.slots {
 		w.slots[i] = &writeSession{index: i}
 	}
-	w.groups = groupCommitter{module: w.module, pools: w.pools, commitSession: w.commit, maxGroupSize: maxBatchSize}
+	w.groups = groupCommitter{module: w.module, pools: w.pools, commitSession: w.commit, maxGroupSize: maxBatchSize, timeout: groupTimeout}
 }
 
 // connect opens the database sessions for write functions, and returns them in the order of w.slots.
@@ -92,12 +96,19 @@ func (w *postgresWriter) disconnect() (err error) {
 // write runs a request, retries it after conflicts, and updates the metrics.
 func (w *postgresWriter) write(ctx context.Context, r *writeRequest) error {
 	m := w.metrics
-	r.speculative, r.queuedAt, r.begunAt = r.mayRepeat, time.Now(), time.Time{}
+	r.mayDelay, r.queuedAt, r.begunAt = !r.runsOnlyOnce(), time.Now(), time.Time{}
+	write := func() error {
+		if r.runsOnlyOnce() {
+			return w.attemptWrite(ctx, r)
+		}
+		return w.retrier.run(ctx, func() error { return w.attemptWrite(ctx, r) })
+	}
 	var err error
-	if r.neverRetry {
-		err = w.attemptWrite(ctx, r)
-	} else {
-		err = w.retrier.run(ctx, func() error { return w.attemptWrite(ctx, r) })
+	if r.runsTwice {
+		err = w.trial.run(ctx, r, write)
+	}
+	if err == nil {
+		err = write()
 	}
 	if r.begunAt.IsZero() && ctx.Err() != nil {
 		m.abandoned.Inc()
@@ -118,12 +129,10 @@ func (w *postgresWriter) write(ctx context.Context, r *writeRequest) error {
 }
 
 // attemptWrite runs a write, and repeats it in two cases:
-//   - The driver had buffered a statement and reported a guessed result, which proved wrong. The write runs again without buffering.
-//     If the write has parts (RunParts), that is left to the caller.
-//   - The connection was lost and nothing was committed. The write runs once more, unless r.neverRetry is set.
+//   - The server refused a commit that the write shared with others. The write runs again by itself.
+//   - The connection was lost and nothing was committed. The write runs once more, unless it may run only once.
 func (w *postgresWriter) attemptWrite(ctx context.Context, r *writeRequest) error {
 	for reconnected := false; ; {
-		speculated := r.speculative
 		err := w.runAndCommit(ctx, r)
 		if unconfirmed, unknown := errors.AsType[*unconfirmedCommitError](err); unknown {
 			switch committed, known := w.resolveUnconfirmedCommit(ctx, unconfirmed.lockKey, r.commitStatements); {
@@ -135,11 +144,11 @@ func (w *postgresWriter) attemptWrite(ctx context.Context, r *writeRequest) erro
 			err = unconfirmed.cause
 		}
 		switch kind := postgres.KindOf(err); {
-		case kind == postgres.Other && speculated && !r.errorsAreLate && errors.Is(err, pgdriver.ErrSpeculation):
-			r.speculative = false
+		case errors.Is(err, errGroupNotCommitted):
+			r.mayDelay = false
 			w.retrier.countRetry()
-		case kind == postgres.Unavailable && postgres.WasConnected(err) && !reconnected && !r.neverRetry:
-			reconnected, r.speculative = true, false // the combined statements may have taken too long for one response
+		case kind == postgres.Unavailable && postgres.WasConnected(err) && !reconnected && !r.runsOnlyOnce():
+			reconnected, r.mayDelay = true, false // the combined statements may have taken too long for one response
 		default:
 			return err
 		}
@@ -151,46 +160,72 @@ func (w *postgresWriter) runAndCommit(ctx context.Context, r *writeRequest) erro
 	if err := w.lease.checkWritable(ctx); err != nil {
 		return err
 	}
-	held, err := w.runWriteFunction(ctx, r)
+	o := txOptionsFor(ctx, r)
+	var held *pgdriver.DelayedStatements
+	err := w.withTransaction(ctx, r, o, func(slot *writeSession) (err error) {
+		held, err = w.runWriteFunction(ctx, r, slot)
+		return err
+	})
 	if held == nil {
 		return err
 	}
-	return w.groups.commit(ctx, held, r.commitStatements)
+	if err := w.groups.commit(ctx, o, held, r.commitStatements); !errors.Is(err, errSendAlone) {
+		return err
+	}
+	return w.withTransaction(ctx, r, o, func(slot *writeSession) error {
+		return pgdriver.WithSession(slot.conn.Conn, func(session *pgdriver.Session) error {
+			session.AttachDelayedStatements(held)
+			return w.finishTransaction(ctx, session, r, nil)
+		})
+	})
 }
 
-// runWriteFunction waits for a free session, and runs the write function on it. Normally it then commits or rolls back. But if the
-// driver has buffered all statements without sending any, runWriteFunction returns them instead. The caller commits them together with
-// other writes.
-func (w *postgresWriter) runWriteFunction(ctx context.Context, r *writeRequest) (held *pgdriver.DelayedStatements, err error) {
-	readCommitted := ctx.Value(freesDiskSpaceKey{}) != nil // holon's bookkeeping, such as the results of deliveries
-	slot, err := w.acquireSession(ctx, readCommitted || writeflag.Priority.IsSet(ctx))
+// txOptionsFor returns the options of a write's transaction. The planner avoids table scans only under SERIALIZABLE, where a scan
+// conflicts with every write to the table, and for holon's bookkeeping.
+func txOptionsFor(ctx context.Context, r *writeRequest) pgdriver.TxOptions {
+	o := pgdriver.TxOptions{Level: r.isolation(ctx), LocksEarly: !isFreeing(ctx), MayDelay: r.mayDelay}
+	o.AllowSeqScan = o.Level != sql.LevelSerializable && !isFreeing(ctx) || r.Origin == sqldriver.FromQuery
+	if pgdriver.PinOf(ctx) != nil { // the session has the module's level, unless its caller has set another
+		o.Level, o.AllowSeqScan = r.Level, true
+	}
+	return o
+}
+
+// withTransaction waits for a free session, begins a transaction on it, and calls work.
+func (w *postgresWriter) withTransaction(ctx context.Context, r *writeRequest, o pgdriver.TxOptions, work func(*writeSession) error) error {
+	slot, err := w.acquireSession(ctx, r)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer w.releaseSession(slot) // also runs if the function calls runtime.Goexit
-	sessionErr := slot.withDriverSession(func(session *pgdriver.Session) {
-		if session.Begin(readCommitted, r.speculative); !r.speculative {
-			err = session.AcquireConn(ctx)
+	if err := slot.withDriverSession(func(session *pgdriver.Session) { session.Begin(o) }); err != nil {
+		return err
+	}
+	return work(slot)
+}
+
+// runWriteFunction runs the write function on a session. Normally it then commits or rolls back. But if the driver has delayed all
+// statements and other writes are running, runWriteFunction returns the statements instead, for a commit together with those writes.
+func (w *postgresWriter) runWriteFunction(ctx context.Context, r *writeRequest, slot *writeSession) (held *pgdriver.DelayedStatements, err error) {
+	if !r.mayDelay || !r.mayRepeat && r.Origin != sqldriver.FromTransact { // such a function needs a connection anyway
+		if err := pgdriver.WithSession(slot.conn.Conn, func(session *pgdriver.Session) error { return session.AcquireConn(ctx) }); err != nil {
+			return nil, err
 		}
-	})
-	if err := cmp.Or(sessionErr, err); err != nil {
-		return nil, err
 	}
 	if r.begunAt.IsZero() {
 		r.begunAt = time.Now()
 	}
 	clear(r.afterCommit)
 	clear(r.commitStatements)
-	ctx = context.WithoutCancel(ctx) // cancelling a statement would cost the connection; the server limits its duration
-	r.afterCommit, r.commitStatements, r.ctx = r.afterCommit[:0], r.commitStatements[:0], withTransaction(ctx, r)
-	r.slot, r.session, r.errorsAreLate = slot.index, slot, false
+	r.afterCommit, r.commitStatements, r.ctx = r.afterCommit[:0], r.commitStatements[:0], withTransaction(context.WithoutCancel(ctx), r)
+	r.slot, r.session = slot.index, slot
 	err = r.runAndFlushTallies()
-	sessionErr = slot.withDriverSession(func(session *pgdriver.Session) {
-		if err == nil && !readCommitted {
+	sessionErr := slot.withDriverSession(func(session *pgdriver.Session) {
+		if err == nil && !isFreeing(ctx) && r.isolation(ctx) == r.db.isolation && r.db.throttle.writes.Load() > 1 {
 			held = session.DetachDelayedStatements()
 		}
 		if held == nil {
-			err = w.finishTransaction(ctx, session, r.commitStatements, err)
+			err = w.finishTransaction(ctx, session, r, err)
 		}
 	})
 	return held, cmp.Or(sessionErr, err)
@@ -198,9 +233,13 @@ func (w *postgresWriter) runWriteFunction(ctx context.Context, r *writeRequest) 
 
 // acquireSession waits for a free session. A write with priority does not queue behind the others. Those still get sessions, because a
 // module runs at most eight batches of event handlers at once, and has 16 sessions by default.
-func (w *postgresWriter) acquireSession(ctx context.Context, priority bool) (slot *writeSession, err error) {
+func (w *postgresWriter) acquireSession(ctx context.Context, r *writeRequest) (slot *writeSession, err error) {
+	if pgdriver.PinOf(ctx) != nil && !r.runsOnlyOnce() { // a statement of a Conn must not wait for the writes that wait for its locks
+		conn, err := w.pools.writing.Conn(ctx)
+		return &writeSession{index: noBoundQueries, conn: &pinnedConn{Conn: conn}}, err
+	}
 	var handOver chan *writeSession
-	if priority {
+	if isFreeing(ctx) || writeflag.Priority.IsSet(ctx) {
 		handOver = w.handOver
 	}
 	select {
@@ -214,6 +253,10 @@ func (w *postgresWriter) acquireSession(ctx context.Context, priority bool) (slo
 
 func (w *postgresWriter) releaseSession(slot *writeSession) {
 	_ = slot.withDriverSession((*pgdriver.Session).End) // a closed session has no transaction to end
+	if slot.index == noBoundQueries {
+		_ = slot.conn.Close() // only returns the session to its pool
+		return
+	}
 	select {
 	case w.handOver <- slot:
 	default:
@@ -222,21 +265,28 @@ func (w *postgresWriter) releaseSession(slot *writeSession) {
 }
 
 // finishTransaction commits or rolls back the transaction of a single write function, which has returned writeErr.
-func (w *postgresWriter) finishTransaction(ctx context.Context, session *pgdriver.Session, commitStatements []pgdriver.CommitStatement, writeErr error) error {
-	err := writeErr
-	if flushErr := session.Flush(ctx); writeErr == nil || errors.Is(flushErr, pgdriver.ErrSpeculation) {
-		err = flushErr
+func (w *postgresWriter) finishTransaction(ctx context.Context, session *pgdriver.Session, r *writeRequest, writeErr error) error {
+	callerCtx, ctx := ctx, context.WithoutCancel(ctx)
+	if r.Origin == 0 { // Queries.Write runs to its end
+		callerCtx = ctx
 	}
-	if err == nil {
-		err = w.commit(ctx, session, commitStatements, 1)
+	err := attributeError(writeErr, session.Err())
+	if callerCtx.Err() == nil {
+		if flushErr := session.Flush(callerCtx); err == nil || session.HasFailed(nil) { // a delayed statement has failed before the function did
+			err = flushErr
+		}
+	}
+	if err = cmp.Or(err, callerCtx.Err()); err == nil {
+		err = w.commit(ctx, session, r.commitStatements, 1)
 	}
 	if _, unknown := errors.AsType[*unconfirmedCommitError](err); err == nil || unknown {
 		return err
 	}
-	if driverErr := session.Err(); postgres.KindOf(driverErr) != postgres.Other { // the function may have replaced the driver's error with its own
-		err = driverErr
+	if writeErr == nil && errors.Is(err, pgdriver.ErrRolledBack) { // the function has ignored the error of a statement
+		err = attributeError(err, session.Err())
 	}
-	if postgres.KindOf(err) != postgres.Other || errors.Is(err, pgdriver.ErrSpeculation) {
+	cancelled := errors.Is(err, callerCtx.Err()) || errors.Is(session.Err(), context.Canceled) || errors.Is(session.Err(), context.DeadlineExceeded)
+	if cancelled || postgres.KindOf(err) != postgres.Other {
 		_ = session.Rollback(ctx) // if this fails, the connection is lost, and the transaction with it
 		return err
 	}
@@ -296,11 +346,11 @@ func (w *postgresWriter) resolveUnconfirmedCommit(ctx context.Context, lockKey i
 	if proof < 0 {
 		return false, false
 	}
-	ctx, cancel := context.WithTimeout(ctx, time.Until(retryDeadline(ctx))*9/10) // leave time to tell the caller that the outcome is unknown
+	ctx, cancel := context.WithTimeout(pgdriver.WithPin(ctx, nil), time.Until(retryDeadline(ctx))*9/10) // leave time to tell the caller that the outcome is unknown
 	defer cancel()
 	for {
 		err := withSession(ctx, w.pools.writing, func(session *pgdriver.Session) error {
-			session.Begin(true, false)
+			session.Begin(pgdriver.TxOptions{Level: sql.LevelReadCommitted})
 			if err := session.WaitForTransactionEnd(ctx, lockKey); err != nil {
 				return err
 			}

@@ -60,13 +60,9 @@ func BindReadCommitted[Q any](db *DB, prepare func(context.Context, DBTX) (Q, er
 	return q
 }
 
-// MayRepeat declares that the write functions of these queries can safely run more than once, which makes writes cheaper. Such a
-// function must have no effect outside the database, or must reset that effect each time. On PostgreSQL any write function may be
+// MayRepeat declares that the write functions of these queries can safely run more than once, which makes writes cheaper on SQLite. Such
+// a function must have no effect outside the database, or must reset that effect each time. On PostgreSQL any write function may be
 // repeated anyway. MayRepeat must be called before Open.
-//
-// On PostgreSQL an INSERT, UPDATE or DELETE is then not sent at once, and reports one changed row. If that turns out to be wrong, the
-// function runs again with the true results. This also applies to event handlers, as long as all the queries that they use have
-// MayRepeat.
 func (q *Queries[Q]) MayRepeat() *Queries[Q] {
 	q.mayRepeat = true
 	return q
@@ -136,9 +132,6 @@ func (q *Queries[Q]) Within(ctx context.Context) (Q, error) {
 	if !q.bound {
 		return none, q.unboundError()
 	}
-	if !q.mayRepeat {
-		r.stopGuessingResults()
-	}
 	return q.writers[r.slot], nil
 }
 
@@ -175,7 +168,7 @@ func newWriteCall[Q any](q *Queries[Q]) *writeCall[Q] {
 	c := &writeCall[Q]{queries: q}
 	c.done = make(chan struct{}, 1)
 	c.run = c.invoke
-	c.mayRepeat = q.mayRepeat
+	c.mayRepeat, c.isInternal = q.mayRepeat, q.readCommitted
 	return c
 }
 

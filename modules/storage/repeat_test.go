@@ -30,7 +30,7 @@ func TestRepeatedWrites(t *testing.T) {
 	require.Equal(t, map[string]int{"a": 1, "b": 1}, runs, "nothing fails, and nothing runs again")
 
 	require.Equal(t, []error{nil, errOwn, nil, errOwn}, s.writeTogether(t, write("c", nil), write("d", errOwn), write("e", nil), write("f", errOwn)))
-	require.Equal(t, map[string]int{"a": 1, "b": 1, "c": 2, "d": 2, "e": 1, "f": 1}, runs)
+	require.Equal(t, map[string]int{"a": 1, "b": 1, "c": 2, "d": 1, "e": 1, "f": 1}, runs, "a second run could hide the failure")
 	require.Equal(t, []error{errOwn, nil}, s.writeTogether(t, write("g", errOwn), write("h", nil)))
 	require.Equal(t, 1, runs["g"], "after a failure others are expected")
 

@@ -1,7 +1,9 @@
 package storage
 
 import (
+	"cmp"
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"runtime/debug"
@@ -27,16 +29,12 @@ type writeRequest struct {
 	ctx   context.Context // the context that run gets: it refers to the transaction and is never cancelled
 	run   func(context.Context) error
 	state atomic.Int32
-	// mayRepeat is set if the write function can safely run more than once. speculative is set while the PostgreSQL driver buffers the
-	// function's statements instead of sending them. The driver then reports that each statement has changed one row, and verifies
-	// that later.
-	mayRepeat, speculative bool
-	// runsParts is set during RunParts. errorsAreLate is set once the driver buffers the statements of a part that has not declared
-	// MayRepeat.
-	runsParts, errorsAreLate bool
-	// neverRetry is set if the write function must be called at most once. It is then not repeated after a conflict or a lost
-	// connection, nor by the testing option Params.Twice.
-	neverRetry bool
+	// WriteOptions are zero for a write of bound queries. isInternal is set if those queries are holon's bookkeeping.
+	sqldriver.WriteOptions
+	isInternal bool
+	// mayRepeat lets SQLite run the function again instead of setting a savepoint. mayDelay lets the PostgreSQL driver delay the
+	// statements of ExecOne and holon's own. runsTwice makes the function run once more for a test.
+	mayRepeat, mayDelay, runsTwice bool
 	// The caller sets queuedAt. The writer sets begunAt and err before it signals done.
 	queuedAt, begunAt time.Time
 	err               error
@@ -57,12 +55,29 @@ type writeRequest struct {
 	// commitStatements are sent to PostgreSQL in the same round trip as the COMMIT. WithCommit adds them.
 	commitStatements []pgdriver.CommitStatement
 	// slot is the index of the write connection that the write function uses. It is always 0 on SQLite, which has only one. On
-	// PostgreSQL, session is the connection itself.
-	slot    int
-	session *writeSession
+	// PostgreSQL, session is the connection itself, and on SQLite sqliteSession is.
+	slot          int
+	session       *writeSession
+	sqliteSession *sqliteSession
 	// runFirst makes the SQLite writer run this write before the others in the same transaction. It is set if the write's statements
-	// can be cancelled, because a cancellation rolls back the whole transaction.
-	runFirst bool
+	// can be cancelled, because a cancellation rolls back the whole transaction. isFirst is set if the write does run first.
+	runFirst, isFirst bool
+}
+
+// runsOnlyOnce reports whether the write function must not be repeated, neither after a conflict nor for a test.
+func (r *writeRequest) runsOnlyOnce() bool { return r.Origin == sqldriver.FromBeginTx }
+
+// isolation returns the isolation level of the write's transaction. ctx is the context of the write.
+func (r *writeRequest) isolation(ctx context.Context) sql.IsolationLevel {
+	switch {
+	case r.Level != sql.LevelDefault:
+		return r.Level
+	case isFreeing(ctx):
+		return sql.LevelReadCommitted
+	case r.isInternal && !runsEventHandlers(ctx) || writeflag.Upkeep.IsSet(ctx):
+		return sql.LevelSerializable
+	}
+	return r.db.isolation
 }
 
 // The states of a write in the SQLite queue: waiting, taken by the writer, or abandoned by its caller.
@@ -90,9 +105,7 @@ func (r *writeRequest) signalDone() { r.done <- struct{}{} }
 // that the function has collected in memory with a [Tally], in the same transaction.
 func (r *writeRequest) runAndFlushTallies() (err error) {
 	defer func() {
-		if endErr := r.detachContext(); err == nil {
-			err = endErr
-		}
+		err = r.detachContext(err)
 		clear(r.tallies)
 		r.tallies, r.sealedTallies = r.tallies[:0], 0
 		if v := recover(); v != nil {
@@ -110,18 +123,22 @@ func (r *writeRequest) runAndFlushTallies() (err error) {
 	return nil
 }
 
-// detachContext is called when the write function has returned, so that its context no longer gives access to the transaction. It
-// returns an error if the function's changes must not be committed.
-func (r *writeRequest) detachContext() error {
+// detachContext is called when the write function has returned writeErr, so that its context no longer gives access to the transaction.
+// It returns an error if the function's changes must not be committed.
+func (r *writeRequest) detachContext(writeErr error) error {
 	r.endMu.Lock()
 	run := r.sqlTx
 	r.sqlTx = nil
 	r.generation.Add(1)
 	r.endMu.Unlock()
 	if run == nil {
-		return nil
+		return writeErr
 	}
-	return run.End()
+	err := run.End(writeErr)
+	if r.sqliteSession != nil {
+		return cmp.Or(err, r.sqliteSession.cleanUpAfter(r.ctx, run))
+	}
+	return err
 }
 
 // onSavepoint is called when the write function sets an SQL savepoint. The caller must call undo if it rolls back to that savepoint.
@@ -139,28 +156,6 @@ func (r *writeRequest) onSavepoint() (undo func()) {
 func (r *writeRequest) resetForRerun() {
 	clear(r.afterCommit)
 	r.afterCommit, r.ctx = r.afterCommit[:0], withTransaction(r.ctx, r)
-}
-
-// stopBufferingStatements makes the PostgreSQL driver send each further statement of the write function at once, and return its real
-// result. Until then the driver may buffer statements, and report a guessed row count.
-func (r *writeRequest) stopBufferingStatements() {
-	if r.speculative {
-		r.speculative = false
-		_ = r.session.withDriverSession((*pgdriver.Session).StopDelayingStatements) // if the session is closed, the next statement fails
-	}
-}
-
-// stopGuessingResults is called before the write function uses queries that have not declared MayRepeat. Such code gets only true row
-// counts. It also gets each error at once, unless it runs in RunParts.
-func (r *writeRequest) stopGuessingResults() {
-	switch {
-	case !r.speculative || r.errorsAreLate:
-	case r.runsParts:
-		r.errorsAreLate = true
-		_ = r.session.withDriverSession((*pgdriver.Session).StopGuessing) // if the session is closed, the next statement fails
-	default:
-		r.stopBufferingStatements()
-	}
 }
 
 // runAfterCommitCallbacks calls the AfterCommit functions if the write has succeeded, and clears them in any case.
@@ -181,9 +176,9 @@ type transactionRef struct {
 	generation uint64
 }
 
-// RunParts implements the interface Runner of package parts. It may be called only on PostgreSQL.
-func (t transactionRef) RunParts(ctx context.Context, count int, run func(i int) error) (undone []int, err error) {
-	return partRunner{t.request}.run(ctx, count, run)
+// RunParts implements the interface Runner of package parts.
+func (t transactionRef) RunParts(ctx context.Context, count int, pipelined bool, run func(i int) error) (undone []int, err error) {
+	return partRunner{t.request, pipelined}.run(ctx, count, run)
 }
 
 // withTransaction returns the context for the next call of r's write function. The context identifies the transaction until that call
@@ -224,13 +219,15 @@ func WithCommit(ctx context.Context, statement postgres.CommitStatement) error {
 		return fmt.Errorf("write with a commit: %w", errNoTransaction)
 	}
 	if !writeflag.AnyOrder.IsSet(ctx) { // in a group commit, the statements of other writes would run between this write's statements and this one
-		r.stopBufferingStatements()
+		_ = r.session.withDriverSession((*pgdriver.Session).StopDelayingStatements) // if the session is closed, the commit fails
 	}
 	r.commitStatements = append(r.commitStatements, pgdriver.CommitStatement(statement))
 	return nil
 }
 
 type freesDiskSpaceKey struct{}
+
+func isFreeing(ctx context.Context) bool { return ctx.Value(freesDiskSpaceKey{}) != nil }
 
 // Freeing returns a context for writes that free disk space, because they delete more than they add. Only such writes may use the last
 // few megabytes of the disk. So a database that has filled the disk can recover without help.

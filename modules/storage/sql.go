@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -10,7 +11,6 @@ import (
 
 	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/internal/sqldriver"
-	"holon/modules/storage/internal/writeflag"
 	"holon/transport/contract"
 )
 
@@ -26,31 +26,42 @@ import (
 // Parameters are written $1, $2 or ?, on both engines. In a statement with $1, a ? is left alone, because it is also an operator of
 // PostgreSQL. The same holds for the queries of [Bind].
 //
-// A write that has waited 5 s for other transactions fails as Unavailable. The end of a context stops a read. A write that has begun runs
-// to its end, because it may share its commit with other writes.
+// A write that has waited 5 s for other transactions fails as Unavailable. docs/data.md lists all differences from a plain
+// driver.
 func SQL(db *DB) *sql.DB { return db.sql.get(db).DB }
 
-// MayRepeat makes writes through the handle of [SQL] faster, above all on PostgreSQL. It declares what [Queries.MayRepeat] declares for
-// bound queries: the functions passed to [Transact] and the module's event handlers can safely run more than once, and may first see a
-// guessed result. Call it in a constructor, or write fx.Invoke(storage.MayRepeat).
-//
-// An INSERT, UPDATE or DELETE is then sent later, together with other statements. Until then it reports no error and one changed row.
-// If that turns out to be wrong, nothing is committed, and the function runs again with the true results. A transaction from BeginTx
-// is not affected.
-func MayRepeat(db *DB) { db.sql.mayRepeat.Store(true) }
-
 // Transact runs fn in one transaction of the handle that [SQL] has returned. Statements and events that use fn's context are committed
-// if fn returns nil, and rolled back if it returns an error or panics. Inside another transaction, such as that of an event handler,
-// it sets a savepoint.
+// if fn returns nil. They are rolled back if it returns an error or panics, or if ctx has ended by then. Inside another transaction,
+// such as that of an event handler, Transact sets a savepoint.
 //
-// fn may run more than once: after a conflict on PostgreSQL, and in strict mode on SQLite. So it must set its results anew each time,
-// and change nothing outside the database. It cannot call other modules.
+// fn may run more than once: after a conflict, in strict mode, and in modulestest. So it must set its results anew each time, and change
+// nothing outside the database. It cannot call other modules.
 func Transact(ctx context.Context, handle *sql.DB, fn func(ctx context.Context) error) error {
+	return TransactAt(ctx, handle, sql.LevelDefault, fn)
+}
+
+// TransactAt is like [Transact], at the given isolation level instead of the module's. Inside another transaction it keeps the outer
+// level, and fails if that is lower. On SQLite all levels behave as SERIALIZABLE.
+func TransactAt(ctx context.Context, handle *sql.DB, level sql.IsolationLevel, fn func(ctx context.Context) error) error {
 	h, ok := handle.Driver().(*sqldriver.Handle)
 	if !ok {
 		return errors.New("storage.Transact needs the *sql.DB that storage.SQL has returned")
 	}
-	return h.Transact(ctx, fn)
+	return h.Transact(ctx, level, fn)
+}
+
+// ExecOne runs an INSERT, UPDATE or DELETE that must change exactly one row. If it changes another number of rows, the transaction of
+// ctx fails with errNotOneRow, or with sql.ErrNoRows if that is nil. If the statement fails, the transaction fails with the statement's
+// error. [Transact] then returns that error, whatever its function has returned. Without a transaction, ExecOne begins and commits one.
+//
+// In a transaction on PostgreSQL, ExecOne may return nil before it has sent the statement. So examine the error of Transact, and only
+// return the error of ExecOne. Transactions that do nothing but call ExecOne and publish events share their round trips and commits.
+func ExecOne(ctx context.Context, handle *sql.DB, errNotOneRow error, query string, args ...any) error {
+	h, ok := handle.Driver().(*sqldriver.Handle)
+	if !ok {
+		return errors.New("storage.ExecOne needs the *sql.DB that storage.SQL has returned")
+	}
+	return h.ExecOne(ctx, cmp.Or(errNotOneRow, sql.ErrNoRows), query, args)
 }
 
 // InTx lets fn publish events within the existing transaction tx. It calls fn once, with a context that belongs to tx. Events that fn
@@ -71,8 +82,7 @@ type lazySQLHandle struct {
 	handle *sqldriver.Handle
 	closed bool
 	// opened is set when the database opens, and stays set after Close.
-	opened    atomic.Bool
-	mayRepeat atomic.Bool
+	opened atomic.Bool
 }
 
 func (s *lazySQLHandle) get(d *DB) *sqldriver.Handle {
@@ -133,18 +143,23 @@ func (s sqlDriverAdapter) Join(ctx context.Context) (*sqldriver.StoreTx, error) 
 	case r.db != s.db:
 		return nil, fmt.Errorf("use the storage of %s in a transaction of %s: %w", s.db.module, r.db.module, ErrInTransaction)
 	case r.sqlTx == nil:
-		if !s.db.sql.mayRepeat.Load() {
-			r.stopGuessingResults()
+		r.sqlTx = &sqldriver.StoreTx{
+			Conn: s.db.engine.sqlWriteConn(r), OnSavepoint: r.onSavepoint, Level: r.isolation(r.ctx), Interruptible: r.session != nil || r.runFirst || r.isFirst,
 		}
-		r.sqlTx = &sqldriver.StoreTx{Conn: s.db.engine.sqlWriteConn(r), OnSavepoint: r.onSavepoint, Interruptible: writeflag.Interruptible.IsSet(r.ctx)}
 	}
 	return r.sqlTx, nil
 }
 
-func (s sqlDriverAdapter) Write(ctx context.Context, neverRetry bool, fn func(context.Context) error) error {
-	r := &writeRequest{run: fn, done: make(chan struct{}, 1), neverRetry: neverRetry, mayRepeat: !neverRetry && s.db.sql.mayRepeat.Load()}
-	_, err := s.db.submit(ctx, r)
+func (s sqlDriverAdapter) Write(ctx context.Context, o sqldriver.WriteOptions, fn func(context.Context) error) error {
+	_, err := s.db.submit(ctx, &writeRequest{WriteOptions: o, run: fn, done: make(chan struct{}, 1), mayRepeat: o.Origin == sqldriver.FromStatement})
 	return err
+}
+
+func (s sqlDriverAdapter) ExecWithoutTransaction(ctx context.Context, text string) error {
+	return s.db.whileOpen(func() error {
+		_, err := s.db.engine.(*postgresEngine).pools.writing.ExecContext(ctx, text)
+		return s.TranslateError(err)
+	})
 }
 
 func (s sqlDriverAdapter) Read(ctx context.Context, fn func(context.Context, sqldriver.Conn) error) error {

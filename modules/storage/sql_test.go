@@ -233,7 +233,7 @@ func sqlReadOnly(t *testing.T, h sqlFixture) {
 	}
 	require.ErrorContains(t, add(ctx, tx, "c"), "read-only")
 	require.ErrorContains(t, storage.InTx(ctx, tx, nil), "read-only")
-	require.NoError(t, tx.Commit())
+	require.Equal(t, h.Shared(), tx.Commit() != nil, "on PostgreSQL a failed statement ends its transaction")
 	require.Equal(t, []string{"a", "b"}, h.take(t))
 }
 
@@ -242,7 +242,7 @@ func sqlMisuse(t *testing.T, h sqlFixture) {
 	var kept context.Context
 	for want, fn := range map[string]func(ctx context.Context) error{
 		"neither committed nor rolled back": func(ctx context.Context) error {
-			tx := h.begin(t, ctx)
+			tx := h.begin(t, context.WithoutCancel(ctx))
 			t.Cleanup(func() { require.ErrorContains(t, tx.Rollback(), "has ended") })
 			return add(ctx, tx, "a")
 		},
@@ -513,7 +513,8 @@ func sqlReplayedArguments(t *testing.T, h sqlFixture) {
 	h.take(t)
 }
 
-// database/sql locks a statement's connection for RowsAffected. A write that waits for the transaction must not have that connection.
+// database/sql locks a statement's connection for RowsAffected and Stmt.Close. A write that waits for the transaction must not have that
+// connection.
 func TestSQLRowsAffectedBesideAWaitingWrite(t *testing.T) {
 	t.Parallel()
 	h := openSQLFixture(t, params(t.TempDir()))
@@ -521,6 +522,9 @@ func TestSQLRowsAffectedBesideAWaitingWrite(t *testing.T) {
 	require.NoError(t, storage.Transact(t.Context(), h.sql, func(ctx context.Context) error {
 		result, err := h.sql.ExecContext(ctx, insertNew, "inside")
 		require.NoError(t, err)
+		prepared, err := h.sql.PrepareContext(ctx, deleteNote)
+		require.NoError(t, err)
+		defer prepared.Close()
 		go func() { waiting <- add(t.Context(), h.sql, "outside") }()
 		h.awaitQueued(t, 1)
 		_, err = result.RowsAffected()

@@ -115,6 +115,9 @@ func (e *sqliteEngine) start(ctx context.Context, bindings []boundQueries) (err 
 	if err := e.writer.tx.prepare(ctx); err != nil {
 		return err
 	}
+	if err := e.writer.session.readSchema(ctx); err != nil {
+		return err
+	}
 	// Save the database's ID in the data dir last, when the file is on disk and has passed all checks.
 	if err := e.store.updateStoreIDFile(); err != nil {
 		return err
@@ -183,6 +186,7 @@ func (e *sqliteEngine) newWriter(ctx context.Context) (*sqliteWriter, error) {
 	cp := &checkpointer{file: e.file, conn: e.writeConn, journalPath: sqlitefile.JournalPath(e.file.path)}
 	return &sqliteWriter{
 		queue: &e.queue, tx: tx, checkpointer: cp, space: &e.space, endedTransactions: &e.endedTransactions, stopped: make(chan struct{}),
+		session:  sqliteSession{conn: e.writeConn},
 		vacuumer: &vacuumer{tx: tx, checkpointer: cp, space: &e.space, canShrink: vacuumMode == autoVacuumIncremental, timer: time.NewTimer(vacuumInterval)},
 	}, nil
 }
@@ -205,7 +209,7 @@ func (e *sqliteEngine) submit(ctx context.Context, r *writeRequest) (reusable bo
 		return true, err
 	}
 	reusable, err = e.queue.submit(ctx, r)
-	return reusable, e.translateError(err)
+	return reusable, e.translateWorkError(err)
 }
 
 // read runs work, and then checks that no other node has taken over the module.
@@ -213,6 +217,15 @@ func (e *sqliteEngine) read(ctx context.Context, work func(context.Context) erro
 	err := work(ctx)
 	if ownershipErr := e.ownership.run(ctx); ownershipErr != nil {
 		return ownershipErr // even if work found nothing: the other node's database may have the row
+	}
+	return e.translateWorkError(err)
+}
+
+// translateWorkError converts the error of a read or write function only if it comes from SQLite. A full disk under one of the
+// function's own files says nothing about the module's.
+func (e *sqliteEngine) translateWorkError(err error) error {
+	if sqlitefile.ExtendedResultCode(err) == 0 {
+		return err
 	}
 	return e.translateError(err)
 }

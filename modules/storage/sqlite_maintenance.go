@@ -155,7 +155,7 @@ func (s *freeSpaceWatcher) start(ctx context.Context, conn *pinnedConn, path str
 // checkSpaceForWrite rejects a write with StorageFull if the disk has only its reserve left. The reserve is for deleting data, so a
 // write whose context comes from Freeing is still allowed. The check runs on the caller's goroutine.
 func (s *freeSpaceWatcher) checkSpaceForWrite(ctx context.Context) error {
-	if !s.onlyReserveLeft.Load() || ctx.Value(freesDiskSpaceKey{}) != nil || !s.isOnlyReservedSpaceLeft() {
+	if !s.onlyReserveLeft.Load() || isFreeing(ctx) || !s.isOnlyReservedSpaceLeft() {
 		return nil
 	}
 	return s.diskFull.newDiskFullError(errReserved)

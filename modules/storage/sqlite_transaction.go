@@ -109,7 +109,7 @@ func (t *sqliteTransaction) begin(ctx context.Context) error {
 // noSavepoint skips both steps. writeErr is the function's own error, and fatal is set if the whole transaction cannot continue.
 func (t *sqliteTransaction) runWrite(ctx context.Context, r *writeRequest, noSavepoint bool) (writeErr, fatal error) {
 	t.tail.Writes++
-	twice := t.runTwice && !r.neverRetry
+	twice := t.runTwice && !r.runsOnlyOnce() || r.runsTwice
 	noSavepoint = noSavepoint && !twice
 	if !noSavepoint {
 		if _, err := t.savepointStmt.ExecContext(ctx); err != nil {

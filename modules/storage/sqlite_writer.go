@@ -7,6 +7,10 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	codes "modernc.org/sqlite/lib"
+
+	"holon/modules/storage/internal/sqlitefile"
 )
 
 // errGoexit is returned if a write function calls runtime.Goexit, as a failed test assertion does. All writes in the same transaction
@@ -19,6 +23,7 @@ var errGoexit = errors.New("a write function ended its goroutine")
 type sqliteWriter struct {
 	queue        *writeQueue
 	tx           *sqliteTransaction
+	session      sqliteSession
 	checkpointer *checkpointer
 	space        *freeSpaceWatcher
 	vacuumer     *vacuumer
@@ -121,7 +126,7 @@ func (w *sqliteWriter) runBatch(ctx context.Context) {
 		return
 	}
 	// A single write needs no savepoint, because the whole transaction can be rolled back.
-	alone := w.next == len(w.batch)
+	alone := w.next == len(w.batch) || w.session.separatesWrites
 	skipSavepoints := !alone && w.canSkipSavepoints(r)
 	w.beganAt = time.Now()
 	fatal := w.tx.beginIfWritable(ctx)
@@ -135,7 +140,7 @@ func (w *sqliteWriter) runBatch(ctx context.Context) {
 			skipSavepoints, w.savepointsLeft = false, transactionsWithSavepoints
 			fatal = w.rerunWithSavepoints(ctx)
 		}
-		if fatal == nil {
+		if r = nil; fatal == nil && !w.session.separatesWrites {
 			r = w.claimNextWrite()
 		}
 	}
@@ -156,12 +161,14 @@ func (w *sqliteWriter) canSkipSavepoints(first *writeRequest) bool {
 	return !w.tx.runTwice && first.mayRepeat && !slices.ContainsFunc(w.batch[w.next:], func(r *writeRequest) bool { return !r.mayRepeat })
 }
 
-// rerunWithSavepoints rolls the transaction back, and runs its writes again in a new one, each with a savepoint.
+// rerunWithSavepoints rolls the transaction back, and runs its writes again in a new one, each with a savepoint. The last
+// write has failed, and keeps its error.
 func (w *sqliteWriter) rerunWithSavepoints(ctx context.Context) (fatal error) {
 	w.tx.rollback(ctx)
 	fatal = w.tx.begin(ctx)
-	for i := 0; fatal == nil && i < len(w.running); i++ {
+	for i := 0; fatal == nil && i < len(w.running)-1; i++ {
 		r := w.running[i]
+		r.isFirst = false // an interruption would now fail the later writes too
 		r.resetForRerun()
 		r.err, fatal = w.tx.runWrite(ctx, r, false)
 	}
@@ -176,11 +183,29 @@ func (w *sqliteWriter) claimNextWrite() *writeRequest {
 		w.batch[w.next] = nil
 		w.next++
 		if r.tryClaimForWriter() {
+			r.sqliteSession, r.isFirst = &w.session, len(w.running) == 0
 			w.running = append(w.running, r)
 			return r
 		}
 	}
 	return nil
+}
+
+// requeueSeparately is called when one write has violated a constraint in a way that fails the whole transaction. It queues the writes
+// without an error of their own again, each for its own transaction, and returns their number.
+func (w *sqliteWriter) requeueSeparately() (requeued int) {
+	w.session.separatesWrites = true
+	w.running = slices.DeleteFunc(w.running, func(r *writeRequest) bool {
+		if r.err != nil || r.runsOnlyOnce() {
+			return false
+		}
+		r.resetForRerun()
+		r.state.Store(requestWaiting)
+		w.batch = slices.Insert(w.batch, w.next+requeued, r)
+		requeued++
+		return true
+	})
+	return requeued
 }
 
 // finishTransaction commits the transaction, and passes each write its result. It rolls back instead if fatal is set or no write has
@@ -199,6 +224,9 @@ func (w *sqliteWriter) finishTransaction(ctx context.Context, fatal error) {
 		w.tx.rollback(ctx)
 	}
 	w.endedTransactions.Add(1)
+	if len(w.running) > 1 && sqlitefile.PrimaryResultCode(err) == codes.SQLITE_CONSTRAINT {
+		succeeded -= w.requeueSeparately()
+	}
 	if err == nil {
 		// The process may have been suspended while another node took over the module. This database is then outdated, and no write
 		// may report a result from it.

@@ -32,10 +32,10 @@ func (t *writeThrottle) enter(ctx context.Context) error {
 
 func (t *writeThrottle) leave() { t.writes.Add(-1) }
 
-// runsEventHandlers reports whether a write runs event handlers. No other write is interruptible.
+// runsEventHandlers reports whether a write runs event handlers. No other write has this flag.
 func runsEventHandlers(ctx context.Context) bool { return writeflag.Interruptible.IsSet(ctx) }
 
 // isHousekeeping reports whether a write is holon's own, or only cleans up.
 func isHousekeeping(ctx context.Context) bool {
-	return writeflag.Upkeep.IsSet(ctx) || ctx.Value(freesDiskSpaceKey{}) != nil
+	return writeflag.Upkeep.IsSet(ctx) || isFreeing(ctx)
 }

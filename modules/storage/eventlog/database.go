@@ -16,7 +16,7 @@ type database struct {
 	*storage.Queries[preparedStatements]
 	// onPostgres is true on PostgreSQL, where other nodes write to the log too.
 	onPostgres bool
-	// qualify adapts a statement to a module that has adopted tables. commitSQL holds the statements that are sent with a commit, and
+	// qualify adapts a statement with package ownschema. commitSQL holds the statements that are sent with a commit, and
 	// so are not prepared. They are already adapted.
 	qualify   func(statement string) string
 	commitSQL struct{ insertEvent, insertArrivals, probeEvent, deleteDelivered, updateFailed string }

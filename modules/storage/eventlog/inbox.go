@@ -2,6 +2,7 @@ package eventlog
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -56,7 +57,7 @@ func (in *inbox) Once(ctx context.Context, r events.Receipt, fn func(context.Con
 // first error rolls back the whole transaction, and is returned unchanged. With Effect.Pipelined, a handler may be undone by itself
 // instead.
 func (in *inbox) OnceEach(ctx context.Context, effects []*events.Effect) error {
-	return in.db.Write(writeflag.Priority.Set(writeflag.Interruptible.Set(ctx)), func(ctx context.Context, q preparedStatements) error {
+	err := in.db.Write(writeflag.Priority.Set(writeflag.Interruptible.Set(ctx)), func(ctx context.Context, q preparedStatements) error {
 		if err := in.addReceipts(ctx, q, effects); err != nil {
 			return err
 		}
@@ -70,20 +71,16 @@ func (in *inbox) OnceEach(ctx context.Context, effects []*events.Effect) error {
 			}
 			return e.Run(contract.WithinTransaction(context.WithoutCancel(e.Context), tx))
 		}
-		if in.db.onPostgres && len(effects) > 0 && effects[0].Pipelined {
-			undone, err := tx.(parts.Runner).RunParts(ctx, len(effects), run)
-			if err != nil || len(undone) == 0 {
-				return err
-			}
-			return removeReceipts(ctx, q, effects, undone)
+		undone, err := tx.(parts.Runner).RunParts(ctx, len(effects), len(effects) > 0 && effects[0].Pipelined, run)
+		if err != nil || len(undone) == 0 {
+			return err
 		}
-		for i := range effects {
-			if err := run(i); err != nil {
-				return err
-			}
-		}
-		return nil
+		return removeReceipts(ctx, q, effects, undone)
 	})
+	for _, e := range effects {
+		e.NeedsOwnTransaction = errors.Is(err, parts.ErrNotShareable)
+	}
+	return err
 }
 
 // removeReceipts deletes the receipts of the effects with the indexes in undone, and marks those effects as undone. It also marks the

@@ -16,7 +16,7 @@ import (
 	"holon/transport/events"
 )
 
-// Handlers that have not declared MayRepeat share round trips in a pipelined batch. They still see only true row counts, and the store
+// Handlers share round trips in a pipelined batch. They still see only true row counts, and the store
 // runs none of them twice.
 func TestPipelinedHandlers(t *testing.T) {
 	testenv.SkipIfShort(t)
@@ -66,7 +66,7 @@ func TestPipelinedHandlers(t *testing.T) {
 		result, err := db.ExecContext(ctx, `DELETE FROM orders WHERE id = $1`, id)
 		require.NoError(t, err)
 		deleted, err := result.RowsAffected()
-		require.Zero(t, deleted, "a guess would be 1")
+		require.Zero(t, deleted)
 		return err
 	})
 	require.NoError(t, err)

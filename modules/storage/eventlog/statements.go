@@ -42,12 +42,12 @@ func (set *statementSet) prepareAll(ctx context.Context, conn storage.DBTX, db *
 	for _, s := range *set {
 		text := s.sqlite
 		if db.onPostgres {
-			text = db.qualify(s.postgres)
+			text = s.postgres
 		}
 		if text == "" {
 			continue
 		}
-		if q[s], err = conn.PrepareContext(ctx, text); err != nil {
+		if q[s], err = conn.PrepareContext(ctx, db.qualify(text)); err != nil {
 			return nil, fmt.Errorf("prepare %s: %w", text, err)
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"fmt"
 	"time"
 
+	"holon/modules/storage/internal/writeflag"
 	"holon/transport/contract"
 	"holon/transport/payload"
 	"holon/transport/status"
@@ -41,11 +42,11 @@ func Do[Reply any](ctx context.Context, s *Store, operation string, once contrac
 	if len(once.Key) > contract.MaxOnceKey {
 		return none, false, status.New(status.Invalid, "", "the idempotency key is over %d bytes", contract.MaxOnceKey)
 	}
-	writeErr := s.queries.Write(ctx, func(ctx context.Context, q statements) (err error) {
+	writeErr := s.queries.Write(writeflag.RunsTwiceInTests.Set(ctx), func(ctx context.Context, _ statements) (err error) {
 		if reply, err = change(ctx); err != nil || once.Key == "" {
 			return err
 		}
-		return s.put(ctx, q, operation, once, reply)
+		return s.put(ctx, operation, once, reply)
 	})
 	if writeErr == nil {
 		return reply, false, nil

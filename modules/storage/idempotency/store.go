@@ -29,6 +29,9 @@ const defaultTable = "stored_replies"
 // The table stored_replies is then added to that database, and expired replies are removed every hour.
 type Store struct {
 	queries *storage.Queries[statements]
+	db      *storage.DB
+	// putSQL is the constant of that name, for the store's table.
+	putSQL string
 	// readDurable runs a read that sees only data that will survive a failover of the database.
 	readDurable func(context.Context, func(context.Context, statements) error) error
 	log         *slog.Logger
@@ -39,15 +42,15 @@ type Store struct {
 }
 
 // statements are the store's statements, prepared on one connection or pool.
-type statements struct{ find, put, removeExpired *sql.Stmt }
+type statements struct{ find, removeExpired *sql.Stmt }
 
 const (
 	findSQL = `SELECT fingerprint, answer FROM stored_replies WHERE subject = $1 AND operation = $2 AND key = $3 AND created_at >= $4`
 	// putSQL replaces a reply only if it has expired.
-	putSQL = `INSERT INTO stored_replies (subject, operation, key, fingerprint, answer, created_at) VALUES ($1, $2, $3, $4, $5, $6)
+	putSQL = `INSERT INTO stored_replies (subject, operation, key, fingerprint, answer, created_at) VALUES (?, ?, ?, ?, ?, ?)
 		ON CONFLICT (subject, operation, key) DO UPDATE
 		SET fingerprint = excluded.fingerprint, answer = excluded.answer, created_at = excluded.created_at
-		WHERE stored_replies.created_at < $7`
+		WHERE stored_replies.created_at < ?`
 	removeExpiredSQL = `DELETE FROM stored_replies WHERE (subject, operation, key) IN (
 		SELECT a.subject, a.operation, a.key FROM stored_replies a WHERE a.created_at < $1 LIMIT $2)`
 )
@@ -64,14 +67,15 @@ func New(db *storage.DB, log *slog.Logger) *Store {
 func NewOnTable(db *storage.DB, table string, log *slog.Logger) *Store {
 	qualify := ownschema.Qualifier(db)
 	queries := storage.Bind(db, func(ctx context.Context, c storage.DBTX) (q statements, err error) {
-		for text, into := range map[string]**sql.Stmt{findSQL: &q.find, putSQL: &q.put, removeExpiredSQL: &q.removeExpired} {
+		for text, into := range map[string]**sql.Stmt{findSQL: &q.find, removeExpiredSQL: &q.removeExpired} {
 			if *into, err = c.PrepareContext(ctx, qualify(strings.ReplaceAll(text, defaultTable, table))); err != nil { //nolint:sqlclosecheck // db closes them
 				break
 			}
 		}
 		return q, err
 	}).MayRepeat()
-	s := &Store{queries: queries, readDurable: queries.Read, log: log, now: time.Now}
+	s := &Store{queries: queries, db: db, readDurable: queries.Read, log: log, now: time.Now}
+	s.putSQL = qualify(strings.ReplaceAll(putSQL, defaultTable, table))
 	if db.Shared() {
 		// On PostgreSQL a plain read may see a commit that has not reached the standby. On SQLite a plain read is enough, and it also
 		// works when the disk is full.
@@ -85,26 +89,15 @@ func NewOnTable(db *storage.DB, table string, log *slog.Logger) *Store {
 var errDuplicateKey = status.New(status.Unavailable, "", "another request with this Idempotency-Key is being rolled back; try again").
 	With(status.DetailRetryAfter, "1")
 
-// put stores a reply in the transaction of ctx. It fails with errDuplicateKey if the key has one.
-func (s *Store) put(ctx context.Context, q statements, operation string, once contract.Once, reply any) error {
+// put stores a reply in the transaction of ctx. The transaction fails with errDuplicateKey if the key has one.
+func (s *Store) put(ctx context.Context, operation string, once contract.Once, reply any) error {
 	encoded, err := payload.Marshal(reply)
 	if err != nil {
 		return fmt.Errorf("encode the reply for key %q: %w", once.Key, err)
 	}
 	now, fingerprint := s.now(), append([]byte{}, once.Fingerprint...) // never nil, which would be stored as NULL
-	stored, err := changedRows(q.put.ExecContext(ctx, contract.PrincipalOf(ctx).Subject, operation, once.Key, fingerprint, string(encoded),
-		now.UnixMicro(), now.Add(-TTL).UnixMicro()))
-	if err == nil && stored == 0 {
-		return errDuplicateKey
-	}
-	return err
-}
-
-func changedRows(result sql.Result, err error) (int64, error) {
-	if err != nil {
-		return 0, err
-	}
-	return result.RowsAffected()
+	return storage.ExecOne(ctx, storage.SQL(s.db), errDuplicateKey, s.putSQL, contract.PrincipalOf(ctx).Subject, operation, once.Key, fingerprint,
+		string(encoded), now.UnixMicro(), now.Add(-TTL).UnixMicro())
 }
 
 // Expired replies are removed every cleanupInterval. cleanupBatchSize limits how many one transaction removes, so that the cleanup does
@@ -132,8 +125,11 @@ func (s *Store) Stop() {
 
 func (s *Store) removeExpired(ctx context.Context) {
 	for removed := int64(cleanupBatchSize); removed == cleanupBatchSize; {
-		err := s.queries.Write(ctx, func(ctx context.Context, q statements) (err error) {
-			removed, err = changedRows(q.removeExpired.ExecContext(ctx, s.now().Add(-TTL).UnixMicro(), cleanupBatchSize))
+		err := s.queries.Write(ctx, func(ctx context.Context, q statements) error {
+			result, err := q.removeExpired.ExecContext(ctx, s.now().Add(-TTL).UnixMicro(), cleanupBatchSize)
+			if err == nil {
+				removed, err = result.RowsAffected()
+			}
 			return err
 		})
 		if err != nil {

@@ -99,7 +99,11 @@ var ErrUndone = ErrRolledBack
 // Deprecated: Use the transactions of database/sql.
 func (s Session) Begin(loose bool) error {
 	return pgdriver.WithSession(s.Conn, func(s *pgdriver.Session) error {
-		s.Begin(loose, false)
+		o := pgdriver.TxOptions{Level: sql.LevelSerializable, LocksEarly: true}
+		if loose {
+			o = pgdriver.TxOptions{Level: sql.LevelReadCommitted}
+		}
+		s.Begin(o)
 		return nil
 	})
 }

@@ -5,8 +5,6 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"errors"
-	"io"
-	"net"
 	"regexp"
 	"sync/atomic"
 
@@ -49,8 +47,9 @@ var kindByCode = map[string]Kind{
 // KindOf classifies err. It returns Other for nil.
 func KindOf(err error) Kind {
 	e, isServerError := errors.AsType[*pgconn.PgError](err)
+	_, isCallers := errors.AsType[*pgdriver.CallerError](err)
 	switch {
-	case err == nil:
+	case err == nil || isCallers:
 		return Other
 	case RefusalReason(err) != "":
 		return Refused
@@ -70,7 +69,7 @@ func KindOf(err error) Kind {
 	return Other
 }
 
-// IsConnectionLost reports whether err means that the connection broke or could not be established.
+// IsConnectionLost reports whether err means that a connection of this package broke or could not be established.
 func IsConnectionLost(err error) bool {
 	if _, ok := errors.AsType[*pgdriver.ConnectError](err); ok {
 		return true // including a connect timeout, which the next check would exclude
@@ -78,14 +77,7 @@ func IsConnectionLost(err error) bool {
 	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return false
 	}
-	if !WasConnected(err) {
-		return true
-	}
-	if _, ok := errors.AsType[net.Error](err); ok {
-		return true
-	}
-	return errors.Is(err, driver.ErrBadConn) || errors.Is(err, sql.ErrConnDone) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
-		errors.Is(err, net.ErrClosed) || err != nil && err.Error() == "conn closed"
+	return !WasConnected(err) || errors.Is(err, pgdriver.ErrConnLost) || errors.Is(err, driver.ErrBadConn) || errors.Is(err, sql.ErrConnDone)
 }
 
 // WasConnected reports whether a connection existed when err occurred. It returns false only for a failure to connect.

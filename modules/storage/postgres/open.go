@@ -55,6 +55,8 @@ type SessionOptions struct {
 	// Reads makes the sessions read-only. Loose selects the isolation level READ COMMITTED instead of SERIALIZABLE. Each statement
 	// then sees the data that was committed when it began.
 	Reads, Loose bool
+	// Isolation, if it is set, replaces SERIALIZABLE.
+	Isolation sql.IsolationLevel
 	// Patient turns off the timeouts for statements and idle transactions, so that a migration can run for any length of time. Unless
 	// Shared is set, it also turns off the timeout for responses.
 	Patient bool
@@ -79,13 +81,15 @@ type SessionOptions struct {
 func (c Config) Open(options SessionOptions, maxSessions int) *sql.DB {
 	settings := pgdriver.Settings{
 		Schema: options.Schema, AdoptedSchema: options.AdoptedSchema, OnlySchema: options.OnlySchema, ApplicationName: options.Name,
-		LockTimeout: options.LockTimeout, AllowSeqScan: options.Patient,
+		LockTimeout: options.LockTimeout, AllowSeqScan: options.Patient || options.Reads && !options.Loose,
 	}
 	if !options.Patient {
 		settings.StatementTimeout, settings.IdleInTransactionTimeout = c.statementTimeout, idleInTransactionTimeout
 		settings.LockTimeout = cmp.Or(options.LockTimeout, defaultLockTimeout)
 	}
-	db := c.poolFor(options, maxSessions).Open(pgdriver.SessionConfig{Settings: settings, ReadOnly: options.Reads, ReadCommitted: options.Loose, UTC: options.UTC})
+	db := c.poolFor(options, maxSessions).Open(pgdriver.SessionConfig{
+		Settings: settings, ReadOnly: options.Reads, ReadCommitted: options.Loose, Isolation: options.Isolation, UTC: options.UTC,
+	})
 	db.SetMaxOpenConns(maxSessions)
 	db.SetMaxIdleConns(maxSessions)
 	if !options.Shared {

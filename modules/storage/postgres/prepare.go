@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5"
+
+	"holon/modules/storage/internal/shadowing"
 )
 
 // Prepare sets up PostgreSQL for a node. It creates the role and the database that c names, and the given schemas, if they are
@@ -154,6 +156,9 @@ func (p *provisioner) createDatabase(ctx context.Context) (description string, e
 func (p *provisioner) createSchema(ctx context.Context, schema string) error {
 	return p.createIfMissing(ctx, `SELECT EXISTS (SELECT FROM pg_namespace WHERE nspname = $1)`, schema, func() (description string, _ error) {
 		description = "schema " + schema
+		if err := shadowing.Check(ctx, p.db.QueryRowContext, schema, p.role, false); err != nil {
+			return description, err
+		}
 		if err := p.grantRoleToAdmin(ctx); err != nil {
 			return description, err
 		}

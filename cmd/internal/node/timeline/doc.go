@@ -36,6 +36,6 @@
 // # Limits of the time line
 //
 // A log line belongs to a request only if it was logged with the request's context, at a level that the node logs. On PostgreSQL, a
-// statement that storage.MayRepeat has delayed shows almost no time, and its time is in the transaction. A node has no spans if a module
+// statement that storage.ExecOne has delayed shows almost no time, and its time is in the transaction. A node has no spans if a module
 // supplies its own trace.TracerProvider, and nothing inside a span from a provider that the program has set itself.
 package timeline

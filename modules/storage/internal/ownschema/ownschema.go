@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"holon/modules/storage"
+	"holon/modules/storage/internal/pgdriver"
 )
 
 // ownName matches the places where the SQL of the event log, the schedules and the stored replies names a table, an index or a
@@ -19,14 +20,18 @@ var ownName = regexp.MustCompile(`(\b(?:FROM|INTO|UPDATE|JOIN|TABLE)\s+)` +
 	`schedules|schedule_keepers|stored_replies|holon_\w+)\b` +
 	`|(')(events_pkey|delivery_ids)\b`)
 
-// Qualifier returns a function that puts the module's own schema before the names of holon's tables in a statement. For a module that
-// has adopted no tables, the function returns the statement unchanged.
+// Qualifier returns a function that marks a statement for PostgreSQL as holon's own, so that the role and the search path of its
+// transaction do not affect it. If the module has adopted tables, the function also puts the module's own schema before the names of
+// holon's tables.
 func Qualifier(db *storage.DB) func(statement string) string {
-	if db.AdoptedSchema() == "" || !db.Shared() {
+	if !db.Shared() {
 		return func(statement string) string { return statement }
 	}
 	schema := strings.ReplaceAll(pgx.Identifier{db.Stats().Server.Schema}.Sanitize(), "$", "$$")
 	return func(statement string) string {
-		return ownName.ReplaceAllString(statement, "${1}${3}"+schema+".${2}${4}")
+		if db.AdoptedSchema() != "" {
+			statement = ownName.ReplaceAllString(statement, "${1}${3}"+schema+".${2}${4}")
+		}
+		return statement + pgdriver.OwnStatementSuffix
 	}
 }

@@ -2,14 +2,22 @@
 // subpackages, and is internal so that modules cannot use it.
 package parts
 
-import "context"
+import (
+	"context"
+	"errors"
+)
+
+// ErrNotShareable means that a part could notice or affect the others, for example through SET LOCAL or a trigger. Each part then
+// needs a write of its own.
+var ErrNotShareable = errors.New("the statements need a transaction of their own")
 
 // Runner is implemented by the value that contract.TransactionOf returns inside a write function.
 type Runner interface {
-	// RunParts calls run with the numbers from 0 to count-1, and stops at an error that it cannot undo.
+	// RunParts calls run with the numbers from 0 to count-1, and stops at an error that it cannot undo. An error before the first
+	// statement of any part stops it too.
 	//
-	// On PostgreSQL, parts that only write share one round trip, even if they have not declared MayRepeat. They see no guessed row
-	// count, but they see no error of a statement either. If such a part or one of its statements fails, only that part is undone, and
-	// its number is in undone. To see the statement's error, run the part again in a write of its own.
-	RunParts(ctx context.Context, count int, run func(i int) error) (undone []int, err error)
+	// With pipelined, parts that only write share one round trip to PostgreSQL, and see no error of a statement. If such a part or one
+	// of its statements fails, only that part is undone, and its number is in undone. To see the statement's error, run the part again
+	// in a write of its own.
+	RunParts(ctx context.Context, count int, pipelined bool, run func(i int) error) (undone []int, err error)
 }

@@ -6,7 +6,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"sync/atomic"
 	"time"
@@ -25,8 +24,8 @@ type conn struct {
 	hostIndex int32
 
 	// behindPooler is true if the peer is a pooler. Each transaction may then get a different server session, which other clients use
-	// too.
-	behindPooler bool
+	// too, unless poolerKeepsSession is true.
+	behindPooler, poolerKeepsSession bool
 	// hasLivenessSettings is true if the server has accepted all the keepalive and timeout settings of dialer.keepaliveAndTimeoutSettings.
 	hasLivenessSettings bool
 	// serverStartTime identifies the server process, so it changes with a restart or a failover. maxConnections is the lowest of the
@@ -34,13 +33,13 @@ type conn struct {
 	serverStartTime string
 	maxConnections  int
 	// searchPath is the server's default search path. synchronousCommit is the server's synchronous_commit, raised to "on" if it was
-	// "off" or "local".
-	searchPath, synchronousCommit string
-	// initialSettings holds the settings to apply again after the connection was reset with DISCARD ALL, as a JSON object.
-	initialSettings []byte
+	// "off" or "local". jit is the server's setting of that name.
+	searchPath, synchronousCommit, jit string
+	// initialSettings holds the settings to apply again after the connection was reset, as a JSON object.
+	initialSettings string
 
 	// prepared holds the statements that are prepared on this connection, each with the server's description once that has arrived.
-	// Only the session that has borrowed the connection uses this field and the next four.
+	// Only the session that has borrowed the connection uses this field and the next six.
 	prepared map[*statement]*pgconn.StatementDescription
 	pooled   pooledStatements
 	// settings are the current settings of the server session, or nil if they are unknown. pendingSettings were applied in the open
@@ -48,6 +47,9 @@ type conn struct {
 	settings, pendingSettings *Settings
 	// standbyWaitCancelled is set when the server warns that a commit has stopped waiting for the synchronous standby.
 	standbyWaitCancelled bool
+	state                sessionState
+	// pin is nil unless the connection is reserved for one caller.
+	pin *Pin
 
 	// waitingSince is the tick of the pool's clock at which the connection began to wait for the server, or 0 if it is not waiting.
 	// abortErr is the reason why the connection was aborted, or nil.
@@ -71,13 +73,20 @@ type pipelineStep struct {
 	// rows collects the result's rows, and onRow is called for each row. If both are nil, the rows are discarded.
 	rows  *rows
 	onRow func(scan func(into ...any) error) error
-	// speculated is true if the driver has reported one changed row before it sent the statement. That guess must be verified later.
-	speculated bool
+	// effects include those that come from the catalog and from the arguments.
+	effects effects
+	// errNotOneRow is nil unless the statement was delayed, and must change exactly one row.
+	errNotOneRow error
 
 	preparePending, done bool
 	tag                  pgconn.CommandTag
 	// rowErr is the first error from onRow. It does not stop the server from executing the later steps.
 	rowErr error
+}
+
+// hasFailed reports whether the statement was not executed, or has not changed the one row that it had to.
+func (st *pipelineStep) hasFailed() bool {
+	return !st.done || st.errNotOneRow != nil && st.tag.RowsAffected() != 1
 }
 
 func (c *conn) hasSettings(s *Settings) bool {
@@ -98,8 +107,7 @@ func (c *conn) hasWaitedLongerThan(timeout time.Duration) bool {
 // stepsToResetSession returns the statements that restore the server session to its initial state. With keepTempTables, temporary tables
 // remain. The statements cannot run inside a transaction.
 func (c *conn) stepsToResetSession(keepTempTables bool) []*pipelineStep {
-	restore := newUnpreparedStep(`SELECT set_config(key, value, false) FROM json_each_text($1::json) WHERE current_setting(key, true) IS NOT NULL`)
-	restore.values = [][]byte{c.initialSettings}
+	restore := newStep(newUnpreparedStep(applySettings.text).statement, c.initialSettings, "false")
 	if keepTempTables {
 		return []*pipelineStep{newUnpreparedStep("SET SESSION AUTHORIZATION DEFAULT"), {statement: resetAll}, restore}
 	}
@@ -142,7 +150,7 @@ func (c *conn) runWithHangDetection(ctx context.Context, work func() error) erro
 	if _, fromServer := errors.AsType[*pgconn.PgError](err); fromServer {
 		return err
 	}
-	return fmt.Errorf("%w: %w", io.ErrUnexpectedEOF, err)
+	return fmt.Errorf("%w: %w", ErrConnLost, err)
 }
 
 // run sends statements in one round trip and reads their results. After an error, the server skips the remaining statements.
@@ -160,13 +168,29 @@ type roundTrip struct {
 	steps  []*pipelineStep
 	reader *pgconn.ResultReader
 	sent   bool
+	// cleansSession is true if the last statements undo the caller's changes to the server session.
+	cleansSession bool
 }
 
 // send queues statements for one round trip, without writing to the network yet. The first call of receive on the returned roundTrip
 // transmits them.
+//
+// If the statements end a transaction that may have changed the server session, send adds the statements that clean the session. That
+// cannot wait for another round trip, because a pooler would have passed the session on by then.
 func (c *conn) send(ctx context.Context, steps []*pipelineStep) *roundTrip {
 	p := c.pg.StartPipeline(ctx)
 	c.pooled.closeLeftovers(p)
+	if len(c.prepared) > maxStatements && ctx.Err() == nil { // a pipeline whose context has ended sends nothing
+		for st := range c.prepared {
+			p.SendDeallocate(st.name)
+		}
+		clear(c.prepared)
+	}
+	steps = c.state.track(steps)
+	cleansSession := c.state.isChanged() && c.pin == nil && len(steps) > 0 && steps[len(steps)-1].endsTransaction()
+	if cleansSession {
+		steps = c.state.withCleanup(steps, c.initialSettings)
+	}
 	for i, st := range steps {
 		st.done, st.preparePending = false, false
 		switch {
@@ -185,7 +209,7 @@ func (c *conn) send(ctx context.Context, steps []*pipelineStep) *roundTrip {
 			p.SendQueryPrepared(st.name, st.values, st.valueFormats, st.resultFormats)
 		}
 	}
-	return &roundTrip{conn: c, ctx: ctx, pipeline: p, steps: steps}
+	return &roundTrip{conn: c, ctx: ctx, pipeline: p, steps: steps, cleansSession: cleansSession}
 }
 
 // receive reads the results of the pipelined statements. If mayPause is true, it stops as soon as a statement's row buffer is full,
@@ -211,9 +235,15 @@ func (rt *roundTrip) receive(mayPause bool) (more bool, err error) {
 		}
 		return cmp.Or(err, rt.pipeline.Close())
 	})
+	if c := rt.conn; rt.cleansSession && len(rt.steps) == 0 {
+		if c.state.effects&preparesStatement != 0 {
+			clear(c.prepared)
+		}
+		c.state.effects, c.settings, c.pendingSettings = 0, nil, nil
+	}
 	if len(rt.steps) > 0 && !rt.steps[0].describeOnly && isStaleStatementError(err) {
 		if failed := rt.steps[0].statement; rt.conn.pool.statements.get(failed.statementKey) == failed {
-			rt.conn.pool.resetStatementCache()
+			rt.conn.pool.statements.clear()
 		}
 		err = fmt.Errorf("%w: %w", ErrStaleStatement, err)
 	}

@@ -2,7 +2,6 @@ package pgdriver
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -149,16 +148,13 @@ const serverInfoQuery = `SELECT pg_is_in_recovery(), current_setting('transactio
 		(SELECT nullif(rolconnlimit, -1) FROM pg_roles WHERE rolname = session_user),
 		(SELECT nullif(datconnlimit, -1) FROM pg_database WHERE datname = current_database())),
 	(SELECT count(set_config(name, value, false)) FROM json_each_text($2::json) AS s (name, value)
-		WHERE pg_backend_pid() = $1::bigint AND current_setting(name, true) IS NOT NULL)`
+		WHERE pg_backend_pid() = $1::bigint AND current_setting(name, true) IS NOT NULL), current_setting('jit')`
 
 // readServerInfo runs serverInfoQuery and stores the results in c. It rejects a standby, and with mustWrite also a read-only server.
-func (d *dialer) readServerInfo(ctx context.Context, c *conn, pg *pgconn.PgConn, mustWrite bool) error {
+func (d *dialer) readServerInfo(ctx context.Context, c *conn, pg *pgconn.PgConn, mustWrite bool) (err error) {
 	settings := d.keepaliveAndTimeoutSettings()
-	text, err := json.Marshal(settings)
-	if err != nil {
-		return err
-	}
-	result := pg.ExecParams(ctx, serverInfoQuery, [][]byte{fmt.Append(nil, pg.PID()), text}, nil, nil, nil).Read()
+	c.initialSettings = jsonObject(settings)
+	result := pg.ExecParams(ctx, serverInfoQuery, [][]byte{fmt.Append(nil, pg.PID()), []byte(c.initialSettings)}, nil, nil, nil).Read()
 	if result.Err != nil {
 		return result.Err
 	}
@@ -174,9 +170,9 @@ func (d *dialer) readServerInfo(ctx context.Context, c *conn, pg *pgconn.PgConn,
 	if c.synchronousCommit == "off" || c.synchronousCommit == "local" {
 		c.synchronousCommit = "on"
 	}
-	c.hasLivenessSettings = string(row[7]) == strconv.Itoa(len(settings))
-	if c.initialSettings = text; c.behindPooler { // PgBouncer tracks these settings for each client
-		c.initialSettings, _ = json.Marshal(map[string]string{ // encoding strings cannot fail
+	c.hasLivenessSettings, c.jit = string(row[7]) == strconv.Itoa(len(settings)), string(row[8])
+	if c.behindPooler { // PgBouncer tracks these settings for each client
+		c.initialSettings = jsonObject(map[string]string{
 			"client_encoding": pg.ParameterStatus("client_encoding"), "TimeZone": pg.ParameterStatus("TimeZone"), "DateStyle": pg.ParameterStatus("DateStyle"),
 		})
 	}

@@ -274,15 +274,17 @@ func TestFullServer(t *testing.T) {
 	all.Wait()
 }
 
-// TestManyStatements checks that the number of prepared statements on the server is bounded.
+// TestManyStatements checks that the number of prepared statements on the server is bounded, without a new connection.
 func TestManyStatements(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	db := newDatabase(t, postgrestest.Database(t), 1).open(t, postgres.SessionOptions{Shared: true, Loose: true})
+	backend := queryString(t, db, "SELECT pg_backend_pid()")
 	for n := range 2100 {
 		exec(t, db, "SELECT"+strings.Repeat(" ", n))
 	}
 	require.Equal(t, "true", queryString(t, db, "SELECT count(*) < 100 FROM pg_prepared_statements"))
+	require.Equal(t, backend, queryString(t, db, "SELECT pg_backend_pid()"))
 }
 
 // TestLivenessSettingsAtStartup checks that every connection after the first sends the settings at startup, because a node may vanish
@@ -314,9 +316,11 @@ func TestRepeatedStatementsBehindAPooler(t *testing.T) {
 	insert := func(divisors ...int) error {
 		return pgdriver.WithSession(conn, func(s *pgdriver.Session) error {
 			defer s.End()
-			s.Begin(false, true)
+			s.Begin(pgdriver.TxOptions{MayDelay: true})
+			s.BeginPart()
 			for _, divisor := range divisors {
-				_, err := s.Exec(t.Context(), `INSERT INTO t SELECT (generic_plans + custom_plans) / $1 FROM pg_prepared_statements`, []any{divisor})
+				_, err := s.Exec(t.Context(), `INSERT INTO t SELECT (generic_plans + custom_plans) / $1 FROM pg_prepared_statements
+					WHERE statement LIKE 'INSERT%'`, []any{divisor})
 				require.NoError(t, err)
 			}
 			_, err := s.Commit(t.Context(), nil, false)

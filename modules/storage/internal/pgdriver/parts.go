@@ -19,8 +19,8 @@ var (
 	releaseParts         = newInternalStatement("RELEASE holon_parts")
 )
 
-// sendParts sends parts in one round trip, and again without each part whose data the server rejects. It returns the steps of the last
-// round trip.
+// sendParts sends parts in one round trip, and again without each part whose data the server rejects, or which misses the one row that
+// it had to change. It returns the steps of the last round trip.
 func sendParts(ctx context.Context, c *conn, parts []*Part) ([]*pipelineStep, error) {
 	for first := savepointBeforeParts; ; first = undoParts {
 		steps := []*pipelineStep{{statement: first}}
@@ -29,10 +29,12 @@ func sendParts(ctx context.Context, c *conn, parts []*Part) ([]*pipelineStep, er
 				steps = append(steps, p.steps...)
 			}
 		}
-		steps = append(steps, &pipelineStep{statement: releaseParts})
+		if !slices.ContainsFunc(steps, func(st *pipelineStep) bool { return st.errNotOneRow != nil }) { // else a wrong count needs the savepoint
+			steps = append(steps, &pipelineStep{statement: releaseParts})
+		}
 		err := c.run(context.WithoutCancel(ctx), steps...) // ctx may belong to a later caller, whose deadline is not for these parts
-		at := slices.IndexFunc(parts, func(p *Part) bool { return !p.Failed && !p.steps[len(p.steps)-1].done })
-		if at < 0 || !steps[0].done || !isRejectedData(err) {
+		at := slices.IndexFunc(parts, func(p *Part) bool { return !p.Failed && slices.ContainsFunc(p.steps, (*pipelineStep).hasFailed) })
+		if at < 0 || !steps[0].done || err != nil && !isRejectedData(err) {
 			return steps, err
 		}
 		parts[at].Failed = true

@@ -12,7 +12,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"holon/modules/storage/internal/writeflag"
 	"holon/transport/wake"
 )
 
@@ -67,8 +66,8 @@ type Pool struct {
 	open         []*conn
 	idle         []*conn
 	waiters      []*connWaiter
-	// writeConns and priorityConns count the connections that are lent for writes, and for work that has priority.
-	writeConns, priorityConns int
+	// These fields count the lent connections, by the fields of their connPurpose.
+	writeConns, priorityConns, pinnedConns int
 	// dialErr is the error of the last connection attempt, or nil if that attempt succeeded.
 	dialErr *ConnectError
 	// dialStartedAt is when the current connection attempt began, and zero between attempts.
@@ -81,6 +80,8 @@ type connPurpose struct {
 	write bool
 	// priority is true for event handlers, and for holon's bookkeeping, which includes the delivery of events.
 	priority bool
+	// pinned is true for a [Pin].
+	pinned bool
 }
 
 // connWaiter is a session that waits for a connection. It receives the connection on result, or nil after err was set.
@@ -166,9 +167,9 @@ func (p *Pool) unregisterDB() {
 
 // acquire borrows a connection from the pool. It prefers a connection that already has the requested PostgreSQL settings. If the
 // connection has been idle for more than a second, acquire pings it first.
-func (p *Pool) acquire(ctx context.Context, sessionConfig *SessionConfig) (*conn, error) {
+func (p *Pool) acquire(ctx context.Context, settings *Settings, purpose connPurpose) (*conn, error) {
 	for {
-		c, err := p.waitForConn(ctx, sessionConfig)
+		c, err := p.waitForConn(ctx, settings, purpose)
 		if err != nil || p.clock.Load()-c.idleSince <= durationToTicks(time.Second) {
 			return c, err
 		}
@@ -183,9 +184,7 @@ func (p *Pool) acquire(ctx context.Context, sessionConfig *SessionConfig) (*conn
 }
 
 // waitForConn returns an idle connection, or waits until one is released or opened.
-func (p *Pool) waitForConn(ctx context.Context, sessionConfig *SessionConfig) (*conn, error) {
-	purpose := connPurpose{write: sessionConfig.isSerializableWrite()}
-	purpose.priority = sessionConfig.ReadCommitted || purpose.write && writeflag.Priority.IsSet(ctx)
+func (p *Pool) waitForConn(ctx context.Context, settings *Settings, purpose connPurpose) (*conn, error) {
 	p.mu.Lock()
 	if p.dialRequests == nil {
 		p.mu.Unlock()
@@ -193,7 +192,7 @@ func (p *Pool) waitForConn(ctx context.Context, sessionConfig *SessionConfig) (*
 	}
 	if len(p.idle) > 0 && p.mayLendConn(purpose) {
 		defer p.mu.Unlock()
-		return p.lendIdleConn(&sessionConfig.Settings, purpose), nil
+		return p.lendIdleConn(settings, purpose), nil
 	}
 	w := &connWaiter{connPurpose: purpose, result: make(chan *conn, 1)}
 	p.waiters = append(p.waiters, w)
@@ -240,8 +239,12 @@ func (p *Pool) hasUsableConn() bool {
 }
 
 // mayLendConn reports whether the pool may lend another connection. Writes may not take the last connection, unless the pool has only
-// one. So reads and the node's internal work can continue while writes wait for a lock or for the standby. The caller holds mu.
+// one. So reads and the node's internal work can continue while writes wait for a lock or for the standby. Pins get at most half
+// of the pool, because their callers may need further connections to finish. The caller holds mu.
 func (p *Pool) mayLendConn(purpose connPurpose) bool {
+	if purpose.pinned && 2*p.pinnedConns >= p.limit {
+		return false
+	}
 	return !purpose.write || p.config.Dedicated || p.writeConns < max(p.limit-1, 1)
 }
 
@@ -269,6 +272,9 @@ func (p *Pool) countLentConn(purpose connPurpose, delta int) {
 	}
 	if purpose.priority {
 		p.priorityConns += delta
+	}
+	if purpose.pinned {
+		p.pinnedConns += delta
 	}
 }
 
@@ -316,12 +322,20 @@ func (p *Pool) failWaiters(err error, failAll bool) {
 	})
 }
 
-// release returns a connection to the pool. It closes the connection instead if that is marked for closing, lost, busy or still in a
-// transaction.
+// release returns a connection to its [Pin], or else to the pool. It closes the connection instead if that is marked for closing, lost,
+// busy or still in a transaction, or if its session cannot be cleaned.
 func (p *Pool) release(c *conn) {
+	if c.pin != nil {
+		c.pin.release()
+		return
+	}
+	usable := !c.pg.IsClosed() && !c.pg.IsBusy() && !c.inTransaction()
+	if usable && c.state.isChanged() { // the end of a transaction cleans the session
+		usable = c.run(context.Background(), newStep(beginReadCommitted), newStep(rollbackCommand)) == nil
+	}
 	p.mu.Lock()
 	p.countLentConn(c.lentFor, -1)
-	keep := !c.retired && !c.pg.IsClosed() && !c.pg.IsBusy() && !c.inTransaction()
+	keep := usable && !c.retired
 	if keep {
 		c.idleSince = p.clock.Load()
 		p.idle = append(p.idle, c)
@@ -355,11 +369,4 @@ func (p *Pool) closeConnsWhenIdle(matches func(*conn) bool) {
 	for _, c := range closing {
 		c.close()
 	}
-}
-
-// resetStatementCache empties the statement cache. It also has all connections closed once they are idle, which removes their prepared
-// statements from the server.
-func (p *Pool) resetStatementCache() {
-	p.statements.clear()
-	p.closeConnsWhenIdle(matchAllConns)
 }

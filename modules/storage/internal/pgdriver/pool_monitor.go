@@ -3,7 +3,6 @@ package pgdriver
 import (
 	"context"
 	"fmt"
-	"io"
 	"slices"
 	"time"
 
@@ -34,9 +33,11 @@ func (p *Pool) checkConns(context.Context) {
 		limit := p.config.ResponseTimeout
 		if c.hostIndex != p.dialer.lastHost.Load() { // a newer connection has reached another host
 			limit = min(limit, probeAfter)
+		} else if c.state.hasOwnTimeout.Load() {
+			continue
 		}
 		if limit > 0 && c.hasWaitedLongerThan(limit) {
-			c.abort(fmt.Errorf("the database server has not responded for %s: %w", limit, io.ErrUnexpectedEOF))
+			c.abort(fmt.Errorf("the database server has not responded for %s: %w", limit, ErrConnLost))
 		}
 	}
 	if p.serverSeemsDown() {
@@ -89,7 +90,7 @@ func (p *Pool) addConn(c *conn) {
 	p.lastResponseTick.Store(p.clock.Load())
 	p.closeConnsWhenIdle(func(old *conn) bool {
 		if old.serverStartTime != c.serverStartTime {
-			old.abort(fmt.Errorf("another database server has taken over: %w", io.ErrUnexpectedEOF))
+			old.abort(fmt.Errorf("another database server has taken over: %w", ErrConnLost))
 		}
 		return old.serverStartTime != c.serverStartTime || old.hostIndex != c.hostIndex
 	})
@@ -124,7 +125,7 @@ func (p *Pool) handleDialError(err *ConnectError) (hasWaiters bool) {
 	p.mu.Unlock()
 	if serverDown {
 		p.closeConnsWhenIdle(func(c *conn) bool {
-			c.abort(fmt.Errorf("the database server does not respond (%s): %w", err.Error(), io.ErrUnexpectedEOF))
+			c.abort(fmt.Errorf("the database server does not respond (%s): %w", err.Error(), ErrConnLost))
 			return true
 		})
 	}

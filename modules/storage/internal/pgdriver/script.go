@@ -6,6 +6,7 @@ import (
 	"errors"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -30,7 +31,18 @@ func (s *Session) ExecStatementOrScript(ctx context.Context, text string, args [
 // statements cannot be prepared. Statements other than queries, INSERT, UPDATE and DELETE are not worth preparing.
 func needsSimpleProtocol(text string) bool {
 	kind := classifyStatement(text)
-	return kind == kindOther || kind == kindBegin || strings.Contains(strings.TrimRight(text, "; \t\r\n"), ";")
+	return kind == kindOther || kind == kindBegin || hasSeveralStatements(text)
+}
+
+func hasSeveralStatements(text string) bool {
+	afterSemicolon := false
+	for _, token := range sqlscan.Tokens(text) {
+		if afterSemicolon {
+			return true
+		}
+		afterSemicolon = token == ";"
+	}
+	return false
 }
 
 var errStatementAfterCommit = errors.New("behind a pooler, the statements after a COMMIT or ROLLBACK would lose their schema: send them separately")
@@ -70,13 +82,19 @@ func (s *Session) execScript(ctx context.Context, text string) (tag pgconn.Comma
 	needsBegin := s.tx.begin == nil && !s.conn.inTransaction() && !s.hasExclusiveBackend()
 	if needsBegin && classifyStatement(text) == kindBegin { // send the session's own BEGIN first, so that the script's BEGIN only adds options
 		first, remainder, _ := strings.Cut(text, ";")
-		steps := slices.Insert(s.stepsToBeginTransaction(beginStatement(s.sessionConfig.ReadOnly, s.sessionConfig.ReadCommitted)), 1, newUnpreparedStep(first))
+		steps := slices.Insert(s.stepsToBeginTransaction(s.sessionConfig.defaultBegin(s.conn), kindBegin), 1, newUnpreparedStep(first))
 		if err := s.updateAfterRoundTrip(ctx, steps, false, s.conn.run(ctx, steps...)); err != nil {
 			return tag, err
 		}
 		text, needsBegin = remainder, false
 	}
-	err = s.WithPgxConn(ctx, func(c *pgx.Conn) error {
+	var e effects
+	if !s.pool.config.Dedicated {
+		if e, _ = scanEffects(text); hasSeveralStatements(text) { // the catalog is not asked about the statements of a script
+			e |= changesSession
+		}
+	}
+	err = s.withPgxConn(ctx, e, func(c *pgx.Conn) error {
 		results := c.PgConn().Exec(ctx, text)
 		for results.NextResult() {
 			tag, _ = results.ResultReader().Close() // results.Close returns the error too
@@ -87,21 +105,33 @@ func (s *Session) execScript(ctx context.Context, text string) (tag pgconn.Comma
 	if code := errorCode(err); needsBegin && (code == codeActiveTransaction || code == codeInvalidTermination) {
 		err = s.execOutsideTransaction(ctx, text)
 	}
+	if err == nil && e&resetsSettings != 0 { // for a module, the defaults are holon's settings
+		if err = s.ensureConn(ctx); err == nil {
+			err = s.execute(ctx, newStep(applyResetSettings, jsonObject(s.tx.settings(s.sessionConfig).valuesFor(s.conn)), strconv.FormatBool(s.conn.pin == nil)))
+		}
+	}
 	return tag, err
 }
 
 // WithPgxConn calls work with the underlying pgx connection, inside the session's transaction and with its settings.
 func (s *Session) WithPgxConn(ctx context.Context, work func(*pgx.Conn) error) error {
+	return s.withPgxConn(ctx, 0, work)
+}
+
+// withPgxConn is WithPgxConn for work that has the effects e.
+func (s *Session) withPgxConn(ctx context.Context, e effects, work func(*pgx.Conn) error) error {
 	if err := s.ensureConn(ctx); err != nil {
 		return s.reportError(ctx, err)
 	}
 	c, delayed := s.conn, s.tx.delayed
-	before, autoCommit := s.stepsBeforeStatement(false)
+	before, autoCommit := s.stepsBeforeStatement(kindOther)
+	s.tx.effects |= e
 	var err error
-	if len(before) > 0 {
-		err = s.tx.verifyGuessedRowCounts(delayed, c.run(ctx, before...))
+	if before = append(before, c.state.add(e)...); len(before) > 0 {
+		err = s.tx.checkDelayed(delayed, c.run(ctx, before...))
 	}
 	if err == nil {
+		c.state.useOwnTimeout()
 		err = c.runWithHangDetection(ctx, func() error { return work(c.pgx) })
 	}
 	if autoCommit && err == nil && c.inTransaction() {
@@ -125,6 +155,11 @@ func (s *Session) execOutsideTransaction(ctx context.Context, text string) error
 		return s.reportError(ctx, err)
 	}
 	c := s.conn
+	if c.pin != nil { // the backend has the settings, and is the caller's own
+		st := newUnpreparedStep(text)
+		st.effects = changesSession
+		return s.updateAfterRoundTrip(ctx, []*pipelineStep{st}, false, c.run(ctx, st))
+	}
 	rt := c.send(ctx, []*pipelineStep{
 		{statement: beginReadCommitted}, s.sessionConfig.newSetConfigStep(c, false), {statement: commitCommand},
 		newUnpreparedStep(text), {statement: resetAll}, {statement: commitCommand},

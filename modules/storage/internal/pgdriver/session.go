@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"database/sql/driver"
+	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"holon/modules/storage/internal/sqltrace"
+	"holon/modules/storage/internal/writeflag"
 )
 
 // Session is what database/sql sees as a connection. It borrows a real connection from the pool for each transaction, from the first
@@ -32,23 +34,32 @@ type Session struct {
 }
 
 // describeStatement returns the statement for text, with its parameter and column types. The pool caches the server's description for all
-// sessions.
+// sessions. If the caller has its own search path or temporary tables, the text may mean other tables, so it is neither cached nor
+// prepared.
 func (s *Session) describeStatement(ctx context.Context, text string) (*statement, error) {
-	k := statementKey{s.sessionConfig.Schema, text}
-	if known := s.pool.statements.get(k); known != nil {
+	k := statementKey{s.sessionConfig.Schema, text, s.sessionConfig.AllowSeqScan || s.tx.AllowSeqScan}
+	var earlier effects
+	if s.conn != nil {
+		earlier = s.conn.state.effects
+	} else if pin := PinOf(ctx); pin != nil {
+		earlier = effects(pin.effects.Load())
+	}
+	hasOwnNames := earlier&(changesSearchPath|createsTempTable) != 0 && !strings.HasSuffix(text, OwnStatementSuffix)
+	if known := s.pool.statements.get(k); known != nil && !hasOwnNames {
 		return known, nil
 	}
 	st := &pipelineStep{statement: newStatement(k), describeOnly: true}
+	if hasOwnNames {
+		st.name = ""
+	}
 	if err := s.execute(ctx, st); err != nil {
 		return nil, err
 	}
-	if !s.pool.statements.add(st.statement) {
-		s.pool.resetStatementCache()
-	}
+	s.pool.statements.add(st.statement, !st.isOwn && !s.pool.config.Dedicated)
 	return st.statement, nil
 }
 
-// newPipelineStep makes a statement ready to send: it looks up the parameter types, and encodes the arguments.
+// newPipelineStep makes a statement ready to send: it looks up the parameter types and the effects, and encodes the arguments.
 func (s *Session) newPipelineStep(ctx context.Context, text string, args []any) (*pipelineStep, error) {
 	text, args, err := stripPgxOptions(ctx, text, args)
 	if err != nil {
@@ -58,7 +69,20 @@ func (s *Session) newPipelineStep(ctx context.Context, text string, args []any) 
 	if err != nil {
 		return nil, err
 	}
-	return s.bind(described, args)
+	st, err := s.bind(described, args)
+	if err != nil || st.catalog == nil {
+		return st, err
+	}
+	if st.catalog.isOutdated(s.pool.clock.Load()) && st.kind != kindOther && !s.sessionConfig.ReadCommitted {
+		if err := st.catalog.read(ctx, s); err != nil {
+			return nil, err
+		}
+	}
+	if st.effects = st.effectsWith(args); st.effects&hidesWrites != 0 && writeflag.MayBecomeWrite.IsSet(ctx) {
+		return nil, ErrMayWrite
+	}
+	s.tx.addEffects(st)
+	return st, nil
 }
 
 // ensureConn gives the session a connection that is ready for a statement. If the server is still sending an earlier query's rows,
@@ -74,7 +98,12 @@ func (s *Session) ensureConn(ctx context.Context) (err error) {
 		return s.updateAfterRoundTrip(ctx, steps, false, err)
 	}
 	if s.conn == nil {
-		if s.conn, err = s.pool.acquire(ctx, s.sessionConfig); err != nil && s.tx.begin != nil {
+		if pin := PinOf(ctx); pin != nil && !s.sessionConfig.ReadCommitted {
+			s.conn, err = pin.acquire()
+		} else {
+			s.conn, err = s.pool.acquire(ctx, s.tx.settings(s.sessionConfig), s.sessionConfig.purpose(ctx))
+		}
+		if err != nil && s.tx.begin != nil {
 			s.tx.fatalErr = err
 		}
 	}
@@ -128,29 +157,36 @@ func (s *Session) releaseConn() {
 
 // stepsToBeginTransaction returns the statements that open a transaction. The first is the BEGIN statement begin, unless that is nil. The next
 // applies the session's settings, if the connection lacks them. Behind a pooler, the settings last only as long as the transaction.
-func (s *Session) stepsToBeginTransaction(begin *statement) []*pipelineStep {
+//
+// first is the kind of the caller's first statement. No query may precede a LOCK TABLE or a SET TRANSACTION.
+func (s *Session) stepsToBeginTransaction(begin *statement, first statementKind) []*pipelineStep {
 	steps := make([]*pipelineStep, 0, 4) // with room for a statement and its COMMIT
 	if begin != nil {
 		steps = append(steps, &pipelineStep{statement: begin})
 	}
-	if c := s.conn; !s.hasExclusiveBackend() && !c.hasSettings(&s.sessionConfig.Settings) {
-		steps = append(steps, s.sessionConfig.newSetConfigStep(c, c.behindPooler))
-		if !c.behindPooler {
-			c.settings, c.pendingSettings = nil, &s.sessionConfig.Settings
-		}
+	c, settings := s.conn, s.tx.settings(s.sessionConfig)
+	switch {
+	case s.hasExclusiveBackend() || c.pin != nil || c.hasSettings(settings):
+		return steps
+	case begin != nil && first == kindOther:
+		c.settings = nil
+		return append(steps, settings.newSetLocalSteps(c)...)
+	case !c.behindPooler:
+		c.settings, c.pendingSettings = nil, settings
 	}
-	return steps
+	return append(steps, settings.newSetConfigStep(c, c.behindPooler))
 }
 
 // stepsBeforeStatement returns the statements to send before the caller's next statement. They may include BEGIN, the session's
 // settings, an advisory lock, and earlier writes that were delayed. If autoCommit is true, the BEGIN is only for this one statement,
 // and the caller must add a COMMIT.
-func (s *Session) stepsBeforeStatement(onlyReads bool) (before []*pipelineStep, autoCommit bool) {
+func (s *Session) stepsBeforeStatement(next statementKind) (before []*pipelineStep, autoCommit bool) {
 	switch r := s.sessionConfig; {
 	case s.tx.begin != nil:
 		if !s.tx.beginSent {
-			before, s.tx.beginSent = s.stepsToBeginTransaction(s.tx.begin), true
-			if s.tx.lockKey != 0 {
+			before, s.tx.beginSent = s.stepsToBeginTransaction(s.tx.begin, next), true
+			if s.tx.LocksEarly && next != kindOther {
+				s.tx.lockKey = newAdvisoryLockKey()
 				before = append(before, newAdvisoryLockStep(s.tx.lockKey))
 			}
 		}
@@ -159,10 +195,10 @@ func (s *Session) stepsBeforeStatement(onlyReads bool) (before []*pipelineStep, 
 	case s.hasExclusiveBackend() || s.conn.inTransaction():
 		// An exclusive backend needs no BEGIN. On any other, the caller has executed its own.
 		return nil, false
-	case r.ReadCommitted && !s.conn.behindPooler && (onlyReads || !r.ReadOnly):
-		return s.stepsToBeginTransaction(nil), false
+	case r.ReadCommitted && !s.conn.behindPooler && (next == kindSelect || !r.ReadOnly):
+		return s.stepsToBeginTransaction(nil, next), false
 	default:
-		return s.stepsToBeginTransaction(beginStatement(r.ReadOnly, r.ReadCommitted)), true
+		return s.stepsToBeginTransaction(r.defaultBegin(s.conn), next), true
 	}
 }
 
@@ -173,11 +209,12 @@ func (s *Session) execute(ctx context.Context, steps ...*pipelineStep) error {
 		return s.reportError(ctx, err)
 	}
 	var last *pipelineStep
+	next := kindModify
 	if len(steps) > 0 {
-		last = steps[len(steps)-1]
+		next, last = steps[0].kind, steps[len(steps)-1]
 	}
 	delayed := s.tx.delayed
-	all, autoCommit := s.stepsBeforeStatement(last != nil && (last.kind == kindSelect || last.describeOnly))
+	all, autoCommit := s.stepsBeforeStatement(next)
 	all = append(all, steps...)
 	if autoCommit {
 		all = append(all, &pipelineStep{statement: commitCommand})
@@ -191,7 +228,7 @@ func (s *Session) execute(ctx context.Context, steps ...*pipelineStep) error {
 	rt := s.conn.send(ctx, all)
 	read := func(mayPause bool) (more bool, err error) {
 		if more, err = rt.receive(mayPause); !more {
-			err = s.updateAfterRoundTrip(ctx, all, autoCommit, s.tx.verifyGuessedRowCounts(delayed, err))
+			err = s.updateAfterRoundTrip(ctx, all, autoCommit, s.tx.checkDelayed(delayed, err))
 		}
 		return more, err
 	}
@@ -230,20 +267,20 @@ func (s *Session) readMoreRows(r *rows, mayPause bool) {
 	}
 }
 
-// updateAfterRoundTrip updates the session's state after a round trip, whose error is err. It records row counts, changed settings and the end
+// updateAfterRoundTrip updates the session's state after a round trip, whose error is err. It records changed rows, changed settings and the end
 // of the transaction. It then releases the connection if possible.
 //
 // autoCommit means that the round trip included its own BEGIN and COMMIT. If that transaction is still open, updateAfterRoundTrip rolls it
 // back.
 func (s *Session) updateAfterRoundTrip(ctx context.Context, steps []*pipelineStep, autoCommit bool, err error) error {
 	c, rolledBack := s.conn, err != nil
+	askedForReadOnly := s.sessionConfig.ReadOnly || s.tx.ReadOnly || c.state.effects&asksForReadOnly != 0
 	for _, st := range steps {
 		if !st.done {
 			break
 		}
 		switch tag := st.tag; {
 		case tag.Insert() || tag.Update() || tag.Delete():
-			st.recordRowCount(tag.RowsAffected())
 			s.tx.changedRows = s.tx.changedRows || tag.RowsAffected() > 0
 		case tag.String() == "ROLLBACK":
 			rolledBack = true
@@ -271,7 +308,11 @@ func (s *Session) updateAfterRoundTrip(ctx context.Context, steps []*pipelineSte
 			s.tx.fatalErr = cmp.Or(s.tx.fatalErr, err, errTransactionEnded)
 		}
 	}
-	if errorCode(err) == codeReadOnly && !s.sessionConfig.ReadOnly {
+	switch {
+	case errorCode(err) != codeReadOnly:
+	case askedForReadOnly:
+		err = &CallerError{err}
+	default:
 		s.pool.closeConnsWhenIdle(matchAllConns) // another host may accept writes by now
 	}
 	s.releaseConn()
@@ -292,7 +333,9 @@ func (s *Session) invalidateSettings(tag pgconn.CommandTag) {
 // reportError records a non-nil err for [Session.Err], passes it to Config.OnError, and returns it.
 func (s *Session) reportError(ctx context.Context, err error) error {
 	if err != nil {
-		s.tx.firstErr = cmp.Or(s.tx.firstErr, err)
+		if errorCode(err) != codeInFailedTransaction && !strings.HasPrefix(errorCode(s.tx.lastErr), "40") { // class 40 has the conflicts
+			s.tx.lastErr = err
+		}
 		s.pool.config.OnError(ctx, err)
 	}
 	return err

@@ -1,31 +1,58 @@
 package pgdriver
 
 import (
+	"cmp"
+	"context"
+	"database/sql"
+	"encoding/json"
+	"fmt"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"holon/modules/storage/internal/writeflag"
 )
 
 // SessionConfig describes how a session's transactions run: their server settings, isolation level and read-only mode.
 type SessionConfig struct {
 	Settings
-	// ReadOnly makes the server reject writes. ReadCommitted selects READ COMMITTED instead of SERIALIZABLE.
+	// ReadOnly makes the server reject writes. ReadCommitted selects READ COMMITTED, for holon's bookkeeping.
 	ReadOnly, ReadCommitted bool
+	// Isolation is the level of other transactions that request none. The default is SERIALIZABLE.
+	Isolation sql.IsolationLevel
 	// UTC makes queries return times in UTC.
 	UTC bool
 }
 
-// isSerializableWrite reports whether r is the configuration for a module's ordinary write transactions, which are SERIALIZABLE. Such writes
-// may wait a long time for a lock or for the synchronous standby.
-func (r *SessionConfig) isSerializableWrite() bool { return !r.ReadOnly && !r.ReadCommitted }
+func (r *SessionConfig) defaultLevel() sql.IsolationLevel {
+	if r.ReadCommitted {
+		return sql.LevelReadCommitted
+	}
+	return cmp.Or(r.Isolation, sql.LevelSerializable)
+}
+
+// defaultBegin returns the BEGIN for a statement outside a transaction. If c is pinned, its caller may have set another level.
+func (r *SessionConfig) defaultBegin(c *conn) *statement {
+	if c.pin != nil {
+		return beginStatement(sql.LevelDefault, r.ReadOnly)
+	}
+	return beginStatement(r.defaultLevel(), r.ReadOnly)
+}
+
+// purpose returns what a session with this configuration borrows a connection for.
+func (r *SessionConfig) purpose(ctx context.Context) connPurpose {
+	write := !r.ReadOnly && !r.ReadCommitted
+	return connPurpose{write: write, priority: r.ReadCommitted || write && writeflag.Priority.IsSet(ctx)}
+}
 
 // Settings are the PostgreSQL settings that a session applies to each connection that it borrows.
 type Settings struct {
 	// Schema is put before the server's default search path. ApplicationName appears in pg_stat_activity.
 	Schema, ApplicationName string
-	// AdoptedSchema, if it is set, is put before Schema.
+	// AdoptedSchema, if it is set, takes the place of Schema, which then comes last. So holon's tables hide none of the application's.
 	AdoptedSchema string
 	// OnlySchema makes Schema the whole search_path, without the server's default entries.
 	OnlySchema bool
@@ -36,65 +63,119 @@ type Settings struct {
 	AllowSeqScan bool
 }
 
-// applySettings is the statement that applies a [Settings] value. If $1 is true, the settings last only until the transaction ends.
-//
-// It also turns JIT compilation off. With enable_seqscan off, an unavoidable table scan gets a very high cost estimate, and the server
-// would spend 100 ms compiling it.
-//
-// It also enables warnings, because the server uses only a warning to report that the standby has not confirmed a commit.
-var applySettings = newInternalStatement(`SELECT set_config('search_path', $2, $1), set_config('application_name', $3, $1),
-	set_config('statement_timeout', $4, $1), set_config('lock_timeout', $5, $1), set_config('idle_in_transaction_session_timeout', $6, $1),
-	set_config('enable_seqscan', $7, $1), set_config('synchronous_commit', $8, $1), set_config('jit', 'off', $1),
-	set_config('client_min_messages', 'warning', $1), set_config('default_transaction_isolation', 'read committed', $1)`)
+var (
+	// applySettings applies those settings in the JSON object $1 that the server has. If $2 is true, they last only until the
+	// transaction ends.
+	applySettings = newInternalStatement(`SELECT set_config(key, value, $2) FROM json_each_text($1) WHERE current_setting(key, true) IS NOT NULL`)
+	// applyResetSettings is like applySettings, but applies only the settings that a RESET has removed.
+	applyResetSettings = newInternalStatement(applySettings.text + ` AND key NOT IN (SELECT name FROM pg_settings WHERE source = 'session')`)
+)
 
-// newSetConfigStep returns the statement, ready to send, that applies the settings to c. If txOnly is true, they last only until the
-// transaction ends.
-func (s *Settings) newSetConfigStep(c *conn, txOnly bool) *pipelineStep {
+// tempTablesLast ends the search path behind a pooler. PostgreSQL would otherwise search temporary tables first, and another client
+// may have left some.
+const tempTablesLast = ", pg_temp"
+
+// searchPath returns the search path for c.
+func (s *Settings) searchPath(c *conn) string {
 	path := c.searchPath
 	if s.OnlySchema {
 		path = ""
 	}
-	if s.Schema != "" {
-		// Remove "$user" from the search path, because the schema with the user's name may belong to another module. Also list pg_temp
-		// last. PostgreSQL would otherwise search temporary tables first, and another module may have left some.
-		path = strings.TrimLeft(strings.TrimPrefix(path, `"$user"`), ", ")
-		path = strings.TrimSuffix(pgx.Identifier{s.Schema}.Sanitize()+", "+path, ", ") + ", pg_temp"
+	if s.Schema == "" {
+		return path
 	}
+	// Remove "$user" from the search path, because the schema with the user's name may belong to another module.
+	path = strings.TrimLeft(strings.TrimPrefix(path, `"$user"`), ", ")
+	path = strings.TrimSuffix(pgx.Identifier{cmp.Or(s.AdoptedSchema, s.Schema)}.Sanitize()+", "+path, ", ")
 	if s.AdoptedSchema != "" {
-		path = pgx.Identifier{s.AdoptedSchema}.Sanitize() + ", " + path
+		path += ", " + pgx.Identifier{s.Schema}.Sanitize()
 	}
-	ms := func(d time.Duration) []byte { return strconv.AppendInt(nil, d.Milliseconds(), 10) }
-	return &pipelineStep{statement: applySettings, values: [][]byte{
-		strconv.AppendBool(nil, txOnly), []byte(path), []byte(s.ApplicationName), ms(s.StatementTimeout), ms(s.LockTimeout), ms(s.IdleInTransactionTimeout),
-		strconv.AppendBool(nil, s.AllowSeqScan), []byte(c.synchronousCommit),
-	}}
+	if c.behindPooler && c.pin == nil {
+		path += tempTablesLast
+	}
+	return path
+}
+
+// valuesFor returns the values to apply to c, by the settings' names. It records the search path in c.
+func (s *Settings) valuesFor(c *conn) map[string]string {
+	c.state.modulePath = s.searchPath(c)
+	ms := func(d time.Duration) string { return strconv.FormatInt(d.Milliseconds(), 10) }
+	values := map[string]string{
+		"search_path": c.state.modulePath, "application_name": s.ApplicationName, "default_transaction_isolation": "read committed",
+		"statement_timeout": ms(s.StatementTimeout), "lock_timeout": ms(s.LockTimeout), "idle_in_transaction_session_timeout": ms(s.IdleInTransactionTimeout),
+		"synchronous_commit": c.synchronousCommit, "enable_seqscan": "on", "jit": c.jit,
+		"client_min_messages": "warning", // only a warning reports that the standby has not confirmed a commit
+	}
+	if c.pin != nil { // its caller may hold a lock for hours without a statement
+		values["idle_session_timeout"], values["default_transaction_isolation"] = "0", c.pin.isolation.String()
+	} else if !s.AllowSeqScan { // an unavoidable table scan then gets a very high cost, and the server would spend 100 ms compiling it
+		values["enable_seqscan"], values["jit"] = "off", "off"
+	}
+	return values
+}
+
+func jsonObject(values map[string]string) string {
+	text, _ := json.Marshal(values) // encoding strings cannot fail
+	return string(text)
+}
+
+// newSetConfigStep returns the statement, ready to send, that applies the settings to c. If txOnly is true, they last only until the
+// transaction ends.
+func (s *Settings) newSetConfigStep(c *conn, txOnly bool) *pipelineStep {
+	return newStep(applySettings, jsonObject(s.valuesFor(c)), strconv.FormatBool(txOnly))
+}
+
+// newSetLocalSteps is like newSetConfigStep for one transaction. It is slower, but has no query, which would fix the transaction's
+// snapshot.
+func (s *Settings) newSetLocalSteps(c *conn) (steps []*pipelineStep) {
+	for name, value := range s.valuesFor(c) {
+		if name != "search_path" || value == "" { // a search path is a list of quoted names already
+			value = "$holon$" + value + "$holon$"
+		}
+		steps = append(steps, newUnpreparedStep("SET LOCAL "+name+" = "+value))
+	}
+	return steps
 }
 
 // newTxDefaultsStep returns the statement, ready to send, that makes r's isolation level and read-only mode the defaults of the server
 // session.
 func (r *SessionConfig) newTxDefaultsStep() *pipelineStep {
-	return newUnpreparedStep("SET SESSION CHARACTERISTICS AS TRANSACTION" + strings.TrimPrefix(beginStatement(r.ReadOnly, r.ReadCommitted).text, "BEGIN"))
+	return newUnpreparedStep("SET SESSION CHARACTERISTICS AS TRANSACTION" + strings.TrimPrefix(beginStatement(r.defaultLevel(), r.ReadOnly).text, "BEGIN"))
 }
 
-// These statements begin and end transactions. None specifies READ WRITE, which would override an operator who has made the server
-// read-only.
 var (
-	beginSerializable          = newInternalStatement("BEGIN ISOLATION LEVEL SERIALIZABLE")
-	beginSerializableReadOnly  = newInternalStatement("BEGIN ISOLATION LEVEL SERIALIZABLE READ ONLY")
-	beginReadCommitted         = newInternalStatement("BEGIN ISOLATION LEVEL READ COMMITTED")
-	beginReadCommittedReadOnly = newInternalStatement("BEGIN ISOLATION LEVEL READ COMMITTED READ ONLY")
-	commitCommand              = newInternalStatement("COMMIT")
-	rollbackCommand            = newInternalStatement("ROLLBACK")
+	// beginStatements holds the result of beginStatement for each sql.TxOptions.
+	beginStatements    sync.Map
+	beginReadCommitted = beginStatement(sql.LevelReadCommitted, false)
+	commitCommand      = newInternalStatement("COMMIT")
+	rollbackCommand    = newInternalStatement("ROLLBACK")
 )
 
-func beginStatement(readOnly, readCommitted bool) *statement {
-	switch {
-	case readOnly && readCommitted:
-		return beginReadCommittedReadOnly
-	case readCommitted:
-		return beginReadCommitted
-	case readOnly:
-		return beginSerializableReadOnly
+// beginStatement returns the statement that begins a transaction. With sql.LevelDefault, the server session decides the level. The
+// statement never specifies READ WRITE, which would override an operator who has made the server read-only.
+func beginStatement(level sql.IsolationLevel, readOnly bool) *statement {
+	key := sql.TxOptions{Isolation: level, ReadOnly: readOnly}
+	known, ok := beginStatements.Load(key)
+	if !ok {
+		text := "BEGIN"
+		if level != sql.LevelDefault {
+			text += " ISOLATION LEVEL " + strings.ToUpper(level.String())
+		}
+		if readOnly {
+			text += " READ ONLY"
+		}
+		known, _ = beginStatements.LoadOrStore(key, newInternalStatement(text))
 	}
-	return beginSerializable
+	return known.(*statement)
+}
+
+// SupportedLevel returns PostgreSQL's name for an isolation level, or an error if it has no such level.
+func SupportedLevel(level sql.IsolationLevel) (sql.IsolationLevel, error) {
+	switch {
+	case level == sql.LevelSnapshot:
+		return sql.LevelRepeatableRead, nil
+	case level == sql.LevelWriteCommitted || level < 0 || level > sql.LevelSerializable:
+		return level, fmt.Errorf("unsupported isolation level %s: use Read Committed, Repeatable Read or Serializable", level)
+	}
+	return level, nil
 }

@@ -1,25 +1,27 @@
 package pgdriver
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"database/sql/driver"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
 // WithSession calls work with the [Session] behind a connection, which must belong to a sql.DB from [Pool.Open].
-func WithSession(sqlConnection *sql.Conn, work func(*Session) error) error {
-	return sqlConnection.Raw(func(c any) error {
+func WithSession(sqlConnection *sql.Conn, work func(*Session) error) (err error) {
+	rawErr := sqlConnection.Raw(func(c any) error {
 		conn, ok := c.(sqlConn)
 		if !ok {
 			return fmt.Errorf("the driver's connection is a %T", c)
 		}
-		return work(conn.session)
+		err = work(conn.session) // if Raw got an error that wraps driver.ErrBadConn, it would close the session for good
+		return nil
 	})
+	return cmp.Or(rawErr, err)
 }
 
 // connector creates the sessions of one sql.DB, which all have the same settings. It implements driver.Connector and driver.Driver.
@@ -68,18 +70,14 @@ func (c sqlConn) PrepareContext(ctx context.Context, text string) (driver.Stmt, 
 }
 
 func (c sqlConn) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx, error) {
-	begin := beginStatement(c.session.sessionConfig.ReadOnly || o.ReadOnly, c.session.sessionConfig.ReadCommitted)
-	if level := sql.IsolationLevel(o.Isolation); level != sql.LevelDefault {
-		if level == sql.LevelSnapshot {
-			level = sql.LevelRepeatableRead
-		}
-		text := "BEGIN ISOLATION LEVEL " + strings.ToUpper(level.String())
-		if c.session.sessionConfig.ReadOnly || o.ReadOnly {
-			text += " READ ONLY"
-		}
-		begin = newUnpreparedStep(text).statement
+	level, err := SupportedLevel(sql.IsolationLevel(o.Isolation))
+	if err != nil {
+		return nil, err
 	}
-	c.session.tx, c.session.confirmed = transaction{begin: begin}, false
+	if PinOf(ctx) == nil {
+		level = cmp.Or(level, c.session.sessionConfig.defaultLevel())
+	}
+	c.session.Begin(TxOptions{Level: level, ReadOnly: o.ReadOnly})
 	return sqlTx{c.session, ctx}, nil
 }
 

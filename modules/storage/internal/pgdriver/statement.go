@@ -1,6 +1,7 @@
 package pgdriver
 
 import (
+	"cmp"
 	"context"
 	"database/sql/driver"
 	"fmt"
@@ -28,19 +29,48 @@ type statement struct {
 	paramOIDs     []uint32
 	resultFormats []int16
 	kind          statementKind
-	// missScore rises with each execution that does not change exactly one row, and falls by one with each execution that does. While
-	// it is below maxMissScore, the driver may report one changed row without waiting for the server.
-	missScore atomic.Int32
+	// isOwn is true if the text ends in OwnStatementSuffix.
+	isOwn bool
+	// textEffects and catalog hold the effects of a module's statement. catalog is nil for all other statements.
+	textEffects effects
+	catalog     *catalogEffects
 }
 
-// statementKey identifies a statement. It includes the schema, because the same text refers to different tables in each schema.
-type statementKey struct{ schema, text string }
+// statementKey identifies a statement. It includes the schema, because the same text refers to different tables in each schema. It
+// includes the planner's setting, because a prepared statement keeps its plan.
+type statementKey struct {
+	schema, text string
+	allowSeqScan bool
+}
 
 // statementCounter makes the names of prepared statements unique.
 var statementCounter atomic.Int64
 
 func newStatement(k statementKey) *statement {
-	return &statement{statementKey: k, name: "holon_" + strconv.FormatInt(statementCounter.Add(1), 10), kind: classifyStatement(k.text)}
+	name := "holon_" + strconv.FormatInt(statementCounter.Add(1), 10)
+	return &statement{statementKey: k, name: name, kind: classifyStatement(k.text), isOwn: strings.HasSuffix(k.text, OwnStatementSuffix)}
+}
+
+// effectsWith returns all effects of a module's statement. An argument counts too, because it may name the setting for set_config.
+func (s *statement) effectsWith(args []any) effects {
+	e := s.textEffects | effects(s.catalog.effects.Load())
+	for _, arg := range args {
+		if name, ok := arg.(string); ok && s.textEffects&changesSession != 0 {
+			e |= effectsByWord[name]
+		}
+	}
+	return e
+}
+
+func (s *statement) endsTransaction() bool { return s == commitCommand || s == rollbackCommand }
+
+// newStep makes one of the driver's own statements ready to send, with its arguments as text.
+func newStep(s *statement, args ...string) *pipelineStep {
+	st := &pipelineStep{statement: s}
+	for _, arg := range args {
+		st.values = append(st.values, []byte(arg))
+	}
+	return st
 }
 
 // newUnpreparedStep makes SQL ready to send once, without the server keeping it as a prepared statement.
@@ -61,7 +91,8 @@ const (
 )
 
 var kindByKeyword = map[string]statementKind{
-	"SELECT": kindSelect, "WITH": kindSelect, "INSERT": kindModify, "UPDATE": kindModify, "DELETE": kindModify, "BEGIN": kindBegin, "START": kindBegin,
+	"SELECT": kindSelect, "WITH": kindSelect, "VALUES": kindSelect, "TABLE": kindSelect, "(": kindSelect,
+	"INSERT": kindModify, "UPDATE": kindModify, "DELETE": kindModify, "MERGE": kindModify, "BEGIN": kindBegin, "START": kindBegin,
 }
 
 func classifyStatement(text string) (k statementKind) {
@@ -88,32 +119,16 @@ func (s *statement) setDescription(d *pgconn.StatementDescription) {
 	}
 }
 
-// These values decide when the driver stops guessing that a statement will change exactly one row. Each execution that changes another
-// number of rows adds missWeight to the statement's score, whether or not the driver guessed. Guessing pauses while the score is at
-// least maxMissScore. That happens if more than about one execution in ten is such a miss.
-const missWeight, maxMissScore = 8, 32
-
-// usuallyChangesOneRow reports whether the statement usually changes exactly one row.
-func (s *statement) usuallyChangesOneRow() bool { return s.missScore.Load() < maxMissScore }
-
-// recordRowCount tracks how often the statement changes exactly one row, given the row count of one execution. Concurrent calls may
-// lose an update, which is harmless.
-func (s *statement) recordRowCount(rows int64) {
-	if n := s.missScore.Load(); rows != 1 {
-		s.missScore.Store(min(n+missWeight, 2*maxMissScore))
-	} else if n > 0 {
-		s.missScore.Store(n - 1)
-	}
-}
-
-// maxStatements limits the statement cache. Without it, a program that writes values into its SQL would leave ever more prepared
-// statements on the server.
+// maxStatements limits the statement cache, and the prepared statements of each connection. Without it, a program that writes values
+// into its SQL would leave ever more prepared statements on the server.
 const maxStatements = 2048
 
 // statementCache holds statements with their parameter and column types, so that the server is queried for the types only once.
 type statementCache struct {
 	mu    sync.RWMutex
 	byKey map[statementKey]*statement
+	// catalog has a schema and the fields of sqlNames as its key.
+	catalog map[[3]string]*catalogEffects
 }
 
 func (c *statementCache) get(k statementKey) *statement {
@@ -122,15 +137,22 @@ func (c *statementCache) get(k statementKey) *statement {
 	return c.byKey[k]
 }
 
-// add stores s, and reports whether the cache is still within maxStatements.
-func (c *statementCache) add(s *statement) bool {
+// add stores s if it has a name, and first empties a cache that is full. With withEffects, it sets the effects of s.
+func (c *statementCache) add(s *statement, withEffects bool) {
+	textEffects, names := scanEffects(s.text)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.byKey == nil {
-		c.byKey = make(map[statementKey]*statement)
+	if c.byKey == nil || max(len(c.byKey), len(c.catalog)) >= maxStatements {
+		c.byKey, c.catalog = make(map[statementKey]*statement), make(map[[3]string]*catalogEffects)
 	}
-	c.byKey[s.statementKey] = s
-	return len(c.byKey) <= maxStatements
+	if s.name != "" {
+		c.byKey[s.statementKey] = s
+	}
+	if withEffects {
+		key := [3]string{s.schema, names.all, names.called}
+		c.catalog[key] = cmp.Or(c.catalog[key], &catalogEffects{names: names})
+		s.textEffects, s.catalog = textEffects, c.catalog[key]
+	}
 }
 
 func (c *statementCache) clear() {

@@ -3,88 +3,132 @@ package pgdriver
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"database/sql/driver"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"strings"
 
 	"holon/modules/storage/internal/sqltrace"
 )
 
+// TxOptions are the options of [Session.Begin].
+type TxOptions struct {
+	// Level is the isolation level. With sql.LevelDefault, the server session decides.
+	Level sql.IsolationLevel
+	// ReadOnly and AllowSeqScan add to the fields of SessionConfig with these names.
+	ReadOnly, AllowSeqScan bool
+	// LocksEarly saves a round trip for a transaction that is likely to have a CommitStatement with a Proof.
+	LocksEarly bool
+	// MayDelay lets Exec delay holon's own writes, and those with a context from [WithOneRow].
+	MayDelay bool
+}
+
+// settings returns the settings of a transaction with these options.
+func (o *TxOptions) settings(config *SessionConfig) *Settings {
+	if !o.AllowSeqScan {
+		return &config.Settings
+	}
+	settings := config.Settings
+	settings.AllowSeqScan = true
+	return &settings
+}
+
 // transaction is the state of a session's open transaction. The zero value means that none is open.
 //
-// A speculative transaction saves round trips by guessing. It delays each INSERT, UPDATE and DELETE, and tells the caller that one
-// row has changed. It sends the delayed statements, in order, with the next statement that needs the server. Before it commits, it
-// compares each guess with the real count, and fails with ErrSpeculation if a guess was wrong. So a caller whose transaction commits
-// has seen the same results as without speculation.
-//
-// After [Session.StopGuessing] the transaction still delays statements, but sends them as soon as a caller asks for a row count. Only
-// an error then comes late.
+// A transaction can save round trips by delaying an INSERT, UPDATE or DELETE. It sends the delayed statements, in order, with the next
+// statement that needs the server, or when a caller asks for a row count. If a delayed statement fails, the whole transaction fails
+// with that error.
 type transaction struct {
+	TxOptions
 	// begin is the BEGIN statement, which is sent together with the first other statement.
 	begin     *statement
 	beginSent bool
 
-	// lockKey is the key of an advisory lock that the transaction holds, or 0 for none. A SERIALIZABLE transaction from Begin takes
-	// the lock in its first round trip. Any other takes it in Commit, if a commit statement has a Proof. Another session can wait for
-	// the lock to learn that the transaction has ended.
+	// lockKey is the key of an advisory lock that the transaction holds, or 0 for none. With LocksEarly, the transaction takes the lock
+	// with its first statement, if that reads or changes rows. Otherwise Commit takes it, if a commit statement has a Proof. Another
+	// session can wait for the lock to learn that the transaction has ended.
 	lockKey int64
 
-	speculative, guessingStopped bool
-	delayed                      []*pipelineStep
-	// parts are sent before delayed. partIsUnsent is true from BeginPart until the next round trip.
-	parts        []*Part
-	partIsUnsent bool
-	// mispredicted lists the statements for which the driver has wrongly assumed success. The driver delays writes, and guesses that
-	// each will change one row. These statements then failed, or changed another number of rows.
-	mispredicted []*pipelineStep
+	delayed []*pipelineStep
+	// parts are sent before delayed. inPart is true from BeginPart until EndPart, and partIsUnsent until the next round trip.
+	parts                []*Part
+	inPart, partIsUnsent bool
+	// failed lists the delayed statements that have failed.
+	failed []*pipelineStep
+
+	// effects and catalog hold the effects of the statements so far.
+	effects effects
+	catalog []*catalogEffects
 
 	// changedRows is true if the transaction is known to have changed rows. PostgreSQL then waits for the synchronous standby at the
 	// commit. Otherwise the driver may have to force that wait with an extra statement. Changes inside a WITH are not detected, which
 	// only costs that extra statement.
 	changedRows bool
-	// firstErr is the first error of a statement. Once fatalErr is set, all further statements fail with it.
-	firstErr, fatalErr error
+	// lastErr is the result of Session.Err. Once fatalErr is set, all further statements fail with it.
+	lastErr, fatalErr error
 }
 
-// maxDelayedStatements limits how many statements a transaction delays. The driver reports one changed row for each delayed statement.
-// Without the limit, a caller that repeats a statement until it changes no row would loop forever.
+// maxDelayedStatements limits how many statements a transaction keeps in memory.
 const maxDelayedStatements = 1024
 
-// verifyGuessedRowCounts checks the results of statements that were delayed to save round trips. Their callers may already have been
-// told that one row changed. If that was wrong or a statement has failed, the transaction fails with ErrSpeculation. err is the error
-// of the round trip that sent the statements.
-func (t *transaction) verifyGuessedRowCounts(delayed []*pipelineStep, err error) error {
+// addEffects records the effects of a module's statement.
+func (t *transaction) addEffects(st *pipelineStep) {
+	if t.effects |= st.effects; t.begin != nil && st.catalog != nil && !slices.Contains(t.catalog, st.catalog) {
+		t.catalog = append(t.catalog, st.catalog)
+	}
+}
+
+// checkDelayed checks the results of delayed statements. The first failure fails the transaction. err is the error of the round trip
+// that sent the statements.
+func (t *transaction) checkDelayed(delayed []*pipelineStep, err error) error {
 	for _, st := range delayed {
+		if st.hasFailed() {
+			t.failed = append(t.failed, st)
+		}
 		if !st.done {
-			t.mispredicted = append(t.mispredicted, st)
 			break
 		}
-		if st.speculated && st.tag.RowsAffected() != 1 {
-			t.mispredicted = append(t.mispredicted, st)
-		}
 	}
-	switch {
-	case len(t.mispredicted) == 0:
+	if len(t.failed) == 0 {
 		return err
-	case err == nil:
-		t.fatalErr = ErrSpeculation
-	default:
-		t.fatalErr = fmt.Errorf("%w: %w", err, ErrSpeculation)
+	}
+	if t.fatalErr = err; t.failed[0].done {
+		t.fatalErr = &CallerError{t.failed[0].errNotOneRow}
 	}
 	return t.fatalErr
 }
 
-// Begin starts a transaction, without contacting the server yet. The caller must call End afterwards. The transaction is SERIALIZABLE
-// unless readCommitted is set. If speculative is set, Exec may save round trips: it delays a write, and reports one changed row as a
-// guess.
-func (s *Session) Begin(readCommitted, speculative bool) {
-	s.tx, s.confirmed = transaction{begin: beginStatement(s.sessionConfig.ReadOnly, readCommitted), speculative: speculative}, false
-	if !readCommitted {
-		s.tx.lockKey = newAdvisoryLockKey()
+// Begin starts a transaction, without contacting the server yet. The caller must call End afterwards.
+func (s *Session) Begin(o TxOptions) {
+	s.tx, s.confirmed = transaction{TxOptions: o, begin: beginStatement(o.Level, o.ReadOnly || s.sessionConfig.ReadOnly)}, false
+}
+
+// IsShareable reports whether the statements so far would do the same in a transaction that other callers share. It does not ask the
+// server, so a shared transaction must call FlushShared before it commits.
+func (s *Session) IsShareable() bool { return s.tx.effects&preventsSharing == 0 }
+
+// FlushShared calls Flush, and then reports whether the transaction is shareable. It reads the catalog again, unless that was done in
+// this tick of the pool's clock, because another node may have added a trigger.
+func (s *Session) FlushShared(ctx context.Context) (shareable bool, err error) {
+	if err := s.Flush(ctx); err != nil {
+		return false, err
 	}
+	for _, c := range s.tx.catalog {
+		if now := s.pool.clock.Load(); c.verifiedAt.Load() != now {
+			if err := c.read(ctx, s); err != nil {
+				return false, err
+			}
+			c.verifiedAt.Store(now)
+		}
+		if s.tx.effects |= effects(c.effects.Load()); s.conn != nil {
+			s.conn.state.effects |= s.tx.effects
+		}
+	}
+	return s.IsShareable(), nil
 }
 
 // newAdvisoryLockKey returns a random, non-zero key for a PostgreSQL advisory lock.
@@ -93,7 +137,7 @@ func newAdvisoryLockKey() int64 { return rand.Int64() | 1 }
 var takeAdvisoryLock = newInternalStatement("SELECT pg_advisory_xact_lock($1)")
 
 func newAdvisoryLockStep(lockKey int64) *pipelineStep {
-	return &pipelineStep{statement: takeAdvisoryLock, values: [][]byte{strconv.AppendInt(nil, lockKey, 10)}}
+	return newStep(takeAdvisoryLock, strconv.FormatInt(lockKey, 10))
 }
 
 // AdvisoryLockKey returns the key of the advisory lock that the transaction holds, or 0 if it has none. Another session can pass the key to
@@ -109,12 +153,8 @@ func (s *Session) WaitForTransactionEnd(ctx context.Context, lockKey int64) erro
 	return s.execute(ctx, newAdvisoryLockStep(lockKey))
 }
 
-// StopDelayingStatements makes Exec send the transaction's further statements at once, instead of delaying them and guessing their row
-// counts.
-func (s *Session) StopDelayingStatements() { s.tx.speculative = false }
-
-// StopGuessing makes the transaction report only true row counts. Exec still delays statements.
-func (s *Session) StopGuessing() { s.tx.guessingStopped = true }
+// StopDelayingStatements makes Exec send the transaction's further statements at once.
+func (s *Session) StopDelayingStatements() { s.tx.MayDelay = false }
 
 // AcquireConn borrows the transaction's connection now, instead of at its first statement.
 func (s *Session) AcquireConn(ctx context.Context) error { return s.ensureConn(ctx) }
@@ -129,11 +169,19 @@ func (s *Session) End() {
 	s.releaseConn()
 }
 
-// Err returns the first error of any statement in the transaction, even if the statement's caller has ignored or replaced that error.
-func (s *Session) Err() error { return s.tx.firstErr }
+// Err returns the error of the transaction's last statement that failed for a reason of its own, even if the statement's caller has
+// ignored or replaced that error. No later error replaces a conflict.
+func (s *Session) Err() error { return s.tx.lastErr }
 
-// Exec runs a statement that returns no rows. If [Session.Begin] has allowed it, Exec delays an INSERT, UPDATE or DELETE until the
-// next round trip, and reports one changed row as a guess.
+type oneRowKey struct{}
+
+// WithOneRow returns a context for a write that must change exactly one row. If Exec delays the write, and it changes another number of
+// rows, the transaction fails with errNotOneRow. If Exec does not delay the write, the caller must check the count.
+func WithOneRow(ctx context.Context, errNotOneRow error) context.Context {
+	return context.WithValue(ctx, oneRowKey{}, errNotOneRow)
+}
+
+// Exec runs a statement that returns no rows. If it delays the statement, the result is a *[DelayedResult].
 func (s *Session) Exec(ctx context.Context, text string, args []any) (_ driver.Result, err error) {
 	traced := sqltrace.Start(ctx, text)
 	defer func() { traced.End(err) }()
@@ -141,9 +189,11 @@ func (s *Session) Exec(ctx context.Context, text string, args []any) (_ driver.R
 	if err != nil {
 		return nil, err
 	}
-	if t := &s.tx; t.speculative && st.kind == kindModify && len(t.delayed) < maxDelayedStatements && t.fatalErr == nil && ctx.Err() == nil {
-		t.delayed = append(t.delayed, st)
-		return &DelayedResult{s, ctx, st}, nil
+	if t := &s.tx; t.MayDelay && st.kind == kindModify && len(t.delayed) < maxDelayedStatements && t.fatalErr == nil && ctx.Err() == nil {
+		if st.errNotOneRow, _ = ctx.Value(oneRowKey{}).(error); st.errNotOneRow != nil || st.isOwn || t.inPart {
+			t.delayed = append(t.delayed, st)
+			return &DelayedResult{s, ctx, st}, nil
+		}
 	}
 	if st.kind == kindOther { // may be a SAVEPOINT, as in execScript
 		s.StopDelayingStatements()
@@ -166,16 +216,11 @@ func (*DelayedResult) LastInsertId() (int64, error) {
 	return driver.RowsAffected(0).LastInsertId()
 }
 
-// RowsAffected returns the number of changed rows. If the statement has not been sent yet, it guesses 1, to save a round trip. For a
-// statement whose guesses were often wrong, it instead sends the delayed statements now, and returns the real count. The caller
-// must have exclusive use of the session.
+// RowsAffected sends the delayed statements, and returns the number of rows that this statement has changed. The caller must have
+// exclusive use of the session.
 func (r *DelayedResult) RowsAffected() (int64, error) {
 	if !r.step.done {
-		if !r.session.tx.guessingStopped && r.step.usuallyChangesOneRow() {
-			r.step.speculated = true
-			return 1, nil
-		}
-		if err := r.session.execute(r.ctx); err != nil {
+		if err := r.session.execute(context.WithoutCancel(r.ctx)); err != nil {
 			return 0, err
 		}
 	}
@@ -190,8 +235,7 @@ func (r *DelayedResult) FinalRowsAffected() (int64, error) {
 	return r.step.tag.RowsAffected(), nil
 }
 
-// Flush sends the statements that Exec has delayed to save round trips. It fails if a row count that was reported in advance turns out
-// to be wrong.
+// Flush sends the statements that Exec has delayed to save round trips.
 func (s *Session) Flush(ctx context.Context) error {
 	if len(s.tx.delayed) == 0 && len(s.tx.parts) == 0 {
 		return s.tx.fatalErr
@@ -199,13 +243,16 @@ func (s *Session) Flush(ctx context.Context) error {
 	return s.execute(ctx)
 }
 
-// BeginPart marks the start of a series of statements for [Session.EndPart].
-func (s *Session) BeginPart() { s.tx.partIsUnsent = s.tx.beginSent && len(s.tx.delayed) == 0 }
+// BeginPart marks the start of a series of statements for [Session.EndPart]. Until then, Exec may delay any write.
+func (s *Session) BeginPart() {
+	s.tx.inPart, s.tx.partIsUnsent = true, s.tx.beginSent && len(s.tx.delayed) == 0
+}
 
-// EndPart makes a [Part] of the statements since BeginPart. It returns nil if any of them was sent, or was given a guessed result.
-func (s *Session) EndPart() *Part {
+// EndPart makes a [Part] of the statements since BeginPart. It returns nil if any of them was sent, or if canUndo is false. It also
+// returns nil before the module's first statement, so that a caller can still give up the whole transaction.
+func (s *Session) EndPart(canUndo bool) *Part {
 	t := &s.tx
-	if !t.partIsUnsent || slices.ContainsFunc(t.delayed, func(st *pipelineStep) bool { return st.speculated }) {
+	if t.inPart = false; !t.partIsUnsent || !canUndo || len(t.catalog)+len(t.delayed) == 0 {
 		return nil
 	}
 	p := &Part{steps: t.delayed}
@@ -220,10 +267,11 @@ func (s *Session) EndPart() *Part {
 type DelayedStatements struct{ steps []*pipelineStep }
 
 // DetachDelayedStatements removes and returns the statements that Exec has delayed, so that another session can run them. It returns
-// nil if there are none, or if the transaction has already sent something, has failed, or no longer delays statements.
+// nil if there are none, or if the transaction has already sent something, has failed, is not shareable, or no longer delays
+// statements.
 func (s *Session) DetachDelayedStatements() *DelayedStatements {
 	t := &s.tx
-	if !t.speculative || t.beginSent || t.fatalErr != nil || len(t.delayed) == 0 {
+	if !t.MayDelay || !s.IsShareable() || t.beginSent || t.fatalErr != nil || len(t.delayed) == 0 {
 		return nil
 	}
 	delayed := &DelayedStatements{t.delayed}
@@ -233,13 +281,15 @@ func (s *Session) DetachDelayedStatements() *DelayedStatements {
 
 // AttachDelayedStatements adds the unsent statements of another session to this session's transaction. The next Flush sends them.
 func (s *Session) AttachDelayedStatements(delayed *DelayedStatements) {
-	s.tx.delayed = append(s.tx.delayed, delayed.steps...)
+	for _, st := range delayed.steps {
+		s.tx.delayed = append(s.tx.delayed, st)
+		s.tx.addEffects(st)
+	}
 }
 
-// HasWrongRowCountGuess reports whether one of the given delayed statements had an unexpected result in this transaction. Either the
-// statement failed, or its caller was wrongly told that it changed one row.
-func (s *Session) HasWrongRowCountGuess(delayed *DelayedStatements) bool {
-	return slices.ContainsFunc(s.tx.mispredicted, func(st *pipelineStep) bool { return slices.Contains(delayed.steps, st) })
+// HasFailed reports whether one of the given delayed statements has failed in this transaction. nil stands for all of them.
+func (s *Session) HasFailed(delayed *DelayedStatements) bool {
+	return slices.ContainsFunc(s.tx.failed, func(st *pipelineStep) bool { return delayed == nil || slices.Contains(delayed.steps, st) })
 }
 
 // CommitStatement is a statement that is sent in the same round trip as COMMIT. The type mirrors postgres.CommitStatement.
@@ -266,7 +316,19 @@ type CommitStatement struct {
 // forceStandbyWait makes PostgreSQL wait for the synchronous standby at the commit of a transaction that has changed nothing. It takes
 // a shared row lock, which is the cheapest way to write to the write-ahead log, and blocks no other transaction. Without a synchronous
 // standby it writes nothing. It needs the table holon_store, which every module's schema has.
-var forceStandbyWait = newInternalStatement(`SELECT FROM holon_store WHERE current_setting('synchronous_standby_names') <> '' FOR KEY SHARE`)
+var forceStandbyWait = newInternalStatement(`SELECT FROM holon_store WHERE current_setting('synchronous_standby_names') <> '' FOR KEY SHARE` + OwnStatementSuffix)
+
+// forceStandbyWaitUnlessReadOnly is slower than forceStandbyWait, and is for a caller who may have made the transaction read-only. Such a
+// transaction does not wait, like any other read.
+var forceStandbyWaitUnlessReadOnly = newInternalStatement(`DO $$ BEGIN IF NOT current_setting('transaction_read_only')::bool THEN
+	PERFORM` + strings.TrimPrefix(forceStandbyWait.text, "SELECT") + "\n; END IF; END $$" + OwnStatementSuffix)
+
+func newStandbyWaitStep(c *conn) *pipelineStep {
+	if c.state.effects&asksForReadOnly != 0 {
+		return newStep(forceStandbyWaitUnlessReadOnly)
+	}
+	return newStep(forceStandbyWait)
+}
 
 // Commit sends any delayed statements, and then sends the given statements and COMMIT in one round trip. With waitForStandby, it waits
 // for the synchronous standby even if no row was changed. If outcomeUnknown is true, the transaction may have been committed in spite
@@ -280,8 +342,14 @@ func (s *Session) Commit(ctx context.Context, statements []CommitStatement, wait
 		s.confirmed = true // nothing was sent to the server
 		return false, nil
 	}
-	if (!t.beginSent || t.lockKey == 0) && slices.ContainsFunc(statements, func(l CommitStatement) bool { return l.Proof != "" }) {
-		t.lockKey = newAdvisoryLockKey() // the server must hold the lock before the commit is sent
+	if err := s.ensureConn(ctx); err != nil {
+		return false, err
+	}
+	if s.conn.pg.TxStatus() == txStatusFailed {
+		return false, ErrRolledBack
+	}
+	if t.lockKey == 0 && slices.ContainsFunc(statements, func(l CommitStatement) bool { return l.Proof != "" }) {
+		t.LocksEarly, t.lockKey = false, newAdvisoryLockKey() // the server must hold the lock before the commit is sent
 		if err := s.execute(ctx, newAdvisoryLockStep(t.lockKey)); err != nil {
 			return false, err
 		}
@@ -293,14 +361,8 @@ func (s *Session) Commit(ctx context.Context, statements []CommitStatement, wait
 		}
 		steps[i].onRow, t.changedRows = l.Row, t.changedRows || l.Proof != "" // a statement with a proof inserts a row
 	}
-	if err := s.ensureConn(ctx); err != nil {
-		return false, err
-	}
-	if s.conn.pg.TxStatus() == txStatusFailed {
-		return false, ErrRolledBack
-	}
 	if waitForStandby && !t.changedRows {
-		steps = append(steps, &pipelineStep{statement: forceStandbyWait})
+		steps = append(steps, newStandbyWaitStep(s.conn))
 	}
 	c, end := s.conn, &pipelineStep{statement: commitCommand}
 	c.standbyWaitCancelled = false
@@ -345,7 +407,7 @@ func (s *Session) WaitForStandby(ctx context.Context) error {
 	if c.inTransaction() {
 		steps, c.pendingSettings = append(steps, &pipelineStep{statement: rollbackCommand}), nil
 	}
-	steps = append(append(steps, s.stepsToBeginTransaction(beginReadCommitted)...), &pipelineStep{statement: forceStandbyWait}, &pipelineStep{statement: commitCommand})
+	steps = append(append(steps, s.stepsToBeginTransaction(beginReadCommitted, kindSelect)...), newStandbyWaitStep(c), &pipelineStep{statement: commitCommand})
 	c.standbyWaitCancelled = false
 	err := c.run(ctx, steps...)
 	if err == nil && c.standbyWaitCancelled {

@@ -10,7 +10,7 @@ import (
 
 	sqlite "modernc.org/sqlite/lib"
 
-	"holon/modules/storage/internal/sqlscan"
+	"holon/modules/storage/internal/pgdriver"
 	"holon/transport/contract"
 )
 
@@ -26,31 +26,58 @@ type transaction interface {
 	shareThroughContext() (contextValue any, runInTx func(work func() error) error)
 }
 
-// conn implements driver.Conn, and driver.Tx for its current transaction. It holds no database connection.
+// conn implements driver.Conn, and driver.Tx for its current transaction. It holds no database connection, except through
+// session.
 type conn struct {
 	handle *Handle
 	// tx is nil outside of a sql.Tx.
 	tx       transaction
 	readOnly bool
-	// retired keeps database/sql from reusing the connection after an Exec inside a write function. database/sql locks the connection
-	// again for Result.RowsAffected. If another goroutine had it by then, the two could wait for each other.
+	// session is nil unless the connection is behind a sql.Conn on PostgreSQL.
+	session *session
+	// retired keeps database/sql from reusing the connection after an Exec or a Prepare inside a write function. database/sql locks the
+	// connection again for Result.RowsAffected and Stmt.Close. If another goroutine had it by then, the two could wait for each other.
 	retired bool
 }
 
-// BeginTx ignores the requested isolation level, because all transactions are serializable.
 func (c *conn) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx, error) {
+	level, err := c.handle.supportedLevel(sql.IsolationLevel(o.Isolation))
+	if err != nil {
+		return nil, err
+	}
+	if ctx, err = c.withSession(ctx, false); err != nil {
+		return nil, err
+	}
 	var tx transaction
 	storeTx, err := c.handle.store.Join(ctx)
 	if storeTx != nil {
-		tx, err = storeTx.beginNested(ctx)
+		if tx, err = storeTx.beginNested(ctx, level); err == nil && o.ReadOnly && c.handle.isPostgres {
+			err = tx.execute(ctx, c.handle.newStatementCall("SET TRANSACTION READ ONLY", nil)) // it ends with the savepoint
+		}
 	} else if err == nil {
-		tx, err = c.handle.begin(ctx, o.ReadOnly)
+		tx, err = c.handle.begin(ctx, sql.TxOptions{Isolation: level, ReadOnly: o.ReadOnly})
 	}
 	if err != nil {
 		return nil, err
 	}
 	c.tx, c.readOnly = tx, o.ReadOnly
 	return c, nil
+}
+
+// withSession returns the context with which a statement of a sql.Conn reaches its session. A Conn that has no session yet joins the
+// transaction of ctx instead, unless the statement needs a session.
+func (c *conn) withSession(ctx context.Context, needsSession bool) (context.Context, error) {
+	switch {
+	case c.session == nil:
+		return ctx, nil
+	case c.tx != nil:
+		return pgdriver.WithPin(ctx, c.session.pin), nil
+	case !contract.InTransaction(ctx):
+		return c.session.attach(ctx, c.handle)
+	case needsSession || c.session.pin != nil:
+		return nil, errConnInTransaction
+	}
+	return ctx, nil
 }
 
 func (c *conn) Commit() error   { return c.detachTx().Commit() }
@@ -79,21 +106,21 @@ func (c *conn) QueryContext(ctx context.Context, text string, args []driver.Name
 		return newSingleValueRows(sqlite.SQLITE_VERSION), nil // gorm.Open sends this from a constructor, before the store is open
 	}
 	call := c.newStatementCall(text, args)
-	call.wantsRows = true
+	call.wantsRows, call.mayStream = true, c.handle.isPostgres && (c.tx != nil || contract.InTransaction(ctx))
 	if err := c.execute(ctx, call); err != nil {
 		return nil, err
 	}
 	if call.rows == nil { // the statement was a savepoint command
 		return &rows{}, nil
 	}
+	if c.session != nil && !call.mayStream {
+		c.session.rows = call.rows
+	}
 	return call.rows, nil
 }
 
 func (c *conn) newStatementCall(text string, named []driver.NamedValue) *statementCall {
-	call := &statementCall{statement: parseStatement(text), args: make([]any, len(named))}
-	if c.handle.isPostgres && len(named) > 0 {
-		call.text = sqlscan.ToDollarParameters(text)
-	}
+	call := c.handle.newStatementCall(text, make([]any, len(named)))
 	for i, a := range named {
 		if call.args[i] = a.Value; a.Name != "" && !c.handle.isPostgres {
 			call.args[i] = sql.Named(a.Name, a.Value)
@@ -103,10 +130,16 @@ func (c *conn) newStatementCall(text string, named []driver.NamedValue) *stateme
 }
 
 func (c *conn) execute(ctx context.Context, call *statementCall) error {
+	ctx, err := c.withSession(ctx, call.changesSession)
 	switch {
+	case err != nil:
+		return err
+	case call.changesSession && c.tx == nil && c.session == nil && !contract.InTransaction(ctx) &&
+		(call.endsWithChange || isCalledBy("database/sql.(*Conn).", 10)):
+		return errNeedsSession
 	case c.tx == nil:
 		return c.handle.execute(ctx, call)
-	case c.readOnly && call.kind == kindWrite:
+	case c.readOnly && call.kind == kindWrite && !c.handle.isPostgres:
 		return errReadOnly
 	}
 	return c.tx.execute(ctx, call)
@@ -124,14 +157,31 @@ func (c *conn) Ping(ctx context.Context) error {
 	return c.execute(ctx, c.newStatementCall("SELECT 1", nil))
 }
 
-// Prepare only stores the SQL text, so it works even before the module has opened its database.
-func (c *conn) Prepare(text string) (driver.Stmt, error) { return stmt{c, text}, nil }
+// PrepareContext only stores the SQL text, so it works even before the module has opened its database.
+func (c *conn) PrepareContext(ctx context.Context, text string) (driver.Stmt, error) {
+	c.retired = c.retired || c.tx == nil && contract.InTransaction(ctx)
+	return stmt{c, text}, nil
+}
 
-// ResetSession does nothing. database/sql discards a connection after a cancelled transaction, unless the connection has the methods
-// ResetSession and IsValid.
-func (*conn) ResetSession(context.Context) error { return nil }
-func (c *conn) IsValid() bool                    { return !c.retired }
-func (*conn) Close() error                       { return nil }
+// ResetSession is called before database/sql hands out the connection.
+func (c *conn) ResetSession(context.Context) error {
+	if c.handle.isPostgres && isCalledBy("database/sql.(*DB).Conn", 6) {
+		c.session = &session{close: func() {}}
+	}
+	return nil
+}
+
+// IsValid is called when the connection goes back to database/sql.
+func (c *conn) IsValid() bool { return c.Close() == nil && !c.retired }
+
+// Close ends the session, if there is one.
+func (c *conn) Close() error {
+	if c.session != nil {
+		c.session.close()
+		c.session = nil
+	}
+	return nil
+}
 
 // stmt implements driver.Stmt by running its text on the connection each time.
 type stmt struct {
@@ -150,7 +200,8 @@ func (s stmt) QueryContext(ctx context.Context, args []driver.NamedValue) (drive
 func (stmt) NumInput() int { return -1 }
 func (stmt) Close() error  { return nil }
 
-// database/sql never calls these three methods, because their variants with a context exist.
+// database/sql never calls these four methods, because their variants with a context exist.
+func (*conn) Prepare(string) (driver.Stmt, error)       { return nil, errors.ErrUnsupported }
 func (*conn) Begin() (driver.Tx, error)                 { return nil, errors.ErrUnsupported }
 func (stmt) Exec([]driver.Value) (driver.Result, error) { return nil, errors.ErrUnsupported }
 func (stmt) Query([]driver.Value) (driver.Rows, error)  { return nil, errors.ErrUnsupported }

@@ -11,11 +11,12 @@
 //   - Any other statement becomes one read or one write of the store. Its keywords decide which (statement.go).
 //   - Outside of a write function, BeginTx starts a transaction that stays open until Commit or Rollback (toplevel.go). On PostgreSQL, its
 //     statements are replayed after a conflict (replay.go).
+//   - On PostgreSQL, the statements of a sql.Conn take the same routes, but all reach one server session (session.go).
 //
 // A query reads its result into memory before it returns (rows.go). So open rows never block the writer, and a caller can run other
 // statements while it loops over rows. Outside a transaction, a result of more than 1 MiB is streamed instead. A module streams at most
 // four results at a time, and streams use at most half of a node's connections to PostgreSQL. Further results are read into memory
-// completely. On PostgreSQL a stream must end within database_timeout.
+// completely. On PostgreSQL a transaction streams too, until its next statement, and a stream must end within database_timeout.
 //
 // The cost of this layer is that results are copied once more.
 //
@@ -27,14 +28,13 @@
 // The driver sets all savepoints itself, even for a SAVEPOINT statement, because a rollback must also drop the events that wait for the
 // commit. SAVEPOINT, RELEASE and ROLLBACK TO work inside a transaction, but BEGIN, COMMIT and ROLLBACK as statements are errors.
 //
-// Every transaction is serializable, whatever level the caller requests. With the option ReadOnly, BeginTx reads a snapshot, and keeps no
-// writer waiting.
+// With the option ReadOnly, BeginTx uses a read connection, and keeps no writer waiting.
 //
 // If the caller neither commits nor rolls back, the driver rolls back when the context ends, after 10 s without a statement, or when the
 // module stops. If the forgotten transaction is nested in another transaction, the outer transaction fails. Using a transaction's context
 // after the transaction has ended is an error.
 //
-// On PostgreSQL, BeginTx is SERIALIZABLE, because READ COMMITTED would lose updates that SQLite keeps. GORM puts each write into such a
+// On PostgreSQL, the default is SERIALIZABLE, because READ COMMITTED would lose updates that SQLite keeps. GORM puts each write into a
 // transaction, and the driver cannot run GORM's code again after a conflict. So the driver sends the statements again, and continues if
 // their results are the same. Otherwise the transaction fails as Unavailable (503), with the reason storage_busy. A conflict has that
 // result in these cases:

@@ -10,8 +10,10 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgconn"
-
+	"holon/modules/storage/internal/pgdriver"
+	"holon/modules/storage/internal/sqlscan"
+	"holon/modules/storage/internal/writeflag"
+	"holon/transport/contract"
 	"holon/transport/status"
 	"holon/transport/wake"
 )
@@ -20,9 +22,10 @@ import (
 type Store interface {
 	// Join returns the write transaction that ctx carries, or nil if ctx carries none.
 	Join(ctx context.Context) (*StoreTx, error)
-	// Write runs fn in a write transaction. It runs fn again after a serialization conflict or a wrongly guessed result. With the flag
-	// --strict, it always runs fn twice, to test that fn can be repeated. runOnce disables all repetitions.
-	Write(ctx context.Context, runOnce bool, fn func(context.Context) error) error
+	// Write runs fn in a write transaction. Unless the write is FromBeginTx, fn may run again, as after a serialization conflict.
+	Write(ctx context.Context, o WriteOptions, fn func(context.Context) error) error
+	// ExecWithoutTransaction runs a statement such as VACUUM. It may be called only on PostgreSQL.
+	ExecWithoutTransaction(ctx context.Context, text string) error
 	// Read calls fn with the pool of read-only connections, and calls it again after a serialization conflict.
 	Read(ctx context.Context, fn func(context.Context, Conn) error) error
 	// ReadOnce calls fn with the pool of read-only connections, and never retries it.
@@ -39,6 +42,24 @@ type Store interface {
 	WasOpened() bool
 	NotOpenError() error
 }
+
+// WriteOptions describe a write through the sql.DB.
+type WriteOptions struct {
+	Origin Origin
+	// Level is the isolation level that the caller has requested.
+	Level sql.IsolationLevel
+}
+
+// Origin is the call that has begun a write. The zero value stands for a write that does not come through the sql.DB.
+type Origin int
+
+// FromStatement and FromQuery are for a single statement outside a transaction. A query is a write if it calls a function that may write.
+const (
+	FromTransact Origin = iota + 1
+	FromBeginTx
+	FromStatement
+	FromQuery
+)
 
 // Timeouts limit how long statements wait and how long transactions stay idle. They keep a caller's mistake, such as a forgotten
 // Rollback, from blocking the module forever.
@@ -67,11 +88,12 @@ type Handle struct {
 	isPostgres bool
 	log        *slog.Logger
 
+	parsed      parseCache
 	streamSlots chan struct{}
 	stopCtx     context.Context
 	stop        context.CancelFunc
-	// inFlight counts the open transactions from BeginTx, and the large results that callers are still reading. Both end when stopCtx
-	// ends.
+	// inFlight counts the open transactions from BeginTx, the sessions, and the large results that callers are still reading. All end
+	// when stopCtx ends.
 	inFlight wake.InFlight
 }
 
@@ -87,8 +109,11 @@ func New(store Store, module string, isPostgres bool, log *slog.Logger) *Handle 
 	return h
 }
 
-// Connect returns a connection, which holds no resources until it begins a transaction.
-func (h *Handle) Connect(context.Context) (driver.Conn, error) { return &conn{handle: h}, nil }
+// Connect returns a connection, which holds no resources yet.
+func (h *Handle) Connect(ctx context.Context) (driver.Conn, error) {
+	c := &conn{handle: h}
+	return c, c.ResetSession(ctx)
+}
 
 // Driver returns the handle itself, so that callers can get the handle from its sql.DB.
 func (h *Handle) Driver() driver.Driver { return h }
@@ -111,50 +136,93 @@ func (h *Handle) Shutdown() {
 	_ = h.DB.Close() // the connections hold no resources
 }
 
+// supportedLevel fails for an isolation level that the database lacks. SQLite runs one write at a time, which satisfies every level.
+func (h *Handle) supportedLevel(level sql.IsolationLevel) (sql.IsolationLevel, error) {
+	if !h.isPostgres {
+		level = min(level, sql.LevelSerializable)
+	}
+	return pgdriver.SupportedLevel(level)
+}
+
 // Transact runs fn in a transaction: a new one, or a nested one if ctx has one already.
-func (h *Handle) Transact(ctx context.Context, fn func(context.Context) error) error {
+func (h *Handle) Transact(ctx context.Context, level sql.IsolationLevel, fn func(context.Context) error) error {
+	level, levelErr := h.supportedLevel(level)
 	storeTx, err := h.store.Join(ctx)
-	if err != nil {
+	if err := cmp.Or(levelErr, err); err != nil {
 		return err
 	}
 	if storeTx == nil {
-		return h.write(ctx, false, fn)
+		return h.write(ctx, WriteOptions{FromTransact, level}, func(ctx context.Context, _ *StoreTx) error { return fn(ctx) })
 	}
-	tx, err := storeTx.beginNested(context.WithoutCancel(ctx))
+	tx, err := storeTx.beginNested(context.WithoutCancel(ctx), level)
 	if err != nil {
 		return err
 	}
-	if err := fn(ctx); err != nil { // after a panic, the savepoint stays open, which fails the outer function
+	if err := cmp.Or(fn(ctx), ctx.Err()); err != nil { // after a panic, the savepoint stays open, which fails the outer function
 		_ = tx.Rollback() // a failed rollback also fails the outer function
-		return err
+		return cmp.Or(tx.failure, err)
 	}
 	return tx.Commit()
 }
 
+// ExecOne runs a statement that must change exactly one row, in the transaction of ctx or in a new one.
+func (h *Handle) ExecOne(ctx context.Context, errNotOneRow error, text string, args []any) error {
+	exec := func(ctx context.Context, tx *StoreTx) error {
+		c := h.newStatementCall(text, args)
+		c.errNotOneRow = errNotOneRow
+		return tx.execOne(ctx, c)
+	}
+	switch storeTx, err := h.store.Join(ctx); {
+	case err != nil:
+		return err
+	case storeTx != nil:
+		return exec(ctx, storeTx)
+	}
+	return h.write(ctx, WriteOptions{Origin: FromStatement}, exec)
+}
+
+func (h *Handle) newStatementCall(text string, args []any) *statementCall {
+	c := &statementCall{statement: h.parsed.get(text), args: args}
+	if h.isPostgres && len(args) > 0 {
+		c.text = sqlscan.ToDollarParameters(text)
+	}
+	return c
+}
+
 // execute runs a statement that is not part of a sql.Tx.
 func (h *Handle) execute(ctx context.Context, c *statementCall) error {
+	o := WriteOptions{Origin: FromStatement}
 	switch storeTx, err := h.store.Join(ctx); {
 	case err != nil:
 		return err
 	case storeTx != nil:
 		return storeTx.execute(ctx, c)
+	case c.kind == kindRead && c.takesLock: // a second attempt would take the lock twice
 	case c.kind == kindRead:
 		if err := h.read(ctx, c); !errors.Is(err, errReadOnly) {
 			return err
 		}
-	case c.kind != kindWrite:
+		o.Origin = FromQuery
+	case c.kind != kindWrite && c.kind != kindCopy:
 		return errTransactionControl
 	}
-	return h.write(ctx, false, func(ctx context.Context) error { return h.execute(ctx, c) }) // this context has a transaction
+	err := h.write(ctx, o, func(ctx context.Context, tx *StoreTx) error { return tx.execute(ctx, c) })
+	if pgdriver.NeedsNoTransaction(err) && len(c.args) == 0 && !c.wantsRows {
+		return h.store.ExecWithoutTransaction(ctx, c.text)
+	}
+	return err
 }
 
-// read runs a query on a read-only connection. It returns errReadOnly if PostgreSQL rejects the query because it writes, for example
-// SELECT nextval('s').
+// read runs a query on a read-only connection. It returns errReadOnly if the query may write on PostgreSQL, for example SELECT
+// nextval('s').
 func (h *Handle) read(ctx context.Context, c *statementCall) error {
+	if h.isPostgres {
+		ctx = writeflag.MayBecomeWrite.Set(ctx)
+	}
 	wantsWrite := false
 	err := h.store.Read(ctx, func(ctx context.Context, conn Conn) error {
 		err := c.runOn(ctx, conn, readAheadBytes)
-		if wantsWrite = isReadOnlyError(err); wantsWrite {
+		if wantsWrite = pgdriver.IsReadOnlyError(err); wantsWrite {
 			return nil
 		}
 		if err != nil || c.rows == nil || c.rows.source == nil || h.tryStartStreaming(c.rows) {
@@ -169,11 +237,6 @@ func (h *Handle) read(ctx context.Context, c *statementCall) error {
 		return cmp.Or(err, errReadOnly)
 	}
 	return err
-}
-
-func isReadOnlyError(err error) bool {
-	e, ok := errors.AsType[*pgconn.PgError](err)
-	return ok && e.Code == "25006"
 }
 
 // tryStartStreaming makes a large result fetch its remaining rows on demand, instead of reading them all into memory. It returns false
@@ -232,18 +295,26 @@ func (h *Handle) withWaitTimeout(ctx context.Context, work func(ctx context.Cont
 		With(status.DetailRetryAfter, "1").WithCause(errors.New(hint))
 }
 
-// write runs fn in a write transaction. It fails if other transactions keep fn from starting within Timeouts.Wait.
-func (h *Handle) write(ctx context.Context, runOnce bool, fn func(context.Context) error) error {
-	return h.withWaitTimeout(ctx, func(ctx context.Context, started func() bool) error {
-		return h.store.Write(ctx, runOnce, func(ctx context.Context) error {
+// write runs fn in a write transaction, which is rolled back if callerCtx ends before fn returns. It fails if other transactions keep fn
+// from starting within Timeouts.Wait.
+func (h *Handle) write(callerCtx context.Context, o WriteOptions, fn func(context.Context, *StoreTx) error) error {
+	return h.withWaitTimeout(callerCtx, func(ctx context.Context, started func() bool) error {
+		return h.store.Write(ctx, o, func(ctx context.Context) error {
 			started()
-			return fn(ctx)
+			tx, err := h.store.Join(ctx)
+			if err != nil {
+				return err
+			}
+			if tx.callerCtx = callerCtx; tx.Interruptible {
+				ctx = contract.WithinTransaction(callerCtx, contract.TransactionOf(ctx))
+			}
+			return cmp.Or(fn(ctx, tx), callerCtx.Err())
 		})
 	})
 }
 
 // withReadOnlyTx runs fn in a transaction on one of the read-only connections.
-func (h *Handle) withReadOnlyTx(ctx context.Context, fn func(*StoreTx) error) error {
+func (h *Handle) withReadOnlyTx(ctx context.Context, level sql.IsolationLevel, fn func(*StoreTx) error) error {
 	return h.withWaitTimeout(ctx, func(ctx context.Context, started func() bool) error {
 		return h.store.ReadOnce(ctx, func(pool *sql.DB) error {
 			conn, err := pool.Conn(ctx)
@@ -251,7 +322,7 @@ func (h *Handle) withReadOnlyTx(ctx context.Context, fn func(*StoreTx) error) er
 				return err
 			}
 			defer func() { _ = conn.Close() }() // only returns the connection to the pool
-			tx, err := conn.BeginTx(context.WithoutCancel(ctx), nil)
+			tx, err := conn.BeginTx(context.WithoutCancel(ctx), &sql.TxOptions{Isolation: level})
 			if err != nil {
 				return err
 			}

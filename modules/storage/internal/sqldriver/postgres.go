@@ -82,7 +82,7 @@ func (r *postgresRows) releaseConn() error {
 }
 
 // delayedResult is the result of a statement that the PostgreSQL driver has not sent at once. The row count is fetched only if the
-// caller asks for it, because that takes a guess or a round trip.
+// caller asks for it, because that takes a round trip.
 type delayedResult struct {
 	tx     *StoreTx
 	conn   *sql.Conn

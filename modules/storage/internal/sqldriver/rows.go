@@ -27,9 +27,11 @@ type rows struct {
 	bufferedRows int
 	// source supplies the remaining rows of a large result. It is nil once all rows are buffered.
 	source rowSource
+	// err is the error that follows the buffered rows.
+	err error
 	// translateError converts a database error that occurs while further rows are fetched. endStream is called after the underlying
 	// result is closed, and returns an error if a shutdown has cut the result short. Both are set only for a large result whose rows
-	// are fetched on demand.
+	// are fetched on demand outside a transaction.
 	translateError func(error) error
 	endStream      func() error
 }
@@ -71,12 +73,12 @@ func estimateSize(value any) int {
 func (r *rows) Next(into []driver.Value) error {
 	if r.bufferedRows == 0 && r.source != nil {
 		r.values = nil
-		if err := r.bufferRows(readAheadBytes); err != nil {
-			return r.translateError(err)
-		}
+		r.err = r.bufferRows(readAheadBytes)
 	}
-	if r.bufferedRows == 0 {
-		return io.EOF
+	if r.bufferedRows == 0 && r.err != nil && r.translateError != nil {
+		return r.translateError(r.err)
+	} else if r.bufferedRows == 0 {
+		return cmp.Or(r.err, io.EOF)
 	}
 	r.bufferedRows, r.values = r.bufferedRows-1, r.values[copy(into, r.values):]
 	return nil

@@ -2,7 +2,10 @@ package sqldriver
 
 import (
 	"context"
+	"regexp"
 	"strings"
+	"sync"
+	"sync/atomic"
 
 	"holon/modules/storage/internal/sqlscan"
 )
@@ -20,6 +23,8 @@ const (
 	// kindTransactionControl is a statement that begins or ends a transaction, or a script that contains such a statement or a
 	// savepoint command.
 	kindTransactionControl
+	// kindCopy is a COPY from or to the client.
+	kindCopy
 )
 
 // statement is an SQL text with its classification.
@@ -28,15 +33,74 @@ type statement struct {
 	kind statementKind
 	// savepoint is the name of the savepoint that the statement sets, releases or rolls back to.
 	savepoint string
+	// changesSession is true if the text shows a change that outlasts the transaction, such as a SET or a temporary table.
+	// endsWithChange is true if no later statement of a script could use that change.
+	changesSession, endsWithChange bool
+	// takesLock is true for an explicit lock. For canFailTransaction, see [CanFailTransaction].
+	takesLock, canFailTransaction bool
+}
+
+// SessionPragmas lists the settings of an SQLite connection that change results. All are off by default.
+var SessionPragmas = []string{
+	"query_only", "ignore_check_constraints", "recursive_triggers", "case_sensitive_like", "reverse_unordered_selects", "legacy_alter_table", "writable_schema",
+}
+
+// CanFailTransaction reports whether SQL can make SQLite fail a whole transaction, in spite of a savepoint.
+func CanFailTransaction(text string) bool { return parseStatement(text).canFailTransaction }
+
+// localSetConfig matches the end of a call of set_config that lasts only for its transaction.
+var localSetConfig = regexp.MustCompile(`(?i)\btrue\s*\)`)
+
+// addTraits looks at three consecutive tokens of the statement.
+func (st *statement) addTraits(earlier, previous, token string) {
+	is := sqlscan.IsOneOf
+	switch {
+	case sqlscan.IsSessionLock(token):
+		st.endsWithChange, st.takesLock = true, true
+	case is(previous, "CREATE", "LOCAL", "REPLACE") && is(token, "TEMP", "TEMPORARY"),
+		token == "." && is(previous, "temp") && is(earlier, "TABLE", "EXISTS"),
+		previous == "" && is(token, "LISTEN", "PREPARE", "DECLARE"), earlier == "" && is(previous, "SET") && !is(token, "LOCAL", "TRANSACTION", "CONSTRAINTS"),
+		is(token, "=", "(") && is(earlier, "PRAGMA") && is(previous, SessionPragmas...),
+		is(earlier, "foreign_keys") && is(token, "OFF", "0", "false", "no"):
+		st.endsWithChange = true
+	case is(token, "set_config"):
+		st.endsWithChange = st.endsWithChange || !localSetConfig.MatchString(st.text)
+	case previous == "" && is(token, "LOCK"), is(previous, "FOR", "KEY") && is(token, "UPDATE", "SHARE"), strings.Contains(token, "advisory_xact_lock"):
+		st.takesLock = true
+	case is(token, "ROLLBACK") && previous != "", is(previous, "INITIALLY") && is(token, "DEFERRED"), is(token, "defer_foreign_keys"):
+		st.canFailTransaction = true
+	}
+	st.changesSession = st.changesSession || st.endsWithChange
+}
+
+// parseCache keeps results of parseStatement, within the limits of a cachingConn. Parsing would take a fifth of a short write's time.
+type parseCache struct {
+	byText sync.Map
+	misses atomic.Uint64
+}
+
+func (c *parseCache) get(text string) statement {
+	if known, ok := c.byText.Load(text); ok {
+		return known.(statement)
+	}
+	st := parseStatement(text)
+	if len(text) <= maxCachedTextBytes {
+		if c.misses.Add(1)%maxCachedStatements == 0 {
+			c.byText.Clear()
+		}
+		c.byText.Store(text, st)
+	}
+	return st
 }
 
 // parseStatement classifies SQL just enough to route it. It leaves syntax errors to the database.
 func parseStatement(text string) statement {
 	st := statement{text: text}
 	var (
-		buffer                                                       [6]string
-		head                                                         = buffer[:0] // the first tokens
-		modifies, afterSemicolon, isScript, hasLaterControl, hasBody bool
+		buffer                                                                    [6]string
+		head                                                                      = buffer[:0] // the first tokens
+		earlier, previous                                                         string
+		modifies, afterSemicolon, isScript, hasLaterControl, hasBody, namesClient bool
 	)
 	for _, token := range sqlscan.Tokens(text) {
 		if token == ";" {
@@ -44,6 +108,7 @@ func parseStatement(text string) statement {
 			continue
 		}
 		if afterSemicolon { // END closes the body of a trigger or a function, and otherwise commits
+			earlier, previous, st.endsWithChange = "", "", st.endsWithChange && sqlscan.IsOneOf(token, "PRAGMA", "END")
 			closesBody := hasBody && sqlscan.IsOneOf(token, "END")
 			afterSemicolon, isScript, hasBody = false, true, hasBody && !closesBody
 			hasLaterControl = hasLaterControl || !closesBody && isTxControlKeyword(token)
@@ -53,6 +118,9 @@ func parseStatement(text string) statement {
 			head = append(head, token)
 		}
 		modifies = modifies || sqlscan.IsOneOf(token, "INSERT", "UPDATE", "DELETE", "MERGE", "INTO")
+		namesClient = namesClient || sqlscan.IsOneOf(token, "STDIN", "STDOUT")
+		st.addTraits(earlier, previous, token)
+		earlier, previous = previous, token
 	}
 	switch {
 	case len(head) == 0:
@@ -62,6 +130,8 @@ func parseStatement(text string) statement {
 		if !modifies && !isScript {
 			st.kind = kindRead
 		}
+	case namesClient && sqlscan.IsOneOf(head[0], "COPY"):
+		st.kind = kindCopy
 	case isTxControlKeyword(head[0]):
 		if st.kind = kindTransactionControl; !isScript {
 			st.kind, st.savepoint = parseSavepoint(head)
@@ -107,10 +177,12 @@ func parseSavepoint(tokens []string) (_ statementKind, name string) {
 type statementCall struct {
 	statement
 	args []any
-	// wantsRows is true for a query, and false for an Exec.
-	wantsRows bool
-	rows      *rows
-	result    execResult
+	// wantsRows is true for a query, and false for an Exec. mayStream lets a transaction read a large result on demand.
+	wantsRows, mayStream bool
+	// errNotOneRow is nil unless the statement must change exactly one row.
+	errNotOneRow error
+	rows         *rows
+	result       execResult
 }
 
 // runOn runs the statement on conn, and buffers about maxBytes of its rows. It may be called again for a retry.

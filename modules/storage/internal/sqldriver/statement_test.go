@@ -30,6 +30,26 @@ func TestParse(t *testing.T) {
 	}
 }
 
+func TestSessionChanges(t *testing.T) {
+	t.Parallel()
+	for want, texts := range map[[2]bool][]string{
+		{false, false}: {
+			"INSERT INTO asset_config VALUES (1, false)", "UPDATE temp SET temp = 1", "SELECT set_config('a.b', $1, TRUE)", "SET LOCAL a.b = 1",
+			"PRAGMA foreign_keys = ON", "PRAGMA query_only", "SELECT temp.id FROM t AS temp",
+		},
+		{true, false}: {"CREATE TEMP TABLE s (id int); INSERT INTO t SELECT * FROM s"},
+		{true, true}: {
+			"SELECT set_config('a.b', $1, $2)", "SELECT 1; SET a.b = 1;", "PRAGMA recursive_triggers = ON; PRAGMA foreign_keys = ON",
+			"PRAGMA foreign_keys = OFF", "CREATE TABLE temp.s (id int)",
+		},
+	} {
+		for _, text := range texts {
+			st := parseStatement(text)
+			require.Equal(t, want, [2]bool{st.changesSession, st.endsWithChange}, text)
+		}
+	}
+}
+
 func FuzzParse(f *testing.F) {
 	for text := range kindByStatement {
 		f.Add(text)

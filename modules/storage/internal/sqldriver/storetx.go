@@ -3,12 +3,14 @@ package sqldriver
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"sync"
 
+	"holon/modules/storage/internal/pgdriver"
 	"holon/transport/contract"
 )
 
@@ -20,6 +22,8 @@ var (
 	errNestedLeftOpen     = errors.New("a nested transaction was neither committed nor rolled back, or its context ended: add `defer tx.Rollback()` after BeginTx")
 	errNestedOverlap      = errors.New("nested transactions must end in the reverse order of their beginning: do not begin them on several goroutines")
 	errReadOnly           = errors.New("the transaction is read-only, and this statement may write")
+	errCopy               = errors.New("database/sql cannot carry the data of a COPY: use INSERT … SELECT * FROM unnest(…), or pgx on a connection of your own")
+	errOuterLevel         = errors.New("a nested transaction has the isolation level of the outer one: request the level there, or with modules.Isolation")
 )
 
 // StoreTx is an open transaction of a module's database, either for writing or read-only. It runs statements one at a time, even if
@@ -29,14 +33,21 @@ type StoreTx struct {
 	// OnSavepoint is called for each new savepoint. It returns a function undo, which is called after a rollback to that savepoint.
 	// undo must cancel the actions that were queued since the savepoint, such as events to publish at the commit.
 	OnSavepoint func() (undo func())
-	// Interruptible lets a context cancel a running statement. It is false for most writes: several writes share one database
-	// transaction, and a cancellation would roll back all of them.
+	// Interruptible lets a context cancel a running statement. It is false on SQLite if earlier writes share the transaction, because a
+	// cancellation would roll back all of them.
 	Interruptible bool
+	Level         sql.IsolationLevel
+	// ChangedSession and CanFailTransaction are set by a statement with that trait. Read them only while no statement runs.
+	ChangedSession, CanFailTransaction bool
+	// callerCtx is the context of the write's caller, or nil if its end does not stop the transaction.
+	callerCtx context.Context
 
 	mu         sync.Mutex
 	savepoints []*savepoint
 	// fatalErr is the reason why the transaction must not be committed. No statement runs after it is set.
 	fatalErr error
+	// execOneErr is the error of a failed ExecOne. It is like fatalErr, but a rollback to a savepoint clears it.
+	execOneErr error
 }
 
 // savepoint is an open savepoint of a transaction. It comes from a SAVEPOINT statement, which gives it a name, or from a nested
@@ -44,19 +55,29 @@ type StoreTx struct {
 type savepoint struct {
 	name       string
 	isNestedTx bool
-	undo       func()
+	// wantsLowerLevel is true for a nested transaction that has requested a lower isolation level than it has.
+	wantsLowerLevel bool
+	undo            func()
 }
 
-// End waits for a running statement and rejects further ones. It returns an error if the transaction must not be committed.
-func (s *StoreTx) End() error {
+// End waits for a running statement and rejects further ones. Given the result of the write function, it returns the transaction's.
+func (s *StoreTx) End(writeErr error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	err := s.fatalErr
+	err := cmp.Or(s.execOneErr, writeErr, s.fatalErr)
 	if err == nil && s.hasNestedTxDeeperThan(-1) {
 		err = errNestedLeftOpen
 	}
 	s.fatalErr = ErrTxEnded
 	return err
+}
+
+// IsShareable reports whether another caller could continue the transaction without noticing the statements so far. It returns the
+// error of a transaction that has failed.
+func (s *StoreTx) IsShareable() (bool, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return !s.ChangedSession && !s.CanFailTransaction && len(s.savepoints) == 0, cmp.Or(s.execOneErr, s.fatalErr)
 }
 
 // withConn calls work with exclusive use of the connection.
@@ -66,6 +87,9 @@ func (s *StoreTx) withConn(ctx context.Context, work func(context.Context) error
 	if err := cmp.Or(s.fatalErr, ctx.Err()); err != nil {
 		return err
 	}
+	if s.callerCtx != nil && s.callerCtx.Err() != nil {
+		return s.callerCtx.Err()
+	}
 	if !s.Interruptible && ctx.Done() != nil {
 		ctx = context.WithoutCancel(ctx)
 	}
@@ -74,13 +98,14 @@ func (s *StoreTx) withConn(ctx context.Context, work func(context.Context) error
 
 func (s *StoreTx) execute(ctx context.Context, c *statementCall) error {
 	return s.withConn(ctx, func(ctx context.Context) error {
+		if s.execOneErr != nil && c.kind != kindRollbackTo {
+			return s.execOneErr
+		}
 		switch c.kind {
 		case kindRead, kindWrite:
-			err := c.runOn(ctx, s.Conn, noByteLimit)
-			if c.result.delayed != nil {
-				c.result.delayed.tx = s
-			}
-			return err
+			return s.run(ctx, c)
+		case kindCopy:
+			return errCopy
 		case kindSavepoint:
 			return s.setSavepoint(ctx, &savepoint{name: c.savepoint})
 		case kindTransactionControl:
@@ -89,6 +114,35 @@ func (s *StoreTx) execute(ctx context.Context, c *statementCall) error {
 			return s.endNamedSavepoint(ctx, c.statement)
 		}
 	})
+}
+
+// run passes a statement to the database. The caller holds mu.
+func (s *StoreTx) run(ctx context.Context, c *statementCall) error {
+	// A higher level than requested gives right results, unless the caller waits for a lock in order to read what its holder has written.
+	if c.takesLock && slices.ContainsFunc(s.savepoints, func(p *savepoint) bool { return p.wantsLowerLevel }) {
+		return fmt.Errorf("this lock would not give a fresh view at %s: %w", s.Level, errOuterLevel)
+	}
+	s.ChangedSession, s.CanFailTransaction = s.ChangedSession || c.changesSession, s.CanFailTransaction || c.canFailTransaction
+	maxBytes := noByteLimit
+	if c.mayStream {
+		maxBytes = readAheadBytes
+	}
+	err := c.runOn(ctx, s.Conn, maxBytes)
+	if c.result.delayed != nil {
+		c.result.delayed.tx = s
+	} else if err == nil && c.result.rowsAffected != 1 {
+		err = c.errNotOneRow
+	}
+	return err
+}
+
+// execOne runs a statement that must change exactly one row. Any error fails the transaction.
+func (s *StoreTx) execOne(ctx context.Context, c *statementCall) error {
+	err := s.execute(pgdriver.WithOneRow(ctx, c.errNotOneRow), c)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.execOneErr = cmp.Or(s.execOneErr, err)
+	return err
 }
 
 // endNamedSavepoint releases a savepoint of the innermost transaction, or rolls back to it.
@@ -104,10 +158,14 @@ func (s *StoreTx) endNamedSavepoint(ctx context.Context, st statement) error {
 			return s.rollBackToSavepoint(ctx, depth)
 		}
 	}
-	return fmt.Errorf("the transaction has no savepoint %q", st.savepoint)
+	// Let the database fail too, because on PostgreSQL that ends the transaction.
+	return fmt.Errorf("the transaction has no savepoint %q: %w", st.savepoint, s.execSavepointCommand(ctx, "RELEASE", len(s.savepoints)))
 }
 
 func (s *StoreTx) setSavepoint(ctx context.Context, p *savepoint) error {
+	if s.execOneErr != nil {
+		return s.execOneErr
+	}
 	if err := s.execSavepointCommand(ctx, "SAVEPOINT", len(s.savepoints)); err != nil {
 		return err
 	}
@@ -127,7 +185,7 @@ func (s *StoreTx) rollBackToSavepoint(ctx context.Context, depth int) error {
 	// If the rollback fails, fail the whole transaction, because callers often ignore the error of a rollback.
 	if s.fatalErr = s.execSavepointCommand(ctx, "ROLLBACK TO", depth); s.fatalErr == nil {
 		s.savepoints[depth].undo()
-		s.savepoints = s.savepoints[:depth+1]
+		s.savepoints, s.execOneErr = s.savepoints[:depth+1], nil
 	}
 	return s.fatalErr
 }
@@ -147,10 +205,15 @@ type nestedTx struct {
 	*StoreTx
 	ctx       context.Context
 	savepoint *savepoint
+	// failure is the error of an ExecOne that has failed this transaction. It is set at the transaction's end.
+	failure error
 }
 
-func (s *StoreTx) beginNested(ctx context.Context) (*nestedTx, error) {
-	n := &nestedTx{s, ctx, &savepoint{isNestedTx: true}}
+func (s *StoreTx) beginNested(ctx context.Context, level sql.IsolationLevel) (*nestedTx, error) {
+	if level > s.Level {
+		return nil, fmt.Errorf("begin at %s inside %s: %w", level, s.Level, errOuterLevel)
+	}
+	n := &nestedTx{StoreTx: s, ctx: ctx, savepoint: &savepoint{isNestedTx: true, wantsLowerLevel: cmp.Or(level, s.Level) < s.Level}}
 	return n, s.withConn(ctx, func(ctx context.Context) error { return s.setSavepoint(ctx, n.savepoint) })
 }
 
@@ -168,7 +231,9 @@ func (n *nestedTx) end(commit bool) error {
 			n.fatalErr = errNestedOverlap
 			return n.fatalErr
 		}
-		if commit {
+		if n.failure = n.execOneErr; commit && n.failure != nil {
+			err = n.failure
+		} else if commit {
 			if err = n.releaseSavepoint(ctx, depth); err == nil { // PostgreSQL rejects RELEASE after a failed statement
 				return nil
 			}

@@ -3,6 +3,7 @@ package sqldriver
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"errors"
 	"sync"
 	"time"
@@ -41,8 +42,8 @@ type topLevelTx struct {
 }
 
 // begin starts a top-level transaction, for a caller whose context carries none.
-func (h *Handle) begin(ctx context.Context, readOnly bool) (transaction, error) {
-	begin := func() (*topLevelTx, error) { return h.beginTopLevelTx(ctx, readOnly) }
+func (h *Handle) begin(ctx context.Context, o sql.TxOptions) (transaction, error) {
+	begin := func() (*topLevelTx, error) { return h.beginTopLevelTx(ctx, o) }
 	t, err := begin()
 	if h.isPostgres {
 		return &replayingTx{topLevelTx: t, begin: begin, ctx: ctx}, err
@@ -51,7 +52,7 @@ func (h *Handle) begin(ctx context.Context, readOnly bool) (transaction, error) 
 }
 
 // beginTopLevelTx starts a goroutine that begins a transaction and holds it open. It returns once the transaction has begun.
-func (h *Handle) beginTopLevelTx(ctx context.Context, readOnly bool) (*topLevelTx, error) {
+func (h *Handle) beginTopLevelTx(ctx context.Context, o sql.TxOptions) (*topLevelTx, error) {
 	t := &topLevelTx{handle: h, released: make(chan struct{}), done: make(chan struct{})}
 	begun := make(chan struct{})
 	keepOpen := func(storeTx *StoreTx) error {
@@ -60,16 +61,13 @@ func (h *Handle) beginTopLevelTx(ctx context.Context, readOnly bool) (*topLevelT
 		return t.waitForEnd(ctx)
 	}
 	work := func() error {
-		return h.write(ctx, true, func(ctx context.Context) error {
-			storeTx, err := h.store.Join(ctx)
-			if t.contextValue = contract.TransactionOf(ctx); err != nil {
-				return err
-			}
+		return h.write(ctx, WriteOptions{Origin: FromBeginTx, Level: o.Isolation}, func(ctx context.Context, storeTx *StoreTx) error {
+			t.contextValue = contract.TransactionOf(ctx)
 			return keepOpen(storeTx)
 		})
 	}
-	if readOnly {
-		work = func() error { return h.withReadOnlyTx(ctx, keepOpen) }
+	if o.ReadOnly {
+		work = func() error { return h.withReadOnlyTx(ctx, o.Isolation, keepOpen) }
 	}
 	if !h.inFlight.Begin() {
 		return nil, h.store.NotOpenError()

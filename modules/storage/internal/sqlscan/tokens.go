@@ -14,6 +14,11 @@ func IsOneOf(token string, keywords ...string) bool {
 	return slices.ContainsFunc(keywords, func(keyword string) bool { return len(keyword) == len(token) && strings.EqualFold(keyword, token) })
 }
 
+// IsSessionLock reports whether token names a function of PostgreSQL that takes a lock which outlasts the transaction.
+func IsSessionLock(token string) bool {
+	return IsOneOf(token, "pg_advisory_lock", "pg_advisory_lock_shared", "pg_try_advisory_lock", "pg_try_advisory_lock_shared")
+}
+
 // Tokens yields the words, parameters, quoted texts and symbols of SQL, with their byte offsets. It omits spaces and comments.
 func Tokens(text string) iter.Seq2[int, string] {
 	return func(yield func(int, string) bool) {

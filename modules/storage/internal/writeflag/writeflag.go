@@ -14,7 +14,7 @@ const (
 	// Interruptible flags a write that may be cancelled in the middle of a statement, such as a write that runs event handlers.
 	//
 	// SQLite batches several writes in one transaction, and a cancelled statement rolls back all of them. So a flagged write runs
-	// first in its batch. On both engines, the flag also lets a context cancel the statements that the write runs through storage.SQL.
+	// first in its batch. The flag also lets a context cancel the statements that the write runs through storage.SQL.
 	Interruptible
 	// AnyOrder flags a statement whose result does not depend on other writes. It applies to statements that are sent together with
 	// the commit. When several writes share one PostgreSQL transaction, the statements of later writes may then run before the flagged
@@ -23,6 +23,10 @@ const (
 	// Priority flags a write that runs a batch of event handlers. On PostgreSQL it does not queue behind other writes for a session,
 	// and gets a connection first until such work has half of them.
 	Priority
+	// RunsTwiceInTests flags a write whose function has the rules of storage.Transact.
+	RunsTwiceInTests
+	// MayBecomeWrite flags a query whose caller runs it again as a write, if it calls a function that may write.
+	MayBecomeWrite
 )
 
 // Set returns a copy of ctx that has the flag.

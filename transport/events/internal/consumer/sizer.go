@@ -10,6 +10,8 @@ import "time"
 //
 // Pipelining is suspended for a while after a batch that failed, conflicted, had many statements rejected, or was slow. Handlers that
 // write then wait for the server too, and run in small parallel batches. So few handlers have to run again, and slow statements overlap.
+//
+// If the store finds that handlers could notice each other, each handler gets its own transaction for a while.
 type batchSizer struct {
 	// concurrency is how many batch transactions may run at once, and size is the maximum number of handlers in each.
 	concurrency, size int
@@ -24,6 +26,8 @@ type batchSizer struct {
 	// serialUntil is the time until which the handlers' transactions run one at a time, because parallel transactions conflicted too
 	// often.
 	serialUntil time.Time
+	// separateUntil is the time until which each transaction has one handler.
+	separateUntil time.Time
 	// Pipelining is suspended until suspendedUntil. suspension is the length of that period.
 	suspendedUntil time.Time
 	suspension     time.Duration
@@ -80,7 +84,13 @@ func (s *batchSizer) suspendPipelining(began, now time.Time) {
 // adjustAfterBatch tunes how many handlers share a transaction, and how many transactions run at once. It uses the durations,
 // the rollbacks and the outcome of the transaction that has just ended.
 func (s *batchSizer) adjustAfterBatch(batch []*queuedHandlerCall, took time.Duration, failed bool, now time.Time) {
-	s.sizeLimit = min(s.sizeLimit+1, postgresBatchSize)
+	if batch[0].effect.NeedsOwnTransaction {
+		s.separateUntil = now.Add(serialPeriod)
+	}
+	separate := now.Before(s.separateUntil)
+	if s.sizeLimit = min(s.sizeLimit+1, postgresBatchSize); separate {
+		s.sizeLimit = 1
+	}
 	ran, waited, runs, rejected := 0, 0, 0, 0
 	for _, call := range batch {
 		ran, runs = ran+min(call.runs, 1), max(runs, call.runs)
@@ -94,7 +104,7 @@ func (s *batchSizer) adjustAfterBatch(batch []*queuedHandlerCall, took time.Dura
 	if !s.shared || ran == 0 {
 		return
 	}
-	onlyWrote := 2*waited <= ran
+	onlyWrote := 2*waited <= ran && !separate
 	slow := onlyWrote && took > slowBatchTime+time.Duration(ran)*slowHandlerTime
 	conflicted := onlyWrote && runs > 1 && ran > parallelBatchSize
 	if batch[0].effect.Pipelined && s.mayPipeline(now) && (failed || slow || conflicted || rejected > 1+ran/maxRejectedShare) {

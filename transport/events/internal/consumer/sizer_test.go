@@ -73,3 +73,14 @@ func TestBatchSizerPipelining(t *testing.T) {
 	s = newBatchSizer(false)
 	require.False(t, s.mayPipeline(now), "SQLite has no round trips")
 }
+
+// Handlers that could notice each other run alone for a while, and in parallel.
+func TestBatchSizerSeparates(t *testing.T) {
+	t.Parallel()
+	s, now := newBatchSizer(true), time.Now()
+	s.adjustAfterBatch([]*queuedHandlerCall{{runs: 1, effect: model.Effect{NeedsOwnTransaction: true}}, {}}, 0, true, now)
+	s.adjustAfterBatch([]*queuedHandlerCall{{runs: 1}}, 0, false, now.Add(time.Second))
+	require.Equal(t, [2]int{parallelBatches, 1}, [2]int{s.concurrency, s.nextBatchSize()})
+	s.adjustAfterBatch([]*queuedHandlerCall{{runs: 1}}, 0, false, now.Add(serialPeriod))
+	require.Greater(t, s.nextBatchSize(), 1)
+}

@@ -187,13 +187,10 @@ func (w *effectWriter) finishBatch(batch []*queuedHandlerCall, took time.Duratio
 	w.startBatches()
 	w.mu.Unlock()
 	for _, p := range batch {
-		switch p.inDivisibleBatch = false; {
-		case err != nil || !p.effect.Undone:
-			p.done <- err
-		case p.effect.Ran && p.handlerErr != nil:
-			p.done <- p.handlerErr
-		default: // the handler has not seen the error of its statement yet
+		if p.inDivisibleBatch = false; err == nil && p.effect.Undone { // the handler has not seen the errors of its statements yet
 			p.done <- errRunAlone
+		} else {
+			p.done <- err
 		}
 	}
 }

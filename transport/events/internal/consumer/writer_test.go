@@ -27,18 +27,18 @@ func (undoingInbox) Once(ctx context.Context, _ model.Receipt, run func(context.
 	return true, run(ctx)
 }
 
-// An undone effect is never reported as done. Its handler runs again only if it has not seen an error yet.
+// An undone effect is never reported as done. Its handler runs again, because even its own error may rest on a write that fails.
 func TestUndoneEffects(t *testing.T) {
 	t.Parallel()
 	errHandler, errStatement := errors.New("from the handler"), errors.New("from a statement")
-	for want, results := range map[error][]error{errHandler: {errHandler}, errStatement: {nil, errStatement}} {
+	for _, results := range [][]error{{errHandler, errStatement}, {nil, errStatement}} {
 		w := newEffectWriter(&Config{Ports: &model.Ports{Inbox: undoingInbox{}, Shared: true}, Settings: model.Settings{Timeout: time.Minute}})
 		runs := 0
 		_, err := w.runWithReceipt(t.Context(), model.Receipt{}, func(context.Context) error {
 			runs++
 			return results[runs-1]
 		})
-		require.ErrorIs(t, err, want)
+		require.ErrorIs(t, err, errStatement)
 		require.Len(t, results, runs)
 	}
 }

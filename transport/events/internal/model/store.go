@@ -347,9 +347,11 @@ type Effect struct {
 	Context context.Context
 	Run     func(context.Context) error
 	// Pipelined lets the store send the handler's writes later, together with those of other handlers. The effects of one batch all
-	// have the same value. If the handler or one of its writes fails, the store may undo only this effect, and then sets Undone. Unless
-	// Run has returned an error, the caller must run such an effect again by itself.
+	// have the same value. If the handler or one of its writes fails, the store may undo only this effect, and then sets Undone. The
+	// caller must run such an effect again by itself.
 	Pipelined, Undone bool
+	// NeedsOwnTransaction is set by the store if it has rolled back the batch, because the handlers could have noticed each other.
+	NeedsOwnTransaction bool
 	// Ran is true if the event is new, and false if it had been handled before. Despite the name, the store sets Ran before it runs
 	// the handler. So Ran does not show that the handler has run or succeeded.
 	Ran bool

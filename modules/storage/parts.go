@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"holon/modules/storage/internal/parts"
 	"holon/modules/storage/internal/pgdriver"
 )
 
@@ -16,23 +17,27 @@ type writePart struct {
 	callbacks, commitStatements [2]int
 }
 
-// partRunner runs the parts of one write on PostgreSQL, such as the handlers of a batch of events.
-type partRunner struct{ request *writeRequest }
+// partRunner runs the parts of one write, such as the handlers of a batch of events.
+type partRunner struct {
+	request   *writeRequest
+	pipelined bool
+}
 
 // run does the work of parts.Runner.RunParts.
 func (pr partRunner) run(ctx context.Context, count int, run func(i int) error) (undone []int, err error) {
+	if count == 1 {
+		return nil, run(0)
+	}
 	r, all := pr.request, make([]writePart, count)
-	r.runsParts = true
-	defer func() { r.runsParts = false }()
 	for i := range all {
+		if err := pr.checkShareable(ctx, false); err != nil {
+			return nil, err
+		}
 		if all[i], err = pr.runPart(ctx, func() error { return run(i) }); err != nil {
 			return nil, err
 		}
 	}
-	if !r.errorsAreLate {
-		return nil, nil
-	}
-	if err := pgdriver.WithSession(r.session.conn.Conn, func(s *pgdriver.Session) error { return s.Flush(ctx) }); err != nil {
+	if err := pr.checkShareable(ctx, true); err != nil {
 		return nil, err
 	}
 	for i, p := range slices.Backward(all) {
@@ -45,23 +50,46 @@ func (pr partRunner) run(ctx context.Context, count int, run func(i int) error) 
 	return undone, nil
 }
 
+// checkShareable fails unless the parts so far would have done the same in transactions of their own, and have left nothing behind. At
+// the end of all parts, it also sends the delayed statements.
+func (pr partRunner) checkShareable(ctx context.Context, atEnd bool) (err error) {
+	r, shareable := pr.request, true
+	if r.sqlTx != nil {
+		shareable, err = r.sqlTx.IsShareable()
+	}
+	switch {
+	case err != nil || !shareable:
+	case r.session == nil:
+		shareable = !r.sqliteSession.separatesWrites
+	default:
+		err = pgdriver.WithSession(r.session.conn.Conn, func(s *pgdriver.Session) (err error) {
+			if shareable = s.IsShareable(); shareable && atEnd {
+				shareable, err = s.FlushShared(ctx)
+			}
+			return err
+		})
+	}
+	if err == nil && !shareable {
+		return parts.ErrNotShareable
+	}
+	return err
+}
+
 // runPart runs one part of a write. If the part has sent a statement or used a [Tally], it cannot be undone by itself. Its remaining
 // statements are then sent at once, so that an error stops the write before the next part runs.
 func (pr partRunner) runPart(ctx context.Context, run func() error) (p writePart, err error) {
 	r := pr.request
+	if r.session == nil {
+		return p, run()
+	}
 	p.callbacks[0], p.commitStatements[0] = len(r.afterCommit), len(r.commitStatements)
-	if err := r.session.withDriverSession((*pgdriver.Session).BeginPart); err != nil {
-		return p, err
+	if pr.pipelined {
+		_ = r.session.withDriverSession((*pgdriver.Session).BeginPart) // if the session is closed, the call below fails
 	}
-	if err = run(); !r.errorsAreLate {
-		return p, err
-	}
+	err = run()
 	p.callbacks[1], p.commitStatements[1] = len(r.afterCommit), len(r.commitStatements)
 	err = pgdriver.WithSession(r.session.conn.Conn, func(s *pgdriver.Session) error {
-		if len(r.tallies) == 0 {
-			p.statements = s.EndPart()
-		}
-		if p.statements == nil {
+		if p.statements = s.EndPart(len(r.tallies) == 0); p.statements == nil {
 			return cmp.Or(err, s.Flush(ctx))
 		}
 		p.statements.Failed = err != nil

@@ -1,0 +1,62 @@
+package sqldriver
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+
+	"holon/modules/storage/internal/pgdriver"
+)
+
+var (
+	errNeedsSession = errors.New("this statement changes its session, which the next statement would not get: " +
+		"run both in one transaction, or on PostgreSQL on one db.Conn")
+	errConnInTransaction = errors.New("a Conn is a session of its own, and cannot join the transaction of this context: " +
+		"give the statement another context, or run it on the *sql.DB")
+)
+
+// session makes a sql.Conn one session of PostgreSQL, from its first statement until it is closed.
+type session struct {
+	// pin is nil before the first statement. close releases it.
+	pin   *pgdriver.Pin
+	close func()
+	// rows is the last result, which may still occupy the connection.
+	rows *rows
+}
+
+// isCalledBy reports whether a function with this prefix is among the nearest callers. database/sql does not tell its driver whether a
+// connection is for a sql.Conn or for a single statement, so only the call stack shows that.
+func isCalledBy(prefix string, depth int) bool {
+	var callers [10]uintptr
+	return slices.ContainsFunc(callers[:runtime.Callers(3, callers[:depth])], func(pc uintptr) bool {
+		return strings.HasPrefix(runtime.FuncForPC(pc-1).Name(), prefix)
+	})
+}
+
+// attach returns a context whose statements run in the session. The session ends at the latest when h stops.
+func (s *session) attach(ctx context.Context, h *Handle) (_ context.Context, err error) {
+	if s.rows != nil && s.rows.source != nil {
+		s.rows.err = s.rows.bufferRows(noByteLimit)
+	}
+	if s.pin == nil {
+		if !h.inFlight.Begin() {
+			return nil, h.store.NotOpenError()
+		}
+		err = h.store.ReadOnce(ctx, func(pool *sql.DB) (err error) {
+			s.pin, err = pgdriver.NewPin(ctx, pool)
+			return err
+		})
+		if err != nil {
+			h.inFlight.End()
+			return nil, err
+		}
+		release := sync.OnceFunc(func() { s.pin.Close(); h.inFlight.End() })
+		cancel := context.AfterFunc(h.stopCtx, release)
+		s.close = func() { cancel(); release() }
+	}
+	return pgdriver.WithPin(ctx, s.pin), nil
+}

@@ -1,0 +1,483 @@
+package storage_test
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"database/sql"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"testing/fstest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage"
+	"holon/modules/storage/eventlog"
+	"holon/modules/storage/postgres"
+	"holon/modules/storage/postgres/postgrestest"
+	"holon/transport/events"
+)
+
+// postgresFixture is a store on PostgreSQL with its event log, and the application's own pool.
+type postgresFixture struct {
+	sqlFixture
+	events *events.Ports
+	plain  *sql.DB
+}
+
+func openPostgresFixture(t *testing.T, p storage.Params, plain *sql.DB, level sql.IsolationLevel) postgresFixture {
+	t.Helper()
+	s := newStore(t, p)
+	h := postgresFixture{sqlFixture{s, storage.SQL(s.DB)}, eventlog.New(s.DB).Ports(), plain}
+	require.NoError(t, errors.Join(s.SetIsolation(level), s.Open(t.Context())))
+	t.Cleanup(func() { require.NoError(t, s.Close(context.WithoutCancel(t.Context()))) })
+	return h
+}
+
+// TestUsualPostgres checks features of PostgreSQL that applications rely on. The cases share a store.
+func TestUsualPostgres(t *testing.T) {
+	t.Parallel()
+	directAndBehindPooler(t, func(t *testing.T, p storage.Params, plain *sql.DB) {
+		h := openPostgresFixture(t, p, plain, sql.LevelDefault)
+		for name, test := range map[string]func(*testing.T, postgresFixture){
+			"locks": postgresLocks, "queue": postgresQueue, "own transactions": postgresOwnTransactions, "new trigger": postgresNewTrigger,
+			"functions that write": postgresWritingFunctions, "handled errors": postgresHandledErrors, "roles": postgresRoles,
+			"read-only": postgresReadOnly, "session state": postgresSessionState, "plans": postgresPlans, "commands": postgresCommands,
+			"large results": postgresLargeResults, "handlers": postgresHandlers, "a schema for each tenant": postgresTenantSchemas,
+		} {
+			t.Run(name, func(t *testing.T) {
+				defer h.take(t)
+				test(t, h)
+			})
+		}
+	})
+}
+
+// postgresLocks waits for a lock of the application's own pool, and must then see what that pool has written.
+func postgresLocks(t *testing.T, h postgresFixture) {
+	ctx := t.Context()
+	require.NoError(t, add(ctx, h.sql, "room"))
+	for lock, level := range map[string]sql.IsolationLevel{
+		`SELECT FROM "order".notes FOR UPDATE`: sql.LevelReadCommitted, `SELECT pg_advisory_xact_lock(1)`: sql.LevelReadCommitted,
+		`LOCK TABLE "order".notes`: sql.LevelReadCommitted, `LOCK TABLE "order".tags`: sql.LevelDefault,
+	} {
+		theirs, err := h.plain.BeginTx(ctx, nil)
+		require.NoError(t, err)
+		require.NoError(t, tryAll(ctx, theirs, lock, `INSERT INTO "order".tags VALUES ('room', 'booked')`))
+		var committing sync.WaitGroup
+		committing.Go(func() {
+			require.Eventually(t, func() bool {
+				return value(t, ctx, h.plain, `SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'`) != "0"
+			}, time.Minute, time.Millisecond)
+			require.NoError(t, theirs.Commit())
+		})
+		ours, err := h.sql.BeginTx(ctx, &sql.TxOptions{Isolation: level})
+		require.NoError(t, err)
+		run(t, ctx, ours, lock)
+		require.Equal(t, "1", value(t, ctx, ours, `SELECT count(*) FROM tags`), lock)
+		require.NoError(t, errors.Join(tryAll(ctx, ours, `DELETE FROM tags`), ours.Commit()))
+		committing.Wait()
+	}
+}
+
+// postgresQueue takes jobs from a queue and counts them in one row. At READ COMMITTED, nothing fails or runs again.
+func postgresQueue(t *testing.T, h postgresFixture) {
+	run(t, t.Context(), h.sql, `CREATE TABLE worked AS SELECT 0 AS n; INSERT INTO notes SELECT generate_series(1, 64), ''`)
+	work := []string{`DELETE FROM notes WHERE id = (SELECT id FROM notes FOR UPDATE SKIP LOCKED LIMIT 1) RETURNING id`, `UPDATE worked SET n = n + 1`}
+	before := h.Stats().Server.Retries
+	withCallers(2, func(int) {
+		require.NoError(t, storage.TransactAt(t.Context(), h.sql, sql.LevelReadCommitted, func(ctx context.Context) error { return tryAll(ctx, h.sql, work...) }))
+		tx, err := h.sql.BeginTx(t.Context(), &sql.TxOptions{Isolation: sql.LevelReadCommitted})
+		require.NoError(t, err)
+		require.NoError(t, errors.Join(tryAll(t.Context(), tx, work...), tx.Commit()))
+	})
+	require.Equal(t, before, h.Stats().Server.Retries)
+	require.Empty(t, h.take(t))
+}
+
+// transactionsOf runs a statement 48 times with ExecOne, and returns how many transactions have written the rows of a table.
+func (h postgresFixture) transactionsOf(t *testing.T, table, text string) string {
+	withCallers(3, func(i int) { require.NoError(t, h.execOne(t.Context(), text, i)) })
+	defer run(t, t.Context(), h.sql, `DELETE FROM `+table)
+	return value(t, t.Context(), h.sql, `SELECT count(DISTINCT xmin::text) FROM `+table)
+}
+
+// postgresOwnTransactions tries each way in which a write could notice a shared transaction.
+func postgresOwnTransactions(t *testing.T, h postgresFixture) {
+	run(t, t.Context(), h.sql, `CREATE TABLE history (id int, at timestamptz);
+		CREATE FUNCTION keep() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO history VALUES (1); RETURN NULL; END';
+		CREATE FUNCTION stamp() RETURNS timestamptz STABLE LANGUAGE sql AS 'SELECT now()';
+		CREATE DOMAIN moment AS timestamptz DEFAULT CURRENT_TIMESTAMP;
+		CREATE TABLE stamped (id int, at timestamptz DEFAULT now()); CREATE VIEW seen AS TABLE stamped;
+		CREATE TABLE by_function (id int, at timestamptz DEFAULT stamp()); CREATE TABLE by_domain (id int, at moment);
+		CREATE TABLE checked_late (id int UNIQUE DEFERRABLE INITIALLY DEFERRED);
+		CREATE TABLE "Whole" (id int) PARTITION BY LIST (id); CREATE TABLE piece PARTITION OF "Whole" DEFAULT;
+		CREATE TRIGGER keep AFTER INSERT ON piece FOR EACH ROW EXECUTE FUNCTION keep();
+		CREATE TABLE parents (id int PRIMARY KEY); CREATE TABLE children (id int PRIMARY KEY REFERENCES parents ON DELETE CASCADE);
+		CREATE TRIGGER keep AFTER DELETE ON children FOR EACH ROW EXECUTE FUNCTION keep();
+		INSERT INTO parents SELECT generate_series(0, 47); INSERT INTO children TABLE parents`)
+	for text, table := range map[string]string{
+		`INSERT INTO history VALUES ($1, now())`: "history", `INSERT INTO history VALUES ($1, stamp())`: "history",
+		`INSERT INTO history VALUES ($1 + txid_current())`: "history", `INSERT INTO stamped VALUES ($1)`: "stamped", `INSERT INTO seen VALUES ($1)`: "stamped",
+		`INSERT INTO by_function VALUES ($1)`: "by_function", `INSERT INTO by_domain VALUES ($1)`: "by_domain",
+		`INSERT INTO checked_late VALUES ($1)`: "checked_late", `INSERT INTO "order"."Whole" VALUES ($1)`: "history", `DELETE FROM parents WHERE id = $1`: "history",
+	} {
+		require.Equal(t, "48", h.transactionsOf(t, table, text), text)
+	}
+}
+
+// postgresNewTrigger adds a trigger from outside, while writes share their transactions.
+func postgresNewTrigger(t *testing.T, h postgresFixture) {
+	run(t, t.Context(), h.sql, `CREATE TABLE later (id int)`)
+	isShared := func() bool { return h.transactionsOf(t, "later", `INSERT INTO later VALUES ($1)`) != "48" }
+	require.Eventually(t, isShared, 20*time.Second, time.Millisecond)
+	run(t, t.Context(), h.plain, `CREATE TRIGGER quiet BEFORE UPDATE ON "order".later FOR EACH ROW EXECUTE FUNCTION suppress_redundant_updates_trigger()`)
+	require.Eventually(t, func() bool { return !isShared() }, 20*time.Second, time.Millisecond)
+	require.False(t, isShared())
+}
+
+func postgresWritingFunctions(t *testing.T, h postgresFixture) {
+	run(t, t.Context(), h.sql, `CREATE FUNCTION try_add(text) RETURNS bool LANGUAGE plpgsql AS
+		$$ BEGIN INSERT INTO notes VALUES ($1, ''); RETURN true; EXCEPTION WHEN OTHERS THEN RETURN false; END $$`)
+	withCallers(1, func(i int) {
+		require.Equal(t, "true", value(t, t.Context(), h.sql, `SELECT try_add($1)`, fmt.Sprint(i)))
+	})
+	run(t, t.Context(), h.sql, `SELECT * FROM "order".try_add(';')`)
+	run(t, t.Context(), h.sql, `SELECT try_add('without rows')`)
+	run(t, t.Context(), h.sql, `CREATE FUNCTION outer_add() RETURNS bool RETURN try_add('nested'); CREATE VIEW adding AS SELECT outer_add();
+		CREATE FUNCTION only_reads() RETURNS text RETURN current_setting('transaction_read_only')`)
+	require.Equal(t, "true", value(t, t.Context(), h.sql, `TABLE adding`))
+	require.Equal(t, "on", value(t, t.Context(), h.sql, `SELECT only_reads()`), "it needs no writable server")
+	run(t, t.Context(), h.sql, `DO $$ BEGIN CREATE TEMP TABLE notes (id text, body text); DELETE FROM notes; END $$`)
+	require.Len(t, h.take(t), 19)
+}
+
+func postgresHandledErrors(t *testing.T, h postgresFixture) {
+	require.NoError(t, add(t.Context(), h.sql, "a"))
+	holder := h.begin(t, t.Context())
+	defer holder.Rollback()
+	run(t, t.Context(), holder, `SELECT FROM notes FOR UPDATE`)
+	for text, code := range map[string]string{
+		`SELECT FROM notes FOR UPDATE NOWAIT`: "55P03", `SET LOCAL statement_timeout = 20; SELECT pg_sleep(9)`: "57014",
+		`SET LOCAL ROLE pg_monitor; DELETE FROM "order".notes`: "42501", `SET TRANSACTION READ ONLY; DELETE FROM notes`: "25006",
+	} {
+		require.Equal(t, errOwn, h.transact(t, func(ctx context.Context) error {
+			require.ErrorContains(t, tryAll(ctx, h.sql, text), code)
+			return errOwn
+		}), text)
+	}
+}
+
+// postgresRoles reads, publishes and sets a timer with a role and a search path that cannot reach holon's tables.
+func postgresRoles(t *testing.T, h postgresFixture) {
+	role := "app_" + strings.ToLower(rand.Text())
+	run(t, t.Context(), h.sql, fmt.Sprintf(`CREATE ROLE %[1]s; CREATE SCHEMA acme AUTHORIZATION %[1]s;
+		GRANT USAGE ON SCHEMA "order" TO %[1]s; GRANT ALL ON notes TO %[1]s; ALTER TABLE notes ENABLE ROW LEVEL SECURITY; CREATE POLICY all_rows ON notes USING (true);
+		SET LOCAL ROLE %[1]s; SET LOCAL search_path = acme; CREATE TABLE events (author text);
+		CREATE FUNCTION sign() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN UPDATE events SET author = current_user; RETURN NULL; END';
+		CREATE CONSTRAINT TRIGGER sign AFTER INSERT ON events INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION sign()`, role))
+	defer run(t, t.Context(), h.sql, `ALTER TABLE notes DISABLE ROW LEVEL SECURITY`)
+	asTenant := func(fn func(context.Context) error) error {
+		return h.transact(t, func(ctx context.Context) error {
+			return cmp.Or(tryAll(ctx, h.sql, `SET LOCAL ROLE `+role, `SET LOCAL search_path = acme`), fn(ctx))
+		})
+	}
+	require.NoError(t, asTenant(func(ctx context.Context) error {
+		return errors.Join(h.events.Timers.SetTimer(ctx, events.Timer{Topic: "t", Key: "k", Due: time.Now(), Data: []byte{1}}, func() {}),
+			h.events.Log.Append(ctx, &events.Event{Topic: "t", Key: "k"}, []string{"s"}, func([]events.Delivery) {}),
+			tryAll(ctx, h.sql, `INSERT INTO events VALUES ('')`, `CREATE TEMP TABLE deliveries ()`))
+	}))
+	require.NoError(t, asTenant(func(ctx context.Context) error {
+		require.Equal(t, role, value(t, ctx, h.sql, `SELECT author FROM events`), "a deferred trigger has the caller's settings")
+		run(t, ctx, h.sql, `RESET search_path`)
+		require.Equal(t, "order", value(t, ctx, h.sql, `SELECT current_schema()`))
+		return nil
+	}))
+	require.Equal(t, "1", value(t, t.Context(), h.sql, `SELECT count(*) FROM events, timers`))
+	require.Equal(t, "notes(id)", storage.UniqueKey(asTenant(func(ctx context.Context) error {
+		return tryAll(ctx, h.sql, `INSERT INTO "order".notes VALUES ('a', ''), ('a', '')`)
+	})))
+}
+
+// postgresTenantSchemas runs one text on tables whose column types differ, which must not make a function run again.
+func postgresTenantSchemas(t *testing.T, h postgresFixture) {
+	for _, tenant := range []string{"t0", "t1"} {
+		run(t, t.Context(), h.sql, fmt.Sprintf(`CREATE SCHEMA %[1]s; CREATE TYPE %[1]s.mood AS ENUM ('ok'); CREATE TABLE %[1]s.moods (m %[1]s.mood)`, tenant))
+	}
+	before := h.Stats().Server.Retries
+	withCallers(2, func(i int) {
+		require.NoError(t, h.transact(t, func(ctx context.Context) error {
+			run(t, ctx, h.sql, fmt.Sprint(`SET LOCAL search_path = t`, i%2))
+			return h.execOne(ctx, `INSERT INTO moods VALUES ($1)`, "ok")
+		}))
+	})
+	require.Equal(t, before, h.Stats().Server.Retries)
+	require.Equal(t, "16", value(t, t.Context(), h.sql, `SELECT count(*) FROM t1.moods`))
+}
+
+func postgresReadOnly(t *testing.T, h postgresFixture) {
+	require.NoError(t, h.transact(t, func(ctx context.Context) error {
+		run(t, ctx, h.sql, `SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY`)
+		require.Equal(t, "repeatable read", value(t, ctx, h.sql, `SHOW transaction_isolation`))
+		return nil
+	}))
+	readOnly := func(ctx context.Context) error {
+		tx, err := h.sql.BeginTx(ctx, &sql.TxOptions{ReadOnly: true})
+		require.NoError(t, err)
+		require.NoError(t, tryAll(ctx, tx, `SET LOCAL app.tenant = 7`, `DECLARE page CURSOR FOR SELECT current_setting('app.tenant')`, `SAVEPOINT s`))
+		err = add(ctx, tx, "refused")
+		require.ErrorContains(t, err, "read-only")
+		require.NotContains(t, err.Error(), "storage_away")
+		run(t, ctx, tx, `ROLLBACK TO s`)
+		require.Equal(t, "7", value(t, ctx, tx, `FETCH page`))
+		return errors.Join(tx.Commit(), tryAll(ctx, h.sql, `DELETE FROM notes`))
+	}
+	require.NoError(t, readOnly(t.Context()))
+	require.NoError(t, h.transact(t, readOnly))
+}
+
+// leftovers shows the state that a session has beyond holon's settings.
+const leftovers = `SELECT concat(current_setting('app.tenant', true), nullif(current_user, session_user), to_regclass('pg_temp.staging'),
+	(SELECT min(objid::text) FROM pg_locks WHERE locktype = 'advisory' AND objsubid = 2 AND pid = pg_backend_pid()),
+	(SELECT min(name) FROM pg_cursors WHERE is_holdable), (SELECT min(name) FROM pg_prepared_statements WHERE from_sql))`
+
+// sessionChanges each leave something for the query leftovers.
+var sessionChanges = []string{
+	`SET app.tenant = 1`, `SELECT set_config('app.tenant', '2', false)`, `SET ROLE pg_monitor`, `CREATE TEMP TABLE staging ()`,
+	`SELECT pg_advisory_lock_shared(1, 2)`, `DECLARE kept CURSOR WITH HOLD FOR SELECT`, `PREPARE mine AS SELECT`,
+}
+
+func postgresSessionState(t *testing.T, h postgresFixture) {
+	run(t, t.Context(), h.sql, `CREATE FUNCTION enter() RETURNS text STABLE LANGUAGE sql AS $$ SELECT set_config('app.tenant', '3', false) $$`)
+	changes := append([]string{`SELECT enter()`}, sessionChanges...)
+	withCallers(3, func(i int) {
+		result := []error{nil, nil, errOwn}[i%3]
+		require.Equal(t, result, h.transact(t, func(ctx context.Context) error {
+			require.Empty(t, value(t, ctx, h.sql, leftovers))
+			run(t, ctx, h.sql, changes[i%len(changes)])
+			require.NotEmpty(t, value(t, ctx, h.sql, leftovers))
+			return result
+		}))
+		require.Empty(t, value(t, t.Context(), h.sql, leftovers))
+	})
+	run(t, t.Context(), h.sql, `CREATE TABLE twins (id int UNIQUE INITIALLY DEFERRED)`)
+	withCallers(1, func(i int) {
+		require.True(t, storage.IsUnique(h.transact(t, func(ctx context.Context) error {
+			return tryAll(ctx, h.sql, fmt.Sprintf(`SELECT pg_advisory_lock(-%d)`, i), fmt.Sprintf(`INSERT INTO twins VALUES (%d), (%[1]d)`, i))
+		})))
+	})
+	require.Equal(t, "true", value(t, t.Context(), h.plain, `SELECT bool_and(pg_try_advisory_xact_lock(-n)) FROM generate_series(0, 15) AS n`),
+		"a failed commit keeps no lock")
+	for _, text := range sessionChanges {
+		require.ErrorContains(t, tryAll(t.Context(), h.sql, text), "db.Conn", text)
+	}
+}
+
+func postgresPlans(t *testing.T, h postgresFixture) {
+	ctx := t.Context()
+	run(t, ctx, h.sql, `CREATE TABLE sales AS SELECT n % 50 AS customer, n FROM generate_series(1, 5000) AS n; CREATE INDEX ON sales (customer); ANALYZE sales`)
+	const report = `EXPLAIN (FORMAT yaml, COSTS off) SELECT customer, sum(n) FROM "order".sales GROUP BY 1`
+	want := value(t, ctx, h.plain, report)
+	require.Contains(t, want, "Seq Scan")
+	require.Equal(t, want, value(t, ctx, h.sql, report))
+	for _, o := range []sql.TxOptions{{ReadOnly: true}, {Isolation: sql.LevelReadCommitted}} {
+		tx, err := h.sql.BeginTx(ctx, &o)
+		require.NoError(t, err)
+		require.Equal(t, want, value(t, ctx, tx, report))
+		require.NoError(t, tx.Commit())
+	}
+}
+
+func postgresCommands(t *testing.T, h postgresFixture) {
+	require.NoError(t, tryAll(t.Context(), h.sql, `VACUUM notes`, `CREATE INDEX CONCURRENTLY ON tags (tag)`))
+	require.ErrorContains(t, tryAll(t.Context(), h.sql, `COPY notes FROM STDIN`), "unnest")
+}
+
+// postgresLargeResults gets the rows of a transaction's query before its late error, which shows that they are streamed.
+func postgresLargeResults(t *testing.T, h postgresFixture) {
+	read := func(last int, between ...string) (n int, err error) {
+		err = h.transact(t, func(ctx context.Context) error {
+			rows, err := h.sql.QueryContext(ctx, `SELECT 1 / (5001 - n), repeat('x', 1000) FROM generate_series(1, $1::int) AS n`, last)
+			require.NoError(t, err)
+			defer rows.Close()
+			require.NoError(t, tryAll(ctx, h.sql, between...))
+			for n = 0; rows.Next(); n++ {
+			}
+			return rows.Err()
+		})
+		return n, err
+	}
+	n, err := read(5001)
+	require.Equal(t, 5000, n)
+	require.ErrorContains(t, err, "division by zero")
+	n, err = read(5000, `DELETE FROM notes`)
+	require.Equal(t, 5000, n)
+	require.NoError(t, err)
+}
+
+// postgresHandlers checks that no handler of a batch runs after one that may have left something behind.
+func postgresHandlers(t *testing.T, h postgresFixture) {
+	batchOf := func(handlers ...func(context.Context) error) (batch []*events.Effect) {
+		for _, handle := range handlers {
+			batch = append(batch, &events.Effect{Receipt: events.Receipt{Event: rand.Text()}, Context: t.Context(), Pipelined: true, Run: handle})
+		}
+		return batch
+	}
+	for _, text := range []string{
+		`SELECT set_config('app.user', 'ada', true)`, `SET LOCAL app.bypass = on`, `SET LOCAL ROLE pg_monitor`, `SELECT pg_advisory_xact_lock(1)`,
+		`CREATE TEMP TABLE IF NOT EXISTS staging (id int) ON COMMIT DELETE ROWS`, `INSERT INTO notes VALUES (now(), '')`, `SAVEPOINT open`,
+	} {
+		batch := batchOf(func(ctx context.Context) error { return tryAll(ctx, h.sql, text) }, func(context.Context) error {
+			t.Error("a handler ran after", text)
+			return nil
+		})
+		require.Error(t, h.events.Inbox.OnceEach(t.Context(), batch))
+		require.True(t, batch[0].NeedsOwnTransaction, text)
+		require.NoError(t, h.events.Inbox.OnceEach(t.Context(), batch[:1]))
+	}
+
+	claim := func(id string) func(context.Context) error {
+		return func(ctx context.Context) error { return h.execOne(ctx, insertNew, id) }
+	}
+	batch := batchOf(claim("a"), claim("a"), claim("b"))
+	require.NoError(t, h.events.Inbox.OnceEach(t.Context(), batch))
+	require.Equal(t, []bool{false, true, false}, []bool{batch[0].Undone, batch[1].Undone, batch[2].Undone})
+	require.Equal(t, errRefused, h.events.Inbox.OnceEach(t.Context(), batch[1:2]))
+}
+
+// At each default level, all of a module's work gets that level, and an event that arrives many times at once takes effect once.
+func TestDefaultIsolation(t *testing.T) {
+	t.Parallel()
+	directAndBehindPooler(t, func(t *testing.T, p storage.Params, plain *sql.DB) {
+		const show = `SELECT current_setting('transaction_isolation')`
+		for level, want := range map[sql.IsolationLevel]string{
+			sql.LevelDefault: "serializable", sql.LevelSnapshot: "repeatable read", sql.LevelReadCommitted: "read committed",
+		} {
+			h, ctx := openPostgresFixture(t, p, plain, level), t.Context()
+			require.Equal(t, want, value(t, ctx, h.sql, show))
+			for o, want := range map[sql.TxOptions]string{{}: want, {ReadOnly: true}: want, {Isolation: sql.LevelSerializable}: "serializable"} {
+				tx, err := h.sql.BeginTx(ctx, &o)
+				require.NoError(t, err)
+				require.Equal(t, want, value(t, ctx, tx, show))
+				require.NoError(t, tx.Commit())
+			}
+			withCallers(4, func(i int) {
+				_, err := h.events.Inbox.Once(ctx, events.Receipt{Event: fmt.Sprint(want, i%4)}, func(ctx context.Context) error {
+					return tryAll(ctx, h.sql, `INSERT INTO notes VALUES (gen_random_uuid(), (`+show+`))`)
+				})
+				require.NoError(t, err)
+			})
+			require.Equal(t, "4", value(t, ctx, h.sql, `SELECT count(*) FROM notes WHERE body = $1`, want))
+			require.NoError(t, h.Close(ctx))
+		}
+	})
+}
+
+func TestConnIsOneSession(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	ctx, server := t.Context(), postgrestest.Start(t)
+	open := func(h sqlFixture) *sql.Conn {
+		conn, err := h.sql.Conn(ctx)
+		require.NoError(t, err)
+		t.Cleanup(func() { _ = conn.Close() })
+		return conn
+	}
+	const tryLock = `SELECT pg_try_advisory_lock(100)`
+	direct := server.Database(t)
+	for _, address := range []string{direct, postgrestest.Pooler(t, direct, "session")} {
+		p := postgresParams(t, address)
+		p.Server.Writers = 1
+		h := openSQLFixture(t, p)
+		withCallers(2, func(i int) {
+			conn := open(h)
+			defer conn.Close()
+			require.Empty(t, value(t, ctx, conn, leftovers))
+			require.NoError(t, tryAll(ctx, conn, `SELECT pg_advisory_lock(7)`, sessionChanges[i%len(sessionChanges)], fmt.Sprint(`SET app.tenant = `, i)))
+			require.NoError(t, add(ctx, h.sql, rand.Text()), "the callers that wait for the lock leave a connection")
+			tx, err := conn.BeginTx(ctx, nil)
+			require.NoError(t, err)
+			require.Equal(t, fmt.Sprint(i), value(t, ctx, tx, `SHOW app.tenant`))
+			require.NoError(t, tx.Commit())
+		})
+
+		a, b := open(h), open(h)
+		require.Equal(t, "true false", value(t, ctx, a, tryLock)+" "+value(t, ctx, b, tryLock))
+		require.ErrorContains(t, h.transact(t, func(ctx context.Context) error { return add(ctx, a, "a") }), "cannot join")
+		require.NoError(t, h.transact(t, func(context.Context) error { return add(ctx, a, rand.Text()) }), "a Conn needs no free writer")
+		const settings = `SELECT concat_ws(' ', current_schema(), current_setting('transaction_isolation'), current_setting('idle_session_timeout'))`
+		for _, reset := range []string{`RESET ALL`, `DISCARD ALL`} {
+			require.NoError(t, tryAll(ctx, b, `SET search_path = public`, `SET default_transaction_isolation = 'read committed'`, `RESET ROLE`))
+			require.Equal(t, "public read committed 0", value(t, ctx, b, settings))
+			run(t, ctx, b, reset)
+			require.Equal(t, "order serializable 0", value(t, ctx, b, settings))
+		}
+		rows, err := a.QueryContext(ctx, large, filler)
+		require.NoError(t, err)
+		run(t, ctx, a, `VACUUM notes`)
+		require.NoError(t, errors.Join(rows.Err(), rows.Close()))
+
+		require.Error(t, tryAll(ctx, b, `SELECT pg_terminate_backend(pg_backend_pid())`))
+		require.Error(t, add(ctx, b, "b"), "a lost session is not replaced")
+		withCallers(2, func(int) { require.NoError(t, add(ctx, h.sql, rand.Text()), "and harms no other write") })
+		require.NoError(t, h.Close(ctx))
+		require.Equal(t, "0", asAdmin(t, direct, `SELECT count(*) FROM pg_locks WHERE locktype = 'advisory'`), "a Conn ends with its module")
+	}
+	for _, setting := range []string{"server_round_robin = 0", "server_round_robin = 1"} {
+		h := openSQLFixture(t, postgresParams(t, postgrestest.Pooler(t, direct, "transaction", setting)))
+		withCallers(2, func(int) { require.ErrorContains(t, tryAll(ctx, open(h), tryLock), "pooler") })
+	}
+}
+
+// The statement outlasts the 20 s for which the node otherwise waits for a response.
+func TestLongerStatementTimeout(t *testing.T) {
+	testenv.LongProof(t)
+	t.Parallel()
+	direct := postgrestest.Database(t)
+	var all sync.WaitGroup
+	for _, address := range []string{direct, postgrestest.Pooler(t, direct, "transaction")} {
+		h := openSQLFixture(t, postgresParams(t, address))
+		all.Go(func() {
+			require.NoError(t, h.transact(t, func(ctx context.Context) error {
+				return tryAll(ctx, h.sql, `SET LOCAL statement_timeout = '60s'`, `SELECT pg_sleep(23)`)
+			}))
+		})
+	}
+	all.Wait()
+}
+
+// A schema with the role's name would come first in the search path of the application's own connections.
+func TestSchemaHidesNoTables(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	address := postgrestest.Database(t)
+	p := params(t.TempDir())
+	p.Module, p.Adopt, p.Migrations, p.Server = asAdmin(t, address, `SELECT current_user`), "public", fstest.MapFS{}, serverAt(t, address)
+	plain, err := sql.Open("pgx", address+"?default_query_exec_mode=exec")
+	require.NoError(t, err)
+	defer plain.Close()
+	run(t, t.Context(), plain, `CREATE TABLE events AS SELECT 'mine' AS whose; CREATE SCHEMA sales`)
+	open := func() (*storage.DB, error) {
+		db, err := storage.New(p)
+		require.NoError(t, err)
+		eventlog.New(db)
+		t.Cleanup(func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) })
+		return db, db.Open(t.Context())
+	}
+	_, err = open()
+	require.ErrorContains(t, err, "hides the application's tables")
+	_, err = postgres.Prepare(t.Context(), p.Server.Database, p.Server.Database, []string{p.Module})
+	require.ErrorContains(t, err, "hides the application's tables")
+	require.Equal(t, "public", value(t, t.Context(), plain, `SELECT current_schema()`))
+
+	run(t, t.Context(), plain, `ALTER ROLE CURRENT_USER IN DATABASE `+value(t, t.Context(), plain, `SELECT current_database()`)+` SET search_path = public`)
+	p.Adopt = "sales"
+	db, err := open()
+	require.NoError(t, err)
+	require.Equal(t, "mine", value(t, t.Context(), storage.SQL(db), `SELECT whose FROM events`))
+}

@@ -1,0 +1,43 @@
+package storage
+
+import (
+	"context"
+	"fmt"
+
+	"holon/modules/storage/internal/sqldriver"
+)
+
+// sqliteSession keeps the writes that share SQLite's write connection from affecting each other.
+type sqliteSession struct {
+	conn *pinnedConn
+	// separatesWrites is true if one write can fail a whole transaction, by a deferred foreign key or a ROLLBACK. Each write then has
+	// its own transaction.
+	separatesWrites bool
+}
+
+// readSchema sets separatesWrites if a table or a trigger needs it.
+func (s *sqliteSession) readSchema(ctx context.Context) error {
+	var definition string
+	return forEachRow(ctx, s.conn, `SELECT sql FROM sqlite_schema WHERE sql IS NOT NULL`, nil, []any{&definition}, func() {
+		s.separatesWrites = s.separatesWrites || sqldriver.CanFailTransaction(definition)
+	})
+}
+
+// cleanUpAfter removes the temporary tables and the settings that a write function has made through tx.
+func (s *sqliteSession) cleanUpAfter(ctx context.Context, tx *sqldriver.StoreTx) error {
+	if s.separatesWrites = s.separatesWrites || tx.CanFailTransaction; !tx.ChangedSession {
+		return nil
+	}
+	var script, kind, name string
+	for _, pragma := range sqldriver.SessionPragmas {
+		script += "PRAGMA " + pragma + " = OFF;"
+	}
+	const selectTemporary = `SELECT type, name FROM sqlite_temp_schema WHERE type <> 'index' AND name <> 'sqlite_sequence' ORDER BY rowid DESC`
+	err := forEachRow(ctx, s.conn, selectTemporary, nil, []any{&kind, &name}, func() {
+		script += fmt.Sprintf("DROP %s IF EXISTS temp.%s;", kind, quoteName(name))
+	})
+	if err == nil {
+		_, err = s.conn.ExecContext(ctx, script)
+	}
+	return err
+}
