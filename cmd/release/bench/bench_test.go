@@ -32,7 +32,7 @@ var (
 	peer           = contender{"peer", startPeer}
 	builtIn        = contender{"built-in", startHolon}
 	team           = contender{"team", teamWith()}
-	teamMayRepeat  = contender{"team-may-repeat", teamWith(mayRepeat)}
+	teamExecOne    = contender{"team-exec-one", teamWith(execOne)}
 	teamReadsFirst = contender{"team-reads-first", teamWith(readThenWrite)}
 	files          = contender{"files", func(t testing.TB, _ *postgresServer, cfg systemConfig) *system {
 		return startHolonOnSQLite(t, cfg.users)
@@ -91,7 +91,7 @@ func BenchmarkOrders(b *testing.B) {
 	}}
 	for _, route := range routes {
 		orders.compare(b, route.name, oneNode(route.newRoute), team, peer)
-		orders.compare(b, route.name, oneNode(route.newRoute), teamMayRepeat, peer)
+		orders.compare(b, route.name, oneNode(route.newRoute), teamExecOne, peer)
 		orders.compare(b, route.name, oneNode(route.newRoute), builtIn, peer, files)
 	}
 	orders.compare(b, "pgbouncer", oneNode(pgBouncerRoute), builtIn, direct)

@@ -14,10 +14,10 @@
 //     each bearer token once. It writes the idempotency key, the order and the job in one transaction, one statement after the other. A
 //     worker counts each order once, in one statement. The peer guarantees less than holon, as its package comment says.
 //   - "team" (./team) is a handler module with the peer's routes and statements. It uses storage.SQL, storage.Transact, and a subscriber
-//     with one UPDATE. "team-may-repeat" adds storage.MayRepeat, which lets holon batch the writes. "team-reads-first" has a subscriber
+//     with one UPDATE. "team-exec-one" uses storage.ExecOne, which lets holon batch the writes. "team-reads-first" has a subscriber
 //     that reads before it writes, falls behind, and so slows the orders.
 //   - "built-in" is holon with its modules order and user. "files" is the same on SQLite, and "direct" the same without a pooler.
-//   - ./ledger is the program of BenchmarkHandler. Its event handler runs a SELECT and an UPDATE, without storage.Tally or MayRepeat. It
+//   - ./ledger is the program of BenchmarkHandler. Its event handler runs a SELECT and an UPDATE, without storage.Tally or ExecOne. It
 //     processes a backlog of 5,000 events, each with its own event key, and counts its own runs.
 //
 // # Method

@@ -101,7 +101,9 @@ func measureOrders(t testing.TB, s *system, d time.Duration) figures {
 		// If two nodes deliver an event, the histogram counts it twice. The event counts as late if either delivery was late.
 		f["%-within-1s"] = 100 * max(0, 1-(handled-grown(lagSeries("bucket", s.subscriber, `,le="1"`)))/orders)
 		f["mean-lag-ms"] = 1000 * grown(lagSeries("sum", s.subscriber, "")) / handled
-		f["runs/event"] = s.db.server.countStatements(t, s.handlerStatement) / orders
+		if s.handlerStatement != "" {
+			f["runs/event"] = s.db.server.countStatements(t, s.handlerStatement) / orders
+		}
 		f["retries/order"] = grown("holon_storage_retries_total") / orders
 		f["backlog-start"], f["backlog-end"] = median(backlog[:len(backlog)/4+1]), median(backlog[len(backlog)*3/4:])
 	}

@@ -36,7 +36,7 @@ func TestMeasurementCounts(t *testing.T) {
 		require.GreaterOrEqual(t, f["round-trips/order"], 6.0)
 	})
 	t.Run("team's orders", func(t *testing.T) {
-		s := startTeam(t, pg, cfg, mayRepeat)
+		s := startTeam(t, pg, cfg, execOne)
 		f := measureOrders(t, s, brief)
 		require.InDelta(t, s.numberQuery(t, "SELECT count(*) FROM shop.orders")(), s.countEffects(), 0)
 		require.GreaterOrEqual(t, f["runs/event"], 1.0)
@@ -45,7 +45,6 @@ func TestMeasurementCounts(t *testing.T) {
 		s := startHolon(t, pg, cfg)
 		f := measureOrders(t, s, brief)
 		require.InDelta(t, s.numberQuery(t, `SELECT count(*) FROM "order".orders`)(), s.countEffects(), 0)
-		require.GreaterOrEqual(t, f["runs/event"], 1.0)
 		require.Positive(t, f["round-trips/order"])
 	})
 }

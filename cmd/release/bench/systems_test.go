@@ -63,13 +63,13 @@ func startHolon(t testing.TB, pg *postgresServer, cfg systemConfig) *system {
 	execute(t, s.db.DB, `VACUUM ANALYZE "user".accounts, "order".customers`)
 	s.countEffects = s.numberQuery(t, `SELECT coalesce(sum(split_part(order_sums, ' ', 2)::bigint), 0) FROM "user".accounts WHERE order_sums <> ''`)
 	s.countPending = s.numberQuery(t, `SELECT count(*) FROM "order".deliveries`)
-	s.subscriber, s.handlerStatement = "user.orders", "%INSERT INTO user_orders%"
+	s.subscriber = "user.orders" // its handler has no statement for each event
 	return s
 }
 
 // These variables select a variant of the team's program.
 const (
-	mayRepeat     = "TEAM_MAY_REPEAT=yes"
+	execOne       = "TEAM_EXEC_ONE=yes"
 	readThenWrite = "TEAM_READ_THEN_WRITE=yes"
 )
 

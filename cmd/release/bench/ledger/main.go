@@ -1,5 +1,5 @@
 // Command ledger is the holon program that BenchmarkHandler builds and measures. Its event handler is as simple as possible: it reads
-// a row, and then updates the row. The module uses none of the features that make handlers faster, such as storage.Tally or MayRepeat.
+// a row, and then updates the row. The module uses none of the features that make handlers faster, such as storage.Tally or ExecOne.
 package main
 
 import (

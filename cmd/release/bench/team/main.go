@@ -1,7 +1,7 @@
 // Command team is the order service of ../peer, as a team would write it on holon from docs/data.md: an http.Handler, database/sql and
 // one subscriber. The benchmarks in the parent folder build and start it.
 //
-// TEAM_KEY is the public key of the tokens. TEAM_MAY_REPEAT adds the line with storage.MayRepeat. With TEAM_READ_THEN_WRITE, the
+// TEAM_KEY is the public key of the tokens. With TEAM_EXEC_ONE, an order uses storage.ExecOne. With TEAM_READ_THEN_WRITE, the
 // subscriber reads the user's sums before it writes them, so it has to wait for the server.
 package main
 
@@ -41,13 +41,13 @@ func main() {
 		modules.Storage(func() (fs.FS, error) { return fs.Sub(migrations, "migrations") }),
 		fx.Provide(storage.SQL, fx.Private),
 		modules.Subscriptions(newSubscriptions))
-	if os.Getenv("TEAM_MAY_REPEAT") != "" {
-		m.Offer = fx.Options(m.Offer, fx.Invoke(storage.MayRepeat))
-	}
 	os.Exit(cmd.Main(gatewayfx.Module(), m))
 }
 
 func newHandler(db *sql.DB, outbox *events.Outbox, log *slog.Logger) (http.Handler, error) {
+	if os.Getenv("TEAM_EXEC_ONE") != "" {
+		return orderapi.NewHandler(execOneStore{orderStore{db, outbox}}, os.Getenv("TEAM_KEY"), log)
+	}
 	return orderapi.NewHandler(orderStore{db, outbox}, os.Getenv("TEAM_KEY"), log)
 }
 

@@ -12,6 +12,13 @@ import (
 	"holon/transport/events"
 )
 
+const (
+	claimKey = `INSERT INTO idempotency_keys (user_id, key, request_hash, response, created_at)
+		VALUES ($1, $2, $3, $4, $5) ON CONFLICT DO NOTHING`
+	insertOrder = `INSERT INTO orders (id, user_id, status, currency, items, total, created_at)
+		SELECT $1, id, $3, $4, $5, $6, $7 FROM users WHERE id = $2`
+)
+
 // orderStore sends the same statements as the peer program, and publishes an event where the peer adds a job.
 type orderStore struct {
 	db     *sql.DB
@@ -22,8 +29,7 @@ type orderStore struct {
 func (s orderStore) PlaceOrder(ctx context.Context, o *orderapi.OrderRequest) (response []byte, err error) {
 	err = storage.Transact(ctx, s.db, func(ctx context.Context) error {
 		response = o.Response
-		claimed, err := rowsAffected(s.db.ExecContext(ctx, `INSERT INTO idempotency_keys (user_id, key, request_hash, response, created_at)
-			VALUES ($1, $2, $3, $4, $5) ON CONFLICT DO NOTHING`, o.UserID, o.Key, o.Hash[:], response, o.CreatedAt.UnixMicro()))
+		claimed, err := rowsAffected(s.db.ExecContext(ctx, claimKey, o.UserID, o.Key, o.Hash[:], response, o.CreatedAt.UnixMicro()))
 		if err != nil {
 			return err
 		}
@@ -52,8 +58,7 @@ func (s orderStore) insertOrder(ctx context.Context, o orderapi.Order) error {
 	if err != nil {
 		return err
 	}
-	inserted, err := rowsAffected(s.db.ExecContext(ctx, `INSERT INTO orders (id, user_id, status, currency, items, total, created_at)
-		SELECT $1, id, $3, $4, $5, $6, $7 FROM users WHERE id = $2`, o.ID, o.UserID, o.Status, o.Currency, string(items), o.Total, o.CreatedAt.UnixMicro()))
+	inserted, err := rowsAffected(s.db.ExecContext(ctx, insertOrder, o.ID, o.UserID, o.Status, o.Currency, string(items), o.Total, o.CreatedAt.UnixMicro()))
 	if err != nil {
 		return err
 	}
@@ -78,6 +83,30 @@ func rowsAffected(result sql.Result, err error) (int64, error) {
 		return 0, err
 	}
 	return result.RowsAffected()
+}
+
+// execOneStore is an orderStore that states the row counts that it needs, instead of reading them.
+type execOneStore struct{ orderStore }
+
+var errKeyTaken = errors.New("the idempotency key has a response")
+
+// PlaceOrder writes the idempotency key, the order and its event in one transaction.
+func (s execOneStore) PlaceOrder(ctx context.Context, o *orderapi.OrderRequest) ([]byte, error) {
+	items, err := json.Marshal(o.Items)
+	if err != nil {
+		return nil, err
+	}
+	at := o.CreatedAt.UnixMicro()
+	err = storage.Transact(ctx, s.db, func(ctx context.Context) error {
+		return errors.Join(
+			storage.ExecOne(ctx, s.db, errKeyTaken, claimKey, o.UserID, o.Key, o.Hash[:], o.Response, at),
+			storage.ExecOne(ctx, s.db, orderapi.ErrUnknownUser, insertOrder, o.ID, o.UserID, o.Status, o.Currency, string(items), o.Total, at),
+			s.outbox.Publish(ctx, placedTopic.Fact(o.Order)))
+	})
+	if errors.Is(err, errKeyTaken) {
+		return s.storedResponse(ctx, o)
+	}
+	return o.Response, err
 }
 
 // sums has two event handlers with the same effect: each adds an order to its user's sums.

@@ -19,9 +19,8 @@ type Customer struct {
 	Deleted bool
 }
 
-// errUnknownCustomer rolls back a new order whose user is not in the table of customers yet. Place then calls the user module to check
-// that the user exists.
-var errUnknownCustomer = errors.New("the user is not in the table of customers")
+// ErrNoCustomer rolls back a new order whose user is deleted, or is not in the table of customers yet.
+var ErrNoCustomer = errors.New("the user is not a customer")
 
 // insertOrder inserts an order if its user is in the table of customers and is not deleted. If userExists is true, it first adds the
 // user to that table.
@@ -34,22 +33,21 @@ func insertOrder(ctx context.Context, tables Tables, o order.Order, userExists b
 			return err
 		}
 	}
-	added, err := tables.Insert(ctx, o)
-	if added || err != nil {
-		return err
-	}
-	switch _, err := tables.Customer(ctx, o.UserID); {
-	case err == nil: // the record exists, so the insert was skipped because the user is deleted
-		return errUserDeleted
-	case errors.Is(err, ErrNotFound):
-		return errUnknownCustomer
-	default:
-		return err
-	}
+	return tables.Insert(ctx, o)
 }
 
-// requireUserExists calls the user module, and fails if the account does not exist.
+// requireUserExists fails if the account does not exist. It calls the user module, unless the table of customers has the deletion.
 func (c *Core) requireUserExists(ctx context.Context, id string) error {
+	err := c.store.View(ctx, func(ctx context.Context, tables Tables) error {
+		customer, err := tables.Customer(ctx, id)
+		if customer.Deleted {
+			return errUserDeleted
+		}
+		return err
+	})
+	if !errors.Is(err, ErrNotFound) {
+		return toStatusError(err)
+	}
 	reply, err := c.users.Exists(ctx, user.ExistsRequest{ID: id})
 	if err == nil && !reply.Exists {
 		return errUserDeleted

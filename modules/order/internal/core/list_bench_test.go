@@ -54,7 +54,7 @@ func fillOrders(t testing.TB, s core.Store, n int) {
 				if done%1000 == 0 {
 					o.Status = order.Cancelled
 				}
-				if _, err := tables.Insert(ctx, o); err != nil {
+				if err := tables.Insert(ctx, o); err != nil {
 					return err
 				}
 				done++

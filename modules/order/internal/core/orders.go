@@ -41,7 +41,7 @@ func (c *Core) Place(ctx context.Context, req order.PlaceRequest) (order.Result,
 	draft := order.Order{UserID: p.Subject, Currency: req.Currency, Items: req.Items, Total: total}
 	// A user whose token comes from an external identity provider has no account to check, so the valid token is enough.
 	result, err := c.completeAndStoreOrder(ctx, req.Once, draft, p.External())
-	if !errors.Is(err, errUnknownCustomer) {
+	if !errors.Is(err, ErrNoCustomer) {
 		return result, err
 	}
 	if err := c.requireUserExists(ctx, p.Subject); err != nil {
@@ -56,12 +56,16 @@ func (c *Core) completeAndStoreOrder(ctx context.Context, once contract.Once, o 
 	o.ID, o.Status, o.Version = uuid.Must(uuid.NewV7()).String(), order.Created, 1
 	o.CreatedAt = c.timestamp()
 	o.UpdatedAt = o.CreatedAt
-	return c.updateOnce(ctx, order.Place.Name, once, func(ctx context.Context, tables Tables) (order.Order, error) {
+	result, err := c.updateOnce(ctx, order.Place.Name, once, func(ctx context.Context, tables Tables) (order.Order, error) {
 		if err := insertOrder(ctx, tables, o, userExists); err != nil {
 			return order.Order{}, err
 		}
 		return o, c.publisher.Publish(ctx, order.WasCreated.Fact(o))
 	})
+	if userExists && errors.Is(err, ErrNoCustomer) {
+		err = errUserDeleted
+	}
+	return result, err
 }
 
 // updateOnce runs change in a transaction, at most once for each idempotency key. A stored result is returned only if the caller may

@@ -34,9 +34,9 @@ type Tables interface {
 	// OrdersBefore returns up to limit orders, newest first. It filters by user, by status, and by an order ID that is less than
 	// before. An empty argument turns its filter off.
 	OrdersBefore(ctx context.Context, userID string, s order.Status, before string, limit int) ([]order.Order, error)
-	// Insert adds an order, but only if the order's user is in the table of customers and is not deleted. It reports whether it added
-	// the order.
-	Insert(ctx context.Context, o order.Order) (bool, error)
+	// Insert adds an order. If the order's user is not in the table of customers, or is deleted, the transaction fails with
+	// ErrNoCustomer.
+	Insert(ctx context.Context, o order.Order) error
 	// SaveStatus stores the order's Status, Version and UpdatedAt.
 	SaveStatus(ctx context.Context, o order.Order) error
 

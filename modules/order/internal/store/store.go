@@ -29,15 +29,19 @@ func Migrations() (fs.FS, error) { return fs.Sub(migrationFiles, "migrations") }
 // Store implements core.Store, which runs reads and transactions on the module's tables. View, Update and Join come from the embedded
 // storage.Rows, which calls storage.Queries.
 type Store struct {
-	*storage.Rows[*db.Queries, core.Tables]
+	*storage.Rows[*sqlTables, core.Tables]
 	// Replies keeps the results of requests with an idempotency key. It removes the expired ones between its Start and Stop.
 	Replies *idempotency.Store
 }
 
 // New returns the module's store, which keeps its data in d. Call it before the database is opened.
 func New(d *storage.DB, log *slog.Logger) *Store {
+	prepare := func(ctx context.Context, c storage.DBTX) (*sqlTables, error) {
+		q, err := db.Prepare(ctx, c)
+		return &sqlTables{q: q, oneRow: db.New(execOne{storage.SQL(d)})}, err
+	}
 	return &Store{
-		Rows:    storage.As(storage.Bind(d, prepareQueries).MayRepeat(), func(q *db.Queries) core.Tables { return sqlTables{q} }),
+		Rows:    storage.As(storage.Bind(d, prepare).MayRepeat(), func(t *sqlTables) core.Tables { return t }),
 		Replies: idempotency.NewOnTable(d, "answers", log),
 	}
 }
@@ -52,8 +56,4 @@ func (s *Store) UpdateOnce(ctx context.Context, operation string, once contract.
 		return o, err
 	})
 	return order.Result{Order: o, Replayed: replayed}, err
-}
-
-func prepareQueries(ctx context.Context, c storage.DBTX) (*db.Queries, error) {
-	return db.Prepare(ctx, c)
 }

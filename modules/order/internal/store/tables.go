@@ -12,10 +12,21 @@ import (
 	"holon/modules/order"
 	"holon/modules/order/internal/core"
 	"holon/modules/order/internal/store/db"
+	"holon/modules/storage"
 )
 
 // sqlTables implements core.Tables with the generated queries. Times are stored as microseconds since 1970.
-type sqlTables struct{ q *db.Queries }
+type sqlTables struct {
+	// oneRow has the same queries as q, but runs them through execOne.
+	q, oneRow *db.Queries
+}
+
+// execOne runs generated statements with storage.ExecOne, so that many orders share their round trips to PostgreSQL.
+type execOne struct{ *sql.DB }
+
+func (e execOne) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
+	return nil, storage.ExecOne(ctx, e.DB, core.ErrNoCustomer, query, args...)
+}
 
 // aboveAllIDs sorts after every order ID. It is the starting point for the first page of a list in descending order.
 const aboveAllIDs = "~"
@@ -56,16 +67,15 @@ func (r sqlTables) OrdersBefore(ctx context.Context, userID string, wantStatus o
 	return out, nil
 }
 
-func (r sqlTables) Insert(ctx context.Context, o order.Order) (bool, error) {
+func (r sqlTables) Insert(ctx context.Context, o order.Order) error {
 	items, err := json.Marshal(o.Items)
 	if err != nil {
-		return false, fmt.Errorf("encode the items of order %s: %w", o.ID, err)
+		return fmt.Errorf("encode the items of order %s: %w", o.ID, err)
 	}
-	n, err := r.q.InsertOrder(ctx, db.InsertOrderParams{
+	return r.oneRow.InsertOrder(ctx, db.InsertOrderParams{
 		ID: o.ID, UserID: o.UserID, Status: string(o.Status), Currency: o.Currency, Items: string(items),
 		Total: o.Total, Version: o.Version, CreatedAt: o.CreatedAt.UnixMicro(), UpdatedAt: o.UpdatedAt.UnixMicro(),
 	})
-	return n > 0, err
 }
 
 func (r sqlTables) SaveStatus(ctx context.Context, o order.Order) error {
@@ -91,7 +101,7 @@ func (r sqlTables) Customer(ctx context.Context, userID string) (core.Customer, 
 }
 
 func (r sqlTables) MergeCustomer(ctx context.Context, c core.Customer) error {
-	return r.q.MergeCustomer(ctx, db.MergeCustomerParams(c))
+	return r.oneRow.MergeCustomer(ctx, db.MergeCustomerParams(c))
 }
 
 func (r sqlTables) RemoveCustomer(ctx context.Context, userID string) error {

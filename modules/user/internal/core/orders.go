@@ -31,8 +31,10 @@ func (o Order) contributionToTotals() CurrencyTotal {
 // OrderRows are the operations on the user module's copies of orders, and on each account's order counts and totals (its
 // CurrencyTotals). The type orderRows of package store implements them.
 type OrderRows interface {
-	// InsertIfNew inserts an order unless it exists, and reports whether it did.
-	InsertIfNew(ctx context.Context, o Order) (bool, error)
+	// ApplyLater collects an order in memory. At the end of the transaction, package store passes all such orders to ApplyOrders.
+	ApplyLater(ctx context.Context, o Order) error
+	// InsertNew inserts the orders that do not exist, and returns them.
+	InsertNew(ctx context.Context, orders []Order) (inserted []Order, err error)
 	ByID(ctx context.Context, userID, id string) (Order, error)
 	Save(ctx context.Context, o Order) error
 	// ListAfter returns up to limit orders, sorted by user ID and order ID. It starts after the order that userID and id identify.
@@ -53,24 +55,35 @@ type OrderTotals struct{ store Store[OrderRows] }
 // arrive late, twice or in any order, so only the highest version counts. Nothing is stored for an account that no longer exists.
 func (t *OrderTotals) OrderChanged(ctx context.Context, o order.Order) error {
 	return t.store.Join(ctx, func(ctx context.Context, rows OrderRows) error {
-		after := Order{UserID: o.UserID, ID: o.ID, Version: o.Version, Status: o.Status, Currency: o.Currency, Total: o.Total}
-		// Most orders are new, so try the insert before reading.
-		isNew, err := rows.InsertIfNew(ctx, after)
-		switch {
-		case err != nil:
-			return err
-		case isNew:
-			return rows.AdjustOrderTotals(ctx, o.UserID, CurrencyTotal{}, after.contributionToTotals())
-		}
-		before, err := rows.ByID(ctx, o.UserID, o.ID)
-		if err != nil || o.Version <= before.Version {
-			return err
-		}
-		if err := rows.Save(ctx, after); err != nil {
-			return err
-		}
-		return rows.AdjustOrderTotals(ctx, o.UserID, before.contributionToTotals(), after.contributionToTotals())
+		return rows.ApplyLater(ctx, Order{UserID: o.UserID, ID: o.ID, Version: o.Version, Status: o.Status, Currency: o.Currency, Total: o.Total})
 	})
+}
+
+// ApplyOrders does the work of OrderChanged for all events of a transaction. Most orders are new, so it tries to insert them before it
+// reads any.
+func ApplyOrders(ctx context.Context, rows OrderRows, orders []Order) error {
+	inserted, err := rows.InsertNew(ctx, orders)
+	for i := 0; err == nil && i < len(orders); i++ {
+		o := orders[i]
+		if at := slices.Index(inserted, o); at >= 0 {
+			inserted[at] = Order{} // the event may occur twice
+			err = rows.AdjustOrderTotals(ctx, o.UserID, CurrencyTotal{}, o.contributionToTotals())
+		} else {
+			err = updateOrder(ctx, rows, o)
+		}
+	}
+	return err
+}
+
+func updateOrder(ctx context.Context, rows OrderRows, after Order) error {
+	before, err := rows.ByID(ctx, after.UserID, after.ID)
+	if err != nil || after.Version <= before.Version {
+		return err
+	}
+	if err := rows.Save(ctx, after); err != nil {
+		return err
+	}
+	return rows.AdjustOrderTotals(ctx, after.UserID, before.contributionToTotals(), after.contributionToTotals())
 }
 
 const (

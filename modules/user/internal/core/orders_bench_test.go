@@ -105,7 +105,7 @@ func BenchmarkDelete(b *testing.B) {
 				insertAccounts(b, s, id)
 				require.NoError(b, s.Orders.Update(b.Context(), func(ctx context.Context, rows core.OrderRows) error {
 					for _, of := range newIDs(b, n) {
-						if _, err := rows.InsertIfNew(ctx, core.Order{UserID: id, ID: of, Version: 1, Status: order.Created, Currency: "EUR", Total: 1}); err != nil {
+						if _, err := rows.InsertNew(ctx, []core.Order{{UserID: id, ID: of, Version: 1, Status: order.Created, Currency: "EUR", Total: 1}}); err != nil {
 							return err
 						}
 					}

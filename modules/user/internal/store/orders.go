@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -17,20 +18,50 @@ import (
 
 // orderRows reads and writes the user module's copies of orders and each account's order totals, as a core.OrderRows.
 type orderRows struct {
-	q *db.Queries
+	// oneRow has the same queries as q. On PostgreSQL it runs them through execOne.
+	q, oneRow *db.Queries
 	// accountCache holds recently read accounts. An account includes its order totals, so the cache must be notified when those totals
 	// change.
 	accountCache *storage.Cache[core.Account]
-	pending      *storage.Tally[pendingTotalChanges]
+	pending      *storage.Tally[*pendingOrders]
 	// postgres runs the statements that only PostgreSQL understands. It is nil on SQLite.
 	postgres storage.DBTX
 }
 
-func (r *orderRows) InsertIfNew(ctx context.Context, o core.Order) (bool, error) {
-	n, err := r.q.AddUserOrder(ctx, db.AddUserOrderParams{
-		UserID: o.UserID, OrderID: o.ID, Version: o.Version, Status: string(o.Status), Currency: o.Currency, Total: o.Total,
-	})
-	return n > 0, err
+func (r *orderRows) ApplyLater(ctx context.Context, o core.Order) error {
+	pending, err := r.pending.Within(ctx)
+	if err == nil {
+		pending.orders = append(pending.orders, o)
+	}
+	return err
+}
+
+// insertNewOrders takes and returns a JSON array of core.Order. It is for PostgreSQL, where each row count costs a round trip.
+const insertNewOrders = `WITH inserted ("UserID", "ID", "Version", "Status", "Currency", "Total") AS (
+	INSERT INTO user_orders (user_id, order_id, version, status, currency, total)
+	SELECT * FROM json_to_recordset($1) AS o ("UserID" text, "ID" text, "Version" bigint, "Status" text, "Currency" text, "Total" bigint)
+	ON CONFLICT (user_id, order_id) DO NOTHING RETURNING user_id, order_id, version, status, currency, total)
+SELECT coalesce(json_agg(inserted), '[]') FROM inserted`
+
+func (r *orderRows) InsertNew(ctx context.Context, orders []core.Order) (inserted []core.Order, err error) {
+	if r.postgres != nil && len(orders) > 0 {
+		var encoded []byte
+		if err = r.postgres.QueryRowContext(ctx, insertNewOrders, orders).Scan(&encoded); err == nil {
+			err = json.Unmarshal(encoded, &inserted)
+		}
+		return inserted, err
+	}
+	for _, o := range orders {
+		n, err := r.q.AddUserOrder(ctx, db.AddUserOrderParams{
+			UserID: o.UserID, OrderID: o.ID, Version: o.Version, Status: string(o.Status), Currency: o.Currency, Total: o.Total,
+		})
+		if err != nil {
+			return nil, err
+		} else if n > 0 {
+			inserted = append(inserted, o)
+		}
+	}
+	return inserted, nil
 }
 
 func (r *orderRows) ByID(ctx context.Context, userID, id string) (core.Order, error) {
@@ -41,7 +72,7 @@ func (r *orderRows) ByID(ctx context.Context, userID, id string) (core.Order, er
 }
 
 func (r *orderRows) Save(ctx context.Context, o core.Order) error {
-	return r.q.SaveUserOrder(ctx, db.SaveUserOrderParams{
+	return r.oneRow.SaveUserOrder(ctx, db.SaveUserOrderParams{
 		UserID: o.UserID, OrderID: o.ID, Version: o.Version, Status: string(o.Status), Currency: o.Currency, Total: o.Total,
 	})
 }
@@ -57,7 +88,13 @@ func (r *orderRows) Remove(ctx context.Context, userID, id string) error {
 	return r.q.RemoveUserOrder(ctx, db.RemoveUserOrderParams{UserID: userID, OrderID: id})
 }
 
-// pendingTotalChanges holds the changes of order totals that a transaction has collected but not written yet, by account ID.
+// pendingOrders holds the changes that a transaction has collected but not written yet.
+type pendingOrders struct {
+	orders []core.Order
+	totals pendingTotalChanges
+}
+
+// pendingTotalChanges holds the changes of order totals, by account ID.
 type pendingTotalChanges map[string][]orderTotalChange
 
 type orderTotalChange struct{ before, after core.CurrencyTotal }
@@ -67,7 +104,7 @@ type orderTotalChange struct{ before, after core.CurrencyTotal }
 func (r *orderRows) AdjustOrderTotals(ctx context.Context, userID string, before, after core.CurrencyTotal) error {
 	pending, err := r.pending.Within(ctx)
 	if err == nil {
-		pending[userID] = append(pending[userID], orderTotalChange{before, after})
+		pending.totals[userID] = append(pending.totals[userID], orderTotalChange{before, after})
 	}
 	return err
 }
@@ -134,7 +171,7 @@ func (r *orderRows) saveOrderTotals(ctx context.Context, userID, encoded string,
 		sums.Replace(c.before, c.after)
 	}
 	r.accountCache.Changed(userID)
-	return r.q.SaveOrderSums(ctx, db.SaveOrderSumsParams{ID: userID, OrderSums: encodeOrderTotals(sums)})
+	return r.oneRow.SaveOrderSums(ctx, db.SaveOrderSumsParams{ID: userID, OrderSums: encodeOrderTotals(sums)})
 }
 
 // encodeOrderTotals formats an account's order totals for the database. Each currency has one line with four fields: the currency code

@@ -33,25 +33,25 @@ const accountCacheSize = 10_000
 func New(d *storage.DB) core.Stores {
 	b := &databaseQueries{isPostgres: d.Shared()}
 	cache := storage.NewCache[core.Account](d, accountCacheSize)
-	tally := storage.NewTally(func() pendingTotalChanges { return make(pendingTotalChanges) }, func(ctx context.Context, pending pendingTotalChanges) error {
-		t, err := b.joining.Within(ctx)
+	tally := storage.NewTally(func() *pendingOrders { return &pendingOrders{totals: make(pendingTotalChanges)} }, func(ctx context.Context, pending *pendingOrders) error {
+		t, err := b.queries.Within(ctx)
+		if err == nil {
+			err = core.ApplyOrders(ctx, t.orders, pending.orders)
+		}
 		if err != nil {
 			return err
 		}
-		return t.orders.applyAdjustments(ctx, pending)
+		return t.orders.applyAdjustments(ctx, pending.totals)
 	})
 	prepare := func(ctx context.Context, c storage.DBTX) (*tables, error) {
 		q, err := db.Prepare(ctx, c)
-		t := &tables{q: q, conn: c, accounts: &accountRows{q, cache}, orders: &orderRows{q: q, accountCache: cache, pending: tally}}
+		t := &tables{q: q, conn: c, accounts: &accountRows{q, cache}, orders: &orderRows{q: q, oneRow: q, accountCache: cache, pending: tally}}
 		if d.Shared() {
-			t.orders.postgres = c
+			t.orders.postgres, t.orders.oneRow = c, db.New(execOne{storage.SQL(d)})
 		}
 		return t, err
 	}
 	b.queries = storage.Bind(d, prepare)
-	if b.joining = b.queries; d.Shared() {
-		b.joining = storage.Bind(d, prepare).MayRepeat() // lets PostgreSQL receive the statements of many events in one batch
-	}
 	return core.Stores{
 		Accounts: newStore(b, func(t *tables) core.AccountTables {
 			return core.AccountTables{Accounts: t.accounts, Sessions: sessionRows{t.q}, Revocations: revocationRows{t.q}, SigningKeys: signingKeyRows{t.q}}
@@ -59,15 +59,21 @@ func New(d *storage.DB) core.Stores {
 		APIKeys: newStore(b, func(t *tables) core.APIKeyTables {
 			return core.APIKeyTables{Accounts: t.accounts, APIKeys: apiKeyRows{t.q}, Revocations: revocationRows{t.q}}
 		}),
-		// An import may repeat its transaction, so PostgreSQL can receive all its inserts in one batch.
-		Imports: newStore(&databaseQueries{b.joining, b.joining, b.isPostgres}, func(t *tables) core.ImportRows {
-			return importRows{t.accounts, t.conn, b.isPostgres}
+		Imports: newStore(b, func(t *tables) core.ImportRows {
+			return importRows{&accountRows{t.orders.oneRow, cache}, t.conn, b.isPostgres}
 		}),
 		SigningKeys: newStore(b, func(t *tables) core.SigningKeyRows { return signingKeyRows{t.q} }),
 		Revocations: newStore(b, func(t *tables) core.RevocationRows { return revocationRows{t.q} }),
 		Orders:      newStore(b, func(t *tables) core.OrderRows { return t.orders }),
 		Attempts:    newStore(b, func(t *tables) core.AttemptRows { return wrongPasswordRows{t.q} }),
 	}
+}
+
+// execOne runs generated statements with storage.ExecOne, so that many of them share a round trip to PostgreSQL.
+type execOne struct{ *sql.DB }
+
+func (e execOne) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
+	return nil, storage.ExecOne(ctx, e.DB, core.ErrNotFound, query, args...)
 }
 
 // tables gives access to all tables through one database connection or pool. Most tables need only the prepared queries in q. Accounts
@@ -81,28 +87,20 @@ type tables struct {
 
 // databaseQueries holds the prepared queries of the module's database. Every core.Store of the module uses the same queries.
 type databaseQueries struct {
-	// queries runs ordinary reads and transactions. joining runs the queries that Store.Join adds to a transaction that is already
-	// open. On SQLite both fields hold the same value.
-	queries, joining *storage.Queries[*tables]
-	isPostgres       bool
+	queries    *storage.Queries[*tables]
+	isPostgres bool
 }
 
-// tableStore implements core.Store, which runs reads and transactions on one group of tables. View and Update come from the embedded
-// storage.Rows. They call storage.Queries.Read and storage.Queries.Write.
+// tableStore implements core.Store, which runs reads and transactions on one group of tables. View, Update and Join come from the
+// embedded storage.Rows, which calls storage.Queries.
 type tableStore[R any] struct {
 	*storage.Rows[*tables, R]
-	joining    *storage.Rows[*tables, R]
 	isPostgres bool
 }
 
 // newStore returns a core.Store for one group of tables. selectTables selects that group from all tables.
 func newStore[R any](b *databaseQueries, selectTables func(*tables) R) core.Store[R] {
-	return tableStore[R]{storage.As(b.queries, selectTables), storage.As(b.joining, selectTables), b.isPostgres}
-}
-
-// Join runs fn in the transaction of ctx. The database may run fn more than once, so fn must have no effects outside of the database.
-func (s tableStore[R]) Join(ctx context.Context, fn func(context.Context, R) error) error {
-	return s.joining.Join(ctx, fn)
+	return tableStore[R]{storage.As(b.queries, selectTables), b.isPostgres}
 }
 
 // UpdateToFreeSpace runs a transaction that frees space, so on SQLite it may use the reserve that is kept for a nearly full disk. On

@@ -9,7 +9,7 @@ import (
 	"context"
 )
 
-const insertOrder = `-- name: InsertOrder :execrows
+const insertOrder = `-- name: InsertOrder :exec
 
 INSERT INTO orders (id, user_id, status, currency, items, total, version, created_at, updated_at)
 SELECT CAST($1 AS text), c.user_id, CAST($2 AS text), CAST($3 AS text), CAST($4 AS text),
@@ -30,8 +30,8 @@ type InsertOrderParams struct {
 }
 
 // InsertOrder also checks the customer, because a separate statement would cost far more than the lookup itself.
-func (q *Queries) InsertOrder(ctx context.Context, arg InsertOrderParams) (int64, error) {
-	result, err := q.exec(ctx, q.insertOrderStmt, insertOrder,
+func (q *Queries) InsertOrder(ctx context.Context, arg InsertOrderParams) error {
+	_, err := q.exec(ctx, q.insertOrderStmt, insertOrder,
 		arg.ID,
 		arg.Status,
 		arg.Currency,
@@ -42,10 +42,7 @@ func (q *Queries) InsertOrder(ctx context.Context, arg InsertOrderParams) (int64
 		arg.UpdatedAt,
 		arg.UserID,
 	)
-	if err != nil {
-		return 0, err
-	}
-	return result.RowsAffected()
+	return err
 }
 
 const order = `-- name: Order :one

@@ -3,7 +3,7 @@ SELECT * FROM orders WHERE id = $1;
 
 -- InsertOrder also checks the customer, because a separate statement would cost far more than the lookup itself.
 
--- name: InsertOrder :execrows
+-- name: InsertOrder :exec
 INSERT INTO orders (id, user_id, status, currency, items, total, version, created_at, updated_at)
 SELECT CAST(@id AS text), c.user_id, CAST(@status AS text), CAST(@currency AS text), CAST(@items AS text),
   CAST(@total AS bigint), CAST(@version AS bigint), CAST(@created_at AS bigint), CAST(@updated_at AS bigint)
