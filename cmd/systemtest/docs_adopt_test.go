@@ -113,7 +113,8 @@ func TestAdoptPage(t *testing.T) {
 	require.Contains(t, runCLI(t, 0, dir, "meter"), "POST /parties/{title}")
 	require.NoError(t, node.Stop())
 
-	app = wrapped(func(db *sql.DB) http.Handler { return calendar{db: db}.routes() }).With(modules.Adopt("public"))
+	app = wrapped(func(db *sql.DB) http.Handler { return calendar{db: db}.routes() }).
+		With(modules.Adopt("public"), modules.Isolation(sql.LevelReadCommitted))
 	_, err := cmd.Program{Modules: []modules.Module{app}}.Start(t.Context(), cmd.StartOptions{Settings: settings, Log: slog.New(slog.DiscardHandler)})
 	require.ErrorContains(t, err, "adopts the PostgreSQL schema public, but has no server")
 	settings["database"] = databaseURL
@@ -123,7 +124,8 @@ func TestAdoptPage(t *testing.T) {
 	require.Contains(t, runProgramCLI(t, program.Program{Name: "calendar", Modules: []modules.Module{app}}, 1, dir, "db", "copy", "--from", databaseURL, "--to", t.TempDir()),
 		"module app has adopted the tables of the PostgreSQL schema public, which db copy does not cover")
 
-	app = wrapped(func(db *sql.DB, outbox *events.Outbox) http.Handler { return calendar{db, outbox}.routes() }).With(modules.Adopt("public"))
+	app = wrapped(func(db *sql.DB, outbox *events.Outbox) http.Handler { return calendar{db, outbox}.routes() }).
+		With(modules.Adopt("public"), modules.Isolation(sql.LevelReadCommitted))
 	app.Contract.Topics = []contract.AnyTopic{wasPlanned}
 	publisher := app
 	app = app.With(modules.Job(wasPlanned, mail.inviteGuests))

@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"database/sql"
+	"errors"
 	"net/http"
 	"sync"
 	"testing"
@@ -11,12 +13,15 @@ import (
 	"go.uber.org/fx"
 
 	"holon/docs/examples/recipes/internal/note"
+	"holon/docs/examples/recipes/internal/note/notefx"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
 	"holon/modules/modulestest/testenv"
+	"holon/modules/storage"
 	"holon/modules/storage/idempotency"
 	"holon/modules/user"
+	"holon/modules/user/userfx"
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/web"
@@ -64,6 +69,24 @@ func addNoteOnce(ctx context.Context, replies *idempotency.Store, once contract.
 	return idempotency.Do(ctx, replies, "note.add", once, func(ctx context.Context) (note.Note, error) {
 		return insertNote(ctx)
 	})
+}
+
+var errNoDraft = errors.New("the note is not a draft")
+
+func publishDraft(ctx context.Context, db *sql.DB, id int64) error {
+	err := storage.Transact(ctx, db, func(ctx context.Context) error {
+		return storage.ExecOne(ctx, db, errNoDraft, `UPDATE notes SET draft = false WHERE id = $1 AND draft`, id)
+	})
+	return err
+}
+
+func TestPublishDraft(t *testing.T) {
+	var db *sql.DB
+	modulestest.Start(t, modulestest.Modes()[0], []modules.Module{userfx.Module(), notefx.Module().With(fx.Populate(&db))})
+	_, err := db.ExecContext(t.Context(), `INSERT INTO notes (owner, author, title, body, draft) VALUES ('', '', 'Plan', '', true)`)
+	require.NoError(t, err)
+	require.NoError(t, publishDraft(t.Context(), db, 1))
+	require.ErrorIs(t, publishDraft(t.Context(), db, 1), errNoDraft)
 }
 
 func TestSamples(t *testing.T) {
