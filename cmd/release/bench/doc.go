@@ -27,8 +27,8 @@
 // stops at the last effect, and each user's sums must then be exact.
 //
 // The systems take turns, each on new data, in 3 rounds of 5 s for orders and 3 s for reads. A reported ratio is the median of the
-// rounds' ratios, which differ by up to a third. The published figure for "team" with 1 ms is from 11 rounds, which ranged from 1.2 to
-// 1.7 times the peer's rate. Sustained, Handler and Idle run one round.
+// rounds' ratios, which differ by a third or more. The published figures for "team" and "team-exec-one" are from 5 rounds, which ranged
+// from 1.0 to 1.9 and from 1.2 to 3.6 times the peer's rate. Sustained, Handler and Idle run one round.
 //
 // The nodes, PostgreSQL, the client and the delay share the machine, so on 2 cores more nodes cannot be faster. PostgreSQL 15 runs with
 // fsync=on and 512 MB of shared buffers, and holon has its default settings. The metric other-cores is the CPU use of other programs,
