@@ -165,7 +165,7 @@ func TestSurfaceTakesSettingsAndNeededClients(t *testing.T) {
 	}
 	gateway := modules.Module{Name: "gateway", Offer: fx.Invoke(func(modules.Surfaces) {})}
 	for _, a := range []modules.Module{a, modulestest.Fake(a)} {
-		n := modulestest.Start(t, modulestest.Modes()[0], []modules.Module{gateway, a, bell(newBellClient, nil)})
+		n := modulestest.Start(t, modulestest.InProcess, []modules.Module{gateway, a, bell(newBellClient, nil)})
 		requireReply(t, "bell", m.Mute)
 		_, err := r.Ring(t.Context(), ping{})
 		require.Equal(t, "caller_not_allowed", status.From(err).Reason, "a route calls as the gateway")

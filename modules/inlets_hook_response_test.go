@@ -44,7 +44,7 @@ func TestHookSeesTheURLAndResponds(t *testing.T) {
 	t.Parallel()
 	const proxy, stranger = "10.0.0.1:1000", "192.0.2.1:1000"
 	l := new(ledger)
-	n := modulestest.Start(t, modulestest.Modes()[2], []modules.Module{gatewayfx.Module(), l.module()},
+	n := modulestest.Start(t, modulestest.Wire, []modules.Module{gatewayfx.Module(), l.module()},
 		modulestest.Inlets(hookInlet, broker.Inlet{Name: "sms", Module: "pay", Kind: "test", Hook: urlSignedHook{}, Topic: paid.Name}),
 		modulestest.Settings("gateway", func(s *gatewayfx.Settings) {
 			s.TrustedProxies = []string{"10.0.0.0/8"}

@@ -56,10 +56,9 @@ func request(id, body string) modulestest.Request {
 
 func TestHook(t *testing.T) {
 	t.Parallel()
-	wire := modulestest.Modes()[2]
-	for _, mode := range []modulestest.Mode{modulestest.Modes()[0], wire, wire.OnPostgres()} {
+	for _, mode := range []modulestest.Mode{modulestest.InProcess, modulestest.Wire, modulestest.Wire.OnPostgres()} {
 		t.Run(mode.Name, func(t *testing.T) {
-			if mode != wire {
+			if mode != modulestest.Wire {
 				testenv.SkipIfShort(t)
 			}
 			t.Parallel()
@@ -127,7 +126,7 @@ func TestAttributesReachAHandlerOnAnotherNode(t *testing.T) {
 			}))}
 		}),
 	)}
-	n := modulestest.Start(t, modulestest.Modes()[2], []modules.Module{gatewayfx.Module(), new(ledger).module(), audit}, modulestest.Inlets(hookInlet))
+	n := modulestest.Start(t, modulestest.Wire, []modules.Module{gatewayfx.Module(), new(ledger).module(), audit}, modulestest.Inlets(hookInlet))
 	sent := request("1", `{"specversion":"1.0","id":"1","source":"/bank","type":"paid","subject":"größer & 7","data":{"account":"ada"}}`)
 	require.Equal(t, http.StatusAccepted, n.Do(t, sent).Status)
 	n.AwaitEvents(t)
@@ -138,7 +137,7 @@ func TestHookThatTheModulesNodeLacks(t *testing.T) {
 	t.Parallel()
 	pay := new(ledger).module()
 	pay.Offer = fx.Options(pay.Offer, fx.Decorate(func() (*inlets.Hub, error) { return inlets.NewHub(nil, prometheus.NewRegistry()) }))
-	n := modulestest.Start(t, modulestest.Modes()[2], []modules.Module{gatewayfx.Module(), pay}, modulestest.Inlets(hookInlet))
+	n := modulestest.Start(t, modulestest.Wire, []modules.Module{gatewayfx.Module(), pay}, modulestest.Inlets(hookInlet))
 	reply := n.Do(t, request("1", "{}"))
 	require.Equal(t, "no node of module pay has the inlet bank", reply.Problem(t, http.StatusServiceUnavailable, "inlet_unavailable")["detail"])
 	require.NotEmpty(t, reply.Header.Get("Retry-After"))
@@ -147,7 +146,7 @@ func TestHookThatTheModulesNodeLacks(t *testing.T) {
 func TestHookThatCannotStore(t *testing.T) {
 	t.Parallel()
 	start := func(l *ledger, change func(*events.Settings)) *modulestest.Node {
-		return modulestest.Start(t, modulestest.Modes()[0], []modules.Module{gatewayfx.Module(), l.module()},
+		return modulestest.Start(t, modulestest.InProcess, []modules.Module{gatewayfx.Module(), l.module()},
 			modulestest.Inlets(hookInlet), modulestest.Delivery(change))
 	}
 	refused := func(n *modulestest.Node, httpStatus int, code string) {

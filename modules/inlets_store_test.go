@@ -278,7 +278,7 @@ func TestWiringRefusesBadInlets(t *testing.T) {
 func TestFeed(t *testing.T) {
 	t.Parallel()
 	l := new(ledger)
-	n := modulestest.Start(t, modulestest.Modes()[0], []modules.Module{l.module()})
+	n := modulestest.Start(t, modulestest.InProcess, []modules.Module{l.module()})
 	n.Feed(t, paid, "1", payment{"ada", 1})
 	n.AwaitEvents(t)
 	n.Restart(t, "pay")

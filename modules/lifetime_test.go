@@ -113,7 +113,7 @@ func TestShutdownerStopsTheTestNode(t *testing.T) {
 	t.Parallel()
 	var shutdowner fx.Shutdowner
 	stopped := make(chan struct{})
-	modulestest.Start(t, modulestest.Modes()[0], []modules.Module{toy("a", nil, fx.Populate(&shutdowner),
+	modulestest.Start(t, modulestest.InProcess, []modules.Module{toy("a", nil, fx.Populate(&shutdowner),
 		modules.Run(func() modules.Runner { return stopper(func() { close(stopped) }) }))})
 	require.NoError(t, shutdowner.Shutdown())
 	<-stopped

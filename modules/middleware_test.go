@@ -251,7 +251,7 @@ func TestResultsOfEndpointsAndMiddleware(t *testing.T) {
 func TestUnusedMiddlewareAllocatesNothing(t *testing.T) {
 	testenv.SkipIfRace(t)
 	others := modules.Middleware{Events: []message.HandlerMiddleware{middleware.Recoverer}}
-	n := modulestest.Start(t, modulestest.Modes()[0], others.Wrap(toy("a", fromGateway)))
+	n := modulestest.Start(t, modulestest.InProcess, others.Wrap(toy("a", fromGateway)))
 	call, ctx := pingerOf(n, "a").ping, t.Context()
 	require.Zero(t, testing.AllocsPerRun(1000, func() { _, _ = call(ctx, ping{Text: "x"}) }))
 }

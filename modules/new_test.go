@@ -162,7 +162,7 @@ func TestNilIsNone(t *testing.T) {
 	m.Subscribers, m.Watches, m.Surface = []contract.Subscriber{first, second}, first.Topics, func() web.Surface { return web.Surface{Module: "till"} }
 	m.Settings = func() any { return nil }
 	other := modules.New(contract.Contract{Module: "other"}, modules.Storage(func() (fs.FS, error) { return nil, nil }), modules.Run(nil)) //nolint:nilnil // the subject of this test
-	n := modulestest.Start(t, modulestest.Modes()[0], []modules.Module{gatewayfx.Module(), m, other})
+	n := modulestest.Start(t, modulestest.InProcess, []modules.Module{gatewayfx.Module(), m, other})
 	require.NoError(t, storage.Transact(t.Context(), db, func(ctx context.Context) error { return outbox.Publish(ctx, wasSold.Fact(sale{})) }))
 	n.AwaitEvents(t)
 }
@@ -197,7 +197,7 @@ func TestAdoptedTablesMayHaveHolonsNames(t *testing.T) {
 	var replies *idempotency.Store
 	ran := make(chan struct{}, 1)
 	tick := func(context.Context) error { wake.Notify(ran); return nil }
-	n := modulestest.Start(t, modulestest.Modes()[0].OnPostgres(), []modules.Module{modules.New(contract.Contract{Module: "app"}, modules.Adopt("public"),
+	n := modulestest.Start(t, modulestest.InProcess.OnPostgres(), []modules.Module{modules.New(contract.Contract{Module: "app"}, modules.Adopt("public"),
 		fx.Populate(&db, &replies), modules.Schedules(func() []schedule.Schedule {
 			return []schedule.Schedule{{Name: "app.tick", Cron: "@every 1s", Run: tick}}
 		}))})
@@ -221,7 +221,7 @@ func TestAdoptedTablesMayHaveHolonsNames(t *testing.T) {
 // A team's tests run transaction functions twice in every mode, at the module's isolation level.
 func TestTransactionsOfAModule(t *testing.T) {
 	t.Parallel()
-	for _, mode := range append(modulestest.Modes(), modulestest.Modes()[0].OnPostgres()) {
+	for _, mode := range append(modulestest.Modes(), modulestest.InProcess.OnPostgres()) {
 		t.Run(mode.Name, func(t *testing.T) {
 			query := `SELECT 'read committed'`
 			if !slices.Contains(modulestest.Modes(), mode) {

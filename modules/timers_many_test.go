@@ -30,13 +30,13 @@ func TestManyTimers(t *testing.T) {
 	}
 	dir := t.TempDir()
 	before := &tower{}
-	n := modulestest.Start(t, modulestest.Modes()[0], []modules.Module{before.module()}, modulestest.Dir(dir))
+	n := modulestest.Start(t, modulestest.InProcess, []modules.Module{before.module()}, modulestest.Dir(dir))
 	before.setDistantTimers(t, waiting)
 	n.Stop()
 
 	w := &tower{}
 	empty, began := heapBytes(), time.Now()
-	n = modulestest.Start(t, modulestest.Modes()[0], []modules.Module{w.module()}, modulestest.Dir(dir))
+	n = modulestest.Start(t, modulestest.InProcess, []modules.Module{w.module()}, modulestest.Dir(dir))
 	if took := time.Since(began); testenv.Proving() { // other tests use memory too
 		more := heapBytes() - empty
 		t.Logf("the module starts with %d waiting timers in %s, and has %d KiB more in memory", waiting, took.Round(time.Millisecond), more>>10)

@@ -95,7 +95,7 @@ func (w *tower) awaitReceived(t *testing.T, n int) []ring {
 func TestTimers(t *testing.T) {
 	t.Parallel()
 	w := &tower{}
-	n := modulestest.Start(t, modulestest.Modes()[0], []modules.Module{w.module()})
+	n := modulestest.Start(t, modulestest.InProcess, []modules.Module{w.module()})
 
 	w.publishAfter(t, time.Hour, ring{"big", 1})
 	w.publishAfter(t, -time.Hour, ring{"late", 2})
@@ -134,12 +134,12 @@ func TestTimersSurviveRestarts(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	before := &tower{}
-	n := modulestest.Start(t, modulestest.Modes()[0], []modules.Module{before.module()}, modulestest.Dir(dir))
+	n := modulestest.Start(t, modulestest.InProcess, []modules.Module{before.module()}, modulestest.Dir(dir))
 	before.publishAfter(t, 300*time.Millisecond, ring{"a", 1})
 	before.publishAfter(t, 350*time.Millisecond, ring{"b", 1})
 	n.Stop()
 	received := len(before.all())
 	after := &tower{}
-	modulestest.Start(t, modulestest.Modes()[0], []modules.Module{after.module()}, modulestest.Dir(dir))
+	modulestest.Start(t, modulestest.InProcess, []modules.Module{after.module()}, modulestest.Dir(dir))
 	after.awaitReceived(t, 2-received)
 }

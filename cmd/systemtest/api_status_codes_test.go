@@ -127,7 +127,7 @@ func sampleRequest(t *testing.T, op operation) apiRequest {
 func TestEveryDocumentedCode(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	node := modulestest.Start(t, modulestest.Modes()[0], testedProgram.Modules)
+	node := modulestest.Start(t, modulestest.InProcess, testedProgram.Modules)
 	c := newAPIChecker(t, parseOperations(t, node.API.Document()))
 	c.handler = node.API
 	people := c.checkModuleResponses(func(email string) {
@@ -341,7 +341,7 @@ func (c *apiChecker) checkTimeoutsAndFullDisk() {
 		<-ctx.Done()
 		return ctx.Err()
 	}
-	node := modulestest.Start(c.t, modulestest.Modes()[0], []modules.Module{
+	node := modulestest.Start(c.t, modulestest.InProcess, []modules.Module{
 		gatewayfx.Module(),
 		modulestest.Fake(userfx.Module(),
 			// The gateway gets its keys at first. Later, public requests for the keys fail.

@@ -208,7 +208,7 @@ func TestOwnAPI(t *testing.T) {
 
 func TestOwnDocument(t *testing.T) {
 	t.Parallel()
-	raw := modulestest.Start(t, modulestest.Modes()[0], []modules.Module{gatewayfx.With(ownOptions()), badges()},
+	raw := modulestest.Start(t, modulestest.InProcess, []modules.Module{gatewayfx.With(ownOptions()), badges()},
 		modulestest.Elsewhere(userfx.Module())).API.Document()
 	t.Run("against the specification", func(t *testing.T) {
 		testenv.SkipIfShort(t)

@@ -18,7 +18,7 @@ func TestCrossOriginPage(t *testing.T) {
 	t.Parallel()
 	const page = "https://shop.example"
 	placed := []modules.Module{gatewayfx.Module(), orderfx.Module(), userfx.Module()}
-	n := modulestest.Start(t, modulestest.Modes()[0], placed, modulestest.Settings("gateway", func(s *gatewayfx.Settings) {
+	n := modulestest.Start(t, modulestest.InProcess, placed, modulestest.Settings("gateway", func(s *gatewayfx.Settings) {
 		s.CORS.Origins = []string{page}
 		s.RateLimits = []gatewayfx.RateLimit{{Name: "few", Requests: 1, Per: time.Hour, By: "client", For: []string{"route:list-users"}}}
 		people := gatewayfx.Route{Name: "people", Path: "/people", Methods: []string{"GET"}, Service: "user", Rewrite: "/users"}

@@ -17,7 +17,7 @@ import (
 
 func ExampleStart() {
 	_ = func(t *testing.T) { // func TestXxx
-		n := modulestest.Start(t, modulestest.Modes()[0], []modules.Module{gatewayfx.Module(), userfx.Module()})
+		n := modulestest.Start(t, modulestest.InProcess, []modules.Module{gatewayfx.Module(), userfx.Module()})
 		_, token := n.SignUp(t, "ada@example.com")
 
 		n.Do(t, modulestest.Request{Method: http.MethodGet, Path: "/users", Token: token}).
@@ -30,7 +30,7 @@ func ExampleFake() {
 		fake := modulestest.Fake(userfx.Module(), rpc.Handle(user.Get, func(context.Context, user.GetRequest) (user.User, error) {
 			return user.User{}, status.New(status.NotFound, "user_not_found", "there is no such account")
 		}))
-		n := modulestest.Start(t, modulestest.Modes()[0], []modules.Module{fake}) // and the module that calls it
+		n := modulestest.Start(t, modulestest.InProcess, []modules.Module{fake}) // and the module that calls it
 
 		_, err := modulestest.Client[user.Service](n, "user", contract.Gateway).Get(modulestest.As(t, "ada"), user.GetRequest{ID: "ada"})
 		modulestest.Refused(t, err, status.NotFound, "user_not_found")

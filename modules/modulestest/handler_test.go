@@ -103,7 +103,7 @@ func TestSiteWithPages(t *testing.T) {
 
 func TestPatternsOfAHandlerAreLimited(t *testing.T) {
 	t.Parallel()
-	n := modulestest.Start(t, modulestest.Modes()[0], siteModules(modules.Middleware{}))
+	n := modulestest.Start(t, modulestest.InProcess, siteModules(modules.Middleware{}))
 	for i := range 200 {
 		n.Do(t, modulestest.Request{Method: http.MethodGet, Path: fmt.Sprint("/site/named/", i)})
 	}

@@ -16,15 +16,15 @@ import (
 func TestDefaultRegistry(t *testing.T) {
 	original := prometheus.DefaultRegisterer
 	t.Cleanup(func() { prometheus.DefaultRegisterer = original })
-	opts, modes := prometheus.CounterOpts{Name: "made_twice_total"}, modulestest.Modes()
+	opts := prometheus.CounterOpts{Name: "made_twice_total"}
 	start := func(mode modulestest.Mode, constructor func()) *modulestest.Node {
 		prometheus.DefaultRegisterer = original
 		return modulestest.Start(t, mode, []modules.Module{{Name: "a", Offer: fx.Invoke(constructor)}, {Name: "b", Offer: fx.Options()}})
 	}
 
 	asserts := func() { _ = prometheus.DefaultRegisterer.(*prometheus.Registry).Register(prometheus.NewCounter(opts)) }
-	start(modes[0], asserts)
-	start(modes[0], asserts).Restart(t, "a")
+	start(modulestest.InProcess, asserts)
+	start(modulestest.InProcess, asserts).Restart(t, "a")
 
 	var latest prometheus.Counter
 	counts := func() { latest = promauto.NewCounter(opts) }
@@ -34,12 +34,12 @@ func TestDefaultRegistry(t *testing.T) {
 		require.ErrorAs(t, prometheus.Register(prometheus.NewCounter(opts)), &again)
 		require.Same(t, latest, again.ExistingCollector)
 	}
-	for _, mode := range modes {
+	for _, mode := range modulestest.Modes() {
 		start(mode, counts)
 		requireExported()
 	}
 	prometheus.Unregister(latest)
-	n := start(modes[0], counts)
+	n := start(modulestest.InProcess, counts)
 	require.Same(t, original, prometheus.DefaultRegisterer)
 	n.Restart(t, "a")
 	requireExported()

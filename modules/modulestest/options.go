@@ -8,7 +8,7 @@ import (
 	"holon/transport/events"
 )
 
-// Mode determines how modules call each other in a test, and where they store their data. Take a mode from [Modes].
+// Mode determines how modules call each other in a test, and where they store their data.
 type Mode struct {
 	// Name identifies the mode. [Each] uses it as the name of the subtest.
 	Name string
@@ -19,14 +19,18 @@ type Mode struct {
 	postgres bool
 }
 
-// Modes returns the three modes, in this order. All of them store data in SQLite; see [Mode.OnPostgres] for PostgreSQL.
-//
-//   - "in-process": all modules run on one node, and call each other directly.
-//   - "strict": all modules run on one node in strict mode, so calls are encoded as if they crossed the network.
-//   - "wire": each module runs on its own node, and calls travel over local sockets.
-func Modes() []Mode {
-	return []Mode{{Name: "in-process"}, {Name: "strict", strict: true}, {Name: "wire", separateNodes: true}}
-}
+// These are the modes. All of them store data in SQLite; see [Mode.OnPostgres] for PostgreSQL.
+var (
+	// InProcess runs all modules on one node, where they call each other directly.
+	InProcess = Mode{Name: "in-process"}
+	// Strict runs all modules on one node, and encodes calls as if they crossed the network.
+	Strict = Mode{Name: "strict", strict: true}
+	// Wire runs each module on its own node. Calls travel over local sockets.
+	Wire = Mode{Name: "wire", separateNodes: true}
+)
+
+// Modes returns [InProcess], [Strict] and [Wire], in this order.
+func Modes() []Mode { return []Mode{InProcess, Strict, Wire} }
 
 // OnPostgres returns the same mode, but with the modules' data in a new PostgreSQL database that is dropped when the test ends.
 //

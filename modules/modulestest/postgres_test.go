@@ -74,7 +74,7 @@ func TestOnPostgres(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
-	for _, mode := range []modulestest.Mode{modulestest.Modes()[0].OnPostgres(), modulestest.Modes()[2].OnPostgres()} {
+	for _, mode := range []modulestest.Mode{modulestest.InProcess.OnPostgres(), modulestest.Wire.OnPostgres()} {
 		t.Run(mode.Name, func(t *testing.T) {
 			t.Parallel()
 			var e echo

@@ -56,7 +56,7 @@ func TestServicesOfTheCluster(t *testing.T) {
 		return states
 	}
 	elsewhere := modulestest.Elsewhere(userfx.Module())
-	for _, mode := range modulestest.Modes()[:2] { // The cluster belongs to one node, however calls reach that node.
+	for _, mode := range []modulestest.Mode{modulestest.InProcess, modulestest.Strict} { // The cluster belongs to one node, however calls reach that node.
 		n := modulestest.Start(t, mode, []modules.Module{clusteredRegistry(own.Cluster)}, elsewhere)
 		s := modulestest.Client[registry.Service](n, "registry", contract.Gateway)
 		require.Equal(t, map[string]string{"test": "ready", "other": "starting"}, ask(t, s, "registry"))

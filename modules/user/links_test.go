@@ -55,7 +55,7 @@ func TestLinksOverSMTP(t *testing.T) {
 		return &smtp.SMTPError{Code: 550, EnhancedCode: smtp.EnhancedCode{5, 1, 1}, Message: "spam: " + linkPattern.FindString(m.Body)}
 	}})
 	log := &syncBuffer{}
-	n := modulestest.Start(t, modulestest.Modes()[0], []modules.Module{gatewayfx.Module(), userfx.Module()},
+	n := modulestest.Start(t, modulestest.InProcess, []modules.Module{gatewayfx.Module(), userfx.Module()},
 		modulestest.Log(slog.New(slog.NewJSONHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))),
 		mailSettings(func(s *userfx.MailSettings) {
 			s.SMTP, s.Username, s.Password, s.From, s.URL, s.Verify = server.Addr, "shop", "sesame", "shop@example.com", "https://shop.test/", "require"
@@ -132,7 +132,7 @@ func TestLinksOverSMTP(t *testing.T) {
 
 func TestMailOnLoopbackGoesToFiles(t *testing.T) {
 	t.Parallel()
-	n := modulestest.Start(t, modulestest.Modes()[0], []modules.Module{userfx.Module()})
+	n := modulestest.Start(t, modulestest.InProcess, []modules.Module{userfx.Module()})
 	id, email := register(t, n, "ada@example.com").ID, "new@example.com"
 	_, err := public(n).Update(modulestest.As(t, id), user.UpdateRequest{ID: id, Email: &email})
 	require.NoError(t, err)
@@ -179,8 +179,7 @@ func TestOwnSenderTextsAndPages(t *testing.T) {
 	for _, method := range []contract.Described{user.RequestReset, user.ResetPassword, user.RequestVerification, user.VerifyEmail} {
 		m = m.Grant(method, "profile")
 	}
-	modes := modulestest.Modes()
-	n := modulestest.Start(t, modes[len(modes)-1], []modules.Module{m, {Name: "profile", Needs: []string{"user"}, Offer: fx.Options()}},
+	n := modulestest.Start(t, modulestest.Wire, []modules.Module{m, {Name: "profile", Needs: []string{"user"}, Offer: fx.Options()}},
 		mailSettings(func(s *userfx.MailSettings) {
 			s.ResetPage, s.VerifyPage = "https://app.test/neu", "https://app.test/ja"
 		}))

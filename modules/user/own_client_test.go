@@ -33,7 +33,7 @@ func TestProgramReplacesTheClient(t *testing.T) {
 	m := userfx.Module()
 	original := m.Client.(func(rpc.Link) user.Service)
 	m.Client = func(l rpc.Link) user.Service { return countingClient{original(l), &logins} }
-	n := modulestest.Start(t, modulestest.Modes()[0], []modules.Module{gatewayfx.Module(), m})
+	n := modulestest.Start(t, modulestest.InProcess, []modules.Module{gatewayfx.Module(), m})
 
 	_, token := n.SignUp(t, "ada@example.com")
 	require.EqualValues(t, 1, logins.Load())

@@ -38,7 +38,7 @@ func TestDocumentedCurlCommand(t *testing.T) {
 	require.NoError(t, err)
 	curl := regexp.MustCompile(`curl -s 127\.0\.0\.1:8080(\S+) -H 'Content-Type: application/json' \\\s+-d '(.*)'`).FindSubmatch(page)
 	require.NotNil(t, curl, "the curl command in README.md no longer matches this pattern")
-	n := modulestest.Start(t, modulestest.Modes()[0], allModules())
+	n := modulestest.Start(t, modulestest.InProcess, allModules())
 	reply := n.Do(t, modulestest.Request{Method: http.MethodPost, Path: string(curl[1]), Body: string(curl[2])})
 	require.Equal(t, http.StatusCreated, reply.Status, "%s", reply.Body)
 }

@@ -37,7 +37,7 @@ func TestColumnsArePortable(t *testing.T) {
 // TestA503WritesNothing checks that a write which fails because the profile module is unavailable changes no data.
 func TestA503WritesNothing(t *testing.T) {
 	t.Parallel()
-	n := modulestest.Start(t, modulestest.Modes()[0], allModules())
+	n := modulestest.Start(t, modulestest.InProcess, allModules())
 	ada := client{t: t, send: newNodeSender(t, n)}.signUp("ada")
 	draft := `{"article":{"title":"t","description":"d","body":"b"}}`
 	path := "/articles/" + ada.do(201, "POST /articles", draft).textAt("article.slug")

@@ -60,7 +60,7 @@ func TestRecipes(t *testing.T) {
 	t.Parallel()
 	var host *modules.Host
 	list := append(allModules(), modules.Module{Name: "probe", About: "runs schedules", Offer: fx.Invoke(func(h *modules.Host) { host = h })})
-	n := modulestest.Start(t, modulestest.Modes()[0], list,
+	n := modulestest.Start(t, modulestest.InProcess, list,
 		modulestest.Settings("note", func(s *notefx.Settings) { s.Invite, s.KeepDrafts = "sesame", time.Microsecond }))
 	do := func(method, path, token string, body any) modulestest.Reply {
 		return n.Do(t, modulestest.Request{Method: method, Path: path, Token: token, Body: body})
@@ -161,7 +161,7 @@ func TestPayments(t *testing.T) {
 	var db *sql.DB
 	m := payment.Module()
 	m.Offer = fx.Options(m.Offer, fx.Populate(&db))
-	n := modulestest.Start(t, modulestest.Modes()[0], []modules.Module{m})
+	n := modulestest.Start(t, modulestest.InProcess, []modules.Module{m})
 
 	n.Feed(t, payment.WasSettled, "p-1", payment.Payment{Account: "ada", Cents: 500})
 	n.Feed(t, payment.WasSettled, "p-1", payment.Payment{Account: "ada", Cents: 500}) // a duplicate message

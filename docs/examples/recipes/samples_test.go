@@ -82,7 +82,7 @@ func publishDraft(ctx context.Context, db *sql.DB, id int64) error {
 
 func TestPublishDraft(t *testing.T) {
 	var db *sql.DB
-	modulestest.Start(t, modulestest.Modes()[0], []modules.Module{userfx.Module(), notefx.Module().With(fx.Populate(&db))})
+	modulestest.Start(t, modulestest.InProcess, []modules.Module{userfx.Module(), notefx.Module().With(fx.Populate(&db))})
 	_, err := db.ExecContext(t.Context(), `INSERT INTO notes (owner, author, title, body, draft) VALUES ('', '', 'Plan', '', true)`)
 	require.NoError(t, err)
 	require.NoError(t, publishDraft(t.Context(), db, 1))
@@ -95,7 +95,7 @@ func TestSamples(t *testing.T) {
 	var replies *idempotency.Store
 	report := reportModule(func(_ context.Context, n note.Note) error { exported.Store(n.Title, true); return nil })
 	report = withCacheWatchers(report).With(fx.Supply(&cache), fx.Populate(&replies))
-	n := modulestest.Start(t, modulestest.Modes()[0], append(allModules()[1:], ownGateway(), report))
+	n := modulestest.Start(t, modulestest.InProcess, append(allModules()[1:], ownGateway(), report))
 
 	users := modulestest.Client[user.Service](n, "user", contract.Gateway)
 	ada, err := users.Register(t.Context(), user.RegisterRequest{Name: "Ada", Email: "ada@example.com", Password: modulestest.Password})

@@ -75,7 +75,7 @@ func TestSlackHook(t *testing.T) {
 	var db *sql.DB
 	m := payment.Module()
 	m.Offer = fx.Options(m.Offer, fx.Populate(&db))
-	n := modulestest.Start(t, modulestest.Modes()[0], []modules.Module{gatewayfx.Module(), m}, modulestest.Inlets(
+	n := modulestest.Start(t, modulestest.InProcess, []modules.Module{gatewayfx.Module(), m}, modulestest.Inlets(
 		broker.Inlet{Name: "slack", Module: "payment", Kind: slackKind.Name, Hook: hook, Types: map[string]string{"app_mention": payment.WasSettled.Name}}))
 	post := func(secret string, age time.Duration, body string) modulestest.Reply {
 		sent, mac := fmt.Sprint(time.Now().Add(-age).Unix()), hmac.New(sha256.New, []byte(secret))

@@ -102,7 +102,7 @@ func chaosTest(t *testing.T, sales []sale, faults ...string) map[string][]sale {
 	all, err := inject.WrapModulesWithFaults([]modules.Module{l.module()}, value)
 	require.NoError(t, err)
 	synctest.Test(t, func(t *testing.T) {
-		n := modulestest.Start(t, modulestest.Modes()[0], all)
+		n := modulestest.Start(t, modulestest.InProcess, all)
 		c := modulestest.Client[client](n, "till", contract.Gateway)
 		for _, s := range sales {
 			_, err = c.sell(t.Context(), s)

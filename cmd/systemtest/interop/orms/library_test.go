@@ -83,8 +83,7 @@ func (l *library) subscriptions(db *storage.DB, g *gorm.DB, x *sqlx.DB, outbox *
 func onBothEngines(t *testing.T, test func(*testing.T, *library)) {
 	t.Helper()
 	t.Parallel()
-	strict := modulestest.Modes()[1]
-	for _, mode := range []modulestest.Mode{strict, strict.OnPostgres()} {
+	for _, mode := range []modulestest.Mode{modulestest.Strict, modulestest.Strict.OnPostgres()} {
 		t.Run(mode.Name, func(t *testing.T) {
 			t.Parallel()
 			l := &library{}

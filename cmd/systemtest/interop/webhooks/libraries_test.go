@@ -69,7 +69,7 @@ func startInbox(t *testing.T, hook broker.Hook, types ...string) *inbox {
 	for _, name := range types {
 		in.Types[name] = wasReceived.Name
 	}
-	box.node = modulestest.Start(t, modulestest.Modes()[2], []modules.Module{gatewayfx.Module(), m}, modulestest.Inlets(in),
+	box.node = modulestest.Start(t, modulestest.Wire, []modules.Module{gatewayfx.Module(), m}, modulestest.Inlets(in),
 		modulestest.Settings("gateway", func(s *gatewayfx.Settings) { s.TrustedProxies = []string{"192.0.2.0/24"} })) // httptest's peer
 	return box
 }

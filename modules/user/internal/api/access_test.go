@@ -19,7 +19,7 @@ func TestSessionRoutes(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	var log bytes.Buffer
-	n := modulestest.Start(t, modulestest.Modes()[1], []modules.Module{gatewayfx.Module(), userfx.Module()},
+	n := modulestest.Start(t, modulestest.Strict, []modules.Module{gatewayfx.Module(), userfx.Module()},
 		modulestest.Log(slog.New(slog.NewJSONHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))))
 	secrets := []string{modulestest.Password, "battery staple"}
 	send := func(method, path, token string, body any) modulestest.Reply {
