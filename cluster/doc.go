@@ -14,26 +14,11 @@
 // (pages.go), which may arrive some seconds later. A module that leaves a running node keeps its entry, so that the other modules keep
 // their positions.
 //
-// A node tries to join in the background for as long as it runs (joiner.go). Nodes may therefore start in any order, and the two sides
-// of a network partition find each other again. About every ten seconds the node resolves its seeds. It then dials up to 32 addresses
-// of each seed that are not members, and two that are. In its first minute the node looks for new addresses every second, because
-// replicas that start together appear in DNS one by one. No attempt waits for another.
-//
-// A node that has neither a cluster secret nor a group's certificate gets the cluster id from its data dir or from a peer. If none of
-// the nodes has an id, they create it 5 s after they have met. So if DNS keeps two sets of new nodes apart for that long, the sets get
-// different ids and never merge.
+// A node tries to join in the background for as long as it runs (joiner.go). docs/reference/membership.md has the intervals, and says what
+// each [State] means to callers.
 //
 // Gossip does not reveal which machine a node is on. A node that other machines can reach therefore probes each peer that advertises a
 // loopback address, and admits the peer only if that very process responds (loopback.go).
-//
-// # States
-//
-// A node's [State] tells the other nodes whether to call it. A starting node is never chosen, a ready node is chosen first, and a
-// draining node still serves everything but is chosen last. A module whose health check fails is chosen last too. That also holds for a
-// gateway in the module's own process, which then sends requests to a node where the module works.
-//
-// Load balancers use a node's readiness (/readyz) instead. Readiness depends on the states of other nodes, but never on their
-// readiness, so nodes that start together cannot wait for each other forever.
 //
 // A node drains as soon as it gets the signal to stop. Before it closes its port, it sends a go-away to the connected nodes and waits
 // for their acknowledgements (see package wire). It leaves the gossip only after its databases are closed, so that the next home can

@@ -1,4 +1,4 @@
-// Package docs holds no code: it tests the manual's links, samples and length.
+// Package docs holds no code: it tests the manual's links and samples.
 package docs
 
 import (
@@ -31,7 +31,11 @@ func TestLinks(t *testing.T) {
 	faults, linked := check(repository, append(pages, glob(t, "docs/examples/*/README.md")...))
 	require.Empty(t, faults)
 	for _, page := range pages {
-		require.True(t, page == "README.md" || slices.Contains(linked["README.md"], page), "the README does not link to %s", page)
+		index := "README.md"
+		if path.Dir(page) == "docs/reference" && path.Base(page) != "README.md" {
+			index = "docs/reference/README.md"
+		}
+		require.True(t, page == index || slices.Contains(linked[index], page), "%s does not link to %s", index, page)
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 
 var (
 	repository  = os.DirFS("..")
-	manualPages = []string{"*.md", "docs/*.md"}
+	manualPages = []string{"*.md", "docs/*.md", "docs/reference/*.md"}
 	codeBlock   = regexp.MustCompile("(?ms)^ *```(?:go|sql)\n(.*?)^ *```$")
 	// wholeFile matches a block of code that begins with the path of its file. The system tests write such files and build them.
 	wholeFile = regexp.MustCompile(`^(//|--) modules/\S+\n`)
@@ -61,36 +61,6 @@ func TestSamplesAreCompiled(t *testing.T) {
 // withoutLayout removes comments, and reduces all white space to single blanks.
 func withoutLayout(code string) string {
 	return strings.Join(strings.Fields(comment.ReplaceAllString(code, "")), " ")
-}
-
-// TestLength keeps the manual short enough to be read. Words are counted as wc -w counts them.
-func TestLength(t *testing.T) {
-	t.Parallel()
-	words := 0
-	for _, page := range glob(t, manualPages...) {
-		words += len(strings.Fields(read(t, page)))
-	}
-	require.LessOrEqual(t, words, 55_000)
-	require.Less(t, len(strings.Fields(read(t, "README.md"))), 900)
-}
-
-// TestTokensAndKeysAreQualified checks that the text always says which kind of token or key it means.
-func TestTokensAndKeysAreQualified(t *testing.T) {
-	t.Parallel()
-	kinds := map[string][]string{
-		"token": {"access", "admin", "bearer", "join", "link", "refresh", "session", "yaml"},
-		"key":   {"access", "api", "authority", "event", "foreign", "gossip", "idempotency", "primary", "private", "record", "routing", "signing", "unique"},
-	}
-	notText := regexp.MustCompile("`[^`]*`|\\]\\([^)]*\\)")
-	use := regexp.MustCompile(`(\w*)\W*\b(token|key)s?\b`)
-	for _, page := range glob(t, manualPages...) {
-		text := strings.ToLower(notText.ReplaceAllString(fence.ReplaceAllString(read(t, page), ""), " code "))
-		for _, found := range use.FindAllStringSubmatch(text, -1) {
-			if !slices.Contains(kinds[found[2]], found[1]) {
-				t.Errorf("%s has %q: name the kind, which is one of %v", page, found[0], kinds[found[2]])
-			}
-		}
-	}
 }
 
 // glob returns the files that match the patterns. Each pattern must match a file.

@@ -52,8 +52,10 @@ func TestDocumentedSettingsLoad(t *testing.T) {
 	p := program.Program{Modules: append(standardModules(), payment), Brokers: append(brokers(), nats.Kind())}
 	pages, err := filepath.Glob("../../docs/*.md")
 	require.NoError(t, err)
+	reference, err := filepath.Glob("../../docs/reference/*.md")
+	require.NoError(t, err)
 	brokersLoaded := 0
-	for _, name := range pages {
+	for _, name := range slices.Concat(pages, reference) {
 		page, err := os.ReadFile(name)
 		require.NoError(t, err)
 		for _, example := range regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllSubmatch(page, -1) {

@@ -11,6 +11,9 @@ import (
 	"holon/transport/events"
 )
 
+// The built-in kinds use their brokers' client libraries directly, at the cost of more code in holon. Watermill's packages send one message
+// after the other, and do not report which message failed. For the same reason, [Watermill] publishes each event with a separate call.
+
 // Kind describes one kind of broker, such as Kafka. A program lists its kinds in cmd.Program.Brokers.
 //
 // Each function in a Kind returns a pointer to a new struct of default settings, tagged as package configs describes. Leave a function

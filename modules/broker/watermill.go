@@ -26,39 +26,7 @@ import (
 //
 // holon hides the password in the package's errors, but not in the lines that the package logs itself.
 //
-// # Outlets
-//
-// A message's UUID is the event's id, and its metadata has partitionkey and traceparent. In structured mode, which is the default, the
-// payload is one JSON object with the attributes and the data, and the metadata content-type is application/cloudevents+json. In binary
-// mode, the payload is the event's data and content-type is application/json. The attributes are then metadata such as ce-id and ce-type.
-//
-// An outlet calls Publish once for each event, and never for two events with the same event key at once. Each module makes up to 32 calls
-// at once for an outlet, including calls that hang. A stopping outlet waits 5 seconds for its publisher.
-//
-// # Inlets
-//
-// An inlet runs on one replica. It stores up to 256 messages that have arrived together, in their order, and then calls Ack. It never calls
-// Nack. The inlet reads both modes, with the prefix "ce-", "ce_", "cloudEvents_" or "cloudEvents:" before the attributes.
-//
-// The inlet recognises repeated plain JSON by the message's UUID, and parks plain JSON without a UUID. If the package invents a new UUID
-// for each delivery, send CloudEvents, or a repeat has a second effect.
-//
-// # What to check in a package
-//
-//   - No event is lost only if Publish returns after the broker has stored the message. For example, watermill-amqp needs ConfirmDelivery
-//     for that.
-//   - The events of an event key keep their order only if the broker keeps the order within a topic, or if the marshaler selects the
-//     partition by the metadata partitionkey.
-//   - A replay arrives only if the broker does not drop a message with a known UUID.
-//   - A refused event is parked only if Publish returns an error made by events.Refused or events.Permanent. No stock package does that, so
-//     wrap its publisher.
-//   - Repeats are rare only if Publish fails just for messages that the broker has not stored. After a timeout, the outlet sends all
-//     unconfirmed events again.
-//   - No incoming message is lost only if the broker redelivers the messages that were not acknowledged.
-//   - Incoming messages keep their order only if the subscriber delivers them in order, also after a restart.
-//   - An inlet continues where it stopped only if the subscription outlives Close.
-//   - A bad message is parked only if the package passes it on.
-//   - An inlet shows a failure only if the subscriber closes its channel when it loses the broker.
+// docs/reference/watermill.md describes the messages, and lists what to check in a package.
 type Watermill struct {
 	// Name identifies the kind of broker in the configuration, such as "nats". It is the key under which the broker's settings appear.
 	Name string

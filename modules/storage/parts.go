@@ -18,6 +18,18 @@ type writePart struct {
 }
 
 // partRunner runs the parts of one write, such as the handlers of a batch of events.
+//
+// A batch of event handlers is one write, whose parts can fail separately. If a handler could notice the others or leave something to them,
+// the batch is rolled back before the next handler begins. For the next 30 s, each handler has its own transaction.
+//
+// On PostgreSQL, the driver holds back the statements of each handler that only writes. It sends the statements after one savepoint, and
+// sends them again without a part whose data the server rejects. So such a failure makes no other handler run again. A handler that has
+// read or has used a Tally cannot be left out, so its failure fails the batch.
+//
+// The rejected handler runs again, and then gets the error. After a conflict or a timeout, all handlers of the batch run again, and for the
+// next 1 to 30 s each statement is sent at once. A query or a call of RowsAffected in a handler waits for the server, and gets the true
+// result. Such handlers, and slow statements, run in eight small transactions at once, unless most of those transactions change the same
+// rows.
 type partRunner struct {
 	request   *writeRequest
 	pipelined bool

@@ -60,6 +60,27 @@ func (p Server) Schema(module string) (string, error) {
 // postgresEngine keeps a module's data in a PostgreSQL schema, which other nodes may use at the same time. Transactions are
 // SERIALIZABLE by default, so they behave as if there were a single writer. When PostgreSQL aborts one because of a conflict, the engine
 // runs it again.
+//
+// It is in the files postgres_*.go. At Open, postgresSchemaSetup checks or creates the postgresSchema, and postgresMigrator migrates it
+// under the migrationLock. The node then holds a schemaLease for as long as it may write. postgresWriter runs the writes.
+//
+// # Isolation and concurrency on PostgreSQL
+//
+// A module's transactions are SERIALIZABLE unless it requests another level, because code that was tested on SQLite relies on a single
+// order of all writes. At a weaker level, a customer could place an order while another transaction deletes that customer. The cost is
+// that a write function may run more than once. holon's bookkeeping ignores the module's level: [Freeing] and the reads of
+// [BindReadCommitted] use READ COMMITTED, and the rest is SERIALIZABLE.
+//
+// Even a read of one statement is a READ ONLY transaction at the module's level. Otherwise the read could see a state that no order of the
+// writes explains, and a SELECT could write. BEGIN and COMMIT travel in the statement's round trip, and cost about a tenth of the reads
+// per second.
+//
+// A plain statement of a write function costs a round trip, because its caller may act on its count or its error. groupCommitter describes
+// how up to 128 writes with ExecOne share a commit. The metric holon_storage_retries_total and `holon describe` count the functions that
+// ran again.
+//
+// By default a module runs 16 write functions at once. A batch of event handlers and the relay's bookkeeping do not queue behind other
+// writes. They also get connections first, until they hold half of the node's pool. So requests cannot starve the delivery of events.
 type postgresEngine struct {
 	// These fields point into the DB that owns this engine: to its logger, and to the parts that both engines use.
 	log       *slog.Logger

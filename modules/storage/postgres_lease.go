@@ -33,6 +33,9 @@ const localCommit = `set_config('synchronous_commit', 'local', true)`
 // schemaLease shows other nodes that this node is using a PostgreSQL schema. The lease is a table row with an expiry time, which one
 // goroutine renews. The node commits only while its lease is valid. `holon db copy` and migrations that break older releases wait
 // until no lease is left.
+//
+// A lease lasts 12 s from its last renewal. The server's list of sessions cannot replace the leases: with a shared pool or a pooler, that
+// list does not show which nodes use a schema.
 type schemaLease struct {
 	schema   *postgresSchema
 	pools    *postgresPools

@@ -18,6 +18,34 @@ import (
 // postgresWriter runs write functions on PostgreSQL, each on its caller's goroutine. Normally each function has its own transaction.
 //
 // If the driver has delayed all statements of a function ([ExecOne]), groupCommitter may commit them together with other writes.
+//
+// A write takes these steps:
+//
+//  1. postgresWriter.write runs the next steps under the conflictRetrier, which repeats them after a conflict with another transaction.
+//  2. postgresWriter.runAndCommit checks the lease, and begins a transaction on a free writeSession. runWriteFunction runs the function,
+//     and flushes its tallies.
+//  3. The driver sends each statement at once, except those of [ExecOne] and holon's own writes. If it has sent none, groupCommitter sends
+//     the statements of many writes in one transaction. Any other write goes to postgresWriter.finishTransaction. So does a write that
+//     fails, waits or is slow in its group; its function does not run again for that.
+//  4. In both cases postgresWriter.commit checks the lease again and commits. If the response is lost, resolveUnconfirmedCommit finds out
+//     whether the commit took effect.
+//
+// # Commits on PostgreSQL
+//
+// A write stores its events with the commit, when it already holds its locks. An event gets its id then, so the ids for one event key
+// ascend in the order of the commits.
+//
+// An event also proves a commit. If the response to COMMIT is lost, the commit may still be on its way. So the node first waits for the
+// transaction's advisory lock, which the server releases when the transaction ends. The node then inserts the same event id again, and
+// rolls back. A unique violation means that the transaction was committed. Without such a proof, the outcome stays unknown.
+//
+// Visible data is not always safe from a failover. PostgreSQL shows a commit that the synchronous standby lacks, once the wait for the
+// standby is cancelled or the primary restarts. It reports a cancelled wait as success with a warning, which holon treats as an unknown
+// outcome. So a write returns a result that rests on what it has read only after the standby has confirmed a later commit.
+//
+// PostgreSQL does not wait for the standby if a transaction has written nothing. A write that has changed no row therefore commits a shared
+// row lock. After a function's error, and after a proof, that lock gets a transaction of its own on the same connection. The cost is that a
+// refused write takes one more round trip. Refused writes, and writes that change nothing, also wait while the standby is down.
 type postgresWriter struct {
 	module  string
 	pools   *postgresPools

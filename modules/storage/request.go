@@ -24,6 +24,15 @@ import (
 //
 // On SQLite the request waits in a queue. Either the writer goroutine takes it and runs it, or the caller gives up first. An atomic
 // change of the field state decides which of the two happens.
+//
+// # The path of a write
+//
+// A module calls [Queries.Write], or [Rows.Update], which only converts the queries and calls Queries.Write. Write wraps its function in a
+// writeRequest. DB.submit lets the writeThrottle delay it if subscribers are behind, counts it as in flight, so that Close waits for it,
+// and passes it to the engine. sqliteWriter and postgresWriter describe the further steps.
+//
+// Both engines run the function through writeRequest.runAndFlushTallies. If the function succeeds, that method flushes each [Tally] that
+// the function has used. So a Tally's changes are written after the function and before the commit, in the same transaction.
 type writeRequest struct {
 	db    *DB
 	ctx   context.Context // the context that run gets: it refers to the transaction and is never cancelled

@@ -36,6 +36,10 @@ const defaultCacheSize = 48 << 20
 
 // sqliteEngine keeps a module's data in one SQLite file, with a single writer and a pool of readers. The engine itself only creates,
 // wires and closes the types that do the work.
+//
+// It is in the files sqlite_*.go. At Open, sqliteFileSetup checks or creates the sqliteFile, and sqliteMigrator migrates it. Then
+// sqliteWriter runs all writes, and a pool of connections serves the reads. Between its transactions the writer runs the checkpointer, the
+// freeSpaceWatcher and the vacuumer, which keep the files small.
 type sqliteEngine struct {
 	// These fields point into the DB that owns this engine, to the parts that both engines use.
 	migrations *migrationSet

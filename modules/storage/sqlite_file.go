@@ -27,6 +27,10 @@ import (
 
 // sqliteFile represents a module's SQLite file on disk. It checks the file, records damage, and translates SQLite's errors. It keeps
 // no connection, so it also serves the commands that work on the data of a stopped node.
+//
+// A node cannot know whether only the process died or the whole machine, so the check for damage runs after every unclean stop, before
+// anything writes. The cost is that such a start takes seconds for each gigabyte. sqliteFile.checkAfterCrash lists the damage that the
+// check misses.
 type sqliteFile struct {
 	module, dir, path string
 	log               *slog.Logger

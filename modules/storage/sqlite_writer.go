@@ -20,6 +20,15 @@ var errGoexit = errors.New("a write function ended its goroutine")
 // sqliteWriter is the single goroutine that writes to an SQLite file. It takes a batch of writes from the queue, runs them in one
 // transaction, and commits them with one sync. Between transactions it checkpoints the write-ahead log, checks the free disk space,
 // and shrinks the file.
+//
+// A write takes these steps:
+//
+//  1. sqliteEngine.submit rejects the write if the disk is full. Otherwise writeQueue.submit queues it, and the caller waits.
+//  2. sqliteWriter.loop takes all queued writes as one batch. It never waits for more writes to arrive.
+//  3. sqliteWriter.runBatch begins a transaction, and sqliteTransaction.runWrite runs each function and flushes its tallies inside a
+//     savepoint. If all writes of the batch may repeat, the writer skips the savepoints, and if one fails, runs the others again with
+//     savepoints.
+//  4. sqliteWriter.finishTransaction commits with one sync, calls the [AfterCommit] functions, and wakes each caller.
 type sqliteWriter struct {
 	queue        *writeQueue
 	tx           *sqliteTransaction

@@ -22,8 +22,9 @@ type storeIdentity struct {
 	lacksMarks, lacksRequirements bool
 }
 
-// storeIDTracker holds the ID and other metadata of the open database. It also saves that ID in the data dir, in the file
-// <module>.store, so that a later start notices a missing or replaced database.
+// storeIDTracker holds the ID and other metadata of the open database. It also saves that ID in the data dir, in the file <module>.store,
+// so that a later start notices a missing or replaced database. Open writes that file after the database file is on disk; after a crash
+// between the two, the next Open writes it. docs/reference/sqlite.md describes the files.
 type storeIDTracker struct {
 	module, dir, release string
 	// newStore makes Open accept a missing or replaced database. server is the PostgreSQL database, or nil on SQLite.

@@ -3,8 +3,8 @@
 //
 //   - A [Contract] lists a module's methods and topics. holon/cmd/generate writes its [Method] variables.
 //   - A [Caller] is the source of a call: a module, [Gateway] for a route, or [Node] for a command.
-//   - A [Topic] declares a kind of event, and [Topic.Fact] makes an event to publish. [AnyTopic] is the element type of lists of topics.
-//     A [Subscriber] declares a consumer of topics.
+//   - A [Topic] declares a kind of event, and [Topic.Fact] makes an event to publish. [AnyTopic] is the element type of lists of topics. A
+//     module handles a topic's events with modules.On or modules.Job.
 //   - [PrincipalOf] returns the [Principal]: the user on whose behalf a request is made. [Principal.Anonymous], [Principal.Admin],
 //     [Principal.External] and [Principal.Module] tell the kinds of principals apart. [RoleAdmin] is the role of admins.
 //   - [Once] is an idempotency key.

@@ -20,6 +20,11 @@ const (
 //
 // Only a subscriber that is working counts: its oldest event has been delivered since the last count, and none of its events is being
 // retried or was just parked.
+//
+// While a node publishes many events, it counts the backlog up to five times a second. backpressure.update turns the counts into a delay,
+// which package storage applies before a write takes a connection. Writes are delayed and not refused, because a limit on their rate or
+// number would turn a slow subscriber into an outage. The cost is that the delay does not slow clients which send without waiting for their
+// responses. Only delivery.max_backlog stops those clients.
 type backpressure struct {
 	// subscribers lists the subscribers that should keep up. Outlets and subscribers with long work are meant to have a queue.
 	subscribers []string

@@ -24,9 +24,66 @@ import (
 	"holon/transport/wake"
 )
 
-// Outbox publishes a module's events. It writes them to the module's event log, and its relay delivers them to the subscribers. A
-// module that has modules.Storage can take an Outbox as a constructor parameter. A module needs only Publish, PublishAt and Cancel;
-// holon itself calls the other methods.
+// # The parts
+//
+//   - [Outbox] (outbox.go) writes a module's events to its event log. It refuses writes when the backlog (backlog.go) is full or the disk
+//     (disk.go) is low, and it fires timers (timers.go).
+//   - internal/relay reads the log and sends each subscriber its events, in order and with retries.
+//   - internal/bus carries the messages within this process ([Local]) or to another node ([Direct]).
+//   - internal/consumer ([Consumer]) runs the subscribers' handlers, so that each event has its effect once.
+//   - internal/reconcile repairs differences between a log and a subscriber, after an upgrade or a restore.
+//   - [Admin] (admin.go) serves an operator's commands for all outboxes of a node.
+//   - internal/model has the data types and the ports, which ports.go exports. [Ports] is what the package needs of a database, and
+//     modules/storage/eventlog implements it. [Store] is the same as one interface. [Publisher] is what the relay needs to reach a
+//     subscriber.
+//
+// [NewOutbox] and [NewConsumer] also accept a plain watermill Publisher or Subscriber, and a plain [Log] or [Inbox]. They fill in the
+// missing methods once (deprecated.go), and log which features are missing. The cost is that a missing feature is then a warning and not a
+// compile error. Package eventstest checks a backend against the rules of these interfaces.
+//
+// # From Publish to the subscriber's commit
+//
+// A node starts the loops below when it starts a module: modules/runlist.go calls Consumer.Start and [Outbox.Start].
+//
+//  1. A module calls [Outbox.Publish] inside its transaction. The store adds the event, and one delivery for each subscriber of its topic,
+//     to that transaction. It also registers a callback with storage.AfterCommit.
+//  2. After the commit, that callback calls topic.committed, a closure that Outbox.addTopics has made. The closure calls Relay.OnCommit,
+//     which passes each delivery to the reader of its subscriber. On SQLite, cursorReader.onCommit puts the delivery into a queue in
+//     memory. On PostgreSQL, pollReader.poll reads it from the table, on the one node that delivers to this subscriber.
+//  3. subscriberRelay.run takes a batch from the queue, with at most one delivery of each key. sender.send turns it into watermill messages
+//     and passes them to the outbox's [Publisher]. That is [Direct], or a wrapper from modules/internal/outlets. The wrapper sends
+//     messages for external systems itself, and passes all others to Direct.Publish.
+//  4. Direct.Publish calls Local.Publish if the subscriber runs in this process. Otherwise it sends the batch to Local.ReceiveFrom on
+//     another node, which calls Local.Publish there. Local.Publish passes the messages to the consumer's watermill router, and waits for
+//     the results.
+//  5. The router calls subscriberHandler.consume for each message, which leads to subscriberHandler.dispatch. There, handlerFor finds the
+//     topic's handler. An event with a prepare function ([OnPrepared]) or with middleware first goes through jobRunner.awaitJob.
+//  6. effectWriter.runWithReceipt collects the events that arrive together, and calls the store's OnceEach. That runs their handlers in one
+//     transaction, the subscriber's commit, and writes a receipt for each event. An event that already has a receipt is skipped.
+//  7. The results return the same way. The relay's resultRecorder finishes, retries or parks each delivery, and resultWriter.flush saves
+//     that in the log. If a crash comes first, the event is sent again, and its receipt prevents a second effect.
+//
+// The transaction travels in the context, so that a module's rows, its event log and its inbox commit together without depending on each
+// other. The cost is that the compiler cannot detect a wrong context. Publish fails without a transaction, but on PostgreSQL a statement
+// with a wrong context commits outside the transaction.
+//
+// The comments of the internal packages explain the reasons for each step. Watchers have no deliveries and no receipts: see
+// modules/internal/watching. internal/bus/batch.go has the formats in which events travel between nodes, and docs/reference/delivery.md
+// defines the terms.
+//
+// # Restarts
+//
+// An [Outbox] and a [Consumer] belong to one run of a module, and the next run creates new ones. [Local], [Direct], [Clock] and [Metrics]
+// belong to the node, so counters continue. To replace a consumer, stop it, start the new one, and call [Admin.Wake].
+//
+// [Outbox.Stop] waits for the deliveries in flight and saves their results. Consumer.Stop refuses new events and waits for the handlers. A
+// stuck handler delays each of these waits by 10 seconds. While the consumer is stopped, its events wait and no attempt is counted.
+// Admin.Wake ends the pause of this node's relays. A relay on another node tries again within 12 seconds, and sooner after a short stop. A
+// draining node pauses its relays with [Outbox.SetDraining].
+
+// Outbox publishes a module's events. It writes them to the module's event log, and its relay delivers them to the subscribers. A module
+// that has modules.Database can take an Outbox as a constructor parameter. A module needs only Publish, PublishAt and Cancel; holon itself
+// calls the other methods.
 type Outbox struct {
 	module   string
 	ports    *model.Ports

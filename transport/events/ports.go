@@ -21,7 +21,13 @@ type (
 	Delivery = model.Delivery
 	// State says how far a delivery has got: waiting, retrying, parked, delivered or dropped.
 	State = model.State
-	// Settings configure retries, timeouts, retention and limits of event delivery.
+	// Settings configure retries, timeouts, retention and limits of event delivery. The fields are:
+	//   - Retry []time.Duration: the delay after each failed attempt. After the last attempt, the delivery is parked.
+	//   - Timeout time.Duration: the time limit of a job, of the wait for the database, and of a handler.
+	//   - Keep time.Duration: how long delivered events stay in the log.
+	//   - MaxBacklog int: the number of waiting and retrying deliveries at which a module refuses to publish.
+	//   - MinFree int64: the free disk space, in bytes, below which a module refuses to publish.
+	//   - Park []string: the ids of events that are parked without being sent.
 	Settings = model.Settings
 
 	// Ports groups the interfaces through which an Outbox and a Consumer use a module's database, with one interface for each concern.

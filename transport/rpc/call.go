@@ -73,6 +73,23 @@ func BindAt[Req, Resp any](l Link, m contract.Method[Req, Resp]) func(ctx contex
 }
 
 // boundCall is a method bound to one caller. It holds everything that can be looked up before the first call.
+//
+// [Bind] returns its method invoke. A call must pass these checks, in this order:
+//
+//  1. The method's contract or the program allows the caller. Bind decides this once.
+//  2. The context has not ended.
+//  3. The caller has no open transaction.
+//  4. The module runs on this node or on another.
+//
+// invoke then runs the handler on the caller's goroutine, without encoding anything, and recovers a panic. Afterwards it records the
+// duration. It reduces an error to its code, reason, message and details, because nothing else would be sent to another node either.
+//
+// The checks allocate nothing, and cost less than the call's two clock reads. To keep it so, Bind looks up the metrics in advance, and
+// a call starts a span only if its parent span is recorded. A series of the metrics is exported only after its first call. The cost is
+// that rate() misses the calls before the series' first scrape, and that a query which needs a zero must add "or vector(0)".
+//
+// With [Params.Strict] (the flag --strict), a local call behaves like a remote call: the request and the reply are encoded, and the
+// caller's context values are hidden. A developer thus finds in one process what would break between two nodes.
 type boundCall[Req, Resp any] struct {
 	d            *Dispatcher
 	caller       contract.Caller

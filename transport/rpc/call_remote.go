@@ -45,6 +45,20 @@ func releaseBuffer(b *bytes.Buffer) {
 // recorded in the metrics, the trace and the request's list of calls, and its error loses its cause.
 //
 // If the module starts on this node while the call waits for an instance, the call starts over as a local call.
+//
+// If the slot has no active handler, the call takes these steps:
+//
+//  1. boundCall.invokeRemote (call_remote.go) encodes the request as CBOR (codec.go).
+//  2. Remote.call (route.go) picks an instance of the module with package balance. It waits if there is none, and retries when that
+//     is safe.
+//  3. peer.send (peer.go) gets the connection to that node, dialing if necessary. outgoingCall.sendOn (route.go) checks the node's
+//     certificate, attaches the signature of the principal, and calls [wire.Conn.Call].
+//  4. On the other node, the wire server calls [Dispatcher.HandleRequest] (inbound.go). It verifies the caller and the principal,
+//     decodes the request, runs the handler and encodes the reply.
+//  5. invokeRemote decodes the reply, and records the call as invoke does.
+//
+// untyped.go has the calls whose bodies are already encoded: raw messages such as batches of events, and calls that a command
+// forwards. They use the same connections: one for each pair of nodes and direction, which all modules share.
 func (c *boundCall[Req, Resp]) invokeRemote(ctx context.Context, req Req, journal *contract.Journal, node string) (resp Resp, err error) {
 	var span trace.Span
 	if parent := trace.SpanFromContext(ctx); parent.IsRecording() {

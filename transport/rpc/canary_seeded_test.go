@@ -78,8 +78,8 @@ func seededRun(t *testing.T, seed, percent, limit int, rate func(n int, canary b
 	return requests, pulled, otherPulled
 }
 
-// TestGuardOverSeededRuns makes 100 runs each of a bad version, an equal one, and a fault that hits both in bursts. With -v it prints
-// the figures in the comment of package balance, all of which make prove measures.
+// TestGuardOverSeededRuns makes 100 runs each of a bad version, an equal one, and a fault that hits both in bursts. With -v it prints the
+// figures in docs/reference/canary.md, all of which make prove measures.
 func TestGuardOverSeededRuns(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)

@@ -23,6 +23,34 @@ import (
 	"holon/transport/wire"
 )
 
+// # Wiring
+//
+// Each node has one [Dispatcher], which keeps a slot for each method (slot.go). A module puts its [Handler] values into the slots with
+// [Dispatcher.Register], and activates them with [Dispatcher.Serve]. A generated client calls [Bind] once for each method, with the [Link]
+// that names its module. Bind looks up the slot, the permission and the metrics, and returns the function that makes the calls. boundCall
+// (call.go) describes a call in the same process, and invokeRemote (call_remote.go) a call to another node.
+//
+// # While a module restarts
+//
+// The Dispatcher outlives each run of a module. A run goes through Register, Serve and [Dispatcher.Unregister], and the functions that
+// callers have bound reach the handlers of the next run.
+//
+// Unregister withdraws the handlers and waits for the running calls (see handlerHolder). The cost is one more atomic addition in each
+// call. A call that outlasts the wait is not canceled, and the next Unregister waits for it too. So a call that never returns delays
+// every later restart of its module by 10 s.
+//
+// Between two runs, callers see the following:
+//
+//   - A caller on the same node calls another instance, or waits. It continues as soon as the module serves again.
+//   - A caller on another node gets a "not begun" error, and then calls another instance or waits. It tries again every 50 ms.
+//   - The gateway does the same for a module that is an http.Handler. It tries again every 250 ms if gossip shows the module as stopped
+//     or draining.
+//   - A caller that names the node ([BindAt]) gets Unavailable at once.
+//
+// None of this depends on gossip. A stopped module stays in the handshake and in the instancer, where it is chosen last, and its
+// refusals do not count towards ejection. When a module moves, waiting calls continue as soon as their node learns of the new instance,
+// and at once on the target node.
+
 // Params are the parameters of New.
 type Params struct {
 	// Strict makes local calls behave like remote ones: requests and replies are encoded, and the handler sees only the context values

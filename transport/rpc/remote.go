@@ -16,6 +16,10 @@ import (
 	"holon/transport/wire"
 )
 
+// [Remote] follows the cluster's go-kit instancer for each module, and keeps the instances in a balance.Set. The set picks two
+// instances at random, and takes the instance with fewer calls in flight. Draining instances come last, and an instance that keeps
+// failing is ejected. The gateway uses the same instancers and the same rules, which is why balance is a separate package.
+
 // RemoteParams are the parameters of NewRemote.
 type RemoteParams struct {
 	// Self is the ID of this process: the node's name and the ID of this start, as "<node>~<boot>". Instances with this ID are never

@@ -104,7 +104,7 @@ func New(p Params) (*API, error) {
 	return a, nil
 }
 
-// ServeHTTP routes a request, authenticates it, applies the limits and runs its handler. The package comment describes the steps.
+// ServeHTTP routes a request, authenticates it, applies the limits and runs its handler. dispatch.go describes the steps.
 func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) { a.dispatcher.serve(rw, r) }
 
 // ServeModule serves a request with the routes of the named module only. The gateway calls it when a route in its configuration

@@ -19,33 +19,7 @@ import (
 // Cookie lets browsers send their token in an HttpOnly cookie. The gateway then refuses requests from other sites that could change
 // something. Routes set the cookie with SetTokens.
 //
-// # Setting and reading the cookies
-//
-// The user module sets both cookies at POST /sessions and PUT /users/{id}/password, and deletes both at DELETE /sessions, at DELETE
-// /sessions/current and when users delete their own account. POST /sessions/refresh without a refresh token in its body replaces both
-// cookies, or deletes them if it responds with 401. The access cookie expires with its access token. A handler module can set a cookie of
-// the same name with http.SetCookie.
-//
-// Both cookies have the path /. They are Secure, except for plain HTTP to localhost or a loopback address without a proxy. They are
-// always Secure with SameSite=None, or if Name begins with __Host- or __Secure-. The prefix __Host- also keeps subdomains from setting
-// the cookies.
-//
-// A bearer token in the Authorization header, or in a stream's parameter access_token, takes precedence over the cookie. A cookie that is
-// sent twice is ignored. The response to a request with the cookie gets "Cache-Control: private", unless it says public, s-maxage or
-// no-store.
-//
-// The gateway removes both cookies before a module or a service sees the request. A handler module with ForwardToken, or a route with
-// forward_token, gets the access token in the Authorization header.
-//
-// # Requests from other origins
-//
-// The gateway applies [http.CrossOriginProtection] to WebSocket upgrades, and to all methods except GET, HEAD and OPTIONS. The check
-// covers all routes and handlers of modules, including sign-in, and the routes to services that check or forward the bearer token.
-//   - The cookies work for the gateway's own origin, for trusted origins, and for clients that are not browsers.
-//   - Another origin is served if CORS allows it, or if it sends the bearer token itself. The cookies are then neither read nor set.
-//   - Any other origin gets 403 "cross_origin", even a subdomain or another port. "holon requests --refused" lists these requests.
-//
-// For a route to a service, the route's own cors setting counts.
+// docs/reference/cookies.md says when the cookies are set and read, and which origins may use them.
 type Cookie struct {
 	// Name is the name of the cookie with the access token. If it is empty, no cookies are used. The refresh token goes into the
 	// cookie Name + "_refresh".

@@ -95,8 +95,8 @@ const (
 	Public
 )
 
-// Add adds a route to the API. In and Out are huma's input and output structs. The package comment describes how In is filled, and which
-// errors fn may return.
+// Add adds a route to the API. In and Out are huma's input and output structs. docs/reference/routes.md describes how In is filled, and
+// which errors fn may return.
 func Add[In, Out any](a *API, r Route, fn func(context.Context, *In) (*Out, error)) {
 	if t := a.table; r.Yields {
 		t.optionalRoutes = append(t.optionalRoutes, optionalRoute{r, t.module, t.middleware, func() { addRoute(t, r, fn) }})

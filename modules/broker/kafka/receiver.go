@@ -30,6 +30,13 @@ const (
 )
 
 // receiver implements broker.Receiver. Each call of Receive joins the consumer group with a new client.
+//
+// The receiver does not delay a rebalance while it stores records. The partition's new owner starts at the committed offset, and the
+// inlet's receipts drop the copies. The cost is that a few records are read twice.
+//
+// Receipts expire, so the receiver also saves its offsets in the module's database (broker.Positions), which keeps one position for every
+// six hours. The newest position that is older than every receipt is the floor. After a reset, the oldRecordFilter skips old records below
+// the floor. A time alone would not be enough, because a record may be old and still unread.
 type receiver struct {
 	settings  sourceSettings
 	options   []kgo.Opt

@@ -36,6 +36,8 @@ var errClosed = errors.New("the outlet is closed")
 // sender sends events to Kafka. After each failure of the broker, it replaces its Kafka client in order to discard the unconfirmed
 // records. Closing the client is the only way to do that: the franz-go library keeps a record that may have reached the broker until
 // the result is known.
+//
+// The retries during an outage would otherwise pile up copies. The cost is that a record which was in flight can be written twice.
 type sender struct {
 	settings targetSettings
 	options  []kgo.Opt

@@ -21,6 +21,9 @@ import (
 	"holon/transport/wake"
 )
 
+// A [Scheduler] runs the schedules of one module (scheduler.go). On PostgreSQL, it first needs a claim to each schedule (claim.go).
+// cron.go parses cron expressions, and times.go applies them to a time zone.
+
 // Schedule describes work that runs at calendar times. modules.Schedules takes a list of them.
 type Schedule struct {
 	// Name is "<module>.<purpose>" in snake_case. Operators use it in commands.

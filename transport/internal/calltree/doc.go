@@ -6,15 +6,7 @@
 //
 // The package is holon's machinery. Package cmd/internal/node/meter analyses the trees, and docs/split.md shows "holon meter" in use.
 //
-// # What counts as a call
-//
-//   - The gateway's call of the route's own module counts. A request to a handler module counts as the call MODULE.http.
-//   - The gateway's check of an API key counts if the request waits for it. The gateway fetches signing keys and renews its checks of API
-//     keys in the background, and those calls are in no tree.
-//   - All calls inside a counted call count too, on any node, if the caller passes the request's context on.
-//   - Events and their handlers do not count, because the request does not wait for them.
-//   - A stream counts until it begins, and a handler module counts until its first write. The meter sees no calls of a handler that takes
-//     over the connection.
+// docs/reference/meter.md says what counts as a call, and how the report and the forecast are made.
 //
 // # Which requests are measured
 //
@@ -55,39 +47,6 @@
 //
 // The stack walk is most of the meter's cost. As long as no handler of a route has made two calls, the route skips the walk for each
 // handler's first call in 15 of 16 measured requests (see [Brief]).
-//
-// # What the meter reports
-//
-// The figures of a route cover its latest 64 successful requests on each gateway, which are the requests with a status below 400. A route
-// without successful requests shows its failed requests. The maximum number of calls may come from an older or a failed request. The
-// times include the cost of measuring.
-//
-//   - A route needs a module if every successful request called the module, and needs it "sometimes" if only some did. The module is
-//     "optional" if a request succeeded although its call was unavailable or timed out, and no kept request failed for that call.
-//   - A loop is five or more calls of one method of another module, within one call or request. Calls that fail as unavailable do not
-//     count, so retries are no loop.
-//   - A cycle is a ring of modules that call each other, in one route or over several routes.
-//
-// The meter finds loops and cycles only in the kept requests. If these exceed 3 MiB on a gateway, the routes with the most calls report
-// only their latest requests.
-//
-// GET /meter on the admin port of any node returns the report, and needs no admin token. "holon meter -o json" prints the same report,
-// with times in nanoseconds.
-//
-// # The forecast
-//
-// The meter replays each kept request, and shows the median. Each call that would cross to another node takes longer by the round trip
-// and by 0.35 ms. Parallel calls cost one round trip together, and all other work keeps its time. The forecast assumes that each module
-// runs on one node.
-//
-// If the program is already split, the meter first subtracts the time that the network took. An Unseen call keeps its present network
-// time.
-//
-// To check a forecast, run the program split with a steady delay, and compare the forecast with the column NOW of that run:
-//
-//	holon chaos --faults none --rtt 5ms -- sh -c './load.sh && holon meter --rtt 5ms'
-//
-// The comment of TestForecast in cmd/systemtest has the measured accuracy.
 //
 // # Memory
 //

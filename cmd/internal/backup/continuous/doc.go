@@ -9,6 +9,8 @@
 // own followers, so the published generation continues during the full copy. A full copy needs space on the local disk, and the journals
 // grow while it is read.
 //
+// docs/reference/continuous-backup.md says when a generation begins, what is kept, and how failures show.
+//
 // # Rounds
 //
 //  1. After each commit, a store's writer records the numbers of the written pages in the bitmap of a storage.Follower.
@@ -22,52 +24,6 @@
 // The lag is the age of the oldest commit in a bitmap or in a buffer. A round records that commit's time before the follower forgets it, so
 // the lag never misses a commit that is between the two.
 //
-// # When a generation begins
-//
-// A generation continues after a clean stop, after `holon restart`, and when a module moves away. An idle node makes no rounds, and health
-// checks do not count as changes. A new generation begins in these cases:
-//   - The node starts for the first time, after a restore, or with another backup.to. The node knows of no backup until the full copy is
-//     complete, and its lag is +Inf.
-//   - The node has crashed, or a file was changed while the node was stopped. Until the full copy is complete, the last generation can be
-//     restored, but lacks the newer changes. The lag counts from the end of that generation.
-//   - A module moves to the node. The other modules stay up to date, but the new module has no backup here until the full copy is complete.
-//   - The generation has 200,000 rounds, or 24 hours of changes, or changes for backup.keep if that is shorter. The same happens if the
-//     clock is set back by more than a minute. The last generation stays up to date meanwhile.
-//
-// A full copy begins again if a module restarts or moves, and the node first deletes the unfinished copy. A full copy needs all modules to
-// be open. While a module is stopped after a failed restart, the last generation continues for the other modules if it can.
-//
-// # What is kept
-//
-// Compaction merges old rounds, so older restore points are further apart. The times in this list hold for a steady load and the default
-// interval of 500 ms:
-//   - Each of the last 1,200 rounds or more can be restored: every half second for 10 minutes.
-//   - Every 60th of the last 7,200 rounds or more can be restored: every 30 s for an hour.
-//   - Every 1,200th round can be restored for backup.keep: every 10 minutes.
-//
-// The node deletes a generation when a later generation began more than backup.keep ago. So data stays for up to a day longer than
-// backup.keep. The node deletes only earlier generations of its own data, and never the last generation of a module that it still has. The
-// backup of a module that has moved away, or that --new-store has emptied, expires like any other.
-//
-// # Costs
-//
-// A full copy, or a round with more than 4 MiB of one module, waits for its upload in an unnamed file in the data dir. If less than
-// data.min_free plus 32 MiB would stay free, the backup fails, so that the modules keep their space. A target folder on the same disk
-// leaves as much space free, and the node warns of such a folder.
-//
-// A busy node uploads one file for each module in each interval, which is 518,400 requests a day for three modules at 500 ms. Compaction
-// reads each round once more from the target. docs/performance.md has the cost in CPU time.
-//
-// # Failures
-//
-// While the target fails, the log gets one line at the first failure, one every 5 minutes, and one at the end. `holon describe` shows the
-// error, and /status has it under continuous_backup. holon_backup_errors_total counts the failed attempts to write, compact or delete.
-// holon_backup_written_bytes_total includes full copies and compaction.
-//
-// If somebody deletes a full copy from the target, the node notices within 30 s, or within 10 minutes if it is idle, and makes a new full
-// copy. After any failure, the node also checks as soon as the target responds. It finds a missing or damaged round when it merges that
-// round. Only `holon backup verify` finds later damage.
-//
 // # Litestream
 //
 // The backup holds whole pages in Litestream's format, so Litestream's restore, its compaction and its command can read the files. The cost
@@ -77,9 +33,6 @@
 // Compaction merges by transaction ID and not by time, with 60 and then 1,200 rounds in a file. So the files of all modules have the same
 // bounds, even across a crash. Files are deleted only when every module has their replacement. The full copy belongs to no compaction
 // level, so compaction never reads it again.
-//
-// Litestream's command restores each module separately. To get one instant, pass the same -txid for all modules. Its flag -timestamp uses
-// the times of the files, so it is wrong for a folder that was copied. holon reads the times from the files' contents.
 //
 // # Restarts
 //

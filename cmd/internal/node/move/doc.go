@@ -4,6 +4,8 @@
 // The node that receives the command has the source check its side, tells the target to expect the move, and tells the source to begin.
 // From then on the source leads, and the command only watches.
 //
+// docs/reference/moves.md has the limits, and says how a move behaves with backups, stops and full disks.
+//
 // # Types and files
 //
 //   - [Source] serves the requests on the source node. It runs an outgoingMove for each move. That uses a pageSender for the database's
@@ -46,14 +48,6 @@
 //
 // If no node runs a module without an SQLite file, the command simply starts the module on the target.
 //
-// # After a move
-//
-// The record of a move overrules the flag -m on both nodes, and "holon describe" lists such modules as moved. A node's default name still
-// comes from its flags. The source keeps its file in moved/ until the module comes back.
-//
-// A target runs the module with its own settings. "holon describe --cluster" names each node that lacks the backup or an outlet of the
-// node that the command asks.
-//
 // # Why a module has at most one home
 //
 // A module's home is the one node that runs it from its SQLite file. The source decides each move once: it either records the hand-over, or
@@ -82,24 +76,4 @@
 // Only an operator can make a node expect or begin a move. The source needs no operator rights: the target accepts pages only for a move ID
 // that it expects, from a peer whose certificate names the source and the module. So the move ID is not a secret, and GET /moves shows it
 // without the admin token. The module and the two nodes come from the operator's request, never from a node's response.
-//
-// # Backups, stops and full disks
-//
-//   - holon backup can run during the copy. The source stops the module only when no backup is running, and a backup that begins during the
-//     pause waits until the pause ends.
-//   - A stop or a drain of either node aborts a move that is still copying. A source that is told to stop during the pause finishes the
-//     hand-over first.
-//   - Before the hand-over, a full disk fails the move and changes nothing. After the hand-over, the target keeps trying to record its
-//     take-over.
-//
-// # Limits
-//
-//   - Pages travel over the nodes' own connection and not through a backup target, so a move needs no further port, storage or credentials.
-//     Calls share that connection, so only one message is in flight. A copy therefore sends at most 1 MiB for each round trip, which is 50
-//     MiB/s at 20 ms.
-//   - After a failed move, the next move begins at the first page again.
-//   - The target does not check the copy before the hand-over, because the pause would then grow with the data. Damage in the file moves
-//     with it.
-//   - A target of a later release runs its migrations during the pause.
-//   - The nodes cannot compare secret settings, only whether each is set.
 package move
