@@ -76,7 +76,7 @@ WITH_BINARY := HOLON_TEST_BINARY="$(CURDIR)/bin/holon"
 FUZZED       = $(shell grep -rl --include='*_test.go' '^func Fuzz' . | xargs -n 1 dirname | sort -u)
 SQLC_FILES   = $(shell find cmd modules -name sqlc.yaml)
 
-.PHONY: help run build install uninstall test full race remaining nested check prove proofs darwin reproducible lint lint-js vuln fuzz compat keep picture bench image sbom package generate generated
+.PHONY: help run build install install-docs uninstall test full race remaining nested check prove proofs darwin reproducible lint lint-js vuln fuzz compat keep picture bench image sbom package generate generated
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -88,9 +88,9 @@ build: ## build ./bin/holon
 	$(BUILD) -o bin/holon ./cmd/holon
 
 # Root may have no Go toolchain, so what is built already is taken as it is.
-install: ## install what make build has built, with man pages and completions, below PREFIX (/usr/local)
+install: install-docs ## install what make build has built, with man pages and completions, below PREFIX (/usr/local)
 	@test -x bin/holon || $(MAKE) build
-	install -d $(INTO)/bin $(UNITS) $(DOC) $(dir $(FOR_BASH) $(FOR_ZSH) $(FOR_FISH))
+	install -d $(INTO)/bin $(UNITS) $(dir $(FOR_BASH) $(FOR_ZSH) $(FOR_FISH))
 	install -m 755 bin/holon $(INTO)/bin/holon
 	bin/holon man $(MAN)
 	bin/holon completion bash > $(FOR_BASH)
@@ -98,7 +98,16 @@ install: ## install what make build has built, with man pages and completions, b
 	bin/holon completion fish > $(FOR_FISH)
 	install -m 644 configs/examples/holon.service configs/examples/holon.socket $(UNITS)
 	sed '/holon\.socket/d; s/^Description=.*/& node %i/; s/holon\.env/%i.env/' configs/examples/holon.service > $(UNITS)/holon@.service
-	tar -c --exclude=secrets *.md LICENSE docs/*.md docs/*.png configs/examples | tar -xo -C $(DOC)
+
+# The manual comes with the code that it links to. The pages on changing holon need the whole source, so they and their row in the README
+# are left out.
+LINKED_CODE = $(shell find docs/examples -name '*.go' -o -name '*.sql' -o -name '*.html' -o -name '*.md') \
+  cmd/systemtest/interop/broker/nats/jetstream/jetstream.go cmd/systemtest/testdata/calc/calc.go modules/order/internal/store/tables.go
+install-docs:
+	install -d $(DOC)
+	@set -o pipefail; tar -c --exclude=secrets README.md LICENSE docs/*.md docs/*.png docs/reference configs/examples $(LINKED_CODE) | \
+	  tar -xo -C $(DOC)
+	sed '/^| \*\*Change holon\*\*/d' README.md > $(DOC)/README.md
 
 uninstall: ## remove what make install has installed
 	rm -f $(INTO)/bin/holon $(MAN)/holon.1 $(MAN)/holon-*.1 $(FOR_BASH) $(FOR_ZSH) $(FOR_FISH)

@@ -4,6 +4,8 @@ package docs
 import (
 	"fmt"
 	"io/fs"
+	"os"
+	"os/exec"
 	"path"
 	"regexp"
 	"slices"
@@ -37,6 +39,27 @@ func TestLinks(t *testing.T) {
 		}
 		require.True(t, page == index || slices.Contains(linked[index], page), "%s does not link to %s", index, page)
 	}
+}
+
+// TestInstalledLinks checks the links and anchors of the manual that make install and the packages ship, whose readers have no source tree.
+func TestInstalledLinks(t *testing.T) {
+	t.Parallel()
+	read(t, "Makefile") // so that a change of it invalidates the cached result
+	prefix := t.TempDir()
+	out, err := exec.CommandContext(t.Context(), "make", "-C", "..", "install-docs", "DESTDIR=", "PREFIX="+prefix).CombinedOutput()
+	require.NoError(t, err, "%s", out)
+
+	installed := os.DirFS(path.Join(prefix, "share/doc/holon"))
+	var pages []string
+	require.NoError(t, fs.WalkDir(installed, ".", func(file string, _ fs.DirEntry, err error) error {
+		if path.Ext(file) == ".md" {
+			pages = append(pages, file)
+		}
+		return err
+	}))
+	require.Subset(t, pages, glob(t, "README.md", "docs/*.md", "docs/reference/*.md"))
+	faults, _ := check(installed, pages)
+	require.Empty(t, faults, "link to a page in docs/reference, or add the file to LINKED_CODE in the Makefile")
 }
 
 // TestLinksFromSource checks that the pages and anchors exist which messages, comments and example files name.
