@@ -97,21 +97,8 @@ func TestMeter(t *testing.T) {
 // One client sends 64 requests to each of 13 routes, both to a single process and to a split program. The split program has the delay of
 // "holon chaos --rtt". The test compares the forecast of the single process with the median that the split program's gateway measures.
 //
-// In three runs on 2 idle cores of an AMD EPYC processor, the forecast was between 5 % too low and 9 % too high with a round trip of 1
-// ms. With 5 ms, it was between 8 % too low and 3 % too high. These are some routes of one run, with times in ms:
-//
-//	                                                       round trip 1 ms     round trip 5 ms
-//	route                      calls  in a row  unsplit  forecast  measured  forecast  measured
-//	holon GET /orders              1         1     0.6        2.0       2.0       6.0       6.5
-//	holon POST /orders             1         1     0.9        2.3       2.1       6.8       6.5
-//	conduit GET /api/articles      4         4     0.5        5.9       6.0      21.9      22.8
-//	three nested calls             3         3     0.06       4.1       3.9      16.1      16.2
-//	a loop of ten calls           11        11     0.1       15.0      13.8      59.0      58.8
-//	four parallel calls            5         2     0.2        2.9       2.8      10.9      11.1
-//
-// The meter's 0.35 ms for a remote call come from earlier runs of this test on the same machine. On a machine of half the speed, a call
-// cost about 0.7 ms, and the forecasts for 1 ms were up to 21 % too low. When other programs saturated the CPUs, the times measured with
-// 1 ms were up to three times the forecast.
+// The meter's 0.35 ms for a remote call is calibrated with this test. A call costs more on a slower or busy machine, so the forecast is too
+// low there. docs/performance.md has the forecast's accuracy.
 func TestForecast(t *testing.T) {
 	testenv.LongProof(t)
 	conduit, err := goBuild("../../docs/examples/conduit", "conduit")

@@ -38,13 +38,7 @@ const (
 //
 // The benchmark needs SeaweedFS, and takes 10 minutes for 7 turns of 5 s. The CPU time includes the compaction after every 60 rounds of
 // the backup, but not the compaction after every 1,200. Each changed page is read, compressed, checksummed and uploaded whole, and read
-// again for compaction. On 2 cores of an AMD EPYC, x/off-in-all was:
-//
-//	orders of     orders a second without a backup   to a folder   to S3
-//	one user      200                                1.13          1.19
-//	one user      4,300 (full load)                  1.07          1.23
-//	2,000 users   200                                1.24          1.17
-//	2,000 users   3,100 (full load)                  1.32          1.40
+// again for compaction.
 func BenchmarkBackup(b *testing.B) {
 	server := targettest.StartServer(b)
 	seed := b.TempDir()

@@ -27,19 +27,8 @@ import (
 // reach the service without TLS. The benchmark uses the caddy on PATH or builds one, and includes nginx if that is installed.
 // HOLON_BENCH_EARLIER names an earlier holon binary to compare with.
 //
-// On 2 cores of an AMD EPYC and with Caddy 2.11.2, the gateway's figures relative to the other proxy were:
-//
-//	                                                      requests   proxy's CPU   service's CPU
-//	Caddy, HTTP/2, GET                                    1.3        0.72          0.87
-//	Caddy, HTTP/2, POST of 1,000 bytes                    1.3        0.74          0.85
-//	Caddy, unary gRPC call                                1.3        0.79          0.74
-//	Caddy, HTTP/1.1, GET                                  1.2        0.80          0.99
-//	Caddy, HTTP/1.1, POST of 1,000 bytes                  1.2        0.79          0.86
-//	Caddy, HTTP/1.1, GET with bearer token and rate limit 1.1        0.89          0.92
-//
-// The service needed 1.4 times the CPU time that it needed behind nginx, and 1.3 times that behind the bare proxy. The bare proxy has no
-// checks, time limits or records. A third of the gateway's time goes to the system calls that any proxy makes. The rest is spread over
-// net/http's server, memory management, and each request's ID, metrics, records and time limits.
+// The bare proxy has no checks, time limits or records, so it shows the cost that any proxy has. The gateway adds each request's ID,
+// metrics, records and time limits.
 func BenchmarkProxy(b *testing.B) {
 	b.Run("http1", benchmarkHTTP1)
 	b.Run("http2", benchmarkHTTP2)

@@ -17,8 +17,7 @@ import (
 // BenchmarkHTTP reports the server's CPU time per request over 64 connections, compared with a bare net/http handler. The two take
 // turns, and each figure is the median of the rounds.
 //
-// The bare handler uses encoding/json. The ranges in docs/performance.md are the medians of two runs. On 2 cores of an AMD EPYC, a read
-// took 1.7 to 2.0 times the CPU time of the bare handler, and an order with an idempotency key 7.1 to 7.9 times.
+// The bare handler uses encoding/json. The ranges in docs/performance.md are the medians of two runs.
 func BenchmarkHTTP(b *testing.B) {
 	const rounds, requests = 7, 20_000
 	bare, node := startBenchServer(b), start(b, b.TempDir())

@@ -84,8 +84,6 @@ func TestMoveOutOfOneProcess(t *testing.T) {
 }
 
 // TestMoveBehindAGateway checks that a gateway on a third node follows the moves of every module without a failed request.
-//
-// In one run of the long form on 2 cores, at 200 requests a second, the longest wait of a request during the moves of order was 71 ms.
 func TestMoveBehindAGateway(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
@@ -214,9 +212,6 @@ func TestMoveAmongOlderNodes(t *testing.T) {
 }
 
 // TestMoveOfAGigabyte checks that a store of 1 GB moves to another machine and back under load, with all rows and in bounded memory.
-//
-// In one run on 2 cores, with both data dirs on one disk and 200 requests a second, the two moves took 10 and 11 s. The longest waits of
-// a request were 76 and 542 ms. Neither node used more than 103 MiB of memory.
 func TestMoveOfAGigabyte(t *testing.T) {
 	testenv.LongProof(t)
 	const rows, rowSize, memoryLimit = 1 << 20, 1000, 256 << 20

@@ -56,15 +56,7 @@ func (p *process) startLoadProcess(t testing.TB, v loadSpec, how func(*exec.Cmd)
 // TestOverload checks that a node keeps its throughput and a bounded latency under three times its capacity, or 1,000 eager clients.
 // Soon afterwards it must refuse nothing.
 //
-// The node and the clients have one core each. The baseline is 32 clients, which the node can just serve. Relative to that baseline,
-// 1,000 clients gave these results on an AMD EPYC:
-//
-//	                 requests for each second of CPU time   median response time
-//	reads            0.75 to 1.0                            3 to 5
-//	a fifth orders   1.0 to 1.1                             2.4 to 3.4
-//	orders           1.0 to 1.15                            2.4 to 3.2
-//
-// The node refused no request with reads alone, and up to 190 a second with orders alone.
+// The node and the clients have one core each. The baseline is 32 clients, which the node can just serve.
 func TestOverload(t *testing.T) {
 	testenv.LongProof(t) // not parallel: it needs the machine for itself
 	if _, err := exec.LookPath("taskset"); err != nil || runtime.NumCPU() < 2 {

@@ -41,8 +41,7 @@ func TestCrashes(t *testing.T) {
 // TestModuleRestartsUnderLoad checks that holon restart order under load fails no request and leaks nothing. It restarts 25 times, and
 // 100 times under make prove.
 //
-// The times in docs/performance.md are medians of 100 restarts in a cluster of three nodes, with two such clusters on the machine. The
-// slowest request took 0.6 s.
+// The times in docs/performance.md are medians of 100 restarts in a cluster of three nodes, with two such clusters on the machine.
 func TestModuleRestartsUnderLoad(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)

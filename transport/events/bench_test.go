@@ -36,7 +36,7 @@ var boughtTopic = contract.Topic[bought]{Name: "shop.bought", Schema: 1,
 // without subscribers, and one whose event is delivered to another module's database. It reports the total CPU time per write, and for
 // delivered events the time from Publish to the committed effect.
 //
-// On 2 cores of an AMD EPYC, half of the events took effect within 7 ms. docs/performance.md has the rate and the 99th percentile.
+// docs/performance.md has the rate and the 99th percentile.
 func BenchmarkEvents(b *testing.B) {
 	b.Run("write", func(b *testing.B) { benchEvents(b, false, nil) })
 	b.Run("announce", func(b *testing.B) { benchEvents(b, true, nil) })

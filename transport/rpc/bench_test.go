@@ -50,7 +50,7 @@ func benchContext(b *testing.B) context.Context {
 // BenchmarkCall prints a direct call, a direct call with the two clock reads that a timed call cannot do without, and
 // a call through the dispatcher with all guards: from one goroutine, from one for each core, and strict.
 //
-// The direct call with two clock reads took 76 ns on an AMD EPYC. docs/performance.md has the time through the dispatcher.
+// docs/performance.md has the time through the dispatcher.
 func BenchmarkCall(b *testing.B) {
 	var core benchService = &benchCore{u: benchUser{Name: "Ada", Email: "ada@example.com"}}
 	method := contract.Method[benchGet, benchUser]{Name: "user.get", Idempotent: true, Callers: []contract.Caller{"gateway"}}

@@ -83,8 +83,6 @@ func TestPrincipalsAreProved(t *testing.T) {
 
 // BenchmarkPrincipals makes calls for a user between nodes with certificates: without a signature, from a gateway that signs, and from
 // a node that passes the signature on.
-//
-// On an AMD EPYC, the signed principal added 90 bytes and 0.5 µs to a call from a gateway, and 600 bytes and 4 µs when passed on.
 func BenchmarkPrincipals(b *testing.B) {
 	auths := newPeerAuths(b, "gateway", "hello", "strings")
 	method := contract.Method[benchGet, benchUser]{Name: "strings.get", Callers: []contract.Caller{"hello", contract.Gateway}}

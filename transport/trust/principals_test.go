@@ -260,8 +260,6 @@ func FuzzSignedPrincipal(f *testing.F) {
 }
 
 // BenchmarkSignedPrincipals measures signing and verifying without the caches. Each user costs that once in half a minute.
-//
-// On an AMD EPYC, signing took 50 µs and verifying 150 µs.
 func BenchmarkSignedPrincipals(b *testing.B) {
 	a := authority(b, "shop")
 	now := time.Now()

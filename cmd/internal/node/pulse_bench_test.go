@@ -23,8 +23,6 @@ import (
 
 // BenchmarkNodePulse measures how long a node takes to collect its counters, after every module has called every method of every
 // module.
-//
-// It took 7 µs on an AMD EPYC.
 func BenchmarkNodePulse(b *testing.B) {
 	n := counterWithTraffic(b)
 	require.GreaterOrEqual(b, len(n.Collect().Calls), 5)

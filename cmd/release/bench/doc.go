@@ -6,7 +6,7 @@
 //
 // The benchmarks are in bench_test.go. Each starts a system (systems_test.go), puts load on it (load_generator_test.go), and records
 // the CPU time and SQL statements that it uses (resource_usage_test.go). A summary table is printed at the end (report_test.go).
-// docs/performance.md has the main results. Only Orders//pgbouncer needs PgBouncer.
+// docs/performance.md has the results. Only Orders//pgbouncer needs PgBouncer.
 //
 // # The systems
 //
@@ -27,17 +27,16 @@
 // stops at the last effect, and each user's sums must then be exact.
 //
 // The systems take turns, each on new data, in 3 rounds of 5 s for orders and 3 s for reads. A reported ratio is the median of the
-// rounds' ratios, which differ by a third or more. The published figures for "team" and "team-exec-one" are from 5 rounds, which ranged
-// from 1.0 to 1.9 and from 1.2 to 3.6 times the peer's rate. Sustained, Handler and Idle run one round.
+// rounds' ratios, which can differ by a third or more. Use 5 rounds for the published figures of "team" and "team-exec-one". Sustained,
+// Handler and Idle run one round.
 //
 // The nodes, PostgreSQL, the client and the delay share the machine, so on 2 cores more nodes cannot be faster. PostgreSQL 15 runs with
 // fsync=on and 512 MB of shared buffers, and holon has its default settings. The metric other-cores is the CPU use of other programs,
 // including PgBouncer. Distrust a run in which it exceeds 0.2.
 //
 // "1ms" adds a delay to each round trip to PostgreSQL, through a proxy in the client's process. On a busy machine the proxy adds more
-// than 1 ms, and delay-ms reports what it added to a ping during the load. That was 2 to 3 ms for holon's orders, about 3 ms for the
-// peer's, and up to 5 ms with several nodes. The proxy also uses about 100 µs of CPU time for each round trip, which is a sixth of the
-// cost of the peer's order. The metric x-peer-by-cpu leaves the proxy out, and compares the CPU time of node and server.
+// than 1 ms, and delay-ms reports what it added to a ping during the load. The proxy also uses CPU time for each round trip, which counts
+// against a system with many round trips. The metric x-peer-by-cpu leaves the proxy out, and compares the CPU time of node and server.
 //
 // The statements of an order come from pg_stat_statements, which misses holon's BEGIN and COMMIT: about 0.1 more for each order. The
 // statements of an idle node are all that the server logs. runs/event counts the calls of the event handler's first statement, whether
@@ -52,28 +51,4 @@
 //   - HOLON_BENCH_PROFILE names a folder for CPU and allocation profiles of the first node. It also lists the statements that took the
 //     most time.
 //   - HOLON_TEST_BINARY names a holon binary to measure instead of building one. ./team and ./ledger are always built from the source.
-//
-// # Further results
-//
-// These figures are from 2 cores of an Intel Xeon.
-//
-// A read takes 163 allocations in "team" and 135 in "built-in". About 70 of them belong to net/http, database/sql, pgx and the handler
-// itself. The node needs about twice the peer's CPU time for a read, and no single step dominates. In "team", system calls take a fifth,
-// and the gateway takes another fifth. PostgreSQL needs 1.3 times as much CPU time as for the peer, because each read is a SERIALIZABLE
-// READ ONLY transaction.
-//
-// With the delay of 1 ms, Sustained and Handler gave these results, and Idle gave the last row:
-//
-//	                                                            1 node   3 nodes   6 nodes
-//	built-in: finished orders a second                          1,720    1,660     1,240
-//	built-in: effects within 1 s                                100 %    100 %     99.97 %
-//	built-in: round trips for each order                        0.23     0.42      0.83
-//	team: effects within 1 s                                    100 %    100 %
-//	team: unfinished orders in the first and the last 15 s      41, 32   125, 60
-//	team: runs of the handler for each event                    1.00     1.00
-//	ledger: events a second, spread over 2,000 rows             1,040    990
-//	ledger: events a second, all on one row                     280      300
-//	statements a second of each idle node                       15       12        11
-//
-// On one node, "team-reads-first" also has all effects within 1 s.
 package bench

@@ -38,14 +38,7 @@ var off = calltree.Rate{Interval: time.Hour}
 // under 20 requests a second. "every" measures each request, as a node does for a route's first 64 and below one a second. "none" shows
 // the noise.
 //
-// Requests with and without measuring take turns. An outlier counts for at most the time of a median request. The noise is up to 1 %, and
-// a negative result is given as 0. On 2 cores of an AMD EPYC, measuring added this to the mean time, in one process / after a split:
-//
-//	                                          busy            quiet           every
-//	read an order                             0 % / 0 %       0.3 % / 0.6 %   5 µs, 2.2 % / 7 µs, 2.0 %
-//	place an order                            0 % / 0.3 %     0 % / 0.6 %     5 µs, 0.6 % / 5 µs, 0.4 %
-//	six calls that do no work                 0 % / 1.1 %     0.2 % / 2.0 %   29 µs, 24 % / 86 µs, 24 %
-//	seven such calls, four of them parallel   0.1 % / 1.6 %   1.0 % / 1.3 %   84 µs, 55 % / 179 µs, 34 %
+// Requests with and without measuring take turns. An outlier counts for at most the time of a median request. The noise is up to 1 %.
 func BenchmarkMeter(b *testing.B) {
 	shipped := calltree.Sampling
 	defer func() { calltree.Sampling = shipped }()

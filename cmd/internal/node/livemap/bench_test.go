@@ -15,8 +15,6 @@ import (
 
 // BenchmarkPulseOfHundredNodes measures one poll of a hundred nodes, without the network: decoding their counters, and building and
 // encoding the map. Ten nodes run order and user, and the others are gateways that call all ten.
-//
-// A poll took 12 ms on an AMD EPYC. At one poll every 2 s, that is 0.6 % of a core.
 func BenchmarkPulseOfHundredNodes(b *testing.B) {
 	v, answer := &cluster.View{}, admin.NodeCounters{Boot: "1", Requests: 1e6}
 	for i := range 100 {

@@ -55,8 +55,7 @@ func BenchmarkProof(b *testing.B) { compare(b, rpcStacks[0], rpcStacks[1]) }
 
 // BenchmarkGRPC compares holon's calls with those of grpc-go, both without TLS.
 //
-// Each ratio is the median of 11 rounds, in which the two take turns. The figure in docs/performance.md is for 64 concurrent calls, where
-// holon needed 0.29 times the CPU time of grpc-go.
+// Each ratio is the median of 11 rounds, in which the two take turns. The figure in docs/performance.md is for 64 concurrent calls.
 func BenchmarkGRPC(b *testing.B) { compare(b, rpcStacks[2], rpcStacks[0]) }
 
 // compare reports the CPU time and the call rate of other as multiples of base. It alternates between the two, and reports the

@@ -30,25 +30,11 @@ const benchKeys, benchVersions = 5000, 4
 // The goal is half of "bare" or 0.8 of "modules", whichever is lower. The goal is met if the metric "of-aim" is at least 1.
 //
 // Each measurement moves 20,000 events of about 270 bytes, and the brokers share the machine with the node. An outlet sends a backlog. An
-// inlet is timed until its subscriber's last effect. docs/performance.md has the medians of three runs on 2 cores of an AMD EPYC. The
-// baselines of those runs, in events a second, were:
+// inlet is timed until its subscriber's last effect. docs/performance.md has the medians of three runs.
 //
-//	                                    beside SQLite   beside PostgreSQL
-//	modules, a backlog                  32,500          4,400
-//	modules, published and delivered    26,400          6,500
-//	bare, out to Kafka                  212,000         265,000
-//	bare, out to RabbitMQ               19,700          16,600
-//	bare, out to EventBridge            24,200          27,800
-//	bare, out to a webhook              17,500          14,200
-//	bare, in from Kafka                 306,000         300,000
-//	bare, in from RabbitMQ              49,800          37,800
-//	bare, in from a webhook             18,900          23,600
+// An inlet costs more than an event between modules, because it also reads and decodes the message, and writes a receipt.
 //
-// An inlet costs more than an event between modules, because it also reads and decodes the message, and writes a receipt. On SQLite, the
-// node's CPU time for an event was 82 µs from Kafka, 110 µs from RabbitMQ, 264 µs from a webhook, and 57 µs between modules.
-//
-// The binary sizes in docs/performance.md are from one run of go build -trimpath -ldflags '-s -w'. Webhooks and RabbitMQ each add one Go
-// module and at most 1 s to the first build. Kafka adds 4 Go modules and 11 s, and EventBridge adds 15 Go modules and 8 s.
+// The binary sizes in docs/performance.md are those of go build -trimpath -ldflags '-s -w'.
 func BenchmarkBrokers(b *testing.B) {
 	servers := map[string]brokerServer{}
 	for _, kind := range builtInBrokers() {

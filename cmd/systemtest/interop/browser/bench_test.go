@@ -16,8 +16,7 @@ import (
 // Most of the time to the first paint is the browser's own, because the response headers make it start a new process. A plain text
 // file with the same headers is the baseline. A reload starts no process.
 //
-// With -benchtime 25x, in Chromium with software rendering on 2 cores of an AMD EPYC, the first paint took 130 ms, and 104 ms for the
-// baseline. The map had its data after 273 ms. The first paint after a reload took 89 ms.
+// Run it with -benchtime 25x.
 func BenchmarkOpen(b *testing.B) {
 	const painted = `new Promise(done => new PerformanceObserver(l => done(l.getEntries()[0].startTime)).observe({type: 'paint', buffered: true}))`
 	n := startPlainNode(b)
@@ -58,8 +57,6 @@ func busySeconds(tab *tab) (all, drawing float64) {
 }
 
 // BenchmarkWatch measures the CPU use of an open map of a hundred nodes for 30 s. All rates change every 2 s, as with a real feed.
-//
-// In Chromium with software rendering on 2 cores of an AMD EPYC, the tab's main thread used 0.5 % of a core, and 6 ms for each redraw.
 func BenchmarkWatch(b *testing.B) {
 	p := hundredNodeMap()
 	s := startFakeAdmin(b, p, adminResponses())

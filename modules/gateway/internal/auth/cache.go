@@ -35,8 +35,8 @@ type verifiedToken struct {
 // two generations. When the current one has size entries, it replaces the previous one. A read copies an entry to the current
 // generation, so entries in use survive.
 //
-// The gateway does not use an LRU such as hashicorp/golang-lru, because an LRU takes an exclusive lock for every read. With two
-// goroutines, a token lookup took 1.7 times as long.
+// The gateway does not use an LRU such as hashicorp/golang-lru, because an LRU takes an exclusive lock for every read, which slows
+// concurrent requests.
 type cache[V any] struct {
 	size int
 
