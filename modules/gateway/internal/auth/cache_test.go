@@ -32,8 +32,9 @@ func TestCacheIsBoundedAndKeepsWhatIsUsed(t *testing.T) {
 			require.Equal(t, subject, p.Subject)
 		}
 		require.LessOrEqual(t, g.CacheLen(), 2*size)
+		// Check in every round, because the next one would put an evicted token back.
+		require.True(t, g.IsCached(tokenOf("regular")), "the token in use was evicted in round %d", i)
 	}
-	require.True(t, g.IsCached(tokenOf("regular")))
 	require.False(t, g.IsCached(tokenOf("guest0")))
 	require.GreaterOrEqual(t, g.CacheLen(), size)
 }
