@@ -59,8 +59,9 @@ func (p *process) startLoadProcess(t testing.TB, v loadSpec, how func(*exec.Cmd)
 // The node and the clients have one core each. The baseline is 32 clients, which the node can just serve.
 func TestOverload(t *testing.T) {
 	testenv.LongProof(t) // not parallel: it needs the machine for itself
-	if _, err := exec.LookPath("taskset"); err != nil || runtime.NumCPU() < 2 {
-		t.Skip("node and clients need a core each, and taskset to get it")
+	requireTools(t, "taskset")
+	if runtime.NumCPU() < 2 {
+		t.Skip("node and clients need a core each")
 	}
 	dir := t.TempDir()
 	node := launchWith(t, dir, onCore(0))

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"os/exec"
 	"strings"
 	"testing"
@@ -215,7 +216,9 @@ func TestOwnDocument(t *testing.T) {
 		testenv.SkipIfRace(t)
 		validator, err := exec.LookPath("openapi-spec-validator")
 		if err != nil {
-			t.Skip("needs openapi-spec-validator from PyPI")
+			const missing = "openapi-spec-validator is not on PATH: install it from conda-forge or PyPI"
+			require.Empty(t, os.Getenv("CI"), missing)
+			t.Skip(missing)
 		}
 		run := exec.CommandContext(t.Context(), validator, "-")
 		run.Stdin = bytes.NewReader(raw)
