@@ -75,9 +75,9 @@ const cookieScheme = "cookieAuth"
 
 // securitySchemes describes the ways to send a token, for the OpenAPI document.
 func (cv *authAndErrorSettings) securitySchemes() map[string]*huma.SecurityScheme {
-	description := "An API key, or a token of an issuer that the gateway takes."
+	description := "An API key, or a token from a trusted issuer."
 	if cv.hasSignInRoute {
-		description = "The access_token of POST /sessions, an API key, or a token of another issuer that the gateway takes."
+		description = "The access_token from POST /sessions, an API key, or a token from another trusted issuer."
 	}
 	out := make(map[string]*huma.SecurityScheme)
 	for _, scheme := range cv.schemes {
@@ -92,7 +92,7 @@ func (cv *authAndErrorSettings) securitySchemes() map[string]*huma.SecuritySchem
 		}
 	}
 	if cv.cookies != nil {
-		out[cookieScheme] = &huma.SecurityScheme{Type: "apiKey", In: "cookie", Name: cv.cookies.Name, Description: "Signing in sets it."}
+		out[cookieScheme] = &huma.SecurityScheme{Type: "apiKey", In: "cookie", Name: cv.cookies.Name, Description: "Set at sign-in."}
 	}
 	return out
 }

@@ -14,8 +14,8 @@ import (
 
 // FieldError describes one invalid field or parameter of a request. It never repeats the value, which may be a password.
 type FieldError struct {
-	Location string `json:"location,omitempty" doc:"Where, for example body.items[0].quantity."`
-	Message  string `json:"message" doc:"What is wrong with it."`
+	Location string `json:"location,omitempty" doc:"The invalid field, for example body.items[0].quantity."`
+	Message  string `json:"message" doc:"Why the field is invalid."`
 
 	// originalMessage keeps the first value of Message, which a custom error format (see ErrorsAs) may reword.
 	originalMessage string

@@ -20,14 +20,14 @@ import (
 // Problem is an error as HTTP clients get it: an RFC 9457 document with a code for programs, a hint for people, and the trace ID under
 // which the logs have the details.
 type Problem struct {
-	Type    string       `json:"type" doc:"Always about:blank; the code tells problems apart." example:"about:blank"`
+	Type    string       `json:"type" doc:"Always about:blank. Use code to tell errors apart." example:"about:blank"`
 	Title   string       `json:"title" doc:"The HTTP status in words."`
 	Status  int          `json:"status" doc:"The HTTP status."`
 	Detail  string       `json:"detail" doc:"What went wrong, in a sentence."`
-	Code    string       `json:"code" doc:"A stable snake_case name to switch on." example:"not_found"`
+	Code    string       `json:"code" doc:"The error's stable snake_case name, for use in client code." example:"not_found"`
 	Hint    string       `json:"hint,omitempty" doc:"What to do next."`
-	TraceID string       `json:"trace_id,omitempty" doc:"Find the request in the logs by it."`
-	Errors  []FieldError `json:"errors,omitempty" doc:"What is wrong where, when the request was invalid."`
+	TraceID string       `json:"trace_id,omitempty" doc:"Identifies the request in the server's logs."`
+	Errors  []FieldError `json:"errors,omitempty" doc:"The invalid fields, if the request failed validation."`
 
 	// Details holds the details of the status.Error, or the JSON members of an error that has a GetStatus method. They are not sent,
 	// but a custom error format (see ErrorsAs) can use them.

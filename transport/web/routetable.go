@@ -324,9 +324,9 @@ func errorHeaders(httpStatus int) map[string]*huma.Param {
 	text := &huma.Schema{Type: huma.TypeString}
 	switch httpStatus {
 	case http.StatusUnauthorized, http.StatusForbidden:
-		return map[string]*huma.Param{"WWW-Authenticate": {Schema: text, Description: "What is wrong with the token, if it is the token (RFC 6750)."}}
+		return map[string]*huma.Param{"WWW-Authenticate": {Schema: text, Description: "How to authenticate, and any token error (RFC 6750)."}}
 	case http.StatusTooManyRequests, http.StatusServiceUnavailable:
-		return map[string]*huma.Param{"Retry-After": {Schema: text, Description: "After how many seconds to try again."}}
+		return map[string]*huma.Param{"Retry-After": {Schema: text, Description: "The number of seconds to wait before retrying."}}
 	default:
 		return nil
 	}
@@ -335,15 +335,15 @@ func errorHeaders(httpStatus int) map[string]*huma.Param {
 // accessTokenParam describes the query parameter access_token for the OpenAPI document.
 func accessTokenParam() *huma.Param {
 	return &huma.Param{Name: accessTokenName, In: "query", Schema: &huma.Schema{Type: huma.TypeString},
-		Description: "An access token, for pages: EventSource cannot send an Authorization header."}
+		Description: "An access token. Use it with a browser's EventSource, which cannot send an Authorization header."}
 }
 
 // idempotencyKeyParam describes the Idempotency-Key header for the OpenAPI document.
 func idempotencyKeyParam() *huma.Param {
 	return &huma.Param{
 		Name: idempotencyKeyHeader, In: "header",
-		Description: "A name of your own for this piece of work. Sending it again within 24 hours gives the same answer " +
-			"and does nothing twice.",
+		Description: "A unique key that you choose, such as a random UUID. A retry with the same key within 24 hours returns " +
+			"the stored result, and does not repeat the operation.",
 		Schema: &huma.Schema{Type: huma.TypeString, MinLength: new(1), MaxLength: new(contract.MaxOnceKey)},
 	}
 }

@@ -210,9 +210,10 @@ func WebhookRoutes(link rpc.Link, in broker.Inlet) web.Surface {
 	}
 	route := web.Route{
 		Method: http.MethodPost, Path: webhookPath(in.Name), ID: "hook-" + in.Name, Access: web.Public, Status: success,
-		Summary: "Send a message to the inlet " + in.Name,
-		About: "Takes a message, such as a CloudEvent or plain JSON. The request must prove its sender (" + in.Hook.String() + "). " +
-			strconv.Itoa(success) + " says that the message is stored; one with a known id has no further effect. After 429, 503 or 507, send it again.",
+		Summary: "Send a message to the webhook " + in.Name,
+		About: "Accepts a message, such as a CloudEvent or plain JSON. The sender must authenticate (" + in.Hook.String() + "). " +
+			strconv.Itoa(success) + " means that the message is stored. A duplicate with the same ID has no further effect. " +
+			"After 429, 503 or 507, send the message again.",
 		Codes: []status.Code{status.Unauthenticated, status.StorageFull}, MaxBody: maxHookBodyBytes(in), Lenient: true,
 	}
 	return web.Surface{Module: in.Module, Routes: func(a *web.API) {

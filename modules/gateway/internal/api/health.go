@@ -16,8 +16,8 @@ import (
 func NewHealthRoutes(n modules.Node, b *modules.StatusTable) web.Surface {
 	h := &healthHandler{node: n, statuses: b}
 	return web.Surface{Module: "gateway", Routes: func(a *web.API) {
-		web.Add(a, web.Route{Method: http.MethodGet, Path: "/health", ID: "get-health", Summary: "How the node is",
-			About: "Without ready it is for people and dashboards, and always answers 200. Load balancers ask /readyz of the health port, or " +
+		web.Add(a, web.Route{Method: http.MethodGet, Path: "/health", ID: "get-health", Summary: "Read the node's health",
+			About: "By default, the response is 200 even if the node is degraded. Load balancers should use /readyz on the health port, or " +
 				"/health?ready=true. A module is unwell when its data cannot be written.",
 			Access: web.Public, Alone: true, Lenient: true, Codes: []status.Code{status.Unavailable}}, h.get)
 	}}
@@ -35,12 +35,12 @@ type moduleHealth struct {
 
 // The names of healthIn, healthOut and moduleHealth determine the names of schemas in the OpenAPI document.
 type healthIn struct {
-	Ready bool `query:"ready" doc:"Answer 503 while the node is not to get requests: it drains, stops or cannot do its work."`
+	Ready bool `query:"ready" doc:"Return 503 if the node is not ready for requests: it is starting, draining, stopping or degraded."`
 }
 
 type healthOut struct {
 	Body struct {
-		Status  string                  `json:"status" enum:"healthy,degraded" doc:"healthy when every module of this node is."`
+		Status  string                  `json:"status" enum:"healthy,degraded" doc:"degraded if any module on this node is not healthy."`
 		Service string                  `json:"service" example:"holon"`
 		Version string                  `json:"version"`
 		Node    string                  `json:"node"`

@@ -121,8 +121,8 @@ func New(p Params) (*web.API, *Routes, error) {
 }
 
 // defaultDescription is the introductory text of the OpenAPI document, if the program sets no Description.
-const defaultDescription = "Any route may answer 414 or 431 to a request whose URL or headers are too large, 429 to a client that is over its " +
-	"rate limit, and 500 to a failure of the server."
+const defaultDescription = "Any route may return 414 if the URL is too long, 431 if the headers are too large, 429 if you exceed a " +
+	"rate limit, and 500 if the server fails."
 
 // These are the values of the setting gateway.shed, which selects where the gateway rejects requests under overload. ShedServices
 // protects only proxied services. ShedNode protects those services and this process's CPU. ShedAll protects the modules as well.

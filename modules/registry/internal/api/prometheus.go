@@ -13,7 +13,7 @@ import (
 
 type targetsIn struct {
 	Service string `query:"service" maxLength:"64" doc:"Only this service."`
-	Tag     string `query:"tag" maxLength:"64" doc:"Only instances that carry this tag."`
+	Tag     string `query:"tag" maxLength:"64" doc:"Only instances with this tag."`
 }
 
 // Target is an instance in the format of Prometheus' HTTP service discovery.

@@ -42,28 +42,28 @@ func (r *routes) addReadRoutes(a *web.API) {
 	web.Add(a, r.policy.withAccess(web.Route{Method: http.MethodGet, Path: "/registry/nodes", ID: "list-nodes",
 		Summary: "List the nodes of the cluster"}), checkReadAccessAtGateway(r.policy, r.nodes))
 	web.Add(a, r.policy.withAccess(web.Route{Method: http.MethodGet, Path: "/registry/graph", ID: "get-graph",
-		Summary: "Read who depends on whom"}), checkReadAccessAtGateway(r.policy, r.graph))
+		Summary: "Read the dependency graph"}), checkReadAccessAtGateway(r.policy, r.graph))
 	web.Add(a, r.policy.withAccess(web.Route{Method: http.MethodGet, Path: "/registry/prometheus", ID: "list-targets",
 		Summary: "List instances for Prometheus (http_sd)"}), checkReadAccessAtGateway(r.policy, r.listPrometheusTargets))
 }
 
 // reasonsDoc is part of several route descriptions in the OpenAPI document.
-const reasonsDoc = "Why an instance is failing is told to API keys that may register instances of the service, and to admins."
+const reasonsDoc = "Only admins, and API keys that may register instances of the service, see why an instance is failing."
 
 func (r *routes) addWatchRoute(a *web.API) {
 	web.AddStream(a, r.policy.withAccess(web.Route{Method: http.MethodGet, Path: "/registry/watch", ID: "watch-services",
 		Summary: "Watch all services",
-		About: "Server-sent events: `snapshot` has all there is, each `change` behind it what is new, with numbers that have no gaps. " +
-			"Whoever is too slow, or comes back after too long, gets a snapshot again. " + reasonsDoc,
+		About: "Streams server-sent events: a `snapshot` of all services, then consecutively numbered `change` events. " +
+			"A client that reads too slowly or reconnects too late gets a new snapshot. " + reasonsDoc,
 		Knows: true, Codes: []status.Code{status.Exhausted}}), "text/event-stream", checkReadAccessAtGateway(r.policy, r.watch))
 }
 
 type listIn struct {
-	Healthy     bool   `query:"healthy" doc:"Only instances that get requests."`
-	Tag         string `query:"tag" maxLength:"64" doc:"Only instances that carry this tag."`
-	Limit       int    `query:"limit" minimum:"1" maximum:"200" default:"50" doc:"How many services a page has."`
-	Cursor      string `query:"cursor" maxLength:"512" doc:"The next_cursor of the page before."`
-	IfNoneMatch string `header:"If-None-Match" maxLength:"200" doc:"The ETag of an answer before."`
+	Healthy     bool   `query:"healthy" doc:"Only instances that may receive requests."`
+	Tag         string `query:"tag" maxLength:"64" doc:"Only instances with this tag."`
+	Limit       int    `query:"limit" minimum:"1" maximum:"200" default:"50" doc:"The maximum number of services on a page."`
+	Cursor      string `query:"cursor" maxLength:"512" doc:"The next_cursor of the previous page."`
+	IfNoneMatch string `header:"If-None-Match" maxLength:"200" doc:"An earlier response's ETag. If it still matches, the response is 304."`
 }
 
 // Page is the HTTP response that lists services, one page at a time.
@@ -95,9 +95,9 @@ func (r *routes) list(ctx context.Context, in *listIn, public bool) (*etagRespon
 type getIn struct {
 	Name        string `path:"name" maxLength:"64"`
 	Version     string `query:"version" maxLength:"128" doc:"latest, a version or a constraint such as ^1.2."`
-	Healthy     bool   `query:"healthy" doc:"Only instances that get requests."`
-	Tag         string `query:"tag" maxLength:"64" doc:"Only instances that carry this tag."`
-	IfNoneMatch string `header:"If-None-Match" maxLength:"200" doc:"The ETag of an answer before."`
+	Healthy     bool   `query:"healthy" doc:"Only instances that may receive requests."`
+	Tag         string `query:"tag" maxLength:"64" doc:"Only instances with this tag."`
+	IfNoneMatch string `header:"If-None-Match" maxLength:"200" doc:"An earlier response's ETag. If it still matches, the response is 304."`
 }
 
 func (r *routes) get(ctx context.Context, in *getIn, public bool) (*etagResponse[registry.Listing], error) {
@@ -110,7 +110,7 @@ func (r *routes) get(ctx context.Context, in *getIn, public bool) (*etagResponse
 }
 
 type ifNoneMatchIn struct {
-	IfNoneMatch string `header:"If-None-Match" maxLength:"200" doc:"The ETag of an answer before."`
+	IfNoneMatch string `header:"If-None-Match" maxLength:"200" doc:"An earlier response's ETag. If it still matches, the response is 304."`
 }
 
 func (r *routes) nodes(ctx context.Context, in *ifNoneMatchIn, public bool) (*etagResponse[registry.NodesReply], error) {
@@ -130,7 +130,7 @@ func (r *routes) graph(ctx context.Context, in *ifNoneMatchIn, public bool) (*et
 }
 
 type watchIn struct {
-	LastEventID string `header:"Last-Event-ID" maxLength:"64" doc:"The id of the last event that was seen."`
+	LastEventID string `header:"Last-Event-ID" maxLength:"64" doc:"The ID of the last event received, to resume the stream after it."`
 }
 
 func (r *routes) watch(ctx context.Context, in *watchIn, public bool) (func(*web.Stream), error) {

@@ -23,29 +23,33 @@ type accessRoutes struct {
 // register adds the routes to the API. If another module serves one of the paths, that module's
 // route wins (the option Yields). Programs written for an earlier release may have their own routes at these paths.
 func (r accessRoutes) register(a *web.API) {
-	const aboutCallers = "For the account itself and admins, but not for API keys. "
+	const aboutCallers = "For the account's owner and admins. API keys are not accepted. "
 	endCodes := []status.Code{status.PermissionDenied, status.NotFound, status.StorageFull}
 	web.Add(a, web.Route{Method: http.MethodPost, Path: "/sessions/refresh", ID: "refresh-session", Summary: "Get new tokens",
 		About: "Keep the refresh token of the latest response. Parallel refreshes are safe, and so is a repeat after a lost response. " +
-			"Any other use of an earlier token ends the session. Without refresh_token, the token comes from the cookie, if the program has one, and the new tokens go only into cookies.",
+			"Any other use of an earlier token ends the session. If this API uses cookies, a browser can omit refresh_token. " +
+			"The token is then read from the cookie, and the new tokens are returned only as cookies.",
 		Access: web.Public, NeedsClient: true, Yields: true,
 		Codes: []status.Code{status.Unauthenticated, status.StorageFull}}, r.refresh)
 	web.Add(a, web.Route{Method: http.MethodGet, Path: "/sessions", ID: "list-sessions", Summary: "List sessions",
-		About: aboutCallers + "The most recently used comes first.", NeedsToken: true, Yields: true,
+		About: aboutCallers + "The most recently used session comes first.", NeedsToken: true, Yields: true,
 		Codes: []status.Code{status.PermissionDenied, status.NotFound}}, r.listSessions)
 	web.Add(a, web.Route{Method: http.MethodDelete, Path: "/sessions/current", ID: "sign-out", Summary: "Sign out",
 		About:  "Ends the session of this request's token. For a token without a session, it ends all sessions of the account.",
 		Status: http.StatusNoContent, NeedsToken: true, Yields: true, Codes: endCodes}, r.signOut)
 	web.Add(a, web.Route{Method: http.MethodDelete, Path: "/sessions/{id}", ID: "end-session", Summary: "End a session",
-		About: aboutCallers + "Its tokens stop working within 5 seconds.", Status: http.StatusNoContent, NeedsToken: true, Yields: true,
+		About:  aboutCallers + "The session's tokens stop working within 5 seconds.",
+		Status: http.StatusNoContent, NeedsToken: true, Yields: true,
 		Codes: endCodes}, r.endSession)
 	web.Add(a, web.Route{Method: http.MethodDelete, Path: "/sessions", ID: "end-sessions", Summary: "Sign out everywhere",
-		About: aboutCallers + "All tokens of the account stop working within 5 seconds.", Status: http.StatusNoContent, Yields: true, Codes: endCodes}, r.endAllSessions)
+		About:  aboutCallers + "The account's access and refresh tokens stop working within 5 seconds.",
+		Status: http.StatusNoContent, Yields: true, Codes: endCodes}, r.endAllSessions)
 	web.Add(a, web.Route{Method: http.MethodPut, Path: "/users/{id}/password", ID: "change-password", Summary: "Change the password",
-		About: "For the account itself, but not for API keys. It ends all sessions and returns a new one.", NeedsClient: true, Yields: true,
+		About:       "For the account's owner. API keys are not accepted. Ends all sessions, and returns the tokens of a new one.",
+		NeedsClient: true, Yields: true,
 		Codes: []status.Code{status.PermissionDenied, status.NotFound, status.Exhausted, status.StorageFull}}, r.changePassword)
 	web.Add(a, web.Route{Method: http.MethodPut, Path: "/users/{id}/roles", ID: "set-roles", Summary: "Set the roles of an account",
-		About: "For admins. It replaces the roles that the program declares, and neither gives nor takes the role admin.", Yields: true,
+		About: "For admins. Replaces the account's roles, but never adds or removes the role admin.", Yields: true,
 		Codes: []status.Code{status.PermissionDenied, status.NotFound, status.StorageFull}}, r.setRoles)
 	web.Add(a, web.Route{Method: http.MethodPut, Path: "/users/{id}/suspension", ID: "suspend-user", Summary: "Suspend an account",
 		About:  "For admins. The account cannot sign in. Its sessions end, and its API keys stop working, within 5 seconds.",
@@ -90,7 +94,7 @@ func (r accessRoutes) refreshSessionFromCookie(ctx context.Context) (*loginOut, 
 // AccountIDQueryParam selects the account whose sessions a request is about. The default is the caller's own account. The type is
 // exported because huma ignores embedded structs that are not.
 type AccountIDQueryParam struct {
-	UserID string `query:"user_id" maxLength:"64" doc:"For admins: another account than their own."`
+	UserID string `query:"user_id" maxLength:"64" doc:"The account's ID, by default your own. Only admins may name another account."`
 }
 
 func (q AccountIDQueryParam) accountID(ctx context.Context) string {
@@ -99,10 +103,10 @@ func (q AccountIDQueryParam) accountID(ctx context.Context) string {
 
 type accountSession struct {
 	ID        string    `json:"id"`
-	Current   bool      `json:"current" doc:"Whether this request's token belongs to it."`
+	Current   bool      `json:"current" doc:"Whether this request's token belongs to the session."`
 	CreatedAt time.Time `json:"created_at"`
 	UsedAt    time.Time `json:"used_at" doc:"The time of the sign-in or the last refresh."`
-	Client    string    `json:"client,omitempty" doc:"The IP address that this came from."`
+	Client    string    `json:"client,omitempty" doc:"The client's IP address at the sign-in or the last refresh."`
 	ExpiresAt time.Time `json:"expires_at" doc:"When the session ends unless it is refreshed."`
 }
 

@@ -18,7 +18,7 @@ const (
 
 // addLinkRoutes adds the routes for resetting a password and for verifying an email address by a link in a mail.
 func addLinkRoutes(a *web.API, links user.Links, checker user.LinkChecker) {
-	const aboutReply = "The answer is the same whether or not the address has an account."
+	const aboutReply = "The response is the same whether or not the address has an account."
 	requestCodes := []status.Code{status.Exhausted, status.StorageFull}
 	web.Add(a, web.Route{Method: http.MethodPost, Path: "/users/reset-link", ID: "request-reset", Summary: "Ask for a reset link by mail",
 		About: aboutReply, Access: web.Public, Status: http.StatusAccepted, NeedsClient: true, Yields: true, Codes: requestCodes},
@@ -35,7 +35,7 @@ func addLinkRoutes(a *web.API, links user.Links, checker user.LinkChecker) {
 			return nil, err
 		})
 	web.Add(a, web.Route{Method: http.MethodPost, Path: VerifyPath, ID: "verify-email", Summary: "Verify an address with a verification link",
-		About:  "Uses up the link. A pending address becomes the account's address, unless another account has got it in the meantime.",
+		About:  "Uses up the link. A pending address becomes the account's address, unless another account has taken it in the meantime.",
 		Access: web.Public, Status: http.StatusNoContent, Yields: true, Codes: []status.Code{status.Conflict, status.StorageFull}},
 		func(ctx context.Context, in *verifyEmailInput) (*struct{}, error) {
 			_, err := links.VerifyEmail(ctx, user.VerifyEmailRequest{Token: in.Body.Token})
@@ -78,14 +78,14 @@ func linkRequestHandler(request func(context.Context, user.LinkRequest) (user.Li
 
 type resetPasswordInput struct {
 	Body struct {
-		Token    string `json:"token" maxLength:"128" doc:"What follows token= in the link."`
+		Token    string `json:"token" maxLength:"128" doc:"The value after token= in the link."`
 		Password string `json:"password" minLength:"8" maxLength:"128" example:"correct horse"`
 	}
 }
 
 type verifyEmailInput struct {
 	Body struct {
-		Token string `json:"token" maxLength:"128" doc:"What follows token= in the link."`
+		Token string `json:"token" maxLength:"128" doc:"The value after token= in the link."`
 	}
 }
 

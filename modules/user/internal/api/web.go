@@ -20,30 +20,31 @@ func NewSurface(s user.Service, sessions user.Sessions, passwords user.Passwords
 ) web.Surface {
 	r := &accountRoutes{s, support}
 	return web.Surface{Module: "user", Routes: func(a *web.API) {
-		web.Add(a, web.Route{Method: http.MethodPost, Path: "/users", ID: "register", Summary: "Make an account",
-			About:  "If the operator has closed the sign-up, it needs an admin's token.",
+		web.Add(a, web.Route{Method: http.MethodPost, Path: "/users", ID: "register", Summary: "Create an account",
+			About:  "If the operator has closed sign-up, only admins can create accounts.",
 			Access: web.Public, Knows: true, Status: http.StatusCreated, NeedsClient: true,
 			Codes: []status.Code{status.PermissionDenied, status.Conflict, status.Exhausted, status.StorageFull}}, r.register)
 		web.Add(a, web.Route{Method: http.MethodGet, Path: "/users", ID: "list-users", Summary: "List accounts",
 			About: "For admins. Sorted by ID, so the oldest come first, apart from imported IDs.",
 			Codes: []status.Code{status.PermissionDenied}}, r.list)
 		web.Add(a, web.Route{Method: http.MethodGet, Path: "/users/{id}", ID: "get-user", Summary: "Read an account",
-			About: "For the account itself and admins. The ETag is of the profile alone, for If-Match.",
+			About: "For the account's owner and admins. Use the ETag for If-Match, not for caching: it does not cover the order totals.",
 			Codes: []status.Code{status.PermissionDenied, status.NotFound}}, r.get)
 		web.Add(a, web.Route{Method: http.MethodPatch, Path: "/users/{id}", ID: "update-user", Summary: "Change a profile",
-			About: "For the account itself and admins. With If-Match it is changed only if its ETag is still that.",
+			About: "For the account's owner and admins. Fields that you omit keep their values.",
 			Codes: []status.Code{status.PermissionDenied, status.NotFound, status.Conflict, status.PreconditionFailed,
 				status.Exhausted, status.StorageFull}, NeedsClient: true}, r.update)
 		web.Add(a, web.Route{Method: http.MethodDelete, Path: "/users/{id}", ID: "delete-user", Summary: "Delete an account",
-			About: "For the account itself and admins.", Status: http.StatusNoContent,
+			About: "For the account's owner and admins.", Status: http.StatusNoContent,
 			Codes: []status.Code{status.PermissionDenied, status.NotFound, status.PreconditionFailed, status.StorageFull}}, r.delete)
 		web.Add(a, web.Route{Method: http.MethodPost, Path: "/sessions", ID: "sign-in", Summary: "Sign in",
-			About:  "Returns an access token for the Authorization header of other requests, and a refresh token that gets the next one.",
+			About:  "Returns an access token for the Authorization header of other requests, and a refresh token to renew it.",
 			Access: web.Public, Status: http.StatusCreated, NeedsClient: true,
 			Codes: []status.Code{status.Unauthenticated, status.PermissionDenied, status.Exhausted}}, r.login)
 		web.Add(a, web.Route{Method: http.MethodGet, Path: "/.well-known/jwks.json", ID: "get-keys",
-			Summary: "Read the public keys of access tokens", About: "RFC 7517: current, previous and next.",
-			Access: web.Public, Lenient: true}, r.publicKeys)
+			Summary: "Read the public keys of access tokens",
+			About:   "Returns the current, previous and next keys as a JSON Web Key Set (RFC 7517).",
+			Access:  web.Public, Lenient: true}, r.publicKeys)
 		accessRoutes{sessions, passwords, roles, support}.register(a)
 		addLinkRoutes(a, links, checker)
 	}}
@@ -61,14 +62,14 @@ type profile struct {
 	Name        string           `json:"name"`
 	Email       string           `json:"email"`
 	Verified    bool             `json:"email_verified,omitempty" doc:"Absent until the address is verified."`
-	Pending     string           `json:"pending_email,omitempty" doc:"The address that replaces email when the link that was mailed to it is used."`
-	MailLimited bool             `json:"mail_limited,omitempty" doc:"Only at sign-up: a rate limit has prevented the verification mail. Ask for a link later."`
+	Pending     string           `json:"pending_email,omitempty" doc:"A new address, which replaces email once it is verified."`
+	MailLimited bool             `json:"mail_limited,omitempty" doc:"Set at sign-up if a rate limit blocked the mail. Request a link later."`
 	Suspended   bool             `json:"suspended,omitempty" doc:"Absent unless the account is suspended."`
 	Roles       []string         `json:"roles,omitempty" doc:"Absent for an account without roles."`
 	CreatedAt   time.Time        `json:"created_at"`
 	UpdatedAt   time.Time        `json:"updated_at"`
-	OrderCount  int64            `json:"order_count" doc:"Orders that were not cancelled. It follows them within moments."`
-	OrderTotals map[string]int64 `json:"order_totals" doc:"What these orders come to, in minor units by currency."`
+	OrderCount  int64            `json:"order_count" doc:"The number of orders, except cancelled ones. It may lag briefly."`
+	OrderTotals map[string]int64 `json:"order_totals" doc:"The totals of those orders by currency, in minor units such as cents."`
 }
 
 func toProfile(u user.User) profile {
@@ -119,7 +120,7 @@ type updateIn struct {
 	IfMatchHeader
 	Body struct {
 		Name    *string `json:"name,omitempty" minLength:"1" maxLength:"200"`
-		Email   *string `json:"email,omitempty" format:"email" maxLength:"254" doc:"If the service verifies addresses, a new address becomes pending_email. The current address cancels that."`
+		Email   *string `json:"email,omitempty" format:"email" maxLength:"254" doc:"If the service verifies addresses, a new address becomes pending_email. Send the current one to cancel."`
 		Current string  `json:"current_password,omitempty" maxLength:"128" doc:"Send it with a new address. Without it, that address gets no reset link until the next sign-in."`
 	}
 }
@@ -153,7 +154,7 @@ func (r *accountRoutes) delete(ctx context.Context, in *deleteIn) (*struct{}, er
 
 type listAccountsInput struct {
 	Limit  int    `query:"limit" minimum:"1" maximum:"200" default:"50"`
-	Cursor string `query:"cursor" maxLength:"512" doc:"next_cursor of the page before."`
+	Cursor string `query:"cursor" maxLength:"512" doc:"The next_cursor of the previous page."`
 	Email  string `query:"email" maxLength:"254" doc:"List only the account with this address, in any spelling. Encode a plus sign as %2B."`
 }
 
@@ -195,7 +196,7 @@ func etag(version int64) string { return strconv.Quote("v" + strconv.FormatInt(v
 
 // IfMatchHeader is the If-Match header of a request that changes a profile.
 type IfMatchHeader struct {
-	IfMatch string `header:"If-Match" doc:"An ETag of GET or PATCH: change nothing if it is no longer that."`
+	IfMatch string `header:"If-Match" doc:"An ETag from GET or PATCH. The request fails with 412 if the profile has changed since."`
 }
 
 // version returns the version that If-Match requires, or 0 if the header is absent or "*". For an ETag that this module did not issue
