@@ -64,6 +64,30 @@ func ExecOne(ctx context.Context, handle *sql.DB, errNotOneRow error, query stri
 	return h.ExecOne(ctx, cmp.Or(errNotOneRow, sql.ErrNoRows), query, args)
 }
 
+// OneRow adapts [ExecOne] to generated code, such as sqlc's: db.New(storage.OneRow(handle, errSoldOut)). Its ExecContext calls ExecOne,
+// and its other methods are those of handle.
+//
+// The statement may not have run when ExecContext returns. So the methods of its sql.Result fail with errors.ErrUnsupported, on both
+// engines. With sqlc, declare the statement as :exec.
+func OneRow(handle *sql.DB, errNotOneRow error) DBTX { return oneRowDB{handle, errNotOneRow} }
+
+type oneRowDB struct {
+	*sql.DB
+	errNotOneRow error
+}
+
+func (d oneRowDB) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
+	return unknownResult{}, ExecOne(ctx, d.DB, d.errNotOneRow, query, args...)
+}
+
+// unknownResult is the result of a statement that may not have run yet.
+type unknownResult struct{}
+
+var errUnknownResult = fmt.Errorf("storage.OneRow reports no row count and no ID: use the *sql.DB itself: %w", errors.ErrUnsupported)
+
+func (unknownResult) LastInsertId() (int64, error) { return 0, errUnknownResult }
+func (unknownResult) RowsAffected() (int64, error) { return 0, errUnknownResult }
+
 // InTx lets fn publish events within the existing transaction tx. It calls fn once, with a context that belongs to tx. Events that fn
 // publishes with that context are committed or rolled back with tx.
 //

@@ -88,6 +88,7 @@ func TestOrdinarySQL(t *testing.T) {
 		for name, test := range map[string]func(*testing.T, sqlFixture){
 			"true counts": sqlTrueCounts, "import": sqlImport, "exactly one row": sqlExecOne, "own errors": sqlOwnErrors,
 			"cancelling": sqlCancelling, "temporary tables": sqlTemporaryTables, "nested levels": sqlNestedLevels,
+			"one-row adapter": sqlOneRow,
 		} {
 			t.Run(name, func(t *testing.T) {
 				defer h.take(t)
@@ -141,6 +142,25 @@ func sqlImport(t *testing.T, h sqlFixture) {
 		require.Equal(t, i%2 == 0, storage.IsUnique(err), "%v", err)
 	})
 	require.Len(t, h.take(t), 32)
+}
+
+func sqlOneRow(t *testing.T, h sqlFixture) {
+	oneRow := storage.OneRow(h.sql, errRefused)
+	result, err := oneRow.ExecContext(t.Context(), insertNew, "a")
+	require.NoError(t, err)
+	_, err = result.RowsAffected()
+	require.ErrorIs(t, err, errors.ErrUnsupported)
+	_, err = result.LastInsertId()
+	require.ErrorIs(t, err, errors.ErrUnsupported)
+
+	require.Equal(t, errRefused, h.transact(t, func(ctx context.Context) error {
+		_, _ = oneRow.ExecContext(ctx, insertNew, "b")
+		_, _ = oneRow.ExecContext(ctx, insertNew, "a")
+		return nil
+	}))
+	var count int
+	require.NoError(t, oneRow.QueryRowContext(t.Context(), `SELECT count(*) FROM notes`).Scan(&count))
+	require.Equal(t, 1, count, "the refused statement has rolled back its transaction")
 }
 
 func sqlExecOne(t *testing.T, h sqlFixture) {

@@ -18,7 +18,7 @@ import (
 
 // orderRows reads and writes the user module's copies of orders and each account's order totals, as a core.OrderRows.
 type orderRows struct {
-	// oneRow has the same queries as q. On PostgreSQL it runs them through execOne.
+	// oneRow has the same queries as q. On PostgreSQL it runs them through storage.OneRow.
 	q, oneRow *db.Queries
 	// accountCache holds recently read accounts. An account includes its order totals, so the cache must be notified when those totals
 	// change.

@@ -47,7 +47,7 @@ func New(d *storage.DB) core.Stores {
 		q, err := db.Prepare(ctx, c)
 		t := &tables{q: q, conn: c, accounts: &accountRows{q, cache}, orders: &orderRows{q: q, oneRow: q, accountCache: cache, pending: tally}}
 		if d.Shared() {
-			t.orders.postgres, t.orders.oneRow = c, db.New(execOne{storage.SQL(d)})
+			t.orders.postgres, t.orders.oneRow = c, db.New(storage.OneRow(storage.SQL(d), core.ErrNotFound))
 		}
 		return t, err
 	}
@@ -67,13 +67,6 @@ func New(d *storage.DB) core.Stores {
 		Orders:      newStore(b, func(t *tables) core.OrderRows { return t.orders }),
 		Attempts:    newStore(b, func(t *tables) core.AttemptRows { return wrongPasswordRows{t.q} }),
 	}
-}
-
-// execOne runs generated statements with storage.ExecOne, so that many of them share a round trip to PostgreSQL.
-type execOne struct{ *sql.DB }
-
-func (e execOne) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
-	return nil, storage.ExecOne(ctx, e.DB, core.ErrNotFound, query, args...)
 }
 
 // tables gives access to all tables through one database connection or pool. Most tables need only the prepared queries in q. Accounts
