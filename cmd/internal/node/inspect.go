@@ -95,9 +95,16 @@ func AdoptedSchemas(s *settings.Settings) (map[string]string, error) {
 	schemas := make(map[string]string)
 	for _, d := range stores {
 		schemas[d.Module()] = d.AdoptedSchema()
-		err = errors.Join(err, d.Close(context.Background())) // a *sql.DB has a goroutine, even if it was never used
 	}
-	return schemas, err
+	return schemas, errors.Join(err, closeUnopenedStores(stores))
+}
+
+// closeUnopenedStores is needed because a *sql.DB has a goroutine, even if it was never used.
+func closeUnopenedStores(stores []*storage.DB) (err error) {
+	for _, d := range stores {
+		err = errors.Join(err, d.Close(context.Background()))
+	}
+	return err
 }
 
 func storeModuleNames(stores []*storage.DB) []string {
@@ -109,7 +116,7 @@ func storeModuleNames(stores []*storage.DB) []string {
 }
 
 // UnopenedStore returns a module's database without opening it. The argument server names the PostgreSQL server. If it is nil, the
-// database is an SQLite file in dataDir.
+// database is an SQLite file in dataDir. The caller must close the database, even if it never opens it.
 func UnopenedStore(s *settings.Settings, module, dataDir string, server *storage.Server) (*storage.DB, error) {
 	if server != nil {
 		server = new(*server)
@@ -121,9 +128,9 @@ func UnopenedStore(s *settings.Settings, module, dataDir string, server *storage
 	}
 	at := slices.IndexFunc(stores, func(d *storage.DB) bool { return d.Module() == module })
 	if at < 0 {
-		return nil, fmt.Errorf("module %s keeps no data", module)
+		return nil, errors.Join(fmt.Errorf("module %s keeps no data", module), closeUnopenedStores(stores))
 	}
-	return stores[at], nil
+	return stores[at], closeUnopenedStores(slices.Concat(stores[:at], stores[at+1:]))
 }
 
 func newUnopenedStores(s *settings.Settings, dataDir string, server *storage.Server) ([]*storage.DB, error) {

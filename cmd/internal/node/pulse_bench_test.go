@@ -42,6 +42,7 @@ func counterWithTraffic(tb testing.TB) *livemap.CounterCollector {
 	var host *modules.Host
 	err = buildFxGraph(s, modules.Node{Name: "a", Boot: "1", DataDir: tb.TempDir()}, slog.New(slog.DiscardHandler), fx.Populate(&n.Calls, &host, &n.API, &n.Routes))
 	require.NoError(tb, err)
+	tb.Cleanup(func() { require.NoError(tb, closeUnopenedStores(host.Stores())) })
 	n.Events = host.Events
 	for _, caller := range testProgram.ModuleNames() {
 		for _, m := range testProgram.Modules {

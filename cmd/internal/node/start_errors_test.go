@@ -24,6 +24,7 @@ func TestSecondNodeNamesTheNodeThatUsesTheDataDir(t *testing.T) {
 	defer lock.Release() //nolint:errcheck // the folder is removed anyway
 	store, err := UnopenedStore(config, "order", dir, nil)
 	require.NoError(t, err)
+	defer func() { require.NoError(t, store.Close(t.Context())) }()
 
 	steps := &stepRunner{state: &lifecycle.State{Host: idleHost{}}, notify: func(string) {}, log: slog.New(slog.DiscardHandler)}
 	_, err = steps.start(t.Context(), []lifecycleStep{{name: "locks", start: (&nodeSetup{settings: config}).explainDataDirErrors(store.Claim)}})

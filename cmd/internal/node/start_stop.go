@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/coreos/go-systemd/v22/daemon"
@@ -27,6 +28,8 @@ type node struct {
 	// setupSteps and steps record the steps that have started, so that the stop can undo them.
 	setupSteps setupRunner
 	steps      *stepRunner
+	// storesClaimed is true once the step "locks" has begun.
+	storesClaimed atomic.Bool
 
 	// faults receives the error that forces the node to stop.
 	faults chan error
@@ -77,6 +80,7 @@ func (n *node) start(ctx context.Context) (stopped bool, err error) {
 		{name: "sockets", start: n.setup.duplicateInheritedSockets, stop: n.setup.closeInheritedSockets},
 		{name: "identity", start: n.setup.createNodeIdentity},
 		{name: "certificates", start: n.setup.loadCredentials},
+		{name: "unopened stores", start: noop, stop: n.closeUnopenedStores},
 		{name: "wiring", start: n.createComponents},
 	})
 	if errors.Is(err, credentials.ErrStopped) {
@@ -96,7 +100,7 @@ func (n *node) start(ctx context.Context) (stopped bool, err error) {
 		{name: "last changes of the backup", start: noop, stop: n.stopContinuousBackup, stopTimeout: continuous.StopTimeout + time.Second},
 		// Lock the databases before opening any port. A second node on the same data then fails with a clear error about the lock,
 		// instead of "port in use".
-		{name: "locks", start: n.setup.explainDataDirErrors(host.ClaimStores), stop: host.CloseStores, stopTimeout: time.Second},
+		{name: "locks", start: n.setup.explainDataDirErrors(n.claimStores), stop: host.CloseStores, stopTimeout: time.Second},
 		// Open the admin and health ports before the storage. Checking and migrating may take minutes, and a liveness probe must
 		// succeed meanwhile.
 		{name: "admin port", start: p.adminPort.Start, stop: p.adminPort.Stop, stopTimeout: time.Second},
@@ -140,6 +144,20 @@ func (n *node) start(ctx context.Context) (stopped bool, err error) {
 func (n *node) createComponents(ctx context.Context) error {
 	n.components = &nodeComponents{setup: n.setup, settings: n.setup.settings, identity: n.setup.identity, log: n.log, fail: n.fail, requestStop: func() { wake.Notify(n.stopRequests) }}
 	return n.components.wire(ctx)
+}
+
+// closeUnopenedStores closes the modules' databases if the start has ended before the step "locks", which otherwise closes them.
+func (n *node) closeUnopenedStores(context.Context) error {
+	if n.components.graph.Host == nil || n.storesClaimed.Load() {
+		return nil
+	}
+	return closeUnopenedStores(n.components.graph.Host.Stores())
+}
+
+// claimStores locks the modules' databases. If it fails, it closes them.
+func (n *node) claimStores(ctx context.Context) error {
+	n.storesClaimed.Store(true)
+	return n.components.graph.Host.ClaimStores(ctx)
 }
 
 // waitForStop blocks until the node must stop. It returns the error that caused the stop, or nil for a normal stop. Meanwhile it

@@ -202,7 +202,7 @@ func (c *moduleCopy) migrate(ctx context.Context, dataDir string, server *storag
 		return "", err
 	}
 	if err := db.Open(ctx); err != nil {
-		return "", err
+		return "", errors.Join(err, db.Close(ctx))
 	}
 	err = db.CheckSchema(ctx)
 	return db.StoreID(), errors.Join(err, db.Close(context.WithoutCancel(ctx)))

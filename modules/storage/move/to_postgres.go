@@ -184,6 +184,7 @@ func (c *moduleCopy) dryRunCopyToPostgres(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	defer func() { _ = db.Close(ctx) }() // it is never opened, so it has nothing to save
 	tables, err := c.tablesAfterMigration(ctx, db)
 	if err != nil {
 		return err

@@ -265,6 +265,7 @@ func (c *moduleCopy) dryRunCopyToSQLite(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	defer func() { _ = db.Close(ctx) }() // it is never opened, so it has nothing to save
 	if err := c.migrateInStagingDir(ctx, nil); err != nil {
 		return err
 	}
