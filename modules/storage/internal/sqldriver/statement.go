@@ -2,6 +2,7 @@ package sqldriver
 
 import (
 	"context"
+	"database/sql/driver"
 	"regexp"
 	"strings"
 	"sync"
@@ -183,6 +184,8 @@ type statementCall struct {
 	errNotOneRow error
 	rows         *rows
 	result       execResult
+	// buffer is an empty slice whose memory rows may use. It may be nil.
+	buffer []driver.Value
 }
 
 // runOn runs the statement on conn, and buffers about maxBytes of its rows. It may be called again for a retry.
@@ -195,6 +198,6 @@ func (c *statementCall) runOn(ctx context.Context, conn Conn, maxBytes int) (err
 	if err != nil {
 		return err
 	}
-	c.rows = &rows{columnTypes: columns, names: columns.Columns(), source: source}
+	c.rows = &rows{columnTypes: columns, names: columns.Columns(), source: source, values: c.buffer}
 	return c.rows.bufferRows(maxBytes)
 }
