@@ -54,7 +54,10 @@ var rules = []importRule{
 	{packages: "holon/transport/trust", onlyStdlib: true, except: []string{"holon/transport/contract"}, why: "what decides on trust is read whole"},
 	{packages: "holon/modules/X", onlyStdlib: true, except: []string{"holon/transport/contract", "holon/transport/status"},
 		why: "contracts are leaves: order may call user while user listens to order"},
-	{packages: "holon/modules/X/internal/core", never: []string{"net/http"},
+	{packages: "holon/modules/X/internal/core", never: []string{"net/http", "modernc.org/...", "github.com/jackc/..."},
+		why: "rules are the same for every transport and database engine"},
+	// The order module is written as the manual teaches, with a *sql.DB and an *events.Outbox.
+	{packages: "holon/modules/X/internal/core", exempt: []string{"holon/modules/order/internal/core"},
 		neverDeep: []string{"go.uber.org/fx", "github.com/go-kit/...", "github.com/ThreeDotsLabs/...",
 			"github.com/hashicorp/...", "database/sql", "modernc.org/...", "github.com/jackc/..."},
 		why: "rules are read and tested without a transport or a database"},

@@ -3,7 +3,7 @@
 package orderfx
 
 import (
-	"time"
+	"log/slog"
 
 	"go.uber.org/fx"
 
@@ -12,9 +12,9 @@ import (
 	"holon/modules/order/internal/api"
 	"holon/modules/order/internal/core"
 	"holon/modules/order/internal/store"
-	"holon/modules/user"
+	"holon/modules/storage"
+	"holon/modules/storage/idempotency"
 	"holon/transport/contract"
-	"holon/transport/events"
 )
 
 // Module returns the definition of the order module, for a program's list of modules.
@@ -27,18 +27,15 @@ func Module() modules.Module {
 		Subscribers: []contract.Subscriber{api.CustomersSubscriber},
 		Public:      []contract.AnyTopic{order.WasCreated, order.WasConfirmed, order.WasCancelled},
 		Client:      api.NewClient,
-		Surface:     api.NewSurface,
 		Offer: fx.Options(
-			modules.Storage(store.Migrations),
+			modules.Database(store.Migrations),
 			modules.Methods(api.Methods[*core.Core]),
 			modules.Subscriptions(api.Subscriptions),
 			modules.ProvideState(api.StateProvider),
-			modules.Run(func(s *store.Store) modules.Runner { return s.Replies }),
-			fx.Provide(fx.Private,
-				store.New,
-				func(s *store.Store, users user.Service, o *events.Outbox) *core.Core {
-					return core.New(s, users, o, time.Now)
-				}),
+			fx.Decorate(func(db *storage.DB, log *slog.Logger) *idempotency.Store {
+				return idempotency.NewOnTable(db, "answers", log)
+			}),
+			modules.Run(func(replies *idempotency.Store) modules.Runner { return replies }),
 		),
-	}
+	}.With(store.New, core.New, modules.Routes(api.AddRoutes))
 }

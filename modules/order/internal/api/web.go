@@ -10,28 +10,27 @@ import (
 	"holon/transport/web"
 )
 
-// NewSurface returns the module's HTTP routes. They call the module through its client, so they also work on a node that does not run
-// it.
-func NewSurface(s order.Service) web.Surface {
+// AddRoutes adds the module's HTTP routes. They call the module through its client, so they also work on a node that does not run it.
+func AddRoutes(a *web.API, s order.Service) {
 	r := &routes{s}
-	return web.Surface{Module: "order", Routes: func(a *web.API) {
-		web.Add(a, web.Route{Method: http.MethodPost, Path: "/orders", ID: "place-order", Summary: "Place an order",
-			About: "The owner is whoever the token speaks for. Prices are in minor units.",
-			Keyed: true, Status: http.StatusCreated,
-			Codes: []status.Code{status.NotFound, status.StorageFull}}, r.place)
-		web.Add(a, web.Route{Method: http.MethodGet, Path: "/orders", ID: "list-orders", Summary: "List orders",
-			About: "One's own, or for admins everybody's; newest first.",
-			Codes: []status.Code{status.PermissionDenied}}, r.list)
-		web.Add(a, web.Route{Method: http.MethodGet, Path: "/orders/{id}", ID: "get-order", Summary: "Read an order",
-			Codes: []status.Code{status.NotFound}}, r.get)
-		web.Add(a, web.Route{Method: http.MethodPost, Path: "/orders/{id}/confirm", ID: "confirm-order",
-			Summary: "Confirm an order", About: "For admins; the order must be created.", Keyed: true,
-			Codes: []status.Code{status.PermissionDenied, status.NotFound, status.Conflict, status.StorageFull}}, r.confirm)
-		web.Add(a, web.Route{Method: http.MethodPost, Path: "/orders/{id}/cancel", ID: "cancel-order",
-			Summary: "Cancel an order", Keyed: true,
-			About: "For its owner and admins; the order must be created. Those of a deleted account are cancelled by themselves.",
-			Codes: []status.Code{status.NotFound, status.Conflict, status.StorageFull}}, r.cancel)
-	}}
+	web.Add(a, web.Route{Method: http.MethodPost, Path: "/orders", ID: "place-order", Summary: "Place an order",
+		About: "The order belongs to the signed-in user. Prices are in the currency's minor unit, such as cents.",
+		Keyed: true, Status: http.StatusCreated,
+		Codes: []status.Code{status.NotFound, status.StorageFull}}, r.place)
+	web.Add(a, web.Route{Method: http.MethodGet, Path: "/orders", ID: "list-orders", Summary: "List orders",
+		About: "Lists the signed-in user's orders, newest first. An admin gets the orders of all users.",
+		Codes: []status.Code{status.PermissionDenied}}, r.list)
+	web.Add(a, web.Route{Method: http.MethodGet, Path: "/orders/{id}", ID: "get-order", Summary: "Read an order",
+		Codes: []status.Code{status.NotFound}}, r.get)
+	web.Add(a, web.Route{Method: http.MethodPost, Path: "/orders/{id}/confirm", ID: "confirm-order",
+		Summary: "Confirm an order", Keyed: true,
+		About: "Only an admin may confirm an order. Its status must be `created`.",
+		Codes: []status.Code{status.PermissionDenied, status.NotFound, status.Conflict, status.StorageFull}}, r.confirm)
+	web.Add(a, web.Route{Method: http.MethodPost, Path: "/orders/{id}/cancel", ID: "cancel-order",
+		Summary: "Cancel an order", Keyed: true,
+		About: "Only the owner or an admin may cancel an order. Its status must be `created`. " +
+			"Deleting an account cancels all its orders with that status.",
+		Codes: []status.Code{status.NotFound, status.Conflict, status.StorageFull}}, r.cancel)
 }
 
 type routes struct{ service order.Service }
@@ -39,7 +38,7 @@ type routes struct{ service order.Service }
 type item struct {
 	SKU       string `json:"sku" minLength:"1" maxLength:"64" example:"book-1"`
 	Quantity  int64  `json:"quantity" minimum:"1" example:"1"`
-	UnitPrice int64  `json:"unit_price" minimum:"0" doc:"In minor units." example:"4997"`
+	UnitPrice int64  `json:"unit_price" minimum:"0" doc:"In the currency's minor unit, such as cents." example:"4997"`
 }
 
 // document is an order in an HTTP response.
@@ -49,7 +48,7 @@ type document struct {
 	Status    string    `json:"status" enum:"created,confirmed,cancelled"`
 	Currency  string    `json:"currency"`
 	Items     []item    `json:"items"`
-	Total     int64     `json:"total" doc:"In minor units."`
+	Total     int64     `json:"total" doc:"In the currency's minor unit, such as cents."`
 	CreatedAt time.Time `json:"created_at"`
 	UpdatedAt time.Time `json:"updated_at"`
 }
@@ -115,16 +114,16 @@ func (r *routes) cancel(ctx context.Context, in *orderIDInput) (*changedOrderOut
 }
 
 type listOrdersInput struct {
-	UserID string `query:"user_id" maxLength:"64" doc:"For admins: whose orders."`
+	UserID string `query:"user_id" maxLength:"64" doc:"Lists only this user's orders. Only an admin may name another user."`
 	Status string `query:"status" enum:"created,confirmed,cancelled"`
 	Limit  int    `query:"limit" minimum:"1" maximum:"200" default:"50"`
-	Cursor string `query:"cursor" maxLength:"512" doc:"next_cursor of the page before."`
+	Cursor string `query:"cursor" maxLength:"512" doc:"The next_cursor of the previous page."`
 }
 
 type orderListOutput struct {
 	Body struct {
 		Items      []document `json:"items"`
-		NextCursor string     `json:"next_cursor" doc:"Empty on the last page."`
+		NextCursor string     `json:"next_cursor" doc:"The cursor of the next page. It is empty on the last page."`
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"holon/modules/order"
 	"holon/modules/order/internal/core"
+	"holon/modules/order/internal/store"
 	"holon/modules/user"
 	"holon/transport/contract"
 )
@@ -43,8 +44,7 @@ func cancellationFacts(of []order.Order, c *clock) []contract.Fact {
 func TestDeletedUsersCreatedOrdersAreCancelled(t *testing.T) {
 	t.Parallel()
 	s, n, c := openStore(t), &factRecorder{}, newClock()
-	watched := &watchedStore{Store: s}
-	o := core.New(watched, allUsersExist{}, n, c.now)
+	o := newCore(s, allUsersExist{}, n, c.now)
 	const created = 2*core.CancelBatchSize + core.CancelBatchSize/2
 	ended := placeMany(t, o, 4)
 	for i, placed := range ended {
@@ -57,12 +57,12 @@ func TestDeletedUsersCreatedOrdersAreCancelled(t *testing.T) {
 	others, err := o.Place(asAdmin(t), penRequest(""))
 	require.NoError(t, err)
 	n.take()
-	watched.saved = nil
+	n.perTransaction = nil
 	c.pass(1)
 
 	require.NoError(t, o.CancelOrders(t.Context(), adaDeleted))
 	require.Equal(t, cancellationFacts(of, c), n.take())
-	require.Equal(t, []int{core.CancelBatchSize, core.CancelBatchSize, core.CancelBatchSize / 2}, watched.saved,
+	require.Equal(t, []int{core.CancelBatchSize, core.CancelBatchSize, core.CancelBatchSize / 2}, n.perTransaction,
 		"a transaction that cancels them all would hold up those who order")
 	for i, kept := range orders(t, s, "ada") {
 		if i < created {
@@ -73,7 +73,7 @@ func TestDeletedUsersCreatedOrdersAreCancelled(t *testing.T) {
 		require.Equal(t, ended[3-(i-created)], kept, "what has ended stays as it was")
 	}
 	require.Equal(t, []order.Order{others.Order}, orders(t, s, "root"))
-	require.Equal(t, core.Customer{UserID: "ada", Version: adaDeleted.Version, Deleted: true}, customer(t, s, "ada"))
+	require.Equal(t, store.Customer{UserID: "ada", Version: adaDeleted.Version, Deleted: true}, customer(t, s, "ada"))
 
 	require.NoError(t, deliver(t.Context(), s, o, (*core.Core).UserDeleted, adaDeleted))
 	require.NoError(t, o.CancelOrders(t.Context(), adaDeleted))
@@ -107,7 +107,7 @@ func TestCancelOrdersResumes(t *testing.T) {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()
 			s, n, c := openStore(t), &factRecorder{}, newClock()
-			o := core.New(s, allUsersExist{}, n, c.now)
+			o := newCore(s, allUsersExist{}, n, c.now)
 			of := placeMany(t, o, created)
 			n.take()
 			ctx, cancel := context.WithCancel(t.Context())
@@ -132,15 +132,13 @@ func TestCancelOrdersResumes(t *testing.T) {
 func TestConfirmedMeanwhileStays(t *testing.T) {
 	t.Parallel()
 	s, n := openStore(t), &factRecorder{}
-	watched := &watchedStore{Store: s}
-	o := core.New(watched, allUsersExist{}, n, newClock().now)
+	o := newCore(s, allUsersExist{}, n, newClock().now)
 	of := placeMany(t, o, 2)
-	watched.viewed = func() {
-		watched.viewed = nil
+	ctx := s.afterReads(t.Context(), sync.OnceFunc(func() {
 		_, err := o.Confirm(asAdmin(t), order.ChangeRequest{ID: of[0].ID})
 		require.NoError(t, err)
-	}
-	require.NoError(t, o.CancelOrders(t.Context(), adaDeleted))
+	}))
+	require.NoError(t, o.CancelOrders(ctx, adaDeleted))
 	left := orders(t, s, "ada")
 	require.Equal(t, []order.Status{order.Cancelled, order.Confirmed}, []order.Status{left[0].Status, left[1].Status})
 	facts := n.take()
@@ -154,7 +152,7 @@ func TestNoOrderSlipsPastADeletion(t *testing.T) {
 	t.Parallel()
 	const rounds, callers, each = 20, 8, 10
 	s, n := openStore(t), &factRecorder{}
-	o := core.New(s, allUsersExist{}, n, newClock().now)
+	o := newCore(s, allUsersExist{}, n, newClock().now)
 	for round := range rounds {
 		id := fmt.Sprint("user-", round)
 		ctx := contract.WithPrincipal(t.Context(), contract.Principal{Subject: id})

@@ -9,6 +9,7 @@ import (
 
 	"holon/modules/modulestest/testenv"
 	"holon/modules/order/internal/core"
+	"holon/modules/order/internal/store"
 	"holon/modules/user"
 	"holon/transport/contract"
 )
@@ -19,9 +20,9 @@ func TestUserEventsInAnyOrder(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	s, p := openStore(t), &fakeUsers{reply: exists}
-	o := core.New(s, p, &factRecorder{}, newClock().now)
+	o := newCore(s, p, &factRecorder{}, newClock().now)
 	rapid.Check(t, func(rt *rapid.T) {
-		want := core.Customer{UserID: uuid.NewString()}
+		want := store.Customer{UserID: uuid.NewString()}
 		as := contract.WithPrincipal(t.Context(), contract.Principal{Subject: want.UserID})
 		hear := func(rt *rapid.T, handle handler) {
 			e := user.Changed{ID: want.UserID, Version: rapid.Int64Range(1, 9).Draw(rt, "version")}

@@ -8,6 +8,9 @@ import (
 
 	"holon/modules/order"
 	"holon/modules/order/internal/core"
+	"holon/modules/order/internal/store"
+	"holon/modules/storage"
+	"holon/modules/storage/idempotency"
 	"holon/modules/user"
 	"holon/transport/contract"
 	"holon/transport/status"
@@ -15,6 +18,7 @@ import (
 
 // fakeUsers replaces the user module. It replies as the test specifies, and counts its calls.
 type fakeUsers struct {
+	user.Service
 	reply func(ctx context.Context) (exists bool, err error)
 	calls int
 }
@@ -40,17 +44,17 @@ var errGone = status.New(status.NotFound, "user_not_found", "")
 type handler func(*core.Core, context.Context, user.Changed) error
 
 // deliver runs a handler in a transaction, as the inbox does.
-func deliver(ctx context.Context, s core.Store, o *core.Core, handle handler, e user.Changed) error {
-	return s.Update(ctx, func(ctx context.Context, _ core.Tables) error { return handle(o, ctx, e) })
+func deliver(ctx context.Context, s *testStore, o *core.Core, handle handler, e user.Changed) error {
+	return storage.Transact(ctx, s.db, func(ctx context.Context) error { return handle(o, ctx, e) })
 }
 
 func TestKnownUserOrdersWhileTheUserModuleIsDown(t *testing.T) {
 	t.Parallel()
-	for what, learn := range map[string]func(context.Context, core.Store, *core.Core) error{
-		"by an event": func(ctx context.Context, s core.Store, o *core.Core) error {
+	for what, learn := range map[string]func(context.Context, *testStore, *core.Core) error{
+		"by an event": func(ctx context.Context, s *testStore, o *core.Core) error {
 			return deliver(ctx, s, o, (*core.Core).UserChanged, user.Changed{ID: "ada", Version: 1})
 		},
-		"by an order": func(ctx context.Context, _ core.Store, o *core.Core) error {
+		"by an order": func(ctx context.Context, _ *testStore, o *core.Core) error {
 			_, err := o.Place(ctx, penRequest(""))
 			return err
 		},
@@ -58,13 +62,13 @@ func TestKnownUserOrdersWhileTheUserModuleIsDown(t *testing.T) {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()
 			s, p := openStore(t), &fakeUsers{reply: exists}
-			watched := &watchedStore{Store: s}
-			o := core.New(watched, p, &factRecorder{}, newClock().now)
+			o := newCore(s, p, &factRecorder{}, newClock().now)
 			require.NoError(t, learn(ada(t), s, o))
-			p.reply, p.calls, watched.updates, watched.views = unavailable, 0, 0, 0
-			_, err := o.Place(ada(t), penRequest("k"))
+			p.reply, p.calls = unavailable, 0
+			before, reads := s.transactions(t), 0
+			_, err := o.Place(s.afterReads(ada(t), func() { reads++ }), penRequest("k"))
 			require.NoError(t, err)
-			require.Equal(t, []int{1, 0, 0}, []int{watched.updates, watched.views, p.calls}, "one transaction and nothing else")
+			require.Equal(t, []int{1, 0, 0}, []int{s.transactions(t) - before, reads, p.calls}, "one transaction and nothing else")
 		})
 	}
 }
@@ -77,7 +81,7 @@ func TestUnknownUserIsLookedUpOnce(t *testing.T) {
 		return true, nil
 	}}
 	s, n := openStore(t), &factRecorder{}
-	o := core.New(s, p, n, newClock().now)
+	o := newCore(s, p, n, newClock().now)
 	_, err := o.Place(ada(t), order.PlaceRequest{})
 	require.Error(t, err)
 	_, err = o.Place(t.Context(), penRequest(""))
@@ -90,14 +94,14 @@ func TestUnknownUserIsLookedUpOnce(t *testing.T) {
 	}
 	require.Equal(t, []bool{false}, inside, "no transaction waits for another module")
 	require.Len(t, n.take(), 3)
-	require.Equal(t, core.Customer{UserID: "ada"}, customer(t, s, "ada"))
+	require.Equal(t, store.Customer{UserID: "ada"}, customer(t, s, "ada"))
 }
 
 // A rejection is not stored, because its reason may go away.
 func TestUnknownUserIsRefused(t *testing.T) {
 	t.Parallel()
 	s, p := openStore(t), &fakeUsers{}
-	o := core.New(s, p, &factRecorder{}, newClock().now)
+	o := newCore(s, p, &factRecorder{}, newClock().now)
 	p.reply = unavailable
 	_, err := o.Place(ada(t), penRequest("k"))
 	require.Equal(t, error(errUnavailable), err, "as the user module's client said it")
@@ -127,12 +131,12 @@ func TestUserEventArrivesDuringLookup(t *testing.T) {
 		t.Run(row.what, func(t *testing.T) {
 			t.Parallel()
 			s, p := openStore(t), &fakeUsers{}
-			o := core.New(s, p, &factRecorder{}, newClock().now)
+			o := newCore(s, p, &factRecorder{}, newClock().now)
 			p.reply = func(ctx context.Context) (bool, error) {
 				return true, deliver(ctx, s, o, row.handle, user.Changed{ID: "ada", Version: version})
 			}
 			_, err := o.Place(ada(t), penRequest("k"))
-			require.Equal(t, core.Customer{UserID: "ada", Version: version, Deleted: row.refusal != nil}, customer(t, s, "ada"))
+			require.Equal(t, store.Customer{UserID: "ada", Version: version, Deleted: row.refusal != nil}, customer(t, s, "ada"))
 			if row.refusal != nil {
 				require.ErrorIs(t, err, row.refusal)
 				require.Empty(t, orders(t, s, "ada"))
@@ -147,7 +151,7 @@ func TestUserEventArrivesDuringLookup(t *testing.T) {
 func TestReplayNeedsNoUser(t *testing.T) {
 	t.Parallel()
 	s, p := openStore(t), &fakeUsers{reply: exists}
-	o := core.New(s, p, &factRecorder{}, newClock().now)
+	o := newCore(s, p, &factRecorder{}, newClock().now)
 	first, err := o.Place(ada(t), penRequest("k"))
 	require.NoError(t, err)
 	want := order.Result{Order: first.Order, Replayed: true}
@@ -163,7 +167,8 @@ func TestReplayNeedsNoUser(t *testing.T) {
 	// Bob's response was stored by a release that had no table of customers.
 	want.Order.UserID = "bob"
 	bob := contract.WithPrincipal(t.Context(), contract.Principal{Subject: "bob"})
-	_, err = s.UpdateOnce(bob, order.Place.Name, penRequest("k").Once, func(context.Context, core.Tables) (order.Order, error) { return want.Order, nil })
+	_, _, err = idempotency.Do(bob, s.replies, order.Place.Name, penRequest("k").Once,
+		func(context.Context) (order.Order, error) { return want.Order, nil })
 	require.NoError(t, err)
 	r, err = o.Place(bob, penRequest("k"))
 	require.NoError(t, err)
@@ -173,20 +178,16 @@ func TestReplayNeedsNoUser(t *testing.T) {
 }
 
 // customer reads the record of a user.
-func customer(t require.TestingT, s core.Store, id string) (c core.Customer) {
-	require.NoError(t, s.View(context.Background(), func(ctx context.Context, tables core.Tables) (err error) {
-		c, err = tables.Customer(ctx, id)
-		return err
-	}))
+func customer(t require.TestingT, s *testStore, id string) store.Customer {
+	c, err := s.Customer(context.Background(), id)
+	require.NoError(t, err)
 	return c
 }
 
 // orders returns all orders of a user, newest first.
-func orders(t testing.TB, s core.Store, userID string) (all []order.Order) {
+func orders(t testing.TB, s *testStore, userID string) []order.Order {
 	t.Helper()
-	require.NoError(t, s.View(t.Context(), func(ctx context.Context, tables core.Tables) (err error) {
-		all, err = tables.OrdersBefore(ctx, userID, "", "", 100_000)
-		return err
-	}))
+	all, err := s.OrdersBefore(t.Context(), userID, "", "", 100_000)
+	require.NoError(t, err)
 	return all
 }

@@ -31,7 +31,7 @@ func TestEveryChangeIsPublishedOnce(t *testing.T) {
 		t.Run(topic, func(t *testing.T) {
 			t.Parallel()
 			n := &factRecorder{}
-			o := core.New(openStore(t), allUsersExist{}, n, newClock().now)
+			o := newCore(openStore(t), allUsersExist{}, n, newClock().now)
 			placed, err := o.Place(ada(t), penRequest("k"))
 			require.NoError(t, err)
 			require.Equal(t, []contract.Fact{fact("order.created", placed.Order)}, n.take())
@@ -57,7 +57,7 @@ func TestEveryChangeIsPublishedOnce(t *testing.T) {
 func TestRejectedChangeIsNotPublished(t *testing.T) {
 	t.Parallel()
 	n := &factRecorder{}
-	o := core.New(openStore(t), allUsersExist{}, n, newClock().now)
+	o := newCore(openStore(t), allUsersExist{}, n, newClock().now)
 	placed, err := o.Place(ada(t), penRequest("k"))
 	require.NoError(t, err)
 	_, err = o.Confirm(asAdmin(t), order.ChangeRequest{ID: placed.Order.ID})
@@ -87,8 +87,8 @@ func TestFailedPublishRollsBackTheChange(t *testing.T) {
 		t.Run(topic, func(t *testing.T) {
 			t.Parallel()
 			s := openStore(t)
-			good := core.New(s, allUsersExist{}, &factRecorder{}, newClock().now)
-			bad := core.New(s, allUsersExist{}, &factRecorder{fault: func(contract.Fact) error { return fault }}, newClock().now)
+			good := newCore(s, allUsersExist{}, &factRecorder{}, newClock().now)
+			bad := newCore(s, allUsersExist{}, &factRecorder{fault: func(contract.Fact) error { return fault }}, newClock().now)
 
 			_, err := bad.Place(ada(t), penRequest("k"))
 			require.ErrorIs(t, err, fault)

@@ -1,6 +1,17 @@
 package core
 
-import "time"
+import (
+	"context"
+	"time"
+
+	"holon/transport/contract"
+)
+
+// WithFakes replaces the outbox and the clock of c, and returns c.
+func (c *Core) WithFakes(publish func(context.Context, contract.Fact) error, now func() time.Time) *Core {
+	c.publish, c.now = publish, now
+	return c
+}
 
 // ValidateOrder exports validateOrder to the tests.
 var ValidateOrder = validateOrder

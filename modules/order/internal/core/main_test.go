@@ -2,11 +2,14 @@ package core_test
 
 import (
 	"context"
+	"database/sql"
+	"io/fs"
 	"log/slog"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
@@ -14,6 +17,7 @@ import (
 	"holon/modules/order/internal/core"
 	"holon/modules/order/internal/store"
 	"holon/modules/storage"
+	"holon/modules/storage/idempotency"
 	"holon/modules/user"
 	"holon/transport/contract"
 )
@@ -38,21 +42,68 @@ func (c *clock) pass(d time.Duration) {
 }
 
 // allUsersExist is a user module in which every ID has an account.
-type allUsersExist struct{}
+type allUsersExist struct{ user.Service }
 
 func (allUsersExist) Exists(context.Context, user.ExistsRequest) (user.ExistsReply, error) {
 	return user.ExistsReply{Exists: true}, nil
 }
 
-// openStore opens the module's real store in a folder of its own.
-func openStore(t testing.TB) core.Store {
+// testStore is the module's store, with its database.
+type testStore struct {
+	*store.Store
+	db      *sql.DB
+	replies *idempotency.Store
+	engine  *storage.DB
+	metrics *prometheus.Registry
+}
+
+// transactions returns how many transactions have ended, with any result.
+func (s *testStore) transactions(t *testing.T) (count int) {
 	t.Helper()
-	migrations, err := store.Migrations()
+	families, err := s.metrics.Gather()
 	require.NoError(t, err)
+	for _, family := range families {
+		if family.GetName() == "holon_storage_writes_total" {
+			for _, m := range family.GetMetric() {
+				count += int(m.GetCounter().GetValue())
+			}
+		}
+	}
+	return count
+}
+
+// afterReads returns a context that calls fn after each of its reads outside a transaction. It uses the ownership check, which the
+// engine runs after each read with the reader's context.
+func (s *testStore) afterReads(ctx context.Context, fn func()) context.Context {
+	s.engine.SetOwnershipCheck(func(ctx context.Context) error {
+		if ctx.Value(s) != nil {
+			fn()
+		}
+		return nil
+	})
+	return context.WithValue(ctx, s, true)
+}
+
+// publisher replaces the module's outbox.
+type publisher interface {
+	Publish(context.Context, contract.Fact) error
+}
+
+func newCore(s *testStore, users user.Service, p publisher, now func() time.Time) *core.Core {
+	return core.New(s.db, s.Store, s.replies, nil, users).WithFakes(p.Publish, now)
+}
+
+// openStore opens the module's real store in a folder of its own.
+func openStore(t testing.TB) *testStore {
+	t.Helper()
+	migrations, err := fs.Sub(store.Migrations, "migrations")
+	require.NoError(t, err)
+	metrics := prometheus.NewRegistry()
 	db, err := storage.New(storage.Params{
-		Module: "order", Dir: t.TempDir(), Migrations: migrations, Log: slog.New(slog.DiscardHandler)})
+		Module: "order", Dir: t.TempDir(), Migrations: migrations, Metrics: metrics, Log: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
-	s := store.New(db, slog.New(slog.DiscardHandler))
+	s := &testStore{Store: store.New(storage.SQL(db)), db: storage.SQL(db), engine: db, metrics: metrics,
+		replies: idempotency.NewOnTable(db, "answers", slog.New(slog.DiscardHandler))}
 	require.NoError(t, db.Open(t.Context()))
 	t.Cleanup(func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) })
 	return s

@@ -6,7 +6,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/order"
-	"holon/modules/order/internal/core"
 	"holon/transport/contract"
 	"holon/transport/status"
 )
@@ -14,7 +13,7 @@ import (
 // TestReplayChecksVisibility checks that a stored response is not replayed to a caller who may not see the order.
 func TestReplayChecksVisibility(t *testing.T) {
 	t.Parallel()
-	o := core.New(openStore(t), allUsersExist{}, &factRecorder{}, newClock().now)
+	o := newCore(openStore(t), allUsersExist{}, &factRecorder{}, newClock().now)
 	placed, err := o.Place(ada(t), penRequest(""))
 	require.NoError(t, err)
 	cancel := order.ChangeRequest{ID: placed.Order.ID, Once: contract.Once{Key: "k", Fingerprint: []byte("cancel")}}
@@ -36,7 +35,7 @@ func TestReplayChecksVisibility(t *testing.T) {
 func TestCustomerOfAnotherIssuer(t *testing.T) {
 	t.Parallel()
 	users := &fakeUsers{reply: missing}
-	o := core.New(openStore(t), users, &factRecorder{}, newClock().now)
+	o := newCore(openStore(t), users, &factRecorder{}, newClock().now)
 	clerk := contract.WithPrincipal(t.Context(), contract.Principal{Subject: "acme|7f3a"})
 	placed, err := o.Place(clerk, penRequest("k"))
 	require.NoError(t, err)

@@ -2,27 +2,35 @@ package core
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"time"
 
 	"github.com/google/uuid"
 
 	"holon/modules/order"
+	"holon/modules/order/internal/store"
+	"holon/modules/storage/idempotency"
+	"holon/modules/user"
 	"holon/transport/contract"
+	"holon/transport/events"
 	"holon/transport/status"
 )
 
 // Core holds the order module's business logic. It places, confirms, cancels and lists orders, and handles the user module's events.
 type Core struct {
-	store     Store
-	users     UserServiceClient
-	publisher Publisher
-	now       func() time.Time
+	db      *sql.DB
+	store   *store.Store
+	replies *idempotency.Store
+	users   user.Service
+	// Only tests replace publish and now.
+	publish func(context.Context, contract.Fact) error
+	now     func() time.Time
 }
 
-// New returns a Core. now is time.Now, except in tests.
-func New(store Store, users UserServiceClient, publisher Publisher, now func() time.Time) *Core {
-	return &Core{store: store, users: users, publisher: publisher, now: now}
+// New returns a Core.
+func New(db *sql.DB, s *store.Store, replies *idempotency.Store, outbox *events.Outbox, users user.Service) *Core {
+	return &Core{db: db, store: s, replies: replies, users: users, publish: outbox.Publish, now: time.Now}
 }
 
 // Place creates an order for the calling user.
@@ -41,7 +49,7 @@ func (c *Core) Place(ctx context.Context, req order.PlaceRequest) (order.Result,
 	draft := order.Order{UserID: p.Subject, Currency: req.Currency, Items: req.Items, Total: total}
 	// A user whose token comes from an external identity provider has no account to check, so the valid token is enough.
 	result, err := c.completeAndStoreOrder(ctx, req.Once, draft, p.External())
-	if !errors.Is(err, ErrNoCustomer) {
+	if !errors.Is(err, store.ErrNoCustomer) {
 		return result, err
 	}
 	if err := c.requireUserExists(ctx, p.Subject); err != nil {
@@ -56,13 +64,13 @@ func (c *Core) completeAndStoreOrder(ctx context.Context, once contract.Once, o 
 	o.ID, o.Status, o.Version = uuid.Must(uuid.NewV7()).String(), order.Created, 1
 	o.CreatedAt = c.timestamp()
 	o.UpdatedAt = o.CreatedAt
-	result, err := c.updateOnce(ctx, order.Place.Name, once, func(ctx context.Context, tables Tables) (order.Order, error) {
-		if err := insertOrder(ctx, tables, o, userExists); err != nil {
+	result, err := c.updateOnce(ctx, order.Place.Name, once, func(ctx context.Context) (order.Order, error) {
+		if err := c.insertOrder(ctx, o, userExists); err != nil {
 			return order.Order{}, err
 		}
-		return o, c.publisher.Publish(ctx, order.WasCreated.Fact(o))
+		return o, c.publish(ctx, order.WasCreated.Fact(o))
 	})
-	if userExists && errors.Is(err, ErrNoCustomer) {
+	if userExists && errors.Is(err, store.ErrNoCustomer) {
 		err = errUserDeleted
 	}
 	return result, err
@@ -70,15 +78,16 @@ func (c *Core) completeAndStoreOrder(ctx context.Context, once contract.Once, o 
 
 // updateOnce runs change in a transaction, at most once for each idempotency key. A stored result is returned only if the caller may
 // still see the order.
-func (c *Core) updateOnce(ctx context.Context, operation string, once contract.Once, change func(context.Context, Tables) (order.Order, error)) (order.Result, error) {
-	result, err := c.store.UpdateOnce(ctx, operation, once, change)
-	if err == nil && result.Replayed {
-		err = requireOwnerOrAdmin(contract.PrincipalOf(ctx), result.Order)
+func (c *Core) updateOnce(ctx context.Context, operation string, once contract.Once, change func(context.Context) (order.Order, error),
+) (order.Result, error) {
+	o, replayed, err := idempotency.Do(ctx, c.replies, operation, once, change)
+	if err == nil && replayed {
+		err = requireOwnerOrAdmin(contract.PrincipalOf(ctx), o)
 	}
 	if err != nil {
-		return order.Result{}, toStatusError(err)
+		return order.Result{}, err
 	}
-	return result, nil
+	return order.Result{Order: o, Replayed: replayed}, nil
 }
 
 // listName is put into the pagination cursors of the list of orders, so that a cursor of another list is rejected.
@@ -86,16 +95,12 @@ const listName = "orders"
 
 // Get returns an order to its owner or to an admin.
 func (c *Core) Get(ctx context.Context, req order.GetRequest) (order.Order, error) {
-	var o order.Order
-	err := c.store.View(ctx, func(ctx context.Context, tables Tables) (err error) {
-		o, err = tables.Order(ctx, req.ID)
-		return err
-	})
+	o, err := c.store.Order(ctx, req.ID)
 	if err == nil {
 		err = requireOwnerOrAdmin(contract.PrincipalOf(ctx), o)
 	}
 	if err != nil {
-		return order.Order{}, toStatusError(err)
+		return order.Order{}, err
 	}
 	return o, nil
 }
@@ -126,11 +131,7 @@ func (c *Core) List(ctx context.Context, req order.ListRequest) (order.Page, err
 		return order.Page{}, status.New(status.Invalid, "invalid_cursor", "the cursor is %v", err).
 			With(status.DetailHint, "use next_cursor of the previous page, unchanged")
 	}
-	var found []order.Order
-	err = c.store.View(ctx, func(ctx context.Context, tables Tables) (err error) {
-		found, err = tables.OrdersBefore(ctx, req.UserID, req.Status, before, limit+1)
-		return err
-	})
+	found, err := c.store.OrdersBefore(ctx, req.UserID, req.Status, before, limit+1)
 	if err != nil {
 		return order.Page{}, err
 	}
@@ -157,32 +158,28 @@ func (c *Core) Cancel(ctx context.Context, req order.ChangeRequest) (order.Resul
 
 // changeStatus moves an order from the status Created to Confirmed or Cancelled, at most once for each idempotency key.
 func (c *Core) changeStatus(ctx context.Context, operation string, req order.ChangeRequest, newStatus order.Status) (order.Result, error) {
-	p := contract.PrincipalOf(ctx)
-	return c.updateOnce(ctx, operation, req.Once, func(ctx context.Context, tables Tables) (order.Order, error) {
-		o, err := tables.Order(ctx, req.ID)
+	return c.updateOnce(ctx, operation, req.Once, func(ctx context.Context) (order.Order, error) {
+		o, err := c.Get(ctx, order.GetRequest{ID: req.ID})
 		if err != nil {
-			return order.Order{}, err
-		}
-		if err := requireOwnerOrAdmin(p, o); err != nil {
 			return order.Order{}, err
 		}
 		if o.Status != order.Created {
 			return order.Order{}, status.New(status.Conflict, "wrong_order_status",
 				"the order is %s; only a created one can become %s", o.Status, newStatus).With("status", string(o.Status))
 		}
-		return c.setStatus(ctx, tables, o, newStatus)
+		return c.setStatus(ctx, o, newStatus)
 	})
 }
 
 // setStatus saves an order with a new status and publishes the change, in the caller's transaction.
-func (c *Core) setStatus(ctx context.Context, tables Tables, o order.Order, newStatus order.Status) (order.Order, error) {
+func (c *Core) setStatus(ctx context.Context, o order.Order, newStatus order.Status) (order.Order, error) {
 	o.Status = newStatus
 	o.Version++
 	o.UpdatedAt = c.timestamp()
-	if err := tables.SaveStatus(ctx, o); err != nil {
+	if err := c.store.SaveStatus(ctx, o); err != nil {
 		return order.Order{}, err
 	}
-	return o, c.publisher.Publish(ctx, topicByStatus[newStatus].Fact(o))
+	return o, c.publish(ctx, topicByStatus[newStatus].Fact(o))
 }
 
 // topicByStatus maps each status to the topic on which an order is published when it reaches that status.
@@ -193,19 +190,15 @@ var topicByStatus = map[order.Status]contract.Topic[order.Order]{
 // CurrentState returns the latest event of each of the given orders, and leaves out IDs that do not exist. Subscribers use these
 // events to correct their data after a database was restored from a backup.
 func (c *Core) CurrentState(ctx context.Context, ids []string) (facts []contract.Fact, err error) {
-	err = c.store.View(ctx, func(ctx context.Context, tables Tables) error {
-		facts = nil
-		for _, id := range ids {
-			switch o, err := tables.Order(ctx, id); {
-			case err == nil:
-				facts = append(facts, topicByStatus[o.Status].Fact(o))
-			case !errors.Is(err, ErrNotFound):
-				return err
-			}
+	for _, id := range ids {
+		switch o, err := c.store.Order(ctx, id); {
+		case err == nil:
+			facts = append(facts, topicByStatus[o.Status].Fact(o))
+		case !errors.Is(err, store.ErrNoOrder):
+			return nil, err
 		}
-		return nil
-	})
-	return facts, err
+	}
+	return facts, nil
 }
 
 // timestamp returns the current time in the form that is stored and sent: UTC, with microseconds.
@@ -216,15 +209,5 @@ func requireOwnerOrAdmin(p contract.Principal, o order.Order) error {
 	if p.Subject != "" && (o.UserID == p.Subject || p.Admin()) {
 		return nil
 	}
-	return errOrderNotFound
-}
-
-var errOrderNotFound = status.New(status.NotFound, "order_not_found", "no such order")
-
-// toStatusError turns the store's ErrNotFound into the NotFound error that callers of the module get.
-func toStatusError(err error) error {
-	if errors.Is(err, ErrNotFound) {
-		return errOrderNotFound
-	}
-	return err
+	return store.ErrNoOrder
 }

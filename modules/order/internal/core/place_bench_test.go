@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/order"
-	"holon/modules/order/internal/core"
 	"holon/transport/contract"
 )
 
@@ -20,7 +19,7 @@ import (
 func BenchmarkPlace(b *testing.B) {
 	for _, callers := range []int{1, 64} {
 		b.Run(fmt.Sprintf("callers=%d", callers), func(b *testing.B) {
-			o := core.New(openStore(b), allUsersExist{}, nopPublisher{}, time.Now)
+			o := newCore(openStore(b), allUsersExist{}, nopPublisher{}, time.Now)
 			place := func(caller int, key string) error {
 				ctx := contract.WithPrincipal(b.Context(), contract.Principal{Subject: fmt.Sprint("user-", caller)})
 				_, err := o.Place(ctx, benchRequest(key))
@@ -48,7 +47,7 @@ func BenchmarkPlace(b *testing.B) {
 	}
 }
 
-// nopPublisher is a Publisher that does nothing.
+// nopPublisher is a publisher that does nothing.
 type nopPublisher struct{}
 
 func (nopPublisher) Publish(context.Context, contract.Fact) error { return nil }

@@ -9,13 +9,16 @@ import (
 	"holon/transport/contract"
 )
 
-// factRecorder is a Publisher that records the events of committed transactions.
+// factRecorder is a publisher that records the events of committed transactions.
 type factRecorder struct {
 	// fault, if set, returns the error with which publishing an event fails.
 	fault func(contract.Fact) error
 
 	mu    sync.Mutex
 	facts []contract.Fact
+	// perTransaction counts the events of each transaction that had any.
+	perTransaction  []int
+	lastTransaction any
 }
 
 func (n *factRecorder) Publish(ctx context.Context, f contract.Fact) error {
@@ -28,6 +31,10 @@ func (n *factRecorder) Publish(ctx context.Context, f contract.Fact) error {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		n.facts = append(n.facts, f)
+		if tx := contract.TransactionOf(ctx); tx != n.lastTransaction {
+			n.lastTransaction, n.perTransaction = tx, append(n.perTransaction, 0)
+		}
+		n.perTransaction[len(n.perTransaction)-1]++
 	})
 }
 

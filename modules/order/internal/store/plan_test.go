@@ -4,7 +4,10 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"io/fs"
 	"log/slog"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -13,7 +16,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/order/internal/store"
-	"holon/modules/order/internal/store/db"
 	"holon/modules/storage"
 )
 
@@ -38,50 +40,42 @@ func TestPlans(t *testing.T) {
 // plans returns the indexes that each query searches, by the query's name.
 func plans(t *testing.T) map[string]string {
 	t.Helper()
-	migrations, err := store.Migrations()
+	migrations, err := fs.Sub(store.Migrations, "migrations")
 	require.NoError(t, err)
 	d, err := storage.New(storage.Params{
 		Module: "order", Dir: t.TempDir(), Migrations: migrations, Log: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
-	e := &explainer{plans: make(map[string]string)}
-	storage.Bind(d, func(ctx context.Context, c storage.DBTX) (*db.Queries, error) {
-		e.DBTX = c
-		return db.Prepare(ctx, e)
-	})
 	require.NoError(t, d.Open(t.Context()))
-	require.NoError(t, d.Close(t.Context()))
-	return e.plans
-}
-
-// explainer records the plan of every statement that is prepared.
-type explainer struct {
-	storage.DBTX
-	plans map[string]string
+	defer func() { require.NoError(t, d.Close(t.Context())) }()
+	files, err := filepath.Glob("db/*.sql.go")
+	require.NoError(t, err)
+	byName := make(map[string]string)
+	for _, file := range files {
+		source, err := os.ReadFile(file)
+		require.NoError(t, err)
+		for _, query := range namedQuery.FindAllStringSubmatch(string(source), -1) {
+			byName[query[1]], err = explain(t.Context(), storage.SQL(d), query[0])
+			require.NoError(t, err, query[0])
+		}
+	}
+	return byName
 }
 
 var (
-	queryName = regexp.MustCompile(`-- name: (\w+)`)
-	parameter = regexp.MustCompile(`\$\d`)
+	// namedQuery matches a query in the code that sqlc generates.
+	namedQuery = regexp.MustCompile("-- name: (\\w+)[^`]+")
+	parameter  = regexp.MustCompile(`\$\d`)
 	// bounded matches the scans of the few rows that a subquery has returned.
 	bounded   = regexp.MustCompile(`^SCAN [abc]$`)
 	indexName = regexp.MustCompile(`SEARCH .* INDEX (\w+)`)
 )
 
-func (e *explainer) PrepareContext(ctx context.Context, query string) (*sql.Stmt, error) {
-	plan, err := e.explain(ctx, query)
-	if err != nil {
-		return nil, fmt.Errorf("explain %s: %w", query, err)
-	}
-	e.plans[queryName.FindStringSubmatch(query)[1]] = plan
-	return e.DBTX.PrepareContext(ctx, query)
-}
-
-func (e *explainer) explain(ctx context.Context, query string) (string, error) {
+func explain(ctx context.Context, db *sql.DB, query string) (string, error) {
 	distinct := make(map[string]bool)
 	for _, p := range parameter.FindAllString(query, -1) {
 		distinct[p] = true
 	}
-	rows, err := e.QueryContext(ctx, "EXPLAIN QUERY PLAN "+query, make([]any, len(distinct))...)
+	rows, err := db.QueryContext(ctx, "EXPLAIN QUERY PLAN "+query, make([]any, len(distinct))...)
 	if err != nil {
 		return "", err
 	}

@@ -10,4 +10,3 @@ sql:
         package: db
         out: db
         sql_package: database/sql
-        emit_prepared_queries: true

@@ -1,4 +1,4 @@
-// Package store implements core.Store and core.Tables with SQL, for SQLite and PostgreSQL. It holds no rules, and is internal to the
+// Package store reads and writes the module's tables, for SQLite and PostgreSQL. It holds no rules, and is internal to the
 // order module. The SQL is in the folders migrations and queries, from which sqlc generates package db.
 //
 // Both engines accept the same SQL, so times are stored as microseconds in a bigint. Orders are indexed by status, and stored responses
@@ -7,53 +7,144 @@
 package store
 
 import (
+	"cmp"
 	"context"
+	"database/sql"
 	"embed"
-	"io/fs"
-	"log/slog"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
 
 	"holon/modules/order"
-	"holon/modules/order/internal/core"
 	"holon/modules/order/internal/store/db"
 	"holon/modules/storage"
-	"holon/modules/storage/idempotency"
-	"holon/transport/contract"
+	"holon/transport/status"
 )
 
+// Migrations holds the module's goose migrations.
+//
 //go:embed migrations
-var migrationFiles embed.FS
+var Migrations embed.FS
 
-// Migrations returns the module's goose migrations.
-func Migrations() (fs.FS, error) { return fs.Sub(migrationFiles, "migrations") }
+var (
+	// ErrNoOrder is the error for an order that does not exist.
+	ErrNoOrder = status.New(status.NotFound, "order_not_found", "no such order")
+	// ErrNoCustomer is the error for a user who is not in the table of customers yet. Insert also uses it for a deleted user.
+	ErrNoCustomer = errors.New("the user is not a customer")
+)
 
-// Store implements core.Store, which runs reads and transactions on the module's tables. View, Update and Join come from the embedded
-// storage.Rows, which calls storage.Queries.
+// Store runs the generated queries. Its methods join the transaction of their context, if there is one.
 type Store struct {
-	*storage.Rows[*sqlTables, core.Tables]
-	// Replies keeps the results of requests with an idempotency key. It removes the expired ones between its Start and Stop.
-	Replies *idempotency.Store
+	// oneRow has the same queries as q, but runs them with storage.ExecOne, so that many orders share their round trips to PostgreSQL.
+	q, oneRow *db.Queries
 }
 
-// New returns the module's store, which keeps its data in d. Call it before the database is opened.
-func New(d *storage.DB, log *slog.Logger) *Store {
-	prepare := func(ctx context.Context, c storage.DBTX) (*sqlTables, error) {
-		q, err := db.Prepare(ctx, c)
-		return &sqlTables{q: q, oneRow: db.New(execOne{storage.SQL(d)})}, err
-	}
-	return &Store{
-		Rows:    storage.As(storage.Bind(d, prepare).MayRepeat(), func(t *sqlTables) core.Tables { return t }),
-		Replies: idempotency.NewOnTable(d, "answers", log),
-	}
+// New returns the module's store. It runs no query, because the database is opened later.
+func New(sqlDB *sql.DB) *Store {
+	return &Store{q: db.New(sqlDB), oneRow: db.New(storage.OneRow(sqlDB, ErrNoCustomer))}
 }
 
-// UpdateOnce runs fn in a transaction, and stores the resulting order under the idempotency key.
-func (s *Store) UpdateOnce(ctx context.Context, operation string, once contract.Once, fn func(context.Context, core.Tables) (order.Order, error)) (order.Result, error) {
-	o, replayed, err := idempotency.Do(ctx, s.Replies, operation, once, func(ctx context.Context) (o order.Order, err error) {
-		err = s.Join(ctx, func(ctx context.Context, tables core.Tables) (err error) {
-			o, err = fn(ctx, tables)
-			return err
-		})
-		return o, err
+// aboveAllIDs sorts after every order ID. It is the starting point for the first page of a list in descending order.
+const aboveAllIDs = "~"
+
+// Order returns an order, or ErrNoOrder.
+func (s *Store) Order(ctx context.Context, id string) (order.Order, error) {
+	row, err := s.q.Order(ctx, id)
+	if errors.Is(err, sql.ErrNoRows) {
+		return order.Order{}, ErrNoOrder
+	}
+	if err != nil {
+		return order.Order{}, err
+	}
+	return orderFromRow(row)
+}
+
+// OrdersBefore returns up to limit orders, newest first. It filters by user, by status, and by an order ID that is less than
+// before. An empty argument turns its filter off.
+func (s *Store) OrdersBefore(ctx context.Context, userID string, wantStatus order.Status, before string, limit int) ([]order.Order, error) {
+	before = cmp.Or(before, aboveAllIDs)
+	var list []db.Order
+	var err error
+	n := int32(limit)
+	switch {
+	case userID != "" && wantStatus != "":
+		list, err = s.q.OrdersOfUserInStatusBefore(ctx, db.OrdersOfUserInStatusBeforeParams{
+			UserID: userID, Status: string(wantStatus), ID: before, Limit: n})
+	case userID != "":
+		list, err = s.q.OrdersOfUserBefore(ctx, db.OrdersOfUserBeforeParams{UserID: userID, ID: before, Limit: n})
+	case wantStatus != "":
+		list, err = s.q.OrdersInStatusBefore(ctx, db.OrdersInStatusBeforeParams{Status: string(wantStatus), ID: before, Limit: n})
+	default:
+		list, err = s.q.OrdersBefore(ctx, db.OrdersBeforeParams{ID: before, Limit: n})
+	}
+	if err != nil {
+		return nil, err
+	}
+	out := make([]order.Order, len(list))
+	for i, row := range list {
+		if out[i], err = orderFromRow(row); err != nil {
+			return nil, err
+		}
+	}
+	return out, nil
+}
+
+// Insert adds an order. If the order's user is not in the table of customers, or is deleted, the transaction fails with ErrNoCustomer.
+func (s *Store) Insert(ctx context.Context, o order.Order) error {
+	items, err := json.Marshal(o.Items)
+	if err != nil {
+		return fmt.Errorf("encode the items of order %s: %w", o.ID, err)
+	}
+	return s.oneRow.InsertOrder(ctx, db.InsertOrderParams{
+		ID: o.ID, UserID: o.UserID, Status: string(o.Status), Currency: o.Currency, Items: string(items),
+		Total: o.Total, Version: o.Version, CreatedAt: o.CreatedAt.UnixMicro(), UpdatedAt: o.UpdatedAt.UnixMicro(),
 	})
-	return order.Result{Order: o, Replayed: replayed}, err
+}
+
+// SaveStatus stores the order's Status, Version and UpdatedAt.
+func (s *Store) SaveStatus(ctx context.Context, o order.Order) error {
+	return s.q.SaveOrder(ctx, db.SaveOrderParams{
+		ID: o.ID, Status: string(o.Status), Version: o.Version, UpdatedAt: o.UpdatedAt.UnixMicro(),
+	})
+}
+
+func orderFromRow(row db.Order) (order.Order, error) {
+	o := order.Order{
+		ID: row.ID, UserID: row.UserID, Status: order.Status(row.Status), Currency: row.Currency, Total: row.Total,
+		Version: row.Version, CreatedAt: time.UnixMicro(row.CreatedAt).UTC(), UpdatedAt: time.UnixMicro(row.UpdatedAt).UTC(),
+	}
+	if err := json.Unmarshal([]byte(row.Items), &o.Items); err != nil {
+		return order.Order{}, fmt.Errorf("decode the items of order %s: %w", o.ID, err)
+	}
+	return o, nil
+}
+
+// Customer is the order module's copy of a user. It lets the user place orders while the user module is down.
+//
+// The copy normally comes from the user module's events. A copy that comes from a call of user.Exists has Version 0. The copy of a
+// deleted user is kept, so that the deletion cannot be undone.
+type Customer struct {
+	UserID  string
+	Version int64
+	Deleted bool
+}
+
+// Customer returns this module's copy of a user, or ErrNoCustomer.
+func (s *Store) Customer(ctx context.Context, userID string) (Customer, error) {
+	row, err := s.q.Customer(ctx, userID)
+	if errors.Is(err, sql.ErrNoRows) {
+		return Customer{}, ErrNoCustomer
+	}
+	return Customer(row), err
+}
+
+// MergeCustomer inserts or updates this module's copy of a user. It never lowers the version and never undoes a deletion.
+func (s *Store) MergeCustomer(ctx context.Context, c Customer) error {
+	return s.oneRow.MergeCustomer(ctx, db.MergeCustomerParams(c))
+}
+
+// RemoveCustomer removes this module's copy of a user, if there is one.
+func (s *Store) RemoveCustomer(ctx context.Context, userID string) error {
+	return s.q.RemoveCustomer(ctx, userID)
 }

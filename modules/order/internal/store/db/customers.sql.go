@@ -14,7 +14,7 @@ SELECT user_id, version, deleted FROM customers WHERE user_id = $1
 `
 
 func (q *Queries) Customer(ctx context.Context, userID string) (Customer, error) {
-	row := q.queryRow(ctx, q.customerStmt, customer, userID)
+	row := q.db.QueryRowContext(ctx, customer, userID)
 	var i Customer
 	err := row.Scan(&i.UserID, &i.Version, &i.Deleted)
 	return i, err
@@ -36,7 +36,7 @@ type MergeCustomerParams struct {
 
 // MergeCustomer gives the same row in whatever order the events arrive, and however often each one arrives.
 func (q *Queries) MergeCustomer(ctx context.Context, arg MergeCustomerParams) error {
-	_, err := q.exec(ctx, q.mergeCustomerStmt, mergeCustomer, arg.UserID, arg.Version, arg.Deleted)
+	_, err := q.db.ExecContext(ctx, mergeCustomer, arg.UserID, arg.Version, arg.Deleted)
 	return err
 }
 
@@ -45,6 +45,6 @@ DELETE FROM customers WHERE user_id = $1
 `
 
 func (q *Queries) RemoveCustomer(ctx context.Context, userID string) error {
-	_, err := q.exec(ctx, q.removeCustomerStmt, removeCustomer, userID)
+	_, err := q.db.ExecContext(ctx, removeCustomer, userID)
 	return err
 }

@@ -7,7 +7,6 @@ package db
 import (
 	"context"
 	"database/sql"
-	"fmt"
 )
 
 type DBTX interface {
@@ -21,158 +20,12 @@ func New(db DBTX) *Queries {
 	return &Queries{db: db}
 }
 
-func Prepare(ctx context.Context, db DBTX) (*Queries, error) {
-	q := Queries{db: db}
-	var err error
-	if q.customerStmt, err = db.PrepareContext(ctx, customer); err != nil {
-		return nil, fmt.Errorf("error preparing query Customer: %w", err)
-	}
-	if q.insertOrderStmt, err = db.PrepareContext(ctx, insertOrder); err != nil {
-		return nil, fmt.Errorf("error preparing query InsertOrder: %w", err)
-	}
-	if q.mergeCustomerStmt, err = db.PrepareContext(ctx, mergeCustomer); err != nil {
-		return nil, fmt.Errorf("error preparing query MergeCustomer: %w", err)
-	}
-	if q.orderStmt, err = db.PrepareContext(ctx, order); err != nil {
-		return nil, fmt.Errorf("error preparing query Order: %w", err)
-	}
-	if q.ordersBeforeStmt, err = db.PrepareContext(ctx, ordersBefore); err != nil {
-		return nil, fmt.Errorf("error preparing query OrdersBefore: %w", err)
-	}
-	if q.ordersInStatusBeforeStmt, err = db.PrepareContext(ctx, ordersInStatusBefore); err != nil {
-		return nil, fmt.Errorf("error preparing query OrdersInStatusBefore: %w", err)
-	}
-	if q.ordersOfUserBeforeStmt, err = db.PrepareContext(ctx, ordersOfUserBefore); err != nil {
-		return nil, fmt.Errorf("error preparing query OrdersOfUserBefore: %w", err)
-	}
-	if q.ordersOfUserInStatusBeforeStmt, err = db.PrepareContext(ctx, ordersOfUserInStatusBefore); err != nil {
-		return nil, fmt.Errorf("error preparing query OrdersOfUserInStatusBefore: %w", err)
-	}
-	if q.removeCustomerStmt, err = db.PrepareContext(ctx, removeCustomer); err != nil {
-		return nil, fmt.Errorf("error preparing query RemoveCustomer: %w", err)
-	}
-	if q.saveOrderStmt, err = db.PrepareContext(ctx, saveOrder); err != nil {
-		return nil, fmt.Errorf("error preparing query SaveOrder: %w", err)
-	}
-	return &q, nil
-}
-
-func (q *Queries) Close() error {
-	var err error
-	if q.customerStmt != nil {
-		if cerr := q.customerStmt.Close(); cerr != nil {
-			err = fmt.Errorf("error closing customerStmt: %w", cerr)
-		}
-	}
-	if q.insertOrderStmt != nil {
-		if cerr := q.insertOrderStmt.Close(); cerr != nil {
-			err = fmt.Errorf("error closing insertOrderStmt: %w", cerr)
-		}
-	}
-	if q.mergeCustomerStmt != nil {
-		if cerr := q.mergeCustomerStmt.Close(); cerr != nil {
-			err = fmt.Errorf("error closing mergeCustomerStmt: %w", cerr)
-		}
-	}
-	if q.orderStmt != nil {
-		if cerr := q.orderStmt.Close(); cerr != nil {
-			err = fmt.Errorf("error closing orderStmt: %w", cerr)
-		}
-	}
-	if q.ordersBeforeStmt != nil {
-		if cerr := q.ordersBeforeStmt.Close(); cerr != nil {
-			err = fmt.Errorf("error closing ordersBeforeStmt: %w", cerr)
-		}
-	}
-	if q.ordersInStatusBeforeStmt != nil {
-		if cerr := q.ordersInStatusBeforeStmt.Close(); cerr != nil {
-			err = fmt.Errorf("error closing ordersInStatusBeforeStmt: %w", cerr)
-		}
-	}
-	if q.ordersOfUserBeforeStmt != nil {
-		if cerr := q.ordersOfUserBeforeStmt.Close(); cerr != nil {
-			err = fmt.Errorf("error closing ordersOfUserBeforeStmt: %w", cerr)
-		}
-	}
-	if q.ordersOfUserInStatusBeforeStmt != nil {
-		if cerr := q.ordersOfUserInStatusBeforeStmt.Close(); cerr != nil {
-			err = fmt.Errorf("error closing ordersOfUserInStatusBeforeStmt: %w", cerr)
-		}
-	}
-	if q.removeCustomerStmt != nil {
-		if cerr := q.removeCustomerStmt.Close(); cerr != nil {
-			err = fmt.Errorf("error closing removeCustomerStmt: %w", cerr)
-		}
-	}
-	if q.saveOrderStmt != nil {
-		if cerr := q.saveOrderStmt.Close(); cerr != nil {
-			err = fmt.Errorf("error closing saveOrderStmt: %w", cerr)
-		}
-	}
-	return err
-}
-
-func (q *Queries) exec(ctx context.Context, stmt *sql.Stmt, query string, args ...interface{}) (sql.Result, error) {
-	switch {
-	case stmt != nil && q.tx != nil:
-		return q.tx.StmtContext(ctx, stmt).ExecContext(ctx, args...)
-	case stmt != nil:
-		return stmt.ExecContext(ctx, args...)
-	default:
-		return q.db.ExecContext(ctx, query, args...)
-	}
-}
-
-func (q *Queries) query(ctx context.Context, stmt *sql.Stmt, query string, args ...interface{}) (*sql.Rows, error) {
-	switch {
-	case stmt != nil && q.tx != nil:
-		return q.tx.StmtContext(ctx, stmt).QueryContext(ctx, args...)
-	case stmt != nil:
-		return stmt.QueryContext(ctx, args...)
-	default:
-		return q.db.QueryContext(ctx, query, args...)
-	}
-}
-
-func (q *Queries) queryRow(ctx context.Context, stmt *sql.Stmt, query string, args ...interface{}) *sql.Row {
-	switch {
-	case stmt != nil && q.tx != nil:
-		return q.tx.StmtContext(ctx, stmt).QueryRowContext(ctx, args...)
-	case stmt != nil:
-		return stmt.QueryRowContext(ctx, args...)
-	default:
-		return q.db.QueryRowContext(ctx, query, args...)
-	}
-}
-
 type Queries struct {
-	db                             DBTX
-	tx                             *sql.Tx
-	customerStmt                   *sql.Stmt
-	insertOrderStmt                *sql.Stmt
-	mergeCustomerStmt              *sql.Stmt
-	orderStmt                      *sql.Stmt
-	ordersBeforeStmt               *sql.Stmt
-	ordersInStatusBeforeStmt       *sql.Stmt
-	ordersOfUserBeforeStmt         *sql.Stmt
-	ordersOfUserInStatusBeforeStmt *sql.Stmt
-	removeCustomerStmt             *sql.Stmt
-	saveOrderStmt                  *sql.Stmt
+	db DBTX
 }
 
 func (q *Queries) WithTx(tx *sql.Tx) *Queries {
 	return &Queries{
-		db:                             tx,
-		tx:                             tx,
-		customerStmt:                   q.customerStmt,
-		insertOrderStmt:                q.insertOrderStmt,
-		mergeCustomerStmt:              q.mergeCustomerStmt,
-		orderStmt:                      q.orderStmt,
-		ordersBeforeStmt:               q.ordersBeforeStmt,
-		ordersInStatusBeforeStmt:       q.ordersInStatusBeforeStmt,
-		ordersOfUserBeforeStmt:         q.ordersOfUserBeforeStmt,
-		ordersOfUserInStatusBeforeStmt: q.ordersOfUserInStatusBeforeStmt,
-		removeCustomerStmt:             q.removeCustomerStmt,
-		saveOrderStmt:                  q.saveOrderStmt,
+		db: tx,
 	}
 }

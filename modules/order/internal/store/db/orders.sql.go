@@ -31,7 +31,7 @@ type InsertOrderParams struct {
 
 // InsertOrder also checks the customer, because a separate statement would cost far more than the lookup itself.
 func (q *Queries) InsertOrder(ctx context.Context, arg InsertOrderParams) error {
-	_, err := q.exec(ctx, q.insertOrderStmt, insertOrder,
+	_, err := q.db.ExecContext(ctx, insertOrder,
 		arg.ID,
 		arg.Status,
 		arg.Currency,
@@ -50,7 +50,7 @@ SELECT id, user_id, status, currency, items, total, version, created_at, updated
 `
 
 func (q *Queries) Order(ctx context.Context, id string) (Order, error) {
-	row := q.queryRow(ctx, q.orderStmt, order, id)
+	row := q.db.QueryRowContext(ctx, order, id)
 	var i Order
 	err := row.Scan(
 		&i.ID,
@@ -78,7 +78,7 @@ type OrdersBeforeParams struct {
 
 // Each combination of filters has its own query, because neither database uses an index for an optional condition.
 func (q *Queries) OrdersBefore(ctx context.Context, arg OrdersBeforeParams) ([]Order, error) {
-	rows, err := q.query(ctx, q.ordersBeforeStmt, ordersBefore, arg.ID, arg.Limit)
+	rows, err := q.db.QueryContext(ctx, ordersBefore, arg.ID, arg.Limit)
 	if err != nil {
 		return nil, err
 	}
@@ -121,7 +121,7 @@ type OrdersInStatusBeforeParams struct {
 }
 
 func (q *Queries) OrdersInStatusBefore(ctx context.Context, arg OrdersInStatusBeforeParams) ([]Order, error) {
-	rows, err := q.query(ctx, q.ordersInStatusBeforeStmt, ordersInStatusBefore, arg.Status, arg.ID, arg.Limit)
+	rows, err := q.db.QueryContext(ctx, ordersInStatusBefore, arg.Status, arg.ID, arg.Limit)
 	if err != nil {
 		return nil, err
 	}
@@ -172,7 +172,7 @@ type OrdersOfUserBeforeParams struct {
 
 // A user's orders are indexed by status and id, so this query reads the newest orders of each status and merges them.
 func (q *Queries) OrdersOfUserBefore(ctx context.Context, arg OrdersOfUserBeforeParams) ([]Order, error) {
-	rows, err := q.query(ctx, q.ordersOfUserBeforeStmt, ordersOfUserBefore, arg.UserID, arg.ID, arg.Limit)
+	rows, err := q.db.QueryContext(ctx, ordersOfUserBefore, arg.UserID, arg.ID, arg.Limit)
 	if err != nil {
 		return nil, err
 	}
@@ -216,7 +216,7 @@ type OrdersOfUserInStatusBeforeParams struct {
 }
 
 func (q *Queries) OrdersOfUserInStatusBefore(ctx context.Context, arg OrdersOfUserInStatusBeforeParams) ([]Order, error) {
-	rows, err := q.query(ctx, q.ordersOfUserInStatusBeforeStmt, ordersOfUserInStatusBefore,
+	rows, err := q.db.QueryContext(ctx, ordersOfUserInStatusBefore,
 		arg.UserID,
 		arg.Status,
 		arg.ID,
@@ -265,7 +265,7 @@ type SaveOrderParams struct {
 }
 
 func (q *Queries) SaveOrder(ctx context.Context, arg SaveOrderParams) error {
-	_, err := q.exec(ctx, q.saveOrderStmt, saveOrder,
+	_, err := q.db.ExecContext(ctx, saveOrder,
 		arg.ID,
 		arg.Status,
 		arg.Version,
