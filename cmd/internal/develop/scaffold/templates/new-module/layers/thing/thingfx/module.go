@@ -7,14 +7,10 @@ import (
 	"holon/cmd/internal/develop/scaffold/templates/new-module/layers/thing/internal/core"
 	"holon/cmd/internal/develop/scaffold/templates/new-module/layers/thing/internal/store"
 	"holon/modules"
-	"holon/transport/events"
 )
 
 // Module declares the module, for the program's list of modules.
 func Module() modules.Module {
-	return modules.New(thing.Contract, store.New, newCore, modules.Serve(api.NewClient, api.Methods[*core.Core]), modules.Routes(api.AddRoutes),
-		modules.Database(store.Migrations), modules.On(thing.WasAdded, (*core.Core).Notice))
+	return modules.New(thing.Contract, store.New, core.New, modules.Serve(api.NewClient, api.Methods[*core.Core]),
+		modules.Routes(api.AddRoutes), modules.Database(store.Migrations), modules.On(thing.WasAdded, (*core.Core).Notice))
 }
-
-// newCore can take what it needs as parameters, such as the Service of another module.
-func newCore(s core.Store, outbox *events.Outbox) *core.Core { return core.New(s, outbox) }

@@ -1,45 +1,34 @@
-// Package core has the business logic of the thing module. It depends on neither HTTP nor SQL.
+// Package core has the business logic of the thing module. It contains neither HTTP nor SQL.
 package core
 
 import (
 	"context"
+	"database/sql"
 
 	"holon/cmd/internal/develop/scaffold/templates/new-module/layers/thing"
-	"holon/transport/contract"
+	"holon/cmd/internal/develop/scaffold/templates/new-module/layers/thing/internal/store"
+	"holon/modules/storage"
+	"holon/transport/events"
 )
-
-// Store reads and writes the module's tables.
-type Store interface {
-	// Transact runs fn in a transaction, which the other methods join through fn's context. fn may run twice, so it must change only
-	// the database.
-	Transact(ctx context.Context, fn func(context.Context) error) error
-	Insert(ctx context.Context, name string) (thing.Thing, error)
-	// Find fails with status.NotFound for an unknown ID.
-	Find(ctx context.Context, id int64) (thing.Thing, error)
-	MarkNoticed(ctx context.Context, id int64) error
-}
-
-// Publisher publishes an event as part of the transaction in ctx.
-type Publisher interface {
-	Publish(ctx context.Context, f contract.Fact) error
-}
 
 // Core implements the contract's methods and the module's event handler.
 type Core struct {
-	store     Store
-	publisher Publisher
+	db     *sql.DB
+	store  *store.Store
+	outbox *events.Outbox
 }
 
-// New returns a Core.
-func New(store Store, publisher Publisher) *Core { return &Core{store, publisher} }
+// New can take what it needs as parameters, such as the Service of another module.
+func New(db *sql.DB, s *store.Store, outbox *events.Outbox) *Core { return &Core{db, s, outbox} }
 
 // Add stores a new thing and publishes WasAdded, both in one transaction.
 func (c *Core) Add(ctx context.Context, r thing.AddRequest) (t thing.Thing, err error) {
-	err = c.store.Transact(ctx, func(ctx context.Context) (err error) {
+	// The function may run twice, so it must change only the database.
+	err = storage.Transact(ctx, c.db, func(ctx context.Context) (err error) {
 		if t, err = c.store.Insert(ctx, r.Name); err != nil {
 			return err
 		}
-		return c.publisher.Publish(ctx, thing.WasAdded.Fact(t))
+		return c.outbox.Publish(ctx, thing.WasAdded.Fact(t))
 	})
 	return t, err
 }

@@ -8,8 +8,6 @@ import (
 	"errors"
 
 	"holon/cmd/internal/develop/scaffold/templates/new-module/layers/thing"
-	"holon/cmd/internal/develop/scaffold/templates/new-module/layers/thing/internal/core"
-	"holon/modules/storage"
 	"holon/transport/status"
 )
 
@@ -18,22 +16,21 @@ import (
 //go:embed migrations
 var Migrations embed.FS
 
+// Store reads and writes the module's tables. Its methods join the transaction of their context, if there is one.
+type Store struct{ db *sql.DB }
+
 // New returns the module's store. It runs no query, because the database is opened later.
-func New(db *sql.DB) core.Store { return sqlStore{db} }
+func New(db *sql.DB) *Store { return &Store{db} }
 
-type sqlStore struct{ db *sql.DB }
-
-func (s sqlStore) Transact(ctx context.Context, fn func(context.Context) error) error {
-	return storage.Transact(ctx, s.db, fn)
-}
-
-func (s sqlStore) Insert(ctx context.Context, name string) (thing.Thing, error) {
+// Insert adds a thing, and returns it with its new ID.
+func (s *Store) Insert(ctx context.Context, name string) (thing.Thing, error) {
 	t := thing.Thing{Name: name}
 	err := s.db.QueryRowContext(ctx, `INSERT INTO things (name) VALUES ($1) RETURNING id`, name).Scan(&t.ID)
 	return t, err
 }
 
-func (s sqlStore) Find(ctx context.Context, id int64) (t thing.Thing, err error) {
+// Find fails with status.NotFound for an unknown ID.
+func (s *Store) Find(ctx context.Context, id int64) (t thing.Thing, err error) {
 	err = s.db.QueryRowContext(ctx, `SELECT id, name, noticed FROM things WHERE id = $1`, id).Scan(&t.ID, &t.Name, &t.Noticed)
 	if errors.Is(err, sql.ErrNoRows) {
 		return t, status.New(status.NotFound, "", "there is no thing %d", id)
@@ -41,7 +38,8 @@ func (s sqlStore) Find(ctx context.Context, id int64) (t thing.Thing, err error)
 	return t, err
 }
 
-func (s sqlStore) MarkNoticed(ctx context.Context, id int64) error {
+// MarkNoticed sets a thing's field Noticed.
+func (s *Store) MarkNoticed(ctx context.Context, id int64) error {
 	_, err := s.db.ExecContext(ctx, `UPDATE things SET noticed = true WHERE id = $1`, id)
 	return err
 }
