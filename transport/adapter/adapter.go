@@ -24,7 +24,7 @@ type Params struct {
 	Tracer trace.TracerProvider
 }
 
-// Adapter runs the http.Handlers of the modules on one node that were made by modules.FromHTTP. It is safe for concurrent use. A
+// Adapter runs the http.Handlers of the modules on one node that have the part modules.Handler. It is safe for concurrent use. A
 // module may go through Register, Serve and Unregister any number of times.
 type Adapter struct {
 	log    *slog.Logger

@@ -1,5 +1,5 @@
 // Package adapter serves handler modules, which are ordinary http.Handlers that need not know about holon. It is holon's machinery: module
-// authors use modules.FromHTTP. docs/reference/handler-modules.md says what a handler receives, and what it cannot do.
+// authors use modules.Handler. docs/reference/handler-modules.md says what a handler receives, and what it cannot do.
 //
 // An [Adapter] holds the handlers of one node, counts their requests and checks their health (adapter.go, health.go). A gateway in the
 // same process calls [Adapter.ServeLocal]. A gateway on another node sends the request by HTTP/1.1 to the node port, which package

@@ -7,7 +7,7 @@
 //     [Outbox.Cancel] cancels that.
 //   - [AttributesOf] returns the attributes of a message that has come from a broker or webhook.
 //   - [Repeat] runs each handler twice in a test, as after a crash.
-//   - [Forget] and [StateProvider] correct a subscriber's data after a restore.
+//   - [StateProvider] lets subscribers correct their data after a restore.
 //   - [Feed] passes watched events on to many clients.
 //   - [Refused], [Permanent] and [RetryAfter] let the sender of a broker blame an event, or request a pause.
 //

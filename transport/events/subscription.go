@@ -12,7 +12,8 @@ import (
 	"holon/transport/payload"
 )
 
-// Handler is a subscriber's function for one topic. [On], [OnPrepared] and [Forget] create one.
+// Handler is a subscriber's function for one topic. [On], [OnPrepared] and [Forget] create one, for modules.On,
+// modules.Job and modules.Forget. Authors use those parts.
 type Handler struct{ handler consumer.Handler }
 
 // On calls handle for every event of a topic. ctx belongs to a transaction that commits if handle returns nil. The same transaction

@@ -16,8 +16,8 @@ import (
 	"holon/transport/wake"
 )
 
-// Watcher is a callback that every running instance of a module calls for the events of a topic. Create watchers with [Watch] and
-// [Missed], and register them with modules.Watches.
+// Watcher is a callback that every running instance of a module calls for the events of a topic. modules.Watch and
+// modules.Missed create watchers for a module.
 type Watcher struct {
 	topic contract.TopicInfo
 	call  func(context.Context, *Event) error
@@ -87,15 +87,8 @@ func (w Watcher) Call(ctx context.Context, e *Event) error {
 // is disconnected when it is more than 1,024 events behind. All clients get the same value, so they must not modify it. The zero Feed
 // is ready for use.
 //
-// A typed route runs on the gateways, so its feed needs Module.SurfaceWatches; docs/http.md has an example. A handler module lists the
-// topics in Module.Watches instead, and gives modules.Watches a constructor that returns both the feed and its watchers:
-//
-//	func() (*events.Feed[order.Order], []events.Watcher) {
-//		feed := new(events.Feed[order.Order])
-//		return feed, feed.Watch(order.WasCreated)
-//	}
-//
-// The module must set modules.HTTP.Streams. The constructor of its handler takes the feed, and the handler serves each client like this:
+// The part modules.Feed provides a feed; docs/http.md has a typed route that uses it. A plain handler needs modules.HTTP.Streams, and
+// serves each client like this:
 //
 //	me := r.Header.Get("X-Holon-Subject")
 //	feed.Serve(web.OpenStream(w, r, "text/event-stream"), func(o order.Order) (any, bool) { return o, o.UserID == me })

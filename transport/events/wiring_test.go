@@ -93,9 +93,9 @@ func TestConsumerThatIsWiredWrong(t *testing.T) {
 		"not handled": {
 			declared: declared, want: `module "till" declares subscriber "till.ledger" but has no subscription for it`,
 		},
-		"a topic twice": {
-			declared: declared, subscriptions: []events.Subscription{events.Subscribe(ledger, onSold, onRepaid, onSold)},
-			want: `subscriber "till.ledger" handles "shop.sold" twice`,
+		"a topic with two schemas": {
+			declared: declared, subscriptions: []events.Subscription{events.Subscribe(ledger, events.On(contract.Topic[int]{Name: sold.Name}, nil), onRepaid, onSold)},
+			want: `subscriber "till.ledger" handles "shop.sold" with two schemas or types`,
 		},
 		"a topic that is not handled": {
 			declared: declared, subscriptions: []events.Subscription{events.Subscribe(ledger, onSold)},

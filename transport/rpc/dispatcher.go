@@ -170,7 +170,7 @@ func (d *Dispatcher) Register(c contract.Contract, handlers ...Handler) error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(declared)) {
 		if !handled[name] {
-			errs = append(errs, fmt.Errorf("module %q declares %q but has no handler for it: pass one to modules.Methods", c.Module, name))
+			errs = append(errs, fmt.Errorf("module %q declares %q but has no handler for it: pass one to modules.Serve", c.Module, name))
 		}
 	}
 	return errors.Join(errs...)

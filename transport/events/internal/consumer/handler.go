@@ -58,11 +58,17 @@ func newSubscriberHandler(jobs *jobRunner, handlers []Handler) (*subscriberHandl
 	errs := []error{validateLimits(s)}
 	for _, handler := range handlers {
 		if handler.Forget != nil {
-			h.forget = handler.Forget
+			h.forget = inSequence(h.forget, handler.Forget)
 			continue
 		}
-		if _, twice := h.byTopic[handler.Topic.Name]; twice {
-			errs = append(errs, fmt.Errorf("subscriber %q handles %q twice", s.Name, handler.Topic.Name))
+		if earlier, twice := h.byTopic[handler.Topic.Name]; twice {
+			if earlier.Topic != handler.Topic {
+				errs = append(errs, fmt.Errorf("subscriber %q handles %q with two schemas or types", s.Name, handler.Topic.Name))
+			} else if earlier.Prepare != nil && handler.Prepare != nil {
+				errs = append(errs, fmt.Errorf("subscriber %q handles %q twice: give the second job a subscriber of its own, so that each has its own "+
+					"retries: modules.Subscribe(contract.Subscriber{Name: %q}, modules.Job(…))", s.Name, handler.Topic.Name, s.Module()+".PURPOSE"))
+			}
+			handler.Prepare, handler.Handle = inSequence(earlier.Prepare, handler.Prepare), inSequence(earlier.Handle, handler.Handle)
 		}
 		if !slices.ContainsFunc(s.Topics, func(t contract.AnyTopic) bool { return t.Info().Name == handler.Topic.Name }) {
 			errs = append(errs, fmt.Errorf("subscriber %q handles %q and does not declare that it listens to it", s.Name, handler.Topic.Name))
@@ -81,6 +87,22 @@ func newSubscriberHandler(jobs *jobRunner, handlers []Handler) (*subscriberHandl
 		}
 	}
 	return h, errors.Join(errs...)
+}
+
+// inSequence returns a function that calls first and, if that succeeds, second. If one of them is nil, it returns the other.
+func inSequence[T any](first, second func(context.Context, T) error) func(context.Context, T) error {
+	switch {
+	case first == nil:
+		return second
+	case second == nil:
+		return first
+	}
+	return func(ctx context.Context, value T) error {
+		if err := first(ctx, value); err != nil {
+			return err
+		}
+		return second(ctx, value)
+	}
 }
 
 // registerWithSource registers the subscriber with the message source, so that publishing nodes can query it. They query when it first subscribed
@@ -306,13 +328,15 @@ func verdictForError(err error) model.Verdict {
 	}
 }
 
-// validateLimits rejects a subscriber whose declared Timeout or Concurrency is probably a mistake.
+// validateLimits rejects a subscriber whose declared Timeout, Concurrency or Retry is probably a mistake.
 func validateLimits(s contract.Subscriber) error {
 	switch {
 	case s.Timeout != 0 && s.Timeout < time.Millisecond:
 		return fmt.Errorf("subscriber %q has the Timeout %s: give it a unit, as in 5 * time.Minute, or leave it out", s.Name, s.Timeout)
 	case s.Concurrency < 0 || s.Concurrency > model.MaxConcurrency:
 		return fmt.Errorf("subscriber %q has the Concurrency %d: use 1 to %d, or leave it out", s.Name, s.Concurrency, model.MaxConcurrency)
+	case len(s.Retry) > 20 || slices.ContainsFunc(s.Retry, func(d time.Duration) bool { return d < time.Millisecond || d > 24*time.Hour }):
+		return fmt.Errorf("subscriber %q has the Retry %v: list up to 20 pauses, each from 1ms to 24h", s.Name, s.Retry)
 	case s.Forgets && model.ConcurrencyLimit(s) > 0: // a correction after a restore would have to wait for the jobs, or they would undo it
 		return fmt.Errorf("subscriber %q declares Forgets and a Timeout or Concurrency: give the long work a subscriber of its own", s.Name)
 	}
@@ -328,13 +352,13 @@ func validateForgetHandler(s contract.Subscriber, hasForget bool) error {
 	case hasForget && !s.Forgets:
 		return fmt.Errorf("subscriber %q has events.Forget and does not declare it (Forgets)", s.Name)
 	case hasForget && !s.Replayable:
-		return fmt.Errorf("subscriber %q has events.Forget and is not Replayable: a correction sends it events again", s.Name)
+		return fmt.Errorf("subscriber %q has a Forget handler and is not Replayable: a correction sends it events again", s.Name)
 	case !hasForget:
 		return nil
 	}
 	for _, t := range s.Topics {
 		if t.Info().Module() != s.Topics[0].Info().Module() {
-			return fmt.Errorf("subscriber %q has events.Forget and listens to several modules: a key would not identify its module", s.Name)
+			return fmt.Errorf("subscriber %q has a Forget handler and listens to several modules: a key would not identify its module", s.Name)
 		}
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"holon/transport/contract"
 	"holon/transport/events/internal/model"
 )
 
@@ -41,17 +42,19 @@ type reader interface {
 // readerBase has the state and the helpers that the readers of the event log share: cursorReader on SQLite, and pollReader on
 // PostgreSQL.
 type readerBase struct {
-	cfg        *Config
-	subscriber string
-	queue      *queue
-	outage     *model.OutageLogger
+	cfg         *Config
+	subscriber  string
+	retryDelays []time.Duration
+	queue       *queue
+	outage      *model.OutageLogger
 	// generation is incremented when a read in progress becomes stale, for example after an operator's command. The result of that
 	// read is then discarded. queue.mu guards it.
 	generation int
 }
 
-func newReaderBase(cfg *Config, subscriber string, q *queue) readerBase {
-	return readerBase{cfg: cfg, subscriber: subscriber, queue: q, outage: model.NewOutageLogger(cfg.Log, "deliveries can be read again", "subscriber", subscriber)}
+func newReaderBase(cfg *Config, s contract.Subscriber, q *queue) readerBase {
+	return readerBase{cfg: cfg, subscriber: s.Name, retryDelays: s.Retry, queue: q,
+		outage: model.NewOutageLogger(cfg.Log, "deliveries can be read again", "subscriber", s.Name)}
 }
 
 // recordReadResult records the result of a read of the log. After a failure it logs the error and delays the next read. A success ends that
@@ -74,7 +77,7 @@ func (r *readerBase) recordReadResult(ctx context.Context, err error) {
 func (r *readerBase) enqueue(d model.Delivery) *queuedDelivery {
 	if !d.Due.IsZero() {
 		now, maxDelay := time.Now(), maxPause
-		for _, delay := range r.cfg.Settings.Retry {
+		for _, delay := range r.retryDelays {
 			maxDelay = max(maxDelay, delay)
 		}
 		d.Due = now.Add(min(d.Due.Sub(now), maxDelay*6/5))

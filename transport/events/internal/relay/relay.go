@@ -89,10 +89,13 @@ func (r *Relay) SetInterceptor(fn func(context.Context, *model.Event) (bool, err
 func (r *Relay) addSubscriber(s contract.Subscriber, lim deliveryLimits) {
 	cfg, q := r.cfg, newQueue()
 	maxBacklog, isOutlet := cfg.Outlets[s.Name]
-	reader := r.coordinator.newReader(newReaderBase(cfg, s.Name, q))
+	if s.Retry == nil {
+		s.Retry = cfg.Settings.Retry
+	}
+	reader := r.coordinator.newReader(newReaderBase(cfg, s, q))
 	rec := &resultRecorder{
 		cfg: cfg, subscriber: s.Name, queue: q, reader: reader, results: r.results, metrics: cfg.Metrics(s.Name),
-		estimatesBacklog: !isOutlet && !cfg.Ports.Shared,
+		estimatesBacklog: !isOutlet && !cfg.Ports.Shared, retryDelays: s.Retry,
 	}
 	var dest destination = defaultDestination{}
 	if n := model.ConcurrencyLimit(s); n > 0 {

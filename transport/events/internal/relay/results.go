@@ -49,12 +49,13 @@ func (m *Metrics) countOutcome(outcome string, n int) {
 // resultRecorder decides what happens to a delivery after the subscriber's response: it is finished, retried, postponed, or parked as a dead
 // letter. It updates the queue, and passes the outcome to the resultWriter to be saved.
 type resultRecorder struct {
-	cfg        *Config
-	subscriber string
-	queue      *queue
-	reader     reader
-	results    *resultWriter
-	metrics    Metrics
+	cfg         *Config
+	subscriber  string
+	queue       *queue
+	reader      reader
+	results     *resultWriter
+	metrics     Metrics
+	retryDelays []time.Duration
 	// estimatesBacklog is true if each new or finished delivery updates the estimate of how many deliveries the module has waiting. It
 	// is false for an external subscriber (an outlet), whose deliveries do not count. It is also false on PostgreSQL, where an event
 	// may be published by one node and delivered by another.
@@ -72,7 +73,7 @@ func (r *resultRecorder) recordSuccess(d *queuedDelivery, e *model.Event) {
 }
 
 func (r *resultRecorder) recordFailure(d *queuedDelivery, failure error) {
-	now, retryDelays := time.Now(), r.cfg.Settings.Retry
+	now := time.Now()
 	reason := model.FirstLine(failure.Error(), model.MaxReasonLength) // the subscriber's node may run a release that sanitizes less
 	r.queue.mu.Lock()
 	attempts := d.Attempts + 1 // under the lock, because an operator's retry resets the field
@@ -92,7 +93,7 @@ func (r *resultRecorder) recordFailure(d *queuedDelivery, failure error) {
 			d.postponements++
 			return now.Add(wake.Jitter(upgradeBackoff.Delay(d.postponements)))
 		})
-	case v == model.VerdictPermanent || attempts > len(retryDelays):
+	case v == model.VerdictPermanent || attempts > len(r.retryDelays):
 		r.metrics.countOutcome("parked", 1)
 		r.cfg.Log.Error("event parked", "subscriber", r.subscriber, "event", d.EventID, "key", d.Key, "attempts", attempts,
 			"err", failure, "hint", "holon events retry --id "+d.EventID)
@@ -100,7 +101,7 @@ func (r *resultRecorder) recordFailure(d *queuedDelivery, failure error) {
 		r.queue.removeFinished(d)
 	default:
 		r.metrics.countOutcome("retried", 1)
-		due := now.Add(wake.Jitter(retryDelays[attempts-1]))
+		due := now.Add(wake.Jitter(r.retryDelays[attempts-1]))
 		r.queueOutcomeForSaving(d, model.Outcome{State: model.Retrying, Attempts: attempts, Reason: reason, Due: due})
 		r.queue.requeue(d, func() time.Time {
 			d.Attempts = attempts
