@@ -24,7 +24,7 @@ type Program struct {
 	Modules []modules.Module
 	// Middleware wraps the calls, events and routes of all modules except the gateway and the registry.
 	Middleware modules.Middleware
-	// Commands are custom commands, in addition to built-in commands such as run and backup.
+	// Commands are custom commands that belong to no module. A module declares its own with the part [Commands].
 	Commands []Command
 	// Brokers are the kinds of message brokers that the program supports, such as kafka.Kind(). The configuration chooses among them,
 	// under "outlets" for sending events and under "inlets" for receiving events.
@@ -51,6 +51,11 @@ func (p Program) toInternal() program.Program {
 	prog := program.Program{Name: p.Name, Version: p.Version, Modules: p.Middleware.Wrap(p.Modules...), Brokers: p.Brokers}
 	for _, c := range p.Commands {
 		prog.Commands = append(prog.Commands, c.toInternal())
+	}
+	for _, m := range p.Modules {
+		for _, c := range m.Commands {
+			prog.Commands = append(prog.Commands, c.(Command).toInternal())
+		}
 	}
 	return prog
 }

@@ -4,8 +4,10 @@ import (
 	"context"
 	"flag"
 	"io"
+	"slices"
 
 	"holon/cmd/internal/program"
+	"holon/modules"
 )
 
 // Command is a custom command, in addition to built-in ones such as run and backup. It appears in the help, the man pages and the
@@ -35,6 +37,16 @@ type Command struct {
 	Flags func(*flag.FlagSet)
 	// Run executes the command. Ctrl-C cancels ctx. If Run returns an error, the program prints it with its hint and exits with 1.
 	Run func(ctx context.Context, in *Invocation) error
+}
+
+// Commands is a part for modules.New. It adds commands to each program that includes the module.
+func Commands(commands ...Command) modules.Option {
+	return func(m modules.Module) modules.Module {
+		for _, c := range commands {
+			m.Commands = append(slices.Clip(m.Commands), c)
+		}
+		return m
+	}
 }
 
 // Invocation holds the arguments and streams of one run of a [Command].

@@ -5,8 +5,8 @@
 //
 //	func main() { os.Exit(cmd.Main(gatewayfx.Module(), userfx.Module(), invoicefx.Module())) }
 //
-// Use [Program] to also set a name, a version, middleware or brokers. A [Command] adds a command of your own, which can call the
-// modules of a running node through [Client].
+// Use [Program] to also set a name, a version, middleware or brokers. [Commands] gives a module commands of its own, which can call
+// the modules of a running node through [Client].
 //
 // An application that has its own main function and HTTP server starts a [Node] with [Program.Start] instead, and calls the modules
 // through [ClientOf]: see docs/adopt.md.

@@ -1,11 +1,14 @@
 package modules
 
 import (
-	"context"
+	"io/fs"
 
+	"github.com/Masterminds/semver/v3"
 	"go.uber.org/fx"
 
-	"holon/modules/storage"
+	"holon/modules/internal/kernel"
+	"holon/modules/internal/wiring"
+	"holon/transport/contract"
 )
 
 // Deprecated: Use [StatusTable].
@@ -26,13 +29,6 @@ func Presents(constructor any) fx.Option { return ProvideState(constructor) }
 // Deprecated: Use [ErrStorageTimeout].
 var ErrSilent = ErrStorageTimeout
 
-// Deprecated: Use [Host.ClaimHomes].
-//
-//go:fix inline
-func (h *Host) SettleStores(ctx context.Context, claimHome func(context.Context, *storage.DB) error) error {
-	return h.ClaimHomes(ctx, claimHome)
-}
-
 // Deprecated: Use [ResolveNeeds].
 //
 //go:fix inline
@@ -43,32 +39,37 @@ func Fitted(all []Module) []Module { return ResolveNeeds(all) }
 //go:fix inline
 type Standing = ModuleStatus
 
-// Deprecated: Use [StatusTable.AllWithFaults].
+// FromHTTP declares the module h.Name, whose contract has the major of h.Version.
 //
-//go:fix inline
-func (t *StatusTable) Look(ctx context.Context) []ModuleStatus { return t.AllWithFaults(ctx) }
+// Deprecated: Use [New] with [Handler].
+func FromHTTP(h HTTP) Module {
+	c := contract.Contract{Module: h.Name}
+	if v, err := semver.StrictNewVersion(h.Version); err == nil {
+		c.Major = int(v.Major())
+	}
+	m := New(c, Handler(h))
+	m.HTTP, m.Needs = &h, h.Needs
+	return m
+}
 
-// Deprecated: Use [StatusTable.SetLeavingFunc].
+// Methods takes a constructor that returns []rpc.Handler, with one handler for each method of the contract.
 //
-//go:fix inline
-func (t *StatusTable) LeavingBy(isLeaving func() bool) { t.SetLeavingFunc(isLeaving) }
+// Deprecated: Use [Serve].
+func Methods(constructor any) fx.Option { return wiring.Contribute(kernel.Methods, constructor) }
 
-// Deprecated: Use [StatusTable.SetAwaitedFunc].
+// Storage is like [Database], but provides no *sql.DB.
 //
-//go:fix inline
-func (t *StatusTable) AwaitedBy(waitingFor func() string) { t.SetAwaitedFunc(waitingFor) }
+// Deprecated: Use [Database].
+func Storage(migrations func() (fs.FS, error)) fx.Option { return kernel.Storage(migrations, "") }
 
-// Deprecated: Use [Host.StartConsumers].
+// Subscriptions takes a constructor that returns []events.Subscription, for subscribers in Module.Subscribers.
 //
-//go:fix inline
-func (h *Host) StartRouters(ctx context.Context) error { return h.StartConsumers(ctx) }
+// Deprecated: Use [Subscribe].
+func Subscriptions(constructor any) fx.Option {
+	return wiring.Contribute(kernel.Subscriptions, constructor)
+}
 
-// Deprecated: Use [Host.StopConsumers].
+// Watches takes a constructor that returns []events.Watcher, for the topics in Module.Watches.
 //
-//go:fix inline
-func (h *Host) StopRouters() { h.StopConsumers() }
-
-// Deprecated: Use [Host.StoreOpenProgress].
-//
-//go:fix inline
-func (h *Host) Opening() (module, progress string) { return h.StoreOpenProgress() }
+// Deprecated: Use [Watch] or [Feed].
+func Watches(constructor any) fx.Option { return wiring.Contribute(kernel.Watchers, constructor) }

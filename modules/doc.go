@@ -1,107 +1,26 @@
-// Package modules lets an author declare a module, and contains the kernel that runs such declarations on a node.
+// Package modules declares modules. [New] takes a module's contract, followed by its constructors and parts:
 //
-// # For module authors
+//	func Module() modules.Module {
+//		return modules.New(stock.Contract, newService,
+//			modules.Serve(NewClient, Methods[*service]),
+//			modules.Routes(addRoutes),
+//			modules.Database(migrations),
+//			modules.On(sale.WasMade, (*service).countSale))
+//	}
 //
-// A module is a value of type [Module]. [New] makes one from a contract, and [FromHTTP] from an existing http.Handler. New and
-// [Module.With] take the module's constructors, and these options:
-//   - [Serve] serves the methods of the module's contract, and [Routes] adds HTTP routes.
-//   - [Database] gives the module a database and an outbox for events. [Adopt] does that for tables that exist. [Isolation] sets
-//     the default isolation level.
-//   - [On] and [Job] handle events.
-//   - [Run] and [Schedules] do work in the background.
+// Parts add up, in any order. Each has an example.
+//   - Calls: [Serve] serves the contract's methods. To call a module, take its interface in a constructor; see also [Uses] and [Needs].
+//   - HTTP: [Routes] adds typed routes, and [Handler] a plain http.Handler. [Feed] supplies the events for a stream.
+//   - Data: [Database] gives the module a database and an outbox. [Adopt], [Isolation] and [ReplyTable] fit it to what exists.
+//   - Events: [On] handles an event in a transaction, and [Job] outside of one. [Subscribe] gives them a name, a time limit, concurrency,
+//     retries and replay. [Watch] and [Missed] run on every instance. [Forget] and [ProvideState] correct data after a restore.
+//   - Brokers: [Public], [Inbound] and [InboundAdapter] say which events may leave and enter the program.
+//   - Background work: [Run], [Schedules] and [StopTimeout].
+//   - Operators: [About], [Settings], and Commands of package holon/cmd.
+//   - Middleware: [CallMiddleware], [EventMiddleware] and [RouteMiddleware].
 //
-// These options give more control, and can also stand in the field Offer of a Module that is written out:
-//   - [Methods] and [Storage] are the basis of Serve and Database.
-//   - [Subscriptions] and [Watches] receive events, and [ProvideState] corrects subscribers after a restore.
-//   - [CallMiddleware] and [EventMiddleware] wrap the module's handlers.
+// A program adjusts the modules in its list with [Module.With], [Module.Grant], [Module.Allow] and [Middleware]. docs/modules.md is the
+// guide.
 //
-// A program adjusts the modules in its list with [Module.Grant], [Module.Allow] and [Middleware]. docs/modules.md has examples.
-//
-// # What a constructor can take
-//
-// Each run of a module has its own fx.App. Two modules can therefore each provide an *http.Client, and neither module gets the other's
-// client. A constructor can take:
-//   - the results of the module's other constructors, including those of fx.Provide and fx.Supply;
-//   - the pointer that Module.Settings returns;
-//   - the client of another module, as any interface of that module's contract. The node warns at its start if the module may call none
-//     of the client's methods;
-//   - the values that [Database] or [Storage] provides;
-//   - a *slog.Logger, which adds the module's name to each line, and a trace.TracerProvider;
-//   - a prometheus.Registerer, whose metrics appear in /metrics until the run ends;
-//   - a [Node], which describes the process;
-//   - an rpc.Link, from which a long poll learns that the module is about to stop;
-//   - an fx.Lifecycle, and an fx.Shutdowner. Shutdown stops the whole node as SIGTERM does, with the exit code of fx.ExitCode.
-//
-// Constructors must only validate and allocate. They also run with a closed database: for commands such as "holon db copy", and on the
-// target of a move, even in a dry run. A node reports wiring errors at its start, and so does package modulestest. "holon config
-// validate" finds only some of these errors.
-//
-// A restart runs the constructors again in the same process. So keep state in the constructors' results, and not in global variables or
-// in the values of fx.Supply. A move does not carry the module's memory to the target. Calls wait during a restart or a move, so runners
-// and hooks should stop and start quickly.
-//
-// # Values that modules share
-//
-// A module should not take a value that another module provides, because that works only while both modules run on one node. The node
-// then logs a warning, and wires both modules into the node's graph. The node does the same, without a warning, for a module that takes a
-// *[Host] or a *prometheus.Registry.
-//
-// Modules in the node's graph cannot restart or move. Two such modules can provide the same type only with fx.Private.
-//
-// # How a declaration becomes a running module
-//
-// The other exported names are holon's machinery, which package cmd, the gateway and package modulestest use. These names stay
-// compatible, but a module does not need them.
-//
-// A [Placement] lists the program's modules, and names the ones that this node runs. [Placement.Wire] completes the declarations
-// (infer.go), validates them (validate.go), and turns each Offer and each Surface into a part. A part is an fx scope that contains the
-// clients of the modules that it needs (placement.go).
-//
-// The layout then decides where each part is wired (layout.go). An Offer normally gets an fx.App of its own, so that its module can
-// restart or move while the node keeps running, and works alike in every placement. The gateway, the Surfaces, and modules that share a
-// value are wired into the node's graph. wiring_errors.go turns the errors of fx into advice for the author.
-//
-// Wiring an Offer calls its constructors, and yields a run: one lifetime of the module, with its own database, handlers, outbox and
-// runners (factory.go, run.go). Nothing has been opened or started at this point.
-//
-// The node then calls the steps of the [Host] in order (host.go). They lock and open the databases, start each module after the
-// modules that it needs, and finally start the delivery of events. A stop undoes the steps in reverse order. A restart discards the
-// module's run and wires a new one, and a move does the same on two nodes (move.go). The [StatusTable] reports the state of each
-// module.
-//
-// # Restarts and moves
-//
-// A node remains the home of a module that it restarts, so no other node can take the module in between. Callers keep trying that node,
-// so the module's return does not depend on gossip (see package rpc). A module's database is open for one run only. On PostgreSQL,
-// closing it replaces the connections of the node's pool, so the other modules reconnect.
-//
-// A move is a restart whose next run is on another node. At its start, a node inspects the fx options of the modules that it does not
-// run, and keeps the node's values that these modules need (unplaced.go). It runs none of their code. A module cannot move if it would
-// share a provider with another module on a node that runs all modules.
-//
-// [Host.Prepare] wires a run on the target node. A peer reads a node's methods only in the handshake, so the target then makes its
-// peers reconnect, which fails no call. All this happens before the pause. [Host.Hold] then stops the module on the source node, in an
-// order that keeps the pause short:
-//
-//  1. Schedules, inlets, the relay and the event handlers stop, while calls are still served. An event handler on any node may call the
-//     module, and would otherwise wait for a move that waits for the handler.
-//  2. New requests and calls wait. Running calls have 1.5 s to finish, and a long poll learns of that from rpc.Link.Withdrawn. If they
-//     do not finish, the same run resumes all its work, and the error names the methods.
-//  3. Streams end, the runners and hooks stop, and the database closes.
-//
-// Both nodes stay ready during a move. The source's health check ignores the held module for 10 s, and the target reports the module
-// only when its start has ended. A node wakes its relays whenever the instances of a subscriber's module change, so events follow
-// without delay.
-//
-// # Design choices
-//
-// Only the kernel names fx value groups. A group's tag is a string, and a misspelled tag yields an empty group without an error.
-// Modules use functions such as [Storage], [Methods] and [Run] instead. The cost is that a new kind of group needs a change to the
-// kernel. Fx provides the members of a group in random order, so the kernel sorts the modules itself.
-//
-// The kernel finds out which interfaces of a contract a client implements by looking at a client. A module therefore declares no
-// interfaces, and hand-written clients work too. The cost is that a module's Client constructor runs a few more times at the start.
-//
-// The kernel imports no module and opens no port. It treats two module names specially: the gateway's node serves the routes of all
-// modules, and a program's middleware wraps neither the gateway nor the registry.
+// The other names, such as [Placement] and [Host], lead to the kernel that runs the modules. An author does not need them.
 package modules

@@ -1,178 +1,139 @@
 package modules
 
 import (
-	"fmt"
-	"log/slog"
+	"cmp"
+	"context"
+	"maps"
 	"reflect"
 	"slices"
 
-	"github.com/prometheus/client_golang/prometheus"
-	"go.opentelemetry.io/otel/trace"
 	"go.uber.org/fx"
 
-	"holon/modules/internal/outlets"
-	"holon/modules/internal/watching"
+	"holon/modules/broker"
+	"holon/modules/internal/kernel"
 	"holon/modules/internal/wiring"
-	"holon/modules/storage"
-	"holon/modules/storage/eventlog"
 	"holon/transport/contract"
 	"holon/transport/events"
-	"holon/transport/rpc"
 )
 
-// provideEventServices provides the objects that all modules of a node share for sending and receiving events. It also validates the
-// configuration for sending events to brokers.
+// On subscribes the module to a topic. The function handle takes a context.Context and the event, and returns an error. Its other
+// parameters are like those of a constructor, so it can be a method such as (*service).orderPlaced.
 //
-// This file only constructs objects, and the [Host] starts them. Host.Start starts the receivers of broadcast events,
-// Host.StartConsumers starts the consumers, and Host.StartRelays starts the outboxes.
-func provideEventServices() fx.Option {
-	shared := fx.Provide(events.NewLocal, events.NewClock, newDirectPublisher, newWatchHub, func(r prometheus.Registerer) (*events.Metrics, error) {
-		m, err := events.NewMetrics(r)
-		if err != nil {
-			return nil, fmt.Errorf("register event metrics: %w", err)
-		}
-		return m, nil
-	})
-	return fx.Options(shared, fx.Invoke(validateOutlets))
+// handle runs in a transaction of the module's database, and its changes take effect exactly once. It cannot call other modules. Several
+// functions for one topic run in the order of the parts, in one transaction.
+//
+// Outside of [Subscribe], all functions of On belong to the subscriber <module>.events, which gets the events with the same event key in
+// order. So that order also holds across topics, and renaming a function loses no events. But a slow event delays the others of its batch.
+func On[E any](topic contract.Topic[E], handle any) Option {
+	return addHandler("On for "+topic.Name, "events", topic, handle, func(f func(context.Context, E) error) events.Handler { return events.On(topic, f) })
 }
 
-func newDirectPublisher(l *events.Local, d *rpc.Dispatcher, p Placement, o optionalNodeServices) *events.Direct {
-	return events.NewDirect(l, events.NewTransport(d, o.Remote, p.subscribers()))
+// Job is like [On], for work outside the database, such as sending a mail or calling other modules. run is not in a transaction, and
+// after an error it is repeated as the setting delivery.retry says, and then parked. After a crash it may run again for the same event.
+//
+// The module needs no [Database]: holon then adds one for its record of the handled events. Outside of [Subscribe], all jobs belong to
+// the subscriber <module>.jobs, and have the time limit delivery.timeout.
+func Job[E any](topic contract.Topic[E], run any) Option {
+	return addHandler("Job for "+topic.Name, "jobs", topic, run, func(f func(context.Context, E) error) events.Handler { return events.OnPrepared(topic, f, nil) })
 }
 
-// eventDependencies holds the dependencies that a module's outbox and its event consumer get from the node.
-type eventDependencies struct {
-	fx.In
-
-	Node      Node
-	Placement Placement
-	Local     *events.Local
-	Direct    *events.Direct
-	Hub       *watching.Hub
-	Clock     *events.Clock
-	Metrics   *events.Metrics
-	Log       *slog.Logger
-	// Tracer may be missing on a node that records no traces.
-	Tracer trace.TracerProvider `optional:"true"`
-}
-
-// newOutbox constructs the outbox of a module that has a database. moduleRunList.startRelays starts its relay, and
-// moduleRunList.stopRelays stops it.
-func newOutbox(owner enclosingModule, params eventDependencies, db *storage.DB, store *eventlog.Log, outletPublisher *outlets.Publisher) (*events.Outbox, error) {
-	var publisher events.Publisher = params.Direct
-	if outletPublisher != nil {
-		publisher = outletPublisher
+// Subscribe gives the results of [On], [Job] and [Forget] a subscriber of their own, which has its own queue of events. In s, set the
+// Name, and any of Timeout, Concurrency, Retry, Replayable and Optional. The other fields follow from the handlers.
+//
+// A subscriber has at most one job for a topic, so that a failing job never repeats or holds back another. If it also has a function of On
+// for that topic, this function runs after the job has succeeded.
+func Subscribe(s contract.Subscriber, handlers ...Option) Option {
+	hasOptions := func(s contract.Subscriber) bool {
+		return !reflect.DeepEqual(s, contract.Subscriber{Name: s.Name, Topics: s.Topics, Forgets: s.Forgets})
 	}
-	return events.NewOutbox(events.OutboxParams{
-		Module: owner.Name, Topics: owner.Contract.Topics, Subscribers: params.Placement.subscribers(), Ports: store.Ports(), Publisher: publisher,
-		Settings: params.Placement.Delivery, Free: db.Free, Reusable: db.Reusable, Log: params.Log, Metrics: params.Metrics, Clock: params.Clock,
-		SlowWrites: db.SlowWrites, Release: params.Node.Version, Boot: params.Node.Boot, Watched: params.Hub.CommitHooks(owner.Contract.Topics),
-		Outlets: params.Placement.outletBacklogLimits(), Inlets: params.Placement.brokerInletNames(owner.Name),
-	})
-}
-
-// topicHandler is a function that [On] or [Job] has added, with the name of its subscriber.
-type topicHandler struct {
-	subscriber string
-	handler    events.Handler
-}
-
-// topicHandlersKey identifies the fx value group of a module's topicHandler values.
-var topicHandlersKey = wiring.Key{Group: "topicHandlers", MemberType: reflect.TypeFor[topicHandler]()}
-
-// moduleSubscriptions holds a module's event handlers: those from [Subscriptions], and those from [On] and [Job].
-type moduleSubscriptions struct {
-	fx.In
-
-	Subscriptions []events.Subscription
-	Handlers      []topicHandler `group:"topicHandlers"`
-}
-
-// all returns the subscriptions of the module with these subscribers.
-func (s moduleSubscriptions) all(subscribers []contract.Subscriber) []events.Subscription {
-	all, handlers := slices.Clone(s.Subscriptions), make(map[string][]events.Handler)
-	for _, h := range s.Handlers {
-		handlers[h.subscriber] = append(handlers[h.subscriber], h.handler)
-	}
-	for _, subscriber := range subscribers {
-		if list := handlers[subscriber.Name]; list != nil {
-			all = append(all, events.Subscribe(subscriber, list...))
-		}
-	}
-	return all
-}
-
-// newConsumer constructs the consumer that passes delivered events to a module's subscribers. moduleRunList.startConsumers starts it, and
-// moduleRunList.stopConsumers stops it.
-func newConsumer(owner enclosingModule, params eventDependencies, pm moduleMiddleware, subscriptions moduleSubscriptions, inbox *eventlog.Log) (*events.Consumer, error) {
-	middleware, err := pm.eventMiddleware()
-	if err != nil {
-		return nil, err
-	}
-	return events.NewConsumer(events.ConsumerParams{
-		Module: owner.Name, Declared: owner.Subscribers, Subscriptions: subscriptions.all(owner.Subscribers), Ports: inbox.Ports(), Source: params.Local, Middleware: middleware,
-		Settings: params.Placement.Delivery, Log: params.Log, Metrics: params.Metrics, Clock: params.Clock, Tracer: tracerOrNil(params.Tracer), Release: params.Node.Version,
-	})
-}
-
-// watchedTopics lists the topics that are broadcast to every instance of a module. Each instance receives an event at most once,
-// and the event is not stored for it. A module has one declaration for its implementation, and one for its HTTP routes.
-type watchedTopics struct {
-	watching.Declaration
-
-	// title and field are used in errors. title describes the code that receives the events, as in "module order". field is
-	// "Module.Watches" or "Module.SurfaceWatches".
-	title, field string
-}
-
-func topicsWatchedByImplementation(m Module) watchedTopics {
-	return watchedTopics{watching.Declaration{Name: m.Name, Host: m.Name, Topics: m.Watches}, "module " + m.Name, "Module.Watches"}
-}
-
-func topicsWatchedByRoutes(m Module) watchedTopics {
-	w := watchedTopics{watching.Declaration{Name: m.Name + ".surface", Host: gatewayModule}, "the Surface of module " + m.Name, "Module.SurfaceWatches"}
-	if m.Surface != nil { // a program may set Surface to nil to remove a module's routes
-		w.Topics = m.SurfaceWatches
-	}
-	return w
-}
-
-// newReceiver constructs the receiver that passes broadcast events to their handlers, the watchers. The receiver starts and stops with
-// its module. For the handlers of HTTP routes, it starts and stops with the gateway.
-func (w watchedTopics) newReceiver(hub *watching.Hub, watchers []events.Watcher) (*watching.Receiver, error) {
-	return hub.NewReceiver(w.Name, w.title, w.field, watchers)
-}
-
-// newWatchHub creates the hub that broadcasts events to every instance of the modules that have requested them. The hub gets the
-// declarations of all modules of the program, because it also sends events to other nodes. A module receives from the hub only between
-// moduleRun.start and moduleRun.stop.
-func newWatchHub(p Placement, d *rpc.Dispatcher, o optionalNodeServices, log *slog.Logger, metrics prometheus.Registerer) (*watching.Hub, error) {
-	params := watching.Params{Dispatcher: d, Remote: o.Remote, Log: log, Metrics: metrics}
-	for _, m := range p.All {
-		for _, w := range []watchedTopics{topicsWatchedByImplementation(m), topicsWatchedByRoutes(m)} {
-			if len(w.Topics) > 0 {
-				params.Declarations = append(params.Declarations, w.Declaration)
+	return func(m Module) Module {
+		own, outer := findOrAddSubscriber(&m, s.Name), m.enclosingSubscriber
+		earlier := *own
+		if hasOptions(s) {
+			if hasOptions(earlier) {
+				return m.withError("subscriber %q gets its options from modules.Subscribe twice: give the second one only the Name", s.Name)
 			}
+			*own = s
 		}
+		own.Topics, own.Forgets, m.enclosingSubscriber = kernel.AddTopics(earlier.Topics, s.Topics...), earlier.Forgets || s.Forgets, s.Name
+		m = m.With(wiring.Note(*own))
+		for _, h := range handlers {
+			m = m.With(h)
+		}
+		m.enclosingSubscriber = outer
+		return m
 	}
-	return watching.NewHub(params)
 }
 
-func newWatchReceiver(owner enclosingModule, hub *watching.Hub, watchers []events.Watcher) (*watching.Receiver, error) {
-	return topicsWatchedByImplementation(Module(owner)).newReceiver(hub, watchers)
+// Forget, in [Subscribe], lets holon correct the subscriber's data after either its module or the publisher is restored from a backup.
+// The function forget takes a context.Context and a []string of event keys, and is otherwise like that of [Job].
+//
+// forget must delete all that the subscriber keeps about these keys. The subscriber then gets the current state of each key that still
+// exists. It must be Replayable, and all its topics must belong to one module, which has the part [ProvideState].
+func Forget(forget any) Option { return addHandler("Forget", "events", nil, forget, events.Forget) }
+
+// ProvideState lets the subscribers of the module's events correct their data after a restore from a backup; see [Forget]. The
+// constructor returns an events.StateProvider, which reads the current state of entities, such as orders, by their event keys. The module
+// also needs a [Database].
+func ProvideState(constructor any) fx.Option {
+	return wiring.Contribute(kernel.StateProviders, constructor)
 }
 
-// provideRouteEventWatchers lets a module's HTTP routes receive the broadcast events that Module.SurfaceWatches lists. The routes'
-// constructor must return the handlers for these events. If topics are listed and the constructor returns no handlers, the node fails
-// to start.
-func provideRouteEventWatchers(m Module) fx.Option {
-	w := topicsWatchedByRoutes(m)
-	switch {
-	case slices.Contains(wiring.InspectOptions(fx.Provide(m.Surface)).Provides, wiring.KeyOf[[]events.Watcher]()):
-		return provideToGroup("receivers", w.newReceiver)
-	case len(w.Topics) > 0:
-		return fx.Error(fmt.Errorf("%s has no watchers for the topics in %s: let its constructor return (web.Surface, []events.Watcher)", w.title, w.field))
-	default:
-		return fx.Options()
+// addHandler adds the function fn to the enclosing subscriber, or else to <module>.<purpose>. part describes the public function, for
+// errors. topic is nil for [Forget].
+func addHandler[E any](part, purpose string, topic contract.AnyTopic, fn any, newHandler func(func(context.Context, E) error) events.Handler) Option {
+	return func(m Module) Module {
+		own := findOrAddSubscriber(&m, cmp.Or(m.enclosingSubscriber, m.Name+"."+purpose))
+		if topic == nil {
+			own.Forgets = true
+		} else {
+			own.Topics = kernel.AddTopics(own.Topics, topic)
+		}
+		s, args := *own, []reflect.Type{reflect.TypeFor[context.Context](), reflect.TypeFor[E]()}
+		constructor, ok := wiring.Inject(fn, args, []reflect.Type{reflect.TypeFor[error]()}, func(call wiring.Call) []kernel.EventHandler {
+			return []kernel.EventHandler{{Subscriber: s, Handler: newHandler(func(ctx context.Context, e E) error {
+				err, _ := reflect.TypeAssert[error](call(reflect.ValueOf(&ctx).Elem(), reflect.ValueOf(&e).Elem())[0])
+				return err
+			})}}
+		})
+		if !ok {
+			return m.withError("modules.%s takes a function such as func(context.Context, %v) error, not a %T", part, args[1], fn)
+		}
+		return m.With(wiring.List(kernel.EventHandlers(constructor), wiring.Note(s)))
+	}
+}
+
+// findOrAddSubscriber returns the module's subscriber of this name. Changing the result affects no other copy of m.
+func findOrAddSubscriber(m *Module, name string) *contract.Subscriber {
+	m.Subscribers = slices.Clone(m.Subscribers)
+	i := slices.IndexFunc(m.Subscribers, func(s contract.Subscriber) bool { return s.Name == name })
+	if i < 0 {
+		i, m.Subscribers = len(m.Subscribers), append(m.Subscribers, contract.Subscriber{Name: name})
+	}
+	return &m.Subscribers[i]
+}
+
+// Public lets the configuration send these topics of the module's contract to brokers and webhooks. No other topic leaves the program.
+func Public(topics ...contract.AnyTopic) Option {
+	return func(m Module) Module { m.Public = kernel.AddTopics(m.Public, topics...); return m }
+}
+
+// Inbound lets the configuration publish messages from brokers and webhooks on these topics of the module's contract. A topic cannot be
+// both inbound and [Public].
+func Inbound(topics ...contract.AnyTopic) Option {
+	return func(m Module) Module { m.Inbound = kernel.AddTopics(m.Inbound, topics...); return m }
+}
+
+// InboundAdapter adds a function that rewrites messages from brokers and webhooks into the shape of the [Inbound] topics. The setting
+// inlets.NAME.adapters selects it by its name.
+func InboundAdapter(name string, adapt broker.Adapter) Option {
+	return func(m Module) Module {
+		if m.InboundAdapters[name] != nil {
+			return m.withError("two inbound adapters are named %q", name)
+		}
+		all := map[string]broker.Adapter{name: adapt}
+		maps.Copy(all, m.InboundAdapters)
+		m.InboundAdapters = all
+		return m
 	}
 }

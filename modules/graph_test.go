@@ -54,6 +54,7 @@ func TestEveryPlacement(t *testing.T) {
 				}
 			}
 			require.NoError(t, build(t, modules.Placement{All: all, Placed: placed, Settings: settings}, dir, &out))
+			defer func() { require.NoError(t, out.Host.CloseStores(t.Context())) }()
 
 			var opened, standing []string
 			for _, s := range out.Host.Stores() {

@@ -1,24 +1,56 @@
 package modules
 
 import (
-	"errors"
+	"cmp"
+	"fmt"
 	"net/http"
+	"reflect"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/Masterminds/semver/v3"
-	"go.uber.org/fx"
 
-	"holon/transport/contract"
+	"holon/modules/internal/kernel"
+	"holon/modules/internal/wiring"
 	"holon/transport/web"
 )
 
-// HTTP describes a plain http.Handler for [FromHTTP]. A gateway sends the handler all requests whose paths begin with Prefix. It calls
+// Routes gives the module typed HTTP routes. The function addRoutes takes a *web.API, and adds the routes to it with web.Add. It runs on
+// the gateway's node, so its other parameters can only be clients, such as the module's own Service, and its [Settings] and [Feed].
+func Routes(addRoutes any) Option {
+	return func(m Module) Module {
+		surface, ok := wiring.Inject(addRoutes, []reflect.Type{reflect.TypeFor[*web.API]()}, nil, func(call wiring.Call) web.Surface {
+			return web.Surface{Module: m.Name, Routes: func(a *web.API) { call(reflect.ValueOf(a)) }}
+		})
+		if !ok {
+			return m.withError("modules.Routes takes a function such as func(*web.API, Service), not a %T", addRoutes)
+		}
+		surface, err := wiring.Merge(joinSurfaces, slices.DeleteFunc([]any{m.Surface, surface}, wiring.IsNil)...)
+		if err != nil {
+			return m.withError("modules.Routes and the field Surface: %w", err)
+		}
+		m.Surface = surface
+		return m
+	}
+}
+
+func joinSurfaces(a, b web.Surface) web.Surface {
+	if second := b.Routes; a.Routes != nil {
+		b.Routes = func(api *web.API) { a.Routes(api); second(api) }
+	}
+	b.Middleware = slices.Concat(a.Middleware, b.Middleware)
+	return b
+}
+
+// HTTP describes a plain http.Handler for [Handler]. A gateway sends the handler all requests whose paths begin with Prefix. It calls
 // the handler directly if the module runs on its own node, and otherwise forwards the request to a node that runs the module. Package
 // holon/transport/adapter describes the requests that the handler gets and the responses that it may send.
 type HTTP struct {
-	// Name is the module's name. About describes in one sentence what the module is for.
+	// Name and About are those of the module. [Handler] does not need them.
 	Name, About string
-	// Version is the application's semantic version, such as 1.4.2. Every instance reports it.
+	// Version is the application's semantic version, such as 1.4.2. Every instance reports it. The default is the contract's Major,
+	// as in 1.0.0.
 	Version string
 	// Prefix is the beginning of the handler's paths, such as /shop/. It must begin and end with a slash, and no other module may have
 	// routes below it. With the prefix /, the handler gets all requests that match no other module. Strip removes the prefix from the
@@ -56,47 +88,74 @@ type HTTP struct {
 	// strips the Prefix /shop/, it turns a redirect to /cart into /shop/cart. Paths that belong to other modules and routes are never
 	// rewritten.
 	KeepRedirects bool
-	// Needs is as in [Module]. The modules whose clients the Handler constructor takes need not be listed.
+	// Needs is like the part [Needs]. The modules whose clients the Handler constructor takes need not be listed.
 	Needs []string
-	// Handler is an fx constructor that returns an http.Handler, and may also return an error: func() http.Handler, or func(user.Service,
+	// Handler is a constructor that returns an http.Handler, and may also return an error: func() http.Handler, or func(user.Service,
 	// *slog.Logger) (http.Handler, error). The handler calls other modules under its own module's name.
 	Handler any
 }
 
-// FromHTTP makes a module from an http.Handler. Add further parts with [Module.With], for example [Database] or [Job].
+// Handler makes the module serve a plain http.Handler, on the nodes that run the module.
 //
 // The gateway routes, limits, drains and traces the module like any other. While no node runs the module, requests wait a short time for
 // a node, as calls do. An item of gateway.routes with "service: NAME" gives the module a further route with its own settings.
 //
-// # Streaming events
-//
-// To stream events to clients, set Streams, and let the Handler constructor take an *events.Feed. The handler then calls
-//
-//	feed.Serve(web.OpenStream(w, r, "text/event-stream"), view)
-//
-// where the function view chooses what this client may see. Provide the feed and its watchers like this:
-//
-//	m.Watches = []contract.AnyTopic{order.WasCreated}
-//	m.Offer = fx.Options(m.Offer, modules.Watches(func() (*events.Feed[order.Order], []events.Watcher) {
-//		feed := new(events.Feed[order.Order])
-//		return feed, feed.Watch(order.WasCreated)
-//	}))
-func FromHTTP(h HTTP) Module {
-	major := 0
-	if v, err := semver.StrictNewVersion(h.Version); err == nil {
-		major = int(v.Major())
+// To stream events to clients, set Streams, and let the handler's constructor take a [Feed].
+func Handler(h HTTP) Option {
+	return func(m Module) Module {
+		if m.HTTP != nil {
+			return m.withError("a module takes modules.Handler once: join the handlers with an http.ServeMux")
+		}
+		m.About, m.HTTP = cmp.Or(m.About, h.About), new(h)
+		m.HTTP.Name, m.HTTP.Version = m.Name, cmp.Or(h.Version, fmt.Sprintf("%d.0.0", m.Contract.Major))
+		return m.With(Needs(h.Needs...), wiring.ProvideAs[http.Handler](h.Handler), kernel.PlainHandler())
 	}
-	return Module{
-		Name: h.Name, About: h.About, Contract: contract.Contract{Module: h.Name, Major: major}, Needs: h.Needs, HTTP: &h,
-		Offer: fx.Options(
-			fx.Provide(fx.Annotate(h.Handler, fx.As(new(http.Handler))), fx.Private),
-			provideToGroup("handlers", func(middleware moduleMiddleware, handler http.Handler) (moduleHandler, error) {
-				if handler == nil {
-					return moduleHandler{}, errors.New("its Handler constructor has returned nil: return a handler, or an error")
-				}
-				handler, err := middleware.wrapHandler(handler)
-				return moduleHandler{string(middleware.Name), handler}, err
-			}),
-		),
+}
+
+// validateHandlers validates the plain handlers of a program's modules, each by itself and against the others.
+func validateHandlers(all []Module) error {
+	for _, m := range all {
+		if m.HTTP == nil {
+			continue
+		}
+		if err := m.HTTP.validate(); err != nil {
+			return err
+		}
+		for _, other := range all {
+			if other.HTTP != nil && other.Name != m.Name && other.HTTP.Prefix == m.HTTP.Prefix {
+				return fmt.Errorf("modules %q and %q both have the Prefix %q: change one of them", m.Name, other.Name, m.HTTP.Prefix)
+			}
+		}
 	}
+	return nil
+}
+
+// maxMajorVersion is the highest major version that a node can announce to other nodes.
+const maxMajorVersion = 255
+
+// validate rejects invalid fields. It also checks the type of Handler, because the error from fx would be hard to understand.
+func (h *HTTP) validate() error {
+	constructor, handlerType := reflect.TypeOf(h.Handler), reflect.TypeFor[http.Handler]()
+	version, versionErr := semver.StrictNewVersion(h.Version)
+	switch {
+	case h.Handler == nil:
+		return fmt.Errorf("module %q has no Handler", h.Name)
+	case strings.ContainsAny(h.Prefix, "{} ?#"):
+		return fmt.Errorf("module %q: Prefix must be a plain path, without names in braces, spaces, ? and #, not %q", h.Name, h.Prefix)
+	case !strings.HasPrefix(h.Prefix, "/") || !strings.HasSuffix(h.Prefix, "/"):
+		return fmt.Errorf("module %q: Prefix must begin and end with a slash, such as /%s/, not %q", h.Name, h.Name, h.Prefix)
+	case h.Strip && h.Prefix == "/":
+		return fmt.Errorf("module %q: Strip cannot be set with the Prefix /", h.Name)
+	case h.Health != "" && !strings.HasPrefix(h.Health, "/"):
+		return fmt.Errorf("module %q: Health must be a path of its handler, not %q", h.Name, h.Health)
+	case h.Timeout < 0 || h.MaxBody < 0:
+		return fmt.Errorf("module %q: Timeout and MaxBody cannot be less than 0", h.Name)
+	case constructor.Kind() != reflect.Func && constructor.Implements(handlerType):
+		return fmt.Errorf("module %q: Handler must be a constructor, such as func() http.Handler, not a handler: give New, not New()", h.Name)
+	case constructor.Kind() != reflect.Func || constructor.NumOut() == 0 || !constructor.Out(0).Implements(handlerType):
+		return fmt.Errorf("module %q: Handler must be a constructor that returns an http.Handler, not a %s", h.Name, constructor)
+	case versionErr != nil || version.Major() > maxMajorVersion:
+		return fmt.Errorf("module %q: Version must be like 1.4.2, not %q", h.Name, h.Version)
+	}
+	return nil
 }

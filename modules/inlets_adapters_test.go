@@ -44,7 +44,7 @@ func builtInAdapters(names ...string) (adapters []broker.Adapter) {
 
 func TestMessagesOfOtherSystemsAreAdapted(t *testing.T) {
 	t.Parallel()
-	n := start(t, nodeSetup{change: func(p *modules.Placement) {
+	n := startInletNode(t, nodeSetup{change: func(p *modules.Placement) {
 		p.Inlets[0].Adapters = builtInAdapters("schema-registry", "connect", "tombstones")
 	}})
 	n.store(t,
@@ -67,7 +67,7 @@ func TestMessagesOfOtherSystemsAreAdapted(t *testing.T) {
 func TestIDHeaderMakesRepeatsCountOnce(t *testing.T) {
 	t.Parallel()
 	for _, header := range []string{"id", "_watermill_message_uuid"} {
-		n := start(t, nodeSetup{change: func(p *modules.Placement) { p.Inlets[0].IDHeader = strings.ToUpper(header) }})
+		n := startInletNode(t, nodeSetup{change: func(p *modules.Placement) { p.Inlets[0].IDHeader = strings.ToUpper(header) }})
 		const data = `{"account":"ada","n":1}`
 		fromRabbit, withoutHeader := kafkaRecord(0, "", `{"account":"ada","n":2}`, header, "b"), kafkaRecord(3, "", data)
 		fromRabbit.ID = ""
@@ -81,7 +81,7 @@ func TestIDHeaderMakesRepeatsCountOnce(t *testing.T) {
 
 func TestHandlersReadTheAttributesOfAnEventWithoutData(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, s nodeSetup) {
-		n := start(t, s)
+		n := startInletNode(t, s)
 		want := map[string]string{
 			"specversion": "1.0", "id": "1", "source": "/crm", "type": "user.deleted", "subject": "users/7", "time": "2026-03-01T09:30:00Z", "shop": "größer & \x00",
 		}
@@ -126,7 +126,7 @@ func TestParkedMessagesAreRetriedWhenTheirShapeIsKnown(t *testing.T) {
 			kafkaRecord(7, "", "ada", "id", "f", "format", "csv"),
 			kafkaRecord(8, "", "boom", "id", "g"),
 		}
-		n := start(t, s)
+		n := startInletNode(t, s)
 		n.store(t, batch...)
 		parked := n.entries(t, events.Parked)
 		require.Len(t, parked, len(batch))
@@ -137,7 +137,7 @@ func TestParkedMessagesAreRetriedWhenTheirShapeIsKnown(t *testing.T) {
 		s.change = func(p *modules.Placement) {
 			p.Inlets[0].Adapters, p.Inlets[0].IDHeader, p.Inlets[0].MaxBytes = append(builtInAdapters("schema-registry", "connect"), adaptCSV), "id", 1<<20
 		}
-		n = start(t, s)
+		n = startInletNode(t, s)
 		retried, err := n.host.Events().Retry(t.Context(), events.Filter{State: events.Parked})
 		require.NoError(t, err)
 		require.Equal(t, len(batch), retried)

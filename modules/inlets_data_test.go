@@ -44,7 +44,7 @@ func TestKeptReceipts(t *testing.T) {
 		s.dir = t.TempDir()
 		before := s
 		before.change = withoutInbound
-		first := start(t, before)
+		first := startInletNode(t, before)
 		first.stop(t)
 		driver, address, kept := "sqlite", filepath.Join(s.dir, "pay.db"), "ef92411.sqlite.sql"
 		if s.database != "" {
@@ -54,26 +54,26 @@ func TestKeptReceipts(t *testing.T) {
 		require.NoError(t, err)
 		execute(t, driver, address, string(statements))
 
-		n := start(t, s)
+		n := startInletNode(t, s)
 		bad := plainMessage("2", "", 0)
 		bad.Body = []byte("{")
 		n.store(t, plainMessage("1", "ada", 1), cloudEvent("/bank", "1", "any", `{"account":"ada"}`), plainMessage(strings.Repeat("L", 600), "ada", 3), bad, plainMessage("3", "ada", 4))
 		require.Equal(t, [4]int64{1, 4, 0, 0}, n.counts())
 		n.stop(t)
-		require.Equal(t, first.countInLog("level=WARN"), start(t, before).countInLog("level=WARN"), "going back")
+		require.Equal(t, first.countInLog("level=WARN"), startInletNode(t, before).countInLog("level=WARN"), "going back")
 	})
 }
 
 func TestRestoreKeepsReceipts(t *testing.T) {
 	t.Parallel()
-	n, to, dir := start(t, nodeSetup{}), t.TempDir(), t.TempDir()
+	n, to, dir := startInletNode(t, nodeSetup{}), t.TempDir(), t.TempDir()
 	n.store(t, plainMessage("1", "ada", 1))
 	_, err := backup.Take(t.Context(), backup.Params{Stores: n.host.Stores(), To: to})
 	require.NoError(t, err)
 	n.store(t, plainMessage("2", "ada", 2))
 	_, err = backup.Restore(t.Context(), backup.RestoreParams{From: to, DataDir: dir})
 	require.NoError(t, err)
-	n = start(t, nodeSetup{dir: dir})
+	n = startInletNode(t, nodeSetup{dir: dir})
 	n.store(t, plainMessage("1", "ada", 1), plainMessage("2", "ada", 2))
 	require.Equal(t, [4]int64{1, 1, 0, 0}, n.counts())
 }
@@ -113,7 +113,7 @@ func TestCopyKeepsReceipts(t *testing.T) {
 	requireRepeats := func(s nodeSetup, repeats int64) {
 		t.Helper()
 		s.dir, s.shared = dir, true
-		n := start(t, s)
+		n := startInletNode(t, s)
 		n.store(t, plainMessage("1", "ada", 1), plainMessage("\x00", "\xff", 2))
 		require.Equal(t, repeats, n.state().Repeated)
 		n.stop(t)

@@ -21,7 +21,7 @@ func TestReplicasStoreOverlappingBatches(t *testing.T) {
 	t.Parallel()
 	// With this timeout PostgreSQL never breaks a deadlock, so storage cannot hide one by retrying.
 	execute(t, "pgx", s.database, `DO $$ BEGIN EXECUTE format('ALTER DATABASE %I SET deadlock_timeout = 3600000', current_database()); END $$`)
-	nodes := []*node{start(t, s), start(t, s), start(t, s)}
+	nodes := []*node{startInletNode(t, s), startInletNode(t, s), startInletNode(t, s)}
 	const total, size = 1500, 500
 	all := numberedMessages(total, total)
 	for batch := range slices.Chunk(all, size) {
@@ -51,7 +51,7 @@ func TestOneReplicaReceives(t *testing.T) {
 	testenv.SkipIfShort(t)
 	s := nodeSetup{database: postgrestest.Database(t)}
 	t.Parallel()
-	first, second := start(t, s), start(t, s)
+	first, second := startInletNode(t, s), startInletNode(t, s)
 	require.Eventually(t, func() bool {
 		if first.state().State == "standby" {
 			first, second = second, first
@@ -69,10 +69,10 @@ func TestAReplicaReceivesForThoseThatLackTheInlet(t *testing.T) {
 	testenv.SkipIfShort(t)
 	s := nodeSetup{database: postgrestest.Database(t)}
 	t.Parallel()
-	first := start(t, s)
+	first := startInletNode(t, s)
 	first.awaitState(t, "receiving")
 	s.change = func(p *modules.Placement) { p.Inlets[0].Name = "shop" }
-	start(t, s).awaitState(t, "receiving")
+	startInletNode(t, s).awaitState(t, "receiving")
 	require.Never(t, func() bool { return first.state().State != "receiving" }, 1200*time.Millisecond, pollInterval, "beyond its next heartbeat")
 }
 
@@ -82,7 +82,7 @@ func TestStoreOutlastsTheDatabase(t *testing.T) {
 	t.Parallel()
 	server := postgrestest.Start(t)
 	link := postgrestest.StartLink(t, server.Database(t), 0)
-	n := start(t, nodeSetup{shared: true, database: link.Address})
+	n := startInletNode(t, nodeSetup{shared: true, database: link.Address})
 	all := numberedMessages(30, 3)
 
 	var lost atomic.Bool
@@ -113,7 +113,7 @@ func BenchmarkStore(b *testing.B) {
 			if engine == "postgres" {
 				s.database = postgrestest.Start(b, "fsync=on").Database(b)
 			}
-			n := start(b, s)
+			n := startInletNode(b, s)
 			all := numberedMessages(b.N, 1000)
 			sink := n.sink(b)
 			b.ResetTimer()

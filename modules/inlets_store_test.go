@@ -24,7 +24,7 @@ import (
 func TestEachMessageHasOneEffect(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, s nodeSetup) {
 		s.change = func(p *modules.Placement) { p.Strict = true } // writes run twice
-		n := start(t, s)
+		n := startInletNode(t, s)
 		const trace = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 		traced, mistraced := cloudEvent("/bank", "1", "any", `{"account": "ada", "n": 2, "unknown": true}`), cloudEvent("/other", "1", "any", `{"account":"ada","n":3}`)
 		traced.Attributes["traceparent"], mistraced.Attributes["traceparent"] = trace, "00-\x00"
@@ -68,7 +68,7 @@ func TestBadMessagesAreParked(t *testing.T) {
 		s.change = func(p *modules.Placement) {
 			p.Inlets[0].Topic, p.Inlets[0].Types = "", map[string]string{"paid": paid.Name, "audit": audited.Name}
 		}
-		n := start(t, s)
+		n := startInletNode(t, s)
 		const good = `{"account":"ada","n":1}`
 		paid := func(id, data string) broker.Message { return cloudEvent("/bank", id, "paid", data) }
 		untyped := func(id, data string) broker.Message { return broker.Message{ID: id, Body: []byte(data)} }
@@ -128,7 +128,7 @@ func TestBadMessagesAreParked(t *testing.T) {
 
 func TestHostileTextsAndLargeBatches(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, s nodeSetup) {
-		n := start(t, s)
+		n := startInletNode(t, s)
 		var huge, longest string // random, so that PostgreSQL cannot compress them
 		for len(huge) < 100_000 {
 			huge += rand.Text()
@@ -180,7 +180,7 @@ func requireInOrder(t *testing.T, booked []payment, n int) {
 // catchUp stores 300 messages in the background while the subscriber postpones its events. The module's backlog is limited to 100.
 func catchUp(t *testing.T, s nodeSetup) (n *node, stored <-chan error) {
 	s.change = func(p *modules.Placement) { p.Delivery.MaxBacklog = 100 }
-	n = start(t, s)
+	n = startInletNode(t, s)
 	n.away.Store(true)
 	require.Eventually(t, func() bool { return len(n.host.Events().LastBacklog()) > 0 }, waitTimeout, pollInterval) // the first count replaces the estimate
 	var batch []broker.Message
@@ -225,7 +225,7 @@ func TestAnInletStopsBetweenTwoCountsOfTheBacklog(t *testing.T) {
 
 func TestStopEndsAStoreThatWaits(t *testing.T) {
 	t.Parallel()
-	n := start(t, nodeSetup{change: func(p *modules.Placement) { p.Delivery.MinFree = 1 << 61 }})
+	n := startInletNode(t, nodeSetup{change: func(p *modules.Placement) { p.Delivery.MinFree = 1 << 61 }})
 	sink, stored := n.sink(t), make(chan error, 1)
 	go func() {
 		stored <- sink.Store(context.WithoutCancel(t.Context()), []broker.Message{plainMessage("1", "ada", 1)})

@@ -198,7 +198,7 @@ func wire(t testing.TB, s nodeSetup) (*node, error) {
 	}))
 }
 
-func start(t testing.TB, s nodeSetup) *node {
+func startInletNode(t testing.TB, s nodeSetup) *node {
 	t.Helper()
 	n, err := wire(t, s)
 	require.NoError(t, err)

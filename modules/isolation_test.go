@@ -114,7 +114,6 @@ func TestWiringErrorsNameModuleAndRemedy(t *testing.T) {
 	type settings struct{ N int }
 	takes := fx.Invoke(func(*cache) {})
 	public, private := fx.Supply(new(cache)), fx.Supply(new(cache), fx.Private)
-	run := modules.Run(func() modules.Runner { return stopper(func() {}) })
 	settled, surfaced := toy("b", nil), toy("a", nil, private)
 	settled.Settings = func() any { return new(settings) }
 	surfaced.Surface = func(*cache) web.Surface { return web.Surface{} }
@@ -124,17 +123,15 @@ func TestWiringErrorsNameModuleAndRemedy(t *testing.T) {
 			toy("b", nil), toy("c", nil), {Name: "a", Offer: fx.Invoke(func(*pinger) {})}, // two modules have this client
 		},
 		"module a uses a database or events but has no storage: add modules.Database": {
-			toy("a", nil, modules.Subscriptions(func() []events.Subscription { return nil })),
+			toy("a", nil, fx.Invoke(func(*events.Outbox) {})),
 		},
-		"module a has modules.Run twice: keep one":   {toy("a", nil, run, run)},
 		"module a has more than one of modules.Data": {toy("a", nil, withNotebook(), withNotebook())},
-		"module a has modules.Methods twice":         {toy("a", nil, modules.Methods(func() []rpc.Handler { return nil }))},
 		"module a provides *modules_test.cache twi":  {toy("a", nil, public, public)},
 		"module a gives modules.Run a constructor that does not return modules.Runner": {
 			toy("a", nil, modules.Run(func() stopper { return nil })),
 		},
 		"module a takes *modules_test.cache, which nothing provides: add its constructor": {toy("a", nil, takes)},
-		"module a takes *modules_test.cache, which belongs to module b: provide one":      {toy("a", nil, takes), toy("b", nil, private)},
+		"module a takes *modules_test.cache, which belongs to module b: give it a":        {toy("a", nil, takes), toy("b", nil, private)},
 		"which belongs to module b and module c":                                          {toy("a", nil, takes), toy("b", nil, public), toy("c", nil, public)},
 		"module a takes *modules_test.settings, the settings of module b":                 {toy("a", nil, fx.Invoke(func(*settings) {})), settled},
 		"module a takes *modules_test.cache but provides modules_test.cache":              {toy("a", nil, takes, fx.Supply(cache{}))},

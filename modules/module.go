@@ -1,30 +1,22 @@
 package modules
 
 import (
-	"crypto/x509"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"go.uber.org/fx"
 
 	"holon/modules/broker"
-	"holon/modules/internal/clients"
+	"holon/modules/internal/kernel"
 	"holon/modules/internal/wiring"
-	"holon/modules/storage"
 	"holon/transport/contract"
 )
 
-// Module declares a module: its name, its dependencies, and the constructors of its code. The declaration is only a value. The kernel
-// calls the constructors on the nodes where they are needed. [New] is a shorter way to fill in the common fields.
+// Module is the declaration of a module, which [New] returns. It is only a value: holon calls its constructors on the nodes where they
+// are needed.
 //
-// A module has up to three parts, which may be on different nodes:
-//   - The Offer holds the module's storage, rules and handlers. It is wired on the nodes that run the module.
-//   - The Surface adds the module's HTTP routes. It is wired on the nodes that run the gateway.
-//   - The Client lets other code call the module. It is wired into every part that needs the module.
-//
-// Each part has a dependency scope of its own, so no other part can reach its private values. Only Name and Offer are required.
+// The parts of New fill in the fields, so an author need not touch them. A program that sets them itself must set Name and Offer.
 type Module struct {
 	// Name identifies the module, and must be unique in the program. It has up to 40 lower-case letters, digits, dashes and
 	// underscores, and begins with a letter. The names "all" and "node" are reserved.
@@ -44,13 +36,13 @@ type Module struct {
 	// lists with [Module.Grant] and [Module.Allow].
 	Grants, Allows []Grant
 	// Subscribers declares the module's consumers of events, for its own topics or the topics of other modules. One instance of the
-	// module handles each event. Supply the handlers with the option [Subscriptions].
+	// module handles each event. A subscriber of [On] or [Job] gets its events even if a program removes it from this list.
 	Subscribers []contract.Subscriber
 	// Watches lists the topics that are broadcast to every instance of the module. Each instance receives an event at most once, and
-	// the event is not stored for it. Supply the handlers with the option [Watches].
+	// the event is not stored for it.
 	//
-	// SurfaceWatches lists the topics that are broadcast in the same way to the module's HTTP routes, on every gateway. The
-	// constructor in Surface must then return (web.Surface, []events.Watcher).
+	// SurfaceWatches lists the topics that are broadcast in the same way to the module's HTTP routes, on every gateway. Unless they
+	// come from [Feed], the constructor in Surface must return (web.Surface, []events.Watcher).
 	Watches, SurfaceWatches []contract.AnyTopic
 	// Public lists the topics of the Contract that may be sent to brokers and webhooks. No other topic leaves the program. Inbound
 	// lists the topics of the Contract on which messages from brokers and webhooks may be published. A topic cannot be in both lists.
@@ -75,28 +67,77 @@ type Module struct {
 	// The function can take the module's own client, and the clients of other modules. The called modules see the
 	// gateway as the caller. The function can also take the module's settings, as configured on the gateway's node.
 	Surface any
+	// HTTP describes the module's plain [Handler], or is nil.
+	HTTP *HTTP
+	// Offer holds the module's implementation: its constructors, storage and handlers. It is wired on the nodes that run the module.
+	Offer fx.Option
+	// StopTimeout is the argument of the part [StopTimeout].
+	StopTimeout time.Duration
+	// Commands holds the arguments of the part cmd.Commands.
+	Commands []any
+
 	// programMiddleware is the middleware that the program has put around the module with [Middleware.Wrap].
 	programMiddleware Middleware
-	// HTTP describes the http.Handler of a module that was made by [FromHTTP]. It is nil for other modules.
-	HTTP *HTTP
-	// Offer holds the module's implementation: its storage, rules and handlers. It is a list of fx options, such as fx.Provide,
-	// [Storage] and [Methods]. The constructors run again whenever the module restarts, and before its database is open, so they
-	// should only validate and allocate. Other startup work belongs in an fx.Hook or a [Runner].
-	Offer fx.Option
-	// StopTimeout limits how long the module may take to stop. It covers the module's event watchers, its [Runner] and its OnStop
-	// hooks together. Zero means 10 s.
-	//
-	// When the time is over, the remaining hooks are skipped and the database closes. The error names the module, and a node that was
-	// stopping exits with 1.
-	StopTimeout time.Duration
+	// routeMiddleware and onDemand hold the parts that can serve both the Offer and the Surface.
+	routeMiddleware fx.Option
+	onDemand        []kernel.OnDemand
+	// enclosingSubscriber is the name of a subscriber while [Subscribe] adds its handlers, and otherwise empty.
+	enclosingSubscriber string
 }
 
-// Grant permits more modules to call a method than the method's contract lists. The field To names these modules. [Module.Grant] and
-// [Module.Allow] create Grant values.
-type Grant struct {
-	Method contract.Described
-	To     []string
+// New declares the module that has the contract c. Each part is one of these:
+//   - a constructor, such as func(*sql.DB, user.Service) *service. The module's other constructors and functions can take its result.
+//   - the result of a function of this package, such as [Serve], [Database] or [On].
+//   - an option of package fx, for code that already uses fx.
+//   - nil, which adds nothing.
+//
+// Parts may come in any order, and add up. A module has at most one database, one type of settings and one plain handler. A node reports
+// a mistake in the parts when it starts, and so does package modulestest.
+//
+// Besides the results of the module's other constructors, a constructor can take:
+//   - any interface of another module's contract, to call that module;
+//   - the values that [Settings], [Database] and [Feed] provide;
+//   - a *slog.Logger, a trace.TracerProvider, a prometheus.Registerer and a [Node];
+//   - an rpc.Link, from which a long poll learns that the module is about to stop;
+//   - an fx.Lifecycle, and an fx.Shutdowner. Shutdown stops the whole node as SIGTERM does, with the exit code of fx.ExitCode.
+//
+// Constructors must only validate and allocate. They run before the database opens, also for commands such as "holon db copy" and for the
+// dry run of a move. They run again when the module restarts or moves, so keep state in their results, and not in global variables.
+func New(c contract.Contract, parts ...any) Module {
+	return Module{Name: c.Module, Contract: c}.With(parts...)
 }
+
+// With returns a copy of m with more parts, which are like those of [New].
+func (m Module) With(parts ...any) Module {
+	if m.Offer == nil {
+		m.Offer = wiring.List()
+	}
+	for _, part := range parts {
+		if wiring.IsNil(part) {
+			continue
+		}
+		switch part := part.(type) {
+		case Option:
+			m = part(m)
+		case fx.Option:
+			m.Offer = wiring.List(m.Offer, part)
+		default:
+			m.Offer = wiring.List(m.Offer, wiring.Provide(part))
+		}
+	}
+	return m
+}
+
+// Option is a part for [New] and [Module.With].
+type Option func(Module) Module
+
+// withError returns a copy of m that fails to start with the given error.
+func (m Module) withError(format string, args ...any) Module {
+	return m.With(fx.Error(fmt.Errorf(format, args...)))
+}
+
+// Grant permits the modules in its field To to call the method in its field Method. [Module.Grant] and [Module.Allow] create such values.
+type Grant = kernel.Grant
 
 // Grant returns a copy of m that lets the named modules call one of its methods with an admin's rights. They call as themselves, not
 // on behalf of a user. Use Grant in a program's list of modules:
@@ -106,7 +147,7 @@ type Grant struct {
 // The rights hold for one call: the calls that the method makes in turn are anonymous. A method cannot be both granted and allowed to the
 // same module. "holon describe" shows both kinds of permission.
 func (m Module) Grant(method contract.Described, to ...string) Module {
-	m.Grants = append(slices.Clone(m.Grants), Grant{method, to})
+	m.Grants = append(slices.Clone(m.Grants), Grant{Method: method, To: to})
 	return m
 }
 
@@ -117,33 +158,8 @@ func (m Module) Grant(method contract.Described, to ...string) Module {
 // The method gets the principal of the caller's context, which may be anonymous, and gives that user the same rights as over HTTP. Use
 // [Module.Grant] for a call that needs an admin's rights.
 func (m Module) Allow(method contract.Described, to ...string) Module {
-	m.Allows = append(slices.Clone(m.Allows), Grant{method, to})
+	m.Allows = append(slices.Clone(m.Allows), Grant{Method: method, To: to})
 	return m
-}
-
-// Node describes the process in which a module runs. Any constructor of a module can take it.
-type Node struct {
-	// Name is the name of the node, and Version is the version of its binary.
-	Name, Version string
-	// Program is the name of the binary, such as holon.
-	Program string
-	// Boot is a UUIDv7 that identifies this start of the node.
-	Boot string
-	// DataDir is the folder that holds the modules' databases. Dir is this node's own folder below DataDir.
-	DataDir, Dir string
-	// NewStores names the modules that may start with a new or unexpected database. Normally a module refuses to start if its database
-	// is missing from the data directory, or has been replaced by another.
-	NewStores []string
-	// Server returns the PostgreSQL server that holds a module's data, or nil if the module uses SQLite. The function itself may be
-	// nil.
-	Server func(module string) *storage.Server
-	// Ports are the addresses on which this process listens.
-	Ports *Ports
-	// HTTPAddr is the address on which a gateway listens, from the setting http.addr. The field is set even on a node that runs no
-	// gateway.
-	HTTPAddr string
-	// Roots are the certificate authorities to trust for outside services. If Roots is nil, the system's authorities are trusted.
-	Roots *x509.CertPool
 }
 
 // Names returns the modules' names, sorted.
@@ -164,23 +180,4 @@ func Contracts(all []Module) []contract.Contract {
 		out[i].Module = m.Name // a module without methods may leave the field empty
 	}
 	return out
-}
-
-// findModule returns the module with this name, or an error that lists the existing modules.
-func findModule(all []Module, name string) (Module, error) {
-	for _, m := range all {
-		if m.Name == name {
-			return m, nil
-		}
-	}
-	return Module{}, fmt.Errorf("no module %q; the modules are %s", name, strings.Join(Names(all), ", "))
-}
-
-func (m Module) clientConstructors() clients.Constructors {
-	return clients.Constructors{Client: m.Client, Base: m.BaseClient}
-}
-
-// clientSatisfiesType reports whether the module's client can be passed to a constructor that needs the type typeKey.
-func (m Module) clientSatisfiesType(typeKey wiring.Key) bool {
-	return typeKey.Name == "" && typeKey.Type != nil && m.clientConstructors().CanCreateClient(typeKey.Type)
 }

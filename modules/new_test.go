@@ -4,12 +4,14 @@ import (
 	"bytes"
 	"context"
 	"database/sql"
+	"io"
 	"io/fs"
 	"log/slog"
 	"net/http"
 	"slices"
 	"testing"
 	"testing/fstest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/fx"
@@ -171,6 +173,9 @@ func TestMistakesInPartsAreExplained(t *testing.T) {
 	t.Parallel()
 	with := func(parts ...any) modules.Module { return modules.New(contract.Contract{Module: "a"}, parts...) }
 	handle := func(context.Context, sale) error { return nil }
+	slow := modules.Subscribe(contract.Subscriber{Name: "a.slow", Retry: []time.Duration{5}}, modules.Job(wasSold, handle))
+	settings, plain := modules.Settings(func() *cache { return nil }), modules.Handler(modules.HTTP{Prefix: "/", Handler: http.NotFoundHandler})
+	idle := modules.Run(func() (modules.Runner, *cache) { return nil, nil })
 	for want, m := range map[string]modules.Module{
 		"module a: modules.Job for till.sold takes a function such as func(context.Context, modules_test.sale) error, not a <nil>": with(modules.Job(wasSold, nil)),
 		"not a func(context.Context, modules_test.ping) error":                                                                     with(modules.On(wasSold, func(context.Context, ping) error { return nil })),
@@ -178,10 +183,20 @@ func TestMistakesInPartsAreExplained(t *testing.T) {
 		"module a takes *sql.DB, which nothing provides: add modules.Database":                                                     with(fx.Invoke(func(*sql.DB) {})),
 		"module a has more than one of modules.Database, Storage and Adopt":                                                        with(modules.Database(nil), modules.Adopt("public")),
 		"if it is a module's contract, add that module to the list of modules":                                                     with(fx.Invoke(func(muter) {})),
-		`subscriber "a.events" handles "till.sold" twice`:                                                                          with(modules.On(wasSold, handle), modules.On(wasSold, handle)),
-		`module "a" has a nil in a list of methods, topics or grants`:                                                              with().Grant(nil, "b"),
-		`module "b" has a nil in a list`:                                                                                           modules.New(contract.Contract{Module: "b", Topics: []contract.AnyTopic{nil}}),
-		"module a: its Handler constructor has returned nil":                                                                       modules.FromHTTP(modules.HTTP{Name: "a", Version: "1.0.0", Prefix: "/", Handler: func() http.Handler { return nil }}),
+		`subscriber "a.jobs" handles "till.sold" twice: give the second job a subscriber of its own`:                               with(modules.Job(wasSold, handle), modules.Job(wasSold, handle)),
+		`begin its name with "a."`: with(modules.Subscribe(contract.Subscriber{Name: "exports"}, modules.Job(wasSold, handle))),
+		`subscriber "a.slow" gets its options from modules.Subscribe twice`:                         with(slow, slow),
+		`subscriber "a.slow" has the Retry [5ns]`:                                                   with(slow),
+		"modules.Watch for till.sold takes a function such as":                                      with(modules.Watch(wasSold, handle)),
+		"modules.Missed takes a function such as":                                                   with(modules.Missed(func() {})),
+		"a module takes modules.Settings once":                                                      with(settings, settings),
+		"a module takes modules.Handler once":                                                       with(plain, plain),
+		"add modules.Feed with the feed's topics":                                                   with(fx.Invoke(func(*events.Feed[sale]) {})),
+		"modules.Run: to add up, each constructor must be a function such as func() modules.Runner": with(idle, modules.Run(func() worker { return "" })),
+		"module a: EOF": with(modules.Run(func() (modules.Runner, error) { return nil, io.EOF }), idle),
+		`module "a" has a nil in a list of methods, topics or grants`: with().Grant(nil, "b"),
+		`module "b" has a nil in a list`:                              modules.New(contract.Contract{Module: "b", Topics: []contract.AnyTopic{nil}}),
+		"module a: its Handler constructor has returned nil":          modules.FromHTTP(modules.HTTP{Name: "a", Version: "1.0.0", Prefix: "/", Handler: func() http.Handler { return nil }}),
 	} {
 		_, _, err := wireHost(t, slog.New(slog.DiscardHandler), m)
 		require.ErrorContains(t, err, want)

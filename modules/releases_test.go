@@ -53,7 +53,7 @@ func startKeptModule(t *testing.T, s nodeSetup, handle func(context.Context, str
 		p.All[0].Inbound, p.Inlets[0].Adapters, p.Inlets[0].IDHeader = inbound, adapters, "id"
 		p.Delivery.Retry = []time.Duration{time.Millisecond}
 	}
-	m.node = start(t, s)
+	m.node = startInletNode(t, s)
 	return m
 }
 

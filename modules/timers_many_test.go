@@ -18,9 +18,6 @@ import (
 
 // TestManyTimers fires 2,000 timers within a second while as many are set for next year. Its long form fires 100,000 within a minute
 // beside a million others. Each timer fires once, and the timers of a key fire in the order in which they are due.
-//
-// In the long form (HOLON_TEST_LONG=1) on 2 cores of an AMD EPYC, half of the timers fired within 14 ms of their time, and 99 % within
-// 0.5 s. Beside heavy builds they were up to 30 s late.
 func TestManyTimers(t *testing.T) {
 	testenv.Proof(t)
 	t.Parallel()

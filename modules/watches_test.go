@@ -210,7 +210,7 @@ func TestWatchesThatContradictTheirDeclaration(t *testing.T) {
 		"module eye has watchers and declares no topics for them: list the topics in Module.Watches": with(eye, func(m *modules.Module) { m.Watches = nil }),
 		"module eye watches sky.unwatched without declaring it: add the topic to Module.Watches":     watcherOf("eye", watch(sighted), watch(unwatched)),
 		"module eye has no watcher for sky.sighted: add an events.Watch, or remove the topic":        watcherOf("eye"),
-		`module "eye" has topics in Module.Watches and no watchers: add modules.Watches`:             with(eye, func(m *modules.Module) { m.Offer = fx.Options() }),
+		`module "eye" has topics in Module.Watches and no watchers: add modules.Watch`:               with(eye, func(m *modules.Module) { m.Offer = fx.Options() }),
 		`module "eye" watches "sky.other", which module "sky" does not publish`: with(eye, func(m *modules.Module) {
 			m.Watches = []contract.AnyTopic{skyTopic("sky.other")}
 		}),

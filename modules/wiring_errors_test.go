@@ -8,8 +8,6 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/ThreeDotsLabs/watermill/message"
-	"github.com/go-kit/kit/endpoint"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/fx"
 
@@ -26,8 +24,6 @@ func cyclicConstructors() fx.Option {
 
 func TestErrorsOfConstructorsNameModuleAndRemedy(t *testing.T) {
 	t.Parallel()
-	calls := modules.CallMiddleware(func() []endpoint.Middleware { return nil })
-	handlers := modules.EventMiddleware(func() []message.HandlerMiddleware { return nil })
 	gateway := modules.Module{Name: "gateway", Offer: fx.Invoke(func(modules.Surfaces) {})}
 	surfaced, greedy := toy("a", nil), toy("b", nil)
 	surfaced.Surface = web.Surface{}
@@ -44,8 +40,6 @@ func TestErrorsOfConstructorsNameModuleAndRemedy(t *testing.T) {
 		"module a gives modules.Run a value of type func(context.Context) error: give it a constructor that returns modules.Runner": {
 			toy("a", nil, modules.Run(func(context.Context) error { return nil })),
 		},
-		"module a has modules.CallMiddleware twice: merge them":         {toy("a", nil, calls, calls)},
-		"module a has modules.EventMiddleware twice: merge them":        {toy("a", nil, handlers, handlers)},
 		"module a takes context.Context, which constructors do not get": {toy("a", nil, fx.Invoke(func(context.Context) {}))},
 		"module a uses its database in a constructor":                   {toy("a", nil, withNotebook(), reads)},
 		"the Client of module b takes *modules_test.cache": {

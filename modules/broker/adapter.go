@@ -9,7 +9,7 @@ import (
 // Adapter rewrites a received message before holon parses it, so that a module can take messages of any shape. It returns a message
 // with plain JSON or a CloudEvent in its body. It may also set the ID, the key, and attributes such as "type" and "subject".
 //
-// A module names its adapters in modules.Module.InboundAdapters, and the setting "adapters" selects among them. An adapter gets its own
+// A module names its adapters with modules.InboundAdapter, and the setting "adapters" selects among them. An adapter gets its own
 // copy of the message, and is called concurrently. It must give a message the same ID each time, or a duplicate has a second effect.
 //
 // After an error or a panic, holon keeps the original message as a dead letter. A retry of that dead letter runs the adapters again.

@@ -23,7 +23,7 @@ func (o Outlet) Subscriber() string { return "outlet." + o.Name }
 // Inlet holds one validated entry of the "inlets" setting. Only holon itself uses this type.
 type Inlet struct {
 	Name string
-	// Module is the module that publishes the received messages as events. The module must list all their topics in Module.Inbound.
+	// Module is the module that publishes the received messages as events. The module must list all their topics in modules.Inbound.
 	Module string
 	// Types maps CloudEvents types to topics. A message whose type maps to "" is acknowledged and ignored.
 	Types map[string]string

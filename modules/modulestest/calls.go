@@ -7,10 +7,11 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"go.uber.org/fx"
 
 	"holon/modules"
 	"holon/modules/internal/clients"
+	"holon/modules/internal/kernel"
+	"holon/modules/internal/wiring"
 	"holon/transport/contract"
 	"holon/transport/rpc"
 	"holon/transport/status"
@@ -60,6 +61,6 @@ func Fake(real modules.Module, handlers ...rpc.Handler) modules.Module {
 	fake.Contract.Methods = slices.DeleteFunc(slices.Clone(real.Contract.Methods), func(m contract.Described) bool {
 		return !slices.ContainsFunc(handlers, func(h rpc.Handler) bool { return h.Info().Name == m.Info().Name })
 	})
-	fake.Offer = fx.Options(modules.Methods(func() []rpc.Handler { return handlers }))
+	fake.Offer = wiring.Contribute(kernel.Methods, func() []rpc.Handler { return handlers })
 	return fake
 }

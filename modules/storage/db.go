@@ -57,7 +57,7 @@ type Params struct {
 	Testing bool
 }
 
-// DB is one module's database. If the module has the option modules.Storage, its constructor can take a *DB as a parameter, and pass
+// DB is one module's database. If the module has the part modules.Database, its constructor can take a *DB as a parameter, and pass
 // it to [SQL] or [Bind]. A DB is safe for concurrent use.
 //
 // holon's kernel creates the DB with [New] and calls its methods. Reads and writes work between Open and Close. After Close, a new DB

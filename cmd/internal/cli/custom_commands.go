@@ -38,12 +38,12 @@ func addCustomCommands(root *cobra.Command, e program.CommandEnvironment) error 
 	for i, custom := range commands {
 		switch {
 		case !validCommandName.MatchString(custom.Name):
-			return exit.Errorf(`in cmd.Program.Commands, give it a Name such as "reindex" or "article reindex", and put its arguments into Args`,
+			return exit.Errorf(`in its cmd.Command, give it a Name such as "reindex" or "article reindex", and put its arguments into Args`,
 				"%q cannot be the name of a command", custom.Name)
 		case i > 0 && commands[i-1].Name == custom.Name:
-			return exit.Errorf("rename one of them in cmd.Program.Commands", "two commands are named %q", custom.Name)
+			return exit.Errorf("rename one of them in cmd.Commands or cmd.Program.Commands", "two commands are named %q", custom.Name)
 		case custom.Run == nil:
-			return exit.Errorf("set it in cmd.Program.Commands", "the command %q has no Run", custom.Name)
+			return exit.Errorf("set it in its cmd.Command", "the command %q has no Run", custom.Name)
 		}
 		parent, path := root, strings.Fields(custom.Name)
 		for _, name := range path[:len(path)-1] {

@@ -15,7 +15,7 @@ import (
 const gcPercent = 200
 
 // NonHeapMemory is the number of bytes reserved for memory that the garbage collector does not count. That is the program's code and
-// the databases' page caches (totalPageCache in package modules), which grow with the data.
+// the databases' page caches (totalPageCache in package kernel), which grow with the data.
 const NonHeapMemory = 96 << 20
 
 // A node needs baseMemory bytes, plus memoryPerHash bytes for each concurrent password hash.

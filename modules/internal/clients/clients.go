@@ -25,7 +25,7 @@ var linkType = reflect.TypeFor[rpc.Link]()
 
 // ClientType returns the type that the Client constructor provides, or nil if it provides none.
 func (c Constructors) ClientType() reflect.Type {
-	if provides := wiring.InspectOptions(fx.Provide(c.Client)).Provides; len(provides) > 0 {
+	if provides := wiring.InspectOptions(wiring.Provide(c.Client)).Provides; len(provides) > 0 {
 		return provides[0].Type
 	}
 	return nil
@@ -65,7 +65,7 @@ func (c Constructors) NewClient(t reflect.Type, l rpc.Link) reflect.Value {
 // it, which must already have the client. CanCreateClient(t) must be true.
 func (c Constructors) Provide(t reflect.Type) fx.Option {
 	signature := reflect.FuncOf([]reflect.Type{c.ClientType(), linkType}, []reflect.Type{t}, false)
-	return fx.Provide(fx.Private, reflect.MakeFunc(signature, func(in []reflect.Value) []reflect.Value {
+	return wiring.Provide(reflect.MakeFunc(signature, func(in []reflect.Value) []reflect.Value {
 		if client := reflect.ValueOf(in[0].Interface()); isAssignable(client, t) {
 			return []reflect.Value{client.Convert(t)}
 		}

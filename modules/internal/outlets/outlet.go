@@ -111,7 +111,7 @@ func (o *outlet) publish(messages []*message.Message) error {
 		if errs == nil {
 			errs = make([]error, len(messages))
 		}
-		errs[i] = fmt.Errorf("topic %s is not public in this node's program: add it to Module.Public, or run: holon events drop --subscriber %s --topic %[1]s",
+		errs[i] = fmt.Errorf("topic %s is not public in this node's program: add it to modules.Public, or run: holon events drop --subscriber %s --topic %[1]s",
 			e.Type(), o.Subscriber())
 	}
 	if len(batch) == 0 {

@@ -1,6 +1,7 @@
 package wiring
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"reflect"
@@ -46,6 +47,8 @@ type Usage struct {
 	Public []Key
 	// Optional lists the values in Takes that a function can do without.
 	Optional []Key
+	// Notes holds the arguments of [Note], and the *[Kind] of each contribution.
+	Notes []any
 	// nonConstructors holds the type of each argument that was passed as a constructor but provides nothing.
 	nonConstructors []reflect.Type
 
@@ -66,36 +69,45 @@ func (u Usage) ExternalDependencies() (external []Key) {
 	return external
 }
 
-// InspectOptions returns which values the fx options need and provide, without running any constructor.
-//
-// Fx has no API for this. It also reports no error if an optional value or a value group exists only in another app. So InspectOptions
-// reads fx's unexported option types by reflection. TestInspect covers every form of option, and fails if fx changes those types.
-func InspectOptions(options ...fx.Option) Usage {
-	var u Usage
+// InspectOptions returns which values the options need and provide, without running any constructor. For raw fx options, the result is
+// complete only if [CheckFxVersion] returns nil.
+func InspectOptions(options ...fx.Option) (u Usage) {
+	defer func() { _ = recover() }() // CheckFxVersion explains an unknown version of fx, and fx itself explains a faulty option
 	u.addOptions(reflect.ValueOf(options))
 	return u
+}
+
+// NotesOf returns the notes of type T.
+func NotesOf[T any](u Usage) (notes []T) {
+	for _, n := range u.Notes {
+		if note, ok := n.(T); ok {
+			notes = append(notes, note)
+		}
+	}
+	return notes
 }
 
 // addOptions records which values the options in a slice of fx.Option need and provide.
 func (u *Usage) addOptions(list reflect.Value) {
 	for _, o := range nonNilElements(list) {
-		switch o.Type().Name() {
-		case "optionGroup":
-			u.addOptions(o)
-		case "moduleOption":
-			u.addModule(o.FieldByName("options"))
-		case "provideOption":
-			targets := nonNilElements(o.FieldByName("Targets"))
-			u.addConstructors(targets, slices.ContainsFunc(targets, func(t reflect.Value) bool { return t.Type() == reflect.TypeOf(fx.Private) }))
-		case "supplyOption":
-			u.addConstructors(nonNilElements(o.FieldByName("Targets")), o.FieldByName("Private").Bool())
-		case "invokeOption", "decorateOption":
-			for _, target := range nonNilElements(o.FieldByName("Targets")) {
-				u.addFunction(target)
-			}
-		case "withLoggerOption":
-			u.addFunction(o.FieldByName("constructor").Elem())
+		if o.Type() == reflect.TypeFor[*part]() {
+			u.addPart((*part)(o.UnsafePointer())) // o.Interface would panic for a part inside an fx.Module
+		} else {
+			u.addRawOption(o)
 		}
+	}
+}
+
+func (u *Usage) addPart(p *part) {
+	u.addConstructors(nonNilElements(reflect.ValueOf(p.constructors)), p)
+	u.addFunction(reflect.ValueOf(p.function))
+	switch {
+	case p.note != nil:
+		u.Notes = append(u.Notes, p.note)
+	case p.isScope:
+		u.addModule(reflect.ValueOf(p.inner))
+	default:
+		u.addOptions(reflect.ValueOf(p.inner))
 	}
 }
 
@@ -103,7 +115,7 @@ func (u *Usage) addOptions(list reflect.Value) {
 func (u *Usage) addModule(options reflect.Value) {
 	var inner Usage
 	inner.addOptions(options)
-	u.Optional = append(u.Optional, inner.Optional...)
+	u.Optional, u.Notes = append(u.Optional, inner.Optional...), append(u.Notes, inner.Notes...)
 	u.Takes, u.Provides, u.Public = append(u.Takes, inner.Takes...), append(u.Provides, inner.Provides...), append(u.Public, inner.Public...)
 	u.unmetTakes, u.visibleProvides, u.nonConstructors = append(u.unmetTakes, inner.ExternalDependencies()...), append(u.visibleProvides, inner.Public...), append(u.nonConstructors, inner.nonConstructors...)
 }
@@ -121,15 +133,19 @@ func (u *Usage) addFunction(target reflect.Value) []Key {
 	return results
 }
 
-// addConstructors records which values the arguments of one fx.Provide or fx.Supply need and provide.
-func (u *Usage) addConstructors(targets []reflect.Value, private bool) {
+// addConstructors records which values the arguments of one fx.Provide or fx.Supply need and provide. how says in which form they
+// provide their results.
+func (u *Usage) addConstructors(targets []reflect.Value, how *part) {
 	for _, target := range targets {
 		results := u.addFunction(target)
+		if tag := reflect.StructTag(how.resultTag); len(results) > 0 && (tag != "" || how.resultType != nil) {
+			results[0] = newKey(cmp.Or(how.resultType, results[0].Type), tag.Get("name"), tag.Get("group"), false)
+		}
 		u.Provides, u.visibleProvides = append(u.Provides, results...), append(u.visibleProvides, results...)
 		if results == nil && target.Type() != reflect.TypeOf(fx.Private) {
 			u.nonConstructors = append(u.nonConstructors, target.Type())
 		}
-		if !private {
+		if how.isPublic {
 			u.Public = append(u.Public, results...)
 		}
 	}
@@ -175,35 +191,6 @@ type fxAnnotations struct {
 	asTypes [][]reflect.Type
 	// hookTakes lists the values that the functions passed to fx.OnStart and fx.OnStop need as parameters.
 	hookTakes []Key
-}
-
-// readAnnotations extracts the annotations from a result of fx.Annotate.
-func readAnnotations(annotated reflect.Value) fxAnnotations {
-	a := fxAnnotations{paramTags: annotated.FieldByName("ParamTags"), resultTags: annotated.FieldByName("ResultTags")}
-	for _, annotation := range nonNilElements(annotated.FieldByName("Annotations")) {
-		switch annotation = reflect.Indirect(annotation); annotation.Type().Name() {
-		case "fromAnnotation":
-			a.fromTypes = pointeeTypes(annotation.FieldByName("targets"))
-		case "asAnnotation":
-			a.asTypes = append(a.asTypes, pointeeTypes(annotation.FieldByName("targets")))
-		case "lifecycleHookAnnotation":
-			takes, _ := signatureKeys(annotation.FieldByName("Target").Elem())
-			a.hookTakes = append(a.hookTakes, takes...)
-		}
-	}
-	return a
-}
-
-// pointeeTypes returns the types that the arguments of an fx annotation stand for: T for new(T), and nil for fx.Self().
-func pointeeTypes(list reflect.Value) (types []reflect.Type) {
-	for _, p := range nonNilElements(list) {
-		if p.Type() == reflect.TypeOf(fx.Self()) {
-			types = append(types, nil)
-		} else {
-			types = append(types, p.Type().Elem())
-		}
-	}
-	return types
 }
 
 // signatureKeys returns which values a function needs and provides, after the fx annotations are applied.

@@ -62,6 +62,10 @@ func TestInspect(t *testing.T) {
 		"hook": {
 			fx.Provide(fx.Annotate(buffer, fx.OnStart(func(context.Context, bool) {})), fx.Private), "[int context.Context bool]", "[*bytes.Buffer]", "[]",
 		},
+		"parts": {
+			fx.Module("m", wiring.List(wiring.ProvideAs[io.Reader](buffer), wiring.ProvideToGroup("g", buffer), wiring.Invoke(func(bool) {}))),
+			"[int int bool]", `[io.Reader the value group "g"]`, `[the value group "g"]`,
+		},
 		"what fx refuses": {fx.Options(nil, fx.Provide(nil, 1, fx.Annotate(nil), fx.Annotated{}), fx.Error(io.EOF)), "[]", "[]", "[]"},
 	} {
 		u := wiring.InspectOptions(row.option)

@@ -1,7 +1,8 @@
-package modules
+package kernel
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -16,6 +17,7 @@ import (
 	"holon/modules/internal/defaultmetrics"
 	"holon/modules/internal/inlets"
 	"holon/modules/internal/wiring"
+	"holon/modules/storage"
 	"holon/transport/adapter"
 	"holon/transport/contract"
 	"holon/transport/events"
@@ -26,46 +28,49 @@ import (
 // gatewayModule is the name of the gateway module. A node that runs the gateway serves the HTTP routes of all modules.
 const gatewayModule = string(contract.Gateway)
 
-// Placement describes which modules run on a node, and with which configuration. Only holon itself uses this type; module authors do
-// not need it.
+// Placement describes which modules run on a node. modules.Placement describes the fields. All must be a result of [Complete].
 type Placement struct {
-	// All lists the modules of the program. Placed names the modules that this node starts with.
-	All    []Module
-	Placed []string
-	// Settings holds the configured settings of the modules, by module name. Each value is the pointer that Module.Settings returned.
-	Settings map[string]any
-	// Strict turns on checks that reveal mistakes early. Calls inside the process then behave like calls over the network. Functions
-	// that write to the database run twice, as can happen when PostgreSQL retries a transaction.
-	Strict bool
-	// Testing is set by package modulestest. The functions of storage.Transact then run twice, even without Strict.
-	Testing bool
-	// Delivery configures the delivery of events.
-	Delivery events.Settings
-	// Outlets configure which events are sent to external brokers. Inlets configure which messages from brokers become events. Each
-	// entry runs on the nodes of the modules that own its topics.
-	Outlets []broker.Outlet
-	Inlets  []broker.Inlet
+	All             []Module
+	Placed          []string
+	Settings        map[string]any
+	Strict, Testing bool
+	Delivery        events.Settings
+	Outlets         []broker.Outlet
+	Inlets          []broker.Inlet
+	// Supply provides the modules.Placement that this value was made from, which constructors can take.
+	Supply fx.Option
+
+	// createdStores, if set, collects the databases that constructors create.
+	createdStores *storeList
 }
 
-// Wire builds the fx dependency graph of a node. It calls constructors, but runs no hooks. Its errors name the module at fault and the
-// remedy.
-//
-// The node argument holds the node's own fx options, which must provide a Node and a prometheus.Registerer. The options normally also
-// depend on the *Host, which builds a separate fx.App each time a module starts. Without the Host, fx calls only the constructors that
-// a module's fx.Invoke options need.
-//
-// If a constructor uses promauto to register a metric that already exists, Wire starts over, once. The second attempt needs a new
-// Registerer, so provide the Registerer with fx.Provide and not with fx.Supply.
+// storeList holds databases that no Host owns yet.
+type storeList []*storage.DB
+
+// closeAll is needed because a *sql.DB has a goroutine, even if it was never used.
+func (l *storeList) closeAll() {
+	for _, db := range *l {
+		_ = db.Close(context.Background()) // it was never opened, so it has nothing to save
+	}
+}
+
+// Wire builds the fx dependency graph of a node, as modules.Placement.Wire describes.
 func (p Placement) Wire(log *slog.Logger, node ...fx.Option) error {
-	p.All = ResolveNeeds(p.All)
 	return defaultmetrics.RunReplacingDuplicateCollectors(func() error { return p.wire(log, node) })
 }
 
-func (p Placement) wire(log *slog.Logger, node []fx.Option) error {
+func (p Placement) wire(log *slog.Logger, node []fx.Option) (err error) {
+	p.createdStores = new(storeList)
 	l, err := p.newWiringLayout()
 	if err != nil {
 		return err
 	}
+	defer func() {
+		if err != nil || !l.hostCreated {
+			p.createdStores.closeAll()
+		}
+		*p.createdStores = nil
+	}()
 	nodeOptions := fx.Options(p.sharedServiceOptions(l), fx.Supply(log), fx.Options(node...))
 	nodeUsage := wiring.InspectOptions(nodeOptions)
 	l.assignFxApps(nodeUsage)
@@ -84,14 +89,8 @@ func (p Placement) wire(log *slog.Logger, node []fx.Option) error {
 	return nil
 }
 
-// Options returns the fx options of the node's modules, for a program that builds its own fx.App. The result includes the
-// implementation of each module that p.Placed names. If the gateway is among them, the result also includes the HTTP routes of all
-// modules.
-//
-// The program must provide a Node, a *slog.Logger and a prometheus.Registerer. All modules share the program's fx.App and its hooks,
-// so no module can be restarted.
+// Options returns the fx options of the node's modules, for a program that builds its own fx.App.
 func (p Placement) Options() (fx.Option, error) {
-	p.All = ResolveNeeds(p.All)
 	l, err := p.newWiringLayout()
 	if err != nil {
 		return nil, err
@@ -101,7 +100,7 @@ func (p Placement) Options() (fx.Option, error) {
 
 // sharedServiceOptions returns the fx options that provide the objects which all modules of a node share.
 func (p Placement) sharedServiceOptions(l *wiringLayout) fx.Option {
-	return fx.Options(fx.Provide(p.newDispatcher, newAdapter, NewStatusTable, newInletHub, newHost), provideEventServices(), fx.Supply(p, l))
+	return fx.Options(fx.Provide(p.newDispatcher, newAdapter, NewStatusTable, newInletHub, newHost), provideEventServices(), fx.Supply(p, l), p.Supply)
 }
 
 // optionalNodeServices holds the dependencies that a node may lack. A node outside a cluster has no Remote, and a node without tracing
@@ -152,7 +151,7 @@ func tracerOrNil(p trace.TracerProvider) trace.TracerProvider {
 // newWiringLayout validates the modules' declarations, and collects the fx options of the modules that this node starts with. In the result,
 // all modules still share one fx.App. assignFxApps separates them later.
 func (p Placement) newWiringLayout() (*wiringLayout, error) {
-	if err := cmp.Or(validateModules(p.All), p.validateInlets()); err != nil {
+	if err := cmp.Or(wiring.CheckFxVersion(), validateModules(p.All), p.validateInlets()); err != nil {
 		return nil, err
 	}
 	l := &wiringLayout{placement: p, unplaced: new(modulesNotOnNode), stopRequests: make(chan StopRequest, 1), hooks: make(map[string]*wiring.Lifecycle)}
@@ -174,7 +173,8 @@ func (p Placement) newWiringLayout() (*wiringLayout, error) {
 }
 
 func (p Placement) implementationPart(m Module) (*modulePart, error) {
-	options, err := Part(p.All, m.Name, contract.Caller(m.Name), p.modulesCalledByImplementation(m), m.Offer, impliedOptions(m), p.supplySettings(m))
+	offer, _ := m.provideOnDemand(p.All, m.Offer, Watchers)
+	options, err := Part(p.All, m.Name, contract.Caller(m.Name), p.modulesCalledByImplementation(m), offer, impliedStorage(m), p.supplySettings(m))
 	if err != nil {
 		return nil, err
 	}
@@ -200,13 +200,14 @@ func (p Placement) inspectImplementation(m Module) (offer *modulePart, err error
 func (p Placement) httpRouteParts() (parts []*modulePart) {
 	for _, m := range p.All {
 		if m.Surface != nil {
-			options := newFxModuleWithClients(m.Name+".surface", contract.Gateway, p.modulesCalledByRoutes(m), provideHTTPRoutes(m.Surface), provideRouteEventWatchers(m), p.supplySettings(m))
+			routes, _ := m.provideOnDemand(p.All, m.routes(), routeWatchers)
+			options := newFxModuleWithClients(m.Name+".surface", contract.Gateway, p.modulesCalledByRoutes(m), serveRoutes(routes), provideRouteEventWatchers(m, routes), p.supplySettings(m))
 			parts = append(parts, &modulePart{title: "the Surface of module " + m.Name, owner: gatewayModule, options: options})
 		}
 	}
 	for _, in := range p.Inlets {
 		if in.Hook != nil {
-			route := provideHTTPRoutes(func(l rpc.Link) web.Surface { return inlets.WebhookRoutes(l, in) })
+			route := serveRoutes(wiring.Provide(func(l rpc.Link) web.Surface { return inlets.WebhookRoutes(l, in) }))
 			options := newFxModuleWithClients(in.Module+".hook."+in.Name, contract.Gateway, nil, route)
 			parts = append(parts, &modulePart{title: "the route of inlet " + in.Name, owner: gatewayModule, options: options})
 		}
@@ -228,7 +229,7 @@ func (p Placement) modulesCalledByImplementation(m Module) []string {
 	names := slices.Clone(m.Needs)
 	for _, name := range m.Uses {
 		names = slices.DeleteFunc(names, func(n string) bool { return n == name })
-		if slices.Contains(Names(p.All), name) {
+		if slices.Contains(moduleNames(p.All), name) {
 			names = append(names, name)
 		}
 	}
@@ -241,7 +242,7 @@ func (p Placement) modulesCalledByRoutes(m Module) (needed []Module) {
 	if m.Client != nil {
 		needed = []Module{m}
 	}
-	taken := slices.DeleteFunc(wiring.InspectOptions(fx.Provide(m.Surface)).Takes, m.clientSatisfiesType)
+	taken := slices.DeleteFunc(wiring.InspectOptions(m.routes()).Takes, m.clientSatisfiesType)
 	for _, other := range p.All {
 		if slices.Contains(p.modulesCalledByImplementation(m), other.Name) && slices.ContainsFunc(taken, other.clientSatisfiesType) {
 			needed = append(needed, other)
@@ -262,11 +263,7 @@ func (p Placement) subscribers() []contract.Subscriber {
 	return out
 }
 
-// Part returns an fx.Module in which the given options can call the modules listed in needs. Module authors do not need Part. holon
-// uses it to wire the modules and the commands of an operator.
-//
-// Each needed module's client is provided as every interface of that module's contract. The called modules see caller as the source of
-// the calls. name is the name of the fx.Module. The text before its first dot names the holon module that owns the options.
+// Part returns an fx.Module in which the given options can call the modules listed in needs, as modules.Part describes.
 func Part(all []Module, name string, caller contract.Caller, needs []string, options ...fx.Option) (fx.Option, error) {
 	module, _, _ := strings.Cut(name, ".")
 	var needed []Module
@@ -288,19 +285,19 @@ func Part(all []Module, name string, caller contract.Caller, needs []string, opt
 func newFxModuleWithClients(name string, caller contract.Caller, needed []Module, options ...fx.Option) fx.Option {
 	module, _, _ := strings.Cut(name, ".")
 	scope := []fx.Option{
-		fx.Provide(func(d *rpc.Dispatcher) rpc.Link { return d.For(caller) }, fx.Private),
-		fx.Provide(func() enclosingModuleName { return enclosingModuleName(module) }, fx.Private),
-		fx.Provide(func(p Placement) (enclosingModule, error) {
+		wiring.Provide(func(d *rpc.Dispatcher) rpc.Link { return d.For(caller) }),
+		wiring.Provide(func() enclosingModuleName { return enclosingModuleName(module) }),
+		wiring.Provide(func(p Placement) (enclosingModule, error) {
 			m, err := findModule(p.All, module)
 			return enclosingModule(m), err
-		}, fx.Private),
+		}),
 		fx.Decorate(func(log *slog.Logger) *slog.Logger { return log.With("module", module) }),
 	}
 	for _, m := range needed {
-		scope = append(scope, fx.Provide(m.Client, fx.Private))
+		scope = append(scope, wiring.Provide(m.Client))
 	}
-	scope = append(scope, options...)
-	return fx.Module(name, append(scope, provideContractInterfaces(needed, scope))...)
+	scope = append(scope, wiring.List(options...))
+	return wiring.Scope(name, append(scope, provideContractInterfaces(needed, scope))...)
 }
 
 // enclosingModuleName is the name of a module. A constructor takes a parameter of this type to learn which module it belongs to.

@@ -1,4 +1,4 @@
-package modules
+package kernel
 
 import (
 	"database/sql"
@@ -14,12 +14,12 @@ import (
 	"holon/transport/events"
 )
 
-// ResolveNeeds returns a copy of the modules with complete Needs. It is holon's machinery.
+// Complete returns a copy of the modules with the Needs, Subscribers and watched topics that follow from their parts.
 //
-// It adds each module whose client a constructor takes, unless the parameter is optional or the module is in Uses. It removes a name
-// that is also in Uses, if no module in all has that name.
-func ResolveNeeds(all []Module) []Module {
-	out, names := slices.Clone(all), Names(all)
+// To Needs it adds each module whose client a constructor takes, unless the parameter is optional or the module is in Uses. It removes a
+// name that is also in Uses, if no module in all has that name.
+func Complete(all []Module) []Module {
+	out, names := slices.Clone(all), moduleNames(all)
 	usages, clientTypes := make([]wiring.Usage, len(all)), make([]reflect.Type, len(all))
 	var shared []wiring.Key // values that an Offer provides to other modules, which then do not get a client
 	for i, m := range all {
@@ -28,7 +28,7 @@ func ResolveNeeds(all []Module) []Module {
 	}
 	for i, m := range all {
 		needs := slices.DeleteFunc(slices.Clone(m.Needs), func(n string) bool { return slices.Contains(m.Uses, n) && !slices.Contains(names, n) })
-		surface := wiring.InspectOptions(fx.Provide(m.Surface))
+		surface := wiring.InspectOptions(m.routes())
 		for _, key := range slices.Concat(usages[i].ExternalDependencies(), surface.Takes) {
 			if key.Type == nil || slices.Contains(slices.Concat(shared, usages[i].Optional, surface.Optional), key) {
 				continue
@@ -43,27 +43,41 @@ func ResolveNeeds(all []Module) []Module {
 				needs = append(needs, owners[0])
 			}
 		}
-		out[i].Needs = needs
+		_, watched := m.provideOnDemand(all, m.Offer, Watchers)
+		_, watchedByRoutes := m.provideOnDemand(all, m.routes(), routeWatchers)
+		out[i].Watches, out[i].SurfaceWatches = AddTopics(m.Watches, watched...), AddTopics(m.SurfaceWatches, watchedByRoutes...)
+		out[i].Needs, out[i].Subscribers = needs, completeSubscribers(all, m.Subscribers, usages[i])
 	}
 	return out
 }
 
-// impliedOptions returns the fx options that a module's subscribers need, as far as its Offer lacks them: a consumer for the handlers
-// of [On] and [Job], and a database in which to record the handled events.
+// completeSubscribers returns a module's subscribers, without the optional ones that have no publisher in the program.
+//
+// A program may have overwritten the field Subscribers after it declared handlers. So each handler leaves a note with its subscriber in
+// the Offer, from which the list is restored.
+func completeSubscribers(all []Module, listed []contract.Subscriber, offer wiring.Usage) []contract.Subscriber {
+	listed = slices.Clone(listed)
+	for _, s := range slices.Backward(wiring.NotesOf[contract.Subscriber](offer)) { // a subscriber's last note has all its topics
+		if !hasSubscriber(listed, s.Name) {
+			listed = append(listed, s)
+		}
+	}
+	return slices.DeleteFunc(listed, func(s contract.Subscriber) bool {
+		return s.Optional && !slices.ContainsFunc(all, func(m Module) bool { return slices.ContainsFunc(s.Topics, m.publishes) })
+	})
+}
+
+// impliedStorage returns a database in which a module with subscribers records the handled events, unless the module has one.
 //
 // A module whose own code takes a database gets none, because it has probably forgotten its migrations. It gets an error instead.
-func impliedOptions(m Module) fx.Option {
-	var options []fx.Option
+func impliedStorage(m Module) fx.Option {
 	usage := wiring.InspectOptions(m.Offer)
-	if slices.Contains(usage.Provides, topicHandlersKey) && !slices.Contains(usage.Provides, wiring.KeyOf[*events.Consumer]()) {
-		options = append(options, Subscriptions(func() []events.Subscription { return nil }))
-	}
 	isDatabase := func(k wiring.Key) bool { return k == wiring.KeyOf[*storage.DB]() || k == wiring.KeyOf[*sql.DB]() }
-	hasStorage := slices.Contains(usage.Provides, wiring.KeyOf[*storage.DB]())
-	if len(m.Subscribers) > 0 && !hasStorage && !slices.ContainsFunc(usage.ExternalDependencies(), isDatabase) {
-		options = append(options, Storage(nil))
+	hasStorage, hasHandlers := slices.Contains(usage.Provides, wiring.KeyOf[*storage.DB]()), slices.Contains(usage.Provides, wiring.KeyOf[*events.Consumer]())
+	if hasHandlers && !hasStorage && !slices.ContainsFunc(usage.ExternalDependencies(), isDatabase) {
+		return Storage(nil, "")
 	}
-	return fx.Options(options...)
+	return wiring.List()
 }
 
 // warnAboutForbiddenCalls logs a warning for each module on this node that takes the client of another module, but may call none of its
@@ -74,7 +88,7 @@ func (p Placement) warnAboutForbiddenCalls(log *slog.Logger) {
 		if !slices.Contains(p.Placed, m.Name) {
 			continue
 		}
-		takenByRoutes, taken := wiring.InspectOptions(fx.Provide(m.Surface)).Takes, wiring.InspectOptions(m.Offer).ExternalDependencies()
+		takenByRoutes, taken := wiring.InspectOptions(m.routes()).Takes, wiring.InspectOptions(m.Offer).ExternalDependencies()
 		for _, need := range m.Needs {
 			callee, err := findModule(p.All, need)
 			mayCall := func(method contract.Info) bool {

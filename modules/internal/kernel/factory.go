@@ -1,4 +1,4 @@
-package modules
+package kernel
 
 import (
 	"fmt"
@@ -95,7 +95,12 @@ func (f *moduleRunFactory) constructModule(p *modulePart, hidden bool) (run *mod
 		wiring.Set(values, n)
 	}
 	err = defaultmetrics.RunReplacingDuplicateCollectors(func() error {
-		run, err = f.constructInSeparateFxApp(p, values, fx.RecoverFromPanics())
+		place := f.layout.placement
+		place.createdStores = new(storeList)
+		wiring.Set(values, place)
+		if run, err = f.constructInSeparateFxApp(p, values, fx.RecoverFromPanics()); err != nil {
+			place.createdStores.closeAll()
+		}
 		return err
 	})
 	if err != nil {

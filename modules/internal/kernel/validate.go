@@ -1,16 +1,12 @@
-package modules
+package kernel
 
 import (
 	"cmp"
 	"errors"
 	"fmt"
 	"maps"
-	"net/http"
-	"reflect"
 	"slices"
 	"strings"
-
-	"github.com/Masterminds/semver/v3"
 
 	"holon/modules/broker"
 	"holon/modules/internal/watching"
@@ -32,16 +28,13 @@ func validateModules(all []Module) error {
 		case m.StopTimeout < 0:
 			return fmt.Errorf("module %q: StopTimeout cannot be less than 0", m.Name)
 		case m.Offer == nil:
-			return fmt.Errorf("module %q has no Offer: set it, to fx.Options() if the module only has routes", m.Name)
+			return fmt.Errorf("module %q has no Offer: declare it with modules.New", m.Name)
 		case hasNilEntry(m):
 			return fmt.Errorf("module %q has a nil in a list of methods, topics or grants: leave it out", m.Name)
 		case m.Surface != nil && m.Client == nil && hasExternalCallers(m.Contract):
 			return fmt.Errorf("module %q has a Surface but no Client: add modules.Serve or set Client, through which the Surface calls the module", m.Name)
 		case !contract.IsModuleName(m.Name):
 			return fmt.Errorf("invalid module name %q: use up to 40 lower-case letters, digits, dashes and underscores, and begin with a letter", m.Name)
-		}
-		if err := validateHTTPModule(all, m); err != nil {
-			return err
 		}
 		seen[m.Name] = true
 		for _, info := range m.Contract.Infos() {
@@ -77,53 +70,6 @@ func hasExternalCallers(c contract.Contract) bool {
 	})
 }
 
-// validateHTTPModule validates a [FromHTTP] module, both by itself and against the other modules. It returns nil if m is not such a
-// module.
-func validateHTTPModule(all []Module, m Module) error {
-	if m.HTTP == nil {
-		return nil
-	}
-	if err := m.HTTP.validate(); err != nil {
-		return err
-	}
-	for _, other := range all {
-		if other.HTTP != nil && other.Name != m.Name && other.HTTP.Prefix == m.HTTP.Prefix {
-			return fmt.Errorf("modules %q and %q both have the Prefix %q: change one of them", m.Name, other.Name, m.HTTP.Prefix)
-		}
-	}
-	return nil
-}
-
-// maxMajorVersion is the highest major version that a node can announce to other nodes.
-const maxMajorVersion = 255
-
-// validate rejects invalid fields. It also checks the type of Handler, because the error from fx would be hard to understand.
-func (h *HTTP) validate() error {
-	constructor, handlerType := reflect.TypeOf(h.Handler), reflect.TypeFor[http.Handler]()
-	version, versionErr := semver.StrictNewVersion(h.Version)
-	switch {
-	case h.Handler == nil:
-		return fmt.Errorf("module %q has no Handler", h.Name)
-	case strings.ContainsAny(h.Prefix, "{} ?#"):
-		return fmt.Errorf("module %q: Prefix must be a plain path, without names in braces, spaces, ? and #, not %q", h.Name, h.Prefix)
-	case !strings.HasPrefix(h.Prefix, "/") || !strings.HasSuffix(h.Prefix, "/"):
-		return fmt.Errorf("module %q: Prefix must begin and end with a slash, such as /%s/, not %q", h.Name, h.Name, h.Prefix)
-	case h.Strip && h.Prefix == "/":
-		return fmt.Errorf("module %q: Strip cannot be set with the Prefix /", h.Name)
-	case h.Health != "" && !strings.HasPrefix(h.Health, "/"):
-		return fmt.Errorf("module %q: Health must be a path of its handler, not %q", h.Name, h.Health)
-	case h.Timeout < 0 || h.MaxBody < 0:
-		return fmt.Errorf("module %q: Timeout and MaxBody cannot be less than 0", h.Name)
-	case constructor.Kind() != reflect.Func && constructor.Implements(handlerType):
-		return fmt.Errorf("module %q: Handler must be a constructor, such as func() http.Handler, not a handler: give New, not New()", h.Name)
-	case constructor.Kind() != reflect.Func || constructor.NumOut() == 0 || !constructor.Out(0).Implements(handlerType):
-		return fmt.Errorf("module %q: Handler must be a constructor that returns an http.Handler, not a %s", h.Name, constructor)
-	case versionErr != nil || version.Major() > maxMajorVersion:
-		return fmt.Errorf("module %q: Version must be like 1.4.2, not %q", h.Name, h.Version)
-	}
-	return nil
-}
-
 // validateGrants validates the permissions to call methods that a program has added with Module.Grant and Module.Allow. It rejects a
 // permission that can have no effect, for example because a name is misspelled. It also rejects a caller that has both kinds of
 // permission for the same method.
@@ -153,8 +99,8 @@ func validateAddedCallers(all []Module, m Module, list []Grant, verb, participle
 			return fmt.Errorf("module %q cannot %s %s: the method is not in its contract", m.Name, verb, info.Name)
 		}
 		for _, to := range g.To {
-			if !slices.Contains(Names(all), to) {
-				return fmt.Errorf("%s is %s to %q, which is not a module of this program: the modules are %s", info.Name, participle, to, strings.Join(Names(all), ", "))
+			if !slices.Contains(moduleNames(all), to) {
+				return fmt.Errorf("%s is %s to %q, which is not a module of this program: the modules are %s", info.Name, participle, to, strings.Join(moduleNames(all), ", "))
 			}
 		}
 	}
@@ -175,11 +121,11 @@ func validateEvents(all []Module) error {
 		for _, s := range m.Subscribers {
 			switch {
 			case s.Module() != m.Name:
-				errs = append(errs, fmt.Errorf("module %q declares subscriber %q, which belongs to module %q", m.Name, s.Name, s.Module()))
+				errs = append(errs, fmt.Errorf("module %q declares subscriber %q, which belongs to module %q: begin its name with %q", m.Name, s.Name, s.Module(), m.Name+"."))
 			case seen[s.Name]:
 				errs = append(errs, fmt.Errorf("two subscribers are named %q", s.Name))
 			case len(s.Topics) == 0:
-				errs = append(errs, fmt.Errorf("subscriber %q has no topics", s.Name))
+				errs = append(errs, fmt.Errorf("subscriber %q has no topics: give it a modules.On or modules.Job", s.Name))
 			}
 			seen[s.Name] = true
 		}
@@ -193,7 +139,7 @@ func validateBrokerTopics(m Module) error {
 	var errs []error
 	inContract := func(field string, topics []contract.AnyTopic) {
 		for _, t := range topics {
-			if !slices.ContainsFunc(m.Contract.Topics, func(own contract.AnyTopic) bool { return own.Info() == t.Info() }) {
+			if !m.publishes(t) {
 				errs = append(errs, fmt.Errorf("module %q has topic %q in %s, and not in the Topics of its contract: list only its own topics there",
 					m.Name, t.Info().Name, field))
 			}
@@ -213,13 +159,13 @@ func validateBrokerTopics(m Module) error {
 }
 
 // validateWatches rejects a module that expects broadcasts of a topic which the topic's module does not publish. The topic is accepted
-// if its module is not in the program at all.
+// if its module is not in the program at all, or is a stand-in without topics.
 func validateWatches(all []Module) error {
 	for _, m := range all {
 		for _, t := range slices.Concat(m.Watches, m.SurfaceWatches) {
 			info := t.Info()
 			owner, err := findModule(all, info.Module())
-			if err == nil && !slices.ContainsFunc(owner.Contract.Topics, func(own contract.AnyTopic) bool { return own.Info() == info }) {
+			if err == nil && len(owner.Contract.Topics) > 0 && !owner.publishes(t) {
 				return fmt.Errorf("module %q watches %q, which module %q does not publish with this type and schema: use the topic of its contract",
 					m.Name, info.Name, owner.Name)
 			}
@@ -235,10 +181,10 @@ func validateEventComponents(m Module, c moduleComponents) error {
 		return fmt.Errorf("module %q has topics but no storage to publish them from: add modules.Database", m.Name)
 	}
 	if len(m.Subscribers) > 0 && !slices.ContainsFunc(c.Consumers, func(consumer *events.Consumer) bool { return consumer.Module() == m.Name }) {
-		return fmt.Errorf("module %q declares subscribers but has no handlers for them: add modules.Subscriptions to its Offer", m.Name)
+		return fmt.Errorf("module %q declares subscribers but has no handlers for them: add modules.On or modules.Job", m.Name)
 	}
 	if len(m.Watches) > 0 && !slices.ContainsFunc(c.Receivers, func(r *watching.Receiver) bool { return r.Name() == m.Name }) {
-		return fmt.Errorf("module %q has topics in Module.Watches and no watchers: add modules.Watches to its Offer", m.Name)
+		return fmt.Errorf("module %q has topics in Module.Watches and no watchers: add modules.Watch", m.Name)
 	}
 	return nil
 }
@@ -281,7 +227,7 @@ func validateOutlets(p Placement) error {
 			errs = append(errs, fmt.Errorf("invalid outlet name %q: use up to 40 lower-case letters, digits, dashes and underscores, and begin with a letter", o.Name))
 		case seen[o.Name]:
 			errs = append(errs, fmt.Errorf("two outlets are named %q", o.Name))
-		case slices.Contains(Names(p.All), s.Module()):
+		case slices.Contains(moduleNames(p.All), s.Module()):
 			errs = append(errs, fmt.Errorf("outlet %q would be mistaken for a subscriber of module %q: a program with a module of that name cannot have outlets",
 				o.Name, s.Module()))
 		case o.Target == nil:
@@ -292,7 +238,7 @@ func validateOutlets(p Placement) error {
 		seen[o.Name] = true
 		for _, topic := range o.Topics {
 			if !hasTopic(s.Topics, topic) {
-				errs = append(errs, fmt.Errorf("outlet %q has topic %q, which is not public: add it to Module.Public, or remove it from the outlet", o.Name, topic))
+				errs = append(errs, fmt.Errorf("outlet %q has topic %q, which is not public: add it to modules.Public, or remove it from the outlet", o.Name, topic))
 			}
 		}
 	}

@@ -1,4 +1,4 @@
-package modules
+package kernel
 
 import (
 	"context"
@@ -49,7 +49,7 @@ func (h healthChecker) faultsForStatusReport(ctx context.Context) map[string]err
 }
 
 // checkModules checks concurrently that all databases are writable, and returns the errors by module. The result also has an error for
-// each stopped module, and for each [FromHTTP] module that fails its health check.
+// each stopped module, and for each handler module that fails its health check.
 func (h healthChecker) checkModules(ctx context.Context) map[string]error {
 	probed := h.runs.modulesOnNode()
 	probes := collectFromModules(probed, func(run *moduleRun) []*databaseHealthChecker { return run.probes })

@@ -1,4 +1,4 @@
-package modules
+package kernel
 
 import (
 	"context"
@@ -10,32 +10,22 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ThreeDotsLabs/watermill/message"
-	"github.com/go-kit/kit/endpoint"
-	"go.uber.org/fx"
-
 	"holon/modules/internal/wiring"
 	"holon/modules/storage"
 	"holon/modules/storage/eventlog"
 	"holon/modules/storage/idempotency"
-	"holon/modules/storage/schedule"
 	"holon/transport/events"
-	"holon/transport/rpc"
 	"holon/transport/status"
 )
 
-// optionByResultKey maps a type to the name of the module option whose constructor must return that type. For example, []rpc.Handler
-// maps to the option [Methods].
-var optionByResultKey = map[wiring.Key]string{
-	wiring.KeyOf[Runner]():                "modules.Run",
-	wiring.KeyOf[[]rpc.Handler]():         "modules.Methods",
-	wiring.KeyOf[[]events.Subscription](): "modules.Subscriptions",
-	wiring.KeyOf[[]events.Watcher]():      "modules.Watches",
-	wiring.KeyOf[events.StateProvider]():  "modules.ProvideState",
-	wiring.KeyOf[[]schedule.Schedule]():   "modules.Schedules",
-
-	{Type: reflect.TypeFor[[]endpoint.Middleware](), Name: "middleware"}:       "modules.CallMiddleware",
-	{Type: reflect.TypeFor[[]message.HandlerMiddleware](), Name: "middleware"}: "modules.EventMiddleware",
+// partByResult returns the name of the part whose constructor must return the type typeKey, if p has such a part.
+func (p *modulePart) partByResult(typeKey wiring.Key) (name string, ok bool) {
+	for _, kind := range wiring.NotesOf[*wiring.Kind](p.usage) {
+		if kind.Result == typeKey {
+			return kind.Name, true
+		}
+	}
+	return "", false
 }
 
 // storageKeys lists the types that a module's constructors can take only if the module has the option [Storage].
@@ -72,7 +62,7 @@ func (l *wiringLayout) explainFxError(parts []*modulePart, cause error) error {
 	case len(parts) != 1 || !parts[0].hasOwnApp:
 		return cause
 	case status.From(cause).Reason == "storage_closed":
-		return fmt.Errorf("%s uses its database in a constructor, before it is open: move that into the OnStart of an fx.Hook", parts[0].title)
+		return fmt.Errorf("%s uses its database in a constructor, before it is open: move that into the Start of a worker (modules.Run)", parts[0].title)
 	default:
 		return fmt.Errorf("%s: %w", parts[0].title, cause)
 	}
@@ -83,7 +73,7 @@ func (l *wiringLayout) explainFxError(parts []*modulePart, cause error) error {
 func (l *wiringLayout) explainMissingDependency(p *modulePart, typeKey wiring.Key) string {
 	takes := fmt.Sprintf("%s takes %v", p.title, typeKey)
 	for _, m := range l.placement.All {
-		client := wiring.InspectOptions(fx.Provide(m.Client))
+		client := wiring.InspectOptions(wiring.Provide(m.Client))
 		if len(client.Provides) > 0 && slices.Contains(p.usage.Provides, client.Provides[0]) && slices.Contains(client.Takes, typeKey) {
 			return fmt.Sprintf("the Client of module %s takes %v, which its callers do not have: a Client takes only an rpc.Link", m.Name, typeKey)
 		}
@@ -91,37 +81,40 @@ func (l *wiringLayout) explainMissingDependency(p *modulePart, typeKey wiring.Ke
 	if text := l.explainMissingClient(p, typeKey); text != "" {
 		return text
 	}
+	if strings.HasPrefix(typeKey.String(), "*events.Feed[") {
+		return takes + ", which nothing provides: add modules.Feed with the feed's topics"
+	}
 	if slices.Contains(l.surfaces, p) {
 		return takes + ", which a gateway does not have: a Surface takes its module's Settings and the clients of the program's modules, and calls a method for anything else"
 	}
-	if option, ok := optionByResultKey[typeKey]; ok {
+	if option, ok := p.partByResult(typeKey); ok {
 		return fmt.Sprintf("%s gives %s a constructor that does not return %v: change its result type", p.title, option, typeKey)
 	}
 	if slices.Contains(storageKeys, typeKey) {
 		return p.title + " uses a database or events but has no storage: add modules.Database"
 	}
 	if typeKey == wiring.KeyOf[*sql.DB]() {
-		return takes + ", which nothing provides: add modules.Database, or with modules.Storage the constructor storage.SQL"
+		return takes + ", which nothing provides: add modules.Database"
 	}
 	if typeKey == wiring.KeyOf[context.Context]() {
-		return takes + ", which constructors do not get: move the work that needs one into an fx.Hook"
+		return takes + ", which constructors do not get: move the work that needs one into the Start of a worker (modules.Run)"
 	}
 	var owners []string
 	for _, m := range l.placement.All {
 		switch {
 		case m.Settings != nil && reflect.TypeOf(m.Settings()) == typeKey.Type:
-			return fmt.Sprintf("%s, the settings of module %s: declare settings of its own in Module.Settings", takes, m.Name)
+			return fmt.Sprintf("%s, the settings of module %s: declare settings of its own with modules.Settings", takes, m.Name)
 		case slices.Contains(wiring.InspectOptions(m.Offer).Provides, typeKey):
 			owners = append(owners, m.Name)
 		}
 	}
 	if owners != nil {
-		return fmt.Sprintf("%s, which belongs to module %s: provide one in its own Offer, or call a method of the owner's contract",
+		return fmt.Sprintf("%s, which belongs to module %s: give it a constructor of its own, or call a method of the owner's contract",
 			takes, strings.Join(owners, " and module "))
 	}
 	for _, own := range p.usage.Provides {
 		if own.Type != nil && typeKey.Type.Kind() == reflect.Interface && own.Type.Implements(typeKey.Type) {
-			return fmt.Sprintf("%s but provides %v: return the interface, or use fx.Annotate with fx.As", takes, own)
+			return fmt.Sprintf("%s but provides %v: return the interface", takes, own)
 		}
 		if own.Type != nil && (own.Type == reflect.PointerTo(typeKey.Type) || typeKey.Type == reflect.PointerTo(own.Type)) {
 			return fmt.Sprintf("%s but provides %v: use the same type in both places", takes, own)
@@ -131,7 +124,7 @@ func (l *wiringLayout) explainMissingDependency(p *modulePart, typeKey wiring.Ke
 }
 
 func adviceForMissingValue(typeKey wiring.Key) string {
-	const addConstructor = "add its constructor to modules.New, or to the Offer with fx.Provide"
+	const addConstructor = "add its constructor to modules.New"
 	if typeKey.Type.Kind() == reflect.Interface {
 		return "if it is a module's contract, add that module to the list of modules; otherwise " + addConstructor
 	}
@@ -147,7 +140,7 @@ func (l *wiringLayout) explainMissingClient(p *modulePart, typeKey wiring.Key) s
 			return fmt.Sprintf("%s takes %v: add %q to its Needs", p.title, typeKey, m.Name)
 		case typeKey.Name == "" && m.clientConstructors().IsContractInterface(typeKey.Type) && slices.Contains(p.usage.Provides, wiring.Key{Type: m.clientConstructors().ClientType()}):
 			return fmt.Sprintf("%s takes %v, which the Client of module %s does not implement: run go generate ./..., or add the methods to "+
-				"a hand-written client. If the interface is not for calls, provide it with fx.Provide", p.title, typeKey, m.Name)
+				"a hand-written client. If the interface is not for calls, add its constructor to modules.New", p.title, typeKey, m.Name)
 		}
 	}
 	return ""
@@ -155,24 +148,16 @@ func (l *wiringLayout) explainMissingClient(p *modulePart, typeKey wiring.Key) s
 
 // explainDuplicateProvider returns advice for a module whose fx options provide the type typeKey twice.
 func (p *modulePart) explainDuplicateProvider(typeKey wiring.Key) string {
-	switch option, ok := optionByResultKey[typeKey]; {
-	case typeKey == wiring.KeyOf[Runner]():
-		return p.title + " has modules.Run twice: keep one, and start the other work from it or from an fx.Hook"
-	case ok:
-		return fmt.Sprintf("%s has %s twice: merge them into one", p.title, option)
-	case slices.Contains(storageKeys, typeKey):
+	if slices.Contains(storageKeys, typeKey) {
 		return p.title + " has more than one of modules.Database, Storage and Adopt: a module has one database"
-	default:
-		return fmt.Sprintf("%s provides %v twice: remove one constructor, or name the values with fx.ResultTags", p.title, typeKey)
 	}
+	return fmt.Sprintf("%s provides %v twice: remove one constructor, or give its result another type", p.title, typeKey)
 }
 
 // explainNonConstructor returns advice for a module that passes a value of type t where fx expects a constructor.
 func (p *modulePart) explainNonConstructor(t reflect.Type) string {
 	for _, typeKey := range p.usage.ExternalDependencies() {
-		// Skip dependencies that have an fx name, which are the lists of middleware. These lists are optional, so a missing list is
-		// not the cause of the error.
-		if option, ok := optionByResultKey[typeKey]; ok && typeKey.Name == "" {
+		if option, ok := p.partByResult(typeKey); ok {
 			return fmt.Sprintf("%s gives %s a value of type %v: give it a constructor that returns %v", p.title, option, t, typeKey)
 		}
 	}
@@ -198,7 +183,7 @@ func (l *wiringLayout) warnAboutSharedValues(log *slog.Logger) {
 	for _, s := range l.sharedValues {
 		log.Warn("two modules share a provider: this fails on separate nodes, and neither can be restarted",
 			"what", fmt.Sprintf("%s takes %v from %s", s.consumer.title, s.key, s.provider.title),
-			"hint", "give each its own with fx.Provide, or call a method of the other's contract")
+			"hint", "give each a constructor of its own, or call a method of the other's contract")
 	}
 }
 

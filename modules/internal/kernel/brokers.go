@@ -1,4 +1,4 @@
-package modules
+package kernel
 
 import (
 	"cmp"
@@ -51,6 +51,16 @@ func (p Placement) outletBacklogLimits() map[string]int {
 
 func hasTopic(topics []contract.AnyTopic, name string) bool {
 	return slices.ContainsFunc(topics, func(t contract.AnyTopic) bool { return t.Info().Name == name })
+}
+
+// AddTopics returns a copy of list with those of the topics that it lacks. It keeps a nil topic, for the validation to report.
+func AddTopics(list []contract.AnyTopic, topics ...contract.AnyTopic) []contract.AnyTopic {
+	for _, t := range topics {
+		if t == nil || slices.Contains(list, nil) || !hasTopic(list, t.Info().Name) {
+			list = append(slices.Clip(list), t)
+		}
+	}
+	return list
 }
 
 // newOutletPublisher returns the publisher that sends a module's events to the configured brokers and webhooks. It returns nil if none

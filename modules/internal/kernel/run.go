@@ -1,4 +1,4 @@
-package modules
+package kernel
 
 import (
 	"cmp"
@@ -69,7 +69,7 @@ func (run *moduleRun) registerHandlers() error {
 		errs = append(errs, r.RegisterRPCMethod())
 	}
 	for _, handler := range run.HTTPHandlers {
-		errs = append(errs, run.adapter.Register(handler.module, handler.handler, m.HTTP.Health))
+		errs = append(errs, run.adapter.Register(handler.module, handler.handler, m.HealthPath))
 	}
 	return errors.Join(errs...)
 }
@@ -123,7 +123,11 @@ func (run *moduleRun) start(ctx context.Context) error {
 			return fmt.Errorf("start module %s: OnStart hook: %w", run.name, err)
 		}
 	}
-	for _, r := range run.Runners {
+	runners := run.Runners
+	if i := slices.IndexFunc(runners, func(r moduleRunner) bool { _, ok := r.Runner.(*schedule.Scheduler); return ok }); i >= 0 {
+		runners = slices.Concat(runners[:i], runners[i+1:], runners[i:i+1]) // a scheduled job may need what a worker has started
+	}
+	for _, r := range runners {
 		if err := run.startRunner(ctx, r); err != nil {
 			return fmt.Errorf("start module %s: %w", run.name, err)
 		}

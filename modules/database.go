@@ -1,0 +1,58 @@
+package modules
+
+import (
+	"database/sql"
+	"fmt"
+	"io/fs"
+	"log/slog"
+
+	"go.uber.org/fx"
+
+	"holon/modules/internal/kernel"
+	"holon/modules/internal/wiring"
+	"holon/modules/storage"
+	"holon/modules/storage/idempotency"
+)
+
+// Database gives the module a database of its own. migrations holds its goose migrations, at its root or in a folder named migrations,
+// as //go:embed leaves them. It is nil for a module without tables.
+//
+// The module's constructors can then take a *sql.DB, an *events.Outbox and an *idempotency.Store. A transaction's function
+// may run more than once, and must change nothing outside the database.
+func Database(migrations fs.FS) fx.Option {
+	return wiring.List(wiring.Default[*sql.DB](wiring.Provide(storage.SQL)), kernel.Storage(func() (fs.FS, error) {
+		if migrations != nil {
+			if info, err := fs.Stat(migrations, "migrations"); err == nil && info.IsDir() {
+				return fs.Sub(migrations, "migrations")
+			}
+		}
+		return migrations, nil
+	}, ""))
+}
+
+// Adopt is like [Database], for tables that already exist in a PostgreSQL schema, such as public. The module's SQL finds them by their
+// plain names. holon never migrates that schema, so keep your own migration tool. The module's events are stored in a new schema with
+// the module's name.
+//
+// Since holon's own tables stay out of the adopted schema, existing SQL and migration tools work unchanged. The cost is that holon must
+// qualify the table names in its own statements, and that "holon db copy" cannot copy the module.
+func Adopt(schema string) fx.Option {
+	if schema == "" {
+		return fx.Error(fmt.Errorf("modules.Adopt needs the name of a schema, such as %q", "public"))
+	}
+	return wiring.List(wiring.Default[*sql.DB](wiring.Provide(storage.SQL)), kernel.Storage(nil, schema))
+}
+
+// Isolation sets the isolation level of the statements, transactions and event handlers of a module with [Database] or [Adopt], unless
+// they request another. Without it the level is sql.LevelSerializable, whereas PostgreSQL's own default is sql.LevelReadCommitted.
+func Isolation(level sql.IsolationLevel) fx.Option {
+	return wiring.Invoke(func(db *storage.DB) error { return db.SetIsolation(level) })
+}
+
+// ReplyTable makes the module's *idempotency.Store use a table that the module's own migrations have created, with the columns of
+// stored_replies. A new module does not need it, because holon creates that table.
+func ReplyTable(name string) fx.Option {
+	return kernel.Replies(func(db *storage.DB, log *slog.Logger) *idempotency.Store {
+		return idempotency.NewOnTable(db, name, log)
+	})
+}

@@ -1,0 +1,98 @@
+package kernel
+
+import (
+	"fmt"
+	"net/http"
+	"reflect"
+	"slices"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/go-kit/kit/endpoint"
+	"go.uber.org/fx"
+
+	"holon/modules/internal/wiring"
+	"holon/transport/adapter"
+	"holon/transport/rpc"
+	"holon/transport/web"
+)
+
+// Middleware has the fields of modules.Middleware.
+type Middleware struct {
+	Calls  []endpoint.Middleware
+	Events []message.HandlerMiddleware
+	Routes []func(http.Handler) http.Handler
+}
+
+// These are the kinds of a module's own middleware.
+var (
+	CallMiddleware  = middlewareKind[endpoint.Middleware]("modules.CallMiddleware")
+	EventMiddleware = middlewareKind[message.HandlerMiddleware]("modules.EventMiddleware")
+	RouteMiddleware = middlewareKind[func(http.Handler) http.Handler]("modules.RouteMiddleware")
+)
+
+// middlewareKind provides a list of middleware as a named value. The name distinguishes it from other lists of the same type that the
+// module provides for its own use.
+func middlewareKind[M any](name string) *wiring.Kind {
+	type requiredList struct {
+		fx.In
+
+		List []M `name:"middleware"`
+	}
+	return wiring.NewKind(name, concat[M], func(constructor any) fx.Option {
+		want := reflect.TypeFor[[]M]()
+		if t := reflect.TypeOf(constructor); t.Kind() != reflect.Func || t.NumOut() == 0 || t.Out(0) != want {
+			return fx.Error(fmt.Errorf("%s takes a constructor such as func() %s, not a %T", name, want, constructor))
+		}
+		// Require the middleware list here, so that fx reports a missing dependency of its constructor. Everywhere else the list is
+		// optional, and fx would silently omit it.
+		return wiring.List(wiring.ProvideTagged(`name:"middleware"`, constructor), wiring.Invoke(func(requiredList) {}))
+	})
+}
+
+// moduleMiddleware is the fx parameter that collects all middleware for one module: the program's and the module's own.
+type moduleMiddleware struct {
+	fx.In
+
+	Name      enclosingModuleName
+	Placement Placement
+	Calls     []endpoint.Middleware             `name:"middleware" optional:"true"`
+	Events    []message.HandlerMiddleware       `name:"middleware" optional:"true"`
+	Routes    []func(http.Handler) http.Handler `name:"middleware" optional:"true"`
+}
+
+func (mw moduleMiddleware) programMiddleware() Middleware {
+	m, _ := findModule(mw.Placement.All, string(mw.Name)) // a part that belongs to no module has no middleware
+	return m.ProgramMiddleware
+}
+
+func (mw moduleMiddleware) wrapMethods(handlers []rpc.Handler) ([]rpc.Handler, error) {
+	all, err := joinMiddleware(mw.Name, mw.programMiddleware().Calls, mw.Calls)
+	out := make([]rpc.Handler, len(handlers))
+	for i, h := range handlers {
+		out[i] = h.Wrap(all...)
+	}
+	return out, err
+}
+
+func (mw moduleMiddleware) eventMiddleware() ([]message.HandlerMiddleware, error) {
+	return joinMiddleware(mw.Name, mw.programMiddleware().Events, mw.Events)
+}
+
+func (mw moduleMiddleware) wrapHTTPRoutes(s web.Surface) (_ web.Surface, err error) {
+	s.Middleware, err = joinMiddleware(mw.Name, mw.programMiddleware().Routes, concat(mw.Routes, s.Middleware))
+	return s, err
+}
+
+func (mw moduleMiddleware) wrapHandler(h http.Handler) (http.Handler, error) {
+	all, err := joinMiddleware(mw.Name, mw.programMiddleware().Routes, mw.Routes)
+	return adapter.Wrap(h, all...), err
+}
+
+// joinMiddleware returns the program's middleware followed by the module's own. It fails if an entry is nil.
+func joinMiddleware[M ~func(H) H, H any](module enclosingModuleName, program, own []M) ([]M, error) {
+	all := slices.Concat(program, own)
+	if slices.ContainsFunc(all, func(m M) bool { return m == nil }) {
+		return nil, fmt.Errorf("module %q: a %s in the program's list or in the module's own is nil: leave it out", module, reflect.TypeFor[M]())
+	}
+	return all, nil
+}

@@ -1,0 +1,170 @@
+package kernel
+
+import (
+	"context"
+	"embed"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"go.uber.org/fx"
+
+	"holon/modules/internal/wiring"
+	"holon/modules/storage"
+	"holon/modules/storage/eventlog"
+	"holon/modules/storage/idempotency"
+	"holon/modules/storage/schedule"
+	"holon/transport/contract"
+	"holon/transport/events"
+	"holon/transport/rpc"
+)
+
+// These are the kinds of parts that add up. Each says what the kernel makes of the constructors' results.
+var (
+	Methods = newListKind[rpc.Handler]("modules.Serve",
+		wiring.ProvideToGroup("offers", func(middleware moduleMiddleware, handlers []rpc.Handler) (moduleMethods, error) {
+			handlers, err := middleware.wrapMethods(handlers)
+			return moduleMethods{module: string(middleware.Name), handlers: handlers}, err
+		}))
+	Subscriptions = newListKind[events.Subscription]("modules.Subscriptions", wiring.Provide(newConsumer),
+		wiring.ProvideToGroup("consumers,flatten", func(owner enclosingModule, consumer *events.Consumer) []*events.Consumer {
+			if len(owner.Subscribers) == 0 { // all of them were optional
+				return nil
+			}
+			return []*events.Consumer{consumer}
+		}))
+	Watchers  = newListKind[events.Watcher]("modules.Watches", wiring.ProvideToGroup("receivers", newWatchReceiver))
+	Schedules = newListKind[schedule.Schedule]("modules.Schedules", wiring.Provide(newScheduler),
+		wiring.ProvideToGroup("runners", func(name enclosingModuleName, scheduler *schedule.Scheduler) moduleRunner {
+			return moduleRunner{module: string(name), Runner: scheduler}
+		}))
+	StateProviders = wiring.NewKind("modules.ProvideState", joinStateProviders, func(constructor any) fx.Option {
+		return wiring.List(wiring.Provide(constructor), wiring.Invoke((*events.Outbox).SetStateProvider))
+	})
+
+	routeWatchers = newListKind[events.Watcher]("modules.Feed")
+	eventHandlers = wiring.NewKind("modules.On", concat[EventHandler], func(constructor any) fx.Option {
+		return wiring.ProvideTagged(`group:"eventHandlers"`, constructor)
+	})
+)
+
+// newListKind returns a kind whose constructors return a []T. The options make use of the joined list.
+func newListKind[T any](name string, options ...fx.Option) *wiring.Kind {
+	return wiring.NewKind(name, concat[T], func(constructor any) fx.Option {
+		return wiring.List(wiring.Provide(constructor), wiring.List(options...))
+	})
+}
+
+func concat[T any](a, b []T) []T { return slices.Concat(a, b) }
+
+// NewWorkersKind returns the kind of background workers. R is modules.Runner, which this package cannot import.
+func NewWorkersKind[R Runner]() *wiring.Kind {
+	join := func(a, b R) R {
+		if Runner(a) == nil {
+			return b
+		} else if Runner(b) == nil {
+			return a
+		}
+		return Runner(runnerPair{a, b}).(R)
+	}
+	return wiring.NewKind("modules.Run", join, func(constructor any) fx.Option {
+		return wiring.List(wiring.Provide(constructor), wiring.ProvideToGroup("runners,flatten", func(name enclosingModuleName, r R) []moduleRunner {
+			if Runner(r) == nil {
+				return nil
+			}
+			return []moduleRunner{{module: string(name), Runner: r}}
+		}))
+	})
+}
+
+// joinStateProviders returns a provider of the states that a and b know. Either may be nil.
+func joinStateProviders(a, b events.StateProvider) events.StateProvider {
+	return func(ctx context.Context, keys []string) (all []contract.Fact, _ error) {
+		for _, provider := range []events.StateProvider{a, b} {
+			if provider != nil {
+				facts, err := provider(ctx, keys)
+				if all = append(all, facts...); err != nil {
+					return nil, err
+				}
+			}
+		}
+		return all, nil
+	}
+}
+
+func newScheduler(db *storage.DB, list []schedule.Schedule, c *events.Clock, log *slog.Logger) (*schedule.Scheduler, error) {
+	// Ignore a sudden forward jump of the system clock until the new time is trusted. Otherwise a scheduled job could run early.
+	return schedule.New(db, list, log, func() time.Time { return time.Now().Add(-max(c.Jump().By, 0)) })
+}
+
+// EventHandlers adds a constructor that returns []EventHandler, and a consumer for these handlers unless the module has one.
+func EventHandlers(constructor any) fx.Option {
+	consumer := wiring.Contribute(Subscriptions, func() []events.Subscription { return nil })
+	return wiring.List(wiring.Contribute(eventHandlers, constructor), wiring.Default[*events.Consumer](consumer))
+}
+
+// PlainHandler serves the http.Handler that the module provides.
+func PlainHandler() fx.Option {
+	return wiring.ProvideToGroup("handlers", func(middleware moduleMiddleware, handler http.Handler) (moduleHandler, error) {
+		if handler == nil {
+			return moduleHandler{}, errors.New("its Handler constructor has returned nil: return a handler, or an error")
+		}
+		handler, err := middleware.wrapHandler(handler)
+		return moduleHandler{string(middleware.Name), handler}, err
+	})
+}
+
+// Storage gives a module its database, its event log, its outbox, and its connections to brokers in both directions.
+func Storage(migrations func() (fs.FS, error), adoptedSchema string) fx.Option {
+	return wiring.List(
+		wiring.Provide(eventlog.New, newOutletPublisher, newOutbox),
+		wiring.ProvideToGroup("runners,flatten", brokerPublisherRunners),
+		wiring.ProvideToGroup("outboxes", func(o *events.Outbox) *events.Outbox { return o }),
+		wiring.ProvideToGroup("inlets", newModuleInlets),
+		wiring.Default[*idempotency.Store](Replies(idempotency.New)),
+		wiring.Provide(func(name enclosingModuleName, n Node, place Placement, log *slog.Logger, r prometheus.Registerer) (_ *storage.DB, err error) {
+			var files fs.FS
+			if migrations != nil {
+				if files, err = migrations(); err != nil {
+					return nil, fmt.Errorf("find the migrations of module %s: %w", name, err)
+				}
+			}
+			if files == nil {
+				files = embed.FS{}
+			}
+			p := storage.Params{
+				Module: string(name), Dir: n.DataDir, Migrations: files, Node: n.Name, Log: log, Metrics: r,
+				NewStore: slices.Contains(n.NewStores, string(name)), Release: n.Version, Twice: place.Strict, Testing: place.Testing, Adopt: adoptedSchema,
+			}
+			if n.Server != nil {
+				p.Server = n.Server(string(name))
+			}
+			db, err := storage.New(p)
+			if err == nil && place.createdStores != nil {
+				*place.createdStores = append(*place.createdStores, db)
+			}
+			return db, err
+		}),
+		wiring.ProvideToGroup("stores", func(db *storage.DB) *storage.DB { return db }),
+	)
+}
+
+// Replies provides the module's store of replies. newStore runs only if a constructor of the module takes its result, so other modules
+// get no table for replies.
+func Replies(newStore func(*storage.DB, *slog.Logger) *idempotency.Store) fx.Option {
+	return wiring.Provide(func(db *storage.DB, lifecycle fx.Lifecycle, log *slog.Logger) *idempotency.Store {
+		s := newStore(db, log)
+		lifecycle.Append(fx.StartStopHook(s.Start, s.Stop))
+		return s
+	})
+}
+
+// serveRoutes passes the web.Surface that routes provides to the gateway, through [Surfaces]. It wraps the routes in their middleware.
+func serveRoutes(routes fx.Option) fx.Option {
+	return wiring.List(routes, wiring.ProvideToGroup("surfaces", moduleMiddleware.wrapHTTPRoutes))
+}

@@ -1,0 +1,116 @@
+package wiring
+
+import (
+	"reflect"
+	"slices"
+
+	"go.uber.org/fx"
+)
+
+// part is a piece of a module's declaration, as plain data that [InspectOptions] and [List] read. It is also an fx.Option with the same
+// meaning, because programs may put it among options of their own.
+type part struct {
+	fx.Option
+
+	// constructors provide values, which other modules see only if isPublic is true. If they are set, resultTag is the fx tag of the
+	// first value, and resultType replaces its type.
+	constructors []any
+	resultTag    string
+	resultType   reflect.Type
+	isPublic     bool
+	// function takes values and provides no new ones.
+	function any
+	// inner holds the options that this part consists of. If isScope is true, their private values are hidden from other options.
+	inner   []fx.Option
+	isScope bool
+
+	// listed holds the arguments of [List], before they were merged.
+	listed []fx.Option
+	// kind and contribution are the arguments of [Contribute], defaultFor is the argument of [Default], and note is that of [Note].
+	kind         *Kind
+	contribution any
+	defaultFor   Key
+	note         any
+}
+
+// Provide is like fx.Provide with fx.Private.
+func Provide(constructors ...any) fx.Option {
+	return &part{Option: fx.Provide(append([]any{fx.Private}, constructors...)...), constructors: constructors}
+}
+
+// ProvideTagged is like [Provide], and gives the constructor's first result an fx tag.
+func ProvideTagged(tag string, constructor any) fx.Option {
+	return &part{Option: fx.Provide(fx.Annotate(constructor, fx.ResultTags(tag)), fx.Private), constructors: []any{constructor}, resultTag: tag}
+}
+
+// ProvideAs is like [Provide], and provides the constructor's first result as the interface T.
+func ProvideAs[T any](constructor any) fx.Option {
+	return &part{Option: fx.Provide(fx.Annotate(constructor, fx.As(new(T))), fx.Private), constructors: []any{constructor}, resultType: reflect.TypeFor[T]()}
+}
+
+// ProvideToGroup adds the constructor's result to a value group of the whole fx.App.
+func ProvideToGroup(group string, constructor any) fx.Option {
+	tag := `group:"` + group + `"`
+	return &part{Option: fx.Provide(fx.Annotate(constructor, fx.ResultTags(tag))), constructors: []any{constructor}, resultTag: tag, isPublic: true}
+}
+
+// Invoke is like fx.Invoke.
+func Invoke(function any) fx.Option { return &part{Option: fx.Invoke(function), function: function} }
+
+// Scope is like fx.Module.
+func Scope(name string, options ...fx.Option) fx.Option {
+	return &part{Option: fx.Module(name, options...), inner: options, isScope: true}
+}
+
+// Note returns an option that has no effect on fx, and adds a value to Usage.Notes.
+func Note(value any) fx.Option { return &part{Option: fx.Options(), note: value} }
+
+// Default returns an option that provides a T. [List] leaves it out if another option provides a T.
+func Default[T any](option fx.Option) fx.Option {
+	return &part{Option: option, inner: []fx.Option{option}, defaultFor: KeyOf[T]()}
+}
+
+// List is like fx.Options. It also merges the results of [Contribute], and chooses among those of [Default]. To find them, it looks into
+// nested lists, but not into scopes.
+func List(options ...fx.Option) fx.Option {
+	listed := flatten(options)
+	var inner []fx.Option
+	var kinds []*Kind
+	var defaults []*part
+	contributions := make(map[*Kind][]any)
+	for _, o := range listed {
+		switch p, isPart := o.(*part); {
+		case isPart && p.kind != nil:
+			if contributions[p.kind] = append(contributions[p.kind], p.contribution); !slices.Contains(kinds, p.kind) {
+				kinds = append(kinds, p.kind)
+			}
+		case isPart && p.defaultFor != Key{}:
+			defaults = append(defaults, p)
+		default:
+			inner = append(inner, o)
+		}
+	}
+	for _, k := range kinds {
+		inner = append(inner, Note(k), k.wire(contributions[k]))
+	}
+	for _, p := range defaults {
+		if !slices.Contains(InspectOptions(inner...).Provides, p.defaultFor) {
+			inner = append(inner, p)
+		}
+	}
+	return &part{Option: fx.Options(inner...), inner: inner, listed: listed}
+}
+
+// flatten replaces each result of [List] and fx.Options with its elements, and drops nil options.
+func flatten(options []fx.Option) (flat []fx.Option) {
+	for _, o := range options {
+		if p, isPart := o.(*part); isPart && p.listed != nil {
+			flat = append(flat, p.listed...)
+		} else if v := reflect.ValueOf(o); v.IsValid() && v.CanConvert(reflect.TypeOf(options)) {
+			flat = append(flat, flatten(v.Convert(reflect.TypeOf(options)).Interface().([]fx.Option))...)
+		} else if o != nil {
+			flat = append(flat, o)
+		}
+	}
+	return flat
+}

@@ -1,0 +1,67 @@
+package modules
+
+import (
+	"context"
+	"fmt"
+	"reflect"
+	"slices"
+
+	"go.uber.org/fx"
+
+	"holon/modules/internal/kernel"
+	"holon/modules/internal/wiring"
+	"holon/transport/contract"
+	"holon/transport/events"
+)
+
+// Watch calls a function for each event of a topic, on every running instance of the module. That suits caches. The function is like
+// that of [On], but returns nothing and has no transaction. The module needs no [Database].
+//
+// Nothing is stored or retried, so an instance can miss events; see [Missed]. [events.Watch] has the exact guarantees.
+func Watch[E any](topic contract.Topic[E], watch any) Option {
+	args := []reflect.Type{reflect.TypeFor[context.Context](), reflect.TypeFor[E]()}
+	constructor, ok := wiring.Inject(watch, args, nil, func(call wiring.Call) []events.Watcher {
+		return []events.Watcher{events.Watch(topic, func(ctx context.Context, e E) { call(reflect.ValueOf(ctx), reflect.ValueOf(&e).Elem()) })}
+	})
+	return func(m Module) Module {
+		if !ok {
+			return m.withError("modules.Watch for %s takes a function such as func(context.Context, %v), not a %T", topic.Name, args[1], watch)
+		}
+		m.Watches = kernel.AddTopics(m.Watches, topic)
+		return m.With(wiring.Contribute(kernel.Watchers, constructor))
+	}
+}
+
+// Missed calls a function when this instance has missed events of the topics of [Watch]. The function takes a context.Context, and any
+// parameters of a constructor. [events.Missed] lists the cases.
+func Missed(missed any) fx.Option {
+	constructor, ok := wiring.Inject(missed, []reflect.Type{reflect.TypeFor[context.Context]()}, nil, func(call wiring.Call) []events.Watcher {
+		return []events.Watcher{events.Missed(func(ctx context.Context) { call(reflect.ValueOf(ctx)) })}
+	})
+	if !ok {
+		return fx.Error(fmt.Errorf("modules.Missed takes a function such as func(context.Context), not a %T", missed))
+	}
+	return wiring.Contribute(kernel.Watchers, constructor)
+}
+
+// Feed provides an *events.Feed[E] with the events of these topics, for streaming them to clients. The functions of [Routes] can take it,
+// and so can the module's constructors, such as that of its [Handler]. Each node on which such a function runs has a feed of its own.
+func Feed[E any](topics ...contract.Topic[E]) Option {
+	return func(m Module) Module {
+		feed := kernel.OnDemand{Key: wiring.KeyOf[*events.Feed[E]](), Constructor: func() *events.Feed[E] { return new(events.Feed[E]) }}
+		if i := slices.IndexFunc(m.onDemand, func(earlier kernel.OnDemand) bool { return earlier.Key == feed.Key }); i >= 0 {
+			feed.Topics, m.onDemand = m.onDemand[i].Topics, slices.Concat(m.onDemand[:i], m.onDemand[i+1:])
+		}
+		for _, t := range topics {
+			feed.Topics = kernel.AddTopics(feed.Topics, t)
+		}
+		feed.Watchers = func(f *events.Feed[E]) (watchers []events.Watcher) {
+			for _, t := range feed.Topics {
+				watchers = append(watchers, events.Watch(t.(contract.Topic[E]), f.Send))
+			}
+			return append(watchers, events.Missed(f.Disconnect))
+		}
+		m.onDemand = append(slices.Clip(m.onDemand), feed)
+		return m
+	}
+}
