@@ -13,6 +13,7 @@ import (
 
 	"holon/modules"
 	"holon/modules/broker"
+	"holon/modules/order"
 	"holon/transport/contract"
 	"holon/transport/rpc"
 )
@@ -41,6 +42,13 @@ func (p Program) ModuleNames() []string { return modules.Names(p.Modules) }
 
 // HasModule reports whether the program has a module of this name.
 func (p Program) HasModule(module string) bool { return slices.Contains(p.ModuleNames(), module) }
+
+// HasExampleShop reports whether the program has holon's own module order, and not just a module of that name.
+func (p Program) HasExampleShop() bool {
+	return slices.ContainsFunc(p.Modules, func(m modules.Module) bool {
+		return slices.ContainsFunc(m.Contract.Topics, func(t contract.AnyTopic) bool { return t != nil && t.Info() == order.WasCreated.Info() })
+	})
+}
 
 // NewClient builds a client that makes its calls through a dispatcher, as the given caller. client points to a variable for the result.
 // NewClient tries each module until one provides a value of that type, and reports whether any module did.

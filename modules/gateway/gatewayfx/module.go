@@ -6,7 +6,6 @@ package gatewayfx
 import (
 	"log/slog"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -40,37 +39,27 @@ func Module() modules.Module { return With(Options{}) }
 // With returns the gateway module, as Module does, but customized by o. A program can set its own token scheme, cookie, authenticator,
 // error bodies or title.
 func With(o Options) modules.Module {
-	return modules.Module{
-		Name:     "gateway",
-		About:    "the public HTTP API of all modules",
-		Contract: gateway.Contract,
-		Needs:    slices.Compact(slices.Sorted(slices.Values(append([]string{"user"}, o.Needs...)))),
-		Uses:     []string{"registry", "user"},
-		Settings: func() any { return defaults() },
-		Surface:  api.NewHealthRoutes,
-		Offer: fx.Options(
-			modules.Run(func(k *auth.Keyring, v *auth.Revocations, i *auth.Issuers, p *auth.APIKeys, r *Routes, c *acme.Manager) modules.Runner {
-				return edge.RunnerGroup{k, v, i, p, r, c}
-			}),
-			modules.Methods(func(c *acme.Manager) []rpc.Handler {
-				return []rpc.Handler{rpc.Handle(gateway.Certificates, c.HandlePeerRequest)}
-			}),
-			fx.Provide(fx.Private, newUserModuleClient, newKeyring, newRevocations, newIssuers, newAPIKeys, newAuthenticator, newCertificateManager),
-			o.authentication(),
-			fx.Provide(o.newEdge, newRecorder, (*Settings).limits, (*acme.Manager).TLSConfig),
-		),
-	}
+	return modules.New(gateway.Contract,
+		newUserModuleClient, newKeyring, newRevocations, newIssuers, newAPIKeys, newAuthenticator, o.authentication(), newCertificateManager,
+		modules.About("the public HTTP API of all modules"),
+		modules.Settings(defaults),
+		modules.Serve(nil, func(c *acme.Manager) []rpc.Handler {
+			return []rpc.Handler{rpc.Handle(gateway.Certificates, c.HandlePeerRequest)}
+		}),
+		modules.Routes(api.AddHealthRoute),
+		modules.Uses[registry.Service]("registry"), modules.Uses[user.Service]("user"), modules.Needs("user"), modules.Needs(o.Needs...),
+		run[*auth.Keyring](), run[*auth.Revocations](), run[*auth.Issuers](), run[*auth.APIKeys](), run[*Routes](), run[*acme.Manager](),
+		// Unlike an application's module, the gateway gives values to its node.
+		fx.Provide(o.newEdge, newRecorder, (*Settings).limits, (*acme.Manager).TLSConfig))
 }
 
-// newUserModuleClient returns the client of the user module, or a stand-in if the program has no such module.
-func newUserModuleClient(in struct {
-	fx.In
+// run makes the module's value of type R a background worker.
+func run[R modules.Runner]() fx.Option { return modules.Run(func(r R) modules.Runner { return r }) }
 
-	Users user.Service `optional:"true"`
-},
-) (edge.Accounts, error) {
-	if in.Users != nil {
-		return in.Users, nil
+// newUserModuleClient returns the client of the user module, or a stand-in if the program has no such module.
+func newUserModuleClient(users user.Service) (edge.Accounts, error) {
+	if users != nil {
+		return users, nil
 	}
 	return edge.NewEmptyUserModule()
 }

@@ -3,39 +3,31 @@
 package orderfx
 
 import (
-	"log/slog"
-
-	"go.uber.org/fx"
-
 	"holon/modules"
 	"holon/modules/order"
 	"holon/modules/order/internal/api"
 	"holon/modules/order/internal/core"
 	"holon/modules/order/internal/store"
-	"holon/modules/storage"
-	"holon/modules/storage/idempotency"
+	"holon/modules/user"
 	"holon/transport/contract"
+	"holon/transport/events"
 )
 
 // Module returns the definition of the order module, for a program's list of modules.
 func Module() modules.Module {
-	return modules.Module{
-		Name:        "order",
-		About:       "what people have ordered and what became of it",
-		Contract:    order.Contract,
-		Needs:       []string{"user"},
-		Subscribers: []contract.Subscriber{api.CustomersSubscriber},
-		Public:      []contract.AnyTopic{order.WasCreated, order.WasConfirmed, order.WasCancelled},
-		Client:      api.NewClient,
-		Offer: fx.Options(
-			modules.Database(store.Migrations),
-			modules.Methods(api.Methods[*core.Core]),
-			modules.Subscriptions(api.Subscriptions),
-			modules.ProvideState(api.StateProvider),
-			fx.Decorate(func(db *storage.DB, log *slog.Logger) *idempotency.Store {
-				return idempotency.NewOnTable(db, "answers", log)
-			}),
-			modules.Run(func(replies *idempotency.Store) modules.Runner { return replies }),
-		),
-	}.With(store.New, core.New, modules.Routes(api.AddRoutes))
+	return modules.New(order.Contract, store.New, core.New,
+		modules.About("what people have ordered and what became of it"),
+		modules.Serve(api.NewClient, api.Methods[*core.Core]),
+		modules.Routes(api.AddRoutes),
+		modules.Database(store.Migrations),
+		modules.ReplyTable("answers"), // a new module needs neither this part nor that table
+		modules.Public(order.WasCreated, order.WasConfirmed, order.WasCancelled),
+		modules.ProvideState(func(c *core.Core) events.StateProvider { return c.CurrentState }),
+		// The module keeps its own list of users, so that it can accept orders without calling the user module.
+		modules.Subscribe(contract.Subscriber{Name: "order.customers", Replayable: true},
+			modules.On(user.WasCreated, (*core.Core).UserChanged),
+			modules.On(user.WasUpdated, (*core.Core).UserChanged),
+			modules.Job(user.WasDeleted, (*core.Core).CancelOrders),
+			modules.On(user.WasDeleted, (*core.Core).UserDeleted),
+			modules.Forget((*core.Core).ForgetCustomers)))
 }

@@ -29,22 +29,14 @@ import (
 // should supply an *atomic.Pointer[Admin] instead. The module sets the pointer when it starts, and clears it when it stops. A node
 // that must not import this package can supply an *atomic.Pointer[registry.Admin].
 func Module() modules.Module {
-	return modules.Module{
-		Name:     "registry",
-		About:    "which services there are, where they run and how they are",
-		Contract: registry.Contract,
-		Uses:     []string{"user"},
-		Settings: func() any { return defaultSettings() },
-		Client:   api.NewClient,
-		Surface:  newSurface,
-		Offer: fx.Options(
-			modules.Methods(api.Methods),
-			modules.Run(func(c *core.Core) modules.Runner { return c }),
-			fx.Provide(fx.Private, newCore, newView, (*Settings).readPolicy, new(moduleStartIDGenerator).next),
-			fx.Provide(newAdmin),
-			fx.Invoke(exposeAdmin),
-		),
-	}
+	return modules.New(registry.Contract, newCore, newView, (*Settings).readPolicy, new(moduleStartIDGenerator).next,
+		modules.About("services, their instances and their health"),
+		modules.Settings(defaultSettings),
+		modules.Serve(api.NewClient, api.Methods),
+		modules.Routes(addRoutes),
+		modules.Uses[user.Service]("user"), // without it, revoking an API key or an account does not remove leases
+		modules.Run(func(c *core.Core) modules.Runner { return c }),
+		fx.Provide(newAdmin), fx.Invoke(exposeAdmin)) // unlike an application's module, the registry gives a value to its node
 }
 
 // optionalSettings injects the registry's settings if the node has them. A node may have only the settings of the modules that run on
@@ -54,8 +46,8 @@ type optionalSettings struct {
 	*Settings `optional:"true"`
 }
 
-func newSurface(s registry.Service, n modules.Node, own optionalSettings) web.Surface {
-	return api.NewSurface(s, n, cmp.Or(own.Settings, defaultSettings()).readPolicy())
+func addRoutes(a *web.API, s registry.Service, n modules.Node, own optionalSettings) {
+	api.AddRoutes(a, s, n, cmp.Or(own.Settings, defaultSettings()).readPolicy())
 }
 
 // errOwnPort is the health check error for an instance whose host name resolves to a port of the registry's own node. The check is
@@ -76,20 +68,13 @@ func dialControl(ports *modules.Ports) check.Control {
 	}
 }
 
-// optionalUserModule injects the user module if the program has it. Without that module, revoking an API key or an account does not remove
-// leases.
-type optionalUserModule struct {
-	fx.In
-	user.Service `optional:"true"`
-}
-
-func newCore(v core.View, n modules.Node, run moduleStartID, s *Settings, l rpc.Link, u optionalUserModule, log *slog.Logger) *core.Core {
+func newCore(v core.View, n modules.Node, run moduleStartID, s *Settings, l rpc.Link, users user.Service, log *slog.Logger) *core.Core {
 	p := core.Params{
 		Node: n.Name, Boot: string(run), View: v, Sync: rpc.BindAt(l, registry.Sync), Fetch: rpc.BindAt(l, registry.Fetch),
 		Control: dialControl(n.Ports), Roots: n.Roots, MaxLeases: s.MaxLeases, GuardMin: s.GuardMin, Log: log,
 		Withdrawn: l.Withdrawn,
 	}
-	if census, ok := u.Service.(user.Census); ok {
+	if census, ok := users.(user.Census); ok {
 		p.FindRevoked = census.Gone
 	}
 	return core.New(p)

@@ -23,26 +23,31 @@ import (
 	"holon/modules/user/internal/mailer"
 )
 
-// mailProviders returns the fx options that provide the service for reset and verification links, and that start the mail worker.
-func mailProviders(o Options) fx.Option {
-	var sender any = newSMTP
+// newSender returns the constructor of the module's user.Sender.
+func (o Options) newSender() any {
 	if o.Sender != nil {
-		sender = fx.Annotate(o.Sender, fx.As(new(user.Sender)))
+		return fx.Annotate(o.Sender, fx.As(new(user.Sender)))
 	}
-	return fx.Options(
-		fx.Provide(fx.Private, sender, newMailQueue, newLinkService),
-		fx.Invoke(func(life fx.Lifecycle, d workerParams) {
-			stop := func() {}
-			life.Append(fx.StartStopHook(func(context.Context) error {
-				c, err := d.newWorker()
-				if c != nil {
-					stop = c.Start()
-				}
-				return err
-			}, func() { stop() }))
-		}),
-	)
+	return newSMTP
 }
+
+// mailRunner runs the mail worker, if this node can send mail.
+type mailRunner struct {
+	params workerParams
+	stop   func()
+}
+
+func newMailRunner(p workerParams) modules.Runner { return &mailRunner{params: p, stop: func() {}} }
+
+func (r *mailRunner) Start(context.Context) error {
+	w, err := r.params.newWorker()
+	if w != nil {
+		r.stop = w.Start()
+	}
+	return err
+}
+
+func (r *mailRunner) Stop() { r.stop() }
 
 // newSMTP returns the built-in sender, or nil if user.mail.smtp is not set.
 func newSMTP(settings *Settings, n modules.Node) (user.Sender, error) {

@@ -80,10 +80,8 @@ func TestWhoSendsMail(t *testing.T) {
 	require.ErrorContains(t, err, "its own sender")
 
 	// Without a worker, the error of a request names the settings to set.
-	migrations, err := store.Migrations()
-	require.NoError(t, err)
 	log := slog.New(slog.DiscardHandler)
-	db, err := storage.New(storage.Params{Module: "user", Dir: t.TempDir(), Migrations: migrations, Log: log})
+	db, err := storage.New(storage.Params{Module: "user", Dir: t.TempDir(), Migrations: store.Migrations, Log: log})
 	require.NoError(t, err)
 	queue, err := newMailQueue(db, defaultSettings(), nil, log, prometheus.NewRegistry())
 	require.NoError(t, err)

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"go.uber.org/fx"
 
 	"holon/modules"
+	"holon/modules/order"
 	"holon/modules/storage"
 	"holon/modules/user"
 	"holon/modules/user/internal/api"
@@ -26,31 +26,27 @@ func Module() modules.Module { return With(Options{}) }
 //
 //	userfx.With(userfx.Options{NoRoutes: true}).Grant(user.Register, "profile").Grant(user.Login, "profile")
 func With(o Options) modules.Module {
-	m := modules.Module{
-		Name:        "user",
-		About:       "accounts, sign-in, API keys and the keys of access tokens",
-		Contract:    user.Contract,
-		Subscribers: []contract.Subscriber{api.OrdersSubscriber},
-		Public:      []contract.AnyTopic{user.WasCreated, user.WasUpdated, user.WasDeleted},
-		Settings:    func() any { return defaultSettings() },
-		Client:      api.NewClient,
-		BaseClient:  api.NewClient,
-		Offer: fx.Options(
-			modules.Storage(store.Migrations),
-			modules.Methods(api.Methods[contractImplementation]),
-			modules.Subscriptions(api.Subscriptions),
-			modules.ProvideState(api.StateProvider),
-			modules.Run(newSigningKeyInitializer),
-			mailProviders(o),
-			fx.Provide(fx.Private,
-				func(c *core.Core, l *links.Service) contractImplementation { return contractImplementation{c, l} },
-				func() Options { return o },
-				store.New,
-				newCore),
-		),
-	}
+	m := modules.New(user.Contract, store.New, newCore, o.newSender(), newMailQueue, newLinkService,
+		func() Options { return o },
+		func(c *core.Core, l *links.Service) (contractImplementation, *core.OrderTotals) {
+			return contractImplementation{c, l}, c.OrderTotals
+		},
+		modules.About("accounts, sign-in, API keys and the keys of access tokens"),
+		modules.Settings(defaultSettings),
+		modules.Serve(api.NewClient, api.Methods[contractImplementation]),
+		modules.Database(store.Migrations),
+		modules.Public(user.WasCreated, user.WasUpdated, user.WasDeleted),
+		modules.ProvideState(func(c *core.Core) events.StateProvider { return c.CurrentState }),
+		modules.Run(newSigningKeyInitializer),
+		modules.Run(newMailRunner),
+		// In a program with the example shop, the module counts each user's orders. A repeated event changes nothing.
+		modules.Subscribe(contract.Subscriber{Name: "user.orders", Replayable: true, Optional: true},
+			modules.On(order.WasCreated, (*core.OrderTotals).OrderChanged),
+			modules.On(order.WasConfirmed, (*core.OrderTotals).OrderChanged),
+			modules.On(order.WasCancelled, (*core.OrderTotals).OrderChanged),
+			modules.Forget((*core.OrderTotals).ForgetOrders)))
 	if !o.NoRoutes {
-		m.Surface = api.NewSurface
+		m = m.With(modules.Routes(api.AddRoutes))
 	}
 	return m
 }

@@ -28,12 +28,15 @@ func RequireModules(e program.CommandEnvironment, c *cobra.Command, modules ...s
 	if len(missing) == 0 {
 		return c
 	}
+	return Disable(c, fmt.Sprintf("needs the module %s, which this program does not have (it has %s)", missing[0], strings.Join(e.Program.ModuleNames(), ", ")))
+}
+
+// Disable hides a command and its subcommands, and makes them fail. The error is the command's name, followed by reason.
+func Disable(c *cobra.Command, reason string) *cobra.Command {
 	c.Hidden = true
 	for _, disabled := range append(c.Commands(), c) {
 		disabled.Args = nil
-		disabled.RunE = func(c *cobra.Command, _ []string) error {
-			return exit.Errorf("", "%s needs the module %s, which this program does not have (it has %s)", c.CommandPath(), missing[0], strings.Join(e.Program.ModuleNames(), ", "))
-		}
+		disabled.RunE = func(c *cobra.Command, _ []string) error { return exit.Errorf("", "%s %s", c.CommandPath(), reason) }
 	}
 	return c
 }

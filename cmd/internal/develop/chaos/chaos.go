@@ -99,8 +99,8 @@ func newTestFromOptions(o Options) (r *chaosTest, err error) {
 		if _, err := exec.LookPath(o.Command[0]); err != nil {
 			return nil, usageError(fmt.Errorf("cannot run the command: %w; write ./NAME for a file in this folder, and sh -c 'LINE' for a line of shell", err))
 		}
-	case !o.Program.HasModule("user") || !o.Program.HasModule("order"):
-		return nil, loadCommandRequiredError("they need the modules user and order")
+	case !o.Program.HasModule("user") || !o.Program.HasExampleShop():
+		return nil, loadCommandRequiredError("they need the modules user and order that come with holon")
 	case o.Duration == 0:
 		o.Duration = defaultCustomersDuration
 	}

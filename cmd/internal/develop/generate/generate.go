@@ -43,7 +43,9 @@ type outputVersion int
 const (
 	// inlineHandlers is the output of release 0.3, which lists the handlers in the generic function Methods.
 	inlineHandlers outputVersion = iota
-	// currentOutput is the output since release 0.4. It must stay last.
+	// methodsOptionInComment is the output of release 0.4, whose comment recommends modules.Methods.
+	methodsOptionInComment
+	// currentOutput is the output of this release. It must stay last.
 	currentOutput
 )
 

@@ -88,7 +88,11 @@ func (c *contractModel) renderCallsFile(src, target *parsedPackage, version outp
 	w.printf("var _ everyMethodOfTheContract = outdatedClient(%q)\n", "run go generate ./...")
 	w.printf("func outdatedClient(string) *generatedClient { return nil }\n")
 
-	w.printf("// Methods returns the handlers of module %s. Name the type that implements them: modules.Methods(Methods[*T]).", c.module)
+	usage := "modules.Serve(NewClient, Methods[*T])"
+	if version <= methodsOptionInComment {
+		usage = "modules.Methods(Methods[*T])"
+	}
+	w.printf("// Methods returns the handlers of module %s. Name the type that implements them: %s.", c.module, usage)
 	if version == inlineHandlers {
 		w.printf("func Methods[T everyMethodOfTheContract](impl T) []%s {\nreturn []%[1]s{", qualifiedName(rpcPath, "Handler"))
 	} else {

@@ -1,6 +1,7 @@
 package scaffold
 
 import (
+	"bytes"
 	"fmt"
 	"io/fs"
 	"os"
@@ -45,6 +46,9 @@ func AddModule(root, name string, kind ModuleKind) (files []string, err error) {
 	list, err := findModuleListFile(root)
 	if err != nil {
 		return nil, err
+	}
+	if goPackageName(name) == "order" && bytes.Contains(list.src, []byte(`"holon/modules/order/orderfx"`)) {
+		return nil, fmt.Errorf("%q cannot be the name of a new module: %s lists holon's example module order; remove it there first", name, list.path)
 	}
 	importPath, listElement := path.Join(goModule, "modules", name), goPackageName(name)+".Module()"
 	if kind != PlainModule {

@@ -16,7 +16,7 @@ import (
 // reservedNames cannot be the package name of a new module, because the module's code or holon already uses these names.
 var reservedNames = []string{
 	"api", "bool", "context", "contract", "core", "db", "embed", "error", "errors", "events", "fmt", "fx", "http", "json", "added", "found",
-	"modules", "modulestest", "order", "outbox", "registry", "gateway", "user", "node", "all", "require", "rpc", "sql",
+	"modules", "modulestest", "outbox", "registry", "gateway", "user", "node", "all", "require", "rpc", "sql",
 	"status", "storage", "store", "string", "strings", "testing", "time", "web",
 }
 

@@ -12,15 +12,13 @@ import (
 	"holon/transport/web"
 )
 
-// NewHealthRoutes returns the gateway's own /health route, in the form in which modules declare their HTTP routes.
-func NewHealthRoutes(n modules.Node, b *modules.StatusTable) web.Surface {
+// AddHealthRoute adds the gateway's own route, /health.
+func AddHealthRoute(a *web.API, n modules.Node, b *modules.StatusTable) {
 	h := &healthHandler{node: n, statuses: b}
-	return web.Surface{Module: "gateway", Routes: func(a *web.API) {
-		web.Add(a, web.Route{Method: http.MethodGet, Path: "/health", ID: "get-health", Summary: "Read the node's health",
-			About: "By default, the response is 200 even if the node is degraded. Load balancers should use /readyz on the health port, or " +
-				"/health?ready=true. A module is unwell when its data cannot be written.",
-			Access: web.Public, Alone: true, Lenient: true, Codes: []status.Code{status.Unavailable}}, h.get)
-	}}
+	web.Add(a, web.Route{Method: http.MethodGet, Path: "/health", ID: "get-health", Summary: "Read the node's health",
+		About: "By default, the response is 200 even if the node is degraded. Load balancers should use /readyz on the health port, or " +
+			"/health?ready=true. A module is unwell when its data cannot be written.",
+		Access: web.Public, Alone: true, Lenient: true, Codes: []status.Code{status.Unavailable}}, h.get)
 }
 
 type healthHandler struct {

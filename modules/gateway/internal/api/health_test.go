@@ -49,7 +49,7 @@ func TestHealthFollowsModuleStatus(t *testing.T) {
 	board := modules.NewStatusTable()
 	a, err := web.New(web.Params{
 		Title: "test", Limits: web.DefaultLimits(), Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry(),
-		Surfaces: []web.Surface{api.NewHealthRoutes(modules.Node{Name: "n1", Version: "1.2.3"}, board)},
+		Surfaces: []web.Surface{{Module: "gateway", Routes: func(a *web.API) { api.AddHealthRoute(a, modules.Node{Name: "n1", Version: "1.2.3"}, board) }}},
 	})
 	require.NoError(t, err)
 	for _, row := range []struct {

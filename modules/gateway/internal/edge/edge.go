@@ -8,11 +8,9 @@ package edge
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"runtime"
-	"slices"
 
 	"holon/cluster"
 	"holon/configs"
@@ -150,25 +148,4 @@ func newGuard(p Params) (*guard.Guard, *schedulerBacklogProbe, error) {
 	}
 	g, err := guard.New(params)
 	return g, probe, err
-}
-
-// RunnerGroup is a group of background components. It starts them in order, and stops them in reverse order.
-type RunnerGroup []modules.Runner
-
-// Start starts all runners. If one fails, Start stops those that have already started.
-func (r RunnerGroup) Start(ctx context.Context) error {
-	for i, runner := range r {
-		if err := runner.Start(ctx); err != nil {
-			r[:i].Stop()
-			return err
-		}
-	}
-	return nil
-}
-
-// Stop stops all runners and waits for them.
-func (r RunnerGroup) Stop() {
-	for _, runner := range slices.Backward(r) {
-		runner.Stop()
-	}
 }

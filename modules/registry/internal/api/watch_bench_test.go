@@ -73,7 +73,8 @@ func memoryInUse() int {
 func serve(t testing.TB, s registry.Service) (addr string) {
 	edge, err := web.New(web.Params{
 		Title: "test", Version: "test", Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry(),
-		Limits: web.DefaultLimits(), Surfaces: []web.Surface{api.NewSurface(s, modules.Node{}, api.ReadPolicy{})},
+		Limits:   web.DefaultLimits(),
+		Surfaces: []web.Surface{{Module: "registry", Routes: func(a *web.API) { api.AddRoutes(a, s, modules.Node{}, api.ReadPolicy{}) }}},
 	})
 	require.NoError(t, err)
 	l := web.DefaultLimits()

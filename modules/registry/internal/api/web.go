@@ -19,10 +19,12 @@ import (
 	"holon/transport/web"
 )
 
-// NewSurface returns the registry's HTTP routes. They run on node n and call the registry through s.
-func NewSurface(s registry.Service, n modules.Node, policy ReadPolicy) web.Surface {
+// AddRoutes adds the registry's HTTP routes. They run on node n and call the registry through s.
+func AddRoutes(a *web.API, s registry.Service, n modules.Node, policy ReadPolicy) {
 	r := &routes{s, watch.New(s, uuid.NewString()[:8]), n.Ports, policy}
-	return web.Surface{Module: "registry", Routes: func(a *web.API) { r.addReadRoutes(a); r.addLeaseRoutes(a); r.addWatchRoute(a) }}
+	r.addReadRoutes(a)
+	r.addLeaseRoutes(a)
+	r.addWatchRoute(a)
 }
 
 // routes holds the HTTP handlers and their dependencies.

@@ -13,41 +13,39 @@ import (
 	"holon/transport/web"
 )
 
-// NewSurface returns the module's HTTP routes. They call the module through its clients, so they also work on a node that does not run
+// AddRoutes adds the module's HTTP routes. They call the module through its clients, so they also work on a node that does not run
 // it.
-func NewSurface(s user.Service, sessions user.Sessions, passwords user.Passwords, roles user.Roles, links user.Links,
+func AddRoutes(a *web.API, s user.Service, sessions user.Sessions, passwords user.Passwords, roles user.Roles, links user.Links,
 	checker user.LinkChecker, support user.Support,
-) web.Surface {
+) {
 	r := &accountRoutes{s, support}
-	return web.Surface{Module: "user", Routes: func(a *web.API) {
-		web.Add(a, web.Route{Method: http.MethodPost, Path: "/users", ID: "register", Summary: "Create an account",
-			About:  "If the operator has closed sign-up, only admins can create accounts.",
-			Access: web.Public, Knows: true, Status: http.StatusCreated, NeedsClient: true,
-			Codes: []status.Code{status.PermissionDenied, status.Conflict, status.Exhausted, status.StorageFull}}, r.register)
-		web.Add(a, web.Route{Method: http.MethodGet, Path: "/users", ID: "list-users", Summary: "List accounts",
-			About: "For admins. Sorted by ID, so the oldest come first, apart from imported IDs.",
-			Codes: []status.Code{status.PermissionDenied}}, r.list)
-		web.Add(a, web.Route{Method: http.MethodGet, Path: "/users/{id}", ID: "get-user", Summary: "Read an account",
-			About: "For the account's owner and admins. Use the ETag for If-Match, not for caching: it does not cover the order totals.",
-			Codes: []status.Code{status.PermissionDenied, status.NotFound}}, r.get)
-		web.Add(a, web.Route{Method: http.MethodPatch, Path: "/users/{id}", ID: "update-user", Summary: "Change a profile",
-			About: "For the account's owner and admins. Fields that you omit keep their values.",
-			Codes: []status.Code{status.PermissionDenied, status.NotFound, status.Conflict, status.PreconditionFailed,
-				status.Exhausted, status.StorageFull}, NeedsClient: true}, r.update)
-		web.Add(a, web.Route{Method: http.MethodDelete, Path: "/users/{id}", ID: "delete-user", Summary: "Delete an account",
-			About: "For the account's owner and admins.", Status: http.StatusNoContent,
-			Codes: []status.Code{status.PermissionDenied, status.NotFound, status.PreconditionFailed, status.StorageFull}}, r.delete)
-		web.Add(a, web.Route{Method: http.MethodPost, Path: "/sessions", ID: "sign-in", Summary: "Sign in",
-			About:  "Returns an access token for the Authorization header of other requests, and a refresh token to renew it.",
-			Access: web.Public, Status: http.StatusCreated, NeedsClient: true,
-			Codes: []status.Code{status.Unauthenticated, status.PermissionDenied, status.Exhausted}}, r.login)
-		web.Add(a, web.Route{Method: http.MethodGet, Path: "/.well-known/jwks.json", ID: "get-keys",
-			Summary: "Read the public keys of access tokens",
-			About:   "Returns the current, previous and next keys as a JSON Web Key Set (RFC 7517).",
-			Access:  web.Public, Lenient: true}, r.publicKeys)
-		accessRoutes{sessions, passwords, roles, support}.register(a)
-		addLinkRoutes(a, links, checker)
-	}}
+	web.Add(a, web.Route{Method: http.MethodPost, Path: "/users", ID: "register", Summary: "Create an account",
+		About:  "If the operator has closed sign-up, only admins can create accounts.",
+		Access: web.Public, Knows: true, Status: http.StatusCreated, NeedsClient: true,
+		Codes: []status.Code{status.PermissionDenied, status.Conflict, status.Exhausted, status.StorageFull}}, r.register)
+	web.Add(a, web.Route{Method: http.MethodGet, Path: "/users", ID: "list-users", Summary: "List accounts",
+		About: "For admins. Sorted by ID, so the oldest come first, apart from imported IDs.",
+		Codes: []status.Code{status.PermissionDenied}}, r.list)
+	web.Add(a, web.Route{Method: http.MethodGet, Path: "/users/{id}", ID: "get-user", Summary: "Read an account",
+		About: "For the account's owner and admins. Use the ETag for If-Match, not for caching: it does not cover the order totals.",
+		Codes: []status.Code{status.PermissionDenied, status.NotFound}}, r.get)
+	web.Add(a, web.Route{Method: http.MethodPatch, Path: "/users/{id}", ID: "update-user", Summary: "Change a profile",
+		About: "For the account's owner and admins. Fields that you omit keep their values.",
+		Codes: []status.Code{status.PermissionDenied, status.NotFound, status.Conflict, status.PreconditionFailed,
+			status.Exhausted, status.StorageFull}, NeedsClient: true}, r.update)
+	web.Add(a, web.Route{Method: http.MethodDelete, Path: "/users/{id}", ID: "delete-user", Summary: "Delete an account",
+		About: "For the account's owner and admins.", Status: http.StatusNoContent,
+		Codes: []status.Code{status.PermissionDenied, status.NotFound, status.PreconditionFailed, status.StorageFull}}, r.delete)
+	web.Add(a, web.Route{Method: http.MethodPost, Path: "/sessions", ID: "sign-in", Summary: "Sign in",
+		About:  "Returns an access token for the Authorization header of other requests, and a refresh token to renew it.",
+		Access: web.Public, Status: http.StatusCreated, NeedsClient: true,
+		Codes: []status.Code{status.Unauthenticated, status.PermissionDenied, status.Exhausted}}, r.login)
+	web.Add(a, web.Route{Method: http.MethodGet, Path: "/.well-known/jwks.json", ID: "get-keys",
+		Summary: "Read the public keys of access tokens",
+		About:   "Returns the current, previous and next keys as a JSON Web Key Set (RFC 7517).",
+		Access:  web.Public, Lenient: true}, r.publicKeys)
+	accessRoutes{sessions, passwords, roles, support}.register(a)
+	addLinkRoutes(a, links, checker)
 }
 
 // accountRoutes are the routes for accounts, the sign-in and the public keys.

@@ -26,11 +26,9 @@ func openReplicaStores(t *testing.T, n int) (stores []core.Stores) {
 	require.NoError(t, err)
 	_, err = postgres.Prepare(t.Context(), database, database, []string{"user"})
 	require.NoError(t, err)
-	migrations, err := store.Migrations()
-	require.NoError(t, err)
 	for range n {
 		db, err := storage.New(storage.Params{
-			Module: "user", Dir: t.TempDir(), Migrations: migrations, Log: slog.New(slog.DiscardHandler), Server: &storage.Server{Database: database},
+			Module: "user", Dir: t.TempDir(), Migrations: store.Migrations, Log: slog.New(slog.DiscardHandler), Server: &storage.Server{Database: database},
 		})
 		require.NoError(t, err)
 		stores = append(stores, store.New(db))

@@ -38,10 +38,8 @@ func (c *clock) pass(d time.Duration) {
 // openStore opens the module's real store in a folder of its own.
 func openStore(t testing.TB) core.Stores {
 	t.Helper()
-	migrations, err := store.Migrations()
-	require.NoError(t, err)
 	db, err := storage.New(storage.Params{
-		Module: "user", Dir: t.TempDir(), Migrations: migrations, Log: slog.New(slog.DiscardHandler)})
+		Module: "user", Dir: t.TempDir(), Migrations: store.Migrations, Log: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
 	s := store.New(db)
 	require.NoError(t, db.Open(t.Context()))

@@ -73,9 +73,7 @@ func start(t *testing.T, s links.Settings) *replica { return (&testEnv{t: t}).re
 
 func (w *testEnv) replica(s links.Settings, server *storage.Server) *replica {
 	t, log := w.t, slog.New(slog.DiscardHandler)
-	migrations, err := store.Migrations()
-	require.NoError(t, err)
-	db, err := storage.New(storage.Params{Module: "user", Dir: t.TempDir(), Migrations: migrations, Log: log, Server: server, Twice: true})
+	db, err := storage.New(storage.Params{Module: "user", Dir: t.TempDir(), Migrations: store.Migrations, Log: log, Server: server, Twice: true})
 	require.NoError(t, err)
 	r := &replica{testEnv: w, metrics: prometheus.NewRegistry(), store: store.New(db)}
 	r.sql = storage.Bind(db, func(_ context.Context, c storage.DBTX) (storage.DBTX, error) { return c, nil })

@@ -23,8 +23,8 @@ import (
 //go:embed migrations
 var migrationFiles embed.FS
 
-// Migrations returns the module's goose migrations.
-func Migrations() (fs.FS, error) { return fs.Sub(migrationFiles, "migrations") }
+// Migrations holds the module's goose migrations.
+var Migrations, _ = fs.Sub(migrationFiles, "migrations") // Sub fails only for an invalid name
 
 // accountCacheSize is how many accounts are cached in memory. Each takes less than a kilobyte.
 const accountCacheSize = 10_000

@@ -33,12 +33,9 @@ var migrations embed.FS
 
 // Module declares the module, for the program's list of modules.
 func Module() modules.Module {
-	m := modules.FromHTTP(modules.HTTP{
-		Name: "plain", Version: "1.0.0", Prefix: "/plains/", Handler: (*server).routes,
-		Access: web.Public, // remove this to require a signed-in user
-	})
-	m.Contract.Topics = []contract.AnyTopic{WasAdded}
-	return m.With(newServer, modules.Database(migrations), modules.On(WasAdded, (*server).notice))
+	return modules.New(contract.Contract{Module: "plain", Major: 1, Topics: []contract.AnyTopic{WasAdded}}, newServer,
+		modules.Handler(modules.HTTP{Prefix: "/plains/", Handler: (*server).routes, Access: web.Public}), // without Access, users must sign in
+		modules.Database(migrations), modules.On(WasAdded, (*server).notice))
 }
 
 type server struct {
