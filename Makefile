@@ -102,7 +102,7 @@ install: install-docs ## install what make build has built, with man pages and c
 # The manual comes with the code that it links to. The pages on changing holon need the whole source, so they and their row in the README
 # are left out.
 LINKED_CODE = $(shell find docs/examples -name '*.go' -o -name '*.sql' -o -name '*.html' -o -name '*.md') \
-  cmd/systemtest/interop/broker/nats/jetstream/jetstream.go cmd/systemtest/testdata/calc/calc.go modules/order/internal/store/tables.go
+  cmd/systemtest/interop/broker/nats/jetstream/jetstream.go cmd/systemtest/testdata/calc/calc.go
 install-docs:
 	install -d $(DOC)
 	@set -o pipefail; tar -c --exclude=secrets README.md LICENSE docs/*.md docs/*.png docs/reference configs/examples $(LINKED_CODE) | \

@@ -20,7 +20,7 @@ import (
 var (
 	fence   = regexp.MustCompile("(?ms)^ *```.*?^ *```$")
 	heading = regexp.MustCompile(`(?m)^#+ +(.+)$`)
-	link    = regexp.MustCompile(`\[([^\]]*)\]\(([^)\s]+)\)`)
+	link    = regexp.MustCompile(`\[([^\]]*)\]\(([^)\s"]+)\)`)
 	// goName is the text of a link that names a function, a method or a type.
 	goName = regexp.MustCompile("^`(\\w+(?:\\.\\w+)?)`$")
 )

@@ -83,8 +83,9 @@ func (m mailbox) inviteGuests(ctx context.Context, p party, db *sql.DB) error {
 	return err
 }
 
-func wrapped(handler any) modules.Module {
-	return modules.FromHTTP(modules.HTTP{Name: "app", Version: "1.0.0", Prefix: "/", Access: web.Public, Handler: handler})
+func wrapped(handler any, topics ...contract.AnyTopic) modules.Module {
+	return modules.New(contract.Contract{Module: "app", Major: 1, Topics: topics},
+		modules.Handler(modules.HTTP{Prefix: "/", Access: web.Public, Handler: handler}))
 }
 
 //go:embed testdata/invite/*.sql
@@ -124,9 +125,8 @@ func TestAdoptPage(t *testing.T) {
 	require.Contains(t, runProgramCLI(t, program.Program{Name: "calendar", Modules: []modules.Module{app}}, 1, dir, "db", "copy", "--from", databaseURL, "--to", t.TempDir()),
 		"module app has adopted the tables of the PostgreSQL schema public, which db copy does not cover")
 
-	app = wrapped(func(db *sql.DB, outbox *events.Outbox) http.Handler { return calendar{db, outbox}.routes() }).
+	app = wrapped(func(db *sql.DB, outbox *events.Outbox) http.Handler { return calendar{db, outbox}.routes() }, wasPlanned).
 		With(modules.Adopt("public"), modules.Isolation(sql.LevelReadCommitted))
-	app.Contract.Topics = []contract.AnyTopic{wasPlanned}
 	publisher := app
 	app = app.With(modules.Job(wasPlanned, mail.inviteGuests))
 	node = planParty("third", app)

@@ -21,27 +21,19 @@ import (
 	"holon/modules/storage"
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
-	"holon/transport/events"
 )
-
-// orderSubscriber receives an event for each new order. Because it sets Concurrency and Timeout, the events run as jobs that all replicas
-// share. Each replica runs up to four jobs at once.
-var orderSubscriber = contract.Subscriber{
-	Name: "invoice.orders", Topics: []contract.AnyTopic{order.WasCreated},
-	Concurrency: 4, Timeout: 5 * time.Minute,
-}
 
 //go:embed migrations
 var migrations embed.FS
 
 func main() {
-	invoice := modules.Module{
-		Name: "invoice", About: "an invoice for each order",
-		Contract:    contract.Contract{Module: "invoice", Major: 1},
-		Subscribers: []contract.Subscriber{orderSubscriber},
-	}.With(newInvoiceStore, modules.Database(migrations), modules.Subscriptions(func(s *invoiceStore) []events.Subscription {
-		return []events.Subscription{events.Subscribe(orderSubscriber, events.OnPrepared(order.WasCreated, renderInvoice, s.insertInvoice))}
-	}))
+	invoice := modules.New(contract.Contract{Module: "invoice", Major: 1}, newInvoiceStore,
+		modules.About("an invoice for each order"),
+		modules.Database(migrations),
+		// All replicas share the jobs, and each runs up to four at once. An invoice is saved after it has been rendered.
+		modules.Subscribe(contract.Subscriber{Name: "invoice.orders", Concurrency: 4, Timeout: 5 * time.Minute},
+			modules.Job(order.WasCreated, renderInvoice),
+			modules.On(order.WasCreated, (*invoiceStore).insertInvoice)))
 	os.Exit(cmd.Program{
 		Name:    "holon",
 		Modules: []modules.Module{gatewayfx.Module(), registryfx.Module(), userfx.Module(), orderfx.Module(), invoice},

@@ -2,11 +2,9 @@
 package main
 
 import (
-	"context"
 	"os"
 
 	"holon/cmd"
-	"holon/docs/examples/recipes/internal/note"
 	"holon/docs/examples/recipes/internal/note/notefx"
 	"holon/docs/examples/recipes/internal/payment"
 	"holon/modules"
@@ -19,7 +17,7 @@ import (
 
 func main() {
 	os.Exit(cmd.Program{
-		Name: "notes", Modules: allModules(), Commands: []cmd.Command{purgeCommand},
+		Name: "notes", Modules: allModules(),
 		Brokers: []broker.Kind{webhook.Kind()},
 	}.Main())
 }
@@ -32,16 +30,4 @@ func allModules() []modules.Module {
 		notefx.Module(),
 		payment.Module(),
 	}
-}
-
-// purgeCommand adds "note purge EMAIL" to the program's command line. The command calls the running program.
-var purgeCommand = cmd.Command{
-	Name: "note purge", Args: "EMAIL", Help: "delete all notes of an account",
-	Run: func(ctx context.Context, in *cmd.Invocation) error {
-		notes, err := cmd.Client[note.Service](in)
-		if err == nil {
-			_, err = notes.Purge(ctx, note.PurgeRequest{Email: in.Args[0]})
-		}
-		return err
-	},
 }

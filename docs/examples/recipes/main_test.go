@@ -59,7 +59,7 @@ func TestDrafts(t *testing.T) {
 func TestRecipes(t *testing.T) {
 	t.Parallel()
 	var host *modules.Host
-	list := append(allModules(), modules.Module{Name: "probe", About: "runs schedules", Offer: fx.Invoke(func(h *modules.Host) { host = h })})
+	list := append(allModules(), modules.New(contract.Contract{Module: "probe"}, fx.Populate(&host)))
 	n := modulestest.Start(t, modulestest.InProcess, list,
 		modulestest.Settings("note", func(s *notefx.Settings) { s.Invite, s.KeepDrafts = "sesame", time.Microsecond }))
 	do := func(method, path, token string, body any) modulestest.Reply {
@@ -160,7 +160,7 @@ func TestPayments(t *testing.T) {
 	t.Parallel()
 	var db *sql.DB
 	m := payment.Module()
-	m.Offer = fx.Options(m.Offer, fx.Populate(&db))
+	m = m.With(fx.Populate(&db))
 	n := modulestest.Start(t, modulestest.InProcess, []modules.Module{m})
 
 	n.Feed(t, payment.WasSettled, "p-1", payment.Payment{Account: "ada", Cents: 500})

@@ -23,7 +23,6 @@ import (
 	"holon/modules/user"
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
-	"holon/transport/events"
 	"holon/transport/web"
 )
 
@@ -41,27 +40,13 @@ func ownGateway() modules.Module {
 	})
 }
 
-func reportModule(exportNote func(context.Context, note.Note) error) modules.Module {
-	exports := contract.Subscriber{
-		Name: "report.exports", Topics: []contract.AnyTopic{note.WasAdded},
-		Timeout: 2 * time.Hour, Concurrency: 4,
-	}
-	m := modules.New(contract.Contract{Module: "report", Major: 1}, modules.Subscriptions(func() []events.Subscription {
-		return []events.Subscription{events.Subscribe(exports, events.OnPrepared(note.WasAdded, exportNote, nil))}
-	}))
-	m.Subscribers = []contract.Subscriber{exports}
-	return m
-}
-
-func withCacheWatchers(m modules.Module) modules.Module {
-	m = m.With(modules.Watches(func(cache *sync.Map) []events.Watcher {
-		return []events.Watcher{
-			events.Watch(user.WasUpdated, func(_ context.Context, e user.Changed) { cache.Delete(e.ID) }),
-			events.Missed(func(context.Context) { cache.Clear() }),
-		}
-	}))
-	m.Watches = []contract.AnyTopic{user.WasUpdated}
-	return m
+func noteWithMoreParts(exportNote func(context.Context, note.Note) error) modules.Module {
+	return notefx.Module().With(
+		modules.Subscribe(contract.Subscriber{Name: "note.exports", Timeout: 2 * time.Hour, Concurrency: 4},
+			modules.Job(note.WasAdded, exportNote)),
+		modules.Watch(user.WasUpdated, func(_ context.Context, e user.Changed, cache *sync.Map) { cache.Delete(e.ID) }),
+		modules.Missed(func(_ context.Context, cache *sync.Map) { cache.Clear() }),
+	)
 }
 
 func addNoteOnce(ctx context.Context, replies *idempotency.Store, once contract.Once, insertNote func(context.Context) (note.Note, error),
@@ -93,9 +78,9 @@ func TestSamples(t *testing.T) {
 	testenv.SkipIfRace(t)
 	var cache, exported sync.Map
 	var replies *idempotency.Store
-	report := reportModule(func(_ context.Context, n note.Note) error { exported.Store(n.Title, true); return nil })
-	report = withCacheWatchers(report).With(fx.Supply(&cache), fx.Populate(&replies))
-	n := modulestest.Start(t, modulestest.InProcess, append(allModules()[1:], ownGateway(), report))
+	notes := noteWithMoreParts(func(_ context.Context, n note.Note) error { exported.Store(n.Title, true); return nil })
+	notes = notes.With(fx.Supply(&cache), fx.Populate(&replies))
+	n := modulestest.Start(t, modulestest.InProcess, []modules.Module{ownGateway(), userfx.Module().Allow(user.Get, "note"), notes})
 
 	users := modulestest.Client[user.Service](n, "user", contract.Gateway)
 	ada, err := users.Register(t.Context(), user.RegisterRequest{Name: "Ada", Email: "ada@example.com", Password: modulestest.Password})
@@ -110,6 +95,9 @@ func TestSamples(t *testing.T) {
 	require.False(t, isCached)
 	_, isExported := exported.Load("Plan")
 	require.True(t, isExported)
+	_, err = users.Delete(modulestest.As(t, ada.ID), user.DeleteRequest{ID: ada.ID})
+	require.NoError(t, err)
+	n.AwaitEvents(t)
 
 	for attempt := range int64(2) {
 		added, isReplay, err := addNoteOnce(t.Context(), replies, contract.Once{Key: "first"}, func(context.Context) (note.Note, error) {
@@ -119,5 +107,6 @@ func TestSamples(t *testing.T) {
 		require.Zero(t, added.ID, "both attempts get the first reply")
 		require.Equal(t, attempt == 1, isReplay)
 	}
-	require.Contains(t, string(n.Do(t, modulestest.Request{Method: http.MethodGet, Path: "/notes/99"}).Body), `"Code":"note_not_found"`)
+	require.Contains(t, string(n.Do(t, modulestest.Request{Method: http.MethodGet, Path: "/notes/1"}).Body), `"Code":"note_not_found"`,
+		"the module's other handler has removed the note")
 }

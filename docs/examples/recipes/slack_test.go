@@ -74,7 +74,7 @@ func TestSlackHook(t *testing.T) {
 	hook.Secret = "sesame"
 	var db *sql.DB
 	m := payment.Module()
-	m.Offer = fx.Options(m.Offer, fx.Populate(&db))
+	m = m.With(fx.Populate(&db))
 	n := modulestest.Start(t, modulestest.InProcess, []modules.Module{gatewayfx.Module(), m}, modulestest.Inlets(
 		broker.Inlet{Name: "slack", Module: "payment", Kind: slackKind.Name, Hook: hook, Types: map[string]string{"app_mention": payment.WasSettled.Name}}))
 	post := func(secret string, age time.Duration, body string) modulestest.Reply {

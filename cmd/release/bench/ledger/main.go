@@ -6,12 +6,10 @@ import (
 	"context"
 	"embed"
 	"encoding/json"
-	"io/fs"
 	"net/http"
 	"os"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"go.uber.org/fx"
 
 	"holon/cmd"
 	"holon/modules"
@@ -34,23 +32,13 @@ type payment struct {
 var paidTopic = contract.Topic[payment]{Name: "ledger.paid", Schema: 1,
 	Key: func(p payment) string { return p.ID }, Version: func(payment) int64 { return 1 }}
 
-var balancesSubscriber = contract.Subscriber{Name: "ledger.balances", Topics: []contract.AnyTopic{paidTopic}}
-
 //go:embed migrations
 var migrations embed.FS
 
 func main() {
-	m := modules.FromHTTP(modules.HTTP{
-		Name: "ledger", About: "balances of accounts", Version: "1.0.0", Prefix: "/payments/", Access: web.Public, Handler: newHandler,
-	})
-	m.Contract.Topics = []contract.AnyTopic{paidTopic}
-	m.Subscribers = []contract.Subscriber{balancesSubscriber}
-	m.Offer = fx.Options(m.Offer,
-		modules.Storage(func() (fs.FS, error) { return fs.Sub(migrations, "migrations") }),
-		modules.Subscriptions(func(l *ledger) []events.Subscription {
-			return []events.Subscription{events.Subscribe(balancesSubscriber, events.On(paidTopic, l.applyPayment))}
-		}),
-		fx.Provide(newLedger, fx.Private))
+	m := modules.New(contract.Contract{Module: "ledger", Major: 1, Topics: []contract.AnyTopic{paidTopic}}, newLedger,
+		modules.Handler(modules.HTTP{Prefix: "/payments/", Access: web.Public, Handler: newHandler}), modules.Database(migrations),
+		modules.Subscribe(contract.Subscriber{Name: "ledger.balances"}, modules.On(paidTopic, (*ledger).applyPayment)))
 	os.Exit(cmd.Main(gatewayfx.Module(), m))
 }
 

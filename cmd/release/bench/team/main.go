@@ -8,18 +8,14 @@ package main
 import (
 	"database/sql"
 	"embed"
-	"io/fs"
 	"log/slog"
 	"net/http"
 	"os"
-
-	"go.uber.org/fx"
 
 	"holon/cmd"
 	"holon/cmd/release/bench/orderapi"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
-	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/web"
@@ -28,19 +24,17 @@ import (
 var placedTopic = contract.Topic[orderapi.Order]{Name: "shop.placed", Schema: 1,
 	Key: func(o orderapi.Order) string { return o.ID }, Version: func(orderapi.Order) int64 { return 1 }}
 
-var sumsSubscriber = contract.Subscriber{Name: "shop.sums", Topics: []contract.AnyTopic{placedTopic}}
-
 //go:embed migrations
 var migrations embed.FS
 
 func main() {
-	m := modules.FromHTTP(modules.HTTP{Name: "shop", About: "orders and their sums", Version: "1.0.0", Prefix: "/", Access: web.Public, Handler: newHandler})
-	m.Contract.Topics = []contract.AnyTopic{placedTopic}
-	m.Subscribers = []contract.Subscriber{sumsSubscriber}
-	m.Offer = fx.Options(m.Offer,
-		modules.Storage(func() (fs.FS, error) { return fs.Sub(migrations, "migrations") }),
-		fx.Provide(storage.SQL, fx.Private),
-		modules.Subscriptions(newSubscriptions))
+	handle := sums.add
+	if os.Getenv("TEAM_READ_THEN_WRITE") != "" {
+		handle = sums.readThenWrite
+	}
+	m := modules.New(contract.Contract{Module: "shop", Major: 1, Topics: []contract.AnyTopic{placedTopic}}, func(db *sql.DB) sums { return sums{db} },
+		modules.Handler(modules.HTTP{Prefix: "/", Access: web.Public, Handler: newHandler}), modules.Database(migrations),
+		modules.Subscribe(contract.Subscriber{Name: "shop.sums"}, modules.On(placedTopic, handle)))
 	os.Exit(cmd.Main(gatewayfx.Module(), m))
 }
 
@@ -49,12 +43,4 @@ func newHandler(db *sql.DB, outbox *events.Outbox, log *slog.Logger) (http.Handl
 		return orderapi.NewHandler(execOneStore{orderStore{db, outbox}}, os.Getenv("TEAM_KEY"), log)
 	}
 	return orderapi.NewHandler(orderStore{db, outbox}, os.Getenv("TEAM_KEY"), log)
-}
-
-func newSubscriptions(db *sql.DB) []events.Subscription {
-	handle := sums{db}.add
-	if os.Getenv("TEAM_READ_THEN_WRITE") != "" {
-		handle = sums{db}.readThenWrite
-	}
-	return []events.Subscription{events.Subscribe(sumsSubscriber, events.On(placedTopic, handle))}
 }

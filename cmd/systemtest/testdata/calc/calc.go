@@ -57,7 +57,6 @@ type (
 
 var (
 	Add     = contract.Method[Terms, Total]{Name: "calc.add", Callers: []contract.Caller{contract.Gateway}}
-	welcome = contract.Subscriber{Name: "calc.welcome", Topics: []contract.AnyTopic{user.WasCreated}}
 )
 
 // The service, as it was written for go-kit.
@@ -87,18 +86,11 @@ type Settings struct {
 type client func(context.Context, Terms) (Total, error)
 
 func calc() modules.Module {
-	return modules.Module{
-		Name: "calc", About: "sums", Contract: contract.Contract{Module: "calc", Major: 1, Methods: []contract.Described{Add}},
-		Subscribers: []contract.Subscriber{welcome},
-		Settings:    func() any { return &Settings{PerHour: 3} },
-		Client:      func(l rpc.Link) client { return rpc.Bind(l, Add) },
-		Surface:     surface,
-		Offer: fx.Options(
-			modules.Storage(func() (fs.FS, error) {
-				return fstest.MapFS{"00001_nothing.sql": {Data: []byte("-- +goose Up\nSELECT 1;\n")}}, nil
-			}),
-			modules.Methods(methods),
-			modules.Subscriptions(subscriptions),
+	return modules.New(contract.Contract{Module: "calc", Major: 1, Methods: []contract.Described{Add}},
+		modules.Settings(func() *Settings { return &Settings{PerHour: 3} }),
+		modules.Serve(func(l rpc.Link) client { return rpc.Bind(l, Add) }, methods),
+		modules.Routes(addRoutes),
+		modules.Subscribe(contract.Subscriber{Name: "calc.welcome"}, modules.On(user.WasCreated, new(greeter).welcome)),
 			modules.CallMiddleware(func(s *Settings, log *slog.Logger) []endpoint.Middleware {
 				limit := rate.NewLimiter(rate.Limit(s.PerHour)/3600, s.PerHour)
 				return []endpoint.Middleware{logging(log), ratelimit.NewErroringLimiter(limit)}
@@ -106,8 +98,9 @@ func calc() modules.Module {
 			modules.EventMiddleware(func() []message.HandlerMiddleware {
 				return []message.HandlerMiddleware{middleware.Retry{MaxRetries: 2, InitialInterval: 10 * time.Millisecond}.Middleware}
 			}),
-		),
-	}
+modules.RouteMiddleware(func() []func(http.Handler) http.Handler {
+return []func(http.Handler) http.Handler{func(next http.Handler) http.Handler { return http.MaxBytesHandler(next, 100) }}
+}))
 }
 
 func logging(log *slog.Logger) endpoint.Middleware {
@@ -128,34 +121,25 @@ func methods() []rpc.Handler {
 	}
 }
 
-// subscriptions has a handler that fails the first time.
-func subscriptions(log *slog.Logger) []events.Subscription {
-	var tried atomic.Bool
-	return []events.Subscription{events.Subscribe(welcome, events.On(user.WasCreated, func(ctx context.Context, _ user.Changed) error {
-		if !tried.Swap(true) {
-			return errors.New("not yet")
-		}
-		log.InfoContext(ctx, "welcomed")
-		return nil
-	}))}
+// greeter has a handler that fails the first time.
+type greeter struct{ tried atomic.Bool }
+
+func (g *greeter) welcome(ctx context.Context, _ user.Changed, log *slog.Logger) error {
+	if !g.tried.Swap(true) {
+		return errors.New("not yet")
+	}
+	log.InfoContext(ctx, "welcomed")
+	return nil
 }
 
-func surface(add client) web.Surface {
-	routes := func(a *web.API) {
-		web.Add(a, web.Route{Method: http.MethodPost, Path: "/sums", ID: "add", Access: web.Public},
-			func(ctx context.Context, in *struct{ Body Terms }) (*struct{ Body Total }, error) {
-				total, err := add(ctx, in.Body)
-				return &struct{ Body Total }{total}, err
-			})
-	}
-	small := func(next http.Handler) http.Handler { return http.MaxBytesHandler(next, 100) }
-	return web.Surface{Module: "calc", Routes: routes, Middleware: []func(http.Handler) http.Handler{small}}
+func addRoutes(a *web.API, add client) {
+	web.Add(a, web.Route{Method: http.MethodPost, Path: "/sums", ID: "add", Access: web.Public}, web.FromBody(add))
 }
 
 func pages() modules.Module {
-	return modules.FromHTTP(modules.HTTP{Name: "pages", About: "a page", Version: "1.0.0", Prefix: "/pages/", Access: web.Public,
+	return modules.New(contract.Contract{Module: "pages", Major: 1}, modules.Handler(modules.HTTP{Prefix: "/pages/", Access: web.Public,
 		Handler: func() http.Handler {
 			return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "page") })
 		},
-	})
+	}))
 }

@@ -29,11 +29,10 @@ var migrations embed.FS
 //
 // Events of different publishers do not wait for each other, so an order can time out while its payment still waits for the bank.
 func Module() modules.Module {
-	return modules.Module{
-		Name: "payment", About: "what customers pay for their orders",
-		Contract: contract.Contract{Module: "payment", Major: 1, Topics: []contract.AnyTopic{becameOverdue}},
-		Settings: func() any { return &Settings{Bank: "http://127.0.0.1:9090", Limit: 15 * time.Minute} },
-	}.With(newService, modules.Database(migrations),
+	return modules.New(contract.Contract{Module: "payment", Major: 1, Topics: []contract.AnyTopic{becameOverdue}}, newService,
+		modules.About("what customers pay for their orders"),
+		modules.Settings(func() *Settings { return &Settings{Bank: "http://127.0.0.1:9090", Limit: 15 * time.Minute} }),
+		modules.Database(migrations),
 		// A job may call the bank and other modules. A function of On runs in a transaction.
 		modules.Job(order.WasCreated, (*service).pay),
 		modules.Job(order.WasCancelled, (*service).refund),

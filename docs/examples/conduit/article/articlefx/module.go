@@ -17,8 +17,8 @@ var migrations embed.FS
 
 // Module returns the article module, for a program's list of modules.
 func Module() modules.Module {
-	return modules.Module{Name: "article", About: "articles, tags, favorites and comments", Contract: article.Contract}.
-		With(newService, modules.Serve(NewClient, Methods[*service]), modules.Routes(addRoutes), modules.Database(migrations))
+	return modules.New(article.Contract, newService, modules.About("articles, tags, favorites and comments"),
+		modules.Serve(NewClient, Methods[*service]), modules.Routes(addRoutes), modules.Database(migrations))
 }
 
 // service implements [article.Service].

@@ -6,6 +6,7 @@ import (
 	"context"
 
 	"conduit/profile"
+
 	"holon/transport/rpc"
 )
 
@@ -19,7 +20,7 @@ var _ everyMethodOfTheContract = outdatedClient("run go generate ./...")
 
 func outdatedClient(string) *generatedClient { return nil }
 
-// Methods returns the handlers of module profile. Name the type that implements them: modules.Methods(Methods[*T]).
+// Methods returns the handlers of module profile. Name the type that implements them: modules.Serve(NewClient, Methods[*T]).
 func Methods[T everyMethodOfTheContract](impl T) []rpc.Handler { return generatedHandlers(impl) }
 
 // generatedHandlers is not generic, because Go compiles a generic function again in each package that uses it.

@@ -16,8 +16,8 @@ var migrations embed.FS
 
 // Module returns the profile module, for a program's list of modules.
 func Module() modules.Module {
-	return modules.Module{Name: "profile", About: "sign-up, sign-in, profiles and followers", Contract: profile.Contract}.
-		With(newService, modules.Serve(NewClient, Methods[*service]), modules.Routes(addRoutes), modules.Database(migrations))
+	return modules.New(profile.Contract, newService, modules.About("sign-up, sign-in, profiles and followers"),
+		modules.Serve(NewClient, Methods[*service]), modules.Routes(addRoutes), modules.Database(migrations))
 }
 
 // service implements [profile.Service].

@@ -28,11 +28,9 @@ var WasSettled = contract.Topic[Payment]{Name: "payment.settled", Schema: 1, Key
 
 // Module returns the payment module, for a program's list of modules.
 func Module() modules.Module {
-	m := modules.New(contract.Contract{Module: "payment", Major: 1, Topics: []contract.AnyTopic{WasSettled}},
-		modules.Database(migrations), modules.On(WasSettled, addToBalance))
-	m.Inbound = []contract.AnyTopic{WasSettled}
-	m.InboundAdapters = map[string]broker.Adapter{"ledger": adaptLedgerLine}
-	return m
+	return modules.New(contract.Contract{Module: "payment", Major: 1, Topics: []contract.AnyTopic{WasSettled}},
+		modules.Database(migrations), modules.Inbound(WasSettled), modules.On(WasSettled, addToBalance),
+		modules.InboundAdapter("ledger", adaptLedgerLine))
 }
 
 // adaptLedgerLine turns a line of the bank's old ledger, such as "p-17;ada;500", into a Payment.

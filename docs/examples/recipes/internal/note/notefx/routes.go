@@ -16,17 +16,6 @@ import (
 	"holon/transport/web"
 )
 
-// newSurface returns the module's HTTP routes, and the event watchers that send new notes to the route /notes/live.
-func newSurface(notes note.Service, users user.Service, settings *Settings) (web.Surface, []events.Watcher) {
-	feed := new(events.Feed[note.Note])
-	return web.Surface{Module: "note", Routes: func(a *web.API) {
-		addNoteRoutes(a, notes)
-		addUploadRoute(a, notes)
-		addStreamRoute(a, feed)
-		addSignUpRoute(a, users, settings)
-	}}, feed.Watch(note.WasAdded)
-}
-
 func addNoteRoutes(a *web.API, notes note.Service) {
 	web.Add(a, web.Route{Method: http.MethodPost, Path: "/notes", ID: "add-note", Summary: "Add a note",
 		Status: http.StatusCreated, Codes: []status.Code{status.Conflict}}, web.FromBody(notes.Add))
