@@ -162,7 +162,7 @@ type BackupS3 struct {
 // Delivery configures how events are delivered to subscribers.
 type Delivery struct {
 	Retry      Pauses        `yaml:"retry" help:"delays between the attempts to deliver an event; each varies by up to 20 %; if the last attempt fails, the event is parked; empty parks it at the first failure"`
-	Timeout    time.Duration `yaml:"timeout" help:"time limit for an event handler's transaction; it also limits the handler's preparation, unless the subscriber declares a Timeout; 1s to 10m"`
+	Timeout    time.Duration `yaml:"timeout" help:"time limit for an event handler's transaction; it also limits a job, unless its subscriber declares a Timeout; 1s to 10m"`
 	Keep       time.Duration `yaml:"keep" help:"how long delivered events are kept for listing and replay; 1h to 8760h"`
 	MaxBacklog int           `yaml:"max_backlog" help:"maximum number of undelivered events of one module; an event counts once for each subscriber; above the limit the module refuses business writes; 1000 or more"`
 	Park       []string      `yaml:"park" help:"IDs of events to park instead of delivering them; use it to get past a handler that never returns; a comma or YAML list"`

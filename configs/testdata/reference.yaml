@@ -167,7 +167,7 @@ delivery:
   # delays between the attempts to deliver an event; each varies by up to 20 %; if the last attempt fails, the event is parked; empty parks it at the first failure
   # --delivery-retry, HOLON_DELIVERY_RETRY
   #retry: "1s, 5s, 30s, 2m, 10m"
-  # time limit for an event handler's transaction; it also limits the handler's preparation, unless the subscriber declares a Timeout; 1s to 10m
+  # time limit for an event handler's transaction; it also limits a job, unless its subscriber declares a Timeout; 1s to 10m
   # --delivery-timeout, HOLON_DELIVERY_TIMEOUT
   #timeout: 30s
   # how long delivered events are kept for listing and replay; 1h to 8760h

@@ -20,14 +20,13 @@ func Module() modules.Module {
 		modules.Serve(api.NewClient, api.Methods[*core.Core]),
 		modules.Routes(api.AddRoutes),
 		modules.Database(store.Migrations),
-		modules.ReplyTable("answers"), // a new module needs neither this part nor that table
+		modules.ReplyTable("answers"), // the table of this module's first migration; a new module gets one from holon
 		modules.Public(order.WasCreated, order.WasConfirmed, order.WasCancelled),
 		modules.ProvideState(func(c *core.Core) events.StateProvider { return c.CurrentState }),
 		// The module keeps its own list of users, so that it can accept orders without calling the user module.
 		modules.Subscribe(contract.Subscriber{Name: "order.customers", Replayable: true},
 			modules.On(user.WasCreated, (*core.Core).UserChanged),
 			modules.On(user.WasUpdated, (*core.Core).UserChanged),
-			modules.Job(user.WasDeleted, (*core.Core).CancelOrders),
-			modules.On(user.WasDeleted, (*core.Core).UserDeleted),
+			modules.Job(user.WasDeleted, (*core.Core).CancelOrders), // a job, because it may need many transactions
 			modules.Forget((*core.Core).ForgetCustomers)))
 }

@@ -194,7 +194,7 @@ func writeModuleDescriptions(w io.Writer, list []moduleDescription) error {
 			fmt.Fprintf(t, "  topic\t%s\tschema %d\t%s%s%s\n", topic.Name, topic.Schema, formatTopicReceivers(topic), cmdutil.TextIf(topic.Public, "  (public)"), cmdutil.TextIf(topic.Inbound, "  (inbound)"))
 		}
 		for _, s := range d.Subscribers {
-			replay := cmp.Or(cmdutil.TextIf(s.Replayable, "replayable"), "once only")
+			replay := cmp.Or(cmdutil.TextIf(s.Replayable, "replayable"), "no replay")
 			fmt.Fprintf(t, "  listens\t%s\t%s\tto %s\n", s.Name, replay, strings.Join(s.Topics, ", "))
 		}
 		for _, topic := range d.Watches {

@@ -20,6 +20,7 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules"
+	"holon/modules/order"
 	"holon/transport/contract"
 	"holon/transport/web"
 )
@@ -30,7 +31,7 @@ var (
 	shop = program.Program{Name: "shop", Modules: []modules.Module{
 		{Name: "gateway", Needs: []string{"user"}},
 		{Name: "user", Subscribers: []contract.Subscriber{{Name: "user.orders"}}},
-		{Name: "order", Needs: []string{"user"}, Uses: []string{"payment"}},
+		{Name: "order", Contract: contract.Contract{Topics: order.Contract.Topics}, Needs: []string{"user"}, Uses: []string{"payment"}},
 		{Name: "payment", Subscribers: []contract.Subscriber{{Name: "payment.charges"}, {Name: "payment.limits"}}},
 	}}
 	separateNodes = modulesByNode{{"gateway"}, {"order"}, {"payment"}, {"user"}}
@@ -71,6 +72,7 @@ func TestBadOptions(t *testing.T) {
 		"no target for kill":             {Program: shop, Faults: []string{"kill"}, Apart: []string{"none"}},
 		"no target for any fault":        {Program: blog, Command: []string{"true"}},
 		"no gateway module":              {Program: program.Program{Modules: shop.Modules[1:]}},
+		"order that come with holon":     {Program: program.Program{Modules: append(shop.Modules[:2:2], modules.Module{Name: "order"})}},
 		"customers cannot use":           {Program: blog},
 		`"mail": unknown module`:         {Program: shop, Optional: []string{"mail"}},
 		"sh -c 'LINE'":                   {Program: shop, Command: []string{"make load"}},

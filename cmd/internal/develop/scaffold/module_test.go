@@ -54,7 +54,7 @@ func TestAddModuleEditsModuleList(t *testing.T) {
 // TestAddModuleReplacesTemplateName checks that no file of a new module still mentions the template module from which it was copied.
 func TestAddModuleReplacesTemplateName(t *testing.T) {
 	t.Parallel()
-	for _, name := range []string{"it", "invoice", "gift-card", "time_window", "abcdefghijklmnopqrstuvwxyz12345678901234"} {
+	for _, name := range []string{"it", "order", "gift-card", "time_window", "abcdefghijklmnopqrstuvwxyz12345678901234"} {
 		for _, kind := range []ModuleKind{BasicModule, DataModule, LayeredModule, PlainModule} {
 			dir := newProgramDir(t, "main.go", minimalMainGo)
 			files, err := AddModule(dir, name, kind)
@@ -91,6 +91,9 @@ func TestInvalidInputIsRejected(t *testing.T) {
 	require.ErrorContains(t, err, "no go.mod here")
 	_, err = AddModule(newProgramDir(t, "x.go", "package x\n"), "invoice", LayeredModule)
 	require.ErrorContains(t, err, "no list of modules found")
+	withShop := strings.Replace(minimalMainGo, "import", "import \"holon/modules/order/orderfx\"\nimport", 1)
+	_, err = AddModule(newProgramDir(t, "main.go", withShop), "order", DataModule)
+	require.ErrorContains(t, err, "lists holon's example module order")
 
 	err = WriteProgram(ProgramOptions{Dir: dir, FirstModule: "note"})
 	require.ErrorContains(t, err, "is not empty")

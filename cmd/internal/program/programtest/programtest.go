@@ -14,5 +14,5 @@ import (
 func BuiltInProgram() program.Program {
 	return program.Program{Name: "holon", Version: "0.1.0-dev", Modules: []modules.Module{
 		gatewayfx.Module(), orderfx.Module(), registryfx.Module(), userfx.Module(),
-	}}
+	}}.Completed()
 }

@@ -5,18 +5,15 @@ import (
 	"context"
 	"errors"
 	"io"
-	"io/fs"
 	"log/slog"
 	"net/http"
 	"sync/atomic"
-	"testing/fstest"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/ThreeDotsLabs/watermill/message/router/middleware"
 	"github.com/go-kit/kit/endpoint"
 	"github.com/go-kit/kit/ratelimit"
-	"go.uber.org/fx"
 	"golang.org/x/time/rate"
 
 	"holon/cmd"
@@ -25,7 +22,6 @@ import (
 	"holon/modules/user"
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
-	"holon/transport/events"
 	"holon/transport/rpc"
 	"holon/transport/status"
 	"holon/transport/web"
@@ -56,7 +52,7 @@ type (
 )
 
 var (
-	Add     = contract.Method[Terms, Total]{Name: "calc.add", Callers: []contract.Caller{contract.Gateway}}
+	Add = contract.Method[Terms, Total]{Name: "calc.add", Callers: []contract.Caller{contract.Gateway}}
 )
 
 // The service, as it was written for go-kit.
@@ -91,16 +87,16 @@ func calc() modules.Module {
 		modules.Serve(func(l rpc.Link) client { return rpc.Bind(l, Add) }, methods),
 		modules.Routes(addRoutes),
 		modules.Subscribe(contract.Subscriber{Name: "calc.welcome"}, modules.On(user.WasCreated, new(greeter).welcome)),
-			modules.CallMiddleware(func(s *Settings, log *slog.Logger) []endpoint.Middleware {
-				limit := rate.NewLimiter(rate.Limit(s.PerHour)/3600, s.PerHour)
-				return []endpoint.Middleware{logging(log), ratelimit.NewErroringLimiter(limit)}
-			}),
-			modules.EventMiddleware(func() []message.HandlerMiddleware {
-				return []message.HandlerMiddleware{middleware.Retry{MaxRetries: 2, InitialInterval: 10 * time.Millisecond}.Middleware}
-			}),
-modules.RouteMiddleware(func() []func(http.Handler) http.Handler {
-return []func(http.Handler) http.Handler{func(next http.Handler) http.Handler { return http.MaxBytesHandler(next, 100) }}
-}))
+		modules.CallMiddleware(func(s *Settings, log *slog.Logger) []endpoint.Middleware {
+			limit := rate.NewLimiter(rate.Limit(s.PerHour)/3600, s.PerHour)
+			return []endpoint.Middleware{logging(log), ratelimit.NewErroringLimiter(limit)}
+		}),
+		modules.EventMiddleware(func() []message.HandlerMiddleware {
+			return []message.HandlerMiddleware{middleware.Retry{MaxRetries: 2, InitialInterval: 10 * time.Millisecond}.Middleware}
+		}),
+		modules.RouteMiddleware(func() []func(http.Handler) http.Handler {
+			return []func(http.Handler) http.Handler{func(next http.Handler) http.Handler { return http.MaxBytesHandler(next, 100) }}
+		}))
 }
 
 func logging(log *slog.Logger) endpoint.Middleware {

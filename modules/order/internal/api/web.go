@@ -11,6 +11,9 @@ import (
 )
 
 // AddRoutes adds the module's HTTP routes. They call the module through its client, so they also work on a node that does not run it.
+//
+// Use web.FromParams or web.FromBody for a new route. Only a route that sets response headers, as the three that change an order do,
+// needs an output struct of its own.
 func AddRoutes(a *web.API, s order.Service) {
 	r := &routes{s}
 	web.Add(a, web.Route{Method: http.MethodPost, Path: "/orders", ID: "place-order", Summary: "Place an order",
@@ -19,9 +22,9 @@ func AddRoutes(a *web.API, s order.Service) {
 		Codes: []status.Code{status.NotFound, status.StorageFull}}, r.place)
 	web.Add(a, web.Route{Method: http.MethodGet, Path: "/orders", ID: "list-orders", Summary: "List orders",
 		About: "Lists the signed-in user's orders, newest first. An admin gets the orders of all users.",
-		Codes: []status.Code{status.PermissionDenied}}, r.list)
+		Codes: []status.Code{status.PermissionDenied}}, web.FromParams(r.list))
 	web.Add(a, web.Route{Method: http.MethodGet, Path: "/orders/{id}", ID: "get-order", Summary: "Read an order",
-		Codes: []status.Code{status.NotFound}}, r.get)
+		Codes: []status.Code{status.NotFound}}, web.FromParams(r.get))
 	web.Add(a, web.Route{Method: http.MethodPost, Path: "/orders/{id}/confirm", ID: "confirm-order",
 		Summary: "Confirm an order", Keyed: true,
 		About: "Only an admin may confirm an order. Its status must be `created`.",
@@ -98,12 +101,10 @@ type orderIDInput struct {
 	ID string `path:"id" maxLength:"64"`
 }
 
-func (r *routes) get(ctx context.Context, in *orderIDInput) (*orderOutput, error) {
+func (r *routes) get(ctx context.Context, in orderIDInput) (document, error) {
 	o, err := r.service.Get(ctx, order.GetRequest{ID: in.ID})
-	return &orderOutput{toDocument(o)}, err
+	return toDocument(o), err
 }
-
-type orderOutput struct{ Body document }
 
 func (r *routes) confirm(ctx context.Context, in *orderIDInput) (*changedOrderOutput, error) {
 	return toChangedOrderOutput(r.service.Confirm(ctx, order.ChangeRequest{ID: in.ID, Once: web.OnceOf(ctx)}))
@@ -120,24 +121,18 @@ type listOrdersInput struct {
 	Cursor string `query:"cursor" maxLength:"512" doc:"The next_cursor of the previous page."`
 }
 
-type orderListOutput struct {
-	Body struct {
-		Items      []document `json:"items"`
-		NextCursor string     `json:"next_cursor" doc:"The cursor of the next page. It is empty on the last page."`
-	}
+// orderListOutputBody is a page of orders in an HTTP response.
+type orderListOutputBody struct {
+	Items      []document `json:"items"`
+	NextCursor string     `json:"next_cursor" doc:"The cursor of the next page. It is empty on the last page."`
 }
 
-func (r *routes) list(ctx context.Context, in *listOrdersInput) (*orderListOutput, error) {
+func (r *routes) list(ctx context.Context, in listOrdersInput) (orderListOutputBody, error) {
 	page, err := r.service.List(ctx, order.ListRequest{
 		UserID: in.UserID, Status: order.Status(in.Status), Limit: in.Limit, Cursor: in.Cursor})
-	if err != nil {
-		return nil, err
-	}
-	out := &orderListOutput{}
-	out.Body.NextCursor = page.NextCursor
-	out.Body.Items = make([]document, len(page.Items))
+	out := orderListOutputBody{Items: make([]document, len(page.Items)), NextCursor: page.NextCursor}
 	for i, o := range page.Items {
-		out.Body.Items[i] = toDocument(o)
+		out.Items[i] = toDocument(o)
 	}
-	return out, nil
+	return out, err
 }

@@ -1,4 +1,4 @@
-# Go code for the queries: `make generate`. The queries keep to what SQLite and PostgreSQL have in common, so that the
+# Go code for the queries: `go generate ./...`. The queries keep to what SQLite and PostgreSQL have in common, so that the
 # code made for one runs on both: $1 parameters, times as bigint microseconds, no types that one of them lacks.
 version: "2"
 sql:
