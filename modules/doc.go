@@ -8,7 +8,7 @@
 //			modules.On(sale.WasMade, (*service).countSale))
 //	}
 //
-// Parts add up, in any order. Each has an example.
+// Parts add up, in any order. Each has an example in example_test.go.
 //   - Calls: [Serve] serves the contract's methods. To call a module, take its interface in a constructor; see also [Uses] and [Needs].
 //   - HTTP: [Routes] adds typed routes, and [Handler] a plain http.Handler. [Feed] supplies the events for a stream.
 //   - Data: [Database] gives the module a database and an outbox. [Adopt], [Isolation] and [ReplyTable] fit it to what exists.

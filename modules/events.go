@@ -5,7 +5,6 @@ import (
 	"context"
 	"maps"
 	"reflect"
-	"slices"
 
 	"go.uber.org/fx"
 
@@ -28,8 +27,8 @@ func On[E any](topic contract.Topic[E], handle any) Option {
 	return addHandler("On for "+topic.Name, "events", topic, handle, func(f func(context.Context, E) error) events.Handler { return events.On(topic, f) })
 }
 
-// Job is like [On], for work outside the database, such as sending a mail or calling other modules. run is not in a transaction, and
-// after an error it is repeated as the setting delivery.retry says, and then parked. After a crash it may run again for the same event.
+// Job is like [On], for work that does not fit into one transaction, such as sending a mail or calling other modules. After an error, run
+// is repeated as the setting delivery.retry says, and then parked. After a crash it may run again for the same event.
 //
 // The module needs no [Database]: holon then adds one for its record of the handled events. Outside of [Subscribe], all jobs belong to
 // the subscriber <module>.jobs, and have the time limit delivery.timeout.
@@ -47,7 +46,10 @@ func Subscribe(s contract.Subscriber, handlers ...Option) Option {
 		return !reflect.DeepEqual(s, contract.Subscriber{Name: s.Name, Topics: s.Topics, Forgets: s.Forgets})
 	}
 	return func(m Module) Module {
-		own, outer := findOrAddSubscriber(&m, s.Name), m.enclosingSubscriber
+		if s.Module() != m.Name || s.Name == m.Name {
+			return m.withError("modules.Subscribe needs a Name such as %q, not %q", m.Name+".exports", s.Name)
+		}
+		own, outer := kernel.FindOrAddSubscriber(&m.Subscribers, contract.Subscriber{Name: s.Name}), m.enclosingSubscriber
 		earlier := *own
 		if hasOptions(s) {
 			if hasOptions(earlier) {
@@ -56,9 +58,9 @@ func Subscribe(s contract.Subscriber, handlers ...Option) Option {
 			*own = s
 		}
 		own.Topics, own.Forgets, m.enclosingSubscriber = kernel.AddTopics(earlier.Topics, s.Topics...), earlier.Forgets || s.Forgets, s.Name
-		m = m.With(wiring.Note(*own))
+		m = m.add(wiring.Note(*own), kernel.DefaultConsumer)
 		for _, h := range handlers {
-			m = m.With(h)
+			m = m.add(h)
 		}
 		m.enclosingSubscriber = outer
 		return m
@@ -83,7 +85,7 @@ func ProvideState(constructor any) fx.Option {
 // errors. topic is nil for [Forget].
 func addHandler[E any](part, purpose string, topic contract.AnyTopic, fn any, newHandler func(func(context.Context, E) error) events.Handler) Option {
 	return func(m Module) Module {
-		own := findOrAddSubscriber(&m, cmp.Or(m.enclosingSubscriber, m.Name+"."+purpose))
+		own := kernel.FindOrAddSubscriber(&m.Subscribers, contract.Subscriber{Name: cmp.Or(m.enclosingSubscriber, m.Name+"."+purpose)})
 		if topic == nil {
 			own.Forgets = true
 		} else {
@@ -91,7 +93,7 @@ func addHandler[E any](part, purpose string, topic contract.AnyTopic, fn any, ne
 		}
 		s, args := *own, []reflect.Type{reflect.TypeFor[context.Context](), reflect.TypeFor[E]()}
 		constructor, ok := wiring.Inject(fn, args, []reflect.Type{reflect.TypeFor[error]()}, func(call wiring.Call) []kernel.EventHandler {
-			return []kernel.EventHandler{{Subscriber: s, Handler: newHandler(func(ctx context.Context, e E) error {
+			return []kernel.EventHandler{{Subscriber: s.Name, Handler: newHandler(func(ctx context.Context, e E) error {
 				err, _ := reflect.TypeAssert[error](call(reflect.ValueOf(&ctx).Elem(), reflect.ValueOf(&e).Elem())[0])
 				return err
 			})}}
@@ -99,18 +101,8 @@ func addHandler[E any](part, purpose string, topic contract.AnyTopic, fn any, ne
 		if !ok {
 			return m.withError("modules.%s takes a function such as func(context.Context, %v) error, not a %T", part, args[1], fn)
 		}
-		return m.With(wiring.List(kernel.EventHandlers(constructor), wiring.Note(s)))
+		return m.add(wiring.Contribute(kernel.EventHandlers, constructor), wiring.Note(s))
 	}
-}
-
-// findOrAddSubscriber returns the module's subscriber of this name. Changing the result affects no other copy of m.
-func findOrAddSubscriber(m *Module, name string) *contract.Subscriber {
-	m.Subscribers = slices.Clone(m.Subscribers)
-	i := slices.IndexFunc(m.Subscribers, func(s contract.Subscriber) bool { return s.Name == name })
-	if i < 0 {
-		i, m.Subscribers = len(m.Subscribers), append(m.Subscribers, contract.Subscriber{Name: name})
-	}
-	return &m.Subscribers[i]
 }
 
 // Public lets the configuration send these topics of the module's contract to brokers and webhooks. No other topic leaves the program.

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"reflect"
-	"slices"
 	"strings"
 	"time"
 
@@ -26,21 +25,13 @@ func Routes(addRoutes any) Option {
 		if !ok {
 			return m.withError("modules.Routes takes a function such as func(*web.API, Service), not a %T", addRoutes)
 		}
-		surface, err := wiring.Merge(joinSurfaces, slices.DeleteFunc([]any{m.Surface, surface}, wiring.IsNil)...)
-		if err != nil {
-			return m.withError("modules.Routes and the field Surface: %w", err)
+		if m.Surface == nil {
+			m.Surface, m.moreRoutes = surface, nil
+		} else {
+			m.moreRoutes = wiring.List(m.moreRoutes, wiring.Contribute(kernel.Routes, surface))
 		}
-		m.Surface = surface
 		return m
 	}
-}
-
-func joinSurfaces(a, b web.Surface) web.Surface {
-	if second := b.Routes; a.Routes != nil {
-		b.Routes = func(api *web.API) { a.Routes(api); second(api) }
-	}
-	b.Middleware = slices.Concat(a.Middleware, b.Middleware)
-	return b
 }
 
 // HTTP describes a plain http.Handler for [Handler]. A gateway sends the handler all requests whose paths begin with Prefix. It calls
@@ -108,7 +99,7 @@ func Handler(h HTTP) Option {
 		}
 		m.About, m.HTTP = cmp.Or(m.About, h.About), new(h)
 		m.HTTP.Name, m.HTTP.Version = m.Name, cmp.Or(h.Version, fmt.Sprintf("%d.0.0", m.Contract.Major))
-		return m.With(Needs(h.Needs...), wiring.ProvideAs[http.Handler](h.Handler), kernel.PlainHandler())
+		return m.add(Needs(h.Needs...), wiring.ProvideAs[http.Handler](h.Handler), kernel.PlainHandler())
 	}
 }
 

@@ -2,6 +2,7 @@ package modules
 
 import (
 	"log/slog"
+	"net/http"
 	"slices"
 
 	"go.uber.org/fx"
@@ -110,9 +111,12 @@ func forKernel(all []Module) (out []kernel.Module) {
 		k := kernel.Module{Name: m.Name, Contract: m.Contract, Needs: m.Needs, Uses: m.Uses, Grants: m.Grants, Allows: m.Allows,
 			Subscribers: m.Subscribers, Watches: m.Watches, SurfaceWatches: m.SurfaceWatches, Public: m.Public, Inbound: m.Inbound,
 			Settings: m.Settings, Client: m.Client, BaseClient: m.BaseClient, Surface: m.Surface, Offer: m.Offer, StopTimeout: m.StopTimeout,
-			ProgramMiddleware: kernel.Middleware(m.programMiddleware), RouteMiddleware: m.routeMiddleware, OnDemand: m.onDemand}
+			ProgramMiddleware: kernel.Middleware(m.programMiddleware), SurfaceParts: wiring.List(m.moreRoutes, m.routeMiddleware), OnDemand: m.onDemand}
 		if m.HTTP != nil {
-			k.HealthPath, k.Offer = m.HTTP.Health, wiring.List(m.Offer, m.routeMiddleware)
+			k.HealthPath = m.HTTP.Health
+			if m.routeMiddleware != nil && slices.Contains(wiring.InspectOptions(m.Offer).Provides, wiring.KeyOf[http.Handler]()) { // a stand-in has none
+				k.Offer = wiring.List(m.Offer, m.routeMiddleware)
+			}
 		}
 		out = append(out, k)
 	}

@@ -62,7 +62,7 @@ type Module struct {
 	// fields if programs may replace the module's Client. A replacement then keeps working when the contract gains an interface.
 	BaseClient any
 	// Surface constructs the module's HTTP routes. It is a function that returns a web.Surface, or nil if the module has no typed
-	// routes.
+	// routes. Setting it replaces the first part [Routes], and nil removes them all.
 	//
 	// The function can take the module's own client, and the clients of other modules. The called modules see the
 	// gateway as the caller. The function can also take the module's settings, as configured on the gateway's node.
@@ -78,6 +78,8 @@ type Module struct {
 
 	// programMiddleware is the middleware that the program has put around the module with [Middleware.Wrap].
 	programMiddleware Middleware
+	// moreRoutes holds the parts [Routes] after the first, which is in Surface.
+	moreRoutes fx.Option
 	// routeMiddleware and onDemand hold the parts that can serve both the Offer and the Surface.
 	routeMiddleware fx.Option
 	onDemand        []kernel.OnDemand
@@ -91,8 +93,8 @@ type Module struct {
 //   - an option of package fx, for code that already uses fx.
 //   - nil, which adds nothing.
 //
-// Parts may come in any order, and add up. A module has at most one database, one type of settings and one plain handler. A node reports
-// a mistake in the parts when it starts, and so does package modulestest.
+// Parts may come in any order, and add up. A module has at most one database, one type of settings and one plain handler, and a second
+// job for a topic needs [Subscribe]. A node reports a mistake in the parts when it starts, and so does package modulestest.
 //
 // Besides the results of the module's other constructors, a constructor can take:
 //   - any interface of another module's contract, to call that module;
@@ -109,9 +111,13 @@ func New(c contract.Contract, parts ...any) Module {
 
 // With returns a copy of m with more parts, which are like those of [New].
 func (m Module) With(parts ...any) Module {
-	if m.Offer == nil {
-		m.Offer = wiring.List()
-	}
+	m = m.add(wiring.Group()).add(parts...) // an Option may rely on an Offer that is not nil
+	m.Offer = wiring.List(m.Offer)
+	return m
+}
+
+// add is like With, but does not merge the parts of the Offer yet, which would be slow if each part did it.
+func (m Module) add(parts ...any) Module {
 	for _, part := range parts {
 		if wiring.IsNil(part) {
 			continue
@@ -120,9 +126,9 @@ func (m Module) With(parts ...any) Module {
 		case Option:
 			m = part(m)
 		case fx.Option:
-			m.Offer = wiring.List(m.Offer, part)
+			m.Offer = wiring.Group(m.Offer, part)
 		default:
-			m.Offer = wiring.List(m.Offer, wiring.Provide(part))
+			m.Offer = wiring.Group(m.Offer, wiring.Provide(part))
 		}
 	}
 	return m
@@ -131,9 +137,15 @@ func (m Module) With(parts ...any) Module {
 // Option is a part for [New] and [Module.With].
 type Option func(Module) Module
 
+// withOnDemand returns a copy of m in which v replaces any earlier value of its type.
+func (m Module) withOnDemand(v kernel.OnDemand) Module {
+	m.onDemand = append(slices.DeleteFunc(slices.Clone(m.onDemand), func(earlier kernel.OnDemand) bool { return earlier.Key == v.Key }), v)
+	return m
+}
+
 // withError returns a copy of m that fails to start with the given error.
 func (m Module) withError(format string, args ...any) Module {
-	return m.With(fx.Error(fmt.Errorf(format, args...)))
+	return m.add(fx.Error(fmt.Errorf(format, args...)))
 }
 
 // Grant permits the modules in its field To to call the method in its field Method. [Module.Grant] and [Module.Allow] create such values.

@@ -32,8 +32,10 @@ func Settings[S any](defaults func() *S) Option {
 // that implements the methods.
 func Serve(newClient, methods any) Option {
 	return func(m Module) Module {
-		m.Client, m.BaseClient = newClient, newClient
-		return m.With(wiring.Contribute(kernel.Methods, methods))
+		if newClient != nil {
+			m.Client, m.BaseClient = newClient, newClient
+		}
+		return m.add(wiring.Contribute(kernel.Methods, methods))
 	}
 }
 
@@ -44,8 +46,7 @@ func Uses[S any](module string) Option {
 		if !slices.Contains(m.Uses, module) {
 			m.Uses = append(slices.Clip(m.Uses), module)
 		}
-		m.onDemand = append(slices.Clip(m.onDemand), kernel.OnDemand{Key: wiring.KeyOf[S](), Constructor: func() (none S) { return none }, UnlessModule: module})
-		return m
+		return m.withOnDemand(kernel.OnDemand{Key: wiring.KeyOf[S](), Constructor: func() (none S) { return none }})
 	}
 }
 

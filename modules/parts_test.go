@@ -77,7 +77,8 @@ func TestHandlersRunAlthoughSubscribersIsAssigned(t *testing.T) {
 			return []events.Subscription{events.Subscribe(exports, events.OnPrepared(wasBought, got.handler("export"), nil))}
 		}))
 		m.Subscribers = []contract.Subscriber{exports}
-		nested := modules.New(contract.Contract{Module: "nested"}, modules.Database(nil), modules.On(wasBought, got.handler("nested")))
+		nested := modules.New(contract.Contract{Module: "nested"}, modules.Database(nil),
+			modules.Subscribe(contract.Subscriber{Name: "nested.own"}, modules.On(wasBought, got.handler("nested"))))
 		nested.Offer, nested.Subscribers = fx.Module("inner", nested.Offer), nil
 
 		buyAndAwait(t, modulestest.Start(t, mode, []modules.Module{m, nested}))
@@ -126,6 +127,21 @@ func TestPartsAddUp(t *testing.T) {
 		require.Equal(t, []string{"stop3", "stop2", "stop1"}, got.withPrefix("stop"))
 		require.Len(t, schedules, 3)
 	})
+}
+
+// One function could not have the parameters of all these handlers, and the second worker takes a result of the first one's constructor.
+func TestPartsStaySeparateConstructors(t *testing.T) {
+	t.Parallel()
+	var got effects
+	count := modules.On(wasBought, func(ctx context.Context, p Purchase, _ *sql.DB, _ *events.Outbox, _ *slog.Logger) error {
+		return got.handler("on")(ctx, p)
+	})
+	m := storeModule().With(slices.Repeat([]any{count}, 50)...).With(
+		modules.Run(func() (*cache, modules.Runner) { return &cache{"first"}, nil }),
+		modules.Run(func(c *cache) modules.Runner { got.add(c.owner); return nil }))
+	buyAndAwait(t, modulestest.Start(t, modulestest.InProcess, []modules.Module{m}))
+	require.Len(t, got.withPrefix("on"), 50)
+	require.Len(t, got.withPrefix("first"), 1)
 }
 
 func TestFailedWorkerStopsTheEarlierOnes(t *testing.T) {

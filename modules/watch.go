@@ -28,7 +28,7 @@ func Watch[E any](topic contract.Topic[E], watch any) Option {
 			return m.withError("modules.Watch for %s takes a function such as func(context.Context, %v), not a %T", topic.Name, args[1], watch)
 		}
 		m.Watches = kernel.AddTopics(m.Watches, topic)
-		return m.With(wiring.Contribute(kernel.Watchers, constructor))
+		return m.add(wiring.Contribute(kernel.Watchers, constructor))
 	}
 }
 
@@ -50,7 +50,7 @@ func Feed[E any](topics ...contract.Topic[E]) Option {
 	return func(m Module) Module {
 		feed := kernel.OnDemand{Key: wiring.KeyOf[*events.Feed[E]](), Constructor: func() *events.Feed[E] { return new(events.Feed[E]) }}
 		if i := slices.IndexFunc(m.onDemand, func(earlier kernel.OnDemand) bool { return earlier.Key == feed.Key }); i >= 0 {
-			feed.Topics, m.onDemand = m.onDemand[i].Topics, slices.Concat(m.onDemand[:i], m.onDemand[i+1:])
+			feed.Topics = m.onDemand[i].Topics
 		}
 		for _, t := range topics {
 			feed.Topics = kernel.AddTopics(feed.Topics, t)
@@ -61,7 +61,6 @@ func Feed[E any](topics ...contract.Topic[E]) Option {
 			}
 			return append(watchers, events.Missed(f.Disconnect))
 		}
-		m.onDemand = append(slices.Clip(m.onDemand), feed)
-		return m
+		return m.withOnDemand(feed)
 	}
 }

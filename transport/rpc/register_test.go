@@ -59,8 +59,8 @@ func TestRegisterReportsEveryFaultInOrder(t *testing.T) {
 		contract.Method[greetRequest, greetReply]{Name: "hello.wave"}, contract.Method[greetRequest, greetReply]{Name: "hello.bow"}}
 	err := newNode(t, false).Register(c, stubHandler(greet))
 	require.EqualError(t, err, `module "hello" handles "hello.greet", which is not in its contract`+"\n"+
-		`module "hello" declares "hello.bow" but has no handler for it: pass one to modules.Methods`+"\n"+
-		`module "hello" declares "hello.wave" but has no handler for it: pass one to modules.Methods`)
+		`module "hello" declares "hello.bow" but has no handler for it: pass one to modules.Serve`+"\n"+
+		`module "hello" declares "hello.wave" but has no handler for it: pass one to modules.Serve`)
 }
 
 func TestModuleRegistersOnce(t *testing.T) {

@@ -57,9 +57,14 @@ func With(o Options) modules.Module {
 func run[R modules.Runner]() fx.Option { return modules.Run(func(r R) modules.Runner { return r }) }
 
 // newUserModuleClient returns the client of the user module, or a stand-in if the program has no such module.
-func newUserModuleClient(users user.Service) (edge.Accounts, error) {
-	if users != nil {
-		return users, nil
+func newUserModuleClient(in struct {
+	fx.In
+
+	Users user.Service `optional:"true"`
+},
+) (edge.Accounts, error) {
+	if in.Users != nil {
+		return in.Users, nil
 	}
 	return edge.NewEmptyUserModule()
 }

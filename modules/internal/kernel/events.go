@@ -71,9 +71,9 @@ func newOutbox(owner enclosingModule, params eventDependencies, db *storage.DB, 
 	})
 }
 
-// EventHandler is a function that modules.On, Job or Forget has added, with its subscriber.
+// EventHandler is a function that modules.On, Job or Forget has added, with the name of its subscriber.
 type EventHandler struct {
-	Subscriber contract.Subscriber
+	Subscriber string
 	Handler    events.Handler
 }
 
@@ -87,16 +87,16 @@ type moduleSubscriptions struct {
 
 // all returns the module's subscriptions, apart from the optional ones that are not among its subscribers. The consumer refuses any
 // other subscription without a subscriber.
-func (s moduleSubscriptions) all(subscribers []contract.Subscriber) []events.Subscription {
-	handlers, byName := make(map[string][]events.Handler), make(map[string]events.Subscription)
+func (s moduleSubscriptions) all(m enclosingModule) []events.Subscription {
+	all, handlers := slices.Clone(s.Subscriptions), make(map[string][]events.Handler)
 	for _, h := range slices.Concat(s.Handlers...) {
-		name := h.Subscriber.Name
-		handlers[name] = append(handlers[name], h.Handler)
-		byName[name] = events.Subscribe(h.Subscriber, handlers[name]...)
+		handlers[h.Subscriber] = append(handlers[h.Subscriber], h.Handler)
 	}
-	return slices.DeleteFunc(slices.AppendSeq(slices.Clone(s.Subscriptions), maps.Values(byName)), func(s events.Subscription) bool {
-		return s.Optional && !hasSubscriber(subscribers, s.Name)
-	})
+	optional := slices.DeleteFunc(wiring.NotesOf[contract.Subscriber](wiring.InspectOptions(m.Offer)), func(s contract.Subscriber) bool { return !s.Optional })
+	for _, name := range slices.Sorted(maps.Keys(handlers)) {
+		all = append(all, events.Subscribe(contract.Subscriber{Name: name, Optional: hasSubscriber(optional, name)}, handlers[name]...))
+	}
+	return slices.DeleteFunc(all, func(s events.Subscription) bool { return s.Optional && !hasSubscriber(m.Subscribers, s.Name) })
 }
 
 func hasSubscriber(subscribers []contract.Subscriber, name string) bool {
@@ -111,7 +111,7 @@ func newConsumer(owner enclosingModule, params eventDependencies, pm moduleMiddl
 		return nil, err
 	}
 	return events.NewConsumer(events.ConsumerParams{
-		Module: owner.Name, Declared: owner.Subscribers, Subscriptions: subscriptions.all(owner.Subscribers), Ports: inbox.Ports(), Source: params.Local, Middleware: middleware,
+		Module: owner.Name, Declared: owner.Subscribers, Subscriptions: subscriptions.all(owner), Ports: inbox.Ports(), Source: params.Local, Middleware: middleware,
 		Settings: params.Placement.Delivery, Log: params.Log, Metrics: params.Metrics, Clock: params.Clock, Tracer: tracerOrNil(params.Tracer), Release: params.Node.Version,
 	})
 }

@@ -11,7 +11,6 @@ import (
 	"holon/modules/internal/wiring"
 	"holon/modules/storage"
 	"holon/transport/contract"
-	"holon/transport/events"
 )
 
 // Complete returns a copy of the modules with the Needs, Subscribers and watched topics that follow from their parts.
@@ -57,27 +56,45 @@ func Complete(all []Module) []Module {
 // the Offer, from which the list is restored.
 func completeSubscribers(all []Module, listed []contract.Subscriber, offer wiring.Usage) []contract.Subscriber {
 	listed = slices.Clone(listed)
-	for _, s := range slices.Backward(wiring.NotesOf[contract.Subscriber](offer)) { // a subscriber's last note has all its topics
-		if !hasSubscriber(listed, s.Name) {
-			listed = append(listed, s)
-		}
+	for _, s := range slices.Backward(wiring.NotesOf[contract.Subscriber](offer)) { // a subscriber's last note has its options
+		own := FindOrAddSubscriber(&listed, s)
+		own.Topics = AddTopics(own.Topics, s.Topics...)
 	}
-	return slices.DeleteFunc(listed, func(s contract.Subscriber) bool {
-		return s.Optional && !slices.ContainsFunc(all, func(m Module) bool { return slices.ContainsFunc(s.Topics, m.publishes) })
-	})
+	isPublished := func(t contract.AnyTopic) bool { // another schema counts too, so that the publisher's outbox refuses it
+		return t == nil || slices.ContainsFunc(all, func(m Module) bool {
+			return slices.ContainsFunc(m.Contract.Topics, func(own contract.AnyTopic) bool {
+				return own != nil && own.Info().Name == t.Info().Name && own.Info().Event == t.Info().Event
+			})
+		})
+	}
+	return slices.DeleteFunc(listed, func(s contract.Subscriber) bool { return s.Optional && !slices.ContainsFunc(s.Topics, isPublished) })
 }
 
-// impliedStorage returns a database in which a module with subscribers records the handled events, unless the module has one.
+// FindOrAddSubscriber replaces list with a copy, and returns its subscriber with the name of s. If there is none, it adds s.
+func FindOrAddSubscriber(list *[]contract.Subscriber, s contract.Subscriber) *contract.Subscriber {
+	*list = slices.Clone(*list)
+	i := slices.IndexFunc(*list, func(other contract.Subscriber) bool { return other.Name == s.Name })
+	if i < 0 {
+		i, *list = len(*list), append(*list, s)
+	}
+	return &(*list)[i]
+}
+
+// impliedOptions returns the options that a module's handlers need, as far as its Offer lacks them: a consumer, and a database in which
+// to record the handled events.
 //
 // A module whose own code takes a database gets none, because it has probably forgotten its migrations. It gets an error instead.
-func impliedStorage(m Module) fx.Option {
+func impliedOptions(m Module) (options []fx.Option) {
 	usage := wiring.InspectOptions(m.Offer)
 	isDatabase := func(k wiring.Key) bool { return k == wiring.KeyOf[*storage.DB]() || k == wiring.KeyOf[*sql.DB]() }
-	hasStorage, hasHandlers := slices.Contains(usage.Provides, wiring.KeyOf[*storage.DB]()), slices.Contains(usage.Provides, wiring.KeyOf[*events.Consumer]())
-	if hasHandlers && !hasStorage && !slices.ContainsFunc(usage.ExternalDependencies(), isDatabase) {
-		return Storage(nil, "")
+	if wiring.NotesOf[contract.Subscriber](usage) != nil {
+		options = append(options, DefaultConsumer)
 	}
-	return wiring.List()
+	hasStorage, hasHandlers := slices.Contains(usage.Provides, wiring.KeyOf[*storage.DB]()), options != nil || len(m.Subscribers) > 0
+	if hasHandlers && !hasStorage && !slices.ContainsFunc(usage.ExternalDependencies(), isDatabase) {
+		options = append(options, Storage(nil, ""))
+	}
+	return options
 }
 
 // warnAboutForbiddenCalls logs a warning for each module on this node that takes the client of another module, but may call none of its

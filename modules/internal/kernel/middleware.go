@@ -45,7 +45,7 @@ func middlewareKind[M any](name string) *wiring.Kind {
 		}
 		// Require the middleware list here, so that fx reports a missing dependency of its constructor. Everywhere else the list is
 		// optional, and fx would silently omit it.
-		return wiring.List(wiring.ProvideTagged(`name:"middleware"`, constructor), wiring.Invoke(func(requiredList) {}))
+		return wiring.List(wiring.ProvideTagged(constructor, `name:"middleware"`), wiring.Invoke(func(requiredList) {}))
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"go.uber.org/fx"
@@ -29,10 +30,10 @@ type Module struct {
 	StopTimeout                              time.Duration
 	// HealthPath is the path of a plain handler's health check, or empty.
 	HealthPath string
-	// ProgramMiddleware is the middleware that the program has put around the module. RouteMiddleware provides the module's own
-	// middleware for its Surface.
+	// ProgramMiddleware is the middleware that the program has put around the module. SurfaceParts holds the routes beyond
+	// those of Surface, and the module's own middleware for all routes.
 	ProgramMiddleware Middleware
-	RouteMiddleware   fx.Option
+	SurfaceParts      fx.Option
 	OnDemand          []OnDemand
 }
 
@@ -41,27 +42,31 @@ type Module struct {
 type OnDemand struct {
 	Key         wiring.Key
 	Constructor any
-	// Watchers is the constructor of the watchers that send the events of Topics to a feed.
+	// Watchers is the constructor of the watchers that send the events of Topics to a feed. It is nil for a client.
 	Watchers any
 	Topics   []contract.AnyTopic
-	// UnlessModule names the module whose client replaces the value, if the program has that module.
-	UnlessModule string
 }
 
 // provideOnDemand returns code together with the values of m.OnDemand that it takes, and the topics that those values watch. code is the
 // module's Offer or its routes, and watchers is the kind of that code's watchers.
-func (m Module) provideOnDemand(all []Module, code fx.Option, watchers *wiring.Kind) (_ fx.Option, watched []contract.AnyTopic) {
-	options := []fx.Option{code}
+func (m Module) provideOnDemand(all []Module, code fx.Option, watchers *wiring.Kind) (_ []fx.Option, watched []contract.AnyTopic) {
+	options, usage := []fx.Option{code}, sync.OnceValue(func() wiring.Usage { return wiring.InspectOptions(code) })
 	for _, v := range m.OnDemand {
-		if slices.Contains(wiring.InspectOptions(options...).ExternalDependencies(), v.Key) && !slices.Contains(moduleNames(all), v.UnlessModule) {
+		hasClient := func(other Module) bool { return other.clientSatisfiesType(v.Key) }
+		if slices.Contains(usage().Takes, v.Key) && (v.Watchers != nil || !slices.Contains(usage().Optional, v.Key) && !slices.ContainsFunc(all, hasClient)) {
 			options, watched = append(options, wiring.Provide(v.Constructor), wiring.Contribute(watchers, v.Watchers)), append(watched, v.Topics...)
 		}
 	}
-	return wiring.List(options...), watched
+	return options, watched
 }
 
 // routes returns the constructors that run on the gateway's node.
-func (m Module) routes() fx.Option { return wiring.List(wiring.Provide(m.Surface), m.RouteMiddleware) }
+func (m Module) routes() fx.Option {
+	if m.Surface == nil {
+		return nil
+	}
+	return wiring.List(wiring.Contribute(Routes, m.Surface), m.SurfaceParts)
+}
 
 // Grant permits more modules to call a method than the method's contract lists. The field To names these modules.
 type Grant struct {
@@ -125,5 +130,5 @@ func (m Module) clientSatisfiesType(typeKey wiring.Key) bool {
 
 // publishes reports whether the module's contract has this topic, with the same schema and type.
 func (m Module) publishes(t contract.AnyTopic) bool {
-	return t != nil && slices.ContainsFunc(m.Contract.Topics, func(own contract.AnyTopic) bool { return own != nil && own.Info() == t.Info() })
+	return slices.ContainsFunc(m.Contract.Topics, func(own contract.AnyTopic) bool { return own.Info() == t.Info() })
 }

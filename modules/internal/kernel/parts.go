@@ -22,6 +22,7 @@ import (
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/rpc"
+	"holon/transport/web"
 )
 
 // These are the kinds of parts that add up. Each says what the kernel makes of the constructors' results.
@@ -46,10 +47,10 @@ var (
 	StateProviders = wiring.NewKind("modules.ProvideState", joinStateProviders, func(constructor any) fx.Option {
 		return wiring.List(wiring.Provide(constructor), wiring.Invoke((*events.Outbox).SetStateProvider))
 	})
-
+	Routes        = wiring.NewKind("modules.Routes", joinSurfaces, func(constructor any) fx.Option { return wiring.Provide(constructor) })
 	routeWatchers = newListKind[events.Watcher]("modules.Feed")
-	eventHandlers = wiring.NewKind("modules.On", concat[EventHandler], func(constructor any) fx.Option {
-		return wiring.ProvideTagged(`group:"eventHandlers"`, constructor)
+	EventHandlers = wiring.NewKind("modules.On", concat[EventHandler], func(constructor any) fx.Option {
+		return wiring.ProvideTagged(constructor, `group:"eventHandlers"`)
 	})
 )
 
@@ -102,10 +103,15 @@ func newScheduler(db *storage.DB, list []schedule.Schedule, c *events.Clock, log
 	return schedule.New(db, list, log, func() time.Time { return time.Now().Add(-max(c.Jump().By, 0)) })
 }
 
-// EventHandlers adds a constructor that returns []EventHandler, and a consumer for these handlers unless the module has one.
-func EventHandlers(constructor any) fx.Option {
-	consumer := wiring.Contribute(Subscriptions, func() []events.Subscription { return nil })
-	return wiring.List(wiring.Contribute(eventHandlers, constructor), wiring.Default[*events.Consumer](consumer))
+// DefaultConsumer gives a module a consumer for its [EventHandlers], unless [Subscriptions] does.
+var DefaultConsumer = wiring.Default[*events.Consumer](wiring.Contribute(Subscriptions, func() []events.Subscription { return nil }))
+
+func joinSurfaces(a, b web.Surface) web.Surface {
+	if second := b.Routes; a.Routes != nil {
+		b.Routes = func(api *web.API) { a.Routes(api); second(api) }
+	}
+	b.Middleware = slices.Concat(a.Middleware, b.Middleware)
+	return b
 }
 
 // PlainHandler serves the http.Handler that the module provides.

@@ -174,7 +174,7 @@ func (p Placement) newWiringLayout() (*wiringLayout, error) {
 
 func (p Placement) implementationPart(m Module) (*modulePart, error) {
 	offer, _ := m.provideOnDemand(p.All, m.Offer, Watchers)
-	options, err := Part(p.All, m.Name, contract.Caller(m.Name), p.modulesCalledByImplementation(m), offer, impliedStorage(m), p.supplySettings(m))
+	options, err := Part(p.All, m.Name, contract.Caller(m.Name), p.modulesCalledByImplementation(m), slices.Concat(offer, impliedOptions(m), []fx.Option{p.supplySettings(m)})...)
 	if err != nil {
 		return nil, err
 	}
@@ -200,7 +200,8 @@ func (p Placement) inspectImplementation(m Module) (offer *modulePart, err error
 func (p Placement) httpRouteParts() (parts []*modulePart) {
 	for _, m := range p.All {
 		if m.Surface != nil {
-			routes, _ := m.provideOnDemand(p.All, m.routes(), routeWatchers)
+			code, _ := m.provideOnDemand(p.All, m.routes(), routeWatchers)
+			routes := wiring.List(code...)
 			options := newFxModuleWithClients(m.Name+".surface", contract.Gateway, p.modulesCalledByRoutes(m), serveRoutes(routes), provideRouteEventWatchers(m, routes), p.supplySettings(m))
 			parts = append(parts, &modulePart{title: "the Surface of module " + m.Name, owner: gatewayModule, options: options})
 		}
@@ -291,6 +292,7 @@ func newFxModuleWithClients(name string, caller contract.Caller, needed []Module
 			m, err := findModule(p.All, module)
 			return enclosingModule(m), err
 		}),
+		wiring.Invoke(func() {}), // fx searches a scope for cycles of constructors only if the scope has an Invoke
 		fx.Decorate(func(log *slog.Logger) *slog.Logger { return log.With("module", module) }),
 	}
 	for _, m := range needed {

@@ -121,7 +121,7 @@ func validateEvents(all []Module) error {
 		for _, s := range m.Subscribers {
 			switch {
 			case s.Module() != m.Name:
-				errs = append(errs, fmt.Errorf("module %q declares subscriber %q, which belongs to module %q: begin its name with %q", m.Name, s.Name, s.Module(), m.Name+"."))
+				errs = append(errs, fmt.Errorf("module %q declares subscriber %q, which belongs to module %q", m.Name, s.Name, s.Module()))
 			case seen[s.Name]:
 				errs = append(errs, fmt.Errorf("two subscribers are named %q", s.Name))
 			case len(s.Topics) == 0:

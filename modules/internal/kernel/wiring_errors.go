@@ -21,7 +21,7 @@ import (
 // partByResult returns the name of the part whose constructor must return the type typeKey, if p has such a part.
 func (p *modulePart) partByResult(typeKey wiring.Key) (name string, ok bool) {
 	for _, kind := range wiring.NotesOf[*wiring.Kind](p.usage) {
-		if kind.Result == typeKey {
+		if kind.Result == typeKey && kind != Routes { // the field Surface has that kind too
 			return kind.Name, true
 		}
 	}

@@ -40,7 +40,7 @@ type Receiver struct {
 func (h *Hub) NewReceiver(name, ownerLabel, topicsField string, watchers []events.Watcher) (*Receiver, error) {
 	r := &Receiver{watcher: h.watchers[name], watchersByTopic: make(map[string][]events.Watcher), failureLog: rate.Sometimes{Interval: time.Minute}}
 	if r.watcher == nil {
-		return nil, fmt.Errorf("%s has watchers and declares no topics for them: list the topics in %s", ownerLabel, topicsField)
+		return nil, fmt.Errorf("%s has watchers and declares no topics for them: list the topics in %s, as modules.Watch and modules.Feed do", ownerLabel, topicsField)
 	}
 	var errs []error
 	for _, w := range watchers {

@@ -1,7 +1,6 @@
 package wiring
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"reflect"
@@ -138,8 +137,12 @@ func (u *Usage) addFunction(target reflect.Value) []Key {
 func (u *Usage) addConstructors(targets []reflect.Value, how *part) {
 	for _, target := range targets {
 		results := u.addFunction(target)
-		if tag := reflect.StructTag(how.resultTag); len(results) > 0 && (tag != "" || how.resultType != nil) {
-			results[0] = newKey(cmp.Or(how.resultType, results[0].Type), tag.Get("name"), tag.Get("group"), false)
+		for i := range min(len(results), len(how.resultTags)) {
+			tag := reflect.StructTag(how.resultTags[i])
+			results[i] = newKey(results[i].Type, tag.Get("name"), tag.Get("group"), false)
+		}
+		if how.resultType != nil && results != nil {
+			results[0].Type = how.resultType
 		}
 		u.Provides, u.visibleProvides = append(u.Provides, results...), append(u.visibleProvides, results...)
 		if results == nil && target.Type() != reflect.TypeOf(fx.Private) {

@@ -9,22 +9,41 @@ import (
 )
 
 // Kind is a kind of part that a module may have several times, such as a list of schedules. fx allows one constructor for a type, so
-// [List] merges the constructors of each kind. An fx value group would lose their order.
+// [List] gives each result of a kind a name, and joins them. An fx value group would lose their order.
 type Kind struct {
 	// Name is the function with which authors declare the part, and Result is what its constructor must return.
 	Name   string
 	Result Key
-	wire   func(constructors []any) fx.Option
+	wire   func(constructors []any) []fx.Option
 }
 
-// NewKind returns a kind whose constructors return a T. join combines two such results, and wire makes use of the merged constructor.
+// NewKind returns a kind whose constructors return a T. join adds one result to the earlier ones, beginning with the zero T. wire gets
+// the constructor of the joined T, and makes use of it.
 func NewKind[T any](name string, join func(a, b T) T, wire func(constructor any) fx.Option) *Kind {
-	return &Kind{name, KeyOf[T](), func(constructors []any) fx.Option {
-		merged, err := Merge(join, constructors...)
-		if err != nil {
-			return fx.Error(fmt.Errorf("%s: %w", name, err))
+	result := reflect.TypeFor[T]()
+	return &Kind{name, KeyOf[T](), func(constructors []any) []fx.Option {
+		if len(constructors) == 1 { // it may have any form that fx accepts
+			return []fx.Option{wire(constructors[0])}
 		}
-		return wire(merged)
+		var options []fx.Option
+		fields := []reflect.StructField{{Name: "In", Type: reflect.TypeFor[fx.In](), Anonymous: true}}
+		for i, c := range constructors {
+			t, tag := reflect.TypeOf(c), fmt.Sprintf(`name:"%s %d"`, name, i+1)
+			if t.Kind() != reflect.Func || !slices.Contains(slices.Collect(t.Outs()), result) {
+				return []fx.Option{fx.Error(fmt.Errorf("%s: to add up, each constructor must be a function such as func() %v, not a %v", name, result, t))}
+			}
+			options = append(options, ProvideTagged(c, append(make([]string, slices.Index(slices.Collect(t.Outs()), result)), tag)...))
+			fields = append(fields, reflect.StructField{Name: fmt.Sprint("F", i), Type: result, Tag: reflect.StructTag(tag)})
+		}
+		signature := reflect.FuncOf([]reflect.Type{reflect.StructOf(fields)}, []reflect.Type{result}, false)
+		return append(options, wire(reflect.MakeFunc(signature, func(in []reflect.Value) []reflect.Value {
+			var joined T
+			for i := range constructors {
+				next, _ := in[0].Field(i + 1).Interface().(T) // fails for a nil interface
+				joined = join(joined, next)
+			}
+			return []reflect.Value{reflect.ValueOf(&joined).Elem()}
+		}).Interface()))
 	}}
 }
 
@@ -33,53 +52,12 @@ func Contribute(k *Kind, constructor any) fx.Option {
 	if IsNil(constructor) {
 		return List()
 	}
-	return List(&part{kind: k, contribution: constructor})
+	alone := k.wire([]any{constructor})
+	return &part{Option: fx.Options(alone...), inner: alone, kind: k, contribution: constructor}
 }
 
 // IsNil reports whether v is nil, or a nil function.
 func IsNil(v any) bool {
 	value := reflect.ValueOf(v)
 	return !value.IsValid() || value.Kind() == reflect.Func && value.IsNil()
-}
-
-// Merge returns one constructor that calls the given constructors in order, until one fails. Each must return a T, and join combines
-// these results. Their other results are provided as they are. A single constructor is returned unchanged.
-func Merge[T any](join func(a, b T) T, constructors ...any) (any, error) {
-	if len(constructors) == 1 {
-		return constructors[0], nil
-	}
-	joinedType, errorType := reflect.TypeFor[T](), reflect.TypeFor[error]()
-	params, results := []reflect.Type(nil), []reflect.Type{joinedType}
-	for _, c := range constructors {
-		t := reflect.TypeOf(c)
-		if t.Kind() != reflect.Func || t.IsVariadic() || !slices.Contains(slices.Collect(t.Outs()), joinedType) {
-			return nil, fmt.Errorf("to add up, each constructor must be a function such as func() %v, not a %v", joinedType, t)
-		}
-		params = slices.AppendSeq(params, t.Ins())
-		results = append(results, slices.DeleteFunc(slices.Collect(t.Outs()), func(r reflect.Type) bool { return r == joinedType || r == errorType })...)
-	}
-	return reflect.MakeFunc(reflect.FuncOf(params, append(results, errorType), false), func(in []reflect.Value) []reflect.Value {
-		var joined T
-		var err error
-		out := []reflect.Value{reflect.ValueOf(&joined).Elem()}
-		for i := 0; i < len(constructors) && err == nil; i++ {
-			f := reflect.ValueOf(constructors[i])
-			for _, result := range f.Call(in[:f.Type().NumIn()]) {
-				switch result.Type() {
-				case errorType:
-					err, _ = result.Interface().(error)
-				case joinedType:
-					next, _ := result.Interface().(T) // fails for a nil interface
-					joined = join(joined, next)
-				default:
-					out = append(out, result)
-				}
-			}
-			in = in[f.Type().NumIn():]
-		}
-		for _, skipped := range results[len(out):] {
-			out = append(out, reflect.Zero(skipped))
-		}
-		return append(out, reflect.ValueOf(&err).Elem())
-	}).Interface(), nil
 }

@@ -12,10 +12,10 @@ import (
 type part struct {
 	fx.Option
 
-	// constructors provide values, which other modules see only if isPublic is true. If they are set, resultTag is the fx tag of the
-	// first value, and resultType replaces its type.
+	// constructors provide values, which other modules see only if isPublic is true. resultTags are the fx tags of the values, and
+	// resultType, if set, replaces the type of the first.
 	constructors []any
-	resultTag    string
+	resultTags   []string
 	resultType   reflect.Type
 	isPublic     bool
 	// function takes values and provides no new ones.
@@ -24,7 +24,7 @@ type part struct {
 	inner   []fx.Option
 	isScope bool
 
-	// listed holds the arguments of [List], before they were merged.
+	// listed holds the arguments of [Group] or [List], before they were merged.
 	listed []fx.Option
 	// kind and contribution are the arguments of [Contribute], defaultFor is the argument of [Default], and note is that of [Note].
 	kind         *Kind
@@ -38,9 +38,9 @@ func Provide(constructors ...any) fx.Option {
 	return &part{Option: fx.Provide(append([]any{fx.Private}, constructors...)...), constructors: constructors}
 }
 
-// ProvideTagged is like [Provide], and gives the constructor's first result an fx tag.
-func ProvideTagged(tag string, constructor any) fx.Option {
-	return &part{Option: fx.Provide(fx.Annotate(constructor, fx.ResultTags(tag)), fx.Private), constructors: []any{constructor}, resultTag: tag}
+// ProvideTagged is like [Provide], and gives the constructor's results fx tags, in order.
+func ProvideTagged(constructor any, tags ...string) fx.Option {
+	return &part{Option: fx.Provide(fx.Annotate(constructor, fx.ResultTags(tags...)), fx.Private), constructors: []any{constructor}, resultTags: tags}
 }
 
 // ProvideAs is like [Provide], and provides the constructor's first result as the interface T.
@@ -51,7 +51,7 @@ func ProvideAs[T any](constructor any) fx.Option {
 // ProvideToGroup adds the constructor's result to a value group of the whole fx.App.
 func ProvideToGroup(group string, constructor any) fx.Option {
 	tag := `group:"` + group + `"`
-	return &part{Option: fx.Provide(fx.Annotate(constructor, fx.ResultTags(tag))), constructors: []any{constructor}, resultTag: tag, isPublic: true}
+	return &part{Option: fx.Provide(fx.Annotate(constructor, fx.ResultTags(tag))), constructors: []any{constructor}, resultTags: []string{tag}, isPublic: true}
 }
 
 // Invoke is like fx.Invoke.
@@ -70,7 +70,13 @@ func Default[T any](option fx.Option) fx.Option {
 	return &part{Option: option, inner: []fx.Option{option}, defaultFor: KeyOf[T]()}
 }
 
-// List is like fx.Options. It also merges the results of [Contribute], and chooses among those of [Default]. To find them, it looks into
+// Group is like fx.Options.
+func Group(options ...fx.Option) fx.Option {
+	listed := flatten(options)
+	return &part{Option: fx.Options(listed...), inner: listed, listed: listed}
+}
+
+// List is like [Group]. It also merges the results of [Contribute], and chooses among those of [Default]. To find them, it looks into
 // nested lists, but not into scopes.
 func List(options ...fx.Option) fx.Option {
 	listed := flatten(options)
@@ -91,17 +97,20 @@ func List(options ...fx.Option) fx.Option {
 		}
 	}
 	for _, k := range kinds {
-		inner = append(inner, Note(k), k.wire(contributions[k]))
+		inner = append(append(inner, Note(k)), k.wire(contributions[k])...)
 	}
-	for _, p := range defaults {
-		if !slices.Contains(InspectOptions(inner...).Provides, p.defaultFor) {
-			inner = append(inner, p)
+	if defaults != nil {
+		provided := InspectOptions(inner...).Provides
+		for _, p := range defaults {
+			if !slices.Contains(provided, p.defaultFor) {
+				inner, provided = append(inner, p), append(provided, p.defaultFor)
+			}
 		}
 	}
 	return &part{Option: fx.Options(inner...), inner: inner, listed: listed}
 }
 
-// flatten replaces each result of [List] and fx.Options with its elements, and drops nil options.
+// flatten replaces each result of [Group], [List] and fx.Options with its elements, and drops nil options.
 func flatten(options []fx.Option) (flat []fx.Option) {
 	for _, o := range options {
 		if p, isPart := o.(*part); isPart && p.listed != nil {

@@ -34,7 +34,7 @@ func Module() modules.Module {
 		modules.Settings(defaultSettings),
 		modules.Serve(api.NewClient, api.Methods),
 		modules.Routes(addRoutes),
-		modules.Uses[user.Service]("user"), // without it, revoking an API key or an account does not remove leases
+		modules.Uses[user.Service]("user"),
 		modules.Run(func(c *core.Core) modules.Runner { return c }),
 		fx.Provide(newAdmin), fx.Invoke(exposeAdmin)) // unlike an application's module, the registry gives a value to its node
 }
@@ -68,13 +68,20 @@ func dialControl(ports *modules.Ports) check.Control {
 	}
 }
 
-func newCore(v core.View, n modules.Node, run moduleStartID, s *Settings, l rpc.Link, users user.Service, log *slog.Logger) *core.Core {
+// optionalUserModule injects the user module if the program has it. Without that module, revoking an API key or an account does not remove
+// leases.
+type optionalUserModule struct {
+	fx.In
+	user.Service `optional:"true"`
+}
+
+func newCore(v core.View, n modules.Node, run moduleStartID, s *Settings, l rpc.Link, u optionalUserModule, log *slog.Logger) *core.Core {
 	p := core.Params{
 		Node: n.Name, Boot: string(run), View: v, Sync: rpc.BindAt(l, registry.Sync), Fetch: rpc.BindAt(l, registry.Fetch),
 		Control: dialControl(n.Ports), Roots: n.Roots, MaxLeases: s.MaxLeases, GuardMin: s.GuardMin, Log: log,
 		Withdrawn: l.Withdrawn,
 	}
-	if census, ok := users.(user.Census); ok {
+	if census, ok := u.Service.(user.Census); ok {
 		p.FindRevoked = census.Gone
 	}
 	return core.New(p)

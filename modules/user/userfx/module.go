@@ -1,6 +1,7 @@
 package userfx
 
 import (
+	"io/fs"
 	"log/slog"
 	"time"
 
@@ -26,7 +27,11 @@ func Module() modules.Module { return With(Options{}) }
 //
 //	userfx.With(userfx.Options{NoRoutes: true}).Grant(user.Register, "profile").Grant(user.Login, "profile")
 func With(o Options) modules.Module {
-	m := modules.New(user.Contract, store.New, newCore, o.newSender(), newMailQueue, newLinkService,
+	database := modules.Database(store.Migrations)
+	if o.Sender != nil { // a Sender that takes a *sql.DB means one that its program provides, and must not get the accounts instead
+		database = modules.Storage(func() (fs.FS, error) { return store.Migrations, nil }) //nolint:staticcheck // it provides no *sql.DB
+	}
+	m := modules.New(user.Contract, database, store.New, newCore, o.newSender(), newMailQueue, newLinkService,
 		func() Options { return o },
 		func(c *core.Core, l *links.Service) (contractImplementation, *core.OrderTotals) {
 			return contractImplementation{c, l}, c.OrderTotals
@@ -34,7 +39,6 @@ func With(o Options) modules.Module {
 		modules.About("accounts, sign-in, API keys and the keys of access tokens"),
 		modules.Settings(defaultSettings),
 		modules.Serve(api.NewClient, api.Methods[contractImplementation]),
-		modules.Database(store.Migrations),
 		modules.Public(user.WasCreated, user.WasUpdated, user.WasDeleted),
 		modules.ProvideState(func(c *core.Core) events.StateProvider { return c.CurrentState }),
 		modules.Run(newSigningKeyInitializer),
