@@ -56,8 +56,6 @@ linters:
       - {path: main_test\.go, text: only main exits, linters: [forbidigo]}
       - {path: testenv\.go, text: testing.Short, linters: [forbidigo]}
       - {path: _test\.go, linters: [noctx, bodyclose, misspell]}
-      # Tests keep the released ways to declare a module working.
-      - {path: _test\.go, text: 'SA1019: .*modules\.(FromHTTP|Methods|Storage|Subscriptions|Watches) ', linters: [staticcheck]}
       # What a test leaves open is gone with it.
       - {path: _test\.go, text: 'Close|Rollback', linters: [errcheck]}
 issues:

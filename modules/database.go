@@ -20,7 +20,7 @@ import (
 // The module's constructors can then take a *sql.DB, an *events.Outbox and an *idempotency.Store. A transaction's function
 // may run more than once, and must change nothing outside the database.
 func Database(migrations fs.FS) fx.Option {
-	return wiring.List(wiring.Default[*sql.DB](wiring.Provide(storage.SQL)), kernel.Storage(func() (fs.FS, error) {
+	return wiring.List(sqlHandle, kernel.Storage(func() (fs.FS, error) {
 		if migrations != nil {
 			if info, err := fs.Stat(migrations, "migrations"); err == nil && info.IsDir() {
 				return fs.Sub(migrations, "migrations")
@@ -29,6 +29,9 @@ func Database(migrations fs.FS) fx.Option {
 		return migrations, nil
 	}, ""))
 }
+
+// sqlHandle provides the module's *sql.DB, unless a program has added storage.SQL to the module itself.
+var sqlHandle = wiring.Default[*storage.DB](wiring.KeyOf[*sql.DB](), wiring.Provide(storage.SQL))
 
 // Adopt is like [Database], for tables that already exist in a PostgreSQL schema, such as public. The module's SQL finds them by their
 // plain names. holon never migrates that schema, so keep your own migration tool. The module's events are stored in a new schema with
@@ -40,7 +43,7 @@ func Adopt(schema string) fx.Option {
 	if schema == "" {
 		return fx.Error(fmt.Errorf("modules.Adopt needs the name of a schema, such as %q", "public"))
 	}
-	return wiring.List(wiring.Default[*sql.DB](wiring.Provide(storage.SQL)), kernel.Storage(nil, schema))
+	return wiring.List(sqlHandle, kernel.Storage(nil, schema))
 }
 
 // Isolation sets the isolation level of the statements, transactions and event handlers of a module with [Database] or [Adopt], unless

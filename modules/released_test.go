@@ -14,6 +14,7 @@ import (
 
 	"holon/modules"
 	"holon/modules/modulestest"
+	"holon/modules/storage"
 	"holon/transport/status"
 	"holon/transport/web"
 )
@@ -39,6 +40,7 @@ func TestOffersWorkAsInOneGraph(t *testing.T) {
 				fx.Invoke(fx.Annotate(func(c *cache) error { return check(c != nil && c.owner == "b") }, fx.ParamTags(`optional:"true"`)))),
 			toy("b", nil, fx.Supply(&cache{"b"})),
 		},
+		"a program adds storage.SQL to a module":  {toy("a", nil, modules.Database(nil), fx.Provide(storage.SQL, fx.Private))},
 		"fx.WithLogger takes a value of the node": {toy("a", nil, fx.WithLogger(func(prometheus.Registerer) fxevent.Logger { return fxevent.NopLogger }))},
 		"the lifecycle and the shutdowner are decorated": {
 			toy("a", nil, fx.Decorate(func(l fx.Lifecycle) fx.Lifecycle { return l }, func(s fx.Shutdowner) fx.Shutdowner { return s })),

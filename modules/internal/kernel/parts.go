@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"net/http"
+	"reflect"
 	"slices"
 	"time"
 
@@ -104,7 +105,8 @@ func newScheduler(db *storage.DB, list []schedule.Schedule, c *events.Clock, log
 }
 
 // DefaultConsumer gives a module a consumer for its [EventHandlers], unless [Subscriptions] does.
-var DefaultConsumer = wiring.Default[*events.Consumer](wiring.Contribute(Subscriptions, func() []events.Subscription { return nil }))
+var DefaultConsumer = wiring.Default[*events.Consumer](wiring.Key{Group: "consumers", MemberType: reflect.TypeFor[*events.Consumer]()},
+	wiring.Contribute(Subscriptions, func() []events.Subscription { return nil }))
 
 func joinSurfaces(a, b web.Surface) web.Surface {
 	if second := b.Routes; a.Routes != nil {
@@ -132,7 +134,7 @@ func Storage(migrations func() (fs.FS, error), adoptedSchema string) fx.Option {
 		wiring.ProvideToGroup("runners,flatten", brokerPublisherRunners),
 		wiring.ProvideToGroup("outboxes", func(o *events.Outbox) *events.Outbox { return o }),
 		wiring.ProvideToGroup("inlets", newModuleInlets),
-		wiring.Default[*idempotency.Store](Replies(idempotency.New)),
+		wiring.Default[*storage.DB](wiring.KeyOf[*idempotency.Store](), Replies(idempotency.New)),
 		wiring.Provide(func(name enclosingModuleName, n Node, place Placement, log *slog.Logger, r prometheus.Registerer) (_ *storage.DB, err error) {
 			var files fs.FS
 			if migrations != nil {

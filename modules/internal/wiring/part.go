@@ -26,11 +26,11 @@ type part struct {
 
 	// listed holds the arguments of [Group] or [List], before they were merged.
 	listed []fx.Option
-	// kind and contribution are the arguments of [Contribute], defaultFor is the argument of [Default], and note is that of [Note].
-	kind         *Kind
-	contribution any
-	defaultFor   Key
-	note         any
+	// kind and contribution are the arguments of [Contribute], defaultFor and defaultFrom those of [Default], and note is that of [Note].
+	kind                    *Kind
+	contribution            any
+	defaultFor, defaultFrom Key
+	note                    any
 }
 
 // Provide is like fx.Provide with fx.Private.
@@ -65,9 +65,10 @@ func Scope(name string, options ...fx.Option) fx.Option {
 // Note returns an option that has no effect on fx, and adds a value to Usage.Notes.
 func Note(value any) fx.Option { return &part{Option: fx.Options(), note: value} }
 
-// Default returns an option that provides a T. [List] leaves it out if another option provides a T.
-func Default[T any](option fx.Option) fx.Option {
-	return &part{Option: option, inner: []fx.Option{option}, defaultFor: KeyOf[T]()}
+// Default marks an option that makes the value result from a value of type From. [List] leaves it out if another option does the same.
+// An option that makes result from something else is no replacement, and fx refuses the duplicate.
+func Default[From any](result Key, option fx.Option) fx.Option {
+	return &part{Option: option, inner: []fx.Option{option}, defaultFor: result, defaultFrom: KeyOf[From]()}
 }
 
 // Group is like fx.Options.
@@ -99,12 +100,15 @@ func List(options ...fx.Option) fx.Option {
 	for _, k := range kinds {
 		inner = append(append(inner, Note(k)), k.wire(contributions[k])...)
 	}
-	if defaults != nil {
-		provided := InspectOptions(inner...).Provides
-		for _, p := range defaults {
-			if !slices.Contains(provided, p.defaultFor) {
-				inner, provided = append(inner, p), append(provided, p.defaultFor)
-			}
+	var usages []Usage
+	for _, p := range defaults {
+		for _, o := range inner[len(usages):] {
+			usages = append(usages, InspectOptions(o))
+		}
+		if !slices.ContainsFunc(usages, func(u Usage) bool {
+			return slices.Contains(u.visibleProvides, p.defaultFor) && slices.Contains(u.Takes, p.defaultFrom)
+		}) {
+			inner = append(inner, p)
 		}
 	}
 	return &part{Option: fx.Options(inner...), inner: inner, listed: listed}

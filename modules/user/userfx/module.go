@@ -29,7 +29,7 @@ func Module() modules.Module { return With(Options{}) }
 func With(o Options) modules.Module {
 	database := modules.Database(store.Migrations)
 	if o.Sender != nil { // a Sender that takes a *sql.DB means one that its program provides, and must not get the accounts instead
-		database = modules.Storage(func() (fs.FS, error) { return store.Migrations, nil }) //nolint:staticcheck // it provides no *sql.DB
+		database = modules.Storage(func() (fs.FS, error) { return store.Migrations, nil }) // it provides no *sql.DB
 	}
 	m := modules.New(user.Contract, database, store.New, newCore, o.newSender(), newMailQueue, newLinkService,
 		func() Options { return o },
