@@ -6,7 +6,6 @@ import (
 	"context"
 
 	"conduit/article"
-
 	"holon/transport/rpc"
 )
 

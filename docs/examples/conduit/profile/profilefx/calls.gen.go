@@ -6,7 +6,6 @@ import (
 	"context"
 
 	"conduit/profile"
-
 	"holon/transport/rpc"
 )
 
