@@ -309,6 +309,7 @@ func (o *Outbox) PublishAt(ctx context.Context, at time.Time, f contract.Fact) e
 		return err
 	}
 	t := Timer{Topic: f.Topic, Key: f.Key, Due: o.clock.dueTime(at).UTC().Truncate(time.Microsecond), Version: f.Version, Schema: f.Schema, Data: data}
+	t.Trace = model.Traceparent(trace.SpanContextFromContext(ctx))
 	return o.ports.Timers.SetTimer(ctx, t, func() { o.timers.wakeIfDueBeforeNextCheck(t.Due) })
 }
 
@@ -331,6 +332,7 @@ func (o *Outbox) publishTimer(ctx context.Context, timer Timer) error {
 		return o.ports.Timers.SetTimer(ctx, timer, func() {})
 	}
 	e := &Event{Topic: timer.Topic, Key: timer.Key, Version: timer.Version, Schema: timer.Schema, Time: eventTime(), Timer: timer.ID, Data: timer.Data}
+	e.Trace = timer.Trace
 	return o.ports.Log.Append(ctx, e, t.subscribers, t.afterCommitCallback(e))
 }
 

@@ -18,8 +18,9 @@ type timerStore struct {
 }
 
 var (
-	upsertTimer = logSQL.addForBothEngines(`INSERT INTO timers (` + timerColumns + `) VALUES (?, ?, ?, ?, ?, ?, ?) ON CONFLICT (topic, key)
-		DO UPDATE SET id = excluded.id, due = excluded.due, version = excluded.version, schema = excluded.schema, data = excluded.data`)
+	upsertTimer = logSQL.addForBothEngines(`INSERT INTO timers (` + timerColumns + `) VALUES (?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT (topic, key)
+		DO UPDATE SET id = excluded.id, due = excluded.due, version = excluded.version, schema = excluded.schema, data = excluded.data,
+			trace = excluded.trace`)
 	deleteTimer     = logSQL.addForBothEngines(`DELETE FROM timers WHERE topic = ? AND key = ?`)
 	deleteDueTimer  = logSQL.addForBothEngines(`DELETE FROM timers WHERE topic = ? AND key = ? AND due = ? RETURNING ` + timerColumns)
 	selectDueTimers = logSQL.addPerEngine(
@@ -36,7 +37,7 @@ var (
 	selectNextDue = logSQL.addForBothEngines(`SELECT min(due) FROM timers WHERE due > $1`)
 )
 
-const timerColumns = `id, topic, key, due, version, schema, data`
+const timerColumns = `id, topic, key, due, version, schema, data, trace`
 
 // SetTimer writes a timer in the transaction that ctx belongs to, and replaces a timer with the same topic and key. It calls committed
 // after the commit.
@@ -48,7 +49,7 @@ func (s *timerStore) SetTimer(ctx context.Context, t events.Timer, committed fun
 	if t.ID == "" {
 		t.ID = s.ids.next() // an inbox stores this id in the same column as event ids
 	}
-	if err := q.exec(ctx, upsertTimer, t.ID, t.Topic, t.Key, t.Due.UnixMicro(), t.Version, t.Schema, t.Data); err != nil {
+	if err := q.exec(ctx, upsertTimer, t.ID, t.Topic, t.Key, t.Due.UnixMicro(), t.Version, t.Schema, t.Data, t.Trace); err != nil {
 		return fmt.Errorf("set timer: %w", err)
 	}
 	return storage.AfterCommit(ctx, committed)
@@ -80,10 +81,10 @@ func (s *timerStore) DueTimers(ctx context.Context, dueBy time.Time, limit int) 
 	return due, next, nil
 }
 
-// scanTimer scans the columns id, topic, key, due, version, schema and data.
+// scanTimer scans timerColumns.
 func scanTimer(r rowScanner, t *events.Timer) error {
 	var due int64
-	err := r.Scan(&t.ID, &t.Topic, &t.Key, &due, &t.Version, &t.Schema, &t.Data)
+	err := r.Scan(&t.ID, &t.Topic, &t.Key, &due, &t.Version, &t.Schema, &t.Data, &t.Trace)
 	t.Due = fromUnixMicros(due)
 	return err
 }

@@ -377,6 +377,8 @@ type Timer struct {
 	Version    int64
 	Schema     int
 	Data       []byte
+	// Trace is the W3C traceparent of the request that has set the timer, or empty.
+	Trace string
 }
 
 // Gap is a range of event ids in which the log has no events. Both bounds are exclusive.
