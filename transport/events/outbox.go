@@ -20,6 +20,7 @@ import (
 	"holon/transport/events/internal/model"
 	"holon/transport/events/internal/relay"
 	"holon/transport/payload"
+	"holon/transport/status"
 	"holon/transport/tracedetail"
 	"holon/transport/wake"
 )
@@ -339,7 +340,8 @@ func (o *Outbox) publishTimer(ctx context.Context, timer Timer) error {
 // eventTime returns the current time with the precision that the log stores.
 func eventTime() time.Time { return time.Now().UTC().Truncate(time.Microsecond) }
 
-// MaxPayload is the size of the largest payload that an event may have, in bytes.
+// MaxPayload is the size of the largest payload that an event may have, in bytes. Beyond it, Publish and PublishAt fail with TooLarge
+// "event_too_large".
 const MaxPayload = 256 << 10
 
 // validateAndEncode checks that the module may publish the event f now, and returns its JSON payload.
@@ -362,7 +364,8 @@ func (o *Outbox) validateAndEncode(ctx context.Context, f contract.Fact) ([]byte
 		return nil, fmt.Errorf("encode %s: %w", f.Topic, err)
 	}
 	if len(data) > MaxPayload {
-		return nil, fmt.Errorf("publish %s: the event is larger than 256 KiB: %d bytes", f.Topic, len(data))
+		return nil, status.New(status.TooLarge, "event_too_large", "the event %s has %d bytes, but the limit is %d (256 KiB): "+
+			"send less data, or store the data and publish only its ID", f.Topic, len(data), MaxPayload)
 	}
 	return data, nil
 }

@@ -5,6 +5,7 @@ import (
 	"math"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -51,10 +52,6 @@ func TestPublishRejectsInvalidFacts(t *testing.T) {
 	}{
 		"another module's topic": {posted.Fact(sale{Key: "a"}), `publish "till.posted": module shop has no such topic`},
 		"no key":                 {sold.Fact(sale{}), "publish shop.sold: the event has no key"},
-		"too large": {
-			sold.Fact(sale{Key: "a", Note: strings.Repeat("x", 256<<10)}),
-			"publish shop.sold: the event is larger than 256 KiB: 262177 bytes",
-		},
 		"what JSON has no words for": {
 			contract.Fact{Topic: "shop.sold", Schema: 3, Key: "a", Event: math.Inf(1)}, "encode shop.sold: json: unsupported value: +Inf",
 		},
@@ -75,6 +72,17 @@ func TestLargestEvent(t *testing.T) {
 	const around = len(`{"key":"a","version":1,"note":""}`)
 	h.sell(t, sale{Key: "a", Version: 1, Note: strings.Repeat("x", 256<<10-around)})
 	require.Len(t, h.sales(t)[0].Data, 256<<10)
+
+	tooLarge := sold.Fact(sale{Key: "a", Version: 1, Note: strings.Repeat("x", 256<<10-around+1)})
+	for name, publish := range map[string]func(context.Context) error{
+		"Publish":   func(ctx context.Context) error { return h.outbox.Publish(ctx, tooLarge) },
+		"PublishAt": func(ctx context.Context) error { return h.outbox.PublishAt(ctx, time.Now(), tooLarge) },
+	} {
+		err := h.shop.Update(t.Context(), publish)
+		require.Equal(t, status.TooLarge, status.CodeOf(err), name)
+		require.Equal(t, "the event shop.sold has 262145 bytes, but the limit is 262144 (256 KiB): "+
+			"send less data, or store the data and publish only its ID", status.From(err).Message, name)
+	}
 }
 
 // An event whose transaction is rolled back reaches no subscriber.
