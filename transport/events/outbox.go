@@ -13,6 +13,7 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/prometheus/client_golang/prometheus"
+	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/transport/contract"
@@ -294,6 +295,7 @@ func (o *Outbox) Publish(ctx context.Context, f contract.Fact) error {
 // traceOnCommit extends an after-commit callback, so that it adds the event to the trace of ctx. An event that is rolled back is left out.
 func traceOnCommit(ctx context.Context, e *Event, committed func([]Delivery)) func([]Delivery) {
 	span, published := tracedetail.Start(ctx, tracedetail.Event, e.Topic), time.Now()
+	span.SetAttributes(attribute.String("holon.key", e.Key))
 	return func(deliveries []Delivery) {
 		span.SetAttributes(tracedetail.EventKey.String(e.ID)) // on PostgreSQL, the commit assigns the ID
 		span.End(trace.WithTimestamp(published))
@@ -311,7 +313,16 @@ func (o *Outbox) PublishAt(ctx context.Context, at time.Time, f contract.Fact) e
 	}
 	t := Timer{Topic: f.Topic, Key: f.Key, Due: o.clock.dueTime(at).UTC().Truncate(time.Microsecond), Version: f.Version, Schema: f.Schema, Data: data}
 	t.Trace = model.Traceparent(trace.SpanContextFromContext(ctx))
-	return o.ports.Timers.SetTimer(ctx, t, func() { o.timers.wakeIfDueBeforeNextCheck(t.Due) })
+	committed := func() { o.timers.wakeIfDueBeforeNextCheck(t.Due) }
+	if !tracedetail.Wanted(ctx) {
+		return o.ports.Timers.SetTimer(ctx, t, committed)
+	}
+	span, setAt := tracedetail.Start(ctx, tracedetail.Timer, t.Topic), time.Now()
+	span.SetAttributes(attribute.String("holon.key", t.Key), attribute.Stringer("holon.delay", max(at.Sub(setAt), 0).Round(time.Second)))
+	return o.ports.Timers.SetTimer(ctx, t, func() {
+		span.End(trace.WithTimestamp(setAt)) // only now, so that the trace leaves out a timer that is rolled back
+		committed()
+	})
 }
 
 // Cancel removes the timer that PublishAt has set for a topic and key, in the transaction that ctx belongs to. It reports whether the timer

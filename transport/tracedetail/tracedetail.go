@@ -1,5 +1,5 @@
 // Package tracedetail lets transport and storage add details to a request's trace that never leave the cluster: SQL statements,
-// transactions, published events and bodies. It is holon's machinery, which module authors do not need. Package
+// transactions, events, timers and bodies. It is holon's machinery, which module authors do not need. Package
 // cmd/internal/node/timeline keeps and shows the details.
 //
 // A detail is an ordinary span without children, which has the attribute [KindKey]. Details are recorded only in the traces of a
@@ -36,6 +36,7 @@ const (
 	SQL         = "sql"
 	Transaction = "transaction"
 	Event       = "event"
+	Timer       = "timer"
 	Exchange    = "exchange"
 )
 

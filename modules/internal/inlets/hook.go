@@ -9,9 +9,13 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/propagation"
+	"go.opentelemetry.io/otel/trace"
 	"golang.org/x/time/rate"
 
 	"holon/modules/broker"
@@ -19,6 +23,7 @@ import (
 	"holon/transport/events"
 	"holon/transport/rpc"
 	"holon/transport/status"
+	"holon/transport/tracedetail"
 	"holon/transport/web"
 	"holon/transport/wire"
 )
@@ -120,11 +125,37 @@ func (h *webhookHandler) verifyAndStore(ctx context.Context, header http.Header,
 		h.ignored.Add(1)
 		return nil
 	}
-	err = h.writeInSharedBatch(ctx, arrival)
+	arrival.Event.Trace = traceparentOf(ctx, arrival.Event.Trace)
+	err = h.writeAndTrace(ctx, arrival)
 	if err != nil && status.CodeOf(err) != status.StorageFull && status.CodeOf(err) != status.Unavailable {
 		return webhookRetryError(h.Name) // the cause is in the log and in the inlet's state
 	}
 	return err
+}
+
+// traceparentOf returns the trace that a webhook's event continues. That is the trace of the request in ctx, unless the sender has put
+// a valid traceparent into the message.
+func traceparentOf(ctx context.Context, fromSender string) string {
+	format, header := propagation.TraceContext{}, propagation.MapCarrier{"traceparent": fromSender}
+	format.Inject(format.Extract(ctx, header), header)
+	return header["traceparent"]
+}
+
+// writeAndTrace stores a message, and adds it to the time line of its own request, whichever request of the batch runs the transaction.
+func (h *webhookHandler) writeAndTrace(ctx context.Context, a *events.Arrival) error {
+	if !tracedetail.Wanted(ctx) {
+		return h.writeInSharedBatch(ctx, a)
+	}
+	span, received := tracedetail.Start(ctx, tracedetail.Event, a.Event.Topic), time.Now()
+	if err := h.writeInSharedBatch(ctx, a); err != nil {
+		return err // the span never ends, so the time line leaves it out
+	}
+	span.SetAttributes(attribute.String("holon.key", a.Event.Key), attribute.Bool("holon.again", !a.New))
+	if a.New {
+		span.SetAttributes(tracedetail.EventKey.String(a.Event.ID), attribute.Bool("holon.parked", a.Reason != ""))
+	}
+	span.End(trace.WithTimestamp(received))
+	return nil
 }
 
 // webhookRetryError returns the error that makes the sender of a webhook retry: status 503 with a Retry-After header.

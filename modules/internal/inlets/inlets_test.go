@@ -19,6 +19,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
+	"go.opentelemetry.io/otel/propagation"
 	"go.uber.org/goleak"
 
 	"holon/modules/broker"
@@ -237,4 +238,14 @@ func FuzzRead(f *testing.F) {
 		require.Equal(t, a.Inlet == "in", json.Valid(a.Event.Data), "only what may have an effect has the message's receipt")
 		require.True(t, a.Reason != "" || a.ID != "" && a.Inlet == "in")
 	})
+}
+
+func TestWebhookEventContinuesATrace(t *testing.T) {
+	t.Parallel()
+	const ofRequest = "00-11111111111111111111111111111111-00f067aa0ba902b7-00"
+	const ofSender = "00-22222222222222222222222222222222-00f067aa0ba902b7-01"
+	ctx := propagation.TraceContext{}.Extract(t.Context(), propagation.MapCarrier{"traceparent": ofRequest})
+	for inMessage, want := range map[string]string{"": ofRequest, "00-invalid": ofRequest, ofSender: ofSender} {
+		require.Equal(t, want, traceparentOf(ctx, inMessage))
+	}
 }
