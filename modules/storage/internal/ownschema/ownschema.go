@@ -20,12 +20,12 @@ var ownName = regexp.MustCompile(`(\b(?:FROM|INTO|UPDATE|JOIN|TABLE)\s+)` +
 	`schedules|schedule_keepers|stored_replies|holon_\w+)\b` +
 	`|(')(events_pkey|delivery_ids)\b`)
 
-// Qualifier returns a function that marks a statement for PostgreSQL as holon's own, so that the role and the search path of its
-// transaction do not affect it. If the module has adopted tables, the function also puts the module's own schema before the names of
-// holon's tables.
+// Qualifier returns a function that marks a statement as holon's own. A request's time line then folds it, and on PostgreSQL the role and
+// the search path of its transaction do not affect it. If the module has adopted tables, the function also puts the module's own schema
+// before the names of holon's tables.
 func Qualifier(db *storage.DB) func(statement string) string {
 	if !db.Shared() {
-		return func(statement string) string { return statement }
+		return func(statement string) string { return statement + pgdriver.OwnStatementSuffix }
 	}
 	schema := strings.ReplaceAll(pgx.Identifier{db.Stats().Server.Schema}.Sanitize(), "$", "$$")
 	return func(statement string) string {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"holon/modules/storage/internal/sqlscan"
+	"holon/modules/storage/internal/sqltrace"
 )
 
 // effects is the set of things that a statement may do besides reading and changing rows. The set may be too large, which only costs
@@ -51,7 +52,7 @@ var effectsByWord = map[string]effects{
 
 // OwnStatementSuffix ends each statement of holon's own components, such as the event log. Such a statement has no effects, and runs
 // with the module's role and search path, whatever the transaction has set.
-const OwnStatementSuffix = "\n-- holon"
+const OwnStatementSuffix = sqltrace.OwnStatementSuffix
 
 // scanEffects returns the effects that the text of SQL shows, and the names that the catalog must be asked about.
 func scanEffects(text string) (e effects, names sqlNames) {

@@ -9,11 +9,15 @@ import (
 	"context"
 	"strings"
 
+	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/modules/storage/internal/sqlscan"
 	"holon/transport/tracedetail"
 )
+
+// OwnStatementSuffix ends holon's own statements on both engines. The name of a table would not tell them from a module's statements.
+const OwnStatementSuffix = "\n-- holon"
 
 // Statement is a running statement. The zero value is a statement that is not traced.
 type Statement struct{ span trace.Span }
@@ -23,11 +27,14 @@ func Start(ctx context.Context, text string) Statement {
 	if !tracedetail.Wanted(ctx) {
 		return Statement{}
 	}
+	isOwn := strings.HasSuffix(text, OwnStatementSuffix)
 	text = withoutLiterals(text)
 	if keyword, _, _ := strings.Cut(text, " "); sqlscan.IsOneOf(keyword, "BEGIN", "COMMIT", "SAVEPOINT", "RELEASE", "ROLLBACK") {
 		return Statement{}
 	}
-	return Statement{tracedetail.Start(ctx, tracedetail.SQL, text)}
+	span := tracedetail.Start(ctx, tracedetail.SQL, text)
+	span.SetAttributes(attribute.Bool("holon.own", isOwn))
+	return Statement{span}
 }
 
 // End ends the statement's span.
