@@ -41,7 +41,7 @@ type FailureCause struct {
 	Span string `json:"span,omitempty"`
 }
 
-// The kinds of a [TimelineStep]. The others are the kinds of package tracedetail: sql, transaction and event.
+// The kinds of a [TimelineStep]. The others are the kinds of package tracedetail: sql, transaction, event and timer.
 const (
 	StepRequest = "request"
 	StepCall    = "call"
@@ -80,4 +80,10 @@ type TimelineStep struct {
 	Site   string `json:"site,omitempty"`
 	// Event is the ID of the event that was published or handled.
 	Event string `json:"event,omitempty"`
+	// Key is the event key of an event, a timer or an attempt.
+	Key string `json:"key,omitempty"`
+	// Parked marks the attempt after which a delivery was parked, and the event of a webhook's bad message.
+	Parked bool `json:"parked,omitempty"`
+	// Folded marks an SQL statement of holon's own, which is shown only on request. A failed, slow or longest step is not folded.
+	Folded bool `json:"folded,omitempty"`
 }

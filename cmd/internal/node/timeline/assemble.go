@@ -36,6 +36,9 @@ func Assemble(parts []Part) ([]web.Request, *admin.Timeline) {
 		b.add(root, roots[0].Began, 0)
 	}
 	result.Steps, result.Causes = b.steps, b.causes
+	result.Causes = slices.CompactFunc(result.Causes, func(a, b admin.FailureCause) bool { // each attempt of a job repeats its cause
+		return a.Node == b.Node && a.In == b.In && a.Error == b.Error && a.Site == b.Site
+	})
 	markLongest(result.Steps, b.ownTimes)
 	placeOnAxis(result.Steps)
 	return requests, result
@@ -126,6 +129,12 @@ func (b *stepBuilder) add(n *spanNode, origin time.Time, depth int) {
 	b.explainFailure(n, &step)
 	b.steps, b.ownTimes = append(b.steps, step), append(b.ownTimes, ownTime(step.Took, n))
 	for _, child := range n.children {
+		if n.Replayed && n.Failure == "" && child.Kind == tracedetail.Transaction && child.Failure != "" {
+			child.Failure, child.Remark = "", "a repeat: the stored reply is returned"
+			for _, statement := range child.children { // a repeated INSERT often violates a unique constraint
+				statement.Failure, statement.Remark = "", cmp.Or(statement.Failure, statement.Remark)
+			}
+		}
 		b.add(child, correctClock(origin, n, child), depth+1)
 	}
 }
@@ -137,7 +146,8 @@ func markLongest(steps []admin.TimelineStep, ownTimes []time.Duration) {
 		end++
 	}
 	if end > 1 {
-		steps[slices.Index(ownTimes[:end], slices.Max(ownTimes[:end]))].Longest = true
+		longest := &steps[slices.Index(ownTimes[:end], slices.Max(ownTimes[:end]))]
+		longest.Longest, longest.Folded = true, false
 	}
 }
 
@@ -155,15 +165,21 @@ func ownTime(took time.Duration, n *spanNode) time.Duration {
 
 // explainFailure puts the cause of a span's failure into its step. An error without a stack gets the line of the SQL statement that
 // has failed with it. The cause of a failed attempt is then removed from the list, because it is not why the request has failed.
+// The attempt's remark names its last failed call.
 func (b *stepBuilder) explainFailure(n *spanNode, step *admin.TimelineStep) {
 	for i := range b.causes {
-		if c := &b.causes[i]; c.Span == n.ID {
+		if c := &b.causes[i]; c.Span == n.ID && !strings.HasPrefix(n.Remark, waitsPrefix) {
 			c.Site = cmp.Or(c.Site, failedStatementSite(n, c.Error))
 			step.Failure, step.Site = c.Error, c.Site
 		}
 	}
 	if n.Kind == admin.StepAttempt {
 		b.causes = slices.DeleteFunc(b.causes, func(c admin.FailureCause) bool { return c.Span == n.ID })
+		for _, child := range n.children {
+			if n.Failure != "" && child.Kind == admin.StepCall && child.Failure != "" {
+				step.Remark = n.Remark + ", in which " + child.Name + " failed"
+			}
+		}
 	}
 }
 

@@ -1,11 +1,16 @@
 package timeline
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/codes"
+	sdk "go.opentelemetry.io/otel/sdk/trace"
+	"go.opentelemetry.io/otel/trace"
 
 	"holon/cmd/internal/admin"
 	"holon/transport/tracedetail"
@@ -43,4 +48,46 @@ func TestAssemble(t *testing.T) {
 		"0 attempt@a 1m0s 0.89-1.00 false [attempt 1|locked|]",
 	}, rows)
 	require.Equal(t, []admin.FailureCause{{Span: "served", Error: "save: no such table", Site: "store.go:7"}}, result.Causes)
+}
+
+func TestOutcomesOfSpans(t *testing.T) {
+	t.Parallel()
+	store, now := NewStore(1), time.Now()
+	provider := sdk.NewTracerProvider(sdk.WithSpanProcessor(store.SpanProcessor()))
+	record := func(ctx context.Context, pkg, name, failure string, attrs ...attribute.KeyValue) context.Context {
+		now = now.Add(time.Minute)
+		ctx, span := provider.Tracer("holon/transport/"+pkg).Start(ctx, name, trace.WithAttributes(attrs...), trace.WithTimestamp(now))
+		if failure != "" {
+			span.SetStatus(codes.Error, failure)
+		}
+		span.End(trace.WithTimestamp(now))
+		return ctx
+	}
+	transaction, statement := tracedetail.KindKey.String(tracedetail.Transaction), tracedetail.KindKey.String(tracedetail.SQL)
+	request := record(t.Context(), "web", "POST /", "", attribute.Bool("holon.replayed", true))
+	record(record(request, "tracedetail", "cart", "not unique", transaction), "tracedetail", "INSERT", "not unique", statement)
+	record(request, "tracedetail", "SELECT", "", statement, attribute.Bool("holon.own", true))
+	record(request, "tracedetail", "SELECT", "no disk", statement, attribute.Bool("holon.own", true))
+	snoozed := trace.SpanContextFromContext(record(request, "events", "process", "", attribute.String("holon.snoozed", "1m0s")))
+	store.addCause(snoozed.TraceID().String(), admin.FailureCause{Span: snoozed.SpanID().String(), Error: "not yet"})
+	record(record(request, "events", "process", "internal"), "rpc", "bank.refund", "internal")
+	record(record(request, "events", "process", "invalid", attribute.Bool("holon.parked", true)), "tracedetail", "cart", "no", transaction)
+
+	_, result := Assemble([]Part{store.Part(trace.SpanContextFromContext(request).TraceID().String(), "n", true)})
+	var outcomes []admin.TimelineStep
+	for _, s := range result.Steps[1:] {
+		outcomes = append(outcomes,
+			admin.TimelineStep{Kind: s.Kind, Remark: s.Remark, Failure: s.Failure, Parked: s.Parked, Folded: s.Folded})
+	}
+	require.Equal(t, []admin.TimelineStep{
+		{Kind: "transaction", Remark: "a repeat: the stored reply is returned"},
+		{Kind: "sql", Remark: "not unique"},
+		{Kind: "sql", Folded: true},
+		{Kind: "sql", Failure: "no disk"},
+		{Kind: "attempt", Remark: "waits 1m0s"},
+		{Kind: "attempt", Remark: "attempt 1, in which bank.refund failed", Failure: "internal"},
+		{Kind: "call", Failure: "internal"},
+		{Kind: "attempt", Remark: "attempt 2", Failure: "invalid", Parked: true},
+		{Kind: "transaction", Failure: "rolled back"},
+	}, outcomes)
 }

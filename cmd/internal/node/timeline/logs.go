@@ -63,8 +63,14 @@ func (h logHandler) keep(span trace.SpanContext, r slog.Record, isCause bool) {
 	}
 	if h.store.keepsAll {
 		text := redactText(r.Message)
+		isAboutDelivery := slices.ContainsFunc(attrs, func(a slog.Attr) bool { return a.Key == "subscriber" }) &&
+			slices.ContainsFunc(attrs, func(a slog.Attr) bool { return a.Key == "event" })
 		for _, a := range attrs {
-			text += " " + a.Key + "=" + redactAttr(a)
+			value := redactAttr(a)
+			if a.Key == "key" && isAboutDelivery { // an event key is no secret, but any other key may be
+				value = redactText(a.Value.String())
+			}
+			text += " " + a.Key + "=" + value
 		}
 		h.store.addSpan(traceID, Span{Parent: spanID, Began: r.Time, TimelineStep: admin.TimelineStep{
 			Kind: admin.StepLog, Name: truncate(text), Remark: admin.LogLevelName(r.Level),

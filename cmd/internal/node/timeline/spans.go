@@ -37,6 +37,9 @@ var kindByTracer = map[string]string{
 	"holon/modules/gateway": admin.StepProxy, "holon/transport/events": admin.StepAttempt,
 }
 
+// waitsPrefix begins the remark of an attempt that has returned events.RetryAfter. That error may be logged, but is no failure.
+const waitsPrefix = "waits "
+
 // OnEnd stores a span. It keeps only the attributes that it knows, because a library's attributes may hold anything.
 func (p spanProcessor) OnEnd(s sdk.ReadOnlySpan) {
 	attrs, traceID := s.Attributes(), s.SpanContext().TraceID().String()
@@ -49,7 +52,11 @@ func (p spanProcessor) OnEnd(s sdk.ReadOnlySpan) {
 	span := Span{ID: s.SpanContext().SpanID().String(), Parent: s.Parent().SpanID().String(), Began: s.StartTime(), TimelineStep: admin.TimelineStep{
 		Kind: cmp.Or(value(tracedetail.KindKey).AsString(), kindByTracer[s.InstrumentationScope().Name], admin.StepSpan),
 		Name: truncate(s.Name()), Took: s.EndTime().Sub(s.StartTime()), Site: value(tracedetail.SiteKey).AsString(),
-	}}
+		Key: redactText(value("holon.key").AsString()), Parked: value("holon.parked").AsBool(),
+	}, Replayed: value("holon.replayed").AsBool()}
+	if value("holon.again").AsBool() {
+		span.Remark = "skipped as a duplicate"
+	}
 	if s.Status().Code == codes.Error {
 		span.Failure = redactText(cmp.Or(s.Status().Description, value("error.type").AsString(), "failed"))
 		if code := value("http.response.status_code").AsInt64(); code >= http.StatusInternalServerError {
@@ -68,6 +75,10 @@ func (p spanProcessor) OnEnd(s sdk.ReadOnlySpan) {
 		if span.Failure != "" {
 			span.Failure = "rolled back" // the error is often a business rule's, with a customer's data
 		}
+	case tracedetail.SQL:
+		span.Folded = value("holon.own").AsBool() && span.Failure == "" && span.Took < slowSpan
+	case tracedetail.Timer:
+		span.Remark = "due in " + value("holon.delay").AsString()
 	case tracedetail.Event:
 		span.Event = value(tracedetail.EventKey).AsString()
 	case admin.StepAttempt:
@@ -75,8 +86,8 @@ func (p spanProcessor) OnEnd(s sdk.ReadOnlySpan) {
 		span.Event = value(tracedetail.EventKey).AsString()
 		if value("holon.running").AsBool() {
 			span.Remark = "the job goes on"
-		} else if value("holon.again").AsBool() {
-			span.Remark = "skipped as a duplicate"
+		} else if pause := value("holon.snoozed").AsString(); pause != "" {
+			span.Remark = waitsPrefix + pause
 		}
 	case admin.StepSpan: // holon's own spans have no data in their names
 		span.Name = redactText(s.Name())

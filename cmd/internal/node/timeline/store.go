@@ -17,6 +17,10 @@ const (
 	defaultCapacity = 200
 	maxListBytes    = 32 << 20
 	maxTraceBytes   = 512 << 10
+	// Entries that come more than lateAfter after a trace's first entry may use maxLateBytes. Failed and slow ones may use twice as much.
+	// Otherwise a few dozen timers that set themselves again for ever would fill a list.
+	lateAfter    = time.Minute
+	maxLateBytes = 64 << 10
 	// entryBytes is about the memory that a span, a cause or a trace needs apart from its texts.
 	entryBytes = 300
 	// slowSpan is the duration from which a span makes its trace noteworthy.
@@ -39,6 +43,8 @@ type Span struct {
 	ID     string    `json:"id,omitempty"`
 	Parent string    `json:"parent,omitempty"`
 	Began  time.Time `json:"began"`
+	// Replayed is true if idempotency.Do has returned a stored reply in this span, after rolling back its transaction.
+	Replayed bool `json:"replayed,omitempty"`
 }
 
 // Store keeps a node's parts of recent traces. It is safe for concurrent use.
@@ -64,6 +70,9 @@ type keptTrace struct {
 	bytes   int
 	list    *traceList
 	element *list.Element
+	// lateFrom is the time from which the size of an entry is also added to lateBytes.
+	lateFrom  time.Time
+	lateBytes int
 }
 
 // NewStore returns a store for the setting keep_requests.
@@ -80,7 +89,7 @@ func (s *Store) addSpan(traceID string, span Span) {
 	if span.Kind == tracedetail.SQL || span.Kind == admin.StepLog {
 		limit /= 2
 	}
-	size := len(span.Name) + len(span.Failure) + len(span.Site)
+	size := len(span.Name) + len(span.Failure) + len(span.Site) + len(span.Key)
 	s.add(traceID, size, limit, span.Failure != "" || span.Took >= slowSpan, func(p *Part) { p.Spans = append(p.Spans, span) })
 }
 
@@ -107,15 +116,19 @@ func (s *Store) add(traceID string, size, limit int, noteworthy bool, appendTo f
 	defer s.mu.Unlock()
 	t := s.traces[traceID]
 	if t == nil {
-		t = &keptTrace{id: traceID, bytes: entryBytes, list: &s.ordinary}
+		t = &keptTrace{id: traceID, bytes: entryBytes, list: &s.ordinary, lateFrom: time.Now().Add(lateAfter)}
 		s.traces[traceID] = t
 	} else {
 		t.unlink()
 	}
-	if size += entryBytes; t.bytes+size > limit {
+	isPastLateLimit := t.lateBytes >= maxLateBytes && !noteworthy || t.lateBytes >= 2*maxLateBytes
+	if size += entryBytes; t.bytes+size > limit || isPastLateLimit {
 		t.Dropped++
 	} else {
 		t.bytes += size
+		if time.Now().After(t.lateFrom) {
+			t.lateBytes += size
+		}
 		appendTo(&t.Part)
 	}
 	if noteworthy {

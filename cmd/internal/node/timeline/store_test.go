@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/otel/trace"
@@ -47,6 +48,41 @@ func TestMemoryIsBounded(t *testing.T) {
 	require.Equal(t, 101, len(last.Spans)+last.Dropped)
 	require.Positive(t, last.Dropped)
 	require.Equal(t, admin.StepCall, last.Spans[len(last.Spans)-1].Kind)
+}
+
+func TestEndlessTimersLeaveRoomForRequests(t *testing.T) {
+	t.Parallel()
+	s, tick := NewStore(500), spanOf(admin.StepAttempt, strings.Repeat("x", maxTextBytes), "")
+	s.addSpan("request", spanOf(admin.StepRequest, "GET /", ""))
+	for i := range 100 {
+		id := fmt.Sprint(i)
+		s.addSpan(id, spanOf(tracedetail.Timer, "the first timer", ""))
+		s.traces[id].lateFrom = time.Time{}
+		for range 130 {
+			s.addSpan(id, tick)
+		}
+	}
+	require.Len(t, s.Part("request", "n", false).Spans, 1)
+
+	for range 1000 {
+		s.addSpan("0", spanOf(admin.StepAttempt, "a late failure", "internal"))
+	}
+	spans := s.Part("0", "n", false).Spans
+	require.Equal(t, "the first timer", spans[0].Name)
+	require.Equal(t, "a late failure", spans[len(spans)-1].Name)
+	require.InDelta(t, 2*maxLateBytes, s.traces["0"].bytes, maxTextBytes)
+}
+
+func TestOnlyEventKeysAreShownInLogLines(t *testing.T) {
+	t.Parallel()
+	s, traceID := NewStore(1), trace.TraceID{1}
+	ctx := trace.ContextWithSpanContext(t.Context(), trace.SpanContext{}.WithTraceID(traceID).WithSpanID(trace.SpanID{1}))
+	log := slog.New(s.LogHandler(slog.NewTextHandler(new(strings.Builder), nil)))
+	log.InfoContext(ctx, "failed", "subscriber", "cart.jobs", "event", "1", "key", "order-7")
+	log.InfoContext(ctx, "rotated", "event", "1", "key", "hunter2")
+	spans := s.Part(traceID.String(), "n", true).Spans
+	require.Equal(t, "failed subscriber=cart.jobs event=1 key=order-7", spans[0].Name)
+	require.Equal(t, "rotated event=1 key=***", spans[1].Name)
 }
 
 func TestLogLines(t *testing.T) {
