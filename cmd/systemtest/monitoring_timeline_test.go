@@ -1,11 +1,17 @@
 package systemtest
 
 import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/base64"
 	"encoding/json"
 	"maps"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -69,6 +75,56 @@ func TestTimelineAcrossNodes(t *testing.T) {
 			require.Contains(t, out, "sql INSERT INTO orders")
 			require.Contains(t, out, "not shown to agents")
 			require.NotContains(t, out, "request body")
+		})
+	}
+}
+
+// TestTimelineFollowsTimersAndWebhooks places an order that sets a timer. A webhook then disputes the order, and its refund is parked.
+func TestTimelineFollowsTimersAndWebhooks(t *testing.T) {
+	testenv.SkipIfShort(t)
+	checkout, err := goBuild("testdata/checkout", "checkout")
+	require.NoError(t, err)
+	t.Parallel()
+	for engine, groups := range map[string][]string{"sqlite": {"gateway,bank", "cart"}, "postgres": {"gateway,bank", "cart", "cart"}} {
+		t.Run(engine, func(t *testing.T) {
+			t.Parallel()
+			const secret, body = "the-secret-of-the-bank", `{"id":"order-7"}`
+			secretFile := filepath.Join(t.TempDir(), "secret")
+			require.NoError(t, os.WriteFile(secretFile, []byte(secret), 0o600))
+			config := writeConfig(t, t.TempDir(), "inlets: {disputes: {topic: cart.disputed, webhook: {secret_file: "+secretFile+"}}}")
+			args := []string{"--config", config, "--keep-requests", "50", "--delivery-retry", "10ms"}
+			if engine == "postgres" {
+				args = append(args, "--database", newDatabase(t))
+			}
+			gateway := startGroups(t, checkout, groups, args...)[0]
+			client := &apiClient{t: t, url: gateway.URL}
+			client.expect(200, "POST", "/orders/other", "")
+			client.expect(200, "POST", "/orders/order-7", "", "Traceparent", unsampledParent)
+			out := awaitTimeline(t, gateway, keptTraceID, "cart.events handles cart.expired")
+			require.Regexp(t, `timer cart\.expired  \[due in [01]s\].*\[key order-7\]`, out)
+			require.Contains(t, out, "sql INSERT INTO orders")
+			require.Contains(t, out, "of holon's own not shown")
+			awaitTimeline(t, gateway, keptTraceID, "sql INSERT INTO timers", "--all-sql")
+
+			now, mac := strconv.FormatInt(time.Now().Unix(), 10), hmac.New(sha256.New, []byte(secret))
+			mac.Write([]byte("1." + now + "." + body))
+			client.expect(202, "POST", "/hooks/disputes", body,
+				"Webhook-Id", "1", "Webhook-Timestamp", now, "Webhook-Signature", "v1,"+base64.StdEncoding.EncodeToString(mac.Sum(nil)))
+			require.Regexp(t, `cart\.disputed +order-7 +cart\.jobs +parked`, awaitTimeline(t, gateway, keptTraceID, "parked"))
+
+			var ofKey, all, other admin.RequestList
+			require.NoError(t, json.Unmarshal(gateway.RunCommand("requests", "--key", "order-7", "-o", "json"), &ofKey))
+			require.Len(t, ofKey.Events, 3)
+			require.Len(t, ofKey.Items, 2)
+			require.Equal(t, []string{"/hooks/disputes", "/orders/order-7"}, []string{ofKey.Items[0].Path, ofKey.Items[1].Path})
+			out = awaitTimeline(t, gateway, ofKey.Items[0].TraceID, "[attempt 2, in which bank.refund failed]")
+			require.Regexp(t, `event cart\.disputed .*\[`+ofKey.Events[0].ID+`\]  \[key order-7\]`, out)
+			require.Contains(t, out, "key=order-7")
+
+			gateway.GetAdminJSON("/requests", &all)
+			require.Len(t, all.Events, 1, "the list has only the parked event")
+			gateway.GetAdminJSON("/requests?trace_id="+all.Items[2].TraceID, &other)
+			require.Empty(t, other.Events, "the other order has another key")
 		})
 	}
 }

@@ -83,6 +83,12 @@ type EventRow struct {
 	DeliveryStatus
 }
 
+// TraceID returns the ID in the event's traceparent, or "" if the event has no trace.
+func (r EventRow) TraceID() string {
+	id, _, _ := strings.Cut(strings.TrimPrefix(r.Trace, "00-"), "-")
+	return id
+}
+
 // NewEventRow converts an entry of the event log to a row of an event list.
 func NewEventRow(e events.Entry) EventRow {
 	head := EventHead{

@@ -28,6 +28,11 @@ type RequestList struct {
 	KeepsAll bool `json:"keeps_all,omitempty"`
 	// Timeline is set only if the list was requested for one trace.
 	Timeline *Timeline `json:"timeline,omitempty"`
+	// Events has the deliveries of an event key, if the list was requested for that key. Otherwise, with keep_requests, it has the parked
+	// and retrying deliveries that belong to the listed requests, or share an event key with the time line.
+	Events []NodeEvent `json:"events,omitempty"`
+	// EventsMissing says why Events may be incomplete.
+	EventsMissing []string `json:"events_missing,omitempty"`
 }
 
 // GatewayTestRequest is a test request that a node sends to its own public port. The console uses it to show where a request spends

@@ -23,10 +23,10 @@ import (
 )
 
 func newRequestsCommand(e program.CommandEnvironment) *cobra.Command {
-	var finder cmdutil.NodeFinder
+	finder := cmdutil.NodeFinder{Modules: []string{"gateway"}}
 	var output terminal.OutputFormat
-	var failedOnly, slowOnly, refusedOnly bool
-	var route string
+	var failedOnly, slowOnly, refusedOnly, allSQL bool
+	var route, key string
 	var limit int
 	c := &cobra.Command{
 		Use: "requests [TRACE]", Short: "list recent requests, or show what one of them did",
@@ -34,9 +34,10 @@ func newRequestsCommand(e program.CommandEnvironment) *cobra.Command {
 			"incomplete response), the last 200 slow ones (gateway.slow_request), and the last 200 whose token or API key was refused. Under holon dev " +
 			"and holon demo, or with the setting keep_requests, it lists requests of any status.\n\n" +
 			"Given the trace ID from an error or a log line, it shows that request on a time line, with its calls and why it failed. With " +
-			"keep_requests, the time line also has the SQL statements, the events and each attempt of their handlers, from all nodes. Bodies and " +
-			"log lines are shown only if you can read the node's token in the data dir.",
-		Example: "  holon requests --failed\n  holon requests 4f1d6f0c53f3a1c7a1c9f0f4c3b2a190",
+			"keep_requests, the time line also has the SQL statements, the events and timers, and each attempt of their handlers, from " +
+			"all nodes. A table at the end lists the events that are parked or retrying now, if they belong to the request or share an " +
+			"event key with it. Bodies and log lines are shown only if you can read the node's token in the data dir.",
+		Example: "  holon requests --failed\n  holon requests --key order-7\n  holon requests 4f1d6f0c53f3a1c7a1c9f0f4c3b2a190",
 		Args:    cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) error {
 			q := url.Values{"limit": {strconv.Itoa(limit)}}
@@ -55,6 +56,9 @@ func newRequestsCommand(e program.CommandEnvironment) *cobra.Command {
 			if route != "" {
 				q.Set("route", route)
 			}
+			if key != "" {
+				q.Set("key", key)
+			}
 			if len(args) == 1 {
 				q.Set("trace_id", args[0])
 			}
@@ -70,13 +74,13 @@ func newRequestsCommand(e program.CommandEnvironment) *cobra.Command {
 			case output == "json":
 				return terminal.PrintJSON(c, l)
 			case len(args) == 1:
-				return writeTrace(c.OutOrStdout(), e, l, n.Name, args[0])
+				err = writeTrace(c.OutOrStdout(), e, l, n.Name, args[0], allSQL)
 			case len(l.Items) == 0:
-				_, err := fmt.Fprintf(c.OutOrStdout(), "no such requests on node %s in the last minutes\n", n.Name)
-				return err
+				_, err = fmt.Fprintf(c.OutOrStdout(), "no such requests on node %s in the last minutes\n", n.Name)
 			default:
-				return writeRequests(c.OutOrStdout(), l.Items)
+				err = writeRequests(c.OutOrStdout(), l.Items)
 			}
+			return cmp.Or(err, writeEventsOfRequests(c.OutOrStdout(), l))
 		},
 	}
 	finder.AddFlags(c)
@@ -85,6 +89,8 @@ func newRequestsCommand(e program.CommandEnvironment) *cobra.Command {
 	c.Flags().BoolVar(&slowOnly, "slow", false, "list only slow requests that did not fail")
 	c.Flags().BoolVar(&refusedOnly, "refused", false, "list only requests whose token or API key was refused")
 	c.Flags().StringVar(&route, "route", "", "list only requests to this route, such as /orders/{id}")
+	c.Flags().StringVar(&key, "key", "", "list the events with this event key, and only the requests that led to them")
+	c.Flags().BoolVar(&allSQL, "all-sql", false, "show holon's own SQL statements on the time line too")
 	c.Flags().IntVar(&limit, "limit", admin.DefaultRows, fmt.Sprintf("maximum number of requests, up to %d", admin.MaxRows))
 	return c
 }
@@ -93,6 +99,22 @@ func writeRequests(w io.Writer, list []web.Request) error {
 	t := terminal.NewTable("TIME", "METHOD", "ROUTE", "STATUS", "CODE", "TOOK", "MOST OF IT IN", "TRACE")
 	for _, r := range list {
 		t.Row(terminal.Timestamp(r.Time), r.Method, r.Route, formatStatusCode(r.Status), cmdutil.OrDash(r.Code), cmdutil.FormatShortDuration(r.Took), describeSlowestPart(r), r.TraceID)
+	}
+	return t.Print(w)
+}
+
+// writeEventsOfRequests prints the deliveries that the node has sent with the requests, if there are any.
+func writeEventsOfRequests(w io.Writer, l admin.RequestList) error {
+	for _, reason := range l.EventsMissing {
+		fmt.Fprintf(w, "\nevents may be missing: %s\n", reason)
+	}
+	if len(l.Events) == 0 {
+		return nil
+	}
+	fmt.Fprintln(w)
+	t := terminal.NewTable("EVENT", "TOPIC", "KEY", "SUBSCRIBER", "STATE", "TRACE", "REASON")
+	for _, e := range l.Events {
+		t.Row(e.ID, e.Topic, e.Key, e.FormatSubscriber(), string(e.State), cmdutil.OrDash(e.TraceID()), cmdutil.OrDash(e.Reason))
 	}
 	return t.Print(w)
 }
@@ -111,7 +133,7 @@ func describeSlowestPart(r web.Request) string {
 }
 
 // writeTrace prints the newest request of a trace, and the trace's time line. l is the reply of the named node.
-func writeTrace(w io.Writer, e program.CommandEnvironment, l admin.RequestList, node, traceID string) error {
+func writeTrace(w io.Writer, e program.CommandEnvironment, l admin.RequestList, node, traceID string, allSQL bool) error {
 	if l.Timeline == nil { // the node runs an older release, which lists only the calls
 		part := timeline.Part{}
 		for _, r := range l.Items {
@@ -133,9 +155,10 @@ func writeTrace(w io.Writer, e program.CommandEnvironment, l admin.RequestList, 
 		}
 	}
 	if e.HidePayloads {
-		return writeTimeline(w, l.Timeline, "they are not shown to agents: ask the user, if you need them")
+		return writeTimeline(w, l, allSQL, "they are not shown to agents: ask the user, if you need them")
 	}
-	return writeTimeline(w, l.Timeline, "repeat the command with --data-dir and that node's data dir, as a user who can read the node's token")
+	return writeTimeline(w, l, allSQL,
+		"repeat the command with --data-dir and that node's data dir, as a user who can read the node's token")
 }
 
 // writeRequest prints the facts about one request.

@@ -39,7 +39,7 @@ func TestWriteTraceWithoutTimeline(t *testing.T) {
 			{Method: "user.exists", Place: "local", Start: time.Millisecond, Took: 2500 * time.Millisecond, Code: "ok"},
 			{Method: "order.place", Place: "local", Start: 2501 * time.Millisecond, Took: 7499 * time.Millisecond, Code: "deadline_exceeded"},
 		}, MoreCalls: 1,
-	}}}, "a", "4bf9"))
+	}}}, "a", "4bf9", false))
 	require.Equal(t, `request     POST /orders
 route       /orders
 at          2026-11-23T05:06:07Z

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"holon/cmd/internal/admin"
@@ -17,7 +18,9 @@ const timelineWidth = 24
 
 // writeTimeline prints what the nodes have kept of a trace: the causes of its failures, its steps and its bodies. hint says how to see
 // what the nodes have withheld.
-func writeTimeline(w io.Writer, trace *admin.Timeline, hint string) error {
+func writeTimeline(w io.Writer, l admin.RequestList, allSQL bool, hint string) error {
+	trace := l.Timeline
+	shown := slices.DeleteFunc(slices.Clone(trace.Steps), func(s admin.TimelineStep) bool { return s.Folded && !allSQL })
 	for _, c := range trace.Causes {
 		fmt.Fprintf(w, "\nfailed in %s on node %s: %s\n", cmp.Or(c.In, "the gateway"), c.Node, terminal.Printable(c.Error))
 		if c.Site != "" {
@@ -27,9 +30,9 @@ func writeTimeline(w io.Writer, trace *admin.Timeline, hint string) error {
 	if len(trace.Steps) > 0 {
 		fmt.Fprintln(w)
 		t := terminal.NewTable("AFTER", "TOOK", "WHEN", "NODE", "STEP")
-		for _, s := range trace.Steps {
+		for _, s := range shown {
 			took := terminal.Dash
-			if s.Kind != admin.StepLog && s.Kind != tracedetail.Event {
+			if s.Kind != admin.StepLog && s.Kind != tracedetail.Event && s.Kind != tracedetail.Timer {
 				took = cmdutil.FormatShortDuration(s.Took)
 			}
 			t.Row(cmdutil.FormatShortDuration(s.Start), took, timelineBar(s.From, s.To, timelineWidth), cmdutil.OrDash(s.Node), describeStep(s))
@@ -46,13 +49,18 @@ func writeTimeline(w io.Writer, trace *admin.Timeline, hint string) error {
 		}
 	}
 	footers := trace.Missing
+	if n := len(trace.Steps) - len(shown); n > 0 {
+		footers = append(footers, terminal.Plural(n, "SQL statement", "SQL statements")+" of holon's own not shown\n  → add --all-sql")
+	}
 	if trace.Dropped > 0 {
 		footers = append(footers, terminal.Plural(trace.Dropped, "further step was", "further steps were")+" not kept")
 	}
 	if trace.Withheld {
 		footers = append(footers, "bodies and log lines are left out\n  → "+hint)
 	}
-	if !trace.Complete {
+	if !trace.Complete && l.KeepsAll {
+		footers = append(footers, "the steps of the request itself are no longer kept, or no request has started this work")
+	} else if !trace.Complete {
 		footers = append(footers, "the request's SQL, log lines and events are not kept\n  → to keep them, start every node with --keep-requests 500")
 	}
 	for _, footer := range footers {
@@ -70,6 +78,12 @@ func describeStep(s admin.TimelineStep) string {
 	remarks := []string{s.Remark, s.Site}
 	if s.Kind == tracedetail.Event {
 		remarks = append(remarks, s.Event)
+	}
+	if s.Key != "" && s.Kind != admin.StepAttempt {
+		remarks = append(remarks, "key "+s.Key)
+	}
+	if s.Parked {
+		remarks = append(remarks, "parked")
 	}
 	if s.Remote {
 		remarks = append(remarks, "over the network")

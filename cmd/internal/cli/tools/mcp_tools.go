@@ -66,7 +66,7 @@ var allTools = []mcpTool{
 			"(the trace_id of an error, an event or a line of the log) show that request on a time line: the error with its file and line, the calls " +
 			"between modules on all nodes, and under dev its SQL, its events and each attempt of their handlers. Bodies and log lines are withheld.",
 		args:  []positionalArg{{name: "trace", description: "trace id of one request, 32 hexadecimal digits; leave it out for the list"}},
-		flags: []string{"failed", "slow", "refused", "route", "limit"},
+		flags: []string{"failed", "slow", "refused", "route", "key", "all-sql", "limit"},
 	},
 	{
 		name: "meter", title: "Calls of each route", commandLine: []string{"meter"}, requiredModule: "gateway",

@@ -80,7 +80,7 @@ func (a *API) Handler() http.Handler {
 // mountForwardableRoutes adds the routes that other nodes may forward to this node. A client reaches these routes through any node, under
 // /nodes/NODE/, with the usual authentication. Requests for all other routes cannot be forwarded.
 func (a *API) mountForwardableRoutes(mux *http.ServeMux, forward *requestForwarder) {
-	mux.HandleFunc("GET /requests", jsonHandler(func(r *http.Request) (any, error) { return a.Requests.listRequests(r, forward) }))
+	mux.HandleFunc("GET /requests", jsonHandler(func(r *http.Request) (any, error) { return a.Requests.listRequests(r, forward, a.Events) }))
 	mux.HandleFunc("GET "+tracePartPath, jsonHandler(a.Requests.servePart))
 	mux.HandleFunc("GET "+samplesPath, a.Gateway.serveRequestSamples)
 	mux.HandleFunc("GET /routes", jsonHandler(a.Gateway.listRoutes))

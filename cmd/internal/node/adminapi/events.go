@@ -98,7 +98,12 @@ func (h *EventHandler) listClusterEvents(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), admin.PeerTimeout)
+	return h.readClusterEvents(r.Context(), req)
+}
+
+// readClusterEvents asks all nodes for a page of their events, and joins the pages.
+func (h *EventHandler) readClusterEvents(ctx context.Context, req admin.EventsRequest) (admin.EventList, error) {
+	ctx, cancel := context.WithTimeout(ctx, admin.PeerTimeout)
 	defer cancel()
 	nodes := h.Cluster.View().Nodes
 	replies, errs := queryNodes(nodes, func(node cluster.Node) (admin.EventsReply, error) {
@@ -120,7 +125,7 @@ func (h *EventHandler) listClusterEvents(r *http.Request) (any, error) {
 		}
 	}
 	if len(list.RespondingNodes) == 0 && len(list.Missing) == 0 && refusal != nil {
-		return nil, refusal
+		return admin.EventList{}, refusal
 	}
 	list.SortAndTrim(req.Limit)
 	return list, nil

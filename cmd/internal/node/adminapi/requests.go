@@ -13,6 +13,7 @@ import (
 	"holon/cluster"
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/node/timeline"
+	"holon/transport/events"
 	"holon/transport/status"
 	"holon/transport/web"
 )
@@ -32,12 +33,17 @@ const (
 	tracePartPath = "/requests/part"
 	// tracePartTimeout is short, because one frozen node would otherwise delay the page of every request.
 	tracePartTimeout = 2 * time.Second
+	// maxFailingEvents limits how many parked deliveries, and how many retrying ones, are compared with the requests.
+	maxFailingEvents = 200
 )
 
 // listRequests serves GET /requests. It lists this gateway's recent requests, newest first. Given a trace ID, it asks all nodes instead.
-func (h *RequestHandler) listRequests(r *http.Request, forward *requestForwarder) (any, error) {
+// Given an event key, it lists only the requests that have led to an event with that key.
+func (h *RequestHandler) listRequests(r *http.Request, forward *requestForwarder, eventLog *EventHandler) (any, error) {
 	var f web.Filter
-	limit, err := admin.ParseListQuery(r.URL.Query(), map[string]*string{"kind": &f.Kind, "route": &f.Route, "trace_id": &f.TraceID})
+	var key string
+	params := map[string]*string{"kind": &f.Kind, "route": &f.Route, "trace_id": &f.TraceID, "key": &key}
+	limit, err := admin.ParseListQuery(r.URL.Query(), params)
 	list := admin.RequestList{KeepsAll: h.Store.KeepsAll()}
 	switch {
 	case err != nil:
@@ -62,8 +68,44 @@ func (h *RequestHandler) listRequests(r *http.Request, forward *requestForwarder
 		})
 		list.Items = slices.CompactFunc(list.Items, func(a, b web.Request) bool { return a.RequestID == b.RequestID })
 	}
+	if key != "" {
+		err = addEvents(r.Context(), &list, eventLog, limit, admin.Selection{Key: key})
+		list.Items = slices.DeleteFunc(list.Items, func(q web.Request) bool {
+			return !slices.ContainsFunc(list.Events, func(e admin.NodeEvent) bool { return e.TraceID() == q.TraceID })
+		})
+	}
 	list.Items = append([]web.Request{}, list.Items[:min(len(list.Items), limit)]...)
-	return list, nil
+	if key == "" && list.KeepsAll {
+		err = addFailingEvents(r.Context(), &list, eventLog, f.TraceID)
+	}
+	return list, err
+}
+
+// addEvents adds the newest deliveries of a selection to the list, from all nodes.
+func addEvents(ctx context.Context, list *admin.RequestList, eventLog *EventHandler, limit int, s admin.Selection) error {
+	found, err := eventLog.readClusterEvents(ctx, admin.EventsRequest{Selection: s, Limit: limit})
+	list.Events, list.EventsMissing = append(list.Events, found.Items...), found.Missing
+	return err
+}
+
+// addFailingEvents adds the parked and retrying deliveries that concern the list. It reads the event log, because spans may be gone, and
+// do not show that an operator has repaired a delivery. Only the event key connects a request with the webhook that follows it.
+func addFailingEvents(ctx context.Context, list *admin.RequestList, eventLog *EventHandler, traceID string) error {
+	for _, state := range []events.State{events.Parked, events.Retrying} {
+		limited, cancel := context.WithTimeout(ctx, tracePartTimeout/2)
+		err := addEvents(limited, list, eventLog, maxFailingEvents, admin.Selection{State: string(state)})
+		cancel()
+		if err != nil {
+			return err
+		}
+	}
+	list.Events = slices.DeleteFunc(list.Events, func(e admin.NodeEvent) bool {
+		if list.Timeline == nil {
+			return !slices.ContainsFunc(list.Items, func(q web.Request) bool { return q.TraceID == e.TraceID() })
+		}
+		return e.TraceID() != traceID && !slices.ContainsFunc(list.Timeline.Steps, func(s admin.TimelineStep) bool { return s.Key == e.Key })
+	})
+	return nil
 }
 
 // collectTrace asks all nodes for their parts of a trace, and joins them.
