@@ -101,6 +101,15 @@ func TestPlantedBugs(t *testing.T) {
 		b.requireReadable("failing-handler-" + screen.name)
 		require.Zero(t, evalJS[int](b, "document.querySelectorAll('main b').length"), "a client's markup stays text")
 
+		evalJS[any](b, "document.querySelector('.unfold').click()")
+		b.awaitText(".sql-step", "INTO inbox")
+
+		// From the request to all work with its event key, and back.
+		evalJS[any](b, "document.querySelector('.event-step a[href*=search]').click()")
+		b.awaitText("main tr", "POST /books/ request led to shelf.added")
+		evalJS[any](b, "document.querySelector('main a[href*=trace_id]').click()")
+		b.awaitText(".event-step", "shelf.added")
+
 		// From the request to its event, and back.
 		evalJS[any](b, "document.querySelector('.event-step a').click()")
 		b.awaitTrue("() => { const a = document.querySelector('main a[href*=trace_id]'); a?.click(); return Boolean(a) }")

@@ -104,7 +104,7 @@ const drop = (filter, n, there, then) => act({
 /** detail is one event, its deliveries and what caused it. @param {Place} there */
 function detail(e, id, there, refresh) {
   const back = html`<a class="button" href="#/events">All events</a>`
-  if (!e) return html`<section class="sheet">${head('Event', back)}${empty('No node that answers has an event with this id.', html`<a href=${address('events', { key: id })}>Look for it as a key</a>`)}</section>`
+  if (!e) return html`<section class="sheet">${head('Event', back)}${empty('No node that answers has an event with this id.', html`<a href=${address('search', { text: id })}>Look for it as a key</a>`)}</section>`
   const trace = e.trace?.split('-')[1]
   return html`<section class="sheet stack"><div class="head"><h2>${e.topic}</h2>${back}</div>
     <dl class="facts"><div><dt>Time</dt><dd>${at(e.time)}</dd></div><div><dt>Key</dt><dd><code>${e.key}</code></dd></div><div><dt>Id</dt><dd><code>${e.id}</code></dd></div><div><dt>Node</dt><dd><bdi>${there.node}</bdi></dd></div>

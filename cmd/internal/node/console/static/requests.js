@@ -1,7 +1,7 @@
 // The list of a gateway's recent requests. timeline.js shows one of them.
 import { desk, gateway, get } from './node.js'
 import { address, at, columns, empty, head, rate, refusal, span, tabs, watched } from './parts.js'
-import { openRequest } from './timeline.js'
+import { eventsMissing, laterFailure, openRequest } from './timeline.js'
 import { html, nothing } from './vendor/lit-html/lit-html.js'
 import { repeat } from './vendor/lit-html/directives/repeat.js'
 
@@ -15,24 +15,26 @@ export function open(query, again) {
   const list = watched(async () => {
     const status = await gateway(node)
     const found = await get(desk(status.node, '/requests'), { kind, route })
-    return { status, keepsAll: found.keeps_all, items: /** @type {Kept[]} */ (found.items) }
+    return { status, keepsAll: found.keeps_all, items: /** @type {Kept[]} */ (found.items),
+      failing: /** @type {Entry[]} */ (found.events || []), missing: found.events_missing }
   }, again, data => data.items.map(id))
   const kinds = /** @type {[string, string][]} */ (['all', 'failed', 'slow', 'refused'].map(k => [k, address('requests', { kind: k === 'all' ? '' : k, route, node })]))
 
   function view() {
     if (!list.data) return list.fault && html`${head('Requests', list.tools())}${refusal(list.fault)}`
-    const { status, keepsAll, items } = list.data
+    const { status, keepsAll, items, failing, missing } = list.data
     return html`${head('Requests', list.tools())}
       <p class="soft">${keepsAll ? html`The newest requests of any status on node <bdi>${status.node}</bdi>. Open one to see what it did.`
     : html`Node <bdi>${status.node}</bdi> keeps failed, slow and refused requests for 15 minutes. With <code>keep_requests</code> it keeps all others too.`}</p>
-      ${list.fault ? refusal(list.fault) : nothing}
+      ${list.fault ? refusal(list.fault) : nothing}${eventsMissing(missing)}
       <div class="beside">
         <section class="sheet">
           <div class="head">${tabs('Kind', kinds, kind || 'all')}${route ? html`<span>only <code>${route}</code> <a href=${address('requests', { kind, node })}>all routes</a></span>` : nothing}</div>
           ${items.length ? html`<table class="list flow">${columns('Time | Request | Answer | Took> | Most of it in')}
             <tbody>${repeat(items, id, r => html`<tr><td>${at(r.time)}</td>
               <td><a href=${address('requests', { trace_id: r.trace_id, request_id: r.request_id, node })}><bdi>${r.method} ${r.path}</bdi></a></td>
-              <td class=${r.status >= 500 || !r.status ? 'failing' : ''}>${r.status || 'broke off'} ${r.code ? html`<small><bdi>${r.code}</bdi></small>` : nothing}</td>
+              <td class=${r.status >= 500 || !r.status ? 'failing' : ''}>${r.status || 'broke off'} ${r.code ? html`<small><bdi>${r.code}</bdi></small>` : nothing}
+                ${laterFailure(r, failing)}</td>
               <td class="n">${span(r.took_ns / 1e6)}</td><td>${most(r)}</td></tr>`)}</tbody></table>`
     : empty(kind || route ? 'No such requests in the last 15 minutes.' : keepsAll ? 'No request has come yet.' : 'No request failed or was slow in the last 15 minutes.', 'They appear here by themselves.')}
         </section>

@@ -1,8 +1,10 @@
 // The page for the search field: it finds routes, modules, methods, topics, subscribers, schedules and nodes by a part of their name.
-import { get } from './node.js'
+// It finds events and their requests by a whole event key.
+import { desk, gateway, get } from './node.js'
 import { address, columns, empty, head, refusal, watched } from './parts.js'
 import { loadProgram, matchRequest, routeName } from './program.js'
 import { runningModules } from './schedules.js'
+import { eventsMissing, traceOf } from './timeline.js'
 import { html, nothing } from './vendor/lit-html/lit-html.js'
 
 /**
@@ -16,6 +18,8 @@ import { html, nothing } from './vendor/lit-html/lit-html.js'
 export function open(query, redraw) {
   const text = query.get('text') || ''
   const results = watched(() => search(text), redraw, undefined, 60)
+  // Event keys have no index, so the names do not wait for this search.
+  const byKey = watched(() => searchEventKey(text), redraw, undefined, 60)
 
   function view() {
     const title = head(html`Search for <bdi>${text}</bdi>`, nothing)
@@ -24,9 +28,51 @@ export function open(query, redraw) {
       location.replace(results.data[0].link)
       return undefined
     }
-    return html`${title}<section class="sheet">${results.data.length ? resultTable(results.data) : noResult(text)}</section>`
+    const found = [...results.data, ...byKey.data?.found || []]
+    const nothingFound = byKey.data || byKey.fault ? noResult(text) : html`<p class="soft">Looking for events with this key…</p>`
+    return html`${title}${eventsMissing(byKey.fault ? [byKey.fault.message] : byKey.data?.missing)}
+      <section class="sheet">${found.length ? resultTable(found) : nothingFound}</section>`
   }
-  return { view, close: results.close }
+  function close() {
+    results.close()
+    byKey.close()
+  }
+  return { view, close }
+}
+
+/**
+ * Finds the newest events with a key, and the requests that have led to them.
+ * @param {string} key
+ * @returns {Promise<{found: Result[], missing?: string[]}>}
+ */
+async function searchEventKey(key) {
+  if (!key) return { found: [] }
+  /** @type {{items: Entry[], next?: string, missing?: string[]}} */
+  const { items, next, missing } = await get('/events/cluster', { key })
+  const traceIDs = [...new Set(items.map(traceOf))].filter(Boolean)
+  const kept = traceIDs.length ? await keptRequests(key) : []
+  const requests = traceIDs.map(id => {
+    const request = kept.find(r => r.trace_id === id)
+    return {
+      kind: 'request', name: request ? `${request.method} ${request.path}` : `trace ${id}`, link: address('requests', { trace_id: id }),
+      about: `led to ${[...new Set(items.filter(e => traceOf(e) === id).map(e => e.topic))].reverse().join(', ')}`,
+    }
+  })
+  const events = items.map(e => ({
+    kind: 'event', name: e.topic, link: address('events', { id: e.id }),
+    about: e.subscriber ? [e.subscriber, e.state, e.reason].filter(Boolean).join(': ') : 'nobody listens',
+  }))
+  const older = next ? [{ kind: 'event', name: 'All events with this key', about: '', link: address('events', { key }) }] : []
+  return { found: [...requests, ...events, ...older], missing }
+}
+
+/** Returns the requests of an event key that a gateway still keeps. @param {string} key @returns {Promise<Kept[]>} */
+async function keptRequests(key) {
+  try {
+    return (await get(desk((await gateway('')).node, '/requests'), { key })).items
+  } catch {
+    return [] // without a gateway of this release, the results show trace IDs in place of paths
+  }
 }
 
 /** Returns everything whose name contains the text, the shortest names first. @param {string} text */
@@ -114,5 +160,5 @@ function resultTable(results) {
 /** @param {string} text */
 function noResult(text) {
   return empty(html`Nothing matches <bdi>${text}</bdi>.`,
-    'You can search for a path, module, method, topic, subscriber, schedule or node, and for a whole trace ID or event ID.')
+    'You can search for a path, module, method, topic, subscriber, schedule or node, and for a whole event key, trace ID or event ID.')
 }

@@ -7,7 +7,8 @@ import { html, nothing } from './vendor/lit-html/lit-html.js'
 /**
  * These types are the JSON of admin.Timeline.
  * @typedef {{kind: string, name: string, node: string, depth: number, start_ns: number, took_ns: number, from: number, to: number,
- *   remote?: boolean, longest?: boolean, failure?: string, remark?: string, site?: string, event?: string}} Step
+ *   remote?: boolean, longest?: boolean, failure?: string, remark?: string, site?: string, event?: string, key?: string,
+ *   parked?: boolean, folded?: boolean}} Step
  * @typedef {{node: string, in?: string, error: string, site?: string}} Cause
  * @typedef {{type?: string, size: number, text?: string}} KeptBody
  * @typedef {{record: Kept, origin?: string, query?: string, has_token?: boolean, request: KeptBody, response: KeptBody}} Exchange
@@ -17,7 +18,8 @@ import { html, nothing } from './vendor/lit-html/lit-html.js'
 
 /**
  * A Trace is the reply of GET /requests?trace_id=, with the gateway that was asked and the address of its public port.
- * @typedef {{items: Kept[], keeps_all?: boolean, timeline: Timeline, node: string, publicAddress: string}} Trace
+ * @typedef {{items: Kept[], keeps_all?: boolean, timeline: Timeline, events?: Entry[], events_missing?: string[], node: string,
+ *   publicAddress: string}} Trace
  */
 
 /** The page polls often, because an event's handlers may run after the page was opened. */
@@ -31,6 +33,11 @@ const pollSeconds = 2
 export function openRequest(query, redraw) {
   const traceID = query.get('trace_id') || ''
   const poller = watched(() => loadTrace(traceID, query.get('node') || ''), redraw, undefined, pollSeconds)
+  let showsAllSQL = false
+  const toggleSQL = () => {
+    showsAllSQL = !showsAllSQL
+    redraw()
+  }
 
   function view() {
     const tools = html`<a class="button" href="#/requests">All requests</a> ${poller.tools()}`
@@ -43,7 +50,8 @@ export function openRequest(query, redraw) {
     const found = request || timeline.steps.length || timeline.causes?.length
     return html`${head(request ? html`<bdi>${request.method} ${request.path}</bdi>` : 'Request', tools)}${fault}
       ${timeline.missing?.map(text => html`<p class="refusal">The time line may have gaps: <bdi>${text}</bdi>.</p>`)}
-      ${found ? html`${summary(request, traceID, timeline)}${steps(timeline, trace.node, traceID)}` : notKept(trace, traceID)}
+      ${eventsMissing(trace.events_missing)}${failingEvents(trace.events || [], traceID)}
+      ${found ? html`${summary(request, traceID, timeline)}${steps(trace, traceID, showsAllSQL, toggleSQL)}` : notKept(trace, traceID)}
       ${request ? bodies(request, exchange, trace) : nothing}`
   }
   return { view, close: poller.close }
@@ -69,7 +77,46 @@ async function loadTrace(traceID, node) {
 function notKept(trace, traceID) {
   const reason = trace.keeps_all ? 'Newer requests have replaced it, or its nodes have restarted.'
     : html`Only failed, slow and refused requests are kept, for 15 minutes. To keep all, start every node with <code>--keep-requests 500</code>.`
-  return html`<section class="sheet">${empty(html`No node has a request with trace <code>${traceID}</code>.`, reason)}</section>`
+  return html`<section class="sheet">${empty(html`No node has a request with trace <code>${traceID}</code>.`, reason)}
+    <p><a href=${address('search', { text: traceID })}>Look for it as an event key</a></p></section>`
+}
+
+/** Returns the ID in an event's traceparent. @param {Entry} event */
+export function traceOf(event) {
+  return event.trace?.split('-')[1] || ''
+}
+
+/** @param {string[] | undefined} reasons why some nodes' events are unknown */
+export function eventsMissing(reasons) {
+  return reasons?.map(text => html`<p class="refusal">Events may be missing: <bdi>${text}</bdi></p>`)
+}
+
+/**
+ * Marks a request in a list if its later work is parked or retrying.
+ * @param {Kept} request
+ * @param {Entry[]} failing has the parked deliveries first
+ */
+export function laterFailure(request, failing) {
+  const event = failing.find(e => traceOf(e) === request.trace_id)
+  return event ? html`<small class=${event.state === 'parked' ? 'failing' : 'waiting'}>${event.topic} is ${event.state}</small>` : nothing
+}
+
+/**
+ * Shows the deliveries that are parked or retrying now.
+ * @param {Entry[]} failing
+ * @param {string} traceID
+ */
+function failingEvents(failing, traceID) {
+  if (!failing.length) return nothing
+  return html`<section class="sheet stack"><h2>Unfinished work</h2>${failing.map(e => html`
+  <div class="cause ${e.state === 'parked' ? 'refusal' : 'waiting'}">
+    <p><strong>${e.topic} is ${e.state} for ${e.subscriber}:</strong> <bdi>${e.reason}</bdi></p>
+    <p>${traceOf(e) === traceID ? 'It belongs to this request, and has the' : 'It comes from other work with the same'} event key
+      <code>${e.key}</code>.</p>
+    <div class="buttons"><a class="button" href=${address('events', { id: e.id })}>Open the event</a>
+      ${traceOf(e) && traceOf(e) !== traceID
+    ? html`<a class="button" href=${address('requests', { trace_id: traceOf(e) })}>Open its time line</a>` : nothing}</div>
+  </div>`)}</section>`
 }
 
 /**
@@ -118,16 +165,23 @@ function duration(nanoseconds) {
 }
 
 /**
- * @param {Timeline} timeline
- * @param {string} node
+ * @param {Trace} trace
  * @param {string} traceID
+ * @param {boolean} showsAllSQL
+ * @param {() => void} toggleSQL
  */
-function steps(timeline, node, traceID) {
+function steps({ timeline, node, keeps_all: keepsAll }, traceID, showsAllSQL, toggleSQL) {
+  const folded = timeline.steps.filter(step => step.folded).length
+  const shown = timeline.steps.filter(step => showsAllSQL || !step.folded)
   return html`<section class="sheet stack"><h2>Time line</h2>
-    <table class="list steps">${columns('Step | Node | When | After> | Took>')}<tbody>${timeline.steps.map(stepRow)}</tbody></table>
+    <table class="list steps">${columns('Step | Node | When | After> | Took>')}<tbody>${shown.map(stepRow)}</tbody></table>
+    ${folded ? html`<p><button type="button" class="unfold" @click=${toggleSQL}>
+      ${showsAllSQL ? 'Hide' : 'Show'} ${many(folded, 'SQL statement')} of holon's own</button></p>` : nothing}
     ${timeline.dropped ? html`<p class="soft">${many(timeline.dropped, 'further step was', 'further steps were')} not kept.</p>` : nothing}
     ${timeline.steps.some(step => step.kind === 'attempt') ? html`<p class="soft">The bars leave out long pauses.</p>` : nothing}
-    ${timeline.complete ? nothing : html`<p class="soft">Its SQL, log lines and events are not kept.
+    ${!timeline.complete && keepsAll
+    ? html`<p class="soft">The steps of the request itself are no longer kept, or no request has started this work.</p>` : nothing}
+    ${timeline.complete || keepsAll ? nothing : html`<p class="soft">Its SQL, log lines and events are not kept.
       To keep them, start every node with <code>--keep-requests 500</code>.</p>`}
     ${timeline.withheld && !mayChange() ? html`<p class="soft">To see bodies and log lines, open this page with ${command('holon console')}</p>` : nothing}
     <p>${command(`holon requests ${quoted(traceID)} --node ${quoted(node)}`)}</p>
@@ -136,12 +190,15 @@ function steps(timeline, node, traceID) {
 
 /** @param {Step} step */
 function stepRow(step) {
-  const isInstant = step.kind === 'log' || step.kind === 'event'
+  const isInstant = step.kind === 'log' || step.kind === 'event' || step.kind === 'timer'
   const took = step.longest ? html`<strong>${duration(step.took_ns)}</strong>` : duration(step.took_ns)
   const remarks = [step.kind !== 'log' && step.remark, step.remote && 'over the network', step.longest && 'the longest'].filter(Boolean).join(' · ')
   return html`<tr class="${step.kind}-step ${step.longest ? 'longest' : ''}">
     <td><div class="step">${Array.from({ length: step.depth }, () => html`<span class="indent"></span>`)}<div>
       <span class="kind">${step.kind}${step.kind === 'log' ? ` ${step.remark}` : ''}</span> ${stepName(step)}
+      ${step.key && step.kind !== 'attempt'
+    ? html`<span class="kind">key</span> <a href=${address('search', { text: step.key })}><bdi>${step.key}</bdi></a>` : nothing}
+      ${step.parked ? html`<strong class="failing">parked</strong>` : nothing}
       ${remarks || step.site ? html`<small class="soft">${remarks}${remarks && step.site ? ' · ' : ''}<bdi>${step.site}</bdi></small>` : nothing}
       ${step.failure ? html`<small class="failing"><bdi>${step.failure}</bdi></small>` : nothing}
     </div></div></td>
@@ -166,7 +223,7 @@ function stepBar(step) {
   const width = Math.max(step.to - step.from, 0.006)
   const percent = (/** @type {number} */ share) => `${(share * 100).toFixed(2)}%`
   return html`<svg width="100%" height="16" aria-hidden="true"><line x1="0" y1="8" x2="100%" y2="8"></line>
-    <rect class=${step.failure ? 'bad' : ''} x=${percent(Math.min(step.from, 1 - width))} width=${percent(width)}
+    <rect class=${step.failure || step.parked ? 'bad' : ''} x=${percent(Math.min(step.from, 1 - width))} width=${percent(width)}
       y=${step.remote ? 2 : 4} height=${step.remote ? 12 : 8} rx="2"></rect></svg>`
 }
 
