@@ -16,6 +16,7 @@ type requestValues struct {
 	tx        any
 	cause     string
 	journal   *Journal
+	keyScope  any
 }
 
 // emptyRequestValues is used for a context that carries no user, transaction or other holon values. It must not be modified.
@@ -45,10 +46,11 @@ func requestValuesOf(ctx context.Context) *requestValues {
 }
 
 // CallState returns the values of ctx that holon checks before each call to a module, in one lookup. inTransaction is true if a
-// transaction is open. caused is true if ctx belongs to the handling of an event. journal records the request's calls, and may be nil.
+// transaction is open. caused is true if ctx belongs to the handling of an event, or of a request with an idempotency key. journal
+// records the request's calls, and may be nil.
 func CallState(ctx context.Context) (inTransaction, caused bool, journal *Journal) {
 	s := requestValuesOf(ctx)
-	return s.tx != nil, s.cause != "", s.journal
+	return s.tx != nil, s.cause != "" || s.keyScope != nil, s.journal
 }
 
 // WithPrincipal returns a context in which work is done on behalf of the user p. Modules on other nodes accept p only if it is the
@@ -82,9 +84,19 @@ func InTransaction(ctx context.Context) bool { return TransactionOf(ctx) != nil 
 // WithCause returns a context that records the id of the event that is being handled. Only holon itself calls it.
 func WithCause(ctx context.Context, event string) context.Context {
 	s := &requestValuesContext{Context: ctx, requestValues: *requestValuesOf(ctx)}
-	s.cause = event
+	s.cause, s.keyScope = event, nil
 	return s
 }
 
 // CauseOf returns the id of the event that has caused the context's work, or "" if no event has.
 func CauseOf(ctx context.Context) string { return requestValuesOf(ctx).cause }
+
+// WithKeyScope returns a context that describes the work in which idempotency keys are used. Only holon itself calls it.
+func WithKeyScope(ctx context.Context, scope any) context.Context {
+	s := &requestValuesContext{Context: ctx, requestValues: *requestValuesOf(ctx)}
+	s.keyScope = scope
+	return s
+}
+
+// KeyScopeOf returns the value that was passed to [WithKeyScope], or nil. Only holon itself calls it.
+func KeyScopeOf(ctx context.Context) any { return requestValuesOf(ctx).keyScope }

@@ -13,6 +13,8 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/internal/calltree"
+	"holon/transport/internal/failedcall"
+	"holon/transport/keyscope"
 	"holon/transport/status"
 )
 
@@ -97,6 +99,8 @@ type boundCall[Req, Resp any] struct {
 	slot         *methodSlot[Req, Resp]
 	localMetrics callMetrics
 	permission   permission
+	// keyPath is the index of the idempotency key in the request, also in a nested struct. It is nil if the type has none.
+	keyPath []int
 
 	// These fields are for calls to other nodes, and are unset if this node cannot call the module there. remoteModule holds the
 	// module's instances. onceField is the index of the request's idempotency key (a contract.Once field), or nil if it has none.
@@ -116,7 +120,7 @@ func newBoundCall[Req, Resp any](l Link, m contract.Method[Req, Resp]) (*boundCa
 		l.d.bindErrors[m.Name] = err
 		return c, err
 	}
-	c.slot, c.permission = s, l.d.permissionFor(l.caller, s.info)
+	c.slot, c.permission, c.keyPath = s, l.d.permissionFor(l.caller, s.info), findKeyPath(s.info.Req, maxKeyDepth)
 	if c.remoteModule = l.d.remoteModule(m.Name); c.remoteModule != nil {
 		c.remoteMetrics, c.onceField = l.d.metrics.seriesFor(l.caller, m.Name, placeRemote), findIdempotencyKeyField(s.info.Req)
 	}
@@ -133,9 +137,6 @@ func (c *boundCall[Req, Resp]) invoke(ctx context.Context, req Req) (resp Resp, 
 	if inTx {
 		return resp, c.recordRefusal(ctx, inTransactionError(c.method))
 	}
-	if caused {
-		ctx = contract.WithCause(ctx, "") // the cause is not sent to other nodes, so a local handler must not see it either
-	}
 	ctx = c.withPrincipal(ctx)
 	handler := c.slot.active.Load()
 	if handler != nil {
@@ -150,6 +151,9 @@ func (c *boundCall[Req, Resp]) invoke(ctx context.Context, req Req) (resp Resp, 
 			return c.invokeRemote(ctx, req, journal, "")
 		}
 		return resp, c.recordRefusal(ctx, moduleUnavailableError(moduleOf(c.method)))
+	}
+	if caused || c.keyPath != nil {
+		ctx = c.calleeContext(ctx, req)
 	}
 	var span trace.Span
 	if parent := trace.SpanFromContext(ctx); parent.IsRecording() {
@@ -234,9 +238,13 @@ type isolatedContext struct{ context.Context }
 
 func (isolatedContext) Value(any) any { return nil }
 
-// isolateContext returns a context that has only what a call takes to another node: the deadline, cancellation, principal and trace.
+// isolateContext returns a context that has only what a call takes to another node: the deadline, cancellation, principal, trace and
+// the scope of idempotency keys.
 func isolateContext(ctx context.Context) context.Context {
 	out := contract.WithPrincipal(isolatedContext{ctx}, contract.PrincipalOf(ctx))
+	if scope := keyscope.Of(ctx); scope != nil {
+		out = contract.WithKeyScope(out, scope)
+	}
 	if span := trace.SpanFromContext(ctx); span.SpanContext().IsValid() {
 		out = trace.ContextWithSpan(out, span)
 	}
@@ -262,7 +270,15 @@ func (c *boundCall[Req, Resp]) finishCall(ctx context.Context, m *callMetrics, s
 	}
 	m.countFailure(failure.Code)
 	var none Resp
-	return none, failure
+	return none, c.recordFailedMethod(ctx, failure)
+}
+
+// recordFailedMethod lets the handler of an event find out which of its calls has returned e. It returns e.
+func (c *boundCall[Req, Resp]) recordFailedMethod(ctx context.Context, e *status.Error) error {
+	if scope := keyscope.Of(ctx); scope != nil && scope.EventTime != 0 {
+		failedcall.Record(e, c.method)
+	}
+	return e
 }
 
 // recordRefusal records a call that has failed before it reached a handler, in the metrics and in the request's list of calls. It
@@ -271,7 +287,7 @@ func (c *boundCall[Req, Resp]) recordRefusal(ctx context.Context, e *status.Erro
 	c.localMetrics.countFailure(e.Code)
 	rec := newCallRecord(ctx, contract.JournalOf(ctx))
 	c.recordFinishedCall(&rec, placeLocal, c.d.elapsed(), 0, e)
-	return e
+	return c.recordFailedMethod(ctx, e)
 }
 
 // denyCaller logs and refuses a call from a caller that has no permission for the method.

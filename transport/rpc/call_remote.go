@@ -10,21 +10,19 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/transport/contract"
+	"holon/transport/keyscope"
 	"holon/transport/status"
 	"holon/transport/wire"
 )
 
 // invokeOnNode calls the method on the named other node. Like every call, it is refused if ctx has ended or a transaction is open.
 func (c *boundCall[Req, Resp]) invokeOnNode(ctx context.Context, node string, req Req) (resp Resp, err error) {
-	inTx, caused, journal := contract.CallState(ctx)
+	inTx, _, journal := contract.CallState(ctx)
 	if err := ctx.Err(); err != nil {
 		return resp, c.recordRefusal(ctx, status.From(err))
 	}
 	if inTx {
 		return resp, c.recordRefusal(ctx, inTransactionError(c.method))
-	}
-	if caused {
-		ctx = contract.WithCause(ctx, "")
 	}
 	return c.invokeRemote(c.withPrincipal(ctx), req, journal, node)
 }
@@ -102,7 +100,7 @@ func (c *boundCall[Req, Resp]) invokeRemote(ctx context.Context, req Req, journa
 		request: wire.Request{
 			Method: c.method, Caller: string(c.caller), Principal: principal,
 			Trace: trace.SpanContextFromContext(ctx), Idempotent: c.slot.info.Idempotent, Body: body.Bytes(),
-			Measured: rec.measured, Brief: rec.origin.Brief,
+			Measured: rec.measured, Brief: rec.origin.Brief, KeyScope: keyscope.Of(c.calleeContext(ctx, req)).Encode(),
 		},
 	}
 	if node != "" {

@@ -2,12 +2,14 @@ package rpc_test
 
 import (
 	"context"
+	"fmt"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"holon/transport/contract"
+	"holon/transport/internal/failedcall"
 	"holon/transport/status"
 )
 
@@ -86,4 +88,17 @@ func TestForeignValuesDoNotCross(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestEventHandlerLearnsWhichMethodFailed(t *testing.T) {
+	t.Parallel()
+	eachMode(t, func(t *testing.T, n *node) {
+		failure := status.New(status.Conflict, "", "sold out")
+		call := n.serveGreet(t, func(context.Context, greetRequest) (greetReply, error) { return greetReply{}, failure })
+		_, err := call(contract.WithCause(t.Context(), "01900000-0000-7000-8000-000000000000"), greetRequest{})
+		require.Equal(t, failure, err)
+		require.Equal(t, greet.Name, failedcall.MethodOf(fmt.Errorf("prepare: %w", err)))
+		require.Empty(t, failedcall.MethodOf(failure))
+		require.Empty(t, failedcall.MethodOf(nil))
+	})
 }

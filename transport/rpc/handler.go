@@ -13,6 +13,7 @@ import (
 	"github.com/go-kit/kit/ratelimit"
 
 	"holon/transport/contract"
+	"holon/transport/keyscope"
 	"holon/transport/status"
 )
 
@@ -121,6 +122,9 @@ func chainMiddleware[Req, Resp any](method string, fn handlerFunc[Req, Resp], mi
 		}
 		if s, ok := ctx.Value(callKey{}).(*callState); ok {
 			s.reachedHandler.Store(true)
+		}
+		if s := keyscope.Of(ctx); s != nil { // a middleware may repeat the handler, and each run may use the keys again
+			ctx = contract.WithKeyScope(ctx, &keyscope.Scope{Facts: s.Facts, Key: s.Key})
 		}
 		return fn(ctx, req)
 	})

@@ -9,6 +9,7 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/internal/calltree"
+	"holon/transport/keyscope"
 	"holon/transport/status"
 	"holon/transport/trust"
 	"holon/transport/wire"
@@ -80,6 +81,9 @@ func (s *methodSlot[Req, Resp]) handleRequest(ctx context.Context, d *Dispatcher
 	}
 	if !principal.Anonymous() {
 		ctx = contract.WithPrincipal(ctx, principal)
+	}
+	if r.KeyScope != "" {
+		ctx = contract.WithKeyScope(ctx, keyscope.Decode(r.KeyScope))
 	}
 	var span trace.Span
 	if r.Trace.IsValid() {

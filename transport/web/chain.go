@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/netip"
 	"os"
+	"reflect"
 	"slices"
 	"time"
 
@@ -39,6 +40,8 @@ type routeChain struct {
 	routeStats *routestats.Route
 	params     binding.Params
 	middleware http.Handler
+	// inputFields are the fields of a Keyed route's input.
+	inputFields []reflect.StructField
 }
 
 // steps returns the middleware that runs before the route's handler, outermost first. The main steps are authentication with rate
@@ -79,6 +82,9 @@ func (ch *routeChain) steps() huma.Middlewares {
 	}
 	if r.Knows { // after the guard, which must treat the route as public whatever the scopes of an API key are
 		chain = append(chain, ch.authenticateOptionally)
+	}
+	if r.Keyed {
+		chain = append(chain, ch.addKeyScope)
 	}
 	if len(ch.params) > 0 {
 		chain = append(chain, ch.checkParams)

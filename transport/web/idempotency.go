@@ -8,7 +8,11 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/danielgtaylor/huma/v2"
+	"github.com/danielgtaylor/huma/v2/adapters/humago"
+
 	"holon/transport/contract"
+	"holon/transport/keyscope"
 	"holon/transport/status"
 )
 
@@ -69,4 +73,41 @@ func requestFingerprint(u *url.URL, body []byte) []byte {
 	sum.Write([]byte{0})
 	sum.Write(body)
 	return sum.Sum(nil)
+}
+
+// addKeyScope hashes the parts of a request that requestFingerprint leaves out: the method, the query, the headers and cookies that the
+// route declares, and the user. They cannot join the fingerprint, because release 0.4 must arrive at the same one.
+func (ch *routeChain) addKeyScope(c huma.Context, next func(huma.Context)) {
+	state, hasKey := c.Context().Value(idempotencyStateKey{}).(*idempotencyKeyState)
+	if !hasKey {
+		next(c)
+		return
+	}
+	r, _ := humago.Unwrap(c)
+	parts := url.Values{"method": {r.Method}, "query": {r.URL.Query().Encode()}, "user": ch.keyOwner(c.Context(), r)}
+	for _, field := range ch.inputFields {
+		if name := http.CanonicalHeaderKey(field.Tag.Get("header")); name != "" && name != "Authorization" { // a repeat may have a new token
+			parts["header "+name] = r.Header[name]
+		}
+		for _, cookie := range r.CookiesNamed(field.Tag.Get("cookie")) {
+			parts.Add("cookie "+cookie.Name, cookie.Value)
+		}
+	}
+	facts := keyscope.Facts{Fingerprint: keyscope.Hash(state.once.Fingerprint), HTTP: keyscope.Hash(parts.Encode())}
+	next(huma.WithContext(c, contract.WithKeyScope(c.Context(), &keyscope.Scope{Facts: facts, IsRoute: true})))
+}
+
+// keyOwner identifies the sender of an idempotency key, even on a route that ignores tokens. A token that cannot be verified stands for
+// its user.
+func (ch *routeChain) keyOwner(ctx context.Context, r *http.Request) []string {
+	p, header := contract.PrincipalOf(ctx), r.Header["Authorization"]
+	if p.Anonymous() && header != nil && !ch.route.Knows && ch.auth != nil {
+		ctx, cancel := context.WithTimeout(ctx, optionalAuthTimeout)
+		defer cancel()
+		p, _ = ch.authenticateToken(ctx, header)
+	}
+	if p.Anonymous() {
+		return header
+	}
+	return []string{p.Subject}
 }

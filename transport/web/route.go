@@ -66,7 +66,7 @@ type Route struct {
 	Lenient bool
 
 	// takesJSON is true if the input has a Body field. takesBody is true if the request body is read. That includes every POST, PUT
-	// and PATCH, because a repeated Idempotency-Key is checked against a hash of the body.
+	// and PATCH and every Keyed route, because a repeated Idempotency-Key is checked against a hash of the body.
 	takesJSON, takesBody bool
 	// takesRaw is true if the input has a RawBody field, and takesForm if that field is a form.
 	takesRaw, takesForm bool

@@ -165,7 +165,8 @@ func addRoute[In, Out any](t *routeTable, r Route, fn func(context.Context, *In)
 	raw, takesRaw := reflect.TypeFor[In]().FieldByName("RawBody")
 	r.takesJSON, r.takesRaw, r.takesForm, r.Lenient = takesJSON, takesRaw, takesRaw && binding.IsForm(raw.Type), r.Lenient || t.lenient
 	t.lenientByID[r.ID] = r.Lenient
-	r.takesBody = r.takesJSON || r.takesRaw || r.Method == http.MethodPost || r.Method == http.MethodPut || r.Method == http.MethodPatch
+	r.takesBody = r.takesJSON || r.takesRaw || r.Method == http.MethodPost || r.Method == http.MethodPut || r.Method == http.MethodPatch ||
+		r.Keyed && r.streamType == ""
 	info := &RouteInfo{Module: t.module, Method: r.Method, Path: r.Path, ID: r.ID, Access: r.Access, Keyed: r.Keyed, Alone: r.Alone, Scope: r.Scope,
 		Yields: r.Yields, Knows: r.Knows, Roles: strings.Join(r.Roles, ",")}
 	schemas := t.huma.OpenAPI().Components.Schemas
@@ -186,6 +187,7 @@ func addRoute[In, Out any](t *routeTable, r Route, fn func(context.Context, *In)
 		body.Type = nil // huma reads only the form
 	}
 	if r.Keyed {
+		chain.inputFields = reflect.VisibleFields(reflect.TypeFor[In]())
 		op.Parameters = append(op.Parameters, idempotencyKeyParam())
 	}
 	if r.streamType != "" && (r.Access == SignedIn || r.Knows) {

@@ -35,6 +35,8 @@ type Request struct {
 	// Brief makes it cheaper for the serving node to record which calls the handler makes. The node may then omit the source line and
 	// the goroutine of each handler's first call.
 	Brief bool
+	// KeyScope describes the work in which the call's idempotency keys are used. Release 0.4 neither sends nor reads it.
+	KeyScope string
 }
 
 // The tags of the fields in a call's header.
@@ -53,6 +55,7 @@ const (
 	headerSigner     = 12
 	headerMeasured   = 13
 	headerBrief      = 14
+	headerKeyScope   = 15
 )
 
 // traceSize is the size of a trace id, a span id and the trace flags.
@@ -91,6 +94,7 @@ func appendCallHeader(b []byte, r *Request, timeLeft time.Duration) []byte {
 	b = appendFlag(b, headerIdempotent, r.Idempotent)
 	b = appendFlag(b, headerMeasured, r.Measured)
 	b = appendFlag(b, headerBrief, r.Brief)
+	b = appendFieldIfSet(b, headerKeyScope, r.KeyScope)
 	return b
 }
 
@@ -150,6 +154,8 @@ func parseCallHeader(b []byte, r *Request, interner *stringInterner) (timeLeft t
 			r.Measured = true
 		case headerBrief:
 			r.Brief = true
+		case headerKeyScope:
+			r.KeyScope = string(value)
 		}
 		if err != nil {
 			return 0, err

@@ -1,0 +1,105 @@
+// Package keyscope describes the work in which an idempotency key is used, so that package idempotency can tell a repeat from another
+// request with the same key. The description travels in the context and in a call's header. A field of contract.Once would change every
+// contract that has a key, and a request body could set it. The package is holon's machinery.
+package keyscope
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"strings"
+	"sync"
+
+	"github.com/google/uuid"
+
+	"holon/transport/contract"
+)
+
+// Scope belongs to one run of a route's handler, a method or a job.
+type Scope struct {
+	Facts
+	// Key is the idempotency key in the method's request.
+	Key string
+	// IsRoute is true in a route's handler.
+	IsRoute bool
+	// Used records how this run has used its keys. As in a context, each package has its own type of map key.
+	Used sync.Map
+}
+
+// Facts are sent to other nodes in this order. Zero means that a value is unknown, or does not apply.
+type Facts struct {
+	// EventTime is when the event that caused the work was published, in seconds since 1970.
+	EventTime int64
+	// Fingerprint is the hash of the Once.Fingerprint of the HTTP request that caused the work. HTTP is the hash of the rest of that
+	// request: its method, parameters and user.
+	Fingerprint, HTTP uint64
+	// Call is the hash of the method's name and request.
+	Call uint64
+	// FirstOfRoute is the hash of the method's name, if the request is the first that a route's handler has sent to it with Key.
+	FirstOfRoute uint64
+}
+
+// Of returns the scope that was passed to contract.WithKeyScope. Without one, it returns a new scope for the event that is being handled,
+// whose time is part of its ID, or else nil.
+func Of(ctx context.Context) *Scope {
+	eventID := contract.CauseOf(ctx)
+	if s, _ := contract.KeyScopeOf(ctx).(*Scope); s != nil || eventID == "" {
+		return s
+	}
+	s := new(Scope)
+	if id, err := uuid.Parse(eventID); err == nil && id.Version() == 7 {
+		s.EventTime, _ = id.Time().UnixTime()
+	}
+	return s
+}
+
+// ForCall returns the scope of a method that is called from s, which may be nil. key is empty if the request has none.
+func (s *Scope) ForCall(method, key string, requestHash uint64) *Scope {
+	callee := &Scope{Key: key, Facts: Facts{Call: requestHash}}
+	if s == nil {
+		return callee
+	}
+	callee.EventTime, callee.Fingerprint, callee.HTTP = s.EventTime, s.Fingerprint, s.HTTP
+	if s.IsRoute && key != "" {
+		type call struct{ method, key string }
+		if first, _ := s.Used.LoadOrStore(call{method, key}, requestHash); first == requestHash {
+			callee.FirstOfRoute = Hash(method)
+		}
+	}
+	return callee
+}
+
+// HasKey reports whether key is the key in the method's request, or begins like the keys that contract.Once.For derives from it.
+func (s *Scope) HasKey(key string) bool {
+	return key == s.Key || strings.HasPrefix(key, fmt.Sprintf("%.48s", s.Key+"/"))
+}
+
+// IsFromHTTP reports whether a Once.Fingerprint is that of the HTTP request which caused the work.
+func (s *Scope) IsFromHTTP(fingerprint []byte) bool { return s.Fingerprint == Hash(fingerprint) }
+
+// Encode returns s for a call's header, or "" if s is nil.
+func (s *Scope) Encode() string {
+	if s == nil {
+		return ""
+	}
+	facts, _ := binary.Append(nil, binary.BigEndian, s.Facts) // fails only for a type without a fixed size
+	return string(facts) + s.Key
+}
+
+// Decode is the reverse of Encode. It returns nil if encoded is too short.
+func Decode(encoded string) *Scope {
+	s := new(Scope)
+	size, err := binary.Decode([]byte(encoded), binary.BigEndian, &s.Facts)
+	if err != nil {
+		return nil
+	}
+	s.Key = encoded[size:]
+	return s
+}
+
+// Hash returns the first 64 bits of the SHA-256 of data. These are enough, because only requests with the same key are compared.
+func Hash[T string | []byte](data T) uint64 {
+	sum := sha256.Sum256([]byte(data))
+	return binary.BigEndian.Uint64(sum[:])
+}

@@ -1,0 +1,53 @@
+package rpc
+
+import (
+	"math/big"
+	"net/netip"
+	"reflect"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/structpb"
+
+	"holon/transport/contract"
+)
+
+// TestCanonicalText guards a stored format. If the text changes, repeats are refused after an upgrade.
+func TestCanonicalText(t *testing.T) {
+	t.Parallel()
+	request := struct {
+		Name       string `json:"name,omitempty"`
+		Added      struct{ List []int }
+		Counts     map[string]int
+		Set, Unset *bool
+		At         time.Time
+		Wait       time.Duration
+		Prices     []float64
+		Raw        []byte
+		Size       uint
+		Addr       netip.Addr
+		Big        *big.Int
+		Message    *structpb.Value
+		Once       contract.Once
+	}{
+		Name: "a,b", Counts: map[string]int{"b": 0, "a": 1}, Set: new(false), At: time.Unix(1, 0).In(time.FixedZone("", 3600)), Wait: 5,
+		Prices: []float64{1.5, 0}, Raw: []byte{1}, Size: 2, Addr: netip.IPv6Loopback(), Big: big.NewInt(7),
+		Message: structpb.NewBoolValue(true), Once: contract.Once{Key: "k"},
+	}
+	request.Added.List = []int{}
+	require.Equal(t, `{Addr:"::1",At:1970-01-01T00:00:01Z,Big:7,Counts:{"a":1,"b":},Message:true,Prices:{0:1.5,1:},Raw:01,Set:zero,`+
+		`Size:0x2,Wait:5,name:"a,b"}`, canonicalText(reflect.ValueOf(request)))
+}
+
+func TestFindKeyPath(t *testing.T) {
+	t.Parallel()
+	type inner struct{ Once *contract.Once }
+	type both struct {
+		Inner inner
+		Once  contract.Once
+	}
+	require.Equal(t, []int{0, 0, 0}, findKeyPath(reflect.TypeFor[*struct{ Inner inner }](), maxKeyDepth))
+	require.Equal(t, []int{1, 0}, findKeyPath(reflect.TypeFor[both](), maxKeyDepth))
+	require.Nil(t, findKeyPath(reflect.TypeFor[*structpb.Value](), maxKeyDepth))
+}
