@@ -91,8 +91,8 @@ func TestModulesOfNew(t *testing.T) {
 					})),
 			})
 			client := modulestest.Client[tillClient](n, "till", contract.Gateway)
-			for _, sent := range []*structpb.Value{item, nil} { // the second request is a repeat, and gets the first reply
-				reply, err := client(t.Context(), sale{sent, contract.Once{Key: "k"}})
+			for range 2 { // the second request is a repeat, and gets the first reply
+				reply, err := client(t.Context(), sale{item, contract.Once{Key: "k"}})
 				require.NoError(t, err)
 				require.True(t, proto.Equal(item, reply), "%v", reply)
 			}

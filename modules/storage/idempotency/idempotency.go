@@ -3,7 +3,8 @@
 //
 // The reply is stored whole, instead of being rebuilt from the module's data. A repeated request thus gets the same reply even if the
 // data or its format has changed since. The cost is one row for each request with an idempotency key, kept for [TTL]. For an order, that
-// row has about 300 bytes.
+// row has about 400 bytes. A second, smaller row, the claim, is kept for 31 days. It stops a request and its job from both
+// doing the work.
 //
 // A method gets the idempotency key in a contract.Once, from one of these sources:
 //   - A typed route with Keyed passes web.OnceOf(ctx).
@@ -19,20 +20,41 @@ import (
 	"fmt"
 	"time"
 
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/trace"
+
 	"holon/modules/storage/internal/writeflag"
 	"holon/transport/contract"
 	"holon/transport/payload"
 	"holon/transport/status"
 )
 
-// TTL is how long a repeated request gets the stored reply of the first one.
+// TTL is how long a repeated request gets the stored reply of the first one. A reply to work that an event has caused lasts 31 days.
 const TTL = 24 * time.Hour
+
+// maxEventAge limits how long after its event a job can start work with a key. A job's reply is kept for jobTTL, whose extra day covers
+// differing clocks. Neither follows a setting, because raising it would admit events whose replies are already gone.
+const (
+	maxEventAge = 30 * 24 * time.Hour
+	jobTTL      = maxEventAge + TTL
+)
+
+var (
+	errKeyReused = status.New(status.Invalid, "idempotency_key_reused", "this Idempotency-Key was used for another request").
+			With(status.DetailHint, "use a new key for a new request; in a module, give each part of a request its own key with Once.For")
+	errKeyClaimed = status.New(status.Invalid, "idempotency_key_reused",
+		"a request and a job have used this idempotency key for the same work, which is already done: make the call in only one of them")
+	errEventTooOld = status.New(status.Conflict, "idempotency_key_expired",
+		"the event is over 30 days old, so its work may already be done: check that, drop the event, and publish a new one if needed")
+)
 
 // Do runs change in a transaction of the module, at most once for each idempotency key. If a request with the same key has already
 // succeeded, Do returns that request's reply instead, and replayed is true. Without a key, Do only runs the transaction.
 //
 // Keys are separate for each user and each operation, which is a name such as "cart.add". All anonymous requests count as one user, so
-// their keys must be random. A key that returns with another Fingerprint fails with status.Invalid.
+// their keys must be random. Do fails with status.Invalid if a key returns with another request, if one run of a method uses it twice
+// (see [contract.Once.For]), or if a user's request and a job use it for the same work. It fails with status.Conflict if the work is
+// for an event that is over 30 days old, and no reply is stored.
 //
 // The rules of storage.Transact apply to change: it passes its context to each statement, may run more than once, and cannot call other
 // modules. The reply is stored in the same transaction, so neither exists without the other. A request that has failed runs again.
@@ -41,6 +63,18 @@ func Do[Reply any](ctx context.Context, s *Store, operation string, once contrac
 	var none Reply
 	if len(once.Key) > contract.MaxOnceKey {
 		return none, false, status.New(status.Invalid, "", "the idempotency key is over %d bytes", contract.MaxOnceKey)
+	}
+	use := keyUse{"Do", operation, once.Key}
+	defer func() {
+		if err == nil {
+			keyUse{"Find", operation, once.Key}.record(ctx) // Do may follow Find, but a Find after Do is the next turn of a loop
+			if use.record(ctx) {
+				reply, replayed, err = none, false, errKeyReused
+			}
+		}
+	}()
+	if requestOf(ctx, once).isTooOld(s.now()) {
+		return findReply[Reply](ctx, s, operation, once)
 	}
 	writeErr := s.queries.Write(writeflag.RunsTwiceInTests.Set(ctx), func(ctx context.Context, _ statements) (err error) {
 		if reply, err = change(ctx); err != nil || once.Key == "" {
@@ -56,15 +90,23 @@ func Do[Reply any](ctx context.Context, s *Store, operation string, once contrac
 	}
 	// Most keys are new, so the lookup happens only after the transaction has failed. A client that repeats a request thus gets the
 	// first reply, even if the request would be rejected now. Of two concurrent requests, the second finds the reply of the first.
-	if reply, replayed, err = Find[Reply](ctx, s, operation, once); err != nil || replayed {
+	if reply, replayed, err = findReply[Reply](ctx, s, operation, once); err != nil || replayed {
 		return reply, replayed, err
 	}
 	return none, false, writeErr
 }
 
 // Find returns the reply that [Do] has stored for a key, if there is one. Call it first in a method that does other work before Do,
-// such as calls of other modules.
+// such as calls of other modules. It fails like Do for a key of another request, and for an old event.
 func Find[Reply any](ctx context.Context, s *Store, operation string, once contract.Once) (reply Reply, found bool, err error) {
+	stored, found, err := findReply[Reply](ctx, s, operation, once)
+	if found && (keyUse{"Find", operation, once.Key}).record(ctx) {
+		return reply, false, errKeyReused
+	}
+	return stored, found, err
+}
+
+func findReply[Reply any](ctx context.Context, s *Store, operation string, once contract.Once) (reply Reply, found bool, err error) {
 	if once.Key == "" {
 		return reply, false, nil
 	}
@@ -72,17 +114,19 @@ func Find[Reply any](ctx context.Context, s *Store, operation string, once contr
 	err = s.readDurable(ctx, func(ctx context.Context, q statements) error {
 		return q.find.QueryRowContext(ctx, contract.PrincipalOf(ctx).Subject, operation, once.Key, s.now().Add(-TTL).UnixMicro()).Scan(&fingerprint, &encoded)
 	})
-	switch {
+	switch r := requestOf(ctx, once); {
+	case errors.Is(err, sql.ErrNoRows) && r.isTooOld(s.now()):
+		return reply, false, errEventTooOld
 	case errors.Is(err, sql.ErrNoRows):
 		return reply, false, nil
 	case err != nil:
 		return reply, false, err
-	case !bytes.Equal(fingerprint, once.Fingerprint):
-		return reply, false, status.New(status.Invalid, "idempotency_key_reused", "this Idempotency-Key was used for another request").
-			With(status.DetailHint, "use a new key for a new request")
+	case !bytes.Equal(fingerprint, once.Fingerprint), !r.matches(string(encoded)):
+		return reply, false, errKeyReused
 	}
 	if err := payload.Unmarshal(encoded, &reply); err != nil {
 		return reply, false, fmt.Errorf("decode the stored reply for key %q: %w", once.Key, err)
 	}
+	trace.SpanFromContext(ctx).SetAttributes(attribute.Bool("holon.replayed", true))
 	return reply, true, nil
 }

@@ -4,19 +4,24 @@ import (
 	"bytes"
 	"context"
 	"database/sql"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
 	"math"
+	"slices"
 	"testing"
 	"testing/fstest"
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"go.opentelemetry.io/otel/attribute"
+	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.uber.org/goleak"
 
 	"holon/modules/storage"
 	"holon/transport/contract"
+	"holon/transport/keyscope"
 	"holon/transport/status"
 )
 
@@ -93,6 +98,31 @@ func TestStoredFormat(t *testing.T) {
 	f.requireSale("k", 1, 19.99)
 }
 
+func TestReleaseBeforeTrailersReadsAnswers(t *testing.T) {
+	t.Parallel()
+	var reply int
+	require.NoError(t, json.Unmarshal([]byte("42"+request{http: 5, call: math.MaxUint64}.trailer()), &reply))
+	require.Equal(t, 42, reply)
+}
+
+// TestFindBeforeDo runs a loop of Find and Do with one key, and then its repeat.
+func TestFindBeforeDo(t *testing.T) {
+	t.Parallel()
+	f, once := newFixture(t), contract.Once{Key: "k"}
+	for _, isRepeat := range []bool{false, true} {
+		ctx, span := sdktrace.NewTracerProvider().Tracer("").Start(contract.WithCause(t.Context(), "event"), "")
+		ctx = contract.WithKeyScope(ctx, keyscope.Of(ctx))
+		_, found, err := Find[int](ctx, f.Store, "till.sell", once)
+		require.NoError(t, err)
+		require.Equal(t, isRepeat, found)
+		_, _, err = Do(ctx, f.Store, "till.sell", once, func(context.Context) (int, error) { return 1, nil })
+		require.NoError(t, err)
+		require.Equal(t, isRepeat, slices.Contains(span.(sdktrace.ReadOnlySpan).Attributes(), attribute.Bool("holon.replayed", true)))
+		_, _, err = Find[int](ctx, f.Store, "till.sell", once)
+		require.ErrorIs(t, err, errKeyReused)
+	}
+}
+
 func TestChangeAndReplyCommitTogether(t *testing.T) {
 	t.Parallel()
 	f, once, failure := newFixture(t), contract.Once{Key: "k"}, errors.New("out of stock")
@@ -115,7 +145,7 @@ func TestCleanup(t *testing.T) {
 	}))
 	f.at = f.at.Add(time.Microsecond)
 	f.requireSale("young", 1, 1)
-	f.at = f.at.Add(TTL)
+	f.at = f.at.Add(jobTTL) // only the claim of the young key is left
 
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -134,7 +164,7 @@ func TestCleanup(t *testing.T) {
 func TestStatementsUseIndexes(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
-	for statement, args := range map[string][]any{findSQL: {"", "", "", 0}, removeExpiredSQL: {0, 1}} {
+	for statement, args := range map[string][]any{findSQL: {"", "", "", 0}, countClaimsSQL: {"", "", 0}, removeExpiredSQL: {0, 1}} {
 		rows, err := f.db.QueryContext(t.Context(), "EXPLAIN QUERY PLAN "+statement, args...)
 		require.NoError(t, err)
 		var plan string

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -30,8 +31,8 @@ const defaultTable = "stored_replies"
 type Store struct {
 	queries *storage.Queries[statements]
 	db      *storage.DB
-	// putSQL is the constant of that name, for the store's table.
-	putSQL string
+	// These are the constants of the same names, for the store's table.
+	putSQL, claimSQL, countClaimsSQL string
 	// readDurable runs a read that sees only data that will survive a failover of the database.
 	readDurable func(context.Context, func(context.Context, statements) error) error
 	log         *slog.Logger
@@ -51,6 +52,9 @@ const (
 		ON CONFLICT (subject, operation, key) DO UPDATE
 		SET fingerprint = excluded.fingerprint, answer = excluded.answer, created_at = excluded.created_at
 		WHERE stored_replies.created_at < ?`
+	// claimSQL also renews a claim of the same kind, since several users may choose the same key.
+	claimSQL         = putSQL + ` OR stored_replies.answer = excluded.answer`
+	countClaimsSQL   = `SELECT count(*) FROM stored_replies WHERE subject = $1 AND operation = $2 AND answer = 'request' AND created_at >= $3`
 	removeExpiredSQL = `DELETE FROM stored_replies WHERE (subject, operation, key) IN (
 		SELECT a.subject, a.operation, a.key FROM stored_replies a WHERE a.created_at < $1 LIMIT $2)`
 )
@@ -66,16 +70,17 @@ func New(db *storage.DB, log *slog.Logger) *Store {
 // start and stop the Store.
 func NewOnTable(db *storage.DB, table string, log *slog.Logger) *Store {
 	qualify := ownschema.Qualifier(db)
+	forTable := func(text string) string { return qualify(strings.ReplaceAll(text, defaultTable, table)) }
 	queries := storage.Bind(db, func(ctx context.Context, c storage.DBTX) (q statements, err error) {
 		for text, into := range map[string]**sql.Stmt{findSQL: &q.find, removeExpiredSQL: &q.removeExpired} {
-			if *into, err = c.PrepareContext(ctx, qualify(strings.ReplaceAll(text, defaultTable, table))); err != nil { //nolint:sqlclosecheck // db closes them
+			if *into, err = c.PrepareContext(ctx, forTable(text)); err != nil { //nolint:sqlclosecheck // db closes them
 				break
 			}
 		}
 		return q, err
 	}).MayRepeat()
 	s := &Store{queries: queries, db: db, readDurable: queries.Read, log: log, now: time.Now}
-	s.putSQL = qualify(strings.ReplaceAll(putSQL, defaultTable, table))
+	s.putSQL, s.claimSQL, s.countClaimsSQL = forTable(putSQL), forTable(claimSQL), forTable(countClaimsSQL)
 	if db.Shared() {
 		// On PostgreSQL a plain read may see a commit that has not reached the standby. On SQLite a plain read is enough, and it also
 		// works when the disk is full.
@@ -96,8 +101,38 @@ func (s *Store) put(ctx context.Context, operation string, once contract.Once, r
 		return fmt.Errorf("encode the reply for key %q: %w", once.Key, err)
 	}
 	now, fingerprint := s.now(), append([]byte{}, once.Fingerprint...) // never nil, which would be stored as NULL
-	return storage.ExecOne(ctx, storage.SQL(s.db), errDuplicateKey, s.putSQL, contract.PrincipalOf(ctx).Subject, operation, once.Key, fingerprint,
-		string(encoded), now.UnixMicro(), now.Add(-TTL).UnixMicro())
+	r, createdAt := requestOf(ctx, once), now
+	if r.eventTime != 0 {
+		createdAt = now.Add(jobTTL - TTL) // a row lasts longer by being postdated, which the cleanup of release 0.4 respects too
+	}
+	if err := storage.ExecOne(ctx, storage.SQL(s.db), errDuplicateKey, s.putSQL, contract.PrincipalOf(ctx).Subject, operation, once.Key,
+		fingerprint, string(encoded)+r.trailer(), createdAt.UnixMicro(), now.Add(-TTL).UnixMicro()); err != nil {
+		return err
+	}
+	return s.claim(ctx, operation, once.Key, r)
+}
+
+// claim records whether a request or a job has done the work, and fails the transaction of ctx if the other has. A job has no user, so
+// the two do not find each other's reply. Nor may a job get a user's reply, since its key could come from another user.
+//
+// A claim's subject is the idempotency key, after a prefix that no user or module has. Its key is the hash of the call, so that a user
+// who guesses the key of a job cannot block that job with other work.
+func (s *Store) claim(ctx context.Context, operation, key string, r request) error {
+	db, subject, kind, expiredBefore := storage.SQL(s.db), "module::"+key, "request", s.now().Add(-TTL).UnixMicro()
+	if r.eventTime != 0 {
+		kind = "job"
+	}
+	if kind == "job" && r.call == 0 { // a job that calls Do itself has no call to compare, so the claim of any request counts
+		var claims int
+		if err := db.QueryRowContext(ctx, s.countClaimsSQL, subject, operation, expiredBefore).Scan(&claims); err != nil {
+			return err
+		}
+		if claims > 0 {
+			return errKeyClaimed
+		}
+	}
+	return storage.ExecOne(ctx, db, errKeyClaimed, s.claimSQL, subject, operation, strconv.FormatUint(r.call, 16), []byte{}, kind,
+		s.now().Add(jobTTL-TTL).UnixMicro(), expiredBefore)
 }
 
 // Expired replies are removed every cleanupInterval. cleanupBatchSize limits how many one transaction removes, so that the cleanup does

@@ -1,0 +1,330 @@
+package modules_test
+
+import (
+	"context"
+	"crypto/sha256"
+	"database/sql"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"testing/fstest"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/fx"
+
+	"holon/modules"
+	"holon/modules/gateway/gatewayfx"
+	"holon/modules/modulestest"
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage"
+	"holon/modules/storage/idempotency"
+	"holon/transport/contract"
+	"holon/transport/events"
+	"holon/transport/rpc"
+	"holon/transport/status"
+	"holon/transport/web"
+)
+
+// reservation asks for one item of each letter in SKUs. With Parts, each letter gets its own key.
+type reservation struct {
+	SKUs, Note string
+	Parts      bool
+	Once       contract.Once
+}
+
+// eachLine calls reserve for each letter, and joins the replies.
+func (r reservation) eachLine(ctx context.Context, reserve stockClient) (all string, _ error) {
+	for sku := range strings.SplitSeq(r.SKUs, "") {
+		line := reservation{SKUs: sku, Note: r.Note, Once: r.Once}
+		if r.Parts {
+			line.Once = r.Once.For(sku)
+		}
+		reply, err := reserve(ctx, line)
+		if err != nil {
+			return "", err
+		}
+		all += reply
+	}
+	return all, nil
+}
+
+type (
+	stockClient func(context.Context, reservation) (string, error)
+	cartClient  func(context.Context, []reservation) (string, error)
+)
+
+var (
+	stockReserve = contract.Method[reservation, string]{Name: "stock.reserve", Callers: []contract.Caller{contract.Gateway, "cart"}}
+	// cartBuy has no key of its own, and still passes on what stock.reserve must know about its caller.
+	cartBuy    = contract.Method[[]reservation, string]{Name: "cart.buy", Callers: []contract.Caller{contract.Gateway}}
+	cartBought = contract.Topic[reservation]{Name: "cart.bought", Schema: 1, Key: func(r reservation) string { return r.Once.Key }}
+)
+
+type tokenIsSubject struct{}
+
+func (tokenIsSubject) Authenticate(_ context.Context, token string) (contract.Principal, error) {
+	return contract.Principal{Subject: strings.ToLower(token)}, nil
+}
+
+// keyedShop is a replica of the modules stock and cart.
+type keyedShop struct {
+	*modulestest.Node
+	stockDB, cartDB *sql.DB
+	replies         *idempotency.Store
+	outbox          *events.Outbox
+}
+
+func (s *keyedShop) reserveOne(ctx context.Context, r reservation) (string, error) {
+	reply, _, err := idempotency.Do(ctx, s.replies, stockReserve.Name, r.Once, func(ctx context.Context) (string, error) {
+		return r.SKUs, storage.ExecOne(ctx, s.stockDB, nil, `INSERT INTO reserved VALUES ($1)`, r.SKUs)
+	})
+	return reply, err
+}
+
+func addStockRoutes(a *web.API, stock stockClient) {
+	type input struct {
+		SKUs     string `path:"skus"`
+		Parts    bool   `query:"parts"`
+		Note     string `query:"note"`
+		Currency string `header:"X-Currency"`
+		Basket   string `cookie:"basket"`
+	}
+	for _, method := range []string{http.MethodPost, http.MethodDelete} {
+		web.Add(a, web.Route{Method: method, Path: "/stock/{skus}", ID: strings.ToLower(method), Keyed: true, Access: web.Public},
+			func(ctx context.Context, in *input) (*web.JSON[string], error) {
+				// The note differs in each repeat.
+				return web.Reply(reservation{SKUs: in.SKUs, Parts: in.Parts, Note: uuid.NewString(), Once: web.OnceOf(ctx)}.eachLine(ctx, stock))
+			})
+	}
+}
+
+func startKeyedShop(t *testing.T, mode modulestest.Mode, dir string) *keyedShop {
+	s := new(keyedShop)
+	tables := fstest.MapFS{"migrations/1_stock.sql": {Data: []byte("-- +goose Up\nCREATE TABLE reserved (sku text NOT NULL);")}}
+	s.Node = modulestest.Start(t, mode, []modules.Module{
+		gatewayfx.With(gatewayfx.Options{Authenticator: func() web.Authenticator { return tokenIsSubject{} }}),
+		modules.New(contract.Contract{Module: "stock", Major: 1, Methods: []contract.Described{stockReserve}},
+			modules.Database(tables), fx.Populate(&s.stockDB, &s.replies), modules.Routes(addStockRoutes),
+			modules.Serve(func(l rpc.Link) stockClient { return rpc.Bind(l, stockReserve) }, func(*idempotency.Store) []rpc.Handler {
+				return []rpc.Handler{rpc.Handle(stockReserve, func(ctx context.Context, r reservation) (string, error) {
+					return r.eachLine(ctx, s.reserveOne)
+				})}
+			})),
+		modules.New(contract.Contract{Module: "cart", Major: 1, Methods: []contract.Described{cartBuy}, Topics: []contract.AnyTopic{cartBought}},
+			modules.Database(nil), fx.Populate(&s.cartDB, &s.outbox),
+			modules.Serve(func(l rpc.Link) cartClient { return rpc.Bind(l, cartBuy) }, func(stock stockClient) []rpc.Handler {
+				return []rpc.Handler{rpc.Handle(cartBuy, func(ctx context.Context, r []reservation) (string, error) {
+					return r[0].eachLine(ctx, stock)
+				})}
+			}),
+			modules.Job(cartBought, func(ctx context.Context, r reservation, stock stockClient) error {
+				_, err := stock(ctx, r)
+				return err
+			})),
+	}, modulestest.Dir(dir))
+	return s
+}
+
+func (s *keyedShop) buy(ctx context.Context, r reservation) (string, error) {
+	return modulestest.Client[cartClient](s.Node, "cart", contract.Gateway)(ctx, []reservation{r})
+}
+
+func (s *keyedShop) reserve(ctx context.Context, r reservation) (string, error) {
+	return modulestest.Client[stockClient](s.Node, "stock", contract.Gateway)(ctx, r)
+}
+
+// send makes a request with the key k. The headers are pairs of a name and a value.
+func (s *keyedShop) send(t *testing.T, method, path string, headers ...string) modulestest.Reply {
+	r := modulestest.Request{Method: method, Path: path, Header: map[string]string{"Idempotency-Key": "k"}}
+	for i := 0; i < len(headers); i += 2 {
+		r.Header[headers[i]] = headers[i+1]
+	}
+	return s.Do(t, r)
+}
+
+func (s *keyedShop) exec(t *testing.T, statement string, args ...any) {
+	_, err := s.stockDB.ExecContext(t.Context(), statement, args...)
+	require.NoError(t, err)
+}
+
+func (s *keyedShop) ageReplies(t *testing.T, by time.Duration) {
+	s.exec(t, `UPDATE stored_replies SET created_at = created_at - $1`, by.Microseconds())
+}
+
+// asJob returns the context of a job whose event has the given age.
+func asJob(t *testing.T, age time.Duration) context.Context {
+	at := time.Now().Add(-age).UnixMilli()
+	return contract.WithCause(t.Context(), fmt.Sprintf("%08x-%04x-7000-8000-000000000000", at>>16, at&0xffff))
+}
+
+// TestIdempotencyKeys sends each first request to one replica, and its repeats to another. On SQLite both are the same.
+func TestIdempotencyKeys(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	for _, mode := range append(modulestest.Modes(), modulestest.InProcess.OnPostgres(), modulestest.Wire.OnPostgres()) {
+		t.Run(mode.Name, func(t *testing.T) {
+			t.Parallel()
+			a := startKeyedShop(t, mode, t.TempDir())
+			b := a
+			if a.Database != "" {
+				b = startKeyedShop(t, mode, a.Dir)
+			}
+			run := func(name string, wantReserved int, test func(*testing.T)) {
+				t.Run(name, func(t *testing.T) {
+					a.exec(t, `DELETE FROM reserved`)
+					a.exec(t, `DELETE FROM stored_replies`)
+					test(t)
+					var reserved int
+					require.NoError(t, b.stockDB.QueryRowContext(t.Context(), `SELECT count(*) FROM reserved`).Scan(&reserved))
+					require.Equal(t, wantReserved, reserved)
+				})
+			}
+			checkKeysOfRoutes(a, b, run)
+			checkKeysOfCalls(a, b, run)
+			checkKeysOfJobs(a, b, run)
+			checkStoredKeyFormat(a, b, run)
+		})
+	}
+}
+
+const keyReused = "idempotency_key_reused"
+
+func checkKeysOfRoutes(a, b *keyedShop, run func(string, int, func(*testing.T))) {
+	run("a cart in a route", 1, func(t *testing.T) {
+		a.send(t, "POST", "/stock/xyz").Problem(t, 422, keyReused)
+		b.send(t, "POST", "/stock/xyz").Problem(t, 422, keyReused)
+	})
+	run("a route with a key for each line", 3, func(t *testing.T) {
+		require.JSONEq(t, `"xyz"`, string(a.send(t, "POST", "/stock/xyz?parts=true&note=5").Body))
+		require.JSONEq(t, `"xyz"`, string(b.send(t, "POST", "/stock/xyz?note=5&parts=true", "User-Agent", "another").Body))
+	})
+	for name, other := range map[string][]string{
+		"query": {"POST", "/stock/x?note=500"}, "method": {"DELETE", "/stock/x"},
+		"header": {"POST", "/stock/x", "X-Currency", "USD"}, "cookie": {"POST", "/stock/x", "Cookie", "basket=2"},
+	} {
+		run("another "+name, 1, func(t *testing.T) {
+			require.Equal(t, 200, a.send(t, "POST", "/stock/x").Status)
+			b.send(t, other[0], other[1], other[2:]...).Problem(t, 422, keyReused)
+		})
+	}
+	run("a route without a body", 1, func(t *testing.T) {
+		require.Equal(t, 200, a.send(t, "DELETE", "/stock/x").Status)
+		require.Equal(t, 200, b.send(t, "DELETE", "/stock/x").Status)
+	})
+	run("users of a public route", 1, func(t *testing.T) {
+		require.Equal(t, 200, a.send(t, "POST", "/stock/x", "Authorization", "Bearer ada").Status)
+		require.Equal(t, 200, b.send(t, "POST", "/stock/x", "Authorization", "Bearer ADA").Status, "a new token of the same user")
+		b.send(t, "POST", "/stock/x", "Authorization", "Bearer bob").Problem(t, 422, keyReused)
+		b.send(t, "POST", "/stock/x").Problem(t, 422, keyReused)
+	})
+	run("a reply of release 0.4", 0, func(t *testing.T) {
+		fingerprint := sha256.Sum256([]byte("/stock/x\x00"))
+		a.exec(t, `INSERT INTO stored_replies VALUES ('', 'stock.reserve', 'k', $1, '"old"', $2)`, fingerprint[:], time.Now().UnixMicro())
+		require.JSONEq(t, `"old"`, string(b.send(t, "POST", "/stock/x?note=5", "Authorization", "Bearer ada").Body))
+	})
+}
+
+func checkKeysOfCalls(a, b *keyedShop, run func(string, int, func(*testing.T))) {
+	for name, call := range map[string]func(*keyedShop, context.Context, reservation) (string, error){
+		"a loop of calls": (*keyedShop).buy, "a loop of Do": (*keyedShop).reserve,
+	} {
+		run(name, 1, func(t *testing.T) {
+			for _, s := range []*keyedShop{a, b} {
+				_, err := call(s, t.Context(), reservation{SKUs: "xyz", Once: contract.Once{Key: "k"}})
+				modulestest.Refused(t, err, status.Invalid, keyReused)
+			}
+		})
+		run(name+" with a key for each line", 3, func(t *testing.T) {
+			r := reservation{SKUs: "xyz", Parts: true, Once: contract.Once{Key: strings.Repeat("k", contract.MaxOnceKey)}}
+			for _, s := range []*keyedShop{a, b} {
+				reply, err := call(s, t.Context(), r)
+				require.NoError(t, err)
+				require.Equal(t, "xyz", reply)
+			}
+			r.Note = "another"
+			_, err := call(b, t.Context(), r)
+			modulestest.Refused(t, err, status.Invalid, keyReused)
+		})
+	}
+}
+
+func checkKeysOfJobs(a, b *keyedShop, run func(string, int, func(*testing.T))) {
+	const day = 24 * time.Hour
+	r := reservation{SKUs: "x", Once: contract.Once{Key: "k"}}
+	run("a job repeats its call after weeks", 1, func(t *testing.T) {
+		require.NoError(t, storage.Transact(t.Context(), a.cartDB, func(ctx context.Context) error {
+			return a.outbox.Publish(ctx, cartBought.Fact(r))
+		}))
+		a.AwaitEvents(t)
+		a.ageReplies(t, 29*day)
+		_, err := b.buy(asJob(t, 29*day), r)
+		require.NoError(t, err)
+	})
+	run("a job outlives its reply", 1, func(t *testing.T) {
+		_, err := a.buy(asJob(t, 0), r)
+		require.NoError(t, err)
+		_, err = b.buy(asJob(t, 32*day), r)
+		require.NoError(t, err, "the reply is still there")
+		a.ageReplies(t, 32*day)
+		_, err = b.buy(asJob(t, 32*day), r)
+		modulestest.Refused(t, err, status.Conflict, "idempotency_key_expired")
+	})
+	run("a request hands its key to a job", 1, func(t *testing.T) {
+		_, err := a.buy(modulestest.As(t, "ada"), r)
+		require.NoError(t, err)
+		for _, age := range []time.Duration{0, 29 * day} {
+			a.ageReplies(t, age)
+			_, err = b.buy(asJob(t, age), r)
+			modulestest.Refused(t, err, status.Invalid, keyReused)
+			_, err = b.reserveOne(asJob(t, age), r) // a job of the module itself
+			modulestest.Refused(t, err, status.Invalid, keyReused)
+		}
+	})
+	run("a request races its job", 1, func(t *testing.T) {
+		errs := make(chan error)
+		go func() { _, err := a.buy(modulestest.As(t, "ada"), r); errs <- err }()
+		go func() { _, err := b.buy(asJob(t, 0), r); errs <- err }()
+		modulestest.Refused(t, errors.Join(<-errs, <-errs), status.Invalid, keyReused)
+	})
+	run("a client sends the key that a job has used", 1, func(t *testing.T) {
+		fingerprint := sha256.Sum256([]byte("/stock/x\x00"))
+		_, err := a.reserveOne(asJob(t, 0), reservation{SKUs: "x", Once: contract.Once{Key: "k", Fingerprint: fingerprint[:]}})
+		require.NoError(t, err)
+		b.send(t, "POST", "/stock/x").Problem(t, 422, keyReused)
+	})
+	run("users choose the key of a job for other work", 3, func(t *testing.T) {
+		for _, user := range []string{"ada", "bob"} {
+			_, err := a.buy(modulestest.As(t, user), reservation{SKUs: "y", Once: r.Once})
+			require.NoError(t, err)
+		}
+		_, err := b.buy(asJob(t, 0), r)
+		require.NoError(t, err)
+	})
+}
+
+// checkStoredKeyFormat reads a reply with hashes, and its claim, as the first release with them writes them. Their key comes from For.
+func checkStoredKeyFormat(a, b *keyedShop, run func(string, int, func(*testing.T))) {
+	const key = "k/b644798fb6e0bd30c9d84203ee598955"
+	answer := strings.NewReplacer("0", " ", "1", "\t", "2", "\r").Replace(`"kept"
+2001111011210210220102211001110200121
+1010122122202200021221222220202201210221
+11012111022000110201012222001010020100210`)
+	run("the stored format", 0, func(t *testing.T) {
+		fingerprint, now := sha256.Sum256([]byte("/stock/x\x00")), time.Now().UnixMicro()
+		a.exec(t, `INSERT INTO stored_replies VALUES ('', 'stock.reserve', $1, $2, $3, $4)`, key, fingerprint[:], answer, now)
+		require.JSONEq(t, `"kept"`, string(b.send(t, "POST", "/stock/x?parts=true", "X-Currency", "EUR", "Authorization", "Bearer ada").Body))
+		b.send(t, "POST", "/stock/x?parts=true").Problem(t, 422, keyReused)
+		r := reservation{SKUs: "x", Parts: true, Once: contract.Once{Key: "k", Fingerprint: fingerprint[:]}}
+		_, err := b.buy(t.Context(), r)
+		require.NoError(t, err)
+
+		a.exec(t, `UPDATE stored_replies SET subject = $1, key = '3fda09f4e6e1a98b', answer = 'request'`, "module::"+key)
+		_, err = b.buy(asJob(t, 0), r)
+		modulestest.Refused(t, err, status.Invalid, keyReused)
+	})
+}

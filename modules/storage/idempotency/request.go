@@ -1,0 +1,78 @@
+package idempotency
+
+import (
+	"context"
+	"strconv"
+	"strings"
+	"time"
+
+	"holon/transport/contract"
+	"holon/transport/keyscope"
+)
+
+// request identifies the request that uses a key, beyond Once.Fingerprint. Package keyscope describes the values. Each is zero if it is
+// unknown, as in a call from release 0.4.
+type request struct {
+	http, call, firstOfRoute uint64
+	eventTime                int64
+}
+
+// requestOf returns what ctx knows about the request of once. A key that a method has made up, such as "welcome-" and a user's ID, is
+// meant to match across requests. So the hashes apply only to a key that came with the request.
+func requestOf(ctx context.Context, once contract.Once) (r request) {
+	scope := keyscope.Of(ctx)
+	if scope == nil || once.Key == "" {
+		return r
+	}
+	r.eventTime = scope.EventTime
+	if scope.IsFromHTTP(once.Fingerprint) {
+		r.http, r.firstOfRoute = scope.HTTP, scope.FirstOfRoute
+	}
+	if scope.HasKey(once.Key) {
+		r.call = scope.Call
+	}
+	return r
+}
+
+// isTooOld reports whether an earlier attempt of the request may have stored a reply that has expired since.
+func (r request) isTooOld(now time.Time) bool {
+	return r.eventTime != 0 && now.Sub(time.Unix(r.eventTime, 0)) > maxEventAge
+}
+
+var digitsToWhiteSpace = strings.NewReplacer("0", " ", "1", "\t", "2", "\r")
+
+// hashLine writes a hash in base 3, with white space for digits.
+func hashLine(hash uint64) string { return digitsToWhiteSpace.Replace(strconv.FormatUint(hash, 3)) }
+
+// trailer returns the hashes as three lines of white space, which follow the JSON of a stored reply. A row has no other place for them:
+// holon cannot add a column to a module's own table, and release 0.4 compares the whole fingerprint and decodes the whole answer.
+func (r request) trailer() string {
+	if r.eventTime != 0 {
+		r.http = 1 // matches no HTTP request: a job shares its keys with anonymous clients, but may work for a user
+	}
+	return "\n" + hashLine(r.http) + "\n" + hashLine(r.call) + "\n" + hashLine(r.firstOfRoute)
+}
+
+// matches reports whether r repeats the request of a stored answer. It compares only the hashes that both have.
+//
+// A route's handler may put the time or a new ID into its call. So its first call with a key is identified by the HTTP request alone.
+func (r request) matches(answer string) bool {
+	lines := strings.Split(answer, "\n")[1:]
+	if len(lines) < 3 {
+		return true
+	}
+	agrees := func(line string, hash uint64) bool { return hash == 0 || line == hashLine(0) || line == hashLine(hash) }
+	return agrees(lines[0], r.http) && (agrees(lines[1], r.call) || r.firstOfRoute != 0 && lines[2] == hashLine(r.firstOfRoute))
+}
+
+// keyUse is a reply that the function Do or Find has returned.
+type keyUse struct{ function, operation, key string }
+
+// record notes the use, and reports whether this run of the method has made it before, as a loop with one key does. A use inside a
+// transaction does not count, because the transaction may run again.
+func (u keyUse) record(ctx context.Context) (isRepeated bool) {
+	if scope := keyscope.Of(ctx); scope != nil && u.key != "" && !contract.InTransaction(ctx) {
+		_, isRepeated = scope.Used.LoadOrStore(u, nil)
+	}
+	return isRepeated
+}
