@@ -19,7 +19,6 @@ import (
 	"holon/modules/modulestest"
 	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
-	"holon/modules/storage/idempotency"
 	"holon/modules/user"
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
@@ -49,13 +48,6 @@ func noteWithMoreParts(exportNote func(context.Context, note.Note) error) module
 	)
 }
 
-func addNoteOnce(ctx context.Context, replies *idempotency.Store, once contract.Once, insertNote func(context.Context) (note.Note, error),
-) (note.Note, bool, error) {
-	return idempotency.Do(ctx, replies, "note.add", once, func(ctx context.Context) (note.Note, error) {
-		return insertNote(ctx)
-	})
-}
-
 var errNoDraft = errors.New("the note is not a draft")
 
 func publishDraft(ctx context.Context, db *sql.DB, id int64) error {
@@ -77,9 +69,8 @@ func TestPublishDraft(t *testing.T) {
 func TestSamples(t *testing.T) {
 	testenv.SkipIfRace(t)
 	var cache, exported sync.Map
-	var replies *idempotency.Store
 	notes := noteWithMoreParts(func(_ context.Context, n note.Note) error { exported.Store(n.Title, true); return nil })
-	notes = notes.With(fx.Supply(&cache), fx.Populate(&replies))
+	notes = notes.With(fx.Supply(&cache))
 	n := modulestest.Start(t, modulestest.InProcess, []modules.Module{ownGateway(), userfx.Module().Allow(user.Get, "note"), notes})
 
 	users := modulestest.Client[user.Service](n, "user", contract.Gateway)
@@ -99,14 +90,6 @@ func TestSamples(t *testing.T) {
 	require.NoError(t, err)
 	n.AwaitEvents(t)
 
-	for attempt := range int64(2) {
-		added, isReplay, err := addNoteOnce(t.Context(), replies, contract.Once{Key: "first"}, func(context.Context) (note.Note, error) {
-			return note.Note{ID: attempt}, nil
-		})
-		require.NoError(t, err)
-		require.Zero(t, added.ID, "both attempts get the first reply")
-		require.Equal(t, attempt == 1, isReplay)
-	}
 	require.Contains(t, string(n.Do(t, modulestest.Request{Method: http.MethodGet, Path: "/notes/1"}).Body), `"Code":"note_not_found"`,
 		"the module's other handler has removed the note")
 }
