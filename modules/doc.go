@@ -13,7 +13,8 @@
 //   - HTTP: [Routes] adds typed routes, and [Handler] a plain http.Handler. [Feed] supplies the events for a stream.
 //   - Data: [Database] gives the module a database and an outbox. [Adopt], [Isolation] and [ReplyTable] fit it to what exists.
 //   - Events: [On] handles an event in a transaction, and [Job] outside of one. [Subscribe] gives them a name, a time limit, concurrency,
-//     retries and replay. [Watch] and [Missed] run on every instance. [Forget] and [ProvideState] correct data after a restore.
+//     retries and replay. [OnParked] reacts when they give up. [Watch] and [Missed] run on every instance. [Forget] and
+//     [ProvideState] correct data after a restore.
 //   - Brokers: [Public], [Inbound] and [InboundAdapter] say which events may leave and enter the program.
 //   - Background work: [Run], [Schedules] and [StopTimeout].
 //   - Operators: [About], [Settings], and Commands of package holon/cmd.

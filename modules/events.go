@@ -28,22 +28,35 @@ func On[E any](topic contract.Topic[E], handle any) Option {
 }
 
 // Job is like [On], for work that does not fit into one transaction, such as sending a mail or calling other modules. After an error, run
-// is repeated as the setting delivery.retry says, and then parked. After a crash it may run again for the same event.
+// is repeated as the setting delivery.retry says, and then parked. It can return events.Permanent or events.RetryAfter instead, and
+// events.AttemptOf tells it which attempt this is. After a crash it may run again for the same event.
 //
 // The module needs no [Database]: holon then adds one for its record of the handled events. Outside of [Subscribe], all jobs belong to
-// the subscriber <module>.jobs, and have the time limit delivery.timeout.
+// the subscriber <module>.jobs, and have the time limit delivery.timeout. A node then runs up to 64 jobs of each topic at once.
 func Job[E any](topic contract.Topic[E], run any) Option {
-	return addHandler("Job for "+topic.Name, "jobs", topic, run, func(f func(context.Context, E) error) events.Handler { return events.OnPrepared(topic, f, nil) })
+	add := addHandler("Job for "+topic.Name, "jobs", topic, run, func(f func(context.Context, E) error) events.Handler { return events.OnPrepared(topic, f, nil) })
+	return func(m Module) Module {
+		kernel.FindOrAddSubscriber(&m.Subscribers, contract.Subscriber{Name: cmp.Or(m.enclosingSubscriber, m.Name+".jobs")}).HasJobs = true
+		return add(m)
+	}
 }
 
-// Subscribe gives the results of [On], [Job] and [Forget] a subscriber of their own, which has its own queue of events. In s, set the
-// Name, and any of Timeout, Concurrency, Retry, Replayable and Optional. The other fields follow from the handlers.
+// OnParked calls handle when the [Job] for a topic has failed for the last time, or was canceled. handle is like the function of [On], and
+// runs in a transaction. events.AttemptOf gives it the job's error. It runs at least once each time that the event is parked.
+//
+// If the job is in [Subscribe], put OnParked there too. There it also applies to a function of On.
+func OnParked[E any](topic contract.Topic[E], handle any) Option {
+	return addHandler("OnParked for "+topic.Name, "jobs", topic, handle, func(f func(context.Context, E) error) events.Handler { return events.OnParked(topic, f) })
+}
+
+// Subscribe gives the results of [On], [Job], [OnParked] and [Forget] a subscriber of their own, which has its own queue of events. In s,
+// set the Name, and any of Timeout, Concurrency, Retry, Replayable and Optional. The other fields follow from the handlers.
 //
 // A subscriber has at most one job for a topic, so that a failing job never repeats or holds back another. If it also has a function of On
 // for that topic, this function runs after the job has succeeded.
 func Subscribe(s contract.Subscriber, handlers ...Option) Option {
 	hasOptions := func(s contract.Subscriber) bool {
-		return !reflect.DeepEqual(s, contract.Subscriber{Name: s.Name, Topics: s.Topics, Forgets: s.Forgets})
+		return !reflect.DeepEqual(s, contract.Subscriber{Name: s.Name, Topics: s.Topics, Forgets: s.Forgets, HasJobs: s.HasJobs})
 	}
 	return func(m Module) Module {
 		if s.Module() != m.Name || s.Name == m.Name {
@@ -58,6 +71,7 @@ func Subscribe(s contract.Subscriber, handlers ...Option) Option {
 			*own = s
 		}
 		own.Topics, own.Forgets, m.enclosingSubscriber = kernel.AddTopics(earlier.Topics, s.Topics...), earlier.Forgets || s.Forgets, s.Name
+		own.HasJobs = earlier.HasJobs || s.HasJobs
 		m = m.add(wiring.Note(*own), kernel.DefaultConsumer)
 		for _, h := range handlers {
 			m = m.add(h)

@@ -234,6 +234,20 @@ func ExampleJob() {
 	// Output: Thank you for buying a book
 }
 
+func ExampleOnParked() {
+	failures := make(chan string, 1)
+	thank := func(context.Context, Purchase) error { return events.Permanent(errors.New("no such address")) }
+	giveUp := func(ctx context.Context, p Purchase) error {
+		return storage.AfterCommit(ctx, func() { failures <- p.SKU + ": " + events.AttemptOf(ctx).Failure })
+	}
+	node := start(storeModule().With(modules.Job(wasBought, thank), modules.OnParked(wasBought, giveUp)))
+	defer node.stop()
+
+	node.do("POST", "/buy/book")
+	fmt.Println(<-failures)
+	// Output: book: prepare: no such address
+}
+
 // A long job, beside a quick job for the same topic.
 func ExampleSubscribe() {
 	mails, exports := make(chan string, 1), make(chan string, 1)

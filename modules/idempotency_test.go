@@ -109,6 +109,12 @@ func startKeyedShop(t *testing.T, mode modulestest.Mode, dir string) *keyedShop 
 		gatewayfx.With(gatewayfx.Options{Authenticator: func() web.Authenticator { return tokenIsSubject{} }}),
 		modules.New(contract.Contract{Module: "stock", Major: 1, Methods: []contract.Described{stockReserve}},
 			modules.Database(tables), fx.Populate(&s.stockDB, &s.replies), modules.Routes(addStockRoutes),
+			modules.Job(cartBought, func(ctx context.Context, r reservation) (err error) {
+				if r.Note == "by stock" {
+					_, err = r.eachLine(ctx, s.reserveOne)
+				}
+				return err
+			}),
 			modules.Serve(func(l rpc.Link) stockClient { return rpc.Bind(l, stockReserve) }, func(*idempotency.Store) []rpc.Handler {
 				return []rpc.Handler{rpc.Handle(stockReserve, func(ctx context.Context, r reservation) (string, error) {
 					return r.eachLine(ctx, s.reserveOne)
@@ -121,11 +127,13 @@ func startKeyedShop(t *testing.T, mode modulestest.Mode, dir string) *keyedShop 
 					return r[0].eachLine(ctx, stock)
 				})}
 			}),
-			modules.Job(cartBought, func(ctx context.Context, r reservation, stock stockClient) error {
-				_, err := stock(ctx, r)
+			modules.Job(cartBought, func(ctx context.Context, r reservation, stock stockClient) (err error) {
+				if r.Note != "by stock" {
+					_, err = stock(ctx, r)
+				}
 				return err
 			})),
-	}, modulestest.Dir(dir))
+	}, modulestest.Dir(dir), modulestest.Delivery(func(d *events.Settings) { d.Retry = nil }))
 	return s
 }
 
@@ -265,6 +273,17 @@ func checkKeysOfJobs(a, b *keyedShop, run func(string, int, func(*testing.T))) {
 		_, err := b.buy(asJob(t, 29*day), r)
 		require.NoError(t, err)
 	})
+	for note, reason := range map[string]string{"by stock": "^prepare: invalid", "by cart": "^prepare: call of stock.reserve: invalid"} {
+		run("a loop in a job "+note, 1, func(t *testing.T) {
+			require.NoError(t, storage.Transact(t.Context(), a.cartDB, func(ctx context.Context) error {
+				return a.outbox.Publish(ctx, cartBought.Fact(reservation{SKUs: "xy", Note: note, Once: contract.Once{Key: note}}))
+			}))
+			a.AwaitEvents(t)
+			var got string
+			require.NoError(t, a.cartDB.QueryRowContext(t.Context(), `SELECT reason FROM deliveries WHERE key = $1`, note).Scan(&got))
+			require.Regexp(t, reason, got)
+		})
+	}
 	run("a job outlives its reply", 1, func(t *testing.T) {
 		_, err := a.buy(asJob(t, 0), r)
 		require.NoError(t, err)

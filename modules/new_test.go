@@ -184,6 +184,7 @@ func TestMistakesInPartsAreExplained(t *testing.T) {
 		"module a has more than one of modules.Database, Storage and Adopt":                                                        with(modules.Database(nil), modules.Adopt("public")),
 		"if it is a module's contract, add that module to the list of modules":                                                     with(fx.Invoke(func(muter) {})),
 		`subscriber "a.jobs" handles "till.sold" twice: give the second job a subscriber of its own`:                               with(modules.Job(wasSold, handle), modules.Job(wasSold, handle)),
+		`has OnParked for "till.sold", but no job or handler`:                                                                      with(modules.OnParked(wasSold, handle)),
 		`needs a Name such as "a.exports"`:                                                                                         with(modules.Subscribe(contract.Subscriber{Name: "exports"}, modules.Job(wasSold, handle))),
 		`subscriber "a.slow" gets its options from modules.Subscribe twice`:                                                        with(slow, slow),
 		`subscriber "a.slow" has the Retry [5ns]`:                                                                                  with(slow),

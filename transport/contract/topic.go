@@ -92,7 +92,7 @@ type Fact struct {
 }
 
 // Subscriber declares a named consumer of topics, which may belong to other modules or to its own. Each subscriber of a topic gets its
-// own delivery of every event. Pass it to modules.Subscribe, which fills in Topics and Forgets.
+// own delivery of every event. Pass it to modules.Subscribe, which fills in Topics, Forgets and HasJobs.
 type Subscriber struct {
 	// Name has the form "<module>.<purpose>" in snake_case. Waiting deliveries are stored under this name, so renaming the subscriber
 	// loses them.
@@ -106,14 +106,8 @@ type Subscriber struct {
 	// Timeout limits each attempt of a job (modules.Job). 0 means the setting delivery.timeout, which always limits the transaction of a
 	// modules.On handler.
 	//
-	// Concurrency is the number of jobs that a node runs at once, up to 1024. 0 means 64 if Timeout is set. The events are spread over
-	// all nodes of the subscriber's module.
-	//
-	// Set at least one of the two fields for work that takes more than a moment. Each event is then delivered separately, is handled
-	// by only one node, and does not delay events with other keys.
-	//
-	// If neither field is set, events are delivered in batches, and a node runs up to 512 jobs at once from each publishing node. A
-	// subscriber that sets Forgets cannot set either field.
+	// Concurrency is the number of jobs that a node runs at once, up to 1024. 0 means 64 for each topic, or 64 in all if Timeout is set.
+	// The events are spread over all nodes of the subscriber's module. A subscriber that sets Forgets cannot set either field.
 	Timeout     time.Duration
 	Concurrency int
 	// Retry lists the pauses after failed attempts: up to 20, each from 1 ms to 24 h. If the attempt after the last pause fails too, the
@@ -122,6 +116,10 @@ type Subscriber struct {
 	// Optional leaves the subscriber out of a program in which no module publishes any of its topics. Such a program can then use the
 	// topics' names for events of its own.
 	Optional bool
+	// HasJobs is true if one of the subscriber's handlers is a modules.Job. Each event is then delivered separately, and does not delay
+	// events with other keys. A Timeout or a Concurrency has the same effect. All other subscribers, and those that set Forgets, get
+	// their events in batches.
+	HasJobs bool
 }
 
 // Module returns the name of the module that owns the subscriber, which is the part of Name before the dot.

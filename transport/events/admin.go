@@ -2,8 +2,10 @@ package events
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"reflect"
 	"slices"
 	"strings"
@@ -120,18 +122,17 @@ func (a *Admin) Wake(module string) {
 }
 
 // List returns the deliveries that match the filter, from the event logs of all modules, newest event first. The deliveries of one
-// event stay together, so the result may be longer than f.Limit.
+// event stay together, so the result may be longer than f.Limit. The filters Waiting and Retrying also select deliveries that are Running.
 func (a *Admin) List(ctx context.Context, f Filter) ([]Entry, error) {
 	if err := a.validateFilter(ctx, f); err != nil {
 		return nil, err
 	}
 	var all []Entry
 	for _, o := range a.outboxes {
-		entries, err := o.ports.Admin.List(ctx, f)
+		entries, err := listDeliveries(ctx, o, f)
 		if err != nil {
 			return nil, fmt.Errorf("list events of %s: %w", o.module, err)
 		}
-		o.relay.AddUnsavedFailures(entries)
 		for _, entry := range entries {
 			entry.Event.Cause = entry.Event.CauseWithoutAttributes()
 			all = append(all, entry)
@@ -159,11 +160,10 @@ func (a *Admin) Event(ctx context.Context, id string) (*Event, []Entry, error) {
 		if e == nil {
 			continue
 		}
-		entries, err := o.ports.Admin.List(ctx, Filter{ID: id})
+		entries, err := listDeliveries(ctx, o, Filter{ID: id})
 		if err != nil {
 			return nil, nil, fmt.Errorf("list deliveries of event %s: %w", id, err)
 		}
-		o.relay.AddUnsavedFailures(entries)
 		return e, entries, nil
 	}
 	return nil, nil, status.New(status.NotFound, "event_not_found", "no log of this node has event %q", id).
@@ -174,6 +174,30 @@ func (a *Admin) Event(ctx context.Context, id string) (*Event, []Entry, error) {
 // parked as dead letters.
 func (a *Admin) Retry(ctx context.Context, f Filter) (int, error) {
 	return a.changeInEachOutbox(ctx, f, func(o *Outbox) (int, error) { return o.Retry(ctx, f) })
+}
+
+// Overtaken returns the matching parked deliveries whose event key has a later event that was handled. Retrying such a delivery acts on
+// an outdated event, and may, for example, charge for an order that was canceled.
+func (a *Admin) Overtaken(ctx context.Context, f Filter) (all []Entry, err error) {
+	for _, o := range a.outboxes {
+		some, err := listOvertaken(ctx, o, f)
+		if all = append(all, some...); err != nil {
+			return nil, fmt.Errorf("look for later events of %s: %w", o.module, err)
+		}
+	}
+	return all, nil
+}
+
+// Cancel ends the contexts of an event's running jobs within seconds, on whichever node they run, and returns their number. A job that
+// then fails is parked. An empty subscriber matches all.
+func (a *Admin) Cancel(ctx context.Context, id, subscriber string) (int, error) {
+	return a.changeInEachOutbox(ctx, Filter{Subscriber: subscriber}, func(o *Outbox) (int, error) {
+		if e, err := o.ports.Admin.Event(ctx, id); e == nil {
+			return 0, err
+		}
+		jobs, err := listRunning(ctx, o, Filter{Subscriber: subscriber}, id)
+		return len(jobs), err
+	})
 }
 
 // Drop permanently removes the matching unfinished deliveries, and returns their number.
@@ -205,6 +229,9 @@ func (a *Admin) Replay(ctx context.Context, f Filter) (n int, replayID string, e
 
 // changeInEachOutbox validates a filter, runs a command on each outbox, and returns the total number of changed deliveries.
 func (a *Admin) changeInEachOutbox(ctx context.Context, f Filter, do func(*Outbox) (int, error)) (int, error) {
+	if f.State == Running {
+		return 0, status.New(status.Invalid, "", "this command cannot select running jobs").With(status.DetailHint, "holon events cancel ID ends one")
+	}
 	if err := a.validateFilter(ctx, f); err != nil {
 		return 0, err
 	}
@@ -222,8 +249,8 @@ func (a *Admin) changeInEachOutbox(ctx context.Context, f Filter, do func(*Outbo
 // validateFilter rejects a filter with an unknown state, subscriber or topic, which is probably misspelled. It accepts a subscriber
 // that the program no longer has, as long as deliveries wait for it.
 func (a *Admin) validateFilter(ctx context.Context, f Filter) error {
-	if f.State != "" && !slices.Contains(States(), f.State) {
-		return status.New(status.Invalid, "", "state must be waiting, retrying, parked or delivered, not %q", f.State)
+	if f.State != "" && f.State != Running && !slices.Contains(States(), f.State) {
+		return status.New(status.Invalid, "", "state must be waiting, running, retrying, parked or delivered, not %q", f.State)
 	}
 	if _, known := a.subscribers[f.Subscriber]; f.Subscriber != "" && !known {
 		backlog, err := a.Backlog(ctx)
@@ -317,6 +344,24 @@ func (a *Admin) MoveTimer(ctx context.Context, topic, key string, due time.Time)
 	}
 	return status.New(status.NotFound, "timer_not_found", "no event of topic %q and key %q is due later", topic, key).
 		With(status.DetailHint, "holon events due lists them")
+}
+
+// ShortenWaits makes all timers and retries due earlier, and returns the time until the next is due. That is 0 while there is work to do.
+// Deliveries then pause until a call with by set to 0. This is the machinery of modulestest's Node.Advance, which tests call instead.
+func (a *Admin) ShortenWaits(ctx context.Context, by time.Duration) (next time.Duration, err error) {
+	next = math.MaxInt64
+	for _, o := range a.outboxes {
+		if by > 0 {
+			err = errors.Join(err, o.ports.Jobs.ShortenWaits(ctx, by))
+		}
+		timers, due, timerErr := o.ports.Timers.CountTimers(ctx, 1) // before the backlog, to which a timer adds when it fires
+		backlog, backlogErr := o.Backlog(ctx)
+		if next, err = min(next, o.relay.ShortenWaits(by, backlog)), errors.Join(err, timerErr, backlogErr); timers > 0 {
+			next = min(next, max(time.Until(due), 0))
+		}
+		wake.Notify(o.timers.changed)
+	}
+	return next, err
 }
 
 // Tail follows the event logs, like tail -f. It returns the events that were committed after a cursor, oldest first, and the cursor

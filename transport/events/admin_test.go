@@ -118,7 +118,7 @@ func TestNamesThatAreMisspelt(t *testing.T) {
 	_, office := newAdmin(t)
 	for want, filter := range map[string]events.Filter{
 		`no module of this node publishes topic "shop.lost"; the topics are shop.repaid, shop.sold, till.posted`: {Topic: "shop.lost"},
-		`state must be waiting, retrying, parked or delivered, not "dead"`:                                       {State: "dead"},
+		`state must be waiting, running, retrying, parked or delivered, not "dead"`:                              {State: "dead"},
 		`unknown subscriber "till.leger"; the subscribers are archive.mirror, till.clerk, till.ledger`:           {Subscriber: "till.leger"},
 	} {
 		_, err := office.List(t.Context(), filter)

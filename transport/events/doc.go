@@ -5,6 +5,7 @@
 //
 //   - [Outbox.Publish] publishes an event of up to [MaxPayload] bytes in a transaction. [Outbox.PublishAt] publishes an event later, and
 //     [Outbox.Cancel] cancels that.
+//   - A job parks its event with [Permanent], and waits with [RetryAfter]. [AttemptOf] returns the number of its attempt.
 //   - [AttributesOf] returns the attributes of a message that has come from a broker or webhook.
 //   - [Repeat] runs each handler twice in a test, as after a crash.
 //   - [StateProvider] lets subscribers correct their data after a restore.
@@ -14,5 +15,5 @@
 // Keep personal data out of events. The log keeps an event for delivery.keep, a week by default, and nothing may remain of a deleted
 // account. The cost is that a subscriber which needs a person's name must request it from the publishing module.
 //
-// docs/reference/delivery.md has the guarantees for order, retries, long jobs and timers. To change this package, begin at outbox.go.
+// docs/reference/delivery.md has the guarantees for order, retries, jobs and timers. To change this package, begin at outbox.go.
 package events

@@ -52,6 +52,7 @@ type fixture struct {
 	subscribers []contract.Subscriber
 	free        func() (int64, error)
 	reusable    func() int64
+	slowWrites  func(time.Duration)
 	clock       *events.Clock
 	tracer      trace.TracerProvider
 	// stopTimeout is how long till's consumer waits for handlers when it stops. Zero keeps the default.
@@ -99,7 +100,7 @@ func (h *fixture) outboxParams() events.OutboxParams {
 	return events.OutboxParams{
 		Module: "shop", Topics: []contract.AnyTopic{sold, repaid}, Subscribers: h.subscribers, Store: h.log,
 		Publisher: h.publisher, Settings: h.settings, Free: h.free, Reusable: h.reusable, Log: slog.New(h.logs), Metrics: h.metrics,
-		Clock: h.clock, Release: "0.9.0",
+		Clock: h.clock, Release: "0.9.0", SlowWrites: h.slowWrites,
 	}
 }
 

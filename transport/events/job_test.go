@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
@@ -321,5 +322,116 @@ func TestInvalidJobLimits(t *testing.T) {
 		p.Declared = []contract.Subscriber{s}
 		_, err := events.NewConsumer(p)
 		require.ErrorContains(t, err, want)
+	}
+}
+
+// The pause is longer than any of delivery.retry, and neither a restart nor a subscriber that comes back shortens it.
+func TestRetryAfterWaits(t *testing.T) {
+	localAndRemote(t, func(t *testing.T, h *fixture) {
+		var runs atomic.Int32
+		h.runWithHandler(t, events.On(sold, func(ctx context.Context, s sale) error {
+			if s.Key == "a" && runs.Add(1) == 1 {
+				return fmt.Errorf("ask: %w", events.RetryAfter(errBadSale, 2*time.Minute))
+			}
+			return h.post(ctx, s)
+		}))
+		h.sell(t, sale{Key: "a", Version: 1})
+		advance(saveTime)
+		h.outbox.Resume()
+		h.sell(t, sale{Key: "b", Version: 1})
+		advance(saveTime)
+		require.Len(t, h.postings(t), 1, "other keys do not wait")
+		require.Zero(t, h.entries(t, events.Retrying)[0].Attempts)
+
+		h.outbox.Stop()
+		var err error
+		h.outbox, err = events.NewOutbox(h.outboxParams())
+		require.NoError(t, err)
+		h.startOutbox(t)
+		advance(time.Second)
+		h.outbox.Resume()
+		advance(118 * time.Second)
+		require.Len(t, h.postings(t), 1)
+		advance(time.Second)
+		require.Len(t, h.postings(t), 2)
+	})
+}
+
+// runJobs starts the fixture with a subscriber as modules.Job declares it. Both topics have the same job.
+func (h *fixture) runJobs(t *testing.T, concurrency int, job func(context.Context, sale) error, more ...events.Handler) {
+	t.Helper()
+	s := contract.Subscriber{Name: ledger.Name, Topics: ledger.Topics, HasJobs: true, Concurrency: concurrency}
+	h.subscribers = []contract.Subscriber{s, mirror}
+	h.runSubscriber(t, s, append(more, events.OnPrepared(sold, job, h.post), events.OnPrepared(repaid, job, h.post))...)
+}
+
+func TestTopicsTakeTurnsAtSharedLimit(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h, w := newFixture(t), &worker{takes: time.Second}
+		h.runJobs(t, 1, w.prepare)
+		h.sellEach(t, 10, 1, 1)
+		advance(saveTime)
+		require.NoError(t, h.publish(t.Context(), repaid, sale{Key: "key-9", Version: 2}, sale{Key: "quick", Version: 1}))
+		advance(11 * time.Second)
+		h.requireOrder(t, 12)
+		require.Equal(t, "quick", h.postings(t)[1].Key)
+		require.Equal(t, [2]int{11, 1}, w.counts())
+	})
+}
+
+// Only one customer's provider is down, so the probes must reach the topic's other jobs.
+func TestProbesReachJobBehindUnavailableOnes(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newFixture(t)
+		h.runJobs(t, 0, func(_ context.Context, s sale) error {
+			if <-time.After(time.Millisecond); s.Key != "quick" {
+				return errDiskFull
+			}
+			return nil
+		})
+		h.sellEach(t, 100, 1, 1)
+		h.sell(t, sale{Key: "quick", Version: 1})
+		advance(time.Second)
+		require.Contains(t, h.outbox.RelayStates()[0].Reason, "shop.sold: ")
+		advance(5 * time.Second)
+		require.Len(t, h.postings(t), 1)
+	})
+}
+
+func TestOnParkedFails(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h, calls := newFixture(t), 0
+		h.runJobs(t, 0, func(context.Context, sale) error { return events.Permanent(errBadSale) },
+			events.OnParked(sold, func(context.Context, sale) error {
+				if calls++; calls == 1 {
+					return errDiskFull
+				}
+				panic("a bug")
+			}))
+		h.sell(t, sale{Key: "a", Version: 1})
+		advance(saveTime)
+		require.Empty(t, h.entries(t, events.Parked), "the event waits until the function can run")
+		advance(time.Second)
+		require.Regexp(t, "OnParked has failed too .*a bug.*"+errBadSale.Error(), h.entries(t, events.Parked)[0].Reason)
+	})
+}
+
+// A handler that falls behind slows the module's writes, and a job does not.
+func TestJobsDelayNoWrite(t *testing.T) {
+	testenv.SkipIfShort(t)
+	for _, hasJobs := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			h, w := newFixture(t), &worker{takes: 100 * time.Millisecond}
+			var delays atomic.Int64
+			s := contract.Subscriber{Name: ledger.Name, Topics: []contract.AnyTopic{sold}, HasJobs: hasJobs}
+			h.subscribers, h.slowWrites = []contract.Subscriber{s, mirror}, func(d time.Duration) { delays.Add(int64(d)) }
+			h.runSubscriber(t, s, events.OnPrepared(sold, w.prepare, nil))
+			for version := range int64(100) {
+				h.sellEach(t, 5, version+1, version+1)
+				advance(20 * time.Millisecond)
+			}
+			advance(10 * time.Second)
+			require.Equal(t, hasJobs, delays.Load() == 0)
+		})
 	}
 }

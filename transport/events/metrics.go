@@ -34,8 +34,7 @@ type Metrics struct {
 	writeDelay                  *prometheus.Desc
 
 	mu sync.Mutex
-	// outboxes has the running outbox of each module. jobSlots has the concurrency semaphore of each subscriber that declares a
-	// Timeout or a Concurrency.
+	// outboxes has the running outbox of each module. jobSlots has the concurrency semaphore of each subscriber with jobs.
 	outboxes map[string]*Outbox
 	jobSlots map[string]chan struct{}
 	// delivered counts the delivered events by module and subscriber, across restarts of the module.

@@ -1,6 +1,8 @@
 package events
 
 import (
+	"cmp"
+	"errors"
 	"hash/fnv"
 	"time"
 
@@ -19,7 +21,7 @@ type (
 	Event = model.Event
 	// Delivery is an event on its way to one subscriber.
 	Delivery = model.Delivery
-	// State says how far a delivery has got: waiting, retrying, parked, delivered or dropped.
+	// State says how far a delivery has got: waiting, running, retrying, parked, delivered or dropped.
 	State = model.State
 	// Settings configure retries, timeouts, retention and limits of event delivery. The fields are:
 	//   - Retry []time.Duration: the delay after each failed attempt. After the last attempt, the delivery is parked.
@@ -54,6 +56,10 @@ type (
 	Effect = model.Effect
 	// Receipt records that a subscriber has handled an event, so that a duplicate delivery is skipped.
 	Receipt = model.Receipt
+	// Claim is a lease on running the job of one event.
+	Claim = model.Claim
+	// RunningJob identifies a job that a subscriber is running.
+	RunningJob = model.RunningJob
 	// Timer is an event that is to be published at a given time.
 	Timer = model.Timer
 	// Gap is a range of event ids in which the log has no events.
@@ -99,9 +105,10 @@ const (
 	Parked    = model.Parked
 	Delivered = model.Delivered
 	Dropped   = model.Dropped
+	Running   = model.Running
 )
 
-// States returns the states that a Filter can select.
+// States returns the states that a Filter can select in a log. [Admin.List] also accepts Running.
 func States() []State { return []State{Waiting, Retrying, Parked, Delivered} }
 
 // Shards is the number of partitions into which event keys are hashed on PostgreSQL, so that nodes can divide the deliveries. It
@@ -131,14 +138,21 @@ func DefaultSettings() Settings {
 // retried, and becomes a dead letter after the last retry. The result has this effect only as an element of a [PartialError].
 func Refused(err error) error { return model.NewRefusedError(model.VerdictRejected, err.Error()) }
 
-// Permanent wraps err for a Publisher to report a failure that no retry can fix. The event is parked as a dead letter at once. The
-// result has this effect only as an element of a [PartialError].
-func Permanent(err error) error { return model.NewRefusedError(model.VerdictPermanent, err.Error()) }
+// Permanent wraps err to report a failure that no retry can fix. If a job or a handler returns it, the event is parked at once. From a
+// Publisher, it has this effect only as an element of a [PartialError].
+func Permanent(err error) error {
+	return model.NewRefusedError(model.VerdictPermanent, cmp.Or(err, errNoReason).Error())
+}
 
-// RetryAfter wraps err for a Publisher to make the relay pause, for at most an hour. This does not count as a failed attempt. If the
-// subscriber is an external system (an outlet), the relay also lowers its send rate, as for [Throttled] with one event per request.
+var errNoReason = errors.New("no reason given")
+
+// RetryAfter wraps err, which may be nil, to request a pause that does not count as a failed attempt.
+//
+// If a job or a handler returns it, only that event waits, and later events with its key. From a Publisher, it makes the relay pause, for
+// at most an hour. For an external system (an outlet), the relay then also lowers its send rate, as for [Throttled] with one event per
+// request.
 func RetryAfter(err error, pause time.Duration) error {
-	return model.NewRateLimitError(err.Error(), model.RateLimit{Pause: pause, EventsPerRequest: 1})
+	return model.NewRateLimitError(cmp.Or(err, errNoReason).Error(), model.RateLimit{Pause: pause, EventsPerRequest: 1})
 }
 
 // Throttled wraps err for a Publisher to report that an external receiver has hit its rate limit. The relay then slows down to the

@@ -198,11 +198,11 @@ func (h *fixture) runWithHandler(t *testing.T, handler events.Handler) {
 }
 
 // runSubscriber is like only, with a given declaration of the subscriber.
-func (h *fixture) runSubscriber(t *testing.T, s contract.Subscriber, handler events.Handler) {
+func (h *fixture) runSubscriber(t *testing.T, s contract.Subscriber, handlers ...events.Handler) {
 	t.Helper()
 	h.build(t)
 	p := h.consumerParams()
-	p.Declared, p.Subscriptions = []contract.Subscriber{s}, []events.Subscription{events.Subscribe(s, handler)}
+	p.Declared, p.Subscriptions = []contract.Subscriber{s}, []events.Subscription{events.Subscribe(s, handlers...)}
 	var err error
 	h.consumer, err = events.NewConsumer(p)
 	require.NoError(t, err)

@@ -147,7 +147,6 @@ func TestUnavailableCountsNoAttempt(t *testing.T) {
 	for name, respond := range map[string]error{
 		"unavailable":  status.New(status.Unavailable, "", "who I must ask is away"),
 		"storage full": fmt.Errorf("post: %w", status.New(status.StorageFull, "", "no room")),
-		"canceled":     context.Canceled,
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {

@@ -2,6 +2,7 @@ package events
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/ThreeDotsLabs/watermill/message"
@@ -10,10 +11,11 @@ import (
 	"holon/transport/events/internal/consumer"
 	"holon/transport/events/internal/model"
 	"holon/transport/payload"
+	"holon/transport/status"
 )
 
-// Handler is a subscriber's function for one topic. [On], [OnPrepared] and [Forget] create one, for modules.On,
-// modules.Job and modules.Forget. Authors use those parts.
+// Handler is a subscriber's function for one topic. [On], [OnPrepared], [OnParked] and [Forget] create one, for modules.On,
+// modules.Job, modules.OnParked and modules.Forget. Authors use those parts.
 type Handler struct{ handler consumer.Handler }
 
 // On calls handle for every event of a topic. ctx belongs to a transaction that commits if handle returns nil. The same transaction
@@ -47,6 +49,31 @@ func OnPrepared[E any](t contract.Topic[E], prepare, handle func(ctx context.Con
 	return Handler{h}
 }
 
+// OnParked calls handle in a transaction when the subscriber's handler of the same topic has failed for the last time.
+func OnParked[E any](t contract.Topic[E], handle func(ctx context.Context, e E) error) Handler {
+	return Handler{consumer.Handler{Topic: t.Info(), Parked: withDecodedPayload(handle)}}
+}
+
+// Attempt describes one attempt to handle an event.
+type Attempt struct {
+	// Number is 1, plus the attempts that have failed since the event was published or an operator has retried it. A run does not count
+	// if it was interrupted or postponed. So the event may have had effects even before attempt 1.
+	Number int
+	// Last is true if the event is parked when this attempt fails.
+	Last bool
+	// Failure is the error for which the event is parked. It is set only in the function of modules.OnParked.
+	Failure string
+}
+
+// AttemptOf returns the current attempt of the job or handler that ctx belongs to. For any other context, such as that of a method which
+// the job calls, it returns the zero Attempt.
+func AttemptOf(ctx context.Context) Attempt {
+	if contract.CauseOf(ctx) == "" {
+		return Attempt{}
+	}
+	return Attempt(consumer.AttemptOf(ctx))
+}
+
 // withDecodedPayload returns a function that decodes an event's payload and calls fn with it. Unknown fields are ignored, because the publisher
 // may run a newer release.
 func withDecodedPayload[E any](fn func(context.Context, E) error) func(context.Context, *Event) error {
@@ -58,7 +85,11 @@ func withDecodedPayload[E any](fn func(context.Context, E) error) func(context.C
 		if err := payload.Unmarshal(event.Data, &e); err != nil {
 			return fmt.Errorf("%w: decode %s: %w", model.ErrPermanent, event.Topic, err)
 		}
-		return fn(withAttributes(ctx, event), e)
+		err := fn(withAttributes(ctx, event), e)
+		if err != nil && ctx.Err() == nil && status.CodeOf(err) == status.Canceled { // fn has canceled a context of its own
+			return errors.Join(err, Refused(errors.New("the event's own context has not ended, so this counts as a failed attempt")))
+		}
+		return err
 	}
 }
 

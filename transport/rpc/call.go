@@ -269,16 +269,9 @@ func (c *boundCall[Req, Resp]) finishCall(ctx context.Context, m *callMetrics, s
 		return resp, nil
 	}
 	m.countFailure(failure.Code)
+	failedcall.Record(ctx, c.method, failure)
 	var none Resp
-	return none, c.recordFailedMethod(ctx, failure)
-}
-
-// recordFailedMethod lets the handler of an event find out which of its calls has returned e. It returns e.
-func (c *boundCall[Req, Resp]) recordFailedMethod(ctx context.Context, e *status.Error) error {
-	if scope := keyscope.Of(ctx); scope != nil && scope.EventTime != 0 {
-		failedcall.Record(e, c.method)
-	}
-	return e
+	return none, failure
 }
 
 // recordRefusal records a call that has failed before it reached a handler, in the metrics and in the request's list of calls. It
@@ -287,7 +280,8 @@ func (c *boundCall[Req, Resp]) recordRefusal(ctx context.Context, e *status.Erro
 	c.localMetrics.countFailure(e.Code)
 	rec := newCallRecord(ctx, contract.JournalOf(ctx))
 	c.recordFinishedCall(&rec, placeLocal, c.d.elapsed(), 0, e)
-	return c.recordFailedMethod(ctx, e)
+	failedcall.Record(ctx, c.method, e)
+	return e
 }
 
 // denyCaller logs and refuses a call from a caller that has no permission for the method.

@@ -2,7 +2,6 @@ package rpc_test
 
 import (
 	"context"
-	"fmt"
 	"testing"
 	"time"
 
@@ -95,10 +94,10 @@ func TestEventHandlerLearnsWhichMethodFailed(t *testing.T) {
 	eachMode(t, func(t *testing.T, n *node) {
 		failure := status.New(status.Conflict, "", "sold out")
 		call := n.serveGreet(t, func(context.Context, greetRequest) (greetReply, error) { return greetReply{}, failure })
-		_, err := call(contract.WithCause(t.Context(), "01900000-0000-7000-8000-000000000000"), greetRequest{})
+		ctx, explain := failedcall.Track(t.Context())
+		_, err := call(ctx, greetRequest{})
 		require.Equal(t, failure, err)
-		require.Equal(t, greet.Name, failedcall.MethodOf(fmt.Errorf("prepare: %w", err)))
-		require.Empty(t, failedcall.MethodOf(failure))
-		require.Empty(t, failedcall.MethodOf(nil))
+		require.EqualError(t, explain(err), "call of "+greet.Name+": "+err.Error())
+		require.Equal(t, context.Canceled, explain(context.Canceled))
 	})
 }

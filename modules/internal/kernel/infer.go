@@ -58,7 +58,7 @@ func completeSubscribers(all []Module, listed []contract.Subscriber, offer wirin
 	listed = slices.Clone(listed)
 	for _, s := range slices.Backward(wiring.NotesOf[contract.Subscriber](offer)) { // a subscriber's last note has its options
 		own := FindOrAddSubscriber(&listed, s)
-		own.Topics = AddTopics(own.Topics, s.Topics...)
+		own.Topics, own.HasJobs = AddTopics(own.Topics, s.Topics...), own.HasJobs || s.HasJobs
 	}
 	isPublished := func(t contract.AnyTopic) bool { // another schema counts too, so that the publisher's outbox refuses it
 		return t == nil || slices.ContainsFunc(all, func(m Module) bool {

@@ -263,10 +263,10 @@ var (
 	resetAttempts = logSQL.addPerEngine(
 		`UPDATE deliveries AS d SET attempts = 0, due = 0, parked = 0, reason = ''
 			WHERE `+idInListSQLite+` AND ($2 = '' OR `+deliveryState+` = $2) AND `+deliveryState+` <> 'waiting'
-			RETURNING id, event, subscriber, key, replay, attempts, due`,
+			RETURNING id, event, subscriber, key, replay, attempts, due, reason, coalesce((SELECT topic FROM events WHERE events.id = event), '')`,
 		`UPDATE deliveries AS d SET attempts = 0, due = 0, parked = 0, reason = ''
 			WHERE `+idInListPostgres+` AND ($2 = '' OR `+deliveryState+` = $2) AND `+deliveryState+` <> 'waiting'
-			RETURNING id, event, subscriber, key, replay, attempts, due`)
+			RETURNING id, event, subscriber, key, replay, attempts, due, reason, `+topicOfDelivery)
 	insertDropped = logSQL.addPerEngine(
 		`INSERT INTO dropped (event, subscriber) SELECT event, subscriber FROM deliveries AS d
 			WHERE `+idInListSQLite+` AND ($2 = '' OR `+deliveryState+` = $2) ON CONFLICT DO NOTHING`,
@@ -402,8 +402,8 @@ var (
 	// selectEventsToReplay selects the matching events of the comma-delimited topics $9. The PostgreSQL text mentions $7 and $8 only
 	// to give these unused parameters a type.
 	selectEventsToReplay = logSQL.addPerEngine(
-		`SELECT id, key FROM events WHERE `+eventFilterSQLite+` AND instr($9, ',' || topic || ',') ORDER BY id LIMIT $10`,
-		`SELECT id, key FROM events WHERE `+eventFilterPostgres+` AND 0 < strpos($9, ',' || topic || ',')
+		`SELECT id, key, topic FROM events WHERE `+eventFilterSQLite+` AND instr($9, ',' || topic || ',') ORDER BY id LIMIT $10`,
+		`SELECT id, key, topic FROM events WHERE `+eventFilterPostgres+` AND 0 < strpos($9, ',' || topic || ',')
 			AND $7::text || $8::text IS NOT NULL ORDER BY id LIMIT $10`)
 )
 
@@ -441,7 +441,8 @@ func (a *adminStore) replayBatch(
 ) (batch []events.Delivery, err error) {
 	a.deliveries.retentionMu.Lock()
 	defer a.deliveries.retentionMu.Unlock()
-	batch, err = queryRowsReadOnly(ctx, a.db, selectEventsToReplay, scanEventIDAndKey, args...)
+	scan := func(r rowScanner, d *events.Delivery) error { return r.Scan(&d.EventID, &d.Key, &d.Topic) }
+	batch, err = queryRowsReadOnly(ctx, a.db, selectEventsToReplay, scan, args...)
 	if err != nil || len(batch) == 0 {
 		return nil, err
 	}

@@ -19,8 +19,8 @@ func TestAppend(t *testing.T) {
 		e.Cause = "the cause"
 		committed := m.publish(t, t.Context(), e, counter, mailer)
 		require.Len(t, committed, 2)
-		require.Equal(t, events.Delivery{ID: 1, EventID: e.ID, Key: e.Key, Subscriber: counter, Event: committed[0].Event}, committed[0])
-		require.Equal(t, events.Delivery{ID: 2, EventID: e.ID, Key: e.Key, Subscriber: mailer, Event: committed[0].Event}, committed[1])
+		require.Equal(t, events.Delivery{ID: 1, EventID: e.ID, Topic: e.Topic, Key: e.Key, Subscriber: counter, Event: committed[0].Event}, committed[0])
+		require.Equal(t, events.Delivery{ID: 2, EventID: e.ID, Topic: e.Topic, Key: e.Key, Subscriber: mailer, Event: committed[0].Event}, committed[1])
 		require.Same(t, committed[0].Event, committed[1].Event)
 
 		kept, err := m.Event(t.Context(), e.ID)

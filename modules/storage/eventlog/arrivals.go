@@ -165,7 +165,7 @@ func (s *Arrivals) appendEventsPostgres(ctx context.Context, batch []*events.Arr
 		for _, a := range batch {
 			var deliveries []events.Delivery
 			for i := 0; a.Reason == "" && i < len(a.Subscribers); i++ {
-				deliveries = append(deliveries, events.Delivery{EventID: a.Event.ID, Key: a.Event.Key, Subscriber: a.Subscribers[i]})
+				deliveries = append(deliveries, events.Delivery{EventID: a.Event.ID, Topic: a.Event.Topic, Key: a.Event.Key, Subscriber: a.Subscribers[i]})
 			}
 			committed(a, deliveries)
 		}

@@ -103,10 +103,13 @@ func scanEvent(r rowScanner, e *events.Event) error {
 	return err
 }
 
-// scanDelivery scans the columns id, event, subscriber, key, replay, attempts and due.
+// topicOfDelivery is an SQL expression for the topic of the delivery d.
+const topicOfDelivery = `coalesce((SELECT topic FROM events WHERE id = d.event), '')`
+
+// scanDelivery scans the columns id, event, subscriber, key, replay, attempts, due, reason and topic.
 func scanDelivery(r rowScanner, d *events.Delivery) error {
 	var due int64
-	err := r.Scan(&d.ID, &d.EventID, &d.Subscriber, &d.Key, &d.Replay, &d.Attempts, &due)
+	err := r.Scan(&d.ID, &d.EventID, &d.Subscriber, &d.Key, &d.Replay, &d.Attempts, &due, &d.Reason, &d.Topic)
 	d.Due = fromUnixMicrosOrZero(due)
 	return err
 }
@@ -115,11 +118,11 @@ func scanDelivery(r rowScanner, d *events.Delivery) error {
 func scanValue[T any](r rowScanner, t *T) error { return r.Scan(t) }
 
 // jsonArray encodes a list as a JSON array, which is how statements take a list as one parameter.
-func jsonArray[T string | int64 | [3]string](ids []T) string {
+func jsonArray[T string | int64 | [3]string | []any](ids []T) string {
 	if len(ids) == 0 {
 		return "[]"
 	}
-	text, _ := json.Marshal(ids) // strings and integers always encode
+	text, _ := json.Marshal(ids) // strings and numbers always encode
 	return string(text)
 }
 

@@ -8,7 +8,8 @@
 //
 //   - eventStore (events.go) appends events, reads open deliveries, saves their outcomes and removes expired events. On PostgreSQL,
 //     backlogCounter (backlog.go) counts its backlog.
-//   - inbox (inbox.go) has the receipts of handled events, and the claims of jobs.
+//   - inbox (inbox.go) has the receipts of handled events.
+//   - jobStore (jobs.go) has the claims of running jobs.
 //   - timerStore (timers.go) has the events that are to be published later.
 //   - deliveryPoller (poller.go) has the leases of the relays on PostgreSQL, and reads the deliveries of their shards.
 //   - adminStore (admin.go, filter.go) serves an operator's commands.

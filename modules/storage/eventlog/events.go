@@ -64,7 +64,7 @@ func (s *eventStore) Append(ctx context.Context, e *events.Event, subscribers []
 	}
 	deliveries := make([]events.Delivery, len(subscribers))
 	for i, subscriber := range subscribers {
-		deliveries[i] = events.Delivery{EventID: e.ID, Key: e.Key, Subscriber: subscriber, Event: stored}
+		deliveries[i] = events.Delivery{EventID: e.ID, Topic: e.Topic, Key: e.Key, Subscriber: subscriber, Event: stored}
 		if err := s.deliveries.add(ctx, q, &deliveries[i]); err != nil {
 			return err
 		}
@@ -105,7 +105,7 @@ func (s *eventStore) appendAtCommit(ctx context.Context, e *events.Event, id any
 		Args: []any{id, e.Topic, e.Key, e.Version, e.Schema, e.Time.UnixMicro(), e.Trace, e.Cause, strings.Join(subscribers, ","), e.Data,
 			events.ShardOf(e.Key), e.Timer},
 		Row: func(scan func(into ...any) error) error {
-			d := events.Delivery{EventID: e.ID, Key: e.Key, Event: e}
+			d := events.Delivery{EventID: e.ID, Topic: e.Topic, Key: e.Key, Event: e}
 			err := scan(&d.ID, &d.Subscriber)
 			deliveries = append(deliveries, d)
 			return err
@@ -127,8 +127,8 @@ func cloneEvent(e *events.Event) *events.Event {
 }
 
 var (
-	selectOpen = logSQL.addForBothEngines(`SELECT id, event, subscriber, key, replay, attempts, due
-		FROM deliveries WHERE id > $1 AND parked = 0 ORDER BY id LIMIT $2`)
+	selectOpen = logSQL.addForBothEngines(`SELECT id, event, subscriber, key, replay, attempts, due, reason, ` + topicOfDelivery + `
+		FROM deliveries d WHERE id > $1 AND parked = 0 ORDER BY id LIMIT $2`)
 	selectSkipTarget = logSQL.addForBothEngines(`SELECT coalesce((SELECT id - 1 FROM deliveries WHERE id > $2 AND subscriber = $1 AND parked = 0 ORDER BY id LIMIT 1),
 		(SELECT max(id) FROM deliveries), 0)`)
 	// On PostgreSQL, selectEvents uses a lateral join, because a plain join could scan all events to find a few.

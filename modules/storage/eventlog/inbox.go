@@ -155,28 +155,12 @@ func (in *inbox) insertReceiptsPostgres(ctx context.Context, q preparedStatement
 	return err
 }
 
-var (
-	upsertClaim = logSQL.addForPostgres(`INSERT INTO holon_claims AS c (event, subscriber, replay, holder, until)
-		VALUES ($1, $2, $3, $4, now() + $5 * interval '1 microsecond') ON CONFLICT (event, subscriber, replay)
-		DO UPDATE SET holder = excluded.holder, until = excluded.until WHERE c.holder = excluded.holder OR c.until < now()`)
-	// deleteClaim releases a node's reservation of a job. It also removes all reservations that expired more than a day ago.
-	deleteClaim = logSQL.addForPostgres(`DELETE FROM holon_claims WHERE (event, subscriber, replay, holder) = ($1, $2, $3, $4) OR until < now() - interval '1 day'`)
-)
-
 // Claim reserves the handling of an event for holder, so that no other node runs the same job. The reservation lasts for duration from
 // now, and a duration of 0 releases it. Claim returns false while another holder has the reservation. It is for PostgreSQL only.
 func (in *inbox) Claim(ctx context.Context, r events.Receipt, holder string, duration time.Duration) (claimed bool, err error) {
-	// A claim frees no disk space. storage.Freeing is used for its other effects: the write runs at READ COMMITTED, so competing nodes
-	// cause no serialization conflict, and it is allowed on a full disk.
-	err = in.db.Write(storage.Freeing(ctx), func(ctx context.Context, q preparedStatements) error {
-		if duration == 0 {
-			return q.exec(ctx, deleteClaim, r.Event, r.Subscriber, r.Replay, holder)
-		}
-		n, err := q.execRowsAffected(ctx, upsertClaim, r.Event, r.Subscriber, r.Replay, holder, duration.Microseconds())
-		claimed = n > 0
-		return err
-	})
-	return claimed && err == nil, wrapError(err, "claim event %s for %s", r.Event, r.Subscriber)
+	c := &events.Claim{Receipt: r, Lease: duration, Delete: duration == 0}
+	err = (&jobStore{in.db}).WriteClaims(ctx, holder, []*events.Claim{c})
+	return c.Result.Held && err == nil, err
 }
 
 var (
@@ -196,7 +180,7 @@ var (
 )
 
 // ForgetReceipts cleans up the inbox. It deletes up to limit records of events that were handled before cutoff, and returns their
-// number.
+// number. With them, it deletes the claims that expired long ago.
 //
 // It also finds events whose ids contain a future timestamp, because the clock was once ahead. A record that was itself written while
 // the clock was ahead is kept longer, by as much as the clock was ahead.
@@ -209,7 +193,8 @@ func (in *inbox) ForgetReceipts(ctx context.Context, cutoff time.Time, limit int
 		keys = append(keys, ahead...)
 	}
 	if err == nil && len(keys) > 0 {
-		err = in.db.exec(storage.Freeing(ctx), deleteReceipts, jsonArray(keys))
+		ctx = storage.Freeing(ctx)
+		err = errors.Join(in.db.exec(ctx, deleteReceipts, jsonArray(keys)), in.db.exec(ctx, deleteExpiredClaims))
 	}
 	if err != nil {
 		return 0, fmt.Errorf("remove expired receipts: %w", err)

@@ -67,7 +67,7 @@ func attachMigrations(db *storage.DB, name, dir string) {
 func (l *Log) Ports() *events.Ports {
 	return &events.Ports{
 		Shared: l.db.onPostgres, Log: l.events, Admin: l.admin, Poller: l.poller, CatchUp: l.catchUp, Reconcile: l.reconcile,
-		Inbox: l.inbox, Timers: l.timers,
+		Inbox: l.inbox, Timers: l.timers, Jobs: &jobStore{l.db},
 	}
 }
 

@@ -99,9 +99,10 @@ func (p *deliveryPoller) LastID(ctx context.Context) (int64, error) {
 // these columns, so a result without deliveries has one placeholder row with the id 0.
 var selectPoll = logSQL.addForPostgres(`SELECT ` + revisionColumns + `, coalesce(d.id, 0), coalesce(d.event, ''), coalesce(d.key, ''), coalesce(d.replay, ''),
 		coalesce(d.attempts, 0), coalesce(d.due, 0), coalesce(e.topic, ''), coalesce(e.version, 0), coalesce(e.schema, 0),
-		coalesce(e.time, 0), coalesce(e.trace, ''), coalesce(e.cause, ''), e.data, coalesce(e.timer, '')
+		coalesce(e.time, 0), coalesce(e.trace, ''), coalesce(e.cause, ''), e.data, coalesce(e.timer, ''),
+		coalesce(d.reason, ''), coalesce(e.topic, ` + topicOfDelivery + `)
 	FROM (SELECT) AS one LEFT JOIN (
-		SELECT id, event, key, replay, attempts, due FROM deliveries WHERE id > (SELECT $2::bigint) AND CASE
+		SELECT id, event, key, replay, attempts, due, reason FROM deliveries WHERE id > (SELECT $2::bigint) AND CASE
 			WHEN subscriber <> $1 OR parked <> 0 OR ($3::bigint >> shard::int) & 1 = 0 THEN false
 			ELSE id NOT IN (SELECT value::bigint FROM json_array_elements_text($4::json) AS value)
 				AND key NOT IN (SELECT value FROM json_array_elements_text($5::json) AS value) END
@@ -135,7 +136,7 @@ func (p *deliveryPoller) Poll(ctx context.Context, query events.Poll) (open []ev
 		var e events.Event
 		var due, at int64
 		err := r.Scan(&revision.Epoch, &revision.Changes, &d.ID, &d.EventID, &d.Key, &d.Replay, &d.Attempts, &due,
-			&e.Topic, &e.Version, &e.Schema, &at, &e.Trace, &e.Cause, &e.Data, &e.Timer)
+			&e.Topic, &e.Version, &e.Schema, &at, &e.Trace, &e.Cause, &e.Data, &e.Timer, &d.Reason, &d.Topic)
 		d.Subscriber, d.Due = query.Subscriber, fromUnixMicrosOrZero(due)
 		if e.Topic != "" {
 			e.ID, e.Key, e.Time, d.Event = d.EventID, d.Key, fromUnixMicros(at), &e
@@ -159,12 +160,12 @@ var (
 			SELECT id, key FROM deliveries WHERE subscriber = $1 AND id > $2 AND parked = 0
 				AND shard IN (SELECT value::bigint FROM json_array_elements_text($4::json) AS value) ORDER BY id LIMIT $3
 		), page AS (SELECT max(id) AS last, count(*) AS n FROM found)
-		SELECT d.id, d.event, d.subscriber, d.key, d.replay, d.attempts, d.due, page.last, page.n
+		SELECT d.id, d.event, d.subscriber, d.key, d.replay, d.attempts, d.due, page.last, page.n, d.reason, ` + topicOfDelivery + `
 		FROM page, (SELECT DISTINCT key FROM found) AS k CROSS JOIN LATERAL (
 			` + openOfKeyQuery + ` LIMIT $5
 		) AS d ORDER BY d.id`)
 	// selectOpenOfKeys selects the oldest pending deliveries for each event key in the JSON array $2.
-	selectOpenOfKeys = logSQL.addForPostgres(`SELECT d.id, d.event, d.subscriber, d.key, d.replay, d.attempts, d.due, 0, 0
+	selectOpenOfKeys = logSQL.addForPostgres(`SELECT d.id, d.event, d.subscriber, d.key, d.replay, d.attempts, d.due, 0, 0, d.reason, ` + topicOfDelivery + `
 		FROM (SELECT value AS key FROM json_array_elements_text($2::json) AS value) AS k CROSS JOIN LATERAL (
 			` + openOfKeyQuery + ` LIMIT $3
 		) AS d ORDER BY d.id`)
@@ -195,7 +196,7 @@ func (p *deliveryPoller) readDeliveryPage(ctx context.Context, afterID int64, li
 	var found int
 	page.Open, err = queryRowsReadOnly(ctx, p.db, query, func(r rowScanner, d *events.Delivery) error {
 		var due int64
-		err := r.Scan(&d.ID, &d.EventID, &d.Subscriber, &d.Key, &d.Replay, &d.Attempts, &due, &page.Last, &found)
+		err := r.Scan(&d.ID, &d.EventID, &d.Subscriber, &d.Key, &d.Replay, &d.Attempts, &due, &page.Last, &found, &d.Reason, &d.Topic)
 		d.Due = fromUnixMicrosOrZero(due)
 		return err
 	}, args...)

@@ -48,7 +48,7 @@ func TestReplay(t *testing.T) {
 				require.Equal(t, committed, append([]events.Delivery(nil), open[len(open)-n:]...))
 				for i, d := range committed {
 					require.Equal(t, events.Delivery{
-						ID: d.ID, EventID: all[row.want[i]].ID, Key: all[row.want[i]].Key, Subscriber: counter, Replay: name,
+						ID: d.ID, EventID: all[row.want[i]].ID, Key: all[row.want[i]].Key, Subscriber: counter, Replay: name, Topic: all[row.want[i]].Topic,
 					}, d)
 				}
 			})

@@ -1,28 +1,33 @@
-// Package failedcall remembers which method has returned an error to an event's handler. The name is kept outside the error, so the
-// error's type, text and equality stay the same, and no client can see the name.
+// Package failedcall remembers which method has returned an error to a job. The name is kept outside the error, so the error's type, text
+// and equality stay the same, and no client can see the name.
 package failedcall
 
 import (
-	"runtime"
-	"sync"
-	"weak"
-
-	"holon/transport/status"
+	"context"
+	"fmt"
+	"strings"
+	"sync/atomic"
 )
 
-// methods maps a weak pointer to an error to the name of its method.
-var methods sync.Map
+type (
+	contextKey struct{}
+	failure    struct{ method, text string }
+)
 
-// Record notes that a call of method has returned e, until e is garbage collected.
-func Record(e *status.Error, method string) {
-	key := any(weak.Make(e))
-	methods.Store(key, method)
-	runtime.AddCleanup(e, methods.Delete, key)
+// Track returns a context that remembers its last failed call. explain puts that call's method before err, if err has the call's error.
+func Track(ctx context.Context) (_ context.Context, explain func(err error) error) {
+	last := new(atomic.Pointer[failure])
+	return context.WithValue(ctx, contextKey{}, last), func(err error) error {
+		if f := last.Load(); f != nil && strings.Contains(err.Error(), f.text) { // by text, because events.Permanent keeps nothing else
+			return fmt.Errorf("call of %s: %w", f.method, err)
+		}
+		return err
+	}
 }
 
-// MethodOf returns the method whose call has returned err or the *status.Error that err wraps. It returns "" if none was recorded.
-func MethodOf(err error) string {
-	recorded, _ := methods.Load(weak.Make(status.From(err)))
-	method, _ := recorded.(string)
-	return method
+// Record notes that a call of method has returned err. It does nothing unless ctx comes from Track.
+func Record(ctx context.Context, method string, err error) {
+	if last, ok := ctx.Value(contextKey{}).(*atomic.Pointer[failure]); ok {
+		last.Store(&failure{method, err.Error()})
+	}
 }

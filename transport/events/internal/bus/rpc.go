@@ -26,8 +26,8 @@ type rpcTransport struct {
 	// remote tracks the instances of modules on other nodes. It is nil on a node without a cluster.
 	remote *rpc.Remote
 	// affinity has a routing key for each subscriber, so that all its batches go to the same instance. Two instances that handled the
-	// batches would roll back each other's transactions. A subscriber with long-running handlers (it declares a Timeout or a
-	// Concurrency) has no key, because the relay chooses an instance for each event.
+	// batches would roll back each other's transactions. A subscriber with jobs has no key, because the relay chooses an instance
+	// for each event.
 	affinity map[string]string
 }
 

@@ -61,8 +61,9 @@ type Subscription struct {
 // after a restore (Forget).
 type Handler struct {
 	Topic contract.TopicInfo
-	// Prepare runs before the transaction and may be nil. Handle runs in the transaction.
-	Prepare, Handle func(context.Context, *model.Event) error
+	// Prepare runs before the transaction and may be nil. Handle runs in the transaction. Parked may be nil, and runs in a transaction
+	// after the last attempt has failed.
+	Prepare, Handle, Parked func(context.Context, *model.Event) error
 	// Forget is the function passed to events.Forget, which deletes the subscriber's data for some keys. If it is set, the other
 	// fields are empty.
 	Forget func(ctx context.Context, keys []string) error
@@ -94,7 +95,8 @@ type workTracker struct {
 // New validates the subscriptions against the declared subscribers, and returns their consumer.
 func New(cfg Config, declared []contract.Subscriber, subscriptions []Subscription) (*Consumer, error) {
 	c := &Consumer{cfg: &cfg, work: new(workTracker), stopTimeout: model.StopTimeout}
-	writer, claimHolder := newEffectWriter(c.cfg), uuid.NewString()
+	writer := newEffectWriter(c.cfg)
+	claims := &claimWriter{ports: cfg.Ports, work: c.work, holder: uuid.NewString(), writing: make(chan struct{}, 1)}
 	var errs []error
 	handled := make(map[string]bool)
 	for _, s := range subscriptions {
@@ -108,7 +110,7 @@ func New(cfg Config, declared []contract.Subscriber, subscriptions []Subscriptio
 			errs = append(errs, fmt.Errorf("module %q handles subscriber %q twice", cfg.Module, s.Name))
 		default:
 			handled[s.Name] = true
-			jobs := newJobRunner(c.cfg, declared[i], c.work, writer, claimHolder)
+			jobs := newJobRunner(c.cfg, declared[i], c.work, writer, claims)
 			cfg.Metrics.RegisterJobSemaphore(s.Name, jobs.slots, false)
 			h, err := newSubscriberHandler(jobs, s.Handlers)
 			c.handlers, errs = append(c.handlers, h), append(errs, err)

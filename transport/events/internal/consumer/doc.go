@@ -31,13 +31,16 @@
 // call lasts as long as the work, and a dead subscriber is noticed as quickly as with short handlers. A job first looks for its receipt, so
 // that finished work is not prepared again.
 //
-// If the subscriber declares a Timeout or a Concurrency, a delivery waits for at most 3 seconds. On PostgreSQL such a job also holds a
-// claim in the subscriber's database, which lasts 30 seconds and is renewed. A node that finds another node's claim responds that the job
-// is still running. A queued job is discarded when no relay polls for it any more.
+// If the subscriber has a concurrency limit, a delivery waits for at most 3 seconds. A queued job is discarded when no relay polls for it
+// any more.
+//
+// A running job holds a claim (claim.go) in the subscriber's database. A node that finds another node's claim responds that the job is still
+// running. The claims also show operators which jobs run, pass a cancellation to the job's node, and reveal a job that kills its process
+// (crashes.go).
 //
 // Jobs have these costs:
 //
-//   - Each job needs one more read, and each claim at least two more writes.
+//   - Each job waits for one more commit, which it shares with the jobs that start at the same time.
 //   - Dropping an event does not end its running job.
 //   - A job that a stop interrupts starts again from the beginning.
 package consumer

@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -69,6 +70,7 @@ func newSubscriberHandler(jobs *jobRunner, handlers []Handler) (*subscriberHandl
 					"retries: modules.Subscribe(contract.Subscriber{Name: %q}, modules.Job(…))", s.Name, handler.Topic.Name, s.Module()+".PURPOSE"))
 			}
 			handler.Prepare, handler.Handle = inSequence(earlier.Prepare, handler.Prepare), inSequence(earlier.Handle, handler.Handle)
+			handler.Parked = inSequence(earlier.Parked, handler.Parked)
 		}
 		if !slices.ContainsFunc(s.Topics, func(t contract.AnyTopic) bool { return t.Info().Name == handler.Topic.Name }) {
 			errs = append(errs, fmt.Errorf("subscriber %q handles %q and does not declare that it listens to it", s.Name, handler.Topic.Name))
@@ -82,6 +84,8 @@ func newSubscriberHandler(jobs *jobRunner, handlers []Handler) (*subscriberHandl
 		switch {
 		case !ok:
 			errs = append(errs, fmt.Errorf("subscriber %q listens to %q and has no handler for it (events.On)", s.Name, info.Name))
+		case handler.Handle == nil:
+			errs = append(errs, fmt.Errorf("subscriber %q has OnParked for %q, but no job or handler: put both into one modules.Subscribe", s.Name, info.Name))
 		case handler.Topic != info:
 			errs = append(errs, fmt.Errorf("subscriber %q listens to %q but its handler has another schema or type", s.Name, info.Name))
 		}
@@ -129,10 +133,10 @@ func (h *subscriberHandler) registerWithSource(ctx context.Context) (err error) 
 	return nil
 }
 
-// respond answers a publishing node that checks or repairs this subscriber after a restore from a backup. If the consumer stops
-// meanwhile, it cancels this call and waits until the call returns.
-func (h *subscriberHandler) respond(ctx context.Context, responder *reconcile.Responder, req model.ReconcileRequest) (model.ReconcileResponse, error) {
-	if responder == nil {
+// respond answers a publishing node that checks or repairs this subscriber after a restore from a backup, or that lists or cancels its
+// jobs. If the consumer stops meanwhile, it cancels this call and waits until the call returns.
+func (h *subscriberHandler) respond(ctx context.Context, responder *reconcile.Responder, req model.ReconcileRequest) (r model.ReconcileResponse, err error) {
+	if req.ListJobs && h.cfg.Ports.Jobs == nil || !req.ListJobs && responder == nil {
 		return model.ReconcileResponse{}, nil
 	}
 	if !h.work.requests.Begin() {
@@ -142,8 +146,18 @@ func (h *subscriberHandler) respond(ctx context.Context, responder *reconcile.Re
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(h.work.stopping, cancel)()
-	return responder.Respond(ctx, req)
+	switch {
+	case !req.ListJobs:
+		return responder.Respond(ctx, req)
+	case req.CancelJob == "":
+		r.Jobs, err = h.cfg.Ports.Jobs.RunningJobs(ctx, h.subscriber.Name)
+	default: // the job's node finds the failure when it renews the claim
+		r.Jobs, err = h.cfg.Ports.Jobs.FailJob(ctx, h.subscriber.Name, req.CancelJob, encodeFailure(errJobCanceled))
+	}
+	return r, err
 }
+
+var errJobCanceled = model.NewRefusedError(model.VerdictPermanent, "an operator has canceled the job")
 
 // consume handles one message. The watermill router calls it in a new goroutine for each message, which lets effectWriter collect
 // several events into one transaction. The router acks the message if consume returns nil.
@@ -157,8 +171,8 @@ func (h *subscriberHandler) consume(m *message.Message) error {
 		err = h.handle(m)
 	}
 	if err != nil {
-		m.Metadata[model.AttrVerdict] = string(verdictForError(err))
-		m.Metadata[model.AttrReason] = model.FirstLine(err.Error(), model.MaxReasonLength) // the stack of a panic stays in this node's log
+		r := refusalFor(err)
+		m.Metadata[model.AttrVerdict], m.Metadata[model.AttrReason] = string(model.VerdictOf(r)), r.Error()
 		m.Nack()
 	}
 	return err
@@ -175,14 +189,17 @@ func (h *subscriberHandler) handle(m *message.Message) error {
 		return err
 	}
 	ctx, span := h.startSpan(model.WithTrace(ctx, e.Trace), e)
-	ctx = contract.WithCause(ctx, e.ID)
+	ctx = contract.WithCause(withAttempt(ctx, m.Metadata), e.ID)
 	ran, err := h.dispatch(ctx, e, replay, m.Metadata)
 	if errors.Is(err, errJobRunning) {
 		span.SetAttributes(attribute.Bool("holon.running", true))
 		span.End()
 		return err
 	}
-	endSpan(span, ran, err)
+	if parksEvent(ctx, err) {
+		err = h.runParkedHook(ctx, e, err)
+	}
+	endSpan(ctx, span, ran, err)
 	duration := time.Since(started)
 	h.handlingTime().Observe(duration.Seconds())
 	if err != nil {
@@ -200,6 +217,30 @@ func (h *subscriberHandler) handle(m *message.Message) error {
 		log.Log(ctx, slog.LevelDebug, "event handled", append(logAttrs(h.subscriber.Name, e), "again", !ran, "took", duration)...)
 	}
 	return nil
+}
+
+// parksEvent reports whether the relay will park the event after an attempt with this result.
+func parksEvent(ctx context.Context, err error) bool {
+	return err != nil && (verdictForError(err) == model.VerdictPermanent || verdictForError(err) == model.VerdictRejected && AttemptOf(ctx).Last)
+}
+
+// runParkedHook calls the function of events.OnParked, if the topic has one, and returns the error for the relay. The relay learns of the
+// failure only afterwards, so a crash in between cannot skip the function.
+func (h *subscriberHandler) runParkedHook(ctx context.Context, e *model.Event, failure error) error {
+	hook := h.byTopic[e.Topic].Parked
+	if hook == nil {
+		return failure
+	}
+	a := Attempt{Number: AttemptOf(ctx).Number, Last: true, Failure: refusalFor(failure).Error()}
+	receipt := model.Receipt{Subscriber: h.subscriber.Name + "#parked", Event: model.NewID()} // an event can be parked more than once
+	_, err := h.jobs.runHandlerInTransaction(context.WithValue(ctx, attemptKey{}, a), receipt, func(ctx context.Context) (err error) {
+		defer recoverPanic(&err)
+		return hook(ctx, e)
+	})
+	if err == nil || isUnavailable(err) { // the event is postponed until the function can run
+		return cmp.Or(err, failure)
+	}
+	return fmt.Errorf("OnParked has failed too (%s): %w", model.FirstLine(err.Error(), model.MaxReasonLength/2), failure)
 }
 
 // logAttrs returns the log attributes that describe an event. The trace comes from the context.
@@ -227,7 +268,7 @@ func (h *subscriberHandler) dispatch(ctx context.Context, e *model.Event, replay
 		r.Key = e.Key
 	}
 	if handler.Prepare != nil || h.jobs.middleware != nil {
-		return h.jobs.awaitJob(ctx, r, e, handler, attrs[model.AttrNoWait] != "")
+		return h.jobs.awaitJob(ctx, r, e, handler, attrs)
 	}
 	ctx, cancel := context.WithTimeout(ctx, h.cfg.Settings.Timeout)
 	defer cancel()
@@ -298,21 +339,38 @@ func (h *subscriberHandler) startSpan(ctx context.Context, e *model.Event) (cont
 }
 
 // endSpan records the result and ends the span. ran is false if the event had been handled before.
-func endSpan(span trace.Span, ran bool, err error) {
-	if span.IsRecording() {
-		if err != nil {
-			span.SetStatus(codes.Error, status.From(err).Name())
-		} else {
-			span.SetAttributes(attribute.Bool("holon.again", !ran))
-		}
+func endSpan(ctx context.Context, span trace.Span, ran bool, err error) {
+	defer span.End()
+	switch {
+	case !span.IsRecording():
+	case err == nil:
+		span.SetAttributes(attribute.Bool("holon.again", !ran))
+	case model.SnoozeOf(refusalFor(err).Error()) > 0:
+		span.SetAttributes(attribute.Stringer("holon.snoozed", model.SnoozeOf(refusalFor(err).Error())))
+	case parksEvent(ctx, err):
+		span.SetAttributes(attribute.Bool("holon.parked", true))
+		fallthrough
+	default:
+		span.SetStatus(codes.Error, status.From(err).Name())
 	}
-	span.End()
+}
+
+// refusalFor converts a handler's error into the response for the relay. The stack of a panic stays in this node's log.
+func refusalFor(err error) *model.RefusedError {
+	reason := err.Error()
+	if pause := model.RateLimitOf(err).Pause; pause > 0 {
+		reason = model.SnoozePrefix + pause.String() + ": " + reason
+	}
+	return model.NewRefusedError(verdictForError(err), model.FirstLine(reason, model.MaxReasonLength))
 }
 
 // verdictForError decides from a handler's error whether the relay should retry, postpone or give up the delivery.
 func verdictForError(err error) model.Verdict {
 	_, needsUpgrade := errors.AsType[*needsUpgradeError](err)
+	_, hasVerdict := errors.AsType[*model.RefusedError](err)
 	switch {
+	case hasVerdict:
+		return model.VerdictOf(err)
 	case errors.Is(err, model.ErrPermanent):
 		return model.VerdictPermanent
 	case errors.Is(err, errJobQueued):

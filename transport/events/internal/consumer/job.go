@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,17 +14,15 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/events/internal/model"
+	"holon/transport/internal/failedcall"
+	"holon/transport/keyscope"
 	"holon/transport/status"
 	"holon/transport/wake"
 )
 
 const (
-	// A node claims a background job with a lease in the database, so that no other node runs the job. The lease lasts claimDuration,
-	// and is renewed every claimRenewInterval. If the node dies, another node can take over within claimDuration.
-	claimDuration      = 30 * time.Second
-	claimRenewInterval = 10 * time.Second
 	// maxJobWait is how long a delivery waits for its event's background job before it responds "still running". It applies to
-	// subscribers that declare a Timeout or a Concurrency.
+	// subscribers with a concurrency limit.
 	//
 	// The wait is short for two reasons. It delays a stopping node. And the relay may be using this delivery to test whether the
 	// subscriber is available, while all other events wait.
@@ -31,7 +30,7 @@ const (
 	// abandonCheckInterval is how often a background job that has not started checks whether its result is still wanted. The relay
 	// stops polling for the result if the event was dropped, or has moved to another instance.
 	abandonCheckInterval = 2 * model.JobPollInterval
-	// jobErrorRetention is how long the error of a failed background job is kept, so that the relay can still fetch it.
+	// jobErrorRetention is how long the error of a failed background job is kept in memory for the relay, if no claim has it.
 	jobErrorRetention = time.Minute
 )
 
@@ -57,14 +56,15 @@ type jobRunner struct {
 	subscriber contract.Subscriber
 	work       *workTracker
 	writer     *effectWriter
+	claims     *claimWriter
 	// middleware is the module's chain of event middleware, or nil if the module has none.
 	middleware message.HandlerFunc
-	// claimHolder identifies this consumer in the database leases (claims) that keep two nodes from running the same job.
-	claimHolder string
 	// prepareTimeout is how long the prepare function of events.OnPrepared may take.
 	prepareTimeout time.Duration
-	// slots is a semaphore that limits the running jobs. It is nil if the subscriber declares neither a Timeout nor a Concurrency.
-	slots chan struct{}
+	// slots is a semaphore that limits the running jobs. It is nil if the subscriber gets its events in batches. topicSlots has a
+	// semaphore for each topic, if the limit applies to each.
+	slots      chan struct{}
+	topicSlots map[string]chan struct{}
 
 	mu        sync.Mutex
 	byReceipt map[model.Receipt]*job
@@ -72,42 +72,69 @@ type jobRunner struct {
 
 // job is the handling of one event in a background goroutine.
 type job struct {
+	receipt model.Receipt
+	// round is the model.AttrRound of the delivery that has started the job.
+	round string
+	// slots is the semaphore for which the job must wait, or nil. cancel ends the job's context.
+	slots  chan struct{}
+	cancel context.CancelCauseFunc
 	// prepareCtx is the context of the event's prepare function while that function runs, and nil otherwise.
 	prepareCtx atomic.Pointer[context.Context]
 	// waiters counts the delivery requests that are currently waiting for this job's result.
 	waiters atomic.Int32
 	// polled shows that the relay still wants the job's result. It is set at the end of each request that has waited for the result.
-	// started is set once the subscriber's concurrency limit has let the job start.
-	polled, started atomic.Bool
-	// done is closed when the job has ended. Its results, the fields ran and err, may be read from then on.
+	// started is set once the subscriber's concurrency limit has let the job start. overran is set once the relay has been told
+	// that the job ignores its time limit.
+	polled, started, overran atomic.Bool
+	// done is closed when the job has ended. Its results, the fields below, may be read from then on.
 	done chan struct{}
 	ran  bool
 	err  error
+	// failureIsStored is true if the job's claim has err.
+	failureIsStored bool
 }
 
-func newJobRunner(cfg *Config, s contract.Subscriber, work *workTracker, writer *effectWriter, claimHolder string) *jobRunner {
+// free calls release, which lets another job start. If this job is being parked for crashes, that happens only after parkingTime.
+func (j *job) free(release func()) {
+	if errors.Is(j.err, errCrashesProcess) {
+		time.AfterFunc(parkingTime, release)
+		return
+	}
+	release()
+}
+
+// mustWait reports whether the job's subscriber or topic is at its concurrency limit.
+func (j *job) mustWait() bool { return j.slots != nil && len(j.slots) == cap(j.slots) }
+
+func newJobRunner(cfg *Config, s contract.Subscriber, work *workTracker, writer *effectWriter, claims *claimWriter) *jobRunner {
 	jr := &jobRunner{
-		cfg: cfg, subscriber: s, work: work, writer: writer, middleware: buildMiddlewareChain(cfg.Middleware), claimHolder: claimHolder,
+		cfg: cfg, subscriber: s, work: work, writer: writer, middleware: buildMiddlewareChain(cfg.Middleware), claims: claims,
 		prepareTimeout: cmp.Or(max(s.Timeout, 0), cfg.Settings.Timeout), byReceipt: make(map[model.Receipt]*job),
 	}
 	if n := model.ConcurrencyLimit(s); n > 0 {
 		jr.slots = make(chan struct{}, n)
 	}
+	if n := model.TopicConcurrencyLimit(s); n > 0 {
+		jr.topicSlots = make(map[string]chan struct{})
+		for _, t := range s.Topics {
+			jr.topicSlots[t.Info().Name] = make(chan struct{}, n)
+		}
+	}
 	return jr
 }
 
 // awaitJob waits for the background job that handles an event, and first starts that job if there is none. ctx is the context of the
-// delivery. With noWait, a new job is created only if the subscriber is below its concurrency limit. Otherwise awaitJob returns
+// delivery. With model.AttrNoWait, a new job is created only if the subscriber is below its concurrency limit. Otherwise awaitJob returns
 // errJobQueued.
-func (jr *jobRunner) awaitJob(ctx context.Context, r model.Receipt, e *model.Event, handler Handler, noWait bool) (ran bool, err error) {
+func (jr *jobRunner) awaitJob(ctx context.Context, r model.Receipt, e *model.Event, handler Handler, attrs message.Metadata) (ran bool, err error) {
 	jr.mu.Lock()
 	j := jr.byReceipt[r]
-	if j == nil && noWait && jr.atConcurrencyLimit() {
-		jr.mu.Unlock()
-		return false, errJobQueued
-	}
 	if j == nil {
-		j = &job{done: make(chan struct{})}
+		j = &job{receipt: r, round: attrs[model.AttrRound], slots: cmp.Or(jr.topicSlots[e.Topic], jr.slots), done: make(chan struct{})}
+		if attrs[model.AttrNoWait] != "" && j.mustWait() {
+			jr.mu.Unlock()
+			return false, errJobQueued
+		}
 		jr.byReceipt[r] = j
 		jr.work.jobs.Begin()
 		go jr.run(context.WithoutCancel(ctx), j, r, e, handler)
@@ -116,23 +143,22 @@ func (jr *jobRunner) awaitJob(ctx context.Context, r model.Receipt, e *model.Eve
 	jr.mu.Unlock()
 	defer j.waiters.Add(-1)
 	defer j.polled.Store(true)
+	wait := time.Duration(math.MaxInt64)
 	if deadline, ok := ctx.Deadline(); ok { // leave time for the response to reach the relay
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-min(time.Second, time.Until(deadline)/4)))
-		defer cancel()
+		wait = time.Until(deadline) - min(time.Second, time.Until(deadline)/4)
 	}
 	if jr.slots != nil {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, maxJobWait)
-		defer cancel()
+		wait = min(wait, maxJobWait)
 	}
 	select {
 	case <-j.done:
 		jr.removeJob(r, j)
 		return j.ran, j.err
 	case <-ctx.Done():
+	case <-time.After(wait):
 	}
 	if p := j.prepareCtx.Load(); p != nil && errors.Is((*p).Err(), context.DeadlineExceeded) {
+		j.overran.Store(true)
 		return false, fmt.Errorf("prepare: ignores its context, and %s", jr.describePrepareTimeout())
 	}
 	if err := jr.writer.watchdog.errorIfStuck(r); err != nil {
@@ -161,14 +187,15 @@ func (jr *jobRunner) removeJob(r model.Receipt, j *job) {
 }
 
 // run handles one event in a background goroutine. If the subscriber has a concurrency limit, run first waits until the limit allows
-// another job. On PostgreSQL such a job also takes a lease in the database, so that no other node runs it.
+// another job.
 func (jr *jobRunner) run(ctx context.Context, j *job, r model.Receipt, e *model.Event, handler Handler) {
 	defer jr.work.jobs.End()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+	j.cancel = cancel
 	defer context.AfterFunc(jr.work.stopping, func() { cancel(errStopping) })()
 	defer func() {
-		if j.err != nil && !errors.Is(j.err, errJobRunning) && j.waiters.Load() == 0 {
+		if j.err != nil && !errors.Is(j.err, errJobRunning) && !j.failureIsStored && j.waiters.Load() == 0 {
 			time.AfterFunc(jobErrorRetention, func() { jr.removeJob(r, j) })
 		} else {
 			jr.removeJob(r, j)
@@ -176,42 +203,73 @@ func (jr *jobRunner) run(ctx context.Context, j *job, r model.Receipt, e *model.
 		close(j.done)
 	}()
 	defer recoverPanic(&j.err)
-	handled := jr.isAlreadyHandled(ctx, r)
-	if jr.slots != nil && !handled {
-		if j.err = jr.acquireConcurrencySlot(ctx, j); j.err != nil {
+	// Duplicates are normal, because the relay polls for a job's result by sending the event again. They must not wait for free capacity.
+	if needsClaim := handler.Prepare != nil || j.slots != nil; !needsClaim || j.mustWait() {
+		var handled bool
+		if handled, j.err = jr.cfg.Ports.Inbox.Has(ctx, r); j.err != nil {
+			return
+		} else if handled || !needsClaim {
+			j.ran, j.err = jr.handleUnlessDuplicate(ctx, j, r, e, handler, handled)
 			return
 		}
-		defer func() { <-jr.slots }()
-		if jr.cfg.Ports.Shared {
-			var release func()
-			if release, j.err = jr.claimJob(ctx, j, r, cancel); j.err != nil {
-				return
-			}
-			defer release()
+	}
+	if j.slots != nil {
+		if j.err = j.acquireConcurrencySlot(ctx); j.err != nil {
+			return
 		}
+		defer j.free(func() { <-j.slots })
 	}
-	j.ran, j.err = jr.handleUnlessDuplicate(ctx, j, r, e, handler, handled)
+	if j.slots != jr.slots { // for the metrics; it has space for the jobs of all topics
+		jr.slots <- struct{}{}
+		defer func() { <-jr.slots }()
+	}
+	jr.runWithClaim(ctx, j, e, handler)
 }
 
-// atConcurrencyLimit reports whether the subscriber is at its concurrency limit, so that a new job would have to wait.
-func (jr *jobRunner) atConcurrencyLimit() bool {
-	return jr.slots != nil && len(jr.slots) == cap(jr.slots)
-}
-
-// isAlreadyHandled reports whether the event has been handled already, so that a duplicate need not wait for free capacity. Duplicates
-// are normal, because the relay polls for a job's result by sending the event again. Below the concurrency limit nothing waits, so the
-// result is then false without a check.
-func (jr *jobRunner) isAlreadyHandled(ctx context.Context, r model.Receipt) bool {
-	if !jr.atConcurrencyLimit() {
-		return false
+// runWithClaim claims a job, runs it unless the claim forbids that, and sets the job's results.
+func (jr *jobRunner) runWithClaim(ctx context.Context, j *job, e *model.Event, handler Handler) {
+	c, endTurn := model.Claim{Receipt: j.receipt, Lease: shortLease, Attempt: AttemptOf(ctx).Number}, func() {}
+	if jr.subscriber.Timeout > 0 || jr.subscriber.Concurrency > 0 {
+		c.Lease = longLease
 	}
-	has, err := jr.cfg.Ports.Inbox.Has(ctx, r)
-	return has && err == nil // after an error, handleUnlessDuplicate checks again and returns the error
+	if c, j.err = jr.claims.take(c, j.round); j.err != nil || !c.Result.Held && !c.Result.Handled {
+		j.err = cmp.Or(j.err, errJobRunning)
+		return
+	}
+	defer func() {
+		j.err = jr.claims.release(j, j.err)
+		j.free(endTurn)
+	}()
+	defer recoverPanic(&j.err)
+	if !c.Result.Handled && c.Result.Failure == "" && (!c.Result.Running || c.Result.Crashes > 0) { // the claim was taken over
+		stop := jr.claims.keepRenewing(model.Claim{Receipt: c.Receipt, Lease: c.Lease}, j.cancel)
+		endTurn, j.err = awaitTurn(ctx, c.Result.Crashes)
+		if stop(); j.err != nil {
+			return
+		}
+		if c.Result.Crashes > 0 {
+			jr.cfg.Log.WarnContext(ctx, "a job starts again, because its process has died", append(logAttrs(c.Subscriber, e), "crashes", c.Result.Crashes)...)
+		}
+		c, j.err = jr.claims.write(c)
+	}
+	if j.err == nil && !c.Result.Handled {
+		j.err = refusalOfClaim(c)
+	}
+	if j.err == nil {
+		defer jr.claims.keepRenewing(c, j.cancel)()
+		j.ran, j.err = jr.handleUnlessDuplicate(ctx, j, j.receipt, e, handler, c.Result.Handled)
+	}
 }
 
 // acquireConcurrencySlot waits until the subscriber's concurrency limit lets the job start. It gives up if the relay stops polling for the job's
 // result.
-func (jr *jobRunner) acquireConcurrencySlot(ctx context.Context, j *job) error {
+func (j *job) acquireConcurrencySlot(ctx context.Context) error {
+	select {
+	case j.slots <- struct{}{}:
+		j.started.Store(true)
+		return nil
+	default:
+	}
 	waiting, abandon := context.WithCancel(ctx)
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
@@ -229,7 +287,7 @@ func (jr *jobRunner) acquireConcurrencySlot(ctx context.Context, j *job) error {
 		}
 	})
 	select {
-	case jr.slots <- struct{}{}:
+	case j.slots <- struct{}{}:
 		j.started.Store(true)
 		return nil
 	case <-waiting.Done():
@@ -240,45 +298,9 @@ func (jr *jobRunner) acquireConcurrencySlot(ctx context.Context, j *job) error {
 	}
 }
 
-// claimJob takes a lease in the database that keeps other nodes from running the job, until release is called. If the database is
-// unreachable for too long, another node may take the lease over. claimJob then calls onLost.
-func (jr *jobRunner) claimJob(ctx context.Context, j *job, r model.Receipt, onLost context.CancelCauseFunc) (release func(), err error) {
-	holder := jr.claimHolder
-	if claimed, err := jr.cfg.Ports.Inbox.Claim(ctx, r, holder, claimDuration); err != nil {
-		return nil, err
-	} else if !claimed {
-		return nil, errJobRunning
-	}
-	ctx = context.WithoutCancel(ctx)
-	renewing, stop := context.WithCancel(ctx)
-	var renewer sync.WaitGroup
-	renewer.Go(func() {
-		wake.Every(renewing, claimRenewInterval, func(ctx context.Context) {
-			if claimed, err := jr.cfg.Ports.Inbox.Claim(ctx, r, holder, claimDuration); err == nil && !claimed {
-				onLost(errJobRunning)
-			}
-		})
-	})
-	return func() {
-		stop()
-		renewer.Wait()
-		if j.err != nil && verdictForError(j.err) == model.VerdictRejected && j.waiters.Load() == 0 {
-			return // keep the claim, so that the relay gets the error before another node starts the job again
-		}
-		ctx, cancel := context.WithTimeout(ctx, time.Second)
-		defer cancel()
-		_, _ = jr.cfg.Ports.Inbox.Claim(ctx, r, holder, 0) // releases the claim; after an error it expires
-	}, nil
-}
-
 // handleUnlessDuplicate runs the event's prepare function and handler, through the middleware if there is any. It skips them if the event has been
 // handled already.
 func (jr *jobRunner) handleUnlessDuplicate(ctx context.Context, j *job, r model.Receipt, e *model.Event, handler Handler, alreadyHandled bool) (ran bool, err error) {
-	if !alreadyHandled {
-		if alreadyHandled, err = jr.cfg.Ports.Inbox.Has(ctx, r); err != nil {
-			return false, err
-		}
-	}
 	if !alreadyHandled && jr.middleware != nil {
 		return jr.runWithMiddleware(ctx, j, r, e, handler)
 	}
@@ -294,7 +316,7 @@ func (jr *jobRunner) prepareAndHandle(ctx context.Context, j *job, r model.Recei
 		}
 	}
 	// The slow preparation step has succeeded, even if it exceeded its timeout. If the database is briefly unavailable, retry only the
-	// transaction, so that the slow step is not repeated. This applies only to a subscriber that declares a Timeout or a Concurrency.
+	// transaction, so that the slow step is not repeated. This applies only to a subscriber with a concurrency limit.
 	for until := time.Now().Add(jr.prepareTimeout); ; {
 		var handlerErr error
 		ran, err = jr.runHandlerInTransaction(ctx, r, func(ctx context.Context) error {
@@ -325,6 +347,7 @@ func (jr *jobRunner) runHandlerInTransaction(ctx context.Context, r model.Receip
 func (jr *jobRunner) callPrepareFunc(ctx context.Context, j *job, e *model.Event, handler Handler) error {
 	limited, cancel := context.WithTimeout(ctx, jr.prepareTimeout)
 	defer cancel()
+	limited, nameFailedCall := failedcall.Track(contract.WithKeyScope(limited, keyscope.Of(limited))) // each run may use its keys once
 	j.prepareCtx.Store(&limited)
 	defer j.prepareCtx.Store(nil)
 	began := time.Now()
@@ -333,9 +356,9 @@ func (jr *jobRunner) callPrepareFunc(ctx context.Context, j *job, e *model.Event
 	case err != nil && ctx.Err() != nil:
 		return context.Cause(ctx)
 	case err != nil && limited.Err() != nil:
-		return fmt.Errorf("prepare: %s: %s", jr.describePrepareTimeout(), err.Error()) // not wrapped, so that it counts as an attempt whatever its code
+		return fmt.Errorf("prepare: %s: %s", jr.describePrepareTimeout(), nameFailedCall(err).Error()) // not wrapped, so that it always counts
 	case err != nil:
-		return fmt.Errorf("prepare: %w", err)
+		return fmt.Errorf("prepare: %w", nameFailedCall(err))
 	case errors.Is(limited.Err(), context.DeadlineExceeded):
 		jr.cfg.Log.WarnContext(ctx, "the preparation of an event has ended well after its time limit",
 			append(logAttrs(jr.subscriber.Name, e), "took", time.Since(began), "hint", "it "+jr.describePrepareTimeout())...)

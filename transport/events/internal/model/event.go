@@ -3,6 +3,7 @@
 //   - event.go has [Event] and [Delivery], and converts an event to and from a watermill message.
 //   - store.go has [Ports], the interfaces of a module's database, with their arguments and results.
 //   - publisher.go has [Publisher], the port to subscribers, and [Verdict], which says what a failure means for a delivery.
+//   - jobs.go has [JobPort], which stores the claims of running jobs.
 //   - settings.go has [Settings], and the limits on which the relay and the consumer must agree.
 //   - upkeep.go has [OutageLogger], which logs repeated failures, and [DeleteExpiredPeriodically], which removes expired rows.
 package model
@@ -68,9 +69,11 @@ type Delivery struct {
 	Due      time.Time
 	// Event is the event to deliver. It is nil if only the delivery's row was read from the log.
 	Event *Event
+	// Topic is the event's topic, and Reason the last error. If a store leaves Topic empty, all topics of a subscriber back off together.
+	Topic, Reason string
 }
 
-// State says how far a delivery has got: waiting, retrying, parked, delivered or dropped.
+// State says how far a delivery has got: waiting, running, retrying, parked, delivered or dropped.
 type State string
 
 // The states of a delivery. It is Waiting until an attempt fails, even while it is in flight. It is Retrying after a failed attempt,
@@ -83,6 +86,8 @@ const (
 	// Dropped means that a delivery to an external system (an outlet) was discarded, and has not been replayed since. Either the
 	// outlet's backlog was too large, or an operator has dropped the delivery. Lists show this state, but a Filter cannot select it.
 	Dropped State = "dropped"
+	// Running means that the job of an open delivery is running. The log does not store this state: events.Admin asks the subscriber.
+	Running State = "running"
 )
 
 // The keys of a message's metadata: first the attributes of CloudEvents 1.0, then holon's extensions.
@@ -105,6 +110,12 @@ const (
 	// AttrNoWait tells the subscriber to handle the event only if its handler can start at once. The relay sets it when it offers an
 	// event to a second instance, because the first instance is busy.
 	AttrNoWait = "atonce"
+	// AttrFailures counts the delivery's failed attempts, if there are any. AttrLastAttempt is set if another failure parks the delivery.
+	AttrFailures    = "failures"
+	AttrLastAttempt = "lastattempt"
+	// AttrRound changes whenever the log has recorded a job's failure or an operator's command. It is set only on PostgreSQL, where two
+	// relays may briefly send the same round.
+	AttrRound = "round"
 )
 
 const (

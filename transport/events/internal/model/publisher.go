@@ -56,6 +56,10 @@ type ReconcileRequest struct {
 	Events []string `cbor:"4,keyasint,omitempty"`
 	// HandledAfter, if set, makes the subscriber list the ids of the events that it has handled after this event id.
 	HandledAfter *string `cbor:"6,keyasint,omitempty"`
+	// ListJobs requests the subscriber's running jobs instead of a comparison. If CancelJob is the id of an event, the subscriber cancels
+	// that event's job, and lists no other.
+	ListJobs  bool   `cbor:"7,keyasint,omitempty"`
+	CancelJob string `cbor:"8,keyasint,omitempty"`
 }
 
 // ReconcileResponse is the subscriber's report of which events it has handled, in reply to a ReconcileRequest.
@@ -78,6 +82,8 @@ type ReconcileResponse struct {
 	// oldest first, as requested by ReconcileRequest.HandledAfter.
 	Lists   bool     `cbor:"7,keyasint,omitempty"`
 	Handled []string `cbor:"8,keyasint,omitempty"`
+	// Jobs is the response to ReconcileRequest.ListJobs.
+	Jobs []RunningJob `cbor:"9,keyasint,omitempty"`
 }
 
 // ReconcileHandlerFunc answers a publishing node that checks or repairs one subscriber after a restore from a backup.
@@ -175,6 +181,19 @@ func VerdictOf(failure error) Verdict {
 		return VerdictRejected
 	}
 	return VerdictPostponed
+}
+
+// SnoozePrefix begins the reason of a postponed delivery whose handler has returned events.RetryAfter. The pause and a colon follow. The
+// pause is part of the reason, so that it reaches the log and the operator, and so that an earlier release simply postpones the delivery.
+const SnoozePrefix = "waits, as its handler has requested, for "
+
+// SnoozeOf returns the pause that the reason of a failed delivery requests, or 0.
+func SnoozeOf(reason string) (pause time.Duration) {
+	if rest, found := strings.CutPrefix(reason, SnoozePrefix); found {
+		text, _, _ := strings.Cut(rest, ":")
+		pause, _ = time.ParseDuration(text) // any other text requests no pause
+	}
+	return pause
 }
 
 // These metadata keys carry the kind of a failure (its Verdict) and its error text. The consumer sets them on the message, because

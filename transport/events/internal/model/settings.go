@@ -28,7 +28,7 @@ type Settings struct {
 }
 
 const (
-	// defaultConcurrency is how many events a subscriber handles at once on one instance, if it declares a Timeout but no Concurrency.
+	// defaultConcurrency is how many jobs run at once on one instance, if their subscriber declares no Concurrency.
 	defaultConcurrency = 64
 	// MaxConcurrency limits how many long-running events (jobs) a relay has in flight to one subscriber, across all instances. Each
 	// job occupies one RPC call, and the limit is a quarter of the calls that a node accepts at once.
@@ -43,11 +43,20 @@ const (
 	StopTimeout = 10 * time.Second
 )
 
-// ConcurrencyLimit returns how many of a subscriber's events may be handled at once on one instance. It returns 0 if the subscriber's
-// contract sets neither Timeout nor Concurrency.
+// ConcurrencyLimit returns how many of a subscriber's events may be handled at once on one instance. It returns 0 if the subscriber gets
+// its events in batches.
 func ConcurrencyLimit(s contract.Subscriber) int {
 	if s.Concurrency == 0 && s.Timeout > 0 {
 		return defaultConcurrency
 	}
-	return max(s.Concurrency, 0)
+	return max(s.Concurrency, TopicConcurrencyLimit(s)*len(s.Topics))
+}
+
+// TopicConcurrencyLimit returns how many jobs of one topic may run at once on one instance. It returns 0 if the subscriber's topics share
+// a limit, or have none.
+func TopicConcurrencyLimit(s contract.Subscriber) int {
+	if s.HasJobs && !s.Forgets && s.Concurrency == 0 && s.Timeout == 0 {
+		return defaultConcurrency
+	}
+	return 0
 }

@@ -17,6 +17,8 @@ type Ports struct {
 	Reconcile ReconcilePort
 	Inbox     InboxPort
 	Timers    TimerStore
+	// Jobs may be nil. Jobs are then claimed through Inbox, and the other features of a JobPort are missing.
+	Jobs JobPort
 }
 
 // LogPort stores a module's published events and their deliveries. The type eventStore of package eventlog implements it.
@@ -69,7 +71,11 @@ type FullStore interface {
 
 // PortsFromStore returns Ports whose fields all refer to the same store.
 func PortsFromStore(s FullStore) *Ports {
-	return &Ports{Shared: s.Shared(), Log: s, Admin: s, Poller: s, CatchUp: s, Reconcile: s, Inbox: s, Timers: s}
+	p := &Ports{Shared: s.Shared(), Log: s, Admin: s, Poller: s, CatchUp: s, Reconcile: s, Inbox: s, Timers: s}
+	if log, ok := s.(interface{ Ports() *Ports }); ok { // an *eventlog.Log
+		p.Jobs = log.Ports().Jobs
+	}
+	return p
 }
 
 // Store is everything that an outbox and a consumer need of a module's database. An outbox also works with only a Log, and a consumer

@@ -92,7 +92,7 @@ func (defaultDestination) allNodesCreateMissingDeliveries() bool { return false 
 func (defaultDestination) fillRelayState(*RelayState)            {}
 
 // instanceBalancer spreads long-running event handlers (jobs) across the instances of the subscriber's module. It is the destination
-// of each subscriber that declares a Timeout or a Concurrency.
+// of each subscriber that has a model.ConcurrencyLimit.
 type instanceBalancer struct {
 	defaultDestination
 	// mu is queue.mu. It guards inFlight and backoffs.

@@ -4,7 +4,8 @@
 //
 //   - The reader (reader.go) brings open deliveries from the log into the queue: cursorReader on SQLite, pollReader (poll.go) on
 //     PostgreSQL.
-//   - The queue (queue.go) keeps the deliveries of each key in order, and backs off while the subscriber accepts nothing.
+//   - The queue (queue.go) keeps the deliveries of each key in order. A sendGroup (sendgroup.go) backs off while the subscriber accepts
+//     none of its deliveries.
 //   - The sender (sender.go) publishes a batch and interprets the response.
 //   - The resultRecorder (results.go) decides whether a delivery is done, retried or parked, and the resultWriter saves that in the log.
 //
@@ -54,7 +55,7 @@
 //
 // # Jobs
 //
-// For a subscriber that declares a Timeout or a Concurrency, the relay sends each event alone. The instanceBalancer gives each instance of
+// For a subscriber with jobs, the relay sends each event alone, and the topics take turns. The instanceBalancer gives each instance of
 // the subscriber's module as many jobs as the instance runs at once, and polls that same instance for the results. It pauses an instance
 // that cannot accept jobs, and uses the other instances.
 //

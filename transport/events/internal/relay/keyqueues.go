@@ -23,6 +23,10 @@ const maxLoadedPayload = 256 << 10
 // queuedDelivery is a delivery in memory. queue.mu guards its mutable fields.
 type queuedDelivery struct {
 	model.Delivery
+	group *sendGroup
+	// snoozed is true if the handler has chosen the due time. jitter is the random part of a retry's due time.
+	snoozed bool
+	jitter  time.Duration
 	// postponedAt is when the delivery was last postponed, that is, put back into the queue without counting a failed attempt.
 	// postponements counts only the postponements during which the subscriber accepted other deliveries.
 	postponedAt   time.Time
@@ -41,33 +45,40 @@ type queuedDelivery struct {
 	// outdated is true if the queue was emptied for a reload from the log while this delivery was in flight. This copy of the delivery
 	// may then be stale.
 	outdated bool
-	// epoch lets the store ignore the delivery's result if the database is restored from a backup in the meantime. It is the value
-	// that model.Store.Epoch had when the delivery was read. It is empty on SQLite.
-	epoch string
+	// revision is the version that the log had when the delivery was read, or zero on SQLite. Its Epoch lets the store ignore the
+	// delivery's result if the database is restored from a backup in the meantime. savedDue is the due time that the log has.
+	revision model.Revision
+	savedDue time.Time
 	// instance is the instance of the subscriber's module that gets this delivery next. It is set only for a subscriber with
 	// long-running handlers, by instanceBalancer.
 	instance string
 }
 
+// isPostponed reports whether a delivery that is due later only waits for its subscriber to be available.
+func (d *queuedDelivery) isPostponed() bool { return d.Attempts == 0 && !d.snoozed }
+
 // keyQueues keeps a subscriber's deliveries in order, with one FIFO queue for each event key. Only the first delivery of a key, its
 // head, can be sent. A head is either due, scheduled for a later time, or in flight. keyQueues is not safe for concurrent use.
 type keyQueues struct {
-	limit int
+	// limit bounds size, and loadedLimit bounds loadedEvents.
+	limit, loadedLimit int
 	// byKey has the deliveries of each event key, oldest first.
 	byKey map[string][]*queuedDelivery
-	// These lists hold the next delivery of each event key, unless that delivery is in flight. A delivery that is due now is in
-	// firstAttempts or in retries. A delivery that is due later is in scheduled.
-	firstAttempts, retries dueDeliveryList
-	scheduled              dueTimeHeap
-	size                   int
-	loadedEvents           int // the number of deliveries that have their event
+	// The next delivery of each event key is in its group if it is due, and in scheduled if it is due later. groups includes
+	// defaultGroup, which has all topics without a group of their own.
+	groups       []*sendGroup
+	defaultGroup *sendGroup
+	scheduled    dueTimeHeap
+	size         int
+	loadedEvents int // the number of deliveries that have their event
 	// hasOutdated is true if the queues must be reloaded from the log again. It is set when a delivery that was in flight during the
 	// last reload returns unfinished, because that copy may be stale.
 	hasOutdated bool
 }
 
 func newKeyQueues(limit int) *keyQueues {
-	return &keyQueues{limit: limit, byKey: make(map[string][]*queuedDelivery)}
+	g := new(sendGroup)
+	return &keyQueues{limit: limit, loadedLimit: maxLoadedEvents, groups: []*sendGroup{g}, defaultGroup: g, byKey: make(map[string][]*queuedDelivery)}
 }
 
 // full reports whether add would exceed the limit.
@@ -79,13 +90,18 @@ func (q *keyQueues) needsRefill() bool { return q.size <= q.limit/2 }
 // add appends a delivery to the queue of its key.
 func (q *keyQueues) add(delivery model.Delivery) *queuedDelivery {
 	if delivery.Event != nil {
-		if q.loadedEvents >= maxLoadedEvents || len(delivery.Event.Data) > maxLoadedPayload {
+		if q.loadedEvents >= q.loadedLimit || len(delivery.Event.Data) > maxLoadedPayload {
 			delivery.Event = nil
 		} else {
 			q.loadedEvents++
 		}
 	}
-	d := &queuedDelivery{Delivery: delivery}
+	d := &queuedDelivery{Delivery: delivery, group: q.defaultGroup, snoozed: model.SnoozeOf(delivery.Reason) > 0}
+	if i := slices.IndexFunc(q.groups, func(g *sendGroup) bool { return g.topic == d.Topic }); i >= 0 {
+		d.group = q.groups[i]
+	}
+	d.Topic, d.Reason = "", "" // to save memory
+	d.group.size++
 	q.size++
 	q.byKey[delivery.Key] = append(q.byKey[delivery.Key], d)
 	if len(q.byKey[delivery.Key]) == 1 {
@@ -101,26 +117,15 @@ func (q *keyQueues) scheduleFrontDelivery(d *queuedDelivery) {
 		heap.Push(&q.scheduled, d)
 		return
 	}
-	q.markDue(d)
+	d.group.markDue(d)
 }
 
-// markDue makes a delivery at the front of its key's queue ready to send. It adds the delivery to the list q.firstAttempts or
-// q.retries.
-func (q *keyQueues) markDue(d *queuedDelivery) {
-	if d.Attempts == 0 {
-		q.firstAttempts.add(d)
-		return
-	}
-	q.retries.add(d)
-}
-
-// takeDue returns deliveries that are due, at most one for each key. They count as in flight from then on. It returns at most maxNew
-// first attempts and maxRetries retries.
-func (q *keyQueues) takeDue(now time.Time, maxNew, maxRetries int) (first, retries []*queuedDelivery) {
+// releaseScheduled passes the scheduled deliveries that have become due to their groups.
+func (q *keyQueues) releaseScheduled(now time.Time) {
 	for len(q.scheduled) > 0 && !q.scheduled[0].Due.After(now) {
-		q.markDue(heap.Pop(&q.scheduled).(*queuedDelivery))
+		d := heap.Pop(&q.scheduled).(*queuedDelivery)
+		d.group.markDue(d)
 	}
-	return q.firstAttempts.take(maxNew), q.retries.take(maxRetries)
 }
 
 // nextDue returns the time at which the earliest scheduled delivery becomes due, or false if none is scheduled.
@@ -166,13 +171,13 @@ func (q *keyQueues) resetAttempts(retried map[int64]bool) (ids map[int64]bool) {
 		for _, d := range queue {
 			ids[d.ID] = true
 			if retried[d.ID] {
-				d.Attempts, d.Due = 0, time.Time{}
+				d.Attempts, d.Due, d.snoozed = 0, time.Time{}, false
 			}
 		}
 	}
 	q.scheduled = slices.DeleteFunc(q.scheduled, func(d *queuedDelivery) bool {
 		if retried[d.ID] {
-			q.firstAttempts.regular = append(q.firstAttempts.regular, d)
+			d.group.firstAttempts.regular = append(d.group.firstAttempts.regular, d)
 		}
 		return retried[d.ID]
 	})
@@ -181,13 +186,13 @@ func (q *keyQueues) resetAttempts(retried map[int64]bool) (ids map[int64]bool) {
 }
 
 // retryPostponed makes all postponed deliveries due at once. Deliveries that wait for a retry after a failed attempt keep their due
-// time.
+// time, as do those whose handler has chosen that time.
 func (q *keyQueues) retryPostponed() {
 	q.scheduled = slices.DeleteFunc(q.scheduled, func(d *queuedDelivery) bool {
-		if d.Attempts == 0 {
-			q.markDue(d)
+		if d.isPostponed() {
+			d.group.markDue(d)
 		}
-		return d.Attempts == 0
+		return d.isPostponed()
 	})
 	heap.Init(&q.scheduled)
 }
@@ -196,8 +201,10 @@ func (q *keyQueues) retryPostponed() {
 func (q *keyQueues) remove(ids map[int64]bool) {
 	idle := q.frontDeliveriesNotInFlight()
 	gone := func(d *queuedDelivery) bool { return ids[d.ID] && idle[d] }
-	q.firstAttempts.remove(gone)
-	q.retries.remove(gone)
+	for _, g := range q.groups {
+		g.firstAttempts.remove(gone)
+		g.retries.remove(gone)
+	}
 	q.scheduled = slices.DeleteFunc(q.scheduled, gone)
 	heap.Init(&q.scheduled)
 	for key, queue := range q.byKey {
@@ -229,7 +236,10 @@ func (q *keyQueues) remove(ids map[int64]bool) {
 // removeAllNotInFlight removes all deliveries that are not in flight, and returns them.
 func (q *keyQueues) removeAllNotInFlight() (cleared []*queuedDelivery) {
 	idle := q.frontDeliveriesNotInFlight()
-	q.firstAttempts, q.retries, q.scheduled, q.hasOutdated = dueDeliveryList{}, dueDeliveryList{}, nil, false
+	q.scheduled, q.hasOutdated = nil, false
+	for _, g := range q.groups {
+		g.firstAttempts, g.retries = dueDeliveryList{}, dueDeliveryList{}
+	}
 	for key, queue := range q.byKey {
 		kept := 0
 		if !idle[queue[0]] {
@@ -250,8 +260,11 @@ func (q *keyQueues) removeAllNotInFlight() (cleared []*queuedDelivery) {
 
 // frontDeliveriesNotInFlight returns the first delivery of each key, except for deliveries that are in flight.
 func (q *keyQueues) frontDeliveriesNotInFlight() map[*queuedDelivery]bool {
-	idle := make(map[*queuedDelivery]bool)
-	for _, d := range slices.Concat(q.firstAttempts.regular, q.firstAttempts.postponed, q.retries.regular, q.retries.postponed, q.scheduled) {
+	idle, heads := make(map[*queuedDelivery]bool), slices.Clone(q.scheduled)
+	for _, g := range q.groups {
+		heads = append(heads, g.due()...)
+	}
+	for _, d := range heads {
 		idle[d] = true
 	}
 	return idle
@@ -259,6 +272,7 @@ func (q *keyQueues) frontDeliveriesNotInFlight() map[*queuedDelivery]bool {
 
 // subtractFromCounters updates the counters for a delivery that leaves the queues.
 func (q *keyQueues) subtractFromCounters(d *queuedDelivery) {
+	d.group.size--
 	if q.size--; d.Event != nil {
 		q.loadedEvents--
 	}
@@ -285,55 +299,5 @@ func (h *dueTimeHeap) Pop() any {
 	d := (*h)[last]
 	(*h)[last] = nil
 	*h = (*h)[:last]
-	return d
-}
-
-// postponedShare reserves every fourth send for deliveries that the subscriber has postponed before. It applies while both postponed
-// and other deliveries are ready to send.
-const postponedShare = 4
-
-// dueDeliveryList has the deliveries that are ready to send, in the order in which they became due. Postponed deliveries are in a separate
-// list, because they may fail again and must not block the others. They still get a share of the sends, because their problem may be
-// over.
-type dueDeliveryList struct {
-	regular, postponed []*queuedDelivery
-	taken              int
-}
-
-func (l *dueDeliveryList) add(d *queuedDelivery) {
-	if d.postponedAt.IsZero() {
-		l.regular = append(l.regular, d)
-		return
-	}
-	l.postponed = append(l.postponed, d)
-}
-
-// take removes and returns up to limit deliveries.
-func (l *dueDeliveryList) take(limit int) []*queuedDelivery {
-	out := make([]*queuedDelivery, 0, min(limit, len(l.regular)+len(l.postponed)))
-	for len(out) < cap(out) {
-		from := &l.regular
-		if len(l.postponed) > 0 && (len(l.regular) == 0 || l.taken%postponedShare == postponedShare-1) {
-			from = &l.postponed
-		}
-		l.taken++
-		out = append(out, popFront(from))
-	}
-	return out
-}
-
-// remove removes the deliveries for which gone returns true.
-func (l *dueDeliveryList) remove(gone func(*queuedDelivery) bool) {
-	l.regular = slices.DeleteFunc(l.regular, gone)
-	l.postponed = slices.DeleteFunc(l.postponed, gone)
-}
-
-// popFront removes and returns the first element of a slice.
-func popFront(list *[]*queuedDelivery) *queuedDelivery {
-	d := (*list)[0]
-	(*list)[0] = nil
-	if *list = (*list)[1:]; len(*list) == 0 {
-		*list = nil // releases the underlying array
-	}
 	return d
 }

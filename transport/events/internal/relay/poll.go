@@ -110,7 +110,7 @@ func (r *pollReader) poll(ctx context.Context) bool {
 	}
 	query := model.Poll{
 		Subscriber: r.subscriber, Shards: r.shards, After: r.readUpTo, SkipKeys: slices.Collect(maps.Keys(r.skippedKeys)),
-		Limit: ReadBatchSize, Events: q.keys.loadedEvents+ReadBatchSize <= maxLoadedEvents,
+		Limit: ReadBatchSize, Events: q.keys.loadedEvents+ReadBatchSize <= q.keys.loadedLimit,
 	}
 	for key, stale := range r.inMemory {
 		if key.id > r.readUpTo && !stale {
@@ -202,7 +202,8 @@ func (r *pollReader) beginRead(ctx context.Context) bool {
 		delete(r.inMemory, key)
 	}
 	r.savedSinceRead = r.savedSinceRead[:0]
-	return len(r.shards) > 0 && q.keys.needsRefill() && len(q.keys.firstAttempts.regular) < ReadBatchSize &&
+	// Topics with groups of their own are read as far as the queue has space, to find the events behind another topic's burst.
+	return len(r.shards) > 0 && q.keys.needsRefill() && len(q.keys.defaultGroup.firstAttempts.regular) < ReadBatchSize &&
 		q.readBackoff.remainingPause(time.Now()) == 0 && ctx.Err() == nil
 }
 
@@ -213,7 +214,8 @@ func (r *pollReader) enqueueIfNew(d model.Delivery) bool {
 	stale, known := r.inMemory[key]
 	if !known {
 		r.inMemory[key] = false
-		r.enqueue(d).epoch = r.revision.Epoch
+		queued := r.enqueue(d)
+		queued.revision, queued.savedDue = r.revision, d.Due
 	}
 	return !stale
 }
@@ -227,7 +229,7 @@ func (r *pollReader) reloadAtRevision(revision model.Revision) {
 		r.completeUpTo = 0
 	}
 	if r.revision.Changes != revision.Changes {
-		r.queue.sendBackoff.skipPause() // an operator's command may have gone to another node
+		r.queue.skipGroupPauses() // an operator's command may have gone to another node
 	}
 	r.revision = revision
 	r.clearQueue()

@@ -1,7 +1,10 @@
 package relay
 
 import (
+	"cmp"
+	"container/heap"
 	"context"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -28,11 +31,6 @@ const (
 var pauseBackoff = wake.Backoff{Min: minPause, Max: maxPause}
 
 // queue holds one subscriber's unfinished deliveries in memory, and decides when they may be sent.
-//
-// The queue backs off while the subscriber accepts nothing, for example because its disk is full or its module does not run. Otherwise
-// each event would fail separately, and cost a rolled back transaction. During the backoff the queue only sends a probe from time to
-// time: a few deliveries that test whether the subscriber is back. As soon as one of them is accepted, sending continues at full
-// speed.
 type queue struct {
 	// changed wakes the subscriber's delivery loop, subscriberRelay.run.
 	changed chan struct{}
@@ -45,12 +43,8 @@ type queue struct {
 	keys *keyQueues
 	// behind is true while the log may have deliveries that have not been read into the queue yet. It is used only on SQLite.
 	behind bool
-	// sendBackoff pauses sending. readBackoff pauses only reads of the log, so the queued deliveries are still sent.
-	sendBackoff, readBackoff backoff
-	// acceptedAt is when the subscriber last accepted a delivery.
-	acceptedAt time.Time
-	// probes counts the running Publish calls that test whether an unavailable subscriber is back.
-	probes int
+	// readBackoff pauses only reads of the log, so the queued deliveries are still sent.
+	readBackoff backoff
 }
 
 func newQueue() *queue { return &queue{changed: make(chan struct{}, 1), keys: newKeyQueues(maxQueued)} }
@@ -58,30 +52,28 @@ func newQueue() *queue { return &queue{changed: make(chan struct{}, 1), keys: ne
 // wakeDeliveryLoop wakes the subscriber's delivery loop, subscriberRelay.run.
 func (q *queue) wakeDeliveryLoop() { wake.Notify(q.changed) }
 
-// takeDueOrProbe returns the deliveries that are due, which then count as in flight. The caller holds mu.
+// takeDue returns the deliveries that may be sent now, which then count as in flight. No group gets more than maxPerGroup first attempts
+// in flight. wait is the time until the next pause ends. The caller holds mu.
 //
-// During a backoff it returns only a probe: a few deliveries that test whether the subscriber is back. The first probes are single
-// deliveries. But a single event might always fail. So after a long backoff, a probe is a whole batch plus up to eight retries, with
-// different deliveries each time. A new event is then part of the next probe, however many events wait before it. Such probing costs
-// some tens of rolled back transactions every ten seconds.
-func (q *queue) takeDueOrProbe(now time.Time, maxNew, maxRetries int) (batch, retries []*queuedDelivery) {
-	switch {
-	case !q.sendBackoff.isActive():
-		return q.keys.takeDue(now, maxNew, maxRetries)
-	case q.probes > 0:
-		return q.keys.takeDue(now, 0, 0) // takes nothing, but deliveries that have become due stop waking the loop
-	case q.sendBackoff.hasManyFailures():
-		batch, retries = q.keys.takeDue(now, min(maxNew, BatchSize), maxRetries)
-	default:
-		if batch, _ = q.keys.takeDue(now, min(maxNew, 1), 0); len(batch) == 0 {
-			_, retries = q.keys.takeDue(now, 0, min(maxRetries, 1))
+// The group with the fewest deliveries in flight goes first, and equal groups take turns. So a burst of one topic does not hold the others.
+func (q *queue) takeDue(now time.Time, maxNew, maxRetries, maxPerGroup, callsPerBatch int) (batch, retries []*queuedDelivery, wait time.Duration) {
+	q.keys.releaseScheduled(now)
+	slices.SortFunc(q.keys.groups, func(a, b *sendGroup) int { return cmp.Or(a.inFlight-b.inFlight, a.acceptedAt.Compare(b.acceptedAt)) })
+	wait = RecheckInterval
+	for _, g := range q.keys.groups {
+		if pause := g.backoff.remainingPause(now); pause > 0 {
+			wait = min(wait, pause)
+			continue
 		}
+		free := max(maxPerGroup-g.inFlight, 0)
+		first, again := g.takeDueOrProbe(min(maxNew-len(batch), free), min(maxRetries-len(retries), free), callsPerBatch)
+		g.inFlight += len(first) + len(again)
+		batch, retries = append(batch, first...), append(retries, again...)
 	}
-	for _, d := range slices.Concat(batch[:min(len(batch), 1)], retries) { // the first delivery of each Publish
-		d.isProbe = true
-		q.probes++
+	if due, ok := q.keys.nextDue(); ok {
+		wait = min(wait, due.Sub(now))
 	}
-	return batch, retries
+	return batch, retries, wait
 }
 
 // endProbe is called after a batch was sent, whatever the result. If the batch was testing whether the subscriber is available again,
@@ -91,7 +83,7 @@ func (q *queue) endProbe(batch []*queuedDelivery) {
 	defer q.mu.Unlock()
 	if batch[0].isProbe {
 		batch[0].isProbe = false
-		q.probes--
+		batch[0].group.probes--
 	}
 }
 
@@ -110,56 +102,65 @@ func (q *queue) requeue(d *queuedDelivery, update func() (due time.Time)) {
 	q.keys.requeue(d, update())
 }
 
-// requeueAndBackOff puts a batch back into the queue without counting a failed attempt, and pauses the whole queue. It reports whether
+// requeueAndBackOff puts a batch back into the queue without counting a failed attempt, and pauses its group. It reports whether
 // the subscriber has been failing long enough to warn an operator.
 func (q *queue) requeueAndBackOff(batch []*queuedDelivery, reason error) (shouldWarn bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	now := time.Now()
-	q.sendBackoff.recordResult(now, reason)
+	now, b := time.Now(), &batch[0].group.backoff
+	b.recordResult(now, reason)
 	for _, d := range batch {
 		d.postponedAt = now
-		q.keys.requeue(d, q.sendBackoff.until)
+		q.keys.requeue(d, b.until)
 	}
-	return q.sendBackoff.hasManyFailures()
+	return b.hasManyFailures()
 }
 
 // pauseFor backs off for at least the time that the subscriber has requested.
-func (q *queue) pauseFor(pause time.Duration, reason error) {
+func (q *queue) pauseFor(g *sendGroup, pause time.Duration, reason error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	now := time.Now()
-	q.sendBackoff.recordResult(now, reason)
-	if until := now.Add(pause); until.After(q.sendBackoff.requestedUntil) {
-		q.sendBackoff.requestedUntil = until
+	g.backoff.recordResult(now, reason)
+	if until := now.Add(pause); until.After(g.backoff.requestedUntil) {
+		g.backoff.requestedUntil = until
 	}
 }
 
-// recordAcceptedDelivery ends the queue's backoff, because the subscriber has accepted a delivery. It returns false if the backoff continues
-// because the subscriber has requested a pause. If resetDelay is true, the next backoff starts with the shortest pause.
-func (q *queue) recordAcceptedDelivery(resetDelay bool) (ended bool) {
+// recordAcceptedDelivery ends a group's backoff, because the subscriber has accepted a delivery. It returns false if another group backs
+// off, or if the subscriber has requested a pause. If resetDelay is true, the next backoff starts with the shortest pause.
+func (q *queue) recordAcceptedDelivery(g *sendGroup, resetDelay bool) (ended bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.acceptedAt = time.Now()
+	g.acceptedAt = time.Now()
 	if resetDelay {
-		q.sendBackoff.count = 0
+		g.backoff.count = 0
 	}
-	q.sendBackoff.end(q.acceptedAt)
-	return !q.sendBackoff.isActive()
+	g.backoff.end(g.acceptedAt)
+	return !q.anyGroupBacksOff()
 }
 
-// endBackoffIfEmpty ends the backoff if the queue is empty, for example after an operator has dropped all deliveries. Otherwise no
-// successful delivery would ever end it. It reports whether the backoff has ended. The caller holds mu.
+// anyGroupBacksOff reports whether some deliveries wait for the subscriber to be available. The caller holds mu.
+func (q *queue) anyGroupBacksOff() bool {
+	return slices.ContainsFunc(q.keys.groups, func(g *sendGroup) bool { return g.backoff.isActive() })
+}
+
+// endBackoffIfEmpty ends the backoff of each empty group, for example after an operator has dropped all deliveries. Otherwise no
+// successful delivery would ever end it. It reports whether the last backoff has ended. The caller holds mu.
 func (q *queue) endBackoffIfEmpty(now time.Time) bool {
-	if !q.sendBackoff.isActive() || q.keys.size > 0 || q.behind {
+	if !q.anyGroupBacksOff() || q.behind {
 		return false
 	}
-	q.sendBackoff.end(now)
-	return !q.sendBackoff.isActive()
+	for _, g := range q.keys.groups {
+		if g.size == 0 {
+			g.backoff.end(now)
+		}
+	}
+	return !q.anyGroupBacksOff()
 }
 
 // subscriberSeemsDown reports whether the subscriber seems to be unavailable, after it has postponed a whole batch. If so, the whole
-// queue should back off. Otherwise only these deliveries fail, and each should back off alone.
+// group should back off. Otherwise only these deliveries fail, and each should back off alone.
 //
 // A delivery is suspected if the subscriber postpones it twice, and accepts other deliveries in between. For a batch of one delivery,
 // one such observation is enough. A larger batch needs a second observation, because it may just have met a disk with space for only a
@@ -168,7 +169,8 @@ func (q *queue) endBackoffIfEmpty(now time.Time) bool {
 func (q *queue) subscriberSeemsDown(sent []*queuedDelivery) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	blamed := q.sendBackoff.isActive() || len(q.keys.byKey) > 1 && time.Since(q.acceptedAt) >= suspectSubscriberAfter ||
+	g := sent[0].group
+	blamed := g.backoff.isActive() || len(q.keys.byKey) > 1 && time.Since(g.acceptedAt) >= suspectSubscriberAfter ||
 		slices.ContainsFunc(sent, func(d *queuedDelivery) bool {
 			return d.postponements == 0 && (len(sent) > 1 || !q.acceptedOthersSincePostponing(d))
 		})
@@ -184,8 +186,8 @@ func (q *queue) subscriberSeemsDown(sent []*queuedDelivery) bool {
 
 // acceptedOthersSincePostponing reports whether the subscriber has accepted any delivery since it last answered d with "try later". If
 // so, the problem probably lies with d, and not with the subscriber. The caller holds mu.
-func (q *queue) acceptedOthersSincePostponing(d *queuedDelivery) bool {
-	return !d.postponedAt.IsZero() && q.acceptedAt.After(d.postponedAt)
+func (*queue) acceptedOthersSincePostponing(d *queuedDelivery) bool {
+	return !d.postponedAt.IsZero() && d.group.acceptedAt.After(d.postponedAt)
 }
 
 // retryNow ends the current backoff pause, so that all deliveries which wait for an unavailable subscriber are sent at once. If a
@@ -199,25 +201,55 @@ func (q *queue) retryNow() {
 // deliveries in flight.
 func (q *queue) skipPauses() {
 	q.mu.Lock()
-	if q.sendBackoff.isActive() {
-		q.sendBackoff.skipPause()
-	}
+	q.skipGroupPauses()
 	q.keys.retryPostponed()
 	q.mu.Unlock()
 	q.wakeDeliveryLoop()
 }
 
+// skipGroupPauses lets each group that backs off send its next probe at once. The caller holds mu.
+func (q *queue) skipGroupPauses() {
+	for _, g := range q.keys.groups {
+		g.backoff.skipPause()
+	}
+}
+
+// shortenWaits makes all deliveries due earlier, for a test that moves time. It returns the time until the next retry, or 0 while there is
+// work to do. open is the number of the subscriber's open deliveries in the log.
+//
+// A delivery that waits for an unavailable subscriber does not count, or moving by a day would try it thousands of times.
+func (q *queue) shortenWaits(by time.Duration, open int) (next time.Duration) {
+	defer q.wakeDeliveryLoop()
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	now, next := time.Now(), math.MaxInt64
+	for _, d := range q.keys.scheduled {
+		if d.Due, d.jitter = d.Due.Add(-by-d.jitter), 0; d.snoozed || d.Attempts > 0 && d.postponedAt.IsZero() {
+			next = min(next, max(d.Due.Sub(now), 0))
+		}
+	}
+	heap.Init(&q.keys.scheduled)
+	q.keys.releaseScheduled(now)
+	for _, g := range q.keys.groups {
+		isPaused := g.backoff.remainingPause(now) > 0
+		if g.inFlight > 0 || !isPaused && (len(g.due()) > 0 || g == q.keys.defaultGroup && q.keys.size != open) {
+			next = 0
+		}
+	}
+	return next
+}
+
 func (q *queue) isBackingOff() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.sendBackoff.isActive()
+	return q.anyGroupBacksOff()
 }
 
 // waitForBackoff waits until the current pause is over. It returns false if ctx ends first.
 func (q *queue) waitForBackoff(ctx context.Context) bool {
 	for ctx.Err() == nil {
 		q.mu.Lock()
-		remaining := q.sendBackoff.remainingPause(time.Now())
+		remaining := q.keys.defaultGroup.backoff.remainingPause(time.Now())
 		q.mu.Unlock()
 		if remaining == 0 {
 			return true

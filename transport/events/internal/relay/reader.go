@@ -73,10 +73,10 @@ func (r *readerBase) recordReadResult(ctx context.Context, err error) {
 // enqueue adds a delivery that was read from the log to the queue. The caller holds queue.mu.
 //
 // It converts the stored due time to the monotonic clock, so that setting the wall clock has no effect on it. It also caps the wait at
-// the longest retry delay plus jitter, in case the wall clock was ahead when the time was stored.
+// the longest retry delay or the requested pause, plus jitter, in case the wall clock was ahead when the time was stored.
 func (r *readerBase) enqueue(d model.Delivery) *queuedDelivery {
 	if !d.Due.IsZero() {
-		now, maxDelay := time.Now(), maxPause
+		now, maxDelay := time.Now(), max(maxPause, model.SnoozeOf(d.Reason))
 		for _, delay := range r.retryDelays {
 			maxDelay = max(maxDelay, delay)
 		}
@@ -188,8 +188,8 @@ func (r *cursorReader) onRetry(ids map[int64]bool) {
 	r.generation++
 	queued := q.keys.resetAttempts(ids)
 	q.readBackoff.skipPause()
-	if q.sendBackoff.isActive() {
-		q.sendBackoff.skipPause()
+	if q.anyGroupBacksOff() {
+		q.skipGroupPauses()
 		q.keys.retryPostponed()
 	}
 	for id := range ids {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -64,6 +65,8 @@ type Relay struct {
 	sends wake.InFlight
 	// draining is true while this node sends nothing and leaves its deliveries to the module's other nodes.
 	draining atomic.Bool
+	// movingTime is true while ShortenWaits has paused the relay.
+	movingTime atomic.Bool
 }
 
 // New returns a relay that accepts committed deliveries at once, and sends them while Run runs.
@@ -100,6 +103,14 @@ func (r *Relay) addSubscriber(s contract.Subscriber, lim deliveryLimits) {
 	var dest destination = defaultDestination{}
 	if n := model.ConcurrencyLimit(s); n > 0 {
 		dest, lim = newInstanceBalancer(q, func() []string { return cfg.Instances(s.Name) }, n), deliveryLimitsForJobs(n)
+		if cfg.Ports.Shared { // polls return only small events, and reading each alone would cost as much as the rest of its job
+			q.keys.loadedLimit = maxQueued
+		}
+		if topics := cfg.Topics[s.Name]; len(topics) > 1 {
+			for _, topic := range topics {
+				q.keys.groups = append(q.keys.groups, &sendGroup{topic: topic})
+			}
+		}
 	}
 	if isOutlet {
 		r.outlets[s.Name] = newOutlet(dest, maxBacklog, rec)
@@ -282,6 +293,38 @@ func (r *Relay) Traffic(lastBacklog model.Backlog) Traffic {
 // AddUnsavedFailures brings a list of deliveries that was read from the log up to date. It adds the attempt counts and errors of
 // recent failures that the relay has not saved yet.
 func (r *Relay) AddUnsavedFailures(entries []model.Entry) { r.results.addUnsavedFailures(entries) }
+
+// RunningJobs asks a subscriber which jobs it is running, for any publisher. If cancel is the id of an event, the subscriber cancels
+// that event's job, and lists no other.
+func (r *Relay) RunningJobs(ctx context.Context, subscriber, cancel string) ([]model.RunningJob, error) {
+	if s := r.subscribers[subscriber]; s == nil || !s.hasJobs || len(r.cfg.Instances(subscriber)) == 0 {
+		return nil, nil
+	}
+	response, err := r.cfg.Publisher.Ask(ctx, subscriber, model.ReconcileRequest{ListJobs: true, CancelJob: cancel})
+	return response.Jobs, err
+}
+
+// ShortenWaits makes the deliveries in memory due earlier, for a test that moves time. It returns the time until the next retry, or 0
+// while there is work to do. backlog is a new count of the log.
+//
+// The relay then sends nothing until a call with by set to 0. A handler could otherwise set a timer in a module whose time has yet to move.
+func (r *Relay) ShortenWaits(by time.Duration, backlog []model.Backlog) (next time.Duration) {
+	if wasMoving := r.movingTime.Swap(by > 0); by > 0 {
+		r.sends.Close()
+	} else if wasMoving {
+		r.ResumeSending()
+	}
+	next = math.MaxInt64
+	for _, b := range backlog {
+		if s := r.subscribers[b.Subscriber]; s != nil {
+			next = min(next, s.queue.shortenWaits(by, b.Open))
+		}
+	}
+	if r.results.countUnsaved() > 0 {
+		return 0
+	}
+	return next
+}
 
 // SetQueueLimit sets how many deliveries of each subscriber are kept in memory. It is for tests, which call it before Run.
 func (r *Relay) SetQueueLimit(limit int) {

@@ -79,6 +79,14 @@ func (r *resultRecorder) recordFailure(d *queuedDelivery, failure error) {
 	attempts := d.Attempts + 1 // under the lock, because an operator's retry resets the field
 	r.queue.mu.Unlock()
 	switch v := model.VerdictOf(failure); {
+	case v == model.VerdictPostponed && model.SnoozeOf(reason) > 0:
+		r.metrics.countOutcome("postponed", 1)
+		due := now.Add(model.SnoozeOf(reason))
+		r.queueOutcomeForSaving(d, model.Outcome{State: model.Retrying, Attempts: attempts - 1, Reason: reason, Due: due})
+		r.queue.requeue(d, func() time.Time {
+			d.snoozed = true
+			return due
+		})
 	case v == model.VerdictPostponed:
 		r.metrics.countOutcome("postponed", 1)
 		r.savePostponeReason(d, failure)
@@ -104,7 +112,7 @@ func (r *resultRecorder) recordFailure(d *queuedDelivery, failure error) {
 		due := now.Add(wake.Jitter(r.retryDelays[attempts-1]))
 		r.queueOutcomeForSaving(d, model.Outcome{State: model.Retrying, Attempts: attempts, Reason: reason, Due: due})
 		r.queue.requeue(d, func() time.Time {
-			d.Attempts = attempts
+			d.Attempts, d.jitter, d.postponedAt = attempts, due.Sub(now)-r.retryDelays[attempts-1], time.Time{}
 			return due
 		})
 	}
@@ -128,7 +136,7 @@ func (r *resultRecorder) savePostponeReason(d *queuedDelivery, failure error) {
 
 // queueOutcomeForSaving queues the outcome of a delivery to be written to the log with the next batch.
 func (r *resultRecorder) queueOutcomeForSaving(d *queuedDelivery, outcome model.Outcome) {
-	outcome.ID, outcome.Epoch = d.ID, d.epoch
+	outcome.ID, outcome.Epoch, d.savedDue = d.ID, d.revision.Epoch, outcome.Due
 	r.results.add(unsavedResult{Outcome: outcome, event: d.EventID, recorder: r})
 }
 
@@ -241,12 +249,15 @@ func (w *resultWriter) flush(ctx context.Context) time.Duration {
 	}
 }
 
+func (w *resultWriter) countUnsaved() int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return len(w.pending)
+}
+
 // backpressureDelay returns for how long the relay should send nothing because too many results are unsaved, or 0.
 func (w *resultWriter) backpressureDelay() time.Duration {
-	w.mu.Lock()
-	unsaved := len(w.pending)
-	w.mu.Unlock()
-	if unsaved < MaxUnsavedResults {
+	if w.countUnsaved() < MaxUnsavedResults {
 		return 0
 	}
 	if _, err := w.outage.LastError(); err != nil {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"runtime/debug"
 	"slices"
+	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -55,9 +56,12 @@ type publishAttempt struct {
 	err      error
 }
 
-// allPostponed reports whether the subscriber has postponed every delivery.
+// allPostponed reports whether the subscriber has postponed every delivery. A pause that a handler has requested does not count, because
+// it concerns only that event.
 func (a publishAttempt) allPostponed() bool {
-	return a.failures != nil && !slices.ContainsFunc(a.failures, func(err error) bool { return err == nil || model.VerdictOf(err) != model.VerdictPostponed })
+	return a.failures != nil && !slices.ContainsFunc(a.failures, func(err error) bool {
+		return err == nil || model.VerdictOf(err) != model.VerdictPostponed || model.SnoozeOf(err.Error()) > 0
+	})
 }
 
 // deliver sends a batch and records each result. If the subscriber is still handling an event in a background job, deliver polls for
@@ -82,6 +86,9 @@ func (s *sender) deliver(ctx context.Context, batch []*queuedDelivery) {
 		running, queued = s.send(ctx, running, publishAttempt{instance: instance})
 	}
 	s.dest.releaseInstance(instance)
+	s.queue.mu.Lock()
+	defer s.queue.mu.Unlock()
+	batch[0].group.inFlight -= len(batch)
 }
 
 // waitForNextJobPoll waits until it is time to poll again for the results of events that the subscriber is still handling. It returns the
@@ -146,7 +153,7 @@ func (s *sender) send(relayCtx context.Context, batch []*queuedDelivery, a publi
 		s.backOff(ctx, a.sent, "unreachable", a.err)
 		return nil, false
 	case !a.allPostponed():
-		if s.queue.recordAcceptedDelivery(s.dest.successResetsBackoff()) {
+		if s.queue.recordAcceptedDelivery(a.sent[0].group, s.dest.successResetsBackoff()) {
 			s.subscriberDown.RecordRecovery(ctx)
 		}
 	case s.queue.subscriberSeemsDown(a.sent):
@@ -193,6 +200,19 @@ func (s *sender) buildMessages(ctx context.Context, batch []*queuedDelivery, a *
 	}
 	if a.noWait && len(messages) > 0 {
 		messages[0].Metadata[model.AttrNoWait] = "true"
+	}
+	s.queue.mu.Lock() // an operator's retry resets Attempts
+	defer s.queue.mu.Unlock()
+	for i, d := range a.sent {
+		if d.Attempts > 0 {
+			messages[i].Metadata[model.AttrFailures] = strconv.Itoa(d.Attempts)
+		}
+		if _, hasJobs := s.dest.(*instanceBalancer); hasJobs && s.cfg.Ports.Shared {
+			messages[i].Metadata[model.AttrRound] = fmt.Sprint(d.revision.Epoch, " ", d.revision.Changes, d.Attempts, d.savedDue.UnixMicro())
+		}
+		if d.Attempts >= len(s.recorder.retryDelays) {
+			messages[i].Metadata[model.AttrLastAttempt] = "true"
+		}
 	}
 	return messages
 }
@@ -253,7 +273,7 @@ func (s *sender) honorRequestedPause(ctx context.Context, a publishAttempt) {
 	if pause <= 0 {
 		return
 	}
-	s.queue.pauseFor(pause, reason)
+	s.queue.pauseFor(a.sent[0].group, pause, reason)
 	if pause > maxPause && s.subscriberDown.RecordFailure(reason) {
 		s.cfg.Log.WarnContext(ctx, "a subscriber has requested a pause, so its events wait", "subscriber", s.subscriber, "pause", pause, "err", reason,
 			"hint", "to end the pause: holon events retry --subscriber "+s.subscriber)

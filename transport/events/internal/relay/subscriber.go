@@ -3,6 +3,7 @@ package relay
 import (
 	"context"
 	"errors"
+	"math"
 	"sync"
 	"time"
 
@@ -78,6 +79,9 @@ type subscriberRelay struct {
 	reconciler reconcile.Reconciler
 
 	batchSize int
+	// hasJobs is true if each event is sent alone. jobsPerTopic is the subscriber's model.TopicConcurrencyLimit.
+	hasJobs      bool
+	jobsPerTopic int
 	// capacity is how many more deliveries may be put in flight, not counting retries. queue.mu guards it.
 	capacity int
 	// sendSlots and retrySlots are semaphores that limit the concurrent Publish calls for first attempts and for retries. Each retry
@@ -98,6 +102,7 @@ func newSubscriberRelay(s contract.Subscriber, lim deliveryLimits, sender *sende
 		cfg: cfg, name: s.Name, queue: sender.queue, reader: sender.recorder.reader, dest: sender.dest, sender: sender,
 		recorder: sender.recorder, publisher: sender.publisher, batchSize: lim.batchSize, capacity: lim.maxInFlight,
 		sendSlots: make(chan struct{}, lim.maxSends), retrySlots: make(chan struct{}, lim.maxRetrySends), exclusiveWork: make(chan func()),
+		hasJobs: model.ConcurrencyLimit(s) > 0, jobsPerTopic: model.TopicConcurrencyLimit(s),
 	}
 	peer := reconcile.Peer{Subscriber: s.Name, Ports: cfg.Ports, Publisher: cfg.Publisher, Log: cfg.Log}
 	r.catchUp = reconcile.MissedDeliveryCreator{Peer: peer, Topics: cfg.Topics[s.Name], OnCreated: func(n int) {
@@ -199,19 +204,20 @@ func (r *subscriberRelay) takeDue(now time.Time) (batch, retries []*queuedDelive
 		return nil, nil, RecheckInterval
 	}
 	maxNew, maxRetries, pause := r.dest.currentSendLimits(now)
-	if pause = max(pause, q.sendBackoff.remainingPause(now), r.recorder.results.backpressureDelay()); pause > 0 {
+	if pause = max(pause, r.recorder.results.backpressureDelay()); pause > 0 {
 		return nil, nil, min(pause, RecheckInterval)
 	}
 	if maxNew = min(maxNew, r.batchSize, r.capacity); len(r.sendSlots) == cap(r.sendSlots) {
 		maxNew = 0
 	}
-	batch, retries = q.takeDueOrProbe(now, maxNew, min(maxRetries, cap(r.retrySlots)-len(r.retrySlots)))
+	maxPerGroup := math.MaxInt
+	if r.jobsPerTopic > 0 {
+		maxPerGroup = r.jobsPerTopic * max(len(r.cfg.Instances(r.name)), 1)
+	}
+	batch, retries, wait = q.takeDue(now, maxNew, min(maxRetries, cap(r.retrySlots)-len(r.retrySlots)), maxPerGroup, max(BatchSize/r.batchSize, 1))
 	r.capacity -= len(batch)
 	r.dest.reserveCapacity(now, batch, retries)
-	if due, ok := q.keys.nextDue(); ok {
-		return batch, retries, min(max(due.Sub(now), 0), RecheckInterval)
-	}
-	return batch, retries, RecheckInterval
+	return batch, retries, wait
 }
 
 // sendFirstAttempts sends a batch of deliveries that have not failed before. Afterwards it releases the batch's share of two limits:
@@ -240,7 +246,7 @@ func (r *subscriberRelay) createMissingDeliveries(ctx context.Context) bool {
 			err = r.catchUp.Run(ctx)
 		}
 		r.queue.mu.Lock()
-		r.queue.sendBackoff.recordResult(time.Now(), err)
+		r.queue.keys.defaultGroup.backoff.recordResult(time.Now(), err)
 		r.queue.mu.Unlock()
 		if err == nil {
 			return true
@@ -305,7 +311,11 @@ func (r *subscriberRelay) state() RelayState {
 	r.queue.mu.Lock()
 	defer r.queue.mu.Unlock()
 	r.queue.readBackoff.fillRelayState(&s)
-	r.queue.sendBackoff.fillRelayState(&s)
+	for _, g := range r.queue.keys.groups {
+		if g.backoff.fillRelayState(&s); g.backoff.isActive() && g.topic != "" {
+			s.Reason = g.topic + ": " + s.Reason
+		}
+	}
 	r.dest.fillRelayState(&s)
 	return s
 }
@@ -331,7 +341,7 @@ func (r *subscriberRelay) traffic(lastBacklog model.Backlog) Traffic {
 	q := r.queue
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	t.Resting = q.sendBackoff.isActive() || q.readBackoff.isActive()
+	t.Resting = q.anyGroupBacksOff() || q.readBackoff.isActive()
 	if !q.behind && !r.cfg.Ports.Shared { // the queue has all open deliveries, and is newer than the count
 		if t.Open = q.keys.size; t.Open == 0 {
 			t.Oldest = time.Time{}

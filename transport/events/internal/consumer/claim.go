@@ -1,0 +1,184 @@
+package consumer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"runtime"
+	"strings"
+	"sync"
+	"time"
+
+	"holon/transport/events/internal/model"
+	"holon/transport/status"
+	"holon/transport/wake"
+)
+
+const (
+	// A job's claim lasts for shortLease, and is renewed every claimRenewInterval. If the node dies, another node can take over when the
+	// lease ends. longLease applies if the subscriber declares a Timeout or a Concurrency, because more work would be lost.
+	shortLease, longLease = 10 * time.Second, 30 * time.Second
+	claimRenewInterval    = 2 * time.Second
+	// claimTimeout limits one write of claims, so that a dead connection leaves time for another renewal.
+	claimTimeout = 5 * time.Second
+	// maxDeleteDelay is how long the claim of a finished job waits for a transaction that other jobs need anyway.
+	maxDeleteDelay = 20 * time.Millisecond
+)
+
+// claimWriter writes the claims of concurrent jobs in one transaction (group commit).
+type claimWriter struct {
+	ports *model.Ports
+	work  *workTracker
+	// holder identifies this consumer in its claims.
+	holder string
+	// writing is a semaphore for one batch, so that the writes of a claim stay in order.
+	writing chan struct{}
+
+	mu   sync.Mutex
+	next *claimBatch
+}
+
+// claimBatch has the claims of one transaction. awaited is notified when a job waits for it, and done is closed once err is set.
+type claimBatch struct {
+	claims        []*model.Claim
+	awaited, done chan struct{}
+	err           error
+}
+
+// enqueue adds claims to the next batch, and does not wait.
+func (w *claimWriter) enqueue(claims ...*model.Claim) *claimBatch {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.next == nil {
+		w.next = &claimBatch{awaited: make(chan struct{}, 1), done: make(chan struct{})}
+		w.work.jobs.Begin()
+		go w.flush(w.next)
+	}
+	w.next.claims = append(w.next.claims, claims...)
+	return w.next
+}
+
+// write writes a claim in one transaction with any others, and returns it with its result. An error only postpones the job.
+func (w *claimWriter) write(c model.Claim, others ...*model.Claim) (model.Claim, error) {
+	c.Result = model.Claim{}.Result
+	b := w.enqueue(append(others, &c)...)
+	wake.Notify(b.awaited)
+	<-b.done
+	return c, b.err
+}
+
+// take writes the first claim of a job. It discards the failure of an earlier round.
+func (w *claimWriter) take(c model.Claim, round string) (model.Claim, error) {
+	c, err := w.write(c)
+	if _, failedRound, fetched := strings.Cut(c.Result.Failure, "\n"); err == nil && fetched && failedRound != round {
+		return w.write(c, &model.Claim{Receipt: c.Receipt, Delete: true})
+	}
+	return c, err
+}
+
+func (w *claimWriter) flush(b *claimBatch) {
+	defer w.work.jobs.End()
+	defer close(b.done)
+	select {
+	case <-b.awaited:
+	case <-time.After(maxDeleteDelay):
+	}
+	w.writing <- struct{}{}
+	defer func() { <-w.writing }()
+	w.mu.Lock()
+	for before := 0; len(b.claims) != before; { // jobs start in bursts, so yield as long as more arrive
+		before = len(b.claims)
+		w.mu.Unlock()
+		runtime.Gosched()
+		w.mu.Lock()
+	}
+	w.next = nil
+	w.mu.Unlock()
+	ctx, cancel := context.WithTimeout(context.Background(), claimTimeout) // a batch belongs to no single job or trace
+	defer cancel()
+	if b.err = w.store(ctx, b.claims); b.err != nil && !isUnavailable(b.err) {
+		b.err = status.New(status.Unavailable, "", "could not record the start of the job").WithCause(b.err)
+	}
+}
+
+// store writes claims. A program's own store may know only leases, and takes them one by one.
+func (w *claimWriter) store(ctx context.Context, claims []*model.Claim) (err error) {
+	if w.ports.Jobs != nil {
+		return w.ports.Jobs.WriteClaims(ctx, w.holder, claims)
+	}
+	for _, c := range claims {
+		var claimErr, readErr error
+		if c.Result.Held, c.Result.Running = true, true; w.ports.Shared {
+			c.Result.Held, claimErr = w.ports.Inbox.Claim(ctx, c.Receipt, w.holder, c.Lease)
+		}
+		c.Result.Handled, readErr = w.ports.Inbox.Has(ctx, c.Receipt)
+		err = cmp.Or(err, claimErr, readErr)
+	}
+	return err
+}
+
+// keepRenewing renews a claim until stop is called. It cancels the job if another node has taken the claim over, or if an operator has
+// stored a failure in it. All jobs renew at the same moments, and so share one transaction.
+func (w *claimWriter) keepRenewing(c model.Claim, cancelJob context.CancelCauseFunc) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	untilRenewal := func() time.Duration {
+		return time.Until(time.Now().Truncate(claimRenewInterval).Add(claimRenewInterval))
+	}
+	done := make(chan struct{})
+	first := time.AfterFunc(untilRenewal(), func() { // most jobs end sooner, and need no goroutine
+		defer close(done)
+		for ; ctx.Err() == nil; _ = wake.Sleep(ctx, untilRenewal()) {
+			if renewed, err := w.write(c); err == nil && refusalOfClaim(renewed) != nil {
+				cancelJob(refusalOfClaim(renewed))
+			}
+		}
+	})
+	return func() {
+		if cancel(); !first.Stop() {
+			<-done
+		}
+	}
+}
+
+// release ends the claim of a job that has returned err, and returns the job's final result.
+//
+// A failure stays in the claim until a delivery has fetched it. The relay may by now be polling another node, which would otherwise start
+// the job again without counting the attempt. A fetched failure still answers its own round, which a second relay may be sending too.
+func (w *claimWriter) release(j *job, err error) error {
+	c, deletion := model.Claim{Receipt: j.receipt}, &model.Claim{Receipt: j.receipt, Delete: true}
+	if err == nil || j.overran.Load() {
+		w.enqueue(deletion)
+		return err
+	}
+	if r := refusalFor(err); !errors.Is(err, errJobRunning) && (model.VerdictOf(r) != model.VerdictPostponed || model.SnoozeOf(r.Error()) > 0) {
+		c.Failure = encodeFailure(r)
+	}
+	c, writeErr := w.write(c) // after an error, the claim expires
+	if j.failureIsStored = writeErr == nil && c.Result.Failure != ""; j.failureIsStored && c.Result.Failure != c.Failure {
+		err = refusalOfClaim(c) // an operator has canceled the job since the last renewal
+	}
+	switch { // if these writes fail, the failure counts twice
+	case writeErr != nil || j.waiters.Load() == 0:
+	case j.failureIsStored && j.round != "":
+		c.Failure = encodeFailure(refusalFor(err)) + "\n" + j.round
+		_, _ = w.write(c, deletion)
+	default:
+		_, _ = w.write(*deletion)
+		j.failureIsStored = false
+	}
+	return err
+}
+
+// encodeFailure returns the form in which a claim stores a failure. Once it is fetched, a second line has its round.
+func encodeFailure(r *model.RefusedError) string { return string(model.VerdictOf(r)) + " " + r.Error() }
+
+// refusalOfClaim returns why the job of a written claim must not run here, or nil.
+func refusalOfClaim(c model.Claim) error {
+	if !c.Result.Held {
+		return errJobRunning
+	}
+	if verdict, reason, failed := strings.Cut(model.FirstLine(c.Result.Failure, len(c.Result.Failure)), " "); failed {
+		return model.NewRefusedError(model.Verdict(verdict), reason)
+	}
+	return nil
+}

@@ -1,0 +1,47 @@
+package consumer
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"holon/transport/events/internal/model"
+)
+
+// A job can kill its process, by a panic in a goroutine or by using up the memory. Each job that was running then finds a crash counted in
+// its claim. One crash is usually a kill or a lost machine, and changes nothing. After more crashes these jobs are suspects, which take
+// turns, so that the next crash counts against one of them only.
+const (
+	// After crashesUntilTurns, a turn lasts for at most shortTurn, because long jobs would otherwise wait for days after two kills. After
+	// one more crash, a turn lasts for the whole job.
+	crashesUntilTurns, crashesUntilParked = 2, 4
+	shortTurn                             = time.Minute
+	// parkingTime is how long the relay gets to save that a suspect is parked, before the next job may kill the process.
+	parkingTime = time.Second
+)
+
+// suspectTurn is a semaphore for one suspect. It is global, because all modules of a process die together.
+var suspectTurn = make(chan struct{}, 1)
+
+var errCrashesProcess = model.NewRefusedError(model.VerdictPermanent, fmt.Sprintf(
+	"the process has died %d times in a row during this job: look in its output for a panic, or for a lack of memory", crashesUntilParked))
+
+// awaitTurn waits until a job may run after a number of crashes, or returns why it must not. The caller must call endTurn in both cases.
+func awaitTurn(ctx context.Context, crashes int) (endTurn func(), err error) {
+	if crashes < crashesUntilTurns {
+		return func() {}, nil
+	}
+	select {
+	case suspectTurn <- struct{}{}:
+	case <-ctx.Done():
+		return func() {}, context.Cause(ctx)
+	}
+	endTurn = sync.OnceFunc(func() { <-suspectTurn })
+	if crashes == crashesUntilTurns {
+		time.AfterFunc(shortTurn, endTurn)
+	} else if crashes >= crashesUntilParked {
+		err = errCrashesProcess
+	}
+	return endTurn, err
+}

@@ -1,0 +1,86 @@
+package events
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// runningJobsTimeout is how long a list of deliveries waits for subscribers to say which jobs they are running.
+const runningJobsTimeout = time.Second
+
+// listDeliveries returns the matching deliveries of one log, together with what the log does not know: recent failures, and which jobs are
+// running.
+func listDeliveries(ctx context.Context, o *Outbox, f Filter) ([]Entry, error) {
+	if f.State == Running {
+		return listRunning(ctx, o, f, "")
+	}
+	entries, err := o.ports.Admin.List(ctx, f)
+	o.relay.AddUnsavedFailures(entries)
+	ctx, cancel := context.WithTimeout(ctx, runningJobsTimeout)
+	defer cancel()
+	running := make(map[string][]RunningJob)
+	for i, e := range entries {
+		if e.State != Waiting && e.State != Retrying {
+			continue
+		}
+		if _, asked := running[e.Subscriber]; !asked {
+			running[e.Subscriber], _ = o.relay.RunningJobs(ctx, e.Subscriber, "") // the list must work while a subscriber does not
+		}
+		if slices.ContainsFunc(running[e.Subscriber], func(j RunningJob) bool { return j.Event == e.Event.ID && j.Replay == e.Replay }) {
+			entries[i].State, entries[i].Due = Running, time.Time{}
+		}
+	}
+	return entries, err
+}
+
+// listRunning returns the matching events of one log whose jobs are running, even if their deliveries were dropped. If cancel is the id
+// of an event, it cancels and returns the jobs of that event only.
+func listRunning(ctx context.Context, o *Outbox, f Filter, cancel string) (entries []Entry, err error) {
+	var found []*Delivery
+	for _, name := range o.relay.Subscribers() {
+		if cmp.Or(f.Subscriber, name) != name {
+			continue
+		}
+		jobs, err := o.relay.RunningJobs(ctx, name, cancel)
+		if err != nil {
+			return nil, fmt.Errorf("ask %s for its running jobs: %w", name, err)
+		}
+		for _, j := range jobs {
+			found = append(found, &Delivery{EventID: j.Event, Subscriber: name, Replay: j.Replay, Attempts: max(j.Attempt-1, 0)})
+		}
+	}
+	err = o.ports.Log.Load(ctx, found)
+	for _, d := range found {
+		if d.Event != nil && matchesEvent(f, d.Event) { // the other jobs belong to other publishers
+			d.Event.Data = nil
+			entries = append(entries, Entry{Event: *d.Event, Subscriber: d.Subscriber, State: Running, Replay: d.Replay, Attempts: d.Attempts})
+		}
+	}
+	return entries, err
+}
+
+// matchesEvent applies the fields of a filter that concern the event.
+func matchesEvent(f Filter, e *Event) bool {
+	return cmp.Or(f.ID, e.ID) == e.ID && cmp.Or(f.Topic, e.Topic) == e.Topic && cmp.Or(f.Key, e.Key) == e.Key &&
+		(f.Before == "" || e.ID < f.Before) && !e.Time.Before(f.Since) && (f.Until.IsZero() || e.Time.Before(f.Until))
+}
+
+// listOvertaken is [Admin.Overtaken] for one log.
+func listOvertaken(ctx context.Context, o *Outbox, f Filter) ([]Entry, error) {
+	if f.State, f.Limit = cmp.Or(f.State, Parked), 0; f.State != Parked || o.ports.Jobs == nil {
+		return nil, nil
+	}
+	parked, err := o.ports.Admin.List(ctx, f)
+	if len(parked) == 0 {
+		return nil, err
+	}
+	keys := make([]string, len(parked))
+	for i, e := range parked {
+		keys[i] = e.Event.Key
+	}
+	last, err := o.ports.Jobs.LastHandled(ctx, keys, parked[len(parked)-1].Event.ID)
+	return slices.DeleteFunc(parked, func(e Entry) bool { return last[e.Event.Key] <= e.Event.ID }), err
+}
