@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"math"
 	"slices"
 	"testing"
 	"time"
@@ -164,8 +165,8 @@ func (n *Node) Events() *events.Admin {
 	return n.holonNodes[0].host.Events()
 }
 
-// AwaitEvents waits until every published event has been handled by all its receivers. It does not wait for dead letters. It fails the
-// test after 30 seconds.
+// AwaitEvents waits until every published event has been handled by all its receivers. That includes the events of timers that are due,
+// but no dead letters. It fails the test after 30 seconds.
 func (n *Node) AwaitEvents(t *testing.T) {
 	t.Helper()
 	require.Eventually(t, func() bool {
@@ -174,9 +175,12 @@ func (n *Node) AwaitEvents(t *testing.T) {
 			finished += u.watchHub.FinishedCount()
 		}
 		hasBacklog := slices.ContainsFunc(n.holonNodes, func(u *holonNode) bool {
+			timers, err := u.host.Events().Timers(t.Context(), "", "", 1) // first, because a timer that fires adds to the backlog
+			require.NoError(t, err)
 			backlog, err := u.host.Events().Backlog(t.Context())
 			require.NoError(t, err)
-			return slices.ContainsFunc(backlog, func(b events.ModuleBacklog) bool { return b.Open > 0 })
+			return slices.ContainsFunc(backlog, func(b events.ModuleBacklog) bool { return b.Open > 0 }) ||
+				len(timers) > 0 && timers[0].Due.Before(time.Now())
 		})
 		for _, u := range n.holonNodes {
 			enqueued += u.watchHub.EnqueuedCount()
@@ -184,6 +188,45 @@ func (n *Node) AwaitEvents(t *testing.T) {
 		return !hasBacklog && finished == enqueued
 	}, waitTimeout, pollInterval,
 		"events are still pending after %s: a handler may keep failing, or a module may be stopped. Pass modulestest.Log to see the node's log", waitTimeout)
+}
+
+// Advance lets the time d pass for timers, retries and schedules. It runs all that becomes due in order, each with the work that follows
+// from it, and returns when nothing more is due. Advance(t, 0) only waits for the work that is due now.
+//
+// Retries have no random variation here. A job that has returned status.Unavailable is tried again whenever time moves. time.Now and
+// the deadlines of contexts do not move. So Advance waits for a running job, and fails the test after 30 seconds.
+func (n *Node) Advance(t *testing.T, d time.Duration) {
+	t.Helper()
+	require.GreaterOrEqual(t, d, time.Duration(0), "time cannot move back")
+	for step := min(n.awaitIdle(t), d); step > 0; step = min(n.awaitIdle(t), d) {
+		for _, u := range n.holonNodes {
+			_, err := u.host.Events().ShortenWaits(t.Context(), step)
+			require.NoError(t, err)
+		}
+		for _, u := range n.holonNodes { // last, because a run may set timers
+			u.clock.Advance(u.host, step)
+		}
+		d -= step
+	}
+}
+
+// awaitIdle waits until no node has work to do, and returns the time until the next is due. It needs two idle rounds in a row, because work
+// may pass to a node that a round has checked already.
+func (n *Node) awaitIdle(t *testing.T) (next time.Duration) {
+	t.Helper()
+	for idleRounds, began := 0, time.Now(); idleRounds < 2; {
+		var watched uint64 // events that watchers have yet to finish
+		next = math.MaxInt64
+		for _, u := range n.holonNodes {
+			next, watched = min(next, u.untilNextWork(t)), watched+u.watchHub.EnqueuedCount()-u.watchHub.FinishedCount()
+		}
+		if idleRounds++; next == 0 || watched != 0 {
+			require.Less(t, time.Since(began), waitTimeout, "time cannot move, because a job, a handler or a schedule is still running")
+			idleRounds = 0
+			<-time.After(pollInterval / 5)
+		}
+	}
+	return next
 }
 
 // Feed simulates a message from an external broker or webhook. topic must be in a module's Inbound list. Feed returns when the message

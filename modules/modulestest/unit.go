@@ -5,12 +5,14 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/fx"
 
 	"holon/modules"
+	"holon/modules/internal/kernel"
 	"holon/modules/internal/watching"
 	"holon/transport/adapter"
 	"holon/transport/events"
@@ -27,6 +29,7 @@ type holonNode struct {
 	adapter    *adapter.Adapter
 	host       *modules.Host
 	watchHub   *watching.Hub
+	clock      *kernel.ScheduleClock
 	metrics    *prometheus.Registry
 	// stop stops the node's modules and returns the result. If a module has already requested a shutdown, stop only waits for that
 	// shutdown.
@@ -61,7 +64,7 @@ func newHolonNode(t *testing.T, c *config, all []modules.Module, modulesToRun []
 
 		API *web.API `optional:"true"`
 	}
-	require.NoError(t, p.Wire(c.log, fx.Options(extra...), fx.Populate(&out, &u.dispatcher, &u.adapter, &u.host, &u.watchHub),
+	require.NoError(t, p.Wire(c.log, fx.Options(extra...), fx.Populate(&out, &u.dispatcher, &u.adapter, &u.host, &u.watchHub, &u.clock),
 		fx.Supply(modules.Node{Name: "test", Version: "test", Boot: "boot", DataDir: c.dir, Dir: c.dir, Server: postgresConnector(t, c.database)}),
 		fx.Provide(func() prometheus.Registerer {
 			u.metrics = prometheus.NewRegistry() // Wire may run the constructors twice, and each attempt needs an empty registry
@@ -89,4 +92,20 @@ func (u *holonNode) start(ctx context.Context) error {
 		return <-stopped
 	})
 	return nil
+}
+
+// untilNextWork returns the time until the node's next timer, retry or schedule is due, or 0 while the node has work to do.
+func (u *holonNode) untilNextWork(t *testing.T) time.Duration {
+	t.Helper()
+	schedules, err := u.host.Schedules(t.Context()) // first, because a run may publish events
+	require.NoError(t, err)
+	next, err := u.host.Events().ShortenWaits(t.Context(), 0)
+	require.NoError(t, err)
+	for _, s := range schedules {
+		if s.Ended.IsZero() && (s.Next.IsZero() || !s.Began.IsZero()) { // it is starting, or running
+			return 0
+		}
+		next = min(next, max(s.Next.Sub(u.clock.Now()), 0))
+	}
+	return next
 }

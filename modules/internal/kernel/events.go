@@ -26,7 +26,7 @@ import (
 // This file only constructs objects, and the [Host] starts them. Host.Start starts the receivers of broadcast events,
 // Host.StartConsumers starts the consumers, and Host.StartRelays starts the outboxes.
 func provideEventServices() fx.Option {
-	shared := fx.Provide(events.NewLocal, events.NewClock, newDirectPublisher, newWatchHub, func(r prometheus.Registerer) (*events.Metrics, error) {
+	shared := fx.Provide(events.NewLocal, events.NewClock, newScheduleClock, newDirectPublisher, newWatchHub, func(r prometheus.Registerer) (*events.Metrics, error) {
 		m, err := events.NewMetrics(r)
 		if err != nil {
 			return nil, fmt.Errorf("register event metrics: %w", err)

@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"reflect"
 	"slices"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/fx"
@@ -99,9 +98,8 @@ func joinStateProviders(a, b events.StateProvider) events.StateProvider {
 	}
 }
 
-func newScheduler(db *storage.DB, list []schedule.Schedule, c *events.Clock, log *slog.Logger) (*schedule.Scheduler, error) {
-	// Ignore a sudden forward jump of the system clock until the new time is trusted. Otherwise a scheduled job could run early.
-	return schedule.New(db, list, log, func() time.Time { return time.Now().Add(-max(c.Jump().By, 0)) })
+func newScheduler(db *storage.DB, list []schedule.Schedule, c *ScheduleClock, log *slog.Logger) (*schedule.Scheduler, error) {
+	return schedule.New(db, list, log, c.Now)
 }
 
 // DefaultConsumer gives a module a consumer for its [EventHandlers], unless [Subscriptions] does.

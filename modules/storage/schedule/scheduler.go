@@ -72,8 +72,10 @@ type Scheduler struct {
 	// claimantID identifies this scheduler as the holder of leases on schedules in PostgreSQL. It is empty on SQLite, where only one
 	// node runs the module.
 	claimantID string
-	cancel     context.CancelFunc
-	running    sync.WaitGroup
+	// clockChanged wakes all schedules.
+	clockChanged wake.Signal
+	cancel       context.CancelFunc
+	running      sync.WaitGroup
 }
 
 // parsedSchedule is a Schedule that is ready to run, with the function that computes its next time.
@@ -191,10 +193,14 @@ func (s *Scheduler) Run(name string) bool {
 	return false
 }
 
+// ClockChanged makes the scheduler read its clock at once, instead of within a minute.
+func (s *Scheduler) ClockChanged() { s.clockChanged.Send() }
+
 // runLoop runs a schedule when it is due or requested, until ctx ends.
 func (s *Scheduler) runLoop(ctx context.Context, e *parsedSchedule) {
 	defer e.lastFinished.Store(nil)
 	for ctx.Err() == nil {
+		clockChanged := s.clockChanged.Next()
 		wait, err := s.runIfDue(ctx, e)
 		if err != nil && ctx.Err() == nil {
 			s.log.Error("cannot read or write the state of a schedule, retrying", "schedule", e.Name, "err", err)
@@ -203,6 +209,7 @@ func (s *Scheduler) runLoop(ctx context.Context, e *parsedSchedule) {
 		select {
 		case <-ctx.Done():
 		case <-time.After(wait):
+		case <-clockChanged:
 		case <-e.runRequests:
 			if err := s.runJobAndSaveResult(ctx, e); err != nil && ctx.Err() == nil {
 				s.log.Error("cannot record a requested run", "schedule", e.Name, "err", err)
