@@ -109,12 +109,12 @@ func TestMCPReadOnlyTools(t *testing.T) {
 		with map[string]any
 	}{
 		`events takes no "colour"; it takes: state, subscriber`: {"events", map[string]any{"colour": "red"}},
-		`state must be waiting, retrying`:                       {"events", map[string]any{"state": "lost"}},
-		`event needs id`:                                        {"event", nil},
-		`"orders" is not a path`:                                {"explain", map[string]any{"method": "GET", "path": "orders"}},
-		`unknown method "--HELP"`:                               {"explain", map[string]any{"method": "--help", "path": "/"}},
-		`id must be a text, a number`:                           {"event", map[string]any{"id": []string{"a"}}},
-		`finds no request with trace 0123 `:                     {"requests", map[string]any{"trace": "0123 "}},
+		`state must be waiting, running, retrying`:              {"events", map[string]any{"state": "lost"}},
+		`event needs id`:                    {"event", nil},
+		`"orders" is not a path`:            {"explain", map[string]any{"method": "GET", "path": "orders"}},
+		`unknown method "--HELP"`:           {"explain", map[string]any{"method": "--help", "path": "/"}},
+		`id must be a text, a number`:       {"event", map[string]any{"id": []string{"a"}}},
+		`finds no request with trace 0123 `: {"requests", map[string]any{"trace": "0123 "}},
 	} {
 		out, failed := a.call(call.tool, call.with)
 		require.True(t, failed, out)

@@ -290,6 +290,8 @@ type EventDetails struct {
 	Attributes   map[string]string `json:"attributes,omitempty"`
 	DataWithheld string            `json:"data_withheld,omitempty"`
 	Deliveries   []DeliveryStatus  `json:"deliveries"`
+	// Warning is set if the request has the parameter warn, and a retry would come after later events of the same key.
+	Warning string `json:"warning,omitempty"`
 }
 
 // EventTailReply is the reply of GET /events/tail. It has the events after the request's cursor, oldest first, and the cursor for the next
@@ -345,6 +347,8 @@ type EventChangeReply struct {
 	Count int `json:"count"`
 	// Replay is set if past events were sent again. It is an ID that all the new deliveries carry.
 	Replay string `json:"replay,omitempty"`
+	// Warning is set if a retried event comes after later events of its key.
+	Warning string `json:"warning,omitempty"`
 }
 
 // TimerList is the reply of GET /events/due.

@@ -22,11 +22,12 @@ func newEventsCommand(e program.CommandEnvironment) *cobra.Command {
 		Use: "events", Short: "show events and their deliveries, and repair those that are stuck",
 		Long: "events shows the events that modules have published, and repairs their deliveries. Each subscriber of an event gets one " +
 			"delivery.\n\n" +
-			"A delivery is waiting, retrying (the subscriber returned an error), parked (it failed too often, and is not tried again) or " +
-			"delivered.",
+			"A delivery is waiting, running (as a job), retrying (the subscriber returned an error), parked (it failed too often, and is " +
+			"not tried again) or delivered.",
 		Example: "  holon events ls --state parked                 # what is stuck, and why\n" +
 			"  holon events retry --subscriber user.orders    # once the cause is fixed",
-	}, newEventsListCommand(e), newEventsShowCommand(e), newEventsTailCommand(e), newEventsDueCommand(e), newEventsRetryCommand(e), newEventsReplayCommand(e), newEventsDropCommand(e))
+	}, newEventsListCommand(e), newEventsShowCommand(e), newEventsTailCommand(e), newEventsDueCommand(e), newEventsRetryCommand(e), newEventsReplayCommand(e), newEventsDropCommand(e),
+		newEventsCancelCommand(e))
 }
 
 // eventFilters defines the flags that filter events, each with its help text and an optional check of its value. Topic and subscriber
@@ -39,7 +40,7 @@ var eventFilters = map[string]struct {
 	"topic":      {"only events of this topic, such as order.created", nil},
 	"key":        {"only events with this key, such as the ID of an order", nil},
 	"subscriber": {"only deliveries to this subscriber, such as user.orders or outlet.NAME", nil},
-	"state":      {"only deliveries that are waiting, retrying, parked or delivered", nil},
+	"state":      {"only deliveries that are waiting, running (ls only), retrying, parked or delivered", nil},
 	"since":      {"only events from this time on: RFC 3339, or an age such as 90s, 2h or 3d", validateTimeFilter},
 	"until":      {"only events before this time, in the format of --since", validateTimeFilter},
 }
@@ -95,7 +96,7 @@ func validateTimeFilter(text string) error {
 }
 
 func deliveryStateNames() (out []string) {
-	for _, s := range events.States() {
+	for _, s := range append(events.States(), events.Running) {
 		out = append(out, string(s))
 	}
 	return out

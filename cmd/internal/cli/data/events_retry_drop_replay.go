@@ -23,7 +23,8 @@ func newEventsRetryCommand(e program.CommandEnvironment) *cobra.Command {
 		name:  "retry",
 		short: "retry failed deliveries now",
 		long: "retry attempts retrying or parked deliveries again now, and resets their attempt count. To repeat events that were delivered " +
-			"successfully, use holon events replay.",
+			"successfully, use holon events replay.\n\n" +
+			"It warns if later events with the same key have been handled meanwhile. `holon events show ID` says so beforehand.",
 		example:           "  holon events retry --subscriber user.orders --state parked\n  holon events retry 01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b7e",
 		noMatchText:       "nothing to retry: no matching delivery is retrying or parked",
 		noMatchOutletText: "; if the outlet was pausing, it tries again now",
@@ -43,6 +44,31 @@ func newEventsDropCommand(e program.CommandEnvironment) *cobra.Command {
 		noMatchText: "nothing to drop: all matching events are delivered",
 		doneText:    "dropped",
 	})
+}
+
+func newEventsCancelCommand(e program.CommandEnvironment) *cobra.Command {
+	var finder cmdutil.NodeFinder
+	var req admin.EventChangeRequest
+	var output terminal.OutputFormat
+	c := &cobra.Command{
+		Use: "cancel ID", Short: "end a running job, and park its event", Args: cobra.MatchAll(cmdutil.ArgsFromUsage, validateEventIDArgs),
+		Long: "cancel ends the context of an event's running job within 2 s, on whichever node it runs. When the job has returned an error, " +
+			"the event is parked, and you can retry or drop it. A job that ignores its context runs on until its node restarts.",
+		Example: "  holon events ls --state running\n  holon events cancel 01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b7e",
+		RunE: func(c *cobra.Command, ids []string) error {
+			req.ID = ids[0]
+			change := eventChangeSender{path: "/events/cancel"}
+			err, line := change.send(c, e, &finder, req), "nothing to cancel: no job of this event is running; drop removes a waiting one"
+			if change.Count > 0 {
+				line = terminal.Plural(change.Count, "job is", "jobs are") + " being canceled"
+			}
+			return change.printResult(c, output, line, err)
+		},
+	}
+	finder.AddFlags(c)
+	output.AddFlag(c)
+	addFilterFlags(&req.Selection, c, e, &finder, "subscriber")
+	return c
 }
 
 // retryOrDropCommandSpec holds the texts and options that differ between `holon events retry` and `holon events drop`. The command posts to
@@ -173,6 +199,7 @@ func (ch *eventChangeSender) send(c *cobra.Command, e program.CommandEnvironment
 				return err
 			}
 			ch.Count, ch.Replay = ch.Count+r.Count, strings.Trim(ch.Replay+","+r.Replay, ",")
+			ch.Warning = strings.TrimSpace(ch.Warning + "\n" + r.Warning)
 		}
 	}
 	return nil
@@ -264,8 +291,16 @@ func (ch *eventChangeSender) printResult(c *cobra.Command, output terminal.Outpu
 		return cmp.Or(terminal.PrintJSON(c, ch), sendErr)
 	}
 	_, err := fmt.Fprintln(c.OutOrStdout(), line)
+	printWarnings(c, ch.Warning)
 	for _, missing := range ch.Missing {
 		fmt.Fprintln(c.ErrOrStderr(), "!! not done for", terminal.Printable(missing))
 	}
 	return cmp.Or(err, sendErr)
+}
+
+// printWarnings prints each line of text as a warning.
+func printWarnings(c *cobra.Command, text string) {
+	for line := range strings.Lines(text) {
+		fmt.Fprintln(c.ErrOrStderr(), "!!", terminal.Printable(strings.TrimSpace(line)))
+	}
 }

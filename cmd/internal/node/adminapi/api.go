@@ -105,6 +105,7 @@ func (a *API) mountForwardableRoutes(mux *http.ServeMux, forward *requestForward
 	mux.HandleFunc("POST /events/retry", a.Auth.commandHandler("events retry", a.EventChanges.retryDeliveries))
 	mux.HandleFunc("POST /events/replay", a.Auth.commandHandler("events replay", a.EventChanges.replayEvents))
 	mux.HandleFunc("POST /events/drop", a.Auth.commandHandler("events drop", a.EventChanges.dropDeliveries))
+	mux.HandleFunc("POST /events/cancel", a.Auth.commandHandler("events cancel", a.EventChanges.cancelJob))
 	a.Moves.mount(mux, a.Auth)
 }
 

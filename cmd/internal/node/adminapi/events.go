@@ -50,6 +50,9 @@ func (h *EventHandler) showEvent(r *http.Request) (any, error) {
 	if out.DataWithheld = h.Auth.reasonToHidePayloads(r); out.DataWithheld == "" {
 		out.Data, out.Attributes = admin.PayloadJSON(e.Data), e.Attributes()
 	}
+	if r.URL.Query().Has("warn") { // on request only, because it may read much of the log
+		out.Warning = laterEventsWarning(r.Context(), h.EventAdmin(), events.Filter{ID: e.ID})
+	}
 	out.Cause = e.CauseWithoutAttributes()
 	return out, nil
 }

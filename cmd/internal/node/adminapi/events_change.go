@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"time"
@@ -14,8 +15,8 @@ import (
 	"holon/transport/status"
 )
 
-// EventChangeHandler serves the commands that retry or drop deliveries, and that replay events. It also fires or cancels timers, which
-// are events stored for later publication.
+// EventChangeHandler serves the commands that retry or drop deliveries, cancel jobs, and replay events. It also fires or cancels timers,
+// which are events stored for later publication.
 type EventChangeHandler struct {
 	// EventAdmin returns access to the node's stored events. Do not cache the result, because it changes when a module restarts.
 	EventAdmin func() *events.Admin
@@ -23,30 +24,65 @@ type EventChangeHandler struct {
 }
 
 func (h *EventChangeHandler) retryDeliveries(ctx context.Context, body []byte) (any, error) {
-	return h.changeDeliveries(ctx, "retry", body, h.EventAdmin().Retry)
+	var warning string
+	reply, err := h.changeDeliveries(ctx, "retry", body, func(ctx context.Context, f events.Filter) (int, error) {
+		warning = laterEventsWarning(ctx, h.EventAdmin(), f)
+		return h.EventAdmin().Retry(ctx, f)
+	})
+	reply.Warning = warning
+	return reply, err
+}
+
+// laterEventsTimeout limits the search for later events of a key, which reads the log from the parked event on.
+const laterEventsTimeout = 3 * time.Second
+
+// laterEventsWarning returns a warning if a retry of the matching parked deliveries comes after later events of their keys, or else "".
+func laterEventsWarning(ctx context.Context, a *events.Admin, f events.Filter) string {
+	ctx, cancel := context.WithTimeout(ctx, laterEventsTimeout)
+	defer cancel()
+	overtaken, err := a.Overtaken(ctx, f)
+	if err != nil {
+		return "later events of the same key may have been handled: " + err.Error()
+	} else if len(overtaken) == 0 {
+		return ""
+	}
+	which := fmt.Sprintf("key %q", overtaken[0].Event.Key)
+	if len(overtaken) > 1 {
+		which += fmt.Sprintf(", and of the keys of %d more,", len(overtaken)-1)
+	}
+	return "later events of " + which + " have been handled, so a retry may act on outdated facts: see events ls --key KEY"
+}
+
+func (h *EventChangeHandler) cancelJob(ctx context.Context, body []byte) (any, error) {
+	return h.changeDeliveries(ctx, "cancel", body, func(ctx context.Context, f events.Filter) (int, error) {
+		if f.ID == "" || f != (events.Filter{ID: f.ID, Subscriber: f.Subscriber}) {
+			return 0, status.New(status.Invalid, "", "to cancel a job, give the id of its event, and no other filter than the subscriber")
+		}
+		return h.EventAdmin().Cancel(ctx, f.ID, f.Subscriber)
+	})
 }
 
 func (h *EventChangeHandler) dropDeliveries(ctx context.Context, body []byte) (any, error) {
 	return h.changeDeliveries(ctx, "drop", body, h.EventAdmin().Drop)
 }
 
-// changeDeliveries retries or drops the deliveries that the body selects. action names the operation in errors and in the log.
+// changeDeliveries retries, drops or cancels the deliveries that the body selects. action names the operation in errors and in the log.
 func (h *EventChangeHandler) changeDeliveries(
 	ctx context.Context, action string, body []byte, do func(context.Context, events.Filter) (int, error),
-) (any, error) {
+) (none admin.EventChangeReply, _ error) {
 	req, f, err := parseEventChangeRequest(body)
 	if err != nil {
-		return nil, err
+		return none, err
 	}
 	if !req.HasFilter() && !req.All {
-		return nil, errFilterMissing(action)
+		return none, errFilterMissing(action)
 	}
 	n, err := do(ctx, f)
 	if err == nil && n == 0 && f.ID != "" {
 		_, _, err = h.EventAdmin().Event(ctx, f.ID) // an unknown event ID is an error, unlike an event with nothing to change
 	}
 	if err != nil {
-		return nil, err
+		return none, err
 	}
 	h.Log.Info("deliveries changed by an operator", "what", action, "filter", req.Query().Encode(), "deliveries", n)
 	return admin.EventChangeReply{Count: n}, nil

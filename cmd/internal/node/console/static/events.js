@@ -33,7 +33,7 @@ export function open(query, again) {
     if (!list.data) return list.fault && html`${head('Events', list.tools())}${refusal(list.fault)}`
     const { backlog, event, inlets, items, missing, on, outlets, parked } = list.data
     const place = node => ({ node, flag: ` --node ${quoted(node)}` })
-    const states = /** @type {[string, string][]} */ (['all', 'waiting', 'retrying', 'parked', 'delivered'].map(s => [s, address('events', { ...filter, state: s === 'all' ? '' : s })]))
+    const states = /** @type {[string, string][]} */ (['all', 'waiting', 'running', 'retrying', 'parked', 'delivered'].map(s => [s, address('events', { ...filter, state: s === 'all' ? '' : s })]))
     const known = new Set(items.map(rowID))
     const rows = [...items, ...older.filter(r => !known.has(rowID(r)))]
     const narrowed = fields.filter(name => name !== 'state' && filter[name])
@@ -90,8 +90,8 @@ function subscribers(backlog, parked, outlets, place, then) {
 /** @param {Record<string, string>} filter @param {Place} there */
 const retry = (filter, n, there, then) => act({
   label: `Retry ${n === 1 ? 'it' : n.toLocaleString('en')}`, title: `Retry ${many(n, 'delivery', 'deliveries')}?`,
-  about: 'They are tried at once. What fails again is parked again.', path: desk(there.node, '/events/retry'), body: filter, command: `holon events retry${flags(filter)}${there.flag}`, then,
-  done: r => r.count ? `${many(r.count, 'delivery is', 'deliveries are')} due at once.` : 'There was nothing left to retry.',
+  about: 'They are tried at once. What fails again is parked again. Later events of their keys may have been handled meanwhile.', path: desk(there.node, '/events/retry'), body: filter, command: `holon events retry${flags(filter)}${there.flag}`, then,
+  done: r => r.count ? `${many(r.count, 'delivery is', 'deliveries are')} due at once.${r.warning ? ` Warning: ${r.warning}` : ''}` : 'There was nothing left to retry.',
 })
 
 /** @param {Record<string, string>} filter @param {Place} there */
@@ -99,6 +99,14 @@ const drop = (filter, n, there, then) => act({
   label: 'Drop…', title: `Drop ${many(n, 'delivery', 'deliveries')}?`, typed: String(n),
   about: html`These facts are lost to <strong>${filter.subscriber}</strong>, and its data may stay wrong. The events stay in the log, and a replay can still deliver them.`,
   path: desk(there.node, '/events/drop'), body: filter, command: `holon events drop${flags(filter)}${there.flag}`, then, done: r => `${many(r.count, 'delivery is', 'deliveries are')} dropped.`,
+})
+
+/** @param {{id: string, subscriber: string}} filter @param {Place} there @param {() => void} then */
+const cancel = (filter, there, then) => act({
+  label: 'End the job…', title: `End the job of ${filter.subscriber}?`, about: 'Its context ends within 2 s, and the event is parked.',
+  path: desk(there.node, '/events/cancel'), body: filter, then,
+  command: `holon events cancel ${filter.id}${flags({ subscriber: filter.subscriber })}${there.flag}`,
+  done: r => r.count ? 'The job is being canceled.' : 'The job is no longer running.',
 })
 
 /** detail is one event, its deliveries and what caused it. @param {Place} there */
@@ -116,7 +124,7 @@ function detail(e, id, there, refresh) {
     const filter = { id: e.id, subscriber: d.subscriber }
     const stuck = d.state === 'parked' || d.state === 'retrying'
     return html`<tr><td>${d.subscriber || nobody}</td><td>${state(d)}</td><td>${d.due ? at(d.due) : '–'}</td>
-        <td><div class="buttons">${stuck ? html`${retry(filter, 1, there, refresh)} ${drop(filter, 1, there, refresh)}` : d.subscriber ? replay(filter, there, refresh) : nothing}</div></td></tr>`
+        <td><div class="buttons">${stuck ? html`${retry(filter, 1, there, refresh)} ${drop(filter, 1, there, refresh)}` : d.state === 'running' ? cancel(filter, there, refresh) : d.subscriber ? replay(filter, there, refresh) : nothing}</div></td></tr>`
   })}</tbody></table>` : nothing}
     ${e.data ? html`<details><summary>Payload</summary><pre>${JSON.stringify(e.data, null, 2)}</pre></details>` : html`<p class="soft">${mayChange() ? e.data_withheld : html`Its payload is shown to who opens this page with ${command('holon console')}`}</p>`}
   </section>`

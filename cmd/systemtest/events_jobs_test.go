@@ -1,0 +1,304 @@
+package systemtest
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/process/nodetest"
+	"holon/cmd/internal/program"
+	"holon/modules"
+	"holon/modules/gateway/gatewayfx"
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage"
+	"holon/transport/contract"
+	"holon/transport/events"
+	"holon/transport/status"
+	"holon/transport/web"
+)
+
+type task struct {
+	Key string `json:"key"`
+}
+
+// programWithJobs publishes an event for each word in the body of POST /work/mail or /work/bill. Each job calls the provider, whose
+// response says how the job ends.
+func programWithJobs() program.Program {
+	topic := func(name string) contract.Topic[task] {
+		return contract.Topic[task]{Name: "work." + name, Schema: 1, Key: func(t task) string { return t.Key }}
+	}
+	call := func(ctx context.Context, path string) (string, error) {
+		request, _ := http.NewRequestWithContext(ctx, http.MethodPost, os.Getenv(exportURLVariable)+"/"+path, nil)
+		response, err := http.DefaultClient.Do(request)
+		if err != nil {
+			return "", err
+		}
+		defer response.Body.Close()
+		body, err := io.ReadAll(response.Body)
+		return string(body), err
+	}
+	job := func(ctx context.Context, t task) error {
+		result, err := call(ctx, fmt.Sprint(t.Key, "/", events.AttemptOf(ctx).Number))
+		if result == "crash" {
+			go func() { panic("a bug in a goroutine") }()
+			<-ctx.Done()
+		}
+		return errors.Join(err, map[string]error{
+			"down": status.New(status.Unavailable, "", "the provider is down"), "permanent": events.Permanent(errors.New("no such address")),
+			"snooze": events.RetryAfter(nil, time.Hour), "canceled": fmt.Errorf("fetch: %w", context.Canceled),
+		}[result])
+	}
+	parked := func(ctx context.Context, t task) error { _, err := call(ctx, "parked/"+t.Key); return err }
+	handler := func(db *sql.DB, outbox *events.Outbox) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			body, _ := io.ReadAll(r.Body)
+			if err := storage.Transact(r.Context(), db, func(ctx context.Context) (err error) {
+				for key := range strings.FieldsSeq(string(body)) {
+					err = errors.Join(err, outbox.Publish(ctx, topic(strings.TrimPrefix(r.URL.Path, "/work/")).Fact(task{key})))
+				}
+				return err
+			}); err != nil {
+				http.Error(w, err.Error(), http.StatusInternalServerError)
+			}
+		})
+	}
+	mail, bill := topic("mail"), topic("bill")
+	return program.Program{Name: "holon", Modules: []modules.Module{gatewayfx.Module(),
+		modules.New(contract.Contract{Module: "work", Major: 1, Topics: []contract.AnyTopic{mail, bill}}, modules.Database(nil),
+			modules.Handler(modules.HTTP{Prefix: "/work/", Access: web.Public, Handler: handler}),
+			modules.Job(mail, job), modules.OnParked(mail, parked), modules.Job(bill, job))}}
+}
+
+// jobSystem is programWithJobs, on one node with SQLite or on two replicas with PostgreSQL, and its provider.
+type jobSystem struct {
+	t       *testing.T
+	program nodetest.Program
+	dir     string
+	args    []string
+	nodes   []*process
+
+	mu sync.Mutex
+	// calls has KEY/ATTEMPT for each run of a job, and parked/KEY for each run of OnParked.
+	calls []string
+}
+
+// startJobSystem starts the nodes. respond is the provider. It gets the part of the event key before the first hyphen.
+func startJobSystem(t *testing.T, replicas int, respond func(ctx context.Context, kind string) string) *jobSystem {
+	s := &jobSystem{t: t, dir: t.TempDir()}
+	provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		s.mu.Lock()
+		s.calls = append(s.calls, r.URL.Path[1:])
+		s.mu.Unlock()
+		fmt.Fprint(w, respond(r.Context(), strings.FieldsFunc(r.URL.Path, func(r rune) bool { return r == '/' || r == '-' })[0]))
+	}))
+	t.Cleanup(provider.Close)
+	s.program = nodetest.Program{Path: "holon-with-jobs", Env: []string{exportURLVariable + "=" + provider.URL, "HOLON_DELIVERY_RETRY=10ms,10ms"}}
+	if replicas > 1 {
+		s.args = []string{"--database", newDatabase(t)}
+	}
+	for range replicas {
+		s.addNode()
+	}
+	return s
+}
+
+func (s *jobSystem) nodeArgs(i int) []string {
+	return append([]string{"--name", fmt.Sprint("n", i)}, s.args...)
+}
+
+func (s *jobSystem) addNode() {
+	s.nodes = append(s.nodes, startProgram(s.t, s.program, s.dir, s.nodeArgs(len(s.nodes))...))
+	if len(s.nodes) == 1 && s.args != nil {
+		s.args = append(s.args, "--join", s.nodes[0].GossipAddr())
+	}
+}
+
+func (s *jobSystem) publish(topic, kind string, count int) {
+	var keys strings.Builder
+	for i := range count {
+		fmt.Fprintf(&keys, "%s-%d ", kind, i)
+	}
+	response, err := http.Post(s.nodes[0].URL+"/work/"+topic, "text/plain", strings.NewReader(keys.String()))
+	require.NoError(s.t, err)
+	require.NoError(s.t, response.Body.Close())
+	require.Equal(s.t, http.StatusOK, response.StatusCode)
+}
+
+func (s *jobSystem) callsOf(prefix string) []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(s.calls), func(call string) bool { return !strings.HasPrefix(call, prefix) })
+}
+
+func (s *jobSystem) awaitCalls(prefix string, count int) {
+	s.t.Helper()
+	require.Eventually(s.t, func() bool { return len(s.callsOf(prefix)) >= count }, 25*time.Second, 10*time.Millisecond, prefix)
+}
+
+// events runs a subcommand of holon events on the last node.
+func (s *jobSystem) events(args ...string) string {
+	s.t.Helper()
+	return runCLI(s.t, 0, s.dir, slices.Concat([]string{"events"}, args, []string{"--node", fmt.Sprint("n", len(s.nodes)-1)})...)
+}
+
+// awaitRows waits until holon events ls shows a number of rows.
+func (s *jobSystem) awaitRows(count int, filter ...string) []admin.NodeEvent {
+	s.t.Helper()
+	for began := time.Now(); ; <-time.After(50 * time.Millisecond) {
+		var list admin.EventList
+		require.NoError(s.t, json.Unmarshal([]byte(s.events(append([]string{"ls", "-o", "json", "--limit", "1000"}, filter...)...)), &list))
+		if len(list.Items) == count || time.Since(began) > 40*time.Second {
+			require.Len(s.t, list.Items, count, filter)
+			return list.Items
+		}
+	}
+}
+
+func onSQLiteAndTwoReplicas(t *testing.T, test func(t *testing.T, replicas int)) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	for name, replicas := range map[string]int{"SQLite": 1, "PostgreSQL": 2} {
+		t.Run(name, func(t *testing.T) { t.Parallel(); test(t, replicas) })
+	}
+}
+
+// respondByKind lets each job end as its key says. Jobs of the kind "hang" wait for the end of their context.
+func respondByKind(ctx context.Context, kind string) string {
+	if kind == "hang" {
+		<-ctx.Done()
+	}
+	return kind
+}
+
+func TestCodeAndOperatorsSteerJobs(t *testing.T) {
+	onSQLiteAndTwoReplicas(t, func(t *testing.T, replicas int) {
+		s := startJobSystem(t, replicas, respondByKind)
+		for _, kind := range []string{"permanent", "canceled", "snooze"} {
+			s.publish("mail", kind, 1)
+		}
+		s.publish("mail", "hang", 4)
+		s.awaitRows(2, "--state", "parked")
+		require.Equal(t, []string{"permanent-0/1"}, s.callsOf("permanent"))
+		require.Equal(t, []string{"canceled-0/1", "canceled-0/2", "canceled-0/3"}, s.callsOf("canceled"))
+		require.WithinDuration(t, time.Now().Add(time.Hour), s.awaitRows(1, "--state", "retrying")[0].Due, time.Minute)
+
+		for _, row := range s.awaitRows(4, "--state", "running") {
+			require.Equal(t, events.Running, s.awaitRows(1, "--key", row.Key)[0].State)
+			require.Contains(t, s.events("cancel", row.ID), "1 job is being canceled")
+		}
+		canceled := s.awaitRows(6, "--state", "parked")[0]
+		require.Equal(t, "an operator has canceled the job", canceled.Reason)
+		require.Contains(t, s.events("cancel", canceled.ID), "nothing to cancel")
+		require.Len(t, s.callsOf("hang"), 4)
+		require.Len(t, slices.Compact(slices.Sorted(slices.Values(s.callsOf("parked/")))), 6)
+		require.Equal(t, []string{"snooze-0/1"}, s.callsOf("snooze"))
+	})
+}
+
+func TestRetryWarnsOfLaterEvents(t *testing.T) {
+	onSQLiteAndTwoReplicas(t, func(t *testing.T, replicas int) {
+		results := make(chan string, 2)
+		results <- "permanent"
+		results <- "permanent"
+		close(results)
+		s := startJobSystem(t, replicas, func(context.Context, string) string { return <-results })
+		s.publish("bill", "order", 2)
+		parked := s.awaitRows(2, "--state", "parked")
+		s.publish("mail", "order", 1)
+		s.awaitRows(1, "--state", "delivered")
+		for _, row := range parked {
+			for _, command := range []string{"show", "retry"} {
+				output := s.events(command, row.ID)
+				require.Equal(t, row.Key == "order-0", strings.Contains(output, `!! later events of key "`+row.Key+`" have been handled`), output)
+			}
+		}
+		s.awaitRows(3, "--state", "delivered")
+	})
+}
+
+func TestOneTopicDoesNotHoldAnother(t *testing.T) {
+	onSQLiteAndTwoReplicas(t, func(t *testing.T, replicas int) {
+		s := startJobSystem(t, replicas, respondByKind)
+		s.publish("mail", "down", 2000)
+		s.awaitCalls("down", 1)
+		s.publish("bill", "first", 10)
+		s.awaitCalls("first", 10)
+		require.Less(t, len(s.callsOf("down")), 1000, "the provider that is down only gets probes")
+
+		s.events("drop", "--topic", "work.mail")
+		s.publish("mail", "hang", 5000)
+		s.awaitCalls("hang", 64*replicas)
+		s.publish("bill", "second", 10)
+		s.awaitCalls("second", 10)
+		require.Len(t, s.callsOf("hang"), 64*replicas)
+		for _, n := range s.nodes {
+			n.Kill()
+		}
+	})
+}
+
+// The jobs that fail show that a result also reaches a relay which has taken the event over meanwhile.
+func TestJoiningReplicasRepeatNoJob(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	s := startJobSystem(t, 2, func(_ context.Context, kind string) string {
+		if kind != "parked" {
+			<-time.After(25 * time.Second)
+		}
+		return kind
+	})
+	s.publish("mail", "slow", 20)
+	s.publish("bill", "permanent", 10)
+	s.awaitCalls("", 30)
+	s.addNode()
+	s.addNode()
+	s.awaitRows(20, "--state", "delivered")
+	s.awaitRows(10, "--state", "parked")
+	require.Len(t, s.callsOf("slow"), 20)
+	require.Len(t, s.callsOf("permanent"), 10)
+}
+
+// The innocent jobs take longer than the job that kills their process.
+func TestJobThatKillsItsProcessIsParked(t *testing.T) {
+	onSQLiteAndTwoReplicas(t, func(t *testing.T, replicas int) {
+		s := startJobSystem(t, replicas, func(_ context.Context, kind string) string {
+			<-time.After(map[string]time.Duration{"crash": 500 * time.Millisecond, "innocent": time.Second}[kind])
+			return kind
+		})
+		s.publish("bill", "innocent", 4)
+		s.publish("mail", "crash", 1)
+		var lastOutput string
+		for began := time.Now(); len(s.callsOf("parked/")) == 0; <-time.After(20 * time.Millisecond) {
+			require.Less(t, time.Since(began), 2*time.Minute, s.callsOf(""))
+			for i, n := range s.nodes {
+				if n.CountInOutput("a bug in a goroutine") > 0 {
+					n.Wait()
+					lastOutput, s.nodes[i] = n.FinalOutput(), &process{s.program.StartWithoutWaiting(t, s.dir, s.nodeArgs(i)...), t}
+				}
+			}
+		}
+		s.nodes[replicas-1].AwaitStarted()
+		s.awaitRows(4, "--state", "delivered")
+		parked := s.awaitRows(1, "--state", "parked")[0]
+		require.Equal(t, "crash-0", parked.Key)
+		require.Contains(t, parked.Reason, "the process has died 4 times in a row during this job")
+		require.Regexp(t, "a job starts again, because its process has died.*"+parked.ID, lastOutput)
+		require.Len(t, s.callsOf("crash"), 4)
+	})
+}
