@@ -24,6 +24,7 @@ import (
 	"holon/modules/storage/idempotency"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/keyscope"
 	"holon/transport/rpc"
 	"holon/transport/status"
 	"holon/transport/web"
@@ -273,7 +274,7 @@ func checkKeysOfJobs(a, b *keyedShop, run func(string, int, func(*testing.T))) {
 		_, err := b.buy(asJob(t, 29*day), r)
 		require.NoError(t, err)
 	})
-	for note, reason := range map[string]string{"by stock": "^prepare: invalid", "by cart": "^prepare: call of stock.reserve: invalid"} {
+	for note, reason := range map[string]string{"by stock": "^prepare: ", "by cart": "^prepare: call of stock.reserve: "} {
 		run("a loop in a job "+note, 1, func(t *testing.T) {
 			require.NoError(t, storage.Transact(t.Context(), a.cartDB, func(ctx context.Context) error {
 				return a.outbox.Publish(ctx, cartBought.Fact(reservation{SKUs: "xy", Note: note, Once: contract.Once{Key: note}}))
@@ -281,7 +282,7 @@ func checkKeysOfJobs(a, b *keyedShop, run func(string, int, func(*testing.T))) {
 			a.AwaitEvents(t)
 			var got string
 			require.NoError(t, a.cartDB.QueryRowContext(t.Context(), `SELECT reason FROM deliveries WHERE key = $1`, note).Scan(&got))
-			require.Regexp(t, reason, got)
+			require.Regexp(t, reason+keyReused, got)
 		})
 	}
 	run("a job outlives its reply", 1, func(t *testing.T) {
@@ -302,6 +303,19 @@ func checkKeysOfJobs(a, b *keyedShop, run func(string, int, func(*testing.T))) {
 			modulestest.Refused(t, err, status.Invalid, keyReused)
 			_, err = b.reserveOne(asJob(t, age), r) // a job of the module itself
 			modulestest.Refused(t, err, status.Invalid, keyReused)
+		}
+	})
+	run("a plain handler hands its key to a job", 1, func(t *testing.T) {
+		_, err := a.reserveOne(modulestest.As(t, "ada"), r)
+		require.NoError(t, err)
+		_, err = b.buy(asJob(t, 0), r)
+		modulestest.Refused(t, err, status.Invalid, keyReused)
+	})
+	run("one run uses a key for two users", 2, func(t *testing.T) {
+		ctx := contract.WithKeyScope(t.Context(), new(keyscope.Scope))
+		for _, user := range []string{"ada", "bob"} {
+			_, err := a.reserveOne(contract.WithPrincipal(ctx, contract.Principal{Subject: user}), r)
+			require.NoError(t, err)
 		}
 	})
 	run("a request races its job", 1, func(t *testing.T) {

@@ -8,18 +8,21 @@ import (
 	"log/slog"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/go-kit/kit/endpoint"
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/fx"
 
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
+	"holon/modules/modulestest/testenv"
 	"holon/modules/order/orderfx"
 	"holon/modules/storage"
 	"holon/modules/storage/schedule"
@@ -212,4 +215,31 @@ func TestOwnModuleOrderBesideAccounts(t *testing.T) {
 			Body: map[string]string{"name": "Ada", "email": "ada@example.com", "password": modulestest.Password}})
 		require.Contains(t, string(reply.Body), `"order_count":0,"order_totals":{}`)
 	})
+}
+
+// There are more jobs than connections, and each waits inside PostgreSQL for a lock that the test holds.
+func TestJobsLeaveConnectionsForRequests(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	var got effects
+	n := modulestest.Start(t, modulestest.InProcess.OnPostgres(), []modules.Module{storeModule().With(
+		modules.Job(wasBought, func(ctx context.Context, _ Purchase, db *sql.DB) error {
+			got.add("job")
+			return storage.Transact(ctx, db, func(ctx context.Context) error {
+				return db.QueryRowContext(ctx, `SELECT pg_advisory_xact_lock_shared(1)::text`).Scan(new(string))
+			})
+		}))})
+	lock, err := pgx.Connect(t.Context(), n.Database)
+	require.NoError(t, err)
+	defer lock.Close(t.Context())
+	_, err = lock.Exec(t.Context(), `SELECT pg_advisory_lock(1)`)
+	require.NoError(t, err)
+	for i := range 20 {
+		_, err := modulestest.Client[Store](n, "store", contract.Gateway).Buy(t.Context(), Purchase{SKU: strconv.Itoa(i)})
+		require.NoError(t, err)
+		require.Eventually(t, func() bool { return len(got.withPrefix("job")) > i }, 20*time.Second, time.Millisecond)
+	}
+	require.NoError(t, lock.Close(t.Context()))
+	n.AwaitEvents(t)
+	require.Len(t, got.withPrefix("job"), 20)
 }

@@ -8,10 +8,13 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/internal/sqldriver"
 	"holon/modules/storage/internal/writeflag"
 	"holon/modules/storage/postgres"
+	"holon/transport/keyscope"
 	"holon/transport/wake"
 )
 
@@ -58,8 +61,10 @@ type postgresWriter struct {
 	free chan *writeSession
 	// handOver passes a session directly to a waiting write that has priority, ahead of the writes that wait on free.
 	handOver chan *writeSession
-	groups   groupCommitter
-	trial    trialRunner
+	// jobSessions limits the sessions that jobs use.
+	jobSessions *semaphore.Weighted
+	groups      groupCommitter
+	trial       trialRunner
 }
 
 // writeSession is a PostgreSQL session on which one write function runs at a time. Each session has its own prepared queries, and index
@@ -86,7 +91,7 @@ func (w *postgresWriter) createWriteSessions(maxWriters int) {
 		maxWriters = defaultWriters
 	}
 	w.slots, w.free = make([]*writeSession, maxWriters), make(chan *writeSession, maxWriters)
-	w.handOver = make(chan *writeSession)
+	w.handOver, w.jobSessions = make(chan *writeSession), semaphore.NewWeighted(int64(pgdriver.ShareOfJobs(maxWriters)))
 	for i := range w.slots {
 		w.slots[i] = &writeSession{index: i}
 	}
@@ -221,6 +226,12 @@ func txOptionsFor(ctx context.Context, r *writeRequest) pgdriver.TxOptions {
 
 // withTransaction waits for a free session, begins a transaction on it, and calls work.
 func (w *postgresWriter) withTransaction(ctx context.Context, r *writeRequest, o pgdriver.TxOptions, work func(*writeSession) error) error {
+	if keyscope.InJob(ctx) && pgdriver.PinOf(ctx) == nil { // a Conn must not wait for the jobs that wait for its locks
+		if err := w.jobSessions.Acquire(ctx, 1); err != nil {
+			return err
+		}
+		defer w.jobSessions.Release(1)
+	}
 	slot, err := w.acquireSession(ctx, r)
 	if err != nil {
 		return err

@@ -398,6 +398,50 @@ func TestProbesReachJobBehindUnavailableOnes(t *testing.T) {
 	})
 }
 
+// The publisher stops before it learns of the failure. The job must not succeed after OnParked, until an operator retries it.
+func TestLostFailureIsNotRunAgain(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newFixture(t)
+		var runs atomic.Int32
+		h.runJobs(t, 0, func(context.Context, sale) error { return []error{events.Permanent(errBadSale), nil}[runs.Add(1)-1] },
+			events.OnParked(sold, func(context.Context, sale) error { <-time.After(4 * saveTime); return nil }))
+		h.sell(t, sale{Key: "a", Version: 1})
+		advance(saveTime)
+		h.outbox.Stop()
+		var err error
+		h.outbox, err = events.NewOutbox(h.outboxParams())
+		require.NoError(t, err)
+		h.startOutbox(t)
+		advance(time.Second)
+		require.Len(t, h.entries(t, events.Parked), 1)
+		require.Empty(t, h.postings(t))
+
+		_, err = h.outbox.Retry(t.Context(), events.Filter{})
+		require.NoError(t, err)
+		advance(saveTime)
+		require.Len(t, h.postings(t), 1)
+	})
+}
+
+// The rows are claims in their stored format, as a dead process has left them.
+func TestClaimsOfDeadProcess(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h, w := newFixture(t), &worker{takes: time.Second}
+		h.runJobs(t, 0, w.prepare)
+		require.NoError(t, h.outbox.Hold(t.Context()))
+		h.sellEach(t, 4, 1, 1)
+		for i, row := range [][]any{{1, 0, ""}, {1, 3, ""}, {0, 0, "hopeless no stamp"}, {0, 0, "hopeless no stamp\nan earlier round"}} {
+			h.till.exec(t, `INSERT INTO holon_claims (attempt, crashes, failure, event, subscriber, replay, holder, until)
+				VALUES (?, ?, ?, ?, 'till.ledger', '', 'dead', 0)`, append(row, h.sales(t)[i].ID)...)
+		}
+		h.outbox.Resume()
+		advance(2 * time.Second)
+		require.Equal(t, [2]int{2, 2}, w.counts())
+		parked := h.entries(t, events.Parked)
+		require.Equal(t, []string{"key-2", "no stamp", "key-1"}, []string{parked[0].Event.Key, parked[0].Reason, parked[1].Event.Key})
+	})
+}
+
 func TestOnParkedFails(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h, calls := newFixture(t), 0

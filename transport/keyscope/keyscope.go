@@ -54,6 +54,12 @@ func Of(ctx context.Context) *Scope {
 	return s
 }
 
+// InJob reports whether ctx belongs to a job, or to a method that a job has called.
+func InJob(ctx context.Context) bool {
+	s, _ := contract.KeyScopeOf(ctx).(*Scope)
+	return s != nil && s.EventTime != 0
+}
+
 // ForCall returns the scope of a method that is called from s, which may be nil. key is empty if the request has none.
 func (s *Scope) ForCall(method, key string, requestHash uint64) *Scope {
 	callee := &Scope{Key: key, Facts: Facts{Call: requestHash}}

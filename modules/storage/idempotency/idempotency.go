@@ -43,7 +43,7 @@ var (
 	errKeyReused = status.New(status.Invalid, "idempotency_key_reused", "this Idempotency-Key was used for another request").
 			With(status.DetailHint, "use a new key for a new request; in a module, give each part of a request its own key with Once.For")
 	errKeyClaimed = status.New(status.Invalid, "idempotency_key_reused",
-		"a request and a job have used this idempotency key for the same work, which is already done: make the call in only one of them")
+		"a request and a job have used this idempotency key for one operation, so the work may be done: use the key in only one of them")
 	errEventTooOld = status.New(status.Conflict, "idempotency_key_expired",
 		"the event is over 30 days old, so its work may already be done: check that, drop the event, and publish a new one if needed")
 )

@@ -68,11 +68,11 @@ func (r request) matches(answer string) bool {
 // keyUse is a reply that the function Do or Find has returned.
 type keyUse struct{ function, operation, key string }
 
-// record notes the use, and reports whether this run of the method has made it before, as a loop with one key does. A use inside a
-// transaction does not count, because the transaction may run again.
+// record notes the use, and reports whether this run of the method has made it for this user before, as a loop with one key does. A
+// use inside a transaction does not count, because the transaction may run again.
 func (u keyUse) record(ctx context.Context) (isRepeated bool) {
 	if scope := keyscope.Of(ctx); scope != nil && u.key != "" && !contract.InTransaction(ctx) {
-		_, isRepeated = scope.Used.LoadOrStore(u, nil)
+		_, isRepeated = scope.Used.LoadOrStore([2]any{u, contract.PrincipalOf(ctx).Subject}, nil)
 	}
 	return isRepeated
 }

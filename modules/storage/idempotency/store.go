@@ -53,8 +53,9 @@ const (
 		SET fingerprint = excluded.fingerprint, answer = excluded.answer, created_at = excluded.created_at
 		WHERE stored_replies.created_at < ?`
 	// claimSQL also renews a claim of the same kind, since several users may choose the same key.
-	claimSQL         = putSQL + ` OR stored_replies.answer = excluded.answer`
-	countClaimsSQL   = `SELECT count(*) FROM stored_replies WHERE subject = $1 AND operation = $2 AND answer = 'request' AND created_at >= $3`
+	claimSQL       = putSQL + ` OR stored_replies.answer = excluded.answer`
+	countClaimsSQL = `SELECT count(*) FROM stored_replies WHERE subject = $1 AND operation = $2 AND answer = 'request' AND created_at >= $3
+		AND (key = '0' OR $4 = '0')`
 	removeExpiredSQL = `DELETE FROM stored_replies WHERE (subject, operation, key) IN (
 		SELECT a.subject, a.operation, a.key FROM stored_replies a WHERE a.created_at < $1 LIMIT $2)`
 )
@@ -116,22 +117,21 @@ func (s *Store) put(ctx context.Context, operation string, once contract.Once, r
 // the two do not find each other's reply. Nor may a job get a user's reply, since its key could come from another user.
 //
 // A claim's subject is the idempotency key, after a prefix that no user or module has. Its key is the hash of the call, so that a user
-// who guesses the key of a job cannot block that job with other work.
+// who guesses the key of a job cannot block that job's call with other work.
 func (s *Store) claim(ctx context.Context, operation, key string, r request) error {
 	db, subject, kind, expiredBefore := storage.SQL(s.db), "module::"+key, "request", s.now().Add(-TTL).UnixMicro()
-	if r.eventTime != 0 {
+	call := strconv.FormatUint(r.call, 16)
+	if r.eventTime != 0 { // if the job or a request has called Do itself, there is no call to compare, so any claim with the key counts
 		kind = "job"
-	}
-	if kind == "job" && r.call == 0 { // a job that calls Do itself has no call to compare, so the claim of any request counts
 		var claims int
-		if err := db.QueryRowContext(ctx, s.countClaimsSQL, subject, operation, expiredBefore).Scan(&claims); err != nil {
+		if err := db.QueryRowContext(ctx, s.countClaimsSQL, subject, operation, expiredBefore, call).Scan(&claims); err != nil {
 			return err
 		}
 		if claims > 0 {
 			return errKeyClaimed
 		}
 	}
-	return storage.ExecOne(ctx, db, errKeyClaimed, s.claimSQL, subject, operation, strconv.FormatUint(r.call, 16), []byte{}, kind,
+	return storage.ExecOne(ctx, db, errKeyClaimed, s.claimSQL, subject, operation, call, []byte{}, kind,
 		s.now().Add(jobTTL-TTL).UnixMicro(), expiredBefore)
 }
 

@@ -83,7 +83,7 @@ func TestMCPToolsDescribeTheirFlags(t *testing.T) {
 		}
 		if tool.Name == "events" {
 			require.Equal(t, "integer", schema.Properties["limit"].Type)
-			require.Equal(t, []string{"waiting", "retrying", "parked", "delivered"}, schema.Properties["state"].Enum)
+			require.Equal(t, []string{"waiting", "retrying", "parked", "delivered", "running"}, schema.Properties["state"].Enum)
 			require.Empty(t, schema.Properties["subscriber"].Enum, "an agent must be able to name an outlet")
 		}
 	}

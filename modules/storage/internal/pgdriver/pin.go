@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+
+	"holon/transport/keyscope"
 )
 
 var (
@@ -32,7 +34,8 @@ type Pin struct {
 func NewPin(ctx context.Context, db *sql.DB) (_ *Pin, err error) {
 	from := db.Driver().(*connector)
 	p := &Pin{isolation: from.sessionConfig.defaultLevel()}
-	if p.conn, err = from.pool.acquire(ctx, &from.sessionConfig.Settings, connPurpose{write: true, pinned: true}); err != nil {
+	purpose := connPurpose{write: true, pinned: true, job: keyscope.InJob(ctx)}
+	if p.conn, err = from.pool.acquire(ctx, &from.sessionConfig.Settings, purpose); err != nil {
 		return nil, err
 	}
 	if err = checkSessionIsOwn(ctx, p.conn); err == nil {

@@ -67,7 +67,7 @@ type Pool struct {
 	idle         []*conn
 	waiters      []*connWaiter
 	// These fields count the lent connections, by the fields of their connPurpose.
-	writeConns, priorityConns, pinnedConns int
+	writeConns, priorityConns, pinnedConns, jobConns int
 	// dialErr is the error of the last connection attempt, or nil if that attempt succeeded.
 	dialErr *ConnectError
 	// dialStartedAt is when the current connection attempt began, and zero between attempts.
@@ -82,7 +82,13 @@ type connPurpose struct {
 	priority bool
 	// pinned is true for a [Pin].
 	pinned bool
+	// job is true for the statements of a job.
+	job bool
 }
+
+// ShareOfJobs returns how many of a number of connections or sessions jobs may use. The rest keeps requests going, and renews the jobs' own
+// claims.
+func ShareOfJobs(all int) int { return all - all/4 }
 
 // connWaiter is a session that waits for a connection. It receives the connection on result, or nil after err was set.
 type connWaiter struct {
@@ -199,6 +205,9 @@ func (p *Pool) waitForConn(ctx context.Context, settings *Settings, purpose conn
 	timeout := acquireTimeout
 	switch {
 	case p.hasUsableConn():
+		if deadline, ok := ctx.Deadline(); ok && purpose.job { // no client waits, and a failure would repeat the job from its start
+			timeout = max(timeout, time.Until(deadline)-time.Second) // before the deadline, which would count as a failed attempt
+		}
 	case p.dialErr == nil:
 		timeout += p.config.Server.ConnectTimeout // wait for the attempt, so that the caller gets its error
 	case errors.Is(p.dialErr, context.DeadlineExceeded) && !p.config.Dedicated:
@@ -242,7 +251,7 @@ func (p *Pool) hasUsableConn() bool {
 // one. So reads and the node's internal work can continue while writes wait for a lock or for the standby. Pins get at most half
 // of the pool, because their callers may need further connections to finish. The caller holds mu.
 func (p *Pool) mayLendConn(purpose connPurpose) bool {
-	if purpose.pinned && 2*p.pinnedConns >= p.limit {
+	if purpose.pinned && 2*p.pinnedConns >= p.limit || purpose.job && p.jobConns >= ShareOfJobs(p.limit) {
 		return false
 	}
 	return !purpose.write || p.config.Dedicated || p.writeConns < max(p.limit-1, 1)
@@ -275,6 +284,9 @@ func (p *Pool) countLentConn(purpose connPurpose, delta int) {
 	}
 	if purpose.pinned {
 		p.pinnedConns += delta
+	}
+	if purpose.job {
+		p.jobConns += delta
 	}
 }
 

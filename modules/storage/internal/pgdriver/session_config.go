@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"holon/modules/storage/internal/writeflag"
+	"holon/transport/keyscope"
 )
 
 // SessionConfig describes how a session's transactions run: their server settings, isolation level and read-only mode.
@@ -45,7 +46,7 @@ func (r *SessionConfig) defaultBegin(c *conn) *statement {
 // purpose returns what a session with this configuration borrows a connection for.
 func (r *SessionConfig) purpose(ctx context.Context) connPurpose {
 	write := !r.ReadOnly && !r.ReadCommitted
-	return connPurpose{write: write, priority: r.ReadCommitted || write && writeflag.Priority.IsSet(ctx)}
+	return connPurpose{write: write, priority: r.ReadCommitted || write && writeflag.Priority.IsSet(ctx), job: keyscope.InJob(ctx)}
 }
 
 // Settings are the PostgreSQL settings that a session applies to each connection that it borrows.

@@ -27,8 +27,9 @@ const (
 
 // claimWriter writes the claims of concurrent jobs in one transaction (group commit).
 type claimWriter struct {
-	ports *model.Ports
-	work  *workTracker
+	ports  *model.Ports
+	work   *workTracker
+	outage *model.OutageLogger
 	// holder identifies this consumer in its claims.
 	holder string
 	// writing is a semaphore for one batch, so that the writes of a claim stay in order.
@@ -96,7 +97,9 @@ func (w *claimWriter) flush(b *claimBatch) {
 	w.mu.Unlock()
 	ctx, cancel := context.WithTimeout(context.Background(), claimTimeout) // a batch belongs to no single job or trace
 	defer cancel()
-	if b.err = w.store(ctx, b.claims); b.err != nil && !isUnavailable(b.err) {
+	b.err = w.store(ctx, b.claims)
+	w.outage.RecordResult(context.Background(), "could not write the claims of jobs: new jobs wait, and another replica may repeat running ones", b.err)
+	if b.err != nil && !isUnavailable(b.err) {
 		b.err = status.New(status.Unavailable, "", "could not record the start of the job").WithCause(b.err)
 	}
 }
@@ -143,7 +146,7 @@ func (w *claimWriter) keepRenewing(c model.Claim, cancelJob context.CancelCauseF
 // release ends the claim of a job that has returned err, and returns the job's final result.
 //
 // A failure stays in the claim until a delivery has fetched it. The relay may by now be polling another node, which would otherwise start
-// the job again without counting the attempt. A fetched failure still answers its own round, which a second relay may be sending too.
+// the job again without counting the attempt. A fetched failure still answers its own round, in case that is sent again.
 func (w *claimWriter) release(j *job, err error) error {
 	c, deletion := model.Claim{Receipt: j.receipt}, &model.Claim{Receipt: j.receipt, Delete: true}
 	if err == nil || j.overran.Load() {

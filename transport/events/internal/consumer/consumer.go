@@ -96,7 +96,8 @@ type workTracker struct {
 func New(cfg Config, declared []contract.Subscriber, subscriptions []Subscription) (*Consumer, error) {
 	c := &Consumer{cfg: &cfg, work: new(workTracker), stopTimeout: model.StopTimeout}
 	writer := newEffectWriter(c.cfg)
-	claims := &claimWriter{ports: cfg.Ports, work: c.work, holder: uuid.NewString(), writing: make(chan struct{}, 1)}
+	claims := &claimWriter{ports: cfg.Ports, work: c.work, holder: uuid.NewString(), writing: make(chan struct{}, 1),
+		outage: model.NewOutageLogger(cfg.Log, "the claims of jobs can be written again")}
 	var errs []error
 	handled := make(map[string]bool)
 	for _, s := range subscriptions {

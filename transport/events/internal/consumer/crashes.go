@@ -17,8 +17,6 @@ const (
 	// one more crash, a turn lasts for the whole job.
 	crashesUntilTurns, crashesUntilParked = 2, 4
 	shortTurn                             = time.Minute
-	// parkingTime is how long the relay gets to save that a suspect is parked, before the next job may kill the process.
-	parkingTime = time.Second
 )
 
 // suspectTurn is a semaphore for one suspect. It is global, because all modules of a process die together.
@@ -29,7 +27,9 @@ var errCrashesProcess = model.NewRefusedError(model.VerdictPermanent, fmt.Sprint
 
 // awaitTurn waits until a job may run after a number of crashes, or returns why it must not. The caller must call endTurn in both cases.
 func awaitTurn(ctx context.Context, crashes int) (endTurn func(), err error) {
-	if crashes < crashesUntilTurns {
+	if crashes >= crashesUntilParked {
+		return func() {}, errCrashesProcess
+	} else if crashes < crashesUntilTurns {
 		return func() {}, nil
 	}
 	select {
@@ -40,8 +40,6 @@ func awaitTurn(ctx context.Context, crashes int) (endTurn func(), err error) {
 	endTurn = sync.OnceFunc(func() { <-suspectTurn })
 	if crashes == crashesUntilTurns {
 		time.AfterFunc(shortTurn, endTurn)
-	} else if crashes >= crashesUntilParked {
-		err = errCrashesProcess
 	}
-	return endTurn, err
+	return endTurn, nil
 }

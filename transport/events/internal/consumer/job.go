@@ -94,15 +94,6 @@ type job struct {
 	failureIsStored bool
 }
 
-// free calls release, which lets another job start. If this job is being parked for crashes, that happens only after parkingTime.
-func (j *job) free(release func()) {
-	if errors.Is(j.err, errCrashesProcess) {
-		time.AfterFunc(parkingTime, release)
-		return
-	}
-	release()
-}
-
 // mustWait reports whether the job's subscriber or topic is at its concurrency limit.
 func (j *job) mustWait() bool { return j.slots != nil && len(j.slots) == cap(j.slots) }
 
@@ -217,7 +208,7 @@ func (jr *jobRunner) run(ctx context.Context, j *job, r model.Receipt, e *model.
 		if j.err = j.acquireConcurrencySlot(ctx); j.err != nil {
 			return
 		}
-		defer j.free(func() { <-j.slots })
+		defer func() { <-j.slots }()
 	}
 	if j.slots != jr.slots { // for the metrics; it has space for the jobs of all topics
 		jr.slots <- struct{}{}
@@ -238,7 +229,7 @@ func (jr *jobRunner) runWithClaim(ctx context.Context, j *job, e *model.Event, h
 	}
 	defer func() {
 		j.err = jr.claims.release(j, j.err)
-		j.free(endTurn)
+		endTurn()
 	}()
 	defer recoverPanic(&j.err)
 	if !c.Result.Handled && c.Result.Failure == "" && (!c.Result.Running || c.Result.Crashes > 0) { // the claim was taken over

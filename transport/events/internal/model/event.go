@@ -113,8 +113,8 @@ const (
 	// AttrFailures counts the delivery's failed attempts, if there are any. AttrLastAttempt is set if another failure parks the delivery.
 	AttrFailures    = "failures"
 	AttrLastAttempt = "lastattempt"
-	// AttrRound changes whenever the log has recorded a job's failure or an operator's command. It is set only on PostgreSQL, where two
-	// relays may briefly send the same round.
+	// AttrRound changes whenever the log has recorded a job's failure or an operator's command. A round is sent again if its result
+	// was lost, or by a second relay while a node joins.
 	AttrRound = "round"
 )
 

@@ -37,3 +37,17 @@ func TestDueList(t *testing.T) {
 	h.add(&queuedDelivery{Delivery: model.Delivery{ID: 104}, postponedAt: time.Unix(1e9, 0)})
 	require.Equal(t, []int64{104}, takenIDs(h.take(1)))
 }
+
+func TestProbeThatIsTakenTwiceCountsOnce(t *testing.T) {
+	q := newQueue()
+	d, g := q.keys.add(model.Delivery{Key: "a"}), q.keys.defaultGroup
+	g.backoff = backoff{since: time.Now(), count: 9}
+	for range 2 {
+		batch, _ := g.takeDueOrProbe(1, 0, BatchSize)
+		require.Len(t, batch, 1)
+		q.keys.requeue(d, time.Time{})
+	}
+	q.endProbe([]*queuedDelivery{d})
+	q.endProbe([]*queuedDelivery{d})
+	require.Zero(t, g.probes)
+}

@@ -57,6 +57,12 @@ type queuedDelivery struct {
 // isPostponed reports whether a delivery that is due later only waits for its subscriber to be available.
 func (d *queuedDelivery) isPostponed() bool { return d.Attempts == 0 && !d.snoozed }
 
+// acceptedOthersSincePostponing reports whether the subscriber has accepted any delivery since it last answered d with "try later". If
+// so, the problem probably lies with d, and not with the subscriber. The caller holds queue.mu.
+func (d *queuedDelivery) acceptedOthersSincePostponing() bool {
+	return !d.postponedAt.IsZero() && d.group.acceptedAt.After(d.postponedAt)
+}
+
 // keyQueues keeps a subscriber's deliveries in order, with one FIFO queue for each event key. Only the first delivery of a key, its
 // head, can be sent. A head is either due, scheduled for a later time, or in flight. keyQueues is not safe for concurrent use.
 type keyQueues struct {

@@ -214,8 +214,7 @@ func (r *pollReader) enqueueIfNew(d model.Delivery) bool {
 	stale, known := r.inMemory[key]
 	if !known {
 		r.inMemory[key] = false
-		queued := r.enqueue(d)
-		queued.revision, queued.savedDue = r.revision, d.Due
+		r.enqueue(d).revision = r.revision
 	}
 	return !stale
 }

@@ -43,6 +43,8 @@ type queue struct {
 	keys *keyQueues
 	// behind is true while the log may have deliveries that have not been read into the queue yet. It is used only on SQLite.
 	behind bool
+	// lastRetryCommand is a new id after each of an operator's retries. It is used only on SQLite, whose log has no model.Revision.
+	lastRetryCommand string
 	// readBackoff pauses only reads of the log, so the queued deliveries are still sent.
 	readBackoff backoff
 }
@@ -172,22 +174,16 @@ func (q *queue) subscriberSeemsDown(sent []*queuedDelivery) bool {
 	g := sent[0].group
 	blamed := g.backoff.isActive() || len(q.keys.byKey) > 1 && time.Since(g.acceptedAt) >= suspectSubscriberAfter ||
 		slices.ContainsFunc(sent, func(d *queuedDelivery) bool {
-			return d.postponements == 0 && (len(sent) > 1 || !q.acceptedOthersSincePostponing(d))
+			return d.postponements == 0 && (len(sent) > 1 || !d.acceptedOthersSincePostponing())
 		})
 	if blamed && !sent[0].isProbe { // a failed probe shows nothing new about its deliveries
 		for _, d := range sent {
-			if q.acceptedOthersSincePostponing(d) {
+			if d.acceptedOthersSincePostponing() {
 				d.postponements++
 			}
 		}
 	}
 	return blamed
-}
-
-// acceptedOthersSincePostponing reports whether the subscriber has accepted any delivery since it last answered d with "try later". If
-// so, the problem probably lies with d, and not with the subscriber. The caller holds mu.
-func (*queue) acceptedOthersSincePostponing(d *queuedDelivery) bool {
-	return !d.postponedAt.IsZero() && d.group.acceptedAt.After(d.postponedAt)
 }
 
 // retryNow ends the current backoff pause, so that all deliveries which wait for an unavailable subscriber are sent at once. If a
@@ -230,9 +226,13 @@ func (q *queue) shortenWaits(by time.Duration, open int) (next time.Duration) {
 	}
 	heap.Init(&q.keys.scheduled)
 	q.keys.releaseScheduled(now)
+	hasUnread := q.keys.size != open
+	for _, deliveries := range q.keys.byKey { // a poll leaves the rest of a busy key in the log
+		hasUnread = hasUnread && len(deliveries) < maxQueuedPerKey
+	}
 	for _, g := range q.keys.groups {
 		isPaused := g.backoff.remainingPause(now) > 0
-		if g.inFlight > 0 || !isPaused && (len(g.due()) > 0 || g == q.keys.defaultGroup && q.keys.size != open) {
+		if g.inFlight > 0 || !isPaused && (len(g.due()) > 0 || g == q.keys.defaultGroup && hasUnread) {
 			next = 0
 		}
 	}

@@ -75,6 +75,7 @@ func (r *readerBase) recordReadResult(ctx context.Context, err error) {
 // It converts the stored due time to the monotonic clock, so that setting the wall clock has no effect on it. It also caps the wait at
 // the longest retry delay or the requested pause, plus jitter, in case the wall clock was ahead when the time was stored.
 func (r *readerBase) enqueue(d model.Delivery) *queuedDelivery {
+	savedDue := d.Due
 	if !d.Due.IsZero() {
 		now, maxDelay := time.Now(), max(maxPause, model.SnoozeOf(d.Reason))
 		for _, delay := range r.retryDelays {
@@ -82,7 +83,9 @@ func (r *readerBase) enqueue(d model.Delivery) *queuedDelivery {
 		}
 		d.Due = now.Add(min(d.Due.Sub(now), maxDelay*6/5))
 	}
-	return r.queue.keys.add(d)
+	queued := r.queue.keys.add(d)
+	queued.savedDue = savedDue
+	return queued
 }
 
 // cursorReader fills a subscriber's queue on SQLite, where this node is the only writer and ids ascend in the order of commits. It
@@ -186,6 +189,7 @@ func (r *cursorReader) onRetry(ids map[int64]bool) {
 	q := r.queue
 	q.mu.Lock()
 	r.generation++
+	q.lastRetryCommand = model.NewID()
 	queued := q.keys.resetAttempts(ids)
 	q.readBackoff.skipPause()
 	if q.anyGroupBacksOff() {

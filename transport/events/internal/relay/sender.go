@@ -207,8 +207,9 @@ func (s *sender) buildMessages(ctx context.Context, batch []*queuedDelivery, a *
 		if d.Attempts > 0 {
 			messages[i].Metadata[model.AttrFailures] = strconv.Itoa(d.Attempts)
 		}
-		if _, hasJobs := s.dest.(*instanceBalancer); hasJobs && s.cfg.Ports.Shared {
-			messages[i].Metadata[model.AttrRound] = fmt.Sprint(d.revision.Epoch, " ", d.revision.Changes, d.Attempts, d.savedDue.UnixMicro())
+		if _, hasJobs := s.dest.(*instanceBalancer); hasJobs {
+			messages[i].Metadata[model.AttrRound] = fmt.Sprint(d.revision.Epoch, s.queue.lastRetryCommand, " ", d.revision.Changes,
+				d.Attempts, d.savedDue.UnixMicro())
 		}
 		if d.Attempts >= len(s.recorder.retryDelays) {
 			messages[i].Metadata[model.AttrLastAttempt] = "true"

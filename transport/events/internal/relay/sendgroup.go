@@ -55,8 +55,10 @@ func (g *sendGroup) takeDueOrProbe(maxNew, maxRetries, callsPerBatch int) (batch
 		}
 	}
 	for _, d := range slices.Concat(batch[:min(len(batch), 1)], retries) { // the first delivery of each Publish
-		d.isProbe = true
-		g.probes++
+		if !d.isProbe { // the delivery may be back in the queue before its last probe has ended
+			d.isProbe = true
+			g.probes++
+		}
 	}
 	return batch, retries
 }
