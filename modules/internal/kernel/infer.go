@@ -97,6 +97,19 @@ func impliedOptions(m Module) (options []fx.Option) {
 	return options
 }
 
+// mayShareKeysWithJobs reports whether a job may bring the idempotency key of a request to a module. That is so if modules may call it, or
+// if it handles events. Only the events of holon's own accounts are known to carry no keys.
+func mayShareKeysWithJobs(m Module, all []Module) bool {
+	grants, allows := callersAddedByProgram(all)
+	isCalledByModules := func(method contract.Info) bool {
+		callers := slices.Concat(method.Callers, grants[method.Name], allows[method.Name])
+		return slices.ContainsFunc(callers, func(c contract.Caller) bool { return c != contract.Gateway })
+	}
+	mayCarryKeys := func(t contract.AnyTopic) bool { return t.Info().Event.PkgPath() != "holon/modules/user" }
+	return slices.ContainsFunc(m.Contract.Infos(), isCalledByModules) ||
+		slices.ContainsFunc(m.Subscribers, func(s contract.Subscriber) bool { return slices.ContainsFunc(s.Topics, mayCarryKeys) })
+}
+
 // warnAboutForbiddenCalls logs a warning for each module on this node that takes the client of another module, but may call none of its
 // methods. Without the warning, a forgotten callers= option would show only in a failed request.
 func (p Placement) warnAboutForbiddenCalls(log *slog.Logger) {

@@ -163,8 +163,11 @@ func Storage(migrations func() (fs.FS, error), adoptedSchema string) fx.Option {
 // Replies provides the module's store of replies. newStore runs only if a constructor of the module takes its result, so other modules
 // get no table for replies.
 func Replies(newStore func(*storage.DB, *slog.Logger) *idempotency.Store) fx.Option {
-	return wiring.Provide(func(db *storage.DB, lifecycle fx.Lifecycle, log *slog.Logger) *idempotency.Store {
+	return wiring.Provide(func(db *storage.DB, lifecycle fx.Lifecycle, log *slog.Logger, owner enclosingModule, p Placement) *idempotency.Store {
 		s := newStore(db, log)
+		if !mayShareKeysWithJobs(Module(owner), p.All) {
+			s.SkipClaims()
+		}
 		lifecycle.Append(fx.StartStopHook(s.Start, s.Stop))
 		return s
 	})

@@ -36,6 +36,7 @@ type Store struct {
 	// readDurable runs a read that sees only data that will survive a failover of the database.
 	readDurable func(context.Context, func(context.Context, statements) error) error
 	log         *slog.Logger
+	skipsClaims bool
 	// now is the wall clock. Only tests replace it.
 	now         func() time.Time
 	stopCleanup context.CancelFunc
@@ -107,11 +108,14 @@ func (s *Store) put(ctx context.Context, operation string, once contract.Once, r
 		createdAt = now.Add(jobTTL - TTL) // a row lasts longer by being postdated, which the cleanup of release 0.4 respects too
 	}
 	if err := storage.ExecOne(ctx, storage.SQL(s.db), errDuplicateKey, s.putSQL, contract.PrincipalOf(ctx).Subject, operation, once.Key,
-		fingerprint, string(encoded)+r.trailer(), createdAt.UnixMicro(), now.Add(-TTL).UnixMicro()); err != nil {
+		fingerprint, string(encoded)+r.trailer(), createdAt.UnixMicro(), now.Add(-TTL).UnixMicro()); err != nil || s.skipsClaims {
 		return err
 	}
 	return s.claim(ctx, operation, once.Key, r)
 }
+
+// SkipClaims saves the second row of each key. holon calls it before the start, for a module that no job can reach with a request's key.
+func (s *Store) SkipClaims() { s.skipsClaims = true }
 
 // claim records whether a request or a job has done the work, and fails the transaction of ctx if the other has. A job has no user, so
 // the two do not find each other's reply. Nor may a job get a user's reply, since its key could come from another user.
