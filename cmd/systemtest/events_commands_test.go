@@ -172,7 +172,7 @@ func TestInvalidEventRequests(t *testing.T) {
 	for path, wantText := range map[string]string{
 		"/events?sate=parked":                         `unknown parameter "sate": use before, id, key, limit, since, state, subscriber, topic, until`,
 		"/events?state=parked&state=waiting":          `"state" is given 2 times`,
-		"/events?state=stuck":                         "waiting, retrying, parked or delivered",
+		"/events?state=stuck":                         "waiting, running, retrying, parked or delivered",
 		"/events?topic=order.made":                    "the topics are clerk.reminded, order.cancelled",
 		"/events?limit=0":                             "limit must be a number from 1 to 1000",
 		"/events?limit=ten":                           "limit must be a number",

@@ -18,9 +18,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/cmd"
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/process/nodetest"
-	"holon/cmd/internal/program"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest/testenv"
@@ -37,7 +37,7 @@ type task struct {
 
 // programWithJobs publishes an event for each word in the body of POST /work/mail or /work/bill. Each job calls the provider, whose
 // response says how the job ends.
-func programWithJobs() program.Program {
+func programWithJobs() cmd.Program {
 	topic := func(name string) contract.Topic[task] {
 		return contract.Topic[task]{Name: "work." + name, Schema: 1, Key: func(t task) string { return t.Key }}
 	}
@@ -77,7 +77,7 @@ func programWithJobs() program.Program {
 		})
 	}
 	mail, bill := topic("mail"), topic("bill")
-	return program.Program{Name: "holon", Modules: []modules.Module{gatewayfx.Module(),
+	return cmd.Program{Name: "holon", Modules: []modules.Module{gatewayfx.Module(),
 		modules.New(contract.Contract{Module: "work", Major: 1, Topics: []contract.AnyTopic{mail, bill}}, modules.Database(nil),
 			modules.Handler(modules.HTTP{Prefix: "/work/", Access: web.Public, Handler: handler}),
 			modules.Job(mail, job), modules.OnParked(mail, parked), modules.Job(bill, job))}}
@@ -132,7 +132,8 @@ func (s *jobSystem) publish(topic, kind string, count int) {
 	for i := range count {
 		fmt.Fprintf(&keys, "%s-%d ", kind, i)
 	}
-	response, err := http.Post(s.nodes[0].URL+"/work/"+topic, "text/plain", strings.NewReader(keys.String()))
+	request, _ := http.NewRequestWithContext(s.t.Context(), http.MethodPost, s.nodes[0].URL+"/work/"+topic, strings.NewReader(keys.String()))
+	response, err := http.DefaultClient.Do(request)
 	require.NoError(s.t, err)
 	require.NoError(s.t, response.Body.Close())
 	require.Equal(s.t, http.StatusOK, response.StatusCode)
@@ -297,8 +298,9 @@ func TestJobThatKillsItsProcessIsParked(t *testing.T) {
 		s.awaitRows(4, "--state", "delivered")
 		parked := s.awaitRows(1, "--state", "parked")[0]
 		require.Equal(t, "crash-0", parked.Key)
-		require.Contains(t, parked.Reason, "the process has died 4 times in a row during this job")
+		crashes := len(s.callsOf("crash"))
+		require.Contains(t, []int{4, 3 + replicas}, crashes, "a replica that has not crashed yet tries the job itself")
+		require.Contains(t, parked.Reason, fmt.Sprintf("the process has died %d times in a row during this job", crashes))
 		require.Regexp(t, "a job starts again, because its process has died.*"+parked.ID, lastOutput)
-		require.Len(t, s.callsOf("crash"), 4)
 	})
 }

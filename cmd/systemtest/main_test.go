@@ -76,7 +76,7 @@ func TestMain(m *testing.M) {
 	testscript.Main(leakCheckedMain{m}, map[string]func(){"holon": runAs(testedProgram), "holon-of-many": runAs(withManyModules),
 		"holon-gallery": runAs(programWithGallery()), "holon-reminder": runAs(programWithReminder()), "holon-live": runAs(programWithStreams()), "holon-calc": func() { os.Exit(calc.Main()) },
 		"holon-with-brokers": runAs(program.Program{Name: "holon", Modules: standardModules(), Brokers: brokers()}), "holon-of-secrets": runAs(programWithSecret()),
-		"holon-with-jobs": runAs(programWithJobs()),
+		"holon-with-jobs": func() { os.Exit(programWithJobs().Main()) },
 		"holon-stepping":  runStepping,
 		"shapes":          func() { os.Exit(shapes.Main()) },
 		"blog":            func() { os.Exit(blogProgram().Main()) },

@@ -46,6 +46,8 @@ type ConsumerParams struct {
 	Release string
 	// Tracer records a span for each handled event. It may be nil.
 	Tracer trace.TracerProvider
+	// HasCrashed is true if the node's last run has ended with a panic. A job that was often interrupted is then parked sooner.
+	HasCrashed bool
 }
 
 // NewConsumer validates the subscriptions against the declared subscribers, and returns their consumer.
@@ -61,5 +63,6 @@ func NewConsumer(p ConsumerParams) (*Consumer, error) {
 	return consumer.New(consumer.Config{
 		Module: p.Module, Ports: inbox, Middleware: p.Middleware, Source: p.Source, Attach: attach, Settings: p.Settings, Log: p.Log,
 		Release: p.Release, Tracer: p.Tracer, Now: cmp.Or(p.Clock, NewClock(p.Log)).now, Metrics: consumerMetrics{p.Metrics},
+		HasCrashed: p.HasCrashed,
 	}, p.Declared, subscriptions)
 }

@@ -423,14 +423,14 @@ func TestLostFailureIsNotRunAgain(t *testing.T) {
 	})
 }
 
-// The rows are claims in their stored format, as a dead process has left them.
+// The rows are claims in their stored format, as a killed process has left them.
 func TestClaimsOfDeadProcess(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h, w := newFixture(t), &worker{takes: time.Second}
 		h.runJobs(t, 0, w.prepare)
 		require.NoError(t, h.outbox.Hold(t.Context()))
 		h.sellEach(t, 4, 1, 1)
-		for i, row := range [][]any{{1, 0, ""}, {1, 3, ""}, {0, 0, "hopeless no stamp"}, {0, 0, "hopeless no stamp\nan earlier round"}} {
+		for i, row := range [][]any{{1, 8, ""}, {1, 9, ""}, {0, 0, "hopeless no stamp"}, {0, 0, "hopeless no stamp\nan earlier round"}} {
 			h.till.exec(t, `INSERT INTO holon_claims (attempt, crashes, failure, event, subscriber, replay, holder, until)
 				VALUES (?, ?, ?, ?, 'till.ledger', '', 'dead', 0)`, append(row, h.sales(t)[i].ID)...)
 		}

@@ -15,6 +15,7 @@ import (
 	"holon/cmd/internal/node/credentials"
 	"holon/cmd/internal/node/homecheck"
 	"holon/cmd/internal/node/ports"
+	"holon/cmd/internal/node/telemetry"
 	"holon/cmd/internal/settings"
 	"holon/modules"
 )
@@ -109,10 +110,16 @@ func (s *nodeSetup) createNodeIdentity(ctx context.Context) (err error) {
 	if err := settings.ValidateBackupTarget(ctx, s.settings); err != nil {
 		return err
 	}
-	if s.identity, err = newNodeIdentity(s.settings, s.nodeDir); err == nil {
-		settings.LogDatabaseWarnings(s.settings, s.log)
+	if s.identity, err = newNodeIdentity(s.settings, s.nodeDir); err != nil {
+		return err
 	}
-	return err
+	settings.LogDatabaseWarnings(s.settings, s.log)
+	if s.process.env.OwnsProcess {
+		if s.identity.HasCrashed, err = telemetry.RecordCrashes(s.nodeDir.Path); err != nil {
+			s.log.Warn("cannot record crashes, so a job that causes them is parked later", "err", err)
+		}
+	}
+	return nil
 }
 
 // loadCredentials loads or obtains the node's certificates. It returns credentials.ErrStopped if a signal ends the wait for them.

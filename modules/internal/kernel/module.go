@@ -97,6 +97,8 @@ type Node struct {
 	HTTPAddr string
 	// Roots are the certificate authorities to trust for outside services. If Roots is nil, the system's authorities are trusted.
 	Roots *x509.CertPool
+	// HasCrashed is true if the node's last run has ended with a panic or another fatal error of Go.
+	HasCrashed bool
 }
 
 // moduleNames returns the modules' names, sorted.

@@ -22,12 +22,14 @@ func consoleLoginURL(t *testing.T, n *node) string {
 	return ""
 }
 
-// TestRetryAndDropByKeyboard retries and drops parked deliveries, using only the keyboard.
+// TestRetryAndDropByKeyboard retries and drops parked deliveries, and cancels a job, using only the keyboard.
 func TestRetryAndDropByKeyboard(t *testing.T) {
 	t.Parallel()
 	responses := adminResponses()
-	responses["/nodes/b/events/retry"] = object{"count": 52}
+	responses["/nodes/b/events/retry"] = object{"count": 52, "warning": "later events have been handled"}
 	responses["/nodes/b/events/drop"] = object{"count": 52}
+	responses["/nodes/b/events/cancel"] = object{"count": 1}
+	responses["/nodes/b/events/"+testEventID].(object)["deliveries"] = []object{{"subscriber": "mail.jobs", "state": "running"}}
 	s := startFakeAdmin(t, hundredNodeMap(), responses)
 	b := newTab(t, 1280, false)
 	b.open(strings.Replace(consoleLoginURL(t, s.realNode), s.realNode.admin, s.URL, 1))
@@ -45,7 +47,7 @@ func TestRetryAndDropByKeyboard(t *testing.T) {
 	b.saveScreenshot("retry")
 	b.tabTo("Retry 52")
 	b.press(kb.Enter)
-	b.awaitText("dialog", "52 deliveries are due at once.")
+	b.awaitText("dialog", "52 deliveries are due at once. Warning: later events have been handled")
 	b.press(kb.Escape)
 	b.awaitAbsent("dialog")
 
@@ -59,8 +61,20 @@ func TestRetryAndDropByKeyboard(t *testing.T) {
 	b.press("52")
 	b.press(kb.Enter)
 	b.awaitText("dialog", "52 deliveries are dropped.")
+	b.press(kb.Escape)
+	b.awaitAbsent("dialog")
+
+	evalJS[string](b, "location.hash = '#/events?id="+testEventID+"'")
+	b.awaitText("main button", "End the job")
+	b.tabTo("End the job")
+	b.press(kb.Enter)
+	b.awaitText("dialog", "holon events cancel "+testEventID+" --subscriber mail.jobs")
+	b.tabTo("End the job")
+	b.press(kb.Enter)
+	b.awaitText("dialog", "The job is being canceled.")
 	require.Equal(t, []string{
 		`/nodes/b/events/retry {"subscriber":"user.orders","state":"parked"}`, `/nodes/b/events/drop {"subscriber":"user.orders","state":"parked"}`,
+		`/nodes/b/events/cancel {"id":"` + testEventID + `","subscriber":"mail.jobs"}`,
 	}, s.authorizedPosts())
 	require.Empty(t, b.takeErrors())
 }

@@ -31,6 +31,7 @@ type Config struct {
 	Source          message.Subscriber
 	Settings        model.Settings
 	Log             *slog.Logger
+	HasCrashed      bool
 	Tracer          trace.TracerProvider
 	// Attach registers a subscriber with the message source, so that publishing nodes can query it after an upgrade or a restore. It
 	// is nil if the message source or the database does not support such queries.

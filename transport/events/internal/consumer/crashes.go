@@ -15,21 +15,22 @@ import (
 const (
 	// After crashesUntilTurns, a turn lasts for at most shortTurn, because long jobs would otherwise wait for days after two kills. After
 	// one more crash, a turn lasts for the whole job.
-	crashesUntilTurns, crashesUntilParked = 2, 4
-	shortTurn                             = time.Minute
+	crashesUntilTurns, shortTurn = 2, time.Minute
+	// A job is parked after crashesUntilParked if the node's last run has ended with a panic. Otherwise the cause may be kill -9, which a
+	// job must survive at each of its steps. But a lack of memory looks the same, so killsUntilParked applies then.
+	crashesUntilParked, killsUntilParked = 4, 10
 )
 
 // suspectTurn is a semaphore for one suspect. It is global, because all modules of a process die together.
 var suspectTurn = make(chan struct{}, 1)
 
-var errCrashesProcess = model.NewRefusedError(model.VerdictPermanent, fmt.Sprintf(
-	"the process has died %d times in a row during this job: look in its output for a panic, or for a lack of memory", crashesUntilParked))
-
 // awaitTurn waits until a job may run after a number of crashes, or returns why it must not. The caller must call endTurn in both cases.
-func awaitTurn(ctx context.Context, crashes int) (endTurn func(), err error) {
-	if crashes >= crashesUntilParked {
-		return func() {}, errCrashesProcess
-	} else if crashes < crashesUntilTurns {
+func awaitTurn(ctx context.Context, crashes int, nodeHasCrashed bool) (endTurn func(), err error) {
+	if crashes >= killsUntilParked || crashes >= crashesUntilParked && nodeHasCrashed {
+		return func() {}, model.NewRefusedError(model.VerdictPermanent, fmt.Sprintf(
+			"the process has died %d times in a row during this job: look in its output for a panic, or for a lack of memory", crashes))
+	}
+	if crashes < crashesUntilTurns {
 		return func() {}, nil
 	}
 	select {

@@ -234,7 +234,7 @@ func (jr *jobRunner) runWithClaim(ctx context.Context, j *job, e *model.Event, h
 	defer recoverPanic(&j.err)
 	if !c.Result.Handled && c.Result.Failure == "" && (!c.Result.Running || c.Result.Crashes > 0) { // the claim was taken over
 		stop := jr.claims.keepRenewing(model.Claim{Receipt: c.Receipt, Lease: c.Lease}, j.cancel)
-		endTurn, j.err = awaitTurn(ctx, c.Result.Crashes)
+		endTurn, j.err = awaitTurn(ctx, c.Result.Crashes, jr.cfg.HasCrashed)
 		if stop(); j.err != nil {
 			return
 		}
