@@ -6,7 +6,7 @@
 //
 // The benchmarks are in bench_test.go. Each starts a system (systems_test.go), puts load on it (load_generator_test.go), and records
 // the CPU time and SQL statements that it uses (resource_usage_test.go). A summary table is printed at the end (report_test.go).
-// docs/performance.md has the results. Only Orders//pgbouncer needs PgBouncer.
+// docs/performance.md has the results. Only Orders//pgbouncer needs PgBouncer. BenchmarkJobs (jobs_test.go) describes its own method.
 //
 // # The systems
 //

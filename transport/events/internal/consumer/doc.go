@@ -41,6 +41,6 @@
 // Jobs have these costs:
 //
 //   - Each job waits for one more commit, which it shares with the jobs that start at the same time.
-//   - Dropping an event does not end its running job.
+//   - Dropping an event does not end its running job. An operator must cancel that separately.
 //   - A job that a stop interrupts starts again from the beginning.
 package consumer

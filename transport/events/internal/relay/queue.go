@@ -54,7 +54,7 @@ func newQueue() *queue { return &queue{changed: make(chan struct{}, 1), keys: ne
 // wakeDeliveryLoop wakes the subscriber's delivery loop, subscriberRelay.run.
 func (q *queue) wakeDeliveryLoop() { wake.Notify(q.changed) }
 
-// takeDue returns the deliveries that may be sent now, which then count as in flight. No group gets more than maxPerGroup first attempts
+// takeDue returns the deliveries that may be sent now, which then count as in flight. No group gets more than maxPerGroup deliveries
 // in flight. wait is the time until the next pause ends. The caller holds mu.
 //
 // The group with the fewest deliveries in flight goes first, and equal groups take turns. So a burst of one topic does not hold the others.
