@@ -35,7 +35,7 @@ type task struct {
 	Key string `json:"key"`
 }
 
-// programWithJobs publishes an event for each word in the body of POST /work/mail or /work/bill. Each job calls the provider, whose
+// programWithJobs publishes an event for each word in the body of POST /tasks/mail or /tasks/bill. Each job calls the provider, whose
 // response says how the job ends.
 func programWithJobs() cmd.Program {
 	topic := func(name string) contract.Topic[task] {
@@ -68,7 +68,7 @@ func programWithJobs() cmd.Program {
 			body, _ := io.ReadAll(r.Body)
 			if err := storage.Transact(r.Context(), db, func(ctx context.Context) (err error) {
 				for key := range strings.FieldsSeq(string(body)) {
-					err = errors.Join(err, outbox.Publish(ctx, topic(strings.TrimPrefix(r.URL.Path, "/work/")).Fact(task{key})))
+					err = errors.Join(err, outbox.Publish(ctx, topic(strings.TrimPrefix(r.URL.Path, "/tasks/")).Fact(task{key})))
 				}
 				return err
 			}); err != nil {
@@ -79,7 +79,7 @@ func programWithJobs() cmd.Program {
 	mail, bill := topic("mail"), topic("bill")
 	return cmd.Program{Name: "holon", Modules: []modules.Module{gatewayfx.Module(),
 		modules.New(contract.Contract{Module: "work", Major: 1, Topics: []contract.AnyTopic{mail, bill}}, modules.Database(nil),
-			modules.Handler(modules.HTTP{Prefix: "/work/", Access: web.Public, Handler: handler}),
+			modules.Handler(modules.HTTP{Prefix: "/tasks/", Access: web.Public, Handler: handler}),
 			modules.Job(mail, job), modules.OnParked(mail, parked), modules.Job(bill, job))}}
 }
 
@@ -132,7 +132,7 @@ func (s *jobSystem) publish(topic, kind string, count int) {
 	for i := range count {
 		fmt.Fprintf(&keys, "%s-%d ", kind, i)
 	}
-	request, _ := http.NewRequestWithContext(s.t.Context(), http.MethodPost, s.nodes[0].URL+"/work/"+topic, strings.NewReader(keys.String()))
+	request, _ := http.NewRequestWithContext(s.t.Context(), http.MethodPost, s.nodes[0].URL+"/tasks/"+topic, strings.NewReader(keys.String()))
 	response, err := http.DefaultClient.Do(request)
 	require.NoError(s.t, err)
 	require.NoError(s.t, response.Body.Close())

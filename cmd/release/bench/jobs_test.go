@@ -17,7 +17,6 @@ import (
 	"github.com/riverqueue/river"
 	"github.com/riverqueue/river/riverdriver/riverpgxv5"
 	"github.com/riverqueue/river/rivermigrate"
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/fx"
 
@@ -105,7 +104,11 @@ func (q *jobQueue) measureWrites(t testing.TB, waiting int) figures {
 	end := time.Now().Add(loadDuration(t, 4))
 	for range 32 {
 		writers.Go(func() {
-			for began := time.Now(); began.Before(end) && assert.NoError(t, q.add("empty", 1)); began = time.Now() {
+			for began := time.Now(); began.Before(end); began = time.Now() {
+				if err := q.add("empty", 1); err != nil {
+					t.Error(err)
+					return
+				}
 				mu.Lock()
 				times = append(times, time.Since(began).Seconds()*1000)
 				mu.Unlock()
