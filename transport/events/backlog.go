@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -39,6 +40,9 @@ type backlogCounter struct {
 	// counter, taken when the backlog was last counted in the database. The difference shows how many deliveries that count may have
 	// missed.
 	arrived, arrivedAtCount atomic.Int64
+	// countBegan is when the stored count began. mu guards it.
+	mu         sync.Mutex
+	countBegan time.Time
 
 	// published counts the events that this node has published since the last periodic count. busy wakes run when they are many.
 	published    atomic.Int64
@@ -115,7 +119,7 @@ func (c *backlogCounter) countInLog(ctx context.Context) ([]Backlog, error) {
 
 // recount counts the backlog in the database, and replaces the estimate in c.open with the exact number.
 func (c *backlogCounter) recount(ctx context.Context) error {
-	arrived := c.arrived.Load()
+	arrived, began := c.arrived.Load(), time.Now()
 	backlog, err := c.countInLog(ctx)
 	if err != nil {
 		return err
@@ -126,6 +130,12 @@ func (c *backlogCounter) recount(ctx context.Context) error {
 			open += b.Open - b.Replays
 		}
 	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if began.Before(c.countBegan) { // a later count has overtaken this one
+		return nil
+	}
+	c.countBegan = began
 	c.open.Store(int64(open))
 	c.arrivedAtCount.Store(arrived)
 	c.counted.Store(&backlog)
