@@ -74,7 +74,8 @@ type Contract struct {
 	// Former lists earlier major versions of the contract, which the module still serves for nodes that have not been upgraded. These
 	// versions have methods but no topics.
 	//
-	// A method's name must be unique across all versions, so a method whose types change needs a new name.
+	// Each version lists all of its methods. A method that has not changed is listed in every version that has it, and a method whose
+	// types change needs a new name.
 	Former []Contract
 }
 
@@ -87,12 +88,15 @@ func (c Contract) Majors() []Contract {
 }
 
 // Infos returns the descriptions of the contract's methods, sorted by name. It includes the methods of earlier major versions that are
-// still served.
+// still served. A method that several versions have unchanged appears once.
 func (c Contract) Infos() []Info {
 	out := make([]Info, 0, len(c.Methods))
 	for _, major := range c.Majors() {
+		earlier := out
 		for _, m := range major.Methods {
-			out = append(out, m.Info())
+			if info := m.Info(); !slices.ContainsFunc(earlier, func(e Info) bool { return reflect.DeepEqual(e, info) }) {
+				out = append(out, info)
+			}
 		}
 	}
 	slices.SortFunc(out, func(a, b Info) int { return strings.Compare(a.Name, b.Name) })

@@ -11,7 +11,8 @@ import (
 // Topic describes a kind of event that a module publishes. The event type E must survive encoding without loss; [ValidatePlain] has
 // the rules.
 //
-// Change E only by adding fields. A subscriber may run an older release, and may get events again that are days old.
+// A subscriber may run another release, and may get events again that are days old. So add fields freely, but to rename or retype one, give E
+// a method ConvertFromV1(old) E that takes the old type. Without it such events wait.
 type Topic[E any] struct {
 	// Name has the form "<module>.<past participle>" in snake_case, such as "order.created". It must be unique in the program.
 	Name string
@@ -94,8 +95,8 @@ type Fact struct {
 // Subscriber declares a named consumer of topics, which may belong to other modules or to its own. Each subscriber of a topic gets its
 // own delivery of every event. Pass it to modules.Subscribe, which fills in Topics, Forgets and HasJobs.
 type Subscriber struct {
-	// Name has the form "<module>.<purpose>" in snake_case. Waiting deliveries are stored under this name, so renaming the subscriber
-	// loses them.
+	// Name has the form "<module>.<purpose>" in snake_case. A handler that gets another subscriber keeps its waiting events; see
+	// modules.TakeHandler.
 	Name   string
 	Topics []AnyTopic
 	// Replayable allows an operator to deliver past events to the subscriber again.

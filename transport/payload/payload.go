@@ -3,11 +3,14 @@
 package payload
 
 import (
+	"bytes"
 	"encoding/json"
+	"errors"
 	"reflect"
 	"sync"
 
 	"holon/transport/internal/wiretype"
+	"holon/transport/shape"
 )
 
 // Marshal returns the JSON of v.
@@ -22,10 +25,28 @@ func Marshal(v any) (_ []byte, err error) {
 
 // Unmarshal decodes JSON into the zero value that to points to. It ignores unknown fields.
 func Unmarshal(data []byte, to any) error {
-	if c := converterOf(reflect.TypeOf(to).Elem()); c != nil {
-		return c.Decode(data, to, json.Unmarshal)
+	return converterOf(reflect.TypeOf(to).Elem()).Decode(data, to, json.Unmarshal)
+}
+
+// Read is like [Unmarshal], for JSON that another release of the program may have written. shape.Encoding.Read has the rules.
+func Read(data []byte, to any, from shape.Origin) error {
+	t := reflect.TypeOf(to).Elem()
+	if from.IsForeign && len(from.Removed) == 0 {
+		return Unmarshal(data, to)
 	}
-	return json.Unmarshal(data, to)
+	if converterOf(t).Decode(data, to, unmarshalKnownFields) == nil && (len(from.Removed) == 0 || !shape.JSON.MayLack(t, from.Removed)) {
+		return nil
+	}
+	return shape.JSON.Read(data, to, from, Unmarshal)
+}
+
+func unmarshalKnownFields(data []byte, to any) error {
+	decoder := json.NewDecoder(bytes.NewReader(data))
+	decoder.DisallowUnknownFields()
+	if err := decoder.Decode(to); err != nil || len(bytes.TrimSpace(data[decoder.InputOffset():])) == 0 {
+		return err
+	}
+	return errors.New("data follows the value")
 }
 
 // converters caches the *wiretype.Converter of each reflect.Type.

@@ -91,7 +91,7 @@ func (c *boundCall[Req, Resp]) invokeRemote(ctx context.Context, req Req, journa
 	c.d.remote.retryBudget.Earn()
 	out := outgoingCall{
 		module: c.remoteModule, repeatable: c.caller == contract.Gateway && (c.slot.info.Idempotent || c.hasIdempotencyKey(&req)),
-		local: c, waiting: &c.remoteMetrics.waiting, background: c.remoteMetrics.background.Load(),
+		local: c, fields: c.slot.describeFields, waiting: &c.remoteMetrics.waiting, background: c.remoteMetrics.background.Load(),
 		decodeReply: func(reply []byte) error {
 			var zero Resp // discard anything that an earlier attempt has decoded
 			resp = zero

@@ -17,6 +17,7 @@ import (
 
 	"holon/transport/balance"
 	"holon/transport/contract"
+	"holon/transport/shape"
 	"holon/transport/status"
 	"holon/transport/tracedetail"
 	"holon/transport/wake"
@@ -82,6 +83,8 @@ type Dispatcher struct {
 	allows    map[string][]contract.Caller
 	// epoch is when the dispatcher was created. The method elapsed measures from this time.
 	epoch time.Time
+	// fieldCheckers holds the *fieldChecker of each module.
+	fieldCheckers sync.Map
 
 	// mu guards slots, withdrawn and bindErrors. A local call does not take it.
 	mu    sync.RWMutex
@@ -151,7 +154,7 @@ func (d *Dispatcher) Register(c contract.Contract, handlers ...Handler) error {
 	declared := make(map[string]contract.Info, len(c.Methods))
 	for _, info := range c.Infos() {
 		if _, twice := declared[info.Name]; twice {
-			errs = append(errs, fmt.Errorf("module %q declares %q twice", c.Module, info.Name))
+			errs = append(errs, fmt.Errorf("module %q declares %q twice: a method that changes in a new major version needs a new name", c.Module, info.Name))
 		}
 		declared[info.Name] = info
 	}
@@ -204,23 +207,22 @@ func (d *Dispatcher) Offered(contracts []contract.Contract) []wire.Module {
 			continue
 		}
 		slices.Sort(handled)
-		majors := majorVersionsByMethod(c)
+		majors, digest := majorVersionsByMethod(c), shape.Digest(shape.CallsOf(c))
 		for _, version := range c.Majors() {
-			out = append(out, wire.Module{Name: c.Module, Major: version.Major, Methods: slices.DeleteFunc(slices.Clone(handled), func(name string) bool {
-				major, isMethod := majors[name]
-				return isMethod && major != version.Major // a raw handler is listed in every major version
+			out = append(out, wire.Module{Name: c.Module, Major: version.Major, Digest: digest, Methods: slices.DeleteFunc(slices.Clone(handled), func(name string) bool {
+				return majors[name] != nil && !slices.Contains(majors[name], version.Major) // a raw handler is listed in every major version
 			})})
 		}
 	}
 	return out
 }
 
-// majorVersionsByMethod returns the major version of each method of a contract.
-func majorVersionsByMethod(c contract.Contract) map[string]int {
-	majors := make(map[string]int, len(c.Methods))
+// majorVersionsByMethod returns the major versions that have each method of a contract.
+func majorVersionsByMethod(c contract.Contract) map[string][]int {
+	majors := make(map[string][]int, len(c.Methods))
 	for _, version := range c.Majors() {
 		for _, m := range version.Methods {
-			majors[m.Info().Name] = version.Major
+			majors[m.Info().Name] = append(majors[m.Info().Name], version.Major)
 		}
 	}
 	return majors

@@ -54,9 +54,12 @@ func unreachableError(module string, lastErr, stopReason error) error {
 	if lastErr == nil {
 		return moduleUnavailableError(module)
 	}
+	if refusal := refusalForFields(lastErr); refusal != nil {
+		return refusal
+	}
 	e := moduleUnavailableError(module)
 	if errors.Is(lastErr, ErrUnknownMethod) {
-		e = status.New(status.Unavailable, "module_incompatible", "no node serves module %s in the requested version", module).
+		e = status.New(status.Unavailable, reasonIncompatible, "no node serves module %s in the requested version", module).
 			With(status.DetailRetryAfter, "1")
 	}
 	return e.WithCause(fmt.Errorf("%w: %w", stopReason, lastErr))

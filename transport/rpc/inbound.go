@@ -72,6 +72,15 @@ func (s *methodSlot[Req, Resp]) handleRequest(ctx context.Context, d *Dispatcher
 	if err != nil {
 		return err
 	}
+	if r.Fields != "" {
+		if err := d.checkFields(s.info, r.Fields); err != nil {
+			s.refusalLog.Do(func() {
+				d.log.WarnContext(ctx, "call refused: a field would be lost between two releases", "method", s.info.Name, "caller", r.Caller, "err", err,
+					"hint", "finish the deploy, or go back; docs/change.md shows how to change a field without failing calls")
+			})
+			return wire.NotBegun(err)
+		}
+	}
 	req, err := s.decodeRequest(r.Body)
 	if err != nil {
 		return err

@@ -13,6 +13,7 @@ import (
 
 	"holon/transport/balance"
 	"holon/transport/contract"
+	"holon/transport/shape"
 	"holon/transport/wire"
 )
 
@@ -60,9 +61,11 @@ type Remote struct {
 // remoteModule holds the instances of one module on other nodes.
 type remoteModule struct {
 	name string
-	// major is the current major version of the contract. majors maps each method to its major version.
+	// major is the current major version of the contract. majors maps each method to the major versions that have it.
 	major  int
-	majors map[string]int
+	majors map[string][]int
+	// digest returns the value that wire.Module.Digest has on a node with the same methods.
+	digest func() string
 	set    *balance.Set
 	// guard splits the calls between the module's versions, and stops calling a version that fails. It is nil if the versions are not
 	// compared.
@@ -97,6 +100,7 @@ func NewRemote(p RemoteParams) (*Remote, error) {
 
 func (r *Remote) newRemoteModule(c contract.Contract) *remoteModule {
 	m := &remoteModule{name: c.Module, major: c.Major, majors: majorVersionsByMethod(c), guard: r.params.Guards.Module(c.Module)}
+	m.digest = sync.OnceValue(func() string { return shape.Digest(shape.CallsOf(c)) })
 	p := balance.Params{Factory: r.peers.acquire, Self: r.params.Self, Ejected: r.reportEjection}
 	if m.guard != nil {
 		p.Version = func(in balance.Instance) string { return r.params.Version(c.Module, in) }

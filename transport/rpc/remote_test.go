@@ -14,6 +14,7 @@ import (
 	"holon/transport/balance"
 	"holon/transport/contract"
 	"holon/transport/rpc"
+	"holon/transport/shape"
 	"holon/transport/status"
 	"holon/transport/wire"
 )
@@ -310,10 +311,10 @@ func TestTwoMajorsSideBySide(t *testing.T) {
 	}
 	require.NoError(t, o.Register(newer, rpc.Handle(greet, say(1)), rpc.Handle(greetTwice, say(2))))
 	o.Serve("hello")
-	offered := o.Offered([]contract.Contract{newer})
+	offered, digest := o.Offered([]contract.Contract{newer}), shape.Digest(shape.CallsOf(newer))
 	require.Equal(t, []wire.Module{
-		{Name: "hello", Major: hello.Major, Methods: []string{"hello.greet"}},
-		{Name: "hello", Major: hello.Major + 1, Methods: []string{"hello.greet_twice"}},
+		{Name: "hello", Major: hello.Major, Methods: []string{"hello.greet"}, Digest: digest},
+		{Name: "hello", Major: hello.Major + 1, Methods: []string{"hello.greet_twice"}, Digest: digest},
 	}, offered)
 
 	d := &discovery{instances: []string{o.instance()}}

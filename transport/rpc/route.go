@@ -25,6 +25,8 @@ type outgoingCall struct {
 	// local reports whether the module has started on this node while the call waits. It is nil for messages that must go to another
 	// node, such as batches of events.
 	local localServingState
+	// fields returns the value of wire.Request.Fields. It is nil for a raw message.
+	fields func() string
 	// waitDeadline is when the call stops waiting for an instance or a connection.
 	waitDeadline time.Time
 	// waiting points to a gauge of the calls that wait for an instance. This call adds 1 while it waits. The pointer may be nil.
@@ -53,7 +55,7 @@ type localServingState interface {
 func (r *Remote) call(ctx context.Context, out *outgoingCall) error {
 	out.waitDeadline = r.waitDeadline(ctx)
 	var tried []*balance.Entry
-	incompatible := 0 // how many of the tried instances lack the method and are not draining
+	incompatible := 0 // how many of the tried instances lack the method or its fields, and are not draining
 	var lastErr error
 	var firstLost *wire.LostError // set after an attempt whose response was lost, so the call may have run
 	waited := false
@@ -113,13 +115,13 @@ func (r *Remote) call(ctx context.Context, out *outgoingCall) error {
 			}
 			firstLost, out.waitDeadline = lostErr, r.waitDeadline(ctx) // a new deadline, because the first attempt may have used up the old one
 			r.metrics.repeats.Inc()
-		case isUnsent && ctx.Err() == nil:
-			attempt.Done(classifyUnsentCall(unsent))
-		case errors.Is(err, ErrUnknownMethod):
+		case errors.Is(err, ErrUnknownMethod), isUnsent && refusalForFields(err) != nil:
 			if !out.instance.Draining { // a draining instance may soon be replaced by a compatible one
 				incompatible++
 			}
 			attempt.Done(balance.Unknown)
+		case isUnsent && ctx.Err() == nil:
+			attempt.Done(classifyUnsentCall(unsent))
 		case errors.Is(err, errInstanceGone), errors.Is(err, errConnectTimeout), errors.Is(err, errConnClosedEarly):
 			attempt.Done(balance.Unknown)
 		case isUnsent, errors.Is(err, errCanceledWhileConnecting):
@@ -189,8 +191,12 @@ func (r *Remote) waitForInstance(ctx context.Context, out *outgoingCall, changed
 // sendOn sends the call over conn. It first checks that the other node offers the method and is permitted to run the module. It also
 // attaches the signature that proves the user's identity.
 func (out *outgoingCall) sendOn(ctx context.Context, conn *wire.Conn) error {
-	if err := checkMethodOffered(conn.Peer(), out); err != nil {
+	offered, err := checkMethodOffered(conn.Peer(), out)
+	if err != nil {
 		return err
+	}
+	if out.request.Fields = ""; out.fields != nil && offered.Digest != "" && offered.Digest != out.module.digest() {
+		out.request.Fields = out.fields()
 	}
 	identity := conn.VerifiedPeer()
 	if !identity.Runs(out.module.name) {
@@ -203,21 +209,21 @@ func (out *outgoingCall) sendOn(ctx context.Context, conn *wire.Conn) error {
 	return conn.Call(ctx, &out.request, out.decodeReply)
 }
 
-// checkMethodOffered returns an error unless a node has listed the method in its handshake, in the major version that this node uses.
+// checkMethodOffered returns the entry of a node's handshake that lists the method, in a major version in which this node has it too.
 // A node may list a module in several major versions. The error is errInstanceGone if it does not list the module at all.
-func checkMethodOffered(h wire.Hello, out *outgoingCall) error {
+func checkMethodOffered(h wire.Hello, out *outgoingCall) (wire.Module, error) {
 	err := errInstanceGone
 	for _, m := range h.Modules {
 		if m.Name != out.module.name {
 			continue
 		}
-		major, isMethod := out.module.majors[out.request.Method]
-		if _, has := slices.BinarySearch(m.Methods, out.request.Method); has && (!isMethod || m.Major == major) {
-			return nil
+		majors, isMethod := out.module.majors[out.request.Method]
+		if _, has := slices.BinarySearch(m.Methods, out.request.Method); has && (!isMethod || slices.Contains(majors, m.Major)) {
+			return m, nil
 		}
 		err = ErrUnknownMethod
 	}
-	return err
+	return wire.Module{}, err
 }
 
 // callOnNode makes one attempt on the instance of the named node. The result does not affect the balancing of other calls.

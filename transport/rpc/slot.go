@@ -3,6 +3,7 @@ package rpc
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -13,6 +14,7 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/internal/wiretype"
+	"holon/transport/shape"
 	"holon/transport/status"
 	"holon/transport/wire"
 )
@@ -30,6 +32,8 @@ type methodSlot[Req, Resp any] struct {
 	// encoded. Each returns nil if its type has no such field. They are built on first use, because that takes much reflection, and
 	// every command creates clients that it never calls.
 	reqConverter, respConverter func() *wiretype.Converter
+	// describeFields returns the method's fields, for a node that runs another release.
+	describeFields func() string
 	// refusalLog throttles the log of refused calls from other nodes.
 	refusalLog rate.Sometimes
 	// needsCallInfo is true if the handler's context must carry the names of the method and the caller. Only middleware and go-kit
@@ -59,6 +63,7 @@ func findOrAddSlot[Req, Resp any](d *Dispatcher, m contract.Method[Req, Resp]) (
 		s := &methodSlot[Req, Resp]{info: m.Info(), refusalLog: rate.Sometimes{Interval: time.Minute}}
 		s.reqConverter = sync.OnceValue(func() *wiretype.Converter { return wiretype.ForCBOR(s.info.Req) })
 		s.respConverter = sync.OnceValue(func() *wiretype.Converter { return wiretype.ForCBOR(s.info.Resp) })
+		s.describeFields = sync.OnceValue(func() string { return d.describeFields(s.info) })
 		d.slots[m.Name] = s
 		return s, nil
 	}
@@ -83,7 +88,10 @@ func checkSameMethod(a, b contract.Info) error {
 
 // decodeRequest decodes the body of a call.
 func (s *methodSlot[Req, Resp]) decodeRequest(body []byte) (req Req, err error) {
-	if err := decodeBody(s.reqConverter(), body, &req); err != nil {
+	err = decodeBody(s.reqConverter(), body, &req)
+	if mismatch, ok := errors.AsType[*shape.MismatchError](err); ok {
+		return req, fieldsDifferError(s.info.Name, mismatch.Fields)
+	} else if err != nil {
 		return req, status.New(status.Malformed, "", "the request of %s cannot be read", s.info.Name).WithCause(err)
 	}
 	return req, nil

@@ -82,7 +82,7 @@ func FuzzHeader(f *testing.F) {
 // FuzzHello does the same as FuzzHeader for a hello.
 func FuzzHello(f *testing.F) {
 	f.Add(appendHello(nil, Hello{}, supportedVersions))
-	f.Add(appendHello(nil, Hello{Cluster: "c", Node: "n", Boot: "b", Modules: []Module{{"user", 2, []string{"user.get"}}, {}}, Release: "0.3.0"}, versionRange{1, 7}))
+	f.Add(appendHello(nil, Hello{Cluster: "c", Node: "n", Boot: "b", Modules: []Module{{"user", 2, []string{"user.get"}, "8e7ed8845237d39d"}, {}}, Release: "0.3.0"}, versionRange{1, 7}))
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		one, version, err := parseHello(raw)
 		if err != nil {

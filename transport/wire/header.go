@@ -37,6 +37,8 @@ type Request struct {
 	Brief bool
 	// KeyScope describes the work in which the call's idempotency keys are used. Release 0.4 neither sends nor reads it.
 	KeyScope string
+	// Fields describes the method's types as the caller has them. It is sent only if Module.Digest shows that they may differ.
+	Fields string
 }
 
 // The tags of the fields in a call's header.
@@ -56,6 +58,7 @@ const (
 	headerMeasured   = 13
 	headerBrief      = 14
 	headerKeyScope   = 15
+	headerFields     = 16
 )
 
 // traceSize is the size of a trace id, a span id and the trace flags.
@@ -95,6 +98,7 @@ func appendCallHeader(b []byte, r *Request, timeLeft time.Duration) []byte {
 	b = appendFlag(b, headerMeasured, r.Measured)
 	b = appendFlag(b, headerBrief, r.Brief)
 	b = appendFieldIfSet(b, headerKeyScope, r.KeyScope)
+	b = appendFieldIfSet(b, headerFields, r.Fields)
 	return b
 }
 
@@ -156,6 +160,8 @@ func parseCallHeader(b []byte, r *Request, interner *stringInterner) (timeLeft t
 			r.Brief = true
 		case headerKeyScope:
 			r.KeyScope = string(value)
+		case headerFields:
+			r.Fields = string(value)
 		}
 		if err != nil {
 			return 0, err

@@ -48,6 +48,8 @@ type Module struct {
 	Name    string
 	Major   int
 	Methods []string
+	// Digest changes with the fields of any of the module's methods. Release 0.4 neither sends nor reads it.
+	Digest string
 }
 
 // String returns the ID of the node's process, "<node>~<boot>". The boot part changes at each start.
@@ -66,6 +68,7 @@ const (
 	moduleName   = 1
 	moduleMajor  = 2
 	moduleMethod = 3
+	moduleDigest = 4
 )
 
 // appendMagicAndHello appends the first data that a node sends on a connection: the bytes "HOLON/1\n" and a hello frame.
@@ -92,7 +95,7 @@ func appendHello(b []byte, h Hello, v versionRange) []byte {
 		for _, method := range m.Methods {
 			inner = appendField(inner, moduleMethod, method)
 		}
-		b = appendField(b, helloModule, string(inner))
+		b = appendField(b, helloModule, string(appendFieldIfSet(inner, moduleDigest, m.Digest)))
 	}
 	return b
 }
@@ -148,6 +151,8 @@ func parseModule(b []byte) (m Module, err error) {
 			m.Major = int(major)
 		case moduleMethod:
 			m.Methods = append(m.Methods, string(value))
+		case moduleDigest:
+			m.Digest = string(value)
 		}
 	}
 	return m, nil

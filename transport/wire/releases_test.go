@@ -27,7 +27,7 @@ func TestFirstRelease(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, supportedVersions.overlaps(v))
 	require.Equal(t, Hello{Cluster: "c1", Node: "n1", Boot: "b1", Modules: []Module{
-		{"order", 1, []string{"order.get", "order.place"}}, {"user", 2, []string{"user.get"}},
+		{Name: "order", Major: 1, Methods: []string{"order.get", "order.place"}}, {Name: "user", Major: 2, Methods: []string{"user.get"}},
 	}}, h)
 
 	header, body, err := cutCallHeader(payload("call", 0, kindCall, 1))

@@ -64,8 +64,12 @@ func (c *Converter) Encode(from reflect.Value) (any, error) {
 	return wireValue.Interface(), c.encode(wireValue.Elem(), from)
 }
 
-// Decode decodes data into the wire type with the function unmarshal, and converts the result. to must point to a zero value.
+// Decode decodes data into the wire type with the function unmarshal, and converts the result. to must point to a zero value. A nil
+// Converter converts nothing.
 func (c *Converter) Decode(data []byte, to any, unmarshal func([]byte, any) error) error {
+	if c == nil {
+		return unmarshal(data, to)
+	}
 	wireValue := reflect.New(c.wireType)
 	if err := unmarshal(data, wireValue.Interface()); err != nil {
 		return err

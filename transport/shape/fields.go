@@ -1,0 +1,162 @@
+// Package shape keeps a value from becoming zero when one release of a program reads what another has written. It lists the fields of a
+// type (fields.go), compares two such lists or a list with a payload (diff.go), and decodes a payload only if no field is lost (read.go).
+//
+// The package is holon's machinery. Authors only write the ConvertFrom methods that docs/change.md describes.
+package shape
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding"
+	"encoding/hex"
+	"encoding/json"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"holon/transport/contract"
+)
+
+// Fields maps the path of each encoded field of a type, such as ".lines[].sku", to its kind. The path "" is the value itself. Paths are
+// in lower case, because both decoders ignore case.
+type Fields map[string]string
+
+// These are the kinds of fields. The suffix optional marks a field that the encoder leaves out if it is zero. An opaque field has an
+// encoding of its own, which this package cannot look into.
+const (
+	object, list, text, number, boolean, opaque = "object", "list", "string", "number", "boolean", "opaque"
+	optional                                    = "?"
+)
+
+// Encoding says how values are encoded.
+type Encoding int
+
+// Events, timers and stored replies are JSON. Requests and replies are CBOR.
+const (
+	JSON Encoding = iota
+	CBOR
+)
+
+// fieldsCache holds the results of Encoding.FieldsOf by type.
+var fieldsCache [2]sync.Map
+
+// FieldsOf returns the fields of t. The caller must not change the result.
+func (e Encoding) FieldsOf(t reflect.Type) Fields {
+	cached, ok := fieldsCache[e].Load(t)
+	if !ok {
+		f := Fields{}
+		if contract.ValidatePlain("", t) == nil { // any other type may contain itself, and no node accepts it
+			e.add(f, "", t)
+		}
+		cached, _ = fieldsCache[e].LoadOrStore(t, f)
+	}
+	return cached.(Fields)
+}
+
+func (e Encoding) add(f Fields, path string, t reflect.Type) {
+	implements := reflect.PointerTo(t).Implements
+	switch kind := t.Kind(); {
+	case kind == reflect.Pointer:
+		e.add(f, path, t.Elem())
+	case t == reflect.TypeFor[time.Time](), contract.EncodesAsText(t):
+		f[path] = text
+	case contract.IsProtobuf(t) && e == JSON:
+		addProtobuf(f, path, reflect.New(t).Interface().(protoreflect.ProtoMessage).ProtoReflect().Descriptor(), nil)
+	case contract.IsProtobuf(t), e == CBOR && implements(reflect.TypeFor[encoding.BinaryUnmarshaler]()),
+		e == JSON && (implements(reflect.TypeFor[json.Unmarshaler]()) || implements(reflect.TypeFor[json.Marshaler]()) ||
+			implements(reflect.TypeFor[encoding.TextUnmarshaler]())),
+		(kind == reflect.Slice || kind == reflect.Array) && t.Elem().Kind() == reflect.Uint8:
+		f[path] = opaque
+	case kind == reflect.Slice, kind == reflect.Array, kind == reflect.Map:
+		f[path] = list
+		e.add(f, path+"[]", t.Elem())
+	case kind == reflect.Struct:
+		e.addStruct(f, path, t)
+	default:
+		f[path] = cmp.Or(map[reflect.Kind]string{reflect.String: text, reflect.Bool: boolean}[kind], number)
+	}
+}
+
+func (e Encoding) addStruct(f Fields, path string, t reflect.Type) {
+	for field := range t.Fields() {
+		name, options, _ := strings.Cut(field.Tag.Get("json"), ",")
+		at := path + "." + strings.ToLower(cmp.Or(name, field.Name))
+		switch embedded := field.Type; {
+		case !field.IsExported() || name == "-":
+		case field.Anonymous && name == "" && embedded.Kind() == reflect.Struct:
+			e.addStruct(f, path, embedded)
+		case field.Anonymous && name == "" && embedded.Kind() == reflect.Pointer && embedded.Elem().Kind() == reflect.Struct:
+			for inner, kind := range e.FieldsOf(embedded) { // a nil pointer leaves them all out
+				f[path+inner] = strings.TrimSuffix(kind, optional) + optional
+			}
+		default:
+			if e.add(f, at, field.Type); strings.Contains(options, "omit") {
+				f[at] += optional
+			}
+		}
+	}
+	f[path] = object
+}
+
+// addProtobuf adds the fields of a message's canonical JSON. ancestors are the enclosing messages, because a message may contain itself.
+func addProtobuf(f Fields, path string, m protoreflect.MessageDescriptor, ancestors []protoreflect.MessageDescriptor) {
+	if f[path] = opaque; m == nil || m.ParentFile().Package() == "google.protobuf" || slices.Contains(ancestors, m) {
+		return
+	}
+	f[path] = object
+	for i := range m.Fields().Len() {
+		field := m.Fields().Get(i)
+		at, message := path+"."+strings.ToLower(string(field.Name())), field.Message()
+		if field.IsMap() {
+			message = field.MapValue().Message()
+		}
+		if field.IsList() || field.IsMap() {
+			f[at] = list
+			addProtobuf(f, at+"[]", message, append(slices.Clip(ancestors), m))
+		} else {
+			addProtobuf(f, at, message, append(slices.Clip(ancestors), m))
+		}
+		f[at] += optional
+	}
+}
+
+func (f Fields) kind(path string) string { return strings.TrimSuffix(f[path], optional) }
+
+// Digest returns a short hash of the JSON of v.
+func Digest(v any) string {
+	data, _ := json.Marshal(v) // callers pass only maps, lists and structs of strings and numbers
+	sum := sha256.Sum256(data)
+	return hex.EncodeToString(sum[:8])
+}
+
+// Call holds the fields of a method's request and reply.
+type Call struct {
+	Request Fields `json:"request"`
+	Reply   Fields `json:"reply"`
+}
+
+// CallsOf returns the fields of all methods of a contract, by name.
+func CallsOf(c contract.Contract) map[string]Call {
+	calls := make(map[string]Call)
+	for _, m := range c.Infos() {
+		calls[m.Name] = Call{CBOR.FieldsOf(m.Req), CBOR.FieldsOf(m.Resp)}
+	}
+	return calls
+}
+
+// History is what the earlier releases of a program have left behind, as far as one database has seen them.
+type History struct {
+	// Removed lists the paths of the fields that a release has removed or retyped, by topic, or by method followed by " request" or " reply". A
+	// path begins with [AcceptedPrefix] if an operator has accepted the loss of its values.
+	Removed map[string][]string `json:"removed,omitempty"`
+	// Contracts has, for each module, the digest of each version of its methods, with the Unix time in milliseconds at which that
+	// version first started.
+	Contracts map[string]map[string]int64 `json:"contracts,omitempty"`
+}
+
+// AcceptedPrefix marks a path in History.Removed whose values may be ignored.
+const AcceptedPrefix = "!"
