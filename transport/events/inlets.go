@@ -57,7 +57,7 @@ func (o *Outbox) Receive(ctx context.Context, log ArrivalLog, batch []*Arrival) 
 		if t == nil {
 			return fmt.Errorf("publish %q: module %s has no such topic", e.Topic, o.module)
 		}
-		e.Schema, e.Time, a.Subscribers, a.Reason = t.info.Schema, now, t.subscribers, model.FirstLine(a.Reason, model.MaxReasonLength)
+		e.Schema, e.Time, a.Subscribers, a.Reason = t.info.Schema, now, o.prepareDelivery(t, e), model.FirstLine(a.Reason, model.MaxReasonLength)
 		e.Cause = model.CauseWithAttributes(e.CauseWithoutAttributes(), a.Attributes) // the caller may repeat a batch
 		e.Trace = model.Traceparent(trace.SpanContextFromContext(model.WithTrace(context.Background(), e.Trace)))
 	}

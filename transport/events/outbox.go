@@ -191,7 +191,8 @@ func NewOutbox(p OutboxParams) (*Outbox, error) {
 		o.appendEvent = store.Log.AppendLast
 	}
 	o.disk = newDiskMonitor(p, o.clock)
-	o.timers = &timerRunner{store: store.Timers, clock: o.clock, log: p.Log, changed: make(chan struct{}, 1), isLeader: o.IsLeader, admit: o.checkCapacity, fire: o.publishTimer}
+	o.timers = &timerRunner{store: store.Timers, clock: o.clock, log: p.Log, changed: make(chan struct{}, 1), isLeader: o.IsLeader,
+		isDraining: func() bool { return o.relay.IsDraining() }, admit: o.checkCapacity, fire: o.publishTimer}
 	cfg := relay.Config{
 		Module: p.Module, Release: p.Release, Boot: p.Boot, Outlets: p.Outlets, Inlets: p.Inlets, Topics: make(map[string][]string),
 		Ports: store, Publisher: publisher, Instances: bus.InstanceLister(p.Publisher), Settings: p.Settings, Log: p.Log,
@@ -289,7 +290,14 @@ func (o *Outbox) Publish(ctx context.Context, f contract.Fact) error {
 	if tracedetail.Wanted(ctx) {
 		committed = traceOnCommit(ctx, e, committed)
 	}
-	return o.appendEvent(ctx, e, t.subscribers, committed)
+	return o.appendEvent(ctx, e, o.prepareDelivery(t, e), committed)
+}
+
+// prepareDelivery returns the names under which the deliveries of e are stored. It also tells the watchers of e about removed fields.
+func (o *Outbox) prepareDelivery(t *topic, e *Event) (subscribers []string) {
+	history := model.HistoryOf(o.ports)
+	e.RemovedFields = history.RemovedFields(e.Topic)
+	return history.Recipients(e.Topic, t.subscribers)
 }
 
 // traceOnCommit extends an after-commit callback, so that it adds the event to the trace of ctx. An event that is rolled back is left out.
@@ -334,8 +342,8 @@ func (o *Outbox) Cancel(ctx context.Context, topic contract.AnyTopic, key string
 	return o.ports.Timers.DropTimer(ctx, topic.Info().Name, key)
 }
 
-// publishTimer publishes the event of a due timer. If this release does not know the timer's topic, the timer is postponed by an hour,
-// so that a newer release can publish it.
+// publishTimer publishes the event of a due timer. A store with a [History] leaves the timers of unknown topics alone. With any other
+// store, such a timer is postponed by an hour, so that a newer release can publish it.
 func (o *Outbox) publishTimer(ctx context.Context, timer Timer) error {
 	t := o.topics[timer.Topic]
 	if t == nil {
@@ -345,7 +353,7 @@ func (o *Outbox) publishTimer(ctx context.Context, timer Timer) error {
 	}
 	e := &Event{Topic: timer.Topic, Key: timer.Key, Version: timer.Version, Schema: timer.Schema, Time: eventTime(), Timer: timer.ID, Data: timer.Data}
 	e.Trace = timer.Trace
-	return o.ports.Log.Append(ctx, e, t.subscribers, t.afterCommitCallback(e))
+	return o.ports.Log.Append(ctx, e, o.prepareDelivery(t, e), t.afterCommitCallback(e))
 }
 
 // eventTime returns the current time with the precision that the log stores.

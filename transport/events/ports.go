@@ -34,6 +34,8 @@ type (
 
 	// Ports groups the interfaces through which an Outbox and a Consumer use a module's database, with one interface for each concern.
 	Ports = model.Ports
+	// History is what a module's database knows about the other releases of the program.
+	History = model.History
 	// Store is everything that an Outbox and a Consumer need of a module's database.
 	Store = model.Store
 	// Log stores a module's published events and their deliveries. An Outbox works with only a Log, but needs a whole [Store] for all

@@ -85,7 +85,7 @@ func TestEventsOfALaterRelease(t *testing.T) {
 		topic contract.Topic[sale]
 		want  string
 	}{
-		"an unknown topic": {3, repaid, "shop.repaid (schema 3 of release 0.9.0) waits for an upgrade: subscriber till.ledger of release 0.2.0 does not know the topic"},
+		"an unknown topic": {3, repaid, "shop.repaid waits: subscriber till.ledger of release 0.2.0 has no handler for it, so finish the deploy or drop the event"},
 		"a higher schema":  {2, sold, "shop.sold (schema 3 of release 0.9.0) waits for an upgrade: subscriber till.ledger of release 0.2.0 knows schema 2"},
 	} {
 		t.Run(name, func(t *testing.T) {

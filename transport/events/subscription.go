@@ -11,6 +11,7 @@ import (
 	"holon/transport/events/internal/consumer"
 	"holon/transport/events/internal/model"
 	"holon/transport/payload"
+	"holon/transport/shape"
 	"holon/transport/status"
 )
 
@@ -74,18 +75,21 @@ func AttemptOf(ctx context.Context) Attempt {
 	return Attempt(consumer.AttemptOf(ctx))
 }
 
-// withDecodedPayload returns a function that decodes an event's payload and calls fn with it. Unknown fields are ignored, because the publisher
-// may run a newer release.
+// withDecodedPayload returns a function that decodes an event's payload and calls fn with it. It ignores a field that another
+// release has added, and makes the event wait if a field would be lost.
 func withDecodedPayload[E any](fn func(context.Context, E) error) func(context.Context, *Event) error {
 	return func(ctx context.Context, event *Event) error {
 		if err := badMessageError(event.Data); err != nil {
 			return err
 		}
 		var e E
-		if err := payload.Unmarshal(event.Data, &e); err != nil {
+		err := payload.Read(event.Data, &e, shape.Origin{Removed: event.RemovedFields, IsForeign: event.IsFromInlet()})
+		if _, losesField := errors.AsType[*shape.MismatchError](err); losesField {
+			return fmt.Errorf("%s waits, because %w: finish the deploy, or give the type a ConvertFrom method", event.Topic, err)
+		} else if err != nil {
 			return fmt.Errorf("%w: decode %s: %w", model.ErrPermanent, event.Topic, err)
 		}
-		err := fn(withAttributes(ctx, event), e)
+		err = fn(withAttributes(ctx, event), e)
 		if err != nil && ctx.Err() == nil && status.CodeOf(err) == status.Canceled { // fn has canceled a context of its own
 			return errors.Join(err, Refused(errors.New("the event's own context has not ended, so this counts as a failed attempt")))
 		}

@@ -29,14 +29,18 @@ type timerRunner struct {
 	log   *slog.Logger
 	// isLeader reports whether this node is the one that fires the module's timers. admit returns an error while the outbox refuses
 	// new events, and timers then wait.
-	isLeader func() bool
-	admit    func() error
+	isLeader, isDraining func() bool
+	admit                func() error
 	// fire publishes the event of a timer, in the transaction that deletes the timer.
 	fire func(context.Context, Timer) error
 	// changed wakes the timer loop when a timer may be due before the loop's next check.
 	changed chan struct{}
 	// nextCheck is when the timer loop will next check for due timers, in Unix microseconds.
 	nextCheck atomic.Int64
+	// earliest is the due time of the earliest timer at the last heartbeat, in Unix microseconds. leaderSkips is set if that timer has
+	// stayed overdue for two heartbeats, as one does whose topic the leader's release lacks. This node then fires it.
+	earliest    atomic.Int64
+	leaderSkips atomic.Bool
 }
 
 // run fires timers until ctx ends.
@@ -59,7 +63,7 @@ func (r *timerRunner) run(ctx context.Context) {
 // fireDueTimers fires all due timers, and returns the time until the next check. It uses r.clock, so a sudden forward jump of the wall clock
 // does not fire timers early.
 func (r *timerRunner) fireDueTimers(ctx context.Context) (wait time.Duration, err error) {
-	if !r.isLeader() {
+	if !r.isLeader() && (!r.leaderSkips.Swap(false) || r.isDraining()) {
 		return maxTimerSleep, nil
 	}
 	for ctx.Err() == nil {
@@ -93,6 +97,7 @@ func (r *timerRunner) wakeIfDueBeforeNextCheck(due time.Time) {
 // wakeIfDueSoon wakes the timer loop if a timer is due within two seconds (twice relay.HeartbeatInterval). The relay calls it for timers
 // that another node may have set.
 func (r *timerRunner) wakeIfDueSoon(due time.Time) {
+	r.leaderSkips.Store(r.earliest.Swap(due.UnixMicro()) == due.UnixMicro() && r.clock.now().Sub(due) > 2*relay.HeartbeatInterval)
 	if due.Sub(r.clock.now()) < 2*relay.HeartbeatInterval {
 		wake.Notify(r.changed)
 	}

@@ -125,17 +125,18 @@ type eventBatch struct {
 
 // batchEvent is one event as it is sent to another node. It has only the fields of events.Event that the receiving code needs.
 type batchEvent struct {
-	Topic  string          `json:"topic"`
-	Schema int             `json:"schema"`
-	Trace  string          `json:"trace,omitempty"`
-	Cause  string          `json:"cause,omitempty"`
-	Data   json.RawMessage `json:"data"`
+	Topic         string          `json:"topic"`
+	Schema        int             `json:"schema"`
+	Trace         string          `json:"trace,omitempty"`
+	Cause         string          `json:"cause,omitempty"`
+	Data          json.RawMessage `json:"data"`
+	RemovedFields []string        `json:"removed_fields,omitempty"`
 }
 
 func encodeBatch(list []*events.Event, missed bool) ([]byte, error) {
 	b := eventBatch{Missed: missed, Events: make([]batchEvent, len(list))}
 	for i, e := range list {
-		b.Events[i] = batchEvent{Topic: e.Topic, Schema: e.Schema, Trace: e.Trace, Cause: e.Cause, Data: e.Data}
+		b.Events[i] = batchEvent{Topic: e.Topic, Schema: e.Schema, Trace: e.Trace, Cause: e.Cause, Data: e.Data, RemovedFields: e.RemovedFields}
 	}
 	return json.Marshal(b)
 }
@@ -146,7 +147,7 @@ func decodeBatch(body []byte) (list []*events.Event, missed bool, err error) {
 		return nil, false, err
 	}
 	for _, i := range b.Events {
-		list = append(list, &events.Event{Topic: i.Topic, Schema: i.Schema, Trace: i.Trace, Cause: i.Cause, Data: i.Data})
+		list = append(list, &events.Event{Topic: i.Topic, Schema: i.Schema, Trace: i.Trace, Cause: i.Cause, Data: i.Data, RemovedFields: i.RemovedFields})
 	}
 	return list, b.Missed, nil
 }

@@ -153,7 +153,8 @@ func (w *claimWriter) release(j *job, err error) error {
 		w.enqueue(deletion)
 		return err
 	}
-	if r := refusalFor(err); !errors.Is(err, errJobRunning) && (model.VerdictOf(r) != model.VerdictPostponed || model.SnoozeOf(r.Error()) > 0) {
+	if r := refusalFor(err); !errors.Is(err, errJobRunning) && model.VerdictOf(r) != model.VerdictNeedsUpgrade &&
+		(model.VerdictOf(r) != model.VerdictPostponed || model.SnoozeOf(r.Error()) > 0) {
 		c.Failure = encodeFailure(r)
 	}
 	c, writeErr := w.write(c) // after an error, the claim expires

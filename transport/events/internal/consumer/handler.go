@@ -22,6 +22,7 @@ import (
 	"holon/transport/events/internal/bus"
 	"holon/transport/events/internal/model"
 	"holon/transport/events/internal/reconcile"
+	"holon/transport/shape"
 	"holon/transport/status"
 	"holon/transport/tracedetail"
 )
@@ -207,7 +208,7 @@ func (h *subscriberHandler) handle(m *message.Message) error {
 		if v := verdictForError(err); v == model.VerdictPostponed || v == model.VerdictNeedsUpgrade {
 			level = slog.LevelDebug // this repeats often, and the age of the backlog shows it
 		}
-		if _, later := errors.AsType[*needsUpgradeError](err); later && h.upgradeWarning.RecordFailure(err) {
+		if verdictForError(err) == model.VerdictNeedsUpgrade && h.upgradeWarning.RecordFailure(err) {
 			level = slog.LevelWarn // an operator has to upgrade this node
 		}
 		h.cfg.Log.Log(tracedetail.AsCause(ctx), level, "subscriber returned an error", append(logAttrs(h.subscriber.Name, e), "took", duration, "err", err)...)
@@ -267,6 +268,13 @@ func (h *subscriberHandler) dispatch(ctx context.Context, e *model.Event, replay
 	case !strings.HasPrefix(replay, reconcile.CurrentStatePrefix):
 		r.Key = e.Key
 	}
+	history := model.HistoryOf(h.cfg.Ports)
+	for _, name := range splitList(attrs[model.AttrOtherNames]) {
+		if handled, err := history.HasHandled(ctx, model.Receipt{Subscriber: name, Event: r.Event, Replay: r.Replay}); handled || err != nil {
+			return false, err
+		}
+	}
+	e.RemovedFields = append(splitList(attrs[model.AttrRemovedFields]), history.RemovedFields(e.Topic)...) // either node may have the later release
 	if handler.Prepare != nil || h.jobs.middleware != nil {
 		return h.jobs.awaitJob(ctx, r, e, handler, attrs)
 	}
@@ -276,11 +284,13 @@ func (h *subscriberHandler) dispatch(ctx context.Context, e *model.Event, replay
 		func(ctx context.Context) error { return handler.Handle(ctx, e) })
 }
 
-// needsUpgradeError means that the subscriber's node is too old to know an event's topic or schema. The event waits until that node is
-// upgraded. The alternatives are worse: a dead letter might be forgotten, and an old handler would understand the event only partly.
-//
-// Removing a topic's handler causes the same error. So keep the handler as long as deliveries may be waiting, or have an operator drop
-// those deliveries.
+func splitList(list string) []string {
+	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' })
+}
+
+// needsUpgradeError means that the subscriber's release has no handler for an event's topic, or is too old to know its schema. The event
+// waits until the deploy has reached the other node. The alternatives are worse: a dead letter might be forgotten, and an old handler would
+// understand the event only partly.
 type needsUpgradeError struct {
 	subscriber, topic string
 	// schema is the version of the event's payload format, and knownSchema is the version that the subscriber knows. knownSchema is 0
@@ -291,12 +301,11 @@ type needsUpgradeError struct {
 }
 
 func (e *needsUpgradeError) Error() string {
-	knows := "does not know the topic"
-	if e.knownSchema > 0 {
-		knows = fmt.Sprintf("knows schema %d", e.knownSchema)
+	publisher, subscriber := model.ReleaseSuffixForError(e.publisherRelease), e.subscriber+model.ReleaseSuffixForError(e.subscriberRelease)
+	if e.knownSchema == 0 {
+		return fmt.Sprintf("%s waits: subscriber %s has no handler for it, so finish the deploy or drop the event", e.topic, subscriber)
 	}
-	return fmt.Sprintf("%s (schema %d%s) waits for an upgrade: subscriber %s%s %s",
-		e.topic, e.schema, model.ReleaseSuffixForError(e.publisherRelease), e.subscriber, model.ReleaseSuffixForError(e.subscriberRelease), knows)
+	return fmt.Sprintf("%s (schema %d%s) waits for an upgrade: subscriber %s knows schema %d", e.topic, e.schema, publisher, subscriber, e.knownSchema)
 }
 
 // As makes the error count as a status error with the code Unavailable, for errors.As and status.From.
@@ -368,6 +377,7 @@ func refusalFor(err error) *model.RefusedError {
 // verdictForError decides from a handler's error whether the relay should retry, postpone or give up the delivery.
 func verdictForError(err error) model.Verdict {
 	_, needsUpgrade := errors.AsType[*needsUpgradeError](err)
+	_, losesField := errors.AsType[*shape.MismatchError](err)
 	_, hasVerdict := errors.AsType[*model.RefusedError](err)
 	switch {
 	case hasVerdict:
@@ -378,7 +388,7 @@ func verdictForError(err error) model.Verdict {
 		return model.VerdictJobQueued
 	case errors.Is(err, errJobRunning):
 		return model.VerdictJobRunning
-	case needsUpgrade:
+	case needsUpgrade, losesField:
 		return model.VerdictNeedsUpgrade
 	case slices.Contains([]status.Code{status.Unavailable, status.StorageFull, status.Canceled}, status.From(err).Code):
 		return model.VerdictPostponed

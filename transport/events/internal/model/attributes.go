@@ -53,3 +53,6 @@ func (e *Event) Attributes() map[string]string {
 	}
 	return attributes
 }
+
+// IsFromInlet reports whether an external system has sent the event. Its payload is then the sender's own JSON.
+func (e *Event) IsFromInlet() bool { return strings.HasPrefix(e.Cause, "inlet ") }

@@ -3,6 +3,7 @@
 //   - event.go has [Event] and [Delivery], and converts an event to and from a watermill message.
 //   - store.go has [Ports], the interfaces of a module's database, with their arguments and results.
 //   - publisher.go has [Publisher], the port to subscribers, and [Verdict], which says what a failure means for a delivery.
+//   - history.go has [History], which knows about the program's other releases.
 //   - jobs.go has [JobPort], which stores the claims of running jobs.
 //   - settings.go has [Settings], and the limits on which the relay and the consumer must agree.
 //   - upkeep.go has [OutageLogger], which logs repeated failures, and [DeleteExpiredPeriodically], which removes expired rows.
@@ -45,6 +46,9 @@ type Event struct {
 	Timer string `json:"-"`
 	// Data is the payload in JSON.
 	Data []byte `json:"-"`
+	// RemovedFields lists the fields that a release has removed from the topic, as in shape.History. It is not stored, but set on the way
+	// to a handler.
+	RemovedFields []string `json:"-"`
 }
 
 // Module returns the name of the module that published the event.
@@ -116,6 +120,10 @@ const (
 	// AttrRound changes whenever the log has recorded a job's failure or an operator's command. A round is sent again if its result
 	// was lost, or by a second relay while a node joins.
 	AttrRound = "round"
+	// AttrRemovedFields has Event.RemovedFields. AttrOtherNames names the subscribers of other releases that may have handled the event
+	// with the same handler. Both are separated by commas.
+	AttrRemovedFields = "removedfields"
+	AttrOtherNames    = "othernames"
 )
 
 const (

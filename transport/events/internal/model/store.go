@@ -19,6 +19,8 @@ type Ports struct {
 	Timers    TimerStore
 	// Jobs may be nil. Jobs are then claimed through Inbox, and the other features of a JobPort are missing.
 	Jobs JobPort
+	// History may be nil.
+	History History
 }
 
 // LogPort stores a module's published events and their deliveries. The type eventStore of package eventlog implements it.

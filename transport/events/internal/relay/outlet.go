@@ -128,7 +128,7 @@ func (*outlet) successResetsBackoff() bool { return true }
 // That delivery may be the only one waiting, and the error may be specific to its event.
 func (o *outlet) onPostponed(a publishAttempt) {
 	if len(a.sent) == 1 {
-		o.recorder.savePostponeReason(a.sent[0], a.failures[0])
+		o.recorder.savePostponeReason(a.sent[0], a.failures[0], false)
 	}
 }
 

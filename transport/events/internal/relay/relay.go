@@ -160,7 +160,9 @@ func (r *Relay) FlushResults(ctx context.Context) { r.results.flushAll(ctx) }
 // goroutine.
 func (r *Relay) OnCommit(deliveries []model.Delivery) {
 	for _, d := range deliveries {
-		r.subscribers[d.Subscriber].recorder.adjustBacklogEstimate(1)
+		if s := r.subscribers[d.Subscriber]; s != nil { // otherwise a replica of another release delivers it
+			s.recorder.adjustBacklogEstimate(1)
+		}
 	}
 	r.Enqueue(deliveries)
 }
@@ -195,6 +197,9 @@ func (r *Relay) SetDraining(draining bool) {
 		r.RetryNow(func(string) bool { return true })
 	}
 }
+
+// IsDraining returns the argument of the last SetDraining.
+func (r *Relay) IsDraining() bool { return r.draining.Load() }
 
 // RetryNow makes the relay retry at once for the matching subscribers. It ends the backoff of each subscriber's queue, and of the
 // single deliveries that the subscriber has postponed.

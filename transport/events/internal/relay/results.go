@@ -89,7 +89,7 @@ func (r *resultRecorder) recordFailure(d *queuedDelivery, failure error) {
 		})
 	case v == model.VerdictPostponed:
 		r.metrics.countOutcome("postponed", 1)
-		r.savePostponeReason(d, failure)
+		r.savePostponeReason(d, failure, false)
 		r.queue.requeue(d, func() time.Time {
 			d.postponements++
 			d.postponedAt = now
@@ -97,6 +97,7 @@ func (r *resultRecorder) recordFailure(d *queuedDelivery, failure error) {
 		})
 	case v == model.VerdictNeedsUpgrade:
 		r.metrics.countOutcome("postponed", 1)
+		r.savePostponeReason(d, failure, true)
 		r.queue.requeue(d, func() time.Time {
 			d.postponements++
 			return now.Add(wake.Jitter(upgradeBackoff.Delay(d.postponements)))
@@ -119,12 +120,12 @@ func (r *resultRecorder) recordFailure(d *queuedDelivery, failure error) {
 }
 
 // savePostponeReason writes to the event log why a delivery is postponed, so that an operator can see the reason. It counts no failed
-// attempt, and writes nothing the first time that a delivery is postponed. It updates the text at most once per model.LogInterval,
-// because each error may differ by a port or a request id.
-func (r *resultRecorder) savePostponeReason(d *queuedDelivery, failure error) {
+// attempt, and writes nothing the first time that a delivery is postponed, unless it waits for a deploy. It updates the text at most once
+// per model.LogInterval, because each error may differ by a port or a request id.
+func (r *resultRecorder) savePostponeReason(d *queuedDelivery, failure error, waitsForDeploy bool) {
 	reason := model.FirstLine(failure.Error(), model.MaxReasonLength)
 	r.queue.mu.Lock()
-	attempts, changed := d.Attempts, !d.postponedAt.IsZero() && d.savedReason != reason && time.Since(d.reasonSavedAt) >= model.LogInterval
+	attempts, changed := d.Attempts, (waitsForDeploy || !d.postponedAt.IsZero()) && d.savedReason != reason && time.Since(d.reasonSavedAt) >= model.LogInterval
 	if changed {
 		d.savedReason, d.reasonSavedAt = reason, time.Now()
 	}

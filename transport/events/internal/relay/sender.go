@@ -7,6 +7,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -310,6 +311,13 @@ func (p *pausablePublisher) newMessage(ctx context.Context, e *model.Event, repl
 	m := model.ToMessage(e, replay)
 	if p.cfg.Release != "" {
 		m.Metadata[model.AttrRelease] = p.cfg.Release
+	}
+	history := model.HistoryOf(p.cfg.Ports)
+	if _, isOutlet := p.cfg.Outlets[p.subscriber]; !isOutlet && history.RemovedFields(e.Topic) != nil {
+		m.Metadata[model.AttrRemovedFields] = strings.Join(history.RemovedFields(e.Topic), ",")
+	}
+	if names, lastID := history.OtherNames(p.subscriber, e.Topic); names != nil && e.ID <= lastID {
+		m.Metadata[model.AttrOtherNames] = strings.Join(names, ",")
 	}
 	m.SetContext(ctx)
 	return m
