@@ -55,6 +55,8 @@ type Params struct {
 	Twice bool
 	// Testing runs the functions of Transact twice on both engines. On PostgreSQL it also gives back the IDs of the first run.
 	Testing bool
+	// HandedOver lists the tables that this release takes from the module or gives to it; see [Handover].
+	HandedOver []string
 }
 
 // DB is one module's database. If the module has the part modules.Database, its constructor can take a *DB as a parameter, and pass
@@ -131,7 +133,7 @@ func newDB(p Params) *DB {
 	d := &DB{
 		module: p.Module, adopted: p.Adopt, log: p.Log, metrics: newMetrics(), lifecycleLock: semaphore.NewWeighted(1),
 		isolation: sql.LevelSerializable, transactsTwice: p.Twice || p.Testing,
-		migrations: migrationSet{module: p.Module, release: p.Release, log: p.Log, moduleFiles: portable.ConvertToUTF8(p.Migrations), onPostgres: p.Server != nil},
+		migrations: migrationSet{module: p.Module, release: p.Release, log: p.Log, moduleFiles: portable.ConvertToUTF8(p.Migrations), onPostgres: p.Server != nil, handedOver: p.HandedOver},
 		store:      storeIDTracker{module: p.Module, release: p.Release, log: p.Log, dir: p.Dir, newStore: p.NewStore, server: p.Server},
 		diskFull:   diskFullReporter{module: p.Module, log: p.Log},
 		ownership:  ownershipCheck{module: p.Module},
@@ -139,6 +141,8 @@ func newDB(p Params) *DB {
 	d.inFlight.Close()
 	d.migrations.location = d.store.location
 	d.migrations.isPortable = sync.OnceValue(func() bool { return portable.HasPortableMigration(d.migrations.moduleFiles) })
+	d.migrations.ownTables = sync.OnceValue(func() []string { return portable.TablesAfterMigrations(d.migrations.moduleFiles, ".", postgresFolder) })
+	d.migrations.reservedTableNames = sync.OnceValue(d.migrations.findReservedTableNames)
 	if p.Server != nil {
 		d.engine = newPostgresEngine(d, p)
 	} else {
@@ -194,7 +198,7 @@ func (d *DB) Validate(ctx context.Context) error {
 	if !ok {
 		return nil
 	}
-	return d.runOpeningStep(ctx, "validate", func() error { return e.validate(ctx) })
+	return d.runOpeningStep(ctx, "validate", func() error { return e.validate(ctx, nil) })
 }
 
 // Open makes the module's database ready for reads and writes. It locks the database, creates it and the data dir if necessary, and
@@ -227,6 +231,9 @@ func (d *DB) Open(ctx context.Context) error {
 
 func (d *DB) start(ctx context.Context) error {
 	if err := d.lockDataFiles(); err != nil {
+		return err
+	}
+	if err := d.checkNoHandoverSkipped(ctx); err != nil {
 		return err
 	}
 	for _, part := range d.migrations.componentsAndModule() {

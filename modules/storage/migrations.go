@@ -33,6 +33,14 @@ type migrationSet struct {
 	// isPortable reports whether the module has asked for portable columns, with the line portable.Directive in a migration. SQLite
 	// and PostgreSQL then return the same Go values for a column.
 	isPortable func() bool
+	// ownTables returns the tables that the module's own migrations create.
+	ownTables func() []string
+	// reservedTableNames caches the result of findReservedTableNames.
+	reservedTableNames func() []string
+	// handedOver is Params.HandedOver. digest and handovers are the arguments of DB.SetRelease.
+	handedOver []string
+	digest     string
+	handovers  []Handover
 	// problems holds the portability problems that Open has found in the SQLite schema, for DB.Problems.
 	problems atomic.Pointer[[]Problem]
 }

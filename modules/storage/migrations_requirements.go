@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"fmt"
 	"io/fs"
+	"slices"
 	"strings"
 
 	"holon/modules/storage/internal/portable"
@@ -73,6 +74,10 @@ func (e *NewerStoreError) Error() string {
 // latest is the result of latestMigrationVersions, which a frequent caller computes only once.
 func (s *migrationSet) checkReleaseMayWrite(requirements []releaseRequirement, latest map[string]int64) error {
 	for _, r := range requirements {
+		table, isHandover := strings.CutPrefix(r.part, handoverPrefix)
+		if isHandover && (slices.Contains(s.handedOver, table) || !slices.Contains(s.ownTables(), table)) {
+			continue // this release does not use the table
+		}
 		if binaryVersion := latest[r.part]; r.part != formatPart && r.version > binaryVersion { // scanReleaseRequirements has checked the format
 			return &NewerStoreError{
 				Module: s.module, Path: s.location(), Part: r.part, Needs: r.version, Knows: binaryVersion, Release: r.release, This: s.release,

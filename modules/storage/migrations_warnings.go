@@ -73,9 +73,9 @@ func (s *migrationSet) columnProblems(ctx context.Context, db querier) (found []
 	return found, err
 }
 
-// reservedTableNames returns the names of the tables that holon adds to a module's database, on SQLite or PostgreSQL. It leaves out the names
-// that begin with "holon_".
-func (s *migrationSet) reservedTableNames() (names []string) {
+// findReservedTableNames returns the names of the tables that holon adds to a module's database, on SQLite or PostgreSQL. It leaves out the
+// names that begin with "holon_".
+func (s *migrationSet) findReservedTableNames() (names []string) {
 	for _, p := range s.componentsAndModule() {
 		names = append(names, p.table)
 	}
@@ -97,7 +97,7 @@ const holonTablePrefix = "holon_"
 // names only on PostgreSQL.
 func (s *migrationSet) nameCollisions() (found []Problem) {
 	taken := s.reservedTableNames()
-	for _, table := range portable.TablesAfterMigrations(s.moduleFiles, ".", postgresFolder) {
+	for _, table := range s.ownTables() {
 		if slices.Contains(taken, table) {
 			found = append(found, Problem{
 				Table: table, Effect: "holon keeps a table of its own with this name in the module's database",
@@ -158,7 +158,7 @@ func warnAboutIgnoredFiles(log *slog.Logger, p schemaComponent) {
 	})
 }
 
-const directivesHint = `use "` + portable.BreakingDirective + `" or "` + portable.Directive + `"`
+const directivesHint = `use "` + portable.BreakingDirective + `", "` + portable.KeepingDirective + `" or "` + portable.Directive + `"`
 
 // migrationsColumns defines the table holon_migrations, which holds a hash of each applied migration, to detect later edits. Databases
 // of early releases lack the table. Open then creates it, with the hashes of the current files.

@@ -40,6 +40,8 @@ type Server struct {
 	// accepts a schema of a different application, unless the schema needs a migration. After joining, the node calls DB.Admit for the
 	// final decision.
 	Joining bool
+	// StopsOlderNodes makes a change that breaks older releases take the schema away from their nodes, instead of waiting for them to stop.
+	StopsOlderNodes bool
 }
 
 // maxSchemaNameLength is PostgreSQL's limit for a name, in bytes. PostgreSQL silently truncates longer names.
@@ -103,7 +105,8 @@ type postgresEngine struct {
 }
 
 func newPostgresEngine(d *DB, p Params) *postgresEngine {
-	schema := &postgresSchema{database: p.Server.Database, module: p.Module, name: p.Server.Prefix + p.Module, owner: p.Module, adopted: p.Adopt, migrations: &d.migrations}
+	schema := &postgresSchema{database: p.Server.Database, module: p.Module, name: p.Server.Prefix + p.Module, owner: p.Module, adopted: p.Adopt, migrations: &d.migrations,
+		stopsOlderNodes: p.Server.StopsOlderNodes}
 	if p.Server.Copy {
 		schema.owner += unfinishedCopySuffix
 	}
@@ -125,13 +128,18 @@ const connectRetryDelay = time.Second
 func (*postgresEngine) acquireFileLock() error { return nil }
 
 // validate checks that this node may use the module's schema, and changes nothing. It waits for an unreachable server, and closes its
-// connections afterwards.
-func (e *postgresEngine) validate(ctx context.Context) error {
+// connections afterwards. Before that, it calls read, unless that is nil or the schema has no data.
+func (e *postgresEngine) validate(ctx context.Context, read func(DBTX) error) error {
 	record, err := e.setup.store.readExpectedStoreID()
 	if err == nil {
 		err = e.retryUntilReachable(ctx, func() error {
-			_, err := e.setup.validate(ctx, e.pools.internal, record)
-			return err
+			switch info, err := e.setup.validate(ctx, e.pools.internal, record); {
+			case err != nil || read == nil || info.storeID == "":
+				return err
+			case e.setup.checkSchemaOwnedByProgram(info, record) != nil:
+				return ErrOtherProgram
+			}
+			return read(e.pools.internal)
 		})
 	}
 	return errors.Join(e.translateError(err), e.releaseResources())

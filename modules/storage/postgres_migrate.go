@@ -17,6 +17,7 @@ import (
 	"github.com/pressly/goose/v3/database"
 
 	"holon/modules/storage/internal/portable"
+	"holon/modules/storage/internal/presence"
 	"holon/modules/storage/postgres"
 	"holon/transport/wake"
 )
@@ -55,6 +56,15 @@ func (m *postgresMigrator) migrate(ctx context.Context) error {
 		}
 		if err != nil {
 			return fmt.Errorf("migrate %s: %w", p.name, err)
+		}
+	}
+	for _, h := range m.schema.migrations.handovers {
+		m.progress.setStep("taking tables from module "+h.From.Module, 0)
+		err := m.retryWhileBlocked(ctx, "of a table from module "+h.From.Module, func() error {
+			return h.performOnce(ctx, m.pool, func(tx DBTX) error { return takePostgresTables(ctx, tx, m.schema.name, h) })
+		})
+		if err != nil {
+			return err
 		}
 	}
 	m.warnAboutTablesOutsideSchema(ctx)
@@ -156,18 +166,15 @@ func (m *postgresMigrator) migrateExcludingOlderReleases(ctx context.Context, h 
 	if breaking == 0 {
 		return m.runPendingMigrations(ctx, h)
 	}
-	owner, noOlderNodes := m.schema.owner, func() error { return m.schema.checkNoNodeUsesSchema(ctx, m.pool) }
-	// The migration that breaks older releases has already run, perhaps on a release that does not lock older releases out. Nodes of
+	// The migration that breaks older releases may already have run, perhaps on a release that does not lock older releases out. Nodes of
 	// that release may still be running. An empty owner leaves the module name in the schema unchanged, because those nodes would
 	// reject a changed name.
+	owner := ""
 	if breaking <= dbVersion {
-		owner, noOlderNodes = "", func() error { return nil }
-	}
-	if err := noOlderNodes(); err != nil { // check before the requirement is set too, or it would lock out the nodes that this one waits for
-		return err
-	}
-	if err = m.schema.migrations.setRequiredMigration(ctx, m.pool, owner, h.name, breaking); err == nil {
-		err = noOlderNodes()
+		err = m.schema.migrations.setRequiredMigration(ctx, m.pool, owner, h.name, breaking)
+	} else {
+		owner = m.schema.owner
+		err = m.lockOutOlderNodes(ctx, owner, h.name, breaking)
 	}
 	if err == nil {
 		err = m.runPendingMigrations(ctx, h)
@@ -183,12 +190,35 @@ func (m *postgresMigrator) migrateExcludingOlderReleases(ctx context.Context, h 
 	return err
 }
 
+// lockOutOlderNodes saves a requirement that older releases do not meet, and returns nil once none of their nodes can write. The
+// arguments are those of setRequiredMigration. After an error, the caller must undo the requirement.
+//
+// It returns an *olderNodesError as long as other nodes use the schema. With Server.StopsOlderNodes it waits instead until those nodes
+// have noticed the requirement, or their leases have ended.
+func (m *postgresMigrator) lockOutOlderNodes(ctx context.Context, owner, part string, version int64) error {
+	if !m.schema.stopsOlderNodes { // check before the requirement is set too, or it would lock out the nodes that this one waits for
+		if err := m.schema.checkNoNodeUsesSchema(ctx, m.pool); err != nil {
+			return err
+		}
+	}
+	if err := m.schema.migrations.setRequiredMigration(ctx, m.pool, owner, part, version); err != nil {
+		return err
+	}
+	err := m.schema.checkNoNodeUsesSchema(ctx, m.pool)
+	if older, ok := errors.AsType[*olderNodesError](err); ok && m.schema.stopsOlderNodes {
+		m.log.Warn("a change breaks older releases, so their nodes must stop writing", "nodes", older.nodes, "within", presence.LeaseDuration.String())
+		m.progress.setStep("waiting for nodes of an older release to stop writing: "+older.nodes, 0)
+		return wake.Sleep(ctx, presence.LeaseDuration)
+	}
+	return err
+}
+
 // runPendingMigrations runs the pending migrations of h in order. Each migration begins with the settings of a new session.
 func (m *postgresMigrator) runPendingMigrations(ctx context.Context, h migrationHistory) error {
 	return h.runPendingMigrations(ctx, m.pool, m.log, func(source *goose.Source, text string) (err error) {
 		m.progress.setStep("migrating "+h.name, 0)
 		options := m.schema.migrationOptions()
-		if options.OnlySchema, err = m.refersToOtherSchemas(ctx, source.Path, text); err != nil {
+		if options.OnlySchema, err = m.refersToOtherSchemas(ctx, m.pool, source.Path, text); err != nil {
 			return err
 		}
 		if portable.NoTransaction.MatchString(text) {

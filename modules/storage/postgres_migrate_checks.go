@@ -35,7 +35,7 @@ const selectForeignObjects = `SELECT coalesce(string_agg(DISTINCT format('%s.%I'
 
 // refersToOtherSchemas reports whether a migration could accidentally affect another application's object. For example, DROP TABLE IF
 // EXISTS users could drop public.users. Such a migration must run with only the module's schema in the search path.
-func (m *postgresMigrator) refersToOtherSchemas(ctx context.Context, file, text string) (bool, error) {
+func (m *postgresMigrator) refersToOtherSchemas(ctx context.Context, db querier, file, text string) (bool, error) {
 	var names []string
 	for _, statement := range ifExistsPattern.FindAllStringSubmatch(portable.UpSection(text), -1) {
 		for _, name := range sqlNamePattern.FindAllString(statement[1], -1) {
@@ -46,7 +46,7 @@ func (m *postgresMigrator) refersToOtherSchemas(ctx context.Context, file, text 
 		return false, nil
 	}
 	var others string
-	if err := m.pool.QueryRowContext(ctx, selectForeignObjects, names, quoteName(m.schema.name)).Scan(&others); err != nil {
+	if err := db.QueryRowContext(ctx, selectForeignObjects, names, quoteName(m.schema.name)).Scan(&others); err != nil {
 		return false, fmt.Errorf("resolve the names in %s: %w", file, err)
 	}
 	if others != "" {

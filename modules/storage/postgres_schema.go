@@ -22,6 +22,8 @@ type postgresSchema struct {
 	// adopted is the schema of the tables that the module has adopted, or "".
 	adopted    string
 	migrations *migrationSet
+	// stopsOlderNodes is Server.StopsOlderNodes.
+	stopsOlderNodes bool
 }
 
 // table returns the quoted, schema-qualified name of a table.

@@ -34,9 +34,9 @@ var (
 	// selectMissingEvents selects the events that were published without a delivery for the subscriber $3. It searches the topics $2,
 	// and the ids above $1. $2 and $3 have the form ",a,b,".
 	selectMissingEvents = logSQL.addPerEngine(
-		`SELECT id, key, topic FROM events WHERE id > $1 AND instr($2, ',' || topic || ',') AND
+		`SELECT id, key, topic, subscribers FROM events WHERE id > $1 AND instr($2, ',' || topic || ',') AND
 			NOT instr(',' || subscribers || ',', $3) ORDER BY id LIMIT $4`,
-		`SELECT id, key, topic FROM events WHERE id > $1 AND 0 < strpos($2, ',' || topic || ',') AND
+		`SELECT id, key, topic, subscribers FROM events WHERE id > $1 AND 0 < strpos($2, ',' || topic || ',') AND
 			0 = strpos(',' || subscribers || ',', $3) ORDER BY id LIMIT $4`)
 	selectOpenAfter = logSQL.addForBothEngines(`SELECT id, event FROM deliveries WHERE subscriber = $1 AND event > $2 AND replay = '' AND parked = 0 ORDER BY event`)
 
@@ -164,9 +164,20 @@ func (p missedEventSearchProgress) save(ctx context.Context, q preparedStatement
 }
 
 // missedEvent is an event for which a subscriber has never had a delivery.
-type missedEvent struct{ id, key, topic string }
+type missedEvent struct{ id, key, topic, subscribers string }
 
-func scanMissedEvent(r rowScanner, e *missedEvent) error { return r.Scan(&e.id, &e.key, &e.topic) }
+func scanMissedEvent(r rowScanner, e *missedEvent) error {
+	return r.Scan(&e.id, &e.key, &e.topic, &e.subscribers)
+}
+
+// wentToOtherName reports whether an event had a delivery for the subscriber's handler, under the name that it has in another release.
+func (c *catchUpStore) wentToOtherName(subscriber string, e missedEvent) bool {
+	if c.db.history == nil {
+		return false
+	}
+	names, _ := c.db.history.OtherNames(subscriber, e.topic)
+	return slices.ContainsFunc(strings.Split(e.subscribers, ","), func(name string) bool { return slices.Contains(names, name) })
+}
 
 // Lacks reports whether a subscriber has missed events of the topics. That happens when the publishing node ran an older release
 // without that subscriber. Lacks reads only the events since the last search that found none missing.
@@ -210,7 +221,9 @@ func (c *catchUpStore) CatchUp(ctx context.Context, subscriber string, since map
 		if err != nil {
 			return err
 		}
-		missing = slices.DeleteFunc(missing, func(e missedEvent) bool { return e.id < minEventIDAt(since[e.topic]) })
+		missing = slices.DeleteFunc(missing, func(e missedEvent) bool {
+			return e.id < minEventIDAt(since[e.topic]) || c.wentToOtherName(subscriber, e)
+		})
 		if created = len(missing); created > 0 {
 			oldest = missing[0].id
 			if err := errors.Join(c.addMissingDeliveries(ctx, q, subscriber, missing), c.deliveries.incrementChangeCounter(ctx, q)); err != nil {

@@ -20,6 +20,8 @@ type database struct {
 	// so are not prepared. They are already adapted.
 	qualify   func(statement string) string
 	commitSQL struct{ insertEvent, insertArrivals, probeEvent, deleteDelivered, updateFailed string }
+	// history may be nil.
+	history events.History
 	// now is the wall clock. Only tests replace it.
 	now func() time.Time
 }

@@ -67,9 +67,12 @@ func attachMigrations(db *storage.DB, name, dir string) {
 func (l *Log) Ports() *events.Ports {
 	return &events.Ports{
 		Shared: l.db.onPostgres, Log: l.events, Admin: l.admin, Poller: l.poller, CatchUp: l.catchUp, Reconcile: l.reconcile,
-		Inbox: l.inbox, Timers: l.timers, Jobs: &jobStore{l.db},
+		Inbox: l.inbox, Timers: l.timers, Jobs: &jobStore{l.db}, History: l.db.history,
 	}
 }
+
+// SetHistory tells the log about the other releases of the program. It must be called before Ports.
+func (l *Log) SetHistory(h events.History) { l.db.history = h }
 
 // Rejoin returns the time from which a topic's events are forwarded to a broker or webhook. subscriber names the forwarder. The first
 // call stores the current time.

@@ -24,8 +24,8 @@ var (
 	deleteTimer     = logSQL.addForBothEngines(`DELETE FROM timers WHERE topic = ? AND key = ?`)
 	deleteDueTimer  = logSQL.addForBothEngines(`DELETE FROM timers WHERE topic = ? AND key = ? AND due = ? RETURNING ` + timerColumns)
 	selectDueTimers = logSQL.addPerEngine(
-		`SELECT `+timerColumns+` FROM timers WHERE due <= $1 ORDER BY due, rowid LIMIT $2`,
-		`SELECT `+timerColumns+` FROM timers WHERE due <= $1 ORDER BY due, topic, key LIMIT $2`)
+		`SELECT `+timerColumns+` FROM timers WHERE due <= $1 AND ($3 = '' OR instr($3, ',' || topic || ',')) ORDER BY due, rowid LIMIT $2`,
+		`SELECT `+timerColumns+` FROM timers WHERE due <= $1 AND ($3 = '' OR 0 < strpos($3, ',' || topic || ',')) ORDER BY due, topic, key LIMIT $2`)
 	selectMatchingTimers = logSQL.addPerEngine(
 		`SELECT `+timerColumns+` FROM timers WHERE ($1 = '' OR topic = $1) AND ($2 = '' OR key = $2)
 			ORDER BY due, rowid LIMIT $3`,
@@ -66,10 +66,14 @@ func (s *timerStore) DropTimer(ctx context.Context, topic, key string) (bool, er
 }
 
 // DueTimers returns up to limit timers that are due at or before dueBy, earliest first. next is the due time of the first later timer,
-// or zero if there is none.
+// or zero if there is none. It leaves out the topics that this release lacks, so that their timers stay due for another release.
 func (s *timerStore) DueTimers(ctx context.Context, dueBy time.Time, limit int) (due []events.Timer, next time.Time, err error) {
 	var first sql.NullInt64
-	if due, err = queryRowsReadOnly(ctx, s.db, selectDueTimers, scanTimer, dueBy.UnixMicro(), limit); err == nil {
+	var topics string
+	if s.db.history != nil {
+		topics = joinAndEncloseInCommas(s.db.history.Topics()...)
+	}
+	if due, err = queryRowsReadOnly(ctx, s.db, selectDueTimers, scanTimer, dueBy.UnixMicro(), limit, topics); err == nil {
 		first, err = queryValueReadOnly[sql.NullInt64](ctx, s.db, selectNextDue, dueBy.UnixMicro())
 	}
 	if err != nil {

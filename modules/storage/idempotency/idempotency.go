@@ -2,7 +2,7 @@
 // nothing. A constructor of a module with a database takes a *[Store], and the method calls [Do], sometimes after [Find].
 //
 // The reply is stored whole, instead of being rebuilt from the module's data. A repeated request thus gets the same reply even if the
-// data or its format has changed since. The cost is one row for each request with an idempotency key, kept for [TTL]. For an order, that
+// data has changed since, or an error if a field of the reply would be lost. The cost is one row for each request with an idempotency key, kept for [TTL]. For an order, that
 // row has about 400 bytes. In a module that jobs can reach, a second, smaller row, the claim, is kept for 31 days. It stops a request and
 // its job from both doing the work.
 //
@@ -18,6 +18,8 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"reflect"
+	"strings"
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
@@ -26,6 +28,7 @@ import (
 	"holon/modules/storage/internal/writeflag"
 	"holon/transport/contract"
 	"holon/transport/payload"
+	"holon/transport/shape"
 	"holon/transport/status"
 )
 
@@ -124,7 +127,12 @@ func findReply[Reply any](ctx context.Context, s *Store, operation string, once 
 	case !bytes.Equal(fingerprint, once.Fingerprint), !r.matches(string(encoded)):
 		return reply, false, errKeyReused
 	}
-	if err := payload.Unmarshal(encoded, &reply); err != nil {
+	err = payload.Read(encoded, &reply, shape.Origin{Removed: s.removedFields(reflect.TypeFor[Reply]())})
+	if mismatch, ok := errors.AsType[*shape.MismatchError](err); ok {
+		s.log.WarnContext(ctx, "a stored reply cannot be repeated", "operation", operation, "err", err, "hint", "give the reply's type a ConvertFrom method")
+		return *new(Reply), false, status.New(status.Conflict, "reply_incompatible",
+			"this request has already taken effect, but its reply is from a release that differs in the fields %s", strings.Join(mismatch.Fields, ", "))
+	} else if err != nil {
 		return reply, false, fmt.Errorf("decode the stored reply for key %q: %w", once.Key, err)
 	}
 	trace.SpanFromContext(ctx).SetAttributes(attribute.Bool("holon.replayed", true))

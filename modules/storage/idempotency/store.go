@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"reflect"
 	"strconv"
 	"strings"
 	"sync"
@@ -37,6 +38,9 @@ type Store struct {
 	readDurable func(context.Context, func(context.Context, statements) error) error
 	log         *slog.Logger
 	skipsClaims bool
+	table       string
+	// removedFields returns the fields that a release has removed from a type of replies.
+	removedFields func(reflect.Type) []string
 	// now is the wall clock. Only tests replace it.
 	now         func() time.Time
 	stopCleanup context.CancelFunc
@@ -81,7 +85,7 @@ func NewOnTable(db *storage.DB, table string, log *slog.Logger) *Store {
 		}
 		return q, err
 	}).MayRepeat()
-	s := &Store{queries: queries, db: db, readDurable: queries.Read, log: log, now: time.Now}
+	s := &Store{queries: queries, db: db, readDurable: queries.Read, log: log, now: time.Now, table: table, removedFields: func(reflect.Type) []string { return nil }}
 	s.putSQL, s.claimSQL, s.countClaimsSQL = forTable(putSQL), forTable(claimSQL), forTable(countClaimsSQL)
 	if db.Shared() {
 		// On PostgreSQL a plain read may see a commit that has not reached the standby. On SQLite a plain read is enough, and it also
@@ -112,6 +116,13 @@ func (s *Store) put(ctx context.Context, operation string, once contract.Once, r
 		return err
 	}
 	return s.claim(ctx, operation, once.Key, r)
+}
+
+// SetHistory tells the store which fields a release has removed from a type of replies, and returns the name of its table. holon calls it
+// before the start.
+func (s *Store) SetHistory(removedFields func(reflect.Type) []string) (table string) {
+	s.removedFields = removedFields
+	return s.table
 }
 
 // SkipClaims saves the second row of each key. holon calls it before the start, for a module that no job can reach with a request's key.

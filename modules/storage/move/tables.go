@@ -45,9 +45,10 @@ const (
 	// divides the deliveries among the nodes.
 	deliveriesTable = "deliveries"
 	shardColumn     = "shard"
-	// inletReceiptsTable lists the messages that the module has received from outside the system. It is the only table with the prefix
-	// holon_ whose rows are copied.
+	// inletReceiptsTable lists the messages that the module has received from outside the system, and releaseTable what the program's
+	// releases have declared. They are the only tables with the prefix holon_ whose rows are copied.
 	inletReceiptsTable = "holon_inlet_receipts"
+	releaseTable       = "holon_release"
 )
 
 // postgresTables returns the tables to copy from a module's schema, sorted by name.
@@ -86,7 +87,7 @@ func (t *table) incompatibleError(reason string) error {
 // isMetadata reports whether the table holds only holon's metadata, such as the database's ID or its applied migrations. Such tables
 // are not copied.
 func (t *table) isMetadata() bool {
-	return strings.HasPrefix(t.name, "holon_") && t.name != inletReceiptsTable ||
+	return strings.HasPrefix(t.name, "holon_") && t.name != inletReceiptsTable && t.name != releaseTable ||
 		strings.HasSuffix(t.name, "_version") && t.hasColumn("version_id") && t.hasColumn("is_applied")
 }
 

@@ -54,7 +54,7 @@ func (s *Scheduler) runWhenLeaseAvailable(ctx context.Context, e *parsedSchedule
 			runRequested = false
 			s.runWhileLeaseHeld(ctx, e, sentAt)
 		} else if runRequested { // pass the request on to the node that holds the claim
-			stored, _ := s.execInTransaction(ctx, requestRunSQL, e.Name) // after a failure, the next round tries again
+			stored, _ := s.execInTransaction(ctx, requestRunSQL, e.storedName()) // after a failure, the next round tries again
 			runRequested = !stored
 		}
 		select {
@@ -72,13 +72,13 @@ func (s *Scheduler) runWhenLeaseAvailable(ctx context.Context, e *parsedSchedule
 func (s *Scheduler) tryAcquireLease(ctx context.Context, e *parsedSchedule) bool {
 	var taken bool
 	err := s.claimReads.Read(ctx, func(ctx context.Context, q storage.DBTX) error {
-		return q.QueryRowContext(ctx, isClaimedSQL, e.Name, s.claimantID).Scan(&taken)
+		return q.QueryRowContext(ctx, isClaimedSQL, e.storedName(), s.claimantID).Scan(&taken)
 	})
 	if err != nil || taken {
 		return false
 	}
 	// Ignore the error, because the caller retries.
-	claimed, _ := s.execInTransaction(ctx, acquireClaimSQL, e.Name, s.claimantID, claimDuration.Microseconds())
+	claimed, _ := s.execInTransaction(ctx, acquireClaimSQL, e.storedName(), s.claimantID, claimDuration.Microseconds())
 	return claimed
 }
 
@@ -102,7 +102,7 @@ func (s *Scheduler) runWhileLeaseHeld(ctx context.Context, e *parsedSchedule, le
 		expiry.Stop()
 		releaseCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), claimInterval)
 		defer cancel()
-		_, _ = s.execInTransaction(releaseCtx, releaseClaimSQL, e.Name, s.claimantID) // if this fails, the claim expires by itself
+		_, _ = s.execInTransaction(releaseCtx, releaseClaimSQL, e.storedName(), s.claimantID) // if this fails, the claim expires by itself
 	}()
 	background.Go(func() { s.warnIfRunIgnoresCancel(holdCtx, runCtx, e) })
 	background.Go(func() {
@@ -132,7 +132,7 @@ func (s *Scheduler) renewLease(ctx context.Context, e *parsedSchedule, acceptsRu
 	// and it is allowed on a full disk.
 	err := s.queries.Write(storage.Freeing(ctx), func(ctx context.Context, q storage.DBTX) (err error) {
 		if err = s.renewLeaseInTx(ctx, q, e); err == nil && acceptsRuns {
-			runRequested, err = execAndReportRowChanged(ctx, q, takeRunRequestSQL, e.Name)
+			runRequested, err = execAndReportRowChanged(ctx, q, takeRunRequestSQL, e.storedName())
 		}
 		return err
 	})
@@ -157,7 +157,7 @@ func (s *Scheduler) renewLeaseInTx(ctx context.Context, q storage.DBTX, e *parse
 	if s.claimantID == "" {
 		return nil
 	}
-	held, err := execAndReportRowChanged(ctx, q, renewClaimSQL, e.Name, s.claimantID, claimDuration.Microseconds())
+	held, err := execAndReportRowChanged(ctx, q, renewClaimSQL, e.storedName(), s.claimantID, claimDuration.Microseconds())
 	if err == nil && !held {
 		return errClaimLost
 	}

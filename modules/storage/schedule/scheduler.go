@@ -83,6 +83,8 @@ type parsedSchedule struct {
 	Schedule
 	// nextTime returns the first scheduled time after the given one, or the zero time if there is none.
 	nextTime func(time.Time) time.Time
+	// storedName returns the name of the schedule's rows, which a renamed schedule keeps.
+	storedName func() string
 	// runRequests receives a notification when an immediate run is requested.
 	runRequests chan struct{}
 	// lastFinished is the state after the last finished run. It is nil while this node does not run the schedule.
@@ -109,7 +111,8 @@ func New(db *storage.DB, schedules []Schedule, log *slog.Logger, now func() time
 		if warning != "" {
 			log.Warn("a schedule may not run as meant", "schedule", schedule.Name, "cron", schedule.Cron, "why", warning)
 		}
-		s.entries = append(s.entries, &parsedSchedule{Schedule: schedule, nextTime: next, runRequests: make(chan struct{}, 1)})
+		s.entries = append(s.entries, &parsedSchedule{Schedule: schedule, nextTime: next, runRequests: make(chan struct{}, 1),
+			storedName: func() string { return schedule.Name }})
 	}
 	migrations, err := fs.Sub(migrationFiles, "migrations")
 	if err != nil {
@@ -121,6 +124,14 @@ func New(db *storage.DB, schedules []Schedule, log *slog.Logger, now func() time
 	}
 	s.queries, s.claimReads = storage.Bind(db, prepare), storage.BindReadCommitted(db, prepare)
 	return s, nil
+}
+
+// StoreUnder makes the scheduler keep each schedule's times and claim under the name that storedName returns. A renamed schedule then
+// shares them with the release before. holon calls it before Start.
+func (s *Scheduler) StoreUnder(storedName func(name string) string) {
+	for _, e := range s.entries {
+		e.storedName = func() string { return storedName(e.Name) }
+	}
 }
 
 // ownTables runs the scheduler's statements on its own tables, even if the module has adopted tables with the same names.
@@ -305,7 +316,7 @@ func (e *parsedSchedule) definition() string { return e.Zone + " " + e.Cron }
 func (s *Scheduler) readState(ctx context.Context, e *parsedSchedule) (state State, spec string, err error) {
 	var next, began, ended int64
 	err = s.queries.Read(ctx, func(ctx context.Context, q storage.DBTX) error {
-		err := q.QueryRowContext(ctx, "SELECT spec, next, began, ended, outcome FROM schedules WHERE name = $1", e.Name).
+		err := q.QueryRowContext(ctx, "SELECT spec, next, began, ended, outcome FROM schedules WHERE name = $1", e.storedName()).
 			Scan(&spec, &next, &began, &ended, &state.Fault)
 		if errors.Is(err, sql.ErrNoRows) {
 			return nil
@@ -325,7 +336,7 @@ func (s *Scheduler) writeState(ctx context.Context, e *parsedSchedule, state Sta
 		}
 		_, err := q.ExecContext(ctx, `INSERT INTO schedules (name, spec, next, began, ended, outcome) VALUES ($1, $2, $3, $4, $5, $6)
 			ON CONFLICT (name) DO UPDATE SET spec = excluded.spec, next = excluded.next, began = excluded.began, ended = excluded.ended,
-				outcome = excluded.outcome`, e.Name, e.definition(), toMicros(state.Next), toMicros(state.Began), toMicros(state.Ended), state.Fault)
+				outcome = excluded.outcome`, e.storedName(), e.definition(), toMicros(state.Next), toMicros(state.Began), toMicros(state.Ended), state.Fault)
 		return err
 	})
 }

@@ -19,6 +19,8 @@ const (
 	// BreakingDirective is a comment line that an author puts into an incompatible migration. Once that migration is applied, older
 	// releases must no longer write to the database.
 	BreakingDirective = "-- +holon breaks older releases"
+	// KeepingDirective is a comment line for a migration that removes or changes a column which the release before no longer uses.
+	KeepingDirective = "-- +holon keeps older releases"
 )
 
 var directiveLine = regexp.MustCompile(`(?im)^[ \t]*--[ \t]*\+[ \t]*holon\b.*`)
@@ -26,16 +28,22 @@ var directiveLine = regexp.MustCompile(`(?im)^[ \t]*--[ \t]*\+[ \t]*holon\b.*`)
 // ParseDirectives reads the "-- +holon" comment lines of a migration. breaksOlderReleases is true if one of them is
 // [BreakingDirective], in any spacing or case. unknown lists the lines that are not valid.
 func ParseDirectives(migration string) (breaksOlderReleases bool, unknown []string) {
-	normalize := func(line string) string { return strings.ToLower(strings.Join(strings.Fields(line), "")) }
 	for _, line := range directiveLine.FindAllString(migration, -1) {
 		if normalize(line) == normalize(BreakingDirective) {
 			breaksOlderReleases = true
-		} else if !hasPortableDirective(line) {
+		} else if !hasPortableDirective(line) && !KeepsOlderReleases(line) {
 			unknown = append(unknown, strings.TrimSpace(line))
 		}
 	}
 	return breaksOlderReleases, unknown
 }
+
+// KeepsOlderReleases reports whether a migration has the line [KeepingDirective], in any spacing or case.
+func KeepsOlderReleases(migration string) bool {
+	return slices.ContainsFunc(directiveLine.FindAllString(migration, -1), func(line string) bool { return normalize(line) == normalize(KeepingDirective) })
+}
+
+func normalize(line string) string { return strings.ToLower(strings.Join(strings.Fields(line), "")) }
 
 // hasPortableDirective reports whether a migration has the line "-- +holon portable". It allows the same spacing as goose does in its own
 // directives.

@@ -1,0 +1,288 @@
+package storage
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"database/sql"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"holon/modules/storage/internal/portable"
+	"holon/modules/storage/postgres"
+)
+
+// postgresUnopened implements unopenedEngine for one schema. own is the engine of the DB that has made the handle.
+type postgresUnopened struct {
+	own    *postgresEngine
+	schema *postgresSchema
+}
+
+func (p postgresUnopened) prefix() string { return quoteName(p.schema.name) + "." }
+
+func (p postgresUnopened) hasTableSQL() string {
+	return `SELECT EXISTS (SELECT FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE relname = $1 AND nspname = '` + p.schema.name + `'
+		AND has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT'))` // the name of a schema has no quotes
+}
+
+// withPool runs fn on a connection of its own, which other nodes do not take for a user of the schema.
+func (p postgresUnopened) withPool(schema string, fn func(*sql.DB) error) error {
+	options := p.schema.migrationOptions()
+	options.Schema = schema
+	pool := p.schema.database.Open(options, 1)
+	defer func() { _ = pool.Close() }() // a failure to close loses nothing
+	return fn(pool)
+}
+
+func (p postgresUnopened) read(ctx context.Context, fn func(DBTX) error) error {
+	return p.withPool(p.schema.name, func(pool *sql.DB) error {
+		if found, err := (Unopened{engine: p}).HasTable(ctx, pool, "holon_store"); err != nil || !found {
+			return err
+		}
+		return fn(pool)
+	})
+}
+
+func (p postgresUnopened) neighbors(ctx context.Context) (modules []string, err error) {
+	err = p.withPool(p.schema.name, func(pool *sql.DB) error {
+		var schema string
+		var schemas []string
+		prefix := p.own.setup.store.server.Prefix
+		err := forEachRow(ctx, pool, `SELECT nspname::text FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE relname = 'holon_store'
+			AND starts_with(nspname, $1) AND has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT')`,
+			[]any{prefix}, []any{&schema}, func() { schemas = append(schemas, schema) })
+		for _, schema := range schemas {
+			// A schema that cannot be read is not this program's.
+			if info, err := inspectSchema(ctx, pool, schema); err == nil && prefix+info.owner == schema && p.own.setup.checkSchemaOwnedByProgram(info, nil) == nil {
+				modules = append(modules, info.owner)
+			}
+		}
+		return err
+	})
+	return modules, err
+}
+
+// try builds the copy in a new schema, in a transaction that it rolls back. It replays the applied migrations there, so that indexes and
+// constraints have their real names. It only reads the live tables.
+func (p postgresUnopened) try(ctx context.Context, t *Trial, pending []Migration, handovers []Handover) (before, after []column, err error) {
+	scratch := &postgresSchema{name: "holon_trial_" + strings.ToLower(rand.Text()), migrations: p.schema.migrations}
+	err = p.withPool(scratch.name, func(pool *sql.DB) error {
+		tx, err := pool.BeginTx(ctx, nil)
+		if err != nil {
+			return err
+		}
+		defer func() { _ = tx.Rollback() }() // the server rolls back too if the connection is lost
+		copied := postgresTrial{tx: tx, live: p.schema, scratch: scratch}
+		if before, err = copied.fill(ctx, t, pending); err != nil {
+			t.Incomplete = err.Error()
+			return ctx.Err()
+		}
+		began := time.Now()
+		err = copied.run(ctx, pending)
+		for i := 0; err == nil && i < len(handovers) && t.Incomplete == ""; i++ {
+			err = takePostgresTables(ctx, tx, scratch.name, handovers[i])
+		}
+		// These errors can come from running all files in one transaction: a new value of an enum, a statement that needs to be outside of
+		// a transaction, and a COMMIT. The last is a lock that was not free.
+		if t.Took = time.Since(began); err != nil && (t.Incomplete != "" || slices.Contains([]string{"55P04", "25001", "2D000", "2201E", "55P03"}, sqlState(err))) {
+			t.Incomplete = cmp.Or(t.Incomplete, err.Error())
+			return ctx.Err()
+		}
+		if err == nil {
+			after, err = postgresColumns(ctx, tx, scratch.name)
+		}
+		return withMigrationAdvice(err)
+	})
+	return before, after, err
+}
+
+// postgresTrial runs a module's migrations in the schema scratch, within a transaction that is never committed.
+type postgresTrial struct {
+	tx            *sql.Tx
+	live, scratch *postgresSchema
+}
+
+// fill makes the scratch schema a copy of the live one, and returns its columns.
+func (c postgresTrial) fill(ctx context.Context, t *Trial, pending []Migration) ([]column, error) {
+	var applied []Migration
+	for _, p := range c.live.migrations.parts {
+		files := postgresMigrations(p.migrations)
+		for _, name := range sortedMigrations(files) {
+			text, _ := fs.ReadFile(files, name) // holon's own files are embedded
+			applied = append(applied, Migration{Name: name, up: portable.UpSection(string(text))})
+		}
+	}
+	own := c.live.migrations.ownMigrations()
+	if err := c.checkStaysInSchema(ctx, own); err != nil {
+		return nil, err
+	}
+	applied = append(applied, slices.DeleteFunc(own, func(m Migration) bool { return slices.Contains(pending, m) })...)
+	// A COMMIT in a migration reads the cursor, and so fails.
+	_, err := c.tx.ExecContext(ctx, `CREATE SCHEMA `+quoteName(c.scratch.name)+`; DECLARE holon_no_commit CURSOR WITH HOLD FOR SELECT ln(random() * 0)`)
+	if err == nil {
+		err = c.run(ctx, applied)
+	}
+	if err != nil {
+		return nil, err
+	}
+	columns, err := postgresColumns(ctx, c.tx, c.scratch.name)
+	var tables []string
+	for _, col := range columns {
+		if !col.isView && !slices.Contains(tables, col.table) && !slices.Contains(c.live.migrations.reservedTableNames(), col.table) {
+			tables = append(tables, col.table)
+		}
+	}
+	if err != nil || tables == nil {
+		return columns, err
+	}
+	var size int64
+	if err := c.tx.QueryRowContext(ctx, `SELECT coalesce(sum(pg_total_relation_size(oid)), 0)::bigint FROM pg_class
+		WHERE relnamespace = to_regnamespace($1) AND relkind = 'r' AND (relname = ANY($2) OR relispartition)`, quoteName(c.live.name), tables).Scan(&size); err != nil {
+		return nil, err
+	} else if size > t.MaxBytes {
+		t.Incomplete = fmt.Sprintf("its tables have %d MiB, so the migrations ran on empty ones", size>>20)
+		return columns, nil
+	}
+	var disable, enable string
+	for _, table := range tables {
+		disable += `TRUNCATE ` + c.scratch.table(table) + ` CASCADE; ALTER TABLE ` + c.scratch.table(table) + ` DISABLE TRIGGER USER;`
+		enable += `ALTER TABLE ` + c.scratch.table(table) + ` ENABLE TRIGGER USER;`
+	}
+	if _, err = c.tx.ExecContext(ctx, disable); err == nil {
+		err = copyPostgresTables(ctx, c.tx, c.live.name, c.scratch.name, tables)
+	}
+	if err == nil {
+		_, err = c.tx.ExecContext(ctx, checkDeferredConstraints+enable)
+	}
+	return columns, err
+}
+
+// checkDeferredConstraints does what the commit after each migration would.
+const checkDeferredConstraints = `SET CONSTRAINTS ALL IMMEDIATE; SET CONSTRAINTS ALL DEFERRED;`
+
+// checkStaysInSchema returns an error if a migration could reach a live table from the scratch schema.
+func (c postgresTrial) checkStaysInSchema(ctx context.Context, all []Migration) error {
+	for _, m := range all {
+		var outside string
+		names := sqlNamePattern.FindAllString(strings.ToLower(strings.ReplaceAll(strings.ToValidUTF8(m.up, "?"), `"`, "")), -1)
+		err := c.tx.QueryRowContext(ctx, `SELECT coalesce(min(nspname || '.' || relname), '') FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace
+			WHERE lower(nspname || '.' || relname) = ANY($1) AND nspname NOT IN ('pg_catalog', 'information_schema')`, names).Scan(&outside)
+		if outside = cmp.Or(outside, otherSchemaPattern.FindString(m.up)); err != nil || outside != "" {
+			return cmp.Or(err, fmt.Errorf("%s has %q, so it would not stay within a copy", m.Name, outside))
+		}
+	}
+	return nil
+}
+
+func (c postgresTrial) run(ctx context.Context, migrations []Migration) error {
+	names := postgresMigrator{schema: c.scratch, log: slog.New(slog.DiscardHandler)}
+	for _, m := range migrations {
+		var path string
+		err := c.tx.QueryRowContext(ctx, `SELECT quote_literal(current_setting('search_path'))`).Scan(&path)
+		onlySchema, namesErr := names.refersToOtherSchemas(ctx, c.tx, m.Name, m.up)
+		script := concurrentIndexPattern.ReplaceAllString(m.up, "$1") + "\n;" + checkDeferredConstraints + `SELECT set_config('search_path', ` + path + `, true)`
+		if onlySchema {
+			script = `SET LOCAL search_path = ` + quoteName(c.scratch.name) + ";\n" + script
+		}
+		if err = cmp.Or(err, namesErr); err == nil {
+			_, err = c.tx.ExecContext(ctx, script)
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", m.Name, err)
+		}
+	}
+	return nil
+}
+
+// postgresColumns returns the columns of a schema, apart from those of partitions and of holon's own tables.
+func postgresColumns(ctx context.Context, db querier, schema string) (all []column, err error) {
+	var c column
+	err = forEachRow(ctx, db, `SELECT relname::text, attname::text, typcategory::text, attnotnull AND NOT atthasdef AND attidentity = '',
+			CASE WHEN typnamespace = relnamespace THEN format_type(t.oid, NULL) ELSE '' END,
+			pg_get_serial_sequence(c.oid::regclass::text, attname) IS NOT NULL, relkind IN ('v', 'm')
+		FROM pg_class c JOIN pg_attribute ON attrelid = c.oid JOIN pg_type t ON t.oid = atttypid
+		WHERE relnamespace = to_regnamespace($1) AND relkind IN ('r', 'p', 'v', 'm') AND NOT relispartition AND NOT starts_with(relname, 'holon_')
+			AND attnum > 0 AND NOT attisdropped AND attgenerated = '' ORDER BY relname, attnum`,
+		[]any{quoteName(schema)}, []any{&c.table, &c.name, &c.category, &c.required, &c.ownType, &c.hasSequence, &c.isView}, func() { all = append(all, c) })
+	return all, err
+}
+
+func takePostgresTables(ctx context.Context, tx DBTX, schema string, h Handover) error {
+	return h.explain(copyPostgresTables(ctx, tx, h.From.engine.(postgresUnopened).schema.name, schema, h.Tables))
+}
+
+// copyPostgresTables copies rows and ID counters between two schemas. It uses one statement for all rows, so that they come from one
+// snapshot, and the tables may refer to each other.
+func copyPostgresTables(ctx context.Context, tx DBTX, from, to string, tables []string) error {
+	source, sourceErr := postgresColumns(ctx, tx, from)
+	target, err := postgresColumns(ctx, tx, to)
+	if err := errors.Join(sourceErr, err); err != nil {
+		return err
+	}
+	var inserts []string
+	var counters string
+	literal := func(text string) string { return `'` + strings.ReplaceAll(text, `'`, `''`) + `'` }
+	for i, table := range tables {
+		columns, err := columnsToCopy(table, source, target)
+		if err != nil {
+			return err
+		}
+		fromTable, toTable := quoteName(from)+"."+quoteName(table), quoteName(to)+"."+quoteName(table)
+		values := joinColumns(columns, func(c column) string {
+			if c.hasSequence {
+				counters += fmt.Sprintf(`SELECT setval(pg_get_serial_sequence(%[1]s, %[3]s), greatest(max(%[4]s), pg_sequence_last_value(pg_get_serial_sequence(%[2]s, %[3]s)))) FROM %[5]s;`,
+					literal(toTable), literal(fromTable), literal(c.name), quoteName(c.name), toTable)
+			}
+			if c.ownType != "" { // each schema has its own enums
+				return quoteName(c.name) + "::text::" + c.ownType
+			}
+			return quoteName(c.name)
+		})
+		inserts = append(inserts, fmt.Sprintf(`holon_%d AS (INSERT INTO %s (%s) OVERRIDING SYSTEM VALUE SELECT %s FROM %s)`,
+			i, toTable, joinColumns(columns, func(c column) string { return quoteName(c.name) }), values, fromTable))
+	}
+	// With row_security off, a policy that would hide rows is an error.
+	_, err = tx.ExecContext(ctx, `SET LOCAL row_security = off; WITH `+strings.Join(inserts, ", ")+` SELECT;`+counters+`SET LOCAL row_security = on`)
+	return err
+}
+
+func (p postgresUnopened) change(ctx context.Context, lockOut, newName string, fn func(DBTX) error) error {
+	newSchema := p.own.setup.store.server.Prefix + newName
+	defer p.own.progress.step.Store(nil)
+	return p.withPool(p.schema.name, func(pool *sql.DB) error {
+		m := postgresMigrator{schema: p.schema, pool: pool, log: p.own.log, progress: p.own.progress}
+		err := m.retryWhileOlderNodesRun(ctx, func() (err error) {
+			var isDone bool // by another replica of this release, which would never stop
+			if err = pool.QueryRowContext(ctx, `SELECT EXISTS (SELECT FROM holon_nodes WHERE until > clock_timestamp() AND id LIKE '%' || $1)`,
+				p.schema.migrations.digest).Scan(&isDone); err != nil || isDone || lockOut == "" {
+				return err
+			}
+			if err = m.lockOutOlderNodes(ctx, "", lockOut, 1); err != nil {
+				err = errors.Join(err, p.schema.migrations.setRequiredMigration(context.WithoutCancel(ctx), pool, "", lockOut, 0))
+			}
+			return err
+		})
+		if err == nil {
+			err = withTx(ctx, pool, func(tx *sql.Tx) error {
+				err := fn(tx)
+				if err == nil && newSchema != p.schema.name {
+					_, err = tx.ExecContext(ctx, `ALTER SCHEMA `+quoteName(p.schema.name)+` RENAME TO `+quoteName(newSchema))
+				}
+				return err
+			})
+		}
+		if err != nil && lockOut == renameLock {
+			cleanup := context.WithoutCancel(ctx)
+			if renamed, _ := tableExists(cleanup, pool, quoteName(newSchema)+".holon_store"); renamed && postgres.KindOf(err) != postgres.Unavailable {
+				return nil // by another replica
+			}
+			err = errors.Join(err, p.schema.migrations.setRequiredMigration(cleanup, pool, "", lockOut, 0))
+		}
+		return err
+	})
+}

@@ -1,0 +1,231 @@
+package storage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"holon/modules/storage/internal/portable"
+)
+
+// Unopened works on a module's data while no [DB] of this node has it open. A start uses it to find out what a new release would do to the
+// data, before it changes anything. It is holon's machinery.
+type Unopened struct {
+	// Module is the name under which the data is stored.
+	Module string
+	db     *DB
+	engine unopenedEngine
+}
+
+// unopenedEngine has the parts of [Unopened] that differ between the engines. sqliteUnopened and postgresUnopened implement it.
+type unopenedEngine interface {
+	// read calls fn with a connection for reading, unless the data does not exist.
+	read(ctx context.Context, fn func(DBTX) error) error
+	// prefix qualifies the name of a table.
+	prefix() string
+	// hasTableSQL returns a query that reports whether the table $1 exists.
+	hasTableSQL() string
+	neighbors(ctx context.Context) ([]string, error)
+	// try runs the pending migrations and the handovers on a copy, and returns the columns before and after.
+	try(ctx context.Context, t *Trial, pending []Migration, handovers []Handover) (before, after []column, err error)
+	// change runs fn in a transaction, when no node of another release can write any more. It then gives the data the name newName.
+	change(ctx context.Context, lockOut, newName string, fn func(DBTX) error) error
+}
+
+// Unopened returns a handle on the data of a module in the same data dir or PostgreSQL database as d. The module may be d's own. The
+// handle uses the migrations of d.
+func (d *DB) Unopened(module string) Unopened {
+	if e, ok := d.engine.(*postgresEngine); ok {
+		schema := *e.schema
+		schema.module, schema.name = module, d.store.server.Prefix+module
+		return Unopened{module, d, postgresUnopened{e, &schema}}
+	}
+	_, offline := newOfflineDB(d.store.dir, module)
+	return Unopened{module, d, sqliteUnopened{d.engine.(*sqliteEngine), offline.file}}
+}
+
+// Qualify adapts a statement in which each of holon's tables is written as {name}.
+func (u Unopened) Qualify(statement string) string {
+	return strings.NewReplacer("{", u.engine.prefix(), "}", "").Replace(statement)
+}
+
+// Read calls fn with a connection that sees all committed data, and blocks no other process. It does not call fn if the data does not exist.
+func (u Unopened) Read(ctx context.Context, fn func(DBTX) error) error { return u.engine.read(ctx, fn) }
+
+// ErrOtherProgram means that a PostgreSQL schema belongs to another program, and that [DB.Admit] has yet to decide.
+var ErrOtherProgram = errors.New("the schema belongs to another program")
+
+// Validate is like [DB.Validate] followed by Read, for the DB's own module. It needs only one connection.
+func (u Unopened) Validate(ctx context.Context, fn func(DBTX) error) error {
+	if e, ok := u.db.engine.(*postgresEngine); ok {
+		return u.db.runOpeningStep(ctx, "validate", func() error { return e.validate(ctx, fn) })
+	}
+	return u.Read(ctx, fn)
+}
+
+// HasTable reports whether the data has a table that this node may read. db must come from Read.
+func (u Unopened) HasTable(ctx context.Context, db DBTX, table string) (found bool, err error) {
+	err = db.QueryRowContext(ctx, u.engine.hasTableSQL(), table).Scan(&found)
+	return found, err
+}
+
+// Owner returns the name of the module that the data says it belongs to, or "" if no module has used it. db must come from Read.
+func (u Unopened) Owner(ctx context.Context, db DBTX) (owner string, err error) {
+	found, err := u.HasTable(ctx, db, "holon_store")
+	if found {
+		err = db.QueryRowContext(ctx, u.Qualify(`SELECT coalesce(max(module), '') FROM {holon_store}`)).Scan(&owner)
+	}
+	owner, _, _ = strings.Cut(owner, releaseSeparator)
+	return owner, err
+}
+
+// Neighbors returns the names of all modules of this program that have data in the same data dir or PostgreSQL database.
+func (u Unopened) Neighbors(ctx context.Context) ([]string, error) { return u.engine.neighbors(ctx) }
+
+// Tables returns the tables that the DB's own migrations create.
+func (u Unopened) Tables() []string { return u.db.migrations.ownTables() }
+
+// Migration is one of a module's own migrations.
+type Migration struct {
+	Name, up string
+	// Breaks is true if the author has marked the migration as breaking older releases, and Decided if it has either mark.
+	Breaks, Decided bool
+	// MayRemove is false if the migration's text shows that it leaves every column as it is.
+	MayRemove bool
+}
+
+var (
+	harmlessDropPattern = regexp.MustCompile(`(?i)\bDROP\s+(INDEX|TRIGGER)\b`)
+	mayRemovePattern    = regexp.MustCompile(`(?i)\b(DROP|RENAME)\b|\bALTER\s+TABLE\b[^;]*\b(TYPE\b|SCHEMA\b|NOT\s+NULL\s*[,;])`)
+)
+
+// ownMigrations returns the module's migrations for its engine, in order.
+func (s *migrationSet) ownMigrations() (all []Migration) {
+	files := s.moduleFiles
+	if s.onPostgres {
+		files = postgresMigrations(files)
+	}
+	for _, name := range sortedMigrations(files) {
+		text, _ := fs.ReadFile(files, name) // an unreadable migration fails later, when it runs
+		m := Migration{Name: name, up: portable.UpSection(string(text))}
+		m.Breaks, _ = portable.ParseDirectives(string(text))
+		m.Decided = m.Breaks || portable.KeepsOlderReleases(string(text))
+		m.MayRemove = mayRemovePattern.MatchString(harmlessDropPattern.ReplaceAllString(m.up, ""))
+		all = append(all, m)
+	}
+	return all
+}
+
+// Pending returns the module's own migrations that have not run on the data. It returns a *NewerStoreError if the data needs a later release.
+func (u Unopened) Pending(ctx context.Context) ([]Migration, error) {
+	pending := u.db.migrations.ownMigrations()
+	err := u.Read(ctx, func(db DBTX) error {
+		var version int64
+		found, err := u.HasTable(ctx, db, "goose_db_version")
+		if found {
+			err = forEachRow(ctx, db, u.Qualify(`SELECT version_id FROM {goose_db_version}`), nil, []any{&version}, func() {
+				pending = slices.DeleteFunc(pending, func(m Migration) bool { return migrationVersion(m.Name) == version })
+			})
+		}
+		if found, _ := u.HasTable(ctx, db, "holon_needs"); err != nil || !found { // Open reports an error
+			return err
+		}
+		requirements, err := readReleaseRequirements(ctx, db, u.Qualify("{holon_needs}"), u.db.store.location(), u.db.module)
+		latest := u.db.migrations.latestMigrationVersions()
+		if owner, _ := u.Owner(ctx, db); owner != "" { // it differs before a rename
+			latest[owner], latest[renameLock] = latest[u.db.module], 1
+		}
+		return errors.Join(err, u.db.migrations.checkReleaseMayWrite(requirements, latest))
+	})
+	return pending, err
+}
+
+// Trial is a run of a module's pending migrations on a copy of its data.
+type Trial struct {
+	// MaxBytes limits the rows that are copied on PostgreSQL. With more, the migrations run on empty tables.
+	MaxBytes int64
+	// Took is the time of the migrations, without that of the copy.
+	Took time.Duration
+	// Broken lists the columns that the release before can no longer use.
+	Broken []string
+	// Incomplete says why the migrations were not tried on the real rows. It is empty if they were.
+	Incomplete string
+}
+
+// column is a column of a table or view. category is the kind of its type on PostgreSQL. A required column needs a value in each INSERT.
+type column struct {
+	table, name, category string
+	required              bool
+	// On PostgreSQL, ownType names a type of the same schema, and hasSequence is true for a generated ID.
+	ownType             string
+	hasSequence, isView bool
+}
+
+// Try runs the pending migrations and the handovers on a copy of the data, and fills in t. It returns the error of a migration.
+func (u Unopened) Try(ctx context.Context, t *Trial, pending []Migration, handovers []Handover) error {
+	u.db.progress.setStep("trying the migrations on a copy", 0)
+	defer u.db.progress.step.Store(nil)
+	before, after, err := u.engine.try(ctx, t, pending, handovers)
+	if err != nil || after == nil {
+		return err
+	}
+	find := func(in []column, c column) int {
+		return slices.IndexFunc(in, func(o column) bool { return strings.EqualFold(o.table+"."+o.name, c.table+"."+c.name) })
+	}
+	hasTable := func(in []column, c column) bool {
+		return slices.ContainsFunc(in, func(o column) bool { return strings.EqualFold(o.table, c.table) })
+	}
+	for _, c := range before {
+		switch i := find(after, c); {
+		case slices.Contains(u.db.migrations.handedOver, c.table):
+		case !hasTable(after, c):
+			t.Broken = append(t.Broken, "removes the table "+c.table)
+		case i < 0:
+			t.Broken = append(t.Broken, "removes "+c.table+"."+c.name)
+		case after[i].category != c.category:
+			t.Broken = append(t.Broken, "changes the type of "+c.table+"."+c.name)
+		}
+	}
+	for _, c := range after {
+		if i := find(before, c); c.required && hasTable(before, c) && (i < 0 || !before[i].required) {
+			t.Broken = append(t.Broken, "demands a value for "+c.table+"."+c.name)
+		}
+	}
+	t.Broken = slices.Compact(t.Broken)
+	return nil
+}
+
+// renameLock is the row of holon_needs that stops the nodes of a module before its PostgreSQL schema is renamed.
+const renameLock = "the module, which gets a new name"
+
+// Rename gives the data to the DB's own module. owner is the result of [Unopened.Owner]. rewrite runs in the same transaction. After a
+// crash on SQLite, the file may have its new name and its old owner, and Rename must be called again.
+func (u Unopened) Rename(ctx context.Context, owner string, rewrite func(DBTX) error) error {
+	return u.engine.change(ctx, renameLock, u.db.module, func(tx DBTX) error {
+		for _, statement := range []string{
+			`UPDATE {holon_store} SET module = CAST($1 AS text) || substr(module, length(CAST($2 AS text)) + 1)`,
+			`UPDATE {holon_needs} SET part = $1 WHERE part = $2`,
+		} {
+			if _, err := tx.ExecContext(ctx, u.Qualify(statement), u.db.module, owner); err != nil {
+				return fmt.Errorf("rename module %s: %w", owner, err)
+			}
+		}
+		if _, err := tx.ExecContext(ctx, u.Qualify(`DELETE FROM {holon_needs} WHERE part = $1`), renameLock); err != nil {
+			return err
+		}
+		return rewrite(tx)
+	})
+}
+
+// hasRow reports whether holon_needs or holon_migrations has a row for part.
+func (u Unopened) hasRow(ctx context.Context, db DBTX, table, part string) (found bool, err error) {
+	if found, err = u.HasTable(ctx, db, table); found {
+		err = db.QueryRowContext(ctx, u.Qualify(`SELECT EXISTS (SELECT 1 FROM {`+table+`} WHERE part = $1)`), part).Scan(&found)
+	}
+	return found, err
+}
