@@ -41,6 +41,8 @@ type Config struct {
 	// Strict is a testing mode that reveals code which would fail on several nodes or on PostgreSQL. Calls within the process are
 	// encoded as if they crossed the network. The functions of storage.Transact run twice, as after a retry.
 	Strict bool `yaml:"strict" help:"find code that would fail on several nodes or on PostgreSQL; it encodes calls within this process too, and runs transaction functions twice"`
+	// Accept names changes of the program with which the node starts although they lose, strand or double work.
+	Accept []string `yaml:"accept" help:"changes of the program to start with although they lose work; a comma or YAML list of the names that a refused start or holon check prints; all starts despite any change"`
 	// KeepRequests is how many recent requests of any status the node keeps in memory, with their calls, SQL statements, log lines and
 	// events. With 0, a gateway keeps only failed, slow and refused requests.
 	KeepRequests int `yaml:"keep_requests" help:"how many recent requests of any status to keep for the console and holon requests, with their calls, SQL, log lines and events; set it on every node; up to 10000; holon dev keeps 500; 0 means off"`
@@ -69,6 +71,8 @@ type Config struct {
 	DatabaseConnections int `yaml:"database_connections" help:"maximum number of connections from this node to PostgreSQL; all modules share them; at least 2; 0 means a sixth of the server's limit, but from 4 to 16"`
 	// DatabasePrefix is prepended to a module's name to form the name of its PostgreSQL schema.
 	DatabasePrefix string `yaml:"database_prefix" help:"prefix of the modules' PostgreSQL schemas, such as shop_; it lets several programs share one database"`
+	// DatabaseStopOlder makes a change that breaks older releases stop the writes of their nodes, instead of waiting for those nodes to end.
+	DatabaseStopOlder bool `yaml:"database_stop_older" help:"let a change that breaks older releases stop the writes of their nodes, instead of waiting until they have ended; for platforms that end old nodes only when a new one is ready"`
 	// DatabaseTimeout limits the duration of one PostgreSQL statement.
 	DatabaseTimeout time.Duration `yaml:"database_timeout" help:"time limit for one statement on PostgreSQL; migrations are exempt; 1s to 1h"`
 
@@ -182,6 +186,7 @@ func Default() Config {
 		Modules:         []string{All},
 		Join:            []string{},
 		DatabaseModules: []string{},
+		Accept:          []string{},
 		GuardedModules:  []string{},
 		DatabaseTimeout: 15 * time.Second,
 		HTTP:            HTTP{Addr: "127.0.0.1:8080"}, // loopback, so that nothing is exposed by default

@@ -9,6 +9,7 @@ import (
 
 	"holon/modules/broker"
 	"holon/modules/internal/kernel"
+	"holon/modules/internal/release"
 	"holon/modules/internal/wiring"
 	"holon/transport/contract"
 	"holon/transport/events"
@@ -22,17 +23,19 @@ import (
 //   - Ports are the node's listening addresses. To keep a URL from a client away from them, set net.Dialer.Control to Ports.Control.
 type Node = kernel.Node
 
-// These types are holon's machinery, which module authors do not need. Package holon/modules/internal/kernel describes them.
+// These types are holon's machinery, which module authors do not need. The packages below holon/modules/internal describe them.
 type (
-	Host         = kernel.Host
-	InletState   = kernel.InletState
-	ModuleStatus = kernel.ModuleStatus
-	OwnPortError = kernel.OwnPortError
-	Ports        = kernel.Ports
-	State        = kernel.State
-	StatusTable  = kernel.StatusTable
-	StopRequest  = kernel.StopRequest
-	Surfaces     = kernel.Surfaces
+	Host                = kernel.Host
+	InletState          = kernel.InletState
+	ModuleStatus        = kernel.ModuleStatus
+	OwnPortError        = kernel.OwnPortError
+	Ports               = kernel.Ports
+	ReleaseReport       = release.Report
+	ReleaseModuleReport = release.ModuleReport
+	State               = kernel.State
+	StatusTable         = kernel.StatusTable
+	StopRequest         = kernel.StopRequest
+	Surfaces            = kernel.Surfaces
 )
 
 // A module passes through these states in this order.
@@ -57,6 +60,8 @@ type Placement struct {
 	Strict bool
 	// Testing is set by package modulestest. The functions of storage.Transact then run twice, even without Strict.
 	Testing bool
+	// Accept names the changes with which the node starts although they lose work; see docs/change.md.
+	Accept []string
 	// Delivery configures the delivery of events.
 	Delivery events.Settings
 	// Outlets configure which events are sent to external brokers. Inlets configure which messages from brokers become events. Each
@@ -102,7 +107,7 @@ func (p Placement) OutletSubscribers() []contract.Subscriber {
 
 func (p Placement) forKernel() kernel.Placement {
 	p.All = ResolveNeeds(p.All)
-	return kernel.Placement{All: forKernel(p.All), Placed: p.Placed, Settings: p.Settings, Strict: p.Strict, Testing: p.Testing,
+	return kernel.Placement{All: forKernel(p.All), Placed: p.Placed, Settings: p.Settings, Strict: p.Strict, Testing: p.Testing, Accept: p.Accept,
 		Delivery: p.Delivery, Outlets: p.Outlets, Inlets: p.Inlets, Supply: fx.Supply(p)}
 }
 
@@ -111,7 +116,8 @@ func forKernel(all []Module) (out []kernel.Module) {
 		k := kernel.Module{Name: m.Name, Contract: m.Contract, Needs: m.Needs, Uses: m.Uses, Grants: m.Grants, Allows: m.Allows,
 			Subscribers: m.Subscribers, Watches: m.Watches, SurfaceWatches: m.SurfaceWatches, Public: m.Public, Inbound: m.Inbound,
 			Settings: m.Settings, Client: m.Client, BaseClient: m.BaseClient, Surface: m.Surface, Offer: m.Offer, StopTimeout: m.StopTimeout,
-			ProgramMiddleware: kernel.Middleware(m.programMiddleware), SurfaceParts: wiring.List(m.moreRoutes, m.routeMiddleware), OnDemand: m.onDemand}
+			ProgramMiddleware: kernel.Middleware(m.programMiddleware), SurfaceParts: wiring.List(m.moreRoutes, m.routeMiddleware), OnDemand: m.onDemand,
+			Heritage: m.heritage}
 		if m.HTTP != nil {
 			k.HealthPath = m.HTTP.Health
 			if m.routeMiddleware != nil && slices.Contains(wiring.InspectOptions(m.Offer).Provides, wiring.KeyOf[http.Handler]()) { // a stand-in has none
@@ -131,6 +137,11 @@ func ResolveNeeds(all []Module) []Module {
 		out[i].Needs, out[i].Subscribers, out[i].Watches, out[i].SurfaceWatches = m.Needs, m.Subscribers, m.Watches, m.SurfaceWatches
 	}
 	return out
+}
+
+// Declarations returns what a program's modules declare, in the form that two releases are compared in. It is holon's machinery.
+func Declarations(all []Module) *release.Declarations {
+	return kernel.Declare(kernel.Complete(forKernel(all)))
 }
 
 // Part returns an fx.Module in which the given options can call the modules listed in needs. Module authors do not need Part. holon

@@ -9,6 +9,7 @@ import (
 
 	"holon/modules/broker"
 	"holon/modules/internal/kernel"
+	"holon/modules/internal/release"
 	"holon/modules/internal/wiring"
 	"holon/transport/contract"
 )
@@ -83,6 +84,8 @@ type Module struct {
 	// routeMiddleware and onDemand hold the parts that can serve both the Offer and the Surface.
 	routeMiddleware fx.Option
 	onDemand        []kernel.OnDemand
+	// heritage holds the parts [RenamedFrom], [TakeTables] and [TakeHandler].
+	heritage release.Heritage
 	// enclosingSubscriber is the name of a subscriber while [Subscribe] adds its handlers, and otherwise empty.
 	enclosingSubscriber string
 }

@@ -114,7 +114,7 @@ func TestStoresWhenTheStartRunsOutOfTime(t *testing.T) {
 	h := buildHost(t, dir, []modules.Module{toyWithStorage("a", noteMigrations), toyWithStorage("b", cancellingFS{noteMigrations, end})})
 	err := h.OpenStores(ctx)
 	require.ErrorIs(t, err, context.Canceled)
-	require.ErrorContains(t, err, "store of module b")
+	require.ErrorContains(t, err, "cannot open the store of module")
 	requireUnlocked(t, dir, "a")
 	requireUnlocked(t, dir, "b")
 }

@@ -187,6 +187,7 @@ func TestAutoscalersFitTheDatabase(t *testing.T) {
 			if scaled {
 				replicas = number(exampleText(t, "scale/"+file), `(?s)name: holon-`+module+`}.*?maxReplica\w+: (\d+)`)
 			}
+			require.Contains(t, deployment, `HOLON_DATABASE_STOP_OLDER, value: "true"`, "old and new pods would wait for each other")
 			connections += (replicas + number(deployment, `maxSurge: (\d+)`)) * (number(deployment, `HOLON_DATABASE_CONNECTIONS, value: "(\d+)"`) + 1)
 		}
 		require.LessOrEqual(t, connections, allowed, file)

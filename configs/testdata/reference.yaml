@@ -45,6 +45,10 @@
 # --strict, HOLON_STRICT
 #strict: false
 
+# changes of the program to start with although they lose work; a comma or YAML list of the names that a refused start or holon check prints; all starts despite any change
+# --accept, HOLON_ACCEPT
+#accept: []
+
 # how many recent requests of any status to keep for the console and holon requests, with their calls, SQL, log lines and events; set it on every node; up to 10000; holon dev keeps 500; 0 means off
 # --keep-requests, HOLON_KEEP_REQUESTS
 #keep_requests: 0
@@ -119,6 +123,10 @@ health:
 # prefix of the modules' PostgreSQL schemas, such as shop_; it lets several programs share one database
 # --database-prefix, HOLON_DATABASE_PREFIX
 #database_prefix: ""
+
+# let a change that breaks older releases stop the writes of their nodes, instead of waiting until they have ended; for platforms that end old nodes only when a new one is ready
+# --database-stop-older, HOLON_DATABASE_STOP_OLDER
+#database_stop_older: false
 
 # time limit for one statement on PostgreSQL; migrations are exempt; 1s to 1h
 # --database-timeout, HOLON_DATABASE_TIMEOUT

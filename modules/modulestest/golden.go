@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"holon/transport/contract"
+	"holon/transport/shape"
 )
 
 // Generated fails the test if the contract in the test's folder has changed since the last go generate. The compiler catches a changed
@@ -44,6 +45,8 @@ func Updating() bool { return *updateFlag }
 // file no longer applies, the test fails until the contract's Major is raised, even with -update. There are two exceptions: a
 // topic's schema number may be raised, and a caller may be removed once no running release makes the call.
 //
+// Major governs only calls, because events wait in the database. An event's field may go once its type has a ConvertFrom method that reads it.
+//
 // An empty file stands for a new module whose contract is not recorded yet. The test is then skipped.
 func Golden(t *testing.T, c contract.Contract) {
 	t.Helper()
@@ -57,8 +60,9 @@ func Golden(t *testing.T, c contract.Contract) {
 		t.Skipf("%s is empty: run go generate ./... to record the contract", path)
 	}
 	before := strings.FieldsFunc(string(raw), func(r rune) bool { return r == '\n' })
-	if removed := removedLines(before, current); removed != nil {
-		t.Fatalf("the contract of %s no longer has these lines: restore them, or raise its Major.\n"+
+	if removed := removedLines(before, append(slices.Clone(current), renderConvertedEvents(c)...)); removed != nil {
+		t.Fatalf("the contract of %s no longer has these lines: restore them. For a method you may raise the Major instead, and for an event "+
+			"add a ConvertFrom method, or delete the lines from the file once no such event waits.\n"+
 			"If the contract was never released, delete %s and run go generate ./...\n%s", c.Module, path, strings.Join(removed, "\n"))
 	}
 	text := strings.Join(current, "\n") + "\n"
@@ -74,13 +78,16 @@ func Golden(t *testing.T, c contract.Contract) {
 // removedLines finds incompatible changes to a contract. It returns the lines of the old golden file (before) that the new file
 // (current) lacks.
 //
-// A raised schema number and a removed caller are allowed, so these lines do not count. If the module's name or major version has
-// changed, any change is allowed, and the result is nil.
+// A raised schema number and a removed caller are allowed, so these lines do not count. With another major version only the lines of
+// topics count, and with another name of the module none.
 func removedLines(before, current []string) (removed []string) {
-	if len(before) == 0 || before[0] != current[0] {
+	if len(before) == 0 || strings.Split(before[0], " ")[0] != strings.Split(current[0], " ")[0] {
 		return nil
 	}
 	for _, line := range before {
+		if subject, _, _ := strings.Cut(line, " "); before[0] != current[0] && !slices.Contains(before, subject+" event") {
+			continue
+		}
 		raisesSchema := func(current string) bool {
 			topic, oldSchema, wasSchema := parseSchemaLine(line)
 			currentTopic, schema, isSchema := parseSchemaLine(current)
@@ -121,6 +128,16 @@ func renderContract(c contract.Contract) []string {
 		t := topic.Info()
 		lines = append(lines, t.Name+" event", fmt.Sprintf("%s schema %d", t.Name, t.Schema))
 		lines = append(lines, renderFields(t.Name+" event", t.Event)...)
+	}
+	return lines
+}
+
+// renderConvertedEvents returns the lines of the earlier event types that the contract's topics convert.
+func renderConvertedEvents(c contract.Contract) (lines []string) {
+	for _, topic := range c.Topics {
+		for _, earlier := range shape.EarlierTypes(topic.Info().Event) {
+			lines = append(lines, renderFields(topic.Info().Name+" event", earlier)...)
+		}
 	}
 	return lines
 }

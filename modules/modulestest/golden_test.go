@@ -88,7 +88,8 @@ func TestAContractOnlyGrows(t *testing.T) {
 		{"a topic's schema gone", without("thing.broke schema 2"), []string{"thing.broke schema 2"}},
 		{"schemas raised", renderContract(thingContract(1, 10)), nil},
 		{"schemas lowered", renderContract(thingContract(1, 1)), []string{"thing.broke schema 2", "thing.was_put schema 2"}},
-		{"another major", renderContract(thingContract(2, 1)), nil},
+		{"another major without a method", slices.Delete(renderContract(thingContract(2, 2)), 1, 3), nil},
+		{"another major does not cover topics", renderContract(thingContract(2, 1)), []string{"thing.broke schema 2", "thing.was_put schema 2"}},
 	} {
 		t.Run(row.what, func(t *testing.T) {
 			t.Parallel()

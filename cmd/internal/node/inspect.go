@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -142,4 +143,21 @@ func newUnopenedStores(s *settings.Settings, dataDir string, server *storage.Ser
 		return nil, err
 	}
 	return host.Stores(), nil
+}
+
+// CheckRelease compares the program with the data of the modules that the settings select. If backupFolder is not empty, it takes the SQLite
+// files there instead. It runs the modules' constructors, and starts nothing.
+func CheckRelease(ctx context.Context, s *settings.Settings, backupFolder string) (report modules.ReleaseReport, err error) {
+	n := modules.Node{Name: "check", Program: s.Program.Name, Version: s.Program.Version, DataDir: cmp.Or(backupFolder, s.Config.Data.Dir)}
+	if backupFolder == "" {
+		if n.Server, err = settings.NewPostgresServerLookup(s); err != nil {
+			return report, err
+		}
+	}
+	var host *modules.Host
+	if err := buildFxGraph(s, n, slog.New(slog.DiscardHandler), fx.Populate(&host)); err != nil {
+		return report, err
+	}
+	report, err = host.CheckStores(ctx)
+	return report, errors.Join(err, closeUnopenedStores(host.Stores()))
 }

@@ -34,7 +34,7 @@ func NewPostgresServerLookup(s *Settings) (func(module string) *storage.Server, 
 	}
 	server := storage.Server{
 		Database: database.WithConnections(s.Config.DatabaseConnections).WithStatementTimeout(s.Config.DatabaseTimeout),
-		Prefix:   s.Config.DatabasePrefix, Program: program.GoModulePath(), Joining: len(s.Config.Join) > 0,
+		Prefix:   s.Config.DatabasePrefix, Program: program.GoModulePath(), Joining: len(s.Config.Join) > 0, StopsOlderNodes: s.Config.DatabaseStopOlder,
 	}
 	for _, name := range s.Placed {
 		if _, err := server.Schema(name); err != nil {

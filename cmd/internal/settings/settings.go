@@ -182,7 +182,7 @@ func (s *Settings) Placement() modules.Placement {
 	}
 	return modules.Placement{
 		All: s.Program.Modules, Placed: s.Placed, Settings: s.Sections, Strict: s.Config.Strict, Delivery: delivery,
-		Outlets: s.Outlets, Inlets: s.Inlets,
+		Outlets: s.Outlets, Inlets: s.Inlets, Accept: s.Config.Accept,
 	}
 }
 

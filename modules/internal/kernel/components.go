@@ -7,6 +7,7 @@ import (
 	"go.uber.org/fx"
 
 	"holon/modules/internal/inlets"
+	"holon/modules/internal/release"
 	"holon/modules/internal/watching"
 	"holon/modules/internal/wiring"
 	"holon/modules/storage"
@@ -21,6 +22,7 @@ type moduleComponents struct {
 	fx.In
 
 	Stores       []*storage.DB          `group:"stores"`
+	Releases     []*release.Store       `group:"releases"`
 	Methods      []moduleMethods        `group:"offers"`
 	Runners      []moduleRunner         `group:"runners"`
 	Outboxes     []*events.Outbox       `group:"outboxes"`
@@ -35,6 +37,7 @@ type moduleComponents struct {
 func (c moduleComponents) byModule() map[string]*moduleComponents {
 	all := make(map[string]*moduleComponents)
 	splitByModule(all, c.Stores, (*storage.DB).Module, func(p *moduleComponents) *[]*storage.DB { return &p.Stores })
+	splitByModule(all, c.Releases, (*release.Store).Module, func(p *moduleComponents) *[]*release.Store { return &p.Releases })
 	splitByModule(all, c.Methods, func(o moduleMethods) string { return o.module }, func(p *moduleComponents) *[]moduleMethods { return &p.Methods })
 	splitByModule(all, c.Runners, func(r moduleRunner) string { return r.module }, func(p *moduleComponents) *[]moduleRunner { return &p.Runners })
 	splitByModule(all, c.Outboxes, (*events.Outbox).Module, func(p *moduleComponents) *[]*events.Outbox { return &p.Outboxes })

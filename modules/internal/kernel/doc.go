@@ -25,8 +25,8 @@
 // Wiring an Offer calls its constructors, and yields a run: one lifetime of the module, with its own database, handlers, outbox and
 // runners (factory.go, run.go). Nothing has been opened or started at this point.
 //
-// The node then calls the steps of the [Host] in order (host.go). They lock and open the databases, start each module after the
-// modules that it needs, and finally start the delivery of events. A stop undoes the steps in reverse order. A restart discards the
+// The node then calls the steps of the [Host] in order (host.go). They lock the databases, compare the release with their
+// records and open them (releases.go), start each module after the modules that it needs, and finally start the delivery of events. A stop undoes the steps in reverse order. A restart discards the
 // module's run and wires a new one, and a move does the same on two nodes (move.go). The [StatusTable] reports the state of each
 // module.
 //

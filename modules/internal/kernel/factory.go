@@ -28,6 +28,7 @@ type nodeServices struct {
 	localEvents *events.Local
 	watchHub    *watching.Hub
 	statuses    *StatusTable
+	deployer    *deployer
 	log         *slog.Logger
 }
 

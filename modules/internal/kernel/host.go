@@ -7,12 +7,14 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/fx"
 
 	"holon/modules/internal/inlets"
+	"holon/modules/internal/release"
 	"holon/modules/internal/runmetrics"
 	"holon/modules/internal/watching"
 	"holon/modules/internal/wiring"
@@ -59,13 +61,15 @@ type optionalMeshParams struct {
 // newHost creates the Host, and constructs the modules that the node starts with.
 func newHost(
 	l *wiringLayout, shared moduleComponents, values wiring.Values, d *rpc.Dispatcher, a *adapter.Adapter, local *events.Local, statuses *StatusTable, log *slog.Logger,
-	registry prometheus.Registerer, hub *watching.Hub, inletHub *inlets.Hub, optional optionalMeshParams,
+	registry prometheus.Registerer, hub *watching.Hub, inletHub *inlets.Hub, optional optionalMeshParams, node Node,
 ) (*Host, error) {
 	metrics, err := runmetrics.New(registry)
 	if err != nil {
 		return nil, fmt.Errorf("register the metrics of modules: %w", err)
 	}
 	s := &nodeServices{dispatcher: d, adapter: a, localEvents: local, watchHub: hub, statuses: statuses, log: log}
+	declared := sync.OnceValue(func() *release.Declarations { return Declare(l.placement.All) })
+	s.deployer = &deployer{declared: declared, placement: l.placement, version: node.Version, log: log}
 	h := &Host{node: s, layout: l, factory: &moduleRunFactory{nodeServices: s, layout: l, values: values, metrics: metrics}, mesh: optional.Mesh}
 	l.hostCreated = true
 	all, err := h.factory.constructInitialModules(shared)
@@ -84,8 +88,13 @@ func newHost(
 // ClaimStores locks the modules' databases, so that a node fails early if another process uses its data.
 func (h *Host) ClaimStores(ctx context.Context) error { return h.runs.modulesOnNode().lockStores(ctx) }
 
-// OpenStores locks, opens and migrates the modules' databases.
+// OpenStores locks, opens and migrates the modules' databases. It first compares this release with the one that they have recorded.
 func (h *Host) OpenStores(ctx context.Context) error { return h.runs.modulesOnNode().openStores(ctx) }
+
+// CheckStores reports what OpenStores would refuse, and tries the pending migrations on copies. It opens and changes nothing.
+func (h *Host) CheckStores(ctx context.Context) (release.Report, error) {
+	return h.node.deployer.deployOf(h.runs.modulesOnNode()).Check(ctx)
+}
 
 // ClaimHomes records in each module's SQLite database that only this node may run the module. A module on SQLite needs exactly one
 // such node, called its home. A module on PostgreSQL has no home, because any node can run it.

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/fx"
 
 	"holon/modules/internal/clients"
+	"holon/modules/internal/release"
 	"holon/modules/internal/wiring"
 	"holon/modules/storage"
 	"holon/transport/contract"
@@ -35,6 +36,7 @@ type Module struct {
 	ProgramMiddleware Middleware
 	SurfaceParts      fx.Option
 	OnDemand          []OnDemand
+	Heritage          release.Heritage
 }
 
 // OnDemand is a value that a module's implementation and its routes each get if they take it: a feed of events, or the nil client of a

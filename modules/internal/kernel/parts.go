@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/fx"
 
+	"holon/modules/internal/release"
 	"holon/modules/internal/wiring"
 	"holon/modules/storage"
 	"holon/modules/storage/eventlog"
@@ -98,8 +99,22 @@ func joinStateProviders(a, b events.StateProvider) events.StateProvider {
 	}
 }
 
-func newScheduler(db *storage.DB, list []schedule.Schedule, c *ScheduleClock, log *slog.Logger) (*schedule.Scheduler, error) {
-	return schedule.New(db, list, log, c.Now)
+func newScheduler(db *storage.DB, releases *release.Store, list []schedule.Schedule, c *ScheduleClock, log *slog.Logger) (*schedule.Scheduler, error) {
+	scheduler, err := schedule.New(db, list, log, c.Now)
+	if err == nil {
+		releases.AddSchedules(scheduler, list)
+	}
+	return scheduler, err
+}
+
+func newReleaseStore(db *storage.DB, owner enclosingModule) *release.Store {
+	return release.NewStore(db, owner.Contract.Topics)
+}
+
+func newEventLog(db *storage.DB, releases *release.Store) *eventlog.Log {
+	log := eventlog.New(db)
+	log.SetHistory(releases)
+	return log
 }
 
 // DefaultConsumer gives a module a consumer for its [EventHandlers], unless [Subscriptions] does.
@@ -128,7 +143,8 @@ func PlainHandler() fx.Option {
 // Storage gives a module its database, its event log, its outbox, and its connections to brokers in both directions.
 func Storage(migrations func() (fs.FS, error), adoptedSchema string) fx.Option {
 	return wiring.List(
-		wiring.Provide(eventlog.New, newOutletPublisher, newOutbox),
+		wiring.Provide(newEventLog, newReleaseStore, newOutletPublisher, newOutbox),
+		wiring.ProvideToGroup("releases", func(s *release.Store, o *events.Outbox) *release.Store { s.Takeover.SetOutbox(o); return s }),
 		wiring.ProvideToGroup("runners,flatten", brokerPublisherRunners),
 		wiring.ProvideToGroup("outboxes", func(o *events.Outbox) *events.Outbox { return o }),
 		wiring.ProvideToGroup("inlets", newModuleInlets),
@@ -146,6 +162,7 @@ func Storage(migrations func() (fs.FS, error), adoptedSchema string) fx.Option {
 			p := storage.Params{
 				Module: string(name), Dir: n.DataDir, Migrations: files, Node: n.Name, Log: log, Metrics: r,
 				NewStore: slices.Contains(n.NewStores, string(name)), Release: n.Version, Twice: place.Strict, Testing: place.Testing, Adopt: adoptedSchema,
+				HandedOver: handedOverTables(place.All, string(name)),
 			}
 			if n.Server != nil {
 				p.Server = n.Server(string(name))
@@ -163,8 +180,9 @@ func Storage(migrations func() (fs.FS, error), adoptedSchema string) fx.Option {
 // Replies provides the module's store of replies. newStore runs only if a constructor of the module takes its result, so other modules
 // get no table for replies.
 func Replies(newStore func(*storage.DB, *slog.Logger) *idempotency.Store) fx.Option {
-	return wiring.Provide(func(db *storage.DB, lifecycle fx.Lifecycle, log *slog.Logger, owner enclosingModule, p Placement) *idempotency.Store {
+	return wiring.Provide(func(db *storage.DB, releases *release.Store, lifecycle fx.Lifecycle, log *slog.Logger, owner enclosingModule, p Placement) *idempotency.Store {
 		s := newStore(db, log)
+		releases.AddReplies(s)
 		if !mayShareKeysWithJobs(Module(owner), p.All) {
 			s.SkipClaims()
 		}

@@ -34,6 +34,7 @@ type Placement struct {
 	Placed          []string
 	Settings        map[string]any
 	Strict, Testing bool
+	Accept          []string
 	Delivery        events.Settings
 	Outlets         []broker.Outlet
 	Inlets          []broker.Inlet

@@ -123,7 +123,10 @@ func (run *moduleRun) start(ctx context.Context) error {
 			return fmt.Errorf("start module %s: OnStart hook: %w", run.name, err)
 		}
 	}
-	runners := run.Runners
+	runners := slices.Clone(run.Runners)
+	for _, s := range run.Releases {
+		runners = append(runners, moduleRunner{run.name, &s.Takeover})
+	}
 	if i := slices.IndexFunc(runners, func(r moduleRunner) bool { _, ok := r.Runner.(*schedule.Scheduler); return ok }); i >= 0 {
 		runners = slices.Concat(runners[:i], runners[i+1:], runners[i:i+1]) // a scheduled job may need what a worker has started
 	}

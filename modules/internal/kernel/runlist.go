@@ -28,7 +28,7 @@ type claimDatabaseOwnershipFunc func(context.Context, *storage.DB) error
 // for each step instead.
 func (runs moduleRunList) startAll(ctx context.Context, claimHome claimDatabaseOwnershipFunc) error {
 	claimHomes := func(ctx context.Context) error { return runs.claimDatabaseOwnership(ctx, claimHome) }
-	for _, step := range []func(context.Context) error{runs.lockStores, runs.openStores, claimHomes, runs.startModules, runs.startConsumers, runs.startRelays} {
+	for _, step := range []func(context.Context) error{runs.openStores, claimHomes, runs.startModules, runs.startConsumers, runs.startRelays} {
 		if err := step(ctx); err != nil {
 			return errors.Join(err, runs.stopAndClose(context.WithoutCancel(ctx)))
 		}
@@ -73,22 +73,22 @@ func (runs moduleRunList) closeStoresAndMetrics(ctx context.Context) error {
 	return err
 }
 
+// lockStores closes all databases if it fails, and so does openStores.
 func (runs moduleRunList) lockStores(ctx context.Context) error {
-	return runs.applyToAllStores(ctx, (*storage.DB).Claim)
+	for _, s := range runs.stores() {
+		if err := s.Claim(ctx); err != nil {
+			return errors.Join(err, runs.closeStores(context.WithoutCancel(ctx)))
+		}
+	}
+	return nil
 }
 
 func (runs moduleRunList) openStores(ctx context.Context) error {
-	return runs.applyToAllStores(ctx, (*storage.DB).Validate, (*storage.DB).Open)
-}
-
-// applyToAllStores applies each step to all databases before it begins the next step. If a step fails, it closes all databases.
-func (runs moduleRunList) applyToAllStores(ctx context.Context, steps ...func(*storage.DB, context.Context) error) error {
-	for _, step := range steps {
-		for _, s := range runs.stores() {
-			if err := step(s, ctx); err != nil {
-				return errors.Join(err, runs.closeStores(context.WithoutCancel(ctx)))
-			}
-		}
+	if err := runs.lockStores(ctx); err != nil || len(runs.stores()) == 0 {
+		return err
+	}
+	if err := runs[0].deployer.open(ctx, runs); err != nil {
+		return errors.Join(err, runs.closeStores(context.WithoutCancel(ctx)))
 	}
 	return nil
 }

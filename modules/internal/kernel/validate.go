@@ -49,7 +49,7 @@ func validateModules(all []Module) error {
 			}
 		}
 	}
-	return cmp.Or(validateGrants(all), validateEvents(all))
+	return cmp.Or(validateGrants(all), validateEvents(all), validateHeritage(all))
 }
 
 // hasNilEntry reports whether one of the lists in a module's declaration contains nil.

@@ -32,7 +32,7 @@ func AddAllSettingFlags(c *cobra.Command) {
 Address flags: listen advertise admin-addr health-addr http-* gossip-addr gossip-advertise-port node-*
 Cluster flags: cluster start-alone guarded-modules lb-grace
 Security flags: token cluster-secret bundle gossip-key-file insecure-network ca-file
-Data flags: data-* database-* new-store
+Data flags: data-* database-* new-store accept
 Continuous backup flags: backup-to backup-*
 Event delivery flags: delivery-*`}
 }

@@ -90,7 +90,8 @@ func hasFinishedStartup(s process.NodeStatus) bool { return s.Faults["node"] == 
 
 // nodeFlagsInStartOrder returns the command-line flags of each node, grouped into the batches in which the nodes start.
 func (ns *nodeSet) nodeFlagsInStartOrder(p StartupPlan) (batches [][]Flags) {
-	common := ns.Flags.mergedWith(Flags{"lb-grace": "0s"}) // no load balancer has to notice a stop
+	common := ns.Flags.mergedWith(Flags{"lb-grace": "0s"})        // no load balancer has to notice a stop
+	common["accept"] = strings.Trim(common["accept"]+",all", ",") // an edit must not lock its author out
 	if p.KeepRequestsUnset {
 		common["keep-requests"] = "500"
 	}

@@ -21,8 +21,8 @@ const (
 	Corrupt = 65
 	InUse   = 75
 	Config  = 78
-	// Only `holon chaos` uses the exit codes Unavailable and Interrupted. In that command, the usual code Failed means that the test
-	// has found defects.
+	// Only `holon chaos` and `holon check` use the exit code Unavailable, and only the first Interrupted. In these commands, the usual code
+	// Failed means that the test has found defects.
 	Unavailable = 69
 	Interrupted = 130
 )
@@ -45,6 +45,12 @@ func UsageError(c *cobra.Command, text string) error {
 	return &Error{Code: Usage, Text: strings.TrimSpace(text), Next: c.CommandPath() + " --help"}
 }
 
+// refusedRelease is the error of a start that would lose work.
+type refusedRelease interface {
+	error
+	AcceptableNames() string
+}
+
 // MessageAndCode returns the message to print for err, and the exit code.
 func MessageAndCode(err error) (string, int) {
 	if _, ok := errors.AsType[*configs.Error](err); ok {
@@ -57,9 +63,12 @@ func MessageAndCode(err error) (string, int) {
 	_, isNewer := errors.AsType[*formats.NewerError](err)
 	_, isOwnPort := errors.AsType[*modules.OwnPortError](err)
 	_, isNewerStore := errors.AsType[*storage.NewerStoreError](err)
+	refused, isRefused := errors.AsType[refusedRelease](err)
 	switch {
 	case isExitErr:
 		code, next = exitErr.Code, exitErr.Next
+	case isRefused:
+		code, next = Corrupt, "correct the program, or accept the loss: run the same command with --accept "+refused.AcceptableNames()
 	case isOwnPort:
 		code = Config
 	case isNewer, isNewerStore:

@@ -38,6 +38,8 @@ spec:
             - {name: HOLON_HEALTH_ADDR, value: ":8081"}
             # During an update, 8 replicas of each module group need 90 connections; PostgreSQL allows 100 by default.
             - {name: HOLON_DATABASE_CONNECTIONS, value: "4"}
+            # Old pods end only when a new one is ready. So a migration that breaks them must stop their writes instead of waiting.
+            - {name: HOLON_DATABASE_STOP_OLDER, value: "true"}
             - {name: HOLON_CLUSTER_SECRET_FILE, value: /secrets/cluster-secret/value}
             - {name: HOLON_DATABASE_FILE, value: /secrets/database/value}
           ports:

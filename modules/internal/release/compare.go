@@ -1,0 +1,144 @@
+package release
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"holon/transport/shape"
+)
+
+// Compare returns the changes from last to next, other than additions. next must be a result of [Declare].
+func Compare(last, next *Declarations) []Finding {
+	c := comparison{next: next, renamed: renamingBetween(last, next)}
+	for _, name := range sortedKeys(last.Modules) {
+		switch to := c.renamed.apply(name); {
+		case !next.has(to):
+			c.add(Finding{Name: name, Level: Unsafe, kind: moduleRemoved, Change: "module " + name + " is gone, and any data of it stays behind",
+				Remedy: fmt.Sprintf("If it has a new name, declare modules.RenamedFrom(%q) there. Otherwise let its events and timers finish first.", name)})
+		case to != name:
+			c.add(Finding{Name: to, Level: Handled, Change: "module " + name + " becomes " + to + " and keeps its data; nodes that use the old name cannot reach it"})
+			fallthrough
+		default:
+			c.compareMethods(to, last.Modules[name])
+		}
+	}
+	for _, name := range sortedKeys(last.Topics) {
+		before, to := last.Topics[name], c.renamed.apply(name)
+		if after, ok := next.Topics[to]; ok {
+			c.compareHandlers(to, before, after)
+			c.compareEvents(to, before, after)
+		} else if next.has(moduleOf(to)) {
+			c.add(Finding{Name: to, Level: Unsafe, kind: topicRemoved, subject: to, Change: "the topic is gone, so nothing would handle its events and timers",
+				Remedy: "Stop publishing it in one release, keeping the topic and its handlers. Remove it in a later release, when nothing waits."})
+		}
+	}
+	return c.findings
+}
+
+// comparison collects the findings of [Compare].
+type comparison struct {
+	next     *Declarations
+	renamed  renaming
+	findings []Finding
+}
+
+func (c *comparison) add(f Finding) {
+	if f.Module == "" {
+		f.Module = moduleOf(f.Name)
+	}
+	c.findings = append(c.findings, f)
+}
+
+func (c *comparison) compareMethods(module string, before moduleDeclaration) {
+	after := c.next.Modules[module]
+	for _, old := range sortedKeys(before.Methods) {
+		name := c.renamed.apply(old)
+		if !slices.ContainsFunc(before.Majors[old], func(major int) bool { return slices.Contains(after.Majors[name], major) }) {
+			c.add(Finding{Name: name, Level: Unsafe,
+				Change: fmt.Sprintf("major version %d no longer has the method, so the release before gets 503 for it", slices.Max(before.Majors[old])),
+				Remedy: "Keep serving it, in Methods or in Former, until no node of the release before runs."})
+			continue
+		}
+		c.compareFields(noWork, name+" request", shape.CBOR, before.Methods[old].Request)
+		c.compareFields(replyChanged, name+" reply", shape.CBOR, before.Methods[old].Reply)
+	}
+}
+
+func (c *comparison) compareEvents(topic string, before, after topicDeclaration) {
+	fieldsChanged := c.compareFields(eventChanged, topic, shape.JSON, before.Fields)
+	if before.Key == after.Key || before.Key == "" || after.Key == "" {
+		return
+	}
+	f := Finding{Name: topic + ":key", Level: Unsafe, kind: keyChanged, subject: topic,
+		Change: "the topic's Key gives other keys: timers get their new keys, but waiting events may be overtaken",
+		Remedy: "Stop all nodes of the module before you deploy, when no event of the topic waits."}
+	if fieldsChanged { // the key's field may only have a new name, which the timers will show
+		f.Level = ""
+	}
+	c.add(f)
+}
+
+// compareFields adds a finding, and returns true, if a subject has lost a field.
+func (c *comparison) compareFields(k kind, subject string, e shape.Encoding, before shape.Fields) bool {
+	t := c.next.types[subject]
+	d := shape.Compare(before, e.FieldsOf(t))
+	if d.IsAddition() {
+		return false
+	}
+	f := fieldFinding(k, subject, shape.Names(slices.Concat(d.Unread, d.Retyped)), t.String())
+	f.paths = slices.Concat(d.Unread, d.Retyped)
+	var changes []string
+	for i, paths := range [][]string{d.Unread, d.Retyped, slices.Concat(d.Absent, d.Omitted)} {
+		if len(paths) > 0 {
+			changes = append(changes, []string{"loses ", "changes the type of ", "gains "}[i]+strings.Join(shape.Names(paths), ", "))
+		}
+	}
+	f.Change = t.String() + " " + strings.Join(changes, " and ")
+	if e.Converts(t, before) {
+		f.Level, f.Change = Handled, f.Change+"; this release converts the old form, but the release before cannot read the new one"
+	} else {
+		f.Change += ", so the two releases cannot read each other's values"
+	}
+	c.add(f)
+	return true
+}
+
+func fieldFinding(k kind, subject string, fields []string, goType string) Finding {
+	return Finding{
+		Name: strings.ReplaceAll(subject+":"+fields[0], " ", "."), Level: Unsafe, Module: moduleOf(subject), kind: k, subject: subject,
+		Change: "another release differs in the fields " + strings.Join(fields, ", ") + " of " + goType,
+		Remedy: "Keep the field beside the new one, or give " + goType + " a ConvertFrom method that takes the old type.",
+	}
+}
+
+// compareHandlers pairs the subscribers that have lost a topic with those that have gained it. A pair is one that a release has declared, one
+// that only a module's new name separates, or the only one within a module.
+func (c *comparison) compareHandlers(topic string, before, after topicDeclaration) {
+	gone, added := without(before.Subscribers, after.Subscribers), without(after.Subscribers, before.Subscribers)
+	for _, isPair := range []func(from, to string) bool{
+		func(from, to string) bool { return after.Predecessors[to] == from || before.Predecessors[from] == to },
+		func(from, to string) bool { return c.renamed.apply(from) == to },
+		func(from, to string) bool { return moduleOf(c.renamed.apply(from)) == moduleOf(to) },
+	} {
+		for _, from := range slices.Clone(gone) {
+			to := slices.DeleteFunc(slices.Clone(added), func(to string) bool { return !isPair(from, to) })
+			if len(to) != 1 || slices.ContainsFunc(gone, func(other string) bool { return other != from && isPair(other, to[0]) }) {
+				continue
+			}
+			gone, added = without(gone, []string{from}), without(added, to)
+			c.add(Finding{Name: topic + ":" + from, Level: Handled, kind: handlerMoved, subject: topic, subscriber: from, successor: to[0],
+				Change: "the handler moves from " + from + " to " + to[0] + ", and keeps its events"})
+		}
+	}
+	for _, from := range gone {
+		f := Finding{Name: topic + ":" + from, Level: Unsafe, kind: handlerRemoved, subject: topic, subscriber: from,
+			Change: "subscriber " + from + " no longer handles the topic",
+			Remedy: "Keep the handler until no event waits for it, or drop those: holon events drop --subscriber " + from + " --topic " + topic}
+		if len(added) > 0 {
+			f.Level, f.Change = Refused, f.Change+", and "+strings.Join(added, " and ")+" begins to: if that is the same work, events would have two effects"
+			f.Remedy = fmt.Sprintf("If the handler has moved, declare modules.TakeHandler(%q, TOPIC) beside the new one.", from)
+		}
+		c.add(f)
+	}
+}

@@ -1,0 +1,198 @@
+package release
+
+import (
+	"cmp"
+	"hash/crc32"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"holon/transport/contract"
+	"holon/transport/shape"
+)
+
+// Module is the part of a module's declaration that this package needs.
+type Module struct {
+	Name        string
+	Contract    contract.Contract
+	Subscribers []contract.Subscriber
+	Heritage    Heritage
+}
+
+// Heritage is what a module has inherited from other modules.
+type Heritage struct {
+	// RenamedFrom is the module's former name. Tables lists the tables that it takes, by the module that had them.
+	RenamedFrom string              `json:"renamed_from,omitempty"`
+	Tables      map[string][]string `json:"tables,omitempty"`
+	// Handlers are recorded with their topics.
+	Handlers []Predecessor `json:"-"`
+}
+
+// Predecessor says that the subscriber From handled a topic before the subscriber To. To may also be a module with one such subscriber.
+type Predecessor struct{ Topic, From, To string }
+
+// Declarations are what one release of a program declares. Their JSON is stored in each database, so only add fields.
+type Declarations struct {
+	Modules map[string]moduleDeclaration `json:"modules"`
+	Topics  map[string]topicDeclaration  `json:"topics"`
+
+	// These fields are set only for the running binary. types has the Go type of each subject of shape.History.Removed.
+	types  map[string]reflect.Type
+	topics map[string]contract.AnyTopic
+	digest string
+}
+
+type moduleDeclaration struct {
+	Heritage
+	Methods map[string]shape.Call `json:"methods,omitempty"`
+	// Majors lists the major versions that have each method.
+	Majors map[string][]int `json:"majors,omitempty"`
+}
+
+type topicDeclaration struct {
+	Fields shape.Fields `json:"fields"`
+	// Key is a digest of the key of a made-up event. It changes with the topic's Key function.
+	Key         string   `json:"key,omitempty"`
+	Subscribers []string `json:"subscribers,omitempty"`
+	// Predecessors maps a subscriber to the one that it has named as its predecessor.
+	Predecessors map[string]string `json:"predecessors,omitempty"`
+}
+
+// Declare returns the declarations of a program.
+func Declare(all []Module) *Declarations {
+	d := &Declarations{
+		Modules: make(map[string]moduleDeclaration), Topics: make(map[string]topicDeclaration),
+		types: make(map[string]reflect.Type), topics: make(map[string]contract.AnyTopic),
+	}
+	for _, m := range all {
+		declared := moduleDeclaration{Heritage: m.Heritage, Methods: shape.CallsOf(m.Contract), Majors: make(map[string][]int)}
+		for _, version := range m.Contract.Majors() {
+			for _, method := range version.Infos() {
+				declared.Majors[method.Name] = append(declared.Majors[method.Name], version.Major)
+				d.types[method.Name+" request"], d.types[method.Name+" reply"] = method.Req, method.Resp
+			}
+		}
+		d.Modules[m.Name] = declared
+		for _, t := range m.Contract.Topics {
+			d.addTopic(t)
+		}
+	}
+	for _, m := range all {
+		for _, s := range m.Subscribers {
+			for _, t := range s.Topics {
+				name, topic := t.Info().Name, d.addTopic(t)
+				topic.Subscribers = slices.Compact(slices.Sorted(slices.Values(append(topic.Subscribers, s.Name))))
+				for _, p := range m.Heritage.Handlers {
+					if p.Topic == name && (p.To == s.Name || p.To == m.Name) {
+						topic.Predecessors[s.Name] = p.From
+					}
+				}
+				d.Topics[name] = topic
+			}
+		}
+	}
+	d.digest = shape.Digest(d)
+	return d
+}
+
+func (d *Declarations) addTopic(t contract.AnyTopic) topicDeclaration {
+	info := t.Info()
+	if d.topics[info.Name] == nil {
+		declared := topicDeclaration{Fields: shape.JSON.FieldsOf(info.Event), Predecessors: make(map[string]string)}
+		madeUp := func(_ []byte, event any) error { fill(reflect.ValueOf(event).Elem(), "", 6); return nil }
+		if key := keyOf(t, nil, madeUp); key != "" && key == keyOf(t, nil, madeUp) { // a random key says nothing about the function
+			declared.Key = shape.Digest(key)
+		}
+		d.Topics[info.Name], d.topics[info.Name], d.types[info.Name] = declared, t, info.Event
+	}
+	return d.Topics[info.Name]
+}
+
+// keyOf returns the key of the event that unmarshal makes of data, or "" if there is none.
+func keyOf(t contract.AnyTopic, data []byte, unmarshal func([]byte, any) error) string {
+	decoder, ok := t.(interface {
+		DecodeWith(func([]byte, any) error, []byte) (contract.Fact, error)
+	})
+	if !ok {
+		return ""
+	}
+	fact, _ := decoder.DecodeWith(unmarshal, data) // it also catches a panic of the Key function
+	return fact.Key
+}
+
+// fill gives each field of v, down to a depth, a value that depends only on the field's path.
+func fill(v reflect.Value, path string, depth int) {
+	switch n := crc32.ChecksumIEEE([]byte(path)); {
+	case depth == 0 || !v.CanSet():
+	case v.Kind() == reflect.String:
+		v.SetString(path)
+	case v.CanInt():
+		v.SetInt(int64(n >> 1))
+	case v.CanUint():
+		v.SetUint(uint64(n))
+	case v.Kind() == reflect.Pointer:
+		v.Set(reflect.New(v.Type().Elem()))
+		fill(v.Elem(), path, depth-1)
+	case v.Kind() == reflect.Array && v.Len() > 0:
+		fill(v.Index(0), path, depth-1)
+	case v.Kind() == reflect.Struct:
+		for field, value := range v.Fields() {
+			name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+			fill(value, path+"."+strings.ToLower(cmp.Or(name, field.Name)), depth-1)
+		}
+	}
+}
+
+// moduleOf returns the module of a method, topic, subscriber or schedule.
+func moduleOf(name string) string {
+	module, _, _ := strings.Cut(name, ".")
+	return module
+}
+
+// renaming maps the name that a module has in one release to its name in another.
+type renaming map[string]string
+
+// renamingBetween returns the modules that have another name in next than in last. That includes a rename that next goes back on.
+func renamingBetween(last, next *Declarations) renaming {
+	r := renaming{}
+	for from, before := range last.Modules {
+		for to, after := range next.Modules {
+			if !next.has(from) && !last.has(to) && (after.RenamedFrom == from || before.RenamedFrom == to) {
+				r[from] = to
+			}
+		}
+	}
+	return r
+}
+
+func (d *Declarations) has(module string) bool {
+	_, ok := d.Modules[module]
+	return ok
+}
+
+// takes reports whether any module takes a table from the module giver.
+func (d *Declarations) takes(giver, table string) bool {
+	return slices.ContainsFunc(sortedKeys(d.Modules), func(name string) bool { return slices.Contains(d.Modules[name].Tables[giver], table) })
+}
+
+// apply returns the new name of a module, or of a name that begins with the module.
+func (r renaming) apply(name string) string {
+	module := moduleOf(name)
+	return cmp.Or(r[module], module) + name[len(module):]
+}
+
+func renameKeys[V any](r renaming, m map[string]V) map[string]V {
+	renamed := make(map[string]V, len(m))
+	for key, value := range m {
+		renamed[r.apply(key)] = value
+	}
+	return renamed
+}
+
+func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
+
+// without returns the elements of list that others lacks.
+func without(list, others []string) []string {
+	return slices.DeleteFunc(slices.Clone(list), func(name string) bool { return slices.Contains(others, name) })
+}

@@ -1,0 +1,114 @@
+package release
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Level says how serious a [Finding] is.
+type Level string
+
+// A Handled change needs nothing from the operator. An Unsafe change fails the command check, and a start logs a warning. A Refused change
+// also stops the start. Both become Accepted if the operator names them.
+const (
+	Handled  Level = "handled"
+	Accepted Level = "accepted"
+	Unsafe   Level = "unsafe"
+	Refused  Level = "refused"
+)
+
+// Finding describes one change between two releases.
+type Finding struct {
+	// Name is what the setting accept takes.
+	Name   string `json:"name"`
+	Level  Level  `json:"level"`
+	Module string `json:"module"`
+	Change string `json:"change"`
+	// These count the work that the change concerns.
+	Events  int `json:"events,omitempty"`
+	Timers  int `json:"timers,omitempty"`
+	Replies int `json:"replies,omitempty"`
+	// Remedy says what to do instead of accepting the change.
+	Remedy string `json:"remedy,omitempty"`
+
+	kind kind
+	// subject is a topic, or a method followed by " request" or " reply". paths are the fields that it no longer has in the same form.
+	subject string
+	paths   []string
+	// subscriber had the handler in the last release, and successor has it now.
+	subscriber, successor string
+}
+
+// kind says which work a finding concerns.
+type kind int
+
+const (
+	noWork kind = iota
+	moduleRemoved
+	topicRemoved
+	handlerRemoved
+	handlerMoved
+	eventChanged
+	replyChanged
+	keyChanged
+)
+
+func (f Finding) hasWork() bool { return f.Events+f.Timers+f.Replies > 0 }
+
+// Fails reports whether the change needs a remedy, or to be accepted.
+func (f Finding) Fails() bool { return f.Level == Unsafe || f.Level == Refused }
+
+// Text returns the change with its counts.
+func (f Finding) Text() string {
+	var counts []string
+	for i, n := range []int{f.Events, f.Timers, f.Replies} {
+		if names := [][2]string{{"waiting event", "waiting events"}, {"timer", "timers"}, {"stored reply", "stored replies"}}[i]; n > 0 {
+			counts = append(counts, fmt.Sprint(n, " ", names[min(n-1, 1)]))
+		}
+	}
+	if counts == nil {
+		return f.Change
+	}
+	return f.Change + " (" + strings.Join(counts, ", ") + ")"
+}
+
+// String returns the finding with its remedy, in several lines.
+func (f Finding) String() string {
+	if !f.Fails() {
+		return f.Name + ": " + f.Text()
+	}
+	return f.Name + ": " + f.Text() + "\n      " + f.Remedy
+}
+
+// AcceptAll, in the setting accept, lets a node start despite any finding. Unlike a finding's name, it lets no value become zero.
+const AcceptAll = "all"
+
+// Accept marks the findings that names lists as accepted.
+func Accept(findings []Finding, names []string) {
+	for i, f := range findings {
+		if f.Fails() && (slices.Contains(names, f.Name) || slices.Contains(names, AcceptAll)) {
+			findings[i].Level = Accepted
+		}
+	}
+}
+
+// RefusedError reports that a release has not started, and that nothing was changed.
+type RefusedError struct{ Findings []Finding }
+
+func (e *RefusedError) Error() string {
+	text := "this release does not fit the data, so nothing was changed"
+	for _, f := range e.Findings {
+		text += "\n    " + f.String()
+	}
+	return text
+}
+
+// AcceptableNames returns the value of the setting accept with which the release would start.
+func (e *RefusedError) AcceptableNames() string {
+	var names []string
+	for _, f := range e.Findings {
+		names = append(names, f.Name)
+	}
+	return strings.Join(names, ",")
+}

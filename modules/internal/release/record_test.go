@@ -1,0 +1,51 @@
+package release
+
+import (
+	"bytes"
+	"encoding/json"
+	"os"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/transport/contract"
+)
+
+// TestRecordFormat reads a row of the table holon_release. Never change the file. If the same program gave other declarations, an upgrade
+// of holon alone would look like a change of the program.
+func TestRecordFormat(t *testing.T) {
+	t.Parallel()
+	type charged struct {
+		Loan  int       `json:"loan"`
+		Due   time.Time `json:"due"`
+		Notes []string  `json:"notes,omitempty"`
+		Paid  *struct{ InCash bool }
+		Photo []byte
+	}
+	topic := contract.Topic[charged]{Name: "billing.charged", Key: func(c charged) string { return strconv.Itoa(c.Loan) }}
+	program := Declare([]Module{{
+		Name: "billing",
+		Contract: contract.Contract{Module: "billing", Major: 2, Topics: []contract.AnyTopic{topic},
+			Methods: []contract.Described{contract.Method[charged, bool]{Name: "billing.charge"}}},
+		Subscribers: []contract.Subscriber{{Name: "billing.jobs", Topics: []contract.AnyTopic{topic}}},
+		Heritage: Heritage{RenamedFrom: "fee", Tables: map[string][]string{"till": {"receipts"}},
+			Handlers: []Predecessor{{Topic: topic.Name, From: "till.events", To: "billing"}}},
+	}})
+
+	text, err := os.ReadFile("testdata/record.json")
+	require.NoError(t, err)
+	var row struct {
+		History  record        `json:"history"`
+		Declared *Declarations `json:"declared"`
+	}
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.DisallowUnknownFields()
+	require.NoError(t, decoder.Decode(&row))
+	require.Empty(t, Compare(row.Declared, program))
+	row.Declared = program
+	written, err := json.Marshal(row)
+	require.NoError(t, err)
+	require.JSONEq(t, string(text), string(written))
+}

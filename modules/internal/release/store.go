@@ -1,0 +1,145 @@
+package release
+
+import (
+	"context"
+	"reflect"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"holon/modules/storage"
+	"holon/modules/storage/idempotency"
+	"holon/modules/storage/schedule"
+	"holon/transport/contract"
+	"holon/transport/events"
+	"holon/transport/shape"
+	"holon/transport/status"
+)
+
+// Store holds the record of one module's database while the module runs. It implements events.History. A [Deploy] opens the database and
+// fills in the record.
+type Store struct {
+	db      *storage.DB
+	data    storage.Unopened
+	queries *storage.Queries[storage.DBTX]
+	topics  []string
+	// replyTable is empty if the module stores no replies. schedules has the time zone and cron expression of each schedule.
+	replyTable string
+	schedules  map[string]string
+
+	record atomic.Pointer[record]
+	// Takeover is the module's background worker that finishes a rolling deploy.
+	Takeover Takeover
+}
+
+// NewStore returns the Store of a database that is not open yet. topics are those of the module's contract.
+func NewStore(db *storage.DB, topics []contract.AnyTopic) *Store {
+	s := &Store{db: db, data: db.Unopened(db.Module())}
+	s.queries = storage.BindReadCommitted(db, func(_ context.Context, c storage.DBTX) (storage.DBTX, error) { return c, nil })
+	for _, t := range topics {
+		s.topics = append(s.topics, t.Info().Name)
+	}
+	s.record.Store(&record{declared: new(Declarations)})
+	s.Takeover.store = s
+	return s
+}
+
+// Module returns the name of the module.
+func (s *Store) Module() string { return s.db.Module() }
+
+// AddReplies lets the module's stored replies know about removed fields, and a deploy count the replies.
+func (s *Store) AddReplies(replies *idempotency.Store) {
+	s.replyTable = replies.SetHistory(func(reply reflect.Type) (removed []string) {
+		r := s.record.Load()
+		for subject, paths := range r.Removed {
+			if strings.HasSuffix(subject, " reply") && r.declared.types[subject] == reply {
+				removed = append(removed, paths...)
+			}
+		}
+		return removed
+	})
+}
+
+// AddSchedules lets the module's schedules keep their rows when they are renamed.
+func (s *Store) AddSchedules(scheduler *schedule.Scheduler, schedules []schedule.Schedule) {
+	s.schedules = make(map[string]string)
+	for _, e := range schedules {
+		s.schedules[e.Name] = e.Zone + " " + e.Cron
+	}
+	scheduler.StoreUnder(func(name string) string {
+		if recorded, ok := s.record.Load().Schedules[name]; ok {
+			return recorded.StoredAs
+		}
+		return name
+	})
+}
+
+// Fields returns what the record knows about the fields of earlier releases.
+func (s *Store) Fields() shape.History { return s.record.Load().History }
+
+// Topics implements events.History.
+func (s *Store) Topics() []string { return s.topics }
+
+// RemovedFields implements events.History.
+func (s *Store) RemovedFields(topic string) []string { return s.record.Load().Removed[topic] }
+
+// Recipients implements events.History.
+func (s *Store) Recipients(topic string, subscribers []string) []string {
+	for _, m := range s.record.Load().Moves {
+		if i := slices.IndexFunc(subscribers, func(name string) bool { return slices.Contains(m.Names, name) }); m.Topic == topic && i >= 0 && subscribers[i] != m.Current {
+			subscribers = slices.Clone(subscribers)
+			subscribers[i] = m.Current
+		}
+	}
+	return subscribers
+}
+
+// OtherNames implements events.History.
+func (s *Store) OtherNames(subscriber, topic string) (names []string, lastID string) {
+	for _, m := range s.record.Load().Moves {
+		if m.Topic == topic && slices.Contains(m.Names, subscriber) {
+			return without(m.Names, []string{subscriber}), m.LastID
+		}
+	}
+	return nil, ""
+}
+
+// HasHandled implements events.History. The receipts of a renamed module are in this module's database.
+func (s *Store) HasHandled(ctx context.Context, r events.Receipt) (handled bool, err error) {
+	module, isVisible, isRunning := moduleOf(r.Subscriber), false, false
+	look := func(in storage.Unopened) func(storage.DBTX) error {
+		return func(db storage.DBTX) error {
+			if isVisible, err = in.HasTable(ctx, db, "holon_claims"); !isVisible {
+				return err
+			}
+			return db.QueryRowContext(ctx, in.Qualify(`SELECT EXISTS (SELECT 1 FROM {inbox} WHERE event = $1 AND subscriber = $2 AND replay = $3),
+				EXISTS (SELECT 1 FROM {holon_claims} WHERE event = $1 AND subscriber = $2 AND replay = $3 AND attempt > 0 AND until > `+s.now()+`)`),
+				r.Event, r.Subscriber, r.Replay).Scan(&handled, &isRunning)
+		}
+	}
+	if slices.Contains(s.record.Load().FormerNames, module) || !storage.IsModule(module) {
+		module = s.Module()
+	}
+	if other := s.db.Unopened(module); module == s.Module() || s.db.Shared() {
+		err = s.queries.Read(ctx, func(_ context.Context, db storage.DBTX) error { return look(other)(db) })
+	} else {
+		err = other.Read(ctx, look(other))
+	}
+	switch {
+	case err != nil:
+		return false, status.New(status.Unavailable, "", "cannot find out whether %s has handled the event: %v", r.Subscriber, err)
+	case !isVisible && r.Replay == "":
+		return false, status.New(status.Unavailable, "", "%s may have handled the event: put the data of module %s on this node, or drop the event", r.Subscriber, module)
+	case isRunning && !handled:
+		return false, status.New(status.Unavailable, "", "%s of another release is still working on the event", r.Subscriber)
+	}
+	return handled, nil
+}
+
+// now returns the SQL for the time, in the form of the column holon_claims.until.
+func (s *Store) now() string {
+	if s.db.Shared() {
+		return "now()"
+	}
+	return "unixepoch('subsec')"
+}
