@@ -11,5 +11,6 @@ import (
 func Commands(e program.CommandEnvironment) []*cobra.Command {
 	return []*cobra.Command{
 		cmdutil.WithVerbatimOutput(e, newEventsCommand(e)), newSchedulesCommand(e), newBackupCommand(e), newRestoreCommand(e), newCompactCommand(e), newDBCommand(e),
+		newCheckCommand(e),
 	}
 }

@@ -102,6 +102,8 @@ func (metadata restoreMetadata) writeMissingModules(w io.Writer, point *archive.
 		switch server := metadata.Stores[module].Server; {
 		case point != nil && (slices.Contains(point.ArrivedLater, module) || slices.Contains(point.Generation.ModulesStillOnNode(), module) && move.State != moves.StateHandedOver):
 			// Print nothing: either writeRestorePoint has already mentioned this module, or --only excludes it.
+		case slices.ContainsFunc(m.Modules(), func(other string) bool { return metadata.Stores[other] == metadata.Stores[module] }):
+			// The module was renamed, and the backup has its data under the other name.
 		case server != "":
 			fmt.Fprintf(w, "not in the backup: %s, whose data is on the database server at %s\n", module, server)
 		case move.State == moves.StateHandedOver:

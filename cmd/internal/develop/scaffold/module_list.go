@@ -65,7 +65,7 @@ func parseModuleListFile(path string) (*moduleListFile, error) {
 		case *ast.ImportSpec:
 			l.lastImportEnd = fset.Position(n.End()).Offset
 		case *ast.CallExpr:
-			if isQualifiedName(n.Fun, "cmd", "Main") {
+			if isQualifiedName(n.Fun, "cmd", "Main") && !n.Ellipsis.IsValid() {
 				elements = n.Args
 			}
 		case *ast.CompositeLit:

@@ -21,7 +21,7 @@ type ProgramOptions struct {
 	GoModulePath, FirstModule string
 }
 
-// WriteProgram writes the files of a new program: main.go, go.mod, a Makefile, a .gitignore and a first module.
+// WriteProgram writes the files of a new program: main.go with its test, go.mod, a Makefile, a .gitignore and a first module.
 func WriteProgram(opts ProgramOptions) error {
 	name := filepath.Base(opts.Dir)
 	if opts.GoModulePath == "" {
@@ -38,7 +38,7 @@ func WriteProgram(opts ProgramOptions) error {
 	if err := validateModuleName(opts.Dir, opts.FirstModule, DataModule); err != nil { // fail before writing any file
 		return err
 	}
-	for from, to := range map[string]string{"main.go.txt": "main.go", "Makefile.txt": "Makefile", "gitignore.txt": ".gitignore"} {
+	for from, to := range map[string]string{"main.go.txt": "main.go", "main_test.go.txt": "main_test.go", "Makefile.txt": "Makefile", "gitignore.txt": ".gitignore"} {
 		text, err := fs.ReadFile(templateFS, "templates/new-program/"+from)
 		if err != nil {
 			return err

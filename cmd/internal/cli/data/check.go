@@ -1,0 +1,138 @@
+package data
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/node"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
+	"holon/cmd/internal/terminal"
+	"holon/cmd/internal/terminal/exit"
+	"holon/modules"
+	"holon/modules/storage/backup"
+)
+
+// checkCommand holds the flags of `holon check`.
+type checkCommand struct {
+	reader backupReader
+	output terminal.OutputFormat
+}
+
+func newCheckCommand(e program.CommandEnvironment) *cobra.Command {
+	var check checkCommand
+	c := &cobra.Command{
+		Use: "check", Short: "say what this binary would break if it replaced the running one",
+		Long: "check compares this binary with the release that has last run on the data. It counts the waiting events, timers and stored " +
+			"replies that a change concerns, and runs the pending migrations on a copy of the data. Give it the settings of the node, or a " +
+			"backup. It runs no handler, sends nothing and blocks no table, so nodes may run meanwhile.\n\n" +
+			"The copy of an SQLite file goes to TMPDIR. On PostgreSQL the copy is made on the server, in a transaction that is rolled back.\n\n" +
+			"The exit code is 0 if every change is safe or accepted, 1 if one is not, and 69 if the data cannot be read.",
+		Example: "  holon check --data-dir /var/lib/holon\n  holon check --database postgres://holon@db/holon -o json\n" +
+			"  holon check --from /backups/monday --accept loan.made:fee.jobs",
+		Args: cmdutil.ArgsFromUsage,
+		RunE: func(c *cobra.Command, _ []string) (err error) {
+			if check.reader.settings, err = settings.Load(c, e); err != nil {
+				return err
+			}
+			check.reader.cmd = c
+			defer check.reader.close()
+			return check.run()
+		},
+	}
+	cmdutil.AddSettingFlags(c, "data-dir", "database", "database-prefix", "modules", "accept")
+	c.Flags().StringVar(&check.reader.from, "from", "", "check against the folder of a backup, or the address of a continuous backup")
+	check.reader.at.addFlag(c)
+	check.output.AddFlag(c)
+	return c
+}
+
+func (check *checkCommand) run() error {
+	b := &check.reader
+	if b.from == "" {
+		if err := b.checkNoRestoreTimeGiven(); err != nil {
+			return exit.UsageError(b.cmd, "--at needs --from, the address of a continuous backup")
+		}
+		return check.checkData("")
+	}
+	isRead := false
+	point, err := b.selectBackupToRestore(false)
+	if err == nil {
+		err = b.verify(point, func(folder string, _ backup.Manifest) error {
+			isRead = true
+			return check.checkData(folder)
+		})
+	}
+	if isRead {
+		return err
+	}
+	return cannotCheck(err)
+}
+
+// cannotCheck keeps the exit code 1 for a change that is not safe.
+func cannotCheck(err error) error {
+	message, code := exit.MessageAndCode(err)
+	if code != exit.Failed && code != exit.Corrupt {
+		return err
+	}
+	text, next, _ := strings.Cut(strings.TrimPrefix(message, "holon: "), "\n  → ")
+	return &exit.Error{Code: exit.Unavailable, Text: text, Next: next}
+}
+
+// checkData checks the data that the settings name, or the files in the folder of a backup.
+func (check *checkCommand) checkData(backupFolder string) error {
+	c, s := check.reader.cmd, check.reader.settings
+	var report modules.ReleaseReport
+	err := runInterruptible(c.Context(), func(ctx context.Context) (err error) {
+		report, err = node.CheckRelease(ctx, s, backupFolder)
+		return settings.ExplainDatabaseError(err, s)
+	})
+	if err == nil && !slices.ContainsFunc(report.Modules, func(m modules.ReleaseModuleReport) bool { return m.HasData }) && report.Safe {
+		err = exit.Errorf("name the data with --data-dir, --database or --from", "no module has data there, so nothing was checked")
+	}
+	if err != nil {
+		return cannotCheck(err)
+	}
+	if check.output == "json" {
+		err = terminal.PrintJSON(c, report)
+	} else {
+		err = printReport(c.OutOrStdout(), report)
+	}
+	if err != nil || report.Safe {
+		return err
+	}
+	return exit.Errorf("correct the program, or give check and run the names of the changes that you accept: --accept NAME", "this release is not safe to deploy")
+}
+
+func printReport(w io.Writer, report modules.ReleaseReport) error {
+	t := terminal.NewTable("MODULE", "COMPARED WITH", "PENDING MIGRATIONS")
+	for _, m := range report.Modules {
+		last, migrations := "release "+m.LastRelease, "none"
+		if !m.HasData {
+			last = "nothing: it has no data here"
+		} else if m.LastRelease == "" {
+			last = "nothing: its data records no release yet"
+		}
+		if m.Migrations != nil {
+			migrations = fmt.Sprintf("%s (%s)", strings.Join(m.Migrations, ", "), time.Duration(m.Seconds*float64(time.Second)).Round(time.Millisecond))
+		}
+		t.Row(m.Module, last, migrations)
+	}
+	if err := t.Print(w); err != nil {
+		return err
+	}
+	for _, f := range report.Findings {
+		fmt.Fprintf(w, "\n%s  %s\n", f.Level, f)
+	}
+	if report.Safe {
+		fmt.Fprintln(w, "\nsafe to deploy")
+	}
+	return nil
+}
