@@ -16,6 +16,7 @@ import (
 	nodefleet "holon/cmd/internal/process/fleet"
 	"holon/cmd/internal/program"
 	"holon/cmd/systemtest/testdata/calc"
+	"holon/cmd/systemtest/testdata/library"
 	"holon/cmd/systemtest/testdata/shapes"
 	"holon/modules/gateway/gatewayfx"
 )
@@ -78,6 +79,8 @@ func TestMain(m *testing.M) {
 		"holon-with-brokers": runAs(program.Program{Name: "holon", Modules: standardModules(), Brokers: brokers()}), "holon-of-secrets": runAs(programWithSecret()),
 		"holon-with-jobs": func() { os.Exit(programWithJobs().Main()) },
 		"holon-stepping":  runStepping,
+		"library":         func() { os.Exit(library.Main()) },
+		"holon-changing":  runChangingShop,
 		"shapes":          func() { os.Exit(shapes.Main()) },
 		"blog":            func() { os.Exit(blogProgram().Main()) },
 		"shop-with-hooks": runAs(programWithHooks()), "shop-with-export": runAs(programWithExport()), "shop": runAs(pagesProgram(gatewayfx.Module())), "shop-alone": runAs(pagesProgram())})

@@ -90,6 +90,21 @@ func restartNode(s *sequence) bool {
 	return true
 }
 
+// deployChangedProgram gives the node of module order the next release. The other node keeps its own, so a move may change the release too.
+func deployChangedProgram(s *sequence) { installRelease(s, +1) }
+
+func goBack(s *sequence) { installRelease(s, -1) }
+
+// installRelease ends the node right after an order, whose event may be waiting, or handled and not yet settled.
+func installRelease(s *sequence, step int) {
+	node := s.model.home["order"]
+	s.placeOrder()
+	s.nodes.stop(node, s.deploys.IntN(2) == 0)
+	s.nodes.releases[node] = max(s.nodes.releases[node]+step, 0)
+	s.nodes.record("%s$ install release %d", node, s.nodes.releases[node])
+	s.nodes.start(node)
+}
+
 // loseDiskAndRestore brings a lost node back from any backup that has all its modules, or from the newest instant of its continuous backup.
 func loseDiskAndRestore(s *sequence) bool {
 	node := s.pickNode()

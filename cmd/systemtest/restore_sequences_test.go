@@ -3,6 +3,7 @@
 package systemtest
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -20,13 +21,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/modulestest/testenv"
+	"holon/modules/storage"
 )
 
 // sequenceSteps is how many procedures a sequence has.
 const sequenceSteps = 10
 
-// TestRandomSequences checks that two nodes match a model after each step of random sequences of backups, moves, restarts and
-// restores. HOLON_TEST_SEEDS=7,12 runs only those seeds.
+// TestRandomSequences checks that two nodes match a model after each step of random sequences of backups, moves, restarts,
+// restores and deploys. HOLON_TEST_SEEDS=7,12 runs only those seeds.
 func TestRandomSequences(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
@@ -69,10 +71,11 @@ func sequenceSeeds(t *testing.T) (seeds []uint64) {
 
 // sequence is one seed's cluster, its model, and its only customer.
 type sequence struct {
-	t      *testing.T
-	random *rand.Rand
-	nodes  *sequenceNodes
-	model  *shopModel
+	t *testing.T
+	// random makes the choices of sequenceProcedures. deploys has a generator of its own, so that it does not change those.
+	random, deploys *rand.Rand
+	nodes           *sequenceNodes
+	model           *shopModel
 
 	customer *apiClient
 	account  string
@@ -83,7 +86,7 @@ type sequence struct {
 
 func newSequence(t *testing.T, seed uint64) *sequence {
 	t.Helper()
-	s := &sequence{t: t, random: rand.New(rand.NewPCG(seed, 0)), model: newShopModel(), customer: &apiClient{t: t}, currencies: map[string]string{}}
+	s := &sequence{t: t, random: rand.New(rand.NewPCG(seed, 0)), deploys: rand.New(rand.NewPCG(seed, 1)), model: newShopModel(), customer: &apiClient{t: t}, currencies: map[string]string{}}
 	s.nodes = newSequenceNodes(t, s.oneIn(2))
 	t.Cleanup(func() { // it runs after the nodes have logged their output
 		if t.Failed() || testing.Verbose() {
@@ -109,6 +112,11 @@ func (s *sequence) run() {
 			continue
 		}
 		s.writeAndCheck()
+		if s.nodes.releases != nil && s.deploys.IntN(3) == 0 {
+			[]func(*sequence){deployChangedProgram, deployChangedProgram, goBack}[s.deploys.IntN(3)](s)
+			s.check()
+			awaitContinuousBackups(s)
+		}
 	}
 	for node := range s.nodes.running {
 		s.nodes.stop(node, false)
@@ -137,10 +145,7 @@ func (s *sequence) write() {
 	orders, placed := s.model.data["order"], 1+s.random.IntN(3)
 	s.nodes.record("  the customer places %d order(s)", placed)
 	for range placed {
-		s.writes++
-		order := s.request(201, "POST", "/orders", orderBody(s.writes), "Idempotency-Key", fmt.Sprint("order-", s.writes))
-		id := order.field(s.t, "id")
-		orders[id], s.currencies[id] = "created", order.field(s.t, "currency")
+		s.placeOrder()
 	}
 	if id := pickOne(s, slices.Sorted(maps.Keys(orders))); orders[id] == "created" && s.oneIn(2) {
 		s.nodes.record("  the customer cancels %s", id)
@@ -150,6 +155,14 @@ func (s *sequence) write() {
 	name := fmt.Sprint("Ada ", s.writes)
 	s.request(200, "PATCH", "/users/"+s.account, `{"name":"`+name+`"}`)
 	s.model.data["user"]["name"] = name
+}
+
+func (s *sequence) placeOrder() {
+	s.t.Helper()
+	s.writes++
+	order := s.request(201, "POST", "/orders", orderBody(s.writes), "Idempotency-Key", fmt.Sprint("order-", s.writes))
+	id := order.field(s.t, "id")
+	s.model.data["order"][id], s.currencies[id] = "created", order.field(s.t, "currency")
 }
 
 // request repeats a request while its module is unavailable, and requires a status code.
@@ -179,6 +192,9 @@ func (s *sequence) check() {
 	account := "/users/" + s.account
 	require.Equal(s.t, s.model.data["user"]["name"], s.request(200, "GET", account, "").field(s.t, "name"), "the account differs from the model")
 	s.awaitHomes()
+	if s.nodes.releases != nil {
+		s.awaitTally(slices.Sorted(maps.Keys(orders)))
+	}
 
 	const price = 4997 // of oneBookOrder
 	want := orderSums{Totals: map[string]int64{}}
@@ -195,6 +211,22 @@ func (s *sequence) check() {
 			return fmt.Errorf("the counts are %v, and the orders add up to %v", counted, want)
 		}
 		return nil
+	})
+}
+
+// awaitTally waits until the handler that moves with each release has had one effect for each order.
+func (s *sequence) awaitTally(orders []string) {
+	s.t.Helper()
+	s.await(func() error {
+		return storage.Peek(s.t.Context(), s.nodes.dir(s.model.home["order"]), "order", func(ctx context.Context, db storage.DBTX) error {
+			var tallied string
+			if err := db.QueryRowContext(ctx, `SELECT coalesce(group_concat(id, ' ' ORDER BY id), '') FROM tally`).Scan(&tallied); err != nil && len(orders) > 0 {
+				return err
+			} else if tallied != strings.Join(orders, " ") {
+				return fmt.Errorf("the tally has %s, and the orders are %s", tallied, orders)
+			}
+			return nil
+		})
 	})
 }
 

@@ -2,9 +2,12 @@ package systemtest
 
 import (
 	"context"
+	"database/sql"
+	"fmt"
 	"io/fs"
 	"net/http"
 	"os"
+	"strconv"
 	"testing/fstest"
 
 	"go.uber.org/fx"
@@ -79,4 +82,26 @@ func programWithExport() program.Program {
 				return []events.Subscription{events.Subscribe(exportJobs, events.OnPrepared(order.WasCreated, send, func(context.Context, order.Order) error { return nil }))}
 			})),
 	})}
+}
+
+// shopReleaseVariable selects a release of the program holon-changing, from 0.
+const shopReleaseVariable = "SHOP_RELEASE"
+
+// runChangingShop runs the tested program with one more handler in module order, which adds a row to the table tally for each order. Each
+// release gives that handler another subscriber, and every other one has a job.
+func runChangingShop() {
+	release, _ := strconv.Atoi(os.Getenv(shopReleaseVariable))
+	handlers := []modules.Option{modules.On(order.WasCreated, func(ctx context.Context, o order.Order, db *sql.DB) error {
+		_, err := db.ExecContext(ctx, `CREATE TABLE IF NOT EXISTS tally (id text)`)
+		if err == nil {
+			_, err = db.ExecContext(ctx, `INSERT INTO tally (id) VALUES ($1)`, o.ID)
+		}
+		return err
+	})}
+	if release%2 == 1 {
+		handlers = append(handlers, modules.Job(order.WasCreated, func(context.Context, order.Order) error { return nil }))
+	}
+	p := program.Program{Name: "holon", Version: fmt.Sprint("0.1.", release), Modules: standardModules()}
+	p.Modules[1] = p.Modules[1].With(modules.Subscribe(contract.Subscriber{Name: fmt.Sprint("order.tally", release)}, handlers...))
+	runAs(p)()
 }

@@ -137,6 +137,8 @@ type sequenceNodes struct {
 	root, backupTo string
 	flags          map[string][]string
 	running        map[string]*process
+	// releases has the release of holon-changing that each node has installed. It is nil if the nodes run HOLON_TEST_BINARY.
+	releases map[string]int
 	// transcript has everything that was done so far.
 	transcript []string
 }
@@ -151,6 +153,9 @@ func newSequenceNodes(t *testing.T, continuous bool) *sequenceNodes {
 			"a": {"--name", "a", "--gossip-addr", gossip},
 			"b": {"--name", "b", "--gossip-addr", nodetest.ReserveAddr(t), "-m", "none", "--join", gossip},
 		},
+	}
+	if os.Getenv("HOLON_TEST_BINARY") == "" {
+		n.program.Path, n.releases = filepath.Join(buildDir, "holon-changing"), map[string]int{}
 	}
 	if continuous {
 		n.backupTo = filepath.Join(n.root, "continuous")
@@ -177,7 +182,9 @@ func (n *sequenceNodes) start(node string, more ...string) {
 		flags = append(flags, "--start-alone") // or a restored node would wait for others
 	}
 	n.record("%s$ holon run %s", node, strings.Join(flags, " "))
-	n.running[node] = &process{n.program.StartWithoutWaiting(n.t, n.dir(node), flags...), n.t}
+	installed := n.program
+	installed.Env = append(slices.Clip(installed.Env), fmt.Sprint(shopReleaseVariable, "=", n.releases[node]))
+	n.running[node] = &process{installed.StartWithoutWaiting(n.t, n.dir(node), flags...), n.t}
 	n.running[node].AwaitReady()
 }
 
