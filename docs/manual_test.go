@@ -28,7 +28,7 @@ func TestSamplesAreCompiled(t *testing.T) {
 	t.Parallel()
 	var sources []string
 	for _, file := range slices.Concat(
-		filesBelow(t, "docs/examples", "cmd/systemtest/testdata/calc", "cmd/systemtest/testdata/invite"),
+		filesBelow(t, "docs/examples", "cmd/systemtest/testdata/calc", "cmd/systemtest/testdata/invite", "cmd/systemtest/testdata/library"),
 		glob(t, "cmd/systemtest/docs_adopt_test.go", "cmd/systemtest/interop/orms/*.go", "cmd/systemtest/interop/broker/nats/*/*.go"),
 	) {
 		if ext := path.Ext(file); ext == ".go" || ext == ".sql" {
