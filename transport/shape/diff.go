@@ -58,7 +58,7 @@ func (d *Diff) addMissing(path string, reader Fields) {
 
 // addValue adds the differences between a payload's value at path, which was decoded into an any, and the reader's fields.
 func (d *Diff) addValue(path string, value any, reader Fields) {
-	kind := reader.kind(path)
+	kind, _, _ := strings.Cut(reader.kind(path), ":")
 	switch members, isMap := value.(map[string]any); {
 	case value == nil || kind == opaque:
 	case isMap && kind == object:

@@ -30,6 +30,8 @@ type Fields map[string]string
 const (
 	object, list, text, number, boolean, opaque = "object", "list", "string", "number", "boolean", "opaque"
 	optional                                    = "?"
+	// These kinds look like another one in a payload, but a value of that kind may not fit them.
+	dictionary, timestamp, integer = list + ":map", text + ":time", number + ":integer"
 )
 
 // Encoding says how values are encoded.
@@ -62,7 +64,9 @@ func (e Encoding) add(f Fields, path string, t reflect.Type) {
 	switch kind := t.Kind(); {
 	case kind == reflect.Pointer:
 		e.add(f, path, t.Elem())
-	case t == reflect.TypeFor[time.Time](), contract.EncodesAsText(t):
+	case t == reflect.TypeFor[time.Time]():
+		f[path] = timestamp
+	case contract.EncodesAsText(t):
 		f[path] = text
 	case contract.IsProtobuf(t) && e == JSON:
 		addProtobuf(f, path, reflect.New(t).Interface().(protoreflect.ProtoMessage).ProtoReflect().Descriptor(), nil)
@@ -72,12 +76,12 @@ func (e Encoding) add(f Fields, path string, t reflect.Type) {
 		(kind == reflect.Slice || kind == reflect.Array) && t.Elem().Kind() == reflect.Uint8:
 		f[path] = opaque
 	case kind == reflect.Slice, kind == reflect.Array, kind == reflect.Map:
-		f[path] = list
+		f[path] = cmp.Or(map[reflect.Kind]string{reflect.Map: dictionary}[kind], list)
 		e.add(f, path+"[]", t.Elem())
 	case kind == reflect.Struct:
 		e.addStruct(f, path, t)
 	default:
-		f[path] = cmp.Or(map[reflect.Kind]string{reflect.String: text, reflect.Bool: boolean}[kind], number)
+		f[path] = cmp.Or(map[reflect.Kind]string{reflect.String: text, reflect.Bool: boolean, reflect.Float32: number, reflect.Float64: number}[kind], integer)
 	}
 }
 

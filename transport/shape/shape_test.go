@@ -43,22 +43,23 @@ func TestRead(t *testing.T) {
 		// lost has the fields that the error must name. Without any, the result must be that of encoding/json.
 		lost string
 	}{
-		"the same fields":                    {data: `{"amount":3,"lines":[{"sku":"a","count":2}]}`},
-		"another case":                       {data: `{"Amount":3,"LINES":null}`},
-		"the writer has added a field":       {data: `{"amount":3,"lines":[],"tax":1}`},
-		"the reader has added a field":       {data: `{"lines":[]}`},
-		"renamed":                            {data: `{"cents":3,"lines":[]}`, lost: "amount cents"},
-		"renamed, but zero":                  {data: `{"cents":0,"lines":[]}`},
-		"renamed in a list":                  {data: `{"amount":3,"lines":[{"sku":"a","n":2}]}`, lost: "lines[].count lines[].n"},
-		"renamed to an optional field":       {data: `{"amount":3,"lines":[],"remark":"x"}`, removed: ".remark", lost: "note remark"},
-		"added beside an optional field":     {data: `{"amount":3,"lines":[],"remark":"x"}`},
-		"the writer has removed a field":     {data: `{"lines":[]}`, removed: ".amount", lost: "amount"},
-		"the reader has removed a field":     {data: `{"amount":3,"note":"","lines":[],"tax":1}`, removed: ".tax"},
-		"retyped":                            {data: `{"amount":"3","lines":[]}`, removed: ".amount", lost: "amount"},
-		"retyped without a history":          {data: `{"amount":"3","lines":[]}`},
-		"accepted":                           {data: `{"cents":3,"lines":[]}`, removed: shape.AcceptedPrefix + ".cents"},
-		"another system has other fields":    {data: `{"cents":3}`, isForeign: true},
-		"another system has a removed field": {data: `{"cents":3,"lines":[]}`, removed: ".cents", isForeign: true, lost: "amount cents note"},
+		"the same fields":                          {data: `{"amount":3,"lines":[{"sku":"a","count":2}]}`},
+		"another case":                             {data: `{"Amount":3,"LINES":null}`},
+		"the writer has added a field":             {data: `{"amount":3,"lines":[],"tax":1}`},
+		"the reader has added a field":             {data: `{"lines":[]}`},
+		"renamed":                                  {data: `{"cents":3,"lines":[]}`, lost: "amount cents"},
+		"renamed, but zero":                        {data: `{"cents":0,"lines":[]}`},
+		"renamed in a list":                        {data: `{"amount":3,"lines":[{"sku":"a","n":2}]}`, lost: "lines[].count lines[].n"},
+		"renamed to an optional field":             {data: `{"amount":3,"lines":[],"remark":"x"}`, removed: ".remark", lost: "note remark"},
+		"added beside an optional field":           {data: `{"amount":3,"lines":[],"remark":"x"}`},
+		"the writer has removed a field":           {data: `{"lines":[]}`, removed: ".amount", lost: "amount"},
+		"the writer has removed an optional field": {data: `{"amount":3,"lines":[]}`, removed: ".note"},
+		"the reader has removed a field":           {data: `{"amount":3,"note":"","lines":[],"tax":1}`, removed: ".tax"},
+		"retyped":                                  {data: `{"amount":"3","lines":[]}`, removed: ".amount", lost: "amount"},
+		"retyped without a history":                {data: `{"amount":"3","lines":[]}`},
+		"accepted":                                 {data: `{"cents":3,"lines":[]}`, removed: shape.AcceptedPrefix + ".cents"},
+		"another system has other fields":          {data: `{"cents":3}`, isForeign: true},
+		"another system has a removed field":       {data: `{"cents":3,"lines":[]}`, removed: ".cents", isForeign: true, lost: "amount cents note"},
 	} {
 		var got, want order
 		err := payload.Read([]byte(c.data), &got, shape.Origin{Removed: strings.Fields(c.removed), IsForeign: c.isForeign})
@@ -85,7 +86,7 @@ func TestReadChoosesTheConversion(t *testing.T) {
 func TestCompare(t *testing.T) {
 	t.Parallel()
 	type before struct {
-		Amount string
+		Amount float64
 		Gone   struct{ Inner int }
 		Lines  []struct{ SKU string }
 	}

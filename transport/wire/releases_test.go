@@ -49,3 +49,16 @@ func TestFirstRelease(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, status.New(status.Conflict, "email_taken", "taken").With("hint", "log in"), e)
 }
+
+// TestFieldsOfOtherReleases reads the two fields with which nodes find out that their releases differ in a method's types.
+func TestFieldsOfOtherReleases(t *testing.T) {
+	t.Parallel()
+	m, err := parseModule([]byte("\x01\x04user\x04\x108e7ed8845237d39d"))
+	require.NoError(t, err)
+	require.Equal(t, Module{Name: "user", Digest: "8e7ed8845237d39d"}, m)
+
+	var r Request
+	_, err = parseCallHeader([]byte("\x01\x08user.get\x10\x02{}"), &r, newStringInterner())
+	require.NoError(t, err)
+	require.Equal(t, Request{Method: "user.get", Fields: "{}"}, r)
+}

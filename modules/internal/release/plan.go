@@ -164,6 +164,9 @@ func (p *storePlan) countUnreadable(ctx context.Context, db storage.DBTX, f *Fin
 	return forEachRow(ctx, db, p.source.Qualify(query), []any{arg}, []any{&e.Data, &e.Cause}, func() {
 		err := payload.Read(e.Data, reflect.New(t).Interface(), shape.Origin{Removed: removed, IsForeign: e.IsFromInlet()})
 		mismatch, ok := errors.AsType[*shape.MismatchError](err)
+		if !ok && err != nil && f.kind == eventChanged && f.Fails() { // as for a fraction in a field that is now an integer
+			*count++
+		}
 		// The table of replies has those of other methods too.
 		if !ok || f.kind == replyChanged && len(without(shape.Names(f.paths), mismatch.Fields)) == len(f.paths) {
 			return
