@@ -74,6 +74,8 @@ var programChanges = []programChange{
 	{name: "convert an event field", waits: true},
 	{name: "raise the major with Former", quick: mixedNodes},
 	{name: "drop an unused column"},
+	{name: "mark only one of two", unsafe: "fee:migrations", refused: true},
+	{name: "retype a column", unsafe: "fee:migrations", refused: true},
 	{name: "move a handler", receipts: "none"},
 	{name: "move a handler silently", unsafe: "loan.made:fee.events", refused: true},
 	{name: "rename a module silently", unsafe: "billing:data fee loan.made:fee.events", refused: true, feeNode: "billing,till"},
@@ -247,6 +249,8 @@ func TestKillWhileBoundariesMove(t *testing.T) {
 					l := newStoppedLibrary(t, layout, programChangeNamed(name))
 					if moment > 0 {
 						l.killDeployAfter(time.Duration(moment*moment-1) * unit)
+					} else {
+						l.requests = 1 // the library's trigger reacts to the first loan
 					}
 					require.True(t, l.replace(0, name), "%s", l.latest)
 					l.settle()

@@ -148,18 +148,12 @@ func (c postgresTrial) fill(ctx context.Context, t *Trial, pending []Migration) 
 		t.Incomplete = fmt.Sprintf("its tables have %d MiB, so the migrations ran on empty ones", size>>20)
 		return columns, nil
 	}
-	var disable, enable string
 	for _, table := range tables {
-		disable += `TRUNCATE ` + c.scratch.table(table) + ` CASCADE; ALTER TABLE ` + c.scratch.table(table) + ` DISABLE TRIGGER USER;`
-		enable += `ALTER TABLE ` + c.scratch.table(table) + ` ENABLE TRIGGER USER;`
+		if _, err := c.tx.ExecContext(ctx, `TRUNCATE `+c.scratch.table(table)+` CASCADE`); err != nil {
+			return nil, err
+		}
 	}
-	if _, err = c.tx.ExecContext(ctx, disable); err == nil {
-		err = copyPostgresTables(ctx, c.tx, c.live.name, c.scratch.name, tables)
-	}
-	if err == nil {
-		_, err = c.tx.ExecContext(ctx, checkDeferredConstraints+enable)
-	}
-	return columns, err
+	return columns, copyPostgresTables(ctx, c.tx, c.live.name, c.scratch.name, tables)
 }
 
 // checkDeferredConstraints does what the commit after each migration would.
@@ -217,7 +211,7 @@ func takePostgresTables(ctx context.Context, tx DBTX, schema string, h Handover)
 }
 
 // copyPostgresTables copies rows and ID counters between two schemas. It uses one statement for all rows, so that they come from one
-// snapshot, and the tables may refer to each other.
+// snapshot, and the tables may refer to each other. The rows are not new, so no trigger fires.
 func copyPostgresTables(ctx context.Context, tx DBTX, from, to string, tables []string) error {
 	source, sourceErr := postgresColumns(ctx, tx, from)
 	target, err := postgresColumns(ctx, tx, to)
@@ -225,7 +219,7 @@ func copyPostgresTables(ctx context.Context, tx DBTX, from, to string, tables []
 		return err
 	}
 	var inserts []string
-	var counters string
+	var counters, triggers string
 	literal := func(text string) string { return `'` + strings.ReplaceAll(text, `'`, `''`) + `'` }
 	for i, table := range tables {
 		columns, err := columnsToCopy(table, source, target)
@@ -233,6 +227,7 @@ func copyPostgresTables(ctx context.Context, tx DBTX, from, to string, tables []
 			return err
 		}
 		fromTable, toTable := quoteName(from)+"."+quoteName(table), quoteName(to)+"."+quoteName(table)
+		triggers += `ALTER TABLE ` + toTable + ` DISABLE TRIGGER USER;`
 		values := joinColumns(columns, func(c column) string {
 			if c.hasSequence {
 				counters += fmt.Sprintf(`SELECT setval(pg_get_serial_sequence(%[1]s, %[3]s), greatest(max(%[4]s), pg_sequence_last_value(pg_get_serial_sequence(%[2]s, %[3]s)))) FROM %[5]s;`,
@@ -247,7 +242,8 @@ func copyPostgresTables(ctx context.Context, tx DBTX, from, to string, tables []
 			i, toTable, joinColumns(columns, func(c column) string { return quoteName(c.name) }), values, fromTable))
 	}
 	// With row_security off, a policy that would hide rows is an error.
-	_, err = tx.ExecContext(ctx, `SET LOCAL row_security = off; WITH `+strings.Join(inserts, ", ")+` SELECT;`+counters+`SET LOCAL row_security = on`)
+	_, err = tx.ExecContext(ctx, triggers+`SET LOCAL row_security = off; WITH `+strings.Join(inserts, ", ")+` SELECT;`+counters+`SET LOCAL row_security = on;`+
+		checkDeferredConstraints+strings.ReplaceAll(triggers, " DISABLE TRIGGER USER;", " ENABLE TRIGGER USER;"))
 	return err
 }
 

@@ -136,8 +136,9 @@ func copySQLiteFile(ctx context.Context, db *sql.DB, to string) error {
 // sqliteColumns returns the columns of a database that the connection has attached under the name schema, apart from holon's own.
 func sqliteColumns(ctx context.Context, db querier, schema string) (all []column, err error) {
 	var c column
-	err = forEachRow(ctx, db, `SELECT t.name, c.name, c."notnull" AND c.dflt_value IS NULL AND NOT c.pk FROM `+schema+`.sqlite_schema t, pragma_table_info(t.name, $1) c
-		WHERE t.type IN ('table', 'view') AND t.name NOT GLOB 'holon_*'`, []any{schema}, []any{&c.table, &c.name, &c.required}, func() { all = append(all, c) })
+	err = forEachRow(ctx, db, `SELECT t.name, c.name, c."notnull" AND c.dflt_value IS NULL AND NOT c.pk, c.type LIKE '%TEXT%' OR c.type LIKE '%CHAR%'
+		FROM `+schema+`.sqlite_schema t, pragma_table_info(t.name, $1) c WHERE t.type IN ('table', 'view') AND t.name NOT GLOB 'holon_*'`,
+		[]any{schema}, []any{&c.table, &c.name, &c.required, &c.category}, func() { all = append(all, c) })
 	return all, err
 }
 
@@ -159,7 +160,14 @@ func takeSQLiteTables(ctx context.Context, pool *sql.DB, h Handover) error {
 				return err
 			}
 			names, literal := joinColumns(columns, func(c column) string { return quoteName(c.name) }), `'`+strings.ReplaceAll(table, `'`, `''`)+`'`
-			script += `INSERT INTO main.` + quoteName(table) + ` (` + names + `) SELECT ` + names + ` FROM giver.` + quoteName(table) + `;`
+			var trigger, create, createAll string // the rows are not new, so no trigger must fire
+			if err := forEachRow(ctx, tx, `SELECT name, sql FROM main.sqlite_schema WHERE type = 'trigger' AND tbl_name = $1 COLLATE NOCASE ORDER BY rowid`,
+				[]any{table}, []any{&trigger, &create}, func() {
+					script, createAll = script+`DROP TRIGGER main.`+quoteName(trigger)+`;`, createAll+create+`;`
+				}); err != nil {
+				return err
+			}
+			script += `INSERT INTO main.` + quoteName(table) + ` (` + names + `) SELECT ` + names + ` FROM giver.` + quoteName(table) + `;` + createAll
 			var haveCounters bool // the ID of a deleted row must not be used again
 			if err := tx.QueryRowContext(ctx, `SELECT count(*) = 2 FROM pragma_table_list('sqlite_sequence')`).Scan(&haveCounters); err != nil {
 				return err

@@ -157,7 +157,8 @@ type Trial struct {
 	Incomplete string
 }
 
-// column is a column of a table or view. category is the kind of its type on PostgreSQL. A required column needs a value in each INSERT.
+// column is a column of a table or view. category is the kind of its type, which on SQLite is text or any other. A required column needs a
+// value in each INSERT.
 type column struct {
 	table, name, category string
 	required              bool

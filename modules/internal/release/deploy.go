@@ -251,19 +251,19 @@ func (d Deploy) tryMigrations(ctx context.Context, plans []*storePlan, isCheck b
 	}
 	withRows := isCheck || isRisky && steps > 1
 	for _, p := range plans {
-		name, files := p.Module()+":migrations", []string(nil)
-		mayRemove, isDecided := false, false
+		name, unmarked, breaks := p.Module()+":migrations", []string(nil), false
 		for _, m := range p.pending {
-			if mayRemove, isDecided = mayRemove || m.MayRemove, isDecided || m.Decided; m.MayRemove {
-				files = append(files, m.Name)
+			if m.MayRemove && !m.Decided {
+				unmarked = append(unmarked, m.Name)
 			}
-			if m.Breaks && p.owner != "" {
+			if breaks = breaks || m.Breaks; m.Breaks && p.owner != "" {
 				p.findings = append(p.findings, Finding{Name: name, Level: Handled, Module: p.Module(),
 					Change: m.Name + " breaks the release before: its nodes of the module must stop, and it cannot come back"})
 			}
 		}
+		mayLackMark := unmarked != nil && !breaks
 		isAccepted := slices.Contains(d.Accept, name) || slices.Contains(d.Accept, AcceptAll)
-		if len(p.pending)+len(p.handovers) == 0 || !isCheck && (isAccepted || !withRows && (p.owner == "" || !mayRemove || isDecided)) {
+		if len(p.pending)+len(p.handovers) == 0 || !isCheck && (isAccepted || !withRows && (p.owner == "" || !mayLackMark)) {
 			continue
 		}
 		if isCheck {
@@ -276,9 +276,9 @@ func (d Deploy) tryMigrations(ctx context.Context, plans []*storePlan, isCheck b
 			return ctx.Err()
 		case err != nil:
 			p.refuse(name, "Correct the migration or the rows that it fails on.", "a migration fails on a copy of the data: %v", err)
-		case p.trial.Broken != nil && !isDecided:
+		case p.trial.Broken != nil && mayLackMark:
 			p.refuse(name, `Add the line "-- +holon breaks older releases" to it, or "-- +holon keeps older releases" if the release before works without that.`,
-				"%s %s, which the release before may need", strings.Join(files, " or "), strings.Join(p.trial.Broken, " and "))
+				"%s %s, which the release before may need", strings.Join(unmarked, " or "), strings.Join(p.trial.Broken, " and "))
 			if p.last == nil { // the data is from a release of holon that asked for no mark
 				p.findings[len(p.findings)-1].Level = Unsafe
 			}

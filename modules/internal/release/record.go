@@ -129,7 +129,10 @@ func (r *record) successor(own binary, findings []Finding, accepted []string) *r
 		m.Names = without(m.Names, without(own.declared.Topics[m.Topic].Subscribers, []string{m.ownName(own.declared)}))
 		next.Moves = append(next.Moves, m)
 	}
-	next.Park = slices.DeleteFunc(slices.Clone(r.Park), func(p [2]string) bool { return slices.Contains(own.declared.Topics[p[0]].Subscribers, p[1]) })
+	next.Park = slices.DeleteFunc(slices.Clone(r.Park), func(p [2]string) bool { // what this release handles again
+		topic, isDeclared := own.declared.Topics[p[0]]
+		return isDeclared && (p[1] == "" || slices.Contains(topic.Subscribers, p[1]))
+	})
 	if !goesBack {
 		next.forgetReturnedFields()
 	}

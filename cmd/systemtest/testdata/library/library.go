@@ -274,9 +274,20 @@ func declareFees[Event any](change string, wasMade, isBilled contract.Topic[Even
 		"forget the mark":           `ALTER TABLE notes RENAME COLUMN note TO remark;`,
 		"drop an unused column":     "-- +holon keeps older releases\nALTER TABLE notes DROP COLUMN note;",
 		"cut a module":              `DROP TABLE receipts;`,
-	}[change])
+		"mark only one of two":      "-- +holon keeps older releases\nALTER TABLE notes DROP COLUMN note;",
+		"retype a column":           `DROP TABLE notes; CREATE TABLE notes (id bigint PRIMARY KEY, note bigint);`,
+	}[change], map[string]string{"mark only one of two": `ALTER TABLE receipts DROP COLUMN cents;`}[change])
 	fee, receipts := declare("fee", tables, nightly("fee.nightly")), migrationsOf(createReceipts)
-	other := declare("till", receipts) // it takes part only in a few changes
+	if change == "cut a module" { // its trigger would double the rows that it takes
+		receipts = migrationsOf(createReceipts, "-- +goose StatementBegin\nCREATE TRIGGER mend AFTER INSERT ON receipts WHEN NEW.loan = 'loan-1' "+
+			"BEGIN INSERT INTO receipts VALUES ('again', 0); END;\n-- +goose StatementEnd")
+		for name, file := range migrationsOf(createReceipts, "-- +goose StatementBegin\nCREATE FUNCTION mend() RETURNS trigger LANGUAGE plpgsql AS $$ "+
+			"BEGIN INSERT INTO receipts VALUES ('again', 0); RETURN NULL; END $$;\n-- +goose StatementEnd\n"+
+			"CREATE TRIGGER mend AFTER INSERT ON receipts FOR EACH ROW WHEN (NEW.loan = 'loan-1') EXECUTE FUNCTION mend();") {
+			receipts["postgres/"+name] = file
+		}
+	}
+	other := declare("till", migrationsOf(createReceipts)) // it takes part only in a few changes
 	switch change {
 	case "remove a subscriber":
 	case "add a timer":
