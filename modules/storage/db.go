@@ -55,8 +55,6 @@ type Params struct {
 	Twice bool
 	// Testing runs the functions of Transact twice on both engines. On PostgreSQL it also gives back the IDs of the first run.
 	Testing bool
-	// HandedOver lists the tables that this release takes from the module or gives to it; see [Handover].
-	HandedOver []string
 }
 
 // DB is one module's database. If the module has the part modules.Database, its constructor can take a *DB as a parameter, and pass
@@ -133,7 +131,7 @@ func newDB(p Params) *DB {
 	d := &DB{
 		module: p.Module, adopted: p.Adopt, log: p.Log, metrics: newMetrics(), lifecycleLock: semaphore.NewWeighted(1),
 		isolation: sql.LevelSerializable, transactsTwice: p.Twice || p.Testing,
-		migrations: migrationSet{module: p.Module, release: p.Release, log: p.Log, moduleFiles: portable.ConvertToUTF8(p.Migrations), onPostgres: p.Server != nil, handedOver: p.HandedOver},
+		migrations: migrationSet{module: p.Module, release: p.Release, log: p.Log, moduleFiles: portable.ConvertToUTF8(p.Migrations), onPostgres: p.Server != nil},
 		store:      storeIDTracker{module: p.Module, release: p.Release, log: p.Log, dir: p.Dir, newStore: p.NewStore, server: p.Server},
 		diskFull:   diskFullReporter{module: p.Module, log: p.Log},
 		ownership:  ownershipCheck{module: p.Module},

@@ -27,6 +27,9 @@ type Handover struct {
 // handover. In the receiving module's holon_migrations, it records the copy.
 const handoverPrefix = "the handed-over table "
 
+// SetHandedOver names the tables that this release takes from the module or gives to it. Call it before Open. It is holon's machinery.
+func (d *DB) SetHandedOver(tables []string) { d.migrations.handedOver = tables }
+
 // SetRelease prepares d for Open. On PostgreSQL, the ID of the node's lease will end with digest, by which other replicas recognize their
 // own release. Open also performs the handovers. It is holon's machinery.
 func (d *DB) SetRelease(digest string, handovers []Handover) {

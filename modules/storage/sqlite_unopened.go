@@ -90,7 +90,8 @@ func (s sqliteUnopened) try(ctx context.Context, t *Trial, _ []Migration, handov
 	if err != nil {
 		return nil, nil, fmt.Errorf("copy %s: %w", s.file.path, err)
 	}
-	d := newDB(Params{Module: module, Dir: dir, Migrations: s.own.migrations.moduleFiles, Log: slog.New(slog.DiscardHandler), HandedOver: s.own.migrations.handedOver})
+	d := newDB(Params{Module: module, Dir: dir, Migrations: s.own.migrations.moduleFiles, Log: slog.New(slog.DiscardHandler)})
+	d.SetHandedOver(s.own.migrations.handedOver)
 	d.migrations.parts, d.migrations.handovers = s.own.migrations.parts, handovers
 	e := d.engine.(*sqliteEngine)
 	e.file.path = path

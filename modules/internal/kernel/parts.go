@@ -162,16 +162,18 @@ func Storage(migrations func() (fs.FS, error), adoptedSchema string) fx.Option {
 			p := storage.Params{
 				Module: string(name), Dir: n.DataDir, Migrations: files, Node: n.Name, Log: log, Metrics: r,
 				NewStore: slices.Contains(n.NewStores, string(name)), Release: n.Version, Twice: place.Strict, Testing: place.Testing, Adopt: adoptedSchema,
-				HandedOver: handedOverTables(place.All, string(name)),
 			}
 			if n.Server != nil {
 				p.Server = n.Server(string(name))
 			}
 			db, err := storage.New(p)
-			if err == nil && place.createdStores != nil {
+			if err != nil {
+				return nil, err
+			}
+			if db.SetHandedOver(handedOverTables(place.All, string(name))); place.createdStores != nil {
 				*place.createdStores = append(*place.createdStores, db)
 			}
-			return db, err
+			return db, nil
 		}),
 		wiring.ProvideToGroup("stores", func(db *storage.DB) *storage.DB { return db }),
 	)
