@@ -219,6 +219,9 @@ func (t *AuthTransport) DialTimeout(addr string, timeout time.Duration) (net.Con
 }
 
 func (t *AuthTransport) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
+	if t.readCtx.Err() != nil { // memberlist does not wait for its probes, and one must not read the credentials of a node that has stopped
+		return nil, net.ErrClosed
+	}
 	ctx, cancel := context.WithTimeout(t.readCtx, timeout)
 	defer cancel()
 	dial := func(_ context.Context, _, addr string) (net.Conn, error) {
