@@ -231,7 +231,7 @@ func (d *DB) start(ctx context.Context) error {
 	if err := d.lockDataFiles(); err != nil {
 		return err
 	}
-	if err := d.checkNoHandoverSkipped(ctx); err != nil {
+	if err := checkNoHandoverSkipped(ctx, d); err != nil {
 		return err
 	}
 	for _, part := range d.migrations.componentsAndModule() {

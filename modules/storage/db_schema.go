@@ -102,3 +102,15 @@ func (d *DB) Rehearse(ctx context.Context, tx DBTX) error {
 
 // concurrentIndexPattern matches INDEX CONCURRENTLY, which PostgreSQL does not allow in a transaction.
 var concurrentIndexPattern = regexp.MustCompile(`(?i)\b(INDEX)\s+CONCURRENTLY\b`)
+
+// Unopened returns a handle on the data of a module in the same data dir or PostgreSQL database as d. The module may be d's own. The
+// handle uses the migrations of d.
+func (d *DB) Unopened(module string) Unopened {
+	if e, ok := d.engine.(*postgresEngine); ok {
+		schema := *e.schema
+		schema.module, schema.name = module, d.store.server.Prefix+module
+		return Unopened{module, d, postgresUnopened{e, &schema}}
+	}
+	_, offline := newOfflineDB(d.store.dir, module)
+	return Unopened{module, d, sqliteUnopened{d.engine.(*sqliteEngine), offline.file}}
+}

@@ -27,19 +27,8 @@ type Handover struct {
 // handover. In the receiving module's holon_migrations, it records the copy.
 const handoverPrefix = "the handed-over table "
 
-// SetHandedOver names the tables that this release takes from the module or gives to it. Call it before Open. It is holon's machinery.
-func (d *DB) SetHandedOver(tables []string) { d.migrations.handedOver = tables }
-
-// SetRelease prepares d for Open. On PostgreSQL, the ID of the node's lease will end with digest, by which other replicas recognize their
-// own release. Open also performs the handovers. It is holon's machinery.
-func (d *DB) SetRelease(digest string, handovers []Handover) {
-	if d.migrations.digest, d.migrations.handovers = digest, handovers; d.Shared() {
-		d.engine.(*postgresEngine).lease.id += digest
-	}
-}
-
 // checkNoHandoverSkipped keeps a command that opens the data of one module, as db copy does, from dropping a table that nobody has taken yet.
-func (d *DB) checkNoHandoverSkipped(ctx context.Context) error {
+func checkNoHandoverSkipped(ctx context.Context, d *DB) error {
 	if d.migrations.digest != "" || len(d.migrations.handedOver) == 0 {
 		return nil
 	}

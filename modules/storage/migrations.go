@@ -37,7 +37,7 @@ type migrationSet struct {
 	ownTables func() []string
 	// reservedTableNames caches the result of findReservedTableNames.
 	reservedTableNames func() []string
-	// handedOver is the argument of DB.SetHandedOver. digest and handovers are the arguments of DB.SetRelease.
+	// handedOver is the argument of Unopened.SetHandedOver. digest and handovers are the arguments of Unopened.SetRelease.
 	handedOver []string
 	digest     string
 	handovers  []Handover

@@ -91,8 +91,7 @@ func (s sqliteUnopened) try(ctx context.Context, t *Trial, _ []Migration, handov
 		return nil, nil, fmt.Errorf("copy %s: %w", s.file.path, err)
 	}
 	d := newDB(Params{Module: module, Dir: dir, Migrations: s.own.migrations.moduleFiles, Log: slog.New(slog.DiscardHandler)})
-	d.SetHandedOver(s.own.migrations.handedOver)
-	d.migrations.parts, d.migrations.handovers = s.own.migrations.parts, handovers
+	d.migrations.parts, d.migrations.handedOver, d.migrations.handovers = s.own.migrations.parts, s.own.migrations.handedOver, handovers
 	e := d.engine.(*sqliteEngine)
 	e.file.path = path
 	defer func() { err = errors.Join(err, e.releaseResources()) }()

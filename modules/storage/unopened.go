@@ -37,16 +37,15 @@ type unopenedEngine interface {
 	change(ctx context.Context, lockOut, newName string, fn func(DBTX) error) error
 }
 
-// Unopened returns a handle on the data of a module in the same data dir or PostgreSQL database as d. The module may be d's own. The
-// handle uses the migrations of d.
-func (d *DB) Unopened(module string) Unopened {
-	if e, ok := d.engine.(*postgresEngine); ok {
-		schema := *e.schema
-		schema.module, schema.name = module, d.store.server.Prefix+module
-		return Unopened{module, d, postgresUnopened{e, &schema}}
+// SetHandedOver names the tables that this release takes from the DB's module or gives to it.
+func (u Unopened) SetHandedOver(tables []string) { u.db.migrations.handedOver = tables }
+
+// SetRelease prepares the DB for Open. On PostgreSQL, the ID of the node's lease will end with digest, by which other replicas recognize their
+// own release. Open also performs the handovers.
+func (u Unopened) SetRelease(digest string, handovers []Handover) {
+	if u.db.migrations.digest, u.db.migrations.handovers = digest, handovers; u.db.Shared() {
+		u.db.engine.(*postgresEngine).lease.id += digest
 	}
-	_, offline := newOfflineDB(d.store.dir, module)
-	return Unopened{module, d, sqliteUnopened{d.engine.(*sqliteEngine), offline.file}}
 }
 
 // Qualify adapts a statement in which each of holon's tables is written as {name}.

@@ -170,7 +170,7 @@ func Storage(migrations func() (fs.FS, error), adoptedSchema string) fx.Option {
 			if err != nil {
 				return nil, err
 			}
-			if db.SetHandedOver(handedOverTables(place.All, string(name))); place.createdStores != nil {
+			if db.Unopened(db.Module()).SetHandedOver(handedOverTables(place.All, string(name))); place.createdStores != nil {
 				*place.createdStores = append(*place.createdStores, db)
 			}
 			return db, nil

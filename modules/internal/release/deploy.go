@@ -71,7 +71,7 @@ func openDatabases(ctx context.Context, plans []*storePlan) error {
 		return 2 - min(len(p.handovers), 1)
 	}
 	for _, p := range plans {
-		p.db.SetRelease(p.own.declared.digest, p.handovers)
+		p.data.SetRelease(p.own.declared.digest, p.handovers)
 	}
 	for _, p := range plans {
 		for _, h := range p.handovers {
