@@ -137,7 +137,8 @@ func TestAdoptPage(t *testing.T) {
 
 	migrations, err := fs.Sub(inviteFiles, "testdata/invite")
 	require.NoError(t, err)
-	invite := modules.New(contract.Contract{Module: "invite", Major: 1}, modules.Database(migrations), modules.Job(wasPlanned, mail.inviteGuests))
+	invite := modules.New(contract.Contract{Module: "invite", Major: 1}, modules.Database(migrations),
+		modules.Job(wasPlanned, mail.inviteGuests), modules.TakeHandler("app.jobs", wasPlanned))
 	settings["modules"] = "app,gateway"
 	node = planParty("fourth", publisher, invite)
 	other := embeddedSettings(t, dir)
