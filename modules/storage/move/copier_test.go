@@ -215,7 +215,7 @@ func TestCopyToPostgresAndBack(t *testing.T) {
 		hasCounter[table.Name] = table.Rows
 	}
 	require.Equal(t, map[string]int64{"orders": 100, "lines": 200, "currencies": 1, "events": 100, "deliveries": 160, "inbox": 200, "timers": 100,
-		"schedules": 1, "listening": 1, "caught_up": 0, "resumed": 0, "dropped": 0, "forgotten": 0}, hasCounter)
+		"schedules": 1, "listening": 1, "caught_up": 0, "resumed": 0, "dropped": 0, "forgotten": 0, "holon_release": 0}, hasCounter)
 
 	// A node that starts on SQLite must not create an empty store.
 	alone, err := newModule("order", dir, nil, schema)
