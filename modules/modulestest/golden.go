@@ -135,7 +135,7 @@ func renderContract(c contract.Contract) []string {
 // renderConvertedEvents returns the lines of the earlier event types that the contract's topics convert.
 func renderConvertedEvents(c contract.Contract) (lines []string) {
 	for _, topic := range c.Topics {
-		for _, earlier := range shape.EarlierTypes(topic.Info().Event) {
+		for _, earlier := range shape.JSON.ConversionsOf(topic.Info().Event).EarlierTypes() {
 			lines = append(lines, renderFields(topic.Info().Name+" event", earlier)...)
 		}
 	}

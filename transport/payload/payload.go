@@ -34,7 +34,7 @@ func Read(data []byte, to any, from shape.Origin) error {
 	if from.IsForeign && len(from.Removed) == 0 {
 		return Unmarshal(data, to)
 	}
-	if converterOf(t).Decode(data, to, unmarshalKnownFields) == nil && (len(from.Removed) == 0 || !shape.JSON.MayLack(t, from.Removed)) {
+	if !shape.JSON.NeedsRead(t, from.Removed) && converterOf(t).Decode(data, to, unmarshalKnownFields) == nil {
 		return nil
 	}
 	return shape.JSON.Read(data, to, from, Unmarshal)

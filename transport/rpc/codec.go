@@ -30,7 +30,6 @@ func newDecoder(extraErrors cbor.ExtraDecErrorCond) cbor.DecMode {
 		MaxNestedLevels:   maxNesting,
 		MaxArrayElements:  maxElements,
 		MaxMapPairs:       maxElements,
-		DefaultMapType:    reflect.TypeFor[map[string]any](),
 		UTF8:              cbor.UTF8DecodeInvalid,
 		ExtraReturnErrors: extraErrors,
 	}.DecMode()
@@ -50,7 +49,7 @@ func encodeBody(converter *wiretype.Converter, from any, to *bytes.Buffer) (err 
 
 // decodeBody decodes a request or reply from CBOR. The parameter to must point to a zero value.
 func decodeBody(converter *wiretype.Converter, from []byte, to any) error {
-	if converter.Decode(from, to, strictDecoder.Unmarshal) == nil {
+	if !shape.CBOR.NeedsRead(reflect.TypeOf(to).Elem(), nil) && converter.Decode(from, to, strictDecoder.Unmarshal) == nil {
 		return nil
 	}
 	return shape.CBOR.Read(from, to, shape.Origin{}, func(data []byte, to any) error {

@@ -34,7 +34,7 @@ func (d *Dispatcher) describeFields(m contract.Info) string {
 		Call:     shape.Call{Request: shape.CBOR.FieldsOf(m.Req), Reply: shape.CBOR.FieldsOf(m.Resp)},
 		Contract: d.remoteModule(m.Name).digest(), Started: d.epoch.UnixMilli(),
 	}
-	for _, t := range shape.EarlierTypes(m.Resp) {
+	for _, t := range shape.CBOR.ConversionsOf(m.Resp).EarlierTypes() {
 		own.EarlierReplies = append(own.EarlierReplies, shape.CBOR.FieldsOf(t))
 	}
 	if text, err := json.Marshal(own); err == nil && len(text) <= maxCallerFields {

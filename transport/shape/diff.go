@@ -1,6 +1,7 @@
 package shape
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 )
@@ -37,6 +38,13 @@ func Compare(writer, reader Fields) (d Diff) {
 // IsAddition reports whether the reader has all of the writer's fields.
 func (d Diff) IsAddition() bool { return d.Unread == nil && d.Retyped == nil }
 
+// isCloserThan compares two readers of one payload. The closer one knows more of its fields, or else reads all its values and misses
+// only some of the fields that the other misses.
+func (d Diff) isCloserThan(other Diff) bool {
+	missesOthers := slices.ContainsFunc(d.Absent, func(path string) bool { return !slices.Contains(other.Absent, path) })
+	return d.unknown < other.unknown || d.unknown == other.unknown && d.Unread == nil && !missesOthers && len(d.Absent) < len(other.Absent)
+}
+
 // haveSameParent reports whether both types have the object that path is a field of.
 func haveSameParent(path string, a, b Fields) bool {
 	parent, isField := parentOf(path)
@@ -59,7 +67,7 @@ func (d *Diff) addMissing(path string, reader Fields) {
 // addValue adds the differences between a payload's value at path, which was decoded into an any, and the reader's fields.
 func (d *Diff) addValue(path string, value any, reader Fields) {
 	kind, _, _ := strings.Cut(reader.kind(path), ":")
-	switch members, isMap := value.(map[string]any); {
+	switch members, isMap := membersOf(value); {
 	case value == nil || kind == opaque:
 	case isMap && kind == object:
 		written := make(map[string]bool, len(members))
@@ -87,7 +95,7 @@ func (d *Diff) addValue(path string, value any, reader Fields) {
 
 func kindOf(value any) string {
 	switch value.(type) {
-	case map[string]any:
+	case map[string]any, map[any]any:
 		return object
 	case []any:
 		return list
@@ -100,9 +108,22 @@ func kindOf(value any) string {
 	}
 }
 
+// membersOf returns the members of a struct or a map. In CBOR, their keys need not be strings.
+func membersOf(value any) (members map[string]any, isMap bool) {
+	inCBOR, isCBOR := value.(map[any]any)
+	if members, isMap = value.(map[string]any); !isCBOR {
+		return members, isMap
+	}
+	members = make(map[string]any, len(inCBOR))
+	for key, member := range inCBOR {
+		members[fmt.Sprint(key)] = member
+	}
+	return members, true
+}
+
 func elementsOf(value any) []any {
 	elements, _ := value.([]any)
-	members, _ := value.(map[string]any)
+	members, _ := membersOf(value)
 	for _, member := range members {
 		elements = append(elements, member)
 	}

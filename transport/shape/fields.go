@@ -1,5 +1,6 @@
 // Package shape keeps a value from becoming zero when one release of a program reads what another has written. It lists the fields of a
 // type (fields.go), compares two such lists or a list with a payload (diff.go), and decodes a payload only if no field is lost (read.go).
+// conversions.go finds the methods that convert an earlier type.
 //
 // The package is holon's machinery. Authors only write the ConvertFrom methods that docs/change.md describes.
 package shape
@@ -51,19 +52,23 @@ func (e Encoding) FieldsOf(t reflect.Type) Fields {
 	cached, ok := fieldsCache[e].Load(t)
 	if !ok {
 		f := Fields{}
-		if contract.ValidatePlain("", t) == nil { // any other type may contain itself, and no node accepts it
-			e.add(f, "", t)
-		}
+		e.add(f, "", t, nil)
 		cached, _ = fieldsCache[e].LoadOrStore(t, f)
 	}
 	return cached.(Fields)
 }
 
-func (e Encoding) add(f Fields, path string, t reflect.Type) {
+// add adds the fields of t below path. ancestors are the enclosing types, because a stored reply, unlike a contract's type, may contain itself.
+func (e Encoding) add(f Fields, path string, t reflect.Type, ancestors []reflect.Type) {
+	if t.Kind() == reflect.Interface || slices.Contains(ancestors, t) {
+		f[path] = opaque
+		return
+	}
+	ancestors = append(slices.Clip(ancestors), t)
 	implements := reflect.PointerTo(t).Implements
 	switch kind := t.Kind(); {
 	case kind == reflect.Pointer:
-		e.add(f, path, t.Elem())
+		e.add(f, path, t.Elem(), ancestors)
 	case t == reflect.TypeFor[time.Time]():
 		f[path] = timestamp
 	case contract.EncodesAsText(t):
@@ -77,28 +82,29 @@ func (e Encoding) add(f Fields, path string, t reflect.Type) {
 		f[path] = opaque
 	case kind == reflect.Slice, kind == reflect.Array, kind == reflect.Map:
 		f[path] = cmp.Or(map[reflect.Kind]string{reflect.Map: dictionary}[kind], list)
-		e.add(f, path+"[]", t.Elem())
+		e.add(f, path+"[]", t.Elem(), ancestors)
 	case kind == reflect.Struct:
-		e.addStruct(f, path, t)
+		e.addStruct(f, path, t, ancestors)
 	default:
 		f[path] = cmp.Or(map[reflect.Kind]string{reflect.String: text, reflect.Bool: boolean, reflect.Float32: number, reflect.Float64: number}[kind], integer)
 	}
 }
 
-func (e Encoding) addStruct(f Fields, path string, t reflect.Type) {
+func (e Encoding) addStruct(f Fields, path string, t reflect.Type, ancestors []reflect.Type) {
 	for field := range t.Fields() {
 		name, options, _ := strings.Cut(field.Tag.Get("json"), ",")
 		at := path + "." + strings.ToLower(cmp.Or(name, field.Name))
 		switch embedded := field.Type; {
-		case !field.IsExported() || name == "-":
 		case field.Anonymous && name == "" && embedded.Kind() == reflect.Struct:
-			e.addStruct(f, path, embedded)
+			e.addStruct(f, path, embedded, ancestors)
 		case field.Anonymous && name == "" && embedded.Kind() == reflect.Pointer && embedded.Elem().Kind() == reflect.Struct:
-			for inner, kind := range e.FieldsOf(embedded) { // a nil pointer leaves them all out
+			promoted := Fields{}
+			e.add(promoted, "", embedded, ancestors)
+			for inner, kind := range promoted { // a nil pointer leaves them all out
 				f[path+inner] = strings.TrimSuffix(kind, optional) + optional
 			}
-		default:
-			if e.add(f, at, field.Type); strings.Contains(options, "omit") {
+		case field.IsExported() && name != "-":
+			if e.add(f, at, field.Type, ancestors); strings.Contains(options, "omit") {
 				f[at] += optional
 			}
 		}

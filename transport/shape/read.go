@@ -29,7 +29,7 @@ type Origin struct {
 // Read decodes data into the value that to points to. If the data has the fields of an earlier type that one of the value's ConvertFrom
 // methods takes, that method converts it. Read returns a *MismatchError if a field would be lost. unmarshal must ignore unknown fields.
 //
-// Read decodes the data at least twice. So callers first try a decoder that fails for an unknown field, and ask [Encoding.MayLack].
+// Read decodes the data at least twice. So callers first try a decoder that fails for an unknown field, unless [Encoding.NeedsRead].
 func (e Encoding) Read(data []byte, to any, from Origin, unmarshal func(data []byte, to any) error) error {
 	value := reflect.ValueOf(to).Elem()
 	value.SetZero()
@@ -42,15 +42,15 @@ func (e Encoding) Read(data []byte, to any, from Origin, unmarshal func(data []b
 	if d.addValue("", tree, e.FieldsOf(value.Type())); err == nil {
 		d.Retyped = nil // the decoder has coped, as it does with a number in a string
 	}
-	best, unknown := reflect.Value{}, d.unknown
+	best, bestFit := reflect.Value{}, d
 	if err != nil {
-		unknown++
+		bestFit.unknown++
 	}
-	for _, convert := range converters(value.Type()) { // the one that knows the most of the payload's fields
+	for _, convert := range e.ConversionsOf(value.Type()).usable {
 		fit, earlier := Diff{isForeign: from.IsForeign}, reflect.New(convert.Type.In(1))
 		fit.addValue("", tree, e.FieldsOf(convert.Type.In(1)))
-		if fit.unknown < unknown && fit.Lost(nil) == nil && unmarshal(data, earlier.Interface()) == nil {
-			best, unknown = convert.Func.Call([]reflect.Value{reflect.Zero(value.Type()), earlier.Elem()})[0], fit.unknown
+		if fit.isCloserThan(bestFit) && fit.Lost(nil) == nil && unmarshal(data, earlier.Interface()) == nil {
+			best, bestFit = convert.Func.Call([]reflect.Value{reflect.New(convert.Type.In(0).Elem()), earlier.Elem()})[0], fit
 		}
 	}
 	if best.IsValid() {
@@ -63,6 +63,11 @@ func (e Encoding) Read(data []byte, to any, from Origin, unmarshal func(data []b
 	return err
 }
 
+// NeedsRead reports whether a payload of type t needs [Encoding.Read] even if it has no unknown field.
+func (e Encoding) NeedsRead(t reflect.Type, removed []string) bool {
+	return e.ConversionsOf(t).needFields || len(removed) > 0 && e.MayLack(t, removed)
+}
+
 // MayLack reports whether a payload of type t may lose a removed field although the decoder has found no unknown field. That is so if t
 // has the field, or has a protobuf message, whose decoder reports nothing.
 func (e Encoding) MayLack(t reflect.Type, removed []string) bool {
@@ -72,29 +77,6 @@ func (e Encoding) MayLack(t reflect.Type, removed []string) bool {
 		}
 	}
 	return false
-}
-
-// converters returns the methods of t that have the form ConvertFrom…(earlier) t.
-func converters(t reflect.Type) (found []reflect.Method) {
-	for m := range t.Methods() {
-		if strings.HasPrefix(m.Name, "ConvertFrom") && m.Type.NumIn() == 2 && m.Type.NumOut() == 1 && m.Type.Out(0) == t {
-			found = append(found, m)
-		}
-	}
-	return found
-}
-
-// EarlierTypes returns the types that the ConvertFrom methods of t take.
-func EarlierTypes(t reflect.Type) (types []reflect.Type) {
-	for _, convert := range converters(t) {
-		types = append(types, convert.Type.In(1))
-	}
-	return types
-}
-
-// Converts reports whether a ConvertFrom method of t reads all fields of a writer.
-func (e Encoding) Converts(t reflect.Type, writer Fields) bool {
-	return slices.ContainsFunc(EarlierTypes(t), func(earlier reflect.Type) bool { return e.FieldsOf(earlier).ReadsAll(writer) })
 }
 
 // ReadsAll reports whether a reader with the fields f loses nothing that a writer has.

@@ -3,9 +3,11 @@ package shape_test
 import (
 	"encoding/json"
 	"errors"
+	"math/big"
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -81,6 +83,66 @@ func TestReadChoosesTheConversion(t *testing.T) {
 		require.Equal(t, converted{Amount: 300}, got, data)
 	}
 	require.ErrorContains(t, payload.Read([]byte(`{"dollars":3}`), new(converted), shape.Origin{}), "dollars")
+}
+
+// priced has gained the field Amount, and then the field Currency, which is not zero in older values.
+type priced struct {
+	Count, Amount int
+	Currency      string
+}
+
+func (*priced) ConvertFromV2(old struct{ Count, Amount int }) priced {
+	return priced{old.Count, old.Amount, "EUR"}
+}
+
+func TestConversionFillsANewField(t *testing.T) {
+	t.Parallel()
+	for data, want := range map[string]priced{
+		`{"count":1}`: {1, 0, "EUR"}, `{"count":1,"amount":3}`: {1, 3, "EUR"}, `{"count":1,"amount":3,"currency":""}`: {1, 3, ""},
+	} {
+		var got priced
+		require.NoError(t, payload.Read([]byte(data), &got, shape.Origin{}))
+		require.Equal(t, want, got, data)
+	}
+	require.ErrorContains(t, payload.Read([]byte(`{"count":1,"amount":3,"unit":"USD"}`), new(priced), shape.Origin{}), "currency, unit")
+}
+
+// retyped has a field that had the type Old.
+type retyped[Old, New any] struct{ Value New }
+
+func (r retyped[Old, New]) ConvertFromV1(struct{ Value Old }) retyped[Old, New] { return r }
+
+func TestAmbiguousConversions(t *testing.T) {
+	t.Parallel()
+	type (
+		price[T any] struct{ Price T }
+		withUnit     struct{ Price, Unit int }
+		mayHaveUnit  struct {
+			Price int
+			Unit  int `json:",omitempty"`
+		}
+	)
+	// Each value is followed by whether its conversion is ambiguous in an event, and in a call.
+	for _, c := range [][3]any{
+		{retyped[int, int]{}, true, true},
+		{retyped[float64, int]{}, true, true},
+		{retyped[int, float64]{}, true, true},
+		{retyped[int, *big.Int]{}, true, true},
+		{retyped[time.Time, string]{}, true, true},
+		{retyped[price[int], map[string]int]{}, true, true},
+		{retyped[[]price[float64], []price[int]]{}, true, true},
+		{retyped[price[float64], mayHaveUnit]{}, true, true},
+		{retyped[price[int], mayHaveUnit]{}, true, true},
+		{retyped[int, time.Time]{}, false, true},
+		{retyped[int, string]{}, false, false},
+		{retyped[int, withUnit]{}, false, false},
+		{retyped[string, []string]{}, false, false},
+		{retyped[[]price[int], []price[string]]{}, false, false},
+		{retyped[[]price[float64], []withUnit]{}, false, false},
+	} {
+		isAmbiguous := func(e shape.Encoding) bool { return e.ConversionsOf(reflect.TypeOf(c[0])).Ambiguous != nil }
+		require.Equal(t, c[1:], []any{isAmbiguous(shape.JSON), isAmbiguous(shape.CBOR)}, "%T", c[0])
+	}
 }
 
 func TestCompare(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 // Compare returns the changes from last to next, other than additions. next must be a result of [Declare].
 func Compare(last, next *Declarations) []Finding {
 	c := comparison{next: next, renamed: renamingBetween(last, next)}
+	c.ambiguousBefore = renameKeys(c.renamed, last.Ambiguous)
 	for _, name := range sortedKeys(last.Modules) {
 		switch to := c.renamed.apply(name); {
 		case !next.has(to):
@@ -41,6 +42,8 @@ type comparison struct {
 	next     *Declarations
 	renamed  renaming
 	findings []Finding
+	// ambiguousBefore is the last release's Declarations.Ambiguous, under the new names.
+	ambiguousBefore map[string][]string
 }
 
 func (c *comparison) add(f Finding) {
@@ -79,9 +82,14 @@ func (c *comparison) compareEvents(topic string, before, after topicDeclaration)
 	c.add(f)
 }
 
-// compareFields adds a finding, and returns true, if a subject has lost a field.
+// compareFields adds a finding, and returns true, if a subject has lost a field. It also refuses a conversion that would not run.
 func (c *comparison) compareFields(k kind, subject string, e shape.Encoding, before shape.Fields) bool {
 	t := c.next.types[subject]
+	for _, method := range without(c.next.Ambiguous[subject], c.ambiguousBefore[subject]) {
+		c.add(Finding{Name: strings.ReplaceAll(subject+":"+method, " ", "."), Level: Refused,
+			Change: t.String() + "." + method + " would never be called, because an old value may look just like a new one",
+			Remedy: "Give the changed field a new name in its json tag, without omitempty."})
+	}
 	d := shape.Compare(before, e.FieldsOf(t))
 	if d.IsAddition() {
 		return false
@@ -108,7 +116,7 @@ func fieldFinding(k kind, subject string, fields []string, goType string) Findin
 	return Finding{
 		Name: strings.ReplaceAll(subject+":"+fields[0], " ", "."), Level: Unsafe, Module: moduleOf(subject), kind: k, subject: subject,
 		Change: "another release differs in the fields " + strings.Join(fields, ", ") + " of " + goType,
-		Remedy: "Keep the field beside the new one, or give " + goType + " a ConvertFrom method that takes the old type.",
+		Remedy: "Keep the field beside the new one, or give " + goType + " a method ConvertFromV1(old OLDTYPE) " + goType + ".",
 	}
 }
 

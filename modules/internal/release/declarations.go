@@ -36,6 +36,9 @@ type Predecessor struct{ Topic, From, To string }
 type Declarations struct {
 	Modules map[string]moduleDeclaration `json:"modules"`
 	Topics  map[string]topicDeclaration  `json:"topics"`
+	// Ambiguous lists the ConvertFrom methods that are never called, by subject. Only a new one is refused, because a program may have such a
+	// method for another purpose.
+	Ambiguous map[string][]string `json:"ambiguous,omitempty"`
 
 	// These fields are set only for the running binary. types has the Go type of each subject of shape.History.Removed.
 	types  map[string]reflect.Type
@@ -62,7 +65,7 @@ type topicDeclaration struct {
 // Declare returns the declarations of a program.
 func Declare(all []Module) *Declarations {
 	d := &Declarations{
-		Modules: make(map[string]moduleDeclaration), Topics: make(map[string]topicDeclaration),
+		Modules: make(map[string]moduleDeclaration), Topics: make(map[string]topicDeclaration), Ambiguous: make(map[string][]string),
 		types: make(map[string]reflect.Type), topics: make(map[string]contract.AnyTopic),
 	}
 	for _, m := range all {
@@ -70,7 +73,8 @@ func Declare(all []Module) *Declarations {
 		for _, version := range m.Contract.Majors() {
 			for _, method := range version.Infos() {
 				declared.Majors[method.Name] = append(declared.Majors[method.Name], version.Major)
-				d.types[method.Name+" request"], d.types[method.Name+" reply"] = method.Req, method.Resp
+				d.addType(method.Name+" request", shape.CBOR, method.Req)
+				d.addType(method.Name+" reply", shape.CBOR, method.Resp)
 			}
 		}
 		d.Modules[m.Name] = declared
@@ -96,6 +100,13 @@ func Declare(all []Module) *Declarations {
 	return d
 }
 
+func (d *Declarations) addType(subject string, e shape.Encoding, t reflect.Type) {
+	d.types[subject] = t
+	if methods := e.ConversionsOf(t).Ambiguous; methods != nil {
+		d.Ambiguous[subject] = methods
+	}
+}
+
 func (d *Declarations) addTopic(t contract.AnyTopic) topicDeclaration {
 	info := t.Info()
 	if d.topics[info.Name] == nil {
@@ -104,7 +115,8 @@ func (d *Declarations) addTopic(t contract.AnyTopic) topicDeclaration {
 		if key := keyOf(t, nil, madeUp); key != "" && key == keyOf(t, nil, madeUp) { // a random key says nothing about the function
 			declared.Key = shape.Digest(key)
 		}
-		d.Topics[info.Name], d.topics[info.Name], d.types[info.Name] = declared, t, info.Event
+		d.Topics[info.Name], d.topics[info.Name] = declared, t
+		d.addType(info.Name, shape.JSON, info.Event)
 	}
 	return d.Topics[info.Name]
 }

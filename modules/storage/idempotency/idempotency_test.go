@@ -178,3 +178,25 @@ func TestStatementsUseIndexes(t *testing.T) {
 		require.NotContains(t, plan, "SCAN")
 	}
 }
+
+func TestReplyWithARenamedField(t *testing.T) {
+	t.Parallel()
+	type (
+		before struct{ Cents int }
+		after  struct { // no contract could have this type
+			Amount int
+			Extra  any     `json:",omitempty"`
+			Parts  []after `json:",omitempty"`
+		}
+	)
+	f, once := newFixture(t), contract.Once{Key: "k"}
+	_, _, err := Do(t.Context(), f.Store, "till.sell", once, func(context.Context) (before, error) { return before{3}, nil })
+	require.NoError(t, err)
+	_, _, err = Do(t.Context(), f.Store, "till.sell", once, func(ctx context.Context) (after, error) {
+		_, err := f.db.ExecContext(ctx, `INSERT INTO sales VALUES (3)`)
+		return after{Amount: 3}, err
+	})
+	require.ErrorContains(t, err, "amount, cents")
+	require.Equal(t, []any{status.Conflict, "reply_incompatible"}, []any{status.CodeOf(err), status.From(err).Reason})
+	require.Zero(t, f.count("sales"))
+}
