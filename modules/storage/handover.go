@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"holon/modules/storage/internal/portable"
 )
 
 // Handover copies the rows of some tables from one module to another, whose migrations create tables of the same names. It is holon's
@@ -57,6 +59,11 @@ func (h Handover) IsDone(ctx context.Context, receiver Unopened) (done bool, err
 func (h Handover) IsChangedBy(pending []Migration) bool {
 	changes := regexp.MustCompile(`(?i)\b(ALTER\s+TABLE|UPDATE|INTO|DELETE\s+FROM)\s+"?` + regexp.QuoteMeta(h.Tables[0]) + `\b`)
 	return slices.ContainsFunc(pending, func(m Migration) bool { return changes.MatchString(m.up) })
+}
+
+// IsUsedBy reports whether a migration of the receiving module reads or writes rows of the first table, which is still empty then.
+func (h Handover) IsUsedBy(pending []Migration) bool {
+	return slices.ContainsFunc(pending, func(m Migration) bool { return portable.UsesRows(m.up, h.Tables[0]) })
 }
 
 // Begin waits until no node of another release uses the giving module, and keeps such releases from starting. h.From must belong to the

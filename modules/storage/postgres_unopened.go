@@ -210,6 +210,14 @@ func takePostgresTables(ctx context.Context, tx DBTX, schema string, h Handover)
 	return h.explain(copyPostgresTables(ctx, tx, h.From.engine.(postgresUnopened).schema.name, schema, h.Tables))
 }
 
+// copyUnownedSequences advances each sequence of the second schema that belongs to no column to the value of its namesake in the first.
+// delivery_ids is the event log's.
+const copyUnownedSequences = `SELECT CASE WHEN pg_sequence_last_value(source.oid) > coalesce(pg_sequence_last_value(target.oid), -1)
+		THEN setval(target.oid, pg_sequence_last_value(source.oid)) END
+	FROM pg_class source JOIN pg_class target USING (relname, relkind)
+	WHERE relkind = 'S' AND relname <> 'delivery_ids' AND source.relnamespace = to_regnamespace(%s) AND target.relnamespace = to_regnamespace(%s)
+		AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = target.oid AND deptype IN ('a', 'i'));`
+
 // copyPostgresTables copies rows and ID counters between two schemas. It uses one statement for all rows, so that they come from one
 // snapshot, and the tables may refer to each other. The rows are not new, so no trigger fires.
 func copyPostgresTables(ctx context.Context, tx DBTX, from, to string, tables []string) error {
@@ -219,8 +227,9 @@ func copyPostgresTables(ctx context.Context, tx DBTX, from, to string, tables []
 		return err
 	}
 	var inserts []string
-	var counters, triggers string
+	var triggers string
 	literal := func(text string) string { return `'` + strings.ReplaceAll(text, `'`, `''`) + `'` }
+	counters := fmt.Sprintf(copyUnownedSequences, literal(quoteName(from)), literal(quoteName(to)))
 	for i, table := range tables {
 		columns, err := columnsToCopy(table, source, target)
 		if err != nil {
@@ -230,8 +239,12 @@ func copyPostgresTables(ctx context.Context, tx DBTX, from, to string, tables []
 		triggers += `ALTER TABLE ` + toTable + ` DISABLE TRIGGER USER;`
 		values := joinColumns(columns, func(c column) string {
 			if c.hasSequence {
+				id := quoteName(c.name)
+				if c.category != "N" { // not a number, as for 'INV-' || nextval(…)
+					id = "NULL::bigint"
+				}
 				counters += fmt.Sprintf(`SELECT setval(pg_get_serial_sequence(%[1]s, %[3]s), greatest(max(%[4]s), pg_sequence_last_value(pg_get_serial_sequence(%[2]s, %[3]s)))) FROM %[5]s;`,
-					literal(toTable), literal(fromTable), literal(c.name), quoteName(c.name), toTable)
+					literal(toTable), literal(fromTable), literal(c.name), id, toTable)
 			}
 			if c.ownType != "" { // each schema has its own enums
 				return quoteName(c.name) + "::text::" + c.ownType

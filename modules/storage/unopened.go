@@ -99,8 +99,8 @@ type Migration struct {
 }
 
 var (
-	harmlessDropPattern = regexp.MustCompile(`(?i)\bDROP\s+(INDEX|TRIGGER)\b`)
-	mayRemovePattern    = regexp.MustCompile(`(?i)\b(DROP|RENAME)\b|\bALTER\s+TABLE\b[^;]*\b(TYPE\b|SCHEMA\b|NOT\s+NULL\s*[,;])`)
+	harmlessPattern  = regexp.MustCompile(`(?i)\b(DROP\s+(INDEX|TRIGGER)|NOT\s+NULL\s+DEFAULT)\b`)
+	mayRemovePattern = regexp.MustCompile(`(?i)\b(DROP|RENAME)\b|\bALTER\s+TABLE\b[^;]*\b(TYPE|SCHEMA|NOT\s+NULL)\b`)
 )
 
 // ownMigrations returns the module's migrations for its engine, in order.
@@ -114,7 +114,7 @@ func (s *migrationSet) ownMigrations() (all []Migration) {
 		m := Migration{Name: name, up: portable.UpSection(string(text))}
 		m.Breaks, _ = portable.ParseDirectives(string(text))
 		m.Decided = m.Breaks || portable.KeepsOlderReleases(string(text))
-		m.MayRemove = mayRemovePattern.MatchString(harmlessDropPattern.ReplaceAllString(m.up, ""))
+		m.MayRemove = mayRemovePattern.MatchString(harmlessPattern.ReplaceAllString(m.up, ""))
 		all = append(all, m)
 	}
 	return all

@@ -135,12 +135,21 @@ func (b boundaries) planHandover(ctx context.Context, p *storePlan, receiver, gi
 		case t.isOwned && receiver != p.Module():
 			p.refuse(name, together(giver, receiver), "module %s has not taken the table yet", receiver)
 		case receiver != p.Module():
-		case (t.isOwned || t.isLockedOut) && giverPlan != nil && (h.IsChangedBy(giverPlan.pending) || giverPlan.source.Module != giver):
-			p.refuse(name, "Hand it over in a later release.", "module %s changes the table or its own name in the release that hands the table over", giver)
-		case t.isOwned || t.isLockedOut:
-			pending.Tables = append(pending.Tables, table)
-		case last != nil && last.has(giver) && !last.takes(giver, table):
-			p.refuse(name, together(giver, receiver), "module %s would get no rows, because there is no table %s of module %s here", receiver, table, giver)
+		case !t.isOwned && !t.isLockedOut:
+			if last != nil && last.has(giver) && !last.takes(giver, table) {
+				p.refuse(name, together(giver, receiver), "module %s would get no rows, because there is no table %s of module %s here", receiver, table, giver)
+			}
+		case giverPlan != nil && giverPlan.source.Module != giver:
+			p.refuse(name, "Hand it over in a later release.", "module %s changes its name in the release that hands the table over", giver)
+		case slices.ContainsFunc(p.handovers, func(other storage.Handover) bool { return slices.Contains(other.Tables, table) }):
+			p.refuse(name, "Rename one of the tables in an earlier release.", "module %s takes another table of that name, so these rows would stay behind", receiver)
+		default:
+			pending.Tables = append(pending.Tables, table) // also if one of these refusals is accepted, because the giver may drop the table
+			if giverPlan != nil && h.IsChangedBy(giverPlan.pending) {
+				p.refuse(name, "Hand it over in a later release.", "a migration of module %s changes the table after its rows are copied", giver)
+			} else if h.IsUsedBy(p.pending) {
+				p.refuse(name, "First deploy a release that only creates and takes the table.", "a migration of module %s works on the table's rows before they are copied", receiver)
+			}
 		}
 	}
 	if pending.Tables == nil {

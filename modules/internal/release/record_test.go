@@ -49,3 +49,19 @@ func TestRecordFormat(t *testing.T) {
 	require.NoError(t, err)
 	require.JSONEq(t, string(text), string(written))
 }
+
+// TestGoingBackParksNothing removes a topic in a rolling deploy that never ends, so its events are still to be parked.
+func TestGoingBackParksNothing(t *testing.T) {
+	t.Parallel()
+	r := &record{declared: new(Declarations)}
+	deploy := func(topics ...contract.AnyTopic) {
+		next := Declare([]Module{{Name: "loan", Contract: contract.Contract{Module: "loan", Major: 1, Topics: topics}}})
+		r = r.successor(binary{module: "loan", declared: next, id: next.digest}, Compare(r.declared, next), nil)
+	}
+	made := contract.Topic[string]{Name: "loan.made"}
+	deploy(made)
+	deploy()
+	require.Len(t, r.Park, 1)
+	deploy(made)
+	require.Empty(t, r.Park)
+}

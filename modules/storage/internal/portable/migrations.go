@@ -89,7 +89,7 @@ func rewriteAsOneTransaction(up, remainder string) string {
 	for _, s := range tokenize(up).split(";") {
 		switch pragma, _ := s.cutPrefix("PRAGMA"); {
 		case len(pragma) == 0:
-		case s.indexOfKeywords("TRIGGER") > 0 && s.indexOfKeywords("BEGIN") > 0: // at any position, because goose needs no semicolon before StatementEnd
+		case beginsTriggerBody(s):
 			inTrigger = true
 		case inTrigger && s[0].isOneOf("END"):
 			inTrigger = false
@@ -101,6 +101,31 @@ func rewriteAsOneTransaction(up, remainder string) string {
 		}
 	}
 	return NoTransaction.ReplaceAllString(applyEdits(up, edits)+remainder, "--")
+}
+
+// beginsTriggerBody looks at any position of the statement, because goose needs no semicolon before StatementEnd.
+func beginsTriggerBody(s tokens) bool {
+	return s.indexOfKeywords("TRIGGER") > 0 && s.indexOfKeywords("BEGIN") > 0
+}
+
+// UsesRows reports whether the up section of a migration reads or writes rows of a table. The definition of a view, function or trigger
+// does not count.
+func UsesRows(up, table string) bool {
+	name := regexp.MustCompile(`(?i)\b(UPDATE|INTO|FROM|JOIN|USING|TABLE|ONLY)\s+"?` + regexp.QuoteMeta(table) + `\b`)
+	inTrigger := false
+	for _, s := range tokenize(up).split(";") {
+		switch {
+		case len(s) == 0:
+		case inTrigger || beginsTriggerBody(s):
+			inTrigger = !s[0].isOneOf("END")
+		case !name.MatchString(s.join(" ")):
+		case s[0].isOneOf("INSERT", "UPDATE", "DELETE", "REPLACE", "MERGE", "WITH", "DO"),
+			s.indexOfKeywords("TABLE") > 0 && s.indexOfKeywords("SELECT") > 0, // CREATE TABLE … AS
+			s[0].isOneOf("ALTER") && s.indexOfKeywords("TYPE") > 0 && s.indexOfKeywords("USING") > 0:
+			return true
+		}
+	}
+	return false
 }
 
 // downDirective matches the start of a migration's down section, in every form that goose accepts.
