@@ -196,6 +196,29 @@ func TestAcceptedLosses(t *testing.T) {
 	})
 }
 
+// TestRenameInTwoReleases follows the recipe of docs/change.md for a request, a reply and an event at once. No loan may fail.
+func TestRenameInTwoReleases(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	l := newLibrary(t, mixedNodes, programChange{})
+	all, accept := len(l.nodes), "--accept=loan.made:cents,loan.overdue:cents,loan.make.request:cents,loan.make.reply:cents"
+	l.holdAndLend()
+	l.change.name = "fill both fields"
+	l.check()
+	require.Equal(t, all, l.roll(l.change.name, all))
+	l.change.name = "remove the old field"
+	l.check(accept)
+	require.Equal(t, all, l.roll(l.change.name, all, accept))
+	l.settle()
+	l.requireKept(l.loans[0], "fee")
+
+	l.holdAndLend()
+	require.Equal(t, all, l.roll("fill both fields", all))
+	l.settle()
+	l.requireKept(l.loans[1], "fee")
+}
+
 func TestCheckOfABackup(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

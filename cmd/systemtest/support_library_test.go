@@ -120,14 +120,14 @@ func (l *runningLibrary) replace(i int, change string, extraFlags ...string) boo
 }
 
 // roll replaces the first count nodes, and returns how many have started.
-func (l *runningLibrary) roll(change string, count int) int {
+func (l *runningLibrary) roll(change string, count int, extraFlags ...string) int {
 	l.t.Helper()
 	for started := range count {
 		i := started
 		if strings.Contains(change, "with Former") { // a module's nodes need its new major version before its callers
 			i = count - 1 - i
 		}
-		if !l.replace(i, change) {
+		if !l.replace(i, change, extraFlags...) {
 			return started
 		}
 		l.lend(l.nodes[0].URL)

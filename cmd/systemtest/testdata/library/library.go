@@ -61,6 +61,8 @@ var declarationsByChange = map[string]func(change string) []modules.Module{
 	"convert a request field": declareModules[Made, cents, cents],
 	"convert a reply field":   declareModules[cents, Made, cents],
 	"convert an event field":  declareModules[cents, cents, Made],
+	"fill both fields":        declareModules[both, both, both],
+	"remove the old field":    declareModules[Made, Made, Made],
 }
 
 // Each of these types has a loan's ID, and then its price, unless a release has removed that.
@@ -95,6 +97,15 @@ type madeV1 struct {
 }
 
 func (Made) ConvertFromV1(old madeV1) Made { return Made{Loan: old.Loan, Amount: old.Cents} }
+
+// both is the form between madeV1 and Made, in a rename that takes two releases.
+type both struct {
+	Loan   string `json:"loan"`
+	Amount int    `json:"amount"`
+	Cents  int    `json:"cents,omitempty"`
+}
+
+func (both) ConvertFromV1(old madeV1) both { return both{old.Loan, old.Cents, old.Cents} }
 
 // Price is what every loan costs.
 const Price = 300
