@@ -351,7 +351,7 @@ func (a *Admin) MoveTimer(ctx context.Context, topic, key string, due time.Time)
 func (a *Admin) ShortenWaits(ctx context.Context, by time.Duration) (next time.Duration, err error) {
 	next = math.MaxInt64
 	for _, o := range a.outboxes {
-		if by > 0 {
+		if o.relay.SetMovingTime(by > 0); by > 0 {
 			err = errors.Join(err, o.ports.Jobs.ShortenWaits(ctx, by))
 		}
 		timers, due, timerErr := o.ports.Timers.CountTimers(ctx, 1) // before the backlog, to which a timer adds when it fires

@@ -65,7 +65,7 @@ type Relay struct {
 	sends wake.InFlight
 	// draining is true while this node sends nothing and leaves its deliveries to the module's other nodes.
 	draining atomic.Bool
-	// movingTime is true while ShortenWaits has paused the relay.
+	// movingTime is true while SetMovingTime has paused the relay.
 	movingTime atomic.Bool
 }
 
@@ -309,16 +309,19 @@ func (r *Relay) RunningJobs(ctx context.Context, subscriber, cancel string) ([]m
 	return response.Jobs, err
 }
 
-// ShortenWaits makes the deliveries in memory due earlier, for a test that moves time. It returns the time until the next retry, or 0
-// while there is work to do. backlog is a new count of the log.
-//
-// The relay then sends nothing until a call with by set to 0. A handler could otherwise set a timer in a module whose time has yet to move.
-func (r *Relay) ShortenWaits(by time.Duration, backlog []model.Backlog) (next time.Duration) {
-	if wasMoving := r.movingTime.Swap(by > 0); by > 0 {
+// SetMovingTime keeps the relay from sending while a test moves time. A timer that becomes due could otherwise cause a retry or another
+// timer, whose wait would be shortened too.
+func (r *Relay) SetMovingTime(isMoving bool) {
+	if wasMoving := r.movingTime.Swap(isMoving); isMoving {
 		r.sends.Close()
 	} else if wasMoving {
 		r.ResumeSending()
 	}
+}
+
+// ShortenWaits makes the deliveries in memory due earlier, for a test that moves time. It returns the time until the next retry, or 0
+// while there is work to do. backlog is a new count of the log.
+func (r *Relay) ShortenWaits(by time.Duration, backlog []model.Backlog) (next time.Duration) {
 	next = math.MaxInt64
 	for _, b := range backlog {
 		if s := r.subscribers[b.Subscriber]; s != nil {
