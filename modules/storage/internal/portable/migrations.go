@@ -111,7 +111,7 @@ func beginsTriggerBody(s tokens) bool {
 // UsesRows reports whether the up section of a migration reads or writes rows of a table. The definition of a view, function or trigger
 // does not count.
 func UsesRows(up, table string) bool {
-	name := regexp.MustCompile(`(?i)\b(UPDATE|INTO|FROM|JOIN|USING|TABLE|ONLY)\s+"?` + regexp.QuoteMeta(table) + `\b`)
+	name := regexp.MustCompile(`(?i)(,|\b(UPDATE( OR \w+)?|INTO|FROM|JOIN|USING|TABLE|ONLY))\s+"?` + regexp.QuoteMeta(table) + `\b`)
 	inTrigger := false
 	for _, s := range tokenize(up).split(";") {
 		switch {
@@ -120,7 +120,7 @@ func UsesRows(up, table string) bool {
 			inTrigger = !s[0].isOneOf("END")
 		case !name.MatchString(s.join(" ")):
 		case s[0].isOneOf("INSERT", "UPDATE", "DELETE", "REPLACE", "MERGE", "WITH", "DO"),
-			s.indexOfKeywords("TABLE") > 0 && s.indexOfKeywords("SELECT") > 0, // CREATE TABLE … AS
+			max(s.indexOfKeywords("CREATE TABLE"), s.indexOfKeywords("CREATE MATERIALIZED")) == 0 && s.indexOfKeywords("AS") > 0,
 			s[0].isOneOf("ALTER") && s.indexOfKeywords("TYPE") > 0 && s.indexOfKeywords("USING") > 0:
 			return true
 		}
