@@ -31,7 +31,7 @@ func Unmarshal(data []byte, to any) error {
 // Read is like [Unmarshal], for JSON that another release of the program may have written. shape.Encoding.Read has the rules.
 func Read(data []byte, to any, from shape.Origin) error {
 	t := reflect.TypeOf(to).Elem()
-	if from.IsForeign && len(from.Removed) == 0 {
+	if from.IsForeign && len(from.Removed) == 0 && shape.JSON.ConversionsOf(t).EarlierTypes() == nil {
 		return Unmarshal(data, to)
 	}
 	if !shape.JSON.NeedsRead(t, from.Removed) && converterOf(t).Decode(data, to, unmarshalKnownFields) == nil {

@@ -17,12 +17,23 @@ import (
 //
 // A payload does not say which type has written it, so only its fields can select a method.
 type Conversions struct {
-	// Ambiguous names the methods that are never called, because a value of their earlier type may look like one of T.
-	Ambiguous []string
-	usable    []reflect.Method
+	// States has each method that is meant as a conversion, by a path such as ".ConvertFromV1" or ".lines[].ConvertFromV1".
+	States map[string]ConversionState
+	usable []reflect.Method
 	// needFields is true if a value of an earlier type may have no field that T lacks, so that no decoder notices it.
 	needFields bool
 }
+
+// ConversionState says whether a ConvertFrom method is ever called. Releases store it.
+type ConversionState string
+
+// Only a Usable method is called. An Ambiguous one takes a type whose values may look like those of another form. A Misplaced one has
+// another signature, or belongs to the type of a field.
+const (
+	Usable    ConversionState = "usable"
+	Ambiguous ConversionState = "ambiguous"
+	Misplaced ConversionState = "misplaced"
+)
 
 // conversionsCache holds the results of Encoding.ConversionsOf by type.
 var conversionsCache [2]sync.Map
@@ -32,35 +43,80 @@ func (e Encoding) ConversionsOf(t reflect.Type) *Conversions {
 	if cached, ok := conversionsCache[e].Load(t); ok {
 		return cached.(*Conversions)
 	}
-	c, receiver := new(Conversions), t
-	if t.Kind() != reflect.Pointer {
-		receiver = reflect.PointerTo(t)
-	}
-	for m := range receiver.Methods() {
-		if !strings.HasPrefix(m.Name, "ConvertFrom") || m.Type.NumIn() != 2 || m.Type.NumOut() != 1 || m.Type.Out(0) != t {
-			continue
-		}
-		if contract.ValidatePlain("", t) == nil && contract.ValidatePlain("", m.Type.In(1)) != nil { // no contract ever had it
-			continue
-		}
-		if earlier := e.FieldsOf(m.Type.In(1)); e.canTellApart(earlier, t) {
-			c.usable = append(c.usable, m)
-			c.needFields = c.needFields || !isAnyWrittenWith("", Compare(earlier, e.FieldsOf(t)).Unread, earlier)
-		} else {
-			c.Ambiguous = append(c.Ambiguous, m.Name)
+	c, w := &Conversions{States: make(map[string]ConversionState)}, typeWalker{encoding: e, types: make(map[string]reflect.Type)}
+	w.add(Fields{}, "", t)
+	for path, inner := range w.types {
+		for _, m := range conversionMethods(inner) {
+			if c.States[path+"."+m.Name] = Misplaced; path == "" && isConversionTo(t, m) {
+				c.States["."+m.Name] = c.add(e, m)
+			}
 		}
 	}
 	conversionsCache[e].Store(t, c)
 	return c
 }
 
+// conversionMethods returns the methods of t, or of a pointer to it, whose signature or version shows that they are meant as conversions.
+func conversionMethods(t reflect.Type) (found []reflect.Method) {
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	if t == reflect.TypeFor[time.Time]() { // every start would list its many methods many times
+		return nil
+	}
+	pointer := reflect.PointerTo(t)
+	for m := range pointer.Methods() {
+		if form, ok := strings.CutPrefix(m.Name, "ConvertFrom"); ok && (strings.HasPrefix(form, "V") || isConversionTo(t, m) || isConversionTo(pointer, m)) {
+			found = append(found, m)
+		}
+	}
+	return found
+}
+
+// isConversionTo checks a method's signature. The earlier form of a contract's type must be plain too.
+func isConversionTo(t reflect.Type, m reflect.Method) bool {
+	return m.Type.NumIn() == 2 && m.Type.NumOut() == 1 && m.Type.Out(0) == t &&
+		(contract.ValidatePlain("", m.Type.In(1)) == nil || contract.ValidatePlain("", t) != nil)
+}
+
+func convert(m reflect.Method, earlier reflect.Value) reflect.Value {
+	return m.Func.Call([]reflect.Value{reflect.New(m.Type.In(0).Elem()), earlier})[0]
+}
+
+// add adds a method to the usable ones, unless it is ambiguous.
+func (c *Conversions) add(e Encoding, m reflect.Method) ConversionState {
+	earlier, t := m.Type.In(1), m.Type.Out(0)
+	looksAlike := func(other reflect.Type) bool {
+		return !e.canTellApart(earlier, other) && !e.canTellApart(other, earlier)
+	}
+	d := Compare(e.FieldsOf(earlier), e.FieldsOf(t))
+	mayShowNoChange := d.Absent == nil && !slices.ContainsFunc(slices.Concat(d.Unread, d.Retyped), e.FieldsOf(earlier).isRequired)
+	if !e.canTellApart(earlier, t) || slices.ContainsFunc(c.EarlierTypes(), looksAlike) || mayShowNoChange && fillsNewField(m) {
+		return Ambiguous
+	}
+	c.usable = append(c.usable, m)
+	c.needFields = c.needFields || !isAnyWrittenWith("", d.Unread, e.FieldsOf(earlier))
+	return Usable
+}
+
+// fillsNewField reports whether a conversion of the zero value sets a field that the earlier type lacks, as one from Disabled to Enabled does.
+func fillsNewField(m reflect.Method) bool {
+	defer func() { _ = recover() }() // the method need not cope with a zero value
+	var d Diff
+	var tree any
+	if data, err := json.Marshal(convert(m, reflect.Zero(m.Type.In(1))).Interface()); err == nil && json.Unmarshal(data, &tree) == nil {
+		d.addValue("", tree, JSON.FieldsOf(m.Type.In(1)))
+	}
+	return d.Unread != nil
+}
+
 // canTellApart reports whether the payloads of an earlier type differ from those of t. They do not if 3.0 euros become 3 cents under
 // the same name, unless another field gives them away.
-func (e Encoding) canTellApart(earlier Fields, t reflect.Type) bool {
-	current := e.FieldsOf(t)
-	d := Compare(earlier, current)
+func (e Encoding) canTellApart(earlier, t reflect.Type) bool {
+	before, after := e.FieldsOf(earlier), e.FieldsOf(t)
+	d := Compare(before, after)
 	for _, path := range d.Retyped {
-		if e.decodesKind(t, earlier, path) && !isAnyWrittenWith(path, d.Unread, earlier) && !isAnyWrittenWith(path, d.Absent, current) {
+		if e.decodesKind(t, before, path) && !isAnyWrittenWith(path, d.Unread, before) && !isAnyWrittenWith(path, d.Absent, after) {
 			return false
 		}
 	}
@@ -71,7 +127,7 @@ func (e Encoding) canTellApart(earlier Fields, t reflect.Type) bool {
 func isAnyWrittenWith(path string, candidates []string, f Fields) bool {
 	return slices.ContainsFunc(candidates, func(candidate string) bool {
 		parent, _ := parentOf(candidate)
-		return strings.HasPrefix(path+".", parent+".") && !strings.HasSuffix(f[candidate], optional)
+		return strings.HasPrefix(path+".", parent+".") && f.isRequired(candidate)
 	})
 }
 
@@ -95,8 +151,8 @@ func (e Encoding) decodesKind(t reflect.Type, writer Fields, path string) bool {
 
 // EarlierTypes returns the types that can be converted.
 func (c *Conversions) EarlierTypes() (types []reflect.Type) {
-	for _, convert := range c.usable {
-		types = append(types, convert.Type.In(1))
+	for _, m := range c.usable {
+		types = append(types, m.Type.In(1))
 	}
 	return types
 }

@@ -42,7 +42,7 @@ func (d Diff) IsAddition() bool { return d.Unread == nil && d.Retyped == nil }
 // only some of the fields that the other misses.
 func (d Diff) isCloserThan(other Diff) bool {
 	missesOthers := slices.ContainsFunc(d.Absent, func(path string) bool { return !slices.Contains(other.Absent, path) })
-	return d.unknown < other.unknown || d.unknown == other.unknown && d.Unread == nil && !missesOthers && len(d.Absent) < len(other.Absent)
+	return d.unknown < other.unknown || d.unknown == other.unknown && len(d.Unread) == 0 && !missesOthers && len(d.Absent) < len(other.Absent)
 }
 
 // haveSameParent reports whether both types have the object that path is a field of.
@@ -57,7 +57,7 @@ func parentOf(path string) (parent string, isField bool) {
 }
 
 func (d *Diff) addMissing(path string, reader Fields) {
-	if d.isForeign || strings.HasSuffix(reader[path], optional) {
+	if !reader.isRequired(path) {
 		d.Omitted = append(d.Omitted, path)
 	} else {
 		d.Absent = append(d.Absent, path)
@@ -143,6 +143,9 @@ func isZero(value any) bool {
 // A field is renamed if each side has one that the other lacks. If only the writer lacks a field, it takes the history to tell a field
 // that was removed from one that was added.
 func (d Diff) Lost(removed []string) []string {
+	if d.isForeign {
+		d.Absent, d.Omitted = nil, slices.Concat(d.Absent, d.Omitted)
+	}
 	isRemoved := func(path string) bool {
 		return slices.Contains(removed, path) || slices.Contains(removed, AcceptedPrefix+path)
 	}

@@ -52,59 +52,69 @@ func (e Encoding) FieldsOf(t reflect.Type) Fields {
 	cached, ok := fieldsCache[e].Load(t)
 	if !ok {
 		f := Fields{}
-		e.add(f, "", t, nil)
+		typeWalker{encoding: e}.add(f, "", t)
 		cached, _ = fieldsCache[e].LoadOrStore(t, f)
 	}
 	return cached.(Fields)
 }
 
-// add adds the fields of t below path. ancestors are the enclosing types, because a stored reply, unlike a contract's type, may contain itself.
-func (e Encoding) add(f Fields, path string, t reflect.Type, ancestors []reflect.Type) {
-	if t.Kind() == reflect.Interface || slices.Contains(ancestors, t) {
+// typeWalker lists the fields of a type, and of all types inside it.
+type typeWalker struct {
+	encoding Encoding
+	// types gets the type at each path, unless it is nil.
+	types map[string]reflect.Type
+	// ancestors are the enclosing types, because a stored reply, unlike a contract's type, may contain itself.
+	ancestors []reflect.Type
+}
+
+func (w typeWalker) add(f Fields, path string, t reflect.Type) {
+	if t.Kind() == reflect.Interface || slices.Contains(w.ancestors, t) {
 		f[path] = opaque
 		return
 	}
-	ancestors = append(slices.Clip(ancestors), t)
+	if w.ancestors = append(slices.Clip(w.ancestors), t); w.types != nil && w.types[path] == nil {
+		w.types[path] = t
+	}
 	implements := reflect.PointerTo(t).Implements
 	switch kind := t.Kind(); {
 	case kind == reflect.Pointer:
-		e.add(f, path, t.Elem(), ancestors)
+		w.add(f, path, t.Elem())
 	case t == reflect.TypeFor[time.Time]():
 		f[path] = timestamp
 	case contract.EncodesAsText(t):
 		f[path] = text
-	case contract.IsProtobuf(t) && e == JSON:
+	case contract.IsProtobuf(t) && w.encoding == JSON:
 		addProtobuf(f, path, reflect.New(t).Interface().(protoreflect.ProtoMessage).ProtoReflect().Descriptor(), nil)
-	case contract.IsProtobuf(t), e == CBOR && implements(reflect.TypeFor[encoding.BinaryUnmarshaler]()),
-		e == JSON && (implements(reflect.TypeFor[json.Unmarshaler]()) || implements(reflect.TypeFor[json.Marshaler]()) ||
+	case contract.IsProtobuf(t), w.encoding == CBOR && implements(reflect.TypeFor[encoding.BinaryUnmarshaler]()),
+		w.encoding == JSON && (implements(reflect.TypeFor[json.Unmarshaler]()) || implements(reflect.TypeFor[json.Marshaler]()) ||
 			implements(reflect.TypeFor[encoding.TextUnmarshaler]())),
 		(kind == reflect.Slice || kind == reflect.Array) && t.Elem().Kind() == reflect.Uint8:
 		f[path] = opaque
 	case kind == reflect.Slice, kind == reflect.Array, kind == reflect.Map:
 		f[path] = cmp.Or(map[reflect.Kind]string{reflect.Map: dictionary}[kind], list)
-		e.add(f, path+"[]", t.Elem(), ancestors)
+		w.add(f, path+"[]", t.Elem())
 	case kind == reflect.Struct:
-		e.addStruct(f, path, t, ancestors)
+		w.addStruct(f, path, t)
 	default:
 		f[path] = cmp.Or(map[reflect.Kind]string{reflect.String: text, reflect.Bool: boolean, reflect.Float32: number, reflect.Float64: number}[kind], integer)
 	}
 }
 
-func (e Encoding) addStruct(f Fields, path string, t reflect.Type, ancestors []reflect.Type) {
+func (w typeWalker) addStruct(f Fields, path string, t reflect.Type) {
 	for field := range t.Fields() {
 		name, options, _ := strings.Cut(field.Tag.Get("json"), ",")
 		at := path + "." + strings.ToLower(cmp.Or(name, field.Name))
 		switch embedded := field.Type; {
 		case field.Anonymous && name == "" && embedded.Kind() == reflect.Struct:
-			e.addStruct(f, path, embedded, ancestors)
+			w.addStruct(f, path, embedded)
 		case field.Anonymous && name == "" && embedded.Kind() == reflect.Pointer && embedded.Elem().Kind() == reflect.Struct:
 			promoted := Fields{}
-			e.add(promoted, "", embedded, ancestors)
+			typeWalker{w.encoding, nil, w.ancestors}.add(promoted, "", embedded)
 			for inner, kind := range promoted { // a nil pointer leaves them all out
 				f[path+inner] = strings.TrimSuffix(kind, optional) + optional
 			}
 		case field.IsExported() && name != "-":
-			if e.add(f, at, field.Type, ancestors); strings.Contains(options, "omit") {
+			if w.add(f, at, field.Type); strings.Contains(options, "omit") {
 				f[at] += optional
 			}
 		}
@@ -135,6 +145,8 @@ func addProtobuf(f Fields, path string, m protoreflect.MessageDescriptor, ancest
 }
 
 func (f Fields) kind(path string) string { return strings.TrimSuffix(f[path], optional) }
+
+func (f Fields) isRequired(path string) bool { return !strings.HasSuffix(f[path], optional) }
 
 // Digest returns a short hash of the JSON of v.
 func Digest(v any) string {

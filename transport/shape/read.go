@@ -42,25 +42,36 @@ func (e Encoding) Read(data []byte, to any, from Origin, unmarshal func(data []b
 	if d.addValue("", tree, e.FieldsOf(value.Type())); err == nil {
 		d.Retyped = nil // the decoder has coped, as it does with a number in a string
 	}
-	best, bestFit := reflect.Value{}, d
 	if err != nil {
-		bestFit.unknown++
+		d.unknown++
 	}
-	for _, convert := range e.ConversionsOf(value.Type()).usable {
-		fit, earlier := Diff{isForeign: from.IsForeign}, reflect.New(convert.Type.In(1))
-		fit.addValue("", tree, e.FieldsOf(convert.Type.In(1)))
-		if fit.isCloserThan(bestFit) && fit.Lost(nil) == nil && unmarshal(data, earlier.Interface()) == nil {
-			best, bestFit = convert.Func.Call([]reflect.Value{reflect.New(convert.Type.In(0).Elem()), earlier.Elem()})[0], fit
-		}
-	}
-	if best.IsValid() {
-		value.Set(best)
+	// A payload that only lacks a removed field is from a later release, although it looks like an earlier form.
+	lost := d.Lost(from.Removed)
+	if (lost == nil || d.unknown > 0) && e.setConverted(value, tree, d, from, func(earlier any) error { return unmarshal(data, earlier) }) {
 		return nil
 	}
-	if lost := d.Lost(from.Removed); lost != nil {
+	if lost != nil {
 		return &MismatchError{value.Type(), lost}
 	}
 	return err
+}
+
+// setConverted sets value by the conversion that fits a payload best. It returns false if none fits better than the value's own type,
+// whose differences are best. tree is the payload decoded into an any.
+func (e Encoding) setConverted(value reflect.Value, tree any, best Diff, from Origin, decode func(earlier any) error) (isSet bool) {
+	isCurrent := func(path string) bool { return e.FieldsOf(value.Type())[path] != "" }
+	for _, m := range e.ConversionsOf(value.Type()).usable {
+		fit, earlier := Diff{}, reflect.New(m.Type.In(1))
+		if fit.addValue("", tree, e.FieldsOf(m.Type.In(1))); slices.ContainsFunc(fit.Unread, isCurrent) {
+			continue
+		}
+		fit.Unread = slices.DeleteFunc(fit.Unread, func(path string) bool { return from.IsForeign || slices.Contains(from.Removed, AcceptedPrefix+path) })
+		if fit.isCloserThan(best) && fit.Lost(nil) == nil && decode(earlier.Interface()) == nil {
+			value.Set(convert(m, earlier.Elem()))
+			best, isSet = fit, true
+		}
+	}
+	return isSet
 }
 
 // NeedsRead reports whether a payload of type t needs [Encoding.Read] even if it has no unknown field.

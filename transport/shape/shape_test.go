@@ -105,6 +105,51 @@ func TestConversionFillsANewField(t *testing.T) {
 		require.Equal(t, want, got, data)
 	}
 	require.ErrorContains(t, payload.Read([]byte(`{"count":1,"amount":3,"unit":"USD"}`), new(priced), shape.Origin{}), "currency, unit")
+	require.ErrorContains(t, payload.Read([]byte(`{"count":1,"amount":3}`), new(priced), shape.Origin{Removed: []string{".currency"}}), "currency")
+	for _, from := range []shape.Origin{{IsForeign: true}, {Removed: []string{shape.AcceptedPrefix + ".tax"}}} {
+		var got priced
+		require.NoError(t, payload.Read([]byte(`{"count":1,"amount":3,"tax":1}`), &got, from))
+		require.Equal(t, priced{1, 3, "EUR"}, got)
+	}
+}
+
+// person has a conversion whose type lacks a field that has not changed.
+type person struct{ Name, Email string }
+
+func (person) ConvertFromV1(old struct{ First, Last string }) person {
+	return person{Name: old.First + old.Last}
+}
+
+func TestConversionDropsNoField(t *testing.T) {
+	t.Parallel()
+	require.ErrorContains(t, payload.Read([]byte(`{"first":"a","last":"b","email":"c"}`), new(person), shape.Origin{}), "first, last, name")
+}
+
+type (
+	enabled struct {
+		Enabled bool `json:",omitempty"`
+	}
+	active struct {
+		Active bool `json:",omitempty"`
+	}
+	disabled struct {
+		Disabled bool `json:",omitempty"`
+	}
+)
+
+func (enabled) ConvertFromV1(old active) enabled                  { return enabled{old.Active} }
+func (enabled) ConvertFromV2(old disabled) enabled                { return enabled{!old.Disabled} }
+func (enabled) ConvertFromV3(old struct{ Share float64 }) enabled { return enabled{old.Share > 0.5} }
+func (enabled) ConvertFromV4(old struct{ Share int }) enabled     { return enabled{old.Share > 50} }
+func (e *enabled) ConvertFromV5(old struct{ On bool })            { e.Enabled = old.On }
+func (e *enabled) ConvertFromRow(row []bool)                      { e.Enabled = row[0] }
+
+func TestStatesOfConversions(t *testing.T) {
+	t.Parallel()
+	require.Equal(t, map[string]shape.ConversionState{
+		".ConvertFromV1": shape.Usable, ".ConvertFromV2": shape.Ambiguous, ".ConvertFromV3": shape.Usable, ".ConvertFromV4": shape.Ambiguous,
+		".ConvertFromV5": shape.Misplaced,
+	}, shape.JSON.ConversionsOf(reflect.TypeFor[enabled]()).States)
 }
 
 // retyped has a field that had the type Old.
@@ -140,7 +185,9 @@ func TestAmbiguousConversions(t *testing.T) {
 		{retyped[[]price[int], []price[string]]{}, false, false},
 		{retyped[[]price[float64], []withUnit]{}, false, false},
 	} {
-		isAmbiguous := func(e shape.Encoding) bool { return e.ConversionsOf(reflect.TypeOf(c[0])).Ambiguous != nil }
+		isAmbiguous := func(e shape.Encoding) bool {
+			return e.ConversionsOf(reflect.TypeOf(c[0])).States[".ConvertFromV1"] == shape.Ambiguous
+		}
 		require.Equal(t, c[1:], []any{isAmbiguous(shape.JSON), isAmbiguous(shape.CBOR)}, "%T", c[0])
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/payload"
+	"holon/transport/shape"
 )
 
 // topicDecoder decodes the payload of a topic's events. Every contract.Topic[T] implements it, whatever T is.
@@ -121,7 +122,8 @@ func (c *messageConverter) toArrival(m broker.Message, adapters []broker.Adapter
 		a.Event.Data = emptyPayload(c.topics[topic].Info())
 		return a, nil
 	}
-	fact, err := c.topics[topic].DecodeWith(payload.Unmarshal, e.Data)
+	read := func(data []byte, event any) error { return payload.Read(data, event, shape.Origin{IsForeign: true}) }
+	fact, err := c.topics[topic].DecodeWith(read, e.Data)
 	if err != nil {
 		return a, fmt.Errorf("the data does not fit topic %s: %w", topic, err)
 	}

@@ -2,6 +2,7 @@ package release
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -11,7 +12,7 @@ import (
 // Compare returns the changes from last to next, other than additions. next must be a result of [Declare].
 func Compare(last, next *Declarations) []Finding {
 	c := comparison{next: next, renamed: renamingBetween(last, next)}
-	c.ambiguousBefore = renameKeys(c.renamed, last.Ambiguous)
+	c.lastConversions = renameKeys(c.renamed, last.Conversions)
 	for _, name := range sortedKeys(last.Modules) {
 		switch to := c.renamed.apply(name); {
 		case !next.has(to):
@@ -42,8 +43,8 @@ type comparison struct {
 	next     *Declarations
 	renamed  renaming
 	findings []Finding
-	// ambiguousBefore is the last release's Declarations.Ambiguous, under the new names.
-	ambiguousBefore map[string][]string
+	// lastConversions are those of the last release, under the new names of their subjects.
+	lastConversions map[string]map[string]shape.ConversionState
 }
 
 func (c *comparison) add(f Finding) {
@@ -82,14 +83,10 @@ func (c *comparison) compareEvents(topic string, before, after topicDeclaration)
 	c.add(f)
 }
 
-// compareFields adds a finding, and returns true, if a subject has lost a field. It also refuses a conversion that would not run.
+// compareFields adds a finding, and returns true, if a subject has lost a field.
 func (c *comparison) compareFields(k kind, subject string, e shape.Encoding, before shape.Fields) bool {
 	t := c.next.types[subject]
-	for _, method := range without(c.next.Ambiguous[subject], c.ambiguousBefore[subject]) {
-		c.add(Finding{Name: strings.ReplaceAll(subject+":"+method, " ", "."), Level: Refused,
-			Change: t.String() + "." + method + " would never be called, because an old value may look just like a new one",
-			Remedy: "Give the changed field a new name in its json tag, without omitempty."})
-	}
+	c.compareConversions(subject, e, before)
 	d := shape.Compare(before, e.FieldsOf(t))
 	if d.IsAddition() {
 		return false
@@ -112,11 +109,39 @@ func (c *comparison) compareFields(k kind, subject string, e shape.Encoding, bef
 	return true
 }
 
+// compareConversions refuses a ConvertFrom method that would not do what its author expects. It asks only once, because a program may have
+// such a method for another purpose.
+func (c *comparison) compareConversions(subject string, e shape.Encoding, before shape.Fields) {
+	t := c.next.types[subject]
+	for _, path := range sortedKeys(c.next.Conversions[subject]) {
+		f := Finding{Name: strings.ReplaceAll(subject+":"+strings.TrimPrefix(path, "."), " ", "."), Level: Refused}
+		method, isOfNewField := t.String()+path, before[path[:strings.LastIndexByte(path, '.')]] == ""
+		switch was, is := c.lastConversions[subject][path], c.next.Conversions[subject][path]; {
+		case was == is || isOfNewField:
+			continue
+		case is == shape.Ambiguous:
+			f.Change = method + " would never be called, because an old value may look just like a later one"
+			f.Remedy = "Give the changed field a new name in its json tag, without omitempty."
+		case was == shape.Ambiguous:
+			f.Change, f.Remedy = method+" was never called, and would now convert the values of the release before too", "Remove the method."
+		case e.Converts(t, before), is == shape.Usable && maps.Equal(before, e.FieldsOf(t)): // the second is for a still older form
+			continue
+		default:
+			f.Change, f.Remedy = method+" would not convert the values of the release before", "Give "+conversionAdvice(t.String())
+		}
+		c.add(f)
+	}
+}
+
+func conversionAdvice(goType string) string {
+	return goType + " a method ConvertFromV1(old OLD) " + goType + ", where OLD has all fields of the old type."
+}
+
 func fieldFinding(k kind, subject string, fields []string, goType string) Finding {
 	return Finding{
 		Name: strings.ReplaceAll(subject+":"+fields[0], " ", "."), Level: Unsafe, Module: moduleOf(subject), kind: k, subject: subject,
 		Change: "another release differs in the fields " + strings.Join(fields, ", ") + " of " + goType,
-		Remedy: "Keep the field beside the new one, or give " + goType + " a method ConvertFromV1(old OLDTYPE) " + goType + ".",
+		Remedy: "Keep the field beside the new one, or give " + conversionAdvice(goType),
 	}
 }
 

@@ -36,9 +36,8 @@ type Predecessor struct{ Topic, From, To string }
 type Declarations struct {
 	Modules map[string]moduleDeclaration `json:"modules"`
 	Topics  map[string]topicDeclaration  `json:"topics"`
-	// Ambiguous lists the ConvertFrom methods that are never called, by subject. Only a new one is refused, because a program may have such a
-	// method for another purpose.
-	Ambiguous map[string][]string `json:"ambiguous,omitempty"`
+	// Conversions has the ConvertFrom methods of each subject.
+	Conversions map[string]map[string]shape.ConversionState `json:"conversions,omitempty"`
 
 	// These fields are set only for the running binary. types has the Go type of each subject of shape.History.Removed.
 	types  map[string]reflect.Type
@@ -65,8 +64,9 @@ type topicDeclaration struct {
 // Declare returns the declarations of a program.
 func Declare(all []Module) *Declarations {
 	d := &Declarations{
-		Modules: make(map[string]moduleDeclaration), Topics: make(map[string]topicDeclaration), Ambiguous: make(map[string][]string),
-		types: make(map[string]reflect.Type), topics: make(map[string]contract.AnyTopic),
+		Modules: make(map[string]moduleDeclaration), Topics: make(map[string]topicDeclaration),
+		Conversions: make(map[string]map[string]shape.ConversionState),
+		types:       make(map[string]reflect.Type), topics: make(map[string]contract.AnyTopic),
 	}
 	for _, m := range all {
 		declared := moduleDeclaration{Heritage: m.Heritage, Methods: shape.CallsOf(m.Contract), Majors: make(map[string][]int)}
@@ -102,8 +102,8 @@ func Declare(all []Module) *Declarations {
 
 func (d *Declarations) addType(subject string, e shape.Encoding, t reflect.Type) {
 	d.types[subject] = t
-	if methods := e.ConversionsOf(t).Ambiguous; methods != nil {
-		d.Ambiguous[subject] = methods
+	if states := e.ConversionsOf(t).States; len(states) > 0 {
+		d.Conversions[subject] = states
 	}
 }
 

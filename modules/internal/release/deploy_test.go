@@ -30,6 +30,14 @@ type testModule struct {
 	takes      map[string][]string
 }
 
+func declare(modules ...testModule) *Declarations {
+	var all []Module
+	for _, m := range modules {
+		all = append(all, Module{Name: m.name, Contract: contract.Contract{Module: m.name, Major: 1, Topics: m.topics}, Heritage: Heritage{Tables: m.takes}})
+	}
+	return Declare(all)
+}
+
 // testNode has the open databases of the release that was deployed last.
 type testNode struct {
 	t      *testing.T
@@ -67,12 +75,9 @@ func (n *testNode) stop() {
 func (n *testNode) deploy(accept string, modules ...testModule) (refused string) {
 	n.t.Helper()
 	n.stop()
-	d := Deploy{Accept: strings.Fields(accept), Log: n.params.Log}
-	var declared []Module
+	d := Deploy{Declared: declare(modules...), Accept: strings.Fields(accept), Log: n.params.Log}
 	var handedOver []string
 	for _, m := range modules {
-		declared = append(declared, Module{Name: m.name, Contract: contract.Contract{Module: m.name, Major: 1, Topics: m.topics},
-			Heritage: Heritage{Tables: m.takes}})
 		for _, tables := range m.takes {
 			handedOver = append(handedOver, tables...)
 		}
@@ -90,7 +95,6 @@ func (n *testNode) deploy(accept string, modules ...testModule) (refused string)
 		n.dbs, d.Stores = append(n.dbs, db), append(d.Stores, NewStore(db, m.topics))
 		n.pools[m.name] = storage.SQL(db)
 	}
-	d.Declared = Declare(declared)
 	err := d.Open(n.t.Context())
 	if e, ok := errors.AsType[*RefusedError](err); ok {
 		return e.AcceptableNames()
@@ -140,6 +144,33 @@ func TestAmbiguousConversion(t *testing.T) {
 		require.Empty(t, n.deploy("loan.made:ConvertFromV1", loanWith[inCents](nil)))
 		require.Empty(t, n.deploy("", loanWith[inCents](nil)), "the flag is needed only once")
 	})
+}
+
+// withNote has a new field, which its conversion fills.
+type withNote struct {
+	Price int
+	Note  string
+}
+
+func (withNote) ConvertFromV1(old struct{ Price int }) withNote { return withNote{old.Price, "none"} }
+
+func TestNewConversionMustApply(t *testing.T) {
+	t.Parallel()
+	refused := func(last, next testModule) (names []string) {
+		for _, f := range Compare(declare(last), declare(next)) {
+			if f.Level == Refused {
+				names = append(names, f.Name)
+			}
+		}
+		return names
+	}
+	type before struct{ Price int }
+	next, nested := loanWith[withNote](nil), loanWith[struct{ Items []withNote }](nil)
+	require.Empty(t, refused(loanWith[before](nil), next))
+	require.Empty(t, refused(loanWith[struct{}](nil), nested), "a new field has no old values")
+	require.Equal(t, []string{"loan.made:items[].ConvertFromV1"}, refused(loanWith[struct{ Items []before }](nil), nested))
+	require.Equal(t, []string{"loan.made:ConvertFromV1"}, refused(loanWith[struct{ Price, Tax int }](nil), next))
+	require.Equal(t, []string{"loan.made:ConvertFromV1"}, refused(loanWith[inCents](nil), next), "the method was ambiguous")
 }
 
 func TestTimersThatWouldShareAKey(t *testing.T) {

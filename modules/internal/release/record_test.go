@@ -50,12 +50,26 @@ func TestRecordFormat(t *testing.T) {
 	require.JSONEq(t, string(text), string(written))
 }
 
+// TestFormatOfConversions has the JSON that a record holds for them. Never change it.
+func TestFormatOfConversions(t *testing.T) {
+	t.Parallel()
+	for stored, m := range map[string]testModule{
+		`{"conversions":{"loan.made":{".ConvertFromV1":"usable"}}}`:      loanWith[withNote](nil),
+		`{"conversions":{"loan.made":{".ConvertFromV1":"ambiguous"}}}`:   loanWith[inCents](nil),
+		`{"conversions":{"loan.made":{"[].ConvertFromV1":"misplaced"}}}`: loanWith[[]inCents](nil),
+	} {
+		var d Declarations
+		require.NoError(t, json.Unmarshal([]byte(stored), &d))
+		require.Equal(t, d.Conversions, declare(m).Conversions)
+	}
+}
+
 // TestGoingBackParksNothing removes a topic in a rolling deploy that never ends, so its events are still to be parked.
 func TestGoingBackParksNothing(t *testing.T) {
 	t.Parallel()
 	r := &record{declared: new(Declarations)}
 	deploy := func(topics ...contract.AnyTopic) {
-		next := Declare([]Module{{Name: "loan", Contract: contract.Contract{Module: "loan", Major: 1, Topics: topics}}})
+		next := declare(testModule{name: "loan", topics: topics})
 		r = r.successor(binary{module: "loan", declared: next, id: next.digest}, Compare(r.declared, next), nil)
 	}
 	made := contract.Topic[string]{Name: "loan.made"}
