@@ -188,7 +188,8 @@ func TestAmbiguousConversions(t *testing.T) {
 		isAmbiguous := func(e shape.Encoding) bool {
 			return e.ConversionsOf(reflect.TypeOf(c[0])).States[".ConvertFromV1"] == shape.Ambiguous
 		}
-		require.Equal(t, c[1:], []any{isAmbiguous(shape.JSON), isAmbiguous(shape.CBOR)}, "%T", c[0])
+		got := []any{isAmbiguous(shape.JSON), isAmbiguous(shape.CBOR)}
+		require.Equal(t, c[1:], got, "%T", c[0])
 	}
 }
 
