@@ -196,7 +196,7 @@ func (d *DB) Validate(ctx context.Context) error {
 	if !ok {
 		return nil
 	}
-	return d.runOpeningStep(ctx, "validate", func() error { return e.validate(ctx, nil) })
+	return d.runOpeningStep(ctx, "validate", func() error { return errors.Join(e.validate(ctx, nil), e.releaseResources()) })
 }
 
 // Open makes the module's database ready for reads and writes. It locks the database, creates it and the data dir if necessary, and

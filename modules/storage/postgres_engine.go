@@ -127,8 +127,8 @@ const connectRetryDelay = time.Second
 // acquireFileLock takes no lock, because several nodes may have the module open, even with the same data dir.
 func (*postgresEngine) acquireFileLock() error { return nil }
 
-// validate checks that this node may use the module's schema, and changes nothing. It waits for an unreachable server, and closes its
-// connections afterwards. Before that, it calls read, unless that is nil or the schema has no data.
+// validate checks that this node may use the module's schema, and changes nothing. It waits for an unreachable server, and leaves its
+// pools open. It then calls read, unless that is nil or the schema has no data.
 func (e *postgresEngine) validate(ctx context.Context, read func(DBTX) error) error {
 	record, err := e.setup.store.readExpectedStoreID()
 	if err == nil {
@@ -142,7 +142,7 @@ func (e *postgresEngine) validate(ctx context.Context, read func(DBTX) error) er
 			return read(e.pools.internal)
 		})
 	}
-	return errors.Join(e.translateError(err), e.releaseResources())
+	return e.translateError(err)
 }
 
 // start creates and migrates the schema, registers this node as a user of the schema with a lease, and prepares the module's queries.

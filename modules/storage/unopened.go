@@ -59,12 +59,20 @@ func (u Unopened) Read(ctx context.Context, fn func(DBTX) error) error { return 
 // ErrOtherProgram means that a PostgreSQL schema belongs to another program, and that [DB.Admit] has yet to decide.
 var ErrOtherProgram = errors.New("the schema belongs to another program")
 
-// Validate is like [DB.Validate] followed by Read, for the DB's own module. It needs only one connection.
+// Validate is like [DB.Validate] followed by Read, for the DB's own module. On PostgreSQL its connection stays open until
+// [Unopened.Disconnect], so that the next module can use it too.
 func (u Unopened) Validate(ctx context.Context, fn func(DBTX) error) error {
 	if e, ok := u.db.engine.(*postgresEngine); ok {
 		return u.db.runOpeningStep(ctx, "validate", func() error { return e.validate(ctx, fn) })
 	}
 	return u.Read(ctx, fn)
+}
+
+// Disconnect closes the connections of Validate. It must precede Open.
+func (u Unopened) Disconnect() {
+	if e, ok := u.db.engine.(*postgresEngine); ok {
+		_ = e.pools.close() // they have only read
+	}
 }
 
 // HasTable reports whether the data has a table that this node may read. db must come from Read.

@@ -157,12 +157,8 @@ func (d Deploy) Check(ctx context.Context) (Report, error) {
 
 // plan reads all databases. If the release is the one that they have recorded, that takes one query for each.
 func (d Deploy) plan(ctx context.Context, isCheck bool) (plans []*storePlan, findings []Finding, err error) {
-	for _, s := range d.Stores {
-		p, err := d.read(ctx, s, isCheck)
-		if err != nil {
-			return nil, nil, err
-		}
-		plans = append(plans, p)
+	if plans, err = d.readAll(ctx, isCheck); err != nil {
+		return nil, nil, err
 	}
 	b := boundaries{plans, d.Declared}
 	for _, step := range []func(context.Context, *storePlan) error{b.findFormerData, d.compare, b.findHandovers} {
@@ -191,6 +187,18 @@ func (d Deploy) plan(ctx context.Context, isCheck bool) (plans []*storePlan, fin
 	}
 	Accept(findings, d.Accept)
 	return plans, findings, nil
+}
+
+func (d Deploy) readAll(ctx context.Context, isCheck bool) (plans []*storePlan, err error) {
+	for _, s := range d.Stores {
+		defer s.data.Disconnect()
+		p, err := d.read(ctx, s, isCheck)
+		if err != nil {
+			return nil, err
+		}
+		plans = append(plans, p)
+	}
+	return plans, nil
 }
 
 // read validates a database under its module's name, and reads its record.
