@@ -7,25 +7,17 @@ import (
 	"encoding/json"
 	"errors"
 	"reflect"
-	"sync"
 
 	"holon/transport/internal/wiretype"
 	"holon/transport/shape"
 )
 
 // Marshal returns the JSON of v.
-func Marshal(v any) (_ []byte, err error) {
-	if c := converterOf(reflect.TypeOf(v)); c != nil {
-		if v, err = c.Encode(reflect.ValueOf(v)); err != nil {
-			return nil, err
-		}
-	}
-	return json.Marshal(v)
-}
+func Marshal(v any) ([]byte, error) { return wiretype.MarshalJSON(v) }
 
 // Unmarshal decodes JSON into the zero value that to points to. It ignores unknown fields.
 func Unmarshal(data []byte, to any) error {
-	return converterOf(reflect.TypeOf(to).Elem()).Decode(data, to, json.Unmarshal)
+	return wiretype.ForJSON(reflect.TypeOf(to).Elem()).Decode(data, to, json.Unmarshal)
 }
 
 // Read is like [Unmarshal], for JSON that another release of the program may have written. shape.Encoding.Read has the rules.
@@ -34,7 +26,7 @@ func Read(data []byte, to any, from shape.Origin) error {
 	if from.IsForeign && len(from.Removed) == 0 && shape.JSON.ConversionsOf(t).EarlierTypes() == nil {
 		return Unmarshal(data, to)
 	}
-	if !shape.JSON.NeedsRead(t, from.Removed) && converterOf(t).Decode(data, to, unmarshalKnownFields) == nil {
+	if !shape.JSON.NeedsRead(t, from.Removed) && wiretype.ForJSON(t).Decode(data, to, unmarshalKnownFields) == nil {
 		return nil
 	}
 	return shape.JSON.Read(data, to, from, Unmarshal)
@@ -47,19 +39,4 @@ func unmarshalKnownFields(data []byte, to any) error {
 		return err
 	}
 	return errors.New("data follows the value")
-}
-
-// converters caches the *wiretype.Converter of each reflect.Type.
-var converters sync.Map
-
-// converterOf returns nil for a type without protobuf messages.
-func converterOf(t reflect.Type) *wiretype.Converter {
-	if t == nil {
-		return nil
-	}
-	c, ok := converters.Load(t)
-	if !ok {
-		c, _ = converters.LoadOrStore(t, wiretype.ForJSON(t))
-	}
-	return c.(*wiretype.Converter)
 }

@@ -184,7 +184,7 @@ func (c *boundCall[Req, Resp]) invoke(ctx context.Context, req Req) (resp Resp, 
 	if rec.measured {
 		handlerCtx, rec.recorder = calltree.StartRecording(handlerCtx, c.d.epoch.Add(started), rec.origin.Brief)
 	}
-	if c.d.strict || c.slot.reqConverter() != nil || c.slot.respConverter() != nil {
+	if c.d.strict || c.slot.reqCodec().HasMarshalers() || c.slot.respCodec().HasMarshalers() {
 		return c.invokeWithCopies(handlerCtx, req, *handler)
 	}
 	return (*handler)(c.slot.withCallInfo(handlerCtx, c.caller), req)
@@ -212,7 +212,7 @@ func (c *boundCall[Req, Resp]) withPrincipal(ctx context.Context) context.Contex
 func (c *boundCall[Req, Resp]) invokeWithCopies(ctx context.Context, req Req, handler handlerFunc[Req, Resp]) (resp Resp, err error) {
 	body := bufferPool.Get().(*bytes.Buffer)
 	defer releaseBuffer(body)
-	if err := encodeBody(c.slot.reqConverter(), &req, body); err != nil {
+	if err := c.slot.reqCodec().Marshal(&req, body); err != nil {
 		return resp, fmt.Errorf("encode the request: %w", err)
 	}
 	reqCopy, err := c.slot.decodeRequest(body.Bytes())
@@ -224,10 +224,10 @@ func (c *boundCall[Req, Resp]) invokeWithCopies(ctx context.Context, req Req, ha
 		return resp, err
 	}
 	body.Reset()
-	if err := encodeBody(c.slot.respConverter(), &reply, body); err != nil {
+	if err := c.slot.respCodec().Marshal(&reply, body); err != nil {
 		return resp, fmt.Errorf("encode the reply: %w", err)
 	}
-	if err := decodeBody(c.slot.respConverter(), body.Bytes(), &resp); err != nil {
+	if err := decodeBody(c.slot.respCodec(), body.Bytes(), &resp); err != nil {
 		return resp, fmt.Errorf("decode the reply: %w", err)
 	}
 	return resp, nil

@@ -46,7 +46,7 @@ func releaseBuffer(b *bytes.Buffer) {
 //
 // If the slot has no active handler, the call takes these steps:
 //
-//  1. boundCall.invokeRemote (call_remote.go) encodes the request as CBOR (codec.go).
+//  1. boundCall.invokeRemote (call_remote.go) encodes the request as CBOR (package wiretype).
 //  2. Remote.call (route.go) picks an instance of the module with package balance. It waits if there is none, and retries when that
 //     is safe.
 //  3. peer.send (peer.go) gets the connection to that node, dialing if necessary. outgoingCall.sendOn (route.go) checks the node's
@@ -85,7 +85,7 @@ func (c *boundCall[Req, Resp]) invokeRemote(ctx context.Context, req Req, journa
 	}
 	body := bufferPool.Get().(*bytes.Buffer)
 	defer releaseBuffer(body)
-	if err := encodeBody(c.slot.reqConverter(), &req, body); err != nil {
+	if err := c.slot.reqCodec().Marshal(&req, body); err != nil {
 		return resp, status.Wrap(err)
 	}
 	c.d.remote.retryBudget.Earn()
@@ -95,7 +95,7 @@ func (c *boundCall[Req, Resp]) invokeRemote(ctx context.Context, req Req, journa
 		decodeReply: func(reply []byte) error {
 			var zero Resp // discard anything that an earlier attempt has decoded
 			resp = zero
-			return decodeBody(c.slot.respConverter(), reply, &resp)
+			return decodeBody(c.slot.respCodec(), reply, &resp)
 		},
 		request: wire.Request{
 			Method: c.method, Caller: string(c.caller), Principal: principal,

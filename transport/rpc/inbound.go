@@ -83,6 +83,9 @@ func (s *methodSlot[Req, Resp]) handleRequest(ctx context.Context, d *Dispatcher
 	}
 	req, err := s.decodeRequest(r.Body)
 	if err != nil {
+		s.refusalLog.Do(func() {
+			d.log.WarnContext(ctx, "call refused: its request cannot be read", "caller", r.Caller, "err", err)
+		})
 		return err
 	}
 	if perm == allowedForModule {
@@ -118,7 +121,7 @@ func (s *methodSlot[Req, Resp]) handleRequest(ctx context.Context, d *Dispatcher
 	if err != nil {
 		return err
 	}
-	return encodeBody(s.respConverter(), &resp, reply)
+	return s.respCodec().Marshal(&resp, reply)
 }
 
 // verifyPrincipal returns the principal of a call from another node. It refuses the call if the node cannot prove that a gateway has

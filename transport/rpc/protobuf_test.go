@@ -1,11 +1,11 @@
 package rpc_test
 
 import (
+	"bytes"
 	"encoding/hex"
 	"reflect"
 	"testing"
 
-	"github.com/fxamacker/cbor/v2"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/types/known/durationpb"
 
@@ -17,18 +17,16 @@ import (
 func TestProtobufKeepsNilAndEmptyApart(t *testing.T) {
 	t.Parallel()
 	sent := []*durationpb.Duration{nil, {}, {Seconds: 3}}
-	converter := wiretype.ForCBOR(reflect.TypeOf(sent))
-	wireValue, err := converter.Encode(reflect.ValueOf(sent))
-	require.NoError(t, err)
-	call, err := cbor.Marshal(wireValue)
-	require.NoError(t, err)
-	require.Equal(t, "83f640420803", hex.EncodeToString(call), "nodes of other releases expect this format")
+	codec := wiretype.ForCBOR(reflect.TypeOf(sent))
+	var call bytes.Buffer
+	require.NoError(t, codec.Marshal(&sent, &call))
+	require.Equal(t, "83f640420803", hex.EncodeToString(call.Bytes()), "nodes of other releases expect this format")
 	event, err := payload.Marshal(sent)
 	require.NoError(t, err)
 	require.JSONEq(t, `[null, "0s", "3s"]`, string(event))
 
 	var inCall, inEvent []*durationpb.Duration
-	require.NoError(t, converter.Decode(call, &inCall, cbor.Unmarshal))
+	require.NoError(t, codec.Unmarshal(call.Bytes(), &inCall))
 	require.NoError(t, payload.Unmarshal(event, &inEvent))
 	for _, received := range [][]*durationpb.Duration{inCall, inEvent} {
 		require.Len(t, received, 3)

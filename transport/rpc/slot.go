@@ -28,10 +28,9 @@ type methodSlot[Req, Resp any] struct {
 	handlerHolder[handlerFunc[Req, Resp]]
 
 	info contract.Info
-	// reqConverter and respConverter replace protobuf messages and values with a MarshalText method, before the request or reply is
-	// encoded. Each returns nil if its type has no such field. They are built on first use, because that takes much reflection, and
+	// reqCodec and respCodec encode the request and the reply. They are built on first use, because that takes much reflection, and
 	// every command creates clients that it never calls.
-	reqConverter, respConverter func() *wiretype.Converter
+	reqCodec, respCodec func() wiretype.CBOR
 	// describeFields returns the method's fields, for a node that runs another release.
 	describeFields func() string
 	// refusalLog throttles the log of refused calls from other nodes.
@@ -61,8 +60,8 @@ func findOrAddSlot[Req, Resp any](d *Dispatcher, m contract.Method[Req, Resp]) (
 	found, ok := d.slots[m.Name]
 	if !ok {
 		s := &methodSlot[Req, Resp]{info: m.Info(), refusalLog: rate.Sometimes{Interval: time.Minute}}
-		s.reqConverter = sync.OnceValue(func() *wiretype.Converter { return wiretype.ForCBOR(s.info.Req) })
-		s.respConverter = sync.OnceValue(func() *wiretype.Converter { return wiretype.ForCBOR(s.info.Resp) })
+		s.reqCodec = sync.OnceValue(func() wiretype.CBOR { return wiretype.ForCBOR(s.info.Req) })
+		s.respCodec = sync.OnceValue(func() wiretype.CBOR { return wiretype.ForCBOR(s.info.Resp) })
 		s.describeFields = sync.OnceValue(func() string { return d.describeFields(s.info) })
 		d.slots[m.Name] = s
 		return s, nil
@@ -88,7 +87,7 @@ func checkSameMethod(a, b contract.Info) error {
 
 // decodeRequest decodes the body of a call.
 func (s *methodSlot[Req, Resp]) decodeRequest(body []byte) (req Req, err error) {
-	err = decodeBody(s.reqConverter(), body, &req)
+	err = decodeBody(s.reqCodec(), body, &req)
 	if mismatch, ok := errors.AsType[*shape.MismatchError](err); ok {
 		return req, fieldsDifferError(s.info.Name, mismatch.Fields)
 	} else if err != nil {

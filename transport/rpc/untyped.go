@@ -107,14 +107,14 @@ func (d *Dispatcher) Forward(send func(ctx context.Context, method string, reque
 func (s *methodSlot[Req, Resp]) forward(send sendFunc) {
 	s.register(func(ctx context.Context, req Req) (resp Resp, _ error) {
 		var request bytes.Buffer
-		if err := encodeBody(s.reqConverter(), &req, &request); err != nil {
+		if err := s.reqCodec().Marshal(&req, &request); err != nil {
 			return resp, status.New(status.Malformed, "", "the request of %s cannot be encoded: %v", s.info.Name, err)
 		}
 		reply, err := send(ctx, s.info.Name, request.Bytes())
 		if err != nil {
 			return resp, err
 		}
-		if err := decodeBody(s.respConverter(), reply, &resp); err != nil {
+		if err := decodeBody(s.respCodec(), reply, &resp); err != nil {
 			return resp, status.New(status.Malformed, "", "the reply of %s cannot be read: %v", s.info.Name, err)
 		}
 		return resp, nil
@@ -145,7 +145,7 @@ func (s *methodSlot[Req, Resp]) callEncoded(ctx context.Context, l Link, request
 		return nil, err
 	}
 	var reply bytes.Buffer
-	if err := encodeBody(s.respConverter(), &resp, &reply); err != nil {
+	if err := s.respCodec().Marshal(&resp, &reply); err != nil {
 		return nil, fmt.Errorf("encode the reply of %s: %w", s.info.Name, err)
 	}
 	return reply.Bytes(), nil

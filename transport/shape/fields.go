@@ -11,6 +11,7 @@ import (
 	"encoding"
 	"encoding/hex"
 	"encoding/json"
+	"fmt"
 	"reflect"
 	"slices"
 	"strings"
@@ -20,6 +21,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"holon/transport/contract"
+	"holon/transport/internal/wiretype"
 )
 
 // Fields maps the path of each encoded field of a type, such as ".lines[].sku", to its kind. The path "" is the value itself. Paths are
@@ -85,7 +87,7 @@ func (w typeWalker) add(f Fields, path string, t reflect.Type) {
 		f[path] = text
 	case contract.IsProtobuf(t) && w.encoding == JSON:
 		addProtobuf(f, path, reflect.New(t).Interface().(protoreflect.ProtoMessage).ProtoReflect().Descriptor(), nil)
-	case contract.IsProtobuf(t), w.encoding == CBOR && implements(reflect.TypeFor[encoding.BinaryUnmarshaler]()),
+	case contract.IsProtobuf(t), w.encoding == CBOR && wiretype.IsBinary(t),
 		w.encoding == JSON && (implements(reflect.TypeFor[json.Unmarshaler]()) || implements(reflect.TypeFor[json.Marshaler]()) ||
 			implements(reflect.TypeFor[encoding.TextUnmarshaler]())),
 		(kind == reflect.Slice || kind == reflect.Array) && t.Elem().Kind() == reflect.Uint8:
@@ -168,6 +170,14 @@ func CallsOf(c contract.Contract) map[string]Call {
 		calls[m.Name] = Call{CBOR.FieldsOf(m.Req), CBOR.FieldsOf(m.Resp)}
 	}
 	return calls
+}
+
+// Losses returns an error that names each field of a contract which does not arrive whole, even between two nodes of one release.
+func Losses(c contract.Contract) error {
+	if losses := wiretype.Losses(c); losses != nil {
+		return fmt.Errorf("%s; see docs/reference/calls.md#types-that-lose-data", strings.Join(losses, "; "))
+	}
+	return nil
 }
 
 // History is what the earlier releases of a program have left behind, as far as one database has seen them.

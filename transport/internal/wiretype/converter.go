@@ -2,13 +2,13 @@
 // from a wire type, which has the same structure, but a simpler type in place of each such field. It is machinery of packages rpc and
 // payload.
 //
-// converter.go walks through pointers, containers and structs. text.go and protobuf.go convert the values at the ends of that walk.
+// cbor.go has the rules for calls, and json.go those for events. converter.go walks through pointers, containers and structs. text.go and
+// protobuf.go convert the values at the ends of that walk. trial.go finds what is lost nevertheless, with the values of sample.go.
 package wiretype
 
 import (
-	"encoding"
-	"encoding/json"
 	"reflect"
+	"time"
 
 	"holon/transport/contract"
 )
@@ -22,41 +22,6 @@ type Converter struct {
 
 // convertFunc converts the value from, and stores the result in to, which must be zero.
 type convertFunc func(to, from reflect.Value) error
-
-// ForCBOR returns the converter for a request or a reply. A value with a MarshalText method becomes a string, and a protobuf message
-// becomes its bytes. The result is nil if t has no such value, or if t cannot be sent to other nodes at all.
-//
-// The CBOR library has an option for text marshalers, but it would apply to all of them. That includes enums with an integer type,
-// which nodes of earlier releases send and expect as numbers.
-func ForCBOR(t reflect.Type) *Converter {
-	return newConverter(t, func(t reflect.Type) (Converter, bool) {
-		switch {
-		case contract.EncodesAsText(t):
-			return Converter{reflect.TypeFor[*string](), encodeText, decodeText}, true
-		case contract.IsProtobuf(t):
-			return protobufAsBytes, true
-		default: // the codec handles binary marshalers itself
-			return unchanged(t), reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.BinaryMarshaler]())
-		}
-	})
-}
-
-// ForJSON returns the converter for an event or a stored reply. A protobuf message becomes its canonical JSON. The result is nil if t
-// has no such message, or if t cannot be sent to other nodes at all.
-func ForJSON(t reflect.Type) *Converter {
-	hasProtobuf := false
-	c := newConverter(t, func(t reflect.Type) (Converter, bool) {
-		if contract.IsProtobuf(t) {
-			hasProtobuf = true
-			return protobufAsJSON, true
-		}
-		return unchanged(t), contract.EncodesAsText(t) || reflect.PointerTo(t).Implements(reflect.TypeFor[json.Marshaler]())
-	})
-	if !hasProtobuf {
-		return nil
-	}
-	return c
-}
 
 // Encode converts a value, and returns a pointer to the result, for the encoder.
 func (c *Converter) Encode(from reflect.Value) (any, error) {
@@ -77,11 +42,24 @@ func (c *Converter) Decode(data []byte, to any, unmarshal func([]byte, any) erro
 	return c.decode(reflect.ValueOf(to).Elem(), wireValue.Elem())
 }
 
-// rule says how one encoding treats a type. If whole is false, the type's elements or fields are converted one by one instead.
-type rule func(t reflect.Type) (_ Converter, whole bool)
+// rule says how one encoding treats types.
+type rule struct {
+	// forType returns the converter of t. If whole is false, the type's elements or fields are converted one by one instead.
+	forType func(t reflect.Type) (_ Converter, whole bool)
+	// tagOf returns the tag for a field of a wire type. If it is nil, tags stay as they are.
+	tagOf func(reflect.StructField) reflect.StructTag
+}
+
+var timeType = reflect.TypeFor[time.Time]()
+
+// has reports whether a pointer to t has the methods of the interface I.
+func has[I any](t reflect.Type) bool { return reflect.PointerTo(t).Implements(reflect.TypeFor[I]()) }
+
+// isOpaque reports whether only the methods of t can read and write its values.
+func isOpaque(t reflect.Type) bool { return contract.EncodesAsText(t) || contract.IsProtobuf(t) }
 
 func newConverter(t reflect.Type, r rule) *Converter {
-	if contract.ValidatePlain("", t) != nil {
+	if t == nil || contract.ValidatePlain("", t) != nil {
 		return nil
 	}
 	if c := r.converterForType(t); c.wireType != t {
@@ -94,13 +72,21 @@ func unchanged(t reflect.Type) Converter { return Converter{t, assignValue, assi
 
 // converterForType returns the wire type of t, with the conversions in both directions.
 func (r rule) converterForType(t reflect.Type) Converter {
-	if c, whole := r(t); whole {
+	if c, whole := r.forType(t); whole {
 		return c
 	}
 	if c, differs := r.converterForComposite(t); differs {
 		return c
 	}
 	return unchanged(t)
+}
+
+// converterWithoutMethods converts t to a type of the same structure, so that an encoder cannot call the methods of t.
+func (r rule) converterWithoutMethods(t reflect.Type) Converter {
+	if c, _ := r.converterForComposite(t); c.wireType != nil {
+		return c
+	}
+	return Converter{wireType: basicValueOf(t).Type(), encode: func(to, from reflect.Value) error { return assignValue(to, from.Convert(to.Type())) }}
 }
 
 // converterForComposite returns how a container or struct type is converted. differs is false if no element or field needs
@@ -117,7 +103,7 @@ func (r rule) converterForComposite(t reflect.Type) (_ Converter, differs bool) 
 		e := r.converterForType(t.Elem())
 		return Converter{reflect.ArrayOf(t.Len(), e.wireType), convertEachElement(e.encode), convertEachElement(e.decode)}, e.wireType != t.Elem()
 	case reflect.Map:
-		k, e := converterForMapKey(t.Key()), r.converterForType(t.Elem())
+		k, e := r.converterForMapKey(t.Key()), r.converterForType(t.Elem())
 		return Converter{reflect.MapOf(k.wireType, e.wireType), convertEachMapEntry(k.encode, e.encode), convertEachMapEntry(k.decode, e.decode)},
 			k.wireType != t.Key() || e.wireType != t.Elem()
 	case reflect.Struct:
@@ -129,9 +115,9 @@ func (r rule) converterForComposite(t reflect.Type) (_ Converter, differs bool) 
 
 // converterForMapKey returns how a map key is converted for sending. Strings and integers stay as they are, and other keys become
 // their text.
-func converterForMapKey(t reflect.Type) Converter {
-	if zero := reflect.Zero(t); t.Kind() == reflect.String || zero.CanInt() || zero.CanUint() {
-		return unchanged(t)
+func (r rule) converterForMapKey(t reflect.Type) Converter {
+	if v := reflect.Zero(t); t.Kind() == reflect.String || v.CanInt() || v.CanUint() {
+		return r.converterForType(t)
 	}
 	return Converter{reflect.TypeFor[string](), marshalText, unmarshalText}
 }
@@ -149,7 +135,10 @@ func (r rule) converterForStruct(t reflect.Type) (_ Converter, differs bool) {
 		if field.Anonymous {
 			f, field.Anonymous = r.converterForEmbedded(field, f)
 		}
-		field.Type = f.wireType
+		if field.Type = f.wireType; r.tagOf != nil {
+			field.Tag = r.tagOf(field)
+			differs = differs || field.Tag != t.Field(i).Tag
+		}
 		fields, forms = append(fields, field), append(forms, f)
 	}
 	return Converter{

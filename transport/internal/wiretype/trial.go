@@ -1,0 +1,151 @@
+package wiretype
+
+import (
+	"bytes"
+	"encoding"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"reflect"
+	"slices"
+
+	"holon/transport/contract"
+)
+
+// Losses sends samples of a contract's requests, replies and events through their encodings, and describes each field that does not
+// arrive whole. It skips the types that contract.ValidatePlain refuses.
+func Losses(c contract.Contract) (losses []string) {
+	try := func(tr trial, path string, t reflect.Type) {
+		if contract.ValidatePlain("", t) == nil {
+			losses = append(losses, tr.losses(path, t)...)
+		}
+	}
+	for _, m := range c.Infos() {
+		try(callTrial(ForCBOR), m.Name+" request", m.Req)
+		try(callTrial(ForCBOR), m.Name+" reply", m.Resp)
+	}
+	for _, topic := range c.Topics {
+		try(eventTrial, topic.Info().Name+" event", topic.Info().Event)
+	}
+	return losses
+}
+
+// trial finds out what an encoding loses, by round trips of sample values.
+type trial struct {
+	// roundTrip encodes from, and decodes the result into the value that to points to.
+	roundTrip func(from reflect.Value, to any) error
+	// samples are the kinds of values that must arrive whole.
+	samples []sampleKind
+	// mayRefuseSamples is true for a type that decodes itself. Its samples may be invalid, as most are for an enum.
+	mayRefuseSamples func(reflect.Type) bool
+}
+
+func callTrial(encodingOf func(reflect.Type) CBOR) trial {
+	return trial{samples: []sampleKind{filled, zero, pointersToZero}, mayRefuseSamples: isOpaque, roundTrip: func(from reflect.Value, to any) error {
+		var data bytes.Buffer
+		if err := encodingOf(from.Type()).Marshal(from.Addr().Interface(), &data); err != nil {
+			return err
+		}
+		return encodingOf(from.Type()).Unmarshal(data.Bytes(), to)
+	}}
+}
+
+// eventTrial has no pointers to zero. Events follow encoding/json there, in one process as between nodes.
+var eventTrial = trial{
+	samples: []sampleKind{filled, zero},
+	mayRefuseSamples: func(t reflect.Type) bool {
+		return isOpaque(t) || has[json.Unmarshaler](t) || has[encoding.TextUnmarshaler](t) || t == reflect.TypeFor[json.Number]()
+	},
+	roundTrip: func(from reflect.Value, to any) error {
+		data, err := MarshalJSON(from.Interface())
+		if err != nil {
+			return err
+		}
+		return ForJSON(from.Type()).Decode(data, to, json.Unmarshal)
+	},
+}
+
+// send returns what arrives of a value. A marshaler that panics for a sample must not end the program.
+func (tr trial) send(v reflect.Value) (arrived reflect.Value, err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("panic: %v", p)
+		}
+	}()
+	to := reflect.New(v.Type())
+	return to.Elem(), tr.roundTrip(v, to.Interface())
+}
+
+// check returns an error unless v arrives whole. The error's text continues the path of v.
+func (tr trial) check(v reflect.Value) error {
+	arrived, err := tr.send(v)
+	if err != nil {
+		return fmt.Errorf(" cannot be sent: %w", err)
+	}
+	return compare(v, arrived)
+}
+
+// firstFailure returns the error for the first sample of t that does not arrive whole.
+func (tr trial) firstFailure(t reflect.Type) (err error) {
+	for i := 0; i < len(tr.samples) && err == nil; i++ {
+		err = tr.check(sampleOf(t, tr.samples[i]))
+	}
+	return err
+}
+
+// losses blames a failure on the innermost types that fail by themselves.
+func (tr trial) losses(path string, t reflect.Type) (found []string) {
+	failure := tr.firstFailure(t)
+	if failure == nil || isOpaque(t) {
+		return nil
+	}
+	if t.Kind() == reflect.Struct {
+		found = tr.lostFields(path, t)
+	}
+	if tr.mayRefuseSamples(t) {
+		return found
+	}
+	_, isExplained := errors.AsType[*json.MarshalerError](failure) // the type has refused the sample
+	for _, part := range partsOf(t) {
+		isExplained = isExplained || tr.firstFailure(part.Type) != nil
+		found = append(found, tr.losses(path+part.Name, part.Type)...)
+	}
+	if found == nil && !isExplained {
+		return []string{path + failure.Error()}
+	}
+	return found
+}
+
+// fieldCombinations is how many choices of filled fields lostFields tries.
+const fieldCombinations = 128
+
+// lostFields returns the fields that arrive by themselves, but never as part of their struct. It tries many combinations, because one
+// field may rightly hide another, as the flag NaN hides the digits of a number.
+func (tr trial) lostFields(path string, t reflect.Type) (found []string) {
+	sample, random := sampleOf(t, filled), rand.New(rand.NewPCG(0, 0))
+	suspects := slices.DeleteFunc(partsOf(t), func(f reflect.StructField) bool { return tr.check(sample.FieldByIndex(f.Index)) != nil })
+	losses := make(map[string]error)
+	for round := 0; round < fieldCombinations && len(suspects) > 0; round++ {
+		sent := sampleOf(t, zero)
+		for _, f := range partsOf(t) {
+			if random.IntN(fieldCombinations) >= round { // all fields at first, and then ever fewer
+				sent.FieldByIndex(f.Index).Set(sample.FieldByIndex(f.Index))
+			}
+		}
+		arrived, err := tr.send(sent)
+		suspects = slices.DeleteFunc(suspects, func(f reflect.StructField) bool {
+			if err != nil || sent.FieldByIndex(f.Index).IsZero() {
+				return false
+			}
+			losses[f.Name] = compare(sent.FieldByIndex(f.Index), arrived.FieldByIndex(f.Index))
+			return losses[f.Name] == nil
+		})
+	}
+	for _, f := range suspects {
+		if losses[f.Name] != nil {
+			found = append(found, path+f.Name+losses[f.Name].Error())
+		}
+	}
+	return found
+}
