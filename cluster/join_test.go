@@ -93,6 +93,20 @@ func TestLastPeersAreJoined(t *testing.T) {
 	})
 }
 
+// TestFirstPeerIsSavedAtOnce checks that a node which is killed right after its first join has a peer to dial at its next start.
+func TestFirstPeerIsSavedAtOnce(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
+		folder := t.TempDir()
+		f.Add(func(p *cluster.Params) { p.Folder = folder })
+		<-time.After(500 * time.Millisecond)
+		f.Add(nil)
+		f.Await(100*time.Millisecond, "peer written", func() bool {
+			peers, err := cluster.LastPeers(folder)
+			return err == nil && len(peers) == 1
+		})
+	})
+}
+
 // TestLossyNetwork checks that packet loss removes no member.
 func TestLossyNetwork(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {

@@ -21,7 +21,8 @@ import (
 const (
 	homesFile = "homes.json"
 	peersFile = "peers.json"
-	// saveInterval is how long changes are collected before they are saved.
+	// saveInterval is how long changes are collected before they are saved. Until the first peer is saved, changes are saved at once,
+	// because a node without seeds needs that peer to find its cluster after a crash.
 	saveInterval = 2 * time.Second
 	// maxSavedPeers limits the addresses in peers.json. A few suffice, because one responding peer is enough to join.
 	maxSavedPeers = 20
@@ -133,7 +134,7 @@ func (f *stateFiles) run(ctx context.Context) {
 	for {
 		changed := f.stateChanged.Next()
 		f.save()
-		if f.life.wait(ctx, changed, noTimeout) != nil || f.life.wait(ctx, nil, saveInterval) != nil {
+		if f.life.wait(ctx, changed, noTimeout) != nil || len(f.savedPeers) > 0 && f.life.wait(ctx, nil, saveInterval) != nil {
 			return
 		}
 	}
