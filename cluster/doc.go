@@ -82,6 +82,7 @@
 //   - gossip owns memberlist and the gossip port, and delegate handles memberlist's callbacks.
 //   - roster holds the records of this node and its peers.
 //   - joiner joins the seeds and lost peers, and peerContact (contact.go) records whether a peer has responded.
+//     The joiner also pings the seeds, to find one that has restarted (seedwatch.go).
 //   - clusterAdmission (admission.go) refuses nodes of other clusters.
 //   - loopbackPeers (loopback.go) refuses nodes that cannot be reached.
 //   - metadataAnnouncer (announcer.go) gossips this node's record when it changes.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log"
 	"net"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -308,3 +309,12 @@ func splitPort(addr string) (host string, port int, err error) {
 }
 
 var _ memberlist.NamedBroadcast = (*broadcast)(nil)
+
+// ping reports whether a member's process responds to one packet. Another process at the same address does not respond.
+func (g *gossip) ping(e member) bool {
+	addr, err := netip.ParseAddrPort(e.gossipAddr)
+	if err == nil {
+		_, err = g.list.Ping(gossipName(e.node, e.boot), net.UDPAddrFromAddrPort(addr))
+	}
+	return err == nil
+}

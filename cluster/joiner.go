@@ -64,6 +64,9 @@ type joiner struct {
 // run periodically starts a search for peers, until ctx ends. Searches may overlap, so a search that waits for DNS or for a dead
 // address does not delay the next.
 func (j *joiner) run(ctx context.Context) {
+	for _, s := range j.seeds {
+		j.life.group.Go(func() { watchSeed(ctx, j, s) })
+	}
 	var nextFull time.Time
 	for n := 0; ; n++ {
 		rejoin := j.rejoinNow.Next()
