@@ -87,11 +87,11 @@ func convert(m reflect.Method, earlier reflect.Value) reflect.Value {
 func (c *Conversions) add(e Encoding, m reflect.Method) ConversionState {
 	earlier, t := m.Type.In(1), m.Type.Out(0)
 	looksAlike := func(other reflect.Type) bool {
-		return !e.canTellApart(earlier, other) && !e.canTellApart(other, earlier)
+		return !e.canDistinguish(earlier, other) && !e.canDistinguish(other, earlier)
 	}
 	d := Compare(e.FieldsOf(earlier), e.FieldsOf(t))
 	mayShowNoChange := d.Absent == nil && !slices.ContainsFunc(slices.Concat(d.Unread, d.Retyped), e.FieldsOf(earlier).isRequired)
-	if !e.canTellApart(earlier, t) || slices.ContainsFunc(c.EarlierTypes(), looksAlike) || mayShowNoChange && fillsNewField(m) {
+	if !e.canDistinguish(earlier, t) || slices.ContainsFunc(c.EarlierTypes(), looksAlike) || mayShowNoChange && fillsNewField(m) {
 		return Ambiguous
 	}
 	c.usable = append(c.usable, m)
@@ -110,9 +110,9 @@ func fillsNewField(m reflect.Method) bool {
 	return d.Unread != nil
 }
 
-// canTellApart reports whether the payloads of an earlier type differ from those of t. They do not if 3.0 euros become 3 cents under
+// canDistinguish reports whether the payloads of an earlier type differ from those of t. They do not if 3.0 euros become 3 cents under
 // the same name, unless another field gives them away.
-func (e Encoding) canTellApart(earlier, t reflect.Type) bool {
+func (e Encoding) canDistinguish(earlier, t reflect.Type) bool {
 	before, after := e.FieldsOf(earlier), e.FieldsOf(t)
 	d := Compare(before, after)
 	for _, path := range d.Retyped {
