@@ -20,7 +20,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5/pgtype"
 	"github.com/stretchr/testify/require"
-	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/structpb"
 	"pgregory.net/rapid"
 
 	"holon/transport/contract"
@@ -37,7 +37,8 @@ type (
 		Cached
 		Rank int
 	}
-	day struct{ time.Time }
+	day     struct{ time.Time }
+	seconds struct{ time.Duration }
 	// optional counts as zero although it may have a value.
 	optional struct {
 		Value int
@@ -61,6 +62,9 @@ func (*size) UnmarshalJSON([]byte) error               { return errors.New("unkn
 func (f forgetful) MarshalJSON() ([]byte, error)       { return json.Marshal(f.ID) }
 func (f *forgetful) UnmarshalJSON(data []byte) error   { return json.Unmarshal(data, &f.ID) }
 
+func (s seconds) MarshalJSON() ([]byte, error)     { return json.Marshal(s.Round(time.Second)) }
+func (s *seconds) UnmarshalJSON(data []byte) error { return json.Unmarshal(data, &s.Duration) }
+
 // lossesOf returns what the start reports for a reply and an event of type T.
 func lossesOf[T any]() []string {
 	return wiretype.Losses(contract.Contract{
@@ -83,10 +87,21 @@ func TestStartNamesTheFieldsThatAreLost(t *testing.T) {
 		ID  string
 		Raw json.RawMessage
 	}
+	type besideEnum struct {
+		*Base
+		ID   string
+		Size size
+	}
+	type besideText struct {
+		Cached
+		IP netip.Addr
+	}
 	for _, row := range []struct{ got, want []string }{
 		{lossesOf[twoIDs](), []string{"m reply.Base.ID is", "m reply.Other.ID is", "t event.Base.ID is", "t event.Other.ID is"}},
 		{lossesOf[map[string][]*reading](), []string{"m reply.Value is", "t event.Value is"}},
 		{lossesOf[envelope[hiddenID]](), []string{"m reply.V.Base.ID is", "t event.V.Base.ID is"}},
+		{lossesOf[besideEnum](), []string{"m reply.Base is", "t event.ID has the same name as t event.Base.ID"}},
+		{lossesOf[besideText](), []string{"m reply.Cached.Note is", "m reply.IP is"}},
 		{lossesOf[envelope[**string]](), []string{"m reply.V is"}},
 		{lossesOf[envelope[color]](), []string{"t event.V cannot be sent: json: cannot unmarshal string"}},
 		{lossesOf[envelope[forgetful]](), []string{"t event.V.Note is"}},
@@ -109,7 +124,8 @@ func TestStartAcceptsTypesThatRefuseItsSamples(t *testing.T) {
 		lossesOf[envelope[size]](), lossesOf[[]*size](), lossesOf[envelope[json.RawMessage]](), lossesOf[envelope[net.IP]](),
 		lossesOf[pgtype.Numeric](), lossesOf[pgtype.Timestamptz](), lossesOf[pgtype.Date](), lossesOf[pgtype.UUID](), lossesOf[pgtype.Text](),
 		lossesOf[uuid.NullUUID](), lossesOf[sql.NullTime](), lossesOf[day](), lossesOf[map[netip.Addr]*big.Float](), lossesOf[json.Number](),
-		lossesOf[[]*durationpb.Duration](), lossesOf[contract.Principal](), lossesOf[map[slog.Level]time.Duration](), lossesOf[ranked](),
+		lossesOf[[]*structpb.Value](), lossesOf[contract.Principal](), lossesOf[map[slog.Level]time.Duration](), lossesOf[ranked](),
+		lossesOf[envelope[cbor.RawMessage]](), lossesOf[[]seconds](),
 	))
 }
 

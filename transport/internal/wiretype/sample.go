@@ -21,13 +21,16 @@ const (
 	filled
 )
 
+// sampleTexts fill the types that only UnmarshalText can fill. A type that refuses all of them stays zero.
+var sampleTexts = []string{"1", "en", "EUR", "1.0.0", "2001-01-01", "1.0.0.0", "1.0.0.0/8", "1.0.0.0:1"}
+
 // sampleOf returns an addressable value of the plain type t.
 func sampleOf(t reflect.Type, kind sampleKind) reflect.Value {
 	v := reflect.New(t).Elem()
 	switch k := t.Kind(); {
 	case kind == zero, contract.IsProtobuf(t):
 	case contract.EncodesAsText(t):
-		if unmarshalText(v, reflect.ValueOf("1")) != nil {
+		for i := 0; i < len(sampleTexts) && unmarshalText(v, reflect.ValueOf(sampleTexts[i])) != nil; i++ {
 			v.SetZero()
 		}
 	case k == reflect.Pointer && t.Elem().Kind() == reflect.Pointer && kind == pointersToZero:

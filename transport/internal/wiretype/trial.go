@@ -2,6 +2,7 @@ package wiretype
 
 import (
 	"bytes"
+	"cmp"
 	"encoding"
 	"encoding/json"
 	"errors"
@@ -9,6 +10,9 @@ import (
 	"math/rand/v2"
 	"reflect"
 	"slices"
+	"strings"
+
+	"github.com/fxamacker/cbor/v2"
 
 	"holon/transport/contract"
 )
@@ -42,7 +46,8 @@ type trial struct {
 }
 
 func callTrial(encodingOf func(reflect.Type) CBOR) trial {
-	return trial{samples: []sampleKind{filled, zero, pointersToZero}, mayRefuseSamples: isOpaque, roundTrip: func(from reflect.Value, to any) error {
+	decodesItself := func(t reflect.Type) bool { return isOpaque(t) || has[cbor.Unmarshaler](t) }
+	return trial{samples: []sampleKind{filled, zero, pointersToZero}, mayRefuseSamples: decodesItself, roundTrip: func(from reflect.Value, to any) error {
 		var data bytes.Buffer
 		if err := encodingOf(from.Type()).Marshal(from.Addr().Interface(), &data); err != nil {
 			return err
@@ -97,7 +102,7 @@ func (tr trial) firstFailure(t reflect.Type) (err error) {
 // losses blames a failure on the innermost types that fail by themselves.
 func (tr trial) losses(path string, t reflect.Type) (found []string) {
 	failure := tr.firstFailure(t)
-	if failure == nil || isOpaque(t) {
+	if failure == nil || isOpaque(t) || tr.mayRefuseSamples(t) && len(partsOf(t)) == 1 { // a wrapper may round its value, as to a time of day
 		return nil
 	}
 	if t.Kind() == reflect.Struct {
@@ -106,13 +111,33 @@ func (tr trial) losses(path string, t reflect.Type) (found []string) {
 	if tr.mayRefuseSamples(t) {
 		return found
 	}
+	if found == nil && t.Kind() == reflect.Struct {
+		found = repeatedNames(path, t, make(map[string]string))
+	}
 	_, isExplained := errors.AsType[*json.MarshalerError](failure) // the type has refused the sample
 	for _, part := range partsOf(t) {
-		isExplained = isExplained || tr.firstFailure(part.Type) != nil
+		isExplained = isExplained || tr.firstFailure(part.Type) != nil || t.Kind() != reflect.Struct && tr.mayRefuseSamples(part.Type)
 		found = append(found, tr.losses(path+part.Name, part.Type)...)
 	}
 	if found == nil && !isExplained {
 		return []string{path + failure.Error()}
+	}
+	return found
+}
+
+// repeatedNames finds the fields that hide each other through embedded structs. No round trip shows them if another field refuses all
+// samples. pathByName holds the fields that were seen before.
+func repeatedNames(path string, t reflect.Type, pathByName map[string]string) (found []string) {
+	for _, f := range partsOf(t) {
+		tagName, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+		switch name := cmp.Or(tagName, strings.TrimPrefix(f.Name, ".")); {
+		case t.Kind() == reflect.Pointer, f.Anonymous && tagName == "" && (f.Type.Kind() == reflect.Struct || f.Type.Kind() == reflect.Pointer):
+			found = append(found, repeatedNames(path+f.Name, f.Type, pathByName)...)
+		case name != "" && pathByName[name] != "":
+			found = append(found, path+f.Name+" has the same name as "+pathByName[name])
+		default:
+			pathByName[name] = path + f.Name
+		}
 	}
 	return found
 }
