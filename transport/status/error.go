@@ -110,10 +110,11 @@ func (e *Error) Error() string {
 func (e *Error) Unwrap() error { return e.cause }
 
 // Is makes errors.Is(err, target) true if target is an *Error with the same code. If target has a reason, the reasons must be equal
-// too. This also works for errors from other nodes. The codes DeadlineExceeded and Canceled also match the errors of package context.
+// too. This also works for errors from other nodes. The codes DeadlineExceeded and Canceled also match the errors of package context,
+// except for "outcome_unknown", which follows a lost connection.
 func (e *Error) Is(target error) bool {
 	if target == context.DeadlineExceeded || target == context.Canceled {
-		return e.Code == CodeOf(target)
+		return e.Code == CodeOf(target) && e.Reason != "outcome_unknown"
 	}
 	t, ok := target.(*Error)
 	return ok && t.Code == e.Code && (t.Reason == "" || t.Reason == e.Reason)

@@ -1,6 +1,7 @@
 package status_test
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -69,4 +70,12 @@ func TestWireForm(t *testing.T) {
 	raw, err := json.Marshal(e)
 	require.NoError(t, err)
 	require.JSONEq(t, `{"code":11,"reason":"busy","message":"not now","details":{"retry_after":"1"}}`, string(raw))
+}
+
+func TestErrorsMatchThoseOfPackageContext(t *testing.T) {
+	t.Parallel()
+	require.ErrorIs(t, status.WithoutCause(context.DeadlineExceeded), context.DeadlineExceeded)
+	require.ErrorIs(t, status.WithoutCause(context.Canceled), context.Canceled)
+	require.NotErrorIs(t, status.WithoutCause(context.Canceled), context.DeadlineExceeded)
+	require.NotErrorIs(t, status.New(status.DeadlineExceeded, "outcome_unknown", "lost"), context.DeadlineExceeded)
 }
