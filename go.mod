@@ -1,5 +1,6 @@
 module holon
 
+//holon:strict
 go 1.26.0
 
 require (

@@ -38,8 +38,8 @@ type Config struct {
 	Advertise string `yaml:"advertise" help:"host or IP address that other nodes use to reach this node; empty means the hosts of gossip.addr and node.addr"`
 	// InsecureNetwork makes the node also accept peers without a certificate, over unencrypted connections.
 	InsecureNetwork bool `yaml:"insecure_network" help:"also accept nodes without a certificate, over unencrypted connections; use it only if you trust every machine in the network"`
-	// Strict is a testing mode that reveals code which would fail on several nodes or on PostgreSQL. Calls within the process are
-	// encoded as if they crossed the network. The functions of storage.Transact run twice, as after a retry.
+	// Strict is a testing mode that reveals code which would fail on several nodes or on PostgreSQL. Calls within the process get the
+	// results that they have between nodes. The functions of storage.Transact run twice, as after a retry.
 	Strict bool `yaml:"strict" help:"find code that would fail on several nodes or on PostgreSQL; it encodes calls within this process too, and runs transaction functions twice"`
 	// Accept names changes of the program with which the node starts although they lose, strand or double work.
 	Accept []string `yaml:"accept" help:"changes of the program to start with although they lose work; a comma or YAML list of the names that a refused start or holon check prints; all starts despite any change"`

@@ -60,6 +60,8 @@ type Placement struct {
 	Strict bool
 	// Testing is set by package modulestest. The functions of storage.Transact then run twice, even without Strict.
 	Testing bool
+	// Lenient is set by package modulestest for a program without the line //holon:strict; see rpc.Params.Lenient.
+	Lenient bool
 	// Accept names the changes with which the node starts although they lose work; see docs/change.md.
 	Accept []string
 	// Delivery configures the delivery of events.
@@ -108,7 +110,7 @@ func (p Placement) OutletSubscribers() []contract.Subscriber {
 func (p Placement) forKernel() kernel.Placement {
 	p.All = ResolveNeeds(p.All)
 	return kernel.Placement{All: forKernel(p.All), Placed: p.Placed, Settings: p.Settings, Strict: p.Strict, Testing: p.Testing, Accept: p.Accept,
-		Delivery: p.Delivery, Outlets: p.Outlets, Inlets: p.Inlets, Supply: fx.Supply(p)}
+		Lenient: p.Lenient, Delivery: p.Delivery, Outlets: p.Outlets, Inlets: p.Inlets, Supply: fx.Supply(p)}
 }
 
 func forKernel(all []Module) (out []kernel.Module) {

@@ -78,6 +78,7 @@ func TestMain(m *testing.M) {
 		"holon-gallery": runAs(programWithGallery()), "holon-reminder": runAs(programWithReminder()), "holon-live": runAs(programWithStreams()), "holon-calc": func() { os.Exit(calc.Main()) },
 		"holon-with-brokers": runAs(program.Program{Name: "holon", Modules: standardModules(), Brokers: brokers()}), "holon-of-secrets": runAs(programWithSecret()),
 		"holon-with-jobs": func() { os.Exit(programWithJobs().Main()) },
+		"awkward":         func() { runAs(awkwardProgram())() },
 		"holon-stepping":  runStepping,
 		"library":         func() { os.Exit(library.Main()) },
 		"holon-changing":  runChangingShop,

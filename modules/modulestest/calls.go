@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -15,6 +16,7 @@ import (
 	"holon/transport/contract"
 	"holon/transport/rpc"
 	"holon/transport/status"
+	"holon/transport/trust"
 )
 
 // Client returns a client of a module that the node runs. The type S can be any interface of the module's contract. The module sees
@@ -32,7 +34,11 @@ func Client[S any](n *Node, module string, caller contract.Caller) S {
 // module treats the user as if the gateway had verified the user's token.
 func As(t *testing.T, subject string, roles ...string) context.Context {
 	t.Helper()
-	return contract.WithPrincipal(t.Context(), contract.Principal{Subject: subject, Roles: roles})
+	principal := contract.Principal{Subject: subject, Roles: roles}
+	if isProgramStrict {
+		principal = trust.Seal(principal, time.Time{})
+	}
+	return contract.WithPrincipal(t.Context(), principal)
 }
 
 // Refused fails the test unless err has the given code and a message. If name is not empty, it must also equal [status.Error.Name].

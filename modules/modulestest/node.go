@@ -19,6 +19,7 @@ import (
 	"holon/modules/modulestest/testenv"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/shape"
 	"holon/transport/web"
 )
 
@@ -58,8 +59,13 @@ func Start(t *testing.T, mode Mode, modulesToRun []modules.Module, options ...Op
 	t.Helper()
 	c := newConfig(t.TempDir(), options...)
 	modulesToRun = modules.ResolveNeeds(slices.Concat(modulesToRun, c.elsewhere))[:len(modulesToRun)]
+	for _, m := range modulesToRun {
+		if isProgramStrict && !c.allowLosses {
+			require.NoError(t, shape.Losses(m.Contract), "module %s has values that do not arrive whole", m.Name)
+		}
+	}
 	if mode.postgres || envSelectsPostgres(t) {
-		c.database = databaseForDir(t, c.dir)
+		c.database = databaseForDir(t, c.dir, c.noSuperuser)
 	}
 	n := &Node{t: t, placed: modulesToRun, Dir: c.dir, Database: c.database, feeds: c.addFakeBrokers(modulesToRun)}
 	t.Cleanup(n.Stop)

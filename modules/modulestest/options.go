@@ -23,9 +23,10 @@ type Mode struct {
 var (
 	// InProcess runs all modules on one node, where they call each other directly.
 	InProcess = Mode{Name: "in-process"}
-	// Strict runs all modules on one node, and encodes calls as if they crossed the network.
+	// Strict runs all modules on one node, and encodes calls as if they crossed the network. If go.mod has the line //holon:strict, it
+	// applies all rules of the flag --strict.
 	Strict = Mode{Name: "strict", strict: true}
-	// Wire runs each module on its own node. Calls travel over local sockets.
+	// Wire runs each module on its own node. Calls travel over local sockets. With that line in go.mod, the nodes have a cluster secret.
 	Wire = Mode{Name: "wire", separateNodes: true}
 )
 
@@ -60,8 +61,10 @@ type config struct {
 	elsewhere       []modules.Module
 	deliveryChanges []func(*events.Settings)
 	inlets          []broker.Inlet
+	allowLosses     bool
 	together        bool
 	alsoOnPostgres  bool
+	noSuperuser     bool
 	// database is the address of the PostgreSQL database, or "" for SQLite. Start sets it.
 	database string
 }
@@ -100,6 +103,14 @@ func Together() Option { return func(c *config) { c.together = true } }
 // AlsoOnPostgres makes [Each] run the test one more time, with the modules' data in PostgreSQL. That subtest uses the same mode as the
 // last SQLite subtest, and is skipped with -short. [Mode.OnPostgres] explains how the server is found.
 func AlsoOnPostgres() Option { return func(c *config) { c.alsoOnPostgres = true } }
+
+// AllowLosses lets a program with the line //holon:strict start although a field of a contract does not arrive whole. Use it if a type
+// leaves a field out on purpose.
+func AllowLosses() Option { return func(c *config) { c.allowLosses = true } }
+
+// NoSuperuser makes the modules connect to the tests' own PostgreSQL server with an ordinary role that owns the database. By default
+// they are a superuser, to whom row-level security does not apply. With HOLON_TEST_DATABASE, they always have the role in that address.
+func NoSuperuser() Option { return func(c *config) { c.noSuperuser = true } }
 
 // Elsewhere adds modules that belong to the program but run on no node. Their clients and routes exist, and calls to them fail with
 // status.Unavailable.

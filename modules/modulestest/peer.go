@@ -52,11 +52,17 @@ func (n *Node) addNetworkedNodes(c *config) {
 	instances := make(map[string][]string)
 	authority, err := trust.NewAuthority("test")
 	require.NoError(t, err)
+	secret := trust.NewSecret()
 	add := func(subject trust.Subject) *networkedNode {
 		p := &networkedNode{name: subject.Node, instances: instances}
 		p.listener, err = new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 		require.NoError(t, err)
-		p.auth, err = trust.NewPeerAuth(trust.Issued(authority, subject), false)
+		credentials := trust.Issued(authority, subject)
+		if isProgramStrict { // nodes with a secret do not trust each other for sharing a machine
+			credentials, err = trust.FromSecrets(func() (string, error) { return secret, nil }, subject, c.log)
+			require.NoError(t, err)
+		}
+		p.auth, err = trust.NewPeerAuth(credentials, false)
 		require.NoError(t, err)
 		peers = append(peers, p)
 		return p

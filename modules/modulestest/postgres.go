@@ -36,7 +36,7 @@ var databaseByDir sync.Map
 
 // databaseForDir returns the address of the database that belongs to a data dir. The first call for a dir creates the database, as
 // holon db init does.
-func databaseForDir(t *testing.T, dir string) string {
+func databaseForDir(t *testing.T, dir string, noSuperuser bool) string {
 	t.Helper()
 	if address, ok := databaseByDir.Load(dir); ok {
 		return address.(string)
@@ -50,6 +50,8 @@ func databaseForDir(t *testing.T, dir string) string {
 	admin, address := parseAddress(t, server), addressWithDatabase(server, name)
 	if isExternal { // a server that the tests have started is removed with all its databases
 		t.Cleanup(func() { dropDatabase(t, admin, name) })
+	} else if noSuperuser {
+		address += "&user=" + name
 	}
 	_, err := postgres.Prepare(t.Context(), admin, parseAddress(t, address), nil)
 	require.NoError(t, err, "cannot create a database on %s: %s must name a running server, and a role with CREATEDB", admin.Where(), serverVariable)

@@ -42,7 +42,7 @@ func newHolonNode(t *testing.T, c *config, all []modules.Module, modulesToRun []
 	t.Helper()
 	p := modules.Placement{
 		All: slices.Concat(all, c.elsewhere), Placed: modulesToRun, Settings: make(map[string]any), Strict: strict, Delivery: events.DefaultSettings(),
-		Inlets: c.inlets, Testing: true,
+		Inlets: c.inlets, Testing: true, Lenient: !isProgramStrict,
 	}
 	p.Delivery.MinFree = 0 // tests must not depend on the free disk space
 	for _, change := range c.deliveryChanges {

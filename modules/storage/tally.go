@@ -3,6 +3,8 @@ package storage
 import (
 	"context"
 	"fmt"
+
+	"holon/transport/contract"
 )
 
 // Tally accumulates changes in memory during a write function, and flushes them once when the function returns, before the commit. For
@@ -16,7 +18,8 @@ type Tally[T any] struct {
 //
 // The callback newValue creates that value when the write function first calls Within. If the write function succeeds, the callback
 // flush saves the value in the same transaction. If flush fails, the function's changes are rolled back. After a savepoint that was
-// set through [SQL], Within creates a new value.
+// set through [SQL], Within creates a new value. Events that differ in a contract.ContextValue, such as the tenant, get separate values
+// too, and flush gets their context values.
 func NewTally[T any](newValue func() T, flush func(ctx context.Context, t T) error) *Tally[T] {
 	return &Tally[T]{newValue, flush}
 }
@@ -24,8 +27,9 @@ func NewTally[T any](newValue func() T, flush func(ctx context.Context, t T) err
 // unflushedTally holds the changes that one write function has collected in memory with a [Tally], and the callback that writes them to
 // the database.
 type unflushedTally struct {
-	tally, value any
-	write        func(context.Context) error
+	tally, value  any
+	contextValues string
+	write         func(context.Context) error
 }
 
 // Within returns the value in which the running write function accumulates its changes, and creates it on first use. ctx must be that
@@ -36,12 +40,15 @@ func (t *Tally[T]) Within(ctx context.Context) (T, error) {
 	if r == nil {
 		return none, fmt.Errorf("use a tally: %w", errNoTransaction)
 	}
+	contextValues := contract.EncodedValuesOf(ctx)
 	for i := r.sealedTallies; i < len(r.tallies); i++ {
-		if r.tallies[i].tally == t {
+		if r.tallies[i].tally == t && r.tallies[i].contextValues == contextValues {
 			return r.tallies[i].value.(T), nil
 		}
 	}
 	value := t.begin()
-	r.tallies = append(r.tallies, unflushedTally{tally: t, value: value, write: func(ctx context.Context) error { return t.write(ctx, value) }})
+	r.tallies = append(r.tallies, unflushedTally{tally: t, value: value, contextValues: contextValues, write: func(ctx context.Context) error {
+		return t.write(contract.WithEncodedValues(ctx, contextValues), value)
+	}})
 	return value, nil
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/storage"
+	"holon/transport/contract"
 )
 
 // newTags returns a tally of tags, which are written together at the end, and how often that was.
@@ -53,5 +54,28 @@ func TestTallyIsWrittenAtTheEnd(t *testing.T) {
 
 		_, err := tally.Within(t.Context())
 		require.ErrorContains(t, err, "not inside a transaction")
+	})
+}
+
+func TestTallyKeepsTenantsApart(t *testing.T) {
+	onBothEngines(t, func(t *testing.T, p storage.Params) {
+		s, _ := openTagged(t, p)
+		tenant, written := contract.ContextValue[string]{Name: "tenant"}, make(map[string]int)
+		tally := storage.NewTally(func() *int { return new(int) }, func(ctx context.Context, sum *int) error {
+			name, err := tenant.Of(ctx)
+			written[name] = *sum
+			return err
+		})
+		require.NoError(t, s.Write(t.Context(), func(ctx context.Context, _ *notes) error {
+			for _, name := range []string{"a", "b", "a"} { // as the handlers of three events in one transaction
+				ctx, err := tenant.With(ctx, name)
+				require.NoError(t, err)
+				sum, err := tally.Within(ctx)
+				require.NoError(t, err)
+				*sum++
+			}
+			return nil
+		}))
+		require.Equal(t, map[string]int{"a": 2, "b": 1}, written)
 	})
 }

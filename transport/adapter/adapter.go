@@ -22,6 +22,8 @@ type Params struct {
 	Log *slog.Logger
 	// Tracer records a span for each request whose trace is sampled. It may be nil.
 	Tracer trace.TracerProvider
+	// Strict must be set if the dispatcher checks the principals of local calls; see rpc.Params.Strict.
+	Strict bool
 }
 
 // Adapter runs the http.Handlers of the modules on one node that have the part modules.Handler. It is safe for concurrent use. A
@@ -31,6 +33,7 @@ type Adapter struct {
 	tracer trace.Tracer
 	// tracesAll is true if the node keeps its requests, and so needs a span even if the trace is not sampled.
 	tracesAll bool
+	strict    bool
 
 	// lifetime is the parent of every request's context. Stop cancels it.
 	//
@@ -81,7 +84,7 @@ const tracerName = "holon/transport/adapter"
 
 // New returns an adapter without handlers.
 func New(p Params) *Adapter {
-	a := &Adapter{log: p.Log, handlers: make(map[string]*moduleHandler)}
+	a := &Adapter{log: p.Log, strict: p.Strict, handlers: make(map[string]*moduleHandler)}
 	a.lifetime, a.cancel = context.WithCancel(context.Background())
 	a.streamLifetime, a.cancelStreams = context.WithCancelCause(a.lifetime)
 	if p.Tracer != nil {

@@ -1,6 +1,7 @@
 package adapter
 
 import (
+	"context"
 	"encoding/base64"
 	"net/http"
 	"strings"
@@ -34,6 +35,8 @@ const (
 	// certificates. Both values are in base64.
 	headerSignature = HeaderPrefix + "Word"
 	headerSigner    = HeaderPrefix + "Word-By"
+	// headerValues carries the values of contract.ContextValue.
+	headerValues = HeaderPrefix + "Values"
 	// headerRefused is set in a response if the node has not called the handler. It holds the reason.
 	headerRefused = HeaderPrefix + "Refused"
 )
@@ -87,6 +90,13 @@ func SetPrincipal(h http.Header, principal contract.Principal) {
 	set("Key", principal.Key)
 }
 
+// SetValues writes the values of contract.ContextValue into the headers of a request for a handler module.
+func SetValues(ctx context.Context, h http.Header) {
+	if values := contract.EncodedValuesOf(ctx); values != "" {
+		h.Set(headerValues, values)
+	}
+}
+
 // SignPrincipal signs the user's identity that SetPrincipal has written into h. Another node can then verify that the identity comes
 // from a gateway. SignPrincipal does nothing if auth is nil.
 //
@@ -95,15 +105,19 @@ func SignPrincipal(h http.Header, auth *trust.PeerAuth) {
 	if auth == nil {
 		return
 	}
-	deadline := time.Now().Add(signatureLifetime)
-	if h.Get(headerStreaming) != "" {
-		deadline = time.Time{}
-	}
 	principal := readPrincipal(h) // sign exactly what the other node will read
-	if signature := auth.Vouch(principal, deadline); !principal.Anonymous() {
+	if signature := auth.Vouch(principal, signatureDeadline(h)); !principal.Anonymous() {
 		h.Set(headerSignature, base64.StdEncoding.EncodeToString([]byte(signature.Text)))
 		h.Set(headerSigner, base64.StdEncoding.EncodeToString([]byte(signature.By)))
 	}
+}
+
+// signatureDeadline returns until when a request's signature must be valid. It is zero for a stream.
+func signatureDeadline(h http.Header) time.Time {
+	if h.Get(headerStreaming) != "" {
+		return time.Time{}
+	}
+	return time.Now().Add(signatureLifetime)
 }
 
 // signatureLifetime is how long the gateway's signature of a user's identity is valid, except for streams. Until it expires, the

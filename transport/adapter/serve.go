@@ -38,7 +38,8 @@ func (a *Adapter) ServeLocal(w http.ResponseWriter, r *http.Request, module stri
 }
 
 // serve calls a module's handler, and recovers from its panics. Local requests, remote requests and health checks all go through
-// serve. The handler gets a new context that holds only the user, the trace, and the recorder of the request's calls to modules.
+// serve. The handler gets a new context that holds only the user, the declared context values, the trace, and the recorder of the
+// request's calls to modules.
 func (a *Adapter) serve(h *moduleHandler, rw http.ResponseWriter, r *http.Request) {
 	w := &responseWriter{inner: rw, upgradeProtocol: r.Header.Get("Upgrade")}
 	w.gatewayConn, _ = r.Context().Value(connContextKey{}).(*gatewayConn)
@@ -46,7 +47,6 @@ func (a *Adapter) serve(h *moduleHandler, rw http.ResponseWriter, r *http.Reques
 	defer cancel(nil)
 	defer context.AfterFunc(r.Context(), func() { cancel(context.Cause(r.Context())) })()
 	if r.Header.Get(headerStreaming) != "" {
-		r.Header.Del(headerStreaming)
 		defer context.AfterFunc(h.streamLifetime, func() { cancel(context.Cause(h.streamLifetime)) })()
 		defer context.AfterFunc(ctx, w.closeHijackedConn)()
 	}
@@ -54,9 +54,14 @@ func (a *Adapter) serve(h *moduleHandler, rw http.ResponseWriter, r *http.Reques
 	// Admit checks that the sending node may act for the user. Its error can be ignored, because only gateways can send requests here,
 	// and gateways always may.
 	if principal, signature := readPrincipal(r.Header), extractSignature(r.Header); !principal.Anonymous() {
-		principal, _, _ = peer.Admit(principal, signature)
+		if principal, _, _ = peer.Admit(principal, signature); a.strict {
+			principal = trust.Seal(principal, signatureDeadline(r.Header))
+		}
 		ctx = contract.WithPrincipal(ctx, principal)
 	}
+	ctx = contract.WithEncodedValues(ctx, r.Header.Get(headerValues))
+	r.Header.Del(headerValues)
+	r.Header.Del(headerStreaming)
 	ctx = propagation.TraceContext{}.Extract(ctx, propagation.HeaderCarrier(r.Header))
 	var span trace.Span
 	if parent := trace.SpanContextFromContext(ctx); a.tracer != nil && (parent.IsSampled() || a.tracesAll && parent.IsValid()) {

@@ -17,6 +17,8 @@ type requestValues struct {
 	cause     string
 	journal   *Journal
 	keyScope  any
+	// declared holds the encoded values of ContextValue.
+	declared string
 }
 
 // emptyRequestValues is used for a context that carries no user, transaction or other holon values. It must not be modified.
@@ -54,7 +56,7 @@ func CallState(ctx context.Context) (inTransaction, caused bool, journal *Journa
 }
 
 // WithPrincipal returns a context in which work is done on behalf of the user p. Modules on other nodes accept p only if it is the
-// unchanged result of [PrincipalOf] for an incoming request, because they require a gateway's signature.
+// unchanged result of [PrincipalOf] for an incoming request, because they require a gateway's signature. So does --strict.
 func WithPrincipal(ctx context.Context, p Principal) context.Context {
 	s := &requestValuesContext{Context: ctx, requestValues: *requestValuesOf(ctx)}
 	s.principal = p

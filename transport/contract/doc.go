@@ -7,6 +7,7 @@
 //     module handles a topic's events with modules.On or modules.Job.
 //   - [PrincipalOf] returns the [Principal]: the user on whose behalf a request is made. [Principal.Anonymous], [Principal.Admin],
 //     [Principal.External] and [Principal.Module] tell the kinds of principals apart. [RoleAdmin] is the role of admins.
+//   - A [ContextValue], such as a tenant, travels with a request through calls and events.
 //   - [Once] is an idempotency key.
 //   - [PageLimit], [EncodeCursor] and [DecodeCursor] help to return a list in pages.
 //

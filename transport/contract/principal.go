@@ -1,8 +1,10 @@
 package contract
 
 import (
+	"fmt"
 	"slices"
 	"strings"
+	"time"
 )
 
 // RoleAdmin is the role of users who may read and change the data of other users.
@@ -24,6 +26,13 @@ type Principal struct {
 	// signature is the gateway's proof that it has authenticated this user. It is set only if the user's identity came from another
 	// node. The field is a pointer so that logs do not print the signature.
 	signature *Signature
+	seal      *seal
+}
+
+// seal holds the fields of a principal as Sealed has found them.
+type seal struct {
+	fields string
+	until  time.Time
 }
 
 // Signature proves to other nodes that a gateway has authenticated a request's user. Text is the signature, and By holds the
@@ -47,6 +56,18 @@ func (p Principal) WithSignature(signature Signature) Principal {
 		p.signature = &signature
 	}
 	return p
+}
+
+// Sealed returns a copy of p for which IsSealed is true until a field changes, or until the given time. Under --strict, that takes the place
+// of the gateway's signature. It proves nothing to another node. Only holon itself calls this method.
+func (p Principal) Sealed(until time.Time) Principal {
+	p.seal = &seal{fmt.Sprintf("%q%q%q%q", p.Subject, p.Roles, p.Scopes, p.Key), until}
+	return p
+}
+
+// IsSealed reports whether p is an unchanged and unexpired result of [Principal.Sealed]. Only holon itself calls this method.
+func (p Principal) IsSealed() bool {
+	return p.seal != nil && *p.seal == *p.Sealed(p.seal.until).seal && time.Now().Before(p.seal.until)
 }
 
 // Anonymous reports whether the request was made without a user or an API key.

@@ -39,3 +39,22 @@ func TestBadMessageOfAnEarlierReleaseReachesNoHandler(t *testing.T) {
 	require.ErrorIs(t, err, model.ErrPermanent)
 	require.ErrorContains(t, err, "drop this event, and have its message sent again: the data is not JSON")
 }
+
+func TestContextValuesAreNoAttributes(t *testing.T) {
+	t.Parallel()
+	handle := func(cause string) (tenant int, attributes map[string]string) {
+		require.NoError(t, events.Watch(sold, func(ctx context.Context, _ sale) {
+			tenant, _ = contract.ContextValue[int]{Name: "tenant"}.Of(ctx)
+			attributes = events.AttributesOf(ctx)
+		}).Call(t.Context(), &events.Event{Cause: cause, Data: []byte("{}")}))
+		return tenant, attributes
+	}
+	tenant, attributes := handle("an-earlier-event\n\ntenant=7") // as the event log stores it
+	require.Equal(t, 7, tenant)
+	require.Nil(t, attributes)
+
+	sent := map[string]string{"\ntenant": "7", "tenant": "7", "x": "\n\ntenant=7"}
+	tenant, attributes = handle(model.CauseWithAttributes("inlet bank", sent))
+	require.Zero(t, tenant)
+	require.Equal(t, sent, attributes)
+}

@@ -283,8 +283,8 @@ func (o *Outbox) Publish(ctx context.Context, f contract.Fact) error {
 	}
 	t := o.topics[f.Topic]
 	e := &Event{
-		Topic: f.Topic, Key: f.Key, Version: f.Version, Schema: f.Schema, Time: eventTime(),
-		Trace: model.Traceparent(trace.SpanContextFromContext(ctx)), Cause: contract.CauseOf(ctx), Data: data,
+		Topic: f.Topic, Key: f.Key, Version: f.Version, Schema: f.Schema, Time: eventTime(), Data: data,
+		Trace: model.Traceparent(trace.SpanContextFromContext(ctx)), Cause: model.AppendValues(contract.CauseOf(ctx), contract.EncodedValuesOf(ctx)),
 	}
 	committed := t.afterCommitCallback(e)
 	if tracedetail.Wanted(ctx) {
@@ -320,7 +320,7 @@ func (o *Outbox) PublishAt(ctx context.Context, at time.Time, f contract.Fact) e
 		return err
 	}
 	t := Timer{Topic: f.Topic, Key: f.Key, Due: o.clock.dueTime(at).UTC().Truncate(time.Microsecond), Version: f.Version, Schema: f.Schema, Data: data}
-	t.Trace = model.Traceparent(trace.SpanContextFromContext(ctx))
+	t.Trace = model.AppendValues(model.Traceparent(trace.SpanContextFromContext(ctx)), contract.EncodedValuesOf(ctx))
 	committed := func() { o.timers.wakeIfDueBeforeNextCheck(t.Due) }
 	if !tracedetail.Wanted(ctx) {
 		return o.ports.Timers.SetTimer(ctx, t, committed)
@@ -352,7 +352,8 @@ func (o *Outbox) publishTimer(ctx context.Context, timer Timer) error {
 		return o.ports.Timers.SetTimer(ctx, timer, func() {})
 	}
 	e := &Event{Topic: timer.Topic, Key: timer.Key, Version: timer.Version, Schema: timer.Schema, Time: eventTime(), Timer: timer.ID, Data: timer.Data}
-	e.Trace = timer.Trace
+	traceparent, values := model.CutValues(timer.Trace)
+	e.Trace, e.Cause = traceparent, model.AppendValues("", values)
 	return o.ports.Log.Append(ctx, e, o.prepareDelivery(t, e), t.afterCommitCallback(e))
 }
 

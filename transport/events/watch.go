@@ -80,7 +80,7 @@ func (w Watcher) Call(ctx context.Context, e *Event) error {
 	if e.Schema > w.topic.Schema {
 		return fmt.Errorf("%s has schema %d, and this release knows schema %d: upgrade this node", e.Topic, e.Schema, w.topic.Schema)
 	}
-	return w.call(model.WithTrace(ctx, e.Trace), e)
+	return w.call(model.ContextOf(ctx, e), e)
 }
 
 // Feed broadcasts events to any number of clients of one instance, such as open streams. A slow client does not delay the others, and

@@ -12,9 +12,9 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/transport/contract"
+	"holon/transport/internal/callsize"
 	"holon/transport/internal/calltree"
 	"holon/transport/internal/failedcall"
-	"holon/transport/keyscope"
 	"holon/transport/status"
 )
 
@@ -90,8 +90,9 @@ func BindAt[Req, Resp any](l Link, m contract.Method[Req, Resp]) func(ctx contex
 // a call starts a span only if its parent span is recorded. A series of the metrics is exported only after its first call. The cost is
 // that rate() misses the calls before the series' first scrape, and that a query which needs a zero must add "or vector(0)".
 //
-// With [Params.Strict] (the flag --strict), a local call behaves like a remote call: the request and the reply are encoded, and the
-// caller's context values are hidden. A developer thus finds in one process what would break between two nodes.
+// With [Params.Strict] (the flag --strict), a local call behaves like a remote call: the request and the reply are encoded and limited in
+// size, undeclared context values are hidden (context.go), and strict.go has the rules for waiting and for principals. A developer thus
+// finds in one process what would break between two nodes.
 type boundCall[Req, Resp any] struct {
 	d            *Dispatcher
 	caller       contract.Caller
@@ -137,7 +138,16 @@ func (c *boundCall[Req, Resp]) invoke(ctx context.Context, req Req) (resp Resp, 
 	if inTx {
 		return resp, c.recordRefusal(ctx, inTransactionError(c.method))
 	}
-	ctx = c.withPrincipal(ctx)
+	if ctx = c.withPrincipal(ctx); c.d.likeCluster {
+		var refusal *status.Error
+		if ctx, refusal = checkPrincipalStrictly(ctx, c.caller, c.method); refusal != nil {
+			c.slot.refusalLog.Do(func() {
+				c.d.log.Warn("call refused under --strict, because its principal does not come from a gateway",
+					"method", c.method, "caller", string(c.caller), "hint", unprovedPrincipalHint)
+			})
+			return resp, c.recordRefusal(ctx, refusal)
+		}
+	}
 	handler := c.slot.active.Load()
 	if handler != nil {
 		c.localMetrics.begun.Add(1)
@@ -179,7 +189,9 @@ func (c *boundCall[Req, Resp]) invoke(ctx context.Context, req Req) (resp Resp, 
 	}()
 	handlerCtx := ctx
 	if c.d.strict {
-		handlerCtx = isolateContext(ctx)
+		if handlerCtx, err = isolateContext(ctx); err != nil {
+			return resp, err
+		}
 	}
 	if rec.measured {
 		handlerCtx, rec.recorder = calltree.StartRecording(handlerCtx, c.d.epoch.Add(started), rec.origin.Brief)
@@ -215,6 +227,12 @@ func (c *boundCall[Req, Resp]) invokeWithCopies(ctx context.Context, req Req, ha
 	if err := c.slot.reqCodec().Marshal(&req, body); err != nil {
 		return resp, fmt.Errorf("encode the request: %w", err)
 	}
+	if c.d.likeCluster {
+		if err := callsize.CheckCall(0, callsize.MaxHeader+body.Len()); err != nil { // the real header depends on the cluster's certificates
+			return resp, err
+		}
+		handler = strictHandler[Req, Resp]{c.d, c.caller, c.slot, handler}.run
+	}
 	reqCopy, err := c.slot.decodeRequest(body.Bytes())
 	if err != nil {
 		return resp, err
@@ -227,28 +245,13 @@ func (c *boundCall[Req, Resp]) invokeWithCopies(ctx context.Context, req Req, ha
 	if err := c.slot.respCodec().Marshal(&reply, body); err != nil {
 		return resp, fmt.Errorf("encode the reply: %w", err)
 	}
+	if err := callsize.CheckReply(c.method, body.Len()); err != nil && c.d.likeCluster {
+		return resp, err
+	}
 	if err := decodeBody(c.slot.respCodec(), body.Bytes(), &resp); err != nil {
 		return resp, fmt.Errorf("decode the reply: %w", err)
 	}
 	return resp, nil
-}
-
-// isolatedContext keeps the deadline and cancellation of its parent, and hides its values.
-type isolatedContext struct{ context.Context }
-
-func (isolatedContext) Value(any) any { return nil }
-
-// isolateContext returns a context that has only what a call takes to another node: the deadline, cancellation, principal, trace and
-// the scope of idempotency keys.
-func isolateContext(ctx context.Context) context.Context {
-	out := contract.WithPrincipal(isolatedContext{ctx}, contract.PrincipalOf(ctx))
-	if scope := keyscope.Of(ctx); scope != nil {
-		out = contract.WithKeyScope(out, scope)
-	}
-	if span := trace.SpanFromContext(ctx); span.SpanContext().IsValid() {
-		out = trace.ContextWithSpan(out, span)
-	}
-	return out
 }
 
 // finishCall ends a call's span and counts its error. It returns the error without the wrapped cause, which the caller must not see. After

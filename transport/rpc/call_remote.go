@@ -88,6 +88,10 @@ func (c *boundCall[Req, Resp]) invokeRemote(ctx context.Context, req Req, journa
 	if err := c.slot.reqCodec().Marshal(&req, body); err != nil {
 		return resp, status.Wrap(err)
 	}
+	encodedBaggage, err := encodeBaggage(ctx)
+	if err != nil {
+		return resp, err
+	}
 	c.d.remote.retryBudget.Earn()
 	out := outgoingCall{
 		module: c.remoteModule, repeatable: c.caller == contract.Gateway && (c.slot.info.Idempotent || c.hasIdempotencyKey(&req)),
@@ -101,6 +105,7 @@ func (c *boundCall[Req, Resp]) invokeRemote(ctx context.Context, req Req, journa
 			Method: c.method, Caller: string(c.caller), Principal: principal,
 			Trace: trace.SpanContextFromContext(ctx), Idempotent: c.slot.info.Idempotent, Body: body.Bytes(),
 			Measured: rec.measured, Brief: rec.origin.Brief, KeyScope: keyscope.Of(c.calleeContext(ctx, req)).Encode(),
+			Values: contract.EncodedValuesOf(ctx), Baggage: encodedBaggage,
 		},
 	}
 	if node != "" {

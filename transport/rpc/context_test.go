@@ -53,7 +53,7 @@ func TestHandlerSeesThePrincipal(t *testing.T) {
 		ada := contract.Principal{Subject: "u1", Roles: []string{contract.RoleAdmin}, Scopes: []string{"module:order", "route:x"}, Key: "k1"}
 		want := contract.Principal{}
 		call := n.serveGreet(t, func(ctx context.Context, _ greetRequest) (greetReply, error) {
-			require.Equal(t, want, contract.PrincipalOf(ctx))
+			require.EqualExportedValues(t, want, contract.PrincipalOf(ctx))
 			require.False(t, contract.InTransaction(ctx))
 			return greetReply{}, nil
 		})

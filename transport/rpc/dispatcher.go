@@ -54,10 +54,12 @@ import (
 
 // Params are the parameters of New.
 type Params struct {
-	// Strict makes local calls behave like remote ones: requests and replies are encoded, and the handler sees only the context values
-	// that would be sent to another node.
+	// Strict gives local calls the results that they would have in a cluster with a secret, and with a node for each module.
 	Strict bool
-	Log    *slog.Logger
+	// Lenient limits Strict to encoding requests and replies, and hiding undeclared context values. It is for the tests of programs
+	// without the line //holon:strict.
+	Lenient bool
+	Log     *slog.Logger
 	// Remote sends calls to other nodes. It is nil on a node that runs alone.
 	Remote *Remote
 	// Tracer creates the spans of calls from other nodes. It may be nil.
@@ -72,7 +74,9 @@ type Params struct {
 // Dispatcher connects the callers of a node to the handlers of its modules. Each node has one. It is safe for concurrent use: while
 // calls are running, a module may go through Register, Serve and Unregister any number of times, and callers may Bind.
 type Dispatcher struct {
-	strict  bool
+	// strict is Params.Strict, and likeCluster is true if Params.Lenient does not limit it.
+	strict, likeCluster bool
+
 	log     *slog.Logger
 	metrics *metrics
 	remote  *Remote
@@ -107,7 +111,8 @@ func New(p Params) (*Dispatcher, error) {
 		return nil, fmt.Errorf("register call metrics: %w", err)
 	}
 	d := &Dispatcher{
-		strict: p.Strict, log: p.Log, metrics: m, remote: p.Remote, epoch: time.Now(), slots: make(map[string]untypedSlot),
+		strict: p.Strict, likeCluster: p.Strict && !p.Lenient,
+		log: p.Log, metrics: m, remote: p.Remote, epoch: time.Now(), slots: make(map[string]untypedSlot),
 		grants: p.Grants, allows: p.Allows, bindErrors: make(map[string]error), withdrawn: make(map[string]chan struct{}),
 	}
 	if p.Tracer != nil {

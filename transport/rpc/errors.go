@@ -32,6 +32,14 @@ func callerNotAllowedError(caller contract.Caller, method string) *status.Error 
 	return status.New(status.PermissionDenied, "caller_not_allowed", "module %s may not call %s", caller, method)
 }
 
+const unprovedPrincipalHint = "pass on the context of the user's request; for work without a request, Grant the method to the calling module, " +
+	"and put the user's ID into the call"
+
+func unprovedPrincipalError(caller, method string, p contract.Principal, why error) *status.Error {
+	return status.New(status.PermissionDenied, "principal_unproved", "%s may not call %s for user %s: %v", caller, method, p.Subject, why).
+		With(status.DetailHint, unprovedPrincipalHint)
+}
+
 func inTransactionError(method string) *status.Error {
 	return status.Wrap(errors.New(method + " was called inside a transaction: make the call before the transaction begins"))
 }

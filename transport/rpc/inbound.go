@@ -91,6 +91,7 @@ func (s *methodSlot[Req, Resp]) handleRequest(ctx context.Context, d *Dispatcher
 	if perm == allowedForModule {
 		principal = contract.ModulePrincipal(caller)
 	}
+	ctx = contract.WithEncodedValues(withBaggage(ctx, r.Baggage), r.Values)
 	if !principal.Anonymous() {
 		ctx = contract.WithPrincipal(ctx, principal)
 	}
@@ -132,15 +133,23 @@ func (s *methodSlot[Req, Resp]) verifyPrincipal(ctx context.Context, d *Dispatch
 		if proof != "" {
 			d.metrics.principals.WithLabelValues(proof).Inc()
 		}
+		if proof == trust.Unsigned && r.Word.By == "" && r.Peer.ForwardsSignatures() { // admitted only because the peer shares this machine
+			s.refusalLog.Do(func() {
+				d.log.WarnContext(ctx, "a cluster with a secret would refuse this call, because its principal does not come from a gateway",
+					"method", s.info.Name, "caller", r.Caller, "hint", unprovedPrincipalHint)
+			})
+		}
+		if d.likeCluster {
+			principal = trust.Seal(principal, time.Time{}) // the next node checks the expiry of the real signature
+		}
 		return principal, nil
 	}
 	d.metrics.principals.WithLabelValues(proofRefused).Inc()
 	s.refusalLog.Do(func() {
 		d.log.WarnContext(ctx, "call refused: the node may not call on behalf of this user", "audit", "refusal",
-			"node", r.Peer.Node, "method", s.info.Name, "caller", r.Caller, "user", principal.Subject, "err", err)
+			"node", r.Peer.Node, "method", s.info.Name, "caller", r.Caller, "user", principal.Subject, "err", err, "hint", unprovedPrincipalHint)
 	})
-	return principal, status.New(status.PermissionDenied, "principal_unproved", "node %s may not call %s for user %s: %v",
-		r.Peer.Node, s.info.Name, principal.Subject, err)
+	return principal, unprovedPrincipalError("node "+r.Peer.Node, s.info.Name, principal, err)
 }
 
 // callerNotInCertificateError returns the error for a node that calls in the name of a module which its certificate does not permit.

@@ -37,10 +37,8 @@ func (d *Dispatcher) describeFields(m contract.Info) string {
 	for _, t := range shape.CBOR.ConversionsOf(m.Resp).EarlierTypes() {
 		own.EarlierReplies = append(own.EarlierReplies, shape.CBOR.FieldsOf(t))
 	}
-	if text, err := json.Marshal(own); err == nil && len(text) <= maxCallerFields {
-		return string(text)
-	}
-	return ""
+	text, _ := json.Marshal(own) // it has only strings and numbers
+	return string(text)
 }
 
 // fieldChecker decides whether one module can serve the callers of other releases.

@@ -195,7 +195,8 @@ func (out *outgoingCall) sendOn(ctx context.Context, conn *wire.Conn) error {
 	if err != nil {
 		return err
 	}
-	if out.request.Fields = ""; out.fields != nil && offered.Digest != "" && offered.Digest != out.module.digest() {
+	if out.request.Fields = ""; out.fields != nil && offered.Digest != "" && offered.Digest != out.module.digest() &&
+		len(out.fields())+len(out.request.Values)+len(out.request.Baggage) <= maxCallerFields {
 		out.request.Fields = out.fields()
 	}
 	identity := conn.VerifiedPeer()

@@ -33,7 +33,7 @@ type methodSlot[Req, Resp any] struct {
 	reqCodec, respCodec func() wiretype.CBOR
 	// describeFields returns the method's fields, for a node that runs another release.
 	describeFields func() string
-	// refusalLog throttles the log of refused calls from other nodes.
+	// refusalLog throttles the log of refused calls.
 	refusalLog rate.Sometimes
 	// needsCallInfo is true if the handler's context must carry the names of the method and the caller. Only middleware and go-kit
 	// endpoints read them, through CallOf.
@@ -112,7 +112,8 @@ func (s *methodSlot[Req, Resp]) withCallInfo(ctx context.Context, caller contrac
 type handlerHolder[H any] struct {
 	// active is the handler that receives calls. It is nil while the module takes no calls on this node.
 	active atomic.Pointer[H]
-	// remoteCalls counts the running calls from other nodes. Local calls are counted in callStats.
+	// remoteCalls counts the running calls from other nodes, and the strict calls whose callers have stopped waiting. Other local
+	// calls are counted in callStats.
 	remoteCalls atomic.Int64
 
 	// registered is set between Register and Unregister, and everRegistered stays set afterwards. The dispatcher's lock guards both.

@@ -73,10 +73,8 @@ type principalSigner struct {
 // sign signs a caller's identity with this node's key. The signature is valid at least until the deadline, but no longer than
 // maxSignatureLifetime. Its lifetime is rounded up, so that calls with similar deadlines share one cached signature.
 func (s *principalSigner) sign(principal contract.Principal, deadline time.Time) contract.Signature {
-	now, lifetime := s.now(), minSignatureLifetime
-	for lifetime < maxSignatureLifetime && (deadline.IsZero() || lifetime < deadline.Sub(now)+cacheTTL) {
-		lifetime *= 2
-	}
+	now := s.now()
+	lifetime := signatureLifetime(now, deadline)
 	var buf [512]byte
 	key := sha256.Sum256(appendPrincipal(buf[:0], principal, int64(lifetime)))
 	if signed, ok := s.creds.signed.get(key, now); ok {
@@ -86,7 +84,7 @@ func (s *principalSigner) sign(principal contract.Principal, deadline time.Time)
 	if err != nil {
 		return contract.Signature{}
 	}
-	until := now.Add(min(lifetime, maxSignatureLifetime)).Unix()
+	until := now.Add(lifetime).Unix()
 	signature, err := b.sign(appendPrincipal(nil, principal, until))
 	if err != nil {
 		return contract.Signature{}
@@ -94,6 +92,19 @@ func (s *principalSigner) sign(principal contract.Principal, deadline time.Time)
 	signed := contract.Signature{Text: string(append(binary.BigEndian.AppendUint64(nil, uint64(until)), signature...)), By: cmp.Or(b.compactChain, b.chain)}
 	s.creds.signed.put(key, signed, now)
 	return signed
+}
+
+func signatureLifetime(now, deadline time.Time) time.Duration {
+	lifetime := minSignatureLifetime
+	for lifetime < maxSignatureLifetime && (deadline.IsZero() || lifetime < deadline.Sub(now)+cacheTTL) {
+		lifetime *= 2
+	}
+	return min(lifetime, maxSignatureLifetime)
+}
+
+// Seal returns a principal that --strict accepts for as long as other nodes would accept its signature for a call with this deadline.
+func Seal(principal contract.Principal, deadline time.Time) contract.Principal {
+	return principal.Sealed(time.Now().Add(signatureLifetime(time.Now(), deadline) + maxClockSkew))
 }
 
 // Admit checks that the peer may call on behalf of the principal, which is an authenticated user or API key. It returns the principal
@@ -108,12 +119,17 @@ func (p *Peer) Admit(principal contract.Principal, sig contract.Signature) (_ co
 		}
 	case sig.Text != "":
 		proof, err = Signed, p.principals.verify(principal, sig)
-	case !hasPrincipalSigningFlag(p.certs[0]) || p.principals.isLegacyGateway(sig.By) || p.trustedWithoutCert():
+	case !p.ForwardsSignatures() || p.principals.isLegacyGateway(sig.By) || p.trustedWithoutCert():
 		proof = Unsigned
 	default:
-		err = errors.New("the principal has no signature of a gateway (a node that was rolled back to an earlier release needs a new token)")
+		err = errors.New("the principal has no signature of a gateway: a module has made it, or the node went back to 0.2 and needs a new token")
 	}
 	return principal.WithSignature(sig), proof, err
+}
+
+// ForwardsSignatures reports whether the peer's certificate is of a release that passes on the gateway's signature of a principal.
+func (p *Peer) ForwardsSignatures() bool {
+	return p != nil && len(p.certs) > 0 && hasPrincipalSigningFlag(p.certs[0])
 }
 
 // verify checks that a signature has not expired, was made by a gateway of this cluster, and covers exactly this principal.

@@ -15,13 +15,14 @@ import (
 
 func TestErrorTextIsBounded(t *testing.T) {
 	t.Parallel()
-	long := status.New(status.Invalid, "", "%s", bytes.Repeat([]byte("ü"), maxErrorText)).With("a", "b")
+	long := status.New(status.Invalid, "", "%s", bytes.Repeat([]byte("ü"), maxFramePayload)).With("a", "b")
 	raw := appendError(nil, long, false)
 	require.Less(t, len(raw), maxFramePayload)
 	e, _, err := parseError(raw)
 	require.NoError(t, err)
 	require.Equal(t, status.Invalid, e.Code)
-	require.Contains(t, long.Message, e.Message)
+	require.Contains(t, e.Message, "üü (incomplete: the error has 131090 bytes")
+	require.Equal(t, long.Details, e.Details)
 }
 
 func TestNamesAreBounded(t *testing.T) {

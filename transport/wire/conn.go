@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holon/transport/internal/callsize"
 	"holon/transport/status"
 	"holon/transport/trust"
 )
@@ -162,8 +163,8 @@ func (c *Conn) send(ctx context.Context, r *Request, call *pendingCall) (id uint
 	from := binary.MaxVarintLen32 - varintLen(uint64(headerSize))
 	binary.PutUvarint(call.header[from:], uint64(headerSize))
 	head := call.header[from:]
-	if headerSize > maxHeaderSize || len(head)+len(r.Body) > MaxMessage {
-		return 0, status.New(status.TooLarge, "message_too_large", "a call of %d bytes, at most %d may be sent", len(head)+len(r.Body), MaxMessage)
+	if err := callsize.CheckCall(headerSize, len(head)+len(r.Body)); err != nil {
+		return 0, err
 	}
 	if len(head)+len(r.Body) > maxFramePayload {
 		return c.sendLarge(ctx, head, r.Body, call)

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"holon/transport/internal/callsize"
 	"holon/transport/status"
 )
 
@@ -128,7 +129,7 @@ func (t *callTask) respond(err error) {
 		if _, ok := t.conn.metrics.logThrottle.Allow(logThrottleKey{t.request.Method, "reply"}); ok {
 			t.conn.exec.log.Error("reply too large", "method", t.request.Method, "bytes", size, "most", MaxMessage)
 		}
-		err = status.New(status.Internal, "reply_too_large", "the reply of %s has %d bytes, at most %d may be sent", t.request.Method, size, MaxMessage)
+		err = callsize.CheckReply(t.request.Method, size)
 	}
 	switch {
 	case err != nil:

@@ -5,8 +5,8 @@ import (
 	"maps"
 	"math/bits"
 	"slices"
-	"strings"
 
+	"holon/transport/internal/callsize"
 	"holon/transport/status"
 )
 
@@ -79,15 +79,9 @@ const (
 	errorNotBegun = 5
 )
 
-// maxErrorText limits the total bytes of an error's reason, message and details. A larger error loses its details and is truncated.
-// Otherwise it might not fit in a frame, and the caller would get no response at all.
-const maxErrorText = 32 << 10
-
 // appendError appends the payload of an error frame.
 func appendError(b []byte, e *status.Error, notBegun bool) []byte {
-	if errorTextSize(e) > maxErrorText {
-		e = &status.Error{Code: e.Code, Reason: truncateText(e.Reason, 1<<10), Message: truncateText(e.Message, 8<<10)}
-	}
+	e = callsize.ShortenError(e)
 	b = appendNumber(b, errorCode, uint64(e.Code))
 	b = appendFieldIfSet(b, errorReason, e.Reason)
 	b = appendField(b, errorMessage, e.Message)
@@ -96,22 +90,6 @@ func appendError(b []byte, e *status.Error, notBegun bool) []byte {
 	}
 	b = appendFlag(b, errorNotBegun, notBegun)
 	return b
-}
-
-func errorTextSize(e *status.Error) int {
-	size := len(e.Reason) + len(e.Message)
-	for name, text := range e.Details {
-		size += len(name) + len(text) + 16
-	}
-	return size
-}
-
-// truncateText shortens s to at most limit bytes, without leaving a partial UTF-8 character.
-func truncateText(s string, limit int) string {
-	if len(s) <= limit {
-		return s
-	}
-	return strings.ToValidUTF8(s[:limit], "")
 }
 
 // parseError decodes the payload of an error frame. An unknown status code becomes Internal.

@@ -11,6 +11,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/transport/contract"
+	"holon/transport/internal/callsize"
 	"holon/transport/status"
 )
 
@@ -107,7 +108,7 @@ func FuzzFailure(f *testing.F) {
 			return
 		}
 		require.True(t, one.Code.Known())
-		if errorTextSize(one) > maxErrorText {
+		if callsize.ShortenError(one) != one {
 			return
 		}
 		two, again, err := parseError(appendError(nil, one, notBegun))

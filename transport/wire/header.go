@@ -39,6 +39,8 @@ type Request struct {
 	KeyScope string
 	// Fields describes the method's types as the caller has them. It is sent only if Module.Digest shows that they may differ.
 	Fields string
+	// Values are the encoded values of contract.ContextValue, and Baggage is W3C baggage. Release 0.4 neither sends nor reads them.
+	Values, Baggage string
 }
 
 // The tags of the fields in a call's header.
@@ -59,6 +61,8 @@ const (
 	headerBrief      = 14
 	headerKeyScope   = 15
 	headerFields     = 16
+	headerValues     = 17
+	headerBaggage    = 18
 )
 
 // traceSize is the size of a trace id, a span id and the trace flags.
@@ -99,6 +103,8 @@ func appendCallHeader(b []byte, r *Request, timeLeft time.Duration) []byte {
 	b = appendFlag(b, headerBrief, r.Brief)
 	b = appendFieldIfSet(b, headerKeyScope, r.KeyScope)
 	b = appendFieldIfSet(b, headerFields, r.Fields)
+	b = appendFieldIfSet(b, headerValues, r.Values)
+	b = appendFieldIfSet(b, headerBaggage, r.Baggage)
 	return b
 }
 
@@ -162,6 +168,10 @@ func parseCallHeader(b []byte, r *Request, interner *stringInterner) (timeLeft t
 			r.KeyScope = string(value)
 		case headerFields:
 			r.Fields = string(value)
+		case headerValues:
+			r.Values = string(value)
+		case headerBaggage:
+			r.Baggage = string(value)
 		}
 		if err != nil {
 			return 0, err

@@ -4,18 +4,20 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"holon/transport/internal/callsize"
 )
 
 // These limits are part of the format, so both sides must agree on them.
 const (
 	// MaxMessage is the maximum size in bytes of a reply, or of a call including its header.
-	MaxMessage = 4 << 20
+	MaxMessage = callsize.MaxMessage
 	// maxFramePayload is the maximum size in bytes of a frame without its head.
 	maxFramePayload = 64 << 10
 	// maxHelloSize is the maximum size in bytes of the message in which a node describes itself during the handshake.
 	maxHelloSize = 256 << 10
 	// maxHeaderSize is the maximum size in bytes of a call's header.
-	maxHeaderSize = 16 << 10
+	maxHeaderSize = callsize.MaxHeader
 	// maxChunkedMessages is how many chunked messages a sender may have in progress at once. Together with MaxMessage, it limits a
 	// receiver's memory for partial messages to 16 MiB per connection.
 	maxChunkedMessages = 4

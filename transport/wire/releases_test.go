@@ -62,3 +62,11 @@ func TestFieldsOfOtherReleases(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, Request{Method: "user.get", Fields: "{}"}, r)
 }
+
+func TestFormatOfContextValues(t *testing.T) {
+	t.Parallel()
+	var r Request
+	_, err := parseCallHeader([]byte("\x01\x08user.get\x11\x08tenant=7\x12\x09plan=gold"), &r, newStringInterner())
+	require.NoError(t, err)
+	require.Equal(t, Request{Method: "user.get", Values: "tenant=7", Baggage: "plan=gold"}, r)
+}

@@ -44,6 +44,8 @@ type CallRequest struct {
 	Method string `json:"method"`
 	// Request is the method's argument, already encoded as for a call between nodes.
 	Request []byte `json:"request"`
+	// Values are the encoded values of contract.ContextValue.
+	Values string `json:"values,omitempty"`
 }
 
 // CallReply has the encoded reply, or the method's error with its code, reason and details.

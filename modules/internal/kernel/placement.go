@@ -34,6 +34,7 @@ type Placement struct {
 	Placed          []string
 	Settings        map[string]any
 	Strict, Testing bool
+	Lenient         bool
 	Accept          []string
 	Delivery        events.Settings
 	Outlets         []broker.Outlet
@@ -101,7 +102,7 @@ func (p Placement) Options() (fx.Option, error) {
 
 // sharedServiceOptions returns the fx options that provide the objects which all modules of a node share.
 func (p Placement) sharedServiceOptions(l *wiringLayout) fx.Option {
-	return fx.Options(fx.Provide(p.newDispatcher, newAdapter, NewStatusTable, newInletHub, newHost), provideEventServices(), fx.Supply(p, l), p.Supply)
+	return fx.Options(fx.Provide(p.newDispatcher, p.newAdapter, NewStatusTable, newInletHub, newHost), provideEventServices(), fx.Supply(p, l), p.Supply)
 }
 
 // optionalNodeServices holds the dependencies that a node may lack. A node outside a cluster has no Remote, and a node without tracing
@@ -115,7 +116,8 @@ type optionalNodeServices struct {
 
 func (p Placement) newDispatcher(log *slog.Logger, metrics prometheus.Registerer, o optionalNodeServices) (*rpc.Dispatcher, error) {
 	grants, allows := callersAddedByProgram(p.All)
-	return rpc.New(rpc.Params{Strict: p.Strict, Log: log, Metrics: metrics, Remote: o.Remote, Tracer: tracerOrNil(o.Tracer), Grants: grants, Allows: allows})
+	return rpc.New(rpc.Params{Strict: p.Strict, Lenient: p.Lenient, Log: log, Metrics: metrics, Remote: o.Remote,
+		Tracer: tracerOrNil(o.Tracer), Grants: grants, Allows: allows})
 }
 
 // callersAddedByProgram returns the modules that may call a method although its contract does not list them, by method name. grants
@@ -137,8 +139,8 @@ func callersAddedByProgram(all []Module) (grants, allows map[string][]contract.C
 	return grants, allows
 }
 
-func newAdapter(log *slog.Logger, o optionalNodeServices) *adapter.Adapter {
-	return adapter.New(adapter.Params{Log: log, Tracer: tracerOrNil(o.Tracer)})
+func (p Placement) newAdapter(log *slog.Logger, o optionalNodeServices) *adapter.Adapter {
+	return adapter.New(adapter.Params{Log: log, Tracer: tracerOrNil(o.Tracer), Strict: p.Strict && !p.Lenient})
 }
 
 // tracerOrNil returns p, or nil if p is the no-op provider. With nil, calls and events skip the work of creating spans.

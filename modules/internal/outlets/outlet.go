@@ -152,7 +152,11 @@ var exportedAttributes = [...]string{
 func toCloudEvent(m *message.Message, source string) broker.Event {
 	attributes := make(map[string]string, len(exportedAttributes)+2)
 	for _, name := range exportedAttributes {
-		if value := m.Metadata[name]; value != "" {
+		value := m.Metadata[name]
+		if name == "cause" { // its further lines, such as the context values, stay in the program
+			value = (&events.Event{Cause: value}).CauseWithoutAttributes()
+		}
+		if value != "" {
 			attributes[name] = value
 		}
 	}

@@ -127,7 +127,9 @@ func (s *shopFixture) start(t testing.TB, changes ...func(*modules.Placement)) *
 }
 
 func (n *node) publish(facts ...contract.Fact) error {
-	return n.sql.Write(n.t.Context(), func(ctx context.Context, _ storage.DBTX) error {
+	ctx, err := contract.ContextValue[string]{Name: "tenant"}.With(n.t.Context(), "must not leave")
+	require.NoError(n.t, err)
+	return n.sql.Write(ctx, func(ctx context.Context, _ storage.DBTX) error {
 		for _, f := range facts {
 			if err := n.outbox.Publish(ctx, f); err != nil {
 				return err

@@ -55,9 +55,9 @@ var (
 // succeeded, Do returns that request's reply instead, and replayed is true. Without a key, Do only runs the transaction.
 //
 // Keys are separate for each user and each operation, which is a name such as "cart.add". All anonymous requests count as one user, so
-// their keys must be random. Do fails with status.Invalid if a key returns with another request, if one run of a method uses it twice
-// (see [contract.Once.For]), or if a user's request and a job use it for the same work. It fails with status.Conflict if the work is
-// for an event that is over 30 days old, and no reply is stored.
+// their keys must be random. Do fails with status.Invalid if a key returns with another request or other context values, if one run of
+// a method uses it twice (see [contract.Once.For]), or if a user's request and a job use it for the same work. It fails with
+// status.Conflict if the work is for an event that is over 30 days old, and no reply is stored.
 //
 // The rules of storage.Transact apply to change: it passes its context to each statement, may run more than once, and cannot call other
 // modules. The reply is stored in the same transaction, so neither exists without the other. A request that has failed runs again.

@@ -105,6 +105,15 @@ func TestReleaseBeforeTrailersReadsAnswers(t *testing.T) {
 	require.Equal(t, 42, reply)
 }
 
+func TestStoredHashOfContextValues(t *testing.T) {
+	t.Parallel()
+	const withoutValues = "42\n \n \n "
+	require.True(t, request{values: 5}.matches(withoutValues), "a deploy may add the first value between two attempts")
+	for hash, want := range map[uint64]bool{5: true, 6: false, 0: false} {
+		require.Equal(t, want, request{values: hash}.matches(withoutValues+"\n\t\r"))
+	}
+}
+
 // TestFindBeforeDo runs a loop of Find and Do with one key, and then its repeat.
 func TestFindBeforeDo(t *testing.T) {
 	t.Parallel()

@@ -2,6 +2,8 @@ package idempotency
 
 import (
 	"context"
+	"maps"
+	"net/url"
 	"strconv"
 	"strings"
 	"time"
@@ -15,11 +17,19 @@ import (
 type request struct {
 	http, call, firstOfRoute uint64
 	eventTime                int64
+	// values is the hash of the values of contract.ContextValue that lack MayDiffer, or zero if there are none. It applies to every key.
+	values uint64
 }
 
 // requestOf returns what ctx knows about the request of once. A key that a method has made up, such as "welcome-" and a user's ID, is
-// meant to match across requests. So the hashes apply only to a key that came with the request.
+// meant to match across requests. So the other hashes apply only to a key that came with the request.
 func requestOf(ctx context.Context, once contract.Once) (r request) {
+	if encoded := contract.EncodedValuesOf(ctx); encoded != "" {
+		values, _ := url.ParseQuery(encoded) // package contract has written it
+		if maps.DeleteFunc(values, func(_ string, entries []string) bool { return len(entries) > 1 }); len(values) > 0 {
+			r.values = keyscope.Hash(values.Encode())
+		}
+	}
 	scope := keyscope.Of(ctx)
 	if scope == nil || once.Key == "" {
 		return r
@@ -44,22 +54,26 @@ var digitsToWhiteSpace = strings.NewReplacer("0", " ", "1", "\t", "2", "\r")
 // hashLine writes a hash in base 3, with white space for digits.
 func hashLine(hash uint64) string { return digitsToWhiteSpace.Replace(strconv.FormatUint(hash, 3)) }
 
-// trailer returns the hashes as three lines of white space, which follow the JSON of a stored reply. A row has no other place for them:
+// trailer returns the hashes as four lines of white space, which follow the JSON of a stored reply. A row has no other place for them:
 // holon cannot add a column to a module's own table, and release 0.4 compares the whole fingerprint and decodes the whole answer.
 func (r request) trailer() string {
 	if r.eventTime != 0 {
 		r.http = 1 // matches no HTTP request: a job shares its keys with anonymous clients, but may work for a user
 	}
-	return "\n" + hashLine(r.http) + "\n" + hashLine(r.call) + "\n" + hashLine(r.firstOfRoute)
+	return "\n" + hashLine(r.http) + "\n" + hashLine(r.call) + "\n" + hashLine(r.firstOfRoute) + "\n" + hashLine(r.values)
 }
 
-// matches reports whether r repeats the request of a stored answer. It compares only the hashes that both have.
+// matches reports whether r repeats the request of a stored answer. It compares only the hashes that both have, but a reply
+// to a request with context values needs the same values.
 //
 // A route's handler may put the time or a new ID into its call. So its first call with a key is identified by the HTTP request alone.
 func (r request) matches(answer string) bool {
 	lines := strings.Split(answer, "\n")[1:]
 	if len(lines) < 3 {
 		return true
+	}
+	if len(lines) > 3 && lines[3] != hashLine(0) && lines[3] != hashLine(r.values) {
+		return false
 	}
 	agrees := func(line string, hash uint64) bool { return hash == 0 || line == hashLine(0) || line == hashLine(hash) }
 	return agrees(lines[0], r.http) && (agrees(lines[1], r.call) || r.firstOfRoute != 0 && lines[2] == hashLine(r.firstOfRoute))

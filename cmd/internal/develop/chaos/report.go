@@ -83,6 +83,7 @@ const (
 	callLoop           = "loop"
 	callCycle          = "cycle"
 	needlessDependency = "dependency"
+	unprovedPrincipal  = "principal"
 )
 
 // FailureCause is the smallest set of faults that reproduced the failure.

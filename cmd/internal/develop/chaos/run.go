@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -74,7 +76,26 @@ func (r *chaosTest) execute(ctx context.Context) (report Report, err error) {
 	}
 	analyzer.addToReport(&report, collector.requests)
 	report.Incomplete = collector.mayHaveMissed
-	return report, nil
+	return report, r.reportUnprovedPrincipals(&report)
+}
+
+// unprovedPrincipalPattern matches the warnings of package rpc about a call for a user that no gateway has authenticated.
+var unprovedPrincipalPattern = regexp.MustCompile(`principal does not come from a gateway.* method=(\S+) caller=(\S+) hint="(.*?)"`)
+
+// reportUnprovedPrincipals adds a finding for each method with a call that a real cluster would refuse. The test's nodes admit such a
+// call, because they share a machine, so only their logs show it.
+func (r *chaosTest) reportUnprovedPrincipals(report *Report) error {
+	for _, n := range r.fleet.Nodes {
+		log, err := os.ReadFile(n.LogFile())
+		if err != nil {
+			return err
+		}
+		for _, m := range unprovedPrincipalPattern.FindAllSubmatch(log, -1) {
+			report.addFinding(unprovedPrincipal, string(m[1]),
+				"a cluster with a secret refuses the call of %s by %s, whose principal does not come from a gateway; %s", m[1], m[2], m[3])
+		}
+	}
+	return nil
 }
 
 // outageFaults returns the test's temporary faults of nodes and the network, which are injected one at a time.

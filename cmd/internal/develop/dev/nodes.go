@@ -31,6 +31,8 @@ type nodeSet struct {
 	Options
 	binary string
 	output *linePrinter
+	// isProgramStrict is true if go.mod has the line //holon:strict.
+	isProgramStrict bool
 
 	// startBatches holds the nodes in batches, which start one after the other and stop in reverse order. The first batch is the node that
 	// creates the cluster. The last batch is the node that serves the API, so that no request arrives while a module is missing.
@@ -94,6 +96,9 @@ func (ns *nodeSet) nodeFlagsInStartOrder(p StartupPlan) (batches [][]Flags) {
 	common["accept"] = strings.Trim(common["accept"]+",all", ",") // an edit must not lock its author out
 	if p.KeepRequestsUnset {
 		common["keep-requests"] = "500"
+	}
+	if p.StrictUnset && ns.isProgramStrict {
+		common["strict"] = "true"
 	}
 	if !ns.Split {
 		return [][]Flags{{common}}

@@ -27,12 +27,15 @@ type StartupPlan struct {
 	LogFormat string `json:"log_format"`
 	// KeepRequestsUnset is true if no flag, variable or file has the setting keep_requests.
 	KeepRequestsUnset bool `json:"keep_requests_unset"`
+	// StrictUnset is the same for the setting strict.
+	StrictUnset bool `json:"strict_unset"`
 }
 
 // NewStartupPlan returns the modules, addresses and files that this binary would use with the settings s.
 func NewStartupPlan(s *settings.Settings) StartupPlan {
 	p := StartupPlan{Modules: slices.Clone(s.Placed), DataDir: s.Config.Data.Dir, Config: s.File, LogFormat: s.Config.Log.Format}
 	p.KeepRequestsUnset = s.Origin("keep_requests").Layer == configs.FromDefault
+	p.StrictUnset = s.Origin("strict").Layer == configs.FromDefault
 	rank := make(map[string]int)
 	for _, m := range s.Program.Modules {
 		rank[m.Name] = len(m.Needs)

@@ -21,6 +21,9 @@ type ProgramOptions struct {
 	GoModulePath, FirstModule string
 }
 
+// strictLines make a new program strict under holon dev and in its tests.
+const strictLines = "// The next line gives calls under dev and in tests the results that they have between nodes.\n//holon:strict\n"
+
 // WriteProgram writes the files of a new program: main.go with its test, go.mod, a Makefile, a .gitignore and a first module.
 func WriteProgram(opts ProgramOptions) error {
 	name := filepath.Base(opts.Dir)
@@ -47,7 +50,7 @@ func WriteProgram(opts ProgramOptions) error {
 			return err
 		}
 	}
-	if err := writeFile(filepath.Join(opts.Dir, "go.mod"), "module "+opts.GoModulePath+"\n\ngo "+goLanguageVersion()+"\n"); err != nil {
+	if err := writeFile(filepath.Join(opts.Dir, "go.mod"), "module "+opts.GoModulePath+"\n\n"+strictLines+"go "+goLanguageVersion()+"\n"); err != nil {
 		return err
 	}
 	_, err := AddModule(opts.Dir, opts.FirstModule, DataModule)

@@ -167,7 +167,7 @@ func (h *ModuleCallHandler) call(ctx context.Context, in admin.CallRequest) ([]b
 		if slices.ContainsFunc(m.Contract.Infos(), func(i contract.Info) bool { return i.Name == in.Method }) {
 			h.registerMethods(m.Client)
 			h.registerMethods(m.BaseClient)
-			return h.Link.CallEncoded(ctx, in.Method, in.Request)
+			return h.Link.CallEncoded(contract.WithEncodedValues(ctx, in.Values), in.Method, in.Request)
 		}
 	}
 	return nil, status.New(status.Unimplemented, "no_such_method", "the node's program has no method %.64q", in.Method).

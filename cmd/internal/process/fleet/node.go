@@ -79,7 +79,7 @@ func (n *Node) Start(ctx context.Context) error {
 
 // launch starts a new process for the node, and does not wait for the node's start.
 func (n *Node) launch() (*process.Child, error) {
-	log, err := os.OpenFile(n.logFile(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	log, err := os.OpenFile(n.LogFile(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return nil, err
 	}
@@ -145,10 +145,11 @@ func (n *Node) awaitStarted(ctx context.Context, child *process.Child) bool {
 	return n.started
 }
 
-func (n *Node) logFile() string { return filepath.Join(n.fleet.Dir, n.Name+".log") }
+// LogFile returns the path of the node's log.
+func (n *Node) LogFile() string { return filepath.Join(n.fleet.Dir, n.Name+".log") }
 
 func (n *Node) readLogTail() string {
-	raw, err := os.ReadFile(n.logFile())
+	raw, err := os.ReadFile(n.LogFile())
 	if err != nil {
 		return err.Error()
 	}

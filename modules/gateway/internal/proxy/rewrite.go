@@ -62,7 +62,9 @@ func (rw *requestRewriter) rewrite(p *httputil.ProxyRequest) {
 	if prefix := out.Header["X-Forwarded-Prefix"]; prefix != nil {
 		st.forwardedPrefix = prefix[0]
 	}
-	if !c.ToHandler {
+	if c.ToHandler {
+		adapter.SetValues(p.In.Context(), out.Header)
+	} else {
 		out.Header.Add("Via", rw.via.forRequest(p.In))
 	}
 	if c.Auth != routes.AuthNone && !c.ForwardToken {

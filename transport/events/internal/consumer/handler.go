@@ -189,7 +189,7 @@ func (h *subscriberHandler) handle(m *message.Message) error {
 		h.cfg.Log.ErrorContext(ctx, "could not decode an event", "subscriber", h.subscriber.Name, "err", err)
 		return err
 	}
-	ctx, span := h.startSpan(model.WithTrace(ctx, e.Trace), e)
+	ctx, span := h.startSpan(model.ContextOf(ctx, e), e)
 	ctx = contract.WithCause(withAttempt(ctx, m.Metadata), e.ID)
 	ran, err := h.dispatch(ctx, e, replay, m.Metadata)
 	if errors.Is(err, errJobRunning) {
@@ -247,8 +247,8 @@ func (h *subscriberHandler) runParkedHook(ctx context.Context, e *model.Event, f
 // logAttrs returns the log attributes that describe an event. The trace comes from the context.
 func logAttrs(subscriber string, e *model.Event) []any {
 	out := []any{"subscriber", subscriber, "topic", e.Topic, "event", e.ID, "key", e.Key, "version", e.Version}
-	if e.Cause != "" {
-		out = append(out, "cause", e.CauseWithoutAttributes())
+	if cause := e.CauseWithoutAttributes(); cause != "" {
+		out = append(out, "cause", cause)
 	}
 	return out
 }

@@ -42,7 +42,8 @@ func (e *Event) CauseWithoutAttributes() string {
 
 // Attributes returns the CloudEvents attributes of the message that an external system has sent. It returns nil for any other event.
 func (e *Event) Attributes() map[string]string {
-	_, query, found := strings.Cut(e.Cause, "\n")
+	cause, _ := CutValues(e.Cause)
+	_, query, found := strings.Cut(cause, "\n")
 	if !found {
 		return nil
 	}

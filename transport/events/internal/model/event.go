@@ -1,6 +1,7 @@
 // Package model has the data types, ports and small helpers that the parts of package events share. It is holon's machinery.
 //
 //   - event.go has [Event] and [Delivery], and converts an event to and from a watermill message.
+//   - values.go stores the context values of a publisher with its event or timer.
 //   - store.go has [Ports], the interfaces of a module's database, with their arguments and results.
 //   - publisher.go has [Publisher], the port to subscribers, and [Verdict], which says what a failure means for a delivery.
 //   - history.go has [History], which knows about the program's other releases.
@@ -39,7 +40,8 @@ type Event struct {
 	// Trace is the W3C traceparent of the request that caused the event, or empty.
 	Trace string `json:"trace,omitempty"`
 	// Cause is the id of the event whose handler published this event. For an event from an external system, it names the sender's
-	// message, and may have a second line that [Event.Attributes] reads. It is empty for any other event.
+	// message, and may have a second line that [Event.Attributes] reads. It is empty for any other event. The publisher's
+	// context values follow in a third line, if it has any.
 	Cause string `json:"cause,omitempty"`
 	// Timer is the id of the timer that published this event, or empty. If a restore from a backup makes the timer fire again, the
 	// second event has the same id here.

@@ -385,7 +385,8 @@ type Timer struct {
 	Version    int64
 	Schema     int
 	Data       []byte
-	// Trace is the W3C traceparent of the request that has set the timer, or empty.
+	// Trace is the W3C traceparent of the request that has set the timer, or empty. That request's context values follow in a third
+	// line, if it has any.
 	Trace string
 }
 

@@ -1,0 +1,78 @@
+package contract
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/url"
+	"reflect"
+	"strings"
+)
+
+// maxContextValueBytes limits the encoding of all values of a context, because every call and event carries it.
+const maxContextValueBytes = 1 << 10
+
+// ContextValue declares a value that travels with a request's context, such as a tenant or a locale:
+//
+//	var Tenant = contract.ContextValue[uuid.UUID]{Name: "tenant"}
+//
+// The value reaches the methods and plain handlers that serve the request, and the handlers, jobs and watchers of its events and timers,
+// on any node. Only [ContextValue.With] sets it, so a client cannot. T must survive encoding as JSON.
+type ContextValue[T any] struct {
+	// Name identifies the value in all modules and releases of a program.
+	Name string
+	// MayDiffer lets a request repeat an idempotency key with another value, as suits a locale. By default such a request is refused, so
+	// that no tenant gets the reply of another.
+	MayDiffer bool
+}
+
+// With returns a context that has the value. It fails if JSON would change the value, or if the context's values would exceed 1 KiB.
+func (v ContextValue[T]) With(ctx context.Context, value T) (context.Context, error) {
+	data, encodeErr := json.Marshal(value)
+	all, _ := url.ParseQuery(EncodedValuesOf(ctx)) // only With writes it
+	if all.Set(v.Name, string(data)); v.MayDiffer {
+		all.Add(v.Name, "maydiffer")
+	}
+	withValue := WithEncodedValues(ctx, all.Encode())
+	arrived, err := v.Of(withValue)
+	switch size := len(EncodedValuesOf(withValue)); {
+	case v.Name == "":
+		return ctx, fmt.Errorf("a %T needs a Name", v)
+	case err != nil:
+		return ctx, cmp.Or(encodeErr, err)
+	case !reflect.DeepEqual(value, arrived):
+		return ctx, fmt.Errorf("JSON changes the context value %s: use valid UTF-8, and a simple type with exported fields", v.Name)
+	case size > maxContextValueBytes:
+		return ctx, fmt.Errorf("with %s, the context's values have %d bytes, but the limit is %d: carry only an ID", v.Name, size, maxContextValueBytes)
+	}
+	return withValue, nil
+}
+
+// Of returns the value in ctx. It returns the zero T and an error if ctx has none, or has one of another type.
+func (v ContextValue[T]) Of(ctx context.Context) (value T, err error) {
+	all, _ := url.ParseQuery(EncodedValuesOf(ctx)) // only With writes it
+	if !all.Has(v.Name) {
+		return value, fmt.Errorf("the context has no value %s: set it with ContextValue.With where the work begins", v.Name)
+	}
+	decoder := json.NewDecoder(strings.NewReader(all.Get(v.Name)))
+	decoder.DisallowUnknownFields() // a renamed field must not become zero
+	if err := decoder.Decode(&value); err != nil {
+		return *new(T), fmt.Errorf("read the context value %s as a %T: %w", v.Name, value, err)
+	}
+	return value, nil
+}
+
+// EncodedValuesOf returns all values of [ContextValue] in ctx, as a URL query of JSON texts. A name has a second entry if its value
+// has MayDiffer. Only holon itself calls it.
+func EncodedValuesOf(ctx context.Context) string { return requestValuesOf(ctx).declared }
+
+// WithEncodedValues returns a context whose values are exactly those in a result of [EncodedValuesOf]. Only holon itself calls it.
+func WithEncodedValues(ctx context.Context, encoded string) context.Context {
+	if EncodedValuesOf(ctx) == encoded {
+		return ctx
+	}
+	s := &requestValuesContext{Context: ctx, requestValues: *requestValuesOf(ctx)}
+	s.declared = encoded
+	return s
+}
