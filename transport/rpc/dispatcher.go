@@ -150,9 +150,6 @@ func (l Link) Withdrawn() <-chan struct{} {
 // Register installs a module's handlers, and checks that they match the methods of its contract exactly. The handlers receive calls
 // only between Serve and Withdraw.
 func (d *Dispatcher) Register(c contract.Contract, handlers ...Handler) error {
-	if err := shape.Losses(c); err != nil { // not an error, because the program may never use these fields
-		d.log.Warn("a contract has values that do not arrive whole", "module", c.Module, "err", err)
-	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	var errs []error

@@ -112,10 +112,6 @@ func TestStartNamesTheFieldsThatAreLost(t *testing.T) {
 			require.Contains(t, row.got[i], want)
 		}
 	}
-
-	n, m := newNode(t, false), contract.Method[reading, greetReply]{Name: "m.add"}
-	require.NoError(t, n.Register(contract.Contract{Module: "m", Methods: []contract.Described{m}}, stubHandler(m)))
-	require.Contains(t, n.logLines(t)[0]["err"], "m.add request.Value is lost or changed")
 }
 
 func TestStartAcceptsTypesThatRefuseItsSamples(t *testing.T) {

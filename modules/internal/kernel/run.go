@@ -13,6 +13,7 @@ import (
 	"holon/modules/internal/wiring"
 	"holon/modules/storage/schedule"
 	"holon/transport/rpc"
+	"holon/transport/shape"
 	"holon/transport/status"
 )
 
@@ -63,6 +64,9 @@ func (run *moduleRun) registerHandlers() error {
 		methods, hooks := r.WebhookRPCMethods()
 		m.Contract.Methods, handlers = slices.Concat(m.Contract.Methods, methods), append(handlers, hooks...)
 		m.Contract.Module = cmp.Or(m.Contract.Module, m.Name) // a module without methods may leave the field empty
+	}
+	if err := shape.Losses(m.Contract); err != nil { // not an error, because the program may never use these fields
+		run.log.Warn("a contract has values that do not arrive whole", "module", m.Name, "err", err)
 	}
 	errs := []error{run.dispatcher.Register(m.Contract, handlers...), run.localEvents.Register(run.dispatcher, m.Subscribers), validateEventComponents(m, run.moduleComponents)}
 	for _, r := range run.Receivers {

@@ -11,26 +11,32 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/fxamacker/cbor/v2"
 
 	"holon/transport/contract"
 )
 
+// These maps are true for each type that has arrived whole, because many methods share a type, and tests start a module many times.
+var wholeInCalls, wholeInEvents sync.Map
+
 // Losses sends samples of a contract's requests, replies and events through their encodings, and describes each field that does not
 // arrive whole. It skips the types that contract.ValidatePlain refuses.
 func Losses(c contract.Contract) (losses []string) {
-	try := func(tr trial, path string, t reflect.Type) {
-		if contract.ValidatePlain("", t) == nil {
-			losses = append(losses, tr.losses(path, t)...)
+	try := func(tr trial, whole *sync.Map, path string, t reflect.Type) {
+		if isWhole, _ := whole.Load(t); isWhole != true && contract.ValidatePlain("", t) == nil {
+			found := tr.losses(path, t)
+			whole.Store(t, found == nil)
+			losses = append(losses, found...)
 		}
 	}
 	for _, m := range c.Infos() {
-		try(callTrial(ForCBOR), m.Name+" request", m.Req)
-		try(callTrial(ForCBOR), m.Name+" reply", m.Resp)
+		try(callTrial(ForCBOR), &wholeInCalls, m.Name+" request", m.Req)
+		try(callTrial(ForCBOR), &wholeInCalls, m.Name+" reply", m.Resp)
 	}
 	for _, topic := range c.Topics {
-		try(eventTrial, topic.Info().Name+" event", topic.Info().Event)
+		try(eventTrial, &wholeInEvents, topic.Info().Name+" event", topic.Info().Event)
 	}
 	return losses
 }
