@@ -5,7 +5,6 @@ import (
 	"reflect"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -16,7 +15,6 @@ import (
 	"holon/transport/contract"
 	"holon/transport/rpc"
 	"holon/transport/status"
-	"holon/transport/trust"
 )
 
 // Client returns a client of a module that the node runs. The type S can be any interface of the module's contract. The module sees
@@ -24,7 +22,7 @@ import (
 func Client[S any](n *Node, module string, caller contract.Caller) S {
 	n.t.Helper()
 	m := n.runningModule(module)
-	link := n.holonNodes[len(n.holonNodes)-1].dispatcher.For(caller) // if there are several nodes, the last is the test's own
+	link := n.holonNodes[len(n.holonNodes)-1].dispatcher.For(caller).ForAnyUser() // if there are several nodes, the last is the test's own
 	client := clients.Constructors{Client: m.Client, Base: m.BaseClient}.NewClient(reflect.TypeFor[S](), link)
 	require.True(n.t, client.IsValid(), "module %s has no client of type %v: use an interface of its contract", module, reflect.TypeFor[S]())
 	return client.Interface().(S)
@@ -34,11 +32,7 @@ func Client[S any](n *Node, module string, caller contract.Caller) S {
 // module treats the user as if the gateway had verified the user's token.
 func As(t *testing.T, subject string, roles ...string) context.Context {
 	t.Helper()
-	principal := contract.Principal{Subject: subject, Roles: roles}
-	if isProgramStrict {
-		principal = trust.Seal(principal, time.Time{})
-	}
-	return contract.WithPrincipal(t.Context(), principal)
+	return contract.WithPrincipal(t.Context(), contract.Principal{Subject: subject, Roles: roles})
 }
 
 // Refused fails the test unless err has the given code and a message. If name is not empty, it must also equal [status.Error.Name].

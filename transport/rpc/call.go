@@ -94,8 +94,8 @@ func BindAt[Req, Resp any](l Link, m contract.Method[Req, Resp]) func(ctx contex
 // size, undeclared context values are hidden (context.go), and strict.go has the rules for waiting and for principals. A developer thus
 // finds in one process what would break between two nodes.
 type boundCall[Req, Resp any] struct {
-	d            *Dispatcher
-	caller       contract.Caller
+	Link
+
 	method       string
 	slot         *methodSlot[Req, Resp]
 	localMetrics callMetrics
@@ -113,7 +113,7 @@ type boundCall[Req, Resp any] struct {
 // newBoundCall prepares the calls of one caller to one method, both local and remote. If m contradicts an earlier description of the
 // same method, it returns an error, together with a boundCall that can only refuse calls.
 func newBoundCall[Req, Resp any](l Link, m contract.Method[Req, Resp]) (*boundCall[Req, Resp], error) {
-	c := &boundCall[Req, Resp]{d: l.d, caller: l.caller, method: m.Name, localMetrics: l.d.metrics.seriesFor(l.caller, m.Name, placeLocal)}
+	c := &boundCall[Req, Resp]{Link: l, method: m.Name, localMetrics: l.d.metrics.seriesFor(l.caller, m.Name, placeLocal)}
 	l.d.mu.Lock()
 	defer l.d.mu.Unlock()
 	s, err := findOrAddSlot(l.d, m)
@@ -140,7 +140,7 @@ func (c *boundCall[Req, Resp]) invoke(ctx context.Context, req Req) (resp Resp, 
 	}
 	if ctx = c.withPrincipal(ctx); c.d.likeCluster {
 		var refusal *status.Error
-		if ctx, refusal = checkPrincipalStrictly(ctx, c.caller, c.method); refusal != nil {
+		if ctx, refusal = checkPrincipalStrictly(ctx, c.Link, c.method); refusal != nil {
 			c.slot.refusalLog.Do(func() {
 				c.d.log.Warn("call refused under --strict, because its principal does not come from a gateway",
 					"method", c.method, "caller", string(c.caller), "hint", unprovedPrincipalHint)

@@ -124,12 +124,17 @@ func New(p Params) (*Dispatcher, error) {
 // Link is the handle through which one module calls other modules. It holds the dispatcher and the caller's name. Each generated
 // client is built from a Link at start-up, so a call cannot claim to come from another module.
 type Link struct {
-	d      *Dispatcher
-	caller contract.Caller
+	d          *Dispatcher
+	caller     contract.Caller
+	forAnyUser bool
 }
 
 // For returns a handle whose calls are all made in the name of caller.
 func (d *Dispatcher) For(caller contract.Caller) Link { return Link{d: d, caller: caller} }
+
+// ForAnyUser returns a handle that Params.Strict lets call for any user, like the gateway's. It is for package modulestest, and has no
+// effect on other nodes.
+func (l Link) ForAnyUser() Link { return Link{l.d, l.caller, true} }
 
 // Withdrawn returns a channel that is closed when the module that owns this Link stops taking calls on this node, because it restarts,
 // moves or stops.

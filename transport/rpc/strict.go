@@ -58,14 +58,14 @@ func (h strictHandler[Req, Resp]) run(ctx context.Context, req Req) (none Resp, 
 
 // checkPrincipalStrictly applies the rule of a cluster in which each module has its own node: the gateway may call for any user, and a
 // module only for one that it has received. A seal stands for the gateway's signature.
-func checkPrincipalStrictly(ctx context.Context, caller contract.Caller, method string) (context.Context, *status.Error) {
+func checkPrincipalStrictly(ctx context.Context, l Link, method string) (context.Context, *status.Error) {
 	switch p := contract.PrincipalOf(ctx); {
-	case p.Anonymous(), p.Module(), p.IsSealed(), string(caller) == moduleOf(method):
+	case p.Anonymous(), p.Module(), p.IsSealed(), string(l.caller) == moduleOf(method):
 		return ctx, nil
-	case caller == contract.Gateway:
+	case l.caller == contract.Gateway, l.forAnyUser:
 		deadline, _ := ctx.Deadline()
 		return contract.WithPrincipal(ctx, trust.Seal(p, deadline)), nil
 	default:
-		return ctx, unprovedPrincipalError("module "+string(caller), method, p, errors.New("the principal does not come from a gateway, or has outlived its request"))
+		return ctx, unprovedPrincipalError("module "+string(l.caller), method, p, errors.New("the principal does not come from a gateway, or has outlived its request"))
 	}
 }
