@@ -161,8 +161,10 @@ func (w *claimWriter) release(j *job, err error) error {
 	if j.failureIsStored = writeErr == nil && c.Result.Failure != ""; j.failureIsStored && c.Result.Failure != c.Failure {
 		err = refusalOfClaim(c) // an operator has canceled the job since the last renewal
 	}
-	switch { // if these writes fail, the failure counts twice
-	case writeErr != nil || j.waiters.Load() == 0:
+	switch isAwaited := j.waiters.Load() > 0; { // if these writes fail, the failure counts twice
+	case j.failureIsStored && !isAwaited:
+		return errJobRunning // a delivery that arrives just now must fetch the failure from the claim, or the next attempt would get it too
+	case writeErr != nil || !isAwaited:
 	case j.failureIsStored && j.round != "":
 		c.Failure = encodeFailure(refusalFor(err)) + "\n" + j.round
 		_, _ = w.write(c, deletion)

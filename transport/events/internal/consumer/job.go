@@ -128,9 +128,11 @@ func (jr *jobRunner) awaitJob(ctx context.Context, r model.Receipt, e *model.Eve
 		}
 		jr.byReceipt[r] = j
 		jr.work.jobs.Begin()
+		j.waiters.Add(1) // before the job can end
 		go jr.run(context.WithoutCancel(ctx), j, r, e, handler)
+	} else {
+		j.waiters.Add(1)
 	}
-	j.waiters.Add(1)
 	jr.mu.Unlock()
 	defer j.waiters.Add(-1)
 	defer j.polled.Store(true)
