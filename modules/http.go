@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"net/http"
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/Masterminds/semver/v3"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"holon/modules/internal/kernel"
 	"holon/modules/internal/wiring"
@@ -79,11 +81,31 @@ type HTTP struct {
 	// strips the Prefix /shop/, it turns a redirect to /cart into /shop/cart. Paths that belong to other modules and routes are never
 	// rewritten.
 	KeepRedirects bool
+	// AsSent is for an application that has run without holon. The handler gets each request as the client has sent it, and is itself
+	// in charge of headers that a client could forge, such as X-Forwarded-For. Only X-Holon- headers are removed.
+	//
+	// AsSent includes Upgrades, RawPaths and ForwardToken, and a zero Timeout or MaxBody then means no limit. With the Prefix /, the
+	// handler also gets the gateway's own paths, such as /health.
+	AsSent bool
+	// GRPC lists the full names of the services that the handler serves by gRPC, gRPC-Web or Connect, such as "helloworld.Greeter". The
+	// handler gets their paths too, so Prefix may be empty. A *grpc.Server is an http.Handler. Timeout does not apply to calls.
+	GRPC []string
 	// Needs is like the part [Needs]. The modules whose clients the Handler constructor takes need not be listed.
 	Needs []string
 	// Handler is a constructor that returns an http.Handler, and may also return an error: func() http.Handler, or func(user.Service,
 	// *slog.Logger) (http.Handler, error). The handler calls other modules under its own module's name.
 	Handler any
+}
+
+// Prefixes returns the beginnings of all paths of the handler: Prefix, and one for each service in GRPC.
+func (h *HTTP) Prefixes() (all []string) {
+	if h.Prefix != "" || len(h.GRPC) == 0 {
+		all = append(all, h.Prefix)
+	}
+	for _, service := range h.GRPC {
+		all = append(all, "/"+service+"/")
+	}
+	return all
 }
 
 // Handler makes the module serve a plain http.Handler, on the nodes that run the module.
@@ -105,6 +127,7 @@ func Handler(h HTTP) Option {
 
 // validateHandlers validates the plain handlers of a program's modules, each by itself and against the others.
 func validateHandlers(all []Module) error {
+	owners := make(map[string]string)
 	for _, m := range all {
 		if m.HTTP == nil {
 			continue
@@ -112,10 +135,14 @@ func validateHandlers(all []Module) error {
 		if err := m.HTTP.validate(); err != nil {
 			return err
 		}
-		for _, other := range all {
-			if other.HTTP != nil && other.Name != m.Name && other.HTTP.Prefix == m.HTTP.Prefix {
-				return fmt.Errorf("modules %q and %q both have the Prefix %q: change one of them", m.Name, other.Name, m.HTTP.Prefix)
+		for _, prefix := range m.HTTP.Prefixes() {
+			switch owner := cmp.Or(owners[prefix], m.Name); {
+			case owner != m.Name && prefix == m.HTTP.Prefix:
+				return fmt.Errorf("modules %q and %q both have the Prefix %q: change one of them", owner, m.Name, prefix)
+			case owner != m.Name:
+				return fmt.Errorf("modules %q and %q both serve %s: list that service in the GRPC of only one", owner, m.Name, prefix)
 			}
+			owners[prefix] = m.Name
 		}
 	}
 	return nil
@@ -133,7 +160,11 @@ func (h *HTTP) validate() error {
 		return fmt.Errorf("module %q has no Handler", h.Name)
 	case strings.ContainsAny(h.Prefix, "{} ?#"):
 		return fmt.Errorf("module %q: Prefix must be a plain path, without names in braces, spaces, ? and #, not %q", h.Name, h.Prefix)
-	case !strings.HasPrefix(h.Prefix, "/") || !strings.HasSuffix(h.Prefix, "/"):
+	case slices.ContainsFunc(h.GRPC, func(service string) bool { return !protoreflect.FullName(service).IsValid() }):
+		return fmt.Errorf("module %q: GRPC must list full names of services, such as helloworld.Greeter, not %q", h.Name, h.GRPC)
+	case h.Strip && len(h.GRPC) > 0:
+		return fmt.Errorf("module %q: Strip cannot be set with GRPC: use http.StripPrefix for the handler's other paths", h.Name)
+	case !strings.HasPrefix(h.Prefixes()[0], "/") || !strings.HasSuffix(h.Prefixes()[0], "/"):
 		return fmt.Errorf("module %q: Prefix must begin and end with a slash, such as /%s/, not %q", h.Name, h.Name, h.Prefix)
 	case h.Strip && h.Prefix == "/":
 		return fmt.Errorf("module %q: Strip cannot be set with the Prefix /", h.Name)

@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"go.opentelemetry.io/otel/trace"
+	"go.opentelemetry.io/otel/trace/noop"
 
 	"holon/transport/internal/httpchain"
 	"holon/transport/tracedetail"
@@ -59,6 +60,7 @@ type moduleHandler struct {
 	module     string
 	http       http.Handler
 	healthPath string
+	log        *slog.Logger
 	// lifetime is the parent context of this handler's requests, and streamLifetime is the parent context of its streaming requests.
 	// Unregister cancels them. Each also ends with the Adapter's context of the same name.
 	lifetime, streamLifetime context.Context
@@ -87,7 +89,7 @@ func New(p Params) *Adapter {
 	a := &Adapter{log: p.Log, strict: p.Strict, handlers: make(map[string]*moduleHandler)}
 	a.lifetime, a.cancel = context.WithCancel(context.Background())
 	a.streamLifetime, a.cancelStreams = context.WithCancelCause(a.lifetime)
-	if p.Tracer != nil {
+	if _, off := p.Tracer.(noop.TracerProvider); !off && p.Tracer != nil {
 		a.tracer, a.tracesAll = p.Tracer.Tracer(tracerName), tracedetail.Enabled(p.Tracer)
 	}
 	return a
@@ -106,8 +108,8 @@ func (a *Adapter) Register(module string, h http.Handler, healthPath string) err
 	case healthPath != "" && !strings.HasPrefix(healthPath, "/"):
 		return fmt.Errorf("module %q: the path of its health check must begin with /, not %q", module, healthPath)
 	}
-	entry := &moduleHandler{module: module, http: h, healthPath: healthPath}
-	entry.lifetime, entry.cancel = context.WithCancel(httpchain.WithLogger(a.lifetime, a.log.With("module", module)))
+	entry := &moduleHandler{module: module, http: h, healthPath: healthPath, log: a.log.With("module", module)}
+	entry.lifetime, entry.cancel = context.WithCancel(httpchain.WithLogger(a.lifetime, entry.log))
 	entry.streamLifetime, entry.cancelStreams = context.WithCancelCause(a.streamLifetime)
 	a.handlers[module] = entry
 	return nil

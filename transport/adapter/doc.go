@@ -14,7 +14,9 @@
 // Package wire recognizes its own connections on the node port by their first bytes, and passes all others to the Port. The hop uses
 // HTTP/1.1 instead of holon's own protocol, so that a handler can stream, upgrade and send trailers as it does under net/http. The cost
 // is one connection for each request in flight. If a node dies after it has begun a request, the client gets 502 and does not know the
-// outcome.
+// outcome. Only gRPC calls and their like use HTTP/2, for its long trailers and because either side may end a call first.
+//
+// original.go carries the parts of the client's request that the hop would lose, and deadline.go the handler's deadlines.
 //
 // The gateway can safely send a request to another node only if the handler has not begun, and HTTP/1.1 has no way to say so. The adapter
 // and the gateway's proxy therefore follow these rules:

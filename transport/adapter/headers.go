@@ -37,6 +37,10 @@ const (
 	headerSigner    = HeaderPrefix + "Word-By"
 	// headerValues carries the values of contract.ContextValue.
 	headerValues = HeaderPrefix + "Values"
+	// headerOriginal carries an [original].
+	headerOriginal = HeaderPrefix + "Original"
+	// headerDeadline is set in an interim response. It names a deadline that the gateway must clear; see [deadlines].
+	headerDeadline = HeaderPrefix + "Deadline"
 	// headerRefused is set in a response if the node has not called the handler. It holds the reason.
 	headerRefused = HeaderPrefix + "Refused"
 )

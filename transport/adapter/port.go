@@ -31,6 +31,9 @@ const (
 	idleTimeout = 2 * time.Minute
 	// drainGracePeriod is how long Drain waits for requests that gateways had already sent when the drain began.
 	drainGracePeriod = 100 * time.Millisecond
+	// maxCallsPerConn limits the gRPC calls on one HTTP/2 connection, and callWindow the unread bytes of each. The connection's window
+	// has room for all of them, so that a handler which does not read cannot stall the other calls.
+	maxCallsPerConn, callWindow = 250, 256 << 10
 )
 
 // The reasons for which a node refuses a request without calling a handler. They are sent to the gateway.
@@ -72,7 +75,11 @@ func NewPort(a *Adapter, instanceID string, maxConns int, log *slog.Logger) *Por
 				c.(*gatewayConn).hasUnreadBody.Store(false)
 			}
 		},
+		Protocols: new(http.Protocols),
+		HTTP2:     &http.HTTP2Config{MaxConcurrentStreams: maxCallsPerConn, MaxReceiveBufferPerStream: callWindow, MaxReceiveBufferPerConnection: maxCallsPerConn * callWindow},
 	}
+	p.server.Protocols.SetHTTP1(true)
+	p.server.Protocols.SetUnencryptedHTTP2(true) // TLS is handled below net/http
 	p.listener.slots = make(chan struct{}, maxConns)
 	return p
 }
@@ -146,6 +153,11 @@ func (p *Port) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		writeRefusal(w, reasonStopping)
 		return
 	}
+	ctx, err := receiveOriginal(r)
+	if err != nil {
+		writeRefusal(w, err.Error())
+		return
+	}
 	body, err := bufferBody(w, r)
 	if err != nil { // the gateway has disconnected or stalled in the middle of the body
 		panic(http.ErrAbortHandler)
@@ -163,7 +175,7 @@ func (p *Port) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusContinue)
 		defer r.Context().Value(connContextKey{}).(*gatewayConn).hasUnreadBody.Store(true)
 	}
-	r = r.WithContext(r.Context())
+	r = r.WithContext(ctx)
 	r.Body = body
 	r.RemoteAddr, r.Host = remoteAddr, r.Header.Get(headerHost)
 	for _, name := range []string{headerModule, headerInstance, headerRemoteAddr, headerHost, "Expect"} {
@@ -180,7 +192,7 @@ func (p *Port) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // Buffering ensures that the handler's context ends when the gateway disconnects, even if the handler never reads the body. net/http
 // notices a closed connection only after the body has been read.
 func bufferBody(w http.ResponseWriter, r *http.Request) (io.ReadCloser, error) {
-	if r.ContentLength == 0 || r.ContentLength > maxBufferedBody || r.Header.Get("Expect") != "" || r.Header.Get(headerStreaming) != "" {
+	if r.ProtoMajor == 2 || r.ContentLength == 0 || r.ContentLength > maxBufferedBody || r.Header.Get("Expect") != "" || r.Header.Get(headerStreaming) != "" {
 		return r.Body, nil
 	}
 	control := http.NewResponseController(w)
@@ -195,13 +207,16 @@ func bufferBody(w http.ResponseWriter, r *http.Request) (io.ReadCloser, error) {
 		return nil, err
 	}
 	if buffered.Len() <= maxBufferedBody {
-		return io.NopCloser(&buffered), nil
+		return bufferedBody{io.NopCloser(&buffered)}, nil
 	}
 	return struct { // the body is longer than the buffer, so stream the rest
 		io.Reader
 		io.Closer
 	}{io.MultiReader(&buffered, r.Body), r.Body}, nil
 }
+
+// bufferedBody is a request body that has arrived completely.
+type bufferedBody struct{ io.ReadCloser }
 
 // writeRefusal responds that the handler was not called, so that the gateway can safely try another instance.
 func writeRefusal(w http.ResponseWriter, reason string) {

@@ -3,13 +3,14 @@ package adapter
 import (
 	"bufio"
 	"cmp"
+	"io"
 	"net"
 	"net/http"
 	"strings"
 	"sync"
-	"time"
 
 	"holon/transport/internal/calltree"
+	"holon/transport/internal/httpchain"
 )
 
 // responseWriter is the http.ResponseWriter that a module's handler gets. It removes headers that a handler may not send.
@@ -17,7 +18,10 @@ import (
 // It also rejects writes after the handler has returned. A late write from a goroutine of the handler could otherwise end up in
 // another request's response.
 type responseWriter struct {
-	inner http.ResponseWriter
+	deadlines
+
+	inner    http.ResponseWriter
+	original *original
 	// request is the request that the handler gets. An http.ServeMux stores the matching pattern in it.
 	request *http.Request
 	// upgradeProtocol is the value of the request's Upgrade header, or "" if it has none.
@@ -42,7 +46,9 @@ func (w *responseWriter) Header() http.Header { return w.inner.Header() }
 func (w *responseWriter) WriteHeader(code int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.writeHeaderLocked(code)
+	if !w.isCancelledCall() {
+		w.writeHeaderLocked(code)
+	}
 }
 
 // writeHeaderLocked sends the status and the headers, like WriteHeader. The caller holds w.mu.
@@ -65,11 +71,12 @@ func (w *responseWriter) writeHeaderLocked(code int) {
 	w.inner.WriteHeader(code)
 }
 
-// removeForbiddenHeaders removes the X-Holon- headers from the response, and the hop-by-hop headers unless the response is an upgrade. If the
-// peer is no longer trusted, it adds "Connection: close". It keeps or adds the header with the request's pattern.
+// removeForbiddenHeaders removes the X-Holon- headers from the response, and the hop-by-hop headers unless the response is an upgrade or
+// the handler has AsSent. If the peer is no longer trusted, it adds "Connection: close". It keeps or adds the header with the request's
+// pattern.
 func (w *responseWriter) removeForbiddenHeaders(code int) {
 	h := w.Header()
-	if code != http.StatusSwitchingProtocols {
+	if code != http.StatusSwitchingProtocols && !w.original.AsSent {
 		RemoveHopByHop(h)
 	}
 	if code >= http.StatusOK && w.gatewayConn != nil && w.gatewayConn.distrusted.Load() {
@@ -90,7 +97,7 @@ func (w *responseWriter) removeForbiddenHeaders(code int) {
 func (w *responseWriter) Write(p []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.finished {
+	if w.finished || w.isCancelledCall() {
 		return 0, http.ErrHandlerTimeout
 	}
 	if w.status == 0 {
@@ -103,7 +110,7 @@ func (w *responseWriter) Write(p []byte) (int, error) {
 func (w *responseWriter) FlushError() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.finished {
+	if w.finished || w.isCancelledCall() {
 		return http.ErrHandlerTimeout
 	}
 	if w.status == 0 {
@@ -115,11 +122,11 @@ func (w *responseWriter) FlushError() error {
 // Flush sends the buffered part of the response, and ignores any error.
 func (w *responseWriter) Flush() { _ = w.FlushError() } // http.Flusher cannot return an error
 
-// Hijack lets the handler take over the connection. It fails unless the request has an Upgrade header.
+// Hijack lets the handler take over the connection. It fails unless the request has an Upgrade header, or the handler has AsSent.
 func (w *responseWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.upgradeProtocol == "" || w.finished {
+	if w.upgradeProtocol == "" && !w.original.AsSent || w.finished {
 		return nil, nil, http.ErrNotSupported
 	}
 	c, rw, err := http.NewResponseController(w.inner).Hijack()
@@ -130,19 +137,43 @@ func (w *responseWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	return c, rw, err
 }
 
-// EnableFullDuplex does nothing, because a handler may always read the request's body while it writes the response.
-func (w *responseWriter) EnableFullDuplex() error { return nil }
-
-// SetWriteDeadline accepts only the zero time, which streaming handlers pass to clear the deadline. The gateway controls the real
-// deadlines.
-func (w *responseWriter) SetWriteDeadline(t time.Time) error { return w.SetReadDeadline(t) }
-
-// SetReadDeadline accepts only the zero time, which means no deadline. The gateway controls the real deadlines.
-func (w *responseWriter) SetReadDeadline(t time.Time) error {
-	if t.IsZero() {
-		return nil
+// EnableFullDuplex lets the handler read the request's body while it writes the response. Only a handler with AsSent needs to call it.
+func (w *responseWriter) EnableFullDuplex() error {
+	if w.original.AsSent && w.gatewayConn == nil {
+		_ = http.NewResponseController(w.inner).EnableFullDuplex() // a writer without this feature discards nothing
 	}
-	return http.ErrNotSupported
+	return nil
+}
+
+// CloseNotify is needed by routers that expect it of every writer, such as gin.
+func (w *responseWriter) CloseNotify() <-chan bool { return httpchain.CloseNotify(w.request.Context()) }
+
+// ReadFrom is needed by middleware that keeps a writer's optional methods only if it has all of net/http's.
+func (w *responseWriter) ReadFrom(r io.Reader) (int64, error) {
+	return io.Copy(struct{ io.Writer }{w}, r)
+}
+
+// sendInterim sends a header to the gateway, in a response that the client does not see. It returns false if the final response has begun.
+func (w *responseWriter) sendInterim(name, value string) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.status != 0 {
+		return false
+	}
+	if w.received.ProtoMajor == 1 { // bypasses the map of headers, which another goroutine of the handler may be using
+		_, err := io.WriteString(w.gatewayConn, "HTTP/1.1 100 Continue\r\n"+name+": "+value+"\r\n\r\n")
+		return err == nil
+	}
+	w.Header().Set(name, value)
+	w.inner.WriteHeader(http.StatusContinue)
+	w.Header().Del(name)
+	return true
+}
+
+// isCancelledCall reports whether the request is a call of a gRPC service, and has been cancelled. The response is then aborted, and the
+// gateway sends the status. The handler's own status could be OK, which would make a stream appear complete.
+func (w *responseWriter) isCancelledCall() bool {
+	return w.original.IsCall && w.request.Context().Err() != nil
 }
 
 // sentStatus returns the response's status, or 0 if the response has not begun.
@@ -154,6 +185,7 @@ func (w *responseWriter) sentStatus() int {
 
 // rejectFurtherWrites is called when the handler has returned. It makes all later writes fail.
 func (w *responseWriter) rejectFurtherWrites() {
+	w.releaseConn()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.status == 0 {

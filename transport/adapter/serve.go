@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/propagation"
@@ -39,12 +40,23 @@ func (a *Adapter) ServeLocal(w http.ResponseWriter, r *http.Request, module stri
 
 // serve calls a module's handler, and recovers from its panics. Local requests, remote requests and health checks all go through
 // serve. The handler gets a new context that holds only the user, the declared context values, the trace, and the recorder of the
-// request's calls to modules.
+// request's calls to modules. A handler with AsSent also has the context of an application's server in this process.
 func (a *Adapter) serve(h *moduleHandler, rw http.ResponseWriter, r *http.Request) {
-	w := &responseWriter{inner: rw, upgradeProtocol: r.Header.Get("Upgrade")}
+	sent, parent := originalOf(r), h.lifetime
+	w := &responseWriter{inner: rw, original: sent, upgradeProtocol: r.Header.Get("Upgrade")}
+	w.deadlines = deadlines{writer: w, received: r}
 	w.gatewayConn, _ = r.Context().Value(connContextKey{}).(*gatewayConn)
-	ctx, cancel := context.WithCancelCause(h.lifetime)
+	if sent.AsSent && !a.strict {
+		parent = httpchain.WithLogger(httpchain.HostContext(r.Context()), h.log)
+	}
+	ctx, cancel := context.WithCancelCause(parent)
 	defer cancel(nil)
+	if parent != h.lifetime {
+		defer context.AfterFunc(h.lifetime, func() { cancel(nil) })()
+	}
+	if sent.IsCall && r.ProtoMajor == 2 && r.Body != nil {
+		defer context.AfterFunc(ctx, func() { _ = r.Body.Close() })() // a handler that waits for a message may not watch its context
+	}
 	defer context.AfterFunc(r.Context(), func() { cancel(context.Cause(r.Context())) })()
 	if r.Header.Get(headerStreaming) != "" {
 		defer context.AfterFunc(h.streamLifetime, func() { cancel(context.Cause(h.streamLifetime)) })()
@@ -62,18 +74,16 @@ func (a *Adapter) serve(h *moduleHandler, rw http.ResponseWriter, r *http.Reques
 	ctx = contract.WithEncodedValues(ctx, r.Header.Get(headerValues))
 	r.Header.Del(headerValues)
 	r.Header.Del(headerStreaming)
-	ctx = propagation.TraceContext{}.Extract(ctx, propagation.HeaderCarrier(r.Header))
-	var span trace.Span
-	if parent := trace.SpanContextFromContext(ctx); a.tracer != nil && (parent.IsSampled() || a.tracesAll && parent.IsValid()) {
-		ctx, span = a.tracer.Start(ctx, h.module+" "+r.Method, trace.WithSpanKind(trace.SpanKindServer),
-			trace.WithAttributes(attribute.String("holon.module", h.module), attribute.String("url.path", r.URL.Path)))
-	}
-	handlerRequest := copyWireFields(w.startRecordingCalls(ctx, r.Header), r)
+	ctx, span := a.startTrace(ctx, h, r, sent)
+	handlerRequest := sent.restore(w.startRecordingCalls(ctx, r.Header), r)
 	w.request = handlerRequest
 	defer func() {
 		panicValue := recover()
 		if panicValue != nil {
 			panicValue = a.handlePanic(ctx, h, w, r, panicValue)
+		}
+		if w.isCancelledCall() {
+			panicValue = http.ErrAbortHandler
 		}
 		w.rejectFurtherWrites()
 		if handlerRequest.MultipartForm != nil {
@@ -89,6 +99,31 @@ func (a *Adapter) serve(h *moduleHandler, rw http.ResponseWriter, r *http.Reques
 	h.http.ServeHTTP(w, handlerRequest)
 }
 
+// startTrace puts the gateway's trace into ctx. It returns the request's span, or nil if this node records none.
+//
+// A sampler usually follows the decision of a parent span, so a parent from the gateway would overrule the sampler of a handler with
+// AsSent. Such a handler gets only the trace's ID, which connects its logs to the gateway's, unless holon alone does the tracing.
+func (a *Adapter) startTrace(ctx context.Context, h *moduleHandler, r *http.Request, sent *original) (context.Context, trace.Span) {
+	joined := propagation.TraceContext{}.Extract(ctx, propagation.HeaderCarrier(r.Header))
+	switch parent := trace.SpanContextFromContext(joined); {
+	case trace.SpanContextFromContext(ctx).IsValid(): // the application's own span
+		return ctx, nil
+	case sent.AsSent && !sent.HasParentSpan && (a.tracer == nil || hasOwnTracer()):
+		return trace.ContextWithSpanContext(ctx, trace.SpanContext{}.WithTraceID(parent.TraceID())), nil
+	case a.tracer != nil && (parent.IsSampled() || a.tracesAll && parent.IsValid()):
+		return a.tracer.Start(joined, h.module+" "+r.Method, trace.WithSpanKind(trace.SpanKindServer),
+			trace.WithAttributes(attribute.String("holon.module", h.module), attribute.String("url.path", r.URL.Path)))
+	}
+	return joined, nil
+}
+
+// hasOwnTracer reports whether the program has installed an SDK with otel.SetTracerProvider. Neither OpenTelemetry's default nor the
+// provider that a node installs can be flushed.
+func hasOwnTracer() bool {
+	_, ok := otel.GetTracerProvider().(interface{ ForceFlush(context.Context) error })
+	return ok
+}
+
 // errNodeStopping and errModuleStopping are the causes with which the contexts of streaming requests are cancelled.
 var (
 	errNodeStopping   = errors.New("the node is stopping")
@@ -99,7 +134,7 @@ var (
 // between a local and a remote gateway.
 func copyWireFields(ctx context.Context, r *http.Request) *http.Request {
 	in := &http.Request{
-		Method: r.Method, URL: r.URL, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, Header: r.Header, Body: r.Body,
+		Method: r.Method, URL: r.URL, Header: r.Header, Body: r.Body,
 		ContentLength: r.ContentLength, TransferEncoding: r.TransferEncoding, Host: r.Host, RemoteAddr: r.RemoteAddr,
 		RequestURI: r.RequestURI, Trailer: r.Trailer,
 	}
@@ -108,9 +143,6 @@ func copyWireFields(ctx context.Context, r *http.Request) *http.Request {
 	}
 	if in.ContentLength < 0 {
 		in.TransferEncoding = []string{"chunked"} // even if the client used HTTP/2
-	}
-	if in.Body == nil {
-		in.Body = http.NoBody
 	}
 	return in.WithContext(ctx)
 }

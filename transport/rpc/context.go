@@ -24,7 +24,7 @@ func isolateContext(ctx context.Context) (context.Context, error) {
 	if scope := keyscope.Of(ctx); scope != nil {
 		out = contract.WithKeyScope(out, scope)
 	}
-	if span := trace.SpanFromContext(ctx); span.SpanContext().IsValid() {
+	if span := trace.SpanFromContext(ctx); span.SpanContext().HasTraceID() {
 		out = trace.ContextWithSpan(out, span)
 	}
 	return contract.WithEncodedValues(out, contract.EncodedValuesOf(ctx)), err

@@ -33,7 +33,7 @@ func callerNotAllowedError(caller contract.Caller, method string) *status.Error 
 }
 
 const unprovedPrincipalHint = "pass on the context of the user's request; for work without a request, Grant the method to the calling module, " +
-	"and put the user's ID into the call"
+	"and put the user's ID into the call; for your own sign-in, set gatewayfx.Options.Identify"
 
 func unprovedPrincipalError(caller, method string, p contract.Principal, why error) *status.Error {
 	return status.New(status.PermissionDenied, "principal_unproved", "%s may not call %s for user %s: %v", caller, method, p.Subject, why).

@@ -122,7 +122,7 @@ func (p *Peer) Admit(principal contract.Principal, sig contract.Signature) (_ co
 	case !p.ForwardsSignatures() || p.principals.isLegacyGateway(sig.By) || p.trustedWithoutCert():
 		proof = Unsigned
 	default:
-		err = errors.New("the principal has no signature of a gateway: a module has made it, or the node went back to 0.2 and needs a new token")
+		err = errors.New("the principal has no signature of a gateway: a module has made it (or a gateway that went back to 0.2, and needs a new token)")
 	}
 	return principal.WithSignature(sig), proof, err
 }

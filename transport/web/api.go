@@ -15,6 +15,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"holon/transport/capacity"
+	"holon/transport/contract"
 	"holon/transport/internal/httpchain"
 	"holon/transport/web/internal/routestats"
 )
@@ -25,6 +26,8 @@ type Params struct {
 	// License is the SPDX identifier of the API's license. It may be empty.
 	License string
 	Auth    Authenticator
+	// Identify finds a request's user before Auth is asked, which happens only if it returns the zero Principal. It may be nil.
+	Identify func(*http.Request) (contract.Principal, error)
 	// Schemes lists the accepted schemes of the Authorization header. The default is Bearer.
 	Schemes []string
 	Cookie  Cookie

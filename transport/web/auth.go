@@ -34,6 +34,9 @@ type tokenKey struct{}
 // TokenOf returns the token that the request came with, on a route with NeedsToken. It returns "" if there is none. On a Public route the
 // token may be invalid: check that the context has a principal.
 func TokenOf(ctx context.Context) string {
+	if id, ok := ctx.Value(requestIdentityKey{}).(*requestIdentity); ok && id.found.Load() {
+		return "" // the principal does not come from the token, which nothing has checked
+	}
 	token, _ := ctx.Value(tokenKey{}).(string)
 	return token
 }
@@ -52,10 +55,16 @@ func Identify(ctx context.Context, a Authenticator, header []string) (contract.P
 	return authAndErrorSettingsOf(ctx).authenticateToken(ctx, a, header)
 }
 
-// authenticateToken returns the principal of the token in an Authorization header. If the API has no sign-in route, it replaces any hint
-// in the error that would suggest that route.
+// authenticateToken returns the principal that Params.Identify finds, or else that of the token in an Authorization header. If the API
+// has no sign-in route, it replaces any hint in the error that would suggest that route.
 func (cv *authAndErrorSettings) authenticateToken(ctx context.Context, a Authenticator, header []string) (contract.Principal, error) {
+	if p, err := identifyRequest(ctx); err != nil || !p.Anonymous() {
+		return p, err
+	}
 	token, err := cv.parseToken(header)
+	if cv.identify != nil && errors.Is(err, ErrNoToken) {
+		err = status.New(status.Unauthenticated, "", "this route needs a signed-in user").With(status.DetailHint, "sign in first").WithCause(ErrNoToken)
+	}
 	if err != nil {
 		return contract.Principal{}, err
 	}

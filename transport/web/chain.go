@@ -256,7 +256,7 @@ const optionalAuthTimeout = time.Second
 // authenticateOptionally puts the principal of a valid token into the context. It ignores any other token.
 func (ch *routeChain) authenticateOptionally(c huma.Context, next func(huma.Context)) {
 	r, w := humago.Unwrap(c)
-	if _, sent := r.Header["Authorization"]; !sent {
+	if _, sent := r.Header["Authorization"]; !sent && ch.conventions.identify == nil {
 		next(c)
 		return
 	}

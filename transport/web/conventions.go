@@ -11,6 +11,8 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 	"golang.org/x/net/http/httpguts"
+
+	"holon/transport/contract"
 )
 
 // authAndErrorSettings describes how an API accepts tokens and writes errors, both of which a program can customize. Functions that
@@ -23,7 +25,9 @@ type authAndErrorSettings struct {
 	hasSignInRoute bool
 	// cookies is nil if the API accepts no tokens in cookies.
 	cookies *cookieConfig
-	errors  errorWriter
+	// identify is Params.Identify.
+	identify func(*http.Request) (contract.Principal, error)
+	errors   errorWriter
 }
 
 const (
@@ -45,7 +49,7 @@ func newAuthAndErrorSettings(p Params) (*authAndErrorSettings, error) {
 			return nil, fmt.Errorf("the gateway's Schemes must be single words, such as Bearer or Token, not %q", scheme)
 		}
 	}
-	d.errors = errorWriter{format: p.Errors, page: p.ErrorPage, log: p.Log}
+	d.identify, d.errors = p.Identify, errorWriter{format: p.Errors, page: p.ErrorPage, log: p.Log}
 	var err error
 	d.cookies, err = newCookieConfig(p.Cookie)
 	return &d, errors.Join(err, p.Errors.validate())
@@ -53,7 +57,7 @@ func newAuthAndErrorSettings(p Params) (*authAndErrorSettings, error) {
 
 // isCustom reports whether the program has customized how tokens are accepted or how errors are written.
 func (cv *authAndErrorSettings) isCustom() bool {
-	return cv.cookies != nil || cv.errors.isCustom() || cv.realm != defaultAuthAndErrorSettings.realm || !slices.Equal(cv.schemes, defaultAuthAndErrorSettings.schemes)
+	return cv.cookies != nil || cv.identify != nil || cv.errors.isCustom() || cv.realm != defaultAuthAndErrorSettings.realm || !slices.Equal(cv.schemes, defaultAuthAndErrorSettings.schemes)
 }
 
 type authAndErrorSettingsKey struct{}

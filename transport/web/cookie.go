@@ -14,6 +14,8 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
+
+	"holon/transport/status"
 )
 
 // Cookie lets browsers send their token in an HttpOnly cookie. The gateway then refuses requests from other sites that could change
@@ -164,9 +166,9 @@ func (cv *authAndErrorSettings) authenticateByCookie(w *response, r *http.Reques
 			w.blockedCookies = c // the request proceeds without the cookies, and its response cannot set them
 			return r, nil
 		}
-		refusal := newProblem(r.Context(), http.StatusForbidden, "the request comes from a page of another origin, which is not trusted")
-		refusal.Code, refusal.denialReason = "cross_origin", fmt.Sprintf("the untrusted origin %.100q sent the request", w.origin)
-		refusal.Hint = "add the origin to gateway.cors.origins and set gateway.cors.credentials, or send the token in the Authorization header"
+		refusal := newProblem(r.Context(), http.StatusForbidden, errCrossOrigin.Message)
+		refusal.Code, refusal.denialReason = errCrossOrigin.Name(), fmt.Sprintf("the untrusted origin %.100q sent the request", w.origin)
+		refusal.Hint = errCrossOrigin.Details[status.DetailHint]
 		return r, refusal
 	}
 	if token := singleCookieValue(access); token != "" && !inHeader && !inQuery && (p == nil || p.Token) {

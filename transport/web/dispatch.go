@@ -128,9 +128,15 @@ func (d *dispatcher) serve(rw http.ResponseWriter, r *http.Request) {
 func (d *dispatcher) route(w *response, r *http.Request) {
 	p := d.findProxyRoute(r)
 	d.selectCORS(w, r, p)
-	if p := d.checkHeadLimits(r); p != nil {
-		d.rejectUnrouted(w, r, p)
-		return
+	asSent := p != nil && p.AsSent
+	if !asSent || httpserver.ExchangeOf(r.Context()) != nil { // otherwise the application's server has applied its own limits
+		if p := d.checkHeadLimits(r); p != nil {
+			d.rejectUnrouted(w, r, p)
+			return
+		}
+	}
+	if d.conventions.identify != nil {
+		r = withRequestIdentity(d.conventions, w, r)
 	}
 	if d.conventions.cookies != nil {
 		var forged *Problem
@@ -140,14 +146,14 @@ func (d *dispatcher) route(w *response, r *http.Request) {
 		}
 	}
 	switch {
-	case !isValidText(r.URL.Path):
+	case !asSent && !isValidText(r.URL.Path):
 		d.rejectInvalidText(w, r)
 	case r.RequestURI == "*", r.Method == http.MethodConnect && r.URL.Path == "":
 		d.serveUnmatched(w, r) // the mux would send its own plain-text error
 	case p != nil:
 		d.serveProxyRoute(w, r, p) // the query is not validated: only the upstream can interpret it
 	case isGRPC(r):
-		d.rejectNoRoute(w, r, "add one with grpc: true to gateway.routes")
+		d.rejectNoRoute(w, r, "add one with grpc: true to gateway.routes, or list the service in GRPC of a module's handler")
 	case w.servePreflight(r):
 		d.stats.CountUnrouted(w.status)
 	default:

@@ -131,17 +131,17 @@ func percentEncode(text string) string {
 }
 
 // checkProtocol returns an error response if the request and the route disagree on whether to use gRPC, and nil otherwise.
-func (p *ProxyRoute) checkProtocol(r *http.Request) *Problem {
+func (p *ProxyRoute) checkProtocol(r *http.Request, isCall bool) *Problem {
 	refusal := func(httpStatus int, code, detail, hint string) *Problem {
 		problem := newProblem(r.Context(), httpStatus, "route "+p.Name+" "+detail)
 		problem.Code, problem.Hint = code, hint
 		return problem
 	}
 	switch {
-	case isGRPC(r) == p.GRPC:
+	case isGRPC(r) == p.GRPC, isCall:
 		return nil
 	case p.Module:
-		return refusal(http.StatusUnsupportedMediaType, "no_grpc", "goes to a module, which takes no gRPC calls", "run the gRPC server as a service, behind a route with grpc: true")
+		return refusal(http.StatusUnsupportedMediaType, "no_grpc", "goes to a module, which takes no gRPC calls of this service", "list the service in GRPC of the module's handler")
 	case !p.GRPC:
 		return refusal(http.StatusUnsupportedMediaType, "no_grpc", "takes no gRPC calls", "set grpc: true for the route")
 	case r.Method == http.MethodPost && hasGRPCType(r):

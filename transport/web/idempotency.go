@@ -101,7 +101,7 @@ func (ch *routeChain) addKeyScope(c huma.Context, next func(huma.Context)) {
 // its user.
 func (ch *routeChain) keyOwner(ctx context.Context, r *http.Request) []string {
 	p, header := contract.PrincipalOf(ctx), r.Header["Authorization"]
-	if p.Anonymous() && header != nil && !ch.route.Knows && ch.auth != nil {
+	if p.Anonymous() && (header != nil || ch.conventions.identify != nil) && !ch.route.Knows && ch.auth != nil {
 		ctx, cancel := context.WithTimeout(ctx, optionalAuthTimeout)
 		defer cancel()
 		p, _ = ch.authenticateToken(ctx, header)

@@ -35,6 +35,11 @@ type ProxyRoute struct {
 	// GRPC restricts the route to gRPC calls, whose request bodies may pause for any time. Handler reports each call's status with
 	// SetGRPCStatus.
 	GRPC bool
+	// IsCall reports whether a request calls a gRPC service of the route's module. Such a request is treated as with GRPC, but may use
+	// any protocol. IsCall may be nil.
+	IsCall func(*http.Request) bool
+	// AsSent leaves it to Handler to judge a request's path, and adds no headers to the response.
+	AsSent bool
 	// Vital exempts the route from load shedding, so that it is served even while the node is overloaded.
 	Vital bool
 	// Token is true if Handler checks or forwards the request's token. A token in the sign-in cookie is then moved into the
@@ -131,9 +136,13 @@ func (d *dispatcher) serveProxyRoute(w *response, r *http.Request, p *ProxyRoute
 		}
 		w.recordStats(m, d.metrics)
 	}()
+	isCall := p.IsCall != nil && p.IsCall(r)
+	if p.AsSent {
+		w.restoreHostHeaders()
+	}
 	if p.Module {
 		w.proxied = &proxiedRequest{route: p, method: r.Method, table: d.stats, stats: m}
-		s := w.startSample(r.Context(), m, p.Owner, p.Streams || p.Upgrades)
+		s := w.startSample(r.Context(), m, p.Owner, p.Streams || p.Upgrades || isCall)
 		defer w.endSample(s)
 		if s.IsBrief() {
 			r = r.WithContext(calltree.Brief(r.Context()))
@@ -142,13 +151,13 @@ func (d *dispatcher) serveProxyRoute(w *response, r *http.Request, p *ProxyRoute
 	if w.servePreflight(r) {
 		return
 	}
-	if wrong := p.checkProtocol(r); wrong != nil {
+	if wrong := p.checkProtocol(r, isCall); wrong != nil {
 		writeProblem(w, r, wrong)
 		return
 	}
 	switch x := httpserver.ExchangeOf(r.Context()); {
 	case x == nil:
-	case p.GRPC:
+	case p.GRPC, isCall:
 		x.SetStreaming(httpserver.NoTimeout) // a streaming call may be silent for hours
 	case p.Streams, p.Upgrades && r.Header.Get("Upgrade") != "":
 		x.SetStreaming(httpserver.StreamChunkTimeout)

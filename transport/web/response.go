@@ -95,6 +95,19 @@ func (w *response) prepareHeaders(code int) {
 	}
 }
 
+// restoreHostHeaders takes back the two headers that the gateway sets on every response, unless a middleware has changed them.
+func (w *response) restoreHostHeaders() {
+	restore := func(name, own string, host []string) {
+		if h := w.Header(); h.Get(name) == own {
+			if h[name] = host; host == nil {
+				delete(h, name)
+			}
+		}
+	}
+	restore("X-Content-Type-Options", "nosniff", w.state.hostNosniff)
+	restore(RequestIDHeader, w.state.id, w.state.hostRequestID)
+}
+
 // EnableFullDuplex lets the handler read the request body while it writes the response. http.ResponseController calls it.
 func (w *response) EnableFullDuplex() error {
 	if w.exchange != nil {
@@ -185,6 +198,8 @@ type requestState struct {
 	bodyWait, responseWait time.Duration
 	id                     string
 	route                  string
+	// hostNosniff and hostRequestID are the response headers that an application had set before the gateway replaced them.
+	hostNosniff, hostRequestID []string
 	// subject is the caller's ID, once the caller is authenticated.
 	subject string
 	// abortCode is set if the response was aborted. It is codeAborted, codePanicked or a code from SetAbortReason.

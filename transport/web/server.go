@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"holon/transport/internal/httpchain"
 	"holon/transport/internal/httpserver"
 	"holon/transport/status"
 	"holon/transport/wake"
@@ -75,7 +76,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer s.mounted.End()
-	s.mounted.handler.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), drainContextKey{}, s.mounted.draining)))
+	s.mounted.handler.ServeHTTP(w, r.WithContext(context.WithValue(httpchain.WithHostContext(r.Context()), drainContextKey{}, s.mounted.draining)))
 }
 
 // InFlight returns how many requests are being served.

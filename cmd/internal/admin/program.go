@@ -88,7 +88,9 @@ func DescribeRoutes(m modules.Module, api *web.API) []RouteDescription {
 		return out
 	}
 	if m.HTTP != nil {
-		out = append(out, RouteDescription{Method: "*", Path: m.HTTP.Prefix, Public: m.HTTP.Access == web.Public})
+		for _, prefix := range m.HTTP.Prefixes() {
+			out = append(out, RouteDescription{Method: "*", Path: prefix, Public: m.HTTP.Access == web.Public})
+		}
 	}
 	for _, r := range api.Routes() {
 		if r.Module == m.Name {

@@ -9,6 +9,7 @@ import (
 
 	"holon/modules/gateway/internal/auth"
 	"holon/modules/gateway/internal/edge"
+	"holon/transport/contract"
 	"holon/transport/web"
 )
 
@@ -42,6 +43,13 @@ type Options struct {
 	//   - Any other status.Error, such as Unauthenticated or Unavailable, reaches the client unchanged.
 	//   - Any other error or a panic becomes 500. The log has the cause.
 	Authenticator any
+	// Identify returns the user of a request by the program's own rules, such as a session cookie. If it returns the zero Principal,
+	// the gateway checks the request's token as usual. Its errors are treated like those of the Authenticator.
+	//
+	// It runs for every route that needs or accepts a user, and every 3 seconds while a request that needs a user is open. It also runs
+	// for a public handler, whose calls are then made for that user; there an error means no user. It gets the headers as they were
+	// sent, so it must not trust one that a client can forge. It cannot read the body.
+	Identify func(*http.Request) (contract.Principal, error)
 	// Needs names modules that the gateway needs. The modules whose clients the Authenticator takes need not be listed.
 	Needs []string
 	// Errors sets the format of error response bodies. Create a format with web.ErrorsAs. The default is RFC 9457 problem details.

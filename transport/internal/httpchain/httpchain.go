@@ -29,7 +29,7 @@ func Wrap(h http.Handler, middleware []func(http.Handler) http.Handler) http.Han
 		next = m(next)
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		o := &outerWriter{ResponseWriter: w}
+		o := &outerWriter{ResponseWriter: w, request: r}
 		defer o.finish()
 		serveAndRemoveUploads(next, o, r.WithContext(context.WithValue(r.Context(), outerWriterKey{}, o)))
 	})
@@ -47,12 +47,20 @@ func serveAndRemoveUploads(h http.Handler, w http.ResponseWriter, r *http.Reques
 	h.ServeHTTP(w, r)
 }
 
+// CloseNotify returns the channel of an http.CloseNotifier, for the request of ctx.
+func CloseNotify(ctx context.Context) <-chan bool {
+	closed := make(chan bool, 1)
+	context.AfterFunc(ctx, func() { closed <- true })
+	return closed
+}
+
 type outerWriterKey struct{}
 
 // outerWriter is the ResponseWriter that the first middleware gets. It has a lock because a middleware such as http.TimeoutHandler runs the
 // handler in another goroutine, which may go on after the response has ended.
 type outerWriter struct {
 	http.ResponseWriter
+	request *http.Request
 
 	mu              sync.Mutex
 	begun, finished bool
@@ -112,6 +120,8 @@ func (o *outerWriter) Hijack() (c net.Conn, rw *bufio.ReadWriter, err error) {
 	})
 	return c, rw, err
 }
+
+func (o *outerWriter) CloseNotify() <-chan bool { return CloseNotify(o.request.Context()) }
 
 func (o *outerWriter) Unwrap() http.ResponseWriter { return o.ResponseWriter }
 
@@ -179,5 +189,7 @@ func (i *innerWriter) withController(set func(*http.ResponseController) error) e
 	}
 	return i.outer.runUnlessFinished(func() error { return set(i.outer.controller()) })
 }
+
+func (i *innerWriter) CloseNotify() <-chan bool { return i.outer.CloseNotify() }
 
 func (i *innerWriter) Unwrap() http.ResponseWriter { return i.ResponseWriter }

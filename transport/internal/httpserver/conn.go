@@ -24,6 +24,8 @@ type conn struct {
 	// HTTP/2.
 	pendingTLS      *tls.Conn
 	negotiatedHTTP2 bool
+	// tlsState is the result of the handshake, for Request.TLS. net/http does not see the TLS connection.
+	tlsState *tls.ConnectionState
 	// used is true once the connection has had a request.
 	used     bool
 	exchange Exchange

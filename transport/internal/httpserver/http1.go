@@ -39,7 +39,7 @@ func (c *conn) serve(w http.ResponseWriter, r *http.Request) {
 	c.beginRequest(r.ContentLength != 0)
 	refusal := c.framing.validate(r)
 	first := !c.used
-	c.used = true
+	c.used, r.TLS = true, c.tlsState
 	switch preface := first && isHTTP2Preface(r); {
 	case preface && (c.negotiatedHTTP2 || c.server.tls == nil && c.server.limits.HTTP2Cleartext):
 		c.switchToHTTP2(w)
@@ -90,7 +90,8 @@ func (c *conn) handshake() error {
 	c.pendingTLS = nil
 	err := secure.HandshakeContext(context.Background()) // the read deadline limits it
 	if err == nil {
-		c.negotiatedHTTP2 = secure.ConnectionState().NegotiatedProtocol == alpnHTTP2
+		c.tlsState = new(secure.ConnectionState())
+		c.negotiatedHTTP2 = c.tlsState.NegotiatedProtocol == alpnHTTP2
 		return nil
 	}
 	if record, ok := errors.AsType[tls.RecordHeaderError](err); ok && record.Conn != nil && startsWithMethod(record.RecordHeader[:]) {

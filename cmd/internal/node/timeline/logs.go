@@ -43,7 +43,7 @@ func (h logHandler) WithGroup(name string) slog.Handler {
 
 func (h logHandler) Handle(ctx context.Context, r slog.Record) error {
 	if h.store.keepsAll || r.Level >= slog.LevelError {
-		if span := trace.SpanContextFromContext(ctx); span.IsValid() {
+		if span := trace.SpanContextFromContext(ctx); span.HasTraceID() {
 			h.keep(span, r, tracedetail.IsCause(ctx))
 		}
 	}

@@ -1,11 +1,15 @@
 package edge
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"runtime/debug"
+	"strings"
+	"unicode"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -36,20 +40,54 @@ type validatingAuthenticator struct {
 
 var errInvalidToken = status.New(status.Unauthenticated, "invalid_token", "the token is not valid")
 
-// Authenticate calls the program's authenticator. It recovers from a panic, because streams also call it from a timer, where a panic
-// would end the process.
-func (c validatingAuthenticator) Authenticate(ctx context.Context, token string) (principal contract.Principal, err error) {
+// WrapIdentify protects the gateway from mistakes in a program's gatewayfx.Options.Identify, which may be nil.
+func WrapIdentify(identify func(*http.Request) (contract.Principal, error), log *slog.Logger) func(*http.Request) (contract.Principal, error) {
+	if identify == nil {
+		return nil
+	}
+	return func(r *http.Request) (contract.Principal, error) {
+		return validatingAuthenticator{log: log}.validate(r.Context(), func() (contract.Principal, error) {
+			p, err := identify(r)
+			return p, cmp.Or(err, checkFitsHeaders(p))
+		})
+	}
+}
+
+// checkFitsHeaders refuses a principal that would reach a handler as another one, because it travels in headers.
+func checkFitsHeaders(p contract.Principal) error {
+	for separator, values := range map[string][]string{"": {p.Subject, p.Key}, ",": p.Roles, " ": p.Scopes} {
+		for _, v := range values {
+			if strings.ContainsAny(v, separator) || strings.TrimSpace(v) != v || strings.ContainsFunc(v, unicode.IsControl) {
+				return fmt.Errorf("the principal has the value %.60q: encode commas in a role, spaces in a scope or around a value, and control characters", v)
+			}
+		}
+	}
+	return nil
+}
+
+// Authenticate calls the program's authenticator.
+func (c validatingAuthenticator) Authenticate(ctx context.Context, token string) (contract.Principal, error) {
+	principal, err := c.validate(ctx, func() (contract.Principal, error) { return c.custom.Authenticate(ctx, token) })
+	if err == nil && principal.Subject == "" {
+		err = errInvalidToken.WithCause(errors.New("the program's authenticator returned a principal without a Subject"))
+	}
+	return principal, err
+}
+
+// validate calls the program's code. It recovers from a panic, because streams also call it from a timer, where a panic would end the
+// process.
+func (c validatingAuthenticator) validate(ctx context.Context, authenticate func() (contract.Principal, error)) (principal contract.Principal, err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			principal, err = contract.Principal{}, c.internalError(ctx, fmt.Errorf("panic: %v\n%s", p, debug.Stack()))
 		}
 	}()
-	principal, err = c.custom.Authenticate(ctx, token)
+	principal, err = authenticate()
 	switch {
 	case err != nil:
 		return contract.Principal{}, c.translateError(ctx, err)
 	case principal.Subject == "":
-		return contract.Principal{}, errInvalidToken.WithCause(errors.New("the program's authenticator returned a principal without a Subject"))
+		return contract.Principal{}, nil
 	case principal.Module():
 		return contract.Principal{}, errInvalidToken.WithCause(fmt.Errorf("the program's authenticator returned the subject %.60q, which is reserved for modules", principal.Subject))
 	}

@@ -21,6 +21,7 @@ import (
 	"holon/modules/gateway/internal/guard"
 	"holon/modules/gateway/internal/limit"
 	"holon/modules/gateway/internal/proxy"
+	"holon/modules/gateway/internal/routes"
 	"holon/modules/registry"
 	"holon/transport/adapter"
 	"holon/transport/balance"
@@ -80,10 +81,11 @@ func New(p Params) (*web.API, *Routes, error) {
 	if a.NoDocs {
 		a.Front = nil // it would only link to them
 	}
-	versions := make(map[string]string)
+	versions, options := make(map[string]string), make(map[string]routes.HandlerOptions)
 	for _, m := range p.Modules {
 		if m.HTTP != nil {
-			a.Prefixes, versions[m.Name] = append(a.Prefixes, m.HTTP.Prefix), m.HTTP.Version
+			a.Prefixes, versions[m.Name] = append(a.Prefixes, m.HTTP.Prefixes()...), m.HTTP.Version
+			options[m.Name] = routes.HandlerOptions{AsSent: m.HTTP.AsSent, NoTimeout: m.HTTP.AsSent && m.HTTP.Timeout == 0, NoMaxBody: m.HTTP.AsSent && m.HTTP.MaxBody == 0, GRPCServices: m.HTTP.GRPC}
 		}
 	}
 	public, err := web.New(a)
@@ -103,7 +105,7 @@ func New(p Params) (*web.API, *Routes, error) {
 		api: public, probe: probe, router: router, guard: g, issuers: p.Issuers, certificates: p.Certificates, ports: p.Node.Ports,
 		registryWatcher:      &registryWatcher{service: p.Registry, router: router, log: a.Log},
 		remoteHandlerWatcher: &remoteHandlerWatcher{mesh: p.Mesh, router: router},
-		majorVersions:        make(map[string]int), handlerRoutes: handlerRoutes(p.Modules, a.Limits.RequestTimeout, p.MaxUpload),
+		majorVersions:        make(map[string]int), handlerRoutes: handlerRoutes(p.Modules, a.Limits.RequestTimeout, p.MaxUpload), handlerOptions: options,
 	}
 	for _, c := range modules.Contracts(p.Modules) {
 		r.majorVersions[c.Module] = c.Major

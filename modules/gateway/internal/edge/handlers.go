@@ -18,11 +18,14 @@ func handlerRoutes(all []modules.Module, timeout time.Duration, maxUpload config
 		if m.HTTP == nil {
 			continue
 		}
-		r := routes.Route{Name: m.Name, Path: m.HTTP.Prefix + "{rest...}", Service: m.Name}
+		r := routes.Route{Name: m.Name, Path: m.HTTP.Prefixes()[0] + "{rest...}", Service: m.Name}
 		r.Defaults()
 		r.Timeout, r.MaxBody = cmp.Or(max(m.HTTP.Timeout, 0), timeout), cmp.Or(configs.Bytes(max(m.HTTP.MaxBody, 0)), maxUpload)
 		r.Streams, r.Upgrade, r.ForwardToken = m.HTTP.Streams, m.HTTP.Upgrades, m.HTTP.ForwardToken
 		r.PassHeaders, r.RawPaths, r.KeepRedirects = m.HTTP.PassHeaders, m.HTTP.RawPaths, m.HTTP.KeepRedirects
+		if m.HTTP.AsSent {
+			r.Upgrade, r.RawPaths, r.KeepRedirects = true, true, r.KeepRedirects || !m.HTTP.Strip
+		}
 		if m.HTTP.Access == web.Public {
 			r.Auth = routes.AuthNone
 		}

@@ -37,8 +37,9 @@ type Routes struct {
 	probe *schedulerBacklogProbe
 	// majorVersions has the major version of each module's contract. handlerRoutes has one generated route for each module that is an
 	// http.Handler.
-	majorVersions map[string]int
-	handlerRoutes []routes.Route
+	majorVersions  map[string]int
+	handlerRoutes  []routes.Route
+	handlerOptions map[string]routes.HandlerOptions
 }
 
 // Routing holds the settings that a reload can change.
@@ -70,7 +71,7 @@ type Diff = routes.Diff
 // Reload replaces the routes and rate limits. If it returns an error, nothing has changed. Requests in flight finish with the old
 // settings.
 func (r *Routes) Reload(to Routing) (Diff, error) {
-	table, err := to.buildTable(&routes.ModuleDefinedRoutes{ModuleRoutes: r.moduleRoutes(), Handlers: r.handlerRoutes, CORS: to.CORS})
+	table, err := to.buildTable(&routes.ModuleDefinedRoutes{ModuleRoutes: r.moduleRoutes(), Handlers: r.handlerRoutes, HandlerOptions: r.handlerOptions, CORS: to.CORS})
 	if err != nil {
 		return Diff{}, err
 	}

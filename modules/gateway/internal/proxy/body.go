@@ -149,8 +149,9 @@ func (p *streamingBody) Close() error { return nil }
 // responseBody wraps an upstream's response body. It runs the idle timer during reads, and Close reports the outcome of the attempt to
 // the balancer.
 type responseBody struct {
-	body    io.ReadCloser
-	attempt balance.Attempt
+	body     io.ReadCloser
+	response *http.Response
+	attempt  balance.Attempt
 	// ctx ends when the client disconnects or the idle timer expires.
 	ctx       context.Context
 	idleTimer *idleTimer
@@ -158,9 +159,9 @@ type responseBody struct {
 	requestBody *requestBody
 	// paused is true after the first Read of the upstream's response. From then on, the upstream's timeout is paused between reads, so
 	// that a slow client does not cause an upstream timeout.
-	paused     bool
-	readFailed bool
-	closed     bool
+	paused  bool
+	readErr error
+	closed  bool
 }
 
 func (b *responseBody) Read(p []byte) (int, error) {
@@ -172,7 +173,9 @@ func (b *responseBody) Read(p []byte) (int, error) {
 	n, err := b.body.Read(p)
 	b.idleTimer.pause()
 	b.paused = true
-	b.readFailed = b.readFailed || err != nil && err != io.EOF
+	if err != nil && err != io.EOF {
+		b.readErr = err
+	}
 	return n, err
 }
 
@@ -188,15 +191,18 @@ func (b *responseBody) Write(p []byte) (int, error) {
 func (b *responseBody) Close() error {
 	if !b.closed {
 		b.closed = true
-		switch {
+		switch call := requestStateFrom(b.ctx).call; {
 		case b.idleTimer.timeout >= balance.HangThreshold && errors.Is(context.Cause(b.ctx), errUpstreamTimeout):
 			b.attempt.Done(balance.Failed)
 		case errors.Is(context.Cause(b.ctx), errUpstreamTimeout):
 			b.attempt.Done(balance.Late)
-		case b.ctx.Err() != nil, b.requestBody.clientErr() != nil:
+		case b.ctx.Err() != nil, b.requestBody.clientErr() != nil, call.isInterrupted(b.readErr):
 			b.attempt.Done(balance.Unknown)
-		case b.readFailed:
+		case b.readErr != nil:
 			b.attempt.Done(balance.Broken)
+		case call.hasFailed(b.response.Trailer):
+			b.attempt.MarkErrorResponse()
+			fallthrough
 		default:
 			b.attempt.Done(balance.Worked)
 		}

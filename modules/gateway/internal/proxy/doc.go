@@ -61,4 +61,7 @@
 // A handler in this process runs in a new goroutine for each request, which costs about two microseconds. The client thus gets a response
 // when the timeout expires, whatever the handler does, just as with a handler on another node. handler_module_test.go runs an unmodified
 // application both ways, and compares everything that the application and its client see.
+//
+// A request without a timeout needs no such goroutine (direct.go). That covers a public handler with AsSent, and the calls of a module's
+// gRPC services (module_call.go). Those calls do not use grpc.go, which must guess what a service's methods are, and knows no Connect.
 package proxy

@@ -23,6 +23,9 @@ import (
 // errGatewayStopping ends streams when the gateway drains. Their clients can reconnect to another gateway.
 var errGatewayStopping = errors.New("the gateway is stopping")
 
+// errStopping is what the client learns of errGatewayStopping.
+var errStopping = status.New(status.Unavailable, "stopping", "the gateway is stopping: make the call again")
+
 // accessRevokedError ends a running request whose caller is no longer authorized.
 type accessRevokedError struct{ error }
 
@@ -84,6 +87,8 @@ func (fr *failureReporter) write(w http.ResponseWriter, r *http.Request, err err
 	case errors.Is(cause, errUpstreamTimeout), errors.Is(cause, context.DeadlineExceeded):
 		web.WriteProblem(w, r, status.New(status.DeadlineExceeded, "upstream_timeout", "service %s did not answer within %s (%s): the request may have taken effect",
 			fr.route.Name, fr.route.Timeout, fr.timeoutSettingName()))
+	case errors.Is(cause, errGatewayStopping):
+		web.WriteProblem(w, r, errStopping)
 	case cause != nil: // the context decides: err may be the cancellation of an earlier request on the same connection
 		web.WriteProblem(w, r, status.New(status.Canceled, "", "the client went away"))
 	case wrapsErrorType[*clientError](err):

@@ -66,11 +66,19 @@ func (f *forwarder) serve(w *statusWriter, r *http.Request, st *requestState, bo
 		st.upstream.maxWait = min(balance.MaxWait, f.route.Timeout/2)
 		st.endCallRecord = adapter.RecordCall(r, f.route.Service)
 	}
+	if st.call != nil {
+		if st.upstream.isStream = st.call.isStream; st.call.isStream {
+			st.releaseSlot(0) // a few idle streams would exhaust the limit
+		}
+	}
 	f.service.budget.Earn()
 	ctx, cancel := f.withCancellation(r, st)
 	defer cancel()
 	r = r.WithContext(context.WithValue(ctx, requestStateKey{}, st))
-	st.in, w.idleTimer = r, st.idleTimer
+	st.in, w.request = r, st
+	if st.call != nil {
+		defer func() { st.call.end(r, f.errors, recover()) }()
+	}
 	completed := false
 	defer func() {
 		st.recordCallMetrics(w.status, nil)
@@ -123,6 +131,9 @@ func isSafeToRetry(c *routes.CompiledRoute, r *http.Request) bool {
 func (f *forwarder) withCancellation(r *http.Request, st *requestState) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(r.Context())
 	st.idleTimer = newIdleTimer(f.route.Timeout, cancel)
+	if f.route.NoTimeout || st.call != nil { // a call runs until its client's deadline
+		st.idleTimer.stop()
+	}
 	stopOnDrain := func() bool { return true }
 	if st.upstream.isStream {
 		stopOnDrain = web.OnDrain(r.Context(), func() { cancel(errGatewayStopping) })
@@ -261,14 +272,14 @@ func (f *forwarder) beginResponse(st *requestState, code int, header http.Header
 	st.stopStreamTimeout()
 	st.releaseSlot(code)
 	st.recordCallMetrics(code, header)
-	if f.route.Implicit { // a route of the configuration keeps the name that the operator gave it
+	if f.route.Implicit && (st.call == nil || !st.call.isKnown) { // a route of the configuration keeps the name that the operator gave it
 		// A pattern outside the module's prefix, such as /, could be mistaken for a route of another module.
 		if pattern := f.route.Strip + adapter.RoutePattern(header); strings.HasPrefix(pattern, strings.TrimSuffix(f.route.Path, "{rest...}")) {
 			web.SetRoutePattern(&st.writer, pattern)
 		}
 	}
 	redirectRewriter{route: f.route, service: f.service, table: f.table, in: st.in, upstream: st.upstream.target, forwardedPrefix: st.forwardedPrefix}.rewriteHeaders(header)
-	if _, present := header["X-Accel-Buffering"]; !present && strings.HasPrefix(header.Get("Content-Type"), "text/event-stream") {
+	if _, present := header["X-Accel-Buffering"]; !present && !f.route.AsSent && strings.HasPrefix(header.Get("Content-Type"), "text/event-stream") {
 		header.Set("X-Accel-Buffering", "no") // otherwise nginx would buffer the events
 	}
 	f.rewriter.dropGatewayHeaders(header)
@@ -305,6 +316,10 @@ type requestState struct {
 	requestID string
 	upstream  *upstreamRequest
 	idleTimer *idleTimer
+	// call is nil unless the request calls a gRPC service of a module.
+	call *moduleCall
+	// direct is true if a handler in this process may run on the request's own goroutine; see directWriter.
+	direct bool
 	// in is the client's request.
 	in     *http.Request
 	writer statusWriter
@@ -378,21 +393,25 @@ type statusWriter struct {
 	// gatewayHeader holds the headers that the gateway has set. httputil.ReverseProxy clears the header map after each 1xx response,
 	// so WriteHeader restores them.
 	gatewayHeader http.Header
-	// idleTimer is the upstream's timeout, which each 1xx response restarts.
-	idleTimer *idleTimer
+	headerCleared bool
+	request       *requestState
 }
 
 func (w *statusWriter) WriteHeader(code int) {
 	if code < http.StatusOK {
-		w.idleTimer.restart()
+		w.request.idleTimer.restart()
+		w.headerCleared = true
 	}
 	if code == http.StatusContinue {
+		if w.request.upstream.service.handlerModule != nil {
+			adapter.ClearDeadline(w, w.request.in)
+		}
 		return // the gateway sends its own 100 Continue
 	}
 	if h := w.Header(); code >= 200 || code == http.StatusSwitchingProtocols {
 		for name, values := range w.gatewayHeader {
-			if _, kept := h[name]; !kept {
-				h[name] = values
+			if w.headerCleared {
+				h[name] = slices.Concat(values, h[name])
 			}
 		}
 	} else {

@@ -340,13 +340,16 @@ func (c *grpcCall) classifyResult(code codes.Code, err error) balance.Outcome {
 		return balance.Failed
 	case err != nil:
 		return balance.Broken
-	}
-	switch code {
-	case codes.Unknown, codes.Internal, codes.Unavailable, codes.DataLoss, codes.DeadlineExceeded:
+	case isServerFault(code), code == codes.DeadlineExceeded:
 		return balance.Failed
 	default:
 		return balance.Worked
 	}
+}
+
+// isServerFault reports whether a status blames the server, whatever the client has sent.
+func isServerFault(code codes.Code) bool {
+	return code == codes.Unknown || code == codes.Internal || code == codes.Unavailable || code == codes.DataLoss
 }
 
 // statusForLimiter returns the HTTP status to report to the concurrency limiter, which lowers its limit after 503 and 504. It returns
@@ -385,7 +388,7 @@ func (c *grpcCall) writeError(w http.ResponseWriter, r *http.Request, err error)
 	case accessRevokedCause(c.ctx) != nil:
 		return problem(accessRevokedCause(c.ctx))
 	case errors.Is(context.Cause(c.ctx), errGatewayStopping):
-		return refusal(http.StatusServiceUnavailable, "stopping", "the gateway is stopping: make the call again")
+		return refusal(http.StatusServiceUnavailable, errStopping.Name(), errStopping.Message)
 	case isGatewayErr:
 		return refusal(gatewayErr.httpStatus, gatewayErr.code, gatewayErr.detail)
 	case isNoInstance && c.ctx.Err() == nil:

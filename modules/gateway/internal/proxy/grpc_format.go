@@ -63,11 +63,13 @@ func parseGRPCStatus(h http.Header) (code codes.Code, found bool) {
 	return codes.Code(n), true
 }
 
+const messagePrefixSize = 5
+
 // messageCounter tracks the message boundaries in a gRPC body. Each message has a prefix of one byte for compression and four bytes
 // for its length.
 type messageCounter struct {
 	complete int
-	prefix   [5]byte
+	prefix   [messagePrefixSize]byte
 	// Each gRPC message starts with a five-byte prefix. prefixRead is how much of the current prefix has arrived, and payloadLeft is
 	// how many bytes of the message are still to come.
 	prefixRead  int

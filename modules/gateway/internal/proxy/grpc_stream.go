@@ -275,6 +275,13 @@ func (b *replayableBody) isConsumed() bool {
 	return !b.replayable
 }
 
+// readError returns the error that has ended the client's body, or nil.
+func (b *replayableBody) readError() error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.err
+}
+
 // progress returns the number of messages that the client has sent, and the time when it ended its request, or zero.
 func (b *replayableBody) progress() (messages int, endedAt time.Time) {
 	b.mu.Lock()

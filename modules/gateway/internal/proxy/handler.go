@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"holon/modules/gateway/internal/routes"
+	"holon/transport/adapter"
 	"holon/transport/contract"
 	"holon/transport/status"
 	"holon/transport/web"
@@ -45,16 +46,25 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		web.WriteRefusal(w, r, http.StatusLoopDetected, "loop", "route "+h.route.Name+" has passed this request on before: its service sends it back here")
 		return
 	}
-	if err := h.sanitizer.sanitize(r); err != nil {
-		web.WriteProblem(w, r, err)
-		return
-	}
 	// Browsers send a CORS preflight request without a token. If the gateway has not responded to it already, it goes to the service
 	// anonymously, and the client receives only the CORS headers of the response.
 	preflight := h.route.Auth != routes.AuthNone && web.IsPreflight(r)
 	if preflight {
 		r.Header.Del("Authorization")
 		r.Header.Del("Cookie")
+	}
+	call := newModuleCall(h.route, w, r)
+	if c := h.route; c.AsSent {
+		r = adapter.KeepOriginal(r, headersAsSent(r), c.Strip == "" && c.Rewrite == "", call != nil)
+		r.Header = r.Header.Clone() // the application's middleware around the node may still read its own
+	} else if c.ToHandler {
+		r = adapter.KeepOriginal(r, nil, false, call != nil)
+	}
+	if err := h.sanitizer.sanitize(r); err != nil {
+		web.WriteProblem(w, r, err)
+		return
+	}
+	if preflight {
 		w = preflightWriter{w}
 	}
 	principal, err := h.admit(w, r, preflight)
@@ -63,8 +73,14 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		web.WriteProblem(w, r, err)
 	case h.route.GRPC && !preflight:
 		h.grpc.serve(w, r, principal)
+	case h.route.ToHandler && call == nil && isBidirectionalConnect(r):
+		web.WriteRefusal(w, r, http.StatusHTTPVersionNotSupported, "no_grpc", "module "+h.route.Service+" takes no bidirectional calls of this service: list it in GRPC of the module's handler")
+	case h.route.ToHandler && h.route.Auth == routes.AuthNone:
+		principal = web.IdentifyOptionally(r.Context(), h.route.Timeout) // after the rate limits, which must treat the route as public
+		web.SetSubject(w, principal.Subject)
+		fallthrough
 	default:
-		h.receiveAndForward(w, r, principal)
+		h.receiveAndForward(w, r, &requestState{principal: principal, call: call})
 	}
 }
 
@@ -89,29 +105,47 @@ func (h *handler) admit(w http.ResponseWriter, r *http.Request, preflight bool) 
 
 // receiveAndForward buffers a short request body, takes a slot in the concurrency limit, and forwards the request. In this order, a
 // client that sends slowly does not occupy a slot.
-func (h *handler) receiveAndForward(w http.ResponseWriter, r *http.Request, principal contract.Principal) {
+func (h *handler) receiveAndForward(w http.ResponseWriter, r *http.Request, st *requestState) {
 	c := h.route
-	if limit := int64(c.MaxBody); limit > 0 && r.ContentLength != 0 {
+	if limit := int64(c.MaxBody); limit > 0 && !c.NoMaxBody && r.ContentLength != 0 {
 		if r.ContentLength > limit {
 			web.WriteProblem(w, r, h.errors.tooLargeError())
 			return
 		}
 		r.Body = http.MaxBytesReader(w, r.Body, limit)
 	}
-	body, err := newRequestBody(r, h.bufferedBytes, c.Streams)
+	var body *requestBody
+	var err error
+	switch {
+	case st.call != nil && st.call.protocol != unframed && r.ProtoMajor == 2:
+		st.direct, st.call.body = true, newReplayableBody(r.Body)
+		defer st.call.body.close(w)
+	case c.NoTimeout && c.NoMaxBody && c.Auth == routes.AuthNone && h.http.service.prefersLocalHandler():
+		st.direct = true
+		body, err = newRequestBody(r, h.bufferedBytes, true)
+	default:
+		body, err = newRequestBody(r, h.bufferedBytes, c.Streams || (c.AsSent || st.call != nil) && r.ContentLength < 0)
+	}
 	if err != nil {
 		h.errors.write(w, r, err)
 		return
 	}
 	defer body.releaseBufferQuota()
-	done, err := h.admission.EnterProxied(r.Context(), r, c, principal)
+	done, err := h.admission.EnterProxied(r.Context(), r, c, st.principal)
 	if err != nil {
 		web.WriteProblem(w, r, err)
 		return
 	}
-	w.Header().Del("X-Content-Type-Options") // the upstream decides this header for its own responses
-	body.allowEarlyResponse(w, r)
-	st := &requestState{principal: principal, writer: statusWriter{ResponseWriter: w}, leaveLimiter: done}
+	if !c.AsSent {
+		w.Header().Del("X-Content-Type-Options") // the upstream decides this header for its own responses
+	}
+	if !st.direct {
+		body.allowEarlyResponse(w, r)
+	}
+	if st.call != nil {
+		st.call.ResponseWriter, w = w, st.call
+	}
+	st.writer.ResponseWriter, st.leaveLimiter = w, done
 	defer func() { st.releaseSlot(st.writer.status) }()
 	h.http.serve(&st.writer, r, st, body)
 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"holon/modules/gateway/internal/routes"
 )
 
 // BenchmarkAdapted measures an application alone, behind a gateway in the same process, and behind a gateway on another node.
@@ -20,6 +22,9 @@ func BenchmarkAdapted(b *testing.B) {
 		},
 		"here":  func(t testing.TB) string { return "http://" + local(t, app).addr },
 		"there": func(t testing.TB) string { return "http://" + remote(t, app).addr },
+		"as sent": func(t testing.TB) string {
+			return "http://" + local(t, app).withShopOptions(routes.HandlerOptions{AsSent: true, NoTimeout: true, NoMaxBody: true}).addr
+		},
 	} {
 		b.Run(name, func(b *testing.B) {
 			url := start(b) + "/shop/hello"

@@ -40,6 +40,7 @@ var errNoHTTP2 = errors.New("it does not speak HTTP/2 (check the port, and wheth
 // on the same address for a minute.
 type http2Pool struct {
 	dialPlain, dialTLS dialFunc
+	pingAfter          time.Duration
 	// ctx is canceled by close, which aborts the running dials.
 	ctx     context.Context
 	cancel  context.CancelFunc
@@ -67,7 +68,7 @@ func newHTTP2Pool(dial dialFunc, roots *x509.CertPool) *http2Pool {
 		}
 		return c, err
 	}
-	p := &http2Pool{dialPlain: plain, dialTLS: withTLS(plain, roots, http2.NextProtoTLS), conns: map[origin][]*http.ClientConn{}, dials: map[origin]*pendingDial{}}
+	p := &http2Pool{pingAfter: pingAfter, dialPlain: plain, dialTLS: withTLS(plain, roots, http2.NextProtoTLS), conns: map[origin][]*http.ClientConn{}, dials: map[origin]*pendingDial{}}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	return p
 }
@@ -155,7 +156,7 @@ func (p *http2Pool) open(ctx context.Context, scheme, address string) (*http.Cli
 	t := &http.Transport{
 		DialContext: func(context.Context, string, string) (net.Conn, error) { return conn, nil },
 		Protocols:   new(http.Protocols), IdleConnTimeout: http2IdleTimeout, DisableCompression: true, MaxResponseHeaderBytes: maxResponseHeaderBytes,
-		HTTP2: &http.HTTP2Config{SendPingTimeout: pingAfter, MaxReceiveBufferPerStream: streamWindow},
+		HTTP2: &http.HTTP2Config{SendPingTimeout: p.pingAfter, MaxReceiveBufferPerStream: streamWindow},
 	}
 	t.Protocols.SetUnencryptedHTTP2(true) // dial has already added TLS, if any
 	ctx, cancel := context.WithTimeout(ctx, settingsTimeout)

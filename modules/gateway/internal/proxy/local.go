@@ -13,11 +13,12 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 // serveLocally serves a request with the module's http.Handler in this process. It returns false, and writes nothing, if the handler
 // does not accept the request. The handler sees the same request as it would on another node. It runs in its own goroutine, so that
-// the client gets a timeout response even if the handler ignores its context.
+// the client gets a timeout response even if the handler ignores its context. A direct request is the exception.
 func (f *forwarder) serveLocally(w *statusWriter, r *http.Request, st *requestState) bool {
 	out := f.rewriter.outgoingRequest(r, r.Header.Clone())
 	out.RequestURI = out.URL.RequestURI()
@@ -26,6 +27,9 @@ func (f *forwarder) serveLocally(w *statusWriter, r *http.Request, st *requestSt
 	}
 	if agent := out.Header["User-Agent"]; len(agent) == 1 && agent[0] == "" {
 		out.Header.Del("User-Agent")
+	}
+	if st.direct {
+		return directWriter{w.ResponseWriter, f, st}.serve(out)
 	}
 	writer := &localResponseWriter{forwarder: f, request: st, client: w.ResponseWriter, header: make(http.Header)}
 	var bodyErr chan error // stays nil for a request without a body
@@ -232,6 +236,28 @@ func (w *localResponseWriter) FlushError() error {
 	w.request.idleTimer.pause()
 	defer w.request.idleTimer.resume()
 	return http.NewResponseController(w.client).Flush()
+}
+
+// SetWriteDeadline sets the deadline on the client's connection.
+func (w *localResponseWriter) SetWriteDeadline(t time.Time) error {
+	return w.setDeadline((*http.ResponseController).SetWriteDeadline, t)
+}
+
+// SetReadDeadline sets the deadline on the client's connection, unless the whole body has arrived.
+func (w *localResponseWriter) SetReadDeadline(t time.Time) error {
+	if body := w.request.upstream.body; body == nil || body.buffered {
+		return nil
+	}
+	return w.setDeadline((*http.ResponseController).SetReadDeadline, t)
+}
+
+func (w *localResponseWriter) setDeadline(set func(*http.ResponseController, time.Time) error, t time.Time) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.isAbandoned() {
+		return http.ErrHandlerTimeout
+	}
+	return set(http.NewResponseController(w.client), t)
 }
 
 // Hijack gives the client's connection to the handler.

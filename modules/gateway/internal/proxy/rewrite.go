@@ -50,11 +50,11 @@ func (rw *requestRewriter) rewrite(p *httputil.ProxyRequest) {
 	if c.KeepHost || c.ToHandler {
 		out.Host = p.In.Host
 	}
-	if c.ToHandler && isStream(c, p.In) {
+	if c.ToHandler && st.upstream.isStream {
 		adapter.SetStreaming(out.Header)
 	}
-	out.Trailer = nil
-	out.Header.Del("Expect") // the gateway sends its own 100 Continue
+	out.Trailer = p.In.Trailer // not a copy, because the values follow the body; the sanitizer leaves them only with AsSent
+	out.Header.Del("Expect")   // the gateway sends its own 100 Continue
 	if values := p.In.Header["Forwarded"]; values != nil {
 		out.Header["Forwarded"] = values // pass_headers has allowed it, but ReverseProxy has removed it
 	}
@@ -101,7 +101,9 @@ func hasJoinedTrace(ctx context.Context, traceparent string) bool {
 
 // dropGatewayHeaders removes from an upstream's response the headers that only the gateway may set.
 func (rw *requestRewriter) dropGatewayHeaders(header http.Header) {
-	header.Del(web.RequestIDHeader)
+	if !rw.route.AsSent {
+		header.Del(web.RequestIDHeader)
+	}
 	for name := range header {
 		// If the route has a CORS policy, that policy replaces the upstream's.
 		if strings.HasPrefix(name, holonHeaderPrefix) || len(rw.route.CORS.Origins) > 0 && strings.HasPrefix(name, "Access-Control-") {

@@ -201,7 +201,8 @@ func (rt *Router) newService(c *routes.CompiledRoute) *Service {
 // HTTP routes that a module declares in code.
 func (rt *Router) newProxyRoute(c *routes.CompiledRoute, s *Service) *web.ProxyRoute {
 	p := &web.ProxyRoute{Name: c.Name, Timeout: c.Timeout, Streams: c.Streams, Upgrades: c.Upgrade, MaxBody: int64(c.MaxBody), Vital: c.Priority == routes.PriorityCritical, CORS: corsPolicy(c),
-		Token: s == nil || c.Auth != routes.AuthNone || c.ForwardToken, Module: c.ToHandler, Owner: c.Service, GRPC: c.GRPC}
+		Token: s == nil || c.Auth != routes.AuthNone || c.ForwardToken, Module: c.ToHandler, Owner: c.Service, GRPC: c.GRPC, AsSent: c.AsSent,
+		IsCall: func(r *http.Request) bool { return isModuleCall(c, r) }}
 	sanitize := &requestSanitizer{route: c, table: rt.Table, trusted: rt.params.TrustedProxies, log: rt.params.Log}
 	if s == nil {
 		p.Handler = &moduleRouteForwarder{route: c, sanitizer: sanitize, serve: rt.params.ServeModule}

@@ -3,7 +3,9 @@ package proxy
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -43,7 +45,7 @@ const maxLoggedHeaders = 16
 // sanitize rejects a request that the upstream could interpret differently from the gateway, and removes the headers that only a
 // gateway may set.
 func (s *requestSanitizer) sanitize(r *http.Request) error {
-	if r.Method == http.MethodConnect || r.Method == http.MethodTrace {
+	if r.Method == http.MethodConnect || r.Method == http.MethodTrace && !s.route.AsSent {
 		return status.New(status.Malformed, "", "%s is not passed on", r.Method)
 	}
 	if err := checkAmbiguousPath(routes.RequestPath(r.URL), s.route); err != nil {
@@ -67,7 +69,9 @@ func (s *requestSanitizer) sanitize(r *http.Request) error {
 			}
 		}
 	}
-	r.Trailer = nil // trailers would bypass these checks
+	if !s.route.AsSent {
+		r.Trailer = nil // trailers would bypass these checks
+	}
 	delete(r.Header, "Trailer")
 	return nil
 }
@@ -93,6 +97,8 @@ func (s *requestSanitizer) filterHeader(r *http.Request, name string, kind route
 	case kind == routes.MethodOverrideHeader:
 		return s.checkMethodOverride(r, name)
 	case c.Passes(name):
+	case c.AsSent: // the handler gets the header from headersAsSent
+		delete(r.Header, name)
 	case kind == routes.UserHeader && !s.trusted.contains(parseRemoteAddr(r.RemoteAddr)):
 		return s.refusedHeaderError(name, "a service may take it for the user's identity")
 	default:
@@ -100,6 +106,17 @@ func (s *requestSanitizer) filterHeader(r *http.Request, name string, kind route
 		s.logRemovedHeader(r.Context(), name)
 	}
 	return nil
+}
+
+// headersAsSent returns the headers for a handler with AsSent. They lack only those that are reserved for gateways, and an
+// upgrade that allowedUpgrade refuses.
+func headersAsSent(r *http.Request) http.Header {
+	h := r.Header.Clone()
+	maps.DeleteFunc(h, func(name string, _ []string) bool { return routes.ClassifyHeader(name) == routes.ReservedHeader })
+	if offers := strings.Split(strings.Join(h["Upgrade"], ","), ","); slices.ContainsFunc(offers, func(p string) bool { return allowedUpgrade([]string{p}, true) == "" }) {
+		delete(h, "Upgrade")
+	}
+	return h
 }
 
 // checkMethodOverride validates a header such as X-HTTP-Method-Override. The route must list the header in pass_headers, and the
@@ -111,7 +128,7 @@ func (s *requestSanitizer) checkMethodOverride(r *http.Request, name string) err
 		if method == r.Method || method == "" {
 			continue
 		}
-		if !s.route.Passes(name) {
+		if !s.route.Passes(name) && !s.route.AsSent {
 			return s.refusedHeaderError(name, "a service may run another method than the gateway has checked")
 		}
 		if r.Method != http.MethodPost || !httpguts.ValidHeaderFieldName(method) || method == http.MethodConnect || method == http.MethodTrace || several {
@@ -172,7 +189,7 @@ func (s *requestSanitizer) logRemovedHeader(ctx context.Context, name string) {
 func sanitizeUpgrade(r *http.Request, c *routes.CompiledRoute) error {
 	protocols := r.Header.Get("Upgrade")
 	requestsUpgrade := httpguts.HeaderValuesContainsToken(r.Header["Connection"], "upgrade")
-	if protocols == "" && !requestsUpgrade {
+	if protocols == "" && (!requestsUpgrade || c.AsSent) {
 		return nil
 	}
 	protocol := allowedUpgrade(r.Header["Upgrade"], c.ToHandler && c.Upgrade)
@@ -211,7 +228,7 @@ func allowedUpgrade(values []string, anyProtocol bool) string {
 
 // isUnambiguousPath reports whether all servers split an escaped path into the same segments. That is true for nearly all paths.
 func isUnambiguousPath(path string) bool {
-	if strings.ContainsAny(path, `\;`) || strings.Contains(path, "//") {
+	if strings.ContainsAny(path, `\;`) || strings.Contains(path, "//") || routes.HasDotSegment(path) {
 		return false
 	}
 	for rest := path; ; {
@@ -236,6 +253,8 @@ func checkAmbiguousPath(path string, c *routes.CompiledRoute) error {
 	switch {
 	case !complete:
 		return status.New(status.Malformed, "unclear_path", "the path is encoded too many times")
+	case c.AsSent && c.Path == routes.AllPaths:
+		return nil
 	case slices.ContainsFunc(interpretations, routes.HasDotSegment):
 		return status.New(status.Malformed, "unclear_path", "the path has a segment that some servers read as . or ..")
 	case c.RawPaths:
@@ -279,6 +298,11 @@ func (s *requestSanitizer) rejectAuthBypassByPath(r *http.Request, principal con
 	}
 	interpretations, _ := routes.PathInterpretations(path) // sanitize has already rejected a path with too many
 	methods := effectiveMethods(r)
+	for _, interpretation := range interpretations {
+		if routes.HasDotSegment(interpretation) { // only with AsSent
+			interpretations = append(interpretations, (&url.URL{Path: "/"}).ResolveReference(&url.URL{Path: interpretation}).Path)
+		}
+	}
 	for _, interpretation := range interpretations {
 		for _, method := range methods {
 			other := s.table().Match(method, r.Host, interpretation)

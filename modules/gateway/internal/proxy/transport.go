@@ -29,6 +29,8 @@ const (
 	tlsHandshakeTimeout = 2 * time.Second
 	// nodeIdleTimeout is how long an idle connection to another node is kept. The other node waits longer, so this side closes first.
 	nodeIdleTimeout = 30 * time.Second
+	// nodePingAfter is how long a node with gRPC calls may be silent before it is pinged. Its calls end 15 s later, unless it responds.
+	nodePingAfter = 5 * time.Second
 	// maxIdleConnsPerHost limits the idle connections to one instance.
 	maxIdleConnsPerHost = 512
 	// maxResponseHeaderBytes limits the response headers of an outside service.
@@ -121,11 +123,14 @@ func newPeerNodeConnPool(peerAuth *trust.PeerAuth, module string) *connPool {
 		connect = peerAuth.DialModule(connect, module)
 	}
 	dial := adapter.Dial(connect, nodeDialTimeout)
-	return newConnPool(nil, func(idle time.Duration) *http.Transport {
+	p := newConnPool(nil, func(idle time.Duration) *http.Transport {
 		t := newTransport(dial, idle)
 		t.MaxResponseHeaderBytes = maxNodeHeaderBytes
 		return t
 	})
+	p.http2 = newHTTP2Pool(connect, nil) // HTTP/2 has a handshake of its own
+	p.http2.pingAfter = nodePingAfter
+	return p
 }
 
 // newTransport returns a transport with this idle timeout. With 0 it keeps no idle connections.
@@ -143,7 +148,7 @@ type connPool struct {
 	// monitor tracks which upstream addresses accept connections. It is nil if the pool connects to other holon nodes, because the
 	// cluster tracks those.
 	monitor *addrMonitor
-	// http2 holds the connections of gRPC routes. It is nil if the pool connects to other holon nodes.
+	// http2 holds the connections of gRPC calls.
 	http2        *http2Pool
 	newTransport func(idle time.Duration) *http.Transport
 	mu           sync.Mutex
@@ -166,8 +171,8 @@ func (p *connPool) transport(idleTimeout time.Duration) *http.Transport {
 
 // close stops testing whether upstream addresses are reachable. It closes the idle HTTP/1.1 connections and all HTTP/2 connections.
 func (p *connPool) close() {
+	p.http2.close()
 	if p.monitor != nil {
-		p.http2.close()
 		p.monitor.close()
 	}
 	p.mu.Lock()

@@ -166,6 +166,7 @@ func (u *upstreamRequest) waitForInstance(ctx context.Context, changed <-chan st
 func (u *upstreamRequest) setPeerNodeHeaders(out *http.Request, e *balance.Entry) {
 	out.Header = out.Header.Clone()
 	adapter.SetTarget(out.Header, u.service.handlerModule.name, e.Instance().ID, u.remoteAddr, out.Host)
+	adapter.SendOriginal(out)
 	adapter.SignPrincipal(out.Header, u.service.handlerModule.peerAuth)
 	if u.body != nil && !u.body.buffered {
 		out.Header.Set("Expect", "100-continue")
@@ -224,6 +225,9 @@ func (u *upstreamRequest) instanceName(e *balance.Entry) (name, version string) 
 func (u *upstreamRequest) send(transport http.RoundTripper, out *http.Request) (resp *http.Response, sent bool, err error) {
 	if u.grpcCall != nil {
 		return u.grpcCall.send(out)
+	}
+	if call := requestStateFrom(out.Context()).call; call.isDuplex() {
+		return call.send(u.service.keepAlive.pool.http2, out)
 	}
 	if u.fastPath && out.URL.Scheme == "http" { // an instance with TLS may have been added since the request began
 		if addr := u.service.snapshot.Load().addrs[out.URL.Host]; addr != nil { // nil if the instance has just been removed
@@ -304,7 +308,7 @@ func (u *upstreamRequest) handleResponse(attempt balance.Attempt, resp *http.Res
 		} else {
 			attempt.MarkResponding()
 		}
-		resp.Body = &responseBody{body: resp.Body, attempt: attempt, requestBody: u.body, ctx: resp.Request.Context(), idleTimer: requestStateFrom(resp.Request.Context()).idleTimer}
+		resp.Body = &responseBody{body: resp.Body, response: resp, attempt: attempt, requestBody: u.body, ctx: resp.Request.Context(), idleTimer: requestStateFrom(resp.Request.Context()).idleTimer}
 		return false
 	}
 	attempt.Done(balance.Failed)
@@ -330,7 +334,7 @@ func (u *upstreamRequest) classifyFailure(ctx context.Context, err error, elapse
 	case elapsed < balance.HangThreshold && !isRequestNotDeliveredError(err) && errors.Is(context.Cause(ctx), errUpstreamTimeout):
 		return balance.Late
 	case u.clientCtx.Err() != nil, ctx.Err() != nil && (elapsed < balance.HangThreshold || accessRevokedCause(ctx) != nil),
-		wrapsErrorType[*http.MaxBytesError](err), wrapsErrorType[*clientError](err):
+		wrapsErrorType[*http.MaxBytesError](err), wrapsErrorType[*clientError](err), requestStateFrom(ctx).call.isInterrupted(err):
 		return balance.Unknown
 	case isRequestNotDeliveredError(err):
 		return balance.Unreached

@@ -15,6 +15,7 @@ import (
 // CompiledRoute is a validated route. Index is its position in the table.
 type CompiledRoute struct {
 	Route
+	HandlerOptions
 	Index int
 	// ToModule is true if Service names a module that declares its routes in code. ToHandler is true if it names a module that is an
 	// http.Handler. If both are false and Service is set, it is looked up in the service registry.
@@ -23,6 +24,16 @@ type CompiledRoute struct {
 	// http.Handler.
 	Implicit bool
 	pattern  pattern
+}
+
+// HandlerOptions holds what a module declares for its http.Handler, and what a route of the configuration cannot set.
+type HandlerOptions struct {
+	// AsSent passes requests on as the client has sent them.
+	AsSent bool
+	// NoTimeout lets the handler be silent for any time, and NoMaxBody allows any body. Both apply only to the module's own route.
+	NoTimeout, NoMaxBody bool
+	// GRPCServices has the full names of the handler's gRPC services.
+	GRPCServices []string
 }
 
 // UsesRegistry reports whether the route leads to a service whose instances register themselves in the service registry.

@@ -20,6 +20,9 @@ type ModuleRoute struct {
 	Yields bool
 }
 
+// AllPaths is the path pattern of a handler module with the prefix /.
+const AllPaths = "/{rest...}"
+
 // Table is an immutable set of validated routes.
 type Table struct {
 	routes []*CompiledRoute
@@ -34,6 +37,8 @@ type ModuleDefinedRoutes struct {
 	ModuleRoutes []ModuleRoute
 	// Handlers has one route for each module that is an http.Handler. Its Service is the module's name.
 	Handlers []Route
+	// HandlerOptions has the options of each such module.
+	HandlerOptions map[string]HandlerOptions
 	// CORS is the default CORS policy for routes that lead to a module. A route's own CORS settings override it.
 	CORS CORS
 }
@@ -54,8 +59,10 @@ func New(all []Route, policies []string, program *ModuleDefinedRoutes) (*Table, 
 	if program == nil {
 		program = new(ModuleDefinedRoutes)
 	}
+	// An application that has all paths as they were sent keeps its own /health and /docs.
+	wrapsApplication := slices.ContainsFunc(program.Handlers, func(r Route) bool { return r.Path == AllPaths && program.HandlerOptions[r.Service].AsSent })
 	for _, b := range program.ModuleRoutes {
-		if !b.Yields {
+		if !b.Yields && (b.Module != "gateway" || !wrapsApplication) {
 			t.addModuleRoute(b)
 		}
 	}
@@ -81,7 +88,8 @@ func New(all []Route, policies []string, program *ModuleDefinedRoutes) (*Table, 
 		}
 		names[r.Name] = i
 		p, _ := parsePattern(r.Path) // validate has accepted the path
-		c := &CompiledRoute{Route: r, Index: len(t.routes), pattern: p, Implicit: implicit}
+		c := &CompiledRoute{Route: r, Index: len(t.routes), pattern: p, Implicit: implicit, HandlerOptions: program.HandlerOptions[r.Service]}
+		c.NoTimeout, c.NoMaxBody = c.NoTimeout && implicit, c.NoMaxBody && implicit
 		c.ToHandler = r.Service != "" && program.isHandler(r.Service)
 		c.ToModule = r.Service != "" && !c.ToHandler && program.indexOfModule(r.Service) >= 0
 		if (c.ToHandler || c.ToModule) && len(c.CORS.Origins) == 0 {
@@ -124,6 +132,11 @@ func (t *Table) add(c *CompiledRoute) error {
 	if parent := c.pattern.parentPattern(); parent != "" {
 		paths = append(paths, parent)
 	}
+	for _, service := range c.GRPCServices {
+		if path := "/" + service + "/{rest...}"; c.Implicit && path != c.Path {
+			paths = append(paths, path)
+		}
+	}
 	for _, host := range wildcardIfEmpty(c.Hosts) {
 		t.hosts[host] = cmp.Or(t.hosts[host], new(patternTree))
 		for _, method := range wildcardIfEmpty(c.Methods) {
@@ -156,10 +169,10 @@ func (t *Table) Find(r *http.Request) *CompiledRoute {
 		return nil
 	}
 	path := RequestPath(r.URL)
-	if !strings.HasPrefix(path, "/") || HasDotSegment(path) {
+	if !strings.HasPrefix(path, "/") {
 		return nil
 	}
-	if c := t.Match(r.Method, r.Host, path); c != nil && (c.RawPaths || !strings.Contains(path, "//")) {
+	if c := t.Match(r.Method, r.Host, path); c != nil && (c.AsSent || !HasDotSegment(path) && (c.RawPaths || !strings.Contains(path, "//"))) {
 		return c
 	}
 	return nil

@@ -185,7 +185,7 @@ func (r *Route) validateModuleService(prefix string, program *ModuleDefinedRoute
 	i := program.indexOfModule(r.Service)
 	switch {
 	case r.GRPC && r.Service != "" && (i >= 0 || program.isHandler(r.Service)):
-		return configs.Invalid(prefix+".grpc", "is not for a module: %s takes no gRPC calls", r.Service)
+		return configs.Invalid(prefix+".grpc", "is not for a module: leave it out, because %s takes the gRPC calls of the services that it declares", r.Service)
 	case r.Guard && r.Service != "" && (i >= 0 || program.isHandler(r.Service)):
 		return configs.Invalid(prefix+".guard", "is not for a route to a module: leave it out, and add %s to guarded_modules", r.Service)
 	case r.Service != "" && program.isHandler(r.Service) && len(r.Weights) > 0:

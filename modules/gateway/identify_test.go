@@ -1,0 +1,98 @@
+package gateway_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules"
+	"holon/modules/gateway/gatewayfx"
+	"holon/modules/modulestest"
+	"holon/modules/user"
+	"holon/modules/user/userfx"
+	"holon/transport/contract"
+	"holon/transport/web"
+)
+
+// identifyBySession takes the cookie's value for the user's ID, apart from some values that stand for mistakes.
+func identifyBySession(r *http.Request) (contract.Principal, error) {
+	cookies := r.CookiesNamed("sid")
+	if len(cookies) == 0 {
+		return contract.Principal{Subject: r.Header.Get("X-Forwarded-User")}, nil
+	}
+	switch p := (contract.Principal{Subject: cookies[0].Value}); p.Subject {
+	case "fail":
+		return p, errors.New("no database")
+	case "panic":
+		panic("in Identify")
+	case "body":
+		_, err := io.ReadAll(r.Body)
+		return p, err
+	case "comma":
+		return contract.Principal{Subject: "eve", Roles: []string{"guest,admin"}}, nil
+	default:
+		return p, nil
+	}
+}
+
+// In the mode Wire, the node of app has no certificate of a gateway, so it can call only for a user whom the gateway has identified.
+func TestIdentify(t *testing.T) {
+	t.Parallel()
+	app := modules.New(contract.Contract{Module: "app", Major: 1},
+		modules.Handler(modules.HTTP{Prefix: "/", Access: web.Public, AsSent: true, Handler: func(users user.Service) http.HandlerFunc {
+			return func(w http.ResponseWriter, r *http.Request) {
+				if p := contract.PrincipalOf(r.Context()); !p.Anonymous() {
+					u, err := users.Get(r.Context(), user.GetRequest{ID: p.Subject})
+					_, _ = fmt.Fprint(w, u.Email, err)
+				}
+			}
+		}}),
+		modules.Routes(func(a *web.API) {
+			web.Add(a, web.Route{Method: "GET", Path: "/who", ID: "who", Access: web.Public, Knows: true, NeedsToken: true}, func(ctx context.Context, _ *struct{}) (*struct{ Body string }, error) {
+				return &struct{ Body string }{contract.PrincipalOf(ctx).Subject + web.TokenOf(ctx)}, nil
+			})
+		}))
+	private := modules.FromHTTP(modules.HTTP{Name: "private", Version: "1.0.0", Prefix: "/private/", Handler: func() http.HandlerFunc { return echoCredentials }})
+	all := []modules.Module{gatewayfx.With(gatewayfx.Options{Identify: identifyBySession}), userfx.Module().Allow(user.Get, "app"), app, private}
+	modulestest.Each(t, all, func(t *testing.T, n *modulestest.Node) {
+		id, token := n.SignUp(t, "ada@example.com")
+		type header = map[string]string
+		session := header{"Cookie": "sid=" + id}
+		for _, c := range []struct {
+			method, path string
+			header       header
+			status       int
+			body         string
+		}{
+			{"GET", "/users/" + id, session, 200, "ada@example.com"},
+			{"GET", "/users/" + id, header{"Authorization": "Bearer " + token}, 200, "ada@example.com"},
+			{"GET", "/users/" + id, nil, 401, "signed-in user"},
+			{"GET", "/who", session, 200, id},
+			{"GET", "/who", header{"Cookie": "sid=bob", "Authorization": "Bearer unchecked"}, 200, `^"bob"`},
+			{"GET", "/page", session, 200, "^ada@example.com<nil>$"},
+			{"GET", "/page", header{"Cookie": "sid=fail"}, 200, "^$"},
+			{"POST", "/private/", session, 200, "^" + id},
+			{"POST", "/private/", header{"X-Forwarded-User": "bob"}, 200, "^bob"},
+			{"POST", "/private/", header{"Cookie": "sid=bob", "Sec-Fetch-Site": "cross-site"}, 403, "cross_origin"},
+			{"POST", "/private/", header{"Cookie": "sid=bob", "Sec-Fetch-Site": "cross-site", "Authorization": "Bearer " + token}, 200, "^" + id},
+			{"POST", "/private/", header{"X-Forwarded-User": "bob", "Origin": "https://other.example"}, 403, "cross_origin"},
+			{"GET", "/private/", header{"Cookie": "sid=module:user"}, 401, ""},
+			{"GET", "/private/", header{"Cookie": "sid=fail"}, 500, ""},
+			{"GET", "/private/", header{"Cookie": "sid=panic"}, 500, ""},
+			{"GET", "/private/", header{"Cookie": "sid=body"}, 500, ""},
+			{"GET", "/private/", header{"Cookie": "sid=comma"}, 500, ""},
+			{"GET", "/page/../private/", nil, 400, "admits fewer clients"},
+			{"GET", "/page/%2e%2e/private/", nil, 400, "admits fewer clients"},
+		} {
+			reply := n.Do(t, modulestest.Request{Method: c.method, Path: c.path, Header: c.header})
+			require.Equal(t, c.status, reply.Status, "%v: %s", c, reply.Body)
+			require.Regexp(t, c.body, string(reply.Body), c)
+		}
+		require.Equal(t, "private", n.Do(t, modulestest.Request{Method: "GET", Path: "/private/", Header: session}).Header.Get("Cache-Control"))
+	}, modulestest.Settings("gateway", func(s *gatewayfx.Settings) { s.CORS.Origins = []string{"*"} }))
+}

@@ -1,0 +1,58 @@
+package proxy
+
+import (
+	"bufio"
+	"net"
+	"net/http"
+
+	"holon/transport/web"
+)
+
+// directWriter is the ResponseWriter of a handler that runs on the request's own goroutine. That is possible if the gateway never has
+// to respond while the handler runs. The handler then has the client's body and headers to itself, as it has without a gateway.
+type directWriter struct {
+	http.ResponseWriter
+	forwarder *forwarder
+	request   *requestState
+}
+
+// serve passes out to the module's handler in this process. It returns false if the handler does not accept the request.
+func (w directWriter) serve(out *http.Request) bool {
+	st, module := w.request, w.forwarder.service.handlerModule
+	if out.Body = st.in.Body; st.call.isDuplex() {
+		out.Body = st.call.body.readerFromStart()
+	}
+	if st.call.isDuplex() && out.Body == nil || !module.handlers.ServeLocal(w, out, module.name) {
+		return false
+	}
+	w.beginResponse(http.StatusOK)
+	return true
+}
+
+// beginResponse prepares the headers of the final response, once.
+func (w directWriter) beginResponse(code int) {
+	if st := w.request; st.writer.status == 0 && (code >= http.StatusOK || code == http.StatusSwitchingProtocols) {
+		st.writer.status = code
+		if w.forwarder.beginResponse(st, code, w.Header()); !w.forwarder.route.AsSent {
+			w.Header().Set(web.RequestIDHeader, st.requestID)
+		}
+	}
+}
+
+// WriteHeader begins the response. The adapter calls it before the first write.
+func (w directWriter) WriteHeader(code int) {
+	w.beginResponse(code)
+	w.ResponseWriter.WriteHeader(code)
+}
+
+// Hijack gives the client's connection to the handler.
+func (w directWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	c, rw, err := http.NewResponseController(w.ResponseWriter).Hijack()
+	if err == nil {
+		w.beginResponse(http.StatusSwitchingProtocols)
+	}
+	return c, rw, err
+}
+
+// Unwrap lets http.ResponseController find the connection.
+func (w directWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
