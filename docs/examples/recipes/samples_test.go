@@ -39,6 +39,24 @@ func ownGateway() modules.Module {
 	})
 }
 
+// headerSessions stands in for an application's own sessions.
+type headerSessions struct{}
+
+func (headerSessions) UserID(r *http.Request) (string, error) { return r.Header.Get("Session"), nil }
+
+func TestOwnSignIn(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	var sessions headerSessions
+	gateway := gatewayfx.With(gatewayfx.Options{Identify: func(r *http.Request) (contract.Principal, error) {
+		userID, err := sessions.UserID(r) // "" without a session
+		return contract.Principal{Subject: userID}, err
+	}})
+	n := modulestest.Start(t, modulestest.InProcess, []modules.Module{gateway, userfx.Module()})
+	id, _ := n.SignUp(t, "ada@example.com")
+	require.Equal(t, http.StatusOK, n.Do(t, modulestest.Request{Method: "GET", Path: "/users/" + id, Header: map[string]string{"Session": id}}).Status)
+}
+
 func noteWithMoreParts(exportNote func(context.Context, note.Note) error) modules.Module {
 	return notefx.Module().With(
 		modules.Subscribe(contract.Subscriber{Name: "note.exports", Timeout: 2 * time.Hour, Concurrency: 4},

@@ -22,6 +22,7 @@ import (
 	"google.golang.org/grpc/interop"
 	testpb "google.golang.org/grpc/interop/grpc_testing"
 	"google.golang.org/grpc/orca"
+	"google.golang.org/grpc/reflection"
 
 	"holon/modules/modulestest/testenv"
 )
@@ -184,17 +185,24 @@ func (g *gateway) dialGRPC(t *testing.T, host string, options ...grpc.DialOption
 	return conn
 }
 
-// startGRPCService runs grpc-go's interop service, with health checks and load reports, and returns its address.
-func startGRPCService(t *testing.T, s tlsMode, options ...grpc.ServerOption) string {
-	ln := listen(t)
+// newInteropServer returns a server with grpc-go's interop service, health checks, load reports and reflection.
+func newInteropServer(t *testing.T, options ...grpc.ServerOption) *grpc.Server {
 	options = append(options, orca.CallMetricsServerOption(nil), grpc.ChainUnaryInterceptor(fillServerID), grpc.ChainStreamInterceptor(shortenLoadReports))
-	if s == withTLS {
-		options = append(options, grpc.Creds(credentials.NewTLS(testCertificate.serverConfig())))
-	}
 	server, load := grpc.NewServer(options...), orca.NewServerMetricsRecorder()
 	require.NoError(t, orca.Register(server, orca.ServiceOptions{ServerMetricsProvider: load}))
 	testpb.RegisterTestServiceServer(server, interop.NewTestServer(interop.NewTestServerOptions{MetricsRecorder: load}))
 	grpc_health_v1.RegisterHealthServer(server, health.NewServer())
+	reflection.Register(server)
+	return server
+}
+
+// startGRPCService runs the server of newInteropServer, and returns its address.
+func startGRPCService(t *testing.T, s tlsMode, options ...grpc.ServerOption) string {
+	ln := listen(t)
+	if s == withTLS {
+		options = append(options, grpc.Creds(credentials.NewTLS(testCertificate.serverConfig())))
+	}
+	server := newInteropServer(t, options...)
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = server.Serve(ln) }) // returns after Stop
 	t.Cleanup(func() {
