@@ -68,6 +68,7 @@ func (m *postgresMigrator) migrate(ctx context.Context) error {
 		}
 	}
 	m.warnAboutTablesOutsideSchema(ctx)
+	m.warnAboutKeysAcrossSchemas(ctx)
 	return nil
 }
 
