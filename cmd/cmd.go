@@ -70,6 +70,7 @@ func (p Program) toInternal() program.Program {
 // the command run, so the operator's commands reach it, and other nodes can join it.
 func (p Program) Start(ctx context.Context, options StartOptions) (*Node, error) {
 	n := &Node{program: p.toInternal().Completed()}
+	n.program.ExplainFlags = func(message string) string { return settings.ExplainFlags(message, os.Environ()) }
 	env := program.CommandEnvironment{Program: n.program, Err: os.Stderr, Env: os.Environ(), Embedded: true, Log: options.Log}
 	s, err := settings.LoadEmbedded(env, options.Settings)
 	if err == nil {

@@ -58,7 +58,7 @@ func (n *Node) explain(err error) error {
 		return nil
 	}
 	message, _ := cmdutil.ExplainError(n.program, err)
-	return explainedError{configs.HideSecrets(message), err}
+	return explainedError{configs.HideSecrets(n.program.ExplainFlags(message)), err}
 }
 
 type explainedError struct {

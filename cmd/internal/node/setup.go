@@ -94,7 +94,7 @@ func (s *nodeSetup) findRestoredStores(context.Context) error {
 // then tell a newer setting from a typo.
 func (s *nodeSetup) recordSupportedSettings(context.Context) error {
 	config := s.settings
-	return settings.RecordKnownSettings(s.nodeDir, config.Config.Data.Dir, config.Known(), config.Program.Version)
+	return settings.RecordKnownSettings(s.nodeDir, config.Config.Data.Dir, config.Known(), config.Program)
 }
 
 func (s *nodeSetup) duplicateInheritedSockets(context.Context) (err error) {

@@ -165,7 +165,7 @@ func (p *nodeComponents) filesNeededByModules() int {
 func (p *nodeComponents) newAdminAPI(peers admin.PeerClient, probes *adminapi.ProbeHandler) *adminapi.API {
 	s, g, net, name := p.settings, p.graph, p.graph.Network, p.identity.Name
 	timelines := p.setup.process.timelines
-	auth := adminapi.NewAuth(p.setup.nodeDir, s.Program.Name, p.identity.DataDir, p.log)
+	auth := adminapi.NewAuth(p.setup.nodeDir, s.Program.CommandName(), p.identity.DataDir, p.log)
 	nodes := &adminapi.ClusterHandler{
 		Node: name, Settings: s, Cluster: net.cluster, Peers: peers, Instances: net.remote.States, Guards: g.Guards,
 		Ready: p.state.Ready, Status: p.status,

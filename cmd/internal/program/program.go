@@ -29,6 +29,17 @@ type Program struct {
 	Commands []Command
 	// Brokers are the kinds of message brokers, such as Kafka, that the program can be configured to exchange events with.
 	Brokers []broker.Kind
+	// ExplainFlags is nil unless the program is embedded in an application, which lacks holon's flags and commands. It extends a message
+	// with the replacements for the flags that the message names.
+	ExplainFlags func(message string) string
+}
+
+// CommandName returns the binary with which operators run commands against the program's nodes.
+func (p Program) CommandName() string {
+	if p.ExplainFlags != nil {
+		return "holon"
+	}
+	return p.Name
 }
 
 // Completed returns the program with a version, and with the complete Needs of its modules.

@@ -28,7 +28,7 @@ func OpenBackupTarget(s *Settings, address string) (*target.Target, error) {
 	t, err := target.Open(address, s.Config.Backup, s.Sources.Env, roots)
 	if err != nil {
 		return nil, &exit.Error{Code: exit.Config, Text: fmt.Sprintf("cannot use the backup at %q%s: %v", configs.HideSecrets(address), origin, err),
-			Next: s.Program.Name + " config validate"}
+			Next: "holon config validate"}
 	}
 	return t, nil
 }

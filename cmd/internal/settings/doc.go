@@ -5,7 +5,8 @@
 //   - listen_address.go: the node's address, chosen with package advertise
 //   - database.go, backup.go, root_cas.go: the PostgreSQL server, the backup target and the trusted authorities
 //   - brokers.go, outlets_inlets.go: the outlets and inlets
-//   - later_releases.go: the settings of later releases, which are ignored after a rollback
+//   - later_releases.go: the settings of later releases, which are ignored after a rollback, and the modules of embedded nodes
+//   - embedded_flags.go: the replacements for flags in an embedded node
 //
 // If --listen is not set and a seed is on another machine, the node opens its gossip port and node port to the network, where mutual
 // TLS protects them. If the machine has several networks and the seeds have no DNS records yet, the node guesses its address from the

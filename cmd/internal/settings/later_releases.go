@@ -8,6 +8,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/datadir"
+	"holon/cmd/internal/program"
 	"holon/transport/formats"
 )
 
@@ -16,6 +17,8 @@ type knownSettingsRecord struct {
 	formats.Mark
 	// Settings maps the key of each setting to the last release that had it.
 	Settings map[string]string `json:"settings"`
+	// EmbeddedModules lists the program's modules if the node is embedded in an application.
+	EmbeddedModules []string `json:"embedded_modules,omitempty"`
 }
 
 const (
@@ -27,10 +30,13 @@ const (
 // RecordKnownSettings stores the keys of this release's settings in the node's folder. After a rollback, an earlier release uses them
 // to distinguish a newer setting from a typo. Keys that other releases have recorded are kept, and the file remains when the node
 // stops.
-func RecordKnownSettings(dir *datadir.NodeDir, dataDir string, settingKeys []string, release string) error {
-	n := knownSettingsRecord{Mark: formats.Mark{Format: knownSettingsFormat, Release: release}, Settings: readLaterReleaseSettings(dataDir, settingKeys)}
+func RecordKnownSettings(dir *datadir.NodeDir, dataDir string, settingKeys []string, p program.Program) error {
+	n := knownSettingsRecord{Mark: formats.Mark{Format: knownSettingsFormat, Release: p.Version}, Settings: readLaterReleaseSettings(dataDir, settingKeys)}
 	for _, name := range settingKeys {
-		n.Settings[name] = release
+		n.Settings[name] = p.Version
+	}
+	if p.ExplainFlags != nil {
+		n.EmbeddedModules = p.ModuleNames()
 	}
 	raw, err := json.Marshal(n)
 	if err != nil {
@@ -51,13 +57,7 @@ func NodeHasStartedBefore(dir *datadir.NodeDir) bool {
 // are later rejected as unknown.
 func readLaterReleaseSettings(dataDir string, knownKeys []string) map[string]string {
 	later := map[string]string{}
-	paths, _ := filepath.Glob(filepath.Join(dataDir, admin.NodesDir, "*", KnownSettingsFile)) // Glob fails only for a bad pattern
-	for _, path := range paths {
-		raw, err := os.ReadFile(path)
-		var n knownSettingsRecord
-		if err != nil || formats.Decode(path, raw, knownSettingsFormat, &n) != nil {
-			continue
-		}
+	for _, n := range readKnownSettings(dataDir) {
 		for name, release := range n.Settings {
 			if _, has := slices.BinarySearch(knownKeys, name); !has {
 				later[name] = release
@@ -65,4 +65,23 @@ func readLaterReleaseSettings(dataDir string, knownKeys []string) map[string]str
 		}
 	}
 	return later
+}
+
+// readEmbeddedModules returns the sorted modules that embedded nodes have recorded in dataDir, or nil.
+func readEmbeddedModules(dataDir string) (names []string) {
+	for _, n := range readKnownSettings(dataDir) {
+		names = append(names, n.EmbeddedModules...)
+	}
+	return slices.Compact(slices.Sorted(slices.Values(names)))
+}
+
+func readKnownSettings(dataDir string) (records []knownSettingsRecord) {
+	paths, _ := filepath.Glob(filepath.Join(dataDir, admin.NodesDir, "*", KnownSettingsFile)) // Glob fails only for a bad pattern
+	for _, path := range paths {
+		var n knownSettingsRecord
+		if raw, err := os.ReadFile(path); err == nil && formats.Decode(path, raw, knownSettingsFormat, &n) == nil {
+			records = append(records, n)
+		}
+	}
+	return records
 }

@@ -32,6 +32,8 @@ type Settings struct {
 	// Placed are the sorted names of the modules that this node runs. Sections maps a module's name to its settings struct.
 	Placed   []string
 	Sections map[string]any
+	// EmbeddedModules are the modules of the application that embeds a node in the data dir. Only [Load] in the holon binary sets them.
+	EmbeddedModules []string
 	Brokers
 	// Sources are the inputs that the settings were loaded from.
 	Sources configs.Sources
@@ -50,9 +52,18 @@ type Settings struct {
 
 // Load loads the settings from a command's flags, the environment and the file. If a setting is invalid, Load returns the error
 // together with the values that it could read, for display.
+//
+// The holon binary also operates embedded nodes. So it accepts the names of their modules, except in commands that need a module's code.
 func Load(c *cobra.Command, e program.CommandEnvironment) (*Settings, error) {
 	flags, file := configs.Typed(c.Flags())
-	return LoadFrom(e.Program, configs.Sources{Flags: flags, Env: e.Env, KnownEnv: knownVariables, File: file})
+	s, err := LoadFrom(e.Program, configs.Sources{Flags: flags, Env: e.Env, KnownEnv: knownVariables, File: file})
+	if s == nil || e.Program.Name != "holon" || slices.Contains([]string{"run", "dev", "check", "copy", "openapi"}, c.Name()) {
+		return s, err
+	}
+	if embedded := readEmbeddedModules(s.Config.Data.Dir); embedded != nil {
+		return loadOnce(e.Program, s.Sources, embedded...)
+	}
+	return s, err
 }
 
 // knownVariables are the variables that begin with HOLON_, but are not settings.
@@ -62,12 +73,15 @@ var knownVariables = []string{AdminVariable, TokenVariable, TokenVariable + "_FI
 func LoadEmbedded(e program.CommandEnvironment, values map[string]string) (*Settings, error) {
 	all := map[string]string{"platform_variables": "false"} // PORT and DATABASE_URL are meant for the application
 	maps.Copy(all, values)
-	s, err := LoadFrom(e.Program, configs.Sources{Program: all, Env: e.Env, KnownEnv: knownVariables})
+	s, err := LoadFrom(e.Program, configs.Sources{Program: all, Env: e.Env, KnownEnv: append([]string{newStoreVariable}, knownVariables...)})
 	if err != nil {
 		return nil, err
 	}
 	if s.JoinToken, err = s.JoinTokenFromEnv(); err != nil {
 		return nil, err
+	}
+	if s.NewStores = newStoresFromEnv(e.Env); s.NewStores == nil && program.Getenv(e.Env, newStoreVariable) != "" {
+		s.Warnings = append(s.Warnings, newStoreVariable+" is ignored, because its time is missing or over an hour away: remove it")
 	}
 	return s, ValidateBrokerCredentials(s)
 }
@@ -87,14 +101,14 @@ func LoadFrom(p program.Program, s configs.Sources) (*Settings, error) {
 
 // loadOnce makes one attempt to load the settings from the given sources. After a failure, LoadFrom may make a second attempt
 // that ignores the settings of newer releases.
-func loadOnce(p program.Program, s configs.Sources) (*Settings, error) {
-	out := &Settings{Program: p, Sections: make(map[string]any), Sources: s}
+func loadOnce(p program.Program, s configs.Sources, embeddedModules ...string) (*Settings, error) {
+	out := &Settings{Program: p, Sections: make(map[string]any), Sources: s, EmbeddedModules: embeddedModules}
 	sections, absent, err := out.configSections()
 	if err != nil {
 		return nil, err
 	}
 	s.Absent = absent
-	loaded, err := configs.Load(s, p.ModuleNames(), sections...)
+	loaded, err := configs.Load(s, slices.Concat(p.ModuleNames(), slices.DeleteFunc(slices.Clone(embeddedModules), p.HasModule)), sections...)
 	if loaded == nil {
 		return nil, err
 	}
@@ -109,6 +123,8 @@ func loadOnce(p program.Program, s configs.Sources) (*Settings, error) {
 		out.Placed = p.ModuleNames()
 	case slices.Equal(out.Placed, []string{configs.None}) && !p.HasModule(configs.None):
 		out.Placed = []string{}
+	case embeddedModules != nil:
+		out.Placed = slices.DeleteFunc(out.Placed, func(name string) bool { return !p.HasModule(name) })
 	}
 	out.Warnings = append(out.Warnings, out.ineffectiveCanaryWarnings()...)
 	return out, err
@@ -169,6 +185,14 @@ func (s *Settings) JoinTokenFromEnv() (string, error) { return s.Sources.Secret(
 // UsesConfigFileValues reports whether any setting comes from the configuration file.
 func (s *Settings) UsesConfigFileValues() bool {
 	return slices.ContainsFunc(s.Entries(), func(e configs.Entry) bool { return strings.HasPrefix(e.Source, "file ") })
+}
+
+// ClusterModules returns the sorted names of all modules that the nodes of the data dir's cluster can run.
+func (s *Settings) ClusterModules() []string {
+	if s.EmbeddedModules != nil {
+		return s.EmbeddedModules
+	}
+	return s.Program.ModuleNames()
 }
 
 // RunsModule reports whether this node is configured to run the module.

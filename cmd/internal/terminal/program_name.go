@@ -23,23 +23,33 @@ var (
 // ReplaceProgramName puts the program's name into the commands that a message suggests: "holon run" becomes "shop run". Any other
 // "holon" stays, because it may name a role, a node or a folder. In a JSON document, each string is treated as a separate text.
 func ReplaceProgramName(text, program string) string {
-	switch {
-	case program == "" || program == "holon" || !strings.Contains(text, "holon "):
+	if program == "" || program == "holon" || !strings.Contains(text, "holon ") {
 		return text
-	case json.Valid([]byte(text)):
-		return jsonStringPattern.ReplaceAllStringFunc(text, func(literal string) string { return replaceProgramNameInJSONString(literal, program) })
-	default:
-		return replaceProgramNameInText(text, program)
 	}
+	return rewriteTexts(text, func(text string) string { return replaceProgramNameInText(text, program) })
 }
 
-func replaceProgramNameInJSONString(literal, program string) string {
-	var value string
-	if json.Unmarshal([]byte(literal), &value) != nil || replaceProgramNameInText(value, program) == value {
-		return literal
+// AdaptAdvice is like ReplaceProgramName, but applies explainFlags instead if that is not nil, as in an embedded node.
+func AdaptAdvice(text, program string, explainFlags func(string) string) string {
+	if explainFlags != nil {
+		return rewriteTexts(text, explainFlags)
 	}
-	renamed, _ := json.Marshal(replaceProgramNameInText(value, program)) // a string always marshals
-	return string(renamed)
+	return ReplaceProgramName(text, program)
+}
+
+// rewriteTexts applies rewrite to a text, or to each string of a JSON document.
+func rewriteTexts(text string, rewrite func(string) string) string {
+	if !json.Valid([]byte(text)) {
+		return rewrite(text)
+	}
+	return jsonStringPattern.ReplaceAllStringFunc(text, func(literal string) string {
+		var value string
+		if json.Unmarshal([]byte(literal), &value) != nil || rewrite(value) == value {
+			return literal
+		}
+		rewritten, _ := json.Marshal(rewrite(value)) // a string always marshals
+		return string(rewritten)
+	})
 }
 
 func replaceProgramNameInText(text, program string) string {

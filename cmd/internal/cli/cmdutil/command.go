@@ -110,5 +110,5 @@ func ExplainError(p program.Program, err error) (string, int) {
 	if text, ok := strings.CutPrefix(message, "holon: "); ok {
 		message = p.Name + ": " + strings.ReplaceAll(text, "\nholon: config error", "\n"+p.Name+": config error")
 	}
-	return terminal.ReplaceProgramName(message, p.Name), code
+	return terminal.ReplaceProgramName(message, p.CommandName()), code
 }

@@ -151,7 +151,7 @@ func (b *backupReader) openCatalog() (*backupCatalog, error) {
 	}
 	s := &backupCatalog{Catalog: c, address: t.String()}
 	if b.from == "" {
-		for _, module := range b.settings.Program.ModuleNames() {
+		for _, module := range b.settings.ClusterModules() {
 			record, _ := archive.ReadModuleState(b.settings.Config.Data.Dir, module) // without the record, the operator may have to give --from
 			if record.Generation != "" {
 				s.ownGenerations = append(s.ownGenerations, record.Generation)

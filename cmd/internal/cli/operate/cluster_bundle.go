@@ -49,7 +49,7 @@ func newClusterBundleCommand(e program.CommandEnvironment) *cobra.Command {
 			}
 			for _, arg := range args {
 				name, list, _ := strings.Cut(arg, "=")
-				modules, err := parseModuleList(e.Program, list)
+				modules, err := parseModuleList(s, list)
 				if err != nil {
 					return exit.UsageError(c, fmt.Sprintf("%s: %v", arg, err))
 				}
@@ -91,19 +91,19 @@ func newClusterBundleCommand(e program.CommandEnvironment) *cobra.Command {
 	return c
 }
 
-// parseModuleList splits a list of modules at commas and spaces, and checks that the program has each. The list "all" means all
+// parseModuleList splits a list of modules at commas and spaces, and checks that each is known. The list "all" means all
 // modules.
-func parseModuleList(p program.Program, list string) ([]string, error) {
+func parseModuleList(s *settings.Settings, list string) ([]string, error) {
 	names := strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })
 	if len(names) == 0 {
 		return nil, errors.New("name the modules that the node runs, as in order-1=order")
 	}
 	if slices.Equal(names, []string{configs.All}) {
-		return p.ModuleNames(), nil
+		return s.ClusterModules(), nil
 	}
 	for _, name := range names {
-		if !slices.Contains(p.ModuleNames(), name) {
-			return nil, fmt.Errorf("unknown module %q (known are %s)", name, strings.Join(p.ModuleNames(), ", "))
+		if !s.Program.HasModule(name) && !slices.Contains(s.EmbeddedModules, name) {
+			return nil, fmt.Errorf("unknown module %q (known are %s)", name, strings.Join(s.ClusterModules(), ", "))
 		}
 	}
 	return names, nil

@@ -15,6 +15,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/cli/cmdutil"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
 	"holon/configs"
@@ -50,7 +51,7 @@ func newMoveCommand(e program.CommandEnvironment) *cobra.Command {
 			"  holon move order --to a --force    # only if order's machine is permanently lost",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) != 1 {
-				return fmt.Errorf("name one module to move, and its new node with --to NODE; the modules are %s", strings.Join(movableModules(e.Program), ", "))
+				return fmt.Errorf("name one module to move, and its new node with --to NODE; the modules are %s", strings.Join(movableModules(e.Program.ModuleNames()), ", "))
 			}
 			return nil
 		},
@@ -83,9 +84,9 @@ func newMoveCommand(e program.CommandEnvironment) *cobra.Command {
 	return c
 }
 
-// movableModules returns the program's modules except the gateway, which cannot move because clients use its address.
-func movableModules(p program.Program) []string {
-	return slices.DeleteFunc(p.ModuleNames(), func(name string) bool { return name == string(contract.Gateway) })
+// movableModules returns the modules except the gateway, which cannot move because clients use its address.
+func movableModules(names []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == string(contract.Gateway) })
 }
 
 // addMoveCompletions adds shell completion for the module, for --from (nodes that run the module) and for --to (all other nodes).
@@ -94,7 +95,7 @@ func addMoveCompletions(c *cobra.Command, e program.CommandEnvironment, finder *
 		if len(args) > 0 {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		return movableModules(e.Program), cobra.ShellCompDirectiveNoFileComp
+		return movableModules(e.Program.ModuleNames()), cobra.ShellCompDirectiveNoFileComp
 	}
 	for flag, running := range map[string]bool{"from": true, "to": false} {
 		_ = c.RegisterFlagCompletionFunc(flag, func(c *cobra.Command, args []string, _ string) (names []string, _ cobra.ShellCompDirective) {
@@ -155,11 +156,12 @@ func waitForTargetNode(nodes *cmdutil.ClusterClient, name string) {
 // suggests valid names. Otherwise it returns responseErr unchanged.
 func suggestModuleOrNodeName(nodes *cmdutil.ClusterClient, req admin.MoveRequest, responseErr error) error {
 	l, err := nodes.Members()
-	if err != nil {
+	s, _ := settings.Load(nodes.Cmd, nodes.Env) // invalid settings still name the modules
+	if err != nil || s == nil {
 		return responseErr
 	}
-	if p := nodes.Env.Program; !p.HasModule(req.Module) && newNodesByModule(l)[req.Module] == nil {
-		return exit.UsageError(nodes.Cmd, fmt.Sprintf("unknown module %q: use %s%s", req.Module, strings.Join(movableModules(p), ", "), formatSpellingSuggestion(req.Module, p.ModuleNames())))
+	if known := s.ClusterModules(); !slices.Contains(known, req.Module) && newNodesByModule(l)[req.Module] == nil {
+		return exit.UsageError(nodes.Cmd, fmt.Sprintf("unknown module %q: use %s%s", req.Module, strings.Join(movableModules(known), ", "), formatSpellingSuggestion(req.Module, known)))
 	}
 	var running []string
 	for _, n := range l.Nodes {

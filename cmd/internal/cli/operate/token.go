@@ -15,6 +15,7 @@ import (
 	"holon/cmd/internal/cli/cmdutil"
 	"holon/cmd/internal/node/credentials"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
 	"holon/transport/contract"
@@ -59,10 +60,11 @@ func newTokenCreateCommand(e program.CommandEnvironment) *cobra.Command {
 				return err
 			}
 			if c.Flags().Lookup("modules").Changed {
-				invitation.Modules = s.Placed
+				// The settings are valid, so the list fails only if it is "none".
+				invitation.Modules, _ = parseModuleList(s, strings.Join(slices.Sorted(slices.Values(s.Config.Modules)), ","))
 			}
 			if len(invitation.Modules) == 0 {
-				return exit.UsageError(c, "create needs the modules that the node is to run: -m "+strings.Join(e.Program.ModuleNames(), ",")+" or some of them")
+				return exit.UsageError(c, "create needs the modules that the node is to run: -m "+strings.Join(s.ClusterModules(), ",")+" or some of them")
 			}
 			if ttl <= 0 || invitation.Uses < 1 {
 				return exit.UsageError(c, "--ttl and --uses must be more than 0")
@@ -83,6 +85,9 @@ func newTokenCreateCommand(e program.CommandEnvironment) *cobra.Command {
 			reply := CreatedToken{Token: token.String(), ID: token.ID(), Invitation: invitation, Join: localGossipAddress(c.Context(), e.Program, s.Config.Data.Dir)}
 			if output == "json" {
 				return terminal.PrintJSON(c, reply)
+			}
+			if s.EmbeddedModules != nil {
+				fmt.Fprintln(c.OutOrStdout(), settings.ExplainFlags("The command below is holon run with -m, --listen, --join and --token.", nil))
 			}
 			return reply.printJoinCommand(c.OutOrStdout(), e.Program.Name)
 		},

@@ -74,7 +74,7 @@ func (a *API) Handler() http.Handler {
 	a.mountForwardableRoutes(mux, forward)
 	mux.HandleFunc("GET /nodes/{node}/{path...}", forward.serveHTTP)
 	mux.HandleFunc("POST /nodes/{node}/{path...}", forward.serveHTTP)
-	return rejectNonLocalRequests(rewriteProgramNameInResponses(a.Auth.program, mux))
+	return rejectNonLocalRequests(rewriteProgramNameInResponses(a.Auth.program, a.Cluster.Settings.Program.ExplainFlags, mux))
 }
 
 // mountForwardableRoutes adds the routes that other nodes may forward to this node. A client reaches these routes through any node, under

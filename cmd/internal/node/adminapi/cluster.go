@@ -13,6 +13,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/node/livemap"
 	"holon/cmd/internal/settings"
+	"holon/cmd/internal/terminal"
 	"holon/configs"
 	"holon/transport/balance"
 	"holon/transport/rpc"
@@ -142,9 +143,10 @@ func newMember(n cluster.Node, state string) admin.Member {
 // CommandSuggester returns the helper that suggests a shell command to fix each problem of the cluster. The commands use this node's
 // data directory and gossip address.
 func (h *ClusterHandler) CommandSuggester() livemap.CommandSuggester {
-	program, isDefault := h.Settings.Program.Name, h.Settings.Origin("data.dir").Layer == configs.FromDefault
+	program, isDefault := h.Settings.Program.CommandName(), h.Settings.Origin("data.dir").Layer == configs.FromDefault
 	return livemap.CommandSuggester{Program: program, Start: func(module string) string {
-		return admin.SuggestStartCommand(h.members(), program, module, h.Settings.Config.Data.Dir, isDefault).Command
+		command := admin.SuggestStartCommand(h.members(), program, module, h.Settings.Config.Data.Dir, isDefault).Command
+		return terminal.AdaptAdvice(command, program, h.Settings.Program.ExplainFlags)
 	}}
 }
 

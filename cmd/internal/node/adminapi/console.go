@@ -47,13 +47,13 @@ func (c *ConsoleHandler) mount(mux *http.ServeMux) {
 	if c.Settings.DevConsoleDir != "" {
 		files = os.DirFS(c.Settings.DevConsoleDir)
 	}
-	mux.Handle("GET "+admin.ConsolePath, withSecurityHeaders(consoleFileServer(files, c.Settings.Program.Name, c.commandMetaTags)))
+	mux.Handle("GET "+admin.ConsolePath, withSecurityHeaders(consoleFileServer(files, c.Settings.Program.CommandName(), c.commandMetaTags)))
 	mux.Handle("GET "+admin.ConsolePath+"icon.svg", withSecurityHeaders(http.HandlerFunc(c.serveIcon)))
 }
 
 // commandMetaTags returns the HTML tags from which the page learns how a command in a terminal reaches this node.
 func (c *ConsoleHandler) commandMetaTags() string {
-	executable := c.Settings.Program.Name
+	executable := c.Settings.Program.CommandName()
 	if embedded := c.Settings.Sources.Program != nil; !embedded { // an application that embeds a node does not have its commands
 		executable = executableForShell(executable)
 	}

@@ -65,9 +65,9 @@ func jsonCommand[Request, Reply any](do func(context.Context, Request) (Reply, e
 
 // rewriteProgramNameInResponses replaces "holon" with the program's own name in the shell commands that responses suggest. The web console needs
 // this, because it shows the texts unchanged. Only errors and status reports are changed, since other responses may hold user data.
-func rewriteProgramNameInResponses(program string, h http.Handler) http.Handler {
+func rewriteProgramNameInResponses(program string, explainFlags func(string) string, h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		h.ServeHTTP(programNameRewriter{w, program, r.URL.Path == "/status" || r.URL.Path == "/cluster"}, r)
+		h.ServeHTTP(programNameRewriter{w, program, explainFlags, r.URL.Path == "/status" || r.URL.Path == "/cluster"}, r)
 	})
 }
 
@@ -76,6 +76,7 @@ func rewriteProgramNameInResponses(program string, h http.Handler) http.Handler 
 type programNameRewriter struct {
 	http.ResponseWriter
 	program        string
+	explainFlags   func(string) string
 	isStatusReport bool
 }
 
@@ -83,7 +84,7 @@ func (w programNameRewriter) Write(p []byte) (int, error) {
 	if !w.isStatusReport && w.Header().Get("Content-Type") != "application/problem+json" {
 		return w.ResponseWriter.Write(p)
 	}
-	_, err := io.WriteString(w.ResponseWriter, terminal.ReplaceProgramName(string(p), w.program))
+	_, err := io.WriteString(w.ResponseWriter, terminal.AdaptAdvice(string(p), w.program, w.explainFlags))
 	return len(p), err
 }
 

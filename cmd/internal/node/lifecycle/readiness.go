@@ -23,7 +23,7 @@ func (s *State) ReadinessErrors(ctx context.Context) map[string]error {
 	if !s.ready.Load() {
 		faults["node"] = errors.New("the node is " + s.CurrentStep())
 	} else if since := s.DrainingSince(); !since.IsZero() {
-		faults["node"] = fmt.Errorf("the node is draining since %s (%s undrain %s)", since.Format(time.RFC3339), s.Settings.Program.Name, s.Node)
+		faults["node"] = fmt.Errorf("the node is draining since %s (%s undrain %s)", since.Format(time.RFC3339), s.Settings.Program.CommandName(), s.Node)
 	} else if missing := s.UnmetRequirement(); missing != "" {
 		faults["node"] = fmt.Errorf("the node waits for %s: %s", missing, s.describeJoinAttempts())
 	}
@@ -35,7 +35,7 @@ func (s *State) describeJoinAttempts() string {
 	c, seeds := s.Cluster, strings.Join(s.Settings.Config.Join, ", ")
 	switch err := c.JoinError(); {
 	case c.Joined():
-		return fmt.Sprintf("it has joined %d of the nodes at %s (%s members; check --join, and the secret or certificate)", c.View().Peers(), seeds, s.Settings.Program.Name)
+		return fmt.Sprintf("it has joined %d of the nodes at %s (%s members; check --join, and the secret or certificate)", c.View().Peers(), seeds, s.Settings.Program.CommandName())
 	case err != nil:
 		return fmt.Sprintf("it has not joined %s: %v", seeds, err)
 	default:

@@ -31,7 +31,7 @@ func NewLogger(e program.CommandEnvironment, l configs.Log) (*slog.Logger, *LogL
 	out := &terminal.SafeWriter{To: w, Colours: UseColour(w, e.Env)}
 	withProgramName := func(replace attrReplacer) attrReplacer {
 		return func(groups []string, a slog.Attr) slog.Attr {
-			return replace(groups, replaceProgramName(a, e.Program.Name))
+			return replace(groups, replaceProgramName(a, e.Program))
 		}
 	}
 	var h slog.Handler = slog.NewJSONHandler(out, &slog.HandlerOptions{Level: level, ReplaceAttr: withProgramName(formatJSONAttr)})
@@ -47,12 +47,12 @@ func NewLogger(e program.CommandEnvironment, l configs.Log) (*slog.Logger, *LogL
 type attrReplacer = func(groups []string, a slog.Attr) slog.Attr
 
 // replaceProgramName rewrites a command such as "holon restore" in a log attribute to use the program's own name. It changes only
-// attributes with prose, such as messages, hints and errors.
-func replaceProgramName(a slog.Attr, program string) slog.Attr {
+// attributes with prose, such as messages, hints and errors. In an embedded node, it explains the flags instead.
+func replaceProgramName(a slog.Attr, p program.Program) slog.Attr {
 	switch a.Key {
 	case slog.MessageKey, "hint", "err", "warning", "what", "why":
 		text := attrText(a)
-		if renamed := terminal.ReplaceProgramName(text, program); renamed != text {
+		if renamed := terminal.AdaptAdvice(text, p.Name, p.ExplainFlags); renamed != text {
 			a.Value = slog.StringValue(renamed)
 		}
 	}

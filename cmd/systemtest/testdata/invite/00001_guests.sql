@@ -1,2 +1,3 @@
 -- +goose Up
-ALTER TABLE public.guests SET SCHEMA invite;
+ALTER TABLE IF EXISTS public.guests SET SCHEMA invite;
+CREATE TABLE IF NOT EXISTS guests (email text PRIMARY KEY);
