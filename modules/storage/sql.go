@@ -92,7 +92,7 @@ func (unknownResult) RowsAffected() (int64, error) { return 0, errUnknownResult 
 // publishes with that context are committed or rolled back with tx.
 //
 // tx must come from the *sql.DB that [SQL] has returned: a *sql.Tx, a *sqlx.Tx, or tx.Statement.ConnPool of GORM. If InTx returns an
-// error, roll tx back.
+// error, roll tx back. For a transaction of another pool, use events.PublishIn.
 func InTx(ctx context.Context, tx interface {
 	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
 }, fn func(ctx context.Context) error,

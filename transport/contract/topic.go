@@ -29,16 +29,19 @@ type Topic[E any] struct {
 	// Version may be nil if each key has only one event, or if the topic's events come from external brokers or webhooks. The version is
 	// then 0.
 	Version func(E) int64
+	// Staged lets events.PublishIn publish the topic in an application's own transaction. On PostgreSQL, all events of the module then
+	// pass through a staging table, so that they stay in order.
+	Staged bool
 }
 
 // Info returns the topic's description without type parameters.
 func (t Topic[E]) Info() TopicInfo {
-	return TopicInfo{Name: t.Name, Schema: t.Schema, Event: reflect.TypeFor[E]()}
+	return TopicInfo{Name: t.Name, Schema: t.Schema, Event: reflect.TypeFor[E](), Staged: t.Staged}
 }
 
 // Fact wraps e as an event of this topic, ready to be passed to events.Outbox.Publish.
 func (t Topic[E]) Fact(e E) Fact {
-	f := Fact{Topic: t.Name, Schema: t.Schema, Event: e}
+	f := Fact{Topic: t.Name, Schema: t.Schema, Event: e, Staged: t.Staged}
 	if t.Key != nil {
 		f.Key = t.Key(e)
 	}
@@ -75,6 +78,7 @@ type TopicInfo struct {
 	Name   string
 	Schema int
 	Event  reflect.Type
+	Staged bool
 }
 
 // Module returns the name of the module that owns the topic, which is the part of Name before the dot.
@@ -90,6 +94,7 @@ type Fact struct {
 	Key     string
 	Version int64
 	Event   any
+	Staged  bool
 }
 
 // Subscriber declares a named consumer of topics, which may belong to other modules or to its own. Each subscriber of a topic gets its

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -154,7 +155,7 @@ func (c *backlogCounter) lastCount() []Backlog {
 func (c *backlogCounter) warnOfUnknownSubscribers() {
 	for _, b := range c.lastCount() {
 		switch {
-		case slices.Contains(c.relay.Subscribers(), b.Subscriber):
+		case slices.Contains(c.relay.Subscribers(), b.Subscriber), strings.HasPrefix(b.Subscriber, model.StagedPrefix):
 		case c.relay.IsOutlet(b.Subscriber):
 			c.log.Warn("deliveries wait for an outlet that this node does not have", "subscriber", b.Subscriber, "deliveries", b.Open+b.Parked,
 				"hint", "put the outlet back into the configuration; or, if it is gone for good: holon events drop --subscriber "+b.Subscriber)

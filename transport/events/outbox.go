@@ -30,6 +30,7 @@ import (
 //
 //   - [Outbox] (outbox.go) writes a module's events to its event log. It refuses writes when the backlog (backlog.go) is full or the disk
 //     (disk.go) is low, and it fires timers (timers.go).
+//   - [PublishIn] (publish_in.go) stages an event in an application's own transaction, and the outbox moves it into the log (staging.go).
 //   - internal/relay reads the log and sends each subscriber its events, in order and with retries.
 //   - internal/bus carries the messages within this process ([Local]) or to another node ([Direct]).
 //   - internal/consumer ([Consumer]) runs the subscribers' handlers, so that each event has its effect once.
@@ -97,11 +98,14 @@ type Outbox struct {
 	topics map[string]*topic
 	// appendEvent writes an event to the log. It is the store's Append method on SQLite, and AppendLast on PostgreSQL.
 	appendEvent func(ctx context.Context, e *Event, subscribers []string, committed func([]Delivery)) error
+	// stagesEvents is true on PostgreSQL if a topic is staged. All events of the module then pass through the staging table.
+	stagesEvents bool
 
 	relay   *relay.Relay
 	backlog *backlogCounter
 	disk    *diskMonitor
 	timers  *timerRunner
+	mover   *stagedEventMover
 	// refusedTotal counts the writes that were refused because the backlog was full or the disk was low.
 	refusedTotal prometheus.Counter
 	// logChanged is signaled when the event log changes. It wakes the callers of Admin.Tail.
@@ -205,6 +209,13 @@ func NewOutbox(p OutboxParams) (*Outbox, error) {
 	err := errors.Join(o.addTopics(p), o.addSubscribers(p.Subscribers, &cfg))
 	o.relay = relay.New(cfg)
 	o.backlog.relay = o.relay
+	o.mover = &stagedEventMover{topics: slices.Collect(maps.Keys(o.topics)), log: p.Log, isDraining: o.relay.IsDraining,
+		subscribers: func(e *Event) []string { return o.prepareDelivery(o.topics[e.Topic], e) },
+		committed:   func(e *Event, deliveries []Delivery) { o.topics[e.Topic].afterCommitCallback(e)(deliveries) }}
+	if store.Shared && store.Staging != nil {
+		o.mover.store = store.Staging
+		o.stagesEvents = slices.ContainsFunc(p.Topics, func(t contract.AnyTopic) bool { return t.Info().Staged })
+	}
 	for _, s := range cfg.Subscribers {
 		if !o.relay.IsOutlet(s.Name) && model.ConcurrencyLimit(s) == 0 {
 			o.backlog.backpressure.subscribers = append(o.backlog.backpressure.subscribers, s.Name)
@@ -281,16 +292,23 @@ func (o *Outbox) Publish(ctx context.Context, f contract.Fact) error {
 	if err != nil {
 		return err
 	}
-	t := o.topics[f.Topic]
-	e := &Event{
-		Topic: f.Topic, Key: f.Key, Version: f.Version, Schema: f.Schema, Time: eventTime(), Data: data,
-		Trace: model.Traceparent(trace.SpanContextFromContext(ctx)), Cause: model.AppendValues(contract.CauseOf(ctx), contract.EncodedValuesOf(ctx)),
+	t, e := o.topics[f.Topic], newEvent(ctx, f, data)
+	if o.stagesEvents {
+		return o.ports.Staging.Stage(ctx, e)
 	}
 	committed := t.afterCommitCallback(e)
 	if tracedetail.Wanted(ctx) {
 		committed = traceOnCommit(ctx, e, committed)
 	}
 	return o.appendEvent(ctx, e, o.prepareDelivery(t, e), committed)
+}
+
+// newEvent returns the event of f, with the trace, the cause and the context values of ctx.
+func newEvent(ctx context.Context, f contract.Fact, data []byte) *Event {
+	return &Event{
+		Topic: f.Topic, Key: f.Key, Version: f.Version, Schema: f.Schema, Time: eventTime(), Data: data,
+		Trace: model.Traceparent(trace.SpanContextFromContext(ctx)), Cause: model.AppendValues(contract.CauseOf(ctx), contract.EncodedValuesOf(ctx)),
+	}
 }
 
 // prepareDelivery returns the names under which the deliveries of e are stored. It also tells the watchers of e about removed fields.
@@ -354,6 +372,9 @@ func (o *Outbox) publishTimer(ctx context.Context, timer Timer) error {
 	e := &Event{Topic: timer.Topic, Key: timer.Key, Version: timer.Version, Schema: timer.Schema, Time: eventTime(), Timer: timer.ID, Data: timer.Data}
 	traceparent, values := model.CutValues(timer.Trace)
 	e.Trace, e.Cause = traceparent, model.AppendValues("", values)
+	if o.stagesEvents {
+		return o.ports.Staging.Stage(ctx, e)
+	}
 	return o.ports.Log.Append(ctx, e, o.prepareDelivery(t, e), t.afterCommitCallback(e))
 }
 
@@ -371,13 +392,24 @@ func (o *Outbox) validateAndEncode(ctx context.Context, f contract.Fact) ([]byte
 		return nil, fmt.Errorf("publish %s: not inside a transaction: use the context that the write function was given", f.Topic)
 	case o.topics[f.Topic] == nil:
 		return nil, fmt.Errorf("publish %q: module %s has no such topic", f.Topic, o.module)
-	case f.Key == "":
-		return nil, fmt.Errorf("publish %s: the event has no key", f.Topic)
 	}
 	if contract.CauseOf(ctx) == "" { // otherwise the caller is an event handler
 		if err := o.checkCapacityAndCountRefusal(); err != nil {
 			return nil, err
 		}
+	}
+	f.Staged = f.Staged || o.stagesEvents
+	return encodeFact(f)
+}
+
+// encodeFact checks the key and the size of an event, and returns its JSON payload.
+func encodeFact(f contract.Fact) ([]byte, error) {
+	switch {
+	case f.Key == "":
+		return nil, fmt.Errorf("publish %s: the event has no key", f.Topic)
+	case f.Staged && len(f.Key) > maxStagedKey:
+		return nil, status.New(status.TooLarge, "event_too_large", "the key of the event %s has %d bytes, but the limit is %d: use an ID as the key",
+			f.Topic, len(f.Key), maxStagedKey)
 	}
 	data, err := payload.Marshal(f.Event)
 	if err != nil {
@@ -423,7 +455,7 @@ func (o *Outbox) Start(ctx context.Context) error {
 	flushCtx := context.WithoutCancel(ctx)
 	ctx, cancel := context.WithCancel(flushCtx)
 	var running wake.InFlight
-	for _, run := range []func(context.Context){o.relay.Run, o.backlog.run, o.timers.run, o.disk.run, o.cleanUpEvents} {
+	for _, run := range []func(context.Context){o.relay.Run, o.backlog.run, o.timers.run, o.mover.run, o.disk.run, o.cleanUpEvents} {
 		running.Begin()
 		go func() {
 			defer running.End()

@@ -120,25 +120,35 @@ func (p *storePlan) compare(ctx context.Context, accepted []string) error {
 // countWork fills in the counts of a finding, and raises its level if work would be lost.
 func (p *storePlan) countWork(ctx context.Context, db storage.DBTX, f *Finding) (err error) {
 	topic := p.owner + strings.TrimPrefix(f.subject, p.Module())
+	staging, err := stagedTable(ctx, p.source, db)
+	if err != nil {
+		return err
+	}
 	count := func(into *int, query string, args ...any) {
 		err = cmp.Or(err, db.QueryRowContext(ctx, p.source.Qualify(`SELECT count(*) FROM `+query), args...).Scan(into))
 	}
 	const waiting = `{deliveries} d JOIN {events} e ON e.id = d.event WHERE e.topic = $1 AND d.subscriber NOT LIKE 'outlet.%'`
+	var staged int
 	switch {
 	case f.kind == moduleRemoved:
 		gone := p.db.Unopened(f.Name)
 		err = gone.Read(ctx, func(db storage.DBTX) error {
-			return db.QueryRowContext(ctx, gone.Qualify(`SELECT (SELECT count(*) FROM {deliveries}), (SELECT count(*) FROM {timers})`)).Scan(&f.Events, &f.Timers)
+			table, err := stagedTable(ctx, gone, db)
+			return cmp.Or(err, db.QueryRowContext(ctx, gone.Qualify(`SELECT (SELECT count(*) FROM {deliveries}), (SELECT count(*) FROM {timers}),
+				(SELECT count(*) FROM `+table+`)`)).Scan(&f.Events, &f.Timers, &staged))
 		})
 	case f.Module != p.Module():
 	case f.kind == topicRemoved:
 		count(&f.Events, waiting, topic)
+		count(&staged, staging+` WHERE topic = $1`, topic)
 		count(&f.Timers, `{timers} WHERE topic = $1`, topic)
 	case f.kind == handlerRemoved, f.kind == handlerMoved:
 		count(&f.Events, waiting+` AND d.subscriber = $2`, topic, f.subscriber)
+		count(&staged, staging+` WHERE topic = $1`, topic)
 	case f.kind == eventChanged:
 		err = errors.Join(
 			p.countUnreadable(ctx, db, f, &f.Events, `SELECT data, cause FROM {events} WHERE id IN (SELECT d.event FROM `+waiting+`)`, topic),
+			p.countUnreadable(ctx, db, f, &staged, `SELECT data, cause FROM `+staging+` WHERE topic = $1`, topic),
 			p.countUnreadable(ctx, db, f, &f.Timers, `SELECT data, '' FROM {timers} WHERE topic = $1`, topic))
 	case f.kind == replyChanged && p.replyTable != "":
 		if found, err := p.source.HasTable(ctx, db, p.replyTable); !found {
@@ -148,10 +158,18 @@ func (p *storePlan) countWork(ctx context.Context, db storage.DBTX, f *Finding) 
 	case f.kind == keyChanged:
 		return p.countRekeyed(ctx, db, f, topic)
 	}
-	if f.hasWork() && f.kind != handlerMoved {
+	if f.Events += staged; f.hasWork() && f.kind != handlerMoved {
 		f.Level = Refused
 	}
 	return err
+}
+
+// stagedTable returns the table of staged events for a FROM clause. SQLite and the schemas of earlier releases get an empty substitute.
+func stagedTable(ctx context.Context, data storage.Unopened, db storage.DBTX) (string, error) {
+	if found, err := data.HasTable(ctx, db, "holon_staged"); !found {
+		return `(SELECT * FROM {events} LIMIT 0) AS staged`, err
+	}
+	return `{holon_staged}`, nil
 }
 
 // countUnreadable counts the payloads that would lose one of the finding's fields. The query returns each with its cause.
@@ -203,6 +221,9 @@ func (p *storePlan) rename(ctx context.Context) error {
 		const hasPrefix, withNewPrefix = `substr(NAME, 1, length(CAST($1 AS text))) = $1`, `CAST($2 AS text) || substr(NAME, length(CAST($1 AS text)) + 1)`
 		ofTopics := strings.ReplaceAll(` SET topic = `+withNewPrefix+` WHERE `+hasPrefix, "NAME", "topic")
 		statements := []string{`UPDATE {events}` + ofTopics, `UPDATE {timers}` + ofTopics}
+		if found, _ := p.source.HasTable(ctx, tx, "holon_staged"); found {
+			statements = append(statements, `UPDATE {holon_staged}`+ofTopics)
+		}
 		if found, _ := p.source.HasTable(ctx, tx, p.replyTable); found { // a copy, because the author may or may not have renamed the operations
 			statements = append(statements, strings.ReplaceAll(`INSERT INTO {`+p.replyTable+`} (subject, operation, key, fingerprint, answer, created_at)
 				SELECT subject, `+withNewPrefix+`, key, fingerprint, answer, created_at FROM {`+p.replyTable+`} WHERE `+hasPrefix+` ON CONFLICT DO NOTHING`, "NAME", "operation"))

@@ -29,11 +29,11 @@ var (
 // the rows, so the delivery ids follow the order of the batch.
 const insertArrivalEvents = `WITH batch AS (
 		SELECT * FROM unnest($1::text[], $2::text[], $3::text[], $4::bigint[], $5::bigint[], $6::bigint[], $7::text[], $8::text[], $9::text[],
-			$10::bytea[], $11::bigint[], $12::text[])
-		WITH ORDINALITY AS b (id, topic, key, version, schema, time, trace, cause, subscribers, data, shard, reason, place)
+			$10::bytea[], $11::bigint[], $12::text[], $13::text[])
+		WITH ORDINALITY AS b (id, topic, key, version, schema, time, trace, cause, subscribers, data, shard, reason, timer, place)
 	), event AS (
 		INSERT INTO events (id, topic, key, version, schema, time, trace, cause, subscribers, data, timer)
-		SELECT id, topic, key, version, schema, time, trace, cause, subscribers, coalesce(data, ''::bytea), '' FROM batch)
+		SELECT id, topic, key, version, schema, time, trace, cause, subscribers, coalesce(data, ''::bytea), timer FROM batch)
 	INSERT INTO deliveries (id, event, subscriber, key, shard, replay, attempts, due, parked, reason)
 	SELECT nextval('delivery_ids'), id, name, key, shard, '', 0, 0, (reason <> '')::int, reason
 	FROM batch, unnest(string_to_array(subscribers, ',')) AS name ORDER BY place`
@@ -61,9 +61,9 @@ func NewArrivals(db *storage.DB, log *Log) *Arrivals {
 // Receive stores a batch of incoming messages as events, and skips duplicates. It sets the field New of each message that is not a
 // duplicate. It uses one transaction, which takes two round trips on PostgreSQL. Receive implements [events.ArrivalLog].
 func (s *Arrivals) Receive(ctx context.Context, batch []*events.Arrival, committed func(*events.Arrival, []events.Delivery)) error {
-	addReceipts, appendEvents := s.addReceiptsSQLite, s.appendEventsSQLite
+	addReceipts := s.addReceiptsSQLite
 	if s.db.onPostgres {
-		addReceipts, appendEvents = s.addReceiptsPostgres, s.appendEventsPostgres
+		addReceipts = s.addReceiptsPostgres
 	}
 	return s.queries.Write(ctx, func(ctx context.Context, q preparedStatements) error {
 		if err := addReceipts(ctx, q, batch); err != nil {
@@ -73,7 +73,10 @@ func (s *Arrivals) Receive(ctx context.Context, batch []*events.Arrival, committ
 		if len(newArrivals) == 0 {
 			return nil
 		}
-		return appendEvents(ctx, newArrivals, committed)
+		if s.db.onPostgres {
+			return appendBatchAtCommit(ctx, s.db, s.ids, newArrivals, committed)
+		}
+		return s.appendEventsSQLite(ctx, newArrivals, committed)
 	})
 }
 
@@ -137,14 +140,14 @@ func (s *Arrivals) appendEventsSQLite(ctx context.Context, batch []*events.Arriv
 	return nil
 }
 
-// appendEventsPostgres appends an event for each incoming message, with one statement that is sent together with the commit. It works
+// appendBatchAtCommit appends a batch of events on PostgreSQL, with one statement that is sent together with the commit. It works
 // like appendEventsSQLite, except that the callback committed gets deliveries without ids.
-func (s *Arrivals) appendEventsPostgres(ctx context.Context, batch []*events.Arrival, committed func(*events.Arrival, []events.Delivery)) error {
+func appendBatchAtCommit(ctx context.Context, db *database, ids *eventIDGenerator, batch []*events.Arrival, committed func(*events.Arrival, []events.Delivery)) error {
 	for _, a := range batch {
-		a.Event.ID = s.ids.next()
+		a.Event.ID = ids.next()
 	}
 	type arrival = *events.Arrival
-	err := storage.WithCommit(ctx, postgres.CommitStatement{SQL: s.db.commitSQL.insertArrivals, Proof: s.db.commitSQL.probeEvent, Proven: []any{batch[0].Event.ID}, Args: []any{
+	err := storage.WithCommit(ctx, postgres.CommitStatement{SQL: db.commitSQL.insertArrivals, Proof: db.commitSQL.probeEvent, Proven: []any{batch[0].Event.ID}, Args: []any{
 		mapSlice(batch, func(a arrival) string { return a.Event.ID }),
 		mapSlice(batch, func(a arrival) string { return a.Event.Topic }),
 		mapSlice(batch, func(a arrival) string { return a.Event.Key }),
@@ -157,6 +160,7 @@ func (s *Arrivals) appendEventsPostgres(ctx context.Context, batch []*events.Arr
 		mapSlice(batch, func(a arrival) []byte { return a.Event.Data }),
 		mapSlice(batch, func(a arrival) int64 { return events.ShardOf(a.Event.Key) }),
 		mapSlice(batch, func(a arrival) string { return a.Reason }),
+		mapSlice(batch, func(a arrival) string { return a.Event.Timer }),
 	}})
 	if err != nil {
 		return err

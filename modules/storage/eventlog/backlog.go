@@ -16,7 +16,7 @@ var (
 		FROM (` + backlogColumns + ` FROM deliveries GROUP BY subscriber) b LEFT JOIN events e ON e.id = b.oldest ORDER BY b.subscriber`)
 	selectFirstCountedIDs   = logSQL.addForPostgres(`SELECT id FROM ` + countedRows + ` ORDER BY id LIMIT $4`)
 	selectBacklogAboveFloor = logSQL.addForPostgres(`SELECT b.subscriber, b.open, b.replays, b.retrying, b.parked, (SELECT time FROM events WHERE id = b.oldest)
-		FROM (` + backlogColumns + ` FROM ` + countedRows + ` GROUP BY subscriber) AS b ORDER BY b.subscriber`)
+		FROM (` + backlogColumns + ` FROM ` + countedRows + ` GROUP BY subscriber) AS b UNION ALL ` + stagedBacklog + ` ORDER BY 1`)
 )
 
 const (

@@ -19,7 +19,7 @@ type database struct {
 	// qualify adapts a statement with package ownschema. commitSQL holds the statements that are sent with a commit, and
 	// so are not prepared. They are already adapted.
 	qualify   func(statement string) string
-	commitSQL struct{ insertEvent, insertArrivals, probeEvent, deleteDelivered, updateFailed string }
+	commitSQL struct{ insertEvent, insertArrivals, insertStaged, probeEvent, deleteDelivered, updateFailed string }
 	// history may be nil.
 	history events.History
 	// now is the wall clock. Only tests replace it.

@@ -11,6 +11,7 @@
 //   - inbox (inbox.go) has the receipts of handled events.
 //   - jobStore (jobs.go) has the claims of running jobs.
 //   - timerStore (timers.go) has the events that are to be published later.
+//   - stagingStore (staging.go) has the events that wait to enter the log on PostgreSQL.
 //   - deliveryPoller (poller.go) has the leases of the relays on PostgreSQL, and reads the deliveries of their shards.
 //   - adminStore (admin.go, filter.go) serves an operator's commands.
 //   - catchUpStore (catchup.go) creates the deliveries that a new subscriber has missed.

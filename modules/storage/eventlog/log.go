@@ -29,6 +29,7 @@ type Log struct {
 	reconcile *reconcileStore
 	inbox     *inbox
 	timers    *timerStore
+	staging   *stagingStore
 }
 
 // New returns the log in a module's database. It must be called before db is opened.
@@ -37,17 +38,19 @@ func New(db *storage.DB) *Log {
 	d := &database{onPostgres: db.Shared(), qualify: ownschema.Qualifier(db), now: time.Now}
 	d.commitSQL.insertEvent, d.commitSQL.insertArrivals = d.qualify(insertEventWithDeliveries.postgres), d.qualify(insertArrivalEvents)
 	d.commitSQL.deleteDelivered, d.commitSQL.updateFailed = d.qualify(deleteDeliveredPostgres), d.qualify(updateFailedPostgres)
-	d.commitSQL.probeEvent = d.qualify(probeEvent)
+	d.commitSQL.probeEvent, d.commitSQL.insertStaged = d.qualify(probeEvent), d.qualify(insertStaged)
 	ids, deliveries, horizon := &eventIDGenerator{db: d}, &deliveryWriter{db: d}, &committedIDTracker{}
+	foundStaged := make(chan struct{}, 1)
 	l := &Log{
 		db: d, ids: ids, deliveries: deliveries,
 		events:    &eventStore{db: d, ids: ids, deliveries: deliveries, counter: &backlogCounter{horizon: horizon}},
 		admin:     &adminStore{db: d, deliveries: deliveries},
-		poller:    &deliveryPoller{db: d, horizon: horizon},
+		poller:    &deliveryPoller{db: d, horizon: horizon, foundStaged: foundStaged},
 		catchUp:   &catchUpStore{db: d, deliveries: deliveries},
 		reconcile: &reconcileStore{db: d, deliveries: deliveries, storeID: db.StoreID},
 		inbox:     &inbox{db: d},
 		timers:    &timerStore{db: d, ids: ids},
+		staging:   &stagingStore{db: d, ids: ids, found: foundStaged},
 	}
 	d.Queries = storage.BindReadCommitted(db, l.prepareStatements).MayRepeat()
 	return l
@@ -67,7 +70,7 @@ func attachMigrations(db *storage.DB, name, dir string) {
 func (l *Log) Ports() *events.Ports {
 	return &events.Ports{
 		Shared: l.db.onPostgres, Log: l.events, Admin: l.admin, Poller: l.poller, CatchUp: l.catchUp, Reconcile: l.reconcile,
-		Inbox: l.inbox, Timers: l.timers, Jobs: &jobStore{l.db}, History: l.db.history,
+		Inbox: l.inbox, Timers: l.timers, Jobs: &jobStore{l.db}, History: l.db.history, Staging: l.staging,
 	}
 }
 

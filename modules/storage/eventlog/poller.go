@@ -12,6 +12,7 @@ import (
 
 	"holon/modules/storage"
 	"holon/transport/events"
+	"holon/transport/wake"
 )
 
 // deliveryPoller lets relays poll for pending deliveries on PostgreSQL, where several nodes publish and deliver at once. Each relay
@@ -23,14 +24,16 @@ import (
 type deliveryPoller struct {
 	db      *database
 	horizon *committedIDTracker
+	// foundStaged is the channel of stagingStore.Found.
+	foundStaged chan struct{}
 }
 
 var (
-	selectLastID    = logSQL.addForPostgres(lastIDQuery)
+	selectLastID    = logSQL.addForPostgres(`SELECT (` + lastIDQuery + `), ` + hasStaged)
 	upsertHeartbeat = logSQL.addForPostgres(`INSERT INTO relays (node, until) VALUES ($1, now() + $2 * interval '1 microsecond')
 		ON CONFLICT (node) DO UPDATE SET until = excluded.until
 		RETURNING to_json(ARRAY(SELECT node FROM relays WHERE until > now() AND node <> $1))::text, ` + revisionColumns + `,
-			(SELECT coalesce(min(due), 0) FROM timers), (` + writersQuery + `)::text`)
+			(SELECT coalesce(min(due), 0) FROM timers), (` + writersQuery + `)::text, ` + hasStaged)
 )
 
 const (
@@ -60,10 +63,11 @@ func (p *deliveryPoller) Heartbeat(ctx context.Context, node string, leaseDurati
 	defer p.horizon.samplingMu.Unlock()
 	var others, writers []byte
 	var due int64
+	var anyStaged bool
 	// A heartbeat frees no disk space. storage.Freeing is used for its other effects: the write runs at READ COMMITTED, so the
 	// heartbeats of different nodes cause no serialization conflict, and it is allowed on a full disk.
 	err = p.db.Write(storage.Freeing(ctx), func(ctx context.Context, q preparedStatements) error {
-		return q[upsertHeartbeat].QueryRowContext(ctx, node, leaseDuration.Microseconds()).Scan(&others, &h.Epoch, &h.Changes, &due, &writers)
+		return q[upsertHeartbeat].QueryRowContext(ctx, node, leaseDuration.Microseconds()).Scan(&others, &h.Epoch, &h.Changes, &due, &writers, &anyStaged)
 	})
 	var s deliveryWritersSnapshot
 	if err == nil {
@@ -71,6 +75,9 @@ func (p *deliveryPoller) Heartbeat(ctx context.Context, node string, leaseDurati
 	}
 	if err != nil {
 		return events.Heartbeat{}, fmt.Errorf("renew the lease of this node's relay: %w", err)
+	}
+	if anyStaged {
+		wake.Notify(p.foundStaged)
 	}
 	if leaseDuration > 0 {
 		h.Nodes = append(h.Nodes, node)
@@ -81,8 +88,14 @@ func (p *deliveryPoller) Heartbeat(ctx context.Context, node string, leaseDurati
 }
 
 // LastID returns the highest id that was assigned to a delivery, committed or not.
-func (p *deliveryPoller) LastID(ctx context.Context) (int64, error) {
-	id, err := queryValueReadOnly[int64](ctx, p.db, selectLastID)
+func (p *deliveryPoller) LastID(ctx context.Context) (id int64, err error) {
+	var anyStaged bool
+	err = p.db.Read(ctx, func(ctx context.Context, q preparedStatements) error {
+		return q[selectLastID].QueryRowContext(ctx).Scan(&id, &anyStaged)
+	})
+	if anyStaged {
+		wake.Notify(p.foundStaged)
+	}
 	return id, wrapError(err, "read the last id of a delivery")
 }
 

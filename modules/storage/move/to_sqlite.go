@@ -67,6 +67,9 @@ func (c *moduleCopy) copyToSQLite(ctx context.Context) (err error) {
 		if err != nil {
 			return err
 		}
+		if err := c.checkNothingStaged(ctx, tx); err != nil {
+			return err
+		}
 		if fileExists {
 			c.Tell("comparing " + c.module + " with an earlier copy in " + c.DataDir)
 			c.result.Already = true
@@ -154,6 +157,22 @@ func (c *moduleCopy) blockNewLeases(ctx context.Context, tx storage.DBTX) error 
 		return c.newNodesRunningError(nodes)
 	}
 	return err
+}
+
+// checkNothingStaged fails if events wait in the staging table, which SQLite lacks. It blocks events.PublishIn until tx ends.
+func (c *moduleCopy) checkNothingStaged(ctx context.Context, tx storage.DBTX) error {
+	var hasTable bool
+	if err := tx.QueryRowContext(ctx, `SELECT to_regclass('holon_staged') IS NOT NULL`).Scan(&hasTable); !hasTable {
+		return err
+	}
+	if _, err := tx.ExecContext(ctx, `LOCK TABLE holon_staged IN SHARE MODE`); err != nil {
+		return fmt.Errorf("lock the table of staged events: %w", err)
+	}
+	var staged int
+	if err := tx.QueryRowContext(ctx, `SELECT count(*) FROM holon_staged`).Scan(&staged); staged == 0 {
+		return err
+	}
+	return fmt.Errorf("module %s has staged events (%d), which SQLite cannot hold: run the module until its table holon_staged is empty", c.module, staged)
 }
 
 // checkRenamePrivilege checks in advance that the database user may rename the schema, which is the last step of the copy.

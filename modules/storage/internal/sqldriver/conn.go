@@ -209,11 +209,13 @@ func (stmt) Query([]driver.Value) (driver.Rows, error)  { return nil, errors.Err
 // txExtractor extracts this driver's transaction from a sql.Tx, which has no method for that. JoinTx passes a txExtractor as the argument of a
 // dummy statement. The driver recognizes the argument, and stores the transaction in it instead of running the statement.
 type txExtractor struct {
-	contextValue any
-	runInTx      func(func() error) error
+	reachedDriver bool
+	contextValue  any
+	runInTx       func(func() error) error
 }
 
 func (p *txExtractor) extractFrom(c *conn) error {
+	p.reachedDriver = true
 	if c.readOnly {
 		return errors.New("the transaction is read-only")
 	}
@@ -225,11 +227,16 @@ func (p *txExtractor) extractFrom(c *conn) error {
 
 var errNotATransaction = errors.New("it is not a transaction of a handle from storage.SQL: pass what BeginTx has returned")
 
+var errOtherPool = errors.New("it belongs to another pool than the module's *sql.DB: publish in it with events.PublishIn")
+
 // JoinTx lets fn take part in an open sql.Tx: it calls fn with a context that carries that transaction. exec is the ExecContext method
 // of the sql.Tx, or of a library's wrapper around it.
 func JoinTx(ctx context.Context, exec func(context.Context, string, ...any) (sql.Result, error), fn func(context.Context) error) error {
 	var p txExtractor
 	if _, err := exec(ctx, "SELECT $1", &p); err != nil {
+		if !p.reachedDriver && ctx.Err() == nil && !errors.Is(err, sql.ErrTxDone) { // another driver cannot encode the argument
+			err = errOtherPool
+		}
 		return fmt.Errorf("join a transaction: %w", err)
 	}
 	switch {

@@ -6,6 +6,7 @@
 //   - publisher.go has [Publisher], the port to subscribers, and [Verdict], which says what a failure means for a delivery.
 //   - history.go has [History], which knows about the program's other releases.
 //   - jobs.go has [JobPort], which stores the claims of running jobs.
+//   - staging.go has [StagingPort], which holds the events that wait to enter the log.
 //   - settings.go has [Settings], and the limits on which the relay and the consumer must agree.
 //   - upkeep.go has [OutageLogger], which logs repeated failures, and [DeleteExpiredPeriodically], which removes expired rows.
 package model
@@ -43,8 +44,8 @@ type Event struct {
 	// message, and may have a second line that [Event.Attributes] reads. It is empty for any other event. The publisher's
 	// context values follow in a third line, if it has any.
 	Cause string `json:"cause,omitempty"`
-	// Timer is the id of the timer that published this event, or empty. If a restore from a backup makes the timer fire again, the
-	// second event has the same id here.
+	// Timer is the id of the timer or the staged row that this event comes from, or empty. If a restore from a backup brings that back,
+	// the second event has the same id here.
 	Timer string `json:"-"`
 	// Data is the payload in JSON.
 	Data []byte `json:"-"`

@@ -21,6 +21,8 @@ type Ports struct {
 	Jobs JobPort
 	// History may be nil.
 	History History
+	// Staging may be nil, and is used only on PostgreSQL.
+	Staging StagingPort
 }
 
 // LogPort stores a module's published events and their deliveries. The type eventStore of package eventlog implements it.
@@ -75,7 +77,7 @@ type FullStore interface {
 func PortsFromStore(s FullStore) *Ports {
 	p := &Ports{Shared: s.Shared(), Log: s, Admin: s, Poller: s, CatchUp: s, Reconcile: s, Inbox: s, Timers: s}
 	if log, ok := s.(interface{ Ports() *Ports }); ok { // an *eventlog.Log
-		p.Jobs = log.Ports().Jobs
+		p.Jobs, p.Staging = log.Ports().Jobs, log.Ports().Staging
 	}
 	return p
 }

@@ -1,0 +1,83 @@
+package eventlog
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"holon/modules/storage"
+	"holon/modules/storage/internal/writeflag"
+	"holon/modules/storage/postgres"
+	"holon/transport/events"
+	"holon/transport/wake"
+)
+
+// stagingStore has the events that wait to enter the log on PostgreSQL. events.PublishIn inserts into its table from any pool.
+//
+// A row's id becomes the Event.Timer of its event. So if a restore brings the row back, the subscribers' receipts stop a second effect.
+// The event gets a new id, because retention, replays and the repair after a restore need ids that are close to the commit in the log.
+type stagingStore struct {
+	db    *database
+	ids   *eventIDGenerator
+	found chan struct{}
+}
+
+const (
+	insertStaged = `INSERT INTO holon_staged (id, topic, key, version, schema, time, trace, cause, data) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9)`
+	// hasStaged and stagedBacklog are parts of statements that an idle node sends anyway. stagedBacklog has the columns of scanBacklog.
+	hasStaged     = `(SELECT min(seq) IS NOT NULL FROM holon_staged)`
+	stagedBacklog = `SELECT 'staged:' || topic, count(*), 0, 0, 0, min(time) FROM holon_staged WHERE ` + hasStaged + ` GROUP BY topic`
+)
+
+var (
+	// tryLockStaged takes a lock that is specific to the schema. Its first key is "holn" in ASCII.
+	tryLockStaged = logSQL.addForPostgres(`SELECT pg_try_advisory_xact_lock(1752132718, tableoid::int) FROM holon_store`)
+	// deleteOldestStaged has no cursor, because a lower seq may commit later. It guides the planner in the same way as selectPoll.
+	deleteOldestStaged = logSQL.addForPostgres(`WITH taken AS (
+			DELETE FROM holon_staged WHERE ctid = ANY (ARRAY(SELECT ctid FROM holon_staged
+				WHERE CASE WHEN topic = ANY ($1::text[]) THEN true END ORDER BY seq LIMIT (SELECT $2::bigint))) RETURNING *)
+		SELECT '', topic, key, version, schema, time, trace, cause, data, id FROM taken ORDER BY seq`)
+)
+
+// Stage inserts an event together with the commit of the transaction that ctx belongs to.
+func (s *stagingStore) Stage(ctx context.Context, e *events.Event) error {
+	if _, err := s.db.Within(ctx); err != nil {
+		return err
+	}
+	err := storage.WithCommit(writeflag.AnyOrder.Set(ctx), postgres.CommitStatement{SQL: s.db.commitSQL.insertStaged,
+		Args: []any{cmp.Or(e.Timer, s.ids.next()), e.Topic, e.Key, e.Version, e.Schema, e.Time.UnixMicro(), e.Trace, e.Cause, e.Data}})
+	if err != nil {
+		return err
+	}
+	return storage.AfterCommit(ctx, func() { wake.Notify(s.found) })
+}
+
+// MoveToLog deletes up to limit of the oldest staged events of the topics, and appends them to the log in the same transaction.
+func (s *stagingStore) MoveToLog(ctx context.Context, topics []string, limit int, subscribers func(*events.Event) []string,
+	committed func(*events.Event, []events.Delivery),
+) (int, error) {
+	var staged []events.Event
+	// storage.Freeing selects READ COMMITTED. So the rows are read after the lock is taken, and publishers get no serialization conflict.
+	err := s.db.Write(storage.Freeing(ctx), func(ctx context.Context, q preparedStatements) (err error) {
+		var isLocked bool
+		if staged, err = nil, q[tryLockStaged].QueryRowContext(ctx).Scan(&isLocked); !isLocked {
+			return err
+		}
+		if staged, err = queryAll(ctx, q[deleteOldestStaged], scanEvent, topics, limit); err != nil || len(staged) == 0 {
+			return err
+		}
+		batch := mapSlice(staged, func(e events.Event) *events.Arrival {
+			a := &events.Arrival{Event: e}
+			a.Subscribers = subscribers(&a.Event)
+			return a
+		})
+		return appendBatchAtCommit(ctx, s.db, s.ids, batch, func(a *events.Arrival, d []events.Delivery) { committed(&a.Event, d) })
+	})
+	if err != nil {
+		return 0, fmt.Errorf("move staged events into the log: %w", err)
+	}
+	return len(staged), nil
+}
+
+// Found is signaled when the table probably has rows.
+func (s *stagingStore) Found() <-chan struct{} { return s.found }
