@@ -146,6 +146,21 @@ func TestAmbiguousConversion(t *testing.T) {
 	})
 }
 
+func TestStagedEventsAreWaitingWork(t *testing.T) {
+	t.Parallel()
+	onBothEngines(t, func(t *testing.T, n *testNode) {
+		withoutTopic := testModule{name: "loan", migrations: []string{createReceipts}}
+		require.Empty(t, n.deploy("", loanWith[inEuros](nil)))
+		if n.params.Server == nil {
+			require.Empty(t, n.deploy("", withoutTopic), "SQLite has no staging table")
+			return
+		}
+		n.exec("loan", `INSERT INTO holon_staged VALUES (1, 'id', 'loan.made', 'a', 0, 1, 0, '', '', '{"Price":3}')`)
+		require.Equal(t, "loan.made", n.deploy("", withoutTopic))
+		require.Contains(t, n.deploy("", loanWith[struct{ Cost float64 }](nil)), "loan.made")
+	})
+}
+
 // withNote has a new field, which its conversion fills.
 type withNote struct {
 	Price int

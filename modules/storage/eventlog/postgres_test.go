@@ -95,22 +95,22 @@ type relay struct {
 	out *events.Outbox
 }
 
-func startRelay(t *testing.T, p storage.Params, to message.Publisher) relay {
+func startRelay(t *testing.T, p storage.Params, to message.Publisher, moreTopics ...contract.AnyTopic) relay {
 	t.Helper()
 	p.Dir = t.TempDir()
-	r := openRelay(t.Context(), t, p, to)
+	r := openRelay(t.Context(), t, p, to, moreTopics...)
 	t.Cleanup(func() { require.NoError(t, r.db.Close(context.WithoutCancel(t.Context()))) })
 	t.Cleanup(r.out.Stop)
 	return r
 }
 
-func openRelay(ctx context.Context, t require.TestingT, p storage.Params, to message.Publisher) relay {
-	r := relay{module: moduleWith(t, p)}
+func openRelay(ctx context.Context, t require.TestingT, p storage.Params, to message.Publisher, moreTopics ...contract.AnyTopic) relay {
+	r, topics := relay{module: moduleWith(t, p)}, append([]contract.AnyTopic{wasCounted}, moreTopics...)
 	metrics, err := events.NewMetrics(prometheus.NewRegistry())
 	require.NoError(t, err)
 	r.out, err = events.NewOutbox(events.OutboxParams{
-		Module: "order", Topics: []contract.AnyTopic{wasCounted}, Ports: r.Ports(), Publisher: to, Metrics: metrics,
-		Subscribers: []contract.Subscriber{{Name: counter, Topics: []contract.AnyTopic{wasCounted}}},
+		Module: "order", Topics: topics, Ports: r.Ports(), Publisher: to, Metrics: metrics,
+		Subscribers: []contract.Subscriber{{Name: counter, Topics: topics}},
 		Settings:    events.Settings{Timeout: time.Second, Keep: time.Hour, MaxBacklog: 1_000_000}, Free: r.db.Free,
 		Log: slog.New(slog.DiscardHandler),
 	})

@@ -52,7 +52,7 @@ func runRelayProcess(text string) (err error) {
 		return err
 	}
 	r := openRelay(context.Background(), panicT{}, storage.Params{Module: "order", Dir: job.Dir, Migrations: schema, Log: slog.New(slog.DiscardHandler),
-		Server: &storage.Server{Database: database}}, httpPublisher(job.To))
+		Server: &storage.Server{Database: database}}, httpPublisher(job.To), wasStaged)
 	if _, err := io.Copy(io.Discard, os.Stdin); err != nil {
 		return err
 	}

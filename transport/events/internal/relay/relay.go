@@ -326,6 +326,8 @@ func (r *Relay) ShortenWaits(by time.Duration, backlog []model.Backlog) (next ti
 	for _, b := range backlog {
 		if s := r.subscribers[b.Subscriber]; s != nil {
 			next = min(next, s.queue.shortenWaits(by, b.Open))
+		} else if strings.HasPrefix(b.Subscriber, model.StagedPrefix) {
+			next = 0
 		}
 	}
 	if r.results.countUnsaved() > 0 {
