@@ -33,11 +33,14 @@ import (
 //
 // "empty" commits 40,000 jobs at once, and measures the time until the database records all as done. "write" measures the median time
 // of a transaction that adds one empty job, from 32 goroutines. It does so without other jobs, and beside 20,000 jobs of a second each.
+//
+// "own-tx" compares events.PublishIn with River's InsertTx. Each of 16 goroutines commits transactions on the application's own pgx pool,
+// with one row of its own and one empty job. The time runs from the first transaction until the database records all jobs as done.
 func BenchmarkJobs(b *testing.B) {
-	compare := func(b *testing.B, unit string, measure func(start func(testing.TB) *jobQueue) figures, workers int) {
+	compare := func(b *testing.B, unit string, measure func(start func(testing.TB) *jobQueue) figures, workers int, staged bool) {
 		pg := startPostgres(b)
 		reportMedians(b, 5, func() figures {
-			f := measure(func(t testing.TB) *jobQueue { return startHolonJobs(t, pg.newDatabase(t), workers) })
+			f := measure(func(t testing.TB) *jobQueue { return startHolonJobs(t, pg.newDatabase(t), workers, staged) })
 			for unit, value := range measure(func(t testing.TB) *jobQueue { return startRiverJobs(t, pg.newDatabase(t), workers) }) {
 				f["river-"+unit], f["x-river-"+unit] = value, f[unit]/value
 			}
@@ -48,7 +51,7 @@ func BenchmarkJobs(b *testing.B) {
 		b.Run(fmt.Sprint("empty/", workers), func(b *testing.B) {
 			compare(b, "jobs/s", func(start func(testing.TB) *jobQueue) figures {
 				return withOwnCleanups(b, func(t testing.TB) figures { return start(t).measureEmptyJobs(t, 40_000) })
-			}, workers)
+			}, workers, false)
 		})
 	}
 	b.Run("write", func(b *testing.B) {
@@ -57,7 +60,12 @@ func BenchmarkJobs(b *testing.B) {
 			f := withOwnCleanups(b, func(t testing.TB) figures { return start(t).measureWrites(t, 20_000) })
 			f["x-none"] = f["ms"] / none["ms"]
 			return f
-		}, defaultWorkers)
+		}, defaultWorkers, false)
+	})
+	b.Run("own-tx", func(b *testing.B) {
+		compare(b, "jobs/s", func(start func(testing.TB) *jobQueue) figures {
+			return withOwnCleanups(b, func(t testing.TB) figures { return start(t).measureOwnTransactions(t) })
+		}, defaultWorkers, true)
 	})
 }
 
@@ -76,6 +84,9 @@ type jobQueue struct {
 	add          func(queue string, count int) error
 	unfinished   func() float64
 	lastID, runs atomic.Int64
+	// addIn adds a job to a transaction of the application on database.
+	addIn    func(pgx.Tx, benchJob) error
+	database *database
 }
 
 func (q *jobQueue) run(ctx context.Context, j benchJob) error {
@@ -120,11 +131,38 @@ func (q *jobQueue) measureWrites(t testing.TB, waiting int) figures {
 	return figures{"ms": median(times)}
 }
 
-func startHolonJobs(t testing.TB, d *database, workers int) *jobQueue {
-	topic := func(queue string) contract.Topic[benchJob] {
-		return contract.Topic[benchJob]{Name: "work." + queue, Schema: 1, Key: func(j benchJob) string { return strconv.FormatInt(j.ID, 10) }}
+func (q *jobQueue) measureOwnTransactions(t testing.TB) figures {
+	ctx := t.Context()
+	execute(t, q.database.DB, `CREATE TABLE orders (id bigint PRIMARY KEY)`)
+	pool, err := pgxpool.New(ctx, q.database.address+"?pool_max_conns=16")
+	require.NoError(t, err)
+	defer pool.Close()
+	var writers sync.WaitGroup
+	began, duration, errs := time.Now(), loadDuration(t, 5), make([]error, 16)
+	for i := range errs {
+		writers.Go(func() {
+			for errs[i] == nil && time.Since(began) < duration {
+				errs[i] = pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error {
+					job := benchJob{q.lastID.Add(1), "empty"}
+					_, err := tx.Exec(ctx, `INSERT INTO orders VALUES ($1)`, job.ID)
+					return errors.Join(err, q.addIn(tx, job))
+				})
+			}
+		})
 	}
-	q := &jobQueue{unfinished: func() float64 { return queryNumber(t, d.DB, `SELECT count(*) FROM work.deliveries`) }}
+	writers.Wait()
+	require.NoError(t, errors.Join(errs...))
+	await(t, "the jobs", 5*time.Minute, func() bool { return q.runs.Load() >= q.lastID.Load() && q.unfinished() == 0 })
+	require.Equal(t, q.lastID.Load(), q.runs.Load())
+	return figures{"jobs/s": float64(q.runs.Load()) / time.Since(began).Seconds()}
+}
+
+func startHolonJobs(t testing.TB, d *database, workers int, staged bool) *jobQueue {
+	topic := func(queue string) contract.Topic[benchJob] {
+		return contract.Topic[benchJob]{Name: "work." + queue, Schema: 1, Staged: staged, Key: func(j benchJob) string { return strconv.FormatInt(j.ID, 10) }}
+	}
+	q := &jobQueue{database: d, unfinished: func() float64 { return queryNumber(t, d.DB, `SELECT count(*) FROM work.deliveries`) }}
+	q.addIn = func(tx pgx.Tx, j benchJob) error { return events.PublishIn(t.Context(), tx, topic(j.Queue).Fact(j)) }
 	subscriber := contract.Subscriber{Name: "work.jobs"}
 	if workers != defaultWorkers {
 		subscriber.Concurrency = workers
@@ -152,7 +190,7 @@ func startHolonJobs(t testing.TB, d *database, workers int) *jobQueue {
 
 func startRiverJobs(t testing.TB, d *database, workers int) *jobQueue {
 	ctx, log := t.Context(), slog.New(slog.DiscardHandler)
-	q := &jobQueue{unfinished: func() float64 {
+	q := &jobQueue{database: d, unfinished: func() float64 {
 		return queryNumber(t, d.DB, `SELECT count(*) FROM river_job WHERE state <> 'completed'`)
 	}}
 	pool, err := pgxpool.New(ctx, d.address+"?pool_max_conns=24")
@@ -169,6 +207,13 @@ func startRiverJobs(t testing.TB, d *database, workers int) *jobQueue {
 	require.NoError(t, err)
 	require.NoError(t, client.Start(ctx))
 	t.Cleanup(func() { require.NoError(t, client.Stop(ctx)) })
+	q.addIn = func(tx pgx.Tx, j benchJob) error {
+		_, err := client.InsertTx(ctx, tx, j, &river.InsertOpts{Queue: j.Queue})
+		if err == nil && j.ID == 2000 { // as below
+			_, err = tx.Exec(ctx, "ANALYZE river_job")
+		}
+		return err
+	}
 	q.add = func(queue string, count int) error {
 		jobs := make([]river.InsertManyParams, count)
 		for i := range jobs {
