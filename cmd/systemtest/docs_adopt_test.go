@@ -23,7 +23,6 @@ import (
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest/testenv"
-	"holon/modules/storage"
 	"holon/modules/storage/postgres/postgrestest"
 	"holon/modules/user"
 	"holon/modules/user/userfx"
@@ -34,10 +33,10 @@ import (
 
 // This file is the application of docs/adopt.md, before and after each step. The page quotes it.
 
-// calendar is an ordinary application. Two of its tables have the names of holon's own. outbox is nil before the third step.
+// calendar is an ordinary application. Two of its tables have the names of holon's own. publishes is false before the third step.
 type calendar struct {
-	db     *sql.DB
-	outbox *events.Outbox
+	db        *sql.DB
+	publishes bool
 }
 
 const calendarTables = `CREATE TABLE events (id serial PRIMARY KEY, title text NOT NULL);
@@ -46,7 +45,7 @@ const calendarTables = `CREATE TABLE events (id serial PRIMARY KEY, title text N
 
 type party struct{ Title string }
 
-var wasPlanned = contract.Topic[party]{Name: "app.planned", Schema: 1, Key: func(p party) string { return p.Title }}
+var wasPlanned = contract.Topic[party]{Name: "app.planned", Schema: 1, Staged: true, Key: func(p party) string { return p.Title }}
 
 func (c calendar) routes() http.Handler {
 	mux := http.NewServeMux()
@@ -59,16 +58,22 @@ func (c calendar) routes() http.Handler {
 }
 
 func (c calendar) plan(ctx context.Context, p party) error {
-	if c.outbox == nil {
+	if !c.publishes {
 		_, err := c.db.ExecContext(ctx, `INSERT INTO events (title) VALUES ($1)`, p.Title)
 		return err
 	}
-	return storage.Transact(ctx, c.db, func(ctx context.Context) error {
-		if _, err := c.db.ExecContext(ctx, `INSERT INTO events (title) VALUES ($1)`, p.Title); err != nil {
-			return err
-		}
-		return c.outbox.Publish(ctx, wasPlanned.Fact(p))
-	})
+	tx, err := c.db.BeginTx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer tx.Rollback()
+	if _, err := tx.ExecContext(ctx, `INSERT INTO events (title) VALUES ($1)`, p.Title); err != nil {
+		return err
+	}
+	if err := events.PublishIn(ctx, tx, wasPlanned.Fact(p)); err != nil {
+		return err
+	}
+	return tx.Commit()
 }
 
 // mailbox receives the invitations in place of a mail server.
@@ -114,8 +119,7 @@ func TestAdoptPage(t *testing.T) {
 	require.Contains(t, runCLI(t, 0, dir, "meter"), "POST /parties/{title}")
 	require.NoError(t, node.Stop())
 
-	app = wrapped(func(db *sql.DB) http.Handler { return calendar{db: db}.routes() }).
-		With(modules.Adopt("public"), modules.Isolation(sql.LevelReadCommitted))
+	app = app.With(modules.Adopt("public"), modules.Isolation(sql.LevelReadCommitted))
 	_, err := cmd.Program{Modules: []modules.Module{app}}.Start(t.Context(), cmd.StartOptions{Settings: settings, Log: slog.New(slog.DiscardHandler)})
 	require.ErrorContains(t, err, "adopts the PostgreSQL schema public, but has no server")
 	settings["database"] = databaseURL
@@ -125,8 +129,8 @@ func TestAdoptPage(t *testing.T) {
 	require.Contains(t, runProgramCLI(t, program.Program{Name: "calendar", Modules: []modules.Module{app}}, 1, dir, "db", "copy", "--from", databaseURL, "--to", t.TempDir()),
 		"module app has adopted the tables of the PostgreSQL schema public, which db copy does not cover")
 
-	app = wrapped(func(db *sql.DB, outbox *events.Outbox) http.Handler { return calendar{db, outbox}.routes() }, wasPlanned).
-		With(modules.Adopt("public"), modules.Isolation(sql.LevelReadCommitted))
+	handler := calendar{db: pool, publishes: true}.routes
+	app = wrapped(handler, wasPlanned).With(modules.Adopt("public"), modules.Isolation(sql.LevelReadCommitted))
 	publisher := app
 	app = app.With(modules.Job(wasPlanned, mail.inviteGuests))
 	node = planParty("third", app)
@@ -134,6 +138,7 @@ func TestAdoptPage(t *testing.T) {
 	require.Eventually(t, func() bool { return queryValue[int](t, pool, `SELECT count(*) FROM app.deliveries`) == 0 }, time.Minute, 10*time.Millisecond)
 	require.Equal(t, 3, queryValue[int](t, pool, `SELECT count(*) FROM public.deliveries`))
 	require.NoError(t, node.Stop())
+	require.NoError(t, calendar{db: pool, publishes: true}.plan(t.Context(), party{"fourth"}), "a command without a node")
 
 	migrations, err := fs.Sub(inviteFiles, "testdata/invite")
 	require.NoError(t, err)
@@ -145,7 +150,8 @@ func TestAdoptPage(t *testing.T) {
 	other["name"], other["modules"], other["join"], other["database"] = "second", "invite", settings["gossip.addr"], databaseURL
 	startEmbedded(t, other, publisher, invite)
 	require.Equal(t, "fourth for ada@example.com", <-mail)
-	require.Equal(t, 4, queryValue[int](t, pool, `SELECT count(*) FROM public.events`))
+	require.Equal(t, "fourth for ada@example.com", <-mail, "one of the two was staged while the job belonged to app")
+	require.Equal(t, 5, queryValue[int](t, pool, `SELECT count(*) FROM public.events`))
 	require.Equal(t, "invite", queryValue[string](t, pool, `SELECT schemaname FROM pg_tables WHERE tablename = 'guests'`))
 
 	runCLI(t, 0, dir, "drain", "first", "--exit")
