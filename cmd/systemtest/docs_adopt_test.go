@@ -90,7 +90,7 @@ func (m mailbox) inviteGuests(ctx context.Context, p party, db *sql.DB) error {
 
 func wrapped(handler any, topics ...contract.AnyTopic) modules.Module {
 	return modules.New(contract.Contract{Module: "app", Major: 1, Topics: topics},
-		modules.Handler(modules.HTTP{Prefix: "/", Access: web.Public, Handler: handler}))
+		modules.Handler(modules.HTTP{Prefix: "/", Access: web.Public, AsSent: true, Handler: handler}))
 }
 
 //go:embed testdata/invite/*.sql

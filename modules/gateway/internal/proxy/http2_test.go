@@ -54,6 +54,9 @@ func TestHTTP2ClientsGetTheSameResponses(t *testing.T) {
 				if strings.Contains(other.Body, `"Via"`) {
 					require.Contains(t, other.Body, `"Via":["2 shop`)
 				}
+				if where != "service" { // a module's handler sees the client's protocol
+					one.Body = strings.Replace(one.Body, `"proto":"HTTP/1.1"`, `"proto":"HTTP/2.0"`, 1)
+				}
 				for _, a := range []*clientView{&one, &other} {
 					a.Body = via.ReplaceAllString(varyingPattern.ReplaceAllString(a.Body, "…"), "")
 					a.Body = strings.Replace(a.Body, `"Expect":["100-continue"],`, "", 1)
