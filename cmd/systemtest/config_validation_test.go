@@ -49,7 +49,8 @@ func TestGoingBackWithLaterSettings(t *testing.T) {
 	dir, file := t.TempDir(), filepath.Join(t.TempDir(), "holon.yaml")
 	later := filepath.Join(dir, admin.NodesDir, "n1", settings.KnownSettingsFile)
 	require.NoError(t, os.MkdirAll(filepath.Dir(later), 0o700))
-	require.NoError(t, os.WriteFile(later, []byte(`{"format":1,"release":"0.9.0","settings":{"http.zone":"0.9.0","http.addr":"0.9.0"}}`), 0o600))
+	require.NoError(t, os.WriteFile(later, []byte(`{"format":1,"release":"0.9.0","settings":{"http.zone":"0.9.0","http.addr":"0.9.0"},"embedded_modules":["invite"]}`), 0o600))
+	require.Contains(t, runCLI(t, exit.Config, dir, "token", "create", "-m", "invit"), `did you mean "invite"`)
 	require.NoError(t, os.WriteFile(file, []byte("http:\n  zone: eu\n"), 0o600))
 	for range 2 {
 		node := start(t, dir, "--config", file)

@@ -139,6 +139,8 @@ func TestAdoptPage(t *testing.T) {
 	require.Equal(t, 3, queryValue[int](t, pool, `SELECT count(*) FROM public.deliveries`))
 	require.NoError(t, node.Stop())
 	require.NoError(t, calendar{db: pool, publishes: true}.plan(t.Context(), party{"fourth"}), "a command without a node")
+	runSQL(t, databaseURL, `WITH handled AS (DELETE FROM app.events RETURNING *) -- as after a restore to the time when it was staged
+		INSERT INTO app.holon_staged SELECT 0, timer, topic, key, version, schema, time, trace, cause, data FROM handled`)
 
 	migrations, err := fs.Sub(inviteFiles, "testdata/invite")
 	require.NoError(t, err)
@@ -151,6 +153,8 @@ func TestAdoptPage(t *testing.T) {
 	startEmbedded(t, other, publisher, invite)
 	require.Equal(t, "fourth for ada@example.com", <-mail)
 	require.Equal(t, "fourth for ada@example.com", <-mail, "one of the two was staged while the job belonged to app")
+	require.Eventually(t, func() bool { return queryValue[int](t, pool, `SELECT count(*) FROM app.deliveries`) == 0 }, time.Minute, 10*time.Millisecond)
+	require.Empty(t, mail, "the third party has had its mail")
 	require.Equal(t, 5, queryValue[int](t, pool, `SELECT count(*) FROM public.events`))
 	require.Equal(t, "invite", queryValue[string](t, pool, `SELECT schemaname FROM pg_tables WHERE tablename = 'guests'`))
 

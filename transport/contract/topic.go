@@ -29,8 +29,8 @@ type Topic[E any] struct {
 	// Version may be nil if each key has only one event, or if the topic's events come from external brokers or webhooks. The version is
 	// then 0.
 	Version func(E) int64
-	// Staged lets events.PublishIn publish the topic in an application's own transaction. On PostgreSQL, all events of the module then
-	// pass through a staging table, so that they stay in order.
+	// Staged lets events.PublishIn publish the topic in an application's own transaction. On PostgreSQL, all events that the module
+	// publishes then pass through a staging table, so that they stay in order.
 	Staged bool
 }
 

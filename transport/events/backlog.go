@@ -155,7 +155,10 @@ func (c *backlogCounter) lastCount() []Backlog {
 func (c *backlogCounter) warnOfUnknownSubscribers() {
 	for _, b := range c.lastCount() {
 		switch {
-		case slices.Contains(c.relay.Subscribers(), b.Subscriber), strings.HasPrefix(b.Subscriber, model.StagedPrefix):
+		case slices.Contains(c.relay.Subscribers(), b.Subscriber), slices.Contains(c.backpressure.subscribers, b.Subscriber):
+		case strings.HasPrefix(b.Subscriber, model.StagedPrefix):
+			c.log.Warn("staged events of a topic that this binary does not have hold back their keys", "topic", b.Subscriber[len(model.StagedPrefix):],
+				"events", b.Open, "hint", "add the topic to the module's contract, or delete its rows from the module's table holon_staged")
 		case c.relay.IsOutlet(b.Subscriber):
 			c.log.Warn("deliveries wait for an outlet that this node does not have", "subscriber", b.Subscriber, "deliveries", b.Open+b.Parked,
 				"hint", "put the outlet back into the configuration; or, if it is gone for good: holon events drop --subscriber "+b.Subscriber)

@@ -26,7 +26,8 @@ const (
 // number would turn a slow subscriber into an outage. The cost is that the delay does not slow clients which send without waiting for their
 // responses. Only delivery.max_backlog stops those clients.
 type backpressure struct {
-	// subscribers lists the subscribers that should keep up. Outlets and subscribers with jobs are meant to have a queue.
+	// subscribers lists the subscribers that should keep up, and the staged events of each declared topic. Outlets and subscribers with
+	// jobs are meant to have a queue.
 	subscribers []string
 	previous    []Backlog
 	delay       time.Duration

@@ -207,14 +207,19 @@ func NewOutbox(p OutboxParams) (*Outbox, error) {
 		OpenDeliveries: &o.backlog.open, LogChanged: &o.logChanged, OnNextTimer: o.timers.wakeIfDueSoon,
 	}
 	err := errors.Join(o.addTopics(p), o.addSubscribers(p.Subscribers, &cfg))
+	canStage := store.Shared && store.Staging != nil
+	o.stagesEvents = canStage && slices.ContainsFunc(p.Topics, func(t contract.AnyTopic) bool { return t.Info().Staged })
+	cfg.StagesEvents = o.stagesEvents
 	o.relay = relay.New(cfg)
 	o.backlog.relay = o.relay
 	o.mover = &stagedEventMover{topics: slices.Collect(maps.Keys(o.topics)), log: p.Log, isDraining: o.relay.IsDraining,
 		subscribers: func(e *Event) []string { return o.prepareDelivery(o.topics[e.Topic], e) },
 		committed:   func(e *Event, deliveries []Delivery) { o.topics[e.Topic].afterCommitCallback(e)(deliveries) }}
-	if store.Shared && store.Staging != nil {
+	if canStage {
 		o.mover.store = store.Staging
-		o.stagesEvents = slices.ContainsFunc(p.Topics, func(t contract.AnyTopic) bool { return t.Info().Staged })
+		for name := range o.topics {
+			o.backlog.backpressure.subscribers = append(o.backlog.backpressure.subscribers, model.StagedPrefix+name)
+		}
 	}
 	for _, s := range cfg.Subscribers {
 		if !o.relay.IsOutlet(s.Name) && model.ConcurrencyLimit(s) == 0 {

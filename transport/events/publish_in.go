@@ -73,7 +73,7 @@ func stagingRemedy(err error, module, schema string) string {
 	var coded interface{ SQLState() string }
 	switch hasCode := errors.As(err, &coded); {
 	case hasCode && (coded.SQLState() == "42P01" || coded.SQLState() == "3F000"): // undefined_table, invalid_schema_name
-		return ": start module " + module + " once on this database; if it runs with database_prefix, use events.DatabasePrefix"
+		return ": start module " + module + " once on this database; if it runs with database_prefix, use events.DatabasePrefix; if it was renamed, rebuild this program"
 	case hasCode && coded.SQLState() == "42501": // insufficient_privilege
 		return ": grant this role USAGE on the schema " + schema + " and INSERT on its table holon_staged"
 	case strings.Contains(err.Error(), "no such table"):

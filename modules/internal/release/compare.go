@@ -30,12 +30,22 @@ func Compare(last, next *Declarations) []Finding {
 		if after, ok := next.Topics[to]; ok {
 			c.compareHandlers(to, before, after)
 			c.compareEvents(to, before, after)
+			if stagesEvents(last, moduleOf(name)) != stagesEvents(next, moduleOf(to)) {
+				c.add(Finding{Name: to + ":staged", Level: Unsafe,
+					Change: "the module begins or ceases to stage its events, so the events of one release may overtake those of the other",
+					Remedy: "Stop all nodes of the module before you deploy, when no staged event waits."})
+			}
 		} else if next.has(moduleOf(to)) {
 			c.add(Finding{Name: to, Level: Unsafe, kind: topicRemoved, subject: to, Change: "the topic is gone, so nothing would handle its events and timers",
 				Remedy: "Stop publishing it in one release, keeping the topic and its handlers. Remove it in a later release, when nothing waits."})
 		}
 	}
 	return c.findings
+}
+
+// stagesEvents reports whether any topic of a module has contract.Topic.Staged.
+func stagesEvents(d *Declarations, module string) bool {
+	return slices.ContainsFunc(sortedKeys(d.Topics), func(topic string) bool { return moduleOf(topic) == module && d.Topics[topic].Staged })
 }
 
 // comparison collects the findings of [Compare].

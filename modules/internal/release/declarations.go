@@ -57,6 +57,7 @@ type topicDeclaration struct {
 	// Key is a digest of the key of a made-up event. It changes with the topic's Key function.
 	Key         string   `json:"key,omitempty"`
 	Subscribers []string `json:"subscribers,omitempty"`
+	Staged      bool     `json:"staged,omitempty"`
 	// Predecessors maps a subscriber to the one that it has named as its predecessor.
 	Predecessors map[string]string `json:"predecessors,omitempty"`
 }
@@ -110,7 +111,7 @@ func (d *Declarations) addType(subject string, e shape.Encoding, t reflect.Type)
 func (d *Declarations) addTopic(t contract.AnyTopic) topicDeclaration {
 	info := t.Info()
 	if d.topics[info.Name] == nil {
-		declared := topicDeclaration{Fields: shape.JSON.FieldsOf(info.Event), Predecessors: make(map[string]string)}
+		declared := topicDeclaration{Fields: shape.JSON.FieldsOf(info.Event), Staged: info.Staged, Predecessors: make(map[string]string)}
 		madeUp := func(_ []byte, event any) error { fill(reflect.ValueOf(event).Elem(), "", 6); return nil }
 		if key := keyOf(t, nil, madeUp); key != "" && key == keyOf(t, nil, madeUp) { // a random key says nothing about the function
 			declared.Key = shape.Digest(key)

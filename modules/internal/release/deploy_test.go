@@ -161,6 +161,16 @@ func TestStagedEventsAreWaitingWork(t *testing.T) {
 	})
 }
 
+func TestFirstStagedTopicBesideOthersIsUnsafe(t *testing.T) {
+	t.Parallel()
+	silent, plain, staging := testModule{name: "loan"}, loanWith[inEuros](nil), loanWith[inEuros](nil)
+	staging.topics = append(staging.topics, contract.Topic[inEuros]{Name: "loan.paid", Staged: true})
+	require.Empty(t, Compare(declare(silent), declare(staging)))
+	found := Compare(declare(plain), declare(staging))
+	require.Len(t, found, 1)
+	require.Equal(t, []any{"loan.made:staged", Unsafe}, []any{found[0].Name, found[0].Level})
+}
+
 // withNote has a new field, which its conversion fills.
 type withNote struct {
 	Price int

@@ -112,9 +112,10 @@ func (s *Store) HasHandled(ctx context.Context, r events.Receipt) (handled bool,
 			if isVisible, err = in.HasTable(ctx, db, "holon_claims"); !isVisible {
 				return err
 			}
-			return db.QueryRowContext(ctx, in.Qualify(`SELECT EXISTS (SELECT 1 FROM {inbox} WHERE event = $1 AND subscriber = $2 AND replay = $3),
+			return db.QueryRowContext(ctx, in.Qualify(`SELECT EXISTS (SELECT 1 FROM {inbox} WHERE event = $1 AND subscriber = $2 AND replay = $3)
+					OR EXISTS (SELECT 1 FROM {inbox} WHERE event = $4 AND subscriber = $2 AND replay = 'timer' || $3),
 				EXISTS (SELECT 1 FROM {holon_claims} WHERE event = $1 AND subscriber = $2 AND replay = $3 AND attempt > 0 AND until > `+s.now()+`)`),
-				r.Event, r.Subscriber, r.Replay).Scan(&handled, &isRunning)
+				r.Event, r.Subscriber, r.Replay, r.Timer).Scan(&handled, &isRunning)
 		}
 	}
 	if slices.Contains(s.record.Load().FormerNames, module) || !storage.IsModule(module) {

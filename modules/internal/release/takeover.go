@@ -164,7 +164,11 @@ func (t *Takeover) finish(ctx context.Context) error {
 			for _, name := range without(m.Names, []string{m.Current}) {
 				exec(`UPDATE {deliveries} SET subscriber = $2 WHERE subscriber = $3 AND `+ofTopic, m.Topic, m.Current, name)
 			}
-			err = cmp.Or(err, tx.QueryRowContext(ctx, data.Qualify(`SELECT coalesce(max(id), '') FROM {events}`)).Scan(&after.Moves[i].LastID))
+			lastID := `SELECT coalesce(max(id), '') FROM {events}`
+			if t.store.db.Shared() { // a restore may have brought back staged rows that were handled
+				lastID = `SELECT greatest((` + lastID + `), (SELECT max(id) FROM {holon_staged}))`
+			}
+			err = cmp.Or(err, tx.QueryRowContext(ctx, data.Qualify(lastID)).Scan(&after.Moves[i].LastID))
 		}
 		for _, p := range before.Park {
 			exec(`UPDATE {deliveries} SET parked = 1, reason = 'a release has removed the handler'

@@ -40,9 +40,9 @@ func (a *adminStore) List(ctx context.Context, f events.Filter) (entries []event
 	}
 	entries, err = withReadStatements(ctx, a.db, func(ctx context.Context, q preparedStatements) ([]events.Entry, error) {
 		if f.State == "" || f.State == events.Delivered {
-			return listDeliveriesByEvent(ctx, q, f)
+			return a.listDeliveriesByEvent(ctx, q, f)
 		}
-		return queryAll(ctx, q[selectEntries], scanEventAndDeliveryState, filterArgs(f, f.Limit-1)...)
+		return queryAll(ctx, q[selectEntries], scanEventAndDeliveryState, filterArgs(a.db, f, f.Limit-1)...)
 	})
 	return entries, wrapError(err, "list events")
 }
@@ -127,9 +127,9 @@ type eventWithSubscribers struct {
 
 // listDeliveriesByEvent lists the deliveries that match f, including finished deliveries. A finished delivery has no row any more, so the search
 // starts from the events. It reads them in batches, newest first, and looks up which of their deliveries still exist.
-func listDeliveriesByEvent(ctx context.Context, q preparedStatements, f events.Filter) (entries []events.Entry, err error) {
+func (a *adminStore) listDeliveriesByEvent(ctx context.Context, q preparedStatements, f events.Filter) (entries []events.Entry, err error) {
 	for size := minPageSize; ; size = min(2*size, maxPageSize) {
-		page, err := queryAll(ctx, q[selectEventPage], scanEventWithSubscribers, filterArgs(f, size)...)
+		page, err := queryAll(ctx, q[selectEventPage], scanEventWithSubscribers, filterArgs(a.db, f, size)...)
 		if err != nil || len(page) == 0 {
 			return entries, err
 		}
@@ -380,7 +380,7 @@ func (a *adminStore) forEachBatch(ctx context.Context, f events.Filter, skipStat
 	}
 	var afterID int64
 	for {
-		ids, err := queryRowsReadOnly(ctx, a.db, selectMatchingIDs, scanValue[int64], filterArgs(f, afterID, last, string(skipState), changeBatchSize)...)
+		ids, err := queryRowsReadOnly(ctx, a.db, selectMatchingIDs, scanValue[int64], filterArgs(a.db, f, afterID, last, string(skipState), changeBatchSize)...)
 		if err != nil || len(ids) == 0 {
 			return err
 		}
@@ -423,7 +423,7 @@ func (a *adminStore) Replay(
 	if end := last + successorSuffix; f.Before == "" || f.Before > end {
 		f.Before = end
 	}
-	args := filterArgs(f, joinAndEncloseInCommas(topics...), changeBatchSize)
+	args := filterArgs(a.db, f, joinAndEncloseInCommas(topics...), changeBatchSize)
 	for {
 		batch, err := a.replayBatch(ctx, subscriber, replayID, args, committed)
 		created += len(batch)

@@ -46,7 +46,7 @@ const (
 )
 
 // filterArgs converts a filter to the SQL parameters $1 to $8 that the filter conditions use, and appends extraArgs.
-func filterArgs(f events.Filter, extraArgs ...any) []any {
+func filterArgs(db *database, f events.Filter, extraArgs ...any) []any {
 	from, below := f.ID, aboveAllIDs
 	var since, until any
 	if f.ID != "" {
@@ -61,7 +61,9 @@ func filterArgs(f events.Filter, extraArgs ...any) []any {
 	}
 	if !f.Until.IsZero() {
 		until = unixMicrosRoundedUp(f.Until)
-		below = min(below, minEventIDAt(f.Until.Add(maxIDTimeSkew)))
+		if !db.onPostgres { // a staged event may get its id long after its time
+			below = min(below, minEventIDAt(f.Until.Add(maxIDTimeSkew)))
+		}
 	}
 	return append([]any{from, below, since, until, f.Topic, f.Key, f.Subscriber, string(f.State)}, extraArgs...)
 }

@@ -33,9 +33,14 @@ var (
 	// tryLockStaged takes a lock that is specific to the schema. Its first key is "holn" in ASCII.
 	tryLockStaged = logSQL.addForPostgres(`SELECT pg_try_advisory_xact_lock(1752132718, tableoid::int) FROM holon_store`)
 	// deleteOldestStaged has no cursor, because a lower seq may commit later. It guides the planner in the same way as selectPoll.
-	deleteOldestStaged = logSQL.addForPostgres(`WITH taken AS (
+	// It leaves a key that has an event of an unknown topic to the release which knows that topic. Finding those keys reads the whole
+	// table, so that happens only if such an event is among the oldest.
+	deleteOldestStaged = logSQL.addForPostgres(`WITH held AS MATERIALIZED (
+			SELECT coalesce(jsonb_object_agg(key, true), '{}') AS keys FROM holon_staged WHERE topic <> ALL ($1::text[])
+				AND (SELECT bool_or(topic <> ALL ($1)) FROM (SELECT topic FROM holon_staged ORDER BY seq LIMIT (SELECT $2::bigint)) AS oldest)
+		), taken AS (
 			DELETE FROM holon_staged WHERE ctid = ANY (ARRAY(SELECT ctid FROM holon_staged
-				WHERE CASE WHEN topic = ANY ($1::text[]) THEN true END ORDER BY seq LIMIT (SELECT $2::bigint))) RETURNING *)
+				WHERE CASE WHEN NOT jsonb_exists((SELECT keys FROM held), key) THEN true END ORDER BY seq LIMIT (SELECT $2))) RETURNING *)
 		SELECT '', topic, key, version, schema, time, trace, cause, data, id FROM taken ORDER BY seq`)
 )
 

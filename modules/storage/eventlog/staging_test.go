@@ -8,11 +8,14 @@ import (
 	"log/slog"
 	"net/http/httptest"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/jackc/pgx/v5"
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/otel/trace"
 	"golang.org/x/sync/errgroup"
@@ -81,7 +84,7 @@ func (a application) await(t *testing.T, condition string) {
 	}, time.Minute, 10*time.Millisecond, condition)
 }
 
-const allDelivered = `NOT EXISTS (SELECT FROM "order".holon_staged WHERE topic <> 'order.unknown') AND NOT EXISTS (SELECT FROM "order".deliveries)`
+const allDelivered = `NOT EXISTS (SELECT FROM "order".holon_staged) AND NOT EXISTS (SELECT FROM "order".deliveries)`
 
 // requireInOrder requires that exactly n events arrive, with consecutive versions in each key.
 func (a application) requireInOrder(t *testing.T, side *subscriberSide, n int) {
@@ -190,17 +193,15 @@ func TestStagedEventsOfAnUnknownTopicWait(t *testing.T) {
 	for i := range int64(300) { // more than a batch
 		facts = append(facts, unknown.Fact(part{"a", i + 1}))
 	}
-	require.NoError(t, a.begin(t, sql.LevelDefault, append(facts, wasStaged.Fact(part{"b", 1}))...).Commit())
+	require.NoError(t, a.begin(t, sql.LevelDefault, append(facts, wasStaged.Fact(part{"a", 301}), wasStaged.Fact(part{"b", 1}))...).Commit())
 	old := startRelay(t, a.params, side, wasStaged)
-	a.requireInOrder(t, side, 1)
+	a.await(t, `string_agg(key, '') = 'b' FROM "order".events`)
 	backlog, err := old.out.Backlog(t.Context())
 	require.NoError(t, err)
-	require.Equal(t, "staged:order.unknown", backlog[0].Subscriber)
-	require.Equal(t, 300, backlog[0].Open)
+	require.True(t, slices.ContainsFunc(backlog, func(b events.Backlog) bool { return b.Subscriber == "staged:order.unknown" && b.Open == 300 }), backlog)
 
 	startRelay(t, a.params, side, wasStaged, unknown)
-	a.await(t, `NOT EXISTS (SELECT FROM "order".holon_staged)`)
-	a.requireInOrder(t, side, 301)
+	a.requireInOrder(t, side, 302)
 }
 
 // TestNodeKilledWhileItMovesStagedEvents kills a process that has deleted a batch, and whose insert into the log waits for a lock.
@@ -262,6 +263,39 @@ func TestRestoredStagedEventHasOneEffect(t *testing.T) {
 		require.Equal(t, map[string]int64{"a": 1}, f.billing.parts(t))
 		f.close(t)
 	}
+}
+
+// idPublisher passes on the id of each message.
+type idPublisher chan string
+
+func (p idPublisher) Publish(_ string, messages ...*message.Message) error {
+	for _, m := range messages {
+		p <- m.Metadata["id"]
+	}
+	return nil
+}
+
+func (idPublisher) Close() error { return nil }
+
+// TestOldStagedEventKeepsItsIDAndTime checks what an external receiver and an operator see of a row from an old backup.
+func TestOldStagedEventKeepsItsIDAndTime(t *testing.T) {
+	a, sent, topics := newApplication(t, ""), make(idPublisher, 1), []contract.AnyTopic{wasStaged}
+	_, err := a.Exec(`INSERT INTO "order".holon_staged VALUES (1, 'row-id', 'order.staged', 'a', 1, 1, 1000000000000000, '', '', '{}')`)
+	require.NoError(t, err)
+	m := moduleWith(t, a.params)
+	metrics, err := events.NewMetrics(prometheus.NewRegistry())
+	require.NoError(t, err)
+	box, err := events.NewOutbox(events.OutboxParams{
+		Module: "order", Topics: topics, Subscribers: []contract.Subscriber{{Name: "outlet.hook", Topics: topics}}, Outlets: map[string]int{"outlet.hook": 10},
+		Ports: m.Ports(), Publisher: sent, Log: slog.New(slog.DiscardHandler), Settings: events.DefaultSettings(), Free: m.db.Free, Metrics: metrics,
+	})
+	require.NoError(t, err)
+	require.NoError(t, errors.Join(m.db.Open(t.Context()), box.Start(t.Context())))
+	defer func() { box.Stop(); require.NoError(t, m.db.Close(t.Context())) }()
+	require.Equal(t, "row-id", <-sent)
+	listed, err := m.Ports().Admin.List(t.Context(), events.Filter{Since: time.Unix(1e9, 0), Until: time.Unix(1e9+1, 0), Limit: 10})
+	require.NoError(t, err)
+	require.Len(t, listed, 1)
 }
 
 func TestWatcherGetsTheContextOfPublishIn(t *testing.T) {

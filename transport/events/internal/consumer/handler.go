@@ -270,7 +270,7 @@ func (h *subscriberHandler) dispatch(ctx context.Context, e *model.Event, replay
 	}
 	history := model.HistoryOf(h.cfg.Ports)
 	for _, name := range splitList(attrs[model.AttrOtherNames]) {
-		if handled, err := history.HasHandled(ctx, model.Receipt{Subscriber: name, Event: r.Event, Replay: r.Replay}); handled || err != nil {
+		if handled, err := history.HasHandled(ctx, model.Receipt{Subscriber: name, Event: r.Event, Replay: r.Replay, Timer: r.Timer}); handled || err != nil {
 			return false, err
 		}
 	}

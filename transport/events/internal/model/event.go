@@ -99,7 +99,7 @@ const (
 
 // The keys of a message's metadata: first the attributes of CloudEvents 1.0, then holon's extensions.
 const (
-	attrID          = "id"
+	AttrID          = "id"
 	attrSource      = "source"
 	AttrType        = "type"
 	attrSubject     = "subject"
@@ -144,7 +144,7 @@ const (
 func ToMessage(e *Event, replayID string) *message.Message {
 	m := message.NewMessage(e.ID, e.Data)
 	meta := make(message.Metadata, maxAttributes)
-	meta[attrID], meta[attrSource], meta[AttrType], meta[attrSubject] = e.ID, sourcePrefix+e.Module(), e.Topic, e.Key
+	meta[AttrID], meta[attrSource], meta[AttrType], meta[attrSubject] = e.ID, sourcePrefix+e.Module(), e.Topic, e.Key
 	meta[attrTime], meta[attrSpec], meta[attrContentType] = e.Time.Format(time.RFC3339Nano), specVersion, contentType
 	meta[attrKeyVersion], meta[AttrSchema] = strconv.FormatInt(e.Version, 10), strconv.Itoa(e.Schema)
 	if e.Trace != "" {
@@ -174,7 +174,7 @@ func FromMessage(m *message.Message) (e *Event, replayID string, err error) {
 	}
 	at = at.UTC() // the parser accepts offsets that cannot be formatted again
 	e = &Event{
-		ID: meta[attrID], Topic: meta[AttrType], Key: meta[attrSubject], Version: version, Schema: schema, Time: at,
+		ID: meta[AttrID], Topic: meta[AttrType], Key: meta[attrSubject], Version: version, Schema: schema, Time: at,
 		Trace: meta[attrTrace], Cause: meta[AttrCause], Timer: meta[attrTimer], Data: m.Payload,
 	}
 	switch {

@@ -26,6 +26,8 @@ type Config struct {
 	Module, Release, Boot string
 	Outlets               map[string]int
 	Inlets                []string
+	// StagesEvents is true if the module's events pass through a staging table.
+	StagesEvents bool
 	// Subscribers lists the subscribers of the module's topics. Topics has the sorted names of those topics for each subscriber.
 	Subscribers []contract.Subscriber
 	Topics      map[string][]string

@@ -308,15 +308,24 @@ func newPausablePublisher(cfg *Config, subscriber string, sends *wake.InFlight, 
 }
 
 func (p *pausablePublisher) newMessage(ctx context.Context, e *model.Event, replay string) *message.Message {
+	_, isOutlet := p.cfg.Outlets[p.subscriber]
+	// If a restore brings a staged row back, its event gets a new id. Only the row's id shows that the event is a repeat.
+	stableID := e.ID
+	if p.cfg.StagesEvents && e.Timer != "" {
+		stableID = e.Timer
+	}
 	m := model.ToMessage(e, replay)
+	if isOutlet {
+		m.Metadata[model.AttrID] = stableID
+	}
 	if p.cfg.Release != "" {
 		m.Metadata[model.AttrRelease] = p.cfg.Release
 	}
 	history := model.HistoryOf(p.cfg.Ports)
-	if _, isOutlet := p.cfg.Outlets[p.subscriber]; !isOutlet && history.RemovedFields(e.Topic) != nil {
+	if !isOutlet && history.RemovedFields(e.Topic) != nil {
 		m.Metadata[model.AttrRemovedFields] = strings.Join(history.RemovedFields(e.Topic), ",")
 	}
-	if names, lastID := history.OtherNames(p.subscriber, e.Topic); names != nil && e.ID <= lastID {
+	if names, lastID := history.OtherNames(p.subscriber, e.Topic); names != nil && min(e.ID, stableID) <= lastID {
 		m.Metadata[model.AttrOtherNames] = strings.Join(names, ",")
 	}
 	m.SetContext(ctx)
