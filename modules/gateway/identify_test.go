@@ -93,6 +93,10 @@ func TestIdentify(t *testing.T) {
 			require.Equal(t, c.status, reply.Status, "%v: %s", c, reply.Body)
 			require.Regexp(t, c.body, string(reply.Body), c)
 		}
+		for path, allowed := range map[string]string{"/who": "*", "/page": ""} {
+			preflight := n.Do(t, modulestest.Request{Method: "OPTIONS", Path: path, Header: header{"Origin": "https://other.example", "Access-Control-Request-Method": "GET"}})
+			require.Equal(t, allowed, preflight.Header.Get("Access-Control-Allow-Origin"), "the gateway's CORS leaves a wrapped application alone")
+		}
 		require.Equal(t, "private", n.Do(t, modulestest.Request{Method: "GET", Path: "/private/", Header: session}).Header.Get("Cache-Control"))
 	}, modulestest.Settings("gateway", func(s *gatewayfx.Settings) { s.CORS.Origins = []string{"*"} }))
 }

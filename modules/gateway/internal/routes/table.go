@@ -92,7 +92,7 @@ func New(all []Route, policies []string, program *ModuleDefinedRoutes) (*Table, 
 		c.NoTimeout, c.NoMaxBody = c.NoTimeout && implicit, c.NoMaxBody && implicit
 		c.ToHandler = r.Service != "" && program.isHandler(r.Service)
 		c.ToModule = r.Service != "" && !c.ToHandler && program.indexOfModule(r.Service) >= 0
-		if (c.ToHandler || c.ToModule) && len(c.CORS.Origins) == 0 {
+		if (c.ToHandler || c.ToModule) && len(c.CORS.Origins) == 0 && (!c.AsSent || c.Auth != AuthNone) { // a wrapped application has its own CORS
 			c.CORS = program.CORS
 		}
 		if err := t.add(c); err != nil {
