@@ -100,8 +100,9 @@ func (m *postgresMigrator) warnAboutTablesOutsideSchema(ctx context.Context) {
 
 // selectKeysAcrossSchemas lists the foreign keys into and out of the schema $1, each with the statement that removes it. The manual's
 // restore renames a schema to NAME_before, and the keys follow it there. A partition's copy of a key cannot be removed on its own.
+// The module's own tables get no schema, because a migration that names one cannot be tried on a copy.
 const selectKeysAcrossSchemas = `SELECT format('%s.%I', connamespace::regnamespace, t.relname), format('%s.%I', r.relnamespace::regnamespace, r.relname),
-		format('ALTER TABLE %s.%I DROP CONSTRAINT IF EXISTS %I', connamespace::regnamespace, t.relname, conname)
+		format('ALTER TABLE %s%I DROP CONSTRAINT IF EXISTS %I', nullif(connamespace::regnamespace::text, quote_ident($1)) || '.', t.relname, conname)
 	FROM pg_constraint JOIN pg_class t ON t.oid = conrelid JOIN pg_class r ON r.oid = confrelid
 	WHERE contype = 'f' AND conparentid = 0 AND connamespace <> r.relnamespace
 		AND ARRAY[connamespace, r.relnamespace] && ARRAY(SELECT oid FROM pg_namespace WHERE nspname IN ($1::text, $1 || '_before')) ORDER BY 3`
@@ -112,7 +113,7 @@ func (m *postgresMigrator) warnAboutKeysAcrossSchemas(ctx context.Context) {
 	var from, to, drop string
 	err := forEachRow(ctx, m.pool, selectKeysAcrossSchemas, []any{m.schema.name}, []any{&from, &to, &drop}, func() {
 		m.log.Warn("a foreign key ties the module to another schema, so its data cannot be restored or copied alone", "from", from, "to", to,
-			"hint", "once your code does without the key's check and cascades, remove it: "+drop)
+			"hint", "once your code does without the key's check and cascades, remove it in a migration: "+drop)
 	})
 	if err != nil {
 		m.log.Warn("cannot check for foreign keys that tie the module to another schema", "err", err)

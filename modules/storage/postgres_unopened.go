@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -118,6 +119,11 @@ func (c postgresTrial) fill(ctx context.Context, t *Trial, pending []Migration) 
 		}
 	}
 	own := c.live.migrations.ownMigrations()
+	for i, m := range own {
+		if !slices.Contains(pending, m) && strings.Contains(strings.ToUpper(m.up), "CREATE TABLE IF NOT EXISTS") {
+			own[i].up = optionalMovePattern.ReplaceAllString(m.up, "")
+		}
+	}
 	if err := c.checkStaysInSchema(ctx, own); err != nil {
 		return nil, err
 	}
@@ -155,6 +161,10 @@ func (c postgresTrial) fill(ctx context.Context, t *Trial, pending []Migration) 
 	}
 	return columns, copyPostgresTables(ctx, c.tx, c.live.name, c.scratch.name, tables)
 }
+
+// optionalMovePattern matches the statement that moves an application's table into a module. Its migration also creates the table on an
+// empty database, so the copy can be built without the statement.
+var optionalMovePattern = regexp.MustCompile(`(?i)ALTER\s+TABLE\s+IF\s+EXISTS\s+\S+\.\S+\s+SET\s+SCHEMA\s+[^\s;]+`)
 
 // checkDeferredConstraints does what the commit after each migration would.
 const checkDeferredConstraints = `SET CONSTRAINTS ALL IMMEDIATE; SET CONSTRAINTS ALL DEFERRED;`

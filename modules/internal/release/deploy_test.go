@@ -171,6 +171,22 @@ func TestFirstStagedTopicBesideOthersIsUnsafe(t *testing.T) {
 	require.Equal(t, []any{"loan.made:staged", Unsafe}, []any{found[0].Name, found[0].Level})
 }
 
+func TestMigrationsAreTriedAfterATableWasAdopted(t *testing.T) {
+	t.Parallel()
+	onBothEngines(t, func(t *testing.T, n *testNode) {
+		if n.params.Server == nil {
+			return
+		}
+		require.Empty(t, n.deploy("", testModule{name: "loan"}))
+		n.exec("loan", `CREATE TABLE public.receipts (cents bigint)`)
+		adopt := `ALTER TABLE IF EXISTS public.receipts SET SCHEMA loan; CREATE TABLE IF NOT EXISTS receipts (cents bigint);`
+		require.Empty(t, n.deploy("", testModule{name: "loan", migrations: []string{adopt}}))
+		n.exec("loan", `CREATE VIEW public.receipts AS TABLE loan.receipts`)
+		require.NotEmpty(t, n.deploy("", testModule{name: "loan", migrations: []string{adopt, `ALTER TABLE receipts RENAME cents TO price;`}}))
+		require.Empty(t, n.deploy("", testModule{name: "loan", migrations: []string{adopt, `ALTER TABLE receipts DROP CONSTRAINT IF EXISTS gone;`}}))
+	})
+}
+
 // withNote has a new field, which its conversion fills.
 type withNote struct {
 	Price int
