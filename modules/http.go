@@ -55,7 +55,8 @@ type HTTP struct {
 	// last. If Health is empty, the handler always counts as healthy.
 	Health string
 	// Access says who may send requests to the handler: web.SignedIn, the default, or web.Public. With SignedIn, X-Holon-Subject and
-	// other headers identify the user, and an API key needs a scope such as module:NAME. A public handler gets no identity headers.
+	// other headers identify the user, and an API key needs a scope such as module:NAME. A public handler gets them only from
+	// gatewayfx.Options.Identify.
 	//
 	// ForwardToken passes the client's Authorization header on to the handler, after the gateway has checked it. A public handler
 	// always gets that header.

@@ -33,9 +33,11 @@ type moduleCall struct {
 	// body is nil unless the call has messages and came by HTTP/2.
 	body *replayableBody
 
-	begun, trailersOnly bool
-	messages            messageCounter
-	partial             bytes.Buffer
+	// fromHandler is true once the handler has begun the response. trailersOnly is true if the response's headers hold the status.
+	begun, fromHandler, trailersOnly bool
+	// partial holds the bytes of the message that is still incomplete.
+	partial  bytes.Buffer
+	messages messageCounter
 	// code is the call's status, once hasStatus is true.
 	code      codes.Code
 	hasStatus bool
@@ -159,7 +161,7 @@ func (c *moduleCall) end(r *http.Request, errs *failureReporter, panicValue any)
 		c.code, c.hasStatus = parseGRPCStatus(http.Header{grpcStatusHeader: append(h[http.TrailerPrefix+grpcStatusHeader], h[grpcStatusHeader]...)})
 	}
 	switch {
-	case h["Holon-Code"] != nil, c.begun && c.protocol == unframed: // the gateway's own error, or plain HTTP, is counted already
+	case c.begun && (!c.fromHandler || c.protocol == unframed): // the gateway's own error, or plain HTTP, is counted already
 	case c.hasStatus:
 		web.SetGRPCStatus(c, uint32(c.code))
 	case tooLarge:

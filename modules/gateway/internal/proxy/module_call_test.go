@@ -76,6 +76,18 @@ func TestModuleCallFailsOverAndHasAccessByMethod(t *testing.T) {
 	require.NoError(t, err)
 }
 
+func TestModuleCallThatPanicsCountsAsFailed(t *testing.T) {
+	t.Parallel()
+	panics := http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("in a middleware") })
+	for _, f := range []*front{local(t, panics), remote(t, panics)} {
+		_, err := f.healthOfShop().Check(t.Context(), new(grpc_health_v1.HealthCheckRequest))
+		require.EqualError(t, err, "rpc error: code = Internal desc = internal error")
+		counts := f.api.Counts()
+		require.Len(t, counts, 1)
+		require.EqualValues(t, 1, counts[0].Errors)
+	}
+}
+
 func TestCanaryOfAModuleCall(t *testing.T) {
 	t.Parallel()
 	for code, want := range map[codes.Code]bool{codes.Internal: true, codes.NotFound: false} {
