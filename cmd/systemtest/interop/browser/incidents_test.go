@@ -113,7 +113,7 @@ func TestFailedSchedule(t *testing.T) {
 	require.NoError(t, err)
 	defer func() { require.NoError(t, n.Stop()) }()
 
-	const failure, retry = "schedule clerk.accounts failed on node a: the books are closed", "shop schedules run clerk.accounts --node a --data-dir /"
+	const failure, retry = "schedule clerk.accounts failed on node a: the books are closed", "holon schedules run clerk.accounts --node a --data-dir /"
 	b := newTab(t, 1280, false)
 	defer b.close()
 	b.open("http://" + admin + "/console/")
