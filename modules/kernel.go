@@ -8,6 +8,7 @@ import (
 	"go.uber.org/fx"
 
 	"holon/modules/broker"
+	"holon/modules/internal/flow"
 	"holon/modules/internal/kernel"
 	"holon/modules/internal/release"
 	"holon/modules/internal/wiring"
@@ -25,6 +26,7 @@ type Node = kernel.Node
 
 // These types are holon's machinery, which module authors do not need. The packages below holon/modules/internal describe them.
 type (
+	FlowAdmin           = flow.Admin
 	Host                = kernel.Host
 	InletState          = kernel.InletState
 	ModuleStatus        = kernel.ModuleStatus

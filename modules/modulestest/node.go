@@ -196,7 +196,7 @@ func (n *Node) AwaitEvents(t *testing.T) {
 		"events are still pending after %s: a handler may keep failing, or a module may be stopped. Pass modulestest.Log to see the node's log", waitTimeout)
 }
 
-// Advance lets the time d pass for timers, retries and schedules. It runs all that becomes due in order, each with the work that follows
+// Advance lets the time d pass for timers, retries, flows and schedules. It runs all that becomes due in order, each with the work that follows
 // from it, and returns when nothing more is due. Advance(t, 0) only waits for the work that is due now.
 //
 // Retries have no random variation here. A topic whose jobs return status.Unavailable is tried again whenever time moves.
@@ -206,11 +206,12 @@ func (n *Node) Advance(t *testing.T, d time.Duration) {
 	require.GreaterOrEqual(t, d, time.Duration(0), "time cannot move back")
 	for step := min(n.awaitIdle(t), d); step > 0; step = min(n.awaitIdle(t), d) {
 		for _, u := range n.holonNodes {
+			u.clock.Advance(step) // first, because a timer wakes a flow, which reads the clock
 			_, err := u.host.Events().ShortenWaits(t.Context(), step)
 			require.NoError(t, err)
 		}
 		for _, u := range n.holonNodes { // last, because a run may set timers
-			u.clock.Advance(u.host, step)
+			u.clock.Announce(t.Context(), u.host)
 		}
 		d -= step
 	}

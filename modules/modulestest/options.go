@@ -5,6 +5,7 @@ import (
 
 	"holon/modules"
 	"holon/modules/broker"
+	"holon/modules/internal/flow"
 	"holon/transport/events"
 )
 
@@ -65,6 +66,7 @@ type config struct {
 	together        bool
 	alsoOnPostgres  bool
 	noSuperuser     bool
+	crashHook       flow.CrashHook
 	// database is the address of the PostgreSQL database, or "" for SQLite. Start sets it.
 	database string
 }

@@ -65,7 +65,7 @@ func newHolonNode(t *testing.T, c *config, all []modules.Module, modulesToRun []
 		API *web.API `optional:"true"`
 	}
 	require.NoError(t, p.Wire(c.log, fx.Options(extra...), fx.Populate(&out, &u.dispatcher, &u.adapter, &u.host, &u.watchHub, &u.clock),
-		fx.Supply(modules.Node{Name: "test", Version: "test", Boot: "boot", DataDir: c.dir, Dir: c.dir, Server: postgresConnector(t, c.database)}),
+		fx.Supply(c.crashHook, modules.Node{Name: "test", Version: "test", Boot: "boot", DataDir: c.dir, Dir: c.dir, Server: postgresConnector(t, c.database)}),
 		fx.Provide(func() prometheus.Registerer {
 			u.metrics = prometheus.NewRegistry() // Wire may run the constructors twice, and each attempt needs an empty registry
 			return u.metrics

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"holon/modules/storage/internal/portable"
+	"holon/modules/storage/internal/sqltrace"
 )
 
 // Unopened works on a module's data while no [DB] of this node has it open. A start uses it to find out what a new release would do to the
@@ -51,6 +52,11 @@ func (u Unopened) SetRelease(digest string, handovers []Handover) {
 // Qualify adapts a statement in which each of holon's tables is written as {name}.
 func (u Unopened) Qualify(statement string) string {
 	return strings.NewReplacer("{", u.engine.prefix(), "}", "").Replace(statement)
+}
+
+// OwnStatement is like Qualify, and marks the statement as holon's own. The role and the search path of a transaction do not affect it.
+func (u Unopened) OwnStatement(statement string) string {
+	return u.Qualify(statement) + sqltrace.OwnStatementSuffix
 }
 
 // Read calls fn with a connection that sees all committed data, and blocks no other process. It does not call fn if the data does not exist.

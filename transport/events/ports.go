@@ -157,6 +157,11 @@ func RetryAfter(err error, pause time.Duration) error {
 	return model.NewRateLimitError(cmp.Or(err, errNoReason).Error(), model.RateLimit{Pause: pause, EventsPerRequest: 1})
 }
 
+// RetryOf returns the pause that err requests through [RetryAfter], or 0, and whether err comes from [Permanent]. Only holon itself calls it.
+func RetryOf(err error) (pause time.Duration, isPermanent bool) {
+	return model.JobPauseOf(err), model.VerdictOf(err) == model.VerdictPermanent
+}
+
 // Throttled wraps err for a Publisher to report that an external receiver has hit its rate limit. The relay then slows down to the
 // rate that the receiver allows. eventsPerRequest is the most events that one request carries. This does not count as a failed
 // attempt.

@@ -37,6 +37,16 @@ const (
 	dictionary, timestamp, integer = list + ":map", text + ":time", number + ":integer"
 )
 
+// Optional returns the paths of the fields that a payload may leave out.
+func (f Fields) Optional() (paths []string) {
+	for path, kind := range f {
+		if strings.HasSuffix(kind, optional) {
+			paths = append(paths, path)
+		}
+	}
+	return paths
+}
+
 // Encoding says how values are encoded.
 type Encoding int
 

@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/fx"
 
+	"holon/modules/internal/flow"
 	"holon/modules/internal/inlets"
 	"holon/modules/internal/release"
 	"holon/modules/internal/runmetrics"
@@ -283,7 +284,7 @@ func (h *Host) Events() *events.Admin { return h.runs.eventAdmin() }
 // Schedules returns the states of the schedules on this node, sorted by name. It omits those of stopped modules.
 func (h *Host) Schedules(ctx context.Context) ([]schedule.State, error) {
 	all := []schedule.State{}
-	for _, scheduler := range h.runs.schedulers() {
+	for _, scheduler := range activeRunners[*schedule.Scheduler](h.runs) {
 		states, err := scheduler.States(ctx)
 		if err != nil {
 			return nil, err
@@ -296,7 +297,7 @@ func (h *Host) Schedules(ctx context.Context) ([]schedule.State, error) {
 
 // FailedSchedules returns the schedules that this node runs and whose last finished run failed. Unlike Schedules, it reads only memory.
 func (h *Host) FailedSchedules() (failed []schedule.State) {
-	for _, scheduler := range h.runs.schedulers() {
+	for _, scheduler := range activeRunners[*schedule.Scheduler](h.runs) {
 		failed = append(failed, scheduler.Failed()...)
 	}
 	return failed
@@ -304,8 +305,11 @@ func (h *Host) FailedSchedules() (failed []schedule.State) {
 
 // RunSchedule triggers the named schedule now. It reports whether this node has such a schedule.
 func (h *Host) RunSchedule(name string) bool {
-	return slices.ContainsFunc(h.runs.schedulers(), func(s *schedule.Scheduler) bool { return s.Run(name) })
+	return slices.ContainsFunc(activeRunners[*schedule.Scheduler](h.runs), func(s *schedule.Scheduler) bool { return s.Run(name) })
 }
+
+// Flows returns an operator's access to the runs of flows on this node. Do not keep the result, because it omits stopped modules.
+func (h *Host) Flows() flow.Admin { return activeRunners[*flow.Upkeep](h.runs) }
 
 // Check is the node's health check. It returns an error for each module that cannot work, by name, so the map is empty if all is well.
 //

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"holon/modules/internal/inlets"
-	"holon/modules/storage/schedule"
 	"holon/transport/events"
 	"holon/transport/status"
 )
@@ -198,13 +197,13 @@ func (t *moduleRunTable) updateHealthErrors(faults map[string]error, probed modu
 	}
 }
 
-// schedulers returns the schedulers of the modules that are not stopped.
-func (t *moduleRunTable) schedulers() []*schedule.Scheduler {
+// activeRunners returns the workers of type R of the modules that are not stopped.
+func activeRunners[R Runner](t *moduleRunTable) []R {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	active := slices.DeleteFunc(slices.Clone(t.placed), func(run *moduleRun) bool {
 		_, stopped := t.stopped[run.name]
 		return stopped
 	})
-	return collectFromModules(active, runnersOfType[*schedule.Scheduler])
+	return collectFromModules(active, runnersOfType[R])
 }

@@ -1,13 +1,15 @@
 package kernel
 
 import (
+	"context"
 	"sync/atomic"
 	"time"
 
+	"holon/modules/storage/schedule"
 	"holon/transport/events"
 )
 
-// ScheduleClock is the clock of a node's schedules.
+// ScheduleClock is the clock of a node's schedules and flows.
 type ScheduleClock struct {
 	clock *events.Clock
 	// ahead is the time.Duration by which a test has moved the clock.
@@ -18,13 +20,21 @@ func newScheduleClock(c *events.Clock) *ScheduleClock { return &ScheduleClock{cl
 
 // Now ignores a sudden forward jump of the system clock until the new time is trusted. Otherwise a scheduled job could run early.
 func (c *ScheduleClock) Now() time.Time {
-	return time.Now().Add(time.Duration(c.ahead.Load()) - max(c.clock.Jump().By, 0))
+	return time.Now().Add(c.Ahead() - max(c.clock.Jump().By, 0))
 }
 
-// Advance moves the clock, and tells the schedulers of the host. It is for tests.
-func (c *ScheduleClock) Advance(h *Host, by time.Duration) {
-	c.ahead.Add(int64(by))
-	for _, s := range h.runs.schedulers() {
+// Ahead returns the time by which a test has moved the clock.
+func (c *ScheduleClock) Ahead() time.Duration { return time.Duration(c.ahead.Load()) }
+
+// Advance moves the clock. It is for tests, which then call Announce.
+func (c *ScheduleClock) Advance(by time.Duration) { c.ahead.Add(int64(by)) }
+
+// Announce tells the schedulers and the flows of the host that the clock has moved.
+func (c *ScheduleClock) Announce(ctx context.Context, h *Host) {
+	for _, u := range h.Flows() {
+		u.RunOnce(ctx)
+	}
+	for _, s := range activeRunners[*schedule.Scheduler](h.runs) {
 		s.ClockChanged()
 	}
 }

@@ -178,6 +178,11 @@ func (d Deploy) plan(ctx context.Context, isCheck bool) (plans []*storePlan, fin
 		return nil, nil, err
 	}
 	for _, p := range plans {
+		if isCheck && p.Flows != nil && p.owner != "" { // even for an unchanged record, which knows nothing of the steps
+			if err := p.checkFlows(ctx); err != nil {
+				return nil, nil, fmt.Errorf("try the flows of module %s on their open runs: %w", p.Module(), err)
+			}
+		}
 		for _, f := range p.findings { // every record has the whole program, but only a module's own database has its work
 			owner := b.planOf(f.Module)
 			if (owner == nil || owner.last == nil || owner == p) && !slices.ContainsFunc(findings, func(o Finding) bool { return o.Name == f.Name && o.Change == f.Change }) {

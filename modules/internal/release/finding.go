@@ -29,6 +29,7 @@ type Finding struct {
 	Events  int `json:"events,omitempty"`
 	Timers  int `json:"timers,omitempty"`
 	Replies int `json:"replies,omitempty"`
+	Runs    int `json:"runs,omitempty"`
 	// Remedy says what to do instead of accepting the change.
 	Remedy string `json:"remedy,omitempty"`
 
@@ -54,7 +55,7 @@ const (
 	keyChanged
 )
 
-func (f Finding) hasWork() bool { return f.Events+f.Timers+f.Replies > 0 }
+func (f Finding) hasWork() bool { return f.Events+f.Timers+f.Replies+f.Runs > 0 }
 
 // Fails reports whether the change needs a remedy, or to be accepted.
 func (f Finding) Fails() bool { return f.Level == Unsafe || f.Level == Refused }
@@ -62,8 +63,8 @@ func (f Finding) Fails() bool { return f.Level == Unsafe || f.Level == Refused }
 // Text returns the change with its counts.
 func (f Finding) Text() string {
 	var counts []string
-	for i, n := range []int{f.Events, f.Timers, f.Replies} {
-		if names := [][2]string{{"waiting event", "waiting events"}, {"timer", "timers"}, {"stored reply", "stored replies"}}[i]; n > 0 {
+	for i, n := range []int{f.Events, f.Timers, f.Replies, f.Runs} {
+		if names := [][2]string{{"waiting event", "waiting events"}, {"timer", "timers"}, {"stored reply", "stored replies"}, {"open run", "open runs"}}[i]; n > 0 {
 			counts = append(counts, fmt.Sprint(n, " ", names[min(n-1, 1)]))
 		}
 	}

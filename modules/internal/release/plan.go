@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"holon/modules/internal/flow"
 	"holon/modules/storage"
 	"holon/modules/storage/idempotency"
 	"holon/transport/events"
@@ -135,13 +136,17 @@ func (p *storePlan) countWork(ctx context.Context, db storage.DBTX, f *Finding) 
 		err = gone.Read(ctx, func(db storage.DBTX) error {
 			table, err := stagedTable(ctx, gone, db)
 			return cmp.Or(err, db.QueryRowContext(ctx, gone.Qualify(`SELECT (SELECT count(*) FROM {deliveries}), (SELECT count(*) FROM {timers}),
-				(SELECT count(*) FROM `+table+`)`)).Scan(&f.Events, &f.Timers, &staged))
+				(SELECT count(*) FROM `+table+`)`)).Scan(&f.Events, &f.Timers, &staged), flow.CountOpen(ctx, gone, db, "", &f.Runs))
 		})
 	case f.Module != p.Module():
 	case f.kind == topicRemoved:
 		count(&f.Events, waiting, topic)
 		count(&staged, staging+` WHERE topic = $1`, topic)
 		count(&f.Timers, `{timers} WHERE topic = $1`, topic)
+		err = cmp.Or(err, flow.CountOpen(ctx, p.source, db, strings.TrimPrefix(f.subject, p.Module()+"."), &f.Runs))
+		if f.Runs > 0 {
+			f.Change, f.Remedy = "the flow is gone, so its runs would never end", "Keep the flow without starting it, until holon flows ls shows no open run."
+		}
 	case f.kind == handlerRemoved, f.kind == handlerMoved:
 		count(&f.Events, waiting+` AND d.subscriber = $2`, topic, f.subscriber)
 		count(&staged, staging+` WHERE topic = $1`, topic)
@@ -162,6 +167,21 @@ func (p *storePlan) countWork(ctx context.Context, db storage.DBTX, f *Finding) 
 		f.Level = Refused
 	}
 	return err
+}
+
+// checkFlows adds a finding for each flow whose code would park open runs.
+func (p *storePlan) checkFlows(ctx context.Context) error {
+	return p.source.Read(ctx, func(db storage.DBTX) error {
+		return p.Flows.Check(ctx, p.source, db, func(run flow.State) {
+			if i := slices.IndexFunc(p.findings, func(f Finding) bool { return f.Name == run.Flow+":steps" }); i >= 0 {
+				p.findings[i].Runs++
+				return
+			}
+			p.findings = append(p.findings, Finding{Name: run.Flow + ":steps", Level: Unsafe, Module: p.Module(), Runs: 1,
+				Change: fmt.Sprintf("this code would park runs such as %q: %s", run.Key, run.Problem),
+				Remedy: "Give the changed flow a new name, and keep the old one until its runs have ended."})
+		})
+	})
 }
 
 // stagedTable returns the table of staged events for a FROM clause. SQLite and the schemas of earlier releases get an empty substitute.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"holon/modules/internal/flow"
 	"holon/modules/storage"
 	"holon/modules/storage/idempotency"
 	"holon/modules/storage/schedule"
@@ -26,6 +27,9 @@ type Store struct {
 	// replyTable is empty if the module stores no replies. schedules has the time zone and cron expression of each schedule.
 	replyTable string
 	schedules  map[string]string
+
+	// Flows is nil unless the module has flows. It is set before the deploy.
+	Flows *flow.Store
 
 	record atomic.Pointer[record]
 	// Takeover is the module's background worker that finishes a rolling deploy.

@@ -30,7 +30,7 @@
 // of a delivery or a schedule, a NUL or invalid UTF-8 becomes U+FFFD.
 //
 // Generated IDs continue where they were, even above the IDs of deleted rows. On SQLite that needs a portable column, or AUTOINCREMENT.
-// Tables whose names begin with holon_ are not copied, except those of inlets and of the releases.
+// Tables whose names begin with holon_ are not copied, except those of inlets, flows and the releases.
 //
 // A copy to SQLite renames the schema to <module>_replaced_<time>. A module name of more than 37 characters is shortened, and gets a
 // checksum.

@@ -45,11 +45,13 @@ const (
 	// divides the deliveries among the nodes.
 	deliveriesTable = "deliveries"
 	shardColumn     = "shard"
-	// inletReceiptsTable lists the messages that the module has received from outside the system, and releaseTable what the program's
-	// releases have declared. They are the only tables with the prefix holon_ whose rows are copied.
-	inletReceiptsTable = "holon_inlet_receipts"
-	releaseTable       = "holon_release"
+	// releaseTable lists what the program's releases have declared.
+	releaseTable = "holon_release"
 )
+
+// optionalTables list the messages that a module has received from outside the system, and the runs of its flows. They and releaseTable are
+// the only tables with the prefix holon_ whose rows are copied.
+var optionalTables = []string{"holon_inlet_receipts", "holon_flow_runs", "holon_flow_origin"}
 
 // postgresTables returns the tables to copy from a module's schema, sorted by name.
 func postgresTables(ctx context.Context, db storage.DBTX, module string) ([]*table, error) {
@@ -87,7 +89,7 @@ func (t *table) incompatibleError(reason string) error {
 // isMetadata reports whether the table holds only holon's metadata, such as the database's ID or its applied migrations. Such tables
 // are not copied.
 func (t *table) isMetadata() bool {
-	return strings.HasPrefix(t.name, "holon_") && t.name != inletReceiptsTable && t.name != releaseTable ||
+	return strings.HasPrefix(t.name, "holon_") && !slices.Contains(optionalTables, t.name) && t.name != releaseTable ||
 		strings.HasSuffix(t.name, "_version") && t.hasColumn("version_id") && t.hasColumn("is_applied")
 }
 
@@ -126,8 +128,8 @@ func quoteName(name string) string { return `"` + strings.ReplaceAll(name, `"`, 
 // copied. It sets sqliteType in the returned columns. The error holds an *IncompatibleError for each table or column that cannot be
 // copied. toSQLite is the direction of the copy.
 //
-// The table holon_inlet_receipts may be missing on one side, and is then skipped. That happens if the module no longer receives
-// messages from outside (Inbound topics).
+// Each of optionalTables may be missing on one side, and is then skipped. That happens if the module no longer receives
+// messages from outside (Inbound topics), or no longer has flows.
 func matchTables(ctx context.Context, file storage.DBTX, module string, tables []*table, toSQLite bool) (compatible []*table, err error) {
 	unmatched, err := sqliteTables(ctx, file, module)
 	if err != nil {
@@ -137,7 +139,7 @@ func matchTables(ctx context.Context, file storage.DBTX, module string, tables [
 	for _, t := range tables {
 		f := unmatched[t.name]
 		if delete(unmatched, t.name); f == nil {
-			if t.name != inletReceiptsTable {
+			if !slices.Contains(optionalTables, t.name) {
 				errs = append(errs, t.incompatibleError("only the server has it"))
 			}
 			continue
@@ -162,7 +164,7 @@ func matchTables(ctx context.Context, file storage.DBTX, module string, tables [
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(unmatched)) {
-		if f := unmatched[name]; !f.isMetadata() && name != inletReceiptsTable {
+		if f := unmatched[name]; !f.isMetadata() && !slices.Contains(optionalTables, name) {
 			errs = append(errs, f.incompatibleError("only the file has it"))
 		}
 	}

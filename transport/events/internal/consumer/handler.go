@@ -367,8 +367,7 @@ func endSpan(ctx context.Context, span trace.Span, ran bool, err error) {
 // refusalFor converts a handler's error into the response for the relay. The stack of a panic stays in this node's log.
 func refusalFor(err error) *model.RefusedError {
 	reason := err.Error()
-	if limit := model.RateLimitOf(err); limit != (model.RateLimit{}) {
-		pause := cmp.Or(max(limit.Pause, 0), time.Second) // without any pause, the job would run in a tight loop
+	if pause := model.JobPauseOf(err); pause > 0 {
 		reason = model.SnoozePrefix + pause.String() + ": " + reason
 	}
 	return model.NewRefusedError(verdictForError(err), model.FirstLine(reason, model.MaxReasonLength))

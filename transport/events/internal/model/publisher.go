@@ -168,6 +168,14 @@ func RateLimitOf(err error) RateLimit {
 	return RateLimit{}
 }
 
+// JobPauseOf returns the pause that a job's error requests, or 0 if it requests none.
+func JobPauseOf(err error) time.Duration {
+	if limit := RateLimitOf(err); limit != (RateLimit{}) {
+		return cmp.Or(max(limit.Pause, 0), time.Second) // without any pause, the job would run in a tight loop
+	}
+	return 0
+}
+
 // Error returns the reason.
 func (e *RefusedError) Error() string { return e.reason }
 

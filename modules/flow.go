@@ -1,0 +1,72 @@
+package modules
+
+import (
+	"context"
+	"reflect"
+	"slices"
+
+	"holon/modules/internal/flow"
+	"holon/modules/internal/kernel"
+	"holon/modules/internal/wiring"
+	"holon/modules/storage/steps"
+	"holon/transport/contract"
+)
+
+// Flow adds work in several steps that either finishes or is undone; see package steps. The function run takes a *steps.Run and the flow's
+// input, and returns an error. Its other parameters are like those of a constructor, so it can be a method such as (*service).buy.
+//
+// The module also needs a [Database], which holds the runs. Its constructors can then take a *steps.Store.
+func Flow[In any](f steps.Flow[In], run any, signals ...FlowSignal) Option {
+	return func(m Module) Module {
+		d, topic := flow.Definition{Name: f.Name, Timeout: f.Timeout, Keep: f.Keep, Retry: f.Retry}, flow.Topic(f.Name)
+		args := []reflect.Type{reflect.TypeFor[*steps.Run](), reflect.TypeFor[In]()}
+		constructor, ok := wiring.Inject(run, args, []reflect.Type{reflect.TypeFor[error]()}, func(call wiring.Call) []flow.Definition {
+			bound := d
+			bound.Body = func(e *flow.Execution) error {
+				input := new(In)
+				e.Input(input)
+				err, _ := reflect.TypeAssert[error](call(reflect.ValueOf((*steps.Run)(e)), reflect.ValueOf(input).Elem())[0])
+				return err
+			}
+			return []flow.Definition{bound}
+		})
+		switch err := flow.CheckType[In]("the input of " + f.Name); {
+		case !ok:
+			return m.withError("modules.Flow for %s takes a function such as func(*steps.Run, %v) error, not a %T", f.Name, args[1], run)
+		case topic.Info().Module() != m.Name || f.Name == m.Name || f.Key == nil || min(f.Deadline, f.Keep) < 0:
+			return m.withError("flow %q needs a Name such as %q and a Key, and no negative time", f.Name, m.Name+".checkout")
+		case err != nil:
+			return m.withError("%w", err)
+		}
+		for _, s := range signals {
+			if s.handler == nil || slices.Contains(d.Signals, s.topic) {
+				return m.withError("flow %q takes one modules.Signal for %s, with a function that returns the key of the event's run", f.Name, s.topic)
+			}
+			d.Signals, m = append(d.Signals, s.topic), m.add(Subscribe(contract.Subscriber{Name: f.Name + "_signals"}, s.handler(f.Name)))
+		}
+		m.Contract.Topics = append(slices.Clip(m.Contract.Topics), topic)
+		return m.add(wiring.Contribute(kernel.Flows, constructor),
+			Subscribe(contract.Subscriber{Name: f.Name, Timeout: flow.JobTimeout(f.Timeout), Concurrency: f.Concurrency, Retry: f.Retry},
+				Job(topic, func(ctx context.Context, w flow.Wake, s *flow.Store) error { return s.Execute(ctx, f.Name, w.Key) }),
+				OnParked(topic, func(ctx context.Context, w flow.Wake, s *flow.Store) error { return s.Park(ctx, f.Name, w.Key) })))
+	}
+}
+
+// FlowSignal is the result of [Signal].
+type FlowSignal struct {
+	topic   string
+	handler func(flowName string) Option
+}
+
+// Signal, in [Flow], lets the flow wait for the events of a topic with steps.Await. runKey returns the key of the run that an event is for,
+// or "" for none. It is often the topic's own Key.
+func Signal[E any](topic contract.Topic[E], runKey func(E) string) FlowSignal {
+	if runKey == nil {
+		return FlowSignal{topic: topic.Name}
+	}
+	return FlowSignal{topic.Name, func(flowName string) Option {
+		return On(topic, func(ctx context.Context, e E, s *flow.Store) error {
+			return s.Signal(ctx, flowName, runKey(e), topic.Name, e)
+		})
+	}}
+}

@@ -1,0 +1,79 @@
+package flow
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"slices"
+	"strings"
+
+	"holon/transport/status"
+)
+
+// Admin serves an operator's commands for the modules with flows on one node.
+type Admin []*Upkeep
+
+// listedStatuses has the statuses of runs, in the order of an operator's interest.
+var listedStatuses = []Status{Parked, Undoing, Running, Waiting, Undone, Dropped, Done}
+
+// List returns up to limit runs: parked ones first and finished ones last, and the newest of a status first. An empty flow, key or status
+// matches all.
+func (a Admin) List(ctx context.Context, flow, key string, only Status, limit int) ([]State, error) {
+	if only != "" && !slices.Contains(listedStatuses, only) {
+		return nil, status.New(status.Invalid, "", "unknown status %q: use one of %v", only, listedStatuses)
+	}
+	query, all := `SELECT `+columns+` FROM {holon_flow_runs} WHERE status = $1 AND $2 IN ('', flow) AND $3 = '' ORDER BY since DESC LIMIT $4`, []State{}
+	if key != "" { // the concatenation makes the planner use the primary key
+		query = `SELECT ` + columns + ` FROM {holon_flow_runs} WHERE status || '' = $1 AND $2 IN ('', flow) AND key = $3 LIMIT $4`
+	}
+	for _, listed := range listedStatuses {
+		before := len(all)
+		for _, u := range a.owners(flow) {
+			if s := u.store; before < limit && (only == "" || only == listed) {
+				add := func(r *record) { all = append(all, r.state(s.p.DB.Module())) }
+				if err := forEachRecord(ctx, s.table.sql, add, s.table.own(query), string(listed), oneLine(s.storedName(flow)), oneLine(key), limit-before); err != nil {
+					return nil, err
+				}
+			}
+		}
+		slices.SortFunc(all[before:], func(a, b State) int { return b.Since.Compare(a.Since) })
+	}
+	return all[:min(len(all), limit)], nil
+}
+
+// owners returns the module of a flow if this node has it, or all modules for "".
+func (a Admin) owners(flow string) Admin {
+	return slices.DeleteFunc(slices.Clone(a), func(u *Upkeep) bool { return flow != "" && !strings.HasPrefix(flow, u.store.p.DB.Module()+".") })
+}
+
+// Change applies the verb "cancel", "resume" or "drop" to a run, or to all parked runs of the flow if key is empty. It returns how many runs
+// it has changed, and the first error.
+func (a Admin) Change(ctx context.Context, verb, flow, key string) (changed int, err error) {
+	owners, runs := a.owners(flow), []State{{Key: key}}
+	if flow == "" || len(owners) == 0 || verb != "drop" && owners[0].store.flows[flow] == nil {
+		return 0, status.New(status.NotFound, "flow_not_found", "no module of this node has a flow %q", flow)
+	} else if key == "" {
+		runs, err = a.List(ctx, flow, "", Parked, math.MaxInt32)
+	}
+	defer owners[0].RunOnce(ctx)
+	s := owners[0].store
+	change := map[string]func(context.Context, string, string, bool) error{"cancel": s.Cancel, "resume": s.Resume, "drop": s.Drop}[verb]
+	for _, r := range runs {
+		runErr := change(ctx, flow, r.Key, true)
+		if err = cmp.Or(err, runErr); runErr == nil {
+			changed++
+		}
+	}
+	return changed, err
+}
+
+// Parked returns the recent number of parked runs, for each module that has any. It reads only memory.
+func (a Admin) Parked() map[string]int {
+	counts := make(map[string]int)
+	for _, u := range a {
+		if n := u.parked.Load(); n > 0 {
+			counts[u.store.p.DB.Module()] = int(n)
+		}
+	}
+	return counts
+}

@@ -1,0 +1,314 @@
+package flow
+
+import (
+	"context"
+	"fmt"
+	"runtime"
+	"runtime/debug"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"holon/transport/status"
+)
+
+// ErrTimeout is steps.ErrTimeout.
+var ErrTimeout = status.New(status.DeadlineExceeded, "await_timeout", "the event has not arrived in time")
+
+// Execution is one call of a flow's function, followed by the undos if the run has failed.
+//
+// A method that cannot go on ends the goroutine with runtime.Goexit. So the function sees only recorded results. It could mistake an error
+// that means "later" for a failure, and recover from a panic.
+type Execution struct {
+	job *job
+	ctx context.Context
+	run *record
+
+	// mu is held during a step, and for good once the function has ended. overlaps is set if a step finds it locked.
+	mu       sync.Mutex
+	overlaps atomic.Bool
+	// reached counts the recorded steps that this execution has passed. final names the first that is done and has no undo.
+	reached int
+	final   string
+	undos   []undo
+	// hasExited is true once the function may take no further step. isHalted is true if no undos follow either.
+	hasExited, isHalted bool
+	// A halted run is woken at wakeAt, or at once if isYielding is true. err is the error of a write.
+	wakeAt     time.Time
+	isYielding bool
+	err        error
+}
+
+type undo struct {
+	name   string
+	action Action
+}
+
+// toEnd continues the run until it waits, is parked or has ended.
+func (e *Execution) toEnd() {
+	e.setStatus(e.run.activeStatus(Running))
+	var result error
+	var problem string
+	var running sync.WaitGroup
+	running.Go(func() {
+		defer func() {
+			if value := recover(); value != nil {
+				problem = fmt.Sprintf("panic: %v\n%s", value, debug.Stack())
+			}
+		}()
+		problem = "its function has called runtime.Goexit"
+		result = e.job.flow.Body(e)
+		problem = ""
+	})
+	running.Wait()
+	e.mu.Lock()
+	running.Go(func() {
+		switch {
+		case e.overlaps.Load():
+			e.park("a step begins during another: call the steps one after another, from the flow's own goroutine")
+		case problem != "" && !e.hasExited:
+			e.park("%s", problem)
+		case !e.isHalted:
+			e.finish(result)
+		}
+	})
+	running.Wait()
+}
+
+// finish ends a run whose function has ended with result, and runs the undos if it has failed.
+func (e *Execution) finish(result error) {
+	r := e.run
+	switch {
+	case e.reached < len(r.Steps) && r.Steps[e.reached].Kind != kindUndo:
+		e.parkAsChanged("ends")
+	case result == nil && r.Reason == "":
+		e.halt(Done)
+	case e.final != "":
+		if last := r.Steps[e.reached-1]; last.Status == Failed { // so that a resume tries it again
+			last.Status, last.Refusal = Waiting, nil
+		}
+		e.park("it has failed after the step %q, which cannot be undone: %v", e.final, result)
+	case result != nil:
+		r.fail(result)
+	}
+	e.setStatus(Undoing)
+	for _, s := range r.Steps[:e.reached] {
+		if s.Status.isOpen() {
+			s.Status, s.Due = Abandoned, time.Time{}
+		}
+	}
+	for _, u := range slices.Backward(e.undos) {
+		e.complete(e.next(kindUndo, u.name), u.action)
+	}
+	if e.reached < len(r.Steps) {
+		e.parkAsChanged("ends")
+	}
+	e.halt(Undone)
+}
+
+// Input decodes the run's input into the value that to points to.
+func (e *Execution) Input(to any) {
+	if err := decode(e.run.Input, to); err != nil {
+		e.park("its input no longer fits: %v", err)
+	}
+}
+
+// Undo adds an undo that belongs to no step.
+func (e *Execution) Undo(name string, action Action) {
+	defer e.lock()()
+	e.checkUndo(name)
+	e.undos = append(e.undos, undo{name, action})
+}
+
+func (e *Execution) checkUndo(name string) {
+	if e.final != "" {
+		e.park("%q has an undo, but the earlier step %q cannot be undone: give that step an undo, such as steps.NothingToUndo", name, e.final)
+	} else if slices.ContainsFunc(e.undos, func(u undo) bool { return u.name == name }) {
+		e.parkAsDuplicate(name)
+	}
+}
+
+// Do runs a step, and decodes its result into the value that to points to. undoAction may be nil. checkType validates the result's type.
+func (e *Execution) Do(name string, action, undoAction Action, to any, checkType func(string) error) error {
+	defer e.lock()()
+	if err := checkType("the result of " + name); err != nil {
+		e.park("%v", err)
+	} else if undoAction != nil {
+		e.checkUndo(name)
+	}
+	s := e.next(kindDo, name)
+	if s.IsFinal = undoAction == nil; !s.IsFinal {
+		e.undos = append(e.undos, undo{name, undoAction})
+	}
+	if e.complete(s, action); s.IsFinal && s.Status == Done && e.final == "" {
+		e.final = name
+	}
+	return e.result(s, to)
+}
+
+// complete attempts a step or an undo, and returns if that is done or has failed.
+func (e *Execution) complete(s *stepRecord, action Action) {
+	mayAbandon := s.Kind == kindDo && !s.IsFinal
+	for s.Status != Done && s.Status != Failed {
+		timeout, hasRetries := e.job.flow.Timeout, s.Failures <= len(e.job.flow.Retry)
+		if mayAbandon && !hasRetries {
+			e.run.fail(status.New(status.Internal, "step_failed", "the step %q has failed for the last time: %s", s.Name, s.Error))
+		}
+		if s.Kind == kindDo {
+			e.exitIfFailed(mayAbandon)
+		}
+		switch {
+		case !hasRetries:
+			e.park("%q has failed for the last time: %s", s, s.Error)
+		case e.now().Before(s.Due):
+			e.waitUntil(s.Due, mayAbandon)
+		case s.Attempts > 0:
+			e.yieldIfDue()
+		}
+		if mayAbandon && e.hasDeadline() {
+			timeout = min(timeout, e.run.Deadline.Sub(e.now()))
+		}
+		if e.err = e.job.attempt(e.ctx, e.run, s, timeout, action); e.err != nil {
+			e.halt(e.run.status)
+		}
+	}
+}
+
+// Sleep returns once d has passed since the run first reached it.
+func (e *Execution) Sleep(d time.Duration) {
+	defer e.lock()()
+	if s := e.next(kindSleep, ""); s.Status != Done {
+		e.waitFor(s, max(d, 1))
+		s.Status = Done
+	}
+}
+
+// Await decodes the run's next event of a topic into the value that to points to. A timeout of 0 means none.
+func (e *Execution) Await(topic string, timeout time.Duration, to any) error {
+	defer e.lock()()
+	e.requireSignal(topic)
+	switch s, queue := e.next(kindAwait, topic), e.run.Events[topic]; {
+	case s.Status == Done, s.Status == Failed:
+	case len(queue) > 0:
+		e.exitIfFailed(false)
+		s.Status, s.Result, e.run.Events[topic] = Done, queue[0], queue[1:]
+	default:
+		for other := range e.run.Events { // the event may have come under the topic's former name
+			e.requireSignal(other)
+		}
+		e.waitFor(s, timeout)
+		s.Status, s.Refusal, s.Error = Failed, ErrTimeout, ErrTimeout.Error()
+	}
+	return e.result(e.run.Steps[e.reached-1], to)
+}
+
+func (e *Execution) requireSignal(topic string) {
+	if !slices.Contains(e.job.flow.Signals, topic) {
+		e.park("it needs the events of %s: pass a modules.Signal for that topic to modules.Flow", topic)
+	}
+}
+
+// waitFor returns once the time of a sleep or an await is over. A d of 0 is never over.
+func (e *Execution) waitFor(s *stepRecord, d time.Duration) {
+	if e.exitIfFailed(true); s.Due.IsZero() && d != 0 {
+		s.Due = s.Began.Add(d)
+	}
+	if s.Due.IsZero() || e.now().Before(s.Due) {
+		e.waitUntil(s.Due, true)
+	}
+}
+
+// next returns the next recorded step, which must have this kind and name. If there is none, it adds one.
+func (e *Execution) next(kind, name string) *stepRecord {
+	r, step := e.run, Step{Kind: kind, Name: oneLine(name), Status: Waiting, Began: e.now()}
+	isSame := func(s *stepRecord) bool { return s.Kind == kind && s.Name == step.Name }
+	if kind != kindUndo && (e.reached == len(r.Steps) || r.Steps[e.reached].Kind == kindUndo) {
+		if e.exitIfFailed(true); e.reached == maxSteps {
+			e.park("it has more than %d steps: let a step start a new run for the rest", maxSteps)
+		} else if kind == kindDo && slices.ContainsFunc(r.Steps, isSame) {
+			e.parkAsDuplicate(name)
+		}
+	}
+	if e.reached == len(r.Steps) {
+		e.yieldIfDue()
+		r.Steps = append(r.Steps, &stepRecord{Step: step})
+	} else if !isSame(r.Steps[e.reached]) {
+		e.parkAsChanged(fmt.Sprintf("has %q", step))
+	}
+	e.reached++
+	return r.Steps[e.reached-1]
+}
+
+func (e *Execution) result(s *stepRecord, to any) error {
+	if s.Refusal != nil {
+		return status.WithoutCause(s.Refusal) // a copy
+	} else if err := decode(s.Result, to); err != nil {
+		e.park("the result of %q no longer fits: %v", s, err)
+	}
+	return nil
+}
+
+// lock begins a step, unless another is under way or the function is ending, as in a deferred call.
+func (e *Execution) lock() (unlock func()) {
+	if !e.mu.TryLock() {
+		e.overlaps.Store(true)
+		runtime.Goexit()
+	}
+	if e.hasExited || e.overlaps.Load() {
+		e.mu.Unlock()
+		runtime.Goexit()
+	}
+	return e.mu.Unlock
+}
+
+func (e *Execution) now() time.Time { return e.job.store.p.Clock.Now().UTC() }
+
+func (e *Execution) setStatus(s Status) { e.run.setStatus(s, e.now(), e.job.flow.Keep) }
+
+func (e *Execution) hasDeadline() bool { return !e.run.Deadline.IsZero() && e.final == "" }
+
+// exitIfFailed ends the function of a run that is to be undone.
+func (e *Execution) exitIfFailed(obeysDeadline bool) {
+	if obeysDeadline && e.hasDeadline() && !e.now().Before(e.run.Deadline) {
+		e.run.fail(status.New(status.DeadlineExceeded, "", "the run has passed its deadline"))
+	}
+	if e.hasExited = e.run.Reason != ""; e.hasExited {
+		runtime.Goexit()
+	}
+}
+
+// waitUntil halts the run until the given time, or until an event if that is zero.
+func (e *Execution) waitUntil(at time.Time, obeysDeadline bool) {
+	if e.wakeAt = at; obeysDeadline && e.hasDeadline() && (at.IsZero() || e.run.Deadline.Before(at)) {
+		e.wakeAt = e.run.Deadline
+	}
+	e.halt(e.run.activeStatus(Waiting))
+}
+
+func (e *Execution) yieldIfDue() {
+	if e.isYielding = e.job.mustYield(e.ctx); e.isYielding {
+		e.halt(e.run.status)
+	}
+}
+
+func (e *Execution) parkAsChanged(instead string) {
+	e.park("it has recorded %q where the code now %s: deploy code with the recorded steps, in a fixed order", e.run.Steps[e.reached], instead)
+}
+
+func (e *Execution) parkAsDuplicate(name string) {
+	e.park("two steps have the name %q: in a loop, add the item or its number to the name", name)
+}
+
+func (e *Execution) park(format string, args ...any) {
+	e.setStatus(Parked)
+	e.run.problem = oneLine(fmt.Sprintf(format, args...))
+	e.halt(Parked)
+}
+
+// halt ends the execution, and leaves the run with the given status.
+func (e *Execution) halt(s Status) {
+	e.setStatus(s)
+	e.hasExited, e.isHalted = true, true
+	runtime.Goexit()
+}

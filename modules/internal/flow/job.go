@@ -1,0 +1,144 @@
+package flow
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"slices"
+	"time"
+
+	"holon/transport/contract"
+	"holon/transport/events"
+	"holon/transport/keyscope"
+	"holon/transport/status"
+)
+
+// Action is the function of a step or of an undo.
+type Action func(context.Context, contract.Once) (result any, err error)
+
+// errDry ends an execution of [Store.Check] at its first write.
+var errDry = errors.New("a check changes nothing")
+
+// job has the effects of one event's executions: it attempts steps, and saves the run.
+type job struct {
+	store *Store
+	flow  *Definition
+	isDry bool
+	// began is when the job has started. hasAttempted is true once it has called an Action.
+	began        time.Time
+	hasAttempted bool
+	// unsaved is the step of the last attempt, until its result is saved.
+	unsaved *stepRecord
+}
+
+// execute continues a run, and saves it. It fails with errChanged if r is outdated.
+func (j *job) execute(ctx context.Context, r *record) error {
+	if last := len(r.Steps) - 1; j.unsaved != nil && last >= 0 && r.Steps[last].Status == Running && r.Steps[last].String() == j.unsaved.String() {
+		r.Steps[last] = new(*j.unsaved)
+	}
+	e := &Execution{job: j, ctx: ctx, run: r}
+	if e.toEnd(); e.err != nil {
+		return e.err
+	}
+	interruption := context.Cause(ctx) // the event is then delivered again, or parked
+	err := j.save(ctx, r, func(ctx context.Context) error {
+		if e.isYielding && interruption == nil || !e.wakeAt.IsZero() || !r.status.isActive() {
+			return j.store.wake(ctx, j.flow.Name, r, e.wakeAt)
+		}
+		return nil
+	})
+	if err == nil && r.status == Parked {
+		j.store.p.Log.ErrorContext(ctx, "a run of a flow is parked", "flow", j.flow.Name, "key", r.key, "err", r.problem)
+	}
+	return cmp.Or(err, interruption)
+}
+
+// save writes a run in one transaction with first. It does so even if ctx has ended, so that a finished step does not run again.
+func (j *job) save(ctx context.Context, r *record, first func(context.Context) error) error {
+	if j.isDry {
+		return errDry
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), j.store.p.Delivery.Timeout)
+	defer cancel()
+	err := j.store.table.transact(ctx, func(ctx context.Context) error { return cmp.Or(first(ctx), j.store.table.update(ctx, r)) })
+	if err == nil {
+		r.version, j.unsaved = r.version+1, nil
+	}
+	return err
+}
+
+// mustYield reports whether the next attempt needs a job of its own, in order to get its whole time limit.
+func (j *job) mustYield(ctx context.Context) bool {
+	return ctx.Err() != nil || j.hasAttempted && time.Since(j.began) > j.flow.Timeout/10
+}
+
+// attempt records that a step begins, calls its action for at most timeout, and notes the outcome in s.
+func (j *job) attempt(ctx context.Context, r *record, s *stepRecord, timeout time.Duration, action Action) error {
+	s.Status, s.Attempts, s.Due = Running, s.Attempts+1, time.Time{}
+	if err := j.save(ctx, r, func(context.Context) error { return nil }); err != nil {
+		return err
+	}
+	// A stored reply expires by the age of the step's first attempt, and not by that of the event that has woken the run.
+	limited, cancel := context.WithTimeout(contract.WithKeyScope(ctx, &keyscope.Scope{Facts: keyscope.Facts{EventTime: s.Began.Unix()}}), timeout)
+	defer cancel()
+	result, err := callAction(limited, contract.Once{Key: r.Seed}.For(r.flow+"\n"+r.key+"\n"+s.String()), action)
+	if j.hasAttempted = true; j.store.p.Crash != nil && j.store.p.Crash(j.flow.Name, r.key, len(r.Steps), s.Step) {
+		return errChanged
+	}
+	if err == nil {
+		s.Status, s.Result = Done, result
+	} else if ctx.Err() == nil {
+		j.store.p.Log.WarnContext(ctx, "a step of a flow has failed", "flow", j.flow.Name, "key", r.key, "step", s.String(), "attempt", s.Attempts, "err", err)
+		j.noteFailure(s, err)
+	}
+	j.unsaved = new(*s)
+	return nil
+}
+
+func callAction(ctx context.Context, once contract.Once, action Action) (result []byte, err error) {
+	defer func() {
+		if value := recover(); value != nil {
+			err = fmt.Errorf("panic: %v\n%s", value, debug.Stack())
+		}
+	}()
+	value, err := action(ctx, once)
+	if err != nil {
+		return nil, err
+	} else if result, err = encode(value); err != nil {
+		return nil, events.Permanent(err)
+	}
+	return result, nil
+}
+
+var (
+	// refusalCodes say that a request was understood and has had no effect.
+	refusalCodes = []status.Code{status.Malformed, status.Invalid, status.NotFound, status.Conflict, status.PreconditionFailed, status.TooLarge}
+	// doubtfulReasons come with those codes too, but the work may have been done.
+	doubtfulReasons = []string{"idempotency_key_reused", "idempotency_key_expired", "reply_incompatible"}
+)
+
+// noteFailure decides from an attempt's error whether the step has failed, or when it is tried again.
+func (j *job) noteFailure(s *stepRecord, err error) {
+	s.Status, s.Error = Waiting, oneLine(err.Error())
+	e := status.WithoutCause(err)
+	isRefusal := slices.Contains(refusalCodes, e.Code)
+	pause, isPermanent := events.RetryOf(err)
+	switch {
+	case isPermanent, slices.Contains(doubtfulReasons, e.Reason):
+		s.Failures = maxSteps
+	case pause > 0:
+	case isRefusal && s.Kind == kindDo:
+		s.Status, s.Refusal = Failed, e
+	case e.Code == status.Unavailable, e.Code == status.StorageFull:
+		pause = time.Second << min(s.Attempts-1, 4)
+	default:
+		if s.Failures++; s.Failures <= len(j.flow.Retry) {
+			pause = j.flow.Retry[s.Failures-1]
+		}
+	}
+	if pause > 0 {
+		s.Due = j.store.p.Clock.Now().UTC().Add(pause)
+	}
+}

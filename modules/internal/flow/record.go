@@ -1,0 +1,183 @@
+package flow
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/url"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"holon/transport/contract"
+	"holon/transport/events"
+	"holon/transport/payload"
+	"holon/transport/shape"
+	"holon/transport/status"
+)
+
+// Status says where a run or a step stands.
+type Status string
+
+// Package steps describes the statuses. A row is unstarted if it only holds events that came before its run.
+const (
+	Running   Status = "running"
+	Waiting   Status = "waiting"
+	Undoing   Status = "undoing"
+	Parked    Status = "parked"
+	Done      Status = "done"
+	Undone    Status = "undone"
+	Dropped   Status = "dropped"
+	Failed    Status = "failed"
+	Abandoned Status = "abandoned"
+	unstarted Status = "unstarted"
+)
+
+func (s Status) isActive() bool { return s == Running || s == Waiting || s == Undoing }
+
+func (s Status) isOpen() bool { return s.isActive() || s == Parked }
+
+// State describes a run, without its input and results. Package steps describes the fields.
+type State struct {
+	Flow    string    `json:"flow"`
+	Key     string    `json:"key"`
+	Status  Status    `json:"status"`
+	Since   time.Time `json:"since"`
+	Problem string    `json:"problem,omitempty"`
+	Summary
+	Steps []Step `json:"steps"`
+}
+
+// Summary has the fields of a State that are stored as JSON.
+type Summary struct {
+	Started  time.Time `json:"started"`
+	Deadline time.Time `json:"deadline,omitzero"`
+	Reason   string    `json:"reason,omitempty"`
+	Error    string    `json:"error,omitempty"`
+}
+
+// Step describes a step that a run has reached. Package steps describes the fields.
+type Step struct {
+	Kind     string    `json:"kind"`
+	Name     string    `json:"name,omitempty"`
+	Status   Status    `json:"status"`
+	Attempts int       `json:"attempts,omitempty"`
+	Error    string    `json:"error,omitempty"`
+	Began    time.Time `json:"began"`
+	Due      time.Time `json:"due,omitzero"`
+}
+
+const kindDo, kindUndo, kindSleep, kindAwait = "do", "undo", "sleep", "await"
+
+func (s Step) String() string { return strings.TrimSpace(s.Kind + " " + s.Name) }
+
+// stepRecord is a Step as it is stored. Failures counts the attempts that use up retries, and Refusal is the error of a failed step.
+type stepRecord struct {
+	Step
+	IsFinal  bool            `json:"final,omitempty"`
+	Failures int             `json:"failures,omitempty"`
+	Result   json.RawMessage `json:"result,omitempty"`
+	Refusal  *status.Error   `json:"refusal,omitempty"`
+}
+
+// record is the row of a run. Its JSON is the column data, so only add fields.
+type record struct {
+	Summary
+	// Seed makes the idempotency keys differ from those of a deleted run with the same key. Values are the context values of the start.
+	Seed   string          `json:"seed,omitempty"`
+	Values string          `json:"values,omitempty"`
+	Input  json.RawMessage `json:"input,omitempty"`
+	Steps  []*stepRecord   `json:"steps,omitempty"`
+	// Events holds the events that no step has taken yet, by topic.
+	Events   map[string][]json.RawMessage `json:"events,omitempty"`
+	HasTimer bool                         `json:"timer,omitempty"`
+
+	// flow lacks the module's name, which may change. The times are in Unix microseconds, and expires is 0 while the run is open.
+	flow, key, problem      string
+	status                  Status
+	version, since, expires int64
+}
+
+// setStatus changes the status. Unless the run is then open, its row expires after keep.
+func (r *record) setStatus(s Status, now time.Time, keep time.Duration) {
+	if s != r.status {
+		r.status, r.since, r.expires, r.problem = s, now.UnixMicro(), 0, ""
+	}
+	if !s.isOpen() {
+		r.expires = now.Add(keep).UnixMicro()
+	}
+}
+
+// activeStatus returns Undoing if the run has failed, and otherwise s.
+func (r *record) activeStatus(s Status) Status {
+	if r.Reason != "" {
+		return Undoing
+	}
+	return s
+}
+
+// fail records why the run is to be undone, unless it has a reason already.
+func (r *record) fail(err error) {
+	if r.Reason == "" {
+		r.Reason, r.Error = status.From(err).Name(), oneLine(err.Error())
+	}
+}
+
+// finalStep returns the first step without an undo that has had its effect, or may have had it. It returns nil if there is none.
+func (r *record) finalStep() *stepRecord {
+	if i := slices.IndexFunc(r.Steps, func(s *stepRecord) bool { return s.IsFinal && s.Status != Failed && s.Status != Abandoned }); i >= 0 {
+		return r.Steps[i]
+	}
+	return nil
+}
+
+// checkValues refuses context values that contradict the run's, such as another tenant.
+func (r *record) checkValues(encoded string) error {
+	own, _ := url.ParseQuery(r.Values) // package contract has written both
+	other, _ := url.ParseQuery(encoded)
+	for name, entries := range own {
+		if len(entries) == 1 && len(other[name]) == 1 && entries[0] != other.Get(name) { // a second entry stands for MayDiffer
+			return status.New(status.Conflict, "run_key_reused", "the run %q belongs to another %s: make that value a part of the flow's key", r.key, name)
+		}
+	}
+	return nil
+}
+
+func (r *record) state(module string) State {
+	s := State{module + "." + r.flow, r.key, r.status, time.UnixMicro(r.since).UTC(), r.problem, r.Summary, []Step{}}
+	for _, step := range r.Steps {
+		s.Steps = append(s.Steps, step.Step)
+	}
+	return s
+}
+
+// oneLine returns the beginning of an error's text, in a form that PostgreSQL can store.
+func oneLine(text string) string {
+	return strings.ToValidUTF8(strings.NewReplacer("\x00", "", "\n", "; ").Replace(text[:min(len(text), 1000)]), "")
+}
+
+// CheckType returns an error if a T would not come back whole from a run's row. name describes the value.
+func CheckType[T any](name string) error {
+	if err := contract.ValidatePlain(name, reflect.TypeFor[T]()); err != nil {
+		return err
+	}
+	return shape.Losses(contract.Contract{Topics: []contract.AnyTopic{contract.Topic[T]{Name: name}}})
+}
+
+func encode(value any) (json.RawMessage, error) {
+	data, err := payload.Marshal(value)
+	if len(data) > events.MaxPayload {
+		return nil, status.New(status.TooLarge, "", "a flow cannot record a value of %d bytes, which is over 256 KiB: record only its ID", len(data))
+	}
+	return data, err
+}
+
+// decode reads a value that another release may have recorded. No release declares these types, so each optional field counts as one that
+// may have been renamed.
+func decode(data json.RawMessage, to any) error {
+	err := payload.Read(data, to, shape.Origin{Removed: shape.JSON.FieldsOf(reflect.TypeOf(to).Elem()).Optional()})
+	if err != nil {
+		return fmt.Errorf("%w: restore the type, or give it a ConvertFrom method", err)
+	}
+	return nil
+}

@@ -1,0 +1,320 @@
+package flow
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"database/sql"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"time"
+
+	"holon/modules/storage"
+	"holon/transport/contract"
+	"holon/transport/events"
+	"holon/transport/status"
+)
+
+const (
+	defaultKeep = 7 * 24 * time.Hour
+	// maxKeyBytes limits the key of a run, and maxSteps its steps. maxSteps also limits the events of a topic that wait for one run.
+	maxKeyBytes, maxSteps = 255, 1000
+)
+
+// Definition is a steps.Flow without its type of input. Signals are the topics that Body may wait for.
+type Definition struct {
+	Name          string
+	Timeout, Keep time.Duration
+	Retry         []time.Duration
+	Signals       []string
+	Body          func(*Execution) error
+}
+
+// Wake is the event that makes a flow's job look at a run.
+type Wake struct {
+	Key string `json:"key"`
+}
+
+// Topic returns the topic of a flow's job.
+func Topic(flow string) contract.Topic[Wake] {
+	return contract.Topic[Wake]{Name: flow, Schema: 1, Key: func(w Wake) string { return w.Key }}
+}
+
+// JobTimeout returns the time limit of a flow's job. It exceeds that of a step, because the job also runs quick steps before it, and saves.
+func JobTimeout(stepTimeout time.Duration) time.Duration { return stepTimeout + stepTimeout/2 }
+
+// Clock is the node's clock. Ahead is the time by which a test has moved it, which timers do not follow.
+type Clock interface {
+	Now() time.Time
+	Ahead() time.Duration
+}
+
+// CrashHook is called in tests after each attempt of a step. If it returns true, the result is lost, as in a crash.
+type CrashHook func(flow, key string, position int, step Step) bool
+
+// Params are the arguments of NewStore. Crash may be nil.
+type Params struct {
+	DB       *storage.DB
+	Outbox   *events.Outbox
+	Delivery events.Settings
+	Clock    Clock
+	Log      *slog.Logger
+	Crash    CrashHook
+}
+
+// Store holds the runs of a module's flows. Its methods take a flow's full name, and package steps describes them.
+type Store struct {
+	p     Params
+	table *table
+	flows map[string]*Definition
+}
+
+// NewStore adds the tables of flows to a database that is not open yet.
+func NewStore(p Params) *Store {
+	return &Store{p: p, table: newTable(p.DB), flows: make(map[string]*Definition)}
+}
+
+// Register adds flows before the start. They are no argument of NewStore, because their functions may depend on the Store.
+func (s *Store) Register(flows []Definition) {
+	for _, f := range flows {
+		f.Timeout, f.Keep = cmp.Or(f.Timeout, s.p.Delivery.Timeout/3*2), cmp.Or(f.Keep, defaultKeep)
+		if s.flows[f.Name] = &f; f.Retry == nil {
+			f.Retry = s.p.Delivery.Retry
+		}
+	}
+}
+
+func (s *Store) storedName(flow string) string { return strings.TrimPrefix(flow, s.p.DB.Module()+".") }
+
+func isValidKey(key string) bool { return key != "" && len(key) <= maxKeyBytes && key == oneLine(key) }
+
+// Start begins a run in the transaction of ctx, unless the key has one.
+func (s *Store) Start(ctx context.Context, flow, key string, input any, deadline time.Duration) (started bool, err error) {
+	f := s.flows[flow]
+	data, err := encode(input)
+	switch {
+	case err != nil:
+		return false, fmt.Errorf("start %s: %w", flow, err)
+	case f == nil:
+		return false, fmt.Errorf("start %s: module %s does not declare it with modules.Flow", flow, s.p.DB.Module())
+	case !contract.InTransaction(ctx):
+		return false, fmt.Errorf("start %s: not inside a transaction: use the context that storage.Transact passes to its function", flow)
+	case !isValidKey(key):
+		return false, status.New(status.Invalid, "", "the key of a run of %s must be one line of 1 to %d bytes, not %.300q", flow, maxKeyBytes, key)
+	}
+	err = s.createOrChange(ctx, flow, key, func(r *record) (bool, error) {
+		if started = r.status == unstarted; started {
+			r.Started, r.Input, r.Values = s.p.Clock.Now().UTC(), data, contract.EncodedValuesOf(ctx)
+			r.Seed = cmp.Or(contract.CauseOf(ctx), rand.Text()) // an event that is delivered again after a restore gets the same keys
+			if r.setStatus(Running, r.Started, f.Keep); deadline != 0 {
+				r.Deadline = r.Started.Add(deadline)
+			}
+		}
+		return started, nil
+	})
+	return started && err == nil, err
+}
+
+// Signal keeps an event for a run that is open or has yet to start, in the transaction of ctx.
+func (s *Store) Signal(ctx context.Context, flow, key, topic string, event any) error {
+	data, err := encode(event)
+	if err != nil || !isValidKey(key) { // no run can have such a key
+		return err
+	}
+	return s.createOrChange(ctx, flow, key, func(r *record) (bool, error) {
+		if r.status == unstarted {
+			r.Values = cmp.Or(r.Values, contract.EncodedValuesOf(ctx))
+			r.setStatus(unstarted, s.p.Clock.Now(), max(s.flows[flow].Keep, defaultKeep))
+		} else if !r.status.isOpen() {
+			return false, nil
+		}
+		if r.Events == nil {
+			r.Events = make(map[string][]json.RawMessage)
+		}
+		if r.Events[topic] = append(r.Events[topic], data); len(r.Events[topic]) > maxSteps {
+			return false, fmt.Errorf("%d events of %s already wait for the run %q of %s: retry this one when it has taken them", maxSteps, topic, key, flow)
+		}
+		return true, nil
+	})
+}
+
+// Cancel has a run undone. An operator may also cancel a parked run, and thereby vouches that its open step needs no undo.
+func (s *Store) Cancel(ctx context.Context, flow, key string, byOperator bool) error {
+	return s.change(ctx, flow, key, func(r *record) (bool, error) {
+		switch final := r.finalStep(); {
+		case r.status == unstarted:
+			return false, sql.ErrNoRows
+		case r.status == Undone || r.status == Undoing:
+			return false, nil
+		case !r.status.isOpen():
+			return false, status.New(status.Conflict, "too_late", "the run %q is %s, and cannot be canceled", key, r.status)
+		case final != nil && final.Status == Done:
+			return false, status.New(status.Conflict, "too_late", "the run %q has done the step %q, which cannot be undone", key, final.Name)
+		case r.status == Parked && !byOperator:
+			return false, status.New(status.Conflict, "run_undecided", "the run %q waits for an operator: try again later", key)
+		case r.status != Parked && final != nil:
+			return false, status.New(status.Conflict, "run_undecided", "the run %q is in the step %q, which cannot be undone: try again later", key, final.Name)
+		}
+		r.fail(status.New(status.Canceled, "", "the run was canceled"))
+		s.reactivate(r)
+		return true, nil
+	})
+}
+
+// Resume makes an open run try its step again now. Only an operator may resume a run that a restore has parked.
+func (s *Store) Resume(ctx context.Context, flow, key string, byOperator bool) error {
+	return s.changeOpen(ctx, flow, key, func(r *record) error {
+		if r.problem == restoredProblem && !byOperator {
+			return status.New(status.Conflict, "run_undecided", "the run %q comes from a backup, and waits for an operator", key)
+		}
+		s.reactivate(r)
+		return nil
+	})
+}
+
+// reactivate ends a run's parking, and gives its open step all retries again.
+func (s *Store) reactivate(r *record) {
+	r.setStatus(r.activeStatus(Running), s.p.Clock.Now(), 0)
+	for _, step := range r.Steps {
+		if step.Attempts > 0 {
+			step.Failures, step.Due = 0, time.Time{}
+		}
+	}
+}
+
+// Drop ends a parked run without any further step. It also takes an open run whose flow the module no longer has.
+func (s *Store) Drop(ctx context.Context, flow, key string, _ bool) error {
+	return s.changeOpen(ctx, flow, key, func(r *record) error {
+		if r.status != Parked && s.flows[flow] != nil {
+			return status.New(status.Conflict, "", "the run %q is %s, and only a parked run can be dropped: cancel it instead", key, r.status)
+		}
+		r.setStatus(Dropped, s.p.Clock.Now(), cmp.Or(s.flows[flow], &Definition{Keep: defaultKeep}).Keep)
+		return nil
+	})
+}
+
+// Park parks a run whose job has failed for the last time, for example because a step has killed the process.
+func (s *Store) Park(ctx context.Context, flow, key string) error {
+	return s.change(ctx, flow, key, func(r *record) (isChanged bool, _ error) {
+		if isChanged = r.status.isActive(); isChanged {
+			r.setStatus(Parked, s.p.Clock.Now(), 0)
+			r.problem = oneLine("its job is parked: " + events.AttemptOf(ctx).Failure)
+		}
+		return isChanged, nil
+	})
+}
+
+// State describes a run.
+func (s *Store) State(ctx context.Context, flow, key string) (State, error) {
+	if !isValidKey(key) {
+		return State{}, errNoRun(flow, key)
+	}
+	r, _, err := s.table.get(ctx, s.storedName(flow), key)
+	if errors.Is(err, sql.ErrNoRows) || r.status == unstarted {
+		return State{}, errNoRun(flow, key)
+	} else if err = cmp.Or(err, r.checkValues(contract.EncodedValuesOf(ctx))); err != nil {
+		return State{}, err
+	}
+	return r.state(s.p.DB.Module()), nil
+}
+
+func errNoRun(flow, key string) error {
+	return status.New(status.NotFound, "run_not_found", "the flow %s has no run %.300q", flow, key)
+}
+
+// createOrChange is like change, but first tries edit on a new row.
+func (s *Store) createOrChange(ctx context.Context, flow, key string, edit func(*record) (bool, error)) error {
+	r := &record{flow: s.storedName(flow), key: key, status: unstarted}
+	_, _ = edit(r) // it accepts an empty row
+	if isNew, err := s.table.insert(ctx, r); err != nil {
+		return err
+	} else if !isNew {
+		return s.change(ctx, flow, key, edit)
+	}
+	return s.wake(ctx, flow, r, time.Time{})
+}
+
+// changeOpen is like change, and refuses a run that has ended.
+func (s *Store) changeOpen(ctx context.Context, flow, key string, edit func(*record) error) error {
+	return s.change(ctx, flow, key, func(r *record) (bool, error) {
+		if r.status == unstarted {
+			return false, sql.ErrNoRows
+		} else if !r.status.isOpen() {
+			return false, status.New(status.Conflict, "too_late", "the run %q is already %s", key, r.status)
+		}
+		return true, edit(r)
+	})
+}
+
+// change locks a row and calls edit. If edit has changed the row, change saves it and wakes the run.
+func (s *Store) change(ctx context.Context, flow, key string, edit func(*record) (isChanged bool, err error)) error {
+	if !isValidKey(key) {
+		return errNoRun(flow, key)
+	}
+	err := s.table.transact(ctx, func(ctx context.Context) error {
+		r, err := s.table.lock(ctx, s.storedName(flow), key)
+		if err = cmp.Or(err, r.checkValues(contract.EncodedValuesOf(ctx))); err != nil {
+			return err
+		}
+		if isChanged, err := edit(r); !isChanged || err != nil {
+			return err
+		}
+		if err := s.wake(ctx, flow, r, time.Time{}); err != nil { // first, because a caller may commit despite the error
+			return err
+		}
+		return s.table.update(ctx, r)
+	})
+	if errors.Is(err, sql.ErrNoRows) {
+		return errNoRun(flow, key)
+	}
+	return err
+}
+
+// wake has the job look at an active run at the given time, or at once if that is zero. Any other run loses its timer.
+func (s *Store) wake(ctx context.Context, flow string, r *record, at time.Time) (err error) {
+	switch event := Topic(flow).Fact(Wake{r.key}); {
+	case r.status.isActive() && at.IsZero():
+		err = s.p.Outbox.Publish(ctx, event)
+	case r.status.isActive():
+		r.HasTimer, err = true, s.p.Outbox.PublishAt(ctx, at.Add(-s.p.Clock.Ahead()), event)
+	case r.HasTimer:
+		_, err = s.p.Outbox.Cancel(ctx, Topic(flow), r.key)
+	}
+	return err
+}
+
+// Execute is the job of a flow. It continues a run until that waits or ends.
+func (s *Store) Execute(ctx context.Context, flow, key string) error {
+	for j := (&job{store: s, flow: s.flows[flow], began: time.Now()}); ; {
+		r, isOriginal, err := s.table.get(ctx, s.storedName(flow), key)
+		switch {
+		case errors.Is(err, sql.ErrNoRows), err == nil && !r.status.isActive():
+			return nil
+		case err == nil && !isOriginal:
+			err = cmp.Or(parkIfRestored(ctx, s), errChanged)
+		case err == nil:
+			err = j.execute(contract.WithEncodedValues(ctx, r.Values), r)
+		}
+		if !errors.Is(err, errChanged) {
+			return err
+		}
+	}
+}
+
+// Check calls each flow's function for its active runs, up to the first step that would have an effect. It calls report for each run that
+// would be parked. db is a connection to data, which need not be open.
+func (s *Store) Check(ctx context.Context, data storage.Unopened, db storage.DBTX, report func(State)) error {
+	if found, err := data.HasTable(ctx, db, "holon_flow_runs"); !found {
+		return err
+	}
+	return forEachRecord(ctx, db, func(r *record) {
+		if f := s.flows[s.p.DB.Module()+"."+r.flow]; f != nil {
+			if _ = (&job{store: s, flow: f, isDry: true}).execute(ctx, r); r.status == Parked { // it fails only to save
+				report(r.state(s.p.DB.Module()))
+			}
+		}
+	}, data.Qualify(`SELECT `+columns+` FROM {holon_flow_runs} WHERE `+isActive))
+}

@@ -1,0 +1,135 @@
+package flow
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"embed"
+	"encoding/json"
+	"errors"
+	"io/fs"
+
+	"holon/modules/storage"
+	"holon/transport/contract"
+)
+
+//go:embed migrations/*.sql
+var migrationFiles embed.FS
+
+const (
+	columns  = `key, flow, version, status, since, expires, problem, data`
+	isActive = `status IN ('running', 'waiting', 'undoing')`
+)
+
+// errChanged means that a row is no longer the one that an execution has read.
+var errChanged = errors.New("the run has changed")
+
+// table reads and writes the rows of runs. A statement joins the transaction of its context.
+type table struct {
+	db  *storage.DB
+	sql *sql.DB
+	// own turns a statement with table names in braces into one of holon's own.
+	own func(string) string
+	// rowID is an SQL expression that changes when pg_restore brings the module's data back: the table and the transaction of a row that is
+	// never updated. It is empty on SQLite, where a restore changes the store's ID instead.
+	rowID string
+
+	selectSQL, insertSQL, updateSQL string
+}
+
+func newTable(db *storage.DB) *table {
+	migrations, _ := fs.Sub(migrationFiles, "migrations") // Sub fails only for an invalid name
+	db.Attach("holon_flows", migrations)
+	t := &table{db: db, sql: storage.SQL(db), own: db.Unopened(db.Module()).OwnStatement, rowID: `''`}
+	if db.Shared() {
+		t.rowID = `(SELECT tableoid::text || '/' || xmin::text FROM {holon_flows_version} ORDER BY id LIMIT 1)`
+	}
+	t.selectSQL = t.own(`SELECT ` + columns + `, EXISTS (SELECT 1 FROM {holon_flow_origin} WHERE one = 1 AND row_id = ` + t.rowID + `)
+		FROM {holon_flow_runs} WHERE key = $1 AND flow = $2`)
+	t.insertSQL = t.own(`INSERT INTO {holon_flow_runs} (` + columns + `) VALUES ($1, $2, $3, $4, $5, $6, $7, $8) ON CONFLICT DO NOTHING`)
+	t.updateSQL = t.own(`UPDATE {holon_flow_runs} SET version = version + 1, status = $4, since = $5, expires = $6, problem = $7, data = $8
+		WHERE key = $1 AND flow = $2 AND version = $3`)
+	return t
+}
+
+// transact runs fn in the transaction of ctx, or else in a new one.
+func (t *table) transact(ctx context.Context, fn func(context.Context) error) error {
+	if contract.InTransaction(ctx) {
+		return fn(ctx)
+	}
+	return storage.Transact(ctx, t.sql, fn)
+}
+
+// get returns a row, or sql.ErrNoRows. isOriginal is false if the data may have been restored while the node was running.
+func (t *table) get(ctx context.Context, flow, key string) (r *record, isOriginal bool, err error) {
+	r, err = scanRecord(t.sql.QueryRowContext(ctx, t.selectSQL, key, flow).Scan, &isOriginal)
+	return r, isOriginal, err
+}
+
+// lock returns a row, or sql.ErrNoRows. Nobody else can change the row until the transaction ends, at any isolation level.
+func (t *table) lock(ctx context.Context, flow, key string) (*record, error) {
+	const statement = `UPDATE {holon_flow_runs} SET version = version WHERE key = $1 AND flow = $2 RETURNING ` + columns
+	return scanRecord(t.sql.QueryRowContext(ctx, t.own(statement), key, flow).Scan)
+}
+
+// insert adds a row, unless its run has one.
+func (t *table) insert(ctx context.Context, r *record) (isNew bool, err error) {
+	values, err := columnValues(r)
+	if err != nil {
+		return false, err
+	}
+	n, err := rowsAffected(t.sql.ExecContext(ctx, t.insertSQL, values...))
+	return n > 0, err
+}
+
+// update saves a row under its next version. The transaction fails with errChanged if the stored version is not that of r.
+func (t *table) update(ctx context.Context, r *record) error {
+	values, err := columnValues(r)
+	if err != nil {
+		return err
+	}
+	return storage.ExecOne(ctx, t.sql, errChanged, t.updateSQL, values...)
+}
+
+// CountOpen counts the open runs of a flow, whose name lacks the module's, or of all flows for "". db is a connection to data.
+func CountOpen(ctx context.Context, data storage.Unopened, db storage.DBTX, flow string, count *int) error {
+	if found, err := data.HasTable(ctx, db, "holon_flow_runs"); !found {
+		return err
+	}
+	return db.QueryRowContext(ctx, data.Qualify(`SELECT count(*) FROM {holon_flow_runs} WHERE expires = 0 AND $1 IN ('', flow)`), flow).Scan(count)
+}
+
+func columnValues(r *record) ([]any, error) {
+	data, err := json.Marshal(r)
+	return []any{r.key, r.flow, r.version, string(r.status), r.since, r.expires, r.problem, string(data)}, err
+}
+
+func scanRecord(scan func(...any) error, more ...any) (*record, error) {
+	r, data := new(record), []byte(nil)
+	err := scan(append([]any{&r.key, &r.flow, &r.version, &r.status, &r.since, &r.expires, &r.problem, &data}, more...)...)
+	return r, cmp.Or(err, json.Unmarshal(data, r))
+}
+
+// forEachRecord calls fn for each result of a query that selects all columns.
+func forEachRecord(ctx context.Context, db storage.DBTX, fn func(*record), query string, args ...any) error {
+	rows, err := db.QueryContext(ctx, query, args...)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = rows.Close() }() // rows.Err reports any error
+	for rows.Next() {
+		r, err := scanRecord(rows.Scan)
+		if err != nil {
+			return err
+		}
+		fn(r)
+	}
+	return rows.Err()
+}
+
+func rowsAffected(result sql.Result, err error) (int64, error) {
+	if err != nil {
+		return 0, err
+	}
+	return result.RowsAffected()
+}

@@ -1,0 +1,32 @@
+package kernel
+
+import (
+	"log/slog"
+
+	"go.uber.org/fx"
+
+	"holon/modules/internal/flow"
+	"holon/modules/internal/release"
+	"holon/modules/internal/wiring"
+	"holon/modules/storage"
+	"holon/modules/storage/steps"
+	"holon/transport/events"
+)
+
+// Flows is the kind of the parts modules.Flow. Only a module with such a part gets their tables and their worker.
+var Flows = newListKind[flow.Definition]("modules.Flow",
+	wiring.Provide(newFlowStore, flow.NewUpkeep, func(s *flow.Store) *steps.Store { return (*steps.Store)(s) }),
+	wiring.Invoke((*flow.Store).Register),
+	wiring.ProvideToGroup("runners", func(name enclosingModuleName, u *flow.Upkeep) moduleRunner { return moduleRunner{string(name), u} }))
+
+// flowTestHooks holds what only package modulestest provides.
+type flowTestHooks struct {
+	fx.In
+
+	Crash flow.CrashHook `optional:"true"`
+}
+
+func newFlowStore(db *storage.DB, o *events.Outbox, releases *release.Store, p Placement, c *ScheduleClock, log *slog.Logger, hooks flowTestHooks) *flow.Store {
+	releases.Flows = flow.NewStore(flow.Params{DB: db, Outbox: o, Delivery: p.Delivery, Clock: c, Log: log, Crash: hooks.Crash})
+	return releases.Flows
+}
