@@ -1,0 +1,417 @@
+package modules_test
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"go.uber.org/fx"
+
+	"holon/modules"
+	"holon/modules/internal/flow"
+	"holon/modules/modulestest"
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage"
+	"holon/modules/storage/steps"
+	"holon/transport/contract"
+	"holon/transport/events"
+	"holon/transport/status"
+)
+
+type tripEvent struct{ Trip, Text string }
+
+var (
+	tripAnswered = contract.Topic[tripEvent]{Name: "trip.answered", Schema: 1, Key: func(e tripEvent) string { return e.Trip }}
+	bookTrip     = steps.Flow[string]{Name: "trip.book", Key: func(key string) string { return key }, Deadline: time.Hour, Keep: 24 * time.Hour,
+		Retry: []time.Duration{time.Minute, time.Minute}}
+	errFullyBooked = status.New(status.Conflict, "fully_booked", "no room is free").With("hotel", "Ritz")
+	errNoResponse  = errors.New("no response")
+)
+
+// tripModule is a module whose flow has another function for each key.
+type tripModule struct {
+	node   *modulestest.Node
+	db     *sql.DB
+	outbox *events.Outbox
+	store  *steps.Store
+	admin  modules.FlowAdmin
+	bodies sync.Map
+}
+
+func (m *tripModule) declare(parts ...any) []modules.Module {
+	return []modules.Module{modules.New(contract.Contract{Module: "trip", Major: 1, Topics: []contract.AnyTopic{tripAnswered}}, modules.Database(nil),
+		modules.Flow(bookTrip, func(r *steps.Run, key string) error {
+			body, _ := m.bodies.Load(key)
+			return body.(func(*steps.Run) error)(r)
+		}, modules.Signal(tripAnswered, tripAnswered.Key)),
+		fx.Invoke(func(db *sql.DB, o *events.Outbox, s *steps.Store, u *flow.Upkeep) {
+			m.db, m.outbox, m.store, m.admin = db, o, s, modules.FlowAdmin{u}
+		})).With(parts...)}
+}
+
+// trip is one run, with a log of its steps' attempts.
+type trip struct {
+	*tripModule
+	t   *testing.T
+	key string
+
+	mu       sync.Mutex
+	attempts []string
+	keys     map[string]string
+}
+
+func (m *tripModule) newTrip(t *testing.T) *trip {
+	return &trip{tripModule: m, t: t, key: t.Name(), keys: make(map[string]string)}
+}
+
+// step returns a function whose first attempts fail with errs. It logs an attempt as "wrong key" unless only this step has its key.
+func (x *trip) step(name string, errs ...error) steps.Func {
+	return func(_ context.Context, once contract.Once) error {
+		x.mu.Lock()
+		defer x.mu.Unlock()
+		earlier := len(slices.DeleteFunc(slices.Clone(x.attempts), func(other string) bool { return other != name }))
+		if owner, isUsed := x.keys[once.Key]; once.Key == "" || isUsed != (earlier > 0) || isUsed && owner != name {
+			x.attempts = append(x.attempts, "wrong key")
+		}
+		if x.attempts, x.keys[once.Key] = append(x.attempts, name), name; earlier < len(errs) {
+			return errs[earlier]
+		}
+		return nil
+	}
+}
+
+// do takes a step whose undo is logged with a minus.
+func (x *trip) do(r *steps.Run, name string, errs ...error) error {
+	return r.Do(name, x.step(name, errs...), x.step("-"+name))
+}
+
+func (x *trip) deploy(body func(*steps.Run) error) { x.bodies.Store(x.key, body) }
+
+func (x *trip) tryStart(ctx context.Context) (started bool, err error) {
+	err = storage.Transact(ctx, x.db, func(ctx context.Context) (err error) {
+		started, err = bookTrip.Start(ctx, x.store, x.key)
+		return err
+	})
+	return started, err
+}
+
+func (x *trip) start(body func(*steps.Run) error) {
+	x.deploy(body)
+	started, err := x.tryStart(x.t.Context())
+	require.NoError(x.t, err)
+	require.True(x.t, started)
+}
+
+func (x *trip) answer(text string) {
+	require.NoError(x.t, storage.Transact(x.t.Context(), x.db, func(ctx context.Context) error {
+		return x.outbox.Publish(ctx, tripAnswered.Fact(tripEvent{x.key, text}))
+	}))
+}
+
+func (x *trip) cancel() error { return bookTrip.Cancel(x.t.Context(), x.store, x.key) }
+
+func (x *trip) operate(verb string) error {
+	_, err := x.admin.Change(x.t.Context(), verb, bookTrip.Name, x.key)
+	return err
+}
+
+// after lets time pass, and checks the run's status and all attempts so far.
+func (x *trip) after(d time.Duration, want steps.Status, attempts string) steps.State {
+	x.t.Helper()
+	x.node.Advance(x.t, d)
+	s, err := bookTrip.State(x.t.Context(), x.store, x.key)
+	require.NoError(x.t, err)
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	require.Equal(x.t, string(want)+": "+attempts, string(s.Status)+": "+strings.Join(x.attempts, " "), "%+v", s)
+	return s
+}
+
+func requireReason(t *testing.T, reason string, err error) {
+	t.Helper()
+	require.Error(t, err)
+	require.Equal(t, reason, status.From(err).Name(), err)
+}
+
+func resultOf[T any](r *steps.Run, value T) (T, error) {
+	return steps.Do(r, "quote", func(context.Context, contract.Once) (T, error) { return value, nil }, steps.NothingToUndo)
+}
+
+var flowCases = map[string]func(t *testing.T, x *trip){
+	"results and refusals are recorded, and outlast a restart": func(t *testing.T, x *trip) {
+		var calls atomic.Int64
+		x.start(func(r *steps.Run) error {
+			price, _ := resultOf(r, calls.Add(1))
+			refusal := x.do(r, "a", fmt.Errorf("book: %w", errFullyBooked))
+			r.Sleep(10 * time.Minute)
+			return x.do(r, fmt.Sprint(price, ",", errors.Is(refusal, errFullyBooked), ",", status.From(refusal).Details["hotel"]))
+		})
+		x.after(9*time.Minute, steps.Waiting, "a")
+		x.node.Restart(t, "trip")
+		x.after(time.Minute, steps.Done, "a 1,true,Ritz")
+		requireReason(t, "too_late", x.cancel())
+	},
+	"a run starts with its transaction, once for a key, until it is deleted": func(t *testing.T, x *trip) {
+		_, err := bookTrip.Start(t.Context(), x.store, x.key)
+		require.ErrorContains(t, err, "not inside a transaction")
+		require.ErrorIs(t, storage.Transact(t.Context(), x.db, func(ctx context.Context) error {
+			_, err := bookTrip.Start(ctx, x.store, x.key)
+			return cmp.Or(err, errNoResponse)
+		}), errNoResponse)
+		requireReason(t, "run_not_found", x.cancel())
+		x.deploy(func(r *steps.Run) error { return x.do(r, "a") })
+		var starts atomic.Int32
+		var starting sync.WaitGroup
+		errs := make([]error, 8)
+		for i := range errs {
+			starting.Go(func() {
+				var started bool
+				if started, errs[i] = x.tryStart(t.Context()); started {
+					starts.Add(1)
+				}
+			})
+		}
+		starting.Wait()
+		require.NoError(t, errors.Join(errs...))
+		require.EqualValues(t, 1, starts.Load())
+		x.after(23*time.Hour, steps.Done, "a")
+		x.node.Advance(t, time.Hour)
+		x.start(func(r *steps.Run) error { return r.Do("a", x.step("again"), nil) })
+		x.after(0, steps.Done, "a again")
+		for _, x.key = range []string{"", "a\x00", "\xff", strings.Repeat("k", 256)} {
+			_, err = x.tryStart(t.Context())
+			requireReason(t, "invalid", err)
+			requireReason(t, "run_not_found", x.cancel())
+		}
+	},
+	"a failure undoes in reverse": func(t *testing.T, x *trip) {
+		x.start(func(r *steps.Run) error {
+			r.Undo("start", x.step("-start"))
+			return cmp.Or(x.do(r, "a"), x.do(r, "b"), r.Do("c", x.step("c", errFullyBooked), nil))
+		})
+		require.Equal(t, "fully_booked", x.after(0, steps.Undone, "a b c -b -a -start").Reason)
+	},
+	"an unknown outcome is undone, although the function ignores errors": func(t *testing.T, x *trip) {
+		x.start(func(r *steps.Run) error {
+			defer func() { _, _ = recover(), x.do(r, "deferred") }()
+			_, _ = x.do(r, "a", errNoResponse, context.DeadlineExceeded, errNoResponse), x.do(r, "b")
+			return nil
+		})
+		x.after(time.Minute, steps.Waiting, "a a")
+		s := x.after(time.Minute, steps.Undone, "a a a -a")
+		require.Equal(t, steps.Step{Kind: "do", Name: "a", Status: steps.Abandoned, Attempts: 3, Error: "no response", Began: s.Steps[0].Began}, s.Steps[0])
+	},
+	"an outage uses no retries, and does not delay the deadline": func(t *testing.T, x *trip) {
+		down := status.New(status.Unavailable, "", "down")
+		x.start(func(r *steps.Run) error { return x.do(r, "a", down, down, down, events.RetryAfter(nil, 5*time.Hour)) })
+		x.after(59*time.Minute, steps.Waiting, "a a a a")
+		require.Equal(t, "deadline_exceeded", x.after(time.Minute, steps.Undone, "a a a a -a").Reason)
+	},
+	"the deadline ends the context of a step": func(t *testing.T, x *trip) {
+		var left atomic.Int64
+		x.start(func(r *steps.Run) error {
+			r.Sleep(time.Hour - 15*time.Second)
+			return r.Do("a", func(ctx context.Context, _ contract.Once) error {
+				deadline, _ := ctx.Deadline()
+				left.Store(int64(time.Until(deadline)))
+				return nil
+			}, steps.NothingToUndo)
+		})
+		x.after(time.Hour, steps.Done, "")
+		require.LessOrEqual(t, time.Duration(left.Load()), 15*time.Second)
+	},
+	"a step without an undo outlasts the deadline and a cancellation": func(t *testing.T, x *trip) {
+		x.start(func(r *steps.Run) error {
+			return cmp.Or(x.do(r, "a"), r.Do("ship", x.step("ship", events.RetryAfter(nil, 2*time.Hour)), nil), r.Do("mail", x.step("mail", errFullyBooked), nil))
+		})
+		x.after(90*time.Minute, steps.Waiting, "a ship")
+		requireReason(t, "run_undecided", x.cancel())
+		require.Contains(t, x.after(time.Hour, steps.Parked, "a ship ship mail").Problem, `after the step "ship"`)
+		requireReason(t, "too_late", x.operate("cancel"))
+		require.NoError(t, x.operate("resume"))
+		x.after(0, steps.Done, "a ship ship mail mail")
+	},
+	"only an operator gives up a step without an undo": func(t *testing.T, x *trip) {
+		x.start(func(r *steps.Run) error {
+			return cmp.Or(x.do(r, "a"), r.Do("ship", x.step("ship", status.New(status.Conflict, "reply_incompatible", "done")), nil))
+		})
+		x.after(0, steps.Parked, "a ship")
+		requireReason(t, "run_undecided", x.cancel())
+		require.NoError(t, x.operate("cancel"))
+		x.after(0, steps.Undone, "a ship -a")
+	},
+	"a failed undo parks": func(t *testing.T, x *trip) {
+		x.start(func(r *steps.Run) error {
+			return cmp.Or(x.do(r, "a"), r.Do("b", x.step("b"), x.step("-b", errFullyBooked, events.Permanent(errNoResponse))), x.do(r, "c", errFullyBooked))
+		})
+		x.after(0, steps.Undoing, "a b c -c -b")
+		s := x.after(30*24*time.Hour, steps.Parked, "a b c -c -b -b")
+		require.Equal(t, `"undo b" has failed for the last time: no response`, s.Problem)
+		require.Equal(t, map[string]int{"trip": 1}, x.admin.Parked())
+		listed, err := x.admin.List(t.Context(), "", "", "", 1)
+		require.NoError(t, err)
+		require.Equal(t, []steps.State{s}, listed)
+		require.NoError(t, bookTrip.Resume(t.Context(), x.store, x.key))
+		x.after(0, steps.Undone, "a b c -c -b -b -b -a")
+	},
+	"a cancellation during the last step holds": func(t *testing.T, x *trip) {
+		x.start(func(r *steps.Run) error {
+			return r.Do("a", func(ctx context.Context, once contract.Once) error { return cmp.Or(x.step("a")(ctx, once), x.cancel()) }, x.step("-a"))
+		})
+		s := x.after(0, steps.Undone, "a -a")
+		require.Equal(t, []any{"canceled", steps.Done}, []any{s.Reason, s.Steps[0].Status})
+		require.NoError(t, x.cancel())
+	},
+	"events arrive before the start, during a step, later and never": func(t *testing.T, x *trip) {
+		x.answer("early")
+		x.node.Advance(t, 0)
+		requireReason(t, "run_not_found", x.cancel())
+		x.start(func(r *steps.Run) error {
+			err := r.Do("a", func(ctx context.Context, once contract.Once) error {
+				return cmp.Or(x.step("a")(ctx, once), storage.Transact(ctx, x.db, func(ctx context.Context) error {
+					return (*flow.Store)(x.store).Signal(ctx, bookTrip.Name, x.key, tripAnswered.Name, tripEvent{Text: "during"})
+				}))
+			}, steps.NothingToUndo)
+			for err == nil {
+				var e tripEvent
+				if e, err = steps.Await(r, tripAnswered, 10*time.Minute); err == nil {
+					err = x.do(r, e.Text)
+				}
+			}
+			return x.do(r, fmt.Sprint(errors.Is(err, steps.ErrTimeout)))
+		})
+		x.after(9*time.Minute, steps.Waiting, "a early during")
+		x.answer("later")
+		x.after(9*time.Minute, steps.Waiting, "a early during later")
+		x.after(time.Minute, steps.Done, "a early during later true")
+	},
+	"a waiting run is canceled, and leaves no timer": func(t *testing.T, x *trip) {
+		x.start(func(r *steps.Run) error {
+			_ = x.do(r, "a")
+			_, err := steps.Await(r, tripAnswered, 0)
+			return err
+		})
+		x.after(0, steps.Waiting, "a")
+		requireReason(t, "conflict", x.operate("drop"))
+		require.NoError(t, x.cancel())
+		x.after(0, steps.Undone, "a -a")
+		timers, err := x.node.Events().Timers(t.Context(), "", x.key, 1)
+		require.NoError(t, err)
+		require.Empty(t, timers)
+	},
+	"steps keep the tenant of the start, and another tenant is refused": func(t *testing.T, x *trip) {
+		tenant := contract.ContextValue[string]{Name: "tenant"}
+		x.deploy(func(r *steps.Run) error {
+			_, _ = steps.Await(r, tripAnswered, 0)
+			return r.Do("a", func(ctx context.Context, once contract.Once) error {
+				name, err := tenant.Of(ctx)
+				return cmp.Or(err, x.step(name)(ctx, once))
+			}, nil)
+		})
+		own, _ := tenant.With(t.Context(), "north")
+		other, _ := tenant.With(t.Context(), "south")
+		_, err := x.tryStart(own)
+		require.NoError(t, err)
+		x.after(0, steps.Waiting, "")
+		_, startErr := x.tryStart(other)
+		_, stateErr := bookTrip.State(other, x.store, x.key)
+		for _, err := range []error{startErr, stateErr, bookTrip.Cancel(other, x.store, x.key)} {
+			requireReason(t, "run_key_reused", err)
+		}
+		x.answer("")
+		x.after(0, steps.Done, "north")
+	},
+	"changed code parks, and takes no step": func(t *testing.T, x *trip) {
+		type (
+			quote struct {
+				Cents int `json:"cents,omitempty"`
+			}
+			renamedQuote struct {
+				Price int `json:"price,omitempty"`
+			}
+		)
+		first := func(r *steps.Run) error {
+			_, _ = resultOf(r, quote{5})
+			return x.do(r, "a", errNoResponse)
+		}
+		x.start(first)
+		x.after(0, steps.Waiting, "a")
+		for problem, body := range map[string]func(*steps.Run) error{
+			`"do quote" where the code now has "do new"`: func(r *steps.Run) error { return cmp.Or(x.do(r, "new"), first(r)) },
+			`"do a" where the code now has "do b"`:       func(r *steps.Run) error { _, _ = resultOf(r, quote{}); return x.do(r, "b") },
+			`"do a" where the code now ends`:             func(r *steps.Run) error { _, err := resultOf(r, quote{}); return err },
+			`the result of "do quote" no longer fits`:    func(r *steps.Run) error { _, _ = resultOf(r, renamedQuote{}); return x.do(r, "a") },
+		} {
+			x.deploy(body)
+			require.NoError(t, x.operate("resume"))
+			require.Contains(t, x.after(0, steps.Parked, "a").Problem, problem)
+		}
+		x.deploy(func(r *steps.Run) error { return cmp.Or(first(r), x.do(r, "added")) })
+		require.NoError(t, x.operate("resume"))
+		x.after(0, steps.Done, "a a added")
+	},
+	"mistakes park": func(t *testing.T, x *trip) {
+		type hidden struct {
+			Secret string `json:"-"`
+		}
+		const none = ""
+		nothing := steps.NothingToUndo
+		for problem, body := range map[string]func(*steps.Run) error{
+			"two steps have the name": func(r *steps.Run) error { return cmp.Or(r.Do("a", nothing, nil), r.Do("a", x.step("a"), nil)) },
+			"cannot be undone":        func(r *steps.Run) error { return cmp.Or(r.Do("a", nothing, nil), x.do(r, "b")) },
+			"panic: oops":             func(*steps.Run) error { panic("oops") },
+			"Secret":                  func(r *steps.Run) error { _, err := resultOf(r, hidden{}); return err },
+			"modules.Signal":          func(r *steps.Run) error { _, err := steps.Await(r, flow.Topic("a.b"), 0); return err },
+			"a step begins during another": func(r *steps.Run) error {
+				return r.Do("a", func(context.Context, contract.Once) error { return x.do(r, "b") }, nothing)
+			},
+		} {
+			x.key = problem
+			x.start(body)
+			require.Contains(t, x.after(0, steps.Parked, none).Problem, problem)
+		}
+		dropped, err := x.admin.Change(t.Context(), "drop", bookTrip.Name, "")
+		require.NoError(t, err)
+		require.Equal(t, 6, dropped)
+		x.after(0, steps.Dropped, none)
+	},
+}
+
+func TestFlow(t *testing.T) {
+	t.Parallel()
+	for _, mode := range []modulestest.Mode{modulestest.Strict, modulestest.Strict.OnPostgres()} {
+		t.Run(mode.Name, func(t *testing.T) {
+			if mode != modulestest.Strict {
+				testenv.SkipIfShort(t)
+			}
+			t.Parallel()
+			m := new(tripModule)
+			m.node = modulestest.Start(t, mode, m.declare())
+			for name, test := range flowCases {
+				t.Run(name, func(t *testing.T) { test(t, m.newTrip(t)) })
+			}
+		})
+	}
+}
+
+func TestEachCrashRepeatsEachStepInTurn(t *testing.T) {
+	t.Parallel()
+	m, want := new(tripModule), []string{"a b -b -a", "a a b -b -a", "a b b -b -a", "a b -b -b -a", "a b -b -a -a"}
+	modulestest.EachCrash(t, modulestest.Wire, m.declare(), func(t *testing.T, n *modulestest.Node) {
+		m.node = n
+		x := m.newTrip(t)
+		x.start(func(r *steps.Run) error { return cmp.Or(x.do(r, "a"), x.do(r, "b"), errNoResponse) })
+		x.after(0, steps.Undone, want[0])
+		want = want[1:]
+	})
+	require.Empty(t, want)
+}
