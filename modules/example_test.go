@@ -23,9 +23,11 @@ import (
 	"holon/modules/storage"
 	"holon/modules/storage/idempotency"
 	"holon/modules/storage/schedule"
+	"holon/modules/storage/steps"
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/rpc"
+	"holon/transport/status"
 	"holon/transport/web"
 )
 
@@ -246,6 +248,57 @@ func ExampleOnParked() {
 	node.do("POST", "/buy/book")
 	fmt.Println(<-failures)
 	// Output: book: prepare: no such address
+}
+
+// A purchase is charged, and refunded if no parcel service takes it.
+func ExampleFlow() {
+	effects := make(chan string, 2)
+	effect := func(name string) steps.Func {
+		return func(context.Context, contract.Once) error { effects <- name; return nil }
+	}
+	ship := func(context.Context, contract.Once) error {
+		return status.New(status.Conflict, "too_heavy", "no service takes the parcel")
+	}
+	deliver := steps.Flow[Purchase]{Name: "store.deliver", Key: wasBought.Key, Deadline: time.Hour}
+	node := start(storeModule().With(
+		modules.Flow(deliver, func(r *steps.Run, p Purchase) error {
+			if err := r.Do("charge", effect("charged "+p.SKU), effect("refunded "+p.SKU)); err != nil {
+				return err
+			}
+			return r.Do("ship", ship, nil)
+		}),
+		modules.On(wasBought, func(ctx context.Context, p Purchase, runs *steps.Store) error {
+			_, err := deliver.Start(ctx, runs, p)
+			return err
+		})))
+	defer node.stop()
+
+	node.do("POST", "/buy/piano")
+	fmt.Println(<-effects, "and", <-effects)
+	// Output: charged piano and refunded piano
+}
+
+// A run waits for a purchase, even for one that came before its start.
+func ExampleSignal() {
+	thanked := make(chan string, 1)
+	thank := steps.Flow[Purchase]{Name: "store.thank", Key: wasBought.Key}
+	node := start(storeModule().With(
+		modules.Flow(thank, func(r *steps.Run, _ Purchase) error {
+			p, err := steps.Await(r, wasBought, time.Hour)
+			if err != nil {
+				return err
+			}
+			return r.Do("mail", func(context.Context, contract.Once) error { thanked <- p.SKU; return nil }, nil)
+		}, modules.Signal(wasBought, wasBought.Key)),
+		modules.On(wasBought, func(ctx context.Context, p Purchase, runs *steps.Store) error {
+			_, err := thank.Start(ctx, runs, p)
+			return err
+		})))
+	defer node.stop()
+
+	node.do("POST", "/buy/book")
+	fmt.Println(<-thanked)
+	// Output: book
 }
 
 // A long job, beside a quick job for the same topic.

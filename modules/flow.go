@@ -46,7 +46,7 @@ func Flow[In any](f steps.Flow[In], run any, signals ...FlowSignal) Option {
 		}
 		m.Contract.Topics = append(slices.Clip(m.Contract.Topics), topic)
 		return m.add(wiring.Contribute(kernel.Flows, constructor),
-			Subscribe(contract.Subscriber{Name: f.Name, Timeout: flow.JobTimeout(f.Timeout), Concurrency: f.Concurrency, Retry: f.Retry},
+			Subscribe(contract.Subscriber{Name: f.Name, Timeout: flow.JobTimeout(f.Timeout), Concurrency: f.Concurrency},
 				Job(topic, func(ctx context.Context, w flow.Wake, s *flow.Store) error { return s.Execute(ctx, f.Name, w.Key) }),
 				OnParked(topic, func(ctx context.Context, w flow.Wake, s *flow.Store) error { return s.Park(ctx, f.Name, w.Key) })))
 	}

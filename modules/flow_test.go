@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -13,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/fx"
 
@@ -47,7 +50,7 @@ type tripModule struct {
 	bodies sync.Map
 }
 
-func (m *tripModule) declare(parts ...any) []modules.Module {
+func (m *tripModule) declare() []modules.Module {
 	return []modules.Module{modules.New(contract.Contract{Module: "trip", Major: 1, Topics: []contract.AnyTopic{tripAnswered}}, modules.Database(nil),
 		modules.Flow(bookTrip, func(r *steps.Run, key string) error {
 			body, _ := m.bodies.Load(key)
@@ -55,7 +58,7 @@ func (m *tripModule) declare(parts ...any) []modules.Module {
 		}, modules.Signal(tripAnswered, tripAnswered.Key)),
 		fx.Invoke(func(db *sql.DB, o *events.Outbox, s *steps.Store, u *flow.Upkeep) {
 			m.db, m.outbox, m.store, m.admin = db, o, s, modules.FlowAdmin{u}
-		})).With(parts...)}
+		}))}
 }
 
 // trip is one run, with a log of its steps' attempts.
@@ -246,6 +249,8 @@ var flowCases = map[string]func(t *testing.T, x *trip){
 		})
 		x.after(0, steps.Parked, "a ship")
 		requireReason(t, "run_undecided", x.cancel())
+		_, err := x.admin.Change(t.Context(), "cancel", bookTrip.Name, "")
+		requireReason(t, "run_undecided", err)
 		require.NoError(t, x.operate("cancel"))
 		x.after(0, steps.Undone, "a ship -a")
 	},
@@ -301,7 +306,6 @@ var flowCases = map[string]func(t *testing.T, x *trip){
 			return err
 		})
 		x.after(0, steps.Waiting, "a")
-		requireReason(t, "conflict", x.operate("drop"))
 		require.NoError(t, x.cancel())
 		x.after(0, steps.Undone, "a -a")
 		timers, err := x.node.Events().Timers(t.Context(), "", x.key, 1)
@@ -348,6 +352,7 @@ var flowCases = map[string]func(t *testing.T, x *trip){
 		for problem, body := range map[string]func(*steps.Run) error{
 			`"do quote" where the code now has "do new"`: func(r *steps.Run) error { return cmp.Or(x.do(r, "new"), first(r)) },
 			`"do a" where the code now has "do b"`:       func(r *steps.Run) error { _, _ = resultOf(r, quote{}); return x.do(r, "b") },
+			`"do a" began with an undo`:                  func(r *steps.Run) error { _, _ = resultOf(r, quote{}); return r.Do("a", x.step("a"), nil) },
 			`"do a" where the code now ends`:             func(r *steps.Run) error { _, err := resultOf(r, quote{}); return err },
 			`the result of "do quote" no longer fits`:    func(r *steps.Run) error { _, _ = resultOf(r, renamedQuote{}); return x.do(r, "a") },
 		} {
@@ -358,6 +363,52 @@ var flowCases = map[string]func(t *testing.T, x *trip){
 		x.deploy(func(r *steps.Run) error { return cmp.Or(first(r), x.do(r, "added")) })
 		require.NoError(t, x.operate("resume"))
 		x.after(0, steps.Done, "a a added")
+	},
+	"a restored run is undone only at an operator's word": func(t *testing.T, x *trip) {
+		body := func(r *steps.Run) error {
+			_, err := steps.Await(r, tripAnswered, 0)
+			return err
+		}
+		x.start(func(r *steps.Run) error { return cmp.Or(x.do(r, "a"), body(r)) })
+		x.after(0, steps.Waiting, "a")
+		earlierEvent := contract.WithCause(t.Context(), uuid.Must(uuid.NewV7()).String())
+		_, err := x.db.Exec(`UPDATE holon_flow_origin SET store_id = 'the store before the restore'`)
+		require.NoError(t, err)
+		require.Contains(t, x.after(2*time.Hour, steps.Parked, "a").Problem, "backup")
+		requireReason(t, "run_undecided", bookTrip.Resume(t.Context(), x.store, x.key))
+		require.NoError(t, x.operate("resume"))
+		x.after(59*time.Minute, steps.Waiting, "a")
+		require.Contains(t, x.after(time.Minute, steps.Parked, "a").Problem, "has failed since")
+		require.NoError(t, x.operate("resume"))
+		x.after(0, steps.Undone, "a -a")
+
+		x.key = "started by an event from before the restore"
+		x.deploy(body)
+		_, err = x.tryStart(earlierEvent)
+		require.NoError(t, err)
+		x.answer("")
+		x.after(0, steps.Parked, "a -a")
+		require.NoError(t, x.operate("resume"))
+		x.after(0, steps.Done, "a -a")
+	},
+	"a stored run goes on, with the same idempotency keys": func(t *testing.T, x *trip) {
+		x.key = "stored"
+		_, err := x.db.Exec(`INSERT INTO holon_flow_runs (key, flow, version, status, since, expires, problem, data)
+			VALUES ('stored', 'book', 4, 'parked', 1, 0, 'a problem', $1)`, string(must(os.ReadFile("testdata/flow_run.json"))))
+		require.NoError(t, err)
+		x.deploy(func(r *steps.Run) error {
+			price, _ := resultOf(r, 0)
+			refusal := x.do(r, "a")
+			r.Sleep(time.Hour)
+			once, _ := steps.Do(r, "ship", func(ctx context.Context, once contract.Once) (string, error) {
+				tenant, err := contract.ContextValue[string]{Name: "tenant"}.Of(ctx)
+				return tenant + " " + once.Key, err
+			}, nil)
+			e, _ := steps.Await(r, tripAnswered, 0)
+			return r.Do("log", x.step(fmt.Sprintf("%d %v %s %s", price, errors.Is(refusal, errFullyBooked), once, e.Text)), nil)
+		})
+		require.NoError(t, x.operate("resume"))
+		require.Equal(t, 4, x.after(0, steps.Done, "5 true north seed/bd9bf95ab420eefacd71fe5f7e4db717 early").Steps[3].Attempts)
 	},
 	"mistakes park": func(t *testing.T, x *trip) {
 		type hidden struct {
@@ -403,7 +454,53 @@ func TestFlow(t *testing.T) {
 	}
 }
 
+// A step that hangs is ended by its time limit. The steps after it get a new job, and so all of theirs.
+func TestFlowGivesEachAttemptItsTimeLimit(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	m := new(tripModule)
+	m.node = modulestest.Start(t, modulestest.InProcess, m.declare(), modulestest.Delivery(func(s *events.Settings) { s.Timeout = 2 * time.Second }))
+	x := m.newTrip(t)
+	x.start(func(r *steps.Run) error {
+		first, _ := steps.Do(r, "a", func(ctx context.Context, _ contract.Once) (string, error) {
+			<-ctx.Done()
+			return contract.CauseOf(ctx), nil
+		}, nil)
+		return r.Do("b", func(ctx context.Context, once contract.Once) error {
+			return x.step(fmt.Sprint("new job: ", contract.CauseOf(ctx) != first))(ctx, once)
+		}, nil)
+	})
+	x.after(0, steps.Done, "new job: true")
+}
+
+func TestFlowParksWithItsJob(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	m := new(tripModule)
+	refuse := func(message.HandlerFunc) message.HandlerFunc {
+		return func(*message.Message) ([]*message.Message, error) { return nil, events.Permanent(errNoResponse) }
+	}
+	middleware := modules.EventMiddleware(func() []message.HandlerMiddleware { return []message.HandlerMiddleware{refuse} })
+	m.node = modulestest.Start(t, modulestest.InProcess, []modules.Module{m.declare()[0].With(middleware)})
+	x := m.newTrip(t)
+	x.start(func(r *steps.Run) error { return x.do(r, "a") })
+	require.Contains(t, x.after(0, steps.Parked, "").Problem, "no response")
+}
+
+func TestModuleWithoutFlowsHasNoTableForThem(t *testing.T) {
+	t.Parallel()
+	var plain *sql.DB
+	m := new(tripModule)
+	modulestest.Start(t, modulestest.InProcess, append(m.declare(), modules.New(contract.Contract{Module: "plain"}, modules.Database(nil), fx.Populate(&plain))))
+	for db, want := range map[*sql.DB]bool{m.db: true, plain: false} {
+		var found bool
+		require.NoError(t, db.QueryRow(`SELECT count(*) > 0 FROM sqlite_schema WHERE name LIKE '%flow%'`).Scan(&found))
+		require.Equal(t, want, found)
+	}
+}
+
 func TestEachCrashRepeatsEachStepInTurn(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	m, want := new(tripModule), []string{"a b -b -a", "a a b -b -a", "a b b -b -a", "a b -b -b -a", "a b -b -a -a"}
 	modulestest.EachCrash(t, modulestest.Wire, m.declare(), func(t *testing.T, n *modulestest.Node) {

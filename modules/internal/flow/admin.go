@@ -49,17 +49,18 @@ func (a Admin) owners(flow string) Admin {
 // Change applies the verb "cancel", "resume" or "drop" to a run, or to all parked runs of the flow if key is empty. It returns how many runs
 // it has changed, and the first error.
 func (a Admin) Change(ctx context.Context, verb, flow, key string) (changed int, err error) {
-	owners, runs := a.owners(flow), []State{{Key: key}}
+	owners, runs, by := a.owners(flow), []State{{Key: key}}, byOperator
 	if flow == "" || len(owners) == 0 || verb != "drop" && owners[0].store.flows[flow] == nil {
 		return 0, status.New(status.NotFound, "flow_not_found", "no module of this node has a flow %q", flow)
 	} else if key == "" {
+		by = byOperatorInBulk
 		runs, err = a.List(ctx, flow, "", Parked, math.MaxInt32)
 	}
 	defer owners[0].RunOnce(ctx)
 	s := owners[0].store
-	change := map[string]func(context.Context, string, string, bool) error{"cancel": s.Cancel, "resume": s.Resume, "drop": s.Drop}[verb]
+	change := map[string]func(context.Context, string, string, Requester) error{"cancel": s.Cancel, "resume": s.Resume, "drop": s.drop}[verb]
 	for _, r := range runs {
-		runErr := change(ctx, flow, r.Key, true)
+		runErr := change(ctx, flow, r.Key, by)
 		if err = cmp.Or(err, runErr); runErr == nil {
 			changed++
 		}

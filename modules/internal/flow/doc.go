@@ -5,8 +5,8 @@
 // leasing and waiting.
 //
 //   - A [Store] (store.go) starts, signals, cancels and resumes runs. Each change publishes such an event in its transaction.
-//   - The job is an [Execution] (execution.go). It calls the flow's function from the top, and answers finished steps from the row. When the
-//     run must wait, it sets a timer and ends the function's goroutine. A failed step also waits by timer, so that the job succeeds and no
+//   - An [Execution] (execution.go) calls the flow's function from the top, and answers finished steps from the row. Its job (job.go)
+//     attempts the others, and sets a timer when the run must wait. A failed step also waits by timer, so that the job succeeds and no
 //     event queues behind it.
 //   - [Upkeep] (upkeep.go) parks the open runs of a restored database, counts parked runs and deletes expired ones.
 //   - [Admin] (admin.go) serves operators, and [Store.Check] tries a release against the open runs.

@@ -3,6 +3,7 @@ package flow
 import (
 	"context"
 	"fmt"
+	"reflect"
 	"runtime"
 	"runtime/debug"
 	"slices"
@@ -10,6 +11,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holon/transport/contract"
+	"holon/transport/events"
+	"holon/transport/payload"
+	"holon/transport/shape"
 	"holon/transport/status"
 )
 
@@ -86,13 +91,16 @@ func (e *Execution) finish(result error) {
 		e.halt(Done)
 	case e.final != "":
 		if last := r.Steps[e.reached-1]; last.Status == Failed { // so that a resume tries it again
-			last.Status, last.Refusal = Waiting, nil
+			last.Status, last.Refusal, last.Began, last.Due = Waiting, nil, e.now(), time.Time{}
 		}
 		e.park("it has failed after the step %q, which cannot be undone: %v", e.final, result)
 	case result != nil:
 		r.fail(result)
 	}
-	e.setStatus(Undoing)
+	if e.setStatus(Undoing); r.IsRestored {
+		r.IsRestored = false
+		e.park("%s, and it has failed since: resume it to run its undos, or drop it if its work was finished", restoredPrefix)
+	}
 	for _, s := range r.Steps[:e.reached] {
 		if s.Status.isOpen() {
 			s.Status, s.Due = Abandoned, time.Time{}
@@ -108,16 +116,22 @@ func (e *Execution) finish(result error) {
 }
 
 // Input decodes the run's input into the value that to points to.
-func (e *Execution) Input(to any) {
-	if err := decode(e.run.Input, to); err != nil {
-		e.park("its input no longer fits: %v", err)
+func (e *Execution) Input(to any) { e.decode("its input", e.run.Input, to) }
+
+// decode reads a value that another release may have recorded. No release declares these types, so each optional field counts as one that
+// may have been renamed.
+func (e *Execution) decode(subject string, data []byte, to any) {
+	if err := payload.Read(data, to, shape.Origin{Removed: shape.JSON.FieldsOf(reflect.TypeOf(to).Elem()).Optional()}); err != nil {
+		e.park("%s no longer fits, so its type needs a ConvertFrom method: %v", subject, err)
 	}
 }
 
 // Undo adds an undo that belongs to no step.
 func (e *Execution) Undo(name string, action Action) {
 	defer e.lock()()
-	e.checkUndo(name)
+	if e.checkUndo(name); action == nil {
+		e.park("Undo needs a function for %q", name)
+	}
 	e.undos = append(e.undos, undo{name, action})
 }
 
@@ -129,22 +143,35 @@ func (e *Execution) checkUndo(name string) {
 	}
 }
 
-// Do runs a step, and decodes its result into the value that to points to. undoAction may be nil. checkType validates the result's type.
-func (e *Execution) Do(name string, action, undoAction Action, to any, checkType func(string) error) error {
+// Do runs a step. undoAction may be nil. Even the first execution gets the result from its record, so that all get the same.
+func Do[T any](e *Execution, name string, step func(context.Context, contract.Once) (T, error), undoAction Action) (result T, err error) {
 	defer e.lock()()
-	if err := checkType("the result of " + name); err != nil {
+	if err := CheckType[T]("the result of " + name); err != nil {
 		e.park("%v", err)
 	} else if undoAction != nil {
 		e.checkUndo(name)
 	}
 	s := e.next(kindDo, name)
-	if s.IsFinal = undoAction == nil; !s.IsFinal {
+	if undoAction != nil {
 		e.undos = append(e.undos, undo{name, undoAction})
+	} else if s.Attempts > 0 && !s.IsFinal {
+		e.park("%q began with an undo, which the code no longer has: deploy code with that undo", s)
 	}
-	if e.complete(s, action); s.IsFinal && s.Status == Done && e.final == "" {
+	s.IsFinal = undoAction == nil
+	e.complete(s, func(ctx context.Context, once contract.Once) error {
+		value, err := step(ctx, once)
+		if err != nil {
+			return err
+		} else if s.Result, err = encode(value); err != nil {
+			return events.Permanent(err)
+		}
+		return nil
+	})
+	if s.IsFinal && s.Status == Done && e.final == "" {
 		e.final = name
 	}
-	return e.result(s, to)
+	err = e.result(s, &result)
+	return result, err
 }
 
 // complete attempts a step or an undo, and returns if that is done or has failed.
@@ -243,9 +270,8 @@ func (e *Execution) next(kind, name string) *stepRecord {
 func (e *Execution) result(s *stepRecord, to any) error {
 	if s.Refusal != nil {
 		return status.WithoutCause(s.Refusal) // a copy
-	} else if err := decode(s.Result, to); err != nil {
-		e.park("the result of %q no longer fits: %v", s, err)
 	}
+	e.decode(`the result of "`+s.String()+`"`, s.Result, to)
 	return nil
 }
 
@@ -262,7 +288,7 @@ func (e *Execution) lock() (unlock func()) {
 	return e.mu.Unlock
 }
 
-func (e *Execution) now() time.Time { return e.job.store.p.Clock.Now().UTC() }
+func (e *Execution) now() time.Time { return e.job.store.p.Now() }
 
 func (e *Execution) setStatus(s Status) { e.run.setStatus(s, e.now(), e.job.flow.Keep) }
 
@@ -286,8 +312,9 @@ func (e *Execution) waitUntil(at time.Time, obeysDeadline bool) {
 	e.halt(e.run.activeStatus(Waiting))
 }
 
+// yieldIfDue leaves the next attempt to a new job, if this one could not give it the whole time limit.
 func (e *Execution) yieldIfDue() {
-	if e.isYielding = e.job.mustYield(e.ctx); e.isYielding {
+	if e.isYielding = e.ctx.Err() != nil || e.job.hasAttempted && time.Since(e.job.began) > e.job.flow.Timeout/10; e.isYielding {
 		e.halt(e.run.status)
 	}
 }
@@ -301,8 +328,7 @@ func (e *Execution) parkAsDuplicate(name string) {
 }
 
 func (e *Execution) park(format string, args ...any) {
-	e.setStatus(Parked)
-	e.run.problem = oneLine(fmt.Sprintf(format, args...))
+	e.run.park(e.now(), fmt.Sprintf(format, args...))
 	e.halt(Parked)
 }
 

@@ -16,7 +16,7 @@ import (
 )
 
 // Action is the function of a step or of an undo.
-type Action func(context.Context, contract.Once) (result any, err error)
+type Action = func(context.Context, contract.Once) error
 
 // errDry ends an execution of [Store.Check] at its first write.
 var errDry = errors.New("a check changes nothing")
@@ -43,52 +43,48 @@ func (j *job) execute(ctx context.Context, r *record) error {
 		return e.err
 	}
 	interruption := context.Cause(ctx) // the event is then delivered again, or parked
-	err := j.save(ctx, r, func(ctx context.Context) error {
-		if e.isYielding && interruption == nil || !e.wakeAt.IsZero() || !r.status.isActive() {
-			return j.store.wake(ctx, j.flow.Name, r, e.wakeAt)
-		}
-		return nil
-	})
+	err := j.save(ctx, r, e.isYielding && interruption == nil || !e.wakeAt.IsZero() || !r.status.isActive(), e.wakeAt)
 	if err == nil && r.status == Parked {
 		j.store.p.Log.ErrorContext(ctx, "a run of a flow is parked", "flow", j.flow.Name, "key", r.key, "err", r.problem)
 	}
 	return cmp.Or(err, interruption)
 }
 
-// save writes a run in one transaction with first. It does so even if ctx has ended, so that a finished step does not run again.
-func (j *job) save(ctx context.Context, r *record, first func(context.Context) error) error {
+// save writes a run, and calls Store.wake in that transaction if wakes is true. It does so even if ctx has ended, so that a finished step
+// does not run again.
+func (j *job) save(ctx context.Context, r *record, wakes bool, wakeAt time.Time) error {
 	if j.isDry {
 		return errDry
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), j.store.p.Delivery.Timeout)
 	defer cancel()
-	err := j.store.table.transact(ctx, func(ctx context.Context) error { return cmp.Or(first(ctx), j.store.table.update(ctx, r)) })
+	err := j.store.table.transact(ctx, func(ctx context.Context) (err error) {
+		if wakes {
+			err = j.store.wake(ctx, j.flow.Name, r, wakeAt)
+		}
+		return cmp.Or(err, j.store.table.update(ctx, r))
+	})
 	if err == nil {
 		r.version, j.unsaved = r.version+1, nil
 	}
 	return err
 }
 
-// mustYield reports whether the next attempt needs a job of its own, in order to get its whole time limit.
-func (j *job) mustYield(ctx context.Context) bool {
-	return ctx.Err() != nil || j.hasAttempted && time.Since(j.began) > j.flow.Timeout/10
-}
-
 // attempt records that a step begins, calls its action for at most timeout, and notes the outcome in s.
 func (j *job) attempt(ctx context.Context, r *record, s *stepRecord, timeout time.Duration, action Action) error {
 	s.Status, s.Attempts, s.Due = Running, s.Attempts+1, time.Time{}
-	if err := j.save(ctx, r, func(context.Context) error { return nil }); err != nil {
+	if err := j.save(ctx, r, false, time.Time{}); err != nil {
 		return err
 	}
 	// A stored reply expires by the age of the step's first attempt, and not by that of the event that has woken the run.
 	limited, cancel := context.WithTimeout(contract.WithKeyScope(ctx, &keyscope.Scope{Facts: keyscope.Facts{EventTime: s.Began.Unix()}}), timeout)
 	defer cancel()
-	result, err := callAction(limited, contract.Once{Key: r.Seed}.For(r.flow+"\n"+r.key+"\n"+s.String()), action)
+	err := callAction(limited, contract.Once{Key: r.Seed}.For(r.key+"\n"+s.String()), action)
 	if j.hasAttempted = true; j.store.p.Crash != nil && j.store.p.Crash(j.flow.Name, r.key, len(r.Steps), s.Step) {
 		return errChanged
 	}
 	if err == nil {
-		s.Status, s.Result = Done, result
+		s.Status = Done
 	} else if ctx.Err() == nil {
 		j.store.p.Log.WarnContext(ctx, "a step of a flow has failed", "flow", j.flow.Name, "key", r.key, "step", s.String(), "attempt", s.Attempts, "err", err)
 		j.noteFailure(s, err)
@@ -97,19 +93,13 @@ func (j *job) attempt(ctx context.Context, r *record, s *stepRecord, timeout tim
 	return nil
 }
 
-func callAction(ctx context.Context, once contract.Once, action Action) (result []byte, err error) {
+func callAction(ctx context.Context, once contract.Once, action Action) (err error) {
 	defer func() {
 		if value := recover(); value != nil {
 			err = fmt.Errorf("panic: %v\n%s", value, debug.Stack())
 		}
 	}()
-	value, err := action(ctx, once)
-	if err != nil {
-		return nil, err
-	} else if result, err = encode(value); err != nil {
-		return nil, events.Permanent(err)
-	}
-	return result, nil
+	return action(ctx, once)
 }
 
 var (
@@ -127,7 +117,7 @@ func (j *job) noteFailure(s *stepRecord, err error) {
 	pause, isPermanent := events.RetryOf(err)
 	switch {
 	case isPermanent, slices.Contains(doubtfulReasons, e.Reason):
-		s.Failures = maxSteps
+		s.Failures = len(j.flow.Retry) + 1
 	case pause > 0:
 	case isRefusal && s.Kind == kindDo:
 		s.Status, s.Refusal = Failed, e
@@ -139,6 +129,6 @@ func (j *job) noteFailure(s *stepRecord, err error) {
 		}
 	}
 	if pause > 0 {
-		s.Due = j.store.p.Clock.Now().UTC().Add(pause)
+		s.Due = j.store.p.Now().Add(pause)
 	}
 }

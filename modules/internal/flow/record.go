@@ -1,8 +1,8 @@
 package flow
 
 import (
+	"database/sql"
 	"encoding/json"
-	"fmt"
 	"net/url"
 	"reflect"
 	"slices"
@@ -91,6 +91,10 @@ type record struct {
 	// Events holds the events that no step has taken yet, by topic.
 	Events   map[string][]json.RawMessage `json:"events,omitempty"`
 	HasTimer bool                         `json:"timer,omitempty"`
+	// CausedAt is the Unix time of the event that has started the run, or 0. IsRestored is true from a run's release after a restore until
+	// an operator is asked about undoing it.
+	CausedAt   int64 `json:"caused_at,omitempty"`
+	IsRestored bool  `json:"restored,omitempty"`
 
 	// flow lacks the module's name, which may change. The times are in Unix microseconds, and expires is 0 while the run is open.
 	flow, key, problem      string
@@ -106,6 +110,43 @@ func (r *record) setStatus(s Status, now time.Time, keep time.Duration) {
 	if !s.isOpen() {
 		r.expires = now.Add(keep).UnixMicro()
 	}
+}
+
+func (r *record) park(now time.Time, problem string) {
+	r.setStatus(Parked, now, 0)
+	r.problem = oneLine(problem)
+}
+
+// reactivate ends a run's parking, and gives its open step all retries again.
+func (r *record) reactivate(now time.Time) {
+	if r.status == Parked {
+		r.CausedAt = 0 // or a restore would park it twice
+	}
+	r.setStatus(r.activeStatus(Running), now, 0)
+	for _, s := range r.Steps {
+		if s.Attempts > 0 {
+			s.Failures, s.Due = 0, time.Time{}
+		}
+	}
+}
+
+// releaseAfterRestore starts the deadline and the timeout of an await anew, so that the run can catch up with what has happened since.
+func (r *record) releaseAfterRestore(now time.Time) {
+	if r.IsRestored = !slices.ContainsFunc(r.Steps, func(s *stepRecord) bool { return s.Kind == kindUndo }); !r.Deadline.IsZero() {
+		r.Deadline = now.Add(r.Deadline.Sub(r.Started))
+	}
+	for _, s := range r.Steps {
+		if s.Kind == kindAwait && s.Status == Waiting {
+			s.Began, s.Due = now, time.Time{}
+		}
+	}
+}
+
+func (r *record) errNotOpen() error {
+	if r.status == unstarted {
+		return sql.ErrNoRows
+	}
+	return status.New(status.Conflict, "too_late", "the run %q is already %s", r.key, r.status)
 }
 
 // activeStatus returns Undoing if the run has failed, and otherwise s.
@@ -170,14 +211,4 @@ func encode(value any) (json.RawMessage, error) {
 		return nil, status.New(status.TooLarge, "", "a flow cannot record a value of %d bytes, which is over 256 KiB: record only its ID", len(data))
 	}
 	return data, err
-}
-
-// decode reads a value that another release may have recorded. No release declares these types, so each optional field counts as one that
-// may have been renamed.
-func decode(data json.RawMessage, to any) error {
-	err := payload.Read(data, to, shape.Origin{Removed: shape.JSON.FieldsOf(reflect.TypeOf(to).Elem()).Optional()})
-	if err != nil {
-		return fmt.Errorf("%w: restore the type, or give it a ConvertFrom method", err)
-	}
-	return nil
 }

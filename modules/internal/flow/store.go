@@ -15,7 +15,9 @@ import (
 	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/keyscope"
 	"holon/transport/status"
+	"holon/transport/wake"
 )
 
 const (
@@ -46,12 +48,6 @@ func Topic(flow string) contract.Topic[Wake] {
 // JobTimeout returns the time limit of a flow's job. It exceeds that of a step, because the job also runs quick steps before it, and saves.
 func JobTimeout(stepTimeout time.Duration) time.Duration { return stepTimeout + stepTimeout/2 }
 
-// Clock is the node's clock. Ahead is the time by which a test has moved it, which timers do not follow.
-type Clock interface {
-	Now() time.Time
-	Ahead() time.Duration
-}
-
 // CrashHook is called in tests after each attempt of a step. If it returns true, the result is lost, as in a crash.
 type CrashHook func(flow, key string, position int, step Step) bool
 
@@ -60,9 +56,10 @@ type Params struct {
 	DB       *storage.DB
 	Outbox   *events.Outbox
 	Delivery events.Settings
-	Clock    Clock
-	Log      *slog.Logger
-	Crash    CrashHook
+	// Now is the node's clock, in UTC.
+	Now   func() time.Time
+	Log   *slog.Logger
+	Crash CrashHook
 }
 
 // Store holds the runs of a module's flows. Its methods take a flow's full name, and package steps describes them.
@@ -89,7 +86,13 @@ func (s *Store) Register(flows []Definition) {
 
 func (s *Store) storedName(flow string) string { return strings.TrimPrefix(flow, s.p.DB.Module()+".") }
 
-func isValidKey(key string) bool { return key != "" && len(key) <= maxKeyBytes && key == oneLine(key) }
+// validKey returns key, or "" if no run can have it.
+func validKey(key string) string {
+	if len(key) > maxKeyBytes || key != oneLine(key) {
+		return ""
+	}
+	return key
+}
 
 // Start begins a run in the transaction of ctx, unless the key has one.
 func (s *Store) Start(ctx context.Context, flow, key string, input any, deadline time.Duration) (started bool, err error) {
@@ -102,13 +105,14 @@ func (s *Store) Start(ctx context.Context, flow, key string, input any, deadline
 		return false, fmt.Errorf("start %s: module %s does not declare it with modules.Flow", flow, s.p.DB.Module())
 	case !contract.InTransaction(ctx):
 		return false, fmt.Errorf("start %s: not inside a transaction: use the context that storage.Transact passes to its function", flow)
-	case !isValidKey(key):
+	case validKey(key) == "":
 		return false, status.New(status.Invalid, "", "the key of a run of %s must be one line of 1 to %d bytes, not %.300q", flow, maxKeyBytes, key)
 	}
 	err = s.createOrChange(ctx, flow, key, func(r *record) (bool, error) {
 		if started = r.status == unstarted; started {
-			r.Started, r.Input, r.Values = s.p.Clock.Now().UTC(), data, contract.EncodedValuesOf(ctx)
-			r.Seed = cmp.Or(contract.CauseOf(ctx), rand.Text()) // an event that is delivered again after a restore gets the same keys
+			r.Started, r.Input, r.Values = s.p.Now(), data, contract.EncodedValuesOf(ctx)
+			r.Seed = cmp.Or(contract.CauseOf(ctx), rand.Text()) + flow // an event that is delivered again gets the same keys
+			r.CausedAt = cmp.Or(keyscope.Of(ctx), new(keyscope.Scope)).EventTime
 			if r.setStatus(Running, r.Started, f.Keep); deadline != 0 {
 				r.Deadline = r.Started.Add(deadline)
 			}
@@ -121,13 +125,13 @@ func (s *Store) Start(ctx context.Context, flow, key string, input any, deadline
 // Signal keeps an event for a run that is open or has yet to start, in the transaction of ctx.
 func (s *Store) Signal(ctx context.Context, flow, key, topic string, event any) error {
 	data, err := encode(event)
-	if err != nil || !isValidKey(key) { // no run can have such a key
+	if err != nil || validKey(key) == "" {
 		return err
 	}
 	return s.createOrChange(ctx, flow, key, func(r *record) (bool, error) {
 		if r.status == unstarted {
 			r.Values = cmp.Or(r.Values, contract.EncodedValuesOf(ctx))
-			r.setStatus(unstarted, s.p.Clock.Now(), max(s.flows[flow].Keep, defaultKeep))
+			r.setStatus(unstarted, s.p.Now(), max(s.flows[flow].Keep, defaultKeep))
 		} else if !r.status.isOpen() {
 			return false, nil
 		}
@@ -141,58 +145,64 @@ func (s *Store) Signal(ctx context.Context, flow, key, topic string, event any) 
 	})
 }
 
-// Cancel has a run undone. An operator may also cancel a parked run, and thereby vouches that its open step needs no undo.
-func (s *Store) Cancel(ctx context.Context, flow, key string, byOperator bool) error {
+// Requester says who asks for a change of a run.
+type Requester int
+
+// Only an operator may release a run that a restore has parked. Only an operator who names a parked run may cancel it in a step without an
+// undo, and thereby vouches that the step has had no effect.
+const (
+	ByCode Requester = iota
+	byOperatorInBulk
+	byOperator
+)
+
+// Cancel has a run undone.
+func (s *Store) Cancel(ctx context.Context, flow, key string, by Requester) error {
 	return s.change(ctx, flow, key, func(r *record) (bool, error) {
 		switch final := r.finalStep(); {
-		case r.status == unstarted:
-			return false, sql.ErrNoRows
 		case r.status == Undone || r.status == Undoing:
 			return false, nil
 		case !r.status.isOpen():
-			return false, status.New(status.Conflict, "too_late", "the run %q is %s, and cannot be canceled", key, r.status)
+			return false, r.errNotOpen()
 		case final != nil && final.Status == Done:
 			return false, status.New(status.Conflict, "too_late", "the run %q has done the step %q, which cannot be undone", key, final.Name)
-		case r.status == Parked && !byOperator:
+		case r.status == Parked && by == ByCode:
 			return false, status.New(status.Conflict, "run_undecided", "the run %q waits for an operator: try again later", key)
-		case r.status != Parked && final != nil:
-			return false, status.New(status.Conflict, "run_undecided", "the run %q is in the step %q, which cannot be undone: try again later", key, final.Name)
+		case final != nil && (r.status != Parked || by != byOperator):
+			return false, status.New(status.Conflict, "run_undecided", "the run %q is in the step %q, which cannot be undone: "+
+				"try again later, or cancel it by its key once it is parked", key, final.Name)
 		}
 		r.fail(status.New(status.Canceled, "", "the run was canceled"))
-		s.reactivate(r)
+		r.IsRestored = r.IsRestored && by == ByCode
+		r.reactivate(s.p.Now())
 		return true, nil
 	})
 }
 
-// Resume makes an open run try its step again now. Only an operator may resume a run that a restore has parked.
-func (s *Store) Resume(ctx context.Context, flow, key string, byOperator bool) error {
-	return s.changeOpen(ctx, flow, key, func(r *record) error {
-		if r.problem == restoredProblem && !byOperator {
-			return status.New(status.Conflict, "run_undecided", "the run %q comes from a backup, and waits for an operator", key)
+// Resume makes an open run try its step again now.
+func (s *Store) Resume(ctx context.Context, flow, key string, by Requester) error {
+	return s.change(ctx, flow, key, func(r *record) (bool, error) {
+		switch {
+		case !r.status.isOpen():
+			return false, r.errNotOpen()
+		case strings.HasPrefix(r.problem, restoredPrefix) && by == ByCode:
+			return false, status.New(status.Conflict, "run_undecided", "the run %q comes from a backup, and waits for an operator", key)
+		case r.problem == restoredProblem:
+			r.releaseAfterRestore(s.p.Now())
 		}
-		s.reactivate(r)
-		return nil
+		r.reactivate(s.p.Now())
+		return true, nil
 	})
 }
 
-// reactivate ends a run's parking, and gives its open step all retries again.
-func (s *Store) reactivate(r *record) {
-	r.setStatus(r.activeStatus(Running), s.p.Clock.Now(), 0)
-	for _, step := range r.Steps {
-		if step.Attempts > 0 {
-			step.Failures, step.Due = 0, time.Time{}
+// drop ends an open run without any further step, even if the module no longer has its flow.
+func (s *Store) drop(ctx context.Context, flow, key string, _ Requester) error {
+	return s.change(ctx, flow, key, func(r *record) (bool, error) {
+		if !r.status.isOpen() {
+			return false, r.errNotOpen()
 		}
-	}
-}
-
-// Drop ends a parked run without any further step. It also takes an open run whose flow the module no longer has.
-func (s *Store) Drop(ctx context.Context, flow, key string, _ bool) error {
-	return s.changeOpen(ctx, flow, key, func(r *record) error {
-		if r.status != Parked && s.flows[flow] != nil {
-			return status.New(status.Conflict, "", "the run %q is %s, and only a parked run can be dropped: cancel it instead", key, r.status)
-		}
-		r.setStatus(Dropped, s.p.Clock.Now(), cmp.Or(s.flows[flow], &Definition{Keep: defaultKeep}).Keep)
-		return nil
+		r.setStatus(Dropped, s.p.Now(), cmp.Or(s.flows[flow], &Definition{Keep: defaultKeep}).Keep)
+		return true, nil
 	})
 }
 
@@ -200,8 +210,7 @@ func (s *Store) Drop(ctx context.Context, flow, key string, _ bool) error {
 func (s *Store) Park(ctx context.Context, flow, key string) error {
 	return s.change(ctx, flow, key, func(r *record) (isChanged bool, _ error) {
 		if isChanged = r.status.isActive(); isChanged {
-			r.setStatus(Parked, s.p.Clock.Now(), 0)
-			r.problem = oneLine("its job is parked: " + events.AttemptOf(ctx).Failure)
+			r.park(s.p.Now(), "its job is parked: "+events.AttemptOf(ctx).Failure)
 		}
 		return isChanged, nil
 	})
@@ -209,10 +218,7 @@ func (s *Store) Park(ctx context.Context, flow, key string) error {
 
 // State describes a run.
 func (s *Store) State(ctx context.Context, flow, key string) (State, error) {
-	if !isValidKey(key) {
-		return State{}, errNoRun(flow, key)
-	}
-	r, _, err := s.table.get(ctx, s.storedName(flow), key)
+	r, _, err := s.table.get(ctx, s.storedName(flow), validKey(key))
 	if errors.Is(err, sql.ErrNoRows) || r.status == unstarted {
 		return State{}, errNoRun(flow, key)
 	} else if err = cmp.Or(err, r.checkValues(contract.EncodedValuesOf(ctx))); err != nil {
@@ -228,41 +234,26 @@ func errNoRun(flow, key string) error {
 // createOrChange is like change, but first tries edit on a new row.
 func (s *Store) createOrChange(ctx context.Context, flow, key string, edit func(*record) (bool, error)) error {
 	r := &record{flow: s.storedName(flow), key: key, status: unstarted}
-	_, _ = edit(r) // it accepts an empty row
-	if isNew, err := s.table.insert(ctx, r); err != nil {
+	_, _ = edit(r)                                            // it accepts an empty row
+	if err := s.wake(ctx, flow, r, time.Time{}); err != nil { // first, because a caller may commit despite the error
 		return err
-	} else if !isNew {
-		return s.change(ctx, flow, key, edit)
+	} else if isNew, err := s.table.insert(ctx, r); isNew || err != nil {
+		return err
 	}
-	return s.wake(ctx, flow, r, time.Time{})
-}
-
-// changeOpen is like change, and refuses a run that has ended.
-func (s *Store) changeOpen(ctx context.Context, flow, key string, edit func(*record) error) error {
-	return s.change(ctx, flow, key, func(r *record) (bool, error) {
-		if r.status == unstarted {
-			return false, sql.ErrNoRows
-		} else if !r.status.isOpen() {
-			return false, status.New(status.Conflict, "too_late", "the run %q is already %s", key, r.status)
-		}
-		return true, edit(r)
-	})
+	return s.change(ctx, flow, key, edit)
 }
 
 // change locks a row and calls edit. If edit has changed the row, change saves it and wakes the run.
 func (s *Store) change(ctx context.Context, flow, key string, edit func(*record) (isChanged bool, err error)) error {
-	if !isValidKey(key) {
-		return errNoRun(flow, key)
-	}
 	err := s.table.transact(ctx, func(ctx context.Context) error {
-		r, err := s.table.lock(ctx, s.storedName(flow), key)
+		r, err := s.table.lock(ctx, s.storedName(flow), validKey(key))
 		if err = cmp.Or(err, r.checkValues(contract.EncodedValuesOf(ctx))); err != nil {
 			return err
 		}
 		if isChanged, err := edit(r); !isChanged || err != nil {
 			return err
 		}
-		if err := s.wake(ctx, flow, r, time.Time{}); err != nil { // first, because a caller may commit despite the error
+		if err := s.wake(ctx, flow, r, time.Time{}); err != nil {
 			return err
 		}
 		return s.table.update(ctx, r)
@@ -279,7 +270,8 @@ func (s *Store) wake(ctx context.Context, flow string, r *record, at time.Time) 
 	case r.status.isActive() && at.IsZero():
 		err = s.p.Outbox.Publish(ctx, event)
 	case r.status.isActive():
-		r.HasTimer, err = true, s.p.Outbox.PublishAt(ctx, at.Add(-s.p.Clock.Ahead()), event)
+		pause := at.Sub(s.p.Now()) // timers take the wall clock's time, which differs in tests and after a sudden jump
+		r.HasTimer, err = true, s.p.Outbox.PublishAt(ctx, time.Now().Add(pause), event)
 	case r.HasTimer:
 		_, err = s.p.Outbox.Cancel(ctx, Topic(flow), r.key)
 	}
@@ -289,16 +281,20 @@ func (s *Store) wake(ctx context.Context, flow string, r *record, at time.Time) 
 // Execute is the job of a flow. It continues a run until that waits or ends.
 func (s *Store) Execute(ctx context.Context, flow, key string) error {
 	for j := (&job{store: s, flow: s.flows[flow], began: time.Now()}); ; {
-		r, isOriginal, err := s.table.get(ctx, s.storedName(flow), key)
+		r, restoredAt, err := s.table.get(ctx, s.storedName(flow), key)
 		switch {
 		case errors.Is(err, sql.ErrNoRows), err == nil && !r.status.isActive():
 			return nil
-		case err == nil && !isOriginal:
+		case err == nil && restoredAt < 0:
 			err = cmp.Or(parkIfRestored(ctx, s), errChanged)
+		case err == nil && r.CausedAt != 0 && r.CausedAt < restoredAt: // the lost data may have had a run for the same event
+			r.park(s.p.Now(), restoredProblem)
+			err = s.table.update(ctx, r)
 		case err == nil:
 			err = j.execute(contract.WithEncodedValues(ctx, r.Values), r)
 		}
-		if !errors.Is(err, errChanged) {
+		mayLoseResult := j.unsaved != nil && status.CodeOf(err) == status.Unavailable // so a brief outage of the database repeats no step
+		if !errors.Is(err, errChanged) && (!mayLoseResult || wake.Sleep(ctx, time.Second) != nil) {
 			return err
 		}
 	}

@@ -44,7 +44,7 @@ func newTable(db *storage.DB) *table {
 	if db.Shared() {
 		t.rowID = `(SELECT tableoid::text || '/' || xmin::text FROM {holon_flows_version} ORDER BY id LIMIT 1)`
 	}
-	t.selectSQL = t.own(`SELECT ` + columns + `, EXISTS (SELECT 1 FROM {holon_flow_origin} WHERE one = 1 AND row_id = ` + t.rowID + `)
+	t.selectSQL = t.own(`SELECT ` + columns + `, coalesce((SELECT restored_at FROM {holon_flow_origin} WHERE one = 1 AND store_id = $3 AND row_id = ` + t.rowID + `), -1)
 		FROM {holon_flow_runs} WHERE key = $1 AND flow = $2`)
 	t.insertSQL = t.own(`INSERT INTO {holon_flow_runs} (` + columns + `) VALUES ($1, $2, $3, $4, $5, $6, $7, $8) ON CONFLICT DO NOTHING`)
 	t.updateSQL = t.own(`UPDATE {holon_flow_runs} SET version = version + 1, status = $4, since = $5, expires = $6, problem = $7, data = $8
@@ -60,10 +60,11 @@ func (t *table) transact(ctx context.Context, fn func(context.Context) error) er
 	return storage.Transact(ctx, t.sql, fn)
 }
 
-// get returns a row, or sql.ErrNoRows. isOriginal is false if the data may have been restored while the node was running.
-func (t *table) get(ctx context.Context, flow, key string) (r *record, isOriginal bool, err error) {
-	r, err = scanRecord(t.sql.QueryRowContext(ctx, t.selectSQL, key, flow).Scan, &isOriginal)
-	return r, isOriginal, err
+// get returns a row, or sql.ErrNoRows. restoredAt is the Unix time at which the last restore was noticed, or 0. It is negative if
+// parkIfRestored has yet to see this database.
+func (t *table) get(ctx context.Context, flow, key string) (r *record, restoredAt int64, err error) {
+	r, err = scanRecord(t.sql.QueryRowContext(ctx, t.selectSQL, key, flow, t.db.StoreID()).Scan, &restoredAt)
+	return r, restoredAt, err
 }
 
 // lock returns a row, or sql.ErrNoRows. Nobody else can change the row until the transaction ends, at any isolation level.

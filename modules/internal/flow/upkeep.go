@@ -2,7 +2,6 @@ package flow
 
 import (
 	"context"
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,7 +16,8 @@ const (
 	upkeepInterval = 5 * time.Second
 	// deleteBatchSize limits the rows that one transaction deletes, so that it does not delay other writes for long.
 	deleteBatchSize = 500
-	restoredProblem = "its module was restored from a backup, so it may have gone on since: find out how far, and then resume, cancel or drop it"
+	restoredPrefix  = "its module was restored from a backup"
+	restoredProblem = restoredPrefix + ", so it may have gone on since: find out how far, and then resume, cancel or drop it"
 )
 
 // Upkeep is the background worker of a module with flows.
@@ -35,10 +35,10 @@ func NewUpkeep(s *Store, metrics prometheus.Registerer) (*Upkeep, error) {
 		ConstLabels: prometheus.Labels{"module": s.p.DB.Module()}}, func() float64 { return float64(u.parked.Load()) }))
 }
 
-// Start must return before the module handles events.
+// Start parks the runs of a restored database, and begins the background work.
 func (u *Upkeep) Start(ctx context.Context) error {
-	if err := parkIfRestored(ctx, u.store); err != nil {
-		return fmt.Errorf("look for runs of flows that come from a backup: %w", err)
+	if err := parkIfRestored(ctx, u.store); err != nil { // as on a full disk, where the node must start; no run goes on without this check
+		u.store.p.Log.WarnContext(ctx, "cannot find out whether the runs of flows come from a backup", "err", err)
 	}
 	ctx, u.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	u.running.Go(func() {
@@ -61,7 +61,7 @@ func (u *Upkeep) RunOnce(ctx context.Context) {
 	for hasExpired := true; hasExpired; {
 		var parked int64
 		err := t.sql.QueryRowContext(ctx, t.own(`SELECT count(*), EXISTS (SELECT 1 `+expired+`) FROM {holon_flow_runs} WHERE status = 'parked'`),
-			p.Clock.Now().UnixMicro()).Scan(&parked, &hasExpired)
+			p.Now().UnixMicro()).Scan(&parked, &hasExpired)
 		if err != nil { // the module's health check reports a database that cannot be read
 			return
 		}
@@ -69,7 +69,7 @@ func (u *Upkeep) RunOnce(ctx context.Context) {
 			return
 		}
 		_, err = t.sql.ExecContext(storage.Freeing(ctx), t.own(`DELETE `+expired+` AND (key, flow) IN (SELECT key, flow `+expired+` LIMIT $2)`),
-			p.Clock.Now().UnixMicro(), deleteBatchSize)
+			p.Now().UnixMicro(), deleteBatchSize)
 		if hasExpired = err == nil; err != nil && ctx.Err() == nil {
 			p.Log.Error("cannot delete the expired runs of flows", "err", err)
 		}
@@ -82,14 +82,15 @@ func parkIfRestored(ctx context.Context, s *Store) error {
 	t, parked := s.table, int64(0)
 	err := t.transact(storage.Freeing(ctx), func(ctx context.Context) error {
 		var isRestored bool
-		err := t.sql.QueryRowContext(ctx, t.own(`INSERT INTO {holon_flow_origin} (one, store_id, row_id) VALUES (1, $1, '')
+		err := t.sql.QueryRowContext(ctx, t.own(`INSERT INTO {holon_flow_origin} (one, store_id, row_id, restored_at) VALUES (1, $1, '', 0)
 			ON CONFLICT (one) DO UPDATE SET one = 1 RETURNING store_id <> $1 OR row_id <> '' AND `+t.rowID+` NOT IN ('', row_id)`), t.db.StoreID()).Scan(&isRestored)
 		if isRestored {
 			parked, err = rowsAffected(t.sql.ExecContext(ctx, t.own(`UPDATE {holon_flow_runs} SET version = version + 1, status = 'parked', since = $1,
-				problem = $2 WHERE status = 'parked' OR `+isActive), s.p.Clock.Now().UnixMicro(), restoredProblem))
+				problem = $2 WHERE status = 'parked' OR `+isActive), s.p.Now().UnixMicro(), restoredProblem))
 		}
 		if err == nil {
-			_, err = t.sql.ExecContext(ctx, t.own(`UPDATE {holon_flow_origin} SET store_id = $1, row_id = `+t.rowID), t.db.StoreID())
+			_, err = t.sql.ExecContext(ctx, t.own(`UPDATE {holon_flow_origin} SET store_id = $1, row_id = `+t.rowID+`,
+				restored_at = CASE WHEN $2 THEN $3 ELSE restored_at END`), t.db.StoreID(), isRestored, s.p.Now().Unix())
 		}
 		return err
 	})

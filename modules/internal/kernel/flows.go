@@ -2,6 +2,7 @@ package kernel
 
 import (
 	"log/slog"
+	"time"
 
 	"go.uber.org/fx"
 
@@ -27,6 +28,7 @@ type flowTestHooks struct {
 }
 
 func newFlowStore(db *storage.DB, o *events.Outbox, releases *release.Store, p Placement, c *ScheduleClock, log *slog.Logger, hooks flowTestHooks) *flow.Store {
-	releases.Flows = flow.NewStore(flow.Params{DB: db, Outbox: o, Delivery: p.Delivery, Clock: c, Log: log, Crash: hooks.Crash})
+	now := func() time.Time { return c.Now().UTC() }
+	releases.Flows = flow.NewStore(flow.Params{DB: db, Outbox: o, Delivery: p.Delivery, Now: now, Log: log, Crash: hooks.Crash})
 	return releases.Flows
 }

@@ -20,11 +20,8 @@ func newScheduleClock(c *events.Clock) *ScheduleClock { return &ScheduleClock{cl
 
 // Now ignores a sudden forward jump of the system clock until the new time is trusted. Otherwise a scheduled job could run early.
 func (c *ScheduleClock) Now() time.Time {
-	return time.Now().Add(c.Ahead() - max(c.clock.Jump().By, 0))
+	return time.Now().Add(time.Duration(c.ahead.Load()) - max(c.clock.Jump().By, 0))
 }
-
-// Ahead returns the time by which a test has moved the clock.
-func (c *ScheduleClock) Ahead() time.Duration { return time.Duration(c.ahead.Load()) }
 
 // Advance moves the clock. It is for tests, which then call Announce.
 func (c *ScheduleClock) Advance(by time.Duration) { c.ahead.Add(int64(by)) }

@@ -24,7 +24,7 @@ type Flow[In any] struct {
 	Deadline time.Duration
 	// Timeout limits each attempt of a step. 0 means two thirds of the setting delivery.timeout.
 	Timeout time.Duration
-	// Retry lists the pauses after a step's failed attempts, as contract.Subscriber.Retry does. nil means the setting delivery.retry.
+	// Retry lists the pauses after a step's failed attempts. An empty list means no retry, and nil the setting delivery.retry.
 	Retry []time.Duration
 	// Concurrency is the number of runs that a node works on at once, up to 1024. Waiting runs do not count. 0 means 64.
 	Concurrency int
@@ -53,13 +53,13 @@ func (f Flow[In]) State(ctx context.Context, s *Store, key string) (State, error
 // Otherwise it fails with status.Conflict. The reason is "too_late" if the run has ended, or has done a step without an undo. It is
 // "run_undecided" while the run is in such a step, or is parked.
 func (f Flow[In]) Cancel(ctx context.Context, s *Store, key string) error {
-	return (*flow.Store)(s).Cancel(ctx, f.Name, key, false)
+	return (*flow.Store)(s).Cancel(ctx, f.Name, key, flow.ByCode)
 }
 
 // Resume makes a run that is parked, or waits for a retry, try again now with all its retries. It fails with status.Conflict if the run has
 // ended, or if a restore has parked it.
 func (f Flow[In]) Resume(ctx context.Context, s *Store, key string) error {
-	return (*flow.Store)(s).Resume(ctx, f.Name, key, false)
+	return (*flow.Store)(s).Resume(ctx, f.Name, key, flow.ByCode)
 }
 
 type (
@@ -100,7 +100,7 @@ const (
 type Run flow.Execution
 
 // Func is the function of a step or of an undo. It runs outside a transaction, at least once. Each attempt gets the same idempotency key,
-// which no other step has.
+// which no other step has. If an earlier attempt has had its effect, the next must succeed without another.
 type Func = func(ctx context.Context, once contract.Once) error
 
 // NothingToUndo is the undo of a step that may stay done, such as a query.
@@ -111,7 +111,8 @@ func NothingToUndo(context.Context, contract.Once) error { return nil }
 // Do returns an error only if the step has returned a *status.Error with the code Malformed, Invalid, NotFound, Conflict, PreconditionFailed
 // or TooLarge. After any other error the step is tried again, as a job is. If its last attempt fails too, the run is undone.
 //
-// When a run is undone, the undos of all steps that have begun run in reverse order. So undo must also succeed if the step had no effect.
+// When a run is undone, the undos of all steps that have begun run in reverse order. So undo must also succeed if the step had no effect,
+// and must keep a late request of the step from having one.
 //
 // A nil undo means that the step cannot be undone. No deadline or cancellation interrupts such a step, and the run is parked if the outcome
 // stays unknown. Once the step is done, the run is never undone: all later steps need a nil undo, and a failure parks the run.
@@ -121,21 +122,12 @@ func (r *Run) Do(name string, step, undo Func) error {
 }
 
 // Do is like [Run.Do], for a step with a result.
-func Do[T any](r *Run, name string, step func(context.Context, contract.Once) (T, error), undo Func) (result T, err error) {
-	action := func(ctx context.Context, once contract.Once) (any, error) { return step(ctx, once) }
-	err = (*flow.Execution)(r).Do(name, action, actionOf(undo), &result, flow.CheckType[T])
-	return result, err
+func Do[T any](r *Run, name string, step func(context.Context, contract.Once) (T, error), undo Func) (T, error) {
+	return flow.Do((*flow.Execution)(r), name, step, undo)
 }
 
 // Undo adds an undo that belongs to no step. At the top of the function, it can undo what the transaction of [Flow.Start] has done.
-func (r *Run) Undo(name string, undo Func) { (*flow.Execution)(r).Undo(name, actionOf(undo)) }
-
-func actionOf(f Func) flow.Action {
-	if f == nil {
-		return nil
-	}
-	return func(ctx context.Context, once contract.Once) (any, error) { return nil, f(ctx, once) }
-}
+func (r *Run) Undo(name string, undo Func) { (*flow.Execution)(r).Undo(name, undo) }
 
 // Sleep pauses the run for d. A run that waits holds no goroutine.
 func (r *Run) Sleep(d time.Duration) { (*flow.Execution)(r).Sleep(d) }

@@ -14,7 +14,8 @@ CREATE INDEX holon_flow_runs_by_status ON holon_flow_runs (status, since);
 CREATE INDEX holon_flow_runs_by_expiry ON holon_flow_runs (expires) WHERE expires > 0;
 
 CREATE TABLE holon_flow_origin (
-  one      bigint PRIMARY KEY,
-  store_id text NOT NULL,
-  row_id   text NOT NULL
+  one         bigint PRIMARY KEY,
+  store_id    text NOT NULL,
+  row_id      text NOT NULL,
+  restored_at bigint NOT NULL
 );
