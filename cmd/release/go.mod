@@ -4,16 +4,23 @@ go 1.26.0
 
 replace holon => ../..
 
-// oasdiff and apidiff ask for later versions than holon has. With those, Go would compile holon a second time for this module.
+// oasdiff, apidiff and DBOS ask for later versions than holon has. With those, Go would compile holon a second time for this module.
 exclude (
+	github.com/jackc/puddle/v2 v2.2.4
 	github.com/spf13/pflag v1.1.0
 	go.yaml.in/yaml/v3 v3.0.6
 	golang.org/x/sync v0.25.0
+	golang.org/x/sys v0.50.0
+	golang.org/x/text v0.44.0
 	golang.org/x/tools v0.53.0
+	modernc.org/libc v1.81.2
+	modernc.org/memory v1.13.0
+	modernc.org/sqlite v1.62.0
 )
 
 require (
 	github.com/CycloneDX/cyclonedx-go v0.12.0
+	github.com/dbos-inc/dbos-transact-golang v1.9.0
 	github.com/getkin/kin-openapi v0.154.0
 	github.com/go-kit/kit v0.13.0
 	github.com/golang-jwt/jwt/v5 v5.3.1
@@ -71,6 +78,7 @@ require (
 	github.com/hashicorp/golang-lru/v2 v2.0.7 // indirect
 	github.com/hashicorp/memberlist v0.7.0 // indirect
 	github.com/inconshreveable/mousetrap v1.1.0 // indirect
+	github.com/jackc/pgerrcode v0.0.0-20250907135507-afb5586c32a6 // indirect
 	github.com/jackc/pgpassfile v1.0.0 // indirect
 	github.com/jackc/pgservicefile v0.0.0-20240606120523-5a60cdf6a761 // indirect
 	github.com/jackc/puddle/v2 v2.2.3 // indirect
@@ -106,6 +114,7 @@ require (
 	github.com/riverqueue/river/riverdriver v0.51.2 // indirect
 	github.com/riverqueue/river/rivershared v0.51.2 // indirect
 	github.com/riverqueue/river/rivertype v0.51.2 // indirect
+	github.com/robfig/cron/v3 v3.0.1 // indirect
 	github.com/rs/xid v1.6.0 // indirect
 	github.com/santhosh-tekuri/jsonschema/v6 v6.0.3 // indirect
 	github.com/sean-/seed v0.0.0-20170313163322-e2103e2c3529 // indirect

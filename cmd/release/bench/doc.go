@@ -1,12 +1,13 @@
 // Package bench measures the throughput on PostgreSQL of the real holon binary, and of a team's own program in ./team. It compares the
-// results with the program in ./peer, which does the same work without holon. The package has only benchmarks and their test, and
+// results with the program in ./peer, which does the same work without holon. The package has only benchmarks and tests, and
 // needs Linux and an installed PostgreSQL. Run it in this folder:
 //
 //	go test -run '^$' -bench . -timeout 1h
 //
 // The benchmarks are in bench_test.go. Each starts a system (systems_test.go), puts load on it (load_generator_test.go), and records
 // the CPU time and SQL statements that it uses (resource_usage_test.go). A summary table is printed at the end (report_test.go).
-// docs/performance.md has the results. Only Orders//pgbouncer needs PgBouncer. BenchmarkJobs (jobs_test.go) describes its own method.
+// docs/performance.md has the results. Only Orders//pgbouncer needs PgBouncer. BenchmarkJobs (jobs_test.go), BenchmarkFlows
+// (flows_test.go) and the proof TestWaitingRuns (waiting_runs_test.go) describe their own methods.
 //
 // # The systems
 //
@@ -47,8 +48,10 @@
 //
 //   - HOLON_BENCH_SECONDS is the length of each load. For BenchmarkHandler it is the backlog in thousands of events.
 //   - HOLON_BENCH_ROUNDS is the number of rounds.
+//   - HOLON_BENCH_RUNS is the number of runs in BenchmarkFlows and TestWaitingRuns.
+//   - HOLON_BENCH_FINISHED is the number of runs that warm up the node of TestWaitingRuns.
 //   - HOLON_BENCH_ALONE=1 skips the systems that holon is compared with.
 //   - HOLON_BENCH_PROFILE names a folder for CPU and allocation profiles of the first node. It also lists the statements that took the
-//     most time.
+//     most time. BenchmarkFlows only lists the statements: profile it with -cpuprofile.
 //   - HOLON_TEST_BINARY names a holon binary to measure instead of building one. ./team and ./ledger are always built from the source.
 package bench
