@@ -27,7 +27,7 @@ var seededFaults = []struct {
 }{
 	{name: "repeat", kind: "check", cause: "repeat:payment.jobs", causeText: "a side effect that is not safe to repeat"},
 	{name: "memory", kind: "check", cause: "restart:payment", causeText: "state kept in memory"},
-	{name: "order", kind: "check", cause: "reorder:payment.jobs", causeText: "events of different keys in order"},
+	{name: "order", kind: "check", cause: "reorder:payment.events", causeText: "events of different keys in order"},
 	{name: "loop", kind: "loop", subject: "order.get"},
 	{name: "dependency", kind: "dependency", subject: "user"},
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -124,8 +125,8 @@ func (f *shopCluster) stop() {
 	}
 }
 
-// awaitAllEffects waits until all events are handled. A handler on one node can publish an event for another, so it repeats until the
-// event counts stop changing.
+// awaitAllEffects waits until all events are handled, and no payment waits for a retry. A handler on one node can publish an event for
+// another, so it repeats until the event counts stop changing.
 func (f *shopCluster) awaitAllEffects() {
 	f.t.Helper()
 	f.awaitReady()
@@ -133,6 +134,11 @@ func (f *shopCluster) awaitAllEffects() {
 		before := f.countEvents()
 		for _, n := range f.nodes {
 			n.AwaitEventsDelivered()
+			require.Eventually(f.t, func() bool {
+				var timers struct{ Items []struct{} }
+				n.GetAdminJSON("/events/due", &timers)
+				return len(timers.Items) == 0
+			}, retryTimeout, 20*time.Millisecond)
 		}
 		if maps.Equal(before, f.countEvents()) {
 			return

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -71,6 +72,7 @@ func runScenario(t *testing.T, groups [][]string) (s scenarioResult) {
 		{price: bankLimit + 1, state: "cancelled"},
 		{price: 200, state: "cancelled", begin: m.blockReservations, end: func(id string) {
 			require.Equal(t, http.StatusOK, buyer.request("POST", "/orders/"+id+"/cancel", "", nil, nil))
+			require.Eventually(t, func() bool { return b.Payments()[id].Released }, retryTimeout, 5*time.Millisecond)
 			m.unblockReservations()
 		}},
 		{price: 300, state: "confirmed", begin: m.holdResponsesUntilRetry},
@@ -97,6 +99,7 @@ func runScenario(t *testing.T, groups [][]string) (s scenarioResult) {
 	require.Len(t, b.Payments(), len(ids), "the bank knows of nothing else")
 	require.Equal(t, []int{1, 0, 0, 1}, []int{s.payments[0].Charges, s.payments[1].Charges, s.payments[2].Charges, s.payments[3].Charges})
 	s.events = shop.countEvents()
+	delete(s.events, "payment.pay payment.pay delivered") // how often a run is woken depends on timing
 	shop.stop()
 	return s
 }

@@ -1,15 +1,13 @@
 package payment
 
 import (
-	"database/sql"
-	"embed"
-	"net/http"
+	"context"
 	"time"
 
 	"holon/modules"
 	"holon/modules/order"
+	"holon/modules/storage/steps"
 	"holon/transport/contract"
-	"holon/transport/events"
 )
 
 // Settings is the section `payment` of the configuration.
@@ -18,29 +16,29 @@ type Settings struct {
 	Limit time.Duration `yaml:"limit" help:"how long an order waits for its payment before it is cancelled"`
 }
 
-// becameOverdue gets an event when an order's time limit for payment has passed, whether or not the order was paid.
-var becameOverdue = contract.Topic[order.Order]{Name: "payment.overdue", Schema: 1,
-	Key: func(o order.Order) string { return o.ID }, Version: func(o order.Order) int64 { return o.Version }}
-
-//go:embed migrations
-var migrations embed.FS
+var payFlow = steps.Flow[order.Order]{Name: "payment.pay", Key: func(o order.Order) string { return o.ID }}
 
 // Module returns the payment module, for a program's list of modules.
-//
-// Events of different publishers do not wait for each other, so an order can time out while its payment still waits for the bank.
 func Module() modules.Module {
-	return modules.New(contract.Contract{Module: "payment", Major: 1, Topics: []contract.AnyTopic{becameOverdue}}, newService,
+	return modules.New(contract.Contract{Module: "payment", Major: 1}, newBankClient,
 		modules.About("what customers pay for their orders"),
 		modules.Settings(func() *Settings { return &Settings{Bank: "http://127.0.0.1:9090", Limit: 15 * time.Minute} }),
-		modules.Database(migrations),
-		// A job may call the bank and other modules. A function of On runs in a transaction.
-		modules.Job(order.WasCreated, (*service).pay),
-		modules.Job(order.WasCancelled, (*service).refund),
-		modules.On(order.WasCreated, (*service).scheduleTimeout),
-		modules.Job(becameOverdue, (*service).cancelIfUnpaid))
+		modules.Database(nil), // holds the flow's runs
+		modules.Flow(payFlow, pay),
+		modules.On(order.WasCreated, start),
+		modules.Job(order.WasCancelled, release))
 }
 
-func newService(db *sql.DB, settings *Settings, orders order.Service, outbox *events.Outbox) *service {
-	bank := bankClient{settings.Bank, &http.Client{Timeout: bankTimeout}}
-	return &service{orders: orders, bank: bank, store: paymentStore{db}, outbox: outbox, timeout: settings.Limit}
+// start begins the payment of a new order, in the handler's transaction.
+func start(ctx context.Context, o order.Order, runs *steps.Store, settings *Settings) error {
+	flow := payFlow
+	flow.Deadline = settings.Limit
+	_, err := flow.Start(ctx, runs, o)
+	return err
+}
+
+// release gives back the money of a cancelled order, whoever has cancelled it and when. It may overtake the flow, because the bank reserves
+// nothing after a release. As an undo, it would delay the cancellation for as long as the bank is down.
+func release(ctx context.Context, o order.Order, bank bankClient) error {
+	return bank.post(ctx, "release", o)
 }

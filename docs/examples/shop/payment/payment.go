@@ -1,100 +1,70 @@
 // Package payment charges customers for their orders. For a new order, it reserves the money at a bank, confirms the order and captures the
 // money. It cancels an order that cannot be paid, and releases the money of a cancelled order.
 //
-// payment.go has these steps, bank_client.go calls the bank, store.go records the results, and module.go declares the module.
+// payment.go has the flow and its steps, bank_client.go calls the bank, and module.go declares the module.
 package payment
 
 import (
 	"context"
-	"errors"
-	"time"
 
 	"holon/modules/order"
+	"holon/modules/storage/steps"
 	"holon/transport/contract"
-	"holon/transport/events"
 	"holon/transport/status"
 )
 
-// service has the module's event handlers. After a crash or an error, a handler runs again from the top. That is safe because each request
-// has the order's ID: the bank and the order module recognise a repeat, and return the same result.
-type service struct {
-	orders  order.Service
-	bank    bankClient
-	store   paymentStore
-	outbox  *events.Outbox
-	timeout time.Duration
-}
-
-// pay handles a new order: it reserves the money, confirms the order and captures the money.
-func (s *service) pay(ctx context.Context, o order.Order) error {
-	err := s.bank.reserve(ctx, o.ID, o.Total, o.Currency)
-	if errors.Is(err, errDeclined) {
-		return s.cancelOrder(ctx, o, "declined")
-	}
-	if err != nil {
-		return err // the event is delivered again
-	}
-	_, err = s.orders.Confirm(ctx, order.ChangeRequest{ID: o.ID, Once: idempotencyKey(o)})
-	switch conflictingStatus(err) {
-	case order.Cancelled: // the customer or an admin cancelled the order in the meantime
-		return s.refund(ctx, o)
-	case order.Confirmed: // an admin or an earlier attempt already confirmed the order
-	default:
-		if err != nil {
-			return err
-		}
-	}
-	if err := s.bank.capture(ctx, o.ID); err != nil {
+// pay is the flow's function. If the bank declines or the deadline passes, holon runs the undo.
+func pay(r *steps.Run, o order.Order, orders order.Service, bank bankClient) error {
+	p := payment{o, orders, bank}
+	r.Undo("order", p.cancel)
+	if err := r.Do("reserve", p.reserve, steps.NothingToUndo); err != nil { // a job releases the money of each cancelled order
 		return err
 	}
-	return s.store.setState(ctx, o.ID, "paid")
-}
-
-// refund releases the money of a cancelled order. The request needs no amount, because the bank has recorded it.
-func (s *service) refund(ctx context.Context, o order.Order) error {
-	if err := s.bank.release(ctx, o.ID); err != nil {
+	if err := r.Do("confirm", p.confirm, nil); err != nil { // nil: a confirmed order cannot be cancelled
 		return err
 	}
-	return s.store.setState(ctx, o.ID, "released")
+	return r.Do("capture", p.capture, nil)
 }
 
-// scheduleTimeout schedules the event becameOverdue for a new order.
-func (s *service) scheduleTimeout(ctx context.Context, o order.Order) error {
-	return s.outbox.PublishAt(ctx, time.Now().Add(s.timeout), becameOverdue.Fact(o))
+// payment has the steps for one order. A step may run twice: the bank recognises that by the order's ID, and the order module by once.
+type payment struct {
+	order  order.Order
+	orders order.Service
+	bank   bankClient
 }
 
-// cancelIfUnpaid cancels an order that has not been paid in time, for example because the bank does not respond.
-func (s *service) cancelIfUnpaid(ctx context.Context, o order.Order) error {
-	state, err := s.store.state(ctx, o.ID)
-	if err != nil || state != "" {
-		return err
-	}
-	return s.cancelOrder(ctx, o, "overdue")
+func (p payment) reserve(ctx context.Context, _ contract.Once) error {
+	return p.bank.post(ctx, "reserve", p.order)
 }
 
-// cancelOrder cancels an order and records the reason, unless the order is already confirmed or cancelled. The order module then publishes
-// order.WasCancelled, and refund releases the money.
-func (s *service) cancelOrder(ctx context.Context, o order.Order, reason string) error {
-	_, err := s.orders.Cancel(ctx, order.ChangeRequest{ID: o.ID, Once: idempotencyKey(o)})
-	if conflictingStatus(err) != "" {
+func (p payment) confirm(ctx context.Context, once contract.Once) error {
+	_, err := p.orders.Confirm(ctx, order.ChangeRequest{ID: p.order.ID, Once: once})
+	if isAlready(order.Confirmed, err) { // by an admin
 		return nil
 	}
-	if err != nil {
-		return err
-	}
-	return s.store.setState(ctx, o.ID, reason)
+	return err
 }
 
-// idempotencyKey returns the key by which the order module recognises a repeated request to change the order.
-func idempotencyKey(o order.Order) contract.Once {
-	return contract.Once{Key: "payment-" + o.ID, Fingerprint: []byte(o.ID)}
+func (p payment) capture(ctx context.Context, _ contract.Once) error {
+	return p.bank.post(ctx, "capture", p.order)
 }
 
-// conflictingStatus returns the order's status if err says that the order is already confirmed or cancelled. For any other error, and for
-// nil, it returns "".
-func conflictingStatus(err error) order.Status {
-	if e, ok := errors.AsType[*status.Error](err); ok && e.Name() == "wrong_order_status" {
-		return order.Status(e.Details["status"])
+// cancel cancels the order. If an admin has confirmed it meanwhile, the customer must pay after all. Should the bank decline that, the run
+// is parked for an operator.
+func (p payment) cancel(ctx context.Context, once contract.Once) error {
+	_, err := p.orders.Cancel(ctx, order.ChangeRequest{ID: p.order.ID, Once: once})
+	switch {
+	case isAlready(order.Cancelled, err):
+		return nil
+	case isAlready(order.Confirmed, err):
+		if err = p.reserve(ctx, once); err == nil {
+			return p.capture(ctx, once)
+		}
 	}
-	return ""
+	return err
+}
+
+// isAlready reports whether the order module has refused a change because the order has the status s.
+func isAlready(s order.Status, err error) bool {
+	return err != nil && status.From(err).Name() == "wrong_order_status" && status.From(err).Details["status"] == string(s)
 }

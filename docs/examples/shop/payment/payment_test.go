@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -19,7 +20,6 @@ import (
 	"holon/modules/order/orderfx"
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
-	"holon/transport/events"
 
 	"shop/bank"
 	"shop/payment"
@@ -27,23 +27,34 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// runWithBank runs a test against the shop and the bank b, with the modules in one process and on separate nodes.
-func runWithBank(t *testing.T, b *bank.Bank, limit time.Duration, test func(t *testing.T, n *modulestest.Node, token string)) {
-	t.Helper()
-	retry := []time.Duration{time.Millisecond}
-	for len(retry) < 40 { // enough retries that no event runs out of them
-		retry = append(retry, min(2*retry[len(retry)-1], 100*time.Millisecond))
-	}
-	server := httptest.NewServer(b)
-	t.Cleanup(server.Close)
-	modulestest.Each(t, []modules.Module{
+func shopModules() []modules.Module {
+	return []modules.Module{
 		gatewayfx.Module(), userfx.Module(), payment.Module(),
 		orderfx.Module().Grant(order.Confirm, "payment").Grant(order.Cancel, "payment"),
-	}, func(t *testing.T, n *modulestest.Node) {
+	}
+}
+
+// withBank serves b, and makes it the shop's bank. An order waits for its payment for limit.
+func withBank(t *testing.T, b *bank.Bank, limit time.Duration) modulestest.Option {
+	t.Helper()
+	server := httptest.NewServer(b)
+	t.Cleanup(server.Close)
+	return modulestest.Settings("payment", func(s *payment.Settings) { s.Bank, s.Limit = server.URL, limit })
+}
+
+// runWithBank runs a test against the shop and the bank b, with the modules in one process and on separate nodes.
+func runWithBank(t *testing.T, b *bank.Bank, test func(t *testing.T, n *modulestest.Node, token string)) {
+	t.Helper()
+	modulestest.Each(t, shopModules(), func(t *testing.T, n *modulestest.Node) {
 		_, token := n.SignUp(t, "ada@example.com")
 		test(t, n, token)
-	}, modulestest.Settings("payment", func(s *payment.Settings) { s.Bank, s.Limit = server.URL, limit }),
-		modulestest.Delivery(func(s *events.Settings) { s.Retry = retry }))
+	}, withBank(t, b, time.Hour))
+}
+
+func confirmAsAdmin(t *testing.T, n *modulestest.Node, id string) error {
+	t.Helper()
+	_, err := modulestest.Client[order.Service](n, "order", contract.Gateway).Confirm(modulestest.As(t, "root", contract.RoleAdmin), order.ChangeRequest{ID: id})
+	return err
 }
 
 func placeOrder(t *testing.T, n *modulestest.Node, token string, price int) (id string) {
@@ -68,9 +79,9 @@ func orderStatus(t *testing.T, n *modulestest.Node, token, id string) string {
 func TestPaid(t *testing.T) {
 	t.Parallel()
 	b := &bank.Bank{MaxAmount: 1000}
-	runWithBank(t, b, time.Hour, func(t *testing.T, n *modulestest.Node, token string) {
+	runWithBank(t, b, func(t *testing.T, n *modulestest.Node, token string) {
 		cheap, expensive := placeOrder(t, n, token, 999), placeOrder(t, n, token, 1001)
-		n.AwaitEvents(t)
+		n.Advance(t, time.Hour)
 		require.Equal(t, "confirmed", orderStatus(t, n, token, cheap))
 		require.Equal(t, bank.Payment{Amount: 999, Reserved: true, Captured: true, Charges: 1}, b.Payments()[cheap])
 		require.Equal(t, "cancelled", orderStatus(t, n, token, expensive))
@@ -92,12 +103,12 @@ func TestConfirmedByAdmin(t *testing.T) {
 		}
 		return 0
 	}}
-	runWithBank(t, b, time.Hour, func(t *testing.T, n *modulestest.Node, token string) {
+	runWithBank(t, b, func(t *testing.T, n *modulestest.Node, token string) {
 		id := placeOrder(t, n, token, 100)
-		_, err := modulestest.Client[order.Service](n, "order", contract.Gateway).Confirm(modulestest.As(t, "root", contract.RoleAdmin), order.ChangeRequest{ID: id})
+		err := confirmAsAdmin(t, n, id)
 		close(confirmed(id))
 		require.NoError(t, err)
-		n.AwaitEvents(t)
+		n.Advance(t, time.Hour)
 		require.Equal(t, bank.Payment{Amount: 100, Reserved: true, Captured: true, Charges: 1}, b.Payments()[id])
 	})
 }
@@ -112,7 +123,7 @@ func TestUnreliableBank(t *testing.T) {
 		}
 		return 0
 	}}
-	runWithBank(t, b, time.Hour, func(t *testing.T, n *modulestest.Node, token string) {
+	runWithBank(t, b, func(t *testing.T, n *modulestest.Node, token string) {
 		var placed []string
 		for i := range 40 {
 			id := placeOrder(t, n, token, 100+i)
@@ -121,7 +132,7 @@ func TestUnreliableBank(t *testing.T) {
 				n.Do(t, modulestest.Request{Method: http.MethodPost, Path: "/orders/" + id + "/cancel", Token: token})
 			}
 		}
-		n.AwaitEvents(t)
+		n.Advance(t, time.Hour)
 		for _, id := range placed {
 			p := b.Payments()[id]
 			switch state := orderStatus(t, n, token, id); state {
@@ -138,17 +149,42 @@ func TestUnreliableBank(t *testing.T) {
 	})
 }
 
-// TestOverdue checks that an order is cancelled if the bank stays unavailable beyond the time limit.
+// TestOverdue keeps the bank down beyond the time limit. That cancels an order, unless an admin has confirmed it.
 func TestOverdue(t *testing.T) {
 	t.Parallel()
-	b := &bank.Bank{InjectFault: func(_, step, _ string) int {
-		if step == "reserve" {
-			return http.StatusServiceUnavailable
+	var isUp atomic.Bool
+	b := &bank.Bank{InjectFault: func(phase, step, _ string) int {
+		if isUp.Load() || phase == "before" && step == "reserve" { // the money is reserved, but the shop does not learn that
+			return 0
 		}
-		return 0
+		return http.StatusServiceUnavailable
 	}}
-	runWithBank(t, b, 50*time.Millisecond, func(t *testing.T, n *modulestest.Node, token string) {
-		id := placeOrder(t, n, token, 100)
-		require.Eventually(t, func() bool { return orderStatus(t, n, token, id) == "cancelled" }, 20*time.Second, 10*time.Millisecond)
-	})
+	n := modulestest.Start(t, modulestest.Wire, shopModules(), withBank(t, b, time.Minute))
+	_, token := n.SignUp(t, "ada@example.com")
+	overdue, confirmed := placeOrder(t, n, token, 100), placeOrder(t, n, token, 200)
+	require.NoError(t, confirmAsAdmin(t, n, confirmed))
+	n.Advance(t, 10*time.Second)
+	require.Equal(t, "created", orderStatus(t, n, token, overdue))
+	n.Advance(t, 51*time.Second)
+	require.Equal(t, "cancelled", orderStatus(t, n, token, overdue))
+
+	isUp.Store(true)
+	n.Advance(t, time.Minute)
+	require.Equal(t, bank.Payment{Amount: 100, Reserved: true, Released: true}, b.Payments()[overdue])
+	require.Equal(t, bank.Payment{Amount: 200, Reserved: true, Captured: true, Charges: 1}, b.Payments()[confirmed])
+}
+
+// TestCrashes checks that orders and money agree, whichever step or undo a crash interrupts.
+func TestCrashes(t *testing.T) {
+	t.Parallel()
+	b := &bank.Bank{MaxAmount: 1000}
+	modulestest.EachCrash(t, modulestest.Wire, shopModules(), func(t *testing.T, n *modulestest.Node) {
+		_, token := n.SignUp(t, "ada@example.com")
+		paid, declined := placeOrder(t, n, token, 999), placeOrder(t, n, token, 1001)
+		n.Advance(t, time.Minute)
+		require.Equal(t, "confirmed", orderStatus(t, n, token, paid))
+		require.Equal(t, bank.Payment{Amount: 999, Reserved: true, Captured: true, Charges: 1}, b.Payments()[paid])
+		require.Equal(t, "cancelled", orderStatus(t, n, token, declined))
+		require.Equal(t, bank.Payment{Released: true}, b.Payments()[declined])
+	}, withBank(t, b, time.Hour))
 }
