@@ -430,9 +430,13 @@ var flowCases = map[string]func(t *testing.T, x *trip){
 			x.start(body)
 			require.Contains(t, x.after(0, steps.Parked, none).Problem, problem)
 		}
+		x.key = "Secret"
+		require.NoError(t, x.operate("cancel"))
+		x.after(0, steps.Undone, none)
+		x.key = "panic: oops"
 		dropped, err := x.admin.Change(t.Context(), "drop", bookTrip.Name, "")
 		require.NoError(t, err)
-		require.Equal(t, 6, dropped)
+		require.Equal(t, 5, dropped)
 		x.after(0, steps.Dropped, none)
 	},
 }
@@ -485,6 +489,17 @@ func TestFlowParksWithItsJob(t *testing.T) {
 	x := m.newTrip(t)
 	x.start(func(r *steps.Run) error { return x.do(r, "a") })
 	require.Contains(t, x.after(0, steps.Parked, "").Problem, "no response")
+}
+
+func TestRepeatRunsEachStepTwice(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	m := new(tripModule)
+	middleware := modules.EventMiddleware(func() []message.HandlerMiddleware { return []message.HandlerMiddleware{events.Repeat} })
+	m.node = modulestest.Start(t, modulestest.InProcess, []modules.Module{m.declare()[0].With(middleware)})
+	x := m.newTrip(t)
+	x.start(func(r *steps.Run) error { return cmp.Or(x.do(r, "a"), errNoResponse) })
+	x.after(0, steps.Undone, "a a -a -a")
 }
 
 func TestModuleWithoutFlowsHasNoTableForThem(t *testing.T) {

@@ -20,8 +20,8 @@ import (
 func EachCrash(t *testing.T, mode Mode, modulesToRun []modules.Module, test func(*testing.T, *Node), options ...Option) {
 	t.Helper()
 	type place struct { // a step's name may differ between subtests, for example by an ID
-		flow     string
-		position int
+		flow, kind string
+		position   int
 	}
 	var mu sync.Mutex
 	var places []place
@@ -32,7 +32,7 @@ func EachCrash(t *testing.T, mode Mode, modulesToRun []modules.Module, test func
 			hook := func(flowName, key string, position int, step flow.Step) (crashes bool) {
 				mu.Lock()
 				defer mu.Unlock()
-				if p := (place{flowName, position}); crashAt.flow == "" && !slices.Contains(places, p) {
+				if p := (place{flowName, step.Kind, position}); crashAt.flow == "" && !slices.Contains(places, p) {
 					places, names = append(places, p), append(names, flowName+" crashes after "+step.String())
 				} else if crashes = p == crashAt && !crashed[key]; crashes {
 					crashed[key] = true

@@ -124,5 +124,5 @@ func Forget(forget func(ctx context.Context, keys []string) error) Handler {
 
 // Repeat is a middleware that tests whether a subscriber tolerates redelivery. It runs an event's prepare and handle functions, rolls
 // the transaction back, and runs both again, as after a crash just before the commit. A correct subscriber ends in the same state as
-// without Repeat. Other middleware sees only one attempt.
+// without Repeat. Other middleware sees only one attempt. A flow runs each step and undo twice.
 func Repeat(next message.HandlerFunc) message.HandlerFunc { return consumer.Repeat(next) }

@@ -23,6 +23,8 @@ type Scope struct {
 	Key string
 	// IsRoute is true in a route's handler.
 	IsRoute bool
+	// IsRepeated is true in the extra run of a job that events.Repeat makes. A flow then runs each step twice.
+	IsRepeated bool
 	// Used records how this run has used its keys. As in a context, each package has its own type of map key.
 	Used sync.Map
 }

@@ -146,6 +146,7 @@ func (e *Execution) checkUndo(name string) {
 // Do runs a step. undoAction may be nil. Even the first execution gets the result from its record, so that all get the same.
 func Do[T any](e *Execution, name string, step func(context.Context, contract.Once) (T, error), undoAction Action) (result T, err error) {
 	defer e.lock()()
+	e.exitBeforeNewStep()
 	if err := CheckType[T]("the result of " + name); err != nil {
 		e.park("%v", err)
 	} else if undoAction != nil {
@@ -205,6 +206,7 @@ func (e *Execution) complete(s *stepRecord, action Action) {
 // Sleep returns once d has passed since the run first reached it.
 func (e *Execution) Sleep(d time.Duration) {
 	defer e.lock()()
+	e.exitBeforeNewStep()
 	if s := e.next(kindSleep, ""); s.Status != Done {
 		e.waitFor(s, max(d, 1))
 		s.Status = Done
@@ -214,6 +216,7 @@ func (e *Execution) Sleep(d time.Duration) {
 // Await decodes the run's next event of a topic into the value that to points to. A timeout of 0 means none.
 func (e *Execution) Await(topic string, timeout time.Duration, to any) error {
 	defer e.lock()()
+	e.exitBeforeNewStep()
 	e.requireSignal(topic)
 	switch s, queue := e.next(kindAwait, topic), e.run.Events[topic]; {
 	case s.Status == Done, s.Status == Failed:
@@ -250,18 +253,17 @@ func (e *Execution) waitFor(s *stepRecord, d time.Duration) {
 func (e *Execution) next(kind, name string) *stepRecord {
 	r, step := e.run, Step{Kind: kind, Name: oneLine(name), Status: Waiting, Began: e.now()}
 	isSame := func(s *stepRecord) bool { return s.Kind == kind && s.Name == step.Name }
-	if kind != kindUndo && (e.reached == len(r.Steps) || r.Steps[e.reached].Kind == kindUndo) {
-		if e.exitIfFailed(true); e.reached == maxSteps {
-			e.park("it has more than %d steps: let a step start a new run for the rest", maxSteps)
-		} else if kind == kindDo && slices.ContainsFunc(r.Steps, isSame) {
-			e.parkAsDuplicate(name)
-		}
-	}
-	if e.reached == len(r.Steps) {
+	switch {
+	case e.reached < len(r.Steps) && !isSame(r.Steps[e.reached]):
+		e.parkAsChanged(fmt.Sprintf("has %q", step))
+	case e.reached < len(r.Steps):
+	case kind != kindUndo && e.reached == maxSteps:
+		e.park("it has more than %d steps: let a step start a new run for the rest", maxSteps)
+	case kind == kindDo && slices.ContainsFunc(r.Steps, isSame):
+		e.parkAsDuplicate(name)
+	default:
 		e.yieldIfDue()
 		r.Steps = append(r.Steps, &stepRecord{Step: step})
-	} else if !isSame(r.Steps[e.reached]) {
-		e.parkAsChanged(fmt.Sprintf("has %q", step))
 	}
 	e.reached++
 	return r.Steps[e.reached-1]
@@ -293,6 +295,13 @@ func (e *Execution) now() time.Time { return e.job.store.p.Now() }
 func (e *Execution) setStatus(s Status) { e.run.setStatus(s, e.now(), e.job.flow.Keep) }
 
 func (e *Execution) hasDeadline() bool { return !e.run.Deadline.IsZero() && e.final == "" }
+
+// exitBeforeNewStep is exitIfFailed, once the function has passed all its recorded steps and so has added their undos.
+func (e *Execution) exitBeforeNewStep() {
+	if e.reached == len(e.run.Steps) || e.run.Steps[e.reached].Kind == kindUndo {
+		e.exitIfFailed(true)
+	}
+}
 
 // exitIfFailed ends the function of a run that is to be undone.
 func (e *Execution) exitIfFailed(obeysDeadline bool) {

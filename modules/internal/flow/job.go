@@ -76,10 +76,12 @@ func (j *job) attempt(ctx context.Context, r *record, s *stepRecord, timeout tim
 	if err := j.save(ctx, r, false, time.Time{}); err != nil {
 		return err
 	}
-	// A stored reply expires by the age of the step's first attempt, and not by that of the event that has woken the run.
-	limited, cancel := context.WithTimeout(contract.WithKeyScope(ctx, &keyscope.Scope{Facts: keyscope.Facts{EventTime: s.Began.Unix()}}), timeout)
+	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	err := callAction(limited, contract.Once{Key: r.Seed}.For(r.key+"\n"+s.String()), action)
+	err := callAction(limited, r, s, action)
+	if scope := keyscope.Of(ctx); err == nil && scope != nil && scope.IsRepeated {
+		err = callAction(limited, r, s, action)
+	}
 	if j.hasAttempted = true; j.store.p.Crash != nil && j.store.p.Crash(j.flow.Name, r.key, len(r.Steps), s.Step) {
 		return errChanged
 	}
@@ -93,13 +95,15 @@ func (j *job) attempt(ctx context.Context, r *record, s *stepRecord, timeout tim
 	return nil
 }
 
-func callAction(ctx context.Context, once contract.Once, action Action) (err error) {
+func callAction(ctx context.Context, r *record, s *stepRecord, action Action) (err error) {
 	defer func() {
 		if value := recover(); value != nil {
 			err = fmt.Errorf("panic: %v\n%s", value, debug.Stack())
 		}
 	}()
-	return action(ctx, once)
+	// A stored reply expires by the age of the step's first attempt, and not by that of the event that has woken the run.
+	scope := &keyscope.Scope{Facts: keyscope.Facts{EventTime: s.Began.Unix()}}
+	return action(contract.WithKeyScope(ctx, scope), contract.Once{Key: r.Seed}.For(r.key+"\n"+s.String()))
 }
 
 var (

@@ -194,7 +194,7 @@ func (r *record) state(module string) State {
 
 // oneLine returns the beginning of an error's text, in a form that PostgreSQL can store.
 func oneLine(text string) string {
-	return strings.ToValidUTF8(strings.NewReplacer("\x00", "", "\n", "; ").Replace(text[:min(len(text), 1000)]), "")
+	return strings.ToValidUTF8(strings.ReplaceAll(strings.ReplaceAll(text[:min(len(text), 1000)], "\x00", ""), "\n", "; "), "")
 }
 
 // CheckType returns an error if a T would not come back whole from a run's row. name describes the value.

@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -43,7 +42,7 @@ func TestRestoreWarnsAboutCharges(t *testing.T) {
 	require.NoError(t, err)
 	const charged = "payment.events has handled 10 events of order that the backup does not have.\n"
 	const stays = charged + "  It CANNOT be corrected: the effects of such events stay, in its data and outside the program. Check them yourself.\n"
-	require.Contains(t, string(page), strings.TrimPrefix(stays, "payment.events has handled"))
+	require.Contains(t, string(page), stays)
 
 	require.NotContains(t, runCommand(dir, "restore", "--from", late, "--only", "order", "--dry-run"), "has handled")
 	require.Contains(t, runCommand(dir, "restore", "--from", early, "--dry-run"), charged+"  Its own data goes back with the backup. What it did outside")

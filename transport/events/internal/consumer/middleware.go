@@ -13,7 +13,9 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
+	"holon/transport/contract"
 	"holon/transport/events/internal/model"
+	"holon/transport/keyscope"
 	"holon/transport/status"
 )
 
@@ -240,7 +242,8 @@ var errRolledBack = errors.New("rolled back by events.Repeat")
 // transaction of its own, so that no other event is rolled back.
 func (jr *jobRunner) attemptAndRollBack(ctx context.Context, j *job, r model.Receipt, e *model.Event, handler Handler) error {
 	if handler.Prepare != nil {
-		if err := jr.callPrepareFunc(ctx, j, e, handler); err != nil {
+		scope := &keyscope.Scope{Facts: cmp.Or(keyscope.Of(ctx), new(keyscope.Scope)).Facts, IsRepeated: true}
+		if err := jr.callPrepareFunc(contract.WithKeyScope(ctx, scope), j, e, handler); err != nil {
 			return err
 		}
 	}
