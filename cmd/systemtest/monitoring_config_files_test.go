@@ -104,6 +104,9 @@ func TestAlertRules(t *testing.T) {
 		"HolonEventsParked": {
 			series{`holon_event_parked{instance="a"}`: "_x80 1x10", `holon_event_parked{instance="b"}`: "_x80 1x10"},
 			series{`holon_event_parked`: "1x80 0x10"}},
+		"HolonFlowRunsParked": {
+			series{`holon_flow_runs_parked{instance="a"}`: "0x80 1x10", `holon_flow_runs_parked{instance="b"}`: "0x80 1x10"},
+			series{`holon_flow_runs_parked`: "1x80 0x10"}},
 		"HolonVersionPulled": {
 			series{`holon_canary_pulled{instance="a"}`: "0x85 1x5", `holon_canary_pulled{instance="b"}`: "0x88 1x2"},
 			series{`holon_canary_pulled`: "1x80 0x10"}},

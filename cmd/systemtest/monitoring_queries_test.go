@@ -25,6 +25,7 @@ import (
 	"go.uber.org/fx"
 
 	"holon/cmd/internal/process/nodetest"
+	"holon/cmd/systemtest/testdata/trip"
 	"holon/modules"
 	"holon/modules/modulestest/testenv"
 	"holon/modules/storage/postgres/postgrestest"
@@ -141,7 +142,7 @@ func publicCertificate(t *testing.T) []string {
 	return []string{"HOLON_GATEWAY_TLS_CERT_FILE=" + file, "HOLON_GATEWAY_TLS_KEY_FILE=" + file}
 }
 
-// startBankNode starts a node with an outlet and an inlet, which the example lacks, and returns the address of its metrics. The node
+// startBankNode starts a node with an outlet, an inlet and a flow, which the example lacks, and returns the address of its metrics. The node
 // sends nothing.
 func startBankNode(t *testing.T) string {
 	t.Helper()
@@ -163,6 +164,7 @@ func startBankNode(t *testing.T) string {
 				return []events.Subscription{events.Subscribe(listener, events.On(told, func(context.Context, string) error { return nil }))}
 			})),
 	}}
+	p.Modules = append(p.Modules, trip.Module())
 	secret := "whsec_" + strings.Repeat("A", 32)
 	o := &inProcessNode{program: p}
 	o.start(t, `outlets: {partner: {topics: [bank.paid], webhook: {url: "http://127.0.0.1:1", secret: `+secret+"}}}\n"+

@@ -29,6 +29,8 @@ type NodeCounters struct {
 	Moves       []Move               `json:"moves,omitempty"`
 	// FailedSchedules lists the schedules whose last run failed.
 	FailedSchedules []FailedSchedule `json:"failed_schedules,omitempty"`
+	// ParkedRuns counts the parked runs of flows, by module.
+	ParkedRuns map[string]int `json:"parked_runs,omitempty"`
 	// StartedAfterCrash is true if the node's previous process ended without an orderly stop.
 	StartedAfterCrash bool `json:"started_after_crash,omitempty"`
 	Brokers

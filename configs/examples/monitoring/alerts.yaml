@@ -152,6 +152,16 @@ groups:
             "holon events ls --state parked" shows why. Fix the cause, then type
             "holon events retry --subscriber {{ $labels.subscriber }}".
 
+      - alert: HolonFlowRunsParked
+        expr: max by (namespace, module) (holon_flow_runs_parked) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} runs of the flows of {{ $labels.module }} wait for an operator."
+          description: >-
+            "holon flows ls --status parked" shows why. Fix the cause, then type
+            "holon flows resume FLOW KEY", or cancel or drop the run.
+
       - alert: HolonVersionPulled
         expr: max by (namespace, kind, name, version) (holon_canary_pulled) > 0
         labels: {severity: warning}

@@ -10,7 +10,7 @@ import (
 // Commands returns the commands under the heading "Events and data", in the order of the help.
 func Commands(e program.CommandEnvironment) []*cobra.Command {
 	return []*cobra.Command{
-		cmdutil.WithVerbatimOutput(e, newEventsCommand(e)), newSchedulesCommand(e), newBackupCommand(e), newRestoreCommand(e), newCompactCommand(e), newDBCommand(e),
-		newCheckCommand(e),
+		cmdutil.WithVerbatimOutput(e, newEventsCommand(e)), newSchedulesCommand(e), newFlowsCommand(e), newBackupCommand(e),
+		newRestoreCommand(e), newCompactCommand(e), newDBCommand(e), newCheckCommand(e),
 	}
 }

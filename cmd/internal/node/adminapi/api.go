@@ -33,6 +33,7 @@ type API struct {
 	Events       *EventHandler
 	EventTail    *EventTailHandler
 	EventChanges *EventChangeHandler
+	Flows        FlowHandler
 	Gateway      *GatewayHandler
 	LogLevel     *LogLevelHandler
 	Moves        *MoveHandler
@@ -95,6 +96,10 @@ func (a *API) mountForwardableRoutes(mux *http.ServeMux, forward *requestForward
 	mux.HandleFunc("GET /program", jsonHandler(a.Program.describe))
 	mux.HandleFunc("GET /schedules", jsonHandler(a.Schedules.listSchedules))
 	mux.HandleFunc("POST /schedules/run", a.Auth.commandHandler("schedules run", jsonCommand(a.Schedules.runSchedule)))
+	mux.HandleFunc("GET /flows", jsonHandler(a.Flows.listRuns))
+	for _, verb := range []string{"cancel", "resume", "drop"} {
+		mux.HandleFunc("POST /flows/"+verb, a.Auth.commandHandler("flows "+verb, a.Flows.changeRuns(verb)))
+	}
 	mux.HandleFunc("GET /events", jsonHandler(a.Events.listLocalEvents))
 	mux.HandleFunc("GET /events/cluster", jsonHandler(a.Events.listClusterEvents))
 	mux.HandleFunc("GET /events/backlog", jsonHandler(a.Events.listBacklog))
@@ -144,7 +149,7 @@ func serveIndex(w http.ResponseWriter, r *http.Request) {
 	}
 	writeJSON(w, http.StatusOK, []string{
 		"/console/", "/status", "/members", "/candidates", "/cluster", "/pulse", "/requests", "/meter", "/routes", "/canary", "/catalogue", "/events", "/schedules",
-		"/program", "/log-level", "/livez", "/readyz", "/metrics", "/debug/pprof/",
+		"/flows", "/program", "/log-level", "/livez", "/readyz", "/metrics", "/debug/pprof/",
 	})
 }
 

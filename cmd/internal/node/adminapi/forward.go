@@ -109,7 +109,7 @@ func (f *requestForwarder) serveLocally(ctx context.Context, r admin.ForwardedRe
 	}
 	if _, pattern := f.routes.Handler(req); pattern == "" {
 		return admin.ForwardedReply{}, status.New(status.NotFound, "",
-			"%s /requests, /meter/samples, /routes, /canary, /events, /program, /schedules, /log-level, /restart, /try and /moves, not for %s %.64q", admin.NotForwardablePrefix, r.Method, r.Path)
+			"%s /requests, /meter/samples, /routes, /canary, /events, /program, /schedules, /flows, /log-level, /restart, /try and /moves, not for %s %.64q", admin.NotForwardablePrefix, r.Method, r.Path)
 	}
 	recorder := &responseRecorder{header: make(http.Header), code: http.StatusOK}
 	f.routes.ServeHTTP(recorder, req)

@@ -29,6 +29,7 @@ type ModuleStatusReporter struct {
 		Check(context.Context) map[string]error
 		Events() *events.Admin
 		FailedSchedules() []schedule.State
+		Flows() modules.FlowAdmin
 		Schedules(context.Context) ([]schedule.State, error)
 		Stores() []*storage.DB
 	}
@@ -53,10 +54,13 @@ func (r *ModuleStatusReporter) Report(ctx context.Context, out *admin.NodeStatus
 		out.ClockJump = jump.By.Round(time.Second).String()
 	}
 	schedules, timers := r.schedulesAndTimers(ctx, faults)
-	failedSchedules := r.Host.FailedSchedules()
+	failedSchedules, parkedRuns := r.Host.FailedSchedules(), r.Host.Flows().Parked()
 	for _, s := range r.Statuses.All() {
 		m := admin.ModuleStatus{Name: s.Module, State: s.State, Since: s.Since, Problems: moduleProblems(s.Module, faults, relays, disks, out)}
 		m.Problems = append(m.Problems, scheduleProblems(s.Module, out.Node, failedSchedules)...)
+		if n := parkedRuns[s.Module]; n > 0 {
+			m.Problems = append(m.Problems, terminal.Plural(n, "run of its flows is", "runs of its flows are")+" parked: holon flows ls --status parked")
+		}
 		m.Healthy = len(m.Problems) == 0
 		if !isStorageTimeout(faults[s.Module]) {
 			m.Store, m.Schedules, m.Timers = r.storeStatus(s.Module), schedules[s.Module], timers[s.Module]

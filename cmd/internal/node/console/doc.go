@@ -14,6 +14,7 @@
 //   - Meter shows the calls of each route, with loops and cycles. It forecasts a route's time for a chosen placement and round trip.
 //   - Events shows what waits for each subscriber, what is parked and why, and the state of the inlets.
 //   - Schedules shows the schedules and the earliest timers of all nodes.
+//   - Flows shows the runs of all nodes, with their steps.
 //   - Routes shows the routes of the modules, and says which route would take a request. It also shows a gateway's routes to services,
 //     with their instances, circuit breakers, pulled versions and free capacity.
 //   - Try sends a request through a gateway.
@@ -26,7 +27,7 @@
 // # Access
 //
 // A tab that "holon console" has opened can see payloads, bodies and log lines. It can send requests, retry, replay and drop events,
-// run schedules and timers, drain nodes, change the log level, reload routes and release leases.
+// run schedules and timers, resume, cancel and drop runs of flows, drain nodes, change the log level, reload routes and release leases.
 //
 // Each action except Try asks for confirmation, and shows the equivalent command. The audit log names the user.
 //

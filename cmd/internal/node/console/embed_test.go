@@ -13,7 +13,7 @@ import (
 
 // maxTotalBytes limits the total size of the files that a browser loads. They are served uncompressed, so every byte slows the page
 // down.
-const maxTotalBytes = 180_000
+const maxTotalBytes = 190_000
 
 // vendorChecksums has the SHA-256 of each vendored file, as published in the npm package lit-html 3.3.3.
 var vendorChecksums = map[string]string{

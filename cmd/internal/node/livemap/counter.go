@@ -37,6 +37,7 @@ func (c *CounterCollector) Collect() admin.NodeCounters {
 	p := admin.NodeCounters{Boot: c.Node.Boot, Uptime: c.Uptime(), Brokers: c.Brokers(), Pulled: admin.ListPulledCanaryVersions(c.Guards.States())}
 	p.StartedAfterCrash = c.StartedAfterCrash
 	if c.Host != nil {
+		p.ParkedRuns = c.Host.Flows().Parked()
 		for _, s := range c.Host.FailedSchedules() {
 			p.FailedSchedules = append(p.FailedSchedules, admin.NewFailedSchedule(s))
 		}

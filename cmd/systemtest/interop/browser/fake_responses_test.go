@@ -108,6 +108,9 @@ func adminResponses() map[string]any {
 		"/catalogue": catalogueResponse(now), "/meter": meterResponse(),
 		"/members":         object{"asked": "b", "nodes": []object{{"node": "b", "address": "127.0.0.1:7947", "modules": []object{{"name": "order"}}}}},
 		"/nodes/b/program": programResponse(), "/nodes/b/schedules": object{"items": []object{}},
+		"/nodes/b/flows": object{"more": true, "items": []object{
+			{"flow": "order.checkout", "key": hostileMarkup, "status": "parked", "since": now, "started": now, "problem": hostileMarkup, "steps": []object{}},
+		}},
 		"/nodes/b/events/due": object{"items": []object{{"topic": "order.expired", "key": testEventID, "due": now}, {"topic": "order.expired", "key": hostileMarkup, "due": now}}},
 	}
 }

@@ -22,6 +22,7 @@ var consolePages = []struct{ name, address, selector, text string }{
 	{"events", "events", "main", "Retry 52"},
 	{"event", "events?id=" + testEventID, "main", "Caused by"},
 	{"schedules", "schedules", "main", "order.expired"},
+	{"flows", "flows", "main", "Parked because"},
 	{"routes", "routes?asked=POST+/orders", "main:has(.answer p)", "breaker open"},
 	{"try", "try?method=POST&path=/orders/{id}/cancel", "main", "Replace {id}"},
 	{"modules", "modules", "main", "order.place"},

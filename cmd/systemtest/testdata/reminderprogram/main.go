@@ -1,4 +1,4 @@
-// Command reminderprogram is a program with a handler module, a schedule and timers, which holon's own program lacks.
+// Command reminderprogram is a program with a handler module, a schedule, timers and a flow, which holon's own program lacks.
 package main
 
 import (
@@ -6,10 +6,11 @@ import (
 
 	"holon/cmd"
 	"holon/cmd/systemtest/testdata/reminder"
+	"holon/cmd/systemtest/testdata/trip"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 )
 
 func main() {
-	os.Exit(cmd.Program{Name: "holon", Modules: []modules.Module{gatewayfx.Module(), reminder.Module()}}.Main())
+	os.Exit(cmd.Program{Name: "holon", Modules: []modules.Module{gatewayfx.Module(), reminder.Module(), trip.Module()}}.Main())
 }

@@ -11,7 +11,7 @@ import { address, refusal } from './parts.js'
 /** @type {Record<string, string>} */
 const pages = {
   '': 'map', requests: 'requests', meter: 'meter', events: 'events', schedules: 'schedules', routes: 'routes', try: 'try', modules: 'modules',
-  services: 'services', nodes: 'nodes', search: 'search',
+  services: 'services', nodes: 'nodes', search: 'search', flows: 'flows',
 }
 
 const element = id => /** @type {HTMLElement} */ (document.getElementById(id))

@@ -196,7 +196,8 @@ function verdict(map, quiet, past) {
       ${quiet ? html`<p><strong>Node <bdi>${map.asked}</bdi> does not answer.</strong> <span aria-live="off">This is how it was ${age(new Date(quiet).toISOString())} ago.</span></p>`
     : troubles.length ? nothing : failure ? afterFailure(failure) : html`<p><strong>All is well.</strong></p>`}
       ${troubles.map(t => html`<p><strong>${withCommand(t.text)}${t.since ? html` <span class="soft" aria-live="off">for ${age(t.since)}</span>` : nothing}</strong>
-        ${t.command ? command(t.command) : nothing}${t.command?.includes(' schedules ') ? html`<a href="#/schedules">Schedules</a>` : nothing}</p>`)}
+        ${t.command ? command(t.command) : nothing}${t.command?.includes(' schedules ') ? html`<a href="#/schedules">Schedules</a>` : nothing}
+        ${t.command?.includes(' flows ls ') ? html`<a href="#/flows?status=parked">Flows</a>` : nothing}</p>`)}
       ${map.moves?.map(m => html`<p class="waiting">${m}</p>`)}
     </div>
     <div class="figures"><dl class="figures">

@@ -1,0 +1,146 @@
+// The Flows page: the runs of all nodes with their steps, and buttons that resume, cancel or drop a run.
+import { desk, get } from './node.js'
+import { act, address, at, columns, command, empty, head, only, quoted, refusal, tabs, watched } from './parts.js'
+import { isNodeTooOld } from './program.js'
+import { repeat } from './vendor/lit-html/directives/repeat.js'
+import { html, nothing } from './vendor/lit-html/lit-html.js'
+
+/**
+ * @typedef {{kind: string, name?: string, status: string, attempts?: number, error?: string, began: string, due?: string}} Step
+ * @typedef {{flow: string, key: string, status: string, since: string, started: string, deadline?: string, problem?: string,
+ *   error?: string, steps: Step[], node: string}} Run Commands go to its node.
+ * @typedef {{flow: string, key: string, status: string}} Filter
+ */
+
+const maxRuns = 100
+/** The statuses of runs, in the order of the list. */
+const statuses = ['parked', 'undoing', 'running', 'waiting', 'undone', 'dropped', 'done']
+/** @type {Record<string, string>} */
+const statusClasses = { done: 'ready', failed: 'failing', undoing: 'retrying' }
+
+/** @param {Run} run */
+const runID = run => `${run.flow} ${run.key}`
+
+/** @param {URLSearchParams} query @param {() => void} redraw */
+export function open(query, redraw) {
+  const filter = { flow: query.get('flow') || '', key: query.get('key') || '', status: query.get('status') || '' }
+  /** The runs whose steps are shown. @type {Map<string, Run>} */
+  const opened = new Map()
+  const page = watched(() => load(filter, opened), redraw)
+  /** @type {Element | null} */
+  let focused = null
+
+  /** @param {Run} run */
+  function toggle(run) {
+    if (!opened.delete(runID(run))) opened.set(runID(run), run)
+    redraw()
+  }
+  function view() {
+    focused = document.activeElement
+    if (!page.data) return page.fault && html`${head('Flows', page.tools())}${refusal(page.fault)}`
+    const { runs, hasMore, problems } = page.data
+    return html`${head('Flows', page.tools())}
+      ${page.fault ? refusal(page.fault) : nothing}
+      ${problems.map(problem => html`<p class="refusal">This page may be incomplete. <bdi>${problem}</bdi></p>`)}
+      <section class="sheet stack">${filterForm(filter)}
+        ${runs.length ? html`<table class="list flow runs">${columns('Key | Flow | Status | Since | Details | Actions')}
+          ${repeat(runs, runID, (/** @type {Run} */ run) => runRows(run, opened.has(runID(run)), toggle, page.refresh))}</table>`
+          : Object.values(filter).some(Boolean) ? empty('No run matches.', html`<a href="#/flows">Show all runs</a>`)
+            : empty('No flow has a run.', 'A flow is work in steps that either finishes or is undone. Modules declare it with modules.Flow.')}
+        ${hasMore ? html`<p class="soft">There are more runs. Use a filter, or ${command('holon flows ls --limit 1000')}</p>` : nothing}
+      </section>${only()}`
+  }
+  /** Restores the focus, which a row loses when it moves in the list. */
+  function drawn() {
+    if (document.activeElement === document.body && focused instanceof HTMLElement) focused.focus({ preventScroll: true })
+  }
+  return { view, drawn, close: page.close }
+}
+
+/** Loads the first runs that match, and the opened runs even if they no longer do. @param {Filter} filter @param {Map<string, Run>} opened */
+async function load(filter, opened) {
+  /** @type {{nodes: {node: string}[]}} */
+  const { nodes } = await get('/members')
+  /** @type {Set<string>} */
+  const problems = new Set()
+  let hasMore = false
+  /** @param {string} node @param {Partial<Filter>} query @returns {Promise<Run[]>} */
+  const ask = (node, query) => get(desk(node, '/flows'), { ...query, limit: maxRuns }).then(reply => {
+    hasMore ||= Boolean(reply.more)
+    return reply.items.map((/** @type {Run} */ run) => ({ ...run, node }))
+  }, fault => {
+    if (!isNodeTooOld(fault)) problems.add(`Node ${node} did not list its runs: ${fault.message}`) // an old node has no flows
+    return []
+  })
+  const all = merge(await Promise.all(nodes.map(({ node }) => ask(node, filter))))
+  const first = all.slice(0, maxRuns)
+  const missing = [...opened.values()].filter(run => !first.some(listed => runID(listed) === runID(run)))
+  const kept = await Promise.all(missing.map(({ node, flow, key }) => ask(node, { flow, key })))
+  return { runs: merge([first, ...kept]), hasMore: hasMore || all.length > maxRuns, problems: [...problems] }
+}
+
+/** Sorts the runs and keeps each once, because the replicas of a module list the same runs. @param {Run[][]} lists */
+const merge = lists => [...new Map(lists.flat().map(run => [runID(run), run])).values()]
+  .sort((a, b) => statuses.indexOf(a.status) - statuses.indexOf(b.status) || Date.parse(b.since) - Date.parse(a.since))
+
+/** @param {Filter} filter */
+function filterForm(filter) {
+  /** @param {SubmitEvent} event */
+  const submit = event => {
+    event.preventDefault()
+    location.hash = address('flows', { ...filter, key: String(new FormData(/** @type {HTMLFormElement} */ (event.target)).get('key')) })
+  }
+  return html`<form class="ask" @submit=${submit}>
+    ${tabs('Status', ['', ...statuses].map(status => [status || 'all', address('flows', { ...filter, status })]), filter.status || 'all')}
+    <label>Whole key <input type="search" name="key" .value=${filter.key} autocomplete="off" spellcheck="false"></label><button>Find</button>
+    ${filter.flow ? html`<p>only <code>${filter.flow}</code> <a href=${address('flows', { ...filter, flow: '' })}>all flows</a></p>` : nothing}
+  </form>`
+}
+
+/** @param {string} status */
+const statusLabel = status => html`<span class="state ${statusClasses[status] || status}">${status}</span>`
+
+/** @param {Run} run @param {boolean} isOpen @param {(run: Run) => void} toggle @param {() => void} refresh */
+function runRows(run, isOpen, toggle, refresh) {
+  const step = run.status === 'dropped' || run.problem ? undefined : run.steps.find(s => s.status === 'running' || s.status === 'waiting')
+  return html`<tbody><tr>
+    <td><button type="button" class="quiet" aria-expanded=${isOpen} @click=${() => toggle(run)}><bdi>${run.key}</bdi></button></td>
+    <td><a href=${address('flows', { flow: run.flow })}>${run.flow}</a></td>
+    <td>${statusLabel(run.status)}</td>
+    <td data-name="since">${at(run.since)}</td>
+    <td>${run.problem ? html`<p class="failing">Parked because <bdi>${run.problem}</bdi></p>` : nothing}
+      ${step ? html`<p><bdi>${step.kind} ${step.name}${step.error ? `: ${step.error}` : ''}</bdi></p>` : nothing}
+      ${run.error ? html`<p class="soft">Reason to undo: <bdi>${run.error}</bdi></p>` : nothing}</td>
+    <td><div class="buttons" role="group" aria-label="Actions for ${run.key}">${actions(run, refresh)}</div></td>
+  </tr>${isOpen ? html`<tr class="run-steps"><td colspan="6"><div>${stepTable(run)}</div></td></tr>` : nothing}</tbody>`
+}
+
+/** @param {Run} run */
+function stepTable({ key, started, deadline, steps }) {
+  return html`<p class="soft">Started ${at(started)}. ${deadline ? html`Deadline ${at(deadline)}.` : 'No deadline.'}</p>
+    ${steps.length ? html`<table class="list flow" aria-label="Steps of ${key}">${columns('Kind | Step | Status | Attempts | Began | Due | Last error')}
+      <tbody>${steps.map(step => html`<tr>
+        <td>${step.kind}</td><td><bdi>${step.name}</bdi></td><td>${statusLabel(step.status)}</td>
+        <td data-name=${step.attempts ? 'attempts' : nothing}>${step.attempts}</td><td data-name="began">${at(step.began)}</td>
+        <td data-name=${step.due ? 'due' : nothing}>${step.due && at(step.due)}</td><td><bdi>${step.error}</bdi></td>
+      </tr>`)}</tbody></table>` : html`<p>The run has reached no step.</p>`}`
+}
+
+/** @param {Run} run @param {() => void} refresh */
+function actions({ flow, key, node, status, error, steps }, refresh) {
+  /** @param {string} verb @param {string} label @param {string} about @param {string} result */
+  const button = (verb, label, about, result) => act({
+    label: `${label}…`, title: html`${label} <bdi>${key}</bdi> of ${flow}?`, about, path: desk(node, `/flows/${verb}`), body: { flow, key },
+    command: `holon flows ${verb} --node ${quoted(node)} ${key.startsWith('-') ? '-- ' : ''}${quoted(flow)} ${quoted(key)}`,
+    done: () => `The run is ${result}.`, then: refresh,
+  })
+  if (['undone', 'dropped', 'done'].includes(status)) return nothing
+  const isParked = status === 'parked'
+  return [
+    isParked || steps.some(step => step.status === 'waiting' && step.attempts)
+      ? button('resume', 'Resume', `The run goes on with its ${error ? 'undos' : 'steps'} now, and gets all its retries again.`, 'resumed') : nothing,
+    error ? nothing : button('cancel', 'Cancel run',
+      'The run takes no further step, and its undos run in reverse order. A step that has no undo keeps any effect that it had.', 'canceled'),
+    isParked ? button('drop', 'Drop', 'The run ends for good, with no further step or undo. You must repair its effects yourself.', 'dropped') : nothing,
+  ]
+}
