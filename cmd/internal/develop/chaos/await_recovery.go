@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -10,6 +11,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/terminal"
+	"holon/modules/storage/steps"
 	"holon/transport/wake"
 )
 
@@ -68,6 +70,30 @@ func checkAllReady(ctx context.Context, nodes []admin.Client) error {
 type nodeError struct{ node, problem string }
 
 func (e *nodeError) Error() string { return "node " + e.node + " " + e.problem }
+
+// reportStuckRuns waits until each run of a flow has ended, sleeps or awaits an event, and otherwise adds a defect to the report. A step
+// waits for its retry by timer, so the backlog of events does not show it. Each such run is resumed once, since an outage may have parked it.
+func reportStuckRuns(ctx context.Context, nodes []admin.Client, r *Report) {
+	resumed := make(map[admin.FlowChangeRequest]bool)
+	err := retry(ctx, func() (stuck error) {
+		for _, n := range nodes {
+			var list admin.FlowRunList // open runs come first
+			stuck = cmp.Or(stuck, n.Get(ctx, fmt.Sprint("/flows?limit=", admin.MaxRows), &list))
+			for _, run := range list.Items {
+				isRetrying := run.Status == steps.Waiting && run.Steps[len(run.Steps)-1].Attempts > 0
+				if isRetrying || run.Status == steps.Running || run.Status == steps.Undoing || run.Status == steps.Parked {
+					stuck = cmp.Or(stuck, fmt.Errorf("the run %q of %s is still %s: %s", run.Key, run.Flow, run.Status, cmp.Or(run.Problem, "a step does not finish")))
+					id := admin.FlowChangeRequest{Flow: run.Flow, Key: run.Key}
+					resumed[id] = resumed[id] || n.Post(ctx, "/flows/resume", id, &admin.FlowChangeReply{}) == nil
+				}
+			}
+		}
+		return stuck
+	})
+	if err != nil {
+		r.addFinding(backlogStuck, "flows", "%v", err)
+	}
+}
 
 // reportUndeliveredEvents waits until all events are delivered. It adds a defect to the report for each subscriber whose events stay
 // undelivered. nodes[0] must be the gateway's node.

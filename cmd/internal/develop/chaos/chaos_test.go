@@ -233,6 +233,36 @@ repeat the run with:
 `, printed.String())
 }
 
+// TestStuckRuns checks that chaos resumes a run once and waits for it, unless the run only sleeps or has ended.
+func TestStuckRuns(t *testing.T) {
+	t.Parallel()
+	for run, isStuck := range map[string]bool{
+		`"status": "parked"`: true,
+		`"status": "done"`:   false,
+
+		`"status": "waiting", "steps": [{"kind": "do", "attempts": 1}]`: true,
+		`"status": "waiting", "steps": [{"kind": "sleep"}]`:             false,
+	} {
+		ctx, giveUp := context.WithCancel(t.Context())
+		var polls, resumes atomic.Int32
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/flows/resume" {
+				resumes.Add(1)
+			} else if polls.Add(1) == 3 {
+				giveUp()
+			}
+			w.Header().Set("Content-Type", "application/json")
+			_, _ = w.Write([]byte(`{"items": [{` + run + `}]}`)) // the client would fail
+		}))
+		var r Report
+		reportStuckRuns(ctx, []admin.Client{{AdminAddr: node.Listener.Addr().String()}}, &r)
+		giveUp()
+		node.Close()
+		require.Equal(t, isStuck, len(r.Findings) == 1, run)
+		require.Equal(t, isStuck, resumes.Load() == 1, run)
+	}
+}
+
 // TestParkedEvents checks that only an event that fails again after the faults is a finding.
 func TestParkedEvents(t *testing.T) {
 	t.Parallel()

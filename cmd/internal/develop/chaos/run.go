@@ -196,6 +196,7 @@ func (r *chaosTest) runLoadAndChecks(ctx context.Context, report *Report) error 
 		return errors.Join(context.Cause(ctx), err)
 	}
 	r.logProgress("waiting for events, then checking")
+	reportStuckRuns(ctx, r.adminClients(), report)
 	if err := reportUndeliveredEvents(ctx, r.adminClients(), report); err != nil {
 		return err
 	}
