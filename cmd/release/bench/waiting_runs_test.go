@@ -20,17 +20,18 @@ import (
 )
 
 // TestWaitingRuns proves that 100,000 waiting runs hold no goroutines and add under 20 MB, also after a restart of the node in this
-// process. Each run has done a step, and awaits an event with a deadline. The baseline is the same node after 2,000 finished runs.
+// process. Each run has done a step, and awaits an event with a deadline. The baseline is the same node after some finished runs. On SQLite
+// these are enough to fill the writer's page cache, which any data fills.
 func TestWaitingRuns(t *testing.T) {
 	testenv.LongProof(t)
 	testenv.SkipIfRace(t)
-	t.Run("sqlite", func(t *testing.T) { proveWaitingRuns(t, "") })
-	t.Run("postgres", func(t *testing.T) { proveWaitingRuns(t, startPostgres(t).newDatabase(t).address) })
+	t.Run("sqlite", func(t *testing.T) { proveWaitingRuns(t, "", 25_000) })
+	t.Run("postgres", func(t *testing.T) { proveWaitingRuns(t, startPostgres(t).newDatabase(t).address, 2000) })
 }
 
-func proveWaitingRuns(t *testing.T, address string) {
+func proveWaitingRuns(t *testing.T, address string, warmUp int) {
 	const batchSize = 500
-	finished, waiting := intFromEnv(t, "HOLON_BENCH_FINISHED", 2000), intFromEnv(t, "HOLON_BENCH_RUNS", 100_000)
+	finished, waiting := intFromEnv(t, "HOLON_BENCH_FINISHED", warmUp), intFromEnv(t, "HOLON_BENCH_RUNS", 100_000)
 	var calls atomic.Int64
 	paid := contract.Topic[flowInput]{Name: "work.paid", Schema: 1, Key: flowInput.key}
 	flow := steps.Flow[flowInput]{Name: "work.buy", Key: flowInput.key, Deadline: 24 * time.Hour}

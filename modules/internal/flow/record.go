@@ -61,6 +61,7 @@ type Step struct {
 	Kind     string    `json:"kind"`
 	Name     string    `json:"name,omitempty"`
 	Status   Status    `json:"status"`
+	IsFinal  bool      `json:"final,omitempty"`
 	Attempts int       `json:"attempts,omitempty"`
 	Error    string    `json:"error,omitempty"`
 	Began    time.Time `json:"began"`
@@ -74,7 +75,6 @@ func (s Step) String() string { return strings.TrimSpace(s.Kind + " " + s.Name) 
 // stepRecord is a Step as it is stored. Failures counts the attempts that use up retries, and Refusal is the error of a failed step.
 type stepRecord struct {
 	Step
-	IsFinal  bool            `json:"final,omitempty"`
 	Failures int             `json:"failures,omitempty"`
 	Result   json.RawMessage `json:"result,omitempty"`
 	Refusal  *status.Error   `json:"refusal,omitempty"`

@@ -72,7 +72,7 @@ type (
 	State = flow.State
 	// Step describes a step of a run:
 	//   - Kind is "do", "undo", "sleep" or "await". Name is the name of the step, or the awaited topic.
-	//   - Status is Running, Waiting, Done, Failed or Abandoned.
+	//   - Status is Running, Waiting, Done, Failed or Abandoned. IsFinal is true for a step with a nil undo.
 	//   - Attempts counts the calls of its function, and Error is the last error, even if a later attempt has succeeded.
 	//   - Began is when the run reached it, and Due is when its wait ends.
 	Step = flow.Step

@@ -35,7 +35,7 @@ func newFlowsCommand(e program.CommandEnvironment) *cobra.Command {
 		{Use: "show FLOW KEY", Short: "show a run's steps, attempts and errors", RunE: f.show},
 		{Use: "resume FLOW [KEY]", Short: "let a run that is parked, or waits for a retry, try again now", RunE: f.change},
 		{Use: "cancel FLOW [KEY]", Short: "stop a run, and undo its steps", RunE: f.change},
-		{Use: "drop FLOW [KEY]", Short: "end a parked run as it is, with no further step or undo", RunE: f.change},
+		{Use: "drop FLOW [KEY]", Short: "end a run as it is, with no further step or undo", RunE: f.change},
 	}
 	all[0].Flags().StringVar(&f.flow, "flow", "", "only the runs of this flow")
 	all[0].Flags().StringVar(&f.status, "status", "", "only runs that are parked, undoing, running, waiting, undone, dropped or done")

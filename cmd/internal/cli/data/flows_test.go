@@ -48,7 +48,7 @@ func TestOperatorRepairsFlows(t *testing.T) {
 	for line, message := range map[string]string{
 		"flows ls --status stuck":                  `unknown status "stuck"`,
 		"flows show trip.book nobody":              `found no run "nobody"`,
-		"flows drop trip.book asleep":              "only a parked run can be dropped",
+		"flows drop trip.book smooth":              "is already done",
 		"flows resume trip.book --parked --node a": "with --node",
 	} {
 		var out liveOutput

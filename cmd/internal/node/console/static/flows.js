@@ -6,7 +6,8 @@ import { repeat } from './vendor/lit-html/directives/repeat.js'
 import { html, nothing } from './vendor/lit-html/lit-html.js'
 
 /**
- * @typedef {{kind: string, name?: string, status: string, attempts?: number, error?: string, began: string, due?: string}} Step
+ * @typedef {{kind: string, name?: string, status: string, attempts?: number, error?: string, began: string, due?: string,
+ *   final?: boolean}} Step
  * @typedef {{flow: string, key: string, status: string, since: string, started: string, deadline?: string, problem?: string,
  *   error?: string, steps: Step[], node: string}} Run Commands go to its node.
  * @typedef {{flow: string, key: string, status: string}} Filter
@@ -139,7 +140,7 @@ function actions({ flow, key, node, status, error, steps }, refresh) {
   return [
     isParked || steps.some(step => step.status === 'waiting' && step.attempts)
       ? button('resume', 'Resume', `The run goes on with its ${error ? 'undos' : 'steps'} now, and gets all its retries again.`, 'resumed') : nothing,
-    error ? nothing : button('cancel', 'Cancel run',
+    error || steps.some(step => step.final && step.status === 'done') ? nothing : button('cancel', 'Cancel run',
       'The run takes no further step, and its undos run in reverse order. A step that has no undo keeps any effect that it had.', 'canceled'),
     isParked ? button('drop', 'Drop', 'The run ends for good, with no further step or undo. You must repair its effects yourself.', 'dropped') : nothing,
   ]
