@@ -17,6 +17,7 @@
 //   - dev: holon new, dev, demo and chaos
 //   - docs: the commands that the manual shows, run as written
 //   - events: the commands for events and schedules, and streams of events
+//   - flows: a checkout under kills, moves, restores and changes of its code
 //   - gateway: routes, proxying and invalid requests
 //   - monitoring: metrics, traces, alerts and dashboards
 //   - move: moving a module between running nodes

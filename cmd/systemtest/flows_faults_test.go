@@ -26,15 +26,19 @@ func TestFlowSurvivesKillAtEveryPoint(t *testing.T) {
 	})
 }
 
-// Each kill hits the same run, one point further on. The path has eight points, and ten kills would park the job.
+// Each kill hits the same run, one point further on. The path has ten points, and as many kills of one job would park it.
 func TestFlowSurvivesKillsInARow(t *testing.T) {
 	testenv.LongProof(t)
 	beginFlowTest(t)
-	s, order := newFlowShop(t, "SQLite"), flowOrder{"unpaid", "before reserve"}
+	twoAtATime(t, flowEngines, killFlowInARow)
+}
+
+func killFlowInARow(t *testing.T, engine string) {
+	s, order := newFlowShop(t, engine), flowOrder{"refused", "before reserve"}
 	s.start()
 	s.place(order)
 	point := order.point
-	for _, next := range ordersAtEveryPoint("unpaid")[1:] {
+	for _, next := range ordersAtEveryPoint("refused")[1:] {
 		if next.point != "await" {
 			s.kill(s.gateway)
 			s.resume(order.id(), point)

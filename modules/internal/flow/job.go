@@ -72,6 +72,9 @@ func (j *job) save(ctx context.Context, r *record, wakes bool, wakeAt time.Time)
 
 // attempt records that a step begins, calls its action for at most timeout, and notes the outcome in s.
 func (j *job) attempt(ctx context.Context, r *record, s *stepRecord, timeout time.Duration, action Action) error {
+	if s.Status == Running { // after a crash, the next step gets a new job, so that crashes in different steps do not add up and park the run
+		j.began = time.Time{}
+	}
 	s.Status, s.Attempts, s.Due = Running, s.Attempts+1, time.Time{}
 	if err := j.save(ctx, r, false, time.Time{}); err != nil {
 		return err
