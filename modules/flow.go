@@ -31,10 +31,12 @@ func Flow[In any](f steps.Flow[In], run any, signals ...FlowSignal) Option {
 			return []flow.Definition{bound}
 		})
 		switch err := flow.CheckType[In]("the input of " + f.Name); {
-		case !ok:
+		case !ok || slices.Contains(slices.Collect(reflect.TypeOf(run).Ins()), reflect.TypeFor[context.Context]()): // only its steps get a context
 			return m.withError("modules.Flow for %s takes a function such as func(*steps.Run, %v) error, not a %T", f.Name, args[1], run)
 		case topic.Info().Module() != m.Name || f.Name == m.Name || f.Key == nil || min(f.Deadline, f.Keep) < 0:
 			return m.withError("flow %q needs a Name such as %q and a Key, and no negative time", f.Name, m.Name+".checkout")
+		case slices.ContainsFunc(m.Contract.Topics, func(t contract.AnyTopic) bool { return t != nil && t.Info().Name == f.Name }):
+			return m.withError("flow %q has the name of another flow, or of a topic: give it its own", f.Name)
 		case err != nil:
 			return m.withError("%w", err)
 		}

@@ -299,6 +299,28 @@ var flowCases = map[string]func(t *testing.T, x *trip){
 		x.after(9*time.Minute, steps.Waiting, "a early during later")
 		x.after(time.Minute, steps.Done, "a early during later true")
 	},
+	"an event has time to arrive after a restart": func(t *testing.T, x *trip) {
+		x.start(func(r *steps.Run) error {
+			e, _ := steps.Await(r, tripAnswered, time.Minute)
+			return x.do(r, e.Text)
+		})
+		x.after(55*time.Second, steps.Waiting, "")
+		x.node.Restart(t, "trip")
+		x.after(6*time.Second, steps.Waiting, "")
+		x.answer("delayed")
+		x.after(0, steps.Done, "delayed")
+	},
+	"only results pass from a step, with or without a crash": func(t *testing.T, x *trip) {
+		x.start(func(r *steps.Run) error {
+			variable := "unset"
+			_ = r.Do("quote", func(context.Context, contract.Once) error { variable = "set"; return nil }, steps.NothingToUndo)
+			return x.do(r, variable, errNoResponse)
+		})
+		x.after(0, steps.Waiting, "unset")
+		x.deploy(func(r *steps.Run) error { _, err := resultOf(r, tripEvent{}); return err })
+		require.Contains(t, x.after(time.Minute, steps.Parked, "unset").Problem, "has recorded no result")
+		require.NoError(t, x.operate("drop"))
+	},
 	"a waiting run is canceled, and leaves no timer": func(t *testing.T, x *trip) {
 		x.start(func(r *steps.Run) error {
 			_ = x.do(r, "a")
@@ -500,6 +522,23 @@ func TestRepeatRunsEachStepTwice(t *testing.T) {
 	x := m.newTrip(t)
 	x.start(func(r *steps.Run) error { return cmp.Or(x.do(r, "a"), errNoResponse) })
 	x.after(0, steps.Undone, "a a -a -a")
+}
+
+func TestMistakesInTheDeclarationOfAFlow(t *testing.T) {
+	t.Parallel()
+	body, db := func(*steps.Run, string) error { return nil }, modules.Database(nil)
+	for want, parts := range map[string][]any{
+		"add modules.Database$":       {modules.Flow(bookTrip, body)},
+		"add modules.Flow":            {db, fx.Invoke(func(*steps.Store) {})},
+		"the name of another flow":    {db, modules.Flow(bookTrip, body), modules.Flow(bookTrip, body)},
+		"takes a function such as":    {db, modules.Flow(bookTrip, func(context.Context, *steps.Run, string) error { return nil })},
+		"needs a Name such as .* Key": {db, modules.Flow(steps.Flow[string]{Name: "trip.book"}, body)},
+		"takes one modules.Signal":    {db, modules.Flow(bookTrip, body, modules.Signal(tripAnswered, nil))},
+	} {
+		n, err := startWith(nil, modules.New(contract.Contract{Module: "trip"}, parts...))
+		n.stop()
+		require.Regexp(t, want, err)
+	}
 }
 
 func TestModuleWithoutFlowsHasNoTableForThem(t *testing.T) {

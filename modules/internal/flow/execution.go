@@ -21,6 +21,10 @@ import (
 // ErrTimeout is steps.ErrTimeout.
 var ErrTimeout = status.New(status.DeadlineExceeded, "await_timeout", "the event has not arrived in time")
 
+// catchUpTime is how long after the module's start an earlier await cannot time out. Its event may have been published in time, while the
+// module was down. A relay tries again within 12 s.
+const catchUpTime = 15 * time.Second
+
 // Execution is one call of a flow's function, followed by the undos if the run has failed.
 //
 // A method that cannot go on ends the goroutine with runtime.Goexit. So the function sees only recorded results. It could mistake an error
@@ -39,10 +43,11 @@ type Execution struct {
 	undos   []undo
 	// hasExited is true once the function may take no further step. isHalted is true if no undos follow either.
 	hasExited, isHalted bool
-	// A halted run is woken at wakeAt, or at once if isYielding is true. err is the error of a write.
-	wakeAt     time.Time
-	isYielding bool
-	err        error
+	// A halted run is woken at wakeAt, or at once if isYielding is true. If isRestarting is true, this job executes it again. err is the
+	// error of a write.
+	wakeAt                   time.Time
+	isYielding, isRestarting bool
+	err                      error
 }
 
 type undo struct {
@@ -143,7 +148,10 @@ func (e *Execution) checkUndo(name string) {
 	}
 }
 
-// Do runs a step. undoAction may be nil. Even the first execution gets the result from its record, so that all get the same.
+// Do returns the recorded outcome of a step. undoAction may be nil.
+//
+// If Do has to run the step, it ends the execution afterwards, and the next one finds the record. So a function that depends on anything but
+// its records, such as a variable that a step has set, fails in its first test and not only after a crash.
 func Do[T any](e *Execution, name string, step func(context.Context, contract.Once) (T, error), undoAction Action) (result T, err error) {
 	defer e.lock()()
 	e.exitBeforeNewStep()
@@ -158,20 +166,26 @@ func Do[T any](e *Execution, name string, step func(context.Context, contract.On
 	} else if s.Attempts > 0 && !s.IsFinal {
 		e.park("%q began with an undo, which the code no longer has: deploy code with that undo", s)
 	}
+	_, hasNoResult := any(result).(struct{})
+	wasOpen := s.Status.isOpen()
 	s.IsFinal = undoAction == nil
 	e.complete(s, func(ctx context.Context, once contract.Once) error {
 		value, err := step(ctx, once)
-		if err != nil {
+		if err != nil || hasNoResult {
 			return err
 		} else if s.Result, err = encode(value); err != nil {
 			return events.Permanent(err)
 		}
 		return nil
 	})
-	if s.IsFinal && s.Status == Done && e.final == "" {
+	if e.isRestarting = wasOpen; wasOpen {
+		e.halt(e.run.status)
+	} else if s.IsFinal && s.Status == Done && e.final == "" {
 		e.final = name
 	}
-	err = e.result(s, &result)
+	if !hasNoResult || s.Refusal != nil {
+		err = e.result(s, &result)
+	}
 	return result, err
 }
 
@@ -228,6 +242,9 @@ func (e *Execution) Await(topic string, timeout time.Duration, to any) error {
 			e.requireSignal(other)
 		}
 		e.waitFor(s, timeout)
+		if started := e.job.store.started; s.Began.Before(started) && e.now().Before(started.Add(catchUpTime)) {
+			e.waitUntil(started.Add(catchUpTime), true)
+		}
 		s.Status, s.Refusal, s.Error = Failed, ErrTimeout, ErrTimeout.Error()
 	}
 	return e.result(e.run.Steps[e.reached-1], to)
@@ -272,6 +289,8 @@ func (e *Execution) next(kind, name string) *stepRecord {
 func (e *Execution) result(s *stepRecord, to any) error {
 	if s.Refusal != nil {
 		return status.WithoutCause(s.Refusal) // a copy
+	} else if s.Result == nil {
+		e.park("%q has recorded no result, but the code now needs one: add a step for that", s)
 	}
 	e.decode(`the result of "`+s.String()+`"`, s.Result, to)
 	return nil

@@ -38,8 +38,12 @@ func (j *job) execute(ctx context.Context, r *record) error {
 	if last := len(r.Steps) - 1; j.unsaved != nil && last >= 0 && r.Steps[last].Status == Running && r.Steps[last].String() == j.unsaved.String() {
 		r.Steps[last] = new(*j.unsaved)
 	}
-	e := &Execution{job: j, ctx: ctx, run: r}
-	if e.toEnd(); e.err != nil {
+	var e *Execution
+	for e == nil || e.isRestarting && r.status != Parked {
+		e = &Execution{job: j, ctx: ctx, run: r}
+		e.toEnd()
+	}
+	if e.err != nil {
 		return e.err
 	}
 	interruption := context.Cause(ctx) // the event is then delivered again, or parked

@@ -67,6 +67,8 @@ type Store struct {
 	p     Params
 	table *table
 	flows map[string]*Definition
+	// started is when the module has started on this node.
+	started time.Time
 }
 
 // NewStore adds the tables of flows to a database that is not open yet.
@@ -234,8 +236,9 @@ func errNoRun(flow, key string) error {
 // createOrChange is like change, but first tries edit on a new row.
 func (s *Store) createOrChange(ctx context.Context, flow, key string, edit func(*record) (bool, error)) error {
 	r := &record{flow: s.storedName(flow), key: key, status: unstarted}
-	_, _ = edit(r)                                            // it accepts an empty row
-	if err := s.wake(ctx, flow, r, time.Time{}); err != nil { // first, because a caller may commit despite the error
+	_, _ = edit(r) // it accepts an empty row
+	// The event comes before the row, because a caller may commit although the outbox has refused it.
+	if err := s.wake(ctx, flow, r, time.Time{}); err != nil {
 		return err
 	} else if isNew, err := s.table.insert(ctx, r); isNew || err != nil {
 		return err

@@ -40,6 +40,7 @@ func (u *Upkeep) Start(ctx context.Context) error {
 	if err := parkIfRestored(ctx, u.store); err != nil { // as on a full disk, where the node must start; no run goes on without this check
 		u.store.p.Log.WarnContext(ctx, "cannot find out whether the runs of flows come from a backup", "err", err)
 	}
+	u.store.started = u.store.p.Now()
 	ctx, u.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	u.running.Go(func() {
 		u.RunOnce(ctx)

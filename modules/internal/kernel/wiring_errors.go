@@ -10,10 +10,12 @@ import (
 	"slices"
 	"strings"
 
+	"holon/modules/internal/release"
 	"holon/modules/internal/wiring"
 	"holon/modules/storage"
 	"holon/modules/storage/eventlog"
 	"holon/modules/storage/idempotency"
+	"holon/modules/storage/steps"
 	"holon/transport/events"
 	"holon/transport/status"
 )
@@ -29,7 +31,8 @@ func (p *modulePart) partByResult(typeKey wiring.Key) (name string, ok bool) {
 }
 
 // storageKeys lists the types that a module's constructors can take only if the module has the option [Storage].
-var storageKeys = []wiring.Key{wiring.KeyOf[*storage.DB](), wiring.KeyOf[*eventlog.Log](), wiring.KeyOf[*events.Outbox](), wiring.KeyOf[*idempotency.Store]()}
+var storageKeys = []wiring.Key{wiring.KeyOf[*storage.DB](), wiring.KeyOf[*eventlog.Log](), wiring.KeyOf[*events.Outbox](), wiring.KeyOf[*idempotency.Store](),
+	wiring.KeyOf[*release.Store]()}
 
 // explainFxError rewrites an error from fx so that it names the module at fault and the remedy. parts lists the module implementations
 // and HTTP routes that the failed fx.App contained.
@@ -95,6 +98,9 @@ func (l *wiringLayout) explainMissingDependency(p *modulePart, typeKey wiring.Ke
 	}
 	if typeKey == wiring.KeyOf[*sql.DB]() {
 		return takes + ", which nothing provides: add modules.Database"
+	}
+	if typeKey == wiring.KeyOf[*steps.Store]() {
+		return takes + ", but has no flow: add modules.Flow, or call a method of the flow's module"
 	}
 	if typeKey == wiring.KeyOf[context.Context]() {
 		return takes + ", which constructors do not get: move the work that needs one into the Start of a worker (modules.Run)"

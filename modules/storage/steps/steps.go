@@ -1,9 +1,9 @@
 // Package steps runs work across modules that either finishes or is undone, such as a checkout. It is for module authors, and
 // docs/flows.md is the guide.
 //
-// A [Flow] is one Go function, which modules.Flow adds to a module. holon records the result of each step in the module's database. After a
-// wait or a crash it calls the function again from the top, and each finished step returns its recorded result. So the function must do the
-// same for the same results: it may read the clock, a database or another module only inside a step.
+// A [Flow] is one Go function, which modules.Flow adds to a module. holon records the result of each step in the module's database. After each
+// step, wait or crash it calls the function again from the top, and each finished step returns its recorded result. So the function must do
+// the same for the same results: it may read the clock, a database or another module only inside a step.
 package steps
 
 import (
@@ -50,7 +50,7 @@ func (f Flow[In]) State(ctx context.Context, s *Store, key string) (State, error
 
 // Cancel has a run undone, once its current attempt has ended. If it returns nil, the run takes no further step and never becomes [Done].
 //
-// Otherwise it fails with status.Conflict. The reason is "too_late" if the run has ended, or has done a step without an undo. It is
+// Otherwise it fails with status.Conflict. The reason is "too_late" if the run is done or dropped, or has done a step without an undo. It is
 // "run_undecided" while the run is in such a step, or is parked.
 func (f Flow[In]) Cancel(ctx context.Context, s *Store, key string) error {
 	return (*flow.Store)(s).Cancel(ctx, f.Name, key, flow.ByCode)
@@ -95,8 +95,8 @@ const (
 
 // Run is the argument through which a flow's function takes its steps, one after another and from its own goroutine.
 //
-// When the run must wait, is to be undone or is parked, a step does not return. It ends the goroutine with runtime.Goexit, which runs the
-// function's deferred calls.
+// A step returns only a recorded outcome. When it has had to run, or the run must wait, is to be undone or is parked, it ends the goroutine
+// with runtime.Goexit instead, which runs the function's deferred calls.
 type Run flow.Execution
 
 // Func is the function of a step or of an undo. It runs outside a transaction, at least once. Each attempt gets the same idempotency key,

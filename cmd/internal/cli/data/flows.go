@@ -82,13 +82,13 @@ func (f *flowsCommand) list(c *cobra.Command, _ []string) error {
 	for _, r := range runs {
 		table.Row(r.Flow, r.Key, string(r.Status), cmdutil.TimeOrDash(r.Since), terminal.TruncateForCell(cmp.Or(r.Problem, r.Error)))
 	}
-	return f.print(c, runs, cmp.Or(cmdutil.TextIf(len(runs) == 0, "no runs found"), strings.Join(table.Lines(), "\n")))
+	return f.print(c, runs, cmp.Or(cmdutil.TextIf(len(runs) == 0, "no runs found in the modules that are running"), strings.Join(table.Lines(), "\n")))
 }
 
 func (f *flowsCommand) show(c *cobra.Command, args []string) error {
 	runs, err := f.findRuns(c, args[0], args[1])
 	if len(runs) == 0 || slices.Contains(args, "") { // an empty argument matches all runs
-		return cmp.Or[error](err, exit.Errorf("holon flows ls lists the runs", "found no run %q of the flow %q", args[1], args[0]))
+		return cmp.Or[error](err, exit.Errorf("holon flows ls lists the runs", "found no run %q of the flow %q in the modules that are running", args[1], args[0]))
 	}
 	r, table := runs[0], terminal.NewTable("STEP", "STATUS", "ATTEMPTS", "BEGAN", "DUE", "LAST ERROR")
 	for _, s := range r.Steps {

@@ -30,7 +30,7 @@ func TestOperatorRepairsFlows(t *testing.T) {
 	run += " -m trip --join " + o.await(o.background(run+" --name a -m shop").String, `gossip on (\S+)\)`)[1]
 	log := o.background(run + " --name b")
 	o.await(log.String, "node ready")
-	o.sees("flows ls", "^no runs found\n$")
+	o.sees("flows ls", "^no runs found in the modules that are running\n$")
 	o.typed(exit.OK, "schedules run trip.start --node b")
 	o.await(o.background(run+" --name c").String, "node ready")
 
