@@ -219,6 +219,15 @@ var flowCases = map[string]func(t *testing.T, x *trip){
 		x.after(59*time.Minute, steps.Waiting, "a a a a")
 		require.Equal(t, "deadline_exceeded", x.after(time.Minute, steps.Undone, "a a a a -a").Reason)
 	},
+	"an undo is parked after an outage of a day": func(t *testing.T, x *trip) {
+		down := status.New(status.Unavailable, "", "down")
+		x.start(func(r *steps.Run) error {
+			r.Undo("a", x.step("-a", events.RetryAfter(nil, 24*time.Hour), down, down, down))
+			return errNoResponse
+		})
+		x.after(25*time.Hour, steps.Parked, "-a -a -a -a")
+		require.NoError(t, x.operate("drop"))
+	},
 	"the deadline ends the context of a step": func(t *testing.T, x *trip) {
 		var left atomic.Int64
 		x.start(func(r *steps.Run) error {
@@ -304,9 +313,9 @@ var flowCases = map[string]func(t *testing.T, x *trip){
 			e, _ := steps.Await(r, tripAnswered, time.Minute)
 			return x.do(r, e.Text)
 		})
-		x.after(55*time.Second, steps.Waiting, "")
+		x.after(53*time.Second, steps.Waiting, "")
 		x.node.Restart(t, "trip")
-		x.after(6*time.Second, steps.Waiting, "")
+		x.after(7*time.Second, steps.Waiting, "")
 		x.answer("delayed")
 		x.after(0, steps.Done, "delayed")
 	},

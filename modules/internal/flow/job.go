@@ -18,6 +18,10 @@ import (
 // Action is the function of a step or of an undo.
 type Action = func(context.Context, contract.Once) error
 
+// maxOutage is how long a step waits for an unavailable service before it uses its retries. Its timer is in no backlog, so without this
+// limit no alert would show a refund that never succeeds.
+const maxOutage = 24 * time.Hour
+
 // errDry ends an execution of [Store.Check] at its first write.
 var errDry = errors.New("a check changes nothing")
 
@@ -132,7 +136,7 @@ func (j *job) noteFailure(s *stepRecord, err error) {
 	case pause > 0:
 	case isRefusal && s.Kind == kindDo:
 		s.Status, s.Refusal = Failed, e
-	case e.Code == status.Unavailable, e.Code == status.StorageFull:
+	case (e.Code == status.Unavailable || e.Code == status.StorageFull) && j.store.p.Now().Sub(s.Began) < maxOutage:
 		pause = time.Second << min(s.Attempts-1, 4)
 	default:
 		if s.Failures++; s.Failures <= len(j.flow.Retry) {
