@@ -205,7 +205,7 @@ var flowCases = map[string]func(t *testing.T, x *trip){
 	},
 	"an unknown outcome is undone, although the function ignores errors": func(t *testing.T, x *trip) {
 		x.start(func(r *steps.Run) error {
-			defer func() { _, _ = recover(), x.do(r, "deferred") }()
+			defer func() { _ = recover() }()
 			_, _ = x.do(r, "a", errNoResponse, context.DeadlineExceeded, errNoResponse), x.do(r, "b")
 			return nil
 		})
@@ -271,6 +271,11 @@ var flowCases = map[string]func(t *testing.T, x *trip){
 		s := x.after(30*24*time.Hour, steps.Parked, "a b c -c -b -b")
 		require.Equal(t, `"undo b" has failed for the last time: no response`, s.Problem)
 		require.Equal(t, map[string]int{"trip": 1}, x.admin.Parked())
+		gauges := make(map[string]float64)
+		for _, family := range must(x.node.Metrics.Gather()) {
+			gauges[family.GetName()] = family.GetMetric()[0].GetGauge().GetValue()
+		}
+		require.Equal(t, 1, int(gauges["holon_flow_runs_parked"]))
 		listed, err := x.admin.List(t.Context(), "", "", "", 1)
 		require.NoError(t, err)
 		require.Equal(t, []steps.State{s}, listed)
@@ -453,6 +458,10 @@ var flowCases = map[string]func(t *testing.T, x *trip){
 			"panic: oops":             func(*steps.Run) error { panic("oops") },
 			"Secret":                  func(r *steps.Run) error { _, err := resultOf(r, hidden{}); return err },
 			"modules.Signal":          func(r *steps.Run) error { _, err := steps.Await(r, flow.Topic("a.b"), 0); return err },
+			"is deferred": func(r *steps.Run) error {
+				defer func() { _ = x.do(r, "b") }()
+				return r.Do("a", nothing, nothing)
+			},
 			"a step begins during another": func(r *steps.Run) error {
 				return r.Do("a", func(context.Context, contract.Once) error { return x.do(r, "b") }, nothing)
 			},
@@ -467,7 +476,7 @@ var flowCases = map[string]func(t *testing.T, x *trip){
 		x.key = "panic: oops"
 		dropped, err := x.admin.Change(t.Context(), "drop", bookTrip.Name, "")
 		require.NoError(t, err)
-		require.Equal(t, 5, dropped)
+		require.Equal(t, 6, dropped)
 		x.after(0, steps.Dropped, none)
 	},
 }

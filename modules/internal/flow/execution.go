@@ -34,7 +34,7 @@ type Execution struct {
 	ctx context.Context
 	run *record
 
-	// mu is held during a step, and for good once the function has ended. overlaps is set if a step finds it locked.
+	// mu is held during a step, and for good once the function has ended. overlaps is set if lock has refused a step.
 	mu       sync.Mutex
 	overlaps atomic.Bool
 	// reached counts the recorded steps that this execution has passed. final names the first that is done and has no undo.
@@ -76,7 +76,7 @@ func (e *Execution) toEnd() {
 	running.Go(func() {
 		switch {
 		case e.overlaps.Load():
-			e.park("a step begins during another: call the steps one after another, from the flow's own goroutine")
+			e.park("a step begins during another, or is deferred: call the steps one after another, from the flow's own goroutine")
 		case problem != "" && !e.hasExited:
 			e.park("%s", problem)
 		case !e.isHalted:
@@ -296,13 +296,15 @@ func (e *Execution) result(s *stepRecord, to any) error {
 	return nil
 }
 
-// lock begins a step, unless another is under way or the function is ending, as in a deferred call.
+// lock begins a step. It has the run parked if another step is under way, or if the function is exiting: a deferred step could not run
+// after a cancellation or the deadline.
 func (e *Execution) lock() (unlock func()) {
 	if !e.mu.TryLock() {
 		e.overlaps.Store(true)
 		runtime.Goexit()
 	}
 	if e.hasExited || e.overlaps.Load() {
+		e.overlaps.Store(true)
 		e.mu.Unlock()
 		runtime.Goexit()
 	}

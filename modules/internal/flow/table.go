@@ -34,7 +34,7 @@ type table struct {
 	// never updated. It is empty on SQLite, where a restore changes the store's ID instead.
 	rowID string
 
-	selectSQL, insertSQL, updateSQL string
+	selectSQL, lockSQL, insertSQL, updateSQL string
 }
 
 func newTable(db *storage.DB) *table {
@@ -46,6 +46,7 @@ func newTable(db *storage.DB) *table {
 	}
 	t.selectSQL = t.own(`SELECT ` + columns + `, coalesce((SELECT restored_at FROM {holon_flow_origin} WHERE one = 1 AND store_id = $3 AND row_id = ` + t.rowID + `), -1)
 		FROM {holon_flow_runs} WHERE key = $1 AND flow = $2`)
+	t.lockSQL = t.own(`UPDATE {holon_flow_runs} SET version = version WHERE key = $1 AND flow = $2 RETURNING ` + columns)
 	t.insertSQL = t.own(`INSERT INTO {holon_flow_runs} (` + columns + `) VALUES ($1, $2, $3, $4, $5, $6, $7, $8) ON CONFLICT DO NOTHING`)
 	t.updateSQL = t.own(`UPDATE {holon_flow_runs} SET version = version + 1, status = $4, since = $5, expires = $6, problem = $7, data = $8
 		WHERE key = $1 AND flow = $2 AND version = $3`)
@@ -69,8 +70,7 @@ func (t *table) get(ctx context.Context, flow, key string) (r *record, restoredA
 
 // lock returns a row, or sql.ErrNoRows. Nobody else can change the row until the transaction ends, at any isolation level.
 func (t *table) lock(ctx context.Context, flow, key string) (*record, error) {
-	const statement = `UPDATE {holon_flow_runs} SET version = version WHERE key = $1 AND flow = $2 RETURNING ` + columns
-	return scanRecord(t.sql.QueryRowContext(ctx, t.own(statement), key, flow).Scan)
+	return scanRecord(t.sql.QueryRowContext(ctx, t.lockSQL, key, flow).Scan)
 }
 
 // insert adds a row, unless its run has one.

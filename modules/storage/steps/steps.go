@@ -37,7 +37,7 @@ type Store flow.Store
 
 // Start begins a run if, and only if, the transaction of ctx commits. It fails outside a transaction. If the input's key has a run already,
 // Start changes nothing and returns false. The steps get the context values of ctx, but not its user. The run has the Deadline of f, so a
-// copy of the declared flow can give it another.
+// copy of the declared flow can give it another. Its other limits are always the declared ones.
 func (f Flow[In]) Start(ctx context.Context, s *Store, input In) (started bool, err error) {
 	return (*flow.Store)(s).Start(ctx, f.Name, f.Key(input), input, f.Deadline)
 }
@@ -96,7 +96,7 @@ const (
 // Run is the argument through which a flow's function takes its steps, one after another and from its own goroutine.
 //
 // A step returns only a recorded outcome. When it has had to run, or the run must wait, is to be undone or is parked, it ends the goroutine
-// with runtime.Goexit instead, which runs the function's deferred calls.
+// with runtime.Goexit instead, which runs the function's deferred calls. A step in such a call parks the run.
 type Run flow.Execution
 
 // Func is the function of a step or of an undo. It runs outside a transaction, at least once. Each attempt gets the same idempotency key,
