@@ -98,7 +98,7 @@ func generateProgram(theme sqlTheme, seed uint64) *sqlProgram {
 	g := &programGenerator{random: rand.New(rand.NewPCG(seed, uint64(crc32.ChecksumIEEE([]byte(theme.name))))), fewErrors: seed%3 == 1}
 	callers, steps := 1, 80
 	if seed%2 == 0 {
-		callers, steps = 8, 20
+		callers, steps = 8, 20*max(theme.lengthFactor, 1)
 	}
 	g.theme, g.callers, g.owners = theme, make([][]*sqlStep, callers), callers
 	for i := range g.callers {

@@ -13,6 +13,8 @@ type sqlTheme struct {
 	tables, finalQueries []string
 	// units are the kinds of step that a caller runs outside a transaction.
 	units []stepKind
+	// lengthFactor, if it is set, multiplies the number of steps of concurrent callers.
+	lengthFactor int
 
 	// The statements in anywhere run inside and outside transactions, and those in inTransaction only inside.
 	anywhere, inTransaction []string
@@ -171,6 +173,16 @@ func postgresThemes() []sqlTheme {
 		`UPDATE accounts SET note = ` + tenant + ` WHERE owner = :owner AND id = 1`,
 	}
 	return completeThemes(false, []sqlTheme{
+		{
+			// Concurrent executions of these queries share round trips. For some arguments, the last three fail, or are slow or large.
+			name: "batched reads", units: []stepKind{stepStatement}, lengthFactor: 10,
+			anywhere: []string{
+				accountQueries[0], accountQueries[0], accountQueries[0],
+				`SELECT id, balance / (:amount % 9) FROM accounts WHERE owner = :owner`,
+				`SELECT count(*) FROM (SELECT generate_series(0, CASE WHEN :amount % 29 = 1 THEN 1000000 ELSE 1 END)) numbers`,
+				`SELECT repeat(balance::text, CASE WHEN :amount % 29 = 2 THEN 500000 ELSE 1 END) FROM accounts WHERE owner = :owner`,
+			},
+		},
 		{name: "handler state", units: handlerUnits, inTransaction: localState, probes: probes},
 		{name: "conn", units: connUnits, inTransaction: localState, sessionState: sessionState, probes: probes},
 		{name: "session state", units: pooledUnits, inTransaction: localState, sessionState: sessionState, probes: probes},

@@ -24,6 +24,9 @@ const (
 	changesSession
 	// hidesWrites means that the statement calls a function that may write, and may catch the error of a read-only transaction.
 	hidesWrites
+	// callsVolatile means that the statement calls a volatile function, such as pg_notify or dblink_exec. Even a read-only transaction
+	// does not prevent all effects of those.
+	callsVolatile
 
 	// The remaining effects say how the session changes, and occur only with changesSession.
 	changesTimeout
@@ -105,8 +108,8 @@ type catalogEffects struct {
 // maxCatalogAge is how long catalogEffects stay valid for a transaction that is not shared.
 const maxCatalogAge = time.Minute
 
-// selectCatalogEffects returns rows with effects, or with an expression to scan for effects. $1 and $2 are the fields of sqlNames. $3,
-// $4 and $5 stand for a visible transaction, a changed session and hidden writes.
+// selectCatalogEffects returns rows with effects, or with an expression to scan for effects. $1 and $2 are the fields of sqlNames. $3 to
+// $6 stand for a visible transaction, a changed session, hidden writes and a volatile function.
 //
 // The tables include partitions, and those that a foreign key's action changes. The functions include those that other functions
 // call. No view, policy, trigger or function of the application is trusted with a shared transaction, except an immutable function.
@@ -134,6 +137,7 @@ var selectCatalogEffects = newInternalStatement(`WITH RECURSIVE statement AS MAT
 		WHERE oid = ANY (oids) AND (relhasrules OR relrowsecurity OR relkind = 'f')
 	UNION ALL SELECT CASE WHEN tgisinternal THEN $3 ELSE $4 END, '' FROM used, pg_trigger
 		WHERE writes AND tgrelid = ANY (oids) AND (tginitdeferred OR NOT tgisinternal)
+	UNION ALL SELECT $6::int, '' FROM pg_proc WHERE provolatile = 'v' AND proname = ANY (ARRAY(SELECT unnest(calls) FROM functions)::name[])
 	UNION ALL SELECT CASE WHEN volatility = 'v' AND source ~* '(?<!raise )exception|execute|\n LANGUAGE (?!sql|plpgsql)' THEN $4 | $5::int
 		WHEN volatility = 'v' OR source ~* 'set_config|advisory' THEN $4 ELSE $3 END, '' FROM functions WHERE volatility <> 'i'`)
 
@@ -145,8 +149,8 @@ func (c *catalogEffects) isOutdated(now int64) bool {
 // read asks the catalog for the effects, in the transaction of s.
 func (c *catalogEffects) read(ctx context.Context, s *Session) error {
 	var found effects
-	st := newStep(selectCatalogEffects, c.names.all, c.names.called,
-		strconv.Itoa(int(showsTransaction)), strconv.Itoa(int(changesSession|runsUnseenCode)), strconv.Itoa(int(hidesWrites)))
+	st := newStep(selectCatalogEffects, c.names.all, c.names.called, strconv.Itoa(int(showsTransaction)),
+		strconv.Itoa(int(changesSession|runsUnseenCode)), strconv.Itoa(int(hidesWrites)), strconv.Itoa(int(callsVolatile)))
 	st.onRow = func(scan func(...any) error) error {
 		var listed effects
 		var expression string

@@ -58,6 +58,8 @@ type Pool struct {
 	openDBs     int
 	stop        context.CancelFunc
 	goroutines  sync.WaitGroup
+	// batches has the goroutines of startBatch.
+	batches sync.WaitGroup
 
 	mu sync.Mutex
 	// dialRequests wakes dialLoop. It is nil while the pool is closed. mu guards this field and all below it.
@@ -167,8 +169,19 @@ func (p *Pool) unregisterDB() {
 	p.dialRequests = nil
 	p.failWaiters(errPoolClosed, true)
 	p.mu.Unlock()
+	p.batches.Wait()
 	p.closeConnsWhenIdle(matchAllConns)
 	p.statements.clear()
+}
+
+// startBatch runs a batch of reads in a goroutine that the pool waits for when it closes. It returns false if the pool is closed.
+func (p *Pool) startBatch(run func()) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.dialRequests != nil {
+		p.batches.Go(run)
+	}
+	return p.dialRequests != nil
 }
 
 // acquire borrows a connection from the pool. It prefers a connection that already has the requested PostgreSQL settings. If the

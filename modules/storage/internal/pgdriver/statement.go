@@ -34,6 +34,7 @@ type statement struct {
 	// textEffects and catalog hold the effects of a module's statement. catalog is nil for all other statements.
 	textEffects effects
 	catalog     *catalogEffects
+	batcher     readBatcher
 }
 
 // statementKey identifies a statement. It includes the schema, because the same text refers to different tables in each schema. It
@@ -60,6 +61,12 @@ func (s *statement) effectsWith(args []any) effects {
 		}
 	}
 	return e
+}
+
+// isRepeatableQuery reports whether s is a module's query that can run a second time unnoticed. A view, a policy or a function could hide
+// a side effect.
+func (s *statement) isRepeatableQuery() bool {
+	return s.kind == kindSelect && s.textEffects&changesSession == 0 && s.catalog != nil && s.catalog.effects.Load() == 0
 }
 
 func (s *statement) endsTransaction() bool { return s == commitCommand || s == rollbackCommand }

@@ -1,0 +1,181 @@
+package pgdriver
+
+import (
+	"cmp"
+	"context"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	maxBatchSize = 32
+	// batchWork is how long the server should work on one batch. Slower queries gain more from separate connections, which the server
+	// runs in parallel.
+	batchWork = time.Millisecond
+	// batchTimeout is how long reads wait for their batch. After that, each runs alone.
+	batchTimeout = 25 * time.Millisecond
+	// After a batch that has failed or was too slow, a query runs alone for pauseFactor times as long as that batch took.
+	pauseFactor = 50
+)
+
+// readBatcher lets concurrent executions of one query share a round trip, which saves system calls in the node and in the server. Each
+// execution keeps a transaction of its own. Different queries never share a batch, so a slow query or a locked table delays no other.
+//
+// No read waits for others to arrive. A batch has the reads whose goroutines are ready to run, and those that arrive while the pool has
+// no free connection. So batches form only on a busy node.
+//
+// A query can also be slow, large or wrong for one argument. Therefore a batch is only an attempt: unless it succeeds within
+// batchTimeout, its reads run again, each alone. The cost is that delay, and that only queries without side effects qualify.
+type readBatcher struct {
+	// running counts the executions that have not returned.
+	running atomic.Int32
+
+	mu sync.Mutex
+	// open is the batch that reads can still join, or nil.
+	open *readBatch
+	// sizeLimit is below 2 while reads run alone. A quick read after pausedUntil ends that state.
+	sizeLimit   int
+	pausedUntil time.Time
+}
+
+// execute runs the query st for s, and sets its rows.
+func (r *readBatcher) execute(ctx context.Context, s *Session, st *pipelineStep) error {
+	defer r.running.Add(-1)
+	if r.running.Add(1) > 1 {
+		if done, err := r.tryInBatch(ctx, s, st); done || err != nil {
+			return s.reportError(ctx, err)
+		}
+	}
+	began := time.Now()
+	err := s.execute(ctx, st)
+	if err == nil && s.streamingRows == nil && time.Since(began) < batchTimeout {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if r.sizeLimit < 2 && began.After(r.pausedUntil) {
+			r.sizeLimit = 2
+		}
+	}
+	return err
+}
+
+// tryInBatch reports whether st has got its rows from a batch. The first read of a batch gets the connection, and keeps it if no other
+// read has joined.
+func (r *readBatcher) tryInBatch(ctx context.Context, s *Session, st *pipelineStep) (done bool, err error) {
+	b, index := r.join(s.sessionConfig, st)
+	if b == nil {
+		return false, nil
+	}
+	if index == 0 {
+		runtime.Gosched() // lets the reads join that are ready to run
+		err := s.ensureConn(ctx)
+		r.close(b)
+		c := s.conn
+		if err != nil || len(b.reads) == 1 || b.ctx.Err() != nil || !s.pool.startBatch(func() { r.run(b, c) }) {
+			b.end()
+			return false, err
+		}
+		s.conn = nil
+	}
+	select {
+	case <-ctx.Done():
+		return false, ctx.Err()
+	case <-b.ctx.Done():
+	}
+	if done = b.succeeded.Load(); done {
+		st.rows = b.reads[index].rows
+		st.rows.session = s
+	}
+	return done, nil
+}
+
+// join adds a copy of st to a batch, and returns its index there. It returns no batch while reads run alone.
+func (r *readBatcher) join(config *SessionConfig, st *pipelineStep) (_ *readBatch, index int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.sizeLimit < 2 {
+		return nil, 0
+	}
+	if b := r.open; b == nil || len(b.reads) >= r.sizeLimit || b.config != config || b.ctx.Err() != nil {
+		r.open = &readBatch{config: config}
+		r.open.ctx, r.open.end = context.WithTimeout(context.Background(), batchTimeout)
+	}
+	r.open.reads = append(r.open.reads, new(*st))
+	return r.open, len(r.open.reads) - 1
+}
+
+// close keeps further reads from joining b.
+func (r *readBatcher) close(b *readBatch) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.open == b {
+		r.open = nil
+	}
+}
+
+// run sends b on c, and adapts the size of later batches to the outcome.
+func (r *readBatcher) run(b *readBatch, c *conn) {
+	defer b.end()
+	began := time.Now()
+	work, err := b.send(c)
+	b.succeeded.Store(err == nil)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.sizeLimit = nextSizeLimit(r.sizeLimit, len(b.reads), work, b.ctx.Err() != nil); err != nil {
+		r.sizeLimit = 0
+	}
+	if until := began.Add(pauseFactor * time.Since(began)); r.sizeLimit < 2 && until.After(r.pausedUntil) {
+		r.pausedUntil = until
+	}
+}
+
+// nextSizeLimit adapts limit to a batch of size reads, on which the server has spent the time work. Single measurements vary on a busy
+// machine, so the limit usually changes by at most a factor of two.
+func nextSizeLimit(limit, size int, work time.Duration, wasLate bool) int {
+	switch {
+	case limit < 2 || work > batchTimeout:
+		return 0
+	case wasLate:
+		return limit / 2
+	}
+	fitting := int(time.Duration(size) * batchWork / max(work, 1))
+	return min(max(fitting, limit/2), 2*limit, maxBatchSize)
+}
+
+// readBatch holds the executions of a query that share one round trip. It uses no caller's context or session, so any caller can leave.
+type readBatch struct {
+	config *SessionConfig
+	reads  []*pipelineStep
+	// ctx ends when the callers should stop waiting. They may use the rows in reads only if succeeded is true.
+	ctx       context.Context
+	end       context.CancelFunc
+	succeeded atomic.Bool
+}
+
+var (
+	// commitAndChain begins the next transaction with the same isolation level and read-only mode.
+	commitAndChain = newInternalStatement("COMMIT AND CHAIN")
+	selectClock    = newInternalStatement("SELECT date_part('epoch', clock_timestamp())")
+)
+
+// send runs the reads on c, and releases c. It returns how long they took by the server's clock, which leaves out the network and this
+// node's load.
+func (b *readBatch) send(c *conn) (work time.Duration, err error) {
+	s := &Session{pool: c.pool, sessionConfig: b.config, conn: c, argumentEncoder: argumentEncoder{types: c.pgx.TypeMap()}}
+	var began, ended float64
+	first := &pipelineStep{statement: selectClock, onRow: func(scan func(...any) error) error { return scan(&began) }}
+	last := &pipelineStep{statement: selectClock, onRow: func(scan func(...any) error) error { return scan(&ended) }}
+	steps := append(make([]*pipelineStep, 0, 2*len(b.reads)+1), first)
+	for i, read := range b.reads {
+		if i > 0 {
+			steps = append(steps, newStep(commitAndChain))
+		}
+		if i > 0 && c.behindPooler {
+			steps = append(steps, b.config.newSetConfigStep(c, true))
+		}
+		read.rows, steps = &rows{session: s}, append(steps, read)
+	}
+	err = s.execute(b.ctx, append(steps, last)...)
+	return time.Duration((ended - began) * float64(time.Second)), cmp.Or(err, first.rowErr, last.rowErr)
+}

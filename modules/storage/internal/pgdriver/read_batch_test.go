@@ -1,0 +1,245 @@
+package pgdriver_test
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage/internal/pgdriver"
+	"holon/modules/storage/postgres"
+	"holon/modules/storage/postgres/postgrestest"
+)
+
+// batchFixture has a pool of two connections, which pass through link.
+type batchFixture struct {
+	database
+	db   *sql.DB
+	link *postgrestest.Link
+}
+
+// pendingRead is a query that runs in a goroutine. outcome receives its value, or the text of its error.
+type pendingRead struct {
+	outcome chan string
+	cancel  context.CancelFunc
+}
+
+// gather occupies the pool, and starts a read for each argument. The reads form one batch, which leaves when send is called.
+func (f batchFixture) gather(t *testing.T, timesOut bool, query string, args ...int64) (reads []pendingRead, send func()) {
+	t.Helper()
+	require.NoError(t, f.db.QueryRowContext(t.Context(), query, 1).Scan(new(string)))
+	var held [2]*sql.Tx
+	for i := range held {
+		var err error
+		held[i], err = f.db.BeginTx(t.Context(), nil)
+		require.NoError(t, err)
+		_, err = held[i].ExecContext(t.Context(), "SELECT 1")
+		require.NoError(t, err)
+	}
+	batching := pgdriver.BatchingOf(f.db, query)
+	batching.Force(timesOut)
+	var all sync.WaitGroup
+	t.Cleanup(all.Wait)
+	for i, arg := range args {
+		ctx, cancel := context.WithCancel(t.Context())
+		read := pendingRead{make(chan string, 1), cancel}
+		reads = append(reads, read)
+		all.Go(func() {
+			var value string
+			if err := f.db.QueryRowContext(ctx, query, arg).Scan(&value); err != nil {
+				value = err.Error()
+			}
+			read.outcome <- value
+		})
+		require.Eventually(t, func() bool {
+			joined, running := batching.State()
+			return joined > i || timesOut && running > i
+		}, time.Minute, 100*time.Microsecond)
+	}
+	return reads, func() {
+		for _, tx := range held {
+			require.NoError(t, tx.Rollback())
+		}
+	}
+}
+
+// lockTable locks the table t of schema a until unlock is called.
+func (f batchFixture) lockTable(t *testing.T) (unlock func()) {
+	t.Helper()
+	tx, err := f.pgxDB.BeginTx(t.Context(), nil)
+	require.NoError(t, err)
+	_, err = tx.ExecContext(t.Context(), "LOCK TABLE a.t")
+	require.NoError(t, err)
+	return func() { require.NoError(t, tx.Rollback()) }
+}
+
+func (f batchFixture) awaitBlockedQuery(t *testing.T) {
+	t.Helper()
+	require.Eventually(t, func() bool {
+		return queryString(t, f.pgxDB, `SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'relation' AND datname = current_database()`) == "1"
+	}, time.Minute, time.Millisecond)
+}
+
+func TestBatchSize(t *testing.T) {
+	t.Parallel()
+	const quick, slow = 100 * time.Microsecond, 10 * time.Millisecond
+	for name, c := range map[string]struct {
+		size    int
+		work    time.Duration
+		wasLate bool
+		want    int
+	}{
+		"quick reads":        {4, quick, false, 8},
+		"the largest size":   {32, quick, false, 32},
+		"as many as fit":     {10, 1250 * time.Microsecond, false, 8},
+		"slow reads":         {2, slow, false, 1},
+		"one measurement":    {32, slow, false, 16},
+		"a busy node":        {32, quick, true, 16},
+		"one very slow read": {32, 10 * slow, true, 0},
+	} {
+		require.Equal(t, c.want, pgdriver.NextSizeLimit(c.size, c.size, c.work, c.wasLate), name)
+	}
+}
+
+func TestBatchedReads(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	for _, route := range []string{"direct", "pooler"} {
+		t.Run(route, func(t *testing.T) {
+			address := postgrestest.Database(t)
+			if route == "pooler" {
+				address = postgrestest.Pooler(t, address, "transaction")
+			}
+			f := batchFixture{link: postgrestest.StartLink(t, address, 0)}
+			f.database = newDatabase(t, f.link.Address, 2)
+			f.db = f.open(t, postgres.SessionOptions{Shared: true, Schema: "a", Reads: true})
+			t.Run("own transactions in one round trip", f.testOwnTransactions)
+			t.Run("a failing read", f.testFailingRead)
+			t.Run("a large read", f.testLargeRead)
+			t.Run("a locked table and cancelled reads", f.testLockedAndCancelled)
+			t.Run("the first read leaves early", f.testFirstReadLeaves)
+			t.Run("a lost connection", f.testLostConnection)
+			t.Run("side effects", f.testSideEffects)
+			t.Run("batches form under load", f.testUnderLoad)
+			t.Run("a slow read", f.testSlowRead)
+		})
+	}
+}
+
+func (f batchFixture) testOwnTransactions(t *testing.T) {
+	reads, send := f.gather(t, false, `SELECT concat_ws(' ', $1::bigint, name, current_setting('transaction_isolation'),
+		current_setting('transaction_read_only'), 'in', txid_current()) FROM t`, 0, 1, 2, 3, 4, 5)
+	before := f.link.RoundTrips()
+	send()
+	transactions := map[string]bool{}
+	for i, read := range reads {
+		state, id, _ := strings.Cut(<-read.outcome, " in ")
+		require.Equal(t, fmt.Sprint(i, " a serializable on"), state)
+		transactions[id] = true
+	}
+	require.Len(t, transactions, len(reads))
+	require.Equal(t, 3, f.link.RoundTrips()-before, "two rollbacks and the batch")
+}
+
+func (f batchFixture) testFailingRead(t *testing.T) {
+	reads, send := f.gather(t, false, `SELECT 6 / $1::bigint`, 2, 0, 3)
+	send()
+	require.Equal(t, "3", <-reads[0].outcome)
+	require.Contains(t, <-reads[1].outcome, "SQLSTATE 22012")
+	require.Equal(t, "2", <-reads[2].outcome)
+}
+
+func (f batchFixture) testLargeRead(t *testing.T) {
+	sizes := []int64{1, 3 << 20, 2}
+	reads, send := f.gather(t, false, `SELECT repeat(name, $1) FROM t`, sizes...)
+	send()
+	for i, read := range reads {
+		require.EqualValues(t, sizes[i], strings.Count(<-read.outcome, "a"))
+	}
+}
+
+func (f batchFixture) testLockedAndCancelled(t *testing.T) {
+	reads, send := f.gather(t, false, `SELECT name || $1::bigint FROM t`, 0, 1, 2)
+	unlock := f.lockTable(t)
+	send()
+	f.awaitBlockedQuery(t)
+	require.Equal(t, "b", queryString(t, f.db, `SELECT name FROM b.t`))
+	for _, read := range reads[:2] {
+		read.cancel()
+		require.Equal(t, context.Canceled.Error(), <-read.outcome)
+	}
+	unlock()
+	require.Equal(t, "a2", <-reads[2].outcome)
+}
+
+func (f batchFixture) testFirstReadLeaves(t *testing.T) {
+	reads, send := f.gather(t, false, `SELECT 1 + $1::bigint`, 0, 1)
+	reads[0].cancel()
+	require.Equal(t, context.Canceled.Error(), <-reads[0].outcome)
+	send()
+	require.Equal(t, "2", <-reads[1].outcome)
+}
+
+func (f batchFixture) testLostConnection(t *testing.T) {
+	reads, send := f.gather(t, false, `SELECT 'lost ' || $1::bigint`, 0, 1)
+	f.link.CutIf(func(response []byte) bool {
+		return strings.Contains(string(response), "lost 0") && strings.Contains(string(response), "lost 1")
+	})
+	send()
+	require.Equal(t, "lost 0", <-reads[0].outcome)
+	require.Equal(t, "lost 1", <-reads[1].outcome)
+}
+
+// The slow read would take days, so the others can finish only without it.
+func (f batchFixture) testSlowRead(t *testing.T) {
+	reads, send := f.gather(t, true, `SELECT count(*) FROM (SELECT generate_series(1, (SELECT $1::bigint))) numbers`, 1, 1e13, 2)
+	send()
+	require.Equal(t, "1", <-reads[0].outcome)
+	require.Equal(t, "2", <-reads[2].outcome)
+	require.Eventually(t, func() bool { used, _ := f.Connections(); return used == 1 }, time.Minute, time.Millisecond, "the batch is given up")
+	reads[1].cancel()
+	require.Contains(t, <-reads[1].outcome, context.Canceled.Error())
+}
+
+func (f batchFixture) testSideEffects(t *testing.T) {
+	exec(t, f.pgxDB, `CREATE VIEW a.inner_view AS SELECT pg_notify('c', '')::text; CREATE VIEW a.outer_view AS TABLE a.inner_view;
+		CREATE FUNCTION a.notify() RETURNS text IMMUTABLE LANGUAGE sql AS $$ SELECT pg_notify('c', '')::text $$`)
+	for query, allowed := range map[string]bool{
+		`SELECT max(upper(name)) FROM t WHERE now() > '2000-01-01'`: true,
+
+		`SELECT pg_notify('c', '')::text`: false, `TABLE outer_view`: false, `SELECT notify()`: false,
+		`SELECT set_config('app.tenant', 'a', false)`: false, `SHOW work_mem`: false,
+	} {
+		queryString(t, f.db, query)
+		require.Equal(t, allowed, pgdriver.BatchingOf(f.db, query).IsAllowed(), query)
+	}
+}
+
+// Each read must see the write before it, whichever batch it joins.
+func (f batchFixture) testUnderLoad(t *testing.T) {
+	const query, callers, readsEach = `SELECT id * 1000000 + n FROM counters WHERE id = $1`, 8, 20
+	exec(t, f.pgxDB, `CREATE TABLE a.counters AS SELECT generate_series(0, 7) AS id, 0 AS n`)
+	for n, shared := 1, false; !shared; n++ {
+		require.Less(t, n, 1000, "no reads have shared a round trip")
+		exec(t, f.pgxDB, `UPDATE a.counters SET n = n + 1`)
+		before := f.link.RoundTrips()
+		var all sync.WaitGroup
+		for id := range callers {
+			all.Go(func() {
+				for range readsEach {
+					var got int
+					require.NoError(t, f.db.QueryRowContext(t.Context(), query, id).Scan(&got))
+					require.Equal(t, id*1000000+n, got)
+				}
+			})
+		}
+		all.Wait()
+		shared = n > 1 && f.link.RoundTrips()-before < callers*readsEach
+	}
+}
