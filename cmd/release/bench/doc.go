@@ -7,7 +7,8 @@
 // The benchmarks are in bench_test.go. Each starts a system (systems_test.go), puts load on it (load_generator_test.go), and records
 // the CPU time and SQL statements that it uses (resource_usage_test.go). A summary table is printed at the end (report_test.go).
 // docs/performance.md has the results. Only Orders//pgbouncer needs PgBouncer. BenchmarkJobs (jobs_test.go), BenchmarkFlows
-// (flows_test.go) and the proof TestWaitingRuns (waiting_runs_test.go) describe their own methods.
+// (flows_test.go) and the proof TestWaitingRuns (waiting_runs_test.go) describe their own methods. So do BenchmarkFirstReads and
+// BenchmarkFirstSales (first_modules_test.go), which measure the program of docs/first-modules.md.
 //
 // # The systems
 //

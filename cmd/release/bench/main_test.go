@@ -12,6 +12,10 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	if database := os.Getenv(plainDatabaseVariable); database != "" {
+		fmt.Fprintln(os.Stderr, servePlain(database))
+		os.Exit(1)
+	}
 	m.Run()
 	if err := printSummary(os.Stdout); err != nil {
 		fmt.Fprintln(os.Stderr, err)

@@ -30,6 +30,8 @@ type system struct {
 	subscriber, handlerStatement string
 
 	customers []customer
+	// products are the products that the load asks the program of docs/first-modules.md, or its plain peer, for.
+	products []product
 }
 
 // systemConfig is the size of a system, and its route to PostgreSQL.
