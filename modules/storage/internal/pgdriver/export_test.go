@@ -3,6 +3,7 @@ package pgdriver
 import (
 	"context"
 	"database/sql"
+	"time"
 )
 
 var NextSizeLimit = nextSizeLimit
@@ -29,9 +30,17 @@ func (b Batching) Force(timesOut bool) {
 	defer r.mu.Unlock()
 	r.running.Store(1)
 	if r.sizeLimit = maxBatchSize; !timesOut {
-		r.open = &readBatch{config: b.config}
+		r.open = &readBatch{config: b.config, timeout: time.Hour}
 		r.open.ctx, r.open.end = context.WithCancel(context.Background())
 	}
+}
+
+// IsPaused reports whether a batch has made the query run alone.
+func (b Batching) IsPaused() bool {
+	r := &b.statement.batcher
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.sizeLimit < 2
 }
 
 // State returns the number of reads in the open batch, and the number of all reads since Force that have not returned.

@@ -163,13 +163,13 @@ func (p *Pool) unregisterDB() {
 		p.closeConnsWhenIdle(matchAllConns)
 		return
 	}
-	p.stop()
-	p.goroutines.Wait()
 	p.mu.Lock()
 	p.dialRequests = nil
 	p.failWaiters(errPoolClosed, true)
 	p.mu.Unlock()
-	p.batches.Wait()
+	p.batches.Wait() // while the health check can still end a hung one
+	p.stop()
+	p.goroutines.Wait()
 	p.closeConnsWhenIdle(matchAllConns)
 	p.statements.clear()
 }

@@ -14,14 +14,18 @@ const (
 	// batchWork is how long the server should work on one batch. Slower queries gain more from separate connections, which the server
 	// runs in parallel.
 	batchWork = time.Millisecond
-	// batchTimeout is how long reads wait for their batch. After that, each runs alone.
+	// batchTimeout is how long reads wait for a batch that was sent. After that, each runs alone.
 	batchTimeout = 25 * time.Millisecond
-	// After a batch that has failed or was too slow, a query runs alone for pauseFactor times as long as that batch took.
-	pauseFactor = 50
+	// batchAcquireTimeout is how long they wait for the batch to get a connection.
+	batchAcquireTimeout = 250 * time.Millisecond
+	// batchCancelDelay is how long a batch may keep its connection. Cancelling closes that, which a short stall should not do.
+	batchCancelDelay = 500 * time.Millisecond
+	// After a batch that has failed or was too slow, a query runs alone for pauseFactor times as long as that batch took, up to maxPause.
+	pauseFactor, maxPause = 50, 5 * time.Second
 )
 
 // readBatcher lets concurrent executions of one query share a round trip, which saves system calls in the node and in the server. Each
-// execution keeps a transaction of its own. Different queries never share a batch, so a slow query or a locked table delays no other.
+// execution keeps a transaction of its own. Different queries never share a batch, so a slow query or a locked table holds up no other.
 //
 // No read waits for others to arrive. A batch has the reads whose goroutines are ready to run, and those that arrive while the pool has
 // no free connection. So batches form only on a busy node.
@@ -29,8 +33,8 @@ const (
 // A query can also be slow, large or wrong for one argument. Therefore a batch is only an attempt: unless it succeeds within
 // batchTimeout, its reads run again, each alone. The cost is that delay, and that only queries without side effects qualify.
 type readBatcher struct {
-	// running counts the executions that have not returned.
-	running atomic.Int32
+	// running counts the executions that have not returned. stalled counts the batches that are still running after their timeout.
+	running, stalled atomic.Int32
 
 	mu sync.Mutex
 	// open is the batch that reads can still join, or nil.
@@ -43,14 +47,17 @@ type readBatcher struct {
 // execute runs the query st for s, and sets its rows.
 func (r *readBatcher) execute(ctx context.Context, s *Session, st *pipelineStep) error {
 	defer r.running.Add(-1)
-	if r.running.Add(1) > 1 {
+	if r.running.Add(1) > 1 && r.stalled.Load() == 0 {
 		if done, err := r.tryInBatch(ctx, s, st); done || err != nil {
 			return s.reportError(ctx, err)
 		}
 	}
+	if err := s.ensureConn(ctx); err != nil {
+		return s.reportError(ctx, err)
+	}
 	began := time.Now()
 	err := s.execute(ctx, st)
-	if err == nil && s.streamingRows == nil && time.Since(began) < batchTimeout {
+	if err == nil && s.streamingRows == nil && time.Since(began) < batchTimeout/2 {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		if r.sizeLimit < 2 && began.After(r.pausedUntil) {
@@ -60,8 +67,8 @@ func (r *readBatcher) execute(ctx context.Context, s *Session, st *pipelineStep)
 	return err
 }
 
-// tryInBatch reports whether st has got its rows from a batch. The first read of a batch gets the connection, and keeps it if no other
-// read has joined.
+// tryInBatch reports whether st has got its rows from a batch. The first read of a batch starts it, unless that read stays alone and can
+// have a connection.
 func (r *readBatcher) tryInBatch(ctx context.Context, s *Session, st *pipelineStep) (done bool, err error) {
 	b, index := r.join(s.sessionConfig, st)
 	if b == nil {
@@ -69,21 +76,16 @@ func (r *readBatcher) tryInBatch(ctx context.Context, s *Session, st *pipelineSt
 	}
 	if index == 0 {
 		runtime.Gosched() // lets the reads join that are ready to run
-		err := s.ensureConn(ctx)
-		r.close(b)
-		c := s.conn
-		if err != nil || len(b.reads) == 1 || b.ctx.Err() != nil || !s.pool.startBatch(func() { r.run(b, c) }) {
+		if used, limit := s.pool.Usage(); used < limit && r.close(b) == 1 || !s.pool.startBatch(func() { r.run(b, s.pool) }) {
 			b.end()
-			return false, err
 		}
-		s.conn = nil
 	}
 	select {
 	case <-ctx.Done():
 		return false, ctx.Err()
 	case <-b.ctx.Done():
 	}
-	if done = b.succeeded.Load(); done {
+	if done = b.succeeded.Load() && b.reads[index].rows.err == nil; done {
 		st.rows = b.reads[index].rows
 		st.rows.session = s
 	}
@@ -98,34 +100,41 @@ func (r *readBatcher) join(config *SessionConfig, st *pipelineStep) (_ *readBatc
 		return nil, 0
 	}
 	if b := r.open; b == nil || len(b.reads) >= r.sizeLimit || b.config != config || b.ctx.Err() != nil {
-		r.open = &readBatch{config: config}
-		r.open.ctx, r.open.end = context.WithTimeout(context.Background(), batchTimeout)
+		r.open = &readBatch{config: config, timeout: batchTimeout}
+		r.open.ctx, r.open.end = context.WithTimeout(context.Background(), batchAcquireTimeout)
 	}
 	r.open.reads = append(r.open.reads, new(*st))
 	return r.open, len(r.open.reads) - 1
 }
 
-// close keeps further reads from joining b.
-func (r *readBatcher) close(b *readBatch) {
+// close keeps further reads from joining b, and returns its size.
+func (r *readBatcher) close(b *readBatch) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.open == b {
 		r.open = nil
 	}
+	return len(b.reads)
 }
 
-// run sends b on c, and adapts the size of later batches to the outcome.
-func (r *readBatcher) run(b *readBatch, c *conn) {
+// run sends b, and adapts the size of later batches to the outcome.
+func (r *readBatcher) run(b *readBatch, pool *Pool) {
 	defer b.end()
-	began := time.Now()
-	work, err := b.send(c)
+	began, work := time.Now(), time.Duration(0)
+	c, err := pool.acquire(b.ctx, &b.config.Settings, connPurpose{})
+	if r.close(b); err == nil {
+		timeout := time.AfterFunc(b.timeout, func() { r.stalled.Add(1); b.end() })
+		if work, err = b.send(c); !timeout.Stop() {
+			defer r.stalled.Add(-1)
+		}
+	}
 	b.succeeded.Store(err == nil)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.sizeLimit = nextSizeLimit(r.sizeLimit, len(b.reads), work, b.ctx.Err() != nil); err != nil {
 		r.sizeLimit = 0
 	}
-	if until := began.Add(pauseFactor * time.Since(began)); r.sizeLimit < 2 && until.After(r.pausedUntil) {
+	if until := time.Now().Add(min(pauseFactor*time.Since(began), maxPause)); r.sizeLimit < 2 && until.After(r.pausedUntil) {
 		r.pausedUntil = until
 	}
 }
@@ -145,8 +154,9 @@ func nextSizeLimit(limit, size int, work time.Duration, wasLate bool) int {
 
 // readBatch holds the executions of a query that share one round trip. It uses no caller's context or session, so any caller can leave.
 type readBatch struct {
-	config *SessionConfig
-	reads  []*pipelineStep
+	config  *SessionConfig
+	reads   []*pipelineStep
+	timeout time.Duration
 	// ctx ends when the callers should stop waiting. They may use the rows in reads only if succeeded is true.
 	ctx       context.Context
 	end       context.CancelFunc
@@ -174,8 +184,10 @@ func (b *readBatch) send(c *conn) (work time.Duration, err error) {
 		if i > 0 && c.behindPooler {
 			steps = append(steps, b.config.newSetConfigStep(c, true))
 		}
-		read.rows, steps = &rows{session: s}, append(steps, read)
+		read.rows, steps = &rows{session: s, mustFitBuffer: true}, append(steps, read)
 	}
-	err = s.execute(b.ctx, append(steps, last)...)
+	ctx, cancel := context.WithTimeout(context.Background(), max(batchCancelDelay, b.timeout))
+	defer cancel()
+	err = s.execute(ctx, append(steps, last)...)
 	return time.Duration((ended - began) * float64(time.Second)), cmp.Or(err, first.rowErr, last.rowErr)
 }

@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
 
 	"holon/modules/modulestest/testenv"
 	"holon/modules/storage/internal/pgdriver"
@@ -121,6 +123,7 @@ func TestBatchedReads(t *testing.T) {
 			f.db = f.open(t, postgres.SessionOptions{Shared: true, Schema: "a", Reads: true})
 			t.Run("own transactions in one round trip", f.testOwnTransactions)
 			t.Run("a failing read", f.testFailingRead)
+			t.Run("no free connection", f.testNoFreeConnection)
 			t.Run("a large read", f.testLargeRead)
 			t.Run("a locked table and cancelled reads", f.testLockedAndCancelled)
 			t.Run("the first read leaves early", f.testFirstReadLeaves)
@@ -148,11 +151,24 @@ func (f batchFixture) testOwnTransactions(t *testing.T) {
 }
 
 func (f batchFixture) testFailingRead(t *testing.T) {
-	reads, send := f.gather(t, false, `SELECT 6 / $1::bigint`, 2, 0, 3)
+	const query = `SELECT 6 / $1::bigint`
+	reads, send := f.gather(t, false, query, 2, 0, 3)
 	send()
 	require.Equal(t, "3", <-reads[0].outcome)
 	require.Contains(t, <-reads[1].outcome, "SQLSTATE 22012")
 	require.Equal(t, "2", <-reads[2].outcome)
+	require.Eventually(t, func() bool {
+		return f.db.QueryRowContext(t.Context(), query, 1).Scan(new(int)) == nil && !pgdriver.BatchingOf(f.db, query).IsPaused()
+	}, time.Minute, 10*time.Millisecond, "batches resume")
+}
+
+func (f batchFixture) testNoFreeConnection(t *testing.T) {
+	const query = `SELECT 2 * $1::bigint`
+	reads, send := f.gather(t, true, query, 1, 2)
+	require.Eventually(t, pgdriver.BatchingOf(f.db, query).IsPaused, time.Minute, time.Millisecond)
+	send()
+	require.Equal(t, "2", <-reads[0].outcome)
+	require.Equal(t, "4", <-reads[1].outcome)
 }
 
 func (f batchFixture) testLargeRead(t *testing.T) {
@@ -188,21 +204,23 @@ func (f batchFixture) testFirstReadLeaves(t *testing.T) {
 
 func (f batchFixture) testLostConnection(t *testing.T) {
 	reads, send := f.gather(t, false, `SELECT 'lost ' || $1::bigint`, 0, 1)
-	f.link.CutIf(func(response []byte) bool {
-		return strings.Contains(string(response), "lost 0") && strings.Contains(string(response), "lost 1")
-	})
+	var wasCut atomic.Bool
+	f.link.CutIf(func(response []byte) bool { return strings.Contains(string(response), "lost 1") && !wasCut.Swap(true) })
+	defer f.link.CutIf(nil)
 	send()
 	require.Equal(t, "lost 0", <-reads[0].outcome)
 	require.Equal(t, "lost 1", <-reads[1].outcome)
+	require.True(t, wasCut.Load())
 }
 
 // The slow read would take days, so the others can finish only without it.
 func (f batchFixture) testSlowRead(t *testing.T) {
-	reads, send := f.gather(t, true, `SELECT count(*) FROM (SELECT generate_series(1, (SELECT $1::bigint))) numbers`, 1, 1e13, 2)
+	const query = `SELECT count(*) FROM (SELECT generate_series(1, (SELECT $1::bigint))) numbers`
+	reads, send := f.gather(t, true, query, 1, 1e13, 2)
 	send()
 	require.Equal(t, "1", <-reads[0].outcome)
 	require.Equal(t, "2", <-reads[2].outcome)
-	require.Eventually(t, func() bool { used, _ := f.Connections(); return used == 1 }, time.Minute, time.Millisecond, "the batch is given up")
+	require.Eventually(t, pgdriver.BatchingOf(f.db, query).IsPaused, time.Minute, time.Millisecond, "the batch is given up")
 	reads[1].cancel()
 	require.Contains(t, <-reads[1].outcome, context.Canceled.Error())
 }
@@ -221,25 +239,34 @@ func (f batchFixture) testSideEffects(t *testing.T) {
 	}
 }
 
-// Each read must see the write before it, whichever batch it joins.
+// Each read must see its caller's last write, whichever batch it joins.
 func (f batchFixture) testUnderLoad(t *testing.T) {
-	const query, callers, readsEach = `SELECT id * 1000000 + n FROM counters WHERE id = $1`, 8, 20
+	const query, callers = `SELECT id * 1000000 + n FROM counters WHERE id = $1`, 8
 	exec(t, f.pgxDB, `CREATE TABLE a.counters AS SELECT generate_series(0, 7) AS id, 0 AS n`)
-	for n, shared := 1, false; !shared; n++ {
-		require.Less(t, n, 1000, "no reads have shared a round trip")
-		exec(t, f.pgxDB, `UPDATE a.counters SET n = n + 1`)
-		before := f.link.RoundTrips()
-		var all sync.WaitGroup
-		for id := range callers {
-			all.Go(func() {
-				for range readsEach {
-					var got int
-					require.NoError(t, f.db.QueryRowContext(t.Context(), query, id).Scan(&got))
-					require.Equal(t, id*1000000+n, got)
-				}
-			})
+	f.pgxDB.SetMaxOpenConns(2)
+	var batches atomic.Int64
+	f.link.CutIf(func(response []byte) bool { // only counts the responses with several transactions
+		if strings.Count(string(response), "COMMIT") > 1 {
+			batches.Add(1)
 		}
-		all.Wait()
-		shared = n > 1 && f.link.RoundTrips()-before < callers*readsEach
+		return false
+	})
+	defer f.link.CutIf(nil)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	var all errgroup.Group
+	for id := range callers {
+		all.Go(func() (err error) {
+			for n := 1; err == nil && (n < 10 || batches.Load() < 3); n++ {
+				_, err = f.pgxDB.ExecContext(ctx, `UPDATE a.counters SET n = n + 1 WHERE id = $1`, id)
+				for i, got := 0, 0; err == nil && i < 5; i++ {
+					if err = f.db.QueryRowContext(ctx, query, id).Scan(&got); err == nil && got != id*1000000+n {
+						err = fmt.Errorf("caller %d read %d after its write %d", id, got, n)
+					}
+				}
+			}
+			return err
+		})
 	}
+	require.NoError(t, all.Wait())
 }

@@ -31,6 +31,8 @@ type rows struct {
 	bufferedRows, bufferedBytes int
 	closed                      bool
 	err                         error
+	// mustFitBuffer makes a large result fail. A batch of reads cannot stream it.
+	mustFitBuffer bool
 }
 
 func (r *rows) setFields(fields []pgconn.FieldDescription) { r.fields = slices.Clone(fields) }
@@ -49,7 +51,9 @@ func (r *rows) addRow(row [][]byte) (bufferFull bool) {
 		}
 		r.values, r.bufferedBytes = append(r.values, value), r.bufferedBytes+len(raw)+16
 	}
-	r.bufferedRows++
+	if r.bufferedRows++; r.mustFitBuffer && r.bufferedBytes > readAheadBytes {
+		r.err = io.ErrShortBuffer
+	}
 	return r.bufferedBytes > readAheadBytes
 }
 
