@@ -15,7 +15,7 @@ import (
 // BenchmarkFirstReads compares GET /items/{sku} of the program of docs/first-modules.md (first_program_test.go) with "plain"
 // (first_plain_test.go): net/http with pgxpool and 16 connections, or with database/sql and 4 connections of holon's SQLite driver.
 //
-// The programs take turns in 3 rounds of 2 s, each time with a new process and new data, after 4,000 reads to warm up. Each request asks
+// The programs take turns in 3 rounds of 2 s, each time with a new process and new data, after some reads to warm up. Each request asks
 // for a random one of 2,000 products, and each reply is checked. The load has 64 connections, except in the rows "one-connection". A
 // connection sends nothing while it waits, so a single stall shows in longest-ms, and hardly in p99-ms.
 //
@@ -36,12 +36,12 @@ func BenchmarkFirstReads(b *testing.B) {
 }
 
 // BenchmarkFirstSales compares the finished sales of one product, which is one event key, with sales that are "spread" over 2,000
-// products. Both run the program of docs/first-modules.md, in turns, in 3 rounds of 3 s with 64 connections. The clock stops when the sum
+// products. Both run the program of docs/first-modules.md, in turns, in 3 rounds of 2 s with 64 connections. The clock stops when the sum
 // of the column sold has reached the number of sales. Each product's count must then be exact. p99-ms is that of POST /sales.
 func BenchmarkFirstSales(b *testing.B) {
 	p := buildFirstProgram(b)
 	one, spread := p.contender("one-product", 1), p.contender("spread", productCount)
-	sales := workload{measureSales, "sale", 3, 3, unitsOfBoth("sale", spread)}
+	sales := workload{measureSales, "sale", 3, 2, unitsOfBoth("sale", spread)}
 	sales.compare(b, "sqlite", oneNodeOnSQLite, one, spread)
 	for _, route := range routes {
 		sales.compare(b, route.name, oneNode(route.newRoute), one, spread)
@@ -76,7 +76,7 @@ func (r itemReads) measure(t testing.TB, s *system, d time.Duration) figures {
 	if r.disturb != nil { // the program gets to know this query as quick and frequent
 		startLoad(t, s.nodes, forCount(productCount/2), askExtraQuery("shelf")).wait(t)
 	}
-	startLoadOn(t, r.connections, s.nodes, forCount(2*productCount), read).wait(t)
+	startLoadOn(t, r.connections, s.nodes, forCount(500+40*r.connections), read).wait(t)
 	before := scrapeMetrics(t, s.nodes)[allocationsSeries]
 	m := startUsageMeter(t, s, d)
 	l := startLoadOn(t, r.connections, s.nodes, forDuration(d), read)
