@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -39,7 +40,7 @@ type conn struct {
 	initialSettings string
 
 	// prepared holds the statements that are prepared on this connection, each with the server's description once that has arrived.
-	// Only the session that has borrowed the connection uses this field and the next six.
+	// Only the session that has borrowed the connection uses this field and the next seven.
 	prepared map[*statement]*pgconn.StatementDescription
 	pooled   pooledStatements
 	// settings are the current settings of the server session, or nil if they are unknown. pendingSettings were applied in the open
@@ -50,6 +51,8 @@ type conn struct {
 	state                sessionState
 	// pin is nil unless the connection is reserved for one caller.
 	pin *Pin
+	// hasSeries is true once the server session has planned a statement with the SeriesPrefix, which is expensive.
+	hasSeries bool
 
 	// waitingSince is the tick of the pool's clock at which the connection began to wait for the server, or 0 if it is not waiting.
 	// abortErr is the reason why the connection was aborted, or nil.
@@ -180,11 +183,15 @@ type roundTrip struct {
 func (c *conn) send(ctx context.Context, steps []*pipelineStep) *roundTrip {
 	p := c.pg.StartPipeline(ctx)
 	c.pooled.closeLeftovers(p)
-	if len(c.prepared) > maxStatements && ctx.Err() == nil { // a pipeline whose context has ended sends nothing
+	isFull, at := len(c.prepared) > maxStatements, slices.IndexFunc(steps, func(st *pipelineStep) bool { return st.series != "" })
+	c.hasSeries = c.hasSeries || at >= 0
+	if (isFull || at >= 0) && ctx.Err() == nil { // a pipeline whose context has ended sends nothing
 		for st := range c.prepared {
-			p.SendDeallocate(st.name)
+			if isFull || st.series == steps[at].series && st != steps[at].statement {
+				p.SendDeallocate(st.name)
+				delete(c.prepared, st)
+			}
 		}
-		clear(c.prepared)
 	}
 	steps = c.state.track(steps)
 	cleansSession := c.state.isChanged() && c.pin == nil && len(steps) > 0 && steps[len(steps)-1].endsTransaction()

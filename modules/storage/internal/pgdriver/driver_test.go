@@ -336,3 +336,14 @@ func TestRepeatedStatementsBehindAPooler(t *testing.T) {
 	require.Equal(t, "0", queryString(t, d.pgxDB, selectLeftovers))
 	require.Equal(t, "1 2 3 a", queryString(t, d.pgxDB, `SELECT string_agg(name, ' ' ORDER BY name) FROM a.t`))
 }
+
+func TestStatementReplacesTheEarlierOneOfItsSeries(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	db := newDatabase(t, postgrestest.Database(t), 1).open(t, postgres.SessionOptions{Shared: true, Loose: true})
+	for _, name := range []string{"a1", "b1", "a2", "a1", "a3", "a3"} {
+		require.Equal(t, name, queryString(t, db, pgdriver.SeriesPrefix+name[:1]+"\nSELECT '"+name+"'"))
+	}
+	require.Equal(t, "'a3'2 'b1'1", queryString(t, db, `SELECT string_agg(right(statement, 4) || generic_plans, ' ' ORDER BY statement)
+		FROM pg_prepared_statements WHERE statement LIKE '--%'`))
+}

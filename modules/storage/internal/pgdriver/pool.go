@@ -275,7 +275,7 @@ func (p *Pool) mayLendConn(purpose connPurpose) bool {
 func (p *Pool) lendIdleConn(settings *Settings, purpose connPurpose) *conn {
 	at := len(p.idle) - 1
 	for i, c := range slices.Backward(p.idle) {
-		if c.hasSettings(settings) {
+		if c.hasSettings(settings) || c.hasSeries && settings != nil && settings.Schema == "" { // a statement for all modules has no schema
 			at = i
 			break
 		}

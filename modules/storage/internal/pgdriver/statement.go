@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql/driver"
 	"fmt"
+	"maps"
 	"runtime/debug"
 	"slices"
 	"strconv"
@@ -31,6 +32,8 @@ type statement struct {
 	kind          statementKind
 	// isOwn is true if the text ends in OwnStatementSuffix.
 	isOwn bool
+	// series is the first line of a text that begins with SeriesPrefix, and otherwise empty.
+	series string
 	// textEffects and catalog hold the effects of a module's statement. catalog is nil for all other statements.
 	textEffects effects
 	catalog     *catalogEffects
@@ -44,12 +47,20 @@ type statementKey struct {
 	allowSeqScan bool
 }
 
+// SeriesPrefix begins a comment on the first line of a large statement whose text changes now and then. The statement replaces the earlier
+// one with the same first line, in the cache and on the server, where each plan takes megabytes.
+const SeriesPrefix = "-- holon, for all modules: "
+
 // statementCounter makes the names of prepared statements unique.
 var statementCounter atomic.Int64
 
 func newStatement(k statementKey) *statement {
 	name := "holon_" + strconv.FormatInt(statementCounter.Add(1), 10)
-	return &statement{statementKey: k, name: name, kind: classifyStatement(k.text), isOwn: strings.HasSuffix(k.text, OwnStatementSuffix)}
+	s := &statement{statementKey: k, name: name, kind: classifyStatement(k.text), isOwn: strings.HasSuffix(k.text, OwnStatementSuffix)}
+	if strings.HasPrefix(k.text, SeriesPrefix) {
+		s.series, _, _ = strings.Cut(k.text, "\n")
+	}
+	return s
 }
 
 // effectsWith returns all effects of a module's statement. An argument counts too, because it may name the setting for set_config.
@@ -151,6 +162,9 @@ func (c *statementCache) add(s *statement, withEffects bool) {
 	defer c.mu.Unlock()
 	if c.byKey == nil || max(len(c.byKey), len(c.catalog)) >= maxStatements {
 		c.byKey, c.catalog = make(map[statementKey]*statement), make(map[[3]string]*catalogEffects)
+	}
+	if s.series != "" {
+		maps.DeleteFunc(c.byKey, func(_ statementKey, old *statement) bool { return old.series == s.series })
 	}
 	if s.name != "" {
 		c.byKey[s.statementKey] = s
