@@ -31,14 +31,14 @@ const createRequirementsTable = `CREATE TABLE holon_needs (
 // releaseRequirement is a condition that a binary must meet to write to a database, such as "has migration 7 of module users". It is a
 // row of the table holon_needs.
 //
-// part names the module or an attached component. version is the number of its last migration that breaks older releases. release is
+// Part names the module or an attached component. Version is the number of its last migration that breaks older releases. Release is
 // the version of the program that added the row.
 //
-// If part is formatPart, version is instead the [Format] that the binary must support.
+// If Part is formatPart, Version is instead the [Format] that the binary must support.
 type releaseRequirement struct {
-	part    string
-	version int64
-	release string
+	Part    string
+	Version int64
+	Release string
 }
 
 // NewerStoreError reports that this release must not write to a database, because a later release has made an incompatible change.
@@ -74,13 +74,13 @@ func (e *NewerStoreError) Error() string {
 // latest is the result of latestMigrationVersions, which a frequent caller computes only once.
 func (s *migrationSet) checkReleaseMayWrite(requirements []releaseRequirement, latest map[string]int64) error {
 	for _, r := range requirements {
-		table, isHandover := strings.CutPrefix(r.part, handoverPrefix)
+		table, isHandover := strings.CutPrefix(r.Part, handoverPrefix)
 		if isHandover && (slices.Contains(s.handedOver, table) || !slices.Contains(s.ownTables(), table)) {
 			continue // this release does not use the table
 		}
-		if binaryVersion := latest[r.part]; r.part != formatPart && r.version > binaryVersion { // scanReleaseRequirements has checked the format
+		if binaryVersion := latest[r.Part]; r.Part != formatPart && r.Version > binaryVersion { // checkFormat has checked the format
 			return &NewerStoreError{
-				Module: s.module, Path: s.location(), Part: r.part, Needs: r.version, Knows: binaryVersion, Release: r.release, This: s.release,
+				Module: s.module, Path: s.location(), Part: r.Part, Needs: r.Version, Knows: binaryVersion, Release: r.Release, This: s.release,
 			}
 		}
 	}
@@ -173,22 +173,24 @@ func readReleaseRequirements(ctx context.Context, db querier, table, path, modul
 	if err != nil {
 		return nil, fmt.Errorf("read which releases may write: %w", err)
 	}
-	return scanReleaseRequirements(rows, path, module)
-}
-
-// scanReleaseRequirements reads the conditions that a binary must meet to write to the database, and closes rows. The rows have the columns
-// part, version and release. It returns a *NewerStoreError if holon's own tables have a newer [Format] than this binary can read.
-func scanReleaseRequirements(rows *sql.Rows, path, module string) (requirements []releaseRequirement, err error) {
 	defer func() { _ = rows.Close() }() // rows.Err reports any error
+	var requirements []releaseRequirement
 	for rows.Next() {
 		var r releaseRequirement
-		if err := rows.Scan(&r.part, &r.version, &r.release); err != nil {
+		if err := rows.Scan(&r.Part, &r.Version, &r.Release); err != nil {
 			return nil, fmt.Errorf("read which releases may write: %w", err)
-		}
-		if r.part == formatPart && r.version > Format {
-			return nil, &NewerStoreError{Module: module, Path: path, Needs: r.version, Knows: Format, Release: r.release}
 		}
 		requirements = append(requirements, r)
 	}
-	return requirements, rows.Err()
+	return requirements, cmp.Or(checkFormat(requirements, path, module), rows.Err())
+}
+
+// checkFormat returns a *NewerStoreError if the database requires a later [Format] than this binary supports.
+func checkFormat(requirements []releaseRequirement, path, module string) error {
+	for _, r := range requirements {
+		if r.Part == formatPart && r.Version > Format {
+			return &NewerStoreError{Module: module, Path: path, Needs: r.Version, Knows: Format, Release: r.Release}
+		}
+	}
+	return nil
 }

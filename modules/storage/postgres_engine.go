@@ -197,7 +197,7 @@ func (e *postgresEngine) prepareSchema(ctx context.Context, record *storeIDFile)
 func (e *postgresEngine) prepareQueries(ctx context.Context, bindings []boundQueries) error {
 	writers, err := e.writer.connect(ctx)
 	for i := 0; err == nil && i < len(bindings); i++ {
-		err = bindings[i].bind(ctx, writers, dollarParamsConn{e.pools.reading}, dollarParamsConn{e.pools.readCommitted})
+		err = bindings[i].bind(ctx, writers, dollarParamsConn{e.pools.reading}, combiningConn{dollarParamsConn{e.pools.readCommitted}, &e.lease})
 	}
 	return err
 }

@@ -1,17 +1,22 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"sync/atomic"
 	"time"
 
+	"holon/modules/storage/internal/periodic"
 	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/internal/presence"
 	"holon/modules/storage/postgres"
+	"holon/transport/wake"
 )
 
 const (
@@ -86,18 +91,17 @@ func (l *schemaLease) acquire(ctx context.Context) error {
 // renewLoop renews the lease at each interval and on request, until stop is closed. All requests that wait share the result of one
 // renewal.
 func (l *schemaLease) renewLoop(ctx context.Context, stop <-chan struct{}) {
-	due := time.NewTicker(leaseRenewInterval)
-	defer due.Stop()
-	for {
+	for began, isHealthy := time.Now(), false; ; {
 		var waiting chan error
 		select {
 		case <-stop:
 			return
-		case <-due.C:
+		case <-time.After(time.Until(wake.NextTick(began, leaseRenewInterval))):
 		case waiting = <-l.renewRequests:
-			due.Reset(leaseRenewInterval)
 		}
-		err := l.renew(ctx)
+		began = time.Now()
+		err := l.renew(wake.Together(ctx, isHealthy && waiting == nil))
+		isHealthy = err == nil && time.Since(began) < wake.MaxTogetherDelay
 		for more := true; more; {
 			if waiting != nil {
 				waiting <- err
@@ -147,17 +151,27 @@ func (l *schemaLease) renew(ctx context.Context) error {
 }
 
 // upsertLeaseRow inserts or updates the node's lease row. It returns the conditions that a release must meet to write to the schema.
-func (l *schemaLease) upsertLeaseRow(ctx context.Context) ([]releaseRequirement, error) {
-	rows, err := l.pools.internal.QueryContext(ctx, `WITH renewed AS (
-			INSERT INTO `+l.schema.table(presence.Table)+` (id, node, release, until) VALUES ($1, $2, $3, clock_timestamp() + make_interval(secs => $4))
-			ON CONFLICT (id) DO UPDATE SET until = excluded.until)
-		SELECT coalesce(part, ''), coalesce(version, 0), coalesce(release, '') FROM `+localCommit+` LEFT JOIN `+l.schema.table("holon_needs")+` ON true`+
-		pgdriver.OwnStatementSuffix,
-		l.id, l.node, l.schema.migrations.release, presence.LeaseDuration.Seconds())
-	if err != nil {
-		return nil, err
+func (l *schemaLease) upsertLeaseRow(ctx context.Context) (requirements []releaseRequirement, err error) {
+	var needs []byte
+	q := periodic.Query{Kind: "schema lease", Args: []any{l.id, l.node, l.schema.migrations.release, presence.LeaseDuration.Seconds()}, Dest: &needs,
+		SQL: `INSERT INTO ` + l.schema.table(presence.Table) + ` (id, node, release, until)
+			SELECT $1, $2, $3, clock_timestamp() + make_interval(secs => $4) FROM ` + localCommit + `
+			ON CONFLICT (id) DO UPDATE SET until = excluded.until
+			RETURNING (SELECT coalesce(json_agg(n), '[]')::text FROM ` + l.schema.table("holon_needs") + ` AS n)`}
+	if !l.Combine(ctx, q) {
+		err = l.pools.internal.QueryRowContext(ctx, q.SQL+pgdriver.OwnStatementSuffix, q.Args...).Scan(&needs)
 	}
-	return scanReleaseRequirements(rows, l.schema.database.Where(), l.schema.module)
+	if err == nil {
+		err = json.Unmarshal(needs, &requirements)
+	}
+	return requirements, cmp.Or(err, checkFormat(requirements, l.schema.database.Where(), l.schema.module))
+}
+
+// Combine implements periodic.Combiner. Like a commit, it requires a valid lease. It leaves out a schema whose name could be mistaken for
+// a parameter or the end of a string.
+func (l *schemaLease) Combine(ctx context.Context, q periodic.Query) bool {
+	return wake.IsTogether(ctx) && isRecent(l.writableAt.Load(), leaseCommitWindow-wake.MaxTogetherDelay) &&
+		!strings.ContainsAny(l.schema.name, `$'`) && periodic.Combine(l.schema.database, l.pools.periodic, q)
 }
 
 // deleteOwnAndExpiredLeases deletes this node's lease and all expired leases.

@@ -125,7 +125,7 @@ func (m *postgresMigrator) hasMigrationWork(ctx context.Context, h migrationHist
 		return false, err
 	}
 	requirements, err := m.schema.releaseRequirements(ctx, m.pool)
-	return !slices.ContainsFunc(requirements, func(r releaseRequirement) bool { return r.part == h.name && r.version >= breaking }), err
+	return !slices.ContainsFunc(requirements, func(r releaseRequirement) bool { return r.Part == h.name && r.Version >= breaking }), err
 }
 
 // retryWhileOlderNodesRun repeats work for as long as it returns an *olderNodesError. That error means that nodes of an older release

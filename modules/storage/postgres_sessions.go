@@ -12,6 +12,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"holon/modules/storage/internal/periodic"
 	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/internal/presence"
 	"holon/modules/storage/internal/sqlscan"
@@ -35,6 +36,8 @@ type postgresPools struct {
 	internal *sql.DB
 	// grouping is the pool for transactions that combine the statements of many writes.
 	grouping *sql.DB
+	// periodic is the pool for statements that serve all modules of the node. It has no schema.
+	periodic *sql.DB
 }
 
 // open creates the pools, which connect when they are first used.
@@ -48,6 +51,8 @@ func (p *postgresPools) open(schema *postgresSchema, node string, writers int, i
 	p.readCommitted = open(postgres.SessionOptions{AdoptedSchema: schema.adopted, Reads: true, Loose: true}, maxPostgresReaders)
 	p.internal = open(postgres.SessionOptions{Loose: true}, writers)
 	p.grouping = open(postgres.SessionOptions{AdoptedSchema: schema.adopted, LockTimeout: groupLockTimeout}, maxConcurrentGroups)
+	name := presence.ApplicationName("*", presence.LeasedPrefix+node)
+	p.periodic = schema.database.Open(postgres.SessionOptions{Name: name, Shared: true, Loose: true, LockTimeout: periodic.LockTimeout}, defaultWriters)
 }
 
 // close closes all pools, if they are open. No session may be in use.
@@ -55,7 +60,7 @@ func (p *postgresPools) close() error {
 	if p.writing == nil {
 		return nil
 	}
-	err := errors.Join(p.grouping.Close(), p.reading.Close(), p.readCommitted.Close(), p.internal.Close(), p.writing.Close())
+	err := errors.Join(p.periodic.Close(), p.grouping.Close(), p.reading.Close(), p.readCommitted.Close(), p.internal.Close(), p.writing.Close())
 	p.writing, p.reading, p.readCommitted = nil, nil, nil
 	return err
 }
@@ -138,6 +143,12 @@ func (n dollarParamsConn) QueryContext(ctx context.Context, query string, args .
 
 func (n dollarParamsConn) QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row {
 	return n.DBTX.QueryRowContext(ctx, toDollarParameters(query, len(args) > 0), args...)
+}
+
+// combiningConn is the connection for the reads of [BindReadCommitted].
+type combiningConn struct {
+	dollarParamsConn
+	periodic.Combiner
 }
 
 // numberedQueries caches the results of toDollarParameters. It stays small, because a program has a fixed set of statements.

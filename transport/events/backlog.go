@@ -64,29 +64,40 @@ func (c *backlogCounter) onPublished() {
 
 // run counts the backlog periodically until ctx ends. At most once in countInterval, the relay then drops the oldest deliveries to any
 // external system (outlet) that is over its limit. So an outlet has time to work off a burst.
+//
+// On PostgreSQL, the idle modules of a node count at the same ticks, so that the store can combine their statements.
 func (c *backlogCounter) run(ctx context.Context) {
 	outage := model.NewOutageLogger(c.log, "the backlog can be counted again")
-	started, nextTrim := time.Now(), time.Time{}
+	started, nextTrim, isIdle := time.Now(), time.Time{}, false
 	for first := true; ctx.Err() == nil; first = false {
 		// On PostgreSQL, assume that every replica has published as many events as this node.
 		published := c.published.Swap(0) * int64(max(c.relay.NodesMissingFromBacklogEstimate(), 1))
 		perEvent := time.Since(started) / time.Duration(max(published, 1))
 		started = time.Now()
-		err := c.recount(ctx)
-		duration := time.Since(started)
+		together := isIdle && published == 0
+		err := c.recount(wake.Together(ctx, together))
+		duration, next := time.Since(started), started.Add(countInterval)
+		isIdle = err == nil && published == 0 && duration < wake.MaxTogetherDelay && c.relay.NodesMissingFromBacklogEstimate() > 0 &&
+			!slices.ContainsFunc(c.lastCount(), func(b Backlog) bool { return b.Open+b.Parked > 0 })
+		if isIdle {
+			next = wake.NextTick(started, countInterval)
+		}
+		if together { // waiting for the other modules does not make a count slow
+			duration -= wake.MaxTogetherDelay
+		}
 		outage.RecordResult(ctx, "could not count the backlog", err)
 		if first {
 			c.warnOfUnknownSubscribers()
 		}
 		if err == nil && !started.Before(nextTrim) {
-			nextTrim = started.Add(countInterval)
+			nextTrim = next
 			c.relay.TrimExternalBacklogs(ctx, c.lastCount())
 		}
 		c.applyBackpressure(perEvent)
 		_ = wake.Sleep(ctx, max(busyCountInterval, countPauseFactor*duration))
 		select {
 		case <-c.busy:
-		case <-time.After(countInterval - time.Since(started)):
+		case <-time.After(time.Until(next)):
 		case <-ctx.Done():
 		}
 	}

@@ -38,3 +38,13 @@ func TestSleep(t *testing.T) {
 		require.Equal(t, 3*time.Second, time.Since(began))
 	})
 }
+
+func TestNextTick(t *testing.T) {
+	t.Parallel()
+	for _, offset := range []time.Duration{-time.Hour, time.Hour} { // before and after the start of the process
+		tick := wake.NextTick(time.Now().Add(offset), time.Second)
+		require.Zero(t, wake.NextTick(tick.Add(-time.Second), time.Second).Sub(tick))
+		require.Zero(t, wake.NextTick(tick.Add(-1), time.Second).Sub(tick))
+		require.Equal(t, time.Second, wake.NextTick(tick, time.Second).Sub(tick))
+	}
+}

@@ -3,6 +3,7 @@ package eventlog
 import (
 	"context"
 	"database/sql"
+	"encoding/json"
 	"math"
 	"slices"
 	"sync"
@@ -50,6 +51,7 @@ const backlogColumns = `SELECT subscriber, count(*) FILTER (WHERE parked = 0) AS
 // The counter scans only the ids above a lower bound, the floor. It raises the floor only to ids below which no new delivery can
 // appear. It remembers the few deliveries that remain below the floor, and looks them up by id.
 type backlogCounter struct {
+	db      *database
 	horizon *committedIDTracker
 
 	mu sync.Mutex
@@ -66,13 +68,18 @@ type backlogCounter struct {
 // no new delivery can appear.
 func (c *backlogCounter) count(ctx context.Context, q preparedStatements) ([]events.Backlog, error) {
 	horizon, epoch := c.horizon.lastCommittedOrAbandonedID()
+	// One statement for all idle modules shows that there is nothing above the horizon.
+	var state []byte
+	var s logState
+	isIdle := c.db.combine(ctx, "backlog", selectLastID, &state) && json.Unmarshal(state, &s) == nil && s.LastID == horizon && !s.HasStaged
 	c.mu.Lock()
-	if epoch != c.epoch || time.Since(c.resetAt) >= fullCountInterval {
+	isReset := epoch != c.epoch || time.Since(c.resetAt) >= fullCountInterval
+	if isReset {
 		c.epoch, c.floor, c.idsBelowFloor, c.resetAt = epoch, 0, nil, time.Now()
 	}
 	floor, below := c.floor, c.idsBelowFloor
 	c.mu.Unlock()
-	if horizon > floor {
+	if horizon > floor || isIdle && isReset {
 		first, err := queryAll(ctx, q[selectFirstCountedIDs], scanValue[int64], floor, jsonArray(below), epoch, maxIDsBelowFloor)
 		if err != nil {
 			return nil, err
@@ -81,12 +88,15 @@ func (c *backlogCounter) count(ctx context.Context, q preparedStatements) ([]eve
 			floor = min(floor, first[maxIDsBelowFloor-1])
 		}
 		n, _ := slices.BinarySearch(first, floor+1)
-		below = first[:n]
+		below, isIdle = first[:n], isIdle && len(first) == 0
 		c.mu.Lock()
 		if epoch == c.epoch {
 			c.floor, c.idsBelowFloor = floor, below
 		}
 		c.mu.Unlock()
+	}
+	if isIdle && len(below) == 0 {
+		return nil, nil
 	}
 	return queryAll(ctx, q[selectBacklogAboveFloor], scanBacklog, floor, jsonArray(below), epoch, math.MaxInt64)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holon/modules/storage"
+	"holon/modules/storage/internal/periodic"
 	"holon/transport/events"
 )
 
@@ -20,6 +21,9 @@ type database struct {
 	// so are not prepared. They are already adapted.
 	qualify   func(statement string) string
 	commitSQL struct{ insertEvent, insertArrivals, insertStaged, probeEvent, deleteDelivered, updateFailed string }
+	// periodicSQL holds the statements that combiner sends for all modules at once, with the schema's name. Both are nil on SQLite.
+	periodicSQL map[*perEngineSQL]string
+	combiner    periodic.Combiner
 	// history may be nil.
 	history events.History
 	// now is the wall clock. Only tests replace it.
@@ -29,6 +33,15 @@ type database struct {
 // exec runs one statement in a transaction of its own.
 func (db *database) exec(ctx context.Context, s *perEngineSQL, args ...any) error {
 	return db.Write(ctx, func(ctx context.Context, q preparedStatements) error { return q.exec(ctx, s, args...) })
+}
+
+// combine tries to run a statement of periodicSQL together with those of the node's other modules. If it returns false, the caller must
+// send its own statement.
+func (db *database) combine(ctx context.Context, kind string, s *perEngineSQL, dest any, args ...any) bool {
+	done, _ := withReadStatements(ctx, db, func(ctx context.Context, _ preparedStatements) (bool, error) { // keeps the database open
+		return db.combiner.Combine(ctx, periodic.Query{Kind: kind, SQL: db.periodicSQL[s], Args: args, Dest: dest}), nil
+	})
+	return done
 }
 
 // rowScanner is a *sql.Row or a *sql.Rows.

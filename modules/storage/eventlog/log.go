@@ -9,6 +9,7 @@ import (
 
 	"holon/modules/storage"
 	"holon/modules/storage/internal/ownschema"
+	"holon/modules/storage/internal/periodic"
 	"holon/transport/events"
 )
 
@@ -39,11 +40,17 @@ func New(db *storage.DB) *Log {
 	d.commitSQL.insertEvent, d.commitSQL.insertArrivals = d.qualify(insertEventWithDeliveries.postgres), d.qualify(insertArrivalEvents)
 	d.commitSQL.deleteDelivered, d.commitSQL.updateFailed = d.qualify(deleteDeliveredPostgres), d.qualify(updateFailedPostgres)
 	d.commitSQL.probeEvent, d.commitSQL.insertStaged = d.qualify(probeEvent), d.qualify(insertStaged)
+	if d.onPostgres {
+		d.periodicSQL = make(map[*perEngineSQL]string)
+		for _, s := range []*perEngineSQL{upsertHeartbeat, selectLastID} {
+			d.periodicSQL[s] = ownschema.Qualify(db.Stats().Server.Schema, s.postgres)
+		}
+	}
 	ids, deliveries, horizon := &eventIDGenerator{db: d}, &deliveryWriter{db: d}, &committedIDTracker{}
 	foundStaged := make(chan struct{}, 1)
 	l := &Log{
 		db: d, ids: ids, deliveries: deliveries,
-		events:    &eventStore{db: d, ids: ids, deliveries: deliveries, counter: &backlogCounter{horizon: horizon}},
+		events:    &eventStore{db: d, ids: ids, deliveries: deliveries, counter: &backlogCounter{db: d, horizon: horizon}},
 		admin:     &adminStore{db: d, deliveries: deliveries},
 		poller:    &deliveryPoller{db: d, horizon: horizon, foundStaged: foundStaged},
 		catchUp:   &catchUpStore{db: d, deliveries: deliveries},
@@ -89,6 +96,7 @@ func (l *Log) Rejoin(ctx context.Context, subscriber, topic string, maxAbsence t
 // prepareStatements prepares the log's statements on db. On SQLite it also loads the highest ids of events and deliveries, so that new ids
 // continue after them.
 func (l *Log) prepareStatements(ctx context.Context, db storage.DBTX) (preparedStatements, error) {
+	l.db.combiner, _ = db.(periodic.Combiner) // the connection for reads comes last
 	q, err := logSQL.prepareAll(ctx, db, l.db)
 	if err != nil || l.db.onPostgres {
 		return q, err

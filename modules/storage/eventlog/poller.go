@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -28,23 +27,35 @@ type deliveryPoller struct {
 	foundStaged chan struct{}
 }
 
+// These statements return a logState. For a log that is only partly restored, upsertHeartbeat returns NULL, which fails the heartbeat.
 var (
-	selectLastID    = logSQL.addForPostgres(`SELECT (` + lastIDQuery + `), ` + hasStaged)
+	selectLastID    = logSQL.addForPostgres(`SELECT json_build_object('LastID', (` + lastIDQuery + `), 'HasStaged', ` + hasStaged + `)::text`)
 	upsertHeartbeat = logSQL.addForPostgres(`INSERT INTO relays (node, until) VALUES ($1, now() + $2 * interval '1 microsecond')
 		ON CONFLICT (node) DO UPDATE SET until = excluded.until
-		RETURNING to_json(ARRAY(SELECT node FROM relays WHERE until > now() AND node <> $1))::text, ` + revisionColumns + `,
-			(SELECT coalesce(min(due), 0) FROM timers), (` + writersQuery + `)::text, ` + hasStaged)
+		RETURNING (SELECT json_build_object('Nodes', ARRAY(SELECT node FROM relays WHERE until > now() AND node <> $1), 'Epoch', last.epoch,
+			'Changes', last.changes, 'Due', (SELECT min(due) FROM timers), 'LastID', last.id, 'Writers', ARRAY(` + writersQuery + `),
+			'HasStaged', ` + hasStaged + `)::text FROM (SELECT ` + revisionColumns + `, (` + lastIDQuery + `) OFFSET 0) AS last (epoch, changes, id)
+			WHERE last.epoch IS NOT NULL AND last.changes IS NOT NULL)`)
 )
+
+// logState is what a relay reads of the log periodically. Nodes lacks the calling node, and Due is the time of the next timer.
+type logState struct {
+	events.Heartbeat
+	Writers   []string
+	Due       int64
+	HasStaged bool
+}
 
 const (
 	lastIDQuery = `SELECT CASE WHEN is_called THEN last_value ELSE last_value - 1 END AS id FROM delivery_ids`
-	// writersQuery finds the transactions that may still commit a delivery. It first reads the last delivery id, and then lists the
+	// writersQuery finds the transactions that may still commit a delivery. After the last delivery id was read, it lists the
 	// running transactions that have taken an id. It recognizes them by the lock that nextval holds on the sequence. The reference to
 	// last.id forces this order of the two reads.
-	writersQuery = `SELECT json_build_object('LastID', last.id, 'Writers', ARRAY(SELECT virtualtransaction FROM pg_locks
-			WHERE last.id IS NOT NULL AND relation = 'delivery_ids'::regclass AND mode = 'RowExclusiveLock'
-				AND database = (SELECT oid FROM pg_database WHERE datname = current_database())))
-		FROM (` + lastIDQuery + ` OFFSET 0) AS last`
+	//
+	// pg_locks lists the locks of the whole server, so it is not read if the horizon $3 of the epoch $4 has reached the last id.
+	writersQuery = `SELECT virtualtransaction FROM pg_locks
+		WHERE (last.id, last.epoch) <> ($3::bigint, $4::text) AND relation = 'delivery_ids'::regclass AND mode = 'RowExclusiveLock'
+			AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`
 	revisionColumns = `(SELECT ` + currentEpoch + `), (SELECT n FROM desk_changes WHERE one = 1)`
 )
 
@@ -61,42 +72,41 @@ func (p *deliveryPoller) Enlist(ctx context.Context, node string, leaseDuration 
 func (p *deliveryPoller) Heartbeat(ctx context.Context, node string, leaseDuration time.Duration) (h events.Heartbeat, err error) {
 	p.horizon.samplingMu.Lock()
 	defer p.horizon.samplingMu.Unlock()
-	var others, writers []byte
-	var due int64
-	var anyStaged bool
+	horizon, epoch := p.horizon.lastCommittedOrAbandonedID()
 	// A heartbeat frees no disk space. storage.Freeing is used for its other effects: the write runs at READ COMMITTED, so the
 	// heartbeats of different nodes cause no serialization conflict, and it is allowed on a full disk.
-	err = p.db.Write(storage.Freeing(ctx), func(ctx context.Context, q preparedStatements) error {
-		return q[upsertHeartbeat].QueryRowContext(ctx, node, leaseDuration.Microseconds()).Scan(&others, &h.Epoch, &h.Changes, &due, &writers, &anyStaged)
-	})
-	var s deliveryWritersSnapshot
-	if err == nil {
-		err = errors.Join(json.Unmarshal(others, &h.Nodes), json.Unmarshal(writers, &s))
-	}
+	s, err := p.queryState(storage.Freeing(ctx), p.db.Write, "relay lease", upsertHeartbeat, node, leaseDuration.Microseconds(), horizon, epoch)
 	if err != nil {
 		return events.Heartbeat{}, fmt.Errorf("renew the lease of this node's relay: %w", err)
 	}
-	if anyStaged {
-		wake.Notify(p.foundStaged)
-	}
-	if leaseDuration > 0 {
+	if h = s.Heartbeat; leaseDuration > 0 {
 		h.Nodes = append(h.Nodes, node)
 	}
 	slices.Sort(h.Nodes)
-	h.LastID, h.Horizon, h.NextTimer = s.LastID, p.horizon.updateFromSample(h.Epoch, s), fromUnixMicrosOrZero(due)
+	h.Horizon, h.NextTimer = p.horizon.updateFromSample(h.Epoch, deliveryWritersSnapshot{s.LastID, s.Writers}), fromUnixMicrosOrZero(s.Due)
 	return h, nil
 }
 
 // LastID returns the highest id that was assigned to a delivery, committed or not.
 func (p *deliveryPoller) LastID(ctx context.Context) (id int64, err error) {
-	var anyStaged bool
-	err = p.db.Read(ctx, func(ctx context.Context, q preparedStatements) error {
-		return q[selectLastID].QueryRowContext(ctx).Scan(&id, &anyStaged)
-	})
-	if anyStaged {
+	s, err := p.queryState(ctx, p.db.Read, "poll", selectLastID)
+	return s.LastID, wrapError(err, "read the last id of a delivery")
+}
+
+// queryState runs a statement together with the node's other modules, or else through alone, which is the database's Read or Write.
+func (p *deliveryPoller) queryState(ctx context.Context, alone func(context.Context, func(context.Context, preparedStatements) error) error,
+	kind string, statement *perEngineSQL, args ...any,
+) (s logState, err error) {
+	var state string
+	if !p.db.combine(ctx, kind, statement, &state, args...) {
+		err = alone(ctx, func(ctx context.Context, q preparedStatements) error {
+			return q[statement].QueryRowContext(ctx, args...).Scan(&state)
+		})
+	}
+	if err = cmp.Or(err, json.Unmarshal([]byte(state), &s)); s.HasStaged {
 		wake.Notify(p.foundStaged)
 	}
-	return id, wrapError(err, "read the last id of a delivery")
+	return s, err
 }
 
 // The statements below are written so that PostgreSQL's planner has only one good plan. The planner cannot rely on its statistics,

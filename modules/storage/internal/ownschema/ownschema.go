@@ -20,6 +20,11 @@ var ownName = regexp.MustCompile(`(\b(?:FROM|INTO|UPDATE|JOIN|TABLE)\s+)` +
 	`schedules|schedule_keepers|stored_replies|holon_\w+)\b` +
 	`|(')(events_pkey|delivery_ids)\b`)
 
+// Qualify puts a schema before the names of holon's tables.
+func Qualify(schema, statement string) string {
+	return ownName.ReplaceAllString(statement, "${1}${3}"+strings.ReplaceAll(pgx.Identifier{schema}.Sanitize(), "$", "$$")+".${2}${4}")
+}
+
 // Qualifier returns a function that marks a statement as holon's own. A request's time line then folds it, and on PostgreSQL the role and
 // the search path of its transaction do not affect it. If the module has adopted tables, the function also puts the module's own schema
 // before the names of holon's tables.
@@ -27,10 +32,10 @@ func Qualifier(db *storage.DB) func(statement string) string {
 	if !db.Shared() {
 		return func(statement string) string { return statement + pgdriver.OwnStatementSuffix }
 	}
-	schema := strings.ReplaceAll(pgx.Identifier{db.Stats().Server.Schema}.Sanitize(), "$", "$$")
+	schema := db.Stats().Server.Schema
 	return func(statement string) string {
 		if db.AdoptedSchema() != "" {
-			statement = ownName.ReplaceAllString(statement, "${1}${3}"+schema+".${2}${4}")
+			statement = Qualify(schema, statement)
 		}
 		return statement + pgdriver.OwnStatementSuffix
 	}

@@ -12,6 +12,7 @@ import (
 
 	"holon/transport/events/internal/model"
 	"holon/transport/rendezvous"
+	"holon/transport/wake"
 )
 
 const (
@@ -94,28 +95,31 @@ func (c *leaseCoordinator) newReader(base readerBase) reader {
 }
 
 // run renews this node's lease every HeartbeatInterval until ctx ends. At each renewal, and once halfway between two, it checks
-// whether other nodes have published events.
+// whether other nodes have published events. All modules of the node do both at the same ticks, so that the store can combine their
+// statements.
 func (c *leaseCoordinator) run(ctx context.Context) {
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), HeartbeatInterval)
 		defer cancel()
 		_, _, _ = c.cfg.Ports.Poller.Enlist(ctx, c.node, 0) // ends the lease; after an error it expires a little later
 	}()
-	tick := time.NewTicker(HeartbeatInterval)
-	defer tick.Stop()
 	outage := model.NewOutageLogger(c.cfg.Log, "the event log is reachable again")
-	for joining := true; ; {
+	for joining, together := true, false; ; {
 		lease := leaseDuration
 		if c.draining.Load() {
 			lease = 0
 		}
 		var halfway <-chan time.Time
-		if h, err := c.cfg.Ports.Poller.Heartbeat(ctx, c.node, lease); err == nil && joining && len(h.Nodes) > 1 {
-			joining = false // the other nodes deliver this node's shards until they notice it
+		began := time.Now()
+		next := wake.NextTick(began, HeartbeatInterval)
+		h, err := c.cfg.Ports.Poller.Heartbeat(wake.Together(ctx, together), c.node, lease)
+		together = err == nil && time.Since(began) < wake.MaxTogetherDelay
+		if err == nil && joining && len(h.Nodes) > 1 { // the other nodes deliver this node's shards until they notice it
+			joining, together, next = false, false, began.Add(HeartbeatInterval)
 		} else {
 			outage.RecordResult(ctx, "the event log cannot be reached: events wait", err)
-			if err == nil && c.applyHeartbeat(h) {
-				halfway = time.After(HeartbeatInterval / 2)
+			if err == nil && c.applyHeartbeat(h) && next.Sub(began) > HeartbeatInterval/2 {
+				halfway = time.After(time.Until(next) - HeartbeatInterval/2)
 			}
 		}
 		for due := false; !due; {
@@ -123,8 +127,8 @@ func (c *leaseCoordinator) run(ctx context.Context) {
 			case <-ctx.Done():
 				return
 			case <-halfway:
-				c.checkForNewDeliveries(ctx)
-			case <-tick.C:
+				c.checkForNewDeliveries(wake.Together(ctx, together))
+			case <-time.After(time.Until(next)):
 				due = true
 			}
 		}
