@@ -101,7 +101,7 @@ func (l *schemaLease) renewLoop(ctx context.Context, stop <-chan struct{}) {
 		}
 		began = time.Now()
 		err := l.renew(wake.Together(ctx, isHealthy && waiting == nil))
-		isHealthy = err == nil && time.Since(began) < wake.MaxTogetherDelay
+		isHealthy = err == nil && time.Since(began) < wake.QuickRound
 		for more := true; more; {
 			if waiting != nil {
 				waiting <- err

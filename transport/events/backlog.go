@@ -62,7 +62,7 @@ func (c *backlogCounter) onPublished() {
 	}
 }
 
-// run counts the backlog periodically until ctx ends. At most once in countInterval, the relay then drops the oldest deliveries to any
+// run counts the backlog periodically until ctx ends. Once for each countInterval, the relay then drops the oldest deliveries to any
 // external system (outlet) that is over its limit. So an outlet has time to work off a burst.
 //
 // On PostgreSQL, the idle modules of a node count at the same ticks, so that the store can combine their statements.
@@ -77,7 +77,7 @@ func (c *backlogCounter) run(ctx context.Context) {
 		together := isIdle && published == 0
 		err := c.recount(wake.Together(ctx, together))
 		duration, next := time.Since(started), started.Add(countInterval)
-		isIdle = err == nil && published == 0 && duration < wake.MaxTogetherDelay && c.relay.NodesMissingFromBacklogEstimate() > 0 &&
+		isIdle = err == nil && published == 0 && duration < wake.QuickRound && c.relay.NodesMissingFromBacklogEstimate() > 0 &&
 			!slices.ContainsFunc(c.lastCount(), func(b Backlog) bool { return b.Open+b.Parked > 0 })
 		if isIdle {
 			next = wake.NextTick(started, countInterval)

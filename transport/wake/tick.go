@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// MaxTogetherDelay is how much longer work may take because of [Together].
-const MaxTogetherDelay = time.Second
+// MaxTogetherDelay is how much longer work may take because of [Together]. It usually takes less than QuickRound in all.
+const MaxTogetherDelay, QuickRound = time.Second, 250 * time.Millisecond
 
 var firstTick = time.Now()
 
@@ -19,7 +19,7 @@ func NextTick(t time.Time, interval time.Duration) time.Time {
 type togetherKey struct{}
 
 // Together returns a context that says whether periodic work may be combined with that of other loops. A loop should allow this only at
-// a tick, and only if its last round succeeded within MaxTogetherDelay. Otherwise its trouble would delay the others in every round.
+// a tick, and only if its last round succeeded within QuickRound. Otherwise its trouble would delay the others in every round.
 func Together(ctx context.Context, allowed bool) context.Context {
 	return context.WithValue(ctx, togetherKey{}, allowed)
 }

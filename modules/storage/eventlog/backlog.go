@@ -3,7 +3,6 @@ package eventlog
 import (
 	"context"
 	"database/sql"
-	"encoding/json"
 	"math"
 	"slices"
 	"sync"
@@ -18,6 +17,9 @@ var (
 	selectFirstCountedIDs   = logSQL.addForPostgres(`SELECT id FROM ` + countedRows + ` ORDER BY id LIMIT $4`)
 	selectBacklogAboveFloor = logSQL.addForPostgres(`SELECT b.subscriber, b.open, b.replays, b.retrying, b.parked, (SELECT time FROM events WHERE id = b.oldest)
 		FROM (` + backlogColumns + ` FROM ` + countedRows + ` GROUP BY subscriber) AS b UNION ALL ` + stagedBacklog + ` ORDER BY 1`)
+	// selectHasNoBacklog tests that nothing is staged, and that no delivery has an id above $1 of the epoch $2.
+	selectHasNoBacklog = logSQL.addForPostgres(`SELECT (SELECT min(id) FROM deliveries WHERE id > $1) IS NULL
+		AND $2 = (SELECT ` + currentEpoch + `) AND NOT (` + hasStaged + `)`)
 )
 
 const (
@@ -68,18 +70,18 @@ type backlogCounter struct {
 // no new delivery can appear.
 func (c *backlogCounter) count(ctx context.Context, q preparedStatements) ([]events.Backlog, error) {
 	horizon, epoch := c.horizon.lastCommittedOrAbandonedID()
-	// One statement for all idle modules shows that there is nothing above the horizon.
-	var state []byte
-	var s logState
-	isIdle := c.db.combine(ctx, "backlog", selectLastID, &state) && json.Unmarshal(state, &s) == nil && s.LastID == horizon && !s.HasStaged
 	c.mu.Lock()
-	isReset := epoch != c.epoch || time.Since(c.resetAt) >= fullCountInterval
-	if isReset {
+	if epoch != c.epoch || time.Since(c.resetAt) >= fullCountInterval {
 		c.epoch, c.floor, c.idsBelowFloor, c.resetAt = epoch, 0, nil, time.Now()
 	}
 	floor, below := c.floor, c.idsBelowFloor
 	c.mu.Unlock()
-	if horizon > floor || isIdle && isReset {
+	var isEmpty bool // one statement shows this for all idle modules
+	if len(below) == 0 && c.db.combine(ctx, "backlog", selectHasNoBacklog, &isEmpty, floor, epoch) && isEmpty {
+		c.setFloor(epoch, horizon, nil)
+		return nil, nil
+	}
+	if horizon > floor {
 		first, err := queryAll(ctx, q[selectFirstCountedIDs], scanValue[int64], floor, jsonArray(below), epoch, maxIDsBelowFloor)
 		if err != nil {
 			return nil, err
@@ -88,17 +90,19 @@ func (c *backlogCounter) count(ctx context.Context, q preparedStatements) ([]eve
 			floor = min(floor, first[maxIDsBelowFloor-1])
 		}
 		n, _ := slices.BinarySearch(first, floor+1)
-		below, isIdle = first[:n], isIdle && len(first) == 0
-		c.mu.Lock()
-		if epoch == c.epoch {
-			c.floor, c.idsBelowFloor = floor, below
-		}
-		c.mu.Unlock()
-	}
-	if isIdle && len(below) == 0 {
-		return nil, nil
+		below = first[:n]
+		c.setFloor(epoch, floor, below)
 	}
 	return queryAll(ctx, q[selectBacklogAboveFloor], scanBacklog, floor, jsonArray(below), epoch, math.MaxInt64)
+}
+
+// setFloor records a floor and the deliveries below it, unless their epoch has ended.
+func (c *backlogCounter) setFloor(epoch string, floor int64, below []int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if epoch == c.epoch {
+		c.floor, c.idsBelowFloor = floor, below
+	}
 }
 
 func scanBacklog(r rowScanner, b *events.Backlog) error {

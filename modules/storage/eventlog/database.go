@@ -39,7 +39,8 @@ func (db *database) exec(ctx context.Context, s *perEngineSQL, args ...any) erro
 // send its own statement.
 func (db *database) combine(ctx context.Context, kind string, s *perEngineSQL, dest any, args ...any) bool {
 	done, _ := withReadStatements(ctx, db, func(ctx context.Context, _ preparedStatements) (bool, error) { // keeps the database open
-		return db.combiner.Combine(ctx, periodic.Query{Kind: kind, SQL: db.periodicSQL[s], Args: args, Dest: dest}), nil
+		q := periodic.Query{Kind: kind, SQL: db.periodicSQL[s], Args: args, Dest: dest, WaitsForStandby: s == upsertHeartbeat}
+		return db.combiner.Combine(ctx, q), nil
 	})
 	return done
 }

@@ -42,7 +42,7 @@ func New(db *storage.DB) *Log {
 	d.commitSQL.probeEvent, d.commitSQL.insertStaged = d.qualify(probeEvent), d.qualify(insertStaged)
 	if d.onPostgres {
 		d.periodicSQL = make(map[*perEngineSQL]string)
-		for _, s := range []*perEngineSQL{upsertHeartbeat, selectLastID} {
+		for _, s := range []*perEngineSQL{upsertHeartbeat, selectLastID, selectHasNoBacklog} {
 			d.periodicSQL[s] = ownschema.Qualify(db.Stats().Server.Schema, s.postgres)
 		}
 	}

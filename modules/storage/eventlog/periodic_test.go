@@ -23,6 +23,7 @@ import (
 type threeModules struct {
 	psql
 	address string
+	link    *postgrestest.Link
 	params  storage.Params
 	modules []module
 }
@@ -35,7 +36,8 @@ func openThreeModules(t *testing.T, pooled bool) *threeModules {
 	if pooled {
 		address = postgrestest.Pooler(t, address, "transaction")
 	}
-	n.params = databaseParams(t, "order", address)
+	n.link = postgrestest.StartLink(t, address, 0)
+	n.params = databaseParams(t, "order", n.link.Address)
 	for _, n.params.Module = range []string{"a", "b", "order"} {
 		n.modules = append(n.modules, openShared(t, n.params))
 	}
@@ -86,6 +88,16 @@ func requireSameAsAlone[T any](t *testing.T, modules []module, work func(module,
 	return results
 }
 
+// requireOneRoundTrip fails if the modules always fall back to statements of their own.
+func requireOneRoundTrip[T any](t *testing.T, n *threeModules, work func(module, context.Context) (T, error)) {
+	t.Helper()
+	require.Eventually(t, func() bool {
+		before := n.link.RoundTrips()
+		_, errs := callAtOnce(t.Context(), n.modules, work)
+		return errors.Join(errs...) == nil && n.link.RoundTrips() == before+1
+	}, 30*time.Second, time.Millisecond)
+}
+
 // TestCombinedStatementsGiveEachModuleItsResult includes a module of the same name in another database, a lease as release 0.4 writes
 // it, and a publisher that has not committed.
 func TestCombinedStatementsGiveEachModuleItsResult(t *testing.T) {
@@ -95,6 +107,9 @@ func TestCombinedStatementsGiveEachModuleItsResult(t *testing.T) {
 		t.Run(fmt.Sprint("pooled=", pooled), func(t *testing.T) {
 			t.Parallel()
 			n := openThreeModules(t, pooled)
+			requireOneRoundTrip(t, n, heartbeat)
+			requireOneRoundTrip(t, n, module.LastID)
+			requireOneRoundTrip(t, n, module.Backlog)
 			n.modules = append(n.modules, openShared(t, postgresParams(t, "order")))
 			n.exec(`INSERT INTO b.relays VALUES ('old', now() + interval '1 hour')`)
 			n.publish("early-", 2, "'key'")
@@ -117,7 +132,7 @@ func TestCombinedStatementsGiveEachModuleItsResult(t *testing.T) {
 			require.EqualValues(t, 3, beats[2].Horizon)
 			for _, change := range []string{
 				`SELECT`, `UPDATE "order".deliveries SET parked = 1`, `DELETE FROM "order".deliveries`,
-				`INSERT INTO a.deliveries VALUES (nextval('a.delivery_ids'), 'event', 'subscriber', 'key', 0, '', 0, 0, 0, '')`,
+				`INSERT INTO a.deliveries VALUES (1000, 'event', 'subscriber', 'key', 0, '', 0, 0, 0, '')`,
 				`INSERT INTO b.holon_staged (id, topic, key, version, schema, time, trace, cause, data) VALUES ('id', 'b.made', '', 1, 1, 1, '', '', '')`,
 			} {
 				n.exec(change)
@@ -162,6 +177,22 @@ func TestFaultOfOneModuleSparesTheOthers(t *testing.T) {
 	}
 }
 
+func TestSlowModuleLeavesTheCombinedRenewal(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	n := openThreeModules(t, false)
+	for _, m := range n.modules {
+		startOutbox(t, m.Log, newSubscriberSide(), contract.Subscriber{Name: counter})
+	}
+	n.awaitJointRenewal("relays", "order")
+	n.exec(`CREATE FUNCTION public.dawdle() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM pg_sleep(0.4); RETURN new; END $$;
+		CREATE TRIGGER dawdle BEFORE UPDATE ON "order".relays FOR EACH ROW EXECUTE FUNCTION public.dawdle()`)
+	require.Eventually(t, func() (apart bool) {
+		const query = `SELECT a.xmin = b.xmin AND a.xmin <> o.xmin FROM a.relays a, b.relays b, "order".relays o`
+		return n.conn.QueryRow(t.Context(), query).Scan(&apart) == nil && apart
+	}, 30*time.Second, 20*time.Millisecond)
+}
+
 func TestStoppedModuleLeavesTheCombinedRenewal(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -187,6 +218,7 @@ func TestCombinedRenewalFencesOneModule(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	n := openThreeModules(t, false)
+	n.awaitJointRenewal("holon_nodes", "order")
 	n.exec(`INSERT INTO "order".holon_needs VALUES ('order', 99, '9.0.0') ON CONFLICT (part) DO UPDATE SET version = 99`)
 	require.Eventually(t, func() bool {
 		return n.modules[2].write(t.Context(), func(context.Context) error { return nil }) != nil

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"holon/modules/storage/internal/pgdriver"
+	"holon/modules/storage/internal/writeflag"
 	"holon/modules/storage/postgres"
 	"holon/transport/wake"
 )
@@ -38,6 +39,8 @@ type Query struct {
 	Args      []any
 	// Dest receives the value.
 	Dest any
+	// WaitsForStandby is true for a write whose commit waits for a synchronous standby.
+	WaitsForStandby bool
 }
 
 // Combiner is implemented by the connection for reads that storage.BindReadCommitted passes to its function on PostgreSQL.
@@ -68,8 +71,7 @@ var (
 // Combine runs q together with the queries of other modules. If it returns false, the caller must send its statement itself. pool belongs
 // to database, and has the [LockTimeout].
 //
-// Combine takes about wake.MaxTogetherDelay at most, and no caller can cancel it. So a module that stops neither fails the others, nor
-// gives up its lease while a renewal is on its way.
+// Combine takes about wake.MaxTogetherDelay at most, and no caller can cancel it. So a module that stops does not fail the others.
 func Combine(database postgres.Config, pool *sql.DB, q Query) bool {
 	key := batchKey{database, q.Kind}
 	mu.Lock()
@@ -109,6 +111,9 @@ func send(ctx context.Context, pool *sql.DB, series string, queries []Query) err
 		})
 		parts, columns = append(parts, fmt.Sprintf("q%d AS (%s)", i, text)), append(columns, fmt.Sprintf("(TABLE q%d)", i))
 		args, dest = append(args, q.Args...), append(dest, q.Dest)
+	}
+	if queries[0].WaitsForStandby {
+		ctx = writeflag.WaitsForStandby.Set(ctx)
 	}
 	text := pgdriver.SeriesPrefix + series + "\nWITH " + strings.Join(parts, ", ") + " SELECT " + strings.Join(columns, ", ")
 	return pool.QueryRowContext(ctx, text+pgdriver.OwnStatementSuffix, args...).Scan(dest...)

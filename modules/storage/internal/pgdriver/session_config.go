@@ -45,7 +45,7 @@ func (r *SessionConfig) defaultBegin(c *conn) *statement {
 
 // purpose returns what a session with this configuration borrows a connection for.
 func (r *SessionConfig) purpose(ctx context.Context) connPurpose {
-	write := !r.ReadOnly && !r.ReadCommitted
+	write := !r.ReadOnly && (!r.ReadCommitted || writeflag.WaitsForStandby.IsSet(ctx))
 	return connPurpose{write: write, priority: r.ReadCommitted || write && writeflag.Priority.IsSet(ctx), job: keyscope.InJob(ctx)}
 }
 

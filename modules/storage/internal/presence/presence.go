@@ -45,7 +45,7 @@ type Querier interface {
 // write no leases.
 //
 // For a node that does write leases, idle sessions are ignored, because a connection pooler keeps them after the node has gone. Its
-// other sessions still count, because the node may have been frozen just before a commit.
+// other sessions for the schema still count, because the node may have been frozen just before a commit.
 const nodesBySessionQuery = `SELECT DISTINCT ltrim(who, '` + LeasedPrefix + `'), NULL::timestamptz
 	FROM pg_stat_activity, substr(application_name, length($1) + 1) AS who
 	WHERE datname = current_database() AND starts_with(application_name, $1)

@@ -27,6 +27,8 @@ const (
 	RunsTwiceInTests
 	// MayBecomeWrite flags a query whose caller runs it again as a write, if it calls a function that may write.
 	MayBecomeWrite
+	// WaitsForStandby flags bookkeeping that, like a module's write, must leave the pool's last connection to reads.
+	WaitsForStandby
 )
 
 // Set returns a copy of ctx that has the flag.

@@ -113,7 +113,7 @@ func (c *leaseCoordinator) run(ctx context.Context) {
 		began := time.Now()
 		next := wake.NextTick(began, HeartbeatInterval)
 		h, err := c.cfg.Ports.Poller.Heartbeat(wake.Together(ctx, together), c.node, lease)
-		together = err == nil && time.Since(began) < wake.MaxTogetherDelay
+		together = err == nil && time.Since(began) < wake.QuickRound
 		if err == nil && joining && len(h.Nodes) > 1 { // the other nodes deliver this node's shards until they notice it
 			joining, together, next = false, false, began.Add(HeartbeatInterval)
 		} else {
@@ -127,7 +127,9 @@ func (c *leaseCoordinator) run(ctx context.Context) {
 			case <-ctx.Done():
 				return
 			case <-halfway:
+				polledAt := time.Now()
 				c.checkForNewDeliveries(wake.Together(ctx, together))
+				together = together && time.Since(polledAt) < wake.QuickRound
 			case <-time.After(time.Until(next)):
 				due = true
 			}
