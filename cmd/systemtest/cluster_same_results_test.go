@@ -47,6 +47,11 @@ func TestSplitChangesNoResult(t *testing.T) {
 			require.Equal(t, "ada|||", send("GET", "/cases/request_context", "", forged...))
 			require.JSONEq(t, `"ada|||"`, send("POST", "/typed", `{"Case": "request_context"}`, forged...))
 
+			require.Equal(t, "<nil>", send("POST", "/cases/series", `{"0": "a", "1": "b", "2": "", "3": "c"}`))
+			back.AwaitOutput("next handler of trail 0a 1b 2 3c has |c||.")
+			require.Equal(t, "<nil>", send("POST", "/cases/series", `{"4": "a", "5": "b", "6": "c", "7": ""}`))
+			back.AwaitOutput("next handler of trail 0a 1b 2 3c 4a 6c 7 has |||.")
+
 			tenants := map[string]string{"first": "acme", "second": "a&b=ü", "third": ""}
 			for key, tenant := range tenants {
 				require.Equal(t, "<nil>", send("POST", "/cases/"+key, "", "Shop", tenant))

@@ -6,12 +6,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"math/big"
 	"net/http"
 	"reflect"
 	"slices"
 	"strings"
+	"testing/fstest"
 	"time"
 
 	"github.com/google/uuid"
@@ -89,6 +91,7 @@ func errorCase(name, want string, fail func() error, describe func(error) any) a
 var (
 	tenantValue = contract.ContextValue[string]{Name: "tenant"}
 	wasObserved = contract.Topic[string]{Name: "front.observed", Schema: 1, Key: func(key string) string { return key }}
+	wasCounted  = contract.Topic[int]{Name: "front.counted", Schema: 1, Key: func(int) string { return "series" }}
 	wasHandled  = contract.Topic[string]{Name: "back.handled", Schema: 1, Key: func(key string) string { return key }}
 )
 
@@ -265,13 +268,27 @@ func printContext(receiver string) func(context.Context, string) error {
 	}
 }
 
+var trailMigrations = fstest.MapFS{"00001_trail.sql": {Data: []byte(
+	"-- +holon portable\n-- +goose Up\nCREATE TABLE trail (steps text NOT NULL);\nINSERT INTO trail VALUES ('trail');\n")}}
+
+// extendTrail appends a number and its tenant to a row, and publishes the result. It fails afterwards for the number 5.
+func extendTrail(ctx context.Context, n int, db *sql.DB, outbox *events.Outbox) error {
+	tenant, _ := tenantValue.Of(ctx)
+	var steps string
+	err := db.QueryRowContext(ctx, `UPDATE trail SET steps = steps || $1 RETURNING steps`, fmt.Sprint(" ", n, tenant)).Scan(&steps)
+	if n == 5 {
+		return events.Permanent(err)
+	}
+	return errors.Join(err, outbox.Publish(ctx, wasHandled.Fact(steps)))
+}
+
 func backModule() modules.Module {
 	c, cases := contract.Contract{Module: "back", Major: 1, Topics: []contract.AnyTopic{wasHandled}}, awkwardCases()
 	var handlers []rpc.Handler
 	for _, one := range cases {
 		c.Methods, handlers = append(c.Methods, one), append(handlers, one.handler)
 	}
-	return modules.New(c, modules.Database(nil),
+	return modules.New(c, modules.Database(trailMigrations), modules.On(wasCounted, extendTrail),
 		modules.Serve(func(l rpc.Link) backObserver {
 			bound := make(map[string]func(context.Context) string)
 			for _, one := range cases {
@@ -297,6 +314,20 @@ func frontHandler(observe backObserver, db *sql.DB, outbox *events.Outbox) http.
 		fmt.Fprint(w, storage.Transact(withPlanInBaggage("gold")(r.Context()), db, func(ctx context.Context) error {
 			key := r.PathValue("key")
 			return errors.Join(outbox.Publish(ctx, wasObserved.Fact(key+" event")), outbox.PublishAt(ctx, time.Now(), wasObserved.Fact(key+" timer")))
+		}))
+	})
+	mux.HandleFunc("POST /cases/series", func(w http.ResponseWriter, r *http.Request) {
+		var tenants map[int]string
+		_ = json.NewDecoder(r.Body).Decode(&tenants)
+		fmt.Fprint(w, storage.Transact(r.Context(), db, func(ctx context.Context) (err error) {
+			for _, n := range slices.Sorted(maps.Keys(tenants)) {
+				ctx := ctx
+				if tenants[n] != "" {
+					ctx, _ = tenantValue.With(ctx, tenants[n])
+				}
+				err = errors.Join(err, outbox.Publish(ctx, wasCounted.Fact(n)))
+			}
+			return err
 		}))
 	})
 	return mux
@@ -332,7 +363,7 @@ func awkwardProgram() program.Program {
 		gatewayfx.With(gatewayfx.Options{
 			Authenticator: func() web.Authenticator { return tokenAsUser{} }, Middleware: []func(http.Handler) http.Handler{tenantFromHeader},
 		}),
-		modules.New(contract.Contract{Module: "front", Major: 1, Topics: []contract.AnyTopic{wasObserved}},
+		modules.New(contract.Contract{Module: "front", Major: 1, Topics: []contract.AnyTopic{wasObserved, wasCounted}},
 			modules.Database(nil), modules.Handler(modules.HTTP{Prefix: "/cases/", Handler: frontHandler})),
 		backModule(),
 	}}

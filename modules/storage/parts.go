@@ -3,7 +3,9 @@ package storage
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
+	"time"
 
 	"holon/modules/storage/internal/parts"
 	"holon/modules/storage/internal/pgdriver"
@@ -16,6 +18,12 @@ type writePart struct {
 	// The part's entries in writeRequest.afterCommit and writeRequest.commitStatements lie between these two indexes.
 	callbacks, commitStatements [2]int
 }
+
+// hasFailed reports whether the part is known to be undone.
+func (p writePart) hasFailed() bool { return p.statements != nil && p.statements.Failed }
+
+// optionalPartsTime is for how long a write starts optional parts. So slow handlers of one event key do not hold the other keys.
+const optionalPartsTime = 50 * time.Millisecond
 
 // partRunner runs the parts of one write, such as the handlers of a batch of events.
 //
@@ -36,24 +44,37 @@ type partRunner struct {
 }
 
 // run does the work of parts.Runner.RunParts.
-func (pr partRunner) run(ctx context.Context, count int, run func(i int) error) (undone []int, err error) {
+func (pr partRunner) run(ctx context.Context, count, independent int, run func(i int) error) (undone []int, err error) {
 	if count == 1 {
 		return nil, run(0)
 	}
-	r, all := pr.request, make([]writePart, count)
+	r, all, began, anyFailed := pr.request, make([]writePart, count), time.Now(), false
 	for i := range all {
+		if i >= independent {
+			if err := r.flushTallies(); err != nil {
+				return nil, err
+			}
+			if len(undone) > 0 || anyFailed || r.hasWorkAtCommit || time.Since(began) > optionalPartsTime {
+				all, undone = all[:len(all)-1], append(undone, i)
+				continue
+			}
+		}
 		if err := pr.checkShareable(ctx, false); err != nil {
 			return nil, err
 		}
 		if all[i], err = pr.runPart(ctx, func() error { return run(i) }); err != nil {
 			return nil, err
 		}
+		anyFailed = anyFailed || all[i].hasFailed()
 	}
 	if err := pr.checkShareable(ctx, true); err != nil {
 		return nil, err
 	}
 	for i, p := range slices.Backward(all) {
-		if p.statements != nil && p.statements.Failed {
+		if p.hasFailed() {
+			if len(all) > max(independent, i+1) {
+				return nil, errors.New("the server has rejected a statement on which later parts of the write may depend")
+			}
 			r.afterCommit = slices.Delete(r.afterCommit, p.callbacks[0], p.callbacks[1])
 			r.commitStatements = slices.Delete(r.commitStatements, p.commitStatements[0], p.commitStatements[1])
 			undone = append(undone, i)

@@ -63,6 +63,8 @@ type writeRequest struct {
 	afterCommit []func()
 	// commitStatements are sent to PostgreSQL in the same round trip as the COMMIT. WithCommit adds them.
 	commitStatements []pgdriver.CommitStatement
+	// hasWorkAtCommit is true if afterCommit or commitStatements got an entry without writeflag.AnyOrder.
+	hasWorkAtCommit bool
 	// slot is the index of the write connection that the write function uses. It is always 0 on SQLite, which has only one. On
 	// PostgreSQL, session is the connection itself, and on SQLite sqliteSession is.
 	slot          int
@@ -116,7 +118,7 @@ func (r *writeRequest) runAndFlushTallies() (err error) {
 	defer func() {
 		err = r.detachContext(err)
 		clear(r.tallies)
-		r.tallies, r.sealedTallies = r.tallies[:0], 0
+		r.tallies, r.sealedTallies, r.hasWorkAtCommit = r.tallies[:0], 0, false
 		if v := recover(); v != nil {
 			err = status.Wrap(fmt.Errorf("panic in a write function: %v\n%s", v, debug.Stack()))
 		}
@@ -124,11 +126,17 @@ func (r *writeRequest) runAndFlushTallies() (err error) {
 	if err := r.run(r.ctx); err != nil {
 		return err
 	}
+	return r.flushTallies()
+}
+
+// flushTallies writes and removes the values of each [Tally].
+func (r *writeRequest) flushTallies() error {
 	for i := 0; i < len(r.tallies); i++ { // writing a tally may append another
 		if err := r.tallies[i].write(r.ctx); err != nil {
 			return err
 		}
 	}
+	r.tallies, r.sealedTallies = slices.Delete(r.tallies, 0, len(r.tallies)), 0
 	return nil
 }
 
@@ -186,8 +194,8 @@ type transactionRef struct {
 }
 
 // RunParts implements the interface Runner of package parts.
-func (t transactionRef) RunParts(ctx context.Context, count int, pipelined bool, run func(i int) error) (undone []int, err error) {
-	return partRunner{t.request, pipelined}.run(ctx, count, run)
+func (t transactionRef) RunParts(ctx context.Context, count, independent int, pipelined bool, run func(i int) error) (undone []int, err error) {
+	return partRunner{t.request, pipelined}.run(ctx, count, independent, run)
 }
 
 // withTransaction returns the context for the next call of r's write function. The context identifies the transaction until that call
@@ -216,7 +224,7 @@ func AfterCommit(ctx context.Context, fn func()) error {
 	if r == nil {
 		return fmt.Errorf("wait for a commit: %w", errNoTransaction)
 	}
-	r.afterCommit = append(r.afterCommit, fn)
+	r.afterCommit, r.hasWorkAtCommit = append(r.afterCommit, fn), r.hasWorkAtCommit || !writeflag.AnyOrder.IsSet(ctx)
 	return nil
 }
 
@@ -229,6 +237,7 @@ func WithCommit(ctx context.Context, statement postgres.CommitStatement) error {
 	}
 	if !writeflag.AnyOrder.IsSet(ctx) { // in a group commit, the statements of other writes would run between this write's statements and this one
 		_ = r.session.withDriverSession((*pgdriver.Session).StopDelayingStatements) // if the session is closed, the commit fails
+		r.hasWorkAtCommit = true
 	}
 	r.commitStatements = append(r.commitStatements, pgdriver.CommitStatement(statement))
 	return nil

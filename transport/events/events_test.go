@@ -63,3 +63,15 @@ func TestLocalMachine(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) { eventstest.Machine(t, setup()) })
 }
+
+// TestMachineWithOwnSource has a source of the program's own, so each event needs a message.
+func TestMachineWithOwnSource(t *testing.T) {
+	testenv.Proof(t)
+	t.Parallel()
+	s := setup()
+	s.Pubsub = func(t *testing.T) (message.Publisher, message.Subscriber) {
+		publisher, source := setup().Pubsub(t)
+		return publisher, struct{ *events.Local }{source.(*events.Local)}
+	}
+	synctest.Test(t, func(t *testing.T) { eventstest.Machine(t, s) })
+}

@@ -209,7 +209,7 @@ func NewOutbox(p OutboxParams) (*Outbox, error) {
 	err := errors.Join(o.addTopics(p), o.addSubscribers(p.Subscribers, &cfg))
 	canStage := store.Shared && store.Staging != nil
 	o.stagesEvents = canStage && slices.ContainsFunc(p.Topics, func(t contract.AnyTopic) bool { return t.Info().Staged })
-	cfg.StagesEvents = o.stagesEvents
+	cfg.StagesEvents, cfg.SendsSuccessors = o.stagesEvents, bus.CarriesSuccessors(p.Publisher)
 	o.relay = relay.New(cfg)
 	o.backlog.relay = o.relay
 	o.mover = &stagedEventMover{topics: slices.Collect(maps.Keys(o.topics)), log: p.Log, isDraining: o.relay.IsDraining,

@@ -8,7 +8,9 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
+	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"testing/fstest"
@@ -300,6 +302,62 @@ func (b *holonBackend) deliver(_ context.Context, handlers []txFunc) []error {
 		default:
 			errs[i] = publishErr
 		}
+	}
+	return errs
+}
+
+// relayedBackend is a holonBackend whose events come from the module teller, with one event key for each burst. A failure parks its event.
+type relayedBackend struct {
+	*holonBackend
+	teller *sql.DB
+	log    *eventlog.Log
+	outbox *events.Outbox
+	topic  contract.Topic[string]
+}
+
+func withRelay(t *testing.T, bank sqlBackend) sqlBackend {
+	logger := slog.New(slog.DiscardHandler)
+	store, err := storage.New(storage.Params{Module: "teller", Dir: t.TempDir(), Log: logger,
+		Migrations: fstest.MapFS{"00001_nothing.sql": {Data: []byte("-- +goose Up\nSELECT 1;\n")}}})
+	require.NoError(t, err)
+	b := relayedBackend{holonBackend: bank.(*holonBackend), teller: storage.SQL(store), log: eventlog.New(store), topic: handlerRequested}
+	b.topic.Key = func(id string) string { return strings.Fields(id)[0] }
+	b.topic.Version = func(id string) int64 { return int64(strings.Count(id, "+")) }
+	require.NoError(t, store.Open(t.Context()))
+	t.Cleanup(func() { require.NoError(t, store.Close(context.WithoutCancel(t.Context()))) })
+	metrics, err := events.NewMetrics(prometheus.NewRegistry())
+	require.NoError(t, err)
+	subscriber := bankSubscriber
+	subscriber.Retry = []time.Duration{}
+	b.outbox, err = events.NewOutbox(events.OutboxParams{
+		Module: "teller", Topics: []contract.AnyTopic{b.topic}, Subscribers: []contract.Subscriber{subscriber}, Ports: b.log.Ports(),
+		Publisher: b.bus, Settings: events.DefaultSettings(), Free: store.Free, Log: logger, Metrics: metrics,
+	})
+	require.NoError(t, err)
+	require.NoError(t, b.outbox.Start(t.Context()))
+	t.Cleanup(b.outbox.Stop)
+	return b
+}
+
+func (b relayedBackend) deliver(ctx context.Context, handlers []txFunc) []error {
+	key := uuid.NewString()
+	err := storage.Transact(ctx, b.teller, func(ctx context.Context) (err error) {
+		for i, handler := range handlers {
+			id := key + strings.Repeat(" +", i+1)
+			b.handlers.Store(id, handler)
+			err = errors.Join(err, b.outbox.Publish(ctx, b.topic.Fact(id)))
+		}
+		return err
+	})
+	for isWaiting := true; isWaiting && err == nil; <-time.After(10 * time.Millisecond) {
+		var waiting []events.Entry
+		waiting, err = b.log.List(ctx, events.Filter{Key: key, State: events.Waiting})
+		isWaiting = len(waiting) > 0
+	}
+	parked, listErr := b.log.List(ctx, events.Filter{Key: key, State: events.Parked})
+	errs := slices.Repeat([]error{cmp.Or(err, listErr)}, len(handlers))
+	for _, entry := range parked {
+		errs[entry.Event.Version-1] = fmt.Errorf("%w: %s", errEventRejected, entry.Reason)
 	}
 	return errs
 }

@@ -141,8 +141,10 @@ func (g *programGenerator) generate(kind stepKind, scope stepScope) []*sqlStep {
 	scope.parent = s
 	switch kind {
 	case stepBurst:
-		for range max(4, 16/len(g.callers)) {
-			g.owners++
+		for i := range max(4, 16/len(g.callers)) {
+			if i == 0 || !g.theme.burstsShareRows {
+				g.owners++
+			}
 			s.body = append(s.body, g.generate(stepHandler, stepScope{parent: s, owner: g.owners})...)
 		}
 	case stepConn:

@@ -79,6 +79,28 @@ func TestDifferentialPostgres(t *testing.T) {
 	}
 }
 
+// TestDifferentialOneKey gives the events of each burst one event key and the same rows, and sends them through a relay.
+func TestDifferentialOneKey(t *testing.T) {
+	testenv.Proof(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	server := postgrestest.Start(t)
+	reference, seeds := server.Database(t), programSeeds(t, "1-2", "1-30")
+	for _, theme := range sqliteThemes() {
+		t.Run("sqlite/"+theme.name, func(t *testing.T) {
+			theme.burstsShareRows = true
+			comparePrograms(t, theme, seeds, openPlainSQLite(t, theme.schema), withRelay(t, openHolonOnSQLite(t, theme.schema)))
+		})
+	}
+	for _, theme := range postgresThemes() {
+		t.Run("postgres/"+theme.name, func(t *testing.T) {
+			theme.burstsShareRows = true
+			holon := withRelay(t, openHolonOnPostgres(t, server.Database(t), "", theme.schema))
+			comparePrograms(t, theme, seeds, openPlainPostgres(t, reference, theme.schema), holon)
+		})
+	}
+}
+
 // TestDifferentialPlainDrivers checks the programs themselves: on a plain driver, concurrent callers get the same results as callers
 // that take turns.
 func TestDifferentialPlainDrivers(t *testing.T) {

@@ -8,7 +8,9 @@ import "slices"
 // In a statement, :owner, :id and :amount become parameters, and {owner} becomes a literal. The id and the amount are random.
 // Statements that are joined by " ;; " become consecutive steps.
 type sqlTheme struct {
-	name, schema string
+	// burstsShareRows gives all events of a burst the same rows, so that their order matters.
+	burstsShareRows bool
+	name, schema    string
 	// tables are emptied before a program, in this order, and finalQueries are compared after it.
 	tables, finalQueries []string
 	// units are the kinds of step that a caller runs outside a transaction.

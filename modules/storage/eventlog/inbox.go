@@ -55,8 +55,12 @@ func (in *inbox) Once(ctx context.Context, r events.Receipt, fn func(context.Con
 
 // OnceEach runs the handlers of several events in order, in one transaction. It skips each event that has been handled before. The
 // first error rolls back the whole transaction, and is returned unchanged. With Effect.Pipelined, a handler may be undone by itself
-// instead.
-func (in *inbox) OnceEach(ctx context.Context, effects []*events.Effect) error {
+// instead. The successors of all effects run last, as far as parts.Runner allows.
+func (in *inbox) OnceEach(ctx context.Context, independent []*events.Effect) error {
+	effects := slices.Clip(independent)
+	for _, e := range independent {
+		effects = append(effects, e.Successors...)
+	}
 	err := in.db.Write(writeflag.Priority.Set(writeflag.Interruptible.Set(ctx)), func(ctx context.Context, q preparedStatements) error {
 		if err := in.addReceipts(ctx, q, effects); err != nil {
 			return err
@@ -71,7 +75,7 @@ func (in *inbox) OnceEach(ctx context.Context, effects []*events.Effect) error {
 			}
 			return e.Run(contract.WithinTransaction(context.WithoutCancel(e.Context), tx))
 		}
-		undone, err := tx.(parts.Runner).RunParts(ctx, len(effects), len(effects) > 0 && effects[0].Pipelined, run)
+		undone, err := tx.(parts.Runner).RunParts(ctx, len(effects), len(independent), len(effects) > 0 && effects[0].Pipelined, run)
 		if err != nil || len(undone) == 0 {
 			return err
 		}
@@ -79,6 +83,9 @@ func (in *inbox) OnceEach(ctx context.Context, effects []*events.Effect) error {
 	})
 	for _, e := range effects {
 		e.NeedsOwnTransaction = errors.Is(err, parts.ErrNotShareable)
+		for e.SuccessorsDone = 0; err == nil && e.SuccessorsDone < len(e.Successors) && !e.Successors[e.SuccessorsDone].Undone; {
+			e.SuccessorsDone++
+		}
 	}
 	return err
 }
@@ -88,7 +95,7 @@ func (in *inbox) OnceEach(ctx context.Context, effects []*events.Effect) error {
 func removeReceipts(ctx context.Context, q preparedStatements, effects []*events.Effect, undone []int) error {
 	var keys [][3]string
 	for i, e := range effects {
-		if e.Undone = !e.Ran; slices.Contains(undone, i) {
+		if e.Undone = !e.Ran; e.Ran && slices.Contains(undone, i) {
 			e.Undone, keys = true, append(keys, [3]string{e.Event, e.Subscriber, e.Replay}, [3]string{e.Timer, e.Subscriber, timerReplayPrefix + e.Replay})
 		}
 	}

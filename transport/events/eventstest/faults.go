@@ -88,6 +88,9 @@ type faultyPublisher struct {
 	perMessageResults bool
 }
 
+// ForwardsToDirect lets a message carry several events of a key. A consumer ignores the later ones unless its source is an events.Local.
+func (faultyPublisher) ForwardsToDirect() {}
+
 var errInjected = errors.New("injected transport failure")
 
 func (p faultyPublisher) Publish(topic string, messages ...*message.Message) error {

@@ -56,6 +56,8 @@ func (p spanProcessor) OnEnd(s sdk.ReadOnlySpan) {
 	}, Replayed: value("holon.replayed").AsBool()}
 	if value("holon.again").AsBool() {
 		span.Remark = "skipped as a duplicate"
+	} else if value("holon.rolled_back").AsBool() {
+		span.Remark = "rolled back with other events"
 	}
 	if s.Status().Code == codes.Error {
 		span.Failure = redactText(cmp.Or(s.Status().Description, value("error.type").AsString(), "failed"))

@@ -19,5 +19,8 @@ type Runner interface {
 	// With pipelined, parts that only write share one round trip to PostgreSQL, and see no error of a statement. If such a part or one
 	// of its statements fails, only that part is undone, and its number is in undone. To see the statement's error, run the part again
 	// in a write of its own.
-	RunParts(ctx context.Context, count int, pipelined bool, run func(i int) error) (undone []int, err error)
+	//
+	// The parts from the number independent on may depend on all earlier parts, and are optional. RunParts leaves out the rest of them
+	// as soon as the next could notice that the earlier parts are not committed. Their numbers are in undone too.
+	RunParts(ctx context.Context, count, independent int, pipelined bool, run func(i int) error) (undone []int, err error)
 }

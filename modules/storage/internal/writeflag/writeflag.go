@@ -18,7 +18,7 @@ const (
 	Interruptible
 	// AnyOrder flags a statement whose result does not depend on other writes. It applies to statements that are sent together with
 	// the commit. When several writes share one PostgreSQL transaction, the statements of later writes may then run before the flagged
-	// statement.
+	// statement. It also flags a callback of storage.AfterCommit that the next event handler need not wait for.
 	AnyOrder
 	// Priority flags a write that runs a batch of event handlers. On PostgreSQL it does not queue behind other writes for a session,
 	// and gets a connection first until such work has half of them.

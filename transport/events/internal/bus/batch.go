@@ -38,6 +38,8 @@ type (
 		ID       string            `cbor:"1,keyasint"`
 		Metadata map[string]string `cbor:"2,keyasint"`
 		Payload  []byte            `cbor:"3,keyasint"`
+		// Successors has the messages of model.Successors.
+		Successors []wireMessage `cbor:"4,keyasint,omitempty"`
 	}
 	batchResponse struct {
 		Results []messageResult `cbor:"1,keyasint"`
@@ -58,6 +60,8 @@ type (
 		// JobQueued is set in addition to JobRunning if the handling has not started yet, because the subscriber is at its concurrency
 		// limit.
 		JobQueued bool `cbor:"4,keyasint,omitempty"`
+		// Successors counts the successors that were committed with an acknowledged message.
+		Successors uint32 `cbor:"5,keyasint,omitempty"`
 	}
 )
 
@@ -79,14 +83,22 @@ type (
 func isLegacyFormat(raw []byte) bool { return len(raw) > 0 && raw[0]>>5 == 4 }
 
 func newBatch(messages []*message.Message) batchRequest {
-	b := batchRequest{batchHeader: batchHeader{Format: batchFormatVersion}, Messages: make([]wireMessage, len(messages))}
+	b := batchRequest{batchHeader: batchHeader{Format: batchFormatVersion}, Messages: toWireMessages(messages)}
 	if len(messages) > 0 {
 		b.Release = messages[0].Metadata[model.AttrRelease]
 	}
-	for i, m := range messages {
-		b.Messages[i] = wireMessage{ID: m.UUID, Metadata: m.Metadata, Payload: m.Payload}
-	}
 	return b
+}
+
+func toWireMessages(messages []*message.Message) []wireMessage {
+	encoded := make([]wireMessage, len(messages))
+	for i, m := range messages {
+		encoded[i] = wireMessage{ID: m.UUID, Metadata: m.Metadata, Payload: m.Payload}
+		if s := model.SuccessorsOf(m.Context()); s != nil {
+			encoded[i].Successors = toWireMessages(s.Messages)
+		}
+	}
+	return encoded
 }
 
 func newLegacyBatch(messages []*message.Message) []legacyMessage {
@@ -117,14 +129,21 @@ func decodeBatch(raw []byte) (_ []*message.Message, _ *model.ReconcileRequest, e
 	if err != nil {
 		return nil, nil, status.New(status.Malformed, "", "the batch cannot be read").WithCause(err)
 	}
-	messages := make([]*message.Message, len(b.Messages))
-	for i, p := range b.Messages {
+	return fromWireMessages(b.Messages), b.Reconcile, nil
+}
+
+func fromWireMessages(encoded []wireMessage) []*message.Message {
+	messages := make([]*message.Message, len(encoded))
+	for i, p := range encoded {
 		messages[i] = message.NewMessage(p.ID, p.Payload)
 		if p.Metadata != nil {
 			messages[i].Metadata = p.Metadata
 		}
+		if len(p.Successors) > 0 {
+			model.AttachSuccessors(messages[i], fromWireMessages(p.Successors))
+		}
 	}
-	return messages, b.Reconcile, nil
+	return messages
 }
 
 // encodeResponse encodes the response to a batch. legacy selects the format of release 0.1, for a batch that came in that format.

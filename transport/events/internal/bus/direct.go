@@ -96,6 +96,16 @@ func InstanceLister(p message.Publisher) func(subscriber string) []string {
 	return func(string) []string { return nil }
 }
 
+// CarriesSuccessors reports whether a publisher or a source of messages may get model.Successors. Only holon's own types may, because a
+// type that wraps or embeds them expects to see each event as a message.
+func CarriesSuccessors(pubsub any) bool {
+	switch pubsub.(type) {
+	case *Direct, *Local, interface{ ForwardsToDirect() }:
+		return true
+	}
+	return false
+}
+
 func (d *Direct) instances(subscriber string) (all []string) {
 	if d.local.subscriptionOf(subscriber) != nil {
 		all = append(all, model.DefaultInstance)
@@ -137,7 +147,7 @@ func (d *Direct) sendBatch(subscriber string, messages []*message.Message) ([]er
 	if err != nil {
 		return nil, err
 	}
-	return errorsFromResponse(subscriber, resp, len(messages))
+	return errorsFromResponse(subscriber, resp, messages)
 }
 
 // roundTrip encodes a batch of either format, sends it, and decodes the response.
@@ -158,13 +168,17 @@ func roundTrip(ctx context.Context, subscriber string, batch any,
 	return resp, nil
 }
 
-// errorsFromResponse converts a response into one error for each message. The error is nil if the message was acknowledged.
-func errorsFromResponse(subscriber string, resp batchResponse, messageCount int) ([]error, error) {
-	if len(resp.Results) != messageCount {
-		return nil, fmt.Errorf("publish to %s: %d results for %d messages", subscriber, len(resp.Results), messageCount)
+// errorsFromResponse converts a response into one error for each message. The error is nil if the message was acknowledged. It
+// also sets Successors.Committed.
+func errorsFromResponse(subscriber string, resp batchResponse, messages []*message.Message) ([]error, error) {
+	if len(resp.Results) != len(messages) {
+		return nil, fmt.Errorf("publish to %s: %d results for %d messages", subscriber, len(resp.Results), len(messages))
 	}
-	errs := make([]error, messageCount)
+	errs := make([]error, len(messages))
 	for i, result := range resp.Results {
+		if s := model.SuccessorsOf(messages[i].Context()); s != nil {
+			s.Committed.Store(result.Successors)
+		}
 		switch {
 		case result.JobQueued:
 			result.Verdict = string(model.VerdictJobQueued)
@@ -206,8 +220,12 @@ func (l *Local) ReceiveFrom(ctx context.Context, subscriber string, mayPublishFo
 		waitCtx, cancel = context.WithDeadline(ctx, deadline.Add(-min(responseMargin, time.Until(deadline)/4)))
 	}
 	defer cancel()
-	for _, m := range messages {
-		m.SetContext(waitCtx)
+	successors := make(map[int]*model.Successors)
+	for i, m := range messages {
+		s := model.SuccessorsOf(m.Context())
+		if m.SetContext(waitCtx); s != nil { // the consumer takes only successors from the module of m, which was checked above
+			successors[i] = model.AttachSuccessors(m, s.Messages)
+		}
 	}
 	out := batchResponse{Results: make([]messageResult, len(messages))}
 	if req != nil && len(messages) == 0 {
@@ -227,6 +245,9 @@ func (l *Local) ReceiveFrom(ctx context.Context, subscriber string, mayPublishFo
 		}
 	}
 	err = l.Publish(subscriber, messages...)
+	for i, s := range successors {
+		out.Results[i].Successors = s.Committed.Load()
+	}
 	if partial, ok := errors.AsType[*model.PartialError](err); ok {
 		for i, e := range partial.Errs {
 			if e != nil {
@@ -285,7 +306,7 @@ func sendLegacyBatch(subscriber string, messages []*message.Message, transport F
 	if err != nil {
 		return nil, err
 	}
-	failures, err := errorsFromResponse(subscriber, resp, len(sent))
+	failures, err := errorsFromResponse(subscriber, resp, sent)
 	for i, failure := range failures {
 		errs[indexes[i]] = failure
 	}

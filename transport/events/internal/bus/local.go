@@ -55,18 +55,18 @@ func (l *Local) Publish(subscriber string, messages ...*message.Message) error {
 		return fmt.Errorf("publish to %s: %w", subscriber, ErrNobody)
 	}
 	// Read the contexts first, because the router may replace a message's context as soon as it has the message.
-	deadlines := make([]<-chan struct{}, len(messages))
+	contexts := make([]context.Context, len(messages))
 	for i, m := range messages {
-		deadlines[i] = m.Context().Done()
+		contexts[i] = m.Context()
 	}
-	sent := sub.send(messages, deadlines)
+	sent := sub.send(messages, contexts)
 	if sent == 0 && len(messages) > 0 {
 		return fmt.Errorf("publish to %s: %w", subscriber, ErrNobody)
 	}
 	errs := make([]error, len(messages))
 	for i, m := range messages {
 		if i < sent {
-			errs[i] = awaitResult(subscriber, m, deadlines[i])
+			errs[i] = awaitResult(contexts[i], subscriber, m)
 		} else {
 			errs[i] = fmt.Errorf("publish to %s: %w", subscriber, ErrNobody)
 		}
@@ -91,11 +91,11 @@ func (l *Local) subscriptionOf(subscriber string) *subscription {
 
 // awaitResult waits until a message is acked or nacked, or its deadline has passed. If both have happened, the ack or nack counts. The
 // messages of a batch are awaited in order, so otherwise one slow message would make all later messages time out.
-func awaitResult(subscriber string, m *message.Message, deadline <-chan struct{}) error {
+func awaitResult(ctx context.Context, subscriber string, m *message.Message) error {
 	select {
 	case <-m.Acked():
 	case <-m.Nacked():
-	case <-deadline:
+	case <-ctx.Done():
 	}
 	select {
 	case <-m.Acked():
@@ -103,12 +103,15 @@ func awaitResult(subscriber string, m *message.Message, deadline <-chan struct{}
 	case <-m.Nacked():
 		return nackError(m)
 	default:
+		if s := model.SuccessorsOf(ctx); s != nil && s.Started.Load() { // the handler of m has returned, so this is no failed attempt
+			return fmt.Errorf("publish to %s: the transaction with the next events of the key did not end in time", subscriber)
+		}
 		return fmt.Errorf("publish to %s: %w", subscriber, model.ErrNoResponse)
 	}
 }
 
 // send passes messages to the subscriber until the subscription or a message's context ends. It returns how many it has passed.
-func (s *subscription) send(messages []*message.Message, deadlines []<-chan struct{}) int {
+func (s *subscription) send(messages []*message.Message, contexts []context.Context) int {
 	s.sending.RLock()
 	defer s.sending.RUnlock()
 	for i, m := range messages {
@@ -121,7 +124,7 @@ func (s *subscription) send(messages []*message.Message, deadlines []<-chan stru
 		case s.messages <- m:
 		case <-s.closed:
 			return i
-		case <-deadlines[i]:
+		case <-contexts[i].Done():
 			return i
 		}
 	}

@@ -11,6 +11,9 @@
 // PostgreSQL only four do so at once, so that connections remain for requests. The cost is that a handler may run more often than its
 // attempts are counted. The extra runs are always rolled back.
 //
+// The next events of a key can arrive as successors of a message (model.Successors). They run at the end of that message's batch, and never
+// alone. If the batch is rolled back or has no time for them, the relay sends them again.
+//
 // A subscriber does not declare which rows an event changes, so the consumer cannot divide the work by them. On PostgreSQL, handlers that
 // wait for the server run in parallel transactions, and the server detects their conflicts. The cost is that a few runs in a hundred are
 // rolled back, and that one node does all of a subscriber's work. If conflicts roll a batch back four times, the next batches are half as

@@ -9,6 +9,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
@@ -191,7 +192,7 @@ func (h *subscriberHandler) handle(m *message.Message) error {
 	}
 	ctx, span := h.startSpan(model.ContextOf(ctx, e), e)
 	ctx = contract.WithCause(withAttempt(ctx, m.Metadata), e.ID)
-	ran, err := h.dispatch(ctx, e, replay, m.Metadata)
+	ran, err := h.dispatch(ctx, e, replay, m)
 	if errors.Is(err, errJobRunning) {
 		span.SetAttributes(attribute.Bool("holon.running", true))
 		span.End()
@@ -214,10 +215,14 @@ func (h *subscriberHandler) handle(m *message.Message) error {
 		h.cfg.Log.Log(tracedetail.AsCause(ctx), level, "subscriber returned an error", append(logAttrs(h.subscriber.Name, e), "took", duration, "err", err)...)
 		return err
 	}
+	h.logHandled(ctx, e, ran, duration)
+	return nil
+}
+
+func (h *subscriberHandler) logHandled(ctx context.Context, e *model.Event, ran bool, duration time.Duration) {
 	if log := h.cfg.Log; log.Enabled(ctx, slog.LevelDebug) {
 		log.Log(ctx, slog.LevelDebug, "event handled", append(logAttrs(h.subscriber.Name, e), "again", !ran, "took", duration)...)
 	}
-	return nil
 }
 
 // parksEvent reports whether the relay will park the event after an attempt with this result.
@@ -255,12 +260,73 @@ func logAttrs(subscriber string, e *model.Event) []any {
 
 // dispatch runs the handler of the event's topic, in the transaction that also records the event as handled. A panic of the handler
 // counts as a failed attempt.
-func (h *subscriberHandler) dispatch(ctx context.Context, e *model.Event, replay string, attrs message.Metadata) (ran bool, err error) {
+func (h *subscriberHandler) dispatch(ctx context.Context, e *model.Event, replay string, m *message.Message) (ran bool, err error) {
 	defer recoverPanic(&err)
-	handler, err := h.handlerFor(e, attrs[model.AttrRelease])
+	handler, err := h.handlerFor(e, m.Metadata[model.AttrRelease])
 	if err != nil {
 		return false, err
 	}
+	r, history := h.receiptFor(e, replay), model.HistoryOf(h.cfg.Ports)
+	for _, name := range splitList(m.Metadata[model.AttrOtherNames]) {
+		if handled, err := history.HasHandled(ctx, model.Receipt{Subscriber: name, Event: r.Event, Replay: r.Replay, Timer: r.Timer}); handled || err != nil {
+			return false, err
+		}
+	}
+	e.RemovedFields = append(splitList(m.Metadata[model.AttrRemovedFields]), history.RemovedFields(e.Topic)...) // either node may have the later release
+	if handler.Prepare != nil || h.jobs.middleware != nil {
+		return h.jobs.awaitJob(ctx, r, e, handler, m.Metadata)
+	}
+	ctx, cancel := context.WithTimeout(ctx, h.cfg.Settings.Timeout)
+	defer cancel()
+	call := h.writer.newCall(ctx, r, func(ctx context.Context) error { return handler.Handle(ctx, e) })
+	if s := model.SuccessorsOf(ctx); s != nil && bus.CarriesSuccessors(h.cfg.Source) {
+		return h.runWithSuccessors(withAttempt(m.Context(), m.Metadata), call, e.Module(), s) // all of them are first attempts
+	}
+	return h.writer.runWithReceipt(ctx, call)
+}
+
+// runWithSuccessors runs a handler call, and offers its batch the successors up to the first that needs more than a transaction. ctx must
+// not have the trace or the values of the call's event.
+func (h *subscriberHandler) runWithSuccessors(ctx context.Context, call *queuedHandlerCall, module string, s *model.Successors) (bool, error) {
+	started := time.Now()
+	for i, m := range s.Messages {
+		e, replay, err := model.FromMessage(m)
+		if err != nil || e.Module() != module || m.Metadata[model.AttrOtherNames] != "" {
+			break
+		}
+		handler, err := h.handlerFor(e, "")
+		if err != nil || handler.Prepare != nil {
+			break
+		}
+		e.RemovedFields = append(splitList(m.Metadata[model.AttrRemovedFields]), model.HistoryOf(h.cfg.Ports).RemovedFields(e.Topic)...)
+		ctx := contract.WithCause(model.ContextOf(ctx, e), e.ID)
+		startSpan := sync.OnceValues(func() (context.Context, trace.Span) { return h.startSpan(ctx, e) })
+		next := h.writer.newCall(ctx, h.receiptFor(e, replay), func(ctx context.Context) (err error) {
+			defer recoverPanic(&err)
+			s.Started.Store(true)
+			spanCtx, _ := startSpan()
+			return handler.Handle(trace.ContextWithSpan(ctx, trace.SpanFromContext(spanCtx)), e)
+		})
+		call.successors = append(call.successors, next)
+		defer func() {
+			if i < call.effect.SuccessorsDone {
+				ctx, span := startSpan()
+				endSpan(ctx, span, next.effect.Ran, nil)
+				h.handlingTime().Observe(time.Since(started).Seconds())
+				h.logHandled(ctx, e, next.effect.Ran, time.Since(started))
+			} else if next.runs > 0 {
+				_, span := startSpan()
+				span.SetAttributes(attribute.Bool("holon.rolled_back", true))
+				span.End()
+			}
+		}()
+	}
+	defer func() { s.Committed.Store(uint32(call.effect.SuccessorsDone)) }()
+	return h.writer.runWithReceipt(call.effect.Context, call)
+}
+
+// receiptFor returns the receipt that records an event as handled.
+func (h *subscriberHandler) receiptFor(e *model.Event, replay string) model.Receipt {
 	r := model.Receipt{Subscriber: h.subscriber.Name, Event: e.ID, Replay: replay}
 	switch {
 	case h.forget == nil:
@@ -268,20 +334,7 @@ func (h *subscriberHandler) dispatch(ctx context.Context, e *model.Event, replay
 	case !strings.HasPrefix(replay, reconcile.CurrentStatePrefix):
 		r.Key = e.Key
 	}
-	history := model.HistoryOf(h.cfg.Ports)
-	for _, name := range splitList(attrs[model.AttrOtherNames]) {
-		if handled, err := history.HasHandled(ctx, model.Receipt{Subscriber: name, Event: r.Event, Replay: r.Replay, Timer: r.Timer}); handled || err != nil {
-			return false, err
-		}
-	}
-	e.RemovedFields = append(splitList(attrs[model.AttrRemovedFields]), history.RemovedFields(e.Topic)...) // either node may have the later release
-	if handler.Prepare != nil || h.jobs.middleware != nil {
-		return h.jobs.awaitJob(ctx, r, e, handler, attrs)
-	}
-	ctx, cancel := context.WithTimeout(ctx, h.cfg.Settings.Timeout)
-	defer cancel()
-	return h.writer.runWithReceipt(ctx, r,
-		func(ctx context.Context) error { return handler.Handle(ctx, e) })
+	return r
 }
 
 func splitList(list string) []string {

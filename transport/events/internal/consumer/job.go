@@ -332,7 +332,7 @@ func (jr *jobRunner) prepareAndHandle(ctx context.Context, j *job, r model.Recei
 func (jr *jobRunner) runHandlerInTransaction(ctx context.Context, r model.Receipt, run func(context.Context) error) (bool, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), jr.cfg.Settings.Timeout)
 	defer cancel()
-	return jr.writer.runWithReceipt(ctx, r, run)
+	return jr.writer.runWithReceipt(ctx, jr.writer.newCall(ctx, r, run))
 }
 
 // callPrepareFunc runs the slow part of an event's handling, which precedes the transaction, with a timeout. That part is the prepare function

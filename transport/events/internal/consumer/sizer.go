@@ -97,7 +97,7 @@ func (s *batchSizer) adjustAfterBatch(batch []*queuedHandlerCall, took time.Dura
 		if call.lastDuration >= minRoundTrip {
 			waited++
 		}
-		if call.effect.Undone && call.effect.Ran && call.handlerErr == nil {
+		if call.effect.Undone && call.effect.Ran && call.runs > 0 && call.handlerErr == nil {
 			rejected++
 		}
 	}

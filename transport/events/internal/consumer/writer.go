@@ -63,6 +63,8 @@ type queuedHandlerCall struct {
 	inDivisibleBatch bool
 	chosenToWrite    chan struct{}
 	done             chan error
+	// successors are the calls for the next events of the same key. They can run only in the batch of this call.
+	successors []*queuedHandlerCall
 }
 
 func newEffectWriter(cfg *Config) *effectWriter {
@@ -76,9 +78,8 @@ func newEffectWriter(cfg *Config) *effectWriter {
 	}
 }
 
-// runWithReceipt runs a handler in a transaction that also writes the receipt r, the record that the event was handled. If the receipt exists
-// already, the handler is skipped. The result says whether the handler ran.
-func (w *effectWriter) runWithReceipt(ctx context.Context, r model.Receipt, handle func(context.Context) error) (bool, error) {
+// newCall returns a call of a handler for runWithReceipt. r is the receipt, the record that the event was handled.
+func (w *effectWriter) newCall(ctx context.Context, r model.Receipt, handle func(context.Context) error) *queuedHandlerCall {
 	p := &queuedHandlerCall{chosenToWrite: make(chan struct{}, 1), done: make(chan error, 1)}
 	p.effect = model.Effect{Receipt: r, Context: ctx, Run: func(ctx context.Context) error {
 		if p.inDivisibleBatch && p.runs >= maxBatchRuns {
@@ -89,12 +90,18 @@ func (w *effectWriter) runWithReceipt(ctx context.Context, r model.Receipt, hand
 		p.runs, p.lastDuration = p.runs+1, time.Since(began)
 		return p.handlerErr
 	}}
+	return p
+}
+
+// runWithReceipt runs a handler in a transaction that also writes its receipt. If the receipt exists already, the handler is skipped. The
+// result says whether the handler ran.
+func (w *effectWriter) runWithReceipt(ctx context.Context, p *queuedHandlerCall) (bool, error) {
 	// While a handler is stuck past its timeout, other handlers get transactions of their own instead of queuing behind it. On
 	// PostgreSQL they can use other connections.
 	err := errRunAlone
 	if _, stuck := w.watchdog.findStuckHandler(); !stuck {
 		err = w.runInBatch(ctx, p)
-	} else if err := w.watchdog.errorIfStuck(r); err != nil {
+	} else if err := w.watchdog.errorIfStuck(p.effect.Receipt); err != nil {
 		return false, err
 	}
 	if errors.Is(err, errRunAlone) && (!p.timedOut || p.handlerErr == nil) {
@@ -158,30 +165,30 @@ func (w *effectWriter) waitTimeoutError(ctx context.Context) error {
 // writeBatch runs several handlers in one transaction, in the calling goroutine, and commits it. The batch consists of ownCall, which
 // is the caller's own handler call, and other calls from the queue. Afterwards writeBatch starts the next batch.
 func (w *effectWriter) writeBatch(ctx context.Context, ownCall *queuedHandlerCall) {
-	batch, pipelined := w.collectBatch(ownCall)
-	n, began := len(batch), time.Now()
+	batch, all, pipelined := w.collectBatch(ownCall)
+	n, began := len(all), time.Now()
 	effects := make([]*model.Effect, n)
-	for i, p := range batch {
+	for i, p := range all {
 		effects[i], p.runs, p.inDivisibleBatch = &p.effect, 0, n > parallelBatchSize
 		p.effect.Pipelined = pipelined
 	}
 	err := errRunAlone
-	defer func() { w.finishBatch(batch, time.Since(began), err) }()
+	defer func() { w.finishBatch(batch, all, time.Since(began), err) }()
 	// This goroutine runs the handlers of other events too. So its own event's timeout must not cancel the transaction.
-	err = w.inbox.OnceEach(context.WithoutCancel(ctx), effects)
-	if err != nil && n > 1 && !errors.Is(err, errContended) && !isStoreFailure(err, batch) {
+	err = w.inbox.OnceEach(context.WithoutCancel(ctx), effects[:len(batch)])
+	if err != nil && n > 1 && !errors.Is(err, errContended) && !isStoreFailure(err, all) {
 		err = errRunAlone
 	}
 }
 
 // finishBatch passes a transaction's result to each handler call that ran in it. If the transaction was aborted for repeated conflicts
 // (errContended), the calls return to the front of the queue instead.
-func (w *effectWriter) finishBatch(batch []*queuedHandlerCall, took time.Duration, err error) {
+func (w *effectWriter) finishBatch(batch, all []*queuedHandlerCall, took time.Duration, err error) {
 	w.mu.Lock()
 	w.batchesInFlight--
-	w.sizer.adjustAfterBatch(batch, took, err != nil && !errors.Is(err, errContended), time.Now())
+	w.sizer.adjustAfterBatch(all, took, err != nil && !errors.Is(err, errContended), time.Now())
 	if errors.Is(err, errContended) {
-		w.sizer.sizeLimit = max(len(batch)/2, parallelBatchSize)
+		w.sizer.sizeLimit = max(len(all)/2, parallelBatchSize)
 		w.waiting, batch = append(batch, w.waiting...), nil
 	}
 	w.startBatches()
@@ -195,12 +202,13 @@ func (w *effectWriter) finishBatch(batch []*queuedHandlerCall, took time.Duratio
 	}
 }
 
-// collectBatch returns the handler calls for the next transaction: ownCall, and as many queued calls as fit. pipelined is the
-// value for their model.Effect.Pipelined. A single handler is never pipelined, because it would have to run again to see its error.
+// collectBatch returns the handler calls for the next transaction: ownCall, and as many queued calls as fit. all has these calls, and
+// then the successors that fit. pipelined is the value for their model.Effect.Pipelined. A single handler is never pipelined, because it
+// would have to run again to see its error.
 //
 // Events arrive in bursts, and the first event should not get a transaction to itself. So collectBatch yields the processor as long as
 // more calls keep arriving. It never sleeps.
-func (w *effectWriter) collectBatch(ownCall *queuedHandlerCall) (batch []*queuedHandlerCall, pipelined bool) {
+func (w *effectWriter) collectBatch(ownCall *queuedHandlerCall) (batch, all []*queuedHandlerCall, pipelined bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for before := -1; len(w.waiting) != before && len(w.waiting) < w.sizer.nextBatchSize()-1; {
@@ -212,7 +220,15 @@ func (w *effectWriter) collectBatch(ownCall *queuedHandlerCall) (batch []*queued
 	n := min(len(w.waiting), w.sizer.nextBatchSize()-1)
 	batch = append([]*queuedHandlerCall{ownCall}, w.waiting[:n]...)
 	w.waiting = w.waiting[n:]
-	return batch, n > 0 && w.sizer.mayPipeline(time.Now())
+	all = slices.Clip(batch)
+	limit := min(len(batch)+max(w.sizer.size, readingBatchSize), w.sizer.sizeLimit) // successors cannot run in parallel batches instead
+	for _, p := range batch {
+		p.effect.Successors = nil
+		for _, next := range p.successors[:min(len(p.successors), limit-len(all))] {
+			all, p.effect.Successors = append(all, next), append(p.effect.Successors, &next.effect)
+		}
+	}
+	return batch, all, len(all) > 1 && w.sizer.mayPipeline(time.Now())
 }
 
 // isStoreFailure reports whether a batch of handlers failed because the database is unavailable or full. Retrying each handler alone

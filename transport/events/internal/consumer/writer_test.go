@@ -34,10 +34,10 @@ func TestUndoneEffects(t *testing.T) {
 	for _, results := range [][]error{{errHandler, errStatement}, {nil, errStatement}} {
 		w := newEffectWriter(&Config{Ports: &model.Ports{Inbox: undoingInbox{}, Shared: true}, Settings: model.Settings{Timeout: time.Minute}})
 		runs := 0
-		_, err := w.runWithReceipt(t.Context(), model.Receipt{}, func(context.Context) error {
+		_, err := w.runWithReceipt(t.Context(), w.newCall(t.Context(), model.Receipt{}, func(context.Context) error {
 			runs++
 			return results[runs-1]
-		})
+		}))
 		require.ErrorIs(t, err, errStatement)
 		require.Len(t, results, runs)
 	}
@@ -57,11 +57,11 @@ func TestFewHandlersRunAloneAtOnce(t *testing.T) {
 		release := make(chan struct{})
 		for range 100 {
 			go func() {
-				_, _ = w.runWithReceipt(t.Context(), model.Receipt{}, func(context.Context) error {
+				_, _ = w.runWithReceipt(t.Context(), w.newCall(t.Context(), model.Receipt{}, func(context.Context) error {
 					begun.Add(1)
 					<-release
 					return nil
-				})
+				}))
 			}()
 		}
 		synctest.Wait()

@@ -4,6 +4,7 @@
 //   - values.go stores the context values of a publisher with its event or timer.
 //   - store.go has [Ports], the interfaces of a module's database, with their arguments and results.
 //   - publisher.go has [Publisher], the port to subscribers, and [Verdict], which says what a failure means for a delivery.
+//   - successors.go has [Successors], with which several events of one key share a message.
 //   - history.go has [History], which knows about the program's other releases.
 //   - jobs.go has [JobPort], which stores the claims of running jobs.
 //   - staging.go has [StagingPort], which holds the events that wait to enter the log.

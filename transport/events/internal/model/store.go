@@ -365,6 +365,10 @@ type Effect struct {
 	// Ran is true if the event is new, and false if it had been handled before. Despite the name, the store sets Ran before it runs
 	// the handler. So Ran does not show that the handler has run or succeeded.
 	Ran bool
+	// Successors are the effects of the next events with the same key. The store may ignore them, or run the first few after this
+	// effect, and count those in SuccessorsDone. It must not commit a successor without all effects before it.
+	Successors     []*Effect
+	SuccessorsDone int
 }
 
 // Receipt records that a subscriber has handled an event, so that a duplicate delivery is skipped.

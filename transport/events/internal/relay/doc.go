@@ -19,6 +19,9 @@
 // index by event key and another by time, and updating both would cost more than the delivery itself. Only the first delivery of each
 // queue is in flight, which keeps the order. A retry is sent alone, so that it delays no other event.
 //
+// The message of a first attempt also carries the next events of its key (model.Successors). The response says how many of them were
+// committed with it, and only those leave the queue. So retries, parking and reloads deal only with the first delivery of a key.
+//
 // The cost is that up to 65,536 open deliveries of each subscriber are in memory. Further deliveries wait in the log until there is space,
 // even if their own event key is not blocked. After a start, the relay has to read all open deliveries.
 //

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"container/heap"
 	"slices"
 	"time"
@@ -52,6 +53,10 @@ type queuedDelivery struct {
 	// instance is the instance of the subscriber's module that gets this delivery next. It is set only for a subscriber with
 	// long-running handlers, by instanceBalancer.
 	instance string
+	// needsOwnMessage is true if the delivery has been a successor in a message of which no successor was committed. successorLimit, unless
+	// it is 0, limits the delivery's own successors. Both keep the relay from sending the same events in vain again and again.
+	needsOwnMessage bool
+	successorLimit  int
 }
 
 // isPostponed reports whether a delivery that is due later only waits for its subscriber to be available.
@@ -64,7 +69,8 @@ func (d *queuedDelivery) acceptedOthersSincePostponing() bool {
 }
 
 // keyQueues keeps a subscriber's deliveries in order, with one FIFO queue for each event key. Only the first delivery of a key, its
-// head, can be sent. A head is either due, scheduled for a later time, or in flight. keyQueues is not safe for concurrent use.
+// head, gets a message. A head is either due, scheduled for a later time, or in flight. The successors in its message keep their places,
+// and do not count as in flight. keyQueues is not safe for concurrent use.
 type keyQueues struct {
 	// limit bounds size, and loadedLimit bounds loadedEvents.
 	limit, loadedLimit int
@@ -153,6 +159,32 @@ func (q *keyQueues) removeFinished(d *queuedDelivery) {
 	queue[0] = nil
 	q.byKey[d.Key] = queue[1:]
 	q.scheduleFrontDelivery(queue[1])
+}
+
+// successorsOf returns up to limit deliveries that may travel in the message of head, which is in flight. A retry travels alone.
+func (q *keyQueues) successorsOf(head *queuedDelivery, limit int) (successors []*queuedDelivery) {
+	for _, d := range q.byKey[head.Key][1:] {
+		if len(successors) == min(limit, cmp.Or(head.successorLimit, limit)) || d.needsOwnMessage || head.Attempts+d.Attempts > 0 || !d.Due.IsZero() {
+			break
+		}
+		successors = append(successors, d)
+	}
+	return successors
+}
+
+// removeSuccessors removes the committed successors of head, which is still in flight, and returns their number. It stops at a successor
+// that has left the queue meanwhile. The rest are then sent again, and the subscriber skips them as duplicates.
+func (q *keyQueues) removeSuccessors(head *queuedDelivery, successors []*queuedDelivery, committed int) (n int) {
+	queue := q.byKey[head.Key]
+	for ; n < committed && n+1 < len(queue) && queue[n+1] == successors[n]; n++ {
+		q.subtractFromCounters(successors[n])
+		queue[n], queue[n+1] = nil, head
+	}
+	q.byKey[head.Key] = queue[n:]
+	for i, d := range successors[committed:] {
+		d.needsOwnMessage, d.successorLimit = committed == 0, 2*committed+i // the limit grows again as the key advances
+	}
+	return n
 }
 
 // requeue schedules a delivery that was in flight to be sent again at the time due. If the delivery was dropped meanwhile, requeue

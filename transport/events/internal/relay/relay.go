@@ -34,6 +34,8 @@ type Config struct {
 
 	Ports     *model.Ports
 	Publisher model.Publisher
+	// SendsSuccessors is true if Publisher may get messages with model.Successors.
+	SendsSuccessors bool
 	// Instances lists the instances of a subscriber's module that can take new work. It must not block or call the relay.
 	Instances func(subscriber string) []string
 	// Interceptor may take the place of the subscriber for some events, and then returns true. It may be nil.

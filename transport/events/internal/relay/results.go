@@ -63,13 +63,18 @@ type resultRecorder struct {
 }
 
 func (r *resultRecorder) recordSuccess(d *queuedDelivery, e *model.Event) {
+	r.recordDelivered(d, e)
+	r.queue.removeFinished(d)
+}
+
+// recordDelivered counts and saves a success, without changing the queue.
+func (r *resultRecorder) recordDelivered(d *queuedDelivery, e *model.Event) {
 	r.metrics.Delivered.Inc()
 	r.metrics.Total.Add(1)
 	if d.Replay == "" { // a replay has no meaningful lag
 		r.metrics.Lag().Observe(max(time.Since(e.Time), 0).Seconds())
 	}
 	r.queueOutcomeForSaving(d, model.Outcome{State: model.Delivered})
-	r.queue.removeFinished(d)
 }
 
 func (r *resultRecorder) recordFailure(d *queuedDelivery, failure error) {

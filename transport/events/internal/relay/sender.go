@@ -20,6 +20,9 @@ import (
 // responseGrace is how much longer than Settings.Timeout the sender waits for a response.
 const responseGrace = 5 * time.Second
 
+// maxSuccessors and maxSuccessorBytes limit the successors of all messages in one Publish call.
+const maxSuccessors, maxSuccessorBytes = 256, 512 << 10
+
 // sender publishes batches to one subscriber, and passes the result of each delivery to the recorder.
 type sender struct {
 	cfg        *Config
@@ -55,6 +58,14 @@ type publishAttempt struct {
 	// failures has the error of each delivery, and is nil if all succeeded. err is set instead if the results are unknown.
 	failures []error
 	err      error
+}
+
+// sentSuccessors are the deliveries behind publishAttempt.sent[head], with their events. The first few or all are in attached.
+type sentSuccessors struct {
+	head       int
+	deliveries []*queuedDelivery
+	events     []*model.Event
+	attached   *model.Successors
 }
 
 // allPostponed reports whether the subscriber has postponed every delivery. A pause that a handler has requested does not count, because
@@ -138,8 +149,10 @@ func (s *sender) send(relayCtx context.Context, batch []*queuedDelivery, a publi
 	if len(messages) == 0 {
 		return nil, false
 	}
+	successors := s.attachSuccessors(ctx, a.sent, messages)
 	a.began = time.Now()
 	a.failures, a.err = s.publisher.publish(ctx, messages)
+	s.recordSuccessors(a, successors)
 	action := s.dest.onPublishResult(relayCtx, a)
 	s.honorRequestedPause(ctx, a)
 	switch {
@@ -217,6 +230,50 @@ func (s *sender) buildMessages(ctx context.Context, batch []*queuedDelivery, a *
 		}
 	}
 	return messages
+}
+
+// attachSuccessors attaches the next events of each head's key to the head's message. Jobs and outlets get none.
+func (s *sender) attachSuccessors(ctx context.Context, heads []*queuedDelivery, messages []*message.Message) (sent []sentSuccessors) {
+	if _, isPlain := s.dest.(defaultDestination); !isPlain || !s.cfg.SendsSuccessors || s.cfg.Interceptor != nil {
+		return nil
+	}
+	var all []*queuedDelivery
+	s.queue.mu.Lock()
+	for i, head := range heads {
+		if next := s.queue.keys.successorsOf(head, maxSuccessors-len(all)); next != nil && !head.outdated {
+			all, sent = append(all, next...), append(sent, sentSuccessors{head: i, deliveries: next})
+		}
+	}
+	s.queue.mu.Unlock()
+	events, _ := s.loadEvents(ctx, all) // an event that is missing is read again for its own message, which reports the error
+	size := 0
+	for i, next := range sent {
+		sent[i].events, events = events[:len(next.deliveries)], events[len(next.deliveries):]
+		var attached []*message.Message
+		for j, e := range sent[i].events {
+			if e == nil || slices.Contains(s.cfg.Settings.Park, e.ID) {
+				break
+			}
+			if size += len(e.Data) + len(e.Cause) + len(e.Key); size <= maxSuccessorBytes {
+				attached = append(attached, s.publisher.newMessage(ctx, e, next.deliveries[j].Replay))
+			}
+		}
+		sent[i].attached = model.AttachSuccessors(messages[next.head], attached)
+	}
+	return sent
+}
+
+// recordSuccessors finishes the successors that the subscriber has committed. Their heads must still be in flight.
+func (s *sender) recordSuccessors(a publishAttempt, sent []sentSuccessors) {
+	for _, next := range sent {
+		committed := int(min(next.attached.Committed.Load(), uint32(len(next.attached.Messages))))
+		s.queue.mu.Lock()
+		removed := s.queue.keys.removeSuccessors(a.sent[next.head], next.deliveries, committed)
+		s.queue.mu.Unlock()
+		for i := range removed {
+			s.recorder.recordDelivered(next.deliveries[i], next.events[i])
+		}
+	}
 }
 
 // intercept offers an event to Config.Interceptor. If that takes the event, intercept records the result and returns true.

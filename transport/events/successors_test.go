@@ -1,0 +1,263 @@
+package events_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/fxamacker/cbor/v2"
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage"
+	"holon/transport/events"
+)
+
+// sellSeries publishes the versions from 1 to count of one key in one transaction, and returns them.
+func (h *fixture) sellSeries(t *testing.T, key string, count int64, note string) (versions []int64) {
+	t.Helper()
+	var sales []sale
+	for v := int64(1); v <= count; v++ {
+		sales, versions = append(sales, sale{key, v, note}), append(versions, v)
+	}
+	h.sell(t, sales...)
+	return versions
+}
+
+// postedVersions returns the versions in till's ledger, and checks that each posting names its own cause.
+func (h *fixture) postedVersions(t *testing.T, key string) (versions []int64) {
+	t.Helper()
+	causes := make(map[string]int64)
+	for _, e := range h.sales(t) {
+		causes[e.ID] = e.Version
+	}
+	for _, e := range h.postings(t) {
+		if e.Key == key {
+			require.Equal(t, e.Version, causes[e.Cause])
+			versions = append(versions, e.Version)
+		}
+	}
+	return versions
+}
+
+func (h *fixture) countTransactions() *atomic.Int64 {
+	n := new(atomic.Int64)
+	h.inbox = func(i events.Inbox) events.Inbox { return countingInbox{i, n, n, func(err error) error { return err }} }
+	return n
+}
+
+// TestSeriesOfOneKey requires the results of one transaction for each event, on both engines, in one process and on two nodes.
+func TestSeriesOfOneKey(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	const count, middle = 60, 25
+	for _, mode := range []string{"sqlite", "sqlite split", "postgres", "postgres split"} {
+		t.Run(mode, func(t *testing.T) {
+			h := newFixture(t)
+			if strings.HasPrefix(mode, "postgres") {
+				h.shop, h.till = openOnServer(t, "shop"), openOnServer(t, "till")
+			}
+			if strings.HasSuffix(mode, "split") {
+				h.onTwoNodes()
+			}
+			h.log, h.settings.Retry = h.shop, []time.Duration{time.Millisecond}
+			h.till.exec(t, "CREATE TABLE trails (key text PRIMARY KEY, trail text NOT NULL)")
+			extend := func(ctx context.Context, key string, text any) error {
+				tx, err := h.till.queries.Within(ctx)
+				if err == nil {
+					_, err = tx.ExecContext(ctx, "UPDATE trails SET trail = trail || $1 WHERE key = $2", text, key)
+				}
+				return err
+			}
+			read := func(ctx context.Context, key string) (trail string, err error) {
+				tx, err := h.till.queries.Within(ctx)
+				if err == nil {
+					err = tx.QueryRowContext(ctx, "SELECT trail FROM trails WHERE key = $1", key).Scan(&trail)
+				}
+				return trail, err
+			}
+			tally := storage.NewTally(func() *string { return new("") }, func(ctx context.Context, s *string) error { return extend(ctx, "tally", *s) })
+			var committed atomic.Int64
+			h.handle = func(ctx context.Context, s sale) error {
+				text, attempt := fmt.Sprint(s.Version, " "), events.AttemptOf(ctx).Number
+				if err := h.post(ctx, s); err != nil {
+					return err
+				}
+				switch {
+				case s.Key == "tally":
+					trail, err := read(ctx, s.Key)
+					pending, _ := tally.Within(ctx)
+					*pending += fmt.Sprint(len(strings.Fields(trail))+1, " ")
+					return err
+				case s.Key == "callback":
+					return errors.Join(extend(ctx, s.Key, fmt.Sprint(committed.Load()+1, " ")), storage.AfterCommit(ctx, func() { committed.Add(1) }))
+				case s.Version != middle && attempt > 1:
+					text = "lost an attempt "
+				case s.Version != middle:
+				case s.Key == "parked error", s.Key == "retried" && attempt == 1:
+					return errors.Join(extend(ctx, s.Key, text), errors.New("on purpose"))
+				case s.Key == "parked panic":
+					panic("on purpose")
+				case s.Key == "parked statement":
+					return extend(ctx, s.Key, nil)
+				}
+				return extend(ctx, s.Key, text)
+			}
+			transactions := h.countTransactions()
+			h.run(t)
+			delivered := 0
+			allDelivered := func() bool { return len(h.entries(t, events.Delivered)) == delivered }
+			for used := int64(count); used > 3; used = transactions.Swap(0) { // a busy machine may end a transaction early
+				require.Less(t, delivered, 10*count, "the events of a key do not commit together")
+				delivered += len(h.sellSeries(t, fmt.Sprint(delivered), count, ""))
+				require.Eventually(t, allDelivered, time.Minute, 20*time.Millisecond)
+			}
+			// The first rollback suspends pipelining, so the cases that need it come first.
+			for _, key := range []string{"plain", "retried", "parked error", "parked statement", "parked panic", "tally", "callback"} {
+				h.till.exec(t, "INSERT INTO trails VALUES ($1, '')", key)
+				want := h.sellSeries(t, key, count, "")
+				if strings.HasPrefix(key, "parked") {
+					want = slices.Delete(want, middle-1, middle)
+				}
+				delivered += len(want)
+				require.Eventually(t, allDelivered, time.Minute, 20*time.Millisecond, key)
+				var trail string
+				require.NoError(t, h.till.Update(t.Context(), func(ctx context.Context) (err error) {
+					trail, err = read(ctx, key)
+					return err
+				}))
+				require.Equal(t, fmt.Sprint(want), fmt.Sprint(strings.Fields(trail)), key)
+				require.Equal(t, want, h.postedVersions(t, key), key)
+			}
+			require.Len(t, h.entries(t, events.Parked), 3)
+		})
+	}
+}
+
+// earlierTransport passes on only the fields of a batch that release 0.4 decodes, with that release's limits.
+type earlierTransport struct{ *fakeTransport }
+
+func (r earlierTransport) Carry(ctx context.Context, subscriber string, batch []byte, onResponse func([]byte) error) error {
+	var known struct {
+		Format   int `cbor:"1,keyasint"`
+		Messages []struct {
+			ID       string            `cbor:"1,keyasint"`
+			Metadata map[string]string `cbor:"2,keyasint"`
+			Payload  []byte            `cbor:"3,keyasint"`
+		} `cbor:"2,keyasint"`
+	}
+	mode, _ := cbor.DecOptions{MaxNestedLevels: 6, MaxArrayElements: 4096, MaxMapPairs: 64}.DecMode()
+	if err := mode.Unmarshal(batch, &known); err != nil {
+		return err
+	}
+	batch, _ = cbor.Marshal(known)
+	return r.fakeTransport.Carry(ctx, subscriber, batch, onResponse)
+}
+
+func TestTransactionsForOneKey(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	const count = 40
+	for name, row := range map[string]struct {
+		prepare      func(*fixture)
+		noteSize     int
+		transactions int64
+	}{
+		"one process":  {func(*fixture) {}, 0, 1},
+		"two nodes":    {func(h *fixture) { h.onTwoNodes() }, 0, 1},
+		"large events": {func(h *fixture) { h.onTwoNodes() }, 150 << 10, count / 4},
+		"a lost response": {func(h *fixture) {
+			r := h.onTwoNodes()
+			r.set(nil, true)
+			time.AfterFunc(100*time.Millisecond, func() { r.set(nil, false) })
+		}, 0, 1 + count},
+		"release 0.4": {func(h *fixture) {
+			h.publisher = events.NewDirect(events.NewLocal(), earlierTransport{h.onTwoNodes()})
+		}, 0, count},
+		"a publisher of the program": {func(h *fixture) { h.publisher = struct{ *events.Local }{h.local} }, 0, count},
+		"slow handlers leave time for other keys": {func(h *fixture) {
+			h.handle = func(ctx context.Context, s sale) error {
+				<-time.After(30 * time.Millisecond)
+				return h.post(ctx, s)
+			}
+		}, 0, count / 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				h := newFixture(t)
+				transactions := h.countTransactions()
+				row.prepare(h)
+				h.build(t)
+				want := h.sellSeries(t, "a", count, strings.Repeat("x", row.noteSize))
+				h.startConsumer(t)
+				h.startOutbox(t)
+				advance(3 * time.Second)
+				require.Equal(t, want, h.postedVersions(t, "a"))
+				require.Len(t, h.entries(t, events.Delivered), count)
+				require.Equal(t, row.transactions, transactions.Load())
+			})
+		})
+	}
+}
+
+func TestMiddlewareSeesEachEventOfAKey(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newFixture(t)
+		h.build(t)
+		var seen atomic.Int64
+		p := h.consumerParams()
+		p.Middleware = append(p.Middleware, func(next message.HandlerFunc) message.HandlerFunc {
+			return func(m *message.Message) ([]*message.Message, error) {
+				seen.Add(1)
+				return next(m)
+			}
+		})
+		var err error
+		h.consumer, err = events.NewConsumer(p)
+		require.NoError(t, err)
+		want := h.sellSeries(t, "a", 5, "")
+		h.startConsumer(t)
+		h.startOutbox(t)
+		advance(time.Second)
+		require.Equal(t, want, h.postedVersions(t, "a"))
+		require.EqualValues(t, 5, seen.Load())
+	})
+}
+
+// Without retries, any attempt that is counted against another event would park that event.
+func TestOnlyTheHangingSuccessorIsParked(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	for _, mode := range []string{"heeds its context", "ignores its context", "delivery.park"} {
+		t.Run(mode, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				h := newFixture(t)
+				h.settings.Retry, h.settings.Park = []time.Duration{}, make([]string, 1)
+				h.handle = func(ctx context.Context, s sale) error {
+					if s.Version != 3 || mode == "delivery.park" {
+						return h.post(ctx, s)
+					}
+					if <-ctx.Done(); mode == "ignores its context" {
+						<-time.After(10 * time.Second)
+					}
+					return ctx.Err()
+				}
+				h.build(t)
+				if h.sellSeries(t, "a", 5, ""); mode == "delivery.park" {
+					h.settings.Park[0] = h.sales(t)[2].ID
+				}
+				h.startConsumer(t)
+				h.startOutbox(t)
+				advance(3 * time.Minute)
+				require.Equal(t, []int64{1, 2, 4, 5}, h.postedVersions(t, "a"))
+				require.Len(t, h.entries(t, events.Parked), 1)
+			})
+		})
+	}
+}
