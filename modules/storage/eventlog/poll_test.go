@@ -188,7 +188,7 @@ func TestRetryOnAnotherNode(t *testing.T) {
 func TestLongQueueOfOneKey(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	const n = 1100
+	const n = 4500
 	address, side, passed := postgrestest.Database(t), newSubscriberSide(), make(chan struct{})
 	m := openShared(t, databaseParams(t, "order", address))
 	connect(t, address).publish("long-", n, "'long'")

@@ -198,24 +198,26 @@ var (
 // deliveries_of_key. The planner might otherwise choose badly, because its statistics of a queue table are usually wrong.
 const openOfKeyQuery = `SELECT * FROM deliveries WHERE subscriber = $1 AND key BETWEEN k.key AND k.key AND parked = 0 ORDER BY key, id`
 
-// maxDeliveriesPerKey limits how many pending deliveries of one key a query returns.
-const maxDeliveriesPerKey = 256
+// maxDeliveriesPerKey limits how many pending deliveries of one key a query returns. A query for only a few keys divides
+// deliveriesForFewKeys among them instead, because a relay gets no further until it has saved their results.
+const maxDeliveriesPerKey, deliveriesForFewKeys = 256, 2048
 
 // Mine returns the pending deliveries that the calling relay is responsible for: those of one subscriber in the given shards (groups
 // of event keys). It first finds up to limit deliveries with ids above afterID. For each of their keys, it then returns the oldest
 // pending deliveries. Relays call Mine only on a store that lacks the newer method Poll.
 func (p *deliveryPoller) Mine(ctx context.Context, subscriber string, shards []int64, afterID int64, limit int) (page events.Page, err error) {
-	return p.readDeliveryPage(ctx, afterID, limit, selectOpenInShards, subscriber, afterID, limit, jsonArray(shards), maxDeliveriesPerKey)
+	return p.readDeliveryPage(ctx, afterID, limit, maxDeliveriesPerKey, selectOpenInShards, subscriber, afterID, limit, jsonArray(shards), maxDeliveriesPerKey)
 }
 
-// Next returns a subscriber's oldest pending deliveries for each of the given keys, up to maxDeliveriesPerKey per key.
+// Next returns a subscriber's oldest pending deliveries for each of the given keys. Page.Deep lists the keys that may have more.
 func (p *deliveryPoller) Next(ctx context.Context, subscriber string, keys []string) (events.Page, error) {
-	return p.readDeliveryPage(ctx, 0, 0, selectOpenOfKeys, subscriber, jsonArray(keys), maxDeliveriesPerKey)
+	perKey := max(maxDeliveriesPerKey, deliveriesForFewKeys/max(len(keys), 1))
+	return p.readDeliveryPage(ctx, 0, 0, perKey, selectOpenOfKeys, subscriber, jsonArray(keys), perKey)
 }
 
 // readDeliveryPage runs a query for pending deliveries. The result also says where the next query continues, and which keys may have more
 // deliveries than were returned.
-func (p *deliveryPoller) readDeliveryPage(ctx context.Context, afterID int64, limit int, query *perEngineSQL, args ...any) (page events.Page, err error) {
+func (p *deliveryPoller) readDeliveryPage(ctx context.Context, afterID int64, limit, perKey int, query *perEngineSQL, args ...any) (page events.Page, err error) {
 	var found int
 	page.Open, err = queryRowsReadOnly(ctx, p.db, query, func(r rowScanner, d *events.Delivery) error {
 		var due int64
@@ -232,7 +234,7 @@ func (p *deliveryPoller) readDeliveryPage(ctx context.Context, afterID int64, li
 	page.More = found > 0 && found == limit
 	countByKey := make(map[string]int)
 	for _, d := range page.Open {
-		if countByKey[d.Key]++; countByKey[d.Key] == maxDeliveriesPerKey {
+		if countByKey[d.Key]++; countByKey[d.Key] == perKey {
 			page.Deep = append(page.Deep, d.Key)
 		}
 	}

@@ -22,8 +22,8 @@ const (
 	// with SQL.
 	fullScanInterval = 30 * time.Second
 	// maxQueuedPerKey limits how many deliveries of one event key a poll adds to the queue. The rest stay in the log, so that one busy
-	// key cannot fill the queue.
-	maxQueuedPerKey = 256
+	// key cannot fill the queue. The limit applies once the whole queue has smallQueueSize deliveries.
+	maxQueuedPerKey, smallQueueSize = 256, 2048
 )
 
 // deliveryKey identifies a delivery. Its id alone does not, because a database that was restored assigns ids again.
@@ -136,7 +136,7 @@ func (r *pollReader) poll(ctx context.Context) bool {
 		return true
 	}
 	for _, d := range open {
-		if r.skippedKeys[d.Key] || len(q.keys.byKey[d.Key]) >= maxQueuedPerKey || !r.enqueueIfNew(d) {
+		if r.skippedKeys[d.Key] || !r.enqueueIfNew(d) {
 			r.skippedKeys[d.Key] = true
 		}
 	}
@@ -208,15 +208,17 @@ func (r *pollReader) beginRead(ctx context.Context) bool {
 }
 
 // enqueueIfNew queues a delivery, unless the delivery is in memory already. It returns false if later deliveries of the same key must wait.
-// They must wait if the copy in memory was read before the queue was last reloaded. The caller holds queue.mu.
+// They must wait if the copy in memory was read before the queue was last reloaded, or if the key has too many deliveries queued. The
+// caller holds queue.mu.
 func (r *pollReader) enqueueIfNew(d model.Delivery) bool {
+	fits := r.queue.keys.size < smallQueueSize || len(r.queue.keys.byKey[d.Key]) < maxQueuedPerKey
 	key := deliveryKey{d.ID, d.EventID}
 	stale, known := r.inMemory[key]
-	if !known {
+	if fits && !known {
 		r.inMemory[key] = false
 		r.enqueue(d).revision = r.revision
 	}
-	return !stale
+	return fits && !stale
 }
 
 // reloadAtRevision empties the queue, so that the next poll fills it again. revision is the log's current version. The caller holds queue.mu.
