@@ -79,6 +79,7 @@ type DB struct {
 	diskFull   diskFullReporter
 	ownership  ownershipCheck
 	throttle   writeThrottle
+	detached   detachedStatements
 
 	bindings []boundQueries
 	sql      lazySQLHandle

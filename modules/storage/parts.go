@@ -5,7 +5,10 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
+
+	"go.opentelemetry.io/otel/trace"
 
 	"holon/modules/storage/internal/parts"
 	"holon/modules/storage/internal/pgdriver"
@@ -25,6 +28,18 @@ func (p writePart) hasFailed() bool { return p.statements != nil && p.statements
 // optionalPartsTime is for how long a write starts optional parts. So slow handlers of one event key do not hold the other keys.
 const optionalPartsTime = 50 * time.Millisecond
 
+// detachedStatements counts a module's statements whose context belongs to no transaction and no trace, such as context.Background().
+// Requests, jobs and handlers all have a trace. So any of these statements may come from a handler that has not passed on its context,
+// and that expects the earlier events of its key to be committed.
+type detachedStatements struct{ atomic.Uint64 }
+
+// observe is called for a statement outside a transaction.
+func (d *detachedStatements) observe(ctx context.Context) {
+	if !trace.SpanContextFromContext(ctx).IsValid() {
+		d.Add(1)
+	}
+}
+
 // partRunner runs the parts of one write, such as the handlers of a batch of events.
 //
 // A batch of event handlers is one write, whose parts can fail separately. If a handler could notice the others or leave something to them,
@@ -32,7 +47,7 @@ const optionalPartsTime = 50 * time.Millisecond
 //
 // On PostgreSQL, the driver holds back the statements of each handler that only writes. It sends the statements after one savepoint, and
 // sends them again without a part whose data the server rejects. So such a failure makes no other handler run again. A handler that has
-// read or has used a Tally cannot be left out, so its failure fails the batch.
+// read or has used a Tally cannot be left out, so its failure fails the batch. So does a rejected statement that optional parts follow.
 //
 // The rejected handler runs again, and then gets the error. After a conflict or a timeout, all handlers of the batch run again, and for the
 // next 1 to 30 s each statement is sent at once. A query or a call of RowsAffected in a handler waits for the server, and gets the true
@@ -48,13 +63,15 @@ func (pr partRunner) run(ctx context.Context, count, independent int, run func(i
 	if count == 1 {
 		return nil, run(0)
 	}
-	r, all, began, anyFailed := pr.request, make([]writePart, count), time.Now(), false
+	r, all, began := pr.request, make([]writePart, count), time.Now()
+	// The application's own pool can read adopted tables unnoticed, and would miss the writes of the earlier parts.
+	skipsOptional, detached := r.db.adopted != "", r.db.detached.Load()
 	for i := range all {
 		if i >= independent {
 			if err := r.flushTallies(); err != nil {
 				return nil, err
 			}
-			if len(undone) > 0 || anyFailed || r.hasWorkAtCommit || time.Since(began) > optionalPartsTime {
+			if skipsOptional || r.hasWorkAtCommit || r.db.detached.Load() != detached || time.Since(began) > optionalPartsTime {
 				all, undone = all[:len(all)-1], append(undone, i)
 				continue
 			}
@@ -65,7 +82,10 @@ func (pr partRunner) run(ctx context.Context, count, independent int, run func(i
 		if all[i], err = pr.runPart(ctx, func() error { return run(i) }); err != nil {
 			return nil, err
 		}
-		anyFailed = anyFailed || all[i].hasFailed()
+		skipsOptional = skipsOptional || all[i].hasFailed()
+	}
+	if len(all) > independent && r.db.detached.Load() != detached {
+		return nil, errors.New("a statement outside the transaction may have missed the writes of earlier parts")
 	}
 	if err := pr.checkShareable(ctx, true); err != nil {
 		return nil, err

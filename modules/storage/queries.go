@@ -118,6 +118,9 @@ func (q *Queries[Q]) Read(ctx context.Context, fn func(ctx context.Context, q Q)
 	if !q.bound {
 		return q.unboundError()
 	}
+	if !q.readCommitted { // holon's bookkeeping is no handler
+		q.db.detached.observe(ctx)
+	}
 	return runRead(ctx, q.db.engine, func(ctx context.Context) error { return fn(ctx, q.readers) })
 }
 

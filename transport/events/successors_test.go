@@ -95,6 +95,10 @@ func TestSeriesOfOneKey(t *testing.T) {
 					pending, _ := tally.Within(ctx)
 					*pending += fmt.Sprint(len(strings.Fields(trail))+1, " ")
 					return err
+				case s.Key == "detached read", s.Key == "late detached read" && s.Version == middle:
+					var trail string
+					err := storage.SQL(h.till.db).QueryRow("SELECT trail FROM trails WHERE key = $1", s.Key).Scan(&trail)
+					return errors.Join(err, extend(ctx, s.Key, fmt.Sprint(len(strings.Fields(trail))+1, " ")))
 				case s.Key == "callback":
 					return errors.Join(extend(ctx, s.Key, fmt.Sprint(committed.Load()+1, " ")), storage.AfterCommit(ctx, func() { committed.Add(1) }))
 				case s.Version != middle && attempt > 1:
@@ -119,7 +123,9 @@ func TestSeriesOfOneKey(t *testing.T) {
 				require.Eventually(t, allDelivered, time.Minute, 20*time.Millisecond)
 			}
 			// The first rollback suspends pipelining, so the cases that need it come first.
-			for _, key := range []string{"plain", "retried", "parked error", "parked statement", "parked panic", "tally", "callback"} {
+			for _, key := range []string{
+				"plain", "retried", "parked error", "parked statement", "parked panic", "tally", "callback", "detached read", "late detached read",
+			} {
 				h.till.exec(t, "INSERT INTO trails VALUES ($1, '')", key)
 				want := h.sellSeries(t, key, count, "")
 				if strings.HasPrefix(key, "parked") {
@@ -204,6 +210,23 @@ func TestTransactionsForOneKey(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestBusyKeysShareTheTransactions(t *testing.T) {
+	testenv.SkipIfShort(t)
+	bubble(t, func(t *testing.T) {
+		h := newFixture(t)
+		transactions := h.countTransactions()
+		h.build(t)
+		want := h.sellSeries(t, "a", 200, "")
+		h.sellSeries(t, "b", 200, "")
+		h.startConsumer(t)
+		h.startOutbox(t)
+		advance(3 * time.Second)
+		require.Equal(t, want, h.postedVersions(t, "a"))
+		require.Equal(t, want, h.postedVersions(t, "b"))
+		require.Less(t, transactions.Load(), int64(12))
+	})
 }
 
 func TestMiddlewareSeesEachEventOfAKey(t *testing.T) {

@@ -224,8 +224,13 @@ func (w *effectWriter) collectBatch(ownCall *queuedHandlerCall) (batch, all []*q
 	limit := min(len(batch)+max(w.sizer.size, readingBatchSize), w.sizer.sizeLimit) // successors cannot run in parallel batches instead
 	for _, p := range batch {
 		p.effect.Successors = nil
-		for _, next := range p.successors[:min(len(p.successors), limit-len(all))] {
-			all, p.effect.Successors = append(all, next), append(p.effect.Successors, &next.effect)
+	}
+	for turn, before := 0, 0; len(all) > before; turn++ { // the keys take turns
+		before = len(all)
+		for _, p := range batch {
+			if turn < len(p.successors) && len(all) < limit {
+				all, p.effect.Successors = append(all, p.successors[turn]), append(p.effect.Successors, &p.successors[turn].effect)
+			}
 		}
 	}
 	return batch, all, len(all) > 1 && w.sizer.mayPipeline(time.Now())
