@@ -48,6 +48,27 @@ func TestEarlierReleases(t *testing.T) {
 	}
 }
 
+// TestFormatOfSuccessors decodes a message that carries the next event of its key, and responds that both were committed.
+func TestFormatOfSuccessors(t *testing.T) {
+	t.Parallel()
+	kept, local := formatstest.LoadMessagesOfRelease(t, "e79b566e"), events.NewLocal()
+	defer local.Close()
+	in, err := local.Subscribe(t.Context(), "till.ledger")
+	require.NoError(t, err)
+	got := make(chan []byte, 1)
+	go func() {
+		m := <-in
+		successors := model.SuccessorsOf(m.Context())
+		successors.Committed.Store(1)
+		got <- successors.Messages[0].Payload
+		m.Ack()
+	}()
+	var reply bytes.Buffer
+	require.NoError(t, local.Receive(t.Context(), "till.ledger", kept["batch"], &reply))
+	require.JSONEq(t, `{"key":"a","version":5}`, string(<-got))
+	require.Equal(t, kept["answers"], reply.Bytes())
+}
+
 // cannedResponse is a transport that returns the same response to every batch.
 type cannedResponse []byte
 
