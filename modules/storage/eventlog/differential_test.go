@@ -86,13 +86,14 @@ func TestDifferentialOneKey(t *testing.T) {
 	t.Parallel()
 	server := postgrestest.Start(t)
 	reference, seeds := server.Database(t), programSeeds(t, "1-2", "1-30")
-	for _, theme := range sqliteThemes() {
+	hasNoEvents := func(theme sqlTheme) bool { return !slices.Contains(theme.units, stepBurst) }
+	for _, theme := range slices.DeleteFunc(sqliteThemes(), hasNoEvents) {
 		t.Run("sqlite/"+theme.name, func(t *testing.T) {
 			theme.burstsShareRows = true
 			comparePrograms(t, theme, seeds, openPlainSQLite(t, theme.schema), withRelay(t, openHolonOnSQLite(t, theme.schema)))
 		})
 	}
-	for _, theme := range postgresThemes() {
+	for _, theme := range slices.DeleteFunc(postgresThemes(), hasNoEvents) {
 		t.Run("postgres/"+theme.name, func(t *testing.T) {
 			theme.burstsShareRows = true
 			holon := withRelay(t, openHolonOnPostgres(t, server.Database(t), "", theme.schema))
