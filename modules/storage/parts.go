@@ -28,14 +28,15 @@ func (p writePart) hasFailed() bool { return p.statements != nil && p.statements
 // optionalPartsTime is for how long a write starts optional parts. So slow handlers of one event key do not hold the other keys.
 const optionalPartsTime = 50 * time.Millisecond
 
-// detachedStatements counts a module's statements whose context belongs to no transaction and no trace, such as context.Background().
-// Requests, jobs and handlers all have a trace. So any of these statements may come from a handler that has not passed on its context,
-// and that expects the earlier events of its key to be committed.
+// detachedStatements counts a module's statements whose context is neither a transaction's nor a request's, such as
+// context.Background(). Any of them may come from a handler that has not passed on its context, and that expects the earlier events of
+// its key to be committed.
 type detachedStatements struct{ atomic.Uint64 }
 
-// observe is called for a statement outside a transaction.
+// observe is called for a statement outside a transaction. A request's context has a trace and can be cancelled. A trace alone proves
+// nothing, because a tracing plugin starts one for each statement.
 func (d *detachedStatements) observe(ctx context.Context) {
-	if !trace.SpanContextFromContext(ctx).IsValid() {
+	if ctx.Done() == nil || !trace.SpanContextFromContext(ctx).IsValid() {
 		d.Add(1)
 	}
 }

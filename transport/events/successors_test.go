@@ -13,6 +13,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/fxamacker/cbor/v2"
 	"github.com/stretchr/testify/require"
+	"go.opentelemetry.io/otel/trace"
 
 	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
@@ -95,9 +96,13 @@ func TestSeriesOfOneKey(t *testing.T) {
 					pending, _ := tally.Within(ctx)
 					*pending += fmt.Sprint(len(strings.Fields(trail))+1, " ")
 					return err
-				case s.Key == "detached read", s.Key == "late detached read" && s.Version == middle:
-					var trail string
-					err := storage.SQL(h.till.db).QueryRow("SELECT trail FROM trails WHERE key = $1", s.Key).Scan(&trail)
+				case s.Key == "detached read", s.Key == "traced read", s.Key == "late detached read" && s.Version == middle:
+					trail, detached := "", context.Background()
+					if s.Key == "traced read" { // as by the tracing plugin of a mapper
+						ids := trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{1}}
+						detached = trace.ContextWithSpanContext(detached, trace.NewSpanContext(ids))
+					}
+					err := storage.SQL(h.till.db).QueryRowContext(detached, "SELECT trail FROM trails WHERE key = $1", s.Key).Scan(&trail)
 					return errors.Join(err, extend(ctx, s.Key, fmt.Sprint(len(strings.Fields(trail))+1, " ")))
 				case s.Key == "callback":
 					return errors.Join(extend(ctx, s.Key, fmt.Sprint(committed.Load()+1, " ")), storage.AfterCommit(ctx, func() { committed.Add(1) }))
@@ -124,7 +129,8 @@ func TestSeriesOfOneKey(t *testing.T) {
 			}
 			// The first rollback suspends pipelining, so the cases that need it come first.
 			for _, key := range []string{
-				"plain", "retried", "parked error", "parked statement", "parked panic", "tally", "callback", "detached read", "late detached read",
+				"plain", "retried", "parked error", "parked statement", "parked panic", "tally", "callback",
+				"detached read", "late detached read", "traced read",
 			} {
 				h.till.exec(t, "INSERT INTO trails VALUES ($1, '')", key)
 				want := h.sellSeries(t, key, count, "")
@@ -186,6 +192,7 @@ func TestTransactionsForOneKey(t *testing.T) {
 		"release 0.4": {func(h *fixture) {
 			h.publisher = events.NewDirect(events.NewLocal(), earlierTransport{h.onTwoNodes()})
 		}, 0, count},
+		"a Concurrency":              {func(h *fixture) { h.subscribers[0].Concurrency = 4 }, 0, count},
 		"a publisher of the program": {func(h *fixture) { h.publisher = struct{ *events.Local }{h.local} }, 0, count},
 		"slow handlers leave time for other keys": {func(h *fixture) {
 			h.handle = func(ctx context.Context, s sale) error {

@@ -44,8 +44,12 @@ type readBatcher struct {
 	pausedUntil time.Time
 }
 
-// execute runs the query st for s, and sets its rows.
+// execute runs the query st for s, and sets its rows. Only a query that is a read-only transaction by itself, and for which any connection
+// will do, can join a batch. Jobs and holon's bookkeeping have their own shares of the pool.
 func (r *readBatcher) execute(ctx context.Context, s *Session, st *pipelineStep) error {
+	if !st.isRepeatableQuery() || s.conn != nil || s.tx.begin != nil || PinOf(ctx) != nil || s.sessionConfig.purpose(ctx) != (connPurpose{}) {
+		return s.execute(ctx, st)
+	}
 	defer r.running.Add(-1)
 	if r.running.Add(1) > 1 && r.stalled.Load() == 0 {
 		if done, err := r.tryInBatch(ctx, s, st); done || err != nil {
@@ -76,7 +80,9 @@ func (r *readBatcher) tryInBatch(ctx context.Context, s *Session, st *pipelineSt
 	}
 	if index == 0 {
 		runtime.Gosched() // lets the reads join that are ready to run
-		if used, limit := s.pool.Usage(); used < limit && r.close(b) == 1 || !s.pool.startBatch(func() { r.run(b, s.pool) }) {
+		used, limit := s.pool.Usage()
+		staysAlone := used < limit && r.close(b) == 1 // without a free connection, the batch stays open
+		if staysAlone || !s.pool.startBatch(func() { r.run(b, s.pool) }) {
 			b.end()
 		}
 	}

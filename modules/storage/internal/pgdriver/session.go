@@ -248,21 +248,10 @@ func (s *Session) Query(ctx context.Context, text string, args []any) (_ driver.
 		return nil, err
 	}
 	st.rows = &rows{session: s}
-	if s.mayBatchReads(ctx) && st.isRepeatableQuery() {
-		err = st.batcher.execute(ctx, s, st)
-	} else {
-		err = s.execute(ctx, st)
-	}
-	if err != nil {
+	if err := st.batcher.execute(ctx, s, st); err != nil {
 		return nil, err
 	}
 	return st.rows, nil
-}
-
-// mayBatchReads reports whether the next statement is a read-only transaction by itself, for which any connection will do. Jobs and
-// holon's bookkeeping have their own shares of the pool.
-func (s *Session) mayBatchReads(ctx context.Context) bool {
-	return s.conn == nil && s.tx.begin == nil && PinOf(ctx) == nil && s.sessionConfig.purpose(ctx) == connPurpose{}
 }
 
 // readMoreRows fetches more rows of a large result. It does nothing unless the server is still sending r. If mayPause is true, it
