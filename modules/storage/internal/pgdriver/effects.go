@@ -113,6 +113,9 @@ const maxCatalogAge = time.Minute
 //
 // The tables include partitions, and those that a foreign key's action changes. The functions include those that other functions
 // call. No view, policy, trigger or function of the application is trusted with a shared transaction, except an immutable function.
+//
+// A query can also reach a volatile function through an aggregate, a domain's check or the notation row.function. Its text does not show
+// which operators and casts it uses, so all count that are not built in. The OIDs of those begin at 16384.
 var selectCatalogEffects = newInternalStatement(`WITH RECURSIVE statement AS MATERIALIZED (
 		SELECT names, names && '{insert,update,delete,merge}' AS writes, names && '{insert,default}' AS inserts
 		FROM CAST(string_to_array($1, chr(10)) AS name[]) AS names),
@@ -138,6 +141,11 @@ var selectCatalogEffects = newInternalStatement(`WITH RECURSIVE statement AS MAT
 	UNION ALL SELECT CASE WHEN tgisinternal THEN $3 ELSE $4 END, '' FROM used, pg_trigger
 		WHERE writes AND tgrelid = ANY (oids) AND (tginitdeferred OR NOT tgisinternal)
 	UNION ALL SELECT $6::int, '' FROM pg_proc WHERE provolatile = 'v' AND proname = ANY (ARRAY(SELECT unnest(calls) FROM functions)::name[])
+	UNION ALL SELECT $6, '' FROM statement, pg_proc WHERE NOT writes AND provolatile = 'v' AND oid = ANY (ARRAY(
+		SELECT oprcode::oid FROM pg_operator WHERE oid >= 16384 UNION ALL SELECT castfunc FROM pg_cast WHERE oid >= 16384
+		UNION ALL SELECT unnest(ARRAY[p.oid, aggtransfn, aggfinalfn]) FROM pg_proc p LEFT JOIN pg_aggregate ON aggfnoid = p.oid
+			WHERE proname = ANY (names) AND p.oid >= 16384))
+	UNION ALL SELECT $6, '' FROM statement, pg_type WHERE NOT writes AND typname = ANY (names) AND typtype = 'd'
 	UNION ALL SELECT CASE WHEN volatility = 'v' AND source ~* '(?<!raise )exception|execute|\n LANGUAGE (?!sql|plpgsql)' THEN $4 | $5::int
 		WHEN volatility = 'v' OR source ~* 'set_config|advisory' THEN $4 ELSE $3 END, '' FROM functions WHERE volatility <> 'i'`)
 

@@ -237,6 +237,19 @@ func (f batchFixture) testSideEffects(t *testing.T) {
 		queryString(t, f.db, query)
 		require.Equal(t, allowed, pgdriver.BatchingOf(f.db, query).IsAllowed(), query)
 	}
+	exec(t, f.pgxDB, `CREATE TYPE a.mood AS ENUM ('glad');
+		CREATE FUNCTION a.loud(a.mood) RETURNS bool LANGUAGE sql AS $$ SELECT pg_notify('c', '')::text = '' $$`)
+	for _, c := range []struct{ create, query, drop string }{
+		{`CREATE OPERATOR a.! (RIGHTARG = a.mood, FUNCTION = a.loud)`, `SELECT ! 'glad'::mood`, `DROP OPERATOR a.! (NONE, a.mood)`},
+		{`CREATE CAST (a.mood AS bool) WITH FUNCTION a.loud`, `SELECT 'glad'::mood::bool`, `DROP CAST (a.mood AS bool)`},
+		{`CREATE DOMAIN a.checked a.mood CHECK (a.loud(VALUE))`, `SELECT 'glad'::checked::text`, `DROP DOMAIN a.checked`},
+		{`CREATE AGGREGATE a.cheer(a.mood) (SFUNC = enum_larger, STYPE = a.mood, FINALFUNC = a.loud)`, `SELECT cheer('glad')`, `DROP AGGREGATE a.cheer(a.mood)`},
+	} {
+		exec(t, f.pgxDB, c.create)
+		queryString(t, f.db, c.query)
+		require.False(t, pgdriver.BatchingOf(f.db, c.query).IsAllowed(), c.query)
+		exec(t, f.pgxDB, c.drop)
+	}
 }
 
 // Each read must see its caller's last write, whichever batch it joins.
