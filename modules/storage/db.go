@@ -79,7 +79,7 @@ type DB struct {
 	diskFull   diskFullReporter
 	ownership  ownershipCheck
 	throttle   writeThrottle
-	detached   detachedStatements
+	outside    outsideReadDetector
 
 	bindings []boundQueries
 	sql      lazySQLHandle

@@ -5,10 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync/atomic"
 	"time"
-
-	"go.opentelemetry.io/otel/trace"
 
 	"holon/modules/storage/internal/parts"
 	"holon/modules/storage/internal/pgdriver"
@@ -27,19 +24,6 @@ func (p writePart) hasFailed() bool { return p.statements != nil && p.statements
 
 // optionalPartsTime is for how long a write starts optional parts. So slow handlers of one event key do not hold the other keys.
 const optionalPartsTime = 50 * time.Millisecond
-
-// detachedStatements counts a module's statements whose context is neither a transaction's nor a request's, such as
-// context.Background(). Any of them may come from a handler that has not passed on its context, and that expects the earlier events of
-// its key to be committed.
-type detachedStatements struct{ atomic.Uint64 }
-
-// observe is called for a statement outside a transaction. A request's context has a trace and can be cancelled. A trace alone proves
-// nothing, because a tracing plugin starts one for each statement.
-func (d *detachedStatements) observe(ctx context.Context) {
-	if ctx.Done() == nil || !trace.SpanContextFromContext(ctx).IsValid() {
-		d.Add(1)
-	}
-}
 
 // partRunner runs the parts of one write, such as the handlers of a batch of events.
 //
@@ -65,14 +49,19 @@ func (pr partRunner) run(ctx context.Context, count, independent int, run func(i
 		return nil, run(0)
 	}
 	r, all, began := pr.request, make([]writePart, count), time.Now()
-	// The application's own pool can read adopted tables unnoticed, and would miss the writes of the earlier parts.
-	skipsOptional, detached := r.db.adopted != "", r.db.detached.Load()
+	outside := &r.db.outside
+	runsOptional, statements := count > independent, outside.statements.Load()
+	if runsOptional {
+		if runsOptional, err = outside.expectsNone(ctx, r); err != nil {
+			return nil, err
+		}
+	}
 	for i := range all {
 		if i >= independent {
 			if err := r.flushTallies(); err != nil {
 				return nil, err
 			}
-			if skipsOptional || r.hasWorkAtCommit || r.db.detached.Load() != detached || time.Since(began) > optionalPartsTime {
+			if !runsOptional || r.hasWorkAtCommit || outside.statements.Load() != statements || time.Since(began) > optionalPartsTime {
 				all, undone = all[:len(all)-1], append(undone, i)
 				continue
 			}
@@ -83,10 +72,7 @@ func (pr partRunner) run(ctx context.Context, count, independent int, run func(i
 		if all[i], err = pr.runPart(ctx, func() error { return run(i) }); err != nil {
 			return nil, err
 		}
-		skipsOptional = skipsOptional || all[i].hasFailed()
-	}
-	if len(all) > independent && r.db.detached.Load() != detached {
-		return nil, errors.New("a statement outside the transaction may have missed the writes of earlier parts")
+		runsOptional = runsOptional && !all[i].hasFailed()
 	}
 	if err := pr.checkShareable(ctx, true); err != nil {
 		return nil, err
@@ -101,7 +87,10 @@ func (pr partRunner) run(ctx context.Context, count, independent int, run func(i
 			undone = append(undone, i)
 		}
 	}
-	return undone, nil
+	if len(all) > independent {
+		err = outside.check(ctx, r, statements, 0)
+	}
+	return undone, err
 }
 
 // checkShareable fails unless the parts so far would have done the same in transactions of their own, and have left nothing behind. At

@@ -119,7 +119,7 @@ func (q *Queries[Q]) Read(ctx context.Context, fn func(ctx context.Context, q Q)
 		return q.unboundError()
 	}
 	if !q.readCommitted { // holon's bookkeeping is no handler
-		q.db.detached.observe(ctx)
+		q.db.outside.observe(ctx)
 	}
 	return runRead(ctx, q.db.engine, func(ctx context.Context) error { return fn(ctx, q.readers) })
 }

@@ -156,7 +156,7 @@ func (s sqlDriverAdapter) ReserveStream() (done func(), ok bool) {
 func (s sqlDriverAdapter) Join(ctx context.Context) (*sqldriver.StoreTx, error) {
 	ref, inside := contract.TransactionOf(ctx).(transactionRef)
 	if !inside {
-		s.db.detached.observe(ctx)
+		s.db.outside.observe(ctx)
 		return nil, nil
 	}
 	r := ref.request

@@ -25,6 +25,8 @@ type module struct {
 	db      *storage.DB
 	queries *storage.Queries[storage.DBTX]
 	dir     string
+	// address is that of the database on PostgreSQL.
+	address string
 }
 
 var nothing = fstest.MapFS{"00001_nothing.sql": {Data: []byte("-- +goose Up\nSELECT 1;\n")}}
@@ -37,11 +39,18 @@ func openModule(t testing.TB, dir, name string) *module {
 // openOnServer opens a module on PostgreSQL.
 func openOnServer(t testing.TB, name string) *module {
 	t.Helper()
-	database, err := postgres.Parse(postgrestest.Database(t))
+	return openAt(t, name, postgrestest.Database(t))
+}
+
+func openAt(t testing.TB, name, address string) *module {
+	t.Helper()
+	database, err := postgres.Parse(address)
 	require.NoError(t, err)
 	_, err = postgres.Prepare(t.Context(), database, database, []string{name})
 	require.NoError(t, err)
-	return openStore(t, storage.Params{Module: name, Dir: t.TempDir(), Server: &storage.Server{Database: database}})
+	m := openStore(t, storage.Params{Module: name, Dir: t.TempDir(), Server: &storage.Server{Database: database}})
+	m.address = address
+	return m
 }
 
 func openStore(t testing.TB, p storage.Params) *module {

@@ -2,8 +2,10 @@ package events_test
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -12,11 +14,13 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/fxamacker/cbor/v2"
+	_ "github.com/jackc/pgx/v5/stdlib"
 	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
+	"holon/modules/storage/postgres/postgrestest"
 	"holon/transport/events"
 )
 
@@ -51,6 +55,20 @@ func (h *fixture) countTransactions() *atomic.Int64 {
 	n := new(atomic.Int64)
 	h.inbox = func(i events.Inbox) events.Inbox { return countingInbox{i, n, n, func(err error) error { return err }} }
 	return n
+}
+
+// awaitJointCommits publishes series of events until one takes few transactions. A busy machine may end a transaction early. The result is
+// the number of all delivered events.
+func (h *fixture) awaitJointCommits(t *testing.T, transactions *atomic.Int64) int {
+	t.Helper()
+	const count = 20
+	delivered := len(h.entries(t, events.Delivered))
+	for tries := 0; tries == 0 || transactions.Swap(0) > 3; tries++ {
+		require.Less(t, tries, 30, "the events of a key do not commit together")
+		delivered += len(h.sellSeries(t, fmt.Sprint(delivered), count, ""))
+		require.Eventually(t, func() bool { return len(h.entries(t, events.Delivered)) == delivered }, time.Minute, 100*time.Millisecond)
+	}
+	return delivered
 }
 
 // TestSeriesOfOneKey requires the results of one transaction for each event, on both engines, in one process and on two nodes.
@@ -96,14 +114,6 @@ func TestSeriesOfOneKey(t *testing.T) {
 					pending, _ := tally.Within(ctx)
 					*pending += fmt.Sprint(len(strings.Fields(trail))+1, " ")
 					return err
-				case s.Key == "detached read", s.Key == "traced read", s.Key == "late detached read" && s.Version == middle:
-					trail, detached := "", context.Background()
-					if s.Key == "traced read" { // as by the tracing plugin of a mapper
-						ids := trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{1}}
-						detached = trace.ContextWithSpanContext(detached, trace.NewSpanContext(ids))
-					}
-					err := storage.SQL(h.till.db).QueryRowContext(detached, "SELECT trail FROM trails WHERE key = $1", s.Key).Scan(&trail)
-					return errors.Join(err, extend(ctx, s.Key, fmt.Sprint(len(strings.Fields(trail))+1, " ")))
 				case s.Key == "callback":
 					return errors.Join(extend(ctx, s.Key, fmt.Sprint(committed.Load()+1, " ")), storage.AfterCommit(ctx, func() { committed.Add(1) }))
 				case s.Version != middle && attempt > 1:
@@ -120,18 +130,10 @@ func TestSeriesOfOneKey(t *testing.T) {
 			}
 			transactions := h.countTransactions()
 			h.run(t)
-			delivered := 0
+			delivered := h.awaitJointCommits(t, transactions)
 			allDelivered := func() bool { return len(h.entries(t, events.Delivered)) == delivered }
-			for used := int64(count); used > 3; used = transactions.Swap(0) { // a busy machine may end a transaction early
-				require.Less(t, delivered, 10*count, "the events of a key do not commit together")
-				delivered += len(h.sellSeries(t, fmt.Sprint(delivered), count, ""))
-				require.Eventually(t, allDelivered, time.Minute, 20*time.Millisecond)
-			}
 			// The first rollback suspends pipelining, so the cases that need it come first.
-			for _, key := range []string{
-				"plain", "retried", "parked error", "parked statement", "parked panic", "tally", "callback",
-				"detached read", "late detached read", "traced read",
-			} {
+			for _, key := range []string{"plain", "retried", "parked error", "parked statement", "parked panic", "tally", "callback"} {
 				h.till.exec(t, "INSERT INTO trails VALUES ($1, '')", key)
 				want := h.sellSeries(t, key, count, "")
 				if strings.HasPrefix(key, "parked") {
@@ -148,6 +150,66 @@ func TestSeriesOfOneKey(t *testing.T) {
 				require.Equal(t, want, h.postedVersions(t, key), key)
 			}
 			require.Len(t, h.entries(t, events.Parked), 3)
+		})
+	}
+}
+
+// A handler that reads outside its transaction must find all earlier events of its key committed.
+func TestHandlerReadsOutsideItsTransaction(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	for _, name := range []string{
+		"sqlite, no context", "sqlite, no context, each event", "sqlite, own span and timeout", "sqlite, own pool",
+		"postgres, own span and timeout", "postgres, own pool", "postgres, own pool, each event", "pooler, own pool",
+	} {
+		t.Run(name, func(t *testing.T) {
+			has := func(part string) bool { return strings.Contains(name, part) }
+			h := newFixture(t)
+			if has("postgres") {
+				h.till = openOnServer(t, "till")
+			} else if has("pooler") {
+				h.till = openAt(t, "till", postgrestest.Pooler(t, postgrestest.Database(t), "transaction"))
+			}
+			h.till.exec(t, "CREATE TABLE seen (missed bigint)")
+			db, outside, query := storage.SQL(h.till.db), context.Background(), "SELECT count(*) FROM seen"
+			reader := db
+			if has("own span") {
+				outside = trace.ContextWithSpanContext(t.Context(), trace.SpanContext{}.WithTraceID(trace.TraceID{1}).WithSpanID(trace.SpanID{1}))
+			}
+			if has("own pool") {
+				driver, address := "sqlite", filepath.Join(h.till.dir, "till.db")
+				if !has("sqlite") {
+					driver, address, query = "pgx", h.till.address, "SELECT count(*) FROM till.seen"
+				}
+				var err error
+				reader, err = sql.Open(driver, address)
+				require.NoError(t, err)
+				defer func() { require.NoError(t, reader.Close()) }()
+			}
+			h.handle = func(ctx context.Context, s sale) (err error) {
+				if s.Key != "reads" {
+					return nil
+				}
+				earlier := s.Version - 1
+				if s.Version == 5 || has("each event") {
+					err = reader.QueryRowContext(outside, query).Scan(&earlier)
+				}
+				_, insertErr := db.ExecContext(ctx, "INSERT INTO seen VALUES ($1)", s.Version-1-earlier)
+				return errors.Join(err, insertErr)
+			}
+			transactions, delivered := h.countTransactions(), 0
+			if h.run(t); !has("pooler") {
+				delivered = h.awaitJointCommits(t, transactions)
+			}
+			delivered += len(h.sellSeries(t, "reads", 10, ""))
+			require.Eventually(t, func() bool { return len(h.entries(t, events.Delivered)) == delivered }, time.Minute, 20*time.Millisecond)
+			var handled, missed int
+			require.NoError(t, db.QueryRowContext(t.Context(), "SELECT count(*), max(missed) FROM seen").Scan(&handled, &missed))
+			require.Equal(t, 10, handled)
+			require.Zero(t, missed)
+			if has("postgres") {
+				h.awaitJointCommits(t, transactions) // the reader has become idle
+			}
 		})
 	}
 }
