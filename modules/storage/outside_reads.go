@@ -39,7 +39,7 @@ type outsideReadAlarm struct {
 
 // observe is called for each statement of the module outside a transaction.
 func (d *outsideReadDetector) observe(ctx context.Context) {
-	if !tracedetail.IsRequest(ctx) && contract.CauseOf(ctx) == "" {
+	if !tracedetail.IsRequest(ctx) && contract.CauseOf(ctx) == "" && contract.KeyScopeOf(ctx) == nil {
 		d.statements.Add(1)
 	}
 }

@@ -22,6 +22,7 @@ import (
 
 	"holon/transport/adapter"
 	"holon/transport/contract"
+	"holon/transport/tracedetail"
 )
 
 var discardLog = slog.New(slog.DiscardHandler)
@@ -80,9 +81,11 @@ func TestContext(t *testing.T) {
 	type foreign struct{}
 	var principal contract.Principal
 	var found any
+	var isRequest bool
 	ended := make(chan error, 1)
 	a := newServingAdapter(t, func(_ http.ResponseWriter, r *http.Request) {
 		principal, found = contract.PrincipalOf(r.Context()), r.Context().Value(foreign{})
+		isRequest = tracedetail.IsRequest(r.Context())
 		<-r.Context().Done()
 		ended <- context.Cause(r.Context())
 	})
@@ -95,6 +98,7 @@ func TestContext(t *testing.T) {
 	require.True(t, a.ServeLocal(httptest.NewRecorder(), r, "shop"))
 	require.Equal(t, want, principal)
 	require.Nil(t, found)
+	require.True(t, isRequest, "storage would suspect the handler's reads, and commit events singly")
 	require.ErrorIs(t, <-ended, gone)
 }
 

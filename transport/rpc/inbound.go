@@ -101,7 +101,7 @@ func (s *methodSlot[Req, Resp]) handleRequest(ctx context.Context, d *Dispatcher
 	}
 	var span trace.Span
 	if r.Trace.IsValid() {
-		ctx = trace.ContextWithRemoteSpanContext(tracedetail.AsRemoteCall(ctx), r.Trace)
+		ctx = trace.ContextWithRemoteSpanContext(tracedetail.AsRequest(ctx), r.Trace)
 		if d.tracer != nil && (r.Trace.IsSampled() || d.tracesAll) {
 			ctx, span = d.tracer.Start(ctx, s.info.Name, trace.WithSpanKind(trace.SpanKindServer))
 		}

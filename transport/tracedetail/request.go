@@ -5,15 +5,15 @@ import (
 	"net/http"
 )
 
-type remoteCallKey struct{}
+type requestKey struct{}
 
-// AsRemoteCall marks the context of a call that continues a trace of another node, for [IsRequest].
-func AsRemoteCall(ctx context.Context) context.Context {
-	return context.WithValue(ctx, remoteCallKey{}, true)
+// AsRequest marks the context of a request that does not descend from an HTTP server's context, such as a call from another node.
+func AsRequest(ctx context.Context) context.Context {
+	return context.WithValue(ctx, requestKey{}, true)
 }
 
-// IsRequest reports whether ctx belongs to an HTTP request or to a call from another node. A span in ctx would not show that, because any code can
-// start one.
+// IsRequest reports whether ctx comes from an HTTP server or from AsRequest. A span in ctx would not show that it serves a request, because
+// any code can start one.
 func IsRequest(ctx context.Context) bool {
-	return ctx.Value(http.ServerContextKey) != nil || ctx.Value(remoteCallKey{}) != nil
+	return ctx.Value(http.ServerContextKey) != nil || ctx.Value(requestKey{}) != nil
 }

@@ -1,6 +1,7 @@
 package pgdriver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,6 +38,8 @@ type dialer struct {
 func (d *dialer) dial(ctx context.Context) (*conn, *ConnectError) {
 	hosts, first := splitHosts(d.config.Server), int(d.lastHost.Load())
 	for _, host := range hosts {
+		// A session has this name while no module's settings apply. Without it, FindOtherClient would report the session.
+		host.RuntimeParams["application_name"] = cmp.Or(host.RuntimeParams["application_name"], "holon pool")
 		if err := d.config.BeforeConnect(ctx, host); err != nil {
 			return nil, &ConnectError{Cause: err}
 		}

@@ -143,8 +143,8 @@ var selectCatalogEffects = newInternalStatement(`WITH RECURSIVE statement AS MAT
 	UNION ALL SELECT $6::int, '' FROM pg_proc WHERE provolatile = 'v' AND proname = ANY (ARRAY(SELECT unnest(calls) FROM functions)::name[])
 	UNION ALL SELECT $6, '' FROM statement, pg_proc WHERE NOT writes AND provolatile = 'v' AND oid = ANY (ARRAY(
 		SELECT oprcode::oid FROM pg_operator WHERE oid >= 16384 UNION ALL SELECT castfunc FROM pg_cast WHERE oid >= 16384
-		UNION ALL SELECT unnest(ARRAY[p.oid, aggtransfn, aggfinalfn]) FROM pg_proc p LEFT JOIN pg_aggregate ON aggfnoid = p.oid
-			WHERE proname = ANY (names) AND p.oid >= 16384))
+		UNION ALL SELECT unnest(ARRAY[p.oid, aggtransfn, aggfinalfn, aggcombinefn, aggmtransfn, aggminvtransfn, aggmfinalfn])
+			FROM pg_proc p LEFT JOIN pg_aggregate ON aggfnoid = p.oid WHERE proname = ANY (names) AND p.oid >= 16384))
 	UNION ALL SELECT $6, '' FROM statement, pg_type WHERE NOT writes AND typname = ANY (names) AND typtype = 'd'
 	UNION ALL SELECT CASE WHEN volatility = 'v' AND source ~* '(?<!raise )exception|execute|\n LANGUAGE (?!sql|plpgsql)' THEN $4 | $5::int
 		WHEN volatility = 'v' OR source ~* 'set_config|advisory' THEN $4 ELSE $3 END, '' FROM functions WHERE volatility <> 'i'`)

@@ -20,7 +20,7 @@ func init() {
 		if escaped, isURI := strings.CutPrefix(path, "file:"); isURI {
 			path, _ = url.PathUnescape(escaped) // a path with an invalid escape stays unknown
 		}
-		if !strings.Contains(settings, ownSetting+"=") {
+		if !strings.Contains(settings, ownSetting+"=") && path != ":memory:" {
 			openedByProgram.Store(canonicalPath(path), true)
 		}
 		return nil
@@ -41,6 +41,5 @@ func WasOpenedByProgram(path string) (opened bool) {
 
 func canonicalPath(path string) string {
 	path, _ = filepath.Abs(path) // without a working directory, no relative path can be opened
-	resolved, _ := filepath.EvalSymlinks(path)
-	return resolved
+	return ResolveSymlinks(path)
 }
