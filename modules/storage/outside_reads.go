@@ -82,7 +82,8 @@ func (d *outsideReadDetector) check(ctx context.Context, r *writeRequest, statem
 	}
 	d.alarm.Store(&outsideReadAlarm{time.Now(), d.statements.Load()})
 	d.logOnce.Do(func() {
-		r.db.log.InfoContext(ctx, "the events of a key commit one at a time while a handler may read outside its transaction", "reader", reader)
+		r.db.log.InfoContext(ctx, "the events of a key commit one at a time while a handler may read outside its transaction", "reader", reader,
+			"hint", "pass the handler's context to the module's *sql.DB; give a PostgreSQL client that no handler uses the application_name holon-ignore")
 	})
 	return errOutsideRead
 }

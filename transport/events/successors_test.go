@@ -261,7 +261,7 @@ func TestTransactionsForOneKey(t *testing.T) {
 				<-time.After(30 * time.Millisecond)
 				return h.post(ctx, s)
 			}
-		}, 0, count / 2},
+		}, 0, count/2 + 1}, // the last two are too few to share one
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {

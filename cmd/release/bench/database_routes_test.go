@@ -44,6 +44,8 @@ func probeDelay(t testing.TB, link *postgrestest.Link, database string) (stop fu
 		conn, err := pgconn.Connect(t.Context(), address)
 		require.NoError(t, err)
 		t.Cleanup(func() { conn.Close(context.Background()) })
+		// Otherwise the node would take the pings for a handler's reads, and commit the events of a key singly.
+		require.NoError(t, conn.Exec(t.Context(), "SET application_name = 'holon-ignore'").Close())
 		conns[i] = conn
 	}
 	var took [2][]float64

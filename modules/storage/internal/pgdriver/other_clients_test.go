@@ -32,7 +32,7 @@ func TestFindOtherClient(t *testing.T) {
 	require.Contains(t, find(time.Hour), "'reports'")
 	require.Empty(t, find(0), "the client is idle")
 
-	exec(t, d.pgxDB, "SET application_name = psql")
+	exec(t, d.pgxDB, "SET application_name = 'holon-ignore reports'")
 	exec(t, d.open(t, options), "RESET ALL")
 	require.Empty(t, find(time.Hour), "holon's own sessions do not count, even without their settings")
 }

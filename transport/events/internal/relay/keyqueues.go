@@ -161,8 +161,14 @@ func (q *keyQueues) removeFinished(d *queuedDelivery) {
 	q.scheduleFrontDelivery(queue[1])
 }
 
+// minBusyKeyQueue is the length from which a key's queue is sent together. A shorter queue would gain less than the subscriber's checks cost.
+const minBusyKeyQueue = 4
+
 // successorsOf returns up to limit deliveries that may travel in the message of head, which is in flight. A retry travels alone.
 func (q *keyQueues) successorsOf(head *queuedDelivery, limit int) (successors []*queuedDelivery) {
+	if len(q.byKey[head.Key]) < minBusyKeyQueue {
+		return nil
+	}
 	for _, d := range q.byKey[head.Key][1:] {
 		if len(successors) == min(limit, cmp.Or(head.successorLimit, limit)) || d.needsOwnMessage || head.Attempts+d.Attempts > 0 || !d.Due.IsZero() {
 			break

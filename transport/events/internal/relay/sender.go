@@ -239,7 +239,7 @@ func (s *sender) attachSuccessors(ctx context.Context, heads []*queuedDelivery, 
 	}
 	var all []*queuedDelivery
 	s.queue.mu.Lock()
-	busyKeys := slices.DeleteFunc(slices.Clone(heads), func(head *queuedDelivery) bool { return len(s.queue.keys.byKey[head.Key]) < 2 })
+	busyKeys := slices.DeleteFunc(slices.Clone(heads), func(head *queuedDelivery) bool { return len(s.queue.keys.byKey[head.Key]) < minBusyKeyQueue })
 	for i, head := range heads {
 		if next := s.queue.keys.successorsOf(head, maxSuccessors/max(len(busyKeys), 1)); next != nil && !head.outdated {
 			all, sent = append(all, next...), append(sent, sentSuccessors{head: i, deliveries: next})
