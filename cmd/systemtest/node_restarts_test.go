@@ -41,7 +41,7 @@ func TestCrashes(t *testing.T) {
 // TestModuleRestartsUnderLoad checks that holon restart order under load fails no request and leaks nothing. It restarts 25 times, and
 // 100 times under make prove.
 //
-// The times in docs/performance.md are medians of 100 restarts in a cluster of three nodes, with two such clusters on the machine.
+// The times in docs/performance.md are medians of 100 restarts in a cluster of three nodes.
 func TestModuleRestartsUnderLoad(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
