@@ -17,7 +17,7 @@ import (
 // BenchmarkHTTP reports the server's CPU time per request over 64 connections, compared with a bare net/http handler. The two take
 // turns, and each figure is the median of the rounds.
 //
-// The bare handler uses encoding/json. The ranges in docs/performance.md are the medians of two runs.
+// The bare handler uses encoding/json. The figures in docs/performance.md are from one run.
 func BenchmarkHTTP(b *testing.B) {
 	const rounds, requests = 7, 20_000
 	bare, node := startBenchServer(b), start(b, b.TempDir())

@@ -101,8 +101,8 @@ func benchmarkReads(b *testing.B, s store) {
 // BenchmarkSQL measures the handle of SQL beside bound queries, with the same statements.
 //
 // The table shows the CPU time for one row, and its ratio to the time of the bound query. On PostgreSQL the time includes the server's. The
-// figures are the process time of `go test -run '^$' -bench SQL ./modules/storage`, with 16 callers on 2 busy cores. docs/performance.md
-// describes the machine. Runs differ by up to a third.
+// figures are the process time of `go test -run '^$' -bench SQL ./modules/storage`, with 16 callers on 2 busy cores of an AMD EPYC.
+// Runs differ by up to a third.
 //
 //	                                     SQLite       PostgreSQL
 //	a read by primary key                20 µs, 1.7×  165 µs, 1.2×

@@ -49,13 +49,12 @@ func BenchmarkRemote(b *testing.B) {
 
 // BenchmarkProof compares holon's calls with and without mutual TLS.
 //
-// Each ratio is the median of 11 rounds, in which the two take turns. The low end of the range in docs/performance.md is for 64
-// concurrent calls, and the high end for 1 and 16.
+// Each ratio is the median of 11 rounds, in which the two take turns. The range in docs/performance.md covers 1 to 64 concurrent calls.
 func BenchmarkProof(b *testing.B) { compare(b, rpcStacks[0], rpcStacks[1]) }
 
 // BenchmarkGRPC compares holon's calls with those of grpc-go, both without TLS.
 //
-// Each ratio is the median of 11 rounds, in which the two take turns. The figure in docs/performance.md is for 64 concurrent calls.
+// Each ratio is the median of 11 rounds, in which the two take turns.
 func BenchmarkGRPC(b *testing.B) { compare(b, rpcStacks[2], rpcStacks[0]) }
 
 // compare reports the CPU time and the call rate of other as multiples of base. It alternates between the two, and reports the

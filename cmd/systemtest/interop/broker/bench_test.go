@@ -30,7 +30,7 @@ const benchKeys, benchVersions = 5000, 4
 // The goal is half of "bare" or 0.8 of "modules", whichever is lower. The goal is met if the metric "of-aim" is at least 1.
 //
 // Each measurement moves 20,000 events of about 270 bytes, and the brokers share the machine with the node. An outlet sends a backlog. An
-// inlet is timed until its subscriber's last effect. docs/performance.md has the medians of three runs.
+// inlet is timed until its subscriber's last effect. docs/performance.md has the figures of one run.
 //
 // An inlet costs more than an event between modules, because it also reads and decodes the message, and writes a receipt.
 //

@@ -24,7 +24,7 @@
 // script.go instead.
 //
 // The Pool lends connections (pool.go). In the background it opens them, closes idle ones and detects a failed server
-// (pool_monitor.go). Its dialer finds the host that accepts writes (dial.go).
+// (pool_monitor.go). Its dialer finds the host that accepts writes (dial.go). other_clients.go finds the database's other users.
 //
 // # Keeping callers apart
 //
