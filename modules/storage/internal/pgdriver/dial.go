@@ -1,7 +1,6 @@
 package pgdriver
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,8 +37,6 @@ type dialer struct {
 func (d *dialer) dial(ctx context.Context) (*conn, *ConnectError) {
 	hosts, first := splitHosts(d.config.Server), int(d.lastHost.Load())
 	for _, host := range hosts {
-		// A session has this name while no module's settings apply. Without it, FindOtherClient would report the session.
-		host.RuntimeParams["application_name"] = cmp.Or(host.RuntimeParams["application_name"], "holon pool")
 		if err := d.config.BeforeConnect(ctx, host); err != nil {
 			return nil, &ConnectError{Cause: err}
 		}
@@ -132,9 +129,11 @@ func (d *dialer) connect(ctx context.Context, config *pgx.ConnConfig, multiHost 
 	return c, nil
 }
 
-// keepaliveAndTimeoutSettings returns settings that make the server end a session within a minute after the node has vanished.
+// keepaliveAndTimeoutSettings returns settings that make the server end a session within a minute after the node has vanished. They
+// also name the session while no module's settings apply, so that FindOtherClient does not report it. A pooler gets none of them.
 func (d *dialer) keepaliveAndTimeoutSettings() map[string]string {
 	settings := map[string]string{"tcp_keepalives_idle": "20", "tcp_keepalives_interval": "5", "tcp_keepalives_count": "4", "tcp_user_timeout": "40s"}
+	settings["application_name"] = "holon pool"
 	if !d.config.Dedicated {
 		settings["idle_session_timeout"] = "45s" // the pool closes an idle connection much earlier
 	}
