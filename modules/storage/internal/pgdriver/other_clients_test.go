@@ -33,6 +33,7 @@ func TestFindOtherClient(t *testing.T) {
 	require.Empty(t, find(0), "the client is idle")
 
 	exec(t, d.pgxDB, "SET application_name = 'holon-ignore reports'")
+	options.Shared = true // as the pool of a node, which cleans a session after a change
 	exec(t, d.open(t, options), "RESET ALL")
 	require.Empty(t, find(time.Hour), "holon's own sessions do not count, even without their settings")
 }
