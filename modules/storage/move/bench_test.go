@@ -24,7 +24,8 @@ func BenchmarkCopy(b *testing.B) {
 			for _, insert := range []string{
 				`INSERT INTO orders SELECT printf('01a206c4-8b3c-70b2-9f2f-%012d', i), i % 2, randomblob(60), i / 3.0, i FROM n`,
 				`INSERT INTO lines SELECT printf('01a206c4-8b3c-70b2-9f2f-%012d', i), 1, 'book-' || i FROM n`,
-				`INSERT INTO events SELECT printf('01a206c4-8b3c-70b2-9f2f-%012d', i), 'order.created', printf('01a206c4-8b3c-70b2-9f2f-%012d', i), 1, 1, i,
+				`INSERT INTO events (id, topic, key, version, schema, time, trace, cause, subscribers, data)
+					SELECT printf('01a206c4-8b3c-70b2-9f2f-%012d', i), 'order.created', printf('01a206c4-8b3c-70b2-9f2f-%012d', i), 1, 1, i,
 					'00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01', '', 'user.orders', randomblob(200) FROM n`,
 				`INSERT INTO deliveries SELECT i, printf('01a206c4-8b3c-70b2-9f2f-%012d', i), 'user.orders', printf('01a206c4-8b3c-70b2-9f2f-%012d', i),
 					'', 0, 0, 0, '' FROM n WHERE i % 10 = 0`,
