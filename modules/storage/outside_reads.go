@@ -7,8 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holon/modules/storage/internal/pgdriver"
-	"holon/modules/storage/internal/sqlitefile"
 	"holon/transport/contract"
 	"holon/transport/tracedetail"
 )
@@ -46,15 +44,12 @@ func (d *outsideReadDetector) observe(ctx context.Context) {
 
 // expectsNone reports whether check would notice an outside read during r, and is likely to find none.
 func (d *outsideReadDetector) expectsNone(ctx context.Context, r *writeRequest) (bool, error) {
-	hidden := r.db.adopted != "" // the application's own pool is expected to read adopted tables
-	if e, onSQLite := r.db.engine.(*sqliteEngine); onSQLite {
-		hidden = sqlitefile.WasOpenedByProgram(e.file.path)
-	} else if err := r.session.withDriverSession(func(s *pgdriver.Session) { hidden = hidden || !pgdriver.SeesOtherClients(s) }); err != nil {
+	if ok, err := r.db.engine.seesOtherClients(r); !ok {
 		return false, err
 	}
 	alarm := d.alarm.Load()
-	if hidden || alarm == nil || time.Since(alarm.at) < quietPeriod {
-		return !hidden && alarm == nil, nil
+	if alarm == nil || time.Since(alarm.at) < quietPeriod {
+		return alarm == nil, nil
 	}
 	if err := d.check(ctx, r, alarm.statements, quietPeriod); err != nil && !errors.Is(err, errOutsideRead) {
 		return false, err
@@ -62,23 +57,14 @@ func (d *outsideReadDetector) expectsNone(ctx context.Context, r *writeRequest) 
 	return d.alarm.CompareAndSwap(alarm, nil), nil // a failed check has replaced the alarm
 }
 
-// check returns errOutsideRead if the count of suspected statements has changed, or if another client may have read since lookBack before the
-// start of r's transaction.
-func (d *outsideReadDetector) check(ctx context.Context, r *writeRequest, statements uint64, lookBack time.Duration) (err error) {
-	var reader string
-	switch e, onSQLite := r.db.engine.(*sqliteEngine); {
-	case d.statements.Load() != statements:
-		reader = "a statement without the context of a request or a handler"
-	case !onSQLite:
-		err = pgdriver.WithSession(r.session.conn.Conn, func(s *pgdriver.Session) (err error) {
-			reader, err = pgdriver.FindOtherClient(ctx, s, lookBack)
+// check returns errOutsideRead if the count of suspected statements has changed, or if another client may have read during r's transaction
+// or within margin before it.
+func (d *outsideReadDetector) check(ctx context.Context, r *writeRequest, statements uint64, margin time.Duration) (err error) {
+	reader := "a statement without the context of a request or a handler"
+	if d.statements.Load() == statements {
+		if reader, err = r.db.engine.findOtherClient(ctx, r, margin); reader == "" || err != nil {
 			return err
-		})
-	case sqlitefile.WasOpenedByProgram(e.file.path):
-		reader = "a connection that the program has opened to the module's file"
-	}
-	if reader == "" || err != nil {
-		return err
+		}
 	}
 	d.alarm.Store(&outsideReadAlarm{time.Now(), d.statements.Load()})
 	d.logOnce.Do(func() {

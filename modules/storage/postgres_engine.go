@@ -345,6 +345,19 @@ func (*postgresEngine) diskFree() (int64, error) { return 0, errNoLocalDisk }
 
 func (*postgresEngine) reusableBytes() int64 { return 0 }
 
+func (*postgresEngine) seesOtherClients(r *writeRequest) (sees bool, err error) {
+	err = r.session.withDriverSession(func(s *pgdriver.Session) { sees = pgdriver.SeesOtherClients(s) })
+	return sees && r.db.adopted == "", err // the application's own pool is expected to read adopted tables
+}
+
+func (*postgresEngine) findOtherClient(ctx context.Context, r *writeRequest, margin time.Duration) (client string, err error) {
+	err = pgdriver.WithSession(r.session.conn.Conn, func(s *pgdriver.Session) (err error) {
+		client, err = pgdriver.FindOtherClient(ctx, s, margin)
+		return err
+	})
+	return client, err
+}
+
 func (*postgresEngine) limitCache(int64) {}
 
 func (*postgresEngine) endedTransactionCounter() *atomic.Uint64 { return nil }

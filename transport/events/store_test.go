@@ -44,11 +44,17 @@ func openOnServer(t testing.TB, name string) *module {
 
 func openAt(t testing.TB, name, address string) *module {
 	t.Helper()
+	return openAdopting(t, name, address, "")
+}
+
+// openAdopting is like openAt, for a module that adopts the tables of a schema.
+func openAdopting(t testing.TB, name, address, schema string) *module {
+	t.Helper()
 	database, err := postgres.Parse(address)
 	require.NoError(t, err)
 	_, err = postgres.Prepare(t.Context(), database, database, []string{name})
 	require.NoError(t, err)
-	m := openStore(t, storage.Params{Module: name, Dir: t.TempDir(), Server: &storage.Server{Database: database}})
+	m := openStore(t, storage.Params{Module: name, Dir: t.TempDir(), Adopt: schema, Server: &storage.Server{Database: database}})
 	m.address = address
 	return m
 }

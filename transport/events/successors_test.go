@@ -214,6 +214,20 @@ func TestHandlerReadsOutsideItsTransaction(t *testing.T) {
 	}
 }
 
+// TestEventsCommitSinglyWithAdoptedTables covers the application's own pool, whose role may have no right to the module's schema.
+func TestEventsCommitSinglyWithAdoptedTables(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	h := newFixture(t)
+	h.till = openAdopting(t, "till", postgrestest.Database(t), "public")
+	h.handle = func(context.Context, sale) error { return nil }
+	transactions := h.countTransactions()
+	h.run(t)
+	count := len(h.sellSeries(t, "key", 20, ""))
+	require.Eventually(t, func() bool { return len(h.entries(t, events.Delivered)) == count }, time.Minute, 20*time.Millisecond)
+	require.GreaterOrEqual(t, transactions.Load(), int64(count))
+}
+
 // earlierTransport passes on only the fields of a batch that release 0.4 decodes, with that release's limits.
 type earlierTransport struct{ *fakeTransport }
 

@@ -27,7 +27,7 @@ type conn struct {
 	// behindPooler is true if the peer is a pooler. Each transaction may then get a different server session, which other clients use
 	// too, unless poolerKeepsSession is true.
 	behindPooler, poolerKeepsSession bool
-	// hasLivenessSettings is true if the server has accepted all the keepalive and timeout settings of dialer.keepaliveAndTimeoutSettings.
+	// hasLivenessSettings is true if the server has accepted all the keepalive and timeout settings of dialer.directSessionSettings.
 	hasLivenessSettings bool
 	// serverStartTime identifies the server process, so it changes with a restart or a failover. maxConnections is the lowest of the
 	// connection limits of the server, the user and the database.

@@ -44,7 +44,7 @@ func (d *dialer) dial(ctx context.Context) (*conn, *ConnectError) {
 	if d.acceptsLivenessSettings.Swap(false) {
 		// Send the keepalive and timeout settings already at connection startup, in case this node crashes before its first query. A
 		// pooler would reject them there, so send them only to a host that has accepted them before.
-		maps.Copy(hosts[first].RuntimeParams, d.keepaliveAndTimeoutSettings())
+		maps.Copy(hosts[first].RuntimeParams, d.directSessionSettings())
 	}
 	conns, errs := make([]*conn, len(hosts)), make([]error, len(hosts))
 	ctx, cancel := context.WithCancel(ctx)
@@ -129,9 +129,9 @@ func (d *dialer) connect(ctx context.Context, config *pgx.ConnConfig, multiHost 
 	return c, nil
 }
 
-// keepaliveAndTimeoutSettings returns settings that make the server end a session within a minute after the node has vanished. They
+// directSessionSettings returns settings that make the server end a session within a minute after the node has vanished. They
 // also name the session while no module's settings apply, so that FindOtherClient does not report it. A pooler gets none of them.
-func (d *dialer) keepaliveAndTimeoutSettings() map[string]string {
+func (d *dialer) directSessionSettings() map[string]string {
 	settings := map[string]string{"tcp_keepalives_idle": "20", "tcp_keepalives_interval": "5", "tcp_keepalives_count": "4", "tcp_user_timeout": "40s"}
 	settings["application_name"] = "holon pool"
 	if !d.config.Dedicated {
@@ -154,7 +154,7 @@ const serverInfoQuery = `SELECT pg_is_in_recovery(), current_setting('transactio
 
 // readServerInfo runs serverInfoQuery and stores the results in c. It rejects a standby, and with mustWrite also a read-only server.
 func (d *dialer) readServerInfo(ctx context.Context, c *conn, pg *pgconn.PgConn, mustWrite bool) (err error) {
-	settings := d.keepaliveAndTimeoutSettings()
+	settings := d.directSessionSettings()
 	c.initialSettings = jsonObject(settings)
 	result := pg.ExecParams(ctx, serverInfoQuery, [][]byte{fmt.Append(nil, pg.PID()), []byte(c.initialSettings)}, nil, nil, nil).Read()
 	if result.Err != nil {

@@ -19,10 +19,10 @@ var selectOtherClient = newInternalStatement(`SELECT format('process %s of role 
 // take turns on the server's sessions.
 func SeesOtherClients(s *Session) bool { return s.conn != nil && !s.conn.behindPooler }
 
-// FindOtherClient describes a connected client, other than holon, that may have read the schema of s since lookBack before the start of
-// the transaction. It returns "" if there is none.
-func FindOtherClient(ctx context.Context, s *Session, lookBack time.Duration) (client string, err error) {
-	st := newStep(selectOtherClient, s.sessionConfig.Schema, fmt.Sprint(lookBack.Seconds()))
+// FindOtherClient describes a connected client, other than holon, that may have read the schema of s during the transaction or within
+// margin before it. It returns "" if there is none.
+func FindOtherClient(ctx context.Context, s *Session, margin time.Duration) (client string, err error) {
+	st := newStep(selectOtherClient, s.sessionConfig.Schema, fmt.Sprint(margin.Seconds()))
 	st.onRow = func(scan func(...any) error) error { return scan(&client) }
 	err = s.execute(ctx, st, newStep(clearActivitySnapshot))
 	return client, cmp.Or(err, st.rowErr)
