@@ -63,8 +63,7 @@ func TestHook(t *testing.T) {
 			}
 			t.Parallel()
 			l := new(ledger)
-			n := modulestest.Start(t, mode, []modules.Module{gatewayfx.Module(), l.module()}, modulestest.Inlets(hookInlet,
-				broker.Inlet{Name: "large", Module: "pay", Kind: "test", Hook: lengthSignedHook{}, Topic: paid.Name, MaxBytes: 3 << 20}))
+			n := modulestest.Start(t, mode, []modules.Module{gatewayfx.Module(), l.module()}, modulestest.Inlets(hookInlet))
 			accepted := func(r modulestest.Request) {
 				t.Helper()
 				reply := n.Do(t, r)
@@ -80,9 +79,6 @@ func TestHook(t *testing.T) {
 			require.Contains(t, n.Do(t, large(300_000)).Problem(t, http.StatusRequestEntityTooLarge, "too_large")["detail"], "inlets.bank.max_bytes is 256KiB")
 			n.Do(t, large(600_000)).Problem(t, http.StatusRequestEntityTooLarge, "too_large")
 			n.Do(t, request("5", strings.Repeat("not JSON ", 30_000))).Problem(t, http.StatusRequestEntityTooLarge, "too_large")
-			raised := large(3<<20 - 100)
-			raised.Path = "/hooks/large"
-			accepted(raised)
 			withoutData := request("6", "")
 			withoutData.Header["Type"] = "closed"
 			accepted(withoutData)
@@ -109,7 +105,29 @@ func TestHook(t *testing.T) {
 				require.Equal(t, http.StatusAccepted, got)
 			}
 			n.AwaitEvents(t)
-			require.Len(t, l.booked.all(), 4+18)
+			require.Len(t, l.booked.all(), 3+18)
+		})
+	}
+}
+
+func TestHookWithARaisedLimit(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t) // parsing 3 MiB can then outlast the call's timeout
+	t.Parallel()
+	for _, mode := range []modulestest.Mode{modulestest.InProcess, modulestest.Wire, modulestest.Wire.OnPostgres()} {
+		t.Run(mode.Name, func(t *testing.T) {
+			l := new(ledger)
+			n := modulestest.Start(t, mode, []modules.Module{gatewayfx.Module(), l.module()}, modulestest.Inlets(hookInlet,
+				broker.Inlet{Name: "large", Module: "pay", Kind: "test", Hook: lengthSignedHook{}, Topic: paid.Name, MaxBytes: 3 << 20}))
+			large := request("1", `{"account":"ada"}`+strings.Repeat(" ", 3<<20-100))
+			large.Path = "/hooks/large"
+			for _, r := range []modulestest.Request{large, request("1", `{"account":"ada"}`)} {
+				reply := n.Do(t, r)
+				require.Equal(t, http.StatusAccepted, reply.Status, "%s", reply.Body)
+			}
+			n.Do(t, request("2", `{"account":"ada"}`+strings.Repeat(" ", 300_000))).Problem(t, http.StatusRequestEntityTooLarge, "too_large")
+			n.AwaitEvents(t)
+			require.Len(t, l.booked.all(), 2, "each inlet has its own limit and its own ids")
 		})
 	}
 }
