@@ -282,6 +282,24 @@ var flowCases = map[string]func(t *testing.T, x *trip){
 		require.NoError(t, bookTrip.Resume(t.Context(), x.store, x.key))
 		x.after(0, steps.Undone, "a b c -c -b -b -b -a")
 	},
+	"a run is listed once while its status changes": func(t *testing.T, x *trip) {
+		x.start(func(r *steps.Run) error {
+			return r.Do("a", func(context.Context, contract.Once) error { return events.Permanent(errNoResponse) }, nil)
+		})
+		for range 20 {
+			x.after(0, steps.Parked, "")
+			resumed := make(chan error, 1)
+			go func() { resumed <- x.operate("resume") }()
+			counts := make(map[int]bool)
+			for len(counts) == 0 || len(resumed) == 0 {
+				counts[len(must(x.admin.List(t.Context(), bookTrip.Name, x.key, "", 10)))] = true
+			}
+			require.NoError(t, <-resumed)
+			require.Equal(t, map[int]bool{1: true}, counts)
+		}
+		x.after(0, steps.Parked, "")
+		require.NoError(t, x.operate("drop"))
+	},
 	"a cancellation during the last step holds": func(t *testing.T, x *trip) {
 		x.start(func(r *steps.Run) error {
 			return r.Do("a", func(ctx context.Context, once contract.Once) error { return cmp.Or(x.step("a")(ctx, once), x.cancel()) }, x.step("-a"))

@@ -3,6 +3,7 @@ package flow
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -22,23 +23,34 @@ func (a Admin) List(ctx context.Context, flow, key string, only Status, limit in
 	if only != "" && !slices.Contains(listedStatuses, only) {
 		return nil, status.New(status.Invalid, "", "unknown status %q: use one of %v", only, listedStatuses)
 	}
-	query, all := `SELECT `+columns+` FROM {holon_flow_runs} WHERE status = $1 AND $2 IN ('', flow) AND $3 = '' ORDER BY since DESC LIMIT $4`, []State{}
-	if key != "" { // the concatenation makes the planner use the primary key
-		query = `SELECT ` + columns + ` FROM {holon_flow_runs} WHERE status || '' = $1 AND $2 IN ('', flow) AND key = $3 LIMIT $4`
-	}
-	for _, listed := range listedStatuses {
-		before := len(all)
-		for _, u := range a.owners(flow) {
-			if s := u.store; before < limit && (only == "" || only == listed) {
-				add := func(r *record) { all = append(all, r.state(s.p.DB.Module())) }
-				if err := forEachRecord(ctx, s.table.sql, add, s.table.own(query), string(listed), oneLine(s.storedName(flow)), oneLine(key), limit-before); err != nil {
-					return nil, err
-				}
-			}
+	query, all := listQuery(only, key != ""), []State{}
+	for _, u := range a.owners(flow) {
+		s := u.store
+		add := func(r *record) { all = append(all, r.state(s.p.DB.Module())) }
+		if err := forEachRecord(ctx, s.table.sql, add, s.table.own(query), oneLine(s.storedName(flow)), oneLine(key), limit); err != nil {
+			return nil, err
 		}
-		slices.SortFunc(all[before:], func(a, b State) int { return b.Since.Compare(a.Since) })
 	}
+	slices.SortFunc(all, func(a, b State) int {
+		return cmp.Or(slices.Index(listedStatuses, a.Status)-slices.Index(listedStatuses, b.Status), b.Since.Compare(a.Since))
+	})
 	return all[:min(len(all), limit)], nil
+}
+
+// listQuery selects the first $3 runs of the flow $1 with the key $2, in the order of List. It is one statement, because a run that changed
+// its status between two statements would be missed, or listed twice. Each status has a subquery, so that an index serves its limit.
+func listQuery(only Status, hasKey bool) string {
+	filter, subqueries := `$2 = '' AND status`, []string{}
+	if hasKey {
+		filter = `key = $2 AND status || ''` // the concatenation makes the planner use the primary key
+	}
+	for position, listed := range listedStatuses {
+		if only == "" || only == listed {
+			subqueries = append(subqueries, fmt.Sprintf(`SELECT * FROM (SELECT *, %d AS status_order FROM {holon_flow_runs}
+				WHERE $1 IN ('', flow) AND %s = '%s' ORDER BY since DESC LIMIT $3) AS newest`, position, filter, listed))
+		}
+	}
+	return `SELECT ` + columns + ` FROM (` + strings.Join(subqueries, ` UNION ALL `) + `) AS runs ORDER BY status_order, since DESC LIMIT $3`
 }
 
 // owners returns the module of a flow if this node has it, or all modules for "".
