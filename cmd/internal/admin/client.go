@@ -41,6 +41,8 @@ type Client struct {
 	PID int
 	// UserAgent identifies the sender in the node's audit log.
 	UserAgent string
+	// nodeDir is the node's folder, if the node was found in a data dir.
+	nodeDir string
 }
 
 // Get sends a GET request and decodes the JSON response into out. It omits the secret admin token, because the node may have stopped

@@ -24,11 +24,12 @@ type AdminEndpointRecord struct {
 	PID       int    `json:"pid"`
 }
 
-// NodesDir is the folder in a data dir that has one subfolder per node. RecordFile and TokenFile are files in such a subfolder.
+// NodesDir is the folder in a data dir that has one subfolder per node. The other names are files in such a subfolder.
 const (
 	NodesDir   = "nodes"
 	RecordFile = "node.json"
 	TokenFile  = "token"
+	LockFile   = "lock"
 )
 
 // LocalNodeClients returns a client for each node that has written its address to the data directory, sorted by name. Some of these nodes
@@ -50,7 +51,7 @@ func LocalNodeClients(p program.Program, dataDir string) ([]Client, error) {
 		if err != nil {
 			continue
 		}
-		out = append(out, Client{Name: r.Name, AdminAddr: r.AdminAddr, Token: string(token), PID: r.PID, UserAgent: UserAgent(p)})
+		out = append(out, Client{Name: r.Name, AdminAddr: r.AdminAddr, Token: string(token), PID: r.PID, UserAgent: UserAgent(p), nodeDir: path})
 	}
 	return out, nil
 }
@@ -76,16 +77,35 @@ func RespondingNodes(ctx context.Context, nodes []Client) []Client {
 // livenessTimeout is how long RespondingNodes waits for the nodes.
 const livenessTimeout = 2 * time.Second
 
-// CheckForHungNodes returns an error if any of these unresponsive nodes still has a process, and so is hung rather than stopped. The
-// error keeps the operator from starting a second process beside the hung process.
+// CheckForHungNodes returns an error if any of these unresponsive nodes still locks its folder, and so is hung or runs in another
+// container. The error keeps the operator from starting a second process beside it. A process ID proves nothing here, because each
+// container has its own.
 func CheckForHungNodes(nodes []Client) error {
 	for _, n := range nodes {
-		if n.PID > 0 && n.PID != os.Getpid() && ProcessExists(n.PID) {
+		if !IsNodeDirLocked(n.nodeDir) {
+			continue
+		}
+		var holder struct{ Host string }
+		text, _ := os.ReadFile(filepath.Join(n.nodeDir, LockFile))
+		_ = json.Unmarshal(text, &holder) // the file is empty if the disk was full
+		if host, _ := os.Hostname(); holder.Host == host && n.PID > 1 && n.PID != os.Getpid() && ProcessExists(n.PID) {
 			return exit.Errorf("check its log; kill -QUIT ends the process and logs what it was doing",
 				"node %s does not answer on %s within %s, and its process %d is still there", n.Name, n.AdminAddr, livenessTimeout, n.PID)
 		}
+		return exit.Errorf("run the command there, such as with docker exec or kubectl exec; if you are there, check the node's log",
+			"node %s runs on host %q, but does not respond on %s from here", n.Name, holder.Host, n.AdminAddr)
 	}
 	return nil
+}
+
+// IsNodeDirLocked reports whether a running node holds the lock of the node folder at path.
+func IsNodeDirLocked(path string) bool {
+	f, err := os.Open(filepath.Join(path, LockFile))
+	if err != nil {
+		return false
+	}
+	defer func() { _ = f.Close() }() // also releases the lock, if Flock got it
+	return errors.Is(syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB), syscall.EWOULDBLOCK)
 }
 
 // ProcessExists reports whether a process with this ID exists.

@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"syscall"
 
 	"holon/cmd/internal/admin"
 	"holon/modules"
@@ -25,11 +24,8 @@ type NodeDir struct {
 	lock               *storage.Lock
 }
 
-const (
-	lockFile = "lock"
-	// maxNameNumber is the highest number that is appended to a default name to find a free one.
-	maxNameNumber = 100
-)
+// maxNameNumber is the highest number that is appended to a default name to find a free one.
+const maxNameNumber = 100
 
 // LockNodeDir locks the folder of the node with the given name. If the name is empty, it uses the first default name that no running
 // node has.
@@ -65,7 +61,7 @@ func LockNamedNodeDir(dataDir, name string) (*NodeDir, error) {
 		return nil, AddAdviceForUnwritableDir(fmt.Errorf("cannot create the node's folder: %w", err), dataDir)
 	}
 	var err error
-	if dir.lock, err = storage.Acquire(filepath.Join(dir.Path, lockFile), storage.ThisProcess(name)); err != nil {
+	if dir.lock, err = storage.Acquire(filepath.Join(dir.Path, admin.LockFile), storage.ThisProcess(name)); err != nil {
 		return nil, AddAdviceForUnwritableDir(fmt.Errorf("cannot lock the node name %q: %w", name, err), dataDir)
 	}
 	_, err = os.Stat(filepath.Join(dir.Path, admin.RecordFile)) // an orderly stop removes this file
@@ -81,16 +77,6 @@ func LockNamedNodeDir(dataDir, name string) (*NodeDir, error) {
 		return nil, errors.Join(err, dir.lock.Release())
 	}
 	return dir, nil
-}
-
-// IsNodeDirLocked reports whether a running node holds the lock of the node folder at path.
-func IsNodeDirLocked(path string) bool {
-	f, err := os.Open(filepath.Join(path, lockFile))
-	if err != nil {
-		return false
-	}
-	defer func() { _ = f.Close() }() // also releases the lock, if Flock got it
-	return errors.Is(syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB), syscall.EWOULDBLOCK)
 }
 
 // OtherNodeDirs returns the folders of all other nodes that have used the data dir, whether they are running or not.

@@ -10,7 +10,6 @@ import (
 	"slices"
 
 	"holon/cmd/internal/admin"
-	"holon/cmd/internal/datadir"
 	"holon/modules/storage"
 	"holon/modules/storage/backup"
 	"holon/transport/formats"
@@ -244,7 +243,7 @@ func (d dataDir) previousNodeName(all Records, self Node) string {
 		return ""
 	}
 	r, _ := all.findLast(func(r Record) bool {
-		return r.Node.Host != "" && r.Node.Host != self.Host && slices.Equal(r.Node.FlagModules, self.FlagModules) && !datadir.IsNodeDirLocked(d.nodeDirPath(r.Node.Name))
+		return r.Node.Host != "" && r.Node.Host != self.Host && slices.Equal(r.Node.FlagModules, self.FlagModules) && !admin.IsNodeDirLocked(d.nodeDirPath(r.Node.Name))
 	})
 	return r.Node.Name
 }

@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"holon/cmd/internal/datadir"
+	"holon/cmd/internal/admin"
 	"holon/modules/storage"
 	"holon/transport/formats"
 )
@@ -73,7 +73,7 @@ func (j *Journal) Records() (Records, error) {
 
 // SharesDataDirWith reports whether the named node is another node that is running in this data dir.
 func (j *Journal) SharesDataDirWith(node string) bool {
-	return node != j.self.Name && filepath.IsLocal(node) && datadir.IsNodeDirLocked(j.dir.nodeDirPath(node))
+	return node != j.self.Name && filepath.IsLocal(node) && admin.IsNodeDirLocked(j.dir.nodeDirPath(node))
 }
 
 // HasDatabaseFile reports whether a module's SQLite file is at the path where the module opens it.
