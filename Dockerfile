@@ -14,8 +14,9 @@ ARG VERSION=dev
 ARG REVISION=unknown
 COPY --from=build /holon /holon
 COPY --from=build --chown=65532:65532 /data /data
+COPY --from=build --chown=65532:65532 /data /backups
 USER 65532:65532
-ENV HOLON_DATA_DIR=/data HOLON_HTTP_ADDR=0.0.0.0:8080
+ENV HOLON_DATA_DIR=/data HOLON_HTTP_ADDR=0.0.0.0:8080 TMPDIR=/data
 VOLUME /data
 EXPOSE 8080/tcp
 STOPSIGNAL SIGTERM

@@ -31,7 +31,7 @@ const licenseID = "Apache-2.0"
 func (r *release) imageConfig() v1.Config {
 	return v1.Config{
 		User:         "65532:65532",
-		Env:          []string{"HOLON_DATA_DIR=/data", "HOLON_HTTP_ADDR=0.0.0.0:8080"},
+		Env:          []string{"HOLON_DATA_DIR=/data", "HOLON_HTTP_ADDR=0.0.0.0:8080", "TMPDIR=/data"},
 		Volumes:      map[string]struct{}{"/data": {}},
 		ExposedPorts: map[string]struct{}{"8080/tcp": {}},
 		// The health check is a Docker extension. An engine that supports only the OCI format ignores it.
@@ -84,11 +84,12 @@ func (r *release) buildImage() (v1.Image, error) {
 	return mutate.ConfigFile(image, file)
 }
 
-// rootFilesystem returns the image's files as a tar archive. A new volume at /data inherits the owner of the folder in this archive.
+// rootFilesystem returns the image's files as a tar archive. A new volume inherits the owner of its folder in this archive.
 func (r *release) rootFilesystem() ([]byte, error) {
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)
 	err := errors.Join(
+		w.WriteHeader(&tar.Header{Name: "backups/", Typeflag: tar.TypeDir, Mode: 0o755, Uid: unprivilegedID, Gid: unprivilegedID, ModTime: r.sourceDate}),
 		w.WriteHeader(&tar.Header{Name: "data/", Typeflag: tar.TypeDir, Mode: 0o755, Uid: unprivilegedID, Gid: unprivilegedID, ModTime: r.sourceDate}),
 		r.writeTarFile(w, "holon", 0o755, r.binary),
 		w.Close(),

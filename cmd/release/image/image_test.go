@@ -142,7 +142,7 @@ func TestLayerHasOnlyBinaryAndDataDir(t *testing.T) {
 			require.True(t, bytes.Equal(binary, content))
 		}
 	}
-	require.Equal(t, []string{"5 755 65532:65532 data/", "0 755 0:0 holon"}, listing)
+	require.Equal(t, []string{"5 755 65532:65532 backups/", "5 755 65532:65532 data/", "0 755 0:0 holon"}, listing)
 }
 
 func TestConfigMatchesDockerfile(t *testing.T) {
