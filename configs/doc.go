@@ -23,7 +23,7 @@
 //   - yaml is the setting's name. It is required.
 //   - help is the description that every listing of settings shows. It is required, except on a nested struct.
 //   - secret:"true" masks the value in all output, and lets the value come from a file.
-//   - secret:"optional" does the same, but holon new deploy mounts no file for the setting.
+//   - secret:"optional" does the same, but holon new deploy mounts a file for the setting only if it is set.
 //
 // A field may be a string, bool, signed integer, float64, time.Duration, [Bytes] or []string, or any type that implements
 // encoding.TextMarshaler and encoding.TextUnmarshaler. A nested struct is a group of settings. A slice of structs is a list of groups,

@@ -16,6 +16,25 @@ import (
 
 var variableName = regexp.MustCompile(`^\w+$`)
 
+// requireCopyHasSameValues loads the result of FileWithout in place of the original file.
+func requireCopyHasSameValues(t *testing.T, original *configs.Loaded, s configs.Sources) {
+	t.Helper()
+	text, err := original.FileWithout()
+	if err != nil {
+		return
+	}
+	s.File = writeFile(t, s.Dir, "copy.yaml", string(text))
+	copied, _, _ := loadSuppliers(s, configs.Section{Key: "shop", Into: newShop()})
+	values := func(l *configs.Loaded) map[string]string {
+		byKey := make(map[string]string)
+		for _, e := range l.Entries() {
+			byKey[e.Key] = e.Value
+		}
+		return byKey
+	}
+	require.Equal(t, values(original), values(copied), "%s", text)
+}
+
 // FuzzLoad loads arbitrary files and variables. Load must return, and its errors must be safe to print.
 func FuzzLoad(f *testing.F) {
 	for _, seed := range []string{
@@ -24,6 +43,7 @@ func FuzzLoad(f *testing.F) {
 		"a: &a [*a]\n<<: *a\n", "? x\n: y\n", "%YAML 1.2\n---\n...\n---\n", "{[}", "\"\\x", "'", "!!map {", "- - - ? - :",
 		"http: \xff", "shop:\n  door: {width: 1_0}\n", "name: >-\n\n  x\n y", "\uFEFF\r\nname:\t'", "shop: ! ", "&", "*", "0::",
 		"x-a: &a {width: &w 700}\nx-b: &b\nshop: {door: {<<: [*a, {}]}, shelves: *w, title: *b}\n",
+		`{name: 007, shop: {goods: [a:1, "b,c"], title: "<é> \\ \" \t\u007f\u0085 😀", door: }}`,
 		"shop: {goods: [a:1, b: 2, c:, :d]}",
 	} {
 		f.Add([]byte(seed), "")
@@ -47,6 +67,7 @@ func FuzzLoad(f *testing.F) {
 		}
 		require.NotNil(t, l)
 		require.NotEmpty(t, l.Entries())
+		requireCopyHasSameValues(t, l, s)
 		for _, e := range configErrors(t, err) {
 			require.NotEmpty(t, e.Message)
 			require.NotEmpty(t, e.Next)

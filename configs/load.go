@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/goccy/go-yaml/ast"
 )
 
 // [Load], which package cmd calls, reads [Sources] into [Config], which holds the node's own settings, and into one [Section] for each
@@ -56,6 +58,9 @@ type Loaded struct {
 	Warnings []string
 
 	schema *schema
+	// fileBody is the parsed configuration file, and fileErr joins the mistakes that kept a part of it from being read.
+	fileBody ast.Node
+	fileErr  error
 }
 
 // Load reads and validates the settings of a node and of its modules. It applies the file, the environment variables and the flags, in
@@ -78,7 +83,8 @@ func Load(s Sources, modules []string, sections ...Section) (*Loaded, error) {
 	ld.problems.add(e)
 	l.File = path
 	src := newConfigFile(path, text)
-	decodeFile(ld, src)
+	l.fileBody = decodeFile(ld, src)
+	l.fileErr = ld.problems.join()
 	l.Warnings = ld.applyEnv()
 	l.Warnings = append(l.Warnings, ld.warnings...)
 	if err := ld.applyFlags(); err != nil {
@@ -142,6 +148,15 @@ func (l *Loaded) Origin(key string) Origin {
 		return s.origin
 	}
 	return l.schema.groupOrigins[key]
+}
+
+// FileWithout returns a copy of the configuration file that lacks the given settings, and all comments and anchors. It fails if
+// the file has an unknown key or a malformed value, but not if only validation has failed.
+func (l *Loaded) FileWithout(keys ...string) ([]byte, error) {
+	if l.fileErr != nil {
+		return nil, l.fileErr
+	}
+	return []byte(fileExporter{l.schema, keys}.formatGroup("", l.fileBody) + "\n"), nil
 }
 
 // ListenOn sets the addresses for traffic between nodes. Call it after resolving Config.Listen to IP addresses. The node listens for

@@ -17,13 +17,14 @@ type fileDecoder struct {
 	file   *configFile
 }
 
-// decodeFile applies the file to the settings, and adds its errors to ld.problems.
-func decodeFile(ld *loader, file *configFile) {
+// decodeFile applies the file to the settings, and adds its errors to ld.problems. It returns the parsed file.
+func decodeFile(ld *loader, file *configFile) ast.Node {
 	body, e := file.parse()
 	ld.problems.add(e)
 	if e == nil {
 		(&fileDecoder{loader: ld, schema: ld.schema, file: file}).decodeGroup(body, "", 0)
 	}
+	return body
 }
 
 // decodeGroup applies a YAML mapping to the settings under one parent key, such as "http". The arguments group and line are that key
