@@ -2,6 +2,7 @@ package systemtest
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -129,7 +130,7 @@ func TestDeployedSettingsAreValid(t *testing.T) {
 			root := minimalSourceTree(t)
 			out, code := execInDir(t, root, nil, name, "new", "deploy")
 			require.Zero(t, code, out)
-			require.Contains(t, out, "docker compose -f deploy/compose.yaml up")
+			require.Contains(t, out, "sh deploy/update.sh")
 			out, code = execInDir(t, root, nil, name, "new", "deploy")
 			require.Equal(t, 1, code)
 			require.Contains(t, out, "--force")
@@ -169,24 +170,74 @@ func TestDeployedSettingsAreValid(t *testing.T) {
 	}
 }
 
+// TestDeployNamesChangedSettings checks what new deploy says about a configuration file, and what the Dockerfile's step makes of it.
+func TestDeployNamesChangedSettings(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	root := minimalSourceTree(t)
+	const name = "holon-with-brokers"
+	const file = `database_modules: user
+ca_file: go.mod
+backup: {to: cmd}
+gateway:
+  acme: {email: ada@example.com}
+  routes: [{name: cmd, path: /usr, upstreams: [{url: "http://localhost:3000"}]}]
+user: {sign_up_closed: true, mail: {password: open-sesame, username: "***"}}
+outlets: {crm: {topics: order.created, webhook: {url: "https://example.com/open-sesame", tls: {ca_file: missing.pem}}}}
+`
+	writeConfig(t, root, file)
+	out, code := execInDir(t, root, []string{"HOLON_USER_GUESSES=3"}, name, "new", "deploy")
+	require.Zero(t, code, out)
+	for _, want := range []string{
+		"database_modules is left out", "backup.to is left out", "gateway.acme.email is left out", "cat go.mod > deploy/secrets/ca-file",
+		"upstreams[0].url stays http://localhost:3000", "user.mail.password is a secret", "paste the value of outlets.crm.webhook.url",
+		"points to missing.pem, which the image lacks", "user.guesses comes from the variable HOLON_USER_GUESSES",
+	} {
+		require.Contains(t, out, want)
+	}
+	files := readTree(t, filepath.Join(root, "deploy"))
+	require.NotContains(t, fmt.Sprint(out, files), "open-sesame")
+	require.Contains(t, files["kubernetes/split/deployment-user.yaml"], "HOLON_USER_MAIL_PASSWORD_FILE")
+	require.Contains(t, files["kubernetes/split/deployment-order.yaml"], "HOLON_OUTLETS_CRM_WEBHOOK_URL_FILE")
+
+	steps := dockerfileSteps(t, filepath.Join(root, "deploy"), "RUN")
+	export := strings.NewReplacer("go run -trimpath ./cmd/holon", name, "/out/etc/holon/holon.yaml", "copy").Replace(steps[len(steps)-1])
+	out, _ = execInDir(t, root, nil, "sh", "-ec", export+"; cat copy")
+	require.JSONEq(t, `{"backup": {}, "gateway": {"acme": {}, "routes": [{"name": "cmd", "path": "/usr", "upstreams": [{"url": "http://localhost:3000"}]}]},
+		"user": {"sign_up_closed": "true", "mail": {"username": "***"}},
+		"outlets": {"crm": {"topics": "order.created", "webhook": {"tls": {"ca_file": "missing.pem"}}}}}`, out)
+	for want, edit := range map[string][2]string{
+		"without the setting outlets.crm.webhook.secret": {"webhook: {", "webhook: {secret: open-sesame, "},
+		"without the setting user.mail.smtp":             {"mail: {", `mail: {smtp: "127.0.0.1:25", `},
+		"must not enter an image":                        {"//localhost", "//ada:open-sesame@localhost"},
+		`unknown key "sign_up_close"`:                    {"sign_up_closed", "sign_up_close"},
+	} {
+		writeConfig(t, root, strings.Replace(file, edit[0], edit[1], 1))
+		out, code = execInDir(t, root, nil, "sh", "-ec", export)
+		require.NotZero(t, code, want)
+		require.Contains(t, out, want)
+		require.NotContains(t, out, "open-sesame")
+	}
+	require.NoError(t, os.Remove(filepath.Join(root, "holon.yaml")))
+	_, code = execInDir(t, root, nil, "sh", "-ec", export)
+	require.NotZero(t, code, "a clone lacks the file if git ignores it")
+	out, _ = execInDir(t, root, nil, name, "new", "deploy", "--force", "--config", writeConfig(t, t.TempDir(), file))
+	require.Contains(t, out, "which the image's build cannot read")
+}
+
 // requireDockerfileBuilds runs the build commands of a program's Dockerfile, with neither a proxy nor a module cache.
 func requireDockerfileBuilds(t *testing.T, root string, withNetwork func(command string)) {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(root, "deploy", "Dockerfile"))
-	require.NoError(t, err)
-	runs := regexp.MustCompile(`(?m)^RUN (?:--mount=\S+ )*((?:.*\\\n)*.*\bgo (?:mod|build) .*)$`).FindAllStringSubmatch(string(text), -1)
-	require.Len(t, runs, 2)
-	out := t.TempDir()
-	script := strings.ReplaceAll(runs[0][1]+"\n"+runs[1][1], " /out/", " "+out+"/")
 	env := []string{"GOFLAGS=", "GOPROXY=off", "GOMODCACHE=" + t.TempDir(), "VERSION=4.5.6"}
-	output, code := execInDir(t, root, env, "sh", "-ec", script)
+	_, output, code := buildImage(t, root, env...)
 	require.NotZero(t, code)
 	_, advice, _ := strings.Cut(output, "type: ")
 	require.Equal(t, "go mod vendor -o deploy/vendor\n", advice)
 	withNetwork(advice)
-	output, code = execInDir(t, root, env, "sh", "-ec", script)
+	image, output, code := buildImage(t, root, env...)
 	require.Zero(t, code, output)
-	output, _ = execInDir(t, root, nil, filepath.Join(out, "shop"), "version")
+	output, _ = execInDir(t, root, nil, filepath.Join(image, "shop"), "version")
 	require.Contains(t, output, "shop 4.5.6 ")
 	files := readTree(t, filepath.Join(root, "deploy"))
 	for _, module := range []string{"stock", "gift-card", "time-window"} {

@@ -45,7 +45,7 @@ func deploy(t *testing.T, image, path string) *platform {
 	t.Helper()
 	if filepath.Ext(path) == ".yaml" {
 		pl := newPlatform(t, image, composeTemplates(t, path))
-		pl.balanceWithHAProxy()
+		pl.balanceWithHAProxy(filepath.Dir(path))
 		return pl
 	}
 	pl := newPlatform(t, image, kubernetesTemplates(t, path))

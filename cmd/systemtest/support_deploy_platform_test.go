@@ -51,6 +51,8 @@ type platform struct {
 	started   int
 	running   sync.WaitGroup
 	ending    atomic.Bool
+	// imageEtc is the folder /etc of the image, if one was built.
+	imageEtc string
 	// hasHAProxy is set if HAProxy is the load balancer.
 	hasHAProxy bool
 
@@ -218,7 +220,7 @@ func (pl *platform) getsRequests(p *pod) bool {
 	if !p.ready.Load() {
 		return false
 	}
-	if !pl.hasHAProxy || !slices.Contains(p.names, "holon") {
+	if !pl.hasHAProxy || !slices.Contains(p.names, filepath.Base(pl.image)) {
 		return true
 	}
 	stats, _ := (&apiClient{t: pl.t, url: "http://" + haproxyStatsAddr}).send("GET", "/;csv", "") // a proxy that is still starting lists no pod
@@ -299,11 +301,11 @@ func (pl *platform) connect(client net.Conn) {
 	_, _ = io.Copy(client, server)
 }
 
-// balanceWithHAProxy runs the proxy of the compose files, with this platform's DNS server.
-func (pl *platform) balanceWithHAProxy() {
+// balanceWithHAProxy runs the proxy of the compose files in dir, with this platform's DNS server.
+func (pl *platform) balanceWithHAProxy(dir string) {
 	pl.t.Helper()
 	requireTools(pl.t, "haproxy")
-	shipped, err := os.ReadFile(filepath.Join(shippedDeploy, "haproxy.cfg"))
+	shipped, err := os.ReadFile(filepath.Join(dir, "haproxy.cfg"))
 	require.NoError(pl.t, err)
 	require.Contains(pl.t, string(shipped), "parse-resolv-conf")
 	file := filepath.Join(pl.t.TempDir(), "haproxy.cfg")

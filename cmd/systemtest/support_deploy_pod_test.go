@@ -70,6 +70,9 @@ func (pl *platform) createRoot(p *pod) string {
 	pl.t.Helper()
 	root := filepath.Join(pl.roots, p.host)
 	files := map[string]string{"/etc/resolv.conf": "nameserver " + platformIP + "\n", filepath.Base(pl.image): "", "/proc/mounted": ""}
+	if pl.imageEtc != "" {
+		require.NoError(pl.t, os.CopyFS(filepath.Join(root, "etc"), os.DirFS(pl.imageEtc)))
+	}
 	for path, name := range p.secrets {
 		require.Contains(pl.t, pl.secrets, name)
 		files[path] = pl.secrets[name]

@@ -33,6 +33,12 @@ type podTemplate struct {
 	threshold     int
 }
 
+// imageVariables returns the variables that the Dockerfile in dir sets.
+func imageVariables(t *testing.T, dir string) []string {
+	t.Helper()
+	return strings.Fields(strings.Join(dockerfileSteps(t, dir, "ENV"), " "))
+}
+
 // kubernetesObject has the fields of a Deployment and of a Service that decide how pods run.
 type kubernetesObject struct {
 	Kind     string
@@ -94,6 +100,7 @@ func kubernetesTemplates(t *testing.T, dir string) (all []podTemplate) {
 	for _, d := range byKind["Deployment"] {
 		require.Equal(t, map[string]int{"maxUnavailable": 0, "maxSurge": 1}, d.Spec.Strategy.RollingUpdate, "the platform of these tests updates so")
 		p := deploymentTemplate(d)
+		p.env = append(imageVariables(t, filepath.Join(dir, "..", "..")), p.env...)
 		for _, s := range byKind["Service"] {
 			selects := true
 			for label, value := range s.Spec.Selector {
@@ -142,10 +149,10 @@ func composeTemplates(t *testing.T, file string) (all []podTemplate) {
 	require.NoError(t, err)
 	var compose struct {
 		Services map[string]struct {
-			Command, Secrets, Tmpfs []string
-			Environment             map[string]string
-			Grace                   time.Duration `yaml:"stop_grace_period"`
-			Networks                struct{ Default struct{ Aliases []string } }
+			Command, Secrets, Volumes []string
+			Environment               map[string]string
+			Grace                     time.Duration `yaml:"stop_grace_period"`
+			Networks                  struct{ Default struct{ Aliases []string } }
 		}
 	}
 	require.NoError(t, yaml.Unmarshal(text, &compose))
@@ -158,14 +165,14 @@ func composeTemplates(t *testing.T, file string) (all []podTemplate) {
 			continue
 		}
 		p := podTemplate{name: name, args: s.Command, secrets: make(map[string]string), names: append(s.Networks.Default.Aliases, name),
-			readyAt: ":" + probe[2] + probe[1], period: time.Second, threshold: 2, grace: s.Grace}
+			readyAt: ":" + probe[2] + probe[1], period: time.Second, threshold: 2, grace: s.Grace, env: imageVariables(t, filepath.Dir(file))}
 		for variable, value := range s.Environment {
 			p.env = append(p.env, variable+"="+value)
 		}
 		for _, secret := range s.Secrets {
 			p.secrets["/run/secrets/"+secret] = secret
 		}
-		for _, mount := range s.Tmpfs {
+		for _, mount := range s.Volumes {
 			p.writable = append(p.writable, strings.Split(mount, ":")[0])
 		}
 		all = append(all, p)

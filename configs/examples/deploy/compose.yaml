@@ -1,13 +1,17 @@
 # Every replica runs all modules. README.md explains how to create the secrets and start the program.
 name: holon
 
+x-logging: &logging {driver: json-file, options: {max-size: 10m, max-file: "3"}}
+
 x-replica: &replica
   image: holon
   pull_policy: never
   restart: unless-stopped
   stop_grace_period: 75s # a stop takes up to 60 s after HOLON_LB_GRACE
   read_only: true
-  tmpfs: ["/data:uid=65532,gid=65532,mode=0700"] # only a gateway with acme.hosts needs a persistent volume
+  volumes: [/data] # for temporary files, such as uploads; on a tmpfs they would count as memory
+  mem_limit: 512m
+  logging: *logging
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
 
@@ -25,7 +29,9 @@ services:
       # Docker's networks use these private ranges. They can be trusted, because only the proxy publishes a port.
       HOLON_GATEWAY_TRUSTED_PROXIES: 10.0.0.0/8,172.16.0.0/12,192.168.0.0/16
       HOLON_REGISTRY_ANONYMOUS_READ: "false"
-      HOLON_DATABASE_CONNECTIONS: "8" # During an update, 8 replicas need 81 connections; PostgreSQL allows 100 by default
+      HOLON_DATABASE_CONNECTIONS: "8"
+      # Old replicas end only when the new ones are healthy. So a migration that breaks them must stop their writes instead of waiting.
+      HOLON_DATABASE_STOP_OLDER: "true"
       HOLON_CLUSTER_SECRET_FILE: /run/secrets/cluster-secret
       HOLON_DATABASE_FILE: /run/secrets/database
     secrets: [cluster-secret, database]
@@ -38,12 +44,21 @@ services:
   proxy:
     image: haproxy:3.2-alpine
     restart: unless-stopped
-    ports: ["127.0.0.1:8080:8080"] # "8080:8080" opens it to other machines, as plain HTTP
+    stop_grace_period: 75s
+    logging: *logging
+    ports: ["127.0.0.1:8080:8080"] # plain HTTP; haproxy.cfg has the ports for TLS and for a proxy in front
     volumes: ["./haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro"]
+    healthcheck:
+      test: [CMD, wget, -qO, /dev/null, "http://127.0.0.1:8080/health"]
+      interval: 5s
+      start_period: 60s
 
   postgres:
     image: postgres:18
+    command: [postgres, -c, max_connections=170] # for 8 old and 8 new replicas of each service
     restart: unless-stopped
+    stop_grace_period: 75s
+    logging: *logging
     environment:
       POSTGRES_USER: holon
       POSTGRES_PASSWORD_FILE: /run/secrets/postgres-password

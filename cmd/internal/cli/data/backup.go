@@ -167,7 +167,7 @@ func writeBackupReport(w io.Writer, b admin.BackupReply, dataDir string) error {
 // modules that use PostgreSQL. Both results are empty if no module does.
 func pgDumpCommand(s admin.NodeStatus) (modules, command string) {
 	var names []string
-	var server, schemas string
+	var server, schemas, underCompose string
 	var hasAdopted bool
 	for _, m := range s.Modules {
 		if m.Store != nil && m.Store.Postgres != nil {
@@ -184,9 +184,12 @@ func pgDumpCommand(s admin.NodeStatus) (modules, command string) {
 	// Split the address with a regular expression, because the host may be a Unix socket's folder, and the database name may contain a
 	// colon.
 	if at := postgresAddressPattern.FindStringSubmatch(server); at != nil {
+		if at[1] == "postgres" { // the service of the generated compose files, whose name only containers can resolve
+			underCompose = fmt.Sprintf("\n    Under Compose: docker compose -f deploy/compose.yaml exec -T postgres pg_dump -U %[1]s -Fc %[1]s > %[1]s.dump", terminal.ShellQuote(at[3]))
+		}
 		server = fmt.Sprintf("-h %s -p %s -d %s", terminal.ShellQuote(at[1]), at[2], terminal.ShellQuote(at[3]))
 	}
-	return strings.Join(names, ", "), fmt.Sprintf("pg_dump %s%s -Fc -f %s.dump", server, schemas, strings.Join(names, "-"))
+	return strings.Join(names, ", "), fmt.Sprintf("pg_dump %s%s -Fc -f %s.dump", server, schemas, strings.Join(names, "-")) + underCompose
 }
 
 // postgresAddressPattern splits HOST:PORT/DATABASE into its three parts.

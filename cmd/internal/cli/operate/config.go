@@ -1,8 +1,11 @@
 package operate
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"os"
+	"slices"
 	"strings"
 	"text/tabwriter"
 
@@ -14,11 +17,14 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
+	"holon/cmd/internal/terminal/exit"
+	"holon/configs"
 )
 
 func newConfigCommand(e program.CommandEnvironment) *cobra.Command {
 	return cmdutil.CommandGroup(&cobra.Command{Use: "config", Short: "show and check the configuration"},
-		cmdutil.WithVerbatimOutput(e, newConfigShowCommand(e)), newConfigValidateCommand(e), newConfigReferenceCommand(e.Program))
+		cmdutil.WithVerbatimOutput(e, newConfigShowCommand(e)), newConfigValidateCommand(e), newConfigReferenceCommand(e.Program),
+		newConfigExportCommand(e.Program))
 }
 
 // settingJSON is one setting in the output of `holon config show -o json`.
@@ -115,6 +121,36 @@ func newConfigValidateCommand(e program.CommandEnvironment) *cobra.Command {
 		},
 	}
 	cmdutil.AddAllSettingFlags(c)
+	return c
+}
+
+func newConfigExportCommand(p program.Program) *cobra.Command {
+	var omitted, kept []string
+	c := &cobra.Command{
+		Use: "export FROM TO", Short: "copy a configuration file for an image, without secrets and this machine's settings", Args: cmdutil.ArgsFromUsage,
+		Long: "export is a step of the Dockerfile that new deploy writes. It fails if the file has gained a setting that would not work in a " +
+			"container as it is, such as a secret, a path or a local address.",
+		RunE: func(_ *cobra.Command, args []string) error {
+			s, err := settings.LoadFrom(p, configs.Sources{File: args[0]})
+			if s == nil { // validation may fail, because the build has no secrets
+				return err
+			}
+			text, fileErr := s.FileWithout(omitted...)
+			changes, err := settings.ContainerChanges(s.Loaded, configs.FromFile)
+			if err = cmp.Or(fileErr, err); err != nil {
+				return err
+			}
+			for _, c := range changes {
+				if !slices.Contains(omitted, c.Key) && (c.IsOmitted && c.LocalFile == "" || !slices.Contains(kept, c.Key)) {
+					return exit.Errorf("run new deploy again with --force, and read what it says about this setting",
+						"the deploy files were written without the setting %s (%s), which %s", c.Key, s.Origin(c.Key), c.Explanation)
+				}
+			}
+			return os.WriteFile(args[1], text, 0o644) //nolint:gosec // it has no secrets, and the container's user must read it
+		},
+	}
+	c.Flags().StringSliceVar(&omitted, "omit", nil, "settings to leave out")
+	c.Flags().StringSliceVar(&kept, "keep", nil, "settings to copy although they have a path or a local address")
 	return c
 }
 

@@ -11,8 +11,9 @@ import (
 )
 
 // sourceHelp explains the argument SOURCE of the commands get and new program.
-const sourceHelp = "SOURCE is a folder with holon's source, or HOST/PATH@VERSION of its git repository, with a tag, a branch or a commit. " +
-	"A folder is copied to " + scaffold.CopyDir + ". Commit that copy, so that every clone of the program builds."
+const sourceHelp = "SOURCE is a folder with holon's source, or the URL or path of its git repository. Add @VERSION for a tag, a branch or a commit. " +
+	"The source is copied to " + scaffold.CopyDir + ". Commit that copy, so that every clone of the program builds. " +
+	"With HOST/PATH@VERSION, nothing is copied, and the go command fetches holon."
 
 // sourceFlags holds the flags that say how a program takes holon from its source.
 type sourceFlags struct{ link bool }
@@ -22,11 +23,10 @@ func (f *sourceFlags) add(c *cobra.Command) {
 }
 
 func (f *sourceFlags) parse(c *cobra.Command, text string) (scaffold.HolonSource, error) {
-	source, err := scaffold.ParseHolonSource(text)
+	source, err := scaffold.ParseHolonSource(text, f.link)
 	if err != nil {
 		return source, exit.UsageError(c, err.Error())
 	}
-	source.Link = f.link
 	return source, nil
 }
 
@@ -35,7 +35,7 @@ func newGetCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "get SOURCE", Short: "add holon to the Go module in this folder, or upgrade it",
 		Long:    "get makes go.mod take holon from SOURCE, and runs go mod tidy. Use it instead of go get, which cannot change holon's source.\n" + sourceHelp,
-		Example: "  holon get ../holon\n  holon get git.example.com/team/holon@v1.3.0",
+		Example: "  holon get ../holon\n  holon get git@git.example.com:team/holon.git@v1.3.0",
 		Args:    cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) error {
 			holon, err := source.parse(c, args[0])

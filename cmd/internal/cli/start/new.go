@@ -1,23 +1,15 @@
 package start
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 	"path/filepath"
-	"runtime/debug"
-	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"holon/cmd/internal/cli/cmdutil"
 	"holon/cmd/internal/develop/scaffold"
-	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
-	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal/exit"
-	"holon/configs"
 )
 
 func newScaffoldCommand(e program.CommandEnvironment) *cobra.Command {
@@ -34,11 +26,11 @@ func newScaffoldProgramCommand() *cobra.Command {
 		Long: "program writes a main.go with a list of modules, a first module with a table, routes and an event handler, its test, and go.mod.\n" +
 			"It makes the folder a git repository, without a commit.\n" + sourceHelp,
 		Example: "  holon new program ../shop --from .\n" +
-			"  holon new program shop --from git.example.com/team/holon@v1.2.0",
+			"  holon new program shop --from https://git.example.com/team/holon.git@v1.2.0",
 		Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) error {
 			if from == "" {
-				return exit.UsageError(c, "program needs --from: the folder with holon's source, or HOST/PATH@VERSION of its git repository")
+				return exit.UsageError(c, "program needs --from: the folder with holon's source, or the URL of its git repository")
 			}
 			holon, err := source.parse(c, from)
 			if err != nil {
@@ -64,7 +56,7 @@ func newScaffoldProgramCommand() *cobra.Command {
 		},
 	}
 	source.add(c)
-	c.Flags().StringVar(&from, "from", "", "folder with holon's source, or HOST/PATH@VERSION of its git repository")
+	c.Flags().StringVar(&from, "from", "", "folder with holon's source, or the URL of its git repository")
 	c.Flags().StringVar(&p.GoModulePath, "path", "", "path of the Go module, such as example.com/shop (default the folder's name)")
 	c.Flags().StringVar(&p.FirstModule, "module", "note", "name of the first module, a noun in the singular")
 	return c
@@ -104,77 +96,4 @@ func newScaffoldModuleCommand() *cobra.Command {
 	c.Flags().BoolVar(&layers, "layers", false, "as --data, with separate packages for rules, SQL and routes, and a test that the contract only grows")
 	c.Flags().BoolVar(&plain, "plain", false, "as --data, but one package around an http.Handler, without a contract")
 	return c
-}
-
-func newScaffoldDeployCommand(e program.CommandEnvironment) *cobra.Command {
-	var apart []string
-	d := scaffold.DeployOptions{ProgramDir: ".", OutputDir: "deploy", ProgramName: e.Program.Name, HasBrokers: len(e.Program.Brokers) > 0,
-		StopTimeout: node.StopTimeout}
-	c := &cobra.Command{
-		Use: "deploy [DIR]", Short: "write a Dockerfile, compose files and Kubernetes manifests for this program",
-		Long: "deploy writes the files that run this program as identical replicas, into DIR (default ./deploy). It writes two layouts. In the first, " +
-			"every replica runs all modules. In the split layout, --apart groups the modules into nodes, and each node becomes a compose service " +
-			"and a Kubernetes Deployment. Modules keep their data on PostgreSQL. No file holds a secret.\n\n" +
-			"Run it in the folder of the program's go.mod. It reads the modules from the running binary, so use go run.",
-		Example: "  go run . new deploy\n  go run . new deploy --force      after adding a module; repeat any --apart flags\n" +
-			"  go run . new deploy --apart order --apart user,payment",
-		Args: cmdutil.ArgsFromUsage,
-		RunE: func(c *cobra.Command, args []string) (err error) {
-			if len(args) > 0 {
-				d.OutputDir = args[0]
-			}
-			if d.SplitGroups, err = e.Program.AssignModulesToNodes(apart); err != nil {
-				return exit.UsageError(c, err.Error())
-			}
-			if info, ok := debug.ReadBuildInfo(); ok && program.GoModulePath() != "" {
-				d.GoModulePath, d.MainPackage = info.Main.Path, info.Path
-			}
-			if d.Modules, err = describeModulesForDeploy(e); err != nil {
-				return exit.Errorf("give the modules the settings that they need to be constructed, as variables or in holon.yaml",
-					"cannot determine which modules have a database: %v", err)
-			}
-			readme, err := scaffold.WriteDeployFiles(d)
-			if errors.Is(err, fs.ErrExist) {
-				return exit.Errorf("name another folder, or add --force, which replaces the files and your changes in them", "%v", err)
-			}
-			if err != nil {
-				return exit.Errorf("", "%v", err)
-			}
-			_, steps, _ := strings.Cut(readme, "\n")
-			_, err = fmt.Fprintf(c.OutOrStdout(), "%s is written. Its README.md says:\n%s", d.OutputDir, steps)
-			return err
-		},
-	}
-	c.Flags().StringArrayVar(&apart, "apart", nil, program.ApartFlagHelp)
-	c.Flags().BoolVar(&d.Force, "force", false, "replace files that exist")
-	return c
-}
-
-// describeModulesForDeploy reports for each module whether it needs a database, secrets or other settings. Invalid settings are
-// tolerated, because a required secret may be missing on the developer's machine.
-func describeModulesForDeploy(e program.CommandEnvironment) ([]scaffold.ModuleRequirements, error) {
-	s, err := settings.LoadFrom(e.Program, configs.Sources{Env: e.Env})
-	if s == nil {
-		return nil, err
-	}
-	storing, err := node.ModulesWithStores(s.WithAllModules())
-	if err != nil {
-		return nil, err
-	}
-	var all []scaffold.ModuleRequirements
-	for _, m := range e.Program.Modules {
-		d := scaffold.ModuleRequirements{Name: m.Name, HasDatabase: slices.Contains(storing, m.Name), HasSurface: m.Surface != nil,
-			SecretVariables: make(map[string]string)}
-		for _, entry := range s.Entries() {
-			if entry.Secret && !entry.Optional && entry.Env != "" && strings.HasPrefix(entry.Key, m.Name+".") {
-				d.SecretVariables[entry.Key] = entry.Env
-			}
-		}
-		if m.Settings != nil {
-			defaults, ok := m.Settings().(interface{ Validate() error })
-			d.HasRequiredSettings = ok && defaults.Validate() != nil
-		}
-		all = append(all, d)
-	}
-	return all, nil
 }

@@ -1,6 +1,7 @@
 package scaffold
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -25,25 +26,36 @@ type DeployOptions struct {
 	// build information. Both are empty if the binary has no such information.
 	ProgramName, GoModulePath, MainPackage string
 	Modules                                []ModuleRequirements
+	// BuildTags are the running binary's, separated by commas.
+	BuildTags string
+	Settings  ImageSettings
+	// Warnings say how the deployed program differs from the one that runs here. The README lists them.
+	Warnings []string
 	// SplitGroups lists the groups of modules for compose.split.yaml and kubernetes/split. Each group runs as a separate compose
 	// service or Deployment. A group is a sorted list of module names, and every module must be in exactly one group.
 	SplitGroups [][]string
-	// HasBrokers is true if the program can exchange events with a message broker. The README then explains the broker settings.
-	HasBrokers bool
 	// StopTimeout is the longest time that a node takes to stop.
 	StopTimeout time.Duration
 	// Force allows existing files to be overwritten.
 	Force bool
 }
 
+// ImageSettings holds the arguments of "holon config export", with which the Dockerfile copies the configuration file.
+type ImageSettings struct {
+	// File is the path of the file, or "none". It is empty if the program has no file yet.
+	File          string
+	Omitted, Kept []string
+}
+
 // ModuleRequirements describes the database and the secrets that a module needs when it is deployed.
 type ModuleRequirements struct {
+	// Name is empty for the requirements of the node itself.
 	Name string
 	// HasDatabase is true if the module stores data, so its replicas need the address of PostgreSQL.
 	HasDatabase bool
-	// SecretVariables maps the key of each secret setting of the module to the setting's environment variable.
-	SecretVariables map[string]string
-	// HasRequiredSettings is true if the module cannot start with its default settings. Every node then needs this module's secrets,
+	// Secrets has a file for each secret setting, and for each setting that points to a file. Their names are not yet set.
+	Secrets []SecretFile
+	// HasRequiredSettings is true if the module has invalid settings without its secrets. Every node then needs them,
 	// because each node validates the settings of all modules.
 	HasRequiredSettings bool
 	// HasSurface is true if the module defines HTTP routes (a web.Surface) that run on the gateway's node. These routes may read the
@@ -55,10 +67,14 @@ type ModuleRequirements struct {
 // text.
 //
 // If one of the files exists and d.Force is false, it writes nothing and returns an error that wraps fs.ErrExist.
-func WriteDeployFiles(d DeployOptions) (readme string, err error) {
+func WriteDeployFiles(ctx context.Context, d DeployOptions) (readme string, err error) {
 	b, err := readDockerBuildInfo(d)
 	if err != nil {
 		return "", err
+	}
+	if d.GoModulePath != "holon" { // holon's own code is known to work in the image
+		embedded, warnings := inspectSource(ctx, d.ProgramDir, d.BuildTags)
+		b.embeddedFiles, d.Warnings = embedded, slices.Concat(d.Warnings, warnings)
 	}
 	files, err := renderDeployFiles(newDeployLayout(d, b, false), newDeployLayout(d, b, true))
 	if err != nil {
@@ -78,7 +94,10 @@ func WriteDeployFiles(d DeployOptions) (readme string, err error) {
 			return "", err
 		}
 	}
-	return files["README.md"], nil
+	if files["haproxy.cfg"] != "" {
+		err = os.Chmod(filepath.Join(d.OutputDir, "haproxy.cfg"), 0o644) //nolint:gosec // HAProxy runs as another user, whatever the umask
+	}
+	return files["README.md"], err
 }
 
 // renderDeployFiles executes the templates of the command "holon new deploy". It returns the text of each file, keyed by its path in
@@ -86,11 +105,15 @@ func WriteDeployFiles(d DeployOptions) (readme string, err error) {
 func renderDeployFiles(allInOne, split deployLayout) (map[string]string, error) {
 	templates, err := template.New("").Funcs(template.FuncMap{
 		"quote": strconv.Quote,
+		"join":  strings.Join,
 		"sh":    shellQuotePath,
 	}).ParseFS(templateFS, "templates/new-deploy/*.txt")
 	if err != nil {
 		return nil, err
 	}
+	// Both compose files get the same limit, so that a change of layout need not restart PostgreSQL.
+	split.PostgresMaxConnections = max(allInOne.PostgresMaxConnections, split.PostgresMaxConnections)
+	allInOne.PostgresMaxConnections = split.PostgresMaxConnections
 	files := make(map[string]string)
 	add := func(to, from string, data any) {
 		var out strings.Builder
@@ -101,6 +124,7 @@ func renderDeployFiles(allInOne, split deployLayout) (map[string]string, error) 
 	add(".gitignore", "gitignore", allInOne)
 	add("Dockerfile", "Dockerfile", allInOne)
 	add("Dockerfile.dockerignore", "dockerignore", allInOne)
+	add("update.sh", "update.sh", allInOne)
 	add("compose.yaml", "compose.yaml", allInOne)
 	add("compose.split.yaml", "compose.yaml", split)
 	if allInOne.HasGateway {

@@ -21,6 +21,10 @@ type dockerBuildInfo struct {
 	// UnreachableModule is the path of a dependency that a Docker build may be unable to fetch, or empty. It is the first Go module
 	// that go.mod replaces with a module version, which may be private, or with a folder outside the folder of go.mod.
 	UnreachableModule string
+	BuildTags         string
+	// Settings.File and embeddedFiles are relative to the folder of go.mod.
+	Settings      ImageSettings
+	embeddedFiles []string
 }
 
 // readDockerBuildInfo reads the program's go.mod and finds its main package. It fails if the running binary was built from a different Go
@@ -42,6 +46,12 @@ func readDockerBuildInfo(d DeployOptions) (b dockerBuildInfo, err error) {
 	}
 	if b.ProgramDir, err = relativeSlashPath(d.OutputDir, d.ProgramDir); err != nil {
 		return b, err
+	}
+	if b.BuildTags, b.Settings = d.BuildTags, d.Settings; filepath.IsAbs(b.Settings.File) {
+		b.Settings.File, err = relativeSlashPath(d.ProgramDir, b.Settings.File)
+	}
+	if err != nil || b.Settings.File != "" && !filepath.IsLocal(b.Settings.File) {
+		return b, fmt.Errorf("the settings come from %s, which the image's build cannot read: copy the file beside go.mod, or add --config none", d.Settings.File)
 	}
 	name := filepath.Join(d.ProgramDir, "go.mod")
 	text, err := os.ReadFile(name)
@@ -107,14 +117,25 @@ func (b dockerBuildInfo) VendorDir() string {
 	return path.Join(b.OutputDir, "vendor")
 }
 
-// DockerignorePatterns returns patterns that exclude the secrets, manifests and compose files from the Docker build context. The
-// patterns do not exclude all of OutputDir, because that folder may contain source code too.
+var (
+	// ignoredPaths matches what the fixed patterns of Dockerfile.dockerignore exclude.
+	ignoredPaths  = regexp.MustCompile(`(^|/)(holon-data|\.env)|^[^/]*\.(key|pem)$|^bin/`)
+	globCharacter = regexp.MustCompile(`[\\*?[]`)
+)
+
+// DockerignorePatterns returns patterns that keep embedded files in the Docker build context, and exclude the secrets, manifests and
+// compose files. The patterns do not exclude all of OutputDir, because that folder may contain source code too.
 func (b dockerBuildInfo) DockerignorePatterns() (patterns []string) {
-	if !filepath.IsLocal(b.OutputDir) {
-		return nil
+	for _, file := range b.embeddedFiles {
+		if ignoredPaths.MatchString(file) {
+			patterns = append(patterns, "!"+globCharacter.ReplaceAllString(file, `\$0`))
+		}
 	}
-	dir := regexp.MustCompile(`[\\*?[]`).ReplaceAllString(b.OutputDir+"/", `\$0`)
-	for _, name := range []string{"secrets", "kubernetes", "compose*.yaml"} {
+	if !filepath.IsLocal(b.OutputDir) {
+		return patterns
+	}
+	dir := globCharacter.ReplaceAllString(b.OutputDir+"/", `\$0`)
+	for _, name := range []string{"secrets", "kubernetes", "compose*.yaml", ".update*"} {
 		patterns = append(patterns, strings.TrimPrefix(dir, "./")+name)
 	}
 	return patterns

@@ -3,7 +3,6 @@ package scaffold
 import (
 	"fmt"
 	"hash/crc32"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -18,17 +17,18 @@ type deployLayout struct {
 	Name                    string
 	Split                   bool
 	HasGateway, HasDatabase bool
-	HasBrokers              bool
 	Workloads               []workload
 	// Secrets lists the secret files of all workloads, without duplicates.
-	Secrets []secretFile
+	Secrets []SecretFile
 	// LBGrace is the setting lb_grace: how long a stopping gateway keeps serving while load balancers remove it. StopTimeoutSeconds is
 	// how long a node may take to stop after that. TerminationSeconds is how long the platform waits before it kills the container.
 	LBGrace                                time.Duration
 	StopTimeoutSeconds, TerminationSeconds int
 	// PoolSize limits the PostgreSQL connections of one replica. NeededConnections is the total for all replicas during a rolling
-	// update.
-	PoolSize, NeededConnections int
+	// update in Kubernetes. PostgresMaxConnections is the server's limit under Compose, where an update doubles the replicas.
+	PoolSize, NeededConnections, PostgresMaxConnections int
+	// Warnings say how the deployed program differs from the one on the developer's machine.
+	Warnings []string
 }
 
 // workload is a set of identical replicas. It becomes one Kubernetes Deployment and one compose service.
@@ -41,14 +41,16 @@ type workload struct {
 	// ServesRegistry is true if these replicas need the setting registry.anonymous_read. That is the case if they run the registry
 	// module, or a gateway that serves the registry's routes.
 	ServesRegistry bool
-	Secrets        []secretFile
+	Secrets        []SecretFile
 }
 
-// secretFile is a secret that is mounted into a container as a file. The environment variable named by Variable holds the file's path.
-type secretFile struct {
+// SecretFile is a secret that is mounted into a container as a file. The environment variable named by Variable holds the file's path.
+type SecretFile struct {
 	Name, Variable string
-	// SettingKey is the key of the module setting that the file provides. It is empty for the cluster secret and the database address.
+	// SettingKey is the key of the setting that the file provides. It is empty for the cluster secret and the database address.
 	SettingKey string
+	// LocalFile is the file that the setting points to, which the user is told to copy. It is empty if the setting is the secret itself.
+	LocalFile string
 }
 
 const (
@@ -67,14 +69,15 @@ const (
 // gets its own Deployment. Otherwise one Deployment runs all modules.
 func newDeployLayout(d DeployOptions, b dockerBuildInfo, split bool) deployLayout {
 	l := deployLayout{
-		dockerBuildInfo: b, Name: newDNSLabelSet("default", "postgres", "proxy").allocate(d.ProgramName), Split: split, HasBrokers: d.HasBrokers, LBGrace: lbGrace,
+		dockerBuildInfo: b, Name: newDNSLabelSet("default", "postgres", "proxy").allocate(d.ProgramName), Split: split, LBGrace: lbGrace,
 		StopTimeoutSeconds: int(d.StopTimeout.Seconds()), TerminationSeconds: int((d.StopTimeout + lbGrace + 10*time.Second).Seconds()),
+		Warnings: d.Warnings,
 	}
-	cluster, database := secretFile{Name: "cluster-secret", Variable: "HOLON_CLUSTER_SECRET_FILE"}, secretFile{Name: "database", Variable: "HOLON_DATABASE_FILE"}
+	cluster, database := SecretFile{Name: "cluster-secret", Variable: "HOLON_CLUSTER_SECRET_FILE"}, SecretFile{Name: "database", Variable: "HOLON_DATABASE_FILE"}
 	secretsByModule := secretFilesByModule(d.Modules, newDNSLabelSet(cluster.Name, database.Name, "postgres-password", "data"))
 	components, databaseWorkloads := newDNSLabelSet("peers"), 0
 	for _, group := range d.modulesPerWorkload(split) {
-		w := workload{Name: l.Name, Component: "all", File: "deployment.yaml", Peers: l.Name + "-peers", Replicas: 3, Secrets: []secretFile{cluster}}
+		w := workload{Name: l.Name, Component: "all", File: "deployment.yaml", Peers: l.Name + "-peers", Replicas: 3, Secrets: []SecretFile{cluster}}
 		w.HasGateway = slices.Contains(group, "gateway")
 		w.ServesRegistry = slices.Contains(group, "registry") || w.HasGateway && slices.Contains(slices.Concat(d.SplitGroups...), "registry")
 		if split {
@@ -96,6 +99,7 @@ func newDeployLayout(d DeployOptions, b dockerBuildInfo, split bool) deployLayou
 		// A starting node opens one connection in addition to its pool.
 		l.PoolSize = min(max((defaultMaxConnections-spareConnections)/(databaseWorkloads*maxPodsPerWorkload)-1, 2), 8)
 		l.NeededConnections = databaseWorkloads * maxPodsPerWorkload * (l.PoolSize + 1)
+		l.PostgresMaxConnections = databaseWorkloads*2*(maxPodsPerWorkload-1)*(l.PoolSize+1) + spareConnections
 	}
 	return l
 }
@@ -110,13 +114,8 @@ func (l *deployLayout) addWorkload(w workload) {
 	}
 }
 
-// PostgresMaxConnections returns the value of max_connections that the layout needs, or 0 if PostgreSQL's default is enough.
-func (l deployLayout) PostgresMaxConnections() int {
-	if need := l.NeededConnections + spareConnections; need > defaultMaxConnections {
-		return need
-	}
-	return 0
-}
+// SpareConnections returns the number of PostgreSQL's connections that update.sh leaves free.
+func (deployLayout) SpareConnections() int { return spareConnections }
 
 // TopologyKeys returns the node labels by which Kubernetes spreads the replicas over machines and zones.
 func (deployLayout) TopologyKeys() []string {
@@ -147,11 +146,12 @@ func moduleGroupName(group []string) string {
 
 // secretFilesByModule returns the files to mount for each module's secret settings, keyed by module name. Each file gets a name that
 // is not yet in the given set, and that name is added to the set.
-func secretFilesByModule(modules []ModuleRequirements, usedNames dnsLabelSet) map[string][]secretFile {
-	secrets := make(map[string][]secretFile)
+func secretFilesByModule(modules []ModuleRequirements, usedNames dnsLabelSet) map[string][]SecretFile {
+	secrets := make(map[string][]SecretFile)
 	for _, m := range modules {
-		for _, key := range slices.Sorted(maps.Keys(m.SecretVariables)) {
-			secrets[m.Name] = append(secrets[m.Name], secretFile{Name: usedNames.allocate(key), Variable: m.SecretVariables[key] + "_FILE", SettingKey: key})
+		for _, file := range m.Secrets {
+			file.Name = usedNames.allocate(file.SettingKey)
+			secrets[m.Name] = append(secrets[m.Name], file)
 		}
 	}
 	return secrets

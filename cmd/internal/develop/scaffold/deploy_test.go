@@ -37,8 +37,8 @@ func testPrograms() map[string][]ModuleRequirements {
 		"grouped":  many,
 		"9 Lives_of.A-very-long-Name-that-goes-on-and-on-beyond-sixty-three-characters": {
 			{Name: "gateway"}, {Name: "peers"}, {Name: "off"}, {Name: "a-b"}, {Name: "x_"},
-			{Name: "a_b", HasDatabase: true, SecretVariables: map[string]string{"a_b.api_key": "HOLON_A_B_API_KEY"}},
-			{Name: "postgres", HasRequiredSettings: true, SecretVariables: map[string]string{"postgres.password": "HOLON_POSTGRES_PASSWORD"}},
+			{Name: "a_b", HasDatabase: true, Secrets: []SecretFile{{SettingKey: "a_b.api_key", Variable: "HOLON_A_B_API_KEY_FILE"}}},
+			{Name: "postgres", HasRequiredSettings: true, Secrets: []SecretFile{{SettingKey: "postgres.password", Variable: "HOLON_POSTGRES_PASSWORD_FILE"}}},
 			{Name: strings.Repeat("long", 9) + "-one"}, {Name: strings.Repeat("long", 9) + "-two"},
 		},
 	}
@@ -67,7 +67,7 @@ func writeTestDeployment(t *testing.T, name string) (root string) {
 	require.NoError(t, writeFile(filepath.Join(root, "go.mod"), "module example.com/shop\n\ngo 1.26.0\n\nreplace holon => ../holon\n"))
 	d := testDeployOptions(t, name, testPrograms()[name], apartFlags[name]...)
 	d.ProgramDir, d.OutputDir = root, filepath.Join(root, "deploy")
-	_, err := WriteDeployFiles(d)
+	_, err := WriteDeployFiles(t.Context(), d)
 	require.NoError(t, err)
 	return root
 }
@@ -100,7 +100,7 @@ func TestWorkloadModulesAndSecrets(t *testing.T) {
 		return lines
 	}
 	all := []ModuleRequirements{
-		{Name: "registry"}, {Name: "pay", HasDatabase: true, SecretVariables: map[string]string{"pay.key": "HOLON_PAY_KEY"}}, {Name: "gateway"}, {Name: "blog"},
+		{Name: "registry"}, {Name: "pay", HasDatabase: true, Secrets: []SecretFile{{SettingKey: "pay.key", Variable: "HOLON_PAY_KEY_FILE"}}}, {Name: "gateway"}, {Name: "blog"},
 	}
 	require.Equal(t, []string{"shop : cluster-secret database pay-key"}, placed(false, all...))
 	require.Equal(t, []string{
@@ -151,7 +151,8 @@ func TestFilesLeaveOutWhatAProgramLacks(t *testing.T) {
 	}
 }
 
-// TestPoolsFitTheServer checks that the connection pools of 9 pods per workload fit within PostgreSQL's limit for ordinary roles.
+// TestPoolsFitTheServer checks that the connection pools of 9 pods per workload fit within PostgreSQL's limit for ordinary roles,
+// and those of 16 replicas within the limit in the compose files.
 func TestPoolsFitTheServer(t *testing.T) {
 	t.Parallel()
 	var all []ModuleRequirements
@@ -160,8 +161,8 @@ func TestPoolsFitTheServer(t *testing.T) {
 		for _, split := range []bool{false, true} {
 			l := newDeployLayout(testDeployOptions(t, "", all), dockerBuildInfo{}, split)
 			require.GreaterOrEqual(t, l.PoolSize, 2)
-			require.Equal(t, split && n > 3, l.PostgresMaxConnections() > 0)
-			require.LessOrEqual(t, len(l.Workloads)*9*(l.PoolSize+1), max(l.PostgresMaxConnections(), 100)-3)
+			require.Equal(t, split && n > 3, len(l.Workloads)*9*(l.PoolSize+1) > 100-3)
+			require.LessOrEqual(t, len(l.Workloads)*16*(l.PoolSize+1), l.PostgresMaxConnections-3)
 		}
 	}
 }
@@ -189,13 +190,13 @@ func TestDeployOverwritesOnlyWithForce(t *testing.T) {
 	mine, secret := filepath.Join(d.OutputDir, "kubernetes/split/services.yaml"), filepath.Join(d.OutputDir, "secrets/database")
 	require.NoError(t, writeFile(mine, "mine"))
 	require.NoError(t, writeFile(secret, "mine"))
-	_, err := WriteDeployFiles(d)
+	_, err := WriteDeployFiles(t.Context(), d)
 	require.ErrorIs(t, err, fs.ErrExist)
 	require.ErrorContains(t, err, mine)
 	require.Equal(t, "mine", readText(t, mine))
 	require.NoFileExists(t, filepath.Join(d.OutputDir, "Dockerfile"))
 	d.Force = true
-	_, err = WriteDeployFiles(d)
+	_, err = WriteDeployFiles(t.Context(), d)
 	require.NoError(t, err)
 	require.Contains(t, readText(t, mine), "kind: Service")
 	require.Equal(t, "mine", readText(t, secret))

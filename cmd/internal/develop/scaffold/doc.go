@@ -7,7 +7,7 @@
 //     packages, so that they are compiled and tested with holon. module_names.go renames the copy, and module_list.go adds it to the
 //     program's list of modules.
 //   - deploy.go renders templates/new-deploy. deploy_layout.go computes the replicas, secrets and connection pools for these
-//     templates, and deploy_dockerfile.go the inputs of the Docker build.
+//     templates, and deploy_dockerfile.go the inputs of the Docker build. deploy_source.go finds what the program needs of its machine.
 //
 // # The copy of holon
 //

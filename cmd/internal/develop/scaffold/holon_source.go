@@ -21,13 +21,15 @@ type HolonSource struct {
 	Path, Version string
 	// Link makes go.mod refer to the folder where it is. Otherwise the folder's source is copied into the program.
 	Link bool
+	// repository is set instead of the other fields if the source is cloned and then copied.
+	repository *gitRepository
 }
 
 // remoteSourcePattern matches a git repository with a version, in the form HOST/PATH@VERSION.
 var remoteSourcePattern = regexp.MustCompile(`^([a-zA-Z0-9-]+(?:\.[a-zA-Z0-9-]+)+(?::\d+)?(?:/[\w.~-]+)+)@([\w.+/-]+)$`)
 
-// ParseHolonSource parses a source that the user has typed, which is either HOST/PATH@VERSION or a folder with holon's source.
-func ParseHolonSource(text string) (HolonSource, error) {
+// ParseHolonSource parses a source that the user has typed: HOST/PATH@VERSION, a folder with holon's source, or a git repository.
+func ParseHolonSource(text string, link bool) (HolonSource, error) {
 	if found := remoteSourcePattern.FindStringSubmatch(text); found != nil {
 		return HolonSource{Path: found[1], Version: found[2]}, nil
 	}
@@ -35,11 +37,16 @@ func ParseHolonSource(text string) (HolonSource, error) {
 	if err != nil {
 		return HolonSource{}, err
 	}
-	goModule, err := readGoModulePath(folder)
-	if err != nil || goModule != "holon" {
-		return HolonSource{}, fmt.Errorf("%q is neither a folder with holon's source nor HOST/PATH@VERSION, such as git.example.com/team/holon@v1.2.0", text)
+	if goModule, _ := readGoModulePath(folder); goModule == "holon" {
+		return HolonSource{Path: folder, Link: link}, nil
 	}
-	return HolonSource{Path: folder}, nil
+	repository := parseGitRepository(text)
+	if repository == nil {
+		return HolonSource{}, fmt.Errorf("%q is neither a folder with holon's source nor a git repository, such as https://git.example.com/team/holon.git@v1.2.0", text)
+	} else if link {
+		return HolonSource{}, errors.New("--link needs a folder with holon's source: clone the repository first, or leave out --link")
+	}
+	return HolonSource{repository: repository}, nil
 }
 
 // CopyDir is the folder of a program that holds its copy of holon. With that copy, every clone of the program builds.
@@ -53,6 +60,15 @@ const copyMarker = "COPIED.txt"
 func UseHolon(ctx context.Context, dir string, holon HolonSource, log io.Writer) (err error) {
 	if goModule, err := readGoModulePath(dir); err != nil || goModule == "holon" {
 		return cmp.Or(err, errors.New("this is the folder of holon itself: change to the folder of your program"))
+	}
+	if holon.repository != nil {
+		if holon.Path, err = os.MkdirTemp("", "holon-get-"); err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, os.RemoveAll(holon.Path)) }()
+		if err := holon.repository.checkOutHolon(ctx, holon.Path, log); err != nil {
+			return err
+		}
 	}
 	replacement := holon.Path + "@" + holon.Version
 	switch {

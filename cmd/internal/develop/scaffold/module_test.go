@@ -103,9 +103,9 @@ func TestInvalidInputIsRejected(t *testing.T) {
 	require.NoDirExists(t, filepath.Join(dir, "shop"))
 	for text, ok := range map[string]bool{
 		"git.example.com/team/holon@v1.2.0": true, "git.example.com:8443/holon.git@main": true, "../../../..": true,
-		"git.example.com/team/holon": false, "holon@v1.0.0": false, "https://git.example.com/holon@v1": false, "/": false,
+		"git.example.com/team/holon": false, "holon@v1.0.0": false, "https://git.example.com/holon@v1": true, "/": false,
 	} {
-		_, err := ParseHolonSource(text)
+		_, err := ParseHolonSource(text, false)
 		require.Equal(t, ok, err == nil, "%s: %v", text, err)
 	}
 }

@@ -1,0 +1,110 @@
+package settings
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/goccy/go-yaml"
+
+	"holon/cmd/internal/terminal/exit"
+	"holon/configs"
+)
+
+// ContainerChange describes a setting of the user's that does not reach the containers of "holon new deploy" as it is.
+type ContainerChange struct {
+	Key, Explanation string
+	// IsOmitted is true if the image's configuration file lacks the setting.
+	IsOmitted bool
+	// MountVariable is set if the containers get the setting from a mounted file. It is the variable for that file's path. LocalFile
+	// is the file to mount, or empty if the user must write the value into one.
+	MountVariable, LocalFile string
+}
+
+var (
+	// machineKeys matches the node's own settings that describe one machine, or the place of its data.
+	machineKeys = regexp.MustCompile(`^(modules|name|join|start_alone|listen|bundle|cluster_secret|advertise|insecure_network|lb_grace|` +
+		`platform_variables|(http|gossip|node|admin|health)\..*|data\.dir|database(_modules|_connections|_stop_older)?)$`)
+	gatewayTLSKeys = regexp.MustCompile(`^gateway\.(tls|acme)\.`)
+	fileKeys       = regexp.MustCompile(`[._]file$`)
+	pathKeys       = regexp.MustCompile(`[._](file|dir|folder)s?$`)
+	secretKeys     = regexp.MustCompile(`[._](password|secret|token|api_key)$`)
+	keyFileNames   = regexp.MustCompile(`^[^:]*\.(pem|key|crt)$`)
+	localAddresses = regexp.MustCompile(`(?i)\blocalhost\b|\b127(\.\d+){3}\b|\[::1]|\bunix:|(^|")(0\.0\.0\.0)?:\d+`)
+)
+
+// ContainerChanges returns the changes to the settings that come from the given layer. It fails for a secret in the configuration file
+// that no mounted file can replace, because the program would otherwise run without it.
+func ContainerChanges(l *configs.Loaded, from configs.Layer) (changes []ContainerChange, err error) {
+	for _, e := range l.Entries() {
+		if l.Origin(e.Key).Layer != from {
+			continue
+		}
+		if c := containerChange(e, from); !c.IsOmitted && holdsSecret(e) {
+			return nil, exit.Errorf(`move the secret to a setting with the tag secret:"true", outside any list; or run new deploy with --config none, `+
+				"and mount a file at /etc/holon/holon.yaml", "%s (%s) has a secret, which must not enter an image", e.Key, e.Source)
+		} else if c.Explanation != "" {
+			changes = append(changes, c)
+		}
+	}
+	return changes, nil
+}
+
+// containerChange returns a change without an explanation if the setting arrives as it is.
+func containerChange(e configs.Entry, from configs.Layer) ContainerChange {
+	c, paths, isOfNode := ContainerChange{Key: e.Key, IsOmitted: true}, localPaths(e), e.Flag != ""
+	switch {
+	case isOfNode && machineKeys.MatchString(e.Key), e.Key == "registry.anonymous_read":
+		c.Explanation = "is left out, because the deploy files decide it"
+	case isOfNode && strings.HasPrefix(e.Key, "backup."):
+		c.Explanation = "is left out, because replicas have no SQLite files: back up PostgreSQL"
+	case gatewayTLSKeys.MatchString(e.Key):
+		c.Explanation = "is left out, because TLS ends at the proxy or the Ingress"
+	case e.Secret && holdsSecret(e) && e.Env != "":
+		c.MountVariable, c.Explanation = e.Env+"_FILE", "is a secret, and is replaced by a file in the folder secrets"
+	case fileKeys.MatchString(e.Key) && e.Env != "" && len(paths) == 1 && isRegularFile(paths[0]):
+		c.MountVariable, c.LocalFile, c.Explanation = e.Env, paths[0], fmt.Sprintf("points to %s, which is replaced by a copy in the folder secrets", paths[0])
+	case from == configs.FromEnv:
+		c.Explanation = fmt.Sprintf("comes from the variable %s, which is left out: put it into the configuration file", e.Env)
+	case e.Key == "gateway.trusted_proxies":
+		c.IsOmitted, c.Explanation = false, "is replaced by Docker's networks under Compose"
+	case len(paths) > 0:
+		c.IsOmitted, c.Explanation = false, fmt.Sprintf("points to %s, which the image lacks: embed it, or mount it at that path below /", strings.Join(paths, ", "))
+	case secretKeys.MatchString(e.Key) && !slices.Contains([]string{`""`, "true", "false"}, e.Value):
+		c.IsOmitted, c.Explanation = false, `enters the image: if it is a secret, give its field the tag secret:"true"`
+	case localAddresses.MatchString(e.Value):
+		c.IsOmitted, c.Explanation = false, fmt.Sprintf("stays %s, but a local address there is the container's own", e.Value)
+	default:
+		c.IsOmitted = false
+	}
+	return c
+}
+
+// holdsSecret reports whether a value was masked, because of its tag or its form. Three stars that the user has written do not count.
+func holdsSecret(e configs.Entry) bool {
+	refilled := strings.ReplaceAll(e.Value, "***", strings.Repeat("a", 16))
+	return refilled != e.Value && (e.Secret || configs.HideSecrets(refilled) != refilled)
+}
+
+// localPaths returns the values of a setting that name a file or folder. An absolute path of a folder counts only by the setting's name,
+// because the path of a URL, such as /media, may be a folder by chance.
+func localPaths(e configs.Entry) (paths []string) {
+	var values []string
+	_ = yaml.Unmarshal([]byte("["+strings.Trim(e.Value, "[]")+"]"), &values) // a masked secret has no values
+	for _, v := range values {
+		_, err := os.Stat(v)
+		isLikePath := keyFileNames.MatchString(v) || isRegularFile(v) || err == nil && !filepath.IsAbs(v)
+		if v != "" && (pathKeys.MatchString(e.Key) || isLikePath && !strings.HasPrefix(e.Key, "gateway.")) { // a route may be named like a folder
+			paths = append(paths, v)
+		}
+	}
+	return paths
+}
+
+func isRegularFile(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Mode().IsRegular()
+}
