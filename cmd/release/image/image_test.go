@@ -154,6 +154,7 @@ func TestConfigMatchesDockerfile(t *testing.T) {
 	}
 	want := []string{
 		fmt.Sprintf("COPY --from=build --chown=%d:%d /data /data", unprivilegedID, unprivilegedID), "COPY --from=build /holon /holon",
+		fmt.Sprintf("COPY --from=build --chown=%d:%d /data /backups", unprivilegedID, unprivilegedID),
 		"USER " + c.User, "ENV " + strings.Join(c.Env, " "), "STOPSIGNAL " + c.StopSignal,
 		fmt.Sprintf("HEALTHCHECK --interval=%s --timeout=%s --start-period=%s CMD %s",
 			check.Interval, check.Timeout, check.StartPeriod, list(check.Test[1:])),

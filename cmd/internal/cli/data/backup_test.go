@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/cmd/internal/admin"
 	"holon/cmd/internal/backup/continuous/archive"
 	"holon/cmd/internal/backup/continuous/archive/archivetest"
 	"holon/cmd/internal/backup/continuous/target/targettest"
@@ -31,6 +32,13 @@ func TestParseInstant(t *testing.T) {
 		_, err := parseRestoreTime(typed, now)
 		require.ErrorContains(t, err, "is not a time", typed)
 	}
+}
+
+func TestPgDumpCommandUnderCompose(t *testing.T) {
+	t.Parallel()
+	_, command := pgDumpCommand(admin.NodeStatus{Modules: []admin.ModuleStatus{
+		{Name: "note", Store: &admin.StoreStatus{Postgres: &admin.PostgresStatus{Address: "postgres:5432/shop"}}}}})
+	require.Contains(t, command, "exec -T postgres pg_dump -U shop -Fc shop > ../shop.dump")
 }
 
 func TestProgressOfALargeRestore(t *testing.T) {
