@@ -65,11 +65,12 @@ func TestInstalledLinks(t *testing.T) {
 // TestLinksFromSource checks that the pages and anchors exist which messages, comments and example files name.
 func TestLinksFromSource(t *testing.T) {
 	t.Parallel()
+	anchorsOf := cachedAnchors(repository)
 	mention := regexp.MustCompile(`\b(docs/[\w/-]+\.md)(?:#([\w-]+))?`)
 	for _, file := range filesBelow(t, "cluster", "cmd", "configs", "docs/examples", "modules", "transport") {
 		if text := read(t, file); strings.Contains(text, ".md") { // much faster than the regular expression
 			for _, found := range mention.FindAllStringSubmatch(text, -1) {
-				headings := anchors(repository, found[1])
+				headings := anchorsOf(found[1])
 				require.True(t, headings != nil && (found[2] == "" || slices.Contains(headings, found[2])), "%s names %s", file, found[0])
 			}
 		}
@@ -96,7 +97,7 @@ func TestLinksBite(t *testing.T) {
 
 // check returns the links that lead nowhere, and the files that each page links to.
 func check(root fs.FS, pages []string) (faults []string, linked map[string][]string) {
-	linked = make(map[string][]string)
+	linked, anchorsOf := make(map[string][]string), cachedAnchors(root)
 	for _, page := range pages {
 		raw, err := fs.ReadFile(root, page)
 		if err != nil {
@@ -113,7 +114,7 @@ func check(root fs.FS, pages []string) (faults []string, linked map[string][]str
 			}
 			linked[page] = append(linked[page], to)
 			_, err := fs.Stat(root, to)
-			if err != nil || anchor != "" && !slices.Contains(anchors(root, to), anchor) || !declares(root, to, found[1]) {
+			if err != nil || anchor != "" && !slices.Contains(anchorsOf(to), anchor) || !declares(root, to, found[1]) {
 				faults = append(faults, page+": "+found[2])
 			}
 		}
@@ -136,6 +137,17 @@ func declares(root fs.FS, file, text string) bool {
 		declaration = `func \((\w+ )?\*?` + receiver + `(\[.*\])?\) ` + method
 	}
 	return regexp.MustCompile(`(?m)^` + declaration + `\b`).Match(source)
+}
+
+// cachedAnchors is like anchors, but parses each page only once.
+func cachedAnchors(root fs.FS) func(page string) []string {
+	byPage := make(map[string][]string)
+	return func(page string) []string {
+		if byPage[page] == nil {
+			byPage[page] = anchors(root, page)
+		}
+		return byPage[page]
+	}
 }
 
 // anchors returns those of a page's headings, by GitHub's rules.

@@ -19,6 +19,7 @@ import (
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
+	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/events"
@@ -83,6 +84,9 @@ func watcherOf(name string, watchers ...events.Watcher) modules.Module {
 func inEachMode(t *testing.T, test func(*testing.T, modulestest.Mode)) {
 	for _, mode := range modulestest.Modes() {
 		t.Run(mode.Name, func(t *testing.T) {
+			if mode != modulestest.Wire {
+				testenv.SkipIfShort(t)
+			}
 			t.Parallel()
 			test(t, mode)
 		})
