@@ -48,7 +48,7 @@ func (c *s3Config) setRole(settings configs.BackupS3) error {
 	// The cases follow the library's order, because Endpoint replaces the address of whichever source the library chooses.
 	switch {
 	case os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE") != "":
-		p.Endpoint = cmp.Or(os.Getenv("AWS_ENDPOINT_URL_STS"), "https://"+awsHost("sts", cmp.Or(os.Getenv("AWS_REGION"), c.region)))
+		p.Endpoint = cmp.Or(os.Getenv("AWS_ENDPOINT_URL_STS"), os.Getenv("AWS_ENDPOINT_URL"), "https://"+awsHost("sts", cmp.Or(os.Getenv("AWS_REGION"), c.region)))
 		p.source, p.advice = "STS at "+configs.HideSecrets(p.Endpoint), "check AWS_WEB_IDENTITY_TOKEN_FILE, AWS_ROLE_ARN and the role's trust policy"
 	case os.Getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI")+os.Getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI") != "":
 		p.source, p.advice = "the container's agent", "check the task's role, or the pod's identity association"

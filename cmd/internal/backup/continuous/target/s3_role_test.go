@@ -78,6 +78,7 @@ func TestRoleCredentialsAreUsedAndRenewed(t *testing.T) {
 			"AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE=" + tokenFile}, "http://169.254.170.23/v1/credentials", true},
 		"IRSA":                   {"eusc-de-east-1", webIdentity, "https://sts.eusc-de-east-1.amazonaws.eu", true},
 		"IRSA in another region": {"eu-west-1", append([]string{"AWS_REGION=sa-west-1"}, webIdentity...), "https://sts.sa-west-1.amazonaws.com", true},
+		"IRSA, one endpoint":     {"eu-west-1", append([]string{"AWS_ENDPOINT_URL=https://aws.invalid", "AWS_ENDPOINT_URL_S3=https://s3.eu-west-1.amazonaws.com"}, webIdentity...), "https://aws.invalid", true},
 		"IRSA with an endpoint":  {"eu-west-1", append([]string{"AWS_ENDPOINT_URL_STS=https://sts.invalid"}, webIdentity...), "https://sts.invalid", true},
 	} {
 		t.Run(name, func(t *testing.T) {
