@@ -58,7 +58,7 @@ func (h *RequestHandler) listRequests(r *http.Request, forward *requestForwarder
 	case h.Recorder == nil:
 		return nil, status.New(status.NotFound, "", "this node runs no gateway, so it gets no requests")
 	default:
-		list.Items = timeline.RedactPaths(h.Recorder.List(f))
+		list.Items = timeline.RedactPaths(h.Recorder.List(f), false)
 		if list.KeepsAll {
 			list.Items = append(list.Items, h.Store.Requests(f.Kind, f.Route)...)
 		}
@@ -139,7 +139,7 @@ func (h *RequestHandler) servePart(r *http.Request) (any, error) {
 	_, trusted := h.Auth.authenticate(r)
 	part := h.Store.Part(traceID, h.Node, trusted)
 	if h.Recorder != nil && traceID != "" && len(part.Exchanges) == 0 {
-		for _, record := range timeline.RedactPaths(h.Recorder.List(web.Filter{TraceID: traceID})) {
+		for _, record := range timeline.RedactPaths(h.Recorder.List(web.Filter{TraceID: traceID}), trusted) {
 			part.Exchanges = append(part.Exchanges, admin.KeptExchange{Record: record, HasToken: record.Subject != ""})
 		}
 	}

@@ -98,10 +98,8 @@ func redactAttr(a slog.Attr) string {
 	switch value := a.Value.Any().(type) {
 	case string, error, fmt.Stringer:
 		text := fmt.Sprint(value)
-		if path, query, hasQuery := strings.Cut(text, "?"); hasQuery && strings.HasPrefix(path, "/") { // an access log has the request's target
-			return redactPath(path, "") + "?" + redactForm(query)
-		} else if a.Key == "path" || a.Key == "uri" || a.Key == "url" {
-			return redactPath(text, "")
+		if strings.HasPrefix(text, "/") && strings.Contains(text, "?") || a.Key == "path" || a.Key == "uri" || a.Key == "url" { // as in an access log
+			text = redactLink(maskSecrets(text))
 		}
 		return redactText(text)
 	case []byte:

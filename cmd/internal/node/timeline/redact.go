@@ -23,15 +23,18 @@ const (
 // secretWords are the words that suggest a secret in a name, such as new_password or X-Api-Key.
 var secretWords = []string{"pass", "password", "passwd", "passphrase", "passcode", "pwd", "secret", "token", "key", "link", "credential", "authorization",
 	"signature", "cookie", "otp", "jwt", "hash", "cvc", "cvv", "cardnumber", "card_number", "sessionid", "session_id", "_pin",
-	"recovery_code", "recoverycode", "backup_code", "backupcode"}
+	"recovery_code", "recoverycode", "backup_code", "backupcode", "refresh"}
 
 var (
 	anySecretWord = "(?:" + strings.Join(secretWords, "|") + ")"
-	// secretName also matches a plural, and a further word as in password_confirmation.
-	secretName = regexp.MustCompile(`(?i:` + anySecretWord + `s?)(?:$|[^a-z])`)
+	// secretName also matches a plural, and a further word as in password_confirmation or passwordconfirm.
+	secretName = regexp.MustCompile(`(?i:password)|(?i:` + anySecretWord + `s?)(?:$|[^a-z])`)
 	// tokenLike matches a long segment of a path, unless it consists of lower-case words or is a UUID.
-	tokenLike  = regexp.MustCompile(`^(?:\w{20,}|[\w=.~-]*[A-Z][\w=.~-]{18,})$`)
-	publicCode = regexp.MustCompile(`^(?:zip|post|postal|country|currency|language|bar|product)_?code$`)
+	tokenLike = regexp.MustCompile(`^(?:\w{20,}|[\w=.~-]*[A-Z][\w=.~-]{18,})$`)
+	// plainSegment matches the segments of a path that are too simple for a token: words, a version or a small number.
+	plainSegment = regexp.MustCompile(`^(?:(?:[a-z]{0,15}|v\d)[._-])*(?:[a-z]{0,15}\d?|(?:[A-Z][a-z]{2,})+|\d{1,3})$`)
+	uuidSegment  = regexp.MustCompile(`/[[:xdigit:]]{8}(?:-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}`)
+	publicCode   = regexp.MustCompile(`^(?:zip|post|postal|country|currency|language|bar|product)_?code$`)
 )
 
 // textSecrets recognize secrets in free text. The first group of each pattern is kept. To save time, a pattern runs only if the text
@@ -87,12 +90,29 @@ func truncate(text string) string {
 	return strings.ToValidUTF8(text, "\uFFFD")
 }
 
-// RedactPaths masks the secrets in the paths of requests from a web.Recorder. It changes and returns the slice.
-func RedactPaths(requests []web.Request) []web.Request {
+// RedactPaths masks the secrets in the paths of requests. It changes and returns the slice. withPrivate is true for one trace and a
+// reader with the admin token.
+func RedactPaths(requests []web.Request, withPrivate bool) []web.Request {
 	for i, r := range requests {
-		requests[i].Path = redactPath(r.Path, r.Route)
+		if requests[i].Path = publicPath(r); withPrivate {
+			requests[i].Path = redactPath(r.Path, r.Route)
+		}
 	}
 	return requests
+}
+
+// publicPath masks every segment that may be a token, unless the route says what it is.
+func publicPath(r web.Request) string {
+	return maskSegments(r.Path, r.Route, func(segment string) bool { return !plainSegment.MatchString(segment) || tokenLike.MatchString(segment) })
+}
+
+// redactPath masks less than publicPath, so that an operator can send a request again.
+func redactPath(path, route string) string { return maskSegments(path, route, tokenLike.MatchString) }
+
+// redactLink masks the secrets in a relative link, such as /invites/TOKEN or /reset?code=123.
+func redactLink(link string) string {
+	path, query, _ := strings.Cut(strings.Replace(link, "#", "?", 1), "?")
+	return redactPath(uuidSegment.ReplaceAllString(path, "/"+mask), "") + link[len(path):len(link)-len(query)] + redactForm(query)
 }
 
 func redactExchange(x admin.KeptExchange) admin.KeptExchange {
@@ -101,15 +121,15 @@ func redactExchange(x admin.KeptExchange) admin.KeptExchange {
 	return x
 }
 
-// redactPath masks the segments of a path whose parameter in the route suggests a secret, as in /invitations/{token}. Where the route has
-// no parameter, as after a 404, it masks the segments that look like a token.
-func redactPath(path, route string) string {
+// maskSegments masks the segments of a path whose parameter in the route suggests a secret, as in /invitations/{token}. Where the route has
+// no parameter, as after a 404, it masks the segments for which isToken is true.
+func maskSegments(path, route string, isToken func(string) bool) string {
 	segments, patterns := strings.Split(path, "/"), strings.Split(route, "/")
 	for i, segment := range segments {
 		pattern := patterns[min(i, len(patterns)-1)]
 		isRest := strings.HasSuffix(pattern, "...}")
 		isParameter := strings.HasPrefix(pattern, "{") && (i < len(patterns) || isRest)
-		if isParameter && isSecretInRequest(strings.Trim(pattern, "{.}")) || (!isParameter || isRest) && tokenLike.MatchString(segment) {
+		if isParameter && isSecretInRequest(strings.Trim(pattern, "{.}")) || (!isParameter || isRest) && segment != pattern && isToken(segment) {
 			segments[i] = mask
 		}
 	}
@@ -165,14 +185,21 @@ func redactJSON(text string, isSecret func(name string) bool) string {
 func redactValue(value any, isSecret func(name string) bool) any {
 	switch v := value.(type) {
 	case string:
+		if strings.HasPrefix(v, "/") && len(v) < maxTextBytes && !strings.ContainsAny(v, " \n") {
+			v = redactLink(v)
+		}
 		return maskSecrets(v)
 	case []any:
 		for i := range v {
 			v[i] = redactValue(v[i], isSecret)
 		}
 	case map[string]any:
+		isSecretPair := slices.ContainsFunc([]any{v["name"], v["key"], v["field"], v["type"], v["path"]}, func(label any) bool {
+			text, _ := label.(string)
+			return isSecret(text) // as in {"name":"password","value":"…"}
+		})
 		for name := range v {
-			if isSecret(name) {
+			if isSecret(name) || isSecretPair && name == "value" {
 				v[name] = mask
 			} else {
 				v[name] = redactValue(v[name], isSecret)

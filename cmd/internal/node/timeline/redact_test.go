@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/transport/tracedetail"
+	"holon/transport/web"
 )
 
 const formType = "application/x-www-form-urlencoded"
@@ -42,6 +43,9 @@ func TestRedactBody(t *testing.T) {
 		{formType, `{"password":"invalid",}`, ""},
 		{formType + "; charset=utf-8", "user=ada&pass%77ord=x&next=https%3A%2F%2Fa.example%2Fr%2Fabc&bare", "user=ada&pass%77ord=***&next=***&***"},
 		{"application/json", longText, longText},
+		{"application/json", `{"passwordconfirm":"x","refresh":"y","refreshed_at":1}`, `{"passwordconfirm":"***","refresh":"***","refreshed_at":1}`},
+		{"application/json", `[{"name":"password","value":"x"},{"name":"city","value":"y"}]`, `[{"name":"password","value":"***"},{"name":"city","value":"y"}]`},
+		{"application/json", `["/invites/01a2c5d8-1f7e-44c0-91a5-511390c16cfa","/reset?code=1&a=2","/reset#abc","/a/7"]`, `["/invites/***","/reset?code=***&a=2","/reset#***","/a/7"]`},
 		{"text/plain", "hunter2", ""},
 	} {
 		require.Equal(t, c.want, redactBody(tracedetail.Body{Type: c.contentType, Text: c.text}, isSecretInRequest).Text, c.text)
@@ -55,6 +59,16 @@ func TestRedactPath(t *testing.T) {
 	const uuid, slug, token = "01a2c5d8-1f7e-74c0-91a5-511390c16cfa", "the-left-hand-of-darkness", "BMTC54N5JW7GULYF6RNGXZA2UK"
 	require.Equal(t, "/"+uuid+"/"+slug+"/***", redactPath("/"+uuid+"/"+slug+"/"+token, "none"))
 	require.Equal(t, "/orders/"+token, redactPath("/orders/"+token, "/orders/{id}"))
+}
+
+func TestPathWithoutTheAdminToken(t *testing.T) {
+	t.Parallel()
+	for _, token := range []string{"01a2c5d8-1f7e-44c0-91a5-511390c16cfa", "x7Kp2q", "481516", "k3j-9fz_a81b"} {
+		for _, route := range []string{"none", "market", "/v1/{rest...}"} {
+			require.Equal(t, "/v1/team-invites/7/***/", publicPath(web.Request{Path: "/v1/team-invites/7/" + token + "/", Route: route}))
+		}
+		require.Equal(t, "/myOrders/"+token, publicPath(web.Request{Path: "/myOrders/" + token, Route: "/myOrders/{id}"}))
+	}
 }
 
 // FuzzRedactBody checks that a password is masked, whatever it contains and whatever stands beside it.

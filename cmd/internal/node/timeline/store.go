@@ -170,7 +170,7 @@ func (s *Store) Part(traceID, node string, withPrivate bool) Part {
 		for i := range p.Exchanges {
 			x := &p.Exchanges[i]
 			p.Withheld = p.Withheld || x.Query+x.Request.Text+x.Response.Text != ""
-			x.Query, x.Request.Text, x.Response.Text = "", "", ""
+			x.Record.Path, x.Query, x.Request.Text, x.Response.Text = publicPath(x.Record), "", "", ""
 		}
 	}
 	return p
@@ -187,5 +187,5 @@ func (s *Store) Requests(kind, route string) (all []web.Request) {
 			}
 		}
 	}
-	return all
+	return RedactPaths(all, false)
 }
