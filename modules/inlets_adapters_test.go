@@ -1,15 +1,21 @@
 package modules_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/fstest"
 
 	"github.com/stretchr/testify/require"
 
 	"holon/modules"
 	"holon/modules/broker"
+	"holon/modules/storage/postgres/postgrestest"
+	"holon/transport/contract"
 	"holon/transport/events"
 )
 
@@ -157,5 +163,44 @@ func TestParkedMessagesAreRetriedWhenTheirShapeIsKnown(t *testing.T) {
 		require.Equal(t, want, n.booked.all())
 		parked = n.entries(t, events.Parked)
 		require.Equal(t, "parked message: header.id=h&id=in%2F0%2F9%401&inlet=bank\nboom", n.payload(t, parked[len(parked)-1]), "the adapter has changed only its copy")
+	})
+}
+
+// TestTombstonesFollowTheirRows sends rows and their deletions with keys in Debezium's form.
+func TestTombstonesFollowTheirRows(t *testing.T) {
+	onBothEngines(t, func(t *testing.T, s nodeSetup) {
+		var table sync.Map
+		var deleted atomic.Int64
+		insert := func(_ context.Context, p payment) error {
+			table.Store(fmt.Sprintf(`{"account":%q}`, p.Account), p)
+			return nil
+		}
+		remove := func(ctx context.Context, _ payment) error {
+			if _, found := table.LoadAndDelete(events.AttributesOf(ctx)["subject"]); found {
+				deleted.Add(1)
+			}
+			return nil
+		}
+		for kind, handlers := range map[string][]any{
+			"On": {modules.On(paid, insert), modules.On(refunded, remove)}, "Job": {modules.Job(paid, insert), modules.Job(refunded, remove)},
+		} {
+			s.change = func(p *modules.Placement) {
+				p.All[0] = modules.New(contract.Contract{Module: "pay", Major: 1, Topics: []contract.AnyTopic{paid, refunded}},
+					append(handlers, modules.Database(fstest.MapFS{}), modules.Inbound(paid, refunded))...)
+				p.Inlets[0].Adapters, p.Inlets[0].Types = builtInAdapters("connect", "tombstones"), map[string]string{"tombstone": refunded.Name}
+			}
+			if s.database != "" {
+				s.database = postgrestest.Database(t)
+			}
+			n := startInletNode(t, s)
+			var records []broker.Message
+			for i := range 200 {
+				row := connectEnvelope(fmt.Sprintf(`{"account":"r%d"}`, i))
+				records = append(records, kafkaRecord(2*i, row, row), tombstone(2*i+1, row))
+			}
+			n.store(t, records...)
+			n.awaitDeliveries(t)
+			require.EqualValues(t, 200, deleted.Swap(0), kind)
+		}
 	})
 }

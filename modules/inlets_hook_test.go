@@ -77,7 +77,7 @@ func TestHook(t *testing.T) {
 			accepted(structured)
 			large := func(size int) modulestest.Request { return request("5", `{"account":"ada"}`+strings.Repeat(" ", size)) }
 			require.Contains(t, n.Do(t, large(300_000)).Problem(t, http.StatusRequestEntityTooLarge, "too_large")["detail"], "inlets.bank.max_bytes is 256KiB")
-			n.Do(t, large(600_000)).Problem(t, http.StatusRequestEntityTooLarge, "too_large")
+			require.Contains(t, n.Do(t, large(1<<20)).Problem(t, http.StatusRequestEntityTooLarge, "too_large")["hint"], "inlets.bank.max_bytes")
 			n.Do(t, request("5", strings.Repeat("not JSON ", 30_000))).Problem(t, http.StatusRequestEntityTooLarge, "too_large")
 			withoutData := request("6", "")
 			withoutData.Header["Type"] = "closed"

@@ -87,6 +87,7 @@ type inProcessNode struct {
 	admin, adminToken, dir string
 	gossip                 string
 	stop                   func() int
+	output                 *lockedBuffer
 }
 
 // startClerkNode starts a node with the clerk module. The node parks a delivery after two failures.
@@ -105,6 +106,7 @@ func (o *inProcessNode) start(t *testing.T, config string, args ...string) {
 	o.dir = t.TempDir()
 	file := writeConfig(t, t.TempDir(), config)
 	var output lockedBuffer
+	o.output = &output
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
 	code := make(chan int, 1)
 	go func() {

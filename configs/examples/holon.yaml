@@ -784,7 +784,7 @@ user:
 # each NAME needs exactly one of the groups kafka, rabbitmq, webhook
 #inlets:
   #NAME:
-    # inbound topic for messages whose type is not listed in types; empty parks those messages
+    # inbound topic for messages whose type is not listed in types; empty parks those messages, and ignore drops them
     # HOLON_INLETS_NAME_TOPIC
     #topic: ""
     # inbound topic for each CloudEvents type; a comma or YAML list of TYPE=TOPIC; TYPE=ignore acknowledges a message and drops it
@@ -796,9 +796,9 @@ user:
     # header that holds a message's id, such as id for Debezium's outbox or _watermill_message_uuid; empty uses the broker's id
     # HOLON_INLETS_NAME_ID_HEADER
     #id_header: ""
-    # maximum size of a message's data, up to 3MiB; a webhook refuses a larger message, and any other inlet parks it
+    # maximum size of a message's data, up to 3MiB; 0 means 256KiB, or 3MiB for GitHub; a webhook refuses a larger message, and any other inlet parks it
     # HOLON_INLETS_NAME_MAX_BYTES
-    #max_bytes: 256KiB
+    #max_bytes: 0
 
     #kafka:
       # addresses of one or more Kafka brokers, as host:port

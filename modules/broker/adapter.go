@@ -22,8 +22,8 @@ var ErrIgnore = errors.New("the message is ignored")
 // BuiltInAdapters returns, by name, the adapters that every module can use. Each leaves a message of another shape unchanged.
 //
 //   - "schema-registry" removes the five bytes that Confluent's serializers put before JSON, in the body and in the key.
-//   - "connect" unwraps the envelope of Kafka Connect's JsonConverter, in the body and in the key. It also unwraps a JSON object that
-//     is encoded as a string, as Debezium's outbox router sends it.
+//   - "connect" unwraps the envelope of Kafka Connect's JsonConverter, in the body, in a CloudEvent's data and in the key. It also unwraps
+//     a JSON object that is encoded as a string, as Debezium's outbox router sends it.
 //   - "tombstones" turns a Kafka tombstone into a message without data. Its type is "tombstone", and its subject is the record's key.
 func BuiltInAdapters() map[string]Adapter {
 	return map[string]Adapter{"schema-registry": removeRegistryPrefix, "connect": unwrapConnect, "tombstones": deliverTombstone}
@@ -63,7 +63,12 @@ func unwrapConnect(m Message) (Message, error) {
 		m.Key = jsonValueAsText(key)
 	}
 	body, enveloped := cutConnectEnvelope(m.Body)
+	var event map[string]json.RawMessage
 	switch {
+	case bytes.Contains(body, []byte(`"specversion"`)) && json.Unmarshal(body, &event) == nil && event["specversion"] != nil:
+		if data, found := cutConnectEnvelope(event["data"]); found {
+			body = bytes.Replace(body, event["data"], data, 1)
+		}
 	case enveloped && string(body) == "null": // the JsonConverter of older Kafka releases wraps tombstones too
 		body, m.Tombstone = nil, true
 	case bytes.HasPrefix(body, []byte(`"`)):

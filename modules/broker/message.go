@@ -18,8 +18,8 @@ import (
 // headers or in the body; see [Mode].
 type Message struct {
 	// ID is the broker's identifier of the message, and must stay the same when the message is delivered again. It is used to
-	// recognise duplicates, unless the message is a CloudEvent with its own source and id. A message without any identifier is kept as
-	// a dead letter.
+	// recognise duplicates, unless the message is a CloudEvent with its own source and id and lacks the inlet's id_header. A message
+	// without any identifier is kept as a dead letter.
 	ID string
 	// Key is the broker's key for the message, such as a Kafka record's key. It may be empty, and need not be text.
 	Key string

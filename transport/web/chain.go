@@ -106,6 +106,9 @@ func (ch *routeChain) measureRequest(c huma.Context, next func(huma.Context)) {
 		c = huma.WithContext(c, calltree.Brief(c.Context()))
 	}
 	next(c)
+	if ch.route.AfterResponse != nil {
+		ch.route.AfterResponse(c.Context(), w.reportedStatus())
+	}
 }
 
 // setDeadline applies the route's timeout to the context, and thereby to every call that the handler makes.
@@ -218,6 +221,9 @@ func (ch *routeChain) readBody(c huma.Context, next func(huma.Context)) {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		WriteBodyTimeout(w, r)
 		return
+	}
+	if ch.route.MaxBodySetting != "" && status.CodeOf(err) == status.TooLarge {
+		err = status.From(err).With(status.DetailHint, "the limit depends on "+ch.route.MaxBodySetting)
 	}
 	if err != nil {
 		ch.conventions.errors.reject(c, explainCompressedBody(r, err))

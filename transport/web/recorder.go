@@ -25,7 +25,7 @@ const (
 
 // The kinds of recorded requests.
 const (
-	// Failed requests ended with a status of 500 or more, with 408, 429 or 499, or with an aborted response.
+	// Failed requests ended with a status of 500 or more, with 408, 413, 429 or 499, or with an aborted response.
 	Failed = "failed"
 	// Slow requests did not fail, but took longer than the Recorder's threshold. The time in which the client sent the body or read
 	// the response does not count.
@@ -129,7 +129,8 @@ func (r *Recorder) classify(state *requestState, httpStatus int) (*requestRing, 
 	switch {
 	case state.abortCode != "" && state.abortCode != codeAborted, httpStatus >= http.StatusInternalServerError:
 		return &r.serverFailures, Failed
-	case state.abortCode == codeAborted, httpStatus == http.StatusRequestTimeout, httpStatus == http.StatusTooManyRequests, httpStatus == statusClientGone:
+	case state.abortCode == codeAborted, httpStatus == http.StatusRequestTimeout, httpStatus == http.StatusTooManyRequests, httpStatus == statusClientGone,
+		httpStatus == http.StatusRequestEntityTooLarge:
 		return &r.clientFailures, Failed
 	case state.denialCode != "":
 		return &r.refusedRequests, Refused

@@ -52,6 +52,10 @@ type Route struct {
 	Timeout time.Duration
 	// MaxBody limits the request body, in bytes. It may be above or below gateway.max_body, which is the default.
 	MaxBody int64
+	// MaxBodySetting names the setting that MaxBody comes from, for the error's hint. It may be empty.
+	MaxBodySetting string
+	// AfterResponse, if set, gets the status of each response. Unlike a middleware, it also sees the requests that a rate limit refuses.
+	AfterResponse func(ctx context.Context, httpStatus int)
 	// Roles restricts a SignedIn route to callers who have at least one of them; others get 403. An admin passes only if "admin" is listed.
 	Roles []string
 	// NeedsToken makes the request's token available to the handler, through TokenOf.

@@ -11,7 +11,6 @@ import (
 	"holon/cmd/internal/program"
 	"holon/configs"
 	"holon/modules/broker"
-	"holon/transport/events"
 )
 
 // These top-level keys configure message brokers. An outlet sends events to a broker, and an inlet receives events from a broker.
@@ -46,7 +45,7 @@ func (b *Brokers) configSections(p program.Program) (sections []configs.Section,
 	}
 	inlets := &configs.Named{
 		Help: "inlets publish the messages of a broker or a webhook as events of a module", Kinds: map[string]func() any{},
-		Common: func() any { return &brokerReceiveSettings{MaxBytes: events.MaxPayload, modules: p.Modules} },
+		Common: func() any { return &brokerReceiveSettings{modules: p.Modules} },
 		Add: func(name string, common any, kind configs.Section) {
 			in := common.(*brokerReceiveSettings).toBrokerInlet(name, kind.Key)
 			// The kind is either a Hook (a webhook) or a Source (a broker). No type can be both, because their Open methods differ.

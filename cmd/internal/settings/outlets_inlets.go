@@ -97,12 +97,12 @@ func (o *brokerSendSettings) toBrokerOutlet(name string, kind configs.Section) b
 // brokerReceiveSettings configures an inlet, which publishes the messages of a broker or webhook as events. These settings apply to
 // every kind of broker.
 type brokerReceiveSettings struct {
-	Topic string   `yaml:"topic" like:"topics,to" help:"inbound topic for messages whose type is not listed in types; empty parks those messages"`
+	Topic string   `yaml:"topic" like:"topics,to" help:"inbound topic for messages whose type is not listed in types; empty parks those messages, and ignore drops them"`
 	Types []string `yaml:"types" help:"inbound topic for each CloudEvents type; a comma or YAML list of TYPE=TOPIC; TYPE=ignore acknowledges a message and drops it"`
 
 	Adapters []string      `yaml:"adapters" like:"adapter,adapt" help:"functions that rewrite each message, in this order; schema-registry, connect, tombstones, or a name from the module's InboundAdapters"`
 	IDHeader string        `yaml:"id_header" help:"header that holds a message's id, such as id for Debezium's outbox or _watermill_message_uuid; empty uses the broker's id"`
-	MaxBytes configs.Bytes `yaml:"max_bytes" like:"max_body" help:"maximum size of a message's data, up to 3MiB; a webhook refuses a larger message, and any other inlet parks it"`
+	MaxBytes configs.Bytes `yaml:"max_bytes" like:"max_body" help:"maximum size of a message's data, up to 3MiB; 0 means 256KiB, or 3MiB for GitHub; a webhook refuses a larger message, and any other inlet parks it"`
 
 	modules []modules.Module
 }
@@ -111,7 +111,7 @@ type brokerReceiveSettings struct {
 const maxInletBytes = 3 * configs.MiB
 
 // ignoreTopic is a special topic name for dropping a broker's incoming messages. The entry TYPE=ignore in the setting "types" drops
-// all messages of that type.
+// all messages of that type. As the setting "topic", it drops all other types.
 const ignoreTopic = "ignore"
 
 // parseTypeTopicPair splits TYPE=TOPIC at the last equals sign, because a type may contain one and a topic cannot.
@@ -142,7 +142,7 @@ func (in *brokerReceiveSettings) Validate() error {
 			first = cmp.Or(first, topic)
 		}
 	}
-	if in.Topic != "" {
+	if in.Topic != "" && in.Topic != ignoreTopic {
 		check("topic", in.Topic)
 	}
 	seen := map[string]bool{}
@@ -152,7 +152,7 @@ func (in *brokerReceiveSettings) Validate() error {
 		case !ok:
 			errs = append(errs, configs.Invalid(key, "must be TYPE=TOPIC or TYPE=%s, such as com.bank.refund=payment.refunded, not %s", ignoreTopic, quoteUserInput(item)))
 		case strings.Contains(eventType, "*"):
-			errs = append(errs, configs.Invalid(key, "must name one type, not the pattern %s  (the setting topic takes all other types)", quoteUserInput(eventType)))
+			errs = append(errs, configs.Invalid(key, "must name one type, not the pattern %s  (the setting topic takes all other types, and topic: ignore drops them)", quoteUserInput(eventType)))
 		case seen[eventType]:
 			errs = append(errs, configs.Invalid(key, "names the type %s a second time", quoteUserInput(eventType)))
 		case topic != ignoreTopic:
@@ -163,7 +163,7 @@ func (in *brokerReceiveSettings) Validate() error {
 	if first == "" && len(errs) == 0 {
 		return configs.Invalid("topic", "must be set, unless types names a topic  (%s)", inboundTopics.validTopicsHint(in.modules))
 	}
-	errs = append(errs, configs.Between("max_bytes", in.MaxBytes, configs.KiB, maxInletBytes))
+	errs = append(errs, configs.Between("max_bytes", cmp.Or(in.MaxBytes, configs.KiB), configs.KiB, maxInletBytes))
 	adapters := in.adaptersOfModule(moduleOfTopic(first))
 	for i, name := range in.Adapters {
 		if first != "" {
@@ -202,6 +202,9 @@ func (in *brokerReceiveSettings) toBrokerInlet(name, kind string) broker.Inlet {
 	out := broker.Inlet{
 		Name: name, Module: moduleOfTopic(in.Topic), Topic: in.Topic, Types: map[string]string{}, Kind: kind,
 		IDHeader: in.IDHeader, MaxBytes: int(in.MaxBytes),
+	}
+	if in.Topic == ignoreTopic {
+		out.Module, out.Topic, out.Types["*"] = "", "", ""
 	}
 	for _, item := range in.Types {
 		eventType, topic, _ := parseTypeTopicPair(item)

@@ -63,6 +63,12 @@ func (h *incomingWebhookSettings) Validate() error {
 
 func (h *incomingWebhookSettings) String() string { return schemes[h.Sender].name }
 
+// DefaultMaxBytes returns the inlet's max_bytes if that is not set, or 0 for the usual default. GitHub gets the highest value, because it
+// sends large messages and does not repeat a refused one.
+func (h *incomingWebhookSettings) DefaultMaxBytes() int {
+	return map[string]int{"github": 3 << 20}[h.Sender]
+}
+
 // Open returns a Verifier that reads the secrets for each request, so that their file can be replaced while the node runs.
 func (h *incomingWebhookSettings) Open(broker.Env) (broker.Verifier, error) {
 	s := schemes[h.Sender]

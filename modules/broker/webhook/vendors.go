@@ -55,6 +55,7 @@ var (
 	shopifyHeaders = map[string]string{
 		"id": "X-Shopify-Webhook-Id", "type": "X-Shopify-Topic", "time": "X-Shopify-Triggered-At", "shopdomain": "X-Shopify-Shop-Domain",
 		"apiversion": "X-Shopify-API-Version", "eventid": "X-Shopify-Event-Id", "subscription": "X-Shopify-Name", "test": "X-Shopify-Test",
+		"action": "X-Shopify-Action", "handle": "X-Shopify-Handle", "resourceid": "X-Shopify-Resource-Id",
 	}
 )
 
@@ -77,8 +78,12 @@ func verifyGitHub(_ *incomingWebhookSettings, keys [][]byte, header http.Header,
 	return newVendorMessage("github", copyHeaders(header, gitHubHeaders), body, "the headers X-GitHub-Delivery and X-GitHub-Event")
 }
 
-// verifyShopify verifies a request from Shopify.
-func verifyShopify(_ *incomingWebhookSettings, keys [][]byte, header http.Header, body []byte) (broker.Message, error) {
+// verifyShopify verifies a request from Shopify. The headers of its Events lack the prefix "X-".
+func verifyShopify(_ *incomingWebhookSettings, keys [][]byte, sent http.Header, body []byte) (broker.Message, error) {
+	header := sent.Clone()
+	for name, values := range sent {
+		header["X-"+name] = append(header["X-"+name], values...)
+	}
 	if err := checkHMAC("X-Shopify-Hmac-Sha256", header.Values("X-Shopify-Hmac-Sha256"), base64.StdEncoding.EncodeToString, keys, "", body); err != nil {
 		return broker.Message{}, err
 	}

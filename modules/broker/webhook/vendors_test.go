@@ -232,6 +232,19 @@ func TestSignatureOfShopifysLibrary(t *testing.T) {
 	require.NoError(t, err)
 }
 
+func TestShopifyEvents(t *testing.T) {
+	t.Parallel()
+	header := http.Header{"Shopify-Action": {"update"}}
+	for name, values := range shopifyHeader(vendorSecret, "{}") {
+		header[strings.TrimPrefix(name, "X-")] = values
+	}
+	m, err := vendorVerifier(t, "shopify", vendorSecret)(header, []byte("{}"))
+	require.NoError(t, err)
+	require.Equal(t, "update", m.Attributes["action"])
+	_, err = vendorVerifier(t, "shopify", vendorSecret)(header, []byte("[]"))
+	require.ErrorContains(t, err, "no signature")
+}
+
 // FuzzVendorSignature checks that a header is accepted only if it contains the right signature.
 func FuzzVendorSignature(f *testing.F) {
 	f.Add("t=1,v1=00,v1,=,t=", "payload=%7B%7D")

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"reflect"
 	"slices"
@@ -33,13 +34,16 @@ type topicDecoder interface {
 type messageConverter struct {
 	inlet  broker.Inlet
 	topics map[string]topicDecoder
+	fields map[string]fieldSet
+	// tombstones is nil unless the inlet delivers tombstones.
+	tombstones *tombstoneKeys
 	// fallbackTopic is used for a message that the settings assign to no topic. Such a message is stored as a dead letter, and every
 	// dead letter needs a topic.
 	fallbackTopic string
 }
 
-func newMessageConverter(in broker.Inlet, inbound []contract.AnyTopic, subscribers []contract.Subscriber) (*messageConverter, error) {
-	c := &messageConverter{inlet: in, topics: make(map[string]topicDecoder)}
+func newMessageConverter(in broker.Inlet, inbound []contract.AnyTopic, subscribers []contract.Subscriber, log *slog.Logger) (*messageConverter, error) {
+	c := &messageConverter{inlet: in, topics: make(map[string]topicDecoder), fields: make(map[string]fieldSet)}
 	candidates := slices.DeleteFunc(slices.Sorted(maps.Values(in.Types)), func(topic string) bool { return topic == "" })
 	for _, t := range inbound {
 		name := t.Info().Name
@@ -47,15 +51,32 @@ func newMessageConverter(in broker.Inlet, inbound []contract.AnyTopic, subscribe
 		if !ok {
 			return nil, fmt.Errorf("the Inbound topic %q is a %T: make it a contract.Topic", name, t)
 		}
-		c.topics[name], candidates = d, append(candidates, name)
+		c.topics[name], c.fields[name], candidates = d, newFieldSet(t.Info().Event), append(candidates, name)
 	}
 	// Prefer a topic that has a subscriber, because dead letters are stored per subscriber.
 	c.fallbackTopic = candidates[max(0, slices.IndexFunc(candidates, func(name string) bool {
-		return slices.ContainsFunc(subscribers, func(s contract.Subscriber) bool {
-			return slices.ContainsFunc(s.Topics, func(t contract.AnyTopic) bool { return t.Info().Name == name })
-		})
+		return slices.ContainsFunc(subscribers, func(s contract.Subscriber) bool { return subscribesTo(s, name) })
 	}))]
+	c.tombstones = newTombstoneKeys(in, c.topics, subscribers, log)
 	return c, nil
+}
+
+func subscribesTo(s contract.Subscriber, topic string) bool {
+	return slices.ContainsFunc(s.Topics, func(t contract.AnyTopic) bool { return t.Info().Name == topic })
+}
+
+// topicOfType returns the topic that an inlet's settings give to a type of message, or "". A message without a type is never among the
+// other types that "*" ignores, because it may be a wanted message that is damaged. Nor is a tombstone, which an adapter has requested.
+func topicOfType(in broker.Inlet, messageType string) (topic string, isIgnored bool) {
+	if topic, isMapped := in.Types[messageType]; isMapped {
+		return topic, topic == ""
+	}
+	_, ignoresOthers := in.Types["*"]
+	return in.Topic, ignoresOthers && messageType != "" && messageType != tombstoneType
+}
+
+func readForeign(data []byte, event any) error {
+	return payload.Read(data, event, shape.Origin{IsForeign: true})
 }
 
 // convert turns an incoming message into an event that is ready to be stored. It returns nil if the message is to be ignored. For a bad
@@ -99,14 +120,11 @@ func (c *messageConverter) toArrival(m broker.Message, adapters []broker.Adapter
 	}
 	m.ID = cmp.Or(m.ID, fallbackID)
 	e, parseErr := m.Event()
-	topic, isMapped := c.inlet.Types[e.Type()]
-	switch {
-	case !isMapped:
-		topic = c.inlet.Topic
-	case topic == "" && adaptErr == nil:
+	topic, isIgnored := topicOfType(c.inlet, e.Type())
+	if isIgnored && adaptErr == nil {
 		return nil, nil
 	}
-	a := &events.Arrival{Inlet: c.inlet.Name, Source: storableText(e.Attributes["source"]), ID: storableText(e.ID()), Attributes: e.Attributes}
+	a := &events.Arrival{Inlet: c.inlet.Name, Source: storableText(e.Attributes["source"]), ID: storableText(c.idOf(m, e)), Attributes: e.Attributes}
 	a.Event = events.Event{
 		Topic: cmp.Or(topic, c.fallbackTopic), Key: storableText(cmp.Or(e.Key(), e.ID())), Trace: e.Attributes["traceparent"], Cause: describeOrigin(a),
 	}
@@ -118,25 +136,46 @@ func (c *messageConverter) toArrival(m broker.Message, adapters []broker.Adapter
 	if err := cmp.Or(c.checkSize(e), adaptErr, parseErr, c.validate(e, topic)); err != nil {
 		return a, err
 	}
+	var fact contract.Fact
 	if hasNoData(e) { // the topic's functions Key and Version have nothing to read
 		a.Event.Data = emptyPayload(c.topics[topic].Info())
-		return a, nil
-	}
-	read := func(data []byte, event any) error { return payload.Read(data, event, shape.Origin{IsForeign: true}) }
-	fact, err := c.topics[topic].DecodeWith(read, e.Data)
-	if err != nil {
-		return a, fmt.Errorf("the data does not fit topic %s: %w", topic, err)
+	} else {
+		var err error
+		fact, err = c.topics[topic].DecodeWith(readForeign, e.Data)
+		if err = cmp.Or(c.fields[topic].checkNotWrapped(e.Data, len(adapters) > 0), err); err != nil {
+			return a, fmt.Errorf("the data does not fit topic %s: %w", topic, err)
+		}
+		a.Event.Data = bytes.Clone(e.Data) // watchers read the data after the broker's client has reused its buffer
 	}
 	a.Event.Key, a.Event.Version = cmp.Or(storableText(fact.Key), a.Event.Key), fact.Version
-	a.Event.Data = bytes.Clone(e.Data) // watchers read the data after the broker's client has reused its buffer
+	if c.tombstones != nil && m.Key != "" {
+		a.Event.Key = c.tombstones.eventKey(m.Key, a.Event.Key, e.Type() == tombstoneType && hasNoData(e))
+	}
 	return a, nil
+}
+
+// idOf returns the ID by which a repeat of a message is recognised.
+func (c *messageConverter) idOf(m broker.Message, e broker.Event) string {
+	switch {
+	case c.inlet.IDHeader != "" && m.Headers[strings.ToLower(c.inlet.IDHeader)] != "":
+		return cmp.Or(m.ID, e.ID()) // adapt has taken m.ID from the header
+	case strings.HasPrefix(e.Attributes["source"], "/debezium/") && strings.HasPrefix(e.ID(), "name:"):
+		// Such an ID is a position in the database's log, which all rows of a snapshot share.
+		return fmt.Sprintf("%s#%.12x", e.ID(), sha256.Sum256(append([]byte(e.Attributes["iodebeziumtable"]+m.Key), e.Data...)))
+	}
+	return e.ID()
 }
 
 // errTooLarge is wrapped by the error for a message whose data exceeds the inlet's limit.
 var errTooLarge = errors.New("the data is too large")
 
 // maxDataBytes returns the size of the largest data that an inlet delivers.
-func maxDataBytes(in broker.Inlet) int { return cmp.Or(in.MaxBytes, events.MaxPayload) }
+func maxDataBytes(in broker.Inlet) int {
+	if hook, ok := in.Hook.(interface{ DefaultMaxBytes() int }); ok && in.MaxBytes == 0 {
+		in.MaxBytes = hook.DefaultMaxBytes()
+	}
+	return cmp.Or(in.MaxBytes, events.MaxPayload)
+}
 
 // checkSize rejects a message with too much data. Its error takes priority over all others, because a webhook refuses such a message
 // and parks any other bad one.
@@ -154,9 +193,9 @@ func (c *messageConverter) validate(e broker.Event, topic string) error {
 	case hasNoData(e) && e.Type() == "":
 		return errors.New("the message has no data")
 	case topic == "" && e.Type() == "":
-		return fmt.Errorf("the message has no type: set inlets.%s.topic, and retry it", c.inlet.Name)
+		return fmt.Errorf("the message has no type: set inlets.%s.topic to a topic, and retry it", c.inlet.Name)
 	case topic == "":
-		return fmt.Errorf("unknown type %.200q: add it to inlets.%s.types, and retry it", e.Type(), c.inlet.Name)
+		return fmt.Errorf("unknown type %.200q: add it to inlets.%s.types, or set topic: ignore, and retry it", e.Type(), c.inlet.Name)
 	}
 	return nil
 }

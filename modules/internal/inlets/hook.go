@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"net/http"
 	"strconv"
 	"strings"
@@ -194,10 +195,10 @@ func (h *webhookHandler) writeInSharedBatch(ctx context.Context, arrival *events
 	return g.err
 }
 
-// maxHookBodyBytes returns the limit for the body of a webhook request. It leaves space for the data's encoding, such as base64, and for
-// attributes. The request must also fit into one call between nodes, together with its headers.
+// maxHookBodyBytes returns the limit for the body of a webhook request. It leaves space for the data's encoding, which in a form triples
+// each byte, and for attributes. The request must also fit into one call between nodes, together with its headers.
 func maxHookBodyBytes(in broker.Inlet) int64 {
-	return int64(min(2*max(maxDataBytes(in), events.MaxPayload), wire.MaxMessage*7/8))
+	return int64(min(4*max(maxDataBytes(in), events.MaxPayload), wire.MaxMessage*7/8))
 }
 
 func webhookPath(inlet string) string { return "/hooks/" + inlet }
@@ -233,7 +234,7 @@ func (in *webhookInput) Resolve(ctx huma.Context) []error {
 
 // WebhookRoutes returns the gateway's HTTP route for a webhook, POST /hooks/NAME. The route forwards each request by RPC to the module
 // that receives the webhook's messages. link must be the gateway's own rpc.Link.
-func WebhookRoutes(link rpc.Link, in broker.Inlet) web.Surface {
+func WebhookRoutes(link rpc.Link, in broker.Inlet, hub *Hub, log *slog.Logger) web.Surface {
 	call := rpc.Bind(link, webhookRPCMethod(in))
 	success := http.StatusAccepted
 	if _, ok := in.Hook.(broker.Responder); ok {
@@ -246,6 +247,7 @@ func WebhookRoutes(link rpc.Link, in broker.Inlet) web.Surface {
 			strconv.Itoa(success) + " means that the message is stored. A duplicate with the same ID has no further effect. " +
 			"After 429, 503 or 507, send the message again.",
 		Codes: []status.Code{status.Unauthenticated, status.StorageFull}, MaxBody: maxHookBodyBytes(in), Lenient: true,
+		MaxBodySetting: "inlets." + in.Name + ".max_bytes", AfterResponse: hub.refusalReporter(in.Name, log),
 	}
 	return web.Surface{Module: in.Module, Routes: func(a *web.API) {
 		forward := func(ctx context.Context, req *webhookInput) (*responderOutput, error) {

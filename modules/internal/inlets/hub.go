@@ -1,12 +1,17 @@
 package inlets
 
 import (
+	"context"
 	"fmt"
+	"log/slog"
+	"net/http"
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"golang.org/x/time/rate"
 
 	"holon/modules/broker"
 	"holon/transport/wake"
@@ -55,6 +60,21 @@ func (h *Hub) SetDraining(draining bool) {
 	h.drainingChanged.Send()
 }
 
+// refusalReporter returns the function with which a gateway counts and logs the requests to a webhook that have failed. It leaves out
+// wrong signatures, which the module reports.
+func (h *Hub) refusalReporter(name string, log *slog.Logger) func(ctx context.Context, httpStatus int) {
+	in, warning := h.inlets[slices.IndexFunc(h.inlets, func(in *inlet) bool { return in.Name == name })], rate.Sometimes{Interval: time.Minute}
+	return func(ctx context.Context, httpStatus int) {
+		if httpStatus >= http.StatusBadRequest && httpStatus != http.StatusUnauthorized {
+			total := in.refused.Add(1)
+			warning.Do(func() {
+				log.WarnContext(ctx, "a webhook was refused, and may be lost unless its sender repeats it", "inlet", name, "status", httpStatus,
+					"refused_so_far", total, "hint", "see holon requests; after 413, raise inlets."+name+".max_bytes")
+			})
+		}
+	}
+}
+
 // InletStates returns the state of each broker or webhook that feeds a module of this node, sorted by name.
 func (h *Hub) InletStates() (states []State) {
 	for _, in := range h.inletsOfLocalModules() {
@@ -65,7 +85,7 @@ func (h *Hub) InletStates() (states []State) {
 
 var (
 	messagesDesc = prometheus.NewDesc("holon_inlet_messages_total",
-		"Messages that an inlet has got on this node, by result (stored, repeated, parked, ignored, unverified).", []string{"inlet", "result"}, nil)
+		"Messages that an inlet has got on this node, by result (stored, repeated, parked, ignored, unverified, refused).", []string{"inlet", "result"}, nil)
 	failingDesc = prometheus.NewDesc("holon_inlet_failing",
 		"1 while an inlet on this node cannot read from its broker or cannot store messages, else 0.", []string{"inlet"}, nil)
 )
@@ -81,6 +101,11 @@ func (metricsCollector) Describe(ch chan<- *prometheus.Desc) {
 
 // Collect sends the current state and the message counters of each broker or webhook to Prometheus.
 func (c metricsCollector) Collect(ch chan<- prometheus.Metric) {
+	for _, in := range c.hub.inlets {
+		if in.Hook != nil { // a gateway counts these, wherever the module runs
+			ch <- prometheus.MustNewConstMetric(messagesDesc, prometheus.CounterValue, float64(in.refused.Load()), in.Name, "refused")
+		}
+	}
 	for _, in := range c.hub.inletsOfLocalModules() {
 		s := in.state()
 		counts := map[string]int64{"stored": s.Stored, "repeated": s.Repeated, "parked": s.Parked, "ignored": s.Ignored}

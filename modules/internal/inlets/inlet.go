@@ -44,7 +44,7 @@ const (
 type inlet struct {
 	broker.Inlet
 
-	stored, repeated, parked, ignored, unverified atomic.Int64
+	stored, repeated, parked, ignored, unverified, refused atomic.Int64
 
 	mu sync.Mutex
 	// connection is the state of the connection to the broker. blocked holds the state "failing" while incoming messages cannot be

@@ -217,7 +217,7 @@ func TestRequestOfAnEarlierGateway(t *testing.T) {
 func FuzzRead(f *testing.F) {
 	c, err := newMessageConverter(broker.Inlet{
 		Name: "in", Types: map[string]string{"": topic.Name, "t": topic.Name}, Adapters: slices.Collect(maps.Values(broker.BuiltInAdapters())),
-	}, []contract.AnyTopic{topic}, nil)
+	}, []contract.AnyTopic{topic}, nil, slog.New(slog.DiscardHandler))
 	require.NoError(f, err)
 	f.Add("1", "k", []byte(`{"Name":"a\u0000"}`))
 	f.Add("", "\xff", []byte("\xff\x00"))

@@ -55,12 +55,12 @@ func (h *Hub) NewModuleInlets(p ModuleInletsParams) (*ModuleInlets, error) {
 		if in.Module != r.ModuleName() {
 			continue
 		}
-		conv, err := newMessageConverter(in.Inlet, p.Topics, p.Subscribers)
+		env := p.Env
+		env.Name, env.Log = in.Name, env.Log.With("inlet", in.Name)
+		conv, err := newMessageConverter(in.Inlet, p.Topics, p.Subscribers, env.Log)
 		if err != nil {
 			return nil, err
 		}
-		env := p.Env
-		env.Name, env.Log = in.Name, env.Log.With("inlet", in.Name)
 		w := &messageWriter{inlet: in, converter: conv, outbox: p.Outbox, store: p.Store, env: env, parkedLog: rate.Sometimes{Interval: time.Minute}}
 		writers[in.Name] = w
 		if in.Hook != nil {

@@ -211,7 +211,9 @@ func (p Placement) httpRouteParts() (parts []*modulePart) {
 	}
 	for _, in := range p.Inlets {
 		if in.Hook != nil {
-			route := serveRoutes(wiring.Provide(func(l rpc.Link) web.Surface { return inlets.WebhookRoutes(l, in) }))
+			route := serveRoutes(wiring.Provide(func(l rpc.Link, hub *inlets.Hub, log *slog.Logger) web.Surface {
+				return inlets.WebhookRoutes(l, in, hub, log)
+			}))
 			options := newFxModuleWithClients(in.Module+".hook."+in.Name, contract.Gateway, nil, route)
 			parts = append(parts, &modulePart{title: "the route of inlet " + in.Name, owner: gatewayModule, options: options})
 		}

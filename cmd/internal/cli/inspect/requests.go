@@ -30,7 +30,7 @@ func newRequestsCommand(e program.CommandEnvironment) *cobra.Command {
 	var limit int
 	c := &cobra.Command{
 		Use: "requests [TRACE]", Short: "list recent requests, or show what one of them did",
-		Long: "requests lists what a gateway node keeps for 15 minutes: the last 200 failed requests (a status of 500 or more, 408, 429, 499, or an " +
+		Long: "requests lists what a gateway node keeps for 15 minutes: the last 200 failed requests (a status of 500 or more, 408, 413, 429, 499, or an " +
 			"incomplete response), the last 200 slow ones (gateway.slow_request), and the last 200 whose token or API key was refused. Under holon dev " +
 			"and holon demo, or with the setting keep_requests, it lists requests of any status.\n\n" +
 			"Given the trace ID from an error or a log line, it shows that request on a time line, with its calls and why it failed. With " +
@@ -142,7 +142,7 @@ func writeTrace(w io.Writer, e program.CommandEnvironment, l admin.RequestList, 
 		_, l.Timeline = timeline.Assemble([]timeline.Part{part})
 	}
 	if len(l.Items)+len(l.Timeline.Steps)+len(l.Timeline.Causes) == 0 {
-		kept := "nodes keep only failed (5xx, 408, 429, 499, incomplete) and slow ones, and refused tokens, for 15 minutes"
+		kept := "nodes keep only failed (5xx, 408, 413, 429, 499, incomplete) and slow ones, and refused tokens, for 15 minutes"
 		hint := "to keep requests of any status, start every node with --keep-requests 500"
 		if l.KeepsAll {
 			kept, hint = "newer requests have replaced it, or its nodes have restarted", "to list the kept requests: holon requests"

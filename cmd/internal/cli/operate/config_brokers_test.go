@@ -125,7 +125,7 @@ inlets:
 			Kind: "pipe", Target: &pipeTarget{Queue: "orders", Password: "hunter2"}},
 	}, s.Placement().Outlets)
 	require.Equal(t, []broker.Inlet{
-		{Name: "mail", Module: "post", Topic: "post.arrived", Types: map[string]string{}, MaxBytes: 256 << 10, Kind: "bell", Hook: &pipeHook{Queue: "door"}},
+		{Name: "mail", Module: "post", Topic: "post.arrived", Types: map[string]string{}, Kind: "bell", Hook: &pipeHook{Queue: "door"}},
 		{Name: "payments", Module: "bank", Types: map[string]string{"com.bank.ping": "", "a=b": "bank.refunded"},
 			IDHeader: "id", MaxBytes: 1 << 20, Kind: "pipe", Source: &pipeSource{Queue: "payments"}},
 	}, s.Placement().Inlets)
