@@ -6,6 +6,10 @@ import (
 	"holon/transport/contract"
 )
 
+// FindKnown describes the method order.find_known. See [Customers.FindKnown] for what it does.
+var FindKnown = contract.Method[UserIDs, UserIDs]{Name: "order.find_known", Idempotent: true,
+	Callers: []contract.Caller{contract.Node}}
+
 // Place describes the method order.place. See [Service.Place] for what it does.
 var Place = contract.Method[PlaceRequest, Result]{Name: "order.place",
 	Callers: []contract.Caller{contract.Gateway}}
@@ -28,6 +32,7 @@ var Cancel = contract.Method[ChangeRequest, Result]{Name: "order.cancel",
 
 // methods are those of all interfaces, for Contract.
 var methods = []contract.Described{
+	FindKnown,
 	Place,
 	Get,
 	List,

@@ -30,6 +30,10 @@ var Gone = contract.Method[GoneRequest, GoneReply]{Name: "user.gone", Idempotent
 var ImportAccounts = contract.Method[ImportRequest, ImportReply]{Name: "user.import_accounts", Idempotent: true,
 	Callers: []contract.Caller{contract.Node}}
 
+// MergeAccounts describes the method user.merge_accounts. See [Merger.MergeAccounts] for what it does.
+var MergeAccounts = contract.Method[MergeRequest, MergeReply]{Name: "user.merge_accounts", Idempotent: true,
+	Callers: []contract.Caller{contract.Node}}
+
 // RequestReset describes the method user.request_reset. See [Links.RequestReset] for what it does.
 var RequestReset = contract.Method[LinkRequest, LinkReply]{Name: "user.request_reset",
 	Callers: []contract.Caller{contract.Gateway}}
@@ -186,6 +190,7 @@ var methods = []contract.Described{
 	CheckAPIKey,
 	Gone,
 	ImportAccounts,
+	MergeAccounts,
 	RequestReset,
 	ResetPassword,
 	RequestVerification,

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -12,38 +11,7 @@ import (
 	"holon/modules/user"
 )
 
-// columnNames lists the column names that mean each field, in lower case and without separators.
-var columnNames = map[string][]string{
-	"id":             {"id", "userid", "uid"},
-	"email":          {"email", "emailaddress", "mail", "useremail"},
-	"name":           {"name", "fullname", "displayname"},
-	"first_name":     {"firstname", "givenname"},
-	"last_name":      {"lastname", "familyname", "surname"},
-	"password_hash":  {"passwordhash", "password", "encryptedpassword", "passworddigest", "hashedpassword", "userpass", "hash"},
-	"email_verified": {"emailverified", "verified", "isverified", "emailconfirmed", "emailverifiedat", "emailconfirmedat", "verifiedat", "confirmedat"},
-	"roles":          {"roles", "role"},
-	"created_at":     {"createdat", "created", "datejoined", "datecreated", "creationtime", "insertedat"},
-}
-
-var nameSeparators = strings.NewReplacer(" ", "", "\u00a0", "", "\t", "", "_", "", "-", "")
-
-// fieldOf returns the field that a column name means, or "".
-func fieldOf(name string) string {
-	name = nameSeparators.Replace(strings.ToLower(name))
-	for f, names := range columnNames {
-		if slices.Contains(names, name) {
-			return f
-		}
-	}
-	return ""
-}
-
 var (
-	// hashPart matches the start of a bcrypt or Argon2 hash, and the end of the parameters of an Argon2 hash.
-	hashPart = regexp.MustCompile(`\$2[a-z]?\$\d\d\$|\$argon2|p=\d+\$`)
-	// hashPrefix matches the algorithm's name that Spring Security and Django put before a hash. Django's "bcrypt_sha256" stays, so that
-	// the node refuses it: it is the hash of a digest, and no password would match.
-	hashPrefix = regexp.MustCompile(`^(\{bcrypt\}|\{argon2[^}]*\}|bcrypt\$|argon2)\$`)
 	// roleName matches the items of a list in any usual notation: a,b or a b or ["a","b"] or {a,b}.
 	roleName = regexp.MustCompile(`[^\s,;|{}\[\]"']+`)
 	// unixTime matches seconds or milliseconds since September 2001. A shorter number is more likely a spreadsheet's serial date, or a
@@ -54,31 +22,57 @@ var (
 // parseAccount converts the values of a row.
 func parseAccount(values map[string]string) (account user.ImportedAccount, err error) {
 	account = user.ImportedAccount{
-		ID: values["id"], Email: values["email"], Roles: roleName.FindAllString(values["roles"], -1),
-		Name:         cmp.Or(values["name"], strings.TrimSpace(values["first_name"]+" "+values["last_name"])),
-		PasswordHash: hashPrefix.ReplaceAllLiteralString(values["password_hash"], "$"),
+		ID:    strings.ReplaceAll(strings.TrimPrefix(values["id"], "auth0|"), "|", "_"), // Auth0's file of hashes lacks that prefix
+		Email: values["email"], Roles: roleName.FindAllString(values["roles"], -1), Suspended: values["suspended"] != "",
+		Name:         strings.ReplaceAll(cmp.Or(values["name"], strings.TrimSpace(values["first_name"]+" "+values["last_name"])), "\t", " "),
+		PasswordHash: toStandardHash(values["password_hash"], values["password_hasher"]),
 	}
-	if account.CreatedAt, err = parseTime(values["created_at"]); err != nil {
+	if account.CreatedAt, err = parseTime(values["created_at"], false); err != nil {
 		return account, fmt.Errorf("created_at %w", err)
 	}
-	switch strings.ToLower(values["email_verified"]) {
-	case "", "false", "f", "0", "0.0", "no", "n", "falsch", "faux", "falso":
-		return account, nil
-	case "true", "t", "1", "1.0", "yes", "y", "wahr", "vrai", "verdadero": // spreadsheets translate these
-	default: // many systems store when the address was confirmed
-		if _, err := parseTime(values["email_verified"]); err != nil {
-			return account, fmt.Errorf("email_verified must be true, false or a time, but %w", err)
-		}
+	if account.EmailVerified, err = parseFlag(values["email_verified"]); err != nil {
+		return account, fmt.Errorf("email_verified %w", err)
 	}
-	account.EmailVerified = true
+	for address := range strings.FieldsFuncSeq(values["verified_addresses"], func(r rune) bool { return strings.ContainsRune(`|, []"`, r) }) {
+		account.EmailVerified = account.EmailVerified || address == account.Email
+	}
 	return account, nil
 }
 
-// parseTime parses a time between 1970 and tomorrow, and returns it in UTC. A time without a zone is in UTC. An empty text is the zero time.
+// parseFlag parses true or false. A time means true, because many systems store when something has happened.
+func parseFlag(text string) (bool, error) {
+	switch strings.ToLower(text) {
+	case "", "false", "f", "0", "0.0", "no", "n", "falsch", "faux", "falso":
+		return false, nil
+	case "true", "t", "1", "1.0", "yes", "y", "wahr", "vrai", "verdadero": // spreadsheets translate these
+	default:
+		if _, err := parseTime(text, false); err != nil {
+			return false, fmt.Errorf("must be true, false or a time, but %w", err)
+		}
+	}
+	return true, nil
+}
+
+// parseState reports whether the value of one of the stateNames forbids signing in.
+func parseState(field, text string) (isSuspended bool, err error) {
+	switch {
+	case text == "0", strings.HasPrefix(text, "0000-00-00"), strings.HasPrefix(text, "0001-01-01"): // the zero times of MySQL and Go
+		return field == "active", nil
+	case field == "status", field == "suspended_until" && text == "infinity":
+		return true, nil
+	case field == "suspended_until":
+		end, err := parseTime(text, true)
+		return end.After(time.Now()), err
+	}
+	isSet, err := parseFlag(text)
+	return isSet != (field == "active"), err
+}
+
+// parseTime parses a time after 1970, and returns it in UTC. A time without a zone is in UTC. An empty text is the zero time.
 //
 // It refuses 13/02/2024 as well as 01/02/2024. Otherwise only a part of a file would be refused, and the user would fix only that part.
 // A date with dots has the day first, wherever that form is in use.
-func parseTime(text string) (time.Time, error) {
+func parseTime(text string, mayBeFuture bool) (time.Time, error) {
 	if text == "" {
 		return time.Time{}, nil
 	} else if m := unixTime.FindStringSubmatch(text); m != nil {
@@ -91,7 +85,7 @@ func parseTime(text string) (time.Time, error) {
 	for _, date := range []string{"2006-1-2", "2006/1/2", "2.1.2006", "2 Jan 2006", "Jan 2, 2006", "2 January 2006", "January 2, 2006", "Mon, 2 Jan 2006"} {
 		for _, clock := range []string{"T15:04:05", " 15:04:05", "", "T15:04", " 15:04", " 3:04:05 PM", " 3:04 PM"} {
 			for _, zone := range []string{"Z07:00", "", "Z07", "Z0700", " Z07:00", " Z0700", " UTC", " GMT", " Z0700 MST"} {
-				if t, err := time.Parse(date+clock+zone, text); err == nil && t.Unix() > 0 && time.Until(t) < 24*time.Hour {
+				if t, err := time.Parse(date+clock+zone, text); err == nil && t.Unix() > 0 && (mayBeFuture || time.Until(t) < 24*time.Hour) {
 					return t.UTC(), nil
 				}
 			}

@@ -1,20 +1,20 @@
-// Package accountfile reads the accounts that another system has exported as CSV or JSON Lines, for the command "holon user import".
+// Package accountfile reads the accounts that another system has exported as CSV or JSON, for the command "holon user import".
 //
-// read.go detects the encoding and the format, and splits the file into rows of named values. fields.go converts such a row to an
-// account. The user module validates the accounts; this package only rejects a row whose meaning is unclear.
+// read.go detects the encoding and the format, and splits the file into rows of named cells. document.go finds the rows in JSON that spans
+// lines. columns.go decides which field each cell means, and fields.go and hashes.go convert the values. The user module validates the
+// accounts; this package only rejects a row whose meaning is unclear.
 package accountfile
 
 import (
 	"bufio"
 	"bytes"
 	"cmp"
+	"compress/gzip"
 	"encoding/csv"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"hash/maphash"
 	"io"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -30,49 +30,55 @@ import (
 const (
 	// maxRowBytes keeps a quote that is never closed, or a file without line breaks, from filling the memory.
 	maxRowBytes = 1 << 20
-	// maxNotices limits the notices, because each line of a JSON Lines file can have new keys.
+	// maxNotices limits the notices about ignored columns and values, because each line of a JSON Lines file can have new keys.
 	maxNotices = 100
 )
 
 // Row is one row of a file. If Err is not nil, the row is bad and Account must not be imported. Err never quotes a password hash.
 type Row struct {
-	// Line is the line on which the row starts, counted from 1.
-	Line    int
-	Account user.ImportedAccount
-	Err     error
+	// Line is the line on which the row starts, counted from 1. Skipped counts the further lines that a misplaced quote has swallowed.
+	Line, Skipped int
+	Account       user.ImportedAccount
+	Err           error
 }
 
-// Read calls handle for each row that is not empty, in the order of the file. It calls notify once for each fact that the user should
-// check, such as an ignored column. It stops with an error if handle fails, or if the rest of the file cannot be read.
-func Read(in io.Reader, notify func(string), handle func(Row) error) (err error) {
-	r := &reader{notify: notify, notices: map[string]bool{}, firstLines: map[uint64]int{}, seed: maphash.MakeSeed()}
-	r.lines = bufio.NewScanner(transform.NewReader(in, unicode.BOMOverride(transform.Nop)))
-	r.lines.Buffer(nil, maxRowBytes)
-	r.lines.Split(splitLines)
-	for err == nil && r.nextLine() {
-		if r.splitRow == nil {
-			if err = r.detectFormat(); r.splitRow == nil || r.header != nil {
-				continue
-			}
-		}
-		line := r.line
-		if values, splitErr := r.splitRow(); values != nil || splitErr != nil {
-			account, parseErr := parseAccount(values)
-			emailErr, idErr := r.checkUnique("email", strings.ToLower(account.Email), line), r.checkUnique("id", account.ID, line)
-			err = handle(Row{Line: line, Account: account, Err: cmp.Or(splitErr, parseErr, emailErr, idErr)})
-		}
+// Read calls handle for each row that is not empty, in the order of the file. columns maps the names of columns to [Fields], where the
+// usual names do not fit. Read calls notify once for each fact that the user should check, such as an ignored column. It stops with an
+// error if handle fails, or if the rest of the file cannot be read.
+func Read(in io.Reader, columns map[string]string, notify func(string), handle func(Row) error) (err error) {
+	r := &reader{notify: notify, handle: handle, notices: map[string]bool{}, firstLines: map[uint64]int{}, seed: maphash.MakeSeed()}
+	r.columns = columnMatcher{chosen: columns, known: map[string]column{}, notify: r.notifyOnce}
+	if in, err = decompress(bufio.NewReader(in)); err != nil {
+		return err
 	}
-	if r.lines.Err() != nil {
-		return fmt.Errorf("cannot read line %d: %w", r.line+1, r.lines.Err())
-	} else if err == nil && r.splitRow == nil {
-		return errors.New("found no header with a column named email: the file must be CSV with a header, or JSON Lines")
+	text := bufio.NewReaderSize(transform.NewReader(in, unicode.BOMOverride(transform.Nop)), maxRowBytes)
+	if start, _ := text.Peek(maxRowBytes); !documentStart.Match(start) { // a later read repeats the error
+		return cmp.Or(r.readLines(text), r.columns.checkChosenExist(false))
 	}
-	return err
+	r.splitRow = r.splitJSON
+	r.notifyOnce("the file is one JSON document, so each of its accounts counts as one line")
+	err = readDocument(text, func(account []byte) error {
+		r.setLine(string(account))
+		return r.readRow()
+	})
+	return cmp.Or(err, r.columns.checkChosenExist(false))
+}
+
+func decompress(in *bufio.Reader) (io.Reader, error) {
+	switch magic, _ := in.Peek(3); string(magic) { // a later read repeats the error
+	case "\x1f\x8b\x08":
+		return gzip.NewReader(in)
+	case "PK\x03":
+		return nil, errors.New("the file is a ZIP archive or a workbook: unpack it, or save it as CSV")
+	}
+	return in, nil
 }
 
 type reader struct {
+	handle  func(Row) error
 	notify  func(string)
 	notices map[string]bool
+	columns columnMatcher
 
 	lines *bufio.Scanner
 	// text is the current line in UTF-8, without the line break. line is its number.
@@ -91,12 +97,54 @@ type reader struct {
 	seed       maphash.Seed
 }
 
+// readLines reads CSV or JSON Lines.
+func (r *reader) readLines(in io.Reader) (err error) {
+	r.lines = bufio.NewScanner(in)
+	r.lines.Buffer(nil, maxRowBytes)
+	r.lines.Split(splitLines)
+	for err == nil && r.nextLine() {
+		if r.splitRow == nil {
+			if err = r.detectFormat(); r.splitRow == nil || r.header != nil {
+				continue
+			}
+		}
+		err = r.readRow()
+	}
+	if r.lines.Err() != nil {
+		return fmt.Errorf("cannot read line %d: %w", r.line+1, r.lines.Err())
+	} else if err == nil && r.splitRow == nil {
+		return errors.New("found no header with a column named email: add a header, name the column with --column NAME=email, or export JSON")
+	}
+	return err
+}
+
+var errQuote = errors.New("a quote is misplaced or not closed")
+
+// readRow passes on the row that starts on the current line, unless it is empty.
+func (r *reader) readRow() error {
+	row := Row{Line: r.line}
+	values, splitErr := r.splitRow()
+	switch {
+	case values == nil && splitErr == nil:
+		return nil
+	case errors.Is(splitErr, errQuote):
+		row.Skipped = r.line - row.Line
+	case splitErr == nil && values["id"] == "" && r.columns.isChosen("id"): // no later import could replace a new ID
+		splitErr = errors.New("the column that --column maps to id is missing or empty")
+	case strings.Contains(values["id"], "|"):
+		r.notifyOnce("an id cannot have a bar, so auth0|123 becomes 123, and github|123 becomes github_123")
+	}
+	row.Account, row.Err = parseAccount(values)
+	row.Err = cmp.Or(splitErr, row.Err, r.checkUnique("email", strings.ToLower(row.Account.Email), row.Line), r.checkUnique("id", row.Account.ID, row.Line))
+	return r.handle(row)
+}
+
 // splitLines is like [bufio.ScanLines], but also ends a line at a lone CR, as Excel for Mac writes it.
 func splitLines(data []byte, atEOF bool) (int, []byte, error) {
 	if i := bytes.IndexAny(data, "\r\n"); i >= 0 && i+1 < len(data) && data[i] == '\r' && data[i+1] != '\n' {
 		return i + 1, data[:i], nil
 	} else if i < 0 && len(data) >= maxRowBytes {
-		return 0, nil, errors.New("the line is longer than 1 MiB; if the file is a JSON array, convert it with jq -c '.[]'")
+		return 0, nil, errors.New("the line is longer than 1 MiB; if the file is JSON, indent it with jq")
 	}
 	return bufio.ScanLines(data, atEOF)
 }
@@ -107,26 +155,28 @@ func (r *reader) nextLine() bool {
 	if !r.lines.Scan() || r.lines.Err() != nil {
 		return false
 	}
-	r.text, r.line = r.lines.Text(), r.line+1
+	r.setLine(r.lines.Text())
+	return true
+}
+
+func (r *reader) setLine(text string) {
+	r.text, r.line = text, r.line+1
 	if !utf8.ValidString(r.text) {
 		r.notifyOnce("reading text that is not UTF-8 as Windows-1252; if the file has another encoding, save it as UTF-8")
 		r.text, _ = charmap.Windows1252.NewDecoder().String(r.text) // this decoder accepts every byte
 	}
-	return true
 }
 
 func (r *reader) notifyOnce(notice string) {
-	if !r.notices[notice] && len(r.notices) < maxNotices {
+	if !r.notices[notice] && (len(r.notices) < maxNotices || !strings.HasPrefix(notice, "ignoring")) {
 		r.notices[notice] = true
 		r.notify(notice)
 	}
 }
 
 var (
-	// multilineJSON matches the first line of a JSON array, or of an indented object.
-	multilineJSON = regexp.MustCompile(`^\s*(\[\s*(\{|\]?$)|\{\s*$)`)
-	// mongoValue matches an ID or a time as MongoDB and Auth0 export it.
-	mongoValue = regexp.MustCompile(`^\{\s*"\$(oid|date)"\s*:\s*"([^"]*)"\s*\}$`)
+	// escapedAddress matches an address in Auth0's CSV, which puts an apostrophe before each text to protect spreadsheets.
+	escapedAddress = regexp.MustCompile(`^'\S+@\S*[^']$`)
 	// splitArgon2 matches an Argon2 hash that is cut at its first comma. Counting cells does not find each such row, because the row's
 	// last cells may be empty.
 	splitArgon2 = regexp.MustCompile(`\$argon2\w*\$(v=\d+\$)?m=\d+$`)
@@ -136,18 +186,18 @@ var (
 // as a title, as does Excel's "sep=" line.
 func (r *reader) detectFormat() (err error) {
 	switch {
-	case multilineJSON.MatchString(r.text):
-		return errors.New("the file is JSON, but not one object per line: convert an array with jq -c '.[]', or objects with jq -c")
 	case strings.HasPrefix(strings.TrimSpace(r.text), "{"):
 		r.splitRow = r.splitJSON
 	case !strings.Contains(r.text, "@") && !hashPart.MatchString(r.text): // a data row can have the value "email" too
 		for _, separator := range ",;\t|" {
 			cells, _ := parseCSV(r.text, separator) // a wrong separator can cause an error
-			if len(cells) > len(r.header) && slices.ContainsFunc(cells, func(name string) bool { return fieldOf(name) == "email" }) {
+			if len(cells) > len(r.header) && slices.ContainsFunc(cells, func(name string) bool { return r.columns.columnOf(name).field == "email" }) {
 				r.splitRow, r.header, r.separator = r.splitCSV, cells, separator
 			}
 		}
-		_, err = r.matchColumns(r.header, r.header)
+		if _, err = r.columns.match(r.withHeader(nil)); err == nil && r.header != nil {
+			err = r.columns.checkChosenExist(true) // before any row is stored
+		}
 	}
 	return err
 }
@@ -178,7 +228,7 @@ func (r *reader) splitCSV() (map[string]string, error) {
 	}
 	switch {
 	case err != nil && !errors.Is(err, io.EOF):
-		return nil, fmt.Errorf("a quote is misplaced or not closed (skipped to the end of line %d): quote the whole cell, and double each quote in it", r.line)
+		return nil, fmt.Errorf("%w (skipped to the end of line %d): quote the whole cell, and double each quote in it", errQuote, r.line)
 	case length == 0:
 		return nil, nil
 	case slices.ContainsFunc(cells, splitArgon2.MatchString):
@@ -186,50 +236,36 @@ func (r *reader) splitCSV() (map[string]string, error) {
 	case length > len(r.header):
 		return nil, fmt.Errorf("the row has %d cells, but the header has %d: put values that contain %q in double quotes", length, len(r.header), r.separator)
 	}
-	return r.matchColumns(r.header, cells[:length])
+	return r.columns.match(r.withHeader(cells[:length]))
+}
+
+// withHeader returns a cell for each column of the header.
+func (r *reader) withHeader(values []string) []cell {
+	cells, isEscaped := make([]cell, len(r.header)), slices.ContainsFunc(values, escapedAddress.MatchString)
+	for i, name := range r.header {
+		if cells[i].name = name; i < len(values) {
+			cells[i].text = values[i]
+		}
+		if isEscaped {
+			cells[i].text = strings.TrimPrefix(cells[i].text, "'")
+		}
+	}
+	return cells
 }
 
 func (r *reader) splitJSON() (map[string]string, error) {
-	var object map[string]json.RawMessage
-	if strings.TrimSpace(r.text) == "" {
+	switch cells := jsonCells("", r.text); {
+	case strings.TrimSpace(r.text) == "":
 		return nil, nil
-	} else if json.Unmarshal([]byte(r.text), &object) != nil {
-		return nil, errors.New("the line is not one JSON object") // the error of encoding/json can quote a part of a hash
+	case cells == nil:
+		return nil, errors.New("the line is not one JSON object with values")
+	case cells[0].name != "fields" || !hasColumn(cells, "model"):
+		return r.columns.match(cells)
+	case strings.Contains(r.text, `"last_login"`): // Django's dumpdata, in which each model of users has that field
+		return r.columns.match(append(jsonCells("", cells[0].text), cells[1:]...))
 	}
-	keys, cells := slices.Sorted(maps.Keys(object)), make([]string, len(object))
-	for i, key := range keys {
-		// Values other than strings and null stay as written, so that a large number keeps all its digits.
-		if json.Unmarshal(object[key], &cells[i]) != nil {
-			cells[i] = mongoValue.ReplaceAllString(string(object[key]), "$2")
-		}
-	}
-	return r.matchColumns(keys, cells)
-}
-
-// matchColumns returns the cells by the field that their column name means. There must be a name for each cell.
-func (r *reader) matchColumns(names, cells []string) (map[string]string, error) {
-	values := map[string]string{}
-	for i, cell := range cells {
-		f := fieldOf(names[i])
-		if names[i] == "confirmed_at" && slices.Contains(names, "email_confirmed_at") {
-			f = "" // Supabase has both, and its confirmed_at may be about a phone number
-		}
-		switch _, taken := values[f]; {
-		case taken:
-			first := slices.IndexFunc(names, func(name string) bool { return fieldOf(name) == f })
-			return nil, fmt.Errorf("the columns %q and %q both mean %s: remove or rename one", names[first], names[i], f)
-		case f != "" && f != "password_hash" && hashPart.MatchString(cell): // a hash must not be stored as a name, or quoted in an error
-			return nil, fmt.Errorf("%s holds a password hash: check the order of the cells", f)
-		case f == "" && hashPart.MatchString(cell) && !slices.ContainsFunc(names, func(name string) bool { return fieldOf(name) == "password_hash" }):
-			// A repeated import would not add the password to the account.
-			return nil, fmt.Errorf("the column %.60q holds a password hash: rename it to password_hash, or remove it", names[i])
-		case f != "":
-			values[f] = strings.TrimSpace(cell)
-		case cell != "" || names[i] != "":
-			r.notifyOnce(fmt.Sprintf("ignoring the column %.60q", names[i]))
-		}
-	}
-	return values, nil
+	r.notifyOnce("skipping the rows of Django models that are not users")
+	return nil, nil
 }
 
 // checkUnique records the value, and fails if an earlier line had it. The node cannot do this check: it would count the repeated row as

@@ -2,6 +2,7 @@ package accountfile
 
 import (
 	"cmp"
+	"compress/gzip"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -24,8 +25,10 @@ const (
 )
 
 // read reads a file one byte at a time, so that each line break and character also spans two reads.
-func read(file string) (rows []Row, notices []string, err error) {
-	err = Read(iotest.OneByteReader(strings.NewReader(file)), func(notice string) { notices = append(notices, notice) }, func(row Row) error {
+func read(file string) ([]Row, []string, error) { return readWith(nil, file) }
+
+func readWith(columns map[string]string, file string) (rows []Row, notices []string, err error) {
+	err = Read(iotest.OneByteReader(strings.NewReader(file)), columns, func(notice string) { notices = append(notices, notice) }, func(row Row) error {
 		rows = append(rows, row)
 		return nil
 	})
@@ -44,6 +47,11 @@ func readCell(t *testing.T, column, value string) Row {
 func TestFormats(t *testing.T) {
 	t.Parallel()
 	const plain = "id,email,name,roles\n12345678901234567890,jose@example.com,José,\n"
+	const object = `{"id":12345678901234567890,"email":"jose@example.com","name":"José"}`
+	var zipped strings.Builder
+	z := gzip.NewWriter(&zipped)
+	_, err := z.Write([]byte(plain))
+	require.NoError(t, cmp.Or(err, z.Close()))
 	utf16 := func(order unicode.Endianness) string {
 		text, err := unicode.UTF16(order, unicode.UseBOM).NewEncoder().String(plain)
 		require.NoError(t, err)
@@ -67,8 +75,12 @@ func TestFormats(t *testing.T) {
 		"empty rows":       {strings.ReplaceAll(plain, "\n", ",,\n\n,,,\n"), 4},
 		"short row":        {strings.TrimSuffix(plain, ",\n"), 2},
 		"aliases and NULL": {"User ID,E-Mail,first_name,lastName,ROLE\n12345678901234567890,jose@example.com,José,NULL,\\N", 2},
-		"Supabase":         {"id,email,name,email_confirmed_at,confirmed_at\n12345678901234567890,jose@example.com,José,,2024-01-02", 2},
-		"MongoDB":          {`{"_id":{"$oid":"12345678901234567890"},"email":"jose@example.com","name":"José"}`, 1},
+		"Supabase":         {"id,email,name,EMAIL_CONFIRMED_AT,Confirmed At\n12345678901234567890,jose@example.com,José,,2024-01-02", 2},
+		"gzip":             {zipped.String(), 2},
+		"array":            {"[" + object + "]\n[]", 1},
+		"list of users":    {`{"realm":"shop","users":[` + object + `],"clients":[{}]}`, 1},
+		"indented object":  {"{\r\n" + object[1:], 1},
+		"MongoDB":          {`{"_id":{"$oid":"12345678901234567890"},"alt_id":null,"users":[],"email":"jose@example.com","name":"José"}`, 1},
 		"JSON Lines":       {"\ufeff\n" + `{"uid":12345678901234567890,"email":"jose@example.com","displayName":"Jos\u00e9","roles":[],"created":null}` + "\r\n\n", 2},
 	} {
 		rows, _, err := read(tc.file)
@@ -91,6 +103,16 @@ func TestValues(t *testing.T) {
 		{"password", []string{bcryptHash, "{bcrypt}" + bcryptHash, "bcrypt$" + bcryptHash}, user.ImportedAccount{PasswordHash: bcryptHash}},
 		{"passwordHash", []string{argon2Hash, "{argon2}" + argon2Hash, "argon2" + argon2Hash}, user.ImportedAccount{PasswordHash: argon2Hash}},
 		{"password", []string{"bcrypt_sha256$" + bcryptHash}, user.ImportedAccount{PasswordHash: "bcrypt_sha256$" + bcryptHash}},
+		{"name", []string{"A\tB"}, user.ImportedAccount{Name: "A B"}},
+		{"locked_at", []string{"2024-01-02 15:04:00"}, user.ImportedAccount{Suspended: true}},
+		{"deleted_at", []string{"2024-01-02 15:04:00"}, user.ImportedAccount{Suspended: true}},
+		{"isBanned", []string{"", "f", "0000-00-00 00:00:00"}, user.ImportedAccount{}},
+		{"is_active", []string{"0", ""}, user.ImportedAccount{Suspended: true}},
+		{"banned_until", []string{"2999-01-02", "infinity"}, user.ImportedAccount{Suspended: true}},
+		{"banned_until", []string{"2024-01-02", ""}, user.ImportedAccount{}},
+		{"fields", []string{`{"role":"admin"}`}, user.ImportedAccount{}},
+		{"status", []string{"Banned", "inactive"}, user.ImportedAccount{Suspended: true}},
+		{"state", []string{"active", "Ohio", ""}, user.ImportedAccount{}},
 		{"name", []string{"Null"}, user.ImportedAccount{Name: "Null"}},
 		{"created", []string{"2024-01-02", "2024/1/2", "02.01.2024", "2 Jan 2024", "January 2, 2024"}, user.ImportedAccount{CreatedAt: at.Truncate(24 * time.Hour)}},
 		{"created", []string{"2024-01-02 15:04:00.25+00", "1704207840250", "1704207840.25"}, user.ImportedAccount{CreatedAt: at.Add(time.Second / 4)}},
@@ -131,7 +153,7 @@ func TestBadRows(t *testing.T) {
 		{header + "1,a@x," + argon2Hash + ",,", 2, "put the hash in double quotes"},
 		{header + "1,a@x,,Lovelace, Ada,2024-01-02", 2, "has 6 cells, but the header has 5"},
 		{header + "1,a@x,," + bcryptHash, 2, "name holds a password hash"},
-		{header + "1,a@x,,,pbkdf2_sha256$1$SECRET", 2, "(hidden)"},
+		{header + "1,a@x,,,scrypt$1$SECRET", 2, "(hidden)"},
 		{header + `1,a@x,,Ada "the first`, 2, "a quote is misplaced"},
 		{header + "1,a@x,,\"Ada\n2,b@x,,\"Bob", 2, "skipped to the end of line 3"},
 		{header + "1,a@x,,\"two\r\n\r\n\"\"lines\"\"\"\n2,A@X", 5, "line 2 has the same email"},
@@ -160,14 +182,33 @@ func TestUnreadableFiles(t *testing.T) {
 		"":                                 "found no header",
 		"1,a@x,email,SECRET\n":             "found no header",
 		"email,confirmed_at,verified\na@x": `"confirmed_at" and "verified" both mean email_verified`,
-		`[{"email":"a@x"}]`:                "jq -c '.[]'",
-		"[\n  {\n":                         "jq -c '.[]'",
-		"{\n  \"email\": \"a@x\"\n}":       "one object per line",
+		"PK\x03\x04":                       "unpack it",
 	} {
 		rows, notices, err := read(file)
 		require.ErrorContains(t, err, want)
 		require.Empty(t, rows)
 		require.Empty(t, notices)
+	}
+}
+
+func TestChosenColumns(t *testing.T) {
+	t.Parallel()
+	const file = "login,email,role,meta,deleted\na@x,b@x,boss,\"{\"\"gone\"\":true}\",0"
+	rows, _, err := readWith(map[string]string{"login": "email", "role": Ignore, "meta.gone": "suspended"}, file)
+	require.NoError(t, err)
+	require.Equal(t, []Row{{Line: 2, Account: user.ImportedAccount{Email: "a@x", Suspended: true}}}, rows)
+	for _, misspelt := range []string{"gone", "meta.gon"} {
+		_, _, err = readWith(map[string]string{misspelt: "suspended"}, file)
+		require.ErrorContains(t, err, "found no column")
+	}
+}
+
+func TestIncompleteDocumentFails(t *testing.T) {
+	t.Parallel()
+	const file = "{\n" + `"realm":"shop","users":[{"email":"a@x"},{"email":"b@x"}],"more":1}`
+	for length := 2; length < len(file); length++ {
+		_, _, err := read(file[:length])
+		require.ErrorContains(t, err, "incomplete", file[:length])
 	}
 }
 
@@ -177,7 +218,7 @@ func TestIncompleteLineIsNoRow(t *testing.T) {
 		"line 2: disk failed":                   iotest.ErrReader(errors.New("disk failed")),
 		"line 2: the line is longer than 1 MiB": strings.NewReader(strings.Repeat("m", maxRowBytes)),
 	} {
-		err := Read(io.MultiReader(strings.NewReader("email\na@example.co"), rest), nil, func(Row) error { return errors.New("got a row") })
+		err := Read(io.MultiReader(strings.NewReader("email\na@example.co"), rest), nil, nil, func(Row) error { return errors.New("got a row") })
 		require.ErrorContains(t, err, want)
 	}
 }
@@ -196,6 +237,7 @@ func FuzzRead(f *testing.F) {
 	f.Add("sep=;\r\nid;E-Mail;name;hash;verified;roles;created\r\n1;a@x;\"Jos\xe9\n\";" + argon2Hash + ";t;{a,b};2024-01-02 15:04:05+01\r2;b@x")
 	f.Add(`{"id":1,"email":"a@x","roles":["a"],"created":1704207840250,"hash":"` + bcryptHash + "\"}\n{")
 	f.Add("\xff\xfem\x00a\x00i\x00l\x00\n\x00a\x00")
+	f.Add(`{"users":[{"fields":{"email":"a@x"},"enabled":false,"credentials":[{"type":"password","secretData":"{\"salt\":\"a\"}"}]}]}`)
 	f.Fuzz(func(t *testing.T, file string) {
 		rows, _, _ := read(file)
 		previous := 0

@@ -16,6 +16,7 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/order"
 	"holon/modules/registry"
 	"holon/modules/storage"
 	"holon/modules/user"
@@ -75,27 +76,32 @@ func buildFxGraph(s *settings.Settings, n modules.Node, log *slog.Logger, extra 
 
 // adminClients has the module clients that the admin API calls. A client is nil if the program does not have its module.
 type adminClients struct {
-	users    user.Service
-	mail     user.MailAdmin
-	accounts user.Operators
-	registry registry.Service
+	users     user.Service
+	mail      user.MailAdmin
+	accounts  user.Operators
+	registry  registry.Service
+	customers order.Customers
 }
 
 // provideAdminClients returns the fx option that provides *adminClients. Modules see the calls of these clients as coming from a
 // caller named "node".
 func provideAdminClients(p program.Program) (fx.Option, error) {
 	needs := slices.DeleteFunc([]string{"registry", "user"}, func(name string) bool { return !p.HasModule(name) })
+	if p.HasExampleShop() {
+		needs = append(needs, "order")
+	}
 	type optionalClients struct {
 		fx.In
 
-		Users    user.Service     `optional:"true"`
-		Mail     user.MailAdmin   `optional:"true"`
-		Accounts user.Operators   `optional:"true"`
-		Registry registry.Service `optional:"true"`
+		Users     user.Service     `optional:"true"`
+		Mail      user.MailAdmin   `optional:"true"`
+		Accounts  user.Operators   `optional:"true"`
+		Registry  registry.Service `optional:"true"`
+		Customers order.Customers  `optional:"true"`
 	}
 	return modules.Part(p.Modules, "node", contract.Node, needs,
 		fx.Provide(func(c optionalClients) *adminClients {
-			return &adminClients{users: c.Users, mail: c.Mail, accounts: c.Accounts, registry: c.Registry}
+			return &adminClients{users: c.Users, mail: c.Mail, accounts: c.Accounts, registry: c.Registry, customers: c.Customers}
 		}))
 }
 

@@ -206,7 +206,7 @@ func (p *nodeComponents) newAdminAPI(peers admin.PeerClient, probes *adminapi.Pr
 		Restart:      &adminapi.RestartHandler{Node: name, Host: g.Host, Control: p.moduleControl, Ready: p.state.Ready, HoldBackups: p.backups.TryPauseBackups, Log: p.log},
 		Flows:        g.Host.Flows,
 		Schedules:    &adminapi.ScheduleHandler{Host: g.Host},
-		Users:        &adminapi.UserHandler{Users: g.AdminClients.users, Accounts: g.AdminClients.accounts, Mail: g.AdminClients.mail},
+		Users:        &adminapi.UserHandler{Users: g.AdminClients.users, Accounts: g.AdminClients.accounts, Mail: g.AdminClients.mail, Customers: g.AdminClients.customers},
 	}
 }
 

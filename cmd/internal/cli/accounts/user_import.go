@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -21,20 +23,23 @@ import (
 
 const (
 	// maxBatchBytes is the admin port's limit for a request body, less the JSON around the accounts.
-	maxBatchBytes = 64<<10 - len(`{"accounts":[],"dry_run":true}`+"\n")
+	maxBatchBytes = 64<<10 - len(`{"accounts":[],"dry_run":true,"drop_unsupported_hashes":true}`+"\n")
 	// batchesPerStatusLine gives a pipe or a log file one line of progress for about 10,000 accounts.
 	batchesPerStatusLine = 30
 )
 
-const userImportHelp = `import creates accounts from a CSV or JSON Lines file, or from standard input if FILE is -. It sends no mail and changes no existing account, so you can repeat it. It names each bad row, imports the other rows, and then exits with code 1.
+const userImportHelp = `import creates accounts from a CSV, JSON or JSON Lines file, or from standard input if FILE is -. It reads the exports of Supabase, Auth0, Clerk, Keycloak and Django as they are. It sends no mail. It names each bad row, imports the other rows, and then exits with code 1.
 
-Only the column email is required. Usual names such as user_id, encrypted_password and date_joined work too. Start with --dry-run, which also names the columns that are ignored.
+You can repeat an import. That completes the accounts that nobody has used or changed, and changes no others.
+
+Only the field email is required. Usual column names such as user_id, encrypted_password and banned_until work too, and --column maps any other. Start with --dry-run, which also names the columns that are ignored.
 
   id              letters, digits, - and _; by default a new ID
   email           the address
   name            or first_name and last_name
-  password_hash   bcrypt or Argon2; without it, the owner resets the password
+  password_hash   bcrypt, Argon2 or PBKDF2; without it, the owner resets the password
   email_verified  true, false, or the time of the verification
+  suspended       true, false, or the time of the suspension; or active, or suspended_until
   roles           separated by commas, semicolons or spaces
   created_at      2024-12-31, 2024-12-31 23:59:00 (UTC), RFC 3339 or Unix time`
 
@@ -42,9 +47,14 @@ func newUserImportCommand(e program.CommandEnvironment) *cobra.Command {
 	finder := cmdutil.NodeFinder{AnyNode: true}
 	im := accountImport{fileName: "stdin"}
 	c := &cobra.Command{
-		Use: "import FILE", Short: "create accounts from a CSV or JSON Lines file, with their password hashes", Args: cmdutil.ArgsFromUsage,
-		Long: userImportHelp, Example: "  holon user import users.csv --dry-run\n  jq -c '.[]' users.json | holon user import -",
+		Use: "import FILE", Short: "create accounts from a CSV or JSON file, with their password hashes", Args: cmdutil.ArgsFromUsage,
+		Long: userImportHelp, Example: "  holon user import users.csv --dry-run\n  holon user import users.json --column login=email --column role=ignore",
 		RunE: func(c *cobra.Command, args []string) error {
+			for name, field := range im.columns {
+				if !slices.Contains(accountfile.Fields(), field) {
+					return exit.UsageError(c, fmt.Sprintf("--column %s=%s must end with one of %s", name, field, strings.Join(accountfile.Fields(), ", ")))
+				}
+			}
 			in := e.In
 			if args[0] != "-" {
 				f, err := os.Open(args[0])
@@ -65,31 +75,41 @@ func newUserImportCommand(e program.CommandEnvironment) *cobra.Command {
 		},
 	}
 	c.Flags().BoolVar(&im.dryRun, "dry-run", false, "check every row, but store nothing")
+	c.Flags().StringToStringVar(&im.columns, "column", nil, "`NAME=FIELD` reads a column as that field, and NAME=ignore leaves it out; repeat it for more")
+	c.Flags().BoolVar(&im.dropHashes, "drop-unsupported-hashes", false, "import an account without a password if its hash is not supported")
 	finder.AddFlags(c)
 	return c
 }
 
 // accountImport sends the rows of a file to a node in batches, and reports the results.
 type accountImport struct {
-	fileName string
-	dryRun   bool
-	node     admin.Client
-	progress *cmdutil.ProgressPrinter
-	stderr   io.Writer
+	fileName           string
+	columns            map[string]string
+	dryRun, dropHashes bool
+	node               admin.Client
+	progress           *cmdutil.ProgressPrinter
+	stderr             io.Writer
 	// batch includes the rows that the reader found bad, so that all bad rows are printed in the file's order. batchBytes is the size of
 	// its accounts as JSON.
-	batch                  []accountfile.Row
-	batchBytes             int
-	created, existing, bad int
+	batch      []accountfile.Row
+	batchBytes int
+	// total is the sum of the node's replies, and bad counts the bad rows.
+	total user.MergeReply
+	bad   int
 }
 
 func (im *accountImport) run(ctx context.Context, in io.Reader) error {
 	notify := func(notice string) { im.warn("%s: %s", im.fileName, notice) }
-	err := accountfile.Read(in, notify, func(row accountfile.Row) error { return im.add(ctx, row) })
+	err := accountfile.Read(in, im.columns, notify, func(row accountfile.Row) error { return im.add(ctx, row) })
 	if err == nil {
 		err = im.flush(ctx)
 	}
 	im.progress.ClearStatus()
+	if t := im.total; t.Created+t.Existing > 0 {
+		im.progress.Println(fmt.Sprintf("%s: %d completed, %d without a password, %d without their id, %d unverified, %d suspended%s",
+			terminal.Plural(t.Created+t.Existing, "account", "accounts"), t.Completed, t.WithoutPassword, t.WithNewID, t.Unverified, t.Suspended,
+			cmdutil.TextIf(t.Suspended == 0, " (not every export says who is banned)")))
+	}
 	switch {
 	case err != nil && len(im.batch) > 0:
 		return exit.Errorf("remove the cause and repeat the command, which skips the accounts that exist",
@@ -121,14 +141,14 @@ func (im *accountImport) add(ctx context.Context, row accountfile.Row) error {
 
 // flush sends the batch, prints its bad rows, and starts a new batch.
 func (im *accountImport) flush(ctx context.Context) error {
-	request, reply := user.ImportRequest{DryRun: im.dryRun}, user.ImportReply{}
+	request, reply := user.MergeRequest{ImportRequest: user.ImportRequest{DryRun: im.dryRun}, DropUnsupportedHashes: im.dropHashes}, user.MergeReply{}
 	var sent []*accountfile.Row
 	for i, row := range im.batch {
 		if row.Err == nil {
 			request.Accounts, sent = append(request.Accounts, row.Account), append(sent, &im.batch[i])
 		}
 	}
-	if err := im.node.Post(ctx, "/user/import", request, &reply); err != nil {
+	if err := im.node.Post(ctx, "/user/merge", request, &reply); err != nil {
 		return err
 	}
 	for i, row := range sent {
@@ -138,11 +158,14 @@ func (im *accountImport) flush(ctx context.Context) error {
 	}
 	for _, row := range im.batch {
 		if row.Err != nil {
-			im.bad++
+			im.bad += 1 + row.Skipped
 			im.warn("%s:%d: %v", im.fileName, row.Line, row.Err)
 		}
 	}
-	im.created, im.existing, im.batch, im.batchBytes = im.created+reply.Created, im.existing+reply.Existing, nil, 0
+	t := &im.total
+	t.Created, t.Existing, t.Completed, t.WithNewID = t.Created+reply.Created, t.Existing+reply.Existing, t.Completed+reply.Completed, t.WithNewID+reply.WithNewID
+	t.WithoutPassword, t.Suspended, t.Unverified = t.WithoutPassword+reply.WithoutPassword, t.Suspended+reply.Suspended, t.Unverified+reply.Unverified
+	im.batch, im.batchBytes = nil, 0
 	im.progress.SetStatus("so far: " + im.summary())
 	return nil
 }
@@ -158,5 +181,5 @@ func (im *accountImport) summary() string {
 	if im.dryRun {
 		format = "dry run: %d would be created, %d exist already, %s"
 	}
-	return fmt.Sprintf(format, im.created, im.existing, terminal.Plural(im.bad, "bad row", "bad rows"))
+	return fmt.Sprintf(format, im.total.Created, im.total.Existing, terminal.Plural(im.bad, "bad row", "bad rows"))
 }

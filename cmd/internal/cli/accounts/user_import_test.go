@@ -65,7 +65,7 @@ func TestImportKeepsBatchesWithinLimits(t *testing.T) {
 	for _, name := range []string{"", strings.Repeat("<", 100)} { // JSON needs six bytes for each "<"
 		stdout, _, err := importToFakeNode(t, csvOfAccounts(1200, name))
 		require.NoError(t, err)
-		require.Regexp(t, `^(so far: .*\n)+1200 created, 0 existed already, 0 bad rows\n$`, stdout)
+		require.Regexp(t, `^(so far: .*\n)+1200 accounts: .*\n1200 created, 0 existed already, 0 bad rows\n$`, stdout)
 	}
 }
 
@@ -74,6 +74,12 @@ func TestImportNamesBadRowsInOrder(t *testing.T) {
 	_, stderr, err := importToFakeNode(t, "email,name\na@x\nA@x\nrefused\nb@x,"+strings.Repeat("n", 64<<10)+"\nc@x\n")
 	require.Regexp(t, `^f.csv:3: line 2 has .*\nf.csv:4: not an address\nf.csv:5: the account has \d+ bytes.*\n$`, stderr)
 	require.Equal(t, &exit.Error{Code: exit.Failed, Text: "2 created, 0 existed already, 3 bad rows"}, err)
+}
+
+func TestImportCountsTheRowsThatAQuoteSwallows(t *testing.T) {
+	t.Parallel()
+	_, _, err := importToFakeNode(t, strings.Replace(csvOfAccounts(1002, "Ada"), "1@example.com,", `1@example.com,"`, 1))
+	require.Equal(t, &exit.Error{Code: exit.Failed, Text: "1 created, 0 existed already, 1001 bad rows"}, err)
 }
 
 func TestImportSaysWhereItStopped(t *testing.T) {

@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"net/http"
 
+	"holon/modules/order"
 	"holon/modules/user"
+	"holon/transport/contract"
 	"holon/transport/status"
 )
 
@@ -17,6 +19,8 @@ type UserHandler struct {
 	Users    user.Service
 	Accounts user.Operators
 	Mail     user.MailAdmin
+	// Customers is nil if the program lacks the example shop.
+	Customers order.Customers
 }
 
 // mount adds the routes under /user/. Even the read-only routes need the token, because they return email addresses.
@@ -43,7 +47,40 @@ func (h *UserHandler) mount(mux *http.ServeMux, auth *Auth) {
 	mux.HandleFunc("POST /user/suspend", auth.commandHandler("user suspend", userModuleCommand(support, suspendCommand(false))))
 	mux.HandleFunc("POST /user/unsuspend", auth.commandHandler("user unsuspend", userModuleCommand(support, suspendCommand(true))))
 	importer, _ := h.Accounts.(user.Importer)
-	mux.HandleFunc("POST /user/import", auth.redactedCommandHandler(redactImport, "user import", userModuleCommand(importer, user.Importer.ImportAccounts)))
+	mux.HandleFunc("POST /user/import", auth.redactedCommandHandler(redactImport, "user import", userModuleCommand(importer,
+		func(m user.Importer, ctx context.Context, r user.ImportRequest) (user.ImportReply, error) {
+			if err := h.addKnownIDs(ctx, &r); err != nil {
+				return user.ImportReply{}, err
+			}
+			return m.ImportAccounts(ctx, r)
+		})))
+	merger, _ := h.Accounts.(user.Merger)
+	mux.HandleFunc("POST /user/merge", auth.redactedCommandHandler(redactImport, "user import", userModuleCommand(merger,
+		func(m user.Merger, ctx context.Context, r user.MergeRequest) (user.MergeReply, error) {
+			if err := h.addKnownIDs(ctx, &r.ImportRequest); err != nil {
+				return user.MergeReply{}, err
+			}
+			return m.MergeAccounts(ctx, r)
+		})))
+}
+
+// addKnownIDs adds the IDs that the order module knows, because release 0.4's user module has kept no lasting record of deletions.
+func (h *UserHandler) addKnownIDs(ctx context.Context, r *user.ImportRequest) error {
+	var given order.UserIDs
+	for _, account := range r.Accounts {
+		if account.ID != "" && contract.IsText(account.ID) { // PostgreSQL would fail the whole query for a NUL
+			given.IDs = append(given.IDs, account.ID)
+		}
+	}
+	if h.Customers == nil || given.IDs == nil {
+		return nil
+	}
+	known, err := h.Customers.FindKnown(ctx, given)
+	if err != nil {
+		return status.New(status.Unavailable, "", "an import with ids needs the module order, which knows the ids of deleted accounts: %v", err)
+	}
+	r.KnownIDs = append(r.KnownIDs, known.IDs...)
+	return nil
 }
 
 func (h *UserHandler) promote(ctx context.Context, r user.PromoteRequest) (any, error) {

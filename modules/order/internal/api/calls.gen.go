@@ -12,6 +12,7 @@ import (
 // everyMethodOfTheContract is what the implementation of module order must have.
 type everyMethodOfTheContract interface {
 	order.Service
+	order.Customers
 }
 
 // This fails to compile when an interface has changed since this file was written.
@@ -25,6 +26,7 @@ func Methods[T everyMethodOfTheContract](impl T) []rpc.Handler { return generate
 // generatedHandlers is not generic, because Go compiles a generic function again in each package that uses it.
 func generatedHandlers(impl everyMethodOfTheContract) []rpc.Handler {
 	return []rpc.Handler{
+		rpc.Handle(order.FindKnown, impl.FindKnown),
 		rpc.Handle(order.Place, impl.Place),
 		rpc.Handle(order.Get, impl.Get),
 		rpc.Handle(order.List, impl.List),
@@ -36,20 +38,26 @@ func generatedHandlers(impl everyMethodOfTheContract) []rpc.Handler {
 // NewClient is the Client of module order. Its result implements every interface of the contract.
 func NewClient(link rpc.Link) order.Service {
 	return &generatedClient{
-		callPlace:   rpc.Bind(link, order.Place),
-		callGet:     rpc.Bind(link, order.Get),
-		callList:    rpc.Bind(link, order.List),
-		callConfirm: rpc.Bind(link, order.Confirm),
-		callCancel:  rpc.Bind(link, order.Cancel),
+		callFindKnown: rpc.Bind(link, order.FindKnown),
+		callPlace:     rpc.Bind(link, order.Place),
+		callGet:       rpc.Bind(link, order.Get),
+		callList:      rpc.Bind(link, order.List),
+		callConfirm:   rpc.Bind(link, order.Confirm),
+		callCancel:    rpc.Bind(link, order.Cancel),
 	}
 }
 
 type generatedClient struct {
-	callPlace   func(context.Context, order.PlaceRequest) (order.Result, error)
-	callGet     func(context.Context, order.GetRequest) (order.Order, error)
-	callList    func(context.Context, order.ListRequest) (order.Page, error)
-	callConfirm func(context.Context, order.ChangeRequest) (order.Result, error)
-	callCancel  func(context.Context, order.ChangeRequest) (order.Result, error)
+	callFindKnown func(context.Context, order.UserIDs) (order.UserIDs, error)
+	callPlace     func(context.Context, order.PlaceRequest) (order.Result, error)
+	callGet       func(context.Context, order.GetRequest) (order.Order, error)
+	callList      func(context.Context, order.ListRequest) (order.Page, error)
+	callConfirm   func(context.Context, order.ChangeRequest) (order.Result, error)
+	callCancel    func(context.Context, order.ChangeRequest) (order.Result, error)
+}
+
+func (c *generatedClient) FindKnown(ctx context.Context, r order.UserIDs) (order.UserIDs, error) {
+	return c.callFindKnown(ctx, r)
 }
 
 func (c *generatedClient) Place(ctx context.Context, r order.PlaceRequest) (order.Result, error) {

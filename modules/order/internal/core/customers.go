@@ -43,6 +43,12 @@ func (c *Core) requireUserExists(ctx context.Context, id string) error {
 
 var errUserDeleted = status.New(status.NotFound, "user_not_found", "the account of this order was deleted")
 
+// FindKnown returns those of the given users who are customers or have orders.
+func (c *Core) FindKnown(ctx context.Context, r order.UserIDs) (order.UserIDs, error) {
+	ids, err := c.store.KnownUsers(ctx, r.IDs)
+	return order.UserIDs{IDs: ids}, err
+}
+
 // UserChanged records that a user exists, in the transaction of ctx. An outdated event changes nothing.
 func (c *Core) UserChanged(ctx context.Context, e user.Changed) error {
 	return c.store.MergeCustomer(ctx, store.Customer{UserID: e.ID, Version: e.Version})

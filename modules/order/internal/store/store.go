@@ -14,6 +14,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"holon/modules/order"
@@ -38,11 +39,12 @@ var (
 type Store struct {
 	// oneRow has the same queries as q, but runs them with storage.ExecOne, so that many orders share their round trips to PostgreSQL.
 	q, oneRow *db.Queries
+	sqlDB     *sql.DB
 }
 
 // New returns the module's store. It runs no query, because the database is opened later.
 func New(sqlDB *sql.DB) *Store {
-	return &Store{q: db.New(sqlDB), oneRow: db.New(storage.OneRow(sqlDB, ErrNoCustomer))}
+	return &Store{q: db.New(sqlDB), oneRow: db.New(storage.OneRow(sqlDB, ErrNoCustomer)), sqlDB: sqlDB}
 }
 
 // aboveAllIDs sorts after every order ID. It is the starting point for the first page of a list in descending order.
@@ -137,6 +139,19 @@ func (s *Store) Customer(ctx context.Context, userID string) (Customer, error) {
 		return Customer{}, ErrNoCustomer
 	}
 	return Customer(row), err
+}
+
+// KnownUsers returns those of the given users who are customers or have orders; after a restore, orders may be all that is left. The query
+// is not among sqlc's, because SQLite and PostgreSQL have no common way to pass a list.
+func (s *Store) KnownUsers(ctx context.Context, userIDs []string) ([]string, error) {
+	list, args := []byte("NULL"), make([]any, len(userIDs))
+	for i, id := range userIDs {
+		list, args[i] = fmt.Appendf(list, ", $%d", i+1), id
+	}
+	var found sql.NullString
+	err := s.sqlDB.QueryRowContext(ctx, fmt.Sprintf(`SELECT string_agg(user_id, ' ') FROM (
+SELECT user_id FROM customers WHERE user_id IN (%s) UNION SELECT user_id FROM orders WHERE user_id IN (%[1]s)) known`, list), args...).Scan(&found)
+	return strings.Fields(found.String), err
 }
 
 // MergeCustomer inserts or updates this module's copy of a user. It never lowers the version and never undoes a deletion.

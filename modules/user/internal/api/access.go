@@ -160,7 +160,7 @@ func (r accessRoutes) endAllSessions(ctx context.Context, in *AccountIDQueryPara
 type changeAccountPasswordIn struct {
 	IDPathParam
 	Body struct {
-		Current  string `json:"current_password" minLength:"1" maxLength:"128" example:"correct horse"`
+		Current  string `json:"current_password" minLength:"1" maxLength:"1024" example:"correct horse"`
 		Password string `json:"password" minLength:"8" maxLength:"128" example:"battery staple"`
 	}
 }

@@ -15,6 +15,7 @@ type everyMethodOfTheContract interface {
 	user.APIKeys
 	user.Census
 	user.Importer
+	user.Merger
 	user.Links
 	user.MailAdmin
 	user.LinkChecker
@@ -46,6 +47,7 @@ func generatedHandlers(impl everyMethodOfTheContract) []rpc.Handler {
 		rpc.Handle(user.CheckAPIKey, impl.CheckAPIKey).WithoutMiddleware(),
 		rpc.Handle(user.Gone, impl.Gone).WithoutMiddleware(),
 		rpc.Handle(user.ImportAccounts, impl.ImportAccounts),
+		rpc.Handle(user.MergeAccounts, impl.MergeAccounts),
 		rpc.Handle(user.RequestReset, impl.RequestReset),
 		rpc.Handle(user.ResetPassword, impl.ResetPassword),
 		rpc.Handle(user.RequestVerification, impl.RequestVerification),
@@ -95,6 +97,7 @@ func NewClient(link rpc.Link) user.Service {
 		callCheckAPIKey:         rpc.Bind(link, user.CheckAPIKey),
 		callGone:                rpc.Bind(link, user.Gone),
 		callImportAccounts:      rpc.Bind(link, user.ImportAccounts),
+		callMergeAccounts:       rpc.Bind(link, user.MergeAccounts),
 		callRequestReset:        rpc.Bind(link, user.RequestReset),
 		callResetPassword:       rpc.Bind(link, user.ResetPassword),
 		callRequestVerification: rpc.Bind(link, user.RequestVerification),
@@ -142,6 +145,7 @@ type generatedClient struct {
 	callCheckAPIKey         func(context.Context, user.CheckAPIKeyRequest) (user.CheckAPIKeyReply, error)
 	callGone                func(context.Context, user.GoneRequest) (user.GoneReply, error)
 	callImportAccounts      func(context.Context, user.ImportRequest) (user.ImportReply, error)
+	callMergeAccounts       func(context.Context, user.MergeRequest) (user.MergeReply, error)
 	callRequestReset        func(context.Context, user.LinkRequest) (user.LinkReply, error)
 	callResetPassword       func(context.Context, user.ResetPasswordRequest) (user.User, error)
 	callRequestVerification func(context.Context, user.LinkRequest) (user.LinkReply, error)
@@ -203,6 +207,10 @@ func (c *generatedClient) Gone(ctx context.Context, r user.GoneRequest) (user.Go
 
 func (c *generatedClient) ImportAccounts(ctx context.Context, r user.ImportRequest) (user.ImportReply, error) {
 	return c.callImportAccounts(ctx, r)
+}
+
+func (c *generatedClient) MergeAccounts(ctx context.Context, r user.MergeRequest) (user.MergeReply, error) {
+	return c.callMergeAccounts(ctx, r)
 }
 
 func (c *generatedClient) RequestReset(ctx context.Context, r user.LinkRequest) (user.LinkReply, error) {

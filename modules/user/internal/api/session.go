@@ -12,7 +12,7 @@ import (
 type loginIn struct {
 	Body struct {
 		Email    string `json:"email" minLength:"1" maxLength:"254" example:"ada@example.com"`
-		Password string `json:"password" minLength:"1" maxLength:"128" example:"correct horse"`
+		Password string `json:"password" minLength:"1" maxLength:"1024" example:"correct horse"`
 	}
 }
 

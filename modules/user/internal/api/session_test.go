@@ -39,7 +39,7 @@ func TestPostSessions(t *testing.T) {
 			require.Equal(t, wrong, unknown)
 		})
 		t.Run("422 for what cannot be a password", func(t *testing.T) {
-			for _, password := range []string{"", strings.Repeat("x", 129)} {
+			for _, password := range []string{"", strings.Repeat("x", 1025)} {
 				post(t, object{"email": "ada@example.com", "password": password}).
 					Problem(t, http.StatusUnprocessableEntity, "invalid")
 			}

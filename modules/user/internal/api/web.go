@@ -119,7 +119,7 @@ type updateIn struct {
 	Body struct {
 		Name    *string `json:"name,omitempty" minLength:"1" maxLength:"200"`
 		Email   *string `json:"email,omitempty" format:"email" maxLength:"254" doc:"If the service verifies addresses, a new address becomes pending_email. Send the current one to cancel."`
-		Current string  `json:"current_password,omitempty" maxLength:"128" doc:"Send it with a new address. Without it, that address gets no reset link until the next sign-in."`
+		Current string  `json:"current_password,omitempty" maxLength:"1024" doc:"Send it with a new address. Without it, that address gets no reset link until the next sign-in."`
 	}
 }
 

@@ -29,6 +29,8 @@ type Account struct {
 	// Pending is zero unless a new address waits for its link to be used.
 	Pending   PendingEmail
 	Suspended bool
+	// Unused is true for an imported account until it first signs in or is changed. AccountRows.Save clears it.
+	Unused bool
 }
 
 // PendingEmail is an address that replaces the account's address when the link that was mailed to it is used. IsConfirmed is true if
@@ -104,6 +106,6 @@ type AccountRows interface {
 	// spelling that differs only in case. Use checkEmailFree for the other spellings.
 	Insert(ctx context.Context, a Account) error
 	Save(ctx context.Context, a Account) error
-	// Remove removes an account with its orders and API keys.
+	// Remove removes an account with its orders and API keys, and records its ID as deleted.
 	Remove(ctx context.Context, id string) error
 }

@@ -11,6 +11,7 @@ import (
 	"holon/modules/modulestest"
 	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
+	"holon/modules/storage/eventlog"
 	"holon/modules/storage/postgres"
 	"holon/modules/storage/postgres/postgrestest"
 	"holon/modules/user"
@@ -31,6 +32,7 @@ func openReplicaStores(t *testing.T, n int) (stores []core.Stores) {
 			Module: "user", Dir: t.TempDir(), Migrations: store.Migrations, Log: slog.New(slog.DiscardHandler), Server: &storage.Server{Database: database},
 		})
 		require.NoError(t, err)
+		eventlog.New(db) // a migration reads its tables
 		stores = append(stores, store.New(db))
 		require.NoError(t, db.Open(t.Context()))
 		t.Cleanup(func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) })

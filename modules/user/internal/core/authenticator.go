@@ -14,6 +14,9 @@ import (
 // would make a signed-in client discard its valid token. Login reports "wrong_credentials" instead of this error.
 var errWrongPassword = status.New(status.PermissionDenied, "wrong_password", "the current password is wrong")
 
+// maxEnteredPassword is above user.MaxPassword, because another system may have allowed a longer password for an imported account.
+const maxEnteredPassword = 1024
+
 // passwordAuthenticator checks the password of an account, within the limits on wrong attempts.
 type passwordAuthenticator struct {
 	store    Store[AccountTables]
@@ -24,7 +27,7 @@ type passwordAuthenticator struct {
 // verifyByEmail returns the account that has this email address and password, or errWrongPassword. The limits on wrong passwords apply
 // to the call.
 func (a *passwordAuthenticator) verifyByEmail(ctx context.Context, req user.LoginRequest) (Account, error) {
-	if utf8.RuneCountInString(req.Password) > user.MaxPassword || len(req.Email) > user.MaxEmail {
+	if utf8.RuneCountInString(req.Password) > maxEnteredPassword || len(req.Email) > user.MaxEmail {
 		// No account can have a password or an email address this long. Clear both, because hashing a very long password is expensive.
 		req.Password, req.Email = "", ""
 	}
@@ -49,7 +52,7 @@ func (a *passwordAuthenticator) verifyByEmail(ctx context.Context, req user.Logi
 	if !ok {
 		return Account{}, errWrongPassword
 	}
-	if a.hasher.isOwnHash(account.PasswordHash) {
+	if a.hasher.isOwnHash(account.PasswordHash) || !checksWholePassword(account.PasswordHash, req.Password) {
 		return account, nil
 	}
 	return a.replaceImportedHash(ctx, account, req.Password, requester)

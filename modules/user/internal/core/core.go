@@ -117,7 +117,7 @@ func New(stores Stores, publisher Publisher, s Settings, clock func() time.Time)
 	return &Core{
 		Accounts: accounts, Passwords: passwords, Sessions: sessions, Revocations: revocations, Roles: roles,
 		Suspensions: &Suspensions{store: stores.Accounts, sessions: sessions},
-		Importer:    &Importer{store: stores.Imports, roles: roles, publisher: publisher, now: now},
+		Importer:    &Importer{store: stores.Imports, roles: roles, hasher: hasher, publisher: publisher, now: now},
 		APIKeys:     &APIKeys{store: stores.APIKeys, revocations: revocations, now: now},
 		SigningKeys: &SigningKeys{store: stores.SigningKeys, now: now, leadTime: s.KeyLead, tokenTTL: s.TokenTTL},
 		Addresses:   &AddressVerifier{store: stores.Accounts, accounts: accounts, passwords: passwords, publisher: publisher, now: now},

@@ -15,6 +15,7 @@ import (
 	"holon/modules/modulestest"
 	"holon/modules/user"
 	"holon/modules/user/internal/core"
+	"holon/transport/contract"
 	"holon/transport/status"
 )
 
@@ -23,7 +24,7 @@ func TestImport(t *testing.T) {
 	u := signUp(t, openStore(t))
 	created := time.Date(2019, 5, 6, 7, 8, 9, 1000, time.UTC)
 	accounts := []user.ImportedAccount{
-		{ID: "17", Email: "kim@example.com", Name: "Kim", EmailVerified: true, Roles: []string{"editor", "admin"}, CreatedAt: created},
+		{ID: "17", Email: "kim@example.com", Name: "Kim", EmailVerified: true, Roles: []string{"Editor", "ADMIN", "user"}, CreatedAt: created},
 		{Email: "lee@example.com"},
 		{ID: "ada", Email: "ADA@example.com", Name: "Not changed"},
 		{ID: "ada", Email: "other@example.com"},
@@ -59,8 +60,7 @@ func TestImport(t *testing.T) {
 	_, err = u.Update(asUser(t, "17"), user.UpdateRequest{ID: "17", Email: new("moved@example.com")})
 	require.NoError(t, err)
 	run(false, 0)
-	accounts[0].CreatedAt = time.Time{}
-	run(false, 0)
+	require.Contains(t, u.merge(user.ImportedAccount{ID: "17", Email: "stranger@example.com"}).Refused[0], "another address")
 
 	_, err = u.ImportAccounts(t.Context(), user.ImportRequest{Accounts: make([]user.ImportedAccount, user.MaxImport+1)})
 	modulestest.Refused(t, err, status.Invalid, "")
@@ -74,6 +74,7 @@ func TestImportedHashIsReplacedAtTheFirstSignIn(t *testing.T) {
 	salt, encode := []byte("0123456789abcdef"), base64.StdEncoding.EncodeToString
 	for id, hash := range map[string]string{
 		"bcrypt":   strings.Replace(string(bcrypted), "$2a$", "$2y$", 1),
+		"pbkdf2":   "$pbkdf2-sha256$i=1000$c2FsdA==$boRToEKoQr22LeDTyHDsEkHpDsDOTyWJq16HknEiweVsifs5Zen7VpfWrNVp3RtxGwiK3B2Sql9QSLh1TgAaAw==",
 		"argon2id": hashWithCost("correct horse", 256, 3, 2, 16),
 		"argon2i":  "$argon2i$v=19$m=64,p=2,t=3$" + encode(salt) + "$" + encode(argon2.Key([]byte("correct horse"), salt, 3, 64, 2, 32)),
 	} {
@@ -99,5 +100,67 @@ func TestImportedHashIsReplacedAtTheFirstSignIn(t *testing.T) {
 			return err
 		}))
 		u.signIn(id)
+	}
+}
+
+func (u sessionFixture) merge(accounts ...user.ImportedAccount) user.MergeReply {
+	u.t.Helper()
+	reply, err := u.MergeAccounts(u.t.Context(), user.MergeRequest{ImportRequest: user.ImportRequest{Accounts: accounts}})
+	require.NoError(u.t, err)
+	return reply
+}
+
+func TestSecondImportCompletesOnlyUnusedAccounts(t *testing.T) {
+	t.Parallel()
+	u := signUp(t, openStore(t))
+	right, other := hashWithCost("correct horse", 64, 1, 1, 32), hashWithCost("other horse", 64, 1, 1, 32)
+	kim, lee := user.ImportedAccount{ID: "kim", Email: "kim@example.com"}, user.ImportedAccount{ID: "lee", Email: "lee@example.com"}
+	require.Equal(t, 2, u.merge(kim, lee).WithoutPassword)
+	_, err := u.IssueSession(contract.WithPrincipal(t.Context(), contract.ModulePrincipal("sso")), user.IssueSessionRequest{ID: "lee"})
+	require.NoError(t, err)
+
+	kim.PasswordHash, kim.Roles, lee.PasswordHash = other, []string{"clerk"}, right
+	reply := u.merge(kim, lee)
+	require.Equal(t, 1, reply.Completed)
+	require.Contains(t, reply.Refused[1], "was used or changed here, and has no password")
+	require.Zero(t, u.merge(kim).Completed)
+	require.Contains(t, u.merge(user.ImportedAccount{Email: kim.Email, PasswordHash: right}).Refused[0], "give the row the id kim")
+	require.Equal(t, 1, u.merge(user.ImportedAccount{ID: "kim", Email: kim.Email, PasswordHash: right}).Completed)
+	require.Contains(t, u.merge(user.ImportedAccount{Email: kim.Email, Roles: []string{"admin"}}).Refused[0], "is no admin")
+	u.signIn("kim")
+	profile, err := u.Find(t.Context(), user.FindRequest{Email: kim.Email})
+	require.NoError(t, err)
+	require.Equal(t, []string{"clerk"}, profile.Roles)
+
+	require.Zero(t, u.merge(kim).Completed)
+	kim.Suspended = true
+	require.Contains(t, u.merge(kim).Refused[0], "run holon user suspend")
+	u.signIn("kim")
+}
+
+func TestUnsupportedHashesAreNamed(t *testing.T) {
+	t.Parallel()
+	u, secret := signUp(t, openStore(t)), strings.Repeat("SECRET", 4)
+	for hash, want := range map[string]string{
+		"scrypt$16384$salt$8$5$" + secret: "(scrypt)", "bcrypt_sha256$$2b$12$" + secret: "(bcrypt_sha256)", "$P$B" + secret: "phpass",
+		"$6$salt$" + secret: "Unix crypt", strings.Repeat("5e", 16): "MD5", "shaSECRET$1": "not a whole",
+		"$pbkdf2-sha256$i=3000001$c2FsdA$" + secret: "at most 3000000 iterations", "$pbkdf2-sha512$i=1500001$c2FsdA$" + secret: "at most 1500000",
+		"$pbkdf2-sha256$i=1$c2FsdA$AA": "damaged",
+	} {
+		reason := u.merge(user.ImportedAccount{Email: "kim@example.com", PasswordHash: hash}).Refused[0]
+		require.Regexp(t, `\Q`+want+`\E.*--drop-unsupported-hashes`, reason)
+		require.NotContains(t, reason, "SECRET")
+	}
+}
+
+func TestTypingErrorThatBcryptMissesDoesNotBecomeThePassword(t *testing.T) {
+	t.Parallel()
+	u, password := signUp(t, openStore(t)), strings.Repeat("horse", 40)
+	hash, err := bcrypt.GenerateFromPassword([]byte(password[:72]), bcrypt.MinCost)
+	require.NoError(t, err)
+	u.merge(user.ImportedAccount{Email: "kim@example.com", PasswordHash: string(hash)})
+	for _, typed := range []string{password + "x", password[:72], password} {
+		_, err = u.Login(t.Context(), user.LoginRequest{Email: "kim@example.com", Password: typed})
+		require.NoError(t, err)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/goleak"
 
 	"holon/modules/storage"
+	"holon/modules/storage/eventlog"
 	"holon/modules/user/internal/core"
 	"holon/modules/user/internal/store"
 	"holon/transport/contract"
@@ -41,6 +42,7 @@ func openStore(t testing.TB) core.Stores {
 	db, err := storage.New(storage.Params{
 		Module: "user", Dir: t.TempDir(), Migrations: store.Migrations, Log: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
+	eventlog.New(db) // a migration reads its tables
 	s := store.New(db)
 	require.NoError(t, db.Open(t.Context()))
 	t.Cleanup(func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) })

@@ -77,6 +77,11 @@ func (s *Sessions) signIn(ctx context.Context, userID, client string, checkAccou
 		if err := read(ctx, db); err != nil {
 			return err
 		}
+		if pending.account.Unused {
+			if err := db.Accounts.Save(ctx, pending.account); err != nil {
+				return err
+			}
+		}
 		return s.openSession(ctx, db, &pending, client)
 	})
 	if status.CodeOf(err) == status.StorageFull {

@@ -15,6 +15,7 @@ import (
 	"go.uber.org/goleak"
 
 	"holon/modules/storage"
+	"holon/modules/storage/eventlog"
 	"holon/modules/user"
 	"holon/modules/user/internal/core"
 	"holon/modules/user/internal/links"
@@ -75,6 +76,7 @@ func (w *testEnv) replica(s links.Settings, server *storage.Server) *replica {
 	t, log := w.t, slog.New(slog.DiscardHandler)
 	db, err := storage.New(storage.Params{Module: "user", Dir: t.TempDir(), Migrations: store.Migrations, Log: log, Server: server, Twice: true})
 	require.NoError(t, err)
+	eventlog.New(db) // a migration reads its tables
 	r := &replica{testEnv: w, metrics: prometheus.NewRegistry(), store: store.New(db)}
 	r.sql = storage.Bind(db, func(_ context.Context, c storage.DBTX) (storage.DBTX, error) { return c, nil })
 	s.ResetTTL, s.VerifyTTL, s.SendTimeout, s.MailsPerIP = 10*time.Minute, 24*time.Hour, 30*time.Second, cmp.Or(s.MailsPerIP, 30)

@@ -88,6 +88,9 @@ func (r *accountRows) Remove(ctx context.Context, id string) error {
 	if err := r.q.RemoveAPIKeysOf(ctx, id); err != nil {
 		return err
 	}
+	if err := r.q.RecordDeletedAccount(ctx, id); err != nil {
+		return err
+	}
 	return r.q.RemoveAccount(ctx, id)
 }
 
@@ -105,7 +108,7 @@ func accountFromRow(row db.Account) (core.Account, error) {
 	return core.Account{
 		ID: row.ID, Name: row.Name, Email: row.Email, PasswordHash: row.PasswordHash, Admin: row.Admin, Roles: strings.Fields(row.Roles),
 		Version: row.Version, CreatedAt: fromMicros(row.CreatedAt), UpdatedAt: fromMicros(row.UpdatedAt), Orders: orders,
-		EmailVerified: row.VerifiedEmail == row.Email, EmailUnconfirmed: row.EmailUnconfirmed, Suspended: row.Suspended,
+		EmailVerified: row.VerifiedEmail == row.Email, EmailUnconfirmed: row.EmailUnconfirmed, Suspended: row.Suspended, Unused: row.Unused,
 		Pending: core.PendingEmail{Email: row.PendingEmail, IsConfirmed: row.PendingEmailConfirmed},
 	}, err
 }

@@ -4,23 +4,22 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
+	"strings"
 
 	"holon/modules/storage"
 	"holon/modules/user/internal/core"
+	"holon/modules/user/internal/store/db"
 )
 
-// These queries find the accounts for two JSON arrays, of IDs and of email keys. They are not among sqlc's queries, because SQLite and
-// PostgreSQL expand an array differently.
+// These queries select columns of a table, from the rows whose key is in a JSON array. They are not among sqlc's queries, because SQLite
+// and PostgreSQL expand an array differently.
 //
 // LATERAL with LIMIT makes PostgreSQL use the index for each value. With IN, it may plan to scan the table while that is still empty,
 // and keep that plan throughout the import.
 const (
-	selectConflictsSQLite = `SELECT id, email, version, created_at FROM accounts
-WHERE id IN (SELECT value FROM json_each($1)) OR email_key IN (SELECT value FROM json_each($2))`
-	selectConflictsPostgres = `SELECT a.* FROM json_array_elements_text($1),
-  LATERAL (SELECT id, email, version, created_at FROM accounts WHERE id = value LIMIT 1) a
-UNION SELECT a.* FROM json_array_elements_text($2),
-  LATERAL (SELECT id, email, version, created_at FROM accounts WHERE email_key = value LIMIT 1) a`
+	selectByKeysSQLite   = `SELECT %s FROM %s WHERE %s IN (SELECT value FROM json_each($1))`
+	selectByKeysPostgres = `SELECT a.* FROM json_array_elements_text($1), LATERAL (SELECT %s FROM %s WHERE %s = value LIMIT 1) a`
 )
 
 // importRows reads and writes the table of accounts for an import, as a core.ImportRows.
@@ -30,29 +29,54 @@ type importRows struct {
 	isPostgres bool
 }
 
-func (r importRows) ListConflicts(ctx context.Context, accounts []core.Account) (found []core.Account, err error) {
-	ids, keys, query := []string{}, []string{}, selectConflictsSQLite
+func (r importRows) ListConflicts(ctx context.Context, accounts []core.Account) (found []core.Account, deletedIDs []string, err error) {
+	ids, keys := []string{}, []string{}
 	for _, a := range accounts {
 		ids, keys = append(ids, a.ID), append(keys, core.EmailKeys(a.Email)...)
 	}
-	if r.isPostgres {
-		query = selectConflictsPostgres
+	const columns = "id, name, email, password_hash, admin, roles, version, created_at, verified_email, suspended, unused"
+	var row db.Account
+	into := []any{&row.ID, &row.Name, &row.Email, &row.PasswordHash, &row.Admin, &row.Roles, &row.Version, &row.CreatedAt,
+		&row.VerifiedEmail, &row.Suspended, &row.Unused}
+	for key, values := range map[string][]string{"id": ids, "email_key": keys} {
+		err := r.scanByKeys(ctx, columns, "accounts", key, values, into, func() {
+			account, _ := accountFromRow(row) // only order totals can fail, and they are not read
+			found = append(found, account)
+		})
+		if err != nil {
+			return nil, nil, err
+		}
 	}
-	idsJSON, _ := json.Marshal(ids) // strings always encode
-	keysJSON, _ := json.Marshal(keys)
-	rows, err := r.conn.QueryContext(ctx, query, string(idsJSON), string(keysJSON))
+	err = r.scanByKeys(ctx, "id", "deleted_accounts", "id", ids, into[:1], func() { deletedIDs = append(deletedIDs, row.ID) })
+	return found, deletedIDs, err
+}
+
+// scanByKeys scans each row whose column key has one of the values, and then calls afterScan.
+func (r importRows) scanByKeys(ctx context.Context, columns, table, key string, values []string, into []any, afterScan func()) (err error) {
+	query := selectByKeysSQLite
+	if r.isPostgres {
+		query = selectByKeysPostgres
+	}
+	encoded, _ := json.Marshal(values) // strings always encode
+	rows, err := r.conn.QueryContext(ctx, fmt.Sprintf(query, columns, table, key), string(encoded))
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer func() { err = errors.Join(err, rows.Close()) }()
 	for rows.Next() {
-		var a core.Account
-		var createdAt int64
-		if err := rows.Scan(&a.ID, &a.Email, &a.Version, &createdAt); err != nil {
-			return nil, err
+		if err := rows.Scan(into...); err != nil {
+			return err
 		}
-		a.CreatedAt = fromMicros(createdAt)
-		found = append(found, a)
+		afterScan()
 	}
-	return found, rows.Err()
+	return rows.Err()
+}
+
+func (r importRows) Put(ctx context.Context, a core.Account) error {
+	r.cache.Changed(a.ID)
+	return translateDuplicateEmailError(r.q.PutImportedAccount(ctx, db.PutImportedAccountParams{
+		ID: a.ID, Name: a.Name, Email: a.Email, EmailKey: core.CaseFoldEmail(a.Email), PasswordHash: a.PasswordHash,
+		Admin: a.Admin, Version: a.Version, CreatedAt: toMicros(a.CreatedAt), UpdatedAt: toMicros(a.UpdatedAt),
+		Roles: strings.Join(a.Roles, " "), VerifiedEmail: verifiedEmail(a), Suspended: a.Suspended,
+	}))
 }

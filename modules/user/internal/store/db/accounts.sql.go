@@ -10,7 +10,7 @@ import (
 )
 
 const account = `-- name: Account :one
-SELECT id, name, email, email_key, password_hash, admin, version, created_at, updated_at, order_sums, roles, verified_email, email_unconfirmed, pending_email, pending_email_confirmed, suspended FROM accounts WHERE id = $1
+SELECT id, name, email, email_key, password_hash, admin, version, created_at, updated_at, order_sums, roles, verified_email, email_unconfirmed, pending_email, pending_email_confirmed, suspended, unused FROM accounts WHERE id = $1
 `
 
 func (q *Queries) Account(ctx context.Context, id string) (Account, error) {
@@ -33,12 +33,13 @@ func (q *Queries) Account(ctx context.Context, id string) (Account, error) {
 		&i.PendingEmail,
 		&i.PendingEmailConfirmed,
 		&i.Suspended,
+		&i.Unused,
 	)
 	return i, err
 }
 
 const accountByEmail = `-- name: AccountByEmail :one
-SELECT id, name, email, email_key, password_hash, admin, version, created_at, updated_at, order_sums, roles, verified_email, email_unconfirmed, pending_email, pending_email_confirmed, suspended FROM accounts WHERE email_key = $1
+SELECT id, name, email, email_key, password_hash, admin, version, created_at, updated_at, order_sums, roles, verified_email, email_unconfirmed, pending_email, pending_email_confirmed, suspended, unused FROM accounts WHERE email_key = $1
 `
 
 func (q *Queries) AccountByEmail(ctx context.Context, emailKey string) (Account, error) {
@@ -61,12 +62,13 @@ func (q *Queries) AccountByEmail(ctx context.Context, emailKey string) (Account,
 		&i.PendingEmail,
 		&i.PendingEmailConfirmed,
 		&i.Suspended,
+		&i.Unused,
 	)
 	return i, err
 }
 
 const accountsAfter = `-- name: AccountsAfter :many
-SELECT id, name, email, email_key, password_hash, admin, version, created_at, updated_at, order_sums, roles, verified_email, email_unconfirmed, pending_email, pending_email_confirmed, suspended FROM accounts WHERE id > $1 ORDER BY id LIMIT $2
+SELECT id, name, email, email_key, password_hash, admin, version, created_at, updated_at, order_sums, roles, verified_email, email_unconfirmed, pending_email, pending_email_confirmed, suspended, unused FROM accounts WHERE id > $1 ORDER BY id LIMIT $2
 `
 
 type AccountsAfterParams struct {
@@ -100,6 +102,7 @@ func (q *Queries) AccountsAfter(ctx context.Context, arg AccountsAfterParams) ([
 			&i.PendingEmail,
 			&i.PendingEmailConfirmed,
 			&i.Suspended,
+			&i.Unused,
 		); err != nil {
 			return nil, err
 		}
@@ -150,6 +153,56 @@ func (q *Queries) InsertAccount(ctx context.Context, arg InsertAccountParams) er
 	return err
 }
 
+const putImportedAccount = `-- name: PutImportedAccount :exec
+INSERT INTO accounts (id, name, email, email_key, password_hash, admin, version, created_at, updated_at, roles, verified_email, suspended, unused)
+VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, true)
+ON CONFLICT (id) DO UPDATE SET name = excluded.name, password_hash = excluded.password_hash, version = excluded.version,
+  created_at = excluded.created_at, updated_at = excluded.updated_at, verified_email = excluded.verified_email, suspended = excluded.suspended,
+  roles = excluded.roles
+`
+
+type PutImportedAccountParams struct {
+	ID            string
+	Name          string
+	Email         string
+	EmailKey      string
+	PasswordHash  string
+	Admin         bool
+	Version       int64
+	CreatedAt     int64
+	UpdatedAt     int64
+	Roles         string
+	VerifiedEmail string
+	Suspended     bool
+}
+
+func (q *Queries) PutImportedAccount(ctx context.Context, arg PutImportedAccountParams) error {
+	_, err := q.exec(ctx, q.putImportedAccountStmt, putImportedAccount,
+		arg.ID,
+		arg.Name,
+		arg.Email,
+		arg.EmailKey,
+		arg.PasswordHash,
+		arg.Admin,
+		arg.Version,
+		arg.CreatedAt,
+		arg.UpdatedAt,
+		arg.Roles,
+		arg.VerifiedEmail,
+		arg.Suspended,
+	)
+	return err
+}
+
+const recordDeletedAccount = `-- name: RecordDeletedAccount :exec
+INSERT INTO deleted_accounts (id) VALUES ($1) ON CONFLICT (id) DO NOTHING
+`
+
+func (q *Queries) RecordDeletedAccount(ctx context.Context, id string) error {
+	_, err := q.exec(ctx, q.recordDeletedAccountStmt, recordDeletedAccount, id)
+	return err
+}
+
 const removeAccount = `-- name: RemoveAccount :exec
 DELETE FROM accounts WHERE id = $1
 `
@@ -162,7 +215,7 @@ func (q *Queries) RemoveAccount(ctx context.Context, id string) error {
 const saveAccount = `-- name: SaveAccount :exec
 UPDATE accounts
 SET name = $2, email = $3, email_key = $4, password_hash = $5, admin = $6, version = $7, updated_at = $8, roles = $9,
-  verified_email = $10, email_unconfirmed = $11, pending_email = $12, pending_email_confirmed = $13, suspended = $14
+  verified_email = $10, email_unconfirmed = $11, pending_email = $12, pending_email_confirmed = $13, suspended = $14, unused = false
 WHERE id = $1
 `
 

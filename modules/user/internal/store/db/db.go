@@ -69,11 +69,17 @@ func Prepare(ctx context.Context, db DBTX) (*Queries, error) {
 	if q.putAttemptExpiryStmt, err = db.PrepareContext(ctx, putAttemptExpiry); err != nil {
 		return nil, fmt.Errorf("error preparing query PutAttemptExpiry: %w", err)
 	}
+	if q.putImportedAccountStmt, err = db.PrepareContext(ctx, putImportedAccount); err != nil {
+		return nil, fmt.Errorf("error preparing query PutImportedAccount: %w", err)
+	}
 	if q.putSessionStmt, err = db.PrepareContext(ctx, putSession); err != nil {
 		return nil, fmt.Errorf("error preparing query PutSession: %w", err)
 	}
 	if q.putSigningKeyStmt, err = db.PrepareContext(ctx, putSigningKey); err != nil {
 		return nil, fmt.Errorf("error preparing query PutSigningKey: %w", err)
+	}
+	if q.recordDeletedAccountStmt, err = db.PrepareContext(ctx, recordDeletedAccount); err != nil {
+		return nil, fmt.Errorf("error preparing query RecordDeletedAccount: %w", err)
 	}
 	if q.removeAPIKeyStmt, err = db.PrepareContext(ctx, removeAPIKey); err != nil {
 		return nil, fmt.Errorf("error preparing query RemoveAPIKey: %w", err)
@@ -221,6 +227,11 @@ func (q *Queries) Close() error {
 			err = fmt.Errorf("error closing putAttemptExpiryStmt: %w", cerr)
 		}
 	}
+	if q.putImportedAccountStmt != nil {
+		if cerr := q.putImportedAccountStmt.Close(); cerr != nil {
+			err = fmt.Errorf("error closing putImportedAccountStmt: %w", cerr)
+		}
+	}
 	if q.putSessionStmt != nil {
 		if cerr := q.putSessionStmt.Close(); cerr != nil {
 			err = fmt.Errorf("error closing putSessionStmt: %w", cerr)
@@ -229,6 +240,11 @@ func (q *Queries) Close() error {
 	if q.putSigningKeyStmt != nil {
 		if cerr := q.putSigningKeyStmt.Close(); cerr != nil {
 			err = fmt.Errorf("error closing putSigningKeyStmt: %w", cerr)
+		}
+	}
+	if q.recordDeletedAccountStmt != nil {
+		if cerr := q.recordDeletedAccountStmt.Close(); cerr != nil {
+			err = fmt.Errorf("error closing recordDeletedAccountStmt: %w", cerr)
 		}
 	}
 	if q.removeAPIKeyStmt != nil {
@@ -395,8 +411,10 @@ type Queries struct {
 	lastRevocationOfStmt      *sql.Stmt
 	orderSumsStmt             *sql.Stmt
 	putAttemptExpiryStmt      *sql.Stmt
+	putImportedAccountStmt    *sql.Stmt
 	putSessionStmt            *sql.Stmt
 	putSigningKeyStmt         *sql.Stmt
+	recordDeletedAccountStmt  *sql.Stmt
 	removeAPIKeyStmt          *sql.Stmt
 	removeAPIKeysOfStmt       *sql.Stmt
 	removeAccountStmt         *sql.Stmt
@@ -440,8 +458,10 @@ func (q *Queries) WithTx(tx *sql.Tx) *Queries {
 		lastRevocationOfStmt:      q.lastRevocationOfStmt,
 		orderSumsStmt:             q.orderSumsStmt,
 		putAttemptExpiryStmt:      q.putAttemptExpiryStmt,
+		putImportedAccountStmt:    q.putImportedAccountStmt,
 		putSessionStmt:            q.putSessionStmt,
 		putSigningKeyStmt:         q.putSigningKeyStmt,
+		recordDeletedAccountStmt:  q.recordDeletedAccountStmt,
 		removeAPIKeyStmt:          q.removeAPIKeyStmt,
 		removeAPIKeysOfStmt:       q.removeAPIKeysOfStmt,
 		removeAccountStmt:         q.removeAccountStmt,

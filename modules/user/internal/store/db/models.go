@@ -21,6 +21,7 @@ type Account struct {
 	PendingEmail          string
 	PendingEmailConfirmed bool
 	Suspended             bool
+	Unused                bool
 }
 
 type ApiKey struct {
@@ -31,6 +32,10 @@ type ApiKey struct {
 	Scopes    string
 	CreatedAt int64
 	ExpiresAt int64
+}
+
+type DeletedAccount struct {
+	ID string
 }
 
 type GuessMark struct {
