@@ -164,12 +164,14 @@ proofs:
 darwin:
 	GOOS=darwin $(GO) vet '-gcflags=all=-N -l -dwarf=false' ./modules/storage ./cmd/...
 
-# The second build is in another folder, and has one more comment in every file, or it would come from the build cache. The templates
-# and examples stay as they are, because the packages contain their text. The copy has no history, so neither build records one.
+# The second build is in another folder, and has one more comment in every file, or it would come from the build cache. The templates,
+# the examples and the manual's code stay as they are, because the packages contain their text. The copy has no history, so neither build
+# records one.
 reproducible: ## build the image, the SBOMs and the packages twice, and compare them
 	set -e; export GOFLAGS="$$GOFLAGS -buildvcs=false"; copy=$$(mktemp -d); trap 'rm -rf "$$copy"' EXIT; \
 	tar -c --exclude=./.git --exclude=./bin . | tar -x -C "$$copy"; \
 	find "$$copy" -name '*.go' -not -path '*/cmd/internal/develop/scaffold/*' -not -path '*/configs/examples/*' -exec sed -i '$$a //' {} +; \
+	tar -c $(LINKED_CODE) | tar -x -C "$$copy"; \
 	rm -rf bin/packages; \
 	for tree in . "$$copy"; do \
 	  $(MAKE) -C "$$tree" image sbom package VERSION=twice REVISION=twice SOURCE_DATE_EPOCH=1700000000 PACKAGES=$(ARCH); \
