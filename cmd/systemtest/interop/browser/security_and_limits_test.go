@@ -45,7 +45,7 @@ func TestCommandsAreQuoted(t *testing.T) {
 	b := newTab(t, 1280, false)
 	b.open(consoleLoginURL(t, n))
 	b.awaitText("#notice", "You can change things from here now.")
-	b.followLinks("Requests", "A|B /a;b")
+	b.followLinks("Requests", "A|B /***") // a list masks such a path, and the request's own page does not
 	b.awaitText(".command", "curl -gi -X 'A|B' 'http://elsewhere.example/a;b' --connect-to ::"+n.HTTPAddr())
 	evalJS[any](b, "location.hash = '#/services?name=a|b'")
 	b.awaitText(".command", "holon why-not-ready 'a|b'")
