@@ -137,7 +137,9 @@ func TestEveryDocumentedCode(t *testing.T) {
 	c.checkBadRequests(people)
 	c.checkMailLinks(node.Dir)
 	c.checkUnavailable(node, people)
-	c.checkTimeoutsAndFullDisk()
+	c.checkTimeoutOrFullDisk(408, time.Minute)
+	c.checkTimeoutOrFullDisk(504, 20*time.Millisecond)
+	c.checkTimeoutOrFullDisk(507, time.Minute)
 	c.requireAllCodesSeen()
 }
 
@@ -328,14 +330,15 @@ func (c *apiChecker) checkUnavailable(node *modulestest.Node, p testAccounts) {
 	}
 }
 
-// checkTimeoutsAndFullDisk produces 408, 504 and 507 with fake modules behind the real contracts. The storage tests fill a real disk.
-func (c *apiChecker) checkTimeoutsAndFullDisk() {
+// checkTimeoutOrFullDisk produces 408, 504 or 507 with fake modules behind the real contracts. The storage tests fill a real disk.
+func (c *apiChecker) checkTimeoutOrFullDisk(code int, requestTimeout time.Duration) {
 	c.t.Helper()
 	public, private, err := ed25519.GenerateKey(rand.Reader)
 	require.NoError(c.t, err)
-	var full, keysFail atomic.Bool
+	var wasCalled atomic.Bool
 	fail := func(ctx context.Context) error {
-		if full.Load() {
+		wasCalled.Store(true)
+		if code != 504 {
 			return status.New(status.StorageFull, "", "no room")
 		}
 		<-ctx.Done()
@@ -346,7 +349,7 @@ func (c *apiChecker) checkTimeoutsAndFullDisk() {
 		modulestest.Fake(userfx.Module(),
 			// The gateway gets its keys at first. Later, public requests for the keys fail.
 			rpc.Handle(user.Keys, func(ctx context.Context, _ user.KeysRequest) (set user.KeySet, err error) {
-				if keysFail.Load() {
+				if wasCalled.Load() {
 					return set, fail(ctx)
 				}
 				return user.KeySet{Keys: []user.Key{{ID: "k", Public: public}}}, nil
@@ -360,7 +363,7 @@ func (c *apiChecker) checkTimeoutsAndFullDisk() {
 			failingHandler(order.Confirm, fail), failingHandler(order.Cancel, fail)),
 		modulestest.Fake(registryfx.Module(), failingHandler(registry.List, fail), failingHandler(registry.Get, fail),
 			failingHandler(registry.Nodes, fail), failingHandler(registry.Graph, fail), failingHandler(registry.Put, fail), failingHandler(registry.Beat, fail), failingHandler(registry.Drop, fail)),
-	}, modulestest.Settings("gateway", func(s *gatewayfx.Settings) { s.RequestTimeout = 20 * time.Millisecond }))
+	}, modulestest.Settings("gateway", func(s *gatewayfx.Settings) { s.RequestTimeout = requestTimeout }))
 	c.handler = node.API
 	now := time.Now()
 	token := jwt.NewWithClaims(jwt.SigningMethodEdDSA, jwt.MapClaims{
@@ -368,21 +371,19 @@ func (c *apiChecker) checkTimeoutsAndFullDisk() {
 	token.Header["kid"] = "k"
 	signed, err := token.SignedString(private)
 	require.NoError(c.t, err)
-	c.send(apiRequest{method: "GET", path: "/orders/o1", token: signed}) // from now on the gateway has the key for this token
-	keysFail.Store(true)
-	for _, code := range []int{408, 504, 507} {
-		full.Store(code == 507)
-		for _, op := range c.ops {
-			for _, documented := range op.codes {
-				if documented == code {
-					r := sampleRequest(c.t, op)
-					r.token = signed
-					if code == 408 {
-						r.body = iotest.ErrReader(os.ErrDeadlineExceeded)
-					}
-					c.expect(code, r)
-				}
+	// A request may time out before the gateway has the key for this token. Once a request has reached a module, the gateway has it.
+	for attempt := 0; !wasCalled.Load(); attempt++ {
+		require.Less(c.t, attempt, 1000, "no request has reached a module")
+		c.send(apiRequest{method: "POST", path: "/orders/o1/cancel", token: signed})
+	}
+	for _, op := range c.ops {
+		if slices.Contains(op.codes, code) {
+			r := sampleRequest(c.t, op)
+			r.token = signed
+			if code == 408 {
+				r.body = iotest.ErrReader(os.ErrDeadlineExceeded)
 			}
+			c.expect(code, r)
 		}
 	}
 }
