@@ -35,7 +35,7 @@ type messageConverter struct {
 	inlet  broker.Inlet
 	topics map[string]topicDecoder
 	fields map[string]fieldSet
-	// tombstones is nil unless the inlet delivers tombstones.
+	// tombstones is nil if the inlet cannot deliver tombstones.
 	tombstones *tombstoneKeys
 	// fallbackTopic is used for a message that the settings assign to no topic. Such a message is stored as a dead letter, and every
 	// dead letter needs a topic.
@@ -114,6 +114,7 @@ func (c *messageConverter) suggestAdapter(m broker.Message, reason error) error 
 // toArrival adapts, parses and validates a message. A message without an ID gets fallbackID, which may be empty. toArrival returns nil
 // if the message is to be ignored. After an error, the result has the fields that could be determined.
 func (c *messageConverter) toArrival(m broker.Message, adapters []broker.Adapter, fallbackID string) (*events.Arrival, error) {
+	wasTombstone := m.Tombstone // the adapter that delivers it resets the field
 	m, adaptErr := adapt(m, c.inlet.IDHeader, adapters)
 	if errors.Is(adaptErr, broker.ErrIgnore) {
 		return nil, nil
@@ -149,7 +150,11 @@ func (c *messageConverter) toArrival(m broker.Message, adapters []broker.Adapter
 	}
 	a.Event.Key, a.Event.Version = cmp.Or(storableText(fact.Key), a.Event.Key), fact.Version
 	if c.tombstones != nil && m.Key != "" {
-		a.Event.Key = c.tombstones.eventKey(m.Key, a.Event.Key, e.Type() == tombstoneType && hasNoData(e))
+		isTombstone := wasTombstone || e.Type() == tombstoneType && hasNoData(e)
+		if isTombstone {
+			c.tombstones.expectOn(topic)
+		}
+		a.Event.Key = c.tombstones.eventKey(m.Key, a.Event.Key, isTombstone && fact.Key == "")
 	}
 	return a, nil
 }
@@ -161,6 +166,9 @@ func (c *messageConverter) idOf(m broker.Message, e broker.Event) string {
 		return cmp.Or(m.ID, e.ID()) // adapt has taken m.ID from the header
 	case strings.HasPrefix(e.Attributes["source"], "/debezium/") && strings.HasPrefix(e.ID(), "name:"):
 		// Such an ID is a position in the database's log, which all rows of a snapshot share.
+		if m.Key == "" && e.Attributes["iodebeziumop"] == "r" {
+			m.Key = m.ID // the snapshot of a table without a key may have equal rows
+		}
 		return fmt.Sprintf("%s#%.12x", e.ID(), sha256.Sum256(append([]byte(e.Attributes["iodebeziumtable"]+m.Key), e.Data...)))
 	}
 	return e.ID()

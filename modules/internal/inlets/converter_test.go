@@ -66,6 +66,45 @@ func TestRowAndTombstoneShareAnEventKey(t *testing.T) {
 	}
 }
 
+func TestTombstoneFromAnAdapterOfTheProgram(t *testing.T) {
+	t.Parallel()
+	for _, tc := range []struct {
+		recordKey, subject, want string
+		warns                    bool
+	}{{`{"account":"r1"}`, "", "r1", false}, {`{"id":7}`, "", "r1", true}, {`{"account":"r1"}`, "chosen", "chosen", true}} {
+		in, log := broker.Inlet{Name: "bank", Topic: "pay.row", Types: map[string]string{"deleted": topic.Name}}, new(strings.Builder)
+		in.Adapters = []broker.Adapter{func(m broker.Message) (broker.Message, error) {
+			if m.Tombstone {
+				m.Tombstone, m.Attributes["type"], m.Attributes["subject"] = false, "deleted", tc.subject
+			}
+			return m, nil
+		}}
+		c, err := newMessageConverter(in, []contract.AnyTopic{contract.Topic[row]{Name: in.Topic, Key: func(r row) string { return r.Account }}, topic},
+			[]contract.Subscriber{{Name: "pay.jobs", Topics: []contract.AnyTopic{topic}}}, slog.New(slog.NewTextHandler(log, nil)))
+		require.NoError(t, err)
+		_, err = c.convert(broker.Message{ID: "1", Key: tc.recordKey, Body: []byte(`{"id":7,"account":"r1"}`)})
+		require.NoError(t, err)
+		require.Empty(t, log.String(), "the inlet may never get a tombstone")
+		a, err := c.convert(broker.Message{ID: "2", Key: tc.recordKey, Tombstone: true})
+		require.NoError(t, err)
+		require.Equal(t, tc.want, a.Event.Key)
+		require.Equal(t, tc.warns, strings.Contains(log.String(), "does not follow from its record key"), tc)
+		require.Contains(t, log.String(), "gets tombstones but not their rows")
+	}
+}
+
+func TestEqualRowsOfASnapshotWithoutKeys(t *testing.T) {
+	t.Parallel()
+	c, _ := newConverter[row](t, nil)
+	ids := map[string]bool{}
+	for _, offset := range []string{"1", "2", "2"} {
+		a, err := c.convert(broker.Message{ID: offset, Body: cloudEvent("/debezium/postgresql/shop", `{"id":7},"iodebeziumop":"r"`)})
+		require.NoError(t, err)
+		ids[a.ID] = true
+	}
+	require.Len(t, ids, 2)
+}
+
 func TestEnvelopeNeverArrivesAsZeroValues(t *testing.T) {
 	t.Parallel()
 	const values = `{"id":7,"account":"r1"}`

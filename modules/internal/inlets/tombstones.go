@@ -5,10 +5,10 @@ import (
 	"encoding/json"
 	"log/slog"
 	"maps"
-	"reflect"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	lru "github.com/hashicorp/golang-lru/v2"
 
@@ -30,46 +30,62 @@ type tombstoneKeys struct {
 	zeroKey        string
 	hasKeyFunction bool
 	// remembered has the latest event keys that cannot be derived from their record keys.
-	remembered *lru.Cache[string, string]
-	log        *slog.Logger
-	warned     sync.Once
+	remembered  *lru.Cache[string, string]
+	subscribers []contract.Subscriber
+	log         *slog.Logger
+	// areExpected is set once the inlet is known to deliver tombstones. Until then, nothing is worth a warning.
+	areExpected atomic.Bool
+	warned      sync.Once
 }
 
-// newTombstoneKeys returns nil for an inlet that delivers no tombstones.
+// newTombstoneKeys returns nil for an inlet that cannot deliver tombstones. Any adapter may deliver them.
 func newTombstoneKeys(in broker.Inlet, topics map[string]topicDecoder, subscribers []contract.Subscriber, log *slog.Logger) *tombstoneKeys {
-	builtIn := reflect.ValueOf(broker.BuiltInAdapters()["tombstones"]).Pointer()
-	deletions, _ := topicOfType(in, tombstoneType)
-	if deletions == "" || !slices.ContainsFunc(in.Adapters, func(a broker.Adapter) bool { return reflect.ValueOf(a).Pointer() == builtIn }) {
+	deletions := in.Types[tombstoneType]
+	others := slices.DeleteFunc(slices.Sorted(maps.Values(in.Types)), func(topic string) bool { return topic == deletions })
+	rows := topics[cmp.Or(in.Topic, cmp.Or(others...), deletions)]
+	if len(in.Adapters) == 0 || rows == nil {
 		return nil
 	}
-	others := slices.DeleteFunc(slices.Sorted(maps.Values(in.Types)), func(topic string) bool { return topic == deletions })
-	rows := cmp.Or(in.Topic, cmp.Or(others...), deletions)
-	for _, s := range subscribers {
-		if subscribesTo(s, deletions) && !subscribesTo(s, rows) {
-			log.Warn("a subscriber gets tombstones but not their rows, so it may get a deletion first", "subscriber", s.Name,
+	zero, err := rows.DecodeWith(readForeign, []byte("{}"))
+	k := &tombstoneKeys{rows: rows, zeroKey: zero.Key, hasKeyFunction: err != nil || zero.Key != "", subscribers: subscribers, log: log}
+	k.remembered, _ = lru.New[string, string](maxRememberedKeys) // fails only for a size below 1
+	if deletions != "" {
+		k.expectOn(deletions)
+	}
+	return k
+}
+
+// expectOn records that the inlet delivers tombstones to a topic. The first call warns of subscribers that cannot get them in order.
+func (k *tombstoneKeys) expectOn(topic string) {
+	if k.areExpected.Swap(true) {
+		return
+	}
+	for _, s := range k.subscribers {
+		if subscribesTo(s, topic) && !subscribesTo(s, k.rows.Info().Name) {
+			k.log.Warn("a subscriber gets tombstones but not their rows, so it may get a deletion first", "subscriber", s.Name,
 				"hint", "handle both topics with modules.On, both with modules.Job, or both in one modules.Subscribe")
 		}
 	}
-	zero, err := topics[rows].DecodeWith(readForeign, []byte("{}"))
-	remembered, _ := lru.New[string, string](maxRememberedKeys) // fails only for a size below 1
-	return &tombstoneKeys{rows: topics[rows], zeroKey: zero.Key, hasKeyFunction: err != nil || zero.Key != "", remembered: remembered, log: log}
 }
 
-// eventKey returns the event key of a tombstone. For a row it returns ownKey, and makes sure that the row's tombstone gets it too.
+// eventKey returns the event key of a tombstone. For a row it returns ownKey, and makes sure that the row's tombstone gets it too. A
+// tombstone also keeps ownKey if the program has chosen that instead of the record key.
 func (k *tombstoneKeys) eventKey(recordKey, ownKey string, isTombstone bool) string {
 	key, isRemembered := k.remembered.Get(storableText(recordKey))
 	if !isRemembered {
 		key = storableText(k.derive(recordKey))
 	}
-	if isTombstone || key == ownKey {
-		return key
+	if key != ownKey && (!isTombstone || ownKey != storableText(defaultEventKey(recordKey))) {
+		key = ownKey
+		k.remembered.Add(storableText(recordKey), key)
 	}
-	k.remembered.Add(storableText(recordKey), ownKey)
-	k.warned.Do(func() {
-		k.log.Warn("a row's event key does not follow from its record key, so after a restart a tombstone may overtake its row",
-			"hint", "make the topic's Key use only the fields of the record key")
-	})
-	return ownKey
+	if k.areExpected.Load() && k.remembered.Len() > 0 {
+		k.warned.Do(func() {
+			k.log.Warn("a message's event key does not follow from its record key, so a tombstone may overtake its row",
+				"hint", "make the topic's Key use only the fields of the record key, and give a tombstone no other key")
+		})
+	}
+	return key
 }
 
 // derive returns the event key that a record key stands for, such as r1 for Debezium's {"account":"r1"}.
@@ -80,6 +96,11 @@ func (k *tombstoneKeys) derive(recordKey string) string {
 	} else if k.hasKeyFunction && json.Unmarshal([]byte(recordKey), &members) == nil && len(members) == 1 {
 		return cmp.Or(strings.Trim(string(slices.Collect(maps.Values(members))[0]), `"`), recordKey)
 	}
+	return defaultEventKey(recordKey)
+}
+
+// defaultEventKey returns the event key of a message that has nothing but a record key.
+func defaultEventKey(recordKey string) string {
 	record, _ := broker.Message{Key: recordKey}.Event() // it writes a binary key as text
 	return record.Key()
 }
