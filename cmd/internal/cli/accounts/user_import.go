@@ -112,7 +112,7 @@ func (im *accountImport) run(ctx context.Context, in io.Reader) error {
 	}
 	switch {
 	case err != nil && len(im.batch) > 0:
-		return exit.Errorf("remove the cause and repeat the command, which skips the accounts that exist",
+		return exit.Errorf("remove the cause and repeat the command, which creates no account twice",
 			"%s is done only before line %d (%s): %v", im.fileName, im.batch[0].Line, im.summary(), err)
 	case err != nil:
 		return exit.Errorf("", "%s: %v", im.fileName, err)
