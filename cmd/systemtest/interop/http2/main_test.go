@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
+	"holon/cluster/clustertest"
 )
 
 // waitTimeout limits every wait in these tests. It is long enough for a busy machine.
@@ -34,7 +34,7 @@ func run(m *testing.M) (int, error) {
 	if code := m.Run(); code != 0 {
 		return code, nil
 	}
-	return 0, goleak.Find()
+	return 0, clustertest.Leaks()
 }
 
 // runConcurrently runs all subtests at once. They mostly wait, and t.Parallel would run only one per core.
