@@ -98,7 +98,16 @@ func TestFleetFaults(t *testing.T) {
 	require.NoError(t, other.Start(t.Context()))
 	require.True(t, other.Kill())
 	require.False(t, other.Kill())
-	require.NoError(t, other.Start(t.Context()))
+	for _, port := range []string{"admin", "node", "gossip"} {
+		taken, err := new(net.ListenConfig).Listen(t.Context(), "tcp", other.Address(port))
+		if err != nil {
+			require.ErrorIs(t, err, syscall.EADDRINUSE, "only another test may have been faster")
+			continue
+		}
+		t.Cleanup(func() { require.NoError(t, taken.Close()) })
+	}
+	require.NoError(t, other.Start(t.Context()), "a node whose ports were taken while it was down gets new ones")
+	eventually("the nodes find each other on the new ports", func() bool { return sees(edge) && sees(other) })
 	signIn()
 	require.Empty(t, f.Crashes())
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -20,8 +21,8 @@ import (
 const (
 	// startStopTimeout limits the start and the stop of a node. It is generous, for a busy machine.
 	startStopTimeout = time.Minute
-	// maxStartAttempts limits the attempts to start a node. A start is retried if another process has taken one of the node's ports.
-	maxStartAttempts = 3
+	// maxStartAttempts limits the attempts to start a node. A start is retried if the node's data or one of its four ports is in use.
+	maxStartAttempts = 5
 	// logTailBytes limits how much of a node's log an error or a Crash shows.
 	logTailBytes = 2 << 10
 )
@@ -68,13 +69,23 @@ func (n *Node) Start(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if child.Wait().ExitCode() != exit.InUse || attempt == maxStartAttempts {
+		inUse := n.forgetTakenAddress() || child.Wait().ExitCode() == exit.InUse
+		if !inUse || attempt == maxStartAttempts {
 			return exit.Errorf("", "node %s %s; its log ends with:\n%s", n.Name, failure, n.readLogTail())
 		}
-		n.fleet.mu.Lock()
-		n.addresses = nil
-		n.fleet.mu.Unlock()
 	}
+}
+
+// forgetTakenAddress reports whether a start has failed because another socket took one of the node's ports while the node was down.
+// If so, the next start uses a free port in its place. It reads the log, because this failure has no exit code of its own.
+func (n *Node) forgetTakenAddress() bool {
+	log := n.readLogTail()
+	n.fleet.mu.Lock()
+	defer n.fleet.mu.Unlock()
+	before := n.addresses
+	n.addresses = maps.Clone(before)
+	maps.DeleteFunc(n.addresses, func(_, addr string) bool { return strings.Contains(log, addr+" is in use") })
+	return len(n.addresses) < len(before)
 }
 
 // launch starts a new process for the node, and does not wait for the node's start.
