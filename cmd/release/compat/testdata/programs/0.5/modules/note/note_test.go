@@ -1,0 +1,32 @@
+package note_test
+
+import (
+	"net/http"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules"
+	"holon/modules/gateway/gatewayfx"
+	"holon/modules/modulestest"
+	"shop/modules/note/notefx"
+)
+
+// TestRoutes runs with all modules on one node, and with a node for each. List the modules that this module calls too.
+func TestRoutes(t *testing.T) {
+	t.Parallel()
+	modulestest.Each(t, []modules.Module{gatewayfx.Module(), notefx.Module()}, func(t *testing.T, n *modulestest.Node) {
+		added := n.Do(t, modulestest.Request{Method: http.MethodPost, Path: "/notes", Body: `{"name":"first"}`})
+		require.JSONEq(t, `{"id":1,"name":"first","noticed":false}`, string(added.Body))
+		n.AwaitEvents(t)
+		found := n.Do(t, modulestest.Request{Method: http.MethodGet, Path: "/notes/1"})
+		require.JSONEq(t, `{"id":1,"name":"first","noticed":true}`, string(found.Body))
+		n.Do(t, modulestest.Request{Method: http.MethodGet, Path: "/notes/2"}).Problem(t, http.StatusNotFound, "not_found")
+	})
+}
+
+// TestPortable fails if a column would not work on both SQLite and PostgreSQL. Pass the modules that this module calls after it.
+func TestPortable(t *testing.T) { modulestest.Portable(t, notefx.Module()) }
+
+// TestGenerated fails when the contract has changed since the last go generate.
+func TestGenerated(t *testing.T) { modulestest.Generated(t) }

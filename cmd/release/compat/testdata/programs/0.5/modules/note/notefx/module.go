@@ -1,0 +1,67 @@
+// Package notefx implements the note module.
+package notefx
+
+import (
+	"context"
+	"database/sql"
+	"embed"
+	"errors"
+	"net/http"
+
+	"holon/modules"
+	"holon/modules/storage"
+	"holon/transport/events"
+	"holon/transport/status"
+	"holon/transport/web"
+	"shop/modules/note"
+)
+
+//go:embed migrations
+var migrations embed.FS
+
+// Module declares the module, for the program's list of modules.
+func Module() modules.Module {
+	return modules.New(note.Contract, newService, modules.Serve(NewClient, Methods[*service]), modules.Routes(addRoutes),
+		modules.Database(migrations), modules.On(note.WasAdded, (*service).notice))
+}
+
+// service implements the contract's methods.
+type service struct {
+	db     *sql.DB
+	outbox *events.Outbox
+}
+
+// newService can take what it needs as parameters, such as the Service of another module.
+func newService(db *sql.DB, outbox *events.Outbox) *service { return &service{db, outbox} }
+
+// Add stores the row and its event in one transaction. The inner function may run twice, so it must change only the database.
+func (s *service) Add(ctx context.Context, r note.AddRequest) (note.Note, error) {
+	t := note.Note{Name: r.Name}
+	err := storage.Transact(ctx, s.db, func(ctx context.Context) error {
+		if err := s.db.QueryRowContext(ctx, `INSERT INTO notes (name) VALUES ($1) RETURNING id`, t.Name).Scan(&t.ID); err != nil {
+			return err
+		}
+		return s.outbox.Publish(ctx, note.WasAdded.Fact(t))
+	})
+	return t, err
+}
+
+func (s *service) Get(ctx context.Context, r note.GetRequest) (t note.Note, err error) {
+	err = s.db.QueryRowContext(ctx, `SELECT id, name, noticed FROM notes WHERE id = $1`, r.ID).Scan(&t.ID, &t.Name, &t.Noticed)
+	if errors.Is(err, sql.ErrNoRows) {
+		return t, status.New(status.NotFound, "", "there is no note %d", r.ID)
+	}
+	return t, err
+}
+
+// notice handles an event in a transaction, and takes effect once. For a mail or a call of another module, use modules.Job instead.
+func (s *service) notice(ctx context.Context, t note.Note) error {
+	_, err := s.db.ExecContext(ctx, `UPDATE notes SET noticed = true WHERE id = $1`, t.ID)
+	return err
+}
+
+// addRoutes adds the module's HTTP routes, which /docs shows. Without Access, a route needs a signed-in user.
+func addRoutes(a *web.API, s note.Service) {
+	web.Add(a, web.Route{Method: http.MethodPost, Path: "/notes", ID: "add-note", Access: web.Public, Status: http.StatusCreated}, web.FromBody(s.Add))
+	web.Add(a, web.Route{Method: http.MethodGet, Path: "/notes/{id}", ID: "get-note", Access: web.Public}, web.FromParams(s.Get))
+}
