@@ -3,7 +3,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 MAKEFLAGS += --no-print-directory
 
-# A build is named after its tag, or else after the release that it follows and its commit: 0.4-1a2b3c4d.
+# A build is named after its tag, or else after the release that it follows and its commit: 0.5-1a2b3c4d.
 FOLLOWS := $(shell sed -n 's/^const Release = "\(.*\)"/\1/p' cmd/internal/program/program.go)
 COMMIT  := $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 VERSION ?= $(if $(findstring .,$(COMMIT)),,$(FOLLOWS)-)$(COMMIT)

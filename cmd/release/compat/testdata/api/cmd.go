@@ -20,6 +20,8 @@ type Command struct {
 	Run   func(ctx context.Context, in *Invocation) error
 }
 
+func Commands(commands ...Command) modules.Option
+
 type Invocation struct {
 	Args   []string
 	Stdin  io.Reader

@@ -51,6 +51,7 @@ type Config struct {
 	Advertise           string
 	InsecureNetwork     bool
 	Strict              bool
+	Accept              []string
 	KeepRequests        int
 	CAFile              string
 	LBGrace             time.Duration
@@ -65,6 +66,7 @@ type Config struct {
 	DatabaseModules     []string
 	DatabaseConnections int
 	DatabasePrefix      string
+	DatabaseStopOlder   bool
 	DatabaseTimeout     time.Duration
 	Data                Data
 	Backup              Backup
@@ -157,6 +159,7 @@ type Loaded struct {
 }
 
 func (*Loaded) Entries() []Entry
+func (*Loaded) FileWithout(keys ...string) ([]byte, error)
 func (*Loaded) Known() []string
 func (*Loaded) ListenOn(bind netip.Addr, public netip.Addr)
 func (*Loaded) Origin(key string) Origin

@@ -5,18 +5,20 @@ import "context"
 import "holon/transport/contract"
 import "github.com/go-kit/kit/endpoint"
 import "holon/transport/events"
+import "holon/modules/internal/flow"
 import "io/fs"
 import "go.uber.org/fx"
 import "net/http"
+import "holon/modules/internal/kernel"
 import "github.com/ThreeDotsLabs/watermill/message"
-import "net"
-import "holon/modules/storage/schedule"
+import "holon/modules/internal/release"
 import "log/slog"
-import "holon/modules/storage"
-import "syscall"
+import "database/sql"
+import "holon/modules/storage/steps"
 import "time"
 import "holon/transport/web"
-import "crypto/x509"
+
+func About(text string) Option
 
 func Adopt(schema string) fx.Option
 
@@ -28,20 +30,31 @@ func Contracts(all []Module) []contract.Contract
 
 func Database(migrations fs.FS) fx.Option
 
+func Declarations(all []Module) *release.Declarations
+
 var ErrSilent error
 
 var ErrStorageTimeout error
 
 func EventMiddleware(constructor any) fx.Option
 
+func Feed[E any](topics ...contract.Topic[E]) Option
+
 func Fitted(all []Module) []Module
+
+func Flow[In any](f steps.Flow[In], run any, signals ...FlowSignal) Option
+
+type FlowAdmin = flow.Admin
+
+type FlowSignal struct {
+	_ [0]func() // no ==
+}
+
+func Forget(forget any) Option
 
 func FromHTTP(h HTTP) Module
 
-type Grant struct {
-	Method contract.Described
-	To     []string
-}
+type Grant = kernel.Grant
 
 type HTTP struct {
 	Name          string
@@ -59,65 +72,25 @@ type HTTP struct {
 	PassHeaders   []string
 	RawPaths      bool
 	KeepRedirects bool
+	AsSent        bool
+	GRPC          []string
 	Needs         []string
 	Handler       any
 }
 
-type Host struct {
-	_ [0]func() // no ==
-}
+func (*HTTP) Prefixes() (all []string)
 
-func (*Host) CanMove(module string) error
-func (*Host) CanRestart(module string) error
-func (*Host) Check(ctx context.Context) map[string]error
-func (*Host) ClaimHomes(ctx context.Context, claimHome func(context.Context, *storage.DB) error) error
-func (*Host) ClaimStores(ctx context.Context) error
-func (*Host) CloseStores(ctx context.Context) error
-func (*Host) Events() *events.Admin
-func (*Host) FailedSchedules() (failed []schedule.State)
-func (*Host) Hold(ctx context.Context, module string) (blockedAt time.Time, err error)
-func (*Host) Inlets() (states []InletState)
-func (*Host) OpenStores(ctx context.Context) error
-func (*Host) Opening() (module string, progress string)
-func (*Host) PauseRelays()
-func (*Host) Placed() []string
-func (*Host) Prepare(ctx context.Context, module string) error
-func (*Host) Remove(module string)
-func (*Host) ResumeRelays()
-func (*Host) RunSchedule(name string) bool
-func (*Host) Schedules(ctx context.Context) ([]schedule.State, error)
-func (*Host) SettleStores(ctx context.Context, claimHome func(context.Context, *storage.DB) error) error
-func (*Host) Shutdown(ctx context.Context) error
-func (*Host) Start(ctx context.Context) error
-func (*Host) StartConsumers(ctx context.Context) error
-func (*Host) StartModules(ctx context.Context, names ...string) error
-func (*Host) StartRelays(ctx context.Context) error
-func (*Host) StartRouters(ctx context.Context) error
-func (*Host) Stop()
-func (*Host) StopConsumers()
-func (*Host) StopModules(ctx context.Context, names ...string) error
-func (*Host) StopRelays()
-func (*Host) StopRequests() <-chan StopRequest
-func (*Host) StopRouters()
-func (*Host) StopTimeout() time.Duration
-func (*Host) Store(module string) *storage.DB
-func (*Host) StoreOpenProgress() (module string, progress string)
-func (*Host) Stores() []*storage.DB
-func (*Host) Withdraw(module string)
+func Handler(h HTTP) Option
 
-type InletState struct {
-	Name     string
-	Module   string
-	Kind     string
-	From     string
-	State    string
-	Since    time.Time
-	Reason   string
-	Stored   int64
-	Repeated int64
-	Parked   int64
-	Ignored  int64
-}
+type Host = kernel.Host
+
+func Inbound(topics ...contract.AnyTopic) Option
+
+func InboundAdapter(name string, adapt broker.Adapter) Option
+
+type InletState = kernel.InletState
+
+func Isolation(level sql.IsolationLevel) fx.Option
 
 func Job[E any](topic contract.Topic[E], run any) Option
 
@@ -130,6 +103,8 @@ type Middleware struct {
 }
 
 func (Middleware) Wrap(all ...Module) []Module
+
+func Missed(missed any) fx.Option
 
 type Module struct {
 	Name            string
@@ -152,20 +127,18 @@ type Module struct {
 	HTTP            *HTTP
 	Offer           fx.Option
 	StopTimeout     time.Duration
+	Commands        []any
 }
 
 func (Module) Allow(method contract.Described, to ...string) Module
 func (Module) Grant(method contract.Described, to ...string) Module
 func (Module) With(parts ...any) Module
 
-type ModuleStatus struct {
-	Module string
-	State  State
-	Since  time.Time
-	Fault  error
-}
+type ModuleStatus = kernel.ModuleStatus
 
 func Names(all []Module) []string
+
+func Needs(names ...string) Option
 
 func New(c contract.Contract, parts ...any) Module
 
@@ -173,30 +146,15 @@ func NewBoard() *StatusTable
 
 func NewStatusTable() *StatusTable
 
-type Node struct {
-	Name      string
-	Version   string
-	Program   string
-	Boot      string
-	DataDir   string
-	Dir       string
-	NewStores []string
-	Server    func(module string) *storage.Server
-	Ports     *Ports
-	HTTPAddr  string
-	Roots     *x509.CertPool
-}
+type Node = kernel.Node
 
 func On[E any](topic contract.Topic[E], handle any) Option
 
+func OnParked[E any](topic contract.Topic[E], handle any) Option
+
 type Option func(Module) Module
 
-type OwnPortError struct {
-	Address string
-	Port    string
-}
-
-func (*OwnPortError) Error() string
+type OwnPortError = kernel.OwnPortError
 
 func Part(all []Module, name string, caller contract.Caller, needs []string, options ...fx.Option) (fx.Option, error)
 
@@ -205,6 +163,9 @@ type Placement struct {
 	Placed   []string
 	Settings map[string]any
 	Strict   bool
+	Testing  bool
+	Lenient  bool
+	Accept   []string
 	Delivery events.Settings
 	Outlets  []broker.Outlet
 	Inlets   []broker.Inlet
@@ -214,22 +175,27 @@ func (Placement) Options() (fx.Option, error)
 func (Placement) OutletSubscribers() []contract.Subscriber
 func (Placement) Wire(log *slog.Logger, node ...fx.Option) error
 
-type Ports struct {
-	_ [0]func() // no ==
-}
-
-func (*Ports) All() map[string]string
-func (*Ports) Check(ctx context.Context, address string) error
-func (*Ports) Control(_ string, address string, _ syscall.RawConn) error
-func (*Ports) Set(purpose string, addr net.Addr)
+type Ports = kernel.Ports
 
 func Presents(constructor any) fx.Option
 
 func ProvideState(constructor any) fx.Option
 
-const Ready State = "ready"
+func Public(topics ...contract.AnyTopic) Option
+
+const Ready kernel.State = "ready"
+
+type ReleaseModuleReport = release.ModuleReport
+
+type ReleaseReport = release.Report
+
+func RenamedFrom(name string) Option
+
+func ReplyTable(name string) fx.Option
 
 func ResolveNeeds(all []Module) []Module
+
+func RouteMiddleware(constructor any) Option
 
 func Routes(addRoutes any) Option
 
@@ -244,41 +210,38 @@ func Schedules(constructor any) fx.Option
 
 func Serve(newClient any, methods any) Option
 
+func Settings[S any](defaults func() *S) Option
+
+func Signal[E any](topic contract.Topic[E], runKey func(E) string) FlowSignal
+
 type Standing = ModuleStatus
 
-const Starting State = "starting"
+const Starting kernel.State = "starting"
 
-type State string
+type State = kernel.State
 
-type StatusTable struct {
-	_ [0]func() // no ==
-}
+type StatusTable = kernel.StatusTable
 
-func (*StatusTable) All() []ModuleStatus
-func (*StatusTable) AllWithFaults(ctx context.Context) []ModuleStatus
-func (*StatusTable) Awaited() string
-func (*StatusTable) AwaitedBy(waitingFor func() string)
-func (*StatusTable) Leaving() bool
-func (*StatusTable) LeavingBy(isLeaving func() bool)
-func (*StatusTable) Look(ctx context.Context) []ModuleStatus
-func (*StatusTable) Set(module string, state State)
-func (*StatusTable) SetAwaitedFunc(waitingFor func() string)
-func (*StatusTable) SetLeavingFunc(isLeaving func() bool)
+type StopRequest = kernel.StopRequest
 
-type StopRequest struct {
-	Module   string
-	ExitCode int
-}
+func StopTimeout(limit time.Duration) Option
 
-const Stopping State = "stopping"
+const Stopping kernel.State = "stopping"
 
 func Storage(migrations func() (fs.FS, error)) fx.Option
 
+func Subscribe(s contract.Subscriber, handlers ...Option) Option
+
 func Subscriptions(constructor any) fx.Option
 
-type Surfaces struct {
-	fx.In
-	All []web.Surface
-}
+type Surfaces = kernel.Surfaces
+
+func TakeHandler(from string, topic contract.AnyTopic) Option
+
+func TakeTables(from string, tables ...string) Option
+
+func Uses[S any](module string) Option
+
+func Watch[E any](topic contract.Topic[E], watch any) Option
 
 func Watches(constructor any) fx.Option

@@ -2,6 +2,7 @@ package gatewayfx
 
 import "holon/modules/gateway/internal/auth"
 import "holon/configs"
+import "holon/transport/contract"
 import "holon/modules/gateway/internal/edge"
 import "holon/modules/gateway"
 import "net/http"
@@ -43,6 +44,7 @@ type Options struct {
 	Schemes       []string
 	Cookie        web.Cookie
 	Authenticator any
+	Identify      func(*http.Request) (contract.Principal, error)
 	Needs         []string
 	Errors        web.ErrorFormat
 	ErrorPage     web.ErrorPage

@@ -11,8 +11,11 @@ import "holon/transport/rpc"
 import "log/slog"
 import "holon/transport/status"
 import "testing"
+import "time"
 import "net/url"
 import "holon/transport/web"
+
+func AllowLosses() Option
 
 func AlsoOnPostgres() Option
 
@@ -26,11 +29,15 @@ type Budget struct {
 
 func Client[S any](n *Node, module string, caller contract.Caller) S
 
+func Compatible(t testing.TB, all []modules.Module, accept ...string)
+
 func Delivery(change func(*events.Settings)) Option
 
 func Dir(dir string) Option
 
 func Each(t *testing.T, modulesToRun []modules.Module, test func(*testing.T, *Node), options ...Option)
+
+func EachCrash(t *testing.T, mode Mode, modulesToRun []modules.Module, test func(*testing.T, *Node), options ...Option)
 
 func Elsewhere(m ...modules.Module) Option
 
@@ -41,6 +48,8 @@ func Generated(t *testing.T)
 func Golden(t *testing.T, c contract.Contract)
 
 func HasNames(t *testing.T, object any, names ...string)
+
+var InProcess Mode
 
 func Inlets(inlets ...broker.Inlet) Option
 
@@ -56,6 +65,8 @@ func Modes() []Mode
 
 func NewJar() http.CookieJar
 
+func NoSuperuser() Option
+
 type Node struct {
 	API      *web.API
 	Metrics  *prometheus.Registry
@@ -64,6 +75,7 @@ type Node struct {
 	_        [0]func() // no ==
 }
 
+func (*Node) Advance(t *testing.T, d time.Duration)
 func (*Node) AwaitEvents(t *testing.T)
 func (*Node) Do(t *testing.T, r Request) Reply
 func (*Node) DoWithin(t *testing.T, b Budget, r Request) Reply
@@ -108,9 +120,13 @@ func Settings[S any](module string, change func(S)) Option
 
 func Start(t *testing.T, mode Mode, modulesToRun []modules.Module, options ...Option) *Node
 
+var Strict Mode
+
 func Together() Option
 
 func Updating() bool
+
+var Wire Mode
 
 type config struct {
 	_ [0]func() // no ==

@@ -21,6 +21,12 @@ var Contract contract.Contract
 
 const Created Status = "created"
 
+type Customers interface {
+	FindKnown(ctx context.Context, r UserIDs) (UserIDs, error)
+}
+
+var FindKnown contract.Method[UserIDs, UserIDs]
+
 var Get contract.Method[GetRequest, Order]
 
 type GetRequest struct {
@@ -85,6 +91,10 @@ type Service interface {
 }
 
 type Status string
+
+type UserIDs struct {
+	IDs []string
+}
 
 var WasCancelled contract.Topic[Order]
 

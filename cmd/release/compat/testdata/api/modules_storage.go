@@ -108,6 +108,7 @@ func (*DB) Progress() string
 func (*DB) RecordHome(ctx context.Context, since time.Time, uniqueToken string) error
 func (*DB) Rehearse(ctx context.Context, tx DBTX) error
 func (*DB) Reusable() int64
+func (*DB) SetIsolation(level sql.IsolationLevel) (err error)
 func (*DB) SetOwnershipCheck(check func(context.Context) error)
 func (*DB) Settle(ctx context.Context, since time.Time, mark string) error
 func (*DB) Shared() bool
@@ -115,6 +116,7 @@ func (*DB) SlowWrites(delay time.Duration)
 func (*DB) Stats() Stats
 func (*DB) StoreID() string
 func (*DB) Tenure() Tenure
+func (*DB) Unopened(module string) Unopened
 func (*DB) Validate(ctx context.Context) error
 func (*DB) Versions() (map[string]int64, error)
 func (*DB) Vet(ctx context.Context) error
@@ -134,7 +136,11 @@ var ErrCorrupt error
 
 var ErrInTransaction error
 
+var ErrOtherProgram error
+
 func Examine(ctx context.Context, path string, module string) (c Contents, err error)
+
+func ExecOne(ctx context.Context, handle *sql.DB, errNotOneRow error, query string, args ...any) error
 
 func FileOf(module string) string
 
@@ -177,6 +183,18 @@ type GrantError struct {
 
 func (*GrantError) Error() string
 func (*GrantError) Unwrap() error
+
+type Handover struct {
+	From   Unopened
+	Tables []string
+}
+
+func (Handover) Abandon(ctx context.Context) error
+func (Handover) Begin(ctx context.Context) error
+func (Handover) HasBegun(ctx context.Context, db DBTX) (bool, error)
+func (Handover) IsChangedBy(pending []Migration) bool
+func (Handover) IsDone(ctx context.Context, receiver Unopened) (done bool, err error)
+func (Handover) IsUsedBy(pending []Migration) bool
 
 type Heir = FileOwner
 
@@ -237,7 +255,14 @@ func MakeReplacedDir(dataDir string) (name string, err error)
 
 const MaxOpenFiles = 22
 
-func MayRepeat(db *DB)
+func MayRepeat(*DB)
+
+type Migration struct {
+	Name      string
+	Breaks    bool
+	Decided   bool
+	MayRemove bool
+}
 
 func MkdirAllSynced(dir string) error
 
@@ -274,6 +299,8 @@ func (*NoSchemaError) Error() string
 
 func NoteOf(module string) string
 
+func OneRow(handle *sql.DB, errNotOneRow error) DBTX
+
 type OtherProgramError struct {
 	Module  string
 	Where   string
@@ -309,6 +336,7 @@ type Params struct {
 	Server     *Server
 	Adopt      string
 	Twice      bool
+	Testing    bool
 }
 
 func Peek(ctx context.Context, dataDir string, module string, fn func(context.Context, DBTX) error) error
@@ -376,12 +404,13 @@ type SchemaState struct {
 }
 
 type Server struct {
-	Database postgres.Config
-	Writers  int
-	Copy     bool
-	Prefix   string
-	Program  string
-	Joining  bool
+	Database        postgres.Config
+	Writers         int
+	Copy            bool
+	Prefix          string
+	Program         string
+	Joining         bool
+	StopsOlderNodes bool
 }
 
 func (Server) Schema(module string) (string, error)
@@ -454,6 +483,15 @@ func ThisProcess(node string) Owner
 
 func Transact(ctx context.Context, handle *sql.DB, fn func(ctx context.Context) error) error
 
+func TransactAt(ctx context.Context, handle *sql.DB, level sql.IsolationLevel, fn func(ctx context.Context) error) error
+
+type Trial struct {
+	MaxBytes   int64
+	Took       time.Duration
+	Broken     []string
+	Incomplete string
+}
+
 type UnfinishedCopyError struct {
 	Module string
 	Where  string
@@ -469,6 +507,25 @@ type UnfinishedRestoreError struct {
 func (*UnfinishedRestoreError) Error() string
 
 func UniqueKey(err error) string
+
+type Unopened struct {
+	Module string
+}
+
+func (Unopened) Disconnect()
+func (Unopened) HasTable(ctx context.Context, db DBTX, table string) (found bool, err error)
+func (Unopened) Neighbors(ctx context.Context) ([]string, error)
+func (Unopened) OwnStatement(statement string) string
+func (Unopened) Owner(ctx context.Context, db DBTX) (owner string, err error)
+func (Unopened) Pending(ctx context.Context) ([]Migration, error)
+func (Unopened) Qualify(statement string) string
+func (Unopened) Read(ctx context.Context, fn func(DBTX) error) error
+func (Unopened) Rename(ctx context.Context, owner string, rewrite func(DBTX) error) error
+func (Unopened) SetHandedOver(tables []string)
+func (Unopened) SetRelease(digest string, handovers []Handover)
+func (Unopened) Tables() []string
+func (Unopened) Try(ctx context.Context, t *Trial, pending []Migration, handovers []Handover) error
+func (Unopened) Validate(ctx context.Context, fn func(DBTX) error) error
 
 func View(ctx context.Context, path string, module string, fn func(context.Context, DBTX) error) error
 

@@ -67,6 +67,7 @@ func (*Log) Resume(ctx context.Context) error
 func (*Log) Retry(ctx context.Context, f events.Filter) (revived []events.Delivery, err error)
 func (*Log) Rewind(ctx context.Context, subscriber string, checkpoint string, replay string, gaps []events.Gap, keys []string) error
 func (*Log) SetCheckpoint(ctx context.Context, name string, event string, epoch string) error
+func (*Log) SetHistory(h events.History)
 func (*Log) SetTimer(ctx context.Context, t events.Timer, committed func()) error
 func (*Log) Settle(ctx context.Context, outcomes []events.Outcome) error
 func (*Log) Shared() bool

@@ -2,6 +2,7 @@ package idempotency
 
 import "context"
 import "holon/transport/contract"
+import "reflect"
 import "log/slog"
 import "holon/modules/storage"
 import "time"
@@ -18,6 +19,8 @@ type Store struct {
 	_ [0]func() // no ==
 }
 
+func (*Store) SetHistory(removedFields func(reflect.Type) []string) (table string)
+func (*Store) SkipClaims()
 func (*Store) Start(ctx context.Context) error
 func (*Store) Stop()
 

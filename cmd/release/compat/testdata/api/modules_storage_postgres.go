@@ -119,6 +119,7 @@ type SessionOptions struct {
 	Name          string
 	Reads         bool
 	Loose         bool
+	Isolation     sql.IsolationLevel
 	Patient       bool
 	LockTimeout   time.Duration
 	Shared        bool

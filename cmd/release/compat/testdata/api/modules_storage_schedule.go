@@ -20,11 +20,13 @@ type Scheduler struct {
 	_ [0]func() // no ==
 }
 
+func (*Scheduler) ClockChanged()
 func (*Scheduler) Failed() (failed []State)
 func (*Scheduler) Run(name string) bool
 func (*Scheduler) Start(ctx context.Context) error
 func (*Scheduler) States(ctx context.Context) ([]State, error)
 func (*Scheduler) Stop()
+func (*Scheduler) StoreUnder(storedName func(name string) string)
 
 type State struct {
 	Name  string

@@ -210,6 +210,7 @@ type ImportReply struct {
 type ImportRequest struct {
 	Accounts []ImportedAccount
 	DryRun   bool
+	KnownIDs []string
 }
 
 type ImportedAccount struct {
@@ -218,6 +219,7 @@ type ImportedAccount struct {
 	Name          string
 	PasswordHash  string
 	EmailVerified bool
+	Suspended     bool
 	Roles         []string
 	CreatedAt     time.Time
 }
@@ -376,6 +378,26 @@ const MaxScope = 64
 const MaxScopes = 32
 
 const MaxSessions = 100
+
+var MergeAccounts contract.Method[MergeRequest, MergeReply]
+
+type MergeReply struct {
+	ImportReply
+	Completed       int
+	WithNewID       int
+	WithoutPassword int
+	Suspended       int
+	Unverified      int
+}
+
+type MergeRequest struct {
+	ImportRequest
+	DropUnsupportedHashes bool
+}
+
+type Merger interface {
+	MergeAccounts(ctx context.Context, r MergeRequest) (MergeReply, error)
+}
 
 const MinAPIKeyTTL time.Duration = 1000000000
 

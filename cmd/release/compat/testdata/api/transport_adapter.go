@@ -34,6 +34,8 @@ func Address(h http.Header, module string, instance string, remoteAddr string, h
 
 func CleanRequestHeaders(h http.Header)
 
+func ClearDeadline(w http.ResponseWriter, r *http.Request)
+
 func Dial(dial func(ctx context.Context, network string, addr string) (net.Conn, error), timeout time.Duration) func(context.Context, string, string) (net.Conn, error)
 
 func DropHop(h http.Header)
@@ -43,6 +45,8 @@ const Gateway = ".holon-"
 const HeaderPrefix = "X-Holon-"
 
 func Introduce(h http.Header, principal contract.Principal)
+
+func KeepOriginal(r *http.Request, header http.Header, keepURL bool, isCall bool) *http.Request
 
 func Measure(r *http.Request, module string) (end func(remote bool, httpStatus int, response http.Header))
 
@@ -55,6 +59,7 @@ const Ours = "X-Holon-"
 type Params struct {
 	Log    *slog.Logger
 	Tracer trace.TracerProvider
+	Strict bool
 }
 
 type Port struct {
@@ -79,11 +84,15 @@ func RemoveHopByHop(h http.Header)
 
 func RoutePattern(response http.Header) string
 
+func SendOriginal(r *http.Request)
+
 func SetPrincipal(h http.Header, principal contract.Principal)
 
 func SetStreaming(h http.Header)
 
 func SetTarget(h http.Header, module string, instance string, remoteAddr string, host string)
+
+func SetValues(ctx context.Context, h http.Header)
 
 func SignPrincipal(h http.Header, auth *trust.PeerAuth)
 

@@ -37,6 +37,14 @@ type Caller string
 
 func CauseOf(ctx context.Context) string
 
+type ContextValue[T any] struct {
+	Name      string
+	MayDiffer bool
+}
+
+func (ContextValue[T]) Of(ctx context.Context) (value T, err error)
+func (ContextValue[T]) With(ctx context.Context, value T) (context.Context, error)
+
 type Contract struct {
 	Module  string
 	Major   int
@@ -60,6 +68,8 @@ type Described interface {
 
 func EncodeCursor(list string, key string) string
 
+func EncodedValuesOf(ctx context.Context) string
+
 func EncodesAsText(t reflect.Type) bool
 
 type Fact struct {
@@ -68,6 +78,7 @@ type Fact struct {
 	Key     string
 	Version int64
 	Event   any
+	Staged  bool
 }
 
 const Gateway Caller = "gateway"
@@ -110,6 +121,8 @@ func (*Journal) Note(started time.Time, c Call)
 
 func JournalOf(ctx context.Context) *Journal
 
+func KeyScopeOf(ctx context.Context) any
+
 const MaxOnceKey = 255
 
 const MaxPageLimit = 200
@@ -134,6 +147,8 @@ type Once struct {
 	Fingerprint []byte
 }
 
+func (Once) For(part string) Once
+
 func PageLimit(requested int) (int, error)
 
 func Plain(path string, t reflect.Type) error
@@ -151,9 +166,11 @@ func (Principal) Covers(kind string, name string) bool
 func (Principal) External() bool
 func (Principal) HasScopeKind(kind string) bool
 func (Principal) Holds(kind string) bool
+func (Principal) IsSealed() bool
 func (Principal) Module() bool
 func (Principal) Nobody() bool
 func (Principal) Outside() bool
+func (Principal) Sealed(until time.Time) Principal
 func (Principal) Signature() Signature
 func (Principal) WithSignature(signature Signature) Principal
 func (Principal) WithWord(w Signature) Principal
@@ -179,6 +196,9 @@ type Subscriber struct {
 	Forgets     bool
 	Timeout     time.Duration
 	Concurrency int
+	Retry       []time.Duration
+	Optional    bool
+	HasJobs     bool
 }
 
 func (Subscriber) Module() string
@@ -188,6 +208,7 @@ type Topic[E any] struct {
 	Schema  int
 	Key     func(E) string
 	Version func(E) int64
+	Staged  bool
 }
 
 func (Topic[E]) Decode(data []byte) (Fact, error)
@@ -199,6 +220,7 @@ type TopicInfo struct {
 	Name   string
 	Schema int
 	Event  reflect.Type
+	Staged bool
 }
 
 func (TopicInfo) Module() string
@@ -219,7 +241,11 @@ func ValidatePlain(path string, t reflect.Type) error
 
 func WithCause(ctx context.Context, event string) context.Context
 
+func WithEncodedValues(ctx context.Context, encoded string) context.Context
+
 func WithJournal(ctx context.Context, began time.Time) (context.Context, *Journal)
+
+func WithKeyScope(ctx context.Context, scope any) context.Context
 
 func WithPrincipal(ctx context.Context, p Principal) context.Context
 

@@ -20,6 +20,7 @@ type Admin struct {
 }
 
 func (*Admin) Backlog(ctx context.Context) ([]ModuleBacklog, error)
+func (*Admin) Cancel(ctx context.Context, id string, subscriber string) (int, error)
 func (*Admin) ClockJump() ClockJump
 func (*Admin) Counted() []ModuleBacklog
 func (*Admin) Disks() []DiskState
@@ -29,9 +30,11 @@ func (*Admin) LastBacklog() []ModuleBacklog
 func (*Admin) Lines() []RelayState
 func (*Admin) List(ctx context.Context, f Filter) ([]Entry, error)
 func (*Admin) MoveTimer(ctx context.Context, topic string, key string, due time.Time) error
+func (*Admin) Overtaken(ctx context.Context, f Filter) (all []Entry, err error)
 func (*Admin) RelayStates() []RelayState
 func (*Admin) Replay(ctx context.Context, f Filter) (n int, replayID string, err error)
 func (*Admin) Retry(ctx context.Context, f Filter) (int, error)
+func (*Admin) ShortenWaits(ctx context.Context, by time.Duration) (next time.Duration, err error)
 func (*Admin) Tail(ctx context.Context, cursor string, limit int, wait time.Duration) ([]Event, string, error)
 func (*Admin) TimerCounts(ctx context.Context) (all []TimerCount, err error)
 func (*Admin) Timers(ctx context.Context, topic string, key string, limit int) (all []Timer, err error)
@@ -58,6 +61,14 @@ type Asked interface {
 	Since(ctx context.Context, subscriber string) (map[string]time.Time, error)
 }
 
+type Attempt struct {
+	Number  int
+	Last    bool
+	Failure string
+}
+
+func AttemptOf(ctx context.Context) Attempt
+
 func AttributesOf(ctx context.Context) map[string]string
 
 type Backlog = model.Backlog
@@ -72,6 +83,8 @@ type Checkpointed interface {
 	Shared() bool
 	Unknown(ctx context.Context, events []string) ([]string, error)
 }
+
+type Claim = model.Claim
 
 type Clock struct {
 	_ [0]func() // no ==
@@ -116,7 +129,12 @@ type ConsumerParams struct {
 	Clock         *Clock
 	Release       string
 	Tracer        trace.TracerProvider
+	HasCrashed    bool
 }
+
+type DatabasePrefix string
+
+func (DatabasePrefix) PublishIn(ctx context.Context, tx any, f contract.Fact) error
 
 func DefaultSettings() Settings
 
@@ -180,6 +198,8 @@ type Handler struct {
 }
 
 type Heartbeat = model.Heartbeat
+
+type History = model.History
 
 func Hopeless(err error) error
 
@@ -265,6 +285,8 @@ type Office = Admin
 
 func On[E any](t contract.Topic[E], handle func(ctx context.Context, e E) error) Handler
 
+func OnParked[E any](t contract.Topic[E], handle func(ctx context.Context, e E) error) Handler
+
 func OnPrepared[E any](t contract.Topic[E], prepare func(ctx context.Context, e E) error, handle func(ctx context.Context, e E) error) Handler
 
 type Outbox struct {
@@ -348,6 +370,8 @@ type Ports = model.Ports
 
 type Present = StateProvider
 
+func PublishIn(ctx context.Context, tx any, f contract.Fact) error
+
 type Publisher = model.Publisher
 
 type Question = ReconcileRequest
@@ -370,9 +394,15 @@ type Reply = ReconcileResponse
 
 func RetryAfter(err error, pause time.Duration) error
 
+func RetryOf(err error) (pause time.Duration, isPermanent bool)
+
 const Retrying model.State = "retrying"
 
 type Revision = model.Revision
+
+const Running model.State = "running"
+
+type RunningJob = model.RunningJob
 
 type Settings = model.Settings
 

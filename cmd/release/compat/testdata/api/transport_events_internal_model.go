@@ -30,6 +30,21 @@ type CatchUpStore interface {
 	Listen(ctx context.Context, subscriber string, topic string) (since time.Time, err error)
 }
 
+type Claim struct {
+	Receipt
+	Lease   time.Duration
+	Delete  bool
+	Attempt int
+	Failure string
+	Result  struct {
+		Held    bool
+		Handled bool
+		Running bool
+		Crashes int
+		Failure string
+	}
+}
+
 type Delivery struct {
 	ID         int64
 	EventID    string
@@ -39,15 +54,20 @@ type Delivery struct {
 	Attempts   int
 	Due        time.Time
 	Event      *Event
+	Topic      string
+	Reason     string
 }
 
 type Effect struct {
 	Receipt
-	Context   context.Context
-	Run       func(context.Context) error
-	Pipelined bool
-	Undone    bool
-	Ran       bool
+	Context             context.Context
+	Run                 func(context.Context) error
+	Pipelined           bool
+	Undone              bool
+	NeedsOwnTransaction bool
+	Ran                 bool
+	Successors          []*Effect
+	SuccessorsDone      int
 }
 
 type Entry struct {
@@ -61,20 +81,22 @@ type Entry struct {
 }
 
 type Event struct {
-	ID      string
-	Topic   string
-	Key     string
-	Version int64
-	Schema  int
-	Time    time.Time
-	Trace   string
-	Cause   string
-	Timer   string
-	Data    []byte
+	ID            string
+	Topic         string
+	Key           string
+	Version       int64
+	Schema        int
+	Time          time.Time
+	Trace         string
+	Cause         string
+	Timer         string
+	Data          []byte
+	RemovedFields []string
 }
 
 func (*Event) Attributes() map[string]string
 func (*Event) CauseWithoutAttributes() string
+func (*Event) IsFromInlet() bool
 func (*Event) Module() string
 
 type Filter struct {
@@ -102,6 +124,14 @@ type Heartbeat struct {
 	NextTimer time.Time
 }
 
+type History interface {
+	HasHandled(ctx context.Context, r Receipt) (bool, error)
+	OtherNames(subscriber string, topic string) (names []string, lastID string)
+	Recipients(topic string, subscribers []string) []string
+	RemovedFields(topic string) []string
+	Topics() []string
+}
+
 type Inbox interface {
 	ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error)
 	Once(ctx context.Context, r Receipt, fn func(context.Context) error) (ran bool, err error)
@@ -114,6 +144,14 @@ type InboxPort interface {
 	Has(ctx context.Context, r Receipt) (bool, error)
 	Once(ctx context.Context, r Receipt, fn func(context.Context) error) (ran bool, err error)
 	OnceEach(ctx context.Context, effects []*Effect) error
+}
+
+type JobPort interface {
+	FailJob(ctx context.Context, subscriber string, event string, failure string) ([]RunningJob, error)
+	LastHandled(ctx context.Context, keys []string, after string) (map[string]string, error)
+	RunningJobs(ctx context.Context, subscriber string) ([]RunningJob, error)
+	ShortenWaits(ctx context.Context, by time.Duration) error
+	WriteClaims(ctx context.Context, holder string, claims []*Claim) error
 }
 
 type Log interface {
@@ -200,6 +238,9 @@ type Ports struct {
 	Reconcile ReconcilePort
 	Inbox     InboxPort
 	Timers    TimerStore
+	Jobs      JobPort
+	History   History
+	Staging   StagingPort
 }
 
 type Publisher interface {
@@ -242,6 +283,8 @@ type ReconcileRequest struct {
 	Gaps         []Gap
 	Events       []string
 	HandledAfter *string
+	ListJobs     bool
+	CancelJob    string
 }
 
 type ReconcileResponse struct {
@@ -252,6 +295,7 @@ type ReconcileResponse struct {
 	Shared  bool
 	Lists   bool
 	Handled []string
+	Jobs    []RunningJob
 }
 
 type RefusedError struct {
@@ -264,6 +308,12 @@ type Revision struct {
 	Changes int64
 }
 
+type RunningJob struct {
+	Event   string
+	Replay  string
+	Attempt int
+}
+
 type Settings struct {
 	Retry      []time.Duration
 	Timeout    time.Duration
@@ -271,6 +321,12 @@ type Settings struct {
 	MaxBacklog int
 	MinFree    int64
 	Park       []string
+}
+
+type StagingPort interface {
+	Found() <-chan struct{}
+	MoveToLog(ctx context.Context, topics []string, limit int, subscribers func(*Event) []string, committed func(*Event, []Delivery)) (int, error)
+	Stage(ctx context.Context, e *Event) error
 }
 
 type State string
@@ -337,6 +393,7 @@ type Timer struct {
 	Version int64
 	Schema  int
 	Data    []byte
+	Trace   string
 }
 
 type TimerStore interface {

@@ -7,6 +7,7 @@ import "holon/transport/contract"
 import "github.com/go-kit/kit/endpoint"
 import "github.com/prometheus/client_golang/prometheus"
 import "github.com/go-kit/kit/sd"
+import "holon/transport/shape"
 import "log/slog"
 import "time"
 import "go.opentelemetry.io/otel/trace"
@@ -43,6 +44,7 @@ func (*Dispatcher) SendRaw(ctx context.Context, caller contract.Caller, name str
 func (*Dispatcher) SendRawAt(ctx context.Context, node string, caller contract.Caller, name string, body []byte) error
 func (*Dispatcher) SendRawFor(ctx context.Context, key string, caller contract.Caller, name string, body []byte, decodeReply func(reply []byte) error) error
 func (*Dispatcher) Serve(module string)
+func (*Dispatcher) SetHistory(c contract.Contract, h shape.History)
 func (*Dispatcher) Traffic() []Traffic
 func (*Dispatcher) Unregister(ctx context.Context, module string) error
 func (*Dispatcher) Withdraw(module string)
@@ -65,6 +67,7 @@ type Link struct {
 }
 
 func (Link) CallEncoded(ctx context.Context, method string, request []byte) (reply []byte, err error)
+func (Link) ForAnyUser() Link
 func (Link) Withdrawn() <-chan struct{}
 
 type Load struct {
@@ -80,6 +83,7 @@ func NewRemote(p RemoteParams) (*Remote, error)
 
 type Params struct {
 	Strict  bool
+	Lenient bool
 	Log     *slog.Logger
 	Remote  *Remote
 	Tracer  trace.TracerProvider

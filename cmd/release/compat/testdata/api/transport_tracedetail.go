@@ -8,6 +8,8 @@ func AnyEnabled() bool
 
 func AsCause(ctx context.Context) context.Context
 
+func AsRequest(ctx context.Context) context.Context
+
 type Body struct {
 	Type string
 	Size int64
@@ -47,6 +49,8 @@ type HTTPExchange[R any] struct {
 
 func IsCause(ctx context.Context) bool
 
+func IsRequest(ctx context.Context) bool
+
 const KindKey attribute.Key = "holon.detail"
 
 func LocalOnly(p trace.TracerProvider) bool
@@ -58,6 +62,8 @@ const SQL = "sql"
 const SiteKey attribute.Key = "holon.site"
 
 func Start(ctx context.Context, kind string, name string) trace.Span
+
+const Timer = "timer"
 
 const Transaction = "transaction"
 

@@ -119,6 +119,7 @@ type Peer struct {
 }
 
 func (*Peer) Admit(principal contract.Principal, sig contract.Signature) (_ contract.Principal, proof string, err error)
+func (*Peer) ForwardsSignatures() bool
 func (*Peer) Is(node string) bool
 func (*Peer) MayCallAs(caller string) bool
 func (*Peer) Rejection() error
@@ -178,6 +179,8 @@ func (*RefusedError) Error() string
 func (*RefusedError) Final() bool
 
 func SameCluster(a string, b string) bool
+
+func Seal(principal contract.Principal, deadline time.Time) contract.Principal
 
 const SealOverhead = 33
 

@@ -24,6 +24,8 @@ func (*InFlight) Idle() <-chan struct{}
 func (*InFlight) Open()
 func (*InFlight) Wait(ctx context.Context) error
 
+func IsTogether(ctx context.Context) bool
+
 func Jitter(delay time.Duration) time.Duration
 
 type LogThrottle[K comparable] struct {
@@ -34,7 +36,13 @@ type LogThrottle[K comparable] struct {
 
 func (*LogThrottle[K]) Allow(key K) (suppressed int, ok bool)
 
+const MaxTogetherDelay time.Duration = 1000000000
+
+func NextTick(t time.Time, interval time.Duration) time.Time
+
 func Notify(ch chan<- struct{})
+
+const QuickRound time.Duration = 250000000
 
 type Signal struct {
 }
@@ -43,3 +51,5 @@ func (*Signal) Next() <-chan struct{}
 func (*Signal) Send()
 
 func Sleep(ctx context.Context, duration time.Duration) error
+
+func Together(ctx context.Context, allowed bool) context.Context

@@ -157,6 +157,8 @@ const HTTP2OverTLS = "tls"
 
 func Identify(ctx context.Context, a Authenticator, header []string) (contract.Principal, error)
 
+func IdentifyOptionally(ctx context.Context, timeout time.Duration) contract.Principal
+
 func IsPreflight(r *http.Request) bool
 
 func IsTLS(r *http.Request) bool
@@ -223,6 +225,7 @@ type Params struct {
 	About      string
 	License    string
 	Auth       Authenticator
+	Identify   func(*http.Request) (contract.Principal, error)
 	Schemes    []string
 	Cookie     Cookie
 	Errors     ErrorFormat
@@ -275,13 +278,14 @@ type ProxyRoute struct {
 	Streams  bool
 	Upgrades bool
 	GRPC     bool
+	IsCall   func(*http.Request) bool
+	AsSent   bool
 	Vital    bool
 	Token    bool
 	Module   bool
 	Owner    string
 	CORS     *CORS
 	Handler  http.Handler
-	_        [0]func() // no ==
 }
 
 type ProxyRouter interface {
@@ -327,25 +331,27 @@ type Request struct {
 const RequestIDHeader = "X-Request-Id"
 
 type Route struct {
-	Method      string
-	Path        string
-	ID          string
-	Summary     string
-	About       string
-	Access      Access
-	Knows       bool
-	Alone       bool
-	Scope       string
-	NeedsClient bool
-	Keyed       bool
-	Status      int
-	Codes       []status.Code
-	Timeout     time.Duration
-	MaxBody     int64
-	Roles       []string
-	NeedsToken  bool
-	Yields      bool
-	Lenient     bool
+	Method         string
+	Path           string
+	ID             string
+	Summary        string
+	About          string
+	Access         Access
+	Knows          bool
+	Alone          bool
+	Scope          string
+	NeedsClient    bool
+	Keyed          bool
+	Status         int
+	Codes          []status.Code
+	Timeout        time.Duration
+	MaxBody        int64
+	MaxBodySetting string
+	AfterResponse  func(ctx context.Context, httpStatus int)
+	Roles          []string
+	NeedsToken     bool
+	Yields         bool
+	Lenient        bool
 }
 
 type RouteInfo struct {

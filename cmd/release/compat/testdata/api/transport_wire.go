@@ -89,6 +89,7 @@ type Module struct {
 	Name    string
 	Major   int
 	Methods []string
+	Digest  string
 }
 
 func NewMetrics(r prometheus.Registerer) (*Metrics, error)
@@ -127,6 +128,10 @@ type Request struct {
 	Measured   bool
 	Report     []byte
 	Brief      bool
+	KeyScope   string
+	Fields     string
+	Values     string
+	Baggage    string
 }
 
 type Server struct {
