@@ -45,7 +45,7 @@ const (
 	inlineHandlers outputVersion = iota
 	// methodsOptionInComment is the output of release 0.4, whose comment recommends modules.Methods.
 	methodsOptionInComment
-	// currentOutput is the output of this release. It must stay last.
+	// currentOutput is the output since release 0.5. It must stay last.
 	currentOutput
 )
 
