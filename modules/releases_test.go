@@ -131,7 +131,8 @@ func TestKeepRelease(t *testing.T) {
 		}
 		dump, err := exec.CommandContext(t.Context(), "pg_dump", "--no-owner", "--inserts", s.database).Output()
 		require.NoError(t, err)
-		dump = regexp.MustCompile(`(?m)^(--.*|\\.*|)\n`).ReplaceAll(dump, nil) // comments, and what only psql understands
+		// Remove the comments with the empty lines around them, and what only psql understands. Other empty lines may be part of a value.
+		dump = regexp.MustCompile(`(?m)^\n*(--.*|\\.*)\n+`).ReplaceAll(dump, nil)
 		require.NoError(t, os.WriteFile(filepath.Join(folder, "database.sql"), dump, 0o644))
 	})
 }
