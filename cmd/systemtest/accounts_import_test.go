@@ -106,6 +106,7 @@ func TestImportExportsOfOtherSystems(t *testing.T) {
 func TestImportAfterAnUpgrade(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
+	earlier := buildRelease(t, "0.4")
 	t.Parallel()
 	hash, err := bcrypt.GenerateFromPassword([]byte("correct horse"), bcrypt.MinCost)
 	require.NoError(t, err)
@@ -114,7 +115,6 @@ func TestImportAfterAnUpgrade(t *testing.T) {
 		require.NoError(t, os.WriteFile(file, []byte("id,email,password\n"+strings.ReplaceAll(rows, "HASH", string(hash))), 0o600))
 		return file
 	}
-	earlier := buildRelease(t, "0.4")
 	for _, database := range []string{"", postgrestest.Database(t)} {
 		dir := t.TempDir()
 		removeRecord := func(module, rows string) {

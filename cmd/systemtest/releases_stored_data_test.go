@@ -18,6 +18,7 @@ import (
 	"slices"
 	"testing"
 	"time"
+	"unicode/utf8"
 
 	"github.com/stretchr/testify/require"
 
@@ -32,10 +33,14 @@ import (
 // unpackRelease extracts the files that a release wrote into a new folder. It returns the folder and the recorded responses.
 func unpackRelease(t *testing.T, release string) (dir string, k releaseRecord) {
 	t.Helper()
-	raw, err := os.ReadFile(filepath.Join(releaseFolder(release), "answers.json"))
-	require.NoError(t, err)
-	require.NoError(t, json.Unmarshal(raw, &k))
-	f, err := os.Open(filepath.Join(releaseFolder(release), "files.tar.gz"))
+	readRecord(t, filepath.Join(releaseFolder(release), "answers.json"), &k)
+	return unpackArchive(t, filepath.Join(releaseFolder(release), "files.tar.gz")), k
+}
+
+// unpackArchive extracts a result of writeArchive into a new folder.
+func unpackArchive(t *testing.T, archive string) (dir string) {
+	t.Helper()
+	f, err := os.Open(archive)
 	require.NoError(t, err)
 	defer f.Close()
 	z, err := gzip.NewReader(f)
@@ -44,7 +49,7 @@ func unpackRelease(t *testing.T, release string) (dir string, k releaseRecord) {
 	for files := tar.NewReader(z); ; {
 		head, err := files.Next()
 		if errors.Is(err, io.EOF) {
-			return dir, k
+			return dir
 		}
 		require.NoError(t, err)
 		content, err := io.ReadAll(files)
@@ -102,22 +107,14 @@ func TestKeptReleases(t *testing.T) {
 				k.requireDataAndSessions(t, "sqlite", filepath.Join(restored, "user.db"), "sessions", restored)
 			})
 		}
-		dump, err := os.ReadFile(filepath.Join(releaseFolder(release), "database.sql"))
-		if errors.Is(err, fs.ErrNotExist) {
+		if release == "0.1" {
 			continue // this release had no PostgreSQL support
 		}
-		require.NoError(t, err)
 		t.Run(release+"/database", func(t *testing.T) {
 			t.Parallel()
 			var k releaseRecord
-			raw, err := os.ReadFile(filepath.Join(releaseFolder(release), "database.json"))
-			require.NoError(t, err)
-			require.NoError(t, json.Unmarshal(raw, &k))
-			database := postgrestest.Database(t)
-			db, err := sql.Open("pgx", database)
-			require.NoError(t, err)
-			_, err = db.ExecContext(t.Context(), string(dump))
-			require.NoError(t, errors.Join(err, db.Close()))
+			readRecord(t, filepath.Join(releaseFolder(release), "database.json"), &k)
+			database := loadDump(t, filepath.Join(releaseFolder(release), "database.sql"))
 			k.requireDataAndSessions(t, "pgx", database, `"user".sessions`, t.TempDir(), "--database", database)
 		})
 	}
@@ -288,18 +285,15 @@ func TestKeepRelease(t *testing.T) {
 	require.NoError(t, os.MkdirAll(folder, 0o755))
 	settings := commentedSetting.ReplaceAll(release("config", "reference"), []byte("$1$2"))
 	require.NoError(t, os.WriteFile(filepath.Join(folder, "holon.yaml"), settings, 0o644))
-	k.write(t, filepath.Join(folder, "answers.json"))
+	writeRecord(t, filepath.Join(folder, "answers.json"), k)
 	writeArchive(t, root, filepath.Join(folder, "files.tar.gz"))
 	database := postgrestest.Database(t)
 	release("db", "init", database)
 	k, node = populateRelease(t, old, t.TempDir(), "--database", database)
 	require.Len(t, node.readScheduledWork().Timers.Items, 2, "the overdue timer has fired too early")
 	node.Kill()
-	dump, err := exec.CommandContext(t.Context(), "pg_dump", "--no-owner", "--inserts", database).Output()
-	require.NoError(t, err)
-	dump = regexp.MustCompile(`(?m)^(--.*|\\.*|)\n`).ReplaceAll(dump, nil) // comments, and what only psql understands
-	require.NoError(t, os.WriteFile(filepath.Join(folder, "database.sql"), dump, 0o644))
-	k.write(t, filepath.Join(folder, "database.json"))
+	writeDump(t, database, filepath.Join(folder, "database.sql"))
+	writeRecord(t, filepath.Join(folder, "database.json"), k)
 }
 
 // startMoveNodes starts the source and the target of a move, with the flags that they had before it.
@@ -348,14 +342,45 @@ func populateRelease(t *testing.T, old, dir string, args ...string) (releaseReco
 	return k, node
 }
 
-func (k *releaseRecord) write(t *testing.T, path string) {
+func writeRecord(t *testing.T, path string, record any) {
 	t.Helper()
-	answers, err := json.MarshalIndent(k, "", "  ")
+	answers, err := json.MarshalIndent(record, "", "  ")
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(path, append(answers, '\n'), 0o644))
 }
 
-// writeArchive writes a folder into an archive.
+func readRecord(t *testing.T, path string, record any) {
+	t.Helper()
+	raw, err := os.ReadFile(path)
+	require.NoError(t, err)
+	require.NoError(t, json.Unmarshal(raw, record))
+}
+
+func writeDump(t *testing.T, database, path string) {
+	t.Helper()
+	dump, err := exec.CommandContext(t.Context(), "pg_dump", "--no-owner", "--inserts", database).Output()
+	require.NoError(t, err)
+	// Remove the comments with the empty lines around them, and what only psql understands. Other empty lines may be part of a value.
+	dump = regexp.MustCompile(`(?m)^\n*(--.*|\\.*)\n+`).ReplaceAll(dump, nil)
+	require.NoError(t, os.WriteFile(path, dump, 0o644))
+}
+
+// loadDump returns the address of a new database with a result of writeDump.
+func loadDump(t *testing.T, path string) string {
+	t.Helper()
+	dump, err := os.ReadFile(path)
+	require.NoError(t, err)
+	database := postgrestest.Database(t)
+	db, err := sql.Open("pgx", database)
+	require.NoError(t, err)
+	_, err = db.ExecContext(t.Context(), string(dump))
+	require.NoError(t, errors.Join(err, db.Close()))
+	return database
+}
+
+var hostField = regexp.MustCompile(`("\w*host": ?)"[^"]+"`)
+
+// writeArchive writes a folder into an archive. In text files, it replaces the folder's path and the name of the machine.
 func writeArchive(t *testing.T, root, to string) {
 	t.Helper()
 	var b bytes.Buffer
@@ -369,6 +394,9 @@ func writeArchive(t *testing.T, root, to string) {
 		content, err := os.ReadFile(path)
 		if err != nil {
 			return err
+		}
+		if utf8.Valid(content) {
+			content = hostField.ReplaceAll(bytes.ReplaceAll(content, []byte(root), []byte("/example")), []byte(`$1"example"`))
 		}
 		name, err := filepath.Rel(root, path)
 		if err == nil {
