@@ -18,6 +18,7 @@ import (
 	"holon/cmd/systemtest/testdata/calc"
 	"holon/cmd/systemtest/testdata/library"
 	"holon/cmd/systemtest/testdata/shapes"
+	"holon/cmd/systemtest/testdata/workshop"
 	"holon/modules/gateway/gatewayfx"
 )
 
@@ -82,6 +83,7 @@ func TestMain(m *testing.M) {
 		"holon-stepping":  runStepping,
 		"library":         func() { os.Exit(library.Main()) },
 		"holon-changing":  runChangingShop,
+		"holon-workshop":  func() { os.Exit(workshop.Main(testedProgram.Version)) },
 		"shapes":          func() { os.Exit(shapes.Main()) },
 		"blog":            func() { os.Exit(blogProgram().Main()) },
 		"shop-with-hooks": runAs(programWithHooks()), "shop-with-export": runAs(programWithExport()), "shop": runAs(pagesProgram(gatewayfx.Module())), "shop-alone": runAs(pagesProgram())})

@@ -1,0 +1,170 @@
+package workshop
+
+import (
+	"context"
+	"crypto/rand"
+	"database/sql"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"holon/modules/storage/idempotency"
+	"holon/modules/storage/steps"
+	"holon/transport/contract"
+	"holon/transport/events"
+	"holon/transport/status"
+)
+
+// Pause is the length of the sleeps, deadlines and timers, and of the pauses before retries.
+const Pause = time.Hour
+
+var (
+	fulfil     = steps.Flow[Task]{Name: "task.fulfil", Key: taskName}
+	errStalled = errors.New("left for a later release")
+)
+
+type service struct {
+	db      *sql.DB
+	outbox  *events.Outbox
+	replies *idempotency.Store
+	runs    *steps.Store
+	stalls  bool
+}
+
+func newService(db *sql.DB, outbox *events.Outbox, replies *idempotency.Store, runs *steps.Store) *service {
+	return &service{db, outbox, replies, runs, os.Getenv(StallVariable) != ""}
+}
+
+// Begin starts the work, and returns a random text, which only a stored reply can repeat.
+func (s *service) Begin(ctx context.Context, r Request) (string, error) {
+	reply, _, err := idempotency.Do(ctx, s.replies, begin.Name, r.Once, func(ctx context.Context) (string, error) {
+		return rand.Text(), s.startWork(ctx, r.Kind, r.Name)
+	})
+	return reply, err
+}
+
+func (s *service) startWork(ctx context.Context, kind, name string) error {
+	switch kind {
+	case "signal":
+		return s.outbox.Publish(ctx, wasApproved.Fact(Task{name, "approved"}))
+	case "job": // the second event waits for the first, because they share a key
+		return errors.Join(s.outbox.Publish(ctx, wasQueued.Fact(Task{name, "first"})), s.outbox.Publish(ctx, wasQueued.Fact(Task{name, "second"})))
+	case "timer":
+		due := time.Now().Add(Pause)
+		if name == "distant" {
+			due = due.AddDate(1, 0, 0)
+		}
+		return s.outbox.PublishAt(ctx, due, isDue.Fact(Task{name, "fire"}))
+	}
+	flow := fulfil
+	if name == "overdue" {
+		flow.Deadline = Pause
+	}
+	_, err := flow.Start(ctx, s.runs, Task{Name: name})
+	return err
+}
+
+func (s *service) Get(ctx context.Context, name string) (Progress, error) {
+	run, err := fulfil.State(ctx, s.runs, name)
+	if err != nil && status.CodeOf(err) != status.NotFound {
+		return Progress{}, err
+	}
+	rows, err := s.db.QueryContext(ctx, `SELECT effect FROM effects WHERE task = $1 ORDER BY number`, name)
+	if err != nil {
+		return Progress{}, err
+	}
+	defer rows.Close()
+	p := Progress{Run: run.Status, Effects: []string{}}
+	for rows.Next() {
+		var effect string
+		if err := rows.Scan(&effect); err != nil {
+			return Progress{}, err
+		}
+		p.Effects = append(p.Effects, effect)
+	}
+	return p, rows.Err()
+}
+
+// record stores an effect with its context values. Work that runs twice leaves two rows.
+func (s *service) record(ctx context.Context, t Task) error {
+	tenantName, errTenant := tenant.Of(ctx)
+	localeName, errLocale := locale.Of(ctx)
+	if err := errors.Join(errTenant, errLocale); err != nil {
+		return err
+	}
+	_, err := s.db.ExecContext(ctx, `INSERT INTO effects VALUES ($1, (SELECT count(*) FROM effects WHERE task = $1), $2)`,
+		t.Name, fmt.Sprintf("%s for %s in %s", t.Text, tenantName, localeName))
+	return err
+}
+
+// step returns work that records an effect.
+func (s *service) step(name, text string) steps.Func {
+	return func(ctx context.Context, _ contract.Once) error { return s.record(ctx, Task{name, text}) }
+}
+
+// failingStep is like step, but returns err if the program stalls.
+func (s *service) failingStep(name, text string, err error) steps.Func {
+	if s.stalls {
+		return func(context.Context, contract.Once) error { return err }
+	}
+	return s.step(name, text)
+}
+
+// hangingStep returns work with two effects, which hangs between them if the program stalls. A later release repeats the first effect
+// unless it derives the same idempotency key and finds the stored reply.
+func (s *service) hangingStep(name, text string) steps.Func {
+	return func(ctx context.Context, once contract.Once) error {
+		if _, _, err := idempotency.Do(ctx, s.replies, "task."+text, once, func(ctx context.Context) (string, error) {
+			return text, s.record(ctx, Task{name, "begin " + text})
+		}); err != nil {
+			return err
+		}
+		if s.stalls {
+			<-ctx.Done()
+			return ctx.Err()
+		}
+		return s.record(ctx, Task{name, "end " + text})
+	}
+}
+
+func (s *service) runJob(ctx context.Context, t Task) error {
+	work := s.step(t.Name, t.Text)
+	switch t {
+	case Task{"claimed", "first"}:
+		work = s.hangingStep(t.Name, t.Text)
+	case Task{"postponed", "first"}:
+		work = s.failingStep(t.Name, t.Text, events.RetryAfter(errStalled, Pause))
+	}
+	return work(ctx, contract.Once{Key: t.Name}.For(t.Text))
+}
+
+// fulfil reserves an item and ships it. The task's name selects what happens in between.
+func (s *service) fulfil(r *steps.Run, t Task) error {
+	item, err := steps.Do(r, "reserve", func(ctx context.Context, _ contract.Once) (string, error) {
+		return "book", s.record(ctx, Task{t.Name, "reserve"})
+	}, s.step(t.Name, "release"))
+	if err != nil {
+		return err
+	}
+	switch t.Name {
+	case "sleeping":
+		r.Sleep(Pause)
+	case "awaiting", "signalled", "overdue":
+		var signal Task
+		signal, err = steps.Await(r, wasApproved, 0)
+		item = signal.Text + " " + item
+	case "mid-step":
+		err = r.Do("charge", s.hangingStep(t.Name, "charge"), s.step(t.Name, "refund"))
+	case "retrying":
+		err = r.Do("charge", s.failingStep(t.Name, "charge", events.RetryAfter(errStalled, Pause)), s.step(t.Name, "refund"))
+	case "parked":
+		err = r.Do("charge", s.failingStep(t.Name, "charge", events.Permanent(errStalled)), nil)
+	case "undoing":
+		err = r.Do("charge", s.failingStep(t.Name, "charge", status.New(status.Conflict, "declined", "the bank has declined")), s.hangingStep(t.Name, "refund"))
+	}
+	if err != nil {
+		return err
+	}
+	return r.Do("ship", s.step(t.Name, "ship "+item), nil)
+}
