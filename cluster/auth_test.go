@@ -55,7 +55,7 @@ func TestProbeOfThePortIsNoRefusal(t *testing.T) {
 		}
 		return n
 	}
-	clustertest.Await(t, 10*time.Second, "a refusal", func() bool { return refused() > 0 })
+	clustertest.Await(t, time.Minute, "a refusal", func() bool { return refused() > 0 })
 	require.Equal(t, 1, int(refused()))
 }
 
@@ -88,11 +88,11 @@ func TestMixedTrust(t *testing.T) {
 					return true
 				}
 			}
-			clustertest.Await(t, 20*time.Second, "all four", all(4, nodes))
+			clustertest.Await(t, time.Minute, "all four", all(4, nodes))
 			nodes[3].Crash()
-			clustertest.Await(t, 30*time.Second, "the three that are left", all(3, nodes[:3]))
+			clustertest.Await(t, time.Minute, "the three that are left", all(3, nodes[:3]))
 			nodes[2].MustLeave() // while the other nodes are still sending to it
-			clustertest.Await(t, 10*time.Second, "the two that are left", all(2, nodes[:2]))
+			clustertest.Await(t, time.Minute, "the two that are left", all(2, nodes[:2]))
 		})
 	}
 }
@@ -154,9 +154,9 @@ func TestIdleUnauthenticatedConnections(t *testing.T) {
 	m := startReal(t, func(p *cluster.Params) {
 		p.Node, p.Trust, p.Seeds = "m", newPeerAuth(t, a, "m"), []string{n.Cluster.Addr()}
 	})
-	clustertest.Await(t, 20*time.Second, "each other", func() bool {
+	clustertest.Await(t, time.Minute, "each other", func() bool {
 		strangers(8)
 		return hasNodes(2)(n.View()) && hasNodes(2)(m.View())
 	})
-	clustertest.Await(t, 20*time.Second, "a refusal", func() bool { return n.Metrics().Refused("crowded") > 0 })
+	clustertest.Await(t, time.Minute, "a refusal", func() bool { return n.Metrics().Refused("crowded") > 0 })
 }

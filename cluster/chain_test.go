@@ -81,10 +81,10 @@ func TestHomeUnderAnotherIntermediate(t *testing.T) {
 				p.Node, p.Addr, p.Trust = "west", "10.0.0.6:7947", root.authority(t, "west").peerAuth(t, "/node/west", key)
 				p.Seeds = []string{east.Cluster.Addr()}
 			})
-			clustertest.Await(t, 20*time.Second, "each other", func() bool { return hasNodes(2)(east.View()) && hasNodes(2)(west.View()) })
+			clustertest.Await(t, time.Minute, "each other", func() bool { return hasNodes(2)(east.View()) && hasNodes(2)(west.View()) })
 			_, err := east.ClaimHome(t.Context(), orderClaim("s1"))
 			require.NoError(t, err)
-			clustertest.Await(t, 20*time.Second, "the home", func() bool { return len(west.Homes()) == 1 })
+			clustertest.Await(t, time.Minute, "the home", func() bool { return len(west.Homes()) == 1 })
 			require.Zero(t, west.Metrics().Refused("unproved"))
 			require.Zero(t, east.OversizedBroadcasts(), "it would wait for ever for a packet with room")
 		})

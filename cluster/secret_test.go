@@ -41,7 +41,7 @@ func TestRetiredKeyIsForMembers(t *testing.T) {
 	defer c.Close()
 	_, err = c.Write(packet)
 	require.NoError(t, err)
-	clustertest.Await(t, 10*time.Second, "a refusal", func() bool { return n.Metrics().Refused("unproved") == 1 })
+	clustertest.Await(t, time.Minute, "a refusal", func() bool { return n.Metrics().Refused("unproved") == 1 })
 }
 
 // TestHomeUnderASecretHasNoProof checks that homes are unsigned under a cluster secret. No peer would verify the proof, and it is

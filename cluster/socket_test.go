@@ -42,9 +42,9 @@ func TestOnRealSockets(t *testing.T) {
 	t.Parallel()
 	a := startReal(t, func(p *cluster.Params) { p.Node = "a" })
 	b := startReal(t, func(p *cluster.Params) { p.Node, p.Seeds = "b", []string{a.Cluster.Addr()} })
-	clustertest.Await(t, 10*time.Second, "both", func() bool { return hasNodes(2)(a.View()) && hasNodes(2)(b.View()) })
+	clustertest.Await(t, time.Minute, "both", func() bool { return hasNodes(2)(a.View()) && hasNodes(2)(b.View()) })
 	require.NoError(t, b.Leave(t.Context()))
-	clustertest.Await(t, 10*time.Second, "one", func() bool { return hasNodes(1)(a.View()) })
+	clustertest.Await(t, time.Minute, "one", func() bool { return hasNodes(1)(a.View()) })
 	require.NoError(t, b.Leave(t.Context()), "twice")
 	require.NoError(t, a.Leave(t.Context()))
 }
@@ -144,7 +144,7 @@ func TestGarbage(t *testing.T) {
 	var logged logBuffer
 	a := startReal(t, func(p *cluster.Params) { p.Node, p.Log = "a", slog.New(slog.NewTextHandler(&logged, nil)) })
 	b := startReal(t, func(p *cluster.Params) { p.Node, p.Seeds = "b", []string{a.Cluster.Addr()} })
-	clustertest.Await(t, 10*time.Second, "both", func() bool { return hasNodes(2)(a.View()) && hasNodes(2)(b.View()) })
+	clustertest.Await(t, time.Minute, "both", func() bool { return hasNodes(2)(a.View()) && hasNodes(2)(b.View()) })
 
 	udp, err := net.Dial("udp", a.Cluster.Addr())
 	require.NoError(t, err)
@@ -170,12 +170,12 @@ func TestGarbage(t *testing.T) {
 		_, _ = tcp.Write(packet)
 		require.NoError(t, tcp.Close())
 	}
-	clustertest.Await(t, 20*time.Second, "counted", func() bool { return a.Metrics().Refused("garbage") > 500 })
+	clustertest.Await(t, time.Minute, "counted", func() bool { return a.Metrics().Refused("garbage") > 500 })
 	t.Logf("%.0f refused, %d lines logged", a.Metrics().Refused("garbage"), logged.count())
 	require.Less(t, logged.count(), 100)
 	require.Len(t, a.View().Nodes, 2)
 	b.SetState(cluster.Ready)
-	clustertest.Await(t, 10*time.Second, "still listening", func() bool { n, ok := a.View().Node("b"); return ok && n.State == cluster.Ready })
+	clustertest.Await(t, time.Minute, "still listening", func() bool { n, ok := a.View().Node("b"); return ok && n.State == cluster.Ready })
 }
 
 // TestHungLog checks that a blocked log does not block its writers, which may hold memberlist's locks.

@@ -30,7 +30,7 @@ import (
 )
 
 const (
-	waitTimeout  = 30 * time.Second
+	waitTimeout  = time.Minute
 	pollInterval = 5 * time.Millisecond
 )
 

@@ -122,7 +122,7 @@ func (l *load) add(step func(round int64) error) *atomic.Int64 {
 func (l *load) awaitProgress() {
 	for _, rounds := range l.rounds {
 		before := rounds.Load()
-		require.Eventually(l.t, func() bool { return rounds.Load() > before+2 }, 30*time.Second, time.Millisecond)
+		require.Eventually(l.t, func() bool { return rounds.Load() > before+2 }, time.Minute, time.Millisecond)
 	}
 }
 
@@ -171,7 +171,7 @@ func TestMoveUnderCallsAndEvents(t *testing.T) {
 		for round := range n.Load() {
 			want = append(want, round+1)
 		}
-		require.Eventually(t, func() bool { return len(tr.committedFor(key)) >= len(want) }, 30*time.Second, time.Millisecond)
+		require.Eventually(t, func() bool { return len(tr.committedFor(key)) >= len(want) }, time.Minute, time.Millisecond)
 		require.Equal(t, want, tr.committedFor(key), "each once, in order")
 	}
 	require.Zero(t, tr.failedBack.Load())

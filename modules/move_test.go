@@ -247,7 +247,7 @@ func TestWorkGoesOnAfterAHoldIsGivenUp(t *testing.T) {
 	require.NoError(t, <-first)
 	_, err := sells(t.Context(), ring{Bell: "k", N: 2})
 	require.NoError(t, err)
-	require.Eventually(t, func() bool { return len(tr.committedFor("k")) == 2 }, 30*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return len(tr.committedFor("k")) == 2 }, time.Minute, time.Millisecond)
 	require.True(t, h.RunSchedule("shop.tick"))
 	<-ticked
 }

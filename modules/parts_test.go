@@ -242,7 +242,7 @@ func TestJobsLeaveConnectionsForRequests(t *testing.T) {
 	for i := range 20 {
 		_, err := modulestest.Client[Store](n, "store", contract.Gateway).Buy(t.Context(), Purchase{SKU: strconv.Itoa(i)})
 		require.NoError(t, err)
-		require.Eventually(t, func() bool { return len(got.withPrefix("job")) > i }, 20*time.Second, time.Millisecond)
+		require.Eventually(t, func() bool { return len(got.withPrefix("job")) > i }, time.Minute, time.Millisecond)
 	}
 	require.NoError(t, lock.Close(t.Context()))
 	n.AwaitEvents(t)

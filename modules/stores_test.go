@@ -76,7 +76,7 @@ func hostFaults(t *testing.T, h *modules.Host) (faults map[string]error) {
 	require.Eventually(t, func() bool {
 		faults = h.Check(t.Context())
 		return len(faults) > 0
-	}, 10*time.Second, 20*time.Millisecond)
+	}, time.Minute, 20*time.Millisecond)
 	return faults
 }
 

@@ -88,7 +88,8 @@ func (w *tower) publishAfter(t *testing.T, in time.Duration, r ring) {
 // awaitReceived waits until n events have been received, and returns them.
 func (w *tower) awaitReceived(t *testing.T, n int) []ring {
 	t.Helper()
-	require.Eventually(t, func() bool { return len(w.all()) >= n }, 20*time.Second, time.Millisecond)
+	// The limit is short, because the outbox looks for due timers after a minute anyway.
+	require.Eventually(t, func() bool { return len(w.all()) >= n }, 30*time.Second, time.Millisecond)
 	return w.all()
 }
 

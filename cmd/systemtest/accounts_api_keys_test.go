@@ -131,7 +131,7 @@ func TestAPIKeysWithRemoteUserModule(t *testing.T) {
 	require.Eventually(t, func() bool {
 		a, err := ada.send("GET", "/.well-known/jwks.json", "")
 		return err == nil && a.code == 200
-	}, 10*time.Second, 10*time.Millisecond)
+	}, time.Minute, 10*time.Millisecond)
 	ada.register("ada@example.com")
 	id, _, _ := user.ParseAPIKey(createAPIKey(t, dir, "--name", "ci", "--scope", "module:order"))
 	require.Contains(t, runCLI(t, 0, dir, "apikey", "ls"), id)

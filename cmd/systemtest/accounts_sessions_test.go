@@ -113,7 +113,7 @@ func TestAccessAfterARestore(t *testing.T) {
 		require.Eventually(t, func() bool {
 			a, err := with(token).send("GET", path, "")
 			return err == nil && a.code == code
-		}, 30*time.Second, 20*time.Millisecond, "GET %s never answers %d", path, code)
+		}, time.Minute, 20*time.Millisecond, "GET %s never answers %d", path, code)
 	}
 	signIn := func() apiResponse {
 		return with("").expect(201, "POST", sessions, `{"email":"ada@example.com","password":"correct horse"}`)

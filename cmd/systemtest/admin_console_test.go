@@ -103,7 +103,7 @@ func TestConsoleOpensTheBrowser(t *testing.T) {
 	}
 	env := []string{"DISPLAY=:99", "PATH=" + tools + ":" + os.Getenv("PATH")}
 	require.Contains(t, runConsoleCommand(t, dir, env, "--look"), "opens in the browser")
-	require.Eventually(t, func() bool { info, err := os.Stat(opened); return err == nil && info.Size() > 0 }, 10*time.Second, 10*time.Millisecond)
+	require.Eventually(t, func() bool { info, err := os.Stat(opened); return err == nil && info.Size() > 0 }, time.Minute, 10*time.Millisecond)
 	address, err := os.ReadFile(opened)
 	require.NoError(t, err)
 	require.Equal(t, "http://"+node.Admin+"/console/\n", string(address), "who only looks gets no code")

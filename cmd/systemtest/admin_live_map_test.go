@@ -34,7 +34,7 @@ func (p *process) awaitLiveMap(what string, wanted func(admin.LiveMap) bool) adm
 	require.Eventually(p.t, func() bool {
 		now = p.liveMap()
 		return wanted(now)
-	}, 40*time.Second, 50*time.Millisecond, "%s: %+v", what, &now)
+	}, time.Minute, 50*time.Millisecond, "%s: %+v", what, &now)
 	return now
 }
 

@@ -103,7 +103,7 @@ func (c *machinePair) createBundles(nodes ...string) string {
 
 // awaitResponse polls a path until it responds with the status and contains the text.
 func (m *machine) awaitResponse(at, path string, want int, text string) {
-	for over := time.Now().Add(30 * time.Second); ; <-time.After(20 * time.Millisecond) {
+	for over := time.Now().Add(time.Minute); ; <-time.After(20 * time.Millisecond) {
 		code, raw, err := requestOnThisThread(at, "GET", path, "", "")
 		if code == want && strings.Contains(string(raw), text) {
 			return
@@ -222,7 +222,7 @@ func TestBehindNAT(t *testing.T) {
 		c.awaitResponse(defaultAdminAddr, "/readyz", 200, "ready")
 		_, ada := c.signUp(defaultAPIAddr)
 		c.expect(defaultAPIAddr, 201, "POST", "/orders", ada, oneBookOrder)
-		for over := time.Now().Add(30 * time.Second); packets.Load() == 0; <-time.After(20 * time.Millisecond) {
+		for over := time.Now().Add(time.Minute); packets.Load() == 0; <-time.After(20 * time.Millisecond) {
 			if time.Now().After(over) {
 				c.fail("no gossip came through the forwarded port")
 			}

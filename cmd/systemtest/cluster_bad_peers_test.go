@@ -184,13 +184,13 @@ func (m *machine) connectBadPeers(p badPeer, addr string, each int, order func()
 	places, wrong := make(chan struct{}, 32), make(chan error, each)
 	for i := range each {
 		places <- struct{}{}
-		d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IP(p.from[:])}, Timeout: 10 * time.Second}
+		d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IP(p.from[:])}, Timeout: time.Minute}
 		c, err := d.Dial("tcp", addr) // dial here: only this thread is in the test's network
 		if err != nil {
 			m.fail("%s: %v", p.kind, err)
 		}
 		knocking.Go(func() {
-			ctx, done := context.WithTimeout(context.Background(), 10*time.Second)
+			ctx, done := context.WithTimeout(context.Background(), time.Minute)
 			defer done()
 			if err := p.connect(ctx, func(context.Context, string, string) (net.Conn, error) { return c, nil }); err == nil || !strings.Contains(err.Error(), p.wantError) {
 				wrong <- err

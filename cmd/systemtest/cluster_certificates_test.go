@@ -84,7 +84,7 @@ func TestOldCertificates(t *testing.T) {
 	ended.Stop()
 
 	holder := start(t, ca, "--name", "a", "-m", "user", "--join", old.GossipAddr())
-	require.Eventually(t, func() bool { return oldUntil() > trust.Lifetime/2 }, 40*time.Second, 20*time.Millisecond)
+	require.Eventually(t, func() bool { return oldUntil() > trust.Lifetime/2 }, time.Minute, 20*time.Millisecond)
 	ended = start(t, ended.Dir, "--name", "ended", "-m", "registry", "--join", holder.GossipAddr())
 	require.Greater(t, endedUntil(), trust.Lifetime/2)
 	for _, n := range []*process{ended, holder, old} {

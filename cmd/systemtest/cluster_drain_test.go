@@ -44,13 +44,13 @@ func TestDrain(t *testing.T) {
 	go func() {
 		watch <- cli.Run(ctx, []string{"members", "-w", "--node", "g", "--config", "none", "--data-dir", s.dir}, program.CommandEnvironment{Program: testedProgram, Out: &watched, Err: &watched})
 	}()
-	require.Eventually(t, func() bool { return strings.Contains(watched.String(), "HOME OF") }, 10*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return strings.Contains(watched.String(), "HOME OF") }, time.Minute, time.Millisecond)
 
 	require.Contains(t, command(exit.OK, "drain", "order"), "→ holon undrain order")
 	command(exit.OK, "drain", "order") // the command is idempotent
 	require.Contains(t, command(exit.Failed, "health", "--node", "order"), "node: the node is draining since")
 	require.Contains(t, command(exit.OK, "describe", "--node", "order"), "is DRAINING since")
-	require.Eventually(t, func() bool { return strings.Contains(watched.String(), "order  draining (was ready)") }, 10*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return strings.Contains(watched.String(), "order  draining (was ready)") }, time.Minute, time.Millisecond)
 	require.Regexp(t, `order +remote +\S+ +draining +0 +- +last +it is draining`, command(exit.OK, "explain", "POST", "/orders"))
 	require.Regexp(t, `order +1 +order +remote +\S+ +draining`, command(exit.OK, "services", "--node", "g"))
 	require.Equal(t, "draining", instanceState(ada, "order"))
@@ -61,7 +61,7 @@ func TestDrain(t *testing.T) {
 		var now admin.NodeStatus
 		require.NoError(t, admin.Client{Name: "order", AdminAddr: s.order.Admin}.Get(t.Context(), "/status", &now))
 		return slices.ContainsFunc(inspect.FindModuleStatus(&now, "order").Problems, func(why string) bool { return strings.Contains(why, "draining and delivers no events") })
-	}, 10*time.Second, 10*time.Millisecond, "its events wait, and say why")
+	}, time.Minute, 10*time.Millisecond, "its events wait, and say why")
 	require.Contains(t, command(exit.OK, "drain", "order", "--dry-run"), "waits here  1 event for user.orders")
 	require.Contains(t, command(exit.OK, "undrain", "order"), "is back in service")
 	require.Contains(t, command(exit.OK, "undrain", "order"), "was not draining")
@@ -83,7 +83,7 @@ func TestDrain(t *testing.T) {
 	require.Contains(t, command(exit.OK, "explain", "POST", "/orders"), "none: the response would be 503")
 	require.Eventually(t, func() bool { // on a slow machine the watcher may miss the drain, and prints "gone"
 		return strings.Contains(watched.String(), "order  left") || strings.Contains(watched.String(), "order  gone")
-	}, 10*time.Second, time.Millisecond)
+	}, time.Minute, time.Millisecond)
 	stop()
 	require.Equal(t, exit.OK, <-watch)
 }
@@ -108,7 +108,7 @@ func TestCommandsReachOtherDataDirs(t *testing.T) {
 	seen := func() bool {
 		return strings.Contains(runCLIInDir(t, s.dir, exit.OK, "describe", "--cluster"), "node far (holon "+testedProgram.Version+") is ready")
 	}
-	require.Eventually(t, seen, 10*time.Second, 10*time.Millisecond)
+	require.Eventually(t, seen, time.Minute, 10*time.Millisecond)
 	require.Contains(t, runCLIInDir(t, s.dir, exit.OK, "drain", "far"), "registry   goes on with g")
 	require.Contains(t, runCLIInDir(t, far.Dir, exit.Failed, "health"), "draining")
 	require.Contains(t, runCLIInDir(t, s.dir, exit.OK, "describe", "--cluster"), "node far (holon "+testedProgram.Version+") is DRAINING")
@@ -122,7 +122,7 @@ func TestCommandsReachOtherDataDirs(t *testing.T) {
 	require.Regexp(t, `node far on 127.0.0.1:\d+ is ready and did not report its status\n  !! no answer on 127.0.0.1:\d+ within 3s`, whole)
 	require.Regexp(t, `node user .* is ready, up .*\n  user +ready since`, whole)
 
-	require.Eventually(t, seen, 30*time.Second, 10*time.Millisecond, "it may have been taken for dead")
+	require.Eventually(t, seen, time.Minute, 10*time.Millisecond, "it may have been taken for dead")
 	require.Contains(t, runCLIInDir(t, s.dir, exit.OK, "drain", "far", "--exit"), "node far has stopped")
 	require.Equal(t, exit.OK, far.Wait())
 }

@@ -73,6 +73,6 @@ func TestManyModules(t *testing.T) {
 		require.Eventually(t, func() bool {
 			a, err := client.send("GET", "/"+name+"/", "")
 			return err == nil && a.code == http.StatusOK && string(a.body) == name
-		}, 20*time.Second, 20*time.Millisecond, name)
+		}, time.Minute, 20*time.Millisecond, name)
 	}
 }

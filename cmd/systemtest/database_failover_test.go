@@ -46,7 +46,7 @@ func (s *databaseCluster) awaitReadyz(code int) time.Time {
 		require.Eventually(s.t, func() bool {
 			a, err := probe.send("GET", "/readyz", "")
 			return err == nil && a.code == code
-		}, 30*time.Second, 50*time.Millisecond, "/readyz of %s is never %d: %s", n.Name, code, n)
+		}, time.Minute, 50*time.Millisecond, "/readyz of %s is never %d: %s", n.Name, code, n)
 	}
 	return time.Now()
 }

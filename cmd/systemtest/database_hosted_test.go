@@ -110,7 +110,7 @@ func TestHostedDatabase(t *testing.T) {
 			t.Cleanup(func() { _ = conn.Close() }) // some are closed already
 		}
 		return len(taken) == hostedConnectionLimit
-	}, 20*time.Second, time.Millisecond)
+	}, time.Minute, time.Millisecond)
 	node := launch(t, t.TempDir(), "--database", database)
 	node.AwaitOutput("waiting for it")
 	for _, conn := range taken[:3] { // fewer than the node's pool size

@@ -56,10 +56,11 @@ func TestSQLiteBesidePostgreSQL(t *testing.T) {
 
 	ada.url = run()
 	bob.url = ada.url
+	// The limit is short, because the relay compares again after a minute anyway.
 	require.Eventually(t, func() bool {
 		a, err := bob.send("POST", "/orders", oneBookOrder)
 		return err == nil && a.code == 404 && a.field(t, "code") == "user_not_found"
-	}, 20*time.Second, 50*time.Millisecond, "order goes by what it had heard of an account that is not there")
+	}, 30*time.Second, 50*time.Millisecond, "order goes by what it had heard of an account that is not there")
 	ada.expect(201, "POST", "/orders", oneBookOrder)
 	ada.awaitCounted(adaID)
 	settled()

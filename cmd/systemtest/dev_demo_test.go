@@ -55,7 +55,7 @@ func TestDemoThatIsKilled(t *testing.T) {
 	require.Eventually(t, func() bool {
 		left, err := os.ReadDir(d.tmp)
 		return err == nil && len(left) == 0
-	}, 30*time.Second, 10*time.Millisecond, "files are left")
+	}, time.Minute, 10*time.Millisecond, "files are left")
 }
 
 // TestDemoThatSplits checks that no request of holon demo --split fails while modules move out, a node is killed, and the modules move

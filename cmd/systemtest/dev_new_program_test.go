@@ -73,7 +73,7 @@ func TestNewProgram(t *testing.T) {
 	for _, c := range requests {
 		require.Eventually(t, func() bool { // the event takes a moment
 			return strings.TrimSpace(in(home, "sh", "-c", strings.ReplaceAll(c.line, "127.0.0.1:8080", node.URL))) == strings.TrimSpace(c.output)
-		}, 10*time.Second, 20*time.Millisecond, "%s does not print %s", c.line, c.output)
+		}, time.Minute, 20*time.Millisecond, "%s does not print %s", c.line, c.output)
 	}
 	client := &apiClient{t: t, url: node.URL}
 	require.Contains(t, string(client.expect(200, "GET", "/openapi.json", "").body), `"/prices/{name}"`)

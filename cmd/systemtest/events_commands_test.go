@@ -223,9 +223,10 @@ func TestEventsDue(t *testing.T) {
 	require.WithinDuration(t, time.Now().Add(time.Hour), due[0].Due, time.Minute)
 	require.Equal(t, "clerk.reminded of "+due[1].Key+" is published now\n", o.runCommand(0, "events", "due", "clerk.reminded", due[1].Key, "--now"))
 	require.Equal(t, "clerk.reminded of "+due[2].Key+" is cancelled\n", o.runCommand(0, "events", "due", "clerk.reminded", due[2].Key, "--cancel"))
+	// The limit is short, because the outbox looks for due timers after a minute anyway.
 	require.Eventually(t, func() bool {
 		return strings.Contains(o.runCommand(0, "events", "ls", "--topic", "clerk.reminded"), due[1].Key)
-	}, 10*time.Second, 5*time.Millisecond)
+	}, 30*time.Second, 5*time.Millisecond)
 	left := o.runCommand(0, "events", "due", "clerk.reminded")
 	require.Regexp(t, `^DUE +IN +TOPIC +KEY\n\S+Z +(1h0m0s|59m\d+s) +clerk\.reminded +`+due[0].Key+`\n$`, left)
 	require.Contains(t, o.runCommand(1, "events", "due", "clerk.reminded", due[2].Key, "--now"), "no event of topic")
@@ -241,7 +242,8 @@ func TestSchedules(t *testing.T) {
 	for refuses, outcome := range map[bool]string{true: "failed: the books are closed", false: "done in "} {
 		o.clerk.refuses.Store(refuses)
 		require.Contains(t, o.runCommand(0, "schedules", "run", "clerk.accounts"), "clerk.accounts has started")
-		require.Eventually(t, func() bool { return strings.Contains(o.runCommand(0, "schedules", "ls"), outcome) }, 10*time.Second, 5*time.Millisecond)
+		// The limit is short, because the scheduler wakes after a minute anyway.
+		require.Eventually(t, func() bool { return strings.Contains(o.runCommand(0, "schedules", "ls"), outcome) }, 30*time.Second, 5*time.Millisecond)
 	}
 	require.Regexp(t, `\n  schedule +clerk\.accounts +30 2 \* \* \* Europe/Berlin +next \S+Z, last \S+Z: `, o.runCommand(0, "describe"))
 	require.Regexp(t, `(?s)"schedules": \[\s+\{\s+"name": "clerk.accounts".*"next": ".*"ended": "`, o.runCommand(0, "describe", "-o", "json"))
@@ -266,7 +268,7 @@ func TestEventsTail(t *testing.T) {
 	}
 	lines := func(out *lockedBuffer, n int) []string {
 		t.Helper()
-		require.Eventually(t, func() bool { return strings.Count(out.String(), "\n") == n }, 10*time.Second, 5*time.Millisecond, "%s", out)
+		require.Eventually(t, func() bool { return strings.Count(out.String(), "\n") == n }, time.Minute, 5*time.Millisecond, "%s", out)
 		return strings.Split(strings.TrimSpace(out.String()), "\n")
 	}
 	everything, stopEverything := follow()
@@ -294,7 +296,7 @@ func TestEventsTail(t *testing.T) {
 	require.Zero(t, stopConfirmed(), confirmed)
 
 	require.Zero(t, o.stop())
-	require.Eventually(t, func() bool { return strings.Contains(objects.String(), "the node is starting or stopping") }, 5*time.Second, 5*time.Millisecond)
+	require.Eventually(t, func() bool { return strings.Contains(objects.String(), "the node is starting or stopping") }, time.Minute, 5*time.Millisecond)
 	require.Equal(t, exit.Failed, stopObjects())
 }
 
@@ -338,6 +340,6 @@ func TestWaitingEvents(t *testing.T) {
 			}
 		}
 		return true
-	}, 10*time.Second, 10*time.Millisecond)
+	}, time.Minute, 10*time.Millisecond)
 	require.Contains(t, runHolon(t, "events", "ls", "--state", "delivered", "--topic", "user.created", "--data-dir", dir), l.Items[1].ID)
 }

@@ -162,7 +162,7 @@ func (s *jobSystem) awaitRows(count int, filter ...string) []admin.NodeEvent {
 	for began := time.Now(); ; <-time.After(50 * time.Millisecond) {
 		var list admin.EventList
 		require.NoError(s.t, json.Unmarshal([]byte(s.events(append([]string{"ls", "-o", "json", "--limit", "1000"}, filter...)...)), &list))
-		if len(list.Items) == count || time.Since(began) > 40*time.Second {
+		if len(list.Items) == count || time.Since(began) > time.Minute {
 			require.Len(s.t, list.Items, count, filter)
 			return list.Items
 		}

@@ -139,7 +139,7 @@ func TestExplainExternalRoute(t *testing.T) {
 		out := runCLIArgs(t, exit.OK, "explain", "GET", "/shop/x", "--config", file, "--data-dir", dir)
 		return strings.Contains(out, "is taken by route shop (gateway.routes)") && strings.Contains(out, "last: it has failed too often") &&
 			strings.Contains(out, "last: it cannot be reached") && strings.Contains(out, good.URL)
-	}, 20*time.Second, 10*time.Millisecond)
+	}, time.Minute, 10*time.Millisecond)
 	require.Contains(t, runCLIArgs(t, exit.OK, "routes", "ls", "--config", file, "--data-dir", dir), "open", "or half-open by now")
 	require.Contains(t, runCLIArgs(t, exit.OK, "explain", "GET", "/health", "--config", file, "--data-dir", dir), "of module gateway")
 	require.Contains(t, runCLIArgs(t, exit.OK, "explain", "GET", "/shop/x", "--config", "none", "--data-dir", dir),
@@ -166,11 +166,11 @@ func TestTLS(t *testing.T) {
 	}
 	require.NoError(t, ask(first, "first.example"))
 	second := writeCertificate(t, dir, "second.example")
-	require.Eventually(t, func() bool { return ask(second, "second.example") == nil }, 10*time.Second, 50*time.Millisecond)
+	require.Eventually(t, func() bool { return ask(second, "second.example") == nil }, time.Minute, 50*time.Millisecond)
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "tls.crt"), []byte("garbage"), 0o600))
 	require.Eventually(t, func() bool {
 		return ask(second, "second.example") == nil && node.CountInOutput("cannot use the new certificate") > 0
-	}, 10*time.Second, 50*time.Millisecond)
+	}, time.Minute, 50*time.Millisecond)
 }
 
 // TestOwnPortsCannotBeUpstreams checks that neither a lease nor a route can point to a node's own ports. Another node's public port is

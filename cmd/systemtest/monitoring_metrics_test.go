@@ -98,7 +98,7 @@ func TestMetricsKeepTheirNames(t *testing.T) {
 	kept, err := os.ReadFile(filepath.Join("testdata", "metrics-0.5.txt"))
 	require.NoError(t, err)
 	var missing []string
-	for began := time.Now(); time.Since(began) < 30*time.Second; <-time.After(50 * time.Millisecond) { // the last effect is counted a moment later
+	for began := time.Now(); time.Since(began) < time.Minute; <-time.After(50 * time.Millisecond) { // the last effect is counted a moment later
 		today := metricSignatures(nodes[0].metrics() + nodes[1].metrics())
 		missing = slices.DeleteFunc(strings.Split(strings.TrimSpace(string(kept)), "\n"), func(line string) bool { return slices.Contains(today, line) })
 		if len(missing) == 0 {
@@ -184,7 +184,7 @@ func TestCapacityInUse(t *testing.T) {
 			}
 		})
 		for began := time.Now(); len(limits) > 0; <-time.After(10 * time.Millisecond) {
-			require.Less(t, time.Since(began), 30*time.Second, "not in use: %v", limits)
+			require.Less(t, time.Since(began), time.Minute, "not in use: %v", limits)
 			got := n.series()
 			limits = slices.DeleteFunc(limits, func(labels string) bool { return got["holon_capacity_used{"+labels+"}"] > 0 })
 		}

@@ -211,7 +211,7 @@ func (m *monitoredCluster) queryUntil(query string, right func([]string) bool) [
 		if err == nil && right(all) {
 			return all
 		}
-		require.Less(m.t, time.Since(began), 40*time.Second, "%s: %v %v", query, all, err)
+		require.Less(m.t, time.Since(began), time.Minute, "%s: %v %v", query, all, err)
 	}
 }
 

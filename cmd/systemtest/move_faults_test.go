@@ -104,7 +104,7 @@ func (o *moveFaultFixture) moveWithFault(fault moveFault, step string, source, t
 	select {
 	case err := <-struck:
 		require.NoError(o.t, err)
-	case <-time.After(30 * time.Second):
+	case <-time.After(time.Minute):
 		require.FailNow(o.t, "the move has not reached step "+step, "%s", command)
 	}
 	return command
@@ -174,7 +174,7 @@ func (o *moveFaultFixture) requireRecoveryHint(away, other *moveNode) {
 			require.Eventually(o.t, func() bool {
 				out, _ := o.runCommand(other, "describe")
 				return strings.Contains(out, "holon move order --to "+other.Name+" --force")
-			}, 20*time.Second, 200*time.Millisecond, "describe at %s does not say what to do if %s is gone", other.Name, away.Name)
+			}, time.Minute, 200*time.Millisecond, "describe at %s does not say what to do if %s is gone", other.Name, away.Name)
 		}
 	}
 }
@@ -276,7 +276,7 @@ func TestMoveWithAMachineGoneForGood(t *testing.T) {
 func (o *moveFaultFixture) restartLostNode(n *moveNode) {
 	o.t.Helper()
 	o.launch(n)
-	require.Eventually(o.t, func() bool { return n.Exited() || n.CountInOutput("node ready") > 0 }, 30*time.Second, 20*time.Millisecond)
+	require.Eventually(o.t, func() bool { return n.Exited() || n.CountInOutput("node ready") > 0 }, time.Minute, 20*time.Millisecond)
 	if n.Exited() {
 		require.Equal(o.t, exit.InUse, n.Wait())
 		n.AwaitOutput("the same command with -m gateway")

@@ -88,7 +88,7 @@ func TestFewDescriptors(t *testing.T) {
 	admin.expect(200, "GET", "/readyz", "")
 	admin.expect(200, "GET", "/status", "")
 	// The node closes an idle connection to accept a new one.
-	fresh := &http.Client{Timeout: 20 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
+	fresh := &http.Client{Timeout: time.Minute, Transport: &http.Transport{DisableKeepAlives: true}}
 	require.True(t, ada.sendOnce(fresh, "GET", "/orders", "", 200))
 	leave()
 	ada.expect(201, "POST", "/orders", oneBookOrder)

@@ -146,7 +146,7 @@ func checkLowDisk(t *testing.T) {
 	load.stop()
 	require.Eventually(t, func() bool {
 		return node.CountInOutput("the disk has space again") == node.CountInOutput("the disk is low")
-	}, 10*time.Second,
+	}, time.Minute,
 		10*time.Millisecond, "each module says so by itself")
 	require.LessOrEqual(t, node.CountInOutput("the disk is low"), 3, "once a module")
 	load.requireExact(node)
@@ -211,7 +211,7 @@ func (p *process) awaitMetric(line string) {
 	admin := &apiClient{t: p.t, url: "http://" + p.Admin}
 	require.Eventually(p.t, func() bool {
 		return strings.Contains(string(admin.expect(200, "GET", "/metrics", "").body), line)
-	}, 60*time.Second, 10*time.Millisecond, "never %s", line)
+	}, time.Minute, 10*time.Millisecond, "never %s", line)
 }
 
 // TestDataDirOfAnotherUser checks that a node explains how to fix a data dir that its user may not write. The node runs as the user of

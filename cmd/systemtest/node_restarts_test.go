@@ -127,7 +127,7 @@ func restartUnderLoad(t *testing.T, load *orderLoad, nodes []*process) {
 	}
 	const slack = 10 // for connections that open with the load; a leak of one for each restart exceeds it
 	require.Less(t, after["process_open_fds"], series["process_open_fds"]+64+slack, "64 clients may keep a connection")
-	require.Eventually(t, func() bool { return node.goroutines() < goroutines+slack }, 20*time.Second, 50*time.Millisecond)
+	require.Eventually(t, func() bool { return node.goroutines() < goroutines+slack }, time.Minute, 50*time.Millisecond)
 	node.RequireOutputLacks(" ERR ")
 	slices.Sort(took)
 	t.Logf("a restart took %.0f ms (median), at most %.0f; goroutines %d before, %d after; descriptors %v, %v; series %d, %d",

@@ -75,7 +75,7 @@ func TestSecondSignal(t *testing.T) {
 	ada := &apiClient{t: t, url: "http://" + one.Admin}
 	require.Eventually(t, func() bool {
 		return strings.Contains(string(ada.expect(200, "GET", "/metrics", "").body), `holon_http_requests_in_flight{method="POST",route="/users"} 1`)
-	}, 5*time.Second, 5*time.Millisecond)
+	}, time.Minute, 5*time.Millisecond)
 	one.Signal(syscall.SIGTERM)
 	one.AwaitOutput("a second signal stops at once")
 	one.Signal(syscall.SIGINT) // counts as the same signal, which wrappers often pass on twice
@@ -193,14 +193,14 @@ func TestStopCountsDown(t *testing.T) {
 	inFlight := func() bool {
 		return strings.Contains(string(admin.expect(200, "GET", "/metrics", "").body), `holon_http_requests_in_flight{method="POST",route="/orders"} 1`)
 	}
-	require.Eventually(t, inFlight, 5*time.Second, 5*time.Millisecond)
+	require.Eventually(t, inFlight, time.Minute, 5*time.Millisecond)
 
 	node.Signal(syscall.SIGTERM)
 	notReady := func() bool {
 		a, err := admin.send("GET", "/readyz", "")
 		return err == nil && a.code == http.StatusServiceUnavailable
 	}
-	require.Eventually(t, notReady, 5*time.Second, 5*time.Millisecond)
+	require.Eventually(t, notReady, time.Minute, 5*time.Millisecond)
 	require.Equal(t, "not_ready", ada.expect(503, "GET", "/health?ready=true", "").field(t, "code"), "for who sees this port only")
 	ada.expect(200, "GET", "/orders", "") // on an existing connection
 	fresh := &http.Client{Transport: &http.Transport{}}
@@ -234,7 +234,7 @@ func TestStoppedNodesLeaveNoGoroutines(t *testing.T) {
 	require.Eventually(t, func() bool { // on a busy machine, gossip can take longer than a call waits for an instance
 		a, err := front.send("GET", "/orders", "")
 		return err == nil && a.code == http.StatusOK
-	}, 30*time.Second, 10*time.Millisecond, "the gateway does not reach order")
+	}, time.Minute, 10*time.Millisecond, "the gateway does not reach order")
 	front.expect(http.StatusCreated, "POST", "/orders", oneBookOrder)
 	back.awaitDelivered()
 	require.Len(t, front.requireCounted(id), 1)

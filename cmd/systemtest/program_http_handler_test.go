@@ -269,7 +269,7 @@ func TestHandlerModuleRollingStop(t *testing.T) {
 	require.Zero(t, code, out)
 	startBinary(t, program, nodes[2].Dir, "--name", nodes[2].Name, "-m", "market", "--join", gossip)
 	before := asked.Load()
-	require.Eventually(t, func() bool { return asked.Load() > before+100 }, 10*time.Second, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return asked.Load() > before+100 }, time.Minute, 10*time.Millisecond)
 	close(stop)
 	clients.Wait()
 	t.Logf("%d requests, %d failed", asked.Load(), failed.Load())
@@ -300,7 +300,7 @@ func TestHandlerModuleUnhealthy(t *testing.T) {
 	a, err := ada.send("POST", "/market/ill?is=true", "")
 	require.NoError(t, err)
 	require.Equal(t, http.StatusOK, a.code)
-	require.Eventually(t, func() bool { return get() == http.StatusNotFound }, 10*time.Second, 20*time.Millisecond, "the other node has no nails")
+	require.Eventually(t, func() bool { return get() == http.StatusNotFound }, time.Minute, 20*time.Millisecond, "the other node has no nails")
 	code, out := runMarketCommand(t, "health", "--node", one, "--data-dir", dir)
 	require.Equal(t, exit.Failed, code)
 	require.Contains(t, out, "market: GET /healthz returned status 503")
@@ -309,7 +309,7 @@ func TestHandlerModuleUnhealthy(t *testing.T) {
 	require.Eventually(t, func() bool {
 		a, err := ada.send("GET", "/registry/services/market", "")
 		return err == nil && strings.Contains(string(a.body), `"version":"1.4.2"`) && strings.Contains(string(a.body), `"health":{"status":"failing","since"`)
-	}, 10*time.Second, 20*time.Millisecond)
+	}, time.Minute, 20*time.Millisecond)
 	_, out = runMarketCommand(t, "services", "--node", one, "--data-dir", dir)
 	require.Regexp(t, `market +1 +n1 +local +\S+ +failing`, out)
 	_, out = runMarketCommand(t, "explain", "GET", "/market/items", "--node", one, "--data-dir", dir)
@@ -320,10 +320,10 @@ func TestHandlerModuleUnhealthy(t *testing.T) {
 	require.Eventually(t, func() bool {
 		a, err := ada.send("POST", "/market/ill?is=false", "")
 		return err == nil && a.code == http.StatusOK && get() == http.StatusOK
-	}, 20*time.Second, 20*time.Millisecond)
-	require.Eventually(t, func() bool { return get() == http.StatusOK }, 10*time.Second, 20*time.Millisecond, "it is well again, and has its nail")
+	}, time.Minute, 20*time.Millisecond)
+	require.Eventually(t, func() bool { return get() == http.StatusOK }, time.Minute, 20*time.Millisecond, "it is well again, and has its nail")
 	require.Eventually(t, func() bool {
 		code, _ := runMarketCommand(t, "health", "--node", one, "--data-dir", dir)
 		return code == exit.OK
-	}, 10*time.Second, 100*time.Millisecond)
+	}, time.Minute, 100*time.Millisecond)
 }

@@ -108,7 +108,7 @@ func TestRegistrySnippets(t *testing.T) {
 				}
 				return all[tool+"/one"].Health.Status
 			}
-			require.Eventually(t, func() bool { return health() == registry.Passing }, 15*time.Second, 20*time.Millisecond)
+			require.Eventually(t, func() bool { return health() == registry.Passing }, time.Minute, 20*time.Millisecond)
 			front.failNext(1)
 			require.Eventually(t, func() bool { return front.count(http.MethodPut) >= 3 && front.idle() }, 15*time.Second, 20*time.Millisecond)
 			require.GreaterOrEqual(t, front.shortestPutInterval(), 1500*time.Millisecond, "nobody is asked all the time")

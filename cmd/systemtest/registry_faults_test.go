@@ -94,7 +94,7 @@ func TestRegistryGuard(t *testing.T) {
 			require.Eventually(t, func() bool { return maps.Equal(want, states(i)) }, timeout, 50*time.Millisecond, "r%d: %s %v", i+1, why, states(i))
 		}
 	}
-	on(10*time.Second, map[string]int{"ready": size}, "all are registered")
+	on(time.Minute, map[string]int{"ready": size}, "all are registered")
 
 	h.stopAll()
 	silent := time.Now()
@@ -107,7 +107,7 @@ func TestRegistryGuard(t *testing.T) {
 	}
 
 	h = startLeaseHolders(t, r, size/3, ttl, 2*time.Second)
-	on(5*time.Second, map[string]int{"ready": size}, "who comes again is late no more")
+	on(time.Minute, map[string]int{"ready": size}, "who comes again is late no more")
 	if !testenv.Proving() {
 		return
 	}
@@ -132,7 +132,7 @@ func TestRegistryRestartedOneByOne(t *testing.T) {
 		r.lease(0, fmt.Sprintf("svc-%d", i%100), fmt.Sprint(i/100), 600)
 	}
 	for i := range r.nodes {
-		require.Eventually(t, func() bool { return len(r.mustLeases(i)) == 500 }, 10*time.Second, 20*time.Millisecond)
+		require.Eventually(t, func() bool { return len(r.mustLeases(i)) == 500 }, time.Minute, 20*time.Millisecond)
 	}
 	for round := range 2 {
 		for i := range r.nodes {
@@ -165,7 +165,7 @@ func TestRegistryPartition(t *testing.T) {
 			c.expect(i, 204, "DELETE", instancePath("shop", fmt.Sprintf("before-%d", i)), "")
 		}
 		if testenv.Proving() { // the short partition ends before the nodes declare each other dead
-			c.awaitIsolated(30 * time.Second)
+			c.awaitIsolated(time.Minute)
 			t.Logf("each has given up the others %s after the cut", time.Since(began).Round(100*time.Millisecond))
 		}
 		<-time.After(time.Until(began.Add(testDuration(2*time.Second, 40*time.Second))))

@@ -134,7 +134,7 @@ func (w *registryWatcher) read(lines *bufio.Reader) {
 
 // awaitInstance waits until the watcher has received an instance, and returns when that was.
 func (w *registryWatcher) awaitInstance(id string) (time.Time, error) {
-	for late := time.After(30 * time.Second); ; {
+	for late := time.After(time.Minute); ; {
 		w.mu.Lock()
 		at, known := w.seenAt[id]
 		turned := w.changed

@@ -152,7 +152,7 @@ func TestAdviceAroundAMove(t *testing.T) {
 	onB := time.Now()
 	n.stop("b", false)
 	require.NoError(t, os.RemoveAll(n.dir("b")))
-	require.Eventually(t, func() bool { return n.checkAgreement(nil) == nil }, 30*time.Second, 20*time.Millisecond)
+	require.Eventually(t, func() bool { return n.checkAgreement(nil) == nil }, time.Minute, 20*time.Millisecond)
 	restore := "holon restore --from " + filepath.Join(n.backupTo, "b")
 	require.Regexp(t, `start node b.*last change is from .* ago.*`+restore+`.*--force`, n.mustFail("a", "move", "order", "--to", "a"))
 	require.Regexp(t, restore+`.*\n.*is lost`, n.mustRun("a", "move", "order", "--to", "a", "--force", "--dry-run"))
@@ -169,6 +169,6 @@ func TestAdviceAroundAMove(t *testing.T) {
 
 	n.mustRun("a", "move", "order", "--to", "b")
 	n.stop("b", false)
-	require.Eventually(t, func() bool { return n.checkAgreement(nil) == nil }, 30*time.Second, 20*time.Millisecond)
+	require.Eventually(t, func() bool { return n.checkAgreement(nil) == nil }, time.Minute, 20*time.Millisecond)
 	require.NotContains(t, n.mustRun("a", "move", "order", "--to", "a", "--force"), "start node b", "it is too late for that")
 }

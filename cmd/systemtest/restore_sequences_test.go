@@ -235,10 +235,10 @@ func (s *sequence) awaitHomes() {
 	s.await(func() error { return s.nodes.checkAgreement(s.model.home) })
 }
 
-// await polls until check returns nil. It fails the test with the last error after 40 s, or as soon as a node has exited.
+// await polls until check returns nil. It fails the test with the last error after a minute, or as soon as a node has exited.
 func (s *sequence) await(check func() error) {
 	s.t.Helper()
-	for deadline, pace := time.Now().Add(40*time.Second), time.Tick(100*time.Millisecond); ; <-pace {
+	for deadline, pace := time.Now().Add(time.Minute), time.Tick(100*time.Millisecond); ; <-pace {
 		err := check()
 		s.nodes.requireRunning()
 		if err == nil {

@@ -146,7 +146,7 @@ func checkFrozenNode(t *testing.T, module string, frozen time.Duration) {
 		require.NoError(t, admin.Client{Name: "g", AdminAddr: s.gateway.Admin}.Get(t.Context(), "/members", &seen))
 		return slices.ContainsFunc(seen.Homes, func(h admin.ModuleDataLocation) bool { return h.Module == module && h.Node == "second" }) &&
 			!slices.ContainsFunc(seen.Nodes, func(n admin.Member) bool { return n.Node == module }) // calls follow the view, which lags behind homes
-	}, 10*time.Second, 10*time.Millisecond)
+	}, time.Minute, 10*time.Millisecond)
 
 	load.requireOrder()
 	<-time.After(time.Until(woken) - busy)

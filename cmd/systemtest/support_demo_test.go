@@ -90,7 +90,7 @@ func (d *demoProcess) nodes() map[string]int {
 func (d *demoProcess) awaitNodesGone() {
 	d.t.Helper()
 	for pid := range d.pids {
-		require.Eventually(d.t, func() bool { return !admin.ProcessExists(pid) }, 30*time.Second, 10*time.Millisecond, "process %d is left", pid)
+		require.Eventually(d.t, func() bool { return !admin.ProcessExists(pid) }, time.Minute, 10*time.Millisecond, "process %d is left", pid)
 	}
 }
 

@@ -129,7 +129,7 @@ func (o *inProcessNode) start(t *testing.T, config string, args ...string) {
 		}
 		o.url, o.admin, o.gossip, o.adminToken = "http://"+s.Addresses["http"], s.Addresses["admin"], s.Addresses["gossip"], recorded[0].Token
 		return true
-	}, 30*time.Second, 10*time.Millisecond, "%s", &output)
+	}, time.Minute, 10*time.Millisecond, "%s", &output)
 }
 
 // placeOrders places orders of a new account and returns the account's id.
@@ -149,7 +149,7 @@ func (o *inProcessNode) awaitBacklog(right func(admin.BacklogStatus) bool) {
 		var l admin.BacklogList
 		require.NoError(o.t, admin.Client{Name: "n1", AdminAddr: o.admin}.Get(o.t.Context(), "/events/backlog", &l))
 		return !slices.ContainsFunc(l.Items, func(b admin.BacklogStatus) bool { return !right(b) })
-	}, 10*time.Second, 5*time.Millisecond)
+	}, time.Minute, 5*time.Millisecond)
 }
 
 // awaitDelivered returns when every event is delivered or parked.

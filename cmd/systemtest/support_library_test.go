@@ -137,7 +137,7 @@ func (l *runningLibrary) roll(change string, count int, extraFlags ...string) in
 
 func (l *runningLibrary) await(what string, condition func() bool) {
 	l.t.Helper()
-	for deadline, pace := time.Now().Add(40*time.Second), time.Tick(20*time.Millisecond); !condition(); <-pace {
+	for deadline, pace := time.Now().Add(time.Minute), time.Tick(20*time.Millisecond); !condition(); <-pace {
 		require.True(l.t, time.Now().Before(deadline), what)
 	}
 }

@@ -128,7 +128,7 @@ func (m *machine) awaitMembers(folder, node string, want ...string) {
 		slices.Sort(ready)
 		return slices.Equal(ready, want) && len(list.Nodes) == len(want)
 	}
-	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); <-time.After(20 * time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); <-time.After(20 * time.Millisecond) {
 		c := exec.Command(binary, "members", "-o", "json", "--config", "none", "--node", node)
 		c.Dir, c.Env = folder, nodetest.CleanEnv()
 		if right(fetchMembers(folder, node)) && right(c.Output()) { // a process for every try would take most of a core
@@ -159,11 +159,11 @@ func (m *machine) createToken(folder, modules string) (made operate.CreatedToken
 	return made
 }
 
-// runCommand runs a command in a folder, and returns its output and exit code. It kills the command after 30 s.
+// runCommand runs a command in a folder, and returns its output and exit code. It kills the command after a minute.
 func (m *machine) runCommand(folder string, args ...string) (output string, code int) {
 	c := exec.Command(binary, append(args, "--config", "none")...)
 	c.Dir, c.Env = folder, nodetest.CleanEnv()
-	stop := time.AfterFunc(30*time.Second, func() { _ = c.Process.Kill() })
+	stop := time.AfterFunc(time.Minute, func() { _ = c.Process.Kill() })
 	defer stop.Stop()
 	out, _ := c.CombinedOutput() // the exit code is returned
 	return string(out), c.ProcessState.ExitCode()
@@ -175,10 +175,10 @@ func (m *machine) requireContains(text, part string) {
 	}
 }
 
-// expect sends a request on this machine and requires a status. It retries for up to 10 s after a 503 or a failed connection.
+// expect sends a request on this machine and requires a status. It retries for up to a minute after a 503 or a failed connection.
 func (m *machine) expect(at string, code int, method, path, token, body string) (raw []byte) {
 	last := 0
-	for over := time.Now().Add(10 * time.Second); time.Now().Before(over); {
+	for over := time.Now().Add(time.Minute); time.Now().Before(over); {
 		var err error
 		if last, raw, err = requestOnThisThread(at, method, path, token, body); err == nil && last == code {
 			return raw

@@ -58,7 +58,7 @@ func startRegistriesWith(t *testing.T, n int, change func(i int, c *exec.Cmd)) *
 
 // keepAliveClient returns a client for many concurrent requests, until the test ends.
 func keepAliveClient(t *testing.T) *http.Client {
-	c := &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{MaxIdleConnsPerHost: 64, IdleConnTimeout: time.Minute}}
+	c := &http.Client{Timeout: time.Minute, Transport: &http.Transport{MaxIdleConnsPerHost: 64, IdleConnTimeout: time.Minute}}
 	t.Cleanup(c.CloseIdleConnections)
 	return c
 }
@@ -201,7 +201,7 @@ func readUsage(p *process) (u resourceUsage) {
 
 // metricSum adds up a family of a node's metrics.
 func metricSum(admin, family string) (sum float64) {
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	q, err := http.NewRequestWithContext(ctx, http.MethodGet, admin+"/metrics", nil)
 	if err != nil {

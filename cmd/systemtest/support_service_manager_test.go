@@ -47,7 +47,7 @@ func (m *serviceManager) attach(c *exec.Cmd) { c.Env = append(c.Env, "NOTIFY_SOC
 // nextMessage returns the next notification. It skips STATUS= messages, which a slow start sends.
 func (m *serviceManager) nextMessage(t testing.TB) string {
 	t.Helper()
-	late := time.After(30 * time.Second)
+	late := time.After(time.Minute)
 	for {
 		select {
 		case s := <-m.messages:

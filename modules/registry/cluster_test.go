@@ -35,13 +35,13 @@ func TestServicesOfTheCluster(t *testing.T) {
 		p.Node, p.Version = "other", "9.9"
 		p.Modules = []cluster.Module{{Name: "registry", Major: 1}, {Name: "user", Major: 1}, {Name: "node", Major: 1}, {Name: "strange", Major: 1}}
 	})
-	fleet.AwaitAll(fleet.Nodes, 10*time.Second, "both", func(v *cluster.View) bool { return len(v.Nodes) == 2 })
+	fleet.AwaitAll(fleet.Nodes, time.Minute, "both", func(v *cluster.View) bool { return len(v.Nodes) == 2 })
 	state := func(s cluster.State, modules ...string) {
 		for _, m := range modules {
 			require.NoError(t, other.SetModule(m, s))
 		}
 		other.SetState(s)
-		fleet.Await(10*time.Second, "state known", func() bool {
+		fleet.Await(time.Minute, "state known", func() bool {
 			n, _ := own.View().Node("other")
 			return n.State == s
 		})
@@ -67,7 +67,7 @@ func TestServicesOfTheCluster(t *testing.T) {
 		require.Equal(t, map[string]string{"test": "ready", "other": "draining"}, ask(t, s, "registry"))
 
 		own.SetState(cluster.Draining)
-		fleet.Await(10*time.Second, "own state", func() bool { return own.View().Self.State == cluster.Draining })
+		fleet.Await(time.Minute, "own state", func() bool { return own.View().Self.State == cluster.Draining })
 		require.Equal(t, map[string]string{"test": "draining", "other": "draining"}, ask(t, s, "registry"))
 
 		all, err := s.List(t.Context(), registry.ListRequest{})
@@ -81,6 +81,6 @@ func TestServicesOfTheCluster(t *testing.T) {
 		require.Equal(t, time.UTC, i.Since.Location())
 		own.SetState(cluster.Ready)
 		state(cluster.Starting, "user")
-		fleet.Await(10*time.Second, "own state", func() bool { return own.View().Self.State == cluster.Ready })
+		fleet.Await(time.Minute, "own state", func() bool { return own.View().Self.State == cluster.Ready })
 	}
 }

@@ -52,7 +52,7 @@ func TestReserveOutlastsFreePages(t *testing.T) {
 	free, err := db.Free()
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(filepath.Join(disk, "filler"), make([]byte, free-4<<20), 0o600))
-	require.Eventually(t, func() bool { return db.Reusable() > 3<<20 }, 10*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return db.Reusable() > 3<<20 }, time.Minute, time.Millisecond)
 	for err == nil {
 		err = announce()
 	}

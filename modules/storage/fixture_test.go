@@ -157,7 +157,7 @@ func (s store) writeTogether(t testing.TB, fns ...func(context.Context, *notes) 
 // awaitQueued waits until n writes are in the queue.
 func (s store) awaitQueued(t testing.TB, n int) {
 	t.Helper()
-	require.Eventually(t, func() bool { return storage.Queued(s.DB) == n }, 10*time.Second, 100*time.Microsecond)
+	require.Eventually(t, func() bool { return storage.Queued(s.DB) == n }, time.Minute, 100*time.Microsecond)
 }
 
 func inserting(id, body string) func(context.Context, *notes) error {

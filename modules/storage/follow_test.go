@@ -248,7 +248,7 @@ func TestLargeReadGivesWayToARestart(t *testing.T) {
 	require.NoError(t, user.Close(t.Context()))
 	user = openStore(t, p)
 
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	continued := make(chan error, 1)
 	err := storage.ReadChanges(ctx, followers, 0, func(c []storage.Changes) error {

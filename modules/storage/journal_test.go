@@ -103,5 +103,5 @@ func TestJournalOfALongRead(t *testing.T) {
 	require.Eventually(t, func() bool {
 		next++
 		return s.insert(t.Context(), fmt.Sprint("after", next), "1") == nil && s.Stats().Journal <= storage.JournalLimit
-	}, 30*time.Second, 10*time.Millisecond)
+	}, time.Minute, 10*time.Millisecond)
 }

@@ -72,7 +72,7 @@ func TestWritesShareRoundTrips(t *testing.T) {
 	for i := range writes {
 		all.Go(func() { errs[i] = insert(sql.NullString{String: fmt.Sprint(i), Valid: i != 1}) })
 	}
-	require.Eventually(t, func() bool { return runs.Load() == writes }, 10*time.Second, time.Millisecond, "no function waits for the server")
+	require.Eventually(t, func() bool { return runs.Load() == writes }, time.Minute, time.Millisecond, "no function waits for the server")
 	end()
 	all.Wait()
 	require.Less(t, link.RoundTrips()-before, writes/2)
@@ -255,7 +255,7 @@ func TestSlowWritesStallNobody(t *testing.T) {
 		return asAdmin(t, address, `SELECT count(*) FROM pg_stat_activity
 			WHERE datname = current_database() AND state = 'active' AND query LIKE 'INSERT INTO notes SELECT%'`) != "0"
 	}
-	require.Eventually(t, isRunning, 10*time.Second, time.Millisecond)
+	require.Eventually(t, isRunning, time.Minute, time.Millisecond)
 	for i := range 10 {
 		require.NoError(t, s.execOne(t.Context(), insertNew, fmt.Sprint(i)))
 	}

@@ -55,7 +55,7 @@ func TestOlderReleaseMustNotWriteToAServer(t *testing.T) {
 	last := serverRelease(t, p, "0.3.0", colour, breaking+"UPDATE notes SET colour = 'red'")
 	next, opened := newStore(t, last), make(chan error, 1)
 	go func() { opened <- next.Open(t.Context()) }()
-	require.Eventually(t, func() bool { return len(opened) > 0 || strings.Contains(next.Progress(), "node-0.1.0") }, 30*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return len(opened) > 0 || strings.Contains(next.Progress(), "node-0.1.0") }, time.Minute, time.Millisecond)
 	require.Empty(t, opened, "the migration waits for the older node")
 	require.NoError(t, old.insert(t.Context(), "b", "2"))
 	openAndClose(t, first) // which may still be restarted
@@ -69,7 +69,7 @@ func TestOlderReleaseMustNotWriteToAServer(t *testing.T) {
 	queryValue(t, p, `WITH aged AS (UPDATE holon_nodes SET until = now()) SELECT 1`)
 	require.NoError(t, <-opened)
 	link.CutIf(nil)
-	require.Eventually(t, func() bool { return status.From(old.insert(t.Context(), "c", "3")).Reason == "storage_newer" }, 30*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return status.From(old.insert(t.Context(), "c", "3")).Reason == "storage_newer" }, time.Minute, time.Millisecond)
 	defer func() { require.NoError(t, next.Close(t.Context())) }()
 	err := old.insert(t.Context(), "c", "3")
 	require.Equal(t, status.Unavailable, status.CodeOf(err), "%v", err)

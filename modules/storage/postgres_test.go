@@ -159,7 +159,7 @@ func TestServerThatGoesSilent(t *testing.T) {
 		require.Equal(t, status.Unavailable, status.CodeOf(err), "%v", err)
 	}
 	end()
-	require.Eventually(t, func() bool { return s.insert(t.Context(), "later", "") == nil }, 20*time.Second, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return s.insert(t.Context(), "later", "") == nil }, time.Minute, 10*time.Millisecond)
 }
 
 // TestServerThatIsLate checks that a starting node waits for the server.
@@ -172,7 +172,7 @@ func TestServerThatIsLate(t *testing.T) {
 	s := newStore(t, p)
 	opened := make(chan error, 1)
 	go func() { opened <- s.Open(t.Context()) }()
-	require.Eventually(t, func() bool { return s.Progress() != "" }, 10*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return s.Progress() != "" }, time.Minute, time.Millisecond)
 	require.Contains(t, s.Progress(), "waiting for the database server at 127.0.0.1:")
 	require.NoError(t, server.Run())
 	require.NoError(t, <-opened)

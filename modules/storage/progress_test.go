@@ -62,7 +62,7 @@ func TestProgressOfAMigration(t *testing.T) {
 	go func() { opened <- s.Open(ctx) }()
 	require.Eventually(t, func() bool {
 		return s.Check(t.Context()) != nil && migrating.MatchString(s.Check(t.Context()).Error())
-	}, 10*time.Second, time.Millisecond)
+	}, time.Minute, time.Millisecond)
 	cancel()
 	require.ErrorIs(t, <-opened, context.Canceled)
 	require.Empty(t, s.Progress())

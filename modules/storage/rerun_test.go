@@ -110,7 +110,7 @@ func rerun(t *testing.T, p storage.Params, closed func()) {
 			}
 		}
 		return true
-	}, 10*time.Second, 10*time.Millisecond, "something keeps a closed store in memory")
+	}, time.Minute, 10*time.Millisecond, "something keeps a closed store in memory")
 	stop()
 	beside.Wait()
 

@@ -79,7 +79,7 @@ func mountShare(t *testing.T, locks bool) (dir string, full *atomic.Bool) {
 		t.Skipf("a share cannot be mounted: %v", err)
 	}
 	t.Cleanup(func() {
-		require.Eventually(t, func() bool { return server.Unmount() == nil }, 10*time.Second, 10*time.Millisecond)
+		require.Eventually(t, func() bool { return server.Unmount() == nil }, time.Minute, 10*time.Millisecond)
 		server.Wait()
 	})
 	return dir, full

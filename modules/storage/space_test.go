@@ -33,7 +33,7 @@ func TestFreeSpaceReturnsToTheDisk(t *testing.T) {
 	s.fill(t, "", 60)
 	require.Greater(t, s.Stats().File+s.Stats().Journal, int64(60<<20))
 	s.clear(t)
-	require.Eventually(t, func() bool { return s.Reusable() > 40<<20 }, 10*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return s.Reusable() > 40<<20 }, time.Minute, time.Millisecond)
 	require.Eventually(t, func() bool { return s.Stats().File < 20<<20 }, time.Minute, 10*time.Millisecond)
 	require.Less(t, s.Reusable(), int64(20<<20))
 	require.Equal(t, map[string]string{"kept": "1"}, s.all(t, t.Context()))

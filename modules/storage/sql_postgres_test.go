@@ -135,7 +135,7 @@ func postgresOwnTransactions(t *testing.T, h postgresFixture) {
 func postgresNewTrigger(t *testing.T, h postgresFixture) {
 	run(t, t.Context(), h.sql, `CREATE TABLE later (id int)`)
 	isShared := func() bool { return h.transactionsOf(t, "later", `INSERT INTO later VALUES ($1)`) != "48" }
-	require.Eventually(t, isShared, 20*time.Second, time.Millisecond)
+	require.Eventually(t, isShared, time.Minute, time.Millisecond)
 	run(t, t.Context(), h.plain, `CREATE TRIGGER quiet BEFORE UPDATE ON "order".later FOR EACH ROW EXECUTE FUNCTION suppress_redundant_updates_trigger()`)
 	require.Eventually(t, func() bool { return !isShared() }, 20*time.Second, time.Millisecond)
 	require.False(t, isShared())

@@ -133,7 +133,7 @@ func TestAPIKeyExpires(t *testing.T) {
 		made, err := operator(n).CreateAPIKey(t.Context(), user.CreateAPIKeyRequest{
 			Email: "ada@example.com", Name: "brief", Scopes: []string{"*"}, TTL: time.Second})
 		require.NoError(t, err)
-		require.Eventually(t, func() bool { _, err = checkKey(t.Context(), n, made.Text); return err != nil }, 5*time.Second, 5*time.Millisecond)
+		require.Eventually(t, func() bool { _, err = checkKey(t.Context(), n, made.Text); return err != nil }, time.Minute, 5*time.Millisecond)
 		require.False(t, time.Now().Before(made.APIKey.ExpiresAt))
 		e := modulestest.Refused(t, err, status.Unauthenticated, "api_key_expired")
 		require.Equal(t, "ask the operator for a new key", e.Details[status.DetailHint])

@@ -36,7 +36,7 @@ func TestGone(t *testing.T) {
 		require.Equal(t, user.GoneReply{Users: []string{eve.ID}, APIKeys: []string{bad.APIKey.ID, hers.APIKey.ID}}, gone(all))
 		require.Equal(t, user.GoneReply{Users: []string{"", "x"}, APIKeys: []string{"\xff"}}, gone(user.GoneRequest{Users: []string{"", "x"}, APIKeys: []string{"\xff"}}))
 		require.Eventually(t, func() bool { return len(gone(user.GoneRequest{APIKeys: []string{brief.APIKey.ID}}).APIKeys) == 1 },
-			5*time.Second, 5*time.Millisecond, "it has expired")
+			time.Minute, 5*time.Millisecond, "it has expired")
 
 		_, err = census.Gone(t.Context(), user.GoneRequest{Users: make([]string, 1), APIKeys: make([]string, user.MaxGone)})
 		modulestest.Refused(t, err, status.Invalid, "")

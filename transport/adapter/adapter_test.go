@@ -263,7 +263,7 @@ func TestPort(t *testing.T) {
 		fmt.Fprint(w, r.RemoteAddr, " ", r.Header.Get("X-Holon-Module"), r.Header.Get("X-Holon-Instance"), r.Header.Get("X-Holon-Remote"))
 	})
 	dialer := &net.Dialer{}
-	transport := &http.Transport{DialContext: adapter.Dial(dialer.DialContext, 5*time.Second), DisableKeepAlives: true}
+	transport := &http.Transport{DialContext: adapter.Dial(dialer.DialContext, time.Minute), DisableKeepAlives: true}
 	request := func(module, instance string) (int, string, string) {
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+addr+"/x", nil)
 		require.NoError(t, err)

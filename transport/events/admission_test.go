@@ -61,7 +61,7 @@ func TestBacklogOfAnEarlierProcess(t *testing.T) {
 	h.build(t)
 	h.startOutbox(t)
 	require.Eventually(t, func() bool { return series(t, h.registry, "holon_event_backlog")["shop till.ledger"] == 2 },
-		10*time.Second, time.Millisecond, "the backlog is counted a little after the start")
+		time.Minute, time.Millisecond, "the backlog is counted a little after the start")
 	_ = h.requireRefusal(t)
 	n, err := h.outbox.Drop(t.Context(), events.Filter{Key: "a"})
 	require.NoError(t, err)

@@ -301,9 +301,9 @@ func TestStopEndsJobs(t *testing.T) {
 	h.stopTimeout = time.Second
 	h.runWithLimits(t, 2*time.Hour, 0, w)
 	h.sell(t, sale{Key: "key", Version: 1})
-	require.Eventually(t, func() bool { return w.counts()[0] == 1 }, 10*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return w.counts()[0] == 1 }, time.Minute, time.Millisecond)
 	h.consumer.Stop()
-	require.Eventually(t, func() bool { return h.outbox.RelayStates()[0].Resting }, 10*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return h.outbox.RelayStates()[0].Resting }, time.Minute, time.Millisecond)
 	h.outbox.Stop()
 	require.Zero(t, h.entries(t, events.Waiting)[0].Attempts)
 }

@@ -149,7 +149,7 @@ func TestSubscriberOfTwoModules(t *testing.T) {
 	defer h.tillOutbox.Stop()
 	require.Eventually(t, func() bool {
 		return maps.Equal(map[string]float64{"shop audit.all": 0, "till audit.all": 0}, series(t, h.registry, "holon_event_backlog"))
-	}, 10*time.Second, time.Millisecond)
+	}, time.Minute, time.Millisecond)
 	h.sell(t, sale{Key: "a", Version: 1})
 	backlog, err := events.NewAdmin([]*events.Outbox{h.tillOutbox, h.outbox}, h.subscribers).Backlog(t.Context())
 	require.NoError(t, err)

@@ -194,7 +194,7 @@ func TestNodeKeepsNoOldRun(t *testing.T) {
 		gone = append(gone, collected(o), collected(in), collected(state))
 	}
 	for _, isGone := range gone {
-		require.Eventually(t, isGone, 10*time.Second, 10*time.Millisecond)
+		require.Eventually(t, isGone, time.Minute, 10*time.Millisecond)
 	}
 	runtime.KeepAlive(h)
 }

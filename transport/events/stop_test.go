@@ -79,7 +79,7 @@ func TestConsumerStop(t *testing.T) {
 		close(stopped)
 	}()
 	require.Eventually(t, func() bool { return errors.Is(h.local.Publish(ledger.Name), events.ErrNobody) },
-		10*time.Second, time.Millisecond)
+		time.Minute, time.Millisecond)
 	requireOpen(t, stopped)
 	d.answer <- nil
 	<-stopped

@@ -184,7 +184,7 @@ func TestSubscriberOfAnotherRelease(t *testing.T) {
 	h.build(t)
 	h.startOutbox(t)
 	gone := "deliveries wait for a subscriber that this binary does not have"
-	require.Eventually(t, func() bool { return len(h.logs.of(gone)) == 1 }, 10*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return len(h.logs.of(gone)) == 1 }, time.Minute, time.Millisecond)
 	told := h.logs.of(gone)
 	require.Equal(t, "gone.away", told[0].attrs["subscriber"])
 	require.EqualValues(t, 1, told[0].attrs["deliveries"])

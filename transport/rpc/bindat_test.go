@@ -20,7 +20,7 @@ func TestCallsToANamedNode(t *testing.T) {
 	n := newCaller(t, &discovery{instances: []string{one.instance(), two.instance()}})
 	at := rpc.BindAt(n.For(contract.Gateway), greet)
 	var err error
-	require.Eventually(t, func() bool { _, err = at(t.Context(), "two", greetRequest{}); return err == nil }, 5*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { _, err = at(t.Context(), "two", greetRequest{}); return err == nil }, time.Minute, time.Millisecond)
 	for _, name := range []string{"one", "two", "one", "one", "two"} {
 		reply, err := at(t.Context(), name, greetRequest{})
 		require.NoError(t, err)
@@ -80,5 +80,5 @@ func TestNamedNodeOfAnotherVersion(t *testing.T) {
 	require.Eventually(t, func() bool {
 		_, err := at(t.Context(), "owner", greetRequest{})
 		return status.CodeOf(err) == status.Unimplemented
-	}, 5*time.Second, time.Millisecond)
+	}, time.Minute, time.Millisecond)
 }

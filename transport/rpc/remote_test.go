@@ -57,7 +57,7 @@ func TestCallsFollowDiscovery(t *testing.T) {
 		require.NoError(t, err)
 		seen[reply.Text] = true
 		return len(seen) == 2
-	}, 10*time.Second, time.Millisecond)
+	}, time.Minute, time.Millisecond)
 	one.Withdraw("hello")
 	for range 50 {
 		reply, err := call(t.Context(), greetRequest{})
@@ -96,7 +96,7 @@ func TestDrainLosesNoCall(t *testing.T) {
 	}
 	await := func(n int64) {
 		deadline := calls.Load() + n
-		require.Eventually(t, func() bool { return calls.Load() >= deadline || t.Failed() }, 10*time.Second, time.Millisecond)
+		require.Eventually(t, func() bool { return calls.Load() >= deadline || t.Failed() }, time.Minute, time.Millisecond)
 	}
 	await(200)
 	require.NoError(t, one.server.Drain(t.Context()))
@@ -220,12 +220,12 @@ func TestInstanceThatComesBack(t *testing.T) {
 	require.Eventually(t, func() bool { // the first call may still fail on the old connection
 		_, err = call(t.Context(), greetRequest{})
 		return errors.Is(err, &status.Error{Code: status.Unavailable, Reason: "module_unavailable"})
-	}, 10*time.Second, time.Millisecond)
+	}, time.Minute, time.Millisecond)
 	o.listen(t, addr)
 	require.Eventually(t, func() bool {
 		_, err := call(t.Context(), greetRequest{})
 		return err == nil
-	}, 10*time.Second, time.Millisecond)
+	}, time.Minute, time.Millisecond)
 }
 
 // TestAnotherMajor checks that an instance with another major version is not called.

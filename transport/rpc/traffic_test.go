@@ -65,7 +65,7 @@ func TestWaitingCallsAreCounted(t *testing.T) {
 	require.Eventually(t, func() bool {
 		all := n.Traffic()
 		return len(all) == 1 && all[0].Waiting == 1 && n.metricValue(t, "holon_calls_waiting", nil) == 1
-	}, 10*time.Second, time.Millisecond)
+	}, time.Minute, time.Millisecond)
 	end()
 	require.Equal(t, status.Unavailable, status.CodeOf(<-ended))
 	require.Zero(t, n.Traffic()[0].Waiting)

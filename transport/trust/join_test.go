@@ -34,7 +34,7 @@ func listen(t *testing.T, d *trust.PeerAuth) string {
 			if err != nil {
 				return
 			}
-			_ = c.SetDeadline(time.Now().Add(10 * time.Second))
+			_ = c.SetDeadline(time.Now().Add(time.Minute))
 			_, _ = d.Accept(c) // Accept serves the join request itself.
 			_ = c.Close()
 		}

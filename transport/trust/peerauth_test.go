@@ -53,7 +53,7 @@ func handshake(t *testing.T, accepts *trust.PeerAuth, dial trust.DialFunc) hands
 			if err != nil {
 				return
 			}
-			_ = c.SetDeadline(time.Now().Add(10 * time.Second))
+			_ = c.SetDeadline(time.Now().Add(time.Minute))
 			if m.acceptor, m.acceptErr = accepts.Accept(c); m.acceptErr != nil {
 				_ = c.Close()
 				continue

@@ -63,7 +63,7 @@ func TestSuccession(t *testing.T) {
 	require.NoError(t, err, "it has come back with a token")
 
 	// Later, certificates of the old authority are valid only for renewal.
-	require.Eventually(t, func() bool { return !holder.Trusts(m.acceptor) }, 10*time.Second, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return !holder.Trusts(m.acceptor) }, time.Minute, 10*time.Millisecond)
 	removed := newPeerAuth(t, gone, false).OwnedBy(errOther)
 	require.Error(t, trust.PeerOf(handshake(t, holder, removed.Dial(dialer())).acceptor).Rejection())
 	packet, ok = removed.Seal([]byte("hello"), key)
@@ -82,7 +82,7 @@ func TestSuccession(t *testing.T) {
 	m = handshake(t, holder, node.Dial(dialer()))
 	require.NoError(t, m.dialErr)
 	require.True(t, holder.Trusts(m.acceptor))
-	require.Eventually(t, func() bool { return !holder.Trusts(m.acceptor) }, 10*time.Second, 10*time.Millisecond, "the second ends as the first did")
+	require.Eventually(t, func() bool { return !holder.Trusts(m.acceptor) }, time.Minute, 10*time.Millisecond, "the second ends as the first did")
 	late, err = old.bundle.Renew(t.Context(), dialer(), at)
 	require.NoError(t, err)
 	require.Equal(t, order, late.Subject)

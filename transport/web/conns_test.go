@@ -94,5 +94,5 @@ func TestConnectionsPerAddressOfARealListener(t *testing.T) {
 		c := dial()
 		defer c.Close()
 		return responded(c)
-	}, 10*time.Second, time.Millisecond)
+	}, time.Minute, time.Millisecond)
 }

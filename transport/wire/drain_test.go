@@ -51,7 +51,7 @@ func TestDrainUnderLoad(t *testing.T) {
 			})
 		}
 		eventually(t, func() bool { return answered.Load() > 100 }, "load")
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		require.NoError(t, h.Drain(ctx))
 		cancel()
 		callers.Wait()

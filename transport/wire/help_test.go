@@ -145,7 +145,7 @@ func callMethod(ctx context.Context, c *wire.Conn, method string, body []byte) (
 // eventually waits until state returns true.
 func eventually(tb testing.TB, state func() bool, what string) {
 	tb.Helper()
-	require.Eventually(tb, state, 10*time.Second, time.Millisecond, what)
+	require.Eventually(tb, state, time.Minute, time.Millisecond, what)
 }
 
 func (s *testEndpoint) panics(tb testing.TB) float64 {

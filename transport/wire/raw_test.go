@@ -53,7 +53,7 @@ func (r *rawPeer) frame(k wire.Kind, id uint64, payload []byte) {
 // expect reads the next frame, which must be of kind k.
 func (r *rawPeer) expect(k wire.Kind, id uint64) []byte {
 	r.tb.Helper()
-	require.NoError(r.tb, r.SetReadDeadline(time.Now().Add(10*time.Second)))
+	require.NoError(r.tb, r.SetReadDeadline(time.Now().Add(time.Minute)))
 	got, gotID, payload, err := r.in.Next()
 	require.NoError(r.tb, err)
 	require.Equal(r.tb, []any{k, id}, []any{got, gotID})

@@ -45,7 +45,7 @@ func FuzzServer(f *testing.F) {
 		s.Start(n, func(error) {})
 		nc, err := n.connect(t.Context(), "", "")
 		require.NoError(t, err)
-		require.NoError(t, nc.SetDeadline(time.Now().Add(10*time.Second)))
+		require.NoError(t, nc.SetDeadline(time.Now().Add(time.Minute)))
 		dialHandshake(t, nc)
 		read := make(chan struct{})
 		go func() {

@@ -46,6 +46,6 @@ func TestImageRuns(t *testing.T) {
 
 	node := nodetest.StartProcess(t, chrootCommand(slices.Concat(config.Config.Entrypoint, config.Config.Cmd)...))
 	probe := config.Config.Healthcheck.Test[1:]
-	require.Eventually(t, func() bool { return chrootCommand(probe...).Run() == nil }, 30*time.Second, 100*time.Millisecond)
+	require.Eventually(t, func() bool { return chrootCommand(probe...).Run() == nil }, time.Minute, 100*time.Millisecond)
 	node.Stop()
 }

@@ -129,12 +129,12 @@ func TestRecipes(t *testing.T) {
 			}
 		}
 		return false
-	}, 30*time.Second, 5*time.Millisecond)
+	}, time.Minute, 5*time.Millisecond)
 
 	// The schedule deletes the draft, and keeps the other note.
 	require.True(t, host.RunSchedule("note.old_drafts"))
 	require.Eventually(t, func() bool { return do(http.MethodGet, "/notes/1", token, nil).Status == http.StatusNotFound },
-		30*time.Second, 5*time.Millisecond)
+		time.Minute, 5*time.Millisecond)
 	require.Equal(t, http.StatusOK, do(http.MethodGet, "/notes/2", "", nil).Status)
 
 	// Roles.

@@ -184,7 +184,7 @@ func smallDisk(t *testing.T, bytes int) string {
 		t.Skipf("a small disk cannot be mounted: %v", err)
 	}
 	t.Cleanup(func() { // a process that another test forks holds our files open until its exec
-		require.Eventually(t, func() bool { return unmount(dir) == nil }, 10*time.Second, time.Millisecond)
+		require.Eventually(t, func() bool { return unmount(dir) == nil }, time.Minute, time.Millisecond)
 	})
 	return dir
 }

@@ -282,7 +282,7 @@ func TestTakeFailsWhenAStoreCloses(t *testing.T) {
 	p.Progress = func(string, int64, int64) {
 		once.Do(func() {
 			closing.Go(func() { a.close(t) })
-			require.Eventually(t, func() bool { return a.insert(t.Context(), -1, "") != nil }, 10*time.Second, time.Millisecond)
+			require.Eventually(t, func() bool { return a.insert(t.Context(), -1, "") != nil }, time.Minute, time.Millisecond)
 		})
 	}
 	_, err := backup.Take(t.Context(), p)

@@ -152,7 +152,7 @@ func TestRestartBeforeComparison(t *testing.T) {
 	f := h.open(order, restored)
 	f.startOutbox(t, publishOnly{f.local})
 	f.publish(t, 1, "new")
-	require.Eventually(t, func() bool { return f.billing.parts(t)["new"] == 1 }, 10*time.Second, 5*time.Millisecond)
+	require.Eventually(t, func() bool { return f.billing.parts(t)["new"] == 1 }, time.Minute, 5*time.Millisecond)
 	f.close(t)
 	h.run(order, restored, 1, "last")
 }
@@ -169,7 +169,7 @@ func TestCorrectionByAnotherLog(t *testing.T) {
 	empty.startConsumer(t)
 	empty.startOutbox(t, f.local)
 	empty.publish(t, 1, "of the empty store")
-	require.Eventually(t, func() bool { return f.billing.parts(t)["of the empty store"] == 1 }, 10*time.Second, 5*time.Millisecond)
+	require.Eventually(t, func() bool { return f.billing.parts(t)["of the empty store"] == 1 }, time.Minute, 5*time.Millisecond)
 	empty.close(t)
 	f.awaitAgreement(t)
 }

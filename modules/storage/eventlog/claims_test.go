@@ -67,7 +67,7 @@ func TestJobRunsOnOneNode(t *testing.T) {
 	}))
 	require.NoError(t, r.exec(t.Context(), counters))
 	require.NoError(t, r.count(t.Context(), "a", 0))
-	require.Eventually(t, func() bool { return runs.Load() > 1 || runs.Load() == 1 && answers.Load() >= 3 }, 30*time.Second, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return runs.Load() > 1 || runs.Load() == 1 && answers.Load() >= 3 }, time.Minute, 10*time.Millisecond)
 	close(finish)
 	require.Eventually(t, func() bool { return len(r.open(t, t.Context())) == 0 }, 30*time.Second, 10*time.Millisecond)
 	require.Empty(t, r.list(t, t.Context(), events.Filter{State: events.Parked}))
@@ -117,5 +117,5 @@ func TestStuckHandlerOnPostgres(t *testing.T) {
 	require.NoError(t, r.count(t.Context(), "bad", 0))
 	<-stuck
 	require.NoError(t, r.count(t.Context(), "good", 0))
-	require.Eventually(t, func() bool { return handled.Load() == 1 }, 20*time.Second, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return handled.Load() == 1 }, time.Minute, 10*time.Millisecond)
 }

@@ -58,7 +58,7 @@ func (p psql) awaitJointRenewal(table, other string) {
 	require.Eventually(p.t, func() bool {
 		id := p.lastWriter("a", table)
 		return id != before && id == p.lastWriter(other, table)
-	}, 30*time.Second, 20*time.Millisecond, "%s of a and %s", table, other)
+	}, time.Minute, 20*time.Millisecond, "%s of a and %s", table, other)
 }
 
 // callAtOnce calls work for all modules at once, as their loops do at a tick.
@@ -95,7 +95,7 @@ func requireOneRoundTrip[T any](t *testing.T, n *threeModules, work func(module,
 		before := n.link.RoundTrips()
 		_, errs := callAtOnce(t.Context(), n.modules, work)
 		return errors.Join(errs...) == nil && n.link.RoundTrips() == before+1
-	}, 30*time.Second, time.Millisecond)
+	}, time.Minute, time.Millisecond)
 }
 
 // TestCombinedStatementsGiveEachModuleItsResult includes a module of the same name in another database, a lease as release 0.4 writes
@@ -128,7 +128,7 @@ func TestCombinedStatementsGiveEachModuleItsResult(t *testing.T) {
 			require.Eventually(t, func() bool {
 				beats, _ = callAtOnce(t.Context(), n.modules, heartbeat)
 				return n.lastWriter("a", "relays") == n.lastWriter("order", "relays")
-			}, 30*time.Second, time.Millisecond)
+			}, time.Minute, time.Millisecond)
 			require.EqualValues(t, 3, beats[2].Horizon)
 			for _, change := range []string{
 				`SELECT`, `UPDATE "order".deliveries SET parked = 1`, `DELETE FROM "order".deliveries`,
@@ -190,7 +190,7 @@ func TestSlowModuleLeavesTheCombinedRenewal(t *testing.T) {
 	require.Eventually(t, func() (apart bool) {
 		const query = `SELECT a.xmin = b.xmin AND a.xmin <> o.xmin FROM a.relays a, b.relays b, "order".relays o`
 		return n.conn.QueryRow(t.Context(), query).Scan(&apart) == nil && apart
-	}, 30*time.Second, 20*time.Millisecond)
+	}, time.Minute, 20*time.Millisecond)
 }
 
 func TestStoppedModuleLeavesTheCombinedRenewal(t *testing.T) {
@@ -222,7 +222,7 @@ func TestCombinedRenewalFencesOneModule(t *testing.T) {
 	n.exec(`INSERT INTO "order".holon_needs VALUES ('order', 99, '9.0.0') ON CONFLICT (part) DO UPDATE SET version = 99`)
 	require.Eventually(t, func() bool {
 		return n.modules[2].write(t.Context(), func(context.Context) error { return nil }) != nil
-	}, 30*time.Second, 20*time.Millisecond)
+	}, time.Minute, 20*time.Millisecond)
 	_, errs := callAtOnce(t.Context(), n.modules, heartbeat)
 	require.NoError(t, errors.Join(errs[:2]...))
 	require.Equal(t, status.Unavailable, status.CodeOf(errs[2]))

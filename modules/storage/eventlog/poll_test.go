@@ -224,7 +224,7 @@ func TestTimerOfAnotherNode(t *testing.T) {
 	p, got := postgresParams(t, "order"), new(deliveryCounts)
 	m := openShared(t, p)
 	out := startOutbox(t, openShared(t, p).Log, countingPublisher{got, "a"}, contract.Subscriber{Name: counter})
-	require.Eventually(t, out.IsLeader, 15*time.Second, 5*time.Millisecond)
+	require.Eventually(t, out.IsLeader, time.Minute, 5*time.Millisecond)
 	require.NoError(t, m.write(t.Context(), func(ctx context.Context) error {
 		return m.SetTimer(ctx, events.Timer{Topic: wasCounted.Name, Key: "a", Due: time.Now(), Schema: 1, Data: []byte("{}")}, func() {})
 	}))

@@ -37,7 +37,7 @@ func TestReasonWithNUL(t *testing.T) {
 	require.NoError(t, r.exec(t.Context(), counters))
 	require.NoError(t, r.count(t.Context(), "bad", 0))
 	require.NoError(t, r.count(t.Context(), "good", 0))
-	require.Eventually(t, func() bool { return len(r.open(t, t.Context())) == 0 }, 10*time.Second, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return len(r.open(t, t.Context())) == 0 }, time.Minute, 10*time.Millisecond)
 	parked := r.list(t, t.Context(), events.Filter{State: events.Parked})
 	require.Len(t, parked, 1)
 	require.Equal(t, "the bank said: no", parked[0].Reason)

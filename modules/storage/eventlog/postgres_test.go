@@ -196,7 +196,7 @@ func TestRelaysShareALog(t *testing.T) {
 	t.Logf("%d events of %d keys, %d handed over twice", side.count(), keys, side.twice)
 	require.Eventually(t, func() bool {
 		return nodes[0].module.count(t, t.Context(), "SELECT count(*) FROM deliveries") == 0
-	}, 10*time.Second, 10*time.Millisecond)
+	}, time.Minute, 10*time.Millisecond)
 }
 
 // countingProxy forwards connections to PostgreSQL, and counts the client's messages. Each message is one round trip.

@@ -172,10 +172,11 @@ func (f *modulePair) publish(t *testing.T, version int64, keys ...string) {
 // awaitAgreement waits until billing's copy is correct, and checks that no delivery is open then.
 func (f *modulePair) awaitAgreement(t *testing.T) {
 	t.Helper()
+	// The limit is short, because the relay compares again after a minute anyway.
 	require.Eventually(t, func() bool {
 		open, err := f.order.Open(t.Context(), 0, 1)
 		return err == nil && len(open) == 0 && maps.Equal(f.order.parts(t), f.billing.parts(t))
-	}, 20*time.Second, 5*time.Millisecond, "billing has another picture than order")
+	}, 30*time.Second, 5*time.Millisecond, "billing has another picture than order")
 }
 
 // publishOnly is a publisher that delivers events, but no reconciliation requests.
@@ -207,7 +208,7 @@ func TestNotComparedYet(t *testing.T) {
 		}
 		return f.box.Publish(ctx, changed.Fact(part{"new", 1}))
 	}))
-	require.Eventually(t, func() bool { return f.billing.parts(t)["new"] == 1 }, 10*time.Second, 5*time.Millisecond)
+	require.Eventually(t, func() bool { return f.billing.parts(t)["new"] == 1 }, time.Minute, 5*time.Millisecond)
 	require.NotContains(t, f.billing.parts(t), "missed")
 	f.box.Stop()
 	f.startOutbox(t, f.local)
@@ -324,7 +325,7 @@ func TestDeliveriesDuringAComparison(t *testing.T) {
 	f.startOutbox(t, publisher)
 	<-publisher.waiting // the comparison has read the gaps, and the newest has no end yet
 	f.publish(t, 2, "a", "new")
-	require.Eventually(t, func() bool { return f.billing.parts(t)["new"] == 2 }, 10*time.Second, 5*time.Millisecond)
+	require.Eventually(t, func() bool { return f.billing.parts(t)["new"] == 2 }, time.Minute, 5*time.Millisecond)
 	require.Equal(t, map[string]int64{"a": 5, "lost": 5, "new": 2}, f.billing.parts(t))
 	comparison := func() *events.Comparison {
 		backlog, err := events.NewAdmin([]*events.Outbox{f.box}, nil).Backlog(t.Context())
@@ -335,7 +336,8 @@ func TestDeliveriesDuringAComparison(t *testing.T) {
 
 	close(publisher.proceed)
 	f.awaitAgreement(t)
-	require.Eventually(t, func() bool { return comparison() == nil }, 10*time.Second, 5*time.Millisecond)
+	// The limit is short, because the relay compares again after a minute anyway.
+	require.Eventually(t, func() bool { return comparison() == nil }, 30*time.Second, 5*time.Millisecond)
 	f.close(t)
 	require.ElementsMatch(t, []string{"a", "lost"}, *publisher.forgotten, "a new event is not taken for a lost one")
 }

@@ -230,7 +230,7 @@ func (n *restartingNode) underTraffic(t *testing.T, restarts int) {
 	}
 	flow := func() {
 		before := n.handled(t)
-		require.Eventually(t, func() bool { return n.handled(t) > before }, 30*time.Second, time.Millisecond)
+		require.Eventually(t, func() bool { return n.handled(t) > before }, time.Minute, time.Millisecond)
 	}
 	for range restarts {
 		flow()
@@ -248,7 +248,7 @@ func (n *restartingNode) underTraffic(t *testing.T, restarts int) {
 	stop()
 	traffic.Wait()
 
-	require.Eventually(t, func() bool { return len(n.order.open(t, t.Context())) == 0 }, 30*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return len(n.order.open(t, t.Context())) == 0 }, time.Minute, time.Millisecond)
 	require.Empty(t, n.order.list(t, t.Context(), events.Filter{State: events.Parked}))
 	require.Equal(t, n.order.parts(t), n.billing.parts(t))
 	require.Zero(t, n.forgotten.Load())

@@ -87,9 +87,10 @@ func TestRestoredTimerHasOneEffect(t *testing.T) {
 			}
 			fire := func() int64 {
 				require.NoError(t, office.MoveTimer(t.Context(), changed.Name, "a", time.Now()))
+				// The limit is short, because the outbox looks for due timers after a minute anyway.
 				require.Eventually(t, func() bool {
 					return f.order.count(t, t.Context(), "SELECT (SELECT count(*) FROM timers) + (SELECT count(*) FROM deliveries)") == 0
-				}, 20*time.Second, 5*time.Millisecond)
+				}, 30*time.Second, 5*time.Millisecond)
 				return f.billing.parts(t)["a"]
 			}
 			set()

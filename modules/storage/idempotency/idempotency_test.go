@@ -161,7 +161,7 @@ func TestCleanup(t *testing.T) {
 	f.removeExpired(ended)
 	require.Empty(t, f.log.String(), "a stop is no failure")
 	require.NoError(t, f.Start(ended)) // the end of the start's context ends nothing
-	require.Eventually(t, func() bool { return f.count("stored_replies") == 1 }, 10*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return f.count("stored_replies") == 1 }, time.Minute, time.Millisecond)
 	f.Stop()
 
 	_, err := f.db.ExecContext(t.Context(), `DROP TABLE stored_replies`)

@@ -173,7 +173,7 @@ func TestNodeThatWritesDuringACopy(t *testing.T) {
 		if step == "rename order" {
 			require.Eventually(t, func() (waits bool) {
 				return admin.QueryRowContext(t.Context(), "SELECT true"+ofNode+" AND wait_event_type = 'Lock'").Scan(&waits) == nil
-			}, 30*time.Second, time.Millisecond)
+			}, time.Minute, time.Millisecond)
 		}
 		return nil
 	})

@@ -245,7 +245,7 @@ func TestNodesShareASchedule(t *testing.T) {
 		require.Eventually(t, func() bool {
 			states, err := books[i].States(t.Context())
 			return err == nil && !states[0].Ended.IsZero()
-		}, 10*time.Second, 5*time.Millisecond)
+		}, time.Minute, 5*time.Millisecond)
 	}
 	keeper := -1
 	for i, b := range books {

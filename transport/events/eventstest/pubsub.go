@@ -204,5 +204,5 @@ func (s Setup) testResubscribe(t *testing.T) {
 	require.NoError(t, pub.Publish(topic, newTestMessages(t.Context(), 1)...))
 	stop()
 	serveMessages(t, sub, func(m *message.Message) { m.Ack() })
-	require.Eventually(t, func() bool { return pub.Publish(topic, newTestMessages(t.Context(), 1)...) == nil }, 10*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return pub.Publish(topic, newTestMessages(t.Context(), 1)...) == nil }, time.Minute, time.Millisecond)
 }

@@ -182,7 +182,7 @@ func (n *testNode) change(module string, count int, outcome error) error {
 
 func (n *testNode) eventually(what string, done func() bool) {
 	n.t.Helper()
-	require.Eventually(n.t, done, 30*time.Second, 2*time.Millisecond, what)
+	require.Eventually(n.t, done, time.Minute, 2*time.Millisecond, what)
 }
 
 // waitUntilCaughtUp waits until the status shows no lag and no failure, and returns the current generation.

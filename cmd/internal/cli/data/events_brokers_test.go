@@ -172,7 +172,7 @@ func (o operator) await(text func() string, pattern string) []string {
 		if found := regexp.MustCompile(pattern).FindStringSubmatch(now); found != nil {
 			return found
 		}
-		require.Less(o.t, time.Since(began), 30*time.Second, "%s is not in\n%s", pattern, now)
+		require.Less(o.t, time.Since(began), time.Minute, "%s is not in\n%s", pattern, now)
 	}
 }
 

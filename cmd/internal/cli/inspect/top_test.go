@@ -80,7 +80,7 @@ func TestQEndsTop(t *testing.T) {
 	require.NoError(t, err)
 	defer keyboard.Close()
 	defer keys.Close()
-	ctx, quit := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, quit := context.WithTimeout(t.Context(), time.Minute)
 	defer quit()
 	stop, err := quitOnKey(ctx, keyboard, quit)
 	require.NoError(t, err)

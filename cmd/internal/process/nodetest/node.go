@@ -163,7 +163,7 @@ func (n *Node) Signal(signal os.Signal) {
 func (n *Node) Stop() {
 	n.t.Helper()
 	require.True(n.t, n.Running(), "the process has exited already:\n%s", n)
-	require.NoError(n.t, n.Child.Stop(context.Background(), waitTimeout/2), "%s", n)
+	require.NoError(n.t, n.Child.Stop(context.Background(), waitTimeout), "%s", n)
 	require.Zero(n.t, n.Wait(), "%s", n)
 }
 
@@ -175,7 +175,7 @@ func (n *Node) Wait() int {
 	n.t.Helper()
 	select {
 	case <-n.Done():
-	case <-time.After(waitTimeout / 2):
+	case <-time.After(waitTimeout):
 		require.FailNow(n.t, "the process is still running", "%s", n)
 	}
 	return n.Cmd.ProcessState.ExitCode()

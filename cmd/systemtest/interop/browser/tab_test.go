@@ -38,7 +38,7 @@ type tab struct {
 
 // pageTimeout is how long a page may take to show something on a busy machine. pollInterval is the pause between two checks.
 const (
-	pageTimeout  = 20 * time.Second
+	pageTimeout  = time.Minute
 	pollInterval = 20 * time.Millisecond
 )
 

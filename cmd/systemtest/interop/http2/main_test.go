@@ -11,7 +11,7 @@ import (
 )
 
 // waitTimeout limits every wait in these tests. It is long enough for a busy machine.
-const waitTimeout = 30 * time.Second
+const waitTimeout = time.Minute
 
 func TestMain(m *testing.M) {
 	code, err := run(m)

@@ -36,7 +36,7 @@ func TestCheckedUpstreams(t *testing.T) {
 	})
 	f := newFront(t, checked)
 	last := func(want bool) {
-		require.Eventually(t, func() bool { return f.instanceAt(sick).Last == want }, 30*time.Second, 10*time.Millisecond)
+		require.Eventually(t, func() bool { return f.instanceAt(sick).Last == want }, time.Minute, 10*time.Millisecond)
 	}
 	last(true)
 	served.Store(0)

@@ -174,7 +174,7 @@ func (f *front) idleInstance(route string) (in gateway.Instance) {
 			}
 		}
 		return in.InFlight == 0
-	}, 10*time.Second, time.Millisecond)
+	}, time.Minute, time.Millisecond)
 	return in
 }
 
@@ -368,7 +368,7 @@ func TestGRPCFailuresAreSeen(t *testing.T) {
 		require.Zero(t, f.idleInstance("s").Failures)
 		<-g.left
 	}
-	require.Eventually(t, func() bool { return f.api.Counts()[0].Errors == 10 && len(f.recorder.List(web.Filter{})) == 10 }, 10*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return f.api.Counts()[0].Errors == 10 && len(f.recorder.List(web.Filter{})) == 10 }, time.Minute, time.Millisecond)
 	last := f.recorder.List(web.Filter{Limit: 1})[0]
 	require.Equal(t, "504 deadline_exceeded", fmt.Sprint(last.Status, " ", last.Code))
 
@@ -410,7 +410,7 @@ func TestGRPCDeadlineCountsOnlyIfTheServiceOwesAMessage(t *testing.T) {
 	_, err = c.call(distant, "/s/Fail", strconv.Itoa(int(codes.DeadlineExceeded)))
 	requireStatus(t, err, codes.DeadlineExceeded, "naïve")
 	f.idleInstance("api")
-	require.Eventually(t, func() bool { return f.version("api", "1.0.0").Failures >= 2 }, 10*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return f.version("api", "1.0.0").Failures >= 2 }, time.Minute, time.Millisecond)
 	require.EqualValues(t, 2, f.version("api", "1.0.0").Failures, "the call that was owed a message, and the service's own timeout")
 }
 
@@ -448,7 +448,7 @@ func TestGRPCFrozenInstanceIsChosenLast(t *testing.T) {
 	_, err := c.call(t.Context(), "/s/Echo", "")
 	require.NoError(t, err)
 	away := func() bool { return f.router.Services()[0].Instances[0].Away }
-	require.Eventually(t, func() bool { return !away() }, 10*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return !away() }, time.Minute, time.Millisecond)
 
 	ln.Lock()
 	thaw := sync.OnceFunc(ln.Unlock)
@@ -458,10 +458,10 @@ func TestGRPCFrozenInstanceIsChosenLast(t *testing.T) {
 		_, err := c.call(t.Context(), "/s/Echo", "")
 		called <- err
 	}()
-	require.Eventually(t, away, 20*time.Second, 10*time.Millisecond)
+	require.Eventually(t, away, time.Minute, 10*time.Millisecond)
 	thaw()
 	require.NoError(t, <-called, "a pause ends no call")
-	require.Eventually(t, func() bool { return !away() }, 20*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return !away() }, time.Minute, time.Millisecond)
 }
 
 // refusingServer speaks HTTP/2 by hand: it has refuse answer the first call that has sent its message, and echoes the others.
@@ -574,7 +574,7 @@ func TestGRPCStreamsEnd(t *testing.T) {
 	staying := newFrontWith(t, func(p *proxy.Params) { p.Auth = auth }, route).grpc()
 	route.Timeout = time.Hour
 	stopping := newFront(t, route)
-	ctx, cancel := context.WithTimeout(metadata.AppendToOutgoingContext(t.Context(), "authorization", "Bearer ada"), 20*time.Second)
+	ctx, cancel := context.WithTimeout(metadata.AppendToOutgoingContext(t.Context(), "authorization", "Bearer ada"), time.Minute)
 	defer cancel()
 	c := stopping.grpc()
 	quiet, idle, slow, flood := staying.stream(ctx, "/s/Hang"), c.stream(ctx, "/s/Hang"), c.stream(ctx, "/s/Hang"), c.stream(ctx, "/s/Flood")

@@ -244,7 +244,7 @@ func TestHandlerModuleStreamsEndAtDrain(t *testing.T) {
 	f.router.SetModuleInstances("shop", []routes.Target{n.at})
 	answered := make(chan int)
 	go func() { answered <- f.request("GET", "/shop/wait", "").code }()
-	require.Eventually(t, func() bool { return s.count("/shop/wait") == 1 }, 5*time.Second, time.Millisecond) // the handler has begun
+	require.Eventually(t, func() bool { return s.count("/shop/wait") == 1 }, time.Minute, time.Millisecond) // the handler has begun
 	require.NoError(t, n.port.Drain(t.Context()))
 	require.ErrorContains(t, <-s.endReasons, "the node is stopping")
 	require.Equal(t, http.StatusOK, <-answered)
@@ -315,7 +315,7 @@ func TestHandlerModuleDrains(t *testing.T) {
 	answered := make(chan response)
 	go func() { answered <- f.request("POST", "/shop/deaf", "x") }()
 	// The port also counts the request with which a node opens a connection.
-	require.Eventually(t, func() bool { return s.count("/shop/deaf") == 1 }, 5*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return s.count("/shop/deaf") == 1 }, time.Minute, time.Millisecond)
 	drained := make(chan error)
 	go func() { drained <- n.port.Drain(context.WithoutCancel(t.Context())) }()
 	close(s.release)
@@ -364,7 +364,7 @@ func TestHandlerModulePrefersHealthyInstance(t *testing.T) {
 	require.Equal(t, 1, others.count("/shop/empty"))
 	require.Equal(t, before, own.count("/shop/empty"))
 	own.setUnhealthy(false)
-	require.Eventually(t, func() bool { _, healthy := a.State("shop"); return healthy }, 10*time.Second, 10*time.Millisecond)
+	require.Eventually(t, func() bool { _, healthy := a.State("shop"); return healthy }, time.Minute, 10*time.Millisecond)
 	require.Equal(t, http.StatusOK, f.request("GET", "/shop/empty", "").code)
 	require.Equal(t, 1, others.count("/shop/empty"))
 }

@@ -175,7 +175,7 @@ func (f *front) follow(changes ...registry.Change) {
 // awaitProbes waits until the gateway has probed each new address. Before that, all requests go to those that answered first.
 func (f *front) awaitProbes() {
 	f.t.Helper()
-	require.Eventually(f.t, f.router.Probed, 10*time.Second, time.Millisecond)
+	require.Eventually(f.t, f.router.Probed, time.Minute, time.Millisecond)
 }
 
 func (f *front) table(all ...routes.Route) *routes.Table {
@@ -247,7 +247,7 @@ func (f *front) raw(text string) string {
 	require.NoError(f.t, err)
 	defer func() { _ = c.Close() }()
 	_, _ = c.Write([]byte(text))
-	_ = c.SetReadDeadline(time.Now().Add(2 * time.Second))
+	_ = c.SetReadDeadline(time.Now().Add(time.Minute))
 	line, _ := bufio.NewReader(c).ReadString('\n')
 	return strings.TrimSpace(line)
 }

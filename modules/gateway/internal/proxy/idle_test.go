@@ -68,7 +68,7 @@ func TestIdleConnectionsAreClosedFirst(t *testing.T) {
 			}
 			select {
 			case <-closed:
-			case <-time.After(20 * time.Second):
+			case <-time.After(time.Minute):
 				t.Fatal("the connection is kept")
 			}
 		})

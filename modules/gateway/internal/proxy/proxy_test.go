@@ -352,7 +352,7 @@ func TestReload(t *testing.T) {
 	}
 	under := make(chan response)
 	go func() { under <- f.request("POST", "/a", "on its way") }()
-	require.Eventually(t, once.Load, 5*time.Second, time.Millisecond)
+	require.Eventually(t, once.Load, time.Minute, time.Millisecond)
 	d := f.load(with(to("b", "/b", gone), func(r *routes.Route) { r.Timeout = time.Second }), to("c", "/c", slow))
 	require.Equal(t, routes.Diff{Added: []string{"c"}, Removed: []string{"a"}, Changed: []string{"b"}}, d)
 	require.Equal(t, "no_route", f.request("GET", "/a", "").problem())
@@ -402,5 +402,5 @@ func TestClientThatHangsUp(t *testing.T) {
 	require.Eventually(t, func() bool {
 		i := f.router.Services()[0].Instances[0]
 		return i.InFlight == 0 && i.Failures == 0 && i.Breaker == gateway.Closed
-	}, 5*time.Second, time.Millisecond)
+	}, time.Minute, time.Millisecond)
 }

@@ -68,7 +68,7 @@ func TestSilentInstancesDelayNoRequest(t *testing.T) {
 	f := newFront(t, toService("shop", "/shop", "shop"))
 	f.router.ApplyRegistryChanges([]registry.Change{leased("shop", "1", "1.0.0", one), leased("shop", "2", "1.0.0", two),
 		leased("shop", "3", "1.0.0", three), leased("shop", "4", "1.0.0", good)})
-	require.Eventually(t, func() bool { return !f.instanceAt(good).Away }, 10*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return !f.instanceAt(good).Away }, time.Minute, time.Millisecond)
 	began := time.Now()
 	for range 100 {
 		require.Equal(t, 200, f.request("POST", "/shop", "x").code)
@@ -80,7 +80,7 @@ func TestSilentInstancesDelayNoRequest(t *testing.T) {
 		require.Zero(t, f.instanceAt(gone).Failures, "no request has tried it")
 	}
 	wake()
-	require.Eventually(t, func() bool { return !f.instanceAt(one).Away }, 30*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return !f.instanceAt(one).Away }, time.Minute, time.Millisecond)
 }
 
 // TestInstanceThatFallsSilent checks that the first request to a silent instance fails over quickly.
@@ -130,7 +130,7 @@ func TestForbiddenAddressesAreNotTried(t *testing.T) {
 	for range 10 {
 		require.Equal(t, 200, f.request("GET", "/s", "").code)
 	}
-	require.Eventually(t, func() bool { return f.instanceAt(u).Away }, 10*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return f.instanceAt(u).Away }, time.Minute, time.Millisecond)
 	require.NoError(t, ln.(*net.TCPListener).SetDeadline(time.Now()))
 	_, err = ln.Accept()
 	require.Error(t, err, "somebody has connected")

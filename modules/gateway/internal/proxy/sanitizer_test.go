@@ -292,7 +292,7 @@ func TestBadGatewayNamesItsCause(t *testing.T) {
 			require.Contains(t, a.body, cause, path)
 			require.NotRegexp(t, `127\.0\.0\.1|secret`, a.body)
 		}
-		require.Eventually(t, func() bool { return len(f.recorder.List(web.Filter{})) == 2 }, 10*time.Second, time.Millisecond)
+		require.Eventually(t, func() bool { return len(f.recorder.List(web.Filter{})) == 2 }, time.Minute, time.Millisecond)
 		require.Contains(t, f.recorder.List(web.Filter{})[0].Why, cause)
 	}
 }

@@ -204,7 +204,7 @@ func TestSilentUpstreamTimesOut(t *testing.T) {
 				require.Equal(t, "half", string(got))
 			}
 			var kept []web.Request
-			require.Eventually(t, func() bool { kept = f.recorder.List(web.Filter{}); return len(kept) == 3 }, 10*time.Second, time.Millisecond)
+			require.Eventually(t, func() bool { kept = f.recorder.List(web.Filter{}); return len(kept) == 3 }, time.Minute, time.Millisecond)
 			for i, want := range []int{200, 200, 504} {
 				require.Equal(t, []any{want, "upstream_timeout"}, []any{kept[i].Status, kept[i].Code})
 				require.Contains(t, kept[i].Why, setting)

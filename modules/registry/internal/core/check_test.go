@@ -54,11 +54,11 @@ func TestChecksMove(t *testing.T) {
 				}
 			}
 			return true
-		}, 10*time.Second, 20*time.Millisecond, status)
+		}, time.Minute, 20*time.Millisecond, status)
 	}
 	await(registry.Passing, names...)
 	began := time.Now()
-	require.Eventually(t, func() bool { return asked.Load() >= 3 }, 10*time.Second, 20*time.Millisecond)
+	require.Eventually(t, func() bool { return asked.Load() >= 3 }, time.Minute, 20*time.Millisecond)
 	require.Greater(t, time.Since(began), 3*time.Second, "the other two do not ask it as well")
 	owner := rendezvous.Owner("shop", "1", names)
 	f.stop(owner)

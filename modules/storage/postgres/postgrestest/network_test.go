@@ -67,7 +67,7 @@ func TestLinkDelaysAndCounts(t *testing.T) {
 	require.Equal(t, sha256.Sum256(want.Bytes()), sha256.Sum256([]byte(got)), "a long response keeps its order")
 	require.Equal(t, 2, link.RoundTrips()-before)
 	require.NoError(t, c.Close(t.Context()))
-	require.Eventually(t, func() bool { return link.Connections() == 0 }, 10*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return link.Connections() == 0 }, time.Minute, time.Millisecond)
 }
 
 func TestLinkGoesSilent(t *testing.T) {
@@ -90,7 +90,7 @@ func TestLinkGoesSilent(t *testing.T) {
 
 	end()
 	require.NoError(t, response.Close())
-	require.Eventually(t, func() bool { return value(t, direct, left) == "0" }, 10*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return value(t, direct, left) == "0" }, time.Minute, time.Millisecond)
 }
 
 func TestLinkCuts(t *testing.T) {

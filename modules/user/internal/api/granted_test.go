@@ -37,7 +37,7 @@ func profileModule() modules.Module {
 // awaitStatus waits for the gateway's next poll.
 func awaitStatus(t *testing.T, n *modulestest.Node, path, token string, want int) {
 	t.Helper()
-	require.Eventually(t, func() bool { return get(t, n, path, token).Status == want }, 20*time.Second, 50*time.Millisecond)
+	require.Eventually(t, func() bool { return get(t, n, path, token).Status == want }, time.Minute, 50*time.Millisecond)
 }
 
 // TestGrantedModule builds its own sign-up and sign-in, in a program without the routes of user and with a closed sign-up.

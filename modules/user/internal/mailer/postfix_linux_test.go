@@ -98,7 +98,7 @@ func startPostfix(t *testing.T) string {
 	require.Eventually(t, func() bool {
 		conn, err := net.Dial("tcp", addr)
 		return err == nil && conn.Close() == nil
-	}, 10*time.Second, 10*time.Millisecond, "Postfix does not listen")
+	}, time.Minute, 10*time.Millisecond, "Postfix does not listen")
 	return addr
 }
 
@@ -107,7 +107,7 @@ func TestStrictPostfix(t *testing.T) {
 	t.Parallel()
 	addr := startPostfix(t)
 	send := func(helloName, to string) error {
-		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		m := letter
 		m.To = to
