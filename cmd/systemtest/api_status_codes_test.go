@@ -178,7 +178,6 @@ func (c *apiChecker) newSession(email string) map[string]any {
 // checkModuleResponses produces the responses that the modules decide, and returns the accounts that it has created.
 func (c *apiChecker) checkModuleResponses(promote func(email string)) testAccounts {
 	c.t.Helper()
-	c.expect(503, apiRequest{method: "GET", path: "/registry/prometheus"}) // must come first: the 503 lasts only half a minute
 	var p testAccounts
 	p.adaID, p.ada = c.signUp("ada@example.com")
 	p.bobID, p.bob = c.signUp("bob@example.com")

@@ -170,6 +170,12 @@ func TestInvalidRegistrations(t *testing.T) {
 func TestReading(t *testing.T) {
 	withAPIKeys(t, func(t *testing.T, n *modulestest.Node, key func(...string) client) {
 		all, anybody := key("registry:*"), client{t, n, ""}
+		// This comes first, because the registry learns for only 30 s after its start.
+		t.Run("prometheus", func(t *testing.T) {
+			reply := anybody.get("/registry/prometheus")
+			reply.Problem(t, http.StatusServiceUnavailable, "still_learning")
+			require.Equal(t, "5", reply.Header.Get("Retry-After"))
+		})
 		for _, v := range []string{"9.0.0", "10.0.0", "11.0.0-rc.1"} {
 			all.put("shop", "v"+v, map[string]any{"address": "10.0.0.1:9000", "version": v, "tags": []string{"blue", "eu"},
 				"metadata": map[string]string{"metrics_path": "/m", "scheme": "https", "zone.a": "1"}})
@@ -228,11 +234,6 @@ func TestReading(t *testing.T) {
 			require.Equal(t, before, anybody.get("/registry/services/bank").Header.Get("ETag"), "a heartbeat is no change")
 			all.put("bank", "2", minimalRegistration)
 			require.NotEqual(t, before, anybody.get("/registry/services/bank").Header.Get("ETag"))
-		})
-		t.Run("prometheus", func(t *testing.T) {
-			reply := anybody.get("/registry/prometheus")
-			reply.Problem(t, http.StatusServiceUnavailable, "still_learning")
-			require.Equal(t, "5", reply.Header.Get("Retry-After"))
 		})
 	})
 }
