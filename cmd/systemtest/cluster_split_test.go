@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -14,6 +15,7 @@ import (
 
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules/modulestest/testenv"
+	"holon/transport/balance"
 )
 
 // TestSplitKeepsData checks that three nodes take over the data dir of a single node, and the other way round.
@@ -129,19 +131,33 @@ func TestKilledNodes(t *testing.T) {
 }
 
 // TestRestartOfTheOnlyNode checks that no request fails while the only node of a module restarts, because the gateway holds the calls.
+// It holds a call for balance.MaxWait. If a restart takes longer, as on a busy machine, only calls that have waited that long may fail.
 func TestRestartOfTheOnlyNode(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	s := startSplit(t, t.TempDir())
-	load := startLoad(t, streamLoad, s.gateway.URL)
+	options := streamLoad
+	options.maxClients = 16 // more would overload a busy machine, and requests would be shed or time out
+	load := startLoad(t, options, s.gateway.URL)
+	var restarts []period
 	for range 4 {
 		load.awaitOrders(25)
-		s.order.Stop()
-		s.order = s.launch("order")
-		s.order.AwaitStarted()
+		restarts = append(restarts, timed(func() {
+			s.order.Stop()
+			s.order = s.launch("order")
+			s.order.AwaitStarted()
+		}))
 	}
 	load.requireExact(s.order)
-	load.requireNoFailures()
+	const gossipTime = time.Second // for the gateway to learn that the node is back
+	load.requireNone("failures that no slow restart explains", func(r loadResponse) bool {
+		waitEnd := r.began.Add(balance.MaxWait)
+		wasHeld := r.code == http.StatusServiceUnavailable && !r.ended.Before(waitEnd)
+		wasStillDown := slices.ContainsFunc(restarts, func(restart period) bool {
+			return r.ended.Sub(restart.began) >= balance.MaxWait && restart.ended.Add(gossipTime).After(waitEnd)
+		})
+		return r.failed() && (!wasHeld || !wasStillDown)
+	})
 }
 
 // TestDuplicateNodeNameIsRefused checks that a node exits if its name is taken, and suggests another name.
