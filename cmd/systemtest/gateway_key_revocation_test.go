@@ -27,9 +27,13 @@ func TestKeyIsRevoked(t *testing.T) {
 	robot.expect(403, "POST", "/orders", oneBookOrder)
 	runHolon(t, "apikey", "revoke", key, "--data-dir", s.dir)
 	revoked := time.Now()
-	require.Eventually(t, func() bool {
+	for tick := time.Tick(10 * time.Millisecond); ; <-tick {
+		sentAfter := time.Since(revoked) // a busy machine may delay the response
 		a, err := robot.send("GET", "/orders", "")
-		return err == nil && a.code == 401
-	}, 5*time.Second, 10*time.Millisecond)
+		if err == nil && a.code == 401 {
+			break
+		}
+		require.Less(t, sentAfter, 5*time.Second, "the key is not refused: status %d, error %v", a.code, err)
+	}
 	t.Logf("refused %s after it was revoked", time.Since(revoked).Round(time.Millisecond))
 }

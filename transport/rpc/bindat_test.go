@@ -35,11 +35,11 @@ func TestCallsToANamedNode(t *testing.T) {
 	require.NoError(t, one.server.Close())
 	_, err = at(t.Context(), "one", greetRequest{}) // on the connection that is breaking
 	require.Error(t, err)
-	began := time.Now()
+	waits := n.metricValue(t, "holon_call_waits_total", nil)
 	_, err = at(t.Context(), "one", greetRequest{})
 	require.ErrorIs(t, err, &status.Error{Code: status.Unavailable, Reason: "node_unreachable"})
 	require.ErrorContains(t, err, one.ln.Addr().String())
-	require.Less(t, time.Since(began), 2*time.Second, "nobody waits for it")
+	require.Equal(t, waits, n.metricValue(t, "holon_call_waits_total", nil), "nobody waits for it")
 	_, err = at(t.Context(), "two", greetRequest{})
 	require.NoError(t, err)
 }

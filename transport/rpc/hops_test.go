@@ -43,7 +43,8 @@ func TestTwoHops(t *testing.T) {
 		call := twoHops(t, func(got context.Context, req greetRequest) (greetReply, error) {
 			want, _ := ctx.Deadline()
 			deadline, ok := got.Deadline()
-			if !ok || deadline.After(want.Add(time.Second)) || deadline.Before(want.Add(-time.Minute)) {
+			elapsed := time.Hour - time.Until(want) // each hop moves the deadline by the time in transit
+			if !ok || deadline.After(want.Add(elapsed+time.Second)) || deadline.Before(want.Add(-time.Minute)) {
 				t.Errorf("the deadline is %s and not %s", deadline, want)
 			}
 			return greetReply{Text: req.Name + " for " + contract.PrincipalOf(got).Subject}, nil

@@ -47,7 +47,8 @@ func TestAllRequestFieldsArrive(t *testing.T) {
 	got.Trace = got.Trace.WithRemote(false)
 	require.Equal(t, sent, got)
 	want, _ := ctx.Deadline()
-	require.WithinDuration(t, want, deadline, 5*time.Second)
+	elapsed := time.Minute - time.Until(want) // the deadline moves by the time in transit
+	require.WithinDuration(t, want, deadline, elapsed+time.Second)
 	peers := h.Connections()
 	require.Len(t, peers, 1)
 	require.Equal(t, clientHello(), peers[0].Hello)

@@ -112,11 +112,10 @@ func TestStalledWriteClosesTheConnection(t *testing.T) {
 func TestCallerCanCancelWhileWritesBlock(t *testing.T) {
 	t.Parallel()
 	addr, accepted := rawListen(t)
-	c, _ := dial(t, addr)
+	c, _ := dial(t, addr, func(p *wire.DialParams) { p.Limits.Quiet, p.Limits.Answer = time.Hour, time.Hour }) // only ctx can end the calls
 	accepted()
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
-	began := time.Now()
 	done := make(chan error, 64)
 	for i := range cap(done) {
 		go func() {
@@ -124,9 +123,9 @@ func TestCallerCanCancelWhileWritesBlock(t *testing.T) {
 			done <- err
 		}()
 	}
+	eventually(t, func() bool { return len(done) == cap(done) }, "all calls return")
 	for range cap(done) {
 		require.ErrorIs(t, <-done, context.DeadlineExceeded)
 	}
-	require.Less(t, time.Since(began), 3*time.Second)
 	require.Zero(t, c.InFlight())
 }

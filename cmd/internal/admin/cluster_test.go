@@ -10,7 +10,9 @@ import (
 
 func TestBootTime(t *testing.T) {
 	t.Parallel()
-	require.WithinDuration(t, time.Now(), BootTime(uuid.Must(uuid.NewV7()).String()), time.Second)
+	before := time.Now()
+	boot := uuid.Must(uuid.NewV7()).String()
+	require.WithinDuration(t, before, BootTime(boot), time.Since(before)+time.Second)
 	require.Zero(t, BootTime("boot"))
 	require.Zero(t, BootTime(uuid.NewString()))
 }

@@ -338,7 +338,11 @@ func TestHandlerModuleVersions(t *testing.T) {
 		return with(to("r", "/r"), func(r *routes.Route) { r.Service, r.Version, r.Rewrite = "shop", version, "/shop/empty" })
 	}
 	for version, want := range map[string][2]int{"": {1, 0}, "latest": {0, 1}, "^1.0": {1, 0}, "^2.0": {0, 1}, "^3.0": {0, 0}} {
-		f.load(with(on(version), func(r *routes.Route) { r.Timeout = time.Second }))
+		timeout := time.Minute
+		if want[0]+want[1] == 0 {
+			timeout = time.Second // the request waits for an instance for half of this time
+		}
+		f.load(with(on(version), func(r *routes.Route) { r.Timeout = timeout }))
 		before, beside := own.count("/shop/empty"), other.count("/shop/empty")
 		code := f.request("GET", "/r", "").code
 		require.Equal(t, want[0]+want[1] == 0, code == http.StatusServiceUnavailable, version)

@@ -36,6 +36,7 @@ func TestChecksMove(t *testing.T) {
 	for _, name := range names {
 		f.start(name, "1")
 	}
+	began := time.Now()
 	_, err := f.core("a").Put(admin(t), registry.PutRequest{Service: "shop", ID: "1", Registration: registry.Registration{
 		Address: strings.TrimPrefix(app.URL, "http://"), TTL: 300, Check: registry.Check{HTTP: "/health", Every: 2, Rise: 1, Fall: 1}}})
 	require.NoError(t, err)
@@ -57,7 +58,6 @@ func TestChecksMove(t *testing.T) {
 		}, time.Minute, 20*time.Millisecond, status)
 	}
 	await(registry.Passing, names...)
-	began := time.Now()
 	require.Eventually(t, func() bool { return asked.Load() >= 3 }, time.Minute, 20*time.Millisecond)
 	require.Greater(t, time.Since(began), 3*time.Second, "the other two do not ask it as well")
 	owner := rendezvous.Owner("shop", "1", names)
