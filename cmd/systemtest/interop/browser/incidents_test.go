@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/fstest"
-	"time"
 
 	"github.com/chromedp/chromedp"
 	"github.com/stretchr/testify/require"
@@ -48,12 +47,19 @@ func TestCrashLeavesATrace(t *testing.T) {
 	b.awaitText("main", "node b is back after an orderly stop")
 	b.awaitText(".verdict", "All is well.")
 
-	evalJS[any](b, "location.hash = '#/nodes'")
+	// The page must show the crash without its poll, so drop the poll's timer of 15 s.
+	evalJS[any](b, `window.realSetTimeout = setTimeout.bind(window)
+		window.setTimeout = (run, ms, ...args) => {
+			if (ms !== 15000) return realSetTimeout(run, ms, ...args)
+			window.isPollDropped = true
+			return 0
+		}
+		location.hash = '#/nodes'`)
+	b.awaitTrue("() => window.isPollDropped === true")
 	b.awaitTrue("() => document.querySelectorAll('tbody .state.ready').length === 2")
 	order.Kill()
-	killed := time.Now()
 	b.awaitText("tbody .state.failing", "b")
-	require.Less(t, time.Since(killed), 10*time.Second, "the page must not wait for its next poll, which comes after 15 s")
+	evalJS[any](b, "window.setTimeout = realSetTimeout; 0")
 	b.awaitText("main", "node b was lost")
 	b.saveWideAndNarrow("incidents-nodes")
 
