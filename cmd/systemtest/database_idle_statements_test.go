@@ -48,10 +48,11 @@ func TestIdleStatements(t *testing.T) {
 			start(t, dir, "--name", fmt.Sprint("n", nodes), "--database", database, "--join", first.GossipAddr())
 		}
 		// The first periods also include the end of the start, and checkpoints that still advance.
-		each := rate() / float64(size)
-		for try := 0; try < 3 && (each > most || testenv.Proving()); try++ {
-			each = rate() / float64(size)
+		for began := time.Now(); rate()/float64(size) > most; {
+			require.Less(t, time.Since(began), time.Minute, "%d nodes do not become idle", size)
 		}
+		// One quiet period could be chance, so the result comes from the next two, and is measured only once.
+		each := (rate() + rate()) / 2 / float64(size)
 		t.Logf("%d nodes: %.1f statements a second each", size, each)
 		require.LessOrEqual(t, each, most)
 		require.Positive(t, each)
