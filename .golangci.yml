@@ -42,7 +42,7 @@ linters:
       forbid:
         - {pattern: '^time\.Sleep$', msg: wait for a state}
         - {pattern: '^http\.(Get|Post|Head|PostForm)$', msg: give the request a context}
-        - {pattern: '^testing\.Short$', msg: make check finds only the tests that call testenv.SkipIfShort}
+        - {pattern: '^testing\.Short$', msg: declare the tier with testenv.Slow or testenv.Deep}
         - {pattern: '^os\.Exit$', msg: only main exits}
         - {pattern: '^slog\.(Default|Info|Warn|Error|Debug)$', msg: inject a logger}
       analyze-types: true

@@ -1,4 +1,5 @@
-# Every target works on a machine that has a Go toolchain and nothing else (race: and a C compiler; lint: and npm; package: on Linux).
+# Every target works on a machine that has a Go toolchain and nothing else (package: on Linux). A check that needs more says what it has
+# skipped, and .ci/install installs the rest.
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
 MAKEFLAGS += --no-print-directory
@@ -21,8 +22,11 @@ GO := GOGC=400 go
 # Tests and the linker write gigabytes that nobody keeps. They go to memory if TMPDIR is not set, and /dev/shm has 4 GB free and
 # may hold programs.
 ifneq ($(shell ! grep -qs ' /dev/shm .*noexec' /proc/mounts && df -Pk /dev/shm 2>/dev/null | awk 'NR == 2 && $$4 > 4000000'),)
-test full race remaining nested proofs fuzz: export TMPDIR ?= /dev/shm
+test slow race race-all race-brokers system outside compat fuzz: export TMPDIR ?= /dev/shm
 endif
+
+# The programs that .ci/install and the target litestream install, and Debian's servers.
+export PATH := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/holon-test-tools/bin:$(CURDIR)/bin/tools:$(PATH):/usr/sbin
 
 PREFIX   ?= /usr/local
 INTO     := $(DESTDIR)$(PREFIX)
@@ -38,45 +42,83 @@ GOLANGCI := $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.
 NFPM     := $(GO) run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 SQLC     := $(GO) run github.com/sqlc-dev/sqlc/cmd/sqlc@v1.31.1
 VULN     := go run golang.org/x/vuln/cmd/govulncheck@v1.9.0
-GOTESTSUM := gotest.tools/gotestsum@v1.13.0
 # Litestream's command, in the version of its library in go.mod.
 LITESTREAM = github.com/benbjohnson/litestream/cmd/litestream@$(shell go list -m -f '{{.Version}}' github.com/benbjohnson/litestream)
 # A number of inputs, not a time: go test may fail when a time runs out in the middle of one.
 FUZZTIME ?= 20000x
 COUNT    ?= 1
 
+# The Go modules inside this one, except the one that only pins Caddy.
+NESTED       := docs/examples/conduit cmd/systemtest/interop cmd/release docs/examples/shop
+IN_WORKSPACE := GOWORK="$(CURDIR)/.ci/go.work"
+WITH_BINARY  := HOLON_TEST_BINARY="$(CURDIR)/bin/holon"
+
 # Many tests wait, so more of them run at once than there are cores. make lint runs vet. Only test binaries are linked with cheap
 # password hashes.
 JOBS       ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 1)))
 TEST_FLAGS := -vet=off -p $(JOBS) -parallel $(JOBS) -timeout 25m -ldflags=-X=holon/modules/user/internal/core.cheapHashes=yes
-GO_TEST    := $(GO) test
-# The slow tests of cmd/systemtest wait the most, so twice as many of them run at once.
+# The compiler and the linker are short-lived, so they collect garbage even less often than the tests.
+TEST_FLAGS += -toolexec 'env GOGC=1600 GOMEMLIMIT=1500MiB'
+# The tests of cmd/systemtest wait the most, so twice as many of them run at once.
 WAITING    := -parallel $(shell echo $$((2 * $(JOBS))))
-# $(call timed,NAME) is a go test that keeps its output in bin/logs/NAME.json, and prints the time of each slow test.
-timed = GOGC=400 $(CURDIR)/bin/tools/gotestsum --format-hide-empty-pkg --hide-summary skipped --jsonfile $(CURDIR)/bin/logs/$(1).json \
-  --post-run-command "$(CURDIR)/bin/tools/gotestsum tool slowest --threshold 5s" --
+
+# TIER adds the tests with a further mark of package testenv. Some proofs need the machine for themselves.
+ifeq ($(TIER),deep)
+slow system outside compat: export HOLON_TEST_DEEP := 1
+TEST_FLAGS += -timeout 45m
+else ifeq ($(TIER),proof)
+slow system outside compat: export HOLON_TEST_LONG := 1
+slow system: litestream
+outside: TEST_FLAGS += -p 1
+TEST_FLAGS += -timeout 120m
+WAITING    :=
+else ifneq ($(TIER),)
+$(error unknown TIER "$(TIER)": use deep or proof)
+endif
+
+# $(call packages,PATTERNS) lists the packages of all Go modules that match. A wrong pattern must not look like a run without failures.
+packages = $(or $(shell $(IN_WORKSPACE) go list $(1)),$(error no package matches $(1)))
+# $(call go_test,PACKAGES,FLAGS,ENVIRONMENT) runs the tests of those packages that PKG matches, or only the tests that RUN names.
+go_test = set -o pipefail; set -- $(if $(PKG),$(filter $(call packages,$(PKG)),$(1)),$(1)); \
+  [ $$\# -gt 0 ] || { echo "make $@ has no package in $(PKG)"; exit; }; \
+  mkdir -p bin/logs; \
+  $(3) env $(GO) test -json $(TEST_FLAGS) $(2) $(if $(RUN),-run '^($(RUN))$$') $(COVER_FLAGS) "$$@" | \
+  tee bin/logs/$@.json | go run ./cmd/internal/testreport make $@ $(if $(TIER),TIER=$(TIER))
+
+SYSTEM := holon/cmd/systemtest
+COMPAT := holon/cmd/release/compat
+ALL     = $(or $(shell go list -e ./...),$(error go list has failed))
+# A test binary that does not link testenv has only quick tests, so the gate need not build it again after make test.
+MARKED  = $(basename $(filter %.test,$(shell go list -e -test -f \
+  '{{range .Deps}}{{if eq . "holon/modules/modulestest/testenv"}}{{$$.ImportPath}}{{end}}{{end}}' ./...)))
+
+ifdef COVER
+slow system outside: COVER_FLAGS = -coverprofile bin/cover/$@.out -coverpkg $(shell go list -deps ./cmd/holon | grep ^holon/ | paste -sd , -)
+endif
 
 # The race detector would spend most of its time in SQLite's translated C, in regular expressions, and in the arithmetic of passwords
 # and signatures. It still watches the SQLite driver, database/sql and all of holon.
 UNWATCHED := modernc.org/sqlite/lib modernc.org/libc/... modernc.org/memory regexp/... golang.org/x/crypto/argon2 \
   $(addprefix crypto/internal/fips140/, edwards25519/... nistec/... bigmod mlkem)
 RACE := -race $(foreach pkg,$(UNWATCHED),'-gcflags=$(pkg)=-race=false -dwarf=false')
-# Without atexit_sleep_ms, each process that a test starts would sleep for a second at its end.
-RACE_ENV := CGO_ENABLED=1 GORACE=atexit_sleep_ms=0
+# Without atexit_sleep_ms, each process that a test starts would sleep for a second at its end. Property tests get all their cases in
+# make slow.
+RACE_ENV = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 RAPID_CHECKS=10 .ci/need $(firstword $(shell go env CC))
+# The packages whose goroutines share the most state. The nodes of the system tests bring all others under the race detector.
+SHARED_STATE := $(SYSTEM) $(addprefix holon/, cluster modules cmd/internal/node/move \
+  $(addprefix modules/, storage storage/eventlog storage/internal/pgdriver internal/watching) \
+  $(addprefix modules/gateway/internal/, auth limit proxy) $(addprefix modules/registry/internal/, core lease) \
+  $(addprefix transport/, balance events rpc wake web wire))
+# Nodes with the race detector are too slow for the load of the system tests. The other packages mostly read files or copy rows.
+TOO_SLOW_FOR_RACE := $(SYSTEM) holon/docs holon/cmd/holon holon/cmd/internal/develop/scaffold% holon/cmd/internal/develop/generate \
+  holon/modules/storage/move
 
-# $(call packages_with,DIR,PATTERN) lists the packages of a Go module that have a match for a pattern in or below their folder.
-packages_with = $(shell go list -C $(1) -f '{{.ImportPath}} {{.Dir}}' ./... | while read -r pkg dir; do grep -rqE --include='*.go' '$(2)' "$$dir" && echo $$pkg; done)
-with_proofs   = $(call packages_with,$(1),testenv\.(Long)?Proof)
-# The packages whose code or tests start a goroutine, without three that only read files or copy rows and are slow under the race detector.
-CONCURRENT = $(filter-out holon/docs holon/cmd/internal/develop/scaffold holon/modules/storage/move,$(call packages_with,.,^\s*go [a-z]|\.Go\b|AfterFunc))
+FUZZED     = $(shell grep -rl --include='*_test.go' '^func Fuzz' . | xargs -n 1 dirname | sort -u)
+SQLC_FILES = $(shell find cmd modules -name sqlc.yaml)
 
-# The Go modules inside this one, except the one that only pins Caddy. Their tests run bin/holon, which Go's cache of results ignores.
-NESTED      := docs/examples/conduit cmd/systemtest/interop cmd/release docs/examples/shop
-WITH_BINARY := HOLON_TEST_BINARY="$(CURDIR)/bin/holon"
-FUZZED       = $(shell grep -rl --include='*_test.go' '^func Fuzz' . | xargs -n 1 dirname | sort -u)
-SQLC_FILES   = $(shell find cmd modules -name sqlc.yaml)
-
-.PHONY: help run build install install-docs uninstall test full race remaining nested check prove proofs darwin reproducible lint lint-js vuln fuzz compat keep picture bench image sbom package generate generated
+.PHONY: help run build install install-docs uninstall image sbom package generate keep picture bench
+.PHONY: check deep prove cover test slow race race-all race-brokers system outside compat release litestream
+.PHONY: lint format tidy lint-go lint-js lint-ci generated darwin reproducible vuln fuzz
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -114,51 +156,57 @@ uninstall: ## remove what make install has installed
 	rm -f $(addprefix $(UNITS)/, holon.service holon.socket holon@.service)
 	rm -rf $(DOC)
 
+check: ## run the gate, which every change must pass: static checks, test, slow, race, system, outside and release
+	@.ci/run check
+
+DEEP_STAGES := slow system outside compat race-all race-brokers
+
+deep: ## run the gate's tests and their variants; PKG=./modules/... and RUN='TestA|TestB' narrow this and each target below
+	@TIER=deep .ci/run $(DEEP_STAGES)
+
 test: ## run the quick tests of every package: units, contracts, a journey on one node and on three
-	$(GO_TEST) $(TEST_FLAGS) -short ./...
+	@$(call go_test,$(ALL),-short)
 
-full: ## run all tests of this Go module but the long proofs, without the race detector
-	$(GO_TEST) $(TEST_FLAGS) ./...
+slow: ## run the slow tests of the packages: PostgreSQL, every mode of a module, properties
+	@$(call go_test,$(filter-out $(SYSTEM),$(if $(TIER)$(COVER),$(ALL),$(MARKED))))
 
-bin/tools/gotestsum:
-	GOBIN="$(CURDIR)/bin/tools" $(GO) install $(GOTESTSUM)
+race: ## run the quick tests of shared state, and those marked Concurrent, with the race detector
+	@$(call go_test,$(SHARED_STATE),$(RACE) -shuffle=on -short,$(RACE_ENV))
 
-# The brokers' tests run by themselves, because RabbitMQ starts very slowly on a busy machine.
-race: bin/tools/gotestsum ## run the tests of concurrent code with the race detector, except those that are too slow with it
-	@$(RACE_ENV) RAPID_CHECKS=10 $(call timed,race) $(TEST_FLAGS) $(RACE) -shuffle=on $(CONCURRENT)
-	@cd cmd/systemtest/interop && $(RACE_ENV) $(call timed,brokers) $(TEST_FLAGS) $(RACE) -count=1 ./broker/...
+race-all:
+	@$(call go_test,$(filter-out $(TOO_SLOW_FOR_RACE),$(ALL)),$(RACE) -shuffle=on,$(RACE_ENV))
 
-# remaining runs the tests that make test and make race have both left out. Some tests of cmd/systemtest need the machine for
-# themselves, so that package runs alone.
-remaining: bin/tools/gotestsum
-	@set -ef; set -- $$(awk -f .ci/remaining.awk bin/logs/test.json bin/logs/race.json); run=$$1; shift; \
-	$(call timed,system) $(TEST_FLAGS) $(WAITING) -run "$$run" ./cmd/systemtest; \
-	$(call timed,remaining) $(TEST_FLAGS) -run "$$run" $$(printf '%s\n' "$$@" | grep -vx holon/cmd/systemtest)
+race-brokers:
+	@$(call go_test,$(SYSTEM)/interop/broker,$(RACE) -count=1,HOLON_TEST_DEEP=1 $(IN_WORKSPACE) $(RACE_ENV))
 
-nested: build bin/tools/gotestsum ## test the nested Go modules: the examples, the console in a browser, HTTP/2, gRPC, ACME, ORMs, the image
-	@for dir in $(NESTED); do \
-	  (cd $$dir && $(WITH_BINARY) $(call timed,$${dir##*/}) $(TEST_FLAGS) -count=1 $$(go list ./... | grep -Ev '/(compat|interop/(broker.*|webhooks))$$')) || exit 1; \
-	done
+# Some of these tests need the machine for themselves, so no other package runs beside them.
+system: ## test the whole binary: placements, faults, the manual's procedures, the upgrade from the latest release
+	@$(call go_test,$(SYSTEM),$(WAITING))
 
-# $(call steps,TARGETS,VARIABLES) makes one target after the other, and prints the time of each.
-steps = for step in $(1); do TIMEFORMAT="== make $$step: %0R s, %0U + %0S s of CPU"; time $(MAKE) -o build $$step $(2) || exit 1; done
+# These tests run bin/holon, which Go's cache of results ignores.
+outside: build ## test the nested Go modules: the examples, the console in a browser, brokers, HTTP/2, gRPC, ACME, ORMs, the image
+	@$(call go_test,$(filter-out $(COMPAT),$(call packages,$(NESTED:%=./%/...))),-count=1,$(IN_WORKSPACE) $(WITH_BINARY))
 
-check: build bin/tools/gotestsum ## everything that a change must pass, with the time of each step and of each slow test
-	@$(call steps,test,GO_TEST='$(call timed,test)')
-	@$(call steps,compat generated lint race remaining nested)
+compat: build ## check the Go API and the OpenAPI document against the latest release, and test that release's program
+	@$(call go_test,$(COMPAT),-count=1,$(IN_WORKSPACE) $(WITH_BINARY))
 
-prove: build bin/tools/gotestsum ## run what is too long for make check: the proofs, fuzzing, vet for macOS and a second build; over an hour
-	@$(call steps,darwin reproducible proofs fuzz)
+release: ## build the image and the packages, and run the tutorial with the .deb
+	@.ci/need dpkg-deb .ci/test-package
 
-# -short leaves out the slow tests that are no proofs. Some proofs need the machine for themselves, so cmd/systemtest runs alone.
-proofs: export HOLON_TEST_LONG := 1
-proofs: export PATH := $(CURDIR)/bin/tools:$(PATH)
-proofs:
+# Without -short, these stages run the quick tests too. A profile repeats each block for each test binary, so awk merges them.
+cover: ## measure which statements of bin/holon the gate's tests run (TIER=deep: with the variants), into bin/cover/index.html
+	@rm -rf bin/cover && mkdir -p bin/cover
+	@COVER=yes .ci/run slow system outside
+	@awk 'BEGIN {print "mode: set"} FNR > 1 {runs[$$1 " " $$2] += $$3} END {for (block in runs) print block, (runs[block] > 0)}' \
+	  bin/cover/*.out > bin/cover/profile
+	@go tool cover -html bin/cover/profile -o bin/cover/index.html
+	@go tool cover -func bin/cover/profile | tail -n 1
+
+prove: ## before a release: make deep with the long proofs, fuzzing, vet for macOS, a second build and vuln
+	@TIER=proof .ci/run darwin reproducible vuln $(DEEP_STAGES) fuzz
+
+litestream:
 	GOBIN="$(CURDIR)/bin/tools" $(GO) install $(LITESTREAM)
-	@$(call timed,proofs-system) $(TEST_FLAGS) -timeout 90m -short -count=1 ./cmd/systemtest
-	@$(call timed,proofs) $(TEST_FLAGS) -short -count=1 $(filter-out holon/cmd/systemtest,$(call with_proofs,.))
-	@$(foreach dir,$(NESTED),$(if $(call with_proofs,$(dir)),\
-	  (cd $(dir) && $(WITH_BINARY) $(call timed,proofs-$(notdir $(dir))) $(TEST_FLAGS) -p 1 -short -count=1 $(call with_proofs,$(dir))) &&)) true
 
 # Nothing that it compiles is run, so the compiler need not optimize.
 darwin:
@@ -178,25 +226,42 @@ reproducible: ## build the image, the SBOMs and the packages twice, and compare 
 	done; \
 	for file in holon holon.cdx.json holon-image.tar holon-image.cdx.json packages; do diff -r "bin/$$file" "$$copy/bin/$$file"; done
 
-lint: lint-js ## gofmt, go mod tidy, golangci-lint, which includes go vet, and lint-js
+lint: format tidy lint-ci lint-js lint-go ## check the format and go.mod, and lint Go, JavaScript, the gate's scripts and the workflow
+
+format:
 	@test -z "$$(gofmt -l .)" || { echo "gofmt would change:"; gofmt -l .; exit 1; }
-	for dir in . $(NESTED); do (cd $$dir && go mod tidy -diff && $(GOLANGCI) run) || exit 1; done
+
+VERSIONS = go list -e -test -deps -f '{{with .Module}}{{.Path}} {{.Version}}{{end}}' ./... | sort -u
+tidy:
+	@status=0; for dir in . $(NESTED); do go mod tidy -C $$dir -diff || status=1; done; exit $$status
+	@diff <($(VERSIONS)) <($(IN_WORKSPACE) $(VERSIONS)) || \
+	  { echo "a nested go.mod raises these versions: exclude them there, or raise them in holon's go.mod"; exit 1; }
+
+# golangci-lint includes go vet.
+lint-go:
+	$(IN_WORKSPACE) $(GOLANGCI) run ./... $(NESTED:%=./%/...)
+
+lint-ci:
+	@.ci/need shellcheck shellcheck .ci/install .ci/need .ci/run .ci/test-package
+	@.ci/need actionlint actionlint .github/workflows/*.yml
 
 # npm installs below bin, so that no node_modules folder lies among the sources.
 CONSOLE := cmd/internal/node/console
 bin/js/node_modules/.package-lock.json: $(CONSOLE)/lint/package.json $(CONSOLE)/lint/package-lock.json
 	mkdir -p bin/js && cp $^ bin/js
-	cd bin/js && npm ci --include=dev --ignore-scripts --no-audit --no-fund
+	.ci/need npm npm ci --prefix bin/js --include=dev --ignore-scripts --no-audit --no-fund
 
 # Without this empty rule, make would take the lock file for a target of package-%.
 $(CONSOLE)/lint/package-lock.json: ;
 
-lint-js: bin/js/node_modules/.package-lock.json ## lint the scripts of the console and the link pages, and check their types; needs Node.js and npm
-	cd $(CONSOLE) && node lint/check.mjs "$(CURDIR)/bin/js" "$(CURDIR)/modules/user/internal/api/links.js"
+lint-js: bin/js/node_modules/.package-lock.json ## lint the scripts of the console and the link pages, and check their types
+	cd $(CONSOLE) && "$(CURDIR)/.ci/need" npm node lint/check.mjs "$(CURDIR)/bin/js" "$(CURDIR)/modules/user/internal/api/links.js"
 
 vuln: ## look for known vulnerabilities, where their database can be reached
 	@out=$$($(VULN) ./... 2>&1); code=$$?; echo "$$out"; \
-	case "$$out" in *"govulncheck: fetching vulnerabilities"*) echo "vuln: skipped, the database cannot be reached from here"; exit 0;; esac; \
+	if [[ -z $$CI && $$out == *"govulncheck: fetching vulnerabilities"* ]]; then \
+	  echo "skipped: make vuln, because its database cannot be reached"; exit 0; \
+	fi; \
 	exit $$code
 
 fuzz: ## run every fuzz target for FUZZTIME
@@ -227,10 +292,7 @@ generated: ## fail when generated code is not what its source gives
 	go run ./cmd/generate -check ./... ./docs/examples/conduit/...
 
 picture: ## take the README's picture anew: the console during holon demo, in Chromium
-	cd cmd/systemtest/interop/browser && HOLON_README_PICTURE=$(CURDIR)/docs/console.png go test -count=1 -run 'TestDemo$$' .
-
-compat: build ## check the Go API and the OpenAPI document against the latest release, and test a program of each release
-	cd cmd/release/compat && $(WITH_BINARY) $(GO_TEST) $(TEST_FLAGS) -count=1 ./...
+	cd cmd/systemtest/interop/browser && HOLON_TEST_DEEP=1 HOLON_README_PICTURE=$(CURDIR)/docs/console.png go test -count=1 -run 'TestDemo$$' .
 
 keep: ## when you make a release: record both APIs, so that make compat guards them
 	cd cmd/release/compat && go test -count=1 -run 'TestAPI$$|TestOpenAPI$$' ./... -update
@@ -239,7 +301,7 @@ keep: ## when you make a release: record both APIs, so that make compat guards t
 ARCH     ?= $(shell go env GOARCH)
 REVISION ?= $(shell git rev-parse HEAD 2>/dev/null || echo unknown)
 SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || echo 0)
-RELEASE = SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH) go run -C cmd/release/image . -version '$(VERSION)' -revision '$(REVISION)'
+RELEASE = SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH) $(IN_WORKSPACE) go run -C cmd/release/image . -version '$(VERSION)' -revision '$(REVISION)'
 
 linux-%:
 	GOOS=linux GOARCH=$* $(BUILD) -o bin/$@/holon ./cmd/holon

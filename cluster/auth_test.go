@@ -62,7 +62,7 @@ func TestProbeOfThePortIsNoRefusal(t *testing.T) {
 // TestMixedTrust forms one cluster on one machine, in any start order, from nodes of two data dirs and of a release without
 // certificates. The nodes must still detect a crash, which requires packets to arrive in every direction.
 func TestMixedTrust(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	here, there := newAuthority(t), newAuthority(t)
 	doors := map[string]*trust.PeerAuth{

@@ -68,7 +68,7 @@ func (by *signer) peerAuth(t *testing.T, path, gossipKey string) *trust.PeerAuth
 // TestHomeUnderAnotherIntermediate checks that a home is accepted if it was signed under the same root. It must arrive at once, even
 // if its certificates are too large for a packet.
 func TestHomeUnderAnotherIntermediate(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	root, key := (*signer)(nil).authority(t, "root"), strings.Repeat("k", 32)
 	for size, name := range map[string]string{"small": "east", "large": strings.Repeat("east", 250)} {

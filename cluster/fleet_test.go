@@ -26,8 +26,7 @@ func TestFleet(t *testing.T) {
 	for _, size := range []int{5, 30, 100} {
 		t.Run(strconv.Itoa(size)+" nodes", func(t *testing.T) {
 			if size > 30 {
-				testenv.SkipIfShort(t)
-				testenv.SkipIfRace(t)
+				testenv.Deep(t)
 			}
 			start := time.Now()
 			clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) { testFleet(t, f, size) })
@@ -70,7 +69,7 @@ func testFleet(t *testing.T, f *clustertest.Fleet, size int) {
 }
 
 func TestPartitionHeals(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	for _, size := range []int{2, 6, 30} {
 		clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 			nodes := f.Start(size)

@@ -52,7 +52,7 @@ func table(m map[string]cluster.Home) []cluster.Home {
 
 // TestMergeOfHomes checks that all nodes converge on the same homes, in whatever order and however often they receive them.
 func TestMergeOfHomes(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		set := rapid.SliceOfN(anyHome(), 0, 6)
@@ -82,7 +82,7 @@ func TestHomesThatWin(t *testing.T) {
 }
 
 func TestHomesRoundTrip(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		homes := rapid.SliceOfN(anyHome(), 1, 6).Draw(t, "homes")

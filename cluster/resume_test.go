@@ -14,8 +14,7 @@ import (
 // TestWakesAtAnyMoment suspends a home and resumes it at many different moments while another node replaces it. Either the old node
 // stays the home and the other never becomes it, or the old node serves nothing more.
 func TestWakesAtAnyMoment(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t) // the race detector fails after this many fleets in one process
+	testenv.Deep(t)
 	for _, heir := range []struct {
 		name  string
 		bears bool

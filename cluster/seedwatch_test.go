@@ -17,7 +17,7 @@ func withoutSeeds(p *cluster.Params) { p.Seeds = nil }
 
 // TestReturningSeedIsFound checks that a first node which remembers no peer is found within a second of its restart.
 func TestReturningSeedIsFound(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	const oldIP = "10.5.0.1"
 	for how, stop := range map[string]func(*clustertest.Fleet, *clustertest.Node){
 		"still a member": func(_ *clustertest.Fleet, n *clustertest.Node) { n.Crash() },

@@ -26,7 +26,7 @@ func anyRun() *rapid.Generator[cluster.Run] {
 // TestViewOfRoster checks that a view depends only on the roster's content, and not on the order of changes. Each name appears once: a
 // run that has claimed the name wins, and otherwise the newer run. This node always appears as its own run.
 func TestViewOfRoster(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	self := cluster.Run{Node: "me", Boot: "b2", State: cluster.Ready}
 	rapid.Check(t, func(t *rapid.T) {

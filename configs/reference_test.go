@@ -60,7 +60,7 @@ func TestSecretDefaultIsRefused(t *testing.T) {
 
 // Every listed value must parse back to the same value.
 func TestListedValuesReadBack(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	type bag struct {
 		Text string   `yaml:"text" help:"h"`
 		List []string `yaml:"list" help:"h"`

@@ -34,7 +34,7 @@ func TestAdvanceMovesTimersRetriesAndSchedules(t *testing.T) {
 	for _, mode := range append(modulestest.Modes(), modulestest.InProcess.OnPostgres(), modulestest.Wire.OnPostgres()) {
 		t.Run(mode.Name, func(t *testing.T) {
 			if mode != modulestest.Wire {
-				testenv.SkipIfShort(t)
+				testenv.Slow(t)
 			}
 			t.Parallel()
 			var got effects
@@ -80,7 +80,7 @@ func TestAdvanceMovesTimersRetriesAndSchedules(t *testing.T) {
 }
 
 func TestAwaitEventsWaitsForDueTimers(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	var got effects
 	n := modulestest.Start(t, modulestest.InProcess,

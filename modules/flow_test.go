@@ -504,7 +504,7 @@ func TestFlow(t *testing.T) {
 	for _, mode := range []modulestest.Mode{modulestest.Strict, modulestest.Strict.OnPostgres()} {
 		t.Run(mode.Name, func(t *testing.T) {
 			if mode != modulestest.Strict {
-				testenv.SkipIfShort(t)
+				testenv.Slow(t)
 			}
 			t.Parallel()
 			m := new(tripModule)
@@ -518,7 +518,7 @@ func TestFlow(t *testing.T) {
 
 // A step that hangs is ended by its time limit. The steps after it get a new job, and so all of theirs.
 func TestFlowGivesEachAttemptItsTimeLimit(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	m := new(tripModule)
 	m.node = modulestest.Start(t, modulestest.InProcess, m.declare(), modulestest.Delivery(func(s *events.Settings) { s.Timeout = 2 * time.Second }))
@@ -536,7 +536,7 @@ func TestFlowGivesEachAttemptItsTimeLimit(t *testing.T) {
 }
 
 func TestFlowParksWithItsJob(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	m := new(tripModule)
 	refuse := func(message.HandlerFunc) message.HandlerFunc {
@@ -550,7 +550,7 @@ func TestFlowParksWithItsJob(t *testing.T) {
 }
 
 func TestRepeatRunsEachStepTwice(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	m := new(tripModule)
 	middleware := modules.EventMiddleware(func() []message.HandlerMiddleware { return []message.HandlerMiddleware{events.Repeat} })
@@ -590,7 +590,7 @@ func TestModuleWithoutFlowsHasNoTableForThem(t *testing.T) {
 }
 
 func TestEachCrashRepeatsEachStepInTurn(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	m, want := new(tripModule), []string{"a b -b -a", "a a b -b -a", "a b b -b -a", "a b -b -b -a", "a b -b -a -a"}
 	modulestest.EachCrash(t, modulestest.Wire, m.declare(), func(t *testing.T, n *modulestest.Node) {

@@ -172,7 +172,7 @@ func asJob(t *testing.T, age time.Duration) context.Context {
 
 // TestIdempotencyKeys sends each first request to one replica, and its repeats to another. On SQLite both are the same.
 func TestIdempotencyKeys(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	for _, mode := range append(modulestest.Modes(), modulestest.InProcess.OnPostgres(), modulestest.Wire.OnPostgres()) {

@@ -93,8 +93,7 @@ func newStore(dir string, server *storage.Server, inbound bool) (db *storage.DB,
 }
 
 func TestCopyKeepsReceipts(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	dir, database := t.TempDir(), postgrestest.Database(t)
 	t.Parallel()
 	config, err := postgres.Parse(database)

@@ -59,7 +59,7 @@ func TestHook(t *testing.T) {
 	for _, mode := range []modulestest.Mode{modulestest.InProcess, modulestest.Wire, modulestest.Wire.OnPostgres()} {
 		t.Run(mode.Name, func(t *testing.T) {
 			if mode != modulestest.Wire {
-				testenv.SkipIfShort(t)
+				testenv.Slow(t)
 			}
 			t.Parallel()
 			l := new(ledger)
@@ -111,7 +111,7 @@ func TestHook(t *testing.T) {
 }
 
 func TestHookWithARaisedLimit(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	testenv.SkipIfRace(t) // parsing 3 MiB can then outlast the call's timeout
 	t.Parallel()
 	for _, mode := range []modulestest.Mode{modulestest.InProcess, modulestest.Wire, modulestest.Wire.OnPostgres()} {

@@ -16,7 +16,7 @@ import (
 )
 
 func TestReplicasStoreOverlappingBatches(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	s := nodeSetup{ledger: new(ledger), shared: true, database: postgrestest.Database(t)} // before Parallel, so that all tests share a server
 	t.Parallel()
 	// With this timeout PostgreSQL never breaks a deadlock, so storage cannot hide one by retrying.
@@ -48,7 +48,7 @@ func TestReplicasStoreOverlappingBatches(t *testing.T) {
 }
 
 func TestOneReplicaReceives(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	s := nodeSetup{database: postgrestest.Database(t)}
 	t.Parallel()
 	first, second := startInletNode(t, s), startInletNode(t, s)
@@ -66,7 +66,7 @@ func TestOneReplicaReceives(t *testing.T) {
 
 // Only one of the two replicas can be the leader, and each has an inlet that the other lacks.
 func TestAReplicaReceivesForThoseThatLackTheInlet(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	s := nodeSetup{database: postgrestest.Database(t)}
 	t.Parallel()
 	first := startInletNode(t, s)
@@ -77,8 +77,7 @@ func TestAReplicaReceivesForThoseThatLackTheInlet(t *testing.T) {
 }
 
 func TestStoreOutlastsTheDatabase(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	server := postgrestest.Start(t)
 	link := postgrestest.StartLink(t, server.Database(t), 0)

@@ -127,6 +127,7 @@ func TestBadMessagesAreParked(t *testing.T) {
 }
 
 func TestHostileTextsAndLargeBatches(t *testing.T) {
+	testenv.Deep(t)
 	onBothEngines(t, func(t *testing.T, s nodeSetup) {
 		n := startInletNode(t, s)
 		var huge, longest string // random, so that PostgreSQL cannot compress them
@@ -215,7 +216,7 @@ func TestAnInletLeavesHalfOfTheBacklogToItsModule(t *testing.T) {
 
 // On PostgreSQL, the backlog is counted only every few seconds.
 func TestAnInletStopsBetweenTwoCountsOfTheBacklog(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	n, _ := catchUp(t, nodeSetup{shared: true, database: postgrestest.Database(t)})

@@ -221,7 +221,7 @@ func onBothEngines(t *testing.T, test func(t *testing.T, s nodeSetup)) {
 		test(t, nodeSetup{shared: true})
 	})
 	t.Run("postgres", func(t *testing.T) {
-		testenv.SkipIfShort(t)
+		testenv.Slow(t)
 		testenv.SkipIfRace(t)
 		t.Parallel()
 		test(t, nodeSetup{shared: true, database: postgrestest.Database(t)})

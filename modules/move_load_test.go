@@ -132,7 +132,7 @@ func (l *load) stop() {
 }
 
 func TestMoveUnderCallsAndEvents(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Concurrent(t)
 	t.Parallel()
 	tr := &trade{committed: make(map[string][]int64)}
 	s := newTestCluster(t, tr.shop(), tr.books(), toy("z", []contract.Caller{"z"}))

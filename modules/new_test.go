@@ -212,7 +212,7 @@ func TestMistakesInPartsAreExplained(t *testing.T) {
 // TestAdoptedTablesMayHaveHolonsNames checks that schedules and stored replies keep to the module's own schema. The tests of package
 // eventlog check that for the event log.
 func TestAdoptedTablesMayHaveHolonsNames(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	var db *sql.DB
 	var replies *idempotency.Store
@@ -246,7 +246,7 @@ func TestTransactionsOfAModule(t *testing.T) {
 		t.Run(mode.Name, func(t *testing.T) {
 			query := `SELECT 'read committed'`
 			if !slices.Contains(modulestest.Modes(), mode) {
-				testenv.SkipIfShort(t)
+				testenv.Slow(t)
 				query = `SHOW transaction_isolation`
 			}
 			var db *sql.DB

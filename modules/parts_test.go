@@ -219,7 +219,7 @@ func TestOwnModuleOrderBesideAccounts(t *testing.T) {
 
 // There are more jobs than connections, and each waits inside PostgreSQL for a lock that the test holds.
 func TestJobsLeaveConnectionsForRequests(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	var got effects
 	n := modulestest.Start(t, modulestest.InProcess.OnPostgres(), []modules.Module{storeModule().With(

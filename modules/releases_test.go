@@ -62,7 +62,7 @@ func describeField(f *typepb.Field) string { return f.GetJsonName() + " " + f.Ge
 // TestKeptReleases opens the databases that releases wrote with TestKeepRelease. Each has a stored reply, a parked incoming message, an
 // event with attributes, and an event with a protobuf message.
 func TestKeptReleases(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	folders, err := filepath.Glob("testdata/releases/*")

@@ -19,7 +19,7 @@ import (
 // TestManyTimers fires 2,000 timers within a second while as many are set for next year. Its long form fires 100,000 within a minute
 // beside a million others. Each timer fires once, and the timers of a key fire in the order in which they are due.
 func TestManyTimers(t *testing.T) {
-	testenv.Proof(t)
+	testenv.Slow(t)
 	t.Parallel()
 	due, waiting, within := 2_000, 2_000, time.Second
 	if testenv.Proving() {

@@ -85,7 +85,7 @@ func inEachMode(t *testing.T, test func(*testing.T, modulestest.Mode)) {
 	for _, mode := range modulestest.Modes() {
 		t.Run(mode.Name, func(t *testing.T) {
 			if mode != modulestest.Wire {
-				testenv.SkipIfShort(t)
+				testenv.Slow(t)
 			}
 			t.Parallel()
 			test(t, mode)

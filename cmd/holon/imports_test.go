@@ -162,7 +162,6 @@ func packagesOf(t *testing.T) map[string]listedPackage {
 }
 
 func TestImports(t *testing.T) {
-	testenv.SkipIfRace(t)
 	t.Parallel()
 	packages := packagesOf(t)
 	for _, r := range rules {
@@ -198,7 +197,6 @@ func (r importRule) violations(p listedPackage, packages map[string]listedPackag
 // TestInternals checks that a module imports only the contracts of other modules. Go's rule for internal/ does not cover their fx
 // packages.
 func TestInternals(t *testing.T) {
-	testenv.SkipIfRace(t)
 	t.Parallel()
 	for path, p := range packagesOf(t) {
 		owner, inside := moduleOf(path)
@@ -216,8 +214,7 @@ func TestInternals(t *testing.T) {
 
 // TestNeeds compares each module's needs and subscriptions with the contracts that it imports.
 func TestNeeds(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	packages := packagesOf(t)
 	for _, m := range modules.ResolveNeeds(all()) {

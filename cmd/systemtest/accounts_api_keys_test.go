@@ -35,7 +35,7 @@ func createAPIKey(t *testing.T, dir string, args ...string) string {
 
 // TestAPIKeyCommands checks the output of the apikey commands, and that a key's secret is printed only when the key is created.
 func TestAPIKeyCommands(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	dir := t.TempDir()
 	node := start(t, dir, "--log-level", "debug")
@@ -87,7 +87,7 @@ func TestAPIKeyCommands(t *testing.T) {
 
 // TestAPIKeyAdminEndpoints checks that the admin endpoints for API keys require the admin token and reject invalid input.
 func TestAPIKeyAdminEndpoints(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Deep(t)
 	t.Parallel()
 	dir := t.TempDir()
 	node := start(t, dir)
@@ -119,8 +119,7 @@ func TestAPIKeyAdminEndpoints(t *testing.T) {
 
 // TestAPIKeysWithRemoteUserModule checks that the apikey commands work through a node that does not run the user module.
 func TestAPIKeysWithRemoteUserModule(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	dir := t.TempDir()
 	gateway := start(t, dir, "--name", "door", "-m", "gateway")

@@ -18,8 +18,7 @@ import (
 
 // TestImportAccounts imports a file with good and bad rows, first as a dry run and then twice, and signs in with an imported password.
 func TestImportAccounts(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	hash, err := bcrypt.GenerateFromPassword([]byte("correct horse"), bcrypt.MinCost)
 	require.NoError(t, err)
@@ -62,8 +61,7 @@ func TestImportAccounts(t *testing.T) {
 // TestImportExportsOfOtherSystems imports files in the shapes that other systems export. In each, ada is an ordinary user, eve is banned, and
 // sam has no password. The hashes come from OpenSSL, libxcrypt and the reference library of Argon2.
 func TestImportExportsOfOtherSystems(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	dir := t.TempDir()
 	client := &apiClient{t: t, url: start(t, dir).URL}
@@ -104,8 +102,7 @@ func TestImportExportsOfOtherSystems(t *testing.T) {
 // TestImportAfterAnUpgrade deletes three accounts. It leaves a different record of each: an order from release 0.4, an event
 // from that release, and today's table. An account that release 0.4 has imported without a password must get one.
 func TestImportAfterAnUpgrade(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	earlier := buildRelease(t, "0.4")
 	t.Parallel()
 	hash, err := bcrypt.GenerateFromPassword([]byte("correct horse"), bcrypt.MinCost)

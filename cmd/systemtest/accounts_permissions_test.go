@@ -96,8 +96,7 @@ func (c caller) wantStatus(a audience, module string) int {
 // TestOperationPermissions checks that every operation of the OpenAPI document admits exactly the intended callers, in one process and
 // over the network.
 func TestOperationPermissions(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	modulestest.Each(t, testedProgram.Modules, func(t *testing.T, node *modulestest.Node) {
 		c := newAPIChecker(t, parseOperations(t, node.API.Document()))
 		c.handler = node.API

@@ -19,8 +19,7 @@ import (
 
 // TestOperatorEndsAccess checks that the commands for sessions and passwords revoke tokens at two gateways, and log no secret.
 func TestOperatorEndsAccess(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	dir := t.TempDir()
 	one := start(t, dir)
@@ -99,8 +98,7 @@ func TestOperatorEndsAccess(t *testing.T) {
 // TestAccessAfterARestore checks that revoked credentials stay refused after a restore of the user module, and that the commands which
 // the restore prints work.
 func TestAccessAfterARestore(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	dir, backup := t.TempDir(), filepath.Join(t.TempDir(), "backup")
 	edge := start(t, dir, "--name", "edge", "-m", "gateway")

@@ -21,8 +21,7 @@ import (
 
 // TestRequestsCommand checks that holon requests lists slow, failed and refused requests, and finds one by its trace id.
 func TestRequestsCommand(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	dir := t.TempDir()
 	node := startWithEnv(t, []string{"HOLON_GATEWAY_SLOW_REQUEST=1us"}, dir)
@@ -64,8 +63,7 @@ func TestRequestsCommand(t *testing.T) {
 
 // TestTryEndpoint checks that POST /try sends a request through the node's public port and reports its response and calls.
 func TestTryEndpoint(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	dir := t.TempDir()
 	node := start(t, dir)
@@ -107,7 +105,7 @@ func TestTryEndpoint(t *testing.T) {
 
 // TestLogLevelCommand checks that holon log-level shows and changes the log level, also for a limited time.
 func TestLogLevelCommand(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	dir := t.TempDir()
 	node := start(t, dir, "--log-level", "warn")
@@ -133,7 +131,7 @@ func TestLogLevelCommand(t *testing.T) {
 
 // TestFrozenNodeIsReported checks that commands report a suspended node as unresponsive but still running.
 func TestFrozenNodeIsReported(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Deep(t)
 	t.Parallel()
 	dir := t.TempDir()
 	node := start(t, dir)
@@ -150,8 +148,7 @@ func TestFrozenNodeIsReported(t *testing.T) {
 // TestCompactCommand checks that holon compact refuses while the node runs, and otherwise compacts the SQLite files and keeps their
 // data.
 func TestCompactCommand(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	dir := t.TempDir()
 	node := start(t, dir)

@@ -40,8 +40,7 @@ func parseConsoleURL(t testing.TB, text string) *url.URL {
 
 // TestConsoleKey checks that the one-time code from holon console is exchanged for a key that authorizes the built-in commands.
 func TestConsoleKey(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	dir := t.TempDir()
 	node := start(t, dir)

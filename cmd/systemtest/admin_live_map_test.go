@@ -57,8 +57,7 @@ func findEdge(p admin.LiveMap, from, to string) admin.LiveMapEdge {
 // TestLiveMapIsTheSameWhenSplit checks that the same load gives the same edges and shares of requests on one process and on three.
 // Only the place of the edges differs.
 func TestLiveMapIsTheSameWhenSplit(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	for place, boot := range map[string]func(t *testing.T) *process{
 		"local":  func(t *testing.T) *process { return start(t, t.TempDir()) },
 		"remote": func(t *testing.T) *process { return startSplit(t, t.TempDir()).gateway },
@@ -113,8 +112,7 @@ func TestLiveMapIsTheSameWhenSplit(t *testing.T) {
 
 // TestLiveMapShowsKilledNode checks that the live map shows the loss of the only order node under load, and the node that replaces it.
 func TestLiveMapShowsKilledNode(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	s := startSplit(t, t.TempDir())
 	load := startLoad(t, loadOptions{}, s.gateway.URL)
@@ -149,8 +147,7 @@ func TestLiveMapShowsKilledNode(t *testing.T) {
 // TestLiveMapShowsHandlerModule checks that the live map shows requests to a plain HTTP handler module, both beside the gateway and on
 // its own node.
 func TestLiveMapShowsHandlerModule(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	for place, groups := range map[string][]string{"local": {"gateway,user,market"}, "remote": {"gateway,user", "market"}} {
 		t.Run(place, func(t *testing.T) {
@@ -182,7 +179,7 @@ func (p *process) openMapFeed(t *testing.T) (code int, lines *bufio.Scanner) {
 
 // TestLiveMapFeeds checks that a node streams the live map to at most eight clients, and that open streams do not delay its stop.
 func TestLiveMapFeeds(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	node := start(t, t.TempDir())
 	var all []*bufio.Scanner
@@ -217,7 +214,6 @@ func TestLiveMapFeeds(t *testing.T) {
 // TestLiveMapWithOldRelease checks that the live map and the meter work in a cluster with a node of release 0.1, which has neither.
 func TestLiveMapWithOldRelease(t *testing.T) {
 	testenv.LongProof(t)
-	testenv.SkipIfRace(t)
 	first, dir := buildRelease(t, "0.1"), t.TempDir()
 	t.Parallel()
 	node := start(t, dir, "-m", "gateway,registry")

@@ -59,7 +59,7 @@ func (a *mcpClient) mustCall(tool string, arguments map[string]any) string {
 // TestMCPReadOnlyTools checks that holon mcp by default offers only read-only tools, which lead from the map to single events and
 // requests.
 func TestMCPReadOnlyTools(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	dir := t.TempDir()
 	node := start(t, dir)
@@ -128,8 +128,7 @@ func TestMCPReadOnlyTools(t *testing.T) {
 
 // TestMCPActionTools checks that holon mcp --act offers tools that change a node, and that --node restricts them to one node.
 func TestMCPActionTools(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	dir := t.TempDir()
 	start(t, dir)

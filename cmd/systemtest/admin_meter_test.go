@@ -35,8 +35,7 @@ func runMeter(t *testing.T, path, node string, args ...string) (m admin.RouteCal
 // TestMeter checks that holon meter counts the calls of each route over all gateways, and reports loops and forecasts. The command
 // connects to a node without a gateway.
 func TestMeter(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	path, dir := shapesBinary(t), t.TempDir()
 	first := startBinary(t, path, dir, "-m", "gateway,back")

@@ -16,7 +16,7 @@ import (
 // TestAdminRequestsAreForwarded checks that the admin port of any node forwards reads and commands to another node, and that commands
 // need the forwarding node's token.
 func TestAdminRequestsAreForwarded(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Concurrent(t)
 	t.Parallel()
 	s := startSplit(t, t.TempDir())
 	ada := &apiClient{t: t, url: s.gateway.URL}

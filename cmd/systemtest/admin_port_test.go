@@ -86,8 +86,7 @@ func TestHealthPort(t *testing.T) {
 // TestCommandsSelectTheirNode checks how a command selects its node. A flag wins over the environment, and a running node over a
 // killed one. A command that changes one node does not guess among several.
 func TestCommandsSelectTheirNode(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "da[ta]")
 	one := start(t, dir, "-m", "user,gateway")

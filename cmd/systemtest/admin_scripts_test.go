@@ -23,7 +23,7 @@ func TestScripts(t *testing.T) {
 		Dir: filepath.Join("testdata", "script"), UpdateScripts: modulestest.Updating(),
 		Setup: func(e *testscript.Env) error {
 			if t := e.T().(testing.TB); !slices.Contains([]string{"TestScripts/describe", "TestScripts/config", "TestScripts/version"}, t.Name()) {
-				testenv.SkipIfShort(t)
+				testenv.Slow(t)
 			}
 			e.Setenv("HOME", e.WorkDir)
 			e.Setenv("XDG_CONFIG_HOME", filepath.Join(e.WorkDir, "config"))

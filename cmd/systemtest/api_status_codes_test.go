@@ -125,7 +125,7 @@ func sampleRequest(t *testing.T, op operation) apiRequest {
 
 // TestEveryDocumentedCode checks that the API returns every status code that the OpenAPI document lists, and no other.
 func TestEveryDocumentedCode(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	node := modulestest.Start(t, modulestest.InProcess, testedProgram.Modules)
 	c := newAPIChecker(t, parseOperations(t, node.API.Document()))

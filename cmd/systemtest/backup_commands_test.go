@@ -20,7 +20,7 @@ import (
 // TestBackupUnderLoad checks that a backup taken under load is consistent and has every order that was acknowledged before it.
 // Idempotency keys survive the restore too.
 func TestBackupUnderLoad(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Concurrent(t)
 	t.Parallel()
 	const clients, backups = 16, 3
 	dir := t.TempDir()
@@ -56,8 +56,7 @@ func TestBackupUnderLoad(t *testing.T) {
 
 // TestRestoreCommand checks that a node with a damaged file prints a restore command, and that holon restore repairs the file.
 func TestRestoreCommand(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	dir := t.TempDir()
 	node := start(t, dir)

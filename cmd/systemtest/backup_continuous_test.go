@@ -18,8 +18,7 @@ import (
 
 // TestDiskLost checks that the continuous backup restores a destroyed data dir under load, and loses no more than its reported lag.
 func TestDiskLost(t *testing.T) {
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	bucket := targettest.NewS3Bucket(t)
 	t.Parallel()
 	losses := 2
@@ -43,8 +42,7 @@ func TestDiskLost(t *testing.T) {
 // TestBackupTargetFails checks that orders go on while the backup target is unavailable, that the node reports it, and that the backup
 // catches up.
 func TestBackupTargetFails(t *testing.T) {
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	bucket := targettest.NewS3Bucket(t)
 	t.Parallel()
 	t.Run("s3", func(t *testing.T) {

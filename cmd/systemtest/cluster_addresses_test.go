@@ -35,8 +35,6 @@ type machinePair struct {
 // onTwoMachines runs a test with a machinePair.
 func onTwoMachines(t *testing.T, test func(*machinePair)) {
 	t.Helper()
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
 	t.Parallel()
 	if _, err := exec.LookPath("ip"); err != nil && os.Getenv("CI") != "true" {
 		t.Skip("needs ip, of the package iproute2")
@@ -124,6 +122,7 @@ const defaultAPIAddr, defaultAdminAddr = "127.0.0.1:8080", "127.0.0.1:7948"
 // TestNodesFindTheirAddresses checks that nodes find their own addresses and each other, although they get no IP address and DNS has
 // their names only later.
 func TestNodesFindTheirAddresses(t *testing.T) {
+	testenv.Slow(t)
 	onTwoMachines(t, func(c *machinePair) {
 		certs, a, b := c.createBundles("a=gateway,registry", "b=user,order"), c.t.TempDir(), c.t.TempDir()
 		c.switchTo("a").run("a", a, "-m", "gateway,registry", "--bundle", certs+"/a.pem", "--join", "peers.test")
@@ -157,6 +156,7 @@ func TestNodesFindTheirAddresses(t *testing.T) {
 // TestLoopbackStaysOnItsMachine checks that a node on loopback refuses to join another machine, and does not open an unprotected port
 // by itself.
 func TestLoopbackStaysOnItsMachine(t *testing.T) {
+	testenv.Deep(t)
 	onTwoMachines(t, func(c *machinePair) {
 		a, b := c.t.TempDir(), c.t.TempDir()
 		c.switchTo("a").run("a", a, "-m", "gateway", "--listen", "10.9.0.1", "--insecure-network")
@@ -183,6 +183,7 @@ func TestLoopbackStaysOnItsMachine(t *testing.T) {
 
 // TestOneListOfSeeds checks that a cluster forms when every node has the same --join list, which includes its own address.
 func TestOneListOfSeeds(t *testing.T) {
+	testenv.Deep(t)
 	onTwoMachines(t, func(c *machinePair) {
 		certs, a, b := c.createBundles("a=gateway", "b=registry"), c.t.TempDir(), c.t.TempDir()
 		c.switchTo("a").run("a", a, "-m", "gateway", "--bundle", certs+"/a.pem", "--join", "10.9.0.1,10.9.0.2", "--listen", "10.9.0.1")
@@ -194,6 +195,7 @@ func TestOneListOfSeeds(t *testing.T) {
 
 // TestSeedOnTheSameAddressStartsLater checks that a node whose seed is its own IP address joins a node that starts there later.
 func TestSeedOnTheSameAddressStartsLater(t *testing.T) {
+	testenv.Deep(t)
 	onTwoMachines(t, func(c *machinePair) {
 		dir := c.t.TempDir()
 		c.runCommand(dir, "cluster", "init")
@@ -206,6 +208,7 @@ func TestSeedOnTheSameAddressStartsLater(t *testing.T) {
 
 // TestBehindNAT checks that a node works when other machines reach it only through forwarded ports.
 func TestBehindNAT(t *testing.T) {
+	testenv.Deep(t)
 	flags := documentedFlags(t, "Behind NAT", "10.0.0.6", "10.9.0.2")
 	onTwoMachines(t, func(c *machinePair) {
 		certs, a, b := c.createBundles("a=gateway,registry", "b=user,order"), c.t.TempDir(), c.t.TempDir()
@@ -280,6 +283,7 @@ func (c *machinePair) forwardUDP(ctx context.Context, proxies *sync.WaitGroup, f
 // TestWrongSecretIsNotReady checks that new gateways with the wrong cluster secret do not become ready, even after they have found
 // each other.
 func TestWrongSecretIsNotReady(t *testing.T) {
+	testenv.Deep(t)
 	first := documentedFlags(t, "Start from one node", "peers.example", "peers.test")
 	onTwoMachines(t, func(c *machinePair) {
 		secret := func() string {
@@ -304,6 +308,7 @@ func TestWrongSecretIsNotReady(t *testing.T) {
 
 // TestLongHostNames checks that long host names which differ only in their last byte give different node names.
 func TestLongHostNames(t *testing.T) {
+	testenv.Deep(t)
 	onTwoMachines(t, func(c *machinePair) {
 		c.must(unix.Unshare(unix.CLONE_NEWUTS))
 		for _, end := range []string{"x2x7a", "x2x7b"} {

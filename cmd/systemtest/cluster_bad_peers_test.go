@@ -39,8 +39,7 @@ type badPeer struct {
 // TestBadPeers checks that the node port refuses and counts many peers without valid credentials, leaks nothing, and keeps serving
 // other nodes.
 func TestBadPeers(t *testing.T) {
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	each := 100
 	if testenv.Proving() {

@@ -44,8 +44,7 @@ func (a callingPeer) mayCall(m contract.Info, c contract.Caller) bool {
 // another machine. It calls as every module, as an operator and as nobody. The request bodies are malformed, so an allowed caller gets
 // that error and nothing is executed.
 func TestCallPermissionsInAllPlacements(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	callers := []contract.Caller{contract.Node, "", "stranger"}
 	var methods []contract.Info

@@ -24,8 +24,7 @@ import (
 
 // TestBundles checks that holon cluster bundle creates certificates without a running node, and that a node starts only with its own.
 func TestBundles(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	ca, to := filepath.Join(t.TempDir(), "ca"), t.TempDir()
 	require.Contains(t, runHolon(t, "cluster", "init", "--data-dir", ca), "its authority is "+credentials.AuthorityPath(ca))
@@ -58,8 +57,7 @@ func TestBundles(t *testing.T) {
 // TestOldCertificates checks that a node starts with a nearly expired or expired certificate, and renews it at a node that has the
 // authority's key.
 func TestOldCertificates(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	ca := filepath.Join(t.TempDir(), "ca")
 	runHolon(t, "cluster", "init", "--data-dir", ca)
@@ -94,8 +92,7 @@ func TestOldCertificates(t *testing.T) {
 
 // TestTokenOfANodeThatDied checks that a node can use its join token again if it died before it had stored its certificate.
 func TestTokenOfANodeThatDied(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	first := start(t, t.TempDir(), "-m", "user")
 	var made operate.CreatedToken
@@ -132,7 +129,6 @@ func TestTokenOfANodeThatDied(t *testing.T) {
 // has connections with its previous certificate too, and none of its requests fails.
 func TestRemovedGatewayLosesHandlers(t *testing.T) {
 	testenv.LongProof(t)
-	testenv.SkipIfRace(t)
 	t.Parallel()
 	nodes := startGroups(t, marketBinary(t), []string{"gateway,order,registry,user", "market"})
 	ada, to := &apiClient{t: t, url: nodes[0].URL}, t.TempDir()

@@ -24,7 +24,7 @@ import (
 
 // TestDrain checks that a draining node is shown as such everywhere and still serves, and that it can be undrained or stopped.
 func TestDrain(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Concurrent(t)
 	t.Parallel()
 	s := startSplit(t, t.TempDir())
 	command := func(code int, args ...string) string { t.Helper(); return runCLIInDir(t, s.dir, code, args...) }
@@ -100,8 +100,7 @@ func instanceState(p *apiClient, service string) string {
 // TestCommandsReachOtherDataDirs checks that commands reach a node with another data dir through a local node, whose token they can
 // read.
 func TestCommandsReachOtherDataDirs(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	s := startSplit(t, t.TempDir())
 	far := start(t, t.TempDir(), "--name", "far", "-m", "registry", "--join", s.gossipAddr())

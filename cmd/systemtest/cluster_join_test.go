@@ -17,8 +17,7 @@ import (
 // TestTwoMachines checks the commands that put a module on a second machine. The addresses are not on loopback, so a node needs a
 // certificate to join.
 func TestTwoMachines(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	onMachine(t, func(m *machine) {
 		for i := range byte(2) {
@@ -72,8 +71,7 @@ func TestTwoMachines(t *testing.T) {
 // TestEveryOrderOfStart checks that three nodes on their default ports form a cluster in every order of start. The gateway's node is
 // the seed.
 func TestEveryOrderOfStart(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	args := map[string][]string{
 		"a": {"-m", "gateway,registry"},
@@ -98,8 +96,7 @@ func TestEveryOrderOfStart(t *testing.T) {
 
 // TestSeedThatRestarts checks that the cluster forms again after its seed node is stopped or killed, and restarted.
 func TestSeedThatRestarts(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	for name, sig := range map[string]syscall.Signal{"stopped": syscall.SIGTERM, "killed": syscall.SIGKILL} {
 		t.Run(name, func(t *testing.T) {
@@ -126,8 +123,7 @@ func TestSeedThatRestarts(t *testing.T) {
 // TestTwoProjectsOnOneMachine checks that two projects on one machine never merge into one cluster, whichever ports their nodes fall
 // back to.
 func TestTwoProjectsOnOneMachine(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	onMachine(t, func(m *machine) {
 		one, two := t.TempDir(), t.TempDir()

@@ -24,8 +24,7 @@ import (
 // TestJoinTokenLifecycle checks that a join token survives a key rotation, and ends with its last use, a revocation or the removal of
 // a node.
 func TestJoinTokenLifecycle(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	ca := t.TempDir()
 	first := start(t, ca, "--name", "first", "-m", "registry")
@@ -82,8 +81,7 @@ func TestJoinTokenLifecycle(t *testing.T) {
 // TestTokenAndANameWithManyAddresses checks that a node joins with a token when only the last address of its seed name has the
 // authority's key. The other addresses are a node of another cluster, a frozen node, and a node without the key.
 func TestTokenAndANameWithManyAddresses(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	onMachine(t, func(m *machine) {
 		m.addAddresses(6)
@@ -117,8 +115,7 @@ func TestTokenAndANameWithManyAddresses(t *testing.T) {
 // TestSameVolumeUnderANewHostName checks that a recreated container keeps its node name and needs no new token. A copy with a new
 // token becomes another node.
 func TestSameVolumeUnderANewHostName(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	onMachine(t, func(m *machine) {
 		if err := syscall.Unshare(syscall.CLONE_NEWUTS); err != nil {
@@ -146,8 +143,7 @@ func TestSameVolumeUnderANewHostName(t *testing.T) {
 // TestFirstNodeLosesItsDisk checks that the commands in docs/backups.md restore the authority, even after the node has started once on
 // the empty disk.
 func TestFirstNodeLosesItsDisk(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	onMachine(t, func(m *machine) {
 		m.addAddresses(3)
@@ -195,8 +191,7 @@ func documentedScript(m *machine, marker string) string {
 // TestSignalWhileWaitingForACertificate checks that a node which waits for its certificate stops at once on a signal, without an
 // error.
 func TestSignalWhileWaitingForACertificate(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	ca := t.TempDir()
 	runCLIInDir(t, ca, exit.OK, "cluster", "init")
@@ -212,8 +207,7 @@ func TestSignalWhileWaitingForACertificate(t *testing.T) {
 
 // TestAuthorityOfAnotherCluster checks that a node warns when its authority and its data dir belong to different clusters.
 func TestAuthorityOfAnotherCluster(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	const warning = "the authority and the data dir belong to different clusters"
 	lost, dir := t.TempDir(), t.TempDir()

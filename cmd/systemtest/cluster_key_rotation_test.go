@@ -19,8 +19,7 @@ import (
 // TestKeyRotationUnderLoad checks that certificate renewal, key rotation and the removal of a node fail no request and disconnect no
 // other node.
 func TestKeyRotationUnderLoad(t *testing.T) {
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	const shortest = 40 * time.Second
 	onMachine(t, func(m *machine) {

@@ -165,8 +165,7 @@ func (f *fiveNodeCluster) requireNoPeerLost() {
 // TestCertManagerUnderLoad checks that replicas with the cert-manager overlay pick up renewed certificates and a new gossip key
 // without a failed request.
 func TestCertManagerUnderLoad(t *testing.T) {
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	specs, old, next := certificateSpecs(t), trust.NewSecret(), trust.NewSecret()
 	patches := make(map[string]string)
@@ -219,8 +218,7 @@ func TestCertManagerUnderLoad(t *testing.T) {
 // TestGroupsUnderLoad checks that replicas with group certificates survive a new authority without a failed request. No node has the
 // authority's key. Under make prove it also checks that a removed group is locked out.
 func TestGroupsUnderLoad(t *testing.T) {
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	onMachine(t, func(m *machine) {
 		authorityDir := m.t.TempDir()

@@ -73,7 +73,7 @@ func TestRemoveChecksNames(t *testing.T) {
 // TestRemoveWithoutARecord checks that nodes can be removed from a cluster of an earlier release, which has no record of issued
 // certificates.
 func TestRemoveWithoutARecord(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Deep(t)
 	t.Parallel()
 	ca, to := t.TempDir(), t.TempDir()
 	first := start(t, ca, "--name", "first", "-m", "registry", "--insecure-network")
@@ -169,8 +169,7 @@ func TestRemoveAsRoot(t *testing.T) {
 // Under make prove it adds a removal right after that node's renewal, and checks that a running and a stopped removed node are locked
 // out.
 func TestRotateAndRemoveWithoutAPause(t *testing.T) {
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	const ttl = 40 * time.Second
 	onMachine(t, func(m *machine) {
@@ -213,8 +212,7 @@ func TestRotateAndRemoveWithoutAPause(t *testing.T) {
 // TestRemovalEndsTokens checks that a removed node cannot join again with a token that has uses left. The test updates the token's
 // last part, which only identifies the authority and is no secret.
 func TestRemovalEndsTokens(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	ca := t.TempDir()
 	seed := start(t, ca, "--name", "first", "-m", "registry").GossipAddr()

@@ -19,12 +19,9 @@ import (
 
 // TestPlacements checks that one scenario gives the same responses and events in all 15 ways to group the four modules on nodes.
 func TestPlacements(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	all := groupings(testedProgram.ModuleNames())
 	require.Len(t, all, 15)
-	if testenv.Race { // the other placements run no other code
-		all = [][][]string{all[0], all[len(all)-1]}
-	}
 	var mu sync.Mutex
 	results := make(map[string]scenarioResult)
 	began := time.Now()
@@ -63,7 +60,7 @@ func manyModules() (all []modules.Module) {
 
 // TestManyModules checks that a gateway reaches each of 100 modules on another node.
 func TestManyModules(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Deep(t)
 	t.Parallel()
 	path, err := exec.LookPath("holon-of-many")
 	require.NoError(t, err)

@@ -15,7 +15,7 @@ import (
 // TestSplitChangesNoResult makes the same observations in one process, under --strict, and on three nodes with a secret. Only the plain
 // process may differ, and only in the cases that docs/reference/calls.md lists.
 func TestSplitChangesNoResult(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	for mode, layout := range map[string]struct{ groups, env []string }{
 		"plain":  {groups: []string{"all"}},
@@ -68,8 +68,7 @@ func TestSplitChangesNoResult(t *testing.T) {
 
 // TestChaosNamesACallThatAClusterRefuses also covers the warning that dev --split shows, because chaos reads it from the nodes' logs.
 func TestChaosNamesACallThatAClusterRefuses(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	c := nodetest.Program{Path: "awkward", Env: []string{"TMPDIR=" + t.TempDir()}}.Command("chaos", "--faults", "none", "--narrow=false", "--",
 		"sh", "-c", `curl -fsS -H 'Authorization: Bearer ada' "$CHAOS_URL/cases/stored_user" "$CHAOS_URL/cases/request_context"`)

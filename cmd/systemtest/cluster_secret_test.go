@@ -26,7 +26,7 @@ func (f *fiveNodeCluster) writeSecrets(name string, list ...string) {
 // TestSecretRotationUnderLoad checks that running nodes change to a new cluster secret without a failed request. A node that keeps the
 // old secret is locked out. A node with only the new secret joins, and learns where the data is.
 func TestSecretRotationUnderLoad(t *testing.T) {
-	testenv.Proof(t)
+	testenv.Deep(t)
 	t.Parallel()
 	old, next := trust.NewSecret(), trust.NewSecret()
 	onMachine(t, func(m *machine) {
@@ -152,8 +152,7 @@ func TestSecretRotationByRestarts(t *testing.T) {
 // TestSecretOnOneMachine checks that a single node can add and drop a cluster secret and keep its data. While it has the secret, it
 // refuses local nodes with another secret or none, and they log why.
 func TestSecretOnOneMachine(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	const web = "127.0.0.1:8080"
 	onMachine(t, func(m *machine) {

@@ -20,7 +20,7 @@ import (
 
 // TestSplitKeepsData checks that three nodes take over the data dir of a single node, and the other way round.
 func TestSplitKeepsData(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Concurrent(t)
 	t.Parallel()
 	dir := t.TempDir()
 	whole := start(t, dir)
@@ -47,8 +47,7 @@ func TestSplitKeepsData(t *testing.T) {
 
 // TestCommandsCoverTheCluster checks that holon events and holon why-not-ready report on all nodes, including one that is down.
 func TestCommandsCoverTheCluster(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	s := startSplit(t, t.TempDir())
 	ada := &apiClient{t: t, url: s.gateway.URL}
@@ -82,9 +81,7 @@ func TestCommandsCoverTheCluster(t *testing.T) {
 // TestKilledNodes checks that killing the order or user node under load loses no acknowledged order. The routes of the killed module
 // respond with 503 in time, the others work, and a restarted node is routed at once.
 func TestKilledNodes(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
-	t.Parallel()
+	testenv.Slow(t) // not parallel: it checks a promised duration
 	s := startSplit(t, t.TempDir())
 	load := startLoad(t, loadOptions{perSecond: 200}, s.gateway.URL)
 	c, order, account := load.customer(), load.accounts[0].lastOrderPath(), "/users/"+load.accounts[0].id
@@ -133,8 +130,7 @@ func TestKilledNodes(t *testing.T) {
 // TestRestartOfTheOnlyNode checks that no request fails while the only node of a module restarts, because the gateway holds the calls.
 // It holds a call for balance.MaxWait. If a restart takes longer, as on a busy machine, only calls that have waited that long may fail.
 func TestRestartOfTheOnlyNode(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	s := startSplit(t, t.TempDir())
 	options := streamLoad
 	options.maxClients = 16 // more would overload a busy machine, and requests would be shed or time out
@@ -162,8 +158,7 @@ func TestRestartOfTheOnlyNode(t *testing.T) {
 
 // TestDuplicateNodeNameIsRefused checks that a node exits if its name is taken, and suggests another name.
 func TestDuplicateNodeNameIsRefused(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	s := startSplit(t, t.TempDir())
 	p := launch(t, t.TempDir(), "--name", "user", "-m", "registry", "--join", s.gossipAddr())
@@ -176,8 +171,7 @@ func TestDuplicateNodeNameIsRefused(t *testing.T) {
 // TestOtherDataIsRefused checks that a module does not start on an empty store while the cluster has a record of its data, unless
 // --new-store is given.
 func TestOtherDataIsRefused(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	s := startSplit(t, t.TempDir())
 	ada := &apiClient{t: t, url: s.gateway.URL}

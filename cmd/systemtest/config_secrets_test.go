@@ -25,8 +25,7 @@ const secretMarker = "canary"
 
 // TestMistypedSecrets checks that a secret in the wrong place is masked in errors and in the list of settings.
 func TestMistypedSecrets(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	token := "hln1." + strings.Repeat(secretMarker, 4) + "aa." + strings.Repeat("a", 52)
 	key := "holon_abcdefghijklmnop_" + strings.Repeat(secretMarker, 6) + "aaaa"
@@ -65,8 +64,7 @@ func TestMistypedSecrets(t *testing.T) {
 // TestMistypedTracingVariables checks that invalid OpenTelemetry variables neither stop a node nor put a secret in its log. The
 // collector refuses the node and echoes its header.
 func TestMistypedTracingVariables(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	collector := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusUnauthorized)

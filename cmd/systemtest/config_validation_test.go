@@ -43,8 +43,7 @@ func TestValidateRunsOnlyWhatModulesInvoke(t *testing.T) {
 // TestGoingBackWithLaterSettings checks that a node accepts settings of a later release that has run on its data dir, but still
 // refuses a misspelled key.
 func TestGoingBackWithLaterSettings(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	dir, file := t.TempDir(), filepath.Join(t.TempDir(), "holon.yaml")
 	later := filepath.Join(dir, admin.NodesDir, "n1", settings.KnownSettingsFile)

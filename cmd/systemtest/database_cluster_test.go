@@ -19,6 +19,7 @@ import (
 // TestSharedDataOutlivesNodes checks that a cluster on PostgreSQL loses no acknowledged order and applies each event once while nodes
 // are killed and restarted. Under make prove some nodes are frozen too.
 func TestSharedDataOutlivesNodes(t *testing.T) {
+	testenv.Deep(t)
 	forEachDatabaseSetup(t, []databaseSetup{{pooled: true, mixed: true}, {}, {pooled: true}, {mixed: true}}, func(t *testing.T, d databaseSetup) {
 		kills, restarts := 3, 3
 		if testenv.Proving() {
@@ -52,6 +53,7 @@ func TestSharedDataOutlivesNodes(t *testing.T) {
 // TestDatabaseServerIsKilled checks that clients get 503 with Retry-After while PostgreSQL is down after a kill, and that no order is
 // lost.
 func TestDatabaseServerIsKilled(t *testing.T) {
+	testenv.Slow(t)
 	forEachDatabaseSetup(t, []databaseSetup{{}, {pooled: true}, {mixed: true}}, func(t *testing.T, d databaseSetup) {
 		kills := 2
 		if testenv.Proving() {
@@ -77,6 +79,7 @@ func TestDatabaseServerIsKilled(t *testing.T) {
 // TestLostDatabaseResponses checks that no order is lost or doubled when the connection breaks before PostgreSQL's response to a write
 // arrives.
 func TestLostDatabaseResponses(t *testing.T) {
+	testenv.Deep(t)
 	forEachDatabaseSetup(t, []databaseSetup{{pooled: true}, {}, {mixed: true}}, func(t *testing.T, d databaseSetup) {
 		losses := int64(30)
 		if testenv.Proving() {
@@ -107,8 +110,7 @@ func TestLostDatabaseResponses(t *testing.T) {
 
 // TestBatchesGoToOneInstance checks that a publisher delivers its events to one instance of a subscriber that runs on two other nodes.
 func TestBatchesGoToOneInstance(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	dir, database := t.TempDir(), newDatabase(t)
 	a := start(t, dir, "--name", "a", "-m", "gateway,registry,user", "--database", database)
@@ -133,8 +135,7 @@ func TestBatchesGoToOneInstance(t *testing.T) {
 
 // TestDrainedNodeStopsDelivering checks that each of two nodes on one database delivers all events while the other one drains.
 func TestDrainedNodeStopsDelivering(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	dir, database := t.TempDir(), newDatabase(t)
 	a := start(t, dir, "--name", "a", "--database", database)

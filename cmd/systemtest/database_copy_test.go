@@ -19,8 +19,7 @@ import (
 // TestDatabaseCopy checks that holon db copy moves data from SQLite to PostgreSQL and back without loss, even if each copy is killed
 // once.
 func TestDatabaseCopy(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	url, dir := postgrestest.Database(t), t.TempDir()
 	try := func(code int, from, to string, flags ...string) string {

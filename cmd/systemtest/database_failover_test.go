@@ -90,6 +90,7 @@ func (s *databaseCluster) checkOutage(fail, repair func()) {
 // TestFailoverAfterACrash checks that nodes with both servers in their address recover when the primary is killed and the standby is
 // promoted later.
 func TestFailoverAfterACrash(t *testing.T) {
+	testenv.Deep(t)
 	forEachDatabaseSetup(t, []databaseSetup{{pooled: true}, {}, {mixed: true}}, func(t *testing.T, d databaseSetup) {
 		pair := postgrestest.StartPair(t)
 		primary, standby := splitHosts(t, pair.Database)
@@ -118,6 +119,7 @@ func TestFailoverFromAReadOnlyPrimary(t *testing.T) {
 // TestFailoverFromASilentHost checks that nodes change to the standby when the primary stops responding without closing its
 // connections. A new node must also start while that host is the first in the address.
 func TestFailoverFromASilentHost(t *testing.T) {
+	testenv.Deep(t)
 	forEachDatabaseSetup(t, []databaseSetup{{}, {pooled: true}}, func(t *testing.T, d databaseSetup) {
 		pair := postgrestest.StartPair(t)
 		primary, standby := splitHosts(t, pair.Database)
@@ -157,6 +159,7 @@ func TestOnlyHostIsSilent(t *testing.T) {
 // TestWritesArriveLate checks that a commit which arrives after its clients have timed out creates no order twice, or after a 503. The
 // nodes have two routes to one server, and the first one delays the commit.
 func TestWritesArriveLate(t *testing.T) {
+	testenv.Deep(t)
 	forEachDatabaseSetup(t, []databaseSetup{{}, {pooled: true}}, func(t *testing.T, d databaseSetup) {
 		database := directDatabase(t)
 		second := d.connectAddress(t, database)
@@ -183,7 +186,7 @@ func TestWritesArriveLate(t *testing.T) {
 // TestFailoverKeepsAcknowledgedOrders checks that every order acknowledged with 201 survives a failover. Orders are repeated while the
 // synchronous standby is down, also on another node after a restart of the primary.
 func TestFailoverKeepsAcknowledgedOrders(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	pair, dir := postgrestest.StartPair(t), t.TempDir()
 	runBinary(t, binary, "db", "init", pair.Database)

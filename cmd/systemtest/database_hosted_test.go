@@ -91,8 +91,7 @@ func checkUnderLoad(t *testing.T, email string, nodes ...*process) {
 // TestHostedDatabase checks that three nodes work on a provider's database without holon db init, and that a node waits while other
 // clients hold all connections.
 func TestHostedDatabase(t *testing.T) {
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	database := hostedDatabase(t)
 	nodes := startThreeNodes(t, database)
@@ -123,8 +122,7 @@ func TestHostedDatabase(t *testing.T) {
 // TestBehindPgBouncer checks that three nodes work behind PgBouncer with default settings, and leave nothing in the schema public or
 // in the pooled sessions.
 func TestBehindPgBouncer(t *testing.T) {
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	for _, mode := range []string{"session", "transaction"} {
 		t.Run(mode, func(t *testing.T) {
@@ -157,8 +155,7 @@ func TestBehindPgBouncer(t *testing.T) {
 // TestDatabaseWithLocaleCollation checks that data can be copied to and from a database that sorts "aa" after "z" and digits by value,
 // and keeps its order. The address has the form key=value, and the schemas have a prefix.
 func TestDatabaseWithLocaleCollation(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	admin := postgrestest.Start(t).Database(t)
 	db, err := sql.Open("pgx", admin)
@@ -207,8 +204,7 @@ func TestDatabaseWithLocaleCollation(t *testing.T) {
 // TestPlatformDatabaseURL checks that a node reads its database address from HOLON_DATABASE_FILE, and from DATABASE_URL only if
 // platform variables are enabled.
 func TestPlatformDatabaseURL(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	database, file := postgrestest.Database(t), filepath.Join(t.TempDir(), "database")
 	require.NoError(t, os.WriteFile(file, []byte(database+"\r\n"), 0o600))

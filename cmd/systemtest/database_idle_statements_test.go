@@ -16,8 +16,7 @@ import (
 // TestIdleStatements checks that an idle node sends PostgreSQL at most 18 statements a second. A single node is the worst case,
 // because it delivers all events.
 func TestIdleStatements(t *testing.T) {
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	// Every periodic task of a node runs at least once in a period.
 	const period, most = 5 * time.Second, 18.0

@@ -15,8 +15,7 @@ import (
 // TestSQLiteBesidePostgreSQL checks that order, on two nodes with PostgreSQL, drops the accounts that user has lost in a restore of
 // its SQLite file.
 func TestSQLiteBesidePostgreSQL(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	dir, database := t.TempDir(), newDatabase(t)
 	var nodes []*process

@@ -18,8 +18,7 @@ import (
 
 // TestDatabasePasswordsAreNotPrinted checks that no command or node prints the password of a database address, valid or not.
 func TestDatabasePasswordsAreNotPrinted(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	database := postgrestest.Database(t)
 	missing := database + "_missing"
@@ -61,8 +60,7 @@ func TestDatabasePasswordsAreNotPrinted(t *testing.T) {
 // TestDatabasePasswords checks that holon db init sets a role's password from the password file, and that a running node picks up a
 // changed password.
 func TestDatabasePasswords(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	admin := postgrestest.Start(t).Database(t)
 	server, err := url.Parse(admin)

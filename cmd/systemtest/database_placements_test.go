@@ -14,8 +14,7 @@ import (
 // TestPlacementsOnADatabase checks that the scenario of TestPlacements gives the same results with PostgreSQL as with SQLite. It
 // includes modules on several nodes, mixed engines and PgBouncer.
 func TestPlacementsOnADatabase(t *testing.T) {
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	whole := []string{"gateway", "order", "registry", "user"}
 	type placement struct {
 		groups [][]string

@@ -16,8 +16,7 @@ import (
 // TestProgramsShareADatabase checks that a node refuses the schemas of another program, and that it and the commands work with
 // --database-prefix.
 func TestProgramsShareADatabase(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	database := postgrestest.Database(t)
 	config, err := postgres.Parse(database)

@@ -121,8 +121,7 @@ func parseContainers(t *testing.T, text string) (all []container) {
 // TestDeployedSettingsAreValid checks that every container which holon new deploy generates passes holon config validate, with secrets
 // created as the README says.
 func TestDeployedSettingsAreValid(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	for name, containers := range map[string]int{"holon": 8, "shop": 6, "shop-alone": 4, "holon-of-secrets": 8} {
 		t.Run(name, func(t *testing.T) {
@@ -172,8 +171,7 @@ func TestDeployedSettingsAreValid(t *testing.T) {
 
 // TestDeployNamesChangedSettings checks what new deploy says about a configuration file, and what the Dockerfile's step makes of it.
 func TestDeployNamesChangedSettings(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	root := minimalSourceTree(t)
 	const name = "holon-with-brokers"
@@ -248,8 +246,7 @@ func requireDockerfileBuilds(t *testing.T, root string, withNetwork func(command
 // TestKubernetesExample checks that a node starts with the arguments in configs/examples/kubernetes.yaml, apart from its addresses and
 // data dir.
 func TestKubernetesExample(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	raw, err := os.ReadFile("../../configs/examples/kubernetes.yaml")
 	require.NoError(t, err)

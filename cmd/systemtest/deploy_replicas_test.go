@@ -23,8 +23,7 @@ import (
 // TestReplicas checks that pods from the shipped deployment files scale up, scale down and update without a failed request or a lost
 // order.
 func TestReplicas(t *testing.T) {
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	peaks := map[string]int{"compose.yaml": 4}
 	if testenv.Proving() { // not parallel: so many nodes would make those of other tests miss their deadlines
 		peaks = map[string]int{"compose.yaml": 8, "compose.split.yaml": 8, "kubernetes/all-in-one": 8, "kubernetes/split": 8}

@@ -33,8 +33,7 @@ site: {greeting: hello, token: *token, terms_file: terms.txt}
 // TestDeployedProgramIsTheSame makes a program from a local git URL. It compares the program's responses in its own folder with those of
 // pods, which have only the files, mounts and variables that the generated files give them.
 func TestDeployedProgramIsTheSame(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	requireTools(t, "git", "curl", "socat", "busybox", "nsenter")
 	if os.Getenv(deployedProgramVariable) == "" {
 		t.Setenv(deployedProgramVariable, buildDeployedProgram(t))

@@ -57,8 +57,7 @@ func passSockets(names string, files ...*os.File) func(*exec.Cmd) {
 // TestRestartsWithSocketActivation checks that 16 restarts behind an inherited socket fail no request, and lose or double no order.
 // Half of the 200 requests a second are orders without an idempotency key.
 func TestRestartsWithSocketActivation(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t) // with the race detector a node cannot serve 200 requests a second
+	testenv.Deep(t)
 	const restarts = 16
 	dir, s := t.TempDir(), openSocket(t)
 	begin := func() *process {
@@ -85,8 +84,7 @@ func TestRestartsWithSocketActivation(t *testing.T) {
 // TestSocketsMustMatchPorts checks that a node accepts an inherited socket for its health port, and refuses one for a port that it
 // does not open.
 func TestSocketsMustMatchPorts(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	for name, c := range map[string]struct{ socket, modules, want string }{
 		"for a port that is not opened": {"http", "user", "a socket for the http port (LISTEN_FDS), but this node has no such port"},
@@ -123,7 +121,7 @@ func unixSocket(t *testing.T, dir, name string) (path string, file *os.File) {
 // TestSeveralSockets checks that a node serves every socket of a unit with several ListenStream= lines. The Unix socket has a trusted
 // proxy, so each client behind it gets its own rate limit.
 func TestSeveralSockets(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	dir, one, two := t.TempDir(), openSocket(t), openSocket(t)
 	path, api := unixSocket(t, dir, "api.sock")

@@ -45,8 +45,7 @@ func startChaos(t *testing.T, dir string, env []string, flags ...string) (*demoP
 // TestChaos checks that holon chaos reports the route that a kill breaks, and does not touch the database, broker or backup in the
 // configuration.
 func TestChaos(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	server, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	require.NoError(t, err)
@@ -92,7 +91,7 @@ func TestChaos(t *testing.T) {
 
 // TestChaosWithARequestOnlyDuringTheCheck checks that holon chaos calls a run inconclusive if the only request came during the check.
 func TestChaosWithARequestOnlyDuringTheCheck(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "done"), nil, 0o600))
@@ -108,8 +107,7 @@ func TestChaosWithARequestOnlyDuringTheCheck(t *testing.T) {
 
 // TestChaosInterruptedDuringAFreeze checks that an interrupt leaves no process or file behind, even while a node is frozen.
 func TestChaosInterruptedDuringAFreeze(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	d, stdout, _ := startChaos(t, t.TempDir(), nil, "--faults", "freeze")
 	folders, err := filepath.Glob(filepath.Join(d.tmp, "holon-chaos-*"))

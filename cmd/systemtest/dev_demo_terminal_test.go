@@ -52,8 +52,7 @@ func startDemoOnTerminal(t *testing.T) *demoProcess {
 
 // TestDemoOnATerminal checks that the demo reacts to single keys without Enter, and stops cleanly on Ctrl-C.
 func TestDemoOnATerminal(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	d := startDemoOnTerminal(t)
 	require.Len(t, d.nodes(), 3)
@@ -69,7 +68,7 @@ func TestDemoOnATerminal(t *testing.T) {
 
 // TestDemoWhoseTerminalEnds checks that the demo cleans up when its terminal is closed.
 func TestDemoWhoseTerminalEnds(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Deep(t)
 	t.Parallel()
 	d := startDemoOnTerminal(t)
 	require.Len(t, d.nodes(), 3)

@@ -16,8 +16,7 @@ import (
 // TestDemo checks that no request of the demo fails when one node is killed, one is drained from the console, and one hangs at the
 // end.
 func TestDemo(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	d := startPipedDemo(t)
 	first := d.nodes()
@@ -44,8 +43,7 @@ func TestDemo(t *testing.T) {
 
 // TestDemoThatIsKilled checks that a killed demo leaves no files and no nodes, not even a frozen one.
 func TestDemoThatIsKilled(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	d := startPipedDemo(t)
 	require.Len(t, d.nodes(), 3)
@@ -61,7 +59,7 @@ func TestDemoThatIsKilled(t *testing.T) {
 // TestDemoThatSplits checks that no request of holon demo --split fails while modules move out, a node is killed, and the modules move
 // back.
 func TestDemoThatSplits(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Deep(t)
 	t.Parallel()
 	d := startPipedDemo(t, "--split")
 	require.Len(t, d.nodes(), 1)

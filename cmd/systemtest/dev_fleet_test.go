@@ -33,8 +33,6 @@ import (
 // startNodeFleet starts nodes of this test binary. The test may call end before its cleanup does.
 func startNodeFleet(t *testing.T, o nodefleet.Options, from nodefleet.SettingsSources, apart ...string) (f *nodefleet.Fleet, end func() error) {
 	t.Helper()
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
 	var err error
 	o.Program, o.Env = testedProgram, append(nodetest.CleanEnv(), o.Env...)
 	o.Placement, err = testedProgram.AssignModulesToNodes(apart)
@@ -59,6 +57,7 @@ func nodePID(t *testing.T, n *nodefleet.Node) int {
 // TestFleetFaults checks that a fleet can delay, cut, freeze, kill and restart its nodes. It must also withhold settings with which
 // they would not start.
 func TestFleetFaults(t *testing.T) {
+	testenv.Deep(t)
 	t.Parallel()
 	file := settingsFile(t, "database: not a database\nmodules: [nothing]\nuser:\n  guesses: 3\n")
 	f, end := startNodeFleet(t, nodefleet.Options{LinkFaults: true, Env: []string{"HOLON_BACKUP_EVERY=never"}}, nodefleet.SettingsSources{File: file}, "user,order")
@@ -125,7 +124,7 @@ func TestFleetFaults(t *testing.T) {
 
 // TestFleetOnADatabase checks that a fleet uses its own temporary schemas, and drops only those when it closes.
 func TestFleetOnADatabase(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Deep(t)
 	t.Parallel()
 	address := postgrestest.Database(t)
 	db, err := pgx.Connect(t.Context(), address)

@@ -24,18 +24,26 @@ var (
 	fileBlock = regexp.MustCompile("(?s)```(?:go|sql)\n((?://|--) (modules/\\S+)\n.*?)```")
 )
 
-// TestNewProgram follows docs/first-modules.md, and continues in a clone of the result, as a teammate would. It changes holon's source
-// to a git repository there, and checks that the other kinds of new modules build, pass their tests and run on both engines.
-func TestNewProgram(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+// TestFirstModules follows docs/first-modules.md, and sends the page's requests to the program.
+func TestFirstModules(t *testing.T) {
+	testenv.Slow(t)
 	home := t.TempDir()
-	host := fmt.Sprintf("git%d.example.com", os.Getpid())
-	source := filepath.Join(home, "holon.git")
-	env := append(nodetest.CleanEnv(), "GOPRIVATE="+host, "GOFLAGS=-mod=mod "+os.Getenv("GOFLAGS"), "GIT_CONFIG_COUNT=1",
-		"GIT_CONFIG_KEY_0=url.file://"+home+"/.insteadOf", "GIT_CONFIG_VALUE_0=https://"+host+"/team/",
-		"GIT_AUTHOR_NAME=t", "GIT_AUTHOR_EMAIL=t@example.com", "GIT_COMMITTER_NAME=t", "GIT_COMMITTER_EMAIL=t@example.com")
-	in := func(dir string, args ...string) string {
+	in := commandRunner(t, nodetest.CleanEnv())
+	shop, requests := writeFirstModules(t, home, in)
+	in(shop, "go", "work", "init", ".", "third_party/holon") // in a workspace, the copy of holon comes from the build cache
+	in(shop, "go", "build", "-ldflags", "-s -w", "-o", "shop", ".")
+
+	node := startBinary(t, filepath.Join(shop, "shop"), t.TempDir())
+	for _, c := range requests {
+		require.Eventually(t, func() bool { // the event takes a moment
+			return strings.TrimSpace(in(home, "sh", "-c", strings.ReplaceAll(c.line, "127.0.0.1:8080", node.URL))) == strings.TrimSpace(c.output)
+		}, time.Minute, 20*time.Millisecond, "%s does not print %s", c.line, c.output)
+	}
+}
+
+// commandRunner returns a function that runs a command in a folder, and returns its output. The command must succeed.
+func commandRunner(t *testing.T, env []string) func(dir string, args ...string) string {
+	return func(dir string, args ...string) string {
 		t.Helper()
 		c := exec.CommandContext(t.Context(), args[0], args[1:]...)
 		c.Dir, c.Env = dir, env
@@ -43,10 +51,23 @@ func TestNewProgram(t *testing.T) {
 		require.NoError(t, err, "%v: %s", args, out)
 		return string(out)
 	}
+}
+
+// TestNewProgram writes the program of docs/first-modules.md, and continues in a clone, as a teammate would. It changes holon's source
+// to a git repository there, and checks that the other kinds of new modules build, pass their tests and run on both engines.
+func TestNewProgram(t *testing.T) {
+	testenv.Deep(t)
+	home := t.TempDir()
+	host := fmt.Sprintf("git%d.example.com", os.Getpid())
+	source := filepath.Join(home, "holon.git")
+	env := append(nodetest.CleanEnv(), "GOPRIVATE="+host, "GOFLAGS=-mod=mod "+os.Getenv("GOFLAGS"), "GIT_CONFIG_COUNT=1",
+		"GIT_CONFIG_KEY_0=url.file://"+home+"/.insteadOf", "GIT_CONFIG_VALUE_0=https://"+host+"/team/",
+		"GIT_AUTHOR_NAME=t", "GIT_AUTHOR_EMAIL=t@example.com", "GIT_COMMITTER_NAME=t", "GIT_COMMITTER_EMAIL=t@example.com")
+	in := commandRunner(t, env)
 	cache := strings.TrimSpace(in(home, "go", "env", "GOMODCACHE"))
 	t.Cleanup(func() { cleanModuleCache(t, cache, host) })
 
-	first, requests := writeFirstModules(t, home, in)
+	first, _ := writeFirstModules(t, home, in)
 	in(first, "git", "add", "-A")
 	in(first, "git", "commit", "-q", "-m", "shop")
 	shop := filepath.Join(t.TempDir(), "shop")
@@ -70,11 +91,6 @@ func TestNewProgram(t *testing.T) {
 	in(shop, "go", "build", "-ldflags", "-s -w", "-o", "shop", ".")
 
 	node := startBinary(t, filepath.Join(shop, "shop"), t.TempDir())
-	for _, c := range requests {
-		require.Eventually(t, func() bool { // the event takes a moment
-			return strings.TrimSpace(in(home, "sh", "-c", strings.ReplaceAll(c.line, "127.0.0.1:8080", node.URL))) == strings.TrimSpace(c.output)
-		}, time.Minute, 20*time.Millisecond, "%s does not print %s", c.line, c.output)
-	}
 	client := &apiClient{t: t, url: node.URL}
 	require.Contains(t, string(client.expect(200, "GET", "/openapi.json", "").body), `"/prices/{name}"`)
 	for _, path := range []string{"/gift-cards", "/time_windows/"} {

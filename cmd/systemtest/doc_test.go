@@ -46,7 +46,7 @@
 //
 //	go test -v -run 'TestDataSurvivesKill$' ./cmd/systemtest
 //
-// The flag -short skips the slow tests. HOLON_TEST_LONG=1, which make prove sets, enables the longest tests and makes others more
-// thorough. HOLON_TEST_BINARY names another binary for the nodes. Some tests need Linux, root, PostgreSQL or another tool, and are
-// skipped without it. CONTRIBUTING.md has more.
+// The flag -short skips the slow tests. HOLON_TEST_DEEP=1 adds their variants. HOLON_TEST_LONG=1 also adds the longest tests, and makes
+// others more thorough. HOLON_TEST_BINARY names another binary for the nodes. Some tests need Linux, root, PostgreSQL or another tool, and
+// are skipped without it. CONTRIBUTING.md has more.
 package systemtest

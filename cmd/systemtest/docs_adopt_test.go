@@ -98,7 +98,7 @@ var inviteFiles embed.FS
 
 // TestAdoptPage takes an application through the four steps of docs/adopt.md, on one database and one data dir.
 func TestAdoptPage(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	databaseURL, dir, mail := postgrestest.Database(t), t.TempDir(), make(mailbox, 1)
 	runSQL(t, databaseURL, calendarTables)

@@ -18,8 +18,7 @@ import (
 // TestCertificateCommands checks that the commands for secrets and certificates in docs/cluster.md succeed, including those in its table.
 // Nodes only validate their settings here. Other tests run them, and use the files for Kubernetes.
 func TestCertificateCommands(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	_, page, _ := strings.Cut(readPage(t, "docs/cluster.md"), "## One secret for all replicas\n")
 	page, _, _ = strings.Cut(page, "## Addresses\n")

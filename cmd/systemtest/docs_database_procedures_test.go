@@ -40,7 +40,7 @@ func (o *operator) restoreSchema(module string) {
 // SQLite.
 func TestRestoreDumpAsWritten(t *testing.T) {
 	testenv.LongProof(t)
-	beginProcedureTest(t)
+	t.Parallel()
 	const both = "order,user"
 	for _, c := range []struct{ onServer, restored string }{{both, both}, {"user", "user"}, {"order", "order"}, {both, "order"}, {both, "user"}} {
 		t.Run(c.restored+" of "+c.onServer, func(t *testing.T) {
@@ -74,7 +74,7 @@ func TestRestoreDumpAsWritten(t *testing.T) {
 // TestRestoreSchemaBesideOtherNodes checks that one module's schema can be restored while the node of the other module keeps running.
 func TestRestoreSchemaBesideOtherNodes(t *testing.T) {
 	testenv.LongProof(t)
-	beginProcedureTest(t)
+	t.Parallel()
 	for restored, other := range map[string]string{"order": "user", "user": "order"} {
 		t.Run(restored, func(t *testing.T) {
 			t.Parallel()
@@ -97,7 +97,8 @@ func TestRestoreSchemaBesideOtherNodes(t *testing.T) {
 
 // TestRestoreDumpOnANewServer checks that a dump can be restored into a database that holon db init has just prepared.
 func TestRestoreDumpOnANewServer(t *testing.T) {
-	beginProcedureTest(t)
+	testenv.Deep(t)
+	t.Parallel()
 	o := newOperator(t)
 	o.startNode("--name shop" + o.useDatabase(newDatabase(t), "order,user"))
 	o.startOrders()
@@ -111,7 +112,8 @@ func TestRestoreDumpOnANewServer(t *testing.T) {
 // TestDrainOnADatabaseAsWritten checks that the documented drain moves user and order to a new node, which delivers all events
 // meanwhile.
 func TestDrainOnADatabaseAsWritten(t *testing.T) {
-	beginProcedureTest(t)
+	testenv.Deep(t)
+	t.Parallel()
 	o := newOperator(t)
 	o.substitute("NODE", "old")
 	database := o.useDatabase(newDatabase(t), "order,user")
@@ -159,7 +161,8 @@ func startPostgresShell(t *testing.T) (sh *shell, backups, addr string) {
 // TestPointInTimeAsWritten checks the documented point-in-time recovery of a server with several programs on it, each with its own
 // database.
 func TestPointInTimeAsWritten(t *testing.T) {
-	beginProcedureTest(t)
+	testenv.Deep(t)
+	t.Parallel()
 	sh, backups, addr := startPostgresShell(t)
 	blocks := documentedCommands(t, "backups.md", "Restore the server to a point in time")
 	shops := map[string]*operator{}
@@ -225,7 +228,7 @@ func TestPointInTimeAsWritten(t *testing.T) {
 // including a forgotten replica.
 func TestDatabaseCopyAsWritten(t *testing.T) {
 	testenv.LongProof(t)
-	beginProcedureTest(t)
+	t.Parallel()
 	o, database := newOperator(t), newDatabase(t)
 	o.substitute("postgres://holon@127.0.0.1:5432/holon", database)
 	ways := documentedCommands(t, "database.md", "Move data")

@@ -87,8 +87,7 @@ var databaseBlock = regexp.MustCompile("(?s)<!-- database -->\n```console\n(.*?)
 
 // TestDatabasePage checks that the commands of docs/database.md print what the page shows.
 func TestDatabasePage(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	server, err := url.Parse(postgrestest.Start(t).Database(t))
 	require.NoError(t, err)
@@ -132,8 +131,7 @@ var paymentsBlock = regexp.MustCompile("(?s)<!-- payments -->\n```console\n(.*?)
 
 // TestTutorialPayment checks that the commands of the payment in docs/tutorial.md print what the page shows.
 func TestTutorialPayment(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	source, err := filepath.Abs(filepath.Join("..", ".."))
 	require.NoError(t, err)
 	raw, err := os.ReadFile(filepath.Join(source, "docs", "tutorial.md"))
@@ -187,8 +185,7 @@ func TestTutorialPayment(t *testing.T) {
 
 // TestLimitsPage checks that the table in docs/limits.md matches a node's default limits, and that every metric in it exists.
 func TestLimitsPage(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	_, table, found := strings.Cut(readPage(t, "docs/limits.md"), "<!-- limits -->\n")
 	require.True(t, found)

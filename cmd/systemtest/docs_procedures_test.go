@@ -19,18 +19,11 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// beginProcedureTest skips the test in short and race runs, and otherwise makes it parallel.
-func beginProcedureTest(t *testing.T) {
-	t.Helper()
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
-	t.Parallel()
-}
-
 // TestMoveAsWritten checks that the documented move by a backup loses nothing, even if the old node is started again with its old
 // flags.
 func TestMoveAsWritten(t *testing.T) {
-	beginProcedureTest(t)
+	testenv.Deep(t)
+	t.Parallel()
 	o := newOperator(t)
 	o.substitute("NEW", filepath.Join(o.home, "new"))
 	const old = "--name old -m user,order" + joinFlags
@@ -57,7 +50,8 @@ func TestMoveAsWritten(t *testing.T) {
 
 // TestMoveUndone checks that holon backup --move can be undone by moving the replaced files back.
 func TestMoveUndone(t *testing.T) {
-	beginProcedureTest(t)
+	testenv.Deep(t)
+	t.Parallel()
 	o := newOperator(t)
 	o.startNode("--name shop")
 	o.startOrders()
@@ -72,7 +66,8 @@ func TestMoveUndone(t *testing.T) {
 
 // TestBackUpStoppedAsWritten checks that the documented backup of a killed node has every acknowledged order.
 func TestBackUpStoppedAsWritten(t *testing.T) {
-	beginProcedureTest(t)
+	testenv.Deep(t)
+	t.Parallel()
 	o := newOperator(t)
 	o.startNode("--name shop")
 	o.startOrders()
@@ -97,7 +92,8 @@ func TestBackUpStoppedAsWritten(t *testing.T) {
 
 // TestRestoreAsWritten checks that the documented restores lose exactly the changes between the backup and the stop.
 func TestRestoreAsWritten(t *testing.T) {
-	beginProcedureTest(t)
+	testenv.Slow(t)
+	t.Parallel()
 	for _, c := range []struct {
 		name, heading, only string
 		says                string
@@ -126,7 +122,8 @@ func TestRestoreAsWritten(t *testing.T) {
 
 // TestRestoreBesideOtherNodes checks that order can be restored while the node of user keeps running in the same data dir.
 func TestRestoreBesideOtherNodes(t *testing.T) {
-	beginProcedureTest(t)
+	testenv.Deep(t)
+	t.Parallel()
 	o := newOperator(t)
 	o.substitute("holon backup", "holon backup --node order")
 	o.startNode("--name front -m gateway,registry,user")
@@ -140,7 +137,8 @@ func TestRestoreBesideOtherNodes(t *testing.T) {
 
 // TestCompactAsWritten checks that the documented commands for a stopped node's data lose nothing.
 func TestCompactAsWritten(t *testing.T) {
-	beginProcedureTest(t)
+	testenv.Deep(t)
+	t.Parallel()
 	o := newOperator(t)
 	o.startNode("--name shop")
 	o.startOrders()
@@ -153,7 +151,8 @@ func TestCompactAsWritten(t *testing.T) {
 
 // TestDrainAsWritten checks that the documented drain and a restart of the only node of a module on SQLite lose nothing.
 func TestDrainAsWritten(t *testing.T) {
-	beginProcedureTest(t)
+	testenv.Deep(t)
+	t.Parallel()
 	o := newOperator(t)
 	o.substitute("NODE", "a")
 	o.startNode("--name gateway -m gateway,registry")
@@ -167,7 +166,7 @@ func TestDrainAsWritten(t *testing.T) {
 // TestMovePageOnOneMachine checks that the commands of docs/split.md move a module to another node under load, and that the
 // module can move back.
 func TestMovePageOnOneMachine(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	o := newOperator(t)
 	o.startNode("--name a")
@@ -186,7 +185,8 @@ func TestMovePageOnOneMachine(t *testing.T) {
 // TestMovePageToAnotherMachine checks the documented move to a node with its own data dir, and the return to the source's copy after
 // that node is lost.
 func TestMovePageToAnotherMachine(t *testing.T) {
-	beginProcedureTest(t)
+	testenv.Deep(t)
+	t.Parallel()
 	o := newOperator(t)
 	o.startNode("--name a")
 	o.startOrders()
@@ -208,8 +208,7 @@ func TestMovePageToAnotherMachine(t *testing.T) {
 
 // TestSplitPage checks the steps of docs/split.md: the meter, holon chaos with the page's two scripts, and the move.
 func TestSplitPage(t *testing.T) {
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	requireTools(t, "curl", "jq")
 	o := newOperator(t)
@@ -246,7 +245,8 @@ func worldReadableDir(t *testing.T) string {
 // TestSystemdAsWritten checks that the documented commands work when root runs them for a node of the service's user. The test stands
 // in for systemctl.
 func TestSystemdAsWritten(t *testing.T) {
-	beginProcedureTest(t)
+	testenv.Deep(t)
+	t.Parallel()
 	if os.Getuid() != 0 {
 		t.Skip("only root can run a program as another user")
 	}

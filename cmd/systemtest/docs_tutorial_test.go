@@ -34,8 +34,7 @@ func tutorialBlocks(t *testing.T) []consoleBlock {
 
 // TestTutorial checks that the tutorial's commands print what the page shows, and that the README starts the same three nodes.
 func TestTutorial(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	requireTools(t, "bash", "curl", "sed")
 	blocks := tutorialBlocks(t)

@@ -21,7 +21,7 @@ import (
 
 // TestParkedEvents checks that the events commands list, explain, retry and drop deliveries that a subscriber has refused.
 func TestParkedEvents(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	o := startClerkNode(t)
 	o.clerk.refuses.Store(true)
@@ -66,7 +66,7 @@ func TestParkedEvents(t *testing.T) {
 
 // TestReplayedEvents checks that a replay reaches only subscribers that allow it, once, and leaves correct data unchanged.
 func TestReplayedEvents(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	o := startClerkNode(t)
 	id := o.placeOrders(3)
@@ -97,7 +97,7 @@ func TestReplayedEvents(t *testing.T) {
 
 // TestEventPages checks that the list of events can be read page by page, through the admin API and the command.
 func TestEventPages(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Deep(t)
 	t.Parallel()
 	o := startClerkNode(t)
 	o.placeOrders(3)
@@ -127,7 +127,7 @@ func TestEventPages(t *testing.T) {
 
 // TestEventToken checks that event payloads and changes require the admin token, and that lists do not.
 func TestEventToken(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Deep(t)
 	t.Parallel()
 	o := startClerkNode(t)
 	o.placeOrders(1)
@@ -165,7 +165,7 @@ func TestEventToken(t *testing.T) {
 // TestInvalidEventRequests checks that the admin port rejects invalid requests about events. Above all, a misspelled filter must not
 // be ignored.
 func TestInvalidEventRequests(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	o := startClerkNode(t)
 	admin := &apiClient{t: t, url: "http://" + o.admin, token: o.adminToken}
@@ -210,7 +210,7 @@ func TestInvalidEventRequests(t *testing.T) {
 
 // TestEventsDue checks that holon events due lists timers, publishes one at once, and cancels another.
 func TestEventsDue(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	o := startClerkNode(t)
 	require.Equal(t, "node n1 has no events to publish later\n", o.runCommand(0, "events", "due"))
@@ -235,7 +235,7 @@ func TestEventsDue(t *testing.T) {
 
 // TestSchedules checks that holon schedules runs a schedule on demand and shows its result.
 func TestSchedules(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	o := startClerkNode(t)
 	require.Regexp(t, `clerk\.accounts +30 2 \* \* \* +Europe/Berlin +\S+Z +- +-\n$`, o.runCommand(0, "schedules", "ls"))
@@ -252,7 +252,7 @@ func TestSchedules(t *testing.T) {
 
 // TestEventsTail checks that holon events tail prints past events and then new ones, until it is cancelled or the node stops.
 func TestEventsTail(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Deep(t)
 	t.Parallel()
 	o := startClerkNode(t)
 	o.placeOrders(2)
@@ -302,8 +302,7 @@ func TestEventsTail(t *testing.T) {
 
 // TestWaitingEvents checks that events for a module that does not run wait, can be dropped, and are delivered once the module runs.
 func TestWaitingEvents(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	dir := t.TempDir()
 	alone := start(t, dir, "-m", "user,gateway")

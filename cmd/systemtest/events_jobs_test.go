@@ -170,8 +170,6 @@ func (s *jobSystem) awaitRows(count int, filter ...string) []admin.NodeEvent {
 }
 
 func onSQLiteAndTwoReplicas(t *testing.T, test func(t *testing.T, replicas int)) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
 	t.Parallel()
 	for name, replicas := range map[string]int{"SQLite": 1, "PostgreSQL": 2} {
 		t.Run(name, func(t *testing.T) { t.Parallel(); test(t, replicas) })
@@ -187,6 +185,7 @@ func respondByKind(ctx context.Context, kind string) string {
 }
 
 func TestCodeAndOperatorsSteerJobs(t *testing.T) {
+	testenv.Slow(t)
 	onSQLiteAndTwoReplicas(t, func(t *testing.T, replicas int) {
 		s := startJobSystem(t, replicas, respondByKind)
 		for _, kind := range []string{"permanent", "canceled", "snooze"} {
@@ -212,6 +211,7 @@ func TestCodeAndOperatorsSteerJobs(t *testing.T) {
 }
 
 func TestRetryWarnsOfLaterEvents(t *testing.T) {
+	testenv.Deep(t)
 	onSQLiteAndTwoReplicas(t, func(t *testing.T, replicas int) {
 		results := make(chan string, 2)
 		results <- "permanent"
@@ -233,6 +233,7 @@ func TestRetryWarnsOfLaterEvents(t *testing.T) {
 }
 
 func TestOneTopicDoesNotHoldAnother(t *testing.T) {
+	testenv.Deep(t)
 	onSQLiteAndTwoReplicas(t, func(t *testing.T, replicas int) {
 		s := startJobSystem(t, replicas, respondByKind)
 		s.publish("mail", "down", 2000)
@@ -255,8 +256,7 @@ func TestOneTopicDoesNotHoldAnother(t *testing.T) {
 
 // The jobs that fail show that a result also reaches a relay which has taken the event over meanwhile.
 func TestJoiningReplicasRepeatNoJob(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	s := startJobSystem(t, 2, func(_ context.Context, kind string) string {
 		if kind != "parked" {
@@ -277,6 +277,7 @@ func TestJoiningReplicasRepeatNoJob(t *testing.T) {
 
 // The innocent jobs take longer than the job that kills their process.
 func TestJobThatKillsItsProcessIsParked(t *testing.T) {
+	testenv.Deep(t)
 	onSQLiteAndTwoReplicas(t, func(t *testing.T, replicas int) {
 		s := startJobSystem(t, replicas, func(_ context.Context, kind string) string {
 			<-time.After(map[string]time.Duration{"crash": 500 * time.Millisecond, "innocent": time.Second}[kind])

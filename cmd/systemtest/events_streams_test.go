@@ -58,8 +58,7 @@ func programWithStreams() program.Program {
 // TestStreamsOfAllReplicasGetEveryEvent checks that the streams on each of two replicas get the events of both. A third gateway runs a
 // program without the watchers.
 func TestStreamsOfAllReplicasGetEveryEvent(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	path, err := exec.LookPath("holon-live")
 	require.NoError(t, err)

@@ -22,8 +22,7 @@ import (
 
 // TestWebhooksOfStripeAndGitHub uses the manual's type for Stripe. It sends other types of events, and requests that are too large.
 func TestWebhooksOfStripeAndGitHub(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	type Payment struct {
 		Data struct {

@@ -13,6 +13,7 @@ import (
 
 // One kill hits a run before and after each step and undo, and runs that wait.
 func TestFlowSurvivesKillAtEveryPoint(t *testing.T) {
+	testenv.Slow(t)
 	beginFlowTest(t)
 	twoAtATime(t, flowEngines, func(t *testing.T, engine string) {
 		s := newFlowShop(t, engine)

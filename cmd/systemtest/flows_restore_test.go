@@ -32,6 +32,7 @@ func backUpCheckout(s *flowShop) (restore func()) {
 }
 
 func TestFlowRestoreRefundsNoShippedOrder(t *testing.T) {
+	testenv.Deep(t)
 	beginFlowTest(t)
 	twoAtATime(t, flowEngines, func(t *testing.T, engine string) {
 		s, shipped := newFlowShop(t, engine), flowOrder{"paid", "await"}

@@ -64,8 +64,7 @@ const (
 
 // TestCorpusOfRequests checks that the gateway forwards only unambiguous requests, and no header that a client has forged.
 func TestCorpusOfRequests(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	all := []*corpusRoute{
 		{name: "plain", settings: "path: '/flat/{rest...}', strip: /flat, auth: none", prefix: []string{"/flat"}},

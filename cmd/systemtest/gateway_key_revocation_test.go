@@ -14,8 +14,7 @@ import (
 
 // TestKeyIsRevoked checks that a gateway on another node refuses a revoked API key within 5 s.
 func TestKeyIsRevoked(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	s := startSplit(t, t.TempDir())
 	ada := &apiClient{t: t, url: s.gateway.URL}

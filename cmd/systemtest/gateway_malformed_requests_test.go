@@ -21,8 +21,7 @@ import (
 
 // TestMalformedRequests checks that 10,000 malformed requests cause no 5xx, panic or leak, and that a valid request still succeeds.
 func TestMalformedRequests(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	const clients, warm, all = 4, 2000, 10_000
 	node := start(t, t.TempDir())

@@ -18,7 +18,7 @@ import (
 // TestOneOfTwoUpstreamsFails checks that at most 10 errors reach 10 clients when one of two upstreams returns only 500. That upstream
 // must get requests again within 35 s of its recovery.
 func TestOneOfTwoUpstreamsFails(t *testing.T) {
-	t.Parallel()
+	testenv.Deep(t) // not parallel: it checks a promised duration
 	good, bad := newFakeUpstream(t, respondOK), newFakeUpstream(t, respond500)
 	node := startGatewayTo(t, "", good, bad)
 	var seen statusCounts
@@ -39,6 +39,7 @@ func TestOneOfTwoUpstreamsFails(t *testing.T) {
 
 // TestRetryBudget checks that retries stay within the budget, and requests go on, when both upstreams fail 30% of the time.
 func TestRetryBudget(t *testing.T) {
+	testenv.Deep(t)
 	t.Parallel()
 	var n atomic.Int64
 	third := func(w http.ResponseWriter, r *http.Request) {
@@ -164,9 +165,8 @@ func TestSlowConnections(t *testing.T) {
 
 // TestRateLimitIsPerClient checks that a client at fifty times its rate limit causes no 429 for nine clients within theirs.
 func TestRateLimitIsPerClient(t *testing.T) {
+	testenv.Deep(t)
 	t.Parallel()
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
 	dir := t.TempDir()
 	file := writeConfig(t, dir, "gateway: {rate_limits: [{name: orders, requests: 10, per: 1s, for: ['module:order']}]}")
 	node := start(t, dir, "--config", file)

@@ -56,8 +56,7 @@ func TestRateLimitForUnknownRoute(t *testing.T) {
 // TestReloadUnderLoad checks that 100 reloads of the routes, by command and by SIGHUP, fail no request, and that an invalid file
 // changes nothing.
 func TestReloadUnderLoad(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	up := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "here") }))
 	t.Cleanup(up.Close)
@@ -121,8 +120,7 @@ func TestReloadUnderLoad(t *testing.T) {
 
 // TestExplainExternalRoute checks that holon explain shows a configured route, its upstreams, and why some are avoided.
 func TestExplainExternalRoute(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	good := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "here") }))
 	t.Cleanup(good.Close)
@@ -149,7 +147,7 @@ func TestExplainExternalRoute(t *testing.T) {
 
 // TestTLS checks that the public port serves TLS, picks up a new certificate, and keeps it if the file becomes invalid.
 func TestTLS(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	dir := t.TempDir()
 	first := writeCertificate(t, dir, "first.example")
@@ -176,8 +174,7 @@ func TestTLS(t *testing.T) {
 // TestOwnPortsCannotBeUpstreams checks that neither a lease nor a route can point to a node's own ports. Another node's public port is
 // allowed.
 func TestOwnPortsCannotBeUpstreams(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	dir := t.TempDir()
 	file := writeConfig(t, dir, "gateway: {}")
@@ -229,7 +226,7 @@ func TestOwnPortsCannotBeUpstreams(t *testing.T) {
 // TestRevokedKeysEndTheirStreams checks that revoking an API key ends its registry watch and its proxied stream, but not an anonymous
 // stream.
 func TestRevokedKeysEndTheirStreams(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Deep(t)
 	t.Parallel()
 	up := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_ = http.NewResponseController(w).Flush()

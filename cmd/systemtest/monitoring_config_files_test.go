@@ -41,8 +41,7 @@ func shippedAlerts(t *testing.T) []alertRule {
 // TestAlertRules checks that each shipped alert fires on a bad 90 minutes of metrics, and not on similar good ones. Series have a
 // value for each minute, and time() counts from 0.
 func TestAlertRules(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	requireTools(t, "promtool")
 	t.Parallel()
 	type series = map[string]string

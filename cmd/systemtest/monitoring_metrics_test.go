@@ -22,8 +22,7 @@ import (
 
 // TestIdleNodeHasFewSeries checks that a node without clients has fewer than 400 series after repeated probes and scrapes.
 func TestIdleNodeHasFewSeries(t *testing.T) {
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	rounds := 3
 	if testenv.Proving() {
@@ -82,8 +81,7 @@ func metricSignatures(metrics string) (lines []string) {
 
 // TestMetricsKeepTheirNames checks that every series which release 0.5 showed after the same requests still exists.
 func TestMetricsKeepTheirNames(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	nodes := startGroups(t, binary, []string{"gateway,registry,user", "order"})
 	ada := &apiClient{t: t, url: nodes[0].URL}
@@ -165,8 +163,7 @@ func TestMetricsOfTheNode(t *testing.T) {
 
 // TestCapacityInUse checks that a blocked order shows as used capacity in each limit on its path.
 func TestCapacityInUse(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	database := newDatabase(t)
 	nodes := startGroups(t, binary, []string{"gateway,registry,user", "order"}, "--database", database)

@@ -46,12 +46,11 @@ type monitoredCluster struct {
 // TestShippedQueries checks that every query of the alerts, the dashboard and the autoscalers matches real series. The replicas have
 // had orders, repeats, failures and slow jobs.
 func TestShippedQueries(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	requireTools(t, "prometheus", "promtool")
-	t.Parallel()
 	program, err := goBuild("../../docs/examples/invoices", "holon-with-invoice")
 	require.NoError(t, err)
+	t.Parallel()
 	m := &monitoredCluster{t: t, program: program, dir: t.TempDir(), database: postgrestest.Database(t)}
 	runBinary(t, program, "db", "init", m.database)
 	ada := &apiClient{t: t, url: m.start("gateway-1", "gateway,registry", "HOLON_GUARDED_MODULES=order").URL}

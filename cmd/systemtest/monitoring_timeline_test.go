@@ -42,7 +42,7 @@ func awaitTimeline(t *testing.T, n *process, traceID, text string, args ...strin
 
 // TestTimelineAcrossNodes places an order on three nodes, on both engines. Each node, the command and the agents' tool show all of it.
 func TestTimelineAcrossNodes(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Deep(t)
 	t.Parallel()
 	for _, engine := range []string{"sqlite", "postgres"} {
 		t.Run(engine, func(t *testing.T) {
@@ -81,7 +81,7 @@ func TestTimelineAcrossNodes(t *testing.T) {
 
 // TestTimelineFollowsTimersAndWebhooks places an order that sets a timer. A webhook then disputes the order, and its refund is parked.
 func TestTimelineFollowsTimersAndWebhooks(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Deep(t)
 	checkout, err := goBuild("testdata/checkout", "checkout")
 	require.NoError(t, err)
 	t.Parallel()
@@ -131,7 +131,7 @@ func TestTimelineFollowsTimersAndWebhooks(t *testing.T) {
 
 // TestTimelineKeepsNoSecrets uses passwords, tokens and a mailed link, and then reads all that the node has kept.
 func TestTimelineKeepsNoSecrets(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	node := start(t, t.TempDir(), "--keep-requests", "50", "--log-level", "debug")
 	ada := &apiClient{t: t, url: node.URL}
@@ -163,7 +163,7 @@ func TestTimelineKeepsNoSecrets(t *testing.T) {
 // TestKeptRequestsChangeNothingOutside checks that a collector gets the same spans as without keep_requests, and that a service behind
 // the gateway is not told to drop its spans.
 func TestKeptRequestsChangeNothingOutside(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Deep(t)
 	t.Parallel()
 	c := startCollector(t)
 	node := startWithEnv(t, []string{"OTEL_EXPORTER_OTLP_ENDPOINT=" + c.URL}, t.TempDir(), "--keep-requests", "50")

@@ -67,7 +67,7 @@ func (c *spanCollector) find(trace string) map[string]*tracepb.Span {
 
 // TestTraces checks that a client's trace continues through the gateway and the call of order to the handler of its event.
 func TestTraces(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Concurrent(t)
 	t.Parallel()
 	c := startCollector(t)
 	node := startWithEnv(t, []string{"OTEL_EXPORTER_OTLP_ENDPOINT=" + c.URL, "OTEL_SERVICE_NAME=shop"}, t.TempDir())

@@ -182,8 +182,7 @@ func (o *moveFaultFixture) requireRecoveryHint(away, other *moveNode) {
 // TestMoveSurvivesFaults checks that a move loses no data when a process is killed or the network is cut at any step. Under make
 // prove, HOLON_TEST_STEPS=held,whole selects steps.
 func TestMoveSurvivesFaults(t *testing.T) {
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	if !testenv.Proving() {
 		o := newMoveFaultFixture(t)

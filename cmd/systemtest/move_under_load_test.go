@@ -65,7 +65,7 @@ func (s *moveCluster) restart(nodes ...*moveNode) {
 // The figure in docs/performance.md is from one run of the long form, which moves order there and back 20 times. Both data dirs are on
 // one disk, and the gateway runs on the source.
 func TestMoveOutOfOneProcess(t *testing.T) {
-	testenv.Proof(t)
+	testenv.Slow(t)
 	t.Parallel()
 	s := newMoveCluster(t)
 	s.lan = newLAN(t)
@@ -85,8 +85,7 @@ func TestMoveOutOfOneProcess(t *testing.T) {
 
 // TestMoveBehindAGateway checks that a gateway on a third node follows the moves of every module without a failed request.
 func TestMoveBehindAGateway(t *testing.T) {
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	s := newMoveCluster(t)
 	g, a, b := s.add("g", "gateway"), s.add("a", "order,registry,reminder,user"), s.add("b", "none")
@@ -163,8 +162,7 @@ func (s *moveCluster) moveTimers(client *apiClient, a, b *moveNode) {
 
 // TestMoveWithoutACopy checks moves under load that copy no data: within one data dir, and on PostgreSQL.
 func TestMoveWithoutACopy(t *testing.T) {
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	prove := func(s *moveCluster, flags ...string) {
 		g, a, b := s.add("g", "gateway,registry,user", flags...), s.add("a", "order", flags...), s.add("b", "none", flags...)

@@ -18,8 +18,7 @@ import (
 // connections or take 200 ms, and sign-ins keep the core busy at first. The test is not parallel, because beside other tests the node
 // might really lack CPU.
 func TestNothingIsShedBelowCapacity(t *testing.T) {
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	slow := newFakeUpstream(t, func(w http.ResponseWriter, r *http.Request) {
 		<-time.After(200 * time.Millisecond)
 		respondOK(w, r)
@@ -58,8 +57,7 @@ func TestNothingIsShedBelowCapacity(t *testing.T) {
 
 // TestFewDescriptors checks that a node keeps working when clients open more connections than it has file descriptors.
 func TestFewDescriptors(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	limited := func(c *exec.Cmd) {
 		c.Args = append([]string{"sh", "-c", `ulimit -n 300; exec "$0" "$@"`, c.Path}, c.Args[1:]...)

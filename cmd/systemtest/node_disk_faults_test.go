@@ -23,8 +23,7 @@ import (
 
 // TestFullDisk checks that a node on a low or full disk refuses writes with a clear error, serves reads, and recovers by itself.
 func TestFullDisk(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	t.Run("low", checkLowDisk)
 	t.Run("full", checkFullDisk)
@@ -217,8 +216,7 @@ func (p *process) awaitMetric(line string) {
 // TestDataDirOfAnotherUser checks that a node explains how to fix a data dir that its user may not write. The node runs as the user of
 // the image.
 func TestDataDirOfAnotherUser(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	if os.Getuid() != 0 {
 		t.Skip("only root can run a program as another user")

@@ -100,8 +100,7 @@ const (
 
 // TestRestartUnderOverload checks that no request fails when the only node of a module restarts while its gateway is saturated.
 func TestRestartUnderOverload(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	s := startSplit(t, t.TempDir())
 	ada := &apiClient{t: t, url: s.gateway.URL}
 	id := ada.register("ada@example.com")

@@ -22,8 +22,7 @@ import (
 // TestCrashes checks that ten kills under load lose or double no order, and that each event takes effect once. The clients retry with
 // idempotency keys.
 func TestCrashes(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	const kills = 10
 	dir := t.TempDir()
@@ -43,8 +42,7 @@ func TestCrashes(t *testing.T) {
 //
 // The times in docs/performance.md are medians of 100 restarts in a cluster of three nodes.
 func TestModuleRestartsUnderLoad(t *testing.T) {
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	for _, row := range []struct {
 		name         string

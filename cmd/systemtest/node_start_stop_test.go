@@ -63,7 +63,7 @@ func TestDataSurvivesKill(t *testing.T) {
 
 // TestSecondSignal checks that a second signal cuts short a stop that waits for a request.
 func TestSecondSignal(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	one := start(t, t.TempDir())
 	conn, err := net.Dial("tcp", strings.TrimPrefix(one.URL, "http://"))
@@ -87,7 +87,7 @@ func TestSecondSignal(t *testing.T) {
 
 // TestSignalWhileStarting checks that a signal cancels a start that waits for a database lock.
 func TestSignalWhileStarting(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Deep(t)
 	t.Parallel()
 	dir := t.TempDir()
 	node := start(t, dir)
@@ -110,7 +110,7 @@ func TestSignalWhileStarting(t *testing.T) {
 
 // TestDataDirInUse checks that a second process cannot open a module's data, and that its error names the node that has it.
 func TestDataDirInUse(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	dir := t.TempDir()
 	start(t, dir)
@@ -123,8 +123,7 @@ func TestDataDirInUse(t *testing.T) {
 
 // TestPorts checks that a busy default port falls back to another one, and that a busy configured port is an error.
 func TestPorts(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	one := start(t, t.TempDir())
 	taken := strings.TrimPrefix(one.URL, "http://")
@@ -150,8 +149,7 @@ func urlPort(t *testing.T, url string) int {
 // TestGatewayUsesStoredKeys checks that a gateway without the user module verifies tokens with the keys of an earlier run, and returns
 // 503 if it has none.
 func TestGatewayUsesStoredKeys(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	dir := t.TempDir()
 	alone := start(t, dir, "-m", "gateway")
@@ -175,9 +173,7 @@ func TestGatewayUsesStoredKeys(t *testing.T) {
 // TestStopCountsDown checks that a stopping node serves until the load balancer's grace period ends, finishes an incoming request, and
 // logs what it waits for.
 func TestStopCountsDown(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
-	t.Parallel()
+	testenv.Deep(t) // not parallel: it checks a promised duration
 	dir := t.TempDir()
 	node := start(t, dir, "--lb-grace", "2s")
 	ada := &apiClient{t: t, url: node.URL}
@@ -225,7 +221,7 @@ func TestStopCountsDown(t *testing.T) {
 // TestStoppedNodesLeaveNoGoroutines checks that stopped nodes leak no goroutines. It runs a cluster on SQLite and PostgreSQL in this
 // process, and TestMain checks for leaks after all tests.
 func TestStoppedNodesLeaveNoGoroutines(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Concurrent(t)
 	t.Parallel()
 	front, back := &inProcessNode{apiClient: apiClient{t: t}, program: testedProgram}, &inProcessNode{apiClient: apiClient{t: t}, program: testedProgram}
 	front.start(t, "modules: [gateway, registry, user]")
@@ -243,8 +239,7 @@ func TestStoppedNodesLeaveNoGoroutines(t *testing.T) {
 // TestSlowStorageOpen checks that a node which takes minutes to check a store's references reports that, and stops at once on a
 // signal.
 func TestSlowStorageOpen(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	dir := t.TempDir()
 	start(t, dir).Stop()

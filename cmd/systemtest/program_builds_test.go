@@ -18,8 +18,7 @@ import (
 // TestShippedBinary checks that cmd/holon, built as the Makefile does, has its version and hashes passwords at full cost. Other tests
 // run this test binary in its place.
 func TestShippedBinary(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	shipped, err := goBuild("../holon", "holon-shipped", "-ldflags", "-s -w -X main.version=9.8.7")
 	require.NoError(t, err)
 	out, err := exec.CommandContext(t.Context(), shipped, "version").CombinedOutput()
@@ -48,7 +47,6 @@ func TestVersionOfTheBuild(t *testing.T) {
 // generated files in configs/examples then need make generate.
 func TestAddedModulePassesTests(t *testing.T) {
 	testenv.LongProof(t)
-	testenv.SkipIfRace(t)
 	t.Setenv("HOLON_TEST_LONG", "") // the inner run is a short one
 	marketBinary(t)
 	out, err := exec.CommandContext(t.Context(), "go", "test", "-short", "-vet=off", "-v", "-skip", "TestReferenceFile|TestDeployExamplesAreGenerated",

@@ -34,7 +34,7 @@ type programChange struct {
 	final, waits bool
 	// receipts names the module that has the receipts afterwards, and feeNode the modules that replace fee and till on their node.
 	receipts, feeNode string
-	// quick is a layout in which make check runs the change too. make prove runs all.
+	// quick is a layout in which make deep runs the change too. make prove runs all.
 	quick string
 }
 
@@ -84,8 +84,7 @@ var programChanges = []programChange{
 // TestProgramChanges deploys each change and goes back, with loans before and after every step. No loan may cost another price, or be charged
 // twice, and in the end every loan is charged.
 func TestProgramChanges(t *testing.T) {
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	for _, layout := range []string{oneProcess, mixedNodes, replicas} {
 		for _, c := range programChanges {
@@ -155,7 +154,7 @@ func programChangeNamed(name string) programChange {
 
 // TestAcceptedLosses checks that a refusal has the counts and the flag, and what becomes of a waiting event with that flag.
 func TestAcceptedLosses(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Deep(t)
 	t.Parallel()
 	refuse := func(t *testing.T, change, names string) *runningLibrary {
 		l := newLibrary(t, oneProcess, programChange{})
@@ -198,8 +197,7 @@ func TestAcceptedLosses(t *testing.T) {
 
 // TestRenameInTwoReleases follows the recipe of docs/change.md for a request, a reply and an event at once. No loan may fail.
 func TestRenameInTwoReleases(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	l := newLibrary(t, mixedNodes, programChange{})
 	all, accept := len(l.nodes), "--accept=loan.made:cents,loan.overdue:cents,loan.make.request:cents,loan.make.reply:cents"
@@ -220,7 +218,7 @@ func TestRenameInTwoReleases(t *testing.T) {
 }
 
 func TestCheckOfABackup(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	l := newLibrary(t, oneProcess, programChange{})
 	l.settle()
@@ -241,7 +239,7 @@ func TestCheckOfABackup(t *testing.T) {
 
 // TestTimerOfANewTopic checks that the timer fires while the replica that leads lacks its topic.
 func TestTimerOfANewTopic(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Deep(t)
 	t.Parallel()
 	l := newStoppedLibrary(t, replicas, programChange{})
 	require.True(t, l.replace(0, ""))
@@ -257,8 +255,7 @@ func TestTimerOfANewTopic(t *testing.T) {
 // TestKillWhileBoundariesMove kills a node at some moment after it has begun to change its databases. The release before must then have all
 // rows or refuse to start, and the new release must have all rows. Moment 0 is a start on an empty database instead.
 func TestKillWhileBoundariesMove(t *testing.T) {
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	moments := []int{0, 6}
 	if testenv.Proving() {
@@ -307,7 +304,6 @@ func (l *runningLibrary) killDeployAfter(delay time.Duration) {
 // TestTrialOfAGigabyte logs how long check and a start take to try migrations on a copy of 1 GB, and how long a request waits meanwhile.
 func TestTrialOfAGigabyte(t *testing.T) {
 	testenv.LongProof(t)
-	testenv.SkipIfRace(t)
 	const rows = `WITH RECURSIVE ids (id) AS (VALUES (1) UNION ALL SELECT id + 1 FROM ids WHERE id < 4000000) INSERT INTO `
 	note := ` SELECT id, '` + strings.Repeat("x", 220) + `' FROM ids`
 	for _, layout := range []string{oneProcess, onePostgresNode} {

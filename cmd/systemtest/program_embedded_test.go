@@ -41,7 +41,7 @@ func startGuestModules(t *testing.T, settings map[string]string, names ...string
 
 // TestEmbeddedNodeOnARecreatedDatabase follows the advice of refused starts. It is not parallel, because it sets a variable.
 func TestEmbeddedNodeOnARecreatedDatabase(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	settings := embeddedSettings(t, t.TempDir())
 	settings["database"] = postgrestest.Database(t)
 	start := func(newStore string) (string, error) {
@@ -70,7 +70,7 @@ func TestEmbeddedNodeOnARecreatedDatabase(t *testing.T) {
 }
 
 func TestStockBinaryKnowsTheModulesOfAnEmbeddedNode(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Deep(t)
 	dir, config := t.TempDir(), filepath.Join(t.TempDir(), "holon.yaml")
 	settings := embeddedSettings(t, dir)
 	settings["modules"] = "app,gateway"
@@ -103,7 +103,7 @@ func TestStockBinaryKnowsTheModulesOfAnEmbeddedNode(t *testing.T) {
 
 // TestForeignKeysOfAMovedTable checks that a start names the keys in both directions, and that they cannot leave a restore half done.
 func TestForeignKeysOfAMovedTable(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Deep(t)
 	t.Parallel()
 	database, dir, settings := postgrestest.Database(t), t.TempDir(), embeddedSettings(t, t.TempDir())
 	settings["database"] = database

@@ -100,8 +100,7 @@ func (f onStop) Stop()                     { f() }
 // TestModuleLifecycleHooks checks that a module's hooks run on every start, restart and stop, and that a failed start or a stuck stop
 // is reported.
 func TestModuleLifecycleHooks(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	path, err := exec.LookPath("shop-with-hooks")
 	require.NoError(t, err)

@@ -96,8 +96,7 @@ func marketBinary(t *testing.T) string {
 
 // TestModuleTestAsShown checks that the module test which docs/testing.md shows passes.
 func TestModuleTestAsShown(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	marketBinary(t)
 	run := filepath.Join(t.TempDir(), "market.test")
 	out, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-overlay", filepath.Join(buildDir, "overlay.json"), "-o", run, "holon/modules/market").CombinedOutput()
@@ -121,8 +120,7 @@ func runMarketCommand(t *testing.T, args ...string) (int, string) {
 // TestHandlerModulePlacements checks that an unmodified HTTP application gives the same responses beside the gateway and on its own
 // node. It uses three groupings of holon's modules, and all of them under make prove.
 func TestHandlerModulePlacements(t *testing.T) {
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	program := marketBinary(t)
 	var mu sync.Mutex
 	results := make(map[string][]string)
@@ -224,8 +222,7 @@ func recordMarketResponses(t *testing.T, base string) (responses []string) {
 // TestHandlerModuleRollingStop checks that no request fails while the nodes of an HTTP application are drained and replaced, even the
 // last one.
 func TestHandlerModuleRollingStop(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	program := marketBinary(t)
 	nodes := startGroups(t, program, []string{"gateway,order,registry,user", "market", "market"})
@@ -279,8 +276,7 @@ func TestHandlerModuleRollingStop(t *testing.T) {
 // TestHandlerModuleUnhealthy checks that requests avoid an HTTP application that fails its health check, that commands show this, and
 // that it can recover.
 func TestHandlerModuleUnhealthy(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	nodes := startGroups(t, marketBinary(t), []string{"gateway,market,registry,user,order", "market"})
 	ada := &apiClient{t: t, url: nodes[0].URL}

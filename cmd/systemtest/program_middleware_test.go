@@ -13,8 +13,7 @@ import (
 
 // TestMiddleware checks that middleware gives the same responses and log lines in one process and in two.
 func TestMiddleware(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	path, err := exec.LookPath("holon-calc")
 	require.NoError(t, err)

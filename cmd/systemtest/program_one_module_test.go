@@ -28,8 +28,7 @@ func pagesProgram(others ...modules.Module) program.Program {
 // TestProgramOfOneModule checks that a program works without the built-in modules, with or without a gateway. A command that needs a
 // missing module must name it.
 func TestProgramOfOneModule(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	for name, gateway := range map[string]bool{"shop": true, "shop-alone": false} {
 		t.Run(name, func(t *testing.T) {

@@ -139,8 +139,7 @@ func startBlog(t *testing.T, env []string, args ...string) *process {
 
 // TestGlobals checks that Go's global logger, metrics and tracer are connected to the node's, unless the program has set them itself.
 func TestGlobals(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	const traceID = "4bf92f3577b34da6a3ce929d0e0e4736"
 	view := func(t *testing.T, node *process) (passedOn string) {
@@ -199,8 +198,7 @@ func TestGlobals(t *testing.T) {
 // TestOwnCommands checks the calls, help, errors and audit log of a program's own commands, through a node that does not run the
 // called module.
 func TestOwnCommands(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	edge, path := startBlog(t, nil, "--modules", "gateway"), blogBinary(t)
 	var at admin.NodeStatus

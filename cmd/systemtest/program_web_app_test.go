@@ -92,8 +92,7 @@ func (b *browser) upload(name string, data []byte) *http.Response {
 // TestGallery checks that a web application with forms, uploads and static files works with default settings, beside the gateway and
 // on its own node.
 func TestGallery(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t) // net/http gives a client that still sends half a second to read its 413
+	testenv.Slow(t)
 	t.Parallel()
 	path, err := exec.LookPath("holon-gallery")
 	require.NoError(t, err)

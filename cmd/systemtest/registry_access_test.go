@@ -21,8 +21,7 @@ import (
 // TestClosedRegistry checks that anonymous_read: false protects every read route of the registry, whether the gateway's node or the
 // registry's sets it.
 func TestClosedRegistry(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	closed := filepath.Join(t.TempDir(), "holon.yaml")
 	require.NoError(t, os.WriteFile(closed, []byte("registry: {anonymous_read: false}"), 0o600))
@@ -101,9 +100,7 @@ func statusOfGet(t *testing.T, url, token string) int {
 // TestRegistryRevoked checks that the leases of a revoked key or a deleted account soon disappear from all registry nodes. The user
 // module runs on a third node.
 func TestRegistryRevoked(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
-	t.Parallel()
+	testenv.Deep(t) // not parallel: it checks a promised duration
 	r := startRegistries(t, 2)
 	good := r.key
 	eve := &apiClient{t: t, url: r.url(1)}

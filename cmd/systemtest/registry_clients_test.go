@@ -27,8 +27,7 @@ import (
 // TestRegistryPrometheus checks that a real Prometheus with the shipped example scrapes holon and a registered instance, until that
 // deregisters. The registry is closed to anonymous readers.
 func TestRegistryPrometheus(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	requireTools(t, "prometheus", "promtool")
 	t.Parallel()
 	shipped := filepath.Join("..", "..", "configs", "examples", "prometheus.yaml")
@@ -77,8 +76,7 @@ func TestRegistryPrometheus(t *testing.T) {
 // TestRegistrySnippets checks that the example lease scripts register, renew at the given interval even after a failure, and
 // deregister when they are stopped.
 func TestRegistrySnippets(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	dir := t.TempDir()
 	node := start(t, dir)

@@ -75,9 +75,7 @@ func TestRegistryFleet(t *testing.T) {
 // TestRegistryGuard checks that the registry keeps all leases, and logs it, when all clients stop renewing at once. That is more
 // likely a network fault than the death of all instances. Under make prove it checks that leases still expire when only a third stops.
 func TestRegistryGuard(t *testing.T) {
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
-	t.Parallel()
+	testenv.Deep(t) // not parallel: it checks a promised duration
 	const ttl, size = 10, 15
 	r := startRegistries(t, 2)
 	h := startLeaseHolders(t, r, size/3, ttl, 2*time.Second)
@@ -124,8 +122,7 @@ func TestRegistryGuard(t *testing.T) {
 // TestRegistryRestartedOneByOne checks that a restarted registry node has all leases when it becomes ready. No client renews
 // meanwhile, so the leases must come from the other nodes.
 func TestRegistryRestartedOneByOne(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	r := startRegistries(t, 3)
 	for i := range 500 {
@@ -146,8 +143,7 @@ func TestRegistryRestartedOneByOne(t *testing.T) {
 // TestRegistryPartition checks that three partitioned registry nodes each accept changes, and agree on all of them after the partition
 // ends.
 func TestRegistryPartition(t *testing.T) {
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	onMachine(t, func(m *machine) {
 		c := startPartitionCluster(m)

@@ -21,8 +21,7 @@ import (
 
 // TestRegistryWatchers checks that many watchers at one gateway each receive every change that is written through another.
 func TestRegistryWatchers(t *testing.T) {
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	size, writes := 200, 5
 	if testenv.Proving() {

@@ -19,8 +19,7 @@ import (
 // TestRollingUpgrade checks that a cluster under load upgrades from the latest release node by node, and goes back, without losing an
 // acknowledged order.
 func TestRollingUpgrade(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	last := buildRelease(t, latestRelease)
 	t.Parallel()
 	checkUpgradeOnBothEngines(t, last)
@@ -46,7 +45,6 @@ func TestRollingUpgrade(t *testing.T) {
 // TestRollingUpgradeFromOlderReleases checks the rolling upgrade and the way back for clusters that have skipped a release.
 func TestRollingUpgradeFromOlderReleases(t *testing.T) {
 	testenv.LongProof(t)
-	testenv.SkipIfRace(t)
 	t.Run("0.1", func(t *testing.T) { // it had no timers and no PostgreSQL
 		checkRollingUpgrade(t, buildRelease(t, "0.1"), binary, []string{"gateway,registry", "user", "order"}, "")
 	})

@@ -62,8 +62,7 @@ func unpackArchive(t *testing.T, archive string) (dir string) {
 
 // TestKeptReleases checks that the current program reads all data that earlier releases wrote to testdata/releases.
 func TestKeptReleases(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	for release := range releaseCommits {
 		settings, err := filepath.Abs(filepath.Join(releaseFolder(release), "holon.yaml"))

@@ -56,7 +56,7 @@ type workRecord struct {
 // TestKeptReleasesFinishTheirWork starts the current program on the data of a node that was killed in the middle of its work. Each run,
 // job, timer and staged event must finish once, with its context values, and each repeated request must get its stored reply.
 func TestKeptReleasesFinishTheirWork(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	for release := range releaseCommits {
 		if slices.Contains([]string{"0.1", "0.2", "0.3", "0.4"}, release) {

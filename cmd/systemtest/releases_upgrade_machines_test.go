@@ -15,8 +15,7 @@ import (
 // machines. After each step, a user who is unknown to order places an order. So order calls user, which must accept the signature
 // whichever release has made or forwarded it.
 func TestMachinesAreUpgraded(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	before := buildRelease(t, latestRelease)
 	t.Parallel()
 	onMachine(t, func(m *machine) {

@@ -25,8 +25,6 @@ type movePair struct {
 // startFirstNode starts node a, and places one order.
 func startFirstNode(t *testing.T, continuous bool) *movePair {
 	t.Helper()
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
 	t.Parallel()
 	n := &movePair{sequenceNodes: newSequenceNodes(t, continuous)}
 	n.start("a")
@@ -67,6 +65,7 @@ func (n *movePair) requireOrders(count int) {
 // TestRestoreFromBeforeAMove checks that a node which is restored from a backup older than a move leaves the moved module on its new
 // node.
 func TestRestoreFromBeforeAMove(t *testing.T) {
+	testenv.Slow(t)
 	n := startFirstNode(t, false)
 	monday, _ := n.backUp("a")
 	n.start("b")
@@ -90,6 +89,7 @@ func TestRestoreFromBeforeAMove(t *testing.T) {
 
 // TestRestoreFromAfterAMove checks that the source and the target of a move can each be restored from their own backup.
 func TestRestoreFromAfterAMove(t *testing.T) {
+	testenv.Deep(t)
 	n := startFirstNode(t, false)
 	n.start("b")
 	n.mustRun("a", "move", "order", "--to", "b")
@@ -113,6 +113,7 @@ func TestRestoreFromAfterAMove(t *testing.T) {
 // TestRestoreWithUnusedStore checks that a backup leaves out a module whose file the node has but does not run, and that the restore
 // reports it.
 func TestRestoreWithUnusedStore(t *testing.T) {
+	testenv.Deep(t)
 	n := startFirstNode(t, true)
 	n.running["a"].awaitBackedUp()
 	n.stop("a", false)
@@ -136,6 +137,7 @@ func TestRestoreWithUnusedStore(t *testing.T) {
 
 // TestAdviceAroundAMove checks the warnings and hints for a move to a node without a backup, and after the loss of a node with one.
 func TestAdviceAroundAMove(t *testing.T) {
+	testenv.Deep(t)
 	n := startFirstNode(t, true)
 	n.start("b", "--backup-to", "")
 	n.running["a"].awaitBackedUp()

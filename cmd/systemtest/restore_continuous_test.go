@@ -32,7 +32,8 @@ import (
 // TestLostFirstNodeAsWritten checks that the documented steps restore the node with the authority key after its disk is lost under
 // load.
 func TestLostFirstNodeAsWritten(t *testing.T) {
-	beginProcedureTest(t)
+	testenv.Deep(t)
+	t.Parallel()
 	o := newOperator(t)
 	steps := documentedCommands(t, "backups.md", "Restore the first node")
 	require.Len(t, steps, 5)
@@ -67,7 +68,7 @@ func TestLostFirstNodeAsWritten(t *testing.T) {
 
 // TestGoBackAsWritten checks that the documented restore to an earlier time takes both modules back to the same instant.
 func TestGoBackAsWritten(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	o := newOperator(t)
 	const shop = "--name shop --backup-to /backups/holon --backup-every 100ms"
@@ -109,7 +110,6 @@ func TestGoBackAsWritten(t *testing.T) {
 // the merged files alone.
 func TestLitestreamRestores(t *testing.T) {
 	testenv.LongProof(t)
-	testenv.SkipIfRace(t)
 	t.Parallel()
 	for _, kind := range []string{"folder", "s3"} {
 		t.Run(kind, func(t *testing.T) {

@@ -20,8 +20,7 @@ import (
 // TestLostStore checks that a node whose module data is missing starts only with --new-store or after a restore, and creates nothing
 // before.
 func TestLostStore(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	dir := t.TempDir()
 	node := start(t, dir)
@@ -67,7 +66,7 @@ func TestLostStore(t *testing.T) {
 // TestReplacedHomeListsItsEvents checks that a node which loses a module to another node after a partition lists the events that only
 // it may have.
 func TestReplacedHomeListsItsEvents(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Deep(t)
 	t.Parallel()
 	dir := t.TempDir()
 	one := start(t, dir)

@@ -30,8 +30,7 @@ const sequenceSteps = 10
 // TestRandomSequences checks that two nodes match a model after each step of random sequences of backups, moves, restarts,
 // restores and deploys. HOLON_TEST_SEEDS=7,12 runs only those seeds.
 func TestRandomSequences(t *testing.T) {
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	if !testenv.Proving() { // the long form keeps all cores busy for minutes, which would overload the nodes of other tests
 		t.Parallel()
 	}

@@ -22,8 +22,7 @@ import (
 // TestCopiesOfAStore checks that a node with an older copy of a module's data is refused once a restored or copied store has taken
 // writes.
 func TestCopiesOfAStore(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	s := startSplit(t, t.TempDir())
 	ada := &apiClient{t: t, url: s.gateway.URL}
@@ -62,8 +61,7 @@ func TestCopiesOfAStore(t *testing.T) {
 
 // TestRestoreIsKnownToAllGroupings checks that restored data works both on a single node and on split nodes in the same data dir.
 func TestRestoreIsKnownToAllGroupings(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	dir := t.TempDir()
 	s := startSplit(t, dir)
@@ -90,8 +88,7 @@ func TestRestoreIsKnownToAllGroupings(t *testing.T) {
 
 // TestCopyOfARunningNode checks that a copy of a running node's folder is refused later, because it lacks the writes after the copy.
 func TestCopyOfARunningNode(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	s := startSplit(t, t.TempDir())
 	ada := &apiClient{t: t, url: s.gateway.URL}
@@ -111,8 +108,7 @@ func TestCopyOfARunningNode(t *testing.T) {
 // TestFrozenNodeComesBack checks that a suspended node whose module was restored elsewhere exits when it resumes, without
 // acknowledging any write.
 func TestFrozenNodeComesBack(t *testing.T) {
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	pauses := []time.Duration{6 * time.Second}
 	if testenv.Proving() {
@@ -163,8 +159,7 @@ func checkFrozenNode(t *testing.T, module string, frozen time.Duration) {
 // TestFrozenNodeMeetsItsCopy checks that a suspended node exits when a copy of it, as from a machine snapshot, runs under its name. It
 // resumes at the worst moment, when the copy has just taken over the module.
 func TestFrozenNodeMeetsItsCopy(t *testing.T) {
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	times := 1
 	if testenv.Proving() {
 		times = 5

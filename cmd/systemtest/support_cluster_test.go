@@ -107,9 +107,6 @@ func (f *fiveNodeCluster) awaitReady(names ...string) {
 func (f *fiveNodeCluster) underLoad(gateway string, do func()) {
 	f.t.Helper()
 	load := loadSpec{Address: f.httpAddr(gateway), Token: f.token, User: f.id, Orders: 3, Clients: 100, Rate: 200, NodePID: os.Getpid()}
-	if testenv.Race { // the full rate would starve the nodes, and gossip would declare them dead
-		load.Clients, load.Rate = 10, 20
-	}
 	v, err := json.Marshal(load)
 	if err != nil {
 		f.fail("%v", err)

@@ -50,8 +50,6 @@ func (d databaseSetup) connectAddress(t *testing.T, address string) string {
 
 // forEachDatabaseSetup runs a test in the first setup, and under make prove in all of them.
 func forEachDatabaseSetup(t *testing.T, all []databaseSetup, test func(*testing.T, databaseSetup)) {
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
 	if !testenv.Proving() {
 		all = all[:1]
 	}

@@ -28,8 +28,6 @@ var buildFlowShop = sync.OnceValues(func() (string, error) { return goBuild("tes
 // beginFlowTest builds the program, and makes the test parallel.
 func beginFlowTest(t *testing.T) {
 	t.Helper()
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
 	_, err := buildFlowShop()
 	require.NoError(t, err)
 	t.Parallel()

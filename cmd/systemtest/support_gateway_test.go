@@ -20,8 +20,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"holon/modules/modulestest/testenv"
 )
 
 // fakeUpstream is an HTTP service that counts its requests, and whose handler a test may replace.
@@ -52,8 +50,6 @@ func respond500(w http.ResponseWriter, _ *http.Request) {
 // startGatewayTo starts a gateway with one public route, /x, to the services. more is further YAML for the gateway's section.
 func startGatewayTo(t *testing.T, more string, services ...*fakeUpstream) *process {
 	t.Helper()
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
 	text := "gateway:\n" + more + "  routes:\n    - name: x\n      path: /x\n      auth: none\n      upstreams:\n"
 	for _, s := range services {
 		text += "        - {url: '" + s.URL + "'}\n"

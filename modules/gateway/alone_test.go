@@ -79,7 +79,7 @@ func TestGatewayWithoutUserModule(t *testing.T) {
 
 // A restarted gateway verifies tokens with its saved keys.
 func TestGatewayUsesSavedKeys(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	for _, mode := range modulestest.Modes() {
 		t.Run(mode.Name, func(t *testing.T) {

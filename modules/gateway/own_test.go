@@ -212,7 +212,7 @@ func TestOwnDocument(t *testing.T) {
 	raw := modulestest.Start(t, modulestest.InProcess, []modules.Module{gatewayfx.With(ownOptions()), badges()},
 		modulestest.Elsewhere(userfx.Module())).API.Document()
 	t.Run("against the specification", func(t *testing.T) {
-		testenv.SkipIfShort(t)
+		testenv.Slow(t)
 		testenv.SkipIfRace(t)
 		validator, err := exec.LookPath("openapi-spec-validator")
 		if err != nil {

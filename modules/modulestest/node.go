@@ -105,7 +105,7 @@ func Each(t *testing.T, modulesToRun []modules.Module, test func(*testing.T, *No
 	for _, mode := range modes {
 		t.Run(mode.Name, func(t *testing.T) {
 			if mode != shortMode {
-				testenv.SkipIfShort(t)
+				testenv.Slow(t)
 			}
 			t.Parallel()
 			test(t, Start(t, mode, modulesToRun, options...))

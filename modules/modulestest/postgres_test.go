@@ -71,7 +71,7 @@ func (e *echo) queryInt(t *testing.T, query string) (n int) {
 const countWords = `SELECT count(*) FROM words`
 
 func TestOnPostgres(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	for _, mode := range []modulestest.Mode{modulestest.InProcess.OnPostgres(), modulestest.Wire.OnPostgres()} {
@@ -107,7 +107,7 @@ func TestChild(t *testing.T) {
 }
 
 func TestServerFromTheEnvironment(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	child := func(only string, env ...string) string {

@@ -19,7 +19,7 @@ import (
 // TestAgainstModel sends requests in random order, and reuses idempotency keys both correctly and incorrectly. It compares every
 // response with a model.
 func TestAgainstModel(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	each(t, func(t *testing.T, n *modulestest.Node, _ *fakeUsers) {
 		root := admin(t)

@@ -22,7 +22,7 @@ type synctestTB struct{ rapid.TB }
 // TestFollowerUnderRandomFaults stops nodes, restarts them empty, and lets them learn and reply in pages. A live instance must never
 // be reported as removed, no change may be reported twice, and in the end the follower must match the nodes.
 func TestFollowerUnderRandomFaults(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		rapid.Check(synctestTB{t}, func(t *rapid.T) {
 			names := []string{"a", "b", "c"}

@@ -12,7 +12,7 @@ import (
 )
 
 func TestFileHeldByAnotherProgram(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	p := params(t.TempDir())
 	s := openStore(t, p)

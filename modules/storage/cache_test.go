@@ -78,8 +78,7 @@ func TestCacheIsBounded(t *testing.T) {
 // TestCacheMatchesTheDatabase reads while writers change the same keys and roll back every second change. There are more keys than the
 // cache holds.
 func TestCacheMatchesTheDatabase(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	onBothEngines(t, func(t *testing.T, p storage.Params) {
 		c := newCounts(t, p, 2)
 		ids := []string{"a", "b", "c"}

@@ -45,7 +45,7 @@ func rootPage(t *testing.T, p storage.Params, name string) (page int) {
 }
 
 func TestDamageAfterAnUncleanStop(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	tree, _ := filledStore(t)
 	table, index := rootPage(t, tree, "notes"), rootPage(t, tree, "sqlite_autoindex_notes_1")

@@ -62,7 +62,7 @@ func TestCutSeesNothingLater(t *testing.T) {
 }
 
 func TestCutGivesUpOnAWriterThatIsStuck(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	a, b := openTwoStores(t)
 	release := a.blockWriter(t)

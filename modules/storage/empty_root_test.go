@@ -69,8 +69,7 @@ var bareChildren = map[string]func(ctx context.Context) error{
 // TestEmptyRoot migrates and restores up to a million rows under the conditions of the container image: no folder but the data dir, and
 // only the memory of the smallest node.
 func TestEmptyRoot(t *testing.T) {
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Run("migrate", func(t *testing.T) {
 		root := dirOnDisk(t)
 		s := newStore(t, params(filepath.Join(root, "data")))

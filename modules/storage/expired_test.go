@@ -18,7 +18,6 @@ import (
 // TestFullOfExpiredEvents fills a disk completely with events, and checks that the store can delete them without an operator's help.
 func TestFullOfExpiredEvents(t *testing.T) {
 	testenv.LongProof(t)
-	testenv.SkipIfRace(t)
 	_, log, announce := logOn(t, smallDisk(t, 48<<20))
 	var err error
 	for round := range 3 {
@@ -41,7 +40,7 @@ func TestFullOfExpiredEvents(t *testing.T) {
 // TestReserveOutlastsFreePages uses up the free pages of a file at once. They must no longer count as free space, so that the reserve
 // stays.
 func TestReserveOutlastsFreePages(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	disk := smallDisk(t, 48<<20)
 	db, log, announce := logOn(t, disk)
 	for range 800 {

@@ -85,7 +85,7 @@ func fill(name string, n int) string {
 }
 
 func TestFollowerMissesNoPage(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	s := newStore(t, params(t.TempDir()))
 	s.LimitCache(1 << 20) // so that what is undone has reached the journal
@@ -213,8 +213,8 @@ func TestChangesOfSeveralStoresHaveOneInstant(t *testing.T) {
 }
 
 func TestCloseKeepsOnlySoManyChanges(t *testing.T) {
+	testenv.Deep(t)
 	t.Parallel()
-	testenv.SkipIfShort(t)
 	s := openStore(t, params(t.TempDir()))
 	m := follow(t, s, "")
 	for i := range 65 {
@@ -236,9 +236,8 @@ func TestCloseKeepsOnlySoManyChanges(t *testing.T) {
 
 // TestLargeReadGivesWayToARestart restarts the module user during a large read of the changes of order.
 func TestLargeReadGivesWayToARestart(t *testing.T) {
+	testenv.Deep(t)
 	t.Parallel()
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
 	p := params(t.TempDir())
 	order := openStore(t, p)
 	require.NoError(t, order.insert(t.Context(), "large", strings.Repeat("x", 17<<20)))

@@ -58,7 +58,7 @@ func (s store) fill(t *testing.T, round string, mib int) {
 
 // TestJournalIsBoundedWhileReadsNeverPause keeps overlapping reads of some milliseconds running all the time.
 func TestJournalIsBoundedWhileReadsNeverPause(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Deep(t)
 	t.Parallel()
 	p, metrics := params(t.TempDir()), prometheus.NewRegistry()
 	p.Metrics = metrics
@@ -90,7 +90,7 @@ func TestJournalIsBoundedWhileReadsNeverPause(t *testing.T) {
 
 // TestJournalOfALongRead checks that a long read blocks no write, and that the journal restarts when the read has ended.
 func TestJournalOfALongRead(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	s := openStore(t, params(t.TempDir()))
 	require.NoError(t, s.insert(t.Context(), "a", "1"))

@@ -41,7 +41,7 @@ func TestKilledProcessLosesNothingItConfirmed(t *testing.T) {
 }
 
 func TestKilledWhileOpening(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	began := time.Now()
 	startChild(t, "hold", t.TempDir())

@@ -34,7 +34,7 @@ func TestModuleBeginsWithHolonsPragmas(t *testing.T) {
 
 // TestSessionSettingEndsWithItsMigration also runs behind a pooler, where all migrations and the module share one session.
 func TestSessionSettingEndsWithItsMigration(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	const sets = "SET work_mem = '77MB';\nSET TIME ZONE 'Asia/Tokyo';\nCREATE TEMP TABLE scratch ();\nSET search_path TO public;\n"
 	const settings = `concat_ws(' ', current_schema, current_setting('work_mem'), current_setting('TimeZone'), to_regclass('pg_temp.scratch'))`
@@ -59,14 +59,14 @@ func TestSessionSettingEndsWithItsMigration(t *testing.T) {
 
 // TestTemporaryTableLastsItsMigrationBehindAPooler uses a migration without a transaction, whose statements commit one by one.
 func TestTemporaryTableLastsItsMigrationBehindAPooler(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	p := postgresParams(t, postgrestest.Pooler(t, postgrestest.Database(t), "session"))
 	requireBooks(t, library(p, "", noTransaction+"CREATE TEMP TABLE old AS SELECT 1 AS id;\nDELETE FROM books WHERE id IN (TABLE old);"), "2:1 3:2")
 }
 
 func TestFailedCheckOutsideTheSchemaOnlyWarns(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	address := postgrestest.Database(t)
 	asAdmin(t, address, `ALTER FUNCTION parse_ident RENAME TO hidden`, `SELECT 1`)
@@ -78,7 +78,7 @@ func TestFailedCheckOutsideTheSchemaOnlyWarns(t *testing.T) {
 }
 
 func TestRehearsalGivesEachMigrationItsSchema(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	p := library(postgresParams(t, postgrestest.Database(t)), "", "SELECT set_config('search_path', '', false);", "DELETE FROM books;")
 	db, err := storage.New(p)
@@ -93,7 +93,7 @@ func TestRehearsalGivesEachMigrationItsSchema(t *testing.T) {
 }
 
 func TestTablesOutsideTheSchemaAreNamed(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	address := postgrestest.Database(t)
 	asAdmin(t, address, `CREATE TABLE books ()`, `CREATE TABLE of_others ()`, `SELECT 1`)

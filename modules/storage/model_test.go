@@ -36,7 +36,7 @@ func drawPlan(t *rapid.T) plan {
 // TestWritersAgainstModel runs concurrent writes that fail in every way. It expects exactly the rows of the successful writes, also after
 // the store is reopened.
 func TestWritersAgainstModel(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	dir, run := t.TempDir(), 0
 	rapid.Check(t, func(r *rapid.T) {

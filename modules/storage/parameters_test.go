@@ -14,7 +14,7 @@ import (
 // TestBindAndSQLReadQuestionMarksAlike runs on PostgreSQL, where both must distinguish parameters from question marks in texts and
 // operators.
 func TestBindAndSQLReadQuestionMarksAlike(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	s := openStore(t, postgresParams(t, postgrestest.Database(t)))
 	for _, c := range []struct {

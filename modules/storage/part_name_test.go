@@ -48,7 +48,7 @@ func TestModuleWithTheNameOfAPart(t *testing.T) {
 	}
 	t.Run("file", func(t *testing.T) { run(t, params(t.TempDir())) })
 	t.Run("server", func(t *testing.T) {
-		testenv.SkipIfShort(t)
+		testenv.Slow(t)
 		run(t, nodeAt(t, postgrestest.Database(t)))
 	})
 }

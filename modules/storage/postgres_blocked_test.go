@@ -46,7 +46,7 @@ func withoutTransaction(t *testing.T, p storage.Params, statements string) stora
 }
 
 func TestMigrationBehindALongReader(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	const colour = "ALTER TABLE notes ADD COLUMN colour text;\n"
 	for name, next := range map[string]func(*testing.T, storage.Params) storage.Params{
@@ -82,7 +82,7 @@ func TestMigrationBehindALongReader(t *testing.T) {
 
 // TestIndexThatWasInterrupted checks that an invalid index is built again, although IF NOT EXISTS would keep it.
 func TestIndexThatWasInterrupted(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	p := postgresParams(t, postgrestest.Database(t))
 	s := openStore(t, p)
@@ -97,7 +97,7 @@ func TestIndexThatWasInterrupted(t *testing.T) {
 
 // TestMigrationThatLosesItsLock checks that such a migration commits nothing: a short one is rejected, and a long one is cancelled.
 func TestMigrationThatLosesItsLock(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	for name, late := range map[string]bool{"short": false, "long": true} {
 		t.Run(name, func(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 
 // TestBytewiseColumns checks that the listed columns get their collation at each start, and only on a database that needs it.
 func TestBytewiseColumns(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	bytewise := postgrestest.Start(t).Database(t)
 	do := func(address, statement string) (result string) {

@@ -51,7 +51,7 @@ func (s store) execOne(ctx context.Context, text string, args ...any) error {
 
 // TestWritesShareRoundTrips checks that writes with ExecOne share round trips and commits. Each has its own outcome, and runs once.
 func TestWritesShareRoundTrips(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Concurrent(t)
 	t.Parallel()
 	link := postgrestest.StartLink(t, postgrestest.Database(t), 0)
 	h := openSQLFixture(t, postgresParams(t, link.Address))
@@ -86,7 +86,7 @@ func TestWritesShareRoundTrips(t *testing.T) {
 // TestOutcomesAreTrue lets two nodes add and remove the same few notes in every way. The results that the callers get must add up to the
 // table's contents.
 func TestOutcomesAreTrue(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	direct := postgrestest.Database(t)
 	nodes := []store{openRepeatingStore(t, direct), openRepeatingStore(t, postgrestest.Pooler(t, direct, "transaction"))}
@@ -161,7 +161,7 @@ func TestOutcomesAreTrue(t *testing.T) {
 
 // TestArgumentsAreCopied checks that a statement which is held back keeps a copy of its arguments.
 func TestArgumentsAreCopied(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	s := openRepeatingStore(t, postgrestest.Database(t))
 	require.NoError(t, s.Write(t.Context(), func(ctx context.Context, q *notes) (err error) {
@@ -175,7 +175,7 @@ func TestArgumentsAreCopied(t *testing.T) {
 
 // TestWriteThatWaitsForALock checks that such a write leaves its group, so that the group does not wait.
 func TestWriteThatWaitsForALock(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	address := postgrestest.Database(t)
 	s := openRepeatingStore(t, address)
@@ -203,7 +203,7 @@ func TestWriteThatWaitsForALock(t *testing.T) {
 // TestCommitStatements checks that commit statements run directly after their own write. If one cannot read its row, the write is not made
 // twice.
 func TestCommitStatements(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	s := openRepeatingStore(t, postgrestest.Database(t))
 	require.NoError(t, s.insert(t.Context(), "last", ""))
@@ -240,7 +240,7 @@ func TestCommitStatements(t *testing.T) {
 
 // TestSlowWritesStallNobody keeps slow statements running until other writes have finished, and then cancels them.
 func TestSlowWritesStallNobody(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	address := postgrestest.Database(t)
 	s := openRepeatingStore(t, address)

@@ -21,7 +21,7 @@ import (
 // directAndPooled runs a test without and with PgBouncer. Its database is new, and admin is another client of it.
 func directAndPooled(t *testing.T, test func(t *testing.T, address string, admin func(statement string))) {
 	t.Helper()
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	for _, mode := range []string{"direct", "session", "transaction"} {
 		t.Run(mode, func(t *testing.T) {
@@ -73,6 +73,7 @@ func withMigration(up string) fstest.MapFS {
 }
 
 func TestMigrationOutlastsTheRolesTimeout(t *testing.T) {
+	testenv.Deep(t)
 	directAndPooled(t, func(t *testing.T, address string, admin func(string)) {
 		u, err := url.Parse(address)
 		require.NoError(t, err)

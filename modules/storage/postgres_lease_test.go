@@ -17,7 +17,7 @@ import (
 // TestMigrationsBehindAPooler checks that migrations wait for a node that the server's sessions do not name, and do not wait for a stale
 // session name.
 func TestMigrationsBehindAPooler(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	p := nodeAt(t, postgrestest.Pooler(t, postgrestest.Database(t), "transaction", "default_pool_size=2"))
 	old := openStore(t, serverRelease(t, p, "0.1.0"))
@@ -34,7 +34,7 @@ func TestMigrationsBehindAPooler(t *testing.T) {
 
 // TestBreakingMigrationWaitsForANodeWithoutALease checks that a node of an earlier release is recognized by the name of its sessions.
 func TestBreakingMigrationWaitsForANodeWithoutALease(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	address := postgrestest.Database(t)
 	p := postgresParams(t, address)
@@ -50,7 +50,7 @@ func TestBreakingMigrationWaitsForANodeWithoutALease(t *testing.T) {
 // TestNodeWhoseWritesAllWait checks that a node stays healthy and serves reads while it cannot renew its lease, and writes again at once
 // afterwards.
 func TestNodeWhoseWritesAllWait(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	address := postgrestest.Database(t)
 	p := nodeAt(t, address)
@@ -72,7 +72,7 @@ func TestNodeWhoseWritesAllWait(t *testing.T) {
 }
 
 func TestServerThatIsMadeReadOnly(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Deep(t)
 	t.Parallel()
 	address := postgrestest.Start(t).Database(t)
 	s := openStore(t, nodeAt(t, address))
@@ -87,7 +87,7 @@ func TestServerThatIsMadeReadOnly(t *testing.T) {
 
 // TestNodeWhoseSchemaIsGone checks that the node does not write to a table of the same name in the schema public.
 func TestNodeWhoseSchemaIsGone(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	address := postgrestest.Database(t)
 	s := openStore(t, nodeAt(t, address))

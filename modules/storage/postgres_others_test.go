@@ -13,7 +13,7 @@ import (
 // TestMigrationLeavesOtherTablesAlone checks that a migration does not touch other applications' tables, although their schema is in its
 // search path.
 func TestMigrationLeavesOtherTablesAlone(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	address := postgrestest.Database(t)
 	asAdmin(t, address, `CREATE TABLE users (id int)`, `CREATE TABLE "Old" ()`, `CREATE INDEX by_id ON users (id)`, `CREATE EXTENSION citext`, `SELECT 1`)

@@ -49,7 +49,7 @@ func rewritingProxy(t *testing.T, address, from, to string) string {
 }
 
 func TestProxyThatDropsSettings(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	address := postgrestest.Database(t)
 	refused := func(from, to, want string) {

@@ -40,7 +40,7 @@ func queryValue(t *testing.T, p storage.Params, statement string) (value string)
 }
 
 func TestOlderReleaseMustNotWriteToAServer(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	url := postgrestest.Database(t)
 	p := postgresParams(t, url)
@@ -91,7 +91,7 @@ func TestOlderReleaseMustNotWriteToAServer(t *testing.T) {
 }
 
 func TestBreakingMigrationThatFailsOnAServer(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	p := postgresParams(t, postgrestest.Database(t))
 	require.ErrorContains(t, newStore(t, serverRelease(t, p, "0.2.0", breaking+"DROP TABLE nothing_like_this")).Open(t.Context()), "nothing_like_this")
@@ -128,7 +128,7 @@ func TestMigrationThatTheServerLacks(t *testing.T) {
 
 // TestTextThatAServerCannotKeep checks that text which PostgreSQL cannot store is reported as the client's error.
 func TestTextThatAServerCannotKeep(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	s := openStore(t, postgresParams(t, postgrestest.Database(t)))
 	for _, text := range []string{"a\x00b", "a\xffb"} {

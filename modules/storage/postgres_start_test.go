@@ -95,7 +95,7 @@ func openInBackground(t *testing.T, p storage.Params) (store, <-chan error) {
 
 // TestNodesMakeTheirSchema starts nodes at once, beside another application whose tables in public have the same names.
 func TestNodesMakeTheirSchema(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	address := postgrestest.Database(t)
 	var theirs, count []string
@@ -131,7 +131,7 @@ func TestNodesMakeTheirSchema(t *testing.T) {
 }
 
 func TestRefusalLeavesNoSchema(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	address := postgrestest.Database(t)
 	inFile := params(t.TempDir())
@@ -157,7 +157,7 @@ func TestRefusalLeavesNoSchema(t *testing.T) {
 
 // TestRoleWithFewRights runs each GRANT that an error names, until the node starts.
 func TestRoleWithFewRights(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	address := postgrestest.Database(t)
 	role, limited := newRole(t, address)
@@ -191,7 +191,7 @@ func TestRoleWithFewRights(t *testing.T) {
 
 // TestUpgradeByAnotherRole checks that the schema's owner can use the tables that another role has created.
 func TestUpgradeByAnotherRole(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	address := postgrestest.Database(t)
 	owner, owners := newRole(t, address)
@@ -205,7 +205,7 @@ func TestUpgradeByAnotherRole(t *testing.T) {
 }
 
 func TestSchemaOfAnotherProgram(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	address := postgrestest.Database(t)
 	of := func(program string) storage.Params {
@@ -251,7 +251,7 @@ func TestSchemaOfAnotherProgram(t *testing.T) {
 
 // TestConnectionLostDuringTheStart cuts the connection of one node early in its start, of the next one later, and so on.
 func TestConnectionLostDuringTheStart(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	address := postgrestest.Database(t)
 	whole := postgrestest.StartLink(t, address, 0)

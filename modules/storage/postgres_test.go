@@ -42,7 +42,7 @@ func onBothEngines(t *testing.T, test func(*testing.T, storage.Params)) {
 		test(t, params(t.TempDir()))
 	})
 	t.Run("server", func(t *testing.T) {
-		testenv.SkipIfShort(t)
+		testenv.Slow(t)
 		t.Parallel()
 		test(t, postgresParams(t, postgrestest.Database(t)))
 	})
@@ -50,7 +50,7 @@ func onBothEngines(t *testing.T, test func(*testing.T, storage.Params)) {
 
 // TestNodesShareAServer has four nodes start at once, which make the schema together, and then change the same rows.
 func TestNodesShareAServer(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Concurrent(t)
 	t.Parallel()
 	p := postgresParams(t, postgrestest.Database(t))
 	nodes := make([]store, 4)
@@ -102,7 +102,7 @@ func TestNodesShareAServer(t *testing.T) {
 // TestAnErrorThatIsSwallowed checks that a write fails if its function ignores a failed statement. PostgreSQL reports success for a commit
 // that it has turned into a rollback.
 func TestAnErrorThatIsSwallowed(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	s := openStore(t, postgresParams(t, postgrestest.Database(t)))
 	require.NoError(t, s.insert(t.Context(), "a", "1"))
@@ -117,7 +117,7 @@ func TestAnErrorThatIsSwallowed(t *testing.T) {
 
 // TestServerThatDies checks that callers are told to retry while the server is down, and that the store recovers by itself.
 func TestServerThatDies(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	server := postgrestest.Start(t)
 	s := openStore(t, postgresParams(t, server.Database(t)))
@@ -141,7 +141,7 @@ func TestServerThatDies(t *testing.T) {
 
 // TestServerThatGoesSilent checks that 1,000 queued writes are all refused before their deadline, and that writes work again later.
 func TestServerThatGoesSilent(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	link := postgrestest.StartLink(t, postgrestest.Database(t), 0)
 	s := openStore(t, postgresParams(t, link.Address))
@@ -164,7 +164,7 @@ func TestServerThatGoesSilent(t *testing.T) {
 
 // TestServerThatIsLate checks that a starting node waits for the server.
 func TestServerThatIsLate(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	server := postgrestest.Start(t)
 	p := postgresParams(t, server.Database(t))
@@ -180,7 +180,7 @@ func TestServerThatIsLate(t *testing.T) {
 }
 
 func TestDatabasesThatAreRefused(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	url := postgrestest.Database(t)
 	p := postgresParams(t, url)
@@ -194,7 +194,7 @@ func TestDatabasesThatAreRefused(t *testing.T) {
 
 // TestFunctionThatEndsItsGoroutineOnAServer checks that runtime.Goexit leaves no transaction open.
 func TestFunctionThatEndsItsGoroutineOnAServer(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	p := postgresParams(t, postgrestest.Database(t))
 	p.Server.Writers = 1
@@ -214,7 +214,7 @@ func TestFunctionThatEndsItsGoroutineOnAServer(t *testing.T) {
 
 // TestErrorOfAFunctionThatRanAgain checks that the caller gets the function's own error, not the lost connection of its first run.
 func TestErrorOfAFunctionThatRanAgain(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	p := postgresParams(t, postgrestest.Database(t))
 	p.Server.Writers = 1
@@ -238,7 +238,7 @@ func TestErrorOfAFunctionThatRanAgain(t *testing.T) {
 
 // TestConnectionThatTakesNoWrites checks that a read-only connection is replaced, as after a switch to a standby.
 func TestConnectionThatTakesNoWrites(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	if os.Getenv("HOLON_TEST_POOLER") != "" {
 		t.Skip("it changes a session, which a pooler would keep")
 	}

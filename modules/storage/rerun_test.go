@@ -131,7 +131,7 @@ func TestRerunWithAFile(t *testing.T) { //nolint:paralleltest // it counts the g
 }
 
 func TestRerunOnAServer(t *testing.T) { //nolint:paralleltest // as above
-	testenv.Proof(t)
+	testenv.Slow(t)
 	address := postgrestest.Database(t)
 	p := params(t.TempDir())
 	p.Server = serverAt(t, address)

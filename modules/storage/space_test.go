@@ -26,7 +26,7 @@ func (s store) clear(t *testing.T) {
 // TestFreeSpaceReturnsToTheDisk fills a store and empties it. The free space must be reusable at once, and most of it must return to the
 // disk without further writes.
 func TestFreeSpaceReturnsToTheDisk(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	s := openStore(t, params(t.TempDir()))
 	require.NoError(t, s.insert(t.Context(), "kept", "1"))
@@ -41,7 +41,7 @@ func TestFreeSpaceReturnsToTheDisk(t *testing.T) {
 
 // TestCompact shrinks the file of an early release, which never returns space by itself.
 func TestCompact(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	p := params(t.TempDir())
 	s := newStore(t, p)

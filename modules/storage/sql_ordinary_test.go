@@ -33,7 +33,7 @@ func directAndBehindPooler(t *testing.T, test func(t *testing.T, p storage.Param
 	t.Helper()
 	for _, name := range []string{"direct", "pooler"} {
 		t.Run(name, func(t *testing.T) {
-			testenv.SkipIfShort(t)
+			testenv.Slow(t)
 			t.Parallel()
 			address := postgrestest.Database(t)
 			plain, err := sql.Open("pgx", address+"?default_query_exec_mode=exec")

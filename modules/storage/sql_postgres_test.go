@@ -379,7 +379,7 @@ func TestDefaultIsolation(t *testing.T) {
 }
 
 func TestConnIsOneSession(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	ctx, server := t.Context(), postgrestest.Start(t)
 	open := func(h sqlFixture) *sql.Conn {
@@ -453,7 +453,7 @@ func TestLongerStatementTimeout(t *testing.T) {
 
 // A schema with the role's name would come first in the search path of the application's own connections.
 func TestSchemaHidesNoTables(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	address := postgrestest.Database(t)
 	p := params(t.TempDir())

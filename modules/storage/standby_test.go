@@ -20,7 +20,7 @@ import (
 // TestStandbyThatIsAway leaves commits on the primary that the standby lacks. No write may base its result on them: not on the node that
 // made them, not on another node, and not after a restart of the primary.
 func TestStandbyThatIsAway(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	pair := postgrestest.StartPair(t)
 	p := postgresParams(t, pair.Database)
@@ -103,7 +103,7 @@ func TestStandbyThatIsAway(t *testing.T) {
 
 // TestCommitsAreSynchronous checks that commits are synchronous whatever the database's default is, and that a stronger setting is kept.
 func TestCommitsAreSynchronous(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	if os.Getenv("HOLON_TEST_POOLER") != "" {
 		t.Skip("a pooler's sessions keep the settings that they began with")
 	}

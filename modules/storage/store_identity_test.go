@@ -22,7 +22,7 @@ const (
 
 // TestLostAndOtherStores covers every combination of the record, the file on disk and Params.NewStore.
 func TestLostAndOtherStores(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	missing := func(t *testing.T, path string) { require.NoError(t, os.Remove(path)) }
 	empty := func(t *testing.T, path string) { require.NoError(t, os.Truncate(path, 0)) }

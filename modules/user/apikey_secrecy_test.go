@@ -25,7 +25,7 @@ import (
 // A key's secret appears only in the reply to its creator: not in later replies, logs, the journal, metrics or files. Its digest
 // appears only in the store.
 func TestAPIKeySecretNeverLeaks(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	for _, mode := range modulestest.Modes() {
 		t.Run(mode.Name, func(t *testing.T) {

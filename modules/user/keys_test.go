@@ -96,7 +96,7 @@ func TestRotateKeysAtOnce(t *testing.T) {
 }
 
 func TestKeysSurviveARestart(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	for _, mode := range modulestest.Modes() {
 		t.Run(mode.Name, func(t *testing.T) {

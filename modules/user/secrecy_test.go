@@ -35,7 +35,7 @@ func (n *syncBuffer) String() string {
 }
 
 func TestPasswordNeverLeaks(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	for _, mode := range modulestest.Modes() {
 		t.Run(mode.Name, func(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 )
 
 func TestCursorRoundTrip(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		list := rapid.StringMatching(`[a-z_.]{0,20}`).Draw(t, "list")
@@ -27,7 +27,7 @@ func TestCursorRoundTrip(t *testing.T) {
 }
 
 func TestAnotherListsCursorIsRefused(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		lists := rapid.SliceOfNDistinct(rapid.StringMatching(`[a-z_.]{0,20}`), 2, 2, rapid.ID).Draw(t, "lists")

@@ -17,7 +17,7 @@ import (
 // TestPlainValues passes the constructors values with only the required methods. Events still arrive, and a warning names the missing
 // features.
 func TestPlainValues(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	const asking = "catching up a new subscriber; the comparison after a restore"
 	for name, c := range map[string]struct {

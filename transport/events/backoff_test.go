@@ -44,7 +44,7 @@ func (h *fixture) recordBatchSizes() func() []int {
 // The relay backs off while the subscriber's disk is full. It sends a probe from time to time, and all other events follow as soon as
 // one is accepted.
 func TestRelayBacksOff(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	bubble(t, func(t *testing.T) {
 		h := newFixture(t)
 		var full atomic.Bool

@@ -33,7 +33,7 @@ func (i countingInbox) OnceEach(ctx context.Context, effects []*events.Effect) e
 
 // The effects of a failed batch run one by one if one of them may be the cause, but not if the store is unavailable.
 func TestBatchThatFails(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	raw := errors.New("database or disk is full")
 	for name, row := range map[string]struct {
 		handler error
@@ -74,7 +74,7 @@ func TestBatchThatFails(t *testing.T) {
 // TestContendedBatchesShrink has PostgreSQL roll back every third run of a handler, as when another node changes the same rows all the time.
 // Only a small batch can commit.
 func TestContendedBatchesShrink(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	h := newFixture(t)
 	h.till = openOnServer(t, "till")

@@ -47,7 +47,7 @@ func (h *fixture) requireCaughtUp(t *testing.T) {
 }
 
 func TestNewSubscriberCatchesUp(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	bubble(t, func(t *testing.T) {
 		h := newFixture(t)
 		h.upgrade(t)

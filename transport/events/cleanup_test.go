@@ -15,7 +15,7 @@ import (
 
 // Events and receipts that are older than Settings.Keep are removed in batches, and a failure is logged.
 func TestCleanup(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	testenv.SkipIfRace(t) // a day passes, a second at a time
 	bubble(t, func(t *testing.T) {
 		h := newFixture(t)

@@ -133,7 +133,7 @@ func TestUptime(t *testing.T) {
 
 // A jump that ends within an hour expires neither events nor receipts.
 func TestClockJumpExpiresNothing(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	bubble(t, func(t *testing.T) {
 		h := newFixture(t)
 		c, wall, _ := newClock()

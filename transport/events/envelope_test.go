@@ -41,7 +41,7 @@ func TestEnvelope(t *testing.T) {
 
 // TestEnvelopeRoundTrip converts random events to messages and back.
 func TestEnvelopeRoundTrip(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		e := &events.Event{
@@ -109,7 +109,7 @@ func FuzzEnvelope(f *testing.F) {
 }
 
 func TestTraceparentRoundTrip(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		c := trace.SpanContextConfig{Remote: true}

@@ -43,7 +43,7 @@ func TestLocalPubsub(t *testing.T) {
 }
 
 func TestLocalPath(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	keys, versions := 1000, 20
 	if testenv.Race {
@@ -53,20 +53,20 @@ func TestLocalPath(t *testing.T) {
 }
 
 func TestLocalEdges(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	eventstest.Edges(t, setup())
 }
 
 func TestLocalMachine(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) { eventstest.Machine(t, setup()) })
 }
 
 // TestMachineWithOwnSource has a source of the program's own, so each event needs a message.
 func TestMachineWithOwnSource(t *testing.T) {
-	testenv.Proof(t)
+	testenv.Deep(t)
 	t.Parallel()
 	s := setup()
 	s.Pubsub = func(t *testing.T) (message.Publisher, message.Subscriber) {

@@ -14,7 +14,7 @@ import (
 
 // Events that time out while the store hangs count no attempt.
 func TestHangingStore(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	bubble(t, func(t *testing.T) {
 		h := newFixture(t)
 		h.settings.Timeout = time.Second

@@ -84,7 +84,7 @@ func (h *fixture) runWithLimits(t *testing.T, timeout time.Duration, concurrency
 // A job of an hour runs once and takes effect, even if its publisher restarts meanwhile. Events of the same transaction do not wait
 // for it.
 func TestJobOfAnHour(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	localAndRemote(t, func(t *testing.T, h *fixture) {
 		w := &worker{takes: time.Hour}
 		h.runWithLimits(t, 2*time.Hour, 0, w)
@@ -295,7 +295,7 @@ func TestJobHoldsNoCall(t *testing.T) {
 
 // Stop cancels the jobs, which does not count as an attempt. The test uses real time, because a closing router holds locks.
 func TestStopEndsJobs(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	h, w := newFixture(t), &worker{takes: time.Hour}
 	h.stopTimeout = time.Second
@@ -462,7 +462,7 @@ func TestOnParkedFails(t *testing.T) {
 
 // A handler that falls behind slows the module's writes, and a job does not.
 func TestJobsDelayNoWrite(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	for _, hasJobs := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			h, w := newFixture(t), &worker{takes: 100 * time.Millisecond}

@@ -97,7 +97,7 @@ func TestRetryRollsBackEachAttempt(t *testing.T) {
 
 // TestRetryAfterAnAbortedTransaction fails a statement on PostgreSQL, which then refuses all others of that transaction.
 func TestRetryAfterAnAbortedTransaction(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	h := newFixture(t)
 	h.till = openOnServer(t, "till")
@@ -244,7 +244,7 @@ func TestOpenBreakerCostsNoAttempt(t *testing.T) {
 
 // TestFailuresThroughMiddleware parks the event with a reason, and keeps nothing that the handler wrote.
 func TestFailuresThroughMiddleware(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	instead := func(h message.HandlerFunc) message.HandlerMiddleware {
 		return func(message.HandlerFunc) message.HandlerFunc { return h }

@@ -17,7 +17,7 @@ const overrunMessage = "an event handler holds its transaction for longer than d
 // A handler waits in its transaction for 15 minutes, or until its context ends. The module continues after delivery.timeout, the log
 // names the event, and an operator drops it.
 func TestHandlerThatWaits(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	localAndRemote(t, func(t *testing.T, h *fixture) {
 		h.settings.Retry = []time.Duration{time.Hour}
 		var waits atomic.Int64

@@ -57,7 +57,7 @@ func TestMoreThanFitInMemory(t *testing.T) {
 
 // More deliveries wait than the relay reads at once, some of them for other subscribers.
 func TestMoreThanOneRead(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	bubble(t, func(t *testing.T) {
 		h := newFixture(t)
 		h.build(t)

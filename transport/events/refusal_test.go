@@ -78,7 +78,7 @@ func TestPermanentErrorParksAtOnce(t *testing.T) {
 
 // Events of a later release wait for the upgrade of the subscriber's node, and then take effect.
 func TestEventsOfALaterRelease(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	for name, row := range map[string]struct {
 		// knows is the schema of sales that till knows.
 		knows int
@@ -125,7 +125,7 @@ func TestEventsOfALaterRelease(t *testing.T) {
 
 // A thousand events that wait for an upgrade block no other key.
 func TestEventsOfALaterReleaseBlockNoOtherKey(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	bubble(t, func(t *testing.T) {
 		h := newFixture(t)
 		h.build(t)
@@ -280,7 +280,7 @@ func TestForeignHandler(t *testing.T) {
 
 // A reason is cut to one short line, and not within a multi-byte character.
 func TestReasonIsShort(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	for _, text := range []string{strings.Repeat("ü", 1000), "x" + strings.Repeat("ü", 1000), "\xff\xfe" + strings.Repeat("x", 2000)} {
 		t.Run(fmt.Sprintf("%.2q", text), func(t *testing.T) {
 			bubble(t, func(t *testing.T) {

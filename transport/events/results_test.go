@@ -80,7 +80,7 @@ func TestResultsThatAreLost(t *testing.T) {
 
 // The relay stops sending while too many results are unsaved.
 func TestTooManyUnsavedResults(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	testenv.SkipIfRace(t)
 	bubble(t, func(t *testing.T) {
 		h := newFixture(t)

@@ -107,7 +107,7 @@ func TestJobsOfOnePublisherFillAllInstances(t *testing.T) {
 
 // An instance that accepts nothing always has free capacity, but does not slow the others down.
 func TestJobsAvoidAnInstanceThatTakesNone(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	bubble(t, func(t *testing.T) {
 		c := newInstancePool(t, 2, time.Second)
 		c.addInstances(t, 3)
@@ -121,7 +121,7 @@ func TestJobsAvoidAnInstanceThatTakesNone(t *testing.T) {
 
 // The jobs of another publishing node fill all instances but one. The job runs on that one, and only there.
 func TestWaitingJobMovesToAFreeInstance(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	bubble(t, func(t *testing.T) {
 		c := newInstancePool(t, 1, time.Hour)
 		c.addInstances(t, 1)
@@ -157,7 +157,7 @@ func (c *instancePool) publisher(t *testing.T) *fixture {
 // The backlogs of two other publishing nodes fill all instances. The single job of a third node does not wait for their end, although
 // those instances look free to it, as does one that accepts nothing.
 func TestWaitingJobKeepsItsTurn(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	bubble(t, func(t *testing.T) {
 		c := newInstancePool(t, 1, 20*time.Second)
 		c.addInstances(t, 3)

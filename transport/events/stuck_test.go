@@ -41,7 +41,7 @@ func (h *fixture) sellStuck(t *testing.T, n int) {
 
 // Many stuck keys cost the others two pauses, until the relay has identified them, and then nothing.
 func TestManyStuckKeys(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	bubble(t, func(t *testing.T) {
 		h := newFixture(t)
 		h.failStuckKeys()
@@ -118,7 +118,7 @@ func TestRetryBehindStuckKey(t *testing.T) {
 // The disk has space for one event now and then, so all others seem to be stuck by themselves. When the disk is full for good, the
 // relay does not try them one by one.
 func TestDiskThatFlickers(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	bubble(t, func(t *testing.T) {
 		h := newFixture(t)
 		var r smallDisk

@@ -73,7 +73,7 @@ func (h *fixture) awaitJointCommits(t *testing.T, transactions *atomic.Int64) in
 
 // TestSeriesOfOneKey requires the results of one transaction for each event, on both engines, in one process and on two nodes.
 func TestSeriesOfOneKey(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	const count, middle = 60, 25
 	for _, mode := range []string{"sqlite", "sqlite split", "postgres", "postgres split"} {
@@ -156,7 +156,7 @@ func TestSeriesOfOneKey(t *testing.T) {
 
 // A handler that reads outside its transaction must find all earlier events of its key committed.
 func TestHandlerReadsOutsideItsTransaction(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	for _, name := range []string{
 		"sqlite, no context", "sqlite, no context, each event", "sqlite, own span and timeout", "sqlite, own pool",
@@ -216,7 +216,7 @@ func TestHandlerReadsOutsideItsTransaction(t *testing.T) {
 
 // TestEventsCommitSinglyWithAdoptedTables covers the application's own pool, whose role may have no right to the module's schema.
 func TestEventsCommitSinglyWithAdoptedTables(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	h := newFixture(t)
 	h.till = openAdopting(t, "till", postgrestest.Database(t), "public")
@@ -249,7 +249,7 @@ func (r earlierTransport) Carry(ctx context.Context, subscriber string, batch []
 }
 
 func TestTransactionsForOneKey(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	const count = 40
 	for name, row := range map[string]struct {
@@ -296,7 +296,7 @@ func TestTransactionsForOneKey(t *testing.T) {
 }
 
 func TestBusyKeysShareTheTransactions(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	bubble(t, func(t *testing.T) {
 		h := newFixture(t)
 		transactions := h.countTransactions()
@@ -338,7 +338,7 @@ func TestMiddlewareSeesEachEventOfAKey(t *testing.T) {
 
 // Without retries, any attempt that is counted against another event would park that event.
 func TestOnlyTheHangingSuccessorIsParked(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	for _, mode := range []string{"heeds its context", "ignores its context", "delivery.park"} {
 		t.Run(mode, func(t *testing.T) {

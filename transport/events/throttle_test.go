@@ -167,8 +167,7 @@ func TestAnOutletDrainsAtTheAllowedRate(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			if !c.short {
-				testenv.SkipIfShort(t)
-				testenv.SkipIfRace(t)
+				testenv.Deep(t)
 			}
 			bubble(t, func(t *testing.T) {
 				h, r := limitedOutlet(t, int(65*c.allowed), c.eventsPerRequest, c.refusal, c.limit())
@@ -183,8 +182,7 @@ func TestAnOutletDrainsAtTheAllowedRate(t *testing.T) {
 }
 
 func TestAnOutletSpeedsUpWhenTheLimitGoes(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	bubble(t, func(t *testing.T) {
 		h, r := limitedOutlet(t, 3000, 1, withoutHeader, tokenBucket(10, 10))
 		advance(30 * time.Second)
@@ -197,7 +195,7 @@ func TestAnOutletSpeedsUpWhenTheLimitGoes(t *testing.T) {
 }
 
 func TestAnOutletBacksOffFromAReceiverThatTakesNothing(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	bubble(t, func(t *testing.T) {
 		h, r := limitedOutlet(t, 300, 1, withRetryAfter, tokenBucket(20, 20))
 		advance(5 * time.Second)

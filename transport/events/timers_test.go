@@ -42,8 +42,7 @@ func withFakeClock(t *testing.T, test func(t *testing.T, h *fixture, wall *wallC
 
 // A clock that jumps ahead makes no timer due at first. All become due once the clock has stayed there.
 func TestTimersOfClockThatJumpsAhead(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t) // two days pass, a second at a time
+	testenv.Deep(t)
 	withFakeClock(t, func(t *testing.T, h *fixture, wall *wallClock) {
 		h.sellLater(t, wall, 30*time.Minute, "soon")
 		h.sellLater(t, wall, 3*time.Hour, "late")
@@ -67,7 +66,7 @@ func TestTimersOfClockThatJumpsAhead(t *testing.T) {
 
 // If the clock jumps and returns, timers fire as if nothing had happened.
 func TestTimersOfClockThatJumpsAndReturns(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	withFakeClock(t, func(t *testing.T, h *fixture, wall *wallClock) {
 		h.sellLater(t, wall, 2*time.Hour, "due")
 		wall.set(24 * time.Hour)

@@ -120,7 +120,7 @@ func TestSignaturesExpire(t *testing.T) {
 
 // TestSignaturesAreCached checks that a signature is reused for half a minute, and then made again.
 func TestSignaturesAreCached(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	now := time.Now()
 	gw := newRemoteAuth(t, trust.Issued(authority(t, "shop"), front)).WithClock(func() time.Time { return now })

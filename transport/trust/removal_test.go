@@ -90,7 +90,7 @@ func TestRemovalEndsAllFormerAuthorities(t *testing.T) {
 
 // TestChangesWithinOneSecond must not cut off the nodes that stay. Each name is a removal, and an empty one a rotation.
 func TestChangesWithinOneSecond(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	var fleet []string
 	for i := range 60 {

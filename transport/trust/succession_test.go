@@ -15,7 +15,7 @@ import (
 
 // TestSuccession replaces the authority while nodes have its certificates, and removes one of those nodes.
 func TestSuccession(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	first := authority(t, "shop")
 	var current atomic.Pointer[trust.Authority]

@@ -19,7 +19,7 @@ import (
 
 // TestSlowloris checks that 500 clients whose headers never end delay no other client, and are disconnected after the timeout.
 func TestSlowloris(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	const drips = 500
 	e := slowAPI(t, 0)
 	l := e.limits
@@ -94,7 +94,7 @@ func (e endlessRequest) send(t *testing.T, s *socketServer) (int64, *http.Respon
 // TestFloods checks that an endless request is refused while it arrives, and that the server takes no more than its limit plus the
 // kernel's buffers.
 func TestFloods(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	const get, post = "GET /books HTTP/1.1\r\nHost: x\r\n", "POST /books HTTP/1.1\r\nHost: x\r\n"
 	for name, row := range map[string]struct {

@@ -144,7 +144,7 @@ func TestHandover(t *testing.T) {
 func TestHandoverOfTransport(t *testing.T) {
 	t.Run("HTTP/1.1", func(t *testing.T) { testHandover(t, &http.Transport{MaxIdleConnsPerHost: 8}) })
 	t.Run("HTTP/2", func(t *testing.T) {
-		testenv.SkipIfShort(t) // a client that was idle at the GOAWAY keeps its connection for 2 s
+		testenv.Slow(t) // a client that was idle at the GOAWAY keeps its connection for 2 s
 		t.Parallel()
 		transport := &http.Transport{Protocols: new(http.Protocols)}
 		transport.Protocols.SetUnencryptedHTTP2(true)

@@ -19,7 +19,7 @@ var errTimeout = os.ErrDeadlineExceeded
 
 // TestMalformedRequests sends ten thousand malformed requests. None may cause a server error, a panic or a leak.
 func TestMalformedRequests(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	e := slowAPI(t, 0)
 	s := listen(t, e, e.limits)
 	requests, statuses := 10_000, make(map[int]int)

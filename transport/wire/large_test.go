@@ -20,7 +20,7 @@ import (
 
 // TestEveryMessageArrivesAsItWasSent sends messages of many sizes concurrently.
 func TestEveryMessageArrivesAsItWasSent(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	// The request begins with the size of the reply. The reply begins with the request's hash.
 	h := start(t, func(_ context.Context, r *wire.Request, reply *bytes.Buffer) error {

@@ -97,7 +97,7 @@ func buildFirstProgram(t testing.TB) firstProgram {
 		require.NoError(t, os.MkdirAll(filepath.Join(dir, filepath.Dir(path)), 0o750))
 		require.NoError(t, os.WriteFile(filepath.Join(dir, path), []byte(text), 0o600))
 	}
-	goTool, binary := nodetest.Program{Path: "go", Env: []string{"CGO_ENABLED=0"}}, filepath.Join(root, "bin", "test", "first-modules")
+	goTool, binary := nodetest.Program{Path: "go", Env: []string{"CGO_ENABLED=0", "GOWORK=off"}}, filepath.Join(root, "bin", "test", "first-modules")
 	goTool.Run(t, "generate", "-C", dir, "./...")
 	goTool.Run(t, "build", "-C", dir, "-trimpath", "-ldflags", "-w", "-o", binary)
 	return firstProgram{nodetest.Program{Path: binary}}

@@ -13,7 +13,7 @@ import (
 
 // TestMeasurementCounts runs short measurements, and checks the counts that do not depend on the machine's speed.
 func TestMeasurementCounts(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Deep(t)
 	const brief = 200 * time.Millisecond
 	pg, cfg := startPostgres(t), systemConfig{nodes: 1, users: 50, newRoute: delayedRoute}
 

@@ -24,7 +24,6 @@ import (
 // these are enough to fill the writer's page cache, which any data fills.
 func TestWaitingRuns(t *testing.T) {
 	testenv.LongProof(t)
-	testenv.SkipIfRace(t)
 	t.Run("sqlite", func(t *testing.T) { proveWaitingRuns(t, "", 25_000) })
 	t.Run("postgres", func(t *testing.T) { proveWaitingRuns(t, startPostgres(t).newDatabase(t).address, 2000) })
 }

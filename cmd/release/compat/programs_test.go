@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/program"
+	"holon/modules/modulestest/testenv"
 )
 
 // TestScaffoldedProgramsStillWork compiles the program that each release's scaffolds wrote with the current source, and runs its tests.
@@ -24,6 +25,9 @@ func TestScaffoldedProgramsStillWork(t *testing.T) {
 	for _, main := range mains {
 		source := filepath.Dir(main)
 		t.Run(filepath.Base(source), func(t *testing.T) {
+			if filepath.Base(source) != program.Release {
+				testenv.Deep(t)
+			}
 			dir := t.TempDir()
 			require.NoError(t, os.CopyFS(dir, os.DirFS(source)))
 			// In a workspace, the program gets holon's dependencies without a download, and holon's packages from the build cache.
@@ -46,6 +50,7 @@ func TestScaffoldedProgramsStillWork(t *testing.T) {
 // in holon's tree, as in a team's copy. This catches changes that signatures do not show: in wiring, calls, events, storage and
 // requests.
 func TestFirstReleaseProgramStillWorks(t *testing.T) {
+	testenv.Deep(t)
 	source, err := filepath.Abs(filepath.Join("testdata", "programs", "0.1"))
 	require.NoError(t, err)
 	holon, err := filepath.Abs(repoRoot)

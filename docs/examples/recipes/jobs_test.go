@@ -40,7 +40,7 @@ func markAsDraft(ctx context.Context, n note.Note, db *sql.DB) error {
 }
 
 func TestSteeredJob(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	var db *sql.DB
 	var mails atomic.Int32
 	mailNote := func(context.Context, note.Note) error {

@@ -69,7 +69,7 @@ type StockClient struct {
 }
 
 func TestKeyedRoute(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	testenv.SkipIfRace(t)
 	reserve := contract.Method[ReserveRequest, string]{Name: "stock.reserve", Callers: []contract.Caller{contract.Gateway}}
 	tables := fstest.MapFS{"migrations/1_stock.sql": {Data: []byte("-- +goose Up\nCREATE TABLE reservations (id text, sku text);")}}

@@ -45,7 +45,7 @@ type headerSessions struct{}
 func (headerSessions) UserID(r *http.Request) (string, error) { return r.Header.Get("Session"), nil }
 
 func TestOwnSignIn(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	var sessions headerSessions
 	gateway := gatewayfx.With(gatewayfx.Options{Identify: func(r *http.Request) (contract.Principal, error) {

@@ -145,7 +145,7 @@ func invoiceModule() modules.Module {
 }
 
 func TestEachTenantHasItsOwnRows(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	for _, mode := range []modulestest.Mode{modulestest.InProcess, modulestest.Wire} {
 		t.Run(mode.Name, func(t *testing.T) {
@@ -197,7 +197,7 @@ func TestEachTenantHasItsOwnRows(t *testing.T) {
 }
 
 func TestTenantsRefuseASuperuser(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	n := modulestest.Start(t, modulestest.InProcess.OnPostgres(), []modules.Module{invoiceModule()})
 	ctx, err := Tenant.With(t.Context(), uuid.New())

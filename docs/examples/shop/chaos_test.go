@@ -36,7 +36,8 @@ var seededFaults = []struct {
 // so that none is tuned to its defect. One minute is enough to inject each kind of fault.
 func TestChaos(t *testing.T) {
 	testenv.LongProof(t)
-	var runs sync.WaitGroup // t.Parallel would limit how many run at once, and these tests mostly wait
+	t.Setenv("GOWORK", "off") // the copies of the shop are in no workspace
+	var runs sync.WaitGroup   // t.Parallel would limit how many run at once, and these tests mostly wait
 	defer runs.Wait()
 	runs.Go(func() { t.Run("no defect", func(t *testing.T) { runChaos(t, os.Args[0], 0) }) })
 	for _, fault := range seededFaults {
@@ -61,7 +62,7 @@ func TestChaos(t *testing.T) {
 
 // TestSeededFaultsApply checks that each patch still applies. TestChaos would notice too, but only make prove runs it.
 func TestSeededFaultsApply(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	for _, fault := range seededFaults {
 		copyWithFault(t, fault.name)

@@ -24,7 +24,7 @@ func TestStoredFormatOfParkedMessages(t *testing.T) {
 }
 
 func TestRetryOfAMessageThatCannotBeConverted(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	for reason, payload := range map[string][]byte{

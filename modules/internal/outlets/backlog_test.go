@@ -60,7 +60,7 @@ func (n *node) replayHint() events.Filter {
 }
 
 func TestTheOldestAreDroppedAndAReplayBringsThemBack(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	onBothEngines(t, func(t *testing.T, s *shopFixture) {
 		const total, limit = 700, 100 // dropping takes more than one transaction
 		s.broker.failKeys(map[string]error{"parked": events.Permanent(errors.New("no"))})
@@ -157,7 +157,7 @@ func (n *node) counterValue(name string) float64 {
 }
 
 func TestASubscriberFindsItsEventsAmongThoseOfADeadOutlet(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	s := onSQLite(t)
 	s.broker.failWith(errBrokerDown)

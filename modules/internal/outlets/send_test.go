@@ -143,7 +143,7 @@ func TestUnreachableBrokerPausesTheRelay(t *testing.T) {
 }
 
 func TestAPostponedEventShowsItsReason(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	onBothEngines(t, func(t *testing.T, s *shopFixture) {
 		n := s.start(t)
 		s.broker.failKeys(map[string]error{"stuck": errors.New("500 Internal Server Error")})
@@ -160,7 +160,7 @@ func TestAPostponedEventShowsItsReason(t *testing.T) {
 }
 
 func TestRetryEndsThePauseThatABrokerRequested(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	onBothEngines(t, func(t *testing.T, s *shopFixture) {
 		nodes := []*node{s.start(t)}
 		if s.database != "" { // the command reaches the node that does not deliver
@@ -187,7 +187,7 @@ func TestRetryEndsThePauseThatABrokerRequested(t *testing.T) {
 }
 
 func TestAStopEndsASendThatHangs(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	s := onSQLite(t)
 	n := s.start(t)
@@ -208,7 +208,7 @@ func TestAStopEndsASendThatHangs(t *testing.T) {
 }
 
 func TestEventsOfATopicThatIsNoLongerPublicAreNotSent(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	s := onSQLite(t)
 	s.broker.failWith(errBrokerDown)

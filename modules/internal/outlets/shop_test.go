@@ -59,7 +59,7 @@ type shopFixture struct {
 func onSQLite(t testing.TB) *shopFixture { return &shopFixture{dir: t.TempDir()} }
 
 func onPostgres(t testing.TB) *shopFixture {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	return &shopFixture{database: postgrestest.Database(t)}
 }
 

@@ -48,7 +48,7 @@ type testNode struct {
 
 func onBothEngines(t *testing.T, test func(*testing.T, *testNode)) {
 	t.Helper()
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	for _, engine := range []string{"sqlite", "postgres"} {
 		t.Run(engine, func(t *testing.T) {
 			t.Parallel()

@@ -1,67 +1,62 @@
-// Package testenv assigns tests to the three test runs of holon's Makefile:
+// Package testenv has the marks with which a test of holon declares its tier. A mark is the first statement of a test or subtest:
 //
-//   - make test (go test -short) runs the quick tests of every package;
-//   - make check adds the tests that call SkipIfShort, with the race detector unless they also call SkipIfRace;
-//   - make prove runs the tests that call LongProof, and the longer form of the tests that call Proof.
+//   - no mark: a quick test, which make test runs (go test -short);
+//   - [Slow] or [Concurrent]: make check runs it, and so does a plain go test;
+//   - [Deep]: make deep runs it (HOLON_TEST_DEEP=1);
+//   - [LongProof]: make prove runs it (HOLON_TEST_LONG=1).
 //
-// A proof is a slow test that runs before a release. The package serves holon's own tests; module authors do not need it.
+// Each tier includes the ones before it. The package serves holon's own tests; module authors do not need it.
 package testenv
 
 import (
 	"os"
-	"strings"
-	"sync"
 	"testing"
 )
 
-// SkipIfShort skips the test under -short. Use it for a test that needs a server or many processes, or that takes more than half a
-// second of CPU time. make check finds such tests by the words "left out by" in the skip message.
-func SkipIfShort(t testing.TB) {
+// Slow marks a test that needs a server or many processes, or that takes more than half a second of CPU time. It also marks property
+// tests, which rapid would shorten under -short.
+func Slow(t testing.TB) {
 	t.Helper()
-	if _, proof := proofTests.Load(topLevelName(t)); testing.Short() && !proof {
-		t.Skip("left out by -short: make check runs it")
+	if testing.Short() && !runsDeepTests() {
+		t.Skip("left out: make check runs it, or go test without -short")
 	}
 }
 
-// SkipIfRace skips the test under the race detector, where it would be too slow. Other tests must cover the same concurrent code with
-// the race detector.
-func SkipIfRace(t testing.TB) {
+// Concurrent marks a slow test that make check also runs with the race detector. Other slow tests get the detector only in make deep.
+// The test's package must be in the Makefile's SHARED_STATE, and its helpers must not call Slow.
+func Concurrent(t testing.TB) {
 	t.Helper()
-	if Race {
-		t.Skip("left out by -race: make check runs it without the race detector")
+	if !Race {
+		Slow(t)
 	}
 }
 
-// Proof marks a slow test that should also run in "make prove", the long and thorough test run. Like SkipIfShort, it skips the test
-// under -short. But it does not skip in "make prove", although that target passes -short too. The test can call Proving to decide
-// whether to do more work.
-func Proof(t testing.TB) {
+// Deep marks a slow variant: a quick or slow test already shows the same mechanism with another input, engine, placement or fault.
+func Deep(t testing.TB) {
 	t.Helper()
-	if Proving() {
-		proofTests.Store(topLevelName(t), true)
+	if !runsDeepTests() {
+		t.Skip("left out: make deep runs it, or go test with HOLON_TEST_DEEP=1")
 	}
-	SkipIfShort(t)
 }
 
-// LongProof skips the test except under "make prove", the long test run. Use it for a very slow test whose code other tests also
-// cover.
+// LongProof marks a very slow test that runs before a release, and whose code other tests also cover.
 func LongProof(t testing.TB) {
 	t.Helper()
 	if !Proving() {
-		t.Skip("a long proof: make prove runs it")
+		t.Skip("left out: make prove runs it, or go test with HOLON_TEST_LONG=1")
 	}
-	Proof(t)
 }
 
-// Proving reports whether the tests run under "make prove", the long test run, which sets HOLON_TEST_LONG.
+// Proving reports whether the tests run under make prove. A test of any tier may then do more work.
 func Proving() bool { return os.Getenv("HOLON_TEST_LONG") != "" }
 
-// proofTests holds the names of the tests that have opted in to the long test run, "make prove", by calling Proof. SkipIfShort must
-// not skip these tests, although that run passes -short.
-var proofTests sync.Map
+func runsDeepTests() bool { return os.Getenv("HOLON_TEST_DEEP") != "" || Proving() }
 
-// topLevelName returns the name of the top-level test that t belongs to.
-func topLevelName(t testing.TB) string {
-	name, _, _ := strings.Cut(t.Name(), "/")
-	return name
+// SkipIfRace skips a test that cannot work under the race detector. It does not change the test's tier, because every tier runs all its
+// tests without the race detector.
+func SkipIfRace(t testing.TB) {
+	t.Helper()
+	if Race {
+		t.Skip("left out: it runs without the race detector only")
+	}
 }

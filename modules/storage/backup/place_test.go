@@ -105,7 +105,7 @@ func TestRestoreOfALinkedFile(t *testing.T) {
 
 // The pages that Prepare changes need space twice until the commit.
 func TestRestoreNeedsSpaceForPrepare(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	a := openStore(t, "alpha", t.TempDir())
 	a.fill(t, 2500)

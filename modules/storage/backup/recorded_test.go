@@ -85,7 +85,7 @@ func TestRestoreOfAnEmptiedStore(t *testing.T) {
 
 // A restore can replace a different store, whose files and record still match when they are moved back.
 func TestRestoreOverAnotherStore(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	a, _, p := storesWithBackup(t)
 	dir := t.TempDir()
@@ -110,8 +110,7 @@ func TestRestoreOverAnotherStore(t *testing.T) {
 
 // An interrupted restore of a lost store can be finished from any step, although the old record still exists.
 func TestRestoreOfALostStoreIsFinished(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	for _, last := range []string{"begin", "place alpha", "remember alpha", "place beta", "remember beta", "done"} {
 		t.Run(last, func(t *testing.T) {

@@ -166,7 +166,7 @@ func TestRestoreThatEndsWhileStaging(t *testing.T) {
 
 // At whichever step the swap is interrupted, no module opens, and a second restore finishes the swap.
 func TestInterruptedRestoreIsFinished(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	steps := []string{

@@ -65,7 +65,7 @@ func TestTakeStoppedToMove(t *testing.T) {
 
 // A rejected TakeStopped leaves no backup and moves no file.
 func TestTakeStoppedRefuses(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	for name, c := range map[string]struct {

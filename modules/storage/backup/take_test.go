@@ -69,7 +69,7 @@ func TestTake(t *testing.T) {
 // Each row of the last store refers to a row that the first store has committed earlier, so a consistent backup never has the one
 // without the other. The stores in between give the writers time to expose a backup that is not of one instant.
 func TestTakeIsOneInstant(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	dir := t.TempDir()
 	stores := []store{openStore(t, "alpha", dir)}
@@ -254,7 +254,7 @@ func TestTakeWithFailingCleanup(t *testing.T) {
 }
 
 func TestTakeThatIsCancelledLeavesNothing(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	a := openStore(t, "alpha", t.TempDir())
 	a.fill(t, 3000)
@@ -272,7 +272,7 @@ func TestTakeThatIsCancelledLeavesNothing(t *testing.T) {
 }
 
 func TestTakeFailsWhenAStoreCloses(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	a := openStore(t, "alpha", t.TempDir())
 	a.fill(t, 3000)
@@ -334,7 +334,7 @@ func TestTakeOfADamagedStore(t *testing.T) {
 }
 
 func TestTakeOntoAFullDisk(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	root := smallDisk(t, 4<<20)
 	a := openStore(t, "alpha", t.TempDir())
@@ -366,7 +366,7 @@ func TestTakeOntoAFullDisk(t *testing.T) {
 
 // The journal keeps growing during a copy, and the node needs the free space more than the backup does.
 func TestTakeLeavesSpaceForJournals(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	root := smallDisk(t, 128<<20)
 	a := openStore(t, "alpha", filepath.Join(root, "data"))

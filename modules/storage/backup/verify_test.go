@@ -30,7 +30,7 @@ func alterManifest(change func(*backup.Manifest)) func(*testing.T, string) {
 }
 
 func TestVerifyFindsDamage(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	for name, test := range map[string]struct {

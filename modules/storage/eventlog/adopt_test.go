@@ -21,7 +21,7 @@ import (
 // TestStatementsNameTheOwnSchemaBesideAdoptedTables prepares each statement on a connection whose search path lacks the module's schema.
 // A name that is not qualified fails there. In a module, it could reach an adopted table of the same name.
 func TestStatementsNameTheOwnSchemaBesideAdoptedTables(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	address := postgrestest.Database(t)
 	server, err := postgres.Parse(address)

@@ -72,7 +72,7 @@ func TestSecondRestore(t *testing.T) {
 
 // TestRestoresOfBothSides starts every pair of an order and a billing from three branches of their history.
 func TestRestoresOfBothSides(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	h := newHistory(t)
 	order, billing := t.TempDir(), t.TempDir()
 	h.run(order, billing, 1, "a", "b")
@@ -92,7 +92,7 @@ func TestRestoresOfBothSides(t *testing.T) {
 
 // TestBranchesAtTheSameTime has billing handle an event of a second order module, with an id between two ids of one run of the first.
 func TestBranchesAtTheSameTime(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	h := newHistory(t)
 	order, billing := t.TempDir(), t.TempDir()
 	h.run(order, billing, 1, "a")
@@ -127,7 +127,7 @@ func (s stopAfterForget) Ask(ctx context.Context, subscriber string, q events.Re
 
 // TestInterruptedCorrection stops an order module with an empty store when billing has forgotten the parts and still has their receipts.
 func TestInterruptedCorrection(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	h := newHistory(t)
 	order, billing := t.TempDir(), t.TempDir()
 	h.run(order, billing, 1, "a")
@@ -143,7 +143,7 @@ func TestInterruptedCorrection(t *testing.T) {
 
 // TestRestartBeforeComparison restores billing, which handles a new event and restarts before order has compared anything.
 func TestRestartBeforeComparison(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	h := newHistory(t)
 	order, billing := t.TempDir(), t.TempDir()
 	h.run(order, billing, 1, "a")
@@ -159,7 +159,7 @@ func TestRestartBeforeComparison(t *testing.T) {
 
 // TestCorrectionByAnotherLog has an empty store correct billing, while billing and the real order module keep running.
 func TestCorrectionByAnotherLog(t *testing.T) {
-	testenv.SkipIfShort(t) // the running module checks every 5 s
+	testenv.Slow(t) // the running module checks every 5 s
 	t.Parallel()
 	f := open(t, t.TempDir(), t.TempDir())
 	defer f.close(t)

@@ -44,7 +44,7 @@ func TestSubscriberOfALaterRelease(t *testing.T) {
 // TestEventThatIsLateForALaterSubscriber covers an event that got its id before others, but was committed after the search for missed
 // events.
 func TestEventThatIsLateForALaterSubscriber(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	p := postgresParams(t, "order")
 	p.Dir = t.TempDir()

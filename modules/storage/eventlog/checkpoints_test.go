@@ -59,7 +59,7 @@ func (m module) snapshot(t *testing.T) (restore func()) {
 
 // TestPostgresIsRestored restores one module's data while both modules run, and publishes new events before the restore is detected.
 func TestPostgresIsRestored(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -93,7 +93,7 @@ func TestPostgresIsRestored(t *testing.T) {
 
 // TestLostEventWithEarlierID loses an event of a node whose clock is behind: its id is below that of the last event that the log keeps.
 func TestLostEventWithEarlierID(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	f := openOnPostgres(t, "order")
 	defer f.close(t)
@@ -112,7 +112,7 @@ func TestLostEventWithEarlierID(t *testing.T) {
 // TestDeliveryIDsAreReused restores PostgreSQL while a delivery is in flight. Its outcome must not apply to another delivery that gets
 // the same id. It must not apply to the restored delivery either, because the restore may have undone the effect.
 func TestDeliveryIDsAreReused(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	f := openOnPostgres(t, "order")
 	defer f.close(t)
@@ -147,7 +147,7 @@ func TestDeliveryIDsAreReused(t *testing.T) {
 // TestHalfLoadedLogHasNoEpoch puts the table of events into the state that it has while pg_restore loads rows. A comparison at that
 // time would find all events missing.
 func TestHalfLoadedLogHasNoEpoch(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	r := startRelay(t, postgresParams(t, "order"), newSubscriberSide())
 	before, err := r.Epoch(t.Context())

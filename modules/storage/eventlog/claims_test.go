@@ -40,7 +40,7 @@ func startReplica(t *testing.T, p storage.Params, s contract.Subscriber, h event
 
 // TestJobRunsOnOneNode delivers an event to a second node while the first runs its job, as happens when a node joins.
 func TestJobRunsOnOneNode(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Concurrent(t)
 	t.Parallel()
 	s := contract.Subscriber{Name: counter, Topics: []contract.AnyTopic{wasCounted}, Timeout: time.Hour}
 	var runs, effects, answers atomic.Int64
@@ -76,7 +76,7 @@ func TestJobRunsOnOneNode(t *testing.T) {
 
 // TestClaimExpires checks that another holder can claim a job only after the first claim has expired.
 func TestClaimExpires(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	m := startRelay(t, postgresParams(t, "order"), newSubscriberSide())
 	claim := func(holder string, during time.Duration) bool {
@@ -97,7 +97,7 @@ func TestClaimExpires(t *testing.T) {
 
 // TestStuckHandlerOnPostgres checks that a stuck handler occupies one connection, and blocks no other event.
 func TestStuckHandlerOnPostgres(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	stuck, release := make(chan struct{}, 10), make(chan struct{})
 	defer close(release)

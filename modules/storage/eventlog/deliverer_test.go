@@ -109,7 +109,7 @@ func (m module) awaitHeartbeats(t *testing.T, n int) {
 // TestOneDeliverer runs three relays. Each subscriber must get all its events from one node, except the subscriber whose events are
 // jobs.
 func TestOneDeliverer(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	const n, jobs = 200, "video.jobs"
 	subscribers, names := []contract.Subscriber{{Name: jobs, Concurrency: 8}}, []string{jobs}
@@ -145,7 +145,7 @@ type earlierLog struct {
 
 // TestDelivererBesideEarlierRelease has a node that lists no subscriber, and so divides by shard. No shard is left out or delivered twice.
 func TestDelivererBesideEarlierRelease(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	const n = 500
 	p, got := postgresParams(t, "order"), new(deliveryCounts)
@@ -167,7 +167,7 @@ func TestDelivererBesideEarlierRelease(t *testing.T) {
 
 // TestRoundTripsOfDelivery delivers a backlog whose ids alternate between two subscribers.
 func TestRoundTripsOfDelivery(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	const n = 3000
 	address, got := postgrestest.Database(t), new(deliveryCounts)

@@ -48,14 +48,14 @@ func TestDifferentialQuick(t *testing.T) {
 }
 
 func TestDifferentialSQLite(t *testing.T) {
-	testenv.Proof(t)
+	testenv.Slow(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	compareOnSQLite(t, sqliteThemes(), programSeeds(t, "1-6", "1-200"), openHolonOnSQLite)
 }
 
 func TestDifferentialPostgres(t *testing.T) {
-	testenv.Proof(t)
+	testenv.Slow(t)
 	t.Parallel()
 	server := postgrestest.Start(t)
 	reference := server.Database(t)
@@ -65,6 +65,9 @@ func TestDifferentialPostgres(t *testing.T) {
 	allThemes := testenv.Proving() || os.Getenv("HOLON_TEST_SEEDS") != ""
 	for _, route := range []struct{ name, poolMode string }{{"direct", ""}, {"transaction pooler", "transaction"}, {"session pooler", "session"}} {
 		t.Run(route.name, func(t *testing.T) {
+			if route.poolMode != "" && !allThemes {
+				testenv.Deep(t)
+			}
 			for _, theme := range postgresThemes() {
 				if route.poolMode != "" && !allThemes && !slices.Contains(poolerThemes, theme.name) {
 					continue
@@ -81,8 +84,7 @@ func TestDifferentialPostgres(t *testing.T) {
 
 // TestDifferentialOneKey gives the events of each burst one event key and the same rows, and sends them through a relay.
 func TestDifferentialOneKey(t *testing.T) {
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	server := postgrestest.Start(t)
 	reference, seeds := server.Database(t), programSeeds(t, "1-2", "1-30")

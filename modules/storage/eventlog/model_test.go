@@ -35,7 +35,7 @@ type modelEvent struct {
 var names = []string{"a.b", "a.bc", "za.b", "a.b_a.b"}
 
 func TestLogAgainstModel(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	ctx, dir := t.Context(), t.TempDir()
 	log := newModule(t, "order", dir)

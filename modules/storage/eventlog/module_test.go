@@ -57,7 +57,7 @@ func onBothEngines(t *testing.T, test func(*testing.T, module)) {
 		test(t, openModule(t, t.TempDir()))
 	})
 	t.Run("server", func(t *testing.T) {
-		testenv.SkipIfShort(t)
+		testenv.Slow(t)
 		t.Parallel()
 		p := postgresParams(t, "order")
 		p.Dir = t.TempDir()

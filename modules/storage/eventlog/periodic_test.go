@@ -101,7 +101,7 @@ func requireOneRoundTrip[T any](t *testing.T, n *threeModules, work func(module,
 // TestCombinedStatementsGiveEachModuleItsResult includes a module of the same name in another database, a lease as release 0.4 writes
 // it, and a publisher that has not committed.
 func TestCombinedStatementsGiveEachModuleItsResult(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	for _, pooled := range []bool{false, true} {
 		t.Run(fmt.Sprint("pooled=", pooled), func(t *testing.T) {
@@ -144,7 +144,7 @@ func TestCombinedStatementsGiveEachModuleItsResult(t *testing.T) {
 
 // TestFaultOfOneModuleSparesTheOthers checks that the others succeed in the very round of the fault, and go on renewing together.
 func TestFaultOfOneModuleSparesTheOthers(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Deep(t)
 	t.Parallel()
 	for name, c := range map[string]struct{ fault, repair string }{
 		"locked table":   {`BEGIN; LOCK "order".timers`, `ROLLBACK`},
@@ -178,7 +178,7 @@ func TestFaultOfOneModuleSparesTheOthers(t *testing.T) {
 }
 
 func TestSlowModuleLeavesTheCombinedRenewal(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Deep(t)
 	t.Parallel()
 	n := openThreeModules(t, false)
 	for _, m := range n.modules {
@@ -194,7 +194,7 @@ func TestSlowModuleLeavesTheCombinedRenewal(t *testing.T) {
 }
 
 func TestStoppedModuleLeavesTheCombinedRenewal(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	n := openThreeModules(t, false)
 	var last *events.Outbox
@@ -215,7 +215,7 @@ func TestStoppedModuleLeavesTheCombinedRenewal(t *testing.T) {
 
 // TestCombinedRenewalFencesOneModule lets a later release take one schema. That module must neither write nor keep its relay's lease.
 func TestCombinedRenewalFencesOneModule(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	n := openThreeModules(t, false)
 	n.awaitJointRenewal("holon_nodes", "order")

@@ -19,7 +19,7 @@ import (
 // Handlers share round trips in a pipelined batch. They still see only true row counts, and the store
 // runs none of them twice.
 func TestPipelinedHandlers(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Concurrent(t)
 	t.Parallel()
 	link := postgrestest.StartLink(t, postgrestest.Database(t), 0)
 	m := openShared(t, databaseParams(t, "order", link.Address))
@@ -111,7 +111,7 @@ func TestPipelinedHandlers(t *testing.T) {
 
 // A batch of handlers gets the next free session, however many other writes wait for one.
 func TestHandlersDoNotQueueBehindWrites(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	p := postgresParams(t, "order")
 	p.Server.Writers = 1

@@ -60,7 +60,7 @@ func (p psql) pages(work func()) (n int) {
 
 // TestPollsCostByWhatTheyReturn counts the pages that PostgreSQL reads to poll, load events, save outcomes and count the backlog.
 func TestPollsCostByWhatTheyReturn(t *testing.T) {
-	testenv.Proof(t)
+	testenv.Slow(t)
 	t.Parallel()
 	server := postgrestest.Start(t, "shared_preload_libraries=pg_stat_statements", "autovacuum=off")
 	begin := func(t *testing.T) (address string, db psql, m module, got *deliveryCounts, oneByOne func(n int)) {
@@ -140,7 +140,7 @@ func TestPollsCostByWhatTheyReturn(t *testing.T) {
 
 // TestLateCommit keeps a transaction open that has taken an id, while later ids are delivered. The floors of polls and counts wait for it.
 func TestLateCommit(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	address, got := postgrestest.Database(t), new(deliveryCounts)
 	m, late := openShared(t, databaseParams(t, "order", address)), connect(t, address)
@@ -166,7 +166,7 @@ func TestLateCommit(t *testing.T) {
 
 // TestRetryOnAnotherNode retries a delivery below the floor of the delivering node. It must arrive before the next event of its key.
 func TestRetryOnAnotherNode(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	address, side := postgrestest.Database(t), newSubscriberSide()
 	p := databaseParams(t, "order", address)
@@ -186,7 +186,7 @@ func TestRetryOnAnotherNode(t *testing.T) {
 // TestLongQueueOfOneKey queues more events of one key than are read at once. They must keep their order, and not block another key
 // whose event is too large for a poll.
 func TestLongQueueOfOneKey(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	const n = 4500
 	address, side, passed := postgrestest.Database(t), newSubscriberSide(), make(chan struct{})
@@ -219,7 +219,7 @@ func TestLongQueueOfOneKey(t *testing.T) {
 
 // TestTimerOfAnotherNode sets a timer on a node that does not deliver.
 func TestTimerOfAnotherNode(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	p, got := postgresParams(t, "order"), new(deliveryCounts)
 	m := openShared(t, p)

@@ -21,7 +21,7 @@ func TestTheFloorFollowsTheReceipts(t *testing.T) {
 		testFloor(t, storage.Params{Module: "order", Migrations: schema, Log: slog.New(slog.DiscardHandler)})
 	})
 	t.Run("server", func(t *testing.T) {
-		testenv.SkipIfShort(t)
+		testenv.Slow(t)
 		testFloor(t, postgresParams(t, "order"))
 	})
 }

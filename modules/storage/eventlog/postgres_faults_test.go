@@ -17,7 +17,7 @@ const counters = "CREATE TABLE counters (key text PRIMARY KEY, n bigint NOT NULL
 // TestReasonWithNUL uses a handler's error with a NUL byte, which PostgreSQL cannot store. The event must be parked, and the outcomes
 // of later events must be saved.
 func TestReasonWithNUL(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	local := events.NewLocal()
 	t.Cleanup(func() { require.NoError(t, local.Close()) })
@@ -51,7 +51,7 @@ func (publisherFunc) Close() error                                           { r
 
 // TestDroppedInFlight drops an event while its subscriber works on it. When that fails, the event does not come again.
 func TestDroppedInFlight(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	arrived, fail := make(chan string, 100), make(chan struct{})
 	r := startRelay(t, postgresParams(t, "order"), publisherFunc(func(messages ...*message.Message) error {

@@ -158,7 +158,7 @@ func (r relay) countIn(ctx context.Context, db storage.DBTX, key string) (n int6
 // TestRelaysShareALog starts and stops relays while all nodes publish, some in long transactions. Every event must arrive, in order
 // within its key.
 func TestRelaysShareALog(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Concurrent(t)
 	t.Parallel()
 	p := postgresParams(t, "order")
 	side := newSubscriberSide()
@@ -296,7 +296,7 @@ func behindProxy(t *testing.T) (m module, proxy *countingProxy, place func(n int
 
 // TestOrderTakesThreeRoundTrips checks that BEGIN is sent with the first statement, and the event with the commit.
 func TestOrderTakesThreeRoundTrips(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	_, proxy, place := behindProxy(t)
 	place(1) // the driver prepares the statements
@@ -308,7 +308,7 @@ func TestOrderTakesThreeRoundTrips(t *testing.T) {
 // TestSharedInboxHasOneIdentity sends a reconciliation request to two nodes that share a subscriber's database. Both must appear as
 // the same inbox.
 func TestSharedInboxHasOneIdentity(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	p := postgresParams(t, "billing")
 	var replies [2]events.ReconcileResponse
@@ -332,7 +332,7 @@ func TestSharedInboxHasOneIdentity(t *testing.T) {
 // TestConnectionLostWithTheCommit cuts the connection at the commit. The order must exist exactly once, and its caller must get no
 // error.
 func TestConnectionLostWithTheCommit(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	for name, before := range map[string]bool{"before the server had it": true, "with the answer": false} {
 		t.Run(name, func(t *testing.T) {

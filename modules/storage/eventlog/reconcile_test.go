@@ -249,7 +249,7 @@ func TestDroppedStaysDropped(t *testing.T) {
 // TestBackupsOfTwoTimes restores two stores from backups of different times, one after the other. Billing's copy must be correct each
 // time, whichever backup is newer.
 func TestBackupsOfTwoTimes(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	for _, older := range []string{"order", "billing"} {
 		t.Run(older+" is older", func(t *testing.T) {
@@ -308,7 +308,7 @@ func (s slowComparison) Ask(ctx context.Context, subscriber string, req events.R
 // New events are delivered during a long comparison, which an operator can see. A key that gets a new event before its correction ends
 // up right too.
 func TestDeliveriesDuringAComparison(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	order, billing, backup := t.TempDir(), t.TempDir(), t.TempDir()
 	f := open(t, order, billing)

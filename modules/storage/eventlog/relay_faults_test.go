@@ -44,7 +44,7 @@ func (w observedLog) Settle(ctx context.Context, outcomes []events.Outcome) erro
 
 // TestSlowPolls makes each poll find a delivery and take longer than the poll interval. The relay must still deliver between polls.
 func TestSlowPolls(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	address, got := postgrestest.Database(t), new(deliveryCounts)
 	m, db := openShared(t, databaseParams(t, "order", address)), connect(t, address)
@@ -64,7 +64,7 @@ func TestSlowPolls(t *testing.T) {
 
 // TestAdmissionOnANodeThatDoesNotDeliver checks that admission depends on the log's backlog, not on how much the node has published.
 func TestAdmissionOnANodeThatDoesNotDeliver(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	m := openShared(t, postgresParams(t, "order"))
 	metrics, err := events.NewMetrics(prometheus.NewRegistry())
@@ -86,7 +86,7 @@ func TestAdmissionOnANodeThatDoesNotDeliver(t *testing.T) {
 // TestOrderAfterPostgresIsRestored changes the epoch between an event's effect and the saving of its outcome. The event must be
 // delivered again before the next event of its key.
 func TestOrderAfterPostgresIsRestored(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	address := postgrestest.Database(t)
 	m, db := openShared(t, databaseParams(t, "order", address)), connect(t, address)

@@ -145,7 +145,7 @@ func (o relayProcess) kill() {
 // TestKilledAndFrozenRelays kills some relays and freezes others for longer than their lease, while events are published. Every event
 // must arrive, in order within its key.
 func TestKilledAndFrozenRelays(t *testing.T) {
-	testenv.Proof(t)
+	testenv.Slow(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	keys, each, faults := 100, 20, 3

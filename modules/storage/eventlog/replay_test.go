@@ -57,7 +57,7 @@ func TestReplay(t *testing.T) {
 }
 
 func TestReplayIsBatched(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	for _, many := range []int{eventlog.ChangeBatchSize - 1, eventlog.ChangeBatchSize, 2*eventlog.ChangeBatchSize + 1} {
 		m := openModule(t, t.TempDir())

@@ -117,7 +117,7 @@ func (n *restartingNode) handled(t *testing.T) int {
 // TestModulesRestartUnderTraffic restarts the publishing and the consuming module in turns, while events are published and metrics
 // gathered.
 func TestModulesRestartUnderTraffic(t *testing.T) {
-	testenv.Proof(t)
+	testenv.Slow(t)
 	t.Parallel()
 	t.Run("file", func(t *testing.T) {
 		t.Parallel()
@@ -143,7 +143,7 @@ func TestModulesRestartUnderTraffic(t *testing.T) {
 
 // TestModuleIsRestoredInARunningNode puts an earlier copy of one module's data back between two of its runs.
 func TestModuleIsRestoredInARunningNode(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	for _, name := range []string{"order", "billing"} {
 		t.Run(name, func(t *testing.T) {

@@ -58,7 +58,7 @@ func TestForgetThatTheDatabaseRefuses(t *testing.T) {
 
 // TestForgetAndReplayAtOnce expects that no delivery of a replay loses its event.
 func TestForgetAndReplayAtOnce(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	onBothEngines(t, func(t *testing.T, m module) {
 		for range 5 {
 			m.fill(t, t.Context(), 2*eventlog.ChangeBatchSize)

@@ -17,7 +17,7 @@ import (
 // TestSlowTransactionsDoNotBlockDelivery keeps the transactions of several writers open. One more ends only when the events of all
 // others have arrived. No event may be skipped.
 func TestSlowTransactionsDoNotBlockDelivery(t *testing.T) {
-	testenv.Proof(t)
+	testenv.Slow(t)
 	t.Parallel()
 	writers, each, open, longest := 12, 5, 200*time.Millisecond, time.Duration(0)
 	if testenv.Proving() {

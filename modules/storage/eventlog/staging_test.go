@@ -38,7 +38,7 @@ type application struct {
 
 func newApplication(t *testing.T, prefix string) application {
 	t.Helper()
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	a := application{address: postgrestest.Database(t)}
 	a.params = databaseParams(t, "order", a.address)

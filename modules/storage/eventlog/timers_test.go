@@ -69,7 +69,7 @@ func openCounting(t *testing.T, order, billing string) (*modulePair, *events.Adm
 
 // TestRestoredTimerHasOneEffect restores a module without its subscriber, from a backup with a timer that has fired since.
 func TestRestoredTimerHasOneEffect(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	for name, statements := range map[string][]string{
 		"of this release": nil,

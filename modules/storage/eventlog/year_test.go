@@ -33,7 +33,7 @@ const (
 // and expired events and old orders are deleted. Every quarter all orders are replaced. The module must use no more disk and memory at
 // the end than early in the year.
 func TestYear(t *testing.T) {
-	testenv.Proof(t)
+	testenv.Deep(t)
 	dir := t.TempDir()
 	y := yearSimulation{module: newModule(t, "order", dir), orders: 100}
 	if testenv.Proving() {

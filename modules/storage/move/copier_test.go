@@ -194,7 +194,7 @@ func (c copyFunc) runWith(t testing.TB, migrations fs.FS, dir string, server *st
 }
 
 func TestCopyToPostgresAndBack(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	dir, server := t.TempDir(), database(t)
 	m := open(t, dir, nil)
@@ -259,7 +259,7 @@ func TestCopyToPostgresAndBack(t *testing.T) {
 
 // New deliveries are ordered after the copied ones.
 func TestNewDeliveries(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	dir, server := t.TempDir(), database(t)
 	m := open(t, dir, nil)
@@ -289,7 +289,7 @@ func TestNewDeliveries(t *testing.T) {
 
 // TestInterruptedCopy interrupts a copy at every step. The next copy always reaches the same result.
 func TestInterruptedCopy(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	crash := errors.New("crash")
 	dir, server := t.TempDir(), database(t)
@@ -331,7 +331,7 @@ func TestInterruptedCopy(t *testing.T) {
 
 // PostgreSQL crashes in the middle of a copy, in both directions. When it is back, the same copy succeeds.
 func TestServerDies(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Deep(t)
 	t.Parallel()
 	dir, postgresql := t.TempDir(), postgrestest.Start(t)
 	config, err := postgres.Parse(postgresql.Database(t))
@@ -362,8 +362,7 @@ func TestServerDies(t *testing.T) {
 }
 
 func TestRefusals(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	dir, server := t.TempDir(), database(t)
 	m := open(t, dir, nil)
@@ -397,7 +396,7 @@ func TestRefusals(t *testing.T) {
 // A copy detects a running node by its lease, or by its sessions if the node's release has no leases. It waits for a lease that is not
 // renewed.
 func TestRunningNode(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	if os.Getenv("HOLON_TEST_POOLER") != "" {
 		t.Skip("skipped: it plays a node of an earlier release, which cannot be behind a pooler")
 	}
@@ -429,7 +428,7 @@ func TestRunningNode(t *testing.T) {
 
 // After a crash both engines hold the same store, and then one of them is written to.
 func TestOneSideChangesAfterACrash(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	dir, server := t.TempDir(), database(t)
 	m := open(t, dir, nil)
@@ -459,8 +458,7 @@ func TestOneSideChangesAfterACrash(t *testing.T) {
 
 // A copy does not touch data that a later release has migrated.
 func TestLaterRelease(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	later := maps.Clone(schema)
 	later["00002_more.sql"] = &fstest.MapFile{Data: []byte("-- +goose Up\nALTER TABLE orders ADD COLUMN colour text;\n")}

@@ -29,7 +29,7 @@ type customModule struct {
 // newCustomModule takes one migration for SQLite and one for PostgreSQL.
 func newCustomModule(t *testing.T, file, server string) customModule {
 	t.Helper()
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	up := func(text string) *fstest.MapFile {
 		return &fstest.MapFile{Data: []byte("-- +goose Up\n-- +holon breaks older releases\n-- +goose StatementBegin\n" + text + ";\n-- +goose StatementEnd\n")}
@@ -61,7 +61,6 @@ func (o customModule) copy(c copyFunc) error {
 
 // The IDs of deleted rows are not reused after a copy in either direction.
 func TestIDsAreNotUsedAgain(t *testing.T) {
-	testenv.SkipIfRace(t)
 	const hasCounter = " (id integer PRIMARY KEY AUTOINCREMENT, n bigint)"
 	o := newCustomModule(t, "CREATE TABLE serials"+hasCounter+"; CREATE TABLE emptied"+hasCounter+"; CREATE TABLE unowned"+hasCounter+"; CREATE TABLE unused"+hasCounter,
 		`CREATE TABLE serials (id bigserial PRIMARY KEY, n bigint);
@@ -87,7 +86,7 @@ func TestIDsAreNotUsedAgain(t *testing.T) {
 
 // A copy rejects a value that would change, and names its table, column and row. The copy succeeds once the value is corrected.
 func TestValuesThatWouldChange(t *testing.T) {
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	const columns = `(id text PRIMARY KEY, price real, weight double precision, paid boolean, small smallint, medium integer,
 		note text, code varchar(3), token uuid, extra json)`
 	o := newCustomModule(t, "CREATE TABLE things "+columns, "CREATE TABLE things "+columns)
@@ -125,7 +124,7 @@ func TestTriggerThatAddsRows(t *testing.T) {
 }
 
 func TestTablesThatReferToEachOther(t *testing.T) {
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	const members = "CREATE TABLE members (id text PRIMARY KEY, team text NOT NULL REFERENCES teams (id) ON DELETE RESTRICT)"
 	o := newCustomModule(t, "CREATE TABLE teams (id text PRIMARY KEY, owner text REFERENCES members (id));"+members,
 		"CREATE TABLE teams (id text PRIMARY KEY, owner text);"+members+"; ALTER TABLE teams ADD FOREIGN KEY (owner) REFERENCES members (id)")
@@ -139,7 +138,7 @@ func TestTablesThatReferToEachOther(t *testing.T) {
 
 // Earlier releases stored error texts that are not valid text, and no command can correct them.
 func TestErrorTextsThatAreNotText(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	o := customModule{t, schema, t.TempDir(), database(t)}
 	m := open(t, o.dir, nil)
@@ -153,7 +152,7 @@ func TestErrorTextsThatAreNotText(t *testing.T) {
 
 // The node has no lease, and had no connection when the copy checked for nodes. Its write waits, and then fails.
 func TestNodeThatWritesDuringACopy(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	o := customModule{t, schema, t.TempDir(), database(t)}
 	open(t, o.dir, nil).close(t)
@@ -184,7 +183,7 @@ func TestNodeThatWritesDuringACopy(t *testing.T) {
 
 // If the standby has not confirmed the copy, the SQLite file stays in place.
 func TestCopyThatTheStandbyLacks(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Deep(t)
 	t.Parallel()
 	pair := postgrestest.StartPair(t)
 	config, err := postgres.Parse(pair.Database)

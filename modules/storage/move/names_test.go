@@ -15,8 +15,7 @@ import (
 
 // Two modules whose names differ only in a dash stay separate at each step.
 func TestNamesThatDifferInADash(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	dir, server := t.TempDir(), database(t)
 	mover, err := move.NewCopier(move.Params{DataDir: dir, Server: server.Database, Store: func(name, dir string, server *storage.Server) (*storage.DB, error) {
@@ -47,8 +46,7 @@ func TestNamesThatDifferInADash(t *testing.T) {
 
 // The two names differ only after the part that fits before _replaced_ in a schema's name.
 func TestLongNamesWithACommonPrefix(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	dir, server := t.TempDir(), database(t)
 	mover, err := move.NewCopier(move.Params{DataDir: dir, Server: server.Database, Store: func(name, dir string, server *storage.Server) (*storage.DB, error) {

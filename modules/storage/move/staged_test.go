@@ -12,7 +12,7 @@ import (
 )
 
 func TestStagedEventsAreNotLeftBehind(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	dir, server := t.TempDir(), database(t)
 	m := open(t, dir, server)

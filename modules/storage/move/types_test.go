@@ -16,7 +16,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 	"holon/modules/storage/move"
 )
@@ -85,7 +84,6 @@ func randomSale(r *rand.Rand) (args []any, want sale) {
 
 // TestValuesSurviveCopies writes random values on each engine, and reads the same values in the same order after each copy.
 func TestValuesSurviveCopies(t *testing.T) {
-	testenv.SkipIfRace(t)
 	o := newPortableModule(t, `-- +holon portable
 		CREATE TABLE sales (id bigserial PRIMARY KEY, at timestamptz, day date, price numeric(20,2), exact numeric, extra jsonb, token uuid, paid boolean);
 		CREATE INDEX sales_by_price ON sales (price)`)
@@ -141,7 +139,6 @@ func TestValuesSurviveCopies(t *testing.T) {
 
 // Columns whose types were not adapted are copied if SQLite can store their values unchanged.
 func TestColumnsThatWereNotAdapted(t *testing.T) {
-	testenv.SkipIfRace(t)
 	o := newPortableModule(t, "CREATE TABLE sales (id text PRIMARY KEY, at timestamptz, day date, price numeric(20,2), extra jsonb)")
 	o.exec(nil, `INSERT INTO sales VALUES ('a', '2026-01-31 13:00:00.123456789 +0100 CET m=+0.96', '2026-01-31', 19.9, '{"b":1e2,"a":1,"a":"\ud83d\ude00"}'),
 		('b', NULL, NULL, 7, '1.5') RETURNING id`)

@@ -10,7 +10,7 @@ import (
 )
 
 func TestSessionTransactions(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	ctx := t.Context()
 	c, err := Parse(postgrestest.Database(t))

@@ -14,7 +14,7 @@ import (
 
 // Creating the same table concurrently gives only errors that IsAlreadyExists recognises.
 func TestTablesMadeAtOnce(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	c, err := Parse(postgrestest.Database(t))
 	require.NoError(t, err)

@@ -100,7 +100,7 @@ func withoutSettings(t *testing.T) string {
 
 // TestAddressesAsInPsql gives psql and holon the same addresses, variables and files.
 func TestAddressesAsInPsql(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	home := withoutSettings(t)
 	s := startTLSServer(t)
 	fill := strings.NewReplacer("{url}", "postgres://ada:secret@127.0.0.1:"+s.port+"/postgres", "{ada}", "user=ada password=secret dbname=postgres port="+s.port,

@@ -54,7 +54,7 @@ func (h hostedServer) prepare(admin, database string) ([]string, error) {
 }
 
 func TestPrepareWithoutASuperuser(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	server := startHosted(t)
 	boss := server.url("boss", "lobby")

@@ -13,7 +13,7 @@ import (
 
 // The client gives up on a server that hangs, and the next statement uses another connection.
 func TestServerThatHangs(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	c, err := Parse(postgrestest.Database(t))
 	require.NoError(t, err)
@@ -35,7 +35,7 @@ func TestServerThatHangs(t *testing.T) {
 
 // An address that requires a writable server also works for read-only sessions.
 func TestReadWriteAddressAllowsReadOnlySessions(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	c, err := Parse(postgrestest.Database(t) + "?target_session_attrs=read-write")
 	require.NoError(t, err)
@@ -45,7 +45,7 @@ func TestReadWriteAddressAllowsReadOnlySessions(t *testing.T) {
 }
 
 func TestStatementTimeout(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	c, err := Parse(postgrestest.Database(t))
 	require.NoError(t, err)

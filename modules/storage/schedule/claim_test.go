@@ -27,7 +27,7 @@ const nightly = "shop.nightly"
 // sharedDatabase returns the address of a new database, and a connection to it.
 func sharedDatabase(t *testing.T) (string, *sql.DB) {
 	t.Helper()
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	address := postgrestest.Database(t)
 	database, err := postgres.Parse(address)
@@ -138,6 +138,7 @@ func requireRenewed(t *testing.T, direct *sql.DB) {
 // TestSilentDatabase: a run's context ends before another node begins it again, whatever the clock of that node says. When the
 // connection is back and the run has still not returned, its result does not replace that of the other node.
 func TestSilentDatabase(t *testing.T) {
+	testenv.Deep(t)
 	address, _ := sharedDatabase(t)
 	var silent sync.RWMutex
 	first, run, finish := startBlockedRun(t, startGatedProxy(t, address, &silent))
@@ -205,7 +206,7 @@ func TestErrorThatIsNotText(t *testing.T) {
 // Three nodes with one database share a schedule. A run starts on one of them, whichever node got the request. If that node stops
 // during the run, another node restarts the run.
 func TestNodesShareASchedule(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	database, err := postgres.Parse(postgrestest.Database(t))
 	require.NoError(t, err)

@@ -79,8 +79,7 @@ func (d *runLog) record(context.Context) error {
 // TestRestartsAcrossClockChanges restarts a node every hour in the nights when the clocks change. The work runs once in each night,
 // even if the node is down at the scheduled time.
 func TestRestartsAcrossClockChanges(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	for name, row := range map[string]struct {
 		from string
 		want []string
@@ -113,7 +112,7 @@ func TestRestartsAcrossClockChanges(t *testing.T) {
 // Setting the clock back repeats no run, and one run makes up for all times that the clock jumps over. A clock that was far ahead
 // delays no run once it is corrected.
 func TestClockAdjustments(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		h := &testNode{t: t, dir: dir}
@@ -160,7 +159,7 @@ func TestClockAdjustments(t *testing.T) {
 
 // One run makes up for all times that pass during a run.
 func TestTimesDuringRun(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		h := &testNode{t: t, dir: dir}

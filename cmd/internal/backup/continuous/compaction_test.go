@@ -13,7 +13,7 @@ import (
 
 // TestCompactionResumesAfterAStop lets compaction succeed for only one of two modules, as a crash between the two would.
 func TestCompactionResumesAfterAStop(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	n := newTestNode(t)

@@ -17,7 +17,7 @@ import (
 
 // TestCrashDuringFirstCopy repeatedly kills a node whose full copy of module user always fails.
 func TestCrashDuringFirstCopy(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	n := newTestNode(t)
@@ -121,7 +121,7 @@ func TestStopWritesNoStateOfReturnedModule(t *testing.T) {
 
 // TestCopiedDataDir simulates a second node with the same state files, which writes to the generation first.
 func TestCopiedDataDir(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	for _, when := range []string{"before the start", "during the run"} {
 		t.Run(when, func(t *testing.T) {
@@ -162,7 +162,7 @@ func TestCopiedDataDir(t *testing.T) {
 
 // TestNewGeneration covers each reason why a generation cannot be continued.
 func TestNewGeneration(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	whileStopped := func(do func(*testNode, archive.ID)) func(*testNode, archive.ID) {
@@ -246,7 +246,7 @@ func TestNewGeneration(t *testing.T) {
 }
 
 func TestStoppedModuleIsNamed(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	n := newTestNode(t)
 	n.start("order")

@@ -15,7 +15,7 @@ import (
 
 // TestRetention rotates generations under load. Expired generations are deleted only if they are ancestors of the current one.
 func TestRetention(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	n := newTestNode(t)
 	n.start("order")

@@ -27,7 +27,7 @@ import (
 // TestEveryInstantRestores makes random writes during module restarts, node restarts and compaction. Each remaining instant must
 // restore both modules to the same moment.
 func TestEveryInstantRestores(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	n := newTestNode(t)
 	n.start("order", "user")
@@ -164,7 +164,7 @@ func TestReplacedNodeWritesNothing(t *testing.T) {
 }
 
 func TestLargeRoundIsSpooledOnDisk(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	n := newTestNode(t)

@@ -55,7 +55,7 @@ func TestProgressOfALargeRestore(t *testing.T) {
 }
 
 func TestVerifyExitCodes(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	root, r := targettest.NewFolderTarget(t), newRestorer(t)

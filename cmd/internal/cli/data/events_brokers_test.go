@@ -184,7 +184,7 @@ func (o operator) sees(line, pattern string) []string {
 
 // TestOperatorSeesBrokers splits two modules over two nodes. One outlet sends the events of both, and another those of one.
 func TestOperatorSeesBrokers(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	b := &switchedBroker{messages: make(chan broker.Message, 3)}

@@ -20,7 +20,7 @@ import (
 
 // TestOperatorRepairsFlows runs the flow's module on two replicas. The first node of the data dir has another module.
 func TestOperatorRepairsFlows(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	o := operator{t: t, dir: t.TempDir(), program: program.Program{Name: "holon", Version: "0.1.0", Modules: []modules.Module{noting("shop", 1), trip.Module()}}}

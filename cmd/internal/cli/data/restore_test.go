@@ -70,7 +70,7 @@ func shopStores(t *testing.T) []*archivetest.Store {
 }
 
 func TestRestoreToAnInstant(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	root := targettest.NewFolderTarget(t)
@@ -119,7 +119,7 @@ func TestRestoreToAnInstant(t *testing.T) {
 }
 
 func TestRestoreRefusesAmbiguousBackups(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	root := targettest.NewFolderTarget(t)
@@ -149,7 +149,7 @@ func TestRestoreRefusesAmbiguousBackups(t *testing.T) {
 }
 
 func TestRestoreKeepsMoveRecords(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	for _, kind := range []moves.Kind{moves.KindCopy, moves.KindLock, "unrecorded"} {
@@ -186,7 +186,7 @@ func TestRestoreKeepsMoveRecords(t *testing.T) {
 }
 
 func TestRestoreOfANodeWhoseModulesHaveAllLeft(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	root := targettest.NewFolderTarget(t)
 	w := archivetest.BeginGeneration(t, root, "a", anHourAgo, nil, archivetest.NewStore(t, "order"))
@@ -203,7 +203,7 @@ func TestRestoreOfANodeWhoseModulesHaveAllLeft(t *testing.T) {
 
 // TestRestoreOfAFolderNamesItsCluster checks that the operator is warned before the node starts a second cluster with the old data.
 func TestRestoreOfAFolderNamesItsCluster(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	root, to := targettest.NewFolderTarget(t), filepath.Join(t.TempDir(), "backup")
 	archivetest.BeginGeneration(t, root, "a", anHourAgo, nil, archivetest.NewStore(t, "order"))
@@ -217,7 +217,7 @@ func TestRestoreOfAFolderNamesItsCluster(t *testing.T) {
 
 // TestRestoreIsFinishedWithoutTheBackup interrupts a restore at its last step.
 func TestRestoreIsFinishedWithoutTheBackup(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	root := targettest.NewFolderTarget(t)
 	w := archivetest.BeginGeneration(t, root, "shop", anHourAgo, nil, shopStores(t)...)
@@ -264,7 +264,7 @@ func TestCtrlCLeavesNoCopy(t *testing.T) {
 }
 
 func TestRestoreAdvisesOnAccess(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	root := targettest.NewFolderTarget(t)
@@ -284,7 +284,7 @@ func TestRestoreAdvisesOnAccess(t *testing.T) {
 
 // TestRestoreOfAModuleThatWasAway restores order to a time at which node b had it. The backup of node a has only older data.
 func TestRestoreOfAModuleThatWasAway(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	root, stores := targettest.NewFolderTarget(t), shopStores(t)
 	w := archivetest.BeginGeneration(t, root, "a", anHourAgo, nil, stores...)

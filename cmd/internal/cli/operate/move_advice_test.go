@@ -18,7 +18,7 @@ import (
 )
 
 func TestForcedMoveAdvisesOnAccess(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	shop := programtest.BuiltInProgram()
 	shop.Name = "shop"

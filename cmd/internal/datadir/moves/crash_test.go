@@ -15,7 +15,7 @@ import (
 // consecutive repeats, must equal want.
 func afterEachCrash(t *testing.T, b *Journal, steps func(), check func(b *Journal, p Placement) string, want ...string) {
 	t.Helper()
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	var got []string
 	for _, crashed := range crashStates(t, b, steps) {
 		var first Placement

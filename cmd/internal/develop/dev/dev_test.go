@@ -134,7 +134,7 @@ func save(t *testing.T, dir, name, content string) {
 // TestSession follows a developer through a session with the real toolchain. Each new binary costs a link, so the test causes most
 // failures through the configuration.
 func TestSession(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	dir, err := filepath.EvalSymlinks(t.TempDir())
 	require.NoError(t, err)
@@ -245,7 +245,7 @@ func splitAndKill(t *testing.T, dir string) {
 }
 
 func TestWithoutSource(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	require.ErrorContains(t, Run(t.Context(), optionsIn(t.TempDir(), io.Discard)), "found no main package of a Go module in")
 }

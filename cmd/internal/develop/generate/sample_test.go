@@ -93,8 +93,7 @@ func TestCallsOfTheSample(t *testing.T) {
 }
 
 func TestForgottenStepsFailTheBuild(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	for wantError, edit := range map[string]struct{ file, from, to string }{
 		`"run go generate ./...".*missing method Redeem`:  {"more.go", "Issuer interface {", "Issuer interface {\nRedeem(std.Context, Card) (Card, error)"},

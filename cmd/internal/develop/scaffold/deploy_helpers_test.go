@@ -14,17 +14,16 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// requireTools skips the test in short mode, under the race detector, or if one of the programs is not installed. In CI, a missing
-// program fails the test instead.
+// requireTools marks the test as slow, and skips it if one of the programs is not installed. In CI, a missing program fails the test
+// instead.
 func requireTools(t *testing.T, programs ...string) {
 	t.Helper()
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Slow(t)
 	for _, program := range programs {
 		if _, err := exec.LookPath(program); err != nil && os.Getenv("CI") != "" {
-			t.Fatalf("no %s is on PATH: .ci/run installs it", program)
+			t.Fatalf("no %s is on PATH: .ci/install installs it", program)
 		} else if err != nil {
-			t.Skipf("skipped: no %s is on PATH (.ci/run names its package)", program)
+			t.Skipf("skipped: no %s is on PATH (.ci/install names its package)", program)
 		}
 	}
 }

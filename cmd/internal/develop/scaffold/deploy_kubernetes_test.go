@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
 )
 
 // crdFilesByModule lists the custom resource definitions that the examples may use. Each key is the Go module that contains the files.
@@ -122,24 +124,27 @@ func TestKubernetesAcceptsTheFiles(t *testing.T) {
 	requireTools(t, "etcd", "kube-apiserver", "kubectl")
 	t.Parallel()
 	s := startAPIServer(t)
-	accepts := func(below string) {
+	accepts := func(t *testing.T, below string) {
 		for _, folder := range findKustomizations(t, below) {
 			t.Log(folder)
 			require.NoError(t, s.dryRun(t, s.mustRun(t, "", "kubectl", "kustomize", folder)), folder)
 		}
 	}
-	accepts(examplesDir)
+	accepts(t, examplesDir)
 	require.NoError(t, s.dryRun(t, readText(t, examplesDir, "kubernetes.yaml")))
-	for name, modules := range testPrograms() {
-		root := writeTestDeployment(t, name)
-		accepts(root)
-		if name == "shop" || slices.ContainsFunc(modules, func(m ModuleRequirements) bool { return m.HasRequiredSettings }) {
-			s.runReadmeCommands(t, root)
+	t.Run("other programs", func(t *testing.T) {
+		testenv.Deep(t)
+		for name, modules := range testPrograms() {
+			root := writeTestDeployment(t, name)
+			accepts(t, root)
+			if name == "shop" || slices.ContainsFunc(modules, func(m ModuleRequirements) bool { return m.HasRequiredSettings }) {
+				s.runReadmeCommands(t, root)
+			}
+			if name == "shop" {
+				s.applyDocsExamples(t, root)
+			}
 		}
-		if name == "shop" {
-			s.applyDocsExamples(t, root)
-		}
-	}
+	})
 
 	good := s.mustRun(t, "", "kubectl", "kustomize", examplesDir+"/deploy/kubernetes/all-in-one")
 	require.Contains(t, good, "pod-security.kubernetes.io/enforce: restricted")

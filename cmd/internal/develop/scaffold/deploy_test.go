@@ -168,7 +168,7 @@ func TestPoolsFitTheServer(t *testing.T) {
 }
 
 func TestDNSLabelsAreValidAndUnique(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	valid := regexp.MustCompile(`^[a-z]([a-z0-9-]{0,20}[a-z0-9])?$`)
 	rapid.Check(t, func(t *rapid.T) {

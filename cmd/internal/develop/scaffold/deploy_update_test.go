@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
 )
 
 // startShopOnFakeEngine starts the test program shop with its update.sh.
@@ -119,6 +121,7 @@ func TestUpdateScript(t *testing.T) {
 
 // TestUpdateScriptFailsAtEachStep breaks each docker command of an update in turn, and then runs the update again.
 func TestUpdateScriptFailsAtEachStep(t *testing.T) {
+	testenv.Deep(t)
 	requireTools(t, "docker-compose", "bash")
 	t.Parallel()
 	if signal.Ignored(syscall.SIGINT) { // as in a background job, whose children could not trap it

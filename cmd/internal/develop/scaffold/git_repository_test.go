@@ -41,7 +41,7 @@ func FuzzParseGitRepository(f *testing.F) {
 }
 
 func TestCheckOutHolon(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	dir := t.TempDir()
 	commandRunner{dir: dir}.mustRun(t, "", "sh", "-ec", `git init -q -b main work; cd work

@@ -28,7 +28,7 @@ func forEachStep(t *testing.T, test func(t *testing.T, tc *testCluster, step str
 			}
 			t.Run(fmt.Sprint(step, " files=", files), func(t *testing.T) {
 				if step != "a:given" {
-					testenv.SkipIfShort(t)
+					testenv.Slow(t)
 					testenv.SkipIfRace(t)
 				}
 				withCluster(t, files, func(t *testing.T, tc *testCluster) { test(t, tc, step) })
@@ -67,7 +67,7 @@ func TestANetworkCutAtAnyStepLeavesOneHome(t *testing.T) {
 }
 
 func TestBothNodesCrash(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	withCluster(t, true, func(t *testing.T, tc *testCluster) {
 		restartA, restartB := tc.crash("a:giving"), tc.crash("b:taking")
 		tc.move("a", "b")
@@ -87,7 +87,7 @@ func TestBothNodesCrash(t *testing.T) {
 }
 
 func TestLostMessagesAreRepeated(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	withCluster(t, true, func(t *testing.T, tc *testCluster) {
 		tc.write(700)
 		tries := map[string]int{}
@@ -105,7 +105,7 @@ func TestLostMessagesAreRepeated(t *testing.T) {
 }
 
 func TestTargetPollsWhenTheHandOverMessageIsLost(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	withCluster(t, true, func(t *testing.T, tc *testCluster) {
 		tc.setDelivery(func(m admin.MoveMessage) deliveryResult {
 			if m.Kind == admin.MessageHandOver {
@@ -119,7 +119,7 @@ func TestTargetPollsWhenTheHandOverMessageIsLost(t *testing.T) {
 }
 
 func TestLateMessagesChangeNothing(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	withCluster(t, true, func(t *testing.T, tc *testCluster) {
 		replay := func(letters []sentMessage) {
 			for _, l := range letters {
@@ -157,7 +157,7 @@ func TestLateMessagesChangeNothing(t *testing.T) {
 }
 
 func TestCancelAndStop(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		step, home string

@@ -125,7 +125,7 @@ func TestOnlyTheSourceMaySend(t *testing.T) {
 }
 
 func TestAFullDiskChangesNothing(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	withCluster(t, true, func(t *testing.T, tc *testCluster) {
 		b := tc.node("b")
 		tc.onStep("b:expect", func() { b.params.MinFreeBytes = math.MaxInt64 })
@@ -190,7 +190,7 @@ func TestFailedSyncProbeStopsAMoveOnlyOnTheTarget(t *testing.T) {
 }
 
 func TestTheHoldWaitsForCallsAndBackups(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	withCluster(t, true, func(t *testing.T, tc *testCluster) {
 		a := tc.node("a")
 		a.failingHolds = maxHoldAttempts
@@ -208,7 +208,7 @@ func TestTheHoldWaitsForCallsAndBackups(t *testing.T) {
 }
 
 func TestACopyThatFallsBehindEnds(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	withCluster(t, true, func(t *testing.T, tc *testCluster) {
 		tc.node("a").params.Timing.CatchUpTimeout = DefaultTiming.CallTimeout
 		tc.setDelivery(func(admin.MoveMessage) deliveryResult {
@@ -222,7 +222,7 @@ func TestACopyThatFallsBehindEnds(t *testing.T) {
 }
 
 func TestAModuleThatDoesNotStartMovesBack(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	withCluster(t, true, func(t *testing.T, tc *testCluster) {
 		tc.write(300)
 		tc.node("b").startErr = errors.New("no luck")
@@ -262,7 +262,7 @@ func adopt(n *testNode, o admin.MoveRequest) (admin.MovePlan, error) {
 }
 
 func TestForceWhenTheOtherNodeIsGone(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	for step, left := range map[string]string{"a:given": "b", "b:taking": "a"} {
 		t.Run(step, func(t *testing.T) {
@@ -288,7 +288,7 @@ func TestForceWhenTheOtherNodeIsGone(t *testing.T) {
 }
 
 func TestNodeThatReturnsAfterAForceSetsItsCopyAside(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	for step, left := range map[string]string{"a:given": "b", "b:taking": "a"} {
 		t.Run(step, func(t *testing.T) {

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/process/nodetest"
+	"holon/modules/modulestest/testenv"
 )
 
 // site simulates a container that is replaced repeatedly: a series of nodes with different names use the same data dir.
@@ -106,6 +107,7 @@ func TestCertificateSurvivesNewContainers(t *testing.T) {
 // TestExternalAccountBinding checks that the error for a missing or wrong binding names the settings. It also checks that the backoff
 // survives a restart, and that a reload ends it.
 func TestExternalAccountBinding(t *testing.T) {
+	testenv.Deep(t)
 	t.Parallel()
 	const key = "zWNDZM6eQGHWpSRTPal5eIUYFTu7EajVIoguysqZ9wG44nMEtx3MUAsUDkMTQ12W"
 	s := newSite(t, true)

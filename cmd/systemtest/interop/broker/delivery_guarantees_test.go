@@ -27,7 +27,7 @@ const maxAttempts = 11
 // eventstest.Path checks for subscribers. The test uses only what a user can: the configuration file, HTTP, the commands and the
 // brokers.
 func TestDeliveryGuarantees(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Deep(t)
 	s := startBrokerFixture(t, "delivery: {retry: '"+strings.Repeat("150ms, ", maxAttempts-2)+"150ms'}\n", true)
 	// RabbitMQ refuses a single message only for its size, so lower the limit. It applies until the server restarts.
 	require.Equal(t, "ok", s.servers["rabbitmq"].(*rabbitServer).eval(t, fmt.Sprintf("application:set_env(rabbit, max_message_size, %d)", largePaddingSize)))

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"holon/cmd/internal/process/nodetest"
+	"holon/modules/modulestest/testenv"
 )
 
 // offsetResetFixture is a node whose inlet reads the single partition of the topic "in", in the consumer group "g".
@@ -111,6 +112,7 @@ func TestKafkaResetRepeatsNoOldEffect(t *testing.T) {
 }
 
 func TestKafkaResetRespectsStartLatest(t *testing.T) {
+	testenv.Deep(t)
 	s := newOffsetResetFixture(t)
 	s.produce(history{}.nextN(3, "k-skipped"))
 	s.startNodeAt("latest")

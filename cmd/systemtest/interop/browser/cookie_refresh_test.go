@@ -35,7 +35,7 @@ const cookiePage = `<!DOCTYPE html><main><p></p></main><script>
 // call refreshes, and on a slow network the refreshes overtake each other. The page cannot prevent that, because the browser chooses
 // which cookie a request carries.
 func TestConcurrentCookieRefreshes(t *testing.T) {
-	testenv.Proof(t)
+	testenv.Deep(t)
 	t.Parallel()
 	const browsers = 4
 	triesPerBrowser := 5

@@ -30,7 +30,7 @@ func (b *tab) runCopiedCommands() string {
 // TestCopiedCommandsInTheSplitDemo runs the commands of the demo, whose binary is not on PATH and whose nodes each have a data dir. It
 // also checks the map's arrows after the real split.
 func TestCopiedCommandsInTheSplitDemo(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Deep(t)
 	t.Parallel()
 	cmd := holonProgram(t).Command("demo", "--split", "--rate", "10")
 	cmd.Env = append(cmd.Env, "TMPDIR="+t.TempDir())

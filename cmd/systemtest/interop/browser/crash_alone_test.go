@@ -10,7 +10,7 @@ import (
 
 // TestCrashOfTheOnlyNode checks that a node tells its own crash from an orderly stop, although no other node has seen either.
 func TestCrashOfTheOnlyNode(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Deep(t)
 	t.Parallel()
 	dir := t.TempDir()
 	startNode(t, dir, "a").Stop()

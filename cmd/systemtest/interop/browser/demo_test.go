@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/process/nodetest"
+	"holon/modules/modulestest/testenv"
 )
 
 // The width of the README's screenshot, and its maximum size. Every reader of the README downloads it.
@@ -20,6 +21,7 @@ const (
 // TestDemo opens the console at the address that `holon demo` prints, and checks that it shows the demo's nodes, traffic and
 // requests. If HOLON_README_PICTURE names a file, as in `make picture`, the test saves a screenshot there.
 func TestDemo(t *testing.T) {
+	testenv.Deep(t)
 	t.Parallel()
 	cmd := holonProgram(t).Command("demo")
 	cmd.Env = append(cmd.Env, "TMPDIR="+t.TempDir())

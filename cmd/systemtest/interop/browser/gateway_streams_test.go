@@ -16,12 +16,15 @@ import (
 	"github.com/chromedp/cdproto/security"
 	"github.com/chromedp/chromedp"
 	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
 )
 
 // TestTwentyTabsWithEvents opens a site behind a TLS gateway in 20 tabs, each with an EventSource. Each tab must still be able to
 // fetch, and must receive the next event. This needs HTTP/2: with HTTP/1.1, a browser opens only six connections to a site, and the
 // seventh tab would not load.
 func TestTwentyTabsWithEvents(t *testing.T) {
+	testenv.Deep(t)
 	t.Parallel()
 	publish := make(chan struct{})
 	mux := http.NewServeMux()

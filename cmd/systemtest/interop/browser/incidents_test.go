@@ -32,7 +32,7 @@ func (b *tab) saveWideAndNarrow(name string) {
 
 // TestCrashLeavesATrace restarts a node twice: in order while no console is open, and after a kill while the page of nodes is open.
 func TestCrashLeavesATrace(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	dir := t.TempDir()
 	edge := startNode(t, dir, "edge", "-m", "gateway,registry,user")
@@ -91,7 +91,7 @@ func seesReady(n *node, other string) bool {
 // TestFailedSchedule checks that a schedule is a problem from a failed run until a successful one, and an incident afterwards. The node
 // runs inside the test, because holon's own modules have no schedule that fails.
 func TestFailedSchedule(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	var mended atomic.Bool
 	run := func(context.Context) error {

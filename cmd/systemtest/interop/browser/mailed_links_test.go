@@ -24,7 +24,7 @@ import (
 // TestMailedLinkPages uses the pages behind reset and verification links as a customer does, with the keyboard, on a site that serves
 // the gateway under a prefix.
 func TestMailedLinkPages(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	const deadLink = "This link no longer works."
 

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
 )
 
 // TestMap shows the same modules on one node and on three. Only the second map may have edges that cross the network.
@@ -100,6 +102,7 @@ const listEdgesJS = `[...document.querySelectorAll('aside tbody tr')].map(r => r
 // TestMapOfOneAndThreeNodes sends the same requests to one real node and to three. The maps must have the same edges, local in the
 // first and remote in the second.
 func TestMapOfOneAndThreeNodes(t *testing.T) {
+	testenv.Deep(t)
 	t.Parallel()
 	one := startNode(t, t.TempDir(), "laptop")
 	dir := t.TempDir()

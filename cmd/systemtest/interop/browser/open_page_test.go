@@ -7,6 +7,8 @@ import (
 
 	"github.com/chromedp/chromedp"
 	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
 )
 
 // TestOpenPageStaysCurrent parks events while the page is open. The counts and the rows on the page must follow, even while the user is
@@ -50,6 +52,7 @@ func TestOpenPageStaysCurrent(t *testing.T) {
 
 // TestDocsFitAPhone checks that a phone lays out the page /docs at its own width.
 func TestDocsFitAPhone(t *testing.T) {
+	testenv.Deep(t)
 	t.Parallel()
 	b := newTab(t, 390, false)
 	b.do(chromedp.EmulateViewport(390, 900, chromedp.EmulateMobile), chromedp.Navigate(startPlainNode(t).URL+"/docs/"))

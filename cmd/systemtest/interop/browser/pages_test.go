@@ -36,7 +36,7 @@ var consolePages = []struct{ name, address, selector, text string }{
 // TestPages opens each page with a hundred nodes and with hostile names, in both themes and two widths. It checks for script errors,
 // accessibility violations, injected markup, overflow, and requests to other hosts.
 func TestPages(t *testing.T) {
-	testenv.Proof(t)
+	testenv.Slow(t)
 	t.Parallel()
 	s := startFakeAdmin(t, hundredNodeMap(), adminResponses())
 	axe, err := os.ReadFile("testdata/axe-core/axe.min.js")

@@ -8,6 +8,8 @@ import (
 
 	"github.com/chromedp/chromedp"
 	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
 )
 
 // TestOtherOriginsAreRefused checks that a page from another local port can link to the console, but cannot read from it, post to it
@@ -53,6 +55,7 @@ func TestCommandsAreQuoted(t *testing.T) {
 
 // TestManyConsoles opens one console more than a node has live feeds for. All must show the map, and commands must still work.
 func TestManyConsoles(t *testing.T) {
+	testenv.Deep(t)
 	t.Parallel()
 	n := startNode(t, t.TempDir(), "watched")
 	for range 9 {

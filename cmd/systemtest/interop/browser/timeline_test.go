@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/process/nodetest"
+	"holon/modules/modulestest/testenv"
 )
 
 // startBuggyProgram starts the program with planted bugs on three nodes: the gateway on n1, shelf on n2 and price on n3.
@@ -70,6 +71,7 @@ func (b *tab) requireReadable(picture string) {
 
 // TestPlantedBugs finds a slow query, a panic on another node and a handler that fails twice, each with two clicks from the map.
 func TestPlantedBugs(t *testing.T) {
+	testenv.Deep(t)
 	t.Parallel()
 	n := startBuggyProgram(t, "--keep-requests", "50", "--delivery-retry", "100ms,300ms")
 	n.requireStatus(t, "/books/search", 200)
@@ -129,6 +131,7 @@ func TestPlantedBugs(t *testing.T) {
 
 // TestCauseOfAnInternalError checks that a 500 shows its cause even on nodes that keep no other requests.
 func TestCauseOfAnInternalError(t *testing.T) {
+	testenv.Deep(t)
 	t.Parallel()
 	n := startBuggyProgram(t)
 	b := newTab(t, 1280, false)

@@ -21,6 +21,7 @@ import (
 
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/modulestest/testenv"
 	"holon/transport/web"
 )
 
@@ -201,6 +202,7 @@ func (lateBody) Read([]byte) (int, error) {
 }
 
 func TestHandlerLiftsTheServersDeadlines(t *testing.T) {
+	testenv.Deep(t)
 	t.Parallel()
 	app := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var lifted []error

@@ -30,7 +30,7 @@ import (
 // TestGRPCInterop runs all cases of grpc-go's interop client that need no cloud credentials. It runs them with and without TLS on each
 // side of the gateway. The service is either a fixed upstream of the route, or an instance in the registry.
 func TestGRPCInterop(t *testing.T) {
-	testenv.Proof(t)
+	testenv.Slow(t)
 	t.Parallel()
 	withAndWithoutTLS(t, func(t *testing.T, front tlsMode) {
 		var routes, names []string
@@ -61,7 +61,7 @@ func TestGRPCInterop(t *testing.T) {
 
 // TestGRPCServiceLearnsOfAFrozenClient stops the traffic of a client with an open stream, and leaves its connection open.
 func TestGRPCServiceLearnsOfAFrozenClient(t *testing.T) {
-	testenv.Proof(t)
+	testenv.Deep(t)
 	t.Parallel()
 	ended := make(chan struct{})
 	service := startGRPCService(t, cleartext, grpc.StreamInterceptor(func(s any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, next grpc.StreamHandler) error {

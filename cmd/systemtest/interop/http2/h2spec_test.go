@@ -20,11 +20,14 @@ import (
 	"github.com/summerwind/h2spec/http2"
 	"github.com/summerwind/h2spec/spec"
 	"golang.org/x/sync/errgroup"
+
+	"holon/modules/modulestest/testenv"
 )
 
 // TestH2spec checks that the gateway passes every h2spec case that a bare net/http server passes, including the strict one. The bare
 // server has the same handler as the service behind the gateway.
 func TestH2spec(t *testing.T) {
+	testenv.Deep(t)
 	t.Parallel()
 	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)

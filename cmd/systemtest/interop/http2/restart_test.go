@@ -24,7 +24,7 @@ import (
 // TestRestartUnderLoad restarts a gateway while clients send gRPC calls and HTTP/2 POST requests, without a retry policy. No call may
 // fail, and each must reach its service once. A stream that is open at the signal must run to its end.
 func TestRestartUnderLoad(t *testing.T) {
-	testenv.Proof(t)
+	testenv.Deep(t)
 	t.Parallel()
 	restarts := 1
 	if testenv.Proving() {

@@ -25,7 +25,7 @@ var paymentSteps = []string{
 // TestKilledWhilePaying kills a node at each step of a payment, in several placements. Afterwards, each confirmed order must be
 // charged once, no cancelled order may be charged, and every payment at the bank must belong to an order.
 func TestKilledWhilePaying(t *testing.T) {
-	testenv.Proof(t)
+	testenv.Deep(t)
 	t.Parallel()
 	kills, where := len(paymentSteps), placements()
 	if testenv.Proving() {

@@ -29,7 +29,7 @@ type scenarioResult struct {
 
 // TestPlacements checks that paid, refused and cancelled orders have the same outcome on one node and on several.
 func TestPlacements(t *testing.T) {
-	testenv.Proof(t)
+	testenv.Slow(t)
 	t.Parallel()
 	var mu sync.Mutex
 	results := make(map[string]scenarioResult)

@@ -11,11 +11,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"shop/bank"
+
+	"holon/modules/modulestest/testenv"
 )
 
 // TestRestoreWarnsAboutCharges restores the module order from a backup that lacks ten charged orders. The restore must warn the
 // operator about these charges, also with --dry-run.
 func TestRestoreWarnsAboutCharges(t *testing.T) {
+	testenv.Deep(t)
 	t.Parallel()
 	server := httptest.NewServer(&bank.Bank{MaxAmount: bankLimit})
 	defer server.Close()

@@ -76,7 +76,7 @@ func TestConcurrentChecksAreBounded(t *testing.T) {
 
 // A flood of invented keys uses bounded memory, and neither evicts nor delays valid keys.
 func TestFloodOfMadeUpKeys(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		d := newKeyChecker(1, 2, 3)

@@ -77,7 +77,7 @@ func TestBusyKeyNeverWaits(t *testing.T) {
 
 // A revoked key is rejected within five seconds, however the revocation overlaps with running checks.
 func TestRevocationHoldsWithinFiveSeconds(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	for _, pause := range []time.Duration{10 * time.Millisecond, 700 * time.Millisecond, 4990 * time.Millisecond} {

@@ -89,7 +89,7 @@ func TestCacheFollowsTheKeys(t *testing.T) {
 
 // With a small cache, many tokens and a key that comes and goes, no token gets the principal of another.
 func TestCacheConcurrentUse(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	c, s := &clock{}, newKeySource(returnKeys(userKey))
 	ring := started(t, auth.NewKeyring(s, t.TempDir()+"/keys.json", time.Millisecond, discard, time.Now))

@@ -28,7 +28,7 @@ func authenticate(t testing.TB, g *auth.Authenticator, s signer) error {
 // The issuer rotates its keys repeatedly under load. It publishes the next key, signs with it at once, and withdraws the old one when
 // its last tokens have expired. No valid token is rejected.
 func TestRotationUnderLoad(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const rotation, life = 7 * time.Minute, 3 * time.Minute // a key signs for so long, its tokens live for so long
@@ -72,8 +72,7 @@ func TestRotationUnderLoad(t *testing.T) {
 }
 
 func TestUnknownKeysOfAnOutsideIssuer(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
@@ -234,8 +233,7 @@ func TestKeyExchangedUnderItsID(t *testing.T) {
 }
 
 func TestBadSetsLeaveTheGoodOne(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.Deep(t)
 	t.Parallel()
 	for what, raw := range refusedSets() {
 		t.Run(what, func(t *testing.T) {

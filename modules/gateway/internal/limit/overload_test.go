@@ -26,7 +26,7 @@ func seconds(n int) time.Duration { return time.Duration(n) * time.Second }
 
 // Three times what the target can do, for a minute, and then half.
 func TestOverload(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	simulate(t, slots, always(service), func(s *simulation) {
 		s.offer(capacity/2, seconds(2))
 		s.offer(3*capacity, seconds(long))
@@ -44,7 +44,7 @@ func TestOverload(t *testing.T) {
 
 // The same from the first request on, by all classes: the less important give way.
 func TestOverloadByClasses(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	simulate(t, slots, always(service), func(s *simulation) {
 		s.class = s.mixed
 		s.offer(3*capacity, seconds(20))
@@ -62,7 +62,7 @@ func TestOverloadByClasses(t *testing.T) {
 
 // A class with a small share of the limit can still use the target's whole capacity.
 func TestOverloadByOneClass(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	simulate(t, slots, always(service), func(s *simulation) {
 		s.class = func() limit.PriorityClass { return limit.Anonymous }
 		s.offer(3*capacity, seconds(10))
@@ -73,7 +73,7 @@ func TestOverloadByOneClass(t *testing.T) {
 
 // Varied latencies are not mistaken for overload.
 func TestOverloadWithVariedLatency(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Deep(t)
 	for name, takes := range map[string]func(*simulation, time.Duration) time.Duration{
 		"exponential": exponential(service),
 		"one in ten":  bimodal(time.Millisecond, 191*time.Millisecond),
@@ -94,7 +94,7 @@ func TestOverloadWithVariedLatency(t *testing.T) {
 
 // Targets far smaller and far larger than the limit begins with.
 func TestOverloadOfAllSizes(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Deep(t)
 	for name, row := range map[string]struct {
 		slots   int
 		service time.Duration
@@ -119,7 +119,7 @@ func TestOverloadOfAllSizes(t *testing.T) {
 
 // A target that drops what it has no slot for, in no time.
 func TestATargetThatFailsFast(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	simulate(t, slots, always(service), func(s *simulation) {
 		s.upstream.failsFast = true
 		s.offer(3*capacity, seconds(20))
@@ -135,7 +135,7 @@ func TestATargetThatFailsFast(t *testing.T) {
 
 // A target that takes ten times as long for ten seconds, at half and at three times the load that it had time for.
 func TestATargetThatGetsSlow(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	for name, rate := range map[string]float64{"half": capacity / 2, "three times": 3 * capacity} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, slots, from(seconds(6), seconds(16), 10*service, service), func(s *simulation) {
@@ -189,7 +189,7 @@ func TestLittleLoad(t *testing.T) {
 
 // At nine tenths of the capacity, with varied latencies, hardly any request is rejected.
 func TestLoadNearCapacity(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	simulate(t, slots, exponential(service), func(s *simulation) {
 		s.class = s.mixed
 		s.offer(0.9*capacity, seconds(30))
@@ -201,7 +201,7 @@ func TestLoadNearCapacity(t *testing.T) {
 
 // Sixty clients at once, who keep the target busy without overloading it; refused ones come again after 100 ms.
 func TestSuddenLoad(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	simulate(t, slots, always(service), func(s *simulation) {
 		s.class = func() limit.PriorityClass { return limit.Read }
 		s.clients(60, 100*time.Millisecond, seconds(30))
@@ -214,7 +214,7 @@ func TestSuddenLoad(t *testing.T) {
 
 // The target is slow but has capacity for all of its hundred clients.
 func TestSlowIsNoOverload(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Deep(t)
 	for name, row := range map[string]struct {
 		takes func(*simulation, time.Duration) time.Duration
 		mean  time.Duration
@@ -239,7 +239,7 @@ func TestSlowIsNoOverload(t *testing.T) {
 
 // Three independent gateways load one target. They measure its unloaded latency, and none starves.
 func TestGatewaysTogether(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	setUpSimulation(t)
 	synctest.Test(t, func(t *testing.T) {
 		u := newUpstream(slots)

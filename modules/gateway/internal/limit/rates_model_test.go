@@ -62,7 +62,7 @@ func requireWithinRate(t *rapid.T, allowed []time.Time, burst int, rate *big.Rat
 
 // The model keeps the times of what was allowed, and adds up tokens one by one.
 func TestRatesAsTheModel(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		p, share := policies().Draw(t, "policy"), rapid.IntRange(1, 5).Draw(t, "share")
@@ -116,7 +116,7 @@ func TestRatesAsTheModel(t *testing.T) {
 
 // However the policy and the number of gateways change, no more is allowed than under the most generous combination.
 func TestChangesAsTheModel(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		r, k, now := limit.NewRateLimiter(0), limit.ClientKeyFromID("user", "u"), time.Now()

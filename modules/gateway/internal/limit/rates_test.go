@@ -170,7 +170,7 @@ func TestRatesTogether(t *testing.T) {
 
 // The table's memory does not depend on the number or the length of keys. The test is not parallel, because it measures the heap.
 func TestMemory(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	testenv.SkipIfRace(t)
 	heap := func() uint64 {
 		runtime.GC()

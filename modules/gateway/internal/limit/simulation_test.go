@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/gateway/internal/limit"
+	"holon/modules/modulestest/testenv"
 )
 
 // deadline is how long a caller waits for an answer.
@@ -55,9 +56,7 @@ func simulate(t *testing.T, slots int, takes func(s *simulation, after time.Dura
 // covers races.
 func setUpSimulation(t *testing.T) {
 	t.Helper()
-	if raceDetector {
-		t.Skip("simulations are about numbers")
-	}
+	testenv.SkipIfRace(t)
 	t.Parallel()
 }
 

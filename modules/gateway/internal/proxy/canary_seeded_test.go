@@ -84,7 +84,7 @@ func seededRun(t *testing.T, seed, percent, limit int, rate func(n int, canary b
 // TestGuardOverSeededRuns makes 100 runs each of a bad version, an equal one, and a fault that hits both in bursts. With -v it prints the
 // figures in docs/reference/canary.md, all of which make prove measures.
 func TestGuardOverSeededRuns(t *testing.T) {
-	testenv.Proof(t)
+	testenv.Slow(t)
 	testenv.SkipIfRace(t)
 	bases := map[int][]float64{50: {0.01}} // failure rates of both versions, by the weight of 2.0.0
 	if testenv.Proving() {

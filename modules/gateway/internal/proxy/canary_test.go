@@ -78,7 +78,7 @@ func respondsWith(code int) http.HandlerFunc {
 func aborts(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }
 
 func TestCanaryFailuresOfARoute(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		serve http.HandlerFunc
@@ -152,7 +152,7 @@ func TestCanaryOfAHandlerModule(t *testing.T) {
 }
 
 func TestCanaryOfAGRPCRoute(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	serve := func(code codes.Code) string {
 		ln := listenLocal(t)

@@ -15,7 +15,7 @@ import (
 // TestCheckedUpstreams checks that an upstream gets no requests while it fails its health check and another passes, and gets them
 // again after it recovers.
 func TestCheckedUpstreams(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	var broken atomic.Bool
 	var served atomic.Int32

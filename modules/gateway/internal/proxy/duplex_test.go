@@ -329,7 +329,7 @@ func TestUploadOutlastsResponse(t *testing.T) {
 
 // TestServiceThatIsNotSilent has a service send interim responses, or wait for a client that pauses, for longer than it may be silent.
 func TestServiceThatIsNotSilent(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	const timeout = time.Second
 	app := func(w http.ResponseWriter, r *http.Request) {

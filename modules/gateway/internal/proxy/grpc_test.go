@@ -388,7 +388,7 @@ func TestGRPCFailuresAreSeen(t *testing.T) {
 }
 
 func TestGRPCDeadlineCountsOnlyIfTheServiceOwesAMessage(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	s := newGRPCService(t)
 	f := newCanaryFront(t, nil, with(canaryRoute("http://"+s.addr), func(r *routes.Route) { r.GRPC, r.Weights = true, nil }))
@@ -437,7 +437,7 @@ func (c freezerConn) Write(p []byte) (int, error) {
 }
 
 func TestGRPCFrozenInstanceIsChosenLast(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	s, ln := newGRPCService(t), &freezer{Listener: listenLocal(t)}
 	var serving sync.WaitGroup
@@ -567,7 +567,7 @@ func (r *revocable) Authenticate(context.Context, string) (contract.Principal, e
 }
 
 func TestGRPCStreamsEnd(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	s, auth := newGRPCService(t), new(revocable)
 	route := with(grpcRoute("s", s.addr), func(r *routes.Route) { r.Auth, r.Timeout = routes.AuthAny, 10*time.Millisecond })

@@ -163,7 +163,7 @@ func TestHandlerModuleStripAndForwardToken(t *testing.T) {
 
 // TestHandlerModuleWritesAfterReturn checks that a write after the handler has returned reaches no response.
 func TestHandlerModuleWritesAfterReturn(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	for _, start := range bothModes {
 		s := newShop()

@@ -18,7 +18,7 @@ import (
 // TestHTTP2ClientsGetTheSameResponses compares HTTP/2 with HTTP/1.1, as the client and the application see them. The application runs
 // locally, on another node, and as an outside service.
 func TestHTTP2ClientsGetTheSameResponses(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	service := httptest.NewUnstartedServer(newShop())

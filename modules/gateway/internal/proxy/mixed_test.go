@@ -21,7 +21,7 @@ import (
 // TestResponsesAreNotMixedUp requests responses of all kinds over reused connections, and abandons some of them. Each client must get
 // its own response.
 func TestResponsesAreNotMixedUp(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	kinds := map[string]http.HandlerFunc{
 		"length": func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, r.Header.Get("X-Id")) },

@@ -97,7 +97,7 @@ func TestTLSFailureFailsOver(t *testing.T) {
 
 // TestHandshakeThatTimesOut holds that a request goes to another instance when one accepts connections and then hangs.
 func TestHandshakeThatTimesOut(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)

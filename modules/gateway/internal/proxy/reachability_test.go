@@ -98,7 +98,7 @@ func TestInstanceThatFallsSilent(t *testing.T) {
 
 // TestAllInstancesSilent checks that the client gets an error quickly even if all instances are silent.
 func TestAllInstancesSilent(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	var all []*upstream
 	for range 8 {

@@ -60,7 +60,7 @@ func endlessApp(over chan<- string) http.Handler {
 // TestRevokedAccessEndsRequests checks that running requests end when the caller loses access. It covers streams, responses that have
 // not begun and upgraded connections, for outside services and for local and remote handler modules.
 func TestRevokedAccessEndsRequests(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	s := &mutableTokens{known: tokens{"key": {Subject: "u1", Key: "k", Scopes: []string{"*"}}, "chief": {Subject: "u2", Roles: []string{"admin"}}, "stays": {Subject: "u3"}}}
 	over := make(chan string, 100)

@@ -32,7 +32,7 @@ func drip(w io.Writer, piece string, times int) {
 // TestSlowUploadsDoNotCountAgainstUpstream checks that a slow upload neither counts against the upstream nor uses up the route's
 // timeout.
 func TestSlowUploadsDoNotCountAgainstUpstream(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	u, other := newUpstream(t, echo), newUpstream(t, echo)
 	f := newFront(t, with(to("s", "/s", u, other), func(r *routes.Route) { r.Timeout = 1200 * time.Millisecond }),
@@ -64,7 +64,7 @@ func TestSlowUploadsDoNotCountAgainstUpstream(t *testing.T) {
 
 // TestUnfinishedBodiesEnd checks that a client which stops sending its body gets an error and is disconnected, on every kind of route.
 func TestUnfinishedBodiesEnd(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Deep(t)
 	t.Parallel()
 	u := newUpstream(t, echo)
 	auth := func(r *routes.Route) { r.Auth = routes.AuthAny }
@@ -128,7 +128,7 @@ func everywhere(t *testing.T, app http.HandlerFunc, edit func(*routes.Route)) ma
 // TestActiveResponseOutlastsTimeout checks that the route's timeout limits only the upstream's silence. A response that keeps flowing
 // arrives complete, even if the client pauses for longer than the timeout.
 func TestActiveResponseOutlastsTimeout(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Deep(t)
 	t.Parallel()
 	const size = 32 << 20 // more than the connections can buffer
 	for name, f := range everywhere(t, func(w http.ResponseWriter, r *http.Request) {

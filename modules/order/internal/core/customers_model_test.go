@@ -17,7 +17,7 @@ import (
 // TestUserEventsInAnyOrder delivers a user's events late, twice and out of order, while the user places orders. The model is the
 // highest version and a flag for the deletion.
 func TestUserEventsInAnyOrder(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	s, p := openStore(t), &fakeUsers{reply: exists}
 	o := newCore(s, p, &factRecorder{}, newClock().now)

@@ -25,7 +25,7 @@ func amounts(least int64) *rapid.Generator[int64] {
 }
 
 func TestTotalIsExactOrRefused(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		items := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) order.Item {

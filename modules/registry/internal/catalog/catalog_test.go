@@ -43,7 +43,7 @@ func (f *follower) follow(c *catalog.Catalog, limit int) (snapshots int) {
 // TestFollowersMatchCatalog checks that a follower ends up with the catalog's content, whatever its page size and however late it
 // polls.
 func TestFollowersMatchCatalog(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	rapid.Check(t, func(t *rapid.T) {
 		c, is := catalog.New(), make(map[string]registry.Instance)
 		followers := []*follower{{}, {}, {}}

@@ -19,7 +19,7 @@ import (
 // TestChecksMove checks that one node runs an instance's health check, that all nodes get the result, and that another node takes over
 // when the first one stops.
 func TestChecksMove(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	var broken atomic.Bool
 	var asked atomic.Int64

@@ -45,7 +45,7 @@ func records() *rapid.Generator[registry.Record] {
 
 // The final state does not depend on the order, the route or the repetition of records.
 func TestMergeIsOrderIndependent(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		all := rapid.SliceOfN(records(), 1, 8).Draw(t, "records")

@@ -126,7 +126,7 @@ func names() *rapid.Generator[lease.Key] {
 // Whatever instances do on any node, and whatever happens to the messages between nodes, the tables agree after one more full
 // exchange.
 func TestTablesAgree(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		f := newFleet(t)
@@ -245,7 +245,7 @@ type instance struct {
 
 // A live instance is listed on the node that gets its heartbeat. A dead one is listed nowhere after its TTL and five more seconds.
 func TestRenewedLeasesStayAndOthersExpire(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		f := newFleet(t)

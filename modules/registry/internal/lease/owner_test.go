@@ -18,7 +18,7 @@ import (
 
 // Whatever one owner does to fill the table, other owners can still register.
 func TestOneOwnerCannotFillTable(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		c := newClock()
@@ -136,7 +136,7 @@ func TestGuardJudgesEachOwner(t *testing.T) {
 
 // If most instances of an owner are alive, its dead ones expire on time. If all heartbeats stop, no owner loses a lease.
 func TestGuardIsIndependentOfOtherOwners(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		sizes := rapid.SliceOfN(rapid.IntRange(1, 30), 1, 6).Draw(t, "sizes")

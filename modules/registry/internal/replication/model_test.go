@@ -22,7 +22,7 @@ type synctestTB struct{ rapid.TB }
 // TestConvergenceUnderRandomFaults injects random faults on nodes whose clocks differ by hours. Once the faults end and all instances
 // have renewed, the tables must agree. Instances that then fall silent must expire everywhere on time.
 func TestConvergenceUnderRandomFaults(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		rapid.Check(synctestTB{t}, func(t *rapid.T) {
 			skews := func(node string) time.Duration {

@@ -199,7 +199,7 @@ func TestALateHeartbeatCounts(t *testing.T) {
 
 // TestAPeerThatIsAwayCostsNoMemory checks that no changes are queued for an unreachable peer.
 func TestAPeerThatIsAwayCostsNoMemory(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "a", "b")
 		defer w.endAll()

@@ -49,7 +49,7 @@ func (d database) open(t *testing.T, r postgres.SessionOptions) *sql.DB {
 // directAndPooled runs a test twice: with one direct connection, and behind a pooler whose clients all share one server session.
 func directAndPooled(t *testing.T, test func(*testing.T, database)) {
 	t.Helper()
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	t.Run("direct", func(t *testing.T) {
 		t.Parallel()
@@ -75,7 +75,7 @@ func queryString(t *testing.T, db *sql.DB, text string) (result string) {
 
 // TestValues checks that values and column types equal those of pgx's own driver.
 func TestValues(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	address := postgrestest.Database(t)
 	ours := newDatabase(t, address, 1).open(t, postgres.SessionOptions{Shared: true})
@@ -235,7 +235,7 @@ func TestLargeResult(t *testing.T) {
 
 // TestWritesLeaveAConnection checks that writes wait for each other instead of taking the last connection from reads.
 func TestWritesLeaveAConnection(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	d := newDatabase(t, postgrestest.Database(t), 2)
 	writes, reads := d.open(t, postgres.SessionOptions{Shared: true, Schema: "a"}), d.open(t, postgres.SessionOptions{Shared: true, Schema: "b", Reads: true})
@@ -253,7 +253,7 @@ func TestWritesLeaveAConnection(t *testing.T) {
 
 // TestFullServer checks that statements wait for the pool's existing connections when the server accepts no more.
 func TestFullServer(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	address, err := url.Parse(postgrestest.Start(t).Database(t))
 	require.NoError(t, err)
@@ -276,7 +276,7 @@ func TestFullServer(t *testing.T) {
 
 // TestManyStatements checks that the number of prepared statements on the server is bounded, without a new connection.
 func TestManyStatements(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	db := newDatabase(t, postgrestest.Database(t), 1).open(t, postgres.SessionOptions{Shared: true, Loose: true})
 	backend := queryString(t, db, "SELECT pg_backend_pid()")
@@ -290,7 +290,7 @@ func TestManyStatements(t *testing.T) {
 // TestLivenessSettingsAtStartup checks that every connection after the first sends the settings at startup, because a node may vanish
 // before its first statement.
 func TestLivenessSettingsAtStartup(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	db := newDatabase(t, postgrestest.Start(t).Database(t), 2).open(t, postgres.SessionOptions{Shared: true, Loose: true})
 	for _, want := range []string{"45000 0", "45000 45000"} {
@@ -306,7 +306,7 @@ func TestLivenessSettingsAtStartup(t *testing.T) {
 // Behind a pooler, a statement that occurs several times in a round trip is prepared once. It does not stay on the server session, even
 // if the round trip fails.
 func TestRepeatedStatementsBehindAPooler(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	d := newDatabase(t, postgrestest.Pooler(t, postgrestest.Database(t), "transaction", "default_pool_size = 1"), 1)
 	conn, err := d.open(t, postgres.SessionOptions{Shared: true, Schema: "a"}).Conn(t.Context())
@@ -338,7 +338,7 @@ func TestRepeatedStatementsBehindAPooler(t *testing.T) {
 }
 
 func TestStatementReplacesTheEarlierOneOfItsSeries(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	db := newDatabase(t, postgrestest.Database(t), 1).open(t, postgres.SessionOptions{Shared: true, Loose: true})
 	for _, name := range []string{"a1", "b1", "a2", "a1", "a3", "a3"} {

@@ -27,7 +27,7 @@ func findOtherClient(t *testing.T, db *sql.DB, margin time.Duration) (client str
 }
 
 func TestFindOtherClient(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	d := newDatabase(t, postgrestest.Database(t), 2)
 	d.pgxDB.SetMaxOpenConns(1)
@@ -44,7 +44,7 @@ func TestFindOtherClient(t *testing.T) {
 }
 
 func TestFindClientOfAnotherRole(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	address, err := url.Parse(postgrestest.Start(t).Database(t))
 	require.NoError(t, err)

@@ -15,7 +15,7 @@ import (
 
 // Work with priority, such as the delivery of events, passes the queue for a connection until it has half of the pool.
 func TestPriorityGetsHalfOfThePool(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	d := newDatabase(t, postgrestest.Database(t), 2)
 	request := d.open(t, postgres.SessionOptions{Shared: true, Reads: true})

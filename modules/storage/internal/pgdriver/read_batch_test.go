@@ -110,7 +110,7 @@ func TestBatchSize(t *testing.T) {
 }
 
 func TestBatchedReads(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Concurrent(t)
 	t.Parallel()
 	for _, route := range []string{"direct", "pooler"} {
 		t.Run(route, func(t *testing.T) {

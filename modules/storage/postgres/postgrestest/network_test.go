@@ -36,7 +36,7 @@ func value(t testing.TB, c *pgconn.PgConn, query string) string {
 }
 
 func TestPooler(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	for mode, shares := range map[string]bool{"transaction": true, "session": false} {
 		address := Pooler(t, databaseWithoutPooler(t), mode)
@@ -49,7 +49,7 @@ func TestPooler(t *testing.T) {
 }
 
 func TestLinkDelaysAndCounts(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	const delay = 20 * time.Millisecond
 	link := StartLink(t, databaseWithoutPooler(t), delay)
@@ -71,7 +71,7 @@ func TestLinkDelaysAndCounts(t *testing.T) {
 }
 
 func TestLinkGoesSilent(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	address := databaseWithoutPooler(t)
 	link, direct := StartLink(t, address, 0), connect(t, address)
@@ -94,7 +94,7 @@ func TestLinkGoesSilent(t *testing.T) {
 }
 
 func TestLinkCuts(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	link := StartLink(t, databaseWithoutPooler(t), 0)
 	committing, other := connect(t, link.Address), connect(t, link.Address)

@@ -16,7 +16,7 @@ import (
 )
 
 func TestSessionRoutes(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	var log bytes.Buffer
 	n := modulestest.Start(t, modulestest.Strict, []modules.Module{gatewayfx.Module(), userfx.Module()},

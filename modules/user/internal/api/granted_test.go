@@ -42,7 +42,7 @@ func awaitStatus(t *testing.T, n *modulestest.Node, path, token string, want int
 
 // TestGrantedModule builds its own sign-up and sign-in, in a program without the routes of user and with a closed sign-up.
 func TestGrantedModule(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	users := userfx.With(userfx.Options{NoRoutes: true, Roles: []string{"editor"}})
 	for _, m := range []contract.Described{

@@ -73,7 +73,7 @@ func (m *keyModel) create(t *rapid.T, u *core.Core, now time.Time) {
 }
 
 func TestAPIKeysAgainstModel(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	c := newClock()
 	s, u := newCoreWithAccounts(t, c)

@@ -43,7 +43,7 @@ func openReplicaStores(t *testing.T, n int) (stores []core.Stores) {
 // TestAttemptLimitAcrossReplicas sends wrong passwords to three replicas at once. Together they reveal no more results than one
 // replica would.
 func TestAttemptLimitAcrossReplicas(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	c := newClock()
 	var all []*core.Core
@@ -105,7 +105,7 @@ func (r recordingRows) PutExpiry(ctx context.Context, name string, until time.Ti
 // TestAttemptsLockRowsInOneOrder guards against deadlocks between replicas. A replica whose write times out counts the attempt only in
 // its own memory.
 func TestAttemptsLockRowsInOneOrder(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	stores := openStore(t)
 	s := &recordingStore{Store: stores.Attempts}
@@ -136,7 +136,7 @@ func (fullDiskStore[R]) Update(context.Context, func(context.Context, R) error) 
 
 // TestAttemptLimitOnAFullDisk checks that attempts are counted in memory when the database rejects writes.
 func TestAttemptLimitOnAFullDisk(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	u, err := newCore(onFullDisk(openStore(t)), funcPublisher{}, core.Settings{MaxWrongAttempts: 1, MaxConcurrentHashes: 1, HasReplicas: true}, newClock().now)
 	require.NoError(t, err)
@@ -149,7 +149,7 @@ func TestAttemptLimitOnAFullDisk(t *testing.T) {
 
 // TestExpiredAttemptsAreRemoved checks that the table does not grow with every address that was ever tried.
 func TestExpiredAttemptsAreRemoved(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	s, c := openStore(t), newClock()
 	require.NoError(t, s.Attempts.Update(t.Context(), func(ctx context.Context, rows core.AttemptRows) error {

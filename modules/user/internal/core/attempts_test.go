@@ -20,7 +20,7 @@ import (
 // TestAttemptLimitPerAccount allows a stranger ten wrong passwords, and then one per minute. Meanwhile the owner can sign in from a
 // known client, and from any client once the stranger has stopped.
 func TestAttemptLimitPerAccount(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	c := newClock()
 	u := start(t, openStore(t), c, core.Settings{MaxWrongAttempts: 10, MaxConcurrentHashes: 2})
@@ -51,7 +51,7 @@ func TestAttemptLimitPerAccount(t *testing.T) {
 
 // TestManySignInsAtOnce checks that correct passwords are never limited, however many arrive at once from one network.
 func TestManySignInsAtOnce(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	u := start(t, openStore(t), newClock(), core.Settings{MaxWrongAttempts: 3, MaxConcurrentHashes: 2})
 	_, err := u.Register(t.Context(), user.RegisterRequest{Name: "Ada", Email: "ada@example.com", Password: "correct horse"})
@@ -76,7 +76,7 @@ func TestManySignInsAtOnce(t *testing.T) {
 
 // TestAttemptLimitPerClient limits the wrong attempts of one IP address over all accounts, whether they exist or not.
 func TestAttemptLimitPerClient(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	c := newClock()
 	u := start(t, openStore(t), c, core.Settings{MaxWrongAttempts: 1, MaxConcurrentHashes: 2})
@@ -112,7 +112,7 @@ func TestAttemptLimitPerClientIsASetting(t *testing.T) {
 
 // TestKnownClientsAreHashedFirst checks that a known client is served while many unknown clients try one account each.
 func TestKnownClientsAreHashedFirst(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newPasswordHasher(t, 1)
@@ -141,7 +141,7 @@ func TestKnownClientsAreHashedFirst(t *testing.T) {
 
 // TestHasherIsFair checks that an occasional requester is served before busy ones, and gets a place in a full queue.
 func TestHasherIsFair(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newPasswordHasher(t, 1)

@@ -89,7 +89,7 @@ func (n *orderHistory) wantTotals(id string) (count int64, totals map[string]int
 }
 
 func TestOrderTotalsWithEventsInAnyOrder(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	s, u := newCountingCore(t)
 	undone := errors.New("undone")

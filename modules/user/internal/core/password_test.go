@@ -132,7 +132,7 @@ func FuzzParseHash(f *testing.F) {
 }
 
 func TestPasswordInAnySpelling(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	const composed, decomposed, mixed = "Gr\u00fc\u00dfe aus K\u00f6ln", "Gru\u0308\u00dfe aus Ko\u0308ln", "Gr\u00fc\u00dfe aus Ko\u0308ln"
 	ofMixed, err := newPasswordHasher(t, 1).Hash(t.Context(), mixed)

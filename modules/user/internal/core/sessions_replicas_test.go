@@ -15,7 +15,7 @@ import (
 
 // TestSessionsOverReplicas works on three replicas at once, whose clocks are ten seconds apart.
 func TestSessionsOverReplicas(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	stores := openReplicaStores(t, 3)
 	all := []sessionFixture{signUp(t, stores[0])}

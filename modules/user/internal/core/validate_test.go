@@ -15,7 +15,7 @@ import (
 )
 
 func TestEmailKey(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	t.Run("one for all spellings of an address", func(t *testing.T) {
 		t.Parallel()

@@ -175,7 +175,7 @@ func TestStopReleasesTheClaim(t *testing.T) {
 }
 
 func TestReplicas(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	database, err := postgres.Parse(postgrestest.Database(t))
 	require.NoError(t, err)

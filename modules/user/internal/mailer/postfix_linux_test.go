@@ -103,7 +103,7 @@ func startPostfix(t *testing.T) string {
 }
 
 func TestStrictPostfix(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	addr := startPostfix(t)
 	send := func(helloName, to string) error {

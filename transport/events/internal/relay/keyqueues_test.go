@@ -198,7 +198,7 @@ func (m *queuesModel) check(t *rapid.T) {
 }
 
 func TestKeyQueuesKeepTheirOrder(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		m := &queuesModel{queues: newKeyQueues(50), now: time.Unix(1e9, 0), open: make(map[string][]int64),

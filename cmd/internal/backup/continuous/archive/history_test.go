@@ -31,7 +31,7 @@ func ids(writers ...*archivetest.Writer) (all []archive.ID) {
 }
 
 func TestWhichGenerationSupersedesWhich(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	root, stores, other := targettest.NewFolderTarget(t), newShopStores(t), newShopStores(t)
 	begin := func(node string, after time.Duration, stores []*archivetest.Store, follows ...*archivetest.Writer) *archivetest.Writer {
@@ -85,7 +85,7 @@ func TestWhichGenerationSupersedesWhich(t *testing.T) {
 }
 
 func TestModuleThatHasMoved(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	root, order, user := targettest.NewFolderTarget(t), archivetest.NewStore(t, "order"), archivetest.NewStore(t, "user")
 	a := archivetest.BeginGeneration(t, root, "a", monday, nil, user, order)
@@ -120,7 +120,7 @@ func TestModuleThatHasMoved(t *testing.T) {
 // TestAbandonedHistoryIsNotPreferred lets node a begin a second history, as after a restore from an on-demand backup. Then its module
 // moves away.
 func TestAbandonedHistoryIsNotPreferred(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	root := targettest.NewFolderTarget(t)
 	abandoned := archivetest.BeginGeneration(t, root, "a", monday, nil, archivetest.NewStore(t, "order"))
@@ -131,7 +131,7 @@ func TestAbandonedHistoryIsNotPreferred(t *testing.T) {
 
 // TestClockWasAhead moves order to node b, whose clock is days ahead for a while, and then moves order back.
 func TestClockWasAhead(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	root, order, now := targettest.NewFolderTarget(t), archivetest.NewStore(t, "order"), time.Now().Truncate(time.Second)
 	early := archivetest.BeginGeneration(t, root, "b", now.Add(72*time.Hour), nil, order)
@@ -152,7 +152,7 @@ func TestClockWasAhead(t *testing.T) {
 // TestTimeWhenAModuleWasAway restores to a time when one module was on another node. The other modules must still be restored to that
 // time.
 func TestTimeWhenAModuleWasAway(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	root, order, user := targettest.NewFolderTarget(t), archivetest.NewStore(t, "order"), archivetest.NewStore(t, "user")
 	a := archivetest.BeginGeneration(t, root, "a", monday, nil, user, order)
@@ -174,7 +174,7 @@ func TestTimeWhenAModuleWasAway(t *testing.T) {
 
 // TestCopyOfADataDir lets two nodes continue with copies of one store. Neither history supersedes the other.
 func TestCopyOfADataDir(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	root, user := targettest.NewFolderTarget(t), archivetest.NewStore(t, "user")
 	original := archivetest.BeginGeneration(t, root, "shop", monday, nil, user)

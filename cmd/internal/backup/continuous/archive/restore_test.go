@@ -81,7 +81,7 @@ func flipBit(t *testing.T, path string, at int) {
 }
 
 func TestMissingAndDamagedFiles(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	root, stores := targettest.NewFolderTarget(t), newShopStores(t)
 	before := archivetest.BeginGeneration(t, root, "shop", monday.Add(-time.Hour), nil, stores...)
@@ -128,7 +128,7 @@ func TestMissingAndDamagedFiles(t *testing.T) {
 
 // TestFileCutOffNearItsEnd covers the lengths at which the decoder of ltx panics.
 func TestFileCutOffNearItsEnd(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	root := targettest.NewFolderTarget(t)
 	w := archivetest.BeginGeneration(t, root, "shop", monday, nil, archivetest.NewStore(t, "user"))

@@ -46,7 +46,7 @@ func forEachBackend(t *testing.T, test func(*testing.T, *target.Target)) {
 			return to
 		},
 	}
-	if !testing.Short() { //nolint:forbidigo // the subtest for S3 calls SkipIfShort
+	if !testing.Short() { //nolint:forbidigo // the subtest for S3 is marked as slow
 		targettest.NewS3Bucket(t) // keeps the server until all tests run
 	}
 	t.Parallel()

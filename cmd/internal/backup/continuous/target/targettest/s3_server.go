@@ -30,11 +30,10 @@ type S3Server struct {
 	exited    chan struct{}
 }
 
-// StartServer starts an S3 server for this test alone, which the test may kill and restart. It skips the test under -short, except in
-// "make prove".
+// StartServer starts an S3 server for this test alone, which the test may kill and restart. It marks the test as slow.
 func StartServer(t testing.TB) *S3Server {
 	t.Helper()
-	testenv.Proof(t)
+	testenv.Slow(t)
 	s := newServer(t)
 	t.Cleanup(s.remove)
 	return s

@@ -49,14 +49,13 @@ var sharedServer struct {
 	users  int
 }
 
-// NewS3Bucket returns an empty key prefix on an S3 server that concurrent tests share. It skips the test under -short, except in "make
-// prove".
+// NewS3Bucket returns an empty key prefix on an S3 server that concurrent tests share. It marks the test as slow.
 //
 // The server takes 2.5 s to start, and stops after the last test that uses it. Tests that call NewS3Bucket before t.Parallel share one
 // start.
 func NewS3Bucket(t testing.TB) *Bucket {
 	t.Helper()
-	testenv.Proof(t)
+	testenv.Slow(t)
 	sharedServer.Lock()
 	defer sharedServer.Unlock()
 	if sharedServer.users == 0 {
