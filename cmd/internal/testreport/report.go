@@ -148,8 +148,9 @@ func (r *report) printSummary() {
 // skipReason returns the last message that a skipped test has logged, without its file and line.
 func skipReason(output []string) string {
 	for _, line := range slices.Backward(output) {
-		if position, message, _ := strings.Cut(line, ": "); strings.Contains(position, ".go:") {
-			return strings.TrimSpace(strings.TrimPrefix(message, "skipped: "))
+		position, message, _ := strings.Cut(strings.TrimSpace(line), ": ")
+		if strings.Contains(position, ".go:") && message != "" { // testscript logs an empty message after a skip
+			return strings.TrimPrefix(message, "skipped: ")
 		}
 	}
 	return "no reason given"
