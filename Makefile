@@ -121,7 +121,7 @@ SQLC_FILES = $(shell find cmd modules -name sqlc.yaml)
 .PHONY: lint format tidy lint-go lint-js lint-ci generated darwin reproducible vuln fuzz
 
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 run: build ## build and run everything in one process, data in ./holon-data
 	./bin/holon run
@@ -161,7 +161,7 @@ check: ## run the gate, which every change must pass: static checks, test, slow,
 
 DEEP_STAGES := slow system outside compat race-all race-brokers
 
-deep: ## run the gate's tests and their variants; PKG=./modules/... and RUN='TestA|TestB' narrow this and each target below
+deep: ## run the gate's tests and their variants; PKG=./modules/... and RUN='TestA|TestB' narrow any run of tests
 	@TIER=deep .ci/run $(DEEP_STAGES)
 
 test: ## run the quick tests of every package: units, contracts, a journey on one node and on three
