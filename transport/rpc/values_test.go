@@ -49,6 +49,7 @@ type (
 	size  string
 	// forgetful has JSON methods that keep only one field.
 	forgetful struct{ ID, Note string }
+	Base      struct{ ID string }
 	Other     struct{ ID string }
 )
 
