@@ -57,7 +57,7 @@ func TestBundles(t *testing.T) {
 // TestOldCertificates checks that a node starts with a nearly expired or expired certificate, and renews it at a node that has the
 // authority's key.
 func TestOldCertificates(t *testing.T) {
-	testenv.Deep(t)
+	testenv.Slow(t)
 	t.Parallel()
 	ca := filepath.Join(t.TempDir(), "ca")
 	runHolon(t, "cluster", "init", "--data-dir", ca)

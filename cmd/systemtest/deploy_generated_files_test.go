@@ -171,7 +171,7 @@ func TestDeployedSettingsAreValid(t *testing.T) {
 
 // TestDeployNamesChangedSettings checks what new deploy says about a configuration file, and what the Dockerfile's step makes of it.
 func TestDeployNamesChangedSettings(t *testing.T) {
-	testenv.Deep(t)
+	testenv.Slow(t)
 	t.Parallel()
 	root := minimalSourceTree(t)
 	const name = "holon-with-brokers"

@@ -45,7 +45,7 @@ func startChaos(t *testing.T, dir string, env []string, flags ...string) (*demoP
 // TestChaos checks that holon chaos reports the route that a kill breaks, and does not touch the database, broker or backup in the
 // configuration.
 func TestChaos(t *testing.T) {
-	testenv.Deep(t)
+	testenv.Slow(t)
 	t.Parallel()
 	server, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	require.NoError(t, err)

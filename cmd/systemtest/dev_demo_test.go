@@ -59,7 +59,7 @@ func TestDemoThatIsKilled(t *testing.T) {
 // TestDemoThatSplits checks that no request of holon demo --split fails while modules move out, a node is killed, and the modules move
 // back.
 func TestDemoThatSplits(t *testing.T) {
-	testenv.Deep(t)
+	testenv.Slow(t)
 	t.Parallel()
 	d := startPipedDemo(t, "--split")
 	require.Len(t, d.nodes(), 1)

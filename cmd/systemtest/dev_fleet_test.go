@@ -124,7 +124,7 @@ func TestFleetFaults(t *testing.T) {
 
 // TestFleetOnADatabase checks that a fleet uses its own temporary schemas, and drops only those when it closes.
 func TestFleetOnADatabase(t *testing.T) {
-	testenv.Deep(t)
+	testenv.Slow(t)
 	t.Parallel()
 	address := postgrestest.Database(t)
 	db, err := pgx.Connect(t.Context(), address)

@@ -18,7 +18,7 @@ import (
 // TestDevSplit checks that holon dev --split restarts its nodes on a changed configuration without a failed request. It builds this
 // repository's program, which is slow, so package dev tests the rest with a tiny one.
 func TestDevSplit(t *testing.T) {
-	testenv.Deep(t)
+	testenv.Slow(t)
 	dir := t.TempDir()
 	config := filepath.Join(dir, "holon.yaml")
 	require.NoError(t, os.WriteFile(config, nil, 0o600))

@@ -252,7 +252,7 @@ func TestSchedules(t *testing.T) {
 
 // TestEventsTail checks that holon events tail prints past events and then new ones, until it is cancelled or the node stops.
 func TestEventsTail(t *testing.T) {
-	testenv.Deep(t)
+	testenv.Slow(t)
 	t.Parallel()
 	o := startClerkNode(t)
 	o.placeOrders(2)

@@ -18,7 +18,7 @@ import (
 // TestPulledVersionIsExplainedAndRetried checks that two gateways stop routing to a failing version, that every command shows why, and
 // that one retry undoes it on both.
 func TestPulledVersionIsExplainedAndRetried(t *testing.T) {
-	testenv.Deep(t)
+	testenv.Slow(t)
 	t.Parallel()
 	var fixed atomic.Bool
 	var asked atomic.Int64

@@ -103,7 +103,7 @@ func TestStockBinaryKnowsTheModulesOfAnEmbeddedNode(t *testing.T) {
 
 // TestForeignKeysOfAMovedTable checks that a start names the keys in both directions, and that they cannot leave a restore half done.
 func TestForeignKeysOfAMovedTable(t *testing.T) {
-	testenv.Deep(t)
+	testenv.Slow(t)
 	t.Parallel()
 	database, dir, settings := postgrestest.Database(t), t.TempDir(), embeddedSettings(t, t.TempDir())
 	settings["database"] = database

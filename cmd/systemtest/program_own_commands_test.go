@@ -139,7 +139,7 @@ func startBlog(t *testing.T, env []string, args ...string) *process {
 
 // TestGlobals checks that Go's global logger, metrics and tracer are connected to the node's, unless the program has set them itself.
 func TestGlobals(t *testing.T) {
-	testenv.Deep(t)
+	testenv.Slow(t)
 	t.Parallel()
 	const traceID = "4bf92f3577b34da6a3ce929d0e0e4736"
 	view := func(t *testing.T, node *process) (passedOn string) {

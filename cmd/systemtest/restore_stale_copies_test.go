@@ -159,7 +159,7 @@ func checkFrozenNode(t *testing.T, module string, frozen time.Duration) {
 // TestFrozenNodeMeetsItsCopy checks that a suspended node exits when a copy of it, as from a machine snapshot, runs under its name. It
 // resumes at the worst moment, when the copy has just taken over the module.
 func TestFrozenNodeMeetsItsCopy(t *testing.T) {
-	testenv.Deep(t)
+	testenv.Slow(t)
 	times := 1
 	if testenv.Proving() {
 		times = 5

@@ -202,7 +202,7 @@ func (lateBody) Read([]byte) (int, error) {
 }
 
 func TestHandlerLiftsTheServersDeadlines(t *testing.T) {
-	testenv.Deep(t)
+	testenv.Slow(t)
 	t.Parallel()
 	app := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var lifted []error
