@@ -14,9 +14,24 @@ type packageRun struct {
 }
 
 func (p *packageRun) addOutput(test, line string) {
-	if !strings.HasPrefix(line, "=== ") { // RUN, PAUSE and CONT
-		p.output[test] = append(p.output[test], line)
+	if strings.HasPrefix(line, "=== ") { // RUN, PAUSE and CONT
+		return
 	}
+	// go test attributes a crash to the last test that has printed something, even if that test has ended.
+	if p.hasPassedOrSkipped(test) {
+		test = ""
+	}
+	p.output[test] = append(p.output[test], line)
+}
+
+// hasPassedOrSkipped reports whether a test's last line is one of the verdicts for which the report omits its output.
+func (p *packageRun) hasPassedOrSkipped(test string) bool {
+	lines := p.output[test]
+	if len(lines) == 0 {
+		return false
+	}
+	last := lines[len(lines)-1]
+	return strings.HasPrefix(last, "--- PASS: ") || strings.HasPrefix(last, "--- SKIP: ")
 }
 
 func (p *packageRun) takeOutput(test string) []string {
