@@ -108,15 +108,16 @@ func TestHandlerInfo(t *testing.T) {
 	require.Equal(t, greet.Info(), stubHandler(greet).Info())
 }
 
-// TestRegisterChecksRequestAndReplyTypes uses one type, because each instantiation of Handle is slow to compile. The tests of
+// TestRegisterChecksRequestAndReplyTypes uses only two types, because each instantiation of Handle is slow to compile. The tests of
 // contract.ValidatePlain have the others.
 func TestRegisterChecksRequestAndReplyTypes(t *testing.T) {
 	t.Parallel()
 	type untyped struct{ V any }
+	type chain struct{ Next *chain }
 	asks := contract.Method[untyped, greetReply]{Name: "m.asks"}
-	gives := contract.Method[greetRequest, untyped]{Name: "m.gives"}
+	gives := contract.Method[greetRequest, chain]{Name: "m.gives"}
 	c := contract.Contract{Module: "m", Methods: []contract.Described{asks, gives}}
 	err := newNode(t, false).Register(c, stubHandler(asks), stubHandler(gives))
 	require.ErrorContains(t, err, "m.asks request.V: interface {} is not a plain value")
-	require.ErrorContains(t, err, "m.gives reply.V: interface {} is not a plain value")
+	require.Regexp(t, `m\.gives reply.*chain contains itself`, err.Error())
 }
