@@ -49,6 +49,8 @@ type Params struct {
 	// Adopt names a PostgreSQL schema with existing tables, which the module's SQL finds before those of its own schema. Open neither
 	// changes nor migrates that schema, and fails on SQLite.
 	Adopt string
+	// SharedCommits lets concurrent writes share a transaction, as modules.SharedCommits describes.
+	SharedCommits bool
 	// Twice exposes write functions that have side effects, such as appending to an outer variable. It makes the SQLite engine run
 	// each write function, roll it back, and run it again, as PostgreSQL does after a conflict. On PostgreSQL it does that for the
 	// functions of [Transact].

@@ -48,6 +48,8 @@ type ConsumerParams struct {
 	Tracer trace.TracerProvider
 	// HasCrashed is true if the node's last run has ended with a panic. A job that was often interrupted is then parked sooner.
 	HasCrashed bool
+	// SharedCommits lets handlers share a transaction, as modules.SharedCommits describes.
+	SharedCommits bool
 }
 
 // NewConsumer validates the subscriptions against the declared subscribers, and returns their consumer.
