@@ -52,6 +52,12 @@ func Isolation(level sql.IsolationLevel) fx.Option {
 	return wiring.Invoke(func(db *storage.DB) error { return db.SetIsolation(level) })
 }
 
+// SharedCommits lets the event handlers and the storage.ExecOne writes of a module with [Database] or [Adopt] share transactions, so that
+// a busy event key is not limited to one event for each commit. In return, they share now() and locks, a write's error may arrive late,
+// and a function may run again because another has failed. A handler must not change the session, or read outside its transaction what
+// an earlier event wrote.
+func SharedCommits() fx.Option { return kernel.SharedCommits() }
+
 // ReplyTable makes the module's *idempotency.Store use a table that the module's own migrations have created, with the columns of
 // stored_replies. A new module does not need it, because holon creates that table.
 func ReplyTable(name string) fx.Option {

@@ -12,6 +12,7 @@
 //   - Calls: [Serve] serves the contract's methods. To call a module, take its interface in a constructor; see also [Uses] and [Needs].
 //   - HTTP: [Routes] adds typed routes, and [Handler] a plain http.Handler. [Feed] supplies the events for a stream.
 //   - Data: [Database] gives the module a database and an outbox. [Adopt], [Isolation] and [ReplyTable] fit it to what exists.
+//     [SharedCommits] lets its handlers and writes share transactions.
 //   - Events: [On] handles an event in a transaction, and [Job] outside of one. [Subscribe] gives them a name, a time limit, concurrency,
 //     retries and replay. [OnParked] reacts when they give up. [Watch] and [Missed] run on every instance. [Forget] and
 //     [ProvideState] correct data after a restore.

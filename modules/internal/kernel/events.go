@@ -113,7 +113,7 @@ func newConsumer(owner enclosingModule, params eventDependencies, pm moduleMiddl
 	return events.NewConsumer(events.ConsumerParams{
 		Module: owner.Name, Declared: owner.Subscribers, Subscriptions: subscriptions.all(owner), Ports: inbox.Ports(), Source: params.Local, Middleware: middleware,
 		Settings: params.Placement.Delivery, Log: params.Log, Metrics: params.Metrics, Clock: params.Clock, Tracer: tracerOrNil(params.Tracer), Release: params.Node.Version,
-		HasCrashed: params.Node.HasCrashed,
+		HasCrashed: params.Node.HasCrashed, SharedCommits: Module(owner).sharesCommits(),
 	})
 }
 

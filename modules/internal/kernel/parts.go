@@ -163,6 +163,9 @@ func Storage(migrations func() (fs.FS, error), adoptedSchema string) fx.Option {
 				Module: string(name), Dir: n.DataDir, Migrations: files, Node: n.Name, Log: log, Metrics: r,
 				NewStore: slices.Contains(n.NewStores, string(name)), Release: n.Version, Twice: place.Strict, Testing: place.Testing, Adopt: adoptedSchema,
 			}
+			if owner, err := findModule(place.All, string(name)); err == nil { // a Part may belong to no module
+				p.SharedCommits = owner.sharesCommits()
+			}
 			if n.Server != nil {
 				p.Server = n.Server(string(name))
 			}

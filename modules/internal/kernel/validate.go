@@ -29,6 +29,8 @@ func validateModules(all []Module) error {
 			return fmt.Errorf("module %q: StopTimeout cannot be less than 0", m.Name)
 		case m.Offer == nil:
 			return fmt.Errorf("module %q has no Offer: declare it with modules.New", m.Name)
+		case m.sharesCommits() && !m.hasDatabase():
+			return fmt.Errorf("module %q has modules.SharedCommits but no database: add modules.Database, or remove the part", m.Name)
 		case hasNilEntry(m):
 			return fmt.Errorf("module %q has a nil in a list of methods, topics or grants: leave it out", m.Name)
 		case m.Surface != nil && m.Client == nil && hasExternalCallers(m.Contract):
