@@ -87,7 +87,7 @@ const tracerName = "holon/transport/adapter"
 // New returns an adapter without handlers.
 func New(p Params) *Adapter {
 	a := &Adapter{log: p.Log, strict: p.Strict, handlers: make(map[string]*moduleHandler)}
-	a.lifetime, a.cancel = context.WithCancel(tracedetail.AsRequest(context.Background())) // the parent of the requests' contexts
+	a.lifetime, a.cancel = context.WithCancel(context.Background()) // the parent of the requests' contexts
 	a.streamLifetime, a.cancelStreams = context.WithCancelCause(a.lifetime)
 	if _, off := p.Tracer.(noop.TracerProvider); !off && p.Tracer != nil {
 		a.tracer, a.tracesAll = p.Tracer.Tracer(tracerName), tracedetail.Enabled(p.Tracer)

@@ -22,7 +22,6 @@ import (
 
 	"holon/transport/adapter"
 	"holon/transport/contract"
-	"holon/transport/tracedetail"
 )
 
 var discardLog = slog.New(slog.DiscardHandler)
@@ -81,11 +80,9 @@ func TestContext(t *testing.T) {
 	type foreign struct{}
 	var principal contract.Principal
 	var found any
-	var isRequest bool
 	ended := make(chan error, 1)
 	a := newServingAdapter(t, func(_ http.ResponseWriter, r *http.Request) {
 		principal, found = contract.PrincipalOf(r.Context()), r.Context().Value(foreign{})
-		isRequest = tracedetail.IsRequest(r.Context())
 		<-r.Context().Done()
 		ended <- context.Cause(r.Context())
 	})
@@ -98,7 +95,6 @@ func TestContext(t *testing.T) {
 	require.True(t, a.ServeLocal(httptest.NewRecorder(), r, "shop"))
 	require.Equal(t, want, principal)
 	require.Nil(t, found)
-	require.True(t, isRequest, "storage would suspect the handler's reads, and commit events singly")
 	require.ErrorIs(t, <-ended, gone)
 }
 

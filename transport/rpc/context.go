@@ -9,7 +9,6 @@ import (
 	"holon/transport/contract"
 	"holon/transport/keyscope"
 	"holon/transport/status"
-	"holon/transport/tracedetail"
 )
 
 // isolatedContext keeps the deadline and cancellation of its parent, and hides its values.
@@ -26,7 +25,7 @@ func isolateContext(ctx context.Context) (context.Context, error) {
 		out = contract.WithKeyScope(out, scope)
 	}
 	if span := trace.SpanFromContext(ctx); span.SpanContext().HasTraceID() {
-		out = trace.ContextWithSpan(tracedetail.AsRequest(out), span)
+		out = trace.ContextWithSpan(out, span)
 	}
 	return contract.WithEncodedValues(out, contract.EncodedValuesOf(ctx)), err
 }

@@ -11,7 +11,6 @@ import (
 	"holon/transport/internal/calltree"
 	"holon/transport/keyscope"
 	"holon/transport/status"
-	"holon/transport/tracedetail"
 	"holon/transport/trust"
 	"holon/transport/wire"
 )
@@ -101,7 +100,7 @@ func (s *methodSlot[Req, Resp]) handleRequest(ctx context.Context, d *Dispatcher
 	}
 	var span trace.Span
 	if r.Trace.IsValid() {
-		ctx = trace.ContextWithRemoteSpanContext(tracedetail.AsRequest(ctx), r.Trace)
+		ctx = trace.ContextWithRemoteSpanContext(ctx, r.Trace)
 		if d.tracer != nil && (r.Trace.IsSampled() || d.tracesAll) {
 			ctx, span = d.tracer.Start(ctx, s.info.Name, trace.WithSpanKind(trace.SpanKindServer))
 		}
