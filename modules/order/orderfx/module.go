@@ -20,6 +20,7 @@ func Module() modules.Module {
 		modules.Serve(api.NewClient, api.Methods[*core.Core]),
 		modules.Routes(api.AddRoutes),
 		modules.Database(store.Migrations),
+		modules.SharedCommits(),
 		modules.ReplyTable("answers"), // the table of this module's first migration; a new module gets one from holon
 		modules.Public(order.WasCreated, order.WasConfirmed, order.WasCancelled),
 		modules.ProvideState(func(c *core.Core) events.StateProvider { return c.CurrentState }),

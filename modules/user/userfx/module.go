@@ -39,6 +39,7 @@ func With(o Options) modules.Module {
 		modules.About("accounts, sign-in, API keys and the keys of access tokens"),
 		modules.Settings(defaultSettings),
 		modules.Serve(api.NewClient, api.Methods[contractImplementation]),
+		modules.SharedCommits(),
 		modules.Public(user.WasCreated, user.WasUpdated, user.WasDeleted),
 		modules.ProvideState(func(c *core.Core) events.StateProvider { return c.CurrentState }),
 		modules.Run(newSigningKeyInitializer),
