@@ -190,6 +190,17 @@ func ExampleIsolation() {
 	// Output: begin at Serializable inside Read Committed: a nested transaction has the isolation level of the outer one: request the level there, or with modules.Isolation
 }
 
+// When many purchases of one item wait, their handlers commit together.
+func ExampleSharedCommits() {
+	migrations := fstest.MapFS{"00001_sold.sql": {Data: []byte("-- +goose Up\nCREATE TABLE sold (sku text NOT NULL);")}}
+	record := func(ctx context.Context, p Purchase, db *sql.DB) error {
+		return storage.ExecOne(ctx, db, sql.ErrNoRows, `INSERT INTO sold (sku) VALUES ($1)`, p.SKU)
+	}
+	start(storeModule(), modules.New(contract.Contract{Module: "stock", Major: 1},
+		modules.Database(migrations), modules.SharedCommits(), modules.On(wasBought, record))).stop()
+	// Output:
+}
+
 func ExampleReplyTable() {
 	migrations := fstest.MapFS{"00001_answers.sql": {Data: []byte(`-- +goose Up
 		CREATE TABLE answers (subject text, operation text, key text, fingerprint bytea, answer text, created_at bigint,

@@ -41,6 +41,7 @@ func TestErrorsOfConstructorsNameModuleAndRemedy(t *testing.T) {
 			toy("a", nil, modules.Run(func(context.Context) error { return nil })),
 		},
 		"module a takes context.Context, which constructors do not get": {toy("a", nil, fx.Invoke(func(context.Context) {}))},
+		`module "a" has modules.SharedCommits but no database`:          {toy("a", nil, modules.SharedCommits())},
 		"module a uses its database in a constructor":                   {toy("a", nil, withNotebook(), reads)},
 		"the Client of module b takes *modules_test.cache": {
 			greedy, {Name: "a", Needs: []string{"b"}, Offer: fx.Invoke(func(*pinger) {})},

@@ -177,3 +177,15 @@ func TestCompactCommand(t *testing.T) {
 	ada.url = node.URL
 	ada.expect(200, "GET", "/users/"+id, "")
 }
+
+func TestDescribeShowsSharedCommitsOfARunningNode(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	dir := t.TempDir()
+	start(t, dir)
+	text := runCLIInDir(t, dir, exit.OK, "describe")
+	require.Regexp(t, `(?m)^order v1 .*, shared commits$`, text)
+	require.Equal(t, 2, strings.Count(text, "(modules.SharedCommits)"), "order and user")
+	require.Regexp(t, `(?m)^  user .*, shared commits$`, runCLIInDir(t, dir, exit.OK, "describe", "--cluster"))
+	require.Regexp(t, `"store": \{[^}]*"shared_commits": true`, runCLIInDir(t, dir, exit.OK, "describe", "-o", "json"))
+}

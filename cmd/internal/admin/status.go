@@ -112,6 +112,8 @@ type StoreStatus struct {
 	FileBytes    int64  `json:"file_bytes"`
 	JournalBytes int64  `json:"journal_bytes"`
 	QueuedWrites int    `json:"queued_writes"`
+	// SharedCommits is true if the module declares modules.SharedCommits.
+	SharedCommits bool `json:"shared_commits,omitempty"`
 	// Postgres is nil for a module on SQLite.
 	Postgres *PostgresStatus `json:"server,omitempty"`
 	// Problems names the tables and columns that will misbehave on SQLite, on PostgreSQL, or when copied between the two. Each entry

@@ -112,7 +112,10 @@ func (p *nodeComponents) wire(ctx context.Context) error {
 		Restored: p.setup.restored, OnClaimed: p.continuousBackup.AddStore,
 	}
 	brokers := &adminapi.BrokerStatusReporter{Node: p.identity.Name, Placement: s.Placement(), Host: g.Host}
-	p.moduleReporter = &adminapi.ModuleStatusReporter{Host: g.Host, Brokers: brokers.Report, Statuses: g.StatusTable, Log: p.log}
+	declared := modules.Declarations(s.Program.Modules)
+	p.moduleReporter = &adminapi.ModuleStatusReporter{
+		Host: g.Host, Brokers: brokers.Report, Statuses: g.StatusTable, Log: p.log, SharesCommits: declared.SharesCommits,
+	}
 	p.backups, err = ondemand.NewManager(ondemand.Params{
 		Node: p.identity, Folder: p.setup.nodeDir, Stores: g.Host.Stores, Ready: p.state.Ready, MinFree: int64(s.Config.Data.MinFree), Log: p.log,
 		Topology: p.describeClusterForBackup,

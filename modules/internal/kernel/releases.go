@@ -13,7 +13,8 @@ import (
 func Declare(all []Module) *release.Declarations {
 	modules := make([]release.Module, len(all))
 	for i, m := range all {
-		modules[i] = release.Module{Name: m.Name, Contract: m.Contract, Subscribers: m.Subscribers, Heritage: m.Heritage}
+		modules[i] = release.Module{Name: m.Name, Contract: m.Contract, Subscribers: m.Subscribers, Heritage: m.Heritage,
+			SharedCommits: m.sharesCommits()}
 	}
 	return release.Declare(modules)
 }

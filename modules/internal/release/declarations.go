@@ -18,6 +18,8 @@ type Module struct {
 	Contract    contract.Contract
 	Subscribers []contract.Subscriber
 	Heritage    Heritage
+	// SharedCommits is true if the module declares modules.SharedCommits.
+	SharedCommits bool
 }
 
 // Heritage is what a module has inherited from other modules.
@@ -50,7 +52,12 @@ type moduleDeclaration struct {
 	Methods map[string]shape.Call `json:"methods,omitempty"`
 	// Majors lists the major versions that have each method.
 	Majors map[string][]int `json:"majors,omitempty"`
+	// sharedCommits is neither stored nor compared, because a release may change it freely.
+	sharedCommits bool
 }
+
+// SharesCommits reports whether a module of the running binary declares modules.SharedCommits.
+func (d *Declarations) SharesCommits(module string) bool { return d.Modules[module].sharedCommits }
 
 type topicDeclaration struct {
 	Fields shape.Fields `json:"fields"`
@@ -71,6 +78,7 @@ func Declare(all []Module) *Declarations {
 	}
 	for _, m := range all {
 		declared := moduleDeclaration{Heritage: m.Heritage, Methods: shape.CallsOf(m.Contract), Majors: make(map[string][]int)}
+		declared.sharedCommits = m.SharedCommits
 		for _, version := range m.Contract.Majors() {
 			for _, method := range version.Infos() {
 				declared.Majors[method.Name] = append(declared.Majors[method.Name], version.Major)

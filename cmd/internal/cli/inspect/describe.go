@@ -31,6 +31,8 @@ type moduleDescription struct {
 	// Version is set only for a module that is an http.Handler and declares a version.
 	Version string `json:"version,omitempty"`
 	Placed  bool   `json:"placed"`
+	// SharedCommits is true if the module declares modules.SharedCommits.
+	SharedCommits bool `json:"shared_commits,omitempty"`
 	// Status is the module's status on the running node. It is nil if no node runs, or if the node does not run the module.
 	Status  *admin.ModuleStatus       `json:"now,omitempty"`
 	Needs   []string                  `json:"needs"`
@@ -108,11 +110,16 @@ func newDescribeCommand(e program.CommandEnvironment) *cobra.Command {
 // listed. nodeStatus is nil if no node runs.
 func describeModules(s *settings.Settings, api *web.API, nodeStatus *admin.NodeStatus) []moduleDescription {
 	var list []moduleDescription
+	declared := modules.Declarations(s.Program.Modules)
 	for _, m := range s.Placement().All {
 		d := moduleDescription{
 			Name: m.Name, About: m.About, Major: m.Contract.Major, Placed: slices.Contains(s.Placed, m.Name),
 			Needs: append([]string{}, m.Needs...), Methods: admin.DescribeMethods(m), Routes: admin.DescribeRoutes(m, api),
 			Subscribers: describeSubscribers(m), Status: FindModuleStatus(nodeStatus, m.Name), Brokers: moduleBrokers(m.Name, s, nodeStatus),
+		}
+		d.SharedCommits = declared.SharesCommits(m.Name)
+		if d.Status != nil && d.Status.Store != nil { // the node may run another release than this binary
+			d.SharedCommits = d.Status.Store.SharedCommits
 		}
 		d.Topics = admin.DescribeTopics(m, s.Program, d.Outlets)
 		if len(m.Public)+len(m.Inbound) > 0 {
@@ -181,6 +188,9 @@ func writeModuleDescriptions(w io.Writer, list []moduleDescription) error {
 		}
 		if len(d.Needs) > 0 {
 			fmt.Fprintf(w, "  needs %s\n", strings.Join(d.Needs, ", "))
+		}
+		if d.SharedCommits {
+			fmt.Fprintln(w, "  handlers and ExecOne writes share transactions (modules.SharedCommits)")
 		}
 		var table strings.Builder
 		t := tabwriter.NewWriter(&table, 0, 0, 2, ' ', 0)

@@ -71,6 +71,7 @@ func formatModuleStatus(m *admin.ModuleStatus) string {
 		} else {
 			line += fmt.Sprintf(", %s of data and %s of journal", terminal.FormatBytes(m.Store.FileBytes), terminal.FormatBytes(m.Store.JournalBytes))
 		}
+		line += cmdutil.TextIf(m.Store.SharedCommits, ", shared commits")
 	}
 	if !m.Healthy {
 		line += "  NOT WELL"

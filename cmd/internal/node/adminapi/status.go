@@ -36,6 +36,8 @@ type ModuleStatusReporter struct {
 	Brokers  func() admin.Brokers
 	Statuses *modules.StatusTable
 	Log      *slog.Logger
+	// SharesCommits reports whether a module declares modules.SharedCommits.
+	SharesCommits func(module string) bool
 }
 
 // Report fills in the fields of out that describe modules, events, brokers and the disk. faults has the errors of the readiness check,
@@ -172,6 +174,7 @@ func (r *ModuleStatusReporter) storeStatus(module string) *admin.StoreStatus {
 	}
 	stats := stores[at].Stats()
 	out := &admin.StoreStatus{ID: stores[at].StoreID(), FileBytes: stats.File, JournalBytes: stats.Journal, QueuedWrites: stats.Queued}
+	out.SharedCommits = r.SharesCommits(module)
 	for _, p := range stores[at].Problems() {
 		out.Problems = append(out.Problems, p.String())
 	}
