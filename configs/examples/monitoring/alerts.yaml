@@ -58,6 +58,7 @@ groups:
           description: >-
             Type "holon events ls". If the subscriber's module runs nowhere, start it. If its jobs are all busy, add replicas.
             If a handler hangs, the log of the subscriber's node names it. For an outlet, the command shows why its broker takes nothing.
+            If the publisher's log says "an event key is behind", use more keys, or modules.SharedCommits in the subscriber's module.
 
       - alert: HolonOutletDrops
         expr: sum by (namespace, outlet, module) (increase(holon_outlet_dropped_total[15m])) > 0

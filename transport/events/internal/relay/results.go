@@ -24,6 +24,9 @@ const (
 	MaxUnsavedResults = 8192
 )
 
+// An event key is behind if minKeyBacklog of its events wait, the oldest for minKeyLag. From that lag on, the outbox slows writes.
+const minKeyBacklog, minKeyLag = 64, 400 * time.Millisecond
+
 // upgradeBackoff spaces the retries of an event that the subscriber's release is too old to handle. When the subscriber's node starts
 // again, the current delay ends early.
 var upgradeBackoff = wake.Backoff{Min: minPause, Max: time.Minute}
@@ -60,11 +63,27 @@ type resultRecorder struct {
 	// is false for an external subscriber (an outlet), whose deliveries do not count. It is also false on PostgreSQL, where an event
 	// may be published by one node and delivered by another.
 	estimatesBacklog bool
+	// keyBacklogWarning rate-limits warnIfKeyIsBehind.
+	keyBacklogWarning model.OutageLogger
 }
 
 func (r *resultRecorder) recordSuccess(d *queuedDelivery, e *model.Event) {
 	r.recordDelivered(d, e)
+	r.warnIfKeyIsBehind(d, e)
 	r.queue.removeFinished(d)
+}
+
+// warnIfKeyIsBehind warns if many events wait behind d, which the subscriber has declined as a successor and then committed alone. Jobs and
+// outlets get no successors, so they cause no warning.
+func (r *resultRecorder) warnIfKeyIsBehind(d *queuedDelivery, e *model.Event) {
+	r.queue.mu.Lock()
+	queued := len(r.queue.keys.byKey[d.Key])
+	sharingMayHelp := d.needsOwnMessage && d.Attempts == 0 && d.Replay == ""
+	r.queue.mu.Unlock()
+	if sharingMayHelp && queued >= minKeyBacklog && time.Since(e.Time) >= minKeyLag && r.keyBacklogWarning.RecordFailure(nil) {
+		r.cfg.Log.Warn("an event key is behind, because its events commit one at a time", "subscriber", r.subscriber, "key", d.Key,
+			"queued", queued, "hint", "use more keys, or let the events share a commit with modules.SharedCommits in the subscriber's module")
+	}
 }
 
 // recordDelivered counts and saves a success, without changing the queue.
