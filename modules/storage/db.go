@@ -72,6 +72,8 @@ type DB struct {
 	// isolation is the level of the module's transactions that request none. transactsTwice is Params.Twice or Params.Testing.
 	isolation      sql.IsolationLevel
 	transactsTwice bool
+	// sharesCommits is Params.SharedCommits.
+	sharesCommits bool
 
 	engine     engine
 	migrations migrationSet
@@ -81,7 +83,6 @@ type DB struct {
 	diskFull   diskFullReporter
 	ownership  ownershipCheck
 	throttle   writeThrottle
-	outside    outsideReadDetector
 
 	bindings []boundQueries
 	sql      lazySQLHandle
@@ -133,7 +134,7 @@ func New(p Params) (*DB, error) {
 func newDB(p Params) *DB {
 	d := &DB{
 		module: p.Module, adopted: p.Adopt, log: p.Log, metrics: newMetrics(), lifecycleLock: semaphore.NewWeighted(1),
-		isolation: sql.LevelSerializable, transactsTwice: p.Twice || p.Testing,
+		isolation: sql.LevelSerializable, transactsTwice: p.Twice || p.Testing, sharesCommits: p.SharedCommits,
 		migrations: migrationSet{module: p.Module, release: p.Release, log: p.Log, moduleFiles: portable.ConvertToUTF8(p.Migrations), onPostgres: p.Server != nil},
 		store:      storeIDTracker{module: p.Module, release: p.Release, log: p.Log, dir: p.Dir, newStore: p.NewStore, server: p.Server},
 		diskFull:   diskFullReporter{module: p.Module, log: p.Log},
@@ -276,7 +277,7 @@ func (d *DB) submit(ctx context.Context, r *writeRequest) (reusable bool, err er
 	}
 	defer d.inFlight.End()
 	d.metrics.markModuleUsed(ctx)
-	r.db, r.runsTwice = d, d.transactsTwice && (r.Origin == sqldriver.FromTransact || writeflag.RunsTwiceInTests.IsSet(ctx))
+	r.db, r.runsTwice = d, d.transactsTwice && (r.Origin == sqldriver.FromTransact || writeflag.LikeTransact.IsSet(ctx))
 	if tracedetail.Wanted(ctx) {
 		span := tracedetail.Start(ctx, tracedetail.Transaction, d.module)
 		defer func() { tracedetail.End(span, err) }()

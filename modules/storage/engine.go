@@ -66,11 +66,6 @@ type engine interface {
 	// endedTransactionCounter returns the counter of committed and rolled-back transactions. A [Cache] reads it to learn when a change
 	// is complete. The counter is nil on PostgreSQL, where other nodes write too.
 	endedTransactionCounter() *atomic.Uint64
-	// findOtherClient describes a connection, other than holon's, that may have read the module's tables during the write or within margin
-	// before it. It returns "" if there is none.
-	findOtherClient(ctx context.Context, r *writeRequest, margin time.Duration) (string, error)
-	// seesOtherClients reports whether the engine can observe when such connections read.
-	seesOtherClients(*writeRequest) (bool, error)
 
 	limitCache(bytes int64)
 

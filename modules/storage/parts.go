@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"holon/modules/storage/internal/parts"
 	"holon/modules/storage/internal/pgdriver"
 )
 
@@ -25,19 +24,13 @@ func (p writePart) hasFailed() bool { return p.statements != nil && p.statements
 // optionalPartsTime is for how long a write starts optional parts. So slow handlers of one event key do not hold the other keys.
 const optionalPartsTime = 50 * time.Millisecond
 
-// partRunner runs the parts of one write, such as the handlers of a batch of events.
-//
-// A batch of event handlers is one write, whose parts can fail separately. If a handler could notice the others or leave something to them,
-// the batch is rolled back before the next handler begins. For the next 30 s, each handler has its own transaction.
+// partRunner runs the parts of one write: the handlers of a batch of events, in a module that shares commits.
 //
 // On PostgreSQL, the driver holds back the statements of each handler that only writes. It sends the statements after one savepoint, and
 // sends them again without a part whose data the server rejects. So such a failure makes no other handler run again. A handler that has
 // read or has used a Tally cannot be left out, so its failure fails the batch. So does a rejected statement that optional parts follow.
 //
-// The rejected handler runs again, and then gets the error. After a conflict or a timeout, all handlers of the batch run again, and for the
-// next 1 to 30 s each statement is sent at once. A query or a call of RowsAffected in a handler waits for the server, and gets the true
-// result. Such handlers, and slow statements, run in eight small transactions at once, unless most of those transactions change the same
-// rows.
+// A query or a call of RowsAffected in a handler waits for the server, and gets the true result.
 type partRunner struct {
 	request   *writeRequest
 	pipelined bool
@@ -49,33 +42,26 @@ func (pr partRunner) run(ctx context.Context, count, independent int, run func(i
 		return nil, run(0)
 	}
 	r, all, began := pr.request, make([]writePart, count), time.Now()
-	outside := &r.db.outside
-	runsOptional, statements := count > independent, outside.statements.Load()
-	if runsOptional {
-		if runsOptional, err = outside.expectsNone(ctx, r); err != nil {
-			return nil, err
-		}
-	}
+	runsOptional := true
 	for i := range all {
 		if i >= independent {
 			if err := r.flushTallies(); err != nil {
 				return nil, err
 			}
-			if !runsOptional || r.hasWorkAtCommit || outside.statements.Load() != statements || time.Since(began) > optionalPartsTime {
+			if !runsOptional || time.Since(began) > optionalPartsTime {
 				all, undone = all[:len(all)-1], append(undone, i)
 				continue
 			}
-		}
-		if err := pr.checkShareable(ctx, false); err != nil {
-			return nil, err
 		}
 		if all[i], err = pr.runPart(ctx, func() error { return run(i) }); err != nil {
 			return nil, err
 		}
 		runsOptional = runsOptional && !all[i].hasFailed()
 	}
-	if err := pr.checkShareable(ctx, true); err != nil {
-		return nil, err
+	if r.session != nil {
+		if err := pgdriver.WithSession(r.session.conn.Conn, func(s *pgdriver.Session) error { return s.Flush(ctx) }); err != nil {
+			return nil, err
+		}
 	}
 	for i, p := range slices.Backward(all) {
 		if p.hasFailed() {
@@ -87,35 +73,7 @@ func (pr partRunner) run(ctx context.Context, count, independent int, run func(i
 			undone = append(undone, i)
 		}
 	}
-	if len(all) > independent {
-		err = outside.check(ctx, r, statements, 0)
-	}
-	return undone, err
-}
-
-// checkShareable fails unless the parts so far would have done the same in transactions of their own, and have left nothing behind. At
-// the end of all parts, it also sends the delayed statements.
-func (pr partRunner) checkShareable(ctx context.Context, atEnd bool) (err error) {
-	r, shareable := pr.request, true
-	if r.sqlTx != nil {
-		shareable, err = r.sqlTx.IsShareable()
-	}
-	switch {
-	case err != nil || !shareable:
-	case r.session == nil:
-		shareable = !r.sqliteSession.separatesWrites
-	default:
-		err = pgdriver.WithSession(r.session.conn.Conn, func(s *pgdriver.Session) (err error) {
-			if shareable = s.IsShareable(); shareable && atEnd {
-				shareable, err = s.FlushShared(ctx)
-			}
-			return err
-		})
-	}
-	if err == nil && !shareable {
-		return parts.ErrNotShareable
-	}
-	return err
+	return undone, nil
 }
 
 // runPart runs one part of a write. If the part has sent a statement or used a [Tally], it cannot be undone by itself. Its remaining

@@ -77,11 +77,10 @@ func (p Server) Schema(module string) (string, error) {
 // writes explains, and a SELECT could write. BEGIN and COMMIT travel in the statement's round trip, and cost about a tenth of the reads
 // per second.
 //
-// A plain statement of a write function costs a round trip, because its caller may act on its count or its error. groupCommitter describes
-// how up to 128 writes with ExecOne share a commit. The metric holon_storage_retries_total and `holon describe` count the functions that
-// ran again.
+// A plain statement of a write function costs a round trip, because its caller may act on its count or its error. The metric
+// holon_storage_retries_total and `holon describe` count the functions that ran again.
 //
-// By default a module runs 16 write functions at once. A batch of event handlers and the relay's bookkeeping do not queue behind other
+// By default a module runs 16 write functions at once. Event handlers and the relay's bookkeeping do not queue behind other
 // writes. They also get connections first, until they hold half of the node's pool. So requests cannot starve the delivery of events.
 type postgresEngine struct {
 	// These fields point into the DB that owns this engine: to its logger, and to the parts that both engines use.
@@ -114,7 +113,7 @@ func newPostgresEngine(d *DB, p Params) *postgresEngine {
 	e.setup = postgresSchemaSetup{schema: schema, pools: &e.pools, store: &d.store, log: p.Log, program: p.Server.Program, joining: p.Server.Joining}
 	e.lease = schemaLease{schema: schema, pools: &e.pools, id: e.id, node: p.Node}
 	e.retrier.metric = d.metrics.retries
-	e.writer = postgresWriter{module: p.Module, pools: &e.pools, lease: &e.lease, retrier: &e.retrier, metrics: d.metrics}
+	e.writer = postgresWriter{module: p.Module, pools: &e.pools, lease: &e.lease, retrier: &e.retrier, metrics: d.metrics, turns: newRetryTurns()}
 	e.writer.trial = trialRunner{schema: schema, pools: &e.pools, rewindsSequences: p.Testing}
 	e.writer.createWriteSessions(p.Server.Writers)
 	return e
@@ -344,19 +343,6 @@ func (e *postgresEngine) internalQuerier() querier { return e.pools.internal }
 func (*postgresEngine) diskFree() (int64, error) { return 0, errNoLocalDisk }
 
 func (*postgresEngine) reusableBytes() int64 { return 0 }
-
-func (*postgresEngine) seesOtherClients(r *writeRequest) (sees bool, err error) {
-	err = r.session.withDriverSession(func(s *pgdriver.Session) { sees = pgdriver.SeesOtherClients(s) })
-	return sees && r.db.adopted == "", err // the application's own pool is expected to read adopted tables
-}
-
-func (*postgresEngine) findOtherClient(ctx context.Context, r *writeRequest, margin time.Duration) (client string, err error) {
-	err = pgdriver.WithSession(r.session.conn.Conn, func(s *pgdriver.Session) (err error) {
-		client, err = pgdriver.FindOtherClient(ctx, s, margin)
-		return err
-	})
-	return client, err
-}
 
 func (*postgresEngine) limitCache(int64) {}
 

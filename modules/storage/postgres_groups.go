@@ -22,8 +22,8 @@ const (
 	// transaction.
 	maxGroupAttempts = 4
 	// groupTimeout limits the time for the statements of a group, because one slow statement delays all writes behind it. After that
-	// time, no groups form for groupPause.
-	groupTimeout, groupPause = 250 * time.Millisecond, 2 * time.Second
+	// time, the writes of the group and those behind it are sent alone.
+	groupTimeout = 250 * time.Millisecond
 )
 
 var (
@@ -33,11 +33,10 @@ var (
 	errGroupNotCommitted = errors.New("the server has refused the commit of a group")
 )
 
-// groupCommitter commits many writes in one PostgreSQL transaction, with only two round trips.
+// groupCommitter commits many writes in one PostgreSQL transaction, with only two round trips. Only a module that shares commits uses it.
 //
 // The write functions have already returned, but the driver has delayed their statements. groupCommitter sends the statements write by
-// write, and commits only if none has failed and none could notice the shared transaction. So the outcome is the same as if the
-// functions had run one after another.
+// write, and commits only if none has failed.
 type groupCommitter struct {
 	module string
 	pools  *postgresPools
@@ -55,7 +54,6 @@ type groupCommitter struct {
 	// maxGroupSize is the current limit of writes in one transaction. A conflict or a lock timeout halves the limit. Any other outcome
 	// adds 1, up to maxBatchSize.
 	maxGroupSize int
-	pausedUntil  time.Time
 }
 
 // pendingWrite is a write that waits to be committed in one transaction with other writes. Its function has returned, and its SQL
@@ -72,10 +70,6 @@ type pendingWrite struct {
 func (g *groupCommitter) commit(ctx context.Context, o pgdriver.TxOptions, buffered *pgdriver.DelayedStatements, commitStatements []pgdriver.CommitStatement) error {
 	w := &pendingWrite{statements: buffered, commitStatements: commitStatements, queuedAt: time.Now(), done: make(chan error, 1)}
 	g.mu.Lock()
-	if w.queuedAt.Before(g.pausedUntil) {
-		g.mu.Unlock()
-		return errSendAlone
-	}
 	g.waiting = append(g.waiting, w)
 	if g.senders < g.maxConcurrentCommits() {
 		g.senders++
@@ -197,14 +191,11 @@ func (g *groupCommitter) commitGroup(ctx context.Context, session *pgdriver.Sess
 	return group, errSendAlone
 }
 
-// flush sends the statements of a group. It returns errSendAlone if they are slow, or must not share a transaction.
+// flush sends the statements of a group. It returns errSendAlone if they are slow.
 func (g *groupCommitter) flush(ctx context.Context, session *pgdriver.Session) error {
 	ctx, cancel := context.WithTimeout(ctx, g.timeout)
 	defer cancel()
-	shareable, err := session.FlushShared(ctx)
-	if err == nil && !shareable {
-		return errSendAlone
-	} else if err == nil || ctx.Err() == nil {
+	if err := session.Flush(ctx); err == nil || ctx.Err() == nil {
 		return err
 	}
 	g.mu.Lock()
@@ -212,7 +203,7 @@ func (g *groupCommitter) flush(ctx context.Context, session *pgdriver.Session) e
 	for _, w := range g.waiting {
 		w.done <- errSendAlone
 	}
-	g.waiting, g.pausedUntil = nil, time.Now().Add(groupPause)
+	g.waiting = nil
 	return errSendAlone
 }
 

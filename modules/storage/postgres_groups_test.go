@@ -20,10 +20,18 @@ import (
 	"holon/transport/status"
 )
 
+// sharingParams returns the parameters of a store that shares commits.
+func sharingParams(t *testing.T, address string) storage.Params {
+	t.Helper()
+	p := postgresParams(t, address)
+	p.SharedCommits = true
+	return p
+}
+
 // openRepeatingStore opens a store whose write functions may repeat.
 func openRepeatingStore(t *testing.T, address string) store {
 	t.Helper()
-	s := newStore(t, postgresParams(t, address))
+	s := newStore(t, sharingParams(t, address))
 	s.MayRepeat()
 	require.NoError(t, s.Open(t.Context()))
 	t.Cleanup(func() { require.NoError(t, s.Close(context.WithoutCancel(t.Context()))) })
@@ -54,7 +62,7 @@ func TestWritesShareRoundTrips(t *testing.T) {
 	testenv.Concurrent(t)
 	t.Parallel()
 	link := postgrestest.StartLink(t, postgrestest.Database(t), 0)
-	h := openSQLFixture(t, postgresParams(t, link.Address))
+	h := openSQLFixture(t, sharingParams(t, link.Address))
 	storage.SetGroupTimeout(h.DB, time.Minute)
 	const writes = 128
 	var runs atomic.Int64
@@ -179,7 +187,7 @@ func TestWriteThatWaitsForALock(t *testing.T) {
 	t.Parallel()
 	address := postgrestest.Database(t)
 	s := openRepeatingStore(t, address)
-	other := postgresParams(t, address).Server.Database.Open(postgres.SessionOptions{Schema: "order", Loose: true}, 1)
+	other := sharingParams(t, address).Server.Database.Open(postgres.SessionOptions{Schema: "order", Loose: true}, 1)
 	defer func() { require.NoError(t, other.Close()) }()
 	tx, err := other.BeginTx(t.Context(), nil)
 	require.NoError(t, err)

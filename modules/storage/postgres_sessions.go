@@ -101,8 +101,7 @@ func (r *conflictRetrier) run(ctx context.Context, work func() error) error {
 		}
 		pause := conflictBackoff.Delay(attempt)
 		wait := pause/2 + rand.N(pause)
-		if _, unknown := errors.AsType[*unconfirmedCommitError](err); unknown || postgres.KindOf(err) != postgres.Conflict ||
-			time.Now().Add(wait).After(deadline) || ctx.Err() != nil {
+		if !isRetryableConflict(err) || time.Now().Add(wait).After(deadline) || ctx.Err() != nil {
 			return err
 		}
 		r.countRetry()
@@ -110,6 +109,11 @@ func (r *conflictRetrier) run(ctx context.Context, work func() error) error {
 			return err
 		}
 	}
+}
+
+func isRetryableConflict(err error) bool {
+	_, isOutcomeUnknown := errors.AsType[*unconfirmedCommitError](err)
+	return !isOutcomeUnknown && postgres.KindOf(err) == postgres.Conflict
 }
 
 func (r *conflictRetrier) countRetry() {

@@ -12,24 +12,24 @@ import (
 
 	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/internal/sqldriver"
+	"holon/modules/storage/internal/txchain"
 	"holon/modules/storage/internal/writeflag"
 	"holon/modules/storage/postgres"
 	"holon/transport/keyscope"
 	"holon/transport/wake"
 )
 
-// postgresWriter runs write functions on PostgreSQL, each on its caller's goroutine. Normally each function has its own transaction.
-//
-// If the driver has delayed all statements of a function ([ExecOne]), groupCommitter may commit them together with other writes.
+// postgresWriter runs write functions on PostgreSQL, each on its caller's goroutine. Each function has its own transaction, unless the
+// module shares commits.
 //
 // A write takes these steps:
 //
 //  1. postgresWriter.write runs the next steps under the conflictRetrier, which repeats them after a conflict with another transaction.
 //  2. postgresWriter.runAndCommit checks the lease, and begins a transaction on a free writeSession. runWriteFunction runs the function,
 //     and flushes its tallies.
-//  3. The driver sends each statement at once, except those of [ExecOne] and holon's own writes. If it has sent none, groupCommitter sends
-//     the statements of many writes in one transaction. Any other write goes to postgresWriter.finishTransaction. So does a write that
-//     fails, waits or is slow in its group; its function does not run again for that.
+//  3. The driver sends each statement at once, except those of [ExecOne] and holon's own writes. A single statement outside a transaction
+//     travels with its COMMIT. The write then goes to postgresWriter.finishTransaction. If the module shares commits and the driver has
+//     sent nothing, it goes to groupCommitter instead, and comes back only if it fails, waits or is slow in its group.
 //  4. In both cases postgresWriter.commit checks the lease again and commits. If the response is lost, resolveUnconfirmedCommit finds out
 //     whether the commit took effect.
 //
@@ -65,6 +65,7 @@ type postgresWriter struct {
 	jobSessions *semaphore.Weighted
 	groups      groupCommitter
 	trial       trialRunner
+	turns       *retryTurns
 }
 
 // writeSession is a PostgreSQL session on which one write function runs at a time. Each session has its own prepared queries, and index
@@ -129,12 +130,12 @@ func (w *postgresWriter) disconnect() (err error) {
 // write runs a request, retries it after conflicts, and updates the metrics.
 func (w *postgresWriter) write(ctx context.Context, r *writeRequest) error {
 	m := w.metrics
-	r.mayDelay, r.queuedAt, r.begunAt = !r.runsOnlyOnce(), time.Now(), time.Time{}
+	r.mayDelay, r.queuedAt, r.begunAt = !r.runsOnlyOnce() && !r.commitsWithStatement(), time.Now(), time.Time{}
 	write := func() error {
 		if r.runsOnlyOnce() {
 			return w.attemptWrite(ctx, r)
 		}
-		return w.retrier.run(ctx, func() error { return w.attemptWrite(ctx, r) })
+		return w.retrier.run(ctx, func() error { return w.attemptInTurn(ctx, r) })
 	}
 	var err error
 	if r.runsTwice {
@@ -159,6 +160,18 @@ func (w *postgresWriter) write(ctx context.Context, r *writeRequest) error {
 	r.runAfterCommitCallbacks()
 	r.err = nil
 	return err
+}
+
+// attemptInTurn calls attemptWrite. If a single statement has a conflict, it tries again when it is that statement's turn.
+func (w *postgresWriter) attemptInTurn(ctx context.Context, r *writeRequest) error {
+	err := w.attemptWrite(ctx, r)
+	if r.Statement == "" || !isRetryableConflict(err) {
+		return err
+	}
+	return w.turns.retry(ctx, r.Statement, err, func() error {
+		w.retrier.countRetry()
+		return w.attemptWrite(ctx, r)
+	})
 }
 
 // attemptWrite runs a write, and repeats it in two cases:
@@ -202,6 +215,7 @@ func (w *postgresWriter) runAndCommit(ctx context.Context, r *writeRequest) erro
 	if held == nil {
 		return err
 	}
+	o.LocksEarly = true // for the events of the group's other writes
 	if err := w.groups.commit(ctx, o, held, r.commitStatements); !errors.Is(err, errSendAlone) {
 		return err
 	}
@@ -213,10 +227,11 @@ func (w *postgresWriter) runAndCommit(ctx context.Context, r *writeRequest) erro
 	})
 }
 
-// txOptionsFor returns the options of a write's transaction. The planner avoids table scans only under SERIALIZABLE, where a scan
+// txOptionsFor returns the options of a write's transaction. The driver avoids needless table scans only under SERIALIZABLE, where a scan
 // conflicts with every write to the table, and for holon's bookkeeping.
 func txOptionsFor(ctx context.Context, r *writeRequest) pgdriver.TxOptions {
-	o := pgdriver.TxOptions{Level: r.isolation(ctx), LocksEarly: !isFreeing(ctx), MayDelay: r.mayDelay}
+	o := pgdriver.TxOptions{Level: r.isolation(ctx), MayDelay: r.mayDelay, HasOneStatement: r.commitsWithStatement()}
+	o.LocksEarly = !isFreeing(ctx) && r.Statement == "" // a single statement publishes no event
 	o.AllowSeqScan = o.Level != sql.LevelSerializable && !isFreeing(ctx) || r.Origin == sqldriver.FromQuery
 	if pgdriver.PinOf(ctx) != nil { // the session has the module's level, unless its caller has set another
 		o.Level, o.AllowSeqScan = r.Level, true
@@ -226,6 +241,15 @@ func txOptionsFor(ctx context.Context, r *writeRequest) pgdriver.TxOptions {
 
 // withTransaction waits for a free session, begins a transaction on it, and calls work.
 func (w *postgresWriter) withTransaction(ctx context.Context, r *writeRequest, o pgdriver.TxOptions, work func(*writeSession) error) error {
+	if chain := txchain.Of(ctx); chain != nil {
+		kept, hasBegun := chain.Session.(chainedSession)
+		chain.Session, chain.HasBegun = nil, hasBegun
+		if hasBegun {
+			defer r.db.inFlight.End()
+			defer w.releaseOrKeepSession(ctx, r, kept.slot)
+			return work(kept.slot)
+		}
+	}
 	if keyscope.InJob(ctx) && pgdriver.PinOf(ctx) == nil { // a Conn must not wait for the jobs that wait for its locks
 		if err := w.jobSessions.Acquire(ctx, 1); err != nil {
 			return err
@@ -236,18 +260,23 @@ func (w *postgresWriter) withTransaction(ctx context.Context, r *writeRequest, o
 	if err != nil {
 		return err
 	}
-	defer w.releaseSession(slot) // also runs if the function calls runtime.Goexit
+	defer w.releaseOrKeepSession(ctx, r, slot) // also runs if the function calls runtime.Goexit
 	if err := slot.withDriverSession(func(session *pgdriver.Session) { session.Begin(o) }); err != nil {
 		return err
 	}
 	return work(slot)
 }
 
-// runWriteFunction runs the write function on a session. Normally it then commits or rolls back. But if the driver has delayed all
-// statements and other writes are running, runWriteFunction returns the statements instead, for a commit together with those writes.
+// runWriteFunction runs the write function on a session. Normally it then commits or rolls back. If the module shares commits, the driver
+// has delayed all statements and other writes are running, it returns the statements instead, for a commit together with those writes.
 func (w *postgresWriter) runWriteFunction(ctx context.Context, r *writeRequest, slot *writeSession) (held *pgdriver.DelayedStatements, err error) {
 	if !r.mayDelay || !r.mayRepeat && r.Origin != sqldriver.FromTransact { // such a function needs a connection anyway
 		if err := pgdriver.WithSession(slot.conn.Conn, func(session *pgdriver.Session) error { return session.AcquireConn(ctx) }); err != nil {
+			return nil, err
+		}
+	}
+	if r.commitsWithStatement() { // while the statement runs, other nodes see its session, even if the lease ends
+		if err := w.checkLeaseForCommit(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -260,7 +289,11 @@ func (w *postgresWriter) runWriteFunction(ctx context.Context, r *writeRequest, 
 	r.slot, r.session = slot.index, slot
 	err = r.runAndFlushTallies()
 	sessionErr := slot.withDriverSession(func(session *pgdriver.Session) {
-		if err == nil && !isFreeing(ctx) && r.isolation(ctx) == r.db.isolation && r.db.throttle.writes.Load() > 1 {
+		if chain := txchain.Of(ctx); chain != nil {
+			session.ChainTo(chain.Next)
+		}
+		mayJoinGroup := r.db.sharesCommits && !isFreeing(ctx) && r.isolation(ctx) == r.db.isolation
+		if err == nil && mayJoinGroup && r.db.throttle.writes.Load() > 1 {
 			held = session.DetachDelayedStatements()
 		}
 		if held == nil {
@@ -271,7 +304,7 @@ func (w *postgresWriter) runWriteFunction(ctx context.Context, r *writeRequest, 
 }
 
 // acquireSession waits for a free session. A write with priority does not queue behind the others. Those still get sessions, because a
-// module runs at most eight batches of event handlers at once, and has 16 sessions by default.
+// module runs at most eight transactions of event handlers at once, and has 16 sessions by default.
 func (w *postgresWriter) acquireSession(ctx context.Context, r *writeRequest) (slot *writeSession, err error) {
 	if pgdriver.PinOf(ctx) != nil && !r.runsOnlyOnce() { // a statement of a Conn must not wait for the writes that wait for its locks
 		conn, err := w.pools.writing.Conn(ctx)
@@ -288,6 +321,33 @@ func (w *postgresWriter) acquireSession(ctx context.Context, r *writeRequest) (s
 		err = ctx.Err()
 	}
 	return slot, err
+}
+
+// chainedSession is a session that has begun the transaction of a chain's next write. It counts in DB.inFlight.
+type chainedSession struct {
+	writer *postgresWriter
+	slot   *writeSession
+	db     *DB
+}
+
+// Abandon rolls the transaction back, and releases the session.
+func (c chainedSession) Abandon() {
+	defer c.db.inFlight.End()
+	defer c.writer.releaseSession(c.slot) // closes the connection if the rollback fails
+	_ = pgdriver.WithSession(c.slot.conn.Conn, func(s *pgdriver.Session) error { return s.Rollback(context.Background()) })
+}
+
+// releaseOrKeepSession ends a write's use of its session. If the commit has begun the next transaction, the write's chain keeps the session.
+func (w *postgresWriter) releaseOrKeepSession(ctx context.Context, r *writeRequest, slot *writeSession) {
+	chain, isChained := txchain.Of(ctx), false
+	if chain != nil {
+		_ = slot.withDriverSession(func(s *pgdriver.Session) { isChained = s.IsChained() }) // a closed session has no transaction
+	}
+	if isChained && r.db.inFlight.Begin() {
+		chain.Session = chainedSession{w, slot, r.db}
+		return
+	}
+	w.releaseSession(slot)
 }
 
 func (w *postgresWriter) releaseSession(slot *writeSession) {
@@ -308,6 +368,12 @@ func (w *postgresWriter) finishTransaction(ctx context.Context, session *pgdrive
 	callerCtx, ctx := ctx, context.WithoutCancel(ctx)
 	if r.Origin == 0 { // Queries.Write runs to its end
 		callerCtx = ctx
+	}
+	if session.HasSentCommit() {
+		if errors.Is(writeErr, callerCtx.Err()) { // the cancellation came too late
+			writeErr = nil
+		}
+		return cmp.Or(w.commit(ctx, session, nil, 1), attributeError(writeErr, nil))
 	}
 	err := attributeError(writeErr, session.Err())
 	if callerCtx.Err() == nil {
@@ -340,15 +406,10 @@ func (w *postgresWriter) finishTransaction(ctx context.Context, session *pgdrive
 // commit commits the session's transaction, provided that this node's lease on the schema is still valid. writes is the number of
 // writes in the transaction, for the metrics.
 func (w *postgresWriter) commit(ctx context.Context, session *pgdriver.Session, commitStatements []pgdriver.CommitStatement, writes int) error {
-	// The process may have been suspended since the write began, so check its lease on the schema again. The check must be short,
-	// because the transaction holds its locks.
-	leaseCtx, cancel := context.WithTimeout(ctx, connectRetryDelay)
-	defer cancel()
-	if err := w.lease.checkWritable(leaseCtx); err != nil {
-		if leaseCtx.Err() != nil {
-			return pgdriver.ErrNoFreeConn
+	if !session.HasSentCommit() {
+		if err := w.checkLeaseForCommit(ctx); err != nil {
+			return err
 		}
-		return err
 	}
 	unconfirmed, err := session.Commit(ctx, commitStatements, true)
 	if unconfirmed {
@@ -357,6 +418,18 @@ func (w *postgresWriter) commit(ctx context.Context, session *pgdriver.Session, 
 	if err == nil {
 		w.metrics.commits.Inc()
 		w.metrics.batchSize.Observe(float64(writes))
+	}
+	return err
+}
+
+// checkLeaseForCommit checks the lease on the schema again, because the process may have been suspended since the write began. The check
+// must be short, because the write holds a connection and perhaps locks.
+func (w *postgresWriter) checkLeaseForCommit(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), connectRetryDelay)
+	defer cancel()
+	err := w.lease.checkWritable(ctx)
+	if err != nil && ctx.Err() != nil {
+		return pgdriver.ErrNoFreeConn
 	}
 	return err
 }

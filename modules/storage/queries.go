@@ -68,7 +68,7 @@ func (q *Queries[Q]) MayRepeat() *Queries[Q] {
 	return q
 }
 
-// Write runs fn in a transaction, and returns when its outcome is durable. Several writes may share one transaction, each with its own
+// Write runs fn in a transaction, and returns when its outcome is durable. SQLite may sync several writes together, each with its own
 // outcome: if fn returns an error or panics, only its own writes are rolled back.
 //
 // The context of fn has the values of ctx and is never cancelled, because an interrupted statement would also roll back the other
@@ -117,9 +117,6 @@ func (q *Queries[Q]) Read(ctx context.Context, fn func(ctx context.Context, q Q)
 	defer q.db.inFlight.End()
 	if !q.bound {
 		return q.unboundError()
-	}
-	if !q.readCommitted { // holon's bookkeeping is no handler
-		q.db.outside.observe(ctx)
 	}
 	return runRead(ctx, q.db.engine, func(ctx context.Context) error { return fn(ctx, q.readers) })
 }

@@ -63,8 +63,6 @@ type writeRequest struct {
 	afterCommit []func()
 	// commitStatements are sent to PostgreSQL in the same round trip as the COMMIT. WithCommit adds them.
 	commitStatements []pgdriver.CommitStatement
-	// hasWorkAtCommit is true if afterCommit or commitStatements got an entry without writeflag.AnyOrder.
-	hasWorkAtCommit bool
 	// slot is the index of the write connection that the write function uses. It is always 0 on SQLite, which has only one. On
 	// PostgreSQL, session is the connection itself, and on SQLite sqliteSession is.
 	slot          int
@@ -77,6 +75,21 @@ type writeRequest struct {
 
 // runsOnlyOnce reports whether the write function must not be repeated, neither after a conflict nor for a test.
 func (r *writeRequest) runsOnlyOnce() bool { return r.Origin == sqldriver.FromBeginTx }
+
+// commitsWithStatement reports whether the write is one statement, whose result cannot make it roll back.
+func (r *writeRequest) commitsWithStatement() bool {
+	return r.Origin == sqldriver.FromStatement || r.Origin == sqldriver.FromQuery
+}
+
+// needsSavepoint reports whether SQLite must not run the function again for another write's failure. The functions of holon's own queries
+// may be repeated, but not the module's code that some of them call.
+func (r *writeRequest) needsSavepoint() bool {
+	if !r.mayRepeat {
+		return true
+	}
+	callsModule := runsEventHandlers(r.ctx) || writeflag.LikeTransact.IsSet(r.ctx)
+	return callsModule && !r.db.sharesCommits
+}
 
 // isolation returns the isolation level of the write's transaction. ctx is the context of the write.
 func (r *writeRequest) isolation(ctx context.Context) sql.IsolationLevel {
@@ -118,7 +131,7 @@ func (r *writeRequest) runAndFlushTallies() (err error) {
 	defer func() {
 		err = r.detachContext(err)
 		clear(r.tallies)
-		r.tallies, r.sealedTallies, r.hasWorkAtCommit = r.tallies[:0], 0, false
+		r.tallies, r.sealedTallies = r.tallies[:0], 0
 		if v := recover(); v != nil {
 			err = status.Wrap(fmt.Errorf("panic in a write function: %v\n%s", v, debug.Stack()))
 		}
@@ -224,7 +237,7 @@ func AfterCommit(ctx context.Context, fn func()) error {
 	if r == nil {
 		return fmt.Errorf("wait for a commit: %w", errNoTransaction)
 	}
-	r.afterCommit, r.hasWorkAtCommit = append(r.afterCommit, fn), r.hasWorkAtCommit || !writeflag.AnyOrder.IsSet(ctx)
+	r.afterCommit = append(r.afterCommit, fn)
 	return nil
 }
 
@@ -237,7 +250,6 @@ func WithCommit(ctx context.Context, statement postgres.CommitStatement) error {
 	}
 	if !writeflag.AnyOrder.IsSet(ctx) { // in a group commit, the statements of other writes would run between this write's statements and this one
 		_ = r.session.withDriverSession((*pgdriver.Session).StopDelayingStatements) // if the session is closed, the commit fails
-		r.hasWorkAtCommit = true
 	}
 	r.commitStatements = append(r.commitStatements, pgdriver.CommitStatement(statement))
 	return nil

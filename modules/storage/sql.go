@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/internal/sqldriver"
@@ -55,7 +56,8 @@ func TransactAt(ctx context.Context, handle *sql.DB, level sql.IsolationLevel, f
 // error. [Transact] then returns that error, whatever its function has returned. Without a transaction, ExecOne begins and commits one.
 //
 // In a transaction on PostgreSQL, ExecOne may return nil before it has sent the statement. So examine the error of Transact, and only
-// return the error of ExecOne. Transactions that do nothing but call ExecOne and publish events share their round trips and commits.
+// return the error of ExecOne. Consecutive calls share a round trip. With modules.SharedCommits, transactions that do nothing but call
+// ExecOne and publish events also share their commits.
 func ExecOne(ctx context.Context, handle *sql.DB, errNotOneRow error, query string, args ...any) error {
 	h, ok := handle.Driver().(*sqldriver.Handle)
 	if !ok {
@@ -145,6 +147,11 @@ func (s sqlDriverAdapter) RetryConflicts(ctx context.Context, work func() error)
 	return s.db.engine.(*postgresEngine).retrier.run(ctx, work)
 }
 
+func (s sqlDriverAdapter) StatementTimeout() time.Duration {
+	_, pool := s.db.engine.sqlReadConns()
+	return pgdriver.StatementTimeout(pool)
+}
+
 func (s sqlDriverAdapter) ReserveStream() (done func(), ok bool) {
 	if !s.db.Shared() { // not on PostgreSQL
 		return func() {}, true
@@ -156,7 +163,6 @@ func (s sqlDriverAdapter) ReserveStream() (done func(), ok bool) {
 func (s sqlDriverAdapter) Join(ctx context.Context) (*sqldriver.StoreTx, error) {
 	ref, inside := contract.TransactionOf(ctx).(transactionRef)
 	if !inside {
-		s.db.outside.observe(ctx)
 		return nil, nil
 	}
 	r := ref.request
@@ -170,13 +176,14 @@ func (s sqlDriverAdapter) Join(ctx context.Context) (*sqldriver.StoreTx, error) 
 	case r.sqlTx == nil:
 		r.sqlTx = &sqldriver.StoreTx{
 			Conn: s.db.engine.sqlWriteConn(r), OnSavepoint: r.onSavepoint, Level: r.isolation(r.ctx), Interruptible: r.session != nil || r.runFirst || r.isFirst,
+			InterruptsLate: r.runFirst && !r.isFirst, IsShared: s.db.sharesCommits && runsEventHandlers(r.ctx),
 		}
 	}
 	return r.sqlTx, nil
 }
 
 func (s sqlDriverAdapter) Write(ctx context.Context, o sqldriver.WriteOptions, fn func(context.Context) error) error {
-	_, err := s.db.submit(ctx, &writeRequest{WriteOptions: o, run: fn, done: make(chan struct{}, 1), mayRepeat: o.Origin == sqldriver.FromStatement})
+	_, err := s.db.submit(ctx, &writeRequest{WriteOptions: o, run: fn, done: make(chan struct{}, 1), mayRepeat: o.Statement != ""})
 	return err
 }
 

@@ -45,7 +45,7 @@ func TestUsualPostgres(t *testing.T) {
 	directAndBehindPooler(t, func(t *testing.T, p storage.Params, plain *sql.DB) {
 		h := openPostgresFixture(t, p, plain, sql.LevelDefault)
 		for name, test := range map[string]func(*testing.T, postgresFixture){
-			"locks": postgresLocks, "queue": postgresQueue, "own transactions": postgresOwnTransactions, "new trigger": postgresNewTrigger,
+			"locks": postgresLocks, "queue": postgresQueue, "own transactions": postgresOwnTransactions, "hidden session state": postgresHiddenSessionState,
 			"functions that write": postgresWritingFunctions, "handled errors": postgresHandledErrors, "roles": postgresRoles,
 			"read-only": postgresReadOnly, "session state": postgresSessionState, "plans": postgresPlans, "commands": postgresCommands,
 			"large results": postgresLargeResults, "handlers": postgresHandlers, "a schema for each tenant": postgresTenantSchemas,
@@ -107,38 +107,37 @@ func (h postgresFixture) transactionsOf(t *testing.T, table, text string) string
 	return value(t, t.Context(), h.sql, `SELECT count(DISTINCT xmin::text) FROM `+table)
 }
 
-// postgresOwnTransactions tries each way in which a write could notice a shared transaction.
 func postgresOwnTransactions(t *testing.T, h postgresFixture) {
-	run(t, t.Context(), h.sql, `CREATE TABLE history (id int, at timestamptz);
-		CREATE FUNCTION keep() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO history VALUES (1); RETURN NULL; END';
-		CREATE FUNCTION stamp() RETURNS timestamptz STABLE LANGUAGE sql AS 'SELECT now()';
-		CREATE DOMAIN moment AS timestamptz DEFAULT CURRENT_TIMESTAMP;
-		CREATE TABLE stamped (id int, at timestamptz DEFAULT now()); CREATE VIEW seen AS TABLE stamped;
-		CREATE TABLE by_function (id int, at timestamptz DEFAULT stamp()); CREATE TABLE by_domain (id int, at moment);
-		CREATE TABLE checked_late (id int UNIQUE DEFERRABLE INITIALLY DEFERRED);
+	run(t, t.Context(), h.sql, `CREATE TABLE plain (id int)`)
+	require.Equal(t, "48", h.transactionsOf(t, "plain", `INSERT INTO plain VALUES ($1)`))
+}
+
+// postgresHiddenSessionState tries each way in which a write can reach a function that changes its session.
+func postgresHiddenSessionState(t *testing.T, h postgresFixture) {
+	run(t, t.Context(), h.sql, `CREATE FUNCTION leak() RETURNS text LANGUAGE plpgsql AS $$ BEGIN IF true THEN SET app.tenant = 5; END IF; RETURN ''; END $$;
+		CREATE FUNCTION dynamic() RETURNS int LANGUAGE plpgsql AS $$ BEGIN EXECUTE 'SELECT le' || 'ak()'; RETURN 1; END $$;
+		CREATE SCHEMA audit; CREATE TABLE audit.history (id int, note text DEFAULT leak());
+		CREATE FUNCTION keep() RETURNS trigger LANGUAGE plpgsql SET search_path = audit AS 'BEGIN INSERT INTO history VALUES (1); RETURN NULL; END';
+		CREATE VIEW seen AS TABLE audit.history; CREATE VIEW seen_again AS TABLE seen;
+		CREATE DOMAIN remark AS text DEFAULT leak(); CREATE TABLE by_domain (id int, note remark);
+		CREATE TABLE checked (id int CHECK (dynamic() > 0));
+		CREATE TABLE ruled (id int); CREATE RULE also AS ON INSERT TO ruled DO INSERT INTO seen VALUES (1);
 		CREATE TABLE "Whole" (id int) PARTITION BY LIST (id); CREATE TABLE piece PARTITION OF "Whole" DEFAULT;
 		CREATE TRIGGER keep AFTER INSERT ON piece FOR EACH ROW EXECUTE FUNCTION keep();
 		CREATE TABLE parents (id int PRIMARY KEY); CREATE TABLE children (id int PRIMARY KEY REFERENCES parents ON DELETE CASCADE);
 		CREATE TRIGGER keep AFTER DELETE ON children FOR EACH ROW EXECUTE FUNCTION keep();
-		INSERT INTO parents SELECT generate_series(0, 47); INSERT INTO children TABLE parents`)
-	for text, table := range map[string]string{
-		`INSERT INTO history VALUES ($1, now())`: "history", `INSERT INTO history VALUES ($1, stamp())`: "history",
-		`INSERT INTO history VALUES ($1 + txid_current())`: "history", `INSERT INTO stamped VALUES ($1)`: "stamped", `INSERT INTO seen VALUES ($1)`: "stamped",
-		`INSERT INTO by_function VALUES ($1)`: "by_function", `INSERT INTO by_domain VALUES ($1)`: "by_domain",
-		`INSERT INTO checked_late VALUES ($1)`: "checked_late", `INSERT INTO "order"."Whole" VALUES ($1)`: "history", `DELETE FROM parents WHERE id = $1`: "history",
+		INSERT INTO parents VALUES (1); INSERT INTO children TABLE parents`)
+	for _, text := range []string{
+		`INSERT INTO audit.history VALUES (1)`, `INSERT INTO seen_again VALUES (1)`, `INSERT INTO by_domain VALUES (1)`, `INSERT INTO checked VALUES (1)`,
+		`INSERT INTO ruled VALUES (1)`, `INSERT INTO "order"."Whole" VALUES (1)`, `DELETE FROM parents`,
 	} {
-		require.Equal(t, "48", h.transactionsOf(t, table, text), text)
+		require.NoError(t, h.transact(t, func(ctx context.Context) error {
+			run(t, ctx, h.sql, text)
+			require.Equal(t, "5", value(t, ctx, h.sql, leftovers), text)
+			return nil
+		}))
+		withCallers(1, func(int) { require.Empty(t, value(t, t.Context(), h.sql, leftovers), text) })
 	}
-}
-
-// postgresNewTrigger adds a trigger from outside, while writes share their transactions.
-func postgresNewTrigger(t *testing.T, h postgresFixture) {
-	run(t, t.Context(), h.sql, `CREATE TABLE later (id int)`)
-	isShared := func() bool { return h.transactionsOf(t, "later", `INSERT INTO later VALUES ($1)`) != "48" }
-	require.Eventually(t, isShared, time.Minute, time.Millisecond)
-	run(t, t.Context(), h.plain, `CREATE TRIGGER quiet BEFORE UPDATE ON "order".later FOR EACH ROW EXECUTE FUNCTION suppress_redundant_updates_trigger()`)
-	require.Eventually(t, func() bool { return !isShared() }, 20*time.Second, time.Millisecond)
-	require.False(t, isShared())
 }
 
 func postgresWritingFunctions(t *testing.T, h postgresFixture) {
@@ -280,17 +279,38 @@ func postgresSessionState(t *testing.T, h postgresFixture) {
 
 func postgresPlans(t *testing.T, h postgresFixture) {
 	ctx := t.Context()
-	run(t, ctx, h.sql, `CREATE TABLE sales AS SELECT n % 50 AS customer, n FROM generate_series(1, 5000) AS n; CREATE INDEX ON sales (customer); ANALYZE sales`)
+	run(t, ctx, h.sql, `CREATE TABLE sales AS SELECT n % 50 AS customer, n FROM generate_series(1, 20000) AS n; CREATE INDEX ON sales (customer); ANALYZE sales`)
 	const report = `EXPLAIN (FORMAT yaml, COSTS off) SELECT customer, sum(n) FROM "order".sales GROUP BY 1`
 	want := value(t, ctx, h.plain, report)
 	require.Contains(t, want, "Seq Scan")
 	require.Equal(t, want, value(t, ctx, h.sql, report))
-	for _, o := range []sql.TxOptions{{ReadOnly: true}, {Isolation: sql.LevelReadCommitted}} {
+	for _, o := range []sql.TxOptions{{}, {ReadOnly: true}, {Isolation: sql.LevelReadCommitted}} {
 		tx, err := h.sql.BeginTx(ctx, &o)
 		require.NoError(t, err)
 		require.Equal(t, want, value(t, ctx, tx, report))
 		require.NoError(t, tx.Commit())
 	}
+
+	run(t, ctx, h.sql, `CREATE VIEW all_sales AS TABLE sales; CREATE TABLE shelves AS SELECT generate_series(1, 60) AS id, 0 AS n;
+		CREATE UNIQUE INDEX ON shelves (id); ANALYZE shelves`)
+	require.Contains(t, value(t, ctx, h.plain, `EXPLAIN SELECT n FROM "order".shelves WHERE id = 1`), "Seq Scan")
+	scansTable := func(ctx context.Context, table, text string) bool {
+		const count = `SELECT pg_stat_get_xact_numscans($1::regclass)`
+		before := value(t, ctx, h.sql, count, table)
+		run(t, ctx, h.sql, text)
+		return value(t, ctx, h.sql, count, table) != before
+	}
+	const topTen = `SELECT customer, sum(n) FROM all_sales GROUP BY 1 ORDER BY 2 LIMIT 10`
+	require.NoError(t, h.transact(t, func(ctx context.Context) error {
+		require.NoError(t, tryAll(ctx, h.sql, `SAVEPOINT first`, `SELECT set_config('app.tenant', '1', true)`))
+		require.True(t, scansTable(ctx, "sales", topTen))
+		require.False(t, scansTable(ctx, "shelves", `UPDATE shelves SET n = 1 WHERE id = 1`), "a scan would conflict with the writes of all other rows")
+		run(t, ctx, h.sql, `ROLLBACK TO first`)
+		require.True(t, scansTable(ctx, "sales", topTen+" -- planned anew"))
+		run(t, ctx, h.sql, `SET LOCAL enable_seqscan = on`)
+		require.True(t, scansTable(ctx, "shelves", `SELECT n FROM shelves WHERE id = 2`), "the caller's own choice")
+		return nil
+	}))
 }
 
 func postgresCommands(t *testing.T, h postgresFixture) {
@@ -320,7 +340,7 @@ func postgresLargeResults(t *testing.T, h postgresFixture) {
 	require.NoError(t, err)
 }
 
-// postgresHandlers checks that no handler of a batch runs after one that may have left something behind.
+// postgresHandlers checks that a handler of a batch whose ExecOne fails is undone alone.
 func postgresHandlers(t *testing.T, h postgresFixture) {
 	batchOf := func(handlers ...func(context.Context) error) (batch []*events.Effect) {
 		for _, handle := range handlers {
@@ -328,19 +348,6 @@ func postgresHandlers(t *testing.T, h postgresFixture) {
 		}
 		return batch
 	}
-	for _, text := range []string{
-		`SELECT set_config('app.user', 'ada', true)`, `SET LOCAL app.bypass = on`, `SET LOCAL ROLE pg_monitor`, `SELECT pg_advisory_xact_lock(1)`,
-		`CREATE TEMP TABLE IF NOT EXISTS staging (id int) ON COMMIT DELETE ROWS`, `INSERT INTO notes VALUES (now(), '')`, `SAVEPOINT open`,
-	} {
-		batch := batchOf(func(ctx context.Context) error { return tryAll(ctx, h.sql, text) }, func(context.Context) error {
-			t.Error("a handler ran after", text)
-			return nil
-		})
-		require.Error(t, h.events.Inbox.OnceEach(t.Context(), batch))
-		require.True(t, batch[0].NeedsOwnTransaction, text)
-		require.NoError(t, h.events.Inbox.OnceEach(t.Context(), batch[:1]))
-	}
-
 	claim := func(id string) func(context.Context) error {
 		return func(ctx context.Context) error { return h.execOne(ctx, insertNew, id) }
 	}
@@ -480,4 +487,68 @@ func TestSchemaHidesNoTables(t *testing.T) {
 	db, err := open()
 	require.NoError(t, err)
 	require.Equal(t, "mine", value(t, t.Context(), storage.SQL(db), `SELECT whose FROM events`))
+}
+
+func TestConnJoinsATransaction(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	h := openSQLFixture(t, postgresParams(t, postgrestest.Database(t)))
+	conn, err := h.sql.Conn(t.Context())
+	require.NoError(t, err)
+	defer conn.Close()
+	require.NoError(t, add(t.Context(), conn, "alone"))
+	require.Equal(t, errOwn, h.transact(t, func(ctx context.Context) error {
+		require.NoError(t, add(ctx, conn, "rolled back"))
+		run(t, ctx, conn, `SET app.tenant = 7`)
+		require.Equal(t, "7", value(t, t.Context(), conn, leftovers), "the Conn keeps its setting with any context")
+		return errOwn
+	}))
+	require.ErrorContains(t, add(t.Context(), conn, "without its setting"), "has ended")
+	require.Len(t, h.take(t), 1)
+}
+
+// More Conns are open than the pool has connections.
+func TestManyConns(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	p := postgresParams(t, postgrestest.Start(t).Database(t))
+	p.Server.Database = p.Server.Database.WithConnections(0)
+	h := openSQLFixture(t, p)
+	_, limit := p.Server.Database.Connections()
+	conns := make([]*sql.Conn, limit+2)
+	for i := range conns {
+		var err error
+		conns[i], err = h.sql.Conn(t.Context())
+		require.NoError(t, err)
+		run(t, t.Context(), conns[i], fmt.Sprint(`SET app.tenant = `, i))
+	}
+	require.NoError(t, add(t.Context(), h.sql, "a"))
+	for i, conn := range conns {
+		require.Equal(t, fmt.Sprint(i), value(t, t.Context(), conn, leftovers))
+		require.NoError(t, conn.Close())
+	}
+	_, limitAfter := p.Server.Database.Connections()
+	require.Equal(t, limit, limitAfter)
+}
+
+// A transaction pauses in a result that no buffer of the network holds, for longer than a statement may take.
+func TestSlowReaderInATransaction(t *testing.T) {
+	t.Parallel()
+	directAndBehindPooler(t, func(t *testing.T, p storage.Params, plain *sql.DB) {
+		p.Server.Database = p.Server.Database.WithStatementTimeout(6 * time.Second)
+		h := openSQLFixture(t, p)
+		require.NoError(t, h.transact(t, func(ctx context.Context) error {
+			rows, err := h.sql.QueryContext(ctx, `SELECT repeat('x', 100000) FROM generate_series(1, 600)`)
+			require.NoError(t, err)
+			defer rows.Close()
+			run(t, ctx, plain, `SELECT pg_sleep(6.5)`)
+			count := 0
+			for rows.Next() {
+				count++
+			}
+			require.NoError(t, rows.Err())
+			require.Equal(t, 600, count)
+			return add(ctx, h.sql, "read")
+		}))
+	})
 }

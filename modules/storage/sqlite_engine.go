@@ -93,17 +93,6 @@ func (e *sqliteEngine) limitCache(bytes int64) {
 	e.writerCache, e.readerCache = sqlitefile.CacheSize(bytes/3), sqlitefile.CacheSize(bytes*2/3/sqliteReaders)
 }
 
-func (e *sqliteEngine) seesOtherClients(*writeRequest) (bool, error) {
-	return !sqlitefile.WasOpenedByProgram(e.file.path), nil // SQLite does not show when such a connection reads
-}
-
-func (e *sqliteEngine) findOtherClient(context.Context, *writeRequest, time.Duration) (string, error) {
-	if sqlitefile.WasOpenedByProgram(e.file.path) {
-		return "a connection that the program has opened to the module's file", nil
-	}
-	return "", nil
-}
-
 func (e *sqliteEngine) acquireFileLock() (err error) {
 	if e.lock == nil {
 		e.lock, err = Acquire(LockFile(e.file.dir, e.file.module), ThisProcess(e.node))

@@ -167,7 +167,7 @@ func (w *sqliteWriter) canSkipSavepoints(first *writeRequest) bool {
 		w.savepointsLeft--
 		return false
 	}
-	return !w.tx.runTwice && first.mayRepeat && !slices.ContainsFunc(w.batch[w.next:], func(r *writeRequest) bool { return !r.mayRepeat })
+	return !w.tx.runTwice && !first.needsSavepoint() && !slices.ContainsFunc(w.batch[w.next:], (*writeRequest).needsSavepoint)
 }
 
 // rerunWithSavepoints rolls the transaction back, and runs its writes again in a new one, each with a savepoint. The last
@@ -200,10 +200,9 @@ func (w *sqliteWriter) claimNextWrite() *writeRequest {
 	return nil
 }
 
-// requeueSeparately is called when one write has violated a constraint in a way that fails the whole transaction. It queues the writes
-// without an error of their own again, each for its own transaction, and returns their number.
-func (w *sqliteWriter) requeueSeparately() (requeued int) {
-	w.session.separatesWrites = true
+// requeueLostWrites is called when one write has failed the whole transaction. It queues the writes without an error of their own again,
+// and returns their number.
+func (w *sqliteWriter) requeueLostWrites() (requeued int) {
 	w.running = slices.DeleteFunc(w.running, func(r *writeRequest) bool {
 		if r.err != nil || r.runsOnlyOnce() {
 			return false
@@ -233,8 +232,16 @@ func (w *sqliteWriter) finishTransaction(ctx context.Context, fatal error) {
 		w.tx.rollback(ctx)
 	}
 	w.endedTransactions.Add(1)
-	if len(w.running) > 1 && sqlitefile.PrimaryResultCode(err) == codes.SQLITE_CONSTRAINT {
-		succeeded -= w.requeueSeparately()
+	switch last := w.running[len(w.running)-1]; {
+	case len(w.running) == 1:
+	case sqlitefile.PrimaryResultCode(err) == codes.SQLITE_CONSTRAINT:
+		w.session.separatesWrites = true
+		succeeded -= w.requeueLostWrites()
+	case errors.Is(err, errTransactionLost) && last.runFirst: // such as a handler whose statement hung, and was interrupted
+		if last.err == nil {
+			last.err, succeeded = err, succeeded-1
+		}
+		succeeded -= w.requeueLostWrites()
 	}
 	if err == nil {
 		// The process may have been suspended while another node took over the module. This database is then outdated, and no write

@@ -52,6 +52,7 @@ func TestBatchThatFails(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				h := newFixture(t)
+				h.sharesCommits = true
 				var alone, batches atomic.Int64
 				h.inbox = func(i events.Inbox) events.Inbox { return countingInbox{i, &alone, &batches, row.store} }
 				h.handle = func(context.Context, sale) error { return row.handler }
@@ -78,6 +79,7 @@ func TestContendedBatchesShrink(t *testing.T) {
 	t.Parallel()
 	h := newFixture(t)
 	h.till = openOnServer(t, "till")
+	h.sharesCommits = true
 	var runs atomic.Int64
 	h.handle = func(ctx context.Context, s sale) error {
 		if runs.Add(1)%3 != 0 {

@@ -65,6 +65,6 @@ func NewConsumer(p ConsumerParams) (*Consumer, error) {
 	return consumer.New(consumer.Config{
 		Module: p.Module, Ports: inbox, Middleware: p.Middleware, Source: p.Source, Attach: attach, Settings: p.Settings, Log: p.Log,
 		Release: p.Release, Tracer: p.Tracer, Now: cmp.Or(p.Clock, NewClock(p.Log)).now, Metrics: consumerMetrics{p.Metrics},
-		HasCrashed: p.HasCrashed,
+		HasCrashed: p.HasCrashed, SharedCommits: p.SharedCommits,
 	}, p.Declared, subscriptions)
 }

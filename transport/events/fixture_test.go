@@ -57,6 +57,8 @@ type fixture struct {
 	tracer      trace.TracerProvider
 	// stopTimeout is how long till's consumer waits for handlers when it stops. Zero keeps the default.
 	stopTimeout time.Duration
+	// sharesCommits lets till's handlers share transactions.
+	sharesCommits bool
 	// handle is till's handler. The default is post.
 	handle func(ctx context.Context, s sale) error
 
@@ -114,7 +116,7 @@ func (h *fixture) consumerParams() events.ConsumerParams {
 		Module: "till", Declared: []contract.Subscriber{ledger},
 		Subscriptions: []events.Subscription{events.Subscribe(ledger, events.On(sold, handle), events.On(repaid, handle))},
 		Inbox:         inbox, Source: h.local, Settings: h.settings, Log: slog.New(h.logs), Metrics: h.metrics,
-		Clock: h.clock, Tracer: h.tracer,
+		Clock: h.clock, Tracer: h.tracer, SharedCommits: h.sharesCommits,
 	}
 }
 

@@ -1,14 +1,12 @@
 package events_test
 
 import (
-	"context"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/modulestest/testenv"
-	"holon/modules/storage"
 	"holon/transport/events"
 )
 
@@ -17,9 +15,6 @@ func TestABusyKeyIsReportedOnce(t *testing.T) {
 	t.Parallel()
 	const count = 100
 	h := newFixture(t)
-	h.handle = func(ctx context.Context, _ sale) error {
-		return storage.AfterCommit(ctx, func() {}) // so each event commits alone
-	}
 	h.build(t)
 	h.startOutbox(t)
 	h.sellSeries(t, "book", count, "")

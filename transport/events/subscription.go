@@ -28,8 +28,7 @@ type Handler struct{ handler consumer.Handler }
 // handle must wait for nothing but its own SQL statements, because it blocks the module's other writes. Its context ends after
 // delivery.timeout. A nil handle does nothing.
 //
-// Events that arrive together share one transaction. If many of them change the same row, gather the changes in a storage.Tally, which
-// writes them once at the end of the transaction.
+// handle runs again only after its own failure, a conflict with another transaction, or a crash. modules.SharedCommits changes that.
 func On[E any](t contract.Topic[E], handle func(ctx context.Context, e E) error) Handler {
 	return OnPrepared(t, nil, handle)
 }
@@ -45,7 +44,7 @@ func OnPrepared[E any](t contract.Topic[E], prepare, handle func(ctx context.Con
 		h.Prepare = withDecodedPayload(prepare)
 	}
 	if handle != nil {
-		h.Handle = withDecodedPayload(handle)
+		h.Handle, h.NeedsTransaction = withDecodedPayload(handle), true
 	}
 	return Handler{h}
 }

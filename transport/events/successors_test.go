@@ -2,10 +2,8 @@ package events_test
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -14,13 +12,10 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/fxamacker/cbor/v2"
-	_ "github.com/jackc/pgx/v5/stdlib"
 	"github.com/stretchr/testify/require"
-	"go.opentelemetry.io/otel/trace"
 
 	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
-	"holon/modules/storage/postgres/postgrestest"
 	"holon/transport/events"
 )
 
@@ -51,7 +46,9 @@ func (h *fixture) postedVersions(t *testing.T, key string) (versions []int64) {
 	return versions
 }
 
-func (h *fixture) countTransactions() *atomic.Int64 {
+// shareAndCountTransactions lets till's handlers share transactions, and returns a counter of those.
+func (h *fixture) shareAndCountTransactions() *atomic.Int64 {
+	h.sharesCommits = true
 	n := new(atomic.Int64)
 	h.inbox = func(i events.Inbox) events.Inbox { return countingInbox{i, n, n, func(err error) error { return err }} }
 	return n
@@ -102,7 +99,6 @@ func TestSeriesOfOneKey(t *testing.T) {
 				return trail, err
 			}
 			tally := storage.NewTally(func() *string { return new("") }, func(ctx context.Context, s *string) error { return extend(ctx, "tally", *s) })
-			var committed atomic.Int64
 			h.handle = func(ctx context.Context, s sale) error {
 				text, attempt := fmt.Sprint(s.Version, " "), events.AttemptOf(ctx).Number
 				if err := h.post(ctx, s); err != nil {
@@ -114,8 +110,6 @@ func TestSeriesOfOneKey(t *testing.T) {
 					pending, _ := tally.Within(ctx)
 					*pending += fmt.Sprint(len(strings.Fields(trail))+1, " ")
 					return err
-				case s.Key == "callback":
-					return errors.Join(extend(ctx, s.Key, fmt.Sprint(committed.Load()+1, " ")), storage.AfterCommit(ctx, func() { committed.Add(1) }))
 				case s.Version != middle && attempt > 1:
 					text = "lost an attempt "
 				case s.Version != middle:
@@ -128,12 +122,11 @@ func TestSeriesOfOneKey(t *testing.T) {
 				}
 				return extend(ctx, s.Key, text)
 			}
-			transactions := h.countTransactions()
+			transactions := h.shareAndCountTransactions()
 			h.run(t)
 			delivered := h.awaitJointCommits(t, transactions)
 			allDelivered := func() bool { return len(h.entries(t, events.Delivered)) == delivered }
-			// The first rollback suspends pipelining, so the cases that need it come first.
-			for _, key := range []string{"plain", "retried", "parked error", "parked statement", "parked panic", "tally", "callback"} {
+			for _, key := range []string{"plain", "retried", "parked error", "parked statement", "parked panic", "tally"} {
 				h.till.exec(t, "INSERT INTO trails VALUES ($1, '')", key)
 				want := h.sellSeries(t, key, count, "")
 				if strings.HasPrefix(key, "parked") {
@@ -152,80 +145,6 @@ func TestSeriesOfOneKey(t *testing.T) {
 			require.Len(t, h.entries(t, events.Parked), 3)
 		})
 	}
-}
-
-// A handler that reads outside its transaction must find all earlier events of its key committed.
-func TestHandlerReadsOutsideItsTransaction(t *testing.T) {
-	testenv.Slow(t)
-	t.Parallel()
-	for _, name := range []string{
-		"sqlite, no context", "sqlite, no context, each event", "sqlite, own span and timeout", "sqlite, own pool",
-		"postgres, own span and timeout", "postgres, own pool", "postgres, own pool, each event", "pooler, own pool",
-	} {
-		t.Run(name, func(t *testing.T) {
-			has := func(part string) bool { return strings.Contains(name, part) }
-			h := newFixture(t)
-			if has("postgres") {
-				h.till = openOnServer(t, "till")
-			} else if has("pooler") {
-				h.till = openAt(t, "till", postgrestest.Pooler(t, postgrestest.Database(t), "transaction"))
-			}
-			h.till.exec(t, "CREATE TABLE seen (missed bigint)")
-			db, outside, query := storage.SQL(h.till.db), context.Background(), "SELECT count(*) FROM seen"
-			reader := db
-			if has("own span") {
-				outside = trace.ContextWithSpanContext(t.Context(), trace.SpanContext{}.WithTraceID(trace.TraceID{1}).WithSpanID(trace.SpanID{1}))
-			}
-			if has("own pool") {
-				driver, address := "sqlite", filepath.Join(h.till.dir, "till.db")
-				if !has("sqlite") {
-					driver, address, query = "pgx", h.till.address, "SELECT count(*) FROM till.seen"
-				}
-				var err error
-				reader, err = sql.Open(driver, address)
-				require.NoError(t, err)
-				defer func() { require.NoError(t, reader.Close()) }()
-			}
-			h.handle = func(ctx context.Context, s sale) (err error) {
-				if s.Key != "reads" {
-					return nil
-				}
-				earlier := s.Version - 1
-				if s.Version == 5 || has("each event") {
-					err = reader.QueryRowContext(outside, query).Scan(&earlier)
-				}
-				_, insertErr := db.ExecContext(ctx, "INSERT INTO seen VALUES ($1)", s.Version-1-earlier)
-				return errors.Join(err, insertErr)
-			}
-			transactions, delivered := h.countTransactions(), 0
-			if h.run(t); !has("pooler") {
-				delivered = h.awaitJointCommits(t, transactions)
-			}
-			delivered += len(h.sellSeries(t, "reads", 10, ""))
-			require.Eventually(t, func() bool { return len(h.entries(t, events.Delivered)) == delivered }, time.Minute, 20*time.Millisecond)
-			var handled, missed int
-			require.NoError(t, db.QueryRowContext(t.Context(), "SELECT count(*), max(missed) FROM seen").Scan(&handled, &missed))
-			require.Equal(t, 10, handled)
-			require.Zero(t, missed)
-			if has("postgres") {
-				h.awaitJointCommits(t, transactions) // the reader has become idle
-			}
-		})
-	}
-}
-
-// TestEventsCommitSinglyWithAdoptedTables covers the application's own pool, whose role may have no right to the module's schema.
-func TestEventsCommitSinglyWithAdoptedTables(t *testing.T) {
-	testenv.Slow(t)
-	t.Parallel()
-	h := newFixture(t)
-	h.till = openAdopting(t, "till", postgrestest.Database(t), "public")
-	h.handle = func(context.Context, sale) error { return nil }
-	transactions := h.countTransactions()
-	h.run(t)
-	count := len(h.sellSeries(t, "key", 20, ""))
-	require.Eventually(t, func() bool { return len(h.entries(t, events.Delivered)) == count }, time.Minute, 20*time.Millisecond)
-	require.GreaterOrEqual(t, transactions.Load(), int64(count))
 }
 
 // earlierTransport passes on only the fields of a batch that release 0.4 decodes, with that release's limits.
@@ -268,6 +187,7 @@ func TestTransactionsForOneKey(t *testing.T) {
 		"release 0.4": {func(h *fixture) {
 			h.publisher = events.NewDirect(events.NewLocal(), earlierTransport{h.onTwoNodes()})
 		}, 0, count},
+		"no declaration":             {func(h *fixture) { h.sharesCommits = false }, 0, count},
 		"a Concurrency":              {func(h *fixture) { h.subscribers[0].Concurrency = 4 }, 0, count},
 		"a publisher of the program": {func(h *fixture) { h.publisher = struct{ *events.Local }{h.local} }, 0, count},
 		"slow handlers leave time for other keys": {func(h *fixture) {
@@ -280,7 +200,7 @@ func TestTransactionsForOneKey(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				h := newFixture(t)
-				transactions := h.countTransactions()
+				transactions := h.shareAndCountTransactions()
 				row.prepare(h)
 				h.build(t)
 				want := h.sellSeries(t, "a", count, strings.Repeat("x", row.noteSize))
@@ -299,7 +219,7 @@ func TestBusyKeysShareTheTransactions(t *testing.T) {
 	testenv.Slow(t)
 	bubble(t, func(t *testing.T) {
 		h := newFixture(t)
-		transactions := h.countTransactions()
+		transactions := h.shareAndCountTransactions()
 		h.build(t)
 		want := h.sellSeries(t, "a", 200, "")
 		h.sellSeries(t, "b", 200, "")
@@ -315,6 +235,7 @@ func TestBusyKeysShareTheTransactions(t *testing.T) {
 func TestMiddlewareSeesEachEventOfAKey(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newFixture(t)
+		h.sharesCommits = true
 		h.build(t)
 		var seen atomic.Int64
 		p := h.consumerParams()
@@ -344,6 +265,7 @@ func TestOnlyTheHangingSuccessorIsParked(t *testing.T) {
 		t.Run(mode, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				h := newFixture(t)
+				h.sharesCommits = true
 				h.settings.Retry, h.settings.Park = []time.Duration{}, make([]string, 1)
 				h.handle = func(ctx context.Context, s sale) error {
 					if s.Version != 3 || mode == "delivery.park" {

@@ -69,7 +69,7 @@ func (s *eventStore) Append(ctx context.Context, e *events.Event, subscribers []
 			return err
 		}
 	}
-	return storage.AfterCommit(writeflag.AnyOrder.Set(ctx), func() { committed(deliveries) })
+	return storage.AfterCommit(ctx, func() { committed(deliveries) })
 }
 
 // AppendLast adds an event and its deliveries to the transaction in ctx, for a caller that does not need e.ID. Unlike Append, it
@@ -115,7 +115,7 @@ func (s *eventStore) appendAtCommit(ctx context.Context, e *events.Event, id any
 	if err != nil {
 		return err
 	}
-	return storage.AfterCommit(writeflag.AnyOrder.Set(ctx), func() { committed(deliveries) })
+	return storage.AfterCommit(ctx, func() { committed(deliveries) })
 }
 
 // cloneEvent returns a deep copy of an event, so that the publisher may change the original. The copy's time is truncated to

@@ -9,6 +9,8 @@ import (
 
 	"holon/modules/storage"
 	"holon/modules/storage/internal/parts"
+	"holon/modules/storage/internal/pgdriver"
+	"holon/modules/storage/internal/txchain"
 	"holon/modules/storage/internal/writeflag"
 	"holon/transport/contract"
 	"holon/transport/events"
@@ -24,6 +26,13 @@ var (
 	insertReceipts = logSQL.addForPostgres(`INSERT INTO inbox (event, subscriber, replay, key, handled_at)
 		SELECT *, $5::bigint FROM unnest($1::text[], $2::text[], $3::text[], $4::text[]) ON CONFLICT DO NOTHING RETURNING event, subscriber, replay`)
 	selectReceipt = logSQL.addForBothEngines(`SELECT EXISTS (SELECT 1 FROM inbox WHERE event IN (?, ?) AND subscriber = ? AND replay IN (?, ?))`)
+)
+
+// PostgreSQL gets these statements together with a commit. They return a row if the event is new, and its timer too.
+const (
+	insertReceiptPostgres = `INSERT INTO inbox (event, subscriber, replay, handled_at, key) VALUES ($1, $2, $3, $4, $5) ON CONFLICT DO NOTHING RETURNING true`
+	insertTimerReceipts   = `WITH added AS (` + insertReceiptPostgres + `)
+		INSERT INTO inbox (event, subscriber, replay, handled_at, key) SELECT $6, $2, $7, $4, '' FROM added ON CONFLICT DO NOTHING RETURNING true`
 )
 
 // timerReplayPrefix distinguishes the inbox rows for fired timers from the rows for events. In a timer's row, the column "replay"
@@ -51,6 +60,49 @@ func (in *inbox) Once(ctx context.Context, r events.Receipt, fn func(context.Con
 		return fn(ctx)
 	})
 	return ran, err
+}
+
+// OnceInTurn runs handlers one after another on PostgreSQL, each in its own transaction. A receipt travels with the COMMIT before it, so it
+// needs no round trip, and yet a duplicate's handler never begins. The consumer's interface ChainingInbox describes the parameters.
+func (in *inbox) OnceInTurn(current *events.Effect, takeNext func() *events.Effect, advance func()) error {
+	var chain txchain.Chain
+	defer chain.Close()
+	for {
+		var next *events.Effect
+		ctx := chain.Attach(writeflag.Priority.Set(writeflag.Interruptible.Set(current.Context)))
+		err := in.db.Write(ctx, func(ctx context.Context, q preparedStatements) (err error) {
+			chain.Next = nil
+			if !chain.HasBegun {
+				err = in.addReceipts(ctx, q, []*events.Effect{current})
+			}
+			if err == nil && current.Ran {
+				err = current.Run(contract.WithinTransaction(context.WithoutCancel(current.Context), contract.TransactionOf(ctx)))
+			}
+			if err == nil && next == nil {
+				next = takeNext()
+			}
+			if next != nil {
+				chain.Next = in.receiptStatement(next)
+			}
+			return err
+		})
+		if err != nil || next == nil {
+			return err
+		}
+		advance()
+		current = next
+	}
+}
+
+// receiptStatement returns a statement that does the work of addReceipts for one effect.
+func (in *inbox) receiptStatement(e *events.Effect) *pgdriver.CommitStatement {
+	st := &pgdriver.CommitStatement{SQL: in.db.commitSQL.insertReceipt, Args: []any{e.Event, e.Subscriber, e.Replay, in.db.now().UnixMicro(), e.Key}}
+	if e.Timer != "" {
+		st.SQL, st.Args = in.db.commitSQL.insertTimerReceipts, append(st.Args, e.Timer, timerReplayPrefix+e.Replay)
+	}
+	e.Ran = false
+	st.Row = func(scan func(...any) error) error { return scan(&e.Ran) }
+	return st
 }
 
 // OnceEach runs the handlers of several events in order, in one transaction. It skips each event that has been handled before. The
@@ -82,7 +134,6 @@ func (in *inbox) OnceEach(ctx context.Context, independent []*events.Effect) err
 		return removeReceipts(ctx, q, effects, undone)
 	})
 	for _, e := range effects {
-		e.NeedsOwnTransaction = errors.Is(err, parts.ErrNotShareable)
 		for e.SuccessorsDone = 0; err == nil && e.SuccessorsDone < len(e.Successors) && !e.Successors[e.SuccessorsDone].Undone; {
 			e.SuccessorsDone++
 		}

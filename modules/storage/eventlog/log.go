@@ -40,6 +40,7 @@ func New(db *storage.DB) *Log {
 	d.commitSQL.insertEvent, d.commitSQL.insertArrivals = d.qualify(insertEventWithDeliveries.postgres), d.qualify(insertArrivalEvents)
 	d.commitSQL.deleteDelivered, d.commitSQL.updateFailed = d.qualify(deleteDeliveredPostgres), d.qualify(updateFailedPostgres)
 	d.commitSQL.probeEvent, d.commitSQL.insertStaged = d.qualify(probeEvent), d.qualify(insertStaged)
+	d.commitSQL.insertReceipt, d.commitSQL.insertTimerReceipts = d.qualify(insertReceiptPostgres), d.qualify(insertTimerReceipts)
 	if d.onPostgres {
 		d.periodicSQL = make(map[*perEngineSQL]string)
 		for _, s := range []*perEngineSQL{upsertHeartbeat, selectLastID, selectHasNoBacklog} {

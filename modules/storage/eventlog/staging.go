@@ -54,7 +54,7 @@ func (s *stagingStore) Stage(ctx context.Context, e *events.Event) error {
 	if err != nil {
 		return err
 	}
-	return storage.AfterCommit(writeflag.AnyOrder.Set(ctx), func() { wake.Notify(s.found) })
+	return storage.AfterCommit(ctx, func() { wake.Notify(s.found) })
 }
 
 // MoveToLog deletes up to limit of the oldest staged events of the topics, and appends them to the log in the same transaction.

@@ -2,14 +2,7 @@
 // subpackages, and is internal so that modules cannot use it.
 package parts
 
-import (
-	"context"
-	"errors"
-)
-
-// ErrNotShareable means that a part could notice or affect the others, for example through SET LOCAL or a trigger. Each part then
-// needs a write of its own.
-var ErrNotShareable = errors.New("the statements need a transaction of their own")
+import "context"
 
 // Runner is implemented by the value that contract.TransactionOf returns inside a write function.
 type Runner interface {
@@ -21,6 +14,6 @@ type Runner interface {
 	// in a write of its own.
 	//
 	// The parts from the number independent on may depend on all earlier parts, and are optional. RunParts leaves out the rest of them
-	// as soon as the next could notice that the earlier parts are not committed. Their numbers are in undone too.
+	// after a failure, or when time is up. Their numbers are in undone too.
 	RunParts(ctx context.Context, count, independent int, pipelined bool, run func(i int) error) (undone []int, err error)
 }

@@ -13,6 +13,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"holon/transport/wake"
 )
 
 // conn is a connection to the server, or to a pooler in front of it.
@@ -78,6 +80,8 @@ type pipelineStep struct {
 	onRow func(scan func(into ...any) error) error
 	// effects include those that come from the catalog and from the arguments.
 	effects effects
+	// allowsScans is true if the statement may scan tables, although the settings of its transaction avoid that.
+	allowsScans bool
 	// errNotOneRow is nil unless the statement was delayed, and must change exactly one row.
 	errNotOneRow error
 
@@ -125,6 +129,35 @@ func (c *conn) abort(cause error) {
 		socket = secure.NetConn() // closing the TLS layer would first write to the peer
 	}
 	_ = socket.Close() // the socket may be closed already
+}
+
+// cancelTimeout is how long the server gets to answer a cancellation.
+const cancelTimeout = time.Second
+
+// cancelOnServer asks the server to cancel the running statement when ctx ends. Unlike a closed connection, the server's answer tells
+// whether a COMMIT behind that statement has run. Call stop after the round trip.
+func (c *conn) cancelOnServer(ctx context.Context) (stop func() (wasCancelled bool)) {
+	waiting, answered := context.WithCancel(context.WithoutCancel(ctx))
+	finished := make(chan struct{})
+	stopWatching := context.AfterFunc(ctx, func() {
+		defer close(finished)
+		limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
+		defer cancel()
+		for limited.Err() == nil && waiting.Err() == nil { // the server ignores a request that arrives between two statements
+			_ = c.pg.CancelRequest(limited)
+			_ = wake.Sleep(waiting, cancelTimeout/10)
+		}
+		c.abort(ctx.Err()) // a late request must not reach the connection's next user
+	})
+	return func() bool {
+		answered()
+		if stopWatching() {
+			return false
+		}
+		<-finished
+		c.close()
+		return true
+	}
 }
 
 func (c *conn) close() {
@@ -193,7 +226,7 @@ func (c *conn) send(ctx context.Context, steps []*pipelineStep) *roundTrip {
 			}
 		}
 	}
-	steps = c.state.track(steps)
+	steps = c.state.track(steps, c.jit)
 	cleansSession := c.state.isChanged() && c.pin == nil && len(steps) > 0 && steps[len(steps)-1].endsTransaction()
 	if cleansSession {
 		steps = c.state.withCleanup(steps, c.initialSettings)

@@ -10,12 +10,15 @@ var effectsByText = map[string]effects{
 	`UPDATE t SET known = DEFAULT -- now()`:            0,
 	`(SELECT 1) UNION TABLE t`:                         0,
 	`ROLLBACK TO a;`:                                   0,
-	`INSERT INTO t VALUES (CURRENT_TIMESTAMP)`:         showsTransaction,
-	`SELECT pg_advisory_xact_lock(1)`:                  showsTransaction,
-	`SELECT "pg_advisory_lock"(1)`:                     changesSession | takesSessionLock,
+	`SELECT PG_ADVISORY_XACT_LOCK(1)`:                  takesLock,
+	`SELECT 1 FROM t FOR NO KEY UPDATE`:                takesLock,
+	`LOCK TABLE ONLY t`:                                takesLock,
+	`SELECT "pg_advisory_lock"(1)`:                     changesSession | takesSessionLock | takesLock,
 	`SELECT 1; listen x`:                               changesSession,
-	`SET TRANSACTION READ ONLY`:                        changesSession | asksForReadOnly,
-	`SELECT set_config('statement_timeout', $1, true)`: changesSession | changesTimeout,
+	`SET TRANSACTION READ ONLY`:                        changesSettings | asksForReadOnly,
+	`SELECT set_config('statement_timeout', $1, true)`: changesSettings | changesTimeout,
+	`SELECT set_config('a.b', f(1, true), false)`:      changesSession,
+	`SELECT set_config('a.b', '', $1 AND true)`:        changesSession,
 }
 
 func TestScanEffects(t *testing.T) {

@@ -39,7 +39,7 @@ func NewPin(ctx context.Context, db *sql.DB) (_ *Pin, err error) {
 		return nil, err
 	}
 	if err = checkSessionIsOwn(ctx, p.conn); err == nil {
-		p.conn.pin, p.conn.state.effects = p, changesSession
+		p.conn.pin = p
 		err = p.conn.run(ctx, from.sessionConfig.newSetConfigStep(p.conn, false))
 	}
 	if err != nil {
@@ -106,11 +106,15 @@ func (p *Pin) release() {
 	p.inUse.Unlock()
 }
 
+// HasState reports whether a statement may have left a setting, a lock or a temporary table in the session.
+func (p *Pin) HasState() bool { return effects(p.effects.Load())&changesSession != 0 }
+
 // Close waits until no Session has the connection, and returns it to the pool, which cleans it.
 func (p *Pin) Close() {
 	p.inUse.Lock()
 	defer p.inUse.Unlock()
 	c := p.conn
 	p.conn, c.pin = nil, nil
+	c.state.effects |= changesSession
 	c.pool.release(c)
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -70,6 +71,10 @@ type Pool struct {
 	waiters      []*connWaiter
 	// These fields count the lent connections, by the fields of their connPurpose.
 	writeConns, priorityConns, pinnedConns, jobConns int
+	// maxPins limits the Pins if they may exceed their share of the pool, and is otherwise 0. pinClosedAt is the tick at which the last Pin
+	// was closed.
+	maxPins     int
+	pinClosedAt int64
 	// dialErr is the error of the last connection attempt, or nil if that attempt succeeded.
 	dialErr *ConnectError
 	// dialStartedAt is when the current connection attempt began, and zero between attempts.
@@ -121,7 +126,7 @@ func (p *Pool) Open(sessionConfig SessionConfig) *sql.DB {
 func (p *Pool) Usage() (used, limit int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return len(p.open) - len(p.idle) + len(p.waiters), p.limit
+	return len(p.open) - len(p.idle) + len(p.waiters), p.capacity()
 }
 
 // ReserveStreamingConn requests permission to keep a connection while a caller reads a large result. db must come from [Pool.Open]. If
@@ -136,6 +141,11 @@ func ReserveStreamingConn(db *sql.DB) (done func(), reserved bool) {
 		return nil, false
 	}
 	return done, true
+}
+
+// StatementTimeout returns the time limit for the statements of db, which must come from [Pool.Open].
+func StatementTimeout(db *sql.DB) time.Duration {
+	return db.Driver().(*connector).sessionConfig.StatementTimeout
 }
 
 // registerDB records that one more sql.DB uses the pool. For the first sql.DB, it starts the pool's goroutines.
@@ -250,6 +260,8 @@ func (p *Pool) waitForConn(ctx context.Context, settings *Settings, purpose conn
 		return nil, ctx.Err()
 	case p.dialErr != nil:
 		return nil, p.dialErr
+	case purpose.pinned:
+		return nil, fmt.Errorf("each db.Conn keeps a connection, and %d are open: %w", p.pinnedConns, ErrNoFreeConn)
 	}
 	return nil, ErrNoFreeConn
 }
@@ -261,14 +273,23 @@ func (p *Pool) hasUsableConn() bool {
 }
 
 // mayLendConn reports whether the pool may lend another connection. Writes may not take the last connection, unless the pool has only
-// one. So reads and the node's internal work can continue while writes wait for a lock or for the standby. Pins get at most half
-// of the pool, because their callers may need further connections to finish. The caller holds mu.
+// one. So reads and the node's internal work can continue while writes wait for a lock or for the standby. The caller holds mu.
 func (p *Pool) mayLendConn(purpose connPurpose) bool {
-	if purpose.pinned && 2*p.pinnedConns >= p.limit || purpose.job && p.jobConns >= ShareOfJobs(p.limit) {
+	if purpose.pinned && !p.mayPinConn() || purpose.job && p.jobConns >= ShareOfJobs(p.limit) {
 		return false
 	}
-	return !purpose.write || p.config.Dedicated || p.writeConns < max(p.limit-1, 1)
+	return !purpose.write || p.config.Dedicated || p.writeConns < max(p.capacity()-1, 1)
 }
+
+// mayPinConn reports whether another Pin may get a connection. Pins get half of the pool, because their callers may need further
+// connections to finish. If none has been closed for a while, waiting seems useless, and further Pins get extra connections. The caller
+// holds mu.
+func (p *Pool) mayPinConn() bool {
+	return 2*p.pinnedConns < p.limit || p.pinnedConns < p.maxPins && p.clock.Load()-p.pinClosedAt > 1
+}
+
+// capacity returns the pool's limit, plus the extra connections of Pins. The caller holds mu.
+func (p *Pool) capacity() int { return p.limit + max(p.pinnedConns-(p.limit+1)/2, 0) }
 
 // lendIdleConn lends the most recently used idle connection, preferring a connection that already has the given settings. The caller holds
 // mu.
@@ -332,7 +353,7 @@ func (p *Pool) lendConnsToWaiters() {
 
 // shouldOpenConn reports whether the pool is below its limit and has a waiter that could use a new connection. The caller holds mu.
 func (p *Pool) shouldOpenConn() bool {
-	return len(p.open) < p.limit && p.nextWaiter() >= 0
+	return len(p.open) < p.capacity() && p.nextWaiter() >= 0
 }
 
 // failWaiters returns err to the sessions that are waiting for a connection. Unless failAll is set, it spares the sessions that began
@@ -350,6 +371,7 @@ func (p *Pool) failWaiters(err error, failAll bool) {
 // release returns a connection to its [Pin], or else to the pool. It closes the connection instead if that is marked for closing, lost,
 // busy or still in a transaction, or if its session cannot be cleaned.
 func (p *Pool) release(c *conn) {
+	c.state.forgetTransaction()
 	if c.pin != nil {
 		c.pin.release()
 		return
@@ -360,7 +382,10 @@ func (p *Pool) release(c *conn) {
 	}
 	p.mu.Lock()
 	p.countLentConn(c.lentFor, -1)
-	keep := usable && !c.retired
+	if c.lentFor.pinned {
+		p.pinClosedAt = p.clock.Load()
+	}
+	keep := usable && !c.retired && len(p.open) <= p.capacity()
 	if keep {
 		c.idleSince = p.clock.Load()
 		p.idle = append(p.idle, c)

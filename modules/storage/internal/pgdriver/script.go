@@ -91,10 +91,11 @@ func (s *Session) execScript(ctx context.Context, text string) (tag pgconn.Comma
 	var e effects
 	if !s.pool.config.Dedicated {
 		if e, _ = scanEffects(text); hasSeveralStatements(text) { // the catalog is not asked about the statements of a script
-			e |= changesSession
+			e |= changesSession | takesLock
 		}
 	}
-	err = s.withPgxConn(ctx, e, func(c *pgx.Conn) error {
+	reportLock(ctx, e)
+	err = s.withPgxConn(ctx, e, s.mayAllowScansFor(text), func(c *pgx.Conn) error {
 		results := c.PgConn().Exec(ctx, text)
 		for results.NextResult() {
 			tag, _ = results.ResultReader().Close() // results.Close returns the error too
@@ -115,21 +116,28 @@ func (s *Session) execScript(ctx context.Context, text string) (tag pgconn.Comma
 
 // WithPgxConn calls work with the underlying pgx connection, inside the session's transaction and with its settings.
 func (s *Session) WithPgxConn(ctx context.Context, work func(*pgx.Conn) error) error {
-	return s.withPgxConn(ctx, 0, work)
+	return s.withPgxConn(ctx, 0, false, work)
 }
 
 // withPgxConn is WithPgxConn for work that has the effects e.
-func (s *Session) withPgxConn(ctx context.Context, e effects, work func(*pgx.Conn) error) error {
+func (s *Session) withPgxConn(ctx context.Context, e effects, allowsScans bool, work func(*pgx.Conn) error) error {
 	if err := s.ensureConn(ctx); err != nil {
 		return s.reportError(ctx, err)
 	}
 	c, delayed := s.conn, s.tx.delayed
 	before, autoCommit := s.stepsBeforeStatement(kindOther)
-	s.tx.effects |= e
 	var err error
-	if before = append(before, c.state.add(e)...); len(before) > 0 {
+	if len(before) > 0 {
 		err = s.tx.checkDelayed(delayed, c.run(ctx, before...))
 	}
+	var settings []*pipelineStep // they depend on the state that those statements have left
+	if allowsScans {
+		settings = c.state.stepsToAllowScans(true, c.jit)
+	}
+	if settings = append(settings, c.state.add(e)...); err == nil && len(settings) > 0 {
+		err = c.run(ctx, settings...)
+	}
+	c.state.scans.forget()
 	if err == nil {
 		c.state.useOwnTimeout()
 		err = c.runWithHangDetection(ctx, func() error { return work(c.pgx) })

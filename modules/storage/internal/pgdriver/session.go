@@ -36,8 +36,8 @@ type Session struct {
 // describeStatement returns the statement for text, with its parameter and column types. The pool caches the server's description for all
 // sessions. If the caller has its own search path or temporary tables, the text may mean other tables, so it is neither cached nor
 // prepared.
-func (s *Session) describeStatement(ctx context.Context, text string) (*statement, error) {
-	k := statementKey{s.sessionConfig.Schema, text, s.sessionConfig.AllowSeqScan || s.tx.AllowSeqScan}
+func (s *Session) describeStatement(ctx context.Context, text string, allowSeqScan bool) (*statement, error) {
+	k := statementKey{s.sessionConfig.Schema, text, allowSeqScan}
 	var earlier effects
 	if s.conn != nil {
 		earlier = s.conn.state.effects
@@ -65,7 +65,7 @@ func (s *Session) newPipelineStep(ctx context.Context, text string, args []any) 
 	if err != nil {
 		return nil, err
 	}
-	described, err := s.describeStatement(ctx, text)
+	described, err := s.describeStatement(ctx, text, s.allowsAllScans())
 	if err != nil {
 		return nil, err
 	}
@@ -81,8 +81,21 @@ func (s *Session) newPipelineStep(ctx context.Context, text string, args []any) 
 	if st.effects = st.effectsWith(args); st.effects&hidesWrites != 0 && writeflag.MayBecomeWrite.IsSet(ctx) {
 		return nil, ErrMayWrite
 	}
-	s.tx.addEffects(st)
-	return st, nil
+	s.tx.hasModuleStatement = true
+	reportLock(ctx, st.effects)
+	needsNoScan := st.catalog.needsNoScan.Load() && st.name != "" // the facts about a caller's own tables may be those of another caller's
+	if st.allowsScans = !needsNoScan && s.mayAllowScansFor(text); st.allowsScans && st.name != "" {
+		st.statement, err = s.describeStatement(ctx, text, true)
+	}
+	return st, err
+}
+
+// allowsAllScans reports whether the settings leave the planner its own choice.
+func (s *Session) allowsAllScans() bool { return s.sessionConfig.AllowSeqScan || s.tx.AllowSeqScan }
+
+// mayAllowScansFor reports whether a module's statement needs the scanSwitch to get the planner's own plan.
+func (s *Session) mayAllowScansFor(text string) bool {
+	return !s.allowsAllScans() && !s.sessionConfig.ReadCommitted && !s.pool.config.Dedicated && mayHavePlan(text)
 }
 
 // ensureConn gives the session a connection that is ready for a statement. If the server is still sending an earlier query's rows,
@@ -248,7 +261,12 @@ func (s *Session) Query(ctx context.Context, text string, args []any) (_ driver.
 		return nil, err
 	}
 	st.rows = &rows{session: s}
-	if err := st.batcher.execute(ctx, s, st); err != nil {
+	if s.commitsWith(st) {
+		err = s.executeAndCommit(ctx, st)
+	} else {
+		err = st.batcher.execute(ctx, s, st)
+	}
+	if err != nil {
 		return nil, err
 	}
 	return st.rows, nil

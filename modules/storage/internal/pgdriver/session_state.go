@@ -10,6 +10,7 @@ import (
 // those changes away from holon's own SQL, and from the next caller.
 type sessionState struct {
 	effects effects
+	scans   scanSwitch
 	// modulePath is the search path of the module that uses the connection.
 	modulePath string
 	// hasOwnTimeout is true while a statement runs under a statement_timeout that its caller has set.
@@ -40,6 +41,22 @@ var (
 
 func (s *sessionState) isChanged() bool { return s.effects&changesSession != 0 }
 
+// forgetTransaction is called between two transactions, and forgets the changes that have ended with the first.
+func (s *sessionState) forgetTransaction() {
+	s.scans = scansUnchanged
+	if !s.isChanged() {
+		s.effects = 0
+	}
+}
+
+// stepsToAllowScans returns what must precede a statement that may or may not scan tables. It respects a caller's own choice.
+func (s *sessionState) stepsToAllowScans(allow bool, jit string) []*pipelineStep {
+	if s.effects&changesPlanner != 0 {
+		return nil
+	}
+	return s.scans.set(allow, jit)
+}
+
 // useOwnTimeout lifts the pool's limit on the wait for the next response, if the caller has set statement_timeout.
 func (s *sessionState) useOwnTimeout() { s.hasOwnTimeout.Store(s.effects&changesTimeout != 0) }
 
@@ -54,14 +71,20 @@ func (s *sessionState) add(e effects) []*pipelineStep {
 }
 
 // track records the effects of a round trip's statements, and returns those statements together with the ones that they need.
-func (s *sessionState) track(steps []*pipelineStep) (all []*pipelineStep) {
+func (s *sessionState) track(steps []*pipelineStep, jit string) []*pipelineStep {
 	s.hasOwnTimeout.Store(false)
-	if !s.isChanged() && !slices.ContainsFunc(steps, func(st *pipelineStep) bool { return st.effects&changesSession != 0 }) {
-		return steps
-	}
+	all := make([]*pipelineStep, 0, len(steps))
 	for _, st := range steps {
 		switch {
-		case st.isOwn && s.isChanged():
+		case st.kind == kindBegin:
+			s.forgetTransaction()
+		case st.kind == kindOther && !st.allowsScans:
+			s.scans.forget()
+		case st.isOwn || st.catalog != nil:
+			all = append(all, s.stepsToAllowScans(st.allowsScans, jit)...)
+		}
+		switch {
+		case st.isOwn && s.effects&changesState != 0:
 			all = append(all, newStep(enterOwnSettings, s.modulePath+tempTablesLast), st, newStep(leaveOwnSettings))
 		case st.catalog != nil || st.effects != 0:
 			all = append(append(all, s.add(st.effects)...), st)

@@ -63,7 +63,7 @@ func (c sqlConn) QueryContext(ctx context.Context, text string, args []driver.Na
 // PrepareContext only requests the statement's types from the server, which validates the SQL. Each connection prepares the statement
 // when it first executes it.
 func (c sqlConn) PrepareContext(ctx context.Context, text string) (driver.Stmt, error) {
-	if _, err := c.session.describeStatement(ctx, text); err != nil {
+	if _, err := c.session.describeStatement(ctx, text, c.session.allowsAllScans()); err != nil {
 		return nil, err
 	}
 	return sqlStmt{c, text}, nil

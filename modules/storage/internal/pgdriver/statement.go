@@ -36,7 +36,7 @@ type statement struct {
 	series string
 	// textEffects and catalog hold the effects of a module's statement. catalog is nil for all other statements.
 	textEffects effects
-	catalog     *catalogEffects
+	catalog     *catalogFacts
 	batcher     readBatcher
 }
 
@@ -67,7 +67,7 @@ func newStatement(k statementKey) *statement {
 func (s *statement) effectsWith(args []any) effects {
 	e := s.textEffects | effects(s.catalog.effects.Load())
 	for _, arg := range args {
-		if name, ok := arg.(string); ok && s.textEffects&changesSession != 0 {
+		if name, ok := arg.(string); ok && s.textEffects&changesState != 0 {
 			e |= effectsByWord[name]
 		}
 	}
@@ -77,7 +77,7 @@ func (s *statement) effectsWith(args []any) effects {
 // isRepeatableQuery reports whether s is a module's query that can run a second time unnoticed. A view, a policy or a function could hide
 // a side effect.
 func (s *statement) isRepeatableQuery() bool {
-	return s.kind == kindSelect && s.textEffects&changesSession == 0 && s.catalog != nil && s.catalog.effects.Load() == 0
+	return s.kind == kindSelect && s.textEffects&changesState == 0 && s.catalog != nil && s.catalog.effects.Load() == 0
 }
 
 func (s *statement) endsTransaction() bool { return s == commitCommand || s == rollbackCommand }
@@ -146,7 +146,7 @@ type statementCache struct {
 	mu    sync.RWMutex
 	byKey map[statementKey]*statement
 	// catalog has a schema and the fields of sqlNames as its key.
-	catalog map[[3]string]*catalogEffects
+	catalog map[[3]string]*catalogFacts
 }
 
 func (c *statementCache) get(k statementKey) *statement {
@@ -161,7 +161,7 @@ func (c *statementCache) add(s *statement, withEffects bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.byKey == nil || max(len(c.byKey), len(c.catalog)) >= maxStatements {
-		c.byKey, c.catalog = make(map[statementKey]*statement), make(map[[3]string]*catalogEffects)
+		c.byKey, c.catalog = make(map[statementKey]*statement), make(map[[3]string]*catalogFacts)
 	}
 	if s.series != "" {
 		maps.DeleteFunc(c.byKey, func(_ statementKey, old *statement) bool { return old.series == s.series })
@@ -171,7 +171,7 @@ func (c *statementCache) add(s *statement, withEffects bool) {
 	}
 	if withEffects {
 		key := [3]string{s.schema, names.all, names.called}
-		c.catalog[key] = cmp.Or(c.catalog[key], &catalogEffects{names: names})
+		c.catalog[key] = cmp.Or(c.catalog[key], &catalogFacts{names: names})
 		s.textEffects, s.catalog = textEffects, c.catalog[key]
 	}
 }

@@ -25,6 +25,8 @@ type TxOptions struct {
 	LocksEarly bool
 	// MayDelay lets Exec delay holon's own writes, and those with a context from [WithOneRow].
 	MayDelay bool
+	// HasOneStatement sends the COMMIT together with the caller's statement, if that reads or changes rows.
+	HasOneStatement bool
 }
 
 // settings returns the settings of a transaction with these options.
@@ -54,15 +56,21 @@ type transaction struct {
 	lockKey int64
 
 	delayed []*pipelineStep
+	// sendsAtOnce overrides MayDelay for the rest of the transaction.
+	sendsAtOnce bool
 	// parts are sent before delayed. inPart is true from BeginPart until EndPart, and partIsUnsent until the next round trip.
 	parts                []*Part
 	inPart, partIsUnsent bool
+	hasModuleStatement   bool
 	// failed lists the delayed statements that have failed.
 	failed []*pipelineStep
 
-	// effects and catalog hold the effects of the statements so far.
-	effects effects
-	catalog []*catalogEffects
+	// next is the first statement of the next transaction, if that should begin with this one's COMMIT. isChained is true in a transaction
+	// that has begun so.
+	next      *CommitStatement
+	isChained bool
+	// earlyCommit is nil unless a COMMIT that was sent with a statement has or may have taken effect.
+	earlyCommit *commitOutcome
 
 	// changedRows is true if the transaction is known to have changed rows. PostgreSQL then waits for the synchronous standby at the
 	// commit. Otherwise the driver may have to force that wait with an extra statement. Changes inside a WITH are not detected, which
@@ -74,13 +82,6 @@ type transaction struct {
 
 // maxDelayedStatements limits how many statements a transaction keeps in memory.
 const maxDelayedStatements = 1024
-
-// addEffects records the effects of a module's statement.
-func (t *transaction) addEffects(st *pipelineStep) {
-	if t.effects |= st.effects; t.begin != nil && st.catalog != nil && !slices.Contains(t.catalog, st.catalog) {
-		t.catalog = append(t.catalog, st.catalog)
-	}
-}
 
 // checkDelayed checks the results of delayed statements. The first failure fails the transaction. err is the error of the round trip
 // that sent the statements.
@@ -107,28 +108,20 @@ func (s *Session) Begin(o TxOptions) {
 	s.tx, s.confirmed = transaction{TxOptions: o, begin: beginStatement(o.Level, o.ReadOnly || s.sessionConfig.ReadOnly)}, false
 }
 
-// IsShareable reports whether the statements so far would do the same in a transaction that other callers share. It does not ask the
-// server, so a shared transaction must call FlushShared before it commits.
-func (s *Session) IsShareable() bool { return s.tx.effects&preventsSharing == 0 }
+type lockReportKey struct{}
 
-// FlushShared calls Flush, and then reports whether the transaction is shareable. It reads the catalog again, unless that was done in
-// this tick of the pool's clock, because another node may have added a trigger.
-func (s *Session) FlushShared(ctx context.Context) (shareable bool, err error) {
-	if err := s.Flush(ctx); err != nil {
-		return false, err
+// WithLockReport returns a context whose statements set *takesLock if they may request a lock, also in a function or a trigger.
+func WithLockReport(ctx context.Context, takesLock *bool) context.Context {
+	return context.WithValue(ctx, lockReportKey{}, takesLock)
+}
+
+func reportLock(ctx context.Context, e effects) {
+	if e&takesLock == 0 {
+		return
 	}
-	for _, c := range s.tx.catalog {
-		if now := s.pool.clock.Load(); c.verifiedAt.Load() != now {
-			if err := c.read(ctx, s); err != nil {
-				return false, err
-			}
-			c.verifiedAt.Store(now)
-		}
-		if s.tx.effects |= effects(c.effects.Load()); s.conn != nil {
-			s.conn.state.effects |= s.tx.effects
-		}
+	if report, ok := ctx.Value(lockReportKey{}).(*bool); ok {
+		*report = true
 	}
-	return s.IsShareable(), nil
 }
 
 // newAdvisoryLockKey returns a random, non-zero key for a PostgreSQL advisory lock.
@@ -154,7 +147,7 @@ func (s *Session) WaitForTransactionEnd(ctx context.Context, lockKey int64) erro
 }
 
 // StopDelayingStatements makes Exec send the transaction's further statements at once.
-func (s *Session) StopDelayingStatements() { s.tx.MayDelay = false }
+func (s *Session) StopDelayingStatements() { s.tx.sendsAtOnce = true }
 
 // AcquireConn borrows the transaction's connection now, instead of at its first statement.
 func (s *Session) AcquireConn(ctx context.Context) error { return s.ensureConn(ctx) }
@@ -189,7 +182,8 @@ func (s *Session) Exec(ctx context.Context, text string, args []any) (_ driver.R
 	if err != nil {
 		return nil, err
 	}
-	if t := &s.tx; t.MayDelay && st.kind == kindModify && len(t.delayed) < maxDelayedStatements && t.fatalErr == nil && ctx.Err() == nil {
+	canWait := st.kind == kindModify && st.textEffects&changesState == 0
+	if t := &s.tx; t.MayDelay && !t.sendsAtOnce && canWait && len(t.delayed) < maxDelayedStatements && t.fatalErr == nil && ctx.Err() == nil {
 		if st.errNotOneRow, _ = ctx.Value(oneRowKey{}).(error); st.errNotOneRow != nil || st.isOwn || t.inPart {
 			t.delayed = append(t.delayed, st)
 			return &DelayedResult{s, ctx, st}, nil
@@ -198,7 +192,12 @@ func (s *Session) Exec(ctx context.Context, text string, args []any) (_ driver.R
 	if st.kind == kindOther { // may be a SAVEPOINT, as in execScript
 		s.StopDelayingStatements()
 	}
-	if err := s.execute(ctx, st); err != nil {
+	if s.commitsWith(st) {
+		err = s.executeAndCommit(ctx, st)
+	} else {
+		err = s.execute(ctx, st)
+	}
+	if err != nil {
 		return nil, err
 	}
 	return driver.RowsAffected(st.tag.RowsAffected()), nil
@@ -252,7 +251,7 @@ func (s *Session) BeginPart() {
 // returns nil before the module's first statement, so that a caller can still give up the whole transaction.
 func (s *Session) EndPart(canUndo bool) *Part {
 	t := &s.tx
-	if t.inPart = false; !t.partIsUnsent || !canUndo || len(t.catalog)+len(t.delayed) == 0 {
+	if t.inPart = false; !t.partIsUnsent || !canUndo || !t.hasModuleStatement && len(t.delayed) == 0 {
 		return nil
 	}
 	p := &Part{steps: t.delayed}
@@ -267,11 +266,10 @@ func (s *Session) EndPart(canUndo bool) *Part {
 type DelayedStatements struct{ steps []*pipelineStep }
 
 // DetachDelayedStatements removes and returns the statements that Exec has delayed, so that another session can run them. It returns
-// nil if there are none, or if the transaction has already sent something, has failed, is not shareable, or no longer delays
-// statements.
+// nil if there are none, or if the transaction has already sent something, has failed, or no longer delays statements.
 func (s *Session) DetachDelayedStatements() *DelayedStatements {
 	t := &s.tx
-	if !t.MayDelay || !s.IsShareable() || t.beginSent || t.fatalErr != nil || len(t.delayed) == 0 {
+	if t.sendsAtOnce || t.beginSent || t.fatalErr != nil || len(t.delayed) == 0 {
 		return nil
 	}
 	delayed := &DelayedStatements{t.delayed}
@@ -281,10 +279,7 @@ func (s *Session) DetachDelayedStatements() *DelayedStatements {
 
 // AttachDelayedStatements adds the unsent statements of another session to this session's transaction. The next Flush sends them.
 func (s *Session) AttachDelayedStatements(delayed *DelayedStatements) {
-	for _, st := range delayed.steps {
-		s.tx.delayed = append(s.tx.delayed, st)
-		s.tx.addEffects(st)
-	}
+	s.tx.delayed = append(s.tx.delayed, delayed.steps...)
 }
 
 // HasFailed reports whether one of the given delayed statements has failed in this transaction. nil stands for all of them.
@@ -323,6 +318,9 @@ var forceStandbyWait = newInternalStatement(`SELECT FROM holon_store WHERE curre
 var forceStandbyWaitUnlessReadOnly = newInternalStatement(`DO $$ BEGIN IF NOT current_setting('transaction_read_only')::bool THEN
 	PERFORM` + strings.TrimPrefix(forceStandbyWait.text, "SELECT") + "\n; END IF; END $$" + OwnStatementSuffix)
 
+// forceStandbyWaitUnlessWritten follows a statement whose row count is not known yet.
+var forceStandbyWaitUnlessWritten = newInternalStatement(strings.Replace(forceStandbyWait.text, "WHERE", "WHERE txid_current_if_assigned() IS NULL AND", 1))
+
 func newStandbyWaitStep(c *conn) *pipelineStep {
 	if c.state.effects&asksForReadOnly != 0 {
 		return newStep(forceStandbyWaitUnlessReadOnly)
@@ -335,6 +333,9 @@ func newStandbyWaitStep(c *conn) *pipelineStep {
 // of the error.
 func (s *Session) Commit(ctx context.Context, statements []CommitStatement, waitForStandby bool) (outcomeUnknown bool, err error) {
 	t := &s.tx
+	if t.earlyCommit != nil {
+		return t.earlyCommit.isUnknown, t.earlyCommit.err
+	}
 	if err := s.Flush(ctx); err != nil {
 		return false, err
 	}
@@ -364,22 +365,106 @@ func (s *Session) Commit(ctx context.Context, statements []CommitStatement, wait
 	if waitForStandby && !t.changedRows {
 		steps = append(steps, newStandbyWaitStep(s.conn))
 	}
-	c, end := s.conn, &pipelineStep{statement: commitCommand}
-	c.standbyWaitCancelled = false
-	if err := s.execute(ctx, append(steps, end)...); err != nil {
-		return end.done || c.pg.IsClosed(), err
+	next, opening, err := s.stepsToBeginNext(ctx)
+	if err != nil {
+		return false, err
 	}
-	if c.standbyWaitCancelled {
-		return true, ErrUnconfirmed
-	}
-	for _, st := range steps {
-		if st.rowErr != nil {
-			return true, st.rowErr
-		}
+	outcome := s.sendCommit(ctx, steps, opening)
+	switch {
+	case outcome.err != nil:
+		return outcome.isUnknown, outcome.err
+	case len(opening) == 0:
+	case opening[len(opening)-1].done && opening[len(opening)-1].rowErr == nil:
+		next.changedRows = opening[len(opening)-1].tag.RowsAffected() > 0
+		s.tx = next
+		return false, nil
+	default:
+		_ = s.Rollback(ctx) // the next transaction begins anew, and gets its own error
 	}
 	s.confirmed = waitForStandby || t.changedRows
 	return false, nil
 }
+
+// commitOutcome is the result of a COMMIT. If isUnknown is true, the transaction may have been committed in spite of the error.
+type commitOutcome struct {
+	err       error
+	isUnknown bool
+}
+
+// sendCommit sends the last statements of the transaction, its COMMIT, and the opening of the next transaction in one round trip.
+func (s *Session) sendCommit(ctx context.Context, last, opening []*pipelineStep) commitOutcome {
+	c, end := s.conn, newStep(commitCommand)
+	c.standbyWaitCancelled = false
+	err := s.execute(ctx, append(append(last, end), opening...)...)
+	isFromServer := errorCode(err) != "" && !strings.HasPrefix(errorCode(err), "08") // a pooler reports a lost server in class 08
+	switch onlyNextHasFailed := end.done && len(opening) > 0 && !c.pg.IsClosed(); {
+	case isFromServer && slices.ContainsFunc(last, (*pipelineStep).hasFailed):
+		return commitOutcome{err: err}
+	case err != nil && !onlyNextHasFailed:
+		return commitOutcome{err, end.done || c.pg.IsClosed()}
+	case c.standbyWaitCancelled:
+		return commitOutcome{ErrUnconfirmed, true}
+	}
+	for _, st := range last {
+		if st.rowErr != nil {
+			return commitOutcome{st.rowErr, true}
+		}
+	}
+	return commitOutcome{}
+}
+
+// ChainTo asks Commit to begin another transaction with the same options, whose first statement is the INSERT first. Call IsChained
+// afterwards.
+func (s *Session) ChainTo(first *CommitStatement) { s.tx.next, s.tx.isChained = first, false }
+
+// IsChained reports whether Commit has begun the transaction of ChainTo, and has run its first statement.
+func (s *Session) IsChained() bool { return s.tx.isChained }
+
+// stepsToBeginNext returns the transaction of ChainTo, and the statements that open it. It returns none if the session must be cleaned
+// first, or if the commit may fail because of the caller's read-only mode.
+func (s *Session) stepsToBeginNext(ctx context.Context) (next transaction, opening []*pipelineStep, err error) {
+	t := &s.tx
+	if t.next == nil || s.conn.state.effects&(changesSession|asksForReadOnly) != 0 {
+		return next, nil, nil
+	}
+	first, err := s.newPipelineStep(ctx, t.next.SQL, t.next.Args)
+	if err != nil {
+		return next, nil, err
+	}
+	first.onRow = t.next.Row
+	next = transaction{TxOptions: t.TxOptions, begin: t.begin, beginSent: true, isChained: true, lockKey: newAdvisoryLockKey()}
+	opening = []*pipelineStep{newStep(t.begin)}
+	if s.conn.pendingSettings == nil { // otherwise the COMMIT keeps them
+		opening = s.stepsToBeginTransaction(t.begin, first.kind)
+	}
+	return next, append(opening, newAdvisoryLockStep(next.lockKey), first), nil
+}
+
+// commitsWith reports whether the COMMIT should travel with st. The caller must have called AcquireConn.
+func (s *Session) commitsWith(st *pipelineStep) bool {
+	return s.tx.HasOneStatement && st.kind != kindOther && s.conn != nil && (s.conn.state.effects|st.effects)&asksForReadOnly == 0
+}
+
+// executeAndCommit runs the only statement of a transaction, and commits in the same round trip. So the statement's locks are not held
+// while a response crosses the network.
+func (s *Session) executeAndCommit(ctx context.Context, st *pipelineStep) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	stopWatching := s.conn.cancelOnServer(ctx)
+	outcome := s.sendCommit(context.WithoutCancel(ctx), []*pipelineStep{st, newStep(forceStandbyWaitUnlessWritten)}, nil)
+	if wasCancelled := stopWatching(); wasCancelled && outcome.err != nil {
+		outcome.err = errors.Join(ctx.Err(), errors.New(outcome.err.Error())) // the server's code would look like a timeout of its own
+		s.tx.lastErr = outcome.err
+	}
+	if outcome.err == nil || outcome.isUnknown {
+		s.tx.earlyCommit = &outcome
+	}
+	return outcome.err
+}
+
+// HasSentCommit reports whether it is too late for a rollback, because of HasOneStatement. Commit then only returns the outcome.
+func (s *Session) HasSentCommit() bool { return s.tx.earlyCommit != nil }
 
 // Rollback rolls the transaction back, and discards the statements that were not sent yet.
 func (s *Session) Rollback(ctx context.Context) error {

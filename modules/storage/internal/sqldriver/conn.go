@@ -64,18 +64,21 @@ func (c *conn) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx, erro
 	return c, nil
 }
 
-// withSession returns the context with which a statement of a sql.Conn reaches its session. A Conn that has no session yet joins the
-// transaction of ctx instead, unless the statement needs a session.
-func (c *conn) withSession(ctx context.Context, needsSession bool) (context.Context, error) {
-	switch {
-	case c.session == nil:
+// withSession returns the context with which a statement of a sql.Conn reaches its session, or the transaction of ctx.
+func (c *conn) withSession(ctx context.Context, changesSession bool) (context.Context, error) {
+	switch s := c.session; {
+	case s == nil:
 		return ctx, nil
 	case c.tx != nil:
-		return pgdriver.WithPin(ctx, c.session.pin), nil
+		return pgdriver.WithPin(ctx, s.pin), nil
+	case s.joinedTx != nil:
+		return contract.WithinTransaction(ctx, s.joinedTx), nil
 	case !contract.InTransaction(ctx):
-		return c.session.attach(ctx, c.handle)
-	case needsSession || c.session.pin != nil:
+		return s.attach(ctx, c.handle)
+	case s.pin != nil && s.pin.HasState():
 		return nil, errConnInTransaction
+	case changesSession:
+		s.joinedTx = contract.TransactionOf(ctx)
 	}
 	return ctx, nil
 }
@@ -115,6 +118,9 @@ func (c *conn) QueryContext(ctx context.Context, text string, args []driver.Name
 	}
 	if c.session != nil && !call.mayStream {
 		c.session.rows = call.rows
+	}
+	if call.mayStream && call.rows.source != nil {
+		call.rows.bufferRestAfter(c.handle.store.StatementTimeout() / 3)
 	}
 	return call.rows, nil
 }

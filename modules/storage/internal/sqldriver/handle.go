@@ -33,6 +33,8 @@ type Store interface {
 	// ReserveStream requests permission to keep a connection while a caller reads a large result. If it is granted, the caller must
 	// call done afterwards. On PostgreSQL the number of such results is limited, because the modules of a node share connections.
 	ReserveStream() (done func(), ok bool)
+	// StatementTimeout returns the server's time limit for a statement. It may be called only on PostgreSQL, inside a transaction.
+	StatementTimeout() time.Duration
 	// RetryConflicts calls work, and retries it after a pause while it fails with a conflict. It may be called only on PostgreSQL.
 	RetryConflicts(ctx context.Context, work func() error) error
 	// TranslateError converts a database error to the error that callers should see.
@@ -48,17 +50,20 @@ type WriteOptions struct {
 	Origin Origin
 	// Level is the isolation level that the caller has requested.
 	Level sql.IsolationLevel
+	// Statement is the SQL of a single statement outside a transaction, and is otherwise empty.
+	Statement string
 }
 
 // Origin is the call that has begun a write. The zero value stands for a write that does not come through the sql.DB.
 type Origin int
 
-// FromStatement and FromQuery are for a single statement outside a transaction. A query is a write if it calls a function that may write.
+// The last three are for a single statement outside a transaction. A query is a write if it calls a function that may write.
 const (
 	FromTransact Origin = iota + 1
 	FromBeginTx
 	FromStatement
 	FromQuery
+	FromExecOne
 )
 
 // Timeouts limit how long statements wait and how long transactions stay idle. They keep a caller's mistake, such as a forgotten
@@ -152,7 +157,7 @@ func (h *Handle) Transact(ctx context.Context, level sql.IsolationLevel, fn func
 		return err
 	}
 	if storeTx == nil {
-		return h.write(ctx, WriteOptions{FromTransact, level}, func(ctx context.Context, _ *StoreTx) error { return fn(ctx) })
+		return h.write(ctx, WriteOptions{Origin: FromTransact, Level: level}, func(ctx context.Context, _ *StoreTx) error { return fn(ctx) })
 	}
 	tx, err := storeTx.beginNested(context.WithoutCancel(ctx), level)
 	if err != nil {
@@ -178,7 +183,7 @@ func (h *Handle) ExecOne(ctx context.Context, errNotOneRow error, text string, a
 	case storeTx != nil:
 		return exec(ctx, storeTx)
 	}
-	return h.write(ctx, WriteOptions{Origin: FromStatement}, exec)
+	return h.write(ctx, WriteOptions{Origin: FromExecOne, Statement: text}, exec)
 }
 
 func (h *Handle) newStatementCall(text string, args []any) *statementCall {
@@ -191,7 +196,7 @@ func (h *Handle) newStatementCall(text string, args []any) *statementCall {
 
 // execute runs a statement that is not part of a sql.Tx.
 func (h *Handle) execute(ctx context.Context, c *statementCall) error {
-	o := WriteOptions{Origin: FromStatement}
+	o := WriteOptions{Origin: FromStatement, Statement: c.text}
 	switch storeTx, err := h.store.Join(ctx); {
 	case err != nil:
 		return err

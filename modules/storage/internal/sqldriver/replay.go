@@ -3,12 +3,15 @@ package sqldriver
 import (
 	"bytes"
 	"context"
+	"database/sql"
 	"database/sql/driver"
 	"errors"
 	"reflect"
 	"time"
 
+	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/postgres"
+	"holon/transport/status"
 )
 
 // maxReplayBytes is how many bytes of statements, arguments and results a transaction keeps, so that it can run them again after a
@@ -20,6 +23,8 @@ const maxReplayBytes = 1 << 20
 //
 // After a conflict, the driver runs the transaction's earlier statements again in a new transaction. If they return the same results,
 // the caller's code would have acted the same way. The caller then continues in the new transaction, without noticing the conflict.
+//
+// That does not hold after an explicit lock. The rollback releases the lock, while the caller relies on it for more than these statements.
 type replayingTx struct {
 	*topLevelTx
 	// begin starts a new transaction, to replace one that had a conflict. ctx is the context that was passed to BeginTx.
@@ -27,26 +32,38 @@ type replayingTx struct {
 	ctx   context.Context
 
 	// history records the transaction's statements with their arguments and results, so that they can run again after a conflict.
-	// replayDisabled is true once the history is incomplete: a statement has failed or could not be recorded, or the transaction was
-	// shared through a context.
+	// replayDisabled is true once the history is incomplete: a statement has failed, has taken a lock or could not be recorded, or
+	// the transaction was shared through a context.
 	history        []statementCall
 	historyBytes   int
 	replayDisabled bool
+	// holdsLock is true once a statement that requests a lock has succeeded.
+	holdsLock bool
 }
 
 var errResultChanged = errors.New("a replayed statement returned a different result")
 
 func (t *replayingTx) execute(ctx context.Context, c *statementCall) error {
-	if err := t.retryOnConflict(ctx, func() error { return t.topLevelTx.execute(ctx, c) }); err != nil {
+	if err := t.retryOnConflict(ctx, func() error { return t.topLevelTx.execute(pgdriver.WithLockReport(ctx, &c.takesLock), c) }); err != nil {
 		t.disableReplay()
-		return err
+		return t.explainConflict(err)
 	}
+	t.holdsLock = t.holdsLock || c.takesLock
 	t.recordForReplay(*c)
 	return nil
 }
 
 func (t *replayingTx) Commit() error {
-	return t.retryOnConflict(t.ctx, func() error { return t.topLevelTx.Commit() })
+	return t.explainConflict(t.retryOnConflict(t.ctx, func() error { return t.topLevelTx.Commit() }))
+}
+
+// explainConflict adds the remedy to a conflict behind a lock. It returns other errors unchanged.
+func (t *replayingTx) explainConflict(err error) error {
+	if !t.holdsLock || !isSerializationConflict(err) || t.storeTx.Level == sql.LevelReadCommitted {
+		return err
+	}
+	const text = "a transaction of module %s had a conflict while it held a lock: begin it at READ COMMITTED, or use storage.Transact"
+	return status.New(status.Unavailable, "storage_busy", text, t.handle.module).With(status.DetailRetryAfter, "1").WithCause(err)
 }
 
 // shareThroughContext lets a function run statements in this transaction through its context. Those statements are not recorded, so the
@@ -111,7 +128,7 @@ func (t *replayingTx) replay(ctx context.Context, conflict error) error {
 // recordForReplay saves a successful statement, so that it can be run again after a conflict. It gives up on such replays if an argument cannot
 // be copied, or if the saved statements grow too large.
 func (t *replayingTx) recordForReplay(c statementCall) {
-	if t.replayDisabled || c.rows != nil && c.rows.source != nil || c.changesSession && c.takesLock { // a rollback keeps a session's lock
+	if t.replayDisabled || c.rows != nil && c.rows.source != nil || t.holdsLock {
 		t.disableReplay()
 		return
 	}

@@ -15,7 +15,7 @@ import (
 var (
 	errNeedsSession = errors.New("this statement changes its session, which the next statement would not get: " +
 		"run both in one transaction, or on PostgreSQL on one db.Conn")
-	errConnInTransaction = errors.New("a Conn is a session of its own, and cannot join the transaction of this context: " +
+	errConnInTransaction = errors.New("this Conn has settings, locks or temporary tables, and so cannot join the transaction of this context: " +
 		"give the statement another context, or run it on the *sql.DB")
 )
 
@@ -26,6 +26,9 @@ type session struct {
 	close func()
 	// rows is the last result, which may still occupy the connection.
 	rows *rows
+	// joinedTx is nil unless a statement has changed the session of its context's transaction, as ent's WithVar does. Only that
+	// transaction has the change, so all further statements go there.
+	joinedTx any
 }
 
 // isCalledBy reports whether a function with this prefix is among the nearest callers. database/sql does not tell its driver whether a

@@ -3,7 +3,6 @@ package sqldriver
 import (
 	"context"
 	"database/sql/driver"
-	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -37,6 +36,8 @@ type statement struct {
 	// changesSession is true if the text shows a change that outlasts the transaction, such as a SET or a temporary table.
 	// endsWithChange is true if no later statement of a script could use that change.
 	changesSession, endsWithChange bool
+	// changesSettings is true for a change that may last only until the transaction ends, such as a SET LOCAL.
+	changesSettings bool
 	// takesLock is true for an explicit lock. For canFailTransaction, see [CanFailTransaction].
 	takesLock, canFailTransaction bool
 }
@@ -49,11 +50,8 @@ var SessionPragmas = []string{
 // CanFailTransaction reports whether SQL can make SQLite fail a whole transaction, in spite of a savepoint.
 func CanFailTransaction(text string) bool { return parseStatement(text).canFailTransaction }
 
-// localSetConfig matches the end of a call of set_config that lasts only for its transaction.
-var localSetConfig = regexp.MustCompile(`(?i)\btrue\s*\)`)
-
-// addTraits looks at three consecutive tokens of the statement.
-func (st *statement) addTraits(earlier, previous, token string) {
+// addTraits looks at three consecutive tokens of the statement. rest is the text after them.
+func (st *statement) addTraits(earlier, previous, token, rest string) {
 	is := sqlscan.IsOneOf
 	switch {
 	case sqlscan.IsSessionLock(token):
@@ -65,8 +63,11 @@ func (st *statement) addTraits(earlier, previous, token string) {
 		is(earlier, "foreign_keys") && is(token, "OFF", "0", "false", "no"):
 		st.endsWithChange = true
 	case is(token, "set_config"):
-		st.endsWithChange = st.endsWithChange || !localSetConfig.MatchString(st.text)
-	case previous == "" && is(token, "LOCK"), is(previous, "FOR", "KEY") && is(token, "UPDATE", "SHARE"), strings.Contains(token, "advisory_xact_lock"):
+		st.endsWithChange = st.endsWithChange || !sqlscan.LastArgumentIsTrue(rest)
+		st.changesSettings = true
+	case earlier == "" && is(previous, "SET", "RESET") && !is(token, "TRANSACTION"):
+		st.changesSettings = true
+	case previous == "" && is(token, "LOCK"), sqlscan.IsTransactionLock(previous, token):
 		st.takesLock = true
 	case is(token, "ROLLBACK") && previous != "", is(previous, "INITIALLY") && is(token, "DEFERRED"), is(token, "defer_foreign_keys"):
 		st.canFailTransaction = true
@@ -103,7 +104,7 @@ func parseStatement(text string) statement {
 		earlier, previous                                                         string
 		modifies, afterSemicolon, isScript, hasLaterControl, hasBody, namesClient bool
 	)
-	for _, token := range sqlscan.Tokens(text) {
+	for at, token := range sqlscan.Tokens(text) {
 		if token == ";" {
 			afterSemicolon = len(head) > 0
 			continue
@@ -120,7 +121,7 @@ func parseStatement(text string) statement {
 		}
 		modifies = modifies || sqlscan.IsOneOf(token, "INSERT", "UPDATE", "DELETE", "MERGE", "INTO")
 		namesClient = namesClient || sqlscan.IsOneOf(token, "STDIN", "STDOUT")
-		st.addTraits(earlier, previous, token)
+		st.addTraits(earlier, previous, token, text[at+len(token):])
 		earlier, previous = previous, token
 	}
 	switch {

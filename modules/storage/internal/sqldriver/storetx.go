@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"time"
 
 	"holon/modules/storage/internal/pgdriver"
 	"holon/transport/contract"
@@ -23,8 +24,12 @@ var (
 	errNestedOverlap      = errors.New("nested transactions must end in the reverse order of their beginning: do not begin them on several goroutines")
 	errReadOnly           = errors.New("the transaction is read-only, and this statement may write")
 	errCopy               = errors.New("database/sql cannot carry the data of a COPY: use INSERT … SELECT * FROM unnest(…), or pgx on a connection of your own")
+	errSharedSession      = errors.New("this statement would change the settings or the session of other events' handlers: remove it, or the part modules.SharedCommits")
 	errOuterLevel         = errors.New("a nested transaction has the isolation level of the outer one: request the level there, or with modules.Isolation")
 )
+
+// interruptDelay separates a statement that has missed a deadline from one that hangs.
+const interruptDelay = 2 * time.Second
 
 // StoreTx is an open transaction of a module's database, either for writing or read-only. It runs statements one at a time, even if
 // they come from several goroutines, and tracks their savepoints. A retried write gets a new StoreTx.
@@ -36,7 +41,11 @@ type StoreTx struct {
 	// Interruptible lets a context cancel a running statement. It is false on SQLite if earlier writes share the transaction, because a
 	// cancellation would roll back all of them.
 	Interruptible bool
-	Level         sql.IsolationLevel
+	// InterruptsLate is true for an event handler on SQLite that follows other writes. Its write statements get interruptDelay to finish.
+	InterruptsLate bool
+	// IsShared refuses the statements that would leave settings or session state to the next event handler.
+	IsShared bool
+	Level    sql.IsolationLevel
 	// ChangedSession and CanFailTransaction are set by a statement with that trait. Read them only while no statement runs.
 	ChangedSession, CanFailTransaction bool
 	// callerCtx is the context of the write's caller, or nil if its end does not stop the transaction.
@@ -70,14 +79,6 @@ func (s *StoreTx) End(writeErr error) error {
 	}
 	s.fatalErr = ErrTxEnded
 	return err
-}
-
-// IsShareable reports whether another caller could continue the transaction without noticing the statements so far. It returns the
-// error of a transaction that has failed.
-func (s *StoreTx) IsShareable() (bool, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return !s.ChangedSession && !s.CanFailTransaction && len(s.savepoints) == 0, cmp.Or(s.execOneErr, s.fatalErr)
 }
 
 // withConn calls work with exclusive use of the connection.
@@ -122,7 +123,17 @@ func (s *StoreTx) run(ctx context.Context, c *statementCall) error {
 	if c.takesLock && slices.ContainsFunc(s.savepoints, func(p *savepoint) bool { return p.wantsLowerLevel }) {
 		return fmt.Errorf("this lock would not give a fresh view at %s: %w", s.Level, errOuterLevel)
 	}
+	if s.IsShared && (c.changesSession || c.changesSettings) {
+		return errSharedSession
+	}
 	s.ChangedSession, s.CanFailTransaction = s.ChangedSession || c.changesSession, s.CanFailTransaction || c.canFailTransaction
+	if s.InterruptsLate && c.kind == kindWrite {
+		late, interrupt := context.WithCancel(context.WithoutCancel(ctx))
+		defer interrupt()
+		stop := context.AfterFunc(ctx, func() { time.AfterFunc(interruptDelay, interrupt) })
+		defer stop()
+		ctx = late
+	}
 	maxBytes := noByteLimit
 	if c.mayStream {
 		maxBytes = readAheadBytes

@@ -1,6 +1,5 @@
 // Package sqlitefile opens and checks SQLite database files. It has the connection settings for each way in which package storage uses
 // a file (connect.go), the paths of a file and its journal (paths.go), and SQLite's result codes and integrity checks (errors.go).
-// other_connections.go notices the files that the program opens itself.
 //
 // The package is holon's machinery, and has no notion of modules.
 package sqlitefile
@@ -61,7 +60,6 @@ func Exec(ctx context.Context, dsn, statement string) error {
 // DSN returns the data source name for the SQLite file at path. It combines the given settings with the settings that all connections
 // share.
 func DSN(path string, settings url.Values) string {
-	settings.Set(ownSetting, "1")
 	settings.Set("_busy_timeout", strconv.FormatInt(BusyTimeout.Milliseconds(), 10))
 	settings.Set("_dqs", "0")               // a misspelt column name in double quotes is an error, not a string
 	settings.Set("_error_rc", "1")          // never report the text of an earlier error

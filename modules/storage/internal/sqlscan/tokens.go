@@ -19,6 +19,39 @@ func IsSessionLock(token string) bool {
 	return IsOneOf(token, "pg_advisory_lock", "pg_advisory_lock_shared", "pg_try_advisory_lock", "pg_try_advisory_lock_shared")
 }
 
+// IsTransactionLock reports whether token, after the token previous, requests an advisory lock or a row lock until the transaction ends.
+func IsTransactionLock(previous, token string) bool {
+	return IsOneOf(previous, "FOR", "KEY") && IsOneOf(token, "UPDATE", "SHARE") ||
+		IsOneOf(token, "pg_advisory_xact_lock", "pg_advisory_xact_lock_shared", "pg_try_advisory_xact_lock", "pg_try_advisory_xact_lock_shared")
+}
+
+// FirstToken returns the first token of text, or "".
+func FirstToken(text string) string {
+	for _, token := range Tokens(text) {
+		return token
+	}
+	return ""
+}
+
+// LastArgumentIsTrue reports whether text begins with a list of arguments in parentheses, of which the last is the literal true.
+func LastArgumentIsTrue(text string) bool {
+	var depth int
+	var earlier, previous string
+	for _, token := range Tokens(text) {
+		switch token {
+		case "(":
+			depth++
+		case ")":
+			depth--
+		}
+		if depth <= 0 {
+			return earlier == "," && IsOneOf(previous, "true")
+		}
+		earlier, previous = previous, token
+	}
+	return false
+}
+
 // Tokens yields the words, parameters, quoted texts and symbols of SQL, with their byte offsets. It omits spaces and comments.
 func Tokens(text string) iter.Seq2[int, string] {
 	return func(yield func(int, string) bool) {

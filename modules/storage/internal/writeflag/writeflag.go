@@ -18,13 +18,13 @@ const (
 	Interruptible
 	// AnyOrder flags a statement whose result does not depend on other writes. It applies to statements that are sent together with
 	// the commit. When several writes share one PostgreSQL transaction, the statements of later writes may then run before the flagged
-	// statement. It also flags a callback of storage.AfterCommit that the next event handler need not wait for.
+	// statement.
 	AnyOrder
-	// Priority flags a write that runs a batch of event handlers. On PostgreSQL it does not queue behind other writes for a session,
+	// Priority flags a write that runs queued event handlers. On PostgreSQL it does not queue behind other writes for a session,
 	// and gets a connection first until such work has half of them.
 	Priority
-	// RunsTwiceInTests flags a write whose function has the rules of storage.Transact.
-	RunsTwiceInTests
+	// LikeTransact flags a write whose function has the rules of storage.Transact.
+	LikeTransact
 	// MayBecomeWrite flags a query whose caller runs it again as a write, if it calls a function that may write.
 	MayBecomeWrite
 	// WaitsForStandby flags bookkeeping that, like a module's write, must leave the pool's last connection to reads.

@@ -32,6 +32,7 @@ type Config struct {
 	Settings        model.Settings
 	Log             *slog.Logger
 	HasCrashed      bool
+	SharedCommits   bool
 	Tracer          trace.TracerProvider
 	// Attach registers a subscriber with the message source, so that publishing nodes can query it after an upgrade or a restore. It
 	// is nil if the message source or the database does not support such queries.
@@ -65,6 +66,8 @@ type Handler struct {
 	// Prepare runs before the transaction and may be nil. Handle runs in the transaction. Parked may be nil, and runs in a transaction
 	// after the last attempt has failed.
 	Prepare, Handle, Parked func(context.Context, *model.Event) error
+	// NeedsTransaction is false if Handle does nothing, as for a job.
+	NeedsTransaction bool
 	// Forget is the function passed to events.Forget, which deletes the subscriber's data for some keys. If it is set, the other
 	// fields are empty.
 	Forget func(ctx context.Context, keys []string) error
@@ -86,7 +89,7 @@ type workTracker struct {
 	// requests counts the requests that are being handled: deliveries of events, and a publisher's checks after a restore. It refuses
 	// new requests once the consumer stops.
 	requests wake.InFlight
-	// jobs counts the events that are being handled in background goroutines. It admits new jobs even while the consumer stops,
+	// jobs counts the background goroutines that are handling events. It admits new jobs even while the consumer stops,
 	// because a message that was accepted earlier may still start a job.
 	jobs wake.InFlight
 	// stopping is canceled when the consumer stops and its background work must give up. Start sets it.
@@ -96,7 +99,7 @@ type workTracker struct {
 // New validates the subscriptions against the declared subscribers, and returns their consumer.
 func New(cfg Config, declared []contract.Subscriber, subscriptions []Subscription) (*Consumer, error) {
 	c := &Consumer{cfg: &cfg, work: new(workTracker), stopTimeout: model.StopTimeout}
-	writer := newEffectWriter(c.cfg)
+	writer := newEffectWriter(c.cfg, &c.work.jobs)
 	claims := &claimWriter{ports: cfg.Ports, work: c.work, holder: uuid.NewString(), writing: make(chan struct{}, 1),
 		outage: model.NewOutageLogger(cfg.Log, "the claims of jobs can be written again")}
 	var errs []error

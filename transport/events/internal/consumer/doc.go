@@ -5,19 +5,16 @@
 // message, finds the topic's handler, and passes it to the effectWriter (writer.go). An effect is one call of a handler in a
 // transaction. The same transaction writes a receipt, which records the event as handled.
 //
-// # Batches
+// # Transactions
 //
-// Events that arrive together share one transaction. If a handler fails, the batch is rolled back and its handlers run again one by one. On
-// PostgreSQL only four do so at once, so that connections remain for requests. The cost is that a handler may run more often than its
-// attempts are counted. The extra runs are always rolled back.
+// Each handler has its own transaction (separate.go). On PostgreSQL up to eight run at once, and the server detects their conflicts. If
+// most of them conflict, they run one at a time for a while (queue.go). The cost is that one node does all of a subscriber's work.
+//
+// If the module declares SharedCommits, events that arrive together share one transaction (batch.go). So do the receipts of any module's
+// jobs. If a handler fails, the batch is rolled back and its handlers run again one by one.
 //
 // The next events of a key can arrive as successors of a message (model.Successors). They run at the end of that message's batch, and never
-// alone. If the batch is rolled back or has no time for them, the relay sends them again.
-//
-// A subscriber does not declare which rows an event changes, so the consumer cannot divide the work by them. On PostgreSQL, handlers that
-// wait for the server run in parallel transactions, and the server detects their conflicts. The cost is that a few runs in a hundred are
-// rolled back, and that one node does all of a subscriber's work. If conflicts roll a batch back four times, the next batches are half as
-// large. The comment of batchSizer (sizer.go) has the details.
+// alone. If there is no batch, or it is rolled back or has no time for them, the relay sends them again.
 //
 // # Handlers that hang
 //

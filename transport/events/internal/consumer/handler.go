@@ -73,6 +73,7 @@ func newSubscriberHandler(jobs *jobRunner, handlers []Handler) (*subscriberHandl
 			}
 			handler.Prepare, handler.Handle = inSequence(earlier.Prepare, handler.Prepare), inSequence(earlier.Handle, handler.Handle)
 			handler.Parked = inSequence(earlier.Parked, handler.Parked)
+			handler.NeedsTransaction = earlier.NeedsTransaction || handler.NeedsTransaction
 		}
 		if !slices.ContainsFunc(s.Topics, func(t contract.AnyTopic) bool { return t.Info().Name == handler.Topic.Name }) {
 			errs = append(errs, fmt.Errorf("subscriber %q handles %q and does not declare that it listens to it", s.Name, handler.Topic.Name))
@@ -161,8 +162,8 @@ func (h *subscriberHandler) respond(ctx context.Context, responder *reconcile.Re
 
 var errJobCanceled = model.NewRefusedError(model.VerdictPermanent, "an operator has canceled the job")
 
-// consume handles one message. The watermill router calls it in a new goroutine for each message, which lets effectWriter collect
-// several events into one transaction. The router acks the message if consume returns nil.
+// consume handles one message. The watermill router calls it in a new goroutine for each message, so several events can wait for
+// the effectWriter at once. The router acks the message if consume returns nil.
 //
 // consume registers the message as running work, because the router does not wait for a message that arrives while it closes. After an
 // error, it writes the reason into the message's metadata, because a nack carries no reason.
@@ -279,7 +280,7 @@ func (h *subscriberHandler) dispatch(ctx context.Context, e *model.Event, replay
 	ctx, cancel := context.WithTimeout(ctx, h.cfg.Settings.Timeout)
 	defer cancel()
 	call := h.writer.newCall(ctx, r, func(ctx context.Context) error { return handler.Handle(ctx, e) })
-	if s := model.SuccessorsOf(ctx); s != nil && bus.CarriesSuccessors(h.cfg.Source) {
+	if s := model.SuccessorsOf(ctx); s != nil && h.cfg.SharedCommits && bus.CarriesSuccessors(h.cfg.Source) {
 		return h.runWithSuccessors(withAttempt(m.Context(), m.Metadata), call, e.Module(), s) // all of them are first attempts
 	}
 	return h.writer.runWithReceipt(ctx, call)

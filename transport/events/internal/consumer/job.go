@@ -312,12 +312,16 @@ func (jr *jobRunner) prepareAndHandle(ctx context.Context, j *job, r model.Recei
 	// transaction, so that the slow step is not repeated. This applies only to a subscriber with a concurrency limit.
 	for until := time.Now().Add(jr.prepareTimeout); ; {
 		var handlerErr error
-		ran, err = jr.runHandlerInTransaction(ctx, r, func(ctx context.Context) error {
+		handle := func(ctx context.Context) error {
 			if handlerErr = errReceiptLost; !alreadyHandled {
 				handlerErr = handler.Handle(ctx, e)
 			}
 			return handlerErr
-		})
+		}
+		if !handler.NeedsTransaction && !alreadyHandled {
+			handle = nil
+		}
+		ran, err = jr.runHandlerInTransaction(ctx, r, handle)
 		if jr.slots == nil || !isUnavailable(err) || isUnavailable(handlerErr) || time.Now().After(until) {
 			return ran, err
 		}
@@ -328,7 +332,7 @@ func (jr *jobRunner) prepareAndHandle(ctx context.Context, j *job, r model.Recei
 }
 
 // runHandlerInTransaction runs a handler in the transaction that also records the event as handled. The transaction has its own timeout, and is
-// not canceled with the job.
+// not canceled with the job. run may be nil.
 func (jr *jobRunner) runHandlerInTransaction(ctx context.Context, r model.Receipt, run func(context.Context) error) (bool, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), jr.cfg.Settings.Timeout)
 	defer cancel()

@@ -103,7 +103,7 @@ func (jr *jobRunner) runWithMiddleware(ctx context.Context, j *job, r model.Rece
 		return false, err
 	}
 	// The middleware has skipped the event. Record the event as handled anyway, or it would be handled after the next restart.
-	return jr.runHandlerInTransaction(ctx, r, func(context.Context) error { return nil })
+	return jr.runHandlerInTransaction(ctx, r, nil)
 }
 
 // runMiddlewareChain runs the middleware and returns its error. It converts a panic into an error.
@@ -249,11 +249,9 @@ func (jr *jobRunner) attemptAndRollBack(ctx context.Context, j *job, r model.Rec
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), jr.cfg.Settings.Timeout)
 	defer cancel()
-	a := jr.writer
-	err := a.runInOwnTransaction(ctx, &queuedHandlerCall{effect: model.Effect{Receipt: r, Run: func(ctx context.Context) error {
-		_, err := a.watchdog.run(ctx, r, func(ctx context.Context) error { return handler.Handle(ctx, e) })
-		return cmp.Or(err, errRolledBack)
-	}}})
+	call := jr.writer.newCall(ctx, r, func(ctx context.Context) error { return cmp.Or(handler.Handle(ctx, e), errRolledBack) })
+	call.mayShare = false
+	_, err := jr.writer.runWithReceipt(ctx, call)
 	if errors.Is(err, errRolledBack) {
 		return nil
 	}

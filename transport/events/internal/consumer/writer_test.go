@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/transport/events/internal/model"
+	"holon/transport/wake"
 )
 
 // undoingInbox undoes every effect of a batch, as PostgreSQL's inbox does with a pipelined effect that has failed.
@@ -32,7 +33,7 @@ func TestUndoneEffects(t *testing.T) {
 	t.Parallel()
 	errHandler, errStatement := errors.New("from the handler"), errors.New("from a statement")
 	for _, results := range [][]error{{errHandler, errStatement}, {nil, errStatement}} {
-		w := newEffectWriter(&Config{Ports: &model.Ports{Inbox: undoingInbox{}, Shared: true}, Settings: model.Settings{Timeout: time.Minute}})
+		w := newEffectWriter(&Config{Ports: &model.Ports{Inbox: undoingInbox{}, Shared: true}, Settings: model.Settings{Timeout: time.Minute}, SharedCommits: true}, new(wake.InFlight))
 		runs := 0
 		_, err := w.runWithReceipt(t.Context(), w.newCall(t.Context(), model.Receipt{}, func(context.Context) error {
 			runs++
@@ -52,7 +53,7 @@ func (failingInbox) OnceEach(context.Context, []*model.Effect) error { return er
 func TestFewHandlersRunAloneAtOnce(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newEffectWriter(&Config{Ports: &model.Ports{Inbox: failingInbox{}, Shared: true}, Settings: model.Settings{Timeout: time.Minute}})
+		w := newEffectWriter(&Config{Ports: &model.Ports{Inbox: failingInbox{}, Shared: true}, Settings: model.Settings{Timeout: time.Minute}, SharedCommits: true}, new(wake.InFlight))
 		var begun atomic.Int64
 		release := make(chan struct{})
 		for range 100 {
@@ -65,7 +66,7 @@ func TestFewHandlersRunAloneAtOnce(t *testing.T) {
 			}()
 		}
 		synctest.Wait()
-		require.EqualValues(t, parallelBatches/2, begun.Load())
+		require.EqualValues(t, parallelTransactions/2, begun.Load())
 		close(release)
 		synctest.Wait()
 		require.EqualValues(t, 100, begun.Load())

@@ -350,6 +350,13 @@ type Inbox interface {
 	ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error)
 }
 
+// ChainingInbox is an Inbox that can send a receipt together with the COMMIT of the handler before it.
+type ChainingInbox interface {
+	// OnceInTurn runs effects one after another, each as Once does, and returns the result of the last. Before an effect commits, it calls
+	// takeNext for the next effect, or nil. If there is one and the commit succeeds, it calls advance and continues with that effect.
+	OnceInTurn(first *Effect, takeNext func() *Effect, advance func()) error
+}
+
 // Effect is one call of an event handler. It runs in the same transaction that writes its Receipt, which records the event as handled.
 type Effect struct {
 	Receipt
@@ -360,7 +367,9 @@ type Effect struct {
 	// have the same value. If the handler or one of its writes fails, the store may undo only this effect, and then sets Undone. The
 	// caller must run such an effect again by itself.
 	Pipelined, Undone bool
-	// NeedsOwnTransaction is set by the store if it has rolled back the batch, because the handlers could have noticed each other.
+	// NeedsOwnTransaction is never set.
+	//
+	// Deprecated: A module declares whether its handlers share transactions.
 	NeedsOwnTransaction bool
 	// Ran is true if the event is new, and false if it had been handled before. Despite the name, the store sets Ran before it runs
 	// the handler. So Ran does not show that the handler has run or succeeded.

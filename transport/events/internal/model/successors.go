@@ -8,7 +8,7 @@ import (
 )
 
 // Successors are the next events of a message's event key, in order. They are attached to the message, so that nothing on the way can
-// separate or reorder them. The consumer may commit the first few in the message's transaction, or ignore them, as release 0.4 does.
+// separate or reorder them. The consumer may commit the first few in the message's transaction, if its module shares commits.
 //
 // A successor cannot fail. If it is not committed, it stays in the relay's queue, and later gets a message of its own.
 type Successors struct {
