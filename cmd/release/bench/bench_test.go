@@ -24,17 +24,11 @@ type contender struct {
 	start systemStarter
 }
 
-func teamWith(env ...string) systemStarter {
-	return func(t testing.TB, pg *postgresServer, cfg systemConfig) *system { return startTeam(t, pg, cfg, env...) }
-}
-
 var (
-	peer           = contender{"peer", startPeer}
-	builtIn        = contender{"built-in", startHolon}
-	team           = contender{"team", teamWith()}
-	teamExecOne    = contender{"team-exec-one", teamWith(execOne)}
-	teamReadsFirst = contender{"team-reads-first", teamWith(readThenWrite)}
-	files          = contender{"files", func(t testing.TB, _ *postgresServer, cfg systemConfig) *system {
+	peer        = contender{"peer", startPeer}
+	builtIn     = contender{"built-in", startHolon}
+	teamExecOne = contender{"team-exec-one", startTeam}
+	files       = contender{"files", func(t testing.TB, _ *postgresServer, cfg systemConfig) *system {
 		return startHolonOnSQLite(t, cfg.users)
 	}}
 	// direct is builtIn without the pooler or the delay of the configured route.
@@ -61,7 +55,12 @@ type workload struct {
 
 // compare runs a sub-benchmark. Each of its rounds measures the subject, then each of the others, and adds the ratios between them.
 func (w workload) compare(b *testing.B, name string, cfg systemConfig, subject contender, others ...contender) {
-	b.Run(subject.name+"/"+name, func(b *testing.B) {
+	w.compareAs(b, subject.name+"/"+name, cfg, subject, others...)
+}
+
+// compareAs is compare for a sub-benchmark whose name does not begin with the subject's.
+func (w workload) compareAs(b *testing.B, name string, cfg systemConfig, subject contender, others ...contender) {
+	b.Run(name, func(b *testing.B) {
 		pg := startPostgres(b)
 		measure := func(c contender) figures {
 			return withOwnCleanups(b, func(t testing.TB) figures { return w.measure(t, c.start(t, pg, cfg), loadDuration(t, w.seconds)) })
@@ -90,7 +89,6 @@ func BenchmarkOrders(b *testing.B) {
 		"node-cpu-µs/order", "peer-node-cpu-µs/order", "server-cpu-µs/order", "peer-server-cpu-µs/order",
 	}}
 	for _, route := range routes {
-		orders.compare(b, route.name, oneNode(route.newRoute), team, peer)
 		orders.compare(b, route.name, oneNode(route.newRoute), teamExecOne, peer)
 		orders.compare(b, route.name, oneNode(route.newRoute), builtIn, peer, files)
 	}
@@ -104,7 +102,6 @@ func BenchmarkReads(b *testing.B) {
 		"node-cpu-µs/read", "peer-node-cpu-µs/read", "server-cpu-µs/read", "peer-server-cpu-µs/read",
 	}}
 	for _, route := range routes {
-		reads.compare(b, route.name, oneNode(route.newRoute), team, peer)
 		reads.compare(b, route.name, oneNode(route.newRoute), builtIn, peer)
 	}
 }
@@ -112,16 +109,11 @@ func BenchmarkReads(b *testing.B) {
 // BenchmarkSustained keeps clusters at full load for a minute, with network delay to PostgreSQL.
 func BenchmarkSustained(b *testing.B) {
 	sustained := workload{measureOrders, "order", 1, 60, []string{
-		"orders/s", "backlog-start", "backlog-end", "%-within-1s", "delay-ms", "round-trips/order", "runs/event",
+		"orders/s", "backlog-start", "backlog-end", "%-within-1s", "delay-ms", "round-trips/order",
 	}}
-	run := func(subject contender, clusterSizes ...int) {
-		for _, nodes := range clusterSizes {
-			sustained.compare(b, fmt.Sprint("nodes=", nodes), systemConfig{nodes: nodes, users: userCount, newRoute: delayedRoute}, subject)
-		}
+	for _, nodes := range clusterSizes {
+		sustained.compare(b, fmt.Sprint("nodes=", nodes), systemConfig{nodes: nodes, users: userCount, newRoute: delayedRoute}, builtIn)
 	}
-	run(team, 1, 3)
-	run(teamReadsFirst, 1, 3)
-	run(builtIn, clusterSizes...)
 }
 
 // BenchmarkHandler measures how fast a read-then-write event handler processes a backlog, with network delay to PostgreSQL.

@@ -17,6 +17,8 @@ type databaseRoute struct {
 	address string
 	// link is the proxy that adds delay, or nil.
 	link *postgrestest.Link
+	// counts has the statements that have passed the link. It is nil without a link.
+	counts *wireCounts
 }
 
 // routeFactory creates the route to a database.
@@ -32,7 +34,7 @@ func pgBouncerRoute(t testing.TB, database string) databaseRoute {
 
 func delayedRoute(t testing.TB, database string) databaseRoute {
 	link := postgrestest.StartLink(t, database, time.Millisecond)
-	return databaseRoute{address: link.Address, link: link}
+	return databaseRoute{address: link.Address, link: link, counts: countOnWire(link)}
 }
 
 // probeDelay measures the delay that a link really adds, which on a busy machine is more than configured. It pings the database
@@ -44,8 +46,6 @@ func probeDelay(t testing.TB, link *postgrestest.Link, database string) (stop fu
 		conn, err := pgconn.Connect(t.Context(), address)
 		require.NoError(t, err)
 		t.Cleanup(func() { conn.Close(context.Background()) })
-		// Otherwise the node would take the pings for a handler's reads, and commit the events of a key singly.
-		require.NoError(t, conn.Exec(t.Context(), "SET application_name = 'holon-ignore'").Close())
 		conns[i] = conn
 	}
 	var took [2][]float64

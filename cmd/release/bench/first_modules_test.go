@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"math/rand/v2"
 	"net/http"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -38,6 +39,9 @@ func BenchmarkFirstReads(b *testing.B) {
 // BenchmarkFirstSales compares the finished sales of one product, which is one event key, with sales that are "spread" over 2,000
 // products. Both run the program of docs/first-modules.md, in turns, in 3 rounds of 2 s with 64 connections. The clock stops when the sum
 // of the column sold has reached the number of sales. Each product's count must then be exact. p99-ms is that of POST /sales.
+//
+// Unless the page's module stock declares modules.SharedCommits, each event of the one product waits for the commit of the event before
+// it. BenchmarkUsual measures one key with and without that declaration.
 func BenchmarkFirstSales(b *testing.B) {
 	p := buildFirstProgram(b)
 	one, spread := p.contender("one-product", 1), p.contender("spread", productCount)
@@ -50,15 +54,16 @@ func BenchmarkFirstSales(b *testing.B) {
 }
 
 // unitsOfBoth lists the ratio and the figures of both sides, for the summary table.
-func unitsOfBoth(operation string, other contender) []string {
+func unitsOfBoth(operation string, other contender, moreUnits ...string) []string {
 	units := []string{"x-" + other.name}
-	for _, unit := range []string{
+	commonUnits := []string{
 		operation + "s/s", "p99-ms", "longest-ms", "node-cpu-µs/" + operation, "server-cpu-µs/" + operation, "client-cpu-µs/" + operation,
 		"delay-ms",
-	} {
+	}
+	for _, unit := range slices.Concat(commonUnits, moreUnits) {
 		units = append(units, unit, other.name+"-"+unit)
 	}
-	return append(units, other.name+"-other-cores")
+	return units
 }
 
 // itemReads is a load of GET /items/{sku}.

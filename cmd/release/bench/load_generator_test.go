@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
@@ -33,7 +34,11 @@ type client struct {
 	request, body bytes.Buffer
 	// retries counts the responses with status 503 or 504.
 	retries *atomic.Int64
+	// sendsOnce makes those responses errors, so that the request is not repeated.
+	sendsOnce bool
 }
+
+var errUnexpectedStatus = errors.New("unexpected status")
 
 func (c *client) getUser(cust customer) error {
 	c.request.Reset()
@@ -81,15 +86,15 @@ func (c *client) send(want int) error {
 		if err != nil {
 			return err
 		}
-		switch code {
-		case want:
+		if code == want {
 			return nil
-		case http.StatusServiceUnavailable, http.StatusGatewayTimeout:
-			c.retries.Add(1)
-			<-time.After(10 * time.Millisecond)
-		default:
-			return fmt.Errorf("status %d: %s", code, &c.body)
 		}
+		isTemporary := code == http.StatusServiceUnavailable || code == http.StatusGatewayTimeout
+		if c.sendsOnce || !isTemporary {
+			return fmt.Errorf("%w %d: %s", errUnexpectedStatus, code, &c.body)
+		}
+		c.retries.Add(1)
+		<-time.After(10 * time.Millisecond)
 	}
 }
 

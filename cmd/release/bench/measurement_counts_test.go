@@ -35,8 +35,19 @@ func TestMeasurementCounts(t *testing.T) {
 		require.GreaterOrEqual(t, f["statements/order"], 6.0)
 		require.GreaterOrEqual(t, f["round-trips/order"], 6.0)
 	})
+	t.Run("peer's usual orders", func(t *testing.T) {
+		f := shopOrders(randomShopID).measure(t, usualPeer.start(t, pg, cfg), brief)
+		// The request has eight statements, and its job has five. River adds a few for each batch.
+		require.GreaterOrEqual(t, f["statements/order"], 13.0)
+		require.Zero(t, f["conflicts/order"])
+		require.Zero(t, f["failed"])
+	})
+	t.Run("holon's usual orders", func(t *testing.T) {
+		f := shopOrders(randomShopID).measure(t, usualHolon().start(t, pg, cfg), brief)
+		require.Contains(t, f, "retries/order")
+	})
 	t.Run("team's orders", func(t *testing.T) {
-		s := startTeam(t, pg, cfg, execOne)
+		s := startTeam(t, pg, cfg)
 		f := measureOrders(t, s, brief)
 		require.InDelta(t, s.numberQuery(t, "SELECT count(*) FROM shop.orders")(), s.countEffects(), 0)
 		require.GreaterOrEqual(t, f["runs/event"], 1.0)

@@ -4,6 +4,7 @@ import (
 	"database/sql"
 	"fmt"
 	"net/url"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -28,9 +29,11 @@ func startPostgres(t testing.TB, settings ...string) *postgresServer {
 	return s
 }
 
-// openUntracked opens a database for the benchmark's own statements, which the server neither counts nor logs.
-func openUntracked(t testing.TB, address string) *sql.DB {
-	db, err := sql.Open("pgx", address+"?pg_stat_statements.track=none&log_statement=none")
+// openUntracked opens a database for the benchmark's own statements, which the server neither counts nor logs. Each setting has the
+// form name=value.
+func openUntracked(t testing.TB, address string, settings ...string) *sql.DB {
+	settings = append(settings, "pg_stat_statements.track=none", "log_statement=none")
+	db, err := sql.Open("pgx", address+"?"+strings.Join(settings, "&"))
 	require.NoError(t, err)
 	t.Cleanup(func() { db.Close() })
 	return db

@@ -46,12 +46,24 @@ func reportMedians(b *testing.B, defaultRounds int, round func() figures, summar
 		b.ReportMetric(median(values), unit)
 	}
 	row := strings.TrimPrefix(b.Name(), "Benchmark")
-	for _, unit := range append(summaryUnits, "other-cores", "peer-other-cores", "files-other-cores") {
+	for _, unit := range slices.Concat(summaryUnits, otherCoresUnits(all)) {
 		if values := all[unit]; values != nil {
 			summaryRows = append(summaryRows, fmt.Sprintf("%s\t%s\t%s\t%s\t%s\n", row, unit, formatFigure(median(values)), formatFigure(slices.Min(values)), formatFigure(slices.Max(values))))
 			row = ""
 		}
 	}
+}
+
+// otherCoresUnits lists the unit other-cores of each measured system.
+func otherCoresUnits(all map[string][]float64) []string {
+	var units []string
+	for unit := range all {
+		if strings.HasSuffix(unit, "other-cores") {
+			units = append(units, unit)
+		}
+	}
+	slices.Sort(units)
+	return units
 }
 
 func formatFigure(v float64) string {

@@ -71,10 +71,13 @@ func (m *usageMeter) readCounters() figures {
 		return f
 	}
 	f["server-cpu-µs"] = processTreeCPU(m.t, s.db.server.pid)
-	f["statements"] = s.db.server.countStatements(m.t, "%")
-	if s.route.link != nil {
-		f["round-trips"] = float64(s.route.link.RoundTrips())
+	if s.route.link == nil {
+		f["statements"] = s.db.server.countStatements(m.t, "%")
+		return f
 	}
+	f["statements"] = float64(s.route.counts.statements.Load())
+	f["conflicts"] = float64(s.route.counts.conflicts.Load())
+	f["round-trips"] = float64(s.route.link.RoundTrips())
 	return f
 }
 

@@ -32,6 +32,8 @@ type system struct {
 	customers []customer
 	// products are the products that the load asks the program of docs/first-modules.md, or its plain peer, for.
 	products []product
+	// reviewedProducts is the number of products that the load of BenchmarkUsual writes reviews for.
+	reviewedProducts int
 }
 
 // systemConfig is the size of a system, and its route to PostgreSQL.
@@ -69,18 +71,12 @@ func startHolon(t testing.TB, pg *postgresServer, cfg systemConfig) *system {
 	return s
 }
 
-// These variables select a variant of the team's program.
-const (
-	execOne       = "TEAM_EXEC_ONE=yes"
-	readThenWrite = "TEAM_READ_THEN_WRITE=yes"
-)
-
-// startTeam starts the program in ./team, with additional environment variables.
-func startTeam(t testing.TB, pg *postgresServer, cfg systemConfig, env ...string) *system {
+// startTeam starts the program in ./team.
+func startTeam(t testing.TB, pg *postgresServer, cfg systemConfig) *system {
 	public, private, err := ed25519.GenerateKey(nil)
 	require.NoError(t, err)
 	team := nodetest.Build(t, "cmd/release/bench/team")
-	team.Env = append([]string{"TEAM_KEY=" + hex.EncodeToString(public)}, env...)
+	team.Env = []string{"TEAM_KEY=" + hex.EncodeToString(public)}
 	s := startOnPostgres(t, pg, team, t.TempDir(), cfg)
 	s.name, s.customers = "team", newCustomers(t, cfg.users, "team", private)
 	s.addUsers(t, "shop.users")
@@ -113,16 +109,24 @@ func startHolonOnSQLite(t testing.TB, users int) *system {
 	return s
 }
 
-// startPeer starts the peer program. It always starts one process, and ignores cfg.nodes.
+// startPeer starts the peer program with the API of ./orderapi.
 func startPeer(t testing.TB, pg *postgresServer, cfg systemConfig) *system {
 	public, private, err := ed25519.GenerateKey(nil)
 	require.NoError(t, err)
-	s := &system{name: "peer", db: pg.newDatabase(t), customers: newCustomers(t, cfg.users, "peer", private)}
+	s := startPeerProcess(t, pg, cfg, "-key", hex.EncodeToString(public))
+	s.customers = newCustomers(t, cfg.users, "peer", private)
+	s.addUsers(t, "users")
+	return s
+}
+
+// startPeerProcess starts the peer program on a new database. It always starts one process, and ignores cfg.nodes.
+func startPeerProcess(t testing.TB, pg *postgresServer, cfg systemConfig, args ...string) *system {
+	s := &system{name: "peer", db: pg.newDatabase(t)}
 	s.route = cfg.newRoute(t, s.db.address)
-	peer := nodetest.StartProcess(t, nodetest.Build(t, "cmd/release/bench/peer").Command("-database", s.route.address, "-key", hex.EncodeToString(public)))
+	args = append(args, "-database", s.route.address)
+	peer := nodetest.StartProcess(t, nodetest.Build(t, "cmd/release/bench/peer").Command(args...))
 	peer.URL = "http://" + peer.AwaitOutputMatch(`listening on (\S+)\n`)[1]
 	s.nodes = []*nodetest.Node{peer}
-	s.addUsers(t, "users")
 	s.countPending = s.numberQuery(t, "SELECT count(*) FROM river_job WHERE state IN ('available', 'running', 'retryable')")
 	return s
 }

@@ -1,8 +1,7 @@
-// Command team is the order service of ../peer, as a team would write it on holon from docs/data.md: an http.Handler, database/sql and
-// one subscriber. The benchmarks in the parent folder build and start it.
+// Command team is the order service of ../orderapi, as a team would tune it on holon: it creates IDs and times in Go, writes with
+// storage.ExecOne, and declares shared commits. The benchmarks in the parent folder build and start it.
 //
-// TEAM_KEY is the public key of the tokens. With TEAM_EXEC_ONE, an order uses storage.ExecOne. With TEAM_READ_THEN_WRITE, the
-// subscriber reads the user's sums before it writes them, so it has to wait for the server.
+// TEAM_KEY is the public key of the tokens.
 package main
 
 import (
@@ -28,19 +27,13 @@ var placedTopic = contract.Topic[orderapi.Order]{Name: "shop.placed", Schema: 1,
 var migrations embed.FS
 
 func main() {
-	handle := sums.add
-	if os.Getenv("TEAM_READ_THEN_WRITE") != "" {
-		handle = sums.readThenWrite
-	}
 	m := modules.New(contract.Contract{Module: "shop", Major: 1, Topics: []contract.AnyTopic{placedTopic}}, func(db *sql.DB) sums { return sums{db} },
 		modules.Handler(modules.HTTP{Prefix: "/", Access: web.Public, Handler: newHandler}), modules.Database(migrations),
-		modules.Subscribe(contract.Subscriber{Name: "shop.sums"}, modules.On(placedTopic, handle)))
+		modules.SharedCommits(),
+		modules.Subscribe(contract.Subscriber{Name: "shop.sums"}, modules.On(placedTopic, sums.add)))
 	os.Exit(cmd.Main(gatewayfx.Module(), m))
 }
 
 func newHandler(db *sql.DB, outbox *events.Outbox, log *slog.Logger) (http.Handler, error) {
-	if os.Getenv("TEAM_EXEC_ONE") != "" {
-		return orderapi.NewHandler(execOneStore{orderStore{db, outbox}}, os.Getenv("TEAM_KEY"), log)
-	}
 	return orderapi.NewHandler(orderStore{db, outbox}, os.Getenv("TEAM_KEY"), log)
 }
