@@ -228,11 +228,11 @@ type fullInbox struct {
 	full *atomic.Bool
 }
 
-func (i fullInbox) OnceEach(ctx context.Context, effects []*events.Effect) error {
+func (i fullInbox) Once(ctx context.Context, r events.Receipt, handle func(context.Context) error) (bool, error) {
 	if i.full.Load() {
-		return errDiskFull
+		return false, errDiskFull
 	}
-	return i.Inbox.OnceEach(ctx, effects)
+	return i.Inbox.Once(ctx, r, handle)
 }
 
 // If the probe after a backoff is a long job, the other keys wait neither for its end nor for the delivery's timeout.
