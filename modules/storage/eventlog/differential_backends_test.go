@@ -25,6 +25,7 @@ import (
 
 	"holon/modules/storage"
 	"holon/modules/storage/eventlog"
+	"holon/modules/storage/idempotency"
 	"holon/modules/storage/postgres/postgrestest"
 	"holon/transport/contract"
 	"holon/transport/events"
@@ -45,6 +46,8 @@ type sqlBackend interface {
 	isPlain() bool
 	// plainDB reaches the backend's tables without holon, so it shows what was committed.
 	plainDB() *sql.DB
+	// ownDB is the pool on which the backend runs transactions.
+	ownDB() *sql.DB
 	withPool(ctx context.Context, fn func(sqlQuerier) error) error
 	withConn(ctx context.Context, fn func(sqlQuerier) error) error
 	transact(ctx context.Context, q sqlQuerier, level sql.IsolationLevel, fn txFunc) error
@@ -140,6 +143,8 @@ func (plainBackend) isPlain() bool { return true }
 
 func (b plainBackend) plainDB() *sql.DB { return b.db }
 
+func (b plainBackend) ownDB() *sql.DB { return b.db }
+
 func (b plainBackend) withPool(ctx context.Context, fn func(sqlQuerier) error) error {
 	return b.withConn(ctx, fn)
 }
@@ -190,6 +195,9 @@ func (b plainBackend) deliver(ctx context.Context, handlers []txFunc) []error {
 // holonBackend is the module bank, with a store like that of modules.Database, and an event consumer.
 type holonBackend struct {
 	db, plain *sql.DB
+	store     *storage.DB
+	replies   *idempotency.Store
+	metrics   *prometheus.Registry
 	bus       *events.Local
 	// handlers has the txFunc for each event's id, which is also the event's payload.
 	handlers sync.Map
@@ -202,32 +210,48 @@ var (
 	bankSubscriber = contract.Subscriber{Name: "bank.requests", Topics: []contract.AnyTopic{handlerRequested}}
 )
 
+// bankOptions is what the module bank declares.
+type bankOptions struct {
+	schema        string
+	level         sql.IsolationLevel
+	sharedCommits bool
+}
+
 func openHolonOnSQLite(t *testing.T, schema string) sqlBackend {
+	return openBankOnSQLite(t, bankOptions{schema: schema})
+}
+
+func openBankOnSQLite(t *testing.T, options bankOptions) *holonBackend {
 	dir := t.TempDir()
-	b := openHolon(t, storage.Params{Module: "bank", Dir: dir}, schema)
+	b := openHolon(t, storage.Params{Module: "bank", Dir: dir}, options)
 	b.plain = connectSQLite(t, filepath.Join(dir, "bank.db"), "")
 	return b
 }
 
-// openHolonOnPostgres connects through PgBouncer, unless poolMode is empty.
-func openHolonOnPostgres(t *testing.T, address, poolMode, schema string) sqlBackend {
+// openBankOnPostgres connects through PgBouncer, unless poolMode is empty.
+func openBankOnPostgres(t *testing.T, address, poolMode string, options bankOptions) *holonBackend {
 	plain := connectPostgres(t, address)
 	if poolMode != "" {
 		address = postgrestest.Pooler(t, address, poolMode)
 	}
 	params := databaseParams(t, "bank", address)
 	params.Dir = t.TempDir()
-	b := openHolon(t, params, schema)
+	b := openHolon(t, params, options)
 	b.plain = plain
 	return b
 }
 
-func openHolon(t *testing.T, params storage.Params, schema string) *holonBackend {
-	migration := "-- +goose Up\n-- +goose StatementBegin\n" + schema + "\n-- +goose StatementEnd\n"
+func openHolon(t *testing.T, params storage.Params, options bankOptions) *holonBackend {
+	migration := "-- +goose Up\n-- +goose StatementBegin\n" + options.schema + "\n-- +goose StatementEnd\n"
 	params.Migrations, params.Log = fstest.MapFS{"00001_bank.sql": {Data: []byte(migration)}}, slog.New(slog.DiscardHandler)
+	params.SharedCommits = options.sharedCommits
+	registry := prometheus.NewRegistry()
+	params.Metrics = registry
 	store, err := storage.New(params)
 	require.NoError(t, err)
-	log, b := eventlog.New(store), &holonBackend{db: storage.SQL(store), bus: events.NewLocal()}
+	require.NoError(t, store.SetIsolation(options.level))
+	log := eventlog.New(store)
+	b := &holonBackend{db: storage.SQL(store), store: store, replies: idempotency.New(store, params.Log), metrics: registry, bus: events.NewLocal()}
 	storage.MayRepeat(store) // programs call it, and it must change no result
 	require.NoError(t, store.Open(t.Context()))
 	t.Cleanup(func() { require.NoError(t, store.Close(context.WithoutCancel(t.Context()))) })
@@ -238,6 +262,7 @@ func openHolon(t *testing.T, params storage.Params, schema string) *holonBackend
 		Module: "bank", Declared: []contract.Subscriber{bankSubscriber},
 		Subscriptions: []events.Subscription{events.Subscribe(bankSubscriber, events.On(handlerRequested, b.handle))},
 		Ports:         log.Ports(), Source: b.bus, Settings: events.DefaultSettings(), Log: params.Log, Metrics: metrics,
+		SharedCommits: options.sharedCommits,
 	})
 	require.NoError(t, err)
 	require.NoError(t, consumer.Start(t.Context()))
@@ -248,6 +273,8 @@ func openHolon(t *testing.T, params storage.Params, schema string) *holonBackend
 func (*holonBackend) isPlain() bool { return false }
 
 func (b *holonBackend) plainDB() *sql.DB { return b.plain }
+
+func (b *holonBackend) ownDB() *sql.DB { return b.db }
 
 func (b *holonBackend) withPool(_ context.Context, fn func(sqlQuerier) error) error { return fn(b.db) }
 
@@ -276,7 +303,7 @@ func (b *holonBackend) handle(ctx context.Context, id string) error {
 	return handler.(txFunc)(ctx, b.db)
 }
 
-// deliver passes all events to the consumer at once, as a relay does, so that the consumer forms batches.
+// deliver passes all events to the consumer at once, as a relay with a backlog does.
 func (b *holonBackend) deliver(_ context.Context, handlers []txFunc) []error {
 	messages := make([]*message.Message, len(handlers))
 	for i, handler := range handlers {
@@ -315,7 +342,7 @@ type relayedBackend struct {
 	topic  contract.Topic[string]
 }
 
-func withRelay(t *testing.T, bank sqlBackend) sqlBackend {
+func withRelay(t *testing.T, bank sqlBackend) relayedBackend {
 	logger := slog.New(slog.DiscardHandler)
 	store, err := storage.New(storage.Params{Module: "teller", Dir: t.TempDir(), Log: logger,
 		Migrations: fstest.MapFS{"00001_nothing.sql": {Data: []byte("-- +goose Up\nSELECT 1;\n")}}})
@@ -340,24 +367,51 @@ func withRelay(t *testing.T, bank sqlBackend) sqlBackend {
 }
 
 func (b relayedBackend) deliver(ctx context.Context, handlers []txFunc) []error {
-	key := uuid.NewString()
+	return b.deliverOnKeys(ctx, 1, handlers)
+}
+
+// deliverOnKeys publishes an event for each handler, and waits until all are handled or parked. The events take turns on keyCount new
+// event keys. They are published in one transaction, so the relay finds them as a backlog.
+func (b relayedBackend) deliverOnKeys(ctx context.Context, keyCount int, handlers []txFunc) []error {
+	keys := make([]string, keyCount)
+	for i := range keys {
+		keys[i] = uuid.NewString()
+	}
 	err := storage.Transact(ctx, b.teller, func(ctx context.Context) (err error) {
 		for i, handler := range handlers {
-			id := key + strings.Repeat(" +", i+1)
+			id := keys[i%keyCount] + strings.Repeat(" +", i+1)
 			b.handlers.Store(id, handler)
 			err = errors.Join(err, b.outbox.Publish(ctx, b.topic.Fact(id)))
 		}
 		return err
 	})
-	for isWaiting := true; isWaiting && err == nil; <-time.After(10 * time.Millisecond) {
-		var waiting []events.Entry
-		waiting, err = b.log.List(ctx, events.Filter{Key: key, State: events.Waiting})
-		isWaiting = len(waiting) > 0
+	if err != nil {
+		return slices.Repeat([]error{err}, len(handlers))
 	}
-	parked, listErr := b.log.List(ctx, events.Filter{Key: key, State: events.Parked})
-	errs := slices.Repeat([]error{cmp.Or(err, listErr)}, len(handlers))
-	for _, entry := range parked {
-		errs[entry.Event.Version-1] = fmt.Errorf("%w: %s", errEventRejected, entry.Reason)
+	errs := make([]error, len(handlers))
+	for _, key := range keys {
+		parked, err := b.awaitKey(ctx, key)
+		if err != nil {
+			return slices.Repeat([]error{err}, len(handlers))
+		}
+		for _, entry := range parked {
+			errs[entry.Event.Version-1] = fmt.Errorf("%w: %s", errEventRejected, entry.Reason)
+		}
 	}
 	return errs
+}
+
+// awaitKey waits until no event of a key is waiting, and returns the key's parked events.
+func (b relayedBackend) awaitKey(ctx context.Context, key string) ([]events.Entry, error) {
+	poll := time.Tick(10 * time.Millisecond)
+	for {
+		waiting, err := b.log.List(ctx, events.Filter{Key: key, State: events.Waiting, Limit: 1})
+		if err != nil {
+			return nil, err
+		}
+		if len(waiting) == 0 {
+			return b.log.List(ctx, events.Filter{Key: key, State: events.Parked})
+		}
+		<-poll
+	}
 }

@@ -30,6 +30,9 @@ const (
 	stepQuery     stepKind = "Query"
 	stepExecOne   stepKind = "ExecOne"
 
+	// stepLocked is a transaction from BeginTx that adds to a total of all callers. Its query takes the lock that guards the total.
+	stepLocked stepKind = "add under the lock"
+
 	// The body of these steps is a transaction, which may be nested.
 	stepTransact  stepKind = "Transact"
 	stepBeginTx   stepKind = "BeginTx"
@@ -53,6 +56,8 @@ type sqlStep struct {
 	args  []any
 	// prepared makes the step prepare its statement before it runs it.
 	prepared bool
+	// outsideRoute is set if the statement runs outside the transaction of its function.
+	outsideRoute outsideRoute
 	// refusal is set if holon refuses the statement on purpose. The plain driver then skips the statement, and reports this error.
 	refusal error
 
@@ -75,11 +80,15 @@ var (
 	foreignErrors      = []error{io.EOF, io.ErrUnexpectedEOF, &url.Error{Op: "parse", URL: "::", Err: errors.New("missing protocol scheme")}}
 )
 
+var isolationLevels = []sql.IsolationLevel{sql.LevelDefault, sql.LevelReadCommitted, sql.LevelRepeatableRead, sql.LevelSerializable}
+
 type programGenerator struct {
 	sqlProgram
 	random *rand.Rand
 	// fewErrors keeps most transactions from failing, because a failure breaks up a batch.
 	fewErrors bool
+	// lock is the statement of each stepLocked.
+	lock string
 }
 
 // stepScope describes the place for which a step is generated.
@@ -101,6 +110,9 @@ func generateProgram(theme sqlTheme, seed uint64) *sqlProgram {
 		callers, steps = 8, 20*max(theme.lengthFactor, 1)
 	}
 	g.theme, g.callers, g.owners = theme, make([][]*sqlStep, callers), callers
+	if len(theme.locks) > 0 {
+		g.lock = theme.locks[seed/2%uint64(len(theme.locks))]
+	}
 	for i := range g.callers {
 		for end := g.steps + steps; g.steps < end; {
 			g.callers[i] = append(g.callers[i], g.generate(pickFrom(g, theme.units), stepScope{owner: i + 1})...)
@@ -147,6 +159,10 @@ func (g *programGenerator) generate(kind stepKind, scope stepScope) []*sqlStep {
 			}
 			s.body = append(s.body, g.generate(stepHandler, stepScope{parent: s, owner: g.owners})...)
 		}
+	case stepLocked:
+		s.query = g.lock
+		s.outsideRoute = g.theme.outsideRoute
+		s.options.Isolation = pickFrom(g, isolationLevels)
 	case stepConn:
 		g.fillConn(s, scope)
 	case stepPool:
@@ -205,7 +221,7 @@ func (g *programGenerator) fillTransaction(s *sqlStep, scope stepScope) {
 }
 
 func (g *programGenerator) txOptions(kind stepKind) sql.TxOptions {
-	level := pickFrom(g, []sql.IsolationLevel{sql.LevelDefault, sql.LevelReadCommitted, sql.LevelRepeatableRead, sql.LevelSerializable})
+	level := pickFrom(g, isolationLevels)
 	switch {
 	case g.theme.txOptions && kind == stepBeginTx:
 		return sql.TxOptions{Isolation: level, ReadOnly: g.oneIn(3)}
@@ -225,6 +241,12 @@ func (g *programGenerator) probe(scope stepScope) []*sqlStep {
 func (g *programGenerator) randomStatements(scope stepScope) []*sqlStep {
 	if g.theme.refusals && g.oneIn(3+8*scope.depth) {
 		return g.refusedStatement(scope)
+	}
+	if len(g.theme.outside) > 0 && scope.depth > 0 && g.oneIn(3) {
+		scope.onlyWrites = false
+		steps := g.statements(pickFrom(g, g.theme.outside), scope)
+		steps[0].outsideRoute = g.theme.outsideRoute
+		return steps
 	}
 	if special := g.themeStatements(scope); len(special) > 0 && !g.oneIn(3) {
 		return g.statements(pickFrom(g, special), scope)
@@ -316,6 +338,9 @@ func (s *sqlStep) String() string {
 	text := strings.TrimSpace(fmt.Sprintf("#%d %s %s", s.number, s.kind, s.query))
 	if len(s.args) > 0 {
 		text += fmt.Sprint(" ", s.args)
+	}
+	if s.outsideRoute != "" {
+		text += ", outside through " + string(s.outsideRoute)
 	}
 	if s.prepared {
 		text += ", prepared"

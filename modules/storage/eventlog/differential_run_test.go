@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -48,6 +49,8 @@ type programRun struct {
 	// units is indexed by the number of the step, and finalRows like the theme's finalQueries.
 	units     []unitResult
 	finalRows [][]string
+	// lockHolder is the stepLocked that was last granted the lock.
+	lockHolder atomic.Pointer[sqlStep]
 }
 
 func runProgram(t *testing.T, backend sqlBackend, p *sqlProgram, concurrently bool) *programRun {
@@ -92,6 +95,8 @@ func (r *programRun) runUnits(ctx context.Context, conn sqlQuerier, units []*sql
 		switch s.kind {
 		case stepBurst:
 			r.runBurst(ctx, s.body)
+		case stepLocked:
+			outcome.value, outcome.err = r.runLocked(ctx, s)
 		case stepPool:
 			r.runUnits(ctx, nil, s.body)
 		case stepConn:
@@ -159,6 +164,9 @@ func (f *functionRun) runBody(ctx context.Context, q sqlQuerier, block *sqlStep)
 
 // runStep runs a statement, or a transaction with the function body.
 func runStep(ctx context.Context, backend sqlBackend, q sqlQuerier, s *sqlStep, body txFunc) (value string, err error) {
+	if s.outsideRoute != "" {
+		ctx, q = s.outsideRoute.open(backend)
+	}
 	switch {
 	case s.refusal != nil && backend.isPlain():
 		return "", s.refusal
@@ -279,7 +287,7 @@ func (o observation) matches(want observation) bool {
 // compareResults returns the first difference of each caller. If the callers agree, it returns the differences of the final tables.
 func compareResults(p *sqlProgram, want, got *programRun) (differences []string) {
 	for _, units := range p.callers {
-		if difference := compareUnits(units, want, got); difference != "" {
+		if difference := compareUnits(p, units, want, got); difference != "" {
 			differences = append(differences, difference)
 		}
 	}
@@ -305,7 +313,7 @@ func subtractRows(rows, others []string) []string {
 	return rows
 }
 
-func compareUnits(units []*sqlStep, want, got *programRun) string {
+func compareUnits(p *sqlProgram, units []*sqlStep, want, got *programRun) string {
 	for _, s := range units {
 		wantUnit, gotUnit := want.units[s.number], got.units[s.number]
 		var wantSeen []observation
@@ -313,7 +321,7 @@ func compareUnits(units []*sqlStep, want, got *programRun) string {
 			wantSeen = wantUnit.runs[n-1].seen
 		}
 		for i, run := range gotUnit.runs {
-			if difference := compareRun(s, wantSeen, run.seen, i == len(gotUnit.runs)-1); difference != "" {
+			if difference := compareRun(wantSeen, run.seen, i == len(gotUnit.runs)-1); difference != "" {
 				return fmt.Sprintf("%s, run %d of %d: %s", s, i+1, len(gotUnit.runs), difference)
 			}
 		}
@@ -323,8 +331,11 @@ func compareUnits(units []*sqlStep, want, got *programRun) string {
 		if len(wantUnit.runs) > 0 && len(gotUnit.runs) == 0 {
 			return fmt.Sprintf("%s: the function never ran: %s", s, gotUnit.outcome)
 		}
+		if p.theme.isConflictFree() && wantUnit.outcome.err == nil && len(gotUnit.runs) > 1 {
+			return fmt.Sprintf("%s: the function ran %d times, without a failure or a conflict", s, len(gotUnit.runs))
+		}
 		if s.kind == stepBurst || s.kind == stepConn || s.kind == stepPool {
-			if difference := compareUnits(s.body, want, got); difference != "" {
+			if difference := compareUnits(p, s.body, want, got); difference != "" {
 				return difference
 			}
 		}
@@ -333,19 +344,13 @@ func compareUnits(units []*sqlStep, want, got *programRun) string {
 }
 
 // compareRun compares one run of a transaction's function. Every run must see true results, but only the last must be complete.
-//
-// An earlier run of a handler may also miss the error of an Exec, or get an error because its batch is rolled back. It then takes another
-// path, and the comparison ends.
-func compareRun(unit *sqlStep, want, got []observation, isLast bool) string {
+func compareRun(want, got []observation, isLast bool) string {
 	want, got = withoutFailedExecOne(want, want), withoutFailedExecOne(got, want)
 	for i, o := range got {
 		switch {
 		case i == len(want):
 			return fmt.Sprintf("%s should not have run", o.step)
-		case o.matches(want[i]):
-		case unit.kind == stepHandler && !isLast && (o.err != nil || o.step.kind == stepExec):
-			return ""
-		default:
+		case !o.matches(want[i]):
 			return describeDifference(want[i], o)
 		}
 	}

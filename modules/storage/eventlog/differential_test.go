@@ -6,11 +6,13 @@ package eventlog_test
 // A program has several callers. Each caller runs a list of units: single statements, transactions, sessions on a sql.Conn, and bursts
 // of events. Every caller and every event owns its rows and locks, so the results do not depend on timing. The plain driver runs one
 // unit at a time, each in a clean session. holon runs the callers at once, so any state that passes between them is a difference.
+// Where transactions cannot conflict, a function that succeeds must also run as often as on the plain driver: once.
 //
 //   - differential_themes_test.go has the schemas and statements. Add new SQL there.
 //   - differential_program_test.go generates and prints programs.
 //   - differential_run_test.go runs a program, and compares the results.
 //   - differential_backends_test.go connects to holon and to the plain drivers.
+//   - differential_outside_test.go adds statements outside the running transaction, and locks that callers share.
 //
 // A failure prints its seed. To repeat it, or to try other seeds:
 //
@@ -74,7 +76,7 @@ func TestDifferentialPostgres(t *testing.T) {
 				}
 				t.Run(theme.name, func(t *testing.T) {
 					theme.connIsRefused = route.poolMode == "transaction"
-					holon := openHolonOnPostgres(t, server.Database(t), route.poolMode, theme.schema)
+					holon := openBankOnPostgres(t, server.Database(t), route.poolMode, bankOptions{schema: theme.schema})
 					comparePrograms(t, theme, seeds, openPlainPostgres(t, reference, theme.schema), holon)
 				})
 			}
@@ -98,7 +100,7 @@ func TestDifferentialOneKey(t *testing.T) {
 	for _, theme := range slices.DeleteFunc(postgresThemes(), hasNoEvents) {
 		t.Run("postgres/"+theme.name, func(t *testing.T) {
 			theme.burstsShareRows = true
-			holon := withRelay(t, openHolonOnPostgres(t, server.Database(t), "", theme.schema))
+			holon := withRelay(t, openBankOnPostgres(t, server.Database(t), "", bankOptions{schema: theme.schema}))
 			comparePrograms(t, theme, seeds, openPlainPostgres(t, reference, theme.schema), holon)
 		})
 	}

@@ -1,6 +1,9 @@
 package eventlog_test
 
-import "slices"
+import (
+	"database/sql"
+	"slices"
+)
 
 // sqlTheme is the material for one family of programs. Each theme has a subtest and a database of its own, so the name of a failed
 // subtest tells which kind of behaviour differs.
@@ -24,6 +27,13 @@ type sqlTheme struct {
 	sessionState []string
 	// probes read the state that other statements set. Many transactions begin with a probe, to notice inherited state.
 	probes []string
+	// outside has statements that a function runs outside its transaction, by outsideRoute.
+	outside      []string
+	outsideRoute outsideRoute
+	// locks has the statements with which a stepLocked can take its lock. All callers of a program use the same one.
+	locks []string
+	// level is the isolation level of holon's module.
+	level sql.IsolationLevel
 
 	// foreignErrors makes functions return errors that resemble a lost connection.
 	foreignErrors bool
@@ -72,7 +82,7 @@ var (
 	}
 )
 
-// commonThemes returns the themes for both engines. All but the last have only a plain table, where holon may merge transactions.
+// commonThemes returns the themes for both engines.
 func commonThemes() []sqlTheme {
 	return []sqlTheme{
 		{name: "counts", units: requestUnits, execOne: true},
@@ -243,9 +253,20 @@ func postgresThemes() []sqlTheme {
 func completeThemes(onSQLite bool, themes []sqlTheme) []sqlTheme {
 	themes = append(commonThemes(), themes...)
 	for i := range themes {
-		theme := &themes[i]
-		theme.onSQLite, theme.schema, theme.tables = onSQLite, accountsSchema+theme.schema, append(theme.tables, "accounts")
-		theme.finalQueries = append(theme.finalQueries, `SELECT * FROM accounts`)
+		themes[i].complete(onSQLite)
 	}
 	return themes
+}
+
+// complete sets the theme's engine, and adds the table of accounts.
+func (theme *sqlTheme) complete(onSQLite bool) {
+	theme.onSQLite = onSQLite
+	theme.schema = accountsSchema + theme.schema
+	theme.tables = append(theme.tables, "accounts")
+	theme.finalQueries = append(theme.finalQueries, `SELECT * FROM accounts`)
+}
+
+// isConflictFree reports whether transactions on different rows never conflict. At SERIALIZABLE on PostgreSQL, they sometimes do.
+func (theme *sqlTheme) isConflictFree() bool {
+	return theme.onSQLite || theme.level == sql.LevelReadCommitted
 }
