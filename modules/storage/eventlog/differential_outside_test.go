@@ -47,6 +47,7 @@ func TestDifferentialOutsideTransaction(t *testing.T) {
 				if engine != sqliteEngine { // SQLite has one writer, so this statement would wait for its own handler
 					theme.outside = append(theme.outside, `INSERT INTO audit VALUES (:owner, :amount)`)
 				}
+				theme.complete(engine == sqliteEngine)
 				compareOnEngine(t, engine, theme, programSeeds(t, "1-2", "1-30"))
 			})
 		}
@@ -57,21 +58,25 @@ func TestDifferentialOutsideTransaction(t *testing.T) {
 func TestDifferentialLocks(t *testing.T) {
 	testenv.Slow(t)
 	onEngines(t, allEngines, func(t *testing.T, engine bankEngine) {
-		theme := sqlTheme{
-			name: "locks", units: []stepKind{stepLocked, stepLocked, stepStatement, stepBeginTx}, outsideRoute: viaNewContext,
-			schema: gatesSchema + `CREATE TABLE totals (id bigint PRIMARY KEY, total bigint);`,
-			tables: []string{"totals"}, finalQueries: []string{`SELECT * FROM totals`},
-			locks: []string{`SELECT pg_advisory_xact_lock(7)`, `SELECT id FROM gates FOR UPDATE`, `LOCK TABLE gates`},
-		}
-		if engine == sqliteEngine {
-			theme.locks = []string{`UPDATE gates SET id = id`} // any write locks the whole database
-		}
-		compareOnEngine(t, engine, theme, programSeeds(t, "2,4,6", "1-30"))
+		compareOnEngine(t, engine, locksTheme(engine), programSeeds(t, "2,6", "1-30"))
 	})
 }
 
-func compareOnEngine(t *testing.T, engine bankEngine, theme sqlTheme, seeds []uint64) {
+func locksTheme(engine bankEngine) sqlTheme {
+	theme := sqlTheme{
+		name: "locks", units: []stepKind{stepLocked, stepLocked, stepStatement, stepBeginTx}, outsideRoute: viaNewContext,
+		schema: gatesSchema + `CREATE TABLE totals (id bigint PRIMARY KEY, total bigint);`,
+		tables: []string{"totals"}, finalQueries: []string{`SELECT * FROM totals`},
+		locks: []string{`SELECT pg_advisory_xact_lock(7)`, `SELECT id FROM gates FOR UPDATE`, `LOCK TABLE gates`},
+	}
+	if engine == sqliteEngine {
+		theme.locks = []string{`UPDATE gates SET id = id`} // any write locks the whole database
+	}
 	theme.complete(engine == sqliteEngine)
+	return theme
+}
+
+func compareOnEngine(t *testing.T, engine bankEngine, theme sqlTheme, seeds []uint64) {
 	bank := engine.open(t, bankOptions{schema: theme.schema, level: theme.level})
 	if theme.outsideRoute != viaOtherPool {
 		bank.plain = bank.db // holon is then the database's only client, as in most programs

@@ -112,11 +112,13 @@ func TestDifferentialPlainDrivers(t *testing.T) {
 	testenv.LongProof(t)
 	t.Parallel()
 	seeds := programSeeds(t, "1-10", "1-10")
-	t.Run("sqlite", func(t *testing.T) { compareOnSQLite(t, sqliteThemes(), seeds, openPlainSQLite) })
+	t.Run("sqlite", func(t *testing.T) {
+		compareOnSQLite(t, append(sqliteThemes(), locksTheme(sqliteEngine)), seeds, openPlainSQLite)
+	})
 	t.Run("postgres", func(t *testing.T) {
 		server := postgrestest.Start(t)
 		first, second := server.Database(t), server.Database(t)
-		for _, theme := range postgresThemes() {
+		for _, theme := range append(postgresThemes(), locksTheme(postgresEngine)) {
 			t.Run(theme.name, func(t *testing.T) {
 				comparePrograms(t, theme, seeds, openPlainPostgres(t, first, theme.schema), openPlainPostgres(t, second, theme.schema))
 			})
