@@ -10,6 +10,7 @@ import (
 
 	codes "modernc.org/sqlite/lib"
 
+	"holon/modules/storage/internal/sqldriver"
 	"holon/modules/storage/internal/sqlitefile"
 )
 
@@ -135,13 +136,12 @@ func (w *sqliteWriter) runBatch(ctx context.Context) {
 		return
 	}
 	// A single write needs no savepoint, because the whole transaction can be rolled back.
-	alone := w.next == len(w.batch) || w.session.separatesWrites
+	alone := !w.nextWriteMayJoin()
 	skipSavepoints := !alone && w.canSkipSavepoints(r)
 	w.beganAt = time.Now()
 	fatal := w.tx.beginIfWritable(ctx)
-	if fatal != nil {
-		for w.claimNextWrite() != nil { // the transaction cannot begin, so all writes of the batch fail
-		}
+	for fatal != nil && w.next < len(w.batch) { // the transaction cannot begin, so all writes of the batch fail
+		w.claimNextWrite()
 	}
 	for fatal == nil && r != nil {
 		r.err, fatal = w.tx.runWrite(ctx, r, alone || skipSavepoints)
@@ -149,11 +149,21 @@ func (w *sqliteWriter) runBatch(ctx context.Context) {
 			skipSavepoints, w.savepointsLeft = false, transactionsWithSavepoints
 			fatal = w.rerunWithSavepoints(ctx)
 		}
-		if r = nil; fatal == nil && !w.session.separatesWrites {
+		for r = nil; r == nil && fatal == nil && w.nextWriteMayJoin(); {
 			r = w.claimNextWrite()
 		}
 	}
 	w.finishTransaction(ctx, fatal)
+}
+
+// nextWriteMayJoin reports whether the batch has another write that may follow the open transaction's. The caller of BeginTx holds the write
+// lock, and expects all earlier writes to be committed if it reads through the *sql.DB.
+func (w *sqliteWriter) nextWriteMayJoin() bool {
+	if w.next == len(w.batch) || w.session.separatesWrites {
+		return false
+	}
+	next := w.batch[w.next]
+	return next.Origin != sqldriver.FromBeginTx || next.db.sharesCommits
 }
 
 // transactionsWithSavepoints is how many transactions use savepoints after a write has failed in a transaction without them.
@@ -184,20 +194,17 @@ func (w *sqliteWriter) rerunWithSavepoints(ctx context.Context) (fatal error) {
 	return fatal
 }
 
-// claimNextWrite takes the next write from the batch, and adds it to w.running. It skips writes whose callers have stopped waiting, and
-// returns nil at the end of the batch.
+// claimNextWrite takes the next write from the batch, and adds it to w.running. It returns nil if the write's caller has stopped waiting.
 func (w *sqliteWriter) claimNextWrite() *writeRequest {
-	for w.next < len(w.batch) {
-		r := w.batch[w.next]
-		w.batch[w.next] = nil
-		w.next++
-		if r.tryClaimForWriter() {
-			r.sqliteSession, r.isFirst = &w.session, len(w.running) == 0
-			w.running = append(w.running, r)
-			return r
-		}
+	r := w.batch[w.next]
+	w.batch[w.next] = nil
+	w.next++
+	if !r.tryClaimForWriter() {
+		return nil
 	}
-	return nil
+	r.sqliteSession, r.isFirst = &w.session, len(w.running) == 0
+	w.running = append(w.running, r)
+	return r
 }
 
 // requeueLostWrites is called when one write has failed the whole transaction. It queues the writes without an error of their own again,

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/jackc/pgx/v5/pgtype"
 )
 
 const (
@@ -172,14 +174,19 @@ type readBatch struct {
 var (
 	// commitAndChain begins the next transaction with the same isolation level and read-only mode.
 	commitAndChain = newInternalStatement("COMMIT AND CHAIN")
-	selectClock    = newInternalStatement("SELECT date_part('epoch', clock_timestamp())")
+	selectClock    = withBinaryResult(newInternalStatement("SELECT clock_timestamp()"))
 )
+
+func withBinaryResult(s *statement) *statement {
+	s.resultFormats = []int16{pgtype.BinaryFormatCode}
+	return s
+}
 
 // send runs the reads on c, and releases c. It returns how long they took by the server's clock, which leaves out the network and this
 // node's load.
 func (b *readBatch) send(c *conn) (work time.Duration, err error) {
 	s := &Session{pool: c.pool, sessionConfig: b.config, conn: c, argumentEncoder: argumentEncoder{types: c.pgx.TypeMap()}}
-	var began, ended float64
+	var began, ended pgtype.Timestamptz
 	first := &pipelineStep{statement: selectClock, onRow: func(scan func(...any) error) error { return scan(&began) }}
 	last := &pipelineStep{statement: selectClock, onRow: func(scan func(...any) error) error { return scan(&ended) }}
 	steps := append(make([]*pipelineStep, 0, 2*len(b.reads)+1), first)
@@ -195,5 +202,5 @@ func (b *readBatch) send(c *conn) (work time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), max(batchCancelDelay, b.timeout))
 	defer cancel()
 	err = s.execute(ctx, append(steps, last)...)
-	return time.Duration((ended - began) * float64(time.Second)), cmp.Or(err, first.rowErr, last.rowErr)
+	return ended.Time.Sub(began.Time), cmp.Or(err, first.rowErr, last.rowErr)
 }

@@ -19,6 +19,8 @@ type callQueue struct {
 	run func(first *queuedHandlerCall)
 	// goroutines lets the consumer wait for the workers.
 	goroutines *wake.InFlight
+	// startDelay is for how long a short queue waits for a running worker, before another starts. It may be 0.
+	startDelay time.Duration
 
 	mu                  sync.Mutex
 	waiting             []*queuedHandlerCall
@@ -27,7 +29,14 @@ type callQueue struct {
 
 // submit queues a call, and waits for its result.
 func (q *callQueue) submit(ctx context.Context, call *queuedHandlerCall) error {
-	q.update(func() { q.waiting = append(q.waiting, call) })
+	q.update(func() {
+		q.waiting = append(q.waiting, call)
+		call.needsWorker = q.startDelay == 0
+	})
+	if q.startDelay > 0 {
+		timer := time.AfterFunc(q.startDelay, func() { q.update(func() { call.needsWorker = true }) })
+		defer timer.Stop()
+	}
 	select {
 	case err := <-call.done:
 		return err
@@ -47,7 +56,7 @@ func (q *callQueue) update(change func()) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	change()
-	for len(q.waiting) > 0 && q.workers < q.maxWorkers {
+	for q.shouldStartWorker() {
 		first := q.take(1)[0]
 		q.workers++
 		q.goroutines.Begin() // it is never closed
@@ -57,6 +66,16 @@ func (q *callQueue) update(change func()) {
 			q.run(first)
 		}()
 	}
+}
+
+// callsPerWorker is how many calls may wait for each worker in a short queue.
+const callsPerWorker = 4
+
+func (q *callQueue) shouldStartWorker() bool {
+	if len(q.waiting) == 0 || q.workers >= q.maxWorkers {
+		return false
+	}
+	return q.waiting[0].needsWorker || len(q.waiting) > callsPerWorker*q.workers
 }
 
 // take removes and returns up to limit calls. The caller holds mu.

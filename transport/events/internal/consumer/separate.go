@@ -11,6 +11,9 @@ import (
 // maxChainTime is for how long a chain of handlers keeps its connection, for which others may be waiting.
 const maxChainTime = 50 * time.Millisecond
 
+// maxChainWait is for how long a handler waits to join a chain. The first receipt of a new chain needs a round trip of its own.
+const maxChainWait = 20 * time.Millisecond
+
 var errGoexit = errors.New("the handler has ended its goroutine")
 
 // separateWriter runs each handler in a transaction of its own.
@@ -35,6 +38,9 @@ func newSeparateWriter(cfg *Config, goroutines *wake.InFlight) *separateWriter {
 		w.concurrency /= 2
 	}
 	w.queue = callQueue{run: w.run, goroutines: goroutines, maxWorkers: w.concurrency}
+	if w.chaining != nil {
+		w.queue.startDelay = maxChainWait
+	}
 	return w
 }
 

@@ -40,6 +40,8 @@ type queuedHandlerCall struct {
 	// mayShare is true if the call may run in a batch.
 	mayShare bool
 	done     chan error
+	// needsWorker is true once callQueue.startDelay has passed. The queue's mu guards it.
+	needsWorker bool
 	// successors are the calls for the next events of the same key. They can run only in the batch of this call.
 	successors []*queuedHandlerCall
 }
