@@ -52,10 +52,19 @@ func Isolation(level sql.IsolationLevel) fx.Option {
 	return wiring.Invoke(func(db *storage.DB) error { return db.SetIsolation(level) })
 }
 
-// SharedCommits lets the event handlers and the storage.ExecOne writes of a module with [Database] or [Adopt] share transactions, so that
-// a busy event key is not limited to one event for each commit. In return, they share now() and locks, a write's error may arrive late,
-// and a function may run again because another has failed. A handler must not change the session, or read outside its transaction what
-// an earlier event wrote.
+// SharedCommits lets concurrent work of a module share transactions, so that a busy event key is not limited to one event for each commit.
+// It covers the event handlers, and the transactions that do nothing but call storage.ExecOne and publish events. You give up the following:
+//
+//   - A function may run again although it has succeeded, because another has failed. It must change nothing outside its transaction.
+//   - A handler may begin before the earlier events of its key are committed. It sees their writes only through its own context. On
+//     SQLite, a transaction from BeginTx may also begin before earlier writes are committed.
+//   - A handler's INSERT, UPDATE or DELETE may return nil before it has run. If it then fails, the handler runs again and gets the error.
+//   - The work shares now(), the transaction's ID, deferred checks, and settings that SQL functions make. It also shares locks, and so can
+//     deadlock with transactions that lock in a fixed order.
+//   - A handler's SET, set_config, temporary tables and session locks are refused.
+//   - Handlers run one after another. On PostgreSQL, those that read may get slower.
+//
+// The part also covers the handlers that [Module.With] adds. The modules order and user declare it.
 func SharedCommits() fx.Option { return kernel.SharedCommits() }
 
 // ReplyTable makes the module's *idempotency.Store use a table that the module's own migrations have created, with the columns of

@@ -19,7 +19,8 @@ import (
 // parameters are like those of a constructor, so it can be a method such as (*service).orderPlaced.
 //
 // handle runs in a transaction of the module's database, and its changes take effect exactly once. It cannot call other modules. Several
-// functions for one topic run in the order of the parts, in one transaction.
+// functions for one topic run in the order of the parts, in one transaction. Without [SharedCommits], no other event shares that transaction,
+// and handle runs again only after its own failure, a conflict or a crash.
 //
 // Outside of [Subscribe], all functions of On belong to the subscriber <module>.events, which gets the events with the same event key in
 // order. So that order also holds across topics, and renaming a function loses no events. But a slow event delays the others of its batch.

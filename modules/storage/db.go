@@ -277,7 +277,7 @@ func (d *DB) submit(ctx context.Context, r *writeRequest) (reusable bool, err er
 	}
 	defer d.inFlight.End()
 	d.metrics.markModuleUsed(ctx)
-	r.db, r.runsTwice = d, d.transactsTwice && (r.Origin == sqldriver.FromTransact || writeflag.LikeTransact.IsSet(ctx))
+	r.db, r.runsTwice = d, d.transactsTwice && (r.Origin == sqldriver.FromTransact || writeflag.RunsTwiceInTests.IsSet(ctx))
 	if tracedetail.Wanted(ctx) {
 		span := tracedetail.Start(ctx, tracedetail.Transaction, d.module)
 		defer func() { tracedetail.End(span, err) }()

@@ -133,3 +133,8 @@ func Remembered(dataDir, module string) (storeID string, err error) {
 //
 // Deprecated: Use [ExecOne] to save round trips.
 func MayRepeat(*DB) {}
+
+// MayRepeat does nothing, and returns q.
+//
+// Deprecated: A write function does not run again for the failure of another.
+func (q *Queries[Q]) MayRepeat() *Queries[Q] { return q }

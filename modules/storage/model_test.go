@@ -46,9 +46,6 @@ func TestWritersAgainstModel(t *testing.T) {
 		for round := range rapid.IntRange(1, 2).Draw(r, "rounds") {
 			writers := rapid.SliceOfN(rapid.SliceOfN(rapid.Custom(drawPlan), 1, 4), 1, 8).Draw(r, "writers")
 			s := newStore(t, p)
-			if rapid.Bool().Draw(r, "may repeat") {
-				s.MayRepeat()
-			}
 			require.NoError(r, s.Open(t.Context()))
 			for id, body := range runPlans(r, t.Context(), s, round, writers) {
 				require.NotContains(r, want, id)

@@ -113,7 +113,10 @@ func newPostgresEngine(d *DB, p Params) *postgresEngine {
 	e.setup = postgresSchemaSetup{schema: schema, pools: &e.pools, store: &d.store, log: p.Log, program: p.Server.Program, joining: p.Server.Joining}
 	e.lease = schemaLease{schema: schema, pools: &e.pools, id: e.id, node: p.Node}
 	e.retrier.metric = d.metrics.retries
-	e.writer = postgresWriter{module: p.Module, pools: &e.pools, lease: &e.lease, retrier: &e.retrier, metrics: d.metrics, turns: newRetryTurns()}
+	for i := range e.retrier.turns {
+		e.retrier.turns[i] = make(chan struct{}, 1)
+	}
+	e.writer = postgresWriter{module: p.Module, pools: &e.pools, lease: &e.lease, retrier: &e.retrier, metrics: d.metrics}
 	e.writer.trial = trialRunner{schema: schema, pools: &e.pools, rewindsSequences: p.Testing}
 	e.writer.createWriteSessions(p.Server.Writers)
 	return e
@@ -245,9 +248,9 @@ func (e *postgresEngine) read(ctx context.Context, work func(context.Context) er
 		err := work(recordingCtx)
 		return attributeError(err, recorder.Err())
 	}
-	err := e.retrier.run(ctx, read)
+	err := e.retrier.run(ctx, "", read)
 	if postgres.KindOf(err) == postgres.Unavailable && postgres.WasConnected(err) {
-		err = e.retrier.run(ctx, read)
+		err = e.retrier.run(ctx, "", read)
 	}
 	return err
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"holon/modules/storage/internal/pgdriver"
@@ -22,7 +22,7 @@ const (
 	// transaction.
 	maxGroupAttempts = 4
 	// groupTimeout limits the time for the statements of a group, because one slow statement delays all writes behind it. After that
-	// time, the writes of the group and those behind it are sent alone.
+	// time, the writes of the group are sent alone.
 	groupTimeout = 250 * time.Millisecond
 )
 
@@ -43,109 +43,73 @@ type groupCommitter struct {
 	// commitSession commits the session's transaction, provided that this node's lease on the schema is still valid. It is set to
 	// postgresWriter.commit.
 	commitSession func(ctx context.Context, session *pgdriver.Session, last []pgdriver.CommitStatement, writes int) error
-	running       sync.WaitGroup
 	// timeout is groupTimeout, except in tests.
 	timeout time.Duration
 
-	mu      sync.Mutex
-	waiting []*pendingWrite
-	// senders is the number of goroutines that are committing groups of writes. mu guards waiting and all fields below it.
-	senders int
+	// waiting passes a write to a sender: a caller that commits a group. firstSender and secondSender have an element while they exist.
+	waiting                   chan *pendingWrite
+	firstSender, secondSender chan struct{}
 	// maxGroupSize is the current limit of writes in one transaction. A conflict or a lock timeout halves the limit. Any other outcome
 	// adds 1, up to maxBatchSize.
-	maxGroupSize int
+	maxGroupSize atomic.Int32
 }
 
 // pendingWrite is a write that waits to be committed in one transaction with other writes. Its function has returned, and its SQL
 // statements are buffered but not yet sent.
 type pendingWrite struct {
-	statements       *pgdriver.DelayedStatements
+	statements       pgdriver.DelayedStatements
 	commitStatements []pgdriver.CommitStatement
-	queuedAt         time.Time
 	done             chan error
 }
 
-// commit queues the buffered statements of one write, and waits until they are committed together with other writes.
-// All callers must pass the same options. If ctx ends while the write is still queued, the write is withdrawn.
-func (g *groupCommitter) commit(ctx context.Context, o pgdriver.TxOptions, buffered *pgdriver.DelayedStatements, commitStatements []pgdriver.CommitStatement) error {
-	w := &pendingWrite{statements: buffered, commitStatements: commitStatements, queuedAt: time.Now(), done: make(chan error, 1)}
-	g.mu.Lock()
-	g.waiting = append(g.waiting, w)
-	if g.senders < g.maxConcurrentCommits() {
-		g.senders++
-		g.running.Go(func() { g.commitWaitingWrites(o) })
+// commit waits until the buffered statements of one write are committed together with other writes. All callers must pass the same
+// options. If ctx ends while the write still waits for a group, the write is withdrawn.
+func (g *groupCommitter) commit(ctx context.Context, o pgdriver.TxOptions, buffered pgdriver.DelayedStatements, commitStatements []pgdriver.CommitStatement) error {
+	w := &pendingWrite{statements: buffered, commitStatements: commitStatements, done: make(chan error, 1)}
+	secondSender := g.secondSender
+	if g.maxGroupSize.Load() < maxBatchSize { // the node's own groups may be conflicting with each other
+		secondSender = nil
 	}
-	g.mu.Unlock()
 	select {
-	case err := <-w.done:
-		return err
+	case g.waiting <- w:
+	case g.firstSender <- struct{}{}:
+		g.send(ctx, o, w)
+		<-g.firstSender
+	case secondSender <- struct{}{}:
+		g.send(ctx, o, w)
+		<-secondSender
+	case <-time.After(retryTimeout):
+		return pgdriver.ErrNoFreeConn
 	case <-ctx.Done():
-	}
-	g.mu.Lock()
-	at := slices.Index(g.waiting, w)
-	if at >= 0 {
-		g.waiting = slices.Delete(g.waiting, at, at+1)
-	}
-	g.mu.Unlock()
-	if at >= 0 {
 		return writeNotBegunError(g.module, ctx.Err())
 	}
 	return <-w.done
 }
 
-// maxConcurrentCommits returns how many goroutines may commit groups of writes at once. After a conflict the limit is 1, because this
-// node's own transactions may be conflicting with each other. It stays 1 until maxGroupSize has grown back to maxBatchSize. The caller
-// holds mu.
-func (g *groupCommitter) maxConcurrentCommits() int {
-	if g.maxGroupSize < maxBatchSize {
-		return 1
-	}
-	return maxConcurrentGroups
-}
-
-// commitWaitingWrites is a goroutine that commits the waiting writes, one group per transaction, until none are left.
-func (g *groupCommitter) commitWaitingWrites(o pgdriver.TxOptions) {
-	ctx := context.Background() // the server limits the duration of each statement
-	for g.shouldCommitNextGroup() {
-		var group []*pendingWrite
-		err := withSession(ctx, g.pools.grouping, func(session *pgdriver.Session) (err error) {
-			session.Begin(o)
-			err = session.AcquireConn(ctx) // more writes can arrive while this waits for a connection
-			if group = g.dequeueWriteGroup(); err == nil && len(group) > 0 {
-				group, err = g.commitGroup(ctx, session, o, group)
-			}
-			return err
-		})
-		for _, w := range group {
-			w.done <- err
+// send commits the writes of group together with those that are waiting, and passes each its result.
+func (g *groupCommitter) send(ctx context.Context, o pgdriver.TxOptions, group ...*pendingWrite) {
+	err := withSession(ctx, g.pools.grouping, func(session *pgdriver.Session) error {
+		session.Begin(o)
+		err := session.AcquireConn(ctx) // more writes can arrive while this waits for a connection
+		if ctx.Err() != nil {
+			return writeNotBegunError(g.module, ctx.Err())
 		}
+		for more := true; more && len(group) < int(g.maxGroupSize.Load()); {
+			select {
+			case w := <-g.waiting:
+				group = append(group, w)
+			default:
+				more = false
+			}
+		}
+		if err == nil {
+			group, err = g.commitGroup(context.WithoutCancel(ctx), session, o, group)
+		}
+		return err
+	})
+	for _, w := range group {
+		w.done <- err
 	}
-}
-
-// shouldCommitNextGroup reports whether the calling goroutine should commit another group of writes. If not, the goroutine is no
-// longer counted in senders, and must exit.
-func (g *groupCommitter) shouldCommitNextGroup() bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if len(g.waiting) == 0 || g.senders > g.maxConcurrentCommits() {
-		g.senders--
-		return false
-	}
-	return true
-}
-
-// dequeueWriteGroup removes from the queue the writes to commit in the next transaction. Writes that have waited longer than retryTimeout get
-// an error instead.
-func (g *groupCommitter) dequeueWriteGroup() []*pendingWrite {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for len(g.waiting) > 0 && time.Since(g.waiting[0].queuedAt) > retryTimeout {
-		g.waiting[0].done <- pgdriver.ErrNoFreeConn
-		g.waiting = g.waiting[1:]
-	}
-	group := slices.Clone(g.waiting[:min(len(g.waiting), g.maxGroupSize)])
-	g.waiting = slices.Delete(g.waiting, 0, len(group))
-	return group
 }
 
 // commitGroup sends the buffered statements of several writes, and commits them in one transaction. It returns the writes whose
@@ -161,13 +125,19 @@ func (g *groupCommitter) commitGroup(ctx context.Context, session *pgdriver.Sess
 			session.AttachDelayedStatements(w.statements)
 			commitStatements = append(commitStatements, w.commitStatements...)
 		}
-		err := g.flush(ctx, session)
-		flushed := err == nil
+		limited, cancel := context.WithTimeout(ctx, g.timeout)
+		err := session.Flush(limited)
+		flushed, timedOut := err == nil, limited.Err() != nil
+		cancel()
 		if flushed {
 			err = g.commitSession(ctx, session, commitStatements, len(group))
 		}
 		kind := postgres.KindOf(err)
-		g.adjustGroupSize(kind == postgres.Conflict || kind == postgres.Busy)
+		if size := g.maxGroupSize.Load(); kind == postgres.Conflict || kind == postgres.Busy {
+			g.maxGroupSize.Store(max(size/2, 1))
+		} else {
+			g.maxGroupSize.Store(min(size+1, maxBatchSize))
+		}
 		if _, unknown := errors.AsType[*unconfirmedCommitError](err); err == nil || unknown {
 			return group, err
 		}
@@ -175,7 +145,7 @@ func (g *groupCommitter) commitGroup(ctx context.Context, session *pgdriver.Sess
 			return group, err
 		} else if flushed {
 			return group, errGroupNotCommitted
-		} else if rollbackErr != nil || errors.Is(err, errSendAlone) {
+		} else if rollbackErr != nil || timedOut {
 			break
 		}
 		if kind != postgres.Conflict {
@@ -189,32 +159,4 @@ func (g *groupCommitter) commitGroup(ctx context.Context, session *pgdriver.Sess
 		}
 	}
 	return group, errSendAlone
-}
-
-// flush sends the statements of a group. It returns errSendAlone if they are slow.
-func (g *groupCommitter) flush(ctx context.Context, session *pgdriver.Session) error {
-	ctx, cancel := context.WithTimeout(ctx, g.timeout)
-	defer cancel()
-	if err := session.Flush(ctx); err == nil || ctx.Err() == nil {
-		return err
-	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for _, w := range g.waiting {
-		w.done <- errSendAlone
-	}
-	g.waiting = nil
-	return errSendAlone
-}
-
-// adjustGroupSize sets how many writes later transactions may combine. It halves the limit after a conflict or a lock timeout, and
-// otherwise adds 1, up to maxBatchSize.
-func (g *groupCommitter) adjustGroupSize(hadConflict bool) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if hadConflict {
-		g.maxGroupSize = max(g.maxGroupSize/2, 1)
-	} else {
-		g.maxGroupSize = min(g.maxGroupSize+1, maxBatchSize)
-	}
 }

@@ -28,14 +28,9 @@ func sharingParams(t *testing.T, address string) storage.Params {
 	return p
 }
 
-// openRepeatingStore opens a store whose write functions may repeat.
-func openRepeatingStore(t *testing.T, address string) store {
+func openSharingStore(t *testing.T, address string) store {
 	t.Helper()
-	s := newStore(t, sharingParams(t, address))
-	s.MayRepeat()
-	require.NoError(t, s.Open(t.Context()))
-	t.Cleanup(func() { require.NoError(t, s.Close(context.WithoutCancel(t.Context()))) })
-	return s
+	return openStore(t, sharingParams(t, address))
 }
 
 // changed runs a statement and returns how many rows it has changed.
@@ -97,7 +92,7 @@ func TestOutcomesAreTrue(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	direct := postgrestest.Database(t)
-	nodes := []store{openRepeatingStore(t, direct), openRepeatingStore(t, postgrestest.Pooler(t, direct, "transaction"))}
+	nodes := []store{openSharingStore(t, direct), openSharingStore(t, postgrestest.Pooler(t, direct, "transaction"))}
 	// Each way returns by how many notes it has changed the table.
 	ways := []func(ctx context.Context, s store, q *notes, id string) (int64, error){
 		func(ctx context.Context, s store, _ *notes, id string) (int64, error) {
@@ -171,7 +166,7 @@ func TestOutcomesAreTrue(t *testing.T) {
 func TestArgumentsAreCopied(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	s := openRepeatingStore(t, postgrestest.Database(t))
+	s := openSharingStore(t, postgrestest.Database(t))
 	require.NoError(t, s.Write(t.Context(), func(ctx context.Context, q *notes) (err error) {
 		for id := []byte("a"); id[0] < 'c' && err == nil; id[0]++ {
 			err = s.execOne(ctx, `INSERT INTO notes VALUES (convert_from($1, 'UTF8'), '')`, id)
@@ -186,7 +181,7 @@ func TestWriteThatWaitsForALock(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	address := postgrestest.Database(t)
-	s := openRepeatingStore(t, address)
+	s := openSharingStore(t, address)
 	other := sharingParams(t, address).Server.Database.Open(postgres.SessionOptions{Schema: "order", Loose: true}, 1)
 	defer func() { require.NoError(t, other.Close()) }()
 	tx, err := other.BeginTx(t.Context(), nil)
@@ -213,7 +208,7 @@ func TestWriteThatWaitsForALock(t *testing.T) {
 func TestCommitStatements(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	s := openRepeatingStore(t, postgrestest.Database(t))
+	s := openStore(t, postgresParams(t, postgrestest.Database(t)))
 	require.NoError(t, s.insert(t.Context(), "last", ""))
 	want := map[string]string{}
 	var all sync.WaitGroup
@@ -251,7 +246,7 @@ func TestSlowWritesStallNobody(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	address := postgrestest.Database(t)
-	s := openRepeatingStore(t, address)
+	s := openSharingStore(t, address)
 	const slow = `INSERT INTO notes SELECT $1, count(*) FROM (SELECT generate_series(1, $2::bigint)) AS n`
 	require.NoError(t, errors.Join(s.execOne(t.Context(), slow, "quick", 1), s.execOne(t.Context(), insertNew, "first")))
 	ctx, cancel := context.WithCancel(t.Context())

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"hash/crc32"
 	"math/rand/v2"
 	"strings"
 	"sync"
@@ -89,31 +90,49 @@ type conflictRetrier struct {
 	metric prometheus.Counter
 	// retries counts the retried transactions for DB.Stats, which cannot read the Prometheus counter.
 	retries atomic.Int64
+	// turns has an element while a single statement is retried, at the hash of its SQL.
+	turns [64]chan struct{}
 }
 
+// maxTurnWait limits the wait for a turn, because the statement ahead may be waiting for the lock of another row.
+const maxTurnWait = time.Second
+
 // run calls work until it ends without a conflict, or until retryDeadline. It never repeats a commit whose outcome is unknown.
-func (r *conflictRetrier) run(ctx context.Context, work func() error) error {
+//
+// statement is empty unless work is that single write. Its retries then take turns instead of pausing. Above READ COMMITTED, each commit of
+// a busy row aborts all statements that wait for the row. If they retried together, they would abort each other again.
+func (r *conflictRetrier) run(ctx context.Context, statement string, work func() error) error {
+	var turn chan struct{}
+	if statement != "" {
+		turn = r.turns[crc32.ChecksumIEEE([]byte(statement))%uint32(len(r.turns))]
+	}
 	deadline := retryDeadline(ctx)
-	for attempt := 0; ; attempt++ {
+	for attempt, hasTurn := 0, false; ; attempt++ {
 		err := work()
-		if err == nil {
-			return nil
+		if _, unknown := errors.AsType[*unconfirmedCommitError](err); unknown || postgres.KindOf(err) != postgres.Conflict {
+			return err
 		}
 		pause := conflictBackoff.Delay(attempt)
 		wait := pause/2 + rand.N(pause)
-		if !isRetryableConflict(err) || time.Now().Add(wait).After(deadline) || ctx.Err() != nil {
+		if time.Now().Add(wait).After(deadline) || ctx.Err() != nil {
 			return err
 		}
 		r.countRetry()
-		if wake.Sleep(ctx, wait) != nil {
+		if hasTurn {
+			continue
+		}
+		if turn != nil {
+			wait = maxTurnWait
+		}
+		select {
+		case turn <- struct{}{}:
+			hasTurn = true
+			defer func() { <-turn }()
+		case <-time.After(wait):
+		case <-ctx.Done():
 			return err
 		}
 	}
-}
-
-func isRetryableConflict(err error) bool {
-	_, isOutcomeUnknown := errors.AsType[*unconfirmedCommitError](err)
-	return !isOutcomeUnknown && postgres.KindOf(err) == postgres.Conflict
 }
 
 func (r *conflictRetrier) countRetry() {

@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"holon/modules/storage/internal/pgdriver"
-	"holon/modules/storage/internal/sqldriver"
 	"holon/modules/storage/internal/txchain"
 	"holon/modules/storage/internal/writeflag"
 	"holon/modules/storage/postgres"
@@ -65,7 +64,6 @@ type postgresWriter struct {
 	jobSessions *semaphore.Weighted
 	groups      groupCommitter
 	trial       trialRunner
-	turns       *retryTurns
 }
 
 // writeSession is a PostgreSQL session on which one write function runs at a time. Each session has its own prepared queries, and index
@@ -96,7 +94,11 @@ func (w *postgresWriter) createWriteSessions(maxWriters int) {
 	for i := range w.slots {
 		w.slots[i] = &writeSession{index: i}
 	}
-	w.groups = groupCommitter{module: w.module, pools: w.pools, commitSession: w.commit, maxGroupSize: maxBatchSize, timeout: groupTimeout}
+	w.groups = groupCommitter{
+		module: w.module, pools: w.pools, commitSession: w.commit, timeout: groupTimeout,
+		waiting: make(chan *pendingWrite), firstSender: make(chan struct{}, 1), secondSender: make(chan struct{}, 1),
+	}
+	w.groups.maxGroupSize.Store(maxBatchSize)
 }
 
 // connect opens the database sessions for write functions, and returns them in the order of w.slots.
@@ -113,9 +115,8 @@ func (w *postgresWriter) connect(ctx context.Context) (conns []DBTX, err error) 
 	return conns, nil
 }
 
-// disconnect waits for the commits that are in flight, and closes the sessions for writing. No write function may be running.
+// disconnect closes the sessions for writing. No write may be running.
 func (w *postgresWriter) disconnect() (err error) {
-	w.groups.running.Wait()
 	for _, slot := range w.slots {
 		if slot.conn != nil {
 			err, slot.conn = errors.Join(err, slot.conn.Close()), nil
@@ -135,7 +136,7 @@ func (w *postgresWriter) write(ctx context.Context, r *writeRequest) error {
 		if r.runsOnlyOnce() {
 			return w.attemptWrite(ctx, r)
 		}
-		return w.retrier.run(ctx, func() error { return w.attemptInTurn(ctx, r) })
+		return w.retrier.run(ctx, r.Statement, func() error { return w.attemptWrite(ctx, r) })
 	}
 	var err error
 	if r.runsTwice {
@@ -160,18 +161,6 @@ func (w *postgresWriter) write(ctx context.Context, r *writeRequest) error {
 	r.runAfterCommitCallbacks()
 	r.err = nil
 	return err
-}
-
-// attemptInTurn calls attemptWrite. If a single statement has a conflict, it tries again when it is that statement's turn.
-func (w *postgresWriter) attemptInTurn(ctx context.Context, r *writeRequest) error {
-	err := w.attemptWrite(ctx, r)
-	if r.Statement == "" || !isRetryableConflict(err) {
-		return err
-	}
-	return w.turns.retry(ctx, r.Statement, err, func() error {
-		w.retrier.countRetry()
-		return w.attemptWrite(ctx, r)
-	})
 }
 
 // attemptWrite runs a write, and repeats it in two cases:
@@ -207,7 +196,7 @@ func (w *postgresWriter) runAndCommit(ctx context.Context, r *writeRequest) erro
 		return err
 	}
 	o := txOptionsFor(ctx, r)
-	var held *pgdriver.DelayedStatements
+	var held pgdriver.DelayedStatements
 	err := w.withTransaction(ctx, r, o, func(slot *writeSession) (err error) {
 		held, err = w.runWriteFunction(ctx, r, slot)
 		return err
@@ -232,7 +221,7 @@ func (w *postgresWriter) runAndCommit(ctx context.Context, r *writeRequest) erro
 func txOptionsFor(ctx context.Context, r *writeRequest) pgdriver.TxOptions {
 	o := pgdriver.TxOptions{Level: r.isolation(ctx), MayDelay: r.mayDelay, HasOneStatement: r.commitsWithStatement()}
 	o.LocksEarly = !isFreeing(ctx) && r.Statement == "" // a single statement publishes no event
-	o.AllowSeqScan = o.Level != sql.LevelSerializable && !isFreeing(ctx) || r.Origin == sqldriver.FromQuery
+	o.AllowSeqScan = o.Level != sql.LevelSerializable && !isFreeing(ctx)
 	if pgdriver.PinOf(ctx) != nil { // the session has the module's level, unless its caller has set another
 		o.Level, o.AllowSeqScan = r.Level, true
 	}
@@ -269,8 +258,8 @@ func (w *postgresWriter) withTransaction(ctx context.Context, r *writeRequest, o
 
 // runWriteFunction runs the write function on a session. Normally it then commits or rolls back. If the module shares commits, the driver
 // has delayed all statements and other writes are running, it returns the statements instead, for a commit together with those writes.
-func (w *postgresWriter) runWriteFunction(ctx context.Context, r *writeRequest, slot *writeSession) (held *pgdriver.DelayedStatements, err error) {
-	if !r.mayDelay || !r.mayRepeat && r.Origin != sqldriver.FromTransact { // such a function needs a connection anyway
+func (w *postgresWriter) runWriteFunction(ctx context.Context, r *writeRequest, slot *writeSession) (held pgdriver.DelayedStatements, err error) {
+	if !r.mayDelay { // such a function needs a connection anyway
 		if err := pgdriver.WithSession(slot.conn.Conn, func(session *pgdriver.Session) error { return session.AcquireConn(ctx) }); err != nil {
 			return nil, err
 		}

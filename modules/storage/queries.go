@@ -23,10 +23,8 @@ type Queries[Q any] struct {
 	prepare func(context.Context, DBTX) (Q, error)
 	// readCommitted makes Read use READ COMMITTED instead of SERIALIZABLE on PostgreSQL.
 	readCommitted bool
-	// mayRepeat is set if the write functions can safely run more than once. calls is a pool of reusable *writeCall[Q] values, which
-	// saves an allocation for each write.
-	mayRepeat bool
-	calls     sync.Pool
+	// calls is a pool of reusable *writeCall[Q] values, which saves an allocation for each write.
+	calls sync.Pool
 
 	// Open sets these fields before it accepts any read or write. bound is true once the queries are prepared. writers holds the
 	// prepared queries of each write connection.
@@ -57,14 +55,6 @@ func Bind[Q any](db *DB, prepare func(context.Context, DBTX) (Q, error)) *Querie
 func BindReadCommitted[Q any](db *DB, prepare func(context.Context, DBTX) (Q, error)) *Queries[Q] {
 	q := Bind(db, prepare)
 	q.readCommitted = true
-	return q
-}
-
-// MayRepeat declares that the write functions of these queries can safely run more than once, which makes writes cheaper on SQLite. Such
-// a function must have no effect outside the database, or must reset that effect each time. On PostgreSQL any write function may be
-// repeated anyway. MayRepeat must be called before Open.
-func (q *Queries[Q]) MayRepeat() *Queries[Q] {
-	q.mayRepeat = true
 	return q
 }
 
@@ -168,7 +158,7 @@ func newWriteCall[Q any](q *Queries[Q]) *writeCall[Q] {
 	c := &writeCall[Q]{queries: q}
 	c.done = make(chan struct{}, 1)
 	c.run = c.invoke
-	c.mayRepeat, c.isInternal = q.mayRepeat, q.readCommitted
+	c.isInternal = q.readCommitted
 	return c
 }
 

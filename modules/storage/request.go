@@ -41,9 +41,9 @@ type writeRequest struct {
 	// WriteOptions are zero for a write of bound queries. isInternal is set if those queries are holon's bookkeeping.
 	sqldriver.WriteOptions
 	isInternal bool
-	// mayRepeat lets SQLite run the function again instead of setting a savepoint. mayDelay lets the PostgreSQL driver delay the
-	// statements of ExecOne and holon's own. runsTwice makes the function run once more for a test.
-	mayRepeat, mayDelay, runsTwice bool
+	// mayDelay lets the PostgreSQL driver delay the statements of ExecOne and holon's own. runsTwice makes the function run once more for a
+	// test.
+	mayDelay, runsTwice bool
 	// The caller sets queuedAt. The writer sets begunAt and err before it signals done.
 	queuedAt, begunAt time.Time
 	err               error
@@ -79,16 +79,6 @@ func (r *writeRequest) runsOnlyOnce() bool { return r.Origin == sqldriver.FromBe
 // commitsWithStatement reports whether the write is one statement, whose result cannot make it roll back.
 func (r *writeRequest) commitsWithStatement() bool {
 	return r.Origin == sqldriver.FromStatement || r.Origin == sqldriver.FromQuery
-}
-
-// needsSavepoint reports whether SQLite must not run the function again for another write's failure. The functions of holon's own queries
-// may be repeated, but not the module's code that some of them call.
-func (r *writeRequest) needsSavepoint() bool {
-	if !r.mayRepeat {
-		return true
-	}
-	callsModule := runsEventHandlers(r.ctx) || writeflag.LikeTransact.IsSet(r.ctx)
-	return callsModule && !r.db.sharesCommits
 }
 
 // isolation returns the isolation level of the write's transaction. ctx is the context of the write.
@@ -206,10 +196,8 @@ type transactionRef struct {
 	generation uint64
 }
 
-// RunParts implements the interface Runner of package parts.
-func (t transactionRef) RunParts(ctx context.Context, count, independent int, pipelined bool, run func(i int) error) (undone []int, err error) {
-	return partRunner{t.request, pipelined}.run(ctx, count, independent, run)
-}
+// FlushTallies lets the event log write the tallies before the next event of a key, whose handler may read their rows.
+func (t transactionRef) FlushTallies() error { return t.request.flushTallies() }
 
 // withTransaction returns the context for the next call of r's write function. The context identifies the transaction until that call
 // returns.
@@ -247,9 +235,6 @@ func WithCommit(ctx context.Context, statement postgres.CommitStatement) error {
 	r := writeRequestFromContext(ctx)
 	if r == nil || r.session == nil {
 		return fmt.Errorf("write with a commit: %w", errNoTransaction)
-	}
-	if !writeflag.AnyOrder.IsSet(ctx) { // in a group commit, the statements of other writes would run between this write's statements and this one
-		_ = r.session.withDriverSession((*pgdriver.Session).StopDelayingStatements) // if the session is closed, the commit fails
 	}
 	r.commitStatements = append(r.commitStatements, pgdriver.CommitStatement(statement))
 	return nil

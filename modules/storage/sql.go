@@ -144,7 +144,7 @@ func (s sqlDriverAdapter) NotOpenError() error { return s.db.notOpenError() }
 func (s sqlDriverAdapter) TranslateError(err error) error { return s.db.engine.translateError(err) }
 
 func (s sqlDriverAdapter) RetryConflicts(ctx context.Context, work func() error) error {
-	return s.db.engine.(*postgresEngine).retrier.run(ctx, work)
+	return s.db.engine.(*postgresEngine).retrier.run(ctx, "", work)
 }
 
 func (s sqlDriverAdapter) StatementTimeout() time.Duration {
@@ -183,7 +183,7 @@ func (s sqlDriverAdapter) Join(ctx context.Context) (*sqldriver.StoreTx, error) 
 }
 
 func (s sqlDriverAdapter) Write(ctx context.Context, o sqldriver.WriteOptions, fn func(context.Context) error) error {
-	_, err := s.db.submit(ctx, &writeRequest{WriteOptions: o, run: fn, done: make(chan struct{}, 1), mayRepeat: o.Statement != ""})
+	_, err := s.db.submit(ctx, &writeRequest{WriteOptions: o, run: fn, done: make(chan struct{}, 1)})
 	return err
 }
 

@@ -340,7 +340,7 @@ func postgresLargeResults(t *testing.T, h postgresFixture) {
 	require.NoError(t, err)
 }
 
-// postgresHandlers checks that a handler of a batch whose ExecOne fails is undone alone.
+// postgresHandlers checks that a failed ExecOne rolls back its whole batch of handlers.
 func postgresHandlers(t *testing.T, h postgresFixture) {
 	batchOf := func(handlers ...func(context.Context) error) (batch []*events.Effect) {
 		for _, handle := range handlers {
@@ -352,9 +352,9 @@ func postgresHandlers(t *testing.T, h postgresFixture) {
 		return func(ctx context.Context) error { return h.execOne(ctx, insertNew, id) }
 	}
 	batch := batchOf(claim("a"), claim("a"), claim("b"))
-	require.NoError(t, h.events.Inbox.OnceEach(t.Context(), batch))
-	require.Equal(t, []bool{false, true, false}, []bool{batch[0].Undone, batch[1].Undone, batch[2].Undone})
-	require.Equal(t, errRefused, h.events.Inbox.OnceEach(t.Context(), batch[1:2]))
+	require.Equal(t, errRefused, h.events.Inbox.OnceEach(t.Context(), batch))
+	require.NoError(t, h.events.Inbox.OnceEach(t.Context(), batch[1:]))
+	require.Len(t, h.take(t), 2)
 }
 
 // At each default level, all of a module's work gets that level, and an event that arrives many times at once takes effect once.

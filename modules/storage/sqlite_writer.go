@@ -27,8 +27,7 @@ var errGoexit = errors.New("a write function ended its goroutine")
 //  1. sqliteEngine.submit rejects the write if the disk is full. Otherwise writeQueue.submit queues it, and the caller waits.
 //  2. sqliteWriter.loop takes all queued writes as one batch. It never waits for more writes to arrive.
 //  3. sqliteWriter.runBatch begins a transaction, and sqliteTransaction.runWrite runs each function and flushes its tallies inside a
-//     savepoint. If all writes of the batch may repeat, the writer skips the savepoints, and if one fails, runs the others again with
-//     savepoints.
+//     savepoint.
 //  4. sqliteWriter.finishTransaction commits with one sync, calls the [AfterCommit] functions, and wakes each caller.
 type sqliteWriter struct {
 	queue        *writeQueue
@@ -44,9 +43,6 @@ type sqliteWriter struct {
 	// the open transaction.
 	batch, running []*writeRequest
 	next           int
-	// savepointsLeft is how many more transactions must set a savepoint before each write. The writer normally skips savepoints if it
-	// can. It uses them for a while after a failed write has forced a whole batch to run again.
-	savepointsLeft int
 	beganAt        time.Time
 	drained        bool          // set when loop ends normally, and not by runtime.Goexit
 	stopped        chan struct{} // closed when the queue is closed and all its writes have their results
@@ -137,18 +133,13 @@ func (w *sqliteWriter) runBatch(ctx context.Context) {
 	}
 	// A single write needs no savepoint, because the whole transaction can be rolled back.
 	alone := !w.nextWriteMayJoin()
-	skipSavepoints := !alone && w.canSkipSavepoints(r)
 	w.beganAt = time.Now()
 	fatal := w.tx.beginIfWritable(ctx)
 	for fatal != nil && w.next < len(w.batch) { // the transaction cannot begin, so all writes of the batch fail
 		w.claimNextWrite()
 	}
 	for fatal == nil && r != nil {
-		r.err, fatal = w.tx.runWrite(ctx, r, alone || skipSavepoints)
-		if skipSavepoints && r.err != nil && fatal == nil {
-			skipSavepoints, w.savepointsLeft = false, transactionsWithSavepoints
-			fatal = w.rerunWithSavepoints(ctx)
-		}
+		r.err, fatal = w.tx.runWrite(ctx, r, alone)
 		for r = nil; r == nil && fatal == nil && w.nextWriteMayJoin(); {
 			r = w.claimNextWrite()
 		}
@@ -164,34 +155,6 @@ func (w *sqliteWriter) nextWriteMayJoin() bool {
 	}
 	next := w.batch[w.next]
 	return next.Origin != sqldriver.FromBeginTx || next.db.sharesCommits
-}
-
-// transactionsWithSavepoints is how many transactions use savepoints after a write has failed in a transaction without them.
-const transactionsWithSavepoints = 64
-
-// canSkipSavepoints reports whether the batch of writes can run without a savepoint for each write. A savepoint costs a copy of each
-// page that the write changes. Without savepoints, one failed write makes all writes run again, so all must be safe to repeat. first
-// is the write that was already taken from the batch.
-func (w *sqliteWriter) canSkipSavepoints(first *writeRequest) bool {
-	if w.savepointsLeft > 0 {
-		w.savepointsLeft--
-		return false
-	}
-	return !w.tx.runTwice && !first.needsSavepoint() && !slices.ContainsFunc(w.batch[w.next:], (*writeRequest).needsSavepoint)
-}
-
-// rerunWithSavepoints rolls the transaction back, and runs its writes again in a new one, each with a savepoint. The last
-// write has failed, and keeps its error.
-func (w *sqliteWriter) rerunWithSavepoints(ctx context.Context) (fatal error) {
-	w.tx.rollback(ctx)
-	fatal = w.tx.begin(ctx)
-	for i := 0; fatal == nil && i < len(w.running)-1; i++ {
-		r := w.running[i]
-		r.isFirst = false // an interruption would now fail the later writes too
-		r.resetForRerun()
-		r.err, fatal = w.tx.runWrite(ctx, r, false)
-	}
-	return fatal
 }
 
 // claimNextWrite takes the next write from the batch, and adds it to w.running. It returns nil if the write's caller has stopped waiting.

@@ -20,7 +20,7 @@ type database struct {
 	// qualify adapts a statement with package ownschema. commitSQL holds the statements that are sent with a commit, and
 	// so are not prepared. They are already adapted.
 	qualify   func(statement string) string
-	commitSQL struct{ insertEvent, insertArrivals, insertStaged, probeEvent, deleteDelivered, updateFailed, insertReceipt, insertTimerReceipts string }
+	commitSQL struct{ insertEvent, insertArrivals, insertStaged, probeEvent, deleteDelivered, updateFailed, insertReceipts string }
 	// periodicSQL holds the statements that combiner sends for all modules at once, with the schema's name. Both are nil on SQLite.
 	periodicSQL map[*perEngineSQL]string
 	combiner    periodic.Combiner

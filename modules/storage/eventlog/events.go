@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"holon/modules/storage"
-	"holon/modules/storage/internal/writeflag"
 	"holon/modules/storage/postgres"
 	"holon/transport/events"
 	"holon/transport/tracedetail"
@@ -100,7 +99,7 @@ func (s *eventStore) AppendLast(ctx context.Context, e *events.Event, subscriber
 // lazyEventID if it is not assigned yet.
 func (s *eventStore) appendAtCommit(ctx context.Context, e *events.Event, id any, subscribers []string, committed func([]events.Delivery)) error {
 	var deliveries []events.Delivery
-	err := storage.WithCommit(writeflag.AnyOrder.Set(ctx), postgres.CommitStatement{
+	err := storage.WithCommit(ctx, postgres.CommitStatement{
 		SQL: s.db.commitSQL.insertEvent,
 		Args: []any{id, e.Topic, e.Key, e.Version, e.Schema, e.Time.UnixMicro(), e.Trace, e.Cause, strings.Join(subscribers, ","), e.Data,
 			events.ShardOf(e.Key), e.Timer},

@@ -1,6 +1,7 @@
 package eventlog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,7 +9,6 @@ import (
 	"time"
 
 	"holon/modules/storage"
-	"holon/modules/storage/internal/parts"
 	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/internal/txchain"
 	"holon/modules/storage/internal/writeflag"
@@ -26,13 +26,6 @@ var (
 	insertReceipts = logSQL.addForPostgres(`INSERT INTO inbox (event, subscriber, replay, key, handled_at)
 		SELECT *, $5::bigint FROM unnest($1::text[], $2::text[], $3::text[], $4::text[]) ON CONFLICT DO NOTHING RETURNING event, subscriber, replay`)
 	selectReceipt = logSQL.addForBothEngines(`SELECT EXISTS (SELECT 1 FROM inbox WHERE event IN (?, ?) AND subscriber = ? AND replay IN (?, ?))`)
-)
-
-// PostgreSQL gets these statements together with a commit. They return a row if the event is new, and its timer too.
-const (
-	insertReceiptPostgres = `INSERT INTO inbox (event, subscriber, replay, handled_at, key) VALUES ($1, $2, $3, $4, $5) ON CONFLICT DO NOTHING RETURNING true`
-	insertTimerReceipts   = `WITH added AS (` + insertReceiptPostgres + `)
-		INSERT INTO inbox (event, subscriber, replay, handled_at, key) SELECT $6, $2, $7, $4, '' FROM added ON CONFLICT DO NOTHING RETURNING true`
 )
 
 // timerReplayPrefix distinguishes the inbox rows for fired timers from the rows for events. In a timer's row, the column "replay"
@@ -53,7 +46,7 @@ func (in *inbox) Has(ctx context.Context, r events.Receipt) (bool, error) {
 func (in *inbox) Once(ctx context.Context, r events.Receipt, fn func(context.Context) error) (ran bool, err error) {
 	err = in.db.Write(writeflag.Interruptible.Set(ctx), func(ctx context.Context, q preparedStatements) error {
 		e := &events.Effect{Receipt: r}
-		err := in.addReceipts(ctx, q, []*events.Effect{e})
+		err := in.addReceipts(ctx, q, e)
 		if ran = e.Ran; !ran || err != nil {
 			return err
 		}
@@ -73,16 +66,16 @@ func (in *inbox) OnceInTurn(current *events.Effect, takeNext func() *events.Effe
 		err := in.db.Write(ctx, func(ctx context.Context, q preparedStatements) (err error) {
 			chain.Next = nil
 			if !chain.HasBegun {
-				err = in.addReceipts(ctx, q, []*events.Effect{current})
+				err = in.addReceipts(ctx, q, current)
 			}
-			if err == nil && current.Ran {
-				err = current.Run(contract.WithinTransaction(context.WithoutCancel(current.Context), contract.TransactionOf(ctx)))
+			if err == nil {
+				err = runIfNew(ctx, current)
 			}
 			if err == nil && next == nil {
 				next = takeNext()
 			}
 			if next != nil {
-				chain.Next = in.receiptStatement(next)
+				chain.Next = in.receiptsStatement(next)
 			}
 			return err
 		})
@@ -94,123 +87,120 @@ func (in *inbox) OnceInTurn(current *events.Effect, takeNext func() *events.Effe
 	}
 }
 
-// receiptStatement returns a statement that does the work of addReceipts for one effect.
-func (in *inbox) receiptStatement(e *events.Effect) *pgdriver.CommitStatement {
-	st := &pgdriver.CommitStatement{SQL: in.db.commitSQL.insertReceipt, Args: []any{e.Event, e.Subscriber, e.Replay, in.db.now().UnixMicro(), e.Key}}
-	if e.Timer != "" {
-		st.SQL, st.Args = in.db.commitSQL.insertTimerReceipts, append(st.Args, e.Timer, timerReplayPrefix+e.Replay)
-	}
-	e.Ran = false
-	st.Row = func(scan func(...any) error) error { return scan(&e.Ran) }
-	return st
-}
+// successorTime is for how long a batch starts successors. So slow handlers of one event key do not hold the other keys.
+const successorTime = 50 * time.Millisecond
 
 // OnceEach runs the handlers of several events in order, in one transaction. It skips each event that has been handled before. The
-// first error rolls back the whole transaction, and is returned unchanged. With Effect.Pipelined, a handler may be undone by itself
-// instead. The successors of all effects run last, as far as parts.Runner allows.
+// first error rolls back the whole transaction, and is returned unchanged. The successors of all effects run last, until successorTime.
 func (in *inbox) OnceEach(ctx context.Context, independent []*events.Effect) error {
 	effects := slices.Clip(independent)
 	for _, e := range independent {
 		effects = append(effects, e.Successors...)
 	}
+	var done int
 	err := in.db.Write(writeflag.Priority.Set(writeflag.Interruptible.Set(ctx)), func(ctx context.Context, q preparedStatements) error {
-		if err := in.addReceipts(ctx, q, effects); err != nil {
-			return err
-		}
-		tx := contract.TransactionOf(ctx)
-		run := func(i int) error {
-			// Despite its name, Ran means "this event is new" here: addReceipts has set it before any handler runs. So this skips the
-			// events that were handled before. The field is part of the released API, and cannot be renamed.
-			e := effects[i]
-			if e.Undone = false; !e.Ran {
-				return nil
+		err := in.addReceipts(ctx, q, effects...)
+		began := time.Now()
+		for done = 0; err == nil && done < len(effects); done++ {
+			if done >= len(independent) {
+				if time.Since(began) > successorTime {
+					return removeReceipts(ctx, q, effects[done:])
+				}
+				if err := contract.TransactionOf(ctx).(interface{ FlushTallies() error }).FlushTallies(); err != nil {
+					return err
+				}
 			}
-			return e.Run(contract.WithinTransaction(context.WithoutCancel(e.Context), tx))
+			err = runIfNew(ctx, effects[done])
 		}
-		undone, err := tx.(parts.Runner).RunParts(ctx, len(effects), len(independent), len(effects) > 0 && effects[0].Pipelined, run)
-		if err != nil || len(undone) == 0 {
-			return err
-		}
-		return removeReceipts(ctx, q, effects, undone)
+		return err
 	})
-	for _, e := range effects {
-		for e.SuccessorsDone = 0; err == nil && e.SuccessorsDone < len(e.Successors) && !e.Successors[e.SuccessorsDone].Undone; {
-			e.SuccessorsDone++
-		}
+	if err != nil {
+		return err
 	}
-	return err
+	done -= len(independent)
+	for _, e := range independent {
+		e.SuccessorsDone = min(done, len(e.Successors))
+		done -= e.SuccessorsDone
+	}
+	return nil
 }
 
-// removeReceipts deletes the receipts of the effects with the indexes in undone, and marks those effects as undone. It also marks the
-// effects that were skipped, because one of them may be a duplicate of an event that is now unhandled.
-func removeReceipts(ctx context.Context, q preparedStatements, effects []*events.Effect, undone []int) error {
+// runIfNew runs a handler in the transaction of ctx. Despite its name, Ran means "this event is new" here, because its receipt has set it.
+// The field is part of the released API, and cannot be renamed.
+func runIfNew(ctx context.Context, e *events.Effect) error {
+	if !e.Ran {
+		return nil
+	}
+	handlerCtx := contract.WithinTransaction(context.WithoutCancel(e.Context), contract.TransactionOf(ctx))
+	if e.Pipelined {
+		handlerCtx = writeflag.MayRunLate.Set(handlerCtx)
+	}
+	return e.Run(handlerCtx) //nolint:contextcheck // a handler gets the values of its own event
+}
+
+// removeReceipts deletes the receipts that addReceipts has written for effects.
+func removeReceipts(ctx context.Context, q preparedStatements, effects []*events.Effect) error {
 	var keys [][3]string
-	for i, e := range effects {
-		if e.Undone = !e.Ran; e.Ran && slices.Contains(undone, i) {
-			e.Undone, keys = true, append(keys, [3]string{e.Event, e.Subscriber, e.Replay}, [3]string{e.Timer, e.Subscriber, timerReplayPrefix + e.Replay})
+	for _, e := range effects {
+		if e.Ran {
+			keys = append(keys, receiptKeys(e)...)
 		}
 	}
 	return q.exec(ctx, deleteReceipts, jsonArray(keys))
 }
 
-// addReceipts records in the inbox that events were handled. It must be called inside a write transaction.
-//
-// It sets the field Ran of each new event, meaning that the event's handler should run. For an event that a timer has published, the
-// timer is recorded too, and must also be new.
-func (in *inbox) addReceipts(ctx context.Context, q preparedStatements, effects []*events.Effect) error {
-	add := in.insertReceiptsSQLite
-	if in.db.onPostgres {
-		add = in.insertReceiptsPostgres
+// receiptKeys returns the primary keys of the rows that record an effect. A timer may publish its event twice, so it gets a row too.
+func receiptKeys(e *events.Effect) [][3]string {
+	keys := [][3]string{{e.Event, e.Subscriber, e.Replay}}
+	if e.Timer != "" {
+		keys = append(keys, [3]string{e.Timer, e.Subscriber, timerReplayPrefix + e.Replay})
 	}
-	if err := add(ctx, q, effects); err != nil {
-		return fmt.Errorf("add to the inbox: %w", err)
-	}
-	var timed, timers []*events.Effect
-	for _, e := range effects {
-		if e.Ran && e.Timer != "" {
-			timed = append(timed, e)
-			timers = append(timers, &events.Effect{Receipt: events.Receipt{Subscriber: e.Subscriber, Event: e.Timer, Replay: timerReplayPrefix + e.Replay}})
-		}
-	}
-	if len(timers) == 0 {
-		return nil
-	}
-	err := in.addReceipts(ctx, q, timers)
-	for i, e := range timed {
-		e.Ran = timers[i].Ran
-	}
-	return err
+	return keys
 }
 
-// insertReceiptsSQLite inserts an inbox row for each event, to record that it was handled. It sets the field Ran to true for a new
-// event, and to false for a duplicate.
-func (in *inbox) insertReceiptsSQLite(ctx context.Context, q preparedStatements, effects []*events.Effect) error {
+// addReceipts records in the inbox that events were handled. It must be called inside a write transaction. It sets the field Ran of each
+// effect whose rows are all new, meaning that its handler should run.
+func (in *inbox) addReceipts(ctx context.Context, q preparedStatements, effects ...*events.Effect) error {
+	if in.db.onPostgres {
+		st := in.receiptsStatement(effects...)
+		_, err := queryAll(ctx, q[insertReceipts], func(r rowScanner, _ *struct{}) error { return st.Row(r.Scan) }, st.Args...)
+		return wrapError(err, "add to the inbox")
+	}
 	for _, e := range effects {
-		n, err := q.execRowsAffected(ctx, insertReceipt, e.Event, e.Subscriber, e.Replay, in.db.now().UnixMicro(), e.Key)
-		if e.Ran = n > 0; err != nil {
-			return err
+		e.Ran = true
+		for _, k := range receiptKeys(e) {
+			n, err := q.execRowsAffected(ctx, insertReceipt, k[0], k[1], k[2], in.db.now().UnixMicro(), e.Key)
+			if e.Ran = e.Ran && n > 0; err != nil {
+				return fmt.Errorf("add to the inbox: %w", err)
+			}
 		}
 	}
 	return nil
 }
 
-// insertReceiptsPostgres records a batch of events as handled, with one statement. It sets the field Ran to true for a new event, and
-// to false for a duplicate.
-func (in *inbox) insertReceiptsPostgres(ctx context.Context, q preparedStatements, effects []*events.Effect) error {
+// receiptsStatement returns the statement that does the work of addReceipts on PostgreSQL.
+func (in *inbox) receiptsStatement(effects ...*events.Effect) *pgdriver.CommitStatement {
 	var ids, subscribers, replays, keys []string
-	first := make(map[events.Receipt]*events.Effect, len(effects)) // a batch may contain an event twice
-	for _, e := range slices.Backward(effects) {
-		e.Ran, first[events.Receipt{Subscriber: e.Subscriber, Event: e.Event, Replay: e.Replay}] = false, e
-	}
+	owners, missingRows := make(map[[3]string]*events.Effect), make(map[*events.Effect]int)
 	for _, e := range effects {
-		ids, subscribers, replays, keys = append(ids, e.Event), append(subscribers, e.Subscriber), append(replays, e.Replay), append(keys, e.Key)
+		e.Ran = false
+		for _, k := range receiptKeys(e) {
+			owners[k] = cmp.Or(owners[k], e) // a batch may contain an event twice
+			missingRows[e]++
+			ids, subscribers, replays, keys = append(ids, k[0]), append(subscribers, k[1]), append(replays, k[2]), append(keys, e.Key)
+		}
 	}
-	scan := func(rows rowScanner, r *events.Receipt) error { return rows.Scan(&r.Event, &r.Subscriber, &r.Replay) }
-	added, err := queryAll(ctx, q[insertReceipts], scan, ids, subscribers, replays, keys, in.db.now().UnixMicro())
-	for _, r := range added {
-		first[r].Ran = true
+	onNewRow := func(scan func(...any) error) error {
+		var k [3]string
+		if err := scan(&k[0], &k[1], &k[2]); err != nil {
+			return err
+		}
+		e := owners[k]
+		missingRows[e]--
+		e.Ran = missingRows[e] == 0
+		return nil
 	}
-	return err
+	return &pgdriver.CommitStatement{SQL: in.db.commitSQL.insertReceipts, Args: []any{ids, subscribers, replays, keys, in.db.now().UnixMicro()}, Row: onNewRow}
 }
 
 // Claim reserves the handling of an event for holder, so that no other node runs the same job. The reservation lasts for duration from

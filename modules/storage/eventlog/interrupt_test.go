@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 	"holon/modules/storage/eventlog"
 	"holon/transport/events"
@@ -64,4 +65,45 @@ func TestInterruptedHandlerSparesOtherWrites(t *testing.T) {
 		require.Error(t, <-handled)
 		require.NoError(t, <-written)
 	}
+}
+
+// SQLite syncs handlers together. One whose statement hangs must not cost the handler before it an attempt.
+func TestHangingStatementSparesAnEarlierHandler(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	store, err := storage.New(storage.Params{Module: "till", Dir: t.TempDir(), Log: slog.New(slog.DiscardHandler), Migrations: fstest.MapFS{
+		"00001_counts.sql": {Data: []byte("-- +goose Up\nCREATE TABLE counts (n INTEGER);")},
+	}})
+	require.NoError(t, err)
+	inbox, db := eventlog.New(store).Ports().Inbox, storage.SQL(store)
+	require.NoError(t, store.Open(t.Context()))
+	defer func() { require.NoError(t, store.Close(t.Context())) }()
+
+	enqueue := func(statement string, timeout time.Duration) <-chan error {
+		result, queued := make(chan error, 1), store.Stats().Queued
+		go func() {
+			_, err := inbox.Once(t.Context(), events.Receipt{Event: statement}, func(ctx context.Context) error {
+				ctx, cancel := context.WithTimeout(ctx, timeout)
+				defer cancel()
+				_, err := db.ExecContext(ctx, statement)
+				return err
+			})
+			result <- err
+		}()
+		for store.Stats().Queued == queued {
+			runtime.Gosched()
+		}
+		return result
+	}
+	var quick, endless <-chan error
+	require.NoError(t, storage.Transact(t.Context(), db, func(context.Context) error { // so that both share the next transaction
+		quick = enqueue("INSERT INTO counts VALUES (1)", time.Minute)
+		endless = enqueue("INSERT INTO counts WITH RECURSIVE c(n) AS (SELECT 1 UNION ALL SELECT n+1 FROM c) SELECT n FROM c WHERE n < 0", time.Second)
+		return nil
+	}))
+	require.Error(t, <-endless)
+	require.NoError(t, <-quick)
+	var rows int
+	require.NoError(t, db.QueryRowContext(t.Context(), "SELECT count(*) FROM counts").Scan(&rows))
+	require.Equal(t, 1, rows)
 }

@@ -40,7 +40,7 @@ func New(db *storage.DB) *Log {
 	d.commitSQL.insertEvent, d.commitSQL.insertArrivals = d.qualify(insertEventWithDeliveries.postgres), d.qualify(insertArrivalEvents)
 	d.commitSQL.deleteDelivered, d.commitSQL.updateFailed = d.qualify(deleteDeliveredPostgres), d.qualify(updateFailedPostgres)
 	d.commitSQL.probeEvent, d.commitSQL.insertStaged = d.qualify(probeEvent), d.qualify(insertStaged)
-	d.commitSQL.insertReceipt, d.commitSQL.insertTimerReceipts = d.qualify(insertReceiptPostgres), d.qualify(insertTimerReceipts)
+	d.commitSQL.insertReceipts = d.qualify(insertReceipts.postgres)
 	if d.onPostgres {
 		d.periodicSQL = make(map[*perEngineSQL]string)
 		for _, s := range []*perEngineSQL{upsertHeartbeat, selectLastID, selectHasNoBacklog} {
@@ -60,7 +60,7 @@ func New(db *storage.DB) *Log {
 		timers:    &timerStore{db: d, ids: ids},
 		staging:   &stagingStore{db: d, ids: ids, found: foundStaged},
 	}
-	d.Queries = storage.BindReadCommitted(db, l.prepareStatements).MayRepeat()
+	d.Queries = storage.BindReadCommitted(db, l.prepareStatements)
 	return l
 }
 

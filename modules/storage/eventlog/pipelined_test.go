@@ -26,7 +26,6 @@ func TestPipelinedHandlers(t *testing.T) {
 	db := storage.SQL(m.db)
 	const size = 50
 	var batches int
-	var undone []string
 	// handleBatch returns the number of handler runs and of round trips.
 	handleBatch := func(pipelined bool, handle func(ctx context.Context, id string) error) (runs, trips int, err error) {
 		batches++
@@ -38,11 +37,6 @@ func TestPipelinedHandlers(t *testing.T) {
 		}
 		before := link.RoundTrips()
 		err = m.OnceEach(t.Context(), effects)
-		for _, e := range effects {
-			if e.Undone {
-				undone = append(undone, e.Event)
-			}
-		}
 		return runs, link.RoundTrips() - before, err
 	}
 	const insertOrder = `INSERT INTO orders (id) VALUES ($1)`
@@ -72,30 +66,21 @@ func TestPipelinedHandlers(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, size, runs)
 
-	// Each of these handlers also publishes an event. One fails, and the statement of another does.
-	var committed []string
-	runs, _, err = handleBatch(true, func(ctx context.Context, id string) error {
+	// Each of these handlers also publishes an event, and the statement of one fails.
+	_, _, err = handleBatch(true, func(ctx context.Context, id string) error {
 		require.NoError(t, insertTwo(ctx, id))
-		require.NoError(t, m.Append(ctx, order(created, 1), nil, func([]events.Delivery) { committed = append(committed, id) }))
-		switch id {
-		case "4-7":
-			return errModule
-		case "4-20":
+		require.NoError(t, m.Append(ctx, order(created, 1), nil, func([]events.Delivery) { t.Error("committed", id) }))
+		if id == "4-20" {
 			return m.exec(ctx, insertOrder, id)
 		}
 		return nil
 	})
-	require.NoError(t, err)
-	require.Equal(t, size, runs)
-	require.Equal(t, []string{"4-7", "4-20"}, undone)
-	require.Len(t, committed, size-2)
-	require.NotContains(t, committed, "4-7")
-	require.NotContains(t, committed, "4-20")
-	require.Equal(t, size-2, m.count(t, t.Context(), `SELECT count(*) FROM events`))
-	require.Equal(t, size-2, m.count(t, t.Context(), `SELECT count(*) FROM inbox WHERE event LIKE '4-%'`))
-	require.Equal(t, 2*(size-2), m.count(t, t.Context(), `SELECT count(*) FROM orders WHERE id LIKE '4-%'`))
+	require.True(t, storage.IsUnique(err), err)
+	require.Zero(t, m.count(t, t.Context(), `SELECT count(*) FROM events`))
+	require.Zero(t, m.count(t, t.Context(), `SELECT count(*) FROM inbox WHERE event LIKE '4-%'`))
+	require.Zero(t, m.count(t, t.Context(), `SELECT count(*) FROM orders WHERE id LIKE '4-%'`))
 
-	runs, _, err = handleBatch(true, func(ctx context.Context, id string) error {
+	_, _, err = handleBatch(true, func(ctx context.Context, id string) error {
 		if id != "5-2" {
 			return insertTwo(ctx, id)
 		}
@@ -104,8 +89,7 @@ func TestPipelinedHandlers(t *testing.T) {
 		require.Equal(t, 4, earlier)
 		return insertTwo(ctx, "5-0")
 	})
-	require.True(t, storage.IsUnique(err), "a handler that has read fails the batch: %v", err)
-	require.Equal(t, 3, runs, "no later handler has begun")
+	require.True(t, storage.IsUnique(err), err)
 	require.Zero(t, m.count(t, t.Context(), `SELECT count(*) FROM inbox WHERE event LIKE '5-%'`))
 }
 

@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"holon/modules/storage"
-	"holon/modules/storage/internal/writeflag"
 	"holon/modules/storage/postgres"
 	"holon/transport/events"
 	"holon/transport/wake"
@@ -49,7 +48,7 @@ func (s *stagingStore) Stage(ctx context.Context, e *events.Event) error {
 	if _, err := s.db.Within(ctx); err != nil {
 		return err
 	}
-	err := storage.WithCommit(writeflag.AnyOrder.Set(ctx), postgres.CommitStatement{SQL: s.db.commitSQL.insertStaged,
+	err := storage.WithCommit(ctx, postgres.CommitStatement{SQL: s.db.commitSQL.insertStaged,
 		Args: []any{cmp.Or(e.Timer, s.ids.next()), e.Topic, e.Key, e.Version, e.Schema, e.Time.UnixMicro(), e.Trace, e.Cause, e.Data}})
 	if err != nil {
 		return err

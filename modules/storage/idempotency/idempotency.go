@@ -79,7 +79,7 @@ func Do[Reply any](ctx context.Context, s *Store, operation string, once contrac
 	if requestOf(ctx, once).isTooOld(s.now()) {
 		return findReply[Reply](ctx, s, operation, once)
 	}
-	writeErr := s.queries.Write(writeflag.LikeTransact.Set(ctx), func(ctx context.Context, _ statements) (err error) {
+	writeErr := s.queries.Write(writeflag.RunsTwiceInTests.Set(ctx), func(ctx context.Context, _ statements) (err error) {
 		if reply, err = change(ctx); err != nil || once.Key == "" {
 			return err
 		}

@@ -84,7 +84,7 @@ func NewOnTable(db *storage.DB, table string, log *slog.Logger) *Store {
 			}
 		}
 		return q, err
-	}).MayRepeat()
+	})
 	s := &Store{queries: queries, db: db, readDurable: queries.Read, log: log, now: time.Now, table: table, removedFields: func(reflect.Type) []string { return nil }}
 	s.putSQL, s.claimSQL, s.countClaimsSQL = forTable(putSQL), forTable(claimSQL), forTable(countClaimsSQL)
 	if db.Shared() {

@@ -226,7 +226,7 @@ func (c *conn) send(ctx context.Context, steps []*pipelineStep) *roundTrip {
 			}
 		}
 	}
-	steps = c.state.track(steps, c.jit)
+	steps = c.state.track(c, steps)
 	cleansSession := c.state.isChanged() && c.pin == nil && len(steps) > 0 && steps[len(steps)-1].endsTransaction()
 	if cleansSession {
 		steps = c.state.withCleanup(steps, c.initialSettings)

@@ -9,8 +9,8 @@
 //     of a node share a few connections, although each module has its own schema.
 //   - Behind a pooler such as PgBouncer, nothing depends on the state that an earlier transaction has left on a server session.
 //   - Statements are pipelined. BEGIN and the settings are sent with the first statement. A transaction also holds back the writes
-//     whose callers allow it, and sends them together (transaction.go). A series of held statements can fail without the others
-//     (parts.go). Concurrent executions of a quick query share a round trip (read_batch.go).
+//     whose callers allow it, and sends them together (transaction.go). A COMMIT can travel with a single statement, or with
+//     the start of the next transaction. Concurrent executions of a quick query share a round trip (read_batch.go).
 //
 // pgx's driver ties a session to a connection and sends each statement by itself. So it can neither share a pool among schemas nor pipeline
 // generated code. The cost is a driver to maintain, whose behavior the tests compare with pgx's.
@@ -24,17 +24,19 @@
 // script.go instead.
 //
 // The Pool lends connections (pool.go). In the background it opens them, closes idle ones and detects a failed server
-// (pool_monitor.go). Its dialer finds the host that accepts writes (dial.go). other_clients.go finds the database's other users.
+// (pool_monitor.go). Its dialer finds the host that accepts writes (dial.go).
 //
 // # Keeping callers apart
 //
 // The driver works out each statement's effects beyond its rows (effects.go). It reads them from the text, and asks the catalog about the
-// tables and functions that the text names. When in doubt, it assumes an effect. The effects decide four things:
-//   - A transaction is shared with other callers only if none of its statements has an effect.
-//   - After a statement that may change the server session, holon's own statements get the module's role and search path back. The
-//     session is cleaned at the end of the transaction (session_state.go).
+// tables and functions that the text names (catalog.go). When in doubt, it assumes an effect. The effects decide four things:
+//   - After a statement that may change settings, holon's own statements get the module's role and search path back. If a change may
+//     outlast the transaction, the session is cleaned at its end (session_state.go).
+//   - A transaction that may hold a lock is not replayed ([WithLockReport]).
 //   - A query joins a batch of reads only if it can run a second time unnoticed.
 //   - A query that calls a volatile function which catches errors runs as a write. Other queries are first tried read-only.
+//
+// The catalog also says which statements need no table scan (planner.go).
 //
 // A [Pin] keeps one server session for a caller's sql.Conn (pin.go). That session is cleaned only when the Pin is closed.
 //

@@ -15,6 +15,7 @@ import (
 
 	"holon/modules/modulestest/testenv"
 	"holon/modules/storage/internal/pgdriver"
+	"holon/modules/storage/internal/writeflag"
 	"holon/modules/storage/postgres"
 	"holon/modules/storage/postgres/postgrestest"
 )
@@ -317,9 +318,8 @@ func TestRepeatedStatementsBehindAPooler(t *testing.T) {
 		return pgdriver.WithSession(conn, func(s *pgdriver.Session) error {
 			defer s.End()
 			s.Begin(pgdriver.TxOptions{MayDelay: true})
-			s.BeginPart()
 			for _, divisor := range divisors {
-				_, err := s.Exec(t.Context(), `INSERT INTO t SELECT (generic_plans + custom_plans) / $1 FROM pg_prepared_statements
+				_, err := s.Exec(writeflag.MayRunLate.Set(t.Context()), `INSERT INTO t SELECT (generic_plans + custom_plans) / $1 FROM pg_prepared_statements
 					WHERE statement LIKE 'INSERT%'`, []any{divisor})
 				require.NoError(t, err)
 			}

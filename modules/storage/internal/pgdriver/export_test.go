@@ -6,8 +6,6 @@ import (
 	"time"
 )
 
-var NextSizeLimit = nextSizeLimit
-
 // Batching lets a test control the batches of one query.
 type Batching struct {
 	statement *statement

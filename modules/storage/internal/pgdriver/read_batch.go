@@ -1,23 +1,19 @@
 package pgdriver
 
 import (
-	"cmp"
 	"context"
 	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/jackc/pgx/v5/pgtype"
 )
 
 const (
 	maxBatchSize = 32
-	// batchWork is how long the server should work on one batch. Slower queries gain more from separate connections, which the server
-	// runs in parallel.
-	batchWork = time.Millisecond
 	// batchTimeout is how long reads wait for a batch that was sent. After that, each runs alone.
 	batchTimeout = 25 * time.Millisecond
+	// quickTime is how long a read may take to join batches, and a batch to be followed by larger ones.
+	quickTime = batchTimeout / 2
 	// batchAcquireTimeout is how long they wait for the batch to get a connection.
 	batchAcquireTimeout = 250 * time.Millisecond
 	// batchCancelDelay is how long a batch may keep its connection. Cancelling closes that, which a short stall should not do.
@@ -63,7 +59,7 @@ func (r *readBatcher) execute(ctx context.Context, s *Session, st *pipelineStep)
 	}
 	began := time.Now()
 	err := s.execute(ctx, st)
-	if err == nil && s.streamingRows == nil && time.Since(began) < batchTimeout/2 {
+	if err == nil && s.streamingRows == nil && time.Since(began) < quickTime {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		if r.sizeLimit < 2 && began.After(r.pausedUntil) {
@@ -128,36 +124,30 @@ func (r *readBatcher) close(b *readBatch) int {
 // run sends b, and adapts the size of later batches to the outcome.
 func (r *readBatcher) run(b *readBatch, pool *Pool) {
 	defer b.end()
-	began, work := time.Now(), time.Duration(0)
+	began, took := time.Now(), time.Duration(0)
 	c, err := pool.acquire(b.ctx, &b.config.Settings, connPurpose{})
 	if r.close(b); err == nil {
 		timeout := time.AfterFunc(b.timeout, func() { r.stalled.Add(1); b.end() })
-		if work, err = b.send(c); !timeout.Stop() {
+		sentAt := time.Now()
+		err = b.send(c)
+		if took = time.Since(sentAt); !timeout.Stop() {
 			defer r.stalled.Add(-1)
 		}
 	}
 	b.succeeded.Store(err == nil)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.sizeLimit = nextSizeLimit(r.sizeLimit, len(b.reads), work, b.ctx.Err() != nil); err != nil {
+	switch {
+	case err != nil || r.sizeLimit < 2:
 		r.sizeLimit = 0
+	case took > quickTime:
+		r.sizeLimit /= 2
+	case len(b.reads) >= r.sizeLimit:
+		r.sizeLimit = min(r.sizeLimit+1, maxBatchSize)
 	}
 	if until := time.Now().Add(min(pauseFactor*time.Since(began), maxPause)); r.sizeLimit < 2 && until.After(r.pausedUntil) {
 		r.pausedUntil = until
 	}
-}
-
-// nextSizeLimit adapts limit to a batch of size reads, on which the server has spent the time work. Single measurements vary on a busy
-// machine, so the limit usually changes by at most a factor of two.
-func nextSizeLimit(limit, size int, work time.Duration, wasLate bool) int {
-	switch {
-	case limit < 2 || work > batchTimeout:
-		return 0
-	case wasLate:
-		return limit / 2
-	}
-	fitting := int(time.Duration(size) * batchWork / max(work, 1))
-	return min(max(fitting, limit/2), 2*limit, maxBatchSize)
 }
 
 // readBatch holds the executions of a query that share one round trip. It uses no caller's context or session, so any caller can leave.
@@ -171,25 +161,13 @@ type readBatch struct {
 	succeeded atomic.Bool
 }
 
-var (
-	// commitAndChain begins the next transaction with the same isolation level and read-only mode.
-	commitAndChain = newInternalStatement("COMMIT AND CHAIN")
-	selectClock    = withBinaryResult(newInternalStatement("SELECT clock_timestamp()"))
-)
+// commitAndChain begins the next transaction with the same isolation level and read-only mode.
+var commitAndChain = newInternalStatement("COMMIT AND CHAIN")
 
-func withBinaryResult(s *statement) *statement {
-	s.resultFormats = []int16{pgtype.BinaryFormatCode}
-	return s
-}
-
-// send runs the reads on c, and releases c. It returns how long they took by the server's clock, which leaves out the network and this
-// node's load.
-func (b *readBatch) send(c *conn) (work time.Duration, err error) {
+// send runs the reads on c, and releases c.
+func (b *readBatch) send(c *conn) error {
 	s := &Session{pool: c.pool, sessionConfig: b.config, conn: c, argumentEncoder: argumentEncoder{types: c.pgx.TypeMap()}}
-	var began, ended pgtype.Timestamptz
-	first := &pipelineStep{statement: selectClock, onRow: func(scan func(...any) error) error { return scan(&began) }}
-	last := &pipelineStep{statement: selectClock, onRow: func(scan func(...any) error) error { return scan(&ended) }}
-	steps := append(make([]*pipelineStep, 0, 2*len(b.reads)+1), first)
+	steps := make([]*pipelineStep, 0, 2*len(b.reads))
 	for i, read := range b.reads {
 		if i > 0 {
 			steps = append(steps, newStep(commitAndChain))
@@ -201,6 +179,5 @@ func (b *readBatch) send(c *conn) (work time.Duration, err error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), max(batchCancelDelay, b.timeout))
 	defer cancel()
-	err = s.execute(ctx, append(steps, last)...)
-	return ended.Time.Sub(began.Time), cmp.Or(err, first.rowErr, last.rowErr)
+	return s.execute(ctx, steps...)
 }

@@ -88,27 +88,6 @@ func (f batchFixture) awaitBlockedQuery(t *testing.T) {
 	}, time.Minute, time.Millisecond)
 }
 
-func TestBatchSize(t *testing.T) {
-	t.Parallel()
-	const quick, slow = 100 * time.Microsecond, 10 * time.Millisecond
-	for name, c := range map[string]struct {
-		size    int
-		work    time.Duration
-		wasLate bool
-		want    int
-	}{
-		"quick reads":        {4, quick, false, 8},
-		"the largest size":   {32, quick, false, 32},
-		"as many as fit":     {10, 1250 * time.Microsecond, false, 8},
-		"slow reads":         {2, slow, false, 1},
-		"one measurement":    {32, slow, false, 16},
-		"a busy node":        {32, quick, true, 16},
-		"one very slow read": {32, 10 * slow, true, 0},
-	} {
-		require.Equal(t, c.want, pgdriver.NextSizeLimit(c.size, c.size, c.work, c.wasLate), name)
-	}
-}
-
 func TestBatchedReads(t *testing.T) {
 	testenv.Concurrent(t)
 	t.Parallel()

@@ -69,7 +69,7 @@ func (s *Session) execScript(ctx context.Context, text string) (tag pgconn.Comma
 	if err := s.ensureConn(ctx); err != nil {
 		return tag, s.reportError(ctx, err)
 	}
-	s.StopDelayingStatements() // the script may set a savepoint, after which errors must not be delayed
+	s.tx.sendsAtOnce = true // the script may set a savepoint, after which errors must not be delayed
 	if s.conn.behindPooler && hasStatementAfterTxEnd(text) {
 		return tag, s.updateAfterRoundTrip(ctx, nil, false, errStatementAfterCommit)
 	}
@@ -132,7 +132,7 @@ func (s *Session) withPgxConn(ctx context.Context, e effects, allowsScans bool, 
 	}
 	var settings []*pipelineStep // they depend on the state that those statements have left
 	if allowsScans {
-		settings = c.state.stepsToAllowScans(true, c.jit)
+		settings = c.state.scans.set(c, true)
 	}
 	if settings = append(settings, c.state.add(e)...); err == nil && len(settings) > 0 {
 		err = c.run(ctx, settings...)

@@ -81,7 +81,6 @@ func (s *Session) newPipelineStep(ctx context.Context, text string, args []any) 
 	if st.effects = st.effectsWith(args); st.effects&hidesWrites != 0 && writeflag.MayBecomeWrite.IsSet(ctx) {
 		return nil, ErrMayWrite
 	}
-	s.tx.hasModuleStatement = true
 	reportLock(ctx, st.effects)
 	needsNoScan := st.catalog.needsNoScan.Load() && st.name != "" // the facts about a caller's own tables may be those of another caller's
 	if st.allowsScans = !needsNoScan && s.mayAllowScansFor(text); st.allowsScans && st.name != "" {
@@ -99,16 +98,11 @@ func (s *Session) mayAllowScansFor(text string) bool {
 }
 
 // ensureConn gives the session a connection that is ready for a statement. If the server is still sending an earlier query's rows,
-// ensureConn first reads them into memory. It also sends the parts that are waiting (parts.go).
+// ensureConn first reads them into memory.
 func (s *Session) ensureConn(ctx context.Context) (err error) {
 	s.readMoreRows(s.streamingRows, false)
 	if err := cmp.Or(s.connLostErr, s.tx.fatalErr); err != nil {
 		return err
-	}
-	if s.tx.partIsUnsent = false; len(s.tx.parts) > 0 {
-		steps, err := sendParts(ctx, s.conn, s.tx.parts)
-		s.tx.parts, s.tx.fatalErr = nil, err
-		return s.updateAfterRoundTrip(ctx, steps, false, err)
 	}
 	if s.conn == nil {
 		if pin := PinOf(ctx); pin != nil && !s.sessionConfig.ReadCommitted {
@@ -261,12 +255,7 @@ func (s *Session) Query(ctx context.Context, text string, args []any) (_ driver.
 		return nil, err
 	}
 	st.rows = &rows{session: s}
-	if s.commitsWith(st) {
-		err = s.executeAndCommit(ctx, st)
-	} else {
-		err = st.batcher.execute(ctx, s, st)
-	}
-	if err != nil {
+	if err := s.executeCallerStatement(ctx, st); err != nil {
 		return nil, err
 	}
 	return st.rows, nil

@@ -43,18 +43,10 @@ func (s *sessionState) isChanged() bool { return s.effects&changesSession != 0 }
 
 // forgetTransaction is called between two transactions, and forgets the changes that have ended with the first.
 func (s *sessionState) forgetTransaction() {
-	s.scans = scansUnchanged
+	s.scans = scanSwitch{}
 	if !s.isChanged() {
 		s.effects = 0
 	}
-}
-
-// stepsToAllowScans returns what must precede a statement that may or may not scan tables. It respects a caller's own choice.
-func (s *sessionState) stepsToAllowScans(allow bool, jit string) []*pipelineStep {
-	if s.effects&changesPlanner != 0 {
-		return nil
-	}
-	return s.scans.set(allow, jit)
 }
 
 // useOwnTimeout lifts the pool's limit on the wait for the next response, if the caller has set statement_timeout.
@@ -71,7 +63,7 @@ func (s *sessionState) add(e effects) []*pipelineStep {
 }
 
 // track records the effects of a round trip's statements, and returns those statements together with the ones that they need.
-func (s *sessionState) track(steps []*pipelineStep, jit string) []*pipelineStep {
+func (s *sessionState) track(c *conn, steps []*pipelineStep) []*pipelineStep {
 	s.hasOwnTimeout.Store(false)
 	all := make([]*pipelineStep, 0, len(steps))
 	for _, st := range steps {
@@ -81,7 +73,7 @@ func (s *sessionState) track(steps []*pipelineStep, jit string) []*pipelineStep 
 		case st.kind == kindOther && !st.allowsScans:
 			s.scans.forget()
 		case st.isOwn || st.catalog != nil:
-			all = append(all, s.stepsToAllowScans(st.allowsScans, jit)...)
+			all = append(all, s.scans.set(c, st.allowsScans)...)
 		}
 		switch {
 		case st.isOwn && s.effects&changesState != 0:

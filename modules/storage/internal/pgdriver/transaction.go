@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"holon/modules/storage/internal/sqltrace"
+	"holon/modules/storage/internal/writeflag"
 )
 
 // TxOptions are the options of [Session.Begin].
@@ -23,9 +24,9 @@ type TxOptions struct {
 	ReadOnly, AllowSeqScan bool
 	// LocksEarly saves a round trip for a transaction that is likely to have a CommitStatement with a Proof.
 	LocksEarly bool
-	// MayDelay lets Exec delay holon's own writes, and those with a context from [WithOneRow].
+	// MayDelay lets Exec delay holon's own writes, and those with a context from [WithOneRow] or writeflag.MayRunLate.
 	MayDelay bool
-	// HasOneStatement sends the COMMIT together with the caller's statement, if that reads or changes rows.
+	// HasOneStatement sends the COMMIT together with the caller's statement, if that reads or changes rows. It needs AcquireConn.
 	HasOneStatement bool
 }
 
@@ -58,10 +59,6 @@ type transaction struct {
 	delayed []*pipelineStep
 	// sendsAtOnce overrides MayDelay for the rest of the transaction.
 	sendsAtOnce bool
-	// parts are sent before delayed. inPart is true from BeginPart until EndPart, and partIsUnsent until the next round trip.
-	parts                []*Part
-	inPart, partIsUnsent bool
-	hasModuleStatement   bool
 	// failed lists the delayed statements that have failed.
 	failed []*pipelineStep
 
@@ -146,9 +143,6 @@ func (s *Session) WaitForTransactionEnd(ctx context.Context, lockKey int64) erro
 	return s.execute(ctx, newAdvisoryLockStep(lockKey))
 }
 
-// StopDelayingStatements makes Exec send the transaction's further statements at once.
-func (s *Session) StopDelayingStatements() { s.tx.sendsAtOnce = true }
-
 // AcquireConn borrows the transaction's connection now, instead of at its first statement.
 func (s *Session) AcquireConn(ctx context.Context) error { return s.ensureConn(ctx) }
 
@@ -184,20 +178,15 @@ func (s *Session) Exec(ctx context.Context, text string, args []any) (_ driver.R
 	}
 	canWait := st.kind == kindModify && st.textEffects&changesState == 0
 	if t := &s.tx; t.MayDelay && !t.sendsAtOnce && canWait && len(t.delayed) < maxDelayedStatements && t.fatalErr == nil && ctx.Err() == nil {
-		if st.errNotOneRow, _ = ctx.Value(oneRowKey{}).(error); st.errNotOneRow != nil || st.isOwn || t.inPart {
+		if st.errNotOneRow, _ = ctx.Value(oneRowKey{}).(error); st.errNotOneRow != nil || st.isOwn || writeflag.MayRunLate.IsSet(ctx) {
 			t.delayed = append(t.delayed, st)
 			return &DelayedResult{s, ctx, st}, nil
 		}
 	}
 	if st.kind == kindOther { // may be a SAVEPOINT, as in execScript
-		s.StopDelayingStatements()
+		s.tx.sendsAtOnce = true
 	}
-	if s.commitsWith(st) {
-		err = s.executeAndCommit(ctx, st)
-	} else {
-		err = s.execute(ctx, st)
-	}
-	if err != nil {
+	if err := s.executeCallerStatement(ctx, st); err != nil {
 		return nil, err
 	}
 	return driver.RowsAffected(st.tag.RowsAffected()), nil
@@ -236,55 +225,36 @@ func (r *DelayedResult) FinalRowsAffected() (int64, error) {
 
 // Flush sends the statements that Exec has delayed to save round trips.
 func (s *Session) Flush(ctx context.Context) error {
-	if len(s.tx.delayed) == 0 && len(s.tx.parts) == 0 {
+	if len(s.tx.delayed) == 0 {
 		return s.tx.fatalErr
 	}
 	return s.execute(ctx)
 }
 
-// BeginPart marks the start of a series of statements for [Session.EndPart]. Until then, Exec may delay any write.
-func (s *Session) BeginPart() {
-	s.tx.inPart, s.tx.partIsUnsent = true, s.tx.beginSent && len(s.tx.delayed) == 0
-}
-
-// EndPart makes a [Part] of the statements since BeginPart. It returns nil if any of them was sent, or if canUndo is false. It also
-// returns nil before the module's first statement, so that a caller can still give up the whole transaction.
-func (s *Session) EndPart(canUndo bool) *Part {
-	t := &s.tx
-	if t.inPart = false; !t.partIsUnsent || !canUndo || !t.hasModuleStatement && len(t.delayed) == 0 {
-		return nil
-	}
-	p := &Part{steps: t.delayed}
-	if t.delayed = nil; len(p.steps) > 0 {
-		t.parts = append(t.parts, p)
-	}
-	return p
-}
-
 // DelayedStatements are writes that one session has delayed, and that any session with the same schema can send instead. They come from a
 // transaction that has sent nothing to the server yet.
-type DelayedStatements struct{ steps []*pipelineStep }
+type DelayedStatements []*pipelineStep
 
 // DetachDelayedStatements removes and returns the statements that Exec has delayed, so that another session can run them. It returns
-// nil if there are none, or if the transaction has already sent something, has failed, or no longer delays statements.
-func (s *Session) DetachDelayedStatements() *DelayedStatements {
+// nil if there are none, or if the transaction has already sent something or has failed.
+func (s *Session) DetachDelayedStatements() DelayedStatements {
 	t := &s.tx
-	if t.sendsAtOnce || t.beginSent || t.fatalErr != nil || len(t.delayed) == 0 {
+	if t.beginSent || t.fatalErr != nil {
 		return nil
 	}
-	delayed := &DelayedStatements{t.delayed}
+	delayed := t.delayed
 	t.delayed = nil
 	return delayed
 }
 
 // AttachDelayedStatements adds the unsent statements of another session to this session's transaction. The next Flush sends them.
-func (s *Session) AttachDelayedStatements(delayed *DelayedStatements) {
-	s.tx.delayed = append(s.tx.delayed, delayed.steps...)
+func (s *Session) AttachDelayedStatements(delayed DelayedStatements) {
+	s.tx.delayed = append(s.tx.delayed, delayed...)
 }
 
 // HasFailed reports whether one of the given delayed statements has failed in this transaction. nil stands for all of them.
-func (s *Session) HasFailed(delayed *DelayedStatements) bool {
-	return slices.ContainsFunc(s.tx.failed, func(st *pipelineStep) bool { return delayed == nil || slices.Contains(delayed.steps, st) })
+func (s *Session) HasFailed(delayed DelayedStatements) bool {
+	return slices.ContainsFunc(s.tx.failed, func(st *pipelineStep) bool { return delayed == nil || slices.Contains(delayed, st) })
 }
 
 // CommitStatement is a statement that is sent in the same round trip as COMMIT. The type mirrors postgres.CommitStatement.
@@ -370,15 +340,15 @@ func (s *Session) Commit(ctx context.Context, statements []CommitStatement, wait
 		return false, err
 	}
 	outcome := s.sendCommit(ctx, steps, opening)
-	switch {
-	case outcome.err != nil:
+	if outcome.err != nil {
 		return outcome.isUnknown, outcome.err
-	case len(opening) == 0:
-	case opening[len(opening)-1].done && opening[len(opening)-1].rowErr == nil:
-		next.changedRows = opening[len(opening)-1].tag.RowsAffected() > 0
-		s.tx = next
-		return false, nil
-	default:
+	}
+	if opening != nil {
+		if first := opening[len(opening)-1]; first.done && first.rowErr == nil {
+			next.changedRows = first.tag.RowsAffected() > 0
+			s.tx = next
+			return false, nil
+		}
 		_ = s.Rollback(ctx) // the next transaction begins anew, and gets its own error
 	}
 	s.confirmed = waitForStandby || t.changedRows
@@ -440,9 +410,15 @@ func (s *Session) stepsToBeginNext(ctx context.Context) (next transaction, openi
 	return next, append(opening, newAdvisoryLockStep(next.lockKey), first), nil
 }
 
-// commitsWith reports whether the COMMIT should travel with st. The caller must have called AcquireConn.
-func (s *Session) commitsWith(st *pipelineStep) bool {
-	return s.tx.HasOneStatement && st.kind != kindOther && s.conn != nil && (s.conn.state.effects|st.effects)&asksForReadOnly == 0
+// executeCallerStatement runs st by the cheapest way that its transaction allows.
+func (s *Session) executeCallerStatement(ctx context.Context, st *pipelineStep) error {
+	switch {
+	case s.tx.HasOneStatement && st.kind != kindOther && s.conn != nil && (s.conn.state.effects|st.effects)&asksForReadOnly == 0:
+		return s.executeAndCommit(ctx, st)
+	case st.rows != nil:
+		return st.batcher.execute(ctx, s, st)
+	}
+	return s.execute(ctx, st)
 }
 
 // executeAndCommit runs the only statement of a transaction, and commits in the same round trip. So the statement's locks are not held
@@ -469,7 +445,7 @@ func (s *Session) HasSentCommit() bool { return s.tx.earlyCommit != nil }
 // Rollback rolls the transaction back, and discards the statements that were not sent yet.
 func (s *Session) Rollback(ctx context.Context) error {
 	s.readMoreRows(s.streamingRows, false)
-	s.tx.delayed, s.tx.parts = nil, nil
+	s.tx.delayed = nil
 	if s.conn == nil || !s.conn.inTransaction() {
 		return nil
 	}

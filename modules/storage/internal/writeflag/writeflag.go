@@ -16,15 +16,13 @@ const (
 	// SQLite batches several writes in one transaction, and a cancelled statement rolls back all of them. So a flagged write runs
 	// first in its batch. The flag also lets a context cancel the statements that the write runs through storage.SQL.
 	Interruptible
-	// AnyOrder flags a statement whose result does not depend on other writes. It applies to statements that are sent together with
-	// the commit. When several writes share one PostgreSQL transaction, the statements of later writes may then run before the flagged
-	// statement.
-	AnyOrder
 	// Priority flags a write that runs queued event handlers. On PostgreSQL it does not queue behind other writes for a session,
 	// and gets a connection first until such work has half of them.
 	Priority
-	// LikeTransact flags a write whose function has the rules of storage.Transact.
-	LikeTransact
+	// RunsTwiceInTests flags a write whose function has the rules of storage.Transact.
+	RunsTwiceInTests
+	// MayRunLate flags the statements of a handler in a batch. PostgreSQL may get its INSERTs, UPDATEs and DELETEs after they have returned.
+	MayRunLate
 	// MayBecomeWrite flags a query whose caller runs it again as a write, if it calls a function that may write.
 	MayBecomeWrite
 	// WaitsForStandby flags bookkeeping that, like a module's write, must leave the pool's last connection to reads.

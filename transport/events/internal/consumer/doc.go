@@ -8,7 +8,7 @@
 // # Transactions
 //
 // Each handler has its own transaction (separate.go). On PostgreSQL up to eight run at once, and the server detects their conflicts. If
-// most of them conflict, they run one at a time for a while (queue.go). The cost is that one node does all of a subscriber's work.
+// most of them conflict, they run one at a time for a while. The cost is that one node does all of a subscriber's work.
 //
 // If the module declares SharedCommits, events that arrive together share one transaction (batch.go). So do the receipts of any module's
 // jobs. If a handler fails, the batch is rolled back and its handlers run again one by one.

@@ -2,45 +2,48 @@ package consumer
 
 import (
 	"errors"
+	"sync"
 	"time"
 
 	"holon/transport/events/internal/model"
 	"holon/transport/wake"
 )
 
-// maxChainTime is for how long a chain of handlers keeps its connection, for which others may be waiting.
-const maxChainTime = 50 * time.Millisecond
-
-// maxChainWait is for how long a handler waits to join a chain. The first receipt of a new chain needs a round trip of its own.
-const maxChainWait = 20 * time.Millisecond
+const (
+	// parallelHandlers is how many handlers run at once on PostgreSQL. That leaves half of a module's sessions to requests.
+	parallelHandlers = 8
+	// maxChainTime is for how long a chain of handlers keeps its connection, for which others may be waiting.
+	maxChainTime = 50 * time.Millisecond
+	// When separateWriter.conflictScore reaches maxConflictScore, handlers run one at a time for serialPeriod.
+	maxConflictScore = 24
+	serialPeriod     = 30 * time.Second
+)
 
 var errGoexit = errors.New("the handler has ended its goroutine")
 
-// separateWriter runs each handler in a transaction of its own.
+// separateWriter runs each handler in a transaction of its own. On PostgreSQL it runs them in parallel, unless most of them roll each other
+// back, as they do if all change one row.
 type separateWriter struct {
+	callQueue
 	inbox model.Inbox
 	// chaining is nil unless the inbox is holon's own, on PostgreSQL.
 	chaining model.ChainingInbox
-	// concurrency is how many handlers run at once, unless most of them conflict. queue.mu guards conflicts.
-	concurrency int
-	conflicts   conflictTracker
-	onPostgres  bool
-	queue       callQueue
+
+	mu sync.Mutex
+	// conflictScore rises by 1 with each rollback of a parallel transaction, and falls by 1 with any other transaction.
+	conflictScore int
+	serialUntil   time.Time
 }
 
-func newSeparateWriter(cfg *Config, goroutines *wake.InFlight) *separateWriter {
-	w := &separateWriter{inbox: cfg.Ports.Inbox, onPostgres: cfg.Ports.Shared, concurrency: sqliteBatchSize} // SQLite syncs them together
-	if w.onPostgres {
-		w.chaining, _ = w.inbox.(model.ChainingInbox)
-		w.concurrency = parallelTransactions
+func newSeparateWriter(ports *model.Ports, goroutines *wake.InFlight) *separateWriter {
+	w := &separateWriter{inbox: ports.Inbox}
+	if !ports.Shared {
+		w.callQueue = newCallQueue(sqliteBatchSize, goroutines, w.run) // SQLite syncs them together
+		return w
 	}
-	if w.onPostgres && cfg.SharedCommits { // the batches need sessions too
-		w.concurrency /= 2
-	}
-	w.queue = callQueue{run: w.run, goroutines: goroutines, maxWorkers: w.concurrency}
-	if w.chaining != nil {
-		w.queue.startDelay = maxChainWait
-	}
+	w.callQueue = newCallQueue(1, goroutines, w.run)
+	w.extraWorkers, w.allowsExtra = make(chan struct{}, parallelHandlers-1), w.runsInParallel
+	w.chaining, _ = w.inbox.(model.ChainingInbox)
 	return w
 }
 
@@ -51,7 +54,7 @@ func (w *separateWriter) run(current *queuedHandlerCall) {
 	defer func() {
 		w.finish(current, err)
 		if next != nil {
-			w.queue.putBack(next)
+			next.done <- errRunAlone
 		}
 	}()
 	if w.chaining == nil {
@@ -59,12 +62,12 @@ func (w *separateWriter) run(current *queuedHandlerCall) {
 		return
 	}
 	takeNext := func() *model.Effect {
-		w.queue.mu.Lock()
-		defer w.queue.mu.Unlock()
-		if len(w.queue.waiting) == 0 || w.queue.workers > w.queue.maxWorkers || time.Since(began) > maxChainTime {
+		if time.Since(began) < maxChainTime {
+			next = w.take()
+		}
+		if next == nil {
 			return nil
 		}
-		next = w.queue.take(1)[0]
 		return &next.effect
 	}
 	advance := func() {
@@ -74,12 +77,23 @@ func (w *separateWriter) run(current *queuedHandlerCall) {
 	err = w.chaining.OnceInTurn(&current.effect, takeNext, advance)
 }
 
+// finish counts the rollbacks of a call, and passes it its result.
 func (w *separateWriter) finish(call *queuedHandlerCall, err error) {
-	w.queue.update(func() {
-		w.queue.maxWorkers = w.concurrency
-		if w.conflicts.record(call.runs, w.onPostgres && w.queue.workers > 1, time.Now()) {
-			w.queue.maxWorkers = 1
-		}
-	})
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if call.runs > 1 && len(w.extraWorkers) > 0 {
+		w.conflictScore += call.runs - 1
+	} else {
+		w.conflictScore = max(w.conflictScore-1, 0)
+	}
+	if w.conflictScore >= maxConflictScore {
+		w.conflictScore, w.serialUntil = 0, time.Now().Add(serialPeriod)
+	}
 	call.done <- err
+}
+
+func (w *separateWriter) runsInParallel() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return time.Now().After(w.serialUntil)
 }

@@ -14,6 +14,9 @@ import (
 	"holon/transport/wake"
 )
 
+// errRunAlone means that a handler's batch was rolled back, or that its chain has ended before its turn.
+var errRunAlone = errors.New("the handler needs a new transaction of its own")
+
 // effectWriter runs handlers in the transactions that also write their receipts. Each handler has its own transaction, unless the module
 // has declared SharedCommits.
 type effectWriter struct {
@@ -30,18 +33,11 @@ type queuedHandlerCall struct {
 	// handlerErr is the handler's own result, and timedOut is true if the handler exceeded its timeout.
 	handlerErr error
 	timedOut   bool
-	// runs counts how often the handler has run in its current transaction, which may be retried. lastDuration is how long the
-	// last run took.
-	runs         int
-	lastDuration time.Duration
-	// inDivisibleBatch is true while the handler shares a transaction with so many others that the group can be split. A group is
-	// split after repeated transaction conflicts.
-	inDivisibleBatch bool
+	// runs counts how often the handler has run in its current transaction, which may be retried.
+	runs int
 	// mayShare is true if the call may run in a batch.
 	mayShare bool
 	done     chan error
-	// needsWorker is true once callQueue.startDelay has passed. The queue's mu guards it.
-	needsWorker bool
 	// successors are the calls for the next events of the same key. They can run only in the batch of this call.
 	successors []*queuedHandlerCall
 }
@@ -55,7 +51,7 @@ func (p *queuedHandlerCall) runOnce(inbox model.Inbox) (err error) {
 // newEffectWriter returns a writer whose workers count in goroutines.
 func newEffectWriter(cfg *Config, goroutines *wake.InFlight) *effectWriter {
 	return &effectWriter{
-		separate: newSeparateWriter(cfg, goroutines), batches: newBatchWriter(cfg, goroutines), sharesCommits: cfg.SharedCommits,
+		separate: newSeparateWriter(cfg.Ports, goroutines), batches: newBatchWriter(cfg.Ports, goroutines), sharesCommits: cfg.SharedCommits,
 		watchdog: handlerWatchdog{timeout: cfg.Settings.Timeout, log: cfg.Log},
 	}
 }
@@ -65,14 +61,13 @@ func newEffectWriter(cfg *Config, goroutines *wake.InFlight) *effectWriter {
 func (w *effectWriter) newCall(ctx context.Context, r model.Receipt, handle func(context.Context) error) *queuedHandlerCall {
 	p := &queuedHandlerCall{mayShare: w.sharesCommits || handle == nil, done: make(chan error, 1)}
 	p.effect = model.Effect{Receipt: r, Context: ctx, Run: func(ctx context.Context) error {
-		if p.inDivisibleBatch && p.runs >= maxBatchRuns {
-			return errContended
+		if p.effect.Pipelined && p.runs >= maxBatchRuns {
+			return errRunAlone
 		}
-		began := time.Now()
 		if handle != nil {
 			p.timedOut, p.handlerErr = w.watchdog.run(ctx, r, handle)
 		}
-		p.runs, p.lastDuration = p.runs+1, time.Since(began)
+		p.runs++
 		return p.handlerErr
 	}}
 	return p
@@ -86,9 +81,12 @@ func (w *effectWriter) runWithReceipt(ctx context.Context, p *queuedHandlerCall)
 	}
 	err := errRunAlone
 	if _, stuck := w.watchdog.findStuckHandler(); p.mayShare && !stuck {
-		err = w.batches.queue.submit(ctx, p)
+		err = w.batches.submit(ctx, p)
 	}
-	if errors.Is(err, errRunAlone) && (!p.timedOut || p.handlerErr == nil) {
+	if err == nil && p.effect.Undone {
+		err = errRunAlone
+	}
+	for errors.Is(err, errRunAlone) && (!p.timedOut || p.handlerErr == nil) {
 		err = w.runInOwnTransaction(ctx, p)
 	}
 	switch {
@@ -103,11 +101,11 @@ func (w *effectWriter) runWithReceipt(ctx context.Context, p *queuedHandlerCall)
 // runInOwnTransaction runs one handler in a transaction of its own. While another handler is stuck past its timeout, it does not queue
 // behind that handler. On PostgreSQL it can use another connection.
 func (w *effectWriter) runInOwnTransaction(ctx context.Context, p *queuedHandlerCall) (err error) {
-	p.runs = 0
+	p.runs, p.effect.Pipelined = 0, false
 	if _, stuck := w.watchdog.findStuckHandler(); stuck {
 		err = p.runOnce(w.separate.inbox)
 	} else {
-		err = w.separate.queue.submit(ctx, p)
+		err = w.separate.submit(ctx, p)
 	}
 	if err != nil && ctx.Err() != nil && p.runs == 0 {
 		return errNotBegun

@@ -3,6 +3,8 @@ package consumer
 import (
 	"context"
 	"errors"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -14,7 +16,7 @@ import (
 	"holon/transport/wake"
 )
 
-// undoingInbox undoes every effect of a batch, as PostgreSQL's inbox does with a pipelined effect that has failed.
+// undoingInbox undoes every effect of a batch, as a program's own store may.
 type undoingInbox struct{ model.InboxPort }
 
 func (undoingInbox) OnceEach(_ context.Context, effects []*model.Effect) error {
@@ -65,10 +67,77 @@ func TestFewHandlersRunAloneAtOnce(t *testing.T) {
 				}))
 			}()
 		}
-		synctest.Wait()
-		require.EqualValues(t, parallelTransactions/2, begun.Load())
+		<-time.After(time.Second)
+		require.EqualValues(t, parallelHandlers, begun.Load())
 		close(release)
 		synctest.Wait()
 		require.EqualValues(t, 100, begun.Load())
+	})
+}
+
+// fakeInbox runs each single handler as often as runs says, as after conflicts. It records the sizes of the batches, and fails them with
+// batchErr.
+type fakeInbox struct {
+	model.InboxPort
+	runs     int
+	batchErr error
+	sizes    []int
+}
+
+func (in *fakeInbox) Once(ctx context.Context, _ model.Receipt, run func(context.Context) error) (ran bool, err error) {
+	for range in.runs {
+		err = run(ctx)
+	}
+	return true, err
+}
+
+func (in *fakeInbox) OnceEach(_ context.Context, effects []*model.Effect) error {
+	in.sizes = append(in.sizes, len(effects))
+	<-time.After(time.Millisecond)
+	return in.batchErr
+}
+
+// handleAll handles count events at once in a bubble. Each run takes 50 ms. It returns the time for all of them.
+func handleAll(t *testing.T, w *effectWriter, count int) time.Duration {
+	began := time.Now()
+	var all sync.WaitGroup
+	for range count {
+		all.Go(func() {
+			_, err := w.runWithReceipt(t.Context(), w.newCall(t.Context(), model.Receipt{}, func(context.Context) error {
+				<-time.After(50 * time.Millisecond)
+				return nil
+			}))
+			require.NoError(t, err)
+		})
+	}
+	all.Wait()
+	return time.Since(began)
+}
+
+func TestConflictingHandlersRunOneAtATime(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		inbox := &fakeInbox{runs: 3}
+		w := newEffectWriter(&Config{Ports: &model.Ports{Inbox: inbox, Shared: true}, Settings: model.Settings{Timeout: time.Minute}}, new(wake.InFlight))
+		handleAll(t, w, maxConflictScore)
+		inbox.runs = 1
+		require.Equal(t, 400*time.Millisecond, handleAll(t, w, 8))
+		<-time.After(serialPeriod)
+		require.Equal(t, 50*time.Millisecond+extraDelay, handleAll(t, w, 8))
+		require.Empty(t, inbox.sizes, "no batch without SharedCommits")
+	})
+}
+
+func TestBatchesGrowAndShrink(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		inbox := new(fakeInbox)
+		cfg := &Config{Ports: &model.Ports{Inbox: inbox, Shared: true}, Settings: model.Settings{Timeout: time.Minute}, SharedCommits: true}
+		w := newEffectWriter(cfg, new(wake.InFlight))
+		handleAll(t, w, 5000)
+		require.Equal(t, postgresBatchSize, slices.Max(inbox.sizes))
+		inbox.batchErr = errors.New("on purpose")
+		handleAll(t, w, 1100)
+		require.Equal(t, 2, inbox.sizes[len(inbox.sizes)-2])
 	})
 }

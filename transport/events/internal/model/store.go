@@ -363,10 +363,11 @@ type Effect struct {
 	// Context supplies the context values for the event's handler. The store adds the transaction, and passes the result to Run.
 	Context context.Context
 	Run     func(context.Context) error
-	// Pipelined lets the store send the handler's writes later, together with those of other handlers. The effects of one batch all
-	// have the same value. If the handler or one of its writes fails, the store may undo only this effect, and then sets Undone. The
-	// caller must run such an effect again by itself.
-	Pipelined, Undone bool
+	// Pipelined lets the store send the handler's writes later, together with those of other handlers. The handler then does not see their
+	// errors.
+	Pipelined bool
+	// Undone may be set by a store that has left this effect out of a committed batch. The caller must run it again by itself.
+	Undone bool
 	// NeedsOwnTransaction is never set.
 	//
 	// Deprecated: A module declares whether its handlers share transactions.
