@@ -61,6 +61,7 @@ func Isolation(level sql.IsolationLevel) fx.Option {
 //   - A handler's INSERT, UPDATE or DELETE may return nil before it has run. If it then fails, the handler runs again and gets the error.
 //   - The work shares now(), the transaction's ID, deferred checks, and settings that SQL functions make. It also shares locks, and so can
 //     deadlock with transactions that lock in a fixed order.
+//   - The statements of storage.WithCommit and the functions of storage.AfterCommit run after all the shared work.
 //   - A handler's SET, set_config, temporary tables and session locks are refused.
 //   - Handlers run one after another. On PostgreSQL, those that read may get slower.
 //

@@ -136,5 +136,5 @@ func MayRepeat(*DB) {}
 
 // MayRepeat does nothing, and returns q.
 //
-// Deprecated: A write function does not run again for the failure of another.
+// Deprecated: SQLite sets a savepoint for every write function.
 func (q *Queries[Q]) MayRepeat() *Queries[Q] { return q }

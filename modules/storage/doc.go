@@ -19,7 +19,7 @@
 //
 // # Rules for write functions
 //
-// Each write function has its own outcome, even if it shares a transaction: one that fails or panics is rolled back alone. A write that
+// Each write function has its own outcome, even if it shares a commit: one that fails or panics is rolled back alone. A write that
 // has returned nil is on disk, and visible to every read that starts afterwards.
 //
 // On SQLite a write function runs on a goroutine of this package, and blocks all other writes of its module. It must wait for nothing but

@@ -87,12 +87,17 @@ func (g *groupCommitter) commit(ctx context.Context, o pgdriver.TxOptions, buffe
 }
 
 // send commits the writes of group together with those that are waiting, and passes each its result.
-func (g *groupCommitter) send(ctx context.Context, o pgdriver.TxOptions, group ...*pendingWrite) {
-	err := withSession(ctx, g.pools.grouping, func(session *pgdriver.Session) error {
+//
+//nolint:contextcheck // the group belongs to no single caller
+func (g *groupCommitter) send(callerCtx context.Context, o pgdriver.TxOptions, group ...*pendingWrite) {
+	ctx, cancel := context.WithCancel(context.Background()) // the values of a job would limit the group to the connections for jobs
+	defer cancel()
+	defer context.AfterFunc(callerCtx, cancel)()
+	err := withSession(context.WithoutCancel(ctx), g.pools.grouping, func(session *pgdriver.Session) error {
 		session.Begin(o)
 		err := session.AcquireConn(ctx) // more writes can arrive while this waits for a connection
 		if ctx.Err() != nil {
-			return writeNotBegunError(g.module, ctx.Err())
+			return writeNotBegunError(g.module, callerCtx.Err())
 		}
 		for more := true; more && len(group) < int(g.maxGroupSize.Load()); {
 			select {

@@ -95,7 +95,8 @@ type conflictRetrier struct {
 }
 
 // maxTurnWait limits the wait for a turn, because the statement ahead may be waiting for the lock of another row.
-const maxTurnWait = time.Second
+// quickAttempts is how often a statement is tried before it pauses in its turn.
+const maxTurnWait, quickAttempts = time.Second, 16
 
 // run calls work until it ends without a conflict, or until retryDeadline. It never repeats a commit whose outcome is unknown.
 //
@@ -118,11 +119,11 @@ func (r *conflictRetrier) run(ctx context.Context, statement string, work func()
 			return err
 		}
 		r.countRetry()
-		if hasTurn {
+		if hasTurn && attempt < quickAttempts {
 			continue
 		}
-		if turn != nil {
-			wait = maxTurnWait
+		if turn != nil && !hasTurn {
+			wait = min(maxTurnWait, time.Until(deadline)/2)
 		}
 		select {
 		case turn <- struct{}{}:

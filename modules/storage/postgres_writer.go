@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"holon/modules/storage/internal/pgdriver"
+	"holon/modules/storage/internal/sqldriver"
 	"holon/modules/storage/internal/txchain"
 	"holon/modules/storage/internal/writeflag"
 	"holon/modules/storage/postgres"
@@ -27,8 +28,8 @@ import (
 //  2. postgresWriter.runAndCommit checks the lease, and begins a transaction on a free writeSession. runWriteFunction runs the function,
 //     and flushes its tallies.
 //  3. The driver sends each statement at once, except those of [ExecOne] and holon's own writes. A single statement outside a transaction
-//     travels with its COMMIT. The write then goes to postgresWriter.finishTransaction. If the module shares commits and the driver has
-//     sent nothing, it goes to groupCommitter instead, and comes back only if it fails, waits or is slow in its group.
+//     travels with its COMMIT, and is done. Any other write goes to postgresWriter.finishTransaction. If the module shares commits and the
+//     driver has sent nothing, it goes to groupCommitter instead, and comes back only if it fails, waits or is slow in its group.
 //  4. In both cases postgresWriter.commit checks the lease again and commits. If the response is lost, resolveUnconfirmedCommit finds out
 //     whether the commit took effect.
 //
@@ -131,7 +132,7 @@ func (w *postgresWriter) disconnect() (err error) {
 // write runs a request, retries it after conflicts, and updates the metrics.
 func (w *postgresWriter) write(ctx context.Context, r *writeRequest) error {
 	m := w.metrics
-	r.mayDelay, r.queuedAt, r.begunAt = !r.runsOnlyOnce() && !r.commitsWithStatement(), time.Now(), time.Time{}
+	r.mayDelay, r.queuedAt, r.begunAt = !r.runsOnlyOnce() && r.Origin != sqldriver.FromStatement, time.Now(), time.Time{}
 	write := func() error {
 		if r.runsOnlyOnce() {
 			return w.attemptWrite(ctx, r)
@@ -219,11 +220,12 @@ func (w *postgresWriter) runAndCommit(ctx context.Context, r *writeRequest) erro
 // txOptionsFor returns the options of a write's transaction. The driver avoids needless table scans only under SERIALIZABLE, where a scan
 // conflicts with every write to the table, and for holon's bookkeeping.
 func txOptionsFor(ctx context.Context, r *writeRequest) pgdriver.TxOptions {
-	o := pgdriver.TxOptions{Level: r.isolation(ctx), MayDelay: r.mayDelay, HasOneStatement: r.commitsWithStatement()}
+	o := pgdriver.TxOptions{Level: r.isolation(ctx), MayDelay: r.mayDelay, HasOneStatement: r.Origin == sqldriver.FromStatement}
 	o.LocksEarly = !isFreeing(ctx) && r.Statement == "" // a single statement publishes no event
 	o.AllowSeqScan = o.Level != sql.LevelSerializable && !isFreeing(ctx)
 	if pgdriver.PinOf(ctx) != nil { // the session has the module's level, unless its caller has set another
 		o.Level, o.AllowSeqScan = r.Level, true
+		o.HasOneStatement = false // a late cancellation would end the session, although the statement has succeeded
 	}
 	return o
 }
@@ -264,7 +266,7 @@ func (w *postgresWriter) runWriteFunction(ctx context.Context, r *writeRequest, 
 			return nil, err
 		}
 	}
-	if r.commitsWithStatement() { // while the statement runs, other nodes see its session, even if the lease ends
+	if r.Origin == sqldriver.FromStatement { // while the statement runs, other nodes see its session, even if the lease ends
 		if err := w.checkLeaseForCommit(ctx); err != nil {
 			return nil, err
 		}

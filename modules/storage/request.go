@@ -76,11 +76,6 @@ type writeRequest struct {
 // runsOnlyOnce reports whether the write function must not be repeated, neither after a conflict nor for a test.
 func (r *writeRequest) runsOnlyOnce() bool { return r.Origin == sqldriver.FromBeginTx }
 
-// commitsWithStatement reports whether the write is one statement, whose result cannot make it roll back.
-func (r *writeRequest) commitsWithStatement() bool {
-	return r.Origin == sqldriver.FromStatement || r.Origin == sqldriver.FromQuery
-}
-
 // isolation returns the isolation level of the write's transaction. ctx is the context of the write.
 func (r *writeRequest) isolation(ctx context.Context) sql.IsolationLevel {
 	switch {

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/internal/sqldriver"
@@ -145,11 +144,6 @@ func (s sqlDriverAdapter) TranslateError(err error) error { return s.db.engine.t
 
 func (s sqlDriverAdapter) RetryConflicts(ctx context.Context, work func() error) error {
 	return s.db.engine.(*postgresEngine).retrier.run(ctx, "", work)
-}
-
-func (s sqlDriverAdapter) StatementTimeout() time.Duration {
-	_, pool := s.db.engine.sqlReadConns()
-	return pgdriver.StatementTimeout(pool)
 }
 
 func (s sqlDriverAdapter) ReserveStream() (done func(), ok bool) {

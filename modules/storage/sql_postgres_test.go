@@ -498,11 +498,16 @@ func TestConnJoinsATransaction(t *testing.T) {
 	defer conn.Close()
 	require.NoError(t, add(t.Context(), conn, "alone"))
 	require.Equal(t, errOwn, h.transact(t, func(ctx context.Context) error {
-		require.NoError(t, add(ctx, conn, "rolled back"))
-		run(t, ctx, conn, `SET app.tenant = 7`)
-		require.Equal(t, "7", value(t, t.Context(), conn, leftovers), "the Conn keeps its setting with any context")
-		return errOwn
+		require.ErrorContains(t, tryAll(ctx, conn, `SELECT pg_advisory_lock(1)`), "cannot join", "the lock would end with the transaction")
+		return cmp.Or(add(ctx, conn, "rolled back"), errOwn)
 	}))
+	for range 2 { // as after a conflict
+		require.NoError(t, h.transact(t, func(ctx context.Context) error {
+			run(t, ctx, conn, `SET app.tenant = 7`)
+			require.Equal(t, "7", value(t, t.Context(), conn, leftovers), "the Conn keeps its setting with any context")
+			return nil
+		}))
+	}
 	require.ErrorContains(t, add(t.Context(), conn, "without its setting"), "has ended")
 	require.Len(t, h.take(t), 1)
 }

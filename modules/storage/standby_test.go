@@ -59,6 +59,8 @@ func TestStandbyThatIsAway(t *testing.T) {
 	}
 	requireDone := func(want bool, s store, id string) {
 		t.Helper()
+		_, err := storage.SQL(s.DB).ExecContext(t.Context(), insert+" ON CONFLICT DO NOTHING", id)
+		require.Equal(t, want, err == nil, "a single statement that inserts nothing: %v", err)
 		for name, repeat := range repeats {
 			err := s.Write(t.Context(), func(ctx context.Context, q *notes) error { return repeat(ctx, q, id) })
 			if done := err == nil || errors.Is(err, errDone); done != want {
@@ -94,6 +96,7 @@ func TestStandbyThatIsAway(t *testing.T) {
 	second := openStore(t, p)
 	require.Contains(t, second.all(t, t.Context()), "lost", "reads go on without the standby")
 	requireDone(false, first, "lost")
+	requireUnknown(add(t.Context(), storage.SQL(second.DB), "lost too"))
 	requireDone(false, second, "lost")
 
 	pair.FailOver(t)

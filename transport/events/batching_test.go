@@ -45,6 +45,7 @@ func TestBatchThatFails(t *testing.T) {
 		"the disk was full under a statement": {
 			raw, func(err error) error { return status.New(status.StorageFull, "", "no room").WithCause(err) }, false,
 		},
+		"a row is locked":       {nil, func(error) error { return status.New(status.Unavailable, "storage_busy", "busy") }, true},
 		"a handler has no room": {errDiskFull, func(err error) error { return err }, true},
 		"a handler fails":       {raw, func(err error) error { return err }, true},
 		"the store fails":       {nil, func(error) error { return raw }, true},

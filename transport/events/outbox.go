@@ -61,8 +61,8 @@ import (
 //     the results.
 //  5. The router calls subscriberHandler.consume for each message, which leads to subscriberHandler.dispatch. There, handlerFor finds the
 //     topic's handler. An event with a prepare function ([OnPrepared]) or with middleware first goes through jobRunner.awaitJob.
-//  6. effectWriter.runWithReceipt collects the events that arrive together, and calls the store's OnceEach. That runs their handlers in one
-//     transaction, the subscriber's commit, and writes a receipt for each event. An event that already has a receipt is skipped.
+//  6. effectWriter.runWithReceipt lets the store run the handler in a transaction, the subscriber's commit, which also writes the event's
+//     receipt. An event that already has a receipt is skipped.
 //  7. The results return the same way. The relay's resultRecorder finishes, retries or parks each delivery, and resultWriter.flush saves
 //     that in the log. If a crash comes first, the event is sent again, and its receipt prevents a second effect.
 //

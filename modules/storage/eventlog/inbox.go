@@ -57,21 +57,24 @@ func (in *inbox) Once(ctx context.Context, r events.Receipt, fn func(context.Con
 
 // OnceInTurn runs handlers one after another on PostgreSQL, each in its own transaction. A receipt travels with the COMMIT before it, so it
 // needs no round trip, and yet a duplicate's handler never begins. The consumer's interface ChainingInbox describes the parameters.
-func (in *inbox) OnceInTurn(current *events.Effect, takeNext func() *events.Effect, advance func()) error {
+func (in *inbox) OnceInTurn(current *events.Effect, takeNext func() *events.Effect, settleNext func(follows bool)) error {
 	var chain txchain.Chain
 	defer chain.Close()
 	for {
 		var next *events.Effect
 		ctx := chain.Attach(writeflag.Priority.Set(writeflag.Interruptible.Set(current.Context)))
 		err := in.db.Write(ctx, func(ctx context.Context, q preparedStatements) (err error) {
-			chain.Next = nil
+			if next != nil { // it must not wait for the retries of a conflict
+				settleNext(false)
+			}
+			next, chain.Next = nil, nil
 			if !chain.HasBegun {
 				err = in.addReceipts(ctx, q, current)
 			}
 			if err == nil {
 				err = runIfNew(ctx, current)
 			}
-			if err == nil && next == nil {
+			if err == nil {
 				next = takeNext()
 			}
 			if next != nil {
@@ -82,7 +85,7 @@ func (in *inbox) OnceInTurn(current *events.Effect, takeNext func() *events.Effe
 		if err != nil || next == nil {
 			return err
 		}
-		advance()
+		settleNext(true)
 		current = next
 	}
 }

@@ -71,9 +71,7 @@ type Pool struct {
 	waiters      []*connWaiter
 	// These fields count the lent connections, by the fields of their connPurpose.
 	writeConns, priorityConns, pinnedConns, jobConns int
-	// maxPins limits the Pins if they may exceed their share of the pool, and is otherwise 0. pinClosedAt is the tick at which the last Pin
-	// was closed.
-	maxPins     int
+	// pinClosedAt is the tick at which the last Pin was closed.
 	pinClosedAt int64
 	// dialErr is the error of the last connection attempt, or nil if that attempt succeeded.
 	dialErr *ConnectError
@@ -122,7 +120,7 @@ func (p *Pool) Open(sessionConfig SessionConfig) *sql.DB {
 	return sql.OpenDB(&connector{p, sessionConfig})
 }
 
-// Usage returns the number of lent connections plus the number of waiting sessions, and the pool's limit.
+// Usage returns the number of lent connections plus the number of waiting sessions, and the pool's capacity.
 func (p *Pool) Usage() (used, limit int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -141,11 +139,6 @@ func ReserveStreamingConn(db *sql.DB) (done func(), reserved bool) {
 		return nil, false
 	}
 	return done, true
-}
-
-// StatementTimeout returns the time limit for the statements of db, which must come from [Pool.Open].
-func StatementTimeout(db *sql.DB) time.Duration {
-	return db.Driver().(*connector).sessionConfig.StatementTimeout
 }
 
 // registerDB records that one more sql.DB uses the pool. For the first sql.DB, it starts the pool's goroutines.
@@ -285,7 +278,8 @@ func (p *Pool) mayLendConn(purpose connPurpose) bool {
 // connections to finish. If none has been closed for a while, waiting seems useless, and further Pins get extra connections. The caller
 // holds mu.
 func (p *Pool) mayPinConn() bool {
-	return 2*p.pinnedConns < p.limit || p.pinnedConns < p.maxPins && p.clock.Load()-p.pinClosedAt > 1
+	mayGrow := p.config.MaxConns == 0 && p.pinnedConns < 2*p.limit
+	return 2*p.pinnedConns < p.limit || mayGrow && p.clock.Load()-p.pinClosedAt > 1
 }
 
 // capacity returns the pool's limit, plus the extra connections of Pins. The caller holds mu.
@@ -369,7 +363,7 @@ func (p *Pool) failWaiters(err error, failAll bool) {
 }
 
 // release returns a connection to its [Pin], or else to the pool. It closes the connection instead if that is marked for closing, lost,
-// busy or still in a transaction, or if its session cannot be cleaned.
+// busy or still in a transaction, if its session cannot be cleaned, or if the pool is above its capacity.
 func (p *Pool) release(c *conn) {
 	c.state.forgetTransaction()
 	if c.pin != nil {

@@ -97,7 +97,6 @@ func (p *Pool) addConn(c *conn) {
 	p.mu.Lock()
 	if p.config.MaxConns == 0 {
 		p.limit = min(max(c.maxConnections/serverShareDivisor, minDefaultLimit), maxDefaultLimit)
-		p.maxPins = c.maxConnections / 2
 	}
 	p.dialErr, p.dialStartedAt, p.open = nil, time.Time{}, append(p.open, c)
 	p.mu.Unlock()

@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql/driver"
 	"strings"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -239,7 +240,7 @@ func (s *Session) execute(ctx context.Context, steps ...*pipelineStep) error {
 		}
 		return more, err
 	}
-	more, err := read(last != nil && last.rows != nil && len(delayed) == 0)
+	more, err := read(last != nil && last.rows != nil && !last.rows.mustFitBuffer && len(delayed) == 0)
 	if more {
 		s.streamingRows, s.readMore = last.rows, read
 	}
@@ -260,6 +261,18 @@ func (s *Session) Query(ctx context.Context, text string, args []any) (_ driver.
 	}
 	return st.rows, nil
 }
+
+// StreamTimeout returns the time within which the rows of the last query must be read. It returns 0 if they are all in memory, or if the
+// caller has set its own statement_timeout.
+func (s *Session) StreamTimeout() time.Duration {
+	if s.streamingRows == nil || s.conn.state.hasOwnTimeout.Load() {
+		return 0
+	}
+	return s.sessionConfig.StatementTimeout
+}
+
+// BufferRows reads the rest of a result of Query into memory.
+func (s *Session) BufferRows(result driver.Rows) { s.readMoreRows(result.(*rows), false) }
 
 // readMoreRows fetches more rows of a large result. It does nothing unless the server is still sending r. If mayPause is true, it
 // stops when the row buffer is full, and otherwise reads all rows.

@@ -288,8 +288,8 @@ var forceStandbyWait = newInternalStatement(`SELECT FROM holon_store WHERE curre
 var forceStandbyWaitUnlessReadOnly = newInternalStatement(`DO $$ BEGIN IF NOT current_setting('transaction_read_only')::bool THEN
 	PERFORM` + strings.TrimPrefix(forceStandbyWait.text, "SELECT") + "\n; END IF; END $$" + OwnStatementSuffix)
 
-// forceStandbyWaitUnlessWritten follows a statement whose row count is not known yet.
-var forceStandbyWaitUnlessWritten = newInternalStatement(strings.Replace(forceStandbyWait.text, "WHERE", "WHERE txid_current_if_assigned() IS NULL AND", 1))
+// selectStandby returns a row if the server has a synchronous standby.
+var selectStandby = newInternalStatement(`SELECT WHERE current_setting('synchronous_standby_names') <> ''`)
 
 func newStandbyWaitStep(c *conn) *pipelineStep {
 	if c.state.effects&asksForReadOnly != 0 {
@@ -300,7 +300,7 @@ func newStandbyWaitStep(c *conn) *pipelineStep {
 
 // Commit sends any delayed statements, and then sends the given statements and COMMIT in one round trip. With waitForStandby, it waits
 // for the synchronous standby even if no row was changed. If outcomeUnknown is true, the transaction may have been committed in spite
-// of the error.
+// of the error. See also ChainTo and HasSentCommit.
 func (s *Session) Commit(ctx context.Context, statements []CommitStatement, waitForStandby bool) (outcomeUnknown bool, err error) {
 	t := &s.tx
 	if t.earlyCommit != nil {
@@ -413,7 +413,7 @@ func (s *Session) stepsToBeginNext(ctx context.Context) (next transaction, openi
 // executeCallerStatement runs st by the cheapest way that its transaction allows.
 func (s *Session) executeCallerStatement(ctx context.Context, st *pipelineStep) error {
 	switch {
-	case s.tx.HasOneStatement && st.kind != kindOther && s.conn != nil && (s.conn.state.effects|st.effects)&asksForReadOnly == 0:
+	case s.tx.HasOneStatement && st.kind != kindOther && s.conn != nil:
 		return s.executeAndCommit(ctx, st)
 	case st.rows != nil:
 		return st.batcher.execute(ctx, s, st)
@@ -428,7 +428,12 @@ func (s *Session) executeAndCommit(ctx context.Context, st *pipelineStep) error 
 		return err
 	}
 	stopWatching := s.conn.cancelOnServer(ctx)
-	outcome := s.sendCommit(context.WithoutCancel(ctx), []*pipelineStep{st, newStep(forceStandbyWaitUnlessWritten)}, nil)
+	uncancelled, standby := context.WithoutCancel(ctx), newStep(selectStandby)
+	outcome := s.sendCommit(uncancelled, []*pipelineStep{standby, st}, nil)
+	if outcome.err == nil && !s.tx.changedRows && standby.tag.RowsAffected() > 0 {
+		outcome.err = s.WaitForStandby(uncancelled)
+		outcome.isUnknown = outcome.err != nil // a function may have written
+	}
 	if wasCancelled := stopWatching(); wasCancelled && outcome.err != nil {
 		outcome.err = errors.Join(ctx.Err(), errors.New(outcome.err.Error())) // the server's code would look like a timeout of its own
 		s.tx.lastErr = outcome.err

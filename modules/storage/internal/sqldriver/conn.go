@@ -45,7 +45,7 @@ func (c *conn) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx, erro
 	if err != nil {
 		return nil, err
 	}
-	if ctx, err = c.withSession(ctx, false); err != nil {
+	if ctx, err = c.withSession(ctx, statement{}); err != nil {
 		return nil, err
 	}
 	var tx transaction
@@ -65,20 +65,22 @@ func (c *conn) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx, erro
 }
 
 // withSession returns the context with which a statement of a sql.Conn reaches its session, or the transaction of ctx.
-func (c *conn) withSession(ctx context.Context, changesSession bool) (context.Context, error) {
+func (c *conn) withSession(ctx context.Context, st statement) (context.Context, error) {
 	switch s := c.session; {
 	case s == nil:
 		return ctx, nil
 	case c.tx != nil:
 		return pgdriver.WithPin(ctx, s.pin), nil
-	case s.joinedTx != nil:
+	case s.joinedTx != nil && !contract.InTransaction(ctx):
 		return contract.WithinTransaction(ctx, s.joinedTx), nil
 	case !contract.InTransaction(ctx):
 		return s.attach(ctx, c.handle)
-	case s.pin != nil && s.pin.HasState():
+	case s.pin != nil && s.pin.HasState(), st.changesSession && st.takesLock: // such a lock must outlast the transaction
 		return nil, errConnInTransaction
-	case changesSession:
+	case st.changesSession:
 		s.joinedTx = contract.TransactionOf(ctx)
+	case s.joinedTx != nil && s.joinedTx != contract.TransactionOf(ctx):
+		return nil, errConnInTransaction
 	}
 	return ctx, nil
 }
@@ -119,9 +121,6 @@ func (c *conn) QueryContext(ctx context.Context, text string, args []driver.Name
 	if c.session != nil && !call.mayStream {
 		c.session.rows = call.rows
 	}
-	if call.mayStream && call.rows.source != nil {
-		call.rows.bufferRestAfter(c.handle.store.StatementTimeout() / 3)
-	}
 	return call.rows, nil
 }
 
@@ -136,7 +135,7 @@ func (c *conn) newStatementCall(text string, named []driver.NamedValue) *stateme
 }
 
 func (c *conn) execute(ctx context.Context, call *statementCall) error {
-	ctx, err := c.withSession(ctx, call.changesSession)
+	ctx, err := c.withSession(ctx, call.statement)
 	switch {
 	case err != nil:
 		return err

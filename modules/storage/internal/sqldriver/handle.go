@@ -33,8 +33,6 @@ type Store interface {
 	// ReserveStream requests permission to keep a connection while a caller reads a large result. If it is granted, the caller must
 	// call done afterwards. On PostgreSQL the number of such results is limited, because the modules of a node share connections.
 	ReserveStream() (done func(), ok bool)
-	// StatementTimeout returns the server's time limit for a statement. It may be called only on PostgreSQL, inside a transaction.
-	StatementTimeout() time.Duration
 	// RetryConflicts calls work, and retries it after a pause while it fails with a conflict. It may be called only on PostgreSQL.
 	RetryConflicts(ctx context.Context, work func() error) error
 	// TranslateError converts a database error to the error that callers should see.
@@ -57,12 +55,11 @@ type WriteOptions struct {
 // Origin is the call that has begun a write. The zero value stands for a write that does not come through the sql.DB.
 type Origin int
 
-// The last three are for a single statement outside a transaction. A query is a write if it calls a function that may write.
+// FromStatement and FromExecOne are for a single statement outside a transaction.
 const (
 	FromTransact Origin = iota + 1
 	FromBeginTx
 	FromStatement
-	FromQuery
 	FromExecOne
 )
 
@@ -196,7 +193,6 @@ func (h *Handle) newStatementCall(text string, args []any) *statementCall {
 
 // execute runs a statement that is not part of a sql.Tx.
 func (h *Handle) execute(ctx context.Context, c *statementCall) error {
-	o := WriteOptions{Origin: FromStatement, Statement: c.text}
 	switch storeTx, err := h.store.Join(ctx); {
 	case err != nil:
 		return err
@@ -207,11 +203,10 @@ func (h *Handle) execute(ctx context.Context, c *statementCall) error {
 		if err := h.read(ctx, c); !errors.Is(err, errReadOnly) {
 			return err
 		}
-		o.Origin = FromQuery
 	case c.kind != kindWrite && c.kind != kindCopy:
 		return errTransactionControl
 	}
-	err := h.write(ctx, o, func(ctx context.Context, tx *StoreTx) error { return tx.execute(ctx, c) })
+	err := h.write(ctx, WriteOptions{Origin: FromStatement, Statement: c.text}, func(ctx context.Context, tx *StoreTx) error { return tx.execute(ctx, c) })
 	if pgdriver.NeedsNoTransaction(err) && len(c.args) == 0 && !c.wantsRows {
 		return h.store.ExecWithoutTransaction(ctx, c.text)
 	}
@@ -335,7 +330,11 @@ func (h *Handle) withReadOnlyTx(ctx context.Context, level sql.IsolationLevel, f
 			if err != nil {
 				return err
 			}
-			if err := fn(&StoreTx{Conn: standardConn{tx}, OnSavepoint: func() func() { return func() {} }, Interruptible: true}); err != nil {
+			var statements Conn = standardConn{tx}
+			if h.isPostgres {
+				statements = PostgresConn{conn}
+			}
+			if err := fn(&StoreTx{Conn: statements, OnSavepoint: func() func() { return func() {} }, Interruptible: true}); err != nil {
 				_ = tx.Rollback() // nothing was written
 				return err
 			}

@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"errors"
+	"time"
 
 	"holon/modules/storage/internal/pgdriver"
 )
@@ -46,11 +47,20 @@ func (p PostgresPool) query(ctx context.Context, text string, args []any) (rowSo
 	return queryPostgres(ctx, conn, true, text, args)
 }
 
+// bufferingTime is how long before its timeout a transaction's large result is read into memory. The server would count a slow reader's time
+// against the statement.
+const bufferingTime = 10 * time.Second
+
 // queryPostgres runs a query on conn. If ownsConn is true, conn is closed with the rows, or after an error.
 func queryPostgres(ctx context.Context, conn *sql.Conn, ownsConn bool, text string, args []any) (rowSource, columnTypes, error) {
 	r := &postgresRows{conn: conn, ownsConn: ownsConn}
 	err := pgdriver.WithSession(conn, func(s *pgdriver.Session) (err error) {
 		r.rows, err = s.Query(ctx, text, args)
+		if timeout := s.StreamTimeout(); err == nil && timeout > 0 && !ownsConn {
+			r.buffering = time.AfterFunc(max(timeout/3, timeout-bufferingTime), func() {
+				_ = conn.Raw(func(any) error { s.BufferRows(r.rows); return nil }) // fails only after the transaction
+			})
+		}
 		return err
 	})
 	if err != nil {
@@ -64,6 +74,8 @@ type postgresRows struct {
 	rows     driver.Rows
 	conn     *sql.Conn
 	ownsConn bool
+	// buffering is nil unless a transaction streams the rows.
+	buffering *time.Timer
 }
 
 func (r *postgresRows) Next(into []driver.Value) error {
@@ -71,6 +83,9 @@ func (r *postgresRows) Next(into []driver.Value) error {
 }
 
 func (r *postgresRows) Close() error {
+	if r.buffering != nil {
+		r.buffering.Stop()
+	}
 	return cmp.Or(r.conn.Raw(func(any) error { return r.rows.Close() }), r.releaseConn())
 }
 

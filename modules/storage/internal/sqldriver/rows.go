@@ -9,7 +9,6 @@ import (
 	"reflect"
 	"slices"
 	"sync"
-	"time"
 )
 
 // These limits say how many bytes of a result are buffered before the caller reads them.
@@ -40,7 +39,7 @@ type rows struct {
 	err error
 	// translateError converts a database error that occurs while further rows are fetched. endStream is called after the underlying
 	// result is closed, and returns an error if a shutdown has cut the result short. Both are set only for a large result whose rows
-	// are fetched on demand.
+	// are fetched on demand outside a transaction.
 	translateError func(error) error
 	endStream      func() error
 }
@@ -117,26 +116,7 @@ func (r *rows) Close() error {
 
 func (r *rows) Columns() []string { return r.names }
 
-// bufferRestAfter reads the remaining rows into memory if the caller has not read them within delay. The server counts a slow reader's
-// time against the statement's time limit.
-func (r *rows) bufferRestAfter(delay time.Duration) {
-	locked, rest := &lockedSource{source: r.source}, &rows{names: r.names, source: r.source}
-	timer := time.AfterFunc(delay, func() {
-		locked.mu.Lock()
-		defer locked.mu.Unlock()
-		if locked.source != nil {
-			rest.err = rest.bufferRows(noByteLimit)
-			locked.source = rest
-		}
-	})
-	r.source = locked
-	r.endStream = func() error {
-		timer.Stop()
-		return nil
-	}
-}
-
-// lockedSource lets another goroutine close or replace a large result while its caller is reading it.
+// lockedSource lets [Handle.Stop] close a large result while its caller is reading it.
 type lockedSource struct {
 	mu     sync.Mutex
 	source rowSource // nil once it is closed

@@ -15,7 +15,7 @@ import (
 var (
 	errNeedsSession = errors.New("this statement changes its session, which the next statement would not get: " +
 		"run both in one transaction, or on PostgreSQL on one db.Conn")
-	errConnInTransaction = errors.New("this Conn has settings, locks or temporary tables, and so cannot join the transaction of this context: " +
+	errConnInTransaction = errors.New("a Conn with its own settings, locks or temporary tables cannot join the transaction of this context: " +
 		"give the statement another context, or run it on the *sql.DB")
 )
 

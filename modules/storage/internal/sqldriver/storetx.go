@@ -39,7 +39,7 @@ type StoreTx struct {
 	// undo must cancel the actions that were queued since the savepoint, such as events to publish at the commit.
 	OnSavepoint func() (undo func())
 	// Interruptible lets a context cancel a running statement. It is false on SQLite if earlier writes share the transaction, because a
-	// cancellation would roll back all of them.
+	// cancellation would roll back all of them. It is always true for an event handler.
 	Interruptible bool
 	// InterruptsLate is true for an event handler on SQLite that follows other writes. Its write statements get interruptDelay to finish.
 	InterruptsLate bool

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holon/transport/events/internal/model"
+	"holon/transport/status"
 	"holon/transport/wake"
 )
 
@@ -41,25 +42,28 @@ func newBatchWriter(ports *model.Ports, goroutines *wake.InFlight) *batchWriter 
 func (w *batchWriter) run(first *queuedHandlerCall) {
 	batch, all := w.collect(first)
 	n, began := len(all), time.Now()
-	effects := make([]*model.Effect, n)
-	for i, p := range all {
-		effects[i] = &p.effect
+	for _, p := range all {
 		p.effect.Pipelined = n > 1 // a single handler would have to run again to see its error
 	}
-	err := errRunAlone
+	effects := make([]*model.Effect, len(batch))
+	for i, p := range batch {
+		effects[i] = &p.effect
+	}
+	err := errGoexit
 	defer func() {
+		if err != nil && n > 1 && !isStoreFailure(err, all) {
+			err = errRunAlone
+		}
 		for _, p := range batch {
 			p.done <- err
 		}
 	}()
-	err = w.inbox.OnceEach(context.WithoutCancel(first.effect.Context), effects[:len(batch)]) // one event's timeout must not cancel the others
+	defer recoverPanic(&err)
+	err = w.inbox.OnceEach(context.WithoutCancel(first.effect.Context), effects) // one event's timeout must not cancel the others
 	if n > 1 && (err != nil || time.Since(began) > maxBatchTime) {
 		w.size = max(min(n, w.size)/2, 2)
 	} else if n >= w.size {
 		w.size = min(w.size+1+w.size/8, w.maxSize)
-	}
-	if err != nil && n > 1 && !isStoreFailure(err, all) {
-		err = errRunAlone
 	}
 }
 
@@ -95,7 +99,8 @@ func (w *batchWriter) collect(first *queuedHandlerCall) (batch, all []*queuedHan
 
 // isStoreFailure reports whether a batch of handlers failed because the database is unavailable or full. Retrying each handler alone
 // is then useless, and would only keep the database's writer busy. An error that a handler has returned does not count, because it may
-// come from another service.
+// come from another service. Nor does a lock, for which perhaps only one handler waits.
 func isStoreFailure(err error, batch []*queuedHandlerCall) bool {
-	return isUnavailable(err) && !slices.ContainsFunc(batch, func(p *queuedHandlerCall) bool { return isUnavailable(p.handlerErr) })
+	return isUnavailable(err) && status.From(err).Reason != "storage_busy" &&
+		!slices.ContainsFunc(batch, func(p *queuedHandlerCall) bool { return isUnavailable(p.handlerErr) })
 }

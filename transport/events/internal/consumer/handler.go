@@ -240,7 +240,7 @@ func (h *subscriberHandler) runParkedHook(ctx context.Context, e *model.Event, f
 	}
 	a := Attempt{Number: AttemptOf(ctx).Number, Last: true, Failure: refusalFor(failure).Error()}
 	receipt := model.Receipt{Subscriber: h.subscriber.Name + "#parked", Event: model.NewID()} // an event can be parked more than once
-	_, err := h.jobs.runHandlerInTransaction(context.WithValue(ctx, attemptKey{}, a), receipt, func(ctx context.Context) (err error) {
+	_, err := h.jobs.runHandlerInTransaction(context.WithValue(ctx, attemptKey{}, a), receipt, true, func(ctx context.Context) (err error) {
 		defer recoverPanic(&err)
 		return hook(ctx, e)
 	})

@@ -312,16 +312,12 @@ func (jr *jobRunner) prepareAndHandle(ctx context.Context, j *job, r model.Recei
 	// transaction, so that the slow step is not repeated. This applies only to a subscriber with a concurrency limit.
 	for until := time.Now().Add(jr.prepareTimeout); ; {
 		var handlerErr error
-		handle := func(ctx context.Context) error {
+		ran, err = jr.runHandlerInTransaction(ctx, r, handler.NeedsTransaction, func(ctx context.Context) error {
 			if handlerErr = errReceiptLost; !alreadyHandled {
 				handlerErr = handler.Handle(ctx, e)
 			}
 			return handlerErr
-		}
-		if !handler.NeedsTransaction && !alreadyHandled {
-			handle = nil
-		}
-		ran, err = jr.runHandlerInTransaction(ctx, r, handle)
+		})
 		if jr.slots == nil || !isUnavailable(err) || isUnavailable(handlerErr) || time.Now().After(until) {
 			return ran, err
 		}
@@ -332,11 +328,13 @@ func (jr *jobRunner) prepareAndHandle(ctx context.Context, j *job, r model.Recei
 }
 
 // runHandlerInTransaction runs a handler in the transaction that also records the event as handled. The transaction has its own timeout, and is
-// not canceled with the job. run may be nil.
-func (jr *jobRunner) runHandlerInTransaction(ctx context.Context, r model.Receipt, run func(context.Context) error) (bool, error) {
+// not canceled with the job. Without needsTransaction, run has none of the module's code, so the receipt can join a batch.
+func (jr *jobRunner) runHandlerInTransaction(ctx context.Context, r model.Receipt, needsTransaction bool, run func(context.Context) error) (bool, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), jr.cfg.Settings.Timeout)
 	defer cancel()
-	return jr.writer.runWithReceipt(ctx, jr.writer.newCall(ctx, r, run))
+	call := jr.writer.newCall(ctx, r, run)
+	call.mayShare = call.mayShare || !needsTransaction
+	return jr.writer.runWithReceipt(ctx, call)
 }
 
 // callPrepareFunc runs the slow part of an event's handling, which precedes the transaction, with a timeout. That part is the prepare function

@@ -103,7 +103,7 @@ func (jr *jobRunner) runWithMiddleware(ctx context.Context, j *job, r model.Rece
 		return false, err
 	}
 	// The middleware has skipped the event. Record the event as handled anyway, or it would be handled after the next restart.
-	return jr.runHandlerInTransaction(ctx, r, nil)
+	return jr.runHandlerInTransaction(ctx, r, false, func(context.Context) error { return nil })
 }
 
 // runMiddlewareChain runs the middleware and returns its error. It converts a panic into an error.

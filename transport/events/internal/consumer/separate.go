@@ -50,13 +50,19 @@ func newSeparateWriter(ports *model.Ports, goroutines *wake.InFlight) *separateW
 // run runs the handler of current. On PostgreSQL it continues with further calls, whose receipts then need no round trip.
 func (w *separateWriter) run(current *queuedHandlerCall) {
 	var next *queuedHandlerCall
-	began, err := time.Now(), errGoexit
-	defer func() {
-		w.finish(current, err)
-		if next != nil {
+	settleNext := func(follows bool) {
+		if follows {
+			w.finish(current, nil)
+			current = next
+		} else if next != nil {
 			next.done <- errRunAlone
 		}
-	}()
+		next = nil
+	}
+	began, err := time.Now(), errGoexit
+	defer settleNext(false)
+	defer func() { w.finish(current, err) }()
+	defer recoverPanic(&err) // as of an AfterCommit function
 	if w.chaining == nil {
 		err = current.runOnce(w.inbox)
 		return
@@ -70,11 +76,7 @@ func (w *separateWriter) run(current *queuedHandlerCall) {
 		}
 		return &next.effect
 	}
-	advance := func() {
-		w.finish(current, nil)
-		current, next = next, nil
-	}
-	err = w.chaining.OnceInTurn(&current.effect, takeNext, advance)
+	err = w.chaining.OnceInTurn(&current.effect, takeNext, settleNext)
 }
 
 // finish counts the rollbacks of a call, and passes it its result.

@@ -56,17 +56,14 @@ func newEffectWriter(cfg *Config, goroutines *wake.InFlight) *effectWriter {
 	}
 }
 
-// newCall returns a call of a handler for runWithReceipt. r is the receipt, the record that the event was handled. If handle is nil, the call
-// only writes the receipt, for which it needs no transaction of its own.
+// newCall returns a call of a handler for runWithReceipt. r is the receipt, the record that the event was handled.
 func (w *effectWriter) newCall(ctx context.Context, r model.Receipt, handle func(context.Context) error) *queuedHandlerCall {
-	p := &queuedHandlerCall{mayShare: w.sharesCommits || handle == nil, done: make(chan error, 1)}
+	p := &queuedHandlerCall{mayShare: w.sharesCommits, done: make(chan error, 1)}
 	p.effect = model.Effect{Receipt: r, Context: ctx, Run: func(ctx context.Context) error {
 		if p.effect.Pipelined && p.runs >= maxBatchRuns {
 			return errRunAlone
 		}
-		if handle != nil {
-			p.timedOut, p.handlerErr = w.watchdog.run(ctx, r, handle)
-		}
+		p.timedOut, p.handlerErr = w.watchdog.run(ctx, r, handle)
 		p.runs++
 		return p.handlerErr
 	}}
@@ -107,7 +104,7 @@ func (w *effectWriter) runInOwnTransaction(ctx context.Context, p *queuedHandler
 	} else {
 		err = w.separate.submit(ctx, p)
 	}
-	if err != nil && ctx.Err() != nil && p.runs == 0 {
+	if err != nil && ctx.Err() != nil && (p.runs == 0 || p.handlerErr == nil && errors.Is(err, ctx.Err())) {
 		return errNotBegun
 	}
 	return err

@@ -141,3 +141,14 @@ func TestBatchesGrowAndShrink(t *testing.T) {
 		require.Equal(t, 2, inbox.sizes[len(inbox.sizes)-2])
 	})
 }
+
+// On PostgreSQL, a function of storage.AfterCommit panics on the worker's goroutine.
+func TestPanicOnAWorker(t *testing.T) {
+	t.Parallel()
+	for _, shares := range []bool{false, true} {
+		cfg := &Config{Ports: &model.Ports{Inbox: undoingInbox{}}, Settings: model.Settings{Timeout: time.Minute}, SharedCommits: shares}
+		w := newEffectWriter(cfg, new(wake.InFlight))
+		_, err := w.runWithReceipt(t.Context(), w.newCall(t.Context(), model.Receipt{}, func(context.Context) error { panic("on purpose") }))
+		require.ErrorContains(t, err, "on purpose")
+	}
+}

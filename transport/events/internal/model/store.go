@@ -353,8 +353,9 @@ type Inbox interface {
 // ChainingInbox is an Inbox that can send a receipt together with the COMMIT of the handler before it.
 type ChainingInbox interface {
 	// OnceInTurn runs effects one after another, each as Once does, and returns the result of the last. Before an effect commits, it calls
-	// takeNext for the next effect, or nil. If there is one and the commit succeeds, it calls advance and continues with that effect.
-	OnceInTurn(first *Effect, takeNext func() *Effect, advance func()) error
+	// takeNext for the next effect, or nil. settleNext(true) means that the commit has succeeded, and the next effect follows.
+	// settleNext(false) gives the next effect back, because the current one must run again.
+	OnceInTurn(first *Effect, takeNext func() *Effect, settleNext func(follows bool)) error
 }
 
 // Effect is one call of an event handler. It runs in the same transaction that writes its Receipt, which records the event as handled.

@@ -161,7 +161,7 @@ func (q *keyQueues) removeFinished(d *queuedDelivery) {
 	q.scheduleFrontDelivery(queue[1])
 }
 
-// minBusyKeyQueue is the length from which a key's queue is sent together. A shorter queue would gain less than the subscriber's checks cost.
+// minBusyKeyQueue is the length from which a key's queue is sent together. A shorter queue would gain little.
 const minBusyKeyQueue = 4
 
 // successorsOf returns up to limit deliveries that may travel in the message of head, which is in flight. A retry travels alone.

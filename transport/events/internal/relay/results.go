@@ -82,7 +82,7 @@ func (r *resultRecorder) warnIfKeyIsBehind(d *queuedDelivery, e *model.Event) {
 	r.queue.mu.Unlock()
 	if sharingMayHelp && queued >= minKeyBacklog && time.Since(e.Time) >= minKeyLag && r.keyBacklogWarning.RecordFailure(nil) {
 		r.cfg.Log.Warn("an event key is behind, because its events commit one at a time", "subscriber", r.subscriber, "key", d.Key,
-			"queued", queued, "hint", "use more keys, or let the events share a commit with modules.SharedCommits in the subscriber's module")
+			"queued", queued, "hint", "use more keys, or add modules.SharedCommits to the subscriber's module if it lacks that part")
 	}
 }
 
