@@ -14,10 +14,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/semaphore"
 
+	"holon/modules/internal/writeflag"
 	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/internal/portable"
 	"holon/modules/storage/internal/sqldriver"
-	"holon/modules/storage/internal/writeflag"
 	"holon/transport/contract"
 	"holon/transport/tracedetail"
 	"holon/transport/wake"

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"holon/modules/storage/internal/pgdriver"
@@ -12,9 +11,6 @@ import (
 )
 
 const (
-	// maxConcurrentGroups limits a module's concurrent group commits. A group commit is one transaction with the statements of many
-	// writes. With a limit of two, the node can send one group while the previous group waits for the disk.
-	maxConcurrentGroups = 2
 	// groupLockTimeout limits the wait for a lock in a transaction that combines many writes. The limit is short, because the wait
 	// delays all of those writes. It also resolves deadlocks between such transactions.
 	groupLockTimeout = 100 * time.Millisecond
@@ -33,7 +29,8 @@ var (
 	errGroupNotCommitted = errors.New("the server has refused the commit of a group")
 )
 
-// groupCommitter commits many writes in one PostgreSQL transaction, with only two round trips. Only a module that shares commits uses it.
+// groupCommitter commits many writes in one PostgreSQL transaction, with only two round trips. It serves modules that share commits,
+// and the records of flows.
 //
 // The write functions have already returned, but the driver has delayed their statements. groupCommitter sends the statements write by
 // write, and commits only if none has failed.
@@ -46,12 +43,12 @@ type groupCommitter struct {
 	// timeout is groupTimeout, except in tests.
 	timeout time.Duration
 
-	// waiting passes a write to a sender: a caller that commits a group. firstSender and secondSender have an element while they exist.
-	waiting                   chan *pendingWrite
-	firstSender, secondSender chan struct{}
+	// waiting passes a write to the caller that commits the next group. That caller has an element in sending, which guards maxGroupSize.
+	waiting chan *pendingWrite
+	sending chan struct{}
 	// maxGroupSize is the current limit of writes in one transaction. A conflict or a lock timeout halves the limit. Any other outcome
 	// adds 1, up to maxBatchSize.
-	maxGroupSize atomic.Int32
+	maxGroupSize int
 }
 
 // pendingWrite is a write that waits to be committed in one transaction with other writes. Its function has returned, and its SQL
@@ -66,18 +63,11 @@ type pendingWrite struct {
 // options. If ctx ends while the write still waits for a group, the write is withdrawn.
 func (g *groupCommitter) commit(ctx context.Context, o pgdriver.TxOptions, buffered pgdriver.DelayedStatements, commitStatements []pgdriver.CommitStatement) error {
 	w := &pendingWrite{statements: buffered, commitStatements: commitStatements, done: make(chan error, 1)}
-	secondSender := g.secondSender
-	if g.maxGroupSize.Load() < maxBatchSize { // the node's own groups may be conflicting with each other
-		secondSender = nil
-	}
 	select {
 	case g.waiting <- w:
-	case g.firstSender <- struct{}{}:
+	case g.sending <- struct{}{}:
+		defer func() { <-g.sending }()
 		g.send(ctx, o, w)
-		<-g.firstSender
-	case secondSender <- struct{}{}:
-		g.send(ctx, o, w)
-		<-secondSender
 	case <-time.After(retryTimeout):
 		return pgdriver.ErrNoFreeConn
 	case <-ctx.Done():
@@ -99,7 +89,7 @@ func (g *groupCommitter) send(callerCtx context.Context, o pgdriver.TxOptions, g
 		if ctx.Err() != nil {
 			return writeNotBegunError(g.module, callerCtx.Err())
 		}
-		for more := true; more && len(group) < int(g.maxGroupSize.Load()); {
+		for more := true; more && len(group) < g.maxGroupSize; {
 			select {
 			case w := <-g.waiting:
 				group = append(group, w)
@@ -138,10 +128,10 @@ func (g *groupCommitter) commitGroup(ctx context.Context, session *pgdriver.Sess
 			err = g.commitSession(ctx, session, commitStatements, len(group))
 		}
 		kind := postgres.KindOf(err)
-		if size := g.maxGroupSize.Load(); kind == postgres.Conflict || kind == postgres.Busy {
-			g.maxGroupSize.Store(max(size/2, 1))
+		if kind == postgres.Conflict || kind == postgres.Busy {
+			g.maxGroupSize = max(g.maxGroupSize/2, 1)
 		} else {
-			g.maxGroupSize.Store(min(size+1, maxBatchSize))
+			g.maxGroupSize = min(g.maxGroupSize+1, maxBatchSize)
 		}
 		if _, unknown := errors.AsType[*unconfirmedCommitError](err); err == nil || unknown {
 			return group, err

@@ -6,8 +6,6 @@ import (
 	"errors"
 	"hash/crc32"
 	"math/rand/v2"
-	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -51,7 +49,7 @@ func (p *postgresPools) open(schema *postgresSchema, node string, writers int, i
 	p.reading = open(postgres.SessionOptions{AdoptedSchema: schema.adopted, Reads: true, Isolation: isolation}, maxPostgresReaders)
 	p.readCommitted = open(postgres.SessionOptions{AdoptedSchema: schema.adopted, Reads: true, Loose: true}, maxPostgresReaders)
 	p.internal = open(postgres.SessionOptions{Loose: true}, writers)
-	p.grouping = open(postgres.SessionOptions{AdoptedSchema: schema.adopted, LockTimeout: groupLockTimeout}, maxConcurrentGroups)
+	p.grouping = open(postgres.SessionOptions{AdoptedSchema: schema.adopted, LockTimeout: groupLockTimeout}, 1)
 	name := presence.ApplicationName("*", presence.LeasedPrefix+node)
 	p.periodic = schema.database.Open(postgres.SessionOptions{Name: name, Shared: true, Loose: true, LockTimeout: periodic.LockTimeout}, defaultWriters)
 }
@@ -175,19 +173,11 @@ type combiningConn struct {
 	periodic.Combiner
 }
 
-// numberedQueries caches the results of toDollarParameters. It stays small, because a program has a fixed set of statements.
-var numberedQueries sync.Map
-
 // toDollarParameters rewrites ? parameters to $1, $2 and so on. It leaves a statement without arguments unchanged, because a question
 // mark there can only be an operator.
 func toDollarParameters(query string, hasArgs bool) string {
-	if !hasArgs || !strings.Contains(query, "?") {
+	if !hasArgs {
 		return query
 	}
-	if cached, ok := numberedQueries.Load(query); ok {
-		return cached.(string)
-	}
-	text := sqlscan.ToDollarParameters(query)
-	numberedQueries.Store(query, text)
-	return text
+	return sqlscan.ToDollarParameters(query)
 }

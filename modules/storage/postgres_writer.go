@@ -10,10 +10,10 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"holon/modules/internal/writeflag"
 	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/internal/sqldriver"
 	"holon/modules/storage/internal/txchain"
-	"holon/modules/storage/internal/writeflag"
 	"holon/modules/storage/postgres"
 	"holon/transport/keyscope"
 	"holon/transport/wake"
@@ -97,9 +97,8 @@ func (w *postgresWriter) createWriteSessions(maxWriters int) {
 	}
 	w.groups = groupCommitter{
 		module: w.module, pools: w.pools, commitSession: w.commit, timeout: groupTimeout,
-		waiting: make(chan *pendingWrite), firstSender: make(chan struct{}, 1), secondSender: make(chan struct{}, 1),
+		waiting: make(chan *pendingWrite), sending: make(chan struct{}, 1), maxGroupSize: maxBatchSize,
 	}
-	w.groups.maxGroupSize.Store(maxBatchSize)
 }
 
 // connect opens the database sessions for write functions, and returns them in the order of w.slots.
@@ -205,7 +204,6 @@ func (w *postgresWriter) runAndCommit(ctx context.Context, r *writeRequest) erro
 	if held == nil {
 		return err
 	}
-	o.LocksEarly = true // for the events of the group's other writes
 	if err := w.groups.commit(ctx, o, held, r.commitStatements); !errors.Is(err, errSendAlone) {
 		return err
 	}
@@ -221,7 +219,7 @@ func (w *postgresWriter) runAndCommit(ctx context.Context, r *writeRequest) erro
 // conflicts with every write to the table, and for holon's bookkeeping.
 func txOptionsFor(ctx context.Context, r *writeRequest) pgdriver.TxOptions {
 	o := pgdriver.TxOptions{Level: r.isolation(ctx), MayDelay: r.mayDelay, HasOneStatement: r.Origin == sqldriver.FromStatement}
-	o.LocksEarly = !isFreeing(ctx) && r.Statement == "" // a single statement publishes no event
+	o.LocksEarly = !isFreeing(ctx) && !o.HasOneStatement // a single statement publishes no event
 	o.AllowSeqScan = o.Level != sql.LevelSerializable && !isFreeing(ctx)
 	if pgdriver.PinOf(ctx) != nil { // the session has the module's level, unless its caller has set another
 		o.Level, o.AllowSeqScan = r.Level, true
@@ -283,7 +281,8 @@ func (w *postgresWriter) runWriteFunction(ctx context.Context, r *writeRequest, 
 		if chain := txchain.Of(ctx); chain != nil {
 			session.ChainTo(chain.Next)
 		}
-		mayJoinGroup := r.db.sharesCommits && !isFreeing(ctx) && r.isolation(ctx) == r.db.isolation
+		mayShare := r.db.sharesCommits || writeflag.MayShareCommit.IsSet(ctx)
+		mayJoinGroup := mayShare && !isFreeing(ctx) && r.isolation(ctx) == r.db.isolation
 		if err == nil && mayJoinGroup && r.db.throttle.writes.Load() > 1 {
 			held = session.DetachDelayedStatements()
 		}

@@ -12,9 +12,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holon/modules/internal/writeflag"
 	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/internal/sqldriver"
-	"holon/modules/storage/internal/writeflag"
 	"holon/modules/storage/postgres"
 	"holon/transport/contract"
 	"holon/transport/status"

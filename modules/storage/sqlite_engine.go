@@ -13,13 +13,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holon/modules/internal/writeflag"
 	"holon/modules/storage/internal/portable"
 	"holon/modules/storage/internal/sqldriver"
 	"holon/modules/storage/internal/sqlitefile"
 	"holon/modules/storage/internal/sqlscan"
 	"holon/modules/storage/internal/sqltrace"
 	"holon/modules/storage/internal/wal"
-	"holon/modules/storage/internal/writeflag"
 	"holon/transport/tracedetail"
 )
 

@@ -14,9 +14,9 @@ import (
 	"syscall"
 	"time"
 
+	"holon/modules/internal/writeflag"
 	"holon/modules/storage/internal/sqlitefile"
 	"holon/modules/storage/internal/wal"
-	"holon/modules/storage/internal/writeflag"
 )
 
 const (

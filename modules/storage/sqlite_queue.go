@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holon/modules/storage/internal/writeflag"
+	"holon/modules/internal/writeflag"
 )
 
 // maxQueuedWrites is the capacity of the queue of writes. A healthy node stays far below it. If the disk is stuck, the limit blocks

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holon/modules/storage/internal/writeflag"
+	"holon/modules/internal/writeflag"
 	"holon/transport/wake"
 )
 

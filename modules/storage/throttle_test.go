@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/storage/internal/writeflag"
+	"holon/modules/internal/writeflag"
 )
 
 func TestWriteThrottle(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"io/fs"
 
+	"holon/modules/internal/writeflag"
 	"holon/modules/storage"
 	"holon/transport/contract"
 )
@@ -53,12 +54,12 @@ func newTable(db *storage.DB) *table {
 	return t
 }
 
-// transact runs fn in the transaction of ctx, or else in a new one.
+// transact runs fn in the transaction of ctx, or else in a new one, which other runs may share. fn must not call the module's code.
 func (t *table) transact(ctx context.Context, fn func(context.Context) error) error {
 	if contract.InTransaction(ctx) {
 		return fn(ctx)
 	}
-	return storage.Transact(ctx, t.sql, fn)
+	return storage.Transact(writeflag.MayShareCommit.Set(ctx), t.sql, fn)
 }
 
 // get returns a row, or sql.ErrNoRows. restoredAt is the Unix time at which the last restore was noticed, or 0. It is negative if

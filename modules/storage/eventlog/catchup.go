@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"holon/modules/internal/writeflag"
 	"holon/modules/storage"
-	"holon/modules/storage/internal/writeflag"
 	"holon/transport/events"
 	"holon/transport/wake"
 )

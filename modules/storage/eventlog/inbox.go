@@ -8,10 +8,10 @@ import (
 	"slices"
 	"time"
 
+	"holon/modules/internal/writeflag"
 	"holon/modules/storage"
 	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/internal/txchain"
-	"holon/modules/storage/internal/writeflag"
 	"holon/transport/contract"
 	"holon/transport/events"
 )

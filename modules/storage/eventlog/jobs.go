@@ -5,8 +5,8 @@ import (
 	"errors"
 	"time"
 
+	"holon/modules/internal/writeflag"
 	"holon/modules/storage"
-	"holon/modules/storage/internal/writeflag"
 	"holon/transport/events"
 )
 

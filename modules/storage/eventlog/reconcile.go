@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"holon/modules/internal/writeflag"
 	"holon/modules/storage"
-	"holon/modules/storage/internal/writeflag"
 	"holon/transport/events"
 )
 

@@ -25,7 +25,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 
-	"holon/modules/storage/internal/writeflag"
+	"holon/modules/internal/writeflag"
 	"holon/transport/contract"
 	"holon/transport/payload"
 	"holon/transport/shape"

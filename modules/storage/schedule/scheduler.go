@@ -15,9 +15,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holon/modules/internal/writeflag"
 	"holon/modules/storage"
 	"holon/modules/storage/internal/ownschema"
-	"holon/modules/storage/internal/writeflag"
 	"holon/transport/wake"
 )
 

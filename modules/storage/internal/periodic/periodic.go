@@ -19,8 +19,8 @@ import (
 	"sync"
 	"time"
 
+	"holon/modules/internal/writeflag"
 	"holon/modules/storage/internal/pgdriver"
-	"holon/modules/storage/internal/writeflag"
 	"holon/modules/storage/postgres"
 	"holon/transport/wake"
 )

@@ -13,9 +13,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
+	"holon/modules/internal/writeflag"
 	"holon/modules/modulestest/testenv"
 	"holon/modules/storage/internal/pgdriver"
-	"holon/modules/storage/internal/writeflag"
 	"holon/modules/storage/postgres"
 	"holon/modules/storage/postgres/postgrestest"
 )

@@ -94,7 +94,6 @@ func (s *Session) execScript(ctx context.Context, text string) (tag pgconn.Comma
 			e |= changesSession | takesLock
 		}
 	}
-	reportLock(ctx, e)
 	err = s.withPgxConn(ctx, e, s.mayAllowScansFor(text), func(c *pgx.Conn) error {
 		results := c.PgConn().Exec(ctx, text)
 		for results.NextResult() {

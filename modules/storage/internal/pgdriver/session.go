@@ -9,8 +9,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"holon/modules/internal/writeflag"
 	"holon/modules/storage/internal/sqltrace"
-	"holon/modules/storage/internal/writeflag"
 )
 
 // Session is what database/sql sees as a connection. It borrows a real connection from the pool for each transaction, from the first
@@ -82,7 +82,6 @@ func (s *Session) newPipelineStep(ctx context.Context, text string, args []any) 
 	if st.effects = st.effectsWith(args); st.effects&hidesWrites != 0 && writeflag.MayBecomeWrite.IsSet(ctx) {
 		return nil, ErrMayWrite
 	}
-	reportLock(ctx, st.effects)
 	needsNoScan := st.catalog.needsNoScan.Load() && st.name != "" // the facts about a caller's own tables may be those of another caller's
 	if st.allowsScans = !needsNoScan && s.mayAllowScansFor(text); st.allowsScans && st.name != "" {
 		st.statement, err = s.describeStatement(ctx, text, true)

@@ -13,7 +13,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"holon/modules/storage/internal/writeflag"
+	"holon/modules/internal/writeflag"
 	"holon/transport/keyscope"
 )
 

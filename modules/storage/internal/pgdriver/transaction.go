@@ -12,8 +12,8 @@ import (
 	"strconv"
 	"strings"
 
+	"holon/modules/internal/writeflag"
 	"holon/modules/storage/internal/sqltrace"
-	"holon/modules/storage/internal/writeflag"
 )
 
 // TxOptions are the options of [Session.Begin].
@@ -105,21 +105,8 @@ func (s *Session) Begin(o TxOptions) {
 	s.tx, s.confirmed = transaction{TxOptions: o, begin: beginStatement(o.Level, o.ReadOnly || s.sessionConfig.ReadOnly)}, false
 }
 
-type lockReportKey struct{}
-
-// WithLockReport returns a context whose statements set *takesLock if they may request a lock, also in a function or a trigger.
-func WithLockReport(ctx context.Context, takesLock *bool) context.Context {
-	return context.WithValue(ctx, lockReportKey{}, takesLock)
-}
-
-func reportLock(ctx context.Context, e effects) {
-	if e&takesLock == 0 {
-		return
-	}
-	if report, ok := ctx.Value(lockReportKey{}).(*bool); ok {
-		*report = true
-	}
-}
+// MayHoldLock reports whether a statement of the transaction may have requested a lock, also in a function or a trigger.
+func (s *Session) MayHoldLock() bool { return s.conn != nil && s.conn.state.effects&takesLock != 0 }
 
 // newAdvisoryLockKey returns a random, non-zero key for a PostgreSQL advisory lock.
 func newAdvisoryLockKey() int64 { return rand.Int64() | 1 }

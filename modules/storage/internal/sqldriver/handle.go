@@ -10,9 +10,9 @@ import (
 	"log/slog"
 	"time"
 
+	"holon/modules/internal/writeflag"
 	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/internal/sqlscan"
-	"holon/modules/storage/internal/writeflag"
 	"holon/transport/contract"
 	"holon/transport/status"
 	"holon/transport/wake"

@@ -44,13 +44,16 @@ type replayingTx struct {
 var errResultChanged = errors.New("a replayed statement returned a different result")
 
 func (t *replayingTx) execute(ctx context.Context, c *statementCall) error {
-	if err := t.retryOnConflict(ctx, func() error { return t.topLevelTx.execute(pgdriver.WithLockReport(ctx, &c.takesLock), c) }); err != nil {
+	if err := t.retryOnConflict(ctx, func() error { return t.topLevelTx.execute(ctx, c) }); err != nil {
 		t.disableReplay()
 		return t.explainConflict(err)
 	}
-	t.holdsLock = t.holdsLock || c.takesLock
+	err := pgdriver.WithSession(t.storeTx.Conn.(PostgresConn).Conn, func(s *pgdriver.Session) error {
+		t.holdsLock = s.MayHoldLock()
+		return nil
+	})
 	t.recordForReplay(*c)
-	return nil
+	return err
 }
 
 func (t *replayingTx) Commit() error {

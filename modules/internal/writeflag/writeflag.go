@@ -1,5 +1,5 @@
-// Package writeflag defines context flags that tell package storage how to treat a write. It is machinery of storage and its
-// subpackages, and is internal so that modules cannot set the flags.
+// Package writeflag defines context flags that tell package storage how to treat a write. It is machinery of storage and of
+// flows, and is internal so that modules cannot set the flags.
 package writeflag
 
 import "context"
@@ -21,6 +21,8 @@ const (
 	Priority
 	// RunsTwiceInTests flags a write whose function has the rules of storage.Transact.
 	RunsTwiceInTests
+	// MayShareCommit flags a write that runs none of the module's code or SQL. It may share a commit without the module's declaration.
+	MayShareCommit
 	// MayRunLate flags the statements of a handler in a batch. PostgreSQL may get its INSERTs, UPDATEs and DELETEs after they have returned.
 	MayRunLate
 	// MayBecomeWrite flags a query whose caller runs it again as a write, if it calls a function that may write.
