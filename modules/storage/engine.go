@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"holon/modules/storage/internal/sqldriver"
+	"holon/modules/storage/internal/sqlrows"
 )
 
 // holon leaves data on several nodes to PostgreSQL, and has no replication of its own. PostgreSQL has solved the hard problems, and teams
@@ -106,10 +107,7 @@ func (o *ownershipCheck) run(ctx context.Context) error {
 }
 
 // querier is a pool, a connection or a transaction that is used only for reading.
-type querier interface {
-	QueryContext(context.Context, string, ...any) (*sql.Rows, error)
-	QueryRowContext(context.Context, string, ...any) *sql.Row
-}
+type querier = sqlrows.Querier
 
 // pinnedConn is a connection that a writer keeps for its whole life. It tracks its prepared statements so that Close can close them.
 // database/sql does that only for the statements of a pool, and an open statement would keep the connection and its file open.
@@ -146,22 +144,6 @@ func (p *pinnedConn) Close() error {
 
 // quoteName quotes an SQL identifier for both engines.
 func quoteName(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
-
-// forEachRow runs a query. For each row it scans the columns into dest, and then calls fn.
-func forEachRow(ctx context.Context, db querier, query string, args, dest []any, fn func()) error {
-	rows, err := db.QueryContext(ctx, query, args...)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = rows.Close() }() // rows.Err reports any error
-	for rows.Next() {
-		if err := rows.Scan(dest...); err != nil {
-			return err
-		}
-		fn()
-	}
-	return rows.Err()
-}
 
 // withTx runs fn in a transaction of db, and commits it if fn returns nil.
 func withTx(ctx context.Context, db *sql.DB, fn func(*sql.Tx) error) error {

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"holon/modules/storage/internal/portable"
+	"holon/modules/storage/internal/sqlrows"
 )
 
 // Format is the version of the layout of this package's own tables. It is also the newest version that this release can read and
@@ -169,20 +170,13 @@ func (h migrationHistory) lastBreakingVersion(version int64) (last int64, err er
 // readReleaseRequirements reads from table the conditions that a binary must meet to write to the database. It returns a *NewerStoreError if
 // holon's own tables have a newer [Format] than this binary can read.
 func readReleaseRequirements(ctx context.Context, db querier, table, path, module string) ([]releaseRequirement, error) {
-	rows, err := db.QueryContext(ctx, `SELECT part, version, release FROM `+table+` ORDER BY part`)
-	if err != nil {
+	var requirements []releaseRequirement
+	var r releaseRequirement
+	add := func() { requirements = append(requirements, r) }
+	if err := sqlrows.ForEach(ctx, db, `SELECT part, version, release FROM `+table+` ORDER BY part`, nil, []any{&r.Part, &r.Version, &r.Release}, add); err != nil {
 		return nil, fmt.Errorf("read which releases may write: %w", err)
 	}
-	defer func() { _ = rows.Close() }() // rows.Err reports any error
-	var requirements []releaseRequirement
-	for rows.Next() {
-		var r releaseRequirement
-		if err := rows.Scan(&r.Part, &r.Version, &r.Release); err != nil {
-			return nil, fmt.Errorf("read which releases may write: %w", err)
-		}
-		requirements = append(requirements, r)
-	}
-	return requirements, cmp.Or(checkFormat(requirements, path, module), rows.Err())
+	return requirements, checkFormat(requirements, path, module)
 }
 
 // checkFormat returns a *NewerStoreError if the database requires a later [Format] than this binary supports.

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"holon/modules/storage/internal/portable"
+	"holon/modules/storage/internal/sqlrows"
 )
 
 // Problem describes a table or column of a module that will misbehave on SQLite, on PostgreSQL or in the command db copy.
@@ -64,7 +65,7 @@ func (s *migrationSet) columnProblems(ctx context.Context, db querier) (found []
 	holonTables, sharedMigrations := s.reservedTableNames(), !hasPostgresFolder(s.moduleFiles)
 	var p Problem
 	var c portable.Column
-	err = forEachRow(ctx, db, query, []any{portable.AutoIncrement}, []any{&p.Table, &p.Column, &p.Type, &c.RowID}, func() {
+	err = sqlrows.ForEach(ctx, db, query, []any{portable.AutoIncrement}, []any{&p.Table, &p.Column, &p.Type, &c.RowID}, func() {
 		c.Type = portable.ParseColumnType(p.Type)
 		if p.Effect, p.Remedy = c.PortabilityProblem(sharedMigrations); p.Effect != "" && !slices.Contains(holonTables, p.Table) {
 			found = append(found, p)
@@ -178,7 +179,7 @@ func (s *migrationSet) warnAboutEditedMigrations(ctx context.Context, db *sql.DB
 	digests := make(map[int64]string)
 	var version int64
 	var stored string
-	err = forEachRow(ctx, db, `SELECT version, digest FROM holon_migrations WHERE part = $1`, []any{key}, []any{&version, &stored},
+	err = sqlrows.ForEach(ctx, db, `SELECT version, digest FROM holon_migrations WHERE part = $1`, []any{key}, []any{&version, &stored},
 		func() { digests[version] = stored })
 	if err != nil {
 		return fmt.Errorf("read the digests of migrations: %w", err)

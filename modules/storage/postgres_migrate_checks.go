@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"holon/modules/storage/internal/portable"
+	"holon/modules/storage/internal/sqlrows"
 	"holon/modules/storage/postgres"
 )
 
@@ -111,7 +112,7 @@ const selectKeysAcrossSchemas = `SELECT format('%s.%I', connamespace::regnamespa
 // application keeps its keys.
 func (m *postgresMigrator) warnAboutKeysAcrossSchemas(ctx context.Context) {
 	var from, to, drop string
-	err := forEachRow(ctx, m.pool, selectKeysAcrossSchemas, []any{m.schema.name}, []any{&from, &to, &drop}, func() {
+	err := sqlrows.ForEach(ctx, m.pool, selectKeysAcrossSchemas, []any{m.schema.name}, []any{&from, &to, &drop}, func() {
 		m.log.Warn("a foreign key ties the module to another schema, so its data cannot be restored or copied alone", "from", from, "to", to,
 			"hint", "once your code does without the key's check and cascades, remove it in a migration: "+drop)
 	})

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"holon/modules/storage/internal/presence"
+	"holon/modules/storage/internal/sqlrows"
 	"holon/modules/storage/postgres"
 )
 
@@ -81,7 +82,7 @@ func (s *postgresSchema) lockHolders(ctx context.Context, db querier, onlyAmong 
 		GROUP BY virtualtransaction, pid, usename, application_name`
 	found := make(map[string]string)
 	var id, description string
-	err := forEachRow(ctx, db, query, []any{quoteName(s.name)}, []any{&id, &description}, func() {
+	err := sqlrows.ForEach(ctx, db, query, []any{quoteName(s.name)}, []any{&id, &description}, func() {
 		if _, listed := onlyAmong[id]; listed || onlyAmong == nil {
 			found[id] = description
 		}
@@ -122,7 +123,7 @@ func (s *postgresSchema) collationChanges(ctx context.Context, pool *sql.DB, nam
 	changes, unknown = make(map[string][]string), slices.Clone(names)
 	var table, column, typ string
 	var hasDefaultCollation bool
-	err = forEachRow(ctx, pool, query, []any{s.name}, []any{&table, &column, &typ, &hasDefaultCollation}, func() {
+	err = sqlrows.ForEach(ctx, pool, query, []any{s.name}, []any{&table, &column, &typ, &hasDefaultCollation}, func() {
 		matches := func(name string) bool { return name == table || name == table+"."+column }
 		if unknown = slices.DeleteFunc(unknown, matches); hasDefaultCollation && slices.ContainsFunc(names, matches) {
 			changes[table] = append(changes[table], "ALTER "+quoteName(column)+" TYPE "+typ+` COLLATE "C"`)
@@ -138,7 +139,7 @@ func (s *postgresSchema) loadUniqueKeys(ctx context.Context, db querier) error {
 		FROM pg_index JOIN pg_class i ON i.oid = indexrelid JOIN pg_namespace n ON n.oid = relnamespace
 		WHERE nspname IN ($1, $2) AND indisunique AND indexprs IS NULL`
 	var schema, index, key string
-	return forEachRow(ctx, db, query, []any{s.name, s.adopted}, []any{&schema, &index, &key}, func() { uniqueKeys.Store([2]string{schema, index}, key) })
+	return sqlrows.ForEach(ctx, db, query, []any{s.name, s.adopted}, []any{&schema, &index, &key}, func() { uniqueKeys.Store([2]string{schema, index}, key) })
 }
 
 // GrantError reports that the node's database role lacks a privilege in a module's schema.

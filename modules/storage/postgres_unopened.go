@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"holon/modules/storage/internal/portable"
+	"holon/modules/storage/internal/sqlrows"
 	"holon/modules/storage/postgres"
 )
 
@@ -54,7 +55,7 @@ func (p postgresUnopened) neighbors(ctx context.Context) (modules []string, err 
 		var schema string
 		var schemas []string
 		prefix := p.own.setup.store.server.Prefix
-		err := forEachRow(ctx, pool, `SELECT nspname::text FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE relname = 'holon_store'
+		err := sqlrows.ForEach(ctx, pool, `SELECT nspname::text FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE relname = 'holon_store'
 			AND starts_with(nspname, $1) AND has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT')`,
 			[]any{prefix}, []any{&schema}, func() { schemas = append(schemas, schema) })
 		for _, schema := range schemas {
@@ -206,7 +207,7 @@ func (c postgresTrial) run(ctx context.Context, migrations []Migration) error {
 // postgresColumns returns the columns of a schema, apart from those of partitions and of holon's own tables.
 func postgresColumns(ctx context.Context, db querier, schema string) (all []column, err error) {
 	var c column
-	err = forEachRow(ctx, db, `SELECT relname::text, attname::text, typcategory::text, attnotnull AND NOT atthasdef AND attidentity = '',
+	err = sqlrows.ForEach(ctx, db, `SELECT relname::text, attname::text, typcategory::text, attnotnull AND NOT atthasdef AND attidentity = '',
 			CASE WHEN typnamespace = relnamespace THEN format_type(t.oid, NULL) ELSE '' END,
 			pg_get_serial_sequence(c.oid::regclass::text, attname) IS NOT NULL, relkind IN ('v', 'm')
 		FROM pg_class c JOIN pg_attribute ON attrelid = c.oid JOIN pg_type t ON t.oid = atttypid

@@ -15,6 +15,7 @@ import (
 	"github.com/google/uuid"
 
 	"holon/modules/storage/internal/sqlitefile"
+	"holon/modules/storage/internal/sqlrows"
 )
 
 // newOfflineDB returns a DB that is never opened, and its engine. The functions in this file use it to work on a module's file from
@@ -237,7 +238,7 @@ func readContents(ctx context.Context, db DBTX, path, module string) (Contents, 
 	c := Contents{StoreID: id.storeID, Schema: map[string]int64{}, Rows: map[string]int64{}}
 	var tables []string
 	var table string
-	err = forEachRow(ctx, db, `SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite\_%' ESCAPE '\' ORDER BY name`,
+	err = sqlrows.ForEach(ctx, db, `SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite\_%' ESCAPE '\' ORDER BY name`,
 		nil, []any{&table}, func() { tables = append(tables, table) })
 	if err != nil {
 		return Contents{}, fmt.Errorf("list tables: %w", err)

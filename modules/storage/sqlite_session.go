@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"holon/modules/storage/internal/sqldriver"
+	"holon/modules/storage/internal/sqlrows"
 )
 
 // sqliteSession keeps the writes that share SQLite's write connection from affecting each other.
@@ -18,7 +19,7 @@ type sqliteSession struct {
 // readSchema sets separatesWrites if a table or a trigger needs it.
 func (s *sqliteSession) readSchema(ctx context.Context) error {
 	var definition string
-	return forEachRow(ctx, s.conn, `SELECT sql FROM sqlite_schema WHERE sql IS NOT NULL`, nil, []any{&definition}, func() {
+	return sqlrows.ForEach(ctx, s.conn, `SELECT sql FROM sqlite_schema WHERE sql IS NOT NULL`, nil, []any{&definition}, func() {
 		s.separatesWrites = s.separatesWrites || sqldriver.CanFailTransaction(definition)
 	})
 }
@@ -33,7 +34,7 @@ func (s *sqliteSession) cleanUpAfter(ctx context.Context, tx *sqldriver.StoreTx)
 		script += "PRAGMA " + pragma + " = OFF;"
 	}
 	const selectTemporary = `SELECT type, name FROM sqlite_temp_schema WHERE type <> 'index' AND name <> 'sqlite_sequence' ORDER BY rowid DESC`
-	err := forEachRow(ctx, s.conn, selectTemporary, nil, []any{&kind, &name}, func() {
+	err := sqlrows.ForEach(ctx, s.conn, selectTemporary, nil, []any{&kind, &name}, func() {
 		script += fmt.Sprintf("DROP %s IF EXISTS temp.%s;", kind, quoteName(name))
 	})
 	if err == nil {

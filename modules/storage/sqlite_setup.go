@@ -15,6 +15,7 @@ import (
 	codes "modernc.org/sqlite/lib"
 
 	"holon/modules/storage/internal/sqlitefile"
+	"holon/modules/storage/internal/sqlrows"
 )
 
 // createIdentityTable creates holon_store, whose single row holds the module's name and the database's ID. Times in the row are
@@ -184,7 +185,7 @@ func readIdentity(ctx context.Context, db querier, path, module string) (*storeI
 	err = db.QueryRowContext(ctx, `SELECT module, store_id, settled_at FROM holon_store`).Scan(&owner, &id.storeID, &settledAt)
 	if id.lacksMarks = marksTables == 0; err == nil && !id.lacksMarks {
 		var mark string
-		err = forEachRow(ctx, db, `SELECT mark FROM holon_marks ORDER BY id`, nil, []any{&mark}, func() { id.tenure.Marks = append(id.tenure.Marks, mark) })
+		err = sqlrows.ForEach(ctx, db, `SELECT mark FROM holon_marks ORDER BY id`, nil, []any{&mark}, func() { id.tenure.Marks = append(id.tenure.Marks, mark) })
 	}
 	if id.lacksRequirements = requirementsTables == 0; err == nil && !id.lacksRequirements {
 		id.requirements, err = readReleaseRequirements(ctx, db, "holon_needs", path, module)

@@ -14,6 +14,7 @@ import (
 	"modernc.org/sqlite"
 
 	"holon/modules/storage/internal/sqlitefile"
+	"holon/modules/storage/internal/sqlrows"
 )
 
 // sqliteUnopened implements unopenedEngine for one file. own is the engine of the DB that has made the handle.
@@ -136,7 +137,7 @@ func copySQLiteFile(ctx context.Context, db *sql.DB, to string) error {
 // sqliteColumns returns the columns of a database that the connection has attached under the name schema, apart from holon's own.
 func sqliteColumns(ctx context.Context, db querier, schema string) (all []column, err error) {
 	var c column
-	err = forEachRow(ctx, db, `SELECT t.name, c.name, c."notnull" AND c.dflt_value IS NULL AND NOT c.pk, c.type LIKE '%TEXT%' OR c.type LIKE '%CHAR%'
+	err = sqlrows.ForEach(ctx, db, `SELECT t.name, c.name, c."notnull" AND c.dflt_value IS NULL AND NOT c.pk, c.type LIKE '%TEXT%' OR c.type LIKE '%CHAR%'
 		FROM `+schema+`.sqlite_schema t, pragma_table_info(t.name, $1) c WHERE t.type IN ('table', 'view') AND t.name NOT GLOB 'holon_*'`,
 		[]any{schema}, []any{&c.table, &c.name, &c.required, &c.category}, func() { all = append(all, c) })
 	return all, err
@@ -161,7 +162,7 @@ func takeSQLiteTables(ctx context.Context, pool *sql.DB, h Handover) error {
 			}
 			names, literal := joinColumns(columns, func(c column) string { return quoteName(c.name) }), `'`+strings.ReplaceAll(table, `'`, `''`)+`'`
 			var trigger, create, createAll string // the rows are not new, so no trigger must fire
-			if err := forEachRow(ctx, tx, `SELECT name, sql FROM main.sqlite_schema WHERE type = 'trigger' AND tbl_name = $1 COLLATE NOCASE ORDER BY rowid`,
+			if err := sqlrows.ForEach(ctx, tx, `SELECT name, sql FROM main.sqlite_schema WHERE type = 'trigger' AND tbl_name = $1 COLLATE NOCASE ORDER BY rowid`,
 				[]any{table}, []any{&trigger, &create}, func() {
 					script, createAll = script+`DROP TRIGGER main.`+quoteName(trigger)+`;`, createAll+create+`;`
 				}); err != nil {

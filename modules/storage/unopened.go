@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"holon/modules/storage/internal/portable"
+	"holon/modules/storage/internal/sqlrows"
 	"holon/modules/storage/internal/sqltrace"
 )
 
@@ -141,7 +142,7 @@ func (u Unopened) Pending(ctx context.Context) ([]Migration, error) {
 		var version int64
 		found, err := u.HasTable(ctx, db, "goose_db_version")
 		if found {
-			err = forEachRow(ctx, db, u.Qualify(`SELECT version_id FROM {goose_db_version}`), nil, []any{&version}, func() {
+			err = sqlrows.ForEach(ctx, db, u.Qualify(`SELECT version_id FROM {goose_db_version}`), nil, []any{&version}, func() {
 				pending = slices.DeleteFunc(pending, func(m Migration) bool { return migrationVersion(m.Name) == version })
 			})
 		}

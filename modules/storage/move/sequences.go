@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"holon/modules/storage"
+	"holon/modules/storage/internal/sqlrows"
 )
 
 // An ID must never be reused, even after its row was deleted, because links and other modules may still refer to it. A copy therefore
@@ -29,7 +30,7 @@ func postgresSequences(ctx context.Context, server storage.DBTX) (found []sequen
 			JOIN pg_namespace n ON n.oid = c.relnamespace AND n.nspname = current_schema()
 		UNION ALL SELECT relname::text, 'deliveries', 'id' FROM pg_class WHERE oid = to_regclass(format('%I.delivery_ids', current_schema()))`
 	var s sequence
-	if err := forEachRow(ctx, server, query, []any{&s.name, &s.table, &s.column}, func() { found = append(found, s) }); err != nil {
+	if err := sqlrows.ForEach(ctx, server, query, nil, []any{&s.name, &s.table, &s.column}, func() { found = append(found, s) }); err != nil {
 		return nil, fmt.Errorf("list the sequences: %w", err)
 	}
 	return found, nil

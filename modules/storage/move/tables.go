@@ -10,6 +10,7 @@ import (
 
 	"holon/modules/storage"
 	"holon/modules/storage/internal/portable"
+	"holon/modules/storage/internal/sqlrows"
 )
 
 // table describes a table of a module. Its columns are sorted by name.
@@ -67,7 +68,7 @@ func postgresTables(ctx context.Context, db storage.DBTX, module string) ([]*tab
 	var found []*table
 	var name string
 	var c column
-	err := forEachRow(ctx, db, query, []any{&name, &c.name, &c.typeName, &c.sqlType, &c.length, &c.scale, &c.notNull, &c.isKey}, func() {
+	err := sqlrows.ForEach(ctx, db, query, nil, []any{&name, &c.name, &c.typeName, &c.sqlType, &c.length, &c.scale, &c.notNull, &c.isKey}, func() {
 		if len(found) == 0 || found[len(found)-1].name != name {
 			found = append(found, &table{module: module, name: name})
 		}
@@ -104,22 +105,6 @@ func (t *table) quotedColumns() []string {
 		names[i] = quoteName(c.name)
 	}
 	return names
-}
-
-// forEachRow runs a query. For each row of the result, it scans the row into dest and then calls handleRow.
-func forEachRow(ctx context.Context, db storage.DBTX, query string, dest []any, handleRow func()) error {
-	rows, err := db.QueryContext(ctx, query)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = rows.Close() }() // rows.Err reports any error
-	for rows.Next() {
-		if err := rows.Scan(dest...); err != nil {
-			return err
-		}
-		handleRow()
-	}
-	return rows.Err()
 }
 
 func quoteName(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
@@ -191,7 +176,7 @@ func sqliteTables(ctx context.Context, file storage.DBTX, module string) (map[st
 		WHERE t.type = 'table' AND t.name NOT LIKE 'sqlite\_%' ESCAPE '\' ORDER BY t.name, c.name`
 	found := make(map[string]*table)
 	var name, col, declared string
-	err := forEachRow(ctx, file, query, []any{&name, &col, &declared}, func() {
+	err := sqlrows.ForEach(ctx, file, query, nil, []any{&name, &col, &declared}, func() {
 		if found[name] == nil {
 			found[name] = &table{module: module, name: name}
 		}

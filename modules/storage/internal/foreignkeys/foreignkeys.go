@@ -14,6 +14,7 @@ import (
 
 	"github.com/pressly/goose/v3/database"
 
+	"holon/modules/storage/internal/sqlrows"
 	"holon/modules/storage/internal/sqlscan"
 )
 
@@ -73,19 +74,10 @@ const foreignKeysQuery = `WITH broken AS MATERIALIZED (SELECT "table" AS child, 
 
 // readForeignKeys returns all foreign keys of the database. It reads every child row, to count the rows whose parent is missing.
 func readForeignKeys(ctx context.Context, db database.DBTxConn) (keys []foreignKey, err error) {
-	rows, err := db.QueryContext(ctx, foreignKeysQuery)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = rows.Close() }() // rows.Err reports any error
-	for rows.Next() {
-		var k foreignKey
-		if err := rows.Scan(&k.child, &k.parent, &k.parentColumns, &k.hasUpdateAction, &k.isUsedQuery, &k.repairSQL, &k.orphans); err != nil {
-			return nil, err
-		}
-		keys = append(keys, k)
-	}
-	return keys, rows.Err()
+	var k foreignKey
+	columns := []any{&k.child, &k.parent, &k.parentColumns, &k.hasUpdateAction, &k.isUsedQuery, &k.repairSQL, &k.orphans}
+	err = sqlrows.ForEach(ctx, db, foreignKeysQuery, nil, columns, func() { keys = append(keys, k) })
+	return keys, err
 }
 
 // OrphanedRowsError reports rows whose parent rows do not exist.

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"holon/modules/storage/internal/sqlrows"
 )
 
 // Table is the name of the table in which nodes register that they use a module's PostgreSQL schema. Each row is a lease that its node
@@ -35,12 +37,6 @@ type Node struct {
 	Until time.Time
 }
 
-// Querier is a connection, a pool or a transaction.
-type Querier interface {
-	QueryContext(context.Context, string, ...any) (*sql.Rows, error)
-	QueryRowContext(context.Context, string, ...any) *sql.Row
-}
-
 // nodesBySessionQuery finds the nodes that use a schema by their sessions in pg_stat_activity. It is needed because older releases
 // write no leases.
 //
@@ -58,7 +54,7 @@ const nodesByLeaseQuery = ` UNION ALL SELECT node, until FROM %s WHERE until BET
 
 // NodesUsingSchema returns the nodes that are using a PostgreSQL schema, sorted by name. Nodes are found by their leases and by their database
 // sessions, so a node may appear twice.
-func NodesUsingSchema(ctx context.Context, db Querier, schema string) (nodes []Node, err error) {
+func NodesUsingSchema(ctx context.Context, db sqlrows.Querier, schema string) (nodes []Node, err error) {
 	table, query := pgx.Identifier{schema, Table}.Sanitize(), nodesBySessionQuery
 	var hasLeaseTable bool
 	if err := db.QueryRowContext(ctx, `SELECT to_regclass($1) IS NOT NULL`, table).Scan(&hasLeaseTable); err != nil {
@@ -67,20 +63,13 @@ func NodesUsingSchema(ctx context.Context, db Querier, schema string) (nodes []N
 	if hasLeaseTable {
 		query += fmt.Sprintf(nodesByLeaseQuery, table)
 	}
-	rows, err := db.QueryContext(ctx, query+` ORDER BY 1`, ApplicationName(schema, ""))
-	if err != nil {
+	var name string
+	var until sql.NullTime
+	add := func() { nodes = append(nodes, Node{name, until.Time}) }
+	if err := sqlrows.ForEach(ctx, db, query+` ORDER BY 1`, []any{ApplicationName(schema, "")}, []any{&name, &until}, add); err != nil {
 		return nil, fmt.Errorf("list the running nodes: %w", err)
 	}
-	defer func() { _ = rows.Close() }() // rows.Err reports any error
-	for rows.Next() {
-		var name string
-		var until sql.NullTime
-		if err := rows.Scan(&name, &until); err != nil {
-			return nil, err
-		}
-		nodes = append(nodes, Node{name, until.Time})
-	}
-	return nodes, rows.Err()
+	return nodes, nil
 }
 
 // DistinctNodeNames returns the distinct names in a result of [NodesUsingSchema].
