@@ -262,18 +262,17 @@ func (d *DB) Admit(ctx context.Context, usedByCluster bool) error {
 	return d.whileOpen(func() error { return e.setup.completeAdmission(ctx) })
 }
 
-// submit passes a write to the SQLite or PostgreSQL engine, and waits for the result. reusable reports whether r may be used for
-// another write. It is false if the caller gave up while r was queued, because the queue still refers to r.
-func (d *DB) submit(ctx context.Context, r *writeRequest) (reusable bool, err error) {
+// submit passes a write to the SQLite or PostgreSQL engine, and waits for the result.
+func (d *DB) submit(ctx context.Context, r *writeRequest) (err error) {
 	if contract.InTransaction(ctx) {
-		return true, fmt.Errorf("write to the storage of %s: %w", d.module, ErrInTransaction)
+		return fmt.Errorf("write to the storage of %s: %w", d.module, ErrInTransaction)
 	}
 	defer d.throttle.leave()
 	if err := d.throttle.enter(ctx); err != nil {
-		return true, writeNotBegunError(d.module, err)
+		return writeNotBegunError(d.module, err)
 	}
 	if !d.inFlight.Begin() {
-		return true, d.notOpenError()
+		return d.notOpenError()
 	}
 	defer d.inFlight.End()
 	d.metrics.markModuleUsed(ctx)

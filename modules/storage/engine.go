@@ -52,7 +52,7 @@ type engine interface {
 
 	// submit runs a write and waits for its result. checkWritable returns an error if the database is not writable. The caller of
 	// either must have called DB.inFlight.Begin, so that Close waits.
-	submit(context.Context, *writeRequest) (reusable bool, err error)
+	submit(context.Context, *writeRequest) error
 	checkWritable(context.Context) error
 	// internalQuerier returns a pool for reading this package's own tables. The caller must have called DB.inFlight.Begin, so that
 	// Close waits.

@@ -237,8 +237,8 @@ func (e *postgresEngine) retryUntilReachable(ctx context.Context, work func() er
 	}
 }
 
-func (e *postgresEngine) submit(ctx context.Context, r *writeRequest) (reusable bool, err error) {
-	return true, e.translateError(e.writer.write(ctx, r))
+func (e *postgresEngine) submit(ctx context.Context, r *writeRequest) error {
+	return e.translateError(e.writer.write(ctx, r))
 }
 
 // read runs work. It runs work again after a conflict, and once more after a lost connection.

@@ -131,7 +131,7 @@ func (w *postgresWriter) disconnect() (err error) {
 // write runs a request, retries it after conflicts, and updates the metrics.
 func (w *postgresWriter) write(ctx context.Context, r *writeRequest) error {
 	m := w.metrics
-	r.mayDelay, r.queuedAt, r.begunAt = !r.runsOnlyOnce() && r.Origin != sqldriver.FromStatement, time.Now(), time.Time{}
+	r.mayDelay, r.queuedAt = !r.runsOnlyOnce() && r.Origin != sqldriver.FromStatement, time.Now()
 	write := func() error {
 		if r.runsOnlyOnce() {
 			return w.attemptWrite(ctx, r)
@@ -159,7 +159,6 @@ func (w *postgresWriter) write(ctx context.Context, r *writeRequest) error {
 		m.committed.Inc()
 	}
 	r.runAfterCommitCallbacks()
-	r.err = nil
 	return err
 }
 
@@ -272,9 +271,7 @@ func (w *postgresWriter) runWriteFunction(ctx context.Context, r *writeRequest, 
 	if r.begunAt.IsZero() {
 		r.begunAt = time.Now()
 	}
-	clear(r.afterCommit)
-	clear(r.commitStatements)
-	r.afterCommit, r.commitStatements, r.ctx = r.afterCommit[:0], r.commitStatements[:0], withTransaction(context.WithoutCancel(ctx), r)
+	r.resetForRun(ctx)
 	r.slot, r.session = slot.index, slot
 	err = r.runAndFlushTallies()
 	sessionErr := slot.withDriverSession(func(session *pgdriver.Session) {

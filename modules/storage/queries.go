@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
-	"sync"
 
 	"holon/transport/contract"
 )
@@ -23,8 +22,6 @@ type Queries[Q any] struct {
 	prepare func(context.Context, DBTX) (Q, error)
 	// readCommitted makes Read use READ COMMITTED instead of SERIALIZABLE on PostgreSQL.
 	readCommitted bool
-	// calls is a pool of reusable *writeCall[Q] values, which saves an allocation for each write.
-	calls sync.Pool
 
 	// Open sets these fields before it accepts any read or write. bound is true once the queries are prepared. writers holds the
 	// prepared queries of each write connection.
@@ -44,7 +41,6 @@ type boundQueries interface {
 // the read-only pool. Bind must be called before Open, and not by two goroutines at once.
 func Bind[Q any](db *DB, prepare func(context.Context, DBTX) (Q, error)) *Queries[Q] {
 	q := &Queries[Q]{db: db, prepare: prepare}
-	q.calls.New = func() any { return newWriteCall(q) }
 	db.bindings = append(db.bindings, q)
 	return q
 }
@@ -79,14 +75,14 @@ func BindReadCommitted[Q any](db *DB, prepare func(context.Context, DBTX) (Q, er
 // On PostgreSQL, Write can also return DeadlineExceeded with the reason outcome_unknown. The commit was then sent but not confirmed,
 // so fn's changes may or may not be stored.
 func (q *Queries[Q]) Write(ctx context.Context, fn func(ctx context.Context, q Q) error) error {
-	c := q.calls.Get().(*writeCall[Q])
-	c.fn = fn
-	reusable, err := q.db.submit(ctx, &c.writeRequest)
-	if reusable {
-		c.fn, c.ctx, c.err = nil, nil, nil
-		q.calls.Put(c)
+	r := &writeRequest{isInternal: q.readCommitted}
+	r.run = func(ctx context.Context) error {
+		if !q.bound {
+			return q.unboundError()
+		}
+		return fn(ctx, q.writers[r.slot])
 	}
-	return err
+	return q.db.submit(ctx, r)
 }
 
 // Read runs fn with queries that cannot write. There is no transaction around them: each query sees all that was committed when it
@@ -144,29 +140,6 @@ func (q *Queries[Q]) bind(ctx context.Context, writers []DBTX, readers, readComm
 
 func (q *Queries[Q]) unboundError() error {
 	return fmt.Errorf("storage of %s: queries of type %T were bound after Open", q.db.module, q.readers)
-}
-
-// writeCall is one call of Queries.Write: the request for the engine, and the caller's typed function. These values are pooled, to
-// save an allocation for each write.
-type writeCall[Q any] struct {
-	writeRequest
-	queries *Queries[Q]
-	fn      func(context.Context, Q) error
-}
-
-func newWriteCall[Q any](q *Queries[Q]) *writeCall[Q] {
-	c := &writeCall[Q]{queries: q}
-	c.done = make(chan struct{}, 1)
-	c.run = c.invoke
-	c.isInternal = q.readCommitted
-	return c
-}
-
-func (c *writeCall[Q]) invoke(ctx context.Context) error {
-	if !c.queries.bound {
-		return c.queries.unboundError()
-	}
-	return c.fn(ctx, c.queries.writers[c.slot])
 }
 
 // Rows runs transactions in which the module sees its own type R instead of the generated queries Q. R is typically a repository

@@ -115,8 +115,6 @@ func (r *writeRequest) signalDone() { r.done <- struct{}{} }
 func (r *writeRequest) runAndFlushTallies() (err error) {
 	defer func() {
 		err = r.detachContext(err)
-		clear(r.tallies)
-		r.tallies, r.sealedTallies = r.tallies[:0], 0
 		if v := recover(); v != nil {
 			err = status.Wrap(fmt.Errorf("panic in a write function: %v\n%s", v, debug.Stack()))
 		}
@@ -167,24 +165,22 @@ func (r *writeRequest) onSavepoint() (undo func()) {
 	}
 }
 
-// resetForRerun prepares the write to run again after it was rolled back.
-func (r *writeRequest) resetForRerun() {
-	clear(r.afterCommit)
-	r.afterCommit, r.ctx = r.afterCommit[:0], withTransaction(r.ctx, r)
+// resetForRun prepares the write to run with the values of ctx, also after it was rolled back.
+func (r *writeRequest) resetForRun(ctx context.Context) {
+	r.afterCommit, r.commitStatements, r.tallies, r.sealedTallies = nil, nil, nil, 0
+	r.ctx = contract.WithinTransaction(context.WithoutCancel(ctx), transactionRef{r, r.generation.Load()})
 }
 
-// runAfterCommitCallbacks calls the AfterCommit functions if the write has succeeded, and clears them in any case.
+// runAfterCommitCallbacks calls the AfterCommit functions if the write has succeeded.
 func (r *writeRequest) runAfterCommitCallbacks() {
 	if r.err == nil {
 		for _, fn := range r.afterCommit {
 			fn()
 		}
 	}
-	clear(r.afterCommit)
-	r.afterCommit = r.afterCommit[:0]
 }
 
-// transactionRef is the context value that links a write function to its writeRequest. Requests are reused for later writes. So the
+// transactionRef is the context value that links a write function to its writeRequest. A function may run several times. So the
 // reference is valid only until the function returns, which changes the request's generation.
 type transactionRef struct {
 	request    *writeRequest
@@ -193,12 +189,6 @@ type transactionRef struct {
 
 // FlushTallies lets the event log write the tallies before the next event of a key, whose handler may read their rows.
 func (t transactionRef) FlushTallies() error { return t.request.flushTallies() }
-
-// withTransaction returns the context for the next call of r's write function. The context identifies the transaction until that call
-// returns.
-func withTransaction(ctx context.Context, r *writeRequest) context.Context {
-	return contract.WithinTransaction(ctx, transactionRef{r, r.generation.Load()})
-}
 
 // writeRequestFromContext returns the running write that ctx belongs to. It returns nil if ctx does not come from a write function, or if that
 // function has returned.

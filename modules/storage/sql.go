@@ -177,8 +177,7 @@ func (s sqlDriverAdapter) Join(ctx context.Context) (*sqldriver.StoreTx, error) 
 }
 
 func (s sqlDriverAdapter) Write(ctx context.Context, o sqldriver.WriteOptions, fn func(context.Context) error) error {
-	_, err := s.db.submit(ctx, &writeRequest{WriteOptions: o, run: fn, done: make(chan struct{}, 1)})
-	return err
+	return s.db.submit(ctx, &writeRequest{WriteOptions: o, run: fn})
 }
 
 func (s sqlDriverAdapter) ExecWithoutTransaction(ctx context.Context, text string) error {

@@ -208,12 +208,11 @@ func (e *sqliteEngine) openModulePool(dsn string, size int) (*sql.DB, error) {
 	return sqlitefile.OpenPool(dsn, size, wrappers...)
 }
 
-func (e *sqliteEngine) submit(ctx context.Context, r *writeRequest) (reusable bool, err error) {
+func (e *sqliteEngine) submit(ctx context.Context, r *writeRequest) error {
 	if err := e.space.checkSpaceForWrite(ctx); err != nil {
-		return true, err
+		return err
 	}
-	reusable, err = e.queue.submit(ctx, r)
-	return reusable, e.translateWorkError(err)
+	return e.translateWorkError(e.queue.submit(ctx, r))
 }
 
 // read runs work, and then checks that no other node has taken over the module.

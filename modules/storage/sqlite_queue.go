@@ -29,11 +29,10 @@ type writeQueue struct {
 
 // submit queues the write r and waits for its result. If ctx ends before the writer goroutine has taken r, submit withdraws r and
 // returns at once.
-func (q *writeQueue) submit(ctx context.Context, r *writeRequest) (reusable bool, err error) {
+func (q *writeQueue) submit(ctx context.Context, r *writeRequest) error {
 	// Other writes share the transaction, so the caller's cancellation must not interrupt it.
-	r.ctx = withTransaction(context.WithoutCancel(ctx), r)
-	r.afterCommit, r.runFirst = r.afterCommit[:0], writeflag.Interruptible.IsSet(ctx)
-	r.state.Store(requestWaiting)
+	r.resetForRun(ctx)
+	r.done, r.runFirst = make(chan struct{}, 1), writeflag.Interruptible.IsSet(ctx)
 	r.queuedAt = time.Now()
 	select {
 	case q.requests <- r:
@@ -42,7 +41,7 @@ func (q *writeQueue) submit(ctx context.Context, r *writeRequest) (reusable bool
 		case q.requests <- r:
 		case <-ctx.Done():
 			q.metrics.abandoned.Inc()
-			return true, writeNotBegunError(q.module, ctx.Err())
+			return writeNotBegunError(q.module, ctx.Err())
 		}
 	}
 	select {
@@ -50,12 +49,12 @@ func (q *writeQueue) submit(ctx context.Context, r *writeRequest) (reusable bool
 	case <-ctx.Done():
 		if r.abandon() {
 			q.metrics.abandoned.Inc()
-			return false, writeNotBegunError(q.module, ctx.Err())
+			return writeNotBegunError(q.module, ctx.Err())
 		}
 		<-r.done
 	}
 	q.metrics.queueWait.Observe(r.begunAt.Sub(r.queuedAt).Seconds())
-	return true, r.err
+	return r.err
 }
 
 // pauseRequest makes the writer pause between two transactions.

@@ -120,7 +120,7 @@ func (t *sqliteTransaction) runWrite(ctx context.Context, r *writeRequest, noSav
 		if _, err := t.undoStmt.ExecContext(ctx); err != nil {
 			return writeErr, transactionLostError(err)
 		}
-		r.resetForRerun()
+		r.resetForRun(r.ctx)
 		writeErr = r.runAndFlushTallies()
 	}
 	switch {

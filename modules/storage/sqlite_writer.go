@@ -177,7 +177,7 @@ func (w *sqliteWriter) requeueLostWrites() (requeued int) {
 		if r.err != nil || r.runsOnlyOnce() {
 			return false
 		}
-		r.resetForRerun()
+		r.resetForRun(r.ctx)
 		r.state.Store(requestWaiting)
 		w.batch = slices.Insert(w.batch, w.next+requeued, r)
 		requeued++

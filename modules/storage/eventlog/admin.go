@@ -50,21 +50,15 @@ func (a *adminStore) List(ctx context.Context, f events.Filter) (entries []event
 // selectEntries lists the unfinished deliveries with their events. It starts from the table of deliveries, which is small even if
 // there are millions of events. $9 is the page size minus one. The inner query skips $9 matches, and the result ends with the event of
 // the next match.
-var selectEntries = logSQL.addPerEngine(
-	`SELECT d.event, coalesce(e.topic, ''), d.key, coalesce(e.version, 0), coalesce(e.schema, 0),
+var selectEntries = logSQL.addPerEngine(fmt.Sprintf(entriesWithFilter, deliveryFilterSQLite), fmt.Sprintf(entriesWithFilter, deliveryFilterPostgres))
+
+const entriesWithFilter = `SELECT d.event, coalesce(e.topic, ''), d.key, coalesce(e.version, 0), coalesce(e.schema, 0),
 		coalesce(e.time, 0), coalesce(e.trace, ''), coalesce(e.cause, ''),
-		d.subscriber, d.replay, `+deliveryState+`, d.attempts, d.due, d.reason
+		d.subscriber, d.replay, ` + deliveryState + `, d.attempts, d.due, d.reason
 	FROM deliveries d LEFT JOIN events e ON e.id = d.event
-	WHERE `+deliveryFilterSQLite+` AND d.event >= coalesce(
-		(SELECT d.event FROM deliveries d WHERE `+deliveryFilterSQLite+` ORDER BY d.event DESC LIMIT 1 OFFSET $9), '')
-	ORDER BY d.event DESC, d.id`,
-	`SELECT d.event, coalesce(e.topic, ''), d.key, coalesce(e.version, 0), coalesce(e.schema, 0),
-		coalesce(e.time, 0), coalesce(e.trace, ''), coalesce(e.cause, ''),
-		d.subscriber, d.replay, `+deliveryState+`, d.attempts, d.due, d.reason
-	FROM deliveries d LEFT JOIN events e ON e.id = d.event
-	WHERE `+deliveryFilterPostgres+` AND d.event >= coalesce(
-		(SELECT d.event FROM deliveries d WHERE `+deliveryFilterPostgres+` ORDER BY d.event DESC LIMIT 1 OFFSET $9), '')
-	ORDER BY d.event DESC, d.id`)
+	WHERE %[1]s AND d.event >= coalesce(
+		(SELECT d.event FROM deliveries d WHERE %[1]s ORDER BY d.event DESC LIMIT 1 OFFSET $9), '')
+	ORDER BY d.event DESC, d.id`
 
 // scanEventAndDeliveryState scans an event without its payload, followed by the state of one of its deliveries.
 func scanEventAndDeliveryState(r rowScanner, e *events.Entry) error {

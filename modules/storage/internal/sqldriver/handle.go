@@ -219,8 +219,6 @@ func (h *Handle) read(ctx context.Context, c *statementCall) error {
 	if h.isPostgres {
 		ctx = writeflag.MayBecomeWrite.Set(ctx)
 	}
-	buffer := bufferPool.Get().(*[]driver.Value)
-	c.buffer = *buffer
 	wantsWrite := false
 	err := h.store.Read(ctx, func(ctx context.Context, conn Conn) error {
 		err := c.runOn(ctx, conn, readAheadBytes)
@@ -234,8 +232,6 @@ func (h *Handle) read(ctx context.Context, c *statementCall) error {
 	})
 	if err != nil && c.rows != nil {
 		_ = c.rows.Close() // err is more useful
-	} else if c.rows != nil && c.rows.source == nil && cap(c.rows.values) <= maxPooledValues {
-		*buffer, c.rows.pooledBuffer = c.rows.values, buffer
 	}
 	if wantsWrite {
 		return cmp.Or(err, errReadOnly)

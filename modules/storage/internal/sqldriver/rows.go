@@ -17,12 +17,6 @@ const (
 	noByteLimit    = math.MaxInt
 )
 
-// bufferPool recycles the buffers of results with up to maxPooledValues values. Results inside a transaction do not use it, because a
-// replay may need them after their caller has read them.
-var bufferPool = sync.Pool{New: func() any { return new([]driver.Value) }}
-
-const maxPooledValues = 4096
-
 // rows is the result of a query. It implements driver.Rows.
 type rows struct {
 	columnTypes
@@ -31,8 +25,6 @@ type rows struct {
 	// those rows.
 	values       []driver.Value
 	bufferedRows int
-	// pooledBuffer, if set, holds all values of the result. It returns to bufferPool after the last row.
-	pooledBuffer *[]driver.Value
 	// source supplies the remaining rows of a large result. It is nil once all rows are buffered.
 	source rowSource
 	// err is the error that follows the buffered rows.
@@ -89,11 +81,6 @@ func (r *rows) Next(into []driver.Value) error {
 		return cmp.Or(r.err, io.EOF)
 	}
 	r.bufferedRows, r.values = r.bufferedRows-1, r.values[copy(into, r.values):]
-	if buffer := r.pooledBuffer; buffer != nil && r.bufferedRows == 0 {
-		clear(*buffer)
-		*buffer, r.values, r.pooledBuffer = (*buffer)[:0], nil, nil
-		bufferPool.Put(buffer)
-	}
 	return nil
 }
 

@@ -2,7 +2,6 @@ package sqldriver
 
 import (
 	"context"
-	"database/sql/driver"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -185,8 +184,6 @@ type statementCall struct {
 	errNotOneRow error
 	rows         *rows
 	result       execResult
-	// buffer is an empty slice whose memory rows may use. It may be nil.
-	buffer []driver.Value
 }
 
 // runOn runs the statement on conn, and buffers about maxBytes of its rows. It may be called again for a retry.
@@ -199,6 +196,6 @@ func (c *statementCall) runOn(ctx context.Context, conn Conn, maxBytes int) (err
 	if err != nil {
 		return err
 	}
-	c.rows = &rows{columnTypes: columns, names: columns.Columns(), source: source, values: c.buffer}
+	c.rows = &rows{columnTypes: columns, names: columns.Columns(), source: source}
 	return c.rows.bufferRows(maxBytes)
 }
