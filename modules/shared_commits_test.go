@@ -2,6 +2,7 @@ package modules_test
 
 import (
 	"context"
+	"database/sql"
 	"encoding/json"
 	"log/slog"
 	"testing"
@@ -10,6 +11,8 @@ import (
 	"go.uber.org/fx"
 
 	"holon/modules"
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage"
 	"holon/transport/contract"
 )
 
@@ -44,4 +47,32 @@ func TestSharedCommitsIsNotStored(t *testing.T) {
 		return string(encoded)
 	}
 	require.Equal(t, stored(storeModule()), stored(storeModule().With(modules.SharedCommits())))
+}
+
+// The part must reach both the module's consumer and its database.
+func TestSharedCommitsTakesEffect(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	const purchases = 20
+	for _, part := range []fx.Option{nil, modules.SharedCommits()} {
+		allBought, transactions := make(chan struct{}), make(chan any, purchases)
+		handle := func(ctx context.Context, _ Purchase, db *sql.DB) error {
+			<-allBought
+			if _, err := db.ExecContext(ctx, `CREATE TEMP TABLE staging (n int)`); (err != nil) != (part != nil) {
+				t.Errorf("a temporary table with the part %v: %v", part, err)
+			}
+			return storage.AfterCommit(ctx, func() { transactions <- contract.TransactionOf(ctx) })
+		}
+		node := start(storeModule(), modules.New(contract.Contract{Module: "stock", Major: 1}, modules.Database(nil), part, modules.On(wasBought, handle)))
+		t.Cleanup(node.stop)
+		for range purchases {
+			node.do("POST", "/buy/book")
+		}
+		close(allBought)
+		distinct := make(map[any]bool)
+		for range purchases {
+			distinct[<-transactions] = true
+		}
+		require.Equal(t, part == nil, len(distinct) == purchases, "%d transactions", len(distinct))
+	}
 }
