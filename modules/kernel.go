@@ -10,6 +10,7 @@ import (
 	"holon/modules/broker"
 	"holon/modules/internal/flow"
 	"holon/modules/internal/kernel"
+	"holon/modules/internal/mailer"
 	"holon/modules/internal/release"
 	"holon/modules/internal/wiring"
 	"holon/transport/contract"
@@ -34,6 +35,7 @@ type (
 	Ports               = kernel.Ports
 	ReleaseReport       = release.Report
 	ReleaseModuleReport = release.ModuleReport
+	SMTPSettings        = mailer.Settings
 	State               = kernel.State
 	StatusTable         = kernel.StatusTable
 	StopRequest         = kernel.StopRequest
@@ -48,6 +50,9 @@ var ErrStorageTimeout = kernel.ErrStorageTimeout
 
 // NewStatusTable returns an empty table. It is holon's machinery.
 func NewStatusTable() *StatusTable { return kernel.NewStatusTable() }
+
+// DefaultSMTPSettings returns the settings of a node without a mail server. It is holon's machinery.
+func DefaultSMTPSettings() SMTPSettings { return mailer.DefaultSettings() }
 
 // Placement describes which modules run on a node, and with which configuration. Only holon itself uses this type; module authors do
 // not need it.
@@ -72,6 +77,8 @@ type Placement struct {
 	// entry runs on the nodes of the modules that own its topics.
 	Outlets []broker.Outlet
 	Inlets  []broker.Inlet
+	// SMTP describes the mail server of all modules. The zero value means no server.
+	SMTP SMTPSettings
 }
 
 // Wire builds the fx dependency graph of a node. It calls constructors, but runs no hooks. Its errors name the module at fault and the
@@ -112,7 +119,7 @@ func (p Placement) OutletSubscribers() []contract.Subscriber {
 func (p Placement) forKernel() kernel.Placement {
 	p.All = ResolveNeeds(p.All)
 	return kernel.Placement{All: forKernel(p.All), Placed: p.Placed, Settings: p.Settings, Strict: p.Strict, Testing: p.Testing, Accept: p.Accept,
-		Lenient: p.Lenient, Delivery: p.Delivery, Outlets: p.Outlets, Inlets: p.Inlets, Supply: fx.Supply(p)}
+		Lenient: p.Lenient, Delivery: p.Delivery, Outlets: p.Outlets, Inlets: p.Inlets, SMTP: p.SMTP, Supply: fx.Supply(p)}
 }
 
 func forKernel(all []Module) (out []kernel.Module) {

@@ -102,7 +102,7 @@ type Module struct {
 // Besides the results of the module's other constructors, a constructor can take:
 //   - any interface of another module's contract, to call that module;
 //   - the values that [Settings], [Database] and [Feed] provide;
-//   - a *slog.Logger, a trace.TracerProvider, a prometheus.Registerer and a [Node];
+//   - a *slog.Logger, a trace.TracerProvider, a prometheus.Registerer, a mail.Sender and a [Node];
 //   - an rpc.Link, from which a long poll learns that the module is about to stop;
 //   - an fx.Lifecycle, and an fx.Shutdowner. Shutdown stops the whole node as SIGTERM does, with the exit code of fx.ExitCode.
 //

@@ -45,7 +45,7 @@ func internalRule(name, mayImport, why string) importRule {
 }
 
 // optionalModules are the packages of the modules that a program may leave out, apart from their contracts.
-var optionalModules = []string{"holon/modules/user/userfx", "holon/modules/user/internal/...", "github.com/wneessen/go-mail",
+var optionalModules = []string{"holon/modules/user/userfx", "holon/modules/user/internal/...",
 	"holon/modules/registry/registryfx", "holon/modules/registry/internal/..."}
 
 var rules = []importRule{
@@ -70,6 +70,9 @@ var rules = []importRule{
 	{packages: "holon/modules/X/internal/...", never: []string{"go.uber.org/fx"}, why: "wiring belongs to the fx package"},
 	{packages: "holon/modules/X/Xfx", never: []string{"holon/cluster"}, exempt: []string{"holon/modules/registry/registryfx", "holon/modules/gateway/gatewayfx"},
 		why: "only the registry and the gateway look at the cluster"},
+	{packages: "holon/modules/mail", onlyStdlib: true, except: []string{"holon/transport/status"}, why: "a module's rules may import it"},
+	{packages: "holon/...", never: []string{"github.com/wneessen/go-mail"}, exempt: []string{"holon/modules/internal/mailer"},
+		why: "all modules send mail through one client"},
 	{packages: "holon/modules", never: []string{"holon/modules/X/...", "holon/cluster"}, why: "parts are for any module"},
 	{packages: "holon/modules/internal/...", never: []string{"holon/modules/X/...", "holon/cluster"}, why: "the kernel knows no module"},
 	{packages: "holon/cmd", neverDeep: []string{"holon/modules/broker/kafka", "holon/modules/broker/rabbitmq", "holon/modules/broker/eventbridge",

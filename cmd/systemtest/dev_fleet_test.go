@@ -191,6 +191,8 @@ user:
 		{production, nodefleet.SettingsSources{Use: []string{"database", "mail"}}, "settings: backup, http, outlets, gateway.acme.hosts ("},
 		{production, nodefleet.SettingsSources{Use: []string{"outlets"}}, "shop.yaml:7:"}, // it has no URL
 		{production, nodefleet.SettingsSources{Use: []string{"http"}}, "use one of backup, database"},
+		{"name: a\nsmtp: {addr: 'mail.invalid:587', from: a@shop.invalid}", nodefleet.SettingsSources{}, "settings: name, smtp ("},
+		{"name: a\nsmtp: {addr: 'mail.invalid:587', from: a@shop.invalid}", nodefleet.SettingsSources{Use: []string{"mail"}}, "settings: name ("},
 		{`{"name": "a", "strict": true, "join": ["b.invalid"]}`, nodefleet.SettingsSources{}, "settings: name, join ("},
 		{"\uFEFFname: a\r\ncluster: b\r\n", nodefleet.SettingsSources{}, "settings: name, cluster ("},
 		{"n\x00a\x00m\x00e\x00:\x00 \x00a\x00", nodefleet.SettingsSources{}, "save the file as UTF-8"},

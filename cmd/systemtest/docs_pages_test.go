@@ -64,7 +64,7 @@ func TestDocumentedSettingsLoad(t *testing.T) {
 			}
 			file := filepath.Join(t.TempDir(), "holon.yaml")
 			require.NoError(t, os.WriteFile(file, example[1], 0o600))
-			s, err := settings.LoadFrom(p, configs.Sources{File: file, Env: []string{"HOLON_USER_MAIL_PASSWORD=x"}})
+			s, err := settings.LoadFrom(p, configs.Sources{File: file, Env: []string{"HOLON_SMTP_PASSWORD=x"}})
 			require.NoError(t, err, name)
 			brokersLoaded += len(s.Outlets) + len(s.Inlets)
 		}

@@ -196,6 +196,29 @@ log:
   # --log-format, HOLON_LOG_FORMAT
   #format: auto
 
+smtp:
+  # SMTP server for the mails of all modules, as host:port; if empty, a node on loopback writes mails into its data dir, and any other node sends none
+  # HOLON_SMTP_ADDR
+  #addr: ""
+  # encryption of the SMTP connection; starttls, implicit, none or auto; auto means implicit for port 465, none for a server on loopback, and starttls otherwise
+  # HOLON_SMTP_TLS
+  #tls: auto
+  # user name at the SMTP server; empty means no authentication
+  # HOLON_SMTP_USERNAME
+  #username: ""
+  # password at the SMTP server
+  # HOLON_SMTP_PASSWORD, HOLON_SMTP_PASSWORD_FILE
+  #password: ""
+  # sender of mails, such as Shop <shop@example.com>
+  # HOLON_SMTP_FROM
+  #from: ""
+  # name that holon gives the SMTP server after EHLO; empty means this machine's full host name, or else its IP address
+  # HOLON_SMTP_HELO
+  #helo: ""
+  # time limit for one attempt to send a mail; 10s to 10m
+  # HOLON_SMTP_TIMEOUT
+  #timeout: 2m
+
 gateway:
   # time limit for a request whose route has none of its own; it includes all calls made for the request
   # HOLON_GATEWAY_REQUEST_TIMEOUT
@@ -494,19 +517,19 @@ user:
   #sign_up_closed: false
 
   mail:
-    # SMTP server, as host:port; if empty, a node on loopback writes mails into its data dir, and any other node sends none
+    # older form of smtp.addr, for the mails of all modules; used only if smtp.addr is empty
     # HOLON_USER_MAIL_SMTP
     #smtp: ""
-    # encryption of the SMTP connection; starttls, implicit, none or auto; auto means implicit for port 465, none for a server on loopback, and starttls otherwise
+    # like smtp.tls, for user.mail.smtp
     # HOLON_USER_MAIL_TLS
     #tls: auto
-    # user name at the SMTP server; empty means no authentication
+    # like smtp.username, for user.mail.smtp
     # HOLON_USER_MAIL_USERNAME
     #username: ""
-    # password at the SMTP server
+    # like smtp.password, for user.mail.smtp
     # HOLON_USER_MAIL_PASSWORD, HOLON_USER_MAIL_PASSWORD_FILE
     #password: ""
-    # sender of mails, such as Shop <shop@example.com>
+    # like smtp.from, for user.mail.smtp
     # HOLON_USER_MAIL_FROM
     #from: ""
     # public address of the gateway, such as https://shop.example.com; links in mails begin with it
@@ -530,10 +553,10 @@ user:
     # URL of your sign-in page, to which the built-in pages for links lead on; empty means the root of the site
     # HOLON_USER_MAIL_SIGN_IN_PAGE
     #sign_in_page: ""
-    # name that holon gives the SMTP server after EHLO; empty means this machine's full host name, or else its IP address
+    # like smtp.helo, for user.mail.smtp
     # HOLON_USER_MAIL_HELO
     #helo: ""
-    # time limit for one attempt to send a mail; 10s to 10m
+    # like smtp.timeout, for user.mail.smtp or the program's own user.Sender
     # HOLON_USER_MAIL_TIMEOUT
     #timeout: 2m
     # number of mails with a link that one IP address may cause at once, and then in each hour; 1 to 100000

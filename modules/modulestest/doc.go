@@ -7,7 +7,8 @@
 //   - send HTTP requests with [Node.Do], and check the responses with [Reply.OK] and [Reply.Problem];
 //   - call methods through [Client], and check their errors with [Refused];
 //   - send inbound messages with [Node.Feed], and wait for events with [Node.AwaitEvents];
-//   - simulate outages with [Node.Withdraw] and [Node.Restart].
+//   - read the modules' mails with [Node.Mails];
+//   - simulate outages with [Node.Withdraw], [Node.WithdrawMail] and [Node.Restart].
 //
 // [Node.SignUp] and [Node.SignIn] return access tokens for HTTP requests, and [As] gives a call a user. [Node.DoWithin] limits the calls
 // that a request may cause. An [Option], such as [Settings] or [AlsoOnPostgres], configures the node.

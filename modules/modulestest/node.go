@@ -15,6 +15,7 @@ import (
 
 	"holon/modules"
 	"holon/modules/broker"
+	"holon/modules/internal/mailer"
 	"holon/modules/internal/wiring"
 	"holon/modules/modulestest/testenv"
 	"holon/transport/contract"
@@ -50,7 +51,8 @@ type Node struct {
 	// peers hold the network connections between the nodes. The list is empty unless each module has a node of its own.
 	peers []*networkedNode
 	// feeds holds the fake message brokers through which Feed sends messages, keyed by topic name.
-	feeds map[string]fakeBroker
+	feeds   map[string]fakeBroker
+	mailbox *mailer.Mailbox
 }
 
 // Start starts the given modules, and returns when they are ready. They run until the test ends or [Node.Stop] is called. The mode
@@ -67,7 +69,7 @@ func Start(t *testing.T, mode Mode, modulesToRun []modules.Module, options ...Op
 	if mode.postgres || envSelectsPostgres(t) {
 		c.database = databaseForDir(t, c.dir, c.noSuperuser)
 	}
-	n := &Node{t: t, placed: modulesToRun, Dir: c.dir, Database: c.database, feeds: c.addFakeBrokers(modulesToRun)}
+	n := &Node{t: t, placed: modulesToRun, Dir: c.dir, Database: c.database, feeds: c.addFakeBrokers(modulesToRun), mailbox: &c.mailbox}
 	t.Cleanup(n.Stop)
 	if mode.separateNodes {
 		n.addNetworkedNodes(c)

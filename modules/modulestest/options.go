@@ -6,6 +6,7 @@ import (
 	"holon/modules"
 	"holon/modules/broker"
 	"holon/modules/internal/flow"
+	"holon/modules/internal/mailer"
 	"holon/transport/events"
 )
 
@@ -67,6 +68,9 @@ type config struct {
 	alsoOnPostgres  bool
 	noSuperuser     bool
 	crashHook       flow.CrashHook
+	smtp            mailer.Settings
+	// mailbox is shared by all holon nodes of a [Node].
+	mailbox mailer.Mailbox
 	// database is the address of the PostgreSQL database, or "" for SQLite. Start sets it.
 	database string
 }

@@ -42,7 +42,7 @@ func newHolonNode(t *testing.T, c *config, all []modules.Module, modulesToRun []
 	t.Helper()
 	p := modules.Placement{
 		All: slices.Concat(all, c.elsewhere), Placed: modulesToRun, Settings: make(map[string]any), Strict: strict, Delivery: events.DefaultSettings(),
-		Inlets: c.inlets, Testing: true, Lenient: !isProgramStrict,
+		Inlets: c.inlets, SMTP: c.smtp, Testing: true, Lenient: !isProgramStrict,
 	}
 	p.Delivery.MinFree = 0 // tests must not depend on the free disk space
 	for _, change := range c.deliveryChanges {
@@ -65,7 +65,7 @@ func newHolonNode(t *testing.T, c *config, all []modules.Module, modulesToRun []
 		API *web.API `optional:"true"`
 	}
 	require.NoError(t, p.Wire(c.log, fx.Options(extra...), fx.Populate(&out, &u.dispatcher, &u.adapter, &u.host, &u.watchHub, &u.clock),
-		fx.Supply(c.crashHook, modules.Node{Name: "test", Version: "test", Boot: "boot", DataDir: c.dir, Dir: c.dir, Server: postgresConnector(t, c.database)}),
+		fx.Supply(c.crashHook, &c.mailbox, modules.Node{Name: "test", Version: "test", Boot: "boot", DataDir: c.dir, Dir: c.dir, Server: postgresConnector(t, c.database)}),
 		fx.Provide(func() prometheus.Registerer {
 			u.metrics = prometheus.NewRegistry() // Wire may run the constructors twice, and each attempt needs an empty registry
 			return u.metrics

@@ -21,9 +21,9 @@ import (
 
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/internal/mailer/smtptest"
 	"holon/modules/modulestest"
 	"holon/modules/user"
-	"holon/modules/user/internal/mailer/smtptest"
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
 )

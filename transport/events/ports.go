@@ -146,6 +146,10 @@ func Permanent(err error) error {
 	return model.NewRefusedError(model.VerdictPermanent, cmp.Or(err, errNoReason).Error())
 }
 
+// ErrPermanent parks an event at once, if the error of its job or handler wraps it. Unlike [Permanent], it leaves the error's status code
+// intact, by which a flow judges a step.
+var ErrPermanent = model.ErrPermanent
+
 var errNoReason = errors.New("no reason given")
 
 // RetryAfter wraps err, which may be nil, to request a pause that does not count as a failed attempt.

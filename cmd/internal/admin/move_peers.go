@@ -50,7 +50,7 @@ type MoveOffer struct {
 	Migrations map[string]int64 `json:"migrations,omitempty"`
 	// Settings has the settings of the module and of its broker connections, with secrets hidden.
 	Settings map[string]string `json:"settings,omitempty"`
-	// NodeSettings has the source's settings for the continuous backup and for event delivery. BackedUp is true if `holon backup` has
+	// NodeSettings has the source's settings for the continuous backup, event delivery and mail. BackedUp is true if `holon backup` has
 	// been used on the source.
 	NodeSettings map[string]string `json:"node_settings,omitempty"`
 	BackedUp     bool              `json:"backed_up,omitempty"`

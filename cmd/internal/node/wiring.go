@@ -236,6 +236,7 @@ func (p *nodeComponents) newMoveHandler() (*adminapi.MoveHandler, error) {
 		}
 	}
 	params.NodeSettings["backup.to"] = s.Config.Backup.To
+	params.NodeSettings["smtp.addr"] = s.SMTP.Addr
 	if err := g.Metrics.Register(params.Tracker); err != nil {
 		return nil, fmt.Errorf("register metrics of moves: %w", err)
 	}

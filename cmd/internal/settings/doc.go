@@ -5,6 +5,7 @@
 //   - listen_address.go: the node's address, chosen with package advertise
 //   - database.go, backup.go, root_cas.go: the PostgreSQL server, the backup target and the trusted authorities
 //   - brokers.go, outlets_inlets.go: the outlets and inlets
+//   - smtp.go: the mail server
 //   - later_releases.go: the settings of later releases, which are ignored after a rollback, and the modules of embedded nodes
 //   - embedded_flags.go: the replacements for flags in an embedded node
 //

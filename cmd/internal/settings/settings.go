@@ -35,6 +35,8 @@ type Settings struct {
 	// EmbeddedModules are the modules of the application that embeds a node in the data dir. Only [Load] in the holon binary sets them.
 	EmbeddedModules []string
 	Brokers
+	// SMTP is the section smtp, which describes the mail server of all modules.
+	SMTP modules.SMTPSettings
 	// Sources are the inputs that the settings were loaded from.
 	Sources configs.Sources
 	// NewStores lists the modules named in the flag --new-store. A node normally refuses to start if a module's database is missing,
@@ -114,6 +116,7 @@ func loadOnce(p program.Program, s configs.Sources, embeddedModules ...string) (
 	}
 	out.Loaded = loaded
 	out.Warnings = append(out.Warnings, out.missingGatewayWarnings(p)...)
+	out.Warnings = append(out.Warnings, out.ignoredSMTPWarnings()...)
 	if g, ok := out.Sections["gateway"].(interface{ Warnings() []string }); ok {
 		out.Warnings = append(out.Warnings, g.Warnings()...)
 	}
@@ -130,8 +133,9 @@ func loadOnce(p program.Program, s configs.Sources, embeddedModules ...string) (
 	return out, err
 }
 
-// configSections returns the parts of the configuration that belong to the program's modules and message brokers. configs.Load later
-// writes their values into s. The returned map holds an error hint for each kind of broker that the program does not include.
+// configSections returns the parts of the configuration that belong to the mail server, the program's modules and message brokers.
+// configs.Load later writes their values into s. The returned map holds an error hint for each kind of broker that the program does not
+// include.
 func (s *Settings) configSections() ([]configs.Section, map[string]string, error) {
 	var sections []configs.Section
 	for _, m := range s.Program.Modules {
@@ -146,7 +150,7 @@ func (s *Settings) configSections() ([]configs.Section, map[string]string, error
 		sections = append(sections, configs.Section{Key: m.Name, Into: into})
 	}
 	named, absent, err := s.Brokers.configSections(s.Program)
-	return append(sections, named...), absent, err
+	return slices.Concat(s.smtpSections(), sections, named), absent, err
 }
 
 // ineffectiveCanaryWarnings returns a warning for each module that the setting guarded_modules lists to no effect. That setting stops
@@ -206,7 +210,7 @@ func (s *Settings) Placement() modules.Placement {
 	}
 	return modules.Placement{
 		All: s.Program.Modules, Placed: s.Placed, Settings: s.Sections, Strict: s.Config.Strict, Delivery: delivery,
-		Outlets: s.Outlets, Inlets: s.Inlets, Accept: s.Config.Accept,
+		Outlets: s.Outlets, Inlets: s.Inlets, Accept: s.Config.Accept, SMTP: s.SMTP,
 	}
 }
 

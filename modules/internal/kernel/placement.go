@@ -16,7 +16,9 @@ import (
 	"holon/modules/broker"
 	"holon/modules/internal/defaultmetrics"
 	"holon/modules/internal/inlets"
+	"holon/modules/internal/mailer"
 	"holon/modules/internal/wiring"
+	"holon/modules/mail"
 	"holon/modules/storage"
 	"holon/transport/adapter"
 	"holon/transport/contract"
@@ -39,6 +41,7 @@ type Placement struct {
 	Delivery        events.Settings
 	Outlets         []broker.Outlet
 	Inlets          []broker.Inlet
+	SMTP            mailer.Settings
 	// Supply provides the modules.Placement that this value was made from, which constructors can take.
 	Supply fx.Option
 
@@ -102,7 +105,7 @@ func (p Placement) Options() (fx.Option, error) {
 
 // sharedServiceOptions returns the fx options that provide the objects which all modules of a node share.
 func (p Placement) sharedServiceOptions(l *wiringLayout) fx.Option {
-	return fx.Options(fx.Provide(p.newDispatcher, p.newAdapter, NewStatusTable, newInletHub, newHost), provideEventServices(), fx.Supply(p, l), p.Supply)
+	return fx.Options(fx.Provide(p.newDispatcher, p.newAdapter, p.newMailClient, NewStatusTable, newInletHub, newHost), provideEventServices(), fx.Supply(p, l), p.Supply)
 }
 
 // optionalNodeServices holds the dependencies that a node may lack. A node outside a cluster has no Remote, and a node without tracing
@@ -304,7 +307,7 @@ func newFxModuleWithClients(name string, caller contract.Caller, needed []Module
 		scope = append(scope, wiring.Provide(m.Client))
 	}
 	scope = append(scope, wiring.List(options...))
-	return wiring.Scope(name, append(scope, provideContractInterfaces(needed, scope))...)
+	return wiring.Scope(name, append(scope, provideTakenInterfaces(needed, scope))...)
 }
 
 // enclosingModuleName is the name of a module. A constructor takes a parameter of this type to learn which module it belongs to.
@@ -314,12 +317,14 @@ type enclosingModuleName string
 // reports an error if the constructor belongs to no module.
 type enclosingModule Module
 
-// provideContractInterfaces lets constructors take a needed module's client as any interface of that module's contract. It provides
-// only the interfaces that the options in scope need and do not provide themselves.
-func provideContractInterfaces(needed []Module, scope []fx.Option) fx.Option {
+// provideTakenInterfaces lets constructors take a mail.Sender, and a needed module's client as any interface of that module's contract.
+// It provides only the interfaces that the options in scope need and do not provide themselves.
+func provideTakenInterfaces(needed []Module, scope []fx.Option) fx.Option {
 	var options []fx.Option
 	for _, k := range wiring.InspectOptions(scope...).ExternalDependencies() {
-		if i := slices.IndexFunc(needed, func(m Module) bool { return m.clientSatisfiesType(k) }); i >= 0 {
+		if k == wiring.KeyOf[mail.Sender]() {
+			options = append(options, wiring.Provide(newMailSender))
+		} else if i := slices.IndexFunc(needed, func(m Module) bool { return m.clientSatisfiesType(k) }); i >= 0 {
 			options = append(options, needed[i].clientConstructors().Provide(k.Type))
 		}
 	}

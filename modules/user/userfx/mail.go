@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -15,12 +14,12 @@ import (
 	"go.uber.org/fx"
 
 	"holon/modules"
+	"holon/modules/internal/mailer"
 	"holon/modules/storage"
 	"holon/modules/user"
 	"holon/modules/user/internal/api"
 	"holon/modules/user/internal/core"
 	"holon/modules/user/internal/links"
-	"holon/modules/user/internal/mailer"
 )
 
 // newSender returns the constructor of the module's user.Sender.
@@ -49,22 +48,25 @@ func (r *mailRunner) Start(context.Context) error {
 
 func (r *mailRunner) Stop() { r.stop() }
 
-// newSMTP returns the built-in sender, or nil if user.mail.smtp is not set.
-func newSMTP(settings *Settings, n modules.Node) (user.Sender, error) {
-	s := settings.Mail.withDefaults()
-	from, err := s.fromAddress()
-	if err != nil || s.SMTP == "" {
-		return nil, err
+// newSMTP returns the built-in sender, or nil if the node has no mail server. It is also nil if links have no public address, because a
+// program may have set the server only for its other modules.
+func newSMTP(settings *Settings, shared *mailer.Client, log *slog.Logger) user.Sender {
+	sender := newBuiltInSender(settings, shared, log)
+	if !sender.client.HasServer() || !settings.Mail.hasLinkURLs() {
+		return nil
 	}
-	return &mailer.SMTP{Addr: s.SMTP, Security: s.tlsMode(), Roots: n.Roots, Username: s.Username, Password: s.Password, From: from,
-		HelloName: s.Helo}, nil
+	return sender
 }
 
 func newMailQueue(db *storage.DB, settings *Settings, sender user.Sender, log *slog.Logger, r prometheus.Registerer) (*links.Queue, error) {
 	s := settings.Mail.withDefaults()
+	timeout := s.Timeout
+	if builtIn, ok := sender.(builtInSender); ok {
+		timeout = builtIn.client.Settings.Timeout
+	}
 	return links.NewQueue(db, links.Settings{
 		Notify: sender != nil, Verify: s.Verify != verifyOptional, ResetTTL: s.ResetTTL, VerifyTTL: s.VerifyTTL,
-		SendTimeout: s.Timeout, MailsPerIP: s.PerIP, SignInPage: s.SignInPage,
+		SendTimeout: timeout, MailsPerIP: s.PerIP, SignInPage: s.SignInPage,
 	}, log, r, time.Now)
 }
 
@@ -82,6 +84,7 @@ type workerParams struct {
 	Node     modules.Node
 	Log      *slog.Logger
 	Sender   user.Sender
+	Client   *mailer.Client
 	Queue    *links.Queue
 	Core     *core.Core
 }
@@ -90,18 +93,20 @@ type workerParams struct {
 // sender and listens only on loopback writes the mails into files.
 func (p workerParams) newWorker() (*links.Worker, error) {
 	s, sender, ports := p.Settings.Mail.withDefaults(), p.Sender, p.Node.Ports.All()
-	switch local := allOnLoopback(ports); {
+	builtIn := newBuiltInSender(p.Settings, p.Client, p.Log)
+	if sender == nil && builtIn.client.HasServer() {
+		p.Log.Warn("the user module does not use the mail server, because its links need the public address of the gateway",
+			"hint", "set user.mail.url, such as https://shop.example.com")
+	}
+	switch local := builtIn.client.IsLocal(); {
 	case p.Options.Sender != nil && s.SMTP != "":
-		return nil, errors.New("user.mail.smtp has no effect, because this program has its own sender: remove the setting")
+		return nil, errors.New("user.mail.smtp has no effect, because this program has its own sender: remove the setting, " +
+			"or move the server's settings to the section smtp if other modules need them")
 	case sender != nil && !local && !s.hasLinkURLs():
 		return nil, errors.New("links in mails need the public address of the gateway: set user.mail.url, such as https://shop.example.com")
 	case sender != nil:
 	case local:
-		from, err := s.fromAddress()
-		if err != nil {
-			return nil, err
-		}
-		sender = &mailer.FolderSender{Dir: filepath.Join(p.Node.DataDir, "mail"), From: from, Log: p.Log}
+		sender = builtIn.withoutServer()
 	case s.Verify != verifyOptional:
 		return nil, fmt.Errorf("user.mail.verify is %q, but this node cannot send mail: %s", s.Verify, links.SetupHint)
 	default:
@@ -120,18 +125,8 @@ func defaultGatewayAddr(httpAddr string) string {
 	if err != nil || port == "0" {
 		host, port = "", "8080"
 	}
-	if !isLoopback(host) {
+	if !mailer.IsLoopback(host) {
 		host = "127.0.0.1"
 	}
 	return net.JoinHostPort(host, port)
-}
-
-// allOnLoopback reports whether no other machine can connect to the node. Unix sockets have no host, and count as local.
-func allOnLoopback(ports map[string]string) bool {
-	for _, addr := range ports {
-		if host, _, err := net.SplitHostPort(addr); err == nil && !isLoopback(host) {
-			return false
-		}
-	}
-	return true
 }

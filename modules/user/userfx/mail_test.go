@@ -10,11 +10,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules"
+	"holon/modules/internal/mailer"
 	"holon/modules/storage"
 	"holon/modules/user"
 	"holon/modules/user/internal/core"
 	"holon/modules/user/internal/links"
-	"holon/modules/user/internal/mailer"
 	"holon/modules/user/internal/store"
 )
 
@@ -42,15 +42,8 @@ func TestMailSettings(t *testing.T) {
 		require.NotContains(t, s.validate().Error(), "sesame")
 	}
 	good.Helo = "shop.example.com"
-	sender, err := newSMTP(&Settings{Mail: good}, modules.Node{})
-	require.NoError(t, err)
-	require.Equal(t, good.Helo, sender.(*mailer.SMTP).HelloName)
-	for server, want := range map[string]mailer.TLSMode{
-		"smtp.example.com:25": mailer.StartTLS, "10.0.0.1:587": mailer.StartTLS, "smtp.example.com:465": mailer.Implicit,
-		"localhost:1025": mailer.None, "[::1]:25": mailer.None,
-	} {
-		require.Equal(t, want, MailSettings{SMTP: server}.withDefaults().tlsMode(), server)
-	}
+	sender := newSMTP(&Settings{Mail: good}, new(mailer.Client), nil)
+	require.Equal(t, good.Helo, sender.(builtInSender).client.Settings.Helo)
 }
 
 // TestWhoSendsMail only lists addresses as the node's ports. It does not listen on them.
@@ -60,7 +53,8 @@ func TestWhoSendsMail(t *testing.T) {
 		ports := new(modules.Ports)
 		ports.Set("admin", &net.UnixAddr{Name: "/run/holon/admin"})
 		ports.Set("http", net.TCPAddrFromAddrPort(netip.MustParseAddrPort(http)))
-		d := workerParams{Core: &core.Core{}, Settings: &Settings{Mail: s}, Node: modules.Node{Ports: ports}, Sender: sender}
+		d := workerParams{Core: &core.Core{}, Settings: &Settings{Mail: s}, Node: modules.Node{Ports: ports}, Sender: sender,
+			Client: &mailer.Client{Ports: ports.All}}
 		if sender != nil {
 			d.Options.Sender = func() user.Sender { return sender }
 		}
@@ -73,10 +67,10 @@ func TestWhoSendsMail(t *testing.T) {
 	require.NoError(t, err)
 	require.Nil(t, c, "only a node on loopback writes files")
 	_, err = on("0.0.0.0:8080", MailSettings{Verify: verifyRequire}, nil)
-	require.ErrorContains(t, err, "set user.mail.smtp")
-	_, err = on("0.0.0.0:8080", MailSettings{}, new(mailer.FolderSender))
+	require.ErrorContains(t, err, "set smtp.addr")
+	_, err = on("0.0.0.0:8080", MailSettings{}, builtInSender{})
 	require.ErrorContains(t, err, "set user.mail.url")
-	_, err = on("127.0.0.1:8080", MailSettings{SMTP: "localhost:25"}, new(mailer.FolderSender))
+	_, err = on("127.0.0.1:8080", MailSettings{SMTP: "localhost:25"}, builtInSender{})
 	require.ErrorContains(t, err, "its own sender")
 
 	// Without a worker, the error of a request names the settings to set.

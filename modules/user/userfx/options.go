@@ -9,8 +9,8 @@ type Options struct {
 	// NoRoutes leaves out all HTTP routes of the user module. Another module can then offer its own routes for sign-up and sign-in.
 	// The program permits that module to call the necessary methods with Module.Grant.
 	NoRoutes bool
-	// Sender replaces the built-in SMTP client. It is a constructor that returns a user.Sender, and may also return an error. It
-	// can take what other constructors of the module can, such as a *slog.Logger or an fx.Lifecycle.
+	// Sender replaces the built-in SMTP client for this module's mails. It is a constructor that returns a user.Sender, and may also
+	// return an error. It can take what other constructors of the module can, such as a *slog.Logger or an fx.Lifecycle.
 	Sender any
 	// Texts customises each mail before it is sent. The function receives the mail with the default Subject and Text. It may change
 	// Subject, Text and HTML.

@@ -29,7 +29,7 @@ type Params struct {
 	NewestBackup func(ctx context.Context, node, module string) (address string, at time.Time)
 	// HasOnDemandBackup reports whether an operator has run `holon backup` on this node.
 	HasOnDemandBackup func() bool
-	// NodeSettings holds the node's settings that affect the backup and the events of every module.
+	// NodeSettings holds the node's settings that affect the backup, the events and the mails of every module.
 	NodeSettings map[string]string
 	Timing       Timing
 }

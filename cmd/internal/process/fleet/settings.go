@@ -39,7 +39,7 @@ var (
 	// these settings, because they reach external systems.
 	keysByUsePart = map[string][]string{
 		"database": {"database", "database_modules", "database_connections", "database_timeout"},
-		"outlets":  {"outlets"}, "inlets": {"inlets"}, "backup": {"backup"}, "mail": {"user.mail.smtp", "user.mail.username", "user.mail.password"},
+		"outlets":  {"outlets"}, "inlets": {"inlets"}, "backup": {"backup"}, "mail": {"smtp", "user.mail.smtp", "user.mail.username", "user.mail.password"},
 	}
 	// fleetOwnedSettings are the settings that the user may not change with --set. The temporary cluster chooses them itself, to stay
 	// isolated from any other cluster.

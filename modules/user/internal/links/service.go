@@ -74,7 +74,7 @@ func (s *Service) requireMailWorker(ctx context.Context) error {
 }
 
 // SetupHint is the advice for the operator of a node that cannot send mail.
-const SetupHint = "set user.mail.smtp, user.mail.from and user.mail.url on the nodes that run user"
+const SetupHint = "set smtp.addr, smtp.from and user.mail.url on the nodes that run user"
 
 // ResetPassword sets a new password for a user who has opened the link in a reset mail. The link then stops working.
 func (s *Service) ResetPassword(ctx context.Context, r user.ResetPasswordRequest) (user.User, error) {

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"holon/modules/mail"
 	"holon/modules/user"
 	"holon/modules/user/internal/core"
 	"holon/modules/user/internal/links/db"
@@ -251,7 +252,7 @@ func (w *Worker) recordResult(ctx context.Context, a *sendAttempt, sendErr error
 	switch {
 	case stopping:
 		row.DueAt = now.UnixMicro()
-	case errors.Is(sendErr, user.ErrUndeliverable) || now.Sub(time.UnixMicro(a.row.QueuedAt)) >= maxRetryAge:
+	case isUndeliverable(sendErr) || now.Sub(time.UnixMicro(a.row.QueuedAt)) >= maxRetryAge:
 		row.DueAt, row.GivenUp = now.Add(givenUpRetention).UnixMicro(), true
 		w.queue.metrics.countMail(kind, outcomeGivenUp)
 		log.ErrorContext(ctx, "mail given up", "hint", "holon user mail lists it, and holon user resend tries again")
@@ -262,6 +263,10 @@ func (w *Worker) recordResult(ctx context.Context, a *sendAttempt, sendErr error
 		log.WarnContext(ctx, "mail not sent", "retry_in", wait.String())
 	}
 	return w.queue.queries.Write(ctx, func(ctx context.Context, q *db.Queries) error { return q.FailMail(ctx, row) })
+}
+
+func isUndeliverable(err error) bool {
+	return errors.Is(err, user.ErrUndeliverable) || errors.Is(err, mail.ErrUndeliverable)
 }
 
 // recordSent removes a sent mail from the queue. The mail's link then replaces the account's older links of the same kind.

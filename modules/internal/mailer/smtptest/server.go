@@ -2,6 +2,7 @@
 package smtptest
 
 import (
+	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"io"
@@ -20,6 +21,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// maxLineBytes is the limit of RFC 5321 for a line, with its CRLF and an added dot.
+const maxLineBytes = 1001
+
 // Config sets the behaviour of a server. The zero value has no TLS, and accepts every recipient except those that begin with
 // "unknown@".
 type Config struct {
@@ -37,7 +41,11 @@ type Config struct {
 
 // Message is a mail that the server has received.
 type Message struct {
-	From, To string
+	// From and Recipients are the envelope. To is the last recipient.
+	From, To   string
+	Recipients []string
+	// Raw is the whole message as it has arrived.
+	Raw []byte
 	// HelloName is the name that the client gave in EHLO.
 	HelloName string
 	// TLS is true if the connection was encrypted, and SMTPUTF8 if the client asked for that extension.
@@ -57,7 +65,7 @@ type Server struct {
 }
 
 // Start starts a server on a free port.
-func Start(t *testing.T, c Config) *Server {
+func Start(t testing.TB, c Config) *Server {
 	t.Helper()
 	https := httptest.NewTLSServer(nil) // started only for its certificate, which is valid for 127.0.0.1
 	https.Close()
@@ -71,6 +79,7 @@ func Start(t *testing.T, c Config) *Server {
 		return &session{Config: c, conn: conn, mails: s.Mails}, nil
 	}))
 	server.AllowInsecureAuth, server.EnableSMTPUTF8, server.ErrorLog = true, !c.NoSMTPUTF8, log.New(io.Discard, "", 0)
+	server.MaxLineLength = maxLineBytes
 	if c.StartTLS {
 		server.TLSConfig = secure
 	}
@@ -136,11 +145,16 @@ func (s *session) Rcpt(to string, _ *smtp.RcptOptions) error {
 		return &smtp.SMTPError{Code: 550, EnhancedCode: smtp.EnhancedCode{5, 1, 1}, Message: "no such mailbox: " + to}
 	}
 	s.message.To = to
+	s.message.Recipients = append(s.message.Recipients, to)
 	return s.RecipientError
 }
 
 func (s *session) Data(r io.Reader) error {
-	parsed, err := mail.ReadMessage(r)
+	raw, err := io.ReadAll(r)
+	if err != nil {
+		return err
+	}
+	parsed, err := mail.ReadMessage(bytes.NewReader(raw))
 	if err != nil {
 		return err
 	}
@@ -152,6 +166,7 @@ func (s *session) Data(r io.Reader) error {
 		return err
 	}
 	m := s.message
+	m.Raw = raw
 	m.Header, m.Body = parsed.Header, string(body)
 	if m.Subject, err = new(mime.WordDecoder).DecodeHeader(m.Header.Get("Subject")); err != nil {
 		return err

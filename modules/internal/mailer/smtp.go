@@ -8,74 +8,74 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"net"
-	"net/mail"
+	netmail "net/mail"
 	"net/netip"
 	"os"
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	gomail "github.com/wneessen/go-mail"
-
-	"holon/modules/user"
 )
 
-// TLSMode selects how the connection to the SMTP server is encrypted.
-type TLSMode string
-
-// These are the encryption modes of an SMTP connection. The TLS modes, StartTLS and Implicit, verify the server's certificate before
-// any mail or password is sent.
-const (
-	StartTLS TLSMode = "starttls"
-	Implicit TLSMode = "implicit"
-	None     TLSMode = "none"
-)
+// connectTimeout limits the wait for a connection. It is below the usual time limit of a job or a step, so that a server which does not
+// respond counts as an outage, and not as a failed attempt.
+const connectTimeout = 15 * time.Second
 
 // recipientRefusals are the enhanced status codes (RFC 3463, RFC 7505) that blame the recipient: no such mailbox, no such domain, bad
 // syntax, moved, a domain that accepts no mail, and a disabled mailbox.
 var recipientRefusals = []string{"5.1.1", "5.1.2", "5.1.3", "5.1.6", "5.1.10", "5.2.1"}
 
-var errRecipientNeedsUTF8 = errors.New("the recipient has non-ASCII characters before the @, and the server does not offer SMTPUTF8")
+var errRecipientNeedsUTF8 = errors.New("a recipient has non-ASCII characters before the @, and the server does not offer SMTPUTF8")
 
 // qualifiedName matches a host name of two or more labels that is not an IP address.
 var qualifiedName = regexp.MustCompile(`^([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z]([a-z0-9-]{0,61}[a-z0-9])?$`)
 
-// SMTP sends mail through an SMTP server. It opens a new connection for each mail.
-type SMTP struct {
-	// Addr is the server as host:port.
-	Addr     string
-	Security TLSMode
-	// Roots are the trusted authorities; nil means those of the system.
-	Roots *x509.CertPool
-	// Username is empty for a server that needs no authentication.
-	Username, Password string
-	From               *mail.Address
-	// HelloName is the name that the client gives in EHLO. If it is empty, the client chooses one that strict servers accept.
-	HelloName string
+// smtpServer sends mail through an SMTP server. It opens a new connection for each mail.
+type smtpServer struct {
+	Settings
+	roots *x509.CertPool
 }
 
-// Send delivers a mail. Only ctx limits how long it waits. The error wraps user.ErrUndeliverable if the recipient is at fault.
-func (s *SMTP) Send(ctx context.Context, m user.Mail) error {
-	msg, err := buildMessage(s.From, m, gomail.EncodingQP)
-	if err != nil {
-		return err
-	}
-	if err = s.deliver(ctx, msg); err == nil {
+// sessionError is a failure before the client has offered the message. It would happen to any other message too.
+type sessionError struct{ error }
+
+// send delivers a mail to all its recipients or to none.
+func (s smtpServer) send(ctx context.Context, d draft) error {
+	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
+	defer cancel()
+	err := s.deliver(ctx, d)
+	if err == nil {
 		return nil
 	}
-	// The caller keeps the recipient out of the log, but does not know the address's Punycode form.
-	text := "SMTP server " + s.Addr + ": " + s.redactPassword(strings.ReplaceAll(err.Error(), msg.GetTo()[0].Address, m.To))
-	if isRecipientFault(err) {
-		return fmt.Errorf("%w: %s", user.ErrUndeliverable, text)
+	redacted := errors.New("SMTP server " + s.Addr + ": " + s.redactPassword(redactRecipients(err.Error(), d.recipients())))
+	switch {
+	case isRecipientFault(err):
+		return undeliverable(redacted)
+	case isOutage(err):
+		return unavailable(redacted)
+	default:
+		return redacted
 	}
-	return errors.New(text)
+}
+
+// isOutage reports whether a failure is independent of the message. No other failure may count as an outage, because a job would then
+// wait without end, and delay the other jobs of its topic.
+func isOutage(err error) bool {
+	if refusal, ok := errors.AsType[*gomail.SendError](err); ok {
+		const closingConnection = 421
+		return refusal.Reason == gomail.ErrSMTPMailFrom || refusal.ErrorCode() == closingConnection
+	}
+	return errors.As(err, new(sessionError))
 }
 
 // isRecipientFault reports whether an attempt has failed for good because of the recipient. A 5xx reply alone does not show that:
 // servers also send it for the sender's faults, such as a missing login, a bad EHLO name or an exhausted quota. An operator can mend
-// those, so the mail must stay in the queue. Without an enhanced status code, 550 to RCPT nearly always means an unknown mailbox.
+// those, so the mail must be tried again. Without an enhanced status code, 550 to RCPT nearly always means an unknown mailbox.
 func isRecipientFault(err error) bool {
 	refusal, ok := errors.AsType[*gomail.SendError](err)
 	switch {
@@ -90,31 +90,31 @@ func isRecipientFault(err error) bool {
 }
 
 // deliver opens the connection and sends the message.
-func (s *SMTP) deliver(ctx context.Context, msg *gomail.Msg) error {
+func (s smtpServer) deliver(ctx context.Context, d draft) error {
 	host, _, err := net.SplitHostPort(s.Addr)
 	if err != nil {
-		return err
+		return sessionError{err}
 	}
-	socket, err := new(net.Dialer).DialContext(ctx, "tcp", s.Addr)
+	socket, err := (&net.Dialer{Timeout: connectTimeout}).DialContext(ctx, "tcp", s.Addr)
 	if err != nil {
-		return err
+		return sessionError{err}
 	}
-	return s.deliverOver(ctx, socket, host, msg)
+	return s.deliverOver(ctx, socket, host, d)
 }
 
 // deliverOver sends the message and closes the socket. It manages the socket itself, because the library neither closes it after a
 // failed handshake nor watches ctx after dialling.
-func (s *SMTP) deliverOver(ctx context.Context, socket net.Conn, host string, msg *gomail.Msg) error {
+func (s smtpServer) deliverOver(ctx context.Context, socket net.Conn, host string, d draft) error {
 	closeSocket := func() { _ = socket.Close() } // the server's replies already show the outcome
 	defer closeSocket()
 	defer context.AfterFunc(ctx, closeSocket)()
 
 	watched := &watchedConn{Conn: socket}
 	conn, policy := net.Conn(watched), gomail.NoTLS
-	config := &tls.Config{ServerName: host, RootCAs: s.Roots, MinVersion: tls.VersionTLS12}
-	switch s.Security {
-	case None:
-	case Implicit:
+	config := &tls.Config{ServerName: host, RootCAs: s.roots, MinVersion: tls.VersionTLS12}
+	switch s.tlsMode() {
+	case noTLS:
+	case implicitTLS:
 		conn = tls.Client(watched, config)
 	default:
 		policy = gomail.TLSMandatory
@@ -123,7 +123,7 @@ func (s *SMTP) deliverOver(ctx context.Context, socket net.Conn, host string, ms
 	options := []gomail.Option{
 		gomail.WithDialContextFunc(func(context.Context, string, string) (net.Conn, error) { return conn, nil }),
 		gomail.WithTLSPolicy(policy), gomail.WithTLSConfig(config), gomail.WithoutNoop(), gomail.WithoutRset(),
-		gomail.WithHELO(cmp.Or(s.HelloName, defaultHelloName(hostname, socket.LocalAddr()))),
+		gomail.WithHELO(cmp.Or(s.Helo, defaultHelloName(hostname, socket.LocalAddr()))),
 		gomail.WithTimeout(math.MaxInt64), // the default of 15 s is too short for a server that delays its greeting or scans the mail
 	}
 	if s.Username != "" {
@@ -134,30 +134,33 @@ func (s *SMTP) deliverOver(ctx context.Context, socket net.Conn, host string, ms
 	}
 	client, err := gomail.NewClient(host, options...)
 	if err != nil {
-		return err
+		return sessionError{err}
 	}
 	session, err := client.DialToSMTPClientWithContext(ctx)
-	if err != nil && !watched.received && s.Security != Implicit {
-		return fmt.Errorf("no greeting (the port may need user.mail.tls: implicit): %w", cmp.Or(ctx.Err(), err))
+	if err != nil && !watched.received && s.tlsMode() != implicitTLS {
+		return sessionError{fmt.Errorf("no greeting (the port may need %s: implicit): %w", s.Key("tls"), cmp.Or(ctx.Err(), err))}
 	} else if err != nil {
-		return cmp.Or(ctx.Err(), err)
+		return sessionError{cmp.Or(ctx.Err(), err)}
 	}
-	// A failed QUIT is no error. If the server has accepted the mail, an error would make the worker send it again.
+	// A failed QUIT is no error. If the server has accepted the mail, an error would make the caller send it again.
 	defer func() { _ = session.Quit() }()
-	asciiTo, asciiFrom := isASCII(msg.GetTo()[0].Address), isASCII(msg.GetFrom()[0].Address)
+	asciiTo := !slices.ContainsFunc(d.recipients(), needsUTF8)
+	asciiFrom := !needsUTF8(d.from)
 	switch offered, _ := session.Extension("SMTPUTF8"); {
 	case !offered && !asciiTo:
 		return errRecipientNeedsUTF8
 	case !offered && !asciiFrom:
-		return errors.New("the sender has non-ASCII characters before the @, and the server does not offer SMTPUTF8")
+		return sessionError{errors.New("the sender has non-ASCII characters before the @, and the server does not offer SMTPUTF8")}
 	}
 	// A relay may bounce a mail that is marked SMTPUTF8 if the next server lacks the extension.
 	session.SkipSMTPUTF8(asciiTo && asciiFrom)
-	if err := client.SendWithSMTPClient(session, msg); err != nil {
+	if err := client.SendWithSMTPClient(session, d.encode(gomail.EncodingQP)); err != nil {
 		return cmp.Or(ctx.Err(), err)
 	}
 	return nil
 }
+
+func needsUTF8(a *netmail.Address) bool { return !isASCII(a.Address) }
 
 // defaultHelloName returns the host name if it is fully qualified, and otherwise the address literal of local (RFC 5321, 4.1.4).
 // Strict servers refuse other names, such as those of containers.
@@ -185,10 +188,27 @@ func (c *watchedConn) Read(p []byte) (int, error) {
 }
 
 // redactPassword removes the password from a server's reply, also in the forms in which PLAIN and LOGIN send it.
-func (s *SMTP) redactPassword(text string) string {
+func (s smtpServer) redactPassword(text string) string {
 	if s.Password == "" {
 		return text
 	}
 	encoded := func(secret string) string { return base64.StdEncoding.EncodeToString([]byte(secret)) }
 	return strings.NewReplacer(encoded("\x00"+s.Username+"\x00"+s.Password), "***", encoded(s.Password), "***", s.Password, "***").Replace(text)
+}
+
+// redactRecipients replaces each recipient in a server's reply with its position among To, Cc and Bcc, as in RECIPIENT-2.
+func redactRecipients(text string, recipients []*netmail.Address) string {
+	placeholders := make(map[string]string)
+	for i, a := range recipients {
+		quoted := strings.Trim((&netmail.Address{Address: a.Address}).String(), "<>")
+		for _, spelling := range []string{a.Address, strings.ToLower(a.Address), quoted} {
+			placeholders[spelling] = fmt.Sprint("RECIPIENT-", i+1)
+		}
+	}
+	var pairs []string
+	// In descending order, an address comes before any other that is only its beginning.
+	for _, spelling := range slices.Backward(slices.Sorted(maps.Keys(placeholders))) {
+		pairs = append(pairs, spelling, placeholders[spelling])
+	}
+	return strings.NewReplacer(pairs...).Replace(text)
 }

@@ -10,7 +10,6 @@ import (
 	"io"
 	"log/slog"
 	"net"
-	"net/mail"
 	"os"
 	"path/filepath"
 	"strings"
@@ -20,64 +19,83 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
-	"holon/modules/user"
-	"holon/modules/user/internal/mailer"
-	"holon/modules/user/internal/mailer/smtptest"
+	"holon/modules/internal/mailer"
+	"holon/modules/internal/mailer/smtptest"
+	"holon/modules/mail"
+	"holon/transport/status"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
+const from = "Shop <shop@example.com>"
+
 var (
-	from   = &mail.Address{Name: "Shop", Address: "shop@example.com"}
 	link   = "https://shop.example.com/users/reset-password#token=" + strings.Repeat("A", 26)
-	letter = user.Mail{Kind: user.MailReset, To: "ada@example.com", Subject: "Grüße", Text: "Öffne\n.\n" + link + "\n"}
+	letter = mail.Message{To: []string{"ada@example.com"}, Subject: "Grüße", Text: "Öffne\n.\n" + link + "\n"}
 )
+
+func letterTo(recipients ...string) mail.Message {
+	m := letter
+	m.To = recipients
+	return m
+}
+
+// clientOf returns a client for a server on loopback, to which it connects without TLS.
+func clientOf(addr string) mailer.Client {
+	s := mailer.DefaultSettings()
+	s.Addr = addr
+	s.From = from
+	return mailer.Client{Settings: s}
+}
 
 func TestSMTP(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		server        smtptest.Config
-		security      mailer.TLSMode
+		security      string
 		password, to  string
 		untrusted     bool
 		fails         string
 		undeliverable bool
 	}{
-		"plain":                   {security: mailer.None},
-		"plain with password":     {server: smtptest.Config{Password: "sesame"}, security: mailer.None, password: "sesame"},
-		"starttls":                {server: smtptest.Config{StartTLS: true, Password: "sesame"}, security: mailer.StartTLS, password: "sesame"},
-		"implicit":                {server: smtptest.Config{Implicit: true, Password: "sesame"}, security: mailer.Implicit, password: "sesame"},
-		"starttls is not offered": {security: mailer.StartTLS, fails: "does not support STARTTLS"},
-		"starttls, untrusted":     {server: smtptest.Config{StartTLS: true}, security: mailer.StartTLS, untrusted: true, fails: "certificate"},
-		"implicit, untrusted":     {server: smtptest.Config{Implicit: true}, security: mailer.Implicit, untrusted: true, fails: "certificate"},
-		"wrong password":          {server: smtptest.Config{Password: "other"}, security: mailer.None, password: "sesame", fails: "wrong password ***"},
-		"missing password":        {server: smtptest.Config{Password: "other"}, security: mailer.None, fails: "authenticate first"},
-		"unknown mailbox":         {security: mailer.None, to: "unknown@example.com", fails: "550", undeliverable: true},
-		"header in the address":   {security: mailer.None, to: "ada@example.com\r\nBcc: eve@example.com", fails: "not an email address", undeliverable: true},
+		"plain":                   {security: "none"},
+		"plain with password":     {server: smtptest.Config{Password: "sesame"}, security: "none", password: "sesame"},
+		"starttls":                {server: smtptest.Config{StartTLS: true, Password: "sesame"}, security: "starttls", password: "sesame"},
+		"implicit":                {server: smtptest.Config{Implicit: true, Password: "sesame"}, security: "implicit", password: "sesame"},
+		"starttls is not offered": {security: "starttls", fails: "does not support STARTTLS"},
+		"starttls, untrusted":     {server: smtptest.Config{StartTLS: true}, security: "starttls", untrusted: true, fails: "certificate"},
+		"implicit, untrusted":     {server: smtptest.Config{Implicit: true}, security: "implicit", untrusted: true, fails: "certificate"},
+		"wrong password":          {server: smtptest.Config{Password: "other"}, security: "none", password: "sesame", fails: "wrong password ***"},
+		"missing password":        {server: smtptest.Config{Password: "other"}, security: "none", fails: "authenticate first"},
+		"unknown mailbox":         {security: "none", to: "unknown@example.com", fails: "550", undeliverable: true},
+		"header in the address":   {security: "none", to: "ada@example.com\r\nBcc: eve@example.com", fails: "not an email address", undeliverable: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			server := smtptest.Start(t, c.server)
-			s := &mailer.SMTP{Addr: server.Addr, Security: c.security, Roots: server.Roots, Password: c.password, From: from}
+			s := clientOf(server.Addr)
+			s.Roots = server.Roots
+			s.Settings.TLS = c.security
+			s.Settings.Password = c.password
 			if c.password != "" {
-				s.Username = "shop"
+				s.Settings.Username = "shop"
 			}
 			if c.untrusted {
 				s.Roots = x509.NewCertPool()
 			}
-			m := letter
-			m.To = cmp.Or(c.to, m.To)
+			m := letterTo(cmp.Or(c.to, "ada@example.com"))
 			err := s.Send(t.Context(), m)
 			if c.fails != "" {
 				require.ErrorContains(t, err, c.fails)
 				require.NotContains(t, err.Error(), "sesame")
-				require.Equal(t, c.undeliverable, errors.Is(err, user.ErrUndeliverable))
+				require.Equal(t, c.undeliverable, errors.Is(err, mail.ErrUndeliverable))
+				require.Equal(t, !c.undeliverable, status.CodeOf(err) == status.Unavailable)
 				require.Empty(t, server.Mails)
 				return
 			}
 			require.NoError(t, err)
 			got := server.Next(t)
-			require.Equal(t, []any{from.Address, m.To, m.Subject, m.Text, c.security != mailer.None},
+			require.Equal(t, []any{"shop@example.com", m.To[0], m.Subject, m.Text, c.security != "none"},
 				[]any{got.From, got.To, got.Subject, strings.ReplaceAll(got.Body, "\r", ""), got.TLS})
 			require.True(t, strings.HasSuffix(got.Header.Get("Message-ID"), "@example.com>"))
 		})
@@ -87,9 +105,9 @@ func TestSMTP(t *testing.T) {
 func TestOnlyARefusedRecipientIsUndeliverable(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		code                    int
-		status                  smtp.EnhancedCode
-		afterDot, undeliverable bool
+		code                            int
+		status                          smtp.EnhancedCode
+		afterDot, undeliverable, outage bool
 	}{
 		"unknown mailbox":                 {code: 550, status: smtp.EnhancedCode{5, 1, 1}, undeliverable: true},
 		"unknown mailbox after the dot":   {code: 550, status: smtp.EnhancedCode{5, 1, 1}, afterDot: true, undeliverable: true},
@@ -108,6 +126,7 @@ func TestOnlyARefusedRecipientIsUndeliverable(t *testing.T) {
 		"unknown domain of the sender":    {code: 553, status: smtp.EnhancedCode{5, 1, 8}},
 		"sending quota":                   {code: 550, status: smtp.EnhancedCode{5, 4, 5}, afterDot: true},
 		"sending quota, without status":   {code: 550, status: smtp.NoEnhancedCode, afterDot: true},
+		"server shuts down":               {code: 421, status: smtp.EnhancedCode{4, 3, 2}, outage: true},
 		"local error":                     {code: 451, status: smtp.EnhancedCode{4, 3, 0}, afterDot: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -117,9 +136,10 @@ func TestOnlyARefusedRecipientIsUndeliverable(t *testing.T) {
 			if c.afterDot {
 				config = smtptest.Config{Refuse: func(smtptest.Message) error { return reply }}
 			}
-			err := (&mailer.SMTP{Addr: smtptest.Start(t, config).Addr, Security: mailer.None, From: from}).Send(t.Context(), letter)
+			err := clientOf(smtptest.Start(t, config).Addr).Send(t.Context(), letter)
 			require.ErrorContains(t, err, name)
-			require.Equal(t, c.undeliverable, errors.Is(err, user.ErrUndeliverable))
+			require.Equal(t, c.outage, status.CodeOf(err) == status.Unavailable)
+			require.Equal(t, c.undeliverable, errors.Is(err, mail.ErrUndeliverable))
 		})
 	}
 }
@@ -127,9 +147,9 @@ func TestOnlyARefusedRecipientIsUndeliverable(t *testing.T) {
 func TestInternationalAddresses(t *testing.T) {
 	t.Parallel()
 	send := func(t *testing.T, server *smtptest.Server, from, to string) error {
-		m := letter
-		m.To = to
-		return (&mailer.SMTP{Addr: server.Addr, Security: mailer.None, From: &mail.Address{Name: "Bücher", Address: from}}).Send(t.Context(), m)
+		c := clientOf(server.Addr)
+		c.Settings.From = mail.Address("Bücher", from)
+		return c.Send(t.Context(), letterTo(to))
 	}
 	for to, want := range map[string]string{
 		"max@müller.example":       "max@xn--mller-kva.example",
@@ -156,17 +176,16 @@ func TestInternationalAddresses(t *testing.T) {
 	}{
 		"recipient needs SMTPUTF8":     {"shop@example.com", "jörg@example.com", "does not offer SMTPUTF8", true},
 		"sender needs SMTPUTF8":        {"büro@example.com", "ada@example.com", "does not offer SMTPUTF8", false},
-		"invalid domain of recipient":  {"shop@example.com", "max@-müller.example", "the recipient's domain", true},
-		"invalid domain of the sender": {"shop@-bücher.example", "ada@example.com", "the sender's domain", false},
-		// The worker removes the recipient from the error, and knows only this spelling.
-		"recipient is quoted as given": {"shop@example.com", "unknown@müller.example", "no such mailbox: unknown@müller.example", true},
+		"invalid domain of recipient":  {"shop@example.com", "max@-müller.example", "an entry of To has an invalid international domain", true},
+		"invalid domain of the sender": {"shop@-bücher.example", "ada@example.com", "the sender has an invalid international domain", false},
+		"Punycode is redacted":         {"shop@example.com", "unknown@müller.example", "no such mailbox: RECIPIENT-1", true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			err := send(t, smtptest.Start(t, smtptest.Config{NoSMTPUTF8: true}), c.from, c.to)
 			require.ErrorContains(t, err, c.fails)
 			require.NotContains(t, err.Error(), "mller")
-			require.Equal(t, c.undeliverable, errors.Is(err, user.ErrUndeliverable))
+			require.Equal(t, c.undeliverable, errors.Is(err, mail.ErrUndeliverable))
 		})
 	}
 }
@@ -174,21 +193,36 @@ func TestInternationalAddresses(t *testing.T) {
 func TestHelloNameIsSent(t *testing.T) {
 	t.Parallel()
 	server := smtptest.Start(t, smtptest.Config{})
-	s := &mailer.SMTP{Addr: server.Addr, Security: mailer.None, From: from, HelloName: "mail.shop.example"}
+	s := clientOf(server.Addr)
+	s.Settings.Helo = "mail.shop.example"
 	require.NoError(t, s.Send(t.Context(), letter))
-	require.Equal(t, s.HelloName, server.Next(t).HelloName)
+	require.Equal(t, s.Settings.Helo, server.Next(t).HelloName)
 }
 
-func TestSubjectAddsNoHeader(t *testing.T) {
+func TestOneRefusedRecipientStopsTheMail(t *testing.T) {
 	t.Parallel()
 	server := smtptest.Start(t, smtptest.Config{})
-	m := letter
-	m.Subject, m.HTML = "Hello\r\nX-Added: yes\r\n\r\nbody", "<p>Hello</p>"
-	require.NoError(t, (&mailer.SMTP{Addr: server.Addr, Security: mailer.None, From: from}).Send(t.Context(), m))
-	got := server.Next(t)
-	require.Empty(t, got.Header.Get("X-Added"))
-	require.Contains(t, got.Header.Get("Content-Type"), "multipart/alternative")
-	require.Contains(t, got.Body, m.HTML)
+	m := letterTo("ada@example.com", "unknown@example.com")
+	m.Bcc = []string{"ada@example.com.au"}
+	err := clientOf(server.Addr).Send(t.Context(), m)
+	require.ErrorIs(t, err, mail.ErrUndeliverable)
+	require.ErrorContains(t, err, "no such mailbox: RECIPIENT-2")
+	require.NotRegexp(t, "(ada|unknown)@", err.Error())
+	require.NotContains(t, status.WithoutCause(err).Error(), server.Addr, "an HTTP client does not learn of the server")
+	require.Empty(t, server.Mails)
+}
+
+func TestServerThatIsDownIsAnOutage(t *testing.T) {
+	t.Parallel()
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer ln.Close()
+	result := make(chan error)
+	go func() { result <- clientOf(ln.Addr().String()).Send(t.Context(), letter) }()
+	conn, err := ln.Accept()
+	require.NoError(t, err)
+	require.NoError(t, conn.Close())
+	require.Equal(t, status.Unavailable, status.CodeOf(<-result))
 }
 
 func TestSilentServerEndsWithTheContext(t *testing.T) {
@@ -200,7 +234,7 @@ func TestSilentServerEndsWithTheContext(t *testing.T) {
 	defer cancel()
 	result := make(chan error)
 	go func() {
-		result <- (&mailer.SMTP{Addr: ln.Addr().String(), Security: mailer.None, From: from}).Send(ctx, letter)
+		result <- clientOf(ln.Addr().String()).Send(ctx, letter)
 	}()
 	conn, err := ln.Accept()
 	require.NoError(t, err)
@@ -212,25 +246,50 @@ func TestSilentServerEndsWithTheContext(t *testing.T) {
 	require.ErrorContains(t, <-result, "context canceled")
 }
 
+// clientWithoutServer only lists the address as the node's port. It does not listen on it.
+func clientWithoutServer(t *testing.T, port string, log io.Writer) mailer.Client {
+	ports := func() map[string]string { return map[string]string{"admin": "/run/holon/admin", "http": port} }
+	c := mailer.Client{Settings: mailer.DefaultSettings(), DataDir: t.TempDir(), Ports: ports}
+	return c.For("billing", slog.New(slog.NewTextHandler(log, nil)))
+}
+
 func TestFolder(t *testing.T) {
 	t.Parallel()
 	var log bytes.Buffer
-	f := &mailer.FolderSender{Dir: filepath.Join(t.TempDir(), "mail"), From: from, Log: slog.New(slog.NewTextHandler(&log, nil))}
+	c := clientWithoutServer(t, "127.0.0.1:8080", &log)
+	c.WarnIfNotSetUp()
+	require.Empty(t, log.String())
 	for i := range 102 {
 		m := letter
 		m.Subject = fmt.Sprint("number ", i)
-		require.NoError(t, f.Send(t.Context(), m))
+		m.Bcc = []string{"archive@example.com"}
+		require.NoError(t, c.Send(t.Context(), m))
 	}
-	files, err := filepath.Glob(filepath.Join(f.Dir, "*"))
+	files, err := filepath.Glob(filepath.Join(c.DataDir, "mail", "*"))
 	require.NoError(t, err)
 	require.Len(t, files, 100)
+	require.True(t, strings.HasSuffix(files[0], "-billing.eml"))
 	text, err := os.ReadFile(files[0])
 	require.NoError(t, err)
 	require.Contains(t, string(text), "Subject: number 2\r\n", "the oldest are removed")
+	require.Contains(t, string(text), "Bcc: <archive@example.com>\r\n")
 	require.Contains(t, string(text), link, "the link can be copied from the file")
 	info, err := os.Stat(files[0])
 	require.NoError(t, err)
 	require.Equal(t, os.FileMode(0o600), info.Mode())
 	require.Contains(t, log.String(), files[0])
 	require.NotContains(t, log.String(), "token=")
+	require.NotContains(t, log.String(), "@")
+}
+
+func TestPublicNodeWithoutServerLosesNoMail(t *testing.T) {
+	t.Parallel()
+	var log bytes.Buffer
+	c := clientWithoutServer(t, "[::]:8080", &log)
+	c.WarnIfNotSetUp()
+	require.Regexp(t, `level=WARN .*set smtp.addr`, log.String())
+	err := c.Send(t.Context(), letter)
+	require.Equal(t, status.Unavailable, status.CodeOf(err))
+	require.ErrorContains(t, err, "set smtp.addr")
+	require.NoDirExists(t, filepath.Join(c.DataDir, "mail"))
 }

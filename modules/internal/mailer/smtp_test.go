@@ -4,7 +4,6 @@ import (
 	"context"
 	"io"
 	"net"
-	"net/mail"
 	"net/textproto"
 	"strings"
 	"testing"
@@ -12,17 +11,16 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	gomail "github.com/wneessen/go-mail"
 
-	"holon/modules/user"
+	"holon/modules/mail"
 )
 
 // attemptTimeout is longer than any timeout that RFC 5321 suggests.
 const attemptTimeout = time.Hour
 
 // sendOverPipe sends a mail to a scripted server. It uses no socket, so that synctest's clock can advance.
-func sendOverPipe(ctx context.Context, security TLSMode, serve func(*textproto.Conn)) error {
-	msg, err := buildMessage(&mail.Address{Address: "shop@example.com"}, user.Mail{To: "ada@example.com"}, gomail.EncodingQP)
+func sendOverPipe(ctx context.Context, security string, serve func(*textproto.Conn)) error {
+	d, err := newDraft("shop@example.com", mail.Message{To: []string{"ada@example.com"}})
 	if err != nil {
 		return err
 	}
@@ -33,7 +31,7 @@ func sendOverPipe(ctx context.Context, security TLSMode, serve func(*textproto.C
 		defer server.Close()
 		serve(textproto.NewConn(server))
 	}()
-	return (&SMTP{Security: security, HelloName: "shop.example"}).deliverOver(ctx, client, "mail.example", msg)
+	return smtpServer{Settings: Settings{TLS: security, Helo: "shop.example"}}.deliverOver(ctx, client, "mail.example", d)
 }
 
 func TestSlowServerGetsTheWholeAttempt(t *testing.T) {
@@ -42,7 +40,7 @@ func TestSlowServerGetsTheWholeAttempt(t *testing.T) {
 	for name, delays := range map[string]struct{ greeting, dot time.Duration }{"greeting": {greeting: delay}, "final dot": {dot: delay}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				err := sendOverPipe(t.Context(), None, func(c *textproto.Conn) {
+				err := sendOverPipe(t.Context(), noTLS, func(c *textproto.Conn) {
 					<-time.After(delays.greeting)
 					for reply := "220 ready"; c.PrintfLine("%s", reply) == nil; {
 						line, _ := c.ReadLine() // after an error, the next write ends the loop
@@ -67,23 +65,23 @@ func TestMissingGreetingHintsAtImplicitTLS(t *testing.T) {
 	t.Parallel()
 	silent := func(c *textproto.Conn) { _, _ = io.Copy(io.Discard, c.R) }
 	for name, c := range map[string]struct {
-		security TLSMode
+		security string
 		serve    func(*textproto.Conn)
 		fails    string
 		hint     bool
 	}{
-		"starttls":                  {StartTLS, silent, "deadline exceeded", true},
-		"plain":                     {None, silent, "deadline exceeded", true},
-		"server times out first":    {StartTLS, func(*textproto.Conn) { <-time.After(time.Minute) }, "EOF", true},
-		"implicit already":          {Implicit, silent, "deadline exceeded", false},
-		"silent after the greeting": {StartTLS, func(c *textproto.Conn) { _ = c.PrintfLine("220 ready"); silent(c) }, "deadline exceeded", false},
+		"starttls":                  {startTLS, silent, "deadline exceeded", true},
+		"plain":                     {noTLS, silent, "deadline exceeded", true},
+		"server times out first":    {startTLS, func(*textproto.Conn) { <-time.After(time.Minute) }, "EOF", true},
+		"implicit already":          {implicitTLS, silent, "deadline exceeded", false},
+		"silent after the greeting": {startTLS, func(c *textproto.Conn) { _ = c.PrintfLine("220 ready"); silent(c) }, "deadline exceeded", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				err := sendOverPipe(t.Context(), c.security, c.serve)
 				<-time.After(time.Minute) // lets the server end
 				require.ErrorContains(t, err, c.fails)
-				require.Equal(t, c.hint, strings.Contains(err.Error(), "user.mail.tls: implicit"), "%v", err)
+				require.Equal(t, c.hint, strings.Contains(err.Error(), "smtp.tls: implicit"), "%v", err)
 			})
 		})
 	}
@@ -97,4 +95,13 @@ func TestDefaultHelloName(t *testing.T) {
 		require.Equal(t, "[192.0.2.7]", defaultHelloName(hostname, v4), hostname)
 	}
 	require.Equal(t, "[IPv6:fe80::1]", defaultHelloName("web", &net.TCPAddr{IP: net.ParseIP("fe80::1"), Port: 40000, Zone: "eth0"}))
+}
+
+func TestAutomaticTLSMode(t *testing.T) {
+	t.Parallel()
+	for addr, want := range map[string]string{
+		"smtp.example.com:25": startTLS, "10.0.0.1:587": startTLS, "smtp.example.com:465": implicitTLS, "localhost:1025": noTLS, "[::1]:25": noTLS,
+	} {
+		require.Equal(t, want, Settings{Addr: addr, TLS: autoTLS}.tlsMode(), addr)
+	}
 }

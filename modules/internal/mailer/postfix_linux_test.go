@@ -15,9 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/internal/pgserver"
+	"holon/modules/mail"
 	"holon/modules/modulestest/testenv"
-	"holon/modules/user"
-	"holon/modules/user/internal/mailer"
 )
 
 // postfixSettings is the main.cf of a strict Postfix that looks up no name and delivers nothing. The argument is its folder.
@@ -109,9 +108,9 @@ func TestStrictPostfix(t *testing.T) {
 	send := func(helloName, to string) error {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		m := letter
-		m.To = to
-		return (&mailer.SMTP{Addr: addr, Security: mailer.None, From: from, HelloName: helloName}).Send(ctx, m)
+		c := clientOf(addr)
+		c.Settings.Helo = helloName
+		return c.Send(ctx, letterTo(to))
 	}
 
 	require.NoError(t, send("", "ada@example.com"))
@@ -119,13 +118,13 @@ func TestStrictPostfix(t *testing.T) {
 
 	err := send("container", "ada@example.com")
 	require.ErrorContains(t, err, "Helo command rejected: need fully-qualified hostname")
-	require.NotErrorIs(t, err, user.ErrUndeliverable)
+	require.NotErrorIs(t, err, mail.ErrUndeliverable)
 
 	err = send("", "jörg@example.com")
 	require.ErrorContains(t, err, "does not offer SMTPUTF8")
-	require.ErrorIs(t, err, user.ErrUndeliverable)
+	require.ErrorIs(t, err, mail.ErrUndeliverable)
 
 	err = send("", "ada@-example.com")
 	require.ErrorContains(t, err, "Bad recipient address syntax")
-	require.ErrorIs(t, err, user.ErrUndeliverable)
+	require.ErrorIs(t, err, mail.ErrUndeliverable)
 }

@@ -1,0 +1,93 @@
+package mailer
+
+import (
+	"cmp"
+	"context"
+	"crypto/x509"
+	"log/slog"
+	"net"
+	"path/filepath"
+
+	"holon/modules/mail"
+	"holon/transport/contract"
+)
+
+// folderSender is the sender of mails if the settings name none. A server always has a sender, so it appears only in files.
+const folderSender = "no-reply@localhost"
+
+// Client implements mail.Sender. A node has one Client, and each module gets a copy from [Client.For].
+type Client struct {
+	Settings Settings
+	// Roots are the trusted authorities; nil means those of the system.
+	Roots *x509.CertPool
+	// DataDir is the node's data dir, which has the folder for mails.
+	DataDir string
+	// Ports returns the addresses on which the node listens. They are complete when the modules start.
+	Ports func() map[string]string
+	// Mailbox is nil except in tests. It records the mails that are written into the folder.
+	Mailbox *Mailbox
+
+	label string
+	log   *slog.Logger
+}
+
+// For returns a copy of the client that logs to log, and ends the names of its files with label.
+func (c Client) For(label string, log *slog.Logger) Client {
+	c.label = label
+	c.log = log
+	return c
+}
+
+// HasServer reports whether the settings name a mail server.
+func (c Client) HasServer() bool { return c.Settings.Addr != "" }
+
+// IsLocal reports whether no other machine can connect to the node. Unix sockets have no host, and count as local.
+func (c Client) IsLocal() bool {
+	for _, addr := range c.Ports() {
+		if host, _, err := net.SplitHostPort(addr); err == nil && !IsLoopback(host) {
+			return false
+		}
+	}
+	return true
+}
+
+// WarnIfNotSetUp logs a warning if every Send will fail, because the node has no server and may not use the folder.
+func (c Client) WarnIfNotSetUp() {
+	if !c.HasServer() && !c.IsLocal() {
+		c.log.Warn("a module takes a mail.Sender, but this node has no mail server: jobs that send mail will wait", "hint", setupHint)
+	}
+}
+
+// Send implements mail.Sender.
+func (c Client) Send(ctx context.Context, m mail.Message) error {
+	if contract.InTransaction(ctx) {
+		return errInTransaction
+	}
+	d, err := newDraft(cmp.Or(c.Settings.From, folderSender), m)
+	if err != nil {
+		return err
+	}
+	switch {
+	case c.HasServer():
+		return smtpServer{Settings: c.Settings, roots: c.Roots}.send(ctx, d)
+	case !c.IsLocal():
+		return errNotSetUp
+	case c.Mailbox != nil:
+		return c.Mailbox.receive(d.Message, func() error { return c.writeFile(ctx, d) })
+	default:
+		return c.writeFile(ctx, d)
+	}
+}
+
+func (c Client) writeFile(ctx context.Context, d draft) error {
+	f := folder(filepath.Join(c.DataDir, "mail"))
+	path, err := f.write(d, c.label)
+	if err != nil {
+		return err
+	}
+	c.log.InfoContext(ctx, "mail written to a file and not sent, because smtp.addr is not set", "file", path)
+	if err := f.removeOldestFiles(); err != nil {
+		c.log.WarnContext(ctx, "old mail files not removed", "err", err)
+	}
+	return nil
+}

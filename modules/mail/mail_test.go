@@ -1,0 +1,226 @@
+package mail_test
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"log/slog"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
+
+	"holon/modules"
+	"holon/modules/internal/mailer/smtptest"
+	"holon/modules/mail"
+	"holon/modules/modulestest"
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage"
+	"holon/modules/storage/steps"
+	"holon/modules/user"
+	"holon/modules/user/userfx"
+	"holon/transport/contract"
+	"holon/transport/events"
+	"holon/transport/status"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+type guest struct{ Email string }
+
+var (
+	wasInvited = contract.Topic[guest]{Name: "party.invited", Schema: 1, Key: func(g guest) string { return g.Email }}
+	remind     = steps.Flow[guest]{Name: "party.remind", Key: func(g guest) string { return g.Email }}
+)
+
+// party is a module that sends mail from a job and from a step. The test uses its fields in place of a contract.
+type party struct {
+	db     *sql.DB
+	outbox *events.Outbox
+	runs   *steps.Store
+	sender mail.Sender
+}
+
+// startParty starts the module after the others.
+func startParty(t *testing.T, mode modulestest.Mode, others []modules.Module, options ...modulestest.Option) (*modulestest.Node, *party) {
+	p := new(party)
+	newParty := func(db *sql.DB, outbox *events.Outbox, runs *steps.Store, sender mail.Sender) *party {
+		*p = party{db, outbox, runs, sender}
+		return p
+	}
+	m := modules.New(contract.Contract{Module: "party", Major: 1, Topics: []contract.AnyTopic{wasInvited}}, newParty, modules.Database(nil),
+		modules.Job(wasInvited, (*party).mailInvitation), modules.Flow(remind, (*party).remindGuest))
+	return modulestest.Start(t, mode, append(others, m), options...), p
+}
+
+func (p *party) mailInvitation(ctx context.Context, g guest) error {
+	return p.sender.Send(ctx, mail.Message{To: []string{g.Email}, Subject: "Come\r\nalong", Attachments: []mail.Attachment{{Name: "map", Data: []byte("x")}}})
+}
+
+// remindGuest tells the host if the guest cannot be reached.
+func (p *party) remindGuest(r *steps.Run, g guest) error {
+	mailTo := func(address string) steps.Func {
+		return func(ctx context.Context, once contract.Once) error {
+			return p.sender.Send(ctx, mail.Message{To: []string{address}, Subject: "Reminder", ID: once.Key})
+		}
+	}
+	err := r.Do("guest", mailTo(g.Email), steps.NothingToUndo)
+	if errors.Is(err, mail.ErrUndeliverable) {
+		return r.Do("host", mailTo("host@example.com"), nil)
+	}
+	return err
+}
+
+func (p *party) invite(t *testing.T, email string) {
+	t.Helper()
+	require.NoError(t, storage.Transact(t.Context(), p.db, func(ctx context.Context) error { return p.outbox.Publish(ctx, wasInvited.Fact(guest{email})) }))
+}
+
+func (p *party) remind(t *testing.T, email string) {
+	t.Helper()
+	require.NoError(t, storage.Transact(t.Context(), p.db, func(ctx context.Context) error {
+		_, err := remind.Start(ctx, p.runs, guest{email})
+		return err
+	}))
+}
+
+func TestMailboxInEveryMode(t *testing.T) {
+	t.Parallel()
+	for _, mode := range modulestest.Modes() {
+		t.Run(mode.Name, func(t *testing.T) {
+			if mode != modulestest.Wire {
+				testenv.Slow(t)
+			}
+			t.Parallel()
+			n, p := startParty(t, mode, nil)
+			p.invite(t, "ada@example.com")
+			n.AwaitEvents(t)
+			require.Equal(t, []mail.Message{{To: []string{"ada@example.com"}, Subject: "Come along",
+				Attachments: []mail.Attachment{{Name: "map", ContentType: "application/octet-stream", Data: []byte("x")}}}}, n.Mails(t))
+
+			n.Restart(t, "party")
+			p.remind(t, "not an address")
+			n.Advance(t, 0)
+			require.Len(t, n.Mails(t), 2)
+			require.Equal(t, []string{"host@example.com"}, n.Mails(t)[1].To, "the flow has got ErrUndeliverable")
+		})
+	}
+}
+
+func TestJobsAndStepsOutlastAnOutage(t *testing.T) {
+	t.Parallel()
+	withoutRetries := modulestest.Delivery(func(s *events.Settings) { s.Retry = []time.Duration{} })
+	n, p := startParty(t, modulestest.InProcess, nil, withoutRetries)
+	n.WithdrawMail()
+	p.invite(t, "ada@example.com")
+	p.remind(t, "max@example.com")
+	n.Advance(t, 10*time.Second)
+	require.Empty(t, n.Mails(t))
+	n.ServeMail()
+	n.Advance(t, time.Minute)
+	require.Len(t, n.AwaitMails(t, 2), 2)
+}
+
+func TestRefusedRecipientParksTheJobAtOnce(t *testing.T) {
+	t.Parallel()
+	server := smtptest.Start(t, smtptest.Config{})
+	var log strings.Builder
+	n, p := startParty(t, modulestest.InProcess, nil, modulestest.MailServer(server.Addr, "host@example.com"),
+		modulestest.Log(slog.New(slog.NewTextHandler(&log, nil))))
+	p.invite(t, "unknown@example.com")
+	p.invite(t, "ada@example.com")
+	n.AwaitEvents(t)
+	require.Equal(t, "ada@example.com", server.Next(t).To)
+	require.Empty(t, n.Mails(t))
+
+	parked, err := n.Events().List(t.Context(), events.Filter{State: events.Parked})
+	require.NoError(t, err)
+	require.Len(t, parked, 1)
+	require.Equal(t, 1, parked[0].Attempts)
+	require.Contains(t, parked[0].Reason, "no such mailbox: RECIPIENT-1")
+	n.Stop()
+	require.Contains(t, log.String(), "mail_undeliverable")
+}
+
+func TestSendingInATransactionIsRefused(t *testing.T) {
+	t.Parallel()
+	n, p := startParty(t, modulestest.InProcess, nil)
+	err := storage.Transact(t.Context(), p.db, func(ctx context.Context) error { return p.mailInvitation(ctx, guest{"ada@example.com"}) })
+	require.Equal(t, status.Internal, status.CodeOf(err))
+	require.ErrorContains(t, err, "send the mail from its modules.Job")
+	require.Empty(t, n.Mails(t))
+}
+
+type ownSender struct{ mail.Sender }
+
+func TestModuleMayProvideItsOwnSender(t *testing.T) {
+	t.Parallel()
+	var got mail.Sender
+	m := modules.New(contract.Contract{Module: "party", Major: 1}, func() mail.Sender { return ownSender{} },
+		modules.Run(func(s mail.Sender) modules.Runner {
+			got = s
+			return nil
+		}))
+	modulestest.Start(t, modulestest.InProcess, []modules.Module{m})
+	require.Equal(t, ownSender{}, got)
+}
+
+func userMail(change func(*userfx.MailSettings)) modulestest.Option {
+	return modulestest.Settings("user", func(s *userfx.Settings) { change(&s.Mail) })
+}
+
+// requestReset makes the user module send a link to a new account.
+func requestReset(t *testing.T, n *modulestest.Node, email string) {
+	t.Helper()
+	_, err := modulestest.Client[user.Service](n, "user", contract.Gateway).
+		Register(t.Context(), user.RegisterRequest{Name: "Ada", Email: email, Password: modulestest.Password})
+	require.NoError(t, err)
+	_, err = modulestest.Client[user.Links](n, "user", contract.Gateway).RequestReset(t.Context(), user.LinkRequest{Email: email})
+	require.NoError(t, err)
+}
+
+func TestUserModuleSharesTheClient(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	const site = "https://shop.test"
+	accounts := func() []modules.Module { return []modules.Module{userfx.Module()} }
+
+	t.Run("the mailbox", func(t *testing.T) {
+		n, _ := startParty(t, modulestest.Wire, accounts())
+		requestReset(t, n, "ada@example.com")
+		require.Contains(t, n.AwaitMails(t, 1)[0].Text, "#token=")
+		files, err := filepath.Glob(filepath.Join(n.Dir, "mail", "*-reset.eml"))
+		require.NoError(t, err)
+		require.Len(t, files, 1)
+	})
+	t.Run("the section smtp", func(t *testing.T) {
+		server := smtptest.Start(t, smtptest.Config{})
+		n, _ := startParty(t, modulestest.InProcess, accounts(), modulestest.MailServer(server.Addr, "host@example.com"),
+			userMail(func(s *userfx.MailSettings) { s.URL = site }))
+		requestReset(t, n, "ada@example.com")
+		require.Contains(t, server.Next(t).Body, site)
+	})
+	t.Run("the section smtp without an address for links", func(t *testing.T) {
+		server := smtptest.Start(t, smtptest.Config{})
+		var log strings.Builder
+		n, p := startParty(t, modulestest.InProcess, accounts(), modulestest.MailServer(server.Addr, "host@example.com"),
+			modulestest.Log(slog.New(slog.NewTextHandler(&log, nil))))
+		p.invite(t, "max@example.com")
+		require.Equal(t, "max@example.com", server.Next(t).To)
+		requestReset(t, n, "ada@example.com")
+		require.Contains(t, n.AwaitMails(t, 1)[0].Text, "http://127.0.0.1", "a link to loopback stays on this machine")
+		n.Stop()
+		require.Regexp(t, "level=WARN .*set user.mail.url", log.String())
+	})
+	t.Run("user.mail on a node without the user module", func(t *testing.T) {
+		server := smtptest.Start(t, smtptest.Config{Password: "sesame"})
+		_, p := startParty(t, modulestest.Wire, accounts(), userMail(func(s *userfx.MailSettings) {
+			*s = userfx.MailSettings{SMTP: server.Addr, Username: "shop", Password: "sesame", From: "shop@example.com", URL: site}
+		}))
+		p.invite(t, "max@example.com")
+		require.Equal(t, "shop@example.com", server.Next(t).From)
+	})
+}

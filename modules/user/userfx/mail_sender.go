@@ -1,0 +1,33 @@
+package userfx
+
+import (
+	"context"
+	"log/slog"
+
+	"holon/modules/internal/mailer"
+	"holon/modules/mail"
+	"holon/modules/user"
+)
+
+// builtInSender passes the user module's mails to the client that all modules use.
+type builtInSender struct {
+	client mailer.Client
+	log    *slog.Logger
+}
+
+// newBuiltInSender applies the module's settings again, because a program that builds its own fx.App may hide them from the kernel.
+func newBuiltInSender(settings *Settings, shared *mailer.Client, log *slog.Logger) builtInSender {
+	s := builtInSender{client: *shared, log: log}
+	s.client.Settings = shared.Settings.Or(settings.SMTP())
+	return s
+}
+
+// withoutServer returns a sender that writes files.
+func (s builtInSender) withoutServer() builtInSender {
+	s.client.Settings.Addr = ""
+	return s
+}
+
+func (s builtInSender) Send(ctx context.Context, m user.Mail) error {
+	return s.client.For(string(m.Kind), s.log).Send(ctx, mail.Message{To: []string{m.To}, Subject: m.Subject, Text: m.Text, HTML: m.HTML})
+}
