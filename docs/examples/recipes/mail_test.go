@@ -12,15 +12,15 @@ import (
 	"holon/transport/contract"
 )
 
-type Invoice struct{ Number, Name, Email string }
+type IssuedInvoice struct{ Number, Name, Email string }
 
-var invoiceWasIssued = contract.Topic[Invoice]{Name: "billing.issued", Schema: 1, Key: func(i Invoice) string { return i.Number }}
+var invoiceWasIssued = contract.Topic[IssuedInvoice]{Name: "billing.issued", Schema: 1, Key: func(i IssuedInvoice) string { return i.Number }}
 
 type billing struct{ sender mail.Sender }
 
 func newBilling(sender mail.Sender) *billing { return &billing{sender: sender} }
 
-func (b *billing) mailInvoice(ctx context.Context, i Invoice) error {
+func (b *billing) mailInvoice(ctx context.Context, i IssuedInvoice) error {
 	return b.sender.Send(ctx, mail.Message{
 		To:          []string{mail.Address(i.Name, i.Email)},
 		Subject:     "Your invoice " + i.Number,
@@ -31,14 +31,14 @@ func (b *billing) mailInvoice(ctx context.Context, i Invoice) error {
 }
 
 // render stands in for a PDF library.
-func render(i Invoice) []byte { return []byte("%PDF " + i.Number) }
+func render(i IssuedInvoice) []byte { return []byte("%PDF " + i.Number) }
 
 func TestInvoiceIsMailed(t *testing.T) {
 	t.Parallel()
 	m := modules.New(contract.Contract{Module: "billing", Major: 1, Topics: []contract.AnyTopic{invoiceWasIssued}}, newBilling,
 		modules.Inbound(invoiceWasIssued), modules.Job(invoiceWasIssued, (*billing).mailInvoice))
 	n := modulestest.Start(t, modulestest.InProcess, []modules.Module{m})
-	n.Feed(t, invoiceWasIssued, "1", Invoice{Number: "17", Name: "Ada", Email: "ada@example.com"})
+	n.Feed(t, invoiceWasIssued, "1", IssuedInvoice{Number: "17", Name: "Ada", Email: "ada@example.com"})
 
 	n.AwaitEvents(t)
 	mails := n.Mails(t)
