@@ -10,8 +10,8 @@
 //   - read the modules' mails with [Node.Mails];
 //   - simulate outages with [Node.Withdraw], [Node.WithdrawMail] and [Node.Restart].
 //
-// [Node.SignUp] and [Node.SignIn] return access tokens for HTTP requests, and [As] gives a call a user. [Node.DoWithin] limits the calls
-// that a request may cause. An [Option], such as [Settings] or [AlsoOnPostgres], configures the node.
+// [Node.SignUp], [Node.SignUpAs] and [Node.SignIn] return access tokens for HTTP requests, and [As] gives a call a user. [Node.DoWithin]
+// limits the calls that a request may cause. An [Option], such as [Settings] or [AlsoOnPostgres], configures the node.
 //
 // [Fake] replaces a module that the tested module calls. [Golden], [Generated] and [Portable] check a contract and a database schema
 // without starting a node. docs/testing.md has examples.

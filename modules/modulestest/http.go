@@ -1,19 +1,22 @@
 package modulestest
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
-	"io"
 	"maps"
 	"net/http"
 	"net/http/cookiejar"
 	"net/http/httptest"
 	"net/url"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"holon/modules/user"
+	"holon/transport/contract"
+	"holon/transport/status"
 )
 
 // Request is an HTTP request to a node's public API. Send it with [Node.Do].
@@ -22,13 +25,16 @@ type Request struct {
 	// Token, if not empty, is sent in the Authorization header with the gateway's scheme. Header sets further headers.
 	Token  string
 	Header map[string]string
-	// Body is encoded as JSON, except that a string is sent unchanged. If Body is nil, the request has no body.
+	// Body is encoded as JSON, except that a string is sent unchanged. So is a []byte if Header has a Content-Type other than JSON, as
+	// for a raw upload. If Body is nil, the request has no body.
 	Body any
 	// Form, if it is not nil, is sent as the body, as a browser sends a form.
 	Form url.Values
 	// Jar keeps a browser's cookies: the request carries those that it has, and it stores those of the response. Make one with
 	// [NewJar] for each visitor.
 	Jar http.CookieJar
+	// Files, if it is not nil, are uploaded as multipart/form-data, together with the fields of Form.
+	Files []File
 }
 
 // NewJar returns an empty cookie jar, for Request.Jar.
@@ -54,21 +60,19 @@ func (n *Node) Do(t *testing.T, r Request) Reply {
 func (n *Node) do(ctx context.Context, t *testing.T, r Request) Reply {
 	t.Helper()
 	require.NotNil(t, n.API, "the node has no HTTP API: add gatewayfx.Module() to the modules of Start or Each")
-	contentType := "application/json"
-	if r.Form != nil {
-		require.Nil(t, r.Body, "a Request has either a Body or a Form")
-		r.Body, contentType = r.Form.Encode(), "application/x-www-form-urlencoded"
-	}
-	req := httptest.NewRequestWithContext(ctx, r.Method, r.Path, encodeBody(t, r.Body))
-	if r.Body != nil {
-		req.Header.Set("Content-Type", contentType)
-	}
+	header := http.Header{}
 	if r.Token != "" {
-		req.Header.Set("Authorization", n.API.Scheme()+" "+r.Token)
+		header.Set("Authorization", n.API.Scheme()+" "+r.Token)
 	}
 	for name, value := range r.Header {
-		req.Header.Set(name, value)
+		header.Set(name, value)
 	}
+	req := httptest.NewRequestWithContext(ctx, r.Method, r.Path, nil)
+	if body, contentType := encodeBody(t, r, header); contentType != "" {
+		req = httptest.NewRequestWithContext(ctx, r.Method, r.Path, bytes.NewReader(body))
+		req.Header.Set("Content-Type", contentType)
+	}
+	maps.Copy(req.Header, header)
 	w, site := httptest.NewRecorder(), &url.URL{Scheme: "https", Host: req.Host, Path: req.URL.Path} // https, so that Secure cookies are sent too
 	if r.Jar != nil {
 		for _, cookie := range r.Jar.Cookies(site) {
@@ -78,19 +82,6 @@ func (n *Node) do(ctx context.Context, t *testing.T, r Request) Reply {
 	}
 	n.API.ServeHTTP(w, req)
 	return Reply{Status: w.Code, Header: w.Header(), Body: w.Body.Bytes()}
-}
-
-func encodeBody(t *testing.T, b any) io.Reader {
-	t.Helper()
-	switch b := b.(type) {
-	case nil:
-		return nil
-	case string:
-		return strings.NewReader(b)
-	}
-	raw, err := json.Marshal(b)
-	require.NoError(t, err, "cannot encode Request.Body as JSON")
-	return strings.NewReader(string(raw))
 }
 
 // OK fails the test unless the response has the given status, and its body is a JSON object with exactly the given member names. It
@@ -135,21 +126,48 @@ func HasNames(t *testing.T, object any, names ...string) {
 	require.Equal(t, slices.Sorted(slices.Values(names)), slices.Sorted(maps.Keys(fields)), "the JSON object has other members than expected")
 }
 
-// Password is the password of every account that [Node.SignUp] creates.
+// Password is the password of every account that [Node.SignUp] and [Node.SignUpAs] create.
 const Password = "correct horse battery"
 
-const userRoutesHint = `SignUp and SignIn need the routes of the user module. With NoRoutes, call Register and Login of ` +
-	`modulestest.Client[user.Service](n, "user", contract.Gateway)`
+const userRoutesHint = "SignUp and SignIn need the routes of the user module. With NoRoutes, use SignUpAs"
 
 // SignUp creates an account through the public API and signs in. It returns the user's ID and an access token. It computes two
 // password hashes, which is slow, so reuse the token where you can.
 //
-// The node must run the user module with its routes. In a program without those routes, call Register and Login on the user module's
-// [Client] instead.
+// The node must run the user module with its routes. In a program without those routes, use [Node.SignUpAs].
 func (n *Node) SignUp(t *testing.T, email string) (id, token string) {
 	t.Helper()
 	id = n.postToUserModule(t, "/users", map[string]string{"name": "Ada", "email": email, "password": Password}, "id")
 	return id, n.SignIn(t, email)
+}
+
+// SignUpAs creates an account with the given roles, and signs in. It returns the user's ID and an access token. A role is "admin", or one
+// of userfx.Options.Roles.
+//
+// SignUpAs calls the user module as an operator would. So it also works without that module's routes, with a closed sign-up, and where
+// only verified addresses may sign in.
+func (n *Node) SignUpAs(t *testing.T, email string, roles ...string) (id, token string) {
+	t.Helper()
+	users := Client[user.Service](n, "user", contract.Gateway)
+	account, err := users.Register(As(t, "modulestest", contract.RoleAdmin), user.RegisterRequest{Name: "Ada", Email: email, Password: Password})
+	require.NoError(t, err, "cannot create the account %s", email)
+	for _, role := range roles {
+		if role == contract.RoleAdmin {
+			_, err = Client[user.Service](n, "user", contract.Node).Promote(t.Context(), user.PromoteRequest{Email: email})
+		} else {
+			_, err = Client[user.Operators](n, "user", contract.Node).AssignRoles(t.Context(), user.AssignRolesRequest{Email: email, Add: []string{role}})
+		}
+		require.NoError(t, err, "cannot give the role %s: is it in userfx.Options.Roles?", role)
+	}
+	login := user.LoginRequest{Email: email, Password: Password}
+	session, err := users.Login(t.Context(), login)
+	if err != nil && status.From(err).Reason == "email_not_verified" {
+		_, err = Client[user.MailAdmin](n, "user", contract.Node).MarkVerified(t.Context(), user.AddressRequest{Email: email})
+		require.NoError(t, err, "cannot mark %s as verified", email)
+		session, err = users.Login(t.Context(), login)
+	}
+	require.NoError(t, err, "cannot sign in as %s", email)
+	return account.ID, session.AccessToken
 }
 
 // SignIn returns a new access token for an account that [Node.SignUp] has created.

@@ -2,11 +2,9 @@ package main
 
 import (
 	"bufio"
-	"bytes"
 	"database/sql"
 	"encoding/json"
 	"fmt"
-	"mime/multipart"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -55,6 +53,16 @@ func TestDrafts(t *testing.T) {
 	}, modulestest.AlsoOnPostgres())
 }
 
+func TestEditorRemovesAnUpload(t *testing.T) {
+	t.Parallel()
+	n := modulestest.Start(t, modulestest.InProcess, allModules())
+	_, editor := n.SignUpAs(t, "eve@example.com", "editor")
+	uploaded := n.Do(t, modulestest.Request{Method: http.MethodPost, Path: "/notes/files", Token: editor,
+		Files: []modulestest.File{{Field: "file", Name: "list.txt", ContentType: "text/plain", Data: []byte("milk")}}})
+	require.Equal(t, http.StatusNoContent, uploaded.Status)
+	require.Equal(t, http.StatusNoContent, n.Do(t, modulestest.Request{Method: http.MethodDelete, Path: "/notes/1", Token: editor}).Status)
+}
+
 // TestRecipes uses each recipe once, on one node.
 func TestRecipes(t *testing.T) {
 	t.Parallel()
@@ -98,16 +106,8 @@ func TestRecipes(t *testing.T) {
 
 	// An upload. It is the first note in the stream, which leaves out drafts.
 	upload := func(name, text string) int {
-		var body bytes.Buffer
-		form := multipart.NewWriter(&body)
-		file, err := form.CreatePart(map[string][]string{
-			"Content-Disposition": {multipart.FileContentDisposition("file", name)}, "Content-Type": {"text/plain"},
-		})
-		require.NoError(t, err)
-		fmt.Fprint(file, text)
-		require.NoError(t, form.Close())
-		return n.Do(t, modulestest.Request{Method: http.MethodPost, Path: "/notes/files", Token: token, Body: body.String(),
-			Header: map[string]string{"Content-Type": form.FormDataContentType()}}).Status
+		return n.Do(t, modulestest.Request{Method: http.MethodPost, Path: "/notes/files", Token: token,
+			Files: []modulestest.File{{Field: "file", Name: name, ContentType: "text/plain", Data: []byte(text)}}}).Status
 	}
 	require.Equal(t, http.StatusRequestEntityTooLarge, upload("long.txt", strings.Repeat("x", 64<<10)))
 	require.Equal(t, http.StatusUnprocessableEntity, upload("photo.txt", "\xff\xd8"))
