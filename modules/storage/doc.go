@@ -11,6 +11,7 @@
 //   - [Transact] runs a function in a transaction, and [InTx] publishes events in a transaction from BeginTx.
 //   - [TransactAt] takes an isolation level.
 //   - [ExecOne] changes exactly one row, and saves round trips on PostgreSQL. [OneRow] does so for sqlc.
+//   - [Select] reads all rows of a query.
 //   - [AfterCommit] runs a function after the commit.
 //   - [UniqueKey] and [IsUnique] recognize a violated unique key.
 //   - [DB] is the database behind the *sql.DB, which [SQL] returns. [DB.Shared] means "on PostgreSQL", where several nodes can share the

@@ -9,7 +9,7 @@
 //     [Principal.External] and [Principal.Module] tell the kinds of principals apart. [RoleAdmin] is the role of admins.
 //   - A [ContextValue], such as a tenant, travels with a request through calls and events.
 //   - [Once] is an idempotency key.
-//   - [PageLimit], [EncodeCursor] and [DecodeCursor] help to return a list in pages.
+//   - A [List] turns a [PageRequest] and a query into a [Page]. [PageLimit], [EncodeCursor] and [DecodeCursor] are its parts.
 //
 // docs/modules.md shows how to write a contract, and docs/events.md how to use topics. A module does not need the other names, such as
 // [Journal] and [Tree], with which the kernel records the calls of a request.

@@ -1,11 +1,13 @@
 package contract_test
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"holon/transport/contract"
+	"holon/transport/status"
 )
 
 func TestPageLimit(t *testing.T) {
@@ -19,6 +21,8 @@ func TestPageLimit(t *testing.T) {
 	}
 	for _, asked := range []int{-1, contract.MaxPageLimit + 1, 1 << 40} {
 		_, err := contract.PageLimit(asked)
-		require.ErrorContains(t, err, "limit must be 1 to 200")
+		require.EqualError(t, err, fmt.Sprint("limit must be 1 to 200, not ", asked))
+		require.Equal(t, status.Invalid, status.CodeOf(err))
+		require.Contains(t, status.From(err).Fields(), "limit")
 	}
 }

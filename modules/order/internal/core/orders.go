@@ -124,12 +124,11 @@ func (c *Core) List(ctx context.Context, req order.ListRequest) (order.Page, err
 	}
 	limit, err := contract.PageLimit(req.Limit)
 	if err != nil {
-		return order.Page{}, status.New(status.Invalid, "", "%v", err)
+		return order.Page{}, err
 	}
 	before, err := contract.DecodeCursor(listName, req.Cursor)
 	if err != nil {
-		return order.Page{}, status.New(status.Invalid, "invalid_cursor", "the cursor is %v", err).
-			With(status.DetailHint, "use next_cursor of the previous page, unchanged")
+		return order.Page{}, err
 	}
 	found, err := c.store.OrdersBefore(ctx, req.UserID, req.Status, before, limit+1)
 	if err != nil {

@@ -78,11 +78,11 @@ type Page struct {
 func (r *routes) list(ctx context.Context, in *listIn, public bool) (*etagResponse[Page], error) {
 	limit, err := contract.PageLimit(in.Limit)
 	if err != nil {
-		return nil, status.New(status.Invalid, "", "%v", err)
+		return nil, err
 	}
 	after, err := contract.DecodeCursor(servicesCursorKind, in.Cursor)
 	if err != nil {
-		return nil, status.New(status.Invalid, "invalid_cursor", "the cursor is %v", err)
+		return nil, err
 	}
 	reply, err := r.service.List(ctx, registry.ListRequest{Healthy: in.Healthy, Tag: in.Tag, After: after, Limit: limit, Public: public})
 	if err != nil {

@@ -141,13 +141,10 @@ func ToStatusError(err error) error {
 // parsePageRequest validates the limit and the cursor of a request for a page of the named list.
 func parsePageRequest(list string, requestedLimit int, cursor string) (limit int, after string, err error) {
 	if limit, err = contract.PageLimit(requestedLimit); err != nil {
-		return 0, "", status.New(status.Invalid, "", "%v", err)
+		return 0, "", err
 	}
-	if after, err = contract.DecodeCursor(list, cursor); err != nil {
-		return 0, "", status.New(status.Invalid, "invalid_cursor", "the cursor is %v", err).
-			With(status.DetailHint, "use next_cursor of the previous page, unchanged")
-	}
-	return limit, after, nil
+	after, err = contract.DecodeCursor(list, cursor)
+	return limit, after, err
 }
 
 // newID returns a UUIDv7, so that IDs sort by the time of their creation. It cannot fail, because crypto/rand never does.

@@ -6,6 +6,10 @@ import (
 	"holon/transport/contract"
 )
 
+// List describes the method note.list. See [Finder.List] for what it does.
+var List = contract.Method[ListRequest, contract.Page[Note]]{Name: "note.list", Idempotent: true,
+	Callers: []contract.Caller{contract.Gateway}}
+
 // Add describes the method note.add. See [Service.Add] for what it does.
 var Add = contract.Method[AddRequest, Note]{Name: "note.add",
 	Callers: []contract.Caller{contract.Gateway}}
@@ -24,6 +28,7 @@ var Purge = contract.Method[PurgeRequest, struct{}]{Name: "note.purge", Idempote
 
 // methods are those of all interfaces, for Contract.
 var methods = []contract.Described{
+	List,
 	Add,
 	Get,
 	Remove,

@@ -6,12 +6,14 @@ import (
 	"context"
 
 	"holon/docs/examples/recipes/internal/note"
+	"holon/transport/contract"
 	"holon/transport/rpc"
 )
 
 // everyMethodOfTheContract is what the implementation of module note must have.
 type everyMethodOfTheContract interface {
 	note.Service
+	note.Finder
 }
 
 // This fails to compile when an interface has changed since this file was written.
@@ -25,6 +27,7 @@ func Methods[T everyMethodOfTheContract](impl T) []rpc.Handler { return generate
 // generatedHandlers is not generic, because Go compiles a generic function again in each package that uses it.
 func generatedHandlers(impl everyMethodOfTheContract) []rpc.Handler {
 	return []rpc.Handler{
+		rpc.Handle(note.List, impl.List),
 		rpc.Handle(note.Add, impl.Add),
 		rpc.Handle(note.Get, impl.Get),
 		rpc.Handle(note.Remove, impl.Remove),
@@ -35,6 +38,7 @@ func generatedHandlers(impl everyMethodOfTheContract) []rpc.Handler {
 // NewClient is the Client of module note. Its result implements every interface of the contract.
 func NewClient(link rpc.Link) note.Service {
 	return &generatedClient{
+		callList:   rpc.Bind(link, note.List),
 		callAdd:    rpc.Bind(link, note.Add),
 		callGet:    rpc.Bind(link, note.Get),
 		callRemove: rpc.Bind(link, note.Remove),
@@ -43,10 +47,15 @@ func NewClient(link rpc.Link) note.Service {
 }
 
 type generatedClient struct {
+	callList   func(context.Context, note.ListRequest) (contract.Page[note.Note], error)
 	callAdd    func(context.Context, note.AddRequest) (note.Note, error)
 	callGet    func(context.Context, note.ID) (note.Note, error)
 	callRemove func(context.Context, note.ID) (struct{}, error)
 	callPurge  func(context.Context, note.PurgeRequest) (struct{}, error)
+}
+
+func (c *generatedClient) List(ctx context.Context, r note.ListRequest) (contract.Page[note.Note], error) {
+	return c.callList(ctx, r)
 }
 
 func (c *generatedClient) Add(ctx context.Context, r note.AddRequest) (note.Note, error) {

@@ -1,5 +1,5 @@
-// Package notefx implements the note module. service.go has its methods, event handler and schedule, routes.go its HTTP routes, and
-// worker.go a background worker.
+// Package notefx implements the note module. service.go has its methods, event handler and schedule, routes.go its HTTP routes,
+// list.go a paged list, and worker.go a background worker.
 //
 // The manual quotes this code, and a test fails if the two differ.
 package notefx
@@ -26,6 +26,7 @@ func Module() modules.Module {
 		modules.Settings(defaultSettings),
 		modules.Serve(NewClient, Methods[*service]),
 		modules.Routes(addNoteRoutes), modules.Routes(addUploadRoute), modules.Routes(addSignUpRoute),
+		modules.Routes(addListRoute),
 		modules.Routes(addStreamRoute), modules.Feed(note.WasAdded),
 		modules.Database(migrations),
 		modules.On(user.WasDeleted, (*service).removeNotesOf),
