@@ -43,7 +43,7 @@ var audiences = map[string]audience{
 	"get-graph": forAll, "list-targets": forAll, "watch-services": forAll,
 	"request-reset": forAll, "reset-password": forAll, "get-reset-page": forAll,
 	"request-verification": forAll, "verify-email": forAll, "get-verification-page": forAll, "check-link": forAll,
-	"place-order": forUsers, "list-orders": forUsers,
+	"get-current-user": forUsers, "place-order": forUsers, "list-orders": forUsers,
 	"get-user": forOwners, "update-user": forOwners, "delete-user": forOwners,
 	"get-order": forOwnersHidden, "cancel-order": forOwnersHidden,
 	"refresh-session": forAll, "sign-out": forSignedIn, "list-sessions": forAccounts, "end-session": forAccounts, "end-sessions": forAccounts,

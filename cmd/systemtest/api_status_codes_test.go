@@ -59,6 +59,8 @@ var sampleRequests = map[string]apiRequest{
 	"renew-lease":    {method: "POST", path: "/registry/services/shop/instances/1/heartbeat"},
 	"end-lease":      {method: "DELETE", path: "/registry/services/shop/instances/1"},
 
+	"get-current-user": {method: "GET", path: "/users/me"},
+
 	"refresh-session": {method: "POST", path: "/sessions/refresh"},
 	"list-sessions":   {method: "GET", path: "/sessions"},
 	"sign-out":        {method: "DELETE", path: "/sessions/current"},
@@ -88,7 +90,7 @@ var sampleRequests = map[string]apiRequest{
 var codesTestedElsewhere = map[string][]int{
 	"get-health": {503}, "list-targets": {200}, "register": {403, 429}, "sign-in": {403, 429}, "update-user": {429}, "watch-services": {200, 429},
 	"sign-out": {403, 404}, "change-password": {404, 429}, "place-order": {403, 404}, "get-order": {403}, "cancel-order": {403},
-	"get-keys": {422}, "verify-email": {409},
+	"get-keys": {422}, "verify-email": {409}, "get-current-user": {403, 404},
 }
 
 var sampleBodies = map[string]string{
@@ -226,6 +228,7 @@ func (c *apiChecker) checkModuleResponses(promote func(email string)) testAccoun
 	send(403, "PATCH", other, p.ada, `{"name":"Mallory"}`)
 	send(404, "PATCH", "/users/nobody", p.admin, `{"name":"Nobody"}`)
 	send(409, "PATCH", self, p.ada, `{"email":"BOB@example.com"}`)
+	send(200, "GET", "/users/me", p.ada, "")
 	send(412, "PATCH", self, p.ada, `{"name":"Ada"}`, "If-Match", `"v1"`)
 	send(412, "DELETE", self, p.ada, "", "If-Match", `"v1"`)
 	send(403, "DELETE", other, p.ada, "")

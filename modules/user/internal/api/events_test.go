@@ -19,7 +19,7 @@ func TestOrdersShowOnTheAccount(t *testing.T) {
 	all := []modules.Module{gatewayfx.Module(), orderfx.Module(), userfx.Module()}
 	modulestest.Each(t, all, func(t *testing.T, n *modulestest.Node) {
 		ada, token := n.SignUp(t, "ada@example.com")
-		_, admin := signUpAdmin(t, n, "root@example.com")
+		_, admin := n.SignUpAs(t, "root@example.com", "admin")
 		place := func(currency string, price int) string {
 			body := fmt.Sprintf(`{"currency":%q,"items":[{"sku":"pen","quantity":1,"unit_price":%d}]}`, currency, price)
 			reply := n.Do(t, modulestest.Request{Method: http.MethodPost, Path: "/orders", Token: token, Body: body})

@@ -1,6 +1,7 @@
 package api_test
 
 import (
+	"context"
 	"net/http"
 	"testing"
 
@@ -12,13 +13,14 @@ import (
 	"holon/modules/user"
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
+	"holon/transport/web"
 )
 
 func TestGetUser(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, n *modulestest.Node) {
 		ada, token := n.SignUp(t, "ada@example.com")
-		_, admin := signUpAdmin(t, n, "root@example.com")
+		_, admin := n.SignUpAs(t, "root@example.com", "admin")
 
 		for who, token := range map[string]string{"itself": token, "an admin": admin} {
 			t.Run("200 for "+who, func(t *testing.T) {
@@ -53,6 +55,64 @@ func TestGetUser(t *testing.T) {
 	})
 }
 
+func TestCurrentUser(t *testing.T) {
+	t.Parallel()
+	each(t, func(t *testing.T, n *modulestest.Node) {
+		ada, token := n.SignUp(t, "ada@example.com")
+		root, admin := n.SignUpAs(t, "root@example.com", "admin")
+		withRoles := append([]string{"roles"}, profileFields...)
+
+		reply := get(t, n, "/users/me", token)
+		require.Equal(t, get(t, n, "/users/"+ada, token).OK(t, http.StatusOK, profileFields...), reply.OK(t, http.StatusOK, profileFields...))
+		require.Equal(t, "no-store", reply.Header.Get("Cache-Control"))
+		require.Equal(t, `"v1"`, reply.Header.Get("ETag"))
+		got := get(t, n, "/users/me", admin).OK(t, http.StatusOK, withRoles...)
+		require.Equal(t, root, got["id"])
+		require.Equal(t, []any{"admin"}, got["roles"])
+		get(t, n, "/users/me", "").Problem(t, http.StatusUnauthorized, "unauthenticated")
+
+		key, err := modulestest.Client[user.Service](n, "user", contract.Node).
+			CreateAPIKey(t.Context(), user.CreateAPIKeyRequest{Email: "ada@example.com", Name: "script", Scopes: []string{"module:user"}})
+		require.NoError(t, err)
+		require.Equal(t, ada, get(t, n, "/users/me", string(key.Text)).OK(t, http.StatusOK, profileFields...)["id"])
+
+		// An account with the ID "me" stays readable for admins, and hidden from others.
+		_, err = modulestest.Client[user.Importer](n, "user", contract.Node).
+			ImportAccounts(t.Context(), user.ImportRequest{Accounts: []user.ImportedAccount{{ID: "me", Email: "me@example.com"}}})
+		require.NoError(t, err)
+		require.Equal(t, "me", get(t, n, "/users/me", admin).OK(t, http.StatusOK, profileFields...)["id"])
+		require.Equal(t, ada, get(t, n, "/users/me", token).OK(t, http.StatusOK, profileFields...)["id"])
+	})
+}
+
+func TestCurrentUserInABrowser(t *testing.T) {
+	t.Parallel()
+	gateway := gatewayfx.With(gatewayfx.Options{Cookie: web.Cookie{Name: "session"}, Identify: func(r *http.Request) (contract.Principal, error) {
+		return contract.Principal{Subject: r.Header.Get("X-Visitor")}, nil
+	}})
+	n := modulestest.Start(t, modulestest.InProcess, []modules.Module{gateway, userfx.Module()})
+	ada, _ := n.SignUp(t, "ada@example.com")
+	jar := modulestest.NewJar()
+	n.Do(t, modulestest.Request{Method: http.MethodPost, Path: "/sessions", Jar: jar,
+		Body: map[string]string{"email": "ada@example.com", "password": modulestest.Password}})
+	require.Equal(t, ada, n.Do(t, modulestest.Request{Method: http.MethodGet, Path: "/users/me", Jar: jar}).OK(t, http.StatusOK, profileFields...)["id"])
+
+	n.Do(t, modulestest.Request{Method: http.MethodGet, Path: "/users/me", Header: map[string]string{"X-Visitor": "without-account"}}).
+		Problem(t, http.StatusNotFound, "user_not_found")
+}
+
+func TestCurrentUserYieldsToTheProgramsRoute(t *testing.T) {
+	t.Parallel()
+	for path, id := range map[string]string{"/users/me": "own", "/profile": "get-current-user"} {
+		own := modules.New(contract.Contract{Module: "profile", Major: 1}, modules.Routes(func(a *web.API) {
+			web.Add(a, web.Route{Method: http.MethodGet, Path: path, ID: id, Access: web.Public},
+				func(context.Context, *struct{}) (*web.JSON[string], error) { return web.Reply("own", nil) })
+		}))
+		n := modulestest.Start(t, modulestest.InProcess, []modules.Module{gatewayfx.Module(), userfx.Module(), own})
+		require.JSONEq(t, `"own"`, string(get(t, n, path, "").Body))
+	}
+}
+
 func TestDeleteUser(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, n *modulestest.Node) {
@@ -69,7 +129,7 @@ func TestDeleteUser(t *testing.T) {
 		require.Equal(t, http.StatusNoContent, reply.Status, "%s", reply.Body)
 		require.Empty(t, reply.Body)
 		require.Empty(t, reply.Header.Values("ETag"))
-		_, token = signUpAdmin(t, n, "root@example.com") // the deleted user's token may be revoked at any moment
+		_, token = n.SignUpAs(t, "root@example.com", "admin") // the deleted user's token may be revoked at any moment
 		remove(t, "").Problem(t, http.StatusNotFound, "user_not_found")
 		get(t, n, "/users/"+ada, token).Problem(t, http.StatusNotFound, "user_not_found")
 	})
@@ -79,7 +139,7 @@ func TestListUsers(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, n *modulestest.Node) {
 		ada, token := n.SignUp(t, "ada@example.com")
-		root, admin := signUpAdmin(t, n, "root@example.com")
+		root, admin := n.SignUpAs(t, "root@example.com", "admin")
 
 		page := func(t *testing.T, query string) (ids []any, next string) {
 			got := get(t, n, "/users"+query, admin).OK(t, http.StatusOK, "items", "next_cursor")
@@ -120,7 +180,7 @@ func TestSuspendUser(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, n *modulestest.Node) {
 		ada, _ := n.SignUp(t, "ada@example.com")
-		_, admin := signUpAdmin(t, n, "root@example.com")
+		_, admin := n.SignUpAs(t, "root@example.com", "admin")
 		suspension := func(method, id string) modulestest.Reply {
 			return n.Do(t, modulestest.Request{Method: method, Path: "/users/" + id + "/suspension", Token: admin})
 		}

@@ -29,6 +29,9 @@ func AddRoutes(a *web.API, s user.Service, sessions user.Sessions, passwords use
 	web.Add(a, web.Route{Method: http.MethodGet, Path: "/users/{id}", ID: "get-user", Summary: "Read an account",
 		About: "For the account's owner and admins. Use the ETag for If-Match, not for caching: it does not cover the order totals.",
 		Codes: []status.Code{status.PermissionDenied, status.NotFound}}, r.get)
+	web.Add(a, web.Route{Method: http.MethodGet, Path: "/users/me", ID: "get-current-user", Summary: "Read the signed-in account",
+		About:  "For an API key, returns the key's owner. A user without an account, as from another issuer, gets 404.",
+		Yields: true, Codes: []status.Code{status.PermissionDenied, status.NotFound}}, r.getCurrent)
 	web.Add(a, web.Route{Method: http.MethodPatch, Path: "/users/{id}", ID: "update-user", Summary: "Change a profile",
 		About: "For the account's owner and admins. Fields that you omit keep their values.",
 		Codes: []status.Code{status.PermissionDenied, status.NotFound, status.Conflict, status.PreconditionFailed,
@@ -111,6 +114,29 @@ type IDPathParam struct {
 func (r *accountRoutes) get(ctx context.Context, in *IDPathParam) (*profileOut, error) {
 	u, err := r.service.Get(ctx, user.GetRequest{ID: in.ID})
 	return &profileOut{ETag: etag(u.Version), Body: toProfile(u)}, err
+}
+
+type currentProfileOut struct {
+	ETag         string `header:"ETag"`
+	CacheControl string `header:"Cache-Control"`
+	Body         profile
+}
+
+func (r *accountRoutes) getCurrent(ctx context.Context, _ *struct{}) (*currentProfileOut, error) {
+	u, err := r.currentAccount(ctx)
+	return &currentProfileOut{ETag: etag(u.Version), CacheControl: "no-store", Body: toProfile(u)}, err
+}
+
+// currentAccount returns the account at the path /users/me. That is the caller's own, unless an import has given an account the ID "me":
+// admins keep reading that account at its path.
+func (r *accountRoutes) currentAccount(ctx context.Context) (user.User, error) {
+	caller := contract.PrincipalOf(ctx)
+	if caller.Admin() {
+		if u, err := r.service.Get(ctx, user.GetRequest{ID: "me"}); status.CodeOf(err) != status.NotFound {
+			return u, err
+		}
+	}
+	return r.service.Get(ctx, user.GetRequest{ID: caller.Subject})
 }
 
 type updateIn struct {
