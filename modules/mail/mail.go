@@ -6,7 +6,8 @@ package mail
 
 import (
 	"context"
-	netmail "net/mail"
+	"strings"
+	"unicode"
 
 	"holon/transport/status"
 )
@@ -53,7 +54,14 @@ type Attachment struct {
 
 // Address returns a recipient with a display name, such as "Ada Lovelace" <ada@example.com>. The name may be any text.
 func Address(name, address string) string {
-	return (&netmail.Address{Name: name, Address: address}).String()
+	name = strings.Map(func(r rune) rune {
+		if r == '\\' || unicode.IsControl(r) {
+			return ' '
+		}
+		return r
+	}, strings.ToValidUTF8(name, "\uFFFD"))
+	// The address stays as it is, so that Send refuses an invalid one. Package net/mail would quote it into another address.
+	return `"` + strings.ReplaceAll(name, `"`, `\"`) + `" <` + address + ">"
 }
 
 // ErrUndeliverable matches, by errors.Is, the error for a message that no retry can deliver: it has no recipient or an invalid address,

@@ -29,7 +29,7 @@ func (p Placement) newMailClient(n Node, test optionalMailbox) *mailer.Client {
 	return &mailer.Client{Settings: settings, Roots: n.Roots, DataDir: n.DataDir, Ports: n.Ports.All, Mailbox: test.Mailbox}
 }
 
-// newMailSender returns the sender of one module. Its warning waits for the module's start, when the node's ports are known.
+// newMailSender returns the sender of one module, or of its routes. Its warning waits for the module's start, when the node's ports are known.
 func newMailSender(shared *mailer.Client, module enclosingModuleName, log *slog.Logger, lifecycle fx.Lifecycle) mail.Sender {
 	client := shared.For(string(module), log)
 	lifecycle.Append(fx.StartHook(client.WarnIfNotSetUp))

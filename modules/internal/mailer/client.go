@@ -54,7 +54,7 @@ func (c Client) IsLocal() bool {
 // WarnIfNotSetUp logs a warning if every Send will fail, because the node has no server and may not use the folder.
 func (c Client) WarnIfNotSetUp() {
 	if !c.HasServer() && !c.IsLocal() {
-		c.log.Warn("a module takes a mail.Sender, but this node has no mail server: jobs that send mail will wait", "hint", setupHint)
+		c.log.Warn("a module takes a mail.Sender, but this node has no mail server: sending will fail, and jobs will wait", "hint", setupHint)
 	}
 }
 

@@ -126,6 +126,7 @@ func TestInvalidMessageIsUndeliverable(t *testing.T) {
 		"Cc is not an email address":  {To: letter.To, Cc: []string{""}},
 		"Bcc is not an email address": {Bcc: []string{"\"a\tb\"@example.com"}},
 		"ReplyTo is not an email":     {To: letter.To, ReplyTo: "ada@example.com\r\nBcc: eve@example.com"},
+		"of To is not an email":       letterTo(mail.Address("Ada", "ada@example.com, eve@example.com")),
 		"To is too long":              letterTo(strings.Repeat("a", 250) + "@example.com"),
 	} {
 		err := clientOf(server.Addr).Send(t.Context(), m)
@@ -139,6 +140,7 @@ func TestInvalidMessageIsUndeliverable(t *testing.T) {
 var oddTexts = []string{
 	"", "plain", "a\r\nX-Added: yes\r\n\r\nbody", "a\nBcc: eve@example.com", "a\rb", "a\x00b", "\r\n.\r\nRSET\r\n", "\n.\n", ".", "\xff\xfe",
 	"ü\u2028\u0085ü", `"quoted" \ <eve@example.com>, (x)`, `ü" <eve@example.com>, \`, "=?utf-8?q?a=0D=0AX-Added:_yes?=", `text/plain; name="a`,
+	`ü\`, "\x10\\", `"ü\\" <ada@example.com>`,
 	strings.Repeat("x", 5000), strings.Repeat("ü", 3000), strings.Repeat("word ", 1000), strings.Repeat(`"`, 600), strings.Repeat(" ", 200) + "a",
 	"text/plain; a=" + strings.Repeat("b", 2000), "ada@example.com", `"a b"@example.com`, `"a> NOTIFY=NEVER"@example.com`, "Ada <ada@example.com>",
 	"group: ada@example.com, eve@example.com;", "ada@example.com\r\nRCPT TO:<eve@example.com>", "=?utf-8?q?a=0D=0AX:_y?= <ada@example.com>",
@@ -147,7 +149,7 @@ var oddTexts = []string{
 // requireOwnHeaders checks that a mail has each of the client's headers once, and no other.
 func requireOwnHeaders(t *testing.T, m smtptest.Message, more ...string) {
 	t.Helper()
-	want := append(more, "Auto-Submitted", "Content-Type", "Date", "From", "Message-Id", "Mime-Version", "Subject", "To")
+	want := append([]string{"Auto-Submitted", "Content-Type", "Date", "From", "Message-Id", "Mime-Version", "Subject", "To"}, more...)
 	require.ElementsMatch(t, want, slices.Collect(maps.Keys(m.Header)))
 	for name, values := range m.Header {
 		require.Len(t, values, 1, name)

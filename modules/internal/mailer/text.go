@@ -48,7 +48,8 @@ func parseAddress(text string) (*netmail.Address, error) {
 	if len(a.Address) > maxAddressBytes {
 		return nil, errors.New("is too long for an email address")
 	}
-	a.Name = cleanLine(a.Name, maxDisplayNameBytes)
+	// Package net/mail writes an invalid header for a name that has both a backslash and a letter outside ASCII.
+	a.Name = cleanLine(strings.ReplaceAll(a.Name, `\`, " "), maxDisplayNameBytes)
 	return a, nil
 }
 
