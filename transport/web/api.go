@@ -1,6 +1,7 @@
 package web
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -135,6 +136,10 @@ func (a *API) SetCORS(c *CORS) { a.dispatcher.cors.Store(c) }
 
 // Document returns the OpenAPI 3.1 document as indented JSON.
 func (a *API) Document() []byte { return a.table.document() }
+
+// CheckReplies makes the API validate each JSON reply of a typed route against the OpenAPI document, and report those that do not fit.
+// They are sent all the same. The check is slow, and meant for development and tests. Call it before the API serves.
+func (a *API) CheckReplies(report func(context.Context, error)) { a.table.onMismatch = report }
 
 // ServesDocs reports whether the API serves /docs and /openapi.json.
 func (a *API) ServesDocs() bool { return a.table.servesDocs }

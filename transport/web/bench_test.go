@@ -106,13 +106,18 @@ func BenchmarkTypedRoute(b *testing.B) {
 		Cursor string `query:"cursor"`
 	}
 	page := &struct{ Body []book }{slices.Repeat([]book{{"Emma", []string{"novel", "classic"}}}, 20)}
+	untagged := slices.Repeat([]book{{Title: "Emma"}}, 20)
 	e := newTestAPI(b, func(a *web.API) {
 		web.Add(a, public("GET", "/shelves/{shelf}"), func(context.Context, *listIn) (*struct{ Body []book }, error) { return page, nil })
+		web.Bind(a, public("GET", "/bound/{shelf}"), func(context.Context, listIn) ([]book, error) { return page.Body, nil })
+		web.Bind(a, public("GET", "/untagged"), func(context.Context, struct{}) ([]book, error) { return untagged, nil })
 		web.Add(a, public("POST", "/books"), func(_ context.Context, in *struct{ Body book }) (*struct{ Body book }, error) { return in, nil })
 	})
 	for _, row := range []struct{ name, method, target, body string }{
 		{"list", "GET", "/shelves/1", ""},
 		{"query", "GET", "/shelves/1?limit=20&cursor=abc", ""},
+		{"bound query", "GET", "/bound/1?limit=20&cursor=abc", ""},
+		{"nil lists", "GET", "/untagged", ""},
 		{"body", "POST", "/books", `{"title":"Emma","tags":["novel"]}`},
 	} {
 		b.Run(row.name, func(b *testing.B) {

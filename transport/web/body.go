@@ -35,26 +35,35 @@ type bodyReader struct {
 	metrics      *serverMetrics
 }
 
-// rawBodyKey is the context key of the body as the client sent it, for an input that has both Body and RawBody. A handler needs these
-// exact bytes to verify a signature.
-type rawBodyKey struct{}
+// requestBody is a body that has been read.
+type requestBody struct {
+	// sent holds the exact bytes, which a handler needs to verify a signature. normalized is what huma reads.
+	sent, normalized []byte
+}
 
-// readAndNormalize returns the body as the client sent it, and replaces r.Body with the normalized body that huma will read.
-func (b *bodyReader) readAndNormalize(r *http.Request, route Route, op *huma.Operation) ([]byte, error) {
-	body, err := b.readAll(r, route.MaxBody)
-	normalized := body
-	if err == nil && route.takesJSON {
-		normalized, err = jsonbody.Normalize(body)
+// requestBodyKey is the context key of the requestBody, for routeInput.complete.
+type requestBodyKey struct{}
+
+// readAndNormalize reads the body for a route's input, and replaces r.Body with the normalized body that huma will read.
+func (b *bodyReader) readAndNormalize(r *http.Request, limit int64, input *routeInput, op *huma.Operation) (requestBody, error) {
+	sent, err := b.readAll(r, limit)
+	normalized := sent
+	if err == nil && input.takesJSON {
+		normalized, err = jsonbody.Normalize(sent)
 	}
 	if err != nil {
-		return nil, err
+		return requestBody{}, err
 	}
-	if route.takesJSON && route.Lenient {
+	if input.takesJSON && input.ignoresUnknownMembers {
 		normalized = jsonbody.WithoutUnknownMembers(normalized, jsonbody.Schema(op), b.schemas)
+	}
+	if len(sent) == 0 && !input.body().IsRequired { // so that the members get their defaults
+		normalized = []byte("{}")
+		r.Header.Set("Content-Type", jsonbody.MediaType)
 	}
 	r.Body = io.NopCloser(bytes.NewReader(normalized))
 	normalizeContentType(r.Header)
-	return body, nil
+	return requestBody{sent: sent, normalized: normalized}, nil
 }
 
 // readAll reads a whole body of at most limit bytes. It returns os.ErrDeadlineExceeded if the body does not arrive in time.

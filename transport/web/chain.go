@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"net/netip"
 	"os"
-	"reflect"
 	"slices"
 	"time"
 
@@ -17,7 +16,6 @@ import (
 	"holon/transport/contract"
 	"holon/transport/internal/calltree"
 	"holon/transport/status"
-	"holon/transport/web/internal/binding"
 	"holon/transport/web/internal/routestats"
 )
 
@@ -38,10 +36,10 @@ type routeChain struct {
 	route      Route
 	info       *RouteInfo
 	routeStats *routestats.Route
-	params     binding.Params
+	input      *routeInput
 	middleware http.Handler
-	// inputFields are the fields of a Keyed route's input.
-	inputFields []reflect.StructField
+	// needsExchange is true if the route calls exchangeOf.
+	needsExchange bool
 }
 
 // steps returns the middleware that runs before the route's handler, outermost first. The main steps are authentication with rate
@@ -51,7 +49,7 @@ type routeChain struct {
 // handler's time.
 func (ch *routeChain) steps() huma.Middlewares {
 	r, chain := ch.route, huma.Middlewares{ch.measureRequest}
-	if !r.takesBody && r.streamType == "" {
+	if !ch.input.takesBody && r.streamType == "" {
 		chain = append(chain, ch.setDeadline)
 	}
 	if r.streamType != "" {
@@ -68,8 +66,10 @@ func (ch *routeChain) steps() huma.Middlewares {
 	if ch.middleware != nil {
 		chain = append(chain, asHumaMiddleware(ch.middleware, r))
 	}
-	if r.takesBody {
+	if ch.input.takesBody {
 		chain = append(chain, ch.readBody, ch.setDeadline)
+	} else if ch.input.takesJSON {
+		chain = append(chain, ch.readUnexpectedBody)
 	}
 	if ch.guard != nil && r.streamType == "" {
 		chain = append(chain, ch.limitConcurrency)
@@ -86,8 +86,11 @@ func (ch *routeChain) steps() huma.Middlewares {
 	if r.Keyed {
 		chain = append(chain, ch.addKeyScope)
 	}
-	if len(ch.params) > 0 {
+	if len(ch.input.params) > 0 {
 		chain = append(chain, ch.checkParams)
+	}
+	if ch.needsExchange {
+		chain = append(chain, addExchangeToContext)
 	}
 	return chain
 }
@@ -202,7 +205,7 @@ func (ch *routeChain) readBody(c huma.Context, next func(huma.Context)) {
 	var body []byte
 	switch {
 	case err != nil:
-	case ch.route.takesForm:
+	case ch.input.takesForm:
 		var form *multipart.Form
 		if form, err = ch.body.readForm(r, ch.route.MaxBody); err != nil {
 			break
@@ -213,9 +216,11 @@ func (ch *routeChain) readBody(c huma.Context, next func(huma.Context)) {
 			body, err = formDigest(form)
 		}
 	default:
-		body, err = ch.body.readAndNormalize(r, ch.route, c.Operation())
-		if ch.route.takesJSON && ch.route.takesRaw {
-			c = huma.WithValue(c, rawBodyKey{}, body)
+		var read requestBody
+		read, err = ch.body.readAndNormalize(r, ch.route.MaxBody, ch.input, c.Operation())
+		body = read.sent
+		if ch.input.needsBody() {
+			c = huma.WithValue(c, requestBodyKey{}, read)
 		}
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {
@@ -234,6 +239,30 @@ func (ch *routeChain) readBody(c huma.Context, next func(huma.Context)) {
 		c = huma.WithValue(c, idempotencyStateKey{}, &idempotencyKeyState{once: once})
 	}
 	next(c)
+}
+
+// readUnexpectedBody reads the body of a request to a route that expects none. Huma would read it without any limit.
+func (ch *routeChain) readUnexpectedBody(c huma.Context, next func(huma.Context)) {
+	r, _ := humago.Unwrap(c)
+	if r.ContentLength != 0 {
+		ch.readBody(c, next)
+		return
+	}
+	r.Body = http.NoBody
+	next(c)
+}
+
+type exchangeKey struct{}
+
+// addExchangeToContext puts the request and its writer into the context, for exchangeOf.
+func addExchangeToContext(c huma.Context, next func(huma.Context)) {
+	next(huma.WithValue(c, exchangeKey{}, c))
+}
+
+// exchangeOf returns the request and its writer, which huma does not pass to a route's handler.
+func exchangeOf(ctx context.Context) (*http.Request, *response) {
+	r, w := humago.Unwrap(ctx.Value(exchangeKey{}).(huma.Context))
+	return r, w.(*response)
 }
 
 // limitConcurrency is the middleware that limits how many requests run at once, through Guard.Enter. When an admitted request ends, it
@@ -279,7 +308,7 @@ func (ch *routeChain) authenticateOptionally(c huma.Context, next func(huma.Cont
 // checkParams rejects a request whose parameters huma would silently change, for example by truncating a number.
 func (ch *routeChain) checkParams(c huma.Context, next func(huma.Context)) {
 	r, _ := humago.Unwrap(c)
-	ch.rejectOrContinue(ch.params.Check(r), c, next)
+	ch.rejectOrContinue(ch.input.params.Check(r), c, next)
 }
 
 // newAccessCheck returns a function that verifies, during a long request, that the caller's token is still valid. The function also

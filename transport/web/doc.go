@@ -1,7 +1,7 @@
 // Package web adds a module's HTTP routes. Pass modules.Routes a function that takes an *[API], as docs/http.md shows. Most modules need
 // only these names:
-//   - [Add] and [Route] add typed routes. [Access], [SignedIn] and [Public] say whether a client must sign in.
-//   - [FromBody], [FromParams], [Reply] and [JSON] make a route's handler from a method.
+//   - [Bind] adds a [Route] that calls a method. [Access], [SignedIn] and [Public] say whether a client must sign in.
+//   - [Add] adds a route with a handwritten handler, which [Reply] and [JSON] keep short.
 //   - [AddStream] and [Stream] add a route that streams its response.
 //   - [ClientOf], [TokenOf] and [OnceOf] return the client's address, bearer token and idempotency key.
 //   - [OpenStream] and [WriteProblem] begin a stream and send an error in an http.Handler.

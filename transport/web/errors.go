@@ -19,8 +19,8 @@ import (
 	"holon/transport/contract"
 	"holon/transport/internal/httpchain"
 	"holon/transport/tracedetail"
-	"holon/transport/web/internal/binding"
 	"holon/transport/web/internal/jsonbody"
+	"holon/transport/web/internal/openapi"
 )
 
 // WriteProblem sends any error as an HTTP error response. It is for an http.Handler or a middleware; a handler that was passed to Add
@@ -154,7 +154,7 @@ type ErrorFormat struct {
 // [Route.Codes], and does not follow changes of p.Status.
 func ErrorsAs[T any](body func(r *http.Request, p *Problem) T) ErrorFormat {
 	f := ErrorFormat{body: func(r *http.Request, p *Problem) any { return body(r, p) }, bodyType: reflect.TypeFor[T](), mediaType: jsonbody.MediaType}
-	if filter, ok := reflect.New(binding.Deref(f.bodyType)).Interface().(huma.ContentTypeFilter); ok {
+	if filter, ok := reflect.New(jsonbody.Deref(f.bodyType)).Interface().(huma.ContentTypeFilter); ok {
 		f.mediaType = filter.ContentType(jsonbody.MediaType)
 	}
 	return f
@@ -168,7 +168,7 @@ func (f ErrorFormat) validate() error {
 }
 
 // openAPIContent describes the error body for the OpenAPI document.
-func (f ErrorFormat) openAPIContent(schemas huma.Registry) map[string]*huma.MediaType {
+func (f ErrorFormat) openAPIContent(schemas *openapi.ReplySchemas) map[string]*huma.MediaType {
 	if f.body == nil {
 		return map[string]*huma.MediaType{problemMediaType: {Schema: schemas.Schema(reflect.TypeFor[Problem](), true, "Problem")}}
 	}
@@ -207,7 +207,9 @@ func (f ErrorFormat) encodeCustom(r *http.Request, p *Problem) (body []byte, err
 	for i := range p.Errors {
 		p.Errors[i].originalMessage = p.Errors[i].Message
 	}
-	return jsonbody.Marshal(f.body(r, p))
+	var encoded bytes.Buffer
+	err = jsonbody.EncodeReply(&encoded, f.body(r, p))
+	return encoded.Bytes(), err
 }
 
 func isErrorStatus(httpStatus int) bool { return httpStatus >= 400 && httpStatus <= 599 }

@@ -85,7 +85,7 @@ func (ch *routeChain) addKeyScope(c huma.Context, next func(huma.Context)) {
 	}
 	r, _ := humago.Unwrap(c)
 	parts := url.Values{"method": {r.Method}, "query": {r.URL.Query().Encode()}, "user": ch.keyOwner(c.Context(), r)}
-	for _, field := range ch.inputFields {
+	for _, field := range ch.input.fields {
 		if name := http.CanonicalHeaderKey(field.Tag.Get("header")); name != "" && name != "Authorization" { // a repeat may have a new token
 			parts["header "+name] = r.Header[name]
 		}

@@ -217,7 +217,7 @@ var configureHuma = sync.OnceFunc(func() {
 	// Make validation case-sensitive. Otherwise a member "Password" would skip the schema of "password", and still be decoded into
 	// that field.
 	huma.ValidateStrictCasing = true
-	// An absent list is an empty list. Null is refused in requests, and never sent in responses.
+	// An absent list is an empty list. Null is refused in requests, and jsonbody.EncodeReply never sends it.
 	huma.DefaultArrayNullable = false
 	// Errors of the standard library's parsers repeat the value, which may be secret, so they are left out of messages.
 	huma.ErrorFormatter = func(format string, args ...any) string {

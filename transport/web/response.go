@@ -30,6 +30,9 @@ type response struct {
 	// signedInByCookie is true if the token came from a cookie. The response must then be marked private, because caches recognize a
 	// personal response only by the request's Authorization header.
 	signedInByCookie bool
+	// isUntypedDownload is true if a typed route's handler writes the body itself, and has declared no media type. net/http must not
+	// guess one.
+	isUntypedDownload bool
 	// statusOverride, if it is not 0, replaces the status that is passed to WriteHeader.
 	statusOverride int16
 	// blockedCookies is set only for a request from an untrusted origin. It names the token cookies that the response must not set.
@@ -60,6 +63,9 @@ func (w *response) WriteHeader(code int) {
 // Write begins the response with status 200 if it has not begun yet.
 func (w *response) Write(p []byte) (int, error) {
 	if w.status == 0 {
+		if w.lacksDownloadType() {
+			w.Header().Set("Content-Type", guessMediaType(p))
+		}
 		w.prepareHeaders(http.StatusOK)
 	}
 	if w.kept != nil {
@@ -81,6 +87,9 @@ func (w *response) FlushError() error {
 func (w *response) prepareHeaders(code int) {
 	w.status = code
 	w.sampling.ResponseBegins(code)
+	if w.lacksDownloadType() && code >= http.StatusOK && code != http.StatusNoContent {
+		w.Header().Set("Content-Type", binaryMediaType)
+	}
 	if w.cors != nil && code >= http.StatusOK {
 		w.cors.setHeaders(w.Header(), w.origin)
 	}
@@ -93,6 +102,10 @@ func (w *response) prepareHeaders(code int) {
 	if w.exchange != nil {
 		w.exchange.PrepareHeader(w.Header(), code)
 	}
+}
+
+func (w *response) lacksDownloadType() bool {
+	return w.isUntypedDownload && w.Header()["Content-Type"] == nil
 }
 
 // restoreHostHeaders takes back the two headers that the gateway sets on every response, unless a middleware has changed them.

@@ -69,11 +69,8 @@ type Route struct {
 	// Lenient ignores unknown query parameters and unknown members of a JSON body. By default they are refused with 422.
 	Lenient bool
 
-	// takesJSON is true if the input has a Body field. takesBody is true if the request body is read. That includes every POST, PUT
-	// and PATCH and every Keyed route, because a repeated Idempotency-Key is checked against a hash of the body.
-	takesJSON, takesBody bool
-	// takesRaw is true if the input has a RawBody field, and takesForm if that field is a form.
-	takesRaw, takesForm bool
+	// isBound is true for a route that Bind has added.
+	isBound bool
 	// streamType is the media type of a route that AddStream has added. It is empty for other routes.
 	streamType string
 }

@@ -3,6 +3,7 @@ package web_test
 import (
 	"context"
 	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -67,7 +68,7 @@ func TestRouteYields(t *testing.T) {
 			}
 		})
 		require.Equal(t, c.stays, len(e.Routes()) == 2, name)
-		require.Equal(t, c.stays, e.log.String() == "", "%s: the log names a route that is left out", name)
+		require.Equal(t, !c.stays, strings.Contains(e.log.String(), "a route is left out"), "%s: the log names a route that is left out", name)
 	}
 }
 
@@ -136,9 +137,12 @@ func TestUnexportedEmbeddedStructsAreNamed(t *testing.T) {
 	e := newTestAPI(t, func(a *web.API) {
 		web.Add(a, public("GET", "/good"), func(context.Context, *struct{ Paging }) (*struct{}, error) { return nil, nil })
 		web.Add(a, public("GET", "/input"), func(context.Context, *struct{ paging }) (*struct{}, error) { return nil, nil })
-		web.Add(a, public("GET", "/output"), func(context.Context, *struct{}) (*struct{ Body []node }, error) { return nil, nil })
+		web.Add(a, public("GET", "/output"), func(context.Context, *struct{}) (*struct{ paging }, error) { return nil, nil })
+		web.Add(a, public("POST", "/body"), func(context.Context, *struct{ Body []node }) (*struct{}, error) { return nil, nil })
+		web.Add(a, public("GET", "/good/reply"), func(context.Context, *struct{}) (*struct{ Body []node }, error) { return nil, nil })
 	})
 	require.NotContains(t, e.log.String(), "/good")
 	require.Contains(t, e.log.String(), `route="GET /input" type=web_test.paging`)
 	require.Contains(t, e.log.String(), `route="GET /output" type=web_test.paging`)
+	require.Contains(t, e.log.String(), `route="POST /body" type=web_test.paging`)
 }

@@ -3,12 +3,17 @@
 // When a route is added, an [Inspector] finds the parameters that huma could get wrong, and warns about fields that cannot work. For
 // each request, [Params.Check] (param.go) rewrites or refuses these parameters, and [RouteAPI] (routeapi.go) applies the defaults of
 // the JSON body.
+//
+// A method's request is no input struct: it has parameters and members of the body side by side. A [Request] (request.go) fills the
+// parameters of a request that huma decodes from the body, and [BodyFields] (bodyfields.go) adds the body to one that huma fills from
+// parameters.
 package binding
 
 import (
 	"cmp"
 	"encoding"
 	"encoding/json"
+	"fmt"
 	"log/slog"
 	"maps"
 	"mime/multipart"
@@ -19,39 +24,56 @@ import (
 	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
+
+	"holon/transport/contract"
+	"holon/transport/web/internal/jsonbody"
 )
 
 // Inspector examines the input and output types of one route when the route is added. It finds the parameters that need checks, and
 // warns about fields that cannot work.
 type Inspector struct {
-	// Route is the route's method and path, for warnings.
-	Route   string
+	Route   Route
 	Schemas huma.Registry
 	Log     *slog.Logger
+	// BodyFields are the fields of the input that get members of the JSON body. It may be nil.
+	BodyFields *BodyFields
+	// IsRequest is true if the input goes straight to a method, so that no handler can set a field.
+	IsRequest bool
 }
 
 // Params returns the parameters of an input type that huma could misread, and that must therefore be checked in each request.
-func (x Inspector) Params(input reflect.Type) Params { return x.structParams(input, false) }
+func (x Inspector) Params(input reflect.Type) Params {
+	_, hasResolver := reflect.PointerTo(input).MethodByName("Resolve") // huma calls it, and it may set any field
+	x.IsRequest = x.IsRequest && !hasResolver
+	return x.structParams(input, false)
+}
 
 // structParams returns the parameters of an input struct, or the fields of a form, that need checks. It warns about fields that no
 // request can set.
 func (x Inspector) structParams(t reflect.Type, inForm bool) (params []param) {
 	for f := range t.Fields() {
-		switch in, inner := paramLocation(f), Deref(f.Type); {
+		switch in, inner := paramLocation(f), jsonbody.Deref(f.Type); {
 		case f.Name == "Body" && !inForm, inForm && strings.HasSuffix(f.Type.String(), "huma.FormFile"):
 		case f.Anonymous && f.IsExported() && f.Type.Kind() == reflect.Struct:
 			params = append(params, x.structParams(f.Type, inForm)...)
 		case f.Name == "RawBody" && strings.HasPrefix(f.Type.Name(), "MultipartFormFiles"):
 			data, _ := f.Type.FieldByName("data")
 			params = append(params, x.structParams(data.Type.Elem(), true)...)
+		case in == "path" && !slices.Contains(x.Route.Placeholders(), f.Tag.Get(in)):
+			x.warnAboutField(f, x.Route.missingPlaceholderHint(f))
 		case in != "" && f.IsExported() && inForm == (in == "form"):
 			params = append(params, x.fieldParams(f, in)...)
 		case in != "", inForm && f.IsExported():
 			x.warnAboutField(f, "export the field; give it the tag form inside huma.MultipartFormFiles, and path, query, header or cookie outside")
+		case x.BodyFields.has(t, f), f.Type == reflect.TypeFor[contract.Once]() && x.Route.Keyed:
+		case isJSONMember(f) && x.IsRequest && !x.Route.canHaveBody():
+			x.warnAboutField(f, x.Route.missingBodyHint())
 		case isJSONMember(f):
-			x.warnAboutField(f, "the JSON body is the field Body of the input: move the field into a struct there")
+			x.warnAboutField(f, "the JSON body is the field Body of the input: move the field into a struct there, or use web.Bind")
 		case f.IsExported() && inner.Kind() == reflect.Struct && slices.ContainsFunc(reflect.VisibleFields(inner), isParam):
 			x.warnAboutField(f, "embed a struct with parameters, without a field name and without *")
+		case x.IsRequest && f.IsExported() && f.Name != "RawBody" && f.Tag.Get("json") != "-":
+			x.warnAboutField(f, "nothing fills the field: give it the tag path, query or header, or use web.Bind to fill it from the body")
 		}
 	}
 	return params
@@ -126,30 +148,58 @@ func isParam(f reflect.StructField) bool { return paramLocation(f) != "" }
 // warnAboutField logs a field that cannot work as it is declared. This is not an error, because existing programs with such fields
 // must still start.
 func (x Inspector) warnAboutField(f reflect.StructField, hint string) {
-	x.Log.Warn("a field of a route cannot work as it is declared", "route", x.Route, "field", f.Name, "type", f.Type.String(), "hint", hint)
+	x.Log.Warn("a field of a route cannot work as it is declared", "route", x.Route.String(), "field", f.Name, "type", f.Type.String(), "hint", hint)
 }
 
-// WarnAboutTypes logs the fields, at any depth of a route's input and output, that huma ignores or misinterprets.
+// Warn logs the faults of a method's request.
+func (x Inspector) Warn(faults []Fault) {
+	for _, f := range faults {
+		x.warnAboutField(f.Field, f.Hint)
+	}
+}
+
+// WarnAboutPath logs the placeholders of the route's path that none of the fields gets.
+func (x Inspector) WarnAboutPath(fields []reflect.StructField) {
+	for _, name := range x.Route.UnreadPlaceholders(fields) {
+		x.Log.Warn("no field of a route gets a placeholder of its path", "route", x.Route.String(), "placeholder", "{"+name+"}",
+			"hint", fmt.Sprintf("give a field the tag path:%q", name))
+	}
+	if name := x.Route.ColonName(); name != "" {
+		x.Log.Warn("a route's path has a segment that is no placeholder", "route", x.Route.String(), "hint", "write {"+name+"}, not :"+name)
+	}
+}
+
+// WarnAboutTypes logs the fields of a route's output, and those at any depth of its input, that huma ignores or misinterprets.
 func (x Inspector) WarnAboutTypes(input, output reflect.Type) {
 	for _, f := range reflect.VisibleFields(output) {
 		if isJSONMember(f) && !isParam(f) && f.Name != "Body" && f.Name != "Status" {
 			x.warnAboutField(f, "the JSON body is the field Body of the output, and other fields are headers: move the field into a struct there")
 		}
 	}
-	for _, t := range []reflect.Type{input, output} {
-		eachField(t, make(map[reflect.Type]bool), func(owner reflect.Type, f reflect.StructField) bool {
-			switch p := reflect.PointerTo(owner); {
-			case p.Implements(reflect.TypeFor[huma.SchemaProvider]()), p.Implements(reflect.TypeFor[json.Marshaler]()), f.Tag.Get("json") == "-":
-				return false // the type describes or encodes itself, or the field is left out on purpose
-			case !f.IsExported() && f.Anonymous && Deref(f.Type).Kind() == reflect.Struct &&
-				slices.ContainsFunc(reflect.VisibleFields(Deref(f.Type)), reflect.StructField.IsExported):
-				x.Log.Warn("a route ignores the fields of an embedded struct, because its type is not exported",
-					"route", x.Route, "type", f.Type.String(), "hint", "begin the type's name with a capital letter")
-			case strings.Contains(f.Tag.Get("json"), ",string") && (isNumber(Deref(f.Type)) || Deref(f.Type).Kind() == reflect.Bool):
-				x.warnAboutField(f, "validation and the OpenAPI document ignore the option string: use a type with MarshalText and UnmarshalText")
-			}
-			return f.IsExported()
-		})
+	eachField(output, make(map[reflect.Type]bool), func(_ reflect.Type, f reflect.StructField) bool {
+		x.warnIfUnexportedEmbedded(f)
+		return f.Anonymous && f.IsExported()
+	})
+	eachField(input, make(map[reflect.Type]bool), func(owner reflect.Type, f reflect.StructField) bool {
+		switch p, inner := reflect.PointerTo(owner), jsonbody.Deref(f.Type); {
+		case p.Implements(reflect.TypeFor[huma.SchemaProvider]()), p.Implements(reflect.TypeFor[json.Marshaler]()), f.Tag.Get("json") == "-":
+			return false // the type describes or encodes itself, or the field is left out on purpose
+		case jsonbody.HasOption(f, "string") && (isNumber(inner) || inner.Kind() == reflect.Bool) && !isParam(f):
+			x.warnAboutField(f, "validation ignores the option string: use a type with MarshalText and UnmarshalText")
+		}
+		x.warnIfUnexportedEmbedded(f)
+		return f.IsExported()
+	})
+}
+
+func (x Inspector) warnIfUnexportedEmbedded(f reflect.StructField) {
+	inner := jsonbody.Deref(f.Type)
+	if f.IsExported() || !f.Anonymous || inner.Kind() != reflect.Struct {
+		return
+	}
+	if slices.ContainsFunc(reflect.VisibleFields(inner), reflect.StructField.IsExported) {
+		x.Log.Warn("a route ignores the fields of an embedded struct, because its type is not exported",
+			"route", x.Route.String(), "type", f.Type.String(), "hint", "begin the type's name with a capital letter")
 	}
 }
 

@@ -37,9 +37,8 @@ func (params Params) Check(r *http.Request) error {
 	rewrite := false
 	for _, p := range params {
 		source := p.requestValues(r, query)
-		// bare means that the query has the name without "=", as in "?flag". Huma reads that as "true" whatever the field's type, and
-		// misses it if another parameter follows.
-		bare := p.in == "query" && slices.Equal(query[p.name], []string{""}) && slices.Contains(strings.Split(r.URL.RawQuery, "&"), p.name)
+		// Huma reads a name without "=" as "true" whatever the field's type, and misses it if another parameter follows.
+		bare := p.lacksEqualsSign(r, query)
 		if values := p.normalize(source[p.name], bare); bare || !slices.Equal(values, source[p.name]) {
 			source[p.name], rewrite = values, rewrite || p.in == "query"
 		}
@@ -52,6 +51,11 @@ func (params Params) Check(r *http.Request) error {
 		r.URL.RawQuery = query.Encode()
 	}
 	return nil
+}
+
+// lacksEqualsSign reports whether the query has the parameter's name alone, as in "?flag".
+func (p param) lacksEqualsSign(r *http.Request, query url.Values) bool {
+	return p.in == "query" && slices.Equal(query[p.name], []string{""}) && slices.Contains(strings.Split(r.URL.RawQuery, "&"), p.name)
 }
 
 // requestValues returns all values from the parameter's location in the request, such as the whole query or all headers. For the path
@@ -99,6 +103,11 @@ func hasDistinctValues(values []string) bool {
 	return slices.ContainsFunc(values, func(v string) bool { return v != values[0] })
 }
 
+const (
+	multipleValuesMessage = "expected at most one value, but received multiple values"
+	outOfRangeMessage     = "expected number in the range of "
+)
+
 // validationMessage returns a message if the parameter is invalid, and "" otherwise. It covers only the mistakes that huma would miss.
 func (p param) validationMessage(r *http.Request, source url.Values) string {
 	if p.in == "form" && r.MultipartForm.File[p.name] != nil {
@@ -108,13 +117,13 @@ func (p param) validationMessage(r *http.Request, source url.Values) string {
 		switch {
 		case name != p.name && (!p.isMap || !strings.HasPrefix(name, p.name+"[")): // another parameter
 		case hasDistinctValues(values) && (!p.isList || !p.exploded) && p.in != "cookie": // a browser may send one cookie for each path and domain
-			return "expected at most one value, but received multiple values"
+			return multipleValuesMessage
 		case hasDistinctValues(values) && values[0] == "" && p.exploded:
 			return "expected the first value not to be empty" // huma would drop all values
 		case p.unsupported && source.Get(name) != "":
 			return "the route cannot read this parameter"
 		case mayOverflow(p.item) && slices.ContainsFunc(strings.Split(strings.Join(values, ","), ","), p.isOutOfRange):
-			return "expected number in the range of " + p.item.Kind().String()
+			return outOfRangeMessage + p.item.Kind().String()
 		}
 	}
 	return ""

@@ -11,6 +11,8 @@ import (
 	"sync"
 
 	"github.com/danielgtaylor/huma/v2"
+
+	"holon/transport/web/internal/jsonbody"
 )
 
 // RouteAPI is the huma.API with which one route is registered and served. It applies the defaults of the JSON body itself. Huma would
@@ -111,19 +113,16 @@ func (*RouteAPI) Marshal(w io.Writer, _ string, body any) error {
 // bufferPool holds the buffers that carry response bodies from Encode to RouteAPI.Marshal.
 var bufferPool = sync.Pool{New: func() any { return new(bytes.Buffer) }}
 
-// Encode encodes a response body into a pooled buffer, for RouteAPI.Marshal.
+// Encode encodes a response body into a pooled buffer, for RouteAPI.Marshal. It fails for a media type other than JSON.
 func Encode(api huma.API, contentType string, body any) (*bytes.Buffer, error) {
 	encoded := bufferPool.Get().(*bytes.Buffer)
 	encoded.Reset()
-	return encoded, api.Marshal(encoded, contentType, body)
-}
-
-// Deref returns the type that t points to, through any number of pointers.
-func Deref(t reflect.Type) reflect.Type {
-	for t.Kind() == reflect.Pointer {
-		t = t.Elem()
+	if contentType != jsonbody.MediaType {
+		if err := api.Marshal(io.Discard, contentType, nil); err != nil {
+			return encoded, err
+		}
 	}
-	return t
+	return encoded, jsonbody.EncodeReply(encoded, body)
 }
 
 // eachField calls fn for the fields of every struct within t, and skips the types in seen. If fn returns true, eachField also descends

@@ -1,5 +1,6 @@
 // Package jsonbody prepares JSON request bodies for huma, and has the JSON codec that huma uses. [Normalize] repairs or refuses what Go's
-// decoder would misread, and [WithoutUnknownMembers] removes unknown members for lenient routes. It is machinery of package web.
+// decoder would misread, and [WithoutUnknownMembers] removes unknown members for lenient routes. [EncodeReply] encodes
+// response bodies. It is machinery of package web.
 package jsonbody
 
 import (

@@ -1,0 +1,214 @@
+package binding
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"reflect"
+	"slices"
+
+	"github.com/danielgtaylor/huma/v2"
+	"github.com/danielgtaylor/huma/v2/validation"
+
+	"holon/transport/contract"
+	"holon/transport/status"
+	"holon/transport/web/internal/jsonbody"
+)
+
+// Request binds the type of a method's request to a route. Huma decodes the JSON body into the request, and [Request.Fill] then sets
+// the fields that are tagged as parameters.
+type Request struct {
+	// Body describes what remains for the JSON body.
+	Body Body
+	// Fields are the fields of the request that come from parameters.
+	Fields []reflect.StructField
+	// Faults lists the fields that nothing fills.
+	Faults []Fault
+
+	params  []requestParam
+	schemas huma.Registry
+}
+
+// requestParam is a parameter of a Request.
+type requestParam struct {
+	*paramField
+	// member is the field's name in JSON, or "" if it has none.
+	member string
+	// mayBeInBody is true if the body gives the field its value in the absence of the parameter. isRequiredInBody is true if it must.
+	mayBeInBody, isRequiredInBody bool
+}
+
+// Fault is a field that cannot work as it is declared, with the remedy.
+type Fault struct {
+	Field reflect.StructField
+	Hint  string
+}
+
+// NewRequest binds a request's type to a route.
+//
+// keepsMembers is for routes that were written when all fields came from the body. A field then stays a member of the body, unless
+// the path or the Idempotency-Key fills it.
+func NewRequest(t reflect.Type, route Route, schemas huma.Registry, keepsMembers bool) *Request {
+	b := &Request{schemas: schemas}
+	t = jsonbody.Deref(t)
+	if t.Kind() != reflect.Struct {
+		b.Body = Body{HasMembers: true, IsRequired: true}
+		if !route.canHaveBody() && !keepsMembers {
+			b.addFault(reflect.StructField{Name: "of the request", Type: t}, "a "+route.Method+" has no body: use a struct with tagged fields")
+		}
+		return b
+	}
+	body := newBodyEditor(t, schemas)
+	for _, f := range reflect.VisibleFields(t) {
+		if isParam(f) && f.IsExported() {
+			b.addParam(t, f, route, body, keepsMembers)
+		}
+	}
+	if key, ok := KeyField(t); ok && route.Keyed {
+		for _, m := range body.membersIn(key) {
+			body.release(m.Name, keepsMembers)
+		}
+	}
+	b.Body = body.result()
+	if !keepsMembers {
+		b.findUnfilledMembers(body, route)
+	}
+	return b
+}
+
+// addParam makes a tagged field a parameter, if it can be one.
+func (b *Request) addParam(t reflect.Type, f reflect.StructField, route Route, body *bodyEditor, keepsMembers bool) {
+	p := requestParam{paramField: newParamField(f, b.schemas), member: body.memberOf(f)}
+	var hint string
+	switch {
+	case p.paramField == nil:
+		hint = "use a string, a bool, a number, a time, a type with UnmarshalText, or a pointer to or a list of one of these"
+	case isBehindPointer(t, f):
+		hint = "embed the struct without *"
+	case p.in == "path" && !slices.Contains(route.Placeholders(), p.name):
+		hint = route.missingPlaceholderHint(f)
+	}
+	staysInBody := keepsMembers && p.member != ""
+	switch {
+	case hint == "":
+		p.mayBeInBody = staysInBody && p.in != "path"
+		p.isRequiredInBody = p.mayBeInBody && body.isRequired(p.member)
+		p.isRequired = p.isRequired && !p.mayBeInBody
+		body.release(p.member, p.mayBeInBody)
+		b.params = append(b.params, p)
+		b.Fields = append(b.Fields, f)
+	case !staysInBody:
+		b.addFault(f, hint)
+	}
+}
+
+// findUnfilledMembers adds a fault for each field that is left to a body which cannot have it.
+func (b *Request) findUnfilledMembers(body *bodyEditor, route Route) {
+	for _, m := range body.members {
+		switch {
+		case isParam(m.Field), body.isReleased(m.Name):
+		case !route.canHaveBody():
+			b.addFault(m.Field, route.missingBodyHint())
+		case body.lacks(m.Name):
+			b.addFault(m.Field, "nothing fills the field: embed only structs of exported types, and give each field its own name")
+		}
+	}
+}
+
+func (b *Request) addFault(f reflect.StructField, hint string) {
+	b.Faults = append(b.Faults, Fault{Field: f, Hint: hint})
+}
+
+// KeyField returns the field of a request that holds its idempotency key.
+func KeyField(t reflect.Type) (reflect.StructField, bool) {
+	if t = jsonbody.Deref(t); t.Kind() == reflect.Struct {
+		for _, f := range reflect.VisibleFields(t) {
+			if f.Type == reflect.TypeFor[contract.Once]() && f.IsExported() && !isBehindPointer(t, f) {
+				return f, true
+			}
+		}
+	}
+	return reflect.StructField{}, false
+}
+
+// isBehindPointer reports whether a field of t is promoted from an embedded pointer.
+func isBehindPointer(t reflect.Type, f reflect.StructField) bool {
+	for depth := 1; depth < len(f.Index); depth++ {
+		if t.FieldByIndex(f.Index[:depth]).Type.Kind() == reflect.Pointer {
+			return true
+		}
+	}
+	return false
+}
+
+// Describe returns the request's parameters for the OpenAPI document.
+func (b *Request) Describe() (params []*huma.Param) {
+	for _, p := range b.params {
+		if p.field.Tag.Get("hidden") != "true" {
+			params = append(params, p.describe())
+		}
+	}
+	return params
+}
+
+// Fill sets the parameters in a request struct, which has been decoded from the JSON in body. Unless isLenient is true, it refuses
+// unknown query parameters.
+func (b *Request) Fill(request reflect.Value, r *http.Request, body []byte, isLenient bool) error {
+	var invalid *status.Error
+	refuse := func(location, message string) {
+		if invalid == nil {
+			invalid = status.New(status.Invalid, "", "validation failed")
+		}
+		invalid = invalid.WithField(location, message)
+	}
+	query := r.URL.Query()
+	for _, name := range slices.Sorted(maps.Keys(query)) {
+		if !isLenient && !slices.ContainsFunc(b.params, func(p requestParam) bool { return p.in == "query" && p.name == name }) {
+			refuse("query."+name, "unknown query parameter")
+			break // a query can have thousands
+		}
+	}
+	var sent map[string]json.RawMessage
+	if len(body) > 0 && len(b.params) > 0 {
+		_ = json.Unmarshal(body, &sent) // huma has validated the body
+	}
+	for _, p := range b.params {
+		value, err := p.read(r, query, b.schemas)
+		if err != nil {
+			refuse(p.location(), err.Error())
+		} else if location, message := p.set(request.FieldByIndex(p.field.Index), value, sent); message != "" {
+			refuse(location, message)
+		}
+	}
+	if invalid != nil {
+		return invalid
+	}
+	return nil
+}
+
+// set gives a field the value of its parameter, which is invalid if the parameter is absent. sent holds the members of the body. If the
+// request is at fault, set returns where and why.
+//
+// A Go client sends the whole request as its body. So the body may repeat a parameter or have its zero value, but never another one.
+func (p requestParam) set(field, value reflect.Value, sent map[string]json.RawMessage) (location, message string) {
+	_, isMemberSent := sent[p.member]
+	hasBodyValue := isMemberSent && !field.IsZero()
+	switch isAbsent := !value.IsValid(); {
+	case isAbsent && p.mayBeInBody:
+		if p.isRequiredInBody && !isMemberSent {
+			return "body", fmt.Sprintf(validation.MsgExpectedRequiredProperty, p.member)
+		}
+	case isAbsent && p.isRequired:
+		return p.location(), "required " + p.in + " parameter is missing"
+	case hasBodyValue && (isAbsent || !reflect.DeepEqual(field.Interface(), value.Interface())):
+		return "body." + p.member, fmt.Sprintf("differs from the %s parameter %s: leave it out of the body", p.in, p.name)
+	case !isAbsent:
+		field.Set(value)
+	case p.schema.Default != nil:
+		setCopy(field, reflect.ValueOf(p.schema.Default))
+	default:
+		field.SetZero()
+	}
+	return "", ""
+}

@@ -1,0 +1,114 @@
+package openapi
+
+import (
+	"bytes"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/danielgtaylor/huma/v2"
+)
+
+// SchemaPrefix is the prefix of a reference to a schema in the document.
+const SchemaPrefix = "#/components/schemas/"
+
+// Operation holds what the document must say about a route, beyond what huma knows.
+type Operation struct {
+	Method, Path string
+	// IsLenient is true if the route ignores unknown members of its body.
+	IsLenient bool
+	// HasNoBody is true if huma expects a JSON body, but no field is left for it.
+	HasNoBody bool
+}
+
+// Render encodes the OpenAPI document as JSON, adjusted for the tools that read it. It adds the schemas of replies, and removes unused
+// schemas.
+//
+// Huma forbids additional properties in all schemas. Render keeps that rule only for request bodies, because a response may gain
+// members in a later release. Lenient operations accept additional properties in requests too.
+//
+// The cost is that a type with one schema for requests and responses, such as the item of an order, forbids additional properties in
+// responses too.
+func Render(api *huma.OpenAPI, replies *ReplySchemas, operations []Operation) ([]byte, error) {
+	doc, err := asObject(api)
+	if err != nil {
+		return nil, err
+	}
+	replySchemas, err := asObject(replies.structs)
+	if err != nil {
+		return nil, err
+	}
+	schemas := make(components)
+	for name, schema := range objectAt(doc, "components", "schemas") {
+		schemas[SchemaPrefix+name] = schema
+	}
+	for name, schema := range replySchemas {
+		schemas[replyPrefix+name] = schema
+	}
+	paths := objectAt(doc, "paths")
+	describeBodies(paths, schemas, operations)
+	objectAt(doc, "components")["schemas"] = schemas.merge(paths)
+	for _, path := range slices.Collect(maps.Keys(paths)) {
+		movePath(paths, path, documentedPath(path))
+	}
+	walkObjects(doc, correctKeywords)
+	return json.MarshalIndent(doc, "", "  ")
+}
+
+// asObject returns a value as decoded JSON.
+func asObject(v any) (decoded object, err error) {
+	encoded, err := json.Marshal(v)
+	if err != nil {
+		return nil, err
+	}
+	d := json.NewDecoder(bytes.NewReader(encoded))
+	d.UseNumber() // keeps numbers as they were written
+	err = d.Decode(&decoded)
+	return decoded, err
+}
+
+// describeBodies removes the request bodies that have no members, and allows unknown members wherever no route refuses them.
+func describeBodies(paths object, schemas components, operations []Operation) {
+	var strictBodies []any
+	for _, o := range operations {
+		switch op := objectAt(paths, o.Path, strings.ToLower(o.Method)); {
+		case o.HasNoBody:
+			delete(op, "requestBody")
+		case o.IsLenient:
+			allowUnknownMembers(op["requestBody"])
+		default:
+			strictBodies = append(strictBodies, op["requestBody"])
+		}
+	}
+	isStrict := schemas.referencesIn(strictBodies)
+	for ref, schema := range schemas {
+		if !isStrict[ref] {
+			allowUnknownMembers(schema)
+		}
+	}
+}
+
+// documentedPath returns a pattern of net/http without the syntax that OpenAPI lacks.
+func documentedPath(pattern string) string {
+	return strings.NewReplacer("...}", "}", "{$}", "").Replace(pattern)
+}
+
+// movePath gives the operations of a path another path, unless that one is taken.
+func movePath(paths object, from, to string) {
+	if paths[to] == nil {
+		paths[to] = paths[from]
+		delete(paths, from)
+	}
+}
+
+// correctKeywords removes a keyword of huma that OpenAPI lacks, and adds null to the enum of a nullable value.
+func correctKeywords(s object) {
+	if _, isKeyword := s["patternDescription"].(string); isKeyword { // otherwise it is a property with that name
+		delete(s, "patternDescription")
+	}
+	types, _ := s["type"].([]any)
+	if enum, ok := s["enum"].([]any); ok && slices.Contains(types, any("null")) && !slices.Contains(enum, nil) {
+		s["enum"] = append(enum, nil)
+	}
+}

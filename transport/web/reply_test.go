@@ -1,0 +1,185 @@
+package web_test
+
+import (
+	"context"
+	"encoding/json"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/danielgtaylor/huma/v2"
+	"github.com/stretchr/testify/require"
+
+	"holon/transport/web"
+)
+
+// replyWith is a method that always has the same reply.
+func replyWith[T any](reply T) func(context.Context, struct{}) (T, error) {
+	return func(context.Context, struct{}) (T, error) { return reply, nil }
+}
+
+// collectMismatches makes an API check its replies, and returns the list that their faults are added to.
+func (e *testAPI) collectMismatches() *[]string {
+	var faults []string
+	e.CheckReplies(func(_ context.Context, err error) { faults = append(faults, err.Error()) })
+	return &faults
+}
+
+type (
+	writer struct {
+		Name string `json:"name"`
+	}
+	shelf struct {
+		Books   []string            `json:"books"`
+		ByGenre map[string][]string `json:"by_genre"`
+		Owner   *writer             `json:"owner"`
+		Unknown []int               `json:"unknown" nullable:"true"`
+	}
+	listOf[T any] struct {
+		Items []T `json:"items"`
+	}
+)
+
+func TestEmptyListsAreSentAsEmpty(t *testing.T) {
+	t.Parallel()
+	shared := listOf[*shelf]{Items: []*shelf{{ByGenre: map[string][]string{"poems": nil}}, nil}}
+	e := newTestAPI(t, func(a *web.API) {
+		web.Bind(a, public("GET", "/shelves"), replyWith(shared))
+		web.Bind(a, public("GET", "/none"), replyWith([]shelf(nil)))
+	})
+	faults := e.collectMismatches()
+	require.JSONEq(t, `{"items":[{"books":[],"by_genre":{"poems":[]},"owner":null,"unknown":null},null]}`, e.replyTo(t, "GET", "/shelves", ""))
+	require.JSONEq(t, `[]`, e.replyTo(t, "GET", "/none", ""))
+	require.Empty(t, *faults)
+	require.Equal(t, &shelf{ByGenre: map[string][]string{"poems": nil}}, shared.Items[0], "the handler's value must stay as it is")
+	require.JSONEq(t, `{"anyOf":[{"$ref":"#/components/schemas/BooksWriter"},{"type":"null"}]}`,
+		e.inDocument(t, "components", "schemas", "BooksShelf", "properties", "owner"))
+}
+
+func TestSchemaNamesAreValid(t *testing.T) {
+	t.Parallel()
+	type größe struct{ N int }
+	e := newTestAPI(t, func(a *web.API) {
+		web.Bind(a, public("GET", "/a"), replyWith(struct{}{}))
+		web.Bind(a, public("GET", "/b"), replyWith(listOf[writer]{}))
+		web.Bind(a, public("GET", "/c"), replyWith(listOf[map[string]listOf[*größe]]{}))
+		web.Bind(a, public("POST", "/d"), same[listOf[struct {
+			A string `json:"a/b"`
+		}]])
+	})
+	faults := e.collectMismatches()
+	for _, path := range []string{"/a", "/b", "/c"} {
+		e.replyTo(t, "GET", path, "")
+	}
+	e.replyTo(t, "POST", "/d", `{"items":[{"a/b":"x"}]}`)
+	require.Empty(t, *faults)
+	schemas := documentOf(t, e).Components.Schemas
+	require.Contains(t, schemas, "BooksListOfWriter")
+	for name := range schemas {
+		require.Regexp(t, `^[A-Za-z0-9._-]+$`, name)
+	}
+}
+
+// TestSharedTypeIsTrueOfBothSides has a pointer that a reply may leave nil, and that a request must fill.
+func TestSharedTypeIsTrueOfBothSides(t *testing.T) {
+	t.Parallel()
+	type book struct {
+		Writer *writer `json:"writer"`
+	}
+	e := newTestAPI(t, func(a *web.API) { web.Bind(a, public("POST", "/books"), same[listOf[book]]) })
+	e.faultOf(t, "POST", "/books", `{"items":[{"writer":null}]}`)
+	require.Contains(t, e.inDocument(t, "paths", "/books", "post", "requestBody"), `/BooksListOfBookInput"`)
+	require.Contains(t, e.inDocument(t, "components", "schemas", "BooksListOfBookInput"), `/BooksBookInput"`)
+	require.NotContains(t, e.inDocument(t, "components", "schemas", "BooksBookInput"), "null")
+	require.Contains(t, e.inDocument(t, "components", "schemas", "BooksBook"), "null")
+	require.NotContains(t, documentOf(t, e).Components.Schemas, "BooksWriterInput")
+}
+
+func TestRepliesAreChecked(t *testing.T) {
+	t.Parallel()
+	type ticket struct {
+		State string `json:"state" enum:"open,closed"`
+	}
+	e := newTestAPI(t, func(a *web.API) {
+		web.Bind(a, public("GET", "/good/{$}"), replyWith(ticket{"open"}))
+		web.Bind(a, public("GET", "/bad/{$}"), replyWith(listOf[ticket]{[]ticket{{"lost"}}}))
+		web.Add(a, public("GET", "/none"), func(context.Context, *struct{}) (*web.JSON[ticket], error) { return nil, nil })
+	})
+	faults := e.collectMismatches()
+	e.replyTo(t, "GET", "/good/", "")
+	e.faultOf(t, "GET", "/good/?other=1", "")
+	require.JSONEq(t, `{"items":[{"state":"lost"}]}`, e.replyTo(t, "GET", "/bad/", ""), "the check changes no reply")
+	e.replyTo(t, "GET", "/none", "")
+	require.Len(t, *faults, 2)
+	require.Contains(t, (*faults)[0], "the reply of GET /bad/{$} does not fit its schema in the OpenAPI document: BooksTicket/properties/state: enum: lost")
+	require.Contains(t, (*faults)[1], "the reply has no JSON body")
+}
+
+func TestOwnErrorsHaveEmptyLists(t *testing.T) {
+	t.Parallel()
+	e := newTestAPI(t, func(*web.API) {}, func(p *web.Params) {
+		p.Errors = web.ErrorsAs(func(*http.Request, *web.Problem) listOf[string] { return listOf[string]{} })
+	})
+	require.JSONEq(t, `{"items":[]}`, e.do(t, "GET", "/missing", nil).Body.String())
+}
+
+// addDownload adds a route whose output has the given fields.
+func addDownload[Out any](a *web.API, path string, out Out) {
+	web.Add(a, public("GET", path), func(context.Context, *struct{}) (*Out, error) { return &out, nil })
+}
+
+func TestBytesNeverBecomeAPageByAGuess(t *testing.T) {
+	t.Parallel()
+	page, image := []byte("<html><script>alert(1)</script>"), []byte("\x89PNG\r\n\x1a\n")
+	type pdf struct {
+		ContentType string `header:"Content-Type"`
+		Body        []byte `contentType:"application/pdf"`
+	}
+	type anyImage struct {
+		Body []byte `contentType:"image/*"`
+	}
+	type writtenCSV struct {
+		Body func(huma.Context) `contentType:"text/csv"`
+	}
+	write := func(c huma.Context) { _, _ = c.BodyWriter().Write(page) }
+	e := newTestAPI(t, func(a *web.API) {
+		addDownload(a, "/declared", pdf{Body: page})
+		addDownload(a, "/header", pdf{ContentType: "application/pdf; version=2", Body: page})
+		addDownload(a, "/wildcard", anyImage{page})
+		addDownload(a, "/image", anyImage{image})
+		addDownload(a, "/xml", web.JSON[[]byte]{Body: []byte(`<?xml version="1.0"?><svg/>`)})
+		addDownload(a, "/interface", web.JSON[any]{Body: page})
+		addDownload(a, "/written", huma.StreamResponse{Body: write})
+		addDownload(a, "/written-declared", writtenCSV{write})
+		addDownload(a, "/written-after-status", huma.StreamResponse{Body: func(c huma.Context) {
+			c.SetStatus(http.StatusOK)
+			write(c)
+		}})
+		web.Bind(a, public("GET", "/bound"), replyWith(page))
+	})
+	server := httptest.NewServer(e) // a recorder would not guess as net/http does
+	defer server.Close()
+	const binary = "application/octet-stream"
+	for path, want := range map[string]struct{ sent, documented string }{
+		"/declared": {"application/pdf", "application/pdf"}, "/header": {"application/pdf; version=2", "application/pdf"},
+		"/wildcard": {binary, "*/*"}, "/image": {"image/png", "image/*"}, "/xml": {binary, "*/*"}, "/interface": {binary, ""}, "/bound": {binary, "*/*"},
+		"/written": {binary, "*/*"}, "/written-declared": {"text/csv", "text/csv"}, "/written-after-status": {binary, "*/*"},
+	} {
+		response, err := server.Client().Get(server.URL + path)
+		require.NoError(t, err)
+		body, err := io.ReadAll(response.Body)
+		require.NoError(t, err)
+		require.NoError(t, response.Body.Close())
+		require.NotEmpty(t, body)
+		require.Equal(t, want.sent, response.Header.Get("Content-Type"), path)
+		require.Equal(t, "nosniff", response.Header.Get("X-Content-Type-Options"))
+		if want.documented != "" {
+			var content map[string]any
+			require.NoError(t, json.NewDecoder(strings.NewReader(e.inDocument(t, "paths", path, "get", "responses", "200", "content"))).Decode(&content))
+			require.Contains(t, content, want.documented, path)
+			require.NotContains(t, content, "application/json", path)
+		}
+	}
+}
