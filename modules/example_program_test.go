@@ -63,7 +63,7 @@ func (s *service) Buy(ctx context.Context, p Purchase) (Purchase, error) {
 }
 
 func addRoutes(a *web.API, s Store) {
-	web.Add(a, web.Route{Method: http.MethodPost, Path: "/buy/{sku}", ID: "buy", Access: web.Public}, web.FromParams(s.Buy))
+	web.Bind(a, web.Route{Method: http.MethodPost, Path: "/buy/{sku}", ID: "buy", Access: web.Public}, s.Buy)
 }
 
 // storeModule publishes wasBought for each POST /buy/{sku}.

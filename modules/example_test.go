@@ -102,7 +102,7 @@ func ExampleNeeds() {
 
 func ExampleRoutes() {
 	node := start(storeModule().With(modules.Routes(func(a *web.API, s Store) {
-		web.Add(a, web.Route{Method: "POST", Path: "/gifts/{sku}", ID: "buy-gift", Access: web.Public, Status: 201}, web.FromParams(s.Buy))
+		web.Bind(a, web.Route{Method: "POST", Path: "/gifts/{sku}", ID: "buy-gift", Access: web.Public, Status: 201}, s.Buy)
 	})))
 	defer node.stop()
 

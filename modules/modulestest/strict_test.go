@@ -2,14 +2,20 @@ package modulestest
 
 import (
 	"context"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"holon/modules"
+	"holon/modules/gateway/gatewayfx"
 	"holon/transport/contract"
 	"holon/transport/rpc"
 	"holon/transport/status"
+	"holon/transport/web"
 )
 
 // TestStrictProgramCannotCallForAStoredUser relies on the line //holon:strict in holon's own go.mod.
@@ -43,5 +49,38 @@ func TestStrictProgramCannotCallForAStoredUser(t *testing.T) {
 		require.Equal(t, "ada", subject)
 		_, err = who(As(t, "ada"), true)
 		require.Contains(t, Refused(t, err, status.PermissionDenied, "principal_unproved").Details[status.DetailHint], "Grant")
+	}
+}
+
+// TestReplyOffItsSchemaFailsOnlyNewPrograms runs itself again in a folder with another go.mod, as the test of a program.
+func TestReplyOffItsSchemaFailsOnlyNewPrograms(t *testing.T) {
+	t.Parallel()
+	const isProgramTest = "HOLON_TEST_AS_PROGRAM"
+	if os.Getenv(isProgramTest) != "" {
+		type ticket struct {
+			State string `json:"state" enum:"open,closed"`
+		}
+		tickets := modules.New(contract.Contract{Module: "ticket", Major: 1}, modules.Routes(func(a *web.API) {
+			web.Bind(a, web.Route{Method: http.MethodGet, Path: "/ticket", ID: "get-ticket", Access: web.Public},
+				func(context.Context, struct{}) (ticket, error) { return ticket{State: "lost"}, nil })
+		}))
+		n := Start(t, Strict, []modules.Module{gatewayfx.Module(), tickets})
+		n.Do(t, Request{Method: http.MethodGet, Path: "/ticket"}).OK(t, http.StatusOK, "state")
+		return
+	}
+	self, err := os.Executable()
+	require.NoError(t, err)
+	for line, fails := range map[string]bool{"": false, "//holon:strict": false, "//holon:strict 0.6": true, "// holon:strict 0.10\r": true} {
+		run := exec.CommandContext(t.Context(), self, "-test.run=^"+t.Name()+"$")
+		run.Dir = t.TempDir()
+		run.Env = append(os.Environ(), isProgramTest+"=1")
+		require.NoError(t, os.WriteFile(filepath.Join(run.Dir, "go.mod"), []byte("module desk\n"+line+"\ngo 1.26\n"), 0o600))
+		out, err := run.CombinedOutput()
+		if fails {
+			require.Error(t, err, line)
+			require.Contains(t, string(out), "the reply of GET /ticket does not fit its schema")
+		} else {
+			require.NoError(t, err, "%s: %s", line, out)
+		}
 	}
 }

@@ -71,6 +71,9 @@ func newHolonNode(t *testing.T, c *config, all []modules.Module, modulesToRun []
 			return u.metrics
 		})))
 	u.api = out.API
+	if u.api != nil && checksReplies {
+		u.api.CheckReplies(func(_ context.Context, mismatch error) { t.Error(mismatch) })
+	}
 	return u
 }
 

@@ -88,8 +88,8 @@ func buildFirstProgram(t testing.TB) firstProgram {
 		files[path] = strings.Replace(files[path], anchor, anchor+"\n"+lines, 1)
 	}
 	insertAfter("modules/stock/stock.go", "(Item, error)", "//holon:idempotent\nQuery(ctx context.Context, r GetRequest) (Item, error)")
-	insertAfter("modules/stock/stockfx/module.go", "web.FromParams(s.Get))",
-		`web.Add(a, web.Route{Method: "GET", Path: "/queries/{sku}", ID: "query", Access: web.Public}, web.FromParams(s.Query))`)
+	insertAfter("modules/stock/stockfx/module.go", "web.Public}, s.Get)",
+		`web.Bind(a, web.Route{Method: "GET", Path: "/queries/{sku}", ID: "query", Access: web.Public}, s.Query)`)
 	files["modules/stock/stockfx/module.go"] += fmt.Sprintf(extraMethod, extraQueries)
 
 	dir := t.TempDir()

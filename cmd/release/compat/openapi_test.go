@@ -24,11 +24,15 @@ func TestOpenAPI(t *testing.T) {
 	now := currentOpenAPI(t)
 	before, err := os.ReadFile(file)
 	require.NoError(t, err)
-	require.Empty(t, breakingOpenAPIChanges(t, before, now), "Clients written for the latest release would break. Keep what they use, and add the new beside it.")
+	breaks := slices.DeleteFunc(breakingOpenAPIChanges(t, before, now), neverSentJSON.MatchString)
+	require.Empty(t, breaks, "Clients written for the latest release would break. Keep what they use, and add the new beside it.")
 	if *update {
 		require.NoError(t, os.WriteFile(file, now, 0o644))
 	}
 }
+
+// neverSentJSON matches a correction: release 0.5 also documented the HTML pages behind mailed links as JSON.
+var neverSentJSON = regexp.MustCompile("^GET /users/(reset-password|verify-email): removed the media type `application/json`")
 
 // currentOpenAPI returns the output of `holon openapi`, unaffected by any configuration on this machine.
 func currentOpenAPI(t *testing.T) []byte {

@@ -4,6 +4,7 @@
 package gatewayfx
 
 import (
+	"context"
 	"log/slog"
 	"path/filepath"
 	"time"
@@ -171,5 +172,10 @@ func (o Options) newEdge(p edgeParams) (*web.API, *Routes, error) {
 		MaxUpload: max(s.MaxUpload, s.MaxBody), TrustedProxies: s.trustedProxies(), MaxClients: s.MaxClients, Shed: s.Shed, Routing: s.routing(),
 		Registry: p.Registry, Cluster: p.Cluster, Mesh: p.Mesh, Handlers: p.Handlers, PeerAuth: p.Trust, Guards: p.Guards,
 	})
+	if err == nil && p.Placement.Strict {
+		public.CheckReplies(func(ctx context.Context, mismatch error) {
+			p.Log.WarnContext(ctx, "a reply does not fit its schema", "err", mismatch)
+		})
+	}
 	return public, &Routes{Routes: r, keys: p.Keys, certificates: p.Certificates}, err
 }

@@ -79,7 +79,7 @@ func Run(ctx context.Context, o Options) (err error) {
 	s.nodes = nodeSet{Options: o, binary: s.builder.binary, output: s.output}
 	defer s.nodes.stop()
 	if o.InitialPlan.StrictUnset && !s.isProgramStrict() {
-		s.output.printStatus("to get the results of a real cluster here and in tests, add the line //holon:strict to go.mod")
+		s.output.printStatus("to get the results of a real cluster here and in tests, add the line //holon:strict 0.6 to go.mod")
 	}
 	s.output.printStatus("building %s", s.builder.pkg)
 	for err == nil {

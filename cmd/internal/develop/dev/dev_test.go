@@ -199,7 +199,7 @@ func TestSession(t *testing.T) {
 	save(t, dir, "holon.yaml", "mended")
 	out.await(`holon.yaml changed.*pid`)
 	require.Equal(t, "200 two glad mended", get(addr))
-	require.Contains(t, out.String(), "add the line //holon:strict to go.mod")
+	require.Contains(t, out.String(), "add the line //holon:strict 0.6 to go.mod")
 	goMod, err := os.ReadFile(filepath.Join(dir, "go.mod"))
 	require.NoError(t, err)
 	save(t, dir, "go.mod", string(goMod)+"//holon:strict\r\n")

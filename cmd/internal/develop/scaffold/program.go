@@ -22,7 +22,7 @@ type ProgramOptions struct {
 }
 
 // strictLines make a new program strict under holon dev and in its tests.
-const strictLines = "// The next line gives calls under dev and in tests the results that they have between nodes.\n//holon:strict\n"
+const strictLines = "// The next line turns on the checks of dev and of the tests that holon has had up to this release.\n//holon:strict 0.6\n"
 
 // WriteProgram writes the files of a new program: main.go with its test, go.mod, a Makefile, a .gitignore and a first module.
 func WriteProgram(opts ProgramOptions) error {

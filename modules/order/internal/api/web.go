@@ -12,7 +12,7 @@ import (
 
 // AddRoutes adds the module's HTTP routes. They call the module through its client, so they also work on a node that does not run it.
 //
-// Use web.FromParams or web.FromBody for a new route. Only a route that sets response headers, as the three that change an order do,
+// Use web.Bind for a new route. Only a route that sets response headers, as the three that change an order do,
 // needs an output struct of its own.
 func AddRoutes(a *web.API, s order.Service) {
 	r := &routes{s}
@@ -20,11 +20,11 @@ func AddRoutes(a *web.API, s order.Service) {
 		About: "The order belongs to the signed-in user. Prices are in the currency's minor unit, such as cents.",
 		Keyed: true, Status: http.StatusCreated,
 		Codes: []status.Code{status.NotFound, status.StorageFull}}, r.place)
-	web.Add(a, web.Route{Method: http.MethodGet, Path: "/orders", ID: "list-orders", Summary: "List orders",
+	web.Bind(a, web.Route{Method: http.MethodGet, Path: "/orders", ID: "list-orders", Summary: "List orders",
 		About: "Lists the signed-in user's orders, newest first. An admin gets the orders of all users.",
-		Codes: []status.Code{status.PermissionDenied}}, web.FromParams(r.list))
-	web.Add(a, web.Route{Method: http.MethodGet, Path: "/orders/{id}", ID: "get-order", Summary: "Read an order",
-		Codes: []status.Code{status.NotFound}}, web.FromParams(r.get))
+		Codes: []status.Code{status.PermissionDenied}}, r.list)
+	web.Bind(a, web.Route{Method: http.MethodGet, Path: "/orders/{id}", ID: "get-order", Summary: "Read an order",
+		Codes: []status.Code{status.NotFound}}, r.get)
 	web.Add(a, web.Route{Method: http.MethodPost, Path: "/orders/{id}/confirm", ID: "confirm-order",
 		Summary: "Confirm an order", Keyed: true,
 		About: "Only an admin may confirm an order. Its status must be `created`.",

@@ -152,7 +152,7 @@ func fill(t *rapid.T, v reflect.Value, depth int) {
 		v.SetString("open")
 	case reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
-		if v.Elem().Kind() == reflect.String {
+		if v.Type() == reflect.TypeFor[*string]() {
 			v.Elem().SetString("open") // the empty string is not in the enum of withAudit
 		}
 		fill(t, v.Elem(), depth-1)

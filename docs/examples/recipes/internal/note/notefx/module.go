@@ -26,7 +26,7 @@ func Module() modules.Module {
 		modules.Settings(defaultSettings),
 		modules.Serve(NewClient, Methods[*service]),
 		modules.Routes(addNoteRoutes), modules.Routes(addUploadRoute), modules.Routes(addSignUpRoute),
-		modules.Routes(addListRoute),
+		modules.Routes(addListRoute), modules.Routes(addDownloadRoute),
 		modules.Routes(addStreamRoute), modules.Feed(note.WasAdded),
 		modules.Database(migrations),
 		modules.On(user.WasDeleted, (*service).removeNotesOf),

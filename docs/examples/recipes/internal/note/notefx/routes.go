@@ -17,18 +17,14 @@ import (
 )
 
 func addNoteRoutes(a *web.API, notes note.Service) {
-	web.Add(a, web.Route{Method: http.MethodPost, Path: "/notes", ID: "add-note", Summary: "Add a note",
-		Status: http.StatusCreated, Codes: []status.Code{status.Conflict}}, web.FromBody(notes.Add))
+	web.Bind(a, web.Route{Method: http.MethodPost, Path: "/notes", ID: "add-note", Summary: "Add a note",
+		Status: http.StatusCreated, Codes: []status.Code{status.Conflict}}, notes.Add)
 
-	web.Add(a, web.Route{Method: http.MethodGet, Path: "/notes/{id}", ID: "get-note", Summary: "Get a note",
-		Access: web.Public, Knows: true, Codes: []status.Code{status.NotFound}}, web.FromParams(notes.Get))
+	web.Bind(a, web.Route{Method: http.MethodGet, Path: "/notes/{id}", ID: "get-note", Summary: "Get a note",
+		Access: web.Public, Knows: true, Codes: []status.Code{status.NotFound}}, notes.Get)
 
-	web.Add(a, web.Route{Method: http.MethodDelete, Path: "/notes/{id}", ID: "remove-note", Summary: "Remove a note",
-		Roles: []string{"editor", "admin"}, Status: http.StatusNoContent},
-		func(ctx context.Context, in *note.ID) (*struct{}, error) {
-			_, err := notes.Remove(ctx, *in)
-			return nil, err
-		})
+	web.Bind(a, web.Route{Method: http.MethodDelete, Path: "/notes/{id}", ID: "remove-note", Summary: "Remove a note",
+		Roles: []string{"editor", "admin"}, Status: http.StatusNoContent}, notes.Remove)
 }
 
 func addUploadRoute(a *web.API, notes note.Service) {
@@ -51,6 +47,20 @@ func addUploadRoute(a *web.API, notes note.Service) {
 			}
 			_, err = notes.Add(ctx, note.AddRequest{Title: file.Filename, Text: string(text)})
 			return nil, err
+		})
+}
+
+func addDownloadRoute(a *web.API, notes note.Service) {
+	type textOut struct {
+		Disposition string `header:"Content-Disposition"`
+		Body        []byte `contentType:"text/plain; charset=utf-8"`
+	}
+
+	web.Add(a, web.Route{Method: http.MethodGet, Path: "/notes/{id}/text", ID: "download-note", Summary: "Download a note",
+		Access: web.Public, Knows: true, Codes: []status.Code{status.NotFound}},
+		func(ctx context.Context, in *note.ID) (*textOut, error) {
+			n, err := notes.Get(ctx, *in)
+			return &textOut{Disposition: `attachment; filename="note.txt"`, Body: []byte(n.Text)}, err
 		})
 }
 

@@ -28,5 +28,5 @@ func (s *service) Get(_ context.Context, r thing.GetRequest) (thing.Thing, error
 
 // addRoutes adds the module's HTTP routes, which /docs shows. Without Access, a route needs a signed-in user.
 func addRoutes(a *web.API, s thing.Service) {
-	web.Add(a, web.Route{Method: http.MethodGet, Path: "/things/{name}", ID: "get-thing", Access: web.Public}, web.FromParams(s.Get))
+	web.Bind(a, web.Route{Method: http.MethodGet, Path: "/things/{name}", ID: "get-thing", Access: web.Public}, s.Get)
 }

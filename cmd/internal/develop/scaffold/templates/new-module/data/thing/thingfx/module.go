@@ -62,6 +62,7 @@ func (s *service) notice(ctx context.Context, t thing.Thing) error {
 
 // addRoutes adds the module's HTTP routes, which /docs shows. Without Access, a route needs a signed-in user.
 func addRoutes(a *web.API, s thing.Service) {
-	web.Add(a, web.Route{Method: http.MethodPost, Path: "/things", ID: "add-thing", Access: web.Public, Status: http.StatusCreated}, web.FromBody(s.Add))
-	web.Add(a, web.Route{Method: http.MethodGet, Path: "/things/{id}", ID: "get-thing", Access: web.Public}, web.FromParams(s.Get))
+	web.Bind(a, web.Route{Method: http.MethodPost, Path: "/things", ID: "add-thing", Access: web.Public, Status: http.StatusCreated}, s.Add)
+	web.Bind(a, web.Route{Method: http.MethodGet, Path: "/things/{id}", ID: "get-thing", Access: web.Public,
+		Codes: []status.Code{status.NotFound}}, s.Get)
 }

@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"holon/cmd/internal/develop/scaffold/templates/new-module/layers/thing"
+	"holon/transport/status"
 	"holon/transport/web"
 )
 
@@ -12,6 +13,7 @@ import (
 //
 // Without Access, a route needs a signed-in user. The business logic gets that user from contract.PrincipalOf(ctx).
 func AddRoutes(a *web.API, s thing.Service) {
-	web.Add(a, web.Route{Method: http.MethodPost, Path: "/things", ID: "add-thing", Access: web.Public, Status: http.StatusCreated}, web.FromBody(s.Add))
-	web.Add(a, web.Route{Method: http.MethodGet, Path: "/things/{id}", ID: "get-thing", Access: web.Public}, web.FromParams(s.Get))
+	web.Bind(a, web.Route{Method: http.MethodPost, Path: "/things", ID: "add-thing", Access: web.Public, Status: http.StatusCreated}, s.Add)
+	web.Bind(a, web.Route{Method: http.MethodGet, Path: "/things/{id}", ID: "get-thing", Access: web.Public,
+		Codes: []status.Code{status.NotFound}}, s.Get)
 }
