@@ -49,7 +49,7 @@ FUZZTIME ?= 20000x
 COUNT    ?= 1
 
 # The Go modules inside this one, except the one that only pins Caddy.
-NESTED       := docs/examples/conduit cmd/systemtest/interop cmd/release docs/examples/shop
+NESTED       := docs/examples/grants cmd/systemtest/interop cmd/release docs/examples/shop
 IN_WORKSPACE := GOWORK="$(CURDIR)/.ci/go.work"
 WITH_BINARY  := HOLON_TEST_BINARY="$(CURDIR)/bin/holon"
 
@@ -143,7 +143,7 @@ install: install-docs ## install what make build has built, with man pages and c
 
 # The manual comes with the code that it links to. The pages on changing holon need the whole source, so they and their row in the README
 # are left out.
-LINKED_CODE = $(shell find docs/examples -name '*.go' -o -name '*.sql' -o -name '*.html' -o -name '*.md') \
+LINKED_CODE = $(shell find docs/examples -name '*.go' -o -name '*.sql' -o -name '*.html' -o -name '*.js' -o -name '*.md') \
   cmd/systemtest/interop/broker/nats/jetstream/jetstream.go cmd/systemtest/testdata/calc/calc.go
 install-docs:
 	install -d $(DOC)
@@ -254,8 +254,9 @@ bin/js/node_modules/.package-lock.json: $(CONSOLE)/lint/package.json $(CONSOLE)/
 # Without this empty rule, make would take the lock file for a target of package-%.
 $(CONSOLE)/lint/package-lock.json: ;
 
-lint-js: bin/js/node_modules/.package-lock.json ## lint the scripts of the console and the link pages, and check their types
-	cd $(CONSOLE) && "$(CURDIR)/.ci/need" npm node lint/check.mjs "$(CURDIR)/bin/js" "$(CURDIR)/modules/user/internal/api/links.js"
+lint-js: bin/js/node_modules/.package-lock.json ## lint the scripts of the console, the link pages and the example, and check their types
+	cd $(CONSOLE) && "$(CURDIR)/.ci/need" npm node lint/check.mjs "$(CURDIR)/bin/js" "$(CURDIR)/modules/user/internal/api/links.js" \
+	  "$(CURDIR)"/docs/examples/grants/modules/page/static/*.js
 
 vuln: ## look for known vulnerabilities, where their database can be reached
 	@out=$$($(VULN) ./... 2>&1); code=$$?; echo "$$out"; \
@@ -283,13 +284,13 @@ bench: ## run the benchmarks, COUNT times each, in a form benchstat reads
 
 generate: ## write generated code and files anew
 	@for f in $(SQLC_FILES); do echo $$f; $(SQLC) generate -f $$f || exit 1; done
-	for dir in . docs/examples/conduit; do go generate -C $$dir -skip sqlc ./... || exit 1; done
+	for dir in . docs/examples/grants; do go generate -C $$dir -skip sqlc ./... || exit 1; done
 	go run ./cmd/holon config reference > configs/examples/holon.yaml.new && mv configs/examples/holon.yaml.new configs/examples/holon.yaml
 	go run ./cmd/holon new deploy configs/examples/deploy --force > /dev/null
 
 generated: ## fail when generated code is not what its source gives
 	@for f in $(SQLC_FILES); do $(SQLC) diff -f $$f || exit 1; done
-	go run ./cmd/generate -check ./... ./docs/examples/conduit/...
+	go run ./cmd/generate -check ./... ./docs/examples/grants/...
 
 picture: ## take the README's picture anew: the console during holon demo, in Chromium
 	cd cmd/systemtest/interop/browser && HOLON_TEST_DEEP=1 HOLON_README_PICTURE=$(CURDIR)/docs/console.png go test -count=1 -run 'TestDemo$$' .

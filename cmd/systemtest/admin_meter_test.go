@@ -100,14 +100,14 @@ func TestMeter(t *testing.T) {
 // low there. docs/performance.md has the forecast's accuracy.
 func TestForecast(t *testing.T) {
 	testenv.LongProof(t)
-	conduit, err := goBuild("../../docs/examples/conduit", "conduit")
+	grants, err := goBuild("../../docs/examples/grants", "grants")
 	require.NoError(t, err)
 	for _, p := range []struct {
 		name, path string
 		routes     int
 		// prepare returns a function that requests each route once.
 		prepare func(*apiClient) (round func())
-	}{{"shapes", shapesBinary(t), 5, prepareShapesRequests}, {"holon", binary, 3, prepareHolonRequests}, {"conduit", conduit, 5, prepareConduitRequests}} {
+	}{{"shapes", shapesBinary(t), 5, prepareShapesRequests}, {"holon", binary, 3, prepareHolonRequests}, {"grants", grants, 5, prepareGrantsRequests}} {
 		for _, rtt := range []time.Duration{time.Millisecond, 5 * time.Millisecond} {
 			t.Run(p.name+"/"+rtt.String(), func(t *testing.T) {
 				whole := startBinary(t, p.path, t.TempDir())
@@ -183,21 +183,14 @@ func prepareHolonRequests(p *apiClient) func() {
 	}
 }
 
-func prepareConduitRequests(p *apiClient) func() {
-	var answer struct {
-		User    struct{ Token string }
-		Article struct{ Slug string }
-	}
-	read := func(code int, method, path, body string) {
-		require.NoError(p.t, json.Unmarshal(p.expect(code, method, "/api"+path, body, "Authorization", "Token "+answer.User.Token).body, &answer))
-	}
-	signUp := `{"user":{"username":"ada","email":"ada@example.com","password":"correct horse"}}`
-	require.NoError(p.t, json.Unmarshal(p.expect(201, "POST", "/api/users", signUp).body, &answer))
+func prepareGrantsRequests(p *apiClient) func() {
+	p.register("ada@example.com")
+	const proposal = `{"title":"Choir","summary":"","fund_id":1,"cents":100}`
 	return func() {
-		read(201, "POST", "/articles", `{"article":{"title":"t","description":"d","body":"b","tagList":["go"]}}`)
-		read(200, "GET", "/articles/"+answer.Article.Slug, "")
-		read(200, "GET", "/articles?author=ada&favorited=ada", "")
-		read(200, "GET", "/articles/feed", "")
-		read(200, "GET", "/profiles/ada", "")
+		p.expect(201, "POST", "/applications", proposal)
+		p.expect(200, "PUT", "/applications/1", proposal)
+		p.expect(200, "GET", "/applications/1", "")
+		p.expect(200, "GET", "/applications/1/documents", "")
+		p.expect(200, "GET", "/applications?search=choir", "")
 	}
 }

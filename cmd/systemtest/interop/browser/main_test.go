@@ -1,5 +1,6 @@
-// Package browser tests the web console in headless Chromium. Some tests use real nodes. Others put fakeAdmin in front of a node, to
-// show states that are hard to produce, such as a cluster of a hundred nodes. The type tab has the helpers that drive a page.
+// Package browser tests the web console and the example grants in headless Chromium. Some tests use real nodes. Others put fakeAdmin in
+// front of a node, to show states that are hard to produce, such as a cluster of a hundred nodes. The type tab has the helpers that
+// drive a page.
 //
 // Run `go test` in this folder, with chromium on PATH. Without chromium the tests are skipped, or fail if CI is set. If HOLON_PICTURES
 // names a folder, the tests save screenshots there.

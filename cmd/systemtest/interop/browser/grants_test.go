@@ -1,0 +1,225 @@
+package browser
+
+import (
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/chromedp/cdproto/browser"
+	"github.com/chromedp/cdproto/network"
+	"github.com/chromedp/chromedp"
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/process/nodetest"
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage/postgres/postgrestest"
+)
+
+// grantsTokenTTL is the shortest life that an access token can have.
+const grantsTokenTTL = time.Minute
+
+// TestGrants takes a grant application through the page of docs/examples/grants. Each layout spends about 100 s waiting for the gateway
+// to end a stream whose token has expired.
+func TestGrants(t *testing.T) {
+	t.Parallel()
+	program := nodetest.Build(t, "docs/examples/grants")
+	program.Env = []string{"HOLON_USER_TOKEN_TTL=" + grantsTokenTTL.String()}
+
+	t.Run("split", func(t *testing.T) {
+		t.Parallel()
+		nodes := program.StartCluster(t, t.TempDir(), []string{"gateway", "user", "budget", "application", "document", "page"})
+		walkThroughGrants(t, nodes[0].URL, nodes[1])
+	})
+	t.Run("one process", func(t *testing.T) {
+		testenv.Deep(t)
+		t.Parallel()
+		n := program.Start(t, t.TempDir())
+		walkThroughGrants(t, n.URL, n)
+	})
+	t.Run("replicas", func(t *testing.T) {
+		testenv.Deep(t)
+		t.Parallel()
+		database := postgrestest.Database(t)
+		program.Run(t, "db", "init", database)
+		const all = "gateway,user,budget,application,document,page"
+		nodes := program.StartCluster(t, t.TempDir(), []string{all, all}, "--database", database)
+		walkThroughGrants(t, startRoundRobin(t, nodes), nodes[0])
+	})
+}
+
+// walkThroughGrants uses the site as an applicant and as a member of the staff. userNode runs the user module.
+func walkThroughGrants(t *testing.T, site string, userNode *nodetest.Node) {
+	ada := openGrants(t, site)
+	ada.saveScreenshot(t.Name() + "-sign-in")
+	ada.fillForm("#sign-in", "email", "ada@example.com", "password", "correct horse", "name", "Ada Lovelace")
+	ada.clickSelector("#sign-up")
+	ada.awaitText("#me", "Ada Lovelace")
+	// Without the access cookie, the browser is as it is after a night.
+	callCDP(ada, network.DeleteCookies, network.DeleteCookiesParams{Name: "session", URL: site})
+	ada.do(chromedp.Reload())
+	ada.awaitText("#me", "Ada Lovelace")
+	ada.awaitText("#live", "live")
+	firstTokenExpires := time.Now().Add(grantsTokenTTL)
+	evalJS[any](ada, `window.liveStates = []
+		new MutationObserver(() => liveStates.push(live.textContent)).observe(live, {childList: true})`)
+
+	ada.clickSelector("#new")
+	ada.fillForm("#proposal", "title", "An <engine> for the school", "summary", "We build a model with the pupils.", "euros", "1200.50")
+	ada.clickSelector("#proposal button")
+	ada.awaitText("#applications li", "An <engine> for the school Ada Lovelace · €1,200.50 draft")
+	film := make([]byte, 50<<20)
+	rand.Read(film)
+	filmURL := ada.attach("film.mp4", film)
+	fakePDF := []byte(`<!DOCTYPE html><html><script>localStorage.ran = 'yes'</script></html>`)
+	fakeURL := ada.attach("plan.pdf", fakePDF)
+	ada.saveScreenshot(t.Name() + "-draft")
+	ada.clickSelector("#submit")
+	ada.awaitText("#status", "submitted")
+
+	olga := openGrants(t, site)
+	require.Equal(t, http.StatusUnauthorized, evalJS[int](olga, fmt.Sprintf("fetch(%q).then(r => r.status)", filmURL)))
+	(&node{Node: &nodetest.Node{URL: site}}).post(t, "/users", "", `{"name":"Olga","email":"olga@example.com","password":"correct horse"}`)
+	userNode.RunCommand("user", "roles", "olga@example.com", "--add", "reviewer", "--add", "officer")
+	olga.fillForm("#sign-in", "email", "olga@example.com", "password", "correct horse")
+	olga.clickSelector("#sign-in button")
+	olga.awaitText("#applications", "engine")
+	olga.fillForm("#filter", "search", "opera")
+	olga.awaitAbsent("#applications li")
+	olga.fillForm("#filter", "search", "LOVELACE")
+	olga.clickSelector("#applications a")
+
+	require.Equal(t, fmt.Sprint("200 ", hashOf(film)), olga.fetchHash(filmURL, ""))
+	require.Equal(t, fmt.Sprint("206 ", hashOf(film[40_000_000:40_001_000])), olga.fetchHash(filmURL, "bytes=40000000-40000999"))
+	require.Equal(t, fakePDF, olga.download(fakeURL, "plan.pdf"))
+	require.Empty(t, evalJS[string](olga, "localStorage.ran ?? ''"), "the file has run as a page of the site")
+
+	olga.fillForm("#review", "score", "5", "comment", "Well planned.")
+	olga.clickSelector("#review button")
+	ada.awaitText("#status", "reviewed")
+
+	<-time.After(time.Until(firstTokenExpires))
+	ada.awaitTrue("() => liveStates.includes('reconnecting') && liveStates.at(-1) === 'live'")
+	olga.fillForm("#decision", "euros", "1000")
+	olga.clickSelector("#decision button")
+	ada.awaitText("#status", "paid")
+	ada.awaitText("#funds", "€49,000.00 of €50,000.00 available")
+	olga.awaitText("#status", "paid")
+	olga.saveScreenshot(t.Name() + "-paid")
+	require.Contains(t, string(olga.download("/funds/1/payouts.csv", "payouts.csv")), "\n1,100000,")
+	letter := findMail(t, userNode.Dir, "Subject: Grant awarded: An <engine> for the school")
+	for _, part := range []string{"<ada@example.com>", "text/plain", "text/html", "terms.txt"} {
+		require.Contains(t, letter, part)
+	}
+
+	ada.clickSelector("#sign-out")
+	ada.awaitText("#sign-in:not([hidden])", "Apply for a grant")
+}
+
+// openGrants opens the page in a browser with its own cookies.
+func openGrants(t *testing.T, site string) *tab {
+	t.Helper()
+	b := newTab(t, 1200, false, chromedp.WithNewBrowserContext())
+	b.open(site)
+	return b
+}
+
+// fillForm waits until a form is visible, and sets its fields. The arguments alternate between names and values.
+func (b *tab) fillForm(selector string, namesAndValues ...string) {
+	b.t.Helper()
+	for i := 0; i < len(namesAndValues); i += 2 {
+		b.awaitTrue(`(selector, name, value) => {
+			const field = document.querySelector(selector).elements.namedItem(name)
+			if (!field.checkVisibility()) return false
+			field.value = value
+			return field.dispatchEvent(new Event('input', {bubbles: true}))
+		}`, selector, namesAndValues[i], namesAndValues[i+1])
+	}
+}
+
+// clickSelector waits until an element is visible, and clicks it.
+func (b *tab) clickSelector(selector string) {
+	b.t.Helper()
+	b.awaitTrue("selector => document.querySelector(selector)?.checkVisibility()", selector)
+	evalJS[any](b, fmt.Sprintf("document.querySelector(%q).click()", selector))
+}
+
+// attach chooses a file for the open draft, and returns the path from which to download it.
+func (b *tab) attach(name string, content []byte) string {
+	b.t.Helper()
+	path := filepath.Join(b.t.TempDir(), name)
+	require.NoError(b.t, os.WriteFile(path, content, 0o600))
+	b.awaitTrue("() => document.querySelector('#file').checkVisibility()")
+	b.do(chromedp.SetUploadFiles("#file", []string{path}))
+	b.awaitText("#documents a", name)
+	return evalJS[string](b, "document.querySelector('#documents li:last-child a').pathname")
+}
+
+// fetchHash requests a file or a range of it, and returns the response's status and the hash of its body.
+func (b *tab) fetchHash(path, byteRange string) string {
+	b.t.Helper()
+	return evalJS[string](b, fmt.Sprintf(`(async (path, range) => {
+		const response = await fetch(path, {cache: 'no-store', headers: range ? {range} : {}})
+		const hash = new Uint8Array(await crypto.subtle.digest('SHA-256', await response.arrayBuffer()))
+		return response.status + ' ' + [...hash].map(byte => byte.toString(16).padStart(2, '0')).join('')
+	})(%q, %q)`, path, byteRange))
+}
+
+func hashOf(content []byte) string {
+	hash := sha256.Sum256(content)
+	return hex.EncodeToString(hash[:])
+}
+
+// download clicks a link, and returns the content of the file that the browser saves.
+func (b *tab) download(path, name string) (content []byte) {
+	b.t.Helper()
+	dir := b.t.TempDir()
+	callCDP(b, browser.SetDownloadBehavior, browser.SetDownloadBehaviorParams{
+		Behavior: "allow", DownloadPath: dir, BrowserContextID: chromedp.FromContext(b.ctx).BrowserContextID,
+	})
+	b.clickSelector(fmt.Sprintf("a[href=%q]", path))
+	require.Eventually(b.t, func() bool {
+		content, _ = os.ReadFile(filepath.Join(dir, name)) // the file gets its name when it is complete
+		return len(content) > 0
+	}, pageTimeout, pollInterval, "the browser has not saved %s", name)
+	return content
+}
+
+// findMail returns the mail with a text, from the folder of a node without a mail server.
+func findMail(t *testing.T, dataDir, text string) string {
+	t.Helper()
+	files, err := filepath.Glob(filepath.Join(dataDir, "mail", "*.eml"))
+	require.NoError(t, err)
+	for _, file := range files {
+		mail, err := os.ReadFile(file)
+		require.NoError(t, err)
+		if strings.Contains(string(mail), text) {
+			return string(mail)
+		}
+	}
+	require.FailNow(t, "no mail has the text", "%q in %q", text, files)
+	return ""
+}
+
+// startRoundRobin starts a load balancer that sends each request to the next node, and returns its URL.
+func startRoundRobin(t *testing.T, nodes []*nodetest.Node) string {
+	t.Helper()
+	var requests atomic.Int64
+	balancer := httptest.NewServer(&httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
+		next := nodes[int(requests.Add(1))%len(nodes)]
+		r.SetURL(&url.URL{Scheme: "http", Host: strings.TrimPrefix(next.URL, "http://")})
+		r.Out.Host = r.In.Host // the gateway compares the host with the page's origin
+	}})
+	t.Cleanup(balancer.Close)
+	return balancer.URL
+}

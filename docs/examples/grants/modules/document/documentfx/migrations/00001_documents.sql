@@ -1,0 +1,11 @@
+-- +holon portable
+-- +goose Up
+CREATE TABLE documents (
+  id             text PRIMARY KEY, -- also the file's key in the bucket
+  application_id bigint NOT NULL,
+  name           text NOT NULL,
+  content_type   text NOT NULL,
+  bytes          bigint NOT NULL CHECK (bytes >= 0),
+  created_at     timestamptz NOT NULL DEFAULT now(),
+  UNIQUE (application_id, name)
+);

@@ -1,0 +1,173 @@
+// Connects the page's forms to the API. The address's fragment is the ID of the open application, or "new".
+import { api, refresh, SignedOut, watch } from './session.js'
+import * as view from './view.js'
+
+const { byID, form } = view
+const pageSize = 20
+
+/** @type {view.User} */
+let me
+let pagesShown = 1
+/** The key makes a second click on "Save" create no second draft. */
+let draftKey = ''
+let lastLoad = Promise.resolve()
+
+const openID = () => Number(location.hash.slice(1))
+/** @param {string} id */
+const fieldsOf = id => /** @type {Record<string, string>} */ (Object.fromEntries(new FormData(form(id))))
+/** @param {string} euros */
+const toCents = euros => Math.round(Number(euros) * 100)
+
+/** @param {Error} error */
+function showError(error) {
+  if (error instanceof SignedOut) return showSignIn()
+  byID('error').textContent = error.message
+  byID('error').hidden = false
+}
+
+function showSignIn() {
+  if (me) location.reload() // forgets the last user's data
+  else byID('sign-in').hidden = false
+}
+
+/**
+ * Runs an action of the user, and shows its error.
+ * @param {() => Promise<unknown>} action
+ */
+function attempt(action) {
+  byID('error').hidden = true
+  action().catch(showError)
+}
+
+/**
+ * @param {string} id
+ * @param {string} type
+ * @param {(event: Event) => Promise<unknown>} action
+ */
+function on(id, type, action) {
+  byID(id).addEventListener(type, event => {
+    event.preventDefault()
+    attempt(() => action(event))
+  })
+}
+
+/** Loads all that the page shows. Loads run one after another, so that an old response never replaces a newer one. */
+function load() {
+  lastLoad = lastLoad.then(loadList).then(loadDetail).catch(showError)
+  return lastLoad
+}
+
+async function loadList() {
+  const filters = Object.entries(fieldsOf('filter')).filter(([, value]) => value)
+  const query = new URLSearchParams([...filters, ['limit', String(pageSize)]])
+  const applications = []
+  for (let i = 0; i < pagesShown; i++) {
+    const page = await api('GET', `/applications?${query}`)
+    applications.push(...page.items)
+    byID('more').hidden = !page.next_cursor
+    if (!page.next_cursor) break
+    query.set('cursor', page.next_cursor)
+  }
+  view.showApplications(applications)
+  view.showFunds((await api('GET', '/funds')).items, me)
+}
+
+async function loadDetail() {
+  const id = openID()
+  const isShown = byID('detail').dataset.shows === location.hash
+  byID('detail').hidden = !isShown
+  if (!location.hash) return
+  /** @type {view.Application | null} */
+  const a = id ? await api('GET', `/applications/${id}`) : null
+  if (!isShown) resetForms(a) // a live update must not overwrite what the user is typing
+  view.showApplication(a, me)
+  byID('detail').dataset.shows = `#${id || 'new'}`
+  byID('detail').hidden = false
+  if (!a) return
+  view.showDocuments((await api('GET', `/applications/${id}/documents`)).items, a.status === 'draft' ? removeDocument : null)
+  if (view.mayJudge(a, me)) view.showReviews((await api('GET', `/applications/${id}/reviews`)).items)
+}
+
+/** @param {view.Application | null} a */
+function resetForms(a) {
+  for (const id of ['proposal', 'review', 'decision']) form(id).reset()
+  draftKey = crypto.randomUUID()
+  if (a) view.fillProposal(a)
+}
+
+/** @param {view.Attachment} d */
+function removeDocument(d) {
+  attempt(() => api('DELETE', `/documents/${d.id}`).then(load))
+}
+
+/** Shows the desk if the browser has a session, as it does after a reload. */
+async function start() {
+  if (!(await refresh())) return showSignIn()
+  me = await api('GET', '/users/me')
+  byID('me').textContent = [me.name, ...(me.roles ?? [])].join(' · ')
+  view.showFundChoices((await api('GET', '/funds')).items)
+  byID('sign-in').hidden = true
+  byID('account').hidden = false
+  byID('desk').hidden = false
+  addEventListener('hashchange', load)
+  watch(load, state => {
+    byID('live').textContent = state
+    if (state === 'signed out') showSignIn()
+  })
+}
+
+on('sign-in', 'submit', async event => {
+  const { name, email, password } = fieldsOf('sign-in')
+  if (/** @type {SubmitEvent} */ (event).submitter === byID('sign-up')) await api('POST', '/users', { name, email, password })
+  await api('POST', '/sessions', { email, password })
+  await start()
+})
+on('sign-out', 'click', () => api('DELETE', '/sessions/current').then(showSignIn))
+
+on('filter', 'submit', load)
+on('filter', 'input', () => {
+  pagesShown = 1
+  return load()
+})
+on('more', 'click', () => {
+  pagesShown++
+  return load()
+})
+on('new', 'click', async () => location.assign('#new'))
+
+async function saveDraft() {
+  const { title, summary, fund_id, euros } = fieldsOf('proposal')
+  const proposal = { title, summary, fund_id: Number(fund_id), cents: toCents(euros) }
+  if (openID()) return api('PUT', `/applications/${openID()}`, proposal)
+  const draft = await api('POST', '/applications', proposal, { 'Idempotency-Key': draftKey })
+  location.assign(`#${draft.id}`)
+}
+
+// These actions need not load anything, because their changes come back as live updates.
+on('proposal', 'submit', saveDraft)
+on('submit', 'click', async () => {
+  if (!form('proposal').reportValidity()) return
+  await saveDraft()
+  await api('POST', `/applications/${openID()}/submission`)
+})
+on('review', 'submit', () => {
+  const { score, comment } = fieldsOf('review')
+  return api('POST', `/applications/${openID()}/reviews`, { score: Number(score), comment })
+})
+on('decision', 'submit', () => api('POST', `/applications/${openID()}/decision`, { granted_cents: toCents(fieldsOf('decision').euros) }))
+
+on('file', 'change', async () => {
+  const input = /** @type {HTMLInputElement} */ (byID('file'))
+  const file = input.files?.[0]
+  if (!file) return
+  byID('uploading').hidden = false
+  try {
+    await api('POST', `/files/?${new URLSearchParams({ application: String(openID()), name: file.name })}`, file)
+  } finally {
+    byID('uploading').hidden = true
+    input.value = ''
+  }
+  await load()
+})
+
+attempt(start)

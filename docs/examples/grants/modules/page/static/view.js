@@ -1,0 +1,124 @@
+// Draws the page. Users' text enters it only as text nodes, never as HTML.
+
+/**
+ * @typedef {{id: string, name: string, roles?: string[]}} User
+ * @typedef {{id: number, name: string, cents: number, available_cents: number}} Fund
+ * @typedef {{id: string, name: string, content_type: string, bytes: number, url: string}} Attachment
+ * @typedef {{reviewer: string, score: number, comment: string}} Review
+ * @typedef {{id: number, title: string, summary: string, fund_id: number, cents: number, owner: string, applicant: string,
+ *   status: string, granted_cents: number | null, submitted_at: string | null}} Application
+ */
+
+/** @param {string} id */
+export const byID = id => /** @type {HTMLElement} */ (document.getElementById(id))
+
+/** @param {string} id */
+export const form = id => /** @type {HTMLFormElement} */ (byID(id))
+
+/** @param {number} cents */
+const euros = cents => (cents / 100).toLocaleString('en', { style: 'currency', currency: 'EUR' })
+
+/**
+ * @param {string} tag
+ * @param {object} properties
+ * @param {(Node | string)[]} children
+ */
+function element(tag, properties, ...children) {
+  const created = Object.assign(document.createElement(tag), properties)
+  created.append(...children)
+  return created
+}
+
+/**
+ * Returns a list item with two lines of text, and further content beside them.
+ * @param {Node | string} heading
+ * @param {string} note
+ * @param {(Node | string)[]} beside
+ */
+const item = (heading, note, ...beside) => element('li', {}, element('div', {}, heading, element('small', {}, note)), ...beside)
+
+/** @param {Application[]} applications */
+export function showApplications(applications) {
+  byID('applications').replaceChildren(...applications.map(a =>
+    item(element('a', { href: `#${a.id}` }, a.title), `${a.applicant} · ${euros(a.cents)}`,
+      element('span', { className: `status ${a.status}` }, a.status))))
+}
+
+/** @param {Fund[]} funds */
+export function showFundChoices(funds) {
+  const options = () => funds.map(f => new Option(f.name, String(f.id)))
+  byID('filter-fund').replaceChildren(new Option('Any fund', ''), ...options())
+  byID('proposal-fund').replaceChildren(...options())
+}
+
+/**
+ * @param {Fund[]} funds
+ * @param {User} me
+ */
+export function showFunds(funds, me) {
+  byID('funds').replaceChildren(...funds.map(f =>
+    item(f.name, `${euros(f.available_cents)} of ${euros(f.cents)} available`,
+      me.roles?.includes('officer') ? element('a', { href: `/funds/${f.id}/payouts.csv`, download: 'payouts.csv' }, 'Payouts') : '')))
+}
+
+/**
+ * Shows an application with the actions that the user may take, or an empty form for a new one.
+ * @param {Application | null} a
+ * @param {User} me
+ */
+export function showApplication(a, me) {
+  const isDraft = !a || a.status === 'draft'
+  byID('title').textContent = a?.title ?? 'New application'
+  byID('status').textContent = a?.status ?? ''
+  byID('status').className = `status ${a?.status}`
+  byID('facts').textContent = a ? facts(a) : ''
+  byID('summary').textContent = isDraft ? '' : a.summary
+  byID('proposal').hidden = !isDraft
+  byID('saved').hidden = !a
+  byID('draft-actions').hidden = !isDraft
+  byID('judging').hidden = !a || !mayJudge(a, me)
+  byID('review').hidden = a?.status !== 'submitted' || !me.roles?.includes('reviewer')
+  byID('decision').hidden = a?.status !== 'reviewed' || !me.roles?.includes('officer')
+}
+
+/**
+ * @param {Application} a
+ * @param {User} me
+ */
+export const mayJudge = (a, me) => a.owner !== me.id
+
+/** @param {Application} a */
+function facts(a) {
+  const submitted = a.submitted_at && `submitted ${new Date(a.submitted_at).toLocaleDateString('en', { dateStyle: 'medium' })}`
+  const granted = a.granted_cents && `${euros(a.granted_cents)} granted`
+  return [`${a.applicant} asks for ${euros(a.cents)}`, submitted, granted].filter(Boolean).join(' · ')
+}
+
+/** @param {Application} a */
+export function fillProposal(a) {
+  const values = { title: a.title, summary: a.summary, fund_id: a.fund_id, euros: a.cents / 100 }
+  for (const [name, value] of Object.entries(values)) {
+    const field = /** @type {HTMLInputElement} */ (form('proposal').elements.namedItem(name))
+    field.value = String(value)
+  }
+}
+
+/**
+ * @param {Attachment[]} documents
+ * @param {((d: Attachment) => void) | null} remove null if the documents can no longer change
+ */
+export function showDocuments(documents, remove) {
+  const list = byID('documents')
+  const shown = JSON.stringify([documents, Boolean(remove)])
+  if (list.dataset.shown === shown) return // drawing again would stop a video
+  list.dataset.shown = shown
+  list.replaceChildren(...documents.map(d =>
+    item(element('a', { href: d.url }, d.name), `${(d.bytes / 1e6).toFixed(1)} MB`,
+      remove ? element('button', { className: 'quiet', onclick: () => remove(d) }, 'Remove') : '',
+      d.content_type.startsWith('video/') ? element('video', { src: d.url, controls: true, preload: 'metadata' }) : '')))
+}
+
+/** @param {Review[]} reviews */
+export function showReviews(reviews) {
+  byID('reviews').replaceChildren(...reviews.map(r => item(r.comment, r.reviewer, `${r.score} of 5`)))
+}
