@@ -7,9 +7,11 @@ import (
 	"log/slog"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+	"unicode/utf8"
 
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
@@ -164,16 +166,18 @@ func FuzzBindReadsParamsLikeHuma(f *testing.F) {
 		bound := e.do(t, "GET", "/bound?"+query, nil, "X-Agent", agent)
 		huma := e.do(t, "GET", "/huma?"+query, nil, "X-Agent", agent)
 		require.Less(t, bound.Code, http.StatusInternalServerError, "%s", bound.Body)
-		// Bind skips all empty items of a list, and refuses text that is not UTF-8.
-		hasEmptyItem := strings.Contains(","+strings.Join(values["id"], "-")+",", ",,") && len(values["id"]) > 0 && query != "id=&id=2"
-		if hasEmptyItem || strings.Contains(query, "%") || (values.Has("tag") && strings.Contains(","+strings.Join(values["tag"], ",")+",", ",,")) {
-			return
+		if hasEmptyItem(values["id"]) || hasEmptyItem(values["tag"]) || !utf8.ValidString(strings.Join(values["name"], "")) {
+			return // only Bind skips every empty item, and refuses text that is not UTF-8
 		}
 		require.Equal(t, huma.Code, bound.Code, "%s%s", huma.Body, bound.Body)
 		if bound.Code == http.StatusOK {
 			require.Equal(t, huma.Body.String(), bound.Body.String())
 		}
 	})
+}
+
+func hasEmptyItem(list []string) bool {
+	return len(list) > 0 && slices.Contains(strings.Split(strings.Join(list, ","), ","), "")
 }
 
 func TestBindTakesAnyRequest(t *testing.T) {
@@ -203,7 +207,7 @@ func TestBindTakesAnyRequest(t *testing.T) {
 	})
 	owner := uuid.NewString()
 	require.JSONEq(t, `{"done":false,"limit":0,"rows":[1,2],"owners":["`+owner+`"],"level":"WARN","rank":2,"tenant":"a"}`,
-		e.replyTo(t, "GET", "/rows?done=false&limit=0&row=1,2&level=warn&rank=2&owner="+owner, "", "X-Tenant", "a"))
+		e.replyTo(t, "GET", "/rows?done=false&limit=0&row=1&row=&row=2&level=warn&rank=2&owner="+owner, "", "X-Tenant", "a"))
 	require.JSONEq(t, `{"done":null,"limit":20,"rows":[],"owners":[],"level":"INFO","rank":0,"tenant":"a"}`, e.replyTo(t, "GET", "/rows", "", "X-Tenant", "a"))
 	require.Equal(t, "header.X-Tenant: required header parameter is missing", e.faultOf(t, "GET", "/rows", ""))
 	require.Contains(t, e.faultOf(t, "GET", "/rows?rank=3", "", "X-Tenant", "a"), "query.rank")

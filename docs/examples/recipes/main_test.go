@@ -120,6 +120,10 @@ func TestRecipes(t *testing.T) {
 		}
 	}
 
+	download := do(http.MethodGet, "/notes/2/text", "", nil)
+	require.Equal(t, "text/plain; charset=utf-8", download.Header.Get("Content-Type"))
+	require.Equal(t, "milk", string(download.Body))
+
 	// AfterCommit has woken the worker, which sets the metric.
 	require.Eventually(t, func() bool {
 		families, _ := n.Metrics.Gather()

@@ -100,8 +100,7 @@ func (p *paramField) read(r *http.Request, query url.Values, schemas huma.Regist
 
 // texts returns the parameter's text, or that of each item of a list. An empty text counts as absent.
 func (p *paramField) texts(r *http.Request, query url.Values) ([]string, error) {
-	values := p.requestValues(r, query)[p.name]
-	values = p.normalize(values, p.lacksEqualsSign(r, query))
+	values := p.normalize(p.requestValues(r, query)[p.name], p.lacksEqualsSign(r, query))
 	switch {
 	case p.isList && !p.exploded:
 		values = strings.Split(strings.Join(values, ","), ",")
@@ -111,7 +110,10 @@ func (p *paramField) texts(r *http.Request, query url.Values) ([]string, error) 
 	if slices.ContainsFunc(values, func(text string) bool { return !utf8.ValidString(text) }) {
 		return nil, errors.New("expected text in UTF-8")
 	}
-	return slices.DeleteFunc(slices.Clone(values), func(text string) bool { return text == "" }), nil
+	if slices.Contains(values, "") {
+		values = slices.DeleteFunc(slices.Clone(values), func(text string) bool { return text == "" })
+	}
+	return values, nil
 }
 
 func (p *paramField) parseList(texts []string, list reflect.Value) ([]any, error) {

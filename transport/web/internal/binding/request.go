@@ -3,8 +3,8 @@ package binding
 import (
 	"encoding/json"
 	"fmt"
-	"maps"
 	"net/http"
+	"net/url"
 	"reflect"
 	"slices"
 
@@ -163,11 +163,8 @@ func (b *Request) Fill(request reflect.Value, r *http.Request, body []byte, isLe
 		invalid = invalid.WithField(location, message)
 	}
 	query := r.URL.Query()
-	for _, name := range slices.Sorted(maps.Keys(query)) {
-		if !isLenient && !slices.ContainsFunc(b.params, func(p requestParam) bool { return p.in == "query" && p.name == name }) {
-			refuse("query."+name, "unknown query parameter")
-			break // a query can have thousands
-		}
+	if unknown := b.unknownParams(query); len(unknown) > 0 && !isLenient {
+		refuse("query."+slices.Min(unknown), "unknown query parameter") // only one, because a query can have thousands
 	}
 	var sent map[string]json.RawMessage
 	if len(body) > 0 && len(b.params) > 0 {
@@ -185,6 +182,16 @@ func (b *Request) Fill(request reflect.Value, r *http.Request, body []byte, isLe
 		return invalid
 	}
 	return nil
+}
+
+// unknownParams returns the names in a query that no field gets.
+func (b *Request) unknownParams(query url.Values) (unknown []string) {
+	for name := range query {
+		if !slices.ContainsFunc(b.params, func(p requestParam) bool { return p.in == "query" && p.name == name }) {
+			unknown = append(unknown, name)
+		}
+	}
+	return unknown
 }
 
 // set gives a field the value of its parameter, which is invalid if the parameter is absent. sent holds the members of the body. If the

@@ -22,5 +22,5 @@ func (s *service) List(ctx context.Context, r note.ListRequest) (contract.Page[n
 }
 
 func addListRoute(a *web.API, notes note.Finder) {
-	web.Add(a, web.Route{Method: http.MethodGet, Path: "/notes", ID: "list-notes", Summary: "List notes"}, web.FromParams(notes.List))
+	web.Bind(a, web.Route{Method: http.MethodGet, Path: "/notes", ID: "list-notes", Summary: "List notes"}, notes.List)
 }
