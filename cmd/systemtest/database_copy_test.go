@@ -50,6 +50,7 @@ func TestDatabaseCopy(t *testing.T) {
 	out := try(exit.OK, dir, url)
 	require.Regexp(t, `order +orders +\d+ +[0-9a-f]{16}\n`, out)
 	require.Contains(t, out, "next: holon run --data-dir "+dir+" --database "+url)
+	require.Contains(t, out, "lower(a) LIKE lower(b)")
 	alone := launch(t, dir)
 	require.Equal(t, exit.Corrupt, alone.Wait())
 	alone.AwaitOutput("has been on the database server at", "→ holon run --database postgres://")

@@ -70,6 +70,7 @@ func Start(t *testing.T, mode Mode, modulesToRun []modules.Module, options ...Op
 		c.database = databaseForDir(t, c.dir, c.noSuperuser)
 	}
 	n := &Node{t: t, placed: modulesToRun, Dir: c.dir, Database: c.database, feeds: c.addFakeBrokers(modulesToRun), mailbox: &c.mailbox}
+	t.Cleanup(n.reportLikeWarnings)
 	t.Cleanup(n.Stop)
 	if mode.separateNodes {
 		n.addNetworkedNodes(c)

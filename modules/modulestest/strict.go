@@ -15,6 +15,8 @@ var (
 	strictRelease   = parseStrictLine(readGoMod())
 	isProgramStrict = strictRelease != nil
 	checksReplies   = isProgramStrict && strictRelease.GreaterThanEqual(semver.MustParse("0.6"))
+	// refusesUnportableLike has come with the same release as checksReplies.
+	refusesUnportableLike = checksReplies
 )
 
 var strictLine = regexp.MustCompile(`(?m)^\s*// ?holon:strict\b[ \t]*v?([0-9]{1,4}\.[0-9]{1,4})?`)

@@ -2,6 +2,7 @@ package modulestest
 
 import (
 	"context"
+	"database/sql"
 	"net/http"
 	"os"
 	"os/exec"
@@ -9,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"go.uber.org/fx"
 
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
@@ -52,11 +54,9 @@ func TestStrictProgramCannotCallForAStoredUser(t *testing.T) {
 	}
 }
 
-// TestReplyOffItsSchemaFailsOnlyNewPrograms runs itself again in a folder with another go.mod, as the test of a program.
 func TestReplyOffItsSchemaFailsOnlyNewPrograms(t *testing.T) {
 	t.Parallel()
-	const isProgramTest = "HOLON_TEST_AS_PROGRAM"
-	if os.Getenv(isProgramTest) != "" {
+	requireFailsOnlyNewPrograms(t, "the reply of GET /ticket does not fit its schema", func() {
 		type ticket struct {
 			State string `json:"state" enum:"open,closed"`
 		}
@@ -66,6 +66,28 @@ func TestReplyOffItsSchemaFailsOnlyNewPrograms(t *testing.T) {
 		}))
 		n := Start(t, Strict, []modules.Module{gatewayfx.Module(), tickets})
 		n.Do(t, Request{Method: http.MethodGet, Path: "/ticket"}).OK(t, http.StatusOK, "state")
+	})
+}
+
+func TestLikeThatIgnoresCaseFailsOnlyNewPrograms(t *testing.T) {
+	t.Parallel()
+	if envSelectsPostgres(t) {
+		t.Skip("the check of LIKE runs on SQLite")
+	}
+	requireFailsOnlyNewPrograms(t, "module ticket has a LIKE that would have another result on PostgreSQL: SELECT $1 LIKE ?", func() {
+		var db *sql.DB
+		Start(t, InProcess, []modules.Module{modules.New(contract.Contract{Module: "ticket"}, modules.Database(nil), fx.Populate(&db))})
+		var matches bool
+		require.NoError(t, db.QueryRow(`SELECT $1 LIKE '%printer%'`, "Printer").Scan(&matches))
+		require.True(t, matches)
+	})
+}
+
+// requireFailsOnlyNewPrograms runs the test again in folders with another go.mod, as the test of a program. There it calls programTest.
+func requireFailsOnlyNewPrograms(t *testing.T, failure string, programTest func()) {
+	const isProgramTest = "HOLON_TEST_AS_PROGRAM"
+	if os.Getenv(isProgramTest) != "" {
+		programTest()
 		return
 	}
 	self, err := os.Executable()
@@ -78,7 +100,7 @@ func TestReplyOffItsSchemaFailsOnlyNewPrograms(t *testing.T) {
 		out, err := run.CombinedOutput()
 		if fails {
 			require.Error(t, err, line)
-			require.Contains(t, string(out), "the reply of GET /ticket does not fit its schema")
+			require.Contains(t, string(out), failure)
 		} else {
 			require.NoError(t, err, "%s: %s", line, out)
 		}

@@ -31,6 +31,15 @@ func (d *DB) Check(ctx context.Context) error {
 	return d.whileOpen(func() error { return d.engine.checkWritable(ctx) })
 }
 
+// LikeWarnings describes each statement whose LIKE would have had another result on PostgreSQL; see Params.Testing. Only holon itself
+// calls it.
+func (d *DB) LikeWarnings() []string {
+	if e, ok := d.engine.(*sqliteEngine); ok && e.likes != nil {
+		return e.likes.Warnings()
+	}
+	return nil
+}
+
 // Stats describes the state of a database, as far as it is known without a query.
 type Stats struct {
 	// File and Journal are the sizes in bytes of the SQLite file and of its journal, or 0 if they do not exist.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"holon/modules/internal/writeflag"
+	"holon/modules/storage/internal/likecheck"
 	"holon/modules/storage/internal/portable"
 	"holon/modules/storage/internal/sqldriver"
 	"holon/modules/storage/internal/sqlitefile"
@@ -49,6 +50,8 @@ type sqliteEngine struct {
 	node                     string
 	runTwice                 bool
 	writerCache, readerCache sqlitefile.CacheSize
+	// likes is nil, except under --strict and in tests.
+	likes *likecheck.Checker
 
 	file            *sqliteFile
 	queue           writeQueue
@@ -83,6 +86,9 @@ func newSQLiteEngine(d *DB, p Params) *sqliteEngine {
 		space:           freeSpaceWatcher{log: p.Log, diskFull: &d.diskFull},
 		followers:       followerSet{tail: wal.NewTail()},
 		internalQueries: Bind(d, func(_ context.Context, db DBTX) (DBTX, error) { return db, nil }),
+	}
+	if p.Twice || p.Testing {
+		e.likes = likecheck.New(p.Log)
 	}
 	e.limitCache(defaultCacheSize)
 	return e
@@ -199,6 +205,9 @@ func (e *sqliteEngine) newWriter(ctx context.Context) (*sqliteWriter, error) {
 // convert column values to the Go types that PostgreSQL would return. If the node keeps its requests, they also trace statements.
 func (e *sqliteEngine) openModulePool(dsn string, size int) (*sql.DB, error) {
 	var wrappers []func(driver.Connector) driver.Connector
+	if e.likes != nil { // first, because it needs the driver's own connections
+		wrappers = append(wrappers, e.likes.WrapConnector)
+	}
 	if tracedetail.AnyEnabled() {
 		wrappers = append(wrappers, sqltrace.WrapSQLite)
 	}

@@ -224,7 +224,9 @@ func (cp *dbCopyCommand) printCheckResults(c *cobra.Command, checked []move.Resu
 	if err := t.Print(c.OutOrStdout()); err != nil {
 		return err
 	}
-	fmt.Fprintln(c.OutOrStdout(), "\nall columns can be copied; nothing was changed\nnext: stop the nodes, and repeat the command without --check")
+	fmt.Fprintln(c.OutOrStdout(), "\nall columns can be copied; nothing was changed")
+	cp.printLikeNote(c.OutOrStdout())
+	fmt.Fprintln(c.OutOrStdout(), "next: stop the nodes, and repeat the command without --check")
 	return nil
 }
 
@@ -283,8 +285,16 @@ func (cp *dbCopyCommand) printNextSteps(w io.Writer, done []move.Result, s *sett
 	if len(onServer) > 0 && len(onServer) < len(all) {
 		next += " --database-modules " + strings.Join(onServer, ",")
 	}
+	cp.printLikeNote(w)
 	fmt.Fprintln(w, "next:", next)
 	return nil
+}
+
+// printLikeNote names the one common difference between the engines that causes no error. A copy cannot see the program's queries.
+func (cp *dbCopyCommand) printLikeNote(w io.Writer) {
+	if cp.copiesToPostgres() {
+		fmt.Fprintln(w, "note: LIKE ignores case on SQLite, but not on PostgreSQL; in a search, write lower(a) LIKE lower(b)")
+	}
 }
 
 // skipMovedModules filters out the modules that `holon move` has moved to another node, and prints a line for each. It fails if --only

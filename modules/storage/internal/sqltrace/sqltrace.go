@@ -28,7 +28,7 @@ func Start(ctx context.Context, text string) Statement {
 		return Statement{}
 	}
 	isOwn := strings.HasSuffix(text, OwnStatementSuffix)
-	text = withoutLiterals(text)
+	text = WithoutLiterals(text)
 	if keyword, _, _ := strings.Cut(text, " "); sqlscan.IsOneOf(keyword, "BEGIN", "COMMIT", "SAVEPOINT", "RELEASE", "ROLLBACK") {
 		return Statement{}
 	}
@@ -44,8 +44,8 @@ func (s Statement) End(err error) {
 	}
 }
 
-// withoutLiterals returns a statement on one line, without its comments, and with a question mark for each string and number.
-func withoutLiterals(text string) string {
+// WithoutLiterals returns a statement on one line, without its comments, and with a question mark for each string and number.
+func WithoutLiterals(text string) string {
 	var out strings.Builder
 	end := 0
 	for at, token := range sqlscan.Tokens(text) {

@@ -9,5 +9,5 @@ import (
 func TestWithoutLiterals(t *testing.T) {
 	t.Parallel()
 	require.Equal(t, `UPDATE "t1" SET a = ?, b = ?, c = ?, d = ?.? WHERE e = $1 AND f = ?2`,
-		withoutLiterals("-- name: Save\nUPDATE \"t1\"\n\tSET a = 'it''s', b = E'\\'', c = $x$ y $x$, /* 'z' */ d = 4.5 WHERE e = $1 AND f = ?2"))
+		WithoutLiterals("-- name: Save\nUPDATE \"t1\"\n\tSET a = 'it''s', b = E'\\'', c = $x$ y $x$, /* 'z' */ d = 4.5 WHERE e = $1 AND f = ?2"))
 }
