@@ -118,8 +118,8 @@ type migrationHistory struct {
 
 // newGooseProvider returns a migration runner of the library goose. goose's check of the migration order is turned off.
 // migrationHistory.pendingMigrations checks the order instead, so that the error can name the file.
-func newGooseProvider(db *sql.DB, migrations fs.FS, versions database.Store) (*goose.Provider, error) {
-	p, err := goose.NewProvider(goose.DialectCustom, db, migrations, goose.WithStore(versions), goose.WithDisableGlobalRegistry(true))
+func newGooseProvider(db *sql.DB, migrations fs.FS, versions database.Store, options ...goose.ProviderOption) (*goose.Provider, error) {
+	p, err := goose.NewProvider(goose.DialectCustom, db, migrations, append(options, goose.WithStore(versions), goose.WithDisableGlobalRegistry(true))...)
 	return p, withMigrationAdvice(err)
 }
 
@@ -159,9 +159,6 @@ func (h migrationHistory) runPendingMigrations(ctx context.Context, db *sql.DB, 
 		if err == nil {
 			err = run(m, string(text))
 		}
-		if partial, ok := errors.AsType[*goose.PartialError](err); ok {
-			err = partial.Err // PartialError adds only the migration's number
-		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", m.Path, withMigrationAdvice(err))
 		}
@@ -173,11 +170,7 @@ func (h migrationHistory) runPendingMigrations(ctx context.Context, db *sql.DB, 
 // runAndResetSession runs a PostgreSQL migration on the single connection of pool, and then resets any session state that the migration has
 // left.
 func (h migrationHistory) runAndResetSession(ctx context.Context, pool *sql.DB, m *goose.Source) error {
-	provider, err := newGooseProvider(pool, h.migrations, h.versions)
-	if err == nil {
-		_, err = provider.ApplyVersion(ctx, m.Version, true)
-	}
-	if err != nil {
+	if err := applyMigration(ctx, pool, h.migrations, h.versions, m); err != nil {
 		return err
 	}
 	return withSession(ctx, pool, func(session *pgdriver.Session) error { return session.Reset(ctx) })

@@ -151,12 +151,9 @@ func (m *sqliteMigrator) runMigration(ctx context.Context, h migrationHistory, s
 			versions = foreignKeyCheckingVersionTable{versions, guard, files, pending, &up}
 		}
 	}
-	provider, err := newGooseProvider(m.pool, files, versions)
+	_, err = m.pool.ExecContext(ctx, "PRAGMA foreign_keys = "+strconv.FormatBool(enforceForeignKeys))
 	if err == nil {
-		_, err = m.pool.ExecContext(ctx, "PRAGMA foreign_keys = "+strconv.FormatBool(enforceForeignKeys))
-	}
-	if err == nil {
-		_, err = provider.ApplyVersion(ctx, source.Version, true)
+		err = applyMigration(ctx, m.pool, files, versions, source)
 	}
 	if err != nil || connectionStatePattern.MatchString(up) { // a failed commit leaves its transaction open
 		err = cmp.Or(err, m.reconnect(ctx))

@@ -89,12 +89,15 @@ type textEdit struct {
 	text       string
 }
 
+// applyEdits keeps the line breaks of the replaced text, so that errors name the lines of the author's file.
 func applyEdits(sql string, edits []textEdit) string {
 	slices.SortStableFunc(edits, func(a, b textEdit) int { return cmp.Compare(a.start, b.start) })
 	var out strings.Builder
 	copied := 0
 	for _, e := range edits {
 		out.WriteString(sql[copied:max(copied, e.start)] + e.text)
+		removed := sql[max(copied, e.start):max(copied, e.end)]
+		out.WriteString(strings.Repeat("\n", max(strings.Count(removed, "\n")-strings.Count(e.text, "\n"), 0)))
 		copied = max(copied, e.end)
 	}
 	return out.String() + sql[copied:]
