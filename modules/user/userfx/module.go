@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"holon/modules"
+	"holon/modules/internal/roles"
 	"holon/modules/order"
 	"holon/modules/storage"
 	"holon/modules/user"
@@ -38,6 +39,7 @@ func With(o Options) modules.Module {
 		},
 		modules.About("accounts, sign-in, API keys and the keys of access tokens"),
 		modules.Settings(defaultSettings),
+		roles.Declare(append([]string{contract.RoleAdmin}, o.Roles...)),
 		modules.Serve(api.NewClient, api.Methods[contractImplementation]),
 		modules.SharedCommits(),
 		modules.Public(user.WasCreated, user.WasUpdated, user.WasDeleted),

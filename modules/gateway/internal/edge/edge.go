@@ -42,6 +42,8 @@ type Params struct {
 	Node         modules.Node
 	// Modules lists all modules of the program, including those that run on other nodes.
 	Modules []modules.Module
+	// Roles is nil if a user may have any role.
+	Roles *KnownRoles
 	// MaxUpload is the default limit on request bodies for modules that are an http.Handler. A module overrides it with MaxBody.
 	MaxUpload      configs.Bytes
 	TrustedProxies proxy.TrustedProxies
@@ -103,6 +105,7 @@ func New(p Params) (*web.API, *Routes, error) {
 	public.SetProxyRouter(router)
 	r := &Routes{
 		api: public, probe: probe, router: router, guard: g, issuers: p.Issuers, certificates: p.Certificates, ports: p.Node.Ports,
+		roles: p.Roles, log: a.Log,
 		registryWatcher:      &registryWatcher{service: p.Registry, router: router, log: a.Log},
 		remoteHandlerWatcher: &remoteHandlerWatcher{mesh: p.Mesh, router: router},
 		majorVersions:        make(map[string]int), handlerRoutes: handlerRoutes(p.Modules, a.Limits.RequestTimeout, p.MaxUpload), handlerOptions: options,

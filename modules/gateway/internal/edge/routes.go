@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"holon/modules/gateway/internal/acme"
+	"log/slog"
 	"net/http"
 	"net/url"
 	"slices"
@@ -26,6 +27,9 @@ type Routes struct {
 	api    *web.API
 	router *proxy.Router
 	guard  *guard.Guard
+	log    *slog.Logger
+	// roles is Params.Roles.
+	roles *KnownRoles
 	// issuers holds the public keys of external token issuers. It is used here only for status reports.
 	issuers      *auth.Issuers
 	certificates *acme.Manager
@@ -78,6 +82,7 @@ func (r *Routes) Reload(to Routing) (Diff, error) {
 	if err := errors.Join(r.validateRateLimitSelectors(to.Limits, table), checkPorts(context.Background(), r.ports, table)); err != nil {
 		return Diff{}, err
 	}
+	r.roles.warnAboutUnknownRoles(r.log, r.api.Routes(), table)
 	r.guard.SetRateLimitRules(to.Limits)
 	r.api.SetCORS(to.CORS.Web())
 	defer r.registryWatcher.startIfNeeded()

@@ -1,0 +1,27 @@
+package gatewayfx
+
+import (
+	"holon/modules"
+	"holon/modules/gateway/internal/edge"
+	"holon/modules/internal/roles"
+)
+
+// knownRoles returns the roles that the user module and the external issuers can give to a user. It returns nil if the program's own code
+// chooses roles, because any role is then possible.
+func (o Options) knownRoles(all []modules.Module, settings *Settings) *edge.KnownRoles {
+	if o.Authenticator != nil || o.Identify != nil {
+		return nil
+	}
+	known := new(edge.KnownRoles)
+	for _, m := range all {
+		declared, ok := roles.DeclaredIn(m.Offer)
+		if !ok && m.Name == "user" { // the program has replaced holon's user module
+			return nil
+		}
+		known.Names = append(known.Names, declared...)
+	}
+	for _, issuer := range settings.Issuers {
+		known.Names = append(known.Names, issuer.Roles...)
+	}
+	return known
+}

@@ -1,0 +1,64 @@
+package gatewayfx_test
+
+import (
+	"bytes"
+	"context"
+	"log/slog"
+	"net/http"
+	"regexp"
+	"testing"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/fx"
+
+	"holon/modules"
+	"holon/modules/gateway/gatewayfx"
+	"holon/modules/gateway/internal/auth"
+	"holon/modules/gateway/internal/routes"
+	"holon/modules/modulestest"
+	"holon/modules/user/userfx"
+	"holon/transport/contract"
+	"holon/transport/events"
+	"holon/transport/web"
+)
+
+// The node runs only the gateway, so the roles cannot come from a running user module.
+func TestStartWarnsAboutRolesThatNobodyDeclares(t *testing.T) {
+	t.Parallel()
+	desk := modules.New(contract.Contract{Module: "desk", Major: 1}, modules.Routes(func(a *web.API) {
+		web.Add(a, web.Route{Method: http.MethodGet, Path: "/tickets", ID: "list-tickets", Roles: []string{"admin", "agent", "agnet"}},
+			func(context.Context, *struct{}) (*struct{}, error) { return nil, nil })
+	}))
+	users := userfx.With(userfx.Options{Roles: []string{"agent"}})
+	issuer := auth.Issuer{Name: "sso", Issuer: "https://sso.example", Audience: "desk", JWKS: "https://127.0.0.1:1/keys", Roles: []string{"agnet"}}
+	issuer.Defaults()
+	proxied := routes.Route{Name: "wiki", Path: "/wiki/{rest...}", Service: "wiki", Roles: []string{"agent", "editor"}}
+	proxied.Defaults()
+	const misspelled = `route="GET /tickets" role=agnet declared="[admin agent]"`
+	for name, c := range map[string]struct {
+		options gatewayfx.Options
+		users   modules.Module
+		issuers []auth.Issuer
+		routes  []routes.Route
+		want    []string
+	}{
+		"typed route":         {users: users, want: []string{misspelled}},
+		"proxied route":       {users: users, routes: []routes.Route{proxied}, want: []string{misspelled, `route=wiki role=editor declared="[admin agent]"`}},
+		"role of an issuer":   {users: users, issuers: []auth.Issuer{issuer}},
+		"another user module": {users: modulestest.Fake(users)},
+		"Identify":            {users: users, options: gatewayfx.Options{Identify: func(*http.Request) (p contract.Principal, _ error) { return p, nil }}},
+		"Authenticator":       {users: users, options: gatewayfx.Options{Authenticator: func(builtin web.Authenticator) web.Authenticator { return builtin }}},
+	} {
+		gateway := gatewayfx.With(c.options)
+		settings := gateway.Settings().(*gatewayfx.Settings)
+		settings.Issuers = c.issuers
+		settings.Routes = c.routes
+		var log bytes.Buffer
+		placement := modules.Placement{All: []modules.Module{gateway, c.users, desk}, Placed: []string{"gateway"},
+			Settings: map[string]any{"gateway": settings}, Delivery: events.DefaultSettings()}
+		require.NoError(t, placement.Wire(slog.New(slog.NewTextHandler(&log, nil)), fx.Invoke(func(*web.API) {}),
+			fx.Supply(modules.Node{Name: "test", Dir: t.TempDir()}, fx.Annotate(prometheus.NewRegistry(), fx.As(new(prometheus.Registerer))))), name)
+		require.Equal(t, c.want, regexp.MustCompile(`route=.* declared=".*?"`).FindAllString(log.String(), -1), name)
+	}
+}
