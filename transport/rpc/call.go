@@ -136,7 +136,7 @@ func (c *boundCall[Req, Resp]) invoke(ctx context.Context, req Req) (resp Resp, 
 		return resp, c.recordRefusal(ctx, status.From(err))
 	}
 	if inTx {
-		return resp, c.recordRefusal(ctx, inTransactionError(c.method))
+		return resp, c.recordRefusal(ctx, inTransactionError(c.method, caused))
 	}
 	if ctx = c.withPrincipal(ctx); c.d.likeCluster {
 		var refusal *status.Error
@@ -272,6 +272,7 @@ func (c *boundCall[Req, Resp]) finishCall(ctx context.Context, m *callMetrics, s
 		return resp, nil
 	}
 	m.countFailure(failure.Code)
+	failure = c.addGrantHint(ctx, c.slot.info, failure)
 	failedcall.Record(ctx, c.method, failure)
 	var none Resp
 	return none, failure
@@ -289,8 +290,9 @@ func (c *boundCall[Req, Resp]) recordRefusal(ctx context.Context, e *status.Erro
 
 // denyCaller logs and refuses a call from a caller that has no permission for the method.
 func (c *boundCall[Req, Resp]) denyCaller(ctx context.Context, _ Req) (resp Resp, err error) {
-	c.d.log.WarnContext(ctx, "call refused: the method's Callers do not name the caller", "method", c.method, "caller", string(c.caller))
-	return resp, c.recordRefusal(ctx, callerNotAllowedError(c.caller, c.method))
+	c.d.log.WarnContext(ctx, "call refused: the method's Callers do not name the caller", "method", c.method, "caller", string(c.caller),
+		"hint", callerNotAllowedHint)
+	return resp, c.recordRefusal(ctx, c.addGrantHint(ctx, c.slot.info, callerNotAllowedError(c.caller, c.method)))
 }
 
 // callRecord collects the data of one call for the journal, the list of calls that a request has made. journal is nil if the context

@@ -17,12 +17,12 @@ import (
 
 // invokeOnNode calls the method on the named other node. Like every call, it is refused if ctx has ended or a transaction is open.
 func (c *boundCall[Req, Resp]) invokeOnNode(ctx context.Context, node string, req Req) (resp Resp, err error) {
-	inTx, _, journal := contract.CallState(ctx)
+	inTx, caused, journal := contract.CallState(ctx)
 	if err := ctx.Err(); err != nil {
 		return resp, c.recordRefusal(ctx, status.From(err))
 	}
 	if inTx {
-		return resp, c.recordRefusal(ctx, inTransactionError(c.method))
+		return resp, c.recordRefusal(ctx, inTransactionError(c.method, caused))
 	}
 	return c.invokeRemote(c.withPrincipal(ctx), req, journal, node)
 }

@@ -28,6 +28,9 @@ var (
 // instance.
 var errAllIncompatible = errors.New("every instance was tried")
 
+const callerNotAllowedHint = "add the caller to the method's //holon:callers= and run go generate ./..., or use Allow in the list of modules; " +
+	"a job, step or schedule has no user, so use Grant there if the method needs one"
+
 func callerNotAllowedError(caller contract.Caller, method string) *status.Error {
 	return status.New(status.PermissionDenied, "caller_not_allowed", "module %s may not call %s", caller, method)
 }
@@ -40,8 +43,13 @@ func unprovedPrincipalError(caller, method string, p contract.Principal, why err
 		With(status.DetailHint, unprovedPrincipalHint)
 }
 
-func inTransactionError(method string) *status.Error {
-	return status.Wrap(errors.New(method + " was called inside a transaction: make the call before the transaction begins"))
+// inTransactionError returns the error of a call inside a transaction. handlesEvent is true if an event has caused the work.
+func inTransactionError(method string, handlesEvent bool) *status.Error {
+	text := method + " was called inside a transaction: make the call before the transaction begins"
+	if handlesEvent {
+		text += "; a function of modules.On always runs in one, so use modules.Job instead"
+	}
+	return status.Wrap(errors.New(text))
 }
 
 func moduleUnavailableError(module string) *status.Error {

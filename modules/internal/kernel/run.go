@@ -158,7 +158,7 @@ func (run *moduleRun) startRunner(ctx context.Context, r Runner) error {
 	waitCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(run.stopTimeout(), cancel) })()
-	err := wiring.RunHook(waitCtx, func(context.Context) error { return r.Start(ctx) })
+	err := wiring.RunHook(waitCtx, func(context.Context) error { return r.Start(rpc.InBackground(ctx)) })
 	if err != nil && waitCtx.Err() != nil {
 		return fmt.Errorf("its Runner has not returned from Start, %s after the start was cancelled", run.stopTimeout())
 	}

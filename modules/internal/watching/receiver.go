@@ -12,6 +12,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"holon/transport/events"
+	"holon/transport/rpc"
 	"holon/transport/status"
 	"holon/transport/wire"
 )
@@ -109,7 +110,7 @@ func (r *Receiver) Start() {
 	r.watcher.localQueue.Store(queue)
 	go func() {
 		defer close(stopped)
-		r.run(ctx, queue)
+		r.run(rpc.InBackground(ctx), queue)
 	}()
 }
 
