@@ -71,7 +71,7 @@ func TestAdvanceMovesTimersRetriesAndSchedules(t *testing.T) {
 			n.Advance(t, 4*time.Hour-time.Minute)
 			require.Len(t, got.withPrefix("job"), 3)
 			n.Advance(t, time.Minute)
-			require.Equal(t, []string{"job {1 false }", "job {1 false }", "job {2 false }", "job {3 true }", "job parked: prepare: no stamp"},
+			require.Equal(t, []string{"job {1 false }", "job {1 false }", "job {2 false }", "job {3 true }", "job parked: no stamp"},
 				got.withPrefix("job"))
 			n.Advance(t, 17*time.Hour)
 			require.Len(t, got.withPrefix("daily"), 3)

@@ -258,7 +258,7 @@ func ExampleOnParked() {
 
 	node.do("POST", "/buy/book")
 	fmt.Println(<-failures)
-	// Output: book: prepare: no such address
+	// Output: book: no such address
 }
 
 // A purchase is charged, and refunded if no parcel service takes it.

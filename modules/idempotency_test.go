@@ -274,7 +274,7 @@ func checkKeysOfJobs(a, b *keyedShop, run func(string, int, func(*testing.T))) {
 		_, err := b.buy(asJob(t, 29*day), r)
 		require.NoError(t, err)
 	})
-	for note, reason := range map[string]string{"by stock": "^prepare: ", "by cart": "^prepare: call of stock.reserve: "} {
+	for note, reason := range map[string]string{"by stock": "^", "by cart": "^call of stock.reserve: "} {
 		run("a loop in a job "+note, 1, func(t *testing.T) {
 			require.NoError(t, storage.Transact(t.Context(), a.cartDB, func(ctx context.Context) error {
 				return a.outbox.Publish(ctx, cartBought.Fact(reservation{SKUs: "xy", Note: note, Once: contract.Once{Key: note}}))

@@ -143,7 +143,7 @@ func TestJobTimeout(t *testing.T) {
 		h.runWithLimits(t, 2*time.Minute, 0, w)
 		h.sell(t, sale{Key: "key", Version: 1})
 		advance(2*time.Minute + 2*time.Second)
-		require.Equal(t, "prepare: takes longer than the subscriber's Timeout of 2m0s: context deadline exceeded", h.entries(t, events.Parked)[0].Reason)
+		require.Equal(t, "the job takes longer than the subscriber's Timeout of 2m0s: context deadline exceeded", h.entries(t, events.Parked)[0].Reason)
 		require.Equal(t, [2]int{1, 1}, w.counts())
 	})
 }
@@ -183,8 +183,8 @@ func TestLongWorkThatIgnoresItsContext(t *testing.T) {
 		h.requireOrder(t, 1)
 		require.Zero(t, h.countOpen(t))
 		require.Empty(t, h.entries(t, events.Parked))
-		require.Equal(t, "prepare: ignores its context, and takes longer than delivery.timeout (30s): declare a Timeout for the subscriber", reason)
-		require.Len(t, h.logs.of("the preparation of an event has ended well after its time limit"), 1)
+		require.Equal(t, "the job ignores its context, and takes longer than delivery.timeout (30s): declare a Timeout for the subscriber", reason)
+		require.Len(t, h.logs.of("a job has succeeded, but only after its time limit"), 1)
 	})
 }
 

@@ -64,7 +64,7 @@ func TestPrepareRefuses(t *testing.T) {
 		advance(saveTime)
 		entry := h.entries(t, events.Retrying)[0]
 		require.Equal(t, 1, entry.Attempts)
-		require.Equal(t, "prepare: do not know the till", entry.Reason)
+		require.Equal(t, "do not know the till", entry.Reason)
 		require.Zero(t, handled.Load())
 		advance(time.Minute)
 		require.EqualValues(t, 1, handled.Load())

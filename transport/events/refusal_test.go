@@ -228,7 +228,7 @@ func TestHandlerTimeout(t *testing.T) {
 		advance(saveTime)
 		entry := h.entries(t, events.Retrying)[0]
 		require.Equal(t, 1, entry.Attempts)
-		require.Equal(t, "prepare: takes longer than delivery.timeout (3s): declare a Timeout for the subscriber: context deadline exceeded", entry.Reason)
+		require.Equal(t, "the job takes longer than delivery.timeout (3s): declare a Timeout for the subscriber: context deadline exceeded", entry.Reason)
 	})
 }
 

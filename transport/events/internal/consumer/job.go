@@ -152,7 +152,7 @@ func (jr *jobRunner) awaitJob(ctx context.Context, r model.Receipt, e *model.Eve
 	}
 	if p := j.prepareCtx.Load(); p != nil && errors.Is((*p).Err(), context.DeadlineExceeded) {
 		j.overran.Store(true)
-		return false, fmt.Errorf("prepare: ignores its context, and %s", jr.describePrepareTimeout())
+		return false, fmt.Errorf("the job ignores its context, and %s", jr.describePrepareTimeout())
 	}
 	if err := jr.writer.watchdog.errorIfStuck(r); err != nil {
 		return false, err
@@ -351,11 +351,11 @@ func (jr *jobRunner) callPrepareFunc(ctx context.Context, j *job, e *model.Event
 	case err != nil && ctx.Err() != nil:
 		return context.Cause(ctx)
 	case err != nil && limited.Err() != nil:
-		return fmt.Errorf("prepare: %s: %s", jr.describePrepareTimeout(), nameFailedCall(err).Error()) // not wrapped, so that it always counts
+		return fmt.Errorf("the job %s: %s", jr.describePrepareTimeout(), nameFailedCall(err).Error()) // not wrapped, so that it always counts
 	case err != nil:
-		return fmt.Errorf("prepare: %w", nameFailedCall(err))
+		return nameFailedCall(err)
 	case errors.Is(limited.Err(), context.DeadlineExceeded):
-		jr.cfg.Log.WarnContext(ctx, "the preparation of an event has ended well after its time limit",
+		jr.cfg.Log.WarnContext(ctx, "a job has succeeded, but only after its time limit",
 			append(logAttrs(jr.subscriber.Name, e), "took", time.Since(began), "hint", "it "+jr.describePrepareTimeout())...)
 	}
 	return nil
@@ -363,4 +363,4 @@ func (jr *jobRunner) callPrepareFunc(ctx context.Context, j *job, e *model.Event
 
 // errReceiptLost means that an event was recorded as handled, but the record has disappeared since the check, for example because the
 // database was restored.
-var errReceiptLost = status.New(status.Unavailable, "", "the event was handled, and its receipt is gone")
+var errReceiptLost = status.New(status.Unavailable, "", "the event was handled, but the record of that is gone")
