@@ -142,7 +142,7 @@ func TestForgottenStepsFailTheStart(t *testing.T) {
 	unhandled.Offer = fx.Options()
 	for want, all := range map[string][]modules.Module{
 		`"bell.mute" but has no handler for it: pass one`: {unhandled},
-		"module a takes modules_test.muter, which the Client of module bell does not implement: run go generate": {
+		"module a takes modules_test.muter, which the client of module bell does not implement: run go generate": {
 			bell(newOwnRinger, nil), moduleNeedingBell(func(muter) {}),
 		},
 	} {

@@ -15,7 +15,7 @@ import (
 // Flow adds work in several steps that either finishes or is undone; see package steps. The function run takes a *steps.Run and the flow's
 // input, and returns an error. Its other parameters are like those of a constructor, so it can be a method such as (*service).buy.
 //
-// The module also needs a [Database], which holds the runs. Its constructors can then take a *steps.Store.
+// The module's constructors can then take a *steps.Store. The module needs no [Database]: holon then adds one for the runs.
 func Flow[In any](f steps.Flow[In], run any, signals ...FlowSignal) Option {
 	return func(m Module) Module {
 		d, topic := flow.Definition{Name: f.Name, Timeout: f.Timeout, Keep: f.Keep, Retry: f.Retry}, flow.Topic(f.Name)

@@ -24,6 +24,7 @@ import (
 	"holon/modules/modulestest"
 	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
+	"holon/modules/storage/schedule"
 	"holon/modules/storage/steps"
 	"holon/transport/contract"
 	"holon/transport/events"
@@ -564,7 +565,7 @@ func TestMistakesInTheDeclarationOfAFlow(t *testing.T) {
 	t.Parallel()
 	body, db := func(*steps.Run, string) error { return nil }, modules.Database(nil)
 	for want, parts := range map[string][]any{
-		"add modules.Database$":       {modules.Flow(bookTrip, body)},
+		"add modules.Database":        {modules.Flow(bookTrip, body), func(*sql.DB) *cache { return nil }},
 		"add modules.Flow":            {db, fx.Invoke(func(*steps.Store) {})},
 		"the name of another flow":    {db, modules.Flow(bookTrip, body), modules.Flow(bookTrip, body)},
 		"takes a function such as":    {db, modules.Flow(bookTrip, func(context.Context, *steps.Run, string) error { return nil })},
@@ -575,6 +576,29 @@ func TestMistakesInTheDeclarationOfAFlow(t *testing.T) {
 		n.stop()
 		require.Regexp(t, want, err)
 	}
+}
+
+func TestFlowsAndSchedulesAddTheirOwnDatabase(t *testing.T) {
+	t.Parallel()
+	ran := make(chan string, 2)
+	asked := contract.Topic[string]{Name: "trip.asked", Schema: 1, Key: func(key string) string { return key }}
+	trip := modules.New(contract.Contract{Module: "trip", Major: 1, Topics: []contract.AnyTopic{asked}}, modules.Inbound(asked),
+		modules.On(asked, func(ctx context.Context, key string, runs *steps.Store) error {
+			_, err := bookTrip.Start(ctx, runs, key)
+			return err
+		}))
+	booking := modules.New(contract.Contract{Module: "booking"}, modules.Flow(steps.Flow[string]{Name: "booking.idle", Key: asked.Key}, func(*steps.Run, string) error { return nil }))
+	trip = trip.With(modules.Flow(bookTrip, func(r *steps.Run, _ string) error {
+		return r.Do("book", func(context.Context, contract.Once) error { ran <- "step"; return nil }, nil)
+	}))
+	clock := modules.New(contract.Contract{Module: "clock"}, modules.Schedules(func() []schedule.Schedule {
+		return []schedule.Schedule{{Name: "clock.tick", Cron: "@hourly", Run: func(context.Context) error { ran <- "schedule"; return nil }}}
+	}))
+	n := modulestest.Start(t, modulestest.InProcess, []modules.Module{trip, booking, clock})
+	n.Feed(t, asked, "1", "a")
+	n.Advance(t, time.Hour)
+	require.Len(t, ran, 2)
+	require.ElementsMatch(t, []string{"step", "schedule"}, []string{<-ran, <-ran})
 }
 
 func TestModuleWithoutFlowsHasNoTableForThem(t *testing.T) {

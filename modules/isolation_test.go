@@ -138,9 +138,9 @@ func TestWiringErrorsNameModuleAndRemedy(t *testing.T) {
 		"module a takes io.Reader but provides *bytes.Buffer: return the interface": {
 			toy("a", nil, fx.Invoke(func(io.Reader) {}), fx.Supply(new(bytes.Buffer))),
 		},
-		"the Surface of module a takes *modules_test.cache, which a gateway does not have": {surfaced, gateway},
+		"modules.Routes of module a takes *modules_test.cache, but routes run on": {surfaced, gateway},
 		"module a: no key": {toy("a", nil, takes, fx.Provide(func() (*cache, error) { return nil, errors.New("no key") }))},
-		"module a and module b both provide *http.Client, and both are wired into the node's graph": {
+		"module a and module b both provide *http.Client, and both share their values with the node": {
 			toy("a", nil, takes, fx.Supply(new(http.Client))), toy("b", nil, public, fx.Supply(new(http.Client))),
 		},
 	} {

@@ -46,25 +46,27 @@ func (w Middleware) Wrap(all ...Module) []Module {
 	return out
 }
 
-// CallMiddleware adds middleware around the module's methods. The constructor returns []endpoint.Middleware, whose first entry is the
-// outermost. The constructor can take whatever the module's other constructors can.
-func CallMiddleware(constructor any) fx.Option {
-	return wiring.Contribute(kernel.CallMiddleware, constructor)
+// CallMiddleware adds middleware around the module's methods. Pass an endpoint.Middleware, a slice of them, or a constructor that returns
+// either. The first middleware is the outermost. A constructor can take whatever the module's other constructors can.
+func CallMiddleware(middleware any) fx.Option {
+	return wiring.Contribute(kernel.CallMiddleware, kernel.MiddlewareConstructor[endpoint.Middleware](middleware))
 }
 
-// EventMiddleware adds middleware around the functions of [On] and [Job]. The constructor returns []message.HandlerMiddleware, whose
-// first entry is the outermost.
+// EventMiddleware adds middleware around the functions of [On] and [Job]. Pass a message.HandlerMiddleware, a slice of them, or a
+// constructor that returns either. The first middleware is the outermost.
 //
 // The middleware runs outside the handler's transaction, and each attempt has its own transaction. So a retrying middleware is safe,
 // and a throttling middleware does not block the database's writer. The cost is one more read for each event, and that a middleware
 // cannot write in the handler's transaction.
-func EventMiddleware(constructor any) fx.Option {
-	return wiring.Contribute(kernel.EventMiddleware, constructor)
+func EventMiddleware(middleware any) fx.Option {
+	return wiring.Contribute(kernel.EventMiddleware, kernel.MiddlewareConstructor[message.HandlerMiddleware](middleware))
 }
 
-// RouteMiddleware adds middleware around the module's [Routes] and its [Handler]. The constructor returns []func(http.Handler)
-// http.Handler, whose first entry is the outermost. It runs once for the routes and once for the handler, and can take what they can.
-func RouteMiddleware(constructor any) Option {
+// RouteMiddleware adds middleware around the module's [Routes] and its [Handler]. Pass a func(http.Handler) http.Handler, a slice of
+// them, or a constructor that returns either. The first middleware is the outermost. A constructor runs once for the routes and once for
+// the handler, and can take what they can.
+func RouteMiddleware(middleware any) Option {
+	constructor := kernel.MiddlewareConstructor[func(http.Handler) http.Handler](middleware)
 	return func(m Module) Module {
 		m.routeMiddleware = wiring.List(m.routeMiddleware, wiring.Contribute(kernel.RouteMiddleware, constructor))
 		return m

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"sync"
@@ -24,6 +25,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"holon/modules"
+	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
 	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
@@ -31,6 +33,7 @@ import (
 	"holon/transport/events"
 	"holon/transport/rpc"
 	"holon/transport/status"
+	"holon/transport/web"
 )
 
 // callRecorder records the calls of middleware and handlers, in order. It can also serve as the output of a logger.
@@ -304,12 +307,38 @@ func TestEventMiddlewareSeesEachEvent(t *testing.T) {
 	})
 }
 
+func TestEachFormOfMiddleware(t *testing.T) {
+	t.Parallel()
+	type routerMiddleware func(http.Handler) http.Handler
+	noting := func(name string) routerMiddleware {
+		return func(next http.Handler) http.Handler {
+			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				w.Header().Add("Seen", name)
+				next.ServeHTTP(w, r)
+			})
+		}
+	}
+	m := modules.New(contract.Contract{Module: "a", Major: 1},
+		modules.Routes(func(a *web.API) {
+			web.Add(a, web.Route{Method: http.MethodGet, Path: "/a", ID: "get-a", Access: web.Public}, func(context.Context, *struct{}) (*struct{}, error) { return nil, nil })
+		}),
+		modules.RouteMiddleware((func(http.Handler) http.Handler)(noting("itself"))),
+		modules.RouteMiddleware([]routerMiddleware{noting("first"), noting("second")}),
+		modules.RouteMiddleware(func(*slog.Logger) (routerMiddleware, error) { return noting("constructed"), nil }),
+		modules.RouteMiddleware(func() []func(http.Handler) http.Handler { return []func(http.Handler) http.Handler{noting("list")} }),
+		modules.CallMiddleware(tracingMiddleware("a")), modules.EventMiddleware(middleware.Recoverer))
+	n := modulestest.Start(t, modulestest.InProcess, []modules.Module{gatewayfx.Module(), m})
+	response := httptest.NewRecorder()
+	n.API.ServeHTTP(response, httptest.NewRequest(http.MethodGet, "/a", nil))
+	require.Equal(t, []string{"itself", "first", "second", "constructed", "list"}, response.Header().Values("Seen"))
+}
+
 func TestMiddlewareThatCannotBeWired(t *testing.T) {
 	t.Parallel()
 	type missing struct{}
 	for says, option := range map[string]fx.Option{
-		"modules.CallMiddleware takes a constructor such as func() []endpoint.Middleware": modules.CallMiddleware(tracingMiddleware("a")),
-		"modules.EventMiddleware takes a constructor":                                     modules.EventMiddleware("text"),
+		"modules.CallMiddleware takes a middleware of type endpoint.Middleware": modules.CallMiddleware(func(h http.Handler) http.Handler { return h }),
+		"modules.EventMiddleware takes a middleware":                            modules.EventMiddleware("text"),
 		"modules_test.missing": modules.CallMiddleware(func(missing) []endpoint.Middleware { return nil }),
 		"is nil: leave it out": modules.CallMiddleware(func() []endpoint.Middleware { return []endpoint.Middleware{nil} }),
 	} {

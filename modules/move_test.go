@@ -105,7 +105,7 @@ func TestImmovableModulesDoNotAffectTheStart(t *testing.T) {
 		toy("nosy", nil, fx.Invoke(func(*modules.Host) {})), toy("costly", nil, fx.Invoke(func(*unused) {})),
 	}}, fx.Provide(func() (*unused, error) { return nil, errors.New("not on this machine") }))
 	for module, why := range map[string]string{
-		"gateway": "part of the node itself", "needy": `has "nobody" in its Needs`, "unset": "its options are faulty",
+		"gateway": "part of the node itself", "needy": `has "nobody" in its Needs`, "unset": "its parts are faulty",
 		"giver": "module taker takes its", "taker": "from module giver", "nosy": "it takes *modules.Host",
 		"costly": "only for the modules that it starts with",
 	} {

@@ -78,7 +78,7 @@ type Runner interface {
 }
 
 // Schedules runs jobs at calendar times, like cron. If several nodes run the module, only one of them runs the job each time. The
-// constructor returns []schedule.Schedule. The module also needs a [Database], where it records when each schedule has run.
+// constructor returns []schedule.Schedule. The module needs no [Database]: holon then adds one for its record of the runs.
 func Schedules(constructor any) fx.Option { return wiring.Contribute(kernel.Schedules, constructor) }
 
 // StopTimeout limits how long the module's watchers, workers and fx hooks may take to stop, all together. The default is 10 s.

@@ -33,7 +33,7 @@ func TestInvalidPlacementsAreRejected(t *testing.T) {
 		"a former major that is none": {[]modules.Module{backwards}, "a", []string{`"a"`, "former contract", "lower major"}},
 		"the name of all modules":     {[]modules.Module{toy("all", nil)}, "all", []string{`"all"`}},
 		"the name of a node":          {[]modules.Module{toy("node", nil)}, "node", []string{`"node"`}},
-		"a module without an offer":   {[]modules.Module{offerless}, "a", []string{`"a"`, "has no Offer"}},
+		"a module without an offer":   {[]modules.Module{offerless}, "a", []string{`"a"`, "has no parts"}},
 	} {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()

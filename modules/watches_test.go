@@ -218,10 +218,10 @@ func TestWatchesThatContradictTheirDeclaration(t *testing.T) {
 		`module "eye" watches "sky.other", which module "sky" does not publish`: with(eye, func(m *modules.Module) {
 			m.Watches = []contract.AnyTopic{skyTopic("sky.other")}
 		}),
-		"the Surface of module eye has no watchers for the topics in Module.SurfaceWatches": with(eye, func(m *modules.Module) {
+		"modules.Routes of module eye has no watchers for the topics in Module.SurfaceWatches": with(eye, func(m *modules.Module) {
 			m.SurfaceWatches, m.Surface = m.Watches, func() web.Surface { return web.Surface{} }
 		}),
-		"the Surface of module eye has watchers and declares no topics for them: list the topics in Module.SurfaceWatches": with(eye, func(m *modules.Module) {
+		"modules.Routes of module eye has watchers and declares no topics for them: list the topics in Module.SurfaceWatches": with(eye, func(m *modules.Module) {
 			m.Surface = func() (web.Surface, []events.Watcher) { return web.Surface{}, []events.Watcher{watch(sighted)} }
 		}),
 	} {

@@ -2,6 +2,7 @@ package modules_test
 
 import (
 	"context"
+	"database/sql"
 	"log/slog"
 	"net/http"
 	"os"
@@ -13,6 +14,7 @@ import (
 
 	"holon/modules"
 	"holon/modules/storage"
+	"holon/transport/contract"
 	"holon/transport/rpc"
 	"holon/transport/web"
 )
@@ -36,14 +38,17 @@ func TestErrorsOfConstructorsNameModuleAndRemedy(t *testing.T) {
 		"module a has a cycle of constructors: remove one of these arguments":       {toy("a", nil, cyclicConstructors())},
 		"module gateway has a cycle of constructors":                                {toy("a", nil), {Name: "gateway", Offer: cyclicConstructors()}},
 		"module a has a value of type *modules_test.cache where a constructor must": {toy("a", nil, fx.Provide(new(cache), fx.Private))},
-		"the Surface of module a has a value of type web.Surface where":             {surfaced, gateway},
+		"modules.Routes of module a has a value of type web.Surface where":          {surfaced, gateway},
 		"module a gives modules.Run a value of type func(context.Context) error: give it a constructor that returns modules.Runner": {
 			toy("a", nil, modules.Run(func(context.Context) error { return nil })),
+		},
+		"takes *sql.DB, but routes run on the gateway's node, which does not have the module's database: move that work into a method": {
+			modules.New(contract.Contract{Module: "a"}, modules.Database(nil), modules.Routes(func(*web.API, *sql.DB) {})), gateway,
 		},
 		"module a takes context.Context, which constructors do not get": {toy("a", nil, fx.Invoke(func(context.Context) {}))},
 		`module "a" has modules.SharedCommits but no database`:          {toy("a", nil, modules.SharedCommits())},
 		"module a uses its database in a constructor":                   {toy("a", nil, withNotebook(), reads)},
-		"the Client of module b takes *modules_test.cache": {
+		"the client of module b takes *modules_test.cache": {
 			greedy, {Name: "a", Needs: []string{"b"}, Offer: fx.Invoke(func(*pinger) {})},
 		},
 	} {

@@ -30,7 +30,7 @@ func TestBreakerOpensOnlyForFailuresOfTheServer(t *testing.T) {
 	type client func(context.Context, status.Code) (bool, error)
 	fail := contract.Method[status.Code, bool]{Name: "shaky.fail", Callers: []contract.Caller{contract.Gateway}}
 	shaky := modules.New(contract.Contract{Module: "shaky", Major: 1, Methods: []contract.Described{fail}},
-		modules.CallMiddleware(func() []endpoint.Middleware { return []endpoint.Middleware{middleware} }),
+		modules.CallMiddleware(middleware),
 		modules.Serve(func(l rpc.Link) client { return rpc.Bind(l, fail) }, func() []rpc.Handler {
 			return []rpc.Handler{rpc.Handle(fail, func(_ context.Context, c status.Code) (bool, error) { return false, status.New(c, "own", "failed") })}
 		}))

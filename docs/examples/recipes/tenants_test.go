@@ -133,9 +133,7 @@ func invoiceModule() modules.Module {
 		modules.Serve(func(l rpc.Link) invoiceClient {
 			return invoiceClient{rpc.Bind(l, addInvoice), rpc.Bind(l, countInvoices)}
 		}, invoiceMethods),
-		modules.RouteMiddleware(func() []func(http.Handler) http.Handler {
-			return []func(http.Handler) http.Handler{requireTenant(isMember)}
-		}),
+		modules.RouteMiddleware(requireTenant(isMember)),
 		modules.Routes(func(a *web.API, invoices invoiceClient) {
 			web.Add(a, web.Route{Method: http.MethodPost, Path: "/invoices", ID: "add-invoice"},
 				web.FromBody(func(ctx context.Context, in struct{ Number, Key string }) (string, error) {

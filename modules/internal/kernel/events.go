@@ -132,7 +132,7 @@ func topicsWatchedByImplementation(m Module) watchedTopics {
 }
 
 func topicsWatchedByRoutes(m Module) watchedTopics {
-	w := watchedTopics{watching.Declaration{Name: m.Name + ".surface", Host: gatewayModule}, "the Surface of module " + m.Name, "Module.SurfaceWatches"}
+	w := watchedTopics{watching.Declaration{Name: m.Name + ".surface", Host: gatewayModule}, routesTitle(m), "Module.SurfaceWatches"}
 	if m.Surface != nil { // a program may set Surface to nil to remove a module's routes
 		w.Topics = m.SurfaceWatches
 	}
@@ -172,7 +172,7 @@ func provideRouteEventWatchers(m Module, routes fx.Option) fx.Option {
 	case slices.Contains(wiring.InspectOptions(routes).Provides, wiring.KeyOf[[]events.Watcher]()):
 		return wiring.ProvideToGroup("receivers", w.newReceiver)
 	case len(w.Topics) > 0:
-		return fx.Error(fmt.Errorf("%s has no watchers for the topics in %s: let its constructor return (web.Surface, []events.Watcher)", w.title, w.field))
+		return fx.Error(fmt.Errorf("%s has no watchers for the topics in %s: use modules.Feed, or let it return (web.Surface, []events.Watcher)", w.title, w.field))
 	default:
 		return fx.Options()
 	}

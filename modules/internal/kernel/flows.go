@@ -9,7 +9,6 @@ import (
 	"holon/modules/internal/flow"
 	"holon/modules/internal/release"
 	"holon/modules/internal/wiring"
-	"holon/modules/storage"
 	"holon/modules/storage/steps"
 	"holon/transport/events"
 )
@@ -27,8 +26,8 @@ type flowTestHooks struct {
 	Crash flow.CrashHook `optional:"true"`
 }
 
-func newFlowStore(db *storage.DB, o *events.Outbox, releases *release.Store, p Placement, c *ScheduleClock, log *slog.Logger, hooks flowTestHooks) *flow.Store {
+func newFlowStore(db recordsDB, o *events.Outbox, releases *release.Store, p Placement, c *ScheduleClock, log *slog.Logger, hooks flowTestHooks) *flow.Store {
 	now := func() time.Time { return c.Now().UTC() }
-	releases.Flows = flow.NewStore(flow.Params{DB: db, Outbox: o, Delivery: p.Delivery, Now: now, Log: log, Crash: hooks.Crash})
+	releases.Flows = flow.NewStore(flow.Params{DB: db.DB, Outbox: o, Delivery: p.Delivery, Now: now, Log: log, Crash: hooks.Crash})
 	return releases.Flows
 }

@@ -2,6 +2,7 @@ package kernel
 
 import (
 	"database/sql"
+	"fmt"
 	"log/slog"
 	"reflect"
 	"slices"
@@ -80,8 +81,8 @@ func FindOrAddSubscriber(list *[]contract.Subscriber, s contract.Subscriber) *co
 	return &(*list)[i]
 }
 
-// impliedOptions returns the options that a module's handlers need, as far as its Offer lacks them: a consumer, and a database in which
-// to record the handled events.
+// impliedOptions returns the options that a module's handlers, flows and schedules need, as far as its Offer lacks them: a consumer, and a
+// database in which to record their work.
 //
 // A module whose own code takes a database gets none, because it has probably forgotten its migrations. It gets an error instead.
 func impliedOptions(m Module) (options []fx.Option) {
@@ -90,8 +91,10 @@ func impliedOptions(m Module) (options []fx.Option) {
 	if wiring.NotesOf[contract.Subscriber](usage) != nil {
 		options = append(options, DefaultConsumer)
 	}
-	hasStorage, hasHandlers := slices.Contains(usage.Provides, wiring.KeyOf[*storage.DB]()), options != nil || len(m.Subscribers) > 0
-	if hasHandlers && !hasStorage && !slices.ContainsFunc(usage.ExternalDependencies(), isDatabase) {
+	hasStorage := slices.Contains(usage.Provides, wiring.KeyOf[*storage.DB]())
+	hasHandlers := options != nil || len(m.Subscribers) > 0 // a flow has handlers too
+	hasSchedules := slices.Contains(wiring.NotesOf[*wiring.Kind](usage), Schedules)
+	if (hasHandlers || hasSchedules) && !hasStorage && !slices.ContainsFunc(usage.ExternalDependencies(), isDatabase) {
 		options = append(options, Storage(nil, ""))
 	}
 	return options
@@ -109,6 +112,10 @@ func mayShareKeysWithJobs(m Module, all []Module) bool {
 	return slices.ContainsFunc(m.Contract.Infos(), isCalledByModules) ||
 		slices.ContainsFunc(m.Subscribers, func(s contract.Subscriber) bool { return slices.ContainsFunc(s.Topics, mayCarryKeys) })
 }
+
+// forbiddenCallsHint takes the names of the calling and the called module.
+const forbiddenCallsHint = "in the list of modules, add .Grant(METHOD, %[1]q) to module %[2]s for a call from a job, step or schedule, which has no user; " +
+	"for a call on behalf of a request's user, add .Allow(METHOD, %[1]q), or add %[1]s to the method's //holon:callers= and run go generate ./..."
 
 // warnAboutForbiddenCalls logs a warning for each module on this node that takes the client of another module, but may call none of its
 // methods. Without the warning, a forgotten callers= option would show only in a failed request.
@@ -129,7 +136,7 @@ func (p Placement) warnAboutForbiddenCalls(log *slog.Logger) {
 			}
 			if slices.ContainsFunc(taken, callee.clientSatisfiesType) || !slices.ContainsFunc(takenByRoutes, callee.clientSatisfiesType) { // routes call as the gateway
 				log.Warn("a module may call no method of a module that it needs: its calls will fail", "module", m.Name, "needs", need,
-					"hint", "add "+m.Name+" to //holon:callers= above a method of "+need+" and run go generate ./..., or use Allow in the list of modules")
+					"hint", fmt.Sprintf(forbiddenCallsHint, m.Name, need))
 			}
 		}
 	}

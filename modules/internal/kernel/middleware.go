@@ -30,6 +30,52 @@ var (
 	RouteMiddleware = middlewareKind[func(http.Handler) http.Handler]("modules.RouteMiddleware")
 )
 
+// MiddlewareConstructor returns a constructor of a []M for the argument of a part such as modules.RouteMiddleware. The argument may be a
+// middleware, a list of them, or a constructor of either. Any other argument is returned unchanged, and middlewareKind rejects it.
+func MiddlewareConstructor[M any](argument any) any {
+	if wiring.IsNil(argument) {
+		return nil
+	}
+	value := reflect.ValueOf(argument)
+	if isMiddleware[M](value.Type()) {
+		return func() []M { return middlewareList[M](value) }
+	}
+	t := value.Type()
+	if t.Kind() != reflect.Func || t.NumOut() == 0 || t.Out(0) == reflect.TypeFor[[]M]() || !isMiddleware[M](t.Out(0)) {
+		return argument
+	}
+	results := slices.Collect(t.Outs())
+	results[0] = reflect.TypeFor[[]M]()
+	call := value.Call
+	if t.IsVariadic() {
+		call = value.CallSlice
+	}
+	return reflect.MakeFunc(reflect.FuncOf(slices.Collect(t.Ins()), results, t.IsVariadic()), func(args []reflect.Value) []reflect.Value {
+		out := call(args)
+		out[0] = reflect.ValueOf(middlewareList[M](out[0]))
+		return out
+	}).Interface()
+}
+
+// isMiddleware reports whether t is M or a slice of M. It accepts other names for M, such as the middleware type of a router.
+func isMiddleware[M any](t reflect.Type) bool {
+	if t.Kind() == reflect.Slice {
+		t = t.Elem()
+	}
+	return t.ConvertibleTo(reflect.TypeFor[M]())
+}
+
+// middlewareList converts a value whose type isMiddleware has accepted.
+func middlewareList[M any](value reflect.Value) (list []M) {
+	if value.Kind() != reflect.Slice {
+		return []M{value.Convert(reflect.TypeFor[M]()).Interface().(M)}
+	}
+	for _, element := range value.Seq2() {
+		list = append(list, middlewareList[M](element)...)
+	}
+	return list
+}
+
 // middlewareKind provides a list of middleware as a named value. The name distinguishes it from other lists of the same type that the
 // module provides for its own use.
 func middlewareKind[M any](name string) *wiring.Kind {
@@ -41,7 +87,7 @@ func middlewareKind[M any](name string) *wiring.Kind {
 	return wiring.NewKind(name, concat[M], func(constructor any) fx.Option {
 		want := reflect.TypeFor[[]M]()
 		if t := reflect.TypeOf(constructor); t.Kind() != reflect.Func || t.NumOut() == 0 || t.Out(0) != want {
-			return fx.Error(fmt.Errorf("%s takes a constructor such as func() %s, not a %T", name, want, constructor))
+			return fx.Error(fmt.Errorf("%s takes a middleware of type %s, a slice of them, or a constructor of either, not a %T", name, want.Elem(), constructor))
 		}
 		// Require the middleware list here, so that fx reports a missing dependency of its constructor. Everywhere else the list is
 		// optional, and fx would silently omit it.

@@ -99,8 +99,12 @@ func joinStateProviders(a, b events.StateProvider) events.StateProvider {
 	}
 }
 
-func newScheduler(db *storage.DB, releases *release.Store, list []schedule.Schedule, c *ScheduleClock, log *slog.Logger) (*schedule.Scheduler, error) {
-	scheduler, err := schedule.New(db, list, log, c.Now)
+// recordsDB is a module's database as the kernel's own parts take it, to record their work. impliedOptions can thus tell whether the
+// module's own code takes the database.
+type recordsDB struct{ *storage.DB }
+
+func newScheduler(db recordsDB, releases *release.Store, list []schedule.Schedule, c *ScheduleClock, log *slog.Logger) (*schedule.Scheduler, error) {
+	scheduler, err := schedule.New(db.DB, list, log, c.Now)
 	if err == nil {
 		releases.AddSchedules(scheduler, list)
 	}
@@ -144,6 +148,7 @@ func PlainHandler() fx.Option {
 func Storage(migrations func() (fs.FS, error), adoptedSchema string) fx.Option {
 	return wiring.List(
 		wiring.Provide(newEventLog, newReleaseStore, newOutletPublisher, newOutbox),
+		wiring.Provide(func(db *storage.DB) recordsDB { return recordsDB{db} }),
 		wiring.ProvideToGroup("releases", func(s *release.Store, o *events.Outbox) *release.Store { s.Takeover.SetOutbox(o); return s }),
 		wiring.ProvideToGroup("runners,flatten", brokerPublisherRunners),
 		wiring.ProvideToGroup("outboxes", func(o *events.Outbox) *events.Outbox { return o }),

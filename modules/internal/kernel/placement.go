@@ -192,7 +192,7 @@ func (p Placement) implementationPart(m Module) (*modulePart, error) {
 func (p Placement) inspectImplementation(m Module) (offer *modulePart, err error) {
 	defer func() {
 		if r := recover(); r != nil {
-			err = fmt.Errorf("its options are faulty: %v", r)
+			err = fmt.Errorf("its parts are faulty: %v", r)
 		}
 	}()
 	if offer, err = p.implementationPart(m); err == nil {
@@ -209,7 +209,7 @@ func (p Placement) httpRouteParts() (parts []*modulePart) {
 			code, _ := m.provideOnDemand(p.All, m.routes(), routeWatchers)
 			routes := wiring.List(code...)
 			options := newFxModuleWithClients(m.Name+".surface", contract.Gateway, p.modulesCalledByRoutes(m), serveRoutes(routes), provideRouteEventWatchers(m, routes), p.supplySettings(m))
-			parts = append(parts, &modulePart{title: "the Surface of module " + m.Name, owner: gatewayModule, options: options})
+			parts = append(parts, &modulePart{title: routesTitle(m), owner: gatewayModule, options: options})
 		}
 	}
 	for _, in := range p.Inlets {
@@ -223,6 +223,9 @@ func (p Placement) httpRouteParts() (parts []*modulePart) {
 	}
 	return parts
 }
+
+// routesTitle names the routes of a module in errors.
+func routesTitle(m Module) string { return "modules.Routes of module " + m.Name }
 
 // supplySettings returns an fx option that gives the constructors of m the module's settings, as they are configured on this node.
 func (p Placement) supplySettings(m Module) fx.Option {

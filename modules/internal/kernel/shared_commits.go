@@ -21,7 +21,7 @@ func (m Module) sharesCommits() bool {
 	return len(notes) > 0
 }
 
-// hasDatabase reports whether the module declares a database, or gets one for its event handlers.
+// hasDatabase reports whether the module declares a database, or gets one from impliedOptions.
 func (m Module) hasDatabase() bool {
 	options := append(impliedOptions(m), m.Offer)
 	return slices.Contains(wiring.InspectOptions(options...).Provides, wiring.KeyOf[*storage.DB]())

@@ -28,13 +28,13 @@ func validateModules(all []Module) error {
 		case m.StopTimeout < 0:
 			return fmt.Errorf("module %q: StopTimeout cannot be less than 0", m.Name)
 		case m.Offer == nil:
-			return fmt.Errorf("module %q has no Offer: declare it with modules.New", m.Name)
+			return fmt.Errorf("module %q has no parts: declare it with modules.New", m.Name)
 		case m.sharesCommits() && !m.hasDatabase():
 			return fmt.Errorf("module %q has modules.SharedCommits but no database: add modules.Database, or remove the part", m.Name)
 		case hasNilEntry(m):
 			return fmt.Errorf("module %q has a nil in a list of methods, topics or grants: leave it out", m.Name)
 		case m.Surface != nil && m.Client == nil && hasExternalCallers(m.Contract):
-			return fmt.Errorf("module %q has a Surface but no Client: add modules.Serve or set Client, through which the Surface calls the module", m.Name)
+			return fmt.Errorf("module %q has Routes but no client through which they call its methods: add modules.Serve", m.Name)
 		case !contract.IsModuleName(m.Name):
 			return fmt.Errorf("invalid module name %q: use up to 40 lower-case letters, digits, dashes and underscores, and begin with a letter", m.Name)
 		}
@@ -180,7 +180,7 @@ func validateWatches(all []Module) error {
 // must have the option [Subscriptions]. The topics that it publishes or receives by broadcast are checked in the same way.
 func validateEventComponents(m Module, c moduleComponents) error {
 	if len(m.Contract.Topics) > 0 && !slices.ContainsFunc(c.Outboxes, func(o *events.Outbox) bool { return o.Module() == m.Name }) {
-		return fmt.Errorf("module %q has topics but no storage to publish them from: add modules.Database", m.Name)
+		return fmt.Errorf("module %q has topics but no database to publish them from: %s", m.Name, addDatabase)
 	}
 	if len(m.Subscribers) > 0 && !slices.ContainsFunc(c.Consumers, func(consumer *events.Consumer) bool { return consumer.Module() == m.Name }) {
 		return fmt.Errorf("module %q declares subscribers but has no handlers for them: add modules.On or modules.Job", m.Name)

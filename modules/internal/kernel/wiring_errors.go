@@ -32,7 +32,10 @@ func (p *modulePart) partByResult(typeKey wiring.Key) (name string, ok bool) {
 
 // storageKeys lists the types that a module's constructors can take only if the module has the option [Storage].
 var storageKeys = []wiring.Key{wiring.KeyOf[*storage.DB](), wiring.KeyOf[*eventlog.Log](), wiring.KeyOf[*events.Outbox](), wiring.KeyOf[*idempotency.Store](),
-	wiring.KeyOf[*release.Store]()}
+	wiring.KeyOf[*release.Store](), wiring.KeyOf[recordsDB]()}
+
+// addDatabase is the advice for a module that lacks a database.
+const addDatabase = "add modules.Database(migrations), or modules.Database(nil) if it needs no tables"
 
 // explainFxError rewrites an error from fx so that it names the module at fault and the remedy. parts lists the module implementations
 // and HTTP routes that the failed fx.App contained.
@@ -78,7 +81,7 @@ func (l *wiringLayout) explainMissingDependency(p *modulePart, typeKey wiring.Ke
 	for _, m := range l.placement.All {
 		client := wiring.InspectOptions(wiring.Provide(m.Client))
 		if len(client.Provides) > 0 && slices.Contains(p.usage.Provides, client.Provides[0]) && slices.Contains(client.Takes, typeKey) {
-			return fmt.Sprintf("the Client of module %s takes %v, which its callers do not have: a Client takes only an rpc.Link", m.Name, typeKey)
+			return fmt.Sprintf("the client of module %s takes %v, which its callers do not have: the first argument of modules.Serve takes only an rpc.Link", m.Name, typeKey)
 		}
 	}
 	if text := l.explainMissingClient(p, typeKey); text != "" {
@@ -88,16 +91,16 @@ func (l *wiringLayout) explainMissingDependency(p *modulePart, typeKey wiring.Ke
 		return takes + ", which nothing provides: add modules.Feed with the feed's topics"
 	}
 	if slices.Contains(l.surfaces, p) {
-		return takes + ", which a gateway does not have: a Surface takes its module's Settings and the clients of the program's modules, and calls a method for anything else"
+		return takes + explainMissingValueOfRoutes(typeKey)
 	}
 	if option, ok := p.partByResult(typeKey); ok {
 		return fmt.Sprintf("%s gives %s a constructor that does not return %v: change its result type", p.title, option, typeKey)
 	}
 	if slices.Contains(storageKeys, typeKey) {
-		return p.title + " uses a database or events but has no storage: add modules.Database"
+		return p.title + " uses a database or events but has no storage: " + addDatabase
 	}
 	if typeKey == wiring.KeyOf[*sql.DB]() {
-		return takes + ", which nothing provides: add modules.Database"
+		return takes + ", which nothing provides: " + addDatabase
 	}
 	if typeKey == wiring.KeyOf[*steps.Store]() {
 		return takes + ", but has no flow: add modules.Flow, or call a method of the flow's module"
@@ -129,6 +132,16 @@ func (l *wiringLayout) explainMissingDependency(p *modulePart, typeKey wiring.Ke
 	return takes + ", which nothing provides: " + adviceForMissingValue(typeKey)
 }
 
+// explainMissingValueOfRoutes says why the function of modules.Routes cannot take the type typeKey, and what to do instead.
+func explainMissingValueOfRoutes(typeKey wiring.Key) string {
+	missing := "the results of the module's constructors"
+	if typeKey == wiring.KeyOf[*sql.DB]() || slices.Contains(storageKeys, typeKey) {
+		missing = "the module's database"
+	}
+	return ", but routes run on the gateway's node, which does not have " + missing + ": move that work into a method of the module, and let " +
+		"the route call it through the contract's interface, such as Service. Routes can take only such interfaces, Settings and a Feed"
+}
+
 func adviceForMissingValue(typeKey wiring.Key) string {
 	const addConstructor = "add its constructor to modules.New"
 	if typeKey.Type.Kind() == reflect.Interface {
@@ -145,7 +158,7 @@ func (l *wiringLayout) explainMissingClient(p *modulePart, typeKey wiring.Key) s
 		case m.clientSatisfiesType(typeKey):
 			return fmt.Sprintf("%s takes %v: add %q to its Needs", p.title, typeKey, m.Name)
 		case typeKey.Name == "" && m.clientConstructors().IsContractInterface(typeKey.Type) && slices.Contains(p.usage.Provides, wiring.Key{Type: m.clientConstructors().ClientType()}):
-			return fmt.Sprintf("%s takes %v, which the Client of module %s does not implement: run go generate ./..., or add the methods to "+
+			return fmt.Sprintf("%s takes %v, which the client of module %s does not implement: run go generate ./..., or add the methods to "+
 				"a hand-written client. If the interface is not for calls, add its constructor to modules.New", p.title, typeKey, m.Name)
 		}
 	}
@@ -176,7 +189,7 @@ func explainProviderConflicts(parts []*modulePart, cause error) (texts []string)
 	for i, p := range parts {
 		for _, other := range parts[:i] {
 			for _, k := range (wiring.Usage{Provides: slices.Concat(other.usage.Public, p.usage.Public)}).DuplicateProvides(cause) {
-				texts = append(texts, fmt.Sprintf("%s and %s both provide %v, and both are wired into the node's graph (%s: %s; %s: %s): add fx.Private",
+				texts = append(texts, fmt.Sprintf("%s and %s both provide %v, and both share their values with the node (%s: %s; %s: %s): give the constructors to modules.New without fx.Provide, or add fx.Private",
 					other.title, p.title, k, other.owner, other.nodeAppReason, p.owner, p.nodeAppReason))
 			}
 		}
@@ -198,7 +211,7 @@ func (l *wiringLayout) warnAboutSharedValues(log *slog.Logger) {
 func warnAboutUnsetClientMethods(log *slog.Logger, all []Module) {
 	for _, m := range all {
 		if unbound := m.clientConstructors().UnboundMethods(); unbound != nil {
-			log.Warn("a module's Client does not bind all of its methods: a call of these will panic", "module", m.Name, "methods", unbound,
+			log.Warn("a module's client does not bind all of its methods: a call of these will panic", "module", m.Name, "methods", unbound,
 				"hint", "add rpc.Bind to its constructor, or generate it with holon/cmd/generate")
 		}
 	}
