@@ -62,6 +62,18 @@ func TestAwards(t *testing.T) {
 	}, modulestest.AlsoOnPostgres())
 }
 
+func TestPayoutWaitsForTheLetter(t *testing.T) {
+	t.Parallel()
+	n := modulestest.Start(t, modulestest.Wire, allModules())
+	f := newFoundation(t, n)
+	n.WithdrawMail()
+	require.Equal(t, application.Approved, f.decide(t, "Choir", 100))
+	n.ServeMail()
+	n.Advance(t, time.Minute)
+	require.Equal(t, application.Paid, f.applicant.get("/applications/1").Status)
+	require.Equal(t, []string{"Grant awarded: Choir"}, subjects(n.Mails(t), "Grant"))
+}
+
 // TestAwardsSurviveCrashes repeats each step and undo of the flow. A letter may then go out twice, but no money does.
 func TestAwardsSurviveCrashes(t *testing.T) {
 	t.Parallel()

@@ -32,6 +32,14 @@ func TestPortable(t *testing.T) {
 	modulestest.Portable(t, byName["document"], byName["application"], byName["budget"], byName["user"])
 }
 
+func TestPageLeavesTheAPIAlone(t *testing.T) {
+	t.Parallel()
+	visitor := person{t: t, node: modulestest.Start(t, modulestest.Strict, allModules())}
+	require.Contains(t, string(visitor.do("GET /", nil, "Accept", "text/html").Body), "Apply for a grant")
+	require.Contains(t, string(visitor.do("GET /openapi.json", nil).Body), "create-application")
+	visitor.do("POST /nowhere", nil).Problem(t, http.StatusNotFound, "no_route")
+}
+
 // The funds that the first migration creates.
 const (
 	arts    = 1

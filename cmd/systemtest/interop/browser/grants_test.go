@@ -72,6 +72,7 @@ func walkThroughGrants(t *testing.T, site string, userNode *nodetest.Node) {
 	ada.awaitText("#live", "live")
 	firstTokenExpires := time.Now().Add(grantsTokenTTL)
 	evalJS[any](ada, `window.liveStates = []
+		const live = document.querySelector('#live')
 		new MutationObserver(() => liveStates.push(live.textContent)).observe(live, {childList: true})`)
 
 	ada.clickSelector("#new")

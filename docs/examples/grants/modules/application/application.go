@@ -50,7 +50,7 @@ type Service interface {
 }
 
 // Status says how far an application has come.
-type Status = string
+type Status string
 
 // An application is Cancelled if its fund lacks the money, or if an operator cancels its flow.
 const (

@@ -3,16 +3,16 @@ package page
 
 import (
 	"embed"
-	"io/fs"
 	"net/http"
 
 	"holon/modules"
 	"holon/transport/contract"
+	"holon/transport/status"
 	"holon/transport/web"
 )
 
 //go:embed static
-var embedded embed.FS
+var static embed.FS
 
 // Module declares the module, for the program's list of modules.
 func Module() modules.Module {
@@ -20,16 +20,16 @@ func Module() modules.Module {
 		modules.Handler(modules.HTTP{Prefix: "/", Handler: newHandler, Access: web.Public}))
 }
 
-func newHandler() (http.Handler, error) {
-	static, err := fs.Sub(embedded, "static")
-	if err != nil {
-		return nil, err
-	}
-	files := http.FileServerFS(static)
+func newHandler() http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /", func(w http.ResponseWriter, r *http.Request) {
+	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Security-Policy", "default-src 'self'; frame-ancestors 'none'")
-		files.ServeHTTP(w, r)
+		http.ServeFileFS(w, r, static, "static/index.html")
 	})
-	return mux, nil
+	mux.Handle("GET /static/", http.FileServerFS(static))
+	// With the prefix /, the module also gets the requests of API clients that match no route.
+	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
+		web.WriteProblem(w, r, status.New(status.NotFound, "no_route", "no route for %s %s", r.Method, r.URL.Path))
+	})
+	return mux
 }

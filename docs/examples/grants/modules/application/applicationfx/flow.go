@@ -53,7 +53,7 @@ func (w *awarder) run(r *steps.Run, s submission) error {
 	if err := r.Do("reserve", budgetStep(w.awards.Reserve, award), budgetStep(w.awards.Release, award)); err != nil {
 		return err // the run is undone, which cancels the application
 	}
-	// The letter is a promise, so the steps from here on have no undo.
+	// The letter is a promise, so the steps from here on have no undo. An address that takes no mail still cancels the application.
 	if err := r.Do("send letter", func(ctx context.Context, _ contract.Once) error { return w.mailer.sendAwardLetter(ctx, a) }, nil); err != nil {
 		return err
 	}

@@ -44,7 +44,7 @@ func (m *mailer) reportStatus(ctx context.Context, e application.Event) error {
 	if err != nil {
 		return err
 	}
-	return m.send(ctx, a, mail.Message{Subject: "Application " + e.Status + ": " + a.Title, Text: text})
+	return m.send(ctx, a, mail.Message{Subject: fmt.Sprintf("Application %s: %s", e.Status, a.Title), Text: text})
 }
 
 func (m *mailer) remindOfDraft(ctx context.Context, e application.Event) error {

@@ -72,7 +72,7 @@ func (h fileHandler) download(w http.ResponseWriter, r *http.Request) {
 		web.WriteProblem(w, r, err)
 		return
 	}
-	defer file.Close()
+	defer func() { _ = file.Close() }() // the file was only read
 
 	// The type is only the applicant's claim, and a "PDF" may hold HTML. These headers keep a browser from running it.
 	w.Header().Set("Content-Type", d.ContentType)

@@ -11,6 +11,7 @@ let pagesShown = 1
 /** The key makes a second click on "Save" create no second draft. */
 let draftKey = ''
 let lastLoad = Promise.resolve()
+let isLoadWaiting = false
 
 const openID = () => Number(location.hash.slice(1))
 /** @param {string} id */
@@ -51,9 +52,18 @@ function on(id, type, action) {
   })
 }
 
-/** Loads all that the page shows. Loads run one after another, so that an old response never replaces a newer one. */
+/**
+ * Loads all that the page shows. Loads run one after another, so that an old response never replaces a newer one. A burst of live updates
+ * causes only one further load.
+ */
 function load() {
-  lastLoad = lastLoad.then(loadList).then(loadDetail).catch(showError)
+  if (isLoadWaiting) return lastLoad
+  isLoadWaiting = true
+  lastLoad = lastLoad.then(async () => {
+    isLoadWaiting = false
+    await loadList()
+    await loadDetail()
+  }).catch(showError)
   return lastLoad
 }
 

@@ -90,7 +90,7 @@ export const mayJudge = (a, me) => a.owner !== me.id
 /** @param {Application} a */
 function facts(a) {
   const submitted = a.submitted_at && `submitted ${new Date(a.submitted_at).toLocaleDateString('en', { dateStyle: 'medium' })}`
-  const granted = a.granted_cents && `${euros(a.granted_cents)} granted`
+  const granted = a.status !== 'cancelled' && a.granted_cents && `${euros(a.granted_cents)} granted`
   return [`${a.applicant} asks for ${euros(a.cents)}`, submitted, granted].filter(Boolean).join(' · ')
 }
 
@@ -113,7 +113,7 @@ export function showDocuments(documents, remove) {
   if (list.dataset.shown === shown) return // drawing again would stop a video
   list.dataset.shown = shown
   list.replaceChildren(...documents.map(d =>
-    item(element('a', { href: d.url }, d.name), `${(d.bytes / 1e6).toFixed(1)} MB`,
+    item(element('a', { href: d.url }, d.name), `${Math.ceil(d.bytes / 1000).toLocaleString('en')} kB`,
       remove ? element('button', { className: 'quiet', onclick: () => remove(d) }, 'Remove') : '',
       d.content_type.startsWith('video/') ? element('video', { src: d.url, controls: true, preload: 'metadata' }) : '')))
 }
