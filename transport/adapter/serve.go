@@ -75,7 +75,7 @@ func (a *Adapter) serve(h *moduleHandler, rw http.ResponseWriter, r *http.Reques
 	r.Header.Del(headerValues)
 	r.Header.Del(headerStreaming)
 	ctx, span := a.startTrace(ctx, h, r, sent)
-	handlerRequest := sent.restore(w.startRecordingCalls(ctx, r.Header), r)
+	handlerRequest := httpchain.WatchBody(sent.restore(w.startRecordingCalls(ctx, r.Header), r))
 	w.request = handlerRequest
 	defer func() {
 		panicValue := recover()

@@ -20,6 +20,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"holon/transport/internal/httpchain"
 	"holon/transport/internal/httpserver"
 	"holon/transport/status"
 	"holon/transport/web/internal/binding"
@@ -82,13 +83,25 @@ func (b *bodyReader) readAll(r *http.Request, limit int64) ([]byte, error) {
 func (b *bodyReader) readError(err error, limit int64) error {
 	if tooLarge, ok := errors.AsType[*http.MaxBytesError](err); ok && tooLarge.Limit == limit {
 		return b.tooLargeError(limit)
-	} else if ok { // a middleware has set its own limit
-		return status.New(status.TooLarge, "", "the request body is over %d bytes", tooLarge.Limit)
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return err
 	}
+	return unreadableBodyError(err)
+}
+
+// unreadableBodyError returns the client's error for a body that has broken off, or has exceeded a limit of a middleware or a handler.
+func unreadableBodyError(err error) error {
+	if tooLarge, ok := errors.AsType[*http.MaxBytesError](err); ok {
+		return status.New(status.TooLarge, "", "the request body is over %d bytes", tooLarge.Limit)
+	}
 	return status.New(status.Malformed, "", "the request body could not be read")
+}
+
+// isClientsBodyError reports whether a handler's error comes from reading the body of r.
+func isClientsBodyError(r *http.Request, err error) bool {
+	_, isTooLarge := errors.AsType[*http.MaxBytesError](err)
+	return isTooLarge || httpchain.IsBodyError(r.Context(), err)
 }
 
 // tooLargeError counts a body that exceeds the limit, and returns the error for the client.

@@ -24,9 +24,13 @@ import (
 )
 
 // WriteProblem sends any error as an HTTP error response. It is for an http.Handler or a middleware; a handler that was passed to Add
-// returns its error instead. The client does not get the cause of an internal error, so WriteProblem logs it.
+// returns its error instead. The client does not get the cause of an internal error, so WriteProblem logs it. A failure to read the
+// request's body is the client's error, and no internal one.
 func WriteProblem(w http.ResponseWriter, r *http.Request, err error) {
 	p := ProblemOf(r.Context(), err)
+	if p.Status == http.StatusInternalServerError && isClientsBodyError(r, err) {
+		p = ProblemOf(r.Context(), unreadableBodyError(err))
+	}
 	if cause := p.causeToLog(); cause != nil {
 		if log := cmp.Or(httpchain.LoggerOf(r.Context()), requestStateOf(w).log); log != nil {
 			log.ErrorContext(tracedetail.AsCause(r.Context()), "request failed", "err", cause, "at", tracedetail.CallSite())
