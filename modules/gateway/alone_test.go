@@ -49,7 +49,7 @@ func TestGatewayWithoutUserModule(t *testing.T) {
 			"PUT /registry/services/{name}/instances/{id}": `{"address":"10.0.0.1:80"}`,
 		}
 		routes := n.API.Routes()
-		require.Len(t, routes, 38, "this test is to know all routes")
+		require.Len(t, routes, 39, "this test is to know all routes")
 		for _, route := range routes {
 			name := route.Method + " " + route.Path
 			t.Run(name, func(t *testing.T) {
