@@ -13,6 +13,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/danielgtaylor/huma/v2"
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
@@ -106,7 +107,8 @@ func TestFromParamsReadsTheBody(t *testing.T) {
 	require.JSONEq(t, `{"id":1,"notify":true,"text":"","rank":3}`, e.replyTo(t, "POST", "/tickets/1", ""), "a client of the time without a body")
 	require.Contains(t, e.faultOf(t, "POST", "/tickets/1", `{"text":""}`), "body.text")
 	require.Contains(t, e.faultOf(t, "POST", "/tickets/1", `{"rank":1e30}`), "rank")
-	require.NotContains(t, e.log.String(), "/tickets/")
+	require.JSONEq(t, `{"id":1,"notify":true,"text":"","rank":3}`, e.replyTo(t, "POST", "/tickets/1", "button=\xff", "Content-Type", formType))
+	require.Contains(t, e.log.String(), `clients can set a field of web.FromParams in the body" route="POST /tickets/{id}" field=Text`)
 
 	require.JSONEq(t, `{"id":1,"notify":true,"text":"","rank":0}`, e.replyTo(t, "POST", "/handwritten/1", `{"text":"x"}`),
 		"a handwritten handler may rely on fields that no client can set")
@@ -123,9 +125,46 @@ func TestFromBodyKeepsItsMembers(t *testing.T) {
 	e := newTestAPI(t, func(a *web.API) { web.Add(a, public("POST", "/searches"), web.FromBody(same[search])) })
 	require.JSONEq(t, `{"shelf":1,"words":"emma"}`, e.replyTo(t, "POST", "/searches", `{"shelf":1,"words":"emma"}`))
 	require.JSONEq(t, `{"shelf":1,"words":"emma"}`, e.replyTo(t, "POST", "/searches?q=emma", `{"shelf":1}`))
+	require.JSONEq(t, `{"shelf":1,"words":"emma"}`, e.replyTo(t, "POST", "/searches?q=other", `{"shelf":1,"words":"emma"}`))
 	require.JSONEq(t, `{"shelf":1,"words":""}`, e.replyTo(t, "POST", "/searches", `{"shelf":1,"words":""}`))
 	require.Equal(t, "body: expected required property words to be present", e.faultOf(t, "POST", "/searches", `{"shelf":1}`))
 	require.Empty(t, e.log.String())
+}
+
+// resolvedRequest gets its user from huma's hook.
+type resolvedRequest struct {
+	User   string `json:"user,omitempty"`
+	Tenant string `json:"tenant,omitempty" header:"X-Tenant"`
+}
+
+func (r *resolvedRequest) Resolve(huma.Context) []error {
+	*r = resolvedRequest{User: "ada", Tenant: "checked"}
+	return nil
+}
+
+// TicketRef is a struct with a path parameter.
+type TicketRef struct {
+	ID int `json:"id" path:"id"`
+}
+
+func TestOlderAdaptersKeepWhatClientsCouldNotSet(t *testing.T) {
+	t.Parallel()
+	type named struct {
+		TicketRef `json:"ref"`
+	}
+	e := newTestAPI(t, func(a *web.API) {
+		web.Add(a, public("POST", "/params"), web.FromParams(same[resolvedRequest]))
+		web.Add(a, public("POST", "/body"), web.FromBody(same[resolvedRequest]))
+		web.Add(a, public("POST", "/named/{id}"), web.FromParams(same[named]))
+		web.Add(a, public("POST", "/optional/{id}"), web.FromBody(same[*answerRequest]))
+		web.Bind(a, public("POST", "/required/{id}"), same[*answerRequest])
+	})
+	for _, path := range []string{"/params", "/body"} {
+		require.JSONEq(t, `{"user":"ada","tenant":"checked"}`, e.replyTo(t, "POST", path, `{"user":"eve"}`, "X-Tenant", "raw"))
+	}
+	require.JSONEq(t, `{"ref":{"id":1}}`, e.replyTo(t, "POST", "/named/1", `{"ref":{"id":2}}`))
+	require.JSONEq(t, `null`, e.replyTo(t, "POST", "/optional/1", ""))
+	e.refused(t, http.StatusBadRequest, "POST", "/required/1", nil)
 }
 
 // plainParams has the parameters that huma can read too.
@@ -164,14 +203,14 @@ func FuzzBindReadsParamsLikeHuma(f *testing.F) {
 			t.Skip()
 		}
 		bound := e.do(t, "GET", "/bound?"+query, nil, "X-Agent", agent)
-		huma := e.do(t, "GET", "/huma?"+query, nil, "X-Agent", agent)
+		plain := e.do(t, "GET", "/huma?"+query, nil, "X-Agent", agent)
 		require.Less(t, bound.Code, http.StatusInternalServerError, "%s", bound.Body)
 		if hasEmptyItem(values["id"]) || hasEmptyItem(values["tag"]) || !utf8.ValidString(strings.Join(values["name"], "")) {
 			return // only Bind skips every empty item, and refuses text that is not UTF-8
 		}
-		require.Equal(t, huma.Code, bound.Code, "%s%s", huma.Body, bound.Body)
+		require.Equal(t, plain.Code, bound.Code, "%s%s", plain.Body, bound.Body)
 		if bound.Code == http.StatusOK {
-			require.Equal(t, huma.Body.String(), bound.Body.String())
+			require.Equal(t, plain.Body.String(), bound.Body.String())
 		}
 	})
 }
@@ -210,6 +249,7 @@ func TestBindTakesAnyRequest(t *testing.T) {
 		e.replyTo(t, "GET", "/rows?done=false&limit=0&row=1&row=&row=2&level=warn&rank=2&owner="+owner, "", "X-Tenant", "a"))
 	require.JSONEq(t, `{"done":null,"limit":20,"rows":[],"owners":[],"level":"INFO","rank":0,"tenant":"a"}`, e.replyTo(t, "GET", "/rows", "", "X-Tenant", "a"))
 	require.Equal(t, "header.X-Tenant: required header parameter is missing", e.faultOf(t, "GET", "/rows", ""))
+	require.Contains(t, e.replyTo(t, "GET", "/rows?limit=5", `{"limit":null}`, "X-Tenant", "a"), `"limit":5`)
 	require.Contains(t, e.faultOf(t, "GET", "/rows?rank=3", "", "X-Tenant", "a"), "query.rank")
 	require.Equal(t, "header.X-Tenant: expected text in UTF-8", e.faultOf(t, "GET", "/rows", "", "X-Tenant", "\xff"))
 	require.Equal(t, "null", e.inDocument(t, "paths", "/rows", "get", "requestBody"))
@@ -287,6 +327,7 @@ func TestStartNamesWhatNothingFills(t *testing.T) {
 		Filter map[string]string `json:"-" query:"filter"`
 	}
 	type pointer struct{ *Paging }
+	type pointerToPath struct{ *TicketRef }
 	type unexported struct{ member }
 	requireNamed[untagged](t, "POST", "/x/{id}", `no field gets the placeholder {id}: give a field of web_test.untagged the tag path:"id"`, "placeholder={id}")
 	requireNamed[untagged](t, "GET", "/x/:id", "a placeholder is written {id}, not :id", "write {id}, not :id")
@@ -296,9 +337,12 @@ func TestStartNamesWhatNothingFills(t *testing.T) {
 	requireNamed[tagged](t, "POST", "/x/{ID}", "no field gets the placeholder {ID}", "add the placeholder {id}")
 	requireNamed[deep](t, "POST", "/x", "field Filter of web_test.deep: use a string", "field=Filter")
 	requireNamed[pointer](t, "GET", "/x", "field Page of web_test.pointer: embed the struct without *", "field=Paging")
+	requireNamed[pointerToPath](t, "POST", "/x/{id}", "field ID of web_test.pointerToPath: embed the struct without *", "embed the struct without *")
 	requireNamed[unexported](t, "POST", "/x", "field Text of web_test.unexported: nothing fills the field", "its type is not exported")
 
-	_, err := mountSurfaces(web.Surface{Module: "books", Routes: func(a *web.API) {
+	_, err := mountSurfaces(web.Surface{Module: "books", Routes: func(a *web.API) { web.Bind(a, public("POST", "/x"), same[resolvedRequest]) }})
+	require.ErrorContains(t, err, "field Tenant of web_test.resolvedRequest: the method Resolve would run before the field is filled")
+	_, err = mountSurfaces(web.Surface{Module: "books", Routes: func(a *web.API) {
 		web.Bind(a, web.Route{Method: "POST", Path: "/x", ID: "x", Keyed: true}, same[member])
 	}})
 	require.ErrorContains(t, err, "POST /x is Keyed, but no field gets the key: add a contract.Once to web_test.member")

@@ -49,7 +49,12 @@ type requestBodyKey struct{}
 func (b *bodyReader) readAndNormalize(r *http.Request, limit int64, input *routeInput, op *huma.Operation) (requestBody, error) {
 	sent, err := b.readAll(r, limit)
 	normalized := sent
-	if err == nil && input.takesJSON {
+	switch {
+	case err != nil:
+	case input.countsAsEmpty(sent):
+		normalized = []byte("{}")
+		r.Header.Set("Content-Type", jsonbody.MediaType)
+	case input.takesJSON:
 		normalized, err = jsonbody.Normalize(sent)
 	}
 	if err != nil {
@@ -57,10 +62,6 @@ func (b *bodyReader) readAndNormalize(r *http.Request, limit int64, input *route
 	}
 	if input.takesJSON && input.ignoresUnknownMembers {
 		normalized = jsonbody.WithoutUnknownMembers(normalized, jsonbody.Schema(op), b.schemas)
-	}
-	if len(sent) == 0 && !input.body().IsRequired { // so that the members get their defaults
-		normalized = []byte("{}")
-		r.Header.Set("Content-Type", jsonbody.MediaType)
 	}
 	r.Body = io.NopCloser(bytes.NewReader(normalized))
 	normalizeContentType(r.Header)

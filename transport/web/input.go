@@ -1,11 +1,13 @@
 package web
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"net/http"
 	"reflect"
+	"slices"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -29,8 +31,8 @@ type routeInput struct {
 	bodyFields *binding.BodyFields
 	// keyIndex leads to the field for the idempotency key in the method's request. It is nil if the handler passes the key on.
 	keyIndex []int
-	// dropsSentKey is true if that field cannot come from the body.
-	dropsSentKey bool
+	// isBound is true for a route of Bind.
+	isBound bool
 
 	// takesJSON is true if a body must be JSON. takesRaw is true if the input has a RawBody field, and takesForm if that is a form.
 	takesJSON, takesRaw, takesForm bool
@@ -43,7 +45,7 @@ type routeInput struct {
 
 // newRouteInput examines a route's input, and warns about declarations that cannot work. For a route of Bind it returns them as an error.
 func newRouteInput(r Route, t reflect.Type, api huma.API, inspector binding.Inspector) (*routeInput, error) {
-	in := &routeInput{fields: reflect.VisibleFields(t), ignoresUnknownMembers: r.Lenient, ignoresUnknownParams: r.Lenient}
+	in := &routeInput{fields: reflect.VisibleFields(t), isBound: r.isBound, ignoresUnknownMembers: r.Lenient, ignoresUnknownParams: r.Lenient}
 	var body reflect.StructField
 	body, in.takesJSON = t.FieldByName("Body")
 	in.rawBody, in.takesRaw = t.FieldByName("RawBody")
@@ -76,9 +78,9 @@ func (in *routeInput) bindRequest(r Route, t reflect.Type, inspector binding.Ins
 	if !r.isBound {
 		inspector.Warn(request.Faults)
 	}
-	if r.isBound || len(request.Fields) > 0 || in.keyIndex != nil {
+	in.fields = request.Fields
+	if r.isBound || request.HasParams() || in.keyIndex != nil {
 		in.request = request
-		in.fields = request.Fields
 	}
 }
 
@@ -95,7 +97,6 @@ func (in *routeInput) bindBodyFields(r Route, t reflect.Type, inspector binding.
 func (in *routeInput) findKey(r Route, request reflect.Type) {
 	if key, ok := binding.KeyField(request); ok && r.Keyed {
 		in.keyIndex = key.Index
-		in.dropsSentKey = r.isBound
 	}
 }
 
@@ -128,6 +129,14 @@ func (in *routeInput) body() binding.Body {
 	return binding.Body{HasMembers: true, IsRequired: true}
 }
 
+// countsAsEmpty reports whether a body stands for an empty object, whose members get their defaults.
+func (in *routeInput) countsAsEmpty(body []byte) bool {
+	if in.bodyFields != nil {
+		return !bytes.HasPrefix(bytes.TrimLeft(body, "\ufeff \t\r\n"), []byte("{"))
+	}
+	return len(body) == 0 && !in.body().IsRequired
+}
+
 // needsBody reports whether complete needs the bytes of the body.
 func (in *routeInput) needsBody() bool {
 	return in.request != nil || in.bodyFields != nil || (in.takesJSON && in.takesRaw)
@@ -137,7 +146,11 @@ func (in *routeInput) needsBody() bool {
 func (in *routeInput) prepare(op *huma.Operation, route binding.Route) {
 	op.RejectUnknownQueryParameters = !in.ignoresUnknownParams && in.request == nil
 	if in.request != nil {
-		op.Parameters = append(op.Parameters, in.request.Describe()...)
+		for _, p := range in.request.Describe() {
+			if !slices.ContainsFunc(op.Parameters, func(other *huma.Param) bool { return other.In == p.In && other.Name == p.Name }) {
+				op.Parameters = append(op.Parameters, p)
+			}
+		}
 	}
 	for _, name := range route.UnreadPlaceholders(in.fields) {
 		op.Parameters = append(op.Parameters, binding.PathParam(name))
@@ -155,8 +168,11 @@ func (in *routeInput) correct(body *huma.RequestBody) {
 	if in.takesForm {
 		binding.DescribeForm(body, in.rawBody.Type)
 	}
-	if in.rawBody.Tag.Get("required") == "false" || !in.body().IsRequired { // huma ignores this tag on RawBody
+	switch {
+	case in.rawBody.Tag.Get("required") == "false", !in.body().IsRequired: // huma ignores this tag on RawBody
 		body.Required = false
+	case in.isBound:
+		body.Required = true // huma makes the body of a pointer optional
 	}
 }
 
@@ -169,6 +185,8 @@ func (in *routeInput) complete(ctx context.Context, input any) error {
 	request := reflect.ValueOf(input).Elem()
 	var err error
 	switch {
+	case in.request != nil && len(body.sent) == 0 && in.request.Body.IsRequired:
+		return nil // FromBody passes a nil pointer for an absent body
 	case in.request != nil:
 		request = allocate(request.Field(0))
 		r, _ := exchangeOf(ctx)
@@ -179,7 +197,7 @@ func (in *routeInput) complete(ctx context.Context, input any) error {
 		request.FieldByIndex(in.rawBody.Index).SetBytes(body.sent)
 	}
 	if in.keyIndex != nil {
-		if once := OnceOf(ctx); once.Key != "" || in.dropsSentKey {
+		if once := OnceOf(ctx); once.Key != "" || in.isBound {
 			request.FieldByIndex(in.keyIndex).Set(reflect.ValueOf(once))
 		}
 	}

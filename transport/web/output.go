@@ -5,7 +5,6 @@ import (
 	"context"
 	"net/http"
 	"reflect"
-	"slices"
 	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -22,9 +21,10 @@ type routeOutput struct {
 	status     int
 	// isDownload is true if the handler returns bytes or writes the body itself.
 	isDownload bool
-	// mediaTypes are those of the body's tag contentType. hasTypeHeader is true if the handler can set another one.
-	mediaTypes    []string
-	hasTypeHeader bool
+	// mediaTypes are those of the body's tag contentType.
+	mediaTypes []string
+	// typeHeader leads to the output's field for the header Content-Type. It is nil if there is none.
+	typeHeader []int
 }
 
 // binaryMediaType is the media type of bytes that a browser must not interpret.
@@ -48,9 +48,11 @@ func newRouteOutput(r Route, t reflect.Type) *routeOutput {
 			out.mediaTypes = append(out.mediaTypes, mediaType)
 		}
 	}
-	out.hasTypeHeader = slices.ContainsFunc(reflect.VisibleFields(t), func(f reflect.StructField) bool {
-		return strings.EqualFold(f.Tag.Get("header"), "Content-Type")
-	})
+	for _, f := range reflect.VisibleFields(t) {
+		if strings.EqualFold(f.Tag.Get("header"), "Content-Type") {
+			out.typeHeader = f.Index
+		}
+	}
 	return out
 }
 
@@ -86,7 +88,7 @@ func (out *routeOutput) describe(response *huma.Response, schemas *openapi.Reply
 		for _, mediaType := range out.mediaTypes {
 			response.Content[mediaType] = new(huma.MediaType)
 		}
-		if len(out.mediaTypes) == 0 || (out.declaredType() == "" && !out.hasTypeHeader) {
+		if len(out.mediaTypes) == 0 || (out.declaredType() == "" && out.typeHeader == nil) {
 			response.Content["*/*"] = new(huma.MediaType)
 		}
 	}
@@ -94,17 +96,28 @@ func (out *routeOutput) describe(response *huma.Response, schemas *openapi.Reply
 
 // setDownloadType gives a download its media type, before huma applies the output's headers. output points to the output struct.
 func (out *routeOutput) setDownloadType(ctx context.Context, output any) {
-	field := reflect.ValueOf(output).Elem().FieldByIndex(out.body.Index)
-	content, isBytes := field.Interface().([]byte)
+	fields := reflect.ValueOf(output).Elem()
+	content, isBytes := fields.FieldByIndex(out.body.Index).Interface().([]byte)
 	switch _, w := exchangeOf(ctx); {
-	case !isBytes && !out.isDownload, w.Header().Get("Content-Type") != "": // JSON, or a middleware has chosen the type
+	case !isBytes && !out.isDownload, w.Header().Get("Content-Type") != "", out.setsType(fields): // JSON, or the type is chosen
 	case out.declaredType() != "":
 		w.Header().Set("Content-Type", out.declaredType())
 	case isBytes:
 		w.Header().Set("Content-Type", guessMediaType(content))
+	case len(out.mediaTypes) > 0:
+		w.Header().Set("Content-Type", binaryMediaType) // so that http.ServeContent does not guess
 	default:
 		w.isUntypedDownload = true
 	}
+}
+
+// setsType reports whether the handler has filled the output's field for the header Content-Type.
+func (out *routeOutput) setsType(output reflect.Value) bool {
+	if out.typeHeader == nil {
+		return false
+	}
+	field, err := output.FieldByIndexErr(out.typeHeader)
+	return err == nil && !field.IsZero()
 }
 
 // guessMediaType returns the media type that net/http would guess, unless a browser would run scripts in it. The bytes may be a

@@ -1,15 +1,18 @@
 package web_test
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"strings"
+	"net/url"
 	"testing"
+	"time"
 
 	"github.com/danielgtaylor/huma/v2"
+	"github.com/danielgtaylor/huma/v2/adapters/humago"
 	"github.com/stretchr/testify/require"
 
 	"holon/transport/web"
@@ -97,6 +100,28 @@ func TestSharedTypeIsTrueOfBothSides(t *testing.T) {
 	require.NotContains(t, documentOf(t, e).Components.Schemas, "BooksWriterInput")
 }
 
+// TestTagsForRequestsDoNotStopTheStart has an example that suits only the text that a request sends.
+func TestTagsForRequestsDoNotStopTheStart(t *testing.T) {
+	t.Parallel()
+	type link struct {
+		URL *url.URL `json:"url" example:"https://example.com" doc:"A link."`
+	}
+	e := newTestAPI(t, func(a *web.API) { web.Bind(a, public("GET", "/link"), replyWith(link{})) })
+	require.JSONEq(t, `{"description":"A link."}`, e.inDocument(t, "components", "schemas", "BooksLink", "properties", "url"))
+}
+
+func TestWildcardsAreDocumentedAsPlaceholders(t *testing.T) {
+	t.Parallel()
+	e := newTestAPI(t, func(a *web.API) {
+		web.Add(a, public("GET", "/files/{name...}"), ok)
+		web.Add(a, public("DELETE", "/files/{name}"), ok)
+	})
+	paths := documentOf(t, e).Paths
+	require.Len(t, paths, 1)
+	require.Len(t, paths["/files/{name}"], 2)
+	require.Equal(t, "name", paths["/files/{name}"]["get"].Parameters[0].Name)
+}
+
 func TestRepliesAreChecked(t *testing.T) {
 	t.Parallel()
 	type ticket struct {
@@ -143,6 +168,13 @@ func TestBytesNeverBecomeAPageByAGuess(t *testing.T) {
 	type writtenCSV struct {
 		Body func(huma.Context) `contentType:"text/csv"`
 	}
+	type writtenImage struct {
+		Body func(huma.Context) `contentType:"image/*"`
+	}
+	type typeList struct {
+		ContentType []string `header:"Content-Type"`
+		Body        []byte
+	}
 	write := func(c huma.Context) { _, _ = c.BodyWriter().Write(page) }
 	e := newTestAPI(t, func(a *web.API) {
 		addDownload(a, "/declared", pdf{Body: page})
@@ -157,6 +189,15 @@ func TestBytesNeverBecomeAPageByAGuess(t *testing.T) {
 			c.SetStatus(http.StatusOK)
 			write(c)
 		}})
+		addDownload(a, "/written-after-hints", huma.StreamResponse{Body: func(c huma.Context) {
+			c.SetStatus(http.StatusEarlyHints)
+			write(c)
+		}})
+		addDownload(a, "/ranges", writtenImage{func(c huma.Context) {
+			r, w := humago.Unwrap(c)
+			http.ServeContent(w, r, "upload.html", time.Time{}, bytes.NewReader(page))
+		}})
+		addDownload(a, "/header-list", typeList{[]string{"text/csv"}, page})
 		web.Bind(a, public("GET", "/bound"), replyWith(page))
 	})
 	server := httptest.NewServer(e) // a recorder would not guess as net/http does
@@ -166,6 +207,7 @@ func TestBytesNeverBecomeAPageByAGuess(t *testing.T) {
 		"/declared": {"application/pdf", "application/pdf"}, "/header": {"application/pdf; version=2", "application/pdf"},
 		"/wildcard": {binary, "*/*"}, "/image": {"image/png", "image/*"}, "/xml": {binary, "*/*"}, "/interface": {binary, ""}, "/bound": {binary, "*/*"},
 		"/written": {binary, "*/*"}, "/written-declared": {"text/csv", "text/csv"}, "/written-after-status": {binary, "*/*"},
+		"/written-after-hints": {binary, "*/*"}, "/ranges": {binary, "*/*"}, "/header-list": {"text/csv", "*/*"},
 	} {
 		response, err := server.Client().Get(server.URL + path)
 		require.NoError(t, err)
@@ -177,7 +219,7 @@ func TestBytesNeverBecomeAPageByAGuess(t *testing.T) {
 		require.Equal(t, "nosniff", response.Header.Get("X-Content-Type-Options"))
 		if want.documented != "" {
 			var content map[string]any
-			require.NoError(t, json.NewDecoder(strings.NewReader(e.inDocument(t, "paths", path, "get", "responses", "200", "content"))).Decode(&content))
+			require.NoError(t, json.Unmarshal([]byte(e.inDocument(t, "paths", path, "get", "responses", "200", "content")), &content))
 			require.Contains(t, content, want.documented, path)
 			require.NotContains(t, content, "application/json", path)
 		}

@@ -62,10 +62,10 @@ func (w *response) WriteHeader(code int) {
 
 // Write begins the response with status 200 if it has not begun yet.
 func (w *response) Write(p []byte) (int, error) {
+	if w.lacksDownloadType() {
+		w.Header().Set("Content-Type", guessMediaType(p))
+	}
 	if w.status == 0 {
-		if w.lacksDownloadType() {
-			w.Header().Set("Content-Type", guessMediaType(p))
-		}
 		w.prepareHeaders(http.StatusOK)
 	}
 	if w.kept != nil {

@@ -13,7 +13,8 @@ import (
 )
 
 // BodyFields adds the JSON body to a method's request whose parameters huma fills, as on a route with web.FromParams. Such a route
-// once ignored its body. So the body and all its members are optional, and only a field with a json tag takes a member.
+// once ignored its body. So the body and all its members are optional, only a JSON object counts as a body, and only a field with a json
+// tag takes a member.
 type BodyFields struct {
 	Body    Body
 	members []jsonbody.Member
@@ -23,14 +24,16 @@ type BodyFields struct {
 func NewBodyFields(request reflect.Type, route Route, schemas huma.Registry) *BodyFields {
 	_, hasBody := request.FieldByName("Body")
 	_, hasRawBody := request.FieldByName("RawBody")
-	if hasBody || hasRawBody || !slices.Contains([]string{http.MethodPost, http.MethodPut, http.MethodPatch}, route.Method) {
+	if hasBody || hasRawBody || HasResolver(request) || !slices.Contains([]string{http.MethodPost, http.MethodPut, http.MethodPatch}, route.Method) {
 		return nil
 	}
 	var members []jsonbody.Member
 	key, hasKey := KeyField(request)
 	for _, m := range jsonbody.Members(request) {
 		isKey := hasKey && m.Field.Index[0] == key.Index[0] && (m.Field.Type == key.Type || m.Owner == key.Type)
-		if isJSONMember(m.Field) && !isParam(m.Field) && !m.IsBehindPointer && !isKey {
+		// An embedded struct may hold parameters, and huma would not call the Resolve of a member.
+		isPlain := !m.Field.Anonymous && !m.IsBehindPointer && !HasResolver(m.Field.Type)
+		if isJSONMember(m.Field) && !isParam(m.Field) && isPlain && !isKey {
 			members = append(members, m)
 		}
 	}

@@ -43,8 +43,7 @@ type Inspector struct {
 
 // Params returns the parameters of an input type that huma could misread, and that must therefore be checked in each request.
 func (x Inspector) Params(input reflect.Type) Params {
-	_, hasResolver := reflect.PointerTo(input).MethodByName("Resolve") // huma calls it, and it may set any field
-	x.IsRequest = x.IsRequest && !hasResolver
+	x.IsRequest = x.IsRequest && !HasResolver(input)
 	return x.structParams(input, false)
 }
 
@@ -65,7 +64,10 @@ func (x Inspector) structParams(t reflect.Type, inForm bool) (params []param) {
 			params = append(params, x.fieldParams(f, in)...)
 		case in != "", inForm && f.IsExported():
 			x.warnAboutField(f, "export the field; give it the tag form inside huma.MultipartFormFiles, and path, query, header or cookie outside")
-		case x.BodyFields.has(t, f), f.Type == reflect.TypeFor[contract.Once]() && x.Route.Keyed:
+		case x.BodyFields.has(t, f):
+			x.Log.Warn("clients can set a field of web.FromParams in the body", "route", x.Route.String(), "field", f.Name,
+				"hint", `use web.Bind, which also requires the field; if clients must not set it, use a handler of your own`)
+		case f.Type == reflect.TypeFor[contract.Once]() && x.Route.Keyed:
 		case isJSONMember(f) && x.IsRequest && !x.Route.canHaveBody():
 			x.warnAboutField(f, x.Route.missingBodyHint())
 		case isJSONMember(f):

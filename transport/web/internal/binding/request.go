@@ -21,7 +21,7 @@ import (
 type Request struct {
 	// Body describes what remains for the JSON body.
 	Body Body
-	// Fields are the fields of the request that come from parameters.
+	// Fields are the fields of the request that are tagged as parameters.
 	Fields []reflect.StructField
 	// Faults lists the fields that nothing fills.
 	Faults []Fault
@@ -35,7 +35,7 @@ type requestParam struct {
 	*paramField
 	// member is the field's name in JSON, or "" if it has none.
 	member string
-	// mayBeInBody is true if the body gives the field its value in the absence of the parameter. isRequiredInBody is true if it must.
+	// mayBeInBody is true if a value in the body counts before the parameter. isRequiredInBody is true if one of the two must be sent.
 	mayBeInBody, isRequiredInBody bool
 }
 
@@ -62,6 +62,7 @@ func NewRequest(t reflect.Type, route Route, schemas huma.Registry, keepsMembers
 	body := newBodyEditor(t, schemas)
 	for _, f := range reflect.VisibleFields(t) {
 		if isParam(f) && f.IsExported() {
+			b.Fields = append(b.Fields, f)
 			b.addParam(t, f, route, body, keepsMembers)
 		}
 	}
@@ -80,24 +81,26 @@ func NewRequest(t reflect.Type, route Route, schemas huma.Registry, keepsMembers
 // addParam makes a tagged field a parameter, if it can be one.
 func (b *Request) addParam(t reflect.Type, f reflect.StructField, route Route, body *bodyEditor, keepsMembers bool) {
 	p := requestParam{paramField: newParamField(f, b.schemas), member: body.memberOf(f)}
+	isInPath := slices.Contains(route.Placeholders(), f.Tag.Get("path"))
 	var hint string
 	switch {
+	case HasResolver(t), HasResolver(f.Type):
+		hint = "the method Resolve would run before the field is filled: check the value in the module's method instead"
 	case p.paramField == nil:
 		hint = "use a string, a bool, a number, a time, a type with UnmarshalText, or a pointer to or a list of one of these"
 	case isBehindPointer(t, f):
 		hint = "embed the struct without *"
-	case p.in == "path" && !slices.Contains(route.Placeholders(), p.name):
+	case p.in == "path" && !isInPath:
 		hint = route.missingPlaceholderHint(f)
 	}
-	staysInBody := keepsMembers && p.member != ""
+	staysInBody := keepsMembers && p.member != "" && !isInPath
 	switch {
 	case hint == "":
-		p.mayBeInBody = staysInBody && p.in != "path"
+		p.mayBeInBody = staysInBody
 		p.isRequiredInBody = p.mayBeInBody && body.isRequired(p.member)
-		p.isRequired = p.isRequired && !p.mayBeInBody
+		p.isRequired = isInPath || (p.isRequired && !keepsMembers)
 		body.release(p.member, p.mayBeInBody)
 		b.params = append(b.params, p)
-		b.Fields = append(b.Fields, f)
 	case !staysInBody:
 		b.addFault(f, hint)
 	}
@@ -118,6 +121,12 @@ func (b *Request) findUnfilledMembers(body *bodyEditor, route Route) {
 
 func (b *Request) addFault(f reflect.StructField, hint string) {
 	b.Faults = append(b.Faults, Fault{Field: f, Hint: hint})
+}
+
+// HasResolver reports whether huma calls a type's method Resolve after it has decoded a value. The method may set any field.
+func HasResolver(t reflect.Type) bool {
+	pointer := reflect.PointerTo(jsonbody.Deref(t))
+	return pointer.Implements(reflect.TypeFor[huma.Resolver]()) || pointer.Implements(reflect.TypeFor[huma.ResolverWithPath]())
 }
 
 // KeyField returns the field of a request that holds its idempotency key.
@@ -141,6 +150,9 @@ func isBehindPointer(t reflect.Type, f reflect.StructField) bool {
 	}
 	return false
 }
+
+// HasParams reports whether Fill sets any field.
+func (b *Request) HasParams() bool { return len(b.params) > 0 }
 
 // Describe returns the request's parameters for the OpenAPI document.
 func (b *Request) Describe() (params []*huma.Param) {
@@ -171,10 +183,14 @@ func (b *Request) Fill(request reflect.Value, r *http.Request, body []byte, isLe
 		_ = json.Unmarshal(body, &sent) // huma has validated the body
 	}
 	for _, p := range b.params {
+		field := request.FieldByIndex(p.field.Index)
+		if p.mayBeInBody && hasValue(field, sent[p.member]) {
+			continue
+		}
 		value, err := p.read(r, query, b.schemas)
 		if err != nil {
 			refuse(p.location(), err.Error())
-		} else if location, message := p.set(request.FieldByIndex(p.field.Index), value, sent); message != "" {
+		} else if location, message := p.set(field, value, sent[p.member]); message != "" {
 			refuse(location, message)
 		}
 	}
@@ -194,21 +210,25 @@ func (b *Request) unknownParams(query url.Values) (unknown []string) {
 	return unknown
 }
 
-// set gives a field the value of its parameter, which is invalid if the parameter is absent. sent holds the members of the body. If the
-// request is at fault, set returns where and why.
+// hasValue reports whether a member of the body has given a field a value other than zero. After null, the field may have its default.
+func hasValue(field reflect.Value, member json.RawMessage) bool {
+	isEmptyList := field.Kind() == reflect.Slice && field.Len() == 0
+	return member != nil && string(member) != "null" && !field.IsZero() && !isEmptyList
+}
+
+// set gives a field the value of its parameter, which is invalid if the parameter is absent. member is the field's member in the body,
+// or nil. If the request is at fault, set returns where and why.
 //
 // A Go client sends the whole request as its body. So the body may repeat a parameter or have its zero value, but never another one.
-func (p requestParam) set(field, value reflect.Value, sent map[string]json.RawMessage) (location, message string) {
-	_, isMemberSent := sent[p.member]
-	hasBodyValue := isMemberSent && !field.IsZero()
+func (p requestParam) set(field, value reflect.Value, member json.RawMessage) (location, message string) {
 	switch isAbsent := !value.IsValid(); {
 	case isAbsent && p.mayBeInBody:
-		if p.isRequiredInBody && !isMemberSent {
+		if p.isRequiredInBody && member == nil {
 			return "body", fmt.Sprintf(validation.MsgExpectedRequiredProperty, p.member)
 		}
 	case isAbsent && p.isRequired:
 		return p.location(), "required " + p.in + " parameter is missing"
-	case hasBodyValue && (isAbsent || !reflect.DeepEqual(field.Interface(), value.Interface())):
+	case hasValue(field, member) && (isAbsent || !reflect.DeepEqual(field.Interface(), value.Interface())):
 		return "body." + p.member, fmt.Sprintf("differs from the %s parameter %s: leave it out of the body", p.in, p.name)
 	case !isAbsent:
 		field.Set(value)

@@ -3,7 +3,6 @@ package jsonbody
 import (
 	"bytes"
 	"reflect"
-	"slices"
 	"sync"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -12,170 +11,155 @@ import (
 // EncodeReply writes a response body into an empty buffer. Unlike encoding/json, it writes nil lists and maps as empty ones, because
 // that is what their schemas promise. A field with the tag nullable:"true" stays null, and so does a value inside an interface.
 //
-// The cost is that a body with a nil list or map is copied and encoded again.
+// It corrects the JSON and not the value, which the handler may share with other requests.
 func EncodeReply(buffer *bytes.Buffer, body any) error {
-	// Encoding comes first also because it refuses a cyclic value, which fillNils would follow without end.
 	if err := huma.DefaultJSONFormat.Marshal(buffer, body); err != nil {
 		return err
 	}
 	if body == nil || !bytes.Contains(buffer.Bytes(), []byte("null")) {
 		return nil
 	}
-	filled := copyOf(reflect.ValueOf(body))
-	if !fillNils(filled) {
-		return nil
+	f := nullFiller{in: buffer.Bytes()}
+	f.readValue(slotOfReply(reflect.TypeOf(body)))
+	if f.copied > 0 {
+		filled := append(f.out, f.in[f.copied:]...)
+		buffer.Reset()
+		buffer.Write(filled)
 	}
-	buffer.Reset()
-	return huma.DefaultJSONFormat.Marshal(buffer, filled.Interface())
+	return nil
 }
 
-// fillNils replaces the nil lists and maps in a settable value with empty ones, and reports whether there were any. It copies all that
-// the value refers to before it changes it, because a handler may share its reply with other requests.
-func fillNils(v reflect.Value) (changed bool) {
-	plan := planFor(v.Type())
-	if !plan.hasLists {
-		return false
-	}
-	switch v.Kind() {
-	case reflect.Struct:
-		for _, f := range plan.fields {
-			changed = f.fillNils(v, f.index) || changed
-		}
-	case reflect.Array:
-		for i := range v.Len() {
-			changed = fillNils(v.Index(i)) || changed
-		}
-	case reflect.Pointer:
-		changed = fillPointer(v)
-	case reflect.Slice:
-		changed = fillSlice(v)
-	case reflect.Map:
-		changed = fillMap(v)
-	}
-	return changed
+// slot is a place for a value in the JSON of a type. The zero slot leaves its value as it is.
+type slot struct {
+	// empty replaces a null. It is "" if null is allowed here.
+	empty string
+	inner *innerSlots
 }
 
-func fillPointer(v reflect.Value) (changed bool) {
-	if v.IsNil() {
-		return false
-	}
-	target := copyOf(v.Elem())
-	v.Set(target.Addr())
-	return fillNils(target)
+// innerSlots holds the places inside a list, a map or a struct.
+type innerSlots struct {
+	items   slot
+	members map[string]slot
 }
 
-func fillSlice(v reflect.Value) (changed bool) {
-	if v.IsNil() {
-		v.Set(reflect.MakeSlice(v.Type(), 0, 0))
-		return true
+func (s slot) item() slot {
+	if s.inner == nil {
+		return slot{}
 	}
-	if !planFor(v.Type().Elem()).hasLists {
-		return false
-	}
-	v.Set(reflect.AppendSlice(reflect.MakeSlice(v.Type(), 0, v.Len()), v))
-	for i := range v.Len() {
-		changed = fillNils(v.Index(i)) || changed
-	}
-	return changed
+	return s.inner.items
 }
 
-func fillMap(v reflect.Value) (changed bool) {
-	if v.IsNil() {
-		v.Set(reflect.MakeMap(v.Type()))
-		return true
+func (s slot) member(name []byte) slot {
+	if s.inner == nil || s.inner.members == nil {
+		return s.item()
 	}
-	if !planFor(v.Type().Elem()).hasLists {
-		return false
+	return s.inner.members[string(name)]
+}
+
+// replySlots holds the slot of each type that has been a reply.
+var replySlots sync.Map
+
+func slotOfReply(t reflect.Type) slot {
+	s, ok := replySlots.Load(t)
+	if !ok {
+		s = newSlot(t, t.Kind() == reflect.Pointer, make(map[reflect.Type]*innerSlots))
+		replySlots.Store(t, s)
 	}
-	filled := reflect.MakeMapWithSize(v.Type(), v.Len())
-	for key, item := range v.Seq2() {
-		item = copyOf(item)
-		changed = fillNils(item) || changed
-		filled.SetMapIndex(key, item)
+	return s.(slot)
+}
+
+// newSlot returns the place of a type's values. known holds the types that have been met, so that a type may contain itself.
+func newSlot(t reflect.Type, mayBeNull bool, known map[reflect.Type]*innerSlots) (s slot) {
+	t = Deref(t)
+	if t.Kind() != reflect.Struct && EncodesItself(reflect.PointerTo(t)) { // the MarshalJSON of a struct usually keeps its members
+		return slot{}
 	}
-	v.Set(filled)
-	return changed
-}
-
-// copyOf returns a settable, shallow copy of v.
-func copyOf(v reflect.Value) reflect.Value {
-	settable := reflect.New(v.Type()).Elem()
-	settable.Set(v)
-	return settable
-}
-
-// fillPlan says where the values of a type can have nil lists and maps.
-type fillPlan struct {
-	hasLists bool
-	// fields are the fields of a struct that can have them.
-	fields []fieldToFill
-}
-
-type fieldToFill struct {
-	// index leads to the field through embedded structs.
-	index []int
-	// keepsZero is true if a zero value is left out of the object, or is declared to be sent as null.
-	keepsZero bool
-}
-
-// fillNils follows an index from v, and fills the field at its end.
-func (f fieldToFill) fillNils(v reflect.Value, index []int) (changed bool) {
 	switch {
-	case len(index) == 0:
-		isKept := f.keepsZero && v.IsZero()
-		return !isKept && fillNils(v)
-	case v.Kind() == reflect.Struct:
-		field := v.Field(index[0])
-		// reflect would not set an embedded struct of an unexported type, whose exported fields are encoded all the same.
-		settable := reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).Elem()
-		return f.fillNils(settable, index[1:])
-	case v.IsNil():
-		return false
-	default:
-		v.Set(copyOf(v.Elem()).Addr())
-		return f.fillNils(v.Elem(), index)
+	case mayBeNull:
+	case IsBytes(t):
+		s.empty = `""`
+	case t.Kind() == reflect.Slice:
+		s.empty = "[]"
+	case t.Kind() == reflect.Map:
+		s.empty = "{}"
 	}
-}
-
-// fillPlans holds the fillPlan of each type that has occurred in a reply.
-var fillPlans sync.Map
-
-func planFor(t reflect.Type) *fillPlan {
-	if plan, ok := fillPlans.Load(t); ok {
-		return plan.(*fillPlan)
+	if s.inner = known[t]; s.inner != nil {
+		return s
 	}
-	plan := &fillPlan{hasLists: hasLists(t, make(map[reflect.Type]bool))}
-	if t.Kind() == reflect.Struct {
+	s.inner = new(innerSlots)
+	known[t] = s.inner
+	switch t.Kind() {
+	case reflect.Slice, reflect.Array, reflect.Map:
+		s.inner.items = newSlot(t.Elem(), t.Elem().Kind() == reflect.Pointer, known)
+	case reflect.Struct:
+		s.inner.members = make(map[string]slot)
 		for _, m := range Members(t) {
-			plan.addField(m.Field)
+			s.inner.members[m.Name] = newSlot(m.Field.Type, m.MayBeNull(), known)
 		}
 	}
-	fillPlans.Store(t, plan)
-	return plan
+	return s
 }
 
-// addField adds a field of the plan's struct, if it can have lists.
-func (p *fillPlan) addField(f reflect.StructField) {
-	omitsNil := HasOption(f, "omitempty") && f.Type.Kind() != reflect.Struct && f.Type.Kind() != reflect.Array
-	keepsZero := omitsNil || HasOption(f, "omitzero") || f.Tag.Get("nullable") == "true"
-	if hasLists(f.Type, make(map[reflect.Type]bool)) {
-		p.fields = append(p.fields, fieldToFill{index: f.Index, keepsZero: keepsZero})
+// nullFiller replaces nulls in the output of encoding/json, which is valid and has no white space before its end.
+type nullFiller struct {
+	in  []byte
+	pos int
+	// out holds the first copied bytes of in, with their replacements.
+	out    []byte
+	copied int
+}
+
+// readValue moves past the value at pos.
+func (f *nullFiller) readValue(s slot) {
+	switch f.in[f.pos] {
+	case '"':
+		f.readString()
+	case '[':
+		for f.nextElement(']') {
+			f.readValue(s.item())
+		}
+	case '{':
+		for f.nextElement('}') {
+			name := f.readString()
+			f.pos++ // the colon
+			f.readValue(s.member(name))
+		}
+	default:
+		f.readLiteral(s)
 	}
 }
 
-// hasLists reports whether encoding/json can meet a list or a map in a value of the type. It skips the types in seen.
-func hasLists(t reflect.Type, seen map[reflect.Type]bool) bool {
-	if seen[t] || EncodesItself(reflect.PointerTo(t)) {
-		return false
+// nextElement moves past a bracket or a comma, and reports whether an element follows. Otherwise it has moved past the closing bracket.
+func (f *nullFiller) nextElement(closing byte) bool {
+	if f.in[f.pos] != closing {
+		f.pos++
 	}
-	seen[t] = true
-	switch t.Kind() {
-	case reflect.Slice, reflect.Map:
+	if f.in[f.pos] != closing {
 		return true
-	case reflect.Pointer, reflect.Array:
-		return hasLists(t.Elem(), seen)
-	case reflect.Struct:
-		return slices.ContainsFunc(Members(t), func(m Member) bool { return hasLists(m.Field.Type, seen) })
 	}
+	f.pos++
 	return false
+}
+
+// readString returns the text between the quotes, with its escapes.
+func (f *nullFiller) readString() []byte {
+	start := f.pos + 1
+	for f.pos = start; f.in[f.pos] != '"'; f.pos++ {
+		if f.in[f.pos] == '\\' {
+			f.pos++
+		}
+	}
+	f.pos++
+	return f.in[start : f.pos-1]
+}
+
+// readLiteral moves past a number, a bool or a null.
+func (f *nullFiller) readLiteral(s slot) {
+	start := f.pos
+	f.pos += bytes.IndexAny(f.in[start:], ",]}\n")
+	if f.in[start] == 'n' && s.empty != "" {
+		f.out = append(f.out, f.in[f.copied:start]...)
+		f.out = append(f.out, s.empty...)
+		f.copied = f.pos
+	}
 }

@@ -21,6 +21,25 @@ type Member struct {
 	IsBehindPointer bool
 }
 
+// IsOptional reports whether the member can be absent.
+func (m Member) IsOptional() bool { return m.IsBehindPointer || m.omitsZero() }
+
+func (m Member) omitsZero() bool {
+	return HasOption(m.Field, "omitempty") || HasOption(m.Field, "omitzero")
+}
+
+// MayBeNull reports whether the member can be null in a reply. The tag nullable decides that, and otherwise the field's type.
+func (m Member) MayBeNull() bool {
+	if declared := m.Field.Tag.Get("nullable"); declared != "" {
+		return declared == "true"
+	}
+	t := m.Field.Type
+	if t.Kind() == reflect.Pointer && m.omitsZero() {
+		t = t.Elem()
+	}
+	return t.Kind() == reflect.Pointer
+}
+
 // Members returns the members of a struct by the rules of encoding/json. The fields of an embedded struct count as the struct's own,
 // and of several fields with one name the least deep one wins.
 func Members(t reflect.Type) []Member {
@@ -95,6 +114,11 @@ func HasOption(f reflect.StructField, option string) bool {
 // EncodesItself reports whether a type has the method MarshalJSON or MarshalText.
 func EncodesItself(t reflect.Type) bool {
 	return t.Implements(reflect.TypeFor[json.Marshaler]()) || t.Implements(reflect.TypeFor[encoding.TextMarshaler]())
+}
+
+// IsBytes reports whether encoding/json writes a type as base64.
+func IsBytes(t reflect.Type) bool {
+	return t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Uint8 && !EncodesItself(reflect.PointerTo(t.Elem()))
 }
 
 // Deref returns the type that t points to, through any number of pointers.

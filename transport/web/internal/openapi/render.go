@@ -94,10 +94,19 @@ func documentedPath(pattern string) string {
 	return strings.NewReplacer("...}", "}", "{$}", "").Replace(pattern)
 }
 
-// movePath gives the operations of a path another path, unless that one is taken.
+// movePath gives the operations of a path another path, except those whose method is taken there.
 func movePath(paths object, from, to string) {
 	if paths[to] == nil {
-		paths[to] = paths[from]
+		paths[to] = object{}
+	}
+	source, target := objectAt(paths, from), objectAt(paths, to)
+	for method, op := range source {
+		if target[method] == nil {
+			target[method] = op
+			delete(source, method)
+		}
+	}
+	if len(source) == 0 {
 		delete(paths, from)
 	}
 }

@@ -1,6 +1,7 @@
 package openapi
 
 import (
+	"bytes"
 	"encoding/json"
 	"reflect"
 	"slices"
@@ -29,20 +30,27 @@ func NewReplySchemas(requests huma.Registry) *ReplySchemas {
 	return &ReplySchemas{Registry: requests, structs: make(map[string]*huma.Schema)}
 }
 
-// Field returns the schema of a field that is always sent, such as the Body of a route's output. hint names an anonymous struct.
+// Field returns the schema of a field, such as the Body of a route's output. hint names an anonymous struct.
 func (d *ReplySchemas) Field(f reflect.StructField, hint string) *huma.Schema {
-	return d.field(f, hint, f.Type.Kind() == reflect.Pointer)
-}
-
-func (d *ReplySchemas) field(f reflect.StructField, hint string, mayBeNull bool) *huma.Schema {
 	s := &huma.Schema{Type: huma.TypeString, Description: f.Tag.Get("doc")}
 	if !isQuoted(f) {
-		s = huma.SchemaFromField(d, f, hint)
+		s = d.withTags(f, hint)
 	}
-	if mayBeNull && f.Tag.Get("nullable") != "false" {
+	if (jsonbody.Member{Field: f}).MayBeNull() {
 		return orNull(s)
 	}
 	return s
+}
+
+// withTags returns the schema of a field's type, narrowed by its tags. Huma panics if a tag such as example does not suit that schema.
+// The tags were written for the type in a request, so the field may then have any value.
+func (d *ReplySchemas) withTags(f reflect.StructField, hint string) (s *huma.Schema) {
+	defer func() {
+		if recover() != nil {
+			s = &huma.Schema{Description: f.Tag.Get("doc")}
+		}
+	}()
+	return huma.SchemaFromField(d, f, hint)
 }
 
 // isQuoted reports whether the option "string" of a field's json tag takes effect.
@@ -60,9 +68,13 @@ func (d *ReplySchemas) Schema(declared reflect.Type, _ bool, hint string) *huma.
 	t := jsonbody.Deref(declared)
 	pointer := reflect.PointerTo(t)
 	switch {
-	case pointer.Implements(reflect.TypeFor[huma.SchemaProvider]()), pointer.Implements(reflect.TypeFor[huma.SchemaTransformer]()),
-		t == reflect.TypeFor[time.Time](), t.Kind() == reflect.Interface:
+	case pointer.Implements(reflect.TypeFor[huma.SchemaProvider]()), t == reflect.TypeFor[time.Time](), t.Kind() == reflect.Interface:
 		return d.Registry.Schema(t, true, hint)
+	case pointer.Implements(reflect.TypeFor[huma.SchemaTransformer]()):
+		if s := d.Registry.Schema(t, true, hint); !d.isObjectRef(s) {
+			return s
+		}
+		return d.structRef(t, hint)
 	case t == reflect.TypeFor[json.Number]():
 		return &huma.Schema{Type: huma.TypeNumber}
 	case !jsonbody.EncodesItself(pointer):
@@ -93,7 +105,7 @@ func (d *ReplySchemas) byKind(t reflect.Type, hint string) *huma.Schema {
 	case reflect.Array:
 		return &huma.Schema{Type: huma.TypeArray, Items: d.item(t.Elem(), t.Name()+"Item"), MinItems: new(t.Len()), MaxItems: new(t.Len())}
 	case reflect.Slice:
-		if t.Elem().Kind() == reflect.Uint8 && !jsonbody.EncodesItself(reflect.PointerTo(t.Elem())) {
+		if jsonbody.IsBytes(t) {
 			return &huma.Schema{Type: huma.TypeString, ContentEncoding: "base64"}
 		}
 		return &huma.Schema{Type: huma.TypeArray, Items: d.item(t.Elem(), t.Name()+"Item")}
@@ -116,21 +128,29 @@ func (d *ReplySchemas) item(t reflect.Type, hint string) *huma.Schema {
 
 // structRef describes a struct once, and returns a reference to its schema.
 func (d *ReplySchemas) structRef(t reflect.Type, hint string) *huma.Schema {
-	requestRef := d.Registry.Schema(t, true, hint).Ref
-	if requestRef == "" || d.Registry.SchemaFromRef(requestRef).Type != huma.TypeObject {
+	requestRef := d.Registry.Schema(t, true, hint)
+	if !d.isObjectRef(requestRef) {
 		return new(huma.Schema) // a request has the struct as text, such as a url.URL
 	}
-	name := strings.TrimPrefix(requestRef, SchemaPrefix)
+	name := strings.TrimPrefix(requestRef.Ref, SchemaPrefix)
 	if d.structs[name] == nil {
-		request := d.Registry.SchemaFromRef(requestRef)
+		request := d.Registry.SchemaFromRef(requestRef.Ref)
 		s := &huma.Schema{Type: huma.TypeObject, Nullable: request.Nullable, DependentRequired: request.DependentRequired}
 		if request.AdditionalProperties == true {
 			s.AdditionalProperties = true
 		}
 		d.structs[name] = s // before its members, which may refer to it
 		d.addMembers(s, t)
+		if transformer, ok := reflect.New(t).Interface().(huma.SchemaTransformer); ok {
+			d.structs[name] = transformer.TransformSchema(d, s)
+		}
+		d.structs[name].PrecomputeMessages()
 	}
 	return &huma.Schema{Ref: replyPrefix + name}
+}
+
+func (d *ReplySchemas) isObjectRef(s *huma.Schema) bool {
+	return s != nil && s.Ref != "" && d.SchemaFromRef(s.Ref).Type == huma.TypeObject
 }
 
 func (d *ReplySchemas) addMembers(s *huma.Schema, t reflect.Type) {
@@ -141,14 +161,11 @@ func (d *ReplySchemas) addMembers(s *huma.Schema, t reflect.Type) {
 			s.AdditionalProperties = true // the member is sent all the same
 			continue
 		}
-		isOptional := jsonbody.HasOption(f, "omitempty") || jsonbody.HasOption(f, "omitzero")
-		mayBeNull := f.Type.Kind() == reflect.Pointer && (!isOptional || f.Type.Elem().Kind() == reflect.Pointer)
-		s.Properties[m.Name] = d.field(f, m.Owner.Name()+f.Name+"Struct", mayBeNull)
-		if !isOptional && !m.IsBehindPointer && f.Tag.Get("required") != "false" {
+		s.Properties[m.Name] = d.Field(f, m.Owner.Name()+f.Name+"Struct")
+		if !m.IsOptional() && f.Tag.Get("required") != "false" {
 			s.Required = append(s.Required, m.Name)
 		}
 	}
-	s.PrecomputeMessages()
 }
 
 // marshaler describes a type with MarshalJSON, which may write anything. The type has the schema that a request would use for it only
@@ -176,8 +193,8 @@ func (d *ReplySchemas) marshaler(t reflect.Type, hint string) *huma.Schema {
 // marshalZero returns the decoded JSON of a type's zero value. ok is false if MarshalJSON fails or panics.
 func marshalZero(t reflect.Type) (zero any, ok bool) {
 	defer func() { ok = recover() == nil && ok }()
-	encoded, err := json.Marshal(reflect.New(t).Interface())
-	ok = err == nil && json.Unmarshal(encoded, &zero) == nil
+	var encoded bytes.Buffer
+	ok = jsonbody.EncodeReply(&encoded, reflect.New(t).Interface()) == nil && json.Unmarshal(encoded.Bytes(), &zero) == nil
 	return zero, ok
 }
 

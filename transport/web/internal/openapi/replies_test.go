@@ -53,7 +53,12 @@ type (
 	// nullText is a struct that is sent as a string or as null.
 	nullText struct{ Text string }
 	// labelled adds a member to its own fields.
-	labelled struct{ N int }
+	labelled struct {
+		N    int
+		Rows []audit `json:",omitempty"`
+	}
+	// transformed changes its own schema.
+	transformed struct{ Last *audit }
 )
 
 func (d weekday) MarshalText() ([]byte, error) { return []byte(time.Weekday(d % 7).String()), nil }
@@ -66,7 +71,16 @@ func (n nullText) MarshalJSON() ([]byte, error) {
 }
 
 func (l labelled) MarshalJSON() ([]byte, error) {
-	return json.Marshal(map[string]any{"N": l.N, "label": "n"})
+	type plain labelled
+	return json.Marshal(struct {
+		plain
+		Label string
+	}{plain(l), "n"})
+}
+
+func (transformed) TransformSchema(_ huma.Registry, s *huma.Schema) *huma.Schema {
+	s.Title = "transformed"
+	return s
 }
 
 var (
@@ -74,7 +88,7 @@ var (
 	plainLeaves = typesOf(false, "", 0, uint16(0), 0.0, []byte{}, [2]byte{}, tree{}, page[audit]{}, page[*page[int]]{}, withAudit{},
 		withAuditPointer{}, withTags{}, struct{}{}, sql.NullString{})
 	otherLeaves = typesOf(time.Time{}, time.Duration(0), json.Number(""), json.RawMessage{}, big.Int{}, net.IP{}, netip.Addr{}, url.URL{},
-		slog.Level(0), weekday(0), nullText{}, labelled{})
+		slog.Level(0), weekday(0), nullText{}, labelled{}, transformed{})
 )
 
 func typesOf(values ...any) (types []reflect.Type) {
