@@ -64,6 +64,10 @@ func newOperation(t *routeTable, r Route, handler any) (*operation, error) {
 	case outputType.Kind() != reflect.Struct:
 		return nil, fmt.Errorf("output must be a struct, but that of %s %s is %s", r.Method, r.Path, outputType)
 	}
+	if r.isBound && isDownloadOutput(outputType.Field(0).Type) {
+		return nil, fmt.Errorf("%s %s: web.Bind would send the download %s as JSON: use web.Add, with a handler that returns it",
+			r.Method, r.Path, outputType.Field(0).Type)
+	}
 	inspector := binding.Inspector{Route: binding.Route{Method: r.Method, Path: r.Path, Keyed: r.Keyed},
 		Schemas: t.huma.OpenAPI().Components.Schemas, Log: t.log, IsRequest: isFromParams(handler)}
 	input, err := newRouteInput(r, inputType, t.huma, inspector)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"holon/transport/web/internal/jsonbody"
 	"holon/transport/web/internal/openapi"
 )
 
@@ -54,6 +55,15 @@ func newRouteOutput(r Route, t reflect.Type) *routeOutput {
 		}
 	}
 	return out
+}
+
+// isDownloadOutput reports whether a type is declared as the output of a download.
+func isDownloadOutput(t reflect.Type) bool {
+	if t = jsonbody.Deref(t); t.Kind() != reflect.Struct {
+		return false
+	}
+	body, _ := t.FieldByName("Body")
+	return body.Tag.Get("contentType") != ""
 }
 
 // declaredType returns the one media type that the route declares for its body, or "".

@@ -200,6 +200,9 @@ func TestBytesNeverBecomeAPageByAGuess(t *testing.T) {
 		addDownload(a, "/header-list", typeList{[]string{"text/csv"}, page})
 		web.Bind(a, public("GET", "/bound"), replyWith(page))
 	})
+	_, err := mountSurfaces(web.Surface{Module: "books", Routes: func(a *web.API) { web.Bind(a, public("GET", "/pdf"), replyWith(pdf{})) }})
+	require.ErrorContains(t, err, "GET /pdf: web.Bind would send the download web_test.pdf as JSON: use web.Add")
+
 	server := httptest.NewServer(e) // a recorder would not guess as net/http does
 	defer server.Close()
 	const binary = "application/octet-stream"
