@@ -264,6 +264,12 @@ var flowCases = map[string]func(t *testing.T, x *trip){
 		require.NoError(t, x.operate("cancel"))
 		x.after(0, steps.Undone, "a ship -a")
 	},
+	"a value that does not fit a database is retried": func(t *testing.T, x *trip) {
+		x.start(func(r *steps.Run) error {
+			return x.do(r, "a", status.New(status.Invalid, "value_does_not_fit", "too long"))
+		})
+		x.after(time.Minute, steps.Done, "a a")
+	},
 	"a failed undo parks": func(t *testing.T, x *trip) {
 		x.start(func(r *steps.Run) error {
 			return cmp.Or(x.do(r, "a"), r.Do("b", x.step("b"), x.step("-b", errFullyBooked, events.Permanent(errNoResponse))), x.do(r, "c", errFullyBooked))

@@ -438,9 +438,14 @@ func (d *Dispatcher) elapsed() time.Duration { return time.Since(d.epoch) }
 // Internal error is logged first, so that its cause is not lost.
 func (d *Dispatcher) errorForCaller(ctx context.Context, caller contract.Caller, method string, err error) *status.Error {
 	e := status.WithoutCause(err)
-	if e.Code == status.Internal {
-		d.log.ErrorContext(tracedetail.AsCause(ctx), "call failed", "method", method, "caller", string(caller), "err", err)
+	if e.Code != status.Internal {
+		return e
 	}
+	if unfit := unfitValueError(status.From(err)); unfit != nil {
+		d.log.WarnContext(ctx, "call refused: the database cannot take a value", "method", method, "caller", string(caller), "err", err)
+		return unfit
+	}
+	d.log.ErrorContext(tracedetail.AsCause(ctx), "call failed", "method", method, "caller", string(caller), "err", err)
 	return e
 }
 

@@ -128,7 +128,8 @@ var (
 func (j *job) noteFailure(s *stepRecord, err error) {
 	s.Status, s.Error = Waiting, oneLine(err.Error())
 	e := status.WithoutCause(err)
-	isRefusal := slices.Contains(refusalCodes, e.Code)
+	// A value that does not fit a database has passed the checks of the request that began the run. So it needs a fix and a retry.
+	isRefusal := slices.Contains(refusalCodes, e.Code) && e.Reason != "value_does_not_fit"
 	pause, isPermanent := events.RetryOf(err)
 	switch {
 	case isPermanent, slices.Contains(doubtfulReasons, e.Reason):

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"modernc.org/sqlite"
+
+	"holon/transport/status"
 )
 
 // WrapConnector wraps an SQLite connector, so that its connections accept and return the same Go values as connections to PostgreSQL.
@@ -71,7 +73,9 @@ type conn struct{ SQLiteConn }
 func (conn) CheckNamedValue(v *driver.NamedValue) (err error) {
 	v.Value, err = driver.DefaultParameterConverter.ConvertValue(v.Value)
 	if t, ok := v.Value.(time.Time); ok {
-		v.Value, err = FormatTime(t)
+		if v.Value, err = FormatTime(t); err != nil {
+			return status.New(status.Invalid, "value_does_not_fit", "%v", err)
+		}
 	}
 	return err
 }
