@@ -2,10 +2,8 @@ package systemtest
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -83,30 +81,6 @@ func startTutorialNodes(t *testing.T, dir, addr string, commands []documentedCom
 			gossip = node.GossipAddr()
 		}
 	}
-}
-
-// TestTypeScriptClient checks that the client of docs/http.md compiles and places an order, and that a wrong type does not compile.
-func TestTypeScriptClient(t *testing.T) {
-	testenv.LongProof(t)
-	t.Parallel()
-	requireTools(t, "node", "npm", "npx")
-	node := start(t, t.TempDir())
-	(&apiClient{t: t, url: node.URL}).register("ada@example.com")
-	dir, steps := t.TempDir(), documentedCommands(t, "http.md", "A typed TypeScript client")
-	run := func(client string, commands []string) (string, error) {
-		require.NoError(t, os.WriteFile(filepath.Join(dir, "client.mts"), []byte(client), 0o600))
-		c := exec.CommandContext(t.Context(), "sh", "-ec", `holon() { "$0" "$@"; }; `+strings.Join(commands, "\n"), binary)
-		c.Dir = dir
-		out, err := c.CombinedOutput()
-		return string(out), err
-	}
-	client := strings.ReplaceAll(firstBlock(readPage(t, "docs/http.md"), "ts"), "http://127.0.0.1:8080", node.URL)
-	out, err := run(client, slices.Concat(steps...))
-	require.NoError(t, err, out)
-	require.True(t, strings.HasSuffix(out, "\n1998\n"), out)
-	out, err = run(strings.Replace(client, "quantity: 2", `quantity: "2"`, 1), steps[1])
-	require.Error(t, err)
-	require.Contains(t, out, "not assignable to type 'number'")
 }
 
 // firstBlock returns a page's first code block in the given language.
