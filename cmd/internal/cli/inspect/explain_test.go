@@ -29,7 +29,7 @@ func TestRouteOfARequest(t *testing.T) {
 		"GET /docs/index.css":        {route: "GET /docs/"},
 		"DELETE /orders/7":           {refusal: "405, because the path takes GET", near: "GET /orders/{id}"},
 		"DELETE /orders":             {refusal: "405, because the path takes GET, POST", near: "GET /orders,POST /orders"},
-		"GET /user":                  {refusal: "404 no_route", near: "GET /users,POST /users,DELETE /users/{id},GET /users/{id},PATCH /users/{id}"},
+		"GET /user":                  {refusal: "404 no_route", near: "GET /users,POST /users,GET /users/me,DELETE /users/{id},GET /users/{id}"},
 		"GET /":                      {refusal: "404 no_route"},
 		"GET /something/else":        {refusal: "404 no_route"},
 	} {
