@@ -4,7 +4,7 @@ package modulestest
 // too, but tests usually discard that log.
 func (n *Node) reportLikeWarnings() {
 	report := n.t.Logf
-	if refusesUnportableLike {
+	if isStrictSince("0.6") {
 		report = n.t.Errorf
 	}
 	for _, u := range n.holonNodes {

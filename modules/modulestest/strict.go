@@ -14,10 +14,12 @@ import (
 var (
 	strictRelease   = parseStrictLine(readGoMod())
 	isProgramStrict = strictRelease != nil
-	checksReplies   = isProgramStrict && strictRelease.GreaterThanEqual(semver.MustParse("0.6"))
-	// refusesUnportableLike has come with the same release as checksReplies.
-	refusesUnportableLike = checksReplies
 )
+
+// isStrictSince reports whether the program's tests must pass the checks that a release has added.
+func isStrictSince(release string) bool {
+	return isProgramStrict && strictRelease.GreaterThanEqual(semver.MustParse(release))
+}
 
 var strictLine = regexp.MustCompile(`(?m)^\s*// ?holon:strict\b[ \t]*v?([0-9]{1,4}\.[0-9]{1,4})?`)
 

@@ -71,7 +71,7 @@ func newHolonNode(t *testing.T, c *config, all []modules.Module, modulesToRun []
 			return u.metrics
 		})))
 	u.api = out.API
-	if u.api != nil && checksReplies {
+	if u.api != nil && isStrictSince("0.6") {
 		u.api.CheckReplies(func(_ context.Context, mismatch error) { t.Error(mismatch) })
 	}
 	return u

@@ -69,6 +69,9 @@ type Params struct {
 	Grants, Allows map[string][]contract.Caller
 	// Metrics registers the metrics of calls. Two dispatchers cannot share a registerer.
 	Metrics prometheus.Registerer
+	// Reclassify gets each error of a method that would be Internal. It returns another error for the caller if the request was at fault,
+	// and otherwise nil. The field may be nil.
+	Reclassify func(error) *status.Error
 }
 
 // Dispatcher connects the callers of a node to the handlers of its modules. Each node has one. It is safe for concurrent use: while
@@ -76,6 +79,7 @@ type Params struct {
 type Dispatcher struct {
 	// strict is Params.Strict, and likeCluster is true if Params.Lenient does not limit it.
 	strict, likeCluster bool
+	reclassify          func(error) *status.Error
 
 	log     *slog.Logger
 	metrics *metrics
@@ -111,7 +115,7 @@ func New(p Params) (*Dispatcher, error) {
 		return nil, fmt.Errorf("register call metrics: %w", err)
 	}
 	d := &Dispatcher{
-		strict: p.Strict, likeCluster: p.Strict && !p.Lenient,
+		strict: p.Strict, likeCluster: p.Strict && !p.Lenient, reclassify: p.Reclassify,
 		log: p.Log, metrics: m, remote: p.Remote, epoch: time.Now(), slots: make(map[string]untypedSlot),
 		grants: p.Grants, allows: p.Allows, bindErrors: make(map[string]error), withdrawn: make(map[string]chan struct{}),
 	}
@@ -441,9 +445,11 @@ func (d *Dispatcher) errorForCaller(ctx context.Context, caller contract.Caller,
 	if e.Code != status.Internal {
 		return e
 	}
-	if unfit := unfitValueError(status.From(err)); unfit != nil {
-		d.log.WarnContext(ctx, "call refused: the database cannot take a value", "method", method, "caller", string(caller), "err", err)
-		return unfit
+	if d.reclassify != nil {
+		if refusal := d.reclassify(status.From(err)); refusal != nil {
+			d.log.WarnContext(ctx, "call refused", "method", method, "caller", string(caller), "reason", refusal.Reason, "err", err)
+			return refusal
+		}
 	}
 	d.log.ErrorContext(tracedetail.AsCause(ctx), "call failed", "method", method, "caller", string(caller), "err", err)
 	return e

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"holon/modules/internal/unfit"
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/keyscope"
@@ -129,7 +130,7 @@ func (j *job) noteFailure(s *stepRecord, err error) {
 	s.Status, s.Error = Waiting, oneLine(err.Error())
 	e := status.WithoutCause(err)
 	// A value that does not fit a database has passed the checks of the request that began the run. So it needs a fix and a retry.
-	isRefusal := slices.Contains(refusalCodes, e.Code) && e.Reason != "value_does_not_fit"
+	isRefusal := slices.Contains(refusalCodes, e.Code) && e.Reason != unfit.Reason
 	pause, isPermanent := events.RetryOf(err)
 	switch {
 	case isPermanent, slices.Contains(doubtfulReasons, e.Reason):

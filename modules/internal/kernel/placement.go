@@ -17,6 +17,7 @@ import (
 	"holon/modules/internal/defaultmetrics"
 	"holon/modules/internal/inlets"
 	"holon/modules/internal/mailer"
+	"holon/modules/internal/unfit"
 	"holon/modules/internal/wiring"
 	"holon/modules/mail"
 	"holon/modules/storage"
@@ -119,7 +120,7 @@ type optionalNodeServices struct {
 
 func (p Placement) newDispatcher(log *slog.Logger, metrics prometheus.Registerer, o optionalNodeServices) (*rpc.Dispatcher, error) {
 	grants, allows := callersAddedByProgram(p.All)
-	return rpc.New(rpc.Params{Strict: p.Strict, Lenient: p.Lenient, Log: log, Metrics: metrics, Remote: o.Remote,
+	return rpc.New(rpc.Params{Strict: p.Strict, Lenient: p.Lenient, Log: log, Metrics: metrics, Remote: o.Remote, Reclassify: unfit.AsInvalid,
 		Tracer: tracerOrNil(o.Tracer), Grants: grants, Allows: allows})
 }
 

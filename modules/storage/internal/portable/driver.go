@@ -11,6 +11,7 @@ import (
 
 	"modernc.org/sqlite"
 
+	"holon/modules/internal/unfit"
 	"holon/transport/status"
 )
 
@@ -74,7 +75,7 @@ func (conn) CheckNamedValue(v *driver.NamedValue) (err error) {
 	v.Value, err = driver.DefaultParameterConverter.ConvertValue(v.Value)
 	if t, ok := v.Value.(time.Time); ok {
 		if v.Value, err = FormatTime(t); err != nil {
-			return status.New(status.Invalid, "value_does_not_fit", "%v", err)
+			return status.New(status.Invalid, unfit.Reason, "%v", err)
 		}
 	}
 	return err

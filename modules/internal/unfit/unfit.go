@@ -1,4 +1,6 @@
-package rpc
+// Package unfit recognizes the errors with which a database refuses a value, such as a text that is too long for its column. It does not
+// check values itself.
+package unfit
 
 import (
 	"errors"
@@ -10,17 +12,20 @@ import (
 	"holon/transport/status"
 )
 
-// unfitValueError returns an Invalid error if a method has failed because its database cannot take one of a statement's values. Otherwise
-// it returns nil. Such a value nearly always comes from the request, and SQLite accepts most of them, so authors do not notice that they
+// Reason is the reason in the errors of this package.
+const Reason = "value_does_not_fit"
+
+// AsInvalid returns an Invalid error if a method has failed because its database cannot take one of a statement's values. Otherwise it
+// returns nil. Such a value nearly always comes from the request, and SQLite accepts most of them, so authors do not notice that they
 // lack a check.
 //
 // The error is converted only as it leaves the method, so that the method itself gets the driver's own error.
-func unfitValueError(err error) *status.Error {
-	problem := describeUnfitValue(err)
+func AsInvalid(err error) *status.Error {
+	problem := describe(err)
 	if problem == "" {
 		return nil
 	}
-	return status.New(status.Invalid, "value_does_not_fit", "%s", problem)
+	return status.New(status.Invalid, Reason, "%s", problem)
 }
 
 var (
@@ -33,9 +38,9 @@ var (
 
 const outOfRange = "a number is out of range for the database"
 
-// describeUnfitValue says what is wrong with the value, without quoting it. It returns "" for all other errors, such as an overflow in
+// describe says what is wrong with the value, without quoting it. It returns "" for all other errors, such as an overflow in
 // arithmetic or a failed cast of stored data.
-func describeUnfitValue(err error) string {
+func describe(err error) string {
 	e, isServerError := errors.AsType[*pgconn.PgError](err)
 	if !isServerError {
 		if integerRangePattern.MatchString(err.Error()) {
