@@ -92,8 +92,8 @@ func (p *paramField) read(r *http.Request, query url.Values, schemas huma.Regist
 	}
 	var result huma.ValidateResult
 	huma.Validate(schemas, p.schema, huma.NewPathBuffer(nil, 0), huma.ModeWriteToServer, asJSON, &result)
-	if len(result.Errors) > 0 {
-		return reflect.Value{}, errors.New(result.Errors[0].(*huma.ErrorDetail).Message)
+	if detail, ok := errors.AsType[*huma.ErrorDetail](errors.Join(result.Errors...)); ok {
+		return reflect.Value{}, errors.New(detail.Message) // its Error method would repeat the value
 	}
 	return value, nil
 }

@@ -22,9 +22,9 @@ func EncodeReply(buffer *bytes.Buffer, body any) error {
 	f := nullFiller{in: buffer.Bytes()}
 	f.readValue(slotOfReply(reflect.TypeOf(body)))
 	if f.copied > 0 {
-		filled := append(f.out, f.in[f.copied:]...)
+		f.out = append(f.out, f.in[f.copied:]...)
 		buffer.Reset()
-		buffer.Write(filled)
+		buffer.Write(f.out)
 	}
 	return nil
 }
