@@ -258,7 +258,9 @@ func (w *postgresWriter) withTransaction(ctx context.Context, r *writeRequest, o
 // runWriteFunction runs the write function on a session. Normally it then commits or rolls back. If the module shares commits, the driver
 // has delayed all statements and other writes are running, it returns the statements instead, for a commit together with those writes.
 func (w *postgresWriter) runWriteFunction(ctx context.Context, r *writeRequest, slot *writeSession) (held pgdriver.DelayedStatements, err error) {
-	if !r.mayDelay { // such a function needs a connection anyway
+	mayShare := r.db.sharesCommits || writeflag.MayShareCommit.IsSet(ctx)
+	// Such a function needs a connection anyway. That of Queries.Write cannot be cancelled, so it must not wait for one once it has begun.
+	if !r.mayDelay || (r.Origin == 0 && !mayShare) {
 		if err := pgdriver.WithSession(slot.conn.Conn, func(session *pgdriver.Session) error { return session.AcquireConn(ctx) }); err != nil {
 			return nil, err
 		}
@@ -278,7 +280,6 @@ func (w *postgresWriter) runWriteFunction(ctx context.Context, r *writeRequest, 
 		if chain := txchain.Of(ctx); chain != nil {
 			session.ChainTo(chain.Next)
 		}
-		mayShare := r.db.sharesCommits || writeflag.MayShareCommit.IsSet(ctx)
 		mayJoinGroup := mayShare && !isFreeing(ctx) && r.isolation(ctx) == r.db.isolation
 		if err == nil && mayJoinGroup && r.db.throttle.writes.Load() > 1 {
 			held = session.DetachDelayedStatements()

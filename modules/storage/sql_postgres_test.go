@@ -520,7 +520,7 @@ func TestManyConns(t *testing.T) {
 	p.Server.Database = p.Server.Database.WithConnections(0)
 	h := openSQLFixture(t, p)
 	_, limit := p.Server.Database.Connections()
-	conns := make([]*sql.Conn, limit+2)
+	conns := make([]*sql.Conn, 2*limit)
 	for i := range conns {
 		var err error
 		conns[i], err = h.sql.Conn(t.Context())
@@ -556,4 +556,19 @@ func TestSlowReaderInATransaction(t *testing.T) {
 			return add(ctx, h.sql, "read")
 		}))
 	})
+}
+
+// A bound write cannot be cancelled once its function has begun. So the function must not begin while no connection is free.
+func TestBoundWriteWaitsForAConnection(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	p := postgresParams(t, postgrestest.Database(t))
+	p.Server.Database = p.Server.Database.WithConnections(2) // one of them is for writes
+	h := openSQLFixture(t, p)
+	holder := h.begin(t, t.Context())
+	defer holder.Rollback()
+	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+	defer cancel()
+	err := h.Write(ctx, func(context.Context, *notes) error { return errOwn })
+	require.ErrorIs(t, err, context.DeadlineExceeded)
 }
