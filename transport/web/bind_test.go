@@ -239,6 +239,7 @@ func TestBindTakesAnyRequest(t *testing.T) {
 	}
 	e := newTestAPI(t, func(a *web.API) {
 		web.Bind(a, public("GET", "/rows"), same[filter])
+		web.Bind(a, public("POST", "/rows"), same[filter])
 		web.Bind(a, public("PUT", "/comments/{path...}"), same[comment])
 		web.Bind(a, public("POST", "/words"), same[[]string])
 		web.Bind(a, public("GET", "/nothing"), same[struct{}])
@@ -249,7 +250,10 @@ func TestBindTakesAnyRequest(t *testing.T) {
 		e.replyTo(t, "GET", "/rows?done=false&limit=0&row=1&row=&row=2&level=warn&rank=2&owner="+owner, "", "X-Tenant", "a"))
 	require.JSONEq(t, `{"done":null,"limit":20,"rows":[],"owners":[],"level":"INFO","rank":0,"tenant":"a"}`, e.replyTo(t, "GET", "/rows", "", "X-Tenant", "a"))
 	require.Equal(t, "header.X-Tenant: required header parameter is missing", e.faultOf(t, "GET", "/rows", ""))
-	require.Contains(t, e.replyTo(t, "GET", "/rows?limit=5", `{"limit":null}`, "X-Tenant", "a"), `"limit":5`)
+	require.Contains(t, e.replyTo(t, "POST", "/rows?limit=5", `{"limit":null,"rows":[]}`, "X-Tenant", "a"), `"limit":5`)
+	for _, ignored := range []string{"null", `{"limit":1}`, "no JSON"} {
+		require.Contains(t, e.replyTo(t, "GET", "/rows?limit=5", ignored, "X-Tenant", "a"), `"limit":5`)
+	}
 	require.Contains(t, e.faultOf(t, "GET", "/rows?rank=3", "", "X-Tenant", "a"), "query.rank")
 	require.Equal(t, "header.X-Tenant: expected text in UTF-8", e.faultOf(t, "GET", "/rows", "", "X-Tenant", "\xff"))
 	require.Equal(t, "null", e.inDocument(t, "paths", "/rows", "get", "requestBody"))

@@ -241,7 +241,7 @@ func (ch *routeChain) readBody(c huma.Context, next func(huma.Context)) {
 	next(c)
 }
 
-// readUnexpectedBody reads the body of a request to a route that expects none. Huma would read it without any limit.
+// readUnexpectedBody discards the body of a request to a route that expects none. Huma would read it without any limit.
 func (ch *routeChain) readUnexpectedBody(c huma.Context, next func(huma.Context)) {
 	r, _ := humago.Unwrap(c)
 	if r.ContentLength != 0 {

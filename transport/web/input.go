@@ -131,10 +131,14 @@ func (in *routeInput) body() binding.Body {
 
 // countsAsEmpty reports whether a body stands for an empty object, whose members get their defaults.
 func (in *routeInput) countsAsEmpty(body []byte) bool {
-	if in.bodyFields != nil {
+	switch {
+	case !in.takesBody:
+		return true
+	case in.bodyFields != nil:
 		return !bytes.HasPrefix(bytes.TrimLeft(body, "\ufeff \t\r\n"), []byte("{"))
+	default:
+		return len(body) == 0 && !in.body().IsRequired
 	}
-	return len(body) == 0 && !in.body().IsRequired
 }
 
 // needsBody reports whether complete needs the bytes of the body.
