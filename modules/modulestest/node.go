@@ -17,6 +17,7 @@ import (
 	"holon/modules/broker"
 	"holon/modules/internal/mailer"
 	"holon/modules/internal/wiring"
+	"holon/modules/mail"
 	"holon/modules/modulestest/testenv"
 	"holon/transport/contract"
 	"holon/transport/events"
@@ -70,7 +71,7 @@ func Start(t *testing.T, mode Mode, modulesToRun []modules.Module, options ...Op
 		c.database = databaseForDir(t, c.dir, c.noSuperuser)
 	}
 	n := &Node{t: t, placed: modulesToRun, Dir: c.dir, Database: c.database, feeds: c.addFakeBrokers(modulesToRun), mailbox: &c.mailbox}
-	t.Cleanup(n.reportLikeWarnings)
+	t.Cleanup(func() { reportLikeWarnings(t, n.holonNodes) })
 	t.Cleanup(n.Stop)
 	if mode.separateNodes {
 		n.addNetworkedNodes(c)
@@ -269,6 +270,31 @@ func (n *Node) Feed(t *testing.T, topic contract.AnyTopic, id string, data any) 
 		}
 	}
 }
+
+// Mails returns the mails that the modules have sent so far, oldest first. If a job or a step sends them, call [Node.AwaitEvents] or
+// [Node.Advance] first. The mails have passed the same checks as for a real server, and have the subject and the file names that it
+// would get.
+//
+// The list includes the links that the user module sends. It lacks the mails that go to a mail server or to userfx.Options.Sender.
+func (n *Node) Mails(t *testing.T) []mail.Message {
+	t.Helper()
+	return n.mailbox.Messages()
+}
+
+// AwaitMails is like [Node.Mails], but first waits until there are at least count mails. Use it for the mails of the user module, which
+// has a queue of its own. It fails the test after 30 seconds.
+func (n *Node) AwaitMails(t *testing.T, count int) []mail.Message {
+	t.Helper()
+	require.Eventually(t, func() bool { return len(n.mailbox.Messages()) >= count }, waitTimeout, pollInterval,
+		"the modules have sent fewer than %d mails after %s. Pass modulestest.Log to see the node's log", count, waitTimeout)
+	return n.Mails(t)
+}
+
+// WithdrawMail simulates an outage of the mail server: sending fails with status.Unavailable until [Node.ServeMail] is called.
+func (n *Node) WithdrawMail() { n.mailbox.SetDown(true) }
+
+// ServeMail ends the outage that [Node.WithdrawMail] has begun.
+func (n *Node) ServeMail() { n.mailbox.SetDown(false) }
 
 // nodeForModule returns the holon node that runs a module, or the first node if none does.
 func (n *Node) nodeForModule(module string) *holonNode {

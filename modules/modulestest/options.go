@@ -129,3 +129,12 @@ func Elsewhere(m ...modules.Module) Option {
 func Inlets(inlets ...broker.Inlet) Option {
 	return func(c *config) { c.inlets = append(c.inlets, inlets...) }
 }
+
+// MailServer sends the modules' mails to an SMTP server instead of [Node.Mails], like the settings smtp.addr and smtp.from.
+func MailServer(addr, from string) Option {
+	return func(c *config) {
+		c.smtp = mailer.DefaultSettings()
+		c.smtp.Addr = addr
+		c.smtp.From = from
+	}
+}

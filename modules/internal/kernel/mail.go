@@ -19,7 +19,7 @@ type optionalMailbox struct {
 
 // newMailClient returns the node's mail client. The user module's settings can name the server too, and a node has them even if it does
 // not run that module.
-func (p Placement) newMailClient(n Node, test optionalMailbox) *mailer.Client {
+func newMailClient(p Placement, n Node, test optionalMailbox) *mailer.Client {
 	settings := cmp.Or(p.SMTP, mailer.DefaultSettings())
 	for _, m := range p.All {
 		if older, ok := p.Settings[m.Name].(interface{ SMTP() mailer.Settings }); ok {

@@ -106,7 +106,7 @@ func (p Placement) Options() (fx.Option, error) {
 
 // sharedServiceOptions returns the fx options that provide the objects which all modules of a node share.
 func (p Placement) sharedServiceOptions(l *wiringLayout) fx.Option {
-	return fx.Options(fx.Provide(p.newDispatcher, p.newAdapter, p.newMailClient, NewStatusTable, newInletHub, newHost), provideEventServices(), fx.Supply(p, l), p.Supply)
+	return fx.Options(fx.Provide(p.newDispatcher, p.newAdapter, newMailClient, NewStatusTable, newInletHub, newHost), provideEventServices(), fx.Supply(p, l), p.Supply)
 }
 
 // optionalNodeServices holds the dependencies that a node may lack. A node outside a cluster has no Remote, and a node without tracing
