@@ -6,17 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math"
 	"slices"
-	"strings"
 	"sync"
 
 	"holon/modules/storage"
 	"holon/transport/shape"
 )
-
-// maxTrialBytes limits the rows that a start copies on PostgreSQL to try migrations. The copy fills the server's disk, and nobody has asked for it.
-const maxTrialBytes = 4 << 30
 
 // Deploy opens the databases of some modules for one release of a program.
 type Deploy struct {
@@ -35,7 +30,8 @@ func (d Deploy) Open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if refused := slices.DeleteFunc(slices.Clone(findings), func(f Finding) bool { return f.Level != Refused }); len(refused) > 0 {
+	refused := slices.DeleteFunc(slices.Clone(findings), func(f Finding) bool { return f.Level != Refused })
+	if len(refused) > 0 {
 		return &RefusedError{refused}
 	}
 	for _, f := range findings {
@@ -61,15 +57,8 @@ func (d Deploy) Open(ctx context.Context) error {
 	return nil
 }
 
-// openDatabases renames and opens the databases. Those with data and pending migrations come last, in case another cannot be opened. A
-// module that takes a table comes before the module whose migration may drop it.
+// openDatabases renames and opens the databases.
 func openDatabases(ctx context.Context, plans []*storePlan) error {
-	rank := func(p *storePlan) int {
-		if p.owner == "" || len(p.pending) == 0 {
-			return 0
-		}
-		return 2 - min(len(p.handovers), 1)
-	}
 	for _, p := range plans {
 		p.data.SetRelease(p.own.declared.digest, p.handovers)
 	}
@@ -79,16 +68,43 @@ func openDatabases(ctx context.Context, plans []*storePlan) error {
 				return fmt.Errorf("module %s cannot take tables from %s: %w", p.Module(), h.From.Module, err)
 			}
 		}
-		if p.next != nil && p.owner != "" && (p.owner != p.Module() || p.source.Module != p.Module()) {
+		if needsRename(p) {
 			if err := p.rename(ctx); err != nil {
 				return fmt.Errorf("module %s cannot take the data of %s: %w", p.Module(), p.source.Module, err)
 			}
 		}
 	}
-	if !slices.ContainsFunc(plans, func(p *storePlan) bool { return !p.isUnchanged() || p.db.Shared() }) {
-		return openSideBySide(ctx, plans)
+	mustOpenInOrder := func(p *storePlan) bool { return !p.isUnchanged() || p.db.Shared() }
+	if slices.ContainsFunc(plans, mustOpenInOrder) {
+		return openInOrder(ctx, plans)
 	}
-	for _, p := range slices.SortedStableFunc(slices.Values(plans), func(a, b *storePlan) int { return rank(a) - rank(b) }) {
+	return openSideBySide(ctx, plans)
+}
+
+// needsRename reports whether the module's data is still stored under another name, or still says that it belongs to another module.
+func needsRename(p *storePlan) bool {
+	if p.next == nil || p.owner == "" {
+		return false
+	}
+	return p.owner != p.Module() || p.source.Module != p.Module()
+}
+
+// openInOrder opens the databases one by one. Those with data and pending migrations come last, in case another cannot be opened. A
+// module that takes a table comes before the module whose migration may drop it.
+func openInOrder(ctx context.Context, plans []*storePlan) error {
+	rank := func(p *storePlan) int {
+		switch {
+		case p.owner == "" || len(p.pending) == 0:
+			return 0
+		case len(p.handovers) > 0:
+			return 1
+		default:
+			return 2
+		}
+	}
+	ordered := slices.Clone(plans)
+	slices.SortStableFunc(ordered, func(a, b *storePlan) int { return rank(a) - rank(b) })
+	for _, p := range ordered {
 		if err := p.db.Open(ctx); err != nil {
 			return err
 		}
@@ -111,7 +127,8 @@ func openSideBySide(ctx context.Context, plans []*storePlan) error {
 func abandonHandovers(ctx context.Context, plans []*storePlan) (err error) {
 	for _, p := range plans {
 		for _, h := range p.handovers {
-			if isDone, doneErr := h.IsDone(ctx, p.data); !isDone && doneErr == nil {
+			isDone, doneErr := h.IsDone(ctx, p.data)
+			if doneErr == nil && !isDone {
 				err = errors.Join(err, h.Abandon(ctx))
 			}
 		}
@@ -174,24 +191,49 @@ func (d Deploy) plan(ctx context.Context, isCheck bool) (plans []*storePlan, fin
 			}
 		}
 	}
-	if err := d.tryMigrations(ctx, plans, isCheck); err != nil {
+	if err := tryMigrations(ctx, plans, d.Accept, isCheck); err != nil {
 		return nil, nil, err
 	}
-	for _, p := range plans {
-		if isCheck && p.Flows != nil && p.owner != "" { // even for an unchanged record, which knows nothing of the steps
-			if err := p.checkFlows(ctx); err != nil {
-				return nil, nil, fmt.Errorf("try the flows of module %s on their open runs: %w", p.Module(), err)
-			}
+	if isCheck {
+		if err := tryFlows(ctx, plans); err != nil {
+			return nil, nil, err
 		}
-		for _, f := range p.findings { // every record has the whole program, but only a module's own database has its work
+	}
+	findings = collectFindings(plans, b)
+	Accept(findings, d.Accept)
+	return plans, findings, nil
+}
+
+// tryFlows tries the flows on their open runs. It does so even for an unchanged record, which knows nothing of the steps.
+func tryFlows(ctx context.Context, plans []*storePlan) error {
+	for _, p := range plans {
+		if p.Flows == nil || p.owner == "" {
+			continue
+		}
+		if err := p.checkFlows(ctx); err != nil {
+			return fmt.Errorf("try the flows of module %s on their open runs: %w", p.Module(), err)
+		}
+	}
+	return nil
+}
+
+// collectFindings returns each finding once. Every record has the whole program, but only a module's own database has its work. So a
+// finding about a module counts from that module's plan, unless that has no record.
+func collectFindings(plans []*storePlan, b boundaries) (findings []Finding) {
+	for _, p := range plans {
+		for _, f := range p.findings {
 			owner := b.planOf(f.Module)
-			if (owner == nil || owner.last == nil || owner == p) && !slices.ContainsFunc(findings, func(o Finding) bool { return o.Name == f.Name && o.Change == f.Change }) {
+			ownerHasRecord := owner != nil && owner.last != nil
+			if ownerHasRecord && owner != p {
+				continue
+			}
+			isSame := func(o Finding) bool { return o.Name == f.Name && o.Change == f.Change }
+			if !slices.ContainsFunc(findings, isSame) {
 				findings = append(findings, f)
 			}
 		}
 	}
-	Accept(findings, d.Accept)
-	return plans, findings, nil
+	return findings
 }
 
 func (d Deploy) readAll(ctx context.Context, isCheck bool) (plans []*storePlan, err error) {
@@ -209,7 +251,8 @@ func (d Deploy) readAll(ctx context.Context, isCheck bool) (plans []*storePlan, 
 // read validates a database under its module's name, and reads its record.
 func (d Deploy) read(ctx context.Context, s *Store, isCheck bool) (*storePlan, error) {
 	versions, err := s.db.Versions()
-	own := binary{module: s.Module(), version: d.Version, declared: d.Declared, schedules: s.schedules, id: shape.Digest([]string{d.Declared.digest, d.Version})}
+	own := binary{module: s.Module(), version: d.Version, declared: d.Declared, schedules: s.schedules}
+	own.id = shape.Digest([]string{d.Declared.digest, d.Version})
 	own.digest = shape.Digest([]any{own.id, own.module, own.schedules, versions, d.Accept})
 	p := &storePlan{Store: s, own: own, source: s.data}
 	if isCheck && err == nil { // Validate would wait for a server that is down
@@ -225,16 +268,20 @@ func (d Deploy) read(ctx context.Context, s *Store, isCheck bool) (*storePlan, e
 	}
 	switch {
 	case isMissing: // it may have another name
-		p.invalid, err = err, nil
+		p.invalid = err
+		return p, nil
 	case isNewer && isCheck: // compare reports it
-		err = s.data.Read(ctx, p.read(ctx, s.data))
+		return p, s.data.Read(ctx, p.read(ctx, s.data))
 	case isCheck || err == nil:
+		return p, err
 	case errors.Is(err, storage.ErrOtherProgram):
-		p.isLeftAlone, err = true, nil
+		p.isLeftAlone = true
+		return p, nil
 	case !s.db.Shared(): // Open has the better explanation
-		err = cmp.Or(s.db.Open(ctx), err)
+		return p, cmp.Or(s.db.Open(ctx), err)
+	default:
+		return p, err
 	}
-	return p, err
 }
 
 func (d Deploy) compare(ctx context.Context, p *storePlan) (err error) {
@@ -242,63 +289,12 @@ func (d Deploy) compare(ctx context.Context, p *storePlan) (err error) {
 	case p.invalid != nil && p.source.Module == p.Module():
 		return p.invalid
 	case p.isUnchanged():
-		p.next, p.last.declared = p.last, d.Declared
+		p.last.declared = d.Declared
+		p.next = p.last
 		return nil
 	}
 	if p.pending, err = p.source.Pending(ctx); err != nil {
 		return fmt.Errorf("cannot open the store of module %s: %w", p.Module(), err)
 	}
 	return p.compare(ctx, d.Accept)
-}
-
-// tryMigrations runs pending migrations on copies. A check tries all of them with the real rows.
-//
-// A start does so only if one step may put some data beyond the reach of the release before, and another step may fail. Otherwise it tries
-// only the migrations that may need a mark and have none.
-func (d Deploy) tryMigrations(ctx context.Context, plans []*storePlan, isCheck bool) error {
-	steps, isRisky := 0, false
-	for _, p := range plans {
-		steps += len(p.pending) + len(p.handovers)
-		isRisky = isRisky || len(p.handovers) > 0 ||
-			p.owner != "" && slices.ContainsFunc(p.pending, func(m storage.Migration) bool { return m.Breaks || m.MayRemove })
-	}
-	withRows := isCheck || isRisky && steps > 1
-	for _, p := range plans {
-		name, unmarked, breaks := p.Module()+":migrations", []string(nil), false
-		for _, m := range p.pending {
-			if m.MayRemove && !m.Decided {
-				unmarked = append(unmarked, m.Name)
-			}
-			if breaks = breaks || m.Breaks; m.Breaks && p.owner != "" {
-				p.findings = append(p.findings, Finding{Name: name, Level: Handled, Module: p.Module(),
-					Change: m.Name + " breaks the release before: its nodes of the module must stop, and it cannot come back"})
-			}
-		}
-		mayLackMark := unmarked != nil && !breaks
-		isAccepted := slices.Contains(d.Accept, name) || slices.Contains(d.Accept, AcceptAll)
-		if len(p.pending)+len(p.handovers) == 0 || !isCheck && (isAccepted || !withRows && (p.owner == "" || !mayLackMark)) {
-			continue
-		}
-		if isCheck {
-			p.trial.MaxBytes = math.MaxInt64
-		} else if withRows {
-			p.trial.MaxBytes = maxTrialBytes
-		}
-		switch err := p.source.Try(ctx, &p.trial, p.pending, p.handovers); {
-		case ctx.Err() != nil:
-			return ctx.Err()
-		case err != nil:
-			p.refuse(name, "Correct the migration or the rows that it fails on.", "a migration fails on a copy of the data: %v", err)
-		case p.trial.Broken != nil && mayLackMark:
-			p.refuse(name, `Add the line "-- +holon breaks older releases" to it, or "-- +holon keeps older releases" if the release before works without that.`,
-				"%s %s, which the release before may need", strings.Join(unmarked, " or "), strings.Join(p.trial.Broken, " and "))
-			if p.last == nil { // the data is from a release of holon that asked for no mark
-				p.findings[len(p.findings)-1].Level = Unsafe
-			}
-		case p.trial.Incomplete != "" && (withRows || p.trial.Took == 0):
-			p.findings = append(p.findings, Finding{Name: name, Level: Unsafe, Module: p.Module(),
-				Change: "the migrations could not be tried on the real data: " + p.trial.Incomplete, Remedy: "Try them on a restored backup."})
-		}
-	}
-	return nil
 }

@@ -6,8 +6,8 @@
 //   - Each module's database holds a record (record.go) of the last release's declarations, and of what earlier releases have left.
 //   - A storePlan (plan.go) counts the work in one database that the findings concern. boundaries (boundaries.go) adds the
 //     data that it inherits from other modules.
-//   - A [Deploy] (deploy.go) plans all databases of a node, tries their migrations, and only then opens them. The command check makes the
-//     same plan, and stops there.
+//   - A [Deploy] (deploy.go) plans all databases of a node, tries their migrations (trial.go), and only then opens them. The command check
+//     makes the same plan, and stops there.
 //   - While the module runs, its [Store] (store.go) answers the questions of the outbox and the consumer. Its takeover (takeover.go)
 //     changes the waiting deliveries and timers.
 //
