@@ -47,6 +47,14 @@ func View(ctx context.Context, path, module string, fn func(context.Context, DBT
 	return withSQLiteFile(sqlitefile.ImmutableDSN(path), path, module, func(db *sql.DB) error { return fn(ctx, db) })
 }
 
+// StoreIDOf returns the ID of the module's database in the SQLite file at path, which must be as for [View]. It is holon's machinery.
+func StoreIDOf(ctx context.Context, path, module string) (storeID string, err error) {
+	err = View(ctx, path, module, func(ctx context.Context, db DBTX) error {
+		return db.QueryRowContext(ctx, `SELECT store_id FROM holon_store`).Scan(&storeID)
+	})
+	return storeID, err
+}
+
 // Examine checks a whole SQLite file for damage and for violated foreign keys, and returns a summary of its contents. The file,
 // usually a copy, must not be open elsewhere and must have no journal. Examine writes nothing and reads no other file.
 //

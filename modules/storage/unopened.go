@@ -10,7 +10,9 @@ import (
 	"strings"
 	"time"
 
+	"holon/modules/internal/owntables"
 	"holon/modules/storage/internal/portable"
+	"holon/modules/storage/internal/presence"
 	"holon/modules/storage/internal/sqlrows"
 	"holon/modules/storage/internal/sqltrace"
 )
@@ -52,7 +54,7 @@ func (u Unopened) SetRelease(digest string, handovers []Handover) {
 
 // Qualify adapts a statement in which each of holon's tables is written as {name}.
 func (u Unopened) Qualify(statement string) string {
-	return strings.NewReplacer("{", u.engine.prefix(), "}", "").Replace(statement)
+	return owntables.Qualify(u.engine.prefix(), statement)
 }
 
 // OwnStatement is like Qualify, and marks the statement as holon's own. The role and the search path of a transaction do not affect it.
@@ -100,6 +102,15 @@ func (u Unopened) Owner(ctx context.Context, db DBTX) (owner string, err error) 
 
 // Neighbors returns the names of all modules of this program that have data in the same data dir or PostgreSQL database.
 func (u Unopened) Neighbors(ctx context.Context) ([]string, error) { return u.engine.neighbors(ctx) }
+
+// OtherReplicas returns the nodes that use the data with another release than the one with the given digest. On SQLite there are none. db
+// is a connection to the data.
+func (u Unopened) OtherReplicas(ctx context.Context, db DBTX, digest string) ([]string, error) {
+	if !u.db.Shared() {
+		return nil, nil
+	}
+	return presence.NodesOfOtherReleases(ctx, db, u.Qualify("{"+presence.Table+"}"), digest)
+}
 
 // Tables returns the tables that the DB's own migrations create.
 func (u Unopened) Tables() []string { return u.db.migrations.ownTables() }

@@ -40,7 +40,7 @@ type table struct {
 
 func newTable(db *storage.DB) *table {
 	migrations, _ := fs.Sub(migrationFiles, "migrations") // Sub fails only for an invalid name
-	db.Attach("holon_flows", migrations)
+	db.Attach(Tables().Migrations, migrations)
 	t := &table{db: db, sql: storage.SQL(db), own: db.Unopened(db.Module()).OwnStatement, rowID: `''`}
 	if db.Shared() {
 		t.rowID = `(SELECT tableoid::text || '/' || xmin::text FROM {holon_flows_version} ORDER BY id LIMIT 1)`

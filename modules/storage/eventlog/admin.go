@@ -55,9 +55,9 @@ var selectEntries = logSQL.addPerEngine(fmt.Sprintf(entriesWithFilter, deliveryF
 const entriesWithFilter = `SELECT d.event, coalesce(e.topic, ''), d.key, coalesce(e.version, 0), coalesce(e.schema, 0),
 		coalesce(e.time, 0), coalesce(e.trace, ''), coalesce(e.cause, ''),
 		d.subscriber, d.replay, ` + deliveryState + `, d.attempts, d.due, d.reason
-	FROM deliveries d LEFT JOIN events e ON e.id = d.event
+	FROM {deliveries} d LEFT JOIN {events} e ON e.id = d.event
 	WHERE %[1]s AND d.event >= coalesce(
-		(SELECT d.event FROM deliveries d WHERE %[1]s ORDER BY d.event DESC LIMIT 1 OFFSET $9), '')
+		(SELECT d.event FROM {deliveries} d WHERE %[1]s ORDER BY d.event DESC LIMIT 1 OFFSET $9), '')
 	ORDER BY d.event DESC, d.id`
 
 // scanEventAndDeliveryState scans an event without its payload, followed by the state of one of its deliveries.
@@ -84,29 +84,29 @@ var (
 	// For the state Delivered, the SQLite statement skips events without a finished delivery. A long backlog would otherwise produce
 	// many batches without a match. On PostgreSQL, the Go code discards such events instead.
 	selectEventPage = logSQL.addPerEngine(
-		`SELECT id, topic, key, version, schema, time, trace, cause, subscribers FROM events
+		`SELECT id, topic, key, version, schema, time, trace, cause, subscribers FROM {events}
 			WHERE `+eventFilterSQLite+` AND ($7 = '' OR instr(',' || subscribers || ',', ',' || $7 || ',')
-				OR id IN (SELECT event FROM deliveries WHERE subscriber = $7 AND replay <> ''))
+				OR id IN (SELECT event FROM {deliveries} WHERE subscriber = $7 AND replay <> ''))
 			AND ($8 = '' OR `+hasFinishedDelivery+`) ORDER BY id DESC LIMIT $9`,
-		`SELECT id, topic, key, version, schema, time, trace, cause, subscribers FROM events
+		`SELECT id, topic, key, version, schema, time, trace, cause, subscribers FROM {events}
 			WHERE `+eventFilterPostgres+` AND ($7 = '' OR 0 < strpos(',' || subscribers || ',', ',' || $7 || ',')
-				OR id IN (SELECT event FROM deliveries WHERE subscriber = $7 AND replay <> ''))
+				OR id IN (SELECT event FROM {deliveries} WHERE subscriber = $7 AND replay <> ''))
 			AND ($8 = '' OR true) ORDER BY id DESC LIMIT $9`)
 	selectPageDeliveries = logSQL.addPerEngine(
 		`SELECT d.event, d.subscriber, d.replay, `+deliveryState+`, d.attempts, d.due, d.reason
-			FROM deliveries d WHERE d.event IN (SELECT value FROM json_each($1)) ORDER BY d.id`,
+			FROM {deliveries} d WHERE d.event IN (SELECT value FROM json_each($1)) ORDER BY d.id`,
 		`SELECT d.event, d.subscriber, d.replay, `+deliveryState+`, d.attempts, d.due, d.reason
-			FROM deliveries d WHERE d.event IN (SELECT value FROM json_array_elements_text($1::json) AS value) ORDER BY d.id`)
+			FROM {deliveries} d WHERE d.event IN (SELECT value FROM json_array_elements_text($1::json) AS value) ORDER BY d.id`)
 	selectPageDrops = logSQL.addPerEngine(
-		`SELECT event, subscriber FROM dropped WHERE event IN (SELECT value FROM json_each($1)) AND `+isOutlet,
-		`SELECT event, subscriber FROM dropped WHERE event IN (SELECT value FROM json_array_elements_text($1::json) AS value) AND `+isOutlet)
+		`SELECT event, subscriber FROM {dropped} WHERE event IN (SELECT value FROM json_each($1)) AND `+isOutlet,
+		`SELECT event, subscriber FROM {dropped} WHERE event IN (SELECT value FROM json_array_elements_text($1::json) AS value) AND `+isOutlet)
 )
 
 const (
 	// hasFinishedDelivery is an SQL condition for events that were delivered to the subscriber $7, or to any subscriber if $7 is
 	// empty. A finished delivery is deleted, so the condition looks for a missing row.
 	hasFinishedDelivery = `(id, CASE $7 WHEN '' THEN 1 + length(subscribers) - length(replace(subscribers, ',', '')) ELSE 1 END)
-			NOT IN (SELECT event, count(*) FROM deliveries WHERE replay = '' AND $7 IN ('', subscriber) GROUP BY event)`
+			NOT IN (SELECT event, count(*) FROM {deliveries} WHERE replay = '' AND $7 IN ('', subscriber) GROUP BY event)`
 	// isOutlet is an SQL condition for subscribers that forward events to a broker or webhook. When an operator drops a delivery to
 	// such a subscriber, it is listed as dropped. A dropped delivery to any other subscriber is listed as delivered, as in earlier
 	// releases.
@@ -207,8 +207,8 @@ func scanDeliveryState(r rowScanner, e *events.Entry) error {
 
 var (
 	selectTail = logSQL.addForBothEngines(`SELECT id, topic, key, version, schema, time, trace, cause, data, timer
-		FROM events WHERE id > $1 ORDER BY id LIMIT $2`)
-	selectNewestEvent = logSQL.addForBothEngines(`SELECT id, topic, key, version, schema, time, trace, cause, data, timer FROM events ORDER BY id DESC LIMIT 1`)
+		FROM {events} WHERE id > $1 ORDER BY id LIMIT $2`)
+	selectNewestEvent = logSQL.addForBothEngines(`SELECT id, topic, key, version, schema, time, trace, cause, data, timer FROM {events} ORDER BY id DESC LIMIT 1`)
 )
 
 // Tail returns up to limit events with ids above afterID, oldest first and with their payloads. If afterID is empty, it returns only
@@ -245,36 +245,36 @@ var errWritesBlocked = status.New(status.Unavailable, "storage_busy", "the modul
 	With(status.DetailHint, "if the node's log names an event handler that holds its transaction, restart the node with HOLON_DELIVERY_PARK=EVENT_ID and try again")
 
 var (
-	selectLastDelivery = logSQL.addForBothEngines(`SELECT coalesce(max(id), 0) FROM deliveries`)
+	selectLastDelivery = logSQL.addForBothEngines(`SELECT coalesce(max(id), 0) FROM {deliveries}`)
 	// selectMatchingIDs selects the matching deliveries with ids above $9 and up to $10, except those in the state $11.
 	selectMatchingIDs = logSQL.addPerEngine(
-		`SELECT d.id FROM deliveries d WHERE d.id > $9 AND d.id <= $10 AND `+deliveryFilterSQLite+`
+		`SELECT d.id FROM {deliveries} d WHERE d.id > $9 AND d.id <= $10 AND `+deliveryFilterSQLite+`
 			AND `+deliveryState+` <> $11 ORDER BY d.id LIMIT $12`,
-		`SELECT d.id FROM deliveries d WHERE d.id > $9 AND d.id <= $10 AND `+deliveryFilterPostgres+`
+		`SELECT d.id FROM {deliveries} d WHERE d.id > $9 AND d.id <= $10 AND `+deliveryFilterPostgres+`
 			AND `+deliveryState+` <> $11 ORDER BY d.id LIMIT $12`)
 	// resetAttempts schedules the listed deliveries for an immediate retry. It skips a delivery that is no longer in the state $2,
 	// because the state may have changed since the ids were selected. insertDropped and deleteDropped make the same check.
 	resetAttempts = logSQL.addPerEngine(
-		`UPDATE deliveries AS d SET attempts = 0, due = 0, parked = 0, reason = ''
+		`UPDATE {deliveries} AS d SET attempts = 0, due = 0, parked = 0, reason = ''
 			WHERE `+idInListSQLite+` AND ($2 = '' OR `+deliveryState+` = $2) AND `+deliveryState+` <> 'waiting'
-			RETURNING id, event, subscriber, key, replay, attempts, due, reason, coalesce((SELECT topic FROM events WHERE events.id = event), '')`,
-		`UPDATE deliveries AS d SET attempts = 0, due = 0, parked = 0, reason = ''
+			RETURNING id, event, subscriber, key, replay, attempts, due, reason, coalesce((SELECT topic FROM {events} WHERE events.id = event), '')`,
+		`UPDATE {deliveries} AS d SET attempts = 0, due = 0, parked = 0, reason = ''
 			WHERE `+idInListPostgres+` AND ($2 = '' OR `+deliveryState+` = $2) AND `+deliveryState+` <> 'waiting'
 			RETURNING id, event, subscriber, key, replay, attempts, due, reason, `+topicOfDelivery)
 	insertDropped = logSQL.addPerEngine(
-		`INSERT INTO dropped (event, subscriber) SELECT event, subscriber FROM deliveries AS d
+		`INSERT INTO {dropped} (event, subscriber) SELECT event, subscriber FROM {deliveries} AS d
 			WHERE `+idInListSQLite+` AND ($2 = '' OR `+deliveryState+` = $2) ON CONFLICT DO NOTHING`,
-		`INSERT INTO dropped (event, subscriber) SELECT event, subscriber FROM deliveries AS d
+		`INSERT INTO {dropped} (event, subscriber) SELECT event, subscriber FROM {deliveries} AS d
 			WHERE `+idInListPostgres+` AND ($2 = '' OR `+deliveryState+` = $2) ON CONFLICT DO NOTHING`)
 	// selectOldestDeliveries selects the oldest deliveries of the subscriber $1 with ids above $2. The subqueries and the CASE hide
 	// the conditions from PostgreSQL's planner, whose statistics of a queue table are usually wrong.
-	selectOldestDeliveries = logSQL.addForBothEngines(`SELECT d.id, d.event, coalesce((SELECT time FROM events WHERE id = d.event), 0) FROM deliveries d
+	selectOldestDeliveries = logSQL.addForBothEngines(`SELECT d.id, d.event, coalesce((SELECT time FROM {events} WHERE id = d.event), 0) FROM {deliveries} d
 		WHERE d.id > (SELECT CAST($2 AS bigint)) AND CASE WHEN d.subscriber = $1 THEN d.replay = '' OR d.parked <> 0 ELSE false END
 		ORDER BY d.id LIMIT (SELECT CAST($3 AS bigint))`)
 	deleteDropped = logSQL.addPerEngine(
-		`DELETE FROM deliveries AS d
+		`DELETE FROM {deliveries} AS d
 			WHERE `+idInListSQLite+` AND ($2 = '' OR `+deliveryState+` = $2) RETURNING id`,
-		`DELETE FROM deliveries AS d
+		`DELETE FROM {deliveries} AS d
 			WHERE `+idInListPostgres+` AND ($2 = '' OR `+deliveryState+` = $2) RETURNING id`)
 )
 
@@ -392,12 +392,12 @@ func (a *adminStore) forEachBatch(ctx context.Context, f events.Filter, skipStat
 }
 
 var (
-	selectLastEvent = logSQL.addForBothEngines(`SELECT coalesce(max(id), '') FROM events`)
+	selectLastEvent = logSQL.addForBothEngines(`SELECT coalesce(max(id), '') FROM {events}`)
 	// selectEventsToReplay selects the matching events of the comma-delimited topics $9. The PostgreSQL text mentions $7 and $8 only
 	// to give these unused parameters a type.
 	selectEventsToReplay = logSQL.addPerEngine(
-		`SELECT id, key, topic FROM events WHERE `+eventFilterSQLite+` AND instr($9, ',' || topic || ',') ORDER BY id LIMIT $10`,
-		`SELECT id, key, topic FROM events WHERE `+eventFilterPostgres+` AND 0 < strpos($9, ',' || topic || ',')
+		`SELECT id, key, topic FROM {events} WHERE `+eventFilterSQLite+` AND instr($9, ',' || topic || ',') ORDER BY id LIMIT $10`,
+		`SELECT id, key, topic FROM {events} WHERE `+eventFilterPostgres+` AND 0 < strpos($9, ',' || topic || ',')
 			AND $7::text || $8::text IS NOT NULL ORDER BY id LIMIT $10`)
 )
 

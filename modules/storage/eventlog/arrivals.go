@@ -17,12 +17,12 @@ var (
 	// on SQLite, and a whole batch on PostgreSQL. It sorts the batch, so that two nodes with overlapping batches take their locks in
 	// the same order and cannot deadlock.
 	insertInletReceipts = inletSQL.addPerEngine(
-		`INSERT INTO holon_inlet_receipts (inlet, source, id, stored_at) VALUES (?, ?, ?, ?) ON CONFLICT DO NOTHING`,
-		`INSERT INTO holon_inlet_receipts (inlet, source, id, stored_at)
+		`INSERT INTO {holon_inlet_receipts} (inlet, source, id, stored_at) VALUES (?, ?, ?, ?) ON CONFLICT DO NOTHING`,
+		`INSERT INTO {holon_inlet_receipts} (inlet, source, id, stored_at)
 			SELECT inlet, source, id, $4::bigint FROM unnest($1::text[], $2::text[], $3::text[]) AS r (inlet, source, id)
 			ORDER BY inlet COLLATE "C", source COLLATE "C", id COLLATE "C" ON CONFLICT DO NOTHING RETURNING inlet, source, id`)
-	deleteInletReceipts = inletSQL.addForBothEngines(`DELETE FROM holon_inlet_receipts WHERE (inlet, source, id) IN
-		(SELECT inlet, source, id FROM holon_inlet_receipts WHERE stored_at < $1 ORDER BY stored_at LIMIT $2)`)
+	deleteInletReceipts = inletSQL.addForBothEngines(`DELETE FROM {holon_inlet_receipts} WHERE (inlet, source, id) IN
+		(SELECT inlet, source, id FROM {holon_inlet_receipts} WHERE stored_at < $1 ORDER BY stored_at LIMIT $2)`)
 )
 
 // insertArrivalEvents inserts a batch of events and their deliveries in one statement. PostgreSQL calls nextval after it has sorted
@@ -32,10 +32,10 @@ const insertArrivalEvents = `WITH batch AS (
 			$10::bytea[], $11::bigint[], $12::text[], $13::text[])
 		WITH ORDINALITY AS b (id, topic, key, version, schema, time, trace, cause, subscribers, data, shard, reason, timer, place)
 	), event AS (
-		INSERT INTO events (id, topic, key, version, schema, time, trace, cause, subscribers, data, timer)
+		INSERT INTO {events} (id, topic, key, version, schema, time, trace, cause, subscribers, data, timer)
 		SELECT id, topic, key, version, schema, time, trace, cause, subscribers, coalesce(data, ''::bytea), timer FROM batch)
-	INSERT INTO deliveries (id, event, subscriber, key, shard, replay, attempts, due, parked, reason)
-	SELECT nextval('delivery_ids'), id, name, key, shard, '', 0, 0, (reason <> '')::int, reason
+	INSERT INTO {deliveries} (id, event, subscriber, key, shard, replay, attempts, due, parked, reason)
+	SELECT nextval('{delivery_ids}'), id, name, key, shard, '', 0, 0, (reason <> '')::int, reason
 	FROM batch, unnest(string_to_array(subscribers, ',')) AS name ORDER BY place`
 
 // Arrivals stores the messages that a module receives from brokers and webhooks, as events in the module's [Log]. To detect
@@ -51,7 +51,7 @@ type Arrivals struct {
 // NewArrivals returns the store for the messages that a module receives from brokers and webhooks. It adds a table for their ids to
 // db, and must be called before db is opened. The table has its own migrations, so that a release without this feature can ignore it.
 func NewArrivals(db *storage.DB, log *Log) *Arrivals {
-	attachMigrations(db, "holon_inlet", "arrivals")
+	attachMigrations(db, inletTables.Migrations, "arrivals")
 	queries := storage.BindReadCommitted(db, func(ctx context.Context, db storage.DBTX) (preparedStatements, error) {
 		return inletSQL.prepareAll(ctx, db, log.db)
 	})

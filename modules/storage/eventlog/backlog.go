@@ -13,12 +13,12 @@ import (
 
 var (
 	selectBacklog = logSQL.addForSQLite(`SELECT b.subscriber, b.open, b.replays, b.retrying, b.parked, e.time
-		FROM (` + backlogColumns + ` FROM deliveries GROUP BY subscriber) b LEFT JOIN events e ON e.id = b.oldest ORDER BY b.subscriber`)
+		FROM (` + backlogColumns + ` FROM {deliveries} GROUP BY subscriber) b LEFT JOIN {events} e ON e.id = b.oldest ORDER BY b.subscriber`)
 	selectFirstCountedIDs   = logSQL.addForPostgres(`SELECT id FROM ` + countedRows + ` ORDER BY id LIMIT $4`)
-	selectBacklogAboveFloor = logSQL.addForPostgres(`SELECT b.subscriber, b.open, b.replays, b.retrying, b.parked, (SELECT time FROM events WHERE id = b.oldest)
+	selectBacklogAboveFloor = logSQL.addForPostgres(`SELECT b.subscriber, b.open, b.replays, b.retrying, b.parked, (SELECT time FROM {events} WHERE id = b.oldest)
 		FROM (` + backlogColumns + ` FROM ` + countedRows + ` GROUP BY subscriber) AS b UNION ALL ` + stagedBacklog + ` ORDER BY 1`)
 	// selectHasNoBacklog tests that nothing is staged, and that no delivery has an id above $1 of the epoch $2.
-	selectHasNoBacklog = logSQL.addForPostgres(`SELECT (SELECT min(id) FROM deliveries WHERE id > $1) IS NULL
+	selectHasNoBacklog = logSQL.addForPostgres(`SELECT (SELECT min(id) FROM {deliveries} WHERE id > $1) IS NULL
 		AND $2 = (SELECT ` + currentEpoch + `) AND NOT (` + hasStaged + `)`)
 )
 
@@ -29,9 +29,9 @@ const (
 	// A restart or restore of the database invalidates $1 and $2. To detect that, $3 is the value that the SQL expression currentEpoch
 	// had when they were computed. If the value has changed, the subquery starts at the first delivery.
 	countedRows = `(SELECT d.* FROM json_array_elements_text($2::json) AS value, LATERAL (
-				SELECT id, event, subscriber, replay, attempts, parked FROM deliveries WHERE ` + idEqualsValue + `
+				SELECT id, event, subscriber, replay, attempts, parked FROM {deliveries} WHERE ` + idEqualsValue + `
 			) AS d WHERE $3 = (SELECT ` + currentEpoch + `)
-		UNION ALL (SELECT id, event, subscriber, replay, attempts, parked FROM deliveries
+		UNION ALL (SELECT id, event, subscriber, replay, attempts, parked FROM {deliveries}
 			WHERE id > (SELECT CASE WHEN $3 = ` + currentEpoch + ` THEN $1::bigint ELSE 0 END) ORDER BY id LIMIT (SELECT $4::bigint))
 		) AS deliveries`
 	// maxIDsBelowFloor limits how many old deliveries are looked up by id when the backlog is counted. Newer deliveries are found by a

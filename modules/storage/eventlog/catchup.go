@@ -23,43 +23,43 @@ type catchUpStore struct {
 }
 
 var (
-	insertListening = logSQL.addForBothEngines(`INSERT INTO listening (subscriber, topic, since) VALUES ($1, $2, $3)
+	insertListening = logSQL.addForBothEngines(`INSERT INTO {listening} (subscriber, topic, since) VALUES ($1, $2, $3)
 		ON CONFLICT (subscriber, topic) DO UPDATE SET since = listening.since RETURNING since`)
-	updateListening = logSQL.addForBothEngines(`UPDATE listening SET since = $3 WHERE subscriber = $1 AND topic = $2`)
+	updateListening = logSQL.addForBothEngines(`UPDATE {listening} SET since = $3 WHERE subscriber = $1 AND topic = $2`)
 	selectCaughtUp  = logSQL.addPerEngine(
-		`SELECT subscriber, event FROM caught_up WHERE subscriber IN (SELECT value FROM json_each($1))`,
-		`SELECT subscriber, event FROM caught_up WHERE subscriber IN (SELECT value FROM json_array_elements_text($1::json) AS value)`)
-	insertCaughtUp = logSQL.addForBothEngines(`INSERT INTO caught_up (subscriber, event) VALUES ($1, $2) ON CONFLICT DO NOTHING`)
+		`SELECT subscriber, event FROM {caught_up} WHERE subscriber IN (SELECT value FROM json_each($1))`,
+		`SELECT subscriber, event FROM {caught_up} WHERE subscriber IN (SELECT value FROM json_array_elements_text($1::json) AS value)`)
+	insertCaughtUp = logSQL.addForBothEngines(`INSERT INTO {caught_up} (subscriber, event) VALUES ($1, $2) ON CONFLICT DO NOTHING`)
 	upsertCaughtUp = logSQL.addForBothEngines(upsertCaughtUpText)
 	// selectMissingEvents selects the events that were published without a delivery for the subscriber $3. It searches the topics $2,
 	// and the ids above $1. $2 and $3 have the form ",a,b,".
 	selectMissingEvents = logSQL.addPerEngine(
-		`SELECT id, key, topic, subscribers FROM events WHERE id > $1 AND instr($2, ',' || topic || ',') AND
+		`SELECT id, key, topic, subscribers FROM {events} WHERE id > $1 AND instr($2, ',' || topic || ',') AND
 			NOT instr(',' || subscribers || ',', $3) ORDER BY id LIMIT $4`,
-		`SELECT id, key, topic, subscribers FROM events WHERE id > $1 AND 0 < strpos($2, ',' || topic || ',') AND
+		`SELECT id, key, topic, subscribers FROM {events} WHERE id > $1 AND 0 < strpos($2, ',' || topic || ',') AND
 			0 = strpos(',' || subscribers || ',', $3) ORDER BY id LIMIT $4`)
-	selectOpenAfter = logSQL.addForBothEngines(`SELECT id, event FROM deliveries WHERE subscriber = $1 AND event > $2 AND replay = '' AND parked = 0 ORDER BY event`)
+	selectOpenAfter = logSQL.addForBothEngines(`SELECT id, event FROM {deliveries} WHERE subscriber = $1 AND event > $2 AND replay = '' AND parked = 0 ORDER BY event`)
 
-	updateSubscribers = logSQL.addForBothEngines(`UPDATE events SET subscribers = CASE subscribers WHEN '' THEN $1 ELSE subscribers || ',' || $1 END WHERE id = $2`)
+	updateSubscribers = logSQL.addForBothEngines(`UPDATE {events} SET subscribers = CASE subscribers WHEN '' THEN $1 ELSE subscribers || ',' || $1 END WHERE id = $2`)
 	setLockTimeout    = logSQL.addForPostgres(`SET LOCAL lock_timeout = '250ms'`)
-	lockDeliveries    = logSQL.addForPostgres(`LOCK TABLE deliveries IN SHARE ROW EXCLUSIVE MODE`)
+	lockDeliveries    = logSQL.addForPostgres(`LOCK TABLE {deliveries} IN SHARE ROW EXCLUSIVE MODE`)
 	// reorderDeliveries assigns new ids to a subscriber's unfinished deliveries, so that the deliveries of each key are in the order
 	// of their events. For each key, it renumbers the first delivery that is out of order and all later deliveries.
 	reorderDeliveries = logSQL.addForPostgres(`WITH open AS (
-			SELECT id, key, event, id < max(id) OVER (PARTITION BY key ORDER BY event) AS early FROM deliveries
+			SELECT id, key, event, id < max(id) OVER (PARTITION BY key ORDER BY event) AS early FROM {deliveries}
 			WHERE subscriber = $1 AND event >= $2 AND replay = '' AND parked = 0
 		), marked AS (
 			SELECT id, event, bool_or(early) OVER (PARTITION BY key ORDER BY event) AS moves FROM open
 		), moved AS (
-			SELECT id, nextval('delivery_ids') AS next FROM (SELECT id FROM marked WHERE moves ORDER BY event) AS in_order
-		) UPDATE deliveries AS d SET id = moved.next FROM moved WHERE d.id = moved.id`)
+			SELECT id, nextval('{delivery_ids}') AS next FROM (SELECT id FROM marked WHERE moves ORDER BY event) AS in_order
+		) UPDATE {deliveries} AS d SET id = moved.next FROM moved WHERE d.id = moved.id`)
 )
 
 // upsertCaughtUpText sets a row of the table caught_up, which serves as a key-value store. The table holds three kinds of progress:
 //   - how far the log was searched for the events that each subscriber has missed
 //   - how far each partition of a broker was read
 //   - on SQLite, how far the log was checked for events that a restore has lost
-const upsertCaughtUpText = `INSERT INTO caught_up (subscriber, event) VALUES ($1, $2) ON CONFLICT (subscriber) DO UPDATE SET event = excluded.event`
+const upsertCaughtUpText = `INSERT INTO {caught_up} (subscriber, event) VALUES ($1, $2) ON CONFLICT (subscriber) DO UPDATE SET event = excluded.event`
 
 // Listen returns the time at which a subscription to a topic has started. The first call stores and returns the current time.
 func (c *catchUpStore) Listen(ctx context.Context, subscriber, topic string) (since time.Time, err error) {

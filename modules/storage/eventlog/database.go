@@ -120,7 +120,7 @@ func scanEvent(r rowScanner, e *events.Event) error {
 }
 
 // topicOfDelivery is an SQL expression for the topic of the delivery d.
-const topicOfDelivery = `coalesce((SELECT topic FROM events WHERE id = d.event), '')`
+const topicOfDelivery = `coalesce((SELECT topic FROM {events} WHERE id = d.event), '')`
 
 // scanDelivery scans the columns id, event, subscriber, key, replay, attempts, due, reason and topic.
 func scanDelivery(r rowScanner, d *events.Delivery) error {

@@ -22,16 +22,16 @@ type deliveryWriter struct {
 
 var (
 	insertDelivery = logSQL.addPerEngine(
-		`INSERT INTO deliveries (id, event, subscriber, key, replay, attempts, due, parked, reason)
+		`INSERT INTO {deliveries} (id, event, subscriber, key, replay, attempts, due, parked, reason)
 			VALUES (?, ?, ?, ?, ?, 0, 0, 0, '')`,
-		`INSERT INTO deliveries (id, event, subscriber, key, replay, shard, attempts, due, parked, reason)
+		`INSERT INTO {deliveries} (id, event, subscriber, key, replay, shard, attempts, due, parked, reason)
 			VALUES ($1, $2, $3, $4, $5, $6, 0, 0, 0, '')`)
-	selectNextDelivery  = logSQL.addForPostgres(`SELECT nextval('delivery_ids')`)
-	incrementChanges    = logSQL.addForPostgres(`UPDATE desk_changes SET n = n + 1`)
-	updateDeliveryID    = logSQL.addForBothEngines(`UPDATE deliveries SET id = ? WHERE id = ?`)
+	selectNextDelivery  = logSQL.addForPostgres(`SELECT nextval('{delivery_ids}')`)
+	incrementChanges    = logSQL.addForPostgres(`UPDATE {desk_changes} SET n = n + 1`)
+	updateDeliveryID    = logSQL.addForBothEngines(`UPDATE {deliveries} SET id = ? WHERE id = ?`)
 	deleteReplayedDrops = logSQL.addPerEngine(
-		`DELETE FROM dropped WHERE event IN (SELECT value FROM json_each($1)) AND subscriber = $2 AND `+isOutlet,
-		`DELETE FROM dropped WHERE event IN (SELECT value FROM json_array_elements_text($1::json) AS value) AND subscriber = $2 AND `+isOutlet)
+		`DELETE FROM {dropped} WHERE event IN (SELECT value FROM json_each($1)) AND subscriber = $2 AND `+isOutlet,
+		`DELETE FROM {dropped} WHERE event IN (SELECT value FROM json_array_elements_text($1::json) AS value) AND subscriber = $2 AND `+isOutlet)
 )
 
 // add assigns an id to a new delivery, and inserts it. It must be called inside a write transaction.

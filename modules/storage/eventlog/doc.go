@@ -35,8 +35,9 @@
 //
 // # Statements
 //
-// Each statement is declared once, in the file that uses it, with its text for each engine (see statements.go). A list of ids is
-// passed as one JSON parameter, so that one prepared statement serves lists of every length.
+// Each statement is declared once, in the file that uses it, with its text for each engine (see statements.go). It writes each table
+// as {name}, and tables.go declares the tables. A list of ids is passed as one JSON parameter, so that one prepared statement serves
+// lists of every length.
 //
 // Unlike the modules' stores, this package has no generated queries. Generated code cannot express its batches, filters and lists, and
 // would allocate for each row on the path of every event. In return, only the tests check that a statement's columns match its scan

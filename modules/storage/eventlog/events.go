@@ -25,20 +25,20 @@ type eventStore struct {
 // The SQLite statements that run for every event use ? for their parameters, because the driver looks up numbered parameters by name
 // on each call.
 var (
-	insertEvent = logSQL.addForSQLite(`INSERT INTO events (id, topic, key, version, schema, time, trace, cause, subscribers, data, timer)
+	insertEvent = logSQL.addForSQLite(`INSERT INTO {events} (id, topic, key, version, schema, time, trace, cause, subscribers, data, timer)
 		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, coalesce(?, x''), ?)`)
 	// insertEventWithDeliveries writes an event and its deliveries in one statement. $9 has the comma-separated subscribers. $11 is
 	// the shard of the event's key, which decides which node delivers the event.
 	insertEventWithDeliveries = logSQL.addForPostgres(`WITH event AS (
-			INSERT INTO events (id, topic, key, version, schema, time, trace, cause, subscribers, data, timer)
+			INSERT INTO {events} (id, topic, key, version, schema, time, trace, cause, subscribers, data, timer)
 			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, coalesce($10, ''::bytea), $12))
-		INSERT INTO deliveries (id, event, subscriber, key, shard, replay, attempts, due, parked, reason)
-		SELECT nextval('delivery_ids'), $1, name, $3, $11, '', 0, 0, 0, '' FROM unnest(string_to_array($9, ',')) AS name RETURNING id, subscriber`)
+		INSERT INTO {deliveries} (id, event, subscriber, key, shard, replay, attempts, due, parked, reason)
+		SELECT nextval('{delivery_ids}'), $1, name, $3, $11, '', 0, 0, 0, '' FROM unnest(string_to_array($9, ',')) AS name RETURNING id, subscriber`)
 )
 
 // probeEvent finds out whether a commit has succeeded, after the connection was lost during that commit. It tries to insert the event
 // id $1 again. A duplicate key shows that the commit has succeeded. Otherwise the insert is rolled back.
-const probeEvent = `INSERT INTO events (id, topic, key, version, schema, time, trace, cause, subscribers, data)
+const probeEvent = `INSERT INTO {events} (id, topic, key, version, schema, time, trace, cause, subscribers, data)
 		VALUES ($1, '', '', 0, 0, 0, '', '', '', '')`
 
 // Append adds an event, and a delivery for each subscriber, to the transaction that ctx belongs to. It sets e.ID, and fails if ctx has
@@ -127,15 +127,15 @@ func cloneEvent(e *events.Event) *events.Event {
 
 var (
 	selectOpen = logSQL.addForBothEngines(`SELECT id, event, subscriber, key, replay, attempts, due, reason, ` + topicOfDelivery + `
-		FROM deliveries d WHERE id > $1 AND parked = 0 ORDER BY id LIMIT $2`)
-	selectSkipTarget = logSQL.addForBothEngines(`SELECT coalesce((SELECT id - 1 FROM deliveries WHERE id > $2 AND subscriber = $1 AND parked = 0 ORDER BY id LIMIT 1),
-		(SELECT max(id) FROM deliveries), 0)`)
+		FROM {deliveries} d WHERE id > $1 AND parked = 0 ORDER BY id LIMIT $2`)
+	selectSkipTarget = logSQL.addForBothEngines(`SELECT coalesce((SELECT id - 1 FROM {deliveries} WHERE id > $2 AND subscriber = $1 AND parked = 0 ORDER BY id LIMIT 1),
+		(SELECT max(id) FROM {deliveries}), 0)`)
 	// On PostgreSQL, selectEvents uses a lateral join, because a plain join could scan all events to find a few.
 	selectEvents = logSQL.addPerEngine(
 		`SELECT id, topic, key, version, schema, time, trace, cause, data, timer
-			FROM events WHERE id IN (SELECT value FROM json_each($1))`,
+			FROM {events} WHERE id IN (SELECT value FROM json_each($1))`,
 		`SELECT e.* FROM json_array_elements_text($1::json) AS value, LATERAL (
-			SELECT id, topic, key, version, schema, time, trace, cause, data, timer FROM events WHERE id = value LIMIT 1) AS e`)
+			SELECT id, topic, key, version, schema, time, trace, cause, data, timer FROM {events} WHERE id = value LIMIT 1) AS e`)
 )
 
 // Open lists the open deliveries, which are those that are waiting or being retried. It returns up to limit of them with ids above
@@ -204,8 +204,8 @@ func (s *eventStore) Backlog(ctx context.Context) ([]events.Backlog, error) {
 }
 
 var (
-	deleteDeliveryRange = logSQL.addForSQLite(`DELETE FROM deliveries WHERE id BETWEEN ? AND ?`)
-	updateFailedSQLite  = logSQL.addForSQLite(`UPDATE deliveries SET attempts = ?, due = ?, parked = ?, reason = ? WHERE id = ?`)
+	deleteDeliveryRange = logSQL.addForSQLite(`DELETE FROM {deliveries} WHERE id BETWEEN ? AND ?`)
+	updateFailedSQLite  = logSQL.addForSQLite(`UPDATE {deliveries} SET attempts = ?, due = ?, parked = ?, reason = ? WHERE id = ?`)
 )
 
 // PostgreSQL gets these statements together with the commit, so they are not prepared in advance.
@@ -214,9 +214,9 @@ const (
 	// restored since the ids were read. To detect that, $2 is the value that the SQL expression currentEpoch had at that time. An
 	// empty $2 skips this check.
 	idInListAndEpoch = `$2 IN ('', (SELECT ` + currentEpoch + `))
-		AND ctid = ANY (ARRAY(SELECT (SELECT ctid FROM deliveries WHERE ` + idEqualsValue + `) FROM json_array_elements_text($1::json) AS value))`
-	deleteDeliveredPostgres = `DELETE FROM deliveries WHERE ` + idInListAndEpoch
-	updateFailedPostgres    = `UPDATE deliveries SET attempts = $3, due = $4, parked = $5, reason = $6 WHERE ` + idInListAndEpoch
+		AND ctid = ANY (ARRAY(SELECT (SELECT ctid FROM {deliveries} WHERE ` + idEqualsValue + `) FROM json_array_elements_text($1::json) AS value))`
+	deleteDeliveredPostgres = `DELETE FROM {deliveries} WHERE ` + idInListAndEpoch
+	updateFailedPostgres    = `UPDATE {deliveries} SET attempts = $3, due = $4, parked = $5, reason = $6 WHERE ` + idInListAndEpoch
 )
 
 // Settle saves the results of delivery attempts in one transaction. It skips deliveries that no longer exist. It also skips deliveries
@@ -294,25 +294,25 @@ var (
 	// selectOldEvents selects the events below the id $1 that have no delivery left. The PostgreSQL text avoids NOT IN, which scans
 	// all deliveries again for each event once they exceed work_mem.
 	selectOldEvents = logSQL.addPerEngine(
-		`SELECT id FROM events WHERE id < $1 AND id NOT IN (SELECT event FROM deliveries WHERE event < $1)
+		`SELECT id FROM {events} WHERE id < $1 AND id NOT IN (SELECT event FROM {deliveries} WHERE event < $1)
 			ORDER BY id LIMIT $2`,
-		`WITH held AS MATERIALIZED (SELECT event FROM deliveries WHERE event < $1)
-			SELECT id FROM events WHERE id < $1 AND NOT EXISTS (SELECT FROM held WHERE event = id) ORDER BY id LIMIT $2`)
+		`WITH held AS MATERIALIZED (SELECT event FROM {deliveries} WHERE event < $1)
+			SELECT id FROM {events} WHERE id < $1 AND NOT EXISTS (SELECT FROM held WHERE event = id) ORDER BY id LIMIT $2`)
 	deleteEvents = logSQL.addPerEngine(
-		`DELETE FROM events WHERE id IN (SELECT value FROM json_each($1))`,
-		`DELETE FROM events WHERE id IN (SELECT value FROM json_array_elements_text($1::json) AS value)`)
+		`DELETE FROM {events} WHERE id IN (SELECT value FROM json_each($1))`,
+		`DELETE FROM {events} WHERE id IN (SELECT value FROM json_array_elements_text($1::json) AS value)`)
 	deleteEventDrops = logSQL.addPerEngine(
-		`DELETE FROM dropped WHERE event IN (SELECT value FROM json_each($1))`,
-		`DELETE FROM dropped WHERE event IN (SELECT value FROM json_array_elements_text($1::json) AS value)`)
-	updateForgotten = logSQL.addForBothEngines(`INSERT INTO forgotten (one, last) VALUES (1, $1)
+		`DELETE FROM {dropped} WHERE event IN (SELECT value FROM json_each($1))`,
+		`DELETE FROM {dropped} WHERE event IN (SELECT value FROM json_array_elements_text($1::json) AS value)`)
+	updateForgotten = logSQL.addForBothEngines(`INSERT INTO {forgotten} (one, last) VALUES (1, $1)
 		ON CONFLICT (one) DO UPDATE SET last = excluded.last WHERE forgotten.last < excluded.last`)
 )
 
 // selectFutureEvents selects past events whose ids contain a future timestamp. Such ids appear after the clock was once far ahead: ids
 // never decrease, so they stay ahead until the real time catches up. Only the column "time" shows the real age of these events.
 var (
-	selectFutureEvents = logSQL.addForBothEngines(`SELECT id, time FROM events WHERE id >= $1 AND time <= $2 AND
-		id NOT IN (SELECT event FROM deliveries WHERE event >= $1) ORDER BY id LIMIT $3`)
+	selectFutureEvents = logSQL.addForBothEngines(`SELECT id, time FROM {events} WHERE id >= $1 AND time <= $2 AND
+		id NOT IN (SELECT event FROM {deliveries} WHERE event >= $1) ORDER BY id LIMIT $3`)
 )
 
 // Forget deletes up to limit events that are older than cutoff and have no delivery left, and returns their number.

@@ -4,6 +4,8 @@ import (
 	"reflect"
 	"slices"
 	"time"
+
+	"holon/modules/internal/owntables"
 )
 
 // Sequence exports the generator of event ids.
@@ -50,7 +52,7 @@ func PostgresStatements(l *Log) []string {
 }
 
 // SQLite returns the statement's text for SQLite.
-func (s *perEngineSQL) SQLite() string { return s.sqlite }
+func (s *perEngineSQL) SQLite() string { return forFile(s.sqlite) }
 
 // Postgres returns the statement's text for PostgreSQL.
-func (s *perEngineSQL) Postgres() string { return s.postgres }
+func (s *perEngineSQL) Postgres() string { return owntables.Qualify("", s.postgres) }

@@ -22,9 +22,9 @@ const (
 	// delivery's event only if the filter has a time or a topic. So an operator can still find and drop a delivery whose event is
 	// gone.
 	deliveryFilterSQLite = deliveryColumnFilter + ` AND ($3 IS NULL AND $4 IS NULL AND $5 = ''
-		OR EXISTS (SELECT 1 FROM events WHERE id = d.event AND ` + timeAndTopicFilterSQLite + `))`
+		OR EXISTS (SELECT 1 FROM {events} WHERE id = d.event AND ` + timeAndTopicFilterSQLite + `))`
 	deliveryFilterPostgres = deliveryColumnFilter + ` AND ($3::bigint IS NULL AND $4::bigint IS NULL AND $5 = ''
-		OR EXISTS (SELECT 1 FROM events WHERE id = d.event AND ` + timeAndTopicFilterPostgres + `))`
+		OR EXISTS (SELECT 1 FROM {events} WHERE id = d.event AND ` + timeAndTopicFilterPostgres + `))`
 	deliveryColumnFilter = `d.event >= $1 AND d.event < $2 AND ($6 = '' OR d.key = $6) AND ($7 = '' OR d.subscriber = $7)
 		AND ($8 = '' OR ` + deliveryState + ` = $8)`
 

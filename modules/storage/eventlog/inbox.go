@@ -21,11 +21,11 @@ import (
 type inbox struct{ db *database }
 
 var (
-	insertReceipt = logSQL.addForSQLite(`INSERT INTO inbox (event, subscriber, replay, handled_at, key) VALUES (?, ?, ?, ?, ?) ON CONFLICT DO NOTHING`)
+	insertReceipt = logSQL.addForSQLite(`INSERT INTO {inbox} (event, subscriber, replay, handled_at, key) VALUES (?, ?, ?, ?, ?) ON CONFLICT DO NOTHING`)
 	// insertReceipts inserts a whole batch, because on PostgreSQL each statement whose result is needed costs a round trip.
-	insertReceipts = logSQL.addForPostgres(`INSERT INTO inbox (event, subscriber, replay, key, handled_at)
+	insertReceipts = logSQL.addForPostgres(`INSERT INTO {inbox} (event, subscriber, replay, key, handled_at)
 		SELECT *, $5::bigint FROM unnest($1::text[], $2::text[], $3::text[], $4::text[]) ON CONFLICT DO NOTHING RETURNING event, subscriber, replay`)
-	selectReceipt = logSQL.addForBothEngines(`SELECT EXISTS (SELECT 1 FROM inbox WHERE event IN (?, ?) AND subscriber = ? AND replay IN (?, ?))`)
+	selectReceipt = logSQL.addForBothEngines(`SELECT EXISTS (SELECT 1 FROM {inbox} WHERE event IN (?, ?) AND subscriber = ? AND replay IN (?, ?))`)
 )
 
 // timerReplayPrefix distinguishes the inbox rows for fired timers from the rows for events. In a timer's row, the column "replay"
@@ -217,15 +217,15 @@ func (in *inbox) Claim(ctx context.Context, r events.Receipt, holder string, dur
 var (
 	// selectOldReceipts selects the inbox rows that were written before the time $2. It scans only the event ids below $1, because an
 	// event is always older than the row that records its handling.
-	selectOldReceipts = logSQL.addForBothEngines(`SELECT event, subscriber, replay FROM inbox WHERE event < $1 AND handled_at < $2
+	selectOldReceipts = logSQL.addForBothEngines(`SELECT event, subscriber, replay FROM {inbox} WHERE event < $1 AND handled_at < $2
 		ORDER BY event, subscriber, replay LIMIT $3`)
 	deleteReceipts = logSQL.addPerEngine(
-		`DELETE FROM inbox WHERE (event, subscriber, replay) IN
+		`DELETE FROM {inbox} WHERE (event, subscriber, replay) IN
 			(SELECT value ->> 0, value ->> 1, value ->> 2 FROM json_each($1))`,
-		`DELETE FROM inbox WHERE (event, subscriber, replay) IN
+		`DELETE FROM {inbox} WHERE (event, subscriber, replay) IN
 			(SELECT value ->> 0, value ->> 1, value ->> 2 FROM json_array_elements($1::json) AS value)`)
 	selectFutureReceipts = logSQL.addForBothEngines(`SELECT event, subscriber, replay FROM (
-			SELECT event, subscriber, replay, handled_at FROM inbox WHERE event >= $1 AND handled_at <= $2
+			SELECT event, subscriber, replay, handled_at FROM {inbox} WHERE event >= $1 AND handled_at <= $2
 			ORDER BY event, subscriber, replay LIMIT $3
 		) AS ahead WHERE handled_at < $4`)
 )

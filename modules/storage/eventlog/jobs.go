@@ -22,14 +22,14 @@ const (
 	sqliteNow = `unixepoch('subsec')`
 	// isClaimRow selects the row that belongs to r. The ORDER BY makes PostgreSQL use the index, even if the table was empty when analyzed.
 	isClaimRow = `event BETWEEN r.event AND r.event AND subscriber = r.subscriber AND replay = r.replay ORDER BY event LIMIT 1`
-	hasReceipt = `(SELECT true FROM inbox WHERE ` + isClaimRow + `) OR timer <> '' AND (SELECT true FROM inbox
+	hasReceipt = `(SELECT true FROM {inbox} WHERE ` + isClaimRow + `) OR timer <> '' AND (SELECT true FROM {inbox}
 		WHERE event BETWEEN timer AND timer AND subscriber = r.subscriber AND replay = '` + timerReplayPrefix + `' || r.replay ORDER BY event LIMIT 1)`
 )
 
 // upsertClaimsSQL returns the statement that takes or renews claims for the holder $2, where mayTake allows that. A claim that is taken
 // from a running job counts as a crash.
 func upsertClaimsSQL(rows, until, mayTake string) string {
-	return `INSERT INTO holon_claims AS c (event, subscriber, replay, holder, until, attempt, failure)
+	return `INSERT INTO {holon_claims} AS c (event, subscriber, replay, holder, until, attempt, failure)
 		SELECT event, subscriber, replay, $2, ` + until + `, attempt, failure FROM ` + rows + ` WHERE true ORDER BY event, subscriber
 		ON CONFLICT (event, subscriber, replay) DO UPDATE SET holder = excluded.holder, until = excluded.until,
 			attempt = CASE WHEN c.holder = excluded.holder THEN excluded.attempt ELSE 0 END,
@@ -43,14 +43,14 @@ var (
 	upsertClaims = logSQL.addPerEngine(upsertClaimsSQL(claimRowsSQLite, sqliteNow+` + lease`, `true`),
 		upsertClaimsSQL(claimRowsPostgres, `now() + lease * interval '1 second'`, `c.holder = excluded.holder OR c.until < now()`))
 	deleteClaims = logSQL.addPerEngine(
-		`DELETE FROM holon_claims WHERE (event, subscriber, replay) IN (SELECT event, subscriber, replay FROM `+claimRowsSQLite+`) AND holder = $2`,
-		`DELETE FROM holon_claims WHERE ctid = ANY (ARRAY(SELECT (SELECT ctid FROM holon_claims WHERE `+isClaimRow+`) FROM `+claimRowsPostgres+`))
+		`DELETE FROM {holon_claims} WHERE (event, subscriber, replay) IN (SELECT event, subscriber, replay FROM `+claimRowsSQLite+`) AND holder = $2`,
+		`DELETE FROM {holon_claims} WHERE ctid = ANY (ARRAY(SELECT (SELECT ctid FROM {holon_claims} WHERE `+isClaimRow+`) FROM `+claimRowsPostgres+`))
 			AND holder = $2`)
 	selectHandledClaims = logSQL.addPerEngine(`SELECT event, subscriber, replay FROM `+claimRowsSQLite+` WHERE `+hasReceipt,
 		`SELECT event, subscriber, replay FROM `+claimRowsPostgres+` WHERE `+hasReceipt)
 	// deleteExpiredClaims removes the claims whose deliveries have not come back, as after a drop.
-	deleteExpiredClaims = logSQL.addPerEngine(`DELETE FROM holon_claims WHERE until < `+sqliteNow+` - 86400`,
-		`DELETE FROM holon_claims WHERE until < now() - interval '1 day'`)
+	deleteExpiredClaims = logSQL.addPerEngine(`DELETE FROM {holon_claims} WHERE until < `+sqliteNow+` - 86400`,
+		`DELETE FROM {holon_claims} WHERE until < now() - interval '1 day'`)
 )
 
 // WriteClaims takes, renews and deletes claims for a holder in one transaction, and sets their results.
@@ -95,9 +95,9 @@ func (s *jobStore) WriteClaims(ctx context.Context, holder string, claims []*eve
 var (
 	// The limit of selectRunningJobs is the longest list that a node accepts from another.
 	selectRunningJobs = logSQL.addPerEngine(
-		`SELECT event, replay, attempt FROM holon_claims WHERE subscriber = $1 AND attempt > 0 AND until > `+sqliteNow+` ORDER BY event LIMIT 4096`,
-		`SELECT event, replay, attempt FROM holon_claims WHERE subscriber = $1 AND attempt > 0 AND until > now() ORDER BY event LIMIT 4096`)
-	failJob = logSQL.addForBothEngines(`UPDATE holon_claims SET failure = $1 WHERE subscriber = $2 AND event = $3 AND attempt > 0
+		`SELECT event, replay, attempt FROM {holon_claims} WHERE subscriber = $1 AND attempt > 0 AND until > `+sqliteNow+` ORDER BY event LIMIT 4096`,
+		`SELECT event, replay, attempt FROM {holon_claims} WHERE subscriber = $1 AND attempt > 0 AND until > now() ORDER BY event LIMIT 4096`)
+	failJob = logSQL.addForBothEngines(`UPDATE {holon_claims} SET failure = $1 WHERE subscriber = $2 AND event = $3 AND attempt > 0
 		RETURNING event, replay, attempt`)
 )
 
@@ -120,15 +120,15 @@ func (s *jobStore) FailJob(ctx context.Context, subscriber, event, failure strin
 }
 
 // handledEvents selects from the events after $1 that have fewer deliveries left than subscribers.
-const handledEvents = `SELECT key, max(id) FROM events
-	LEFT JOIN (SELECT event, count(*) AS n FROM deliveries WHERE replay = '' GROUP BY event) AS d ON d.event = id
+const handledEvents = `SELECT key, max(id) FROM {events}
+	LEFT JOIN (SELECT event, count(*) AS n FROM {deliveries} WHERE replay = '' GROUP BY event) AS d ON d.event = id
 	WHERE id > $1 AND subscribers <> '' AND coalesce(n, 0) <= length(subscribers) - length(replace(subscribers, ',', ''))`
 
 var (
 	selectLastHandled = logSQL.addPerEngine(handledEvents+` AND key IN (SELECT value FROM json_each($2)) GROUP BY key`,
 		handledEvents+` AND key IN (SELECT json_array_elements_text($2::json)) GROUP BY key`)
-	shortenTimers  = logSQL.addForBothEngines(`UPDATE timers SET due = due - $1`)
-	shortenRetries = logSQL.addForBothEngines(`UPDATE deliveries SET due = due - $1 WHERE due > $1`)
+	shortenTimers  = logSQL.addForBothEngines(`UPDATE {timers} SET due = due - $1`)
+	shortenRetries = logSQL.addForBothEngines(`UPDATE {deliveries} SET due = due - $1 WHERE due > $1`)
 )
 
 // LastHandled returns, for each of the keys, the id of its newest event after the given one that any subscriber has handled.

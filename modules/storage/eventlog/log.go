@@ -35,7 +35,7 @@ type Log struct {
 
 // New returns the log in a module's database. It must be called before db is opened.
 func New(db *storage.DB) *Log {
-	attachMigrations(db, "eventlog", "migrations")
+	attachMigrations(db, logTables.Migrations, "migrations")
 	d := &database{onPostgres: db.Shared(), qualify: ownschema.Qualifier(db), now: time.Now}
 	d.commitSQL.insertEvent, d.commitSQL.insertArrivals = d.qualify(insertEventWithDeliveries.postgres), d.qualify(insertArrivalEvents)
 	d.commitSQL.deleteDelivered, d.commitSQL.updateFailed = d.qualify(deleteDeliveredPostgres), d.qualify(updateFailedPostgres)
@@ -108,8 +108,8 @@ func (l *Log) prepareStatements(ctx context.Context, db storage.DBTX) (preparedS
 // selectLastIDs reads the highest event id that was ever used, and the highest id of an existing delivery. Finished deliveries are
 // deleted, so their ids may be reused after a restart.
 var selectLastIDs = logSQL.addForSQLite(`SELECT
-max(coalesce((SELECT max(id) FROM events), ''), coalesce((SELECT last FROM forgotten), '')),
-coalesce((SELECT max(id) FROM deliveries), 0)`)
+max(coalesce((SELECT max(id) FROM {events}), ''), coalesce((SELECT last FROM {forgotten}), '')),
+coalesce((SELECT max(id) FROM {deliveries}), 0)`)
 
 // loadLastIDs reads the highest stored ids of events and deliveries, so that new ids continue after them.
 //

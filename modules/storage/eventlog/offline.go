@@ -6,20 +6,24 @@ import (
 	"fmt"
 	"time"
 
+	"holon/modules/internal/owntables"
 	"holon/modules/storage"
 	"holon/transport/events"
 )
 
 const (
 	countLog = `SELECT
-		(SELECT count(*) FROM events),
-		(SELECT count(*) FROM deliveries WHERE parked = 0),
-		(SELECT count(*) FROM deliveries WHERE parked <> 0),
-		(SELECT count(*) FROM inbox),
-		(SELECT min(time) FROM events WHERE id IN (SELECT event FROM deliveries))`
-	resetRetries  = `UPDATE deliveries SET attempts = 0, due = 0, reason = '' WHERE parked = 0 AND (attempts > 0 OR due > 0)`
-	renewReceipts = `UPDATE inbox SET handled_at = ? WHERE handled_at < ?`
+		(SELECT count(*) FROM {events}),
+		(SELECT count(*) FROM {deliveries} WHERE parked = 0),
+		(SELECT count(*) FROM {deliveries} WHERE parked <> 0),
+		(SELECT count(*) FROM {inbox}),
+		(SELECT min(time) FROM {events} WHERE id IN (SELECT event FROM {deliveries}))`
+	resetRetries  = `UPDATE {deliveries} SET attempts = 0, due = 0, reason = '' WHERE parked = 0 AND (attempts > 0 OR due > 0)`
+	renewReceipts = `UPDATE {inbox} SET handled_at = ? WHERE handled_at < ?`
 )
+
+// forFile adapts a statement to an SQLite file.
+func forFile(statement string) string { return owntables.Qualify("", statement) }
 
 // oldestOpenKey is the key in the result of Summary for the time of the oldest undelivered event. All other keys hold counts.
 const oldestOpenKey = "oldest_open_us"
@@ -37,7 +41,7 @@ func Summary(ctx context.Context, db storage.DBTX) (map[string]int64, error) {
 	}
 	var events, open, parked, receipts int64
 	var oldest sql.NullInt64
-	if err := db.QueryRowContext(ctx, countLog).Scan(&events, &open, &parked, &receipts, &oldest); err != nil {
+	if err := db.QueryRowContext(ctx, forFile(countLog)).Scan(&events, &open, &parked, &receipts, &oldest); err != nil {
 		return nil, fmt.Errorf("count the event log: %w", err)
 	}
 	counts := map[string]int64{"events": events, "open": open, "parked": parked, "receipts": receipts}
@@ -65,14 +69,14 @@ func PrepareRestoredLog(ctx context.Context, db storage.DBTX, now time.Time) (ma
 	}
 	delete(counts, "events")
 	delete(counts, oldestOpenKey)
-	rearmed, err := db.ExecContext(ctx, resetRetries)
+	rearmed, err := db.ExecContext(ctx, forFile(resetRetries))
 	if err == nil {
 		counts["retrying"], err = rearmed.RowsAffected()
 	}
 	if err != nil {
 		return nil, fmt.Errorf("reset the retries of deliveries: %w", err)
 	}
-	if _, err := db.ExecContext(ctx, renewReceipts, now.UnixMicro(), now.UnixMicro()); err != nil {
+	if _, err := db.ExecContext(ctx, forFile(renewReceipts), now.UnixMicro(), now.UnixMicro()); err != nil {
 		return nil, fmt.Errorf("renew the times of receipts: %w", err)
 	}
 	return counts, nil
@@ -87,11 +91,11 @@ func hasEventLogTables(ctx context.Context, db storage.DBTX) (bool, error) {
 }
 
 const (
-	selectLastEventEver = `SELECT coalesce((SELECT max(id) FROM events), (SELECT last FROM forgotten), '')`
+	selectLastEventEver = `SELECT coalesce((SELECT max(id) FROM {events}), (SELECT last FROM {forgotten}), '')`
 	// countHandledAfter counts the events above the id $1 that the subscriber $2 has handled. It counts only events from other
 	// modules, although a subscriber may listen to its own module too.
-	countHandledAfter = `SELECT count(DISTINCT event) FROM inbox WHERE event > $1 AND subscriber = $2 AND replay NOT LIKE '` + timerReplayPrefix + `%'
-		AND event NOT IN (SELECT id FROM events)`
+	countHandledAfter = `SELECT count(DISTINCT event) FROM {inbox} WHERE event > $1 AND subscriber = $2 AND replay NOT LIKE '` + timerReplayPrefix + `%'
+		AND event NOT IN (SELECT id FROM {events})`
 )
 
 // LastEventID returns the id of the newest event that was ever published in a module's SQLite file, even if that event has expired. It returns
@@ -100,7 +104,7 @@ func LastEventID(ctx context.Context, db storage.DBTX) (event string, err error)
 	if exists, err := hasEventLogTables(ctx, db); err != nil || !exists {
 		return "", err
 	}
-	err = db.QueryRowContext(ctx, selectLastEventEver).Scan(&event)
+	err = db.QueryRowContext(ctx, forFile(selectLastEventEver)).Scan(&event)
 	return event, wrapError(err, "read the last event")
 }
 
@@ -110,20 +114,20 @@ func HandledAfter(ctx context.Context, db storage.DBTX, subscriber, afterEventID
 	if exists, err := hasEventLogTables(ctx, db); err != nil || !exists {
 		return 0, err
 	}
-	err = db.QueryRowContext(ctx, countHandledAfter, afterEventID, subscriber).Scan(&count)
+	err = db.QueryRowContext(ctx, forFile(countHandledAfter), afterEventID, subscriber).Scan(&count)
 	return count, wrapError(err, "count the events that %s has handled", subscriber)
 }
 
 // selectSince selects the events from the id $1 on. It returns an empty string in place of the column "timer", which the files of
 // earlier releases lack.
-const selectSince = `SELECT id, topic, key, version, schema, time, trace, cause, data, '' FROM events WHERE id >= $1 ORDER BY id`
+const selectSince = `SELECT id, topic, key, version, schema, time, trace, cause, data, '' FROM {events} WHERE id >= $1 ORDER BY id`
 
 // ForEachEventSince calls fn for each event in a module's SQLite file from a time on, oldest first. No module may have the file open.
 func ForEachEventSince(ctx context.Context, db storage.DBTX, from time.Time, fn func(events.Event) error) error {
 	if exists, err := hasEventLogTables(ctx, db); err != nil || !exists {
 		return err
 	}
-	rows, err := db.QueryContext(ctx, selectSince, minEventIDAt(from))
+	rows, err := db.QueryContext(ctx, forFile(selectSince), minEventIDAt(from))
 	if err != nil {
 		return fmt.Errorf("read events: %w", err)
 	}

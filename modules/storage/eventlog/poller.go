@@ -30,10 +30,10 @@ type deliveryPoller struct {
 // These statements return a logState. For a log that is only partly restored, upsertHeartbeat returns NULL, which fails the heartbeat.
 var (
 	selectLastID    = logSQL.addForPostgres(`SELECT json_build_object('LastID', (` + lastIDQuery + `), 'HasStaged', ` + hasStaged + `)::text`)
-	upsertHeartbeat = logSQL.addForPostgres(`INSERT INTO relays (node, until) VALUES ($1, now() + $2 * interval '1 microsecond')
+	upsertHeartbeat = logSQL.addForPostgres(`INSERT INTO {relays} (node, until) VALUES ($1, now() + $2 * interval '1 microsecond')
 		ON CONFLICT (node) DO UPDATE SET until = excluded.until
-		RETURNING (SELECT json_build_object('Nodes', ARRAY(SELECT node FROM relays WHERE until > now() AND node <> $1), 'Epoch', last.epoch,
-			'Changes', last.changes, 'Due', (SELECT min(due) FROM timers), 'LastID', last.id, 'Writers', ARRAY(` + writersQuery + `),
+		RETURNING (SELECT json_build_object('Nodes', ARRAY(SELECT node FROM {relays} WHERE until > now() AND node <> $1), 'Epoch', last.epoch,
+			'Changes', last.changes, 'Due', (SELECT min(due) FROM {timers}), 'LastID', last.id, 'Writers', ARRAY(` + writersQuery + `),
 			'HasStaged', ` + hasStaged + `)::text FROM (SELECT ` + revisionColumns + `, (` + lastIDQuery + `) OFFSET 0) AS last (epoch, changes, id)
 			WHERE last.epoch IS NOT NULL AND last.changes IS NOT NULL)`)
 )
@@ -47,16 +47,16 @@ type logState struct {
 }
 
 const (
-	lastIDQuery = `SELECT CASE WHEN is_called THEN last_value ELSE last_value - 1 END AS id FROM delivery_ids`
+	lastIDQuery = `SELECT CASE WHEN is_called THEN last_value ELSE last_value - 1 END AS id FROM {delivery_ids}`
 	// writersQuery finds the transactions that may still commit a delivery. After the last delivery id was read, it lists the
 	// running transactions that have taken an id. It recognizes them by the lock that nextval holds on the sequence. The reference to
 	// last.id forces this order of the two reads.
 	//
 	// pg_locks lists the locks of the whole server, so it is not read if the horizon $3 of the epoch $4 has reached the last id.
 	writersQuery = `SELECT virtualtransaction FROM pg_locks
-		WHERE (last.id, last.epoch) <> ($3::bigint, $4::text) AND relation = 'delivery_ids'::regclass AND mode = 'RowExclusiveLock'
+		WHERE (last.id, last.epoch) <> ($3::bigint, $4::text) AND relation = '{delivery_ids}'::regclass AND mode = 'RowExclusiveLock'
 			AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`
-	revisionColumns = `(SELECT ` + currentEpoch + `), (SELECT n FROM desk_changes WHERE one = 1)`
+	revisionColumns = `(SELECT ` + currentEpoch + `), (SELECT n FROM {desk_changes} WHERE one = 1)`
 )
 
 // Enlist registers a node as one that delivers events. The registration is a lease that lasts for leaseDuration, and a duration of 0
@@ -125,13 +125,13 @@ var selectPoll = logSQL.addForPostgres(`SELECT ` + revisionColumns + `, coalesce
 		coalesce(e.time, 0), coalesce(e.trace, ''), coalesce(e.cause, ''), e.data, coalesce(e.timer, ''),
 		coalesce(d.reason, ''), coalesce(e.topic, ` + topicOfDelivery + `)
 	FROM (SELECT) AS one LEFT JOIN (
-		SELECT id, event, key, replay, attempts, due, reason FROM deliveries WHERE id > (SELECT $2::bigint) AND CASE
+		SELECT id, event, key, replay, attempts, due, reason FROM {deliveries} WHERE id > (SELECT $2::bigint) AND CASE
 			WHEN subscriber <> $1 OR parked <> 0 OR ($3::bigint >> shard::int) & 1 = 0 THEN false
 			ELSE id NOT IN (SELECT value::bigint FROM json_array_elements_text($4::json) AS value)
 				AND key NOT IN (SELECT value FROM json_array_elements_text($5::json) AS value) END
 		ORDER BY id LIMIT (SELECT $6::bigint)
 	) AS d ON true LEFT JOIN LATERAL (
-		SELECT topic, version, schema, time, trace, cause, data, timer FROM events
+		SELECT topic, version, schema, time, trace, cause, data, timer FROM {events}
 		WHERE id = d.event AND $7::int >= 0 AND octet_length(data) <= $7 LIMIT 1
 	) AS e ON true`)
 
@@ -180,7 +180,7 @@ var (
 	// shards (groups of keys) $4. It then returns the oldest pending deliveries of each key. Both steps use one snapshot, so a relay
 	// never sees a delivery without the earlier deliveries of its key.
 	selectOpenInShards = logSQL.addForPostgres(`WITH found AS (
-			SELECT id, key FROM deliveries WHERE subscriber = $1 AND id > $2 AND parked = 0
+			SELECT id, key FROM {deliveries} WHERE subscriber = $1 AND id > $2 AND parked = 0
 				AND shard IN (SELECT value::bigint FROM json_array_elements_text($4::json) AS value) ORDER BY id LIMIT $3
 		), page AS (SELECT max(id) AS last, count(*) AS n FROM found)
 		SELECT d.id, d.event, d.subscriber, d.key, d.replay, d.attempts, d.due, page.last, page.n, d.reason, ` + topicOfDelivery + `
@@ -196,7 +196,7 @@ var (
 
 // openOfKeyQuery is a subquery for the pending deliveries of one event key, k.key. Its ORDER BY forces the planner to use the index
 // deliveries_of_key. The planner might otherwise choose badly, because its statistics of a queue table are usually wrong.
-const openOfKeyQuery = `SELECT * FROM deliveries WHERE subscriber = $1 AND key BETWEEN k.key AND k.key AND parked = 0 ORDER BY key, id`
+const openOfKeyQuery = `SELECT * FROM {deliveries} WHERE subscriber = $1 AND key BETWEEN k.key AND k.key AND parked = 0 ORDER BY key, id`
 
 // maxDeliveriesPerKey limits how many pending deliveries of one key a query returns. A query for only a few keys divides
 // deliveriesForFewKeys among them instead, because a relay gets no further until it has saved their results.

@@ -9,7 +9,7 @@ import (
 
 var upsertPositions = inletSQL.addForBothEngines(upsertCaughtUpText)
 
-var selectPositions = inletSQL.addForBothEngines(`SELECT coalesce((SELECT event FROM caught_up WHERE subscriber = $1), '[]'), (SELECT min(stored_at) FROM holon_inlet_receipts)`)
+var selectPositions = inletSQL.addForBothEngines(`SELECT coalesce((SELECT event FROM {caught_up} WHERE subscriber = $1), '[]'), (SELECT min(stored_at) FROM {holon_inlet_receipts})`)
 
 const (
 	// positionPrefix begins the keys under which the offsets of a broker's partitions are saved. The table caught_up holds these rows

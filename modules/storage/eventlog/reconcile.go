@@ -30,34 +30,34 @@ type reconcileStore struct {
 }
 
 var (
-	insertResumed = logSQL.addForBothEngines(`INSERT INTO resumed (after) VALUES ($1) ON CONFLICT DO NOTHING`)
+	insertResumed = logSQL.addForBothEngines(`INSERT INTO {resumed} (after) VALUES ($1) ON CONFLICT DO NOTHING`)
 	// deleteResumed cleans up the table "resumed", which records the id of the newest event at each start of the module. It deletes
 	// the ids below the last expired event. The events after such an id may have expired too, and would be mistaken for events that a
 	// restore has lost.
-	deleteResumed = logSQL.addForBothEngines(`DELETE FROM resumed WHERE after < (SELECT last FROM forgotten)`)
-	selectGaps    = logSQL.addForBothEngines(`SELECT after, coalesce((SELECT min(id) FROM events WHERE id > after), '` + aboveAllIDs + `') FROM resumed
-		WHERE after >= coalesce((SELECT last FROM forgotten), '') ORDER BY after DESC LIMIT $1`)
-	deleteExpiredDrops = logSQL.addForBothEngines(`DELETE FROM dropped WHERE event <= (SELECT last FROM forgotten) AND event NOT IN (SELECT id FROM events)`)
+	deleteResumed = logSQL.addForBothEngines(`DELETE FROM {resumed} WHERE after < (SELECT last FROM {forgotten})`)
+	selectGaps    = logSQL.addForBothEngines(`SELECT after, coalesce((SELECT min(id) FROM {events} WHERE id > after), '` + aboveAllIDs + `') FROM {resumed}
+		WHERE after >= coalesce((SELECT last FROM {forgotten}), '') ORDER BY after DESC LIMIT $1`)
+	deleteExpiredDrops = logSQL.addForBothEngines(`DELETE FROM {dropped} WHERE event <= (SELECT last FROM {forgotten}) AND event NOT IN (SELECT id FROM {events})`)
 	// selectDelivered selects the events above the id $1 that were delivered to a subscriber. $2 is the subscriber's name between
 	// commas, and $3 is the plain name. The PostgreSQL text avoids NOT IN, which scans all deliveries again for each event once they
 	// exceed work_mem.
 	selectDelivered = logSQL.addPerEngine(
-		`SELECT id, key FROM events WHERE id > $1 AND instr(',' || subscribers || ',', $2)
-			AND id NOT IN (SELECT event FROM deliveries WHERE subscriber = $3)
-			AND id NOT IN (SELECT event FROM dropped WHERE subscriber = $3) ORDER BY id LIMIT $4`,
-		`SELECT id, key FROM events AS e WHERE id > $1 AND 0 < strpos(',' || subscribers || ',', $2)
-			AND NOT EXISTS (SELECT FROM deliveries WHERE subscriber = $3 AND key = e.key AND event = e.id)
-			AND NOT EXISTS (SELECT FROM dropped WHERE subscriber = $3 AND event = e.id) ORDER BY id LIMIT $4`)
-	selectLatestHandled = logSQL.addForBothEngines(`SELECT coalesce((SELECT event FROM inbox WHERE subscriber = $1 AND ` + isNotCorrection + ` ORDER BY event DESC LIMIT 1), '')`)
-	selectKeysInGap     = logSQL.addForBothEngines(`SELECT DISTINCT key FROM inbox WHERE event > $1 AND event < $2 AND subscriber = $3 AND key <> '' LIMIT $4`)
+		`SELECT id, key FROM {events} WHERE id > $1 AND instr(',' || subscribers || ',', $2)
+			AND id NOT IN (SELECT event FROM {deliveries} WHERE subscriber = $3)
+			AND id NOT IN (SELECT event FROM {dropped} WHERE subscriber = $3) ORDER BY id LIMIT $4`,
+		`SELECT id, key FROM {events} AS e WHERE id > $1 AND 0 < strpos(',' || subscribers || ',', $2)
+			AND NOT EXISTS (SELECT FROM {deliveries} WHERE subscriber = $3 AND key = e.key AND event = e.id)
+			AND NOT EXISTS (SELECT FROM {dropped} WHERE subscriber = $3 AND event = e.id) ORDER BY id LIMIT $4`)
+	selectLatestHandled = logSQL.addForBothEngines(`SELECT coalesce((SELECT event FROM {inbox} WHERE subscriber = $1 AND ` + isNotCorrection + ` ORDER BY event DESC LIMIT 1), '')`)
+	selectKeysInGap     = logSQL.addForBothEngines(`SELECT DISTINCT key FROM {inbox} WHERE event > $1 AND event < $2 AND subscriber = $3 AND key <> '' LIMIT $4`)
 	deleteReceiptsInGap = logSQL.addPerEngine(
-		`DELETE FROM inbox WHERE event > $1 AND event < $2 AND subscriber = $3 AND key IN (SELECT value FROM json_each($4))`,
-		`DELETE FROM inbox WHERE event > $1 AND event < $2 AND subscriber = $3 AND key IN (SELECT value FROM json_array_elements_text($4::json) AS value)`)
+		`DELETE FROM {inbox} WHERE event > $1 AND event < $2 AND subscriber = $3 AND key IN (SELECT value FROM json_each($4))`,
+		`DELETE FROM {inbox} WHERE event > $1 AND event < $2 AND subscriber = $3 AND key IN (SELECT value FROM json_array_elements_text($4::json) AS value)`)
 	selectMissed = logSQL.addPerEngine(
 		`SELECT value FROM json_each($1) WHERE value NOT IN (
-			SELECT event FROM inbox WHERE event IN (SELECT value FROM json_each($1)) AND subscriber = $2 AND `+isNotCorrection+`)`,
+			SELECT event FROM {inbox} WHERE event IN (SELECT value FROM json_each($1)) AND subscriber = $2 AND `+isNotCorrection+`)`,
 		`SELECT value FROM json_array_elements_text($1::json) AS value WHERE value NOT IN (
-			SELECT event FROM inbox WHERE event IN (SELECT value FROM json_array_elements_text($1::json) AS value) AND subscriber = $2 AND `+isNotCorrection+`)`)
+			SELECT event FROM {inbox} WHERE event IN (SELECT value FROM json_array_elements_text($1::json) AS value) AND subscriber = $2 AND `+isNotCorrection+`)`)
 )
 
 // isNotCorrection is an SQL condition for the inbox rows that prove that an event was handled. It excludes the rows of corrections. A
@@ -168,31 +168,31 @@ var (
 	// id. SQLite stores it in the table caught_up, which every release has. The row's key contains a space, so it cannot clash with
 	// the subscriber names in that table.
 	selectCheckpoint = logSQL.addPerEngine(
-		`SELECT coalesce((SELECT event FROM caught_up WHERE subscriber = $1), '')`,
-		`SELECT coalesce((SELECT event FROM holon_checkpoints WHERE name = $1), '')`)
+		`SELECT coalesce((SELECT event FROM {caught_up} WHERE subscriber = $1), '')`,
+		`SELECT coalesce((SELECT event FROM {holon_checkpoints} WHERE name = $1), '')`)
 	upsertCheckpoint = logSQL.addPerEngine(
 		upsertCaughtUpText+` WHERE $3 <> '' AND caught_up.event <> excluded.event`,
-		`INSERT INTO holon_checkpoints (name, event) SELECT $1::text, $2::text WHERE $3 IN ('', `+currentEpoch+`)
+		`INSERT INTO {holon_checkpoints} (name, event) SELECT $1::text, $2::text WHERE $3 IN ('', `+currentEpoch+`)
 			ON CONFLICT (name) DO UPDATE SET event = excluded.event WHERE $3 <> '' AND holon_checkpoints.event <> excluded.event`)
 	// rewindCheckpoint moves back the saved position up to which an inbox has been checked against the publisher's log. $4 names the
 	// position. It moves only if the subscriber $3 has handled events between the ids $1 and $2. The new position is the last event
 	// that was handled before that range.
 	rewindCheckpoint = logSQL.addPerEngine(
-		`UPDATE caught_up
-			SET event = coalesce((SELECT event FROM inbox WHERE event <= $1 AND subscriber = $3 AND key <> '' ORDER BY event DESC LIMIT 1), '')
-			WHERE subscriber = $4 AND event > $1 AND EXISTS (SELECT 1 FROM inbox WHERE event > $1 AND event < $2 AND subscriber = $3 AND key <> '')`,
-		`UPDATE holon_checkpoints
-			SET event = coalesce((SELECT event FROM inbox WHERE event <= $1 AND subscriber = $3 AND key <> '' ORDER BY event DESC LIMIT 1), '')
-			WHERE name = $4 AND event > $1 AND EXISTS (SELECT 1 FROM inbox WHERE event > $1 AND event < $2 AND subscriber = $3 AND key <> '')`)
+		`UPDATE {caught_up}
+			SET event = coalesce((SELECT event FROM {inbox} WHERE event <= $1 AND subscriber = $3 AND key <> '' ORDER BY event DESC LIMIT 1), '')
+			WHERE subscriber = $4 AND event > $1 AND EXISTS (SELECT 1 FROM {inbox} WHERE event > $1 AND event < $2 AND subscriber = $3 AND key <> '')`,
+		`UPDATE {holon_checkpoints}
+			SET event = coalesce((SELECT event FROM {inbox} WHERE event <= $1 AND subscriber = $3 AND key <> '' ORDER BY event DESC LIMIT 1), '')
+			WHERE name = $4 AND event > $1 AND EXISTS (SELECT 1 FROM {inbox} WHERE event > $1 AND event < $2 AND subscriber = $3 AND key <> '')`)
 	invalidateReceipts = logSQL.addPerEngine(
-		`UPDATE inbox SET replay = $5 || replay WHERE event > $1 AND event < $2 AND subscriber = $3 AND key IN (SELECT value FROM json_each($4))`,
-		`UPDATE inbox SET replay = $5 || replay WHERE event > $1 AND event < $2 AND subscriber = $3 AND key IN (SELECT value FROM json_array_elements_text($4::json) AS value)`)
-	selectHandled = logSQL.addForBothEngines(`SELECT DISTINCT event FROM inbox WHERE event > $1 AND subscriber = $2 AND key <> '' ORDER BY event LIMIT $3`)
+		`UPDATE {inbox} SET replay = $5 || replay WHERE event > $1 AND event < $2 AND subscriber = $3 AND key IN (SELECT value FROM json_each($4))`,
+		`UPDATE {inbox} SET replay = $5 || replay WHERE event > $1 AND event < $2 AND subscriber = $3 AND key IN (SELECT value FROM json_array_elements_text($4::json) AS value)`)
+	selectHandled = logSQL.addForBothEngines(`SELECT DISTINCT event FROM {inbox} WHERE event > $1 AND subscriber = $2 AND key <> '' ORDER BY event LIMIT $3`)
 	selectUnknown = logSQL.addPerEngine(
 		`SELECT value FROM json_each($1)
-			WHERE value > coalesce((SELECT last FROM forgotten), '') AND NOT EXISTS (SELECT 1 FROM events WHERE id = value)`,
+			WHERE value > coalesce((SELECT last FROM {forgotten}), '') AND NOT EXISTS (SELECT 1 FROM {events} WHERE id = value)`,
 		`SELECT value FROM json_array_elements_text($1::json) AS value
-			WHERE value > coalesce((SELECT last FROM forgotten), '') AND NOT EXISTS (SELECT 1 FROM events WHERE id = value)`)
+			WHERE value > coalesce((SELECT last FROM {forgotten}), '') AND NOT EXISTS (SELECT 1 FROM {events} WHERE id = value)`)
 )
 
 // currentEpoch is an SQL expression whose value changes whenever committed data may have been lost or replaced. That is when
@@ -201,7 +201,7 @@ var (
 // The expression fails while pg_restore is still loading the log, because pg_restore creates the index events_pkey only after the
 // rows.
 const currentEpoch = `extract(epoch FROM pg_postmaster_start_time())::text || '/' ||
-	(SELECT oid FROM pg_database WHERE datname = current_database()) || '/' || pg_relation_filenode('events_pkey')`
+	(SELECT oid FROM pg_database WHERE datname = current_database()) || '/' || pg_relation_filenode('{events_pkey}')`
 
 // sqliteOverlap is how far before a checkpoint on SQLite the next comparison of a log and an inbox starts. The overlap covers events
 // that were handled out of order. It can be short, because on SQLite events are handled almost in the order of their ids.

@@ -18,23 +18,23 @@ type timerStore struct {
 }
 
 var (
-	upsertTimer = logSQL.addForBothEngines(`INSERT INTO timers (` + timerColumns + `) VALUES (?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT (topic, key)
+	upsertTimer = logSQL.addForBothEngines(`INSERT INTO {timers} (` + timerColumns + `) VALUES (?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT (topic, key)
 		DO UPDATE SET id = excluded.id, due = excluded.due, version = excluded.version, schema = excluded.schema, data = excluded.data,
 			trace = excluded.trace`)
-	deleteTimer     = logSQL.addForBothEngines(`DELETE FROM timers WHERE topic = ? AND key = ?`)
-	deleteDueTimer  = logSQL.addForBothEngines(`DELETE FROM timers WHERE topic = ? AND key = ? AND due = ? RETURNING ` + timerColumns)
+	deleteTimer     = logSQL.addForBothEngines(`DELETE FROM {timers} WHERE topic = ? AND key = ?`)
+	deleteDueTimer  = logSQL.addForBothEngines(`DELETE FROM {timers} WHERE topic = ? AND key = ? AND due = ? RETURNING ` + timerColumns)
 	selectDueTimers = logSQL.addPerEngine(
-		`SELECT `+timerColumns+` FROM timers WHERE due <= $1 AND ($3 = '' OR instr($3, ',' || topic || ',')) ORDER BY due, rowid LIMIT $2`,
-		`SELECT `+timerColumns+` FROM timers WHERE due <= $1 AND ($3 = '' OR 0 < strpos($3, ',' || topic || ',')) ORDER BY due, topic, key LIMIT $2`)
+		`SELECT `+timerColumns+` FROM {timers} WHERE due <= $1 AND ($3 = '' OR instr($3, ',' || topic || ',')) ORDER BY due, rowid LIMIT $2`,
+		`SELECT `+timerColumns+` FROM {timers} WHERE due <= $1 AND ($3 = '' OR 0 < strpos($3, ',' || topic || ',')) ORDER BY due, topic, key LIMIT $2`)
 	selectMatchingTimers = logSQL.addPerEngine(
-		`SELECT `+timerColumns+` FROM timers WHERE ($1 = '' OR topic = $1) AND ($2 = '' OR key = $2)
+		`SELECT `+timerColumns+` FROM {timers} WHERE ($1 = '' OR topic = $1) AND ($2 = '' OR key = $2)
 			ORDER BY due, rowid LIMIT $3`,
-		`SELECT `+timerColumns+` FROM timers WHERE ($1 = '' OR topic = $1) AND ($2 = '' OR key = $2)
+		`SELECT `+timerColumns+` FROM {timers} WHERE ($1 = '' OR topic = $1) AND ($2 = '' OR key = $2)
 			ORDER BY due, topic, key LIMIT $3`)
-	selectTimer   = logSQL.addForBothEngines(`SELECT ` + timerColumns + ` FROM timers WHERE topic = ? AND key = ?`)
-	updateTimer   = logSQL.addForBothEngines(`UPDATE timers SET due = ? WHERE topic = ? AND key = ?`)
-	countTimers   = logSQL.addForBothEngines(`SELECT count(*), coalesce(min(due), 0) FROM (SELECT due FROM timers ORDER BY due LIMIT $1) AS first`)
-	selectNextDue = logSQL.addForBothEngines(`SELECT min(due) FROM timers WHERE due > $1`)
+	selectTimer   = logSQL.addForBothEngines(`SELECT ` + timerColumns + ` FROM {timers} WHERE topic = ? AND key = ?`)
+	updateTimer   = logSQL.addForBothEngines(`UPDATE {timers} SET due = ? WHERE topic = ? AND key = ?`)
+	countTimers   = logSQL.addForBothEngines(`SELECT count(*), coalesce(min(due), 0) FROM (SELECT due FROM {timers} ORDER BY due LIMIT $1) AS first`)
+	selectNextDue = logSQL.addForBothEngines(`SELECT min(due) FROM {timers} WHERE due > $1`)
 )
 
 const timerColumns = `id, topic, key, due, version, schema, data, trace`

@@ -19,6 +19,7 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.uber.org/goleak"
 
+	"holon/modules/internal/owntables"
 	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/keyscope"
@@ -174,7 +175,7 @@ func TestStatementsUseIndexes(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	for statement, args := range map[string][]any{findSQL: {"", "", "", 0}, countClaimsSQL: {"", "", 0, ""}, removeExpiredSQL: {0, 1}} {
-		rows, err := f.db.QueryContext(t.Context(), "EXPLAIN QUERY PLAN "+statement, args...)
+		rows, err := f.db.QueryContext(t.Context(), "EXPLAIN QUERY PLAN "+owntables.Qualify("", statement), args...)
 		require.NoError(t, err)
 		var plan string
 		for rows.Next() {

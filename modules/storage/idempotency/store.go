@@ -24,9 +24,6 @@ import (
 //go:embed migrations/*.sql
 var migrationFiles embed.FS
 
-// defaultTable is the table that the migrations create.
-const defaultTable = "stored_replies"
-
 // Store holds a module's replies by idempotency key, in the module's database. Any constructor of a module with a database can take it.
 // The table stored_replies is then added to that database, and expired replies are removed every hour.
 type Store struct {
@@ -51,24 +48,24 @@ type Store struct {
 type statements struct{ find, removeExpired *sql.Stmt }
 
 const (
-	findSQL = `SELECT fingerprint, answer FROM stored_replies WHERE subject = $1 AND operation = $2 AND key = $3 AND created_at >= $4`
+	findSQL = `SELECT fingerprint, answer FROM {stored_replies} WHERE subject = $1 AND operation = $2 AND key = $3 AND created_at >= $4`
 	// putSQL replaces a reply only if it has expired.
-	putSQL = `INSERT INTO stored_replies (subject, operation, key, fingerprint, answer, created_at) VALUES (?, ?, ?, ?, ?, ?)
+	putSQL = `INSERT INTO {stored_replies} (subject, operation, key, fingerprint, answer, created_at) VALUES (?, ?, ?, ?, ?, ?)
 		ON CONFLICT (subject, operation, key) DO UPDATE
 		SET fingerprint = excluded.fingerprint, answer = excluded.answer, created_at = excluded.created_at
 		WHERE stored_replies.created_at < ?`
 	// claimSQL also renews a claim of the same kind, since several users may choose the same key.
 	claimSQL       = putSQL + ` OR stored_replies.answer = excluded.answer`
-	countClaimsSQL = `SELECT count(*) FROM stored_replies WHERE subject = $1 AND operation = $2 AND answer = 'request' AND created_at >= $3
+	countClaimsSQL = `SELECT count(*) FROM {stored_replies} WHERE subject = $1 AND operation = $2 AND answer = 'request' AND created_at >= $3
 		AND (key = '0' OR $4 = '0')`
-	removeExpiredSQL = `DELETE FROM stored_replies WHERE (subject, operation, key) IN (
-		SELECT a.subject, a.operation, a.key FROM stored_replies a WHERE a.created_at < $1 LIMIT $2)`
+	removeExpiredSQL = `DELETE FROM {stored_replies} WHERE (subject, operation, key) IN (
+		SELECT a.subject, a.operation, a.key FROM {stored_replies} a WHERE a.created_at < $1 LIMIT $2)`
 )
 
 // New adds the table of replies to a database that is not open yet, and returns its Store. holon calls it for a module.
 func New(db *storage.DB, log *slog.Logger) *Store {
 	migrations, _ := fs.Sub(migrationFiles, "migrations") // Sub fails only for an invalid name
-	db.Attach(defaultTable, migrations)
+	db.Attach(Tables().Migrations, migrations)
 	return NewOnTable(db, defaultTable, log)
 }
 
@@ -76,7 +73,12 @@ func New(db *storage.DB, log *slog.Logger) *Store {
 // start and stop the Store.
 func NewOnTable(db *storage.DB, table string, log *slog.Logger) *Store {
 	qualify := ownschema.Qualifier(db)
-	forTable := func(text string) string { return qualify(strings.ReplaceAll(text, defaultTable, table)) }
+	forTable := func(text string) string {
+		if table != defaultTable { // the module's search path finds a table of the module, even in an adopted schema
+			text = strings.NewReplacer("{"+defaultTable+"}", table, defaultTable, table).Replace(text)
+		}
+		return qualify(text)
+	}
 	queries := storage.Bind(db, func(ctx context.Context, c storage.DBTX) (q statements, err error) {
 		for text, into := range map[string]**sql.Stmt{findSQL: &q.find, removeExpiredSQL: &q.removeExpired} {
 			if *into, err = c.PrepareContext(ctx, forTable(text)); err != nil { //nolint:sqlclosecheck // db closes them

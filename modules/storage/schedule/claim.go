@@ -23,16 +23,16 @@ const (
 	// the node's lease on the schedule expires.
 	returnGrace = 3 * time.Second
 
-	acquireClaimSQL = `INSERT INTO schedule_keepers (name, node, until, asked) VALUES ($1, $2, now() + $3 * interval '1 microsecond', 0)
+	acquireClaimSQL = `INSERT INTO {schedule_keepers} (name, node, until, asked) VALUES ($1, $2, now() + $3 * interval '1 microsecond', 0)
 		ON CONFLICT (name) DO UPDATE SET node = excluded.node, until = excluded.until
 		WHERE schedule_keepers.node = excluded.node OR schedule_keepers.until < now()`
-	isClaimedSQL = `SELECT EXISTS (SELECT FROM schedule_keepers WHERE name = $1 AND node <> $2 AND until >= now())`
+	isClaimedSQL = `SELECT EXISTS (SELECT FROM {schedule_keepers} WHERE name = $1 AND node <> $2 AND until >= now())`
 	// renewClaimSQL extends this node's lease on a schedule. It changes no row if another node has taken the lease meanwhile, even if
 	// that node's lease has expired.
-	renewClaimSQL     = `UPDATE schedule_keepers SET until = now() + $3 * interval '1 microsecond' WHERE name = $1 AND node = $2`
-	releaseClaimSQL   = `UPDATE schedule_keepers SET until = now() WHERE name = $1 AND node = $2`
-	requestRunSQL     = `UPDATE schedule_keepers SET asked = 1 WHERE name = $1`
-	takeRunRequestSQL = `UPDATE schedule_keepers SET asked = 0 WHERE name = $1 AND asked = 1`
+	renewClaimSQL     = `UPDATE {schedule_keepers} SET until = now() + $3 * interval '1 microsecond' WHERE name = $1 AND node = $2`
+	releaseClaimSQL   = `UPDATE {schedule_keepers} SET until = now() WHERE name = $1 AND node = $2`
+	requestRunSQL     = `UPDATE {schedule_keepers} SET asked = 1 WHERE name = $1`
+	takeRunRequestSQL = `UPDATE {schedule_keepers} SET asked = 0 WHERE name = $1 AND asked = 1`
 )
 
 var (

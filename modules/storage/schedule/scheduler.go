@@ -118,7 +118,7 @@ func New(db *storage.DB, schedules []Schedule, log *slog.Logger, now func() time
 	if err != nil {
 		return nil, err
 	}
-	db.Attach("schedule", migrations)
+	db.Attach(Tables().Migrations, migrations)
 	prepare := func(_ context.Context, c storage.DBTX) (storage.DBTX, error) {
 		return ownTables{c, ownschema.Qualifier(db)}, nil
 	}
@@ -316,7 +316,7 @@ func (e *parsedSchedule) definition() string { return e.Zone + " " + e.Cron }
 func (s *Scheduler) readState(ctx context.Context, e *parsedSchedule) (state State, spec string, err error) {
 	var next, began, ended int64
 	err = s.queries.Read(ctx, func(ctx context.Context, q storage.DBTX) error {
-		err := q.QueryRowContext(ctx, "SELECT spec, next, began, ended, outcome FROM schedules WHERE name = $1", e.storedName()).
+		err := q.QueryRowContext(ctx, "SELECT spec, next, began, ended, outcome FROM {schedules} WHERE name = $1", e.storedName()).
 			Scan(&spec, &next, &began, &ended, &state.Fault)
 		if errors.Is(err, sql.ErrNoRows) {
 			return nil
@@ -334,7 +334,7 @@ func (s *Scheduler) writeState(ctx context.Context, e *parsedSchedule, state Sta
 		if err := s.renewLeaseInTx(ctx, q, e); err != nil {
 			return err
 		}
-		_, err := q.ExecContext(ctx, `INSERT INTO schedules (name, spec, next, began, ended, outcome) VALUES ($1, $2, $3, $4, $5, $6)
+		_, err := q.ExecContext(ctx, `INSERT INTO {schedules} (name, spec, next, began, ended, outcome) VALUES ($1, $2, $3, $4, $5, $6)
 			ON CONFLICT (name) DO UPDATE SET spec = excluded.spec, next = excluded.next, began = excluded.began, ended = excluded.ended,
 				outcome = excluded.outcome`, e.storedName(), e.definition(), toMicros(state.Next), toMicros(state.Began), toMicros(state.Ended), state.Fault)
 		return err

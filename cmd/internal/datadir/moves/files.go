@@ -281,10 +281,7 @@ func (d dataDir) leftBehindCopyHasOtherID(module, storeID string) bool {
 	if !exists(d.leftBehindCopyPath(module)) {
 		return false
 	}
-	var copyID string
-	err := storage.View(context.Background(), d.leftBehindCopyPath(module), module, func(ctx context.Context, db storage.DBTX) error {
-		return db.QueryRowContext(ctx, "SELECT store_id FROM holon_store").Scan(&copyID)
-	})
+	copyID, err := storage.StoreIDOf(context.Background(), d.leftBehindCopyPath(module), module)
 	return err != nil || copyID != storeID
 }
 

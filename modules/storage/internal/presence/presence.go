@@ -1,5 +1,5 @@
-// Package presence finds the nodes that have a module's PostgreSQL schema open. It only reads their leases and sessions: package
-// storage writes the leases. It is machinery of storage and of db copy.
+// Package presence finds the nodes that have a module's PostgreSQL schema open. It reads their leases and sessions, and can keep
+// further nodes out. Package storage writes the leases. It is machinery of storage and of db copy.
 package presence
 
 import (
@@ -70,6 +70,37 @@ func NodesUsingSchema(ctx context.Context, db sqlrows.Querier, schema string) (n
 		return nil, fmt.Errorf("list the running nodes: %w", err)
 	}
 	return nodes, nil
+}
+
+// NodesOfOtherReleases returns the names of the nodes that hold a lease whose ID does not end with a release's digest, in order. table is
+// [Table] with its schema.
+func NodesOfOtherReleases(ctx context.Context, db sqlrows.Querier, table, digest string) (names []string, err error) {
+	query := `SELECT node FROM ` + table + ` WHERE id NOT LIKE '%' || $1
+		AND until BETWEEN clock_timestamp() AND clock_timestamp() + interval '1 minute' ORDER BY node`
+	var name string
+	err = sqlrows.ForEach(ctx, db, query, []any{digest}, []any{&name}, func() { names = append(names, name) })
+	return names, err
+}
+
+// Transaction is a transaction whose search path begins with a module's schema.
+type Transaction interface {
+	ExecContext(ctx context.Context, statement string, args ...any) (sql.Result, error)
+}
+
+// BlockLeases keeps nodes from taking or renewing a lease until tx ends.
+func BlockLeases(ctx context.Context, tx Transaction) error {
+	if _, err := tx.ExecContext(ctx, "LOCK TABLE "+Table+" IN EXCLUSIVE MODE"); err != nil {
+		return fmt.Errorf("lock the table of leases: %w", err)
+	}
+	return nil
+}
+
+// BlockNodesWithoutLeases keeps the nodes of older releases from starting until tx ends. Such a node writes to holon_store when it starts.
+func BlockNodesWithoutLeases(ctx context.Context, tx Transaction) error {
+	if _, err := tx.ExecContext(ctx, "LOCK TABLE holon_store IN SHARE MODE"); err != nil {
+		return fmt.Errorf("lock the tables against writes: %w", err)
+	}
+	return nil
 }
 
 // DistinctNodeNames returns the distinct names in a result of [NodesUsingSchema].

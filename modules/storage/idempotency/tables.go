@@ -1,0 +1,13 @@
+package idempotency
+
+import "holon/modules/internal/owntables"
+
+// defaultTable is the table that the migrations create.
+const defaultTable = "stored_replies"
+
+// Tables declares the table of replies for the rest of holon. Module authors do not need it.
+func Tables() owntables.Component {
+	return owntables.Component{Migrations: defaultTable, Tables: []owntables.Table{
+		{Name: defaultTable, Engines: owntables.Both, Copy: owntables.CopyRows},
+	}}
+}
