@@ -93,14 +93,6 @@ func (t *table) update(ctx context.Context, r *record) error {
 	return storage.ExecOne(ctx, t.sql, errChanged, t.updateSQL, values...)
 }
 
-// CountOpen counts the open runs of a flow, whose name lacks the module's, or of all flows for "". db is a connection to data.
-func CountOpen(ctx context.Context, data storage.Unopened, db storage.DBTX, flow string, count *int) error {
-	if found, err := data.HasTable(ctx, db, "holon_flow_runs"); !found {
-		return err
-	}
-	return db.QueryRowContext(ctx, data.Qualify(`SELECT count(*) FROM {holon_flow_runs} WHERE expires = 0 AND $1 IN ('', flow)`), flow).Scan(count)
-}
-
 func columnValues(r *record) ([]any, error) {
 	data, err := json.Marshal(r)
 	return []any{r.key, r.flow, r.version, string(r.status), r.since, r.expires, r.problem, string(data)}, err

@@ -179,7 +179,7 @@ func inspectGivenTable(ctx context.Context, h storage.Handover) (t givenTable, e
 		}
 		r, err := readRecord(ctx, h.From, db, "")
 		t.isOwned = r == nil || !r.declared.takes(r.Module, h.Tables[0])
-		if isNew, _ := h.From.HasTable(ctx, db, "holon_release"); isNew && r == nil && err == nil { // another node may be creating the database
+		if isNew, _ := h.From.HasTable(ctx, db, recordTable); isNew && r == nil && err == nil { // another node may be creating the database
 			err = db.QueryRowContext(ctx, h.From.Qualify(`SELECT EXISTS (SELECT 1 FROM {"`+h.Tables[0]+`"})`)).Scan(&t.isOwned)
 		}
 		if err == nil {

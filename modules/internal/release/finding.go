@@ -57,6 +57,14 @@ const (
 
 func (f Finding) hasWork() bool { return f.Events+f.Timers+f.Replies+f.Runs > 0 }
 
+// describeAs replaces the name, the level and the texts of a finding with those of another.
+func (f *Finding) describeAs(other Finding) {
+	f.Name = other.Name
+	f.Level = other.Level
+	f.Change = other.Change
+	f.Remedy = other.Remedy
+}
+
 // Fails reports whether the change needs a remedy, or to be accepted.
 func (f Finding) Fails() bool { return f.Level == Unsafe || f.Level == Refused }
 

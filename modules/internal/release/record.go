@@ -69,7 +69,7 @@ type scheduleRecord struct {
 
 // readRecord returns the record of a database, or nil if no release has saved one. db must come from u.
 func readRecord(ctx context.Context, u storage.Unopened, db storage.DBTX, ownDigest string) (*record, error) {
-	if found, err := u.HasTable(ctx, db, "holon_release"); err != nil || !found {
+	if found, err := u.HasTable(ctx, db, recordTable); err != nil || !found {
 		return nil, err
 	}
 	var r record

@@ -8,7 +8,9 @@ import (
 	"sync/atomic"
 
 	"holon/modules/internal/flow"
+	"holon/modules/internal/storedwork"
 	"holon/modules/storage"
+	"holon/modules/storage/eventlog"
 	"holon/modules/storage/idempotency"
 	"holon/modules/storage/schedule"
 	"holon/transport/contract"
@@ -24,9 +26,9 @@ type Store struct {
 	data    storage.Unopened
 	queries *storage.Queries[storage.DBTX]
 	topics  []string
-	// replyTable is empty if the module stores no replies. schedules has the time zone and cron expression of each schedule.
-	replyTable string
-	schedules  map[string]string
+	work    storedWork
+	// schedules has the time zone and cron expression of each schedule.
+	schedules map[string]string
 
 	// Flows is nil unless the module has flows. It is set before the deploy.
 	Flows *flow.Store
@@ -39,6 +41,7 @@ type Store struct {
 // NewStore returns the Store of a database that is not open yet. topics are those of the module's contract.
 func NewStore(db *storage.DB, topics []contract.AnyTopic) *Store {
 	s := &Store{db: db, data: db.Unopened(db.Module())}
+	s.work.EventLog = eventlog.StoredWork(db)
 	s.queries = storage.BindReadCommitted(db, func(_ context.Context, c storage.DBTX) (storage.DBTX, error) { return c, nil })
 	for _, t := range topics {
 		s.topics = append(s.topics, t.Info().Name)
@@ -53,7 +56,8 @@ func (s *Store) Module() string { return s.db.Module() }
 
 // AddReplies lets the module's stored replies know about removed fields, and a deploy count the replies.
 func (s *Store) AddReplies(replies *idempotency.Store) {
-	s.replyTable = replies.SetHistory(func(reply reflect.Type) (removed []string) {
+	s.work.replies = idempotency.StoredWork(replies)
+	replies.SetHistory(func(reply reflect.Type) (removed []string) {
 		r := s.record.Load()
 		for subject, paths := range r.Removed {
 			if strings.HasSuffix(subject, " reply") && r.declared.types[subject] == reply {
@@ -108,43 +112,41 @@ func (s *Store) OtherNames(subscriber, topic string) (names []string, lastID str
 	return nil, ""
 }
 
-// HasHandled implements events.History. The receipts of a renamed module are in this module's database.
-func (s *Store) HasHandled(ctx context.Context, r events.Receipt) (handled bool, err error) {
-	module, isVisible, isRunning := moduleOf(r.Subscriber), false, false
-	look := func(in storage.Unopened) func(storage.DBTX) error {
-		return func(db storage.DBTX) error {
-			if isVisible, err = in.HasTable(ctx, db, "holon_claims"); !isVisible {
-				return err
-			}
-			return db.QueryRowContext(ctx, in.Qualify(`SELECT EXISTS (SELECT 1 FROM {inbox} WHERE event = $1 AND subscriber = $2 AND replay = $3)
-					OR EXISTS (SELECT 1 FROM {inbox} WHERE event = $4 AND subscriber = $2 AND replay = 'timer' || $3),
-				EXISTS (SELECT 1 FROM {holon_claims} WHERE event = $1 AND subscriber = $2 AND replay = $3 AND attempt > 0 AND until > `+s.now()+`)`),
-				r.Event, r.Subscriber, r.Replay, r.Timer).Scan(&handled, &isRunning)
-		}
-	}
-	if slices.Contains(s.record.Load().FormerNames, module) || !storage.IsModule(module) {
-		module = s.Module()
-	}
-	if other := s.db.Unopened(module); module == s.Module() || s.db.Shared() {
-		err = s.queries.Read(ctx, func(_ context.Context, db storage.DBTX) error { return look(other)(db) })
-	} else {
-		err = other.Read(ctx, look(other))
-	}
+// HasHandled implements events.History.
+func (s *Store) HasHandled(ctx context.Context, r events.Receipt) (bool, error) {
+	module := s.moduleWithReceiptsOf(r.Subscriber)
+	handling, err := s.findReceipt(ctx, module, r)
 	switch {
 	case err != nil:
 		return false, status.New(status.Unavailable, "", "cannot find out whether %s has handled the event: %v", r.Subscriber, err)
-	case !isVisible && r.Replay == "":
+	case handling == storedwork.Unknown && r.Replay == "":
 		return false, status.New(status.Unavailable, "", "%s may have handled the event: put the data of module %s on this node, or drop the event", r.Subscriber, module)
-	case isRunning && !handled:
+	case handling == storedwork.Running:
 		return false, status.New(status.Unavailable, "", "%s of another release is still working on the event", r.Subscriber)
 	}
-	return handled, nil
+	return handling == storedwork.Handled, nil
 }
 
-// now returns the SQL for the time, in the form of the column holon_claims.until.
-func (s *Store) now() string {
-	if s.db.Shared() {
-		return "now()"
+// moduleWithReceiptsOf returns the module whose data has a subscriber's receipts. Those of a renamed module are in this module's database.
+func (s *Store) moduleWithReceiptsOf(subscriber string) string {
+	module := moduleOf(subscriber)
+	if slices.Contains(s.record.Load().FormerNames, module) || !storage.IsModule(module) {
+		return s.Module()
 	}
-	return "unixepoch('subsec')"
+	return module
+}
+
+// findReceipt looks into the inbox of a module. The connections of this module reach it, unless it is another SQLite file.
+func (s *Store) findReceipt(ctx context.Context, module string, r events.Receipt) (handling storedwork.Handling, err error) {
+	source := s.db.Unopened(module)
+	find := func(conn storage.DBTX) (err error) {
+		handling, err = s.work.Inbox.Find(ctx, storedwork.In(source, conn), r)
+		return err
+	}
+	if module == s.Module() || s.db.Shared() {
+		err = s.queries.Read(ctx, func(_ context.Context, conn storage.DBTX) error { return find(conn) })
+	} else {
+		err = source.Read(ctx, find)
+	}
+	return handling, err
 }

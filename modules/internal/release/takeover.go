@@ -1,7 +1,6 @@
 package release
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -9,10 +8,9 @@ import (
 	"sync"
 	"time"
 
+	"holon/modules/internal/storedwork"
 	"holon/modules/storage"
 	"holon/transport/events"
-	"holon/transport/payload"
-	"holon/transport/shape"
 	"holon/transport/wake"
 )
 
@@ -104,20 +102,11 @@ func (t *Takeover) isAlone(ctx context.Context) (isAlone bool, err error) {
 		return true, nil
 	}
 	err = t.store.queries.Read(ctx, func(ctx context.Context, db storage.DBTX) (err error) {
-		others, err := otherReplicas(ctx, t.store.data, db, t.store.record.Load().declared)
+		others, err := t.store.data.OtherReplicas(ctx, db, t.store.record.Load().declared.digest)
 		isAlone = others == nil && err == nil
 		return err
 	})
 	return isAlone, err
-}
-
-// otherReplicas returns the nodes that use a PostgreSQL schema with other declarations.
-func otherReplicas(ctx context.Context, data storage.Unopened, db storage.DBTX, own *Declarations) (nodes []string, err error) {
-	var node string
-	err = forEachRow(ctx, db, data.Qualify(`SELECT node FROM {holon_nodes} WHERE id NOT LIKE '%' || $1
-		AND until BETWEEN clock_timestamp() AND clock_timestamp() + interval '1 minute' ORDER BY node`), []any{own.digest}, []any{&node},
-		func() { nodes = append(nodes, node) })
-	return nodes, err
 }
 
 // hasMoves reports whether the deliveries of some handler have the name of another release.
@@ -143,51 +132,15 @@ const afterAllIDs = "~"
 
 // finish changes the waiting work and saves the record, in one transaction.
 func (t *Takeover) finish(ctx context.Context) error {
-	before, data := t.store.record.Load(), t.store.data
+	before := t.store.record.Load()
 	var after record
-	err := t.write(ctx, func(ctx context.Context, tx storage.DBTX) (err error) {
-		exec := func(statement string, args ...any) {
-			if err == nil {
-				_, err = tx.ExecContext(ctx, data.Qualify(statement), args...)
-			}
-		}
-		const ofTopic = `(SELECT topic FROM {events} WHERE id = event) = $1`
-		if t.store.db.Shared() && len(before.Moves)+len(before.Park)+len(before.Rekey) > 0 {
-			exec(`UPDATE {desk_changes} SET n = n + 1`) // makes the relays read their deliveries again, and the replicas take turns here
-		}
+	err := t.write(ctx, func(ctx context.Context, tx storage.DBTX) error {
 		after = *before
-		after.Moves, after.Park, after.Rekey = slices.Clone(before.Moves), nil, nil
-		for i, m := range after.Moves {
-			if m.LastID != afterAllIDs {
-				continue
-			}
-			for _, name := range without(m.Names, []string{m.Current}) {
-				exec(`UPDATE {deliveries} SET subscriber = $2 WHERE subscriber = $3 AND `+ofTopic, m.Topic, m.Current, name)
-			}
-			lastID := `SELECT coalesce(max(id), '') FROM {events}`
-			if t.store.db.Shared() { // a restore may have brought back staged rows that were handled
-				lastID = `SELECT greatest((` + lastID + `), (SELECT max(id) FROM {holon_staged}))`
-			}
-			err = cmp.Or(err, tx.QueryRowContext(ctx, data.Qualify(lastID)).Scan(&after.Moves[i].LastID))
+		after.Moves = slices.Clone(before.Moves)
+		if err := t.changeWork(ctx, storedwork.In(t.store.data, tx), &after); err != nil {
+			return fmt.Errorf("take over the waiting events and timers of module %s: %w", t.store.Module(), err)
 		}
-		for _, p := range before.Park {
-			exec(`UPDATE {deliveries} SET parked = 1, reason = 'a release has removed the handler'
-				WHERE parked = 0 AND $2 IN ('', subscriber) AND subscriber NOT LIKE 'outlet.%' AND `+ofTopic, p[0], p[1])
-		}
-		for _, topic := range before.Rekey {
-			timers, keysErr := newTimerKeys(ctx, data, tx, before, topic, topic)
-			err = cmp.Or(err, keysErr)
-			for i, change := range timers.changes { // in two steps, because a new key may be the old one of another timer
-				exec(`UPDATE {timers} SET key = $3 WHERE topic = $1 AND key = $2`, topic, change.from, fmt.Sprint("\x01", i))
-			}
-			for i, change := range timers.changes {
-				exec(`UPDATE {timers} SET key = $3 WHERE topic = $1 AND key = $2`, topic, fmt.Sprint("\x01", i), change.to)
-			}
-		}
-		if err != nil {
-			return fmt.Errorf("take over the waiting events and timers of module %s: %w", data.Module, err)
-		}
-		return after.save(ctx, data, tx)
+		return after.save(ctx, t.store.data, tx)
 	})
 	if err == nil {
 		t.store.record.Store(&after)
@@ -195,53 +148,61 @@ func (t *Takeover) finish(ctx context.Context) error {
 	return err
 }
 
-// write runs fn as holon's own work, which on PostgreSQL is READ COMMITTED.
-func (t *Takeover) write(ctx context.Context, fn func(context.Context, storage.DBTX) error) error {
-	return t.store.queries.Write(storage.Freeing(ctx), fn)
-}
-
-// timerKeys lists the timers of a topic whose key changes. collisions counts those that keep their key, because another timer has the new one.
-type timerKeys struct {
-	changes    []struct{ from, to string }
-	collisions int
-}
-
-// newTimerKeys computes the keys of a topic's timers anew. storedAs is the topic's name in the table.
-func newTimerKeys(ctx context.Context, data storage.Unopened, db storage.DBTX, r *record, topic, storedAs string) (keys timerKeys, err error) {
-	read := func(data []byte, event any) error {
-		return payload.Read(data, event, shape.Origin{Removed: r.Removed[topic]})
+// changeWork does what a record has left for the takeover, and notes in the record that it is done.
+func (t *Takeover) changeWork(ctx context.Context, data storedwork.Data, r *record) error {
+	if len(r.Moves)+len(r.Park)+len(r.Rekey) == 0 {
+		return nil
 	}
-	newKeys, users := make(map[string]string), make(map[string]int)
-	var key string
-	var event []byte
-	err = forEachRow(ctx, db, data.Qualify(`SELECT key, data FROM {timers} WHERE topic = $1`), []any{storedAs}, []any{&key, &event}, func() {
-		newKeys[key] = cmp.Or(keyOf(r.declared.topics[topic], event, read), key)
-		users[newKeys[key]]++
-	})
-	for from, to := range newKeys {
-		switch holder, isTaken := newKeys[to]; {
-		case from == to:
-		case users[to] > 1 || isTaken && users[holder] > 1:
-			keys.collisions++
-		default:
-			keys.changes = append(keys.changes, struct{ from, to string }{from, to})
+	deliveries := t.store.work.Deliveries
+	if err := deliveries.BeginChange(ctx, data); err != nil {
+		return err
+	}
+	for i := range r.Moves {
+		if err := t.moveDeliveries(ctx, data, &r.Moves[i]); err != nil {
+			return err
 		}
 	}
-	return keys, err
+	for _, unhandled := range r.Park {
+		selection := storedwork.Selection{Topic: unhandled[0], Subscriber: unhandled[1]}
+		if err := deliveries.Park(ctx, data, selection, "a release has removed the handler"); err != nil {
+			return err
+		}
+	}
+	for _, topic := range r.Rekey {
+		if err := t.changeTimerKeys(ctx, data, r, topic); err != nil {
+			return err
+		}
+	}
+	r.Park = nil
+	r.Rekey = nil
+	return nil
 }
 
-// forEachRow runs a query. For each row it scans the columns into dest, and then calls fn.
-func forEachRow(ctx context.Context, db storage.DBTX, query string, args, dest []any, fn func()) error {
-	rows, err := db.QueryContext(ctx, query, args...)
+// moveDeliveries gives the deliveries of a handler its current name, if switchNames has changed that name. It then sets m.LastID.
+func (t *Takeover) moveDeliveries(ctx context.Context, data storedwork.Data, m *move) (err error) {
+	if m.LastID != afterAllIDs {
+		return nil
+	}
+	deliveries := t.store.work.Deliveries
+	for _, name := range without(m.Names, []string{m.Current}) {
+		if err := deliveries.Move(ctx, data, storedwork.Selection{Topic: m.Topic, Subscriber: name}, m.Current); err != nil {
+			return err
+		}
+	}
+	m.LastID, err = deliveries.LastEventID(ctx, data)
+	return err
+}
+
+func (t *Takeover) changeTimerKeys(ctx context.Context, data storedwork.Data, r *record, topic string) error {
+	timers := t.store.work.Timers
+	keys, err := newTimerKeys(ctx, timers, data, r, topic, topic)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = rows.Close() }() // rows.Err reports any error
-	for rows.Next() {
-		if err := rows.Scan(dest...); err != nil {
-			return err
-		}
-		fn()
-	}
-	return rows.Err()
+	return timers.ChangeKeys(ctx, data, topic, keys.changes)
+}
+
+// write runs fn as holon's own work, which on PostgreSQL is READ COMMITTED.
+func (t *Takeover) write(ctx context.Context, fn func(context.Context, storage.DBTX) error) error {
+	return t.store.queries.Write(storage.Freeing(ctx), fn)
 }

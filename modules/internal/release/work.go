@@ -1,0 +1,217 @@
+package release
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	"holon/modules/internal/flow"
+	"holon/modules/internal/storedwork"
+	"holon/modules/storage"
+	"holon/transport/payload"
+	"holon/transport/shape"
+)
+
+// workKind is a kind of stored work, with the field of a Finding that counts it.
+type workKind struct {
+	storedwork.Kind
+	countIn func(*Finding) *int
+}
+
+func eventsOf(f *Finding) *int  { return &f.Events }
+func timersOf(f *Finding) *int  { return &f.Timers }
+func repliesOf(f *Finding) *int { return &f.Replies }
+func runsOf(f *Finding) *int    { return &f.Runs }
+
+// storedWork is all work that can wait in a module's database.
+type storedWork struct {
+	storedwork.EventLog
+	// replies is nil if the module stores no replies.
+	replies storedwork.Kind
+}
+
+// kinds returns all kinds. Work only moves to a kind that is earlier in the list, as when a timer fires.
+func (w storedWork) kinds() []workKind {
+	kinds := []workKind{{w.Deliveries, eventsOf}, {w.Staged, eventsOf}, {w.Timers, timersOf}, {flow.StoredRuns{}, runsOf}}
+	if w.replies != nil {
+		kinds = append(kinds, workKind{w.replies, repliesOf})
+	}
+	return kinds
+}
+
+// count adds the selected work to the counts of a finding. It begins with the last kind, so it misses no work that a running node moves on.
+func (w storedWork) count(ctx context.Context, data storedwork.Data, s storedwork.Selection, f *Finding) error {
+	for _, kind := range slices.Backward(w.kinds()) {
+		count, err := kind.Count(ctx, data, s)
+		if err != nil {
+			return err
+		}
+		*kind.countIn(f) += count
+	}
+	return nil
+}
+
+// rekey gives all work the new name of its module.
+func (w storedWork) rekey(ctx context.Context, data storedwork.Data, from, to string) error {
+	for _, kind := range w.kinds() {
+		if err := kind.Rekey(ctx, data, from, to); err != nil {
+			return fmt.Errorf("rename the topics of module %s: %w", from, err)
+		}
+	}
+	return nil
+}
+
+// workCounter counts the work that the findings of a plan concern. conn is a connection to the plan's source.
+type workCounter struct {
+	plan *storePlan
+	conn storage.DBTX
+}
+
+func (c workCounter) data() storedwork.Data { return storedwork.In(c.plan.source, c.conn) }
+
+// storedTopic returns the name under which the topic of a finding is stored. It differs before a rename.
+func (c workCounter) storedTopic(f *Finding) string {
+	return c.plan.owner + strings.TrimPrefix(f.subject, c.plan.Module())
+}
+
+// judge fills in the counts of a finding, and raises its level if work would be lost.
+func (c workCounter) judge(ctx context.Context, f *Finding) (err error) {
+	work := c.plan.work
+	selection := storedwork.Selection{Topic: c.storedTopic(f), Subscriber: f.subscriber}
+	switch {
+	case f.kind == moduleRemoved:
+		err = c.countInRemovedModule(ctx, f)
+	case f.Module != c.plan.Module():
+		return nil
+	case f.kind == handlerMoved: // its events are not lost
+		return work.count(ctx, c.data(), selection, f)
+	case f.kind == keyChanged:
+		return c.judgeNewKeys(ctx, f)
+	case f.kind == handlerRemoved:
+		err = work.count(ctx, c.data(), selection, f)
+	case f.kind == topicRemoved:
+		err = work.count(ctx, c.data(), selection, f)
+		if f.Runs > 0 {
+			f.Change = "the flow is gone, so its runs would never end"
+			f.Remedy = "Keep the flow without starting it, until holon flows ls shows no open run."
+		}
+	case f.kind == eventChanged:
+		for _, kind := range work.kinds() {
+			err = errors.Join(err, c.countUnreadable(ctx, kind, selection, f))
+		}
+	case f.kind == replyChanged && work.replies != nil:
+		err = c.countUnreadable(ctx, workKind{work.replies, repliesOf}, storedwork.Selection{}, f)
+	}
+	if f.hasWork() {
+		f.Level = Refused
+	}
+	return err
+}
+
+func (c workCounter) countInRemovedModule(ctx context.Context, f *Finding) error {
+	gone := c.plan.db.Unopened(f.Name)
+	return gone.Read(ctx, func(conn storage.DBTX) error {
+		return c.plan.work.count(ctx, storedwork.In(gone, conn), storedwork.Selection{}, f)
+	})
+}
+
+// countUnreadable counts the selected payloads that would lose one of the finding's fields.
+func (c workCounter) countUnreadable(ctx context.Context, kind workKind, s storedwork.Selection, f *Finding) error {
+	goType := c.plan.own.declared.types[f.subject]
+	removed := slices.Clone(c.plan.last.Removed[f.subject])
+	if !c.plan.goesBack() {
+		removed = append(removed, f.paths...)
+	}
+	return kind.Describe(ctx, c.data(), s, func(p storedwork.Payload) {
+		err := payload.Read(p.Data, reflect.New(goType).Interface(), shape.Origin{Removed: removed, IsForeign: p.IsForeign})
+		if !isLostBy(f, err) {
+			return
+		}
+		*kind.countIn(f)++
+		mismatch, isMismatch := errors.AsType[*shape.MismatchError](err)
+		if isMismatch && !f.Fails() {
+			f.describeAs(fieldFinding(f.kind, f.subject, mismatch.Fields, goType.String()))
+		}
+	})
+}
+
+// isLostBy reports whether the change of a finding makes a payload unreadable. readErr is the result of reading the payload.
+func isLostBy(f *Finding, readErr error) bool {
+	mismatch, isMismatch := errors.AsType[*shape.MismatchError](readErr)
+	switch {
+	case readErr == nil:
+		return false
+	case !isMismatch: // as for a fraction in a field that is now an integer
+		return f.kind == eventChanged && f.Fails()
+	case f.kind == replyChanged: // the table of replies has those of other methods too
+		unaffected := without(shape.Names(f.paths), mismatch.Fields)
+		return len(unaffected) != len(f.paths)
+	default:
+		return true
+	}
+}
+
+// judgeNewKeys counts the timers whose key changes. That is refused if two would get the same key, or if a replica still uses the old keys.
+func (c workCounter) judgeNewKeys(ctx context.Context, f *Finding) error {
+	keys, err := newTimerKeys(ctx, c.plan.work.Timers, c.data(), c.plan.next, f.subject, c.storedTopic(f))
+	if err != nil {
+		return err
+	}
+	if keys.collisions > 0 {
+		f.Level = Refused
+		f.Timers = keys.collisions
+		f.Change = "the topic's Key gives several timers the same key, so Cancel would miss them"
+		f.Remedy = "Choose a key that tells them apart, or let them fire first."
+		return nil
+	}
+	f.Timers = len(keys.changes)
+	if f.Timers == 0 {
+		return nil
+	}
+	f.Level = Unsafe
+	replicas, err := c.plan.source.OtherReplicas(ctx, c.conn, c.plan.own.declared.digest)
+	if len(replicas) > 0 {
+		f.Level = Refused
+		f.Change = "the topic's Key gives other keys, so Cancel would miss timers while " + strings.Join(replicas, ", ") + " has the old one"
+	}
+	return err
+}
+
+// timerKeys lists the timers of a topic whose key changes. collisions counts those that keep their key, because another timer has the new one.
+type timerKeys struct {
+	changes    []storedwork.KeyChange
+	collisions int
+}
+
+// newTimerKeys computes the keys of a topic's timers anew. storedAs is the topic's name in the data.
+func newTimerKeys(ctx context.Context, timers storedwork.Kind, data storedwork.Data, r *record, topic, storedAs string) (keys timerKeys, err error) {
+	read := func(data []byte, event any) error {
+		return payload.Read(data, event, shape.Origin{Removed: r.Removed[topic]})
+	}
+	newKeys := make(map[string]string)
+	users := make(map[string]int)
+	err = timers.Describe(ctx, data, storedwork.Selection{Topic: storedAs}, func(timer storedwork.Payload) {
+		newKey := cmp.Or(keyOf(r.declared.topics[topic], timer.Data, read), timer.Key)
+		newKeys[timer.Key] = newKey
+		users[newKey]++
+	})
+	// A key stays taken if the timer that has it now cannot get its own new key.
+	staysTaken := func(key string) bool {
+		holdersNewKey, isTaken := newKeys[key]
+		return isTaken && users[holdersNewKey] > 1
+	}
+	for from, to := range newKeys {
+		switch {
+		case from == to:
+		case users[to] > 1 || staysTaken(to):
+			keys.collisions++
+		default:
+			keys.changes = append(keys.changes, storedwork.KeyChange{From: from, To: to})
+		}
+	}
+	return keys, err
+}
