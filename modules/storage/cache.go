@@ -33,7 +33,11 @@ type cacheEntry[V any] struct {
 
 // NewCache returns a cache for db that holds about maxKeys keys.
 func NewCache[V any](db *DB, maxKeys int) *Cache[V] {
-	return &Cache[V]{endedTransactions: db.engine.endedTransactionCounter(), maxKeys: maxKeys, entries: make(map[string]*cacheEntry[V])}
+	c := &Cache[V]{maxKeys: maxKeys, entries: make(map[string]*cacheEntry[V])}
+	if db.sqlite != nil {
+		c.endedTransactions = db.sqlite.endedTransactionCounter()
+	}
+	return c
 }
 
 // Get returns the cached value for key, or calls load to read it. Inside a transaction it always calls load. All callers share the

@@ -67,10 +67,7 @@ func MkdirAllSynced(dir string) error { return disk.MkdirAllSynced(dir) }
 func NetworkOf(dir string) string { return disk.NetworkOf(dir) }
 
 // Free returns how many bytes the disk that holds dir has left for this process.
-func Free(dir string) (int64, error) {
-	free, _, err := disk.FreeAndTotalBytes(dir)
-	return free, err
-}
+func Free(dir string) (int64, error) { return disk.Free(dir) }
 
 // ReplacedPrefix begins the name of each folder that [MakeReplacedDir] creates.
 const ReplacedPrefix = "replaced-"

@@ -8,19 +8,13 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/semaphore"
 
-	"holon/modules/internal/writeflag"
 	"holon/modules/storage/internal/pgdriver"
-	"holon/modules/storage/internal/portable"
 	"holon/modules/storage/internal/sqldriver"
-	"holon/transport/contract"
-	"holon/transport/tracedetail"
-	"holon/transport/wake"
 )
 
 // Params are the parameters of [New].
@@ -71,25 +65,19 @@ type DB struct {
 	// adopted is Params.Adopt.
 	adopted string
 	log     *slog.Logger
-	// isolation is the level of the module's transactions that request none. transactsTwice is Params.Twice or Params.Testing.
-	isolation      sql.IsolationLevel
-	transactsTwice bool
-	// sharesCommits is Params.SharedCommits.
-	sharesCommits bool
 
-	engine     engine
-	migrations migrationSet
-	store      storeIDTracker
-	metrics    *metrics
-	progress   openProgress
-	diskFull   diskFullReporter
-	ownership  ownershipCheck
-	throttle   writeThrottle
+	// parts are the same on both engines, and gate is one of them.
+	parts *engineParts
+	gate  *writeGate
+	// engine does the work that both engines can do. For the rest, exactly one of sqlite and postgres is set to the same engine.
+	engine   engine
+	sqlite   *sqliteEngine
+	postgres *postgresEngine
 
-	bindings []boundQueries
+	bindings []queryBinder
 	sql      lazySQLHandle
-	// inFlight counts the running reads, writes and snapshots. It admits new work only between Open and Close.
-	inFlight wake.InFlight
+	// unregisterMetrics removes the metrics from Params.Metrics.
+	unregisterMetrics func()
 
 	// lifecycleLock is a mutex whose wait can be cancelled. Claim, Validate, Open and Close hold it. It guards phase,
 	// and the engine's connections and file lock.
@@ -120,49 +108,67 @@ func New(p Params) (*DB, error) {
 		return nil, errors.New("storage of " + p.Module + ": no logger is given")
 	}
 	if p.Server != nil {
-		p.Server = new(*p.Server) // a copy, because the caller may modify its Server later
 		if _, err := p.Server.Schema(p.Module); err != nil {
 			return nil, fmt.Errorf("storage of %s: %w", p.Module, err)
 		}
 	}
 	d := newDB(p)
-	if err := d.metrics.register(p.Metrics, d); err != nil {
+	if p.Metrics == nil {
+		return d, nil
+	}
+	unregister, err := registerMetrics(p.Metrics, d.gate, d.engine)
+	if err != nil {
 		return nil, fmt.Errorf("storage of %s: register metrics: %w", p.Module, err)
 	}
+	d.unregisterMetrics = unregister
 	return d, nil
 }
 
 // newDB builds a DB with its SQLite or PostgreSQL engine. It does not validate p, and registers no metrics.
 func newDB(p Params) *DB {
-	d := &DB{
-		module: p.Module, adopted: p.Adopt, log: p.Log, metrics: newMetrics(), lifecycleLock: semaphore.NewWeighted(1),
-		isolation: sql.LevelSerializable, transactsTwice: p.Twice || p.Testing, sharesCommits: p.SharedCommits,
-		migrations: migrationSet{module: p.Module, release: p.Release, log: p.Log, moduleFiles: portable.ConvertToUTF8(p.Migrations), onPostgres: p.Server != nil},
-		store:      storeIDTracker{module: p.Module, release: p.Release, log: p.Log, dir: p.Dir, newStore: p.NewStore, server: p.Server},
-		diskFull:   diskFullReporter{module: p.Module, log: p.Log},
-		ownership:  ownershipCheck{module: p.Module},
+	config := engineConfig{
+		module: p.Module, dir: p.Dir, node: p.Node, release: p.Release, log: p.Log, migrations: p.Migrations,
+		newStore: p.NewStore, sharedCommits: p.SharedCommits, twice: p.Twice, testing: p.Testing,
 	}
-	d.inFlight.Close()
-	d.migrations.location = d.store.location
-	d.migrations.isPortable = sync.OnceValue(func() bool { return portable.HasPortableMigration(d.migrations.moduleFiles) })
-	d.migrations.ownTables = sync.OnceValue(func() []string { return portable.TablesAfterMigrations(d.migrations.moduleFiles, ".", postgresFolder) })
-	d.migrations.reservedTableNames = sync.OnceValue(d.migrations.findReservedTableNames)
 	if p.Server != nil {
-		d.engine = newPostgresEngine(d, p)
+		config.database = new(p.Server.Database) // a copy, because the caller may modify its Server later
+	}
+	parts := newEngineParts(config)
+	d := &DB{
+		module: p.Module, adopted: p.Adopt, log: p.Log, parts: parts, gate: &parts.gate,
+		lifecycleLock: semaphore.NewWeighted(1), unregisterMetrics: func() {},
+	}
+	if p.Server != nil {
+		d.postgres = newPostgresEngine(parts, p.Server.options(p.Adopt))
+		d.engine = d.postgres
 	} else {
-		d.engine = newSQLiteEngine(d, p)
+		d.sqlite = newSQLiteEngine(parts)
+		d.engine = d.sqlite
 	}
 	return d
 }
 
+// runRead runs the function of a read. It names the engines, because a closure that is passed through an interface method would escape to
+// the heap, and cost an allocation for every read.
+func (d *DB) runRead(ctx context.Context, work func(context.Context) error) error {
+	if d.postgres != nil {
+		return d.postgres.translateError(d.postgres.read(ctx, work))
+	}
+	return d.sqlite.read(ctx, work)
+}
+
 // LimitCache sets the total size in bytes of the page caches of all SQLite connections. Go's runtime does not count that memory.
 // LimitCache must be called before Open.
-func (d *DB) LimitCache(bytes int64) { d.engine.limitCache(bytes) }
+func (d *DB) LimitCache(bytes int64) {
+	if d.sqlite != nil {
+		d.sqlite.limitCache(bytes)
+	}
+}
 
 // SetIsolation sets the isolation level of the module's statements, transactions and event handlers that request none. It must be called
 // before Open, and fails for a level that PostgreSQL lacks. The default is SERIALIZABLE.
 func (d *DB) SetIsolation(level sql.IsolationLevel) (err error) {
-	d.isolation, err = pgdriver.SupportedLevel(cmp.Or(level, sql.LevelSerializable))
+	d.gate.isolation, err = pgdriver.SupportedLevel(cmp.Or(level, sql.LevelSerializable))
 	return err
 }
 
@@ -171,11 +177,11 @@ func (d *DB) SetIsolation(level sql.IsolationLevel) (err error) {
 //
 // check runs before and after each transaction, and after each read, so it must be fast when it succeeds. If check fails, the caller
 // gets Unavailable and no further transaction begins.
-func (d *DB) SetOwnershipCheck(check func(context.Context) error) { d.ownership.fn.Store(&check) }
+func (d *DB) SetOwnershipCheck(check func(context.Context) error) { d.parts.ownership.set(check) }
 
 // SlowWrites makes each new write wait for delay before it begins, while many writes are in progress. The module's outbox calls it when
 // subscribers fall behind, and with 0 when they have caught up. Event handlers and housekeeping never wait.
-func (d *DB) SlowWrites(delay time.Duration) { d.throttle.delay.Store(int64(delay)) }
+func (d *DB) SlowWrites(delay time.Duration) { d.gate.throttle.setDelay(delay) }
 
 // Claim locks the module's files before Open, so that a node finds out early if another process uses them. It creates the data dir if
 // necessary. Close releases the lock.
@@ -188,21 +194,26 @@ func (d *DB) lockDataFiles() error {
 		return fmt.Errorf("it adopts the PostgreSQL schema %s, but has no server: name that database in the setting database, "+
 			"and the module in database_modules if that is set", d.adopted)
 	}
-	if err := MkdirAllSynced(d.store.dir); err != nil {
+	if err := MkdirAllSynced(d.parts.store.dir); err != nil {
 		return fmt.Errorf("make data dir: %w", err)
 	}
-	return d.engine.acquireFileLock()
+	if d.sqlite == nil {
+		return nil // several nodes may have a schema open, even with the same data dir
+	}
+	return d.sqlite.acquireFileLock()
 }
 
 // Validate checks that Open would accept the module's PostgreSQL schema, and changes nothing. A node validates all its modules before
 // it opens any, so that a failed start leaves no new schemas behind. Like Open, Validate waits for a server that is unreachable. On
 // SQLite it does nothing.
 func (d *DB) Validate(ctx context.Context) error {
-	e, ok := d.engine.(*postgresEngine)
-	if !ok {
+	if d.postgres == nil {
 		return nil
 	}
-	return d.runOpeningStep(ctx, "validate", func() error { return errors.Join(e.validate(ctx, nil), e.releaseResources()) })
+	return d.runOpeningStep(ctx, "validate", func() error {
+		err := d.postgres.validate(ctx, nil)
+		return errors.Join(err, d.postgres.releaseResources())
+	})
 }
 
 // Open makes the module's database ready for reads and writes. It locks the database, creates it and the data dir if necessary, and
@@ -227,7 +238,7 @@ func (d *DB) Open(ctx context.Context) error {
 			return errors.Join(d.engine.translateError(err), d.engine.releaseResources())
 		}
 		d.phase = phaseOpen
-		d.inFlight.Open()
+		d.gate.inFlight.Open()
 		d.sql.opened.Store(true)
 		return nil
 	})
@@ -237,14 +248,11 @@ func (d *DB) start(ctx context.Context) error {
 	if err := d.lockDataFiles(); err != nil {
 		return err
 	}
-	if err := checkNoHandoverSkipped(ctx, d); err != nil {
+	if err := checkNoHandoverSkipped(ctx, d.Unopened(d.module)); err != nil {
 		return err
 	}
-	for _, part := range d.migrations.componentsAndModule() {
-		warnAboutIgnoredFiles(d.log, part)
-	}
-	d.migrations.warnAboutMissingPostgresMigrations()
-	return d.migrations.explainTableNameCollision(d.engine.start(ctx, d.bindings))
+	d.parts.migrations.warnAboutFiles()
+	return d.parts.migrations.explainTableNameCollision(d.engine.start(ctx, d.bindings))
 }
 
 // Admit decides whether this node may use a PostgreSQL schema that a different application has created. That is allowed if both
@@ -254,36 +262,15 @@ func (d *DB) start(ctx context.Context) error {
 // The caller sets usedByCluster if another node of the same cluster has the schema open, and Admit then succeeds. Otherwise Admit
 // returns an *OtherProgramError, and the caller must close the database.
 func (d *DB) Admit(ctx context.Context, usedByCluster bool) error {
-	e, ok := d.engine.(*postgresEngine)
-	switch {
-	case !ok || e.setup.pendingAdmission == nil:
+	if d.postgres == nil {
 		return nil
-	case !usedByCluster:
-		return e.setup.pendingAdmission
 	}
-	return d.whileOpen(func() error { return e.setup.completeAdmission(ctx) })
+	return d.postgres.admit(ctx, usedByCluster)
 }
 
 // submit passes a write to the SQLite or PostgreSQL engine, and waits for the result.
-func (d *DB) submit(ctx context.Context, r *writeRequest) (err error) {
-	if contract.InTransaction(ctx) {
-		return fmt.Errorf("write to the storage of %s: %w", d.module, ErrInTransaction)
-	}
-	defer d.throttle.leave()
-	if err := d.throttle.enter(ctx); err != nil {
-		return writeNotBegunError(d.module, err)
-	}
-	if !d.inFlight.Begin() {
-		return d.notOpenError()
-	}
-	defer d.inFlight.End()
-	d.metrics.markModuleUsed(ctx)
-	r.db, r.runsTwice = d, d.transactsTwice && (r.Origin == sqldriver.FromTransact || writeflag.RunsTwiceInTests.IsSet(ctx))
-	if tracedetail.Wanted(ctx) {
-		span := tracedetail.Start(ctx, tracedetail.Transaction, d.module)
-		defer func() { tracedetail.End(span, err) }()
-	}
-	return d.engine.submit(ctx, r)
+func (d *DB) submit(ctx context.Context, r *writeRequest) error {
+	return d.gate.submit(ctx, r, d.engine)
 }
 
 // Follow starts to track which pages of the open SQLite file change, for example for a continuous backup.
@@ -292,11 +279,14 @@ func (d *DB) submit(ctx context.Context, r *writeRequest) (err error) {
 // token is valid only while the database file is unchanged. The file changes at the first checkpoint after Open, which follows some
 // megabytes of writes. With an outdated token, all pages count as changed.
 func (d *DB) Follow(ctx context.Context, resumeToken string) (*Follower, error) {
-	f := &Follower{module: d.module}
-	if err := f.attach(ctx, d, resumeToken); err != nil {
+	if d.sqlite == nil {
+		return nil, noFileToFollowError(d.module)
+	}
+	pages, err := d.sqlite.follow(ctx, resumeToken)
+	if err != nil {
 		return nil, err
 	}
-	return f, nil
+	return &Follower{pages}, nil
 }
 
 // Close shuts the database down. It rejects new work, and waits for running and queued work. It then checkpoints SQLite's write-ahead
@@ -314,9 +304,9 @@ func (d *DB) Close(ctx context.Context) error {
 		d.markClosed()
 		return d.engine.releaseResources() // Claim may have taken the lock
 	}
-	d.inFlight.Close()
+	d.gate.inFlight.Close()
 	d.sql.stop((*sqldriver.Handle).Stop)
-	if err := d.inFlight.Wait(ctx); err != nil {
+	if err := d.gate.inFlight.Wait(ctx); err != nil {
 		return fmt.Errorf("close storage of %s: work is still running: %w", d.module, err)
 	}
 	defer d.markClosed()
@@ -326,7 +316,7 @@ func (d *DB) Close(ctx context.Context) error {
 
 func (d *DB) markClosed() {
 	d.phase = phaseClosed
-	d.metrics.unregister()
+	d.unregisterMetrics()
 }
 
 // runOpeningStep runs one step of opening the database, such as taking its file lock. No other step and no Close can run at the same
@@ -339,20 +329,11 @@ func (d *DB) runOpeningStep(ctx context.Context, stepName string, step func() er
 	if d.phase != phaseNew {
 		return fmt.Errorf("%s storage of %s: it was opened before", stepName, d.module)
 	}
-	defer d.progress.step.Store(nil)
+	defer d.parts.progress.clear()
 	if err := step(); err != nil {
 		return fmt.Errorf("cannot open the store of module %s: %w", d.module, err)
 	}
 	return nil
-}
-
-// whileOpen runs work, and makes Close wait for it. It fails if the database is not open.
-func (d *DB) whileOpen(work func() error) error {
-	if !d.inFlight.Begin() {
-		return d.notOpenError()
-	}
-	defer d.inFlight.End()
-	return work()
 }
 
 // lockLifecycle locks lifecycleLock. If the lock is free, it succeeds even when ctx has ended, because a late Close must still stop
@@ -365,13 +346,4 @@ func (d *DB) lockLifecycle(ctx context.Context) error {
 		return fmt.Errorf("storage of %s is being opened or closed: %w", d.module, err)
 	}
 	return nil
-}
-
-// notOpenError returns the error for any use of the database before Open or after Close.
-func (d *DB) notOpenError() error {
-	text := fmt.Sprintf("the storage of module %s is not open", d.module)
-	if now := d.Progress(); now != "" {
-		text += " yet: " + now
-	}
-	return unavailableError("storage_closed", 1, nil, "%s", text)
 }

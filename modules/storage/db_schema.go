@@ -4,10 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io/fs"
-	"regexp"
-	"slices"
-
-	"holon/modules/storage/internal/portable"
 )
 
 // Attach adds a component with its own tables and migrations, such as the event log, to the module's database. migrations has the same
@@ -19,17 +15,13 @@ import (
 //
 // Components are migrated in the order in which they were attached, and before the module. So a module may use the tables of its
 // components, but a component cannot depend on the module.
-func (d *DB) Attach(name string, migrations fs.FS) {
-	p := schemaComponent{name, name + versionSuffix, portable.ConvertToUTF8(migrations)}
-	if name == d.module {
-		p.name = partPrefix + name
-	}
-	d.migrations.parts = append(d.migrations.parts, p)
-}
+func (d *DB) Attach(name string, migrations fs.FS) { d.parts.migrations.attach(name, migrations) }
 
 // Versions returns the highest migration number that this binary has for the module, and for each component from [DB.Attach]. The keys
 // are the names of the module and the components. Versions may be called before Open.
-func (d *DB) Versions() (map[string]int64, error) { return d.migrations.latestMigrationVersions(), nil }
+func (d *DB) Versions() (map[string]int64, error) {
+	return d.parts.migrations.latestMigrationVersions(), nil
+}
 
 // LaterSchemaError reports that a later release has run migrations that this release does not have.
 type LaterSchemaError struct {
@@ -49,8 +41,8 @@ func (e *LaterSchemaError) Error() string {
 // CheckSchema returns a *LaterSchemaError if a later release has migrated the open database. This release can still use such a
 // database, but may be unaware of some of its tables and columns.
 func (d *DB) CheckSchema(ctx context.Context) error {
-	return d.whileOpen(func() error {
-		_, err := d.migrations.needsMigration(ctx, d.engine.internalQuerier())
+	return d.gate.whileOpen(func() error {
+		_, err := d.parts.migrations.needsMigration(ctx, d.engine.internalQuerier())
 		return err
 	})
 }
@@ -58,59 +50,34 @@ func (d *DB) CheckSchema(ctx context.Context) error {
 // NeedsMigration reports whether the database behind the connection db lacks any of this binary's migrations. It returns a
 // *LaterSchemaError if a later release has migrated that database. d need not be open.
 func (d *DB) NeedsMigration(ctx context.Context, db DBTX) (bool, error) {
-	return d.migrations.needsMigration(ctx, db)
+	return d.parts.migrations.needsMigration(ctx, db)
 }
 
 // Problems lists the module's tables and columns that will misbehave on SQLite, on PostgreSQL or in `holon db copy`. Open finds them
 // in the SQLite schema, and logs them as warnings. Problems returns nil on PostgreSQL.
-func (d *DB) Problems() []Problem {
-	if found := d.migrations.problems.Load(); found != nil {
-		return slices.Clone(*found)
-	}
-	return nil
-}
+func (d *DB) Problems() []Problem { return d.parts.migrations.foundProblems() }
 
 // Rehearse runs all PostgreSQL migrations in tx, on an empty schema, so that the caller can inspect the tables that they create. The
 // caller must roll tx back. The DB need not be open.
 func (d *DB) Rehearse(ctx context.Context, tx DBTX) error {
-	// Make it impossible to commit this trial run: the inserted rows violate a deferred constraint. So a COMMIT inside a migration
-	// fails and keeps nothing.
-	_, err := tx.ExecContext(ctx, `CREATE TABLE holon_rehearsal (n int CONSTRAINT "a check must not commit" UNIQUE DEFERRABLE INITIALLY DEFERRED);
-		INSERT INTO holon_rehearsal VALUES (1), (1)`)
-	var path string
-	if err == nil {
-		err = tx.QueryRowContext(ctx, `SELECT quote_literal(current_setting('search_path'))`).Scan(&path)
-	}
-	if err != nil {
-		return err
-	}
-	for _, p := range d.migrations.componentsAndModule() {
-		files := postgresMigrations(p.migrations)
-		for _, name := range sortedMigrations(files) {
-			text, err := fs.ReadFile(files, name)
-			if err != nil {
-				return err
-			}
-			up := portable.UpSection(string(text))
-			if _, err := tx.ExecContext(ctx, concurrentIndexPattern.ReplaceAllString(up, "$1")+"\n;SELECT set_config('search_path', "+path+", true)"); err != nil {
-				return fmt.Errorf("migration %s of %s: %w", name, p.name, err)
-			}
-		}
-	}
-	return nil
+	return rehearse(ctx, tx, &d.parts.migrations)
 }
-
-// concurrentIndexPattern matches INDEX CONCURRENTLY, which PostgreSQL does not allow in a transaction.
-var concurrentIndexPattern = regexp.MustCompile(`(?i)\b(INDEX)\s+CONCURRENTLY\b`)
 
 // Unopened returns a handle on the data of a module in the same data dir or PostgreSQL database as d. The module may be d's own. The
 // handle uses the migrations of d.
 func (d *DB) Unopened(module string) Unopened {
-	if e, ok := d.engine.(*postgresEngine); ok {
-		schema := *e.schema
-		schema.module, schema.name = module, d.store.server.Prefix+module
-		return Unopened{module, d, postgresUnopened{e, &schema}}
+	var validator unopenedValidator
+	if d.postgres != nil {
+		validator = schemaValidator{d}
 	}
-	_, offline := newOfflineDB(d.store.dir, module)
-	return Unopened{module, d, sqliteUnopened{d.engine.(*sqliteEngine), offline.file}}
+	return d.parts.migrations.unopened(module, d.engine.dataOf(module), validator)
 }
+
+// schemaValidator lets [Unopened.Validate] check the PostgreSQL schema of db, as a step of opening it.
+type schemaValidator struct{ db *DB }
+
+func (v schemaValidator) validate(ctx context.Context, read func(DBTX) error) error {
+	return v.db.runOpeningStep(ctx, "validate", func() error { return v.db.postgres.validate(ctx, read) })
+}
+
+func (v schemaValidator) disconnect() { v.db.postgres.disconnect() }

@@ -9,18 +9,18 @@ import (
 func (d *DB) Module() string { return d.module }
 
 // Dir returns the node's data directory.
-func (d *DB) Dir() string { return d.store.dir }
+func (d *DB) Dir() string { return d.parts.store.dir }
 
 // Shared reports whether the module's data is on PostgreSQL, and not in an SQLite file. The name comes from the fact that several
 // nodes can share a PostgreSQL schema.
-func (d *DB) Shared() bool { return d.store.server != nil }
+func (d *DB) Shared() bool { return d.postgres != nil }
 
 // StoreID returns the ID of the module's database, a UUIDv7 that was assigned at its creation. It returns "" before Open.
-func (d *DB) StoreID() string { return d.store.currentIdentity().storeID }
+func (d *DB) StoreID() string { return d.parts.store.currentIdentity().storeID }
 
 // Progress describes the step that Open or Validate is running, and how far it has come. It returns "" while neither is running, and
 // may be called at any time.
-func (d *DB) Progress() string { return d.progress.String() }
+func (d *DB) Progress() string { return d.parts.progress.String() }
 
 // Check returns an error if the storage is not writable.
 //
@@ -28,16 +28,16 @@ func (d *DB) Progress() string { return d.progress.String() }
 // It also detects a file that was moved or replaced while open. A success is cached for one second. On PostgreSQL the renewal of the
 // node's lease serves as that write.
 func (d *DB) Check(ctx context.Context) error {
-	return d.whileOpen(func() error { return d.engine.checkWritable(ctx) })
+	return d.gate.whileOpen(func() error { return d.engine.checkWritable(ctx) })
 }
 
 // LikeWarnings describes each statement whose LIKE would have had another result on PostgreSQL; see Params.Testing. Only holon itself
 // calls it.
 func (d *DB) LikeWarnings() []string {
-	if e, ok := d.engine.(*sqliteEngine); ok && e.likes != nil {
-		return e.likes.Warnings()
+	if d.sqlite == nil {
+		return nil
 	}
-	return nil
+	return d.sqlite.likeWarnings()
 }
 
 // Stats describes the state of a database, as far as it is known without a query.
@@ -98,7 +98,7 @@ type Tenure struct {
 
 // Tenure returns the record of when this SQLite file has served as the module's live database. The record survives restarts. Before
 // Open it is the zero Tenure.
-func (d *DB) Tenure() Tenure { return d.store.currentIdentity().tenure }
+func (d *DB) Tenure() Tenure { return d.parts.store.currentIdentity().tenure }
 
 // RecordHome records in the SQLite file that this node now runs the module with this file as its live database. uniqueToken is a unique
 // token, which is appended to Tenure.Marks. The first call also saves since as Tenure.Since, to the microsecond. Later calls ignore
@@ -106,21 +106,16 @@ func (d *DB) Tenure() Tenure { return d.store.currentIdentity().tenure }
 //
 // On PostgreSQL, where any node can run the module, RecordHome does nothing.
 func (d *DB) RecordHome(ctx context.Context, since time.Time, uniqueToken string) error {
-	return d.engine.recordUseAsLiveDatabase(ctx, since, uniqueToken)
+	if d.sqlite == nil {
+		return nil
+	}
+	return d.sqlite.recordUseAsLiveDatabase(ctx, since, uniqueToken)
 }
 
 // Placed reports whether an operator has deliberately installed this database as a replacement, by a restore or with Params.NewStore.
 // The cluster then prefers it to other databases of the module. Placed stays true until ClearPlaced is called.
-func (d *DB) Placed() bool { return d.store.placed.Load() }
+func (d *DB) Placed() bool { return d.parts.store.isPlaced() }
 
 // ClearPlaced ends the special status of a database that an operator has installed, for example by a restore. The cluster prefers such
 // a database to the module's other databases until it has accepted it. Call ClearPlaced at that point. [DB.Placed] then returns false.
-func (d *DB) ClearPlaced() {
-	if !d.store.placed.Swap(false) {
-		return
-	}
-	if err := d.store.writeStoreIDFile(false); err != nil {
-		// The failure is harmless: at the next start, the database only counts as newly installed by an operator once more.
-		d.log.Warn("cannot record that the cluster has accepted the store", "err", err)
-	}
-}
+func (d *DB) ClearPlaced() { d.parts.store.clearPlaced() }

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"holon/modules/storage/internal/sqldriver"
 	"holon/modules/storage/internal/sqlrows"
@@ -36,57 +35,54 @@ import (
 // [TakeCut] takes a [Snapshot] of several SQLite stores at one instant, from which package backup makes its copies. A [Follower] reads the
 // pages that have changed, for the continuous backup and for moves. The functions in sqlite_offline.go work on files from outside a node.
 
-// engine is the interface through which a DB uses SQLite or PostgreSQL. *sqliteEngine and *postgresEngine implement it. submit and
-// checkWritable return errors that are already converted for the DB's callers.
+// engine is the interface through which a DB uses SQLite or PostgreSQL. What only one of them can do is a method of that engine alone.
 type engine interface {
-	// acquireFileLock takes the file lock that keeps other processes from opening the database. A second call does nothing.
-	acquireFileLock() error
-	// start migrates the database and prepares the module's queries. translateError converts a driver's error into the error that the
-	// DB's callers get.
-	start(context.Context, []boundQueries) error
+	engineLifecycle
+	writeRunner
+	engineReader
+	engineReporter
+
+	// translateError converts a driver's error into the error that the DB's callers get.
 	translateError(error) error
-	// stop closes a started engine after all reads and writes have ended. If the engine was never started or its start has failed,
-	// releaseResources frees the lock and the connections instead.
+	// dataOf returns the data of a module in the same data dir or PostgreSQL database, for use before Open.
+	dataOf(module string) unopenedEngine
+}
+
+// engineLifecycle opens and closes an engine.
+type engineLifecycle interface {
+	// start migrates the database and prepares the module's queries.
+	start(context.Context, []queryBinder) error
+	// stop closes a started engine after all reads and writes have ended.
 	stop(context.Context) error
+	// releaseResources frees the lock and the connections of an engine that was never started, or whose start has failed.
 	releaseResources() error
+}
 
-	// submit runs a write and waits for its result. checkWritable returns an error if the database is not writable. The caller of
-	// either must have called DB.inFlight.Begin, so that Close waits.
-	submit(context.Context, *writeRequest) error
-	checkWritable(context.Context) error
-	// internalQuerier returns a pool for reading this package's own tables. The caller must have called DB.inFlight.Begin, so that
-	// Close waits.
-	internalQuerier() querier
-	// sqlWriteConn and sqlReadConns supply the connections behind the module's *sql.DB. sqlWriteConn returns the connection of a running write
-	// function. sqlReadConns returns the read connections and their pool.
-	sqlWriteConn(*writeRequest) sqldriver.Conn
+// engineReader supplies connections for reading. The caller must be counted in writeGate.inFlight, so that Close waits.
+type engineReader interface {
+	// sqlReadConns returns the read connections behind the module's *sql.DB, and their pool.
 	sqlReadConns() (sqldriver.Conn, *sql.DB)
-	// recordUseAsLiveDatabase records in an SQLite file that the file is now the module's live database. since is the time of its first use, and
-	// mark is a unique token that tells copies of the file apart.
-	recordUseAsLiveDatabase(ctx context.Context, since time.Time, mark string) error
-	// endedTransactionCounter returns the counter of committed and rolled-back transactions. A [Cache] reads it to learn when a change
-	// is complete. The counter is nil on PostgreSQL, where other nodes write too.
-	endedTransactionCounter() *atomic.Uint64
+	// internalQuerier returns a pool for reading holon's own tables.
+	internalQuerier() querier
+}
 
-	limitCache(bytes int64)
-
+// engineReporter describes the state of an engine, for health checks and metrics.
+type engineReporter interface {
+	// checkWritable returns an error if the database is not writable. The caller must be counted in writeGate.inFlight.
+	checkWritable(context.Context) error
 	stats() Stats
 	// writeCapacityUsage returns how many writes the engine holds, and the limit at which a new write must wait. On SQLite it counts the
 	// queued writes, and on PostgreSQL the busy write sessions.
 	writeCapacityUsage() (used, limit int)
-	// diskFree returns the free bytes on the database's disk. reusableBytes returns the size of the free pages inside the SQLite file.
+	// diskFree returns the free bytes on the database's disk.
 	diskFree() (int64, error)
+	// reusableBytes returns the size of the free pages inside the SQLite file.
 	reusableBytes() int64
 }
 
-// runRead calls e.read on the concrete engine type, to avoid an allocation for every read. A closure that is passed through an
-// interface method would escape to the heap.
-func runRead(ctx context.Context, e engine, work func(context.Context) error) error {
-	if s, ok := e.(*postgresEngine); ok {
-		return s.translateError(s.read(ctx, work))
-	}
-	return e.(*sqliteEngine).read(ctx, work)
-}
+// queryBinder prepares one set of a module's queries on each write connection, and on one read pool. That pool is readers, or readCommitted
+// for queries from storage.BindReadCommitted.
+type queryBinder func(ctx context.Context, writers []DBTX, readers, readCommitted DBTX) error
 
 // ownershipCheck runs the function that was passed to DB.SetOwnershipCheck, which fails once another node has taken over the module.
 type ownershipCheck struct {
@@ -95,6 +91,10 @@ type ownershipCheck struct {
 	fn atomic.Pointer[func(context.Context) error]
 }
 
+// set makes check the function that run calls.
+func (o *ownershipCheck) set(check func(context.Context) error) { o.fn.Store(&check) }
+
+// run returns Unavailable if another node has taken over the module.
 func (o *ownershipCheck) run(ctx context.Context) error {
 	check := o.fn.Load()
 	if check == nil {

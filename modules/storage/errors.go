@@ -4,15 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"regexp"
 	"strconv"
-	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
-	"modernc.org/sqlite"
 	codes "modernc.org/sqlite/lib"
 
 	"holon/modules/storage/internal/sqlitefile"
@@ -70,14 +66,7 @@ func (e *ForeignError) Error() string {
 
 // IsUnique reports whether err is a violation of a primary key or a unique index.
 func IsUnique(err error) bool {
-	if postgres.IsUniqueViolation(err) {
-		return true
-	}
-	switch sqlitefile.ExtendedResultCode(err) {
-	case codes.SQLITE_CONSTRAINT_UNIQUE, codes.SQLITE_CONSTRAINT_PRIMARYKEY, codes.SQLITE_CONSTRAINT_ROWID:
-		return true
-	}
-	return false
+	return postgres.IsUniqueViolation(err) || isSQLiteUnique(err)
 }
 
 // UniqueKey names the primary key or unique index that err has violated, in the same form on both engines. It returns the table and the
@@ -88,34 +77,10 @@ func UniqueKey(err error) string {
 		return ""
 	}
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
-		if found := postgresKeyPattern.FindStringSubmatch(e.Detail); found != nil {
-			return strings.ToLower(e.TableName + "(" + strings.ReplaceAll(found[1], `"`, "") + ")")
-		}
-		if key, known := uniqueKeys.Load([2]string{e.SchemaName, e.ConstraintName}); known && e.Detail == "" {
-			return key.(string)
-		}
-		return strings.ToLower(e.ConstraintName)
+		return postgresUniqueKey(e)
 	}
-	e, _ := errors.AsType[*sqlite.Error](err)
-	found := sqliteKeyPattern.FindStringSubmatch(strings.ToLower(e.Error()))
-	switch {
-	case found == nil:
-		return e.Error()
-	case found[1] != "":
-		return found[1]
-	}
-	table, columns := found[2], found[3]
-	return table + "(" + strings.ReplaceAll(columns, ", "+table+".", ", ") + ")"
+	return sqliteUniqueKey(err)
 }
-
-var (
-	// uniqueKeys holds the results of UniqueKey by schema and index. Under row-level security, PostgreSQL's error names no columns.
-	uniqueKeys sync.Map
-	// postgresKeyPattern finds the columns in `Key (a, "order")=(1, 2) already exists.`, in any language of the server.
-	postgresKeyPattern = regexp.MustCompile(`^[^(]*\(((?:[\pL\d_$]+|"[^"]+")(?:, (?:[\pL\d_$]+|"[^"]+"))*)\)=\(`)
-	// sqliteKeyPattern finds the index, or the table and the columns, in `unique constraint failed: t.a, t.b (2067)`.
-	sqliteKeyPattern = regexp.MustCompile(`unique constraint failed: (?:index '(.+)'|([^.]+)\.(.+)) \(\d+\)`)
-)
 
 // fullRetryAfter is how long a client should wait after the disk was full. Space is unlikely to be freed sooner.
 const fullRetryAfter = 30 * time.Second

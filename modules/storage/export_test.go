@@ -8,27 +8,27 @@ import (
 )
 
 // SetBatch sets how many writes of db may share a transaction. It must be called before Open.
-func SetBatch(db *DB, n int) { db.engine.(*sqliteEngine).queue.batchSize = n }
+func SetBatch(db *DB, n int) { db.sqlite.queue.batchSize = n }
 
 // Queued returns how many writes wait in the queue of db.
-func Queued(db *DB) int { return len(db.engine.(*sqliteEngine).queue.requests) }
+func Queued(db *DB) int { return len(db.sqlite.queue.requests) }
 
 // QueueLimit is the capacity of the write queue.
 const QueueLimit = maxQueuedWrites
 
 // CheckAfterCrash checks the file of db for damage, as if the file had the given size.
 func CheckAfterCrash(db *DB, ctx context.Context, bytes int64) error {
-	return db.engine.(*sqliteEngine).file.checkAfterCrash(ctx, bytes)
+	return db.sqlite.file.checkAfterCrash(ctx, bytes)
 }
 
 // LastProbe returns when Check last saw a write reach the disk.
-func LastProbe(db *DB) time.Time { return *db.engine.(*sqliteEngine).lastProbe.Load() }
+func LastProbe(db *DB) time.Time { return *db.sqlite.lastProbe.Load() }
 
 // JournalLimit is how large a journal may become.
 const JournalLimit = sqlitefile.MaxJournalSize
 
 // Shrinks reports whether the file of db can return free space to the disk.
-func Shrinks(db *DB) bool { return db.engine.(*sqliteEngine).writer.vacuumer.canShrink }
+func Shrinks(db *DB) bool { return db.sqlite.writer.vacuumer.canShrink }
 
 // CachedKeys returns the number of entries in k.
 func CachedKeys[V any](k *Cache[V]) int {
@@ -40,8 +40,8 @@ func CachedKeys[V any](k *Cache[V]) int {
 // AgeLease makes the lease of db look expired, as after a freeze.
 func AgeLease(db *DB) {
 	then := time.Now().Add(-leaseCommitWindow)
-	db.engine.(*postgresEngine).lease.renewedAt.Store(&then)
-	db.engine.(*postgresEngine).lease.writableAt.Store(&then)
+	db.postgres.lease.renewedAt.Store(&then)
+	db.postgres.lease.writableAt.Store(&then)
 }
 
 // SetSQLLimits sets how long a write of the handle of db waits for its turn, and how long a transaction may be idle.
@@ -52,5 +52,5 @@ func SetSQLLimits(db *DB, turn, idle time.Duration) {
 
 // SetGroupTimeout sets how long the statements of a group commit on PostgreSQL may take.
 func SetGroupTimeout(db *DB, limit time.Duration) {
-	db.engine.(*postgresEngine).writer.groups.timeout = limit
+	db.postgres.writer.groups.timeout = limit
 }

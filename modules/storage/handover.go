@@ -30,12 +30,12 @@ type Handover struct {
 const handoverPrefix = "the handed-over table "
 
 // checkNoHandoverSkipped keeps a command that opens the data of one module, as db copy does, from dropping a table that nobody has taken yet.
-func checkNoHandoverSkipped(ctx context.Context, d *DB) error {
-	if d.migrations.digest != "" || len(d.migrations.handedOver) == 0 {
+func checkNoHandoverSkipped(ctx context.Context, u Unopened) error {
+	if u.migrations.digest != "" || len(u.migrations.handedOver) == 0 {
 		return nil
 	}
-	pending, err := d.Unopened(d.module).Pending(ctx)
-	if err == nil && len(pending) > 0 && len(pending) < len(d.migrations.ownMigrations()) {
+	pending, err := u.Pending(ctx)
+	if err == nil && len(pending) > 0 && len(pending) < len(u.migrations.ownMigrations()) {
 		return errors.New("it has pending migrations, and a table changes its module: start a node of this release first")
 	}
 	return err
@@ -81,8 +81,8 @@ func (h Handover) Abandon(ctx context.Context) error {
 	})
 }
 
-// performOnce runs copyRows in a transaction of the receiving module, unless another replica has done so.
-func (h Handover) performOnce(ctx context.Context, pool *sql.DB, copyRows func(DBTX) error) error {
+// performHandoverOnce runs copyRows in a transaction of the receiving module, unless another replica has done so.
+func performHandoverOnce(ctx context.Context, pool *sql.DB, h Handover, copyRows func(DBTX) error) error {
 	const record = `INSERT INTO holon_migrations (part, version, digest) VALUES ($1, 0, '') ON CONFLICT DO NOTHING`
 	return withTx(ctx, pool, func(tx *sql.Tx) error {
 		if isFirst, err := execAffectsRows(ctx, tx, record, handoverPrefix+h.Tables[0]); err != nil || !isFirst {
@@ -103,7 +103,8 @@ func (h Handover) execForEachTable(ctx context.Context, tx DBTX, statement strin
 	return err
 }
 
-func (h Handover) explain(err error) error {
+// explainHandoverError adds the tables and the giving module to an error, unless it is nil.
+func explainHandoverError(h Handover, err error) error {
 	if err == nil {
 		return nil
 	}
@@ -128,6 +129,7 @@ func columnsToCopy(table string, source, target []column) (matched []column, err
 	return matched, nil
 }
 
+// joinColumns formats each column, and separates the results by commas.
 func joinColumns(columns []column, format func(column) string) string {
 	texts := make([]string, len(columns))
 	for i, c := range columns {

@@ -10,13 +10,14 @@ import (
 	"log/slog"
 	"regexp"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/pressly/goose/v3"
 	"github.com/pressly/goose/v3/database"
 
-	"holon/modules/storage/internal/pgdriver"
+	"holon/modules/storage/internal/portable"
 )
 
 // migrationSet holds all migrations that this binary has for one database: the module's own, and those of attached components such as
@@ -30,6 +31,7 @@ type migrationSet struct {
 	log         *slog.Logger
 	// location returns the path or address of the database, for error messages.
 	location func() string
+	progress *openProgress
 	// isPortable reports whether the module has asked for portable columns, with the line portable.Directive in a migration. SQLite
 	// and PostgreSQL then return the same Go values for a column.
 	isPortable func() bool
@@ -59,6 +61,23 @@ const partPrefix = "part "
 
 // versionSuffix ends the name of each table in which goose records migrations.
 const versionSuffix = "_version"
+
+// setModuleFiles gives the set the module's own migrations. It must be called before any other method.
+func (s *migrationSet) setModuleFiles(files fs.FS) {
+	s.moduleFiles = portable.ConvertToUTF8(files)
+	s.isPortable = sync.OnceValue(func() bool { return portable.HasPortableMigration(s.moduleFiles) })
+	s.ownTables = sync.OnceValue(func() []string { return portable.TablesAfterMigrations(s.moduleFiles, ".", postgresFolder) })
+	s.reservedTableNames = sync.OnceValue(s.findReservedTableNames)
+}
+
+// attach adds the migrations of a component, as storage.DB.Attach describes.
+func (s *migrationSet) attach(name string, migrations fs.FS) {
+	p := schemaComponent{name, name + versionSuffix, portable.ConvertToUTF8(migrations)}
+	if name == s.module {
+		p.name = partPrefix + name
+	}
+	s.parts = append(s.parts, p)
+}
 
 // componentsAndModule returns the attached components, such as the event log, and then the module itself. They are migrated in this order.
 func (s *migrationSet) componentsAndModule() []schemaComponent {
@@ -165,15 +184,6 @@ func (h migrationHistory) runPendingMigrations(ctx context.Context, db *sql.DB, 
 		log.Debug("migration applied", "version", m.Version, "of", h.name, "took", time.Since(began).String())
 	}
 	return err
-}
-
-// runAndResetSession runs a PostgreSQL migration on the single connection of pool, and then resets any session state that the migration has
-// left.
-func (h migrationHistory) runAndResetSession(ctx context.Context, pool *sql.DB, m *goose.Source) error {
-	if err := applyMigration(ctx, pool, h.migrations, h.versions, m); err != nil {
-		return err
-	}
-	return withSession(ctx, pool, func(session *pgdriver.Session) error { return session.Reset(ctx) })
 }
 
 // postgresFolder is the subfolder with the PostgreSQL versions of the migrations, for modules whose SQL differs between the engines.

@@ -13,6 +13,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pressly/goose/v3/lock"
+
 	"holon/modules/storage/internal/portable"
 	"holon/modules/storage/internal/sqlrows"
 )
@@ -55,6 +57,14 @@ func (s *migrationSet) warnAboutSchemaProblems(ctx context.Context, db querier) 
 	return nil
 }
 
+// foundProblems returns the problems that warnAboutSchemaProblems has found.
+func (s *migrationSet) foundProblems() []Problem {
+	if found := s.problems.Load(); found != nil {
+		return slices.Clone(*found)
+	}
+	return nil
+}
+
 // columnProblems returns the module's columns whose types behave differently on the two engines.
 func (s *migrationSet) columnProblems(ctx context.Context, db querier) (found []Problem, err error) {
 	const query = `SELECT t.name, c.name, lower(c.type),
@@ -83,9 +93,7 @@ func (s *migrationSet) findReservedTableNames() (names []string) {
 	for _, p := range s.parts {
 		names = append(names, portable.TablesAfterMigrations(p.migrations, ".", postgresFolder)...)
 	}
-	for _, t := range postgresTables {
-		names = append(names, t[0])
-	}
+	names = append(names, lock.DefaultLockTableName) // on PostgreSQL
 	slices.Sort(names)
 	return slices.DeleteFunc(names, func(name string) bool { return strings.HasPrefix(name, holonTablePrefix) })
 }
@@ -118,6 +126,14 @@ func (s *migrationSet) explainTableNameCollision(err error) error {
 		err = fmt.Errorf("%w: %v", err, p)
 	}
 	return err
+}
+
+// warnAboutFiles logs the migration files that never run, or never on PostgreSQL.
+func (s *migrationSet) warnAboutFiles() {
+	for _, part := range s.componentsAndModule() {
+		warnAboutIgnoredFiles(s.log, part)
+	}
+	s.warnAboutMissingPostgresMigrations()
 }
 
 // warnAboutMissingPostgresMigrations logs the migrations that would never run on PostgreSQL, because the subfolder "postgres" has no

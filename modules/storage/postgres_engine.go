@@ -59,6 +59,21 @@ func (p Server) Schema(module string) (string, error) {
 	return name, nil
 }
 
+// options returns the settings of the engine of a module that adopts the given schema, or none.
+func (p Server) options(adoptedSchema string) postgresOptions {
+	return postgresOptions{
+		writers: p.Writers, prefix: p.Prefix, program: p.Program, adoptedSchema: adoptedSchema,
+		isCopy: p.Copy, joining: p.Joining, stopsOlderNodes: p.StopsOlderNodes,
+	}
+}
+
+// postgresOptions holds the settings that only this engine has. storage.Server describes them, and storage.Params.Adopt the adopted schema.
+type postgresOptions struct {
+	writers                          int
+	prefix, program, adoptedSchema   string
+	isCopy, joining, stopsOlderNodes bool
+}
+
 // postgresEngine keeps a module's data in a PostgreSQL schema, which other nodes may use at the same time. Transactions are
 // SERIALIZABLE by default, so they behave as if there were a single writer. When PostgreSQL aborts one because of a conflict, the engine
 // runs it again.
@@ -84,10 +99,13 @@ func (p Server) Schema(module string) (string, error) {
 // writes. They also get connections first, until they hold half of the node's pool. So requests cannot starve the delivery of events.
 type postgresEngine struct {
 	// These fields point into the DB that owns this engine: to its logger, and to the parts that both engines use.
-	log       *slog.Logger
-	progress  *openProgress
-	diskFull  *diskFullReporter
-	isolation *sql.IsolationLevel
+	log      *slog.Logger
+	progress *openProgress
+	diskFull *diskFullReporter
+	gate     *writeGate
+
+	// prefix is put before the name of a module to form the name of its schema.
+	prefix string
 
 	// id is a random token that identifies this engine as the holder of its schema lease and of the migration lock. node is the node's
 	// name.
@@ -103,31 +121,37 @@ type postgresEngine struct {
 	serving atomic.Bool
 }
 
-func newPostgresEngine(d *DB, p Params) *postgresEngine {
-	schema := &postgresSchema{database: p.Server.Database, module: p.Module, name: p.Server.Prefix + p.Module, owner: p.Module, adopted: p.Adopt, migrations: &d.migrations,
-		stopsOlderNodes: p.Server.StopsOlderNodes}
-	if p.Server.Copy {
+// newPostgresEngine returns an engine that is not started yet, and makes no connection.
+func newPostgresEngine(parts *engineParts, o postgresOptions) *postgresEngine {
+	c := parts.config
+	metrics := parts.gate.metrics
+	schema := &postgresSchema{
+		database: *c.database, module: c.module, name: o.prefix + c.module, owner: c.module, adopted: o.adoptedSchema,
+		migrations: &parts.migrations, stopsOlderNodes: o.stopsOlderNodes,
+	}
+	if o.isCopy {
 		schema.owner += unfinishedCopySuffix
 	}
-	e := &postgresEngine{log: p.Log, progress: &d.progress, diskFull: &d.diskFull, isolation: &d.isolation, id: rand.Text(), node: p.Node, schema: schema}
-	e.setup = postgresSchemaSetup{schema: schema, pools: &e.pools, store: &d.store, log: p.Log, program: p.Server.Program, joining: p.Server.Joining}
-	e.lease = schemaLease{schema: schema, pools: &e.pools, id: e.id, node: p.Node}
-	e.retrier.metric = d.metrics.retries
+	e := &postgresEngine{
+		log: c.log, progress: &parts.progress, diskFull: &parts.diskFull, gate: &parts.gate,
+		prefix: o.prefix, id: rand.Text(), node: c.node, schema: schema,
+	}
+	e.setup = postgresSchemaSetup{schema: schema, pools: &e.pools, store: &parts.store, log: c.log, program: o.program, joining: o.joining, isCopy: o.isCopy}
+	e.lease = schemaLease{schema: schema, pools: &e.pools, node: c.node}
+	e.retrier.metric = metrics.retries
 	for i := range e.retrier.turns {
 		e.retrier.turns[i] = make(chan struct{}, 1)
 	}
-	e.writer = postgresWriter{module: p.Module, pools: &e.pools, lease: &e.lease, retrier: &e.retrier, metrics: d.metrics}
-	e.writer.trial = trialRunner{schema: schema, pools: &e.pools, rewindsSequences: p.Testing}
-	e.writer.createWriteSessions(p.Server.Writers)
+	e.writer = postgresWriter{module: c.module, pools: &e.pools, lease: &e.lease, retrier: &e.retrier, metrics: metrics}
+	e.writer.committer = committer{pools: &e.pools, lease: &e.lease, metrics: metrics}
+	e.writer.trial = trialRunner{schema: schema, pools: &e.pools, rewindsSequences: c.testing}
+	e.writer.createWriteSessions(o.writers)
 	return e
 }
 
 // connectRetryDelay is the pause between two attempts to reach the server when a node starts. Several other pauses and timeouts of the
 // engine are this value or a fraction of it.
 const connectRetryDelay = time.Second
-
-// acquireFileLock takes no lock, because several nodes may have the module open, even with the same data dir.
-func (*postgresEngine) acquireFileLock() error { return nil }
 
 // validate checks that this node may use the module's schema, and changes nothing. It waits for an unreachable server, and leaves its
 // pools open. It then calls read, unless that is nil or the schema has no data.
@@ -147,12 +171,29 @@ func (e *postgresEngine) validate(ctx context.Context, read func(DBTX) error) er
 	return e.translateError(err)
 }
 
+// disconnect closes the pools that validate has left open.
+func (e *postgresEngine) disconnect() {
+	_ = e.pools.close() // they have only read
+}
+
+// admit makes the final decision on a schema of a different application, as storage.DB.Admit describes.
+func (e *postgresEngine) admit(ctx context.Context, usedByCluster bool) error {
+	switch {
+	case e.setup.pendingAdmission == nil:
+		return nil
+	case !usedByCluster:
+		return e.setup.pendingAdmission
+	}
+	return e.gate.whileOpen(func() error { return e.setup.completeAdmission(ctx) })
+}
+
 // start creates and migrates the schema, registers this node as a user of the schema with a lease, and prepares the module's queries.
-func (e *postgresEngine) start(ctx context.Context, bindings []boundQueries) error {
+func (e *postgresEngine) start(ctx context.Context, bindings []queryBinder) error {
 	record, err := e.setup.store.readExpectedStoreID()
 	if err != nil {
 		return err
 	}
+	e.lease.id = e.id + e.schema.migrations.digest // by its end, other replicas recognize their own release
 	err = e.retryUntilReachable(ctx, func() error {
 		if err := e.prepareSchema(ctx, record); err != nil {
 			return err
@@ -196,10 +237,10 @@ func (e *postgresEngine) prepareSchema(ctx context.Context, record *storeIDFile)
 }
 
 // prepareQueries opens the sessions for writing, and prepares the module's queries on them and on the read pools.
-func (e *postgresEngine) prepareQueries(ctx context.Context, bindings []boundQueries) error {
+func (e *postgresEngine) prepareQueries(ctx context.Context, bindings []queryBinder) error {
 	writers, err := e.writer.connect(ctx)
 	for i := 0; err == nil && i < len(bindings); i++ {
-		err = bindings[i].bind(ctx, writers, dollarParamsConn{e.pools.reading}, combiningConn{dollarParamsConn{e.pools.readCommitted}, &e.lease})
+		err = bindings[i](ctx, writers, dollarParamsConn{e.pools.reading}, combiningConn{dollarParamsConn{e.pools.readCommitted}, &e.lease})
 	}
 	return err
 }
@@ -211,7 +252,7 @@ func (e *postgresEngine) retryUntilReachable(ctx context.Context, work func() er
 	waiting := "waiting for the database server at " + e.schema.database.Where()
 	e.progress.setStep(waiting, 0) // a server that is overloaded or silent returns no error for some seconds
 	for logged := false; ; {
-		e.pools.open(e.schema, e.node, len(e.writer.slots), *e.isolation)
+		e.pools.open(e.schema, e.node, len(e.writer.slots), e.gate.isolation)
 		err := work()
 		kind := postgres.KindOf(err)
 		busy := kind == postgres.Busy && sqlState(err) != "57014" // 57014 is query_canceled: a cancelled migration must not run again
@@ -237,7 +278,7 @@ func (e *postgresEngine) retryUntilReachable(ctx context.Context, work func() er
 	}
 }
 
-func (e *postgresEngine) submit(ctx context.Context, r *writeRequest) error {
+func (e *postgresEngine) runWrite(ctx context.Context, r *writeRequest) error {
 	return e.translateError(e.writer.write(ctx, r))
 }
 
@@ -253,6 +294,17 @@ func (e *postgresEngine) read(ctx context.Context, work func(context.Context) er
 		err = e.retrier.run(ctx, "", read)
 	}
 	return err
+}
+
+// retryConflicts runs work again for as long as it loses a conflict with another transaction.
+func (e *postgresEngine) retryConflicts(ctx context.Context, work func() error) error {
+	return e.retrier.run(ctx, "", work)
+}
+
+// execWithoutTransaction runs a command that PostgreSQL does not allow in a transaction.
+func (e *postgresEngine) execWithoutTransaction(ctx context.Context, text string) error {
+	_, err := e.pools.writing.ExecContext(ctx, text)
+	return e.translateError(err)
 }
 
 // attributeError decides whose error a read or write has. workErr is the function's result, and driverErr is the error of one of its
@@ -340,21 +392,16 @@ var errNoLocalDisk = errors.New("the data is on a database server, whose free di
 
 func (e *postgresEngine) internalQuerier() querier { return e.pools.internal }
 
-// The methods from here to recordUseAsLiveDatabase matter only on SQLite. The PostgreSQL server manages its own disk and cache, and takes writes
-// from all nodes.
-
+// diskFree and reusableBytes have no answer, because the server manages its own disk.
 func (*postgresEngine) diskFree() (int64, error) { return 0, errNoLocalDisk }
 
 func (*postgresEngine) reusableBytes() int64 { return 0 }
 
-func (*postgresEngine) limitCache(int64) {}
-
-func (*postgresEngine) endedTransactionCounter() *atomic.Uint64 { return nil }
-
-func (*postgresEngine) recordUseAsLiveDatabase(context.Context, time.Time, string) error { return nil }
-
-func (*postgresEngine) sqlWriteConn(r *writeRequest) sqldriver.Conn {
-	return sqldriver.PostgresConn{Conn: r.session.conn.Conn}
+func (e *postgresEngine) dataOf(module string) unopenedEngine {
+	schema := *e.schema
+	schema.module = module
+	schema.name = e.prefix + module
+	return postgresUnopened{e, &schema}
 }
 
 func (e *postgresEngine) sqlReadConns() (sqldriver.Conn, *sql.DB) {

@@ -35,11 +35,9 @@ var (
 // The write functions have already returned, but the driver has delayed their statements. groupCommitter sends the statements write by
 // write, and commits only if none has failed.
 type groupCommitter struct {
-	module string
-	pools  *postgresPools
-	// commitSession commits the session's transaction, provided that this node's lease on the schema is still valid. It is set to
-	// postgresWriter.commit.
-	commitSession func(ctx context.Context, session *pgdriver.Session, last []pgdriver.CommitStatement, writes int) error
+	module    string
+	pools     *postgresPools
+	committer *committer
 	// timeout is groupTimeout, except in tests.
 	timeout time.Duration
 
@@ -125,7 +123,7 @@ func (g *groupCommitter) commitGroup(ctx context.Context, session *pgdriver.Sess
 		flushed, timedOut := err == nil, limited.Err() != nil
 		cancel()
 		if flushed {
-			err = g.commitSession(ctx, session, commitStatements, len(group))
+			err = g.committer.commit(ctx, session, commitStatements, len(group))
 		}
 		kind := postgres.KindOf(err)
 		if kind == postgres.Conflict || kind == postgres.Busy {

@@ -16,6 +16,7 @@ import (
 	"github.com/pressly/goose/v3"
 	"github.com/pressly/goose/v3/database"
 
+	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/internal/portable"
 	"holon/modules/storage/internal/presence"
 	"holon/modules/storage/postgres"
@@ -61,7 +62,7 @@ func (m *postgresMigrator) migrate(ctx context.Context) error {
 	for _, h := range m.schema.migrations.handovers {
 		m.progress.setStep("taking tables from module "+h.From.Module, 0)
 		err := m.retryWhileBlocked(ctx, "of a table from module "+h.From.Module, func() error {
-			return h.performOnce(ctx, m.pool, func(tx DBTX) error { return takePostgresTables(ctx, tx, m.schema.name, h) })
+			return performHandoverOnce(ctx, m.pool, h, func(tx DBTX) error { return takePostgresTables(ctx, tx, m.schema.name, h) })
 		})
 		if err != nil {
 			return err
@@ -229,7 +230,7 @@ func (m *postgresMigrator) runPendingMigrations(ctx context.Context, h migration
 			if options.OnlySchema {
 				return m.runInOwnSession(ctx, h, source, options)
 			}
-			return h.runAndResetSession(ctx, m.pool, source)
+			return runAndResetSession(ctx, m.pool, h, source)
 		})
 	})
 }
@@ -287,7 +288,16 @@ func (m *postgresMigrator) runInOwnSession(ctx context.Context, h migrationHisto
 	defer m.pool.SetMaxIdleConns(1)
 	pool := m.schema.database.Open(options, 1)
 	defer func() { _ = pool.Close() }() // a failure to close loses nothing
-	return h.runAndResetSession(ctx, pool, source)
+	return runAndResetSession(ctx, pool, h, source)
+}
+
+// runAndResetSession runs a PostgreSQL migration on the single connection of pool, and then resets any session state that the migration has
+// left.
+func runAndResetSession(ctx context.Context, pool *sql.DB, h migrationHistory, m *goose.Source) error {
+	if err := applyMigration(ctx, pool, h.migrations, h.versions, m); err != nil {
+		return err
+	}
+	return withSession(ctx, pool, func(session *pgdriver.Session) error { return session.Reset(ctx) })
 }
 
 // reportBlockingTransactions shows in the start-up progress which transactions block a migration, and returns their description. It also logs the

@@ -47,6 +47,8 @@ type postgresSchemaSetup struct {
 	// application is then accepted provisionally.
 	program string
 	joining bool
+	// isCopy is set if the schema is opened to be filled by `holon db copy`.
+	isCopy bool
 	// pendingAdmission is set while a schema of a different application is accepted only provisionally. If DB.Admit later rejects the
 	// schema, it returns this error. Otherwise it clears the field.
 	pendingAdmission *OtherProgramError
@@ -72,7 +74,7 @@ func (s *postgresSchemaSetup) loadIdentity(ctx context.Context, db *sql.DB, reco
 	if err != nil {
 		return err
 	}
-	s.store.identity.Store(&storeIdentity{storeID: info.storeID})
+	s.store.setIdentity(storeIdentity{storeID: info.storeID})
 	if s.pendingAdmission, _ = errors.AsType[*OtherProgramError](s.checkSchemaOwnedByProgram(info, record)); s.pendingAdmission != nil {
 		return nil
 	}
@@ -119,7 +121,7 @@ func (s *postgresSchemaSetup) checkSchemaUsable(ctx context.Context, db querier,
 	switch {
 	case !info.exists && info.replacedSchema != "":
 		return &NoSchemaError{Module: module, Where: where, Replaced: info.replacedSchema}
-	case info.owner == module+unfinishedCopySuffix && !s.store.server.Copy:
+	case info.owner == module+unfinishedCopySuffix && !s.isCopy:
 		return &UnfinishedCopyError{Module: module, Where: where}
 	case info.owner != "" && info.owner != s.schema.owner, info.hasTable(goose.DefaultTablename) && !info.hasTable("holon_store"):
 		return &ForeignError{Path: where, Module: module, Owner: info.owner}

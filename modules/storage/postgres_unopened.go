@@ -25,6 +25,8 @@ type postgresUnopened struct {
 	schema *postgresSchema
 }
 
+func (p postgresUnopened) address() string { return p.schema.name }
+
 func (p postgresUnopened) prefix() string { return quoteName(p.schema.name) + "." }
 
 func (p postgresUnopened) hasTableSQL() string {
@@ -43,7 +45,7 @@ func (p postgresUnopened) withPool(schema string, fn func(*sql.DB) error) error 
 
 func (p postgresUnopened) read(ctx context.Context, fn func(DBTX) error) error {
 	return p.withPool(p.schema.name, func(pool *sql.DB) error {
-		if found, err := (Unopened{engine: p}).HasTable(ctx, pool, "holon_store"); err != nil || !found {
+		if found, err := p.schema.migrations.unopened(p.schema.module, p, nil).HasTable(ctx, pool, "holon_store"); err != nil || !found {
 			return err
 		}
 		return fn(pool)
@@ -54,7 +56,7 @@ func (p postgresUnopened) neighbors(ctx context.Context) (modules []string, err 
 	err = p.withPool(p.schema.name, func(pool *sql.DB) error {
 		var schema string
 		var schemas []string
-		prefix := p.own.setup.store.server.Prefix
+		prefix := p.own.prefix
 		err := sqlrows.ForEach(ctx, pool, `SELECT nspname::text FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE relname = 'holon_store'
 			AND starts_with(nspname, $1) AND has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT')`,
 			[]any{prefix}, []any{&schema}, func() { schemas = append(schemas, schema) })
@@ -85,7 +87,7 @@ func (p postgresUnopened) try(ctx context.Context, t *Trial, pending []Migration
 			return ctx.Err()
 		}
 		began := time.Now()
-		err = copied.run(ctx, pending)
+		err = copied.run(ctx, scriptsOf(pending))
 		for i := 0; err == nil && i < len(handovers) && t.Incomplete == ""; i++ {
 			err = takePostgresTables(ctx, tx, scratch.name, handovers[i])
 		}
@@ -109,26 +111,38 @@ type postgresTrial struct {
 	live, scratch *postgresSchema
 }
 
+// migrationScript is the SQL of a migration, with the name of its file.
+type migrationScript struct{ name, up string }
+
+func scriptsOf(migrations []Migration) []migrationScript {
+	scripts := make([]migrationScript, len(migrations))
+	for i, m := range migrations {
+		scripts[i] = migrationScript{name: m.Name, up: upSection(m)}
+	}
+	return scripts
+}
+
 // fill makes the scratch schema a copy of the live one, and returns its columns.
 func (c postgresTrial) fill(ctx context.Context, t *Trial, pending []Migration) ([]column, error) {
-	var applied []Migration
+	var applied []migrationScript
 	for _, p := range c.live.migrations.parts {
 		files := postgresMigrations(p.migrations)
 		for _, name := range sortedMigrations(files) {
 			text, _ := fs.ReadFile(files, name) // holon's own files are embedded
-			applied = append(applied, Migration{Name: name, up: portable.UpSection(string(text))})
+			applied = append(applied, migrationScript{name: name, up: portable.UpSection(string(text))})
 		}
 	}
-	own := c.live.migrations.ownMigrations()
+	own := scriptsOf(c.live.migrations.ownMigrations())
+	pendingScripts := scriptsOf(pending)
 	for i, m := range own {
-		if !slices.Contains(pending, m) && strings.Contains(strings.ToUpper(m.up), "CREATE TABLE IF NOT EXISTS") {
+		if !slices.Contains(pendingScripts, m) && strings.Contains(strings.ToUpper(m.up), "CREATE TABLE IF NOT EXISTS") {
 			own[i].up = optionalMovePattern.ReplaceAllString(m.up, "")
 		}
 	}
 	if err := c.checkStaysInSchema(ctx, own); err != nil {
 		return nil, err
 	}
-	applied = append(applied, slices.DeleteFunc(own, func(m Migration) bool { return slices.Contains(pending, m) })...)
+	applied = append(applied, slices.DeleteFunc(own, func(m migrationScript) bool { return slices.Contains(pendingScripts, m) })...)
 	// A COMMIT in a migration reads the cursor, and so fails.
 	_, err := c.tx.ExecContext(ctx, `CREATE SCHEMA `+quoteName(c.scratch.name)+`; DECLARE holon_no_commit CURSOR WITH HOLD FOR SELECT ln(random() * 0)`)
 	if err == nil {
@@ -171,25 +185,25 @@ var optionalMovePattern = regexp.MustCompile(`(?i)ALTER\s+TABLE\s+IF\s+EXISTS\s+
 const checkDeferredConstraints = `SET CONSTRAINTS ALL IMMEDIATE; SET CONSTRAINTS ALL DEFERRED;`
 
 // checkStaysInSchema returns an error if a migration could reach a live table from the scratch schema.
-func (c postgresTrial) checkStaysInSchema(ctx context.Context, all []Migration) error {
+func (c postgresTrial) checkStaysInSchema(ctx context.Context, all []migrationScript) error {
 	for _, m := range all {
 		var outside string
 		names := sqlNamePattern.FindAllString(strings.ToLower(strings.ReplaceAll(strings.ToValidUTF8(m.up, "?"), `"`, "")), -1)
 		err := c.tx.QueryRowContext(ctx, `SELECT coalesce(min(nspname || '.' || relname), '') FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace
 			WHERE lower(nspname || '.' || relname) = ANY($1) AND nspname NOT IN ('pg_catalog', 'information_schema')`, names).Scan(&outside)
 		if outside = cmp.Or(outside, otherSchemaPattern.FindString(m.up)); err != nil || outside != "" {
-			return cmp.Or(err, fmt.Errorf("%s has %q, so it would not stay within a copy", m.Name, outside))
+			return cmp.Or(err, fmt.Errorf("%s has %q, so it would not stay within a copy", m.name, outside))
 		}
 	}
 	return nil
 }
 
-func (c postgresTrial) run(ctx context.Context, migrations []Migration) error {
+func (c postgresTrial) run(ctx context.Context, migrations []migrationScript) error {
 	names := postgresMigrator{schema: c.scratch, log: slog.New(slog.DiscardHandler)}
 	for _, m := range migrations {
 		var path string
 		err := c.tx.QueryRowContext(ctx, `SELECT quote_literal(current_setting('search_path'))`).Scan(&path)
-		onlySchema, namesErr := names.refersToOtherSchemas(ctx, c.tx, m.Name, m.up)
+		onlySchema, namesErr := names.refersToOtherSchemas(ctx, c.tx, m.name, m.up)
 		script := concurrentIndexPattern.ReplaceAllString(m.up, "$1") + "\n;" + checkDeferredConstraints + `SELECT set_config('search_path', ` + path + `, true)`
 		if onlySchema {
 			script = `SET LOCAL search_path = ` + quoteName(c.scratch.name) + ";\n" + script
@@ -198,7 +212,7 @@ func (c postgresTrial) run(ctx context.Context, migrations []Migration) error {
 			_, err = c.tx.ExecContext(ctx, script)
 		}
 		if err != nil {
-			return fmt.Errorf("%s: %w", m.Name, err)
+			return fmt.Errorf("%s: %w", m.name, err)
 		}
 	}
 	return nil
@@ -218,7 +232,7 @@ func postgresColumns(ctx context.Context, db querier, schema string) (all []colu
 }
 
 func takePostgresTables(ctx context.Context, tx DBTX, schema string, h Handover) error {
-	return h.explain(copyPostgresTables(ctx, tx, h.From.engine.(postgresUnopened).schema.name, schema, h.Tables))
+	return explainHandoverError(h, copyPostgresTables(ctx, tx, dataBehind(h.From).address(), schema, h.Tables))
 }
 
 // copyUnownedSequences advances each sequence of the second schema that belongs to no column to the value of its namesake in the first.
@@ -272,8 +286,8 @@ func copyPostgresTables(ctx context.Context, tx DBTX, from, to string, tables []
 }
 
 func (p postgresUnopened) change(ctx context.Context, lockOut, newName string, fn func(DBTX) error) error {
-	newSchema := p.own.setup.store.server.Prefix + newName
-	defer p.own.progress.step.Store(nil)
+	newSchema := p.own.prefix + newName
+	defer p.own.progress.clear()
 	return p.withPool(p.schema.name, func(pool *sql.DB) error {
 		m := postgresMigrator{schema: p.schema, pool: pool, log: p.own.log, progress: p.own.progress}
 		err := m.retryWhileOlderNodesRun(ctx, func() (err error) {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"slices"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -16,7 +15,6 @@ import (
 	"holon/modules/storage/internal/txchain"
 	"holon/modules/storage/postgres"
 	"holon/transport/keyscope"
-	"holon/transport/wake"
 )
 
 // postgresWriter runs write functions on PostgreSQL, each on its caller's goroutine. Each function has its own transaction, unless the
@@ -28,27 +26,10 @@ import (
 //  2. postgresWriter.runAndCommit checks the lease, and begins a transaction on a free writeSession. runWriteFunction runs the function,
 //     and flushes its tallies.
 //  3. The driver sends each statement at once, except those of [ExecOne] and holon's own writes. A single statement outside a transaction
-//     travels with its COMMIT, and is done. Any other write goes to postgresWriter.finishTransaction. If the module shares commits and the
+//     travels with its COMMIT, and is done. Any other write goes to committer.finishTransaction. If the module shares commits and the
 //     driver has sent nothing, it goes to groupCommitter instead, and comes back only if it fails, waits or is slow in its group.
-//  4. In both cases postgresWriter.commit checks the lease again and commits. If the response is lost, resolveUnconfirmedCommit finds out
+//  4. In both cases committer.commit checks the lease again and commits. If the response is lost, resolveUnconfirmedCommit finds out
 //     whether the commit took effect.
-//
-// # Commits on PostgreSQL
-//
-// A write stores its events with the commit, when it already holds its locks. An event gets its id then, so the ids for one event key
-// ascend in the order of the commits.
-//
-// An event also proves a commit. If the response to COMMIT is lost, the commit may still be on its way. So the node first waits for the
-// transaction's advisory lock, which the server releases when the transaction ends. The node then inserts the same event id again, and
-// rolls back. A unique violation means that the transaction was committed. Without such a proof, the outcome stays unknown.
-//
-// Visible data is not always safe from a failover. PostgreSQL shows a commit that the synchronous standby lacks, once the wait for the
-// standby is cancelled or the primary restarts. It reports a cancelled wait as success with a warning, which holon treats as an unknown
-// outcome. So a write returns a result that rests on what it has read only after the standby has confirmed a later commit.
-//
-// PostgreSQL does not wait for the standby if a transaction has written nothing. A write that has changed no row therefore commits a shared
-// row lock. After a function's error, and after a proof, that lock gets a transaction of its own on the same connection. The cost is that a
-// refused write takes one more round trip. Refused writes, and writes that change nothing, also wait while the standby is down.
 type postgresWriter struct {
 	module  string
 	pools   *postgresPools
@@ -63,6 +44,7 @@ type postgresWriter struct {
 	handOver chan *writeSession
 	// jobSessions limits the sessions that jobs use.
 	jobSessions *semaphore.Weighted
+	committer   committer
 	groups      groupCommitter
 	trial       trialRunner
 }
@@ -76,6 +58,13 @@ type writeSession struct {
 
 // noBoundQueries is the index of a writeSession that exists for one statement.
 const noBoundQueries = -1
+
+func (slot *writeSession) sqlConn() sqldriver.Conn {
+	return sqldriver.PostgresConn{Conn: slot.conn.Conn}
+}
+
+// cleanUpAfter does nothing, because the driver resets a connection before it lends it to another session.
+func (*writeSession) cleanUpAfter(context.Context, *sqldriver.StoreTx) error { return nil }
 
 // withDriverSession runs work with exclusive access to the driver's session behind this connection. It fails if the session is closed.
 func (slot *writeSession) withDriverSession(work func(*pgdriver.Session)) error {
@@ -96,7 +85,7 @@ func (w *postgresWriter) createWriteSessions(maxWriters int) {
 		w.slots[i] = &writeSession{index: i}
 	}
 	w.groups = groupCommitter{
-		module: w.module, pools: w.pools, commitSession: w.commit, timeout: groupTimeout,
+		module: w.module, pools: w.pools, committer: &w.committer, timeout: groupTimeout,
 		waiting: make(chan *pendingWrite), sending: make(chan struct{}, 1), maxGroupSize: maxBatchSize,
 	}
 }
@@ -169,7 +158,7 @@ func (w *postgresWriter) attemptWrite(ctx context.Context, r *writeRequest) erro
 	for reconnected := false; ; {
 		err := w.runAndCommit(ctx, r)
 		if unconfirmed, unknown := errors.AsType[*unconfirmedCommitError](err); unknown {
-			switch committed, known := w.resolveUnconfirmedCommit(ctx, unconfirmed.lockKey, r.commitStatements); {
+			switch committed, known := w.committer.resolveUnconfirmedCommit(ctx, unconfirmed.lockKey, r.commitStatements); {
 			case !known:
 				return err
 			case committed:
@@ -209,7 +198,7 @@ func (w *postgresWriter) runAndCommit(ctx context.Context, r *writeRequest) erro
 	return w.withTransaction(ctx, r, o, func(slot *writeSession) error {
 		return pgdriver.WithSession(slot.conn.Conn, func(session *pgdriver.Session) error {
 			session.AttachDelayedStatements(held)
-			return w.finishTransaction(ctx, session, r, nil)
+			return w.committer.finishTransaction(ctx, session, r, nil)
 		})
 	})
 }
@@ -233,7 +222,7 @@ func (w *postgresWriter) withTransaction(ctx context.Context, r *writeRequest, o
 		kept, hasBegun := chain.Session.(chainedSession)
 		chain.Session, chain.HasBegun = nil, hasBegun
 		if hasBegun {
-			defer r.db.inFlight.End()
+			defer r.gate.inFlight.End()
 			defer w.releaseOrKeepSession(ctx, r, kept.slot)
 			return work(kept.slot)
 		}
@@ -258,7 +247,7 @@ func (w *postgresWriter) withTransaction(ctx context.Context, r *writeRequest, o
 // runWriteFunction runs the write function on a session. Normally it then commits or rolls back. If the module shares commits, the driver
 // has delayed all statements and other writes are running, it returns the statements instead, for a commit together with those writes.
 func (w *postgresWriter) runWriteFunction(ctx context.Context, r *writeRequest, slot *writeSession) (held pgdriver.DelayedStatements, err error) {
-	mayShare := r.db.sharesCommits || writeflag.MayShareCommit.IsSet(ctx)
+	mayShare := r.gate.sharesCommits || writeflag.MayShareCommit.IsSet(ctx)
 	// Such a function needs a connection anyway. That of Queries.Write cannot be cancelled, so it must not wait for one once it has begun.
 	if !r.mayDelay || (r.Origin == 0 && !mayShare) {
 		if err := pgdriver.WithSession(slot.conn.Conn, func(session *pgdriver.Session) error { return session.AcquireConn(ctx) }); err != nil {
@@ -266,7 +255,7 @@ func (w *postgresWriter) runWriteFunction(ctx context.Context, r *writeRequest, 
 		}
 	}
 	if r.Origin == sqldriver.FromStatement { // while the statement runs, other nodes see its session, even if the lease ends
-		if err := w.checkLeaseForCommit(ctx); err != nil {
+		if err := w.committer.checkLeaseForCommit(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -280,12 +269,12 @@ func (w *postgresWriter) runWriteFunction(ctx context.Context, r *writeRequest, 
 		if chain := txchain.Of(ctx); chain != nil {
 			session.ChainTo(chain.Next)
 		}
-		mayJoinGroup := mayShare && !isFreeing(ctx) && r.isolation(ctx) == r.db.isolation
-		if err == nil && mayJoinGroup && r.db.throttle.writes.Load() > 1 {
+		mayJoinGroup := mayShare && !isFreeing(ctx) && r.isolation(ctx) == r.gate.isolation
+		if err == nil && mayJoinGroup && r.gate.throttle.hasOtherWrites() {
 			held = session.DetachDelayedStatements()
 		}
 		if held == nil {
-			err = w.finishTransaction(ctx, session, r, err)
+			err = w.committer.finishTransaction(ctx, session, r, err)
 		}
 	})
 	return held, cmp.Or(sessionErr, err)
@@ -311,16 +300,16 @@ func (w *postgresWriter) acquireSession(ctx context.Context, r *writeRequest) (s
 	return slot, err
 }
 
-// chainedSession is a session that has begun the transaction of a chain's next write. It counts in DB.inFlight.
+// chainedSession is a session that has begun the transaction of a chain's next write. It counts in writeGate.inFlight.
 type chainedSession struct {
 	writer *postgresWriter
 	slot   *writeSession
-	db     *DB
+	gate   *writeGate
 }
 
 // Abandon rolls the transaction back, and releases the session.
 func (c chainedSession) Abandon() {
-	defer c.db.inFlight.End()
+	defer c.gate.inFlight.End()
 	defer c.writer.releaseSession(c.slot) // closes the connection if the rollback fails
 	_ = pgdriver.WithSession(c.slot.conn.Conn, func(s *pgdriver.Session) error { return s.Rollback(context.Background()) })
 }
@@ -331,8 +320,8 @@ func (w *postgresWriter) releaseOrKeepSession(ctx context.Context, r *writeReque
 	if chain != nil {
 		_ = slot.withDriverSession(func(s *pgdriver.Session) { isChained = s.IsChained() }) // a closed session has no transaction
 	}
-	if isChained && r.db.inFlight.Begin() {
-		chain.Session = chainedSession{w, slot, r.db}
+	if isChained && r.gate.inFlight.Begin() {
+		chain.Session = chainedSession{w, slot, r.gate}
 		return
 	}
 	w.releaseSession(slot)
@@ -348,125 +337,5 @@ func (w *postgresWriter) releaseSession(slot *writeSession) {
 	case w.handOver <- slot:
 	default:
 		w.free <- slot
-	}
-}
-
-// finishTransaction commits or rolls back the transaction of a single write function, which has returned writeErr.
-func (w *postgresWriter) finishTransaction(ctx context.Context, session *pgdriver.Session, r *writeRequest, writeErr error) error {
-	callerCtx, ctx := ctx, context.WithoutCancel(ctx)
-	if r.Origin == 0 { // Queries.Write runs to its end
-		callerCtx = ctx
-	}
-	if session.HasSentCommit() {
-		if errors.Is(writeErr, callerCtx.Err()) { // the cancellation came too late
-			writeErr = nil
-		}
-		return cmp.Or(w.commit(ctx, session, nil, 1), attributeError(writeErr, nil))
-	}
-	err := attributeError(writeErr, session.Err())
-	if callerCtx.Err() == nil {
-		if flushErr := session.Flush(callerCtx); err == nil || session.HasFailed(nil) { // a delayed statement has failed before the function did
-			err = flushErr
-		}
-	}
-	if err = cmp.Or(err, callerCtx.Err()); err == nil {
-		err = w.commit(ctx, session, r.commitStatements, 1)
-	}
-	if _, unknown := errors.AsType[*unconfirmedCommitError](err); err == nil || unknown {
-		return err
-	}
-	if writeErr == nil && errors.Is(err, pgdriver.ErrRolledBack) { // the function has ignored the error of a statement
-		err = attributeError(err, session.Err())
-	}
-	cancelled := errors.Is(err, callerCtx.Err()) || errors.Is(session.Err(), context.Canceled) || errors.Is(session.Err(), context.DeadlineExceeded)
-	if cancelled || postgres.KindOf(err) != postgres.Other {
-		_ = session.Rollback(ctx) // if this fails, the connection is lost, and the transaction with it
-		return err
-	}
-	// The write has failed, but its caller may treat an error such as "already exists" as success. So wait until the standby server
-	// has the data that the function has read. Otherwise a failover could lose that data.
-	if confirmErr := session.WaitForStandby(ctx); confirmErr != nil {
-		return confirmErr
-	}
-	return err
-}
-
-// commit commits the session's transaction, provided that this node's lease on the schema is still valid. writes is the number of
-// writes in the transaction, for the metrics.
-func (w *postgresWriter) commit(ctx context.Context, session *pgdriver.Session, commitStatements []pgdriver.CommitStatement, writes int) error {
-	if !session.HasSentCommit() {
-		if err := w.checkLeaseForCommit(ctx); err != nil {
-			return err
-		}
-	}
-	unconfirmed, err := session.Commit(ctx, commitStatements, true)
-	if unconfirmed {
-		return &unconfirmedCommitError{err, session.AdvisoryLockKey()}
-	}
-	if err == nil {
-		w.metrics.commits.Inc()
-		w.metrics.batchSize.Observe(float64(writes))
-	}
-	return err
-}
-
-// checkLeaseForCommit checks the lease on the schema again, because the process may have been suspended since the write began. The check
-// must be short, because the write holds a connection and perhaps locks.
-func (w *postgresWriter) checkLeaseForCommit(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), connectRetryDelay)
-	defer cancel()
-	err := w.lease.checkWritable(ctx)
-	if err != nil && ctx.Err() != nil {
-		return pgdriver.ErrNoFreeConn
-	}
-	return err
-}
-
-// unconfirmedCommitError reports a commit whose outcome is unknown: the connection was lost, or the wait for the standby was
-// cancelled.
-type unconfirmedCommitError struct {
-	cause error
-	// lockKey is the key of the advisory lock that the transaction holds until it ends.
-	lockKey int64
-}
-
-func (e *unconfirmedCommitError) Error() string {
-	return "the commit was not confirmed: " + e.cause.Error()
-}
-
-func (e *unconfirmedCommitError) Unwrap() error { return e.cause }
-
-// resolveUnconfirmedCommit finds out whether a commit took effect although its response was lost. It waits until the server is
-// reachable and the transaction has ended. It then runs the write's test statement (CommitStatement.Proof), which violates a unique
-// index only if the transaction was committed.
-//
-// The outcome stays unknown if the write has no test statement, or if the synchronous standby does not confirm the commit.
-func (w *postgresWriter) resolveUnconfirmedCommit(ctx context.Context, lockKey int64, commitStatements []pgdriver.CommitStatement) (committed, known bool) {
-	proof := slices.IndexFunc(commitStatements, func(l pgdriver.CommitStatement) bool { return l.Proof != "" })
-	if proof < 0 {
-		return false, false
-	}
-	ctx, cancel := context.WithTimeout(pgdriver.WithPin(ctx, nil), time.Until(retryDeadline(ctx))*9/10) // leave time to tell the caller that the outcome is unknown
-	defer cancel()
-	for {
-		err := withSession(ctx, w.pools.writing, func(session *pgdriver.Session) error {
-			session.Begin(pgdriver.TxOptions{Level: sql.LevelReadCommitted})
-			if err := session.WaitForTransactionEnd(ctx, lockKey); err != nil {
-				return err
-			}
-			switch _, err := session.Exec(ctx, commitStatements[proof].Proof, commitStatements[proof].Proven); {
-			case err == nil:
-				known = true
-				_ = session.Rollback(ctx) // if this fails, the connection is lost, and the transaction with it
-			case !postgres.IsUniqueViolation(err):
-				return err
-			case session.WaitForStandby(ctx) == nil:
-				committed, known = true, true
-			}
-			return nil
-		})
-		if err == nil || wake.Sleep(ctx, connectRetryDelay/10) != nil {
-			return committed, known
-		}
 	}
 }

@@ -29,6 +29,9 @@ func (o *openProgress) setStep(step string, bytesToCheck int64) {
 	o.step.Store(&openProgressStep{name: step, bytesToCheck: bytesToCheck, ioAtStart: before})
 }
 
+// clear records that no step is running.
+func (o *openProgress) clear() { o.step.Store(nil) }
+
 // String describes the running step of Open and how many bytes it has processed. It returns "" if no step is running.
 func (o *openProgress) String() string {
 	p := o.step.Load()

@@ -30,18 +30,11 @@ type Queries[Q any] struct {
 	readers Q
 }
 
-// boundQueries is a *Queries[Q] without its type parameter, so that an engine can prepare all of a module's queries from one list.
-type boundQueries interface {
-	// bind prepares the queries on each write connection, and on one read pool. That pool is readers, or readCommitted for queries
-	// from BindReadCommitted.
-	bind(ctx context.Context, writers []DBTX, readers, readCommitted DBTX) error
-}
-
 // Bind registers a set of prepared queries, such as sqlc's, with db. Open calls prepare once for each write connection, and once for
 // the read-only pool. Bind must be called before Open, and not by two goroutines at once.
 func Bind[Q any](db *DB, prepare func(context.Context, DBTX) (Q, error)) *Queries[Q] {
 	q := &Queries[Q]{db: db, prepare: prepare}
-	db.bindings = append(db.bindings, q)
+	db.bindings = append(db.bindings, q.bind)
 	return q
 }
 
@@ -97,14 +90,14 @@ func (q *Queries[Q]) Read(ctx context.Context, fn func(ctx context.Context, q Q)
 	if contract.InTransaction(ctx) {
 		return fmt.Errorf("read from the storage of %s: %w", q.db.module, ErrInTransaction)
 	}
-	if !q.db.inFlight.Begin() {
-		return q.db.notOpenError()
+	if !q.db.gate.inFlight.Begin() {
+		return q.db.gate.notOpenError()
 	}
-	defer q.db.inFlight.End()
+	defer q.db.gate.inFlight.End()
 	if !q.bound {
 		return q.unboundError()
 	}
-	return runRead(ctx, q.db.engine, func(ctx context.Context) error { return fn(ctx, q.readers) })
+	return q.db.runRead(ctx, func(ctx context.Context) error { return fn(ctx, q.readers) })
 }
 
 // Within returns the queries of the transaction that ctx belongs to, so that independent parts of a module can write together. ctx is the
@@ -112,7 +105,7 @@ func (q *Queries[Q]) Read(ctx context.Context, fn func(ctx context.Context, q Q)
 func (q *Queries[Q]) Within(ctx context.Context) (Q, error) {
 	var none Q
 	r := writeRequestFromContext(ctx)
-	if r == nil || r.db != q.db {
+	if r == nil || r.gate != q.db.gate {
 		return none, fmt.Errorf("join a write to the storage of %s: %w", q.db.module, errNoTransaction)
 	}
 	if !q.bound {

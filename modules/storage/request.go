@@ -28,13 +28,13 @@ import (
 // # The path of a write
 //
 // A module calls [Queries.Write], or [Rows.Update], which only converts the queries and calls Queries.Write. Write wraps its function in a
-// writeRequest. DB.submit lets the writeThrottle delay it if subscribers are behind, counts it as in flight, so that Close waits for it,
+// writeRequest. writeGate.submit lets the writeThrottle delay it if subscribers are behind, counts it as in flight, so that Close waits for it,
 // and passes it to the engine. sqliteWriter and postgresWriter describe the further steps.
 //
 // Both engines run the function through writeRequest.runAndFlushTallies. If the function succeeds, that method flushes each [Tally] that
 // the function has used. So a Tally's changes are written after the function and before the commit, in the same transaction.
 type writeRequest struct {
-	db    *DB
+	gate  *writeGate
 	ctx   context.Context // the context that run gets: it refers to the transaction and is never cancelled
 	run   func(context.Context) error
 	state atomic.Int32
@@ -63,14 +63,20 @@ type writeRequest struct {
 	afterCommit []func()
 	// commitStatements are sent to PostgreSQL in the same round trip as the COMMIT. WithCommit adds them.
 	commitStatements []pgdriver.CommitStatement
-	// slot is the index of the write connection that the write function uses. It is always 0 on SQLite, which has only one. On
-	// PostgreSQL, session is the connection itself, and on SQLite sqliteSession is.
-	slot          int
-	session       *writeSession
-	sqliteSession *sqliteSession
+	// session is the write connection that the write function uses, and slot is its index. slot is always 0 on SQLite, which has only one.
+	session requestSession
+	slot    int
 	// runFirst makes the SQLite writer run this write before the others in the same transaction. It is set if the write's statements
 	// can be cancelled, because a cancellation rolls back the whole transaction. isFirst is set if the write does run first.
 	runFirst, isFirst bool
+}
+
+// requestSession is the connection on which a write function runs.
+type requestSession interface {
+	// sqlConn returns the connection for the statements of the module's *sql.DB.
+	sqlConn() sqldriver.Conn
+	// cleanUpAfter removes what the write function has left on the connection through tx, such as temporary tables.
+	cleanUpAfter(ctx context.Context, tx *sqldriver.StoreTx) error
 }
 
 // runsOnlyOnce reports whether the write function must not be repeated, neither after a conflict nor for a test.
@@ -86,7 +92,7 @@ func (r *writeRequest) isolation(ctx context.Context) sql.IsolationLevel {
 	case r.isInternal && !runsEventHandlers(ctx) || writeflag.Upkeep.IsSet(ctx):
 		return sql.LevelSerializable
 	}
-	return r.db.isolation
+	return r.gate.isolation
 }
 
 // The states of a write in the SQLite queue: waiting, taken by the writer, or abandoned by its caller.
@@ -107,6 +113,9 @@ func (r *writeRequest) abandon() bool {
 	return r.state.CompareAndSwap(requestWaiting, requestAbandoned)
 }
 
+// requeue lets the writer claim the request again, or its caller abandon it.
+func (r *writeRequest) requeue() { r.state.Store(requestWaiting) }
+
 // signalDone wakes the goroutine that waits for this write's result. The writer goroutine must not touch the request afterwards.
 func (r *writeRequest) signalDone() { r.done <- struct{}{} }
 
@@ -123,6 +132,29 @@ func (r *writeRequest) runAndFlushTallies() (err error) {
 		return err
 	}
 	return r.flushTallies()
+}
+
+// unflushedTally holds the changes that one write function has collected in memory with a [Tally], and the callback that writes them to
+// the database.
+type unflushedTally struct {
+	tally, value  any
+	contextValues string
+	write         func(context.Context) error
+}
+
+// findTally returns the value in which the write function collects the changes of a tally with the given context values.
+func (r *writeRequest) findTally(tally any, contextValues string) (value any, found bool) {
+	for _, t := range r.tallies[r.sealedTallies:] {
+		if t.tally == tally && t.contextValues == contextValues {
+			return t.value, true
+		}
+	}
+	return nil, false
+}
+
+// addTally registers a value for findTally, and the callback that writes it before the commit.
+func (r *writeRequest) addTally(tally any, contextValues string, value any, write func(context.Context) error) {
+	r.tallies = append(r.tallies, unflushedTally{tally: tally, value: value, contextValues: contextValues, write: write})
 }
 
 // flushTallies writes and removes the values of each [Tally].
@@ -148,10 +180,7 @@ func (r *writeRequest) detachContext(writeErr error) error {
 		return writeErr
 	}
 	err := run.End(writeErr)
-	if r.sqliteSession != nil {
-		return cmp.Or(err, r.sqliteSession.cleanUpAfter(r.ctx, run))
-	}
-	return err
+	return cmp.Or(err, r.session.cleanUpAfter(r.ctx, run))
 }
 
 // onSavepoint is called when the write function sets an SQL savepoint. The caller must call undo if it rolls back to that savepoint.
@@ -218,7 +247,7 @@ func AfterCommit(ctx context.Context, fn func()) error {
 // only on PostgreSQL.
 func WithCommit(ctx context.Context, statement postgres.CommitStatement) error {
 	r := writeRequestFromContext(ctx)
-	if r == nil || r.session == nil {
+	if r == nil || !r.gate.onPostgres {
 		return fmt.Errorf("write with a commit: %w", errNoTransaction)
 	}
 	r.commitStatements = append(r.commitStatements, pgdriver.CommitStatement(statement))
@@ -227,15 +256,19 @@ func WithCommit(ctx context.Context, statement postgres.CommitStatement) error {
 
 type freesDiskSpaceKey struct{}
 
+// markFreeing returns a context for writes that free disk space, as storage.Freeing describes.
+func markFreeing(ctx context.Context) context.Context {
+	return context.WithValue(ctx, freesDiskSpaceKey{}, true)
+}
+
+// isFreeing reports whether ctx comes from markFreeing.
 func isFreeing(ctx context.Context) bool { return ctx.Value(freesDiskSpaceKey{}) != nil }
 
 // Freeing returns a context for writes that free disk space, because they delete more than they add. Only such writes may use the last
 // few megabytes of the disk. So a database that has filled the disk can recover without help.
 //
 // On PostgreSQL these writes are READ COMMITTED and not SERIALIZABLE, so data that such a write has read may change before it commits.
-func Freeing(ctx context.Context) context.Context {
-	return context.WithValue(ctx, freesDiskSpaceKey{}, true)
-}
+func Freeing(ctx context.Context) context.Context { return markFreeing(ctx) }
 
 // writeNotBegunError wraps the context error of a caller that gave up before its write began.
 func writeNotBegunError(module string, err error) error {

@@ -11,7 +11,6 @@ import (
 
 	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/internal/sqldriver"
-	"holon/transport/contract"
 )
 
 // SQL returns the module's database as a *sql.DB, for database/sql, sqlx, GORM and the like. Call it in a constructor, and use the
@@ -138,12 +137,12 @@ type sqlDriverAdapter struct{ db *DB }
 
 func (s sqlDriverAdapter) WasOpened() bool { return s.db.sql.opened.Load() }
 
-func (s sqlDriverAdapter) NotOpenError() error { return s.db.notOpenError() }
+func (s sqlDriverAdapter) NotOpenError() error { return s.db.gate.notOpenError() }
 
 func (s sqlDriverAdapter) TranslateError(err error) error { return s.db.engine.translateError(err) }
 
 func (s sqlDriverAdapter) RetryConflicts(ctx context.Context, work func() error) error {
-	return s.db.engine.(*postgresEngine).retrier.run(ctx, "", work)
+	return s.db.postgres.retryConflicts(ctx, work)
 }
 
 func (s sqlDriverAdapter) ReserveStream() (done func(), ok bool) {
@@ -155,25 +154,7 @@ func (s sqlDriverAdapter) ReserveStream() (done func(), ok bool) {
 }
 
 func (s sqlDriverAdapter) Join(ctx context.Context) (*sqldriver.StoreTx, error) {
-	ref, inside := contract.TransactionOf(ctx).(transactionRef)
-	if !inside {
-		return nil, nil
-	}
-	r := ref.request
-	r.endMu.Lock()
-	defer r.endMu.Unlock()
-	switch {
-	case ref.generation != r.generation.Load():
-		return nil, sqldriver.ErrTxEnded
-	case r.db != s.db:
-		return nil, fmt.Errorf("use the storage of %s in a transaction of %s: %w", s.db.module, r.db.module, ErrInTransaction)
-	case r.sqlTx == nil:
-		r.sqlTx = &sqldriver.StoreTx{
-			Conn: s.db.engine.sqlWriteConn(r), OnSavepoint: r.onSavepoint, Level: r.isolation(r.ctx), Interruptible: r.session != nil || r.runFirst || r.isFirst,
-			InterruptsLate: r.runFirst && !r.isFirst, IsShared: s.db.sharesCommits && runsEventHandlers(r.ctx),
-		}
-	}
-	return r.sqlTx, nil
+	return s.db.gate.join(ctx)
 }
 
 func (s sqlDriverAdapter) Write(ctx context.Context, o sqldriver.WriteOptions, fn func(context.Context) error) error {
@@ -181,22 +162,19 @@ func (s sqlDriverAdapter) Write(ctx context.Context, o sqldriver.WriteOptions, f
 }
 
 func (s sqlDriverAdapter) ExecWithoutTransaction(ctx context.Context, text string) error {
-	return s.db.whileOpen(func() error {
-		_, err := s.db.engine.(*postgresEngine).pools.writing.ExecContext(ctx, text)
-		return s.TranslateError(err)
-	})
+	return s.db.gate.whileOpen(func() error { return s.db.postgres.execWithoutTransaction(ctx, text) })
 }
 
 func (s sqlDriverAdapter) Read(ctx context.Context, fn func(context.Context, sqldriver.Conn) error) error {
-	return s.db.whileOpen(func() error {
+	return s.db.gate.whileOpen(func() error {
 		readers, _ := s.db.engine.sqlReadConns()
-		return runRead(ctx, s.db.engine, func(ctx context.Context) error { return fn(ctx, readers) })
+		return s.db.runRead(ctx, func(ctx context.Context) error { return fn(ctx, readers) })
 	})
 }
 
 func (s sqlDriverAdapter) ReadOnce(ctx context.Context, fn func(*sql.DB) error) error {
-	return s.db.whileOpen(func() error {
-		if err := s.db.ownership.run(ctx); err != nil {
+	return s.db.gate.whileOpen(func() error {
+		if err := s.db.parts.ownership.run(ctx); err != nil {
 			return err
 		}
 		_, pool := s.db.engine.sqlReadConns()

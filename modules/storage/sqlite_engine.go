@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"holon/modules/internal/writeflag"
+	"holon/modules/storage/internal/disk"
 	"holon/modules/storage/internal/likecheck"
 	"holon/modules/storage/internal/portable"
 	"holon/modules/storage/internal/sqldriver"
@@ -42,32 +43,25 @@ const defaultCacheSize = 48 << 20
 // sqliteWriter runs all writes, and a pool of connections serves the reads. Between its transactions the writer runs the checkpointer, the
 // freeSpaceWatcher and the vacuumer, which keep the files small.
 type sqliteEngine struct {
-	// These fields point into the DB that owns this engine, to the parts that both engines use.
-	migrations *migrationSet
-	store      *storeIDTracker
-	ownership  *ownershipCheck
+	parts *engineParts
 
-	node                     string
-	runTwice                 bool
 	writerCache, readerCache sqlitefile.CacheSize
 	// likes is nil, except under --strict and in tests.
 	likes *likecheck.Checker
 
-	file            *sqliteFile
-	queue           writeQueue
-	space           freeSpaceWatcher
-	followers       followerSet
-	internalQueries *Queries[DBTX]
+	file      *sqliteFile
+	queue     writeQueue
+	space     freeSpaceWatcher
+	followers followerSet
 
 	// The fields from here to openedFile are set and cleared under DB.lifecycleLock, while no read or write runs.
-	lock      *Lock
+	lock      *disk.Lock
 	writePool *sql.DB
 	writeConn *pinnedConn
 	readPool  *sql.DB
 	writer    *sqliteWriter
-	// preparedWrite is the write connection, and preparedRead is the read pool. Both cache prepared statements, and serve the module's
-	// *sql.DB.
-	preparedWrite, preparedRead sqldriver.Conn
+	// preparedRead is the read pool with a cache of prepared statements. It serves the module's *sql.DB.
+	preparedRead sqldriver.Conn
 	// openedFile identifies the file that was opened, so that a health check can detect a replacement.
 	openedFile os.FileInfo
 
@@ -78,35 +72,38 @@ type sqliteEngine struct {
 	lastProbe atomic.Pointer[time.Time]
 }
 
-func newSQLiteEngine(d *DB, p Params) *sqliteEngine {
+// newSQLiteEngine returns an engine that is not started yet, and touches no file.
+func newSQLiteEngine(parts *engineParts) *sqliteEngine {
+	c := parts.config
 	e := &sqliteEngine{
-		migrations: &d.migrations, store: &d.store, ownership: &d.ownership, node: p.Node, runTwice: p.Twice,
-		file:            &sqliteFile{module: p.Module, dir: p.Dir, path: databasePath(p.Dir, p.Module), log: p.Log, progress: &d.progress, diskFull: &d.diskFull},
-		queue:           writeQueue{module: p.Module, metrics: d.metrics, batchSize: maxBatchSize, requests: make(chan *writeRequest, maxQueuedWrites)},
-		space:           freeSpaceWatcher{log: p.Log, diskFull: &d.diskFull},
-		followers:       followerSet{tail: wal.NewTail()},
-		internalQueries: Bind(d, func(_ context.Context, db DBTX) (DBTX, error) { return db, nil }),
+		parts:     parts,
+		file:      &sqliteFile{module: c.module, dir: c.dir, path: databasePath(c.dir, c.module), log: c.log, progress: &parts.progress, diskFull: &parts.diskFull},
+		queue:     writeQueue{module: c.module, metrics: parts.gate.metrics, batchSize: maxBatchSize, requests: make(chan *writeRequest, maxQueuedWrites)},
+		space:     freeSpaceWatcher{log: c.log, diskFull: &parts.diskFull},
+		followers: followerSet{tail: wal.NewTail()},
 	}
-	if p.Twice || p.Testing {
-		e.likes = likecheck.New(p.Log)
+	if c.twice || c.testing {
+		e.likes = likecheck.New(c.log)
 	}
 	e.limitCache(defaultCacheSize)
 	return e
 }
 
+// limitCache sets the total size in bytes of the page caches of all connections.
 func (e *sqliteEngine) limitCache(bytes int64) {
 	// The write connection gets a third of the page cache, and the read connections share the rest.
 	e.writerCache, e.readerCache = sqlitefile.CacheSize(bytes/3), sqlitefile.CacheSize(bytes*2/3/sqliteReaders)
 }
 
+// acquireFileLock takes the file lock that keeps other processes from opening the database. A second call does nothing.
 func (e *sqliteEngine) acquireFileLock() (err error) {
 	if e.lock == nil {
-		e.lock, err = Acquire(LockFile(e.file.dir, e.file.module), ThisProcess(e.node))
+		e.lock, err = disk.Acquire(LockFile(e.file.dir, e.file.module), disk.ThisProcess(e.parts.config.node))
 	}
 	return err
 }
 
-func (e *sqliteEngine) start(ctx context.Context, bindings []boundQueries) (err error) {
+func (e *sqliteEngine) start(ctx context.Context, bindings []queryBinder) (err error) {
 	if err := e.prepareFile(ctx); err != nil {
 		return err
 	}
@@ -116,12 +113,12 @@ func (e *sqliteEngine) start(ctx context.Context, bindings []boundQueries) (err 
 	if e.readPool, err = e.openModulePool(sqlitefile.ReaderDSN(e.file.path, e.readerCache), sqliteReaders); err != nil {
 		return err
 	}
-	for _, b := range bindings {
-		if err := b.bind(ctx, []DBTX{questionMarkParamsConn{e.writeConn}}, questionMarkParamsConn{e.readPool}, questionMarkParamsConn{e.readPool}); err != nil {
+	for _, bind := range bindings {
+		if err := bind(ctx, []DBTX{questionMarkParamsConn{e.writeConn}}, questionMarkParamsConn{e.readPool}, questionMarkParamsConn{e.readPool}); err != nil {
 			return err
 		}
 	}
-	e.preparedWrite, e.preparedRead = sqldriver.WithStatementCache(e.writeConn), sqldriver.WithStatementCache(e.readPool)
+	e.preparedRead = sqldriver.WithStatementCache(e.readPool)
 	if err := e.writer.tx.prepare(ctx); err != nil {
 		return err
 	}
@@ -129,7 +126,7 @@ func (e *sqliteEngine) start(ctx context.Context, bindings []boundQueries) (err 
 		return err
 	}
 	// Save the database's ID in the data dir last, when the file is on disk and has passed all checks.
-	if err := e.store.updateStoreIDFile(); err != nil {
+	if err := e.parts.store.updateStoreIDFile(); err != nil {
 		return err
 	}
 	go e.writer.loop(context.WithoutCancel(ctx))
@@ -143,8 +140,8 @@ func (e *sqliteEngine) prepareFile(ctx context.Context) (err error) {
 	if err := e.file.checkRestoreFinished(); err != nil {
 		return err
 	}
-	setup := sqliteFileSetup{file: e.file, migrations: e.migrations, store: e.store}
-	if setup.expected, err = e.store.readExpectedStoreID(); err != nil {
+	setup := sqliteFileSetup{file: e.file, migrations: &e.parts.migrations, store: &e.parts.store}
+	if setup.expected, err = e.parts.store.readExpectedStoreID(); err != nil {
 		return err
 	}
 	if err := setup.checkOrCreateFile(ctx); err != nil {
@@ -162,11 +159,11 @@ func (e *sqliteEngine) prepareFile(ctx context.Context) (err error) {
 	if e.openedFile, err = os.Stat(e.file.path); err != nil {
 		return fmt.Errorf("stat database file: %w", err)
 	}
-	migrator := sqliteMigrator{file: e.file, migrations: e.migrations, pool: e.writePool}
+	migrator := sqliteMigrator{file: e.file, migrations: &e.parts.migrations, pool: e.writePool}
 	if err := migrator.migrate(ctx); err != nil {
 		return err
 	}
-	return e.migrations.warnAboutSchemaProblems(ctx, e.writePool)
+	return e.parts.migrations.warnAboutSchemaProblems(ctx, e.writePool)
 }
 
 // newWriter configures the write connection after the migrations, and returns the writer that uses it. The caller must start the
@@ -192,11 +189,11 @@ func (e *sqliteEngine) newWriter(ctx context.Context) (*sqliteWriter, error) {
 	if err := e.space.start(ctx, e.writeConn, e.file.path); err != nil {
 		return nil, err
 	}
-	tx := &sqliteTransaction{conn: e.writeConn, file: e.file, ownership: e.ownership, tail: e.followers.tail, runTwice: e.runTwice}
+	tx := &sqliteTransaction{conn: e.writeConn, file: e.file, ownership: &e.parts.ownership, tail: e.followers.tail, runTwice: e.parts.config.twice}
 	cp := &checkpointer{file: e.file, conn: e.writeConn, journalPath: sqlitefile.JournalPath(e.file.path)}
 	return &sqliteWriter{
 		queue: &e.queue, tx: tx, checkpointer: cp, space: &e.space, endedTransactions: &e.endedTransactions, stopped: make(chan struct{}),
-		session:  sqliteSession{conn: e.writeConn},
+		session:  sqliteSession{conn: e.writeConn, prepared: sqldriver.WithStatementCache(e.writeConn)},
 		vacuumer: &vacuumer{tx: tx, checkpointer: cp, space: &e.space, canShrink: vacuumMode == autoVacuumIncremental, timer: time.NewTimer(vacuumInterval)},
 	}, nil
 }
@@ -211,23 +208,29 @@ func (e *sqliteEngine) openModulePool(dsn string, size int) (*sql.DB, error) {
 	if tracedetail.AnyEnabled() {
 		wrappers = append(wrappers, sqltrace.WrapSQLite)
 	}
-	if e.migrations.isPortable() {
+	if e.parts.migrations.isPortable() {
 		wrappers = append(wrappers, portable.WrapConnector)
 	}
 	return sqlitefile.OpenPool(dsn, size, wrappers...)
 }
 
-func (e *sqliteEngine) submit(ctx context.Context, r *writeRequest) error {
+func (e *sqliteEngine) runWrite(ctx context.Context, r *writeRequest) error {
 	if err := e.space.checkSpaceForWrite(ctx); err != nil {
 		return err
 	}
 	return e.translateWorkError(e.queue.submit(ctx, r))
 }
 
+// writeOwnTables runs a write of the engine itself, which waits in the queue like those of the module.
+func (e *sqliteEngine) writeOwnTables(ctx context.Context, fn func(context.Context, DBTX) error) error {
+	r := &writeRequest{run: func(ctx context.Context) error { return fn(ctx, e.writeConn) }}
+	return e.parts.gate.submit(ctx, r, e)
+}
+
 // read runs work, and then checks that no other node has taken over the module.
 func (e *sqliteEngine) read(ctx context.Context, work func(context.Context) error) error {
 	err := work(ctx)
-	if ownershipErr := e.ownership.run(ctx); ownershipErr != nil {
+	if ownershipErr := e.parts.ownership.run(ctx); ownershipErr != nil {
 		return ownershipErr // even if work found nothing: the other node's database may have the row
 	}
 	return e.translateWorkError(err)
@@ -289,7 +292,7 @@ func (e *sqliteEngine) checkWritable(ctx context.Context) error {
 	case !os.SameFile(info, e.openedFile):
 		return errors.New("database file " + e.file.path + " was replaced while open")
 	}
-	err := e.internalQueries.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q DBTX) error {
+	err := e.writeOwnTables(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q DBTX) error {
 		e.followers.tail.HasProbe = true
 		_, err := q.ExecContext(ctx, `UPDATE holon_store SET probed_at = $1`, now.UnixMicro())
 		return err
@@ -305,9 +308,11 @@ func (e *sqliteEngine) checkWritable(ctx context.Context) error {
 // DB.RecordHome adds them. The oldest tokens are deleted first.
 const maxTenureMarks = 1000
 
+// recordUseAsLiveDatabase records in the file that it is now the module's live database. since is the time of its first use, and mark is a
+// unique token that tells copies of the file apart.
 func (e *sqliteEngine) recordUseAsLiveDatabase(ctx context.Context, since time.Time, mark string) error {
 	var settledAt int64
-	err := e.internalQueries.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q DBTX) error {
+	err := e.writeOwnTables(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q DBTX) error {
 		err := q.QueryRowContext(ctx, `UPDATE holon_store SET settled_at = coalesce(settled_at, $1) RETURNING settled_at`, since.UnixMicro()).Scan(&settledAt)
 		if err != nil {
 			return err
@@ -321,11 +326,11 @@ func (e *sqliteEngine) recordUseAsLiveDatabase(ctx context.Context, since time.T
 	if err != nil {
 		return err
 	}
-	t := Tenure{Since: time.UnixMicro(settledAt).UTC(), Marks: slices.Clone(e.store.currentIdentity().tenure.Marks)}
+	t := Tenure{Since: time.UnixMicro(settledAt).UTC(), Marks: slices.Clone(e.parts.store.currentIdentity().tenure.Marks)}
 	if !slices.Contains(t.Marks, mark) {
 		t.Marks = append(t.Marks, mark)
 	}
-	e.store.identity.Store(&storeIdentity{storeID: e.store.currentIdentity().storeID, tenure: t})
+	e.parts.store.setIdentity(storeIdentity{storeID: e.parts.store.currentIdentity().storeID, tenure: t})
 	return nil
 }
 
@@ -343,20 +348,41 @@ func (e *sqliteEngine) stats() Stats {
 
 func (e *sqliteEngine) internalQuerier() querier { return e.readPool }
 
+// likeWarnings describes each statement whose LIKE would have had another result on PostgreSQL.
+func (e *sqliteEngine) likeWarnings() []string {
+	if e.likes == nil {
+		return nil
+	}
+	return e.likes.Warnings()
+}
+
+// follow starts to track which pages of the open file change, as storage.DB.Follow describes.
+func (e *sqliteEngine) follow(ctx context.Context, resumeToken string) (*pageFollower, error) {
+	f := &pageFollower{module: e.file.module}
+	if err := f.attach(ctx, e, resumeToken); err != nil {
+		return nil, err
+	}
+	return f, nil
+}
+
+func (e *sqliteEngine) dataOf(module string) unopenedEngine {
+	return sqliteUnopened{e, newOfflineEngine(e.file.dir, module).file}
+}
+
+// endedTransactionCounter returns the counter of committed and rolled-back transactions. A [Cache] reads it to learn when a change is
+// complete.
 func (e *sqliteEngine) endedTransactionCounter() *atomic.Uint64 { return &e.endedTransactions }
 
 func (e *sqliteEngine) writeCapacityUsage() (used, limit int) {
 	return len(e.queue.requests), cap(e.queue.requests)
 }
 
-func (e *sqliteEngine) sqlWriteConn(*writeRequest) sqldriver.Conn { return e.preparedWrite }
-
 func (e *sqliteEngine) sqlReadConns() (sqldriver.Conn, *sql.DB) { return e.preparedRead, e.readPool }
 
 func (e *sqliteEngine) translateError(err error) error { return e.file.translateError(err) }
 
 func (e *sqliteEngine) diskFree() (int64, error) {
-	return Free(filepath.Dir(sqlitefile.ResolveSymlinks(e.file.path)))
+	return disk.Free(filepath.Dir(sqlitefile.ResolveSymlinks(e.file.path)))
 }
 
 func (e *sqliteEngine) reusableBytes() int64 { return e.space.reusableBytes.Load() }

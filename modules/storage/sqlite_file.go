@@ -117,7 +117,7 @@ func (f *sqliteFile) checkRestoreFinished() error {
 
 // checkStoreID returns an error if the SQLite file is not the database that this data dir has used before. record holds the expected
 // ID; if it is nil, any file is accepted. id holds the file's actual ID, and is nil for a file without tables.
-func (f *sqliteFile) checkStoreID(record *storeIDFile, id *storeIdentity) error {
+func (f *sqliteFile) checkStoreID(record *storeIDFile, id *fileIdentity) error {
 	switch {
 	case record == nil:
 		return nil
@@ -236,7 +236,7 @@ func (f *sqliteFile) readOnlyDSN() string {
 // writes continue. Otherwise the next commit would checkpoint the whole log, and block all writes for seconds. Pages that are written
 // in the meantime are left to that commit. A failure only makes that commit slower.
 //
-// The caller must be counted in DB.inFlight. The separate connection is then never the last to close, which would remove the log.
+// The caller must be counted in writeGate.inFlight. The separate connection is then never the last to close, which would remove the log.
 func (f *sqliteFile) checkpointAfterSnapshot(ctx context.Context) {
 	if f.corruption.Load() != nil {
 		return

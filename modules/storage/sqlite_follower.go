@@ -36,9 +36,9 @@ var ErrChangesLost = errors.New("the store was closed before its last changes we
 
 var errFollowerClosed = errors.New("the follower is closed")
 
-// Follower tracks which pages of a module's SQLite file have changed since [ReadChanges] last read them. holon uses it for the
+// pageFollower tracks which pages of a module's SQLite file have changed since [ReadChanges] last read them. holon uses it for the
 // continuous backup, and to move a module to another node. It needs one bit for each page, no matter how long the pages stay unread.
-type Follower struct {
+type pageFollower struct {
 	module   string
 	pageSize int
 	changed  wal.PageSet
@@ -48,12 +48,9 @@ type Follower struct {
 
 	// readMu is held during ReadChanges, and guards the fields below. Lock order: readMu first, then the lock of wal.Tail.
 	readMu sync.Mutex
-	db     *DB
+	engine *sqliteEngine
 	file   *sqliteFile
 	set    *followerSet
-	// internalQueries is used to run an empty write transaction. That makes the writer pick up the commits that another program has
-	// made to the file.
-	internalQueries *Queries[DBTX]
 	// pool supplies the connection that reads the changed pages. It is nil once the database or the Follower is closed.
 	pool *sql.DB
 	conn *sql.Conn
@@ -66,45 +63,43 @@ type Follower struct {
 	err error
 }
 
-// Continue resumes the tracking of changed pages after the module has restarted. d is the module's new DB, and the previous DB must be
+// Continue resumes the tracking of changed pages after the module has restarted. e is the module's new engine, and the previous one must be
 // closed. Changed pages from before the restart can still be read. If the file was modified while it was closed, all pages count as
 // changed. After an error the Follower can only be closed.
-func (f *Follower) Continue(ctx context.Context, d *DB) error {
+func (f *pageFollower) Continue(ctx context.Context, e *sqliteEngine) error {
 	f.storeWaiting.Store(true)
 	f.readMu.Lock()
 	closedFingerprint, followerClosed := f.closedFingerprint, errors.Is(f.err, errFollowerClosed)
 	f.readMu.Unlock()
-	if closedFingerprint == "" || followerClosed || d.module != f.module {
-		return fmt.Errorf("follow the storage of %s: the follower does not belong to the module's previous run", d.module)
+	if closedFingerprint == "" || followerClosed || e.file.module != f.module {
+		return fmt.Errorf("follow the storage of %s: the follower does not belong to the module's previous run", e.file.module)
 	}
-	return f.attach(ctx, d, closedFingerprint)
+	return f.attach(ctx, e, closedFingerprint)
 }
 
-// attach starts to track the changed pages of the open database d. closedFingerprint describes the file as it was when it was last
+// attach starts to track the changed pages of the started engine e. closedFingerprint describes the file as it was when it was last
 // closed. If the file has been modified since, all pages count as changed.
-func (f *Follower) attach(ctx context.Context, d *DB, closedFingerprint string) error {
-	e, ok := d.engine.(*sqliteEngine)
-	if !ok {
-		return fmt.Errorf("module %s has no file to follow: a database server keeps its data", d.module)
+func (f *pageFollower) attach(ctx context.Context, e *sqliteEngine, closedFingerprint string) error {
+	if !e.parts.gate.inFlight.Begin() {
+		return e.parts.gate.notOpenError()
 	}
-	if !d.inFlight.Begin() {
-		return d.notOpenError()
-	}
-	defer d.inFlight.End()
+	defer e.parts.gate.inFlight.End()
 	f.readMu.Lock()
 	defer f.readMu.Unlock()
-	f.db, f.file, f.set, f.internalQueries = d, e.file, &e.followers, e.internalQueries
+	f.engine = e
+	f.file = e.file
+	f.set = &e.followers
 	f.closedFingerprint, f.lastPages, f.err = "", nil, nil
 	f.storeWaiting.Store(false)
 	if err := f.start(ctx, closedFingerprint); err != nil {
-		f.err = fmt.Errorf("follow the storage of %s: %w", d.module, errors.Join(e.translateError(err), f.disconnect()))
+		f.err = fmt.Errorf("follow the storage of %s: %w", e.file.module, errors.Join(e.translateError(err), f.disconnect()))
 	}
 	return f.err
 }
 
 // start opens a read connection, and registers f to receive the page numbers of each commit. The caller holds readMu, and must call
 // disconnect after an error.
-func (f *Follower) start(ctx context.Context, closedFingerprint string) (err error) {
+func (f *pageFollower) start(ctx context.Context, closedFingerprint string) (err error) {
 	if f.pool, err = sqlitefile.OpenPool(sqlitefile.ReaderDSN(f.file.path, followerCacheSize), 1); err != nil {
 		return err
 	}
@@ -155,7 +150,7 @@ func fileFingerprint(path string) string {
 
 // Pending returns the size in bytes of the changed pages that are not read yet, and the time of the oldest such change. The time is
 // zero if the only writes were health checks.
-func (f *Follower) Pending() (bytes int64, since time.Time) {
+func (f *pageFollower) Pending() (bytes int64, since time.Time) {
 	count, since := f.changed.UnreadPages()
 	if count == 0 {
 		return 0, time.Time{}
@@ -164,7 +159,7 @@ func (f *Follower) Pending() (bytes int64, since time.Time) {
 }
 
 // Close stops the tracking of changed pages. It may be called before or after the database is closed.
-func (f *Follower) Close() error {
+func (f *pageFollower) Close() error {
 	f.readMu.Lock()
 	defer f.readMu.Unlock()
 	f.lastPages, f.err = nil, errFollowerClosed
@@ -172,7 +167,7 @@ func (f *Follower) Close() error {
 }
 
 // disconnect stops the recording of changed pages, and closes the follower's connection. The caller holds readMu.
-func (f *Follower) disconnect() (err error) {
+func (f *pageFollower) disconnect() (err error) {
 	f.set.remove(f)
 	if f.conn != nil {
 		err = f.conn.Close()
@@ -185,7 +180,7 @@ func (f *Follower) disconnect() (err error) {
 }
 
 // beginRead begins a read transaction, and returns the size of the file in pages.
-func (f *Follower) beginRead(ctx context.Context) (pageCount uint32, err error) {
+func (f *pageFollower) beginRead(ctx context.Context) (pageCount uint32, err error) {
 	if _, err := f.conn.ExecContext(ctx, "BEGIN"); err != nil {
 		return 0, err
 	}
@@ -193,13 +188,13 @@ func (f *Follower) beginRead(ctx context.Context) (pageCount uint32, err error) 
 	return pageCount, err
 }
 
-func (f *Follower) endRead(ctx context.Context) {
+func (f *pageFollower) endRead(ctx context.Context) {
 	_, _ = f.conn.ExecContext(ctx, "ROLLBACK") // fails harmlessly if no transaction has begun
 }
 
 // readPages reads the database pages with the given numbers, and passes each page to the callback. A page's bytes are valid until the
 // callback returns.
-func (f *Follower) readPages(ctx context.Context, numbers []uint32, each func(number uint32, page []byte) error) error {
+func (f *pageFollower) readPages(ctx context.Context, numbers []uint32, each func(number uint32, page []byte) error) error {
 	if f.conn == nil {
 		for _, n := range numbers {
 			if err := each(n, f.lastPages[n]); err != nil {
@@ -235,7 +230,7 @@ func (f *Follower) readPages(ctx context.Context, numbers []uint32, each func(nu
 
 // saveUnreadPagesAndDisconnect is called when the database closes. It copies the changed pages that were not read yet into memory, and
 // closes the follower's connection. The caller holds readMu.
-func (f *Follower) saveUnreadPagesAndDisconnect(ctx context.Context) {
+func (f *pageFollower) saveUnreadPagesAndDisconnect(ctx context.Context) {
 	f.storeWaiting.Store(false)
 	if f.conn == nil {
 		return
@@ -245,7 +240,7 @@ func (f *Follower) saveUnreadPagesAndDisconnect(ctx context.Context) {
 	}
 }
 
-func (f *Follower) loadUnreadPages(ctx context.Context) (err error) {
+func (f *pageFollower) loadUnreadPages(ctx context.Context) (err error) {
 	if bytes, _ := f.Pending(); bytes > maxBytesKeptAtClose {
 		return fmt.Errorf("the unread pages take %d MiB, and at most %d MiB are kept", bytes>>20, maxBytesKeptAtClose>>20)
 	}
@@ -268,11 +263,11 @@ func (f *Follower) loadUnreadPages(ctx context.Context) (err error) {
 type followerSet struct {
 	tail *wal.Tail
 	// followers is guarded by the lock of the field tail. Holding that lock also blocks commits.
-	followers []*Follower
+	followers []*pageFollower
 }
 
 // add registers f, so that f learns which pages each commit changes. The caller holds s.tail.Lock.
-func (s *followerSet) add(f *Follower) error {
+func (s *followerSet) add(f *pageFollower) error {
 	if err := s.tail.AddPageSet(&f.changed, sqlitefile.JournalPath(f.file.path), f.pageSize); err != nil {
 		return err
 	}
@@ -280,10 +275,10 @@ func (s *followerSet) add(f *Follower) error {
 	return nil
 }
 
-func (s *followerSet) remove(f *Follower) {
+func (s *followerSet) remove(f *pageFollower) {
 	s.tail.Lock()
 	defer s.tail.Unlock()
-	s.followers = slices.DeleteFunc(s.followers, func(other *Follower) bool { return other == f })
+	s.followers = slices.DeleteFunc(s.followers, func(other *pageFollower) bool { return other == f })
 	s.tail.RemovePageSet(&f.changed)
 }
 
@@ -338,16 +333,9 @@ const (
 	initialCommitWait = 20 * time.Millisecond
 )
 
-// ReadChanges reads the changed pages of several SQLite databases, all as of one instant. It passes them to the callback read, as one
-// [Changes] for each follower, in the same order. If the callback fails, the pages still count as changed. If maxBytes is above 0,
-// each follower yields at most that many bytes, or one page if that is more. The next call continues after them.
-//
-// The callback must not wait for the network. While it runs, the write-ahead logs grow and the databases cannot close.
-//
-// Errors: ErrChangesLost; Unavailable if a database closes or restarts during a large read; ErrCorrupt; and the errors of read and
-// ctx.
-func ReadChanges(ctx context.Context, followers []*Follower, maxBytes int64, read func([]Changes) error) (err error) {
-	sorted := slices.SortedFunc(slices.Values(followers), func(a, b *Follower) int { return cmp.Compare(a.module, b.module) })
+// readChangedPages reads the changed pages of several SQLite databases, all as of one instant. storage.ReadChanges has the rules.
+func readChangedPages(ctx context.Context, followers []*pageFollower, maxBytes int64, read func([]Changes) error) (err error) {
+	sorted := slices.SortedFunc(slices.Values(followers), func(a, b *pageFollower) int { return cmp.Compare(a.module, b.module) })
 	r := changedPagesReader{followers: followers, limit: maxBytes}
 	for _, f := range sorted {
 		f.readMu.Lock()
@@ -374,9 +362,9 @@ func ReadChanges(ctx context.Context, followers []*Follower, maxBytes int64, rea
 
 // changedPagesReader reads the changed pages of several SQLite databases as of one instant. It lives for one call of ReadChanges.
 type changedPagesReader struct {
-	followers []*Follower
+	followers []*pageFollower
 	// open lists the followers whose database is still open. For a closed database, the changed pages come from a copy in memory.
-	open    []*Follower
+	open    []*pageFollower
 	limit   int64
 	changes []Changes
 }
@@ -398,7 +386,7 @@ func (r *changedPagesReader) beginSnapshots(ctx context.Context) error {
 		// Another program has committed to the SQLite file, so it is unknown which pages have changed. Only this process's writer can
 		// find that out reliably, at the start of a transaction. So run an empty write, and try again.
 		r.endSnapshots(ctx)
-		if err := stale.internalQueries.Write(Freeing(writeflag.Upkeep.Set(ctx)), func(context.Context, DBTX) error { return nil }); err != nil {
+		if err := stale.engine.writeOwnTables(markFreeing(writeflag.Upkeep.Set(ctx)), func(context.Context, DBTX) error { return nil }); err != nil {
 			return err
 		}
 	}
@@ -432,7 +420,7 @@ func (r *changedPagesReader) blockCommits(ctx context.Context) error {
 
 // takeChangedPages begins a read transaction in each database, and moves the numbers of the changed pages to r.changes. It cannot do
 // so if another program has written to one of the files. It then moves nothing, and returns the Follower of that file.
-func (r *changedPagesReader) takeChangedPages(ctx context.Context) (stale *Follower, err error) {
+func (r *changedPagesReader) takeChangedPages(ctx context.Context) (stale *pageFollower, err error) {
 	noCancel := context.WithoutCancel(ctx) // a cancellable context costs a goroutine for each statement
 	sizes := make([]uint32, len(r.followers))
 	for i, f := range r.followers {
@@ -455,7 +443,7 @@ func (r *changedPagesReader) takeChangedPages(ctx context.Context) (stale *Follo
 
 // takeFollowerChanges returns up to r.limit bytes of the changed pages that f tracks, and removes them from f. at is the time of the snapshot,
 // and pageCount is the file's size in pages at that time.
-func (r *changedPagesReader) takeFollowerChanges(ctx context.Context, f *Follower, at time.Time, pageCount uint32) Changes {
+func (r *changedPagesReader) takeFollowerChanges(ctx context.Context, f *pageFollower, at time.Time, pageCount uint32) Changes {
 	limit := 0
 	if r.limit > 0 {
 		limit = int(max(r.limit/int64(f.pageSize), 1))
@@ -487,7 +475,7 @@ func (r *changedPagesReader) takeFollowerChanges(ctx context.Context, f *Followe
 func (r *changedPagesReader) abortIfDelayingClose(bytes int) error {
 	for _, f := range r.followers {
 		if bytes > maxBytesKeptAtClose/4 && f.storeWaiting.Load() {
-			return f.db.notOpenError()
+			return f.engine.parts.gate.notOpenError()
 		}
 	}
 	return nil

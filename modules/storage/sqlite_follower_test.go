@@ -22,7 +22,7 @@ func TestInstantIsFoundBetweenSlowCommits(t *testing.T) {
 		var r changedPagesReader
 		for range 3 { // each is always in a commit, and no two commits end together
 			tail := wal.NewTail()
-			r.open = append(r.open, &Follower{set: &followerSet{tail: tail}})
+			r.open = append(r.open, &pageFollower{set: &followerSet{tail: tail}})
 			writers.Go(func() {
 				for ctx.Err() == nil {
 					_ = tail.EndTransaction(func() error { <-time.After(200 * time.Millisecond); return nil })

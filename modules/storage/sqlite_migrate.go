@@ -62,7 +62,7 @@ func (m *sqliteMigrator) migrate(ctx context.Context) error {
 	for _, h := range m.migrations.handovers {
 		m.file.progress.setStep("taking tables from module "+h.From.Module, 0)
 		if err := takeSQLiteTables(ctx, m.pool, h); err != nil {
-			return h.explain(err)
+			return explainHandoverError(h, err)
 		}
 	}
 	return nil

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"net/url"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
@@ -18,11 +17,10 @@ import (
 	"holon/modules/storage/internal/sqlrows"
 )
 
-// newOfflineDB returns a DB that is never opened, and its engine. The functions in this file use it to work on a module's file from
-// outside a node.
-func newOfflineDB(dataDir, module string) (*DB, *sqliteEngine) {
-	d := newDB(Params{Module: module, Dir: dataDir, Log: slog.New(slog.DiscardHandler)})
-	return d, d.engine.(*sqliteEngine)
+// newOfflineEngine returns an engine that is never started. The functions in this file use it to work on a module's file from outside a
+// node.
+func newOfflineEngine(dataDir, module string) *sqliteEngine {
+	return newSQLiteEngine(newEngineParts(engineConfig{module: module, dir: dataDir, log: slog.New(slog.DiscardHandler)}))
 }
 
 // Peek runs fn with a read-only connection to a module's SQLite file, and sees everything that was committed. A node may have the file
@@ -31,14 +29,14 @@ func newOfflineDB(dataDir, module string) (*DB, *sqliteEngine) {
 // Errors: fs.ErrNotExist if the data dir has no such file, *ForeignError, *OtherStoreError, *CorruptError, and the errors of fn and
 // ctx.
 func Peek(ctx context.Context, dataDir, module string, fn func(context.Context, DBTX) error) error {
-	_, e := newOfflineDB(dataDir, module)
+	e := newOfflineEngine(dataDir, module)
 	return e.file.withReadOnlyPool(ctx, func(ctx context.Context, db *sql.DB) error { return fn(ctx, db) })
 }
 
 // ViewLocked runs fn with a read-only connection to a module's SQLite file. fn also sees the commits in the write-ahead log. Unlike
 // [Peek], ViewLocked checks neither the database's ID nor its module. The caller must hold the module's file lock.
 func ViewLocked(ctx context.Context, dataDir, module string, fn func(context.Context, DBTX) error) error {
-	_, e := newOfflineDB(dataDir, module)
+	e := newOfflineEngine(dataDir, module)
 	return withSQLiteFile(e.file.readOnlyDSN(), e.file.path, module, func(db *sql.DB) error { return fn(ctx, db) })
 }
 
@@ -149,7 +147,7 @@ type Compacted struct {
 // Errors: *LockedError if a node has the module open, *UnfinishedRestoreError, *ForeignError, *CorruptError, StorageFull, and errors
 // of ctx and the file system.
 func Compact(ctx context.Context, dataDir, module string) (c Compacted, err error) {
-	_, e := newOfflineDB(dataDir, module)
+	e := newOfflineEngine(dataDir, module)
 	f := e.file
 	defer func() {
 		if err = errors.Join(err, e.releaseResources()); err != nil {
@@ -183,35 +181,28 @@ func Compact(ctx context.Context, dataDir, module string) (c Compacted, err erro
 	return c, nil
 }
 
-// CutStopped takes snapshots of the SQLite files of stopped modules, and passes them to the callback use. The snapshots include
-// everything that a killed node had committed. While use runs, CutStopped holds the modules' locks, so that no node can start with
-// them. Afterwards it closes the snapshots. The DBs passed to use only identify the files, and cannot be read or written.
-//
-// Errors: *LockedError if a node has a module open, *UnfinishedRestoreError, *ForeignError, *OtherStoreError, *CorruptError, and
-// errors of use, ctx and the file system.
-func CutStopped(ctx context.Context, dataDir string, modules []string, use func([]*DB, *Cut) error) (err error) {
+// cutStopped locks the files of engines that are not started, and passes snapshots of them to use. storage.CutStopped has the rules.
+func cutStopped(ctx context.Context, engines []*sqliteEngine, use func(*Cut) error) (err error) {
 	c := &Cut{}
-	var engines []*sqliteEngine
 	defer func() {
 		err = errors.Join(err, c.Close(ctx))
 		for _, e := range engines {
 			err = errors.Join(err, e.releaseResources())
 		}
 	}()
-	for _, module := range slices.Compact(slices.Sorted(slices.Values(modules))) {
-		d, e := newOfflineDB(dataDir, module)
+	for _, e := range engines {
 		if err := e.acquireFileLock(); err != nil {
 			return err
 		}
-		engines, c.dbs = append(engines, e), append(c.dbs, d)
+		c.gates = append(c.gates, &e.parts.gate)
 	}
 	c.At = time.Now().UTC()
-	for i, e := range engines {
+	for _, e := range engines {
 		if err := e.file.checkForOfflineUse(ctx); err != nil {
 			return e.translateError(err)
 		}
-		c.dbs[i].inFlight.Open()
-		s, err := newSnapshot(ctx, c.dbs[i])
+		e.parts.gate.inFlight.Open()
+		s, err := newSnapshot(ctx, e)
 		if err != nil {
 			return err
 		}
@@ -220,7 +211,7 @@ func CutStopped(ctx context.Context, dataDir string, modules []string, use func(
 			return err
 		}
 	}
-	return use(c.dbs, c)
+	return use(c)
 }
 
 // moduleVersionPrefix is the prefix of goose_db_version, the table that lists a module's own applied migrations. A component such as

@@ -64,7 +64,7 @@ type pauseRequest struct {
 }
 
 // requestPause makes the writer goroutine pause before its next transaction. It returns false if another pause is already requested.
-// If it returns true, the caller must call endPause, even if the writer has not paused yet. The caller must be counted in DB.inFlight,
+// If it returns true, the caller must call endPause, even if the writer has not paused yet. The caller must be counted in writeGate.inFlight,
 // so that the queue stays open.
 func (q *writeQueue) requestPause(p *pauseRequest) bool {
 	if !q.pause.CompareAndSwap(nil, p) {
@@ -73,7 +73,7 @@ func (q *writeQueue) requestPause(p *pauseRequest) bool {
 	// Wake an idle writer with a dummy request. It is marked as abandoned, so the writer skips it. If the queue is full, the writer is
 	// not idle.
 	wakeUp := &writeRequest{}
-	wakeUp.state.Store(requestAbandoned)
+	wakeUp.abandon()
 	select {
 	case q.requests <- wakeUp:
 	default:

@@ -11,10 +11,14 @@ import (
 // sqliteSession keeps the writes that share SQLite's write connection from affecting each other.
 type sqliteSession struct {
 	conn *pinnedConn
+	// prepared is conn with a cache of prepared statements. It serves the module's *sql.DB.
+	prepared sqldriver.Conn
 	// separatesWrites is true if one write can fail a whole transaction, by a deferred foreign key or a ROLLBACK. Each write then has
 	// its own transaction.
 	separatesWrites bool
 }
+
+func (s *sqliteSession) sqlConn() sqldriver.Conn { return s.prepared }
 
 // readSchema sets separatesWrites if a table or a trigger needs it.
 func (s *sqliteSession) readSchema(ctx context.Context) error {

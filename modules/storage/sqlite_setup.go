@@ -14,6 +14,7 @@ import (
 	"github.com/google/uuid"
 	codes "modernc.org/sqlite/lib"
 
+	"holon/modules/storage/internal/disk"
 	"holon/modules/storage/internal/sqlitefile"
 	"holon/modules/storage/internal/sqlrows"
 )
@@ -36,6 +37,18 @@ const createMarksTable = `CREATE TABLE holon_marks (
 	id   INTEGER PRIMARY KEY,
 	mark TEXT NOT NULL UNIQUE
 ) STRICT`
+
+// fileIdentity is holon's metadata inside an SQLite file: the database's ID, when it has been the live database, and which releases may
+// write.
+type fileIdentity struct {
+	storeID string
+	tenure  Tenure
+	// requirements are the conditions that a binary must meet to write to the database.
+	requirements []releaseRequirement
+	// lacksMarks and lacksRequirements are set if a file from an early release lacks one of holon's metadata tables: holon_marks or
+	// holon_needs.
+	lacksMarks, lacksRequirements bool
+}
 
 // sqliteFileSetup checks a module's SQLite file when the module starts. The file must have the database ID that the data dir has saved.
 // For a new module, sqliteFileSetup creates the file and assigns an ID.
@@ -77,7 +90,7 @@ func (s *sqliteFileSetup) checkOrCreateFile(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("make database file: %w", err)
 	}
-	return errors.Join(created.Close(), SyncDir(filepath.Dir(sqlitefile.ResolveSymlinks(s.file.path))))
+	return errors.Join(created.Close(), disk.SyncDir(filepath.Dir(sqlitefile.ResolveSymlinks(s.file.path))))
 }
 
 // checkExistingFile checks, on a read-only connection, that the file belongs to the module, has the expected ID, and allows this
@@ -96,7 +109,7 @@ func (s *sqliteFileSetup) checkExistingFile(ctx context.Context) error {
 }
 
 // validate rejects a file that has an unexpected database ID, or that requires a later release. id is nil for a file without tables.
-func (s *sqliteFileSetup) validate(id *storeIdentity) error {
+func (s *sqliteFileSetup) validate(id *fileIdentity) error {
 	err := s.file.checkStoreID(s.expected, id)
 	if id == nil {
 		return err
@@ -135,13 +148,13 @@ func (s *sqliteFileSetup) loadIdentity(ctx context.Context, pool *sql.DB) error 
 	if err != nil {
 		return fmt.Errorf("write the identity of the database file: %w", err)
 	}
-	s.store.identity.Store(id)
+	s.store.setIdentity(storeIdentity{storeID: id.storeID, tenure: id.tenure})
 	return nil
 }
 
 // writeIdentity creates the table holon_store in a new file, with the module's name and a new database ID. The caller must still
 // create holon's other metadata tables, holon_marks and holon_needs.
-func (s *sqliteFileSetup) writeIdentity(ctx context.Context, tx *sql.Tx) (*storeIdentity, error) {
+func (s *sqliteFileSetup) writeIdentity(ctx context.Context, tx *sql.Tx) (*fileIdentity, error) {
 	id, err := uuid.NewV7()
 	if err != nil {
 		return nil, err
@@ -151,7 +164,7 @@ func (s *sqliteFileSetup) writeIdentity(ctx context.Context, tx *sql.Tx) (*store
 	}
 	_, err = tx.ExecContext(ctx, `INSERT INTO holon_store (id, module, store_id, created_at) VALUES (1, $1, $2, $3)`,
 		s.file.module, id.String(), time.Now().UnixMicro())
-	return &storeIdentity{storeID: id.String(), lacksMarks: true, lacksRequirements: true}, err
+	return &fileIdentity{storeID: id.String(), lacksMarks: true, lacksRequirements: true}, err
 }
 
 // writeFormatVersion saves the layout version of this package's own tables in a file. For that it creates holon_needs, the table that says
@@ -166,7 +179,7 @@ func (s *sqliteFileSetup) writeFormatVersion(ctx context.Context, tx *sql.Tx) er
 
 // readIdentity reads holon's metadata from an SQLite file: the database's ID, when it has been the live database, and which releases
 // may write. It returns nil for a file without tables, and a *ForeignError for a file that is not the module's.
-func readIdentity(ctx context.Context, db querier, path, module string) (*storeIdentity, error) {
+func readIdentity(ctx context.Context, db querier, path, module string) (*fileIdentity, error) {
 	var tables, identityTables, marksTables, requirementsTables int
 	err := db.QueryRowContext(ctx, `SELECT count(*), count(*) FILTER (WHERE name = 'holon_store'),
 		count(*) FILTER (WHERE name = 'holon_marks'), count(*) FILTER (WHERE name = 'holon_needs')
@@ -180,7 +193,7 @@ func readIdentity(ctx context.Context, db querier, path, module string) (*storeI
 		return nil, &ForeignError{Path: path, Module: module}
 	}
 	var owner string
-	var id storeIdentity
+	var id fileIdentity
 	var settledAt sql.NullInt64
 	err = db.QueryRowContext(ctx, `SELECT module, store_id, settled_at FROM holon_store`).Scan(&owner, &id.storeID, &settledAt)
 	if id.lacksMarks = marksTables == 0; err == nil && !id.lacksMarks {
@@ -205,7 +218,7 @@ func readIdentity(ctx context.Context, db querier, path, module string) (*storeI
 
 // requireIdentity reads holon's metadata from an SQLite file. Unlike readIdentity, it returns a *ForeignError for a file without
 // tables.
-func requireIdentity(ctx context.Context, db querier, path, module string) (*storeIdentity, error) {
+func requireIdentity(ctx context.Context, db querier, path, module string) (*fileIdentity, error) {
 	id, err := readIdentity(ctx, db, path, module)
 	if id == nil && err == nil {
 		return nil, &ForeignError{Path: path, Module: module}

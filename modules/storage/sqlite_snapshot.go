@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -29,29 +28,25 @@ type Cut struct {
 	// Snapshots are in the order of their modules' names.
 	Snapshots []*Snapshot
 
-	dbs []*DB
+	gates []*writeGate
 }
 
-// TakeCut takes snapshots of several SQLite databases at one instant. It pauses all their writers, begins a read transaction in each
-// database, and resumes the writers. The caller must close the Cut, and may close each Snapshot earlier. A database's journal grows
-// for as long as its snapshot is open.
-//
-// Errors: Unavailable if a database is not open, is being paused by another TakeCut, or does not pause within two seconds; ErrCorrupt;
-// and ctx's error.
-func TakeCut(ctx context.Context, dbs []*DB) (_ *Cut, err error) {
+// takeCut takes snapshots of several started engines at one instant, in the given order. storage.TakeCut has the rules.
+func takeCut(ctx context.Context, engines []*sqliteEngine) (_ *Cut, err error) {
 	c := &Cut{}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, c.Close(ctx))
 		}
 	}()
-	for _, d := range slices.SortedFunc(slices.Values(dbs), func(a, b *DB) int { return cmp.Compare(a.module, b.module) }) {
-		s, err := newSnapshot(ctx, d) // do the slow work before any writer is paused
+	for _, e := range engines {
+		s, err := newSnapshot(ctx, e) // do the slow work before any writer is paused
 		if err != nil {
 			return nil, err
 		}
 		s.cut = c
-		c.Snapshots, c.dbs = append(c.Snapshots, s), append(c.dbs, d)
+		c.Snapshots = append(c.Snapshots, s)
+		c.gates = append(c.gates, s.gate)
 	}
 	if err := c.beginSnapshots(ctx); err != nil {
 		return nil, err
@@ -106,7 +101,7 @@ func (c *Cut) beginSnapshots(ctx context.Context) error {
 
 // Snapshot is a read-only view of one SQLite database at the instant at which [TakeCut] took it. It is not safe for concurrent use.
 type Snapshot struct {
-	db    *DB
+	gate  *writeGate
 	file  *sqliteFile
 	queue *writeQueue
 	cut   *Cut
@@ -114,19 +109,16 @@ type Snapshot struct {
 	conn  *sql.Conn
 }
 
-// newSnapshot opens the connection for a snapshot of d, but does not begin its read transaction yet. DB.Close waits until the snapshot
+// newSnapshot opens the connection for a snapshot of e, but does not begin its read transaction yet. DB.Close waits until the snapshot
 // is closed.
-func newSnapshot(ctx context.Context, d *DB) (_ *Snapshot, err error) {
-	e, ok := d.engine.(*sqliteEngine)
-	if !ok {
-		return nil, fmt.Errorf("a database server keeps the data of module %s: back it up there, with pg_dump", d.module)
-	}
-	if !d.inFlight.Begin() {
-		return nil, d.notOpenError()
+func newSnapshot(ctx context.Context, e *sqliteEngine) (_ *Snapshot, err error) {
+	gate := &e.parts.gate
+	if !gate.inFlight.Begin() {
+		return nil, gate.notOpenError()
 	}
 	f := e.file
 	f.openSnapshots.Add(1)
-	s := &Snapshot{db: d, file: f, queue: &e.queue}
+	s := &Snapshot{gate: gate, file: f, queue: &e.queue}
 	defer func() {
 		if err != nil {
 			err = errors.Join(f.translateError(err), s.Close(ctx))
@@ -136,7 +128,7 @@ func newSnapshot(ctx context.Context, d *DB) (_ *Snapshot, err error) {
 		return nil, err
 	}
 	if s.conn, err = s.pool.Conn(ctx); err != nil {
-		return nil, fmt.Errorf("connect to the storage of %s: %w", d.module, err)
+		return nil, fmt.Errorf("connect to the storage of %s: %w", f.module, err)
 	}
 	// Load the schema now. Otherwise the snapshot would load it later, while all writers are paused.
 	if err := s.readSchema(ctx); err != nil {
@@ -148,25 +140,25 @@ func newSnapshot(ctx context.Context, d *DB) (_ *Snapshot, err error) {
 // begin starts the read transaction. SQLite fixes the view at the first read and not at BEGIN, so begin also reads.
 func (s *Snapshot) begin(ctx context.Context) error {
 	if _, err := s.conn.ExecContext(ctx, "BEGIN"); err != nil {
-		return s.file.translateError(fmt.Errorf("begin a snapshot of %s: %w", s.db.module, err))
+		return s.file.translateError(fmt.Errorf("begin a snapshot of %s: %w", s.gate.module, err))
 	}
 	return s.readSchema(ctx)
 }
 
 func (s *Snapshot) busyError(cause error) error {
-	return unavailableError("storage_busy", 1, cause, "the storage of module %s cannot be copied just now", s.db.module)
+	return unavailableError("storage_busy", 1, cause, "the storage of module %s cannot be copied just now", s.gate.module)
 }
 
 func (s *Snapshot) readSchema(ctx context.Context) error {
 	var n int
 	if err := s.conn.QueryRowContext(ctx, "SELECT count(*) FROM sqlite_schema").Scan(&n); err != nil {
-		return s.file.translateError(fmt.Errorf("read the schema of %s: %w", s.db.module, err))
+		return s.file.translateError(fmt.Errorf("read the schema of %s: %w", s.gate.module, err))
 	}
 	return nil
 }
 
 // Module returns the name of the module that owns the database.
-func (s *Snapshot) Module() string { return s.db.module }
+func (s *Snapshot) Module() string { return s.gate.module }
 
 // Dir returns the data dir that holds the database.
 func (s *Snapshot) Dir() string { return s.file.dir }
@@ -187,7 +179,7 @@ func (s *Snapshot) Read(ctx context.Context, fn func(context.Context, DBTX) erro
 // Close ends the snapshot, and checkpoints the journal that has grown because of it, even if ctx has ended. Closing twice does
 // nothing.
 func (s *Snapshot) Close(ctx context.Context) error {
-	if s.db == nil {
+	if s.gate == nil {
 		return nil
 	}
 	var errs []error
@@ -199,8 +191,8 @@ func (s *Snapshot) Close(ctx context.Context) error {
 	}
 	s.file.openSnapshots.Add(-1)
 	s.file.checkpointAfterSnapshot(context.WithoutCancel(ctx))
-	s.db.inFlight.End()
-	s.db = nil
+	s.gate.inFlight.End()
+	s.gate = nil
 	return errors.Join(errs...)
 }
 
@@ -222,7 +214,7 @@ const (
 func (s *Snapshot) Copy(ctx context.Context, path string, progress func(done, total int64) error) error {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
-		return fmt.Errorf("make the copy of %s: %w", s.db.module, err)
+		return fmt.Errorf("make the copy of %s: %w", s.gate.module, err)
 	}
 	var total int64
 	if total, err = s.Size(ctx); err == nil {
@@ -236,7 +228,7 @@ func (s *Snapshot) Copy(ctx context.Context, path string, progress func(done, to
 	}
 	// Close f last, because closing any descriptor of a file releases SQLite's locks on it.
 	if err = errors.Join(err, f.Close()); err != nil {
-		return fmt.Errorf("copy the storage of %s: %w", s.db.module, asCorruptError(s.db.module, s.file.path, err))
+		return fmt.Errorf("copy the storage of %s: %w", s.gate.module, asCorruptError(s.gate.module, s.file.path, err))
 	}
 	return nil
 }
@@ -258,8 +250,8 @@ func (s *Snapshot) copyTo(ctx context.Context, driver any, f *os.File, total int
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if i := slices.IndexFunc(s.cut.dbs, func(d *DB) bool { return d.inFlight.Closed() }); i >= 0 {
-			return s.cut.dbs[i].notOpenError()
+		if i := slices.IndexFunc(s.cut.gates, func(g *writeGate) bool { return g.inFlight.Closed() }); i >= 0 {
+			return s.cut.gates[i].notOpenError()
 		}
 		more, err := b.Step(pagesPerCopyStep)
 		if err == nil && progress != nil && b.PageCount() > 0 {

@@ -13,6 +13,7 @@ import (
 
 	"modernc.org/sqlite"
 
+	"holon/modules/storage/internal/disk"
 	"holon/modules/storage/internal/sqlitefile"
 	"holon/modules/storage/internal/sqlrows"
 )
@@ -31,8 +32,8 @@ func (sqliteUnopened) hasTableSQL() string {
 
 func (s sqliteUnopened) exists() bool { return sqlitefile.FileSize(s.file.path) > 1 }
 
-// readDSN treats the file as unchanging only if it has no journal at all. A running node may have an empty one.
-func (s sqliteUnopened) readDSN() string {
+// address treats the file as unchanging only if it has no journal at all. A running node may have an empty one.
+func (s sqliteUnopened) address() string {
 	if _, err := os.Stat(sqlitefile.JournalPath(s.file.path)); err == nil && s.own.lock == nil {
 		return sqlitefile.ReaderDSN(s.file.path, sqlitefile.ScanCacheSize)
 	}
@@ -43,7 +44,7 @@ func (s sqliteUnopened) read(_ context.Context, fn func(DBTX) error) error {
 	if !s.exists() {
 		return nil
 	}
-	return withSQLiteFile(s.readDSN(), s.file.path, s.file.module, func(db *sql.DB) error { return fn(db) })
+	return withSQLiteFile(s.address(), s.file.path, s.file.module, func(db *sql.DB) error { return fn(db) })
 }
 
 func (s sqliteUnopened) neighbors(context.Context) (modules []string, err error) {
@@ -74,14 +75,14 @@ func (s sqliteUnopened) try(ctx context.Context, t *Trial, _ []Migration, handov
 		return nil, nil, fmt.Errorf("make a folder for a copy: %w", err)
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	if free, err := Free(dir); err == nil && free < 3*sqlitefile.FileSize(s.file.path) {
+	if free, err := disk.Free(dir); err == nil && free < 3*sqlitefile.FileSize(s.file.path) {
 		t.Incomplete = "the disk of " + filepath.Dir(dir) + " has less free space than three times the file"
 		return nil, nil, nil
 	}
 	module, path := s.own.file.module, filepath.Join(dir, "copy.db")
 	if err = os.WriteFile(path, nil, 0o600); err == nil {
 		err = s.read(ctx, func(db DBTX) (err error) {
-			owner, err := Unopened{engine: s}.Owner(ctx, db)
+			owner, err := s.own.parts.migrations.unopened(s.file.module, s, nil).Owner(ctx, db)
 			if owner != "" {
 				module = owner // it differs before a rename
 			}
@@ -91,15 +92,18 @@ func (s sqliteUnopened) try(ctx context.Context, t *Trial, _ []Migration, handov
 	if err != nil {
 		return nil, nil, fmt.Errorf("copy %s: %w", s.file.path, err)
 	}
-	d := newDB(Params{Module: module, Dir: dir, Migrations: s.own.migrations.moduleFiles, Log: slog.New(slog.DiscardHandler)})
-	d.migrations.parts, d.migrations.handedOver, d.migrations.handovers = s.own.migrations.parts, s.own.migrations.handedOver, handovers
-	e := d.engine.(*sqliteEngine)
+	live := &s.own.parts.migrations
+	parts := newEngineParts(engineConfig{module: module, dir: dir, migrations: live.moduleFiles, log: slog.New(slog.DiscardHandler)})
+	parts.migrations.parts = live.parts
+	parts.migrations.handedOver = live.handedOver
+	parts.migrations.handovers = handovers
+	e := newSQLiteEngine(parts)
 	e.file.path = path
 	defer func() { err = errors.Join(err, e.releaseResources()) }()
 	if e.writePool, err = e.openModulePool(sqlitefile.WriterDSN(path), 1); err != nil {
 		return nil, nil, err
 	}
-	if err := (&sqliteFileSetup{file: e.file, migrations: e.migrations, store: e.store}).loadIdentity(ctx, e.writePool); err != nil {
+	if err := (&sqliteFileSetup{file: e.file, migrations: &parts.migrations, store: &parts.store}).loadIdentity(ctx, e.writePool); err != nil {
 		return nil, nil, err
 	}
 	if before, err = sqliteColumns(ctx, e.writePool, "main"); err != nil {
@@ -107,9 +111,9 @@ func (s sqliteUnopened) try(ctx context.Context, t *Trial, _ []Migration, handov
 		return nil, nil, nil
 	}
 	began := time.Now()
-	err = (&sqliteMigrator{file: e.file, migrations: e.migrations, pool: e.writePool}).migrate(ctx)
+	err = (&sqliteMigrator{file: e.file, migrations: &parts.migrations, pool: e.writePool}).migrate(ctx)
 	if t.Took = time.Since(began); err != nil {
-		return nil, nil, d.migrations.explainTableNameCollision(err)
+		return nil, nil, parts.migrations.explainTableNameCollision(err)
 	}
 	after, _ = sqliteColumns(ctx, e.writePool, "main") // a broken view is no reason to refuse what a start accepts
 	return before, after, nil
@@ -145,10 +149,10 @@ func sqliteColumns(ctx context.Context, db querier, schema string) (all []column
 
 // takeSQLiteTables performs a handover on the one connection of pool.
 func takeSQLiteTables(ctx context.Context, pool *sql.DB, h Handover) error {
-	if _, err := pool.ExecContext(ctx, `PRAGMA foreign_keys = ON; ATTACH $1 AS giver`, h.From.engine.(sqliteUnopened).readDSN()); err != nil {
+	if _, err := pool.ExecContext(ctx, `PRAGMA foreign_keys = ON; ATTACH $1 AS giver`, dataBehind(h.From).address()); err != nil {
 		return err
 	}
-	err := h.performOnce(ctx, pool, func(tx DBTX) error {
+	err := performHandoverOnce(ctx, pool, h, func(tx DBTX) error {
 		source, sourceErr := sqliteColumns(ctx, tx, "giver")
 		target, err := sqliteColumns(ctx, tx, "main")
 		if err := errors.Join(sourceErr, err); err != nil {
@@ -189,7 +193,7 @@ func takeSQLiteTables(ctx context.Context, pool *sql.DB, h Handover) error {
 
 func (s sqliteUnopened) change(ctx context.Context, lockOut, newName string, fn func(DBTX) error) (err error) {
 	if s.file.module != s.own.file.module || s.own.lock == nil {
-		lock, lockErr := Acquire(LockFile(s.file.dir, s.file.module), ThisProcess(s.own.node))
+		lock, lockErr := disk.Acquire(LockFile(s.file.dir, s.file.module), disk.ThisProcess(s.own.parts.config.node))
 		if lockErr != nil {
 			return lockErr
 		}
@@ -208,7 +212,7 @@ func (s sqliteUnopened) change(ctx context.Context, lockOut, newName string, fn 
 			err = errors.New("another process is reading it")
 		}
 		if err == nil {
-			err = errors.Join(os.Rename(s.file.path, path), SyncDir(s.file.dir))
+			err = errors.Join(os.Rename(s.file.path, path), disk.SyncDir(s.file.dir))
 		}
 		if err != nil {
 			return fmt.Errorf("rename %s: %w", s.file.path, err)
@@ -218,7 +222,7 @@ func (s sqliteUnopened) change(ctx context.Context, lockOut, newName string, fn 
 		return withTx(ctx, db, func(tx *sql.Tx) error {
 			if lockOut != "" {
 				_, err := tx.ExecContext(ctx, strings.Replace(createRequirementsTable, "TABLE", "TABLE IF NOT EXISTS", 1)+
-					`; INSERT OR IGNORE INTO holon_needs (part, version, release) VALUES ($1, 1, $2)`, lockOut, s.own.migrations.release)
+					`; INSERT OR IGNORE INTO holon_needs (part, version, release) VALUES ($1, 1, $2)`, lockOut, s.own.parts.migrations.release)
 				if err != nil {
 					return err
 				}

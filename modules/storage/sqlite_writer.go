@@ -24,7 +24,7 @@ var errGoexit = errors.New("a write function ended its goroutine")
 //
 // A write takes these steps:
 //
-//  1. sqliteEngine.submit rejects the write if the disk is full. Otherwise writeQueue.submit queues it, and the caller waits.
+//  1. sqliteEngine.runWrite rejects the write if the disk is full. Otherwise writeQueue.submit queues it, and the caller waits.
 //  2. sqliteWriter.loop takes all queued writes as one batch. It never waits for more writes to arrive.
 //  3. sqliteWriter.runBatch begins a transaction, and sqliteTransaction.runWrite runs each function and flushes its tallies inside a
 //     savepoint.
@@ -154,7 +154,7 @@ func (w *sqliteWriter) nextWriteMayJoin() bool {
 		return false
 	}
 	next := w.batch[w.next]
-	return next.Origin != sqldriver.FromBeginTx || next.db.sharesCommits
+	return next.Origin != sqldriver.FromBeginTx || next.gate.sharesCommits
 }
 
 // claimNextWrite takes the next write from the batch, and adds it to w.running. It returns nil if the write's caller has stopped waiting.
@@ -165,7 +165,7 @@ func (w *sqliteWriter) claimNextWrite() *writeRequest {
 	if !r.tryClaimForWriter() {
 		return nil
 	}
-	r.sqliteSession, r.isFirst = &w.session, len(w.running) == 0
+	r.session, r.isFirst = &w.session, len(w.running) == 0
 	w.running = append(w.running, r)
 	return r
 }
@@ -178,7 +178,7 @@ func (w *sqliteWriter) requeueLostWrites() (requeued int) {
 			return false
 		}
 		r.resetForRun(r.ctx)
-		r.state.Store(requestWaiting)
+		r.requeue()
 		w.batch = slices.Insert(w.batch, w.next+requeued, r)
 		requeued++
 		return true

@@ -7,19 +7,15 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holon/modules/storage/postgres"
 	"holon/transport/formats"
 )
 
-// storeIdentity is holon's metadata inside a module's database: the database's ID, when it has been the live database, and which
-// releases may write. On PostgreSQL only storeID is set.
+// storeIdentity is holon's metadata inside a module's database: the database's ID, and when it has been the live database. On PostgreSQL
+// only storeID is set.
 type storeIdentity struct {
 	storeID string
 	tenure  Tenure
-	// requirements are the conditions that a binary must meet to write to the database.
-	requirements []releaseRequirement
-	// lacksMarks and lacksRequirements are set if an SQLite file from an early release lacks one of holon's metadata tables:
-	// holon_marks or holon_needs.
-	lacksMarks, lacksRequirements bool
 }
 
 // storeIDTracker holds the ID and other metadata of the open database. It also saves that ID in the data dir, in the file <module>.store,
@@ -27,9 +23,9 @@ type storeIdentity struct {
 // between the two, the next Open writes it. docs/reference/sqlite.md describes the files.
 type storeIDTracker struct {
 	module, dir, release string
-	// newStore makes Open accept a missing or replaced database. server is the PostgreSQL database, or nil on SQLite.
+	// newStore makes Open accept a missing or replaced database. database is the PostgreSQL database, or nil on SQLite.
 	newStore bool
-	server   *Server
+	database *postgres.Config
 	log      *slog.Logger
 
 	// identity holds the database's ID and other metadata, and is nil until Open has read them. placed is set if an operator has
@@ -67,6 +63,23 @@ func (t *storeIDTracker) updateStoreIDFile() error {
 	return err
 }
 
+// isPlaced reports whether an operator has installed this database, and the cluster has yet to accept it.
+func (t *storeIDTracker) isPlaced() bool { return t.placed.Load() }
+
+// clearPlaced records that the cluster has accepted the database.
+func (t *storeIDTracker) clearPlaced() {
+	if !t.placed.Swap(false) {
+		return
+	}
+	if err := t.writeStoreIDFile(false); err != nil {
+		// The failure is harmless: at the next start, the database only counts as newly installed by an operator once more.
+		t.log.Warn("cannot record that the cluster has accepted the store", "err", err)
+	}
+}
+
+// setIdentity saves the ID and other metadata that the engine has read from the database.
+func (t *storeIDTracker) setIdentity(id storeIdentity) { t.identity.Store(&id) }
+
 // currentIdentity returns the ID and other metadata of the open database, or zero values before Open.
 func (t *storeIDTracker) currentIdentity() storeIdentity {
 	if id := t.identity.Load(); id != nil {
@@ -77,10 +90,10 @@ func (t *storeIDTracker) currentIdentity() storeIdentity {
 
 // serverAddress returns the address of the PostgreSQL database, or "" on SQLite.
 func (t *storeIDTracker) serverAddress() string {
-	if t.server == nil {
+	if t.database == nil {
 		return ""
 	}
-	return t.server.Database.Where()
+	return t.database.Where()
 }
 
 // location returns the address of the PostgreSQL database or the path of the SQLite file, for error messages.

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"holon/modules/storage/internal/disk"
 	"holon/transport/formats"
 )
 
@@ -82,7 +83,7 @@ func saveStoreIDFile(dataDir string, record storeIDFile) error {
 		err = os.Rename(path+tempRecordSuffix, path)
 	}
 	if err == nil {
-		err = SyncDir(dataDir)
+		err = disk.SyncDir(dataDir)
 	}
 	if err != nil {
 		return fmt.Errorf("record the store of module %s in %s: %w", module, path, err)
@@ -102,8 +103,8 @@ func writePrivateFile(path string, text []byte) error {
 	}
 	_, err = f.Write(text)
 	if err == nil {
-		var owner FileOwner
-		if owner, err = FileOwnerOf(filepath.Dir(path)); err == nil {
+		var owner disk.FileOwner
+		if owner, err = disk.FileOwnerOf(filepath.Dir(path)); err == nil {
 			err = owner.Give(f)
 		}
 	}

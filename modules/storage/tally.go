@@ -24,14 +24,6 @@ func NewTally[T any](newValue func() T, flush func(ctx context.Context, t T) err
 	return &Tally[T]{newValue, flush}
 }
 
-// unflushedTally holds the changes that one write function has collected in memory with a [Tally], and the callback that writes them to
-// the database.
-type unflushedTally struct {
-	tally, value  any
-	contextValues string
-	write         func(context.Context) error
-}
-
 // Within returns the value in which the running write function accumulates its changes, and creates it on first use. ctx must be that
 // function's context.
 func (t *Tally[T]) Within(ctx context.Context) (T, error) {
@@ -41,14 +33,12 @@ func (t *Tally[T]) Within(ctx context.Context) (T, error) {
 		return none, fmt.Errorf("use a tally: %w", errNoTransaction)
 	}
 	contextValues := contract.EncodedValuesOf(ctx)
-	for i := r.sealedTallies; i < len(r.tallies); i++ {
-		if r.tallies[i].tally == t && r.tallies[i].contextValues == contextValues {
-			return r.tallies[i].value.(T), nil
-		}
+	if value, found := r.findTally(t, contextValues); found {
+		return value.(T), nil
 	}
 	value := t.begin()
-	r.tallies = append(r.tallies, unflushedTally{tally: t, value: value, contextValues: contextValues, write: func(ctx context.Context) error {
+	r.addTally(t, contextValues, value, func(ctx context.Context) error {
 		return t.write(contract.WithEncodedValues(ctx, contextValues), value)
-	}})
+	})
 	return value, nil
 }

@@ -15,11 +15,17 @@ const minThrottledWrites = 8
 
 // writeThrottle delays new writes under heavy load, so that event handlers get the CPU and the connections that they need.
 type writeThrottle struct {
-	// delay is a time.Duration, which DB.SlowWrites sets.
+	// delay is a time.Duration, which storage.DB.SlowWrites sets.
 	delay atomic.Int64
 	// writes counts the writes in progress, including those that are being delayed.
 	writes atomic.Int32
 }
+
+// setDelay sets how long each new write waits under heavy load.
+func (t *writeThrottle) setDelay(delay time.Duration) { t.delay.Store(int64(delay)) }
+
+// hasOtherWrites reports whether more than the caller's own write is in progress.
+func (t *writeThrottle) hasOtherWrites() bool { return t.writes.Load() > 1 }
 
 // enter counts a write, and delays it if necessary. It fails if ctx has ended. The caller must call leave in any case.
 func (t *writeThrottle) enter(ctx context.Context) error {

@@ -14,26 +14,26 @@ import (
 func TestWriteThrottle(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		var d DB
+		var throttle writeThrottle
 		waited := func(ctx context.Context) time.Duration {
 			began := time.Now()
-			defer d.throttle.leave()
-			require.NoError(t, d.throttle.enter(ctx))
+			defer throttle.leave()
+			require.NoError(t, throttle.enter(ctx))
 			return time.Since(began)
 		}
-		d.SlowWrites(time.Second)
+		throttle.setDelay(time.Second)
 		for range minThrottledWrites {
 			require.Zero(t, waited(t.Context()), "a node with few writes has capacity to spare")
-			require.NoError(t, d.throttle.enter(t.Context()))
+			require.NoError(t, throttle.enter(t.Context()))
 		}
 		require.Equal(t, time.Second, waited(t.Context()))
 		require.Zero(t, waited(writeflag.Interruptible.Set(t.Context())), "an event handler")
-		require.Zero(t, waited(Freeing(t.Context())), "the results of deliveries")
+		require.Zero(t, waited(markFreeing(t.Context())), "the results of deliveries")
 
 		impatient, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
-		require.ErrorIs(t, d.throttle.enter(impatient), context.DeadlineExceeded)
-		d.SlowWrites(0)
+		require.ErrorIs(t, throttle.enter(impatient), context.DeadlineExceeded)
+		throttle.setDelay(0)
 		require.Zero(t, waited(t.Context()))
 	})
 }

@@ -22,14 +22,27 @@ import (
 type Unopened struct {
 	// Module is the name under which the data is stored.
 	Module string
-	db     *DB
-	engine unopenedEngine
+	// migrations belong to the DB that has made the handle.
+	migrations *migrationSet
+	engine     unopenedEngine
+	// validator is nil on SQLite.
+	validator unopenedValidator
 }
 
-// unopenedEngine has the parts of [Unopened] that differ between the engines. sqliteUnopened and postgresUnopened implement it.
+// unopened returns a handle on the data of a module, which uses the migrations of s. validator may be nil.
+func (s *migrationSet) unopened(module string, data unopenedEngine, validator unopenedValidator) Unopened {
+	return Unopened{Module: module, migrations: s, engine: data, validator: validator}
+}
+
+// dataBehind returns the engine's part of u. It is no method, because package storage exports those of Unopened.
+func dataBehind(u Unopened) unopenedEngine { return u.engine }
+
+// unopenedEngine has the parts of [Unopened] that differ between the engines. Each engine implements it in its file unopened.go.
 type unopenedEngine interface {
 	// read calls fn with a connection for reading, unless the data does not exist.
 	read(ctx context.Context, fn func(DBTX) error) error
+	// address tells the connection of another module where the data is. It is a DSN on SQLite, and the name of a schema on PostgreSQL.
+	address() string
 	// prefix qualifies the name of a table.
 	prefix() string
 	// hasTableSQL returns a query that reports whether the table $1 exists.
@@ -41,15 +54,21 @@ type unopenedEngine interface {
 	change(ctx context.Context, lockOut, newName string, fn func(DBTX) error) error
 }
 
+// unopenedValidator checks that a node may use its module's PostgreSQL schema.
+type unopenedValidator interface {
+	// validate calls read after the check, unless the schema has no data. Its connections stay open until disconnect.
+	validate(ctx context.Context, read func(DBTX) error) error
+	disconnect()
+}
+
 // SetHandedOver names the tables that this release takes from the DB's module or gives to it.
-func (u Unopened) SetHandedOver(tables []string) { u.db.migrations.handedOver = tables }
+func (u Unopened) SetHandedOver(tables []string) { u.migrations.handedOver = tables }
 
 // SetRelease prepares the DB for Open. On PostgreSQL, the ID of the node's lease will end with digest, by which other replicas recognize their
 // own release. Open also performs the handovers.
 func (u Unopened) SetRelease(digest string, handovers []Handover) {
-	if u.db.migrations.digest, u.db.migrations.handovers = digest, handovers; u.db.Shared() {
-		u.db.engine.(*postgresEngine).lease.id += digest
-	}
+	u.migrations.digest = digest
+	u.migrations.handovers = handovers
 }
 
 // Qualify adapts a statement in which each of holon's tables is written as {name}.
@@ -71,16 +90,16 @@ var ErrOtherProgram = errors.New("the schema belongs to another program")
 // Validate is like [DB.Validate] followed by Read, for the DB's own module. On PostgreSQL its connection stays open until
 // [Unopened.Disconnect], so that the next module can use it too.
 func (u Unopened) Validate(ctx context.Context, fn func(DBTX) error) error {
-	if e, ok := u.db.engine.(*postgresEngine); ok {
-		return u.db.runOpeningStep(ctx, "validate", func() error { return e.validate(ctx, fn) })
+	if u.validator != nil {
+		return u.validator.validate(ctx, fn)
 	}
 	return u.Read(ctx, fn)
 }
 
 // Disconnect closes the connections of Validate. It must precede Open.
 func (u Unopened) Disconnect() {
-	if e, ok := u.db.engine.(*postgresEngine); ok {
-		_ = e.pools.close() // they have only read
+	if u.validator != nil {
+		u.validator.disconnect()
 	}
 }
 
@@ -106,14 +125,14 @@ func (u Unopened) Neighbors(ctx context.Context) ([]string, error) { return u.en
 // OtherReplicas returns the nodes that use the data with another release than the one with the given digest. On SQLite there are none. db
 // is a connection to the data.
 func (u Unopened) OtherReplicas(ctx context.Context, db DBTX, digest string) ([]string, error) {
-	if !u.db.Shared() {
+	if !u.migrations.onPostgres {
 		return nil, nil
 	}
 	return presence.NodesOfOtherReleases(ctx, db, u.Qualify("{"+presence.Table+"}"), digest)
 }
 
 // Tables returns the tables that the DB's own migrations create.
-func (u Unopened) Tables() []string { return u.db.migrations.ownTables() }
+func (u Unopened) Tables() []string { return u.migrations.ownTables() }
 
 // Migration is one of a module's own migrations.
 type Migration struct {
@@ -123,6 +142,9 @@ type Migration struct {
 	// MayRemove is false if the migration's text shows that it leaves every column as it is.
 	MayRemove bool
 }
+
+// upSection returns the SQL that applies m. It is no method, because package storage exports those of Migration.
+func upSection(m Migration) string { return m.up }
 
 var (
 	harmlessPattern  = regexp.MustCompile(`(?i)\b(DROP\s+(INDEX|TRIGGER)|NOT\s+NULL\s+DEFAULT)\b`)
@@ -148,7 +170,7 @@ func (s *migrationSet) ownMigrations() (all []Migration) {
 
 // Pending returns the module's own migrations that have not run on the data. It returns a *NewerStoreError if the data needs a later release.
 func (u Unopened) Pending(ctx context.Context) ([]Migration, error) {
-	pending := u.db.migrations.ownMigrations()
+	pending := u.migrations.ownMigrations()
 	err := u.Read(ctx, func(db DBTX) error {
 		var version int64
 		found, err := u.HasTable(ctx, db, "goose_db_version")
@@ -160,12 +182,12 @@ func (u Unopened) Pending(ctx context.Context) ([]Migration, error) {
 		if found, _ := u.HasTable(ctx, db, "holon_needs"); err != nil || !found { // Open reports an error
 			return err
 		}
-		requirements, err := readReleaseRequirements(ctx, db, u.Qualify("{holon_needs}"), u.db.store.location(), u.db.module)
-		latest := u.db.migrations.latestMigrationVersions()
+		requirements, err := readReleaseRequirements(ctx, db, u.Qualify("{holon_needs}"), u.migrations.location(), u.migrations.module)
+		latest := u.migrations.latestMigrationVersions()
 		if owner, _ := u.Owner(ctx, db); owner != "" { // it differs before a rename
-			latest[owner], latest[renameLock] = latest[u.db.module], 1
+			latest[owner], latest[renameLock] = latest[u.migrations.module], 1
 		}
-		return errors.Join(err, u.db.migrations.checkReleaseMayWrite(requirements, latest))
+		return errors.Join(err, u.migrations.checkReleaseMayWrite(requirements, latest))
 	})
 	return pending, err
 }
@@ -194,12 +216,19 @@ type column struct {
 
 // Try runs the pending migrations and the handovers on a copy of the data, and fills in t. It returns the error of a migration.
 func (u Unopened) Try(ctx context.Context, t *Trial, pending []Migration, handovers []Handover) error {
-	u.db.progress.setStep("trying the migrations on a copy", 0)
-	defer u.db.progress.step.Store(nil)
+	u.migrations.progress.setStep("trying the migrations on a copy", 0)
+	defer u.migrations.progress.clear()
 	before, after, err := u.engine.try(ctx, t, pending, handovers)
 	if err != nil || after == nil {
 		return err
 	}
+	t.Broken = append(t.Broken, breakingChanges(before, after, u.migrations.handedOver)...)
+	return nil
+}
+
+// breakingChanges compares the columns before and after a trial, and describes each change that the release before cannot live with. The
+// tables in handedOver may go.
+func breakingChanges(before, after []column, handedOver []string) (broken []string) {
 	find := func(in []column, c column) int {
 		return slices.IndexFunc(in, func(o column) bool { return strings.EqualFold(o.table+"."+o.name, c.table+"."+c.name) })
 	}
@@ -208,22 +237,21 @@ func (u Unopened) Try(ctx context.Context, t *Trial, pending []Migration, handov
 	}
 	for _, c := range before {
 		switch i := find(after, c); {
-		case slices.Contains(u.db.migrations.handedOver, c.table):
+		case slices.Contains(handedOver, c.table):
 		case !hasTable(after, c):
-			t.Broken = append(t.Broken, "removes the table "+c.table)
+			broken = append(broken, "removes the table "+c.table)
 		case i < 0:
-			t.Broken = append(t.Broken, "removes "+c.table+"."+c.name)
+			broken = append(broken, "removes "+c.table+"."+c.name)
 		case after[i].category != c.category:
-			t.Broken = append(t.Broken, "changes the type of "+c.table+"."+c.name)
+			broken = append(broken, "changes the type of "+c.table+"."+c.name)
 		}
 	}
 	for _, c := range after {
 		if i := find(before, c); c.required && hasTable(before, c) && (i < 0 || !before[i].required) {
-			t.Broken = append(t.Broken, "demands a value for "+c.table+"."+c.name)
+			broken = append(broken, "demands a value for "+c.table+"."+c.name)
 		}
 	}
-	t.Broken = slices.Compact(t.Broken)
-	return nil
+	return slices.Compact(broken)
 }
 
 // renameLock is the row of holon_needs that stops the nodes of a module before its PostgreSQL schema is renamed.
@@ -232,12 +260,12 @@ const renameLock = "the module, which gets a new name"
 // Rename gives the data to the DB's own module. owner is the result of [Unopened.Owner]. rewrite runs in the same transaction. After a
 // crash on SQLite, the file may have its new name and its old owner, and Rename must be called again.
 func (u Unopened) Rename(ctx context.Context, owner string, rewrite func(DBTX) error) error {
-	return u.engine.change(ctx, renameLock, u.db.module, func(tx DBTX) error {
+	return u.engine.change(ctx, renameLock, u.migrations.module, func(tx DBTX) error {
 		for _, statement := range []string{
 			`UPDATE {holon_store} SET module = CAST($1 AS text) || substr(module, length(CAST($2 AS text)) + 1)`,
 			`UPDATE {holon_needs} SET part = $1 WHERE part = $2`,
 		} {
-			if _, err := tx.ExecContext(ctx, u.Qualify(statement), u.db.module, owner); err != nil {
+			if _, err := tx.ExecContext(ctx, u.Qualify(statement), u.migrations.module, owner); err != nil {
 				return fmt.Errorf("rename module %s: %w", owner, err)
 			}
 		}

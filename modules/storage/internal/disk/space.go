@@ -11,6 +11,12 @@ import (
 	"syscall"
 )
 
+// Free returns how many bytes the disk that holds dir has left for this process.
+func Free(dir string) (int64, error) {
+	free, _, err := FreeAndTotalBytes(dir)
+	return free, err
+}
+
 // FreeAndTotalBytes returns how many bytes the disk that holds dir has left for this process, and its whole size.
 func FreeAndTotalBytes(dir string) (free, size int64, err error) {
 	s, err := statfs(dir)

@@ -1,0 +1,85 @@
+package storage
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+)
+
+// Follower tracks which pages of a module's SQLite file have changed since [ReadChanges] last read them. holon uses it for the
+// continuous backup, and to move a module to another node. It needs one bit for each page, no matter how long the pages stay unread.
+type Follower struct{ pages *pageFollower }
+
+// Continue resumes the tracking of changed pages after the module has restarted. d is the module's new DB, and the previous DB must be
+// closed. Changed pages from before the restart can still be read. If the file was modified while it was closed, all pages count as
+// changed. After an error the Follower can only be closed.
+func (f *Follower) Continue(ctx context.Context, d *DB) error {
+	if d.sqlite == nil {
+		return noFileToFollowError(d.module)
+	}
+	return f.pages.Continue(ctx, d.sqlite)
+}
+
+// Pending returns the size in bytes of the changed pages that are not read yet, and the time of the oldest such change. The time is
+// zero if the only writes were health checks.
+func (f *Follower) Pending() (bytes int64, since time.Time) { return f.pages.Pending() }
+
+// Close stops the tracking of changed pages. It may be called before or after the database is closed.
+func (f *Follower) Close() error { return f.pages.Close() }
+
+func noFileToFollowError(module string) error {
+	return fmt.Errorf("module %s has no file to follow: a database server keeps its data", module)
+}
+
+// ReadChanges reads the changed pages of several SQLite databases, all as of one instant. It passes them to the callback read, as one
+// [Changes] for each follower, in the same order. If the callback fails, the pages still count as changed. If maxBytes is above 0,
+// each follower yields at most that many bytes, or one page if that is more. The next call continues after them.
+//
+// The callback must not wait for the network. While it runs, the write-ahead logs grow and the databases cannot close.
+//
+// Errors: ErrChangesLost; Unavailable if a database closes or restarts during a large read; ErrCorrupt; and the errors of read and
+// ctx.
+func ReadChanges(ctx context.Context, followers []*Follower, maxBytes int64, read func([]Changes) error) (err error) {
+	pages := make([]*pageFollower, len(followers))
+	for i, f := range followers {
+		pages[i] = f.pages
+	}
+	return readChangedPages(ctx, pages, maxBytes, read)
+}
+
+// TakeCut takes snapshots of several SQLite databases at one instant. It pauses all their writers, begins a read transaction in each
+// database, and resumes the writers. The caller must close the Cut, and may close each Snapshot earlier. A database's journal grows
+// for as long as its snapshot is open.
+//
+// Errors: Unavailable if a database is not open, is being paused by another TakeCut, or does not pause within two seconds; ErrCorrupt;
+// and ctx's error.
+func TakeCut(ctx context.Context, dbs []*DB) (_ *Cut, err error) {
+	var engines []*sqliteEngine
+	for _, d := range slices.SortedFunc(slices.Values(dbs), func(a, b *DB) int { return cmp.Compare(a.module, b.module) }) {
+		if d.sqlite == nil {
+			return nil, fmt.Errorf("a database server keeps the data of module %s: back it up there, with pg_dump", d.module)
+		}
+		engines = append(engines, d.sqlite)
+	}
+	return takeCut(ctx, engines)
+}
+
+// CutStopped takes snapshots of the SQLite files of stopped modules, and passes them to the callback use. The snapshots include
+// everything that a killed node had committed. While use runs, CutStopped holds the modules' locks, so that no node can start with
+// them. Afterwards it closes the snapshots. The DBs passed to use only identify the files, and cannot be read or written.
+//
+// Errors: *LockedError if a node has a module open, *UnfinishedRestoreError, *ForeignError, *OtherStoreError, *CorruptError, and
+// errors of use, ctx and the file system.
+func CutStopped(ctx context.Context, dataDir string, modules []string, use func([]*DB, *Cut) error) (err error) {
+	var dbs []*DB
+	var engines []*sqliteEngine
+	for _, module := range slices.Compact(slices.Sorted(slices.Values(modules))) {
+		d := newDB(Params{Module: module, Dir: dataDir, Log: slog.New(slog.DiscardHandler)})
+		dbs = append(dbs, d)
+		engines = append(engines, d.sqlite)
+	}
+	return cutStopped(ctx, engines, func(c *Cut) error { return use(dbs, c) })
+}
