@@ -106,7 +106,8 @@ RACE := -race $(foreach pkg,$(UNWATCHED),'-gcflags=$(pkg)=-race=false -dwarf=fal
 RACE_ENV = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 RAPID_CHECKS=10 .ci/need $(firstword $(shell go env CC))
 # The packages whose goroutines share the most state. The nodes of the system tests bring all others under the race detector.
 SHARED_STATE := $(SYSTEM) $(addprefix holon/, cluster modules cmd/internal/node/move \
-  $(addprefix modules/, storage storage/eventlog storage/internal/pgdriver internal/watching) \
+  $(addprefix modules/, storage storage/eventlog internal/watching) \
+  $(addprefix modules/storage/internal/, enginetest migrate pg pgdriver sqlite write) \
   $(addprefix modules/gateway/internal/, auth limit proxy) $(addprefix modules/registry/internal/, core lease) \
   $(addprefix transport/, balance events rpc wake web wire))
 # Nodes with the race detector are too slow for the load of the system tests. The other packages mostly read files or copy rows.
@@ -210,7 +211,7 @@ litestream:
 
 # Nothing that it compiles is run, so the compiler need not optimize.
 darwin:
-	GOOS=darwin $(GO) vet '-gcflags=all=-N -l -dwarf=false' ./modules/storage ./cmd/...
+	GOOS=darwin $(GO) vet '-gcflags=all=-N -l -dwarf=false' ./modules/storage ./modules/storage/internal/sqlite ./cmd/...
 
 # The second build is in another folder, and has one more comment in every file, or it would come from the build cache. The templates,
 # the examples and the manual's code stay as they are, because the packages contain their text. The copy has no history, so neither build

@@ -35,7 +35,7 @@ type cacheEntry[V any] struct {
 func NewCache[V any](db *DB, maxKeys int) *Cache[V] {
 	c := &Cache[V]{maxKeys: maxKeys, entries: make(map[string]*cacheEntry[V])}
 	if db.sqlite != nil {
-		c.endedTransactions = db.sqlite.endedTransactionCounter()
+		c.endedTransactions = db.sqlite.EndedTransactionCounter()
 	}
 	return c
 }

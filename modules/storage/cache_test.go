@@ -12,31 +12,32 @@ import (
 
 	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
+	"holon/modules/storage/internal/storagetest"
 )
 
 // counts is a cache of notes whose body is a number, by id.
 type counts struct {
-	store
+	storagetest.Store
 	known *storage.Cache[int]
 	loads atomic.Int64
 }
 
 func newCounts(t *testing.T, p storage.Params, remembered int) *counts {
 	t.Helper()
-	s := openStore(t, p)
-	return &counts{store: s, known: storage.NewCache[int](s.DB, remembered)}
+	s := storagetest.OpenStore(t, p)
+	return &counts{Store: s, known: storage.NewCache[int](s.DB, remembered)}
 }
 
 func (c *counts) set(ctx context.Context, id string, n int, end error) error {
-	return c.Write(ctx, func(ctx context.Context, q *notes) error {
+	return c.Write(ctx, func(ctx context.Context, q *storagetest.Notes) error {
 		c.known.Changed(id)
-		_, err := q.db.ExecContext(ctx, `INSERT INTO notes (id, body) VALUES ($1, $2) ON CONFLICT (id) DO UPDATE SET body = excluded.body`, id, strconv.Itoa(n))
+		_, err := q.DB.ExecContext(ctx, `INSERT INTO notes (id, body) VALUES ($1, $2) ON CONFLICT (id) DO UPDATE SET body = excluded.body`, id, strconv.Itoa(n))
 		return errors.Join(err, end)
 	})
 }
 
 func (c *counts) get(ctx context.Context, id string) (n int, err error) {
-	err = c.Read(ctx, func(ctx context.Context, q *notes) (err error) {
+	err = c.Read(ctx, func(ctx context.Context, q *storagetest.Notes) (err error) {
 		n, err = c.known.Get(ctx, id, func(ctx context.Context, id string) (int, error) {
 			c.loads.Add(1)
 			body, err := q.Body(ctx, id)
@@ -52,7 +53,7 @@ func (c *counts) get(ctx context.Context, id string) (n int, err error) {
 
 func TestCacheReadsOnce(t *testing.T) {
 	t.Parallel()
-	c := newCounts(t, params(t.TempDir()), 10)
+	c := newCounts(t, storagetest.Params(t.TempDir()), 10)
 	_, err := c.get(t.Context(), "a")
 	require.Error(t, err)
 	require.NoError(t, c.set(t.Context(), "a", 1, nil), "what was not there is not remembered as missing")
@@ -68,7 +69,7 @@ func TestCacheReadsOnce(t *testing.T) {
 // TestCacheIsBounded checks that writes to keys which are never read do not use memory permanently.
 func TestCacheIsBounded(t *testing.T) {
 	t.Parallel()
-	c := newCounts(t, params(t.TempDir()), 10)
+	c := newCounts(t, storagetest.Params(t.TempDir()), 10)
 	for n := range 50 {
 		require.NoError(t, c.set(t.Context(), strconv.Itoa(n), n, nil))
 	}
@@ -79,7 +80,7 @@ func TestCacheIsBounded(t *testing.T) {
 // cache holds.
 func TestCacheMatchesTheDatabase(t *testing.T) {
 	testenv.Deep(t)
-	onBothEngines(t, func(t *testing.T, p storage.Params) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
 		c := newCounts(t, p, 2)
 		ids := []string{"a", "b", "c"}
 		for _, id := range ids {

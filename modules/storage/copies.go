@@ -7,11 +7,13 @@ import (
 	"log/slog"
 	"slices"
 	"time"
+
+	"holon/modules/storage/internal/sqlite"
 )
 
 // Follower tracks which pages of a module's SQLite file have changed since [ReadChanges] last read them. holon uses it for the
 // continuous backup, and to move a module to another node. It needs one bit for each page, no matter how long the pages stay unread.
-type Follower struct{ pages *pageFollower }
+type Follower struct{ pages *sqlite.Follower }
 
 // Continue resumes the tracking of changed pages after the module has restarted. d is the module's new DB, and the previous DB must be
 // closed. Changed pages from before the restart can still be read. If the file was modified while it was closed, all pages count as
@@ -43,11 +45,11 @@ func noFileToFollowError(module string) error {
 // Errors: ErrChangesLost; Unavailable if a database closes or restarts during a large read; ErrCorrupt; and the errors of read and
 // ctx.
 func ReadChanges(ctx context.Context, followers []*Follower, maxBytes int64, read func([]Changes) error) (err error) {
-	pages := make([]*pageFollower, len(followers))
+	pages := make([]*sqlite.Follower, len(followers))
 	for i, f := range followers {
 		pages[i] = f.pages
 	}
-	return readChangedPages(ctx, pages, maxBytes, read)
+	return sqlite.ReadChanges(ctx, pages, maxBytes, read)
 }
 
 // TakeCut takes snapshots of several SQLite databases at one instant. It pauses all their writers, begins a read transaction in each
@@ -57,14 +59,14 @@ func ReadChanges(ctx context.Context, followers []*Follower, maxBytes int64, rea
 // Errors: Unavailable if a database is not open, is being paused by another TakeCut, or does not pause within two seconds; ErrCorrupt;
 // and ctx's error.
 func TakeCut(ctx context.Context, dbs []*DB) (_ *Cut, err error) {
-	var engines []*sqliteEngine
+	var engines []*sqlite.Engine
 	for _, d := range slices.SortedFunc(slices.Values(dbs), func(a, b *DB) int { return cmp.Compare(a.module, b.module) }) {
 		if d.sqlite == nil {
 			return nil, fmt.Errorf("a database server keeps the data of module %s: back it up there, with pg_dump", d.module)
 		}
 		engines = append(engines, d.sqlite)
 	}
-	return takeCut(ctx, engines)
+	return sqlite.TakeCut(ctx, engines)
 }
 
 // CutStopped takes snapshots of the SQLite files of stopped modules, and passes them to the callback use. The snapshots include
@@ -75,11 +77,25 @@ func TakeCut(ctx context.Context, dbs []*DB) (_ *Cut, err error) {
 // errors of use, ctx and the file system.
 func CutStopped(ctx context.Context, dataDir string, modules []string, use func([]*DB, *Cut) error) (err error) {
 	var dbs []*DB
-	var engines []*sqliteEngine
+	var engines []*sqlite.Engine
 	for _, module := range slices.Compact(slices.Sorted(slices.Values(modules))) {
 		d := newDB(Params{Module: module, Dir: dataDir, Log: slog.New(slog.DiscardHandler)})
 		dbs = append(dbs, d)
 		engines = append(engines, d.sqlite)
 	}
-	return cutStopped(ctx, engines, func(c *Cut) error { return use(dbs, c) })
+	return sqlite.CutStopped(ctx, engines, func(c *Cut) error { return use(dbs, c) })
 }
+
+// Changes holds the changed pages of one file, as they were at one instant. The pages can be read until ReadChanges returns.
+//
+// Its fields are At, Since, PageSize, Pages, Count and Closed.
+type Changes = sqlite.Changes
+
+// Cut is a set of snapshots of several SQLite databases, all taken at the same instant. So it is consistent across modules: if it
+// contains the effect of a commit in another database, it also contains that commit.
+//
+// Its fields are At, Held and Snapshots.
+type Cut = sqlite.Cut
+
+// Snapshot is a read-only view of one SQLite database at the instant at which [TakeCut] took it. It is not safe for concurrent use.
+type Snapshot = sqlite.Snapshot

@@ -5,34 +5,15 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"regexp"
-	"strings"
 	"time"
 
 	"holon/modules/storage/internal/disk"
-	"holon/transport/contract"
-	"holon/transport/formats"
+	"holon/modules/storage/internal/store"
 )
-
-// FileOf returns the name of a module's SQLite file in the data dir. The names of its journal files add one of [Suffixes].
-func FileOf(module string) string { return module + ".db" }
-
-func databasePath(dataDir, module string) string { return filepath.Join(dataDir, FileOf(module)) }
 
 // Suffixes lists the endings of SQLite's journal files: users.db has the journal users.db-wal, for example. A journal is useless
 // without its database file.
 var Suffixes = [...]string{"-wal", "-shm", "-journal"}
-
-// LockFile returns the path of a module's lock. A process holds this lock while it uses the module's SQLite file.
-func LockFile(dataDir, module string) string { return filepath.Join(dataDir, module+".lock") }
-
-// IsModule reports whether name is a valid module name. It accepts every name that contract.IsModuleName accepts, and also any
-// snake_case name of up to 63 characters.
-func IsModule(name string) bool {
-	return contract.IsModuleName(name) || snakeCasePattern.MatchString(name)
-}
-
-var snakeCasePattern = regexp.MustCompile(`^[a-z][a-z0-9_]{0,62}$`)
 
 type (
 	// Lock is an exclusive lock on a file. The process holds it until it calls the method Release, or ends in any way.
@@ -69,9 +50,6 @@ func NetworkOf(dir string) string { return disk.NetworkOf(dir) }
 // Free returns how many bytes the disk that holds dir has left for this process.
 func Free(dir string) (int64, error) { return disk.Free(dir) }
 
-// ReplacedPrefix begins the name of each folder that [MakeReplacedDir] creates.
-const ReplacedPrefix = "replaced-"
-
 // MakeReplacedDir creates a new folder in a data dir, into which the caller can move the files that it replaces. It returns the
 // folder's name, which contains the current time.
 func MakeReplacedDir(dataDir string) (name string, err error) {
@@ -88,41 +66,66 @@ func MakeReplacedDir(dataDir string) (name string, err error) {
 	}
 }
 
+// RecordStore tells a data dir to use an SQLite file that an operator has installed, for example by a restore. It durably saves the
+// file's ID, storeID. After the next Open, [DB.Placed] is true.
+//
+// The database file must already be on disk, because a saved ID without its file prevents the module from opening. The caller holds
+// the module's lock.
+func RecordStore(dataDir, module, storeID string) error {
+	return store.SaveRecord(dataDir, store.Record{Module: module, StoreID: storeID, Placed: true})
+}
+
+// RecordServerStore records in the data dir that the module's data has moved from its SQLite file to PostgreSQL. server is the address
+// of the PostgreSQL database. The caller holds the module's lock.
+func RecordServerStore(dataDir, module, storeID, server string) error {
+	return store.SaveRecord(dataDir, store.Record{Module: module, StoreID: storeID, Server: server})
+}
+
+// RecordedStoreID returns the database ID that a data dir has saved for a module, or "" if it has saved none.
+func RecordedStoreID(dataDir, module string) (storeID string, err error) {
+	storeID, _, err = RecordedStore(dataDir, module)
+	return storeID, err
+}
+
+// RecordedStore returns the database ID that a data dir has saved for a module, and the address of its PostgreSQL database. The
+// address is "" for SQLite, and both are "" if nothing is saved.
+func RecordedStore(dataDir, module string) (storeID, server string, err error) {
+	record, err := store.ReadRecord(dataDir, module)
+	if record == nil || err != nil {
+		return "", "", err
+	}
+	return record.StoreID, record.Server, nil
+}
+
+// RecordFileOf returns the name of the file in which a data dir saves the ID of a module's database.
+func RecordFileOf(module string) string { return store.RecordFileOf(module) }
+
+// FileOf returns the name of a module's SQLite file in the data dir. The names of its journal files add one of [Suffixes].
+func FileOf(module string) string { return store.FileOf(module) }
+
+// LockFile returns the path of a module's lock. A process holds this lock while it uses the module's SQLite file.
+func LockFile(dataDir, module string) string { return store.LockFile(dataDir, module) }
+
+// IsModule reports whether name is a valid module name. It accepts every name that contract.IsModuleName accepts, and also any
+// snake_case name of up to 63 characters.
+func IsModule(name string) bool { return store.IsModule(name) }
+
+// ReplacedPrefix begins the name of each folder that [MakeReplacedDir] creates.
+const ReplacedPrefix = store.ReplacedPrefix
+
 // Swap is the content of swap.json, a marker file that shows that a restore is replacing database files. The restore writes the marker
 // before it replaces the first file, and removes it after the last. Meanwhile the listed modules have a mix of old and restored files,
 // and must not be opened.
-type Swap struct {
-	formats.Mark
-	// From names the backup that is being restored.
-	From    string   `json:"from"`
-	Modules []string `json:"modules"`
-	// Replaced is the folder to which the restore moves the old database files. It is empty if there were no old files.
-	Replaced string `json:"replaced,omitempty"`
-}
+//
+// Its fields are Mark, From, Modules and Replaced.
+type Swap = store.Swap
 
 // SwapFormat is the format version of swap.json, the marker file of a running restore. This release writes this version, and rejects
 // later versions.
-const SwapFormat = 1
+const SwapFormat = store.SwapFormat
 
 // RestoreDir returns the working folder of a restore in a data dir.
-func RestoreDir(dataDir string) string { return filepath.Join(dataDir, "restoring") }
+func RestoreDir(dataDir string) string { return store.RestoreDir(dataDir) }
 
 // SwapFile returns the path of the marker file that exists while a restore replaces database files. The file holds a [Swap] as JSON.
-func SwapFile(dataDir string) string { return filepath.Join(RestoreDir(dataDir), "swap.json") }
-
-// UnfinishedRestoreError reports that a restore from a backup was interrupted while it replaced the database files. Running the
-// restore again finishes it.
-type UnfinishedRestoreError struct {
-	Dir string
-	Swap
-}
-
-// Error names the affected modules, the backup and the folder with the old files.
-func (e *UnfinishedRestoreError) Error() string {
-	text := fmt.Sprintf("restore of %s in %s from the backup %s was interrupted while it exchanged files",
-		strings.Join(e.Modules, ", "), e.Dir, e.From)
-	if e.Replaced != "" {
-		text += "; what was there before is in " + e.Replaced
-	}
-	return text
-}
+func SwapFile(dataDir string) string { return store.SwapFile(dataDir) }

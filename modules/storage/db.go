@@ -13,8 +13,14 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/semaphore"
 
+	"holon/modules/storage/internal/engine"
+	"holon/modules/storage/internal/migrate"
+	"holon/modules/storage/internal/pg"
 	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/internal/sqldriver"
+	"holon/modules/storage/internal/sqlite"
+	"holon/modules/storage/internal/store"
+	"holon/modules/storage/internal/write"
 )
 
 // Params are the parameters of [New].
@@ -67,14 +73,14 @@ type DB struct {
 	log     *slog.Logger
 
 	// parts are the same on both engines, and gate is one of them.
-	parts *engineParts
-	gate  *writeGate
+	parts *engine.Parts
+	gate  *write.Gate
 	// engine does the work that both engines can do. For the rest, exactly one of sqlite and postgres is set to the same engine.
-	engine   engine
-	sqlite   *sqliteEngine
-	postgres *postgresEngine
+	engine   engine.Engine
+	sqlite   *sqlite.Engine
+	postgres *pg.Engine
 
-	bindings []queryBinder
+	bindings []engine.QueryBinder
 	sql      lazySQLHandle
 	// unregisterMetrics removes the metrics from Params.Metrics.
 	unregisterMetrics func()
@@ -98,7 +104,7 @@ const (
 // module's name, or if the module's metrics are already registered.
 func New(p Params) (*DB, error) {
 	switch {
-	case !IsModule(p.Module):
+	case !store.IsModule(p.Module):
 		return nil, fmt.Errorf("storage: a module's name has lower-case letters, digits, dashes and underscores, and begins with a letter, not %q", p.Module)
 	case p.Dir == "":
 		return nil, fmt.Errorf("storage of %s: no data dir is given", p.Module)
@@ -116,7 +122,7 @@ func New(p Params) (*DB, error) {
 	if p.Metrics == nil {
 		return d, nil
 	}
-	unregister, err := registerMetrics(p.Metrics, d.gate, d.engine)
+	unregister, err := engine.RegisterMetrics(p.Metrics, d.gate, d.engine)
 	if err != nil {
 		return nil, fmt.Errorf("storage of %s: register metrics: %w", p.Module, err)
 	}
@@ -126,23 +132,23 @@ func New(p Params) (*DB, error) {
 
 // newDB builds a DB with its SQLite or PostgreSQL engine. It does not validate p, and registers no metrics.
 func newDB(p Params) *DB {
-	config := engineConfig{
-		module: p.Module, dir: p.Dir, node: p.Node, release: p.Release, log: p.Log, migrations: p.Migrations,
-		newStore: p.NewStore, sharedCommits: p.SharedCommits, twice: p.Twice, testing: p.Testing,
+	config := engine.Config{
+		Module: p.Module, Dir: p.Dir, Node: p.Node, Release: p.Release, Log: p.Log, Migrations: p.Migrations,
+		NewStore: p.NewStore, SharedCommits: p.SharedCommits, Twice: p.Twice, Testing: p.Testing,
 	}
 	if p.Server != nil {
-		config.database = new(p.Server.Database) // a copy, because the caller may modify its Server later
+		config.Database = new(p.Server.Database) // a copy, because the caller may modify its Server later
 	}
-	parts := newEngineParts(config)
+	parts := engine.NewParts(config)
 	d := &DB{
-		module: p.Module, adopted: p.Adopt, log: p.Log, parts: parts, gate: &parts.gate,
+		module: p.Module, adopted: p.Adopt, log: p.Log, parts: parts, gate: &parts.Gate,
 		lifecycleLock: semaphore.NewWeighted(1), unregisterMetrics: func() {},
 	}
 	if p.Server != nil {
-		d.postgres = newPostgresEngine(parts, p.Server.options(p.Adopt))
+		d.postgres = pg.New(parts, p.Server.options(p.Adopt))
 		d.engine = d.postgres
 	} else {
-		d.sqlite = newSQLiteEngine(parts)
+		d.sqlite = sqlite.New(parts)
 		d.engine = d.sqlite
 	}
 	return d
@@ -152,23 +158,23 @@ func newDB(p Params) *DB {
 // the heap, and cost an allocation for every read.
 func (d *DB) runRead(ctx context.Context, work func(context.Context) error) error {
 	if d.postgres != nil {
-		return d.postgres.translateError(d.postgres.read(ctx, work))
+		return d.postgres.TranslateError(d.postgres.Read(ctx, work))
 	}
-	return d.sqlite.read(ctx, work)
+	return d.sqlite.Read(ctx, work)
 }
 
 // LimitCache sets the total size in bytes of the page caches of all SQLite connections. Go's runtime does not count that memory.
 // LimitCache must be called before Open.
 func (d *DB) LimitCache(bytes int64) {
 	if d.sqlite != nil {
-		d.sqlite.limitCache(bytes)
+		d.sqlite.LimitCache(bytes)
 	}
 }
 
 // SetIsolation sets the isolation level of the module's statements, transactions and event handlers that request none. It must be called
 // before Open, and fails for a level that PostgreSQL lacks. The default is SERIALIZABLE.
 func (d *DB) SetIsolation(level sql.IsolationLevel) (err error) {
-	d.gate.isolation, err = pgdriver.SupportedLevel(cmp.Or(level, sql.LevelSerializable))
+	d.gate.Isolation, err = pgdriver.SupportedLevel(cmp.Or(level, sql.LevelSerializable))
 	return err
 }
 
@@ -177,11 +183,11 @@ func (d *DB) SetIsolation(level sql.IsolationLevel) (err error) {
 //
 // check runs before and after each transaction, and after each read, so it must be fast when it succeeds. If check fails, the caller
 // gets Unavailable and no further transaction begins.
-func (d *DB) SetOwnershipCheck(check func(context.Context) error) { d.parts.ownership.set(check) }
+func (d *DB) SetOwnershipCheck(check func(context.Context) error) { d.parts.Ownership.Set(check) }
 
 // SlowWrites makes each new write wait for delay before it begins, while many writes are in progress. The module's outbox calls it when
 // subscribers fall behind, and with 0 when they have caught up. Event handlers and housekeeping never wait.
-func (d *DB) SlowWrites(delay time.Duration) { d.gate.throttle.setDelay(delay) }
+func (d *DB) SlowWrites(delay time.Duration) { d.gate.Throttle.SetDelay(delay) }
 
 // Claim locks the module's files before Open, so that a node finds out early if another process uses them. It creates the data dir if
 // necessary. Close releases the lock.
@@ -194,13 +200,13 @@ func (d *DB) lockDataFiles() error {
 		return fmt.Errorf("it adopts the PostgreSQL schema %s, but has no server: name that database in the setting database, "+
 			"and the module in database_modules if that is set", d.adopted)
 	}
-	if err := MkdirAllSynced(d.parts.store.dir); err != nil {
+	if err := MkdirAllSynced(d.parts.Store.Dir); err != nil {
 		return fmt.Errorf("make data dir: %w", err)
 	}
 	if d.sqlite == nil {
 		return nil // several nodes may have a schema open, even with the same data dir
 	}
-	return d.sqlite.acquireFileLock()
+	return d.sqlite.AcquireFileLock()
 }
 
 // Validate checks that Open would accept the module's PostgreSQL schema, and changes nothing. A node validates all its modules before
@@ -211,8 +217,8 @@ func (d *DB) Validate(ctx context.Context) error {
 		return nil
 	}
 	return d.runOpeningStep(ctx, "validate", func() error {
-		err := d.postgres.validate(ctx, nil)
-		return errors.Join(err, d.postgres.releaseResources())
+		err := d.postgres.Validate(ctx, nil)
+		return errors.Join(err, d.postgres.ReleaseResources())
 	})
 }
 
@@ -235,10 +241,10 @@ func (d *DB) Validate(ctx context.Context) error {
 func (d *DB) Open(ctx context.Context) error {
 	return d.runOpeningStep(ctx, "open", func() error {
 		if err := d.start(ctx); err != nil {
-			return errors.Join(d.engine.translateError(err), d.engine.releaseResources())
+			return errors.Join(d.engine.TranslateError(err), d.engine.ReleaseResources())
 		}
 		d.phase = phaseOpen
-		d.gate.inFlight.Open()
+		d.gate.InFlight.Open()
 		d.sql.opened.Store(true)
 		return nil
 	})
@@ -248,11 +254,11 @@ func (d *DB) start(ctx context.Context) error {
 	if err := d.lockDataFiles(); err != nil {
 		return err
 	}
-	if err := checkNoHandoverSkipped(ctx, d.Unopened(d.module)); err != nil {
+	if err := migrate.CheckNoHandoverSkipped(ctx, d.Unopened(d.module)); err != nil {
 		return err
 	}
-	d.parts.migrations.warnAboutFiles()
-	return d.parts.migrations.explainTableNameCollision(d.engine.start(ctx, d.bindings))
+	d.parts.Migrations.WarnAboutFiles()
+	return d.parts.Migrations.ExplainTableNameCollision(d.engine.Start(ctx, d.bindings))
 }
 
 // Admit decides whether this node may use a PostgreSQL schema that a different application has created. That is allowed if both
@@ -265,12 +271,12 @@ func (d *DB) Admit(ctx context.Context, usedByCluster bool) error {
 	if d.postgres == nil {
 		return nil
 	}
-	return d.postgres.admit(ctx, usedByCluster)
+	return d.postgres.Admit(ctx, usedByCluster)
 }
 
 // submit passes a write to the SQLite or PostgreSQL engine, and waits for the result.
-func (d *DB) submit(ctx context.Context, r *writeRequest) error {
-	return d.gate.submit(ctx, r, d.engine)
+func (d *DB) submit(ctx context.Context, r *write.Request) error {
+	return d.gate.Submit(ctx, r, d.engine)
 }
 
 // Follow starts to track which pages of the open SQLite file change, for example for a continuous backup.
@@ -282,7 +288,7 @@ func (d *DB) Follow(ctx context.Context, resumeToken string) (*Follower, error) 
 	if d.sqlite == nil {
 		return nil, noFileToFollowError(d.module)
 	}
-	pages, err := d.sqlite.follow(ctx, resumeToken)
+	pages, err := d.sqlite.Follow(ctx, resumeToken)
 	if err != nil {
 		return nil, err
 	}
@@ -302,16 +308,16 @@ func (d *DB) Close(ctx context.Context) error {
 	if d.phase != phaseOpen {
 		d.sql.stop((*sqldriver.Handle).Shutdown)
 		d.markClosed()
-		return d.engine.releaseResources() // Claim may have taken the lock
+		return d.engine.ReleaseResources() // Claim may have taken the lock
 	}
-	d.gate.inFlight.Close()
+	d.gate.InFlight.Close()
 	d.sql.stop((*sqldriver.Handle).Stop)
-	if err := d.gate.inFlight.Wait(ctx); err != nil {
+	if err := d.gate.InFlight.Wait(ctx); err != nil {
 		return fmt.Errorf("close storage of %s: work is still running: %w", d.module, err)
 	}
 	defer d.markClosed()
 	d.sql.stop((*sqldriver.Handle).Shutdown)
-	return d.engine.stop(ctx)
+	return d.engine.Stop(ctx)
 }
 
 func (d *DB) markClosed() {
@@ -329,7 +335,7 @@ func (d *DB) runOpeningStep(ctx context.Context, stepName string, step func() er
 	if d.phase != phaseNew {
 		return fmt.Errorf("%s storage of %s: it was opened before", stepName, d.module)
 	}
-	defer d.parts.progress.clear()
+	defer d.parts.Progress.Clear()
 	if err := step(); err != nil {
 		return fmt.Errorf("cannot open the store of module %s: %w", d.module, err)
 	}

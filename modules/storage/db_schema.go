@@ -2,8 +2,10 @@ package storage
 
 import (
 	"context"
-	"fmt"
 	"io/fs"
+
+	"holon/modules/storage/internal/migrate"
+	"holon/modules/storage/internal/pg"
 )
 
 // Attach adds a component with its own tables and migrations, such as the event log, to the module's database. migrations has the same
@@ -15,34 +17,19 @@ import (
 //
 // Components are migrated in the order in which they were attached, and before the module. So a module may use the tables of its
 // components, but a component cannot depend on the module.
-func (d *DB) Attach(name string, migrations fs.FS) { d.parts.migrations.attach(name, migrations) }
+func (d *DB) Attach(name string, migrations fs.FS) { d.parts.Migrations.Attach(name, migrations) }
 
 // Versions returns the highest migration number that this binary has for the module, and for each component from [DB.Attach]. The keys
 // are the names of the module and the components. Versions may be called before Open.
 func (d *DB) Versions() (map[string]int64, error) {
-	return d.parts.migrations.latestMigrationVersions(), nil
-}
-
-// LaterSchemaError reports that a later release has run migrations that this release does not have.
-type LaterSchemaError struct {
-	// Module is the module's name, and Path is the location of its database. Part names the owner of the migrations: the module, or a
-	// component in its database such as the event log. Has is the number of the last migration in the database. Knows is the number of
-	// the last migration in this binary.
-	Module, Part, Path string
-	Has, Knows         int64
-}
-
-// Error states the last migration in the database and the last migration in this binary.
-func (e *LaterSchemaError) Error() string {
-	return fmt.Sprintf("a later release has changed the schema of %s in %s (it is at %d, and this release knows %d)",
-		e.Part, e.Path, e.Has, e.Knows)
+	return d.parts.Migrations.LatestMigrationVersions(), nil
 }
 
 // CheckSchema returns a *LaterSchemaError if a later release has migrated the open database. This release can still use such a
 // database, but may be unaware of some of its tables and columns.
 func (d *DB) CheckSchema(ctx context.Context) error {
-	return d.gate.whileOpen(func() error {
-		_, err := d.parts.migrations.needsMigration(ctx, d.engine.internalQuerier())
+	return d.gate.WhileOpen(func() error {
+		_, err := d.parts.Migrations.NeedsMigration(ctx, d.engine.InternalQuerier())
 		return err
 	})
 }
@@ -50,34 +37,43 @@ func (d *DB) CheckSchema(ctx context.Context) error {
 // NeedsMigration reports whether the database behind the connection db lacks any of this binary's migrations. It returns a
 // *LaterSchemaError if a later release has migrated that database. d need not be open.
 func (d *DB) NeedsMigration(ctx context.Context, db DBTX) (bool, error) {
-	return d.parts.migrations.needsMigration(ctx, db)
+	return d.parts.Migrations.NeedsMigration(ctx, db)
 }
 
 // Problems lists the module's tables and columns that will misbehave on SQLite, on PostgreSQL or in `holon db copy`. Open finds them
 // in the SQLite schema, and logs them as warnings. Problems returns nil on PostgreSQL.
-func (d *DB) Problems() []Problem { return d.parts.migrations.foundProblems() }
+func (d *DB) Problems() []Problem { return d.parts.Migrations.FoundProblems() }
 
 // Rehearse runs all PostgreSQL migrations in tx, on an empty schema, so that the caller can inspect the tables that they create. The
 // caller must roll tx back. The DB need not be open.
 func (d *DB) Rehearse(ctx context.Context, tx DBTX) error {
-	return rehearse(ctx, tx, &d.parts.migrations)
+	return pg.Rehearse(ctx, tx, &d.parts.Migrations)
 }
 
 // Unopened returns a handle on the data of a module in the same data dir or PostgreSQL database as d. The module may be d's own. The
 // handle uses the migrations of d.
 func (d *DB) Unopened(module string) Unopened {
-	var validator unopenedValidator
+	var validator migrate.Validator
 	if d.postgres != nil {
 		validator = schemaValidator{d}
 	}
-	return d.parts.migrations.unopened(module, d.engine.dataOf(module), validator)
+	return d.parts.Migrations.Unopened(module, d.engine.DataOf(module), validator)
 }
 
 // schemaValidator lets [Unopened.Validate] check the PostgreSQL schema of db, as a step of opening it.
 type schemaValidator struct{ db *DB }
 
-func (v schemaValidator) validate(ctx context.Context, read func(DBTX) error) error {
-	return v.db.runOpeningStep(ctx, "validate", func() error { return v.db.postgres.validate(ctx, read) })
+func (v schemaValidator) Validate(ctx context.Context, read func(DBTX) error) error {
+	return v.db.runOpeningStep(ctx, "validate", func() error { return v.db.postgres.Validate(ctx, read) })
 }
 
-func (v schemaValidator) disconnect() { v.db.postgres.disconnect() }
+func (v schemaValidator) Disconnect() { v.db.postgres.Disconnect() }
+
+// Format is the version of the layout of this package's own tables. It is also the newest version that this release can read and
+// write.
+const Format = migrate.Format
+
+// Problem describes a table or column of a module that will misbehave on SQLite, on PostgreSQL or in the command db copy.
+//
+// Its fields are Table, Column, Type, Effect and Remedy.
+type Problem = migrate.Problem

@@ -3,6 +3,10 @@ package storage
 import (
 	"context"
 	"time"
+
+	"holon/modules/storage/internal/pg"
+	"holon/modules/storage/internal/sqlite"
+	"holon/modules/storage/internal/store"
 )
 
 // Deprecated: Use [FileOwner].
@@ -23,7 +27,7 @@ func Aside(dataDir string) (name string, err error) { return MakeReplacedDir(dat
 // Deprecated: Use [RestoreDir].
 //
 //go:fix inline
-func Restoring(dataDir string) string { return RestoreDir(dataDir) }
+func Restoring(dataDir string) string { return store.RestoreDir(dataDir) }
 
 // Deprecated: Use [DB.SetOwnershipCheck].
 //
@@ -69,7 +73,7 @@ type Standing = SchemaState
 
 // Deprecated: Use [Server.SchemaStateOf].
 func StandingOf(ctx context.Context, db DBTX, where, module string) (SchemaState, error) {
-	return readSchemaState(ctx, db, where, module, module)
+	return pg.ReadSchemaState(ctx, db, where, module, module)
 }
 
 // Deprecated: Use [Server.SchemaStateOf].
@@ -95,20 +99,20 @@ const Files = MaxOpenFiles
 //
 //go:fix inline
 func Look(ctx context.Context, dataDir, module string, fn func(context.Context, DBTX) error) error {
-	return ViewLocked(ctx, dataDir, module, fn)
+	return sqlite.ViewLocked(ctx, dataDir, module, fn)
 }
 
 // Deprecated: Use [AssignNewID].
 //
 //go:fix inline
 func Renew(ctx context.Context, path, module string, tx DBTX) (storeID string, err error) {
-	return AssignNewID(ctx, path, module, tx)
+	return sqlite.AssignNewID(ctx, path, module, tx)
 }
 
 // Deprecated: Use [RecordFileOf].
 //
 //go:fix inline
-func NoteOf(module string) string { return RecordFileOf(module) }
+func NoteOf(module string) string { return store.RecordFileOf(module) }
 
 // Deprecated: Use [RecordStore].
 //

@@ -2,71 +2,20 @@ package storage
 
 import (
 	"errors"
-	"fmt"
-	"log/slog"
-	"strconv"
-	"sync/atomic"
-	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
-	codes "modernc.org/sqlite/lib"
 
-	"holon/modules/storage/internal/sqlitefile"
+	"holon/modules/storage/internal/migrate"
+	"holon/modules/storage/internal/pg"
+	"holon/modules/storage/internal/sqlite"
+	"holon/modules/storage/internal/store"
+	"holon/modules/storage/internal/write"
 	"holon/modules/storage/postgres"
-	"holon/transport/status"
 )
-
-// ErrCorrupt matches every error that reports a damaged, missing or replaced database: *CorruptError, *LostStoreError and
-// *OtherStoreError. After such an error on SQLite, all later writes fail with the same error. The file thus stays unchanged for a
-// repair or a restore.
-var ErrCorrupt = errors.New("database file is corrupt")
-
-// CorruptError reports that a module's SQLite file is damaged. It matches ErrCorrupt.
-type CorruptError struct {
-	Module, Path string
-	// Err describes the damage.
-	Err error
-}
-
-// Error names the file and the damage.
-func (e *CorruptError) Error() string { return fmt.Sprintf("%v: %s: %v", ErrCorrupt, e.Path, e.Err) }
-
-// Unwrap returns ErrCorrupt and Err.
-func (e *CorruptError) Unwrap() []error { return []error{ErrCorrupt, e.Err} }
-
-// asCorruptError wraps err in a *CorruptError if it reports damage to the module's file at path. It returns other errors unchanged.
-func asCorruptError(module, path string, err error) error {
-	c := sqlitefile.PrimaryResultCode(err)
-	_, found := errors.AsType[*sqlitefile.DamageError](err)
-	if !found && c != codes.SQLITE_CORRUPT && c != codes.SQLITE_NOTADB || errors.Is(err, ErrCorrupt) {
-		return err
-	}
-	return &CorruptError{Module: module, Path: path, Err: err}
-}
-
-// ErrInTransaction matches the error that Write and Read return when they are called inside a write function. A nested write would
-// wait forever for the outer one, and a nested read would not see the outer write's changes.
-var ErrInTransaction = errors.New("already inside a transaction: use the queries the write function was given")
-
-// ForeignError reports that the file or schema at Path holds something other than the data of Module.
-type ForeignError struct {
-	Path   string
-	Module string
-	// Owner is the module that the data belongs to. It is empty if holon did not create the database.
-	Owner string
-}
-
-// Error names the module whose data was expected, and the module whose data was found.
-func (e *ForeignError) Error() string {
-	if e.Owner == "" {
-		return fmt.Sprintf("%s is a database of some other program, not the store of module %s", e.Path, e.Module)
-	}
-	return fmt.Sprintf("%s is the store of module %s, not of module %s", e.Path, e.Owner, e.Module)
-}
 
 // IsUnique reports whether err is a violation of a primary key or a unique index.
 func IsUnique(err error) bool {
-	return postgres.IsUniqueViolation(err) || isSQLiteUnique(err)
+	return postgres.IsUniqueViolation(err) || sqlite.IsUnique(err)
 }
 
 // UniqueKey names the primary key or unique index that err has violated, in the same form on both engines. It returns the table and the
@@ -77,40 +26,89 @@ func UniqueKey(err error) string {
 		return ""
 	}
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
-		return postgresUniqueKey(e)
+		return pg.UniqueKey(e)
 	}
-	return sqliteUniqueKey(err)
+	return sqlite.UniqueKey(err)
 }
 
-// fullRetryAfter is how long a client should wait after the disk was full. Space is unlikely to be freed sooner.
-const fullRetryAfter = 30 * time.Second
+// NewerStoreError reports that this release must not write to a database, because a later release has made an incompatible change.
+// This release has left the database unchanged.
+//
+// Its fields are Module, Path, Part, Needs, Knows, Release and This.
+type NewerStoreError = migrate.NewerStoreError
 
-// diskFullReporter creates the errors for a full disk. It logs once when the disk becomes full, and once when it has space again.
-type diskFullReporter struct {
-	module  string
-	log     *slog.Logger
-	wasFull atomic.Bool
-}
+// UnfinishedCopyError reports that a schema holds only some of a module's data, because a copy is still running or was interrupted.
+//
+// Its fields are Module and Where.
+type UnfinishedCopyError = pg.UnfinishedCopyError
 
-// newDiskFullError returns the StorageFull error for a write that failed with cause.
-func (s *diskFullReporter) newDiskFullError(cause error) error {
-	if s.wasFull.CompareAndSwap(false, true) {
-		s.log.Error("the disk is full: writes are refused until there is space", "err", cause)
-	}
-	return status.New(status.StorageFull, "", "the disk of module %s is full", s.module).
-		With(status.DetailRetryAfter, strconv.Itoa(int(fullRetryAfter.Seconds()))).
-		With(status.DetailHint, "free space on the disk that holds the data dir; all confirmed data is safe").
-		WithCause(cause)
-}
+// GrantError reports that the node's database role lacks a privilege in a module's schema.
+//
+// Its fields are Module, Where, Grant and Err.
+type GrantError = pg.GrantError
 
-// markRecovered records that the disk is no longer full, because a commit has succeeded.
-func (s *diskFullReporter) markRecovered() {
-	if s.wasFull.Load() && s.wasFull.CompareAndSwap(true, false) {
-		s.log.Info("the disk has free space again: writes are accepted")
-	}
-}
+// NoSchemaError reports that the database has no schema for a module, and that the node must not or cannot create one.
+//
+// Its fields are Module, Where, Replaced and Grant.
+type NoSchemaError = pg.NoSchemaError
 
-// unavailableError returns an Unavailable error that tells the client to retry after some seconds. cause may be nil.
-func unavailableError(reason string, retryAfterSeconds int, cause error, format string, args ...any) error {
-	return status.New(status.Unavailable, reason, format, args...).With(status.DetailRetryAfter, strconv.Itoa(retryAfterSeconds)).WithCause(cause)
-}
+// InFileError reports that a module's data is in an SQLite file in the data dir, and not in the configured PostgreSQL database.
+//
+// Its fields are Module, Path and Where.
+type InFileError = pg.InFileError
+
+// OtherProgramError reports that a different application has created the module's schema. If Params.NewStore is set, Open takes the
+// schema over instead of returning this error.
+//
+// Its fields are Module, Where, Schema, Program and Others.
+type OtherProgramError = pg.OtherProgramError
+
+// ErrChangesLost reports that some changed pages of a database can no longer be read. The database was closed before its [Follower]
+// could read or save them.
+var ErrChangesLost = sqlite.ErrChangesLost
+
+// ErrOtherProgram means that a PostgreSQL schema belongs to another program, and that [DB.Admit] has yet to decide.
+var ErrOtherProgram = migrate.ErrOtherProgram
+
+// UnfinishedRestoreError reports that a restore from a backup was interrupted while it replaced the database files. Running the
+// restore again finishes it.
+//
+// Its fields are Dir and Swap.
+type UnfinishedRestoreError = store.UnfinishedRestoreError
+
+// LaterSchemaError reports that a later release has run migrations that this release does not have.
+//
+// Its fields are Module, Part, Path, Has and Knows.
+type LaterSchemaError = migrate.LaterSchemaError
+
+// ErrCorrupt matches every error that reports a damaged, missing or replaced database: *CorruptError, *LostStoreError and
+// *OtherStoreError. After such an error on SQLite, all later writes fail with the same error. The file thus stays unchanged for a
+// repair or a restore.
+var ErrCorrupt = store.ErrCorrupt
+
+// CorruptError reports that a module's SQLite file is damaged. It matches ErrCorrupt.
+//
+// Its fields are Module, Path and Err.
+type CorruptError = store.CorruptError
+
+// ErrInTransaction matches the error that Write and Read return when they are called inside a write function. A nested write would
+// wait forever for the outer one, and a nested read would not see the outer write's changes.
+var ErrInTransaction = write.ErrInTransaction
+
+// ForeignError reports that the file or schema at Path holds something other than the data of Module.
+//
+// Its fields are Path, Module and Owner.
+type ForeignError = store.ForeignError
+
+// LostStoreError reports that a module's database is missing, although the data dir shows that it existed. Open does not create an
+// empty database in its place, because users would find all their data gone. Params.NewStore overrides that. The error matches
+// ErrCorrupt.
+//
+// Its fields are Module, Path, StoreID, Since, What, Journal and Server.
+type LostStoreError = store.LostStoreError
+
+// OtherStoreError reports that a module's database was replaced by a different database. Its ID differs from the ID that the data dir
+// has saved. With Params.NewStore, Open accepts the database instead. The error matches ErrCorrupt.
+//
+// Its fields are Module, Path, StoreID, Known and Since.
+type OtherStoreError = store.OtherStoreError

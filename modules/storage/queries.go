@@ -5,11 +5,12 @@ import (
 	"database/sql"
 	"fmt"
 
+	"holon/modules/storage/internal/write"
 	"holon/transport/contract"
 )
 
 // DBTX is the interface on which generated code, such as sqlc's, prepares and runs its statements.
-type DBTX interface {
+type DBTX = interface {
 	ExecContext(context.Context, string, ...any) (sql.Result, error)
 	PrepareContext(context.Context, string) (*sql.Stmt, error)
 	QueryContext(context.Context, string, ...any) (*sql.Rows, error)
@@ -68,12 +69,12 @@ func BindReadCommitted[Q any](db *DB, prepare func(context.Context, DBTX) (Q, er
 // On PostgreSQL, Write can also return DeadlineExceeded with the reason outcome_unknown. The commit was then sent but not confirmed,
 // so fn's changes may or may not be stored.
 func (q *Queries[Q]) Write(ctx context.Context, fn func(ctx context.Context, q Q) error) error {
-	r := &writeRequest{isInternal: q.readCommitted}
-	r.run = func(ctx context.Context) error {
+	r := &write.Request{IsInternal: q.readCommitted}
+	r.Run = func(ctx context.Context) error {
 		if !q.bound {
 			return q.unboundError()
 		}
-		return fn(ctx, q.writers[r.slot])
+		return fn(ctx, q.writers[r.Slot])
 	}
 	return q.db.submit(ctx, r)
 }
@@ -90,10 +91,10 @@ func (q *Queries[Q]) Read(ctx context.Context, fn func(ctx context.Context, q Q)
 	if contract.InTransaction(ctx) {
 		return fmt.Errorf("read from the storage of %s: %w", q.db.module, ErrInTransaction)
 	}
-	if !q.db.gate.inFlight.Begin() {
-		return q.db.gate.notOpenError()
+	if !q.db.gate.InFlight.Begin() {
+		return q.db.gate.NotOpenError()
 	}
-	defer q.db.gate.inFlight.End()
+	defer q.db.gate.InFlight.End()
 	if !q.bound {
 		return q.unboundError()
 	}
@@ -104,14 +105,14 @@ func (q *Queries[Q]) Read(ctx context.Context, fn func(ctx context.Context, q Q)
 // context of a write function, or derived from it. If a query fails, return its error: only the whole write function can be rolled back.
 func (q *Queries[Q]) Within(ctx context.Context) (Q, error) {
 	var none Q
-	r := writeRequestFromContext(ctx)
-	if r == nil || r.gate != q.db.gate {
-		return none, fmt.Errorf("join a write to the storage of %s: %w", q.db.module, errNoTransaction)
+	r := write.RequestOf(ctx)
+	if r == nil || r.Gate != q.db.gate {
+		return none, fmt.Errorf("join a write to the storage of %s: %w", q.db.module, write.ErrNoTransaction)
 	}
 	if !q.bound {
 		return none, q.unboundError()
 	}
-	return q.writers[r.slot], nil
+	return q.writers[r.Slot], nil
 }
 
 func (q *Queries[Q]) bind(ctx context.Context, writers []DBTX, readers, readCommitted DBTX) (err error) {

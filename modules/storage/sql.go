@@ -11,6 +11,7 @@ import (
 
 	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/internal/sqldriver"
+	"holon/modules/storage/internal/write"
 )
 
 // SQL returns the module's database as a *sql.DB, for database/sql, sqlx, GORM and the like. Call it in a constructor, and use the
@@ -137,47 +138,47 @@ type sqlDriverAdapter struct{ db *DB }
 
 func (s sqlDriverAdapter) WasOpened() bool { return s.db.sql.opened.Load() }
 
-func (s sqlDriverAdapter) NotOpenError() error { return s.db.gate.notOpenError() }
+func (s sqlDriverAdapter) NotOpenError() error { return s.db.gate.NotOpenError() }
 
-func (s sqlDriverAdapter) TranslateError(err error) error { return s.db.engine.translateError(err) }
+func (s sqlDriverAdapter) TranslateError(err error) error { return s.db.engine.TranslateError(err) }
 
 func (s sqlDriverAdapter) RetryConflicts(ctx context.Context, work func() error) error {
-	return s.db.postgres.retryConflicts(ctx, work)
+	return s.db.postgres.RetryConflicts(ctx, work)
 }
 
 func (s sqlDriverAdapter) ReserveStream() (done func(), ok bool) {
 	if !s.db.Shared() { // not on PostgreSQL
 		return func() {}, true
 	}
-	_, pool := s.db.engine.sqlReadConns()
+	_, pool := s.db.engine.SQLReadConns()
 	return pgdriver.ReserveStreamingConn(pool)
 }
 
 func (s sqlDriverAdapter) Join(ctx context.Context) (*sqldriver.StoreTx, error) {
-	return s.db.gate.join(ctx)
+	return s.db.gate.Join(ctx)
 }
 
 func (s sqlDriverAdapter) Write(ctx context.Context, o sqldriver.WriteOptions, fn func(context.Context) error) error {
-	return s.db.submit(ctx, &writeRequest{WriteOptions: o, run: fn})
+	return s.db.submit(ctx, &write.Request{WriteOptions: o, Run: fn})
 }
 
 func (s sqlDriverAdapter) ExecWithoutTransaction(ctx context.Context, text string) error {
-	return s.db.gate.whileOpen(func() error { return s.db.postgres.execWithoutTransaction(ctx, text) })
+	return s.db.gate.WhileOpen(func() error { return s.db.postgres.ExecWithoutTransaction(ctx, text) })
 }
 
 func (s sqlDriverAdapter) Read(ctx context.Context, fn func(context.Context, sqldriver.Conn) error) error {
-	return s.db.gate.whileOpen(func() error {
-		readers, _ := s.db.engine.sqlReadConns()
+	return s.db.gate.WhileOpen(func() error {
+		readers, _ := s.db.engine.SQLReadConns()
 		return s.db.runRead(ctx, func(ctx context.Context) error { return fn(ctx, readers) })
 	})
 }
 
 func (s sqlDriverAdapter) ReadOnce(ctx context.Context, fn func(*sql.DB) error) error {
-	return s.db.gate.whileOpen(func() error {
-		if err := s.db.parts.ownership.run(ctx); err != nil {
+	return s.db.gate.WhileOpen(func() error {
+		if err := s.db.parts.Ownership.Run(ctx); err != nil {
 			return err
 		}
-		_, pool := s.db.engine.sqlReadConns()
+		_, pool := s.db.engine.SQLReadConns()
 		return s.TranslateError(fn(pool))
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"holon/modules/storage/internal/write"
 	"holon/transport/contract"
 )
 
@@ -28,16 +29,16 @@ func NewTally[T any](newValue func() T, flush func(ctx context.Context, t T) err
 // function's context.
 func (t *Tally[T]) Within(ctx context.Context) (T, error) {
 	var none T
-	r := writeRequestFromContext(ctx)
+	r := write.RequestOf(ctx)
 	if r == nil {
-		return none, fmt.Errorf("use a tally: %w", errNoTransaction)
+		return none, fmt.Errorf("use a tally: %w", write.ErrNoTransaction)
 	}
 	contextValues := contract.EncodedValuesOf(ctx)
-	if value, found := r.findTally(t, contextValues); found {
+	if value, found := r.FindTally(t, contextValues); found {
 		return value.(T), nil
 	}
 	value := t.begin()
-	r.addTally(t, contextValues, value, func(ctx context.Context) error {
+	r.AddTally(t, contextValues, value, func(ctx context.Context) error {
 		return t.write(contract.WithEncodedValues(ctx, contextValues), value)
 	})
 	return value, nil

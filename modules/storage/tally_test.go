@@ -7,17 +7,18 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/storage"
+	"holon/modules/storage/internal/storagetest"
 	"holon/transport/contract"
 )
 
 // newTags returns a tally of tags, which are written together at the end, and how often that was.
-func newTags(g tagger) (tally *storage.Tally[map[string]string], written *int) {
+func newTags(g storagetest.Tagger) (tally *storage.Tally[map[string]string], written *int) {
 	written = new(int)
 	return storage.NewTally(func() map[string]string { return make(map[string]string) },
 		func(ctx context.Context, tags map[string]string) error {
 			*written++
 			for note, tag := range tags {
-				if err := g.tag(ctx, note, tag); err != nil {
+				if err := g.Tag(ctx, note, tag); err != nil {
 					return err
 				}
 			}
@@ -26,11 +27,11 @@ func newTags(g tagger) (tally *storage.Tally[map[string]string], written *int) {
 }
 
 func TestTallyIsWrittenAtTheEnd(t *testing.T) {
-	onBothEngines(t, func(t *testing.T, p storage.Params) {
-		s, g := openTagged(t, p)
+	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+		s, g := storagetest.OpenTagged(t, p)
 		tally, written := newTags(g)
 		write := func(tags map[string]string, end error) error {
-			return s.Write(t.Context(), func(ctx context.Context, q *notes) error {
+			return s.Write(t.Context(), func(ctx context.Context, q *storagetest.Notes) error {
 				for note, tag := range tags {
 					into, err := tally.Within(ctx)
 					require.NoError(t, err)
@@ -41,16 +42,16 @@ func TestTallyIsWrittenAtTheEnd(t *testing.T) {
 				return end
 			})
 		}
-		require.ErrorIs(t, write(map[string]string{"a": "red"}, errOwn), errOwn)
+		require.ErrorIs(t, write(map[string]string{"a": "red"}, storagetest.ErrOwn), storagetest.ErrOwn)
 		require.Zero(t, *written, "what failed has no end")
 		require.Regexp(t, "(?i)foreign key", write(map[string]string{"nobody": "red"}, nil))
-		require.Empty(t, s.all(t, t.Context()), "an error at the end undoes all")
-		require.Zero(t, g.count(t))
+		require.Empty(t, s.All(t, t.Context()), "an error at the end undoes all")
+		require.Zero(t, g.Count(t))
 
 		*written = 0
 		require.NoError(t, write(map[string]string{"a": "red", "b": "blue"}, nil))
 		require.Equal(t, 1, *written)
-		require.Equal(t, 2, g.count(t), "nothing of an earlier write is left")
+		require.Equal(t, 2, g.Count(t), "nothing of an earlier write is left")
 
 		_, err := tally.Within(t.Context())
 		require.ErrorContains(t, err, "not inside a transaction")
@@ -58,15 +59,15 @@ func TestTallyIsWrittenAtTheEnd(t *testing.T) {
 }
 
 func TestTallyKeepsTenantsApart(t *testing.T) {
-	onBothEngines(t, func(t *testing.T, p storage.Params) {
-		s, _ := openTagged(t, p)
+	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+		s, _ := storagetest.OpenTagged(t, p)
 		tenant, written := contract.ContextValue[string]{Name: "tenant"}, make(map[string]int)
 		tally := storage.NewTally(func() *int { return new(int) }, func(ctx context.Context, sum *int) error {
 			name, err := tenant.Of(ctx)
 			written[name] = *sum
 			return err
 		})
-		require.NoError(t, s.Write(t.Context(), func(ctx context.Context, _ *notes) error {
+		require.NoError(t, s.Write(t.Context(), func(ctx context.Context, _ *storagetest.Notes) error {
 			for _, name := range []string{"a", "b", "a"} { // as the handlers of three events in one transaction
 				ctx, err := tenant.With(ctx, name)
 				require.NoError(t, err)

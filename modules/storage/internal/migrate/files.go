@@ -1,0 +1,41 @@
+package migrate
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"slices"
+
+	"github.com/pressly/goose/v3"
+)
+
+// postgresFolder is the subfolder with the PostgreSQL versions of the migrations, for modules whose SQL differs between the engines.
+const postgresFolder = "postgres"
+
+func HasPostgresFolder(migrations fs.FS) bool {
+	_, err := fs.Stat(migrations, postgresFolder)
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+// PostgresMigrations returns the migrations to run on PostgreSQL. They are in the subfolder "postgres" if it exists. Otherwise both
+// engines use the same files.
+func PostgresMigrations(migrations fs.FS) fs.FS {
+	if HasPostgresFolder(migrations) {
+		migrations, _ = fs.Sub(migrations, postgresFolder) // Sub fails only for an invalid name
+	}
+	return migrations
+}
+
+// migrationVersion returns the number in the name of a migration. It is 0 for a name that goose skips.
+func migrationVersion(name string) int64 {
+	version, _ := goose.NumericComponent(name)
+	return version
+}
+
+// SortedMigrations returns the names of the migrations in a folder, sorted by their numbers.
+func SortedMigrations(migrations fs.FS) []string {
+	names, _ := fs.Glob(migrations, "*.sql") // the pattern is valid
+	names = slices.DeleteFunc(names, func(name string) bool { return migrationVersion(name) == 0 })
+	slices.SortFunc(names, func(a, b string) int { return cmp.Compare(migrationVersion(a), migrationVersion(b)) })
+	return names
+}

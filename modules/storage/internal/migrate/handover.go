@@ -1,0 +1,140 @@
+package migrate
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"holon/modules/storage/internal/portable"
+	"holon/modules/storage/internal/sqlconn"
+)
+
+// Handover copies the rows of some tables from one module to another, whose migrations create tables of the same names. It is holon's
+// machinery.
+//
+// A crash at any moment loses no row, because the steps have this order:
+//
+//  1. [Handover.Begin] stops every release that would still write to the giving module's tables.
+//  2. The receiving module's Open runs its migrations. One transaction then copies the rows, and records that it has.
+//  3. The giving module's Open runs its migrations, which may drop the tables.
+type Handover struct {
+	From   Unopened
+	Tables []string
+}
+
+// handoverPrefix begins the name of a table in two places. In the giving module's holon_needs, the row stops releases that lack the
+// handover. In the receiving module's holon_migrations, it records the copy.
+const handoverPrefix = "the handed-over table "
+
+// CheckNoHandoverSkipped keeps a command that opens the data of one module, as db copy does, from dropping a table that nobody has taken yet.
+func CheckNoHandoverSkipped(ctx context.Context, u Unopened) error {
+	if u.migrations.Digest != "" || len(u.migrations.HandedOver) == 0 {
+		return nil
+	}
+	pending, err := u.Pending(ctx)
+	if err == nil && len(pending) > 0 && len(pending) < len(u.migrations.OwnMigrations()) {
+		return errors.New("it has pending migrations, and a table changes its module: start a node of this release first")
+	}
+	return err
+}
+
+// HasBegun reports whether Begin has stopped earlier releases. db must come from h.From.Read.
+func (h Handover) HasBegun(ctx context.Context, db sqlconn.DBTX) (bool, error) {
+	return h.From.hasRow(ctx, db, "holon_needs", handoverPrefix+h.Tables[0])
+}
+
+// IsDone reports whether the receiving module has the rows.
+func (h Handover) IsDone(ctx context.Context, receiver Unopened) (done bool, err error) {
+	err = receiver.Read(ctx, func(db sqlconn.DBTX) (err error) {
+		done, err = receiver.hasRow(ctx, db, "holon_migrations", handoverPrefix+h.Tables[0])
+		return err
+	})
+	return done, err
+}
+
+// IsChangedBy reports whether a migration of the giving module changes the first table or its rows, which the copy would miss.
+func (h Handover) IsChangedBy(pending []Migration) bool {
+	changes := regexp.MustCompile(`(?i)\b(ALTER\s+TABLE|UPDATE|INTO|DELETE\s+FROM)\s+"?` + regexp.QuoteMeta(h.Tables[0]) + `\b`)
+	return slices.ContainsFunc(pending, func(m Migration) bool { return changes.MatchString(m.up) })
+}
+
+// IsUsedBy reports whether a migration of the receiving module reads or writes rows of the first table, which is still empty then.
+func (h Handover) IsUsedBy(pending []Migration) bool {
+	return slices.ContainsFunc(pending, func(m Migration) bool { return portable.UsesRows(m.up, h.Tables[0]) })
+}
+
+// Begin waits until no node of another release uses the giving module, and keeps such releases from starting. h.From must belong to the
+// giving module's DB if this node has one.
+func (h Handover) Begin(ctx context.Context) error {
+	return h.From.engine.Change(ctx, handoverPrefix+h.Tables[0], h.From.Module, func(tx sqlconn.DBTX) error {
+		return h.execForEachTable(ctx, tx, h.From.Qualify(`INSERT INTO {holon_needs} (part, version, release) VALUES ($1, 1, '') ON CONFLICT DO NOTHING`))
+	})
+}
+
+// Abandon lets other releases start again. The copy must not have happened.
+func (h Handover) Abandon(ctx context.Context) error {
+	return h.From.engine.Change(ctx, "", h.From.Module, func(tx sqlconn.DBTX) error {
+		return h.execForEachTable(ctx, tx, h.From.Qualify(`DELETE FROM {holon_needs} WHERE part = $1`))
+	})
+}
+
+// PerformHandoverOnce runs copyRows in a transaction of the receiving module, unless another replica has done so.
+func PerformHandoverOnce(ctx context.Context, pool *sql.DB, h Handover, copyRows func(sqlconn.DBTX) error) error {
+	const record = `INSERT INTO holon_migrations (part, version, digest) VALUES ($1, 0, '') ON CONFLICT DO NOTHING`
+	return sqlconn.WithTx(ctx, pool, func(tx *sql.Tx) error {
+		if isFirst, err := sqlconn.ExecAffectsRows(ctx, tx, record, handoverPrefix+h.Tables[0]); err != nil || !isFirst {
+			return err
+		}
+		// The module may have given the table away in an earlier release.
+		if err := errors.Join(h.execForEachTable(ctx, tx, record), h.execForEachTable(ctx, tx, `DELETE FROM holon_needs WHERE part = $1`)); err != nil {
+			return err
+		}
+		return copyRows(tx)
+	})
+}
+
+func (h Handover) execForEachTable(ctx context.Context, tx sqlconn.DBTX, statement string) (err error) {
+	for i := 0; i < len(h.Tables) && err == nil; i++ {
+		_, err = tx.ExecContext(ctx, statement, handoverPrefix+h.Tables[i])
+	}
+	return err
+}
+
+// ExplainHandoverError adds the tables and the giving module to an error, unless it is nil.
+func ExplainHandoverError(h Handover, err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("take the table %s from module %s: %w", strings.Join(h.Tables, ", "), h.From.Module, err)
+}
+
+// ColumnsToCopy returns the target's columns for all columns of a table of the source. It fails if a value would be lost.
+func ColumnsToCopy(table string, source, target []Column) (matched []Column, err error) {
+	for _, c := range source {
+		i := slices.IndexFunc(target, func(t Column) bool { return strings.EqualFold(t.Table, table) && strings.EqualFold(t.Name, c.Name) })
+		switch {
+		case !strings.EqualFold(c.Table, table):
+		case i < 0:
+			return nil, fmt.Errorf("the module's migrations do not create %s.%s: create the table with all its columns, and change it in a later release", table, c.Name)
+		default:
+			matched = append(matched, target[i])
+		}
+	}
+	if matched == nil {
+		return nil, fmt.Errorf("there is no table %s to copy", table)
+	}
+	return matched, nil
+}
+
+// JoinColumns formats each column, and separates the results by commas.
+func JoinColumns(columns []Column, format func(Column) string) string {
+	texts := make([]string, len(columns))
+	for i, c := range columns {
+		texts[i] = format(c)
+	}
+	return strings.Join(texts, ", ")
+}

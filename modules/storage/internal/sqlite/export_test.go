@@ -1,0 +1,32 @@
+package sqlite
+
+import (
+	"context"
+	"time"
+
+	"holon/modules/storage/internal/migrate"
+)
+
+// storageDB is a *storage.DB, whose package imports this one.
+type storageDB interface {
+	Unopened(module string) migrate.Unopened
+}
+
+func engineOf(db storageDB) *Engine { return migrate.DataBehind(db.Unopened("any")).(unopened).own }
+
+// SetBatch sets how many writes of db may share a transaction. It must be called before Open.
+func SetBatch(db storageDB, n int) { engineOf(db).queue.batchSize = n }
+
+// QueueLimit is the capacity of the write queue.
+const QueueLimit = maxQueuedWrites
+
+// CheckAfterCrash checks the file of db for damage, as if the file had the given size.
+func CheckAfterCrash(db storageDB, ctx context.Context, bytes int64) error {
+	return engineOf(db).file.checkAfterCrash(ctx, bytes)
+}
+
+// LastProbe returns when Check last saw a write reach the disk.
+func LastProbe(db storageDB) time.Time { return *engineOf(db).lastProbe.Load() }
+
+// Shrinks reports whether the file of db can return free space to the disk.
+func Shrinks(db storageDB) bool { return engineOf(db).writer.vacuumer.canShrink }

@@ -1,0 +1,78 @@
+package storage
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"holon/modules/storage/internal/pg"
+	"holon/modules/storage/postgres"
+)
+
+// Server describes the PostgreSQL database that holds the data of modules. Each module has its own schema there.
+type Server struct {
+	// Database is the address of the database and the settings for connecting to it.
+	Database postgres.Config
+	// Writers is the maximum number of write functions of one module that run at once on one node. 0 means 16.
+	Writers int
+	// Copy makes Open create a schema that will be filled with data from an SQLite file. No node can open that schema until
+	// [CompleteCopy] is called.
+	Copy bool
+	// Prefix is put before a module's name to form the name of its schema, so that several programs can use one database.
+	Prefix string
+	// Program names the application, and must stay the same across its releases. Open rejects a schema that a different application
+	// has created, unless this data dir has used the schema before. If Program is empty, Open accepts any schema.
+	Program string
+	// Joining is set while the node is about to join a cluster, whose nodes may run a different application. Open then provisionally
+	// accepts a schema of a different application, unless the schema needs a migration. After joining, the node calls DB.Admit for the
+	// final decision.
+	Joining bool
+	// StopsOlderNodes makes a change that breaks older releases take the schema away from their nodes, instead of waiting for them to stop.
+	StopsOlderNodes bool
+}
+
+// maxSchemaNameLength is PostgreSQL's limit for a name, in bytes. PostgreSQL silently truncates longer names.
+const maxSchemaNameLength = 63
+
+// Schema returns the name of a module's schema, or an error if PostgreSQL does not allow that name.
+func (p Server) Schema(module string) (string, error) {
+	name := p.Prefix + module
+	if len(name) > maxSchemaNameLength {
+		return "", fmt.Errorf("the schema name %s has %d bytes, and PostgreSQL allows %d: use a shorter prefix", name, len(name), maxSchemaNameLength)
+	}
+	if strings.HasPrefix(name, "pg_") {
+		return "", fmt.Errorf("the schema name %s begins with pg_, which PostgreSQL reserves: use a prefix that begins otherwise", name)
+	}
+	return name, nil
+}
+
+// SchemaStateOf inspects the schema of a module. It returns a *ForeignError if the schema holds other data. db must be connected to
+// the server's database.
+func (p Server) SchemaStateOf(ctx context.Context, db DBTX, module string) (SchemaState, error) {
+	return pg.ReadSchemaState(ctx, db, p.Database.Where(), module, p.Prefix+module)
+}
+
+// options returns the settings of the engine of a module that adopts the given schema, or none.
+func (p Server) options(adoptedSchema string) pg.Options {
+	return pg.Options{
+		Writers: p.Writers, Prefix: p.Prefix, Program: p.Program, AdoptedSchema: adoptedSchema,
+		IsCopy: p.Copy, Joining: p.Joining, StopsOlderNodes: p.StopsOlderNodes,
+	}
+}
+
+// SchemaState describes what a PostgreSQL database holds for a module.
+//
+// Its fields are Schema and StoreID.
+type SchemaState = pg.SchemaState
+
+// CompleteCopy lets nodes open a PostgreSQL schema into which a module's data has been copied. The schema must have been created with
+// Server.Copy. tx is the transaction that has filled the schema. storeID is the ID of the original database, which the schema takes
+// over.
+func CompleteCopy(ctx context.Context, tx DBTX, module, storeID string) error {
+	return pg.CompleteCopy(ctx, tx, module, storeID)
+}
+
+// ReplacedSchema returns the name under which a module's old schema is kept after its data was copied to SQLite. The name joins module
+// and replacedDir, which has the form "replaced-<time>". If the module's name is too long, a checksum replaces its end, so that
+// different modules still get different names.
+func ReplacedSchema(module, replacedDir string) string { return pg.ReplacedSchema(module, replacedDir) }
