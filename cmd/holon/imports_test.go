@@ -44,6 +44,18 @@ func internalRule(name, mayImport, why string) importRule {
 	return r
 }
 
+// storageRule returns the rule for a package below modules/storage/internal. It must import neither package storage nor the packages of
+// that folder in mustNotImport.
+func storageRule(name, mustNotImport, why string) importRule {
+	r := importRule{packages: storageInternal + name, neverDeep: []string{"holon/modules/storage"}, why: why}
+	for _, other := range strings.Fields(mustNotImport) {
+		r.neverDeep = append(r.neverDeep, storageInternal+other)
+	}
+	return r
+}
+
+const storageInternal = "holon/modules/storage/internal/"
+
 // optionalModules are the packages of the modules that a program may leave out, apart from their contracts.
 var optionalModules = []string{"holon/modules/user/userfx", "holon/modules/user/internal/...",
 	"holon/modules/registry/registryfx", "holon/modules/registry/internal/..."}
@@ -81,6 +93,12 @@ var rules = []importRule{
 	{packages: "holon/cmd", neverDeep: optionalModules, why: "a program compiles only the modules that it lists"},
 	{packages: "holon/modules/gateway/gatewayfx", neverDeep: optionalModules, why: "a program compiles only the modules that it lists"},
 	{packages: "holon/modules/storage/...", never: []string{"holon/modules/X/...", "holon/cluster"}, why: "storage knows no module"},
+	storageRule("sqlite", "pg", "each engine is read and changed without the other, and gets what it needs from package engine"),
+	storageRule("pg", "sqlite", "each engine is read and changed without the other, and gets what it needs from package engine"),
+	storageRule("engine", "sqlite pg", "it holds only what both engines share"),
+	storageRule("migrate", "sqlite pg engine write", "a migration is judged by the same rules on both engines"),
+	storageRule("write", "sqlite pg engine migrate", "a write takes the same path to both engines"),
+	storageRule("store", "sqlite pg engine migrate write", "a data dir recognizes its database in the same way on both engines"),
 	{packages: "holon/transport/...", never: []string{"holon/modules/...", "holon/cluster/...", "holon/configs"},
 		why: "transport carries for modules, it does not know them"},
 	{packages: "holon/cluster/...", never: []string{"holon/modules/...", "holon/transport/..."},
@@ -289,6 +307,10 @@ func TestImportRulesDetectViolations(t *testing.T) {
 	require.False(t, refused("holon/modules/gateway/gatewayfx", "holon/cluster"))
 	require.True(t, refused("holon/cmd", "holon/modules/registry/internal/core"))
 	require.True(t, refused("holon/cmd/internal/node/adminapi", "holon/cmd/internal/node"))
+	require.True(t, refused(storageInternal+"sqlite", storageInternal+"pg"))
+	require.True(t, refused(storageInternal+"pg", storageInternal+"sqlite"))
+	require.True(t, refused(storageInternal+"pg", "holon/modules/storage"))
+	require.False(t, refused(storageInternal+"pg", "holon/modules/storage/postgres"))
 	require.True(t, refused("holon/cmd/internal/datadir", "holon/cmd/internal/settings"))
 }
 

@@ -88,14 +88,16 @@ func CutStopped(ctx context.Context, dataDir string, modules []string, use func(
 
 // Changes holds the changed pages of one file, as they were at one instant. The pages can be read until ReadChanges returns.
 //
-// Its fields are At, Since, PageSize, Pages, Count and Closed.
+// Its fields are At, Since, PageSize, Pages, Count and Closed. Its method Each yields the pages.
 type Changes = sqlite.Changes
 
 // Cut is a set of snapshots of several SQLite databases, all taken at the same instant. So it is consistent across modules: if it
 // contains the effect of a commit in another database, it also contains that commit.
 //
-// Its fields are At, Held and Snapshots.
+// Its fields are At, Held and Snapshots. Its method Close closes them all.
 type Cut = sqlite.Cut
 
 // Snapshot is a read-only view of one SQLite database at the instant at which [TakeCut] took it. It is not safe for concurrent use.
+//
+// Its methods are Module, Dir, Size, Read, Copy and Close.
 type Snapshot = sqlite.Snapshot

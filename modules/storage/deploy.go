@@ -10,6 +10,8 @@ type Handover = migrate.Handover
 
 // Unopened works on a module's data while no [DB] of this node has it open. A start uses it to find out what a new release would do to the
 // data, before it changes anything. It is holon's machinery.
+//
+// Its field is Module.
 type Unopened = migrate.Unopened
 
 // Migration is one of a module's own migrations.

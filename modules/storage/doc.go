@@ -28,5 +28,5 @@
 // ROLLBACK clause can fail a whole transaction. So in a module that uses either, each write has its own transaction and its own sync.
 //
 // The exact rules are in docs/reference/transactions.md, docs/reference/migrations.md and docs/reference/column-types.md. To change this
-// package, begin at engine.go.
+// package, begin at internal/engine/doc.go, which lists the packages behind it.
 package storage

@@ -38,7 +38,7 @@ type Options struct {
 // SERIALIZABLE by default, so they behave as if there were a single writer. When PostgreSQL aborts one because of a conflict, the engine
 // runs it again.
 //
-// It is in the files postgres_*.go. At Open, schemaSetup checks or creates the moduleSchema, and migrator migrates it
+// At Open, schemaSetup checks or creates the moduleSchema, and migrator migrates it
 // under the migrationLock. The node then holds a schemaLease for as long as it may write. writer runs the writes.
 //
 // # Isolation and concurrency on PostgreSQL

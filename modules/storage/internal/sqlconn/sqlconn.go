@@ -1,3 +1,4 @@
+// Package sqlconn has the small tools for database/sql that both engines and the migrations use, such as [WithTx] and [QuoteName].
 package sqlconn
 
 import (

@@ -45,7 +45,7 @@ const defaultCacheSize = 48 << 20
 // Engine keeps a module's data in one SQLite file, with a single writer and a pool of readers. The engine itself only creates,
 // wires and closes the types that do the work.
 //
-// It is in the files sqlite_*.go. At Open, fileSetup checks or creates the databaseFile, and migrator migrates it. Then
+// At Open, fileSetup checks or creates the databaseFile, and migrator migrates it. Then
 // writer runs all writes, and a pool of connections serves the reads. Between its transactions the writer runs the checkpointer, the
 // freeSpaceWatcher and the vacuumer, which keep the files small.
 type Engine struct {

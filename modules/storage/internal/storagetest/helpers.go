@@ -58,7 +58,7 @@ func OwnerOfFile(t *testing.T, p storage.Params) (module string) {
 	t.Helper()
 	db, err := sql.Open("sqlite", filepath.Join(p.Dir, storage.FileOf(p.Module)))
 	require.NoError(t, err)
-	defer db.Close()
+	defer func() { require.NoError(t, db.Close()) }()
 	require.NoError(t, db.QueryRowContext(t.Context(), `SELECT module FROM holon_store`).Scan(&module))
 	return module
 }

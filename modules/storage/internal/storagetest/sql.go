@@ -26,7 +26,7 @@ func DirectAndBehindPooler(t *testing.T, test func(t *testing.T, p storage.Param
 			address := postgrestest.Database(t)
 			plain, err := sql.Open("pgx", address+"?default_query_exec_mode=exec")
 			require.NoError(t, err)
-			defer plain.Close()
+			defer func() { require.NoError(t, plain.Close()) }()
 			if name == "pooler" {
 				address = postgrestest.Pooler(t, address, "transaction", "server_round_robin = 1")
 			}
@@ -91,7 +91,7 @@ func (h SQLFixture) Take(t *testing.T) (ids []string) {
 	t.Helper()
 	rows, err := h.SQL.QueryContext(t.Context(), `DELETE FROM notes RETURNING id`)
 	require.NoError(t, err)
-	defer rows.Close()
+	defer func() { require.NoError(t, rows.Close()) }()
 	for rows.Next() {
 		ids = append(ids, "")
 		require.NoError(t, rows.Scan(&ids[len(ids)-1]))

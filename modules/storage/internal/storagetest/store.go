@@ -54,7 +54,7 @@ func (q *Notes) All(ctx context.Context) (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer rows.Close()
+	defer func() { _ = rows.Close() }() // rows.Err reports any error
 	all := map[string]string{}
 	for rows.Next() {
 		var id, body string

@@ -1,0 +1,10 @@
+// Package migrate holds a module's migrations, and the rules that judge them. The rules are the same on both engines, which run the SQL.
+// Begin at [Set] for how migrations run, and at judge.go for whether a release may run them.
+//
+//   - judge.go reads the author's marks, decides from its text whether a migration may remove something, and compares the columns before and
+//     after a [Trial] on a copy. Package release decides from these results whether a deploy may go on.
+//   - requirements.go keeps a release from writing to a database that a later release has changed incompatibly.
+//   - warnings.go finds what is legal but probably a mistake, such as a file that never runs or an edited migration.
+//   - handover.go moves tables from one module to another, and unopened.go reads and changes data before a node opens it.
+//   - history.go finds the pending migrations, and apply.go runs one and explains its error.
+package migrate

@@ -1,0 +1,13 @@
+// Package sqlite is the engine that keeps a module's data in one SQLite file. Begin at [Engine], which wires the other types.
+//
+//   - Open: setup.go checks or creates the file, and migrate.go migrates it. file.go detects damage, and translates errors.
+//   - Writes: queue.go passes them to writer.go, which runs a batch of them in one transaction. transaction.go commits it. Between
+//     transactions, maintenance.go keeps the files small.
+//   - Copies: snapshot.go sees several files at one instant, for package backup. follower.go reads the pages that have changed, for the
+//     continuous backup and for moves.
+//   - Files that are not open: offline.go serves commands outside a node. unopened.go tries the migrations of a release on a copy, and
+//     moves tables between modules.
+//
+// Tools that need no engine are in the packages disk (locks, syncs and free space), sqlitefile (connections and checks) and wal (the pages
+// that commits write).
+package sqlite
