@@ -11,6 +11,7 @@ import (
 	"holon/modules/internal/flow"
 	"holon/modules/internal/kernel"
 	"holon/modules/internal/mailer"
+	"holon/modules/internal/owntables/catalog"
 	"holon/modules/internal/release"
 	"holon/modules/internal/wiring"
 	"holon/transport/contract"
@@ -53,6 +54,9 @@ func NewStatusTable() *StatusTable { return kernel.NewStatusTable() }
 
 // DefaultSMTPSettings returns the settings of a node without a mail server. It is holon's machinery.
 func DefaultSMTPSettings() SMTPSettings { return mailer.DefaultSettings() }
+
+// IsReservedTable reports whether holon may keep a table with this name in a module's database. It is holon's machinery.
+func IsReservedTable(name string) bool { return catalog.IsReserved(name) }
 
 // Placement describes which modules run on a node, and with which configuration. Only holon itself uses this type; module authors do
 // not need it.

@@ -14,6 +14,9 @@ import (
 // Prefix begins the name of each new table of holon, so that it cannot collide with a table of an existing program.
 const Prefix = "holon_"
 
+// HasPrefix reports whether the name of a table begins with [Prefix].
+func HasPrefix(table string) bool { return strings.HasPrefix(table, Prefix) }
+
 // VersionSuffix follows the name of a set of migrations, to name the table that lists which of them have run.
 const VersionSuffix = "_version"
 
@@ -32,6 +35,20 @@ func (c Component) VersionTable() string {
 		return ""
 	}
 	return c.Migrations + VersionSuffix
+}
+
+// Names returns all names that the component takes in a database. On PostgreSQL, a table cannot have the name of a sequence.
+func (c Component) Names() (names []string) {
+	if c.Migrations != "" {
+		names = append(names, c.VersionTable())
+	}
+	for _, t := range c.Tables {
+		names = append(names, t.Name)
+		if t.Sequence != nil {
+			names = append(names, t.Sequence.Name)
+		}
+	}
+	return names
 }
 
 // Table declares one table, with all that other packages may know about it.

@@ -30,7 +30,9 @@
 // of a delivery or a schedule, a NUL or invalid UTF-8 becomes U+FFFD.
 //
 // Generated IDs continue where they were, even above the IDs of deleted rows. On SQLite that needs a portable column, or AUTOINCREMENT.
-// Tables whose names begin with holon_ are not copied, except those of inlets, flows and the releases.
+//
+// The declarations in package owntables say which of holon's own tables are copied, and how (own_tables.go). A copy rejects a table whose
+// name begins with holon_ and that has no declaration.
 //
 // A copy to SQLite renames the schema to <module>_replaced_<time>. A module name of more than 37 characters is shortened, and gets a
 // checksum.

@@ -16,7 +16,6 @@ import (
 	"holon/modules/storage"
 	"holon/modules/storage/internal/portable"
 	"holon/modules/storage/postgres"
-	"holon/transport/events"
 )
 
 // tableReader reads all rows of a table from either engine, converts them, and computes their checksum. It implements
@@ -27,9 +26,9 @@ type tableReader struct {
 	// row holds the normalized values of the current row, and scanTargets points to its elements.
 	row         []any
 	scanTargets []any
-	// keyIndex is the position of the column "key" in row. It is set only when the table of event deliveries is copied to PostgreSQL.
-	// There, each delivery also needs a shard number, which is computed from its key.
-	keyIndex int
+	// sourceIndex is the position in row of the value from which the table's derived column is computed. It is set only for a copy to
+	// PostgreSQL.
+	sourceIndex int
 	// convert converts each value for the destination database. It is nil if the rows are read only for their checksum.
 	convert valueConverter
 	// converted holds the values of the current row, converted for the destination.
@@ -94,7 +93,7 @@ func (r *tableReader) convertRow() (copyable bool) {
 	copyable = true
 	for i, c := range r.table.columns {
 		v, err := c.normalize(r.row[i])
-		if text, isText := v.(string); isText && isErrorMessageColumn(r.table.name, c.name) {
+		if text, isText := v.(string); isText && c.name == r.table.declared.ErrorColumn {
 			v = sanitizeText(text)
 		}
 		if err == nil {
@@ -133,14 +132,14 @@ func (r *tableReader) describeRow() string {
 	return "the row with " + strings.Join(keys, " and ")
 }
 
-// Values returns the converted values of the current row. For PostgreSQL's table of event deliveries, it appends the shard number of
-// the row's key.
+// Values returns the converted values of the current row, followed by the value of the table's derived column if it has one.
 func (r *tableReader) Values() ([]any, error) {
-	if !r.table.hasShardColumn {
+	derived := r.table.declared.Derived
+	if derived == nil {
 		return r.converted, nil
 	}
-	key, _ := r.row[r.keyIndex].(string)
-	return append(slices.Clip(r.converted), events.ShardOf(key)), nil
+	source, _ := r.row[r.sourceIndex].(string)
+	return append(slices.Clip(r.converted), derived.Compute(source)), nil
 }
 
 // Err returns the error that stopped the reader, or else an *IncompatibleError for each column with invalid values.
@@ -183,9 +182,9 @@ func copyTableToPostgres(ctx context.Context, file storage.DBTX, server *sql.Con
 	for _, c := range t.columns {
 		columns = append(columns, c.name)
 	}
-	if t.hasShardColumn {
-		columns = append(columns, shardColumn)
-		r.keyIndex = slices.Index(columns, "key")
+	if derived := t.declared.Derived; derived != nil {
+		columns = append(columns, derived.Name)
+		r.sourceIndex = slices.Index(columns, derived.From)
 	}
 	if err := postgres.CopyInto(ctx, server, t.name, columns, r); err != nil && r.Err() == nil { // the reader's own error is returned below
 		return nil, errors.Join(fmt.Errorf("fill table %s: %w", t.name, err), r.rows.Close())

@@ -3,7 +3,6 @@ package move
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"holon/modules/storage"
 	"holon/modules/storage/internal/sqlrows"
@@ -18,8 +17,7 @@ type sequence struct {
 	name, table, column string
 }
 
-// postgresSequences returns the schema's sequences that generate IDs: for serial and identity columns, for column defaults, and for
-// the table of event deliveries.
+// postgresSequences returns the schema's sequences that generate IDs: for serial and identity columns and for column defaults.
 func postgresSequences(ctx context.Context, server storage.DBTX) (found []sequence, err error) {
 	const query = `SELECT s.seqrelid::regclass::text, c.relname::text, a.attname::text
 		FROM (SELECT objid, refobjid, refobjsubid FROM pg_depend WHERE classid = 'pg_class'::regclass AND deptype IN ('a', 'i')
@@ -27,8 +25,7 @@ func postgresSequences(ctx context.Context, server storage.DBTX) (found []sequen
 		) AS uses (sequence, relation, attribute)
 			JOIN pg_sequence s ON s.seqrelid = uses.sequence AND s.seqincrement > 0 JOIN pg_class c ON c.oid = uses.relation
 			JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum = uses.attribute AND a.atttypid IN ('int2'::regtype, 'int4'::regtype, 'int8'::regtype)
-			JOIN pg_namespace n ON n.oid = c.relnamespace AND n.nspname = current_schema()
-		UNION ALL SELECT relname::text, 'deliveries', 'id' FROM pg_class WHERE oid = to_regclass(format('%I.delivery_ids', current_schema()))`
+			JOIN pg_namespace n ON n.oid = c.relnamespace AND n.nspname = current_schema()`
 	var s sequence
 	if err := sqlrows.ForEach(ctx, server, query, nil, []any{&s.name, &s.table, &s.column}, func() { found = append(found, s) }); err != nil {
 		return nil, fmt.Errorf("list the sequences: %w", err)
@@ -83,8 +80,13 @@ func copyIDCounters(ctx context.Context, file, server storage.DBTX, tables []*ta
 	if err != nil {
 		return err
 	}
+	for _, t := range tables {
+		if s := t.declared.Sequence; s != nil {
+			sequences = append(sequences, sequence{name: quoteName(s.Name), table: t.name, column: s.Column})
+		}
+	}
 	for _, s := range sequences {
-		if !slices.ContainsFunc(tables, func(t *table) bool { return t.name == s.table }) {
+		if findTable(tables, s.table) == nil {
 			continue
 		}
 		if err := copyCounter(s, ctx, file, server); err != nil {

@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
+	"holon/modules/internal/owntables"
 	"holon/modules/storage"
 	"holon/modules/storage/internal/portable"
 	"holon/modules/storage/internal/sqlrows"
@@ -17,9 +17,8 @@ import (
 type table struct {
 	module, name string
 	columns      []column
-	// hasShardColumn is true for the table of event deliveries, which has an extra column "shard" on PostgreSQL. That column is
-	// computed instead of copied, so the field columns leaves it out.
-	hasShardColumn bool
+	// declared is the declaration of one of holon's tables, and empty for any other table. columns leaves out its derived column.
+	declared owntables.Table
 }
 
 // column describes a column of a table. Except for sqliteType, the fields come from PostgreSQL's catalogue.
@@ -37,25 +36,14 @@ type column struct {
 	sqliteType portable.ColumnType
 }
 
-// postgresOnlyTables are not copied, because they only coordinate the nodes that share a PostgreSQL schema. In order, they hold the
-// running relays, a counter that tells relays to reload, the leases on scheduled jobs, and the migration lock.
-var postgresOnlyTables = []string{"relays", "desk_changes", "schedule_keepers", "goose_lock"}
+// postgresTables returns the tables to copy from a module's schema, sorted by name. attached is as for markOwnTables.
+func postgresTables(ctx context.Context, db storage.DBTX, module string, attached ...string) ([]*table, error) {
+	tables, err := allPostgresTables(ctx, db, module, attached)
+	return slices.DeleteFunc(tables, (*table).staysBehind), err
+}
 
-const (
-	// deliveriesTable holds the events that wait for delivery to subscribers. On PostgreSQL it has an extra column "shard", which
-	// divides the deliveries among the nodes.
-	deliveriesTable = "deliveries"
-	shardColumn     = "shard"
-	// releaseTable lists what the program's releases have declared.
-	releaseTable = "holon_release"
-)
-
-// optionalTables list the messages that a module has received from outside the system, and the runs of its flows. They and releaseTable are
-// the only tables with the prefix holon_ whose rows are copied.
-var optionalTables = []string{"holon_inlet_receipts", "holon_flow_runs", "holon_flow_origin"}
-
-// postgresTables returns the tables to copy from a module's schema, sorted by name.
-func postgresTables(ctx context.Context, db storage.DBTX, module string) ([]*table, error) {
+// allPostgresTables is like postgresTables, but includes the tables that are not copied.
+func allPostgresTables(ctx context.Context, db storage.DBTX, module string, attached []string) ([]*table, error) {
 	const query = `SELECT c.relname::text, a.attname::text, t.typname::text, format_type(t.oid, NULL),
 			CASE WHEN a.atttypmod < 0 THEN -1 WHEN t.typname = 'varchar' THEN a.atttypmod - 4
 				WHEN t.typname = 'numeric' THEN (a.atttypmod - 4) >> 16 ELSE a.atttypmod END,
@@ -73,25 +61,20 @@ func postgresTables(ctx context.Context, db storage.DBTX, module string) ([]*tab
 			found = append(found, &table{module: module, name: name})
 		}
 		t := found[len(found)-1]
-		if name == deliveriesTable && c.name == shardColumn {
-			t.hasShardColumn = true
-			return
-		}
 		c.kind = kindByType[c.typeName]
 		t.columns = append(t.columns, c)
 	})
-	return slices.DeleteFunc(found, func(t *table) bool { return slices.Contains(postgresOnlyTables, t.name) || t.isMetadata() }), err
+	markOwnTables(found, owntables.Postgres, attached)
+	for _, t := range found {
+		if derived := t.declared.Derived; derived != nil {
+			t.columns = slices.DeleteFunc(t.columns, func(c column) bool { return c.name == derived.Name })
+		}
+	}
+	return found, err
 }
 
 func (t *table) incompatibleError(reason string) error {
 	return &IncompatibleError{Module: t.module, Table: t.name, Reason: reason}
-}
-
-// isMetadata reports whether the table holds only holon's metadata, such as the database's ID or its applied migrations. Such tables
-// are not copied.
-func (t *table) isMetadata() bool {
-	return strings.HasPrefix(t.name, "holon_") && !slices.Contains(optionalTables, t.name) && t.name != releaseTable ||
-		strings.HasSuffix(t.name, "_version") && t.hasColumn("version_id") && t.hasColumn("is_applied")
 }
 
 func (t *table) hasColumn(name string) bool {
@@ -112,48 +95,50 @@ func quoteName(name string) string { return `"` + strings.ReplaceAll(name, `"`, 
 // matchTables compares the PostgreSQL tables with the tables in the SQLite file, and returns the tables and columns that can be
 // copied. It sets sqliteType in the returned columns. The error holds an *IncompatibleError for each table or column that cannot be
 // copied. toSQLite is the direction of the copy.
-//
-// Each of optionalTables may be missing on one side, and is then skipped. That happens if the module no longer receives
-// messages from outside (Inbound topics), or no longer has flows.
 func matchTables(ctx context.Context, file storage.DBTX, module string, tables []*table, toSQLite bool) (compatible []*table, err error) {
-	unmatched, err := sqliteTables(ctx, file, module)
+	inFile, err := sqliteTables(ctx, file, module)
 	if err != nil {
 		return nil, err
 	}
 	var errs []error
 	for _, t := range tables {
-		f := unmatched[t.name]
-		if delete(unmatched, t.name); f == nil {
-			if !slices.Contains(optionalTables, t.name) {
-				errs = append(errs, t.incompatibleError("only the server has it"))
-			}
+		f := findTable(inFile, t.name)
+		if f == nil || t.isUnknown() {
+			errs = append(errs, t.unmatchedError("server"))
 			continue
 		}
-		if !slices.Equal(f.quotedColumns(), t.quotedColumns()) {
-			errs = append(errs, t.incompatibleError(fmt.Sprintf("its columns are %s in the file and %s on the server",
-				strings.Join(f.quotedColumns(), ", "), strings.Join(t.quotedColumns(), ", "))))
-			continue
-		}
-		matched := &table{module: module, name: t.name, hasShardColumn: t.hasShardColumn}
-		for i := range t.columns {
-			c := &t.columns[i]
-			c.sqliteType = f.columns[i].sqliteType
-			if reason := c.typeProblem(toSQLite); reason != "" {
-				errs = append(errs, t.incompatibleError("column "+c.name+" "+reason))
-			} else {
-				matched.columns = append(matched.columns, *c)
-			}
-		}
+		matched, columnErrs := t.matchColumns(f, toSQLite)
+		errs = append(errs, columnErrs...)
 		if len(matched.columns) > 0 {
 			compatible = append(compatible, matched)
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(unmatched)) {
-		if f := unmatched[name]; !f.isMetadata() && !slices.Contains(optionalTables, name) {
-			errs = append(errs, f.incompatibleError("only the file has it"))
+	for _, f := range inFile {
+		if findTable(tables, f.name) == nil && !f.staysBehind() {
+			errs = append(errs, f.unmatchedError("file"))
 		}
 	}
 	return compatible, errors.Join(errs...)
+}
+
+// matchColumns compares a PostgreSQL table with the table f of the SQLite file. It returns the table with only the columns that can be
+// copied, and why the others cannot.
+func (t *table) matchColumns(f *table, toSQLite bool) (matched *table, errs []error) {
+	matched = &table{module: t.module, name: t.name, declared: t.declared}
+	if !slices.Equal(f.quotedColumns(), t.quotedColumns()) {
+		return matched, []error{t.incompatibleError(fmt.Sprintf("its columns are %s in the file and %s on the server",
+			strings.Join(f.quotedColumns(), ", "), strings.Join(t.quotedColumns(), ", ")))}
+	}
+	for i := range t.columns {
+		c := &t.columns[i]
+		c.sqliteType = f.columns[i].sqliteType
+		if reason := c.typeProblem(toSQLite); reason != "" {
+			errs = append(errs, t.incompatibleError("column "+c.name+" "+reason))
+		} else {
+			matched.columns = append(matched.columns, *c)
+		}
+	}
+	return matched, errs
 }
 
 // typeProblem returns why the column's types prevent a copy, or "" if they allow it.
@@ -170,17 +155,19 @@ func (c column) typeProblem(toSQLite bool) string {
 	return ""
 }
 
-// sqliteTables returns the tables of an SQLite file by name.
-func sqliteTables(ctx context.Context, file storage.DBTX, module string) (map[string]*table, error) {
+// sqliteTables returns all tables of an SQLite file, sorted by name.
+func sqliteTables(ctx context.Context, file storage.DBTX, module string) ([]*table, error) {
 	const query = `SELECT t.name, c.name, c.type FROM sqlite_schema t, pragma_table_info(t.name) c
 		WHERE t.type = 'table' AND t.name NOT LIKE 'sqlite\_%' ESCAPE '\' ORDER BY t.name, c.name`
-	found := make(map[string]*table)
+	var found []*table
 	var name, col, declared string
 	err := sqlrows.ForEach(ctx, file, query, nil, []any{&name, &col, &declared}, func() {
-		if found[name] == nil {
-			found[name] = &table{module: module, name: name}
+		if len(found) == 0 || found[len(found)-1].name != name {
+			found = append(found, &table{module: module, name: name})
 		}
-		found[name].columns = append(found[name].columns, column{name: col, sqliteType: portable.ParseColumnType(declared)})
+		t := found[len(found)-1]
+		t.columns = append(t.columns, column{name: col, sqliteType: portable.ParseColumnType(declared)})
 	})
+	markOwnTables(found, owntables.SQLite, nil)
 	return found, err
 }

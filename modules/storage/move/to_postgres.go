@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"holon/modules/storage"
 	"holon/modules/storage/postgres"
@@ -226,5 +228,9 @@ func (c *moduleCopy) tablesAfterMigration(ctx context.Context, db *storage.DB) (
 	if err := db.Rehearse(ctx, tx); err != nil {
 		return nil, fmt.Errorf("try the migrations of module %s on the server, in one transaction: %w", c.module, err)
 	}
-	return postgresTables(ctx, tx, c.module)
+	attached, err := db.Versions() // a rehearsal creates no version tables
+	if err != nil {
+		return nil, err
+	}
+	return postgresTables(ctx, tx, c.module, slices.Collect(maps.Keys(attached))...)
 }

@@ -67,7 +67,7 @@ func (c *moduleCopy) copyToSQLite(ctx context.Context) (err error) {
 		if err != nil {
 			return err
 		}
-		if err := c.checkNothingStaged(ctx, tx); err != nil {
+		if err := checkNothingWaits(ctx, tx, c.module); err != nil {
 			return err
 		}
 		if fileExists {
@@ -149,30 +149,14 @@ func (c *moduleCopy) newNodesRunningError(nodes []presence.Node) error {
 // blockNewLeases keeps nodes from starting to use the schema until the transaction ends. A node needs a lease for that. blockNewLeases
 // fails if a node has already taken a lease since waitForNodesToStop returned.
 func (c *moduleCopy) blockNewLeases(ctx context.Context, tx storage.DBTX) error {
-	if _, err := tx.ExecContext(ctx, "LOCK TABLE "+presence.Table+" IN EXCLUSIVE MODE"); err != nil {
-		return fmt.Errorf("lock the table of leases: %w", err)
+	if err := presence.BlockLeases(ctx, tx); err != nil {
+		return err
 	}
 	nodes, err := presence.NodesUsingSchema(ctx, tx, c.schemaName())
 	if nodes = slices.DeleteFunc(nodes, func(n presence.Node) bool { return n.Until.IsZero() }); err == nil && len(nodes) > 0 {
 		return c.newNodesRunningError(nodes)
 	}
 	return err
-}
-
-// checkNothingStaged fails if events wait in the staging table, which SQLite lacks. It blocks events.PublishIn until tx ends.
-func (c *moduleCopy) checkNothingStaged(ctx context.Context, tx storage.DBTX) error {
-	var hasTable bool
-	if err := tx.QueryRowContext(ctx, `SELECT to_regclass('holon_staged') IS NOT NULL`).Scan(&hasTable); !hasTable {
-		return err
-	}
-	if _, err := tx.ExecContext(ctx, `LOCK TABLE holon_staged IN SHARE MODE`); err != nil {
-		return fmt.Errorf("lock the table of staged events: %w", err)
-	}
-	var staged int
-	if err := tx.QueryRowContext(ctx, `SELECT count(*) FROM holon_staged`).Scan(&staged); staged == 0 {
-		return err
-	}
-	return fmt.Errorf("module %s has staged events (%d), which SQLite cannot hold: run the module until its table holon_staged is empty", c.module, staged)
 }
 
 // checkRenamePrivilege checks in advance that the database user may rename the schema, which is the last step of the copy.
@@ -188,18 +172,19 @@ func (c *moduleCopy) checkRenamePrivilege(ctx context.Context) error {
 	return err
 }
 
-// lockTables returns the tables to copy. It blocks writes to them and to holon_store until the transaction ends.
+// lockTables returns the tables to copy. It blocks writes to them, and the start of older nodes, until the transaction ends.
 func lockTables(ctx context.Context, tx storage.DBTX, module string) ([]*table, error) {
 	tables, err := postgresTables(ctx, tx, module)
 	if err != nil {
 		return nil, err
 	}
-	names := []string{"holon_store"} // a node of a release without leases writes to this table when it starts
-	for _, t := range tables {
-		names = append(names, quoteName(t.name))
+	if err := presence.BlockNodesWithoutLeases(ctx, tx); err != nil {
+		return nil, err
 	}
-	if _, err := tx.ExecContext(ctx, "LOCK TABLE "+strings.Join(names, ", ")+" IN SHARE MODE"); err != nil {
-		return nil, fmt.Errorf("lock the tables against writes: %w", err)
+	for _, t := range tables {
+		if _, err := tx.ExecContext(ctx, "LOCK TABLE "+quoteName(t.name)+" IN SHARE MODE"); err != nil {
+			return nil, fmt.Errorf("lock the tables against writes: %w", err)
+		}
 	}
 	return tables, nil
 }

@@ -233,12 +233,6 @@ func fitsSQLiteNumber(d portable.Decimal) bool {
 	return err == nil || max(whole, significant) <= maxDigits && fraction <= maxFractionDigits
 }
 
-// isErrorMessageColumn reports whether a column holds the last error message of an event delivery or a scheduled job. Earlier releases stored
-// arbitrary bytes there. The copy may replace the bytes that PostgreSQL rejects, because only people read these messages.
-func isErrorMessageColumn(table, column string) bool {
-	return table == deliveriesTable && column == "reason" || table == "schedules" && column == "outcome"
-}
-
 // sanitizeText replaces NUL bytes and invalid UTF-8 with the Unicode replacement character.
 func sanitizeText(s string) string {
 	return strings.ReplaceAll(strings.ToValidUTF8(s, "\uFFFD"), "\x00", "\uFFFD")

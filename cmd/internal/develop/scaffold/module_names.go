@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"holon/modules"
 	"holon/transport/contract"
 )
 
@@ -33,7 +34,7 @@ func validateModuleName(root, name string, kind ModuleKind) error {
 			"dashes and underscores, such as invoice or gift-card", name)
 	case slices.Contains(reservedNames, pkg) || kind != PlainModule && slices.Contains(reservedNamesWithContract, pkg) || token.IsKeyword(pkg):
 		return fmt.Errorf("%q cannot be the name of a new module: holon or Go has something named %s already; choose another one", name, pkg)
-	case strings.HasPrefix(sqlTableName(name), "holon_") || strings.HasPrefix(sqlTableName(name), "sqlite_"):
+	case isReservedTable(sqlTableName(name)): // the singular too, so the prefix is at fault
 		return fmt.Errorf("%q cannot be the name of a new module: tables whose names begin with holon_ or sqlite_ are reserved; choose another one", name)
 	}
 	others, _ := os.ReadDir(filepath.Join(root, "modules")) // a new program has no modules folder yet
@@ -56,15 +57,19 @@ func splitModuleName(name string) []string {
 // goPackageName returns the Go package name for a module, such as giftcard for gift-card.
 func goPackageName(name string) string { return strings.Join(splitModuleName(name), "") }
 
-// reservedTableNames are plurals that cannot name a module's table. They are SQL keywords, or tables that holon itself creates in a
-// module's database.
-var reservedTableNames = []string{"deliveries", "desk_changes", "events", "relays", "schedule_keepers", "schedules", "timers", "cross", "exists", "references", "values"}
+// pluralKeywords are the keywords of SQL that look like plurals, and so could become the name of a module's table.
+var pluralKeywords = []string{"cross", "exists", "references", "values"}
+
+// isReservedTable reports whether SQL, SQLite or holon has a use for the name of a table.
+func isReservedTable(name string) bool {
+	return slices.Contains(pluralKeywords, name) || strings.HasPrefix(name, "sqlite_") || modules.IsReservedTable(name)
+}
 
 // sqlTableName returns the name of a new module's SQL table. This is the plural of the module's name, or the singular if the plural is
 // reserved.
 func sqlTableName(name string) string {
 	singular := strings.ReplaceAll(name, "-", "_")
-	if slices.Contains(reservedTableNames, singular+"s") {
+	if isReservedTable(singular + "s") {
 		return singular
 	}
 	return singular + "s"

@@ -115,7 +115,7 @@ func TestTablesOfNewModules(t *testing.T) {
 	t.Parallel()
 	log := slog.New(slog.DiscardHandler)
 	dir := newProgramDir(t, "main.go", minimalMainGo)
-	for name, table := range map[string]string{"event": "event", "desk-change": "desk_change", "value": "value", "gift-card": "gift_cards"} {
+	for name, table := range map[string]string{"event": "event", "desk-change": "desk_change", "delivery-id": "delivery_id", "value": "value", "gift-card": "gift_cards"} {
 		_, err := AddModule(dir, name, PlainModule)
 		require.NoError(t, err)
 		folder := filepath.Join(dir, "modules", name)
