@@ -25,7 +25,12 @@ func withAttempt(ctx context.Context, attrs message.Metadata) context.Context {
 		return ctx
 	}
 	failures, _ := strconv.Atoi(attrs[model.AttrFailures]) // it is absent before the first failure
-	return context.WithValue(ctx, attemptKey{}, Attempt{Number: max(failures, 0) + 1, Last: attrs[model.AttrLastAttempt] != ""})
+	return contextWithAttempt(ctx, Attempt{Number: max(failures, 0) + 1, Last: attrs[model.AttrLastAttempt] != ""})
+}
+
+// contextWithAttempt returns a context from which AttemptOf reads a.
+func contextWithAttempt(ctx context.Context, a Attempt) context.Context {
+	return context.WithValue(ctx, attemptKey{}, a)
 }
 
 // AttemptOf returns the attempt to which a handler's context belongs.

@@ -4,10 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"runtime"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/google/uuid"
 
 	"holon/transport/events/internal/model"
 	"holon/transport/status"
@@ -27,9 +30,9 @@ const (
 
 // claimWriter writes the claims of concurrent jobs in one transaction (group commit).
 type claimWriter struct {
-	ports  *model.Ports
-	work   *workTracker
-	outage *model.OutageLogger
+	ports      *model.Ports
+	goroutines *wake.InFlight
+	outage     *model.OutageLogger
 	// holder identifies this consumer in its claims.
 	holder string
 	// writing is a semaphore for one batch, so that the writes of a claim stay in order.
@@ -46,13 +49,21 @@ type claimBatch struct {
 	err           error
 }
 
+// newClaimWriter returns a writer with a new holder's name. Its writes count in goroutines.
+func newClaimWriter(ports *model.Ports, log *slog.Logger, goroutines *wake.InFlight) *claimWriter {
+	return &claimWriter{
+		ports: ports, goroutines: goroutines, holder: uuid.NewString(), writing: make(chan struct{}, 1),
+		outage: model.NewOutageLogger(log, "the claims of jobs can be written again"),
+	}
+}
+
 // enqueue adds claims to the next batch, and does not wait.
 func (w *claimWriter) enqueue(claims ...*model.Claim) *claimBatch {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.next == nil {
 		w.next = &claimBatch{awaited: make(chan struct{}, 1), done: make(chan struct{})}
-		w.work.jobs.Begin()
+		w.goroutines.Begin()
 		go w.flush(w.next)
 	}
 	w.next.claims = append(w.next.claims, claims...)
@@ -78,7 +89,7 @@ func (w *claimWriter) take(c model.Claim, round string) (model.Claim, error) {
 }
 
 func (w *claimWriter) flush(b *claimBatch) {
-	defer w.work.jobs.End()
+	defer w.goroutines.End()
 	defer close(b.done)
 	select {
 	case <-b.awaited:
@@ -148,7 +159,7 @@ func (w *claimWriter) keepRenewing(c model.Claim, cancelJob context.CancelCauseF
 // A failure stays in the claim until a delivery has fetched it. The relay may by now be polling another node, which would otherwise start
 // the job again without counting the attempt. A fetched failure still answers its own round, in case that is sent again.
 func (w *claimWriter) release(j *job, err error) error {
-	c, deletion := model.Claim{Receipt: j.receipt}, &model.Claim{Receipt: j.receipt, Delete: true}
+	c, deletion := model.Claim{Receipt: j.Receipt}, &model.Claim{Receipt: j.Receipt, Delete: true}
 	if err == nil || j.overran.Load() {
 		w.enqueue(deletion)
 		return err
@@ -165,8 +176,8 @@ func (w *claimWriter) release(j *job, err error) error {
 	case j.failureIsStored && !isAwaited:
 		return errJobRunning // a delivery that arrives just now must fetch the failure from the claim, or the next attempt would get it too
 	case writeErr != nil || !isAwaited:
-	case j.failureIsStored && j.round != "":
-		c.Failure = encodeFailure(refusalFor(err)) + "\n" + j.round
+	case j.failureIsStored && j.Round != "":
+		c.Failure = encodeFailure(refusalFor(err)) + "\n" + j.Round
 		_, _ = w.write(c, deletion)
 	default:
 		_, _ = w.write(*deletion)

@@ -12,7 +12,6 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill"
 	"github.com/ThreeDotsLabs/watermill/message"
-	"github.com/google/uuid"
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"
 
@@ -78,6 +77,7 @@ type Consumer struct {
 	cfg      *Config
 	handlers []*subscriberHandler
 	work     *workTracker
+	writer   *effectWriter
 	// stopTimeout is how long Stop waits for handlers.
 	stopTimeout time.Duration
 	// stop shuts the router down and waits for the handlers. It is nil before Start and after Stop.
@@ -99,9 +99,11 @@ type workTracker struct {
 // New validates the subscriptions against the declared subscribers, and returns their consumer.
 func New(cfg Config, declared []contract.Subscriber, subscriptions []Subscription) (*Consumer, error) {
 	c := &Consumer{cfg: &cfg, work: new(workTracker), stopTimeout: model.StopTimeout}
-	writer := newEffectWriter(c.cfg, &c.work.jobs)
-	claims := &claimWriter{ports: cfg.Ports, work: c.work, holder: uuid.NewString(), writing: make(chan struct{}, 1),
-		outage: model.NewOutageLogger(cfg.Log, "the claims of jobs can be written again")}
+	c.writer = newEffectWriter(c.cfg, &c.work.jobs)
+	jobCfg := jobConfig{
+		Ports: cfg.Ports, Claims: newClaimWriter(cfg.Ports, cfg.Log, &c.work.jobs), Log: cfg.Log, NodeHasCrashed: cfg.HasCrashed,
+		Goroutines: &c.work.jobs, Stopping: func() context.Context { return c.work.stopping },
+	}
 	var errs []error
 	handled := make(map[string]bool)
 	for _, s := range subscriptions {
@@ -115,9 +117,9 @@ func New(cfg Config, declared []contract.Subscriber, subscriptions []Subscriptio
 			errs = append(errs, fmt.Errorf("module %q handles subscriber %q twice", cfg.Module, s.Name))
 		default:
 			handled[s.Name] = true
-			jobs := newJobRunner(c.cfg, declared[i], c.work, writer, claims)
-			cfg.Metrics.RegisterJobSemaphore(s.Name, jobs.slots, false)
-			h, err := newSubscriberHandler(jobs, s.Handlers)
+			runner := newJobRunner(jobCfg, declared[i])
+			cfg.Metrics.RegisterJobSemaphore(s.Name, runner.slots, false)
+			h, err := newSubscriberHandler(c, declared[i], runner, s.Handlers)
 			c.handlers, errs = append(c.handlers, h), append(errs, err)
 		}
 	}

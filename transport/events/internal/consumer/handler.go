@@ -37,6 +37,8 @@ type subscriberHandler struct {
 	writer     *effectWriter
 	jobs       *jobRunner
 	byTopic    map[string]Handler
+	// middleware is the module's chain of event middleware, or nil if the module has none.
+	middleware message.HandlerFunc
 	// forget deletes the subscriber's data for some keys after a restore. It is nil if the subscriber has no events.Forget handler.
 	forget       func(context.Context, []string) error
 	handlingTime func() prometheus.Observer
@@ -49,11 +51,11 @@ type subscriberHandler struct {
 }
 
 // newSubscriberHandler validates the handlers against the declaration of their subscriber.
-func newSubscriberHandler(jobs *jobRunner, handlers []Handler) (*subscriberHandler, error) {
-	cfg, s := jobs.cfg, jobs.subscriber
+func newSubscriberHandler(c *Consumer, s contract.Subscriber, runner *jobRunner, handlers []Handler) (*subscriberHandler, error) {
+	cfg := c.cfg
 	h := &subscriberHandler{
-		cfg: cfg, subscriber: s, work: jobs.work, writer: jobs.writer, jobs: jobs, byTopic: make(map[string]Handler, len(handlers)),
-		handlingTime: cfg.Metrics.HandlingTime(s.Name), detach: func() {},
+		cfg: cfg, subscriber: s, work: c.work, writer: c.writer, jobs: runner, byTopic: make(map[string]Handler, len(handlers)),
+		handlingTime: cfg.Metrics.HandlingTime(s.Name), middleware: buildMiddlewareChain(cfg.Middleware), detach: func() {},
 	}
 	if cfg.Tracer != nil {
 		h.tracer = cfg.Tracer.Tracer(tracerName)
@@ -240,7 +242,7 @@ func (h *subscriberHandler) runParkedHook(ctx context.Context, e *model.Event, f
 	}
 	a := Attempt{Number: AttemptOf(ctx).Number, Last: true, Failure: refusalFor(failure).Error()}
 	receipt := model.Receipt{Subscriber: h.subscriber.Name + "#parked", Event: model.NewID()} // an event can be parked more than once
-	_, err := h.jobs.runHandlerInTransaction(context.WithValue(ctx, attemptKey{}, a), receipt, true, func(ctx context.Context) (err error) {
+	_, err := h.writer.runDetached(contextWithAttempt(ctx, a), receipt, true, func(ctx context.Context) (err error) {
 		defer recoverPanic(&err)
 		return hook(ctx, e)
 	})
@@ -274,8 +276,11 @@ func (h *subscriberHandler) dispatch(ctx context.Context, e *model.Event, replay
 		}
 	}
 	e.RemovedFields = append(splitList(m.Metadata[model.AttrRemovedFields]), history.RemovedFields(e.Topic)...) // either node may have the later release
-	if handler.Prepare != nil || h.jobs.middleware != nil {
-		return h.jobs.awaitJob(ctx, r, e, handler, m.Metadata)
+	if handler.Prepare != nil || h.middleware != nil {
+		return h.jobs.awaitJob(ctx, Request{
+			Receipt: r, Event: e, Round: m.Metadata[model.AttrRound], NoWait: m.Metadata[model.AttrNoWait] != "",
+			HasPrepareFunc: handler.Prepare != nil, Work: &jobWork{owner: h, receipt: r, event: e, handler: handler},
+		})
 	}
 	ctx, cancel := context.WithTimeout(ctx, h.cfg.Settings.Timeout)
 	defer cancel()
@@ -362,6 +367,9 @@ func (e *needsUpgradeError) Error() string {
 	return fmt.Sprintf("%s (schema %d%s) waits for an upgrade: subscriber %s knows schema %d", e.topic, e.schema, publisher, subscriber, e.knownSchema)
 }
 
+// Unwrap gives the error its verdict.
+func (*needsUpgradeError) Unwrap() error { return errNeedsUpgrade }
+
 // As makes the error count as a status error with the code Unavailable, for errors.As and status.From.
 func (e *needsUpgradeError) As(target any) bool {
 	s, ok := target.(**status.Error)
@@ -418,6 +426,9 @@ func endSpan(ctx context.Context, span trace.Span, ran bool, err error) {
 	}
 }
 
+// errNeedsUpgrade is wrapped by the error for an event that the subscriber's release cannot handle.
+var errNeedsUpgrade = errors.New("the subscriber needs an upgrade")
+
 // refusalFor converts a handler's error into the response for the relay. The stack of a panic stays in this node's log.
 func refusalFor(err error) *model.RefusedError {
 	reason := err.Error()
@@ -429,7 +440,6 @@ func refusalFor(err error) *model.RefusedError {
 
 // verdictForError decides from a handler's error whether the relay should retry, postpone or give up the delivery.
 func verdictForError(err error) model.Verdict {
-	_, needsUpgrade := errors.AsType[*needsUpgradeError](err)
 	_, losesField := errors.AsType[*shape.MismatchError](err)
 	_, hasVerdict := errors.AsType[*model.RefusedError](err)
 	switch {
@@ -441,7 +451,7 @@ func verdictForError(err error) model.Verdict {
 		return model.VerdictJobQueued
 	case errors.Is(err, errJobRunning):
 		return model.VerdictJobRunning
-	case needsUpgrade, losesField:
+	case errors.Is(err, errNeedsUpgrade), losesField:
 		return model.VerdictNeedsUpgrade
 	case slices.Contains([]status.Code{status.Unavailable, status.StorageFull, status.Canceled}, status.From(err).Code):
 		return model.VerdictPostponed

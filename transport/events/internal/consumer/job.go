@@ -5,17 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/ThreeDotsLabs/watermill/message"
-
 	"holon/transport/contract"
 	"holon/transport/events/internal/model"
-	"holon/transport/internal/failedcall"
-	"holon/transport/keyscope"
 	"holon/transport/status"
 	"holon/transport/wake"
 )
@@ -52,15 +49,8 @@ var errStopping = status.New(status.Unavailable, "", "the subscriber's node is s
 // again, and that delivery waits for the same job. So a job may take longer than an RPC call, survives a crash of the publishing node,
 // and never runs twice at once.
 type jobRunner struct {
-	cfg        *Config
+	cfg        jobConfig
 	subscriber contract.Subscriber
-	work       *workTracker
-	writer     *effectWriter
-	claims     *claimWriter
-	// middleware is the module's chain of event middleware, or nil if the module has none.
-	middleware message.HandlerFunc
-	// prepareTimeout is how long the prepare function of events.OnPrepared may take.
-	prepareTimeout time.Duration
 	// slots is a semaphore that limits the running jobs. It is nil if the subscriber gets its events in batches. topicSlots has a
 	// semaphore for each topic, if the limit applies to each.
 	slots      chan struct{}
@@ -70,16 +60,46 @@ type jobRunner struct {
 	byReceipt map[model.Receipt]*job
 }
 
+// jobConfig is what the job runners of one module share.
+type jobConfig struct {
+	Ports  *model.Ports
+	Claims *claimWriter
+	Log    *slog.Logger
+	// NodeHasCrashed is true if the node's last run has ended with a panic.
+	NodeHasCrashed bool
+	// Goroutines counts the running jobs. Stopping returns a context that is canceled when they must give up.
+	Goroutines *wake.InFlight
+	Stopping   func() context.Context
+}
+
+// Work is the module's code that a job runs.
+type Work interface {
+	// Run makes one attempt, and commits the event's receipt with its effect. If alreadyHandled is true, it only confirms the receipt.
+	Run(ctx context.Context, alreadyHandled bool) (ran bool, err error)
+	// ErrorIfOverrun returns an error while the prepare function runs past its time limit. ErrorIfStuck does so for the handler.
+	ErrorIfOverrun() error
+	ErrorIfStuck() error
+}
+
+// Request is one delivery of a job's event.
+type Request struct {
+	Receipt model.Receipt
+	Event   *model.Event
+	// Round is the delivery's model.AttrRound, and NoWait its model.AttrNoWait.
+	Round  string
+	NoWait bool
+	// HasPrepareFunc is false if the event is a job only because of middleware.
+	HasPrepareFunc bool
+	Work           Work
+}
+
 // job is the handling of one event in a background goroutine.
 type job struct {
-	receipt model.Receipt
-	// round is the model.AttrRound of the delivery that has started the job.
-	round string
+	// Request is the delivery that has started the job.
+	Request
 	// slots is the semaphore for which the job must wait, or nil. cancel ends the job's context.
 	slots  chan struct{}
 	cancel context.CancelCauseFunc
-	// prepareCtx is the context of the event's prepare function while that function runs, and nil otherwise.
-	prepareCtx atomic.Pointer[context.Context]
 	// waiters counts the delivery requests that are currently waiting for this job's result.
 	waiters atomic.Int32
 	// polled shows that the relay still wants the job's result. It is set at the end of each request that has waited for the result.
@@ -97,11 +117,8 @@ type job struct {
 // mustWait reports whether the job's subscriber or topic is at its concurrency limit.
 func (j *job) mustWait() bool { return j.slots != nil && len(j.slots) == cap(j.slots) }
 
-func newJobRunner(cfg *Config, s contract.Subscriber, work *workTracker, writer *effectWriter, claims *claimWriter) *jobRunner {
-	jr := &jobRunner{
-		cfg: cfg, subscriber: s, work: work, writer: writer, middleware: buildMiddlewareChain(cfg.Middleware), claims: claims,
-		prepareTimeout: cmp.Or(max(s.Timeout, 0), cfg.Settings.Timeout), byReceipt: make(map[model.Receipt]*job),
-	}
+func newJobRunner(cfg jobConfig, s contract.Subscriber) *jobRunner {
+	jr := &jobRunner{cfg: cfg, subscriber: s, byReceipt: make(map[model.Receipt]*job)}
 	if n := model.ConcurrencyLimit(s); n > 0 {
 		jr.slots = make(chan struct{}, n)
 	}
@@ -117,19 +134,20 @@ func newJobRunner(cfg *Config, s contract.Subscriber, work *workTracker, writer 
 // awaitJob waits for the background job that handles an event, and first starts that job if there is none. ctx is the context of the
 // delivery. With model.AttrNoWait, a new job is created only if the subscriber is below its concurrency limit. Otherwise awaitJob returns
 // errJobQueued.
-func (jr *jobRunner) awaitJob(ctx context.Context, r model.Receipt, e *model.Event, handler Handler, attrs message.Metadata) (ran bool, err error) {
+func (jr *jobRunner) awaitJob(ctx context.Context, req Request) (ran bool, err error) {
+	r := req.Receipt
 	jr.mu.Lock()
 	j := jr.byReceipt[r]
 	if j == nil {
-		j = &job{receipt: r, round: attrs[model.AttrRound], slots: cmp.Or(jr.topicSlots[e.Topic], jr.slots), done: make(chan struct{})}
-		if attrs[model.AttrNoWait] != "" && j.mustWait() {
+		j = &job{Request: req, slots: cmp.Or(jr.topicSlots[req.Event.Topic], jr.slots), done: make(chan struct{})}
+		if req.NoWait && j.mustWait() {
 			jr.mu.Unlock()
 			return false, errJobQueued
 		}
 		jr.byReceipt[r] = j
-		jr.work.jobs.Begin()
+		jr.cfg.Goroutines.Begin()
 		j.waiters.Add(1) // before the job can end
-		go jr.run(context.WithoutCancel(ctx), j, r, e, handler)
+		go jr.run(context.WithoutCancel(ctx), j, r)
 	} else {
 		j.waiters.Add(1)
 	}
@@ -150,25 +168,17 @@ func (jr *jobRunner) awaitJob(ctx context.Context, r model.Receipt, e *model.Eve
 	case <-ctx.Done():
 	case <-time.After(wait):
 	}
-	if p := j.prepareCtx.Load(); p != nil && errors.Is((*p).Err(), context.DeadlineExceeded) {
+	if err := j.Work.ErrorIfOverrun(); err != nil {
 		j.overran.Store(true)
-		return false, fmt.Errorf("the job ignores its context, and %s", jr.describePrepareTimeout())
+		return false, err
 	}
-	if err := jr.writer.watchdog.errorIfStuck(r); err != nil {
+	if err := j.Work.ErrorIfStuck(); err != nil {
 		return false, err
 	}
 	if jr.slots != nil && !j.started.Load() {
 		return false, errJobQueued
 	}
 	return false, errJobRunning
-}
-
-// describePrepareTimeout returns the part of an error message that says which timeout the prepare function has exceeded.
-func (jr *jobRunner) describePrepareTimeout() string {
-	if jr.subscriber.Timeout > 0 {
-		return fmt.Sprintf("takes longer than the subscriber's Timeout of %s", jr.prepareTimeout)
-	}
-	return fmt.Sprintf("takes longer than delivery.timeout (%s): declare a Timeout for the subscriber", jr.prepareTimeout)
 }
 
 func (jr *jobRunner) removeJob(r model.Receipt, j *job) {
@@ -181,12 +191,12 @@ func (jr *jobRunner) removeJob(r model.Receipt, j *job) {
 
 // run handles one event in a background goroutine. If the subscriber has a concurrency limit, run first waits until the limit allows
 // another job.
-func (jr *jobRunner) run(ctx context.Context, j *job, r model.Receipt, e *model.Event, handler Handler) {
-	defer jr.work.jobs.End()
+func (jr *jobRunner) run(ctx context.Context, j *job, r model.Receipt) {
+	defer jr.cfg.Goroutines.End()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	j.cancel = cancel
-	defer context.AfterFunc(jr.work.stopping, func() { cancel(errStopping) })()
+	defer context.AfterFunc(jr.cfg.Stopping(), func() { cancel(errStopping) })()
 	defer func() {
 		if j.err != nil && !errors.Is(j.err, errJobRunning) && !j.failureIsStored && j.waiters.Load() == 0 {
 			time.AfterFunc(jobErrorRetention, func() { jr.removeJob(r, j) })
@@ -197,12 +207,12 @@ func (jr *jobRunner) run(ctx context.Context, j *job, r model.Receipt, e *model.
 	}()
 	defer recoverPanic(&j.err)
 	// Duplicates are normal, because the relay polls for a job's result by sending the event again. They must not wait for free capacity.
-	if needsClaim := handler.Prepare != nil || j.slots != nil; !needsClaim || j.mustWait() {
+	if needsClaim := j.HasPrepareFunc || j.slots != nil; !needsClaim || j.mustWait() {
 		var handled bool
 		if handled, j.err = jr.cfg.Ports.Inbox.Has(ctx, r); j.err != nil {
 			return
 		} else if handled || !needsClaim {
-			j.ran, j.err = jr.handleUnlessDuplicate(ctx, j, r, e, handler, handled)
+			j.ran, j.err = j.Work.Run(ctx, handled)
 			return
 		}
 	}
@@ -216,41 +226,41 @@ func (jr *jobRunner) run(ctx context.Context, j *job, r model.Receipt, e *model.
 		jr.slots <- struct{}{}
 		defer func() { <-jr.slots }()
 	}
-	jr.runWithClaim(ctx, j, e, handler)
+	jr.runWithClaim(ctx, j)
 }
 
 // runWithClaim claims a job, runs it unless the claim forbids that, and sets the job's results.
-func (jr *jobRunner) runWithClaim(ctx context.Context, j *job, e *model.Event, handler Handler) {
-	c, endTurn := model.Claim{Receipt: j.receipt, Lease: shortLease, Attempt: AttemptOf(ctx).Number}, func() {}
+func (jr *jobRunner) runWithClaim(ctx context.Context, j *job) {
+	c, endTurn := model.Claim{Receipt: j.Receipt, Lease: shortLease, Attempt: AttemptOf(ctx).Number}, func() {}
 	if jr.subscriber.Timeout > 0 || jr.subscriber.Concurrency > 0 {
 		c.Lease = longLease
 	}
-	if c, j.err = jr.claims.take(c, j.round); j.err != nil || !c.Result.Held && !c.Result.Handled {
+	if c, j.err = jr.cfg.Claims.take(c, j.Round); j.err != nil || !c.Result.Held && !c.Result.Handled {
 		j.err = cmp.Or(j.err, errJobRunning)
 		return
 	}
 	defer func() {
-		j.err = jr.claims.release(j, j.err)
+		j.err = jr.cfg.Claims.release(j, j.err)
 		endTurn()
 	}()
 	defer recoverPanic(&j.err)
 	if !c.Result.Handled && c.Result.Failure == "" && (!c.Result.Running || c.Result.Crashes > 0) { // the claim was taken over
-		stop := jr.claims.keepRenewing(model.Claim{Receipt: c.Receipt, Lease: c.Lease}, j.cancel)
-		endTurn, j.err = awaitTurn(ctx, c.Result.Crashes, jr.cfg.HasCrashed)
+		stop := jr.cfg.Claims.keepRenewing(model.Claim{Receipt: c.Receipt, Lease: c.Lease}, j.cancel)
+		endTurn, j.err = awaitTurn(ctx, c.Result.Crashes, jr.cfg.NodeHasCrashed)
 		if stop(); j.err != nil {
 			return
 		}
 		if c.Result.Crashes > 0 {
-			jr.cfg.Log.WarnContext(ctx, "a job starts again, because its process has died", append(logAttrs(c.Subscriber, e), "crashes", c.Result.Crashes)...)
+			jr.cfg.Log.WarnContext(ctx, "a job starts again, because its process has died", append(logAttrs(c.Subscriber, j.Event), "crashes", c.Result.Crashes)...)
 		}
-		c, j.err = jr.claims.write(c)
+		c, j.err = jr.cfg.Claims.write(c)
 	}
 	if j.err == nil && !c.Result.Handled {
 		j.err = refusalOfClaim(c)
 	}
 	if j.err == nil {
-		defer jr.claims.keepRenewing(c, j.cancel)()
-		j.ran, j.err = jr.handleUnlessDuplicate(ctx, j, j.receipt, e, handler, c.Result.Handled)
+		defer jr.cfg.Claims.keepRenewing(c, j.cancel)()
+		j.ran, j.err = j.Work.Run(ctx, c.Result.Handled)
 	}
 }
 
@@ -290,77 +300,3 @@ func (j *job) acquireConcurrencySlot(ctx context.Context) error {
 		return errJobQueued
 	}
 }
-
-// handleUnlessDuplicate runs the event's prepare function and handler, through the middleware if there is any. It skips them if the event has been
-// handled already.
-func (jr *jobRunner) handleUnlessDuplicate(ctx context.Context, j *job, r model.Receipt, e *model.Event, handler Handler, alreadyHandled bool) (ran bool, err error) {
-	if !alreadyHandled && jr.middleware != nil {
-		return jr.runWithMiddleware(ctx, j, r, e, handler)
-	}
-	return jr.prepareAndHandle(ctx, j, r, e, handler, alreadyHandled)
-}
-
-// prepareAndHandle makes one attempt to handle an event. It calls the optional prepare function outside a transaction, and then the handler
-// inside a transaction. A middleware may cause several attempts for one event.
-func (jr *jobRunner) prepareAndHandle(ctx context.Context, j *job, r model.Receipt, e *model.Event, handler Handler, alreadyHandled bool) (ran bool, err error) {
-	if !alreadyHandled && handler.Prepare != nil {
-		if err := jr.callPrepareFunc(ctx, j, e, handler); err != nil {
-			return false, err
-		}
-	}
-	// The slow preparation step has succeeded, even if it exceeded its timeout. If the database is briefly unavailable, retry only the
-	// transaction, so that the slow step is not repeated. This applies only to a subscriber with a concurrency limit.
-	for until := time.Now().Add(jr.prepareTimeout); ; {
-		var handlerErr error
-		ran, err = jr.runHandlerInTransaction(ctx, r, handler.NeedsTransaction, func(ctx context.Context) error {
-			if handlerErr = errReceiptLost; !alreadyHandled {
-				handlerErr = handler.Handle(ctx, e)
-			}
-			return handlerErr
-		})
-		if jr.slots == nil || !isUnavailable(err) || isUnavailable(handlerErr) || time.Now().After(until) {
-			return ran, err
-		}
-		if wake.Sleep(ctx, time.Second) != nil {
-			return false, err
-		}
-	}
-}
-
-// runHandlerInTransaction runs a handler in the transaction that also records the event as handled. The transaction has its own timeout, and is
-// not canceled with the job. Without needsTransaction, run has none of the module's code, so the receipt can join a batch.
-func (jr *jobRunner) runHandlerInTransaction(ctx context.Context, r model.Receipt, needsTransaction bool, run func(context.Context) error) (bool, error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), jr.cfg.Settings.Timeout)
-	defer cancel()
-	call := jr.writer.newCall(ctx, r, run)
-	call.mayShare = call.mayShare || !needsTransaction
-	return jr.writer.runWithReceipt(ctx, call)
-}
-
-// callPrepareFunc runs the slow part of an event's handling, which precedes the transaction, with a timeout. That part is the prepare function
-// that the module has passed to events.OnPrepared.
-func (jr *jobRunner) callPrepareFunc(ctx context.Context, j *job, e *model.Event, handler Handler) error {
-	limited, cancel := context.WithTimeout(ctx, jr.prepareTimeout)
-	defer cancel()
-	limited, nameFailedCall := failedcall.Track(contract.WithKeyScope(limited, keyscope.Of(limited))) // each run may use its keys once
-	j.prepareCtx.Store(&limited)
-	defer j.prepareCtx.Store(nil)
-	began := time.Now()
-	err := handler.Prepare(limited, e)
-	switch {
-	case err != nil && ctx.Err() != nil:
-		return context.Cause(ctx)
-	case err != nil && limited.Err() != nil:
-		return fmt.Errorf("the job %s: %s", jr.describePrepareTimeout(), nameFailedCall(err).Error()) // not wrapped, so that it always counts
-	case err != nil:
-		return nameFailedCall(err)
-	case errors.Is(limited.Err(), context.DeadlineExceeded):
-		jr.cfg.Log.WarnContext(ctx, "a job has succeeded, but only after its time limit",
-			append(logAttrs(jr.subscriber.Name, e), "took", time.Since(began), "hint", "it "+jr.describePrepareTimeout())...)
-	}
-	return nil
-}
-
-// errReceiptLost means that an event was recorded as handled, but the record has disappeared since the check, for example because the
-// database was restored.
-var errReceiptLost = status.New(status.Unavailable, "", "the event was handled, but the record of that is gone")

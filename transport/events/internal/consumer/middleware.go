@@ -69,20 +69,20 @@ type middlewareCall struct {
 
 // runWithMiddleware passes an event that has not been handled yet through the middleware chain, and converts the chain's result into
 // the result of the delivery.
-func (jr *jobRunner) runWithMiddleware(ctx context.Context, j *job, r model.Receipt, e *model.Event, handler Handler) (ran bool, err error) {
-	call := &middlewareCall{event: e, handler: handler, jobCtx: ctx}
+func runWithMiddleware(ctx context.Context, w *jobWork) (ran bool, err error) {
+	call := &middlewareCall{event: w.event, handler: w.handler, jobCtx: ctx}
 	call.runAttempt = func(ctx context.Context, e *model.Event, h Handler) (bool, error) {
 		if call.repeat.Swap(false) {
-			if err := jr.attemptAndRollBack(ctx, j, r, e, h); err != nil {
+			if err := attemptAndRollBack(ctx, w, e, h); err != nil {
 				return false, err
 			}
 		}
-		return jr.prepareAndHandle(ctx, j, r, e, h, false)
+		return w.prepareAndHandle(ctx, e, h, false)
 	}
-	m := model.ToMessage(e, r.Replay) // a new message, because a middleware's Ack must not reach the relay before the commit
+	m := model.ToMessage(w.event, w.receipt.Replay) // a new message, because a middleware's Ack must not reach the relay before the commit
 	m.Payload = bytes.Clone(m.Payload)
 	m.SetContext(context.WithValue(ctx, middlewareCallKey{}, call))
-	err = runMiddlewareChain(jr.middleware, m)
+	err = runMiddlewareChain(w.owner.middleware, m)
 
 	call.mu.Lock()
 	defer call.mu.Unlock()
@@ -90,7 +90,7 @@ func (jr *jobRunner) runWithMiddleware(ctx context.Context, j *job, r model.Rece
 	switch {
 	case call.committed:
 		if err != nil {
-			jr.cfg.Log.ErrorContext(ctx, "a middleware failed after the event's effect was committed", append(logAttrs(jr.subscriber.Name, e), "err", err)...)
+			w.owner.cfg.Log.ErrorContext(ctx, "a middleware failed after the event's effect was committed", append(logAttrs(w.owner.subscriber.Name, w.event), "err", err)...)
 		}
 		return call.ran, nil
 	case ctx.Err() != nil:
@@ -103,7 +103,7 @@ func (jr *jobRunner) runWithMiddleware(ctx context.Context, j *job, r model.Rece
 		return false, err
 	}
 	// The middleware has skipped the event. Record the event as handled anyway, or it would be handled after the next restart.
-	return jr.runHandlerInTransaction(ctx, r, false, func(context.Context) error { return nil })
+	return w.owner.writer.runDetached(ctx, w.receipt, false, func(context.Context) error { return nil })
 }
 
 // runMiddlewareChain runs the middleware and returns its error. It converts a panic into an error.
@@ -240,18 +240,18 @@ var errRolledBack = errors.New("rolled back by events.Repeat")
 
 // attemptAndRollBack runs the event's prepare function and handler, and then rolls back, as if the commit were lost. It uses a
 // transaction of its own, so that no other event is rolled back.
-func (jr *jobRunner) attemptAndRollBack(ctx context.Context, j *job, r model.Receipt, e *model.Event, handler Handler) error {
+func attemptAndRollBack(ctx context.Context, w *jobWork, e *model.Event, handler Handler) error {
 	if handler.Prepare != nil {
 		scope := &keyscope.Scope{Facts: cmp.Or(keyscope.Of(ctx), new(keyscope.Scope)).Facts, IsRepeated: true}
-		if err := jr.callPrepareFunc(contract.WithKeyScope(ctx, scope), j, e, handler); err != nil {
+		if err := w.callPrepareFunc(contract.WithKeyScope(ctx, scope), e, handler); err != nil {
 			return err
 		}
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), jr.cfg.Settings.Timeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), w.owner.cfg.Settings.Timeout)
 	defer cancel()
-	call := jr.writer.newCall(ctx, r, func(ctx context.Context) error { return cmp.Or(handler.Handle(ctx, e), errRolledBack) })
+	call := w.owner.writer.newCall(ctx, w.receipt, func(ctx context.Context) error { return cmp.Or(handler.Handle(ctx, e), errRolledBack) })
 	call.mayShare = false
-	_, err := jr.writer.runWithReceipt(ctx, call)
+	_, err := w.owner.writer.runWithReceipt(ctx, call)
 	if errors.Is(err, errRolledBack) {
 		return nil
 	}

@@ -95,6 +95,16 @@ func (w *effectWriter) runWithReceipt(ctx context.Context, p *queuedHandlerCall)
 	return p.effect.Ran, err
 }
 
+// runDetached is like runWithReceipt, but the transaction has its own timeout, and is not canceled with ctx. Without needsTransaction, run
+// has none of the module's code, so the receipt can join a batch.
+func (w *effectWriter) runDetached(ctx context.Context, r model.Receipt, needsTransaction bool, run func(context.Context) error) (bool, error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), w.watchdog.timeout)
+	defer cancel()
+	call := w.newCall(ctx, r, run)
+	call.mayShare = call.mayShare || !needsTransaction
+	return w.runWithReceipt(ctx, call)
+}
+
 // runInOwnTransaction runs one handler in a transaction of its own. While another handler is stuck past its timeout, it does not queue
 // behind that handler. On PostgreSQL it can use another connection.
 func (w *effectWriter) runInOwnTransaction(ctx context.Context, p *queuedHandlerCall) (err error) {

@@ -2,11 +2,8 @@ package relay
 
 import (
 	"context"
-	"maps"
 	"math"
-	"math/rand/v2"
 	"slices"
-	"sync"
 	"time"
 
 	"holon/transport/events/internal/model"
@@ -14,7 +11,7 @@ import (
 
 // destination controls how fast, and to which instance, the relay sends one subscriber's deliveries. There are three implementations:
 //   - defaultDestination, for an ordinary subscriber
-//   - instanceBalancer, for a subscriber with long-running handlers (jobs); it embeds defaultDestination
+//   - jobDestination, for a subscriber with long-running handlers (jobs); it embeds defaultDestination
 //   - outlet, for an external system; it wraps one of the other two
 type destination interface {
 	// currentSendLimits returns how many first attempts and how many retries may be sent now. If pause is above 0, nothing may be sent for
@@ -91,66 +88,56 @@ func (defaultDestination) mustCreateMissingDeliveries() bool     { return false 
 func (defaultDestination) allNodesCreateMissingDeliveries() bool { return false }
 func (defaultDestination) fillRelayState(*RelayState)            {}
 
-// instanceBalancer spreads long-running event handlers (jobs) across the instances of the subscriber's module. It is the destination
+// jobDestination spreads long-running event handlers (jobs) across the instances of the subscriber's module. It is the destination
 // of each subscriber that has a model.ConcurrencyLimit.
-type instanceBalancer struct {
+type jobDestination struct {
 	defaultDestination
-	// mu is queue.mu. It guards inFlight and backoffs.
-	mu *sync.Mutex
-	// instances lists the instances that accept new jobs, and concurrency is how many jobs each runs at once.
-	instances   func() []string
-	concurrency int
-	// inFlight counts the jobs at each instance.
-	inFlight map[string]int
-	// backoffs has a pause for each instance that could not accept a job. Without the pause, such an instance would always look idle
-	// and attract all jobs.
-	backoffs map[string]*backoff
+	// queue.mu guards balancer.
+	queue    *queue
+	balancer *Balancer
 }
 
-func newInstanceBalancer(q *queue, instances func() []string, concurrency int) *instanceBalancer {
-	return &instanceBalancer{mu: &q.mu, instances: instances, concurrency: concurrency, inFlight: make(map[string]int), backoffs: make(map[string]*backoff)}
+func newJobDestination(q *queue, instances func() []string, concurrency int) *jobDestination {
+	newBackoff := func() Backoff { return new(instanceBackoff) }
+	return &jobDestination{queue: q, balancer: NewBalancer(instances, concurrency, newBackoff)}
 }
 
-func (s *instanceBalancer) currentSendLimits(now time.Time) (maxNew, maxRetries int, pause time.Duration) {
-	if _, hasCapacity := s.leastBusyInstance(now); hasCapacity {
+func (s *jobDestination) currentSendLimits(now time.Time) (maxNew, maxRetries int, pause time.Duration) {
+	if s.balancer.HasCapacity(now) {
 		maxNew = 1
 	}
 	return maxNew, math.MaxInt, 0
 }
 
-func (s *instanceBalancer) reserveCapacity(now time.Time, batch, retries []*queuedDelivery) {
+func (s *jobDestination) reserveCapacity(now time.Time, batch, retries []*queuedDelivery) {
 	for _, d := range slices.Concat(batch, retries) {
-		d.instance, _ = s.leastBusyInstance(now)
-		s.inFlight[d.instance]++
+		d.instance = s.balancer.Reserve(now)
 	}
 }
 
-func (s *instanceBalancer) reserveOtherInstance(instance string) (other string, ok bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if other, ok = s.leastBusyInstance(time.Now(), instance); ok {
-		s.inFlight[other]++
-	}
-	return other, ok
+func (s *jobDestination) reserveOtherInstance(instance string) (other string, ok bool) {
+	s.queue.mu.Lock()
+	defer s.queue.mu.Unlock()
+	return s.balancer.ReserveOther(time.Now(), instance)
 }
 
-func (s *instanceBalancer) releaseInstance(instance string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.inFlight[instance]--; s.inFlight[instance] == 0 {
-		delete(s.inFlight, instance)
-	}
+func (s *jobDestination) releaseInstance(instance string) {
+	s.queue.mu.Lock()
+	defer s.queue.mu.Unlock()
+	s.balancer.Release(instance)
 }
 
 // sendContext returns a context that is canceled when the relay stops. The relay need not wait, because the subscriber finishes the
 // job anyway.
-func (*instanceBalancer) sendContext(relayCtx context.Context, instance string) (context.Context, context.CancelFunc) {
+func (*jobDestination) sendContext(relayCtx context.Context, instance string) (context.Context, context.CancelFunc) {
 	return model.WithInstance(relayCtx, instance), func() {}
 }
 
-func (s *instanceBalancer) onPublishResult(relayCtx context.Context, a publishAttempt) actionAfterPublish {
+func (s *jobDestination) onPublishResult(relayCtx context.Context, a publishAttempt) actionAfterPublish {
 	accepted := a.err == nil && !a.allPostponed() && (a.failures == nil || model.VerdictOf(a.failures[0]) != model.VerdictNeedsUpgrade)
-	othersAvailable := s.updateBackoff(time.Now(), a.instance, accepted)
+	s.queue.mu.Lock()
+	othersAvailable := s.balancer.RecordResponse(time.Now(), a.instance, accepted)
+	s.queue.mu.Unlock()
 	switch {
 	case relayCtx.Err() != nil && (a.err != nil || a.failures != nil):
 		return leaveRunning
@@ -163,54 +150,17 @@ func (s *instanceBalancer) onPublishResult(relayCtx context.Context, a publishAt
 	}
 }
 
-// updateBackoff ends an instance's backoff if the instance has accepted a job, and extends it otherwise. After a failure it reports
-// whether another instance can be tried now.
-func (s *instanceBalancer) updateBackoff(now time.Time, instance string, accepted bool) (othersAvailable bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.backoffs[instance] == nil {
-		s.backoffs[instance] = new(backoff)
-	}
+// instanceBackoff is the backoff of one instance.
+type instanceBackoff struct{ backoff }
+
+// Record ends the backoff if the instance has accepted a job, and extends it otherwise.
+func (b *instanceBackoff) Record(now time.Time, accepted bool) {
 	if accepted {
-		s.backoffs[instance].end(now)
-		return false
+		b.end(now)
+	} else {
+		b.startNextPause(now, "")
 	}
-	s.backoffs[instance].startNextPause(now, "")
-	return slices.ContainsFunc(s.instances(), func(other string) bool { return !s.isPaused(now, other) })
 }
 
-// leastBusyInstance returns the available instance with the fewest jobs in flight, and whether it can take another job. In a tie it prefers
-// this process, and otherwise chooses at random. The caller holds mu.
-func (s *instanceBalancer) leastBusyInstance(now time.Time, exclude ...string) (instance string, hasCapacity bool) {
-	candidates := slices.DeleteFunc(s.availableInstances(now), func(instance string) bool { return slices.Contains(exclude, instance) })
-	if len(candidates) == 0 {
-		return model.DefaultInstance, false
-	}
-	rand.Shuffle(len(candidates), func(i, j int) { candidates[i], candidates[j] = candidates[j], candidates[i] })
-	instance = candidates[0]
-	for _, other := range candidates[1:] {
-		if diff := s.inFlight[other] - s.inFlight[instance]; diff < 0 || diff == 0 && other == model.DefaultInstance {
-			instance = other
-		}
-	}
-	return instance, s.inFlight[instance] < s.concurrency
-}
-
-// availableInstances returns the instances that are not backing off. If all are backing off, it returns all of them, and the queue's own
-// backoff limits the send rate.
-func (s *instanceBalancer) availableInstances(now time.Time) []string {
-	all := s.instances()
-	maps.DeleteFunc(s.backoffs, func(instance string, _ *backoff) bool { return !slices.Contains(all, instance) })
-	if len(all) == 0 {
-		return []string{model.DefaultInstance}
-	}
-	if available := slices.DeleteFunc(slices.Clone(all), func(instance string) bool { return s.isPaused(now, instance) }); len(available) > 0 {
-		return available
-	}
-	return all
-}
-
-func (s *instanceBalancer) isPaused(now time.Time, instance string) bool {
-	b := s.backoffs[instance]
-	return b != nil && b.remainingPause(now) > 0
-}
+// IsPaused reports whether the instance must get no job now.
+func (b *instanceBackoff) IsPaused(now time.Time) bool { return b.remainingPause(now) > 0 }

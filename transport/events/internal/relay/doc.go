@@ -9,7 +9,7 @@
 //   - The sender (sender.go) publishes a batch and interprets the response.
 //   - The resultRecorder (results.go) decides whether a delivery is done, retried or parked, and the resultWriter saves that in the log.
 //
-// The destination (destination.go) adapts the loop to the kind of subscriber: defaultDestination, instanceBalancer, or outlet (outlet.go).
+// The destination (destination.go) adapts the loop to the kind of subscriber: defaultDestination, jobDestination, or outlet (outlet.go).
 // The coordinator (coordinator.go) decides which part of the log this node delivers: singleNodeCoordinator on SQLite, leaseCoordinator on
 // PostgreSQL.
 //
@@ -58,7 +58,7 @@
 //
 // # Jobs
 //
-// For a subscriber with jobs, the relay sends each event alone, and the topics take turns. The instanceBalancer gives each instance of
+// For a subscriber with jobs, the relay sends each event alone, and the topics take turns. The jobDestination gives each instance of
 // the subscriber's module as many jobs as the instance runs at once, and polls that same instance for the results. It pauses an instance
 // that cannot accept jobs, and uses the other instances.
 //

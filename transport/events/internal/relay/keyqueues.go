@@ -51,7 +51,7 @@ type queuedDelivery struct {
 	revision model.Revision
 	savedDue time.Time
 	// instance is the instance of the subscriber's module that gets this delivery next. It is set only for a subscriber with
-	// long-running handlers, by instanceBalancer.
+	// long-running handlers, by jobDestination.
 	instance string
 	// needsOwnMessage is true if the delivery has been a successor in a message of which no successor was committed. successorLimit, unless
 	// it is 0, limits the delivery's own successors. Both keep the relay from sending the same events in vain again and again.

@@ -24,7 +24,7 @@ const (
 // that must not stop the module from publishing. So its deliveries do not count towards Settings.MaxBacklog. Each outlet has its own
 // backlog limit, beyond which the oldest deliveries are dropped.
 type outlet struct {
-	// destination is the sending policy that the outlet wraps. It is an instanceBalancer if the external subscriber declares a Timeout
+	// destination is the sending policy that the outlet wraps. It is an jobDestination if the external subscriber declares a Timeout
 	// or a Concurrency, and otherwise a defaultDestination.
 	destination
 	cfg          *Config

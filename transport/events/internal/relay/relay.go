@@ -106,7 +106,7 @@ func (r *Relay) addSubscriber(s contract.Subscriber, lim deliveryLimits) {
 	}
 	var dest destination = defaultDestination{}
 	if n := model.ConcurrencyLimit(s); n > 0 {
-		dest, lim = newInstanceBalancer(q, func() []string { return cfg.Instances(s.Name) }, n), deliveryLimitsForJobs(n)
+		dest, lim = newJobDestination(q, func() []string { return cfg.Instances(s.Name) }, n), deliveryLimitsForJobs(n)
 		if cfg.Ports.Shared { // polls return only small events, and reading each alone would cost as much as the rest of its job
 			q.keys.loadedLimit = maxQueued
 		}

@@ -221,7 +221,7 @@ func (s *sender) buildMessages(ctx context.Context, batch []*queuedDelivery, a *
 		if d.Attempts > 0 {
 			messages[i].Metadata[model.AttrFailures] = strconv.Itoa(d.Attempts)
 		}
-		if _, hasJobs := s.dest.(*instanceBalancer); hasJobs {
+		if _, hasJobs := s.dest.(*jobDestination); hasJobs {
 			messages[i].Metadata[model.AttrRound] = fmt.Sprint(d.revision.Epoch, s.queue.lastRetryCommand, " ", d.revision.Changes,
 				d.Attempts, d.savedDue.UnixMicro())
 		}
