@@ -9,6 +9,7 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/events/internal/consumer"
+	"holon/transport/events/internal/jobs"
 	"holon/transport/events/internal/model"
 	"holon/transport/payload"
 	"holon/transport/shape"
@@ -71,7 +72,7 @@ func AttemptOf(ctx context.Context) Attempt {
 	if contract.CauseOf(ctx) == "" {
 		return Attempt{}
 	}
-	return Attempt(consumer.AttemptOf(ctx))
+	return Attempt(jobs.AttemptOf(ctx))
 }
 
 // withDecodedPayload returns a function that decodes an event's payload and calls fn with it. It ignores a field that another

@@ -58,7 +58,7 @@ func (w *batchWriter) run(first *queuedHandlerCall) {
 			p.done <- err
 		}
 	}()
-	defer recoverPanic(&err)
+	defer model.RecoverPanic(&err)
 	err = w.inbox.OnceEach(context.WithoutCancel(first.effect.Context), effects) // one event's timeout must not cancel the others
 	if n > 1 && (err != nil || time.Since(began) > maxBatchTime) {
 		w.size = max(min(n, w.size)/2, 2)
@@ -101,6 +101,6 @@ func (w *batchWriter) collect(first *queuedHandlerCall) (batch, all []*queuedHan
 // is then useless, and would only keep the database's writer busy. An error that a handler has returned does not count, because it may
 // come from another service. Nor does a lock, for which perhaps only one handler waits.
 func isStoreFailure(err error, batch []*queuedHandlerCall) bool {
-	return isUnavailable(err) && status.From(err).Reason != "storage_busy" &&
-		!slices.ContainsFunc(batch, func(p *queuedHandlerCall) bool { return isUnavailable(p.handlerErr) })
+	return model.IsUnavailable(err) && status.From(err).Reason != "storage_busy" &&
+		!slices.ContainsFunc(batch, func(p *queuedHandlerCall) bool { return model.IsUnavailable(p.handlerErr) })
 }

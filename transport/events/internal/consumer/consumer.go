@@ -16,6 +16,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/transport/contract"
+	"holon/transport/events/internal/jobs"
 	"holon/transport/events/internal/model"
 	"holon/transport/wake"
 )
@@ -100,8 +101,8 @@ type workTracker struct {
 func New(cfg Config, declared []contract.Subscriber, subscriptions []Subscription) (*Consumer, error) {
 	c := &Consumer{cfg: &cfg, work: new(workTracker), stopTimeout: model.StopTimeout}
 	c.writer = newEffectWriter(c.cfg, &c.work.jobs)
-	jobCfg := jobConfig{
-		Ports: cfg.Ports, Claims: newClaimWriter(cfg.Ports, cfg.Log, &c.work.jobs), Log: cfg.Log, NodeHasCrashed: cfg.HasCrashed,
+	jobCfg := jobs.Config{
+		Ports: cfg.Ports, Claims: jobs.NewClaimWriter(cfg.Ports, cfg.Log, &c.work.jobs), Log: cfg.Log, NodeHasCrashed: cfg.HasCrashed,
 		Goroutines: &c.work.jobs, Stopping: func() context.Context { return c.work.stopping },
 	}
 	var errs []error
@@ -117,8 +118,8 @@ func New(cfg Config, declared []contract.Subscriber, subscriptions []Subscriptio
 			errs = append(errs, fmt.Errorf("module %q handles subscriber %q twice", cfg.Module, s.Name))
 		default:
 			handled[s.Name] = true
-			runner := newJobRunner(jobCfg, declared[i])
-			cfg.Metrics.RegisterJobSemaphore(s.Name, runner.slots, false)
+			runner := jobs.NewRunner(jobCfg, declared[i])
+			cfg.Metrics.RegisterJobSemaphore(s.Name, runner.Slots, false)
 			h, err := newSubscriberHandler(c, declared[i], runner, s.Handlers)
 			c.handlers, errs = append(c.handlers, h), append(errs, err)
 		}
@@ -175,7 +176,7 @@ func (c *Consumer) Start(ctx context.Context) error {
 		return fmt.Errorf("run the router of %s: %w", c.cfg.Module, err)
 	}
 	for _, h := range c.handlers {
-		c.cfg.Metrics.RegisterJobSemaphore(h.subscriber.Name, h.jobs.slots, true)
+		c.cfg.Metrics.RegisterJobSemaphore(h.subscriber.Name, h.jobs.Slots, true)
 	}
 	c.stop = func() {
 		defer time.AfterFunc(c.stopTimeout/2, stopJobs).Stop()
@@ -201,7 +202,7 @@ func (c *Consumer) Stop() {
 // unregisterSubscribers removes the consumer's subscribers from the metrics and from the message source.
 func (c *Consumer) unregisterSubscribers() {
 	for _, h := range c.handlers {
-		c.cfg.Metrics.UnregisterJobSemaphore(h.subscriber.Name, h.jobs.slots)
+		c.cfg.Metrics.UnregisterJobSemaphore(h.subscriber.Name, h.jobs.Slots)
 		h.detach()
 	}
 }

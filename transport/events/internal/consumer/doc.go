@@ -26,7 +26,7 @@
 // # Jobs
 //
 // An event with a prepare function (events.OnPrepared) or with middleware (middleware.go) is handled as a job: in a background goroutine of
-// the subscriber's jobRunner (job.go), which can outlive the delivery. A delivery waits for the job as long as its call may last, and then
+// the subscriber's jobs.Runner (job.go), which can outlive the delivery. A delivery waits for the job as long as its call may last, and then
 // responds that the job is still running. The relay sends the event again a second later, and that delivery waits for the same job. So no
 // call lasts as long as the work, and a dead subscriber is noticed as quickly as with short handlers. A job first looks for its receipt, so
 // that finished work is not prepared again.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -21,21 +20,21 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/events/internal/bus"
+	"holon/transport/events/internal/jobs"
 	"holon/transport/events/internal/model"
 	"holon/transport/events/internal/reconcile"
-	"holon/transport/shape"
 	"holon/transport/status"
 	"holon/transport/tracedetail"
 )
 
 // subscriberHandler handles the messages of one subscriber. It passes each event to the effectWriter, which runs the event's handler
-// in a transaction. Events that need a preparation step or middleware go to the jobRunner first, which handles them in the background.
+// in a transaction. Events that need a preparation step or middleware go to the jobs.Runner first, which handles them in the background.
 type subscriberHandler struct {
 	cfg        *Config
 	subscriber contract.Subscriber
 	work       *workTracker
 	writer     *effectWriter
-	jobs       *jobRunner
+	jobs       *jobs.Runner
 	byTopic    map[string]Handler
 	// middleware is the module's chain of event middleware, or nil if the module has none.
 	middleware message.HandlerFunc
@@ -51,7 +50,7 @@ type subscriberHandler struct {
 }
 
 // newSubscriberHandler validates the handlers against the declaration of their subscriber.
-func newSubscriberHandler(c *Consumer, s contract.Subscriber, runner *jobRunner, handlers []Handler) (*subscriberHandler, error) {
+func newSubscriberHandler(c *Consumer, s contract.Subscriber, runner *jobs.Runner, handlers []Handler) (*subscriberHandler, error) {
 	cfg := c.cfg
 	h := &subscriberHandler{
 		cfg: cfg, subscriber: s, work: c.work, writer: c.writer, jobs: runner, byTopic: make(map[string]Handler, len(handlers)),
@@ -157,12 +156,10 @@ func (h *subscriberHandler) respond(ctx context.Context, responder *reconcile.Re
 	case req.CancelJob == "":
 		r.Jobs, err = h.cfg.Ports.Jobs.RunningJobs(ctx, h.subscriber.Name)
 	default: // the job's node finds the failure when it renews the claim
-		r.Jobs, err = h.cfg.Ports.Jobs.FailJob(ctx, h.subscriber.Name, req.CancelJob, encodeFailure(errJobCanceled))
+		r.Jobs, err = h.cfg.Ports.Jobs.FailJob(ctx, h.subscriber.Name, req.CancelJob, jobs.EncodeFailure(jobs.ErrCanceled))
 	}
 	return r, err
 }
-
-var errJobCanceled = model.NewRefusedError(model.VerdictPermanent, "an operator has canceled the job")
 
 // consume handles one message. The watermill router calls it in a new goroutine for each message, so several events can wait for
 // the effectWriter at once. The router acks the message if consume returns nil.
@@ -170,13 +167,13 @@ var errJobCanceled = model.NewRefusedError(model.VerdictPermanent, "an operator 
 // consume registers the message as running work, because the router does not wait for a message that arrives while it closes. After an
 // error, it writes the reason into the message's metadata, because a nack carries no reason.
 func (h *subscriberHandler) consume(m *message.Message) error {
-	var err error = errStopping
+	var err error = jobs.ErrStopping
 	if h.work.requests.Begin() {
 		defer h.work.requests.End()
 		err = h.handle(m)
 	}
 	if err != nil {
-		r := refusalFor(err)
+		r := jobs.RefusalFor(err)
 		m.Metadata[model.AttrVerdict], m.Metadata[model.AttrReason] = string(model.VerdictOf(r)), r.Error()
 		m.Nack()
 	}
@@ -194,9 +191,9 @@ func (h *subscriberHandler) handle(m *message.Message) error {
 		return err
 	}
 	ctx, span := h.startSpan(model.ContextOf(ctx, e), e)
-	ctx = contract.WithCause(withAttempt(ctx, m.Metadata), e.ID)
+	ctx = contract.WithCause(jobs.WithAttemptOf(ctx, m.Metadata), e.ID)
 	ran, err := h.dispatch(ctx, e, replay, m)
-	if errors.Is(err, errJobRunning) {
+	if errors.Is(err, jobs.ErrRunning) {
 		span.SetAttributes(attribute.Bool("holon.running", true))
 		span.End()
 		return err
@@ -209,13 +206,13 @@ func (h *subscriberHandler) handle(m *message.Message) error {
 	h.handlingTime().Observe(duration.Seconds())
 	if err != nil {
 		level := slog.LevelWarn
-		if v := verdictForError(err); v == model.VerdictPostponed || v == model.VerdictNeedsUpgrade {
+		if v := jobs.VerdictForError(err); v == model.VerdictPostponed || v == model.VerdictNeedsUpgrade {
 			level = slog.LevelDebug // this repeats often, and the age of the backlog shows it
 		}
-		if verdictForError(err) == model.VerdictNeedsUpgrade && h.upgradeWarning.RecordFailure(err) {
+		if jobs.VerdictForError(err) == model.VerdictNeedsUpgrade && h.upgradeWarning.RecordFailure(err) {
 			level = slog.LevelWarn // an operator has to upgrade this node
 		}
-		h.cfg.Log.Log(tracedetail.AsCause(ctx), level, "subscriber returned an error", append(logAttrs(h.subscriber.Name, e), "took", duration, "err", err)...)
+		h.cfg.Log.Log(tracedetail.AsCause(ctx), level, "subscriber returned an error", append(model.LogAttrs(h.subscriber.Name, e), "took", duration, "err", err)...)
 		return err
 	}
 	h.logHandled(ctx, e, ran, duration)
@@ -224,13 +221,13 @@ func (h *subscriberHandler) handle(m *message.Message) error {
 
 func (h *subscriberHandler) logHandled(ctx context.Context, e *model.Event, ran bool, duration time.Duration) {
 	if log := h.cfg.Log; log.Enabled(ctx, slog.LevelDebug) {
-		log.Log(ctx, slog.LevelDebug, "event handled", append(logAttrs(h.subscriber.Name, e), "again", !ran, "took", duration)...)
+		log.Log(ctx, slog.LevelDebug, "event handled", append(model.LogAttrs(h.subscriber.Name, e), "again", !ran, "took", duration)...)
 	}
 }
 
 // parksEvent reports whether the relay will park the event after an attempt with this result.
 func parksEvent(ctx context.Context, err error) bool {
-	return err != nil && (verdictForError(err) == model.VerdictPermanent || verdictForError(err) == model.VerdictRejected && AttemptOf(ctx).Last)
+	return err != nil && (jobs.VerdictForError(err) == model.VerdictPermanent || jobs.VerdictForError(err) == model.VerdictRejected && jobs.AttemptOf(ctx).Last)
 }
 
 // runParkedHook calls the function of events.OnParked, if the topic has one, and returns the error for the relay. The relay learns of the
@@ -240,31 +237,22 @@ func (h *subscriberHandler) runParkedHook(ctx context.Context, e *model.Event, f
 	if hook == nil {
 		return failure
 	}
-	a := Attempt{Number: AttemptOf(ctx).Number, Last: true, Failure: refusalFor(failure).Error()}
+	a := jobs.Attempt{Number: jobs.AttemptOf(ctx).Number, Last: true, Failure: jobs.RefusalFor(failure).Error()}
 	receipt := model.Receipt{Subscriber: h.subscriber.Name + "#parked", Event: model.NewID()} // an event can be parked more than once
-	_, err := h.writer.runDetached(contextWithAttempt(ctx, a), receipt, true, func(ctx context.Context) (err error) {
-		defer recoverPanic(&err)
+	_, err := h.writer.runDetached(jobs.WithAttempt(ctx, a), receipt, true, func(ctx context.Context) (err error) {
+		defer model.RecoverPanic(&err)
 		return hook(ctx, e)
 	})
-	if err == nil || isUnavailable(err) { // the event is postponed until the function can run
+	if err == nil || model.IsUnavailable(err) { // the event is postponed until the function can run
 		return cmp.Or(err, failure)
 	}
 	return fmt.Errorf("OnParked has failed too (%s): %w", model.FirstLine(err.Error(), model.MaxReasonLength/2), failure)
 }
 
-// logAttrs returns the log attributes that describe an event. The trace comes from the context.
-func logAttrs(subscriber string, e *model.Event) []any {
-	out := []any{"subscriber", subscriber, "topic", e.Topic, "event", e.ID, "key", e.Key, "version", e.Version}
-	if cause := e.CauseWithoutAttributes(); cause != "" {
-		out = append(out, "cause", cause)
-	}
-	return out
-}
-
 // dispatch runs the handler of the event's topic, in the transaction that also records the event as handled. A panic of the handler
 // counts as a failed attempt.
 func (h *subscriberHandler) dispatch(ctx context.Context, e *model.Event, replay string, m *message.Message) (ran bool, err error) {
-	defer recoverPanic(&err)
+	defer model.RecoverPanic(&err)
 	handler, err := h.handlerFor(e, m.Metadata[model.AttrRelease])
 	if err != nil {
 		return false, err
@@ -277,7 +265,7 @@ func (h *subscriberHandler) dispatch(ctx context.Context, e *model.Event, replay
 	}
 	e.RemovedFields = append(splitList(m.Metadata[model.AttrRemovedFields]), history.RemovedFields(e.Topic)...) // either node may have the later release
 	if handler.Prepare != nil || h.middleware != nil {
-		return h.jobs.awaitJob(ctx, Request{
+		return h.jobs.Await(ctx, jobs.Request{
 			Receipt: r, Event: e, Round: m.Metadata[model.AttrRound], NoWait: m.Metadata[model.AttrNoWait] != "",
 			HasPrepareFunc: handler.Prepare != nil, Work: &jobWork{owner: h, receipt: r, event: e, handler: handler},
 		})
@@ -286,7 +274,7 @@ func (h *subscriberHandler) dispatch(ctx context.Context, e *model.Event, replay
 	defer cancel()
 	call := h.writer.newCall(ctx, r, func(ctx context.Context) error { return handler.Handle(ctx, e) })
 	if s := model.SuccessorsOf(ctx); s != nil && h.cfg.SharedCommits && bus.CarriesSuccessors(h.cfg.Source) {
-		return h.runWithSuccessors(withAttempt(m.Context(), m.Metadata), call, e.Module(), s) // all of them are first attempts
+		return h.runWithSuccessors(jobs.WithAttemptOf(m.Context(), m.Metadata), call, e.Module(), s) // all of them are first attempts
 	}
 	return h.writer.runWithReceipt(ctx, call)
 }
@@ -308,7 +296,7 @@ func (h *subscriberHandler) runWithSuccessors(ctx context.Context, call *queuedH
 		ctx := contract.WithCause(model.ContextOf(ctx, e), e.ID)
 		startSpan := sync.OnceValues(func() (context.Context, trace.Span) { return h.startSpan(ctx, e) })
 		next := h.writer.newCall(ctx, h.receiptFor(e, replay), func(ctx context.Context) (err error) {
-			defer recoverPanic(&err)
+			defer model.RecoverPanic(&err)
 			s.Started.Store(true)
 			spanCtx, _ := startSpan()
 			return handler.Handle(trace.ContextWithSpan(ctx, trace.SpanFromContext(spanCtx)), e)
@@ -368,7 +356,7 @@ func (e *needsUpgradeError) Error() string {
 }
 
 // Unwrap gives the error its verdict.
-func (*needsUpgradeError) Unwrap() error { return errNeedsUpgrade }
+func (*needsUpgradeError) Unwrap() error { return jobs.ErrNeedsUpgrade }
 
 // As makes the error count as a status error with the code Unavailable, for errors.As and status.From.
 func (e *needsUpgradeError) As(target any) bool {
@@ -416,47 +404,13 @@ func endSpan(ctx context.Context, span trace.Span, ran bool, err error) {
 	case !span.IsRecording():
 	case err == nil:
 		span.SetAttributes(attribute.Bool("holon.again", !ran))
-	case model.SnoozeOf(refusalFor(err).Error()) > 0:
-		span.SetAttributes(attribute.Stringer("holon.snoozed", model.SnoozeOf(refusalFor(err).Error())))
+	case model.SnoozeOf(jobs.RefusalFor(err).Error()) > 0:
+		span.SetAttributes(attribute.Stringer("holon.snoozed", model.SnoozeOf(jobs.RefusalFor(err).Error())))
 	case parksEvent(ctx, err):
 		span.SetAttributes(attribute.Bool("holon.parked", true))
 		fallthrough
 	default:
 		span.SetStatus(codes.Error, status.From(err).Name())
-	}
-}
-
-// errNeedsUpgrade is wrapped by the error for an event that the subscriber's release cannot handle.
-var errNeedsUpgrade = errors.New("the subscriber needs an upgrade")
-
-// refusalFor converts a handler's error into the response for the relay. The stack of a panic stays in this node's log.
-func refusalFor(err error) *model.RefusedError {
-	reason := err.Error()
-	if pause := model.JobPauseOf(err); pause > 0 {
-		reason = model.SnoozePrefix + pause.String() + ": " + reason
-	}
-	return model.NewRefusedError(verdictForError(err), model.FirstLine(reason, model.MaxReasonLength))
-}
-
-// verdictForError decides from a handler's error whether the relay should retry, postpone or give up the delivery.
-func verdictForError(err error) model.Verdict {
-	_, losesField := errors.AsType[*shape.MismatchError](err)
-	_, hasVerdict := errors.AsType[*model.RefusedError](err)
-	switch {
-	case hasVerdict:
-		return model.VerdictOf(err)
-	case errors.Is(err, model.ErrPermanent):
-		return model.VerdictPermanent
-	case errors.Is(err, errJobQueued):
-		return model.VerdictJobQueued
-	case errors.Is(err, errJobRunning):
-		return model.VerdictJobRunning
-	case errors.Is(err, errNeedsUpgrade), losesField:
-		return model.VerdictNeedsUpgrade
-	case slices.Contains([]status.Code{status.Unavailable, status.StorageFull, status.Canceled}, status.From(err).Code):
-		return model.VerdictPostponed
-	default:
-		return model.VerdictRejected
 	}
 }
 
@@ -494,11 +448,4 @@ func validateForgetHandler(s contract.Subscriber, hasForget bool) error {
 		}
 	}
 	return nil
-}
-
-// recoverPanic converts a panic into an error, which counts as a failed delivery attempt. It must be deferred directly.
-func recoverPanic(err *error) {
-	if value := recover(); value != nil {
-		*err = status.Wrap(fmt.Errorf("panic: %v\n%s", value, debug.Stack()))
-	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"holon/transport/contract"
+	"holon/transport/events/internal/jobs"
 	"holon/transport/events/internal/model"
 	"holon/transport/keyscope"
 	"holon/transport/status"
@@ -90,12 +91,12 @@ func runWithMiddleware(ctx context.Context, w *jobWork) (ran bool, err error) {
 	switch {
 	case call.committed:
 		if err != nil {
-			w.owner.cfg.Log.ErrorContext(ctx, "a middleware failed after the event's effect was committed", append(logAttrs(w.owner.subscriber.Name, w.event), "err", err)...)
+			w.owner.cfg.Log.ErrorContext(ctx, "a middleware failed after the event's effect was committed", append(model.LogAttrs(w.owner.subscriber.Name, w.event), "err", err)...)
 		}
 		return call.ran, nil
 	case ctx.Err() != nil:
 		return false, context.Cause(ctx)
-	case call.lastErr != nil && verdictForError(call.lastErr) == model.VerdictPostponed:
+	case call.lastErr != nil && jobs.VerdictForError(call.lastErr) == model.VerdictPostponed:
 		return false, call.lastErr // a full disk or an unavailable module must not cost an attempt, whatever the middleware has returned
 	case err != nil && call.lastErr == nil && slices.Contains(breakerErrors, err.Error()):
 		return false, status.New(status.Unavailable, "circuit_open", "a circuit breaker holds the event back").WithCause(err)
@@ -108,7 +109,7 @@ func runWithMiddleware(ctx context.Context, w *jobWork) (ran bool, err error) {
 
 // runMiddlewareChain runs the middleware and returns its error. It converts a panic into an error.
 func runMiddlewareChain(middleware message.HandlerFunc, m *message.Message) (err error) {
-	defer recoverPanic(&err)
+	defer model.RecoverPanic(&err)
 	produced, err := middleware(m)
 	return cmp.Or(err, validateMiddlewareResult(m, produced))
 }

@@ -62,7 +62,7 @@ func (w *separateWriter) run(current *queuedHandlerCall) {
 	began, err := time.Now(), errGoexit
 	defer settleNext(false)
 	defer func() { w.finish(current, err) }()
-	defer recoverPanic(&err) // as of an AfterCommit function
+	defer model.RecoverPanic(&err) // as of an AfterCommit function
 	if w.chaining == nil {
 		err = current.runOnce(w.inbox)
 		return

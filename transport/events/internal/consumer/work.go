@@ -66,8 +66,8 @@ func (w *jobWork) prepareAndHandle(ctx context.Context, e *model.Event, handler 
 			}
 			return handlerErr
 		})
-		storeIsUnavailable := isUnavailable(err) && !isUnavailable(handlerErr)
-		if !storeIsUnavailable || w.owner.jobs.slots == nil || time.Now().After(until) {
+		storeIsUnavailable := model.IsUnavailable(err) && !model.IsUnavailable(handlerErr)
+		if !storeIsUnavailable || w.owner.jobs.Slots == nil || time.Now().After(until) {
 			return ran, err
 		}
 		if wake.Sleep(ctx, time.Second) != nil {
@@ -95,7 +95,7 @@ func (w *jobWork) callPrepareFunc(ctx context.Context, e *model.Event, handler H
 		return nameFailedCall(err)
 	case errors.Is(limited.Err(), context.DeadlineExceeded):
 		w.owner.cfg.Log.WarnContext(ctx, "a job has succeeded, but only after its time limit",
-			append(logAttrs(w.owner.subscriber.Name, e), "took", time.Since(began), "hint", "it "+w.describePrepareTimeout())...)
+			append(model.LogAttrs(w.owner.subscriber.Name, e), "took", time.Since(began), "hint", "it "+w.describePrepareTimeout())...)
 	}
 	return nil
 }

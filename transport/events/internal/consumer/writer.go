@@ -129,12 +129,6 @@ func (w *effectWriter) waitTimeoutError(ctx context.Context) error {
 	return status.New(status.Unavailable, "", "timed out waiting for the store").WithCause(ctx.Err())
 }
 
-// isUnavailable reports whether an error has the code Unavailable or StorageFull.
-func isUnavailable(err error) bool {
-	c := status.CodeOf(err)
-	return c == status.StorageFull || c == status.Unavailable
-}
-
 // handlerWatchdog limits the time that handlers spend in their transaction. It also tracks stuck handlers, which have exceeded the limit and
 // not returned. A stuck handler cannot be abandoned, because it holds the module's database connection and would write into the next
 // transaction.

@@ -218,3 +218,12 @@ func WithTrace(ctx context.Context, traceparent string) context.Context {
 // NewID returns a new UUIDv7, for example to identify a replay. It cannot panic, because uuid.NewV7 fails only if crypto/rand does,
 // which never returns an error.
 func NewID() string { return uuid.Must(uuid.NewV7()).String() }
+
+// LogAttrs returns the log attributes that describe an event. The trace comes from the context.
+func LogAttrs(subscriber string, e *Event) []any {
+	out := []any{"subscriber", subscriber, "topic", e.Topic, "event", e.ID, "key", e.Key, "version", e.Version}
+	if cause := e.CauseWithoutAttributes(); cause != "" {
+		out = append(out, "cause", cause)
+	}
+	return out
+}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"holon/transport/events/internal/jobs"
 	"holon/transport/events/internal/model"
 )
 
@@ -94,12 +95,12 @@ type jobDestination struct {
 	defaultDestination
 	// queue.mu guards balancer.
 	queue    *queue
-	balancer *Balancer
+	balancer *jobs.Balancer
 }
 
 func newJobDestination(q *queue, instances func() []string, concurrency int) *jobDestination {
-	newBackoff := func() Backoff { return new(instanceBackoff) }
-	return &jobDestination{queue: q, balancer: NewBalancer(instances, concurrency, newBackoff)}
+	newBackoff := func() jobs.Backoff { return new(instanceBackoff) }
+	return &jobDestination{queue: q, balancer: jobs.NewBalancer(instances, concurrency, newBackoff)}
 }
 
 func (s *jobDestination) currentSendLimits(now time.Time) (maxNew, maxRetries int, pause time.Duration) {

@@ -1,4 +1,5 @@
-package consumer
+// Package jobs runs the events that take longer than a delivery. It is holon's machinery.
+package jobs
 
 import (
 	"cmp"
@@ -31,39 +32,39 @@ const (
 	jobErrorRetention = time.Minute
 )
 
-// errJobRunning means that the event's job is still running, here or on another node.
-var errJobRunning = errors.New("the subscriber is still working on the event")
+// ErrRunning means that the event's job is still running, here or on another node.
+var ErrRunning = errors.New("the subscriber is still working on the event")
 
 // errJobQueued means that the event's job has not started yet, because the subscriber is at its concurrency limit. It wraps
-// errJobRunning.
-var errJobQueued = fmt.Errorf("%w: the job waits for a free slot", errJobRunning)
+// ErrRunning.
+var errJobQueued = fmt.Errorf("%w: the job waits for a free slot", ErrRunning)
 
-// errStopping is returned for work that was refused or canceled because the consumer is stopping. It does not count as a failed
+// ErrStopping is returned for work that was refused or canceled because the consumer is stopping. It does not count as a failed
 // delivery attempt.
-var errStopping = status.New(status.Unavailable, "", "the subscriber's node is stopping")
+var ErrStopping = status.New(status.Unavailable, "", "the subscriber's node is stopping")
 
-// jobRunner handles one subscriber's slow events in background goroutines, called jobs. An event becomes a job if it has a prepare
+// Runner handles one subscriber's slow events in background goroutines, called jobs. An event becomes a job if it has a prepare
 // function or middleware.
 //
 // A delivery waits for the job only for a limited time, and then responds that the job is still running. The relay sends the event
 // again, and that delivery waits for the same job. So a job may take longer than an RPC call, survives a crash of the publishing node,
 // and never runs twice at once.
-type jobRunner struct {
-	cfg        jobConfig
+type Runner struct {
+	cfg        Config
 	subscriber contract.Subscriber
-	// slots is a semaphore that limits the running jobs. It is nil if the subscriber gets its events in batches. topicSlots has a
+	// Slots is a semaphore that limits the running jobs. It is nil if the subscriber gets its events in batches. topicSlots has a
 	// semaphore for each topic, if the limit applies to each.
-	slots      chan struct{}
+	Slots      chan struct{}
 	topicSlots map[string]chan struct{}
 
 	mu        sync.Mutex
 	byReceipt map[model.Receipt]*job
 }
 
-// jobConfig is what the job runners of one module share.
-type jobConfig struct {
+// Config is what the job runners of one module share.
+type Config struct {
 	Ports  *model.Ports
-	Claims *claimWriter
+	Claims *ClaimWriter
 	Log    *slog.Logger
 	// NodeHasCrashed is true if the node's last run has ended with a panic.
 	NodeHasCrashed bool
@@ -117,10 +118,10 @@ type job struct {
 // mustWait reports whether the job's subscriber or topic is at its concurrency limit.
 func (j *job) mustWait() bool { return j.slots != nil && len(j.slots) == cap(j.slots) }
 
-func newJobRunner(cfg jobConfig, s contract.Subscriber) *jobRunner {
-	jr := &jobRunner{cfg: cfg, subscriber: s, byReceipt: make(map[model.Receipt]*job)}
+func NewRunner(cfg Config, s contract.Subscriber) *Runner {
+	jr := &Runner{cfg: cfg, subscriber: s, byReceipt: make(map[model.Receipt]*job)}
 	if n := model.ConcurrencyLimit(s); n > 0 {
-		jr.slots = make(chan struct{}, n)
+		jr.Slots = make(chan struct{}, n)
 	}
 	if n := model.TopicConcurrencyLimit(s); n > 0 {
 		jr.topicSlots = make(map[string]chan struct{})
@@ -131,15 +132,15 @@ func newJobRunner(cfg jobConfig, s contract.Subscriber) *jobRunner {
 	return jr
 }
 
-// awaitJob waits for the background job that handles an event, and first starts that job if there is none. ctx is the context of the
-// delivery. With model.AttrNoWait, a new job is created only if the subscriber is below its concurrency limit. Otherwise awaitJob returns
+// Await waits for the background job that handles an event, and first starts that job if there is none. ctx is the context of the
+// delivery. With model.AttrNoWait, a new job is created only if the subscriber is below its concurrency limit. Otherwise Await returns
 // errJobQueued.
-func (jr *jobRunner) awaitJob(ctx context.Context, req Request) (ran bool, err error) {
+func (jr *Runner) Await(ctx context.Context, req Request) (ran bool, err error) {
 	r := req.Receipt
 	jr.mu.Lock()
 	j := jr.byReceipt[r]
 	if j == nil {
-		j = &job{Request: req, slots: cmp.Or(jr.topicSlots[req.Event.Topic], jr.slots), done: make(chan struct{})}
+		j = &job{Request: req, slots: cmp.Or(jr.topicSlots[req.Event.Topic], jr.Slots), done: make(chan struct{})}
 		if req.NoWait && j.mustWait() {
 			jr.mu.Unlock()
 			return false, errJobQueued
@@ -158,7 +159,7 @@ func (jr *jobRunner) awaitJob(ctx context.Context, req Request) (ran bool, err e
 	if deadline, ok := ctx.Deadline(); ok { // leave time for the response to reach the relay
 		wait = time.Until(deadline) - min(time.Second, time.Until(deadline)/4)
 	}
-	if jr.slots != nil {
+	if jr.Slots != nil {
 		wait = min(wait, maxJobWait)
 	}
 	select {
@@ -175,13 +176,13 @@ func (jr *jobRunner) awaitJob(ctx context.Context, req Request) (ran bool, err e
 	if err := j.Work.ErrorIfStuck(); err != nil {
 		return false, err
 	}
-	if jr.slots != nil && !j.started.Load() {
+	if jr.Slots != nil && !j.started.Load() {
 		return false, errJobQueued
 	}
-	return false, errJobRunning
+	return false, ErrRunning
 }
 
-func (jr *jobRunner) removeJob(r model.Receipt, j *job) {
+func (jr *Runner) removeJob(r model.Receipt, j *job) {
 	jr.mu.Lock()
 	defer jr.mu.Unlock()
 	if jr.byReceipt[r] == j {
@@ -191,21 +192,21 @@ func (jr *jobRunner) removeJob(r model.Receipt, j *job) {
 
 // run handles one event in a background goroutine. If the subscriber has a concurrency limit, run first waits until the limit allows
 // another job.
-func (jr *jobRunner) run(ctx context.Context, j *job, r model.Receipt) {
+func (jr *Runner) run(ctx context.Context, j *job, r model.Receipt) {
 	defer jr.cfg.Goroutines.End()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	j.cancel = cancel
-	defer context.AfterFunc(jr.cfg.Stopping(), func() { cancel(errStopping) })()
+	defer context.AfterFunc(jr.cfg.Stopping(), func() { cancel(ErrStopping) })()
 	defer func() {
-		if j.err != nil && !errors.Is(j.err, errJobRunning) && !j.failureIsStored && j.waiters.Load() == 0 {
+		if j.err != nil && !errors.Is(j.err, ErrRunning) && !j.failureIsStored && j.waiters.Load() == 0 {
 			time.AfterFunc(jobErrorRetention, func() { jr.removeJob(r, j) })
 		} else {
 			jr.removeJob(r, j)
 		}
 		close(j.done)
 	}()
-	defer recoverPanic(&j.err)
+	defer model.RecoverPanic(&j.err)
 	// Duplicates are normal, because the relay polls for a job's result by sending the event again. They must not wait for free capacity.
 	if needsClaim := j.HasPrepareFunc || j.slots != nil; !needsClaim || j.mustWait() {
 		var handled bool
@@ -222,28 +223,28 @@ func (jr *jobRunner) run(ctx context.Context, j *job, r model.Receipt) {
 		}
 		defer func() { <-j.slots }()
 	}
-	if j.slots != jr.slots { // for the metrics; it has space for the jobs of all topics
-		jr.slots <- struct{}{}
-		defer func() { <-jr.slots }()
+	if j.slots != jr.Slots { // for the metrics; it has space for the jobs of all topics
+		jr.Slots <- struct{}{}
+		defer func() { <-jr.Slots }()
 	}
 	jr.runWithClaim(ctx, j)
 }
 
 // runWithClaim claims a job, runs it unless the claim forbids that, and sets the job's results.
-func (jr *jobRunner) runWithClaim(ctx context.Context, j *job) {
+func (jr *Runner) runWithClaim(ctx context.Context, j *job) {
 	c, endTurn := model.Claim{Receipt: j.Receipt, Lease: shortLease, Attempt: AttemptOf(ctx).Number}, func() {}
 	if jr.subscriber.Timeout > 0 || jr.subscriber.Concurrency > 0 {
 		c.Lease = longLease
 	}
 	if c, j.err = jr.cfg.Claims.take(c, j.Round); j.err != nil || !c.Result.Held && !c.Result.Handled {
-		j.err = cmp.Or(j.err, errJobRunning)
+		j.err = cmp.Or(j.err, ErrRunning)
 		return
 	}
 	defer func() {
 		j.err = jr.cfg.Claims.release(j, j.err)
 		endTurn()
 	}()
-	defer recoverPanic(&j.err)
+	defer model.RecoverPanic(&j.err)
 	if !c.Result.Handled && c.Result.Failure == "" && (!c.Result.Running || c.Result.Crashes > 0) { // the claim was taken over
 		stop := jr.cfg.Claims.keepRenewing(model.Claim{Receipt: c.Receipt, Lease: c.Lease}, j.cancel)
 		endTurn, j.err = awaitTurn(ctx, c.Result.Crashes, jr.cfg.NodeHasCrashed)
@@ -251,7 +252,7 @@ func (jr *jobRunner) runWithClaim(ctx context.Context, j *job) {
 			return
 		}
 		if c.Result.Crashes > 0 {
-			jr.cfg.Log.WarnContext(ctx, "a job starts again, because its process has died", append(logAttrs(c.Subscriber, j.Event), "crashes", c.Result.Crashes)...)
+			jr.cfg.Log.WarnContext(ctx, "a job starts again, because its process has died", append(model.LogAttrs(c.Subscriber, j.Event), "crashes", c.Result.Crashes)...)
 		}
 		c, j.err = jr.cfg.Claims.write(c)
 	}
@@ -295,7 +296,7 @@ func (j *job) acquireConcurrencySlot(ctx context.Context) error {
 		return nil
 	case <-waiting.Done():
 		if ctx.Err() != nil {
-			return errStopping
+			return ErrStopping
 		}
 		return errJobQueued
 	}

@@ -1,4 +1,4 @@
-package consumer
+package jobs
 
 import (
 	"cmp"
@@ -28,8 +28,8 @@ const (
 	maxDeleteDelay = 20 * time.Millisecond
 )
 
-// claimWriter writes the claims of concurrent jobs in one transaction (group commit).
-type claimWriter struct {
+// ClaimWriter writes the claims of concurrent jobs in one transaction (group commit).
+type ClaimWriter struct {
 	ports      *model.Ports
 	goroutines *wake.InFlight
 	outage     *model.OutageLogger
@@ -49,16 +49,16 @@ type claimBatch struct {
 	err           error
 }
 
-// newClaimWriter returns a writer with a new holder's name. Its writes count in goroutines.
-func newClaimWriter(ports *model.Ports, log *slog.Logger, goroutines *wake.InFlight) *claimWriter {
-	return &claimWriter{
+// NewClaimWriter returns a writer with a new holder's name. Its writes count in goroutines.
+func NewClaimWriter(ports *model.Ports, log *slog.Logger, goroutines *wake.InFlight) *ClaimWriter {
+	return &ClaimWriter{
 		ports: ports, goroutines: goroutines, holder: uuid.NewString(), writing: make(chan struct{}, 1),
 		outage: model.NewOutageLogger(log, "the claims of jobs can be written again"),
 	}
 }
 
 // enqueue adds claims to the next batch, and does not wait.
-func (w *claimWriter) enqueue(claims ...*model.Claim) *claimBatch {
+func (w *ClaimWriter) enqueue(claims ...*model.Claim) *claimBatch {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.next == nil {
@@ -71,7 +71,7 @@ func (w *claimWriter) enqueue(claims ...*model.Claim) *claimBatch {
 }
 
 // write writes a claim in one transaction with any others, and returns it with its result. An error only postpones the job.
-func (w *claimWriter) write(c model.Claim, others ...*model.Claim) (model.Claim, error) {
+func (w *ClaimWriter) write(c model.Claim, others ...*model.Claim) (model.Claim, error) {
 	c.Result = model.Claim{}.Result
 	b := w.enqueue(append(others, &c)...)
 	wake.Notify(b.awaited)
@@ -80,7 +80,7 @@ func (w *claimWriter) write(c model.Claim, others ...*model.Claim) (model.Claim,
 }
 
 // take writes the first claim of a job. It discards the failure of an earlier round.
-func (w *claimWriter) take(c model.Claim, round string) (model.Claim, error) {
+func (w *ClaimWriter) take(c model.Claim, round string) (model.Claim, error) {
 	c, err := w.write(c)
 	if _, failedRound, fetched := strings.Cut(c.Result.Failure, "\n"); err == nil && fetched && failedRound != round {
 		return w.write(c, &model.Claim{Receipt: c.Receipt, Delete: true})
@@ -88,7 +88,7 @@ func (w *claimWriter) take(c model.Claim, round string) (model.Claim, error) {
 	return c, err
 }
 
-func (w *claimWriter) flush(b *claimBatch) {
+func (w *ClaimWriter) flush(b *claimBatch) {
 	defer w.goroutines.End()
 	defer close(b.done)
 	select {
@@ -110,13 +110,13 @@ func (w *claimWriter) flush(b *claimBatch) {
 	defer cancel()
 	b.err = w.store(ctx, b.claims)
 	w.outage.RecordResult(context.Background(), "could not write the claims of jobs: new jobs wait, and another replica may repeat running ones", b.err)
-	if b.err != nil && !isUnavailable(b.err) {
+	if b.err != nil && !model.IsUnavailable(b.err) {
 		b.err = status.New(status.Unavailable, "", "could not record the start of the job").WithCause(b.err)
 	}
 }
 
 // store writes claims. A program's own store may know only leases, and takes them one by one.
-func (w *claimWriter) store(ctx context.Context, claims []*model.Claim) (err error) {
+func (w *ClaimWriter) store(ctx context.Context, claims []*model.Claim) (err error) {
 	if w.ports.Jobs != nil {
 		return w.ports.Jobs.WriteClaims(ctx, w.holder, claims)
 	}
@@ -133,7 +133,7 @@ func (w *claimWriter) store(ctx context.Context, claims []*model.Claim) (err err
 
 // keepRenewing renews a claim until stop is called. It cancels the job if another node has taken the claim over, or if an operator has
 // stored a failure in it. All jobs renew at the same moments, and so share one transaction.
-func (w *claimWriter) keepRenewing(c model.Claim, cancelJob context.CancelCauseFunc) (stop func()) {
+func (w *ClaimWriter) keepRenewing(c model.Claim, cancelJob context.CancelCauseFunc) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	untilRenewal := func() time.Duration {
 		return time.Until(time.Now().Truncate(claimRenewInterval).Add(claimRenewInterval))
@@ -158,15 +158,15 @@ func (w *claimWriter) keepRenewing(c model.Claim, cancelJob context.CancelCauseF
 //
 // A failure stays in the claim until a delivery has fetched it. The relay may by now be polling another node, which would otherwise start
 // the job again without counting the attempt. A fetched failure still answers its own round, in case that is sent again.
-func (w *claimWriter) release(j *job, err error) error {
+func (w *ClaimWriter) release(j *job, err error) error {
 	c, deletion := model.Claim{Receipt: j.Receipt}, &model.Claim{Receipt: j.Receipt, Delete: true}
 	if err == nil || j.overran.Load() {
 		w.enqueue(deletion)
 		return err
 	}
-	if r := refusalFor(err); !errors.Is(err, errJobRunning) && model.VerdictOf(r) != model.VerdictNeedsUpgrade &&
+	if r := RefusalFor(err); !errors.Is(err, ErrRunning) && model.VerdictOf(r) != model.VerdictNeedsUpgrade &&
 		(model.VerdictOf(r) != model.VerdictPostponed || model.SnoozeOf(r.Error()) > 0) {
-		c.Failure = encodeFailure(r)
+		c.Failure = EncodeFailure(r)
 	}
 	c, writeErr := w.write(c) // after an error, the claim expires
 	if j.failureIsStored = writeErr == nil && c.Result.Failure != ""; j.failureIsStored && c.Result.Failure != c.Failure {
@@ -174,10 +174,10 @@ func (w *claimWriter) release(j *job, err error) error {
 	}
 	switch isAwaited := j.waiters.Load() > 0; { // if these writes fail, the failure counts twice
 	case j.failureIsStored && !isAwaited:
-		return errJobRunning // a delivery that arrives just now must fetch the failure from the claim, or the next attempt would get it too
+		return ErrRunning // a delivery that arrives just now must fetch the failure from the claim, or the next attempt would get it too
 	case writeErr != nil || !isAwaited:
 	case j.failureIsStored && j.Round != "":
-		c.Failure = encodeFailure(refusalFor(err)) + "\n" + j.Round
+		c.Failure = EncodeFailure(RefusalFor(err)) + "\n" + j.Round
 		_, _ = w.write(c, deletion)
 	default:
 		_, _ = w.write(*deletion)
@@ -186,13 +186,13 @@ func (w *claimWriter) release(j *job, err error) error {
 	return err
 }
 
-// encodeFailure returns the form in which a claim stores a failure. Once it is fetched, a second line has its round.
-func encodeFailure(r *model.RefusedError) string { return string(model.VerdictOf(r)) + " " + r.Error() }
+// EncodeFailure returns the form in which a claim stores a failure. Once it is fetched, a second line has its round.
+func EncodeFailure(r *model.RefusedError) string { return string(model.VerdictOf(r)) + " " + r.Error() }
 
 // refusalOfClaim returns why the job of a written claim must not run here, or nil.
 func refusalOfClaim(c model.Claim) error {
 	if !c.Result.Held {
-		return errJobRunning
+		return ErrRunning
 	}
 	if verdict, reason, failed := strings.Cut(model.FirstLine(c.Result.Failure, len(c.Result.Failure)), " "); failed {
 		return model.NewRefusedError(model.Verdict(verdict), reason)

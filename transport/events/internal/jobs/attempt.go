@@ -1,4 +1,4 @@
-package consumer
+package jobs
 
 import (
 	"context"
@@ -18,18 +18,18 @@ type Attempt struct {
 
 type attemptKey struct{}
 
-// withAttempt returns a context for the attempt that the metadata of a message describes. Most attempts are the first of several, and
+// WithAttemptOf returns a context for the attempt that the metadata of a message describes. Most attempts are the first of several, and
 // need no new context.
-func withAttempt(ctx context.Context, attrs message.Metadata) context.Context {
+func WithAttemptOf(ctx context.Context, attrs message.Metadata) context.Context {
 	if attrs[model.AttrFailures] == "" && attrs[model.AttrLastAttempt] == "" {
 		return ctx
 	}
 	failures, _ := strconv.Atoi(attrs[model.AttrFailures]) // it is absent before the first failure
-	return contextWithAttempt(ctx, Attempt{Number: max(failures, 0) + 1, Last: attrs[model.AttrLastAttempt] != ""})
+	return WithAttempt(ctx, Attempt{Number: max(failures, 0) + 1, Last: attrs[model.AttrLastAttempt] != ""})
 }
 
-// contextWithAttempt returns a context from which AttemptOf reads a.
-func contextWithAttempt(ctx context.Context, a Attempt) context.Context {
+// WithAttempt returns a context from which AttemptOf reads a.
+func WithAttempt(ctx context.Context, a Attempt) context.Context {
 	return context.WithValue(ctx, attemptKey{}, a)
 }
 
