@@ -195,7 +195,7 @@ func (a *Admin) Cancel(ctx context.Context, id, subscriber string) (int, error) 
 		if e, err := o.ports.Admin.Event(ctx, id); e == nil {
 			return 0, err
 		}
-		jobs, err := listRunning(ctx, o, Filter{Subscriber: subscriber}, id)
+		jobs, err := listRunning(ctx, o, Filter{Subscriber: subscriber}, model.JobRequest{CancelEvent: id})
 		return len(jobs), err
 	})
 }

@@ -26,7 +26,7 @@ func TestAttributesReachOnlyTheHandler(t *testing.T) {
 	require.Equal(t, map[string]string{"id": "1", "subject": "users/7"}, got)
 	require.Nil(t, afterCall, "a module on another node would not get them either")
 
-	handle(model.CauseWithAttributes("", map[string]string{"type": "paid", "empty": "", "long": strings.Repeat("x", 40<<10), "longest": strings.Repeat("x", 41<<10)}))
+	handle(causeWithAttributes("", map[string]string{"type": "paid", "empty": "", "long": strings.Repeat("x", 40<<10), "longest": strings.Repeat("x", 41<<10)}))
 	require.Equal(t, map[string]string{"type": "paid", "long": strings.Repeat("x", 40<<10)}, got)
 
 	handle("an-earlier-event")
@@ -54,7 +54,13 @@ func TestContextValuesAreNoAttributes(t *testing.T) {
 	require.Nil(t, attributes)
 
 	sent := map[string]string{"\ntenant": "7", "tenant": "7", "x": "\n\ntenant=7"}
-	tenant, attributes = handle(model.CauseWithAttributes("inlet bank", sent))
+	tenant, attributes = handle(causeWithAttributes("inlet bank", sent))
 	require.Zero(t, tenant)
 	require.Equal(t, sent, attributes)
+}
+
+func causeWithAttributes(cause string, attributes map[string]string) string {
+	var e events.Event
+	model.SetEnvelope(&e, model.Envelope{Cause: cause, Attributes: model.EncodeAttributes(attributes)})
+	return e.Cause
 }

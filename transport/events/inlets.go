@@ -57,9 +57,15 @@ func (o *Outbox) Receive(ctx context.Context, log ArrivalLog, batch []*Arrival) 
 		if t == nil {
 			return fmt.Errorf("publish %q: module %s has no such topic", e.Topic, o.module)
 		}
-		e.Schema, e.Time, a.Subscribers, a.Reason = t.info.Schema, now, o.prepareDelivery(t, e), model.FirstLine(a.Reason, model.MaxReasonLength)
-		e.Cause = model.CauseWithAttributes(e.CauseWithoutAttributes(), a.Attributes) // the caller may repeat a batch
-		e.Trace = model.Traceparent(trace.SpanContextFromContext(model.WithTrace(context.Background(), e.Trace)))
+		e.Schema = t.info.Schema
+		e.Time = now
+		a.Subscribers = o.prepareDelivery(t, e)
+		a.Reason = model.FirstLine(a.Reason, model.MaxReasonLength)
+		envelope := model.EnvelopeOf(e)
+		envelope.Attributes = model.EncodeAttributes(a.Attributes)
+		envelope.Values = "" // an external system must not set context values
+		envelope.Trace = model.Traceparent(trace.SpanContextFromContext(model.WithTrace(context.Background(), envelope.Trace)))
+		model.SetEnvelope(e, envelope)
 	}
 	return log.Receive(ctx, batch, func(a *Arrival, deliveries []Delivery) {
 		if a.Reason != "" {
@@ -120,7 +126,7 @@ type handledEvent struct {
 
 // withAttributes returns a context from which [AttributesOf] reads the event's attributes.
 func withAttributes(ctx context.Context, e *Event) context.Context {
-	if e.Cause == e.CauseWithoutAttributes() {
+	if model.EnvelopeOf(e).Attributes == "" {
 		return ctx
 	}
 	return context.WithValue(ctx, attributesKey{}, handledEvent{e, contract.CauseOf(ctx)})

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"holon/transport/events/internal/model"
 )
 
 // runningJobsTimeout is how long a list of deliveries waits for subscribers to say which jobs they are running.
@@ -15,7 +17,7 @@ const runningJobsTimeout = time.Second
 // running.
 func listDeliveries(ctx context.Context, o *Outbox, f Filter) ([]Entry, error) {
 	if f.State == Running {
-		return listRunning(ctx, o, f, "")
+		return listRunning(ctx, o, f, model.JobRequest{})
 	}
 	entries, err := o.ports.Admin.List(ctx, f)
 	o.relay.AddUnsavedFailures(entries)
@@ -27,7 +29,7 @@ func listDeliveries(ctx context.Context, o *Outbox, f Filter) ([]Entry, error) {
 			continue
 		}
 		if _, asked := running[e.Subscriber]; !asked {
-			running[e.Subscriber], _ = o.relay.RunningJobs(ctx, e.Subscriber, "") // the list must work while a subscriber does not
+			running[e.Subscriber], _ = o.relay.RunningJobs(ctx, e.Subscriber, model.JobRequest{}) // the list must work while a subscriber does not
 		}
 		if slices.ContainsFunc(running[e.Subscriber], func(j RunningJob) bool { return j.Event == e.Event.ID && j.Replay == e.Replay }) {
 			entries[i].State, entries[i].Due = Running, time.Time{}
@@ -36,15 +38,15 @@ func listDeliveries(ctx context.Context, o *Outbox, f Filter) ([]Entry, error) {
 	return entries, err
 }
 
-// listRunning returns the matching events of one log whose jobs are running, even if their deliveries were dropped. If cancel is the id
-// of an event, it cancels and returns the jobs of that event only.
-func listRunning(ctx context.Context, o *Outbox, f Filter, cancel string) (entries []Entry, err error) {
+// listRunning returns the matching events of one log whose jobs are running, even if their deliveries were dropped. If req cancels the
+// jobs of an event, it returns only those.
+func listRunning(ctx context.Context, o *Outbox, f Filter, req model.JobRequest) (entries []Entry, err error) {
 	var found []*Delivery
 	for _, name := range o.relay.Subscribers() {
 		if cmp.Or(f.Subscriber, name) != name {
 			continue
 		}
-		jobs, err := o.relay.RunningJobs(ctx, name, cancel)
+		jobs, err := o.relay.RunningJobs(ctx, name, req)
 		if err != nil {
 			return nil, fmt.Errorf("ask %s for its running jobs: %w", name, err)
 		}

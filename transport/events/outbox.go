@@ -310,10 +310,9 @@ func (o *Outbox) Publish(ctx context.Context, f contract.Fact) error {
 
 // newEvent returns the event of f, with the trace, the cause and the context values of ctx.
 func newEvent(ctx context.Context, f contract.Fact, data []byte) *Event {
-	return &Event{
-		Topic: f.Topic, Key: f.Key, Version: f.Version, Schema: f.Schema, Time: eventTime(), Data: data,
-		Trace: model.Traceparent(trace.SpanContextFromContext(ctx)), Cause: model.AppendValues(contract.CauseOf(ctx), contract.EncodedValuesOf(ctx)),
-	}
+	e := &Event{Topic: f.Topic, Key: f.Key, Version: f.Version, Schema: f.Schema, Time: eventTime(), Data: data}
+	model.SetEnvelope(e, model.EnvelopeOfContext(ctx))
+	return e
 }
 
 // prepareDelivery returns the names under which the deliveries of e are stored. It also tells the watchers of e about removed fields.
@@ -343,7 +342,7 @@ func (o *Outbox) PublishAt(ctx context.Context, at time.Time, f contract.Fact) e
 		return err
 	}
 	t := Timer{Topic: f.Topic, Key: f.Key, Due: o.clock.dueTime(at).UTC().Truncate(time.Microsecond), Version: f.Version, Schema: f.Schema, Data: data}
-	t.Trace = model.AppendValues(model.Traceparent(trace.SpanContextFromContext(ctx)), contract.EncodedValuesOf(ctx))
+	model.SetTimerEnvelope(&t, model.EnvelopeOfContext(ctx))
 	committed := func() { o.timers.wakeIfDueBeforeNextCheck(t.Due) }
 	if !tracedetail.Wanted(ctx) {
 		return o.ports.Timers.SetTimer(ctx, t, committed)
@@ -374,9 +373,8 @@ func (o *Outbox) publishTimer(ctx context.Context, timer Timer) error {
 		timer.Due = timer.Due.Add(max(time.Since(timer.Due), 0) + time.Hour)
 		return o.ports.Timers.SetTimer(ctx, timer, func() {})
 	}
-	e := &Event{Topic: timer.Topic, Key: timer.Key, Version: timer.Version, Schema: timer.Schema, Time: eventTime(), Timer: timer.ID, Data: timer.Data}
-	traceparent, values := model.CutValues(timer.Trace)
-	e.Trace, e.Cause = traceparent, model.AppendValues("", values)
+	e := &Event{Topic: timer.Topic, Key: timer.Key, Version: timer.Version, Schema: timer.Schema, Time: eventTime(), Data: timer.Data}
+	model.SetEnvelope(e, model.EnvelopeOfTimer(&timer))
 	if o.stagesEvents {
 		return o.ports.Staging.Stage(ctx, e)
 	}

@@ -153,7 +153,7 @@ func toCloudEvent(m *message.Message, source string) broker.Event {
 	attributes := make(map[string]string, len(exportedAttributes)+2)
 	for _, name := range exportedAttributes {
 		value := m.Metadata[name]
-		if name == "cause" { // its further lines, such as the context values, stay in the program
+		if name == "cause" { // only the part for operators leaves the program
 			value = (&events.Event{Cause: value}).CauseWithoutAttributes()
 		}
 		if value != "" {

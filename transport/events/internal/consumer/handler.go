@@ -131,34 +131,52 @@ func (h *subscriberHandler) registerWithSource(ctx context.Context) (err error) 
 			return err
 		}
 	}
-	h.detach = h.cfg.Attach(name, since, func(ctx context.Context, req model.ReconcileRequest) (model.ReconcileResponse, error) {
-		return h.respond(ctx, responder, req)
-	})
+	forRestores := func(ctx context.Context, req model.ReconcileRequest) (model.ReconcileResponse, error) {
+		return h.answerReconcileRequest(ctx, responder, req)
+	}
+	h.detach = h.cfg.Attach(name, since, model.RouteRequests(h.answerJobRequest, forRestores))
 	return nil
 }
 
-// respond answers a publishing node that checks or repairs this subscriber after a restore from a backup, or that lists or cancels its
-// jobs. If the consumer stops meanwhile, it cancels this call and waits until the call returns.
-func (h *subscriberHandler) respond(ctx context.Context, responder *reconcile.Responder, req model.ReconcileRequest) (r model.ReconcileResponse, err error) {
-	if req.ListJobs && h.cfg.Ports.Jobs == nil || !req.ListJobs && responder == nil {
+// answerJobRequest answers a publishing node that lists or cancels this subscriber's jobs.
+func (h *subscriberHandler) answerJobRequest(ctx context.Context, req model.JobRequest) ([]model.RunningJob, error) {
+	if h.cfg.Ports.Jobs == nil {
+		return nil, nil
+	}
+	ctx, end, err := h.beginRequest(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer end()
+	return h.jobs.ListOrCancel(ctx, req)
+}
+
+// answerReconcileRequest answers a publishing node that checks or repairs this subscriber after a restore from a backup.
+func (h *subscriberHandler) answerReconcileRequest(ctx context.Context, responder *reconcile.Responder, req model.ReconcileRequest) (model.ReconcileResponse, error) {
+	if responder == nil {
 		return model.ReconcileResponse{}, nil
 	}
+	ctx, end, err := h.beginRequest(ctx)
+	if err != nil {
+		return model.ReconcileResponse{}, err
+	}
+	defer end()
+	return responder.Respond(ctx, req)
+}
+
+// beginRequest registers a publishing node's request. If the consumer stops meanwhile, it cancels the returned context and waits for the
+// call of end.
+func (h *subscriberHandler) beginRequest(ctx context.Context) (_ context.Context, end func(), err error) {
 	if !h.work.requests.Begin() {
-		return model.ReconcileResponse{}, fmt.Errorf("request to %s: %w", h.subscriber.Name, bus.ErrNobody)
+		return nil, nil, fmt.Errorf("request to %s: %w", h.subscriber.Name, bus.ErrNobody)
 	}
-	defer h.work.requests.End()
 	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer context.AfterFunc(h.work.stopping, cancel)()
-	switch {
-	case !req.ListJobs:
-		return responder.Respond(ctx, req)
-	case req.CancelJob == "":
-		r.Jobs, err = h.cfg.Ports.Jobs.RunningJobs(ctx, h.subscriber.Name)
-	default: // the job's node finds the failure when it renews the claim
-		r.Jobs, err = h.cfg.Ports.Jobs.FailJob(ctx, h.subscriber.Name, req.CancelJob, jobs.EncodeFailure(jobs.ErrCanceled))
-	}
-	return r, err
+	stopWatching := context.AfterFunc(h.work.stopping, cancel)
+	return ctx, func() {
+		stopWatching()
+		cancel()
+		h.work.requests.End()
+	}, nil
 }
 
 // consume handles one message. The watermill router calls it in a new goroutine for each message, so several events can wait for
@@ -173,8 +191,9 @@ func (h *subscriberHandler) consume(m *message.Message) error {
 		err = h.handle(m)
 	}
 	if err != nil {
-		r := jobs.RefusalFor(err)
-		m.Metadata[model.AttrVerdict], m.Metadata[model.AttrReason] = string(model.VerdictOf(r)), r.Error()
+		failure := jobs.FailureFor(err)
+		m.Metadata[model.AttrVerdict] = string(failure.Verdict)
+		m.Metadata[model.AttrReason] = failure.Reason
 		m.Nack()
 	}
 	return err
@@ -237,7 +256,7 @@ func (h *subscriberHandler) runParkedHook(ctx context.Context, e *model.Event, f
 	if hook == nil {
 		return failure
 	}
-	a := jobs.Attempt{Number: jobs.AttemptOf(ctx).Number, Last: true, Failure: jobs.RefusalFor(failure).Error()}
+	a := jobs.Attempt{Number: jobs.AttemptOf(ctx).Number, Last: true, Failure: jobs.FailureFor(failure).Reason}
 	receipt := model.Receipt{Subscriber: h.subscriber.Name + "#parked", Event: model.NewID()} // an event can be parked more than once
 	_, err := h.writer.runDetached(jobs.WithAttempt(ctx, a), receipt, true, func(ctx context.Context) (err error) {
 		defer model.RecoverPanic(&err)
@@ -324,7 +343,8 @@ func (h *subscriberHandler) receiptFor(e *model.Event, replay string) model.Rece
 	r := model.Receipt{Subscriber: h.subscriber.Name, Event: e.ID, Replay: replay}
 	switch {
 	case h.forget == nil:
-		r.Timer = e.Timer // not for a subscriber that forgets: a restore undoes the timer's first effect, so it needs the second
+		// Not for a subscriber that forgets: a restore undoes the timer's first effect, so it needs the second.
+		r.Timer = model.EnvelopeOf(e).SourceID
 	case !strings.HasPrefix(replay, reconcile.CurrentStatePrefix):
 		r.Key = e.Key
 	}
@@ -404,8 +424,8 @@ func endSpan(ctx context.Context, span trace.Span, ran bool, err error) {
 	case !span.IsRecording():
 	case err == nil:
 		span.SetAttributes(attribute.Bool("holon.again", !ran))
-	case model.SnoozeOf(jobs.RefusalFor(err).Error()) > 0:
-		span.SetAttributes(attribute.Stringer("holon.snoozed", model.SnoozeOf(jobs.RefusalFor(err).Error())))
+	case jobs.FailureFor(err).Pause > 0:
+		span.SetAttributes(attribute.Stringer("holon.snoozed", jobs.FailureFor(err).Pause))
 	case parksEvent(ctx, err):
 		span.SetAttributes(attribute.Bool("holon.parked", true))
 		fallthrough

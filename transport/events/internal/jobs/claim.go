@@ -6,7 +6,6 @@ import (
 	"errors"
 	"log/slog"
 	"runtime"
-	"strings"
 	"sync"
 	"time"
 
@@ -82,7 +81,7 @@ func (w *ClaimWriter) write(c model.Claim, others ...*model.Claim) (model.Claim,
 // take writes the first claim of a job. It discards the failure of an earlier round.
 func (w *ClaimWriter) take(c model.Claim, round string) (model.Claim, error) {
 	c, err := w.write(c)
-	if _, failedRound, fetched := strings.Cut(c.Result.Failure, "\n"); err == nil && fetched && failedRound != round {
+	if f, _ := model.StoredFailureOf(&c); err == nil && f.IsFetched && f.Round != round {
 		return w.write(c, &model.Claim{Receipt: c.Receipt, Delete: true})
 	}
 	return c, err
@@ -164,9 +163,9 @@ func (w *ClaimWriter) release(j *job, err error) error {
 		w.enqueue(deletion)
 		return err
 	}
-	if r := RefusalFor(err); !errors.Is(err, ErrRunning) && model.VerdictOf(r) != model.VerdictNeedsUpgrade &&
-		(model.VerdictOf(r) != model.VerdictPostponed || model.SnoozeOf(r.Error()) > 0) {
-		c.Failure = EncodeFailure(r)
+	if f := FailureFor(err); !errors.Is(err, ErrRunning) && f.Verdict != model.VerdictNeedsUpgrade &&
+		(f.Verdict != model.VerdictPostponed || f.Pause > 0) {
+		c.Failure = model.StoredFailure{Failure: f}.Encode()
 	}
 	c, writeErr := w.write(c) // after an error, the claim expires
 	if j.failureIsStored = writeErr == nil && c.Result.Failure != ""; j.failureIsStored && c.Result.Failure != c.Failure {
@@ -177,7 +176,7 @@ func (w *ClaimWriter) release(j *job, err error) error {
 		return ErrRunning // a delivery that arrives just now must fetch the failure from the claim, or the next attempt would get it too
 	case writeErr != nil || !isAwaited:
 	case j.failureIsStored && j.Round != "":
-		c.Failure = EncodeFailure(RefusalFor(err)) + "\n" + j.Round
+		c.Failure = model.StoredFailure{Failure: FailureFor(err), IsFetched: true, Round: j.Round}.Encode()
 		_, _ = w.write(c, deletion)
 	default:
 		_, _ = w.write(*deletion)
@@ -186,16 +185,13 @@ func (w *ClaimWriter) release(j *job, err error) error {
 	return err
 }
 
-// EncodeFailure returns the form in which a claim stores a failure. Once it is fetched, a second line has its round.
-func EncodeFailure(r *model.RefusedError) string { return string(model.VerdictOf(r)) + " " + r.Error() }
-
 // refusalOfClaim returns why the job of a written claim must not run here, or nil.
 func refusalOfClaim(c model.Claim) error {
 	if !c.Result.Held {
 		return ErrRunning
 	}
-	if verdict, reason, failed := strings.Cut(model.FirstLine(c.Result.Failure, len(c.Result.Failure)), " "); failed {
-		return model.NewRefusedError(model.Verdict(verdict), reason)
+	if f, ok := model.StoredFailureOf(&c); ok {
+		return f.Err()
 	}
 	return nil
 }

@@ -182,6 +182,18 @@ func (jr *Runner) Await(ctx context.Context, req Request) (ran bool, err error) 
 	return false, ErrRunning
 }
 
+// ListOrCancel answers an operator's request for the subscriber's running jobs on all nodes. Ports.Jobs must not be nil.
+//
+// A cancellation is a permanent failure in the job's claim. The job's node finds it when it renews the claim.
+func (jr *Runner) ListOrCancel(ctx context.Context, req model.JobRequest) ([]model.RunningJob, error) {
+	if req.CancelEvent == "" {
+		return jr.cfg.Ports.Jobs.RunningJobs(ctx, jr.subscriber.Name)
+	}
+	return jr.cfg.Ports.Jobs.FailJob(ctx, jr.subscriber.Name, req.CancelEvent, cancellation.Encode())
+}
+
+var cancellation = model.StoredFailure{Failure: model.Failure{Verdict: model.VerdictPermanent, Reason: "an operator has canceled the job"}}
+
 func (jr *Runner) removeJob(r model.Receipt, j *job) {
 	jr.mu.Lock()
 	defer jr.mu.Unlock()

@@ -12,13 +12,9 @@ import (
 // ErrNeedsUpgrade is wrapped by the error for an event that the subscriber's release cannot handle.
 var ErrNeedsUpgrade = errors.New("the subscriber needs an upgrade")
 
-// RefusalFor converts a handler's error into the response for the relay. The stack of a panic stays in this node's log.
-func RefusalFor(err error) *model.RefusedError {
-	reason := err.Error()
-	if pause := model.JobPauseOf(err); pause > 0 {
-		reason = model.SnoozePrefix + pause.String() + ": " + reason
-	}
-	return model.NewRefusedError(VerdictForError(err), model.FirstLine(reason, model.MaxReasonLength))
+// FailureFor converts a handler's error into the response for the relay.
+func FailureFor(err error) model.Failure {
+	return model.NewFailure(VerdictForError(err), err.Error(), model.JobPauseOf(err))
 }
 
 // VerdictForError decides from a handler's error whether the relay should retry, postpone or give up the delivery.
@@ -42,5 +38,3 @@ func VerdictForError(err error) model.Verdict {
 		return model.VerdictRejected
 	}
 }
-
-var ErrCanceled = model.NewRefusedError(model.VerdictPermanent, "an operator has canceled the job")

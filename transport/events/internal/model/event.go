@@ -1,14 +1,16 @@
 // Package model has the data types, ports and small helpers that the parts of package events share. It is holon's machinery.
 //
 //   - event.go has [Event] and [Delivery], and converts an event to and from a watermill message.
-//   - values.go stores the context values of a publisher with its event or timer.
+//   - envelope.go has [Envelope], and failure.go has [Failure]. Both are the typed form of what released types hold in strings, which
+//     package codec reads and writes.
 //   - store.go has [Ports], the interfaces of a module's database, with their arguments and results.
 //   - publisher.go has [Publisher], the port to subscribers, and [Verdict], which says what a failure means for a delivery.
 //   - successors.go has [Successors], with which several events of one key share a message.
 //   - history.go has [History], which knows about the program's other releases.
-//   - jobs.go has [JobPort], which stores the claims of running jobs.
+//   - jobs.go has [JobPort], which stores the claims of running jobs, and [JobRequest], which lists or cancels them.
 //   - staging.go has [StagingPort], which holds the events that wait to enter the log.
 //   - settings.go has [Settings], and the limits on which the relay and the consumer must agree.
+//   - errors.go has helpers for the errors of handlers.
 //   - upkeep.go has [OutageLogger], which logs repeated failures, and [DeleteExpiredPeriodically], which removes expired rows.
 package model
 
@@ -60,6 +62,15 @@ func (e *Event) Module() string {
 	module, _, _ := strings.Cut(e.Topic, ".")
 	return module
 }
+
+// CauseWithoutAttributes returns the part of Cause that is meant for operators.
+func (e *Event) CauseWithoutAttributes() string { return EnvelopeOf(e).Cause }
+
+// Attributes returns the CloudEvents attributes of the message that an external system has sent. It returns nil for any other event.
+func (e *Event) Attributes() map[string]string { return EnvelopeOf(e).Attributes.Decode() }
+
+// IsFromInlet reports whether an external system has sent the event. Its payload is then the sender's own JSON.
+func (e *Event) IsFromInlet() bool { return strings.HasPrefix(e.Cause, "inlet ") }
 
 // Delivery is an event on its way to one subscriber.
 type Delivery struct {

@@ -55,3 +55,29 @@ type RunningJob struct {
 	Replay  string `cbor:"2,keyasint,omitempty"`
 	Attempt int    `cbor:"3,keyasint"`
 }
+
+// JobRequest asks a subscriber for its running jobs. Between nodes it travels in a ReconcileRequest, which earlier releases expect.
+type JobRequest struct {
+	// CancelEvent, if set, is the id of an event. The subscriber then cancels that event's job, and lists no other.
+	CancelEvent string
+}
+
+// AskForJobs sends a JobRequest to a subscriber, and returns the response.
+func AskForJobs(ctx context.Context, p Publisher, subscriber string, req JobRequest) ([]RunningJob, error) {
+	response, err := p.Ask(ctx, subscriber, ReconcileRequest{ListJobs: true, CancelJob: req.CancelEvent})
+	return response.Jobs, err
+}
+
+// JobHandlerFunc answers a JobRequest.
+type JobHandlerFunc func(ctx context.Context, req JobRequest) ([]RunningJob, error)
+
+// RouteRequests returns a handler that passes the requests of AskForJobs to forJobs, and all others to forRestores.
+func RouteRequests(forJobs JobHandlerFunc, forRestores ReconcileHandlerFunc) ReconcileHandlerFunc {
+	return func(ctx context.Context, req ReconcileRequest) (ReconcileResponse, error) {
+		if !req.ListJobs {
+			return forRestores(ctx, req)
+		}
+		running, err := forJobs(ctx, JobRequest{CancelEvent: req.CancelJob})
+		return ReconcileResponse{Jobs: running}, err
+	}
+}

@@ -191,19 +191,6 @@ func VerdictOf(failure error) Verdict {
 	return VerdictPostponed
 }
 
-// SnoozePrefix begins the reason of a postponed delivery whose handler has returned events.RetryAfter. The pause and a colon follow. The
-// pause is part of the reason, so that it reaches the log and the operator, and so that an earlier release simply postpones the delivery.
-const SnoozePrefix = "waits, as its handler has requested, for "
-
-// SnoozeOf returns the pause that the reason of a failed delivery requests, or 0.
-func SnoozeOf(reason string) (pause time.Duration) {
-	if rest, found := strings.CutPrefix(reason, SnoozePrefix); found {
-		text, _, _ := strings.Cut(rest, ":")
-		pause, _ = time.ParseDuration(text) // any other text requests no pause
-	}
-	return pause
-}
-
 // These metadata keys carry the kind of a failure (its Verdict) and its error text. The consumer sets them on the message, because
 // watermill's Nack carries neither.
 const (

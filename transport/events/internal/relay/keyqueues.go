@@ -108,7 +108,7 @@ func (q *keyQueues) add(delivery model.Delivery) *queuedDelivery {
 			q.loadedEvents++
 		}
 	}
-	d := &queuedDelivery{Delivery: delivery, group: q.defaultGroup, snoozed: model.SnoozeOf(delivery.Reason) > 0}
+	d := &queuedDelivery{Delivery: delivery, group: q.defaultGroup, snoozed: model.PauseOf(&delivery) > 0}
 	if i := slices.IndexFunc(q.groups, func(g *sendGroup) bool { return g.topic == d.Topic }); i >= 0 {
 		d.group = q.groups[i]
 	}

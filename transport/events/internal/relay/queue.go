@@ -78,6 +78,11 @@ func (q *queue) takeDue(now time.Time, maxNew, maxRetries, maxPerGroup, callsPer
 	return batch, retries, wait
 }
 
+// roundOf returns the round to which the next sending of a delivery belongs. The caller holds mu.
+func (q *queue) roundOf(d *queuedDelivery) model.Round {
+	return model.Round{Epoch: d.revision.Epoch, Changes: d.revision.Changes, RetryCommand: q.lastRetryCommand, Attempts: d.Attempts, Due: d.savedDue}
+}
+
 // endProbe is called after a batch was sent, whatever the result. If the batch was testing whether the subscriber is available again,
 // endProbe allows the next such test.
 func (q *queue) endProbe(batch []*queuedDelivery) {

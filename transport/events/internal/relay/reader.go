@@ -77,7 +77,8 @@ func (r *readerBase) recordReadResult(ctx context.Context, err error) {
 func (r *readerBase) enqueue(d model.Delivery) *queuedDelivery {
 	savedDue := d.Due
 	if !d.Due.IsZero() {
-		now, maxDelay := time.Now(), max(maxPause, model.SnoozeOf(d.Reason))
+		now := time.Now()
+		maxDelay := max(maxPause, model.PauseOf(&d))
 		for _, delay := range r.retryDelays {
 			maxDelay = max(maxDelay, delay)
 		}

@@ -303,14 +303,12 @@ func (r *Relay) Traffic(lastBacklog model.Backlog) Traffic {
 // recent failures that the relay has not saved yet.
 func (r *Relay) AddUnsavedFailures(entries []model.Entry) { r.results.addUnsavedFailures(entries) }
 
-// RunningJobs asks a subscriber which jobs it is running, for any publisher. If cancel is the id of an event, the subscriber cancels
-// that event's job, and lists no other.
-func (r *Relay) RunningJobs(ctx context.Context, subscriber, cancel string) ([]model.RunningJob, error) {
+// RunningJobs asks a subscriber which jobs it is running, for any publisher. The request may also cancel one.
+func (r *Relay) RunningJobs(ctx context.Context, subscriber string, req model.JobRequest) ([]model.RunningJob, error) {
 	if s := r.subscribers[subscriber]; s == nil || !s.hasJobs || len(r.cfg.Instances(subscriber)) == 0 {
 		return nil, nil
 	}
-	response, err := r.cfg.Publisher.Ask(ctx, subscriber, model.ReconcileRequest{ListJobs: true, CancelJob: cancel})
-	return response.Jobs, err
+	return model.AskForJobs(ctx, r.cfg.Publisher, subscriber, req)
 }
 
 // SetMovingTime keeps the relay from sending while a test moves time. A timer that becomes due could otherwise cause a retry or another

@@ -98,14 +98,15 @@ func (r *resultRecorder) recordDelivered(d *queuedDelivery, e *model.Event) {
 
 func (r *resultRecorder) recordFailure(d *queuedDelivery, failure error) {
 	now := time.Now()
-	reason := model.FirstLine(failure.Error(), model.MaxReasonLength) // the subscriber's node may run a release that sanitizes less
+	f := model.FailureOf(failure)
+	reason := f.Reason
 	r.queue.mu.Lock()
 	attempts := d.Attempts + 1 // under the lock, because an operator's retry resets the field
 	r.queue.mu.Unlock()
 	switch v := model.VerdictOf(failure); {
-	case v == model.VerdictPostponed && model.SnoozeOf(reason) > 0:
+	case f.Pause > 0:
 		r.metrics.countOutcome("postponed", 1)
-		due := now.Add(model.SnoozeOf(reason))
+		due := now.Add(f.Pause)
 		r.queueOutcomeForSaving(d, model.Outcome{State: model.Retrying, Attempts: attempts - 1, Reason: reason, Due: due})
 		r.queue.requeue(d, func() time.Time {
 			d.snoozed = true

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -72,7 +73,7 @@ type sentSuccessors struct {
 // it concerns only that event.
 func (a publishAttempt) allPostponed() bool {
 	return a.failures != nil && !slices.ContainsFunc(a.failures, func(err error) bool {
-		return err == nil || model.VerdictOf(err) != model.VerdictPostponed || model.SnoozeOf(err.Error()) > 0
+		return err == nil || model.VerdictOf(err) != model.VerdictPostponed || model.FailureOf(err).Pause > 0
 	})
 }
 
@@ -222,8 +223,7 @@ func (s *sender) buildMessages(ctx context.Context, batch []*queuedDelivery, a *
 			messages[i].Metadata[model.AttrFailures] = strconv.Itoa(d.Attempts)
 		}
 		if _, hasJobs := s.dest.(*jobDestination); hasJobs {
-			messages[i].Metadata[model.AttrRound] = fmt.Sprint(d.revision.Epoch, s.queue.lastRetryCommand, " ", d.revision.Changes,
-				d.Attempts, d.savedDue.UnixMicro())
+			messages[i].Metadata[model.AttrRound] = s.queue.roundOf(d).Encode()
 		}
 		if d.Attempts >= len(s.recorder.retryDelays) {
 			messages[i].Metadata[model.AttrLastAttempt] = "true"
@@ -369,8 +369,8 @@ func (p *pausablePublisher) newMessage(ctx context.Context, e *model.Event, repl
 	_, isOutlet := p.cfg.Outlets[p.subscriber]
 	// If a restore brings a staged row back, its event gets a new id. Only the row's id shows that the event is a repeat.
 	stableID := e.ID
-	if p.cfg.StagesEvents && e.Timer != "" {
-		stableID = e.Timer
+	if p.cfg.StagesEvents {
+		stableID = cmp.Or(model.EnvelopeOf(e).SourceID, e.ID)
 	}
 	m := model.ToMessage(e, replay)
 	if isOutlet {
