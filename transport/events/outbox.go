@@ -18,6 +18,7 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/events/internal/bus"
+	"holon/transport/events/internal/jobs"
 	"holon/transport/events/internal/model"
 	"holon/transport/events/internal/relay"
 	"holon/transport/payload"
@@ -222,7 +223,7 @@ func NewOutbox(p OutboxParams) (*Outbox, error) {
 		}
 	}
 	for _, s := range cfg.Subscribers {
-		if !o.relay.IsOutlet(s.Name) && model.ConcurrencyLimit(s) == 0 {
+		if !o.relay.IsOutlet(s.Name) && jobs.LimitsOf(s).IsBatched() {
 			o.backlog.backpressure.subscribers = append(o.backlog.backpressure.subscribers, s.Name)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"holon/transport/contract"
-	"holon/transport/events/internal/model"
+	"holon/transport/events/internal/jobs"
 	"holon/transport/rpc"
 	"holon/transport/wire"
 )
@@ -67,7 +67,7 @@ func (t rpcTransport) CarryFirst(ctx context.Context, subscriber string, batch [
 func NewTransport(d *rpc.Dispatcher, remote *rpc.Remote, subscribers []contract.Subscriber) FullTransport {
 	c := rpcTransport{dispatcher: d, remote: remote, affinity: make(map[string]string)}
 	for _, s := range subscribers {
-		if model.ConcurrencyLimit(s) == 0 {
+		if jobs.LimitsOf(s).IsBatched() {
 			c.affinity[s.Name] = s.Name
 		}
 	}

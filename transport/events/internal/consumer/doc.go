@@ -25,22 +25,6 @@
 //
 // # Jobs
 //
-// An event with a prepare function (events.OnPrepared) or with middleware (middleware.go) is handled as a job: in a background goroutine of
-// the subscriber's jobs.Runner (job.go), which can outlive the delivery. A delivery waits for the job as long as its call may last, and then
-// responds that the job is still running. The relay sends the event again a second later, and that delivery waits for the same job. So no
-// call lasts as long as the work, and a dead subscriber is noticed as quickly as with short handlers. A job first looks for its receipt, so
-// that finished work is not prepared again.
-//
-// If the subscriber has a concurrency limit, a delivery waits for at most 3 seconds. A queued job is discarded when no relay polls for it
-// any more.
-//
-// A running job holds a claim (claim.go) in the subscriber's database. A node that finds another node's claim responds that the job is still
-// running. The claims also show operators which jobs run, pass a cancellation to the job's node, and reveal a job that kills its process
-// (crashes.go).
-//
-// Jobs have these costs:
-//
-//   - Each job waits for one more commit, which it shares with the jobs that start at the same time.
-//   - Dropping an event does not end its running job. An operator must cancel that separately.
-//   - A job that a stop interrupts starts again from the beginning.
+// An event with a prepare function (events.OnPrepared) or with middleware (middleware.go) is handled as a job, in a background goroutine
+// that can outlive the delivery. Package jobs decides when that job runs, and jobWork (work.go) is the code that it then runs.
 package consumer

@@ -246,7 +246,7 @@ func (h *subscriberHandler) logHandled(ctx context.Context, e *model.Event, ran 
 
 // parksEvent reports whether the relay will park the event after an attempt with this result.
 func parksEvent(ctx context.Context, err error) bool {
-	return err != nil && (jobs.VerdictForError(err) == model.VerdictPermanent || jobs.VerdictForError(err) == model.VerdictRejected && jobs.AttemptOf(ctx).Last)
+	return err != nil && jobs.FateOf(jobs.FailureFor(err), jobs.AttemptOf(ctx).Last) == jobs.Park
 }
 
 // runParkedHook calls the function of events.OnParked, if the topic has one, and returns the error for the relay. The relay learns of the
@@ -439,11 +439,11 @@ func validateLimits(s contract.Subscriber) error {
 	switch {
 	case s.Timeout != 0 && s.Timeout < time.Millisecond:
 		return fmt.Errorf("subscriber %q has the Timeout %s: give it a unit, as in 5 * time.Minute, or leave it out", s.Name, s.Timeout)
-	case s.Concurrency < 0 || s.Concurrency > model.MaxConcurrency:
-		return fmt.Errorf("subscriber %q has the Concurrency %d: use 1 to %d, or leave it out", s.Name, s.Concurrency, model.MaxConcurrency)
+	case s.Concurrency < 0 || s.Concurrency > jobs.MaxConcurrency:
+		return fmt.Errorf("subscriber %q has the Concurrency %d: use 1 to %d, or leave it out", s.Name, s.Concurrency, jobs.MaxConcurrency)
 	case len(s.Retry) > 20 || slices.ContainsFunc(s.Retry, func(d time.Duration) bool { return d < time.Millisecond || d > 24*time.Hour }):
 		return fmt.Errorf("subscriber %q has the Retry %v: list up to 20 pauses, each from 1ms to 24h", s.Name, s.Retry)
-	case s.Forgets && model.ConcurrencyLimit(s) > 0: // a correction after a restore would have to wait for the jobs, or they would undo it
+	case s.Forgets && !jobs.LimitsOf(s).IsBatched(): // a correction after a restore would have to wait for the jobs, or they would undo it
 		return fmt.Errorf("subscriber %q declares Forgets and a Timeout or Concurrency: give the long work a subscriber of its own", s.Name)
 	}
 	return nil

@@ -3,7 +3,6 @@ package jobs
 import (
 	"cmp"
 	"context"
-	"errors"
 	"log/slog"
 	"runtime"
 	"sync"
@@ -19,8 +18,9 @@ import (
 const (
 	// A job's claim lasts for shortLease, and is renewed every claimRenewInterval. If the node dies, another node can take over when the
 	// lease ends. longLease applies if the subscriber declares a Timeout or a Concurrency, because more work would be lost.
-	shortLease, longLease = 10 * time.Second, 30 * time.Second
-	claimRenewInterval    = 2 * time.Second
+	shortLease         = 10 * time.Second
+	longLease          = 30 * time.Second
+	claimRenewInterval = 2 * time.Second
 	// claimTimeout limits one write of claims, so that a dead connection leaves time for another renewal.
 	claimTimeout = 5 * time.Second
 	// maxDeleteDelay is how long the claim of a finished job waits for a transaction that other jobs need anyway.
@@ -69,22 +69,15 @@ func (w *ClaimWriter) enqueue(claims ...*model.Claim) *claimBatch {
 	return w.next
 }
 
-// write writes a claim in one transaction with any others, and returns it with its result. An error only postpones the job.
-func (w *ClaimWriter) write(c model.Claim, others ...*model.Claim) (model.Claim, error) {
-	c.Result = model.Claim{}.Result
-	b := w.enqueue(append(others, &c)...)
+// write writes claims in one transaction with those of other jobs, and returns the result of the last. An error only postpones the job.
+func (w *ClaimWriter) write(claims ...*model.Claim) (claimStatus, error) {
+	b := w.enqueue(claims...)
 	wake.Notify(b.awaited)
 	<-b.done
+	last := claims[len(claims)-1]
+	c := claimStatus{isHeld: last.Result.Held, isHandled: last.Result.Handled, isRunning: last.Result.Running, crashes: last.Result.Crashes}
+	c.failure, c.hasFailure = model.StoredFailureOf(last)
 	return c, b.err
-}
-
-// take writes the first claim of a job. It discards the failure of an earlier round.
-func (w *ClaimWriter) take(c model.Claim, round string) (model.Claim, error) {
-	c, err := w.write(c)
-	if f, _ := model.StoredFailureOf(&c); err == nil && f.IsFetched && f.Round != round {
-		return w.write(c, &model.Claim{Receipt: c.Receipt, Delete: true})
-	}
-	return c, err
 }
 
 func (w *ClaimWriter) flush(b *claimBatch) {
@@ -121,7 +114,9 @@ func (w *ClaimWriter) store(ctx context.Context, claims []*model.Claim) (err err
 	}
 	for _, c := range claims {
 		var claimErr, readErr error
-		if c.Result.Held, c.Result.Running = true, true; w.ports.Shared {
+		c.Result.Held = true
+		c.Result.Running = true
+		if w.ports.Shared {
 			c.Result.Held, claimErr = w.ports.Inbox.Claim(ctx, c.Receipt, w.holder, c.Lease)
 		}
 		c.Result.Handled, readErr = w.ports.Inbox.Has(ctx, c.Receipt)
@@ -130,68 +125,7 @@ func (w *ClaimWriter) store(ctx context.Context, claims []*model.Claim) (err err
 	return err
 }
 
-// keepRenewing renews a claim until stop is called. It cancels the job if another node has taken the claim over, or if an operator has
-// stored a failure in it. All jobs renew at the same moments, and so share one transaction.
-func (w *ClaimWriter) keepRenewing(c model.Claim, cancelJob context.CancelCauseFunc) (stop func()) {
-	ctx, cancel := context.WithCancel(context.Background())
-	untilRenewal := func() time.Duration {
-		return time.Until(time.Now().Truncate(claimRenewInterval).Add(claimRenewInterval))
-	}
-	done := make(chan struct{})
-	first := time.AfterFunc(untilRenewal(), func() { // most jobs end sooner, and need no goroutine
-		defer close(done)
-		for ; ctx.Err() == nil; _ = wake.Sleep(ctx, untilRenewal()) {
-			if renewed, err := w.write(c); err == nil && refusalOfClaim(renewed) != nil {
-				cancelJob(refusalOfClaim(renewed))
-			}
-		}
-	})
-	return func() {
-		if cancel(); !first.Stop() {
-			<-done
-		}
-	}
-}
-
-// release ends the claim of a job that has returned err, and returns the job's final result.
-//
-// A failure stays in the claim until a delivery has fetched it. The relay may by now be polling another node, which would otherwise start
-// the job again without counting the attempt. A fetched failure still answers its own round, in case that is sent again.
-func (w *ClaimWriter) release(j *job, err error) error {
-	c, deletion := model.Claim{Receipt: j.Receipt}, &model.Claim{Receipt: j.Receipt, Delete: true}
-	if err == nil || j.overran.Load() {
-		w.enqueue(deletion)
-		return err
-	}
-	if f := FailureFor(err); !errors.Is(err, ErrRunning) && f.Verdict != model.VerdictNeedsUpgrade &&
-		(f.Verdict != model.VerdictPostponed || f.Pause > 0) {
-		c.Failure = model.StoredFailure{Failure: f}.Encode()
-	}
-	c, writeErr := w.write(c) // after an error, the claim expires
-	if j.failureIsStored = writeErr == nil && c.Result.Failure != ""; j.failureIsStored && c.Result.Failure != c.Failure {
-		err = refusalOfClaim(c) // an operator has canceled the job since the last renewal
-	}
-	switch isAwaited := j.waiters.Load() > 0; { // if these writes fail, the failure counts twice
-	case j.failureIsStored && !isAwaited:
-		return ErrRunning // a delivery that arrives just now must fetch the failure from the claim, or the next attempt would get it too
-	case writeErr != nil || !isAwaited:
-	case j.failureIsStored && j.Round != "":
-		c.Failure = model.StoredFailure{Failure: FailureFor(err), IsFetched: true, Round: j.Round}.Encode()
-		_, _ = w.write(c, deletion)
-	default:
-		_, _ = w.write(*deletion)
-		j.failureIsStored = false
-	}
-	return err
-}
-
-// refusalOfClaim returns why the job of a written claim must not run here, or nil.
-func refusalOfClaim(c model.Claim) error {
-	if !c.Result.Held {
-		return ErrRunning
-	}
-	if f, ok := model.StoredFailureOf(&c); ok {
-		return f.Err()
-	}
-	return nil
+// untilRenewal returns the time until all running jobs renew their claims.
+func untilRenewal() time.Duration {
+	return time.Until(time.Now().Truncate(claimRenewInterval).Add(claimRenewInterval))
 }

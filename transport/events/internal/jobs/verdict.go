@@ -2,12 +2,24 @@ package jobs
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 
 	"holon/transport/events/internal/model"
 	"holon/transport/shape"
 	"holon/transport/status"
 )
+
+// ErrRunning means that the event's job is still running, here or on another node.
+var ErrRunning = errors.New("the subscriber is still working on the event")
+
+// errQueued means that the event's job has not started yet, because the subscriber is at its concurrency limit. It wraps
+// ErrRunning.
+var errQueued = fmt.Errorf("%w: the job waits for a free slot", ErrRunning)
+
+// ErrStopping is returned for work that was refused or canceled because the consumer is stopping. It does not count as a failed
+// delivery attempt.
+var ErrStopping = status.New(status.Unavailable, "", "the subscriber's node is stopping")
 
 // ErrNeedsUpgrade is wrapped by the error for an event that the subscriber's release cannot handle.
 var ErrNeedsUpgrade = errors.New("the subscriber needs an upgrade")
@@ -26,7 +38,7 @@ func VerdictForError(err error) model.Verdict {
 		return model.VerdictOf(err)
 	case errors.Is(err, model.ErrPermanent):
 		return model.VerdictPermanent
-	case errors.Is(err, errJobQueued):
+	case errors.Is(err, errQueued):
 		return model.VerdictJobQueued
 	case errors.Is(err, ErrRunning):
 		return model.VerdictJobRunning

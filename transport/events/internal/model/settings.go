@@ -1,10 +1,6 @@
 package model
 
-import (
-	"time"
-
-	"holon/transport/contract"
-)
+import "time"
 
 // Settings configure retries, timeouts, retention and limits of event delivery.
 type Settings struct {
@@ -28,35 +24,9 @@ type Settings struct {
 }
 
 const (
-	// defaultConcurrency is how many jobs run at once on one instance, if their subscriber declares no Concurrency.
-	defaultConcurrency = 64
-	// MaxConcurrency limits how many long-running events (jobs) a relay has in flight to one subscriber, across all instances. Each
-	// job occupies one RPC call, and the limit is a quarter of the calls that a node accepts at once.
-	MaxConcurrency = 1024
-	// JobPollInterval is how often the relay polls for the result of an event that the subscriber is still handling in the background.
-	// It polls by sending the event again.
-	JobPollInterval = time.Second
 	// ReceiptGrace is how much longer the record that an event was handled (its receipt) is kept than the event itself. Without that
 	// record, a redelivered event would be handled twice.
 	ReceiptGrace = 24 * time.Hour
 	// StopTimeout is how long a stopping outbox waits for responses, and a stopping consumer for handlers.
 	StopTimeout = 10 * time.Second
 )
-
-// ConcurrencyLimit returns how many of a subscriber's events may be handled at once on one instance. It returns 0 if the subscriber gets
-// its events in batches.
-func ConcurrencyLimit(s contract.Subscriber) int {
-	if s.Concurrency == 0 && s.Timeout > 0 {
-		return defaultConcurrency
-	}
-	return max(s.Concurrency, TopicConcurrencyLimit(s)*len(s.Topics))
-}
-
-// TopicConcurrencyLimit returns how many jobs of one topic may run at once on one instance. It returns 0 if the subscriber's topics share
-// a limit, or have none.
-func TopicConcurrencyLimit(s contract.Subscriber) int {
-	if s.HasJobs && !s.Forgets && s.Concurrency == 0 && s.Timeout == 0 {
-		return defaultConcurrency
-	}
-	return 0
-}

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holon/transport/events/internal/jobs"
 	"holon/transport/events/internal/model"
 	"holon/transport/rendezvous"
 	"holon/transport/wake"
@@ -195,7 +196,7 @@ func (c *leaseCoordinator) nodesMissingFromBacklogEstimate() int {
 func leaseName(cfg *Config) string {
 	var entries []string
 	for _, s := range cfg.Subscribers {
-		if model.ConcurrencyLimit(s) == 0 {
+		if jobs.LimitsOf(s).IsBatched() {
 			entries = append(entries, s.Name)
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ThreeDotsLabs/watermill/message"
+
 	"holon/transport/events/internal/jobs"
 	"holon/transport/events/internal/model"
 )
@@ -15,6 +17,14 @@ import (
 //   - jobDestination, for a subscriber with long-running handlers (jobs); it embeds defaultDestination
 //   - outlet, for an external system; it wraps one of the other two
 type destination interface {
+	// runsJobs reports whether each event is sent alone, as a job.
+	runsJobs() bool
+	// takesSuccessors reports whether a message may carry the next events of its key.
+	takesSuccessors() bool
+	// addMetadata adds to a delivery's message what this kind of subscriber needs. The caller holds queue.mu.
+	addMetadata(m *message.Message, d *queuedDelivery)
+	// maxInFlightPerGroup limits the deliveries in flight of each sendGroup.
+	maxInFlightPerGroup() int
 	// currentSendLimits returns how many first attempts and how many retries may be sent now. If pause is above 0, nothing may be sent for
 	// that long. The caller holds queue.mu.
 	currentSendLimits(now time.Time) (maxNew, maxRetries int, pause time.Duration)
@@ -76,6 +86,10 @@ func (defaultDestination) sendContext(relayCtx context.Context, _ string) (conte
 func (defaultDestination) currentSendLimits(time.Time) (int, int, time.Duration) {
 	return math.MaxInt, math.MaxInt, 0
 }
+func (defaultDestination) runsJobs() bool                                      { return false }
+func (defaultDestination) takesSuccessors() bool                               { return true }
+func (defaultDestination) addMetadata(*message.Message, *queuedDelivery)       {}
+func (defaultDestination) maxInFlightPerGroup() int                            { return math.MaxInt }
 func (defaultDestination) reserveCapacity(_ time.Time, _, _ []*queuedDelivery) {}
 func (defaultDestination) reserveOtherInstance(string) (string, bool)          { return "", false }
 func (defaultDestination) releaseInstance(string)                              {}
@@ -90,17 +104,33 @@ func (defaultDestination) allNodesCreateMissingDeliveries() bool { return false 
 func (defaultDestination) fillRelayState(*RelayState)            {}
 
 // jobDestination spreads long-running event handlers (jobs) across the instances of the subscriber's module. It is the destination
-// of each subscriber that has a model.ConcurrencyLimit.
+// of each subscriber that does not get batches (jobs.Limits).
 type jobDestination struct {
 	defaultDestination
 	// queue.mu guards balancer.
-	queue    *queue
-	balancer *jobs.Balancer
+	queue     *queue
+	balancer  *jobs.Balancer
+	instances func() []string
+	limits    jobs.Limits
 }
 
-func newJobDestination(q *queue, instances func() []string, concurrency int) *jobDestination {
+func newJobDestination(q *queue, instances func() []string, limits jobs.Limits) *jobDestination {
 	newBackoff := func() jobs.Backoff { return new(instanceBackoff) }
-	return &jobDestination{queue: q, balancer: jobs.NewBalancer(instances, concurrency, newBackoff)}
+	return &jobDestination{queue: q, balancer: jobs.NewBalancer(instances, limits.Total, newBackoff), instances: instances, limits: limits}
+}
+
+func (*jobDestination) runsJobs() bool        { return true }
+func (*jobDestination) takesSuccessors() bool { return false }
+
+func (s *jobDestination) addMetadata(m *message.Message, d *queuedDelivery) {
+	m.Metadata[model.AttrRound] = s.queue.roundOf(d).Encode()
+}
+
+func (s *jobDestination) maxInFlightPerGroup() int {
+	if s.limits.PerTopic == 0 {
+		return math.MaxInt
+	}
+	return s.limits.PerTopic * max(len(s.instances()), 1)
 }
 
 func (s *jobDestination) currentSendLimits(now time.Time) (maxNew, maxRetries int, pause time.Duration) {

@@ -7,7 +7,8 @@
 //   - The queue (queue.go) keeps the deliveries of each key in order. A sendGroup (sendgroup.go) backs off while the subscriber accepts
 //     none of its deliveries.
 //   - The sender (sender.go) publishes a batch and interprets the response.
-//   - The resultRecorder (results.go) decides whether a delivery is done, retried or parked, and the resultWriter saves that in the log.
+//   - The resultRecorder (results.go) finishes a delivery, or retries or parks it as jobs.Decide says. The resultWriter saves that in
+//     the log.
 //
 // The destination (destination.go) adapts the loop to the kind of subscriber: defaultDestination, jobDestination, or outlet (outlet.go).
 // The coordinator (coordinator.go) decides which part of the log this node delivers: singleNodeCoordinator on SQLite, leaseCoordinator on
@@ -58,9 +59,9 @@
 //
 // # Jobs
 //
-// For a subscriber with jobs, the relay sends each event alone, and the topics take turns. The jobDestination gives each instance of
-// the subscriber's module as many jobs as the instance runs at once, and polls that same instance for the results. It pauses an instance
-// that cannot accept jobs, and uses the other instances.
+// For a subscriber with jobs, the relay sends each event alone, and the topics take turns. A jobs.Balancer gives each instance of
+// the subscriber's module as many jobs as the instance runs at once, and the sender polls that same instance for the results. The
+// balancer pauses an instance that cannot accept jobs, and uses the other instances.
 //
 // Each relay does this regardless of other relays, so that relays need no agreement and none waits for another. An instance that other
 // relays have filled responds that the job is queued, and the relay then offers the job to another instance. The job moves only if it can

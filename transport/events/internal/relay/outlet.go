@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"holon/transport/events/internal/model"
@@ -24,7 +25,7 @@ const (
 // that must not stop the module from publishing. So its deliveries do not count towards Settings.MaxBacklog. Each outlet has its own
 // backlog limit, beyond which the oldest deliveries are dropped.
 type outlet struct {
-	// destination is the sending policy that the outlet wraps. It is an jobDestination if the external subscriber declares a Timeout
+	// destination is the sending policy that the outlet wraps. It is a jobDestination if the external subscriber declares a Timeout
 	// or a Concurrency, and otherwise a defaultDestination.
 	destination
 	cfg          *Config
@@ -60,6 +61,10 @@ func newOutlet(base destination, maxBacklog int, rec *resultRecorder) *outlet {
 		overflowLog:  new(model.OutageLogger), trimLog: new(model.OutageLogger), rateLog: new(model.OutageLogger),
 	}
 }
+
+// An external system gets one event in each message, and has no claims that need a round.
+func (*outlet) takesSuccessors() bool                         { return false }
+func (*outlet) addMetadata(*message.Message, *queuedDelivery) {}
 
 func (o *outlet) currentSendLimits(now time.Time) (maxNew, maxRetries int, pause time.Duration) {
 	if o.mustCatchUp {

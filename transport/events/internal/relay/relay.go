@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"holon/transport/contract"
+	"holon/transport/events/internal/jobs"
 	"holon/transport/events/internal/model"
 	"holon/transport/events/internal/reconcile"
 	"holon/transport/wake"
@@ -105,8 +106,9 @@ func (r *Relay) addSubscriber(s contract.Subscriber, lim deliveryLimits) {
 		estimatesBacklog: !isOutlet && !cfg.Ports.Shared, retryDelays: s.Retry,
 	}
 	var dest destination = defaultDestination{}
-	if n := model.ConcurrencyLimit(s); n > 0 {
-		dest, lim = newJobDestination(q, func() []string { return cfg.Instances(s.Name) }, n), deliveryLimitsForJobs(n)
+	if limits := jobs.LimitsOf(s); !limits.IsBatched() {
+		dest = newJobDestination(q, func() []string { return cfg.Instances(s.Name) }, limits)
+		lim = deliveryLimitsForJobs(limits.Total)
 		if cfg.Ports.Shared { // polls return only small events, and reading each alone would cost as much as the rest of its job
 			q.keys.loadedLimit = maxQueued
 		}
@@ -305,7 +307,7 @@ func (r *Relay) AddUnsavedFailures(entries []model.Entry) { r.results.addUnsaved
 
 // RunningJobs asks a subscriber which jobs it is running, for any publisher. The request may also cancel one.
 func (r *Relay) RunningJobs(ctx context.Context, subscriber string, req model.JobRequest) ([]model.RunningJob, error) {
-	if s := r.subscribers[subscriber]; s == nil || !s.hasJobs || len(r.cfg.Instances(subscriber)) == 0 {
+	if s := r.subscribers[subscriber]; s == nil || !s.dest.runsJobs() || len(r.cfg.Instances(subscriber)) == 0 {
 		return nil, nil
 	}
 	return model.AskForJobs(ctx, r.cfg.Publisher, subscriber, req)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"holon/transport/events/internal/jobs"
 	"holon/transport/events/internal/model"
 	"holon/transport/wake"
 )
@@ -49,8 +50,8 @@ func (m *Metrics) countOutcome(outcome string, n int) {
 	m.Outcomes.WithLabelValues(m.Subscriber, outcome).Add(float64(n))
 }
 
-// resultRecorder decides what happens to a delivery after the subscriber's response: it is finished, retried, postponed, or parked as a dead
-// letter. It updates the queue, and passes the outcome to the resultWriter to be saved.
+// resultRecorder finishes, retries, postpones or parks a delivery after the subscriber's response. It updates
+// the queue, and passes the outcome to the resultWriter to be saved.
 type resultRecorder struct {
 	cfg         *Config
 	subscriber  string
@@ -96,52 +97,77 @@ func (r *resultRecorder) recordDelivered(d *queuedDelivery, e *model.Event) {
 	r.queueOutcomeForSaving(d, model.Outcome{State: model.Delivered})
 }
 
-func (r *resultRecorder) recordFailure(d *queuedDelivery, failure error) {
-	now := time.Now()
-	f := model.FailureOf(failure)
-	reason := f.Reason
+// recordFailure does what jobs.Decide says about a delivery that has not succeeded.
+func (r *resultRecorder) recordFailure(d *queuedDelivery, err error) {
+	failure := model.FailureOf(err)
 	r.queue.mu.Lock()
-	attempts := d.Attempts + 1 // under the lock, because an operator's retry resets the field
+	decision := jobs.Decide(failure, d.Attempts, r.retryDelays) // under the lock, because an operator's retry resets Attempts
 	r.queue.mu.Unlock()
-	switch v := model.VerdictOf(failure); {
-	case f.Pause > 0:
-		r.metrics.countOutcome("postponed", 1)
-		due := now.Add(f.Pause)
-		r.queueOutcomeForSaving(d, model.Outcome{State: model.Retrying, Attempts: attempts - 1, Reason: reason, Due: due})
-		r.queue.requeue(d, func() time.Time {
-			d.snoozed = true
-			return due
-		})
-	case v == model.VerdictPostponed:
-		r.metrics.countOutcome("postponed", 1)
-		r.savePostponeReason(d, failure, false)
-		r.queue.requeue(d, func() time.Time {
-			d.postponements++
-			d.postponedAt = now
-			return now.Add(wake.Jitter(pauseBackoff.Delay(d.postponements)))
-		})
-	case v == model.VerdictNeedsUpgrade:
-		r.metrics.countOutcome("postponed", 1)
-		r.savePostponeReason(d, failure, true)
-		r.queue.requeue(d, func() time.Time {
-			d.postponements++
-			return now.Add(wake.Jitter(upgradeBackoff.Delay(d.postponements)))
-		})
-	case v == model.VerdictPermanent || attempts > len(r.retryDelays):
-		r.metrics.countOutcome("parked", 1)
-		r.cfg.Log.Error("event parked", "subscriber", r.subscriber, "event", d.EventID, "key", d.Key, "attempts", attempts,
-			"err", failure, "hint", "holon events retry --id "+d.EventID)
-		r.queueOutcomeForSaving(d, model.Outcome{State: model.Parked, Attempts: attempts, Reason: reason})
-		r.queue.removeFinished(d)
-	default:
-		r.metrics.countOutcome("retried", 1)
-		due := now.Add(wake.Jitter(r.retryDelays[attempts-1]))
-		r.queueOutcomeForSaving(d, model.Outcome{State: model.Retrying, Attempts: attempts, Reason: reason, Due: due})
-		r.queue.requeue(d, func() time.Time {
-			d.Attempts, d.jitter, d.postponedAt = attempts, due.Sub(now)-r.retryDelays[attempts-1], time.Time{}
-			return due
-		})
+	switch decision.Fate {
+	case jobs.Park:
+		r.park(d, decision, failure.Reason, err)
+	case jobs.Retry:
+		r.retry(d, decision, failure.Reason)
+	case jobs.Pause:
+		r.pause(d, decision, failure.Reason)
+	case jobs.AwaitUpgrade:
+		r.awaitUpgrade(d, err)
+	case jobs.Postpone, jobs.Poll: // the sender polls by itself, and does not pass such a response here
+		r.postpone(d, err)
 	}
+}
+
+// park makes a delivery a dead letter, and lets the next event of its key go.
+func (r *resultRecorder) park(d *queuedDelivery, decision jobs.Decision, reason string, err error) {
+	r.metrics.countOutcome("parked", 1)
+	r.cfg.Log.Error("event parked", "subscriber", r.subscriber, "event", d.EventID, "key", d.Key, "attempts", decision.FailedAttempts,
+		"err", err, "hint", "holon events retry --id "+d.EventID)
+	r.queueOutcomeForSaving(d, model.Outcome{State: model.Parked, Attempts: decision.FailedAttempts, Reason: reason})
+	r.queue.removeFinished(d)
+}
+
+func (r *resultRecorder) retry(d *queuedDelivery, decision jobs.Decision, reason string) {
+	r.metrics.countOutcome("retried", 1)
+	delay := wake.Jitter(decision.Delay)
+	due := time.Now().Add(delay)
+	r.queueOutcomeForSaving(d, model.Outcome{State: model.Retrying, Attempts: decision.FailedAttempts, Reason: reason, Due: due})
+	r.queue.requeue(d, func() time.Time {
+		d.Attempts = decision.FailedAttempts
+		d.jitter = delay - decision.Delay
+		d.postponedAt = time.Time{}
+		return due
+	})
+}
+
+func (r *resultRecorder) pause(d *queuedDelivery, decision jobs.Decision, reason string) {
+	r.metrics.countOutcome("postponed", 1)
+	due := time.Now().Add(decision.Delay)
+	r.queueOutcomeForSaving(d, model.Outcome{State: model.Retrying, Attempts: decision.FailedAttempts, Reason: reason, Due: due})
+	r.queue.requeue(d, func() time.Time {
+		d.snoozed = true
+		return due
+	})
+}
+
+func (r *resultRecorder) awaitUpgrade(d *queuedDelivery, err error) {
+	now := time.Now()
+	r.metrics.countOutcome("postponed", 1)
+	r.savePostponeReason(d, err, true)
+	r.queue.requeue(d, func() time.Time {
+		d.postponements++
+		return now.Add(wake.Jitter(upgradeBackoff.Delay(d.postponements)))
+	})
+}
+
+func (r *resultRecorder) postpone(d *queuedDelivery, err error) {
+	now := time.Now()
+	r.metrics.countOutcome("postponed", 1)
+	r.savePostponeReason(d, err, false)
+	r.queue.requeue(d, func() time.Time {
+		d.postponements++
+		d.postponedAt = now
+		return now.Add(wake.Jitter(pauseBackoff.Delay(d.postponements)))
+	})
 }
 
 // savePostponeReason writes to the event log why a delivery is postponed, so that an operator can see the reason. It counts no failed

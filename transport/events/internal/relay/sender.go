@@ -14,6 +14,7 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
+	"holon/transport/events/internal/jobs"
 	"holon/transport/events/internal/model"
 	"holon/transport/wake"
 )
@@ -109,7 +110,7 @@ func (s *sender) deliver(ctx context.Context, batch []*queuedDelivery) {
 // deliveries go back.
 func (s *sender) waitForNextJobPoll(ctx context.Context, running []*queuedDelivery) []*queuedDelivery {
 	s.queue.wakeDeliveryLoop() // the response may have ended a backoff, or unblocked other keys
-	_ = wake.Sleep(ctx, model.JobPollInterval)
+	_ = wake.Sleep(ctx, jobs.PollInterval)
 	s.queue.mu.Lock()
 	defer s.queue.mu.Unlock()
 	return slices.DeleteFunc(running, func(d *queuedDelivery) bool {
@@ -222,10 +223,8 @@ func (s *sender) buildMessages(ctx context.Context, batch []*queuedDelivery, a *
 		if d.Attempts > 0 {
 			messages[i].Metadata[model.AttrFailures] = strconv.Itoa(d.Attempts)
 		}
-		if _, hasJobs := s.dest.(*jobDestination); hasJobs {
-			messages[i].Metadata[model.AttrRound] = s.queue.roundOf(d).Encode()
-		}
-		if d.Attempts >= len(s.recorder.retryDelays) {
+		s.dest.addMetadata(messages[i], d)
+		if jobs.IsLastAttempt(d.Attempts, s.recorder.retryDelays) {
 			messages[i].Metadata[model.AttrLastAttempt] = "true"
 		}
 	}
@@ -234,7 +233,7 @@ func (s *sender) buildMessages(ctx context.Context, batch []*queuedDelivery, a *
 
 // attachSuccessors attaches the next events of each head's key to the head's message. Jobs and outlets get none.
 func (s *sender) attachSuccessors(ctx context.Context, heads []*queuedDelivery, messages []*message.Message) (sent []sentSuccessors) {
-	if _, isPlain := s.dest.(defaultDestination); !isPlain || !s.cfg.SendsSuccessors || s.cfg.Interceptor != nil {
+	if !s.dest.takesSuccessors() || !s.cfg.SendsSuccessors || s.cfg.Interceptor != nil {
 		return nil
 	}
 	var all []*queuedDelivery

@@ -3,11 +3,11 @@ package relay
 import (
 	"context"
 	"errors"
-	"math"
 	"sync"
 	"time"
 
 	"holon/transport/contract"
+	"holon/transport/events/internal/jobs"
 	"holon/transport/events/internal/model"
 	"holon/transport/events/internal/reconcile"
 	"holon/transport/wake"
@@ -62,7 +62,7 @@ var (
 // deliveryLimitsForJobs returns the limits for a subscriber with long-running handlers (jobs), which runs up to concurrency jobs on each instance.
 // Each event is sent in a Publish call of its own, because it takes long.
 func deliveryLimitsForJobs(concurrency int) deliveryLimits {
-	return deliveryLimits{batchSize: 1, maxInFlight: model.MaxConcurrency, maxSends: model.MaxConcurrency, maxRetrySends: concurrency}
+	return deliveryLimits{batchSize: 1, maxInFlight: jobs.MaxConcurrency, maxSends: jobs.MaxConcurrency, maxRetrySends: concurrency}
 }
 
 // subscriberRelay is the loop that delivers one module's events to one subscriber.
@@ -79,9 +79,6 @@ type subscriberRelay struct {
 	reconciler reconcile.Reconciler
 
 	batchSize int
-	// hasJobs is true if each event is sent alone. jobsPerTopic is the subscriber's model.TopicConcurrencyLimit.
-	hasJobs      bool
-	jobsPerTopic int
 	// capacity is how many more deliveries may be put in flight, not counting retries. queue.mu guards it.
 	capacity int
 	// sendSlots and retrySlots are semaphores that limit the concurrent Publish calls for first attempts and for retries. Each retry
@@ -102,7 +99,6 @@ func newSubscriberRelay(s contract.Subscriber, lim deliveryLimits, sender *sende
 		cfg: cfg, name: s.Name, queue: sender.queue, reader: sender.recorder.reader, dest: sender.dest, sender: sender,
 		recorder: sender.recorder, publisher: sender.publisher, batchSize: lim.batchSize, capacity: lim.maxInFlight,
 		sendSlots: make(chan struct{}, lim.maxSends), retrySlots: make(chan struct{}, lim.maxRetrySends), exclusiveWork: make(chan func()),
-		hasJobs: model.ConcurrencyLimit(s) > 0, jobsPerTopic: model.TopicConcurrencyLimit(s),
 	}
 	peer := reconcile.Peer{Subscriber: s.Name, Ports: cfg.Ports, Publisher: cfg.Publisher, Log: cfg.Log}
 	r.catchUp = reconcile.MissedDeliveryCreator{Peer: peer, Topics: cfg.Topics[s.Name], OnCreated: func(n int) {
@@ -210,10 +206,7 @@ func (r *subscriberRelay) takeDue(now time.Time) (batch, retries []*queuedDelive
 	if maxNew = min(maxNew, r.batchSize, r.capacity); len(r.sendSlots) == cap(r.sendSlots) {
 		maxNew = 0
 	}
-	maxPerGroup := math.MaxInt
-	if r.jobsPerTopic > 0 {
-		maxPerGroup = r.jobsPerTopic * max(len(r.cfg.Instances(r.name)), 1)
-	}
+	maxPerGroup := r.dest.maxInFlightPerGroup()
 	batch, retries, wait = q.takeDue(now, maxNew, min(maxRetries, cap(r.retrySlots)-len(r.retrySlots)), maxPerGroup, max(BatchSize/r.batchSize, 1))
 	r.capacity -= len(batch)
 	r.dest.reserveCapacity(now, batch, retries)
