@@ -2,14 +2,10 @@ package systemtest
 
 import (
 	"context"
-	"database/sql"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -18,72 +14,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd"
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/process/nodetest"
-	"holon/modules"
-	"holon/modules/gateway/gatewayfx"
+	"holon/cmd/systemtest/testdata/jobprogram"
 	"holon/modules/modulestest/testenv"
-	"holon/modules/storage"
-	"holon/transport/contract"
 	"holon/transport/events"
-	"holon/transport/status"
-	"holon/transport/web"
 )
 
-type task struct {
-	Key string `json:"key"`
-}
-
-// programWithJobs publishes an event for each word in the body of POST /tasks/mail or /tasks/bill. Each job calls the provider, whose
-// response says how the job ends.
-func programWithJobs() cmd.Program {
-	topic := func(name string) contract.Topic[task] {
-		return contract.Topic[task]{Name: "work." + name, Schema: 1, Key: func(t task) string { return t.Key }}
-	}
-	call := func(ctx context.Context, path string) (string, error) {
-		request, _ := http.NewRequestWithContext(ctx, http.MethodPost, os.Getenv(exportURLVariable)+"/"+path, nil)
-		response, err := http.DefaultClient.Do(request)
-		if err != nil {
-			return "", err
-		}
-		defer response.Body.Close()
-		body, err := io.ReadAll(response.Body)
-		return string(body), err
-	}
-	job := func(ctx context.Context, t task) error {
-		result, err := call(ctx, fmt.Sprint(t.Key, "/", events.AttemptOf(ctx).Number))
-		if result == "crash" {
-			go func() { panic("a bug in a goroutine") }()
-			<-ctx.Done()
-		}
-		return errors.Join(err, map[string]error{
-			"down": status.New(status.Unavailable, "", "the provider is down"), "permanent": events.Permanent(errors.New("no such address")),
-			"snooze": events.RetryAfter(nil, time.Hour), "canceled": fmt.Errorf("fetch: %w", context.Canceled),
-		}[result])
-	}
-	parked := func(ctx context.Context, t task) error { _, err := call(ctx, "parked/"+t.Key); return err }
-	handler := func(db *sql.DB, outbox *events.Outbox) http.Handler {
-		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			body, _ := io.ReadAll(r.Body)
-			if err := storage.Transact(r.Context(), db, func(ctx context.Context) (err error) {
-				for key := range strings.FieldsSeq(string(body)) {
-					err = errors.Join(err, outbox.Publish(ctx, topic(strings.TrimPrefix(r.URL.Path, "/tasks/")).Fact(task{key})))
-				}
-				return err
-			}); err != nil {
-				http.Error(w, err.Error(), http.StatusInternalServerError)
-			}
-		})
-	}
-	mail, bill := topic("mail"), topic("bill")
-	return cmd.Program{Name: "holon", Modules: []modules.Module{gatewayfx.Module(),
-		modules.New(contract.Contract{Module: "work", Major: 1, Topics: []contract.AnyTopic{mail, bill}}, modules.Database(nil),
-			modules.Handler(modules.HTTP{Prefix: "/tasks/", Access: web.Public, Handler: handler}),
-			modules.Job(mail, job), modules.OnParked(mail, parked), modules.Job(bill, job))}}
-}
-
-// jobSystem is programWithJobs, on one node with SQLite or on two replicas with PostgreSQL, and its provider.
+// jobSystem is jobprogram.OneModule, on one node with SQLite or on two replicas with PostgreSQL, and its provider.
 type jobSystem struct {
 	t       *testing.T
 	program nodetest.Program
@@ -98,6 +36,18 @@ type jobSystem struct {
 
 // startJobSystem starts the nodes. respond is the provider. It gets the part of the event key before the first hyphen.
 func startJobSystem(t *testing.T, replicas int, respond func(ctx context.Context, kind string) string) *jobSystem {
+	s := newJobSystem(t, respond)
+	if replicas > 1 {
+		s.args = []string{"--database", newDatabase(t)}
+	}
+	for range replicas {
+		s.addNode()
+	}
+	return s
+}
+
+// newJobSystem starts the provider, and no node.
+func newJobSystem(t *testing.T, respond func(ctx context.Context, kind string) string) *jobSystem {
 	s := &jobSystem{t: t, dir: t.TempDir()}
 	provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s.mu.Lock()
@@ -106,13 +56,7 @@ func startJobSystem(t *testing.T, replicas int, respond func(ctx context.Context
 		fmt.Fprint(w, respond(r.Context(), strings.FieldsFunc(r.URL.Path, func(r rune) bool { return r == '/' || r == '-' })[0]))
 	}))
 	t.Cleanup(provider.Close)
-	s.program = nodetest.Program{Path: "holon-with-jobs", Env: []string{exportURLVariable + "=" + provider.URL, "HOLON_DELIVERY_RETRY=10ms,10ms"}}
-	if replicas > 1 {
-		s.args = []string{"--database", newDatabase(t)}
-	}
-	for range replicas {
-		s.addNode()
-	}
+	s.program = nodetest.Program{Path: "holon-with-jobs", Env: []string{jobprogram.ProviderVariable + "=" + provider.URL, "HOLON_DELIVERY_RETRY=10ms,10ms"}}
 	return s
 }
 

@@ -16,6 +16,7 @@ import (
 	nodefleet "holon/cmd/internal/process/fleet"
 	"holon/cmd/internal/program"
 	"holon/cmd/systemtest/testdata/calc"
+	"holon/cmd/systemtest/testdata/jobprogram"
 	"holon/cmd/systemtest/testdata/library"
 	"holon/cmd/systemtest/testdata/shapes"
 	"holon/cmd/systemtest/testdata/workshop"
@@ -78,15 +79,16 @@ func TestMain(m *testing.M) {
 	testscript.Main(leakCheckedMain{m}, map[string]func(){"holon": runAs(testedProgram), "holon-of-many": runAs(withManyModules),
 		"holon-gallery": runAs(programWithGallery()), "holon-reminder": runAs(programWithReminder()), "holon-live": runAs(programWithStreams()), "holon-calc": func() { os.Exit(calc.Main()) },
 		"holon-with-brokers": runAs(program.Program{Name: "holon", Modules: standardModules(), Brokers: brokers()}), "holon-of-secrets": runAs(programWithSecret()),
-		"holon-with-jobs": func() { os.Exit(programWithJobs().Main()) },
-		"awkward":         func() { runAs(awkwardProgram())() },
-		"holon-stepping":  runStepping,
-		"library":         func() { os.Exit(library.Main()) },
-		"holon-changing":  runChangingShop,
-		"holon-workshop":  func() { os.Exit(workshop.Main(testedProgram.Version)) },
-		"shapes":          func() { os.Exit(shapes.Main()) },
-		"blog":            func() { os.Exit(blogProgram().Main()) },
-		"shop-with-hooks": runAs(programWithHooks()), "shop-with-export": runAs(programWithExport()), "shop": runAs(pagesProgram(gatewayfx.Module())), "shop-alone": runAs(pagesProgram())})
+		"holon-with-jobs":   func() { os.Exit(jobprogram.OneModule().Main()) },
+		"holon-with-worker": func() { os.Exit(jobprogram.TwoModules(testedProgram.Version).Main()) },
+		"awkward":           func() { runAs(awkwardProgram())() },
+		"holon-stepping":    runStepping,
+		"library":           func() { os.Exit(library.Main()) },
+		"holon-changing":    runChangingShop,
+		"holon-workshop":    func() { os.Exit(workshop.Main(testedProgram.Version)) },
+		"shapes":            func() { os.Exit(shapes.Main()) },
+		"blog":              func() { os.Exit(blogProgram().Main()) },
+		"shop-with-hooks":   runAs(programWithHooks()), "shop-with-export": runAs(programWithExport()), "shop": runAs(pagesProgram(gatewayfx.Module())), "shop-alone": runAs(pagesProgram())})
 }
 
 // runAs returns a main function for a program.

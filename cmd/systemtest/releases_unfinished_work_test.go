@@ -216,7 +216,8 @@ func TestKeepReleaseWork(t *testing.T) {
 	if *keepReleaseFlag == "" {
 		t.Skip("on demand: -keep-release RELEASE")
 	}
-	old, folder := buildWorkshop(t, *keepReleaseFlag), filepath.Join(releaseFolder(*keepReleaseFlag), "work")
+	old := buildTestProgram(t, *keepReleaseFlag, "workshop", "Main(%q)")
+	folder := filepath.Join(releaseFolder(*keepReleaseFlag), "work")
 	require.NoError(t, os.MkdirAll(folder, 0o755))
 
 	dir := t.TempDir()
@@ -228,19 +229,6 @@ func TestKeepReleaseWork(t *testing.T) {
 	writeRecord(t, filepath.Join(folder, "database.json"), leaveWorkUnfinished(t, old, t.TempDir(), "--database", database))
 	runBinary(t, old, "stage", database)
 	writeDump(t, database, filepath.Join(folder, "database.sql"))
-}
-
-// buildWorkshop builds testdata/workshop with the source of a release.
-func buildWorkshop(t *testing.T, release string) string {
-	t.Helper()
-	buildRelease(t, release) // unpacks the source
-	dir := filepath.Join(buildDir, releaseCommits[release], "cmd", "kept")
-	require.NoError(t, os.CopyFS(filepath.Join(dir, "workshop"), os.DirFS(filepath.Join("testdata", "workshop"))))
-	main := fmt.Sprintf(`package main; import ("os"; "holon/cmd/kept/workshop"); func main() { os.Exit(workshop.Main(%q)) }`, release)
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "main.go"), []byte(main), 0o600))
-	file, err := goBuild(dir, "workshop-"+release)
-	require.NoError(t, err)
-	return file
 }
 
 // leaveWorkUnfinished begins all tasks on a node of a release, and kills the node when none can go on.

@@ -68,6 +68,21 @@ func buildCommit(release, commit string) (string, error) {
 	return goBuild(main, "holon-"+release, "-ldflags", "-s -w -X main.version="+release)
 }
 
+// buildTestProgram builds a package of testdata with the source of a release. call is the call in that package that runs the program and
+// returns its exit code, with %q for the version.
+func buildTestProgram(t *testing.T, release, name, call string) string {
+	t.Helper()
+	buildRelease(t, release) // unpacks the source
+	dir := filepath.Join(buildDir, releaseCommits[release], "cmd", name)
+	require.NoError(t, os.RemoveAll(dir))
+	require.NoError(t, os.CopyFS(filepath.Join(dir, "program"), os.DirFS(filepath.Join("testdata", name))))
+	main := fmt.Sprintf(`package main; import ("os"; program "holon/cmd/%s/program"); func main() { os.Exit(program.`+call+`) }`, name, release)
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "main.go"), []byte(main), 0o600))
+	file, err := goBuild(dir, name+"-"+release, "-ldflags", "-s -w")
+	require.NoError(t, err)
+	return file
+}
+
 const mainWithReminder = `package main
 
 import (
