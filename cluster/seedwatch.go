@@ -11,7 +11,8 @@ import (
 
 const (
 	// A seed is checked every seedCheckInterval, and every rejoinInterval once it has been silent for maxSeedSilence.
-	seedCheckInterval, maxSeedSilence = 500 * time.Millisecond, 5 * time.Minute
+	seedCheckInterval = 500 * time.Millisecond
+	maxSeedSilence    = 5 * time.Minute
 	// checkersPerSeed is how many nodes check a seed in each interval on average, so that its load does not grow with the cluster.
 	checkersPerSeed = 4
 )
@@ -19,7 +20,8 @@ const (
 // watchSeed pings one process at a seed, and joins the seed again when that process does not respond. A first node that restarts with
 // an empty data dir knows no peer, and gossip takes seconds to notice that its old process is gone.
 func watchSeed(ctx context.Context, j *joiner, s seed) {
-	watched, respondedAt := member{}, time.Now()
+	watched := member{}
+	respondedAt := time.Now()
 	wake.Every(ctx, seedCheckInterval, func(ctx context.Context) {
 		if rand.IntN(max(j.roster.peerCount(), 1)) >= checkersPerSeed {
 			return
@@ -34,7 +36,8 @@ func watchSeed(ctx context.Context, j *joiner, s seed) {
 			return
 		}
 		rand.Shuffle(len(addrs), func(a, b int) { addrs[a], addrs[b] = addrs[b], addrs[a] })
-		joined := len(j.gossip.exchangeStateWithin(ctx, seedCheckInterval, addrs[:min(len(addrs), maxMembersPerRound)])) > 0
+		tried := addrs[:min(len(addrs), maxMembersPerRound)]
+		joined := len(j.gossip.exchangeStateWithin(ctx, seedCheckInterval, tried)) > 0
 		watched = member{}
 		for _, e := range j.roster.listPeers() {
 			if slices.Contains(addrs, e.gossipAddr) && e.boot > watched.boot {
@@ -42,7 +45,9 @@ func watchSeed(ctx context.Context, j *joiner, s seed) {
 			}
 		}
 		// A seed behind a load balancer can be joined but not pinged. Without the pause, each check would exchange the full state.
-		if joined && !j.gossip.ping(watched) || !joined && time.Since(respondedAt) > maxSeedSilence {
+		ignoresPings := joined && !j.gossip.ping(watched)
+		isLongSilent := !joined && time.Since(respondedAt) > maxSeedSilence
+		if ignoresPings || isLongSilent {
 			_ = wake.Sleep(ctx, rejoinInterval)
 		}
 	})

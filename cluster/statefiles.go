@@ -134,7 +134,13 @@ func (f *stateFiles) run(ctx context.Context) {
 	for {
 		changed := f.stateChanged.Next()
 		f.save()
-		if f.life.wait(ctx, changed, noTimeout) != nil || len(f.savedPeers) > 0 && f.life.wait(ctx, nil, saveInterval) != nil {
+		if err := f.life.wait(ctx, changed, noTimeout); err != nil {
+			return
+		}
+		if len(f.savedPeers) == 0 {
+			continue // the first peers are saved at once
+		}
+		if err := f.life.wait(ctx, nil, saveInterval); err != nil {
 			return
 		}
 	}

@@ -120,10 +120,12 @@ type cell struct{ name, text string }
 
 // match returns the cells by the field that their name means. The field "suspended" is "true" if any cell forbids signing in.
 func (m *columnMatcher) match(cells []cell) (map[string]string, error) {
-	values, firstNames := map[string]string{}, map[string]string{}
+	values := map[string]string{}
+	firstNames := map[string]string{}
 	cells = m.expand(cells)
 	for _, c := range cells {
-		col, text := m.columnOf(c.name), strings.TrimSpace(c.text)
+		col := m.columnOf(c.name)
+		text := strings.TrimSpace(c.text)
 		if col.field != "" && m.isSuperseded(c.name, cells) && m.chosen[c.name] == "" {
 			col = column{}
 		}
@@ -131,7 +133,7 @@ func (m *columnMatcher) match(cells []cell) (map[string]string, error) {
 		case f == Ignore:
 		case f != "" && f != "password_hash" && hashPart.MatchString(text): // a hash must not be stored as a name, or quoted in an error
 			return nil, fmt.Errorf("%s holds a password hash: check the order of the cells", f)
-		case f == "" && hashPart.MatchString(text) && !slices.ContainsFunc(cells, func(c cell) bool { return m.columnOf(c.name).field == "password_hash" }):
+		case f == "" && hashPart.MatchString(text) && !m.hasHashColumn(cells):
 			return nil, fmt.Errorf("the column %.60q holds a password hash: map it to password_hash or to ignore with --column", c.name)
 		case f == "status" && !stateNames["suspended"].MatchString(strings.ToLower(text)):
 			if text != "" && !strings.EqualFold(text, "active") {
@@ -143,13 +145,14 @@ func (m *columnMatcher) match(cells []cell) (map[string]string, error) {
 			} else if isSuspended {
 				values["suspended"] = "true"
 			}
-		case col.isFallback && f == "name" && (len(text) > user.MaxName || !contract.IsText(text)): // a user may write anything into metadata
+		case col.isFallback && f == "name" && !fitsName(text): // a user may write anything into metadata
 		case col.isFallback:
 			values[f] = cmp.Or(values[f], text)
 		case firstNames[f] != "":
 			return nil, fmt.Errorf("the columns %q and %q both mean %s: choose one with --column NAME=%[3]s", firstNames[f], c.name, f)
 		case f != "":
-			values[f], firstNames[f] = cmp.Or(text, values[f]), c.name
+			values[f] = cmp.Or(text, values[f])
+			firstNames[f] = c.name
 		case c != cell{}:
 			m.notify(fmt.Sprintf("ignoring the column %.60q", c.name))
 		}
@@ -162,11 +165,23 @@ func (m *columnMatcher) isChosen(field string) bool {
 	return slices.Contains(slices.Collect(maps.Values(m.chosen)), field)
 }
 
+func (m *columnMatcher) hasHashColumn(cells []cell) bool {
+	return slices.ContainsFunc(cells, func(c cell) bool { return m.columnOf(c.name).field == "password_hash" })
+}
+
+func fitsName(text string) bool { return len(text) <= user.MaxName && contract.IsText(text) }
+
 // isSuperseded reports whether a column yields to a better one. Supabase's confirmed_at may be about a phone number, and Auth0's _id is
 // internal if the user has an alt_id.
 func (m *columnMatcher) isSuperseded(name string, cells []cell) bool {
-	return normalizeName(name) == "confirmedat" && hasColumn(cells, "emailconfirmedat") ||
-		name == "_id" && slices.ContainsFunc(cells, func(c cell) bool { return c.name == "alt_id" && c.text != "" && m.chosen[c.name] == "" })
+	switch {
+	case normalizeName(name) == "confirmedat":
+		return hasColumn(cells, "emailconfirmedat")
+	case name == "_id":
+		return slices.ContainsFunc(cells, func(c cell) bool { return c.name == "alt_id" && c.text != "" && m.chosen[c.name] == "" })
+	default:
+		return false
+	}
 }
 
 func hasColumn(cells []cell, normalizedName string) bool {

@@ -42,38 +42,89 @@ func readDocument(in io.Reader, handle func(account []byte) error) (err error) {
 }
 
 // readValue reads the rest of the array or object that has begun with the given token.
-func (d documentReader) readValue(opening json.Token) (err error) {
-	members, isAccount := map[string]json.RawMessage{}, opening == json.Delim('{')
-	for err == nil && d.decoder.More() {
-		var value json.RawMessage
-		var key json.Token
-		if opening != json.Delim('{') {
-			if err = d.decoder.Decode(&value); err == nil {
-				d.input.N, err = maxValueBytes, d.handle(value)
-			}
-		} else if key, err = d.decoder.Token(); key == "users" && members["email"] == nil {
-			if key, err = d.decoder.Token(); key == json.Delim('[') {
-				isAccount, err = false, d.readValue(key)
-			} else if err == nil {
-				err = errors.New(`the member "users" is not an array`)
-			}
-		} else if err == nil {
-			err = d.decoder.Decode(&value)
-			members[fmt.Sprint(key)] = value
+func (d documentReader) readValue(opening json.Token) error {
+	if opening == json.Delim('{') {
+		return d.readObject()
+	}
+	return d.readArray()
+}
+
+// readArray reads the rest of a list of accounts.
+func (d documentReader) readArray() error {
+	for d.decoder.More() {
+		var account json.RawMessage
+		if err := d.decoder.Decode(&account); err != nil {
+			return eofAsUnexpected(err)
+		}
+		if err := d.handleAccount(account); err != nil {
+			return eofAsUnexpected(err)
 		}
 	}
-	if err == nil {
-		_, err = d.decoder.Token() // the closing bracket
-	}
-	if errors.Is(err, io.EOF) {
+	_, err := d.decoder.Token() // the closing bracket
+	return eofAsUnexpected(err)
+}
+
+// readObject reads the rest of an object, which is an account unless it has a list of accounts in its member "users".
+func (d documentReader) readObject() error {
+	members := map[string]json.RawMessage{}
+	hasUsers, err := d.readMembers(members)
+	switch {
+	case errors.Is(err, io.EOF):
 		return io.ErrUnexpectedEOF
-	}
-	if !isAccount && members["email"] != nil {
+	case hasUsers && members["email"] != nil:
 		return errors.New(`an account has a member "users", which would mean a list of accounts: remove that member`)
-	} else if err != nil || !isAccount {
+	case err != nil || hasUsers:
 		return err
 	}
 	account, _ := json.Marshal(members) // the values were decoded from JSON
+	return d.handleAccount(account)
+}
+
+// readMembers reads up to the end of an object. It handles the accounts in a member "users" that precedes any "email", and adds all other
+// members to the map.
+func (d documentReader) readMembers(members map[string]json.RawMessage) (hasUsers bool, err error) {
+	for d.decoder.More() {
+		key, err := d.decoder.Token()
+		if err != nil {
+			return hasUsers, err
+		}
+		if key == "users" && members["email"] == nil {
+			hasUsers = true
+			err = d.readUsers()
+		} else {
+			var value json.RawMessage
+			err = d.decoder.Decode(&value)
+			members[fmt.Sprint(key)] = value
+		}
+		if err != nil {
+			return hasUsers, err
+		}
+	}
+	_, err = d.decoder.Token() // the closing bracket
+	return hasUsers, err
+}
+
+// readUsers reads the value of the member "users".
+func (d documentReader) readUsers() error {
+	opening, err := d.decoder.Token()
+	if err != nil {
+		return err
+	}
+	if opening != json.Delim('[') {
+		return errors.New(`the member "users" is not an array`)
+	}
+	return d.readArray()
+}
+
+// handleAccount passes an account on, and renews the limit of the input for the next one.
+func (d documentReader) handleAccount(account json.RawMessage) error {
 	d.input.N = maxValueBytes
 	return d.handle(account)
+}
+
+func eofAsUnexpected(err error) error {
+	if errors.Is(err, io.EOF) {
+		return io.ErrUnexpectedEOF
+	}
+	return err
 }

@@ -75,23 +75,29 @@ func parseState(field, text string) (isSuspended bool, err error) {
 func parseTime(text string, mayBeFuture bool) (time.Time, error) {
 	if text == "" {
 		return time.Time{}, nil
-	} else if m := unixTime.FindStringSubmatch(text); m != nil {
+	}
+	if m := unixTime.FindStringSubmatch(text); m != nil {
 		seconds, _ := strconv.ParseInt(m[1], 10, 64) // the pattern allows only digits
 		fraction, _ := time.ParseDuration("0." + strings.TrimPrefix(m[2], ".") + "s")
 		text = time.Unix(seconds, 0).Add(fraction).UTC().Format(time.RFC3339Nano)
+	}
+	isPlausible := func(t time.Time) bool {
+		isPast := time.Until(t) < 24*time.Hour
+		return t.Unix() > 0 && (isPast || mayBeFuture)
 	}
 	// time.Parse accepts a fraction after the seconds with any layout. It would take an unknown zone name for UTC, so a name is accepted
 	// only if it means UTC or follows an offset.
 	for _, date := range []string{"2006-1-2", "2006/1/2", "2.1.2006", "2 Jan 2006", "Jan 2, 2006", "2 January 2006", "January 2, 2006", "Mon, 2 Jan 2006"} {
 		for _, clock := range []string{"T15:04:05", " 15:04:05", "", "T15:04", " 15:04", " 3:04:05 PM", " 3:04 PM"} {
 			for _, zone := range []string{"Z07:00", "", "Z07", "Z0700", " Z07:00", " Z0700", " UTC", " GMT", " Z0700 MST"} {
-				if t, err := time.Parse(date+clock+zone, text); err == nil && t.Unix() > 0 && (mayBeFuture || time.Until(t) < 24*time.Hour) {
+				if t, err := time.Parse(date+clock+zone, text); err == nil && isPlausible(t) {
 					return t.UTC(), nil
 				}
 			}
 		}
 	}
-	if len(text) > 30 && !strings.Contains(text, " ") || strings.Contains(text, "$") {
+	isLongWord := len(text) > 30 && !strings.Contains(text, " ")
+	if isLongWord || strings.Contains(text, "$") {
 		text = "(hidden)" // in a shifted row, this can be a hash of an algorithm that hashPart does not know
 	}
 	return time.Time{}, fmt.Errorf("%.60q is ambiguous or not a past time: write the year first, as in 2024-12-31 or 2024-12-31 23:59:00", text)

@@ -51,7 +51,8 @@ func keycloakHash(credential string) string {
 	for _, text := range []*string{&credential, &c.SecretData, &c.CredentialData} {
 		_ = json.Unmarshal([]byte(*text), &c) // the user module refuses a hash that lacks a part
 	}
-	if p := c.AdditionalParameters; c.Algorithm == "argon2" {
+	if c.Algorithm == "argon2" {
+		p := c.AdditionalParameters
 		version := strings.Replace(p.Version[0], "1.3", "19", 1)
 		return fmt.Sprintf("$argon2%s$v=%s$m=%s,t=%d,p=%s$%s$%s", p.Type[0], version, p.Memory[0], c.HashIterations, p.Parallelism[0], c.Salt, c.Value)
 	}

@@ -135,7 +135,9 @@ func (r *reader) readRow() error {
 		r.notifyOnce("an id cannot have a bar, so auth0|123 becomes 123, and github|123 becomes github_123")
 	}
 	row.Account, row.Err = parseAccount(values)
-	row.Err = cmp.Or(splitErr, row.Err, r.checkUnique("email", strings.ToLower(row.Account.Email), row.Line), r.checkUnique("id", row.Account.ID, row.Line))
+	emailErr := r.checkUnique("email", strings.ToLower(row.Account.Email), row.Line)
+	idErr := r.checkUnique("id", row.Account.ID, row.Line)
+	row.Err = cmp.Or(splitErr, row.Err, emailErr, idErr)
 	return r.handle(row)
 }
 
@@ -160,7 +162,8 @@ func (r *reader) nextLine() bool {
 }
 
 func (r *reader) setLine(text string) {
-	r.text, r.line = text, r.line+1
+	r.text = text
+	r.line++
 	if !utf8.ValidString(r.text) {
 		r.notifyOnce("reading text that is not UTF-8 as Windows-1252; if the file has another encoding, save it as UTF-8")
 		r.text, _ = charmap.Windows1252.NewDecoder().String(r.text) // this decoder accepts every byte
@@ -241,9 +244,11 @@ func (r *reader) splitCSV() (map[string]string, error) {
 
 // withHeader returns a cell for each column of the header.
 func (r *reader) withHeader(values []string) []cell {
-	cells, isEscaped := make([]cell, len(r.header)), slices.ContainsFunc(values, escapedAddress.MatchString)
+	cells := make([]cell, len(r.header))
+	isEscaped := slices.ContainsFunc(values, escapedAddress.MatchString)
 	for i, name := range r.header {
-		if cells[i].name = name; i < len(values) {
+		cells[i].name = name
+		if i < len(values) {
 			cells[i].text = values[i]
 		}
 		if isEscaped {

@@ -88,7 +88,9 @@ func CheckForHungNodes(nodes []Client) error {
 		var holder struct{ Host string }
 		text, _ := os.ReadFile(filepath.Join(n.nodeDir, LockFile))
 		_ = json.Unmarshal(text, &holder) // the file is empty if the disk was full
-		if host, _ := os.Hostname(); holder.Host == host && n.PID > 1 && n.PID != os.Getpid() && ProcessExists(n.PID) {
+		host, _ := os.Hostname()
+		isOtherProcess := n.PID > 1 && n.PID != os.Getpid()
+		if holder.Host == host && isOtherProcess && ProcessExists(n.PID) {
 			return exit.Errorf("check its log; kill -QUIT ends the process and logs what it was doing",
 				"node %s does not answer on %s within %s, and its process %d is still there", n.Name, n.AdminAddr, livenessTimeout, n.PID)
 		}

@@ -55,32 +55,42 @@ func ContainerChanges(l *configs.Loaded, from configs.Layer) (changes []Containe
 
 // containerChange returns a change without an explanation if the setting arrives as it is.
 func containerChange(e configs.Entry, from configs.Layer) ContainerChange {
-	c, paths, isOfNode := ContainerChange{Key: e.Key, IsOmitted: true}, localPaths(e), e.Flag != ""
+	omit := func(explanation string) ContainerChange {
+		return ContainerChange{Key: e.Key, IsOmitted: true, Explanation: explanation}
+	}
+	keep := func(explanation string) ContainerChange { return ContainerChange{Key: e.Key, Explanation: explanation} }
+	paths := localPaths(e)
+	isOfNode := e.Flag != ""
+	namesOneFile := len(paths) == 1 && isRegularFile(paths[0])
 	switch {
 	case isOfNode && machineKeys.MatchString(e.Key), e.Key == "registry.anonymous_read":
-		c.Explanation = "is left out, because the deploy files decide it"
+		return omit("is left out, because the deploy files decide it")
 	case isOfNode && strings.HasPrefix(e.Key, "backup."):
-		c.Explanation = "is left out, because replicas have no SQLite files: back up PostgreSQL"
+		return omit("is left out, because replicas have no SQLite files: back up PostgreSQL")
 	case gatewayTLSKeys.MatchString(e.Key):
-		c.Explanation = "is left out, because TLS ends at the proxy or the Ingress"
+		return omit("is left out, because TLS ends at the proxy or the Ingress")
 	case e.Secret && holdsSecret(e) && e.Env != "":
-		c.MountVariable, c.Explanation = e.Env+"_FILE", "is a secret, and is replaced by a file in the folder secrets"
-	case fileKeys.MatchString(e.Key) && e.Env != "" && len(paths) == 1 && isRegularFile(paths[0]):
-		c.MountVariable, c.LocalFile, c.Explanation = e.Env, paths[0], fmt.Sprintf("points to %s, which is replaced by a copy in the folder secrets", paths[0])
+		c := omit("is a secret, and is replaced by a file in the folder secrets")
+		c.MountVariable = e.Env + "_FILE"
+		return c
+	case fileKeys.MatchString(e.Key) && e.Env != "" && namesOneFile:
+		c := omit(fmt.Sprintf("points to %s, which is replaced by a copy in the folder secrets", paths[0]))
+		c.MountVariable = e.Env
+		c.LocalFile = paths[0]
+		return c
 	case from == configs.FromEnv:
-		c.Explanation = fmt.Sprintf("comes from the variable %s, which is left out: put it into the configuration file", e.Env)
+		return omit(fmt.Sprintf("comes from the variable %s, which is left out: put it into the configuration file", e.Env))
 	case e.Key == "gateway.trusted_proxies":
-		c.IsOmitted, c.Explanation = false, "is replaced by Docker's networks under Compose"
+		return keep("is replaced by Docker's networks under Compose")
 	case len(paths) > 0:
-		c.IsOmitted, c.Explanation = false, fmt.Sprintf("points to %s, which the image lacks: embed it, or mount it at that path below /", strings.Join(paths, ", "))
+		return keep(fmt.Sprintf("points to %s, which the image lacks: embed it, or mount it at that path below /", strings.Join(paths, ", ")))
 	case secretKeys.MatchString(e.Key) && !slices.Contains([]string{`""`, "true", "false"}, e.Value):
-		c.IsOmitted, c.Explanation = false, `enters the image: if it is a secret, give its field the tag secret:"true"`
+		return keep(`enters the image: if it is a secret, give its field the tag secret:"true"`)
 	case localAddresses.MatchString(e.Value):
-		c.IsOmitted, c.Explanation = false, fmt.Sprintf("stays %s, but a local address there is the container's own", e.Value)
+		return keep(fmt.Sprintf("stays %s, but a local address there is the container's own", e.Value))
 	default:
-		c.IsOmitted = false
+		return keep("")
 	}
-	return c
 }
 
 // holdsSecret reports whether a value was masked, because of its tag or its form. Three stars that the user has written do not count.
@@ -95,13 +105,24 @@ func localPaths(e configs.Entry) (paths []string) {
 	var values []string
 	_ = yaml.Unmarshal([]byte("["+strings.Trim(e.Value, "[]")+"]"), &values) // a masked secret has no values
 	for _, v := range values {
-		_, err := os.Stat(v)
-		isLikePath := keyFileNames.MatchString(v) || isRegularFile(v) || err == nil && !filepath.IsAbs(v)
-		if v != "" && (pathKeys.MatchString(e.Key) || isLikePath && !strings.HasPrefix(e.Key, "gateway.")) { // a route may be named like a folder
+		if v != "" && isLocalPath(e.Key, v) {
 			paths = append(paths, v)
 		}
 	}
 	return paths
+}
+
+func isLocalPath(key, value string) bool {
+	switch {
+	case pathKeys.MatchString(key):
+		return true
+	case strings.HasPrefix(key, "gateway."): // a route may be named like a folder
+		return false
+	case keyFileNames.MatchString(value) || isRegularFile(value):
+		return true
+	}
+	_, err := os.Stat(value)
+	return err == nil && !filepath.IsAbs(value)
 }
 
 func isRegularFile(path string) bool {

@@ -44,13 +44,18 @@ var flagReplacements = sync.OnceValue(func() map[string]string {
 // message itself stays unchanged, because it may quote the application's own text.
 func ExplainFlags(message string, env []string) string {
 	const heading = "   (in an embedded node: "
-	if has := func(s string) bool { return strings.Contains(message, s) }; has(heading) || !has("--") && !has("-m") && !has("holon ") {
+	has := func(s string) bool { return strings.Contains(message, s) }
+	mayHaveAdvice := has("--") || has("-m") || has("holon ")
+	if has(heading) || !mayHaveAdvice {
 		return message
 	}
 	var notes []string
 	for _, m := range advicePattern.FindAllStringSubmatch(message, -1) {
 		note := ""
-		switch command, flag, value := m[1], m[2], m[3]; {
+		command := m[1]
+		flag := m[2]
+		value := m[3]
+		switch {
 		case m[0] == "holon run":
 			note = "start your application in place of holon run"
 		case command != "":

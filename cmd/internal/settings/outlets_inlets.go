@@ -204,14 +204,17 @@ func (in *brokerReceiveSettings) toBrokerInlet(name, kind string) broker.Inlet {
 		IDHeader: in.IDHeader, MaxBytes: int(in.MaxBytes),
 	}
 	if in.Topic == ignoreTopic {
-		out.Module, out.Topic, out.Types["*"] = "", "", ""
+		out.Module = ""
+		out.Topic = ""
+		out.Types["*"] = ""
 	}
 	for _, item := range in.Types {
 		eventType, topic, _ := parseTypeTopicPair(item)
 		if topic == ignoreTopic {
 			topic = ""
 		}
-		out.Types[eventType], out.Module = topic, cmp.Or(out.Module, moduleOfTopic(topic))
+		out.Types[eventType] = topic
+		out.Module = cmp.Or(out.Module, moduleOfTopic(topic))
 	}
 	for _, adapter := range in.Adapters {
 		out.Adapters = append(out.Adapters, in.adaptersOfModule(out.Module)[adapter])

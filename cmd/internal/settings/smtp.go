@@ -24,7 +24,8 @@ func (s *Settings) ignoredSMTPWarnings() (warnings []string) {
 	if !ok || s.Program.HasModule(smtpKey) {
 		return nil
 	}
-	used, ignored := s.SMTP, older.SMTP()
+	used := s.SMTP
+	ignored := older.SMTP()
 	if used.Or(ignored).InUserSection {
 		used, ignored = ignored, used
 	}

@@ -141,13 +141,15 @@ func (im *accountImport) add(ctx context.Context, row accountfile.Row) error {
 
 // flush sends the batch, prints its bad rows, and starts a new batch.
 func (im *accountImport) flush(ctx context.Context) error {
-	request, reply := user.MergeRequest{ImportRequest: user.ImportRequest{DryRun: im.dryRun}, DropUnsupportedHashes: im.dropHashes}, user.MergeReply{}
+	request := user.MergeRequest{ImportRequest: user.ImportRequest{DryRun: im.dryRun}, DropUnsupportedHashes: im.dropHashes}
 	var sent []*accountfile.Row
 	for i, row := range im.batch {
 		if row.Err == nil {
-			request.Accounts, sent = append(request.Accounts, row.Account), append(sent, &im.batch[i])
+			request.Accounts = append(request.Accounts, row.Account)
+			sent = append(sent, &im.batch[i])
 		}
 	}
+	var reply user.MergeReply
 	if err := im.node.Post(ctx, "/user/merge", request, &reply); err != nil {
 		return err
 	}
@@ -162,10 +164,15 @@ func (im *accountImport) flush(ctx context.Context) error {
 			im.warn("%s:%d: %v", im.fileName, row.Line, row.Err)
 		}
 	}
-	t := &im.total
-	t.Created, t.Existing, t.Completed, t.WithNewID = t.Created+reply.Created, t.Existing+reply.Existing, t.Completed+reply.Completed, t.WithNewID+reply.WithNewID
-	t.WithoutPassword, t.Suspended, t.Unverified = t.WithoutPassword+reply.WithoutPassword, t.Suspended+reply.Suspended, t.Unverified+reply.Unverified
-	im.batch, im.batchBytes = nil, 0
+	im.total.Created += reply.Created
+	im.total.Existing += reply.Existing
+	im.total.Completed += reply.Completed
+	im.total.WithNewID += reply.WithNewID
+	im.total.WithoutPassword += reply.WithoutPassword
+	im.total.Suspended += reply.Suspended
+	im.total.Unverified += reply.Unverified
+	im.batch = nil
+	im.batchBytes = 0
 	im.progress.SetStatus("so far: " + im.summary())
 	return nil
 }

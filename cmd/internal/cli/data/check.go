@@ -88,17 +88,19 @@ func cannotCheck(err error) error {
 
 // checkData checks the data that the settings name, or the files in the folder of a backup.
 func (check *checkCommand) checkData(backupFolder string) error {
-	c, s := check.reader.cmd, check.reader.settings
+	c := check.reader.cmd
+	s := check.reader.settings
 	var report modules.ReleaseReport
 	err := runInterruptible(c.Context(), func(ctx context.Context) (err error) {
 		report, err = node.CheckRelease(ctx, s, backupFolder)
 		return settings.ExplainDatabaseError(err, s)
 	})
-	if err == nil && !slices.ContainsFunc(report.Modules, func(m modules.ReleaseModuleReport) bool { return m.HasData }) && report.Safe {
-		err = exit.Errorf("name the data with --data-dir, --database or --from", "no module has data there, so nothing was checked")
-	}
 	if err != nil {
 		return cannotCheck(err)
+	}
+	foundData := slices.ContainsFunc(report.Modules, func(m modules.ReleaseModuleReport) bool { return m.HasData })
+	if report.Safe && !foundData {
+		return cannotCheck(exit.Errorf("name the data with --data-dir, --database or --from", "no module has data there, so nothing was checked"))
 	}
 	if check.output == "json" {
 		err = terminal.PrintJSON(c, report)
@@ -114,14 +116,16 @@ func (check *checkCommand) checkData(backupFolder string) error {
 func printReport(w io.Writer, report modules.ReleaseReport) error {
 	t := terminal.NewTable("MODULE", "COMPARED WITH", "PENDING MIGRATIONS")
 	for _, m := range report.Modules {
-		last, migrations := "release "+m.LastRelease, "none"
+		last := "release " + m.LastRelease
 		if !m.HasData {
 			last = "nothing: it has no data here"
 		} else if m.LastRelease == "" {
 			last = "nothing: its data records no release yet"
 		}
+		migrations := "none"
 		if m.Migrations != nil {
-			migrations = fmt.Sprintf("%s (%s)", strings.Join(m.Migrations, ", "), time.Duration(m.Seconds*float64(time.Second)).Round(time.Millisecond))
+			took := time.Duration(m.Seconds * float64(time.Second)).Round(time.Millisecond)
+			migrations = fmt.Sprintf("%s (%s)", strings.Join(m.Migrations, ", "), took)
 		}
 		t.Row(m.Module, last, migrations)
 	}

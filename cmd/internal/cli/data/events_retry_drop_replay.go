@@ -58,7 +58,8 @@ func newEventsCancelCommand(e program.CommandEnvironment) *cobra.Command {
 		RunE: func(c *cobra.Command, ids []string) error {
 			req.ID = ids[0]
 			change := eventChangeSender{path: "/events/cancel"}
-			err, line := change.send(c, e, &finder, req), "nothing to cancel: no job of this event is running; drop removes a waiting one"
+			err := change.send(c, e, &finder, req)
+			line := "nothing to cancel: no job of this event is running; drop removes a waiting one"
 			if change.Count > 0 {
 				line = terminal.Plural(change.Count, "job is", "jobs are") + " being canceled"
 			}

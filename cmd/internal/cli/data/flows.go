@@ -30,20 +30,22 @@ type flowsCommand struct {
 
 func newFlowsCommand(e program.CommandEnvironment) *cobra.Command {
 	f := &flowsCommand{env: e}
-	all := []*cobra.Command{
-		{Use: "ls", Short: "list the runs of all nodes, with each node's parked runs first", RunE: f.list},
-		{Use: "show FLOW KEY", Short: "show a run's steps, attempts and errors", RunE: f.show},
+	list := &cobra.Command{Use: "ls", Short: "list the runs of all nodes, with each node's parked runs first", RunE: f.list}
+	list.Flags().StringVar(&f.flow, "flow", "", "only the runs of this flow")
+	list.Flags().StringVar(&f.status, "status", "", "only runs that are parked, undoing, running, waiting, undone, dropped or done")
+	list.Flags().IntVar(&f.limit, "limit", admin.DefaultRows, fmt.Sprintf("maximum number of runs from each node, up to %d", admin.MaxRows))
+	show := &cobra.Command{Use: "show FLOW KEY", Short: "show a run's steps, attempts and errors", RunE: f.show}
+	changes := []*cobra.Command{
 		{Use: "resume FLOW [KEY]", Short: "let a run that is parked, or waits for a retry, try again now", RunE: f.change},
 		{Use: "cancel FLOW [KEY]", Short: "stop a run, and undo its steps", RunE: f.change},
 		{Use: "drop FLOW [KEY]", Short: "end a run as it is, with no further step or undo", RunE: f.change},
 	}
-	all[0].Flags().StringVar(&f.flow, "flow", "", "only the runs of this flow")
-	all[0].Flags().StringVar(&f.status, "status", "", "only runs that are parked, undoing, running, waiting, undone, dropped or done")
-	all[0].Flags().IntVar(&f.limit, "limit", admin.DefaultRows, fmt.Sprintf("maximum number of runs from each node, up to %d", admin.MaxRows))
+	for _, c := range changes {
+		c.Flags().BoolVar(&f.allParked, "parked", false, "all parked runs of the flow, instead of KEY")
+	}
+	all := append([]*cobra.Command{list, show}, changes...)
 	for _, c := range all {
-		if c.Args = cmdutil.ArgsFromUsage; strings.HasSuffix(c.Use, "[KEY]") {
-			c.Flags().BoolVar(&f.allParked, "parked", false, "all parked runs of the flow, instead of KEY")
-		}
+		c.Args = cmdutil.ArgsFromUsage
 		f.finder.AddFlags(cmdutil.WithVerbatimOutput(e, c))
 		f.output.AddFlag(c)
 	}
@@ -90,21 +92,34 @@ func (f *flowsCommand) show(c *cobra.Command, args []string) error {
 	if len(runs) == 0 || slices.Contains(args, "") { // an empty argument matches all runs
 		return cmp.Or[error](err, exit.Errorf("holon flows ls lists the runs", "found no run %q of the flow %q in the modules that are running", args[1], args[0]))
 	}
-	r, table := runs[0], terminal.NewTable("STEP", "STATUS", "ATTEMPTS", "BEGAN", "DUE", "LAST ERROR")
+	r := runs[0]
+	var text strings.Builder
+	fmt.Fprintf(&text, "%s %q: %s since %s, deadline %s\n", r.Flow, r.Key, r.Status, cmdutil.TimeOrDash(r.Since), cmdutil.TimeOrDash(r.Deadline))
+	if r.Problem != "" {
+		fmt.Fprintln(&text, "parked because", r.Problem)
+	}
+	if r.Error != "" {
+		fmt.Fprintln(&text, "reason to undo:", r.Error)
+	}
+	table := terminal.NewTable("STEP", "STATUS", "ATTEMPTS", "BEGAN", "DUE", "LAST ERROR")
 	for _, s := range r.Steps {
 		table.Row(s.String(), string(s.Status), strconv.Itoa(s.Attempts), cmdutil.TimeOrDash(s.Began), cmdutil.TimeOrDash(s.Due), s.Error)
 	}
-	return f.print(c, r, fmt.Sprintf("%s %q: %s since %s, deadline %s\n%s%s\n%s", r.Flow, r.Key, r.Status, cmdutil.TimeOrDash(r.Since),
-		cmdutil.TimeOrDash(r.Deadline), cmdutil.TextIf(r.Problem != "", "parked because "+r.Problem+"\n"),
-		cmdutil.TextIf(r.Error != "", "reason to undo: "+r.Error+"\n"), strings.Join(table.Lines(), "\n")))
+	return f.print(c, r, text.String()+"\n"+strings.Join(table.Lines(), "\n"))
 }
 
 func (f *flowsCommand) change(c *cobra.Command, args []string) error {
-	req, reply := admin.FlowChangeRequest{Flow: args[0], Key: strings.Join(args[1:], ""), All: f.allParked}, admin.FlowChangeReply{}
-	if req.All == (req.Key != "") {
+	req := admin.FlowChangeRequest{Flow: args[0], All: f.allParked}
+	if len(args) > 1 {
+		req.Key = args[1]
+	}
+	if hasKey := req.Key != ""; hasKey == req.All {
 		return exit.UsageError(c, "give either the KEY of a run, or --parked")
 	}
-	f.finder.Modules, f.finder.AnyNode = strings.Split(req.Flow, ".")[:1], true // replicas share their runs
+	module, _, _ := strings.Cut(req.Flow, ".")
+	f.finder.Modules = []string{module}
+	f.finder.AnyNode = true // replicas share their runs
+	var reply admin.FlowChangeReply
 	if err := f.finder.Post(c, f.env, "/flows/"+c.Name(), req, &reply); err != nil {
 		return err
 	}

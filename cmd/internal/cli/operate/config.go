@@ -1,7 +1,6 @@
 package operate
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -135,13 +134,18 @@ func newConfigExportCommand(p program.Program) *cobra.Command {
 			if s == nil { // validation may fail, because the build has no secrets
 				return err
 			}
-			text, fileErr := s.FileWithout(omitted...)
+			text, err := s.FileWithout(omitted...)
+			if err != nil {
+				return err
+			}
 			changes, err := settings.ContainerChanges(s.Loaded, configs.FromFile)
-			if err = cmp.Or(fileErr, err); err != nil {
+			if err != nil {
 				return err
 			}
 			for _, c := range changes {
-				if !slices.Contains(omitted, c.Key) && (c.IsOmitted && c.LocalFile == "" || !slices.Contains(kept, c.Key)) {
+				mayBeKept := !c.IsOmitted || c.LocalFile != ""
+				isKept := mayBeKept && slices.Contains(kept, c.Key)
+				if !isKept && !slices.Contains(omitted, c.Key) {
 					return exit.Errorf("run new deploy again with --force, and read what it says about this setting",
 						"the deploy files were written without the setting %s (%s), which %s", c.Key, s.Origin(c.Key), c.Explanation)
 				}

@@ -75,7 +75,8 @@ func describeSettingsForDeploy(d *scaffold.DeployOptions, s *settings.Settings) 
 	}
 	d.Settings.File = s.File
 	if cmp.Or(s.Sources.File, program.Getenv(s.Sources.Env, "HOLON_CONFIG")) == "none" {
-		d.Settings.File, d.Warnings = "none", []string{"no configuration file enters the image, because --config or HOLON_CONFIG is none"}
+		d.Settings.File = "none"
+		d.Warnings = []string{"no configuration file enters the image, because --config or HOLON_CONFIG is none"}
 	}
 	// A variable may hide a value of the file, so the file is read again alone.
 	fileOnly, _ := settings.LoadFrom(s.Program, configs.Sources{File: cmp.Or(s.File, "none")}) // see describeForDeploy
@@ -111,7 +112,8 @@ func describeForDeploy(d *scaffold.DeployOptions, e program.CommandEnvironment, 
 		return exit.Errorf("give the modules the settings that they need to be constructed, as variables or in holon.yaml",
 			"cannot determine which modules have a database: %v", err)
 	}
-	secrets, blanks := mountedSettings(s, changes), make(map[string]string)
+	secrets := mountedSettings(s, changes)
+	blanks := make(map[string]string)
 	for _, c := range changes {
 		if c.MountVariable != "" {
 			blanks[c.Key] = ""
@@ -135,12 +137,14 @@ func mountedSettings(s *settings.Settings, changes []settings.ContainerChange) m
 		module, _, _ := strings.Cut(entry.Key, ".")
 		module = cmdutil.TextIf(s.Sections[module] != nil, module)
 		file := scaffold.SecretFile{SettingKey: entry.Key}
-		if entry.Secret && !entry.Optional && entry.Env != "" && module != "" {
+		isRequiredSecret := entry.Secret && !entry.Optional
+		if isRequiredSecret && entry.Env != "" && module != "" {
 			file.Variable = entry.Env + "_FILE"
 		}
 		for _, c := range changes {
 			if c.Key == entry.Key && c.MountVariable != "" {
-				file.Variable, file.LocalFile = c.MountVariable, c.LocalFile
+				file.Variable = c.MountVariable
+				file.LocalFile = c.LocalFile
 			}
 		}
 		// A module may have both key and key_file, which then share a variable.

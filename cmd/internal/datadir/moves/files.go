@@ -243,7 +243,9 @@ func (d dataDir) previousNodeName(all Records, self Node) string {
 		return ""
 	}
 	r, _ := all.findLast(func(r Record) bool {
-		return r.Node.Host != "" && r.Node.Host != self.Host && slices.Equal(r.Node.FlagModules, self.FlagModules) && !admin.IsNodeDirLocked(d.nodeDirPath(r.Node.Name))
+		hasOtherHost := r.Node.Host != "" && r.Node.Host != self.Host
+		hasSameModules := slices.Equal(r.Node.FlagModules, self.FlagModules)
+		return hasOtherHost && hasSameModules && !admin.IsNodeDirLocked(d.nodeDirPath(r.Node.Name))
 	})
 	return r.Node.Name
 }

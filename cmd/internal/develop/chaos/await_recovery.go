@@ -71,6 +71,19 @@ type nodeError struct{ node, problem string }
 
 func (e *nodeError) Error() string { return "node " + e.node + " " + e.problem }
 
+// isSettled reports whether a run has ended, sleeps or awaits an event.
+func isSettled(status steps.Status, recorded []steps.Step) bool {
+	switch status {
+	case steps.Running, steps.Undoing, steps.Parked:
+		return false
+	case steps.Waiting:
+		isRetrying := recorded[len(recorded)-1].Attempts > 0
+		return !isRetrying
+	default:
+		return true
+	}
+}
+
 // reportStuckRuns waits until each run of a flow has ended, sleeps or awaits an event, and otherwise adds a defect to the report. A step
 // waits for its retry by timer, so the backlog of events does not show it. Each such run is resumed once, since an outage may have parked it.
 func reportStuckRuns(ctx context.Context, nodes []admin.Client, r *Report) {
@@ -80,11 +93,15 @@ func reportStuckRuns(ctx context.Context, nodes []admin.Client, r *Report) {
 			var list admin.FlowRunList // open runs come first
 			stuck = cmp.Or(stuck, n.Get(ctx, fmt.Sprint("/flows?limit=", admin.MaxRows), &list))
 			for _, run := range list.Items {
-				isRetrying := run.Status == steps.Waiting && run.Steps[len(run.Steps)-1].Attempts > 0
-				if isRetrying || run.Status == steps.Running || run.Status == steps.Undoing || run.Status == steps.Parked {
-					stuck = cmp.Or(stuck, fmt.Errorf("the run %q of %s is still %s: %s", run.Key, run.Flow, run.Status, cmp.Or(run.Problem, "a step does not finish")))
-					id := admin.FlowChangeRequest{Flow: run.Flow, Key: run.Key}
-					resumed[id] = resumed[id] || n.Post(ctx, "/flows/resume", id, &admin.FlowChangeReply{}) == nil
+				if isSettled(run.Status, run.Steps) {
+					continue
+				}
+				problem := cmp.Or(run.Problem, "a step does not finish")
+				stuck = cmp.Or(stuck, fmt.Errorf("the run %q of %s is still %s: %s", run.Key, run.Flow, run.Status, problem))
+				id := admin.FlowChangeRequest{Flow: run.Flow, Key: run.Key}
+				if !resumed[id] {
+					err := n.Post(ctx, "/flows/resume", id, &admin.FlowChangeReply{})
+					resumed[id] = err == nil
 				}
 			}
 		}

@@ -164,7 +164,8 @@ func (s *devSession) buildAndRestart(ctx context.Context, config map[string]file
 	if err != nil {
 		return "the build failed", err
 	}
-	if os.SameFile(binary, s.runningBinary) && maps.Equal(config, s.runningConfig) && s.nodes.isProgramStrict == s.isProgramStrict() {
+	hasSameSettings := maps.Equal(config, s.runningConfig) && s.nodes.isProgramStrict == s.isProgramStrict()
+	if os.SameFile(binary, s.runningBinary) && hasSameSettings {
 		s.output.printStatus("the program is the same, and keeps running")
 		return "", nil
 	}
@@ -177,12 +178,17 @@ func (s *devSession) buildAndRestart(ctx context.Context, config map[string]file
 		return "the new build cannot start", err
 	}
 	s.nodes.stop()
-	s.plan, s.runningBinary, s.serving, s.nodes.isProgramStrict = plan, nil, false, s.isProgramStrict()
+	s.plan = plan
+	s.runningBinary = nil
+	s.serving = false
+	s.nodes.isProgramStrict = s.isProgramStrict()
 	if err := s.nodes.start(ctx, plan, absolutePath(s.Dir, plan.DataDir), &s.socket); err != nil {
 		s.nodes.stop()
 		return "the start failed", err
 	}
-	s.runningBinary, s.runningConfig, s.serving = binary, config, true
+	s.runningBinary = binary
+	s.runningConfig = config
+	s.serving = true
 	s.output.printStatus("ready: built in %.1f s, started in %.1f s", built.Sub(began).Seconds(), time.Since(built).Seconds())
 	return "", nil
 }

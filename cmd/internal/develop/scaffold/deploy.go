@@ -74,7 +74,8 @@ func WriteDeployFiles(ctx context.Context, d DeployOptions) (readme string, err 
 	}
 	if d.GoModulePath != "holon" { // holon's own code is known to work in the image
 		embedded, warnings := inspectSource(ctx, d.ProgramDir, d.BuildTags)
-		b.embeddedFiles, d.Warnings = embedded, slices.Concat(d.Warnings, warnings)
+		b.embeddedFiles = embedded
+		d.Warnings = slices.Concat(d.Warnings, warnings)
 	}
 	files, err := renderDeployFiles(newDeployLayout(d, b, false), newDeployLayout(d, b, true))
 	if err != nil {

@@ -47,10 +47,13 @@ func readDockerBuildInfo(d DeployOptions) (b dockerBuildInfo, err error) {
 	if b.ProgramDir, err = relativeSlashPath(d.OutputDir, d.ProgramDir); err != nil {
 		return b, err
 	}
-	if b.BuildTags, b.Settings = d.BuildTags, d.Settings; filepath.IsAbs(b.Settings.File) {
+	b.BuildTags = d.BuildTags
+	b.Settings = d.Settings
+	if filepath.IsAbs(b.Settings.File) {
 		b.Settings.File, err = relativeSlashPath(d.ProgramDir, b.Settings.File)
 	}
-	if err != nil || b.Settings.File != "" && !filepath.IsLocal(b.Settings.File) {
+	isOutsideProgramDir := b.Settings.File != "" && !filepath.IsLocal(b.Settings.File)
+	if err != nil || isOutsideProgramDir {
 		return b, fmt.Errorf("the settings come from %s, which the image's build cannot read: copy the file beside go.mod, or add --config none", d.Settings.File)
 	}
 	name := filepath.Join(d.ProgramDir, "go.mod")
@@ -62,7 +65,8 @@ func readDockerBuildInfo(d DeployOptions) (b dockerBuildInfo, err error) {
 	if err != nil {
 		return b, err
 	}
-	if b.GoVersion = goLanguageVersion(); mod.Go != nil {
+	b.GoVersion = goLanguageVersion()
+	if mod.Go != nil {
 		b.GoVersion = minorVersionPattern.FindString(mod.Go.Version)
 	}
 	for _, r := range mod.Replace {

@@ -73,16 +73,21 @@ func newDeployLayout(d DeployOptions, b dockerBuildInfo, split bool) deployLayou
 		StopTimeoutSeconds: int(d.StopTimeout.Seconds()), TerminationSeconds: int((d.StopTimeout + lbGrace + 10*time.Second).Seconds()),
 		Warnings: d.Warnings,
 	}
-	cluster, database := SecretFile{Name: "cluster-secret", Variable: "HOLON_CLUSTER_SECRET_FILE"}, SecretFile{Name: "database", Variable: "HOLON_DATABASE_FILE"}
+	cluster := SecretFile{Name: "cluster-secret", Variable: "HOLON_CLUSTER_SECRET_FILE"}
+	database := SecretFile{Name: "database", Variable: "HOLON_DATABASE_FILE"}
 	secretsByModule := secretFilesByModule(d.Modules, newDNSLabelSet(cluster.Name, database.Name, "postgres-password", "data"))
-	components, databaseWorkloads := newDNSLabelSet("peers"), 0
+	components := newDNSLabelSet("peers")
+	databaseWorkloads := 0
 	for _, group := range d.modulesPerWorkload(split) {
 		w := workload{Name: l.Name, Component: "all", File: "deployment.yaml", Peers: l.Name + "-peers", Replicas: 3, Secrets: []SecretFile{cluster}}
 		w.HasGateway = slices.Contains(group, "gateway")
 		w.ServesRegistry = slices.Contains(group, "registry") || w.HasGateway && slices.Contains(slices.Concat(d.SplitGroups...), "registry")
 		if split {
-			w.Component, w.Modules, w.Replicas = components.allocate(moduleGroupName(group)), strings.Join(group, ","), 2
-			w.Name, w.File = l.Name+"-"+w.Component, "deployment-"+w.Component+".yaml"
+			w.Component = components.allocate(moduleGroupName(group))
+			w.Modules = strings.Join(group, ",")
+			w.Replicas = 2
+			w.Name = l.Name + "-" + w.Component
+			w.File = "deployment-" + w.Component + ".yaml"
 		}
 		if w.HasDatabase = slices.ContainsFunc(d.Modules, func(m ModuleRequirements) bool { return m.HasDatabase && slices.Contains(group, m.Name) }); w.HasDatabase {
 			w.Secrets = append(w.Secrets, database)

@@ -25,17 +25,26 @@ var (
 
 // parseGitRepository returns nil unless text is a git URL or the path of a local repository.
 func parseGitRepository(text string) *gitRepository {
-	found := gitURLPattern.FindStringSubmatch(strings.TrimSuffix(revisionPagePattern.ReplaceAllString(text, "$1@$2"), "@"))
+	withRevision := revisionPagePattern.ReplaceAllString(text, "$1@$2")
+	found := gitURLPattern.FindStringSubmatch(strings.TrimSuffix(withRevision, "@"))
 	if found == nil {
 		return nil
-	} else if _, err := os.Stat(strings.TrimPrefix(text, "file://")); err == nil { // an @ is part of the path
-		found[1], found[3] = text, ""
 	}
-	_, notBare := os.Stat(filepath.Join(found[1], "HEAD"))
-	if _, notClone := os.Stat(filepath.Join(found[1], ".git")); found[2] == "" && notBare != nil && (notClone != nil || found[3] == "") {
-		return nil
+	exists := func(path ...string) bool {
+		_, err := os.Stat(filepath.Join(path...))
+		return err == nil
 	}
-	return &gitRepository{url: found[1], revision: found[3]}
+	r := &gitRepository{url: found[1], revision: found[3]}
+	if exists(strings.TrimPrefix(text, "file://")) { // an @ is part of the path
+		r = &gitRepository{url: text}
+	}
+	isURL := found[2] != ""
+	isBare := exists(r.url, "HEAD")
+	isCloneWithRevision := exists(r.url, ".git") && r.revision != ""
+	if isURL || isBare || isCloneWithRevision {
+		return r
+	}
+	return nil
 }
 
 // checkOutHolon clones the repository into an empty folder, and checks that it has holon's source. git uses the user's credentials.

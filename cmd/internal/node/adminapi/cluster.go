@@ -143,7 +143,8 @@ func newMember(n cluster.Node, state string) admin.Member {
 // CommandSuggester returns the helper that suggests a shell command to fix each problem of the cluster. The commands use this node's
 // data directory and gossip address.
 func (h *ClusterHandler) CommandSuggester() livemap.CommandSuggester {
-	program, isDefault := h.Settings.Program.CommandName(), h.Settings.Origin("data.dir").Layer == configs.FromDefault
+	program := h.Settings.Program.CommandName()
+	isDefault := h.Settings.Origin("data.dir").Layer == configs.FromDefault
 	return livemap.CommandSuggester{Program: program, Start: func(module string) string {
 		command := admin.SuggestStartCommand(h.members(), program, module, h.Settings.Config.Data.Dir, isDefault).Command
 		return terminal.AdaptAdvice(command, program, h.Settings.Program.ExplainFlags)

@@ -84,7 +84,8 @@ func (h *RequestHandler) listRequests(r *http.Request, forward *requestForwarder
 // addEvents adds the newest deliveries of a selection to the list, from all nodes.
 func addEvents(ctx context.Context, list *admin.RequestList, eventLog *EventHandler, limit int, s admin.Selection) error {
 	found, err := eventLog.readClusterEvents(ctx, admin.EventsRequest{Selection: s, Limit: limit})
-	list.Events, list.EventsMissing = append(list.Events, found.Items...), found.Missing
+	list.Events = append(list.Events, found.Items...)
+	list.EventsMissing = found.Missing
 	return err
 }
 

@@ -44,7 +44,8 @@ type ModuleStatusReporter struct {
 // by module.
 func (r *ModuleStatusReporter) Report(ctx context.Context, out *admin.NodeStatus, faults map[string]error) {
 	eventAdmin := r.Host.Events()
-	relays, disks := eventAdmin.RelayStates(), eventAdmin.Disks()
+	relays := eventAdmin.RelayStates()
+	disks := eventAdmin.Disks()
 	out.Events, out.EventsFault = r.readEventBacklog(ctx, faults)
 	out.Brokers = r.Brokers()
 	disks = slices.DeleteFunc(disks, func(d events.DiskState) bool { return d.Elsewhere })
@@ -56,7 +57,8 @@ func (r *ModuleStatusReporter) Report(ctx context.Context, out *admin.NodeStatus
 		out.ClockJump = jump.By.Round(time.Second).String()
 	}
 	schedules, timers := r.schedulesAndTimers(ctx, faults)
-	failedSchedules, parkedRuns := r.Host.FailedSchedules(), r.Host.Flows().Parked()
+	failedSchedules := r.Host.FailedSchedules()
+	parkedRuns := r.Host.Flows().Parked()
 	for _, s := range r.Statuses.All() {
 		m := admin.ModuleStatus{Name: s.Module, State: s.State, Since: s.Since, Problems: moduleProblems(s.Module, faults, relays, disks, out)}
 		m.Problems = append(m.Problems, scheduleProblems(s.Module, out.Node, failedSchedules)...)
@@ -65,7 +67,9 @@ func (r *ModuleStatusReporter) Report(ctx context.Context, out *admin.NodeStatus
 		}
 		m.Healthy = len(m.Problems) == 0
 		if !isStorageTimeout(faults[s.Module]) {
-			m.Store, m.Schedules, m.Timers = r.storeStatus(s.Module), schedules[s.Module], timers[s.Module]
+			m.Store = r.storeStatus(s.Module)
+			m.Schedules = schedules[s.Module]
+			m.Timers = timers[s.Module]
 		}
 		out.Modules = append(out.Modules, m)
 	}

@@ -37,7 +37,8 @@ func Assemble(parts []Part) ([]web.Request, *admin.Timeline) {
 	}
 	result.Steps, result.Causes = b.steps, b.causes
 	result.Causes = slices.CompactFunc(result.Causes, func(a, b admin.FailureCause) bool { // each attempt of a job repeats its cause
-		return a.Node == b.Node && a.In == b.In && a.Error == b.Error && a.Site == b.Site
+		isSamePlace := a.Node == b.Node && a.In == b.In && a.Site == b.Site
+		return isSamePlace && a.Error == b.Error
 	})
 	markLongest(result.Steps, b.ownTimes)
 	placeOnAxis(result.Steps)
@@ -128,14 +129,23 @@ func (b *stepBuilder) add(n *spanNode, origin time.Time, depth int) {
 	}
 	b.explainFailure(n, &step)
 	b.steps, b.ownTimes = append(b.steps, step), append(b.ownTimes, ownTime(step.Took, n))
+	returnedStoredReply := n.Replayed && n.Failure == ""
 	for _, child := range n.children {
-		if n.Replayed && n.Failure == "" && child.Kind == tracedetail.Transaction && child.Failure != "" {
-			child.Failure, child.Remark = "", "a repeat: the stored reply is returned"
-			for _, statement := range child.children { // a repeated INSERT often violates a unique constraint
-				statement.Failure, statement.Remark = "", cmp.Or(statement.Failure, statement.Remark)
-			}
+		isRolledBack := child.Kind == tracedetail.Transaction && child.Failure != ""
+		if returnedStoredReply && isRolledBack {
+			markAsRepeat(child)
 		}
 		b.add(child, correctClock(origin, n, child), depth+1)
+	}
+}
+
+// markAsRepeat turns the failure of a transaction that has found a stored reply into a remark.
+func markAsRepeat(transaction *spanNode) {
+	transaction.Failure = ""
+	transaction.Remark = "a repeat: the stored reply is returned"
+	for _, statement := range transaction.children { // a repeated INSERT often violates a unique constraint
+		statement.Remark = cmp.Or(statement.Failure, statement.Remark)
+		statement.Failure = ""
 	}
 }
 
@@ -147,7 +157,8 @@ func markLongest(steps []admin.TimelineStep, ownTimes []time.Duration) {
 	}
 	if end > 1 {
 		longest := &steps[slices.Index(ownTimes[:end], slices.Max(ownTimes[:end]))]
-		longest.Longest, longest.Folded = true, false
+		longest.Longest = true
+		longest.Folded = false
 	}
 }
 

@@ -98,7 +98,9 @@ func redactAttr(a slog.Attr) string {
 	switch value := a.Value.Any().(type) {
 	case string, error, fmt.Stringer:
 		text := fmt.Sprint(value)
-		if strings.HasPrefix(text, "/") && strings.Contains(text, "?") || a.Key == "path" || a.Key == "uri" || a.Key == "url" { // as in an access log
+		looksLikeLink := strings.HasPrefix(text, "/") && strings.Contains(text, "?")
+		isNamedLikeLink := a.Key == "path" || a.Key == "uri" || a.Key == "url"
+		if looksLikeLink || isNamedLikeLink { // as in an access log
 			text = redactLink(maskSecrets(text))
 		}
 		return redactText(text)

@@ -94,8 +94,10 @@ func truncate(text string) string {
 // reader with the admin token.
 func RedactPaths(requests []web.Request, withPrivate bool) []web.Request {
 	for i, r := range requests {
-		if requests[i].Path = publicPath(r); withPrivate {
+		if withPrivate {
 			requests[i].Path = redactPath(r.Path, r.Route)
+		} else {
+			requests[i].Path = publicPath(r)
 		}
 	}
 	return requests
@@ -129,7 +131,10 @@ func maskSegments(path, route string, isToken func(string) bool) string {
 		pattern := patterns[min(i, len(patterns)-1)]
 		isRest := strings.HasSuffix(pattern, "...}")
 		isParameter := strings.HasPrefix(pattern, "{") && (i < len(patterns) || isRest)
-		if isParameter && isSecretInRequest(strings.Trim(pattern, "{.}")) || (!isParameter || isRest) && segment != pattern && isToken(segment) {
+		isSecretParameter := isParameter && isSecretInRequest(strings.Trim(pattern, "{.}"))
+		hasOwnName := isParameter && !isRest
+		isUnnamedToken := !hasOwnName && segment != pattern && isToken(segment)
+		if isSecretParameter || isUnnamedToken {
 			segments[i] = mask
 		}
 	}
@@ -199,7 +204,8 @@ func redactValue(value any, isSecret func(name string) bool) any {
 			return isSecret(text) // as in {"name":"password","value":"…"}
 		})
 		for name := range v {
-			if isSecret(name) || isSecretPair && name == "value" {
+			isValueOfSecretPair := isSecretPair && name == "value"
+			if isSecret(name) || isValueOfSecretPair {
 				v[name] = mask
 			} else {
 				v[name] = redactValue(v[name], isSecret)

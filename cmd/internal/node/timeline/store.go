@@ -121,8 +121,12 @@ func (s *Store) add(traceID string, size, limit int, noteworthy bool, appendTo f
 	} else {
 		t.unlink()
 	}
-	isPastLateLimit := t.lateBytes >= maxLateBytes && !noteworthy || t.lateBytes >= 2*maxLateBytes
-	if size += entryBytes; t.bytes+size > limit || isPastLateLimit {
+	lateLimit := maxLateBytes
+	if noteworthy {
+		lateLimit *= 2
+	}
+	size += entryBytes
+	if t.bytes+size > limit || t.lateBytes >= lateLimit {
 		t.Dropped++
 	} else {
 		t.bytes += size
@@ -170,7 +174,10 @@ func (s *Store) Part(traceID, node string, withPrivate bool) Part {
 		for i := range p.Exchanges {
 			x := &p.Exchanges[i]
 			p.Withheld = p.Withheld || x.Query+x.Request.Text+x.Response.Text != ""
-			x.Record.Path, x.Query, x.Request.Text, x.Response.Text = publicPath(x.Record), "", "", ""
+			x.Record.Path = publicPath(x.Record)
+			x.Query = ""
+			x.Request.Text = ""
+			x.Response.Text = ""
 		}
 	}
 	return p

@@ -17,7 +17,10 @@ func isStaff(p contract.Principal) bool {
 
 // maySee is the rule for single applications and for live updates. store.list has the same rule in SQL.
 func maySee(p contract.Principal, e application.Event) bool {
-	return e.Owner == p.Subject || isStaff(p) && e.Status != application.Draft
+	if e.Owner == p.Subject {
+		return true
+	}
+	return isStaff(p) && e.Status != application.Draft
 }
 
 // requireVisible fails as if the application did not exist, unless the user may see it.
