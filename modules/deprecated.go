@@ -48,7 +48,8 @@ func FromHTTP(h HTTP) Module {
 		c.Major = int(v.Major())
 	}
 	m := New(c, Handler(h))
-	m.HTTP, m.Needs = &h, h.Needs
+	m.HTTP = &h
+	m.Needs = h.Needs
 	return m
 }
 

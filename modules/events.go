@@ -25,7 +25,8 @@ import (
 // Outside of [Subscribe], all functions of On belong to the subscriber <module>.events, which gets the events with the same event key in
 // order. So that order also holds across topics, and renaming a function loses no events. But a slow event delays the others of its batch.
 func On[E any](topic contract.Topic[E], handle any) Option {
-	return addHandler("On for "+topic.Name, "events", topic, handle, func(f func(context.Context, E) error) events.Handler { return events.On(topic, f) })
+	newHandler := func(f func(context.Context, E) error) events.Handler { return events.On(topic, f) }
+	return addHandler("On for "+topic.Name, "events", topic, handle, newHandler)
 }
 
 // Job is like [On], for work that does not fit into one transaction, such as sending a mail or calling other modules. After an error, run
@@ -35,9 +36,12 @@ func On[E any](topic contract.Topic[E], handle any) Option {
 // The module needs no [Database]: holon then adds one for its record of the handled events. Outside of [Subscribe], all jobs belong to
 // the subscriber <module>.jobs, and have the time limit delivery.timeout. A node then runs up to 64 jobs of each topic at once.
 func Job[E any](topic contract.Topic[E], run any) Option {
-	add := addHandler("Job for "+topic.Name, "jobs", topic, run, func(f func(context.Context, E) error) events.Handler { return events.OnPrepared(topic, f, nil) })
+	newHandler := func(f func(context.Context, E) error) events.Handler { return events.OnPrepared(topic, f, nil) }
+	add := addHandler("Job for "+topic.Name, "jobs", topic, run, newHandler)
 	return func(m Module) Module {
-		kernel.FindOrAddSubscriber(&m.Subscribers, contract.Subscriber{Name: cmp.Or(m.enclosingSubscriber, m.Name+".jobs")}).HasJobs = true
+		name := cmp.Or(m.enclosingSubscriber, m.Name+".jobs")
+		own := kernel.FindOrAddSubscriber(&m.Subscribers, contract.Subscriber{Name: name})
+		own.HasJobs = true
 		return add(m)
 	}
 }
@@ -47,7 +51,8 @@ func Job[E any](topic contract.Topic[E], run any) Option {
 //
 // If the job is in [Subscribe], put OnParked there too. There it also applies to a function of On.
 func OnParked[E any](topic contract.Topic[E], handle any) Option {
-	return addHandler("OnParked for "+topic.Name, "jobs", topic, handle, func(f func(context.Context, E) error) events.Handler { return events.OnParked(topic, f) })
+	newHandler := func(f func(context.Context, E) error) events.Handler { return events.OnParked(topic, f) }
+	return addHandler("OnParked for "+topic.Name, "jobs", topic, handle, newHandler)
 }
 
 // Subscribe gives the results of [On], [Job], [OnParked] and [Forget] a subscriber of their own, which has its own queue of events. In s,
@@ -63,7 +68,7 @@ func Subscribe(s contract.Subscriber, handlers ...Option) Option {
 		if s.Module() != m.Name || s.Name == m.Name {
 			return m.withError("modules.Subscribe needs a Name such as %q, not %q", m.Name+".exports", s.Name)
 		}
-		own, outer := kernel.FindOrAddSubscriber(&m.Subscribers, contract.Subscriber{Name: s.Name}), m.enclosingSubscriber
+		own := kernel.FindOrAddSubscriber(&m.Subscribers, contract.Subscriber{Name: s.Name})
 		earlier := *own
 		if hasOptions(s) {
 			if hasOptions(earlier) {
@@ -71,8 +76,11 @@ func Subscribe(s contract.Subscriber, handlers ...Option) Option {
 			}
 			*own = s
 		}
-		own.Topics, own.Forgets, m.enclosingSubscriber = kernel.AddTopics(earlier.Topics, s.Topics...), earlier.Forgets || s.Forgets, s.Name
+		own.Topics = kernel.AddTopics(earlier.Topics, s.Topics...)
+		own.Forgets = earlier.Forgets || s.Forgets
 		own.HasJobs = earlier.HasJobs || s.HasJobs
+		outer := m.enclosingSubscriber
+		m.enclosingSubscriber = s.Name
 		m = m.add(wiring.Note(*own), kernel.DefaultConsumer)
 		for _, h := range handlers {
 			m = m.add(h)
@@ -106,7 +114,8 @@ func addHandler[E any](part, purpose string, topic contract.AnyTopic, fn any, ne
 		} else {
 			own.Topics = kernel.AddTopics(own.Topics, topic)
 		}
-		s, args := *own, []reflect.Type{reflect.TypeFor[context.Context](), reflect.TypeFor[E]()}
+		s := *own
+		args := []reflect.Type{reflect.TypeFor[context.Context](), reflect.TypeFor[E]()}
 		constructor, ok := wiring.Inject(fn, args, []reflect.Type{reflect.TypeFor[error]()}, func(call wiring.Call) []kernel.EventHandler {
 			return []kernel.EventHandler{{Subscriber: s.Name, Handler: newHandler(func(ctx context.Context, e E) error {
 				err, _ := reflect.TypeAssert[error](call(reflect.ValueOf(&ctx).Elem(), reflect.ValueOf(&e).Elem())[0])

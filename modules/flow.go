@@ -18,7 +18,8 @@ import (
 // The module's constructors can then take a *steps.Store. The module needs no [Database]: holon then adds one for the runs.
 func Flow[In any](f steps.Flow[In], run any, signals ...FlowSignal) Option {
 	return func(m Module) Module {
-		d, topic := flow.Definition{Name: f.Name, Timeout: f.Timeout, Keep: f.Keep, Retry: f.Retry}, flow.Topic(f.Name)
+		d := flow.Definition{Name: f.Name, Timeout: f.Timeout, Keep: f.Keep, Retry: f.Retry}
+		topic := flow.Topic(f.Name)
 		args := []reflect.Type{reflect.TypeFor[*steps.Run](), reflect.TypeFor[In]()}
 		constructor, ok := wiring.Inject(run, args, []reflect.Type{reflect.TypeFor[error]()}, func(call wiring.Call) []flow.Definition {
 			bound := d
@@ -30,21 +31,25 @@ func Flow[In any](f steps.Flow[In], run any, signals ...FlowSignal) Option {
 			}
 			return []flow.Definition{bound}
 		})
-		switch err := flow.CheckType[In]("the input of " + f.Name); {
-		case !ok || slices.Contains(slices.Collect(reflect.TypeOf(run).Ins()), reflect.TypeFor[context.Context]()): // only its steps get a context
+		isNamedAfterModule := topic.Info().Module() == m.Name && f.Name != m.Name
+		hasNegativeTime := f.Deadline < 0 || f.Keep < 0
+		switch {
+		case !ok || takesContext(run): // only its steps get a context
 			return m.withError("modules.Flow for %s takes a function such as func(*steps.Run, %v) error, not a %T", f.Name, args[1], run)
-		case topic.Info().Module() != m.Name || f.Name == m.Name || f.Key == nil || min(f.Deadline, f.Keep) < 0:
+		case !isNamedAfterModule || f.Key == nil || hasNegativeTime:
 			return m.withError("flow %q needs a Name such as %q and a Key, and no negative time", f.Name, m.Name+".checkout")
 		case slices.ContainsFunc(m.Contract.Topics, func(t contract.AnyTopic) bool { return t != nil && t.Info().Name == f.Name }):
 			return m.withError("flow %q has the name of another flow, or of a topic: give it its own", f.Name)
-		case err != nil:
+		}
+		if err := flow.CheckType[In]("the input of " + f.Name); err != nil {
 			return m.withError("%w", err)
 		}
 		for _, s := range signals {
 			if s.handler == nil || slices.Contains(d.Signals, s.topic) {
 				return m.withError("flow %q takes one modules.Signal for %s, with a function that returns the key of the event's run", f.Name, s.topic)
 			}
-			d.Signals, m = append(d.Signals, s.topic), m.add(Subscribe(contract.Subscriber{Name: f.Name + "_signals"}, s.handler(f.Name)))
+			d.Signals = append(d.Signals, s.topic)
+			m = m.add(Subscribe(contract.Subscriber{Name: f.Name + "_signals"}, s.handler(f.Name)))
 		}
 		m.Contract.Topics = append(slices.Clip(m.Contract.Topics), topic)
 		return m.add(wiring.Contribute(kernel.Flows, constructor),
@@ -52,6 +57,10 @@ func Flow[In any](f steps.Flow[In], run any, signals ...FlowSignal) Option {
 				Job(topic, func(ctx context.Context, w flow.Wake, s *flow.Store) error { return s.Execute(ctx, f.Name, w.Key) }),
 				OnParked(topic, func(ctx context.Context, w flow.Wake, s *flow.Store) error { return s.Park(ctx, f.Name, w.Key) })))
 	}
+}
+
+func takesContext(fn any) bool {
+	return slices.Contains(slices.Collect(reflect.TypeOf(fn).Ins()), reflect.TypeFor[context.Context]())
 }
 
 // FlowSignal is the result of [Signal].

@@ -28,7 +28,9 @@ func RenamedFrom(name string) Option {
 // then on, earlier releases cannot start. On an empty database the part does nothing, so it can stay.
 func TakeTables(from string, tables ...string) Option {
 	return func(m Module) Module {
-		if !contract.IsModuleName(from) || from == m.Name || len(tables) == 0 || strings.ContainsAny(strings.Join(tables, ""), `"{}`) {
+		isOtherModule := contract.IsModuleName(from) && from != m.Name
+		areTableNames := len(tables) > 0 && !strings.ContainsAny(strings.Join(tables, ""), `"{}`)
+		if !isOtherModule || !areTableNames {
 			return m.withError("modules.TakeTables takes the name of another module and those of its tables, not %q and %q", from, tables)
 		}
 		all := map[string][]string{}

@@ -28,7 +28,8 @@ func Routes(addRoutes any) Option {
 			return m.withError("modules.Routes takes a function such as func(*web.API, Service), not a %T", addRoutes)
 		}
 		if m.Surface == nil {
-			m.Surface, m.moreRoutes = surface, nil
+			m.Surface = surface
+			m.moreRoutes = nil
 		} else {
 			m.moreRoutes = wiring.List(m.moreRoutes, wiring.Contribute(kernel.Routes, surface))
 		}
@@ -120,8 +121,10 @@ func Handler(h HTTP) Option {
 		if m.HTTP != nil {
 			return m.withError("a module takes modules.Handler once: join the handlers with an http.ServeMux")
 		}
-		m.About, m.HTTP = cmp.Or(m.About, h.About), new(h)
-		m.HTTP.Name, m.HTTP.Version = m.Name, cmp.Or(h.Version, fmt.Sprintf("%d.0.0", m.Contract.Major))
+		m.About = cmp.Or(m.About, h.About)
+		m.HTTP = new(h)
+		m.HTTP.Name = m.Name
+		m.HTTP.Version = cmp.Or(h.Version, fmt.Sprintf("%d.0.0", m.Contract.Major))
 		return m.add(Needs(h.Needs...), wiring.ProvideAs[http.Handler](h.Handler), kernel.PlainHandler())
 	}
 }

@@ -44,7 +44,11 @@ type (
 )
 
 // A module passes through these states in this order.
-const Starting, Ready, Stopping = kernel.Starting, kernel.Ready, kernel.Stopping
+const (
+	Starting = kernel.Starting
+	Ready    = kernel.Ready
+	Stopping = kernel.Stopping
+)
 
 // ErrStorageTimeout is the health error of a module whose database does not finish its health check in time.
 var ErrStorageTimeout = kernel.ErrStorageTimeout
@@ -149,7 +153,10 @@ func forKernel(all []Module) (out []kernel.Module) {
 func ResolveNeeds(all []Module) []Module {
 	out := slices.Clone(all)
 	for i, m := range kernel.Complete(forKernel(all)) {
-		out[i].Needs, out[i].Subscribers, out[i].Watches, out[i].SurfaceWatches = m.Needs, m.Subscribers, m.Watches, m.SurfaceWatches
+		out[i].Needs = m.Needs
+		out[i].Subscribers = m.Subscribers
+		out[i].Watches = m.Watches
+		out[i].SurfaceWatches = m.SurfaceWatches
 	}
 	return out
 }

@@ -33,7 +33,8 @@ func Settings[S any](defaults func() *S) Option {
 func Serve(newClient, methods any) Option {
 	return func(m Module) Module {
 		if newClient != nil {
-			m.Client, m.BaseClient = newClient, newClient
+			m.Client = newClient
+			m.BaseClient = newClient
 		}
 		return m.add(wiring.Contribute(kernel.Methods, methods))
 	}

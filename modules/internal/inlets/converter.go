@@ -51,7 +51,9 @@ func newMessageConverter(in broker.Inlet, inbound []contract.AnyTopic, subscribe
 		if !ok {
 			return nil, fmt.Errorf("the Inbound topic %q is a %T: make it a contract.Topic", name, t)
 		}
-		c.topics[name], c.fields[name], candidates = d, newFieldSet(t.Info().Event), append(candidates, name)
+		c.topics[name] = d
+		c.fields[name] = newFieldSet(t.Info().Event)
+		candidates = append(candidates, name)
 	}
 	// Prefer a topic that has a subscriber, because dead letters are stored per subscriber.
 	c.fallbackTopic = candidates[max(0, slices.IndexFunc(candidates, func(name string) bool {
@@ -150,7 +152,8 @@ func (c *messageConverter) toArrival(m broker.Message, adapters []broker.Adapter
 	}
 	a.Event.Key, a.Event.Version = cmp.Or(storableText(fact.Key), a.Event.Key), fact.Version
 	if c.tombstones != nil && m.Key != "" {
-		isTombstone := wasTombstone || e.Type() == tombstoneType && hasNoData(e)
+		isTombstoneEvent := e.Type() == tombstoneType && hasNoData(e)
+		isTombstone := wasTombstone || isTombstoneEvent
 		if isTombstone {
 			c.tombstones.expectOn(topic)
 		}

@@ -42,7 +42,11 @@ func foldName(name string) string { return strings.ReplaceAll(strings.ToLower(na
 // adapter has removed an envelope that the type expects.
 func (f fieldSet) checkNotWrapped(data []byte, isAdapted bool) error {
 	mayHave := func(member string) bool { return bytes.Contains(data, []byte(`"`+member+`"`)) }
-	if len(f) == 0 || !f["payload"] && !slices.ContainsFunc(envelopeMembers, mayHave) {
+	if len(f) == 0 {
+		return nil
+	}
+	expectsEnvelope := f["payload"]
+	if !expectsEnvelope && !slices.ContainsFunc(envelopeMembers, mayHave) {
 		return nil
 	}
 	members, filled := f.parseObject(data)
@@ -52,7 +56,9 @@ func (f fieldSet) checkNotWrapped(data []byte, isAdapted bool) error {
 	}
 	if path := f.findEnvelope(members, filled, maxEnvelopes); path != "" {
 		return fmt.Errorf("its values are inside %q: give the Go type that field, or unwrap it with an adapter", path)
-	} else if filled == nil && (isConnect || isAdapted && f["payload"]) {
+	}
+	mayHaveLostEnvelope := isAdapted && expectsEnvelope
+	if filled == nil && (isConnect || mayHaveLostEnvelope) {
 		return errors.New("it fills no field: use either the adapter connect, or a Go type with the field payload")
 	}
 	return nil

@@ -137,7 +137,8 @@ func (h *webhookHandler) verifyAndStore(ctx context.Context, header http.Header,
 // traceparentOf returns the trace that a webhook's event continues. That is the trace of the request in ctx, unless the sender has put
 // a valid traceparent into the message.
 func traceparentOf(ctx context.Context, fromSender string) string {
-	format, header := propagation.TraceContext{}, propagation.MapCarrier{"traceparent": fromSender}
+	format := propagation.TraceContext{}
+	header := propagation.MapCarrier{"traceparent": fromSender}
 	format.Inject(format.Extract(ctx, header), header)
 	return header["traceparent"]
 }
@@ -147,7 +148,8 @@ func (h *webhookHandler) writeAndTrace(ctx context.Context, a *events.Arrival) e
 	if !tracedetail.Wanted(ctx) {
 		return h.writeInSharedBatch(ctx, a)
 	}
-	span, received := tracedetail.Start(ctx, tracedetail.Event, a.Event.Topic), time.Now()
+	span := tracedetail.Start(ctx, tracedetail.Event, a.Event.Topic)
+	received := time.Now()
 	if err := h.writeInSharedBatch(ctx, a); err != nil {
 		return err // the span never ends, so the time line leaves it out
 	}

@@ -63,7 +63,8 @@ func (h *Hub) SetDraining(draining bool) {
 // refusalReporter returns the function with which a gateway counts and logs the requests to a webhook that have failed. It leaves out
 // wrong signatures, which the module reports.
 func (h *Hub) refusalReporter(name string, log *slog.Logger) func(ctx context.Context, httpStatus int) {
-	in, warning := h.inlets[slices.IndexFunc(h.inlets, func(in *inlet) bool { return in.Name == name })], rate.Sometimes{Interval: time.Minute}
+	in := h.inlets[slices.IndexFunc(h.inlets, func(in *inlet) bool { return in.Name == name })]
+	warning := rate.Sometimes{Interval: time.Minute}
 	return func(ctx context.Context, httpStatus int) {
 		if httpStatus >= http.StatusBadRequest && httpStatus != http.StatusUnauthorized {
 			total := in.refused.Add(1)

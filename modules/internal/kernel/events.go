@@ -92,7 +92,8 @@ func (s moduleSubscriptions) all(m enclosingModule) []events.Subscription {
 	for _, h := range slices.Concat(s.Handlers...) {
 		handlers[h.Subscriber] = append(handlers[h.Subscriber], h.Handler)
 	}
-	optional := slices.DeleteFunc(wiring.NotesOf[contract.Subscriber](wiring.InspectOptions(m.Offer)), func(s contract.Subscriber) bool { return !s.Optional })
+	noted := wiring.NotesOf[contract.Subscriber](wiring.InspectOptions(m.Offer))
+	optional := slices.DeleteFunc(noted, func(s contract.Subscriber) bool { return !s.Optional })
 	for _, name := range slices.Sorted(maps.Keys(handlers)) {
 		all = append(all, events.Subscribe(contract.Subscriber{Name: name, Optional: hasSubscriber(optional, name)}, handlers[name]...))
 	}

@@ -74,7 +74,8 @@ func (f *moduleRunFactory) constructInitialModules(shared moduleComponents) (all
 	}
 	all = f.layout.inStartOrder(slices.Collect(maps.Values(runs)))
 	stores := len(all.stores())
-	f.placedCacheSize, f.unplacedCacheSize = totalPageCache/int64(max(stores, 1)), totalPageCache/int64(max(stores+f.layout.unplaced.countDatabases(), 1))
+	f.placedCacheSize = totalPageCache / int64(max(stores, 1))
+	f.unplacedCacheSize = totalPageCache / int64(max(stores+f.layout.unplaced.countDatabases(), 1))
 	for _, run := range all {
 		if err := f.finishModuleSetup(run); err != nil {
 			return nil, err
@@ -116,7 +117,8 @@ func (f *moduleRunFactory) constructModule(p *modulePart, hidden bool) (run *mod
 func (f *moduleRunFactory) constructInSeparateFxApp(p *modulePart, values wiring.Values, options ...fx.Option) (*moduleRun, error) {
 	run := &moduleRun{nodeServices: f.nodeServices, name: p.owner, part: p, hooks: new(wiring.Lifecycle), metrics: f.metrics.NewModuleRegisterer()}
 	wiring.Set[prometheus.Registerer](values, run.metrics)
-	if err := f.layout.buildFxApp(p, values, f.log, run.hooks, fx.Options(options...), fx.Invoke(func(parts moduleComponents) { run.moduleComponents = parts })); err != nil {
+	keepComponents := fx.Invoke(func(parts moduleComponents) { run.moduleComponents = parts })
+	if err := f.layout.buildFxApp(p, values, f.log, run.hooks, fx.Options(options...), keepComponents); err != nil {
 		run.metrics.UnregisterAll()
 		return nil, err
 	}

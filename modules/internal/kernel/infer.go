@@ -19,36 +19,73 @@ import (
 // To Needs it adds each module whose client a constructor takes, unless the parameter is optional or the module is in Uses. It removes a
 // name that is also in Uses, if no module in all has that name.
 func Complete(all []Module) []Module {
-	out, names := slices.Clone(all), moduleNames(all)
-	usages, clientTypes := make([]wiring.Usage, len(all)), make([]reflect.Type, len(all))
-	var shared []wiring.Key // values that an Offer provides to other modules, which then do not get a client
+	out := slices.Clone(all)
+	clients := newClientFinder(all)
 	for i, m := range all {
-		usages[i], clientTypes[i] = wiring.InspectOptions(m.Offer), m.clientConstructors().ClientType()
-		shared = append(shared, usages[i].Public...)
-	}
-	for i, m := range all {
-		needs := slices.DeleteFunc(slices.Clone(m.Needs), func(n string) bool { return slices.Contains(m.Uses, n) && !slices.Contains(names, n) })
-		surface := wiring.InspectOptions(m.routes())
-		for _, key := range slices.Concat(usages[i].ExternalDependencies(), surface.Takes) {
-			if key.Type == nil || slices.Contains(slices.Concat(shared, usages[i].Optional, surface.Optional), key) {
-				continue
-			}
-			var owners []string
-			for j, other := range all {
-				if t := clientTypes[j]; t != nil && t.PkgPath() == key.Type.PkgPath() && other.clientSatisfiesType(key) { // compare the packages first, which is faster
-					owners = append(owners, other.Name)
-				}
-			}
-			if len(owners) == 1 && owners[0] != m.Name && !slices.Contains(needs, owners[0]) && !slices.Contains(m.Uses, owners[0]) {
-				needs = append(needs, owners[0])
-			}
-		}
 		_, watched := m.provideOnDemand(all, m.Offer, Watchers)
 		_, watchedByRoutes := m.provideOnDemand(all, m.routes(), routeWatchers)
-		out[i].Watches, out[i].SurfaceWatches = AddTopics(m.Watches, watched...), AddTopics(m.SurfaceWatches, watchedByRoutes...)
-		out[i].Needs, out[i].Subscribers = needs, completeSubscribers(all, m.Subscribers, usages[i])
+		out[i].Watches = AddTopics(m.Watches, watched...)
+		out[i].SurfaceWatches = AddTopics(m.SurfaceWatches, watchedByRoutes...)
+		out[i].Needs = clients.needsOf(m, clients.offers[i])
+		out[i].Subscribers = completeSubscribers(all, m.Subscribers, clients.offers[i])
 	}
 	return out
+}
+
+// clientFinder finds the modules whose clients a constructor takes. offers and clientTypes have an element for each module in all.
+type clientFinder struct {
+	all         []Module
+	offers      []wiring.Usage
+	clientTypes []reflect.Type
+	// shared has the values that an Offer provides to other modules, which then do not get a client.
+	shared []wiring.Key
+}
+
+func newClientFinder(all []Module) clientFinder {
+	f := clientFinder{all: all}
+	for _, m := range all {
+		offer := wiring.InspectOptions(m.Offer)
+		f.offers = append(f.offers, offer)
+		f.clientTypes = append(f.clientTypes, m.clientConstructors().ClientType())
+		f.shared = append(f.shared, offer.Public...)
+	}
+	return f
+}
+
+// needsOf returns the completed Needs of a module.
+func (f clientFinder) needsOf(m Module, offer wiring.Usage) []string {
+	names := moduleNames(f.all)
+	isUsedButAbsent := func(name string) bool { return slices.Contains(m.Uses, name) && !slices.Contains(names, name) }
+	needs := slices.DeleteFunc(slices.Clone(m.Needs), isUsedButAbsent)
+	surface := wiring.InspectOptions(m.routes())
+	notNeeded := slices.Concat(f.shared, offer.Optional, surface.Optional)
+	for _, key := range slices.Concat(offer.ExternalDependencies(), surface.Takes) {
+		if key.Type == nil || slices.Contains(notNeeded, key) {
+			continue
+		}
+		owners := f.ownersOf(key)
+		if len(owners) != 1 {
+			continue
+		}
+		owner := owners[0]
+		isListed := slices.Contains(needs, owner) || slices.Contains(m.Uses, owner)
+		if owner != m.Name && !isListed {
+			needs = append(needs, owner)
+		}
+	}
+	return needs
+}
+
+// ownersOf returns the names of the modules whose client satisfies a parameter.
+func (f clientFinder) ownersOf(key wiring.Key) (owners []string) {
+	for i, m := range f.all {
+		t := f.clientTypes[i]
+		isSamePackage := t != nil && t.PkgPath() == key.Type.PkgPath()
+		if isSamePackage && m.clientSatisfiesType(key) { // compare the packages first, which is faster
+			owners = append(owners, m.Name)
+		}
+	}
+	return owners
 }
 
 // completeSubscribers returns a module's subscribers, without the optional ones that have no publisher in the program.
@@ -59,7 +96,8 @@ func completeSubscribers(all []Module, listed []contract.Subscriber, offer wirin
 	listed = slices.Clone(listed)
 	for _, s := range slices.Backward(wiring.NotesOf[contract.Subscriber](offer)) { // a subscriber's last note has its options
 		own := FindOrAddSubscriber(&listed, s)
-		own.Topics, own.HasJobs = AddTopics(own.Topics, s.Topics...), own.HasJobs || s.HasJobs
+		own.Topics = AddTopics(own.Topics, s.Topics...)
+		own.HasJobs = own.HasJobs || s.HasJobs
 	}
 	isPublished := func(t contract.AnyTopic) bool { // another schema counts too, so that the publisher's outbox refuses it
 		return t == nil || slices.ContainsFunc(all, func(m Module) bool {
@@ -76,7 +114,8 @@ func FindOrAddSubscriber(list *[]contract.Subscriber, s contract.Subscriber) *co
 	*list = slices.Clone(*list)
 	i := slices.IndexFunc(*list, func(other contract.Subscriber) bool { return other.Name == s.Name })
 	if i < 0 {
-		i, *list = len(*list), append(*list, s)
+		i = len(*list)
+		*list = append(*list, s)
 	}
 	return &(*list)[i]
 }
@@ -94,7 +133,9 @@ func impliedOptions(m Module) (options []fx.Option) {
 	hasStorage := slices.Contains(usage.Provides, wiring.KeyOf[*storage.DB]())
 	hasHandlers := options != nil || len(m.Subscribers) > 0 // a flow has handlers too
 	hasSchedules := slices.Contains(wiring.NotesOf[*wiring.Kind](usage), Schedules)
-	if (hasHandlers || hasSchedules) && !hasStorage && !slices.ContainsFunc(usage.ExternalDependencies(), isDatabase) {
+	recordsWork := hasHandlers || hasSchedules
+	takesDatabase := slices.ContainsFunc(usage.ExternalDependencies(), isDatabase)
+	if recordsWork && !hasStorage && !takesDatabase {
 		options = append(options, Storage(nil, ""))
 	}
 	return options
@@ -125,7 +166,8 @@ func (p Placement) warnAboutForbiddenCalls(log *slog.Logger) {
 		if !slices.Contains(p.Placed, m.Name) {
 			continue
 		}
-		takenByRoutes, taken := wiring.InspectOptions(m.routes()).Takes, wiring.InspectOptions(m.Offer).ExternalDependencies()
+		takenByRoutes := wiring.InspectOptions(m.routes()).Takes
+		taken := wiring.InspectOptions(m.Offer).ExternalDependencies()
 		for _, need := range m.Needs {
 			callee, err := findModule(p.All, need)
 			mayCall := func(method contract.Info) bool {
@@ -134,7 +176,9 @@ func (p Placement) warnAboutForbiddenCalls(log *slog.Logger) {
 			if err != nil || slices.ContainsFunc(callee.Contract.Infos(), mayCall) {
 				continue
 			}
-			if slices.ContainsFunc(taken, callee.clientSatisfiesType) || !slices.ContainsFunc(takenByRoutes, callee.clientSatisfiesType) { // routes call as the gateway
+			isTakenByOffer := slices.ContainsFunc(taken, callee.clientSatisfiesType)
+			isTakenOnlyByRoutes := !isTakenByOffer && slices.ContainsFunc(takenByRoutes, callee.clientSatisfiesType)
+			if !isTakenOnlyByRoutes { // routes call as the gateway
 				log.Warn("a module may call no method of a module that it needs: its calls will fail", "module", m.Name, "needs", need,
 					"hint", fmt.Sprintf(forbiddenCallsHint, m.Name, need))
 			}

@@ -179,7 +179,9 @@ func (l *wiringLayout) defaultTracerProvider(node wiring.Usage) fx.Option {
 // buildFxApp builds a separate fx.App for one module, which calls the module's constructors. values holds the dependencies that the
 // module gets from the node.
 func (l *wiringLayout) buildFxApp(p *modulePart, values wiring.Values, log *slog.Logger, hooks *wiring.Lifecycle, more ...fx.Option) error {
-	if err := fx.New(wiring.DebugLogger(log), values.Provide(p.usage.ExternalDependencies()), l.optionsWithModuleLifecycle(p, hooks), fx.Options(more...)).Err(); err != nil {
+	fromNode := values.Provide(p.usage.ExternalDependencies())
+	app := fx.New(wiring.DebugLogger(log), fromNode, l.optionsWithModuleLifecycle(p, hooks), fx.Options(more...))
+	if err := app.Err(); err != nil {
 		log.Debug("wiring failed", "module", p.owner, "err", err)
 		return l.explainFxError([]*modulePart{p}, wiring.RootCause(err))
 	}

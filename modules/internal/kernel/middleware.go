@@ -41,7 +41,8 @@ func MiddlewareConstructor[M any](argument any) any {
 		return func() []M { return middlewareList[M](value) }
 	}
 	t := value.Type()
-	if t.Kind() != reflect.Func || t.NumOut() == 0 || t.Out(0) == reflect.TypeFor[[]M]() || !isMiddleware[M](t.Out(0)) {
+	isConstructor := t.Kind() == reflect.Func && t.NumOut() > 0 && isMiddleware[M](t.Out(0))
+	if !isConstructor || t.Out(0) == reflect.TypeFor[[]M]() {
 		return argument
 	}
 	results := slices.Collect(t.Outs())

@@ -52,12 +52,20 @@ type OnDemand struct {
 // provideOnDemand returns code together with the values of m.OnDemand that it takes, and the topics that those values watch. code is the
 // module's Offer or its routes, and watchers is the kind of that code's watchers.
 func (m Module) provideOnDemand(all []Module, code fx.Option, watchers *wiring.Kind) (_ []fx.Option, watched []contract.AnyTopic) {
-	options, usage := []fx.Option{code}, sync.OnceValue(func() wiring.Usage { return wiring.InspectOptions(code) })
+	options := []fx.Option{code}
+	usage := sync.OnceValue(func() wiring.Usage { return wiring.InspectOptions(code) })
 	for _, v := range m.OnDemand {
-		hasClient := func(other Module) bool { return other.clientSatisfiesType(v.Key) }
-		if slices.Contains(usage().Takes, v.Key) && (v.Watchers != nil || !slices.Contains(usage().Optional, v.Key) && !slices.ContainsFunc(all, hasClient)) {
-			options, watched = append(options, wiring.Provide(v.Constructor), wiring.Contribute(watchers, v.Watchers)), append(watched, v.Topics...)
+		if !slices.Contains(usage().Takes, v.Key) {
+			continue
 		}
+		if v.Watchers == nil { // such a value only stands in for a required one that no module provides
+			hasClient := func(other Module) bool { return other.clientSatisfiesType(v.Key) }
+			if slices.Contains(usage().Optional, v.Key) || slices.ContainsFunc(all, hasClient) {
+				continue
+			}
+		}
+		options = append(options, wiring.Provide(v.Constructor), wiring.Contribute(watchers, v.Watchers))
+		watched = append(watched, v.Topics...)
 	}
 	return options, watched
 }

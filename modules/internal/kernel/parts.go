@@ -88,12 +88,14 @@ func NewWorkersKind[R Runner]() *wiring.Kind {
 func joinStateProviders(a, b events.StateProvider) events.StateProvider {
 	return func(ctx context.Context, keys []string) (all []contract.Fact, _ error) {
 		for _, provider := range []events.StateProvider{a, b} {
-			if provider != nil {
-				facts, err := provider(ctx, keys)
-				if all = append(all, facts...); err != nil {
-					return nil, err
-				}
+			if provider == nil {
+				continue
 			}
+			facts, err := provider(ctx, keys)
+			if err != nil {
+				return nil, err
+			}
+			all = append(all, facts...)
 		}
 		return all, nil
 	}
@@ -126,8 +128,12 @@ var DefaultConsumer = wiring.Default[*events.Consumer](wiring.Key{Group: "consum
 	wiring.Contribute(Subscriptions, func() []events.Subscription { return nil }))
 
 func joinSurfaces(a, b web.Surface) web.Surface {
-	if second := b.Routes; a.Routes != nil {
-		b.Routes = func(api *web.API) { a.Routes(api); second(api) }
+	if a.Routes != nil {
+		second := b.Routes
+		b.Routes = func(api *web.API) {
+			a.Routes(api)
+			second(api)
+		}
 	}
 	b.Middleware = slices.Concat(a.Middleware, b.Middleware)
 	return b
@@ -149,7 +155,10 @@ func Storage(migrations func() (fs.FS, error), adoptedSchema string) fx.Option {
 	return wiring.List(
 		wiring.Provide(newEventLog, newReleaseStore, newOutletPublisher, newOutbox),
 		wiring.Provide(func(db *storage.DB) recordsDB { return recordsDB{db} }),
-		wiring.ProvideToGroup("releases", func(s *release.Store, o *events.Outbox) *release.Store { s.Takeover.SetOutbox(o); return s }),
+		wiring.ProvideToGroup("releases", func(s *release.Store, o *events.Outbox) *release.Store {
+			s.Takeover.SetOutbox(o)
+			return s
+		}),
 		wiring.ProvideToGroup("runners,flatten", brokerPublisherRunners),
 		wiring.ProvideToGroup("outboxes", func(o *events.Outbox) *events.Outbox { return o }),
 		wiring.ProvideToGroup("inlets", newModuleInlets),
@@ -178,7 +187,8 @@ func Storage(migrations func() (fs.FS, error), adoptedSchema string) fx.Option {
 			if err != nil {
 				return nil, err
 			}
-			if db.Unopened(db.Module()).SetHandedOver(handedOverTables(place.All, string(name))); place.createdStores != nil {
+			db.Unopened(db.Module()).SetHandedOver(handedOverTables(place.All, string(name)))
+			if place.createdStores != nil {
 				*place.createdStores = append(*place.createdStores, db)
 			}
 			return db, nil

@@ -81,7 +81,9 @@ func (p Placement) wire(log *slog.Logger, node []fx.Option) (err error) {
 	nodeUsage := wiring.InspectOptions(nodeOptions)
 	l.assignFxApps(nodeUsage)
 	var values wiring.Values
-	if err := fx.New(wiring.DebugLogger(log), l.nodeAppOptions(), nodeOptions, l.defaultTracerProvider(nodeUsage), fx.Populate(&values), l.inspectModulesNotOnNode(nodeUsage)).Err(); err != nil {
+	app := fx.New(wiring.DebugLogger(log), l.nodeAppOptions(), nodeOptions, l.defaultTracerProvider(nodeUsage), fx.Populate(&values),
+		l.inspectModulesNotOnNode(nodeUsage))
+	if err := app.Err(); err != nil {
 		log.Debug("wiring failed", "err", err)
 		return l.explainFxError(l.partsInNodeApp(), wiring.RootCause(err))
 	}
@@ -181,7 +183,9 @@ func (p Placement) newWiringLayout() (*wiringLayout, error) {
 
 func (p Placement) implementationPart(m Module) (*modulePart, error) {
 	offer, _ := m.provideOnDemand(p.All, m.Offer, Watchers)
-	options, err := Part(p.All, m.Name, contract.Caller(m.Name), p.modulesCalledByImplementation(m), slices.Concat(offer, impliedOptions(m), []fx.Option{p.supplySettings(m)})...)
+	offer = append(offer, impliedOptions(m)...)
+	offer = append(offer, p.supplySettings(m))
+	options, err := Part(p.All, m.Name, contract.Caller(m.Name), p.modulesCalledByImplementation(m), offer...)
 	if err != nil {
 		return nil, err
 	}

@@ -69,9 +69,12 @@ func handedOverTables(all []Module, module string) (tables []string) {
 // validateHeritage rejects a predecessor that is still in the program, and one that no handler follows.
 func validateHeritage(all []Module) error {
 	for _, m := range all {
-		if former := m.Heritage.RenamedFrom; slices.ContainsFunc(all, func(other Module) bool {
-			return former != "" && other.Name != m.Name && (other.Name == former || other.Heritage.RenamedFrom == former)
-		}) {
+		former := m.Heritage.RenamedFrom
+		isRival := func(other Module) bool {
+			claimsName := other.Name == former || other.Heritage.RenamedFrom == former
+			return claimsName && other.Name != m.Name
+		}
+		if former != "" && slices.ContainsFunc(all, isRival) {
 			return fmt.Errorf("module %q is renamed from %q, but another module has that name or claims it too: to split a module, use modules.TakeTables", m.Name, former)
 		}
 		for _, p := range m.Heritage.Handlers {

@@ -68,7 +68,11 @@ func (run *moduleRun) registerHandlers() error {
 	if err := shape.Losses(m.Contract); err != nil { // not an error, because the program may never use these fields
 		run.log.Warn("a contract has values that do not arrive whole", "module", m.Name, "err", err)
 	}
-	errs := []error{run.dispatcher.Register(m.Contract, handlers...), run.localEvents.Register(run.dispatcher, m.Subscribers), validateEventComponents(m, run.moduleComponents)}
+	errs := []error{
+		run.dispatcher.Register(m.Contract, handlers...),
+		run.localEvents.Register(run.dispatcher, m.Subscribers),
+		validateEventComponents(m, run.moduleComponents),
+	}
 	for _, r := range run.Receivers {
 		errs = append(errs, r.RegisterRPCMethod())
 	}

@@ -60,8 +60,10 @@ func hasNilEntry(m Module) bool {
 	for _, s := range m.Subscribers {
 		topics = append(topics, s.Topics...)
 	}
-	return slices.ContainsFunc(topics, func(t contract.AnyTopic) bool { return t == nil }) || slices.ContainsFunc(m.Contract.Methods, func(method contract.Described) bool { return method == nil }) ||
-		slices.ContainsFunc(slices.Concat(m.Grants, m.Allows), func(g Grant) bool { return g.Method == nil })
+	hasNilTopic := slices.ContainsFunc(topics, func(t contract.AnyTopic) bool { return t == nil })
+	hasNilMethod := slices.ContainsFunc(m.Contract.Methods, func(method contract.Described) bool { return method == nil })
+	hasNilGrant := slices.ContainsFunc(slices.Concat(m.Grants, m.Allows), func(g Grant) bool { return g.Method == nil })
+	return hasNilTopic || hasNilMethod || hasNilGrant
 }
 
 // hasExternalCallers reports whether a contract has a method for callers outside its own module. A method that only the module's own

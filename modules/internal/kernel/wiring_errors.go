@@ -154,10 +154,12 @@ func adviceForMissingValue(typeKey wiring.Key) string {
 // not such a type.
 func (l *wiringLayout) explainMissingClient(p *modulePart, typeKey wiring.Key) string {
 	for _, m := range l.placement.All {
+		client := m.clientConstructors()
+		isContractInterface := typeKey.Name == "" && client.IsContractInterface(typeKey.Type)
 		switch {
 		case m.clientSatisfiesType(typeKey):
 			return fmt.Sprintf("%s takes %v: add %q to its Needs", p.title, typeKey, m.Name)
-		case typeKey.Name == "" && m.clientConstructors().IsContractInterface(typeKey.Type) && slices.Contains(p.usage.Provides, wiring.Key{Type: m.clientConstructors().ClientType()}):
+		case isContractInterface && slices.Contains(p.usage.Provides, wiring.Key{Type: client.ClientType()}):
 			return fmt.Sprintf("%s takes %v, which the client of module %s does not implement: run go generate ./..., or add the methods to "+
 				"a hand-written client. If the interface is not for calls, add its constructor to modules.New", p.title, typeKey, m.Name)
 		}

@@ -91,8 +91,9 @@ func (s Settings) validateServer() error {
 	}
 	addrKey := s.keyInSection("addr")
 	host, port, err := net.SplitHostPort(s.Addr)
+	hasHostAndPort := err == nil && host != "" && port != "0"
 	switch {
-	case err != nil || host == "" || port == "0" || configs.Address("", s.Addr) != nil:
+	case !hasHostAndPort || configs.Address("", s.Addr) != nil:
 		return configs.Invalid(addrKey, "must be host:port, such as smtp.example.com:587")
 	case strings.ContainsFunc(s.Helo, func(r rune) bool { return r <= ' ' || r > '~' }):
 		return configs.Invalid(s.keyInSection("helo"), "must be a host name in ASCII, such as shop.example.com, not %q", s.Helo)

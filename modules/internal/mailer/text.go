@@ -64,7 +64,8 @@ func cleanLine(text string, maxBytes int) string {
 // encodes only subjects with other characters.
 func encodeSubject(subject string) string {
 	isLong := func(word string) bool { return len(word) > maxPlainWordBytes }
-	if !isASCII(subject) || !strings.Contains(subject, "=?") && !slices.ContainsFunc(strings.Fields(subject), isLong) {
+	needsEncoding := strings.Contains(subject, "=?") || slices.ContainsFunc(strings.Fields(subject), isLong)
+	if !isASCII(subject) || !needsEncoding {
 		return subject
 	}
 	var words []string
@@ -95,7 +96,9 @@ func cleanContentType(text string) string {
 	mediaType, params, err := mime.ParseMediaType(text)
 	kind, _, hasSubtype := strings.Cut(mediaType, "/")
 	formatted := mime.FormatMediaType(mediaType, params)
-	if err != nil || !hasSubtype || kind == "multipart" || kind == "message" || formatted == "" || len(formatted) > maxContentTypeBytes {
+	isValid := err == nil && hasSubtype && formatted != ""
+	forbidsBase64 := kind == "multipart" || kind == "message"
+	if !isValid || forbidsBase64 || len(formatted) > maxContentTypeBytes {
 		return "application/octet-stream"
 	}
 	return formatted

@@ -114,9 +114,14 @@ func (u *Usage) addPart(p *part) {
 func (u *Usage) addModule(options reflect.Value) {
 	var inner Usage
 	inner.addOptions(options)
-	u.Optional, u.Notes = append(u.Optional, inner.Optional...), append(u.Notes, inner.Notes...)
-	u.Takes, u.Provides, u.Public = append(u.Takes, inner.Takes...), append(u.Provides, inner.Provides...), append(u.Public, inner.Public...)
-	u.unmetTakes, u.visibleProvides, u.nonConstructors = append(u.unmetTakes, inner.ExternalDependencies()...), append(u.visibleProvides, inner.Public...), append(u.nonConstructors, inner.nonConstructors...)
+	u.Optional = append(u.Optional, inner.Optional...)
+	u.Notes = append(u.Notes, inner.Notes...)
+	u.Takes = append(u.Takes, inner.Takes...)
+	u.Provides = append(u.Provides, inner.Provides...)
+	u.Public = append(u.Public, inner.Public...)
+	u.unmetTakes = append(u.unmetTakes, inner.ExternalDependencies()...)
+	u.visibleProvides = append(u.visibleProvides, inner.Public...)
+	u.nonConstructors = append(u.nonConstructors, inner.nonConstructors...)
 }
 
 // addFunction records which values a function needs as parameters, and returns the keys of its results.

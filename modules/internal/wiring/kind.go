@@ -28,22 +28,27 @@ func NewKind[T any](name string, join func(a, b T) T, wire func(constructor any)
 		var options []fx.Option
 		fields := []reflect.StructField{{Name: "In", Type: reflect.TypeFor[fx.In](), Anonymous: true}}
 		for i, c := range constructors {
-			t, tag := reflect.TypeOf(c), fmt.Sprintf(`name:"%s %d"`, name, i+1)
+			t := reflect.TypeOf(c)
+			tag := fmt.Sprintf(`name:"%s %d"`, name, i+1)
 			if t.Kind() != reflect.Func || !slices.Contains(slices.Collect(t.Outs()), result) {
 				return []fx.Option{fx.Error(fmt.Errorf("%s: to add up, each constructor must be a function such as func() %v, not a %v", name, result, t))}
 			}
-			options = append(options, ProvideTagged(c, append(make([]string, slices.Index(slices.Collect(t.Outs()), result)), tag)...))
+			position := slices.Index(slices.Collect(t.Outs()), result)
+			tags := make([]string, position+1)
+			tags[position] = tag
+			options = append(options, ProvideTagged(c, tags...))
 			fields = append(fields, reflect.StructField{Name: fmt.Sprint("F", i), Type: result, Tag: reflect.StructTag(tag)})
 		}
 		signature := reflect.FuncOf([]reflect.Type{reflect.StructOf(fields)}, []reflect.Type{result}, false)
-		return append(options, wire(reflect.MakeFunc(signature, func(in []reflect.Value) []reflect.Value {
+		joinAll := reflect.MakeFunc(signature, func(in []reflect.Value) []reflect.Value {
 			var joined T
 			for i := range constructors {
 				next, _ := in[0].Field(i + 1).Interface().(T) // fails for a nil interface
 				joined = join(joined, next)
 			}
 			return []reflect.Value{reflect.ValueOf(&joined).Elem()}
-		}).Interface()))
+		})
+		return append(options, wire(joinAll.Interface()))
 	}}
 }
 

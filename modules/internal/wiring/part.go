@@ -88,7 +88,8 @@ func List(options ...fx.Option) fx.Option {
 	for _, o := range listed {
 		switch p, isPart := o.(*part); {
 		case isPart && p.kind != nil:
-			if contributions[p.kind] = append(contributions[p.kind], p.contribution); !slices.Contains(kinds, p.kind) {
+			contributions[p.kind] = append(contributions[p.kind], p.contribution)
+			if !slices.Contains(kinds, p.kind) {
 				kinds = append(kinds, p.kind)
 			}
 		case isPart && p.defaultFor != Key{}:
@@ -98,16 +99,18 @@ func List(options ...fx.Option) fx.Option {
 		}
 	}
 	for _, k := range kinds {
-		inner = append(append(inner, Note(k)), k.wire(contributions[k])...)
+		inner = append(inner, Note(k))
+		inner = append(inner, k.wire(contributions[k])...)
 	}
 	var usages []Usage
 	for _, p := range defaults {
 		for _, o := range inner[len(usages):] {
 			usages = append(usages, InspectOptions(o))
 		}
-		if !slices.ContainsFunc(usages, func(u Usage) bool {
+		replacesDefault := func(u Usage) bool {
 			return slices.Contains(u.visibleProvides, p.defaultFor) && slices.Contains(u.Takes, p.defaultFrom)
-		}) {
+		}
+		if !slices.ContainsFunc(usages, replacesDefault) {
 			inner = append(inner, p)
 		}
 	}

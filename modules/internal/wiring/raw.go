@@ -19,7 +19,8 @@ func (u *Usage) addRawOption(o reflect.Value) {
 		u.addModule(o.FieldByName("options"))
 	case "provideOption":
 		targets := nonNilElements(o.FieldByName("Targets"))
-		u.addConstructors(targets, &part{isPublic: !slices.ContainsFunc(targets, func(t reflect.Value) bool { return t.Type() == reflect.TypeOf(fx.Private) })})
+		isPrivate := slices.ContainsFunc(targets, func(t reflect.Value) bool { return t.Type() == reflect.TypeOf(fx.Private) })
+		u.addConstructors(targets, &part{isPublic: !isPrivate})
 	case "supplyOption":
 		u.addConstructors(nonNilElements(o.FieldByName("Targets")), &part{isPublic: !o.FieldByName("Private").Bool()})
 	case "invokeOption", "decorateOption":

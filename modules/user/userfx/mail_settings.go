@@ -41,9 +41,12 @@ const (
 // withDefaults returns the settings with defaults in place of zero values.
 func (s MailSettings) withDefaults() MailSettings {
 	server := mailer.DefaultSettings()
-	s.TLS, s.Verify = cmp.Or(s.TLS, server.TLS), cmp.Or(s.Verify, verifyOptional)
-	s.ResetTTL, s.VerifyTTL = cmp.Or(s.ResetTTL, 10*time.Minute), cmp.Or(s.VerifyTTL, 24*time.Hour)
-	s.Timeout, s.PerIP = cmp.Or(s.Timeout, server.Timeout), cmp.Or(s.PerIP, 30)
+	s.TLS = cmp.Or(s.TLS, server.TLS)
+	s.Verify = cmp.Or(s.Verify, verifyOptional)
+	s.ResetTTL = cmp.Or(s.ResetTTL, 10*time.Minute)
+	s.VerifyTTL = cmp.Or(s.VerifyTTL, 24*time.Hour)
+	s.Timeout = cmp.Or(s.Timeout, server.Timeout)
+	s.PerIP = cmp.Or(s.PerIP, 30)
 	return s
 }
 

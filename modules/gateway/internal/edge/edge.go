@@ -71,9 +71,14 @@ func New(p Params) (*web.API, *Routes, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	a, program := p.API, cmp.Or(p.Node.Program, "holon")
-	a.Title, a.About, a.Version = cmp.Or(a.Title, program), cmp.Or(a.About, defaultDescription), p.Node.Version
-	a.Guard, a.Client, a.BaseURL = g, p.TrustedProxies.ClientAddr, p.TrustedProxies.BaseURL
+	a := p.API
+	program := cmp.Or(p.Node.Program, "holon")
+	a.Title = cmp.Or(a.Title, program)
+	a.About = cmp.Or(a.About, defaultDescription)
+	a.Version = p.Node.Version
+	a.Guard = g
+	a.Client = p.TrustedProxies.ClientAddr
+	a.BaseURL = p.TrustedProxies.BaseURL
 	if probe != nil {
 		a.Doorman = g
 	}
@@ -83,11 +88,18 @@ func New(p Params) (*web.API, *Routes, error) {
 	if a.NoDocs {
 		a.Front = nil // it would only link to them
 	}
-	versions, options := make(map[string]string), make(map[string]routes.HandlerOptions)
+	versions := make(map[string]string)
+	options := make(map[string]routes.HandlerOptions)
 	for _, m := range p.Modules {
 		if m.HTTP != nil {
-			a.Prefixes, versions[m.Name] = append(a.Prefixes, m.HTTP.Prefixes()...), m.HTTP.Version
-			options[m.Name] = routes.HandlerOptions{AsSent: m.HTTP.AsSent, NoTimeout: m.HTTP.AsSent && m.HTTP.Timeout == 0, NoMaxBody: m.HTTP.AsSent && m.HTTP.MaxBody == 0, GRPCServices: m.HTTP.GRPC}
+			a.Prefixes = append(a.Prefixes, m.HTTP.Prefixes()...)
+			versions[m.Name] = m.HTTP.Version
+			options[m.Name] = routes.HandlerOptions{
+				AsSent:       m.HTTP.AsSent,
+				NoTimeout:    m.HTTP.AsSent && m.HTTP.Timeout == 0,
+				NoMaxBody:    m.HTTP.AsSent && m.HTTP.MaxBody == 0,
+				GRPCServices: m.HTTP.GRPC,
+			}
 		}
 	}
 	public, err := web.New(a)

@@ -20,11 +20,18 @@ func handlerRoutes(all []modules.Module, timeout time.Duration, maxUpload config
 		}
 		r := routes.Route{Name: m.Name, Path: m.HTTP.Prefixes()[0] + "{rest...}", Service: m.Name}
 		r.Defaults()
-		r.Timeout, r.MaxBody = cmp.Or(max(m.HTTP.Timeout, 0), timeout), cmp.Or(configs.Bytes(max(m.HTTP.MaxBody, 0)), maxUpload)
-		r.Streams, r.Upgrade, r.ForwardToken = m.HTTP.Streams, m.HTTP.Upgrades, m.HTTP.ForwardToken
-		r.PassHeaders, r.RawPaths, r.KeepRedirects = m.HTTP.PassHeaders, m.HTTP.RawPaths, m.HTTP.KeepRedirects
+		r.Timeout = cmp.Or(max(m.HTTP.Timeout, 0), timeout)
+		r.MaxBody = cmp.Or(configs.Bytes(max(m.HTTP.MaxBody, 0)), maxUpload)
+		r.Streams = m.HTTP.Streams
+		r.Upgrade = m.HTTP.Upgrades
+		r.ForwardToken = m.HTTP.ForwardToken
+		r.PassHeaders = m.HTTP.PassHeaders
+		r.RawPaths = m.HTTP.RawPaths
+		r.KeepRedirects = m.HTTP.KeepRedirects
 		if m.HTTP.AsSent {
-			r.Upgrade, r.RawPaths, r.KeepRedirects = true, true, r.KeepRedirects || !m.HTTP.Strip
+			r.Upgrade = true
+			r.RawPaths = true
+			r.KeepRedirects = r.KeepRedirects || !m.HTTP.Strip
 		}
 		if m.HTTP.Access == web.Public {
 			r.Auth = routes.AuthNone

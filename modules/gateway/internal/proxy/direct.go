@@ -18,11 +18,16 @@ type directWriter struct {
 
 // serve passes out to the module's handler in this process. It returns false if the handler does not accept the request.
 func (w directWriter) serve(out *http.Request) bool {
-	st, module := w.request, w.forwarder.service.handlerModule
-	if out.Body = st.in.Body; st.call.isDuplex() {
+	st := w.request
+	out.Body = st.in.Body
+	if st.call.isDuplex() {
 		out.Body = st.call.body.readerFromStart()
+		if out.Body == nil {
+			return false
+		}
 	}
-	if st.call.isDuplex() && out.Body == nil || !module.handlers.ServeLocal(w, out, module.name) {
+	module := w.forwarder.service.handlerModule
+	if !module.handlers.ServeLocal(w, out, module.name) {
 		return false
 	}
 	w.beginResponse(http.StatusOK)
@@ -31,11 +36,15 @@ func (w directWriter) serve(out *http.Request) bool {
 
 // beginResponse prepares the headers of the final response, once.
 func (w directWriter) beginResponse(code int) {
-	if st := w.request; st.writer.status == 0 && (code >= http.StatusOK || code == http.StatusSwitchingProtocols) {
-		st.writer.status = code
-		if w.forwarder.beginResponse(st, code, w.Header()); !w.forwarder.route.AsSent {
-			w.Header().Set(web.RequestIDHeader, st.requestID)
-		}
+	st := w.request
+	isFinal := code >= http.StatusOK || code == http.StatusSwitchingProtocols
+	if !isFinal || st.writer.status != 0 {
+		return
+	}
+	st.writer.status = code
+	w.forwarder.beginResponse(st, code, w.Header())
+	if !w.forwarder.route.AsSent {
+		w.Header().Set(web.RequestIDHeader, st.requestID)
 	}
 }
 

@@ -67,7 +67,8 @@ func (f *forwarder) serve(w *statusWriter, r *http.Request, st *requestState, bo
 		st.endCallRecord = adapter.RecordCall(r, f.route.Service)
 	}
 	if st.call != nil {
-		if st.upstream.isStream = st.call.isStream; st.call.isStream {
+		st.upstream.isStream = st.call.isStream
+		if st.call.isStream {
 			st.releaseSlot(0) // a few idle streams would exhaust the limit
 		}
 	}
@@ -75,7 +76,8 @@ func (f *forwarder) serve(w *statusWriter, r *http.Request, st *requestState, bo
 	ctx, cancel := f.withCancellation(r, st)
 	defer cancel()
 	r = r.WithContext(context.WithValue(ctx, requestStateKey{}, st))
-	st.in, w.request = r, st
+	st.in = r
+	w.request = st
 	if st.call != nil {
 		defer func() { st.call.end(r, f.errors, recover()) }()
 	}

@@ -349,7 +349,12 @@ func (c *grpcCall) classifyResult(code codes.Code, err error) balance.Outcome {
 
 // isServerFault reports whether a status blames the server, whatever the client has sent.
 func isServerFault(code codes.Code) bool {
-	return code == codes.Unknown || code == codes.Internal || code == codes.Unavailable || code == codes.DataLoss
+	switch code {
+	case codes.Unknown, codes.Internal, codes.Unavailable, codes.DataLoss:
+		return true
+	default:
+		return false
+	}
 }
 
 // statusForLimiter returns the HTTP status to report to the concurrency limiter, which lowers its limit after 503 and 504. It returns

@@ -116,15 +116,19 @@ func (h *handler) receiveAndForward(w http.ResponseWriter, r *http.Request, st *
 	}
 	var body *requestBody
 	var err error
+	isDuplexCall := st.call != nil && st.call.protocol != unframed && r.ProtoMajor == 2
+	isUnrestricted := c.NoTimeout && c.NoMaxBody && c.Auth == routes.AuthNone
 	switch {
-	case st.call != nil && st.call.protocol != unframed && r.ProtoMajor == 2:
-		st.direct, st.call.body = true, newReplayableBody(r.Body)
+	case isDuplexCall:
+		st.direct = true
+		st.call.body = newReplayableBody(r.Body)
 		defer st.call.body.close(w)
-	case c.NoTimeout && c.NoMaxBody && c.Auth == routes.AuthNone && h.http.service.prefersLocalHandler():
+	case isUnrestricted && h.http.service.prefersLocalHandler():
 		st.direct = true
 		body, err = newRequestBody(r, h.bufferedBytes, true)
 	default:
-		body, err = newRequestBody(r, h.bufferedBytes, c.Streams || (c.AsSent || st.call != nil) && r.ContentLength < 0)
+		mayBeStream := r.ContentLength < 0 && (c.AsSent || st.call != nil)
+		body, err = newRequestBody(r, h.bufferedBytes, c.Streams || mayBeStream)
 	}
 	if err != nil {
 		h.errors.write(w, r, err)
@@ -143,9 +147,11 @@ func (h *handler) receiveAndForward(w http.ResponseWriter, r *http.Request, st *
 		body.allowEarlyResponse(w, r)
 	}
 	if st.call != nil {
-		st.call.ResponseWriter, w = w, st.call
+		st.call.ResponseWriter = w
+		w = st.call
 	}
-	st.writer.ResponseWriter, st.leaveLimiter = w, done
+	st.writer.ResponseWriter = w
+	st.leaveLimiter = done
 	defer func() { st.releaseSlot(st.writer.status) }()
 	h.http.serve(&st.writer, r, st, body)
 }

@@ -46,8 +46,13 @@ type moduleCall struct {
 // isModuleCall reports whether r calls a service that the route's module has listed. Connect may use GET for that. A handler with AsSent
 // needs no list, unless it has a timeout, which a client could lift by making its request look like a call.
 func isModuleCall(route *routes.CompiledRoute, r *http.Request) bool {
-	listed := len(route.GRPCServices) > 0 && slices.Contains(route.GRPCServices, path.Base(path.Dir(r.URL.Path)))
-	return (listed || route.NoTimeout && protocolOf(r.Header) != unframed) && (r.Method == http.MethodPost || r.Method == http.MethodGet)
+	if r.Method != http.MethodPost && r.Method != http.MethodGet {
+		return false
+	}
+	if route.NoTimeout && protocolOf(r.Header) != unframed {
+		return true
+	}
+	return len(route.GRPCServices) > 0 && slices.Contains(route.GRPCServices, path.Base(path.Dir(r.URL.Path)))
 }
 
 // newModuleCall returns the call that r makes, or nil if r is an ordinary request. A known method is counted under its own name.
@@ -58,7 +63,8 @@ func newModuleCall(route *routes.CompiledRoute, w http.ResponseWriter, r *http.R
 	c := &moduleCall{protocol: protocolOf(r.Header)}
 	c.isStream = c.protocol != unframed
 	if method := findMethod(r.URL.Path); method != nil {
-		c.isKnown, c.isStream = true, method.IsStreamingClient() || method.IsStreamingServer()
+		c.isKnown = true
+		c.isStream = method.IsStreamingClient() || method.IsStreamingServer()
 		web.SetRoutePattern(w, "/"+string(method.Parent().FullName())+"/"+string(method.Name()))
 	}
 	return c
@@ -74,8 +80,14 @@ func (c *moduleCall) isTooLarge() bool {
 
 // hasFailed reports whether the call has ended with a status that blames its server, in the body or in the given trailers. c may be nil.
 func (c *moduleCall) hasFailed(trailer http.Header) bool {
+	if c == nil {
+		return false
+	}
+	if c.hasStatus && isServerFault(c.code) {
+		return true
+	}
 	code, inTrailer := parseGRPCStatus(trailer)
-	return c != nil && (isServerFault(c.code) && c.hasStatus || isServerFault(code) && inTrailer)
+	return inTrailer && isServerFault(code)
 }
 
 // isInterrupted reports whether err has ended a call to a healthy node, because the client's body broke off or the module stops. c may
@@ -105,16 +117,25 @@ func (c *moduleCall) send(pool *http2Pool, out *http.Request) (resp *http.Respon
 
 // WriteHeader begins the response, and finds out whether it consists of messages.
 func (c *moduleCall) WriteHeader(httpStatus int) {
-	if h := c.Header(); httpStatus >= http.StatusOK && !c.begun {
-		if c.begun, c.protocol = true, protocolOf(h); httpStatus != http.StatusOK || h["Content-Encoding"] != nil {
-			c.protocol = unframed
-		}
-		c.code, c.hasStatus = parseGRPCStatus(h)
-		if c.trailersOnly = c.hasStatus; c.protocol != unframed {
-			h["Date"], h["Content-Length"] = nil, nil // clients would treat them as metadata
-		}
+	if httpStatus >= http.StatusOK && !c.begun {
+		c.begin(httpStatus)
 	}
 	c.ResponseWriter.WriteHeader(httpStatus)
+}
+
+func (c *moduleCall) begin(httpStatus int) {
+	h := c.Header()
+	c.begun = true
+	c.protocol = protocolOf(h)
+	if httpStatus != http.StatusOK || h["Content-Encoding"] != nil {
+		c.protocol = unframed
+	}
+	c.code, c.hasStatus = parseGRPCStatus(h)
+	c.trailersOnly = c.hasStatus
+	if c.protocol != unframed { // clients would treat these headers as metadata
+		h["Date"] = nil
+		h["Content-Length"] = nil
+	}
 }
 
 // Write passes on the messages that p completes.
@@ -126,9 +147,11 @@ func (c *moduleCall) Write(p []byte) (n int, err error) {
 		return 0, c.body.readError() // the handler has seen only a part of the request
 	}
 	for n < len(p) && err == nil {
-		size := c.messages.consumeBytes(p[n:n+1], false) + c.messages.consumeBytes(p[n+1:], true) // the first byte may begin a message
+		size := c.messages.consumeBytes(p[n:n+1], false) // the first byte may begin a message
+		size += c.messages.consumeBytes(p[n+1:], true)
 		c.partial.Write(p[n : n+size])
-		if n += size; c.messages.atBoundary() {
+		n += size
+		if c.messages.atBoundary() {
 			c.code, c.hasStatus = c.protocol.parseEnd(c.partial.Bytes())
 			_, err = c.partial.WriteTo(c.ResponseWriter)
 		}
@@ -150,18 +173,21 @@ func (c *moduleCall) Unwrap() http.ResponseWriter { return c.ResponseWriter }
 // end reports the call's status after the forwarder has returned, or has panicked with panicValue. If the handler has sent no status,
 // end sends the gateway's.
 func (c *moduleCall) end(r *http.Request, errs *failureReporter, panicValue any) {
-	if err, _ := panicValue.(error); panicValue != nil && (!errors.Is(err, http.ErrAbortHandler) || c.begun && c.protocol == unframed) {
+	if panicValue != nil && !c.canReportAsStatus(panicValue) {
 		panic(panicValue)
 	}
 	if panicValue == nil && !c.begun {
 		c.WriteHeader(http.StatusOK)
 	}
-	h, tooLarge := c.Header(), c.isTooLarge()
+	h := c.Header()
+	tooLarge := c.isTooLarge()
 	if panicValue == nil && !c.hasStatus && !tooLarge {
-		c.code, c.hasStatus = parseGRPCStatus(http.Header{grpcStatusHeader: append(h[http.TrailerPrefix+grpcStatusHeader], h[grpcStatusHeader]...)})
+		statuses := slices.Concat(h[http.TrailerPrefix+grpcStatusHeader], h[grpcStatusHeader])
+		c.code, c.hasStatus = parseGRPCStatus(http.Header{grpcStatusHeader: statuses})
 	}
+	hasHandlersMessages := c.fromHandler && c.protocol != unframed
 	switch {
-	case c.begun && (!c.fromHandler || c.protocol == unframed): // the gateway's own error, or plain HTTP, is counted already
+	case c.begun && !hasHandlersMessages: // the gateway's own error, or plain HTTP, is counted already
 	case c.hasStatus:
 		web.SetGRPCStatus(c, uint32(c.code))
 	case tooLarge:
@@ -185,10 +211,18 @@ func (c *moduleCall) explainAbort(r *http.Request, module string) error {
 	return status.New(status.Unavailable, "service_unavailable", "module %s stopped, moved or failed during the call, which may have taken effect", module)
 }
 
+// canReportAsStatus reports whether a panic is an abort of the response that a status can still tell the client about.
+func (c *moduleCall) canReportAsStatus(panicValue any) bool {
+	err, _ := panicValue.(error)
+	hasBegunPlainHTTP := c.begun && c.protocol == unframed
+	return errors.Is(err, http.ErrAbortHandler) && !hasBegunPlainHTTP
+}
+
 // fail ends the call with an error of the gateway, in place of any status that the handler has set.
 func (c *moduleCall) fail(r *http.Request, err error) {
 	maps.DeleteFunc(c.Header(), func(name string, _ []string) bool {
-		return strings.HasPrefix(name, "Grpc-") || strings.HasPrefix(name, "Trailer") || strings.HasPrefix(name, holonHeaderPrefix) || name == "Content-Encoding"
+		mayCarryStatus := strings.HasPrefix(name, "Grpc-") || strings.HasPrefix(name, "Trailer")
+		return mayCarryStatus || strings.HasPrefix(name, holonHeaderPrefix) || name == "Content-Encoding"
 	})
 	if !c.begun || c.protocol == plainGRPC {
 		web.WriteProblem(c.ResponseWriter, r, err)

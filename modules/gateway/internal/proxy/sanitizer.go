@@ -45,7 +45,8 @@ const maxLoggedHeaders = 16
 // sanitize rejects a request that the upstream could interpret differently from the gateway, and removes the headers that only a
 // gateway may set.
 func (s *requestSanitizer) sanitize(r *http.Request) error {
-	if r.Method == http.MethodConnect || r.Method == http.MethodTrace && !s.route.AsSent {
+	isForbiddenTrace := r.Method == http.MethodTrace && !s.route.AsSent
+	if r.Method == http.MethodConnect || isForbiddenTrace {
 		return status.New(status.Malformed, "", "%s is not passed on", r.Method)
 	}
 	if err := checkAmbiguousPath(routes.RequestPath(r.URL), s.route); err != nil {
@@ -113,7 +114,9 @@ func (s *requestSanitizer) filterHeader(r *http.Request, name string, kind route
 func headersAsSent(r *http.Request) http.Header {
 	h := r.Header.Clone()
 	maps.DeleteFunc(h, func(name string, _ []string) bool { return routes.ClassifyHeader(name) == routes.ReservedHeader })
-	if offers := strings.Split(strings.Join(h["Upgrade"], ","), ","); slices.ContainsFunc(offers, func(p string) bool { return allowedUpgrade([]string{p}, true) == "" }) {
+	offers := strings.Split(strings.Join(h["Upgrade"], ","), ",")
+	isForbidden := func(protocol string) bool { return allowedUpgrade([]string{protocol}, true) == "" }
+	if slices.ContainsFunc(offers, isForbidden) {
 		delete(h, "Upgrade")
 	}
 	return h

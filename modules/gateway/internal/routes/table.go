@@ -60,7 +60,8 @@ func New(all []Route, policies []string, program *ModuleDefinedRoutes) (*Table, 
 		program = new(ModuleDefinedRoutes)
 	}
 	// An application that has all paths as they were sent keeps its own /health and /docs.
-	wrapsApplication := slices.ContainsFunc(program.Handlers, func(r Route) bool { return r.Path == AllPaths && program.HandlerOptions[r.Service].AsSent })
+	hasAllPathsAsSent := func(r Route) bool { return r.Path == AllPaths && program.HandlerOptions[r.Service].AsSent }
+	wrapsApplication := slices.ContainsFunc(program.Handlers, hasAllPathsAsSent)
 	for _, b := range program.ModuleRoutes {
 		if !b.Yields && (b.Module != "gateway" || !wrapsApplication) {
 			t.addModuleRoute(b)
@@ -70,7 +71,8 @@ func New(all []Route, policies []string, program *ModuleDefinedRoutes) (*Table, 
 	names := make(map[string]int)
 	for n, r := range slices.Concat(program.Handlers, all) { // handlers first, so that a collision is reported for the configured route
 		i := n - len(program.Handlers)
-		prefix, implicit := configs.Item("routes", i), i < 0
+		prefix := configs.Item("routes", i)
+		implicit := i < 0
 		if implicit {
 			prefix = "routes of module " + r.Service // this route is not in the configuration
 		}
@@ -89,10 +91,13 @@ func New(all []Route, policies []string, program *ModuleDefinedRoutes) (*Table, 
 		names[r.Name] = i
 		p, _ := parsePattern(r.Path) // validate has accepted the path
 		c := &CompiledRoute{Route: r, Index: len(t.routes), pattern: p, Implicit: implicit, HandlerOptions: program.HandlerOptions[r.Service]}
-		c.NoTimeout, c.NoMaxBody = c.NoTimeout && implicit, c.NoMaxBody && implicit
+		c.NoTimeout = c.NoTimeout && implicit
+		c.NoMaxBody = c.NoMaxBody && implicit
 		c.ToHandler = r.Service != "" && program.isHandler(r.Service)
 		c.ToModule = r.Service != "" && !c.ToHandler && program.indexOfModule(r.Service) >= 0
-		if (c.ToHandler || c.ToModule) && len(c.CORS.Origins) == 0 && (!c.AsSent || c.Auth != AuthNone) { // a wrapped application has its own CORS
+		leadsToProgram := c.ToHandler || c.ToModule
+		isWrappedApplication := c.AsSent && c.Auth == AuthNone
+		if leadsToProgram && len(c.CORS.Origins) == 0 && !isWrappedApplication { // a wrapped application has its own CORS
 			c.CORS = program.CORS
 		}
 		if err := t.add(c); err != nil {
@@ -172,10 +177,22 @@ func (t *Table) Find(r *http.Request) *CompiledRoute {
 	if !strings.HasPrefix(path, "/") {
 		return nil
 	}
-	if c := t.Match(r.Method, r.Host, path); c != nil && (c.AsSent || !HasDotSegment(path) && (c.RawPaths || !strings.Contains(path, "//"))) {
-		return c
+	c := t.Match(r.Method, r.Host, path)
+	if c == nil || needsCleanPath(c, path) {
+		return nil
 	}
-	return nil
+	return c
+}
+
+func needsCleanPath(c *CompiledRoute, path string) bool {
+	switch {
+	case c.AsSent:
+		return false
+	case HasDotSegment(path):
+		return true
+	default:
+		return !c.RawPaths && strings.Contains(path, "//")
+	}
 }
 
 // Match returns the route that matches an escaped path, or nil. It tries the routes for the exact host first, then those for wildcard

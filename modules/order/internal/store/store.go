@@ -144,9 +144,11 @@ func (s *Store) Customer(ctx context.Context, userID string) (Customer, error) {
 // KnownUsers returns those of the given users who are customers or have orders; after a restore, orders may be all that is left. The query
 // is not among sqlc's, because SQLite and PostgreSQL have no common way to pass a list.
 func (s *Store) KnownUsers(ctx context.Context, userIDs []string) ([]string, error) {
-	list, args := []byte("NULL"), make([]any, len(userIDs))
+	list := []byte("NULL")
+	args := make([]any, len(userIDs))
 	for i, id := range userIDs {
-		list, args[i] = fmt.Appendf(list, ", $%d", i+1), id
+		list = fmt.Appendf(list, ", $%d", i+1)
+		args[i] = id
 	}
 	var found sql.NullString
 	err := s.sqlDB.QueryRowContext(ctx, fmt.Sprintf(`SELECT string_agg(user_id, ' ') FROM (

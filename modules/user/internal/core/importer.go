@@ -60,7 +60,8 @@ func (m *Importer) importAll(ctx context.Context, req user.MergeRequest, merge m
 	if len(req.Accounts) > user.MaxImport {
 		return reply, status.New(status.Invalid, "", "a request can have at most %d accounts, not %d", user.MaxImport, len(req.Accounts))
 	}
-	valid, invalid := map[int]Account{}, map[int]string{}
+	valid := map[int]Account{}
+	invalid := map[int]string{}
 	for i, imported := range req.Accounts {
 		if account, err := m.toAccount(imported, req.DropUnsupportedHashes); err == nil {
 			valid[i] = account
@@ -81,7 +82,8 @@ func (m *Importer) importAll(ctx context.Context, req user.MergeRequest, merge m
 		existing.add(stored...)
 		reply = user.MergeReply{ImportReply: user.ImportReply{Refused: maps.Clone(invalid)}}
 		for _, i := range slices.Sorted(maps.Keys(valid)) {
-			after, topic := valid[i], user.WasCreated
+			after := valid[i]
+			topic := user.WasCreated
 			before, err := existing.find(after, req.Accounts[i])
 			if err == nil && before.ID != "" {
 				topic = user.WasUpdated
@@ -125,6 +127,8 @@ func countImported(r *user.MergeReply, before, after Account, imported user.Impo
 // may export its profiles and its hashes in two files.
 func (m *Importer) complete(stored, valid Account, imported user.ImportedAccount) (Account, error) {
 	setsHash := valid.PasswordHash != "" && valid.PasswordHash != stored.PasswordHash
+	isOnlyStoredVerified := stored.EmailVerified && !valid.EmailVerified
+	mayBeOtherPerson := stored.PasswordHash != "" || isOnlyStoredVerified
 	switch {
 	case !stored.Unused && valid.Suspended && !stored.Suspended:
 		return stored, errors.New("the account was used or changed here, and is not suspended: run holon user suspend")
@@ -134,14 +138,16 @@ func (m *Importer) complete(stored, valid Account, imported user.ImportedAccount
 		return stored, nil
 	case valid.Admin && !stored.Admin: // an operator may have demoted it with release 0.4
 		return stored, errors.New("the account exists and is no admin: remove the role from the row, and run holon user promote if it should be one")
-	case setsHash && imported.ID == "" && (stored.PasswordHash != "" || stored.EmailVerified && !valid.EmailVerified):
+	case setsHash && imported.ID == "" && mayBeOtherPerson:
 		return stored, fmt.Errorf("the account with this address may be another person's: if it is not, give the row the id %s", stored.ID)
 	case setsHash && m.hasher.isOwnHash(stored.PasswordHash): // release 0.4 changes a password without clearing Unused
 		return stored, errors.New("the account has another password, which its owner may have chosen here: run holon user send-reset")
 	}
 	after := stored
-	after.Name, after.PasswordHash = cmp.Or(imported.Name, stored.Name), cmp.Or(valid.PasswordHash, stored.PasswordHash)
-	after.EmailVerified, after.Suspended = stored.EmailVerified || valid.EmailVerified, stored.Suspended || valid.Suspended
+	after.Name = cmp.Or(imported.Name, stored.Name)
+	after.PasswordHash = cmp.Or(valid.PasswordHash, stored.PasswordHash)
+	after.EmailVerified = stored.EmailVerified || valid.EmailVerified
+	after.Suspended = stored.Suspended || valid.Suspended
 	if !imported.CreatedAt.IsZero() {
 		after.CreatedAt = valid.CreatedAt
 	}
@@ -149,7 +155,8 @@ func (m *Importer) complete(stored, valid Account, imported user.ImportedAccount
 		after.Roles = slices.Compact(slices.Sorted(slices.Values(slices.Concat(stored.Roles, valid.Roles))))
 	}
 	if !reflect.DeepEqual(after, stored) {
-		after.Version, after.UpdatedAt = stored.Version+1, valid.UpdatedAt
+		after.Version = stored.Version + 1
+		after.UpdatedAt = valid.UpdatedAt
 	}
 	return after, nil
 }
@@ -161,7 +168,8 @@ func (m *Importer) toAccount(imported user.ImportedAccount, dropUnsupportedHash 
 		return Account{}, err
 	}
 	localPart, _, _ := strings.Cut(email, "@")
-	now, roles := m.now(), m.toOwnRoles(imported.Roles)
+	now := m.now()
+	roles := m.toOwnRoles(imported.Roles)
 	account := Account{
 		ID: cmp.Or(imported.ID, newID().String()), Name: cmp.Or(imported.Name, localPart), Email: email, Unused: true,
 		EmailVerified: imported.EmailVerified, Suspended: imported.Suspended, Admin: slices.Contains(roles, contract.RoleAdmin),
@@ -185,9 +193,14 @@ func (m *Importer) toAccount(imported user.ImportedAccount, dropUnsupportedHash 
 func (m *Importer) toOwnRoles(roles []string) (own []string) {
 	known := append([]string{contract.RoleAdmin}, m.roles.declared...)
 	for _, role := range roles {
-		if i := slices.IndexFunc(known, func(k string) bool { return strings.EqualFold(k, role) }); i >= 0 && !slices.Contains(known, role) {
-			own = append(own, known[i])
-		} else if i >= 0 || !strings.EqualFold(role, "user") && role != "authenticated" {
+		inAnyCase := slices.IndexFunc(known, func(k string) bool { return strings.EqualFold(k, role) })
+		meansNoRole := strings.EqualFold(role, "user") || role == "authenticated"
+		switch {
+		case slices.Contains(known, role):
+			own = append(own, role)
+		case inAnyCase >= 0:
+			own = append(own, known[inAnyCase])
+		case !meansNoRole:
 			own = append(own, role)
 		}
 	}
@@ -211,12 +224,14 @@ func (x accountIndex) add(accounts ...Account) {
 func (x accountIndex) find(a Account, imported user.ImportedAccount) (Account, error) {
 	sameID, idTaken := x.byID[a.ID]
 	sameEmail, emailTaken := x.byEmail[CanonicalEmail(a.Email)]
+	wasChangedHere := sameID.Version > 1 && !sameID.Unused
+	hasSameCreationTime := !imported.CreatedAt.IsZero() && sameID.CreatedAt.Equal(a.CreatedAt)
 	switch {
 	case !idTaken && slices.Contains(x.deletedIDs, a.ID):
 		return Account{}, fmt.Errorf("the id %s belonged to a deleted account, and is never used again: remove the row, or give it another id", a.ID)
 	case emailTaken && (sameEmail.ID == a.ID || imported.ID == ""):
 		return sameEmail, nil
-	case idTaken && sameID.Version > 1 && !sameID.Unused && !imported.CreatedAt.IsZero() && sameID.CreatedAt.Equal(a.CreatedAt):
+	case idTaken && wasChangedHere && hasSameCreationTime:
 		return sameID, nil // the user has changed the address since
 	case idTaken:
 		return Account{}, fmt.Errorf("the id %s belongs to an account with another address", a.ID)

@@ -30,9 +30,11 @@ type importRows struct {
 }
 
 func (r importRows) ListConflicts(ctx context.Context, accounts []core.Account) (found []core.Account, deletedIDs []string, err error) {
-	ids, keys := []string{}, []string{}
+	ids := []string{}
+	keys := []string{}
 	for _, a := range accounts {
-		ids, keys = append(ids, a.ID), append(keys, core.EmailKeys(a.Email)...)
+		ids = append(ids, a.ID)
+		keys = append(keys, core.EmailKeys(a.Email)...)
 	}
 	const columns = "id, name, email, password_hash, admin, roles, version, created_at, verified_email, suspended, unused"
 	var row db.Account

@@ -33,7 +33,8 @@ const accountCacheSize = 10_000
 func New(d *storage.DB) core.Stores {
 	b := &databaseQueries{isPostgres: d.Shared()}
 	cache := storage.NewCache[core.Account](d, accountCacheSize)
-	tally := storage.NewTally(func() *pendingOrders { return &pendingOrders{totals: make(pendingTotalChanges)} }, func(ctx context.Context, pending *pendingOrders) error {
+	newPending := func() *pendingOrders { return &pendingOrders{totals: make(pendingTotalChanges)} }
+	tally := storage.NewTally(newPending, func(ctx context.Context, pending *pendingOrders) error {
 		t, err := b.queries.Within(ctx)
 		if err == nil {
 			err = core.ApplyOrders(ctx, t.orders, pending.orders)
@@ -47,7 +48,8 @@ func New(d *storage.DB) core.Stores {
 		q, err := db.Prepare(ctx, c)
 		t := &tables{q: q, conn: c, accounts: &accountRows{q, cache}, orders: &orderRows{q: q, oneRow: q, accountCache: cache, pending: tally}}
 		if d.Shared() {
-			t.orders.postgres, t.orders.oneRow = c, db.New(storage.OneRow(storage.SQL(d), core.ErrNotFound))
+			t.orders.postgres = c
+			t.orders.oneRow = db.New(storage.OneRow(storage.SQL(d), core.ErrNotFound))
 		}
 		return t, err
 	}
