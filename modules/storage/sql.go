@@ -9,7 +9,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/internal/sqldriver"
 	"holon/modules/storage/internal/write"
 )
@@ -146,14 +145,6 @@ func (s sqlDriverAdapter) RetryConflicts(ctx context.Context, work func() error)
 	return s.db.postgres.RetryConflicts(ctx, work)
 }
 
-func (s sqlDriverAdapter) ReserveStream() (done func(), ok bool) {
-	if !s.db.Shared() { // not on PostgreSQL
-		return func() {}, true
-	}
-	_, pool := s.db.engine.SQLReadConns()
-	return pgdriver.ReserveStreamingConn(pool)
-}
-
 func (s sqlDriverAdapter) Join(ctx context.Context) (*sqldriver.StoreTx, error) {
 	return s.db.gate.Join(ctx)
 }
@@ -166,19 +157,18 @@ func (s sqlDriverAdapter) ExecWithoutTransaction(ctx context.Context, text strin
 	return s.db.gate.WhileOpen(func() error { return s.db.postgres.ExecWithoutTransaction(ctx, text) })
 }
 
-func (s sqlDriverAdapter) Read(ctx context.Context, fn func(context.Context, sqldriver.Conn) error) error {
+func (s sqlDriverAdapter) Read(ctx context.Context, fn func(context.Context, sqldriver.Pool) error) error {
 	return s.db.gate.WhileOpen(func() error {
-		readers, _ := s.db.engine.SQLReadConns()
+		readers := s.db.engine.SQLReadPool()
 		return s.db.runRead(ctx, func(ctx context.Context) error { return fn(ctx, readers) })
 	})
 }
 
-func (s sqlDriverAdapter) ReadOnce(ctx context.Context, fn func(*sql.DB) error) error {
+func (s sqlDriverAdapter) ReadOnce(ctx context.Context, fn func(sqldriver.Pool) error) error {
 	return s.db.gate.WhileOpen(func() error {
 		if err := s.db.parts.Ownership.Run(ctx); err != nil {
 			return err
 		}
-		_, pool := s.db.engine.SQLReadConns()
-		return s.TranslateError(fn(pool))
+		return s.TranslateError(fn(s.db.engine.SQLReadPool()))
 	})
 }

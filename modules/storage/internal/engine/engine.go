@@ -2,7 +2,6 @@ package engine
 
 import (
 	"context"
-	"database/sql"
 
 	"holon/modules/storage/internal/migrate"
 	"holon/modules/storage/internal/sqlconn"
@@ -36,8 +35,8 @@ type Lifecycle interface {
 
 // Reader supplies connections for reading. The caller must be counted in write.Gate.InFlight, so that Close waits.
 type Reader interface {
-	// SQLReadConns returns the read connections behind the module's *sql.DB, and their pool.
-	SQLReadConns() (sqldriver.Conn, *sql.DB)
+	// SQLReadPool returns the read connections behind the module's *sql.DB.
+	SQLReadPool() sqldriver.Pool
 	// InternalQuerier returns a pool for reading holon's own tables.
 	InternalQuerier() sqlrows.Querier
 }

@@ -3,7 +3,6 @@ package pg
 import (
 	"context"
 	"crypto/rand"
-	"database/sql"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -364,9 +363,7 @@ func (e *Engine) DataOf(module string) migrate.Data {
 	return unopened{e, &schema}
 }
 
-func (e *Engine) SQLReadConns() (sqldriver.Conn, *sql.DB) {
-	return sqldriver.PostgresPool{DB: e.pools.reading}, e.pools.reading
-}
+func (e *Engine) SQLReadPool() sqldriver.Pool { return e.pools.sqlReading }
 
 func (e *Engine) WriteCapacityUsage() (used, limit int) {
 	return len(e.writer.slots) - len(e.writer.free), len(e.writer.slots)

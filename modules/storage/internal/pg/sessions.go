@@ -15,6 +15,7 @@ import (
 	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/internal/presence"
 	"holon/modules/storage/internal/sqlconn"
+	"holon/modules/storage/internal/sqldriver"
 	"holon/modules/storage/internal/sqlscan"
 	"holon/modules/storage/postgres"
 	"holon/transport/wake"
@@ -32,6 +33,8 @@ const (
 type modulePools struct {
 	// The pools writing and reading are for the module's statements. The pool readCommitted is for reads that need only READ COMMITTED.
 	writing, reading, readCommitted *sql.DB
+	// sqlReading lends sessions like those of reading to the module's *sql.DB.
+	sqlReading sqldriver.Pool
 	// internal is the pool for this package's own tables. Each statement on it commits by itself.
 	internal *sql.DB
 	// grouping is the pool for transactions that combine the statements of many writes.
@@ -48,6 +51,7 @@ func (p *modulePools) open(schema *moduleSchema, node string, writers int, isola
 	}
 	p.writing = open(postgres.SessionOptions{AdoptedSchema: schema.adopted}, writers+maxReaders) // the extra sessions are for resolveUnconfirmedCommit and sql.Conn
 	p.reading = open(postgres.SessionOptions{AdoptedSchema: schema.adopted, Reads: true, Isolation: isolation}, maxReaders)
+	p.sqlReading = sqldriver.NewPostgresPool(p.reading)
 	p.readCommitted = open(postgres.SessionOptions{AdoptedSchema: schema.adopted, Reads: true, Loose: true}, maxReaders)
 	p.internal = open(postgres.SessionOptions{Loose: true}, writers)
 	p.grouping = open(postgres.SessionOptions{AdoptedSchema: schema.adopted, LockTimeout: groupLockTimeout}, 1)

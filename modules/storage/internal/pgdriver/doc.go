@@ -38,6 +38,8 @@
 //
 // The catalog also says which statements need no table scan (planner.go).
 //
+// Package sqldriver borrows its read sessions from a [SessionPool] (session_pool.go), without database/sql.
+//
 // A [Pin] keeps one server session for a caller's sql.Conn (pin.go). That session is cleaned only when the Pin is closed.
 //
 // # Connections

@@ -31,10 +31,18 @@ type connector struct {
 }
 
 func (c *connector) Connect(ctx context.Context) (driver.Conn, error) {
+	conn, err := c.connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return conn, nil
+}
+
+func (c *connector) connect(ctx context.Context) (sqlConn, error) {
 	s := &Session{pool: c.pool, sessionConfig: &c.sessionConfig, argumentEncoder: argumentEncoder{types: pgtype.NewMap()}}
 	if c.pool.config.Dedicated {
 		if err := s.ensureConn(ctx); err != nil {
-			return nil, s.reportError(ctx, err)
+			return sqlConn{}, s.reportError(ctx, err)
 		}
 	}
 	return sqlConn{s}, nil

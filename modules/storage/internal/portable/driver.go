@@ -16,16 +16,19 @@ import (
 )
 
 // WrapConnector wraps an SQLite connector, so that its connections accept and return the same Go values as connections to PostgreSQL.
-func WrapConnector(c driver.Connector) driver.Connector { return connector{c} }
+func WrapConnector(c driver.Connector) driver.Connector { return connector{Connector: c} }
 
-type connector struct{ driver.Connector }
+type connector struct {
+	driver.Connector
+	argumentConverter
+}
 
 func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
 	inner, err := assertTypeOrClose[SQLiteConn](c.Connector.Connect(ctx))
 	if err != nil {
 		return nil, err
 	}
-	return conn{inner}, nil
+	return conn{SQLiteConn: inner}, nil
 }
 
 // These interfaces list the methods of SQLite's driver that database/sql and package storage use. The wrappers embed them.
@@ -68,10 +71,16 @@ func assertTypeOrClose[T any](value interface{ Close() error }, err error) (T, e
 
 // conn wraps an SQLite connection so that it accepts and returns the same Go values as PostgreSQL. It converts arguments, CAST
 // expressions and results.
-type conn struct{ SQLiteConn }
+type conn struct {
+	SQLiteConn
+	argumentConverter
+}
+
+// argumentConverter is also part of the connector, so that a pool can convert arguments before it lends a connection.
+type argumentConverter struct{}
 
 // CheckNamedValue converts a time to its stored form, also if it is behind a pointer or a driver.Valuer.
-func (conn) CheckNamedValue(v *driver.NamedValue) (err error) {
+func (argumentConverter) CheckNamedValue(v *driver.NamedValue) (err error) {
 	v.Value, err = driver.DefaultParameterConverter.ConvertValue(v.Value)
 	if t, ok := v.Value.(time.Time); ok {
 		if v.Value, err = FormatTime(t); err != nil {

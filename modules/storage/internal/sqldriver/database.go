@@ -1,21 +1,77 @@
 package sqldriver
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"database/sql/driver"
-	"errors"
-	"io"
 	"reflect"
 )
 
-// Conn is one of the module's database connections, or a pool of them. [WithStatementCache] returns a Conn for SQLite. PostgreSQL has
-// [PostgresConn] and [PostgresPool].
+// Conn is one of the module's database connections. The writer's is a [SQLiteWriteConn] or a [PostgresConn], and a [Pool] lends the
+// others. Each calls the database's driver directly, because the statement has already passed database/sql.
 type Conn interface {
 	exec(ctx context.Context, text string, args []any) (execResult, error)
-	// query returns rows that the caller must close. The description of their columns stays valid afterwards.
-	query(ctx context.Context, text string, args []any) (rowSource, columnTypes, error)
+	// query buffers about maxBytes of the result. If further rows remain, they occupy the connection until the result is closed.
+	query(ctx context.Context, text string, args []any, maxBytes int) (*rows, error)
+}
+
+// Pool lends the module's read-only connections. It comes from [NewSQLitePool] or [NewPostgresPool].
+type Pool interface {
+	borrow(context.Context) (borrowedConn, error)
+	// reserveStream requests permission to keep a connection while a caller reads a large result. If it is granted, the caller must
+	// call done afterwards. On PostgreSQL the number of such results is limited, because the modules of a node share connections.
+	reserveStream() (done func(), ok bool)
+}
+
+// borrowedConn is a connection of a Pool. Its borrower must call either giveBack or discard, once.
+type borrowedConn interface {
+	Conn
+	// withTx runs fn in a transaction, which it commits if fn returns nil.
+	withTx(ctx context.Context, level sql.IsolationLevel, fn func() error) error
+	giveBack()
+	discard()
+}
+
+// runOnPool runs a statement on a connection of pool. A large result keeps that connection until it is closed.
+func runOnPool(ctx context.Context, pool Pool, c *statementCall) error {
+	conn, err := pool.borrow(ctx)
+	if err != nil {
+		return err
+	}
+	hasPanicked := true
+	defer func() {
+		if hasPanicked { // for example in the Value method of an argument, which leaves the connection in an unknown state
+			conn.discard()
+		}
+	}()
+	err = c.runOn(ctx, conn, readAheadBytes)
+	hasPanicked = false
+	if c.rows.isStreaming() {
+		c.rows.source = borrowedSource{c.rows.source, conn}
+	} else {
+		conn.giveBack()
+	}
+	return err
+}
+
+// borrowedSource gives its connection back when it is closed.
+type borrowedSource struct {
+	rowSource
+	conn borrowedConn
+}
+
+func (s borrowedSource) Close() error {
+	defer s.conn.giveBack()
+	return s.rowSource.Close()
+}
+
+// endTx commits tx if workErr is nil, and otherwise rolls it back.
+func endTx(tx driver.Tx, workErr error) error {
+	if workErr != nil {
+		_ = tx.Rollback() // nothing was written
+		return workErr
+	}
+	return tx.Commit()
 }
 
 // rowSource reads the rows of a result from the database, as driver.Rows does.
@@ -24,7 +80,7 @@ type rowSource interface {
 	Close() error
 }
 
-// columnTypes describes the columns of a result, with the optional methods of driver.Rows.
+// columnTypes describes the columns of a result, with the optional methods of driver.Rows. It stays valid after the result is closed.
 type columnTypes interface {
 	Columns() []string
 	ColumnTypeDatabaseTypeName(i int) string
@@ -32,72 +88,4 @@ type columnTypes interface {
 	ColumnTypeLength(i int) (length int64, ok bool)
 	ColumnTypeNullable(i int) (nullable, ok bool)
 	ColumnTypePrecisionScale(i int) (precision, scale int64, ok bool)
-}
-
-// sqlRunner is a pool, a connection or a transaction of database/sql.
-type sqlRunner interface {
-	ExecContext(context.Context, string, ...any) (sql.Result, error)
-	QueryContext(context.Context, string, ...any) (*sql.Rows, error)
-	PrepareContext(context.Context, string) (*sql.Stmt, error)
-}
-
-// standardConn is a Conn that runs its statements through database/sql.
-type standardConn struct{ sqlRunner }
-
-func (c standardConn) exec(ctx context.Context, text string, args []any) (execResult, error) {
-	result, err := c.ExecContext(ctx, text, args...)
-	if err != nil {
-		return execResult{}, err
-	}
-	id, idErr := result.LastInsertId()
-	changed, err := result.RowsAffected()
-	return execResult{lastInsertID: id, rowsAffected: changed, hasID: idErr == nil}, err
-}
-
-func (c standardConn) query(ctx context.Context, text string, args []any) (rowSource, columnTypes, error) {
-	source, err := c.QueryContext(ctx, text, args...) //nolint:rowserrcheck // standardRows.Next does
-	if err != nil {
-		return nil, nil, err
-	}
-	types, err := source.ColumnTypes()
-	if err != nil {
-		return nil, nil, errors.Join(err, source.Close())
-	}
-	r := &standardRows{source, types, make([]any, len(types))}
-	return r, r, nil
-}
-
-// standardRows is the result of a standardConn.
-type standardRows struct {
-	source   *sql.Rows
-	types    []*sql.ColumnType
-	pointers []any
-}
-
-func (r *standardRows) Next(into []driver.Value) error {
-	if !r.source.Next() {
-		return cmp.Or(r.source.Err(), io.EOF)
-	}
-	for i := range into {
-		r.pointers[i] = (*any)(&into[i])
-	}
-	return r.source.Scan(r.pointers...)
-}
-
-func (r *standardRows) Close() error { return r.source.Close() }
-
-func (r *standardRows) Columns() []string {
-	names := make([]string, len(r.types))
-	for i, t := range r.types {
-		names[i] = t.Name()
-	}
-	return names
-}
-
-func (r *standardRows) ColumnTypeDatabaseTypeName(i int) string      { return r.types[i].DatabaseTypeName() }
-func (r *standardRows) ColumnTypeScanType(i int) reflect.Type        { return r.types[i].ScanType() }
-func (r *standardRows) ColumnTypeLength(i int) (int64, bool)         { return r.types[i].Length() }
-func (r *standardRows) ColumnTypeNullable(i int) (nullable, ok bool) { return r.types[i].Nullable() }
-func (r *standardRows) ColumnTypePrecisionScale(i int) (int64, int64, bool) {
-	return r.types[i].DecimalSize()
 }

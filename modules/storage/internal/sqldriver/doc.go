@@ -2,8 +2,8 @@
 // sql.DB.
 //
 // It is the top layer of storage's three drivers, and opens no database connection itself. It passes each statement to the module's
-// readers or writer. Those use package pgdriver on PostgreSQL (postgres.go). On SQLite they use SQLite's own driver through
-// database/sql (database.go), and package portable may wrap that driver.
+// readers or writer. It calls their drivers directly (database.go), so that a statement passes database/sql only once. Those are
+// package pgdriver on PostgreSQL (postgres.go), and SQLite's own driver behind package sqliteconn (sqlite.go).
 //
 // A [Handle] connects one [Store] to database/sql (handle.go, conn.go), and routes statements as follows:
 //   - A statement whose context belongs to a write function runs in that function's transaction, a [StoreTx] (storetx.go). BeginTx

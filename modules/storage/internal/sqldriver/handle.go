@@ -27,12 +27,9 @@ type Store interface {
 	// ExecWithoutTransaction runs a statement such as VACUUM. It may be called only on PostgreSQL.
 	ExecWithoutTransaction(ctx context.Context, text string) error
 	// Read calls fn with the pool of read-only connections, and calls it again after a serialization conflict.
-	Read(ctx context.Context, fn func(context.Context, Conn) error) error
+	Read(ctx context.Context, fn func(context.Context, Pool) error) error
 	// ReadOnce calls fn with the pool of read-only connections, and never retries it.
-	ReadOnce(ctx context.Context, fn func(*sql.DB) error) error
-	// ReserveStream requests permission to keep a connection while a caller reads a large result. If it is granted, the caller must
-	// call done afterwards. On PostgreSQL the number of such results is limited, because the modules of a node share connections.
-	ReserveStream() (done func(), ok bool)
+	ReadOnce(ctx context.Context, fn func(Pool) error) error
 	// RetryConflicts calls work, and retries it after a pause while it fails with a conflict. It may be called only on PostgreSQL.
 	RetryConflicts(ctx context.Context, work func() error) error
 	// TranslateError converts a database error to the error that callers should see.
@@ -220,12 +217,12 @@ func (h *Handle) read(ctx context.Context, c *statementCall) error {
 		ctx = writeflag.MayBecomeWrite.Set(ctx)
 	}
 	wantsWrite := false
-	err := h.store.Read(ctx, func(ctx context.Context, conn Conn) error {
-		err := c.runOn(ctx, conn, readAheadBytes)
+	err := h.store.Read(ctx, func(ctx context.Context, pool Pool) error {
+		err := runOnPool(ctx, pool, c)
 		if wantsWrite = pgdriver.IsReadOnlyError(err); wantsWrite {
 			return nil
 		}
-		if err != nil || c.rows == nil || c.rows.source == nil || h.tryStartStreaming(c.rows) {
+		if !c.rows.isStreaming() || h.tryStartStreaming(pool, c.rows) {
 			return err
 		}
 		return c.rows.bufferRows(noByteLimit)
@@ -241,13 +238,13 @@ func (h *Handle) read(ctx context.Context, c *statementCall) error {
 
 // tryStartStreaming makes a large result fetch its remaining rows on demand, instead of reading them all into memory. It returns false
 // if too many results already do so, or if [Handle.Stop] was called. A later Stop ends the result early.
-func (h *Handle) tryStartStreaming(r *rows) bool {
+func (h *Handle) tryStartStreaming(pool Pool, r *rows) bool {
 	select {
 	case h.streamSlots <- struct{}{}:
 	default:
 		return false
 	}
-	done, ok := h.store.ReserveStream()
+	done, ok := pool.reserveStream()
 	if ok && !h.inFlight.Begin() {
 		done()
 		ok = false
@@ -316,25 +313,15 @@ func (h *Handle) write(callerCtx context.Context, o WriteOptions, fn func(contex
 // withReadOnlyTx runs fn in a transaction on one of the read-only connections.
 func (h *Handle) withReadOnlyTx(ctx context.Context, level sql.IsolationLevel, fn func(*StoreTx) error) error {
 	return h.withWaitTimeout(ctx, func(ctx context.Context, started func() bool) error {
-		return h.store.ReadOnce(ctx, func(pool *sql.DB) error {
-			conn, err := pool.Conn(ctx)
-			if started(); err != nil {
-				return err
-			}
-			defer func() { _ = conn.Close() }() // only returns the connection to the pool
-			tx, err := conn.BeginTx(context.WithoutCancel(ctx), &sql.TxOptions{Isolation: level})
+		return h.store.ReadOnce(ctx, func(pool Pool) error {
+			conn, err := pool.borrow(ctx)
+			started()
 			if err != nil {
 				return err
 			}
-			var statements Conn = standardConn{tx}
-			if h.isPostgres {
-				statements = PostgresConn{conn}
-			}
-			if err := fn(&StoreTx{Conn: statements, OnSavepoint: func() func() { return func() {} }, Interruptible: true}); err != nil {
-				_ = tx.Rollback() // nothing was written
-				return err
-			}
-			return tx.Commit()
+			defer conn.giveBack()
+			tx := &StoreTx{Conn: conn, OnSavepoint: func() func() { return func() {} }, Interruptible: true}
+			return conn.withTx(context.WithoutCancel(ctx), level, func() error { return fn(tx) })
 		})
 	})
 }

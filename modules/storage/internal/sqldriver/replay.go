@@ -48,7 +48,7 @@ func (t *replayingTx) execute(ctx context.Context, c *statementCall) error {
 		t.disableReplay()
 		return t.explainConflict(err)
 	}
-	err := pgdriver.WithSession(t.storeTx.Conn.(PostgresConn).Conn, func(s *pgdriver.Session) error {
+	err := t.storeTx.Conn.(sessionHolder).withSession(func(s *pgdriver.Session) error {
 		t.holdsLock = s.MayHoldLock()
 		return nil
 	})

@@ -36,6 +36,18 @@ type rows struct {
 	endStream      func() error
 }
 
+// readRows returns the result that source supplies, with about maxBytes of it buffered. After an error, source is closed.
+func readRows(source rowSource, columns columnTypes, maxBytes int) (*rows, error) {
+	r := &rows{columnTypes: columns, names: columns.Columns(), source: source}
+	if err := r.bufferRows(maxBytes); err != nil {
+		return nil, err
+	}
+	return r, nil
+}
+
+// isStreaming reports whether rows remain that are not buffered yet. r may be nil.
+func (r *rows) isStreaming() bool { return r != nil && r.source != nil }
+
 // bufferRows reads about maxBytes of further rows into memory. It closes the underlying result after the last row or an error.
 func (r *rows) bufferRows(maxBytes int) error {
 	for size := 0; size <= maxBytes; r.bufferedRows++ {

@@ -2,7 +2,6 @@ package sqldriver
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"runtime"
 	"slices"
@@ -49,8 +48,8 @@ func (s *session) attach(ctx context.Context, h *Handle) (_ context.Context, err
 		if !h.inFlight.Begin() {
 			return nil, h.store.NotOpenError()
 		}
-		err = h.store.ReadOnce(ctx, func(pool *sql.DB) (err error) {
-			s.pin, err = pgdriver.NewPin(ctx, pool)
+		err = h.store.ReadOnce(ctx, func(pool Pool) (err error) {
+			s.pin, err = pgdriver.NewPin(ctx, pool.(postgresPool).db)
 			return err
 		})
 		if err != nil {

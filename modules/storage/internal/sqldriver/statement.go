@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"holon/modules/storage/internal/sqliteconn"
 	"holon/modules/storage/internal/sqlscan"
 )
 
@@ -74,7 +75,7 @@ func (st *statement) addTraits(earlier, previous, token, rest string) {
 	st.changesSession = st.changesSession || st.endsWithChange
 }
 
-// parseCache keeps results of parseStatement, within the limits of a cachingConn. Parsing would take a fifth of a short write's time.
+// parseCache keeps results of parseStatement, within the limits of a sqliteconn.Conn. Parsing would take a fifth of a short write's time.
 type parseCache struct {
 	byText sync.Map
 	misses atomic.Uint64
@@ -85,8 +86,8 @@ func (c *parseCache) get(text string) statement {
 		return known.(statement)
 	}
 	st := parseStatement(text)
-	if len(text) <= maxCachedTextBytes {
-		if c.misses.Add(1)%maxCachedStatements == 0 {
+	if len(text) <= sqliteconn.MaxCachedTextBytes {
+		if c.misses.Add(1)%sqliteconn.MaxCachedStatements == 0 {
 			c.byText.Clear()
 		}
 		c.byText.Store(text, st)
@@ -192,10 +193,6 @@ func (c *statementCall) runOn(ctx context.Context, conn Conn, maxBytes int) (err
 		c.result, err = conn.exec(ctx, c.text, c.args)
 		return err
 	}
-	source, columns, err := conn.query(ctx, c.text, c.args)
-	if err != nil {
-		return err
-	}
-	c.rows = &rows{columnTypes: columns, names: columns.Columns(), source: source}
-	return c.rows.bufferRows(maxBytes)
+	c.rows, err = conn.query(ctx, c.text, c.args, maxBytes)
+	return err
 }

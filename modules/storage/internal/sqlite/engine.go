@@ -21,6 +21,7 @@ import (
 	"holon/modules/storage/internal/portable"
 	"holon/modules/storage/internal/sqlconn"
 	"holon/modules/storage/internal/sqldriver"
+	"holon/modules/storage/internal/sqliteconn"
 	"holon/modules/storage/internal/sqlitefile"
 	"holon/modules/storage/internal/sqlrows"
 	"holon/modules/storage/internal/sqlscan"
@@ -64,10 +65,10 @@ type Engine struct {
 	lock      *disk.Lock
 	writePool *sql.DB
 	writeConn *sqlconn.Pinned
-	readPool  *sql.DB
+	readPool  *sqliteconn.Pool
 	writer    *writer
-	// preparedRead is the read pool with a cache of prepared statements. It serves the module's *sql.DB.
-	preparedRead sqldriver.Conn
+	// sqlWriter is writeConn as the module's *sql.DB uses it.
+	sqlWriter *sqldriver.SQLiteWriteConn
 	// openedFile identifies the file that was opened, so that a health check can detect a replacement.
 	openedFile os.FileInfo
 
@@ -116,15 +117,17 @@ func (e *Engine) Start(ctx context.Context, bindings []engine.QueryBinder) (err 
 	if e.writer, err = e.newWriter(ctx); err != nil {
 		return err
 	}
-	if e.readPool, err = e.openModulePool(sqlitefile.ReaderDSN(e.file.path, e.readerCache), maxReaders); err != nil {
+	readConnector, err := sqlitefile.NewConnector(sqlitefile.ReaderDSN(e.file.path, e.readerCache), e.driverWrappers()...)
+	if err != nil {
 		return err
 	}
+	e.readPool = sqliteconn.NewPool(readConnector, maxReaders)
+	readers := questionMarkParamsConn{e.readPool.DB}
 	for _, bind := range bindings {
-		if err := bind(ctx, []sqlconn.DBTX{questionMarkParamsConn{e.writeConn}}, questionMarkParamsConn{e.readPool}, questionMarkParamsConn{e.readPool}); err != nil {
+		if err := bind(ctx, []sqlconn.DBTX{questionMarkParamsConn{e.writeConn}}, readers, readers); err != nil {
 			return err
 		}
 	}
-	e.preparedRead = sqldriver.WithStatementCache(e.readPool)
 	if err := e.writer.tx.prepare(ctx); err != nil {
 		return err
 	}
@@ -156,7 +159,7 @@ func (e *Engine) prepareFile(ctx context.Context) (err error) {
 	if err := e.file.setUpTempDir(ctx); err != nil {
 		return err
 	}
-	if e.writePool, err = e.openModulePool(sqlitefile.WriterDSN(e.file.path), 1); err != nil {
+	if e.writePool, err = sqlitefile.OpenPool(sqlitefile.WriterDSN(e.file.path), 1, e.driverWrappers()...); err != nil {
 		return err
 	}
 	if err := setup.loadIdentity(ctx, e.writePool); err != nil {
@@ -195,18 +198,21 @@ func (e *Engine) newWriter(ctx context.Context) (*writer, error) {
 	if err := e.space.start(ctx, e.writeConn, e.file.path); err != nil {
 		return nil, err
 	}
+	if e.sqlWriter, err = sqldriver.NewSQLiteWriteConn(conn); err != nil {
+		return nil, err
+	}
 	tx := &transaction{conn: e.writeConn, file: e.file, ownership: &e.parts.Ownership, tail: e.followers.tail, runTwice: e.parts.Config.Twice}
 	cp := &checkpointer{file: e.file, conn: e.writeConn, journalPath: sqlitefile.JournalPath(e.file.path)}
 	return &writer{
 		queue: &e.queue, tx: tx, checkpointer: cp, space: &e.space, endedTransactions: &e.endedTransactions, stopped: make(chan struct{}),
-		session:  session{conn: e.writeConn, prepared: sqldriver.WithStatementCache(e.writeConn)},
+		session:  session{conn: e.writeConn, prepared: e.sqlWriter},
 		vacuumer: &vacuumer{tx: tx, checkpointer: cp, space: &e.space, canShrink: vacuumMode == autoVacuumIncremental, timer: time.NewTimer(vacuumInterval)},
 	}, nil
 }
 
-// openModulePool opens a connection pool for the module's own statements. If the module's migrations request it, the connections
+// driverWrappers adapts the connections for the module's own statements. If the module's migrations request it, the connections
 // convert column values to the Go types that PostgreSQL would return. If the node keeps its requests, they also trace statements.
-func (e *Engine) openModulePool(dsn string, size int) (*sql.DB, error) {
+func (e *Engine) driverWrappers() []func(driver.Connector) driver.Connector {
 	var wrappers []func(driver.Connector) driver.Connector
 	if e.likes != nil { // first, because it needs the driver's own connections
 		wrappers = append(wrappers, e.likes.WrapConnector)
@@ -217,7 +223,7 @@ func (e *Engine) openModulePool(dsn string, size int) (*sql.DB, error) {
 	if e.parts.Migrations.IsPortable() {
 		wrappers = append(wrappers, portable.WrapConnector)
 	}
-	return sqlitefile.OpenPool(dsn, size, wrappers...)
+	return wrappers
 }
 
 func (e *Engine) RunWrite(ctx context.Context, r *write.Request) error {
@@ -269,6 +275,10 @@ func (e *Engine) ReleaseResources() error {
 	var errs []error
 	if e.readPool != nil {
 		errs = append(errs, e.readPool.Close())
+	}
+	if e.sqlWriter != nil {
+		errs = append(errs, e.sqlWriter.CloseStatements())
+		e.sqlWriter = nil
 	}
 	if e.writeConn != nil {
 		errs = append(errs, e.writeConn.Close())
@@ -352,7 +362,7 @@ func (e *Engine) Stats() engine.Stats {
 	return s
 }
 
-func (e *Engine) InternalQuerier() sqlrows.Querier { return e.readPool }
+func (e *Engine) InternalQuerier() sqlrows.Querier { return e.readPool.DB }
 
 // LikeWarnings describes each statement whose LIKE would have had another result on PostgreSQL.
 func (e *Engine) LikeWarnings() []string {
@@ -383,7 +393,7 @@ func (e *Engine) WriteCapacityUsage() (used, limit int) {
 	return len(e.queue.requests), cap(e.queue.requests)
 }
 
-func (e *Engine) SQLReadConns() (sqldriver.Conn, *sql.DB) { return e.preparedRead, e.readPool }
+func (e *Engine) SQLReadPool() sqldriver.Pool { return sqldriver.NewSQLitePool(e.readPool) }
 
 func (e *Engine) TranslateError(err error) error { return e.file.translateError(err) }
 

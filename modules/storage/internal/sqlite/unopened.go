@@ -104,7 +104,7 @@ func (s unopened) Try(ctx context.Context, t *migrate.Trial, _ []migrate.Migrati
 	e := New(parts)
 	e.file.path = path
 	defer func() { err = errors.Join(err, e.ReleaseResources()) }()
-	if e.writePool, err = e.openModulePool(sqlitefile.WriterDSN(path), 1); err != nil {
+	if e.writePool, err = sqlitefile.OpenPool(sqlitefile.WriterDSN(path), 1, e.driverWrappers()...); err != nil {
 		return nil, nil, err
 	}
 	if err := (&fileSetup{file: e.file, migrations: &parts.Migrations, store: &parts.Store}).loadIdentity(ctx, e.writePool); err != nil {

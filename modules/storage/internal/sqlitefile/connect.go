@@ -24,8 +24,8 @@ import (
 // BusyTimeout is how long a statement waits for a lock that another program holds on the file.
 const BusyTimeout = 5 * time.Second
 
-// OpenPool returns a pool of up to size connections, which stay open when idle. Each wrapper is applied to the driver's connector.
-func OpenPool(dsn string, size int, wrappers ...func(driver.Connector) driver.Connector) (*sql.DB, error) {
+// NewConnector returns the connector of SQLite's driver, with each wrapper applied.
+func NewConnector(dsn string, wrappers ...func(driver.Connector) driver.Connector) (driver.Connector, error) {
 	portable.RegisterFunctions()
 	c, err := sqlite.NewConnector(dsn)
 	if err != nil {
@@ -33,6 +33,15 @@ func OpenPool(dsn string, size int, wrappers ...func(driver.Connector) driver.Co
 	}
 	for _, wrap := range wrappers {
 		c = wrap(c)
+	}
+	return c, nil
+}
+
+// OpenPool returns a pool of up to size connections, which stay open when idle. Each wrapper is applied to the driver's connector.
+func OpenPool(dsn string, size int, wrappers ...func(driver.Connector) driver.Connector) (*sql.DB, error) {
+	c, err := NewConnector(dsn, wrappers...)
+	if err != nil {
+		return nil, err
 	}
 	db := sql.OpenDB(c)
 	db.SetMaxOpenConns(size)
