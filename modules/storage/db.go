@@ -49,6 +49,9 @@ type Params struct {
 	// Adopt names a PostgreSQL schema with existing tables, which the module's SQL finds before those of its own schema. Open neither
 	// changes nor migrates that schema, and fails on SQLite.
 	Adopt string
+	// ReservedTables names the tables of holon's components, including those that the module does not use. Open warns about a table of the
+	// module with such a name. holon sets the field.
+	ReservedTables []string
 	// SharedCommits lets concurrent writes share a transaction, as modules.SharedCommits describes.
 	SharedCommits bool
 	// Twice exposes write functions that have side effects, such as appending to an outer variable. It makes the SQLite engine run
@@ -140,6 +143,7 @@ func newDB(p Params) *DB {
 		config.Database = new(p.Server.Database) // a copy, because the caller may modify its Server later
 	}
 	parts := engine.NewParts(config)
+	parts.Migrations.ReservedTables = p.ReservedTables
 	d := &DB{
 		module: p.Module, adopted: p.Adopt, log: p.Log, parts: parts, gate: &parts.Gate,
 		lifecycleLock: semaphore.NewWeighted(1), unregisterMetrics: func() {},
@@ -258,6 +262,7 @@ func (d *DB) start(ctx context.Context) error {
 		return err
 	}
 	d.parts.Migrations.WarnAboutFiles()
+	d.parts.Migrations.WarnAboutReservedNames()
 	return d.parts.Migrations.ExplainTableNameCollision(d.engine.Start(ctx, d.bindings))
 }
 

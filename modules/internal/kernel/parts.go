@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/fx"
 
+	"holon/modules/internal/owntables/catalog"
 	"holon/modules/internal/release"
 	"holon/modules/internal/wiring"
 	"holon/modules/storage"
@@ -176,6 +177,7 @@ func Storage(migrations func() (fs.FS, error), adoptedSchema string) fx.Option {
 			p := storage.Params{
 				Module: string(name), Dir: n.DataDir, Migrations: files, Node: n.Name, Log: log, Metrics: r,
 				NewStore: slices.Contains(n.NewStores, string(name)), Release: n.Version, Twice: place.Strict, Testing: place.Testing, Adopt: adoptedSchema,
+				ReservedTables: catalog.ReservedNames(),
 			}
 			if owner, err := findModule(place.All, string(name)); err == nil { // a Part may belong to no module
 				p.SharedCommits = owner.sharesCommits()

@@ -4,7 +4,8 @@
 //   - judge.go reads the author's marks, decides from its text whether a migration may remove something, and compares the columns before and
 //     after a [Trial] on a copy. Package release decides from these results whether a deploy may go on.
 //   - requirements.go keeps a release from writing to a database that a later release has changed incompatibly.
-//   - warnings.go finds what is legal but probably a mistake, such as a file that never runs or an edited migration.
+//   - warnings.go finds what is legal but probably a mistake, such as a file that never runs or an edited migration. names.go
+//     does so for tables with reserved names.
 //   - handover.go moves tables from one module to another, and unopened.go reads and changes data before a node opens it.
 //   - history.go finds the pending migrations, and apply.go runs one and explains its error.
 package migrate

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pressly/goose/v3"
 
+	"holon/modules/internal/owntables"
 	"holon/modules/storage/internal/portable"
 	"holon/modules/storage/internal/sqlconn"
 	"holon/modules/storage/internal/sqlrows"
@@ -34,8 +35,10 @@ type Set struct {
 	IsPortable func() bool
 	// ownTables returns the tables that the module's own migrations create.
 	ownTables func() []string
-	// ReservedTableNames caches the result of findReservedTableNames.
-	ReservedTableNames func() []string
+	// ReservedTables is storage.Params.ReservedTables.
+	ReservedTables []string
+	// TakenTableNames caches the result of findTakenTableNames.
+	TakenTableNames func() []string
 	// HandedOver is the argument of Unopened.SetHandedOver. Digest and handovers are the arguments of Unopened.SetRelease.
 	HandedOver []string
 	Digest     string
@@ -56,20 +59,17 @@ type Component struct {
 // log.
 const partPrefix = "part "
 
-// VersionSuffix ends the name of each table in which goose records migrations.
-const VersionSuffix = "_version"
-
 // SetModuleFiles gives the set the module's own migrations. It must be called before any other method.
 func (s *Set) SetModuleFiles(files fs.FS) {
 	s.ModuleFiles = portable.ConvertToUTF8(files)
 	s.IsPortable = sync.OnceValue(func() bool { return portable.HasPortableMigration(s.ModuleFiles) })
 	s.ownTables = sync.OnceValue(func() []string { return portable.TablesAfterMigrations(s.ModuleFiles, ".", postgresFolder) })
-	s.ReservedTableNames = sync.OnceValue(s.findReservedTableNames)
+	s.TakenTableNames = sync.OnceValue(s.findTakenTableNames)
 }
 
 // Attach adds the migrations of a component, as storage.DB.Attach describes.
 func (s *Set) Attach(name string, migrations fs.FS) {
-	p := Component{name, name + VersionSuffix, portable.ConvertToUTF8(migrations)}
+	p := Component{name, name + owntables.VersionSuffix, portable.ConvertToUTF8(migrations)}
 	if name == s.Module {
 		p.Name = partPrefix + name
 	}

@@ -13,8 +13,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pressly/goose/v3/lock"
-
 	"holon/modules/storage/internal/portable"
 	"holon/modules/storage/internal/sqlrows"
 )
@@ -44,15 +42,11 @@ func (s *Set) WarnAboutSchemaProblems(ctx context.Context, db sqlrows.Querier) e
 	if err != nil {
 		return fmt.Errorf("check the types of columns: %w", err)
 	}
-	found = append(found, s.nameCollisions()...)
 	for _, p := range found {
-		if p.Column == "" {
-			s.Log.Warn("a table has a name that holon uses", "table", p.Table, "effect", p.Effect, "hint", p.Remedy)
-			continue
-		}
 		s.Log.Warn("a column is not portable between SQLite and PostgreSQL", "table", p.Table, "column", p.Column, "type", p.Type,
 			"effect", p.Effect, "hint", p.Remedy)
 	}
+	found = append(found, s.takenNameProblems()...) // WarnAboutReservedNames has logged them
 	s.problems.Store(&found)
 	return nil
 }
@@ -72,7 +66,7 @@ func (s *Set) columnProblems(ctx context.Context, db sqlrows.Querier) (found []P
 				AND NOT EXISTS (SELECT 1 FROM sqlite_schema WHERE name = t.name AND instr(sql, $1))
 		FROM pragma_table_list t, pragma_table_info(t.name) c
 		WHERE t.schema = 'main' AND t.type = 'table' AND t.name NOT GLOB 'sqlite_*' AND t.name NOT GLOB 'holon_*' ORDER BY t.name, c.cid`
-	holonTables, sharedMigrations := s.ReservedTableNames(), !HasPostgresFolder(s.ModuleFiles)
+	holonTables, sharedMigrations := s.TakenTableNames(), !HasPostgresFolder(s.ModuleFiles)
 	var p Problem
 	var c portable.Column
 	err = sqlrows.ForEach(ctx, db, query, []any{portable.AutoIncrement}, []any{&p.Table, &p.Column, &p.Type, &c.RowID}, func() {
@@ -82,50 +76,6 @@ func (s *Set) columnProblems(ctx context.Context, db sqlrows.Querier) (found []P
 		}
 	})
 	return found, err
-}
-
-// findReservedTableNames returns the names of the tables that holon adds to a module's database, on SQLite or PostgreSQL. It leaves out the
-// names that begin with "holon_".
-func (s *Set) findReservedTableNames() (names []string) {
-	for _, p := range s.ComponentsAndModule() {
-		names = append(names, p.Table)
-	}
-	for _, p := range s.Parts {
-		names = append(names, portable.TablesAfterMigrations(p.Migrations, ".", postgresFolder)...)
-	}
-	names = append(names, lock.DefaultLockTableName) // on PostgreSQL
-	slices.Sort(names)
-	return slices.DeleteFunc(names, func(name string) bool { return strings.HasPrefix(name, holonTablePrefix) })
-}
-
-// holonTablePrefix begins the names of the tables with holon's metadata about one database, such as its ID. The command `holon db
-// copy` does not copy that metadata.
-const holonTablePrefix = "holon_"
-
-// nameCollisions returns a Problem for each of the module's tables whose name holon also uses for a table. holon uses some of these
-// names only on PostgreSQL.
-func (s *Set) nameCollisions() (found []Problem) {
-	taken := s.ReservedTableNames()
-	for _, table := range s.ownTables() {
-		if slices.Contains(taken, table) {
-			found = append(found, Problem{
-				Table: table, Effect: "holon keeps a table of its own with this name in the module's database",
-				Remedy: "give yours another name than " + strings.Join(taken, ", ") + " and " + holonTablePrefix + "…",
-			})
-		}
-	}
-	return found
-}
-
-// ExplainTableNameCollision improves a migration's "already exists" error: it names the module's tables whose names holon also uses.
-func (s *Set) ExplainTableNameCollision(err error) error {
-	if err == nil || !strings.Contains(err.Error(), "already exists") {
-		return err
-	}
-	for _, p := range s.nameCollisions() {
-		err = fmt.Errorf("%w: %v", err, p)
-	}
-	return err
 }
 
 // WarnAboutFiles logs the migration files that never run, or never on PostgreSQL.

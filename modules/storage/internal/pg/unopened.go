@@ -156,7 +156,7 @@ func (c migrationTrial) fill(ctx context.Context, t *migrate.Trial, pending []mi
 	columns, err := readColumns(ctx, c.tx, c.scratch.name)
 	var tables []string
 	for _, col := range columns {
-		if !col.IsView && !slices.Contains(tables, col.Table) && !slices.Contains(c.live.migrations.ReservedTableNames(), col.Table) {
+		if !col.IsView && !slices.Contains(tables, col.Table) && !slices.Contains(c.live.migrations.TakenTableNames(), col.Table) {
 			tables = append(tables, col.Table)
 		}
 	}

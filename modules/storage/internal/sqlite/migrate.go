@@ -15,6 +15,7 @@ import (
 	"github.com/pressly/goose/v3"
 	"github.com/pressly/goose/v3/database"
 
+	"holon/modules/internal/owntables"
 	"holon/modules/storage/internal/foreignkeys"
 	"holon/modules/storage/internal/migrate"
 	"holon/modules/storage/internal/portable"
@@ -76,7 +77,7 @@ func (m *migrator) migrationHistories() (all []migrate.History, err error) {
 	tables := map[string]bool{goose.DefaultTablename: true}
 	for _, p := range m.migrations.ComponentsAndModule() {
 		isModule := p.Name == m.migrations.Module
-		if !isModule && (!store.SnakeCasePattern.MatchString(strings.TrimSuffix(p.Table, migrate.VersionSuffix)) || tables[p.Table]) {
+		if !isModule && (!store.SnakeCasePattern.MatchString(strings.TrimSuffix(p.Table, owntables.VersionSuffix)) || tables[p.Table]) {
 			return nil, fmt.Errorf("part %q is attached twice or has no lower-case snake_case name", p.Name)
 		}
 		tables[p.Table] = true

@@ -13,8 +13,8 @@ import (
 
 	"github.com/google/uuid"
 
+	"holon/modules/internal/owntables"
 	"holon/modules/storage/internal/engine"
-	"holon/modules/storage/internal/migrate"
 	"holon/modules/storage/internal/sqlconn"
 	"holon/modules/storage/internal/sqlitefile"
 	"holon/modules/storage/internal/sqlrows"
@@ -248,7 +248,7 @@ func readContents(ctx context.Context, db sqlconn.DBTX, path, module string) (Co
 // readVersion reads the number of the last applied migration from table, and saves it in c. It does nothing unless table is a list of
 // applied migrations.
 func (c *Contents) readVersion(ctx context.Context, db sqlconn.DBTX, table, module string) error {
-	part, ok := strings.CutSuffix(table, migrate.VersionSuffix)
+	part, ok := strings.CutSuffix(table, owntables.VersionSuffix)
 	if !ok {
 		return nil
 	}
