@@ -74,10 +74,14 @@ func (w *ClaimWriter) write(claims ...*model.Claim) (claimStatus, error) {
 	b := w.enqueue(claims...)
 	wake.Notify(b.awaited)
 	<-b.done
-	last := claims[len(claims)-1]
-	c := claimStatus{isHeld: last.Result.Held, isHandled: last.Result.Handled, isRunning: last.Result.Running, crashes: last.Result.Crashes}
-	c.failure, c.hasFailure = model.StoredFailureOf(last)
-	return c, b.err
+	return statusOf(claims[len(claims)-1]), b.err
+}
+
+// statusOf returns the result of a written claim.
+func statusOf(c *model.Claim) claimStatus {
+	s := claimStatus{isHeld: c.Result.Held, isHandled: c.Result.Handled, isRunning: c.Result.Running, crashes: c.Result.Crashes}
+	s.failure, s.hasFailure = model.StoredFailureOf(c)
+	return s
 }
 
 func (w *ClaimWriter) flush(b *claimBatch) {

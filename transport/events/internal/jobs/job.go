@@ -97,7 +97,7 @@ func (j *job) perform(ctx context.Context, s state, step action) (result input) 
 	case storeFailure:
 		result.claim, result.err = claims.write(&model.Claim{Receipt: j.Receipt, Failure: step.failure.Encode()})
 	case markFetched:
-		_, result.err = claims.write(j.deletion(), &model.Claim{Receipt: j.Receipt, Failure: step.failure.Encode()})
+		result.claim, result.err = claims.write(j.deletion(), &model.Claim{Receipt: j.Receipt, Failure: step.failure.Encode()})
 	case deleteClaim:
 		_, result.err = claims.write(j.deletion())
 	case deleteClaimLater:

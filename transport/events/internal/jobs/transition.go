@@ -8,7 +8,7 @@ import (
 )
 
 // phase is how far a job has got on one node. A job passes through the phases in this order, and skips those that it does not need.
-// In each phase from starting to cleaningUp, the job's goroutine performs one step.
+// In each phase from starting to deleting, the job's goroutine performs one step.
 type phase uint8
 
 const (
@@ -28,8 +28,10 @@ const (
 	running
 	// releasing ends the lease of a job that has not succeeded, and stores its failure in the claim.
 	releasing
-	// cleaningUp deletes the claim, or marks its failure as fetched.
-	cleaningUp
+	// handingOver marks the stored failure as fetched, because a delivery waits for it.
+	handingOver
+	// deleting deletes the claim.
+	deleting
 	// retained means that the job has ended with an error that only this node's memory has. It waits for the next delivery.
 	retained
 	// ended means that the job has its result, and that the next delivery starts a new job.
@@ -262,7 +264,9 @@ func onStepEnded(s state, in input) (state, action) {
 	switch s.phase {
 	case releasing:
 		return afterRelease(s, in)
-	case cleaningUp: // if this write has failed, the claim keeps the failure, which then counts twice
+	case handingOver:
+		return afterHandover(s, in)
+	case deleting:
 		return end(s)
 	case running:
 		s.ran = in.ran
@@ -380,7 +384,7 @@ func conclude(s state, err error) (state, action) {
 		return end(s)
 	}
 	if err == nil || s.hasOverrun {
-		return enter(s, cleaningUp, deleteClaimLater)
+		return enter(s, deleting, deleteClaimLater)
 	}
 	failure := FailureFor(err)
 	if !endsRound(failure) {
@@ -403,13 +407,24 @@ func afterRelease(s state, in input) (state, action) {
 	case s.waiters == 0:
 		return end(s)
 	case s.failureIsStored && s.round != "": // the failure still answers its own round, in case the response is lost
-		s.phase = cleaningUp
+		s.phase = handingOver
 		fetched := model.StoredFailure{Failure: in.claim.failure.Failure, IsFetched: true, Round: s.round}
 		return s, action{kind: markFetched, failure: fetched}
 	default:
 		s.failureIsStored = false
-		return enter(s, cleaningUp, deleteClaim)
+		return enter(s, deleting, deleteClaim)
 	}
+}
+
+// afterHandover responds with a failure only if the claim says that it is fetched. Another node may have taken the claim just after its
+// release. The failure would then answer the next round too, so the relay must poll for it again.
+//
+// If the write has failed, the relay gets the failure anyway, and may count it twice.
+func afterHandover(s state, in input) (state, action) {
+	if in.err == nil && !in.claim.failure.IsFetched {
+		s.err = ErrRunning
+	}
+	return end(s)
 }
 
 // end retains a job only if its error would otherwise be lost. A stored failure must reach later deliveries through the claim alone, or two
