@@ -181,9 +181,10 @@ func (a *Admin) Retry(ctx context.Context, f Filter) (int, error) {
 func (a *Admin) Overtaken(ctx context.Context, f Filter) (all []Entry, err error) {
 	for _, o := range a.outboxes {
 		some, err := listOvertaken(ctx, o, f)
-		if all = append(all, some...); err != nil {
+		if err != nil {
 			return nil, fmt.Errorf("look for later events of %s: %w", o.module, err)
 		}
+		all = append(all, some...)
 	}
 	return all, nil
 }
@@ -351,17 +352,28 @@ func (a *Admin) MoveTimer(ctx context.Context, topic, key string, due time.Time)
 func (a *Admin) ShortenWaits(ctx context.Context, by time.Duration) (next time.Duration, err error) {
 	next = math.MaxInt64
 	for _, o := range a.outboxes {
-		if o.relay.SetMovingTime(by > 0); by > 0 {
-			err = errors.Join(err, o.ports.Jobs.ShortenWaits(ctx, by))
-		}
-		timers, due, timerErr := o.ports.Timers.CountTimers(ctx, 1) // before the backlog, to which a timer adds when it fires
-		backlog, backlogErr := o.Backlog(ctx)
-		if next, err = min(next, o.relay.ShortenWaits(by, backlog)), errors.Join(err, timerErr, backlogErr); timers > 0 {
-			next = min(next, max(time.Until(due), 0))
-		}
-		wake.Notify(o.timers.changed)
+		due, outboxErr := shortenWaits(ctx, o, by)
+		next = min(next, due)
+		err = errors.Join(err, outboxErr)
 	}
 	return next, err
+}
+
+// shortenWaits is [Admin.ShortenWaits] for one outbox.
+func shortenWaits(ctx context.Context, o *Outbox, by time.Duration) (next time.Duration, err error) {
+	isMoving := by > 0
+	o.relay.SetMovingTime(isMoving) // before any timer becomes due
+	if isMoving {
+		err = o.ports.Jobs.ShortenWaits(ctx, by)
+	}
+	timers, due, timerErr := o.ports.Timers.CountTimers(ctx, 1) // before the backlog, to which a timer adds when it fires
+	backlog, backlogErr := o.Backlog(ctx)
+	next = o.relay.ShortenWaits(by, backlog)
+	if timers > 0 {
+		next = min(next, max(time.Until(due), 0))
+	}
+	wake.Notify(o.timers.changed)
+	return next, errors.Join(err, timerErr, backlogErr)
 }
 
 // Tail follows the event logs, like tail -f. It returns the events that were committed after a cursor, oldest first, and the cursor

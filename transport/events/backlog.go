@@ -62,13 +62,21 @@ func (c *backlogCounter) onPublished() {
 	}
 }
 
+// isSharedAndEmpty reports whether the log is on PostgreSQL, and the last count has found no unfinished delivery.
+func (c *backlogCounter) isSharedAndEmpty() bool {
+	isShared := c.relay.NodesMissingFromBacklogEstimate() > 0
+	return isShared && !slices.ContainsFunc(c.lastCount(), func(b Backlog) bool { return b.Open+b.Parked > 0 })
+}
+
 // run counts the backlog periodically until ctx ends. Once for each countInterval, the relay then drops the oldest deliveries to any
 // external system (outlet) that is over its limit. So an outlet has time to work off a burst.
 //
 // On PostgreSQL, the idle modules of a node count at the same ticks, so that the store can combine their statements.
 func (c *backlogCounter) run(ctx context.Context) {
 	outage := model.NewOutageLogger(c.log, "the backlog can be counted again")
-	started, nextTrim, isIdle := time.Now(), time.Time{}, false
+	started := time.Now()
+	var nextTrim time.Time
+	isIdle := false
 	for first := true; ctx.Err() == nil; first = false {
 		// On PostgreSQL, assume that every replica has published as many events as this node.
 		published := c.published.Swap(0) * int64(max(c.relay.NodesMissingFromBacklogEstimate(), 1))
@@ -76,9 +84,10 @@ func (c *backlogCounter) run(ctx context.Context) {
 		started = time.Now()
 		together := isIdle && published == 0
 		err := c.recount(wake.Together(ctx, together))
-		duration, next := time.Since(started), started.Add(countInterval)
-		isIdle = err == nil && published == 0 && duration < wake.QuickRound && c.relay.NodesMissingFromBacklogEstimate() > 0 &&
-			!slices.ContainsFunc(c.lastCount(), func(b Backlog) bool { return b.Open+b.Parked > 0 })
+		duration := time.Since(started)
+		next := started.Add(countInterval)
+		wasQuick := err == nil && duration < wake.QuickRound
+		isIdle = wasQuick && published == 0 && c.isSharedAndEmpty()
 		if isIdle {
 			next = wake.NextTick(started, countInterval)
 		}
@@ -131,7 +140,8 @@ func (c *backlogCounter) countInLog(ctx context.Context) ([]Backlog, error) {
 
 // recount counts the backlog in the database, and replaces the estimate in c.open with the exact number.
 func (c *backlogCounter) recount(ctx context.Context) error {
-	arrived, began := c.arrived.Load(), time.Now()
+	arrived := c.arrived.Load()
+	began := time.Now()
 	backlog, err := c.countInLog(ctx)
 	if err != nil {
 		return err

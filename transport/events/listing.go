@@ -32,7 +32,8 @@ func listDeliveries(ctx context.Context, o *Outbox, f Filter) ([]Entry, error) {
 			running[e.Subscriber], _ = o.relay.RunningJobs(ctx, e.Subscriber, model.JobRequest{}) // the list must work while a subscriber does not
 		}
 		if slices.ContainsFunc(running[e.Subscriber], func(j RunningJob) bool { return j.Event == e.Event.ID && j.Replay == e.Replay }) {
-			entries[i].State, entries[i].Due = Running, time.Time{}
+			entries[i].State = Running
+			entries[i].Due = time.Time{}
 		}
 	}
 	return entries, err
@@ -66,13 +67,18 @@ func listRunning(ctx context.Context, o *Outbox, f Filter, req model.JobRequest)
 
 // matchesEvent applies the fields of a filter that concern the event.
 func matchesEvent(f Filter, e *Event) bool {
-	return cmp.Or(f.ID, e.ID) == e.ID && cmp.Or(f.Topic, e.Topic) == e.Topic && cmp.Or(f.Key, e.Key) == e.Key &&
-		(f.Before == "" || e.ID < f.Before) && !e.Time.Before(f.Since) && (f.Until.IsZero() || e.Time.Before(f.Until))
+	matches := func(want, got string) bool { return want == "" || want == got }
+	hasNames := matches(f.ID, e.ID) && matches(f.Topic, e.Topic) && matches(f.Key, e.Key)
+	isOnPage := f.Before == "" || e.ID < f.Before
+	isInPeriod := !e.Time.Before(f.Since) && (f.Until.IsZero() || e.Time.Before(f.Until))
+	return hasNames && isOnPage && isInPeriod
 }
 
 // listOvertaken is [Admin.Overtaken] for one log.
 func listOvertaken(ctx context.Context, o *Outbox, f Filter) ([]Entry, error) {
-	if f.State, f.Limit = cmp.Or(f.State, Parked), 0; f.State != Parked || o.ports.Jobs == nil {
+	f.State = cmp.Or(f.State, Parked)
+	f.Limit = 0
+	if f.State != Parked || o.ports.Jobs == nil {
 		return nil, nil
 	}
 	parked, err := o.ports.Admin.List(ctx, f)

@@ -210,7 +210,8 @@ func NewOutbox(p OutboxParams) (*Outbox, error) {
 	err := errors.Join(o.addTopics(p), o.addSubscribers(p.Subscribers, &cfg))
 	canStage := store.Shared && store.Staging != nil
 	o.stagesEvents = canStage && slices.ContainsFunc(p.Topics, func(t contract.AnyTopic) bool { return t.Info().Staged })
-	cfg.StagesEvents, cfg.SendsSuccessors = o.stagesEvents, bus.CarriesSuccessors(p.Publisher)
+	cfg.StagesEvents = o.stagesEvents
+	cfg.SendsSuccessors = bus.CarriesSuccessors(p.Publisher)
 	o.relay = relay.New(cfg)
 	o.backlog.relay = o.relay
 	o.mover = &stagedEventMover{topics: slices.Collect(maps.Keys(o.topics)), log: p.Log, isDraining: o.relay.IsDraining,
@@ -298,7 +299,8 @@ func (o *Outbox) Publish(ctx context.Context, f contract.Fact) error {
 	if err != nil {
 		return err
 	}
-	t, e := o.topics[f.Topic], newEvent(ctx, f, data)
+	t := o.topics[f.Topic]
+	e := newEvent(ctx, f, data)
 	if o.stagesEvents {
 		return o.ports.Staging.Stage(ctx, e)
 	}
@@ -348,7 +350,8 @@ func (o *Outbox) PublishAt(ctx context.Context, at time.Time, f contract.Fact) e
 	if !tracedetail.Wanted(ctx) {
 		return o.ports.Timers.SetTimer(ctx, t, committed)
 	}
-	span, setAt := tracedetail.Start(ctx, tracedetail.Timer, t.Topic), time.Now()
+	span := tracedetail.Start(ctx, tracedetail.Timer, t.Topic)
+	setAt := time.Now()
 	span.SetAttributes(attribute.String("holon.key", t.Key), attribute.Stringer("holon.delay", max(at.Sub(setAt), 0).Round(time.Second)))
 	return o.ports.Timers.SetTimer(ctx, t, func() {
 		span.End(trace.WithTimestamp(setAt)) // only now, so that the trace leaves out a timer that is rolled back

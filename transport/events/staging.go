@@ -13,7 +13,8 @@ const (
 	stagedBatchSize = 256
 	// After it has moved events, a node looks for more after minStagedPause. The pause doubles while it finds none, and the node stops
 	// looking when the pause exceeds maxStagedPause.
-	minStagedPause, maxStagedPause = 20 * time.Millisecond, 200 * time.Millisecond
+	minStagedPause = 20 * time.Millisecond
+	maxStagedPause = 200 * time.Millisecond
 	// maxStagedKey limits the key of a staged event, in bytes. A key that is too long for the index of deliveries would fail only after
 	// the publisher's commit, and block the events behind it.
 	maxStagedKey = 2048

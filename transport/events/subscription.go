@@ -45,7 +45,8 @@ func OnPrepared[E any](t contract.Topic[E], prepare, handle func(ctx context.Con
 		h.Prepare = withDecodedPayload(prepare)
 	}
 	if handle != nil {
-		h.Handle, h.NeedsTransaction = withDecodedPayload(handle), true
+		h.Handle = withDecodedPayload(handle)
+		h.NeedsTransaction = true
 	}
 	return Handler{h}
 }

@@ -215,7 +215,8 @@ func (l *Local) ReceiveFrom(ctx context.Context, subscriber string, mayPublishFo
 	}
 	// The sender waits only until ctx ends. So stop waiting for the handlers a little earlier, and return the results that are known
 	// by then.
-	waitCtx, cancel := ctx, context.CancelFunc(func() {})
+	waitCtx := ctx
+	cancel := context.CancelFunc(func() {})
 	if deadline, ok := ctx.Deadline(); ok {
 		waitCtx, cancel = context.WithDeadline(ctx, deadline.Add(-min(responseMargin, time.Until(deadline)/4)))
 	}
@@ -223,7 +224,8 @@ func (l *Local) ReceiveFrom(ctx context.Context, subscriber string, mayPublishFo
 	successors := make(map[int]*model.Successors)
 	for i, m := range messages {
 		s := model.SuccessorsOf(m.Context())
-		if m.SetContext(waitCtx); s != nil { // the consumer takes only successors from the module of m, which was checked above
+		m.SetContext(waitCtx)
+		if s != nil { // the consumer takes only successors from the module of m, which was checked above
 			successors[i] = model.AttachSuccessors(m, s.Messages)
 		}
 	}

@@ -13,7 +13,8 @@ import (
 
 const (
 	// A batch has at most this many messages, and as many successors.
-	sqliteBatchSize, postgresBatchSize = 128, 512
+	sqliteBatchSize   = 128
+	postgresBatchSize = 512
 	// maxBatchRuns is how often a batch is tried after conflicts. A long transaction would always lose to short ones that change its rows.
 	maxBatchRuns = 4
 	// A batch is too large if it takes longer than maxBatchTime.
@@ -41,7 +42,8 @@ func newBatchWriter(ports *model.Ports, goroutines *wake.InFlight) *batchWriter 
 // run runs first and other waiting calls in one transaction.
 func (w *batchWriter) run(first *queuedHandlerCall) {
 	batch, all := w.collect(first)
-	n, began := len(all), time.Now()
+	n := len(all)
+	began := time.Now()
 	for _, p := range all {
 		p.effect.Pipelined = n > 1 // a single handler would have to run again to see its error
 	}
@@ -90,7 +92,8 @@ func (w *batchWriter) collect(first *queuedHandlerCall) (batch, all []*queuedHan
 		before = len(all)
 		for _, p := range batch {
 			if turn < len(p.successors) && len(all) < len(batch)+w.size {
-				all, p.effect.Successors = append(all, p.successors[turn]), append(p.effect.Successors, &p.successors[turn].effect)
+				all = append(all, p.successors[turn])
+				p.effect.Successors = append(p.effect.Successors, &p.successors[turn].effect)
 			}
 		}
 	}

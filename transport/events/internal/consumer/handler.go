@@ -72,9 +72,7 @@ func newSubscriberHandler(c *Consumer, s contract.Subscriber, runner *jobs.Runne
 				errs = append(errs, fmt.Errorf("subscriber %q handles %q twice: give the second job a subscriber of its own, so that each has its own "+
 					"retries: modules.Subscribe(contract.Subscriber{Name: %q}, modules.Job(…))", s.Name, handler.Topic.Name, s.Module()+".PURPOSE"))
 			}
-			handler.Prepare, handler.Handle = inSequence(earlier.Prepare, handler.Prepare), inSequence(earlier.Handle, handler.Handle)
-			handler.Parked = inSequence(earlier.Parked, handler.Parked)
-			handler.NeedsTransaction = earlier.NeedsTransaction || handler.NeedsTransaction
+			handler = combineHandlers(earlier, handler)
 		}
 		if !slices.ContainsFunc(s.Topics, func(t contract.AnyTopic) bool { return t.Info().Name == handler.Topic.Name }) {
 			errs = append(errs, fmt.Errorf("subscriber %q handles %q and does not declare that it listens to it", s.Name, handler.Topic.Name))
@@ -95,6 +93,15 @@ func newSubscriberHandler(c *Consumer, s contract.Subscriber, runner *jobs.Runne
 		}
 	}
 	return h, errors.Join(errs...)
+}
+
+// combineHandlers returns a handler that runs the functions of first, and then those of second.
+func combineHandlers(first, second Handler) Handler {
+	second.Prepare = inSequence(first.Prepare, second.Prepare)
+	second.Handle = inSequence(first.Handle, second.Handle)
+	second.Parked = inSequence(first.Parked, second.Parked)
+	second.NeedsTransaction = first.NeedsTransaction || second.NeedsTransaction
+	return second
 }
 
 // inSequence returns a function that calls first and, if that succeeds, second. If one of them is nil, it returns the other.
@@ -276,13 +283,11 @@ func (h *subscriberHandler) dispatch(ctx context.Context, e *model.Event, replay
 	if err != nil {
 		return false, err
 	}
-	r, history := h.receiptFor(e, replay), model.HistoryOf(h.cfg.Ports)
-	for _, name := range splitList(m.Metadata[model.AttrOtherNames]) {
-		if handled, err := history.HasHandled(ctx, model.Receipt{Subscriber: name, Event: r.Event, Replay: r.Replay, Timer: r.Timer}); handled || err != nil {
-			return false, err
-		}
+	r := h.receiptFor(e, replay)
+	if handled, err := h.wasHandledUnderOtherName(ctx, r, m); handled || err != nil {
+		return false, err
 	}
-	e.RemovedFields = append(splitList(m.Metadata[model.AttrRemovedFields]), history.RemovedFields(e.Topic)...) // either node may have the later release
+	e.RemovedFields = h.removedFields(e, m)
 	if handler.Prepare != nil || h.middleware != nil {
 		return h.jobs.Await(ctx, jobs.Request{
 			Receipt: r, Event: e, Round: m.Metadata[model.AttrRound], NoWait: m.Metadata[model.AttrNoWait] != "",
@@ -298,6 +303,22 @@ func (h *subscriberHandler) dispatch(ctx context.Context, e *model.Event, replay
 	return h.writer.runWithReceipt(ctx, call)
 }
 
+// wasHandledUnderOtherName reports whether the handler has had the event in another release, in which it belongs to another subscriber.
+func (h *subscriberHandler) wasHandledUnderOtherName(ctx context.Context, r model.Receipt, m *message.Message) (bool, error) {
+	for _, name := range splitList(m.Metadata[model.AttrOtherNames]) {
+		other := model.Receipt{Subscriber: name, Event: r.Event, Replay: r.Replay, Timer: r.Timer}
+		if handled, err := model.HistoryOf(h.cfg.Ports).HasHandled(ctx, other); handled || err != nil {
+			return handled, err
+		}
+	}
+	return false, nil
+}
+
+// removedFields returns the value for Event.RemovedFields. Either node may have the later release.
+func (h *subscriberHandler) removedFields(e *model.Event, m *message.Message) []string {
+	return append(splitList(m.Metadata[model.AttrRemovedFields]), model.HistoryOf(h.cfg.Ports).RemovedFields(e.Topic)...)
+}
+
 // runWithSuccessors runs a handler call, and offers its batch the successors up to the first that needs more than a transaction. ctx must
 // not have the trace or the values of the call's event.
 func (h *subscriberHandler) runWithSuccessors(ctx context.Context, call *queuedHandlerCall, module string, s *model.Successors) (bool, error) {
@@ -311,7 +332,7 @@ func (h *subscriberHandler) runWithSuccessors(ctx context.Context, call *queuedH
 		if err != nil || handler.Prepare != nil {
 			break
 		}
-		e.RemovedFields = append(splitList(m.Metadata[model.AttrRemovedFields]), model.HistoryOf(h.cfg.Ports).RemovedFields(e.Topic)...)
+		e.RemovedFields = h.removedFields(e, m)
 		ctx := contract.WithCause(model.ContextOf(ctx, e), e.ID)
 		startSpan := sync.OnceValues(func() (context.Context, trace.Span) { return h.startSpan(ctx, e) })
 		next := h.writer.newCall(ctx, h.receiptFor(e, replay), func(ctx context.Context) (err error) {
@@ -368,7 +389,8 @@ type needsUpgradeError struct {
 }
 
 func (e *needsUpgradeError) Error() string {
-	publisher, subscriber := model.ReleaseSuffixForError(e.publisherRelease), e.subscriber+model.ReleaseSuffixForError(e.subscriberRelease)
+	publisher := model.ReleaseSuffixForError(e.publisherRelease)
+	subscriber := e.subscriber + model.ReleaseSuffixForError(e.subscriberRelease)
 	if e.knownSchema == 0 {
 		return fmt.Sprintf("%s waits: subscriber %s has no handler for it, so finish the deploy or drop the event", e.topic, subscriber)
 	}

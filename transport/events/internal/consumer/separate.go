@@ -42,7 +42,8 @@ func newSeparateWriter(ports *model.Ports, goroutines *wake.InFlight) *separateW
 		return w
 	}
 	w.callQueue = newCallQueue(1, goroutines, w.run)
-	w.extraWorkers, w.allowsExtra = make(chan struct{}, parallelHandlers-1), w.runsInParallel
+	w.extraWorkers = make(chan struct{}, parallelHandlers-1)
+	w.allowsExtra = w.runsInParallel
 	w.chaining, _ = w.inbox.(model.ChainingInbox)
 	return w
 }
@@ -59,7 +60,8 @@ func (w *separateWriter) run(current *queuedHandlerCall) {
 		}
 		next = nil
 	}
-	began, err := time.Now(), errGoexit
+	began := time.Now()
+	err := errGoexit
 	defer settleNext(false)
 	defer func() { w.finish(current, err) }()
 	defer model.RecoverPanic(&err) // as of an AfterCommit function
@@ -89,7 +91,8 @@ func (w *separateWriter) finish(call *queuedHandlerCall, err error) {
 		w.conflictScore = max(w.conflictScore-1, 0)
 	}
 	if w.conflictScore >= maxConflictScore {
-		w.conflictScore, w.serialUntil = 0, time.Now().Add(serialPeriod)
+		w.conflictScore = 0
+		w.serialUntil = time.Now().Add(serialPeriod)
 	}
 	call.done <- err
 }

@@ -108,13 +108,18 @@ func (w *effectWriter) runDetached(ctx context.Context, r model.Receipt, needsTr
 // runInOwnTransaction runs one handler in a transaction of its own. While another handler is stuck past its timeout, it does not queue
 // behind that handler. On PostgreSQL it can use another connection.
 func (w *effectWriter) runInOwnTransaction(ctx context.Context, p *queuedHandlerCall) (err error) {
-	p.runs, p.effect.Pipelined = 0, false
+	p.runs = 0
+	p.effect.Pipelined = false
 	if _, stuck := w.watchdog.findStuckHandler(); stuck {
 		err = p.runOnce(w.separate.inbox)
 	} else {
 		err = w.separate.submit(ctx, p)
 	}
-	if err != nil && ctx.Err() != nil && (p.runs == 0 || p.handlerErr == nil && errors.Is(err, ctx.Err())) {
+	if err == nil || ctx.Err() == nil {
+		return err
+	}
+	onlyStoreWasCanceled := p.handlerErr == nil && errors.Is(err, ctx.Err())
+	if p.runs == 0 || onlyStoreWasCanceled {
 		return errNotBegun
 	}
 	return err

@@ -156,9 +156,15 @@ const (
 func ToMessage(e *Event, replayID string) *message.Message {
 	m := message.NewMessage(e.ID, e.Data)
 	meta := make(message.Metadata, maxAttributes)
-	meta[AttrID], meta[attrSource], meta[AttrType], meta[attrSubject] = e.ID, sourcePrefix+e.Module(), e.Topic, e.Key
-	meta[attrTime], meta[attrSpec], meta[attrContentType] = e.Time.Format(time.RFC3339Nano), specVersion, contentType
-	meta[attrKeyVersion], meta[AttrSchema] = strconv.FormatInt(e.Version, 10), strconv.Itoa(e.Schema)
+	meta[AttrID] = e.ID
+	meta[attrSource] = sourcePrefix + e.Module()
+	meta[AttrType] = e.Topic
+	meta[attrSubject] = e.Key
+	meta[attrTime] = e.Time.Format(time.RFC3339Nano)
+	meta[attrSpec] = specVersion
+	meta[attrContentType] = contentType
+	meta[attrKeyVersion] = strconv.FormatInt(e.Version, 10)
+	meta[AttrSchema] = strconv.Itoa(e.Schema)
 	if e.Trace != "" {
 		meta[attrTrace] = e.Trace
 	}

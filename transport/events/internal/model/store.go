@@ -77,7 +77,8 @@ type FullStore interface {
 func PortsFromStore(s FullStore) *Ports {
 	p := &Ports{Shared: s.Shared(), Log: s, Admin: s, Poller: s, CatchUp: s, Reconcile: s, Inbox: s, Timers: s}
 	if log, ok := s.(interface{ Ports() *Ports }); ok { // an *eventlog.Log
-		p.Jobs, p.Staging = log.Ports().Jobs, log.Ports().Staging
+		p.Jobs = log.Ports().Jobs
+		p.Staging = log.Ports().Staging
 	}
 	return p
 }

@@ -116,7 +116,9 @@ func (c *leaseCoordinator) run(ctx context.Context) {
 		h, err := c.cfg.Ports.Poller.Heartbeat(wake.Together(ctx, together), c.node, lease)
 		together = err == nil && time.Since(began) < wake.QuickRound
 		if err == nil && joining && len(h.Nodes) > 1 { // the other nodes deliver this node's shards until they notice it
-			joining, together, next = false, false, began.Add(HeartbeatInterval)
+			joining = false
+			together = false
+			next = began.Add(HeartbeatInterval)
 		} else {
 			outage.RecordResult(ctx, "the event log cannot be reached: events wait", err)
 			if err == nil && c.applyHeartbeat(h) && next.Sub(began) > HeartbeatInterval/2 {

@@ -165,7 +165,8 @@ func (*jobDestination) sendContext(relayCtx context.Context, instance string) (c
 }
 
 func (s *jobDestination) onPublishResult(relayCtx context.Context, a publishAttempt) actionAfterPublish {
-	accepted := a.err == nil && !a.allPostponed() && (a.failures == nil || model.VerdictOf(a.failures[0]) != model.VerdictNeedsUpgrade)
+	needsUpgrade := a.failures != nil && model.VerdictOf(a.failures[0]) == model.VerdictNeedsUpgrade
+	accepted := a.err == nil && !a.allPostponed() && !needsUpgrade
 	s.queue.mu.Lock()
 	othersAvailable := s.balancer.RecordResponse(time.Now(), a.instance, accepted)
 	s.queue.mu.Unlock()

@@ -112,7 +112,9 @@ func (q *keyQueues) add(delivery model.Delivery) *queuedDelivery {
 	if i := slices.IndexFunc(q.groups, func(g *sendGroup) bool { return g.topic == d.Topic }); i >= 0 {
 		d.group = q.groups[i]
 	}
-	d.Topic, d.Reason = "", "" // to save memory
+	// Only the log needs these texts, which would cost memory.
+	d.Topic = ""
+	d.Reason = ""
 	d.group.size++
 	q.size++
 	q.byKey[delivery.Key] = append(q.byKey[delivery.Key], d)
@@ -169,8 +171,10 @@ func (q *keyQueues) successorsOf(head *queuedDelivery, limit int) (successors []
 	if len(q.byKey[head.Key]) < minBusyKeyQueue {
 		return nil
 	}
+	limit = min(limit, cmp.Or(head.successorLimit, limit))
 	for _, d := range q.byKey[head.Key][1:] {
-		if len(successors) == min(limit, cmp.Or(head.successorLimit, limit)) || d.needsOwnMessage || head.Attempts+d.Attempts > 0 || !d.Due.IsZero() {
+		isRetry := head.Attempts+d.Attempts > 0 || !d.Due.IsZero()
+		if len(successors) == limit || d.needsOwnMessage || isRetry {
 			break
 		}
 		successors = append(successors, d)
@@ -184,11 +188,13 @@ func (q *keyQueues) removeSuccessors(head *queuedDelivery, successors []*queuedD
 	queue := q.byKey[head.Key]
 	for ; n < committed && n+1 < len(queue) && queue[n+1] == successors[n]; n++ {
 		q.subtractFromCounters(successors[n])
-		queue[n], queue[n+1] = nil, head
+		queue[n] = nil
+		queue[n+1] = head
 	}
 	q.byKey[head.Key] = queue[n:]
 	for i, d := range successors[committed:] {
-		d.needsOwnMessage, d.successorLimit = committed == 0, 2*committed+i // the limit grows again as the key advances
+		d.needsOwnMessage = committed == 0
+		d.successorLimit = 2*committed + i // the limit grows again as the key advances
 	}
 	return n
 }
@@ -215,7 +221,9 @@ func (q *keyQueues) resetAttempts(retried map[int64]bool) (ids map[int64]bool) {
 		for _, d := range queue {
 			ids[d.ID] = true
 			if retried[d.ID] {
-				d.Attempts, d.Due, d.snoozed = 0, time.Time{}, false
+				d.Attempts = 0
+				d.Due = time.Time{}
+				d.snoozed = false
 			}
 		}
 	}
@@ -280,9 +288,11 @@ func (q *keyQueues) remove(ids map[int64]bool) {
 // removeAllNotInFlight removes all deliveries that are not in flight, and returns them.
 func (q *keyQueues) removeAllNotInFlight() (cleared []*queuedDelivery) {
 	idle := q.frontDeliveriesNotInFlight()
-	q.scheduled, q.hasOutdated = nil, false
+	q.scheduled = nil
+	q.hasOutdated = false
 	for _, g := range q.groups {
-		g.firstAttempts, g.retries = dueDeliveryList{}, dueDeliveryList{}
+		g.firstAttempts = dueDeliveryList{}
+		g.retries = dueDeliveryList{}
 	}
 	for key, queue := range q.byKey {
 		kept := 0
@@ -304,7 +314,8 @@ func (q *keyQueues) removeAllNotInFlight() (cleared []*queuedDelivery) {
 
 // frontDeliveriesNotInFlight returns the first delivery of each key, except for deliveries that are in flight.
 func (q *keyQueues) frontDeliveriesNotInFlight() map[*queuedDelivery]bool {
-	idle, heads := make(map[*queuedDelivery]bool), slices.Clone(q.scheduled)
+	idle := make(map[*queuedDelivery]bool)
+	heads := slices.Clone(q.scheduled)
 	for _, g := range q.groups {
 		heads = append(heads, g.due()...)
 	}

@@ -23,7 +23,8 @@ const (
 	fullScanInterval = 30 * time.Second
 	// maxQueuedPerKey limits how many deliveries of one event key a poll adds to the queue. The rest stay in the log, so that one busy
 	// key cannot fill the queue. The limit applies once the whole queue has smallQueueSize deliveries.
-	maxQueuedPerKey, smallQueueSize = 256, 2048
+	maxQueuedPerKey = 256
+	smallQueueSize  = 2048
 )
 
 // deliveryKey identifies a delivery. Its id alone does not, because a database that was restored assigns ids again.
@@ -203,8 +204,9 @@ func (r *pollReader) beginRead(ctx context.Context) bool {
 	}
 	r.savedSinceRead = r.savedSinceRead[:0]
 	// Topics with groups of their own are read as far as the queue has space, to find the events behind another topic's burst.
-	return len(r.shards) > 0 && q.keys.needsRefill() && len(q.keys.defaultGroup.firstAttempts.regular) < ReadBatchSize &&
-		q.readBackoff.remainingPause(time.Now()) == 0 && ctx.Err() == nil
+	needsDeliveries := q.keys.needsRefill() && len(q.keys.defaultGroup.firstAttempts.regular) < ReadBatchSize
+	mayRead := len(r.shards) > 0 && q.readBackoff.remainingPause(time.Now()) == 0 && ctx.Err() == nil
+	return needsDeliveries && mayRead
 }
 
 // enqueueIfNew queues a delivery, unless the delivery is in memory already. It returns false if later deliveries of the same key must wait.

@@ -70,7 +70,8 @@ func (q *queue) takeDue(now time.Time, maxNew, maxRetries, maxPerGroup, callsPer
 		free := max(maxPerGroup-g.inFlight, 0)
 		first, again := g.takeDueOrProbe(min(maxNew-len(batch), free), min(maxRetries-len(retries), free), callsPerBatch)
 		g.inFlight += len(first) + len(again)
-		batch, retries = append(batch, first...), append(retries, again...)
+		batch = append(batch, first...)
+		retries = append(retries, again...)
 	}
 	if due, ok := q.keys.nextDue(); ok {
 		wait = min(wait, due.Sub(now))
@@ -114,7 +115,8 @@ func (q *queue) requeue(d *queuedDelivery, update func() (due time.Time)) {
 func (q *queue) requeueAndBackOff(batch []*queuedDelivery, reason error) (shouldWarn bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	now, b := time.Now(), &batch[0].group.backoff
+	now := time.Now()
+	b := &batch[0].group.backoff
 	b.recordResult(now, reason)
 	for _, d := range batch {
 		d.postponedAt = now
@@ -177,10 +179,12 @@ func (q *queue) subscriberSeemsDown(sent []*queuedDelivery) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	g := sent[0].group
-	blamed := g.backoff.isActive() || len(q.keys.byKey) > 1 && time.Since(g.acceptedAt) >= suspectSubscriberAfter ||
-		slices.ContainsFunc(sent, func(d *queuedDelivery) bool {
-			return d.postponements == 0 && (len(sent) > 1 || !d.acceptedOthersSincePostponing())
-		})
+	hasLongAcceptedNothing := len(q.keys.byKey) > 1 && time.Since(g.acceptedAt) >= suspectSubscriberAfter
+	isUnsuspected := func(d *queuedDelivery) bool {
+		isSuspectedNow := len(sent) == 1 && d.acceptedOthersSincePostponing()
+		return d.postponements == 0 && !isSuspectedNow
+	}
+	blamed := g.backoff.isActive() || hasLongAcceptedNothing || slices.ContainsFunc(sent, isUnsuspected)
 	if blamed && !sent[0].isProbe { // a failed probe shows nothing new about its deliveries
 		for _, d := range sent {
 			if d.acceptedOthersSincePostponing() {
@@ -223,9 +227,13 @@ func (q *queue) shortenWaits(by time.Duration, open int) (next time.Duration) {
 	defer q.wakeDeliveryLoop()
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	now, next := time.Now(), math.MaxInt64
+	now := time.Now()
+	next = math.MaxInt64
 	for _, d := range q.keys.scheduled {
-		if d.Due, d.jitter = d.Due.Add(-by-d.jitter), 0; d.snoozed || d.Attempts > 0 && d.postponedAt.IsZero() {
+		d.Due = d.Due.Add(-by - d.jitter)
+		d.jitter = 0
+		awaitsRetry := d.Attempts > 0 && d.postponedAt.IsZero()
+		if d.snoozed || awaitsRetry {
 			next = min(next, max(d.Due.Sub(now), 0))
 		}
 	}
@@ -237,7 +245,10 @@ func (q *queue) shortenWaits(by time.Duration, open int) (next time.Duration) {
 	}
 	for _, g := range q.keys.groups {
 		isPaused := g.backoff.remainingPause(now) > 0
-		if g.inFlight > 0 || !isPaused && (len(g.due()) > 0 || g == q.keys.defaultGroup && hasUnread) {
+		awaitsRead := g == q.keys.defaultGroup && hasUnread
+		hasWork := len(g.due()) > 0 || awaitsRead
+		canSend := hasWork && !isPaused
+		if g.inFlight > 0 || canSend {
 			next = 0
 		}
 	}

@@ -316,7 +316,8 @@ func (r *Relay) RunningJobs(ctx context.Context, subscriber string, req model.Jo
 // SetMovingTime keeps the relay from sending while a test moves time. A timer that becomes due could otherwise cause a retry or another
 // timer, whose wait would be shortened too.
 func (r *Relay) SetMovingTime(isMoving bool) {
-	if wasMoving := r.movingTime.Swap(isMoving); isMoving {
+	wasMoving := r.movingTime.Swap(isMoving)
+	if isMoving {
 		r.sends.Close()
 	} else if wasMoving {
 		r.ResumeSending()

@@ -26,7 +26,10 @@ const (
 )
 
 // An event key is behind if minKeyBacklog of its events wait, the oldest for minKeyLag. From that lag on, the outbox slows writes.
-const minKeyBacklog, minKeyLag = 64, 400 * time.Millisecond
+const (
+	minKeyBacklog = 64
+	minKeyLag     = 400 * time.Millisecond
+)
 
 // upgradeBackoff spaces the retries of an event that the subscriber's release is too old to handle. When the subscriber's node starts
 // again, the current delay ends early.
@@ -81,7 +84,8 @@ func (r *resultRecorder) warnIfKeyIsBehind(d *queuedDelivery, e *model.Event) {
 	queued := len(r.queue.keys.byKey[d.Key])
 	sharingMayHelp := d.needsOwnMessage && d.Attempts == 0 && d.Replay == ""
 	r.queue.mu.Unlock()
-	if sharingMayHelp && queued >= minKeyBacklog && time.Since(e.Time) >= minKeyLag && r.keyBacklogWarning.RecordFailure(nil) {
+	isBehind := queued >= minKeyBacklog && time.Since(e.Time) >= minKeyLag
+	if sharingMayHelp && isBehind && r.keyBacklogWarning.RecordFailure(nil) {
 		r.cfg.Log.Warn("an event key is behind, because its events commit one at a time", "subscriber", r.subscriber, "key", d.Key,
 			"queued", queued, "hint", "use more keys, or add modules.SharedCommits to the subscriber's module if it lacks that part")
 	}
@@ -176,7 +180,9 @@ func (r *resultRecorder) postpone(d *queuedDelivery, err error) {
 func (r *resultRecorder) savePostponeReason(d *queuedDelivery, failure error, waitsForDeploy bool) {
 	reason := model.FirstLine(failure.Error(), model.MaxReasonLength)
 	r.queue.mu.Lock()
-	attempts, changed := d.Attempts, (waitsForDeploy || !d.postponedAt.IsZero()) && d.savedReason != reason && time.Since(d.reasonSavedAt) >= model.LogInterval
+	attempts := d.Attempts
+	isWorthSaving := waitsForDeploy || !d.postponedAt.IsZero()
+	changed := isWorthSaving && d.savedReason != reason && time.Since(d.reasonSavedAt) >= model.LogInterval
 	if changed {
 		d.savedReason, d.reasonSavedAt = reason, time.Now()
 	}
@@ -188,7 +194,9 @@ func (r *resultRecorder) savePostponeReason(d *queuedDelivery, failure error, wa
 
 // queueOutcomeForSaving queues the outcome of a delivery to be written to the log with the next batch.
 func (r *resultRecorder) queueOutcomeForSaving(d *queuedDelivery, outcome model.Outcome) {
-	outcome.ID, outcome.Epoch, d.savedDue = d.ID, d.revision.Epoch, outcome.Due
+	outcome.ID = d.ID
+	outcome.Epoch = d.revision.Epoch
+	d.savedDue = outcome.Due
 	r.results.add(unsavedResult{Outcome: outcome, event: d.EventID, recorder: r})
 }
 

@@ -23,7 +23,10 @@ import (
 const responseGrace = 5 * time.Second
 
 // maxSuccessors and maxSuccessorBytes limit the successors of all messages in one Publish call.
-const maxSuccessors, maxSuccessorBytes = 256, 512 << 10
+const (
+	maxSuccessors     = 256
+	maxSuccessorBytes = 512 << 10
+)
 
 // sender publishes batches to one subscriber, and passes the result of each delivery to the recorder.
 type sender struct {
@@ -74,7 +77,11 @@ type sentSuccessors struct {
 // it concerns only that event.
 func (a publishAttempt) allPostponed() bool {
 	return a.failures != nil && !slices.ContainsFunc(a.failures, func(err error) bool {
-		return err == nil || model.VerdictOf(err) != model.VerdictPostponed || model.FailureOf(err).Pause > 0
+		if err == nil {
+			return true
+		}
+		f := model.FailureOf(err)
+		return f.Verdict != model.VerdictPostponed || f.Pause > 0
 	})
 }
 
@@ -241,20 +248,23 @@ func (s *sender) attachSuccessors(ctx context.Context, heads []*queuedDelivery, 
 	busyKeys := slices.DeleteFunc(slices.Clone(heads), func(head *queuedDelivery) bool { return len(s.queue.keys.byKey[head.Key]) < minBusyKeyQueue })
 	for i, head := range heads {
 		if next := s.queue.keys.successorsOf(head, maxSuccessors/max(len(busyKeys), 1)); next != nil && !head.outdated {
-			all, sent = append(all, next...), append(sent, sentSuccessors{head: i, deliveries: next})
+			all = append(all, next...)
+			sent = append(sent, sentSuccessors{head: i, deliveries: next})
 		}
 	}
 	s.queue.mu.Unlock()
 	events, _ := s.loadEvents(ctx, all) // an event that is missing is read again for its own message, which reports the error
 	size := 0
 	for i, next := range sent {
-		sent[i].events, events = events[:len(next.deliveries)], events[len(next.deliveries):]
+		sent[i].events = events[:len(next.deliveries)]
+		events = events[len(next.deliveries):]
 		var attached []*message.Message
 		for j, e := range sent[i].events {
 			if e == nil || slices.Contains(s.cfg.Settings.Park, e.ID) {
 				break
 			}
-			if size += len(e.Data) + len(e.Cause) + len(e.Key); size <= maxSuccessorBytes {
+			size += len(e.Data) + len(e.Cause) + len(e.Key)
+			if size <= maxSuccessorBytes {
 				attached = append(attached, s.publisher.newMessage(ctx, e, next.deliveries[j].Replay))
 			}
 		}

@@ -25,7 +25,9 @@ type sendGroup struct {
 
 // markDue makes a delivery at the front of its key's queue ready to send.
 func (g *sendGroup) markDue(d *queuedDelivery) {
-	if d.snoozed, d.jitter = false, 0; d.Attempts == 0 {
+	d.snoozed = false
+	d.jitter = 0
+	if d.Attempts == 0 {
 		g.firstAttempts.add(d)
 		return
 	}
@@ -48,7 +50,8 @@ func (g *sendGroup) takeDueOrProbe(maxNew, maxRetries, callsPerBatch int) (batch
 	case !g.backoff.isActive():
 		return g.firstAttempts.take(maxNew), g.retries.take(maxRetries)
 	case g.backoff.hasManyFailures() && g.probes < callsPerBatch:
-		batch, retries = g.firstAttempts.take(min(maxNew, BatchSize)), g.retries.take(maxRetries)
+		batch = g.firstAttempts.take(min(maxNew, BatchSize))
+		retries = g.retries.take(maxRetries)
 	case g.probes == 0:
 		if batch = g.firstAttempts.take(min(maxNew, 1)); len(batch) == 0 {
 			retries = g.retries.take(min(maxRetries, 1))

@@ -299,13 +299,16 @@ type RelayState struct {
 func (r *subscriberRelay) state() RelayState {
 	s := RelayState{Module: r.cfg.Module, Subscriber: r.name}
 	if since, err := r.recorder.results.outage.LastError(); err != nil && r.recorder.results.backpressureDelay() > 0 {
-		s.Resting, s.Since, s.Reason = true, since, model.FirstLine("could not save the results of deliveries: "+err.Error(), MaxPauseReasonLength)
+		s.Resting = true
+		s.Since = since
+		s.Reason = model.FirstLine("could not save the results of deliveries: "+err.Error(), MaxPauseReasonLength)
 	}
 	r.queue.mu.Lock()
 	defer r.queue.mu.Unlock()
 	r.queue.readBackoff.fillRelayState(&s)
 	for _, g := range r.queue.keys.groups {
-		if g.backoff.fillRelayState(&s); g.backoff.isActive() && g.topic != "" {
+		g.backoff.fillRelayState(&s)
+		if g.backoff.isActive() && g.topic != "" {
 			s.Reason = g.topic + ": " + s.Reason
 		}
 	}
