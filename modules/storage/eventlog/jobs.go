@@ -74,13 +74,17 @@ func (s *jobStore) WriteClaims(ctx context.Context, holder string, claims []*eve
 	rows := jsonArray(written)
 	// storage.Freeing selects READ COMMITTED, so that competing nodes cause no serialization conflict, and allows the write on a full disk.
 	err := s.db.Write(writeflag.Priority.Set(storage.Freeing(ctx)), func(ctx context.Context, q preparedStatements) (err error) {
-		if err = q.exec(ctx, deleteClaims, jsonArray(deleted), holder); err != nil || len(written) == 0 {
+		if len(deleted) > 0 {
+			err = q.exec(ctx, deleteClaims, jsonArray(deleted), holder)
+		}
+		if err != nil || len(written) == 0 {
 			return err
 		}
-		if held, err = queryAll(ctx, q[upsertClaims], scan, rows, holder); err == nil {
-			// This needs a later snapshot than the claims, or it could miss the receipt of a holder that has just finished.
-			handled, err = queryAll(ctx, q[selectHandledClaims], scanReceiptKey, rows)
+		if held, err = queryAll(ctx, q[upsertClaims], scan, rows, holder); err != nil {
+			return err
 		}
+		// This needs a later snapshot than the claims, or it could miss the receipt of a holder that has just finished.
+		handled, err = queryAll(ctx, q[selectHandledClaims], scanReceiptKey, rows)
 		return err
 	})
 	for _, c := range held {
