@@ -3,6 +3,7 @@ package events_test
 import (
 	"context"
 	"fmt"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -16,6 +17,7 @@ import (
 	"holon/modules/modulestest/testenv"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/events/internal/model"
 	"holon/transport/events/internal/relay"
 )
 
@@ -478,4 +480,64 @@ func TestJobsDelayNoWrite(t *testing.T) {
 			require.Equal(t, hasJobs, delays.Load() == 0)
 		})
 	}
+}
+
+// A job that ends its goroutine, as t.Fatal does, has not succeeded.
+func TestJobEndsItsGoroutine(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newFixture(t)
+		var runs atomic.Int32
+		h.runJobs(t, 1, func(context.Context, sale) error {
+			if runs.Add(1) == 1 {
+				runtime.Goexit()
+			}
+			return nil
+		})
+		h.sell(t, sale{Key: "a", Version: 1})
+		advance(saveTime)
+		require.Equal(t, "the job has ended its goroutine", h.entries(t, events.Retrying)[0].Reason)
+		advance(2 * time.Second)
+		require.Len(t, h.postings(t), 1)
+	})
+}
+
+// slowTimeMover lets timers fire after a test has moved the time of the log, and before it moves that of the relay's queue.
+type slowTimeMover struct{ model.JobPort }
+
+func (m slowTimeMover) ShortenWaits(ctx context.Context, by time.Duration) error {
+	defer advance(time.Minute)
+	return m.JobPort.ShortenWaits(ctx, by)
+}
+
+// The job of a timer that fires while time moves fails only afterwards, so the move does not shorten its retry delay.
+func TestMovingTimeShortensNoLaterRetry(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newFixture(t)
+		h.settings.Retry = []time.Duration{time.Hour}
+		var runs atomic.Int32
+		h.runJobs(t, 0, func(context.Context, sale) error {
+			runs.Add(1)
+			return errBadSale
+		})
+		h.outbox.Stop()
+		ports := *h.shop.Ports()
+		ports.Jobs = slowTimeMover{ports.Jobs}
+		params := h.outboxParams()
+		params.Ports = &ports
+		var err error
+		h.outbox, err = events.NewOutbox(params)
+		require.NoError(t, err)
+		h.startOutbox(t)
+		require.NoError(t, h.shop.Update(t.Context(), func(ctx context.Context) error {
+			return h.outbox.PublishAt(ctx, time.Now().Add(10*time.Second), sold.Fact(sale{Key: "a", Version: 1}))
+		}))
+
+		admin := events.NewAdmin([]*events.Outbox{h.outbox}, h.subscribers)
+		for _, by := range []time.Duration{2 * time.Hour, 0} {
+			_, err = admin.ShortenWaits(t.Context(), by)
+			require.NoError(t, err)
+		}
+		advance(time.Minute)
+		require.EqualValues(t, 1, runs.Load())
+	})
 }

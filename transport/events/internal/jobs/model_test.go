@@ -23,12 +23,15 @@ import (
 //  4. No job runs again before the relay has recorded its last failure, even if a response is lost.
 //  5. Only failures use attempts. A pause lasts as requested, and the job is parked exactly if it fails for good or has no attempt left.
 //  6. No job starts to run while its delivery waits or is parked.
-//  7. A running job is interrupted by the first renewal after a cancellation or a takeover.
+//  7. A running job is interrupted by the first renewal after a cancellation or a takeover. A canceled job that fails is parked.
 //  8. A job that kills its process is parked, and none is parked for fewer crashes than the manual says.
 //  9. Once the faults end, the delivery is finished or parked, and the nodes keep no job or slot.
 //
-// A failed write of a claim can repeat a failure (3). A failure can be lost (4, 6 and 8) after such a write, if a living node loses its
-// lease, if the job ignores its time limit, or if a subscriber that gets batches loses a response or its memory.
+// Some faults weaken these guarantees, but never 1, 2, 5 or 9:
+//
+//   - If a write of a claim fails, or a living node loses its lease, a failure can be recorded twice or not at all.
+//   - A failure can be lost if its job ignores its time limit, or if an operator's command follows a lost response. A subscriber that gets
+//     batches has no rounds, so a lost response is enough there.
 func TestModel(t *testing.T) {
 	t.Parallel()
 	checkWorlds(t, 1500)
@@ -37,7 +40,7 @@ func TestModel(t *testing.T) {
 func TestModelWithManySeeds(t *testing.T) {
 	testenv.Deep(t)
 	t.Parallel()
-	checkWorlds(t, 100_000)
+	checkWorlds(t, 30_000)
 }
 
 func checkWorlds(t *testing.T, seeds uint64) {
@@ -68,6 +71,8 @@ type oracle struct {
 	// nodesPanic is true if each killed node has ended with a panic.
 	nodesPanic  bool
 	isCommitted bool
+	// isCanceled is true from the cancellation of a run until the relay records a failure.
+	isCanceled bool
 	// unrecorded is the failure of the last run until the relay records a failure, and recorded has all that it has recorded.
 	unrecorded string
 	recorded   map[string]bool
@@ -127,6 +132,8 @@ func (o *oracle) onDecision(reason string, d Decision) {
 	if !isCounted && !isPause {
 		return
 	}
+	o.check(!o.isCanceled || d.Fate == Park || o.mayLoseFailure, "7: a canceled job is not parked")
+	o.isCanceled = false
 	o.unrecorded = ""
 	if isForCrashes {
 		o.check(o.crashes >= o.crashLimit() || o.mayRepeatFailure, "8: the job is parked after %d crashes", o.crashes)

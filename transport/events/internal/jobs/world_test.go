@@ -44,6 +44,8 @@ type delivery struct {
 	state           model.State
 	attempts, round int
 	isWaiting       bool
+	// wasAwaited is true once a job of this round has stored its failure while a request waited.
+	wasAwaited bool
 }
 
 func (d delivery) isOpen() bool { return d.state == model.Waiting || d.state == model.Retrying }
@@ -115,7 +117,7 @@ func newWorld(seed uint64, actions map[actionKind]int) *world {
 	if !w.facts.needsClaim() { // nothing counts its crashes
 		w.finalOutcome = succeeds
 	}
-	for _, fault := range []func(){w.loseResponse, w.loseResponse, w.killAnyNode, w.freezeHolder, w.cancel, w.retry, w.overrun} {
+	for _, fault := range []func(){w.loseResponse, w.loseResponse, w.killAnyNode, w.freezeHolder, w.cancel, w.retry, w.changeOtherDelivery, w.overrun} {
 		if w.oneIn(2) {
 			w.faults = append(w.faults, fault)
 		}
@@ -213,6 +215,10 @@ func (w *world) lastRoundHasEnded() bool {
 	return !slices.ContainsFunc(w.nodes, func(n *node) bool { return n.job != nil && !n.job.hasFinished && !n.job.ignoresTimeLimit })
 }
 
+func (w *world) isAwaited(j *simulatedJob) bool {
+	return slices.ContainsFunc(w.requests, func(r *request) bool { return r.job == j })
+}
+
 // The runner.
 
 func (w *world) apply(j *simulatedJob, in input) action {
@@ -225,7 +231,7 @@ func (w *world) apply(j *simulatedJob, in input) action {
 	case interrupt:
 		j.cause = next.err
 	case abandon:
-		w.check(!slices.ContainsFunc(w.requests, func(r *request) bool { return r.job == j }), "9: an awaited job is abandoned")
+		w.check(!w.isAwaited(j), "9: an awaited job is abandoned")
 		j.cause = errQueued
 	case finish:
 		w.check(j.tookSlot == j.state.hasSlot, "9: the job does not free its slot")
@@ -246,6 +252,9 @@ func (w *world) proceed(j *simulatedJob) {
 		result := *j.result
 		result.kind = stepEnded
 		j.result = nil
+		if j.step.kind == storeFailure && w.isAwaited(j) {
+			w.delivery.wasAwaited = true
+		}
 		w.apply(j, result)
 	case j.step.kind == runWork && !j.isRunning:
 		w.startRun(j)
@@ -459,6 +468,7 @@ func (w *world) receive(err error) {
 	case Retry, Pause:
 		w.delivery.state = model.Retrying
 		w.delivery.isWaiting = true
+		w.delivery.wasAwaited = false
 		w.delivery.round++
 	default:
 	}
@@ -497,6 +507,7 @@ func (w *world) freezeHolder() {
 	}
 	if j := w.jobOfHolder(); j != nil {
 		j.hasLostLease = true
+		w.mayRepeatFailure = true
 		w.mayLoseFailure = true
 	}
 	w.expireLease()
@@ -517,6 +528,9 @@ func (w *world) overrun() {
 func (w *world) cancel() {
 	if w.claim != nil && w.claim.isRunning {
 		w.logf("the operator cancels")
+		if j := w.jobOfHolder(); j != nil && j.isRunning {
+			w.isCanceled = true
+		}
 		failure := model.NewFailure(model.VerdictPermanent, fmt.Sprint("canceled ", w.newID()), 0)
 		w.claim.failure = model.StoredFailure{Failure: failure}.Encode()
 	}
@@ -527,5 +541,14 @@ func (w *world) retry() {
 		w.logf("the operator retries")
 		w.delivery = delivery{state: model.Waiting, round: w.delivery.round + 1, isWaiting: true}
 		w.failures = 0
+	}
+}
+
+// changeOtherDelivery is an operator's command for another event, which also begins a new round. It loses a failure that was fetched in vain.
+func (w *world) changeOtherDelivery() {
+	if len(w.requests) == 0 && w.lastRoundHasEnded() {
+		w.logf("the operator changes another delivery")
+		w.delivery.round++
+		w.mayLoseFailure = w.mayLoseFailure || w.delivery.wasAwaited
 	}
 }
