@@ -35,11 +35,13 @@ import (
 //   - internal/relay reads the log and sends each subscriber its events, in order and with retries.
 //   - internal/bus carries the messages within this process ([Local]) or to another node ([Direct]).
 //   - internal/consumer ([Consumer]) runs the subscribers' handlers, so that each event has its effect once.
+//   - internal/jobs runs the handlers that may take longer than a delivery, and has the rule that retries or parks a delivery.
 //   - internal/reconcile repairs differences between a log and a subscriber, after an upgrade or a restore.
 //   - [Admin] (admin.go) serves an operator's commands for all outboxes of a node.
 //   - internal/model has the data types and the ports, which ports.go exports. [Ports] is what the package needs of a database, and
 //     modules/storage/eventlog implements it. [Store] is the same as one interface. [Publisher] is what the relay needs to reach a
 //     subscriber.
+//   - internal/codec has the released formats that pack several values into one string.
 //
 // [NewOutbox] and [NewConsumer] also accept a plain watermill Publisher or Subscriber, and a plain [Log] or [Inbox]. They fill in the
 // missing methods once (deprecated.go), and log which features are missing. The cost is that a missing feature is then a warning and not a
@@ -47,7 +49,8 @@ import (
 //
 // # From Publish to the subscriber's commit
 //
-// A node starts the loops below when it starts a module: modules/runlist.go calls Consumer.Start and [Outbox.Start].
+// A node starts the loops below when it starts a module: modules/internal/kernel/runlist.go calls Consumer.Start and
+// [Outbox.Start].
 //
 //  1. A module calls [Outbox.Publish] inside its transaction. The store adds the event, and one delivery for each subscriber of its topic,
 //     to that transaction. It also registers a callback with storage.AfterCommit.
@@ -61,7 +64,7 @@ import (
 //     another node, which calls Local.Publish there. Local.Publish passes the messages to the consumer's watermill router, and waits for
 //     the results.
 //  5. The router calls subscriberHandler.consume for each message, which leads to subscriberHandler.dispatch. There, handlerFor finds the
-//     topic's handler. An event with a prepare function ([OnPrepared]) or with middleware first goes through jobRunner.awaitJob.
+//     topic's handler. An event with a prepare function ([OnPrepared]) or with middleware first goes through jobs.Runner.Await.
 //  6. effectWriter.runWithReceipt lets the store run the handler in a transaction, the subscriber's commit, which also writes the event's
 //     receipt. An event that already has a receipt is skipped.
 //  7. The results return the same way. The relay's resultRecorder finishes, retries or parks each delivery, and resultWriter.flush saves
