@@ -75,8 +75,8 @@ func TestFewHandlersRunAloneAtOnce(t *testing.T) {
 	})
 }
 
-// fakeInbox runs each single handler as often as runs says, as after conflicts. It records the sizes of the batches, and fails them with
-// batchErr.
+// fakeInbox runs each single handler as often as runs says, as after conflicts. It records the sizes of the batches, and fails those of
+// several handlers with batchErr.
 type fakeInbox struct {
 	model.InboxPort
 	runs     int
@@ -94,6 +94,9 @@ func (in *fakeInbox) Once(ctx context.Context, _ model.Receipt, run func(context
 func (in *fakeInbox) OnceEach(_ context.Context, effects []*model.Effect) error {
 	in.sizes = append(in.sizes, len(effects))
 	<-time.After(time.Millisecond)
+	if len(effects) == 1 { // the error would be the handler's result
+		return nil
+	}
 	return in.batchErr
 }
 
@@ -138,7 +141,7 @@ func TestBatchesGrowAndShrink(t *testing.T) {
 		require.Equal(t, postgresBatchSize, slices.Max(inbox.sizes))
 		inbox.batchErr = errors.New("on purpose")
 		handleAll(t, w, 1100)
-		require.Equal(t, 2, inbox.sizes[len(inbox.sizes)-2])
+		require.Equal(t, 2, w.batches.size)
 	})
 }
 
