@@ -1,0 +1,79 @@
+package pg
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"holon/modules/storage/internal/migrate"
+	"holon/modules/storage/internal/sqlconn"
+	"holon/modules/storage/internal/sqlrows"
+)
+
+// readColumns returns the columns of a schema, apart from those of partitions and of holon's own tables.
+func readColumns(ctx context.Context, db sqlrows.Querier, schema string) (all []migrate.Column, err error) {
+	var c migrate.Column
+	err = sqlrows.ForEach(ctx, db, `SELECT relname::text, attname::text, typcategory::text, attnotnull AND NOT atthasdef AND attidentity = '',
+			CASE WHEN typnamespace = relnamespace THEN format_type(t.oid, NULL) ELSE '' END,
+			pg_get_serial_sequence(c.oid::regclass::text, attname) IS NOT NULL, relkind IN ('v', 'm')
+		FROM pg_class c JOIN pg_attribute ON attrelid = c.oid JOIN pg_type t ON t.oid = atttypid
+		WHERE relnamespace = to_regnamespace($1) AND relkind IN ('r', 'p', 'v', 'm') AND NOT relispartition AND NOT starts_with(relname, 'holon_')
+			AND attnum > 0 AND NOT attisdropped AND attgenerated = '' ORDER BY relname, attnum`,
+		[]any{sqlconn.QuoteName(schema)}, []any{&c.Table, &c.Name, &c.Category, &c.Required, &c.OwnType, &c.HasSequence, &c.IsView}, func() { all = append(all, c) })
+	return all, err
+}
+
+func takeTables(ctx context.Context, tx sqlconn.DBTX, schema string, h migrate.Handover) error {
+	return migrate.ExplainHandoverError(h, copyTables(ctx, tx, migrate.DataBehind(h.From).Address(), schema, h.Tables))
+}
+
+// copyUnownedSequences advances each sequence of the second schema that belongs to no column to the value of its namesake in the first.
+// delivery_ids is the event log's.
+const copyUnownedSequences = `SELECT CASE WHEN pg_sequence_last_value(source.oid) > coalesce(pg_sequence_last_value(target.oid), -1)
+		THEN setval(target.oid, pg_sequence_last_value(source.oid)) END
+	FROM pg_class source JOIN pg_class target USING (relname, relkind)
+	WHERE relkind = 'S' AND relname <> 'delivery_ids' AND source.relnamespace = to_regnamespace(%s) AND target.relnamespace = to_regnamespace(%s)
+		AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = target.oid AND deptype IN ('a', 'i'));`
+
+// copyTables copies rows and ID counters between two schemas. It uses one statement for all rows, so that they come from one
+// snapshot, and the tables may refer to each other. The rows are not new, so no trigger fires.
+func copyTables(ctx context.Context, tx sqlconn.DBTX, from, to string, tables []string) error {
+	source, sourceErr := readColumns(ctx, tx, from)
+	target, err := readColumns(ctx, tx, to)
+	if err := errors.Join(sourceErr, err); err != nil {
+		return err
+	}
+	var inserts []string
+	var triggers string
+	literal := func(text string) string { return `'` + strings.ReplaceAll(text, `'`, `''`) + `'` }
+	counters := fmt.Sprintf(copyUnownedSequences, literal(sqlconn.QuoteName(from)), literal(sqlconn.QuoteName(to)))
+	for i, table := range tables {
+		columns, err := migrate.ColumnsToCopy(table, source, target)
+		if err != nil {
+			return err
+		}
+		fromTable, toTable := sqlconn.QuoteName(from)+"."+sqlconn.QuoteName(table), sqlconn.QuoteName(to)+"."+sqlconn.QuoteName(table)
+		triggers += `ALTER TABLE ` + toTable + ` DISABLE TRIGGER USER;`
+		values := migrate.JoinColumns(columns, func(c migrate.Column) string {
+			if c.HasSequence {
+				id := sqlconn.QuoteName(c.Name)
+				if c.Category != "N" { // not a number, as for 'INV-' || nextval(…)
+					id = "NULL::bigint"
+				}
+				counters += fmt.Sprintf(`SELECT setval(pg_get_serial_sequence(%[1]s, %[3]s), greatest(max(%[4]s), pg_sequence_last_value(pg_get_serial_sequence(%[2]s, %[3]s)))) FROM %[5]s;`,
+					literal(toTable), literal(fromTable), literal(c.Name), id, toTable)
+			}
+			if c.OwnType != "" { // each schema has its own enums
+				return sqlconn.QuoteName(c.Name) + "::text::" + c.OwnType
+			}
+			return sqlconn.QuoteName(c.Name)
+		})
+		inserts = append(inserts, fmt.Sprintf(`holon_%d AS (INSERT INTO %s (%s) OVERRIDING SYSTEM VALUE SELECT %s FROM %s)`,
+			i, toTable, migrate.JoinColumns(columns, func(c migrate.Column) string { return sqlconn.QuoteName(c.Name) }), values, fromTable))
+	}
+	// With row_security off, a policy that would hide rows is an error.
+	_, err = tx.ExecContext(ctx, triggers+`SET LOCAL row_security = off; WITH `+strings.Join(inserts, ", ")+` SELECT;`+counters+`SET LOCAL row_security = on;`+
+		checkDeferredConstraints+strings.ReplaceAll(triggers, " DISABLE TRIGGER USER;", " ENABLE TRIGGER USER;"))
+	return err
+}
