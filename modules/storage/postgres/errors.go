@@ -77,7 +77,10 @@ func IsConnectionLost(err error) bool {
 	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return false
 	}
-	return !WasConnected(err) || errors.Is(err, pgdriver.ErrConnLost) || errors.Is(err, driver.ErrBadConn) || errors.Is(err, sql.ErrConnDone)
+	if !WasConnected(err) {
+		return true
+	}
+	return errors.Is(err, pgdriver.ErrConnLost) || errors.Is(err, driver.ErrBadConn) || errors.Is(err, sql.ErrConnDone)
 }
 
 // WasConnected reports whether a connection existed when err occurred. It returns false only for a failure to connect.

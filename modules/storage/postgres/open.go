@@ -79,9 +79,10 @@ type SessionOptions struct {
 // Open returns a pool of at most maxSessions sessions, which connects on first use. Unless options.Shared is set, each session has its own
 // connection. Behind a pooler such as PgBouncer, a setting made on a session lasts only for its transaction.
 func (c Config) Open(options SessionOptions, maxSessions int) *sql.DB {
+	isModuleRead := options.Reads && !options.Loose
 	settings := pgdriver.Settings{
 		Schema: options.Schema, AdoptedSchema: options.AdoptedSchema, OnlySchema: options.OnlySchema, ApplicationName: options.Name,
-		LockTimeout: options.LockTimeout, AllowSeqScan: options.Patient || options.Reads && !options.Loose,
+		LockTimeout: options.LockTimeout, AllowSeqScan: options.Patient || isModuleRead,
 	}
 	if !options.Patient {
 		settings.StatementTimeout, settings.IdleInTransactionTimeout = c.statementTimeout, idleInTransactionTimeout

@@ -27,22 +27,28 @@ func Apply(ctx context.Context, pool *sql.DB, files fs.FS, versions database.Sto
 	if err != nil {
 		return err
 	}
-	if _, err = provider.ApplyVersion(ctx, source.Version, true); err == nil {
+	_, err = provider.ApplyVersion(ctx, source.Version, true)
+	if err == nil {
 		return nil
 	}
 	if partial, ok := errors.AsType[*goose.PartialError](err); ok {
 		err = partial.Err // PartialError adds only the migration's number
 	}
 	text, _ := fs.ReadFile(files, source.Path) // an unreadable file has no lines, and err says why
-	if match := gooseQuotePattern.FindStringSubmatch(err.Error()); match != nil && recorder.statements == nil {
+	return withLineNumber(ctx, pool, string(text), recorder.statements, err)
+}
+
+// withLineNumber puts a line of a migration's text before its error, if the line can be found. statements are those that have begun.
+func withLineNumber(ctx context.Context, pool *sql.DB, text string, statements []string, err error) error {
+	if match := gooseQuotePattern.FindStringSubmatch(err.Error()); match != nil && statements == nil {
 		quoted, _ := strconv.Unquote(match[1])
-		recorder.statements = []string{quoted}
+		statements = []string{quoted}
 	}
-	first, found := firstLineOfLast(string(text), recorder.statements)
+	first, found := firstLineOfLast(text, statements)
 	if !found {
 		return err
 	}
-	if linesBefore, ok := linesBeforeMistake(ctx, pool, recorder.statements, err); ok {
+	if linesBefore, ok := linesBeforeMistake(ctx, pool, statements, err); ok {
 		return fmt.Errorf("line %d: %w", first+linesBefore, err)
 	}
 	return fmt.Errorf("the statement at line %d: %w", first, err)
@@ -97,8 +103,9 @@ func firstLineOfLast(file string, statements []string) (number int, found bool) 
 // linesBeforeMistake returns how many lines of the last statement precede the cause of err. ok is false if the engine does not tell.
 func linesBeforeMistake(ctx context.Context, pool *sql.DB, statements []string, err error) (count int, ok bool) {
 	if e, isPostgres := errors.AsType[*pgconn.PgError](err); isPostgres && e.Position > 0 {
-		characters := []rune(statements[len(statements)-1]) // the position counts characters from 1
-		return strings.Count(string(characters[:min(int(e.Position)-1, len(characters))]), "\n"), true
+		characters := []rune(statements[len(statements)-1])
+		end := min(int(e.Position)-1, len(characters)) // the position counts characters from 1
+		return strings.Count(string(characters[:end]), "\n"), true
 	}
 	return sqlitefile.LinesBeforeSyntaxError(ctx, pool, statements, err)
 }

@@ -32,14 +32,19 @@ const handoverPrefix = "the handed-over table "
 
 // CheckNoHandoverSkipped keeps a command that opens the data of one module, as db copy does, from dropping a table that nobody has taken yet.
 func CheckNoHandoverSkipped(ctx context.Context, u Unopened) error {
-	if u.migrations.Digest != "" || len(u.migrations.HandedOver) == 0 {
+	isStartOfNode := u.migrations.Digest != ""
+	if isStartOfNode || len(u.migrations.HandedOver) == 0 {
 		return nil
 	}
 	pending, err := u.Pending(ctx)
-	if err == nil && len(pending) > 0 && len(pending) < len(u.migrations.OwnMigrations()) {
+	if err != nil {
+		return err
+	}
+	isNewData := len(pending) == len(u.migrations.OwnMigrations())
+	if len(pending) > 0 && !isNewData {
 		return errors.New("it has pending migrations, and a table changes its module: start a node of this release first")
 	}
-	return err
+	return nil
 }
 
 // HasBegun reports whether Begin has stopped earlier releases. db must come from h.From.Read.
@@ -86,22 +91,28 @@ func (h Handover) Abandon(ctx context.Context) error {
 func PerformHandoverOnce(ctx context.Context, pool *sql.DB, h Handover, copyRows func(sqlconn.DBTX) error) error {
 	const record = `INSERT INTO holon_migrations (part, version, digest) VALUES ($1, 0, '') ON CONFLICT DO NOTHING`
 	return sqlconn.WithTx(ctx, pool, func(tx *sql.Tx) error {
-		if isFirst, err := sqlconn.ExecAffectsRows(ctx, tx, record, handoverPrefix+h.Tables[0]); err != nil || !isFirst {
+		isFirst, err := sqlconn.ExecAffectsRows(ctx, tx, record, handoverPrefix+h.Tables[0])
+		if err != nil || !isFirst {
+			return err
+		}
+		if err := h.execForEachTable(ctx, tx, record); err != nil {
 			return err
 		}
 		// The module may have given the table away in an earlier release.
-		if err := errors.Join(h.execForEachTable(ctx, tx, record), h.execForEachTable(ctx, tx, `DELETE FROM holon_needs WHERE part = $1`)); err != nil {
+		if err := h.execForEachTable(ctx, tx, `DELETE FROM holon_needs WHERE part = $1`); err != nil {
 			return err
 		}
 		return copyRows(tx)
 	})
 }
 
-func (h Handover) execForEachTable(ctx context.Context, tx sqlconn.DBTX, statement string) (err error) {
-	for i := 0; i < len(h.Tables) && err == nil; i++ {
-		_, err = tx.ExecContext(ctx, statement, handoverPrefix+h.Tables[i])
+func (h Handover) execForEachTable(ctx context.Context, tx sqlconn.DBTX, statement string) error {
+	for _, table := range h.Tables {
+		if _, err := tx.ExecContext(ctx, statement, handoverPrefix+table); err != nil {
+			return err
+		}
 	}
-	return err
+	return nil
 }
 
 // ExplainHandoverError adds the tables and the giving module to an error, unless it is nil.
@@ -115,14 +126,14 @@ func ExplainHandoverError(h Handover, err error) error {
 // ColumnsToCopy returns the target's columns for all columns of a table of the source. It fails if a value would be lost.
 func ColumnsToCopy(table string, source, target []Column) (matched []Column, err error) {
 	for _, c := range source {
-		i := slices.IndexFunc(target, func(t Column) bool { return strings.EqualFold(t.Table, table) && strings.EqualFold(t.Name, c.Name) })
-		switch {
-		case !strings.EqualFold(c.Table, table):
-		case i < 0:
-			return nil, fmt.Errorf("the module's migrations do not create %s.%s: create the table with all its columns, and change it in a later release", table, c.Name)
-		default:
-			matched = append(matched, target[i])
+		if !strings.EqualFold(c.Table, table) {
+			continue
 		}
+		to, found := findColumn(target, table, c.Name)
+		if !found {
+			return nil, fmt.Errorf("the module's migrations do not create %s.%s: create the table with all its columns, and change it in a later release", table, c.Name)
+		}
+		matched = append(matched, to)
 	}
 	if matched == nil {
 		return nil, fmt.Errorf("there is no table %s to copy", table)
@@ -137,4 +148,9 @@ func JoinColumns(columns []Column, format func(Column) string) string {
 		texts[i] = format(c)
 	}
 	return strings.Join(texts, ", ")
+}
+
+// ColumnNames returns the quoted names of the columns, separated by commas.
+func ColumnNames(columns []Column) string {
+	return JoinColumns(columns, func(c Column) string { return sqlconn.QuoteName(c.Name) })
 }

@@ -1,7 +1,6 @@
 package migrate
 
 import (
-	"io/fs"
 	"regexp"
 	"slices"
 	"strings"
@@ -27,21 +26,18 @@ var (
 	mayRemovePattern = regexp.MustCompile(`(?i)\b(DROP|RENAME)\b|\bALTER\s+TABLE\b[^;]*\b(TYPE|SCHEMA|NOT\s+NULL)\b`)
 )
 
-// OwnMigrations returns the module's migrations for its engine, in order.
-func (s *Set) OwnMigrations() (all []Migration) {
-	files := s.ModuleFiles
-	if s.OnPostgres {
-		files = PostgresMigrations(files)
+// judgeText returns a migration with all that its text shows: the author's marks, and whether it may remove something.
+func judgeText(name, text string) Migration {
+	up := portable.UpSection(text)
+	breaks, _ := portable.ParseDirectives(text)
+	withoutHarmless := harmlessPattern.ReplaceAllString(up, "")
+	return Migration{
+		Name:      name,
+		up:        up,
+		Breaks:    breaks,
+		Decided:   breaks || portable.KeepsOlderReleases(text),
+		MayRemove: mayRemovePattern.MatchString(withoutHarmless),
 	}
-	for _, name := range SortedMigrations(files) {
-		text, _ := fs.ReadFile(files, name) // an unreadable migration fails later, when it runs
-		m := Migration{Name: name, up: portable.UpSection(string(text))}
-		m.Breaks, _ = portable.ParseDirectives(string(text))
-		m.Decided = m.Breaks || portable.KeepsOlderReleases(string(text))
-		m.MayRemove = mayRemovePattern.MatchString(harmlessPattern.ReplaceAllString(m.up, ""))
-		all = append(all, m)
-	}
-	return all
 }
 
 // Trial is a run of a module's pending migrations on a copy of its data.
@@ -67,29 +63,46 @@ type Column struct {
 }
 
 // breakingChanges compares the columns before and after a trial, and describes each change that the release before cannot live with. The
-// tables in HandedOver may go.
+// tables in handedOver may go.
 func breakingChanges(before, after []Column, handedOver []string) (broken []string) {
-	find := func(in []Column, c Column) int {
-		return slices.IndexFunc(in, func(o Column) bool { return strings.EqualFold(o.Table+"."+o.Name, c.Table+"."+c.Name) })
-	}
-	hasTable := func(in []Column, c Column) bool {
-		return slices.ContainsFunc(in, func(o Column) bool { return strings.EqualFold(o.Table, c.Table) })
-	}
-	for _, c := range before {
-		switch i := find(after, c); {
-		case slices.Contains(handedOver, c.Table):
-		case !hasTable(after, c):
-			broken = append(broken, "removes the table "+c.Table)
-		case i < 0:
-			broken = append(broken, "removes "+c.Table+"."+c.Name)
-		case after[i].Category != c.Category:
-			broken = append(broken, "changes the type of "+c.Table+"."+c.Name)
+	for _, old := range before {
+		now, isKept := findColumn(after, old.Table, old.Name)
+		switch {
+		case slices.Contains(handedOver, old.Table):
+		case !hasTable(after, old.Table):
+			broken = append(broken, "removes the table "+old.Table)
+		case !isKept:
+			broken = append(broken, "removes "+old.Table+"."+old.Name)
+		case now.Category != old.Category:
+			broken = append(broken, "changes the type of "+old.Table+"."+old.Name)
 		}
 	}
-	for _, c := range after {
-		if i := find(before, c); c.Required && hasTable(before, c) && (i < 0 || !before[i].Required) {
-			broken = append(broken, "demands a value for "+c.Table+"."+c.Name)
+	for _, now := range after {
+		if becomesRequired(now, before) {
+			broken = append(broken, "demands a value for "+now.Table+"."+now.Name)
 		}
 	}
 	return slices.Compact(broken)
+}
+
+// becomesRequired reports whether an INSERT of the release before may lack a value that the column now needs.
+func becomesRequired(now Column, before []Column) bool {
+	if !now.Required || !hasTable(before, now.Table) {
+		return false
+	}
+	old, existed := findColumn(before, now.Table, now.Name)
+	return !existed || !old.Required
+}
+
+func findColumn(columns []Column, table, name string) (Column, bool) {
+	for _, c := range columns {
+		if strings.EqualFold(c.Table, table) && strings.EqualFold(c.Name, name) {
+			return c, true
+		}
+	}
+	return Column{}, false
+}
+
+func hasTable(columns []Column, table string) bool {
+	return slices.ContainsFunc(columns, func(c Column) bool { return strings.EqualFold(c.Table, table) })
 }

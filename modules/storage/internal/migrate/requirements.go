@@ -66,17 +66,24 @@ func (e *NewerStoreError) Error() string {
 // latest is the result of LatestMigrationVersions, which a frequent caller computes only once.
 func (s *Set) CheckReleaseMayWrite(requirements []Requirement, latest map[string]int64) error {
 	for _, r := range requirements {
-		table, isHandover := strings.CutPrefix(r.Part, handoverPrefix)
-		if isHandover && (slices.Contains(s.HandedOver, table) || !slices.Contains(s.ownTables(), table)) {
-			continue // this release does not use the table
+		if r.Part == FormatPart {
+			continue // CheckFormat has checked the format
 		}
-		if binaryVersion := latest[r.Part]; r.Part != FormatPart && r.Version > binaryVersion { // CheckFormat has checked the format
+		if table, isHandover := strings.CutPrefix(r.Part, handoverPrefix); isHandover && !s.stillUsesTable(table) {
+			continue
+		}
+		if binaryVersion := latest[r.Part]; r.Version > binaryVersion {
 			return &NewerStoreError{
 				Module: s.Module, Path: s.Location(), Part: r.Part, Needs: r.Version, Knows: binaryVersion, Release: r.Release, This: s.Release,
 			}
 		}
 	}
 	return nil
+}
+
+// stillUsesTable reports whether this release would write to a table that a later release has handed over to another module.
+func (s *Set) stillUsesTable(table string) bool {
+	return !slices.Contains(s.HandedOver, table) && slices.Contains(s.ownTables(), table)
 }
 
 // UpdateRequiredMigration keeps releases that are too old from writing to the database. It finds the last applied migration of h that breaks

@@ -39,7 +39,7 @@ type Set struct {
 	ReservedTables []string
 	// TakenTableNames caches the result of findTakenTableNames.
 	TakenTableNames func() []string
-	// HandedOver is the argument of Unopened.SetHandedOver. Digest and handovers are the arguments of Unopened.SetRelease.
+	// HandedOver is the argument of Unopened.SetHandedOver. Digest and Handovers are the arguments of Unopened.SetRelease.
 	HandedOver []string
 	Digest     string
 	Handovers  []Handover
@@ -79,6 +79,24 @@ func (s *Set) Attach(name string, migrations fs.FS) {
 // ComponentsAndModule returns the attached components, such as the event log, and then the module itself. They are migrated in this order.
 func (s *Set) ComponentsAndModule() []Component {
 	return append(slices.Clone(s.Parts), Component{s.Module, goose.DefaultTablename, s.ModuleFiles})
+}
+
+// OwnMigrations returns the module's migrations for its engine, in order.
+func (s *Set) OwnMigrations() (all []Migration) {
+	files := s.ModuleFiles
+	if s.OnPostgres {
+		files = PostgresMigrations(files)
+	}
+	for _, name := range SortedMigrations(files) {
+		text, _ := fs.ReadFile(files, name) // an unreadable migration fails later, when it runs
+		all = append(all, judgeText(name, string(text)))
+	}
+	return all
+}
+
+// Unopened returns a handle on the data of a module, which uses the migrations of s. validator may be nil.
+func (s *Set) Unopened(module string, data Data, validator Validator) Unopened {
+	return Unopened{Module: module, migrations: s, engine: data, validator: validator}
 }
 
 // LatestMigrationVersions returns the highest migration number that this binary has for the module and for each attached component. The keys

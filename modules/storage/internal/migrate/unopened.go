@@ -26,11 +26,6 @@ type Unopened struct {
 	validator Validator
 }
 
-// Unopened returns a handle on the data of a module, which uses the migrations of s. validator may be nil.
-func (s *Set) Unopened(module string, data Data, validator Validator) Unopened {
-	return Unopened{Module: module, migrations: s, engine: data, validator: validator}
-}
-
 // DataBehind returns the engine's part of u. It is no method, because package storage exports those of Unopened.
 func DataBehind(u Unopened) Data { return u.engine }
 
@@ -53,7 +48,7 @@ type Data interface {
 
 // Validator checks that a node may use its module's PostgreSQL schema.
 type Validator interface {
-	// Validate calls read after the check, unless the schema has no data. Its connections stay open until disconnect.
+	// Validate calls read after the check, unless the schema has no data. Its connections stay open until Disconnect.
 	Validate(ctx context.Context, read func(sqlconn.DBTX) error) error
 	Disconnect()
 }
@@ -135,26 +130,42 @@ func (u Unopened) Tables() []string { return u.migrations.ownTables() }
 
 // Pending returns the module's own migrations that have not run on the data. It returns a *NewerStoreError if the data needs a later release.
 func (u Unopened) Pending(ctx context.Context) ([]Migration, error) {
-	pending := u.migrations.OwnMigrations()
-	err := u.Read(ctx, func(db sqlconn.DBTX) error {
-		var version int64
-		found, err := u.HasTable(ctx, db, "goose_db_version")
-		if found {
-			err = sqlrows.ForEach(ctx, db, u.Qualify(`SELECT version_id FROM {goose_db_version}`), nil, []any{&version}, func() {
-				pending = slices.DeleteFunc(pending, func(m Migration) bool { return migrationVersion(m.Name) == version })
-			})
-		}
-		if found, _ := u.HasTable(ctx, db, "holon_needs"); err != nil || !found { // Open reports an error
+	var applied []int64
+	err := u.Read(ctx, func(db sqlconn.DBTX) (err error) {
+		applied, err = u.appliedVersions(ctx, db)
+		if err != nil {
 			return err
 		}
-		requirements, err := ReadRequirements(ctx, db, u.Qualify("{holon_needs}"), u.migrations.Location(), u.migrations.Module)
-		latest := u.migrations.LatestMigrationVersions()
-		if owner, _ := u.Owner(ctx, db); owner != "" { // it differs before a rename
-			latest[owner], latest[RenameLock] = latest[u.migrations.Module], 1
-		}
-		return errors.Join(err, u.migrations.CheckReleaseMayWrite(requirements, latest))
+		return u.checkReleaseMayWrite(ctx, db)
 	})
-	return pending, err
+	hasRun := func(m Migration) bool { return slices.Contains(applied, migrationVersion(m.Name)) }
+	return slices.DeleteFunc(u.migrations.OwnMigrations(), hasRun), err
+}
+
+// appliedVersions returns the numbers of the module's own migrations that have run on the data.
+func (u Unopened) appliedVersions(ctx context.Context, db sqlconn.DBTX) (versions []int64, err error) {
+	found, err := u.HasTable(ctx, db, "goose_db_version")
+	if !found {
+		return nil, err
+	}
+	var version int64
+	add := func() { versions = append(versions, version) }
+	err = sqlrows.ForEach(ctx, db, u.Qualify(`SELECT version_id FROM {goose_db_version}`), nil, []any{&version}, add)
+	return versions, err
+}
+
+// checkReleaseMayWrite returns a *NewerStoreError if the data needs a later release.
+func (u Unopened) checkReleaseMayWrite(ctx context.Context, db sqlconn.DBTX) error {
+	if found, _ := u.HasTable(ctx, db, "holon_needs"); !found { // Open reports an error
+		return nil
+	}
+	requirements, err := ReadRequirements(ctx, db, u.Qualify("{holon_needs}"), u.migrations.Location(), u.migrations.Module)
+	latest := u.migrations.LatestMigrationVersions()
+	if owner, _ := u.Owner(ctx, db); owner != "" { // it differs before a rename
+		latest[owner] = latest[u.migrations.Module]
+		latest[RenameLock] = 1
+	}
+	return errors.Join(err, u.migrations.CheckReleaseMayWrite(requirements, latest))
 }
 
 // Try runs the pending migrations and the handovers on a copy of the data, and fills in t. It returns the error of a migration.

@@ -66,7 +66,8 @@ func (s *Set) columnProblems(ctx context.Context, db sqlrows.Querier) (found []P
 				AND NOT EXISTS (SELECT 1 FROM sqlite_schema WHERE name = t.name AND instr(sql, $1))
 		FROM pragma_table_list t, pragma_table_info(t.name) c
 		WHERE t.schema = 'main' AND t.type = 'table' AND t.name NOT GLOB 'sqlite_*' AND t.name NOT GLOB 'holon_*' ORDER BY t.name, c.cid`
-	holonTables, sharedMigrations := s.TakenTableNames(), !HasPostgresFolder(s.ModuleFiles)
+	holonTables := s.TakenTableNames()
+	sharedMigrations := !HasPostgresFolder(s.ModuleFiles)
 	var p Problem
 	var c portable.Column
 	err = sqlrows.ForEach(ctx, db, query, []any{portable.AutoIncrement}, []any{&p.Table, &p.Column, &p.Type, &c.RowID}, func() {

@@ -26,8 +26,10 @@ import (
 )
 
 const (
-	// LockTimeout is how long a combined statement may wait for a lock, and gatherTime is how long the first caller waits for others.
-	LockTimeout, gatherTime = 20 * time.Millisecond, 20 * time.Millisecond
+	// LockTimeout is how long a combined statement may wait for a lock.
+	LockTimeout = 20 * time.Millisecond
+	// gatherTime is how long the first caller waits for others.
+	gatherTime = 20 * time.Millisecond
 	// maxParts limits the modules in one statement, because each takes about ten entries of the server's lock table.
 	maxParts = 64
 )
@@ -78,7 +80,8 @@ func Combine(database postgres.Config, pool *sql.DB, q Query) bool {
 	b := gathering[key]
 	if b == nil {
 		b = new(batch)
-		gathering[key], b.run = b, sync.OnceValue(func() bool { return b.gatherAndSend(key, pool) })
+		gathering[key] = b
+		b.run = sync.OnceValue(func() bool { return b.gatherAndSend(key, pool) })
 	}
 	b.queries = append(b.queries, q)
 	mu.Unlock()
@@ -92,12 +95,18 @@ func (b *batch) gatherAndSend(key batchKey, pool *sql.DB) bool {
 	mu.Lock()
 	delete(gathering, key)
 	mu.Unlock()
-	slices.SortFunc(b.queries, func(x, y Query) int { return strings.Compare(x.SQL, y.SQL) }) // the same text keeps its plan
-	ok := len(b.queries) > 1
-	for i := 0; ok && i < len(b.queries); i += maxParts {
-		ok = send(ctx, pool, fmt.Sprint(key.kind, " ", i), b.queries[i:min(i+maxParts, len(b.queries))]) == nil
+	if len(b.queries) == 1 {
+		return false
 	}
-	return ok
+	slices.SortFunc(b.queries, func(x, y Query) int { return strings.Compare(x.SQL, y.SQL) }) // the same text keeps its plan
+	for i := 0; i < len(b.queries); i += maxParts {
+		end := min(i+maxParts, len(b.queries))
+		series := fmt.Sprint(key.kind, " ", i)
+		if send(ctx, pool, series, b.queries[i:end]) != nil {
+			return false
+		}
+	}
+	return true
 }
 
 // send runs the queries as one statement, whose only row has a column for each.
@@ -109,8 +118,10 @@ func send(ctx context.Context, pool *sql.DB, series string, queries []Query) err
 			n, _ := strconv.Atoi(p[1:]) // the pattern matches only digits
 			return "$" + strconv.Itoa(len(args)+n)
 		})
-		parts, columns = append(parts, fmt.Sprintf("q%d AS (%s)", i, text)), append(columns, fmt.Sprintf("(TABLE q%d)", i))
-		args, dest = append(args, q.Args...), append(dest, q.Dest)
+		parts = append(parts, fmt.Sprintf("q%d AS (%s)", i, text))
+		columns = append(columns, fmt.Sprintf("(TABLE q%d)", i))
+		args = append(args, q.Args...)
+		dest = append(dest, q.Dest)
 	}
 	if queries[0].WaitsForStandby {
 		ctx = writeflag.WaitsForStandby.Set(ctx)

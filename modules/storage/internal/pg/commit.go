@@ -40,8 +40,9 @@ type committer struct {
 
 // finishTransaction commits or rolls back the transaction of a single write function, which has returned writeErr.
 func (c *committer) finishTransaction(ctx context.Context, session *pgdriver.Session, r *write.Request, writeErr error) error {
-	callerCtx, ctx := ctx, context.WithoutCancel(ctx)
-	if r.Origin == 0 { // storage.Queries.Write runs to its end
+	callerCtx := ctx
+	ctx = context.WithoutCancel(ctx)
+	if r.UsesBoundQueries() { // storage.Queries.Write runs to its end
 		callerCtx = ctx
 	}
 	if session.HasSentCommit() {
@@ -50,13 +51,8 @@ func (c *committer) finishTransaction(ctx context.Context, session *pgdriver.Ses
 		}
 		return cmp.Or(c.commit(ctx, session, nil, 1), attributeError(writeErr, nil))
 	}
-	err := attributeError(writeErr, session.Err())
-	if callerCtx.Err() == nil {
-		if flushErr := session.Flush(callerCtx); err == nil || session.HasFailed(nil) { // a delayed statement has failed before the function did
-			err = flushErr
-		}
-	}
-	if err = cmp.Or(err, callerCtx.Err()); err == nil {
+	err := sendDelayedStatements(callerCtx, session, writeErr)
+	if err == nil {
 		err = c.commit(ctx, session, r.CommitStatements, 1)
 	}
 	if _, unknown := errors.AsType[*unconfirmedCommitError](err); err == nil || unknown {
@@ -65,8 +61,8 @@ func (c *committer) finishTransaction(ctx context.Context, session *pgdriver.Ses
 	if writeErr == nil && errors.Is(err, pgdriver.ErrRolledBack) { // the function has ignored the error of a statement
 		err = attributeError(err, session.Err())
 	}
-	cancelled := errors.Is(err, callerCtx.Err()) || errors.Is(session.Err(), context.Canceled) || errors.Is(session.Err(), context.DeadlineExceeded)
-	if cancelled || postgres.KindOf(err) != postgres.Other {
+	wasCancelled := errors.Is(err, callerCtx.Err()) || isContextError(session.Err())
+	if wasCancelled || postgres.KindOf(err) != postgres.Other {
 		_ = session.Rollback(ctx) // if this fails, the connection is lost, and the transaction with it
 		return err
 	}
@@ -76,6 +72,23 @@ func (c *committer) finishTransaction(ctx context.Context, session *pgdriver.Ses
 		return confirmErr
 	}
 	return err
+}
+
+// sendDelayedStatements sends the statements that the driver has held back, unless ctx has ended. writeErr is the result of the write
+// function. The transaction may commit only if sendDelayedStatements returns nil.
+func sendDelayedStatements(ctx context.Context, session *pgdriver.Session, writeErr error) error {
+	err := attributeError(writeErr, session.Err())
+	if ctx.Err() == nil {
+		flushErr := session.Flush(ctx)
+		if err == nil || session.HasFailed(nil) { // a delayed statement has failed before the function did
+			err = flushErr
+		}
+	}
+	return cmp.Or(err, ctx.Err())
+}
+
+func isContextError(err error) bool {
+	return errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
 }
 
 // commit commits the session's transaction, provided that this node's lease on the schema is still valid. writes is the number of

@@ -249,7 +249,7 @@ func (e *Engine) Read(ctx context.Context, work func(context.Context) error) err
 		return attributeError(err, recorder.Err())
 	}
 	err := e.retrier.run(ctx, "", read)
-	if postgres.KindOf(err) == postgres.Unavailable && postgres.WasConnected(err) {
+	if hasLostOpenConnection(err) {
 		err = e.retrier.run(ctx, "", read)
 	}
 	return err

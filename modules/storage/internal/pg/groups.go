@@ -121,7 +121,8 @@ func (g *groupCommitter) commitGroup(ctx context.Context, session *pgdriver.Sess
 		}
 		limited, cancel := context.WithTimeout(ctx, g.timeout)
 		err := session.Flush(limited)
-		flushed, timedOut := err == nil, limited.Err() != nil
+		flushed := err == nil
+		timedOut := limited.Err() != nil
 		cancel()
 		if flushed {
 			err = g.committer.commit(ctx, session, commitStatements, len(group))
@@ -135,12 +136,14 @@ func (g *groupCommitter) commitGroup(ctx context.Context, session *pgdriver.Sess
 		if _, unknown := errors.AsType[*unconfirmedCommitError](err); err == nil || unknown {
 			return group, err
 		}
-		if rollbackErr := session.Rollback(ctx); kind == postgres.Unavailable {
+		rollbackErr := session.Rollback(ctx)
+		switch {
+		case kind == postgres.Unavailable:
 			return group, err
-		} else if flushed {
+		case flushed:
 			return group, errGroupNotCommitted
-		} else if rollbackErr != nil || timedOut {
-			break
+		case rollbackErr != nil || timedOut:
+			return group, errSendAlone
 		}
 		if kind != postgres.Conflict {
 			group = slices.DeleteFunc(group, func(w *pendingWrite) bool {

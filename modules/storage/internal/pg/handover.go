@@ -24,8 +24,11 @@ func readColumns(ctx context.Context, db sqlrows.Querier, schema string) (all []
 	return all, err
 }
 
+// takeTables copies the tables of a handover into a schema.
 func takeTables(ctx context.Context, tx sqlconn.DBTX, schema string, h migrate.Handover) error {
-	return migrate.ExplainHandoverError(h, copyTables(ctx, tx, migrate.DataBehind(h.From).Address(), schema, h.Tables))
+	from := migrate.DataBehind(h.From).Address()
+	err := copyTables(ctx, tx, from, schema, h.Tables)
+	return migrate.ExplainHandoverError(h, err)
 }
 
 // copyUnownedSequences advances each sequence of the second schema that belongs to no column to the value of its namesake in the first.
@@ -44,36 +47,62 @@ func copyTables(ctx context.Context, tx sqlconn.DBTX, from, to string, tables []
 	if err := errors.Join(sourceErr, err); err != nil {
 		return err
 	}
+	fromSchema := sqlconn.QuoteName(from)
+	toSchema := sqlconn.QuoteName(to)
 	var inserts []string
-	var triggers string
-	literal := func(text string) string { return `'` + strings.ReplaceAll(text, `'`, `''`) + `'` }
-	counters := fmt.Sprintf(copyUnownedSequences, literal(sqlconn.QuoteName(from)), literal(sqlconn.QuoteName(to)))
+	var disableTriggers, enableTriggers string
+	counters := fmt.Sprintf(copyUnownedSequences, sqlconn.QuoteText(fromSchema), sqlconn.QuoteText(toSchema))
 	for i, table := range tables {
 		columns, err := migrate.ColumnsToCopy(table, source, target)
 		if err != nil {
 			return err
 		}
-		fromTable, toTable := sqlconn.QuoteName(from)+"."+sqlconn.QuoteName(table), sqlconn.QuoteName(to)+"."+sqlconn.QuoteName(table)
-		triggers += `ALTER TABLE ` + toTable + ` DISABLE TRIGGER USER;`
-		values := migrate.JoinColumns(columns, func(c migrate.Column) string {
-			if c.HasSequence {
-				id := sqlconn.QuoteName(c.Name)
-				if c.Category != "N" { // not a number, as for 'INV-' || nextval(…)
-					id = "NULL::bigint"
-				}
-				counters += fmt.Sprintf(`SELECT setval(pg_get_serial_sequence(%[1]s, %[3]s), greatest(max(%[4]s), pg_sequence_last_value(pg_get_serial_sequence(%[2]s, %[3]s)))) FROM %[5]s;`,
-					literal(toTable), literal(fromTable), literal(c.Name), id, toTable)
-			}
-			if c.OwnType != "" { // each schema has its own enums
-				return sqlconn.QuoteName(c.Name) + "::text::" + c.OwnType
-			}
-			return sqlconn.QuoteName(c.Name)
-		})
-		inserts = append(inserts, fmt.Sprintf(`holon_%d AS (INSERT INTO %s (%s) OVERRIDING SYSTEM VALUE SELECT %s FROM %s)`,
-			i, toTable, migrate.JoinColumns(columns, func(c migrate.Column) string { return sqlconn.QuoteName(c.Name) }), values, fromTable))
+		c := tableCopy{from: fromSchema + "." + sqlconn.QuoteName(table), to: toSchema + "." + sqlconn.QuoteName(table), columns: columns}
+		inserts = append(inserts, fmt.Sprintf(`holon_%d AS (%s)`, i, c.insertSQL()))
+		counters += c.countersSQL()
+		disableTriggers += `ALTER TABLE ` + c.to + ` DISABLE TRIGGER USER;`
+		enableTriggers += `ALTER TABLE ` + c.to + ` ENABLE TRIGGER USER;`
 	}
-	// With row_security off, a policy that would hide rows is an error.
-	_, err = tx.ExecContext(ctx, triggers+`SET LOCAL row_security = off; WITH `+strings.Join(inserts, ", ")+` SELECT;`+counters+`SET LOCAL row_security = on;`+
-		checkDeferredConstraints+strings.ReplaceAll(triggers, " DISABLE TRIGGER USER;", " ENABLE TRIGGER USER;"))
+	script := disableTriggers +
+		`SET LOCAL row_security = off; ` + // a policy that would hide rows is then an error
+		`WITH ` + strings.Join(inserts, ", ") + ` SELECT;` +
+		counters +
+		`SET LOCAL row_security = on;` +
+		checkDeferredConstraints +
+		enableTriggers
+	_, err = tx.ExecContext(ctx, script)
 	return err
+}
+
+// tableCopy writes the SQL that copies one table. from and to are quoted, and qualified with their schemas.
+type tableCopy struct {
+	from, to string
+	columns  []migrate.Column
+}
+
+// insertSQL returns the statement that copies the rows.
+func (t tableCopy) insertSQL() string {
+	values := migrate.JoinColumns(t.columns, func(c migrate.Column) string {
+		if c.OwnType != "" { // each schema has its own enums
+			return sqlconn.QuoteName(c.Name) + "::text::" + c.OwnType
+		}
+		return sqlconn.QuoteName(c.Name)
+	})
+	return fmt.Sprintf(`INSERT INTO %s (%s) OVERRIDING SYSTEM VALUE SELECT %s FROM %s`, t.to, migrate.ColumnNames(t.columns), values, t.from)
+}
+
+// countersSQL returns the statements that advance the sequences of the copy's columns past every ID that was in use.
+func (t tableCopy) countersSQL() (script string) {
+	const advance = `SELECT setval(pg_get_serial_sequence(%[1]s, %[3]s), greatest(max(%[4]s), pg_sequence_last_value(pg_get_serial_sequence(%[2]s, %[3]s)))) FROM %[5]s;`
+	for _, c := range t.columns {
+		if !c.HasSequence {
+			continue
+		}
+		id := sqlconn.QuoteName(c.Name)
+		if c.Category != "N" { // not a number, as for 'INV-' || nextval(…)
+			id = "NULL::bigint"
+		}
+		script += fmt.Sprintf(advance, sqlconn.QuoteText(t.to), sqlconn.QuoteText(t.from), sqlconn.QuoteText(c.Name), id, t.to)
+	}
+	return script
 }

@@ -172,8 +172,15 @@ func (l *schemaLease) upsertLeaseRow(ctx context.Context) (requirements []migrat
 // Combine implements periodic.Combiner. Like a commit, it requires a valid lease. It leaves out a schema whose name could be mistaken for
 // a parameter or the end of a string.
 func (l *schemaLease) Combine(ctx context.Context, q periodic.Query) bool {
-	return wake.IsTogether(ctx) && isRecent(l.writableAt.Load(), leaseCommitWindow-wake.MaxTogetherDelay) &&
-		!strings.ContainsAny(l.schema.name, `$'`) && periodic.Combine(l.schema.database, l.pools.periodic, q)
+	if !wake.IsTogether(ctx) {
+		return false
+	}
+	staysValid := isRecent(l.writableAt.Load(), leaseCommitWindow-wake.MaxTogetherDelay)
+	hasPlainName := !strings.ContainsAny(l.schema.name, `$'`)
+	if !staysValid || !hasPlainName {
+		return false
+	}
+	return periodic.Combine(l.schema.database, l.pools.periodic, q)
 }
 
 // deleteOwnAndExpiredLeases deletes this node's lease and all expired leases.

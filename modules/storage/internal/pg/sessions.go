@@ -46,7 +46,10 @@ type modulePools struct {
 // open creates the pools, which connect when they are first used.
 func (p *modulePools) open(schema *moduleSchema, node string, writers int, isolation sql.IsolationLevel) {
 	open := func(options postgres.SessionOptions, size int) *sql.DB {
-		options.Schema, options.Name, options.Shared, options.UTC = schema.name, presence.ApplicationName(schema.name, presence.LeasedPrefix+node), true, schema.migrations.IsPortable()
+		options.Schema = schema.name
+		options.Name = presence.ApplicationName(schema.name, presence.LeasedPrefix+node)
+		options.Shared = true
+		options.UTC = schema.migrations.IsPortable()
 		return schema.database.Open(options, size)
 	}
 	p.writing = open(postgres.SessionOptions{AdoptedSchema: schema.adopted}, writers+maxReaders) // the extra sessions are for resolveUnconfirmedCommit and sql.Conn
@@ -97,9 +100,12 @@ type conflictRetrier struct {
 	turns [64]chan struct{}
 }
 
-// maxTurnWait limits the wait for a turn, because the statement ahead may be waiting for the lock of another row.
-// quickAttempts is how often a statement is tried before it pauses in its turn.
-const maxTurnWait, quickAttempts = time.Second, 16
+const (
+	// maxTurnWait limits the wait for a turn, because the statement ahead may be waiting for the lock of another row.
+	maxTurnWait = time.Second
+	// quickAttempts is how often a statement is tried before it pauses in its turn.
+	quickAttempts = 16
+)
 
 // run calls work until it ends without a conflict, or until retryDeadline. It never repeats a commit whose outcome is unknown.
 //

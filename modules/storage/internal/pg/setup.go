@@ -120,7 +120,9 @@ func (s *schemaSetup) validate(ctx context.Context, db sqlrows.Querier, record *
 // checkSchemaUsable returns an error if the schema holds the wrong data, or if the database role may not create or use the schema. The
 // parameter record holds the database ID that the node expects. If record is nil, any ID is accepted.
 func (s *schemaSetup) checkSchemaUsable(ctx context.Context, db sqlrows.Querier, info schemaInfo, record *store.Record) error {
-	module, where, path := s.schema.module, s.schema.database.Where(), store.DatabasePath(s.store.Dir, s.schema.module)
+	module := s.schema.module
+	where := s.schema.database.Where()
+	path := store.DatabasePath(s.store.Dir, s.schema.module)
 	isOtherStore := record != nil && record.StoreID != info.storeID
 	switch {
 	case !info.exists && info.replacedSchema != "":
@@ -243,7 +245,12 @@ func (s *schemaSetup) createMissingMetadata(ctx context.Context, tx *sql.Tx, inf
 // any schema if storage.Params.NewStore is set, or if this data dir has used the schema before. In the second case record is the content of
 // the file <module>.store; otherwise it is nil.
 func (s *schemaSetup) checkSchemaOwnedByProgram(info schemaInfo, record *store.Record) error {
-	if s.program == "" || len(info.programs) == 0 || slices.Contains(info.programs, s.program) || record != nil || s.store.NewStore {
+	switch {
+	case s.program == "", len(info.programs) == 0: // there are no names to compare
+		return nil
+	case slices.Contains(info.programs, s.program):
+		return nil
+	case record != nil, s.store.NewStore:
 		return nil
 	}
 	return &OtherProgramError{Module: s.schema.module, Where: s.schema.database.Where(), Schema: s.schema.name, Program: s.program, Others: info.programs}

@@ -1,14 +1,11 @@
 package pg
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"database/sql"
 	"errors"
-	"slices"
 	"strings"
-	"time"
 
 	"holon/modules/storage/internal/migrate"
 	"holon/modules/storage/internal/sqlconn"
@@ -42,7 +39,9 @@ func (p unopened) withPool(schema string, fn func(*sql.DB) error) error {
 
 func (p unopened) Read(ctx context.Context, fn func(sqlconn.DBTX) error) error {
 	return p.withPool(p.schema.name, func(pool *sql.DB) error {
-		if found, err := p.schema.migrations.Unopened(p.schema.module, p, nil).HasTable(ctx, pool, "holon_store"); err != nil || !found {
+		var exists bool
+		err := pool.QueryRowContext(ctx, p.HasTableSQL(), "holon_store").Scan(&exists)
+		if err != nil || !exists {
 			return err
 		}
 		return fn(pool)
@@ -50,22 +49,30 @@ func (p unopened) Read(ctx context.Context, fn func(sqlconn.DBTX) error) error {
 }
 
 func (p unopened) Neighbors(ctx context.Context) (modules []string, err error) {
+	const selectSchemas = `SELECT nspname::text FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE relname = 'holon_store'
+		AND starts_with(nspname, $1) AND has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT')`
 	err = p.withPool(p.schema.name, func(pool *sql.DB) error {
 		var schema string
 		var schemas []string
-		prefix := p.own.prefix
-		err := sqlrows.ForEach(ctx, pool, `SELECT nspname::text FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE relname = 'holon_store'
-			AND starts_with(nspname, $1) AND has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT')`,
-			[]any{prefix}, []any{&schema}, func() { schemas = append(schemas, schema) })
+		err := sqlrows.ForEach(ctx, pool, selectSchemas, []any{p.own.prefix}, []any{&schema}, func() { schemas = append(schemas, schema) })
 		for _, schema := range schemas {
-			// A schema that cannot be read is not this program's.
-			if info, err := inspectSchema(ctx, pool, schema); err == nil && prefix+info.owner == schema && p.own.setup.checkSchemaOwnedByProgram(info, nil) == nil {
-				modules = append(modules, info.owner)
+			if module, isOwn := p.moduleOfProgram(ctx, pool, schema); isOwn {
+				modules = append(modules, module)
 			}
 		}
 		return err
 	})
 	return modules, err
+}
+
+// moduleOfProgram returns the module whose data a schema holds, and whether that is a module of this program.
+func (p unopened) moduleOfProgram(ctx context.Context, pool *sql.DB, schema string) (module string, isOwn bool) {
+	info, err := inspectSchema(ctx, pool, schema)
+	if err != nil {
+		return "", false // a schema that cannot be read is not this program's
+	}
+	hasOwnPrefix := schema == p.own.prefix+info.owner
+	return info.owner, hasOwnPrefix && p.own.setup.checkSchemaOwnedByProgram(info, nil) == nil
 }
 
 // Try builds the copy in a new schema, in a transaction that it rolls back. It replays the applied migrations there, so that indexes and
@@ -78,26 +85,9 @@ func (p unopened) Try(ctx context.Context, t *migrate.Trial, pending []migrate.M
 			return err
 		}
 		defer func() { _ = tx.Rollback() }() // the server rolls back too if the connection is lost
-		copied := migrationTrial{tx: tx, live: p.schema, scratch: scratch}
-		if before, err = copied.fill(ctx, t, pending); err != nil {
-			t.Incomplete = err.Error()
-			return ctx.Err()
-		}
-		began := time.Now()
-		err = copied.run(ctx, scriptsOf(pending))
-		for i := 0; err == nil && i < len(handovers) && t.Incomplete == ""; i++ {
-			err = takeTables(ctx, tx, scratch.name, handovers[i])
-		}
-		// These errors can come from running all files in one transaction: a new value of an enum, a statement that needs to be outside of
-		// a transaction, and a COMMIT. The last is a lock that was not free.
-		if t.Took = time.Since(began); err != nil && (t.Incomplete != "" || slices.Contains([]string{"55P04", "25001", "2D000", "2201E", "55P03"}, sqlState(err))) {
-			t.Incomplete = cmp.Or(t.Incomplete, err.Error())
-			return ctx.Err()
-		}
-		if err == nil {
-			after, err = readColumns(ctx, tx, scratch.name)
-		}
-		return migrate.WithAdvice(err)
+		trial := migrationTrial{tx: tx, live: p.schema, scratch: scratch, result: t}
+		before, after, err = trial.try(ctx, scriptsOf(pending), handovers)
+		return err
 	})
 	return before, after, err
 }
@@ -106,34 +96,56 @@ func (p unopened) Change(ctx context.Context, lockOut, newName string, fn func(s
 	newSchema := p.own.prefix + newName
 	defer p.own.progress.Clear()
 	return p.withPool(p.schema.name, func(pool *sql.DB) error {
-		m := migrator{schema: p.schema, pool: pool, log: p.own.log, progress: p.own.progress}
-		err := m.retryWhileOlderNodesRun(ctx, func() (err error) {
-			var isDone bool // by another replica of this release, which would never stop
-			if err = pool.QueryRowContext(ctx, `SELECT EXISTS (SELECT FROM holon_nodes WHERE until > clock_timestamp() AND id LIKE '%' || $1)`,
-				p.schema.migrations.Digest).Scan(&isDone); err != nil || isDone || lockOut == "" {
-				return err
-			}
-			if err = m.lockOutOlderNodes(ctx, "", lockOut, 1); err != nil {
-				err = errors.Join(err, p.schema.migrations.SetRequiredMigration(context.WithoutCancel(ctx), pool, "", lockOut, 0))
-			}
-			return err
-		})
+		m := &migrator{schema: p.schema, pool: pool, log: p.own.log, progress: p.own.progress}
+		err := m.retryWhileOlderNodesRun(ctx, func() error { return p.lockOutOtherReleases(ctx, m, lockOut) })
 		if err == nil {
-			err = sqlconn.WithTx(ctx, pool, func(tx *sql.Tx) error {
-				err := fn(tx)
-				if err == nil && newSchema != p.schema.name {
-					_, err = tx.ExecContext(ctx, `ALTER SCHEMA `+sqlconn.QuoteName(p.schema.name)+` RENAME TO `+sqlconn.QuoteName(newSchema))
-				}
-				return err
-			})
+			err = p.changeAndRename(ctx, pool, newSchema, fn)
 		}
 		if err != nil && lockOut == migrate.RenameLock {
-			cleanup := context.WithoutCancel(ctx)
-			if renamed, _ := tableExists(cleanup, pool, sqlconn.QuoteName(newSchema)+".holon_store"); renamed && postgres.KindOf(err) != postgres.Unavailable {
-				return nil // by another replica
-			}
-			err = errors.Join(err, p.schema.migrations.SetRequiredMigration(cleanup, pool, "", lockOut, 0))
+			return p.cleanUpFailedRename(context.WithoutCancel(ctx), pool, newSchema, err)
 		}
 		return err
 	})
+}
+
+// lockOutOtherReleases saves the requirement lockOut, unless it is empty, and returns nil once no node of another release can write.
+func (p unopened) lockOutOtherReleases(ctx context.Context, m *migrator, lockOut string) error {
+	const selectOwnRelease = `SELECT EXISTS (SELECT FROM holon_nodes WHERE until > clock_timestamp() AND id LIKE '%' || $1)`
+	var isDone bool // by another replica of this release, which would never stop
+	if err := m.pool.QueryRowContext(ctx, selectOwnRelease, p.schema.migrations.Digest).Scan(&isDone); err != nil {
+		return err
+	}
+	if isDone || lockOut == "" {
+		return nil
+	}
+	if err := m.lockOutOlderNodes(ctx, "", lockOut, 1); err != nil {
+		undoErr := p.schema.migrations.SetRequiredMigration(context.WithoutCancel(ctx), m.pool, "", lockOut, 0)
+		return errors.Join(err, undoErr)
+	}
+	return nil
+}
+
+// changeAndRename runs fn, and gives the schema the name newSchema, in one transaction.
+func (p unopened) changeAndRename(ctx context.Context, pool *sql.DB, newSchema string, fn func(sqlconn.DBTX) error) error {
+	return sqlconn.WithTx(ctx, pool, func(tx *sql.Tx) error {
+		if err := fn(tx); err != nil {
+			return err
+		}
+		if newSchema == p.schema.name {
+			return nil
+		}
+		_, err := tx.ExecContext(ctx, `ALTER SCHEMA `+sqlconn.QuoteName(p.schema.name)+` RENAME TO `+sqlconn.QuoteName(newSchema))
+		return err
+	})
+}
+
+// cleanUpFailedRename returns nil if the rename has failed only because another replica was first. Otherwise it lets the nodes with the
+// module's old name write again, and returns renameErr.
+func (p unopened) cleanUpFailedRename(ctx context.Context, pool *sql.DB, newSchema string, renameErr error) error {
+	isRenamed, _ := tableExists(ctx, pool, sqlconn.QuoteName(newSchema)+".holon_store")
+	if isRenamed && postgres.KindOf(renameErr) != postgres.Unavailable {
+		return nil
+	}
+	undoErr := p.schema.migrations.SetRequiredMigration(ctx, pool, "", migrate.RenameLock, 0)
+	return errors.Join(renameErr, undoErr)
 }

@@ -65,7 +65,7 @@ func (slot *writeSession) SQLConn() sqldriver.Conn {
 	return sqldriver.PostgresConn{Conn: slot.conn.Conn}
 }
 
-// CleanUpAfter does nothing, because the driver resets a connection before it lends it to another session.
+// CleanUpAfter does nothing, because the driver itself undoes what a transaction has changed in its session.
 func (*writeSession) CleanUpAfter(context.Context, *sqldriver.StoreTx) error { return nil }
 
 // withDriverSession runs work with exclusive access to the driver's session behind this connection. It fails if the session is closed.
@@ -81,8 +81,10 @@ func (w *writer) createWriteSessions(maxWriters int) {
 	if maxWriters < 1 {
 		maxWriters = defaultWriters
 	}
-	w.slots, w.free = make([]*writeSession, maxWriters), make(chan *writeSession, maxWriters)
-	w.handOver, w.jobSessions = make(chan *writeSession), semaphore.NewWeighted(int64(pgdriver.ShareOfJobs(maxWriters)))
+	w.slots = make([]*writeSession, maxWriters)
+	w.free = make(chan *writeSession, maxWriters)
+	w.handOver = make(chan *writeSession)
+	w.jobSessions = semaphore.NewWeighted(int64(pgdriver.ShareOfJobs(maxWriters)))
 	for i := range w.slots {
 		w.slots[i] = &writeSession{index: i}
 	}
@@ -110,7 +112,8 @@ func (w *writer) connect(ctx context.Context) (conns []sqlconn.DBTX, err error) 
 func (w *writer) disconnect() (err error) {
 	for _, slot := range w.slots {
 		if slot.conn != nil {
-			err, slot.conn = errors.Join(err, slot.conn.Close()), nil
+			err = errors.Join(err, slot.conn.Close())
+			slot.conn = nil
 		}
 	}
 	for len(w.free) > 0 {
@@ -122,7 +125,8 @@ func (w *writer) disconnect() (err error) {
 // write runs a request, retries it after conflicts, and updates the metrics.
 func (w *writer) write(ctx context.Context, r *write.Request) error {
 	m := w.metrics
-	r.MayDelay, r.QueuedAt = !r.RunsOnlyOnce() && r.Origin != sqldriver.FromStatement, time.Now()
+	r.MayDelay = !r.RunsOnlyOnce() && r.Origin != sqldriver.FromStatement
+	r.QueuedAt = time.Now()
 	run := func() error {
 		if r.RunsOnlyOnce() {
 			return w.attemptWrite(ctx, r)
@@ -144,7 +148,8 @@ func (w *writer) write(ctx context.Context, r *write.Request) error {
 		m.QueueWait.Observe(r.BegunAt.Sub(r.QueuedAt).Seconds())
 		m.CommitDuration.Observe(time.Since(r.BegunAt).Seconds())
 	}
-	if r.Err = err; err != nil {
+	r.Err = err
+	if err != nil {
 		m.Failed.Inc()
 	} else {
 		m.Committed.Inc()
@@ -168,16 +173,23 @@ func (w *writer) attemptWrite(ctx context.Context, r *write.Request) error {
 			}
 			err = unconfirmed.cause
 		}
-		switch kind := postgres.KindOf(err); {
+		mayReconnect := !reconnected && !r.RunsOnlyOnce()
+		switch {
 		case errors.Is(err, errGroupNotCommitted):
 			r.MayDelay = false
 			w.retrier.countRetry()
-		case kind == postgres.Unavailable && postgres.WasConnected(err) && !reconnected && !r.RunsOnlyOnce():
-			reconnected, r.MayDelay = true, false // the combined statements may have taken too long for one response
+		case mayReconnect && hasLostOpenConnection(err):
+			reconnected = true
+			r.MayDelay = false // the combined statements may have taken too long for one response
 		default:
 			return err
 		}
 	}
+}
+
+// hasLostOpenConnection reports whether the server became unavailable on a connection that had worked, so that a new one may succeed.
+func hasLostOpenConnection(err error) bool {
+	return postgres.KindOf(err) == postgres.Unavailable && postgres.WasConnected(err)
 }
 
 // runAndCommit runs a request's function once, and commits its changes.
@@ -212,7 +224,8 @@ func txOptionsFor(ctx context.Context, r *write.Request) pgdriver.TxOptions {
 	o.LocksEarly = !write.IsFreeing(ctx) && !o.HasOneStatement // a single statement publishes no event
 	o.AllowSeqScan = o.Level != sql.LevelSerializable && !write.IsFreeing(ctx)
 	if pgdriver.PinOf(ctx) != nil { // the session has the module's level, unless its caller has set another
-		o.Level, o.AllowSeqScan = r.Level, true
+		o.Level = r.Level
+		o.AllowSeqScan = true
 		o.HasOneStatement = false // a late cancellation would end the session, although the statement has succeeded
 	}
 	return o
@@ -222,7 +235,8 @@ func txOptionsFor(ctx context.Context, r *write.Request) pgdriver.TxOptions {
 func (w *writer) withTransaction(ctx context.Context, r *write.Request, o pgdriver.TxOptions, work func(*writeSession) error) error {
 	if chain := txchain.Of(ctx); chain != nil {
 		kept, hasBegun := chain.Session.(chainedSession)
-		chain.Session, chain.HasBegun = nil, hasBegun
+		chain.Session = nil
+		chain.HasBegun = hasBegun
 		if hasBegun {
 			defer r.Gate.InFlight.End()
 			defer w.releaseOrKeepSession(ctx, r, kept.slot)
@@ -250,8 +264,7 @@ func (w *writer) withTransaction(ctx context.Context, r *write.Request, o pgdriv
 // has delayed all statements and other writes are running, it returns the statements instead, for a commit together with those writes.
 func (w *writer) runWriteFunction(ctx context.Context, r *write.Request, slot *writeSession) (held pgdriver.DelayedStatements, err error) {
 	mayShare := r.Gate.SharesCommits || writeflag.MayShareCommit.IsSet(ctx)
-	// Such a function needs a connection anyway. That of storage.Queries.Write cannot be cancelled, so it must not wait for one once it has begun.
-	if !r.MayDelay || (r.Origin == 0 && !mayShare) {
+	if needsConnectionFirst(r, mayShare) {
 		if err := pgdriver.WithSession(slot.conn.Conn, func(session *pgdriver.Session) error { return session.AcquireConn(ctx) }); err != nil {
 			return nil, err
 		}
@@ -265,7 +278,8 @@ func (w *writer) runWriteFunction(ctx context.Context, r *write.Request, slot *w
 		r.BegunAt = time.Now()
 	}
 	r.ResetForRun(ctx)
-	r.Slot, r.Session = slot.index, slot
+	r.Slot = slot.index
+	r.Session = slot
 	err = r.RunAndFlushTallies()
 	sessionErr := slot.withDriverSession(func(session *pgdriver.Session) {
 		if chain := txchain.Of(ctx); chain != nil {
@@ -280,6 +294,15 @@ func (w *writer) runWriteFunction(ctx context.Context, r *write.Request, slot *w
 		}
 	})
 	return held, cmp.Or(sessionErr, err)
+}
+
+// needsConnectionFirst reports whether a write must get its connection before its function begins. A function whose statements are not
+// delayed needs one anyway. That of storage.Queries.Write cannot be cancelled, so it must not wait for one once it has begun.
+func needsConnectionFirst(r *write.Request, mayShareCommit bool) bool {
+	if !r.MayDelay {
+		return true
+	}
+	return r.UsesBoundQueries() && !mayShareCommit
 }
 
 // acquireSession waits for a free session. A write with priority does not queue behind the others. Those still get sessions, because a
@@ -318,7 +341,8 @@ func (c chainedSession) Abandon() {
 
 // releaseOrKeepSession ends a write's use of its session. If the commit has begun the next transaction, the write's chain keeps the session.
 func (w *writer) releaseOrKeepSession(ctx context.Context, r *write.Request, slot *writeSession) {
-	chain, isChained := txchain.Of(ctx), false
+	chain := txchain.Of(ctx)
+	var isChained bool
 	if chain != nil {
 		_ = slot.withDriverSession(func(s *pgdriver.Session) { isChained = s.IsChained() }) // a closed session has no transaction
 	}

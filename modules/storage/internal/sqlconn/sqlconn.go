@@ -56,6 +56,9 @@ func (p *Pinned) Close() error {
 // QuoteName quotes an SQL identifier for both engines.
 func QuoteName(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
 
+// QuoteText quotes a string literal for both engines.
+func QuoteText(text string) string { return `'` + strings.ReplaceAll(text, `'`, `''`) + `'` }
+
 // WithTx runs fn in a transaction of db, and commits it if fn returns nil.
 func WithTx(ctx context.Context, db *sql.DB, fn func(*sql.Tx) error) error {
 	tx, err := db.BeginTx(ctx, nil)

@@ -6,7 +6,7 @@
 //   - Copies: snapshot.go sees several files at one instant, for package backup. follower.go reads the pages that have changed, for the
 //     continuous backup and for moves.
 //   - Files that are not open: offline.go serves commands outside a node. unopened.go tries the migrations of a release on a copy, and
-//     moves tables between modules.
+//     handover.go moves tables between modules.
 //
 // Tools that need no engine are in the packages disk (locks, syncs and free space), sqlitefile (connections and checks) and wal (the pages
 // that commits write).

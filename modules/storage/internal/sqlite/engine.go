@@ -99,7 +99,8 @@ func New(parts *engine.Parts) *Engine {
 // LimitCache sets the total size in bytes of the page caches of all connections.
 func (e *Engine) LimitCache(bytes int64) {
 	// The write connection gets a third of the page cache, and the read connections share the rest.
-	e.writerCache, e.readerCache = sqlitefile.CacheSize(bytes/3), sqlitefile.CacheSize(bytes*2/3/maxReaders)
+	e.writerCache = sqlitefile.CacheSize(bytes / 3)
+	e.readerCache = sqlitefile.CacheSize(bytes * 2 / 3 / maxReaders)
 }
 
 // AcquireFileLock takes the file lock that keeps other processes from opening the database. A second call does nothing.

@@ -293,7 +293,8 @@ func IsSpill(name string) bool { return strings.HasPrefix(name, spillPrefix) }
 func asCorruptError(module, path string, err error) error {
 	c := sqlitefile.PrimaryResultCode(err)
 	_, found := errors.AsType[*sqlitefile.DamageError](err)
-	if !found && c != codes.SQLITE_CORRUPT && c != codes.SQLITE_NOTADB || errors.Is(err, store.ErrCorrupt) {
+	reportsDamage := found || c == codes.SQLITE_CORRUPT || c == codes.SQLITE_NOTADB
+	if !reportsDamage || errors.Is(err, store.ErrCorrupt) {
 		return err
 	}
 	return &store.CorruptError{Module: module, Path: path, Err: err}

@@ -144,7 +144,9 @@ func (m *migrator) runMigration(ctx context.Context, h migrate.History, source *
 	if err != nil {
 		return err
 	}
-	up, atomic, versions := portable.UpSection(string(text)), !portable.NoTransaction.Match(text), h.Versions
+	up := portable.UpSection(string(text))
+	atomic := !portable.NoTransaction.Match(text)
+	versions := h.Versions
 	if enforceForeignKeys = enforceForeignKeys && !foreignkeys.MustBeDisabledFor(up); !enforceForeignKeys {
 		guard, err := foreignkeys.NewMigrationGuard(ctx, m.pool, up, atomic)
 		if err != nil {

@@ -29,7 +29,8 @@ type writeQueue struct {
 func (q *writeQueue) submit(ctx context.Context, r *write.Request) error {
 	// Other writes share the transaction, so the caller's cancellation must not interrupt it.
 	r.ResetForRun(ctx)
-	r.Done, r.RunFirst = make(chan struct{}, 1), writeflag.Interruptible.IsSet(ctx)
+	r.Done = make(chan struct{}, 1)
+	r.RunFirst = writeflag.Interruptible.IsSet(ctx)
 	r.QueuedAt = time.Now()
 	select {
 	case q.requests <- r:

@@ -31,7 +31,8 @@ func (s *session) readSchema(ctx context.Context) error {
 
 // CleanUpAfter removes the temporary tables and the settings that a write function has made through tx.
 func (s *session) CleanUpAfter(ctx context.Context, tx *sqldriver.StoreTx) error {
-	if s.separatesWrites = s.separatesWrites || tx.CanFailTransaction; !tx.ChangedSession {
+	s.separatesWrites = s.separatesWrites || tx.CanFailTransaction
+	if !tx.ChangedSession {
 		return nil
 	}
 	var script, kind, name string

@@ -113,7 +113,7 @@ func (t *transaction) begin(ctx context.Context) error {
 // noSavepoint skips both steps. writeErr is the function's own error, and fatal is set if the whole transaction cannot continue.
 func (t *transaction) runWrite(ctx context.Context, r *write.Request, noSavepoint bool) (writeErr, fatal error) {
 	t.tail.Writes++
-	twice := t.runTwice && !r.RunsOnlyOnce() || r.RunsTwice
+	twice := t.mustRunTwice(r)
 	noSavepoint = noSavepoint && !twice
 	if !noSavepoint {
 		if _, err := t.savepointStmt.ExecContext(ctx); err != nil {
@@ -141,6 +141,14 @@ func (t *transaction) runWrite(ctx context.Context, r *write.Request, noSavepoin
 		return writeErr, transactionLostError(err)
 	}
 	return writeErr, nil
+}
+
+// mustRunTwice reports whether a write function must be rolled back and run again, to expose its side effects.
+func (t *transaction) mustRunTwice(r *write.Request) bool {
+	if r.RunsTwice {
+		return true
+	}
+	return t.runTwice && !r.RunsOnlyOnce()
 }
 
 // commit commits the transaction. If that fails, it rolls back and returns the error, so that no transaction stays open.

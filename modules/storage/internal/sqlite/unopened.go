@@ -1,6 +1,7 @@
 package sqlite
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -82,41 +83,61 @@ func (s unopened) Try(ctx context.Context, t *migrate.Trial, _ []migrate.Migrati
 		t.Incomplete = "the disk of " + filepath.Dir(dir) + " has less free space than three times the file"
 		return nil, nil, nil
 	}
-	module, path := s.own.file.module, filepath.Join(dir, "copy.db")
-	if err = os.WriteFile(path, nil, 0o600); err == nil {
-		err = s.Read(ctx, func(db sqlconn.DBTX) (err error) {
-			owner, err := s.own.parts.Migrations.Unopened(s.file.module, s, nil).Owner(ctx, db)
-			if owner != "" {
-				module = owner // it differs before a rename
-			}
-			return errors.Join(err, copyFile(ctx, db.(*sql.DB), path))
-		})
-	}
+	path := filepath.Join(dir, "copy.db")
+	owner, err := s.copyTo(ctx, path)
 	if err != nil {
 		return nil, nil, fmt.Errorf("copy %s: %w", s.file.path, err)
 	}
+	module := cmp.Or(owner, s.own.file.module) // they differ before a rename
+	return tryMigrations(ctx, s.engineForCopy(module, path, handovers), t)
+}
+
+// copyTo copies the file to path, and returns the module that it belongs to. Without a file, the copy is empty and so is the owner.
+func (s unopened) copyTo(ctx context.Context, path string) (owner string, err error) {
+	if err := os.WriteFile(path, nil, 0o600); err != nil {
+		return "", err
+	}
+	err = s.Read(ctx, func(db sqlconn.DBTX) (err error) {
+		handle := s.own.parts.Migrations.Unopened(s.file.module, s, nil)
+		owner, err = handle.Owner(ctx, db)
+		return errors.Join(err, copyFile(ctx, db.(*sql.DB), path))
+	})
+	return owner, err
+}
+
+// engineForCopy returns a silent engine for the copy at path, with the migrations of this release and the given handovers.
+func (s unopened) engineForCopy(module, path string, handovers []migrate.Handover) *Engine {
 	live := &s.own.parts.Migrations
-	parts := engine.NewParts(engine.Config{Module: module, Dir: dir, Migrations: live.ModuleFiles, Log: slog.New(slog.DiscardHandler)})
+	parts := engine.NewParts(engine.Config{Module: module, Dir: filepath.Dir(path), Migrations: live.ModuleFiles, Log: slog.New(slog.DiscardHandler)})
 	parts.Migrations.Parts = live.Parts
 	parts.Migrations.HandedOver = live.HandedOver
 	parts.Migrations.Handovers = handovers
 	e := New(parts)
 	e.file.path = path
+	return e
+}
+
+// tryMigrations migrates the file of an engine that is not started, and returns its columns before and after.
+func tryMigrations(ctx context.Context, e *Engine, t *migrate.Trial) (before, after []migrate.Column, err error) {
 	defer func() { err = errors.Join(err, e.ReleaseResources()) }()
-	if e.writePool, err = sqlitefile.OpenPool(sqlitefile.WriterDSN(path), 1, e.driverWrappers()...); err != nil {
+	if e.writePool, err = sqlitefile.OpenPool(sqlitefile.WriterDSN(e.file.path), 1, e.driverWrappers()...); err != nil {
 		return nil, nil, err
 	}
-	if err := (&fileSetup{file: e.file, migrations: &parts.Migrations, store: &parts.Store}).loadIdentity(ctx, e.writePool); err != nil {
+	migrations := &e.parts.Migrations
+	setup := fileSetup{file: e.file, migrations: migrations, store: &e.parts.Store}
+	if err := setup.loadIdentity(ctx, e.writePool); err != nil {
 		return nil, nil, err
 	}
 	if before, err = readColumns(ctx, e.writePool, "main"); err != nil {
 		t.Incomplete = "its columns cannot be read: " + err.Error()
 		return nil, nil, nil
 	}
+	m := migrator{file: e.file, migrations: migrations, pool: e.writePool}
 	began := time.Now()
-	err = (&migrator{file: e.file, migrations: &parts.Migrations, pool: e.writePool}).migrate(ctx)
-	if t.Took = time.Since(began); err != nil {
-		return nil, nil, parts.Migrations.ExplainTableNameCollision(err)
+	err = m.migrate(ctx)
+	t.Took = time.Since(began)
+	if err != nil {
+		return nil, nil, migrations.ExplainTableNameCollision(err)
 	}
 	after, _ = readColumns(ctx, e.writePool, "main") // a broken view is no reason to refuse what a start accepts
 	return before, after, nil
@@ -142,42 +163,60 @@ func copyFile(ctx context.Context, db *sql.DB, to string) error {
 }
 
 func (s unopened) Change(ctx context.Context, lockOut, newName string, fn func(sqlconn.DBTX) error) (err error) {
-	if s.file.module != s.own.file.module || s.own.lock == nil {
+	holdsLock := s.file.module == s.own.file.module && s.own.lock != nil
+	if !holdsLock {
 		lock, lockErr := disk.Acquire(store.LockFile(s.file.dir, s.file.module), disk.ThisProcess(s.own.parts.Config.Node))
 		if lockErr != nil {
 			return lockErr
 		}
 		defer func() { err = errors.Join(err, lock.Release()) }()
 	}
-	if err := errors.Join(s.file.checkRestoreFinished(), s.file.checkAfterCrash(ctx, sqlitefile.FileSize(s.file.path))); err != nil {
+	restoreErr := s.file.checkRestoreFinished()
+	damageErr := s.file.checkAfterCrash(ctx, sqlitefile.FileSize(s.file.path))
+	if err := errors.Join(restoreErr, damageErr); err != nil {
 		return err
 	}
 	path := store.DatabasePath(s.file.dir, newName)
 	if path != s.file.path {
-		var busy, ignored int // the journal must be empty, because it keeps the old name
-		err := sqlitefile.WithPool(sqlitefile.WriterDSN(s.file.path), func(db *sql.DB) error {
-			return db.QueryRowContext(ctx, `PRAGMA wal_checkpoint(TRUNCATE)`).Scan(&busy, &ignored, &ignored)
-		})
-		if err == nil && busy != 0 {
-			err = errors.New("another process is reading it")
-		}
-		if err == nil {
-			err = errors.Join(os.Rename(s.file.path, path), disk.SyncDir(s.file.dir))
-		}
-		if err != nil {
+		if err := s.renameTo(ctx, path); err != nil {
 			return fmt.Errorf("rename %s: %w", s.file.path, err)
 		}
 	}
 	return withFile(sqlitefile.WriterDSN(path), path, newName, func(db *sql.DB) error {
 		return sqlconn.WithTx(ctx, db, func(tx *sql.Tx) error {
-			if lockOut != "" {
-				_, err := tx.ExecContext(ctx, strings.Replace(createRequirementsTable, "TABLE", "TABLE IF NOT EXISTS", 1)+
-					`; INSERT OR IGNORE INTO holon_needs (part, version, release) VALUES ($1, 1, $2)`, lockOut, s.own.parts.Migrations.Release)
-				if err != nil {
-					return err
-				}
+			if err := s.lockOutOtherReleases(ctx, tx, lockOut); err != nil {
+				return err
 			}
 			return fn(tx)
 		})
 	})
+}
+
+// renameTo moves the file to path. It first empties the journal, because that keeps the old name.
+func (s unopened) renameTo(ctx context.Context, path string) error {
+	var busy, ignored int
+	err := sqlitefile.WithPool(sqlitefile.WriterDSN(s.file.path), func(db *sql.DB) error {
+		return db.QueryRowContext(ctx, `PRAGMA wal_checkpoint(TRUNCATE)`).Scan(&busy, &ignored, &ignored)
+	})
+	if err != nil {
+		return err
+	}
+	if busy != 0 {
+		return errors.New("another process is reading it")
+	}
+	if err := os.Rename(s.file.path, path); err != nil {
+		return err
+	}
+	return disk.SyncDir(s.file.dir)
+}
+
+// lockOutOtherReleases saves the requirement lockOut, unless it is empty.
+func (s unopened) lockOutOtherReleases(ctx context.Context, tx *sql.Tx, lockOut string) error {
+	if lockOut == "" {
+		return nil
+	}
+	createIfMissing := strings.Replace(createRequirementsTable, "TABLE", "TABLE IF NOT EXISTS", 1)
+	const insert = `INSERT OR IGNORE INTO holon_needs (part, version, release) VALUES ($1, 1, $2)`
+	_, err := tx.ExecContext(ctx, createIfMissing+"; "+insert, lockOut, s.own.parts.Migrations.Release)
+	return err
 }

@@ -166,14 +166,15 @@ func (w *writer) claimNextWrite() *write.Request {
 	if !r.TryClaimForWriter() {
 		return nil
 	}
-	r.Session, r.IsFirst = &w.session, len(w.running) == 0
+	r.Session = &w.session
+	r.IsFirst = len(w.running) == 0
 	w.running = append(w.running, r)
 	return r
 }
 
-// requeueLostWrites is called when one write has failed the whole transaction. It queues the writes without an error of their own again,
-// and returns their number.
-func (w *writer) requeueLostWrites() (requeued int) {
+// requeueLostWrites is called when one write has failed the whole transaction. It queues the writes without an error of their own again.
+func (w *writer) requeueLostWrites() {
+	requeued := 0
 	w.running = slices.DeleteFunc(w.running, func(r *write.Request) bool {
 		if r.Err != nil || r.RunsOnlyOnce() {
 			return false
@@ -184,35 +185,22 @@ func (w *writer) requeueLostWrites() (requeued int) {
 		requeued++
 		return true
 	})
-	return requeued
 }
 
 // finishTransaction commits the transaction, and passes each write its result. It rolls back instead if fatal is set or no write has
 // succeeded. A write without an error of its own gets the transaction's error.
 func (w *writer) finishTransaction(ctx context.Context, fatal error) {
-	succeeded := 0
-	for _, r := range w.running {
-		if r.Err == nil {
-			succeeded++
-		}
-	}
-	m, err := w.queue.metrics, fatal
+	succeeded := w.countSucceeded()
+	err := fatal
 	if err == nil && succeeded > 0 {
 		err = w.tx.commit(ctx)
 	} else {
 		w.tx.rollback(ctx)
 	}
 	w.endedTransactions.Add(1)
-	switch last := w.running[len(w.running)-1]; {
-	case len(w.running) == 1:
-	case sqlitefile.PrimaryResultCode(err) == codes.SQLITE_CONSTRAINT:
-		w.session.separatesWrites = true
-		succeeded -= w.requeueLostWrites()
-	case errors.Is(err, errTransactionLost) && last.RunFirst: // such as a handler whose statement hung, and was interrupted
-		if last.Err == nil {
-			last.Err, succeeded = err, succeeded-1
-		}
-		succeeded -= w.requeueLostWrites()
+	if err != nil && len(w.running) > 1 {
+		w.spareInnocentWrites(err)
+		succeeded = w.countSucceeded()
 	}
 	if err == nil {
 		// The process may have been suspended while another node took over the module. This database is then outdated, and no write
@@ -223,6 +211,40 @@ func (w *writer) finishTransaction(ctx context.Context, fatal error) {
 			}
 		}
 	}
+	w.recordOutcome(succeeded, err)
+	w.answerCallers(err)
+}
+
+// countSucceeded returns how many writes of the transaction have no error of their own.
+func (w *writer) countSucceeded() (succeeded int) {
+	for _, r := range w.running {
+		if r.Err == nil {
+			succeeded++
+		}
+	}
+	return succeeded
+}
+
+// spareInnocentWrites is called when a transaction of several writes has failed with err. If one write is to blame, the others are queued
+// again.
+func (w *writer) spareInnocentWrites(err error) {
+	last := w.running[len(w.running)-1]
+	switch {
+	case sqlitefile.PrimaryResultCode(err) == codes.SQLITE_CONSTRAINT:
+		w.session.separatesWrites = true
+		w.requeueLostWrites()
+	case errors.Is(err, errTransactionLost) && last.RunFirst: // such as a handler whose statement hung, and was interrupted
+		if last.Err == nil {
+			last.Err = err
+		}
+		w.requeueLostWrites()
+	}
+}
+
+// recordOutcome updates the metrics after a transaction has ended with err. succeeded is the number of its writes without an error of
+// their own.
+func (w *writer) recordOutcome(succeeded int, err error) {
+	m := w.queue.metrics
 	switch {
 	case err != nil:
 		m.Lost.Add(float64(succeeded))
@@ -234,6 +256,10 @@ func (w *writer) finishTransaction(ctx context.Context, fatal error) {
 	m.Failed.Add(float64(len(w.running) - succeeded))
 	m.BatchSize.Observe(float64(len(w.running)))
 	m.CommitDuration.Observe(time.Since(w.beganAt).Seconds())
+}
+
+// answerCallers passes each write of a transaction that has ended with err its result.
+func (w *writer) answerCallers(err error) {
 	for i, r := range w.running {
 		if r.Err == nil {
 			r.Err = err

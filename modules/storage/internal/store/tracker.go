@@ -50,7 +50,8 @@ func (t *Tracker) ReadExpectedStoreID() (*Record, error) {
 func (t *Tracker) UpdateStoreIDFile() error {
 	record, readErr := ReadRecord(t.Dir, t.Module)
 	same := record != nil && record.StoreID == t.CurrentIdentity().StoreID
-	t.placed.Store(t.NewStore || same && record.Placed)
+	wasPlaced := same && record.Placed
+	t.placed.Store(t.NewStore || wasPlaced)
 	if same && record.Server == t.serverAddress() {
 		return nil
 	}

@@ -34,7 +34,7 @@ import (
 // the function has used. So a Tally's changes are written after the function and before the commit, in the same transaction.
 type Request struct {
 	Gate  *Gate
-	Ctx   context.Context // the context that run gets: it refers to the transaction and is never cancelled
+	Ctx   context.Context // the context that Run gets: it refers to the transaction and is never cancelled
 	Run   func(context.Context) error
 	state atomic.Int32
 	// WriteOptions are zero for a write of bound queries. IsInternal is set if those queries are holon's bookkeeping.
@@ -43,7 +43,7 @@ type Request struct {
 	// MayDelay lets the PostgreSQL driver delay the statements of ExecOne and holon's own. RunsTwice makes the function run once more for a
 	// test.
 	MayDelay, RunsTwice bool
-	// The caller sets QueuedAt. The writer sets BegunAt and err before it signals done.
+	// The caller sets QueuedAt. The writer sets BegunAt and Err before it signals Done.
 	QueuedAt, BegunAt time.Time
 	Err               error
 	Done              chan struct{}
@@ -62,7 +62,7 @@ type Request struct {
 	AfterCommit []func()
 	// CommitStatements are sent to PostgreSQL in the same round trip as the COMMIT. WithCommit adds them.
 	CommitStatements []pgdriver.CommitStatement
-	// Session is the write connection that the write function uses, and slot is its index. Slot is always 0 on SQLite, which has only one.
+	// Session is the write connection that the write function uses, and Slot is its index. Slot is always 0 on SQLite, which has only one.
 	Session Session
 	Slot    int
 	// RunFirst makes the SQLite writer run this write before the others in the same transaction. It is set if the write's statements
@@ -81,6 +81,9 @@ type Session interface {
 // RunsOnlyOnce reports whether the write function must not be repeated, neither after a conflict nor for a test.
 func (r *Request) RunsOnlyOnce() bool { return r.Origin == sqldriver.FromBeginTx }
 
+// UsesBoundQueries reports whether the write comes from storage.Queries.Write, and not from the module's *sql.DB.
+func (r *Request) UsesBoundQueries() bool { return r.Origin == 0 }
+
 // Isolation returns the isolation level of the write's transaction. ctx is the context of the write.
 func (r *Request) Isolation(ctx context.Context) sql.IsolationLevel {
 	switch {
@@ -88,10 +91,19 @@ func (r *Request) Isolation(ctx context.Context) sql.IsolationLevel {
 		return r.Level
 	case IsFreeing(ctx):
 		return sql.LevelReadCommitted
-	case r.IsInternal && !runsEventHandlers(ctx) || writeflag.Upkeep.IsSet(ctx):
+	case r.isBookkeeping(ctx):
 		return sql.LevelSerializable
 	}
 	return r.Gate.Isolation
+}
+
+// isBookkeeping reports whether the write runs only holon's own statements. A transaction of event handlers has holon's queries too, but
+// also those of the module.
+func (r *Request) isBookkeeping(ctx context.Context) bool {
+	if writeflag.Upkeep.IsSet(ctx) {
+		return true
+	}
+	return r.IsInternal && !runsEventHandlers(ctx)
 }
 
 // The states of a write in the SQLite queue: waiting, taken by the writer, or abandoned by its caller.
@@ -163,7 +175,8 @@ func (r *Request) flushTallies() error {
 			return err
 		}
 	}
-	r.tallies, r.sealedTallies = slices.Delete(r.tallies, 0, len(r.tallies)), 0
+	r.tallies = slices.Delete(r.tallies, 0, len(r.tallies))
+	r.sealedTallies = 0
 	return nil
 }
 
@@ -185,17 +198,24 @@ func (r *Request) detachContext(writeErr error) error {
 // onSavepoint is called when the write function sets an SQL savepoint. The caller must call undo if it rolls back to that savepoint.
 // undo drops the storage.Tally values, storage.WithCommit statements and storage.AfterCommit callbacks that were registered after the savepoint.
 func (r *Request) onSavepoint() (undo func()) {
-	callbacks, statements, tallies := len(r.AfterCommit), len(r.CommitStatements), len(r.tallies)
+	callbacks := len(r.AfterCommit)
+	statements := len(r.CommitStatements)
+	tallies := len(r.tallies)
 	r.sealedTallies = tallies
 	return func() {
-		r.AfterCommit, r.CommitStatements = slices.Delete(r.AfterCommit, callbacks, len(r.AfterCommit)), slices.Delete(r.CommitStatements, statements, len(r.CommitStatements))
-		r.tallies, r.sealedTallies = slices.Delete(r.tallies, tallies, len(r.tallies)), tallies
+		r.AfterCommit = slices.Delete(r.AfterCommit, callbacks, len(r.AfterCommit))
+		r.CommitStatements = slices.Delete(r.CommitStatements, statements, len(r.CommitStatements))
+		r.tallies = slices.Delete(r.tallies, tallies, len(r.tallies))
+		r.sealedTallies = tallies
 	}
 }
 
 // ResetForRun prepares the write to run with the values of ctx, also after it was rolled back.
 func (r *Request) ResetForRun(ctx context.Context) {
-	r.AfterCommit, r.CommitStatements, r.tallies, r.sealedTallies = nil, nil, nil, 0
+	r.AfterCommit = nil
+	r.CommitStatements = nil
+	r.tallies = nil
+	r.sealedTallies = 0
 	r.Ctx = contract.WithinTransaction(context.WithoutCancel(ctx), transactionRef{r, r.generation.Load()})
 }
 
