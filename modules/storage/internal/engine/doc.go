@@ -19,8 +19,8 @@
 //
 // # The life of a DB
 //
-// The kernel calls storage.New, and then the DB's methods Claim, Validate, Open, RecordHome and Close, in that order. Close releases the lock
-// or the lease and unregisters the metrics, so the module's next run can open a new DB at once, in the same process. The cost is that the
-// module's storage counters start at 0 with each run. On PostgreSQL, Close also replaces the connections of the node's pool, because any of
-// them may still show the module's name. Other modules reconnect, and none of their transactions fails.
+// The kernel calls storage.New, and then the DB's methods Claim, Validate, Open, RecordHome and Close, in that order. Close releases the
+// lock or the lease and unregisters the metrics, so the module's next run can open a new DB at once, in the same process. The cost is that
+// the module's storage counters start at 0 with each run. On PostgreSQL, Close also replaces the connections of the node's pool, because
+// any of them may still show the module's name. Other modules reconnect, and none of their transactions fails.
 package engine

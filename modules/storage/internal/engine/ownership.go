@@ -7,7 +7,8 @@ import (
 	"holon/modules/storage/internal/store"
 )
 
-// OwnershipCheck runs the function that was passed to storage.DB.SetOwnershipCheck, which fails once another node has taken over the module.
+// OwnershipCheck runs the function that was passed to storage.DB.SetOwnershipCheck, which fails once another node has taken over the
+// module.
 type OwnershipCheck struct {
 	module string
 	// fn is nil until storage.DB.SetOwnershipCheck is called.

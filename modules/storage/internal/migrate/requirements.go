@@ -12,12 +12,12 @@ import (
 	"holon/modules/storage/internal/sqlrows"
 )
 
-// Format is the version of the layout of this package's own tables. It is also the newest version that this release can read and
+// Format is the version of the layout of holon's own tables. It is also the newest version that this release can read and
 // write.
 const Format = 1
 
 // FormatPart is a special key in holon_needs, the table that says which releases may write to a database. Its row holds the layout
-// version of this package's own tables. The other keys are names of modules or components, which are never empty.
+// version of holon's own tables. The other keys are names of modules or components, which are never empty.
 const FormatPart = ""
 
 // Requirement is a condition that a binary must meet to write to a database, such as "has migration 7 of module users". It is a
@@ -37,8 +37,8 @@ type Requirement struct {
 // This release has left the database unchanged.
 type NewerStoreError struct {
 	Module, Path string
-	// Part names the module, or the component such as the event log, whose schema was changed. It is empty if the layout of this
-	// package's own tables was changed.
+	// Part names the module, or the component such as the event log, whose schema was changed. It is empty if the layout of
+	// holon's own tables was changed.
 	Part string
 	// Needs is the schema or format version that the database requires. Knows is the latest version that this binary has.
 	Needs, Knows int64

@@ -14,8 +14,8 @@ import (
 	"holon/modules/storage/internal/sqltrace"
 )
 
-// Unopened works on a module's data while no storage.DB of this node has it open. A start uses it to find out what a new release would do to the
-// data, before it changes anything. It is holon's machinery.
+// Unopened works on a module's data while no storage.DB of this node has it open. A start uses it to find out what a new release would do
+// to the data, before it changes anything. It is holon's machinery.
 type Unopened struct {
 	// Module is the name under which the data is stored.
 	Module string

@@ -35,7 +35,7 @@ type modulePools struct {
 	writing, reading, readCommitted *sql.DB
 	// sqlReading lends sessions like those of reading to the module's *sql.DB.
 	sqlReading sqldriver.Pool
-	// internal is the pool for this package's own tables. Each statement on it commits by itself.
+	// internal is the pool for holon's own tables. Each statement on it commits by itself.
 	internal *sql.DB
 	// grouping is the pool for transactions that combine the statements of many writes.
 	grouping *sql.DB

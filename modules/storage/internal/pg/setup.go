@@ -25,7 +25,7 @@ import (
 	"holon/transport/wake"
 )
 
-// ownTables lists this package's own tables, each with its columns. A table is created only if it is missing, because even CREATE
+// ownTables lists holon's own tables, each with its columns. A table is created only if it is missing, because even CREATE
 // TABLE IF NOT EXISTS needs the CREATE privilege.
 var ownTables = [...][2]string{
 	{"holon_store", `id bigint PRIMARY KEY CHECK (id = 1), module text NOT NULL, store_id text NOT NULL, created_at bigint NOT NULL, release text NOT NULL`},
@@ -53,12 +53,12 @@ type schemaSetup struct {
 	joining bool
 	// isCopy is set if the schema is opened to be filled by `holon db copy`.
 	isCopy bool
-	// pendingAdmission is set while a schema of a different application is accepted only provisionally. If storage.DB.Admit later rejects the
-	// schema, it returns this error. Otherwise it clears the field.
+	// pendingAdmission is set while a schema of a different application is accepted only provisionally. If storage.DB.Admit later rejects
+	// the schema, it returns this error. Otherwise it clears the field.
 	pendingAdmission *OtherProgramError
 }
 
-// loadIdentity reads the ID of the module's data from the schema. It first creates the schema and this package's tables if they are
+// loadIdentity reads the ID of the module's data from the schema. It first creates the schema and holon's tables if they are
 // missing.
 //
 // It also registers this application as a user of the schema. If checkSchemaOwnedByProgram rejects this application while the node is
@@ -192,7 +192,7 @@ func (s *schemaSetup) droppedSettingError(setting, want, got string) error {
 		"use the address of the server itself", s.schema.database.Where(), setting, got, want)
 }
 
-// hasAllMetadata reports whether the schema is already fully set up. It must have this package's tables and an ID. If this application
+// hasAllMetadata reports whether the schema is already fully set up. It must have holon's tables and an ID. If this application
 // has a name, the schema must also list the applications that use it.
 func (s *schemaSetup) hasAllMetadata(info schemaInfo) bool {
 	return info.storeID != "" && (s.program == "" || len(info.programs) > 0) &&
@@ -267,8 +267,8 @@ func (s *schemaSetup) registerProgramAsFirstUser(ctx context.Context, tx *sql.Tx
 	return err
 }
 
-// registerProgramAsAdditionalUser registers this application as a further user of a schema that other applications use. With storage.Params.NewStore
-// it removes the other applications from the list.
+// registerProgramAsAdditionalUser registers this application as a further user of a schema that other applications use. With
+// storage.Params.NewStore it removes the other applications from the list.
 func (s *schemaSetup) registerProgramAsAdditionalUser(ctx context.Context, db *sql.DB, programs []string) error {
 	others := slices.DeleteFunc(slices.Clone(programs), func(p string) bool { return p == s.program })
 	switch {

@@ -61,7 +61,7 @@ type Engine struct {
 	space     freeSpaceWatcher
 	followers followerSet
 
-	// The fields from here to openedFile are set and cleared under DB.lifecycleLock, while no read or write runs.
+	// The fields from here to openedFile are set and cleared under the lifecycle lock of storage.DB, while no read or write runs.
 	lock      *disk.Lock
 	writePool *sql.DB
 	writeConn *sqlconn.Pinned

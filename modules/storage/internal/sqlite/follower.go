@@ -316,8 +316,8 @@ type Changes struct {
 	PageSize int
 	Pages    uint32
 	Count    int
-	// Closed is a token that lets storage.DB.Follow resume from here after a restart. It is set only if the database is closed and these are
-	// its last changed pages.
+	// Closed is a token that lets storage.DB.Follow resume from here after a restart. It is set only if the database is closed and these
+	// are its last changed pages.
 	Closed string
 
 	each func(func(number uint32, page []byte) error) error

@@ -62,8 +62,8 @@ type pauseRequest struct {
 }
 
 // requestPause makes the writer goroutine pause before its next transaction. It returns false if another pause is already requested.
-// If it returns true, the caller must call endPause, even if the writer has not paused yet. The caller must be counted in write.Gate.InFlight,
-// so that the queue stays open.
+// If it returns true, the caller must call endPause, even if the writer has not paused yet. The caller must be counted in
+// write.Gate.InFlight, so that the queue stays open.
 func (q *writeQueue) requestPause(p *pauseRequest) bool {
 	if !q.pause.CompareAndSwap(nil, p) {
 		return false

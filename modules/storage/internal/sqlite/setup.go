@@ -169,7 +169,7 @@ func (s *fileSetup) writeIdentity(ctx context.Context, tx *sql.Tx) (*fileIdentit
 	return &fileIdentity{storeID: id.String(), lacksMarks: true, lacksRequirements: true}, err
 }
 
-// writeFormatVersion saves the layout version of this package's own tables in a file. For that it creates holon_needs, the table that says
+// writeFormatVersion saves the layout version of holon's own tables in a file. For that it creates holon_needs, the table that says
 // which releases may write.
 func (s *fileSetup) writeFormatVersion(ctx context.Context, tx *sql.Tx) error {
 	if _, err := tx.ExecContext(ctx, createRequirementsTable); err != nil {

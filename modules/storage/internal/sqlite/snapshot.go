@@ -112,8 +112,8 @@ type Snapshot struct {
 	conn  *sql.Conn
 }
 
-// newSnapshot opens the connection for a snapshot of e, but does not begin its read transaction yet. storage.DB.Close waits until the snapshot
-// is closed.
+// newSnapshot opens the connection for a snapshot of e, but does not begin its read transaction yet. storage.DB.Close waits until the
+// snapshot is closed.
 func newSnapshot(ctx context.Context, e *Engine) (_ *Snapshot, err error) {
 	gate := &e.parts.Gate
 	if !gate.InFlight.Begin() {

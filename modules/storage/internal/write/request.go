@@ -26,9 +26,9 @@ import (
 //
 // # The path of a write
 //
-// A module calls storage.Queries.Write, or storage.Rows.Update, which only converts the queries and calls storage.Queries.Write. Write wraps its function in a
-// Request. Gate.Submit lets the Throttle delay it if subscribers are behind, counts it as in flight, so that Close waits for it,
-// and passes it to the engine. sqlite.writer and pg.writer describe the further steps.
+// A module calls storage.Queries.Write, or storage.Rows.Update, which only converts the queries and calls storage.Queries.Write. Write
+// wraps its function in a Request. Gate.Submit lets the Throttle delay it if subscribers are behind, counts it as in flight, so that Close
+// waits for it, and passes it to the engine. sqlite.writer and pg.writer describe the further steps.
 //
 // Both engines run the function through Request.RunAndFlushTallies. If the function succeeds, that method flushes each storage.Tally that
 // the function has used. So a Tally's changes are written after the function and before the commit, in the same transaction.
@@ -145,8 +145,8 @@ func (r *Request) RunAndFlushTallies() (err error) {
 	return r.flushTallies()
 }
 
-// unflushedTally holds the changes that one write function has collected in memory with a storage.Tally, and the callback that writes them to
-// the database.
+// unflushedTally holds the changes that one write function has collected in memory with a storage.Tally, and the callback that writes them
+// to the database.
 type unflushedTally struct {
 	tally, value  any
 	contextValues string
@@ -196,7 +196,8 @@ func (r *Request) detachContext(writeErr error) error {
 }
 
 // onSavepoint is called when the write function sets an SQL savepoint. The caller must call undo if it rolls back to that savepoint.
-// undo drops the storage.Tally values, storage.WithCommit statements and storage.AfterCommit callbacks that were registered after the savepoint.
+// undo drops the storage.Tally values, storage.WithCommit statements and storage.AfterCommit callbacks that were registered after the
+// savepoint.
 func (r *Request) onSavepoint() (undo func()) {
 	callbacks := len(r.AfterCommit)
 	statements := len(r.CommitStatements)
