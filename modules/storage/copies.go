@@ -52,6 +52,11 @@ func ReadChanges(ctx context.Context, followers []*Follower, maxBytes int64, rea
 	return sqlite.ReadChanges(ctx, pages, maxBytes, read)
 }
 
+// Changes holds the changed pages of one file, as they were at one instant. The pages can be read until ReadChanges returns.
+//
+// Its fields are At, Since, PageSize, Pages, Count and Closed. Its method Each yields the pages.
+type Changes = sqlite.Changes
+
 // TakeCut takes snapshots of several SQLite databases at one instant. It pauses all their writers, begins a read transaction in each
 // database, and resumes the writers. The caller must close the Cut, and may close each Snapshot earlier. A database's journal grows
 // for as long as its snapshot is open.
@@ -66,7 +71,11 @@ func TakeCut(ctx context.Context, dbs []*DB) (_ *Cut, err error) {
 		}
 		engines = append(engines, d.sqlite)
 	}
-	return sqlite.TakeCut(ctx, engines)
+	cut, err := sqlite.TakeCut(ctx, engines)
+	if err != nil {
+		return nil, err
+	}
+	return newCut(cut), nil
 }
 
 // CutStopped takes snapshots of the SQLite files of stopped modules, and passes them to the callback use. The snapshots include
@@ -83,21 +92,60 @@ func CutStopped(ctx context.Context, dataDir string, modules []string, use func(
 		dbs = append(dbs, d)
 		engines = append(engines, d.sqlite)
 	}
-	return sqlite.CutStopped(ctx, engines, func(c *Cut) error { return use(dbs, c) })
+	return sqlite.CutStopped(ctx, engines, func(cut *sqlite.Cut) error { return use(dbs, newCut(cut)) })
 }
-
-// Changes holds the changed pages of one file, as they were at one instant. The pages can be read until ReadChanges returns.
-//
-// Its fields are At, Since, PageSize, Pages, Count and Closed. Its method Each yields the pages.
-type Changes = sqlite.Changes
 
 // Cut is a set of snapshots of several SQLite databases, all taken at the same instant. So it is consistent across modules: if it
 // contains the effect of a commit in another database, it also contains that commit.
-//
-// Its fields are At, Held and Snapshots. Its method Close closes them all.
-type Cut = sqlite.Cut
+type Cut struct {
+	// At is the instant at which all snapshots were taken. Held is an upper bound on how long this blocked the writes of any database.
+	At   time.Time
+	Held time.Duration
+	// Snapshots are in the order of their modules' names.
+	Snapshots []*Snapshot
 
-// Snapshot is a read-only view of one SQLite database at the instant at which [TakeCut] took it. It is not safe for concurrent use.
+	cut *sqlite.Cut
+}
+
+func newCut(cut *sqlite.Cut) *Cut {
+	c := &Cut{At: cut.At, Held: cut.Held, cut: cut}
+	for _, s := range cut.Snapshots {
+		c.Snapshots = append(c.Snapshots, &Snapshot{s})
+	}
+	return c
+}
+
+// Close ends the snapshots that are still open.
+func (c *Cut) Close(ctx context.Context) error { return c.cut.Close(ctx) }
+
+// Snapshot is a read-only view of one SQLite database at the instant at which storage.TakeCut took it. It is not safe for concurrent use.
+type Snapshot struct{ snapshot *sqlite.Snapshot }
+
+// Module returns the name of the module that owns the database.
+func (s *Snapshot) Module() string { return s.snapshot.Module() }
+
+// Dir returns the data dir that holds the database.
+func (s *Snapshot) Dir() string { return s.snapshot.Dir() }
+
+// Size returns the size in bytes of a copy of the snapshot.
+func (s *Snapshot) Size(ctx context.Context) (bytes int64, err error) { return s.snapshot.Size(ctx) }
+
+// Read runs fn with a connection that sees the snapshot and cannot write.
+func (s *Snapshot) Read(ctx context.Context, fn func(context.Context, DBTX) error) error {
+	return s.snapshot.Read(ctx, onInternalConn(fn))
+}
+
+// Close ends the snapshot, and checkpoints the journal that has grown because of it, even if ctx has ended. Closing twice does
+// nothing.
+func (s *Snapshot) Close(ctx context.Context) error { return s.snapshot.Close(ctx) }
+
+// Copy writes the snapshot to a new file at path. The file needs no journal, and is on disk when Copy returns. After an error the
+// caller must remove the partial file.
 //
-// Its methods are Module, Dir, Size, Read, Copy and Close.
-type Snapshot = sqlite.Snapshot
+// After each MiB, Copy calls progress with the bytes copied and the total. progress may be nil. An error from progress ends the copy.
+//
+// A shutdown must not wait for a copy. So Copy fails with Unavailable if any database from the same storage.TakeCut begins to close. That
+// database would otherwise wait until all the snapshots are closed.
+func (s *Snapshot) Copy(ctx context.Context, path string, progress func(done, total int64) error) error {
+	return s.snapshot.Copy(ctx, path, progress)
+}

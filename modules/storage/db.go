@@ -258,7 +258,7 @@ func (d *DB) start(ctx context.Context) error {
 	if err := d.lockDataFiles(); err != nil {
 		return err
 	}
-	if err := migrate.CheckNoHandoverSkipped(ctx, d.Unopened(d.module)); err != nil {
+	if err := migrate.CheckNoHandoverSkipped(ctx, d.Unopened(d.module).data); err != nil {
 		return err
 	}
 	d.parts.Migrations.WarnAboutFiles()

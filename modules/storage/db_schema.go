@@ -6,6 +6,7 @@ import (
 
 	"holon/modules/storage/internal/migrate"
 	"holon/modules/storage/internal/pg"
+	"holon/modules/storage/internal/sqlconn"
 )
 
 // Attach adds a component with its own tables and migrations, such as the event log, to the module's database. migrations has the same
@@ -57,13 +58,14 @@ func (d *DB) Unopened(module string) Unopened {
 	if d.postgres != nil {
 		validator = schemaValidator{d}
 	}
-	return d.parts.Migrations.Unopened(module, d.engine.DataOf(module), validator)
+	data := d.parts.Migrations.Unopened(module, d.engine.DataOf(module), validator)
+	return Unopened{Module: module, data: data}
 }
 
 // schemaValidator lets [Unopened.Validate] check the PostgreSQL schema of db, as a step of opening it.
 type schemaValidator struct{ db *DB }
 
-func (v schemaValidator) Validate(ctx context.Context, read func(DBTX) error) error {
+func (v schemaValidator) Validate(ctx context.Context, read func(sqlconn.DBTX) error) error {
 	return v.db.runOpeningStep(ctx, "validate", func() error { return v.db.postgres.Validate(ctx, read) })
 }
 

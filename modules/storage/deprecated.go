@@ -5,8 +5,6 @@ import (
 	"time"
 
 	"holon/modules/storage/internal/pg"
-	"holon/modules/storage/internal/sqlite"
-	"holon/modules/storage/internal/store"
 )
 
 // Deprecated: Use [FileOwner].
@@ -27,7 +25,7 @@ func Aside(dataDir string) (name string, err error) { return MakeReplacedDir(dat
 // Deprecated: Use [RestoreDir].
 //
 //go:fix inline
-func Restoring(dataDir string) string { return store.RestoreDir(dataDir) }
+func Restoring(dataDir string) string { return RestoreDir(dataDir) }
 
 // Deprecated: Use [DB.SetOwnershipCheck].
 //
@@ -99,20 +97,20 @@ const Files = MaxOpenFiles
 //
 //go:fix inline
 func Look(ctx context.Context, dataDir, module string, fn func(context.Context, DBTX) error) error {
-	return sqlite.ViewLocked(ctx, dataDir, module, fn)
+	return ViewLocked(ctx, dataDir, module, fn)
 }
 
 // Deprecated: Use [AssignNewID].
 //
 //go:fix inline
 func Renew(ctx context.Context, path, module string, tx DBTX) (storeID string, err error) {
-	return sqlite.AssignNewID(ctx, path, module, tx)
+	return AssignNewID(ctx, path, module, tx)
 }
 
 // Deprecated: Use [RecordFileOf].
 //
 //go:fix inline
-func NoteOf(module string) string { return store.RecordFileOf(module) }
+func NoteOf(module string) string { return RecordFileOf(module) }
 
 // Deprecated: Use [RecordStore].
 //

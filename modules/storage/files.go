@@ -3,6 +3,7 @@ package storage
 import (
 	"context"
 
+	"holon/modules/storage/internal/sqlconn"
 	"holon/modules/storage/internal/sqlite"
 )
 
@@ -22,18 +23,18 @@ func IsSpill(name string) bool { return sqlite.IsSpill(name) }
 // Errors: fs.ErrNotExist if the data dir has no such file, *ForeignError, *OtherStoreError, *CorruptError, and the errors of fn and
 // ctx.
 func Peek(ctx context.Context, dataDir, module string, fn func(context.Context, DBTX) error) error {
-	return sqlite.Peek(ctx, dataDir, module, fn)
+	return sqlite.Peek(ctx, dataDir, module, onInternalConn(fn))
 }
 
 // ViewLocked runs fn with a read-only connection to a module's SQLite file. fn also sees the commits in the write-ahead log. Unlike
 // [Peek], ViewLocked checks neither the database's ID nor its module. The caller must hold the module's file lock.
 func ViewLocked(ctx context.Context, dataDir, module string, fn func(context.Context, DBTX) error) error {
-	return sqlite.ViewLocked(ctx, dataDir, module, fn)
+	return sqlite.ViewLocked(ctx, dataDir, module, onInternalConn(fn))
 }
 
 // View runs fn with a read-only connection to the SQLite file at path. The file must not be open elsewhere, and must have no journal.
 func View(ctx context.Context, path, module string, fn func(context.Context, DBTX) error) error {
-	return sqlite.View(ctx, path, module, fn)
+	return sqlite.View(ctx, path, module, onInternalConn(fn))
 }
 
 // StoreIDOf returns the ID of the module's database in the SQLite file at path, which must be as for [View]. It is holon's machinery.
@@ -52,14 +53,14 @@ func Examine(ctx context.Context, path, module string) (c Contents, err error) {
 // Edit runs fn in one transaction on the SQLite file at path, which must not be open elsewhere and must have no journal. If Edit
 // returns nil, the changes are on disk. Otherwise none of them are.
 func Edit(ctx context.Context, path, module string, fn func(context.Context, DBTX) error) error {
-	return sqlite.Edit(ctx, path, module, fn)
+	return sqlite.Edit(ctx, path, module, onInternalConn(fn))
 }
 
 // Fill runs fn to copy data into a module's new SQLite file. The file gets storeID, the ID of the original database. The file must not
 // be open elsewhere. Fill does not check foreign keys: call [Examine] afterwards. If Fill returns nil, the file is on disk. Otherwise
 // the file is unusable.
 func Fill(ctx context.Context, dataDir, module, storeID string, fn func(context.Context, DBTX) error) (err error) {
-	return sqlite.Fill(ctx, dataDir, module, storeID, fn)
+	return sqlite.Fill(ctx, dataDir, module, storeID, onInternalConn(fn))
 }
 
 // AssignNewID makes the copy of an SQLite database independent of its original. It gives the copy a new ID, and returns that ID. It
@@ -87,3 +88,8 @@ func Compact(ctx context.Context, dataDir, module string) (c Compacted, err erro
 //
 // Its fields are StoreID, Schema and Rows.
 type Contents = sqlite.Contents
+
+// onInternalConn converts a callback for package sqlite, which has its own DBTX.
+func onInternalConn(fn func(context.Context, DBTX) error) func(context.Context, sqlconn.DBTX) error {
+	return func(ctx context.Context, db sqlconn.DBTX) error { return fn(ctx, db) }
+}

@@ -5,12 +5,13 @@ import (
 	"database/sql"
 	"fmt"
 
+	"holon/modules/storage/internal/sqlconn"
 	"holon/modules/storage/internal/write"
 	"holon/transport/contract"
 )
 
 // DBTX is the interface on which generated code, such as sqlc's, prepares and runs its statements.
-type DBTX = interface {
+type DBTX interface {
 	ExecContext(context.Context, string, ...any) (sql.Result, error)
 	PrepareContext(context.Context, string) (*sql.Stmt, error)
 	QueryContext(context.Context, string, ...any) (*sql.Rows, error)
@@ -115,7 +116,7 @@ func (q *Queries[Q]) Within(ctx context.Context) (Q, error) {
 	return q.writers[r.Slot], nil
 }
 
-func (q *Queries[Q]) bind(ctx context.Context, writers []DBTX, readers, readCommitted DBTX) (err error) {
+func (q *Queries[Q]) bind(ctx context.Context, writers []sqlconn.DBTX, readers, readCommitted sqlconn.DBTX) (err error) {
 	q.writers = make([]Q, len(writers))
 	for slot, conn := range writers {
 		if q.writers[slot], err = q.prepare(ctx, conn); err != nil {

@@ -87,8 +87,11 @@ func (h Handover) Abandon(ctx context.Context) error {
 	})
 }
 
-// PerformHandoverOnce runs copyRows in a transaction of the receiving module, unless another replica has done so.
-func PerformHandoverOnce(ctx context.Context, pool *sql.DB, h Handover, copyRows func(sqlconn.DBTX) error) error {
+// SourceAddress tells a connection of the receiving module where the tables are, as [Data.Address] does.
+func (h Handover) SourceAddress() string { return h.From.engine.Address() }
+
+// PerformOnce runs copyRows in a transaction of the receiving module, unless another replica has done so.
+func (h Handover) PerformOnce(ctx context.Context, pool *sql.DB, copyRows func(sqlconn.DBTX) error) error {
 	const record = `INSERT INTO holon_migrations (part, version, digest) VALUES ($1, 0, '') ON CONFLICT DO NOTHING`
 	return sqlconn.WithTx(ctx, pool, func(tx *sql.Tx) error {
 		isFirst, err := sqlconn.ExecAffectsRows(ctx, tx, record, handoverPrefix+h.Tables[0])
@@ -115,8 +118,8 @@ func (h Handover) execForEachTable(ctx context.Context, tx sqlconn.DBTX, stateme
 	return nil
 }
 
-// ExplainHandoverError adds the tables and the giving module to an error, unless it is nil.
-func ExplainHandoverError(h Handover, err error) error {
+// ExplainError adds the tables and the giving module to an error, unless it is nil.
+func (h Handover) ExplainError(err error) error {
 	if err == nil {
 		return nil
 	}

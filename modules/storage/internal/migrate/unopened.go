@@ -26,9 +26,6 @@ type Unopened struct {
 	validator Validator
 }
 
-// DataBehind returns the engine's part of u. It is no method, because package storage exports those of Unopened.
-func DataBehind(u Unopened) Data { return u.engine }
-
 // Data has the parts of [Unopened] that differ between the engines. Each engine implements it in its file unopened.go.
 type Data interface {
 	// Read calls fn with a connection for reading, unless the data does not exist.

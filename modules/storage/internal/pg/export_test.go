@@ -1,17 +1,17 @@
 package pg
 
 import (
+	"reflect"
 	"time"
-
-	"holon/modules/storage/internal/migrate"
 )
 
 // storageDB is a *storage.DB, whose package imports this one.
-type storageDB interface {
-	Unopened(module string) migrate.Unopened
-}
+type storageDB any
 
-func engineOf(db storageDB) *Engine { return migrate.DataBehind(db.Unopened("any")).(unopened).own }
+// engineOf reads the unexported field that holds the engine of db.
+func engineOf(db storageDB) *Engine {
+	return (*Engine)(reflect.ValueOf(db).Elem().FieldByName("postgres").UnsafePointer())
+}
 
 // AgeLease makes the lease of db look expired, as after a freeze.
 func AgeLease(db storageDB) {

@@ -26,9 +26,9 @@ func readColumns(ctx context.Context, db sqlrows.Querier, schema string) (all []
 
 // takeTables copies the tables of a handover into a schema.
 func takeTables(ctx context.Context, tx sqlconn.DBTX, schema string, h migrate.Handover) error {
-	from := migrate.DataBehind(h.From).Address()
+	from := h.SourceAddress()
 	err := copyTables(ctx, tx, from, schema, h.Tables)
-	return migrate.ExplainHandoverError(h, err)
+	return h.ExplainError(err)
 }
 
 // copyUnownedSequences advances each sequence of the second schema that belongs to no column to the value of its namesake in the first.

@@ -65,7 +65,7 @@ func (m *migrator) migrate(ctx context.Context) error {
 	for _, h := range m.schema.migrations.Handovers {
 		m.progress.SetStep("taking tables from module "+h.From.Module, 0)
 		err := m.retryWhileBlocked(ctx, "of a table from module "+h.From.Module, func() error {
-			return migrate.PerformHandoverOnce(ctx, m.pool, h, func(tx sqlconn.DBTX) error { return takeTables(ctx, tx, m.schema.name, h) })
+			return h.PerformOnce(ctx, m.pool, func(tx sqlconn.DBTX) error { return takeTables(ctx, tx, m.schema.name, h) })
 		})
 		if err != nil {
 			return err

@@ -11,9 +11,8 @@ import (
 	"github.com/pressly/goose/v3/database"
 )
 
-// DBTX is a pool, a connection or a transaction. It is the same type as storage.DBTX, because both are aliases. Package storage spells
-// the methods out too, so that its documentation shows them.
-type DBTX = interface {
+// DBTX is a pool, a connection or a transaction. It has the same methods as storage.DBTX, which the internal packages cannot import.
+type DBTX interface {
 	ExecContext(context.Context, string, ...any) (sql.Result, error)
 	PrepareContext(context.Context, string) (*sql.Stmt, error)
 	QueryContext(context.Context, string, ...any) (*sql.Rows, error)

@@ -2,17 +2,17 @@ package sqlite
 
 import (
 	"context"
+	"reflect"
 	"time"
-
-	"holon/modules/storage/internal/migrate"
 )
 
 // storageDB is a *storage.DB, whose package imports this one.
-type storageDB interface {
-	Unopened(module string) migrate.Unopened
-}
+type storageDB any
 
-func engineOf(db storageDB) *Engine { return migrate.DataBehind(db.Unopened("any")).(unopened).own }
+// engineOf reads the unexported field that holds the engine of db.
+func engineOf(db storageDB) *Engine {
+	return (*Engine)(reflect.ValueOf(db).Elem().FieldByName("sqlite").UnsafePointer())
+}
 
 // SetBatch sets how many writes of db may share a transaction. It must be called before Open.
 func SetBatch(db storageDB, n int) { engineOf(db).queue.batchSize = n }

@@ -13,11 +13,11 @@ import (
 
 // takeTables performs a handover on the one connection of pool.
 func takeTables(ctx context.Context, pool *sql.DB, h migrate.Handover) error {
-	giver := migrate.DataBehind(h.From).Address()
+	giver := h.SourceAddress()
 	if _, err := pool.ExecContext(ctx, `PRAGMA foreign_keys = ON; ATTACH $1 AS giver`, giver); err != nil {
 		return err
 	}
-	err := migrate.PerformHandoverOnce(ctx, pool, h, func(tx sqlconn.DBTX) error { return copyTables(ctx, tx, h.Tables) })
+	err := h.PerformOnce(ctx, pool, func(tx sqlconn.DBTX) error { return copyTables(ctx, tx, h.Tables) })
 	if err != nil {
 		return err // Open closes the connection
 	}

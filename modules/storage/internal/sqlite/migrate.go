@@ -65,7 +65,7 @@ func (m *migrator) migrate(ctx context.Context) error {
 	for _, h := range m.migrations.Handovers {
 		m.file.progress.SetStep("taking tables from module "+h.From.Module, 0)
 		if err := takeTables(ctx, m.pool, h); err != nil {
-			return migrate.ExplainHandoverError(h, err)
+			return h.ExplainError(err)
 		}
 	}
 	return nil
