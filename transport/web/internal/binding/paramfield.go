@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 	"unicode/utf8"
 
@@ -90,17 +91,37 @@ func (p *paramField) read(r *http.Request, query url.Values, schemas huma.Regist
 	if err != nil {
 		return reflect.Value{}, err
 	}
-	var result huma.ValidateResult
-	huma.Validate(schemas, p.schema, huma.NewPathBuffer(nil, 0), huma.ModeWriteToServer, asJSON, &result)
-	if detail, ok := errors.AsType[*huma.ErrorDetail](errors.Join(result.Errors...)); ok {
-		return reflect.Value{}, errors.New(detail.Message) // its Error method would repeat the value
+	if err := p.validate(asJSON, schemas); err != nil {
+		return reflect.Value{}, err
 	}
 	return value, nil
 }
 
+// validator holds the buffers of huma's validation, which validators keeps between requests.
+type validator struct {
+	path   huma.PathBuffer
+	result huma.ValidateResult
+}
+
+var validators = sync.Pool{New: func() any { return new(validator) }}
+
+// validate returns the first way in which a value misses the parameter's schema.
+func (p *paramField) validate(asJSON any, schemas huma.Registry) error {
+	v := validators.Get().(*validator)
+	huma.Validate(schemas, p.schema, &v.path, huma.ModeWriteToServer, asJSON, &v.result)
+	if len(v.result.Errors) == 0 {
+		validators.Put(v)
+		return nil
+	}
+	if detail, ok := errors.AsType[*huma.ErrorDetail](errors.Join(v.result.Errors...)); ok {
+		return errors.New(detail.Message) // its Error method would repeat the value
+	}
+	return nil
+}
+
 // texts returns the parameter's text, or that of each item of a list. An empty text counts as absent.
 func (p *paramField) texts(r *http.Request, query url.Values) ([]string, error) {
-	values := p.normalize(p.requestValues(r, query)[p.name], p.lacksEqualsSign(r, query))
+	values := p.normalize(p.sentValues(r, query), p.lacksEqualsSign(r, query))
 	switch {
 	case p.isList && !p.exploded:
 		values = strings.Split(strings.Join(values, ","), ",")
@@ -114,6 +135,14 @@ func (p *paramField) texts(r *http.Request, query url.Values) ([]string, error) 
 		values = slices.DeleteFunc(slices.Clone(values), func(text string) bool { return text == "" })
 	}
 	return values, nil
+}
+
+// sentValues returns the parameter's values as the client has sent them.
+func (p *paramField) sentValues(r *http.Request, query url.Values) []string {
+	if p.in == "path" { // requestValues would build a map for it
+		return []string{r.PathValue(p.name)}
+	}
+	return p.requestValues(r, query)[p.name]
 }
 
 func (p *paramField) parseList(texts []string, list reflect.Value) ([]any, error) {

@@ -174,14 +174,11 @@ func (b *Request) Fill(request reflect.Value, r *http.Request, body []byte, isLe
 		}
 		invalid = invalid.WithField(location, message)
 	}
-	query := r.URL.Query()
+	query := parseQuery(r)
 	if unknown := b.unknownParams(query); len(unknown) > 0 && !isLenient {
 		refuse("query."+slices.Min(unknown), "unknown query parameter") // only one, because a query can have thousands
 	}
-	var sent map[string]json.RawMessage
-	if len(body) > 0 && len(b.params) > 0 {
-		_ = json.Unmarshal(body, &sent) // huma has validated the body
-	}
+	sent := b.sentMembers(body)
 	for _, p := range b.params {
 		field := request.FieldByIndex(p.field.Index)
 		if p.mayBeInBody && hasValue(field, sent[p.member]) {
@@ -198,6 +195,24 @@ func (b *Request) Fill(request reflect.Value, r *http.Request, body []byte, isLe
 		return invalid
 	}
 	return nil
+}
+
+// parseQuery returns the parameters in the request's query, or nil if it has none.
+func parseQuery(r *http.Request) url.Values {
+	if r.URL.RawQuery == "" {
+		return nil
+	}
+	return r.URL.Query()
+}
+
+// sentMembers returns the members of a body, if any parameter could conflict with them.
+func (b *Request) sentMembers(body []byte) map[string]json.RawMessage {
+	if len(body) == 0 || len(b.params) == 0 {
+		return nil
+	}
+	var members map[string]json.RawMessage
+	_ = json.Unmarshal(body, &members) // huma has validated the body
+	return members
 }
 
 // unknownParams returns the names in a query that no field gets.
