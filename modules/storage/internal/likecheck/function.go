@@ -73,7 +73,8 @@ func forgetChecker(_ *libc.TLS, id uintptr) { checkers.Delete(id) }
 // without a result yields NULL.
 func like(tls *libc.TLS, call uintptr, argumentCount int32, arguments uintptr) {
 	argument := func(i uintptr) uintptr { return libc.AtomicLoadPUintptr(arguments + i*unsafe.Sizeof(arguments)) }
-	pattern, text := argument(0), argument(1)
+	pattern := argument(0)
+	text := argument(1)
 	textType := sqlite3.Xsqlite3_value_type(tls, text)
 	if textType == sqlite3.SQLITE_BLOB || sqlite3.Xsqlite3_value_type(tls, pattern) == sqlite3.SQLITE_BLOB {
 		sqlite3.Xsqlite3_result_int(tls, call, 0)

@@ -92,7 +92,8 @@ func (c *catalogFacts) read(ctx context.Context, s *Session) error {
 	if c.names.has("select") {
 		c.needsNoScan.Store(reachesSmallTables)
 	} else { // what a trigger writes, and the target of an INSERT, are not scanned
-		c.needsNoScan.Store(namesSmallTables || c.names.has("insert") && !c.names.has("merge"))
+		isPlainInsert := c.names.has("insert") && !c.names.has("merge")
+		c.needsNoScan.Store(namesSmallTables || isPlainInsert)
 	}
 	c.readAt.Store(s.pool.clock.Load())
 	return nil

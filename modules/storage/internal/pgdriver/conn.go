@@ -93,7 +93,10 @@ type pipelineStep struct {
 
 // hasFailed reports whether the statement was not executed, or has not changed the one row that it had to.
 func (st *pipelineStep) hasFailed() bool {
-	return !st.done || st.errNotOneRow != nil && st.tag.RowsAffected() != 1
+	if !st.done {
+		return true
+	}
+	return st.errNotOneRow != nil && st.tag.RowsAffected() != 1
 }
 
 func (c *conn) hasSettings(s *Settings) bool {
@@ -216,18 +219,10 @@ type roundTrip struct {
 func (c *conn) send(ctx context.Context, steps []*pipelineStep) *roundTrip {
 	p := c.pg.StartPipeline(ctx)
 	c.pooled.closeLeftovers(p)
-	isFull, at := len(c.prepared) > maxStatements, slices.IndexFunc(steps, func(st *pipelineStep) bool { return st.series != "" })
-	c.hasSeries = c.hasSeries || at >= 0
-	if (isFull || at >= 0) && ctx.Err() == nil { // a pipeline whose context has ended sends nothing
-		for st := range c.prepared {
-			if isFull || st.series == steps[at].series && st != steps[at].statement {
-				p.SendDeallocate(st.name)
-				delete(c.prepared, st)
-			}
-		}
-	}
+	c.deallocateOutdated(ctx, p, steps)
 	steps = c.state.track(c, steps)
-	cleansSession := c.state.isChanged() && c.pin == nil && len(steps) > 0 && steps[len(steps)-1].endsTransaction()
+	endsTransaction := len(steps) > 0 && steps[len(steps)-1].endsTransaction()
+	cleansSession := endsTransaction && c.state.isChanged() && c.pin == nil
 	if cleansSession {
 		steps = c.state.withCleanup(steps, c.initialSettings)
 	}
@@ -250,6 +245,30 @@ func (c *conn) send(ctx context.Context, steps []*pipelineStep) *roundTrip {
 		}
 	}
 	return &roundTrip{conn: c, ctx: ctx, pipeline: p, steps: steps, cleansSession: cleansSession}
+}
+
+// deallocateOutdated removes the prepared statements that a newer statement of their series in steps replaces. If the connection has too
+// many statements, it removes all.
+func (c *conn) deallocateOutdated(ctx context.Context, p *pgconn.Pipeline, steps []*pipelineStep) {
+	var newest *statement
+	if at := slices.IndexFunc(steps, func(st *pipelineStep) bool { return st.series != "" }); at >= 0 {
+		newest = steps[at].statement
+		c.hasSeries = true
+	}
+	isFull := len(c.prepared) > maxStatements
+	if !isFull && newest == nil {
+		return
+	}
+	if ctx.Err() != nil { // a pipeline whose context has ended sends nothing
+		return
+	}
+	for st := range c.prepared {
+		isReplaced := newest != nil && st.series == newest.series && st != newest
+		if isFull || isReplaced {
+			p.SendDeallocate(st.name)
+			delete(c.prepared, st)
+		}
+	}
 }
 
 // receive reads the results of the pipelined statements. If mayPause is true, it stops as soon as a statement's row buffer is full,
@@ -275,11 +294,8 @@ func (rt *roundTrip) receive(mayPause bool) (more bool, err error) {
 		}
 		return cmp.Or(err, rt.pipeline.Close())
 	})
-	if c := rt.conn; rt.cleansSession && len(rt.steps) == 0 {
-		if c.state.effects&preparesStatement != 0 {
-			clear(c.prepared)
-		}
-		c.state.effects, c.settings, c.pendingSettings = 0, nil, nil
+	if rt.cleansSession && len(rt.steps) == 0 {
+		rt.conn.forgetSessionState()
 	}
 	if len(rt.steps) > 0 && !rt.steps[0].describeOnly && isStaleStatementError(err) {
 		if failed := rt.steps[0].statement; rt.conn.pool.statements.get(failed.statementKey) == failed {
@@ -288,6 +304,16 @@ func (rt *roundTrip) receive(mayPause bool) (more bool, err error) {
 		err = fmt.Errorf("%w: %w", ErrStaleStatement, err)
 	}
 	return more, err
+}
+
+// forgetSessionState records that the server session was cleaned.
+func (c *conn) forgetSessionState() {
+	if c.state.effects&preparesStatement != 0 {
+		clear(c.prepared)
+	}
+	c.state.effects = 0
+	c.settings = nil
+	c.pendingSettings = nil
 }
 
 // readResult reads the result of the next statement in the pipeline. A successful statement is removed from rt.steps. If mayPause is

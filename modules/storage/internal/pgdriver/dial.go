@@ -172,7 +172,8 @@ func (d *dialer) readServerInfo(ctx context.Context, c *conn, pg *pgconn.PgConn,
 	if c.synchronousCommit == "off" || c.synchronousCommit == "local" {
 		c.synchronousCommit = "on"
 	}
-	c.hasLivenessSettings, c.jit = string(row[7]) == strconv.Itoa(len(settings)), string(row[8])
+	c.hasLivenessSettings = string(row[7]) == strconv.Itoa(len(settings))
+	c.jit = string(row[8])
 	if c.behindPooler { // PgBouncer tracks these settings for each client
 		c.initialSettings = jsonObject(map[string]string{
 			"client_encoding": pg.ParameterStatus("client_encoding"), "TimeZone": pg.ParameterStatus("TimeZone"), "DateStyle": pg.ParameterStatus("DateStyle"),

@@ -77,9 +77,10 @@ func (s *effectScanner) scan(text string) {
 	is := sqlscan.IsOneOf
 	previous := ";"
 	for at, token := range sqlscan.Tokens(text) {
-		word, rest := strings.ToLower(strings.Trim(token, `"'`)), text[at+len(token):]
+		word := strings.ToLower(strings.Trim(token, `"'`))
+		rest := text[at+len(token):]
 		s.effects |= effectsByWord[word]
-		if previous == ";" || s.readsDefinitions && is(previous, "BEGIN", "THEN", "ELSE", "LOOP") {
+		if s.commandBeginsAfter(previous) {
 			s.effects |= s.effectsOfCommand(token, rest)
 		}
 		switch {
@@ -98,13 +99,22 @@ func (s *effectScanner) scan(text string) {
 		case token == "(":
 			s.called = append(s.called, previous)
 		}
-		if previous = strings.ToLower(token); token[0] == '"' {
+		previous = strings.ToLower(token)
+		if token[0] == '"' {
 			previous = strings.Trim(token, `"`)
 		}
 		if token[0] == '"' || token[0] >= 'A' {
 			s.all = append(s.all, previous)
 		}
 	}
+}
+
+// commandBeginsAfter reports whether the token after previous is the first of a statement.
+func (s *effectScanner) commandBeginsAfter(previous string) bool {
+	if previous == ";" {
+		return true
+	}
+	return s.readsDefinitions && sqlscan.IsOneOf(previous, "BEGIN", "THEN", "ELSE", "LOOP")
 }
 
 // effectsOfCommand returns the effects of a statement's first token. rest is the text after that token.

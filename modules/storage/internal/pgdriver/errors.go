@@ -60,7 +60,8 @@ const (
 	codeInFailedTransaction = "25P02"
 	// These SQLSTATE codes mean that a statement must run outside a transaction. The first is for a statement such as VACUUM, and the
 	// second for a procedure that commits.
-	codeActiveTransaction, codeInvalidTermination = "25001", "2D000"
+	codeActiveTransaction  = "25001"
+	codeInvalidTermination = "2D000"
 )
 
 // errorCode returns the SQLSTATE code of an error from the server, and "" for any other error.
@@ -84,6 +85,11 @@ func NeedsNoTransaction(err error) bool { return errorCode(err) == codeActiveTra
 // privilege has nothing to do with those types.
 func isStaleStatementError(err error) bool {
 	e, ok := errors.AsType[*pgconn.PgError](err)
-	return ok && e.Where == "" && !slices.Contains([]string{"42P01", "42703", "42501"}, e.Code) &&
-		(e.Routine == "RevalidateCachedQuery" || e.Routine == "PortalSetResultFormat" || strings.HasPrefix(e.Code, "42") && e.Position > 0)
+	switch {
+	case !ok, e.Where != "", slices.Contains([]string{"42P01", "42703", "42501"}, e.Code):
+		return false
+	case e.Routine == "RevalidateCachedQuery", e.Routine == "PortalSetResultFormat":
+		return true
+	}
+	return strings.HasPrefix(e.Code, "42") && e.Position > 0
 }

@@ -114,7 +114,8 @@ func (p *Pin) Close() {
 	p.inUse.Lock()
 	defer p.inUse.Unlock()
 	c := p.conn
-	p.conn, c.pin = nil, nil
+	p.conn = nil
+	c.pin = nil
 	c.state.effects |= changesSession
 	c.pool.release(c)
 }

@@ -19,7 +19,9 @@ var setTableScans = newInternalStatement(`SELECT set_config('enable_seqscan', $1
 
 // set returns the statement that changes the setting on c, if one is needed. It respects a caller's own choice.
 func (s *scanSwitch) set(c *conn, on bool) []*pipelineStep {
-	if on == s.isOn && !s.isUnknown || c.state.effects&changesPlanner != 0 {
+	isSetAlready := on == s.isOn && !s.isUnknown
+	callerHasChosen := c.state.effects&changesPlanner != 0
+	if isSetAlready || callerHasChosen {
 		return nil
 	}
 	*s = scanSwitch{isOn: on, wasUsed: true}

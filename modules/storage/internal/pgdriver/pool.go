@@ -268,7 +268,10 @@ func (p *Pool) hasUsableConn() bool {
 // mayLendConn reports whether the pool may lend another connection. Writes may not take the last connection, unless the pool has only
 // one. So reads and the node's internal work can continue while writes wait for a lock or for the standby. The caller holds mu.
 func (p *Pool) mayLendConn(purpose connPurpose) bool {
-	if purpose.pinned && !p.mayPinConn() || purpose.job && p.jobConns >= ShareOfJobs(p.limit) {
+	if purpose.pinned && !p.mayPinConn() {
+		return false
+	}
+	if purpose.job && p.jobConns >= ShareOfJobs(p.limit) {
 		return false
 	}
 	return !purpose.write || p.config.Dedicated || p.writeConns < max(p.capacity()-1, 1)
@@ -278,8 +281,12 @@ func (p *Pool) mayLendConn(purpose connPurpose) bool {
 // connections to finish. If none has been closed for a while, waiting seems useless, and further Pins get extra connections. The caller
 // holds mu.
 func (p *Pool) mayPinConn() bool {
+	if 2*p.pinnedConns < p.limit {
+		return true
+	}
 	mayGrow := p.config.MaxConns == 0 && p.pinnedConns < 2*p.limit
-	return 2*p.pinnedConns < p.limit || mayGrow && p.clock.Load()-p.pinClosedAt > 1
+	waitingSeemsUseless := p.clock.Load()-p.pinClosedAt > 1
+	return mayGrow && waitingSeemsUseless
 }
 
 // capacity returns the pool's limit, plus the extra connections of Pins. The caller holds mu.
@@ -289,8 +296,10 @@ func (p *Pool) capacity() int { return p.limit + max(p.pinnedConns-(p.limit+1)/2
 // mu.
 func (p *Pool) lendIdleConn(settings *Settings, purpose connPurpose) *conn {
 	at := len(p.idle) - 1
+	isForAllModules := settings != nil && settings.Schema == ""
 	for i, c := range slices.Backward(p.idle) {
-		if c.hasSettings(settings) || c.hasSeries && settings != nil && settings.Schema == "" { // a statement for all modules has no schema
+		mayHavePlanned := isForAllModules && c.hasSeries
+		if c.hasSettings(settings) || mayHavePlanned {
 			at = i
 			break
 		}

@@ -19,7 +19,8 @@ const (
 	// batchCancelDelay is how long a batch may keep its connection. Cancelling closes that, which a short stall should not do.
 	batchCancelDelay = 500 * time.Millisecond
 	// After a batch that has failed or was too slow, a query runs alone for pauseFactor times as long as that batch took, up to maxPause.
-	pauseFactor, maxPause = 50, 5 * time.Second
+	pauseFactor = 50
+	maxPause    = 5 * time.Second
 )
 
 // readBatcher lets concurrent executions of one query share a round trip, which saves system calls in the node and in the server. Each
@@ -42,10 +43,16 @@ type readBatcher struct {
 	pausedUntil time.Time
 }
 
-// execute runs the query st for s, and sets its rows. Only a query that is a read-only transaction by itself, and for which any connection
-// will do, can join a batch. Jobs and holon's bookkeeping have their own shares of the pool.
+// mayJoinBatch reports whether st is a read-only transaction by itself, for which any connection will do. Jobs and holon's bookkeeping have
+// their own shares of the pool.
+func mayJoinBatch(ctx context.Context, s *Session, st *pipelineStep) bool {
+	needsOwnConn := s.conn != nil || s.tx.begin != nil || PinOf(ctx) != nil
+	return st.isRepeatableQuery() && !needsOwnConn && s.sessionConfig.purpose(ctx) == connPurpose{}
+}
+
+// execute runs the query st for s, and sets its rows.
 func (r *readBatcher) execute(ctx context.Context, s *Session, st *pipelineStep) error {
-	if !st.isRepeatableQuery() || s.conn != nil || s.tx.begin != nil || PinOf(ctx) != nil || s.sessionConfig.purpose(ctx) != (connPurpose{}) {
+	if !mayJoinBatch(ctx, s, st) {
 		return s.execute(ctx, st)
 	}
 	defer r.running.Add(-1)
@@ -103,12 +110,21 @@ func (r *readBatcher) join(config *SessionConfig, st *pipelineStep) (_ *readBatc
 	if r.sizeLimit < 2 {
 		return nil, 0
 	}
-	if b := r.open; b == nil || len(b.reads) >= r.sizeLimit || b.config != config || b.ctx.Err() != nil {
+	if !r.openBatchAccepts(config) {
 		r.open = &readBatch{config: config, timeout: batchTimeout}
 		r.open.ctx, r.open.end = context.WithTimeout(context.Background(), batchAcquireTimeout)
 	}
 	r.open.reads = append(r.open.reads, new(*st))
 	return r.open, len(r.open.reads) - 1
+}
+
+// openBatchAccepts reports whether a read with this configuration can join the open batch. The caller holds mu.
+func (r *readBatcher) openBatchAccepts(config *SessionConfig) bool {
+	b := r.open
+	if b == nil || b.ctx.Err() != nil {
+		return false
+	}
+	return b.config == config && len(b.reads) < r.sizeLimit
 }
 
 // close keeps further reads from joining b, and returns its size.
@@ -124,21 +140,32 @@ func (r *readBatcher) close(b *readBatch) int {
 // run sends b, and adapts the size of later batches to the outcome.
 func (r *readBatcher) run(b *readBatch, pool *Pool) {
 	defer b.end()
-	began, took := time.Now(), time.Duration(0)
+	began := time.Now()
+	var took time.Duration
 	c, err := pool.acquire(b.ctx, &b.config.Settings, connPurpose{})
-	if r.close(b); err == nil {
-		timeout := time.AfterFunc(b.timeout, func() { r.stalled.Add(1); b.end() })
+	r.close(b)
+	if err == nil {
+		timeout := time.AfterFunc(b.timeout, func() {
+			r.stalled.Add(1)
+			b.end()
+		})
 		sentAt := time.Now()
 		err = b.send(c)
-		if took = time.Since(sentAt); !timeout.Stop() {
+		took = time.Since(sentAt)
+		if !timeout.Stop() {
 			defer r.stalled.Add(-1)
 		}
 	}
 	b.succeeded.Store(err == nil)
+	r.adaptSize(b, began, took)
+}
+
+// adaptSize sets the size of the batches after b, which has started at began. took is the time of its round trip.
+func (r *readBatcher) adaptSize(b *readBatch, began time.Time, took time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {
-	case err != nil || r.sizeLimit < 2:
+	case !b.succeeded.Load() || r.sizeLimit < 2:
 		r.sizeLimit = 0
 	case took > quickTime:
 		r.sizeLimit /= 2
@@ -175,7 +202,8 @@ func (b *readBatch) send(c *conn) error {
 		if i > 0 && c.behindPooler {
 			steps = append(steps, b.config.newSetConfigStep(c, true))
 		}
-		read.rows, steps = &rows{session: s, mustFitBuffer: true}, append(steps, read)
+		read.rows = &rows{session: s, mustFitBuffer: true}
+		steps = append(steps, read)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), max(batchCancelDelay, b.timeout))
 	defer cancel()

@@ -51,7 +51,8 @@ func (r *rows) addRow(row [][]byte) (bufferFull bool) {
 		}
 		r.values, r.bufferedBytes = append(r.values, value), r.bufferedBytes+len(raw)+16
 	}
-	if r.bufferedRows++; r.mustFitBuffer && r.bufferedBytes > readAheadBytes {
+	r.bufferedRows++
+	if r.mustFitBuffer && r.bufferedBytes > readAheadBytes {
 		r.err = io.ErrShortBuffer
 	}
 	return r.bufferedBytes > readAheadBytes

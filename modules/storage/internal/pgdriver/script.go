@@ -90,7 +90,8 @@ func (s *Session) execScript(ctx context.Context, text string) (tag pgconn.Comma
 	}
 	var e effects
 	if !s.pool.config.Dedicated {
-		if e, _ = scanEffects(text); hasSeveralStatements(text) { // the catalog is not asked about the statements of a script
+		e, _ = scanEffects(text)
+		if hasSeveralStatements(text) { // the catalog is not asked about the statements of a script
 			e |= changesSession | takesLock
 		}
 	}

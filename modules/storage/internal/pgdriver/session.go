@@ -94,7 +94,8 @@ func (s *Session) allowsAllScans() bool { return s.sessionConfig.AllowSeqScan ||
 
 // mayAllowScansFor reports whether a module's statement needs the scanSwitch to get the planner's own plan.
 func (s *Session) mayAllowScansFor(text string) bool {
-	return !s.allowsAllScans() && !s.sessionConfig.ReadCommitted && !s.pool.config.Dedicated && mayHavePlan(text)
+	servesModule := !s.sessionConfig.ReadCommitted && !s.pool.config.Dedicated
+	return servesModule && !s.allowsAllScans() && mayHavePlan(text)
 }
 
 // ensureConn gives the session a connection that is ready for a statement. If the server is still sending an earlier query's rows,
@@ -171,7 +172,8 @@ func (s *Session) stepsToBeginTransaction(begin *statement, first statementKind)
 	if begin != nil {
 		steps = append(steps, &pipelineStep{statement: begin})
 	}
-	c, settings := s.conn, s.tx.settings(s.sessionConfig)
+	c := s.conn
+	settings := s.tx.settings(s.sessionConfig)
 	switch {
 	case s.hasExclusiveBackend() || c.pin != nil || c.hasSettings(settings):
 		return steps
@@ -179,7 +181,8 @@ func (s *Session) stepsToBeginTransaction(begin *statement, first statementKind)
 		c.settings = nil
 		return append(steps, settings.newSetLocalSteps(c)...)
 	case !c.behindPooler:
-		c.settings, c.pendingSettings = nil, settings
+		c.settings = nil
+		c.pendingSettings = settings
 	}
 	return append(steps, settings.newSetConfigStep(c, c.behindPooler))
 }
@@ -188,10 +191,11 @@ func (s *Session) stepsToBeginTransaction(begin *statement, first statementKind)
 // settings, an advisory lock, and earlier writes that were delayed. If autoCommit is true, the BEGIN is only for this one statement,
 // and the caller must add a COMMIT.
 func (s *Session) stepsBeforeStatement(next statementKind) (before []*pipelineStep, autoCommit bool) {
-	switch r := s.sessionConfig; {
+	switch {
 	case s.tx.begin != nil:
 		if !s.tx.beginSent {
-			before, s.tx.beginSent = s.stepsToBeginTransaction(s.tx.begin, next), true
+			before = s.stepsToBeginTransaction(s.tx.begin, next)
+			s.tx.beginSent = true
 			if s.tx.LocksEarly && next != kindOther {
 				s.tx.lockKey = newAdvisoryLockKey()
 				before = append(before, newAdvisoryLockStep(s.tx.lockKey))
@@ -202,11 +206,19 @@ func (s *Session) stepsBeforeStatement(next statementKind) (before []*pipelineSt
 	case s.hasExclusiveBackend() || s.conn.inTransaction():
 		// An exclusive backend needs no BEGIN. On any other, the caller has executed its own.
 		return nil, false
-	case r.ReadCommitted && !s.conn.behindPooler && (next == kindSelect || !r.ReadOnly):
+	case s.mayOmitBegin(next):
 		return s.stepsToBeginTransaction(nil, next), false
 	default:
-		return s.stepsToBeginTransaction(r.defaultBegin(s.conn), next), true
+		return s.stepsToBeginTransaction(s.sessionConfig.defaultBegin(s.conn), next), true
 	}
+}
+
+// mayOmitBegin reports whether the server's implicit transaction will do for a single statement. That is READ COMMITTED, and may write.
+func (s *Session) mayOmitBegin(next statementKind) bool {
+	if !s.sessionConfig.ReadCommitted || s.conn.behindPooler {
+		return false
+	}
+	return next == kindSelect || !s.sessionConfig.ReadOnly
 }
 
 // execute sends statements in one round trip. It first adds whatever is still unsent: BEGIN, the session's settings and delayed
@@ -218,7 +230,8 @@ func (s *Session) execute(ctx context.Context, steps ...*pipelineStep) error {
 	var last *pipelineStep
 	next := kindModify
 	if len(steps) > 0 {
-		next, last = steps[0].kind, steps[len(steps)-1]
+		next = steps[0].kind
+		last = steps[len(steps)-1]
 	}
 	delayed := s.tx.delayed
 	all, autoCommit := s.stepsBeforeStatement(next)
@@ -239,7 +252,8 @@ func (s *Session) execute(ctx context.Context, steps ...*pipelineStep) error {
 		}
 		return more, err
 	}
-	more, err := read(last != nil && last.rows != nil && !last.rows.mustFitBuffer && len(delayed) == 0)
+	mayStream := last != nil && last.rows != nil && !last.rows.mustFitBuffer
+	more, err := read(mayStream && len(delayed) == 0)
 	if more {
 		s.streamingRows, s.readMore = last.rows, read
 	}

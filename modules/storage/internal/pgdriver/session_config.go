@@ -46,7 +46,8 @@ func (r *SessionConfig) defaultBegin(c *conn) *statement {
 // purpose returns what a session with this configuration borrows a connection for.
 func (r *SessionConfig) purpose(ctx context.Context) connPurpose {
 	write := !r.ReadOnly && (!r.ReadCommitted || writeflag.WaitsForStandby.IsSet(ctx))
-	return connPurpose{write: write, priority: r.ReadCommitted || write && writeflag.Priority.IsSet(ctx), job: keyscope.InJob(ctx)}
+	isPriorityWrite := write && writeflag.Priority.IsSet(ctx)
+	return connPurpose{write: write, priority: r.ReadCommitted || isPriorityWrite, job: keyscope.InJob(ctx)}
 }
 
 // Settings are the PostgreSQL settings that a session applies to each connection that it borrows.
@@ -108,9 +109,11 @@ func (s *Settings) valuesFor(c *conn) map[string]string {
 		"client_min_messages": "warning", // only a warning reports that the standby has not confirmed a commit
 	}
 	if c.pin != nil { // its caller may hold a lock for hours without a statement
-		values["idle_session_timeout"], values["default_transaction_isolation"] = "0", c.pin.isolation.String()
+		values["idle_session_timeout"] = "0"
+		values["default_transaction_isolation"] = c.pin.isolation.String()
 	} else if !s.AllowSeqScan { // an unavoidable table scan then gets a very high cost, and the server would spend 100 ms compiling it
-		values["enable_seqscan"], values["jit"] = "off", "off"
+		values["enable_seqscan"] = "off"
+		values["jit"] = "off"
 	}
 	return values
 }

@@ -97,7 +97,8 @@ func (s *sessionState) withCleanup(steps []*pipelineStep, initialSettings string
 	for _, st := range cleanSession {
 		steps = append(steps, newStep(st))
 	}
-	if steps = append(steps, newStep(applySettings, initialSettings, "false")); s.effects&preparesStatement != 0 {
+	steps = append(steps, newStep(applySettings, initialSettings, "false"))
+	if s.effects&preparesStatement != 0 {
 		steps = append(steps, newStep(deallocateAll))
 	}
 	return steps

@@ -77,7 +77,10 @@ func (s *statement) effectsWith(args []any) effects {
 // isRepeatableQuery reports whether s is a module's query that can run a second time unnoticed. A view, a policy or a function could hide
 // a side effect.
 func (s *statement) isRepeatableQuery() bool {
-	return s.kind == kindSelect && s.textEffects&changesState == 0 && s.catalog != nil && s.catalog.effects.Load() == 0
+	if s.kind != kindSelect || s.catalog == nil {
+		return false
+	}
+	return s.textEffects&changesState == 0 && s.catalog.effects.Load() == 0
 }
 
 func (s *statement) endsTransaction() bool { return s == commitCommand || s == rollbackCommand }
@@ -161,7 +164,8 @@ func (c *statementCache) add(s *statement, withEffects bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.byKey == nil || max(len(c.byKey), len(c.catalog)) >= maxStatements {
-		c.byKey, c.catalog = make(map[statementKey]*statement), make(map[[3]string]*catalogFacts)
+		c.byKey = make(map[statementKey]*statement)
+		c.catalog = make(map[[3]string]*catalogFacts)
 	}
 	if s.series != "" {
 		maps.DeleteFunc(c.byKey, func(_ statementKey, old *statement) bool { return old.series == s.series })
@@ -172,7 +176,8 @@ func (c *statementCache) add(s *statement, withEffects bool) {
 	if withEffects {
 		key := [3]string{s.schema, names.all, names.called}
 		c.catalog[key] = cmp.Or(c.catalog[key], &catalogFacts{names: names})
-		s.textEffects, s.catalog = textEffects, c.catalog[key]
+		s.textEffects = textEffects
+		s.catalog = c.catalog[key]
 	}
 }
 

@@ -94,7 +94,8 @@ func (t *transaction) checkDelayed(delayed []*pipelineStep, err error) error {
 	if len(t.failed) == 0 {
 		return err
 	}
-	if t.fatalErr = err; t.failed[0].done {
+	t.fatalErr = err
+	if t.failed[0].done {
 		t.fatalErr = &CallerError{t.failed[0].errNotOneRow}
 	}
 	return t.fatalErr
@@ -102,7 +103,8 @@ func (t *transaction) checkDelayed(delayed []*pipelineStep, err error) error {
 
 // Begin starts a transaction, without contacting the server yet. The caller must call End afterwards.
 func (s *Session) Begin(o TxOptions) {
-	s.tx, s.confirmed = transaction{TxOptions: o, begin: beginStatement(o.Level, o.ReadOnly || s.sessionConfig.ReadOnly)}, false
+	s.tx = transaction{TxOptions: o, begin: beginStatement(o.Level, o.ReadOnly || s.sessionConfig.ReadOnly)}
+	s.confirmed = false
 }
 
 // MayHoldLock reports whether a statement of the transaction may have requested a lock, also in a function or a trigger.
@@ -163,10 +165,11 @@ func (s *Session) Exec(ctx context.Context, text string, args []any) (_ driver.R
 	if err != nil {
 		return nil, err
 	}
-	canWait := st.kind == kindModify && st.textEffects&changesState == 0
-	if t := &s.tx; t.MayDelay && !t.sendsAtOnce && canWait && len(t.delayed) < maxDelayedStatements && t.fatalErr == nil && ctx.Err() == nil {
-		if st.errNotOneRow, _ = ctx.Value(oneRowKey{}).(error); st.errNotOneRow != nil || st.isOwn || writeflag.MayRunLate.IsSet(ctx) {
-			t.delayed = append(t.delayed, st)
+	if s.tx.canDelay(st) && ctx.Err() == nil {
+		st.errNotOneRow, _ = ctx.Value(oneRowKey{}).(error)
+		callerAllowsDelay := st.errNotOneRow != nil || st.isOwn || writeflag.MayRunLate.IsSet(ctx)
+		if callerAllowsDelay {
+			s.tx.delayed = append(s.tx.delayed, st)
 			return &DelayedResult{s, ctx, st}, nil
 		}
 	}
@@ -177,6 +180,17 @@ func (s *Session) Exec(ctx context.Context, text string, args []any) (_ driver.R
 		return nil, err
 	}
 	return driver.RowsAffected(st.tag.RowsAffected()), nil
+}
+
+// canDelay reports whether the transaction can hold st back until its next round trip.
+func (t *transaction) canDelay(st *pipelineStep) bool {
+	switch {
+	case !t.MayDelay, t.sendsAtOnce, t.fatalErr != nil:
+		return false
+	case len(t.delayed) >= maxDelayedStatements:
+		return false
+	}
+	return st.kind == kindModify && st.textEffects&changesState == 0
 }
 
 // DelayedResult is the result of a statement that Exec has delayed until the next round trip.
@@ -307,7 +321,8 @@ func (s *Session) Commit(ctx context.Context, statements []CommitStatement, wait
 		return false, ErrRolledBack
 	}
 	if t.lockKey == 0 && slices.ContainsFunc(statements, func(l CommitStatement) bool { return l.Proof != "" }) {
-		t.LocksEarly, t.lockKey = false, newAdvisoryLockKey() // the server must hold the lock before the commit is sent
+		t.LocksEarly = false
+		t.lockKey = newAdvisoryLockKey() // the server must hold the lock before the commit is sent
 		if err := s.execute(ctx, newAdvisoryLockStep(t.lockKey)); err != nil {
 			return false, err
 		}
@@ -350,7 +365,8 @@ type commitOutcome struct {
 
 // sendCommit sends the last statements of the transaction, its COMMIT, and the opening of the next transaction in one round trip.
 func (s *Session) sendCommit(ctx context.Context, last, opening []*pipelineStep) commitOutcome {
-	c, end := s.conn, newStep(commitCommand)
+	c := s.conn
+	end := newStep(commitCommand)
 	c.standbyWaitCancelled = false
 	err := s.execute(ctx, append(append(last, end), opening...)...)
 	isFromServer := errorCode(err) != "" && !strings.HasPrefix(errorCode(err), "08") // a pooler reports a lost server in class 08
@@ -372,7 +388,10 @@ func (s *Session) sendCommit(ctx context.Context, last, opening []*pipelineStep)
 
 // ChainTo asks Commit to begin another transaction with the same options, whose first statement is the INSERT first. Call IsChained
 // afterwards.
-func (s *Session) ChainTo(first *CommitStatement) { s.tx.next, s.tx.isChained = first, false }
+func (s *Session) ChainTo(first *CommitStatement) {
+	s.tx.next = first
+	s.tx.isChained = false
+}
 
 // IsChained reports whether Commit has begun the transaction of ChainTo, and has run its first statement.
 func (s *Session) IsChained() bool { return s.tx.isChained }
@@ -415,7 +434,8 @@ func (s *Session) executeAndCommit(ctx context.Context, st *pipelineStep) error 
 		return err
 	}
 	stopWatching := s.conn.cancelOnServer(ctx)
-	uncancelled, standby := context.WithoutCancel(ctx), newStep(selectStandby)
+	uncancelled := context.WithoutCancel(ctx)
+	standby := newStep(selectStandby)
 	outcome := s.sendCommit(uncancelled, []*pipelineStep{standby, st}, nil)
 	if outcome.err == nil && !s.tx.changedRows && standby.tag.RowsAffected() > 0 {
 		outcome.err = s.WaitForStandby(uncancelled)

@@ -108,6 +108,18 @@ func beginsTriggerBody(s tokens) bool {
 	return s.indexOfKeywords("TRIGGER") > 0 && s.indexOfKeywords("BEGIN") > 0
 }
 
+// touchesRows reports whether a statement reads or writes rows, rather than only defining something.
+func touchesRows(s tokens) bool {
+	switch {
+	case s[0].isOneOf("INSERT", "UPDATE", "DELETE", "REPLACE", "MERGE", "WITH", "DO"):
+		return true
+	case s[0].isOneOf("ALTER"):
+		return s.indexOfKeywords("TYPE") > 0 && s.indexOfKeywords("USING") > 0 // it converts a column
+	}
+	createsTable := max(s.indexOfKeywords("CREATE TABLE"), s.indexOfKeywords("CREATE MATERIALIZED")) == 0
+	return createsTable && s.indexOfKeywords("AS") > 0
+}
+
 // UsesRows reports whether the up section of a migration reads or writes rows of a table. The definition of a view, function or trigger
 // does not count.
 func UsesRows(up, table string) bool {
@@ -118,10 +130,7 @@ func UsesRows(up, table string) bool {
 		case len(s) == 0:
 		case inTrigger || beginsTriggerBody(s):
 			inTrigger = !s[0].isOneOf("END")
-		case !name.MatchString(s.join(" ")):
-		case s[0].isOneOf("INSERT", "UPDATE", "DELETE", "REPLACE", "MERGE", "WITH", "DO"),
-			max(s.indexOfKeywords("CREATE TABLE"), s.indexOfKeywords("CREATE MATERIALIZED")) == 0 && s.indexOfKeywords("AS") > 0,
-			s[0].isOneOf("ALTER") && s.indexOfKeywords("TYPE") > 0 && s.indexOfKeywords("USING") > 0:
+		case name.MatchString(s.join(" ")) && touchesRows(s):
 			return true
 		}
 	}

@@ -48,20 +48,32 @@ func (c *conn) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx, erro
 	if ctx, err = c.withSession(ctx, statement{}); err != nil {
 		return nil, err
 	}
-	var tx transaction
-	storeTx, err := c.handle.store.Join(ctx)
-	if storeTx != nil {
-		if tx, err = storeTx.beginNested(ctx, level); err == nil && o.ReadOnly && c.handle.isPostgres {
-			err = tx.execute(ctx, c.handle.newStatementCall("SET TRANSACTION READ ONLY", nil)) // it ends with the savepoint
-		}
-	} else if err == nil {
-		tx, err = c.handle.begin(ctx, sql.TxOptions{Isolation: level, ReadOnly: o.ReadOnly})
-	}
+	tx, err := c.beginTransaction(ctx, sql.TxOptions{Isolation: level, ReadOnly: o.ReadOnly})
 	if err != nil {
 		return nil, err
 	}
-	c.tx, c.readOnly = tx, o.ReadOnly
+	c.tx = tx
+	c.readOnly = o.ReadOnly
 	return c, nil
+}
+
+// beginTransaction sets a savepoint in the transaction of ctx, or begins a top-level transaction if ctx has none.
+func (c *conn) beginTransaction(ctx context.Context, o sql.TxOptions) (transaction, error) {
+	storeTx, err := c.handle.store.Join(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if storeTx == nil {
+		return c.handle.begin(ctx, o)
+	}
+	tx, err := storeTx.beginNested(ctx, o.Isolation)
+	if err != nil {
+		return nil, err
+	}
+	if o.ReadOnly && c.handle.isPostgres {
+		err = tx.execute(ctx, c.handle.newStatementCall("SET TRANSACTION READ ONLY", nil)) // it ends with the savepoint
+	}
+	return tx, err
 }
 
 // withSession returns the context with which a statement of a sql.Conn reaches its session, or the transaction of ctx.
@@ -89,8 +101,10 @@ func (c *conn) Commit() error   { return c.detachTx().Commit() }
 func (c *conn) Rollback() error { return c.detachTx().Rollback() }
 
 // detachTx removes the current transaction from the connection and returns it.
-func (c *conn) detachTx() (tx transaction) {
-	tx, c.tx, c.readOnly = c.tx, nil, false
+func (c *conn) detachTx() transaction {
+	tx := c.tx
+	c.tx = nil
+	c.readOnly = false
 	return tx
 }
 
@@ -100,10 +114,22 @@ func (c *conn) ExecContext(ctx context.Context, text string, args []driver.Named
 			return execResult{}, p.extractFrom(c)
 		}
 	}
-	c.retired = c.retired || c.tx == nil && contract.InTransaction(ctx)
+	c.retireIfInWriteFunction(ctx)
 	call := c.newStatementCall(text, args)
 	err := c.execute(ctx, call)
 	return call.result, err
+}
+
+// retireIfInWriteFunction sets retired for a statement that joins the transaction of its context.
+func (c *conn) retireIfInWriteFunction(ctx context.Context) {
+	if c.tx == nil && contract.InTransaction(ctx) {
+		c.retired = true
+	}
+}
+
+// isInTransaction reports whether a statement runs in a sql.Tx, or in the transaction of ctx.
+func (c *conn) isInTransaction(ctx context.Context) bool {
+	return c.tx != nil || contract.InTransaction(ctx)
 }
 
 func (c *conn) QueryContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Rows, error) {
@@ -111,7 +137,8 @@ func (c *conn) QueryContext(ctx context.Context, text string, args []driver.Name
 		return newSingleValueRows(sqlite.SQLITE_VERSION), nil // gorm.Open sends this from a constructor, before the store is open
 	}
 	call := c.newStatementCall(text, args)
-	call.wantsRows, call.mayStream = true, c.handle.isPostgres && (c.tx != nil || contract.InTransaction(ctx))
+	call.wantsRows = true
+	call.mayStream = c.handle.isPostgres && c.isInTransaction(ctx)
 	if err := c.execute(ctx, call); err != nil {
 		return nil, err
 	}
@@ -127,7 +154,8 @@ func (c *conn) QueryContext(ctx context.Context, text string, args []driver.Name
 func (c *conn) newStatementCall(text string, named []driver.NamedValue) *statementCall {
 	call := c.handle.newStatementCall(text, make([]any, len(named)))
 	for i, a := range named {
-		if call.args[i] = a.Value; a.Name != "" && !c.handle.isPostgres {
+		call.args[i] = a.Value
+		if a.Name != "" && !c.handle.isPostgres {
 			call.args[i] = sql.Named(a.Name, a.Value)
 		}
 	}
@@ -139,8 +167,7 @@ func (c *conn) execute(ctx context.Context, call *statementCall) error {
 	switch {
 	case err != nil:
 		return err
-	case call.changesSession && c.tx == nil && c.session == nil && !contract.InTransaction(ctx) &&
-		(call.endsWithChange || isCalledBy("database/sql.(*Conn).", 10)):
+	case c.losesSessionChange(ctx, call.statement):
 		return errNeedsSession
 	case c.tx == nil:
 		return c.handle.execute(ctx, call)
@@ -148,6 +175,14 @@ func (c *conn) execute(ctx context.Context, call *statementCall) error {
 		return errReadOnly
 	}
 	return c.tx.execute(ctx, call)
+}
+
+// losesSessionChange reports whether a statement changes its session for later statements, which would get another session.
+func (c *conn) losesSessionChange(ctx context.Context, st statement) bool {
+	if !st.changesSession || c.session != nil || c.isInTransaction(ctx) {
+		return false
+	}
+	return st.endsWithChange || isCalledBy("database/sql.(*Conn).", 11)
 }
 
 // CheckNamedValue accepts every argument, and leaves its conversion to the underlying driver.
@@ -164,7 +199,7 @@ func (c *conn) Ping(ctx context.Context) error {
 
 // PrepareContext only stores the SQL text, so it works even before the module has opened its database.
 func (c *conn) PrepareContext(ctx context.Context, text string) (driver.Stmt, error) {
-	c.retired = c.retired || c.tx == nil && contract.InTransaction(ctx)
+	c.retireIfInWriteFunction(ctx)
 	return stmt{c, text}, nil
 }
 

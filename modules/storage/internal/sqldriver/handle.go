@@ -219,7 +219,8 @@ func (h *Handle) read(ctx context.Context, c *statementCall) error {
 	wantsWrite := false
 	err := h.store.Read(ctx, func(ctx context.Context, pool Pool) error {
 		err := runOnPool(ctx, pool, c)
-		if wantsWrite = pgdriver.IsReadOnlyError(err); wantsWrite {
+		wantsWrite = pgdriver.IsReadOnlyError(err)
+		if wantsWrite {
 			return nil
 		}
 		if !c.rows.isStreaming() || h.tryStartStreaming(pool, c.rows) {
@@ -302,7 +303,8 @@ func (h *Handle) write(callerCtx context.Context, o WriteOptions, fn func(contex
 			if err != nil {
 				return err
 			}
-			if tx.callerCtx = callerCtx; tx.Interruptible {
+			tx.callerCtx = callerCtx
+			if tx.Interruptible {
 				ctx = contract.WithinTransaction(callerCtx, contract.TransactionOf(ctx))
 			}
 			return cmp.Or(fn(ctx, tx), callerCtx.Err())

@@ -131,7 +131,7 @@ func (t *replayingTx) replay(ctx context.Context, conflict error) error {
 // recordForReplay saves a successful statement, so that it can be run again after a conflict. It gives up on such replays if an argument cannot
 // be copied, or if the saved statements grow too large.
 func (t *replayingTx) recordForReplay(c statementCall) {
-	if t.replayDisabled || c.rows != nil && c.rows.source != nil || t.holdsLock {
+	if t.replayDisabled || c.rows.isStreaming() || t.holdsLock {
 		t.disableReplay()
 		return
 	}

@@ -33,32 +33,46 @@ type session struct {
 // isCalledBy reports whether a function with this prefix is among the nearest callers. database/sql does not tell its driver whether a
 // connection is for a sql.Conn or for a single statement, so only the call stack shows that.
 func isCalledBy(prefix string, depth int) bool {
-	var callers [10]uintptr
+	var callers [11]uintptr
 	return slices.ContainsFunc(callers[:runtime.Callers(3, callers[:depth])], func(pc uintptr) bool {
 		return strings.HasPrefix(runtime.FuncForPC(pc-1).Name(), prefix)
 	})
 }
 
 // attach returns a context whose statements run in the session. The session ends at the latest when h stops.
-func (s *session) attach(ctx context.Context, h *Handle) (_ context.Context, err error) {
-	if s.rows != nil && s.rows.source != nil {
+func (s *session) attach(ctx context.Context, h *Handle) (context.Context, error) {
+	if s.rows.isStreaming() {
 		s.rows.err = s.rows.bufferRows(noByteLimit)
 	}
 	if s.pin == nil {
-		if !h.inFlight.Begin() {
-			return nil, h.store.NotOpenError()
-		}
-		err = h.store.ReadOnce(ctx, func(pool Pool) (err error) {
-			s.pin, err = pgdriver.NewPin(ctx, pool.(postgresPool).db)
-			return err
-		})
-		if err != nil {
-			h.inFlight.End()
+		if err := s.pinConnection(ctx, h); err != nil {
 			return nil, err
 		}
-		release := sync.OnceFunc(func() { s.pin.Close(); h.inFlight.End() })
-		cancel := context.AfterFunc(h.stopCtx, release)
-		s.close = func() { cancel(); release() }
 	}
 	return pgdriver.WithPin(ctx, s.pin), nil
+}
+
+// pinConnection sets pin and close.
+func (s *session) pinConnection(ctx context.Context, h *Handle) error {
+	if !h.inFlight.Begin() {
+		return h.store.NotOpenError()
+	}
+	err := h.store.ReadOnce(ctx, func(pool Pool) (err error) {
+		s.pin, err = pgdriver.NewPin(ctx, pool.(postgresPool).db)
+		return err
+	})
+	if err != nil {
+		h.inFlight.End()
+		return err
+	}
+	release := sync.OnceFunc(func() {
+		s.pin.Close()
+		h.inFlight.End()
+	})
+	cancel := context.AfterFunc(h.stopCtx, release)
+	s.close = func() {
+		cancel()
+		release()
+	}
+	return nil
 }

@@ -55,12 +55,9 @@ func (st *statement) addTraits(earlier, previous, token, rest string) {
 	is := sqlscan.IsOneOf
 	switch {
 	case sqlscan.IsSessionLock(token):
-		st.endsWithChange, st.takesLock = true, true
-	case is(previous, "CREATE", "LOCAL", "REPLACE") && is(token, "TEMP", "TEMPORARY"),
-		token == "." && is(previous, "temp") && is(earlier, "TABLE", "EXISTS"),
-		previous == "" && is(token, "LISTEN", "PREPARE", "DECLARE"), earlier == "" && is(previous, "SET") && !is(token, "LOCAL", "TRANSACTION", "CONSTRAINTS"),
-		is(token, "=", "(") && is(earlier, "PRAGMA") && is(previous, SessionPragmas...),
-		is(earlier, "foreign_keys") && is(token, "OFF", "0", "false", "no"):
+		st.endsWithChange = true
+		st.takesLock = true
+	case createsTempTable(earlier, previous, token), isSessionCommand(earlier, previous, token), setsSessionPragma(earlier, previous, token):
 		st.endsWithChange = true
 	case is(token, "set_config"):
 		st.endsWithChange = st.endsWithChange || !sqlscan.LastArgumentIsTrue(rest)
@@ -69,10 +66,48 @@ func (st *statement) addTraits(earlier, previous, token, rest string) {
 		st.changesSettings = true
 	case previous == "" && is(token, "LOCK"), sqlscan.IsTransactionLock(previous, token):
 		st.takesLock = true
-	case is(token, "ROLLBACK") && previous != "", is(previous, "INITIALLY") && is(token, "DEFERRED"), is(token, "defer_foreign_keys"):
+	case escapesSavepoint(previous, token):
 		st.canFailTransaction = true
 	}
 	st.changesSession = st.changesSession || st.endsWithChange
+}
+
+func createsTempTable(earlier, previous, token string) bool {
+	is := sqlscan.IsOneOf
+	if token == "." {
+		return is(previous, "temp") && is(earlier, "TABLE", "EXISTS")
+	}
+	return is(previous, "CREATE", "LOCAL", "REPLACE") && is(token, "TEMP", "TEMPORARY")
+}
+
+// isSessionCommand reports whether the tokens begin a command of PostgreSQL whose effect outlasts the transaction.
+func isSessionCommand(earlier, previous, token string) bool {
+	is := sqlscan.IsOneOf
+	if previous == "" {
+		return is(token, "LISTEN", "PREPARE", "DECLARE")
+	}
+	return earlier == "" && is(previous, "SET") && !is(token, "LOCAL", "TRANSACTION", "CONSTRAINTS")
+}
+
+// setsSessionPragma reports whether the tokens change a setting of SQLite's connection.
+func setsSessionPragma(earlier, previous, token string) bool {
+	is := sqlscan.IsOneOf
+	if is(earlier, "foreign_keys") {
+		return is(token, "OFF", "0", "false", "no")
+	}
+	return is(earlier, "PRAGMA") && is(previous, SessionPragmas...) && is(token, "=", "(")
+}
+
+// escapesSavepoint reports whether the tokens roll back a whole transaction of SQLite, or defer a check until its commit.
+func escapesSavepoint(previous, token string) bool {
+	is := sqlscan.IsOneOf
+	switch {
+	case is(token, "ROLLBACK"):
+		return previous != ""
+	case is(token, "DEFERRED"):
+		return is(previous, "INITIALLY")
+	}
+	return is(token, "defer_foreign_keys")
 }
 
 // parseCache keeps results of parseStatement, within the limits of a sqliteconn.Conn. Parsing would take a fifth of a short write's time.
@@ -97,49 +132,88 @@ func (c *parseCache) get(text string) statement {
 
 // parseStatement classifies SQL just enough to route it. It leaves syntax errors to the database.
 func parseStatement(text string) statement {
-	st := statement{text: text}
-	var (
-		buffer                                                                    [6]string
-		head                                                                      = buffer[:0] // the first tokens
-		earlier, previous                                                         string
-		modifies, afterSemicolon, isScript, hasLaterControl, hasBody, namesClient bool
-	)
+	p := statementParser{statement: statement{text: text}}
 	for at, token := range sqlscan.Tokens(text) {
-		if token == ";" {
-			afterSemicolon = len(head) > 0
-			continue
-		}
-		if afterSemicolon { // END closes the body of a trigger or a function, and otherwise commits
-			earlier, previous, st.endsWithChange = "", "", st.endsWithChange && sqlscan.IsOneOf(token, "PRAGMA", "END")
-			closesBody := hasBody && sqlscan.IsOneOf(token, "END")
-			afterSemicolon, isScript, hasBody = false, true, hasBody && !closesBody
-			hasLaterControl = hasLaterControl || !closesBody && isTxControlKeyword(token)
-		}
-		hasBody = hasBody || sqlscan.IsOneOf(token, "BEGIN")
-		if len(head) < cap(head) && (len(head) > 0 || token != "(") {
-			head = append(head, token)
-		}
-		modifies = modifies || sqlscan.IsOneOf(token, "INSERT", "UPDATE", "DELETE", "MERGE", "INTO")
-		namesClient = namesClient || sqlscan.IsOneOf(token, "STDIN", "STDOUT")
-		st.addTraits(earlier, previous, token, text[at+len(token):])
-		earlier, previous = previous, token
+		p.addToken(token, text[at+len(token):])
+	}
+	p.kind, p.savepoint = p.classify()
+	return p.statement
+}
+
+// maxHeadTokens is enough for the longest savepoint command, and for one token more.
+const maxHeadTokens = 6
+
+// statementParser collects what the tokens of an SQL text show.
+type statementParser struct {
+	statement
+	// head holds the first tokens, after any opening brackets.
+	head []string
+	// previous is the token before the current one, and earlier the one before that. Both are empty at the start of a statement.
+	earlier, previous string
+	afterSemicolon    bool
+	// isInBody is true after a BEGIN, which may open the body of a trigger or a function.
+	isInBody bool
+
+	modifies, namesClient bool
+	// isScript is true for several statements. hasLaterControl is true if one after the first controls a transaction.
+	isScript, hasLaterControl bool
+}
+
+// addToken looks at the next token. rest is the text after it.
+func (p *statementParser) addToken(token, rest string) {
+	if token == ";" {
+		p.afterSemicolon = len(p.head) > 0
+		return
+	}
+	if p.afterSemicolon {
+		p.beginLaterStatement(token)
+	}
+	isOpeningBracket := len(p.head) == 0 && token == "("
+	if len(p.head) < maxHeadTokens && !isOpeningBracket {
+		p.head = append(p.head, token)
+	}
+	p.isInBody = p.isInBody || sqlscan.IsOneOf(token, "BEGIN")
+	p.modifies = p.modifies || sqlscan.IsOneOf(token, "INSERT", "UPDATE", "DELETE", "MERGE", "INTO")
+	p.namesClient = p.namesClient || sqlscan.IsOneOf(token, "STDIN", "STDOUT")
+	p.addTraits(p.earlier, p.previous, token, rest)
+	p.earlier = p.previous
+	p.previous = token
+}
+
+// beginLaterStatement looks at the first token after a semicolon.
+func (p *statementParser) beginLaterStatement(first string) {
+	p.earlier = ""
+	p.previous = ""
+	p.afterSemicolon = false
+	p.isScript = true
+	if !sqlscan.IsOneOf(first, "PRAGMA", "END") {
+		p.endsWithChange = false
 	}
 	switch {
-	case len(head) == 0:
-	case hasLaterControl:
-		st.kind = kindTransactionControl
-	case sqlscan.IsOneOf(head[0], "SELECT", "WITH", "VALUES", "TABLE", "SHOW", "EXPLAIN"):
-		if !modifies && !isScript {
-			st.kind = kindRead
-		}
-	case namesClient && sqlscan.IsOneOf(head[0], "COPY"):
-		st.kind = kindCopy
-	case isTxControlKeyword(head[0]):
-		if st.kind = kindTransactionControl; !isScript {
-			st.kind, st.savepoint = parseSavepoint(head)
-		}
+	case p.isInBody && sqlscan.IsOneOf(first, "END"): // outside a body, END commits
+		p.isInBody = false
+	case isTxControlKeyword(first):
+		p.hasLaterControl = true
 	}
-	return st
+}
+
+func (p *statementParser) classify() (_ statementKind, savepoint string) {
+	if len(p.head) == 0 {
+		return kindWrite, ""
+	}
+	first := p.head[0]
+	isQuery := sqlscan.IsOneOf(first, "SELECT", "WITH", "VALUES", "TABLE", "SHOW", "EXPLAIN")
+	switch {
+	case p.hasLaterControl, p.isScript && isTxControlKeyword(first):
+		return kindTransactionControl, ""
+	case isTxControlKeyword(first):
+		return parseSavepoint(p.head)
+	case isQuery && !p.modifies && !p.isScript:
+		return kindRead, ""
+	case p.namesClient && sqlscan.IsOneOf(first, "COPY"):
+		return kindCopy, ""
+	}
+	return kindWrite, ""
 }
 
 func isTxControlKeyword(firstWord string) bool {

@@ -126,7 +126,8 @@ func (s *StoreTx) run(ctx context.Context, c *statementCall) error {
 	if s.IsShared && (c.changesSession || c.changesSettings) {
 		return errSharedSession
 	}
-	s.ChangedSession, s.CanFailTransaction = s.ChangedSession || c.changesSession, s.CanFailTransaction || c.canFailTransaction
+	s.ChangedSession = s.ChangedSession || c.changesSession
+	s.CanFailTransaction = s.CanFailTransaction || c.canFailTransaction
 	if s.InterruptsLate && c.kind == kindWrite {
 		late, interrupt := context.WithCancel(context.WithoutCancel(ctx))
 		defer interrupt()
@@ -196,7 +197,8 @@ func (s *StoreTx) rollBackToSavepoint(ctx context.Context, depth int) error {
 	// If the rollback fails, fail the whole transaction, because callers often ignore the error of a rollback.
 	if s.fatalErr = s.execSavepointCommand(ctx, "ROLLBACK TO", depth); s.fatalErr == nil {
 		s.savepoints[depth].undo()
-		s.savepoints, s.execOneErr = s.savepoints[:depth+1], nil
+		s.savepoints = s.savepoints[:depth+1]
+		s.execOneErr = nil
 	}
 	return s.fatalErr
 }
