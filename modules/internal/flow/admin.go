@@ -23,7 +23,8 @@ func (a Admin) List(ctx context.Context, flow, key string, only Status, limit in
 	if only != "" && !slices.Contains(listedStatuses, only) {
 		return nil, status.New(status.Invalid, "", "unknown status %q: use one of %v", only, listedStatuses)
 	}
-	query, all := listQuery(only, key != ""), []State{}
+	query := listQuery(only, key != "")
+	all := []State{}
 	for _, u := range a.owners(flow) {
 		s := u.store
 		add := func(r *record) { all = append(all, r.state(s.p.DB.Module())) }
@@ -32,7 +33,8 @@ func (a Admin) List(ctx context.Context, flow, key string, only Status, limit in
 		}
 	}
 	slices.SortFunc(all, func(a, b State) int {
-		return cmp.Or(slices.Index(listedStatuses, a.Status)-slices.Index(listedStatuses, b.Status), b.Since.Compare(a.Since))
+		byStatus := slices.Index(listedStatuses, a.Status) - slices.Index(listedStatuses, b.Status)
+		return cmp.Or(byStatus, b.Since.Compare(a.Since))
 	})
 	return all[:min(len(all), limit)], nil
 }
@@ -40,10 +42,11 @@ func (a Admin) List(ctx context.Context, flow, key string, only Status, limit in
 // listQuery selects the first $3 runs of the flow $1 with the key $2, in the order of List. It is one statement, because a run that changed
 // its status between two statements would be missed, or listed twice. Each status has a subquery, so that an index serves its limit.
 func listQuery(only Status, hasKey bool) string {
-	filter, subqueries := `$2 = '' AND status`, []string{}
+	filter := `$2 = '' AND status`
 	if hasKey {
 		filter = `key = $2 AND status || ''` // the concatenation makes the planner use the primary key
 	}
+	var subqueries []string
 	for position, listed := range listedStatuses {
 		if only == "" || only == listed {
 			subqueries = append(subqueries, fmt.Sprintf(`SELECT * FROM (SELECT *, %d AS status_order FROM {holon_flow_runs}
@@ -61,23 +64,42 @@ func (a Admin) owners(flow string) Admin {
 // Change applies the verb "cancel", "resume" or "drop" to a run, or to all parked runs of the flow if key is empty. It returns how many runs
 // it has changed, and the first error.
 func (a Admin) Change(ctx context.Context, verb, flow, key string) (changed int, err error) {
-	owners, runs, by := a.owners(flow), []State{{Key: key}}, byOperator
-	if flow == "" || len(owners) == 0 || verb != "drop" && owners[0].store.flows[flow] == nil {
-		return 0, status.New(status.NotFound, "flow_not_found", "no module of this node has a flow %q", flow)
-	} else if key == "" {
-		by = byOperatorInBulk
-		runs, err = a.List(ctx, flow, "", Parked, math.MaxInt32)
+	upkeep, err := a.ownerFor(verb, flow)
+	if err != nil {
+		return 0, err
 	}
-	defer owners[0].RunOnce(ctx)
-	s := owners[0].store
-	change := map[string]func(context.Context, string, string, Requester) error{"cancel": s.Cancel, "resume": s.Resume, "drop": s.drop}[verb]
-	for _, r := range runs {
-		runErr := change(ctx, flow, r.Key, by)
-		if err = cmp.Or(err, runErr); runErr == nil {
+	defer upkeep.RunOnce(ctx)
+	s := upkeep.store
+	changes := map[string]func(context.Context, string, string, Requester) error{"cancel": s.Cancel, "resume": s.Resume, "drop": s.drop}
+	change := changes[verb]
+	if key != "" {
+		if err := change(ctx, flow, key, byOperator); err != nil {
+			return 0, err
+		}
+		return 1, nil
+	}
+	parked, err := a.List(ctx, flow, "", Parked, math.MaxInt32)
+	for _, r := range parked {
+		runErr := change(ctx, flow, r.Key, byOperatorInBulk)
+		if runErr == nil {
 			changed++
 		}
+		err = cmp.Or(err, runErr)
 	}
 	return changed, err
+}
+
+// ownerFor returns the module that can apply a verb to the runs of a flow. The runs of a flow that the module no longer has can be dropped.
+func (a Admin) ownerFor(verb, flow string) (*Upkeep, error) {
+	notFound := status.New(status.NotFound, "flow_not_found", "no module of this node has a flow %q", flow)
+	owners := a.owners(flow)
+	if flow == "" || len(owners) == 0 {
+		return nil, notFound
+	}
+	if verb != "drop" && owners[0].store.flows[flow] == nil {
+		return nil, notFound
+	}
+	return owners[0], nil
 }
 
 // Parked returns the recent number of parked runs, for each module that has any. It reads only memory.

@@ -58,22 +58,9 @@ type undo struct {
 // toEnd continues the run until it waits, is parked or has ended.
 func (e *Execution) toEnd() {
 	e.setStatus(e.run.activeStatus(Running))
-	var result error
-	var problem string
-	var running sync.WaitGroup
-	running.Go(func() {
-		defer func() {
-			if value := recover(); value != nil {
-				problem = fmt.Sprintf("panic: %v\n%s", value, debug.Stack())
-			}
-		}()
-		problem = "its function has called runtime.Goexit"
-		result = e.job.flow.Body(e)
-		problem = ""
-	})
-	running.Wait()
+	problem, result := e.callBody()
 	e.mu.Lock()
-	running.Go(func() {
+	runUntilExit(func() {
 		switch {
 		case e.overlaps.Load():
 			e.park("a step begins during another, or is deferred: call the steps one after another, from the flow's own goroutine")
@@ -83,6 +70,27 @@ func (e *Execution) toEnd() {
 			e.finish(result)
 		}
 	})
+}
+
+// callBody calls the flow's function. problem is empty if the function has returned.
+func (e *Execution) callBody() (problem string, result error) {
+	runUntilExit(func() {
+		defer func() {
+			if value := recover(); value != nil {
+				problem = fmt.Sprintf("panic: %v\n%s", value, debug.Stack())
+			}
+		}()
+		problem = "its function has called runtime.Goexit"
+		result = e.job.flow.Body(e)
+		problem = ""
+	})
+	return problem, result
+}
+
+// runUntilExit runs fn on a goroutine of its own, which fn may end with runtime.Goexit, and waits for it.
+func runUntilExit(fn func()) {
+	var running sync.WaitGroup
+	running.Go(fn)
 	running.Wait()
 }
 
@@ -96,19 +104,30 @@ func (e *Execution) finish(result error) {
 		e.halt(Done)
 	case e.final != "":
 		if last := r.Steps[e.reached-1]; last.Status == Failed { // so that a resume tries it again
-			last.Status, last.Refusal, last.Began, last.Due = Waiting, nil, e.now(), time.Time{}
+			last.Status = Waiting
+			last.Refusal = nil
+			last.Began = e.now()
+			last.Due = time.Time{}
 		}
 		e.park("it has failed after the step %q, which cannot be undone: %v", e.final, result)
 	case result != nil:
 		r.fail(result)
 	}
-	if e.setStatus(Undoing); r.IsRestored {
+	e.undoAll()
+}
+
+// undoAll runs the undos of a failed run, last first.
+func (e *Execution) undoAll() {
+	r := e.run
+	e.setStatus(Undoing)
+	if r.IsRestored {
 		r.IsRestored = false
 		e.park("%s, and it has failed since: resume it to run its undos, or drop it if its work was finished", restoredPrefix)
 	}
 	for _, s := range r.Steps[:e.reached] {
 		if s.Status.isOpen() {
-			s.Status, s.Due = Abandoned, time.Time{}
+			s.Status = Abandoned
+			s.Due = time.Time{}
 		}
 	}
 	for _, u := range slices.Backward(e.undos) {
@@ -126,7 +145,8 @@ func (e *Execution) Input(to any) { e.decode("its input", e.run.Input, to) }
 // decode reads a value that another release may have recorded. No release declares these types, so each optional field counts as one that
 // may have been renamed.
 func (e *Execution) decode(subject string, data []byte, to any) {
-	if err := payload.Read(data, to, shape.Origin{Removed: shape.JSON.FieldsOf(reflect.TypeOf(to).Elem()).Optional()}); err != nil {
+	fields := shape.JSON.FieldsOf(reflect.TypeOf(to).Elem())
+	if err := payload.Read(data, to, shape.Origin{Removed: fields.Optional()}); err != nil {
 		e.park("%s no longer fits, so its type needs a ConvertFrom method: %v", subject, err)
 	}
 }
@@ -134,7 +154,8 @@ func (e *Execution) decode(subject string, data []byte, to any) {
 // Undo adds an undo that belongs to no step.
 func (e *Execution) Undo(name string, action Action) {
 	defer e.lock()()
-	if e.checkUndo(name); action == nil {
+	e.checkUndo(name)
+	if action == nil {
 		e.park("Undo needs a function for %q", name)
 	}
 	e.undos = append(e.undos, undo{name, action})
@@ -157,7 +178,8 @@ func Do[T any](e *Execution, name string, step func(context.Context, contract.On
 	e.exitBeforeNewStep()
 	if err := CheckType[T]("the result of " + name); err != nil {
 		e.park("%v", err)
-	} else if undoAction != nil {
+	}
+	if undoAction != nil {
 		e.checkUndo(name)
 	}
 	s := e.next(kindDo, name)
@@ -173,14 +195,19 @@ func Do[T any](e *Execution, name string, step func(context.Context, contract.On
 		value, err := step(ctx, once)
 		if err != nil || hasNoResult {
 			return err
-		} else if s.Result, err = encode(value); err != nil {
+		}
+		s.Result, err = encode(value)
+		if err != nil {
 			return events.Permanent(err)
 		}
 		return nil
 	})
-	if e.isRestarting = wasOpen; wasOpen {
+	if wasOpen {
+		e.isRestarting = true
 		e.halt(e.run.status)
-	} else if s.IsFinal && s.Status == Done && e.final == "" {
+	}
+	isBeyondUndo := s.IsFinal && s.Status == Done
+	if isBeyondUndo && e.final == "" {
 		e.final = name
 	}
 	if !hasNoResult || s.Refusal != nil {
@@ -193,7 +220,7 @@ func Do[T any](e *Execution, name string, step func(context.Context, contract.On
 func (e *Execution) complete(s *stepRecord, action Action) {
 	mayAbandon := s.Kind == kindDo && !s.IsFinal
 	for s.Status != Done && s.Status != Failed {
-		timeout, hasRetries := e.job.flow.Timeout, s.Failures <= len(e.job.flow.Retry)
+		hasRetries := s.Failures <= len(e.job.flow.Retry)
 		if mayAbandon && !hasRetries {
 			e.run.fail(status.New(status.Internal, "step_failed", "the step %q has failed for the last time: %s", s.Name, s.Error))
 		}
@@ -208,10 +235,12 @@ func (e *Execution) complete(s *stepRecord, action Action) {
 		case s.Attempts > 0:
 			e.yieldIfDue()
 		}
+		timeout := e.job.flow.Timeout
 		if mayAbandon && e.hasDeadline() {
 			timeout = min(timeout, e.run.Deadline.Sub(e.now()))
 		}
-		if e.err = e.job.attempt(e.ctx, e.run, s, timeout, action); e.err != nil {
+		e.err = e.job.attempt(e.ctx, e.run, s, timeout, action)
+		if e.err != nil {
 			e.halt(e.run.status)
 		}
 	}
@@ -232,22 +261,35 @@ func (e *Execution) Await(topic string, timeout time.Duration, to any) error {
 	defer e.lock()()
 	e.exitBeforeNewStep()
 	e.requireSignal(topic)
-	switch s, queue := e.next(kindAwait, topic), e.run.Events[topic]; {
+	s := e.next(kindAwait, topic)
+	queue := e.run.Events[topic]
+	switch {
 	case s.Status == Done, s.Status == Failed:
 	case len(queue) > 0:
 		e.exitIfFailed(false)
-		s.Status, s.Result, e.run.Events[topic] = Done, queue[0], queue[1:]
+		s.Status = Done
+		s.Result = queue[0]
+		e.run.Events[topic] = queue[1:]
 	default:
 		for other := range e.run.Events { // the event may have come under the topic's former name
 			e.requireSignal(other)
 		}
 		e.waitFor(s, timeout)
-		if started := e.job.store.started; s.Began.Before(started) && e.now().Before(started.Add(catchUpTime)) {
-			e.waitUntil(started.Add(catchUpTime), true)
-		}
-		s.Status, s.Refusal, s.Error = Failed, ErrTimeout, ErrTimeout.Error()
+		e.waitForCatchUp(s)
+		s.Status = Failed
+		s.Refusal = ErrTimeout
+		s.Error = ErrTimeout.Error()
 	}
-	return e.result(e.run.Steps[e.reached-1], to)
+	return e.result(s, to)
+}
+
+// waitForCatchUp keeps an await that began before the module's start from timing out within catchUpTime.
+func (e *Execution) waitForCatchUp(s *stepRecord) {
+	started := e.job.store.started
+	caughtUp := started.Add(catchUpTime)
+	if s.Began.Before(started) && e.now().Before(caughtUp) {
+		e.waitUntil(caughtUp, true)
+	}
 }
 
 func (e *Execution) requireSignal(topic string) {
@@ -258,7 +300,8 @@ func (e *Execution) requireSignal(topic string) {
 
 // waitFor returns once the time of a sleep or an await is over. A d of 0 is never over.
 func (e *Execution) waitFor(s *stepRecord, d time.Duration) {
-	if e.exitIfFailed(true); s.Due.IsZero() && d != 0 {
+	e.exitIfFailed(true)
+	if s.Due.IsZero() && d != 0 {
 		s.Due = s.Began.Add(d)
 	}
 	if s.Due.IsZero() || e.now().Before(s.Due) {
@@ -268,12 +311,14 @@ func (e *Execution) waitFor(s *stepRecord, d time.Duration) {
 
 // next returns the next recorded step, which must have this kind and name. If there is none, it adds one.
 func (e *Execution) next(kind, name string) *stepRecord {
-	r, step := e.run, Step{Kind: kind, Name: oneLine(name), Status: Waiting, Began: e.now()}
+	r := e.run
+	step := Step{Kind: kind, Name: oneLine(name), Status: Waiting, Began: e.now()}
 	isSame := func(s *stepRecord) bool { return s.Kind == kind && s.Name == step.Name }
+	isRecorded := e.reached < len(r.Steps)
 	switch {
-	case e.reached < len(r.Steps) && !isSame(r.Steps[e.reached]):
+	case isRecorded && !isSame(r.Steps[e.reached]):
 		e.parkAsChanged(fmt.Sprintf("has %q", step))
-	case e.reached < len(r.Steps):
+	case isRecorded:
 	case kind != kindUndo && e.reached == maxSteps:
 		e.park("it has more than %d steps: let a step start a new run for the rest", maxSteps)
 	case kind == kindDo && slices.ContainsFunc(r.Steps, isSame):
@@ -289,7 +334,8 @@ func (e *Execution) next(kind, name string) *stepRecord {
 func (e *Execution) result(s *stepRecord, to any) error {
 	if s.Refusal != nil {
 		return status.WithoutCause(s.Refusal) // a copy
-	} else if s.Result == nil {
+	}
+	if s.Result == nil {
 		e.park("%q has recorded no result, but the code now needs one: add a step for that", s)
 	}
 	e.decode(`the result of "`+s.String()+`"`, s.Result, to)
@@ -317,6 +363,8 @@ func (e *Execution) setStatus(s Status) { e.run.setStatus(s, e.now(), e.job.flow
 
 func (e *Execution) hasDeadline() bool { return !e.run.Deadline.IsZero() && e.final == "" }
 
+func (e *Execution) isPastDeadline() bool { return e.hasDeadline() && !e.now().Before(e.run.Deadline) }
+
 // exitBeforeNewStep is exitIfFailed, once the function has passed all its recorded steps and so has added their undos.
 func (e *Execution) exitBeforeNewStep() {
 	if e.reached == len(e.run.Steps) || e.run.Steps[e.reached].Kind == kindUndo {
@@ -326,17 +374,20 @@ func (e *Execution) exitBeforeNewStep() {
 
 // exitIfFailed ends the function of a run that is to be undone.
 func (e *Execution) exitIfFailed(obeysDeadline bool) {
-	if obeysDeadline && e.hasDeadline() && !e.now().Before(e.run.Deadline) {
+	if obeysDeadline && e.isPastDeadline() {
 		e.run.fail(status.New(status.DeadlineExceeded, "", "the run has passed its deadline"))
 	}
-	if e.hasExited = e.run.Reason != ""; e.hasExited {
+	e.hasExited = e.run.Reason != ""
+	if e.hasExited {
 		runtime.Goexit()
 	}
 }
 
 // waitUntil halts the run until the given time, or until an event if that is zero.
 func (e *Execution) waitUntil(at time.Time, obeysDeadline bool) {
-	if e.wakeAt = at; obeysDeadline && e.hasDeadline() && (at.IsZero() || e.run.Deadline.Before(at)) {
+	e.wakeAt = at
+	isDeadlineFirst := at.IsZero() || e.run.Deadline.Before(at)
+	if obeysDeadline && e.hasDeadline() && isDeadlineFirst {
 		e.wakeAt = e.run.Deadline
 	}
 	e.halt(e.run.activeStatus(Waiting))
@@ -344,9 +395,19 @@ func (e *Execution) waitUntil(at time.Time, obeysDeadline bool) {
 
 // yieldIfDue leaves the next attempt to a new job, if this one could not give it the whole time limit.
 func (e *Execution) yieldIfDue() {
-	if e.isYielding = e.ctx.Err() != nil || e.job.hasAttempted && time.Since(e.job.began) > e.job.flow.Timeout/10; e.isYielding {
+	e.isYielding = e.ctx.Err() != nil || e.job.hasUsedItsTime()
+	if e.isYielding {
 		e.halt(e.run.status)
 	}
+}
+
+// needsWake reports whether saving the halted run must also publish its next event, or set or remove its timer. The event of an interrupted
+// job is delivered again, so that job needs no new one.
+func (e *Execution) needsWake(isInterrupted bool) bool {
+	if !e.wakeAt.IsZero() || !e.run.status.isActive() {
+		return true
+	}
+	return e.isYielding && !isInterrupted
 }
 
 func (e *Execution) parkAsChanged(instead string) {
@@ -365,6 +426,7 @@ func (e *Execution) park(format string, args ...any) {
 // halt ends the execution, and leaves the run with the given status.
 func (e *Execution) halt(s Status) {
 	e.setStatus(s)
-	e.hasExited, e.isHalted = true, true
+	e.hasExited = true
+	e.isHalted = true
 	runtime.Goexit()
 }

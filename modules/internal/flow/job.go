@@ -40,24 +40,44 @@ type job struct {
 
 // execute continues a run, and saves it. It fails with errChanged if r is outdated.
 func (j *job) execute(ctx context.Context, r *record) error {
-	if last := len(r.Steps) - 1; j.unsaved != nil && last >= 0 && r.Steps[last].Status == Running && r.Steps[last].String() == j.unsaved.String() {
-		r.Steps[last] = new(*j.unsaved)
-	}
-	var e *Execution
-	for e == nil || e.isRestarting && r.status != Parked {
-		e = &Execution{job: j, ctx: ctx, run: r}
-		e.toEnd()
-	}
+	j.restoreUnsaved(r)
+	e := j.executeUntilHalt(ctx, r)
 	if e.err != nil {
 		return e.err
 	}
 	interruption := context.Cause(ctx) // the event is then delivered again, or parked
-	err := j.save(ctx, r, e.isYielding && interruption == nil || !e.wakeAt.IsZero() || !r.status.isActive(), e.wakeAt)
+	err := j.save(ctx, r, e.needsWake(interruption != nil), e.wakeAt)
 	if err == nil && r.status == Parked {
 		j.store.p.Log.ErrorContext(ctx, "a run of a flow is parked", "flow", j.flow.Name, "key", r.key, "err", r.problem)
 	}
 	return cmp.Or(err, interruption)
 }
+
+// restoreUnsaved puts the result of the last attempt into a row that was read again, if that row still has the attempt as running.
+func (j *job) restoreUnsaved(r *record) {
+	if j.unsaved == nil || len(r.Steps) == 0 {
+		return
+	}
+	last := len(r.Steps) - 1
+	isSameStep := r.Steps[last].String() == j.unsaved.String()
+	if isSameStep && r.Steps[last].Status == Running {
+		r.Steps[last] = new(*j.unsaved)
+	}
+}
+
+// executeUntilHalt executes a run again after each step that it completes, and returns the last execution.
+func (j *job) executeUntilHalt(ctx context.Context, r *record) *Execution {
+	for {
+		e := &Execution{job: j, ctx: ctx, run: r}
+		e.toEnd()
+		if !e.isRestarting || r.status == Parked {
+			return e
+		}
+	}
+}
+
+// hasUsedItsTime reports whether the job has run an Action, and has too little time left to give another its whole limit.
+func (j *job) hasUsedItsTime() bool { return j.hasAttempted && time.Since(j.began) > j.flow.Timeout/10 }
 
 // save writes a run, and calls Store.wake in that transaction if wakes is true. It does so even if ctx has ended, so that a finished step
 // does not run again.
@@ -67,14 +87,17 @@ func (j *job) save(ctx context.Context, r *record, wakes bool, wakeAt time.Time)
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), j.store.p.Delivery.Timeout)
 	defer cancel()
-	err := j.store.table.transact(ctx, func(ctx context.Context) (err error) {
+	err := j.store.table.transact(ctx, func(ctx context.Context) error {
 		if wakes {
-			err = j.store.wake(ctx, j.flow.Name, r, wakeAt)
+			if err := j.store.wake(ctx, j.flow.Name, r, wakeAt); err != nil {
+				return err
+			}
 		}
-		return cmp.Or(err, j.store.table.update(ctx, r))
+		return j.store.table.update(ctx, r)
 	})
 	if err == nil {
-		r.version, j.unsaved = r.version+1, nil
+		r.version++
+		j.unsaved = nil
 	}
 	return err
 }
@@ -84,17 +107,22 @@ func (j *job) attempt(ctx context.Context, r *record, s *stepRecord, timeout tim
 	if s.Status == Running { // after a crash, the next step gets a new job, so that crashes in different steps do not add up and park the run
 		j.began = time.Time{}
 	}
-	s.Status, s.Attempts, s.Due = Running, s.Attempts+1, time.Time{}
+	s.Status = Running
+	s.Attempts++
+	s.Due = time.Time{}
 	if err := j.save(ctx, r, false, time.Time{}); err != nil {
 		return err
 	}
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	err := callAction(limited, r, s, action)
-	if scope := keyscope.Of(ctx); err == nil && scope != nil && scope.IsRepeated {
+	scope := keyscope.Of(ctx)
+	runsTwice := scope != nil && scope.IsRepeated
+	if err == nil && runsTwice {
 		err = callAction(limited, r, s, action)
 	}
-	if j.hasAttempted = true; j.store.p.Crash != nil && j.store.p.Crash(j.flow.Name, r.key, len(r.Steps), s.Step) {
+	j.hasAttempted = true
+	if crash := j.store.p.Crash; crash != nil && crash(j.flow.Name, r.key, len(r.Steps), s.Step) {
 		return errChanged
 	}
 	if err == nil {
@@ -127,21 +155,25 @@ var (
 
 // noteFailure decides from an attempt's error whether the step has failed, or when it is tried again.
 func (j *job) noteFailure(s *stepRecord, err error) {
-	s.Status, s.Error = Waiting, oneLine(err.Error())
+	s.Status = Waiting
+	s.Error = oneLine(err.Error())
 	e := status.WithoutCause(err)
 	// A value that does not fit a database has passed the checks of the request that began the run. So it needs a fix and a retry.
 	isRefusal := slices.Contains(refusalCodes, e.Code) && e.Reason != unfit.Reason
+	isOutage := e.Code == status.Unavailable || e.Code == status.StorageFull
 	pause, isPermanent := events.RetryOf(err)
 	switch {
 	case isPermanent, slices.Contains(doubtfulReasons, e.Reason):
 		s.Failures = len(j.flow.Retry) + 1
 	case pause > 0:
 	case isRefusal && s.Kind == kindDo:
-		s.Status, s.Refusal = Failed, e
-	case (e.Code == status.Unavailable || e.Code == status.StorageFull) && j.store.p.Now().Sub(s.Began) < maxOutage:
+		s.Status = Failed
+		s.Refusal = e
+	case isOutage && j.store.p.Now().Sub(s.Began) < maxOutage:
 		pause = time.Second << min(s.Attempts-1, 4)
 	default:
-		if s.Failures++; s.Failures <= len(j.flow.Retry) {
+		s.Failures++
+		if s.Failures <= len(j.flow.Retry) {
 			pause = j.flow.Retry[s.Failures-1]
 		}
 	}

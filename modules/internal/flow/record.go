@@ -68,7 +68,12 @@ type Step struct {
 	Due      time.Time `json:"due,omitzero"`
 }
 
-const kindDo, kindUndo, kindSleep, kindAwait = "do", "undo", "sleep", "await"
+const (
+	kindDo    = "do"
+	kindUndo  = "undo"
+	kindSleep = "sleep"
+	kindAwait = "await"
+)
 
 func (s Step) String() string { return strings.TrimSpace(s.Kind + " " + s.Name) }
 
@@ -105,7 +110,10 @@ type record struct {
 // setStatus changes the status. Unless the run is then open, its row expires after keep.
 func (r *record) setStatus(s Status, now time.Time, keep time.Duration) {
 	if s != r.status {
-		r.status, r.since, r.expires, r.problem = s, now.UnixMicro(), 0, ""
+		r.status = s
+		r.since = now.UnixMicro()
+		r.expires = 0
+		r.problem = ""
 	}
 	if !s.isOpen() {
 		r.expires = now.Add(keep).UnixMicro()
@@ -125,19 +133,23 @@ func (r *record) reactivate(now time.Time) {
 	r.setStatus(r.activeStatus(Running), now, 0)
 	for _, s := range r.Steps {
 		if s.Attempts > 0 {
-			s.Failures, s.Due = 0, time.Time{}
+			s.Failures = 0
+			s.Due = time.Time{}
 		}
 	}
 }
 
 // releaseAfterRestore starts the deadline and the timeout of an await anew, so that the run can catch up with what has happened since.
 func (r *record) releaseAfterRestore(now time.Time) {
-	if r.IsRestored = !slices.ContainsFunc(r.Steps, func(s *stepRecord) bool { return s.Kind == kindUndo }); !r.Deadline.IsZero() {
+	hasBegunUndos := slices.ContainsFunc(r.Steps, func(s *stepRecord) bool { return s.Kind == kindUndo })
+	r.IsRestored = !hasBegunUndos
+	if !r.Deadline.IsZero() {
 		r.Deadline = now.Add(r.Deadline.Sub(r.Started))
 	}
 	for _, s := range r.Steps {
 		if s.Kind == kindAwait && s.Status == Waiting {
-			s.Began, s.Due = now, time.Time{}
+			s.Began = now
+			s.Due = time.Time{}
 		}
 	}
 }
@@ -160,14 +172,18 @@ func (r *record) activeStatus(s Status) Status {
 // fail records why the run is to be undone, unless it has a reason already.
 func (r *record) fail(err error) {
 	if r.Reason == "" {
-		r.Reason, r.Error = status.From(err).Name(), oneLine(err.Error())
+		r.Reason = status.From(err).Name()
+		r.Error = oneLine(err.Error())
 	}
 }
 
 // finalStep returns the first step without an undo that has had its effect, or may have had it. It returns nil if there is none.
 func (r *record) finalStep() *stepRecord {
-	if i := slices.IndexFunc(r.Steps, func(s *stepRecord) bool { return s.IsFinal && s.Status != Failed && s.Status != Abandoned }); i >= 0 {
-		return r.Steps[i]
+	for _, s := range r.Steps {
+		mayHaveEffect := s.Status != Failed && s.Status != Abandoned
+		if s.IsFinal && mayHaveEffect {
+			return s
+		}
 	}
 	return nil
 }
@@ -177,7 +193,8 @@ func (r *record) checkValues(encoded string) error {
 	own, _ := url.ParseQuery(r.Values) // package contract has written both
 	other, _ := url.ParseQuery(encoded)
 	for name, entries := range own {
-		if len(entries) == 1 && len(other[name]) == 1 && entries[0] != other.Get(name) { // a second entry stands for MayDiffer
+		mustAgree := len(entries) == 1 && len(other[name]) == 1 // a second entry stands for MayDiffer
+		if mustAgree && entries[0] != other.Get(name) {
 			return status.New(status.Conflict, "run_key_reused", "the run %q belongs to another %s: make that value a part of the flow's key", r.key, name)
 		}
 	}
@@ -185,7 +202,10 @@ func (r *record) checkValues(encoded string) error {
 }
 
 func (r *record) state(module string) State {
-	s := State{module + "." + r.flow, r.key, r.status, time.UnixMicro(r.since).UTC(), r.problem, r.Summary, []Step{}}
+	s := State{
+		Flow: module + "." + r.flow, Key: r.key, Status: r.status, Since: time.UnixMicro(r.since).UTC(),
+		Problem: r.problem, Summary: r.Summary, Steps: []Step{},
+	}
 	for _, step := range r.Steps {
 		s.Steps = append(s.Steps, step.Step)
 	}
@@ -194,7 +214,10 @@ func (r *record) state(module string) State {
 
 // oneLine returns the beginning of an error's text, in a form that PostgreSQL can store.
 func oneLine(text string) string {
-	return strings.ToValidUTF8(strings.ReplaceAll(strings.ReplaceAll(text[:min(len(text), 1000)], "\x00", ""), "\n", "; "), "")
+	text = text[:min(len(text), 1000)]
+	text = strings.ReplaceAll(text, "\x00", "")
+	text = strings.ReplaceAll(text, "\n", "; ")
+	return strings.ToValidUTF8(text, "")
 }
 
 // CheckType returns an error if a T would not come back whole from a run's row. name describes the value.

@@ -23,7 +23,8 @@ import (
 const (
 	defaultKeep = 7 * 24 * time.Hour
 	// maxKeyBytes limits the key of a run, and maxSteps its steps. maxSteps also limits the events of a topic that wait for one run.
-	maxKeyBytes, maxSteps = 255, 1000
+	maxKeyBytes = 255
+	maxSteps    = 1000
 )
 
 // Definition is a steps.Flow without its type of input. Signals are the topics that Body may wait for.
@@ -79,10 +80,12 @@ func NewStore(p Params) *Store {
 // Register adds flows before the start. They are no argument of NewStore, because their functions may depend on the Store.
 func (s *Store) Register(flows []Definition) {
 	for _, f := range flows {
-		f.Timeout, f.Keep = cmp.Or(f.Timeout, s.p.Delivery.Timeout/3*2), cmp.Or(f.Keep, defaultKeep)
-		if s.flows[f.Name] = &f; f.Retry == nil {
+		f.Timeout = cmp.Or(f.Timeout, s.p.Delivery.Timeout/3*2)
+		f.Keep = cmp.Or(f.Keep, defaultKeep)
+		if f.Retry == nil {
 			f.Retry = s.p.Delivery.Retry
 		}
+		s.flows[f.Name] = &f
 	}
 }
 
@@ -111,17 +114,32 @@ func (s *Store) Start(ctx context.Context, flow, key string, input any, deadline
 		return false, status.New(status.Invalid, "", "the key of a run of %s must be one line of 1 to %d bytes, not %.300q", flow, maxKeyBytes, key)
 	}
 	err = s.createOrChange(ctx, flow, key, func(r *record) (bool, error) {
-		if started = r.status == unstarted; started {
-			r.Started, r.Input, r.Values = s.p.Now(), data, contract.EncodedValuesOf(ctx)
-			r.Seed = cmp.Or(contract.CauseOf(ctx), rand.Text()) + flow // an event that is delivered again gets the same keys
-			r.CausedAt = cmp.Or(keyscope.Of(ctx), new(keyscope.Scope)).EventTime
-			if r.setStatus(Running, r.Started, f.Keep); deadline != 0 {
-				r.Deadline = r.Started.Add(deadline)
-			}
+		started = r.status == unstarted
+		if started {
+			s.begin(ctx, f, r, data, deadline)
 		}
 		return started, nil
 	})
-	return started && err == nil, err
+	if err != nil {
+		return false, err
+	}
+	return started, nil
+}
+
+// begin turns an unstarted row into a running one. A deadline of 0 means none.
+func (s *Store) begin(ctx context.Context, f *Definition, r *record, input json.RawMessage, deadline time.Duration) {
+	r.Started = s.p.Now()
+	r.Input = input
+	r.Values = contract.EncodedValuesOf(ctx)
+	r.Seed = cmp.Or(contract.CauseOf(ctx), rand.Text()) + f.Name // an event that is delivered again gets the same keys
+	r.CausedAt = 0
+	if scope := keyscope.Of(ctx); scope != nil {
+		r.CausedAt = scope.EventTime
+	}
+	if deadline != 0 {
+		r.Deadline = r.Started.Add(deadline)
+	}
+	r.setStatus(Running, r.Started, f.Keep)
 }
 
 // Signal keeps an event for a run that is open or has yet to start, in the transaction of ctx.
@@ -133,14 +151,16 @@ func (s *Store) Signal(ctx context.Context, flow, key, topic string, event any) 
 	return s.createOrChange(ctx, flow, key, func(r *record) (bool, error) {
 		if r.status == unstarted {
 			r.Values = cmp.Or(r.Values, contract.EncodedValuesOf(ctx))
-			r.setStatus(unstarted, s.p.Now(), max(s.flows[flow].Keep, defaultKeep))
+			keep := max(s.flows[flow].Keep, defaultKeep)
+			r.setStatus(unstarted, s.p.Now(), keep)
 		} else if !r.status.isOpen() {
 			return false, nil
 		}
 		if r.Events == nil {
 			r.Events = make(map[string][]json.RawMessage)
 		}
-		if r.Events[topic] = append(r.Events[topic], data); len(r.Events[topic]) > maxSteps {
+		r.Events[topic] = append(r.Events[topic], data)
+		if len(r.Events[topic]) > maxSteps {
 			return false, fmt.Errorf("%d events of %s already wait for the run %q of %s: retry this one when it has taken them", maxSteps, topic, key, flow)
 		}
 		return true, nil
@@ -161,7 +181,9 @@ const (
 // Cancel has a run undone.
 func (s *Store) Cancel(ctx context.Context, flow, key string, by Requester) error {
 	return s.change(ctx, flow, key, func(r *record) (bool, error) {
-		switch final := r.finalStep(); {
+		final := r.finalStep()
+		isVouchedFor := r.status == Parked && by == byOperator
+		switch {
 		case r.status == Undone || r.status == Undoing:
 			return false, nil
 		case !r.status.isOpen():
@@ -170,12 +192,14 @@ func (s *Store) Cancel(ctx context.Context, flow, key string, by Requester) erro
 			return false, status.New(status.Conflict, "too_late", "the run %q has done the step %q, which cannot be undone", key, final.Name)
 		case r.status == Parked && by == ByCode:
 			return false, status.New(status.Conflict, "run_undecided", "the run %q waits for an operator: try again later", key)
-		case final != nil && (r.status != Parked || by != byOperator):
+		case final != nil && !isVouchedFor:
 			return false, status.New(status.Conflict, "run_undecided", "the run %q is in the step %q, which cannot be undone: "+
 				"try again later, or cancel it by its key once it is parked", key, final.Name)
 		}
 		r.fail(status.New(status.Canceled, "", "the run was canceled"))
-		r.IsRestored = r.IsRestored && by == ByCode
+		if by != ByCode {
+			r.IsRestored = false
+		}
 		r.reactivate(s.p.Now())
 		return true, nil
 	})
@@ -203,18 +227,23 @@ func (s *Store) drop(ctx context.Context, flow, key string, _ Requester) error {
 		if !r.status.isOpen() {
 			return false, r.errNotOpen()
 		}
-		r.setStatus(Dropped, s.p.Now(), cmp.Or(s.flows[flow], &Definition{Keep: defaultKeep}).Keep)
+		keep := defaultKeep
+		if f := s.flows[flow]; f != nil {
+			keep = f.Keep
+		}
+		r.setStatus(Dropped, s.p.Now(), keep)
 		return true, nil
 	})
 }
 
 // Park parks a run whose job has failed for the last time, for example because a step has killed the process.
 func (s *Store) Park(ctx context.Context, flow, key string) error {
-	return s.change(ctx, flow, key, func(r *record) (isChanged bool, _ error) {
-		if isChanged = r.status.isActive(); isChanged {
-			r.park(s.p.Now(), "its job is parked: "+events.AttemptOf(ctx).Failure)
+	return s.change(ctx, flow, key, func(r *record) (bool, error) {
+		if !r.status.isActive() {
+			return false, nil
 		}
-		return isChanged, nil
+		r.park(s.p.Now(), "its job is parked: "+events.AttemptOf(ctx).Failure)
+		return true, nil
 	})
 }
 
@@ -223,7 +252,11 @@ func (s *Store) State(ctx context.Context, flow, key string) (State, error) {
 	r, _, err := s.table.get(ctx, s.storedName(flow), validKey(key))
 	if errors.Is(err, sql.ErrNoRows) || r.status == unstarted {
 		return State{}, errNoRun(flow, key)
-	} else if err = cmp.Or(err, r.checkValues(contract.EncodedValuesOf(ctx))); err != nil {
+	}
+	if err != nil {
+		return State{}, err
+	}
+	if err := r.checkValues(contract.EncodedValuesOf(ctx)); err != nil {
 		return State{}, err
 	}
 	return r.state(s.p.DB.Module()), nil
@@ -240,7 +273,8 @@ func (s *Store) createOrChange(ctx context.Context, flow, key string, edit func(
 	// The event comes before the row, because a caller may commit although the outbox has refused it.
 	if err := s.wake(ctx, flow, r, time.Time{}); err != nil {
 		return err
-	} else if isNew, err := s.table.insert(ctx, r); isNew || err != nil {
+	}
+	if isNew, err := s.table.insert(ctx, r); isNew || err != nil {
 		return err
 	}
 	return s.change(ctx, flow, key, edit)
@@ -250,7 +284,10 @@ func (s *Store) createOrChange(ctx context.Context, flow, key string, edit func(
 func (s *Store) change(ctx context.Context, flow, key string, edit func(*record) (isChanged bool, err error)) error {
 	err := s.table.transact(ctx, func(ctx context.Context) error {
 		r, err := s.table.lock(ctx, s.storedName(flow), validKey(key))
-		if err = cmp.Or(err, r.checkValues(contract.EncodedValuesOf(ctx))); err != nil {
+		if err != nil {
+			return err
+		}
+		if err := r.checkValues(contract.EncodedValuesOf(ctx)); err != nil {
 			return err
 		}
 		if isChanged, err := edit(r); !isChanged || err != nil {
@@ -269,12 +306,14 @@ func (s *Store) change(ctx context.Context, flow, key string, edit func(*record)
 
 // wake has the job look at an active run at the given time, or at once if that is zero. Any other run loses its timer.
 func (s *Store) wake(ctx context.Context, flow string, r *record, at time.Time) (err error) {
-	switch event := Topic(flow).Fact(Wake{r.key}); {
+	event := Topic(flow).Fact(Wake{r.key})
+	switch {
 	case r.status.isActive() && at.IsZero():
 		err = s.p.Outbox.Publish(ctx, event)
 	case r.status.isActive():
 		pause := at.Sub(s.p.Now()) // timers take the wall clock's time, which differs in tests and after a sudden jump
-		r.HasTimer, err = true, s.p.Outbox.PublishAt(ctx, time.Now().Add(pause), event)
+		r.HasTimer = true
+		err = s.p.Outbox.PublishAt(ctx, time.Now().Add(pause), event)
 	case r.HasTimer:
 		_, err = s.p.Outbox.Cancel(ctx, Topic(flow), r.key)
 	}
@@ -283,23 +322,39 @@ func (s *Store) wake(ctx context.Context, flow string, r *record, at time.Time) 
 
 // Execute is the job of a flow. It continues a run until that waits or ends.
 func (s *Store) Execute(ctx context.Context, flow, key string) error {
-	for j := (&job{store: s, flow: s.flows[flow], began: time.Now()}); ; {
-		r, restoredAt, err := s.table.get(ctx, s.storedName(flow), key)
-		switch {
-		case errors.Is(err, sql.ErrNoRows), err == nil && !r.status.isActive():
-			return nil
-		case err == nil && restoredAt < 0:
-			err = cmp.Or(parkIfRestored(ctx, s), errChanged)
-		case err == nil && r.CausedAt != 0 && r.CausedAt < restoredAt: // the lost data may have had a run for the same event
-			r.park(s.p.Now(), restoredProblem)
-			err = s.table.update(ctx, r)
-		case err == nil:
-			err = j.execute(contract.WithEncodedValues(ctx, r.Values), r)
+	j := &job{store: s, flow: s.flows[flow], began: time.Now()}
+	for {
+		err := s.readAndExecute(ctx, j, flow, key)
+		if errors.Is(err, errChanged) {
+			continue
 		}
 		mayLoseResult := j.unsaved != nil && status.CodeOf(err) == status.Unavailable // so a brief outage of the database repeats no step
-		if !errors.Is(err, errChanged) && (!mayLoseResult || wake.Sleep(ctx, time.Second) != nil) {
+		if !mayLoseResult || wake.Sleep(ctx, time.Second) != nil {
 			return err
 		}
+	}
+}
+
+// readAndExecute reads a run, and continues it if it is active. After errChanged, the caller must try again.
+func (s *Store) readAndExecute(ctx context.Context, j *job, flow, key string) error {
+	r, restoredAt, err := s.table.get(ctx, s.storedName(flow), key)
+	switch {
+	case errors.Is(err, sql.ErrNoRows):
+		return nil
+	case err != nil:
+		return err
+	case !r.status.isActive():
+		return nil
+	case restoredAt < 0:
+		if err := parkIfRestored(ctx, s); err != nil {
+			return err
+		}
+		return errChanged
+	case r.CausedAt != 0 && r.CausedAt < restoredAt: // the lost data may have had a run for the same event
+		r.park(s.p.Now(), restoredProblem)
+		return s.table.update(ctx, r)
+	default:
+		return j.execute(contract.WithEncodedValues(ctx, r.Values), r)
 	}
 }
 
@@ -309,11 +364,16 @@ func (s *Store) Check(ctx context.Context, data storage.Unopened, db storage.DBT
 	if found, err := data.HasTable(ctx, db, "holon_flow_runs"); !found {
 		return err
 	}
-	return forEachRecord(ctx, db, func(r *record) {
-		if f := s.flows[s.p.DB.Module()+"."+r.flow]; f != nil {
-			if _ = (&job{store: s, flow: f, isDry: true}).execute(ctx, r); r.status == Parked { // it fails only to save
-				report(r.state(s.p.DB.Module()))
-			}
+	check := func(r *record) {
+		f := s.flows[s.p.DB.Module()+"."+r.flow]
+		if f == nil {
+			return
 		}
-	}, data.Qualify(`SELECT `+columns+` FROM {holon_flow_runs} WHERE `+isActive))
+		dryJob := &job{store: s, flow: f, isDry: true}
+		_ = dryJob.execute(ctx, r) // it fails only to save
+		if r.status == Parked {
+			report(r.state(s.p.DB.Module()))
+		}
+	}
+	return forEachRecord(ctx, db, check, data.Qualify(`SELECT `+columns+` FROM {holon_flow_runs} WHERE `+isActive))
 }

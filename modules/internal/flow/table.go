@@ -1,13 +1,13 @@
 package flow
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"embed"
 	"encoding/json"
 	"errors"
 	"io/fs"
+	"time"
 
 	"holon/modules/internal/writeflag"
 	"holon/modules/storage"
@@ -93,15 +93,59 @@ func (t *table) update(ctx context.Context, r *record) error {
 	return storage.ExecOne(ctx, t.sql, errChanged, t.updateSQL, values...)
 }
 
+// expiredRuns selects the rows that have expired by the time $1.
+const expiredRuns = `FROM {holon_flow_runs} WHERE expires > 0 AND expires <= $1`
+
+// survey counts the parked runs, and reports whether any row has expired.
+func (t *table) survey(ctx context.Context, now time.Time) (parked int64, hasExpired bool, err error) {
+	query := t.own(`SELECT count(*), EXISTS (SELECT 1 ` + expiredRuns + `) FROM {holon_flow_runs} WHERE status = 'parked'`)
+	err = t.sql.QueryRowContext(ctx, query, now.UnixMicro()).Scan(&parked, &hasExpired)
+	return parked, hasExpired, err
+}
+
+// deleteExpired deletes up to limit expired rows.
+func (t *table) deleteExpired(ctx context.Context, now time.Time, limit int) error {
+	statement := t.own(`DELETE ` + expiredRuns + ` AND (key, flow) IN (SELECT key, flow ` + expiredRuns + ` LIMIT $2)`)
+	_, err := t.sql.ExecContext(storage.Freeing(ctx), statement, now.UnixMicro(), limit)
+	return err
+}
+
+// parkOpenRuns parks all open runs with a problem, and returns their number.
+func (t *table) parkOpenRuns(ctx context.Context, now time.Time, problem string) (int64, error) {
+	statement := t.own(`UPDATE {holon_flow_runs} SET version = version + 1, status = 'parked', since = $1,
+		problem = $2 WHERE status = 'parked' OR ` + isActive)
+	return rowsAffected(t.sql.ExecContext(ctx, statement, now.UnixMicro(), problem))
+}
+
+// lockOrigin creates or locks the row that says in which database the runs were, and reports whether that was another than this one.
+func (t *table) lockOrigin(ctx context.Context) (isRestored bool, err error) {
+	statement := t.own(`INSERT INTO {holon_flow_origin} (one, store_id, row_id, restored_at) VALUES (1, $1, '', 0)
+		ON CONFLICT (one) DO UPDATE SET one = 1 RETURNING store_id <> $1 OR (row_id <> '' AND ` + t.rowID + ` NOT IN ('', row_id))`)
+	err = t.sql.QueryRowContext(ctx, statement, t.db.StoreID()).Scan(&isRestored)
+	return isRestored, err
+}
+
+// updateOrigin lets that row describe this database. After a restore, it also notes the time.
+func (t *table) updateOrigin(ctx context.Context, isRestored bool, now time.Time) error {
+	statement := t.own(`UPDATE {holon_flow_origin} SET store_id = $1, row_id = ` + t.rowID + `,
+		restored_at = CASE WHEN $2 THEN $3 ELSE restored_at END`)
+	_, err := t.sql.ExecContext(ctx, statement, t.db.StoreID(), isRestored, now.Unix())
+	return err
+}
+
 func columnValues(r *record) ([]any, error) {
 	data, err := json.Marshal(r)
 	return []any{r.key, r.flow, r.version, string(r.status), r.since, r.expires, r.problem, string(data)}, err
 }
 
 func scanRecord(scan func(...any) error, more ...any) (*record, error) {
-	r, data := new(record), []byte(nil)
-	err := scan(append([]any{&r.key, &r.flow, &r.version, &r.status, &r.since, &r.expires, &r.problem, &data}, more...)...)
-	return r, cmp.Or(err, json.Unmarshal(data, r))
+	r := new(record)
+	var data []byte
+	targets := []any{&r.key, &r.flow, &r.version, &r.status, &r.since, &r.expires, &r.problem, &data}
+	if err := scan(append(targets, more...)...); err != nil {
+		return r, err
+	}
+	return r, json.Unmarshal(data, r)
 }
 
 // forEachRecord calls fn for each result of a query that selects all columns.
