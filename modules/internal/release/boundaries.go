@@ -2,7 +2,6 @@ package release
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -36,46 +35,80 @@ func (b boundaries) lastDeclarations() *Declarations {
 // findFormerData points a plan at the data that its module has under another name. It refuses to start a module with an empty database
 // beside the data of its predecessor.
 func (b boundaries) findFormerData(ctx context.Context, p *storePlan) error {
-	module, former := p.Module(), b.declared.Modules[p.Module()].RenamedFrom
-	if p.owner != "" && former == "" {
+	module := p.Module()
+	former := b.declared.Modules[module].RenamedFrom
+	hasData := p.owner != ""
+	if hasData && former == "" {
 		return nil
 	}
 	neighbors, err := p.data.Neighbors(ctx)
-	if err != nil || p.owner != "" {
+	if err != nil {
+		return err
+	}
+	if hasData {
 		if slices.Contains(neighbors, former) {
 			p.refuse(module+":data", "Move one of the two away. If a backup of the old name was restored, move the data of "+module+" away.",
 				"both %s and its former name %s have data", module, former)
 		}
-		return err
+		return nil
 	}
-	last := b.lastDeclarations()
 	for _, name := range slices.DeleteFunc(neighbors, b.declared.has) {
-		orphan, shared := storePlan{Store: p.Store, own: binary{declared: b.declared}}, []string(nil)
-		data := p.db.Unopened(name)
-		err := data.Read(ctx, func(db storage.DBTX) error {
-			for _, table := range without(p.data.Tables(), b.declared.Modules[module].Tables[name]) {
-				if found, _ := data.HasTable(ctx, db, table); found { // the next statement reports an error
-					shared = append(shared, table)
-				}
-			}
-			return orphan.read(ctx, data)(db)
-		})
-		switch {
-		case err != nil && name == former:
+		if isInherited, err := b.inherit(ctx, p, name); isInherited || err != nil {
 			return err
-		case orphan.owner == "" || err != nil:
-		case orphan.owner == name && orphan.isHeirOf(name), name == former && orphan.owner == module:
-			p.source, p.owner, p.last = orphan.source, orphan.owner, orphan.last
-			return nil
-		case shared != nil && orphan.owner == name && (last == nil || last.has(name)):
-			p.refuse(module+":data", fmt.Sprintf("If the module was renamed, declare modules.RenamedFrom(%q). If it only takes tables, declare modules.TakeTables.", name),
-				"module %s would start empty, although module %s is gone and has left the table %s", module, name, strings.Join(shared, ", "))
 		}
 	}
+	last := b.lastDeclarations()
 	if last != nil && last.has(former) && !last.has(module) {
 		p.refuse(module+":data", "Start it where module "+former+" has run, with the same database.", "module %s would start empty, because the data of %s is not here", module, former)
 	}
 	return nil
+}
+
+// inherit points a plan without data at the data of a module that the program no longer has, if the plan's module is its heir. If that
+// only looks likely, because the two have tables in common, it refuses the start.
+func (b boundaries) inherit(ctx context.Context, p *storePlan, name string) (isInherited bool, err error) {
+	module := p.Module()
+	isFormerName := name == b.declared.Modules[module].RenamedFrom
+	orphan, commonTables, err := b.readOrphan(ctx, p, name)
+	if err != nil && isFormerName {
+		return false, err
+	}
+	if err != nil || orphan.owner == "" {
+		return false, nil
+	}
+	ownsItself := orphan.owner == name
+	isHeir := ownsItself && orphan.isHeirOf(name)
+	isHalfRenamed := isFormerName && orphan.owner == module
+	if isHeir || isHalfRenamed {
+		p.source = orphan.source
+		p.owner = orphan.owner
+		p.last = orphan.last
+		return true, nil
+	}
+	last := b.lastDeclarations()
+	mayHaveJustGone := last == nil || last.has(name)
+	if commonTables != nil && ownsItself && mayHaveJustGone {
+		p.refuse(module+":data", fmt.Sprintf("If the module was renamed, declare modules.RenamedFrom(%q). If it only takes tables, declare modules.TakeTables.", name),
+			"module %s would start empty, although module %s is gone and has left the table %s", module, name, strings.Join(commonTables, ", "))
+	}
+	return false, nil
+}
+
+// readOrphan reads the owner and the record of the data with the given name. commonTables are its tables that the module of p creates too,
+// without taking them.
+func (b boundaries) readOrphan(ctx context.Context, p *storePlan, name string) (orphan *storePlan, commonTables []string, err error) {
+	orphan = &storePlan{Store: p.Store, own: binary{declared: b.declared}}
+	data := p.db.Unopened(name)
+	taken := b.declared.Modules[p.Module()].Tables[name]
+	err = data.Read(ctx, func(db storage.DBTX) error {
+		for _, table := range without(p.data.Tables(), taken) {
+			if found, _ := data.HasTable(ctx, db, table); found { // the next statement reports an error
+				commonTables = append(commonTables, table)
+			}
+		}
+		return orphan.read(ctx, data)(db)
+	})
+	return orphan, commonTables, err
 }
 
 // findHandovers sets the tables that a plan's module has yet to take. It refuses to give away a table that nobody has taken, and to take a
@@ -86,106 +119,60 @@ func (b boundaries) findHandovers(ctx context.Context, p *storePlan) error {
 	}
 	for _, receiver := range sortedKeys(b.declared.Modules) {
 		for _, giver := range sortedKeys(b.declared.Modules[receiver].Tables) {
-			if receiver != p.Module() && (giver != p.Module() || b.planOf(receiver) != nil) {
+			if !b.decidesHandover(p, receiver, giver) {
 				continue
 			}
-			if err := b.planHandover(ctx, p, receiver, giver); err != nil {
+			if err := planHandover(ctx, b, p, receiver, giver); err != nil {
 				return fmt.Errorf("find the tables that module %s takes from %s: %w", receiver, giver, err)
 			}
 		}
 	}
+	return b.checkTakenHandlers(ctx, p)
+}
+
+// decidesHandover reports whether p is the plan that decides on a handover: the receiver's, or the giver's if this node lacks the receiver.
+func (b boundaries) decidesHandover(p *storePlan, receiver, giver string) bool {
+	if b.planOf(receiver) != nil {
+		return p.Module() == receiver
+	}
+	return p.Module() == giver
+}
+
+// checkTakenHandlers refuses to take a handler from a module whose inbox is out of reach.
+func (b boundaries) checkTakenHandlers(ctx context.Context, p *storePlan) error {
+	if p.goesBack() {
+		return nil
+	}
 	for _, f := range p.findings {
 		from := moduleOf(f.subscriber)
-		if f.kind != handlerMoved || moduleOf(f.successor) != p.Module() || b.planOf(from) != nil || slices.Contains(p.next.FormerNames, from) || p.goesBack() {
+		takesHandler := f.kind == handlerMoved && moduleOf(f.successor) == p.Module()
+		if !takesHandler {
 			continue
 		}
-		isVisible := false
-		if err := p.db.Unopened(from).Read(ctx, func(storage.DBTX) error { isVisible = true; return nil }); err != nil {
+		isOnThisNode := b.planOf(from) != nil || slices.Contains(p.next.FormerNames, from)
+		if isOnThisNode {
+			continue
+		}
+		isVisible, err := exists(ctx, p.db.Unopened(from))
+		if err != nil {
 			return err
-		} else if !isVisible {
+		}
+		if !isVisible {
 			p.refuse(f.Name, together(p.Module(), from), "module %s cannot find out which events %s has handled", p.Module(), f.subscriber)
 		}
 	}
 	return nil
 }
 
+// exists reports whether this node can read some data.
+func exists(ctx context.Context, data storage.Unopened) (found bool, err error) {
+	err = data.Read(ctx, func(storage.DBTX) error {
+		found = true
+		return nil
+	})
+	return found, err
+}
+
 func together(a, b string) string {
 	return "Deploy this release with " + a + " and " + b + " on one node, and in one PostgreSQL database or both on SQLite."
-}
-
-func (b boundaries) planHandover(ctx context.Context, p *storePlan, receiver, giver string) error {
-	pending, to, last := storage.Handover{From: p.db.Unopened(giver)}, p.db.Unopened(receiver), b.lastDeclarations()
-	if receiver == p.Module() {
-		to = p.source
-	}
-	giverPlan := b.planOf(giver)
-	if giverPlan != nil && giverPlan.db.Shared() == p.db.Shared() {
-		pending.From = giverPlan.source
-	}
-	for _, table := range b.declared.Modules[receiver].Tables[giver] {
-		h, name := storage.Handover{From: pending.From, Tables: []string{table}}, giver+":"+table
-		t, err := inspectGivenTable(ctx, h)
-		isDone, doneErr := h.IsDone(ctx, to)
-		switch {
-		case err != nil || doneErr != nil:
-			return errors.Join(err, doneErr)
-		case isDone && t.isOwned && !t.isLockedOut:
-			p.refuse(name, "Copy the rows by hand.", "module %s has taken the table before, so the rows that %s has now would stay behind", receiver, giver)
-		case isDone:
-		case t.isOwned && receiver != p.Module():
-			p.refuse(name, together(giver, receiver), "module %s has not taken the table yet", receiver)
-		case receiver != p.Module():
-		case !t.isOwned && !t.isLockedOut:
-			if last != nil && last.has(giver) && !last.takes(giver, table) {
-				p.refuse(name, together(giver, receiver), "module %s would get no rows, because there is no table %s of module %s here", receiver, table, giver)
-			}
-		case giverPlan != nil && giverPlan.source.Module != giver:
-			p.refuse(name, "Hand it over in a later release.", "module %s changes its name in the release that hands the table over", giver)
-		case slices.ContainsFunc(p.handovers, func(other storage.Handover) bool { return slices.Contains(other.Tables, table) }):
-			p.refuse(name, "Rename one of the tables in an earlier release.", "module %s takes another table of that name, so these rows would stay behind", receiver)
-		default:
-			pending.Tables = append(pending.Tables, table) // also if one of these refusals is accepted, because the giver may drop the table
-			if giverPlan != nil && h.IsChangedBy(giverPlan.pending) {
-				p.refuse(name, "Hand it over in a later release.", "a migration of module %s changes the table after its rows are copied", giver)
-			} else if h.IsUsedBy(p.pending) {
-				p.refuse(name, "First deploy a release that only creates and takes the table.", "a migration of module %s works on the table's rows before they are copied", receiver)
-			}
-		}
-	}
-	if pending.Tables == nil {
-		return nil
-	}
-	p.handovers = append(p.handovers, pending)
-	for _, other := range b.plans { // each would have to open before the other
-		if len(other.handovers) > 0 && (other == giverPlan || slices.ContainsFunc(other.handovers, func(h storage.Handover) bool { return h.From.Module == receiver })) {
-			p.refuse(giver+":"+pending.Tables[0], "Use one release for each direction.", "a module both takes and gives tables")
-		}
-	}
-	p.findings = append(p.findings, Finding{Name: giver + ":" + pending.Tables[0], Level: Handled, Module: receiver, Change: "module " + receiver +
-		" takes the rows of " + strings.Join(pending.Tables, ", ") + ": the nodes of " + giver + " must stop, and the release before cannot come back"})
-	return nil
-}
-
-// givenTable describes a table in the database of the module that hands it over. Both fields are false if there is no such table.
-type givenTable struct {
-	// isOwned is true if the release that has last run on that database still used the table. isLockedOut is true if a handover has begun.
-	isOwned, isLockedOut bool
-}
-
-func inspectGivenTable(ctx context.Context, h storage.Handover) (t givenTable, err error) {
-	err = h.From.Read(ctx, func(db storage.DBTX) error {
-		if found, err := h.From.HasTable(ctx, db, h.Tables[0]); !found {
-			return err
-		}
-		r, err := readRecord(ctx, h.From, db, "")
-		t.isOwned = r == nil || !r.declared.takes(r.Module, h.Tables[0])
-		if isNew, _ := h.From.HasTable(ctx, db, recordTable); isNew && r == nil && err == nil { // another node may be creating the database
-			err = db.QueryRowContext(ctx, h.From.Qualify(`SELECT EXISTS (SELECT 1 FROM {"`+h.Tables[0]+`"})`)).Scan(&t.isOwned)
-		}
-		if err == nil {
-			t.isLockedOut, err = h.HasBegun(ctx, db)
-		}
-		return err
-	})
-	return t, err
 }

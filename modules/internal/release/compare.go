@@ -14,31 +14,10 @@ func Compare(last, next *Declarations) []Finding {
 	c := comparison{next: next, renamed: renamingBetween(last, next)}
 	c.lastConversions = renameKeys(c.renamed, last.Conversions)
 	for _, name := range sortedKeys(last.Modules) {
-		switch to := c.renamed.apply(name); {
-		case !next.has(to):
-			c.add(Finding{Name: name, Level: Unsafe, kind: moduleRemoved, Change: "module " + name + " is gone, and any data of it stays behind",
-				Remedy: fmt.Sprintf("If it has a new name, declare modules.RenamedFrom(%q) there. Otherwise let its events and timers finish first.", name)})
-		case to != name:
-			c.add(Finding{Name: to, Level: Handled, Change: "module " + name + " becomes " + to + " and keeps its data; nodes that use the old name cannot reach it"})
-			fallthrough
-		default:
-			c.compareMethods(to, last.Modules[name])
-		}
+		c.compareModule(name, last.Modules[name])
 	}
 	for _, name := range sortedKeys(last.Topics) {
-		before, to := last.Topics[name], c.renamed.apply(name)
-		if after, ok := next.Topics[to]; ok {
-			c.compareHandlers(to, before, after)
-			c.compareEvents(to, before, after)
-			if stagesEvents(last, moduleOf(name)) != stagesEvents(next, moduleOf(to)) {
-				c.add(Finding{Name: to + ":staged", Level: Unsafe,
-					Change: "the module begins or ceases to stage its events, so the events of one release may overtake those of the other",
-					Remedy: "Stop all nodes of the module before you deploy, when no staged event waits."})
-			}
-		} else if next.has(moduleOf(to)) {
-			c.add(Finding{Name: to, Level: Unsafe, kind: topicRemoved, subject: to, Change: "the topic is gone, so nothing would handle its events and timers",
-				Remedy: "Stop publishing it in one release, keeping the topic and its handlers. Remove it in a later release, when nothing waits."})
-		}
+		c.compareTopic(name, last)
 	}
 	return c.findings
 }
@@ -64,11 +43,47 @@ func (c *comparison) add(f Finding) {
 	c.findings = append(c.findings, f)
 }
 
+// compareModule compares a module of the last release with its successor.
+func (c *comparison) compareModule(name string, before moduleDeclaration) {
+	to := c.renamed.apply(name)
+	if !c.next.has(to) {
+		c.add(Finding{Name: name, Level: Unsafe, kind: moduleRemoved, Change: "module " + name + " is gone, and any data of it stays behind",
+			Remedy: fmt.Sprintf("If it has a new name, declare modules.RenamedFrom(%q) there. Otherwise let its events and timers finish first.", name)})
+		return
+	}
+	if to != name {
+		c.add(Finding{Name: to, Level: Handled, Change: "module " + name + " becomes " + to + " and keeps its data; nodes that use the old name cannot reach it"})
+	}
+	c.compareMethods(to, before)
+}
+
+// compareTopic compares a topic of the last release with its successor.
+func (c *comparison) compareTopic(name string, last *Declarations) {
+	to := c.renamed.apply(name)
+	after, isKept := c.next.Topics[to]
+	if !isKept {
+		if c.next.has(moduleOf(to)) {
+			c.add(Finding{Name: to, Level: Unsafe, kind: topicRemoved, subject: to, Change: "the topic is gone, so nothing would handle its events and timers",
+				Remedy: "Stop publishing it in one release, keeping the topic and its handlers. Remove it in a later release, when nothing waits."})
+		}
+		return
+	}
+	before := last.Topics[name]
+	c.compareHandlers(to, before, after)
+	c.compareEvents(to, before, after)
+	if stagesEvents(last, moduleOf(name)) != stagesEvents(c.next, moduleOf(to)) {
+		c.add(Finding{Name: to + ":staged", Level: Unsafe,
+			Change: "the module begins or ceases to stage its events, so the events of one release may overtake those of the other",
+			Remedy: "Stop all nodes of the module before you deploy, when no staged event waits."})
+	}
+}
+
 func (c *comparison) compareMethods(module string, before moduleDeclaration) {
 	after := c.next.Modules[module]
 	for _, old := range sortedKeys(before.Methods) {
 		name := c.renamed.apply(old)
-		if !slices.ContainsFunc(before.Majors[old], func(major int) bool { return slices.Contains(after.Majors[name], major) }) {
+		isServed := slices.ContainsFunc(before.Majors[old], func(major int) bool { return slices.Contains(after.Majors[name], major) })
+		if !isServed {
 			c.add(Finding{Name: name, Level: Unsafe,
 				Change: fmt.Sprintf("major version %d no longer has the method, so the release before gets 503 for it", slices.Max(before.Majors[old])),
 				Remedy: "Keep serving it, in Methods or in Former, until no node of the release before runs."})
@@ -101,17 +116,22 @@ func (c *comparison) compareFields(k kind, subject string, e shape.Encoding, bef
 	if d.IsAddition() {
 		return false
 	}
-	f := fieldFinding(k, subject, shape.Names(slices.Concat(d.Unread, d.Retyped)), t.String())
-	f.paths = slices.Concat(d.Unread, d.Retyped)
+	paths := slices.Concat(d.Unread, d.Retyped)
+	f := fieldFinding(k, subject, shape.Names(paths), t.String())
+	f.paths = paths
 	var changes []string
-	for i, paths := range [][]string{d.Unread, d.Retyped, slices.Concat(d.Absent, d.Omitted)} {
+	addChange := func(verb string, paths []string) {
 		if len(paths) > 0 {
-			changes = append(changes, []string{"loses ", "changes the type of ", "gains "}[i]+strings.Join(shape.Names(paths), ", "))
+			changes = append(changes, verb+" "+strings.Join(shape.Names(paths), ", "))
 		}
 	}
+	addChange("loses", d.Unread)
+	addChange("changes the type of", d.Retyped)
+	addChange("gains", slices.Concat(d.Absent, d.Omitted))
 	f.Change = t.String() + " " + strings.Join(changes, " and ")
 	if e.Converts(t, before) {
-		f.Level, f.Change = Handled, f.Change+"; this release converts the old form, but the release before cannot read the new one"
+		f.Level = Handled
+		f.Change += "; this release converts the old form, but the release before cannot read the new one"
 	} else {
 		f.Change += ", so the two releases cannot read each other's values"
 	}
@@ -125,19 +145,27 @@ func (c *comparison) compareConversions(subject string, e shape.Encoding, before
 	t := c.next.types[subject]
 	for _, path := range sortedKeys(c.next.Conversions[subject]) {
 		f := Finding{Name: strings.ReplaceAll(subject+":"+strings.TrimPrefix(path, "."), " ", "."), Level: Refused}
-		method, isOfNewField := t.String()+path, before[path[:strings.LastIndexByte(path, '.')]] == ""
-		switch was, is := c.lastConversions[subject][path], c.next.Conversions[subject][path]; {
+		method := t.String() + path
+		field := path[:strings.LastIndexByte(path, '.')]
+		isOfNewField := before[field] == ""
+		was := c.lastConversions[subject][path]
+		is := c.next.Conversions[subject][path]
+		switch {
 		case was == is || isOfNewField:
 			continue
 		case is == shape.Ambiguous:
 			f.Change = method + " would never be called, because an old value may look just like a later one"
 			f.Remedy = "Give the changed field a new name in its json tag, without omitempty."
 		case was == shape.Ambiguous:
-			f.Change, f.Remedy = method+" was never called, and would now convert the values of the release before too", "Remove the method."
-		case e.Converts(t, before), is == shape.Usable && maps.Equal(before, e.FieldsOf(t)): // the second is for a still older form
+			f.Change = method + " was never called, and would now convert the values of the release before too"
+			f.Remedy = "Remove the method."
+		case e.Converts(t, before):
+			continue
+		case is == shape.Usable && maps.Equal(before, e.FieldsOf(t)): // it is for a still older form
 			continue
 		default:
-			f.Change, f.Remedy = method+" would not convert the values of the release before", "Give "+conversionAdvice(t.String())
+			f.Change = method + " would not convert the values of the release before"
+			f.Remedy = "Give " + conversionAdvice(t.String())
 		}
 		c.add(f)
 	}
@@ -158,20 +186,21 @@ func fieldFinding(k kind, subject string, fields []string, goType string) Findin
 // compareHandlers pairs the subscribers that have lost a topic with those that have gained it. A pair is one that a release has declared, one
 // that only a module's new name separates, or the only one within a module.
 func (c *comparison) compareHandlers(topic string, before, after topicDeclaration) {
-	gone, added := without(before.Subscribers, after.Subscribers), without(after.Subscribers, before.Subscribers)
-	for _, isPair := range []func(from, to string) bool{
-		func(from, to string) bool { return after.Predecessors[to] == from || before.Predecessors[from] == to },
-		func(from, to string) bool { return c.renamed.apply(from) == to },
-		func(from, to string) bool { return moduleOf(c.renamed.apply(from)) == moduleOf(to) },
-	} {
+	gone := without(before.Subscribers, after.Subscribers)
+	added := without(after.Subscribers, before.Subscribers)
+	isDeclared := func(from, to string) bool { return after.Predecessors[to] == from || before.Predecessors[from] == to }
+	isRenamed := func(from, to string) bool { return c.renamed.apply(from) == to }
+	isInSameModule := func(from, to string) bool { return moduleOf(c.renamed.apply(from)) == moduleOf(to) }
+	for _, isPair := range []func(from, to string) bool{isDeclared, isRenamed, isInSameModule} {
 		for _, from := range slices.Clone(gone) {
-			to := slices.DeleteFunc(slices.Clone(added), func(to string) bool { return !isPair(from, to) })
-			if len(to) != 1 || slices.ContainsFunc(gone, func(other string) bool { return other != from && isPair(other, to[0]) }) {
+			to, found := onlyPartner(from, gone, added, isPair)
+			if !found {
 				continue
 			}
-			gone, added = without(gone, []string{from}), without(added, to)
-			c.add(Finding{Name: topic + ":" + from, Level: Handled, kind: handlerMoved, subject: topic, subscriber: from, successor: to[0],
-				Change: "the handler moves from " + from + " to " + to[0] + ", and keeps its events"})
+			gone = without(gone, []string{from})
+			added = without(added, []string{to})
+			c.add(Finding{Name: topic + ":" + from, Level: Handled, kind: handlerMoved, subject: topic, subscriber: from, successor: to,
+				Change: "the handler moves from " + from + " to " + to + ", and keeps its events"})
 		}
 	}
 	for _, from := range gone {
@@ -179,9 +208,20 @@ func (c *comparison) compareHandlers(topic string, before, after topicDeclaratio
 			Change: "subscriber " + from + " no longer handles the topic",
 			Remedy: "Keep the handler until no event waits for it, or drop those: holon events drop --subscriber " + from + " --topic " + topic}
 		if len(added) > 0 {
-			f.Level, f.Change = Refused, f.Change+", and "+strings.Join(added, " and ")+" begins to: if that is the same work, events would have two effects"
+			f.Level = Refused
+			f.Change += ", and " + strings.Join(added, " and ") + " begins to: if that is the same work, events would have two effects"
 			f.Remedy = fmt.Sprintf("If the handler has moved, declare modules.TakeHandler(%q, TOPIC) beside the new one.", from)
 		}
 		c.add(f)
 	}
+}
+
+// onlyPartner returns the subscriber of added that makes a pair with from, if neither of the two makes a pair with any other.
+func onlyPartner(from string, gone, added []string, isPair func(from, to string) bool) (partner string, found bool) {
+	partners := slices.DeleteFunc(slices.Clone(added), func(to string) bool { return !isPair(from, to) })
+	if len(partners) != 1 {
+		return "", false
+	}
+	hasRival := slices.ContainsFunc(gone, func(other string) bool { return other != from && isPair(other, partners[0]) })
+	return partners[0], !hasRival
 }

@@ -5,7 +5,8 @@
 //   - [Compare] (compare.go) turns two of them into [Finding] values (finding.go). It needs no data.
 //   - Each module's database holds a record (record.go) of the last release's declarations, and of what earlier releases have left.
 //   - A storePlan (plan.go) is what a start would do to one database. A workCounter (work.go) counts the work there that the findings
-//     concern, through package storedwork. boundaries (boundaries.go) adds the data that the database inherits from other modules.
+//     concern, through package storedwork. boundaries (boundaries.go) adds the data that the database inherits from other modules,
+//     and handover.go the tables that it takes.
 //   - A [Deploy] (deploy.go) plans all databases of a node, tries their migrations (trial.go), and only then opens them. The command check
 //     makes the same plan, and stops there.
 //   - While the module runs, its [Store] (store.go) answers the questions of the outbox and the consumer. Its takeover (takeover.go)

@@ -71,11 +71,18 @@ func (f Finding) Fails() bool { return f.Level == Unsafe || f.Level == Refused }
 // Text returns the change with its counts.
 func (f Finding) Text() string {
 	var counts []string
-	for i, n := range []int{f.Events, f.Timers, f.Replies, f.Runs} {
-		if names := [][2]string{{"waiting event", "waiting events"}, {"timer", "timers"}, {"stored reply", "stored replies"}, {"open run", "open runs"}}[i]; n > 0 {
-			counts = append(counts, fmt.Sprint(n, " ", names[min(n-1, 1)]))
+	add := func(n int, singular, plural string) {
+		switch {
+		case n == 1:
+			counts = append(counts, "1 "+singular)
+		case n > 1:
+			counts = append(counts, fmt.Sprint(n, " ", plural))
 		}
 	}
+	add(f.Events, "waiting event", "waiting events")
+	add(f.Timers, "timer", "timers")
+	add(f.Replies, "stored reply", "stored replies")
+	add(f.Runs, "open run", "open runs")
 	if counts == nil {
 		return f.Change
 	}
@@ -96,7 +103,8 @@ const AcceptAll = "all"
 // Accept marks the findings that names lists as accepted.
 func Accept(findings []Finding, names []string) {
 	for i, f := range findings {
-		if f.Fails() && (slices.Contains(names, f.Name) || slices.Contains(names, AcceptAll)) {
+		isNamed := slices.Contains(names, f.Name) || slices.Contains(names, AcceptAll)
+		if f.Fails() && isNamed {
 			findings[i].Level = Accepted
 		}
 	}

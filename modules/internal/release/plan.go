@@ -44,12 +44,16 @@ type storePlan struct {
 // read reads the owner and the record of a database.
 func (p *storePlan) read(ctx context.Context, from storage.Unopened) func(storage.DBTX) error {
 	return func(db storage.DBTX) (err error) {
-		if p.last, err = readRecord(ctx, from, db, p.own.digest); p.isUnchanged() {
-			p.source, p.owner = from, p.Module()
-		} else if err == nil {
-			p.source = from
-			p.owner, err = from.Owner(ctx, db)
+		p.last, err = readRecord(ctx, from, db, p.own.digest)
+		if err != nil {
+			return err
 		}
+		p.source = from
+		if p.isUnchanged() {
+			p.owner = p.Module()
+			return nil
+		}
+		p.owner, err = from.Owner(ctx, db)
 		return err
 	}
 }
@@ -59,8 +63,16 @@ func (p *storePlan) isUnchanged() bool { return p.last != nil && p.last.digest =
 // isHeirOf reports whether the module inherits the data of a module with the given name, whose record has been read. That is so for its
 // own name, its former name, and the name that a later release has given it, even if that release's start has failed.
 func (p *storePlan) isHeirOf(name string) bool {
-	return name == p.Module() || name == p.own.declared.Modules[p.Module()].RenamedFrom ||
-		p.last != nil && (p.last.declared.Modules[name].RenamedFrom == p.Module() || p.last.Module == p.Module())
+	formerName := p.own.declared.Modules[p.Module()].RenamedFrom
+	if name == p.Module() || name == formerName {
+		return true
+	}
+	if p.last == nil {
+		return false
+	}
+	isLaterName := p.last.declared.Modules[name].RenamedFrom == p.Module()
+	hasSavedRecord := p.last.Module == p.Module()
+	return isLaterName || hasSavedRecord
 }
 
 func (p *storePlan) goesBack() bool { return p.last != nil && p.last.isBefore(p.own.id) }
@@ -74,18 +86,45 @@ func (p *storePlan) compare(ctx context.Context, accepted []string) error {
 	last := cmp.Or(p.last, &record{declared: new(Declarations)})
 	findings := Compare(last.declared, p.own.declared)
 	p.next = last.successor(p.own, findings, accepted)
-	names := slices.Concat(last.FormerNames, []string{p.owner, last.Module})
-	p.next.FormerNames = without(slices.Compact(slices.Sorted(slices.Values(names))), []string{p.Module(), ""})
+	p.next.FormerNames = p.formerNames(last)
 	if p.last == nil {
 		return nil
 	}
-	for _, topic := range p.topics { // a later release may have left events with other fields, although the last one had the same as this
-		if len(last.Removed[topic]) > 0 && !slices.ContainsFunc(findings, func(f Finding) bool { return f.kind == eventChanged && f.subject == topic }) &&
-			shape.JSON.MayLack(p.own.declared.types[topic], last.Removed[topic]) {
+	findings = append(findings, p.topicsWithLaterFields(findings)...)
+	err := p.judgeByWork(ctx, findings)
+	for _, f := range findings {
+		p.report(f)
+	}
+	p.reportRenamedSchedules()
+	return err
+}
+
+// formerNames returns the other names that the module has had, in order.
+func (p *storePlan) formerNames(last *record) []string {
+	names := slices.Concat(last.FormerNames, []string{p.owner, last.Module})
+	slices.Sort(names)
+	return without(slices.Compact(names), []string{p.Module(), ""})
+}
+
+// topicsWithLaterFields returns a finding without a level for each topic whose waiting events may not fit, and that has no such finding
+// yet. A later release may have left events with other fields, although the last one had the same as this.
+func (p *storePlan) topicsWithLaterFields(known []Finding) (findings []Finding) {
+	for _, topic := range p.topics {
+		removed := p.last.Removed[topic]
+		isKnown := slices.ContainsFunc(known, func(f Finding) bool { return f.kind == eventChanged && f.subject == topic })
+		if len(removed) == 0 || isKnown {
+			continue
+		}
+		if shape.JSON.MayLack(p.own.declared.types[topic], removed) {
 			findings = append(findings, Finding{Module: p.Module(), kind: eventChanged, subject: topic})
 		}
 	}
-	err := p.source.Read(ctx, func(db storage.DBTX) error {
+	return findings
+}
+
+// judgeByWork fills in the counts of findings, and raises their levels if work would be lost.
+func (p *storePlan) judgeByWork(ctx context.Context, findings []Finding) error {
+	return p.source.Read(ctx, func(db storage.DBTX) error {
 		counter := workCounter{plan: p, conn: db}
 		for i := range findings {
 			if err := counter.judge(ctx, &findings[i]); err != nil {
@@ -94,38 +133,57 @@ func (p *storePlan) compare(ctx context.Context, accepted []string) error {
 		}
 		return nil
 	})
-	for _, f := range findings {
-		switch {
-		case f.Level == "", p.goesBack() && !f.hasWork() && (f.Fails() || f.paths != nil):
-			continue
-		case p.goesBack() && f.Fails() && f.kind != keyChanged:
-			f.Level, f.Remedy = Unsafe, "That work waits until the later release runs again."
+}
+
+// report adds a judged finding to the plan, unless it has turned out not to matter. A release that goes back is judged more mildly.
+func (p *storePlan) report(f Finding) {
+	if f.Level == "" {
+		return
+	}
+	if p.goesBack() {
+		mattersOnlyWithWork := f.Fails() || f.paths != nil
+		if mattersOnlyWithWork && !f.hasWork() {
+			return
 		}
-		p.findings = append(p.findings, f)
+		if f.Fails() && f.kind != keyChanged {
+			f.Level = Unsafe
+			f.Remedy = "That work waits until the later release runs again."
+		}
+	}
+	p.findings = append(p.findings, f)
+}
+
+// reportRenamedSchedules adds a finding for each new schedule that takes the rows of one in the last release.
+func (p *storePlan) reportRenamedSchedules() {
+	hadRows := make(map[string]bool)
+	for _, s := range p.last.Schedules {
+		hadRows[s.StoredAs] = true
 	}
 	for _, name := range sortedKeys(p.next.Schedules) {
-		if _, existed := last.Schedules[name]; !existed && slices.ContainsFunc(sortedKeys(last.Schedules), func(old string) bool {
-			return last.Schedules[old].StoredAs == p.next.Schedules[name].StoredAs
-		}) {
+		_, existed := p.last.Schedules[name]
+		if !existed && hadRows[p.next.Schedules[name].StoredAs] {
 			p.findings = append(p.findings, Finding{Name: name, Level: Handled, Module: p.Module(), Change: "the schedule continues one that had another name"})
 		}
 	}
-	return err
 }
 
 // checkFlows adds a finding for each flow whose code would park open runs.
 func (p *storePlan) checkFlows(ctx context.Context) error {
 	return p.source.Read(ctx, func(db storage.DBTX) error {
-		return p.Flows.Check(ctx, p.source, db, func(run flow.State) {
-			if i := slices.IndexFunc(p.findings, func(f Finding) bool { return f.Name == run.Flow+":steps" }); i >= 0 {
-				p.findings[i].Runs++
-				return
-			}
-			p.findings = append(p.findings, Finding{Name: run.Flow + ":steps", Level: Unsafe, Module: p.Module(), Runs: 1,
-				Change: fmt.Sprintf("this code would park runs such as %q: %s", run.Key, run.Problem),
-				Remedy: "Give the changed flow a new name, and keep the old one until its runs have ended."})
-		})
+		return p.Flows.Check(ctx, p.source, db, p.reportParkedRun)
 	})
+}
+
+// reportParkedRun counts a run in the finding of its flow. The first run adds that finding.
+func (p *storePlan) reportParkedRun(run flow.State) {
+	name := run.Flow + ":steps"
+	if i := slices.IndexFunc(p.findings, func(f Finding) bool { return f.Name == name }); i >= 0 {
+		p.findings[i].Runs++
+		return
+	}
+	p.findings = append(p.findings, Finding{Name: name, Level: Unsafe, Module: p.Module(), Runs: 1,
+		Change: fmt.Sprintf("this code would park runs such as %q: %s", run.Key, run.Problem),
+		Remedy: "Give the changed flow a new name, and keep the old one until its runs have ended."})
 }
 
 // rename gives the data the module's name.

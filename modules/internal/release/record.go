@@ -52,13 +52,21 @@ type move struct {
 	LastID  string `json:"last_id,omitempty"`
 }
 
+// has reports whether a subscriber has had the handler.
+func (m move) has(subscriber string) bool { return slices.Contains(m.Names, subscriber) }
+
 // ownName returns the subscriber that has the handler in a release, or else the current one.
 func (m move) ownName(d *Declarations) string {
-	own := without(m.Names, without(m.Names, d.Topics[m.Topic].Subscribers))
-	if len(own) == 0 || slices.Contains(own, m.Current) {
+	subscribers := d.Topics[m.Topic].Subscribers
+	if m.has(m.Current) && slices.Contains(subscribers, m.Current) {
 		return m.Current
 	}
-	return own[0]
+	for _, name := range m.Names {
+		if slices.Contains(subscribers, name) {
+			return name
+		}
+	}
+	return m.Current
 }
 
 // scheduleRecord is a schedule's time zone and cron expression, and the name of its rows.
@@ -89,13 +97,17 @@ func readRecord(ctx context.Context, u storage.Unopened, db storage.DBTX, ownDig
 }
 
 func (r *record) save(ctx context.Context, u storage.Unopened, tx storage.DBTX) error {
-	history, historyErr := json.Marshal(r)
-	declared, err := json.Marshal(r.declared)
-	if err = errors.Join(historyErr, err); err == nil {
-		_, err = tx.ExecContext(ctx, u.Qualify(`INSERT INTO {holon_release} (one, digest, history, declared) VALUES (1, $1, $2, $3)
-			ON CONFLICT (one) DO UPDATE SET digest = excluded.digest, history = excluded.history, declared = excluded.declared`),
-			r.digest, string(history), string(declared))
+	history, err := json.Marshal(r)
+	if err != nil {
+		return err
 	}
+	declared, err := json.Marshal(r.declared)
+	if err != nil {
+		return err
+	}
+	_, err = tx.ExecContext(ctx, u.Qualify(`INSERT INTO {holon_release} (one, digest, history, declared) VALUES (1, $1, $2, $3)
+		ON CONFLICT (one) DO UPDATE SET digest = excluded.digest, history = excluded.history, declared = excluded.declared`),
+		r.digest, string(history), string(declared))
 	return err
 }
 
@@ -107,47 +119,78 @@ func (r *record) isBefore(release string) bool {
 
 // successor returns the record of the release that follows r. findings are the results of Compare, and accepted the setting accept.
 func (r *record) successor(own binary, findings []Finding, accepted []string) *record {
-	renamed, goesBack := renamingBetween(r.declared, own.declared), r.isBefore(own.id)
+	renamed := renamingBetween(r.declared, own.declared)
 	next := &record{
-		History: shape.History{Removed: renameKeys(renamed, r.Removed), Contracts: renameKeys(renamed, r.Contracts)},
-		Module:  own.module, Release: own.version, Releases: r.Releases, Last: own.id, digest: own.digest, declared: own.declared,
-		Schedules: matchSchedules(r.Schedules, own.schedules, renamed), Rekey: slices.Clone(r.Rekey),
+		History:   shape.History{Removed: renameKeys(renamed, r.Removed), Contracts: renameKeys(renamed, r.Contracts)},
+		Module:    own.module,
+		Release:   own.version,
+		Releases:  r.releasesWith(own.id),
+		Last:      own.id,
+		Moves:     r.movesIn(own.declared, renamed),
+		Schedules: matchSchedules(r.Schedules, own.schedules, renamed),
+		Park:      r.unhandledIn(own.declared),
+		Rekey:     slices.Clone(r.Rekey),
+		digest:    own.digest,
+		declared:  own.declared,
 	}
-	if !slices.Contains(r.Releases, own.id) {
-		next.Releases = append(slices.Clone(r.Releases[max(len(r.Releases)-maxReleases, 0):]), own.id)
-	}
-	for name, m := range own.declared.Modules {
-		if version := shape.Digest(m.Methods); len(m.Methods) > 0 && next.Contracts[name][version] == 0 {
-			versions := map[string]int64{version: time.Now().UnixMilli()}
-			maps.Copy(versions, next.Contracts[name])
-			next.Contracts[name] = versions
-		}
-	}
-	for _, m := range r.Moves {
-		// A subscriber that gets the topic again, beside its successor, has a new handler.
-		m.Topic = renamed.apply(m.Topic)
-		m.Names = without(m.Names, without(own.declared.Topics[m.Topic].Subscribers, []string{m.ownName(own.declared)}))
-		next.Moves = append(next.Moves, m)
-	}
-	next.Park = slices.DeleteFunc(slices.Clone(r.Park), func(p [2]string) bool { // what this release handles again
-		topic, isDeclared := own.declared.Topics[p[0]]
-		return isDeclared && (p[1] == "" || slices.Contains(topic.Subscribers, p[1]))
-	})
+	next.addContractVersions()
+	goesBack := r.isBefore(own.id)
 	if !goesBack {
 		next.forgetReturnedFields()
 	}
 	for _, f := range findings {
 		next.apply(f, goesBack, slices.Contains(accepted, f.Name))
 	}
-	for subject, paths := range next.Removed { // an operator may also accept a loss after the deploy, when an event waits
-		next.Removed[subject] = slices.Clone(paths)
-		for i, path := range paths {
-			if slices.Contains(accepted, fieldFinding(noWork, subject, shape.Names([]string{path}), "").Name) {
-				next.Removed[subject][i] = shape.AcceptedPrefix + path
-			}
-		}
-	}
+	next.markAcceptedLosses(accepted)
 	return next
+}
+
+// releasesWith returns r.Releases with a release that starts now.
+func (r *record) releasesWith(release string) []string {
+	if slices.Contains(r.Releases, release) {
+		return r.Releases
+	}
+	forgotten := max(len(r.Releases)-maxReleases, 0)
+	return append(slices.Clone(r.Releases[forgotten:]), release)
+}
+
+// movesIn returns r.Moves as they apply to another release.
+func (r *record) movesIn(d *Declarations, renamed renaming) (moves []move) {
+	for _, m := range r.Moves {
+		m.Topic = renamed.apply(m.Topic)
+		// A subscriber that gets the topic again, beside its successor, has a new handler.
+		withOtherHandlers := without(d.Topics[m.Topic].Subscribers, []string{m.ownName(d)})
+		m.Names = without(m.Names, withOtherHandlers)
+		moves = append(moves, m)
+	}
+	return moves
+}
+
+// unhandledIn returns r.Park without the deliveries that another release handles again.
+func (r *record) unhandledIn(d *Declarations) [][2]string {
+	isHandled := func(entry [2]string) bool {
+		topic, isDeclared := d.Topics[entry[0]]
+		if !isDeclared {
+			return false
+		}
+		subscriber := entry[1]
+		return subscriber == "" || slices.Contains(topic.Subscribers, subscriber)
+	}
+	return slices.DeleteFunc(slices.Clone(r.Park), isHandled)
+}
+
+// addContractVersions notes the time for each module whose methods have a form that the record has not seen yet.
+func (r *record) addContractVersions() {
+	for name, m := range r.declared.Modules {
+		version := shape.Digest(m.Methods)
+		isKnown := r.Contracts[name][version] != 0
+		if len(m.Methods) == 0 || isKnown {
+			continue
+		}
+		versions := map[string]int64{version: time.Now().UnixMilli()}
+		maps.Copy(versions, r.Contracts[name])
+		r.Contracts[name] = versions
+	}
 }
 
 // forgetReturnedFields takes the fields that this release has again off the list of removed ones.
@@ -161,56 +204,95 @@ func (r *record) forgetReturnedFields() {
 	}
 }
 
+// markAcceptedLosses marks the removed fields that the setting accept names. An operator may also accept a loss after the deploy, when an
+// event waits.
+func (r *record) markAcceptedLosses(accepted []string) {
+	for subject, paths := range r.Removed {
+		r.Removed[subject] = slices.Clone(paths)
+		for i, path := range paths {
+			loss := fieldFinding(noWork, subject, shape.Names([]string{path}), "")
+			if slices.Contains(accepted, loss.Name) {
+				r.Removed[subject][i] = shape.AcceptedPrefix + path
+			}
+		}
+	}
+}
+
 // apply records what follows from a finding.
 func (r *record) apply(f Finding, goesBack, isAccepted bool) {
+	losesHandler := f.kind == handlerRemoved || f.kind == topicRemoved
 	switch {
 	case f.paths != nil && !goesBack:
 		for _, path := range f.paths {
 			if isAccepted && f.Level != Handled {
 				path = shape.AcceptedPrefix + path
 			}
-			r.Removed[f.subject] = append(without(r.Removed[f.subject], []string{path}), path)
+			r.Removed[f.subject] = withLast(r.Removed[f.subject], path)
 		}
 	case f.Module != r.Module:
 	case f.kind == keyChanged:
-		r.Rekey = append(without(r.Rekey, []string{f.subject}), f.subject)
-	case (f.kind == handlerRemoved || f.kind == topicRemoved) && !goesBack:
+		r.Rekey = withLast(r.Rekey, f.subject)
+	case losesHandler && !goesBack:
 		r.Park = append(r.Park, [2]string{f.subject, f.subscriber})
 	case f.kind == handlerMoved:
-		i := slices.IndexFunc(r.Moves, func(m move) bool { return m.Topic == f.subject && slices.Contains(m.Names, f.subscriber) })
-		if i < 0 {
-			i, r.Moves = len(r.Moves), append(r.Moves, move{Topic: f.subject, Names: []string{f.subscriber}, Current: f.subscriber})
-		}
-		r.Moves[i].Names = append(without(r.Moves[i].Names, []string{f.successor}), f.successor)
+		m := r.findOrAddMove(f.subject, f.subscriber)
+		m.Names = withLast(m.Names, f.successor)
 	}
 }
 
-// matchSchedules returns the records of a release's schedules. A new schedule takes the rows of one that is gone if it has the same name in a
-// renamed module, if it has the same times, or if there is no other pair.
-func matchSchedules(before map[string]scheduleRecord, times map[string]string, renamed renaming) map[string]scheduleRecord {
-	after, gone, added := make(map[string]scheduleRecord), without(sortedKeys(before), sortedKeys(times)), without(sortedKeys(times), sortedKeys(before))
-	storedAs := make(map[string]string)
-	for name := range times {
-		storedAs[name] = before[name].StoredAs
-	}
-	for _, isPair := range []func(from, to string) bool{
-		func(from, to string) bool { return renamed.apply(from) == to },
-		func(from, to string) bool { return before[from].Times == times[to] },
-		func(_, _ string) bool { return len(gone) == 1 && len(added) == 1 },
-	} {
-		for _, from := range slices.Clone(gone) {
-			if i := slices.IndexFunc(added, func(to string) bool { return isPair(from, to) }); i >= 0 {
-				storedAs[added[i]] = before[from].StoredAs
-				gone, added = without(gone, []string{from}), slices.Delete(added, i, i+1)
-			}
+// findOrAddMove returns the move of the handler that a subscriber has for a topic.
+func (r *record) findOrAddMove(topic, subscriber string) *move {
+	for i, m := range r.Moves {
+		if m.Topic == topic && m.has(subscriber) {
+			return &r.Moves[i]
 		}
 	}
+	r.Moves = append(r.Moves, move{Topic: topic, Names: []string{subscriber}, Current: subscriber})
+	return &r.Moves[len(r.Moves)-1]
+}
+
+// withLast returns a copy of list that has an element once, at its end.
+func withLast(list []string, element string) []string {
+	return append(without(list, []string{element}), element)
+}
+
+// matchSchedules returns the records of a release's schedules.
+func matchSchedules(before map[string]scheduleRecord, times map[string]string, renamed renaming) map[string]scheduleRecord {
+	storedAs := inheritedRows(before, times, renamed)
+	inherited := slices.Collect(maps.Values(storedAs))
+	after := make(map[string]scheduleRecord)
 	for name := range times {
 		unused := name
-		for slices.Contains(slices.Collect(maps.Values(storedAs)), unused) { // a renamed schedule has the rows of that name
+		for slices.Contains(inherited, unused) { // a renamed schedule has the rows of that name
 			unused += "'"
 		}
 		after[name] = scheduleRecord{Times: times[name], StoredAs: cmp.Or(storedAs[name], unused)}
 	}
 	return after
+}
+
+// inheritedRows returns the name of the existing rows of each schedule, or "" if it has none. A new schedule takes the rows of one that is
+// gone if it has the same name in a renamed module, if it has the same times, or if there is no other pair.
+func inheritedRows(before map[string]scheduleRecord, times map[string]string, renamed renaming) map[string]string {
+	storedAs := make(map[string]string)
+	for name := range times {
+		storedAs[name] = before[name].StoredAs
+	}
+	gone := without(sortedKeys(before), sortedKeys(times))
+	added := without(sortedKeys(times), sortedKeys(before))
+	isRenamed := func(from, to string) bool { return renamed.apply(from) == to }
+	hasSameTimes := func(from, to string) bool { return before[from].Times == times[to] }
+	isOnlyPair := func(_, _ string) bool { return len(gone) == 1 && len(added) == 1 }
+	for _, isPair := range []func(from, to string) bool{isRenamed, hasSameTimes, isOnlyPair} {
+		for _, from := range slices.Clone(gone) {
+			i := slices.IndexFunc(added, func(to string) bool { return isPair(from, to) })
+			if i < 0 {
+				continue
+			}
+			storedAs[added[i]] = before[from].StoredAs
+			gone = without(gone, []string{from})
+			added = slices.Delete(added, i, i+1)
+		}
+	}
+	return storedAs
 }

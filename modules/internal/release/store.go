@@ -94,7 +94,11 @@ func (s *Store) RemovedFields(topic string) []string { return s.record.Load().Re
 // Recipients implements events.History.
 func (s *Store) Recipients(topic string, subscribers []string) []string {
 	for _, m := range s.record.Load().Moves {
-		if i := slices.IndexFunc(subscribers, func(name string) bool { return slices.Contains(m.Names, name) }); m.Topic == topic && i >= 0 && subscribers[i] != m.Current {
+		if m.Topic != topic {
+			continue
+		}
+		i := slices.IndexFunc(subscribers, m.has)
+		if i >= 0 && subscribers[i] != m.Current {
 			subscribers = slices.Clone(subscribers)
 			subscribers[i] = m.Current
 		}
@@ -105,7 +109,7 @@ func (s *Store) Recipients(topic string, subscribers []string) []string {
 // OtherNames implements events.History.
 func (s *Store) OtherNames(subscriber, topic string) (names []string, lastID string) {
 	for _, m := range s.record.Load().Moves {
-		if m.Topic == topic && slices.Contains(m.Names, subscriber) {
+		if m.Topic == topic && m.has(subscriber) {
 			return without(m.Names, []string{subscriber}), m.LastID
 		}
 	}

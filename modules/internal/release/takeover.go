@@ -39,14 +39,7 @@ func (t *Takeover) begin(ctx context.Context, hasChanged bool) error {
 	if !hasChanged && !hasWork {
 		return nil
 	}
-	isAlone, err := t.isAlone(ctx)
-	if err == nil && isAlone {
-		t.switchNames()
-		err = t.finish(ctx)
-	} else if err == nil {
-		t.isPending = true
-		err = t.write(ctx, func(ctx context.Context, tx storage.DBTX) error { return r.save(ctx, t.store.data, tx) })
-	}
+	err := t.finishOrPostpone(ctx)
 	if err != nil && !hasWork { // as on a full disk, where the node must start to free some space
 		t.log.Warn("cannot record this release, so the next one is compared with an earlier release", "err", err)
 		return nil
@@ -54,15 +47,34 @@ func (t *Takeover) begin(ctx context.Context, hasChanged bool) error {
 	return err
 }
 
+// finishOrPostpone takes over if no replica of another release runs. Otherwise it only saves the record, and leaves the rest to Start.
+func (t *Takeover) finishOrPostpone(ctx context.Context) error {
+	isAlone, err := t.isAlone(ctx)
+	if err != nil {
+		return err
+	}
+	if isAlone {
+		t.switchNames()
+		return t.finish(ctx)
+	}
+	t.isPending = true
+	r := t.store.record.Load()
+	return t.write(ctx, func(ctx context.Context, tx storage.DBTX) error { return r.save(ctx, t.store.data, tx) })
+}
+
 // Start waits in the background for the other replicas to go.
 func (t *Takeover) Start(ctx context.Context) error {
-	if ctx, t.cancel = context.WithCancel(context.WithoutCancel(ctx)); t.isPending {
-		t.running.Go(func() {
-			for wake.Sleep(ctx, replicaPollInterval) == nil && !t.tryBesideReplicas(ctx) {
-				continue
-			}
-		})
+	ctx, t.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	if !t.isPending {
+		return nil
 	}
+	t.running.Go(func() {
+		for wake.Sleep(ctx, replicaPollInterval) == nil {
+			if t.tryBesideReplicas(ctx) {
+				return
+			}
+		}
+	})
 	return nil
 }
 
@@ -121,7 +133,8 @@ func (t *Takeover) switchNames() {
 	r.Moves = slices.Clone(r.Moves)
 	for i, m := range r.Moves {
 		if own := m.ownName(r.declared); own != m.Current {
-			r.Moves[i].Current, r.Moves[i].LastID = own, afterAllIDs
+			r.Moves[i].Current = own
+			r.Moves[i].LastID = afterAllIDs
 		}
 	}
 	t.store.record.Store(&r)
