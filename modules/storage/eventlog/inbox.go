@@ -47,7 +47,8 @@ func (in *inbox) Once(ctx context.Context, r events.Receipt, fn func(context.Con
 	err = in.db.Write(writeflag.Interruptible.Set(ctx), func(ctx context.Context, q preparedStatements) error {
 		e := &events.Effect{Receipt: r}
 		err := in.addReceipts(ctx, q, e)
-		if ran = e.Ran; !ran || err != nil {
+		ran = e.Ran
+		if !ran || err != nil {
 			return err
 		}
 		return fn(ctx)
@@ -67,7 +68,8 @@ func (in *inbox) OnceInTurn(current *events.Effect, takeNext func() *events.Effe
 			if next != nil { // it must not wait for the retries of a conflict
 				settleNext(false)
 			}
-			next, chain.Next = nil, nil
+			next = nil
+			chain.Next = nil
 			if !chain.HasBegun {
 				err = in.addReceipts(ctx, q, current)
 			}
@@ -109,7 +111,8 @@ func (in *inbox) OnceEach(ctx context.Context, independent []*events.Effect) err
 				if time.Since(began) > successorTime {
 					return removeReceipts(ctx, q, effects[done:])
 				}
-				if err := contract.TransactionOf(ctx).(interface{ FlushTallies() error }).FlushTallies(); err != nil {
+				tallies := contract.TransactionOf(ctx).(interface{ FlushTallies() error })
+				if err := tallies.FlushTallies(); err != nil {
 					return err
 				}
 			}
@@ -173,7 +176,10 @@ func (in *inbox) addReceipts(ctx context.Context, q preparedStatements, effects 
 		e.Ran = true
 		for _, k := range receiptKeys(e) {
 			n, err := q.execRowsAffected(ctx, insertReceipt, k[0], k[1], k[2], in.db.now().UnixMicro(), e.Key)
-			if e.Ran = e.Ran && n > 0; err != nil {
+			if n == 0 {
+				e.Ran = false
+			}
+			if err != nil {
 				return fmt.Errorf("add to the inbox: %w", err)
 			}
 		}
@@ -184,13 +190,17 @@ func (in *inbox) addReceipts(ctx context.Context, q preparedStatements, effects 
 // receiptsStatement returns the statement that does the work of addReceipts on PostgreSQL.
 func (in *inbox) receiptsStatement(effects ...*events.Effect) *pgdriver.CommitStatement {
 	var ids, subscribers, replays, keys []string
-	owners, missingRows := make(map[[3]string]*events.Effect), make(map[*events.Effect]int)
+	owners := make(map[[3]string]*events.Effect)
+	missingRows := make(map[*events.Effect]int)
 	for _, e := range effects {
 		e.Ran = false
 		for _, k := range receiptKeys(e) {
 			owners[k] = cmp.Or(owners[k], e) // a batch may contain an event twice
 			missingRows[e]++
-			ids, subscribers, replays, keys = append(ids, k[0]), append(subscribers, k[1]), append(replays, k[2]), append(keys, e.Key)
+			ids = append(ids, k[0])
+			subscribers = append(subscribers, k[1])
+			replays = append(replays, k[2])
+			keys = append(keys, e.Key)
 		}
 	}
 	onNewRow := func(scan func(...any) error) error {

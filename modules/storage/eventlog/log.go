@@ -37,9 +37,12 @@ type Log struct {
 func New(db *storage.DB) *Log {
 	attachMigrations(db, logTables.Migrations, "migrations")
 	d := &database{onPostgres: db.Shared(), qualify: ownschema.Qualifier(db), now: time.Now}
-	d.commitSQL.insertEvent, d.commitSQL.insertArrivals = d.qualify(insertEventWithDeliveries.postgres), d.qualify(insertArrivalEvents)
-	d.commitSQL.deleteDelivered, d.commitSQL.updateFailed = d.qualify(deleteDeliveredPostgres), d.qualify(updateFailedPostgres)
-	d.commitSQL.probeEvent, d.commitSQL.insertStaged = d.qualify(probeEvent), d.qualify(insertStaged)
+	d.commitSQL.insertEvent = d.qualify(insertEventWithDeliveries.postgres)
+	d.commitSQL.insertArrivals = d.qualify(insertArrivalEvents)
+	d.commitSQL.deleteDelivered = d.qualify(deleteDeliveredPostgres)
+	d.commitSQL.updateFailed = d.qualify(updateFailedPostgres)
+	d.commitSQL.probeEvent = d.qualify(probeEvent)
+	d.commitSQL.insertStaged = d.qualify(insertStaged)
 	d.commitSQL.insertReceipts = d.qualify(insertReceipts.postgres)
 	if d.onPostgres {
 		d.periodicSQL = make(map[*perEngineSQL]string)

@@ -79,11 +79,13 @@ func (p *deliveryPoller) Heartbeat(ctx context.Context, node string, leaseDurati
 	if err != nil {
 		return events.Heartbeat{}, fmt.Errorf("renew the lease of this node's relay: %w", err)
 	}
-	if h = s.Heartbeat; leaseDuration > 0 {
+	h = s.Heartbeat
+	if leaseDuration > 0 {
 		h.Nodes = append(h.Nodes, node)
 	}
 	slices.Sort(h.Nodes)
-	h.Horizon, h.NextTimer = p.horizon.updateFromSample(h.Epoch, deliveryWritersSnapshot{s.LastID, s.Writers}), fromUnixMicrosOrZero(s.Due)
+	h.Horizon = p.horizon.updateFromSample(h.Epoch, deliveryWritersSnapshot{s.LastID, s.Writers})
+	h.NextTimer = fromUnixMicrosOrZero(s.Due)
 	return h, nil
 }
 
@@ -103,7 +105,8 @@ func (p *deliveryPoller) queryState(ctx context.Context, alone func(context.Cont
 			return q[statement].QueryRowContext(ctx, args...).Scan(&state)
 		})
 	}
-	if err = cmp.Or(err, json.Unmarshal([]byte(state), &s)); s.HasStaged {
+	err = cmp.Or(err, json.Unmarshal([]byte(state), &s))
+	if s.HasStaged {
 		wake.Notify(p.foundStaged)
 	}
 	return s, err
@@ -200,7 +203,10 @@ const openOfKeyQuery = `SELECT * FROM {deliveries} WHERE subscriber = $1 AND key
 
 // maxDeliveriesPerKey limits how many pending deliveries of one key a query returns. A query for only a few keys divides
 // deliveriesForFewKeys among them instead, because a relay gets no further until it has saved their results.
-const maxDeliveriesPerKey, deliveriesForFewKeys = 256, 2048
+const (
+	maxDeliveriesPerKey  = 256
+	deliveriesForFewKeys = 2048
+)
 
 // Mine returns the pending deliveries that the calling relay is responsible for: those of one subscriber in the given shards (groups
 // of event keys). It first finds up to limit deliveries with ids above afterID. For each of their keys, it then returns the oldest
@@ -234,7 +240,8 @@ func (p *deliveryPoller) readDeliveryPage(ctx context.Context, afterID int64, li
 	page.More = found > 0 && found == limit
 	countByKey := make(map[string]int)
 	for _, d := range page.Open {
-		if countByKey[d.Key]++; countByKey[d.Key] == perKey {
+		countByKey[d.Key]++
+		if countByKey[d.Key] == perKey {
 			page.Deep = append(page.Deep, d.Key)
 		}
 	}

@@ -64,11 +64,14 @@ func (s *stagingStore) MoveToLog(ctx context.Context, topics []string, limit int
 	var staged []events.Event
 	// storage.Freeing selects READ COMMITTED. So the rows are read after the lock is taken, and publishers get no serialization conflict.
 	err := s.db.Write(storage.Freeing(ctx), func(ctx context.Context, q preparedStatements) (err error) {
+		staged = nil // the function may run again
 		var isLocked bool
-		if staged, err = nil, q[tryLockStaged].QueryRowContext(ctx).Scan(&isLocked); !isLocked {
+		err = q[tryLockStaged].QueryRowContext(ctx).Scan(&isLocked)
+		if !isLocked {
 			return err
 		}
-		if staged, err = queryAll(ctx, q[deleteOldestStaged], scanEvent, topics, limit); err != nil || len(staged) == 0 {
+		staged, err = queryAll(ctx, q[deleteOldestStaged], scanEvent, topics, limit)
+		if err != nil || len(staged) == 0 {
 			return err
 		}
 		batch := mapSlice(staged, func(e events.Event) *events.Arrival {

@@ -72,7 +72,9 @@ func Do[Reply any](ctx context.Context, s *Store, operation string, once contrac
 		if err == nil {
 			keyUse{"Find", operation, once.Key}.record(ctx) // Do may follow Find, but a Find after Do is the next turn of a loop
 			if use.record(ctx) {
-				reply, replayed, err = none, false, errKeyReused
+				reply = none
+				replayed = false
+				err = errKeyReused
 			}
 		}
 	}()

@@ -26,7 +26,9 @@ type request struct {
 func requestOf(ctx context.Context, once contract.Once) (r request) {
 	if encoded := contract.EncodedValuesOf(ctx); encoded != "" {
 		values, _ := url.ParseQuery(encoded) // package contract has written it
-		if maps.DeleteFunc(values, func(_ string, entries []string) bool { return len(entries) > 1 }); len(values) > 0 {
+		mayDiffer := func(_ string, entries []string) bool { return len(entries) > 1 }
+		maps.DeleteFunc(values, mayDiffer)
+		if len(values) > 0 {
 			r.values = keyscope.Hash(values.Encode())
 		}
 	}
@@ -36,7 +38,8 @@ func requestOf(ctx context.Context, once contract.Once) (r request) {
 	}
 	r.eventTime = scope.EventTime
 	if scope.IsFromHTTP(once.Fingerprint) {
-		r.http, r.firstOfRoute = scope.HTTP, scope.FirstOfRoute
+		r.http = scope.HTTP
+		r.firstOfRoute = scope.FirstOfRoute
 	}
 	if scope.HasKey(once.Key) {
 		r.call = scope.Call
@@ -72,11 +75,16 @@ func (r request) matches(answer string) bool {
 	if len(lines) < 3 {
 		return true
 	}
-	if len(lines) > 3 && lines[3] != hashLine(0) && lines[3] != hashLine(r.values) {
+	hasValues := len(lines) > 3 && lines[3] != hashLine(0)
+	if hasValues && lines[3] != hashLine(r.values) {
 		return false
 	}
 	agrees := func(line string, hash uint64) bool { return hash == 0 || line == hashLine(0) || line == hashLine(hash) }
-	return agrees(lines[0], r.http) && (agrees(lines[1], r.call) || r.firstOfRoute != 0 && lines[2] == hashLine(r.firstOfRoute))
+	if !agrees(lines[0], r.http) {
+		return false
+	}
+	isSameFirstCall := r.firstOfRoute != 0 && lines[2] == hashLine(r.firstOfRoute)
+	return isSameFirstCall || agrees(lines[1], r.call)
 }
 
 // keyUse is a reply that the function Do or Find has returned.

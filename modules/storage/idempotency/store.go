@@ -88,7 +88,9 @@ func NewOnTable(db *storage.DB, table string, log *slog.Logger) *Store {
 		return q, err
 	})
 	s := &Store{queries: queries, db: db, readDurable: queries.Read, log: log, now: time.Now, table: table, removedFields: func(reflect.Type) []string { return nil }}
-	s.putSQL, s.claimSQL, s.countClaimsSQL = forTable(putSQL), forTable(claimSQL), forTable(countClaimsSQL)
+	s.putSQL = forTable(putSQL)
+	s.claimSQL = forTable(claimSQL)
+	s.countClaimsSQL = forTable(countClaimsSQL)
 	if db.Shared() {
 		// On PostgreSQL a plain read may see a commit that has not reached the standby. On SQLite a plain read is enough, and it also
 		// works when the disk is full.
@@ -108,13 +110,16 @@ func (s *Store) put(ctx context.Context, operation string, once contract.Once, r
 	if err != nil {
 		return fmt.Errorf("encode the reply for key %q: %w", once.Key, err)
 	}
-	now, fingerprint := s.now(), append([]byte{}, once.Fingerprint...) // never nil, which would be stored as NULL
-	r, createdAt := requestOf(ctx, once), now
+	now := s.now()
+	fingerprint := append([]byte{}, once.Fingerprint...) // never nil, which would be stored as NULL
+	r := requestOf(ctx, once)
+	createdAt := now
 	if r.eventTime != 0 {
 		createdAt = now.Add(jobTTL - TTL) // a row lasts longer by being postdated, which the cleanup of release 0.4 respects too
 	}
-	if err := storage.ExecOne(ctx, storage.SQL(s.db), errDuplicateKey, s.putSQL, contract.PrincipalOf(ctx).Subject, operation, once.Key,
-		fingerprint, string(encoded)+r.trailer(), createdAt.UnixMicro(), now.Add(-TTL).UnixMicro()); err != nil || s.skipsClaims {
+	err = storage.ExecOne(ctx, storage.SQL(s.db), errDuplicateKey, s.putSQL, contract.PrincipalOf(ctx).Subject, operation, once.Key,
+		fingerprint, string(encoded)+r.trailer(), createdAt.UnixMicro(), now.Add(-TTL).UnixMicro())
+	if err != nil || s.skipsClaims {
 		return err
 	}
 	return s.claim(ctx, operation, once.Key, r)
@@ -136,7 +141,10 @@ func (s *Store) SkipClaims() { s.skipsClaims = true }
 // A claim's subject is the idempotency key, after a prefix that no user or module has. Its key is the hash of the call, so that a user
 // who guesses the key of a job cannot block that job's call with other work.
 func (s *Store) claim(ctx context.Context, operation, key string, r request) error {
-	db, subject, kind, expiredBefore := storage.SQL(s.db), "module::"+key, "request", s.now().Add(-TTL).UnixMicro()
+	db := storage.SQL(s.db)
+	subject := "module::" + key
+	kind := "request"
+	expiredBefore := s.now().Add(-TTL).UnixMicro()
 	call := strconv.FormatUint(r.call, 16)
 	if r.eventTime != 0 { // if the job or a request has called Do itself, there is no call to compare, so any claim with the key counts
 		kind = "job"
