@@ -61,7 +61,9 @@ var optionalModules = []string{"holon/modules/user/userfx", "holon/modules/user/
 	"holon/modules/registry/registryfx", "holon/modules/registry/internal/..."}
 
 var rules = []importRule{
-	{packages: "holon/transport/contract", onlyStdlib: true, except: []string{"holon/transport/status"}, why: "every contract imports it"},
+	{packages: "holon/transport/contract", onlyStdlib: true, except: []string{"holon/transport/status", "holon/transport/internal/fields"},
+		why: "every contract imports it"},
+	{packages: "holon/transport/internal/fields", onlyStdlib: true, why: "package contract imports it"},
 	{packages: "holon/transport/status", onlyStdlib: true, why: "every contract imports it"},
 	{packages: "holon/transport/trust", onlyStdlib: true, except: []string{"holon/transport/contract"}, why: "what decides on trust is read whole"},
 	{packages: "holon/modules/X", onlyStdlib: true, except: []string{"holon/transport/contract", "holon/transport/status"},

@@ -1,0 +1,50 @@
+package fields
+
+import (
+	"cmp"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+)
+
+// tag is what an encoder reads in the tag of a field.
+type tag struct {
+	// name is empty if the field keeps its Go name.
+	name   string
+	isDash bool
+	// isInteger is true if CBOR writes the name as a number.
+	isInteger bool
+	// takesPrecedence is true if the tag lets the field hide another of the same name and depth.
+	takesPrecedence bool
+}
+
+func (e Encoding) readTag(tags reflect.StructTag) tag {
+	if e == CBOR {
+		return readCBORTag(cmp.Or(tags.Get("cbor"), tags.Get("json")))
+	}
+	return readJSONTag(tags.Get("json"))
+}
+
+func readJSONTag(text string) tag {
+	name, _, _ := strings.Cut(text, ",")
+	if strings.ContainsFunc(name, isForbiddenInJSONName) {
+		name = ""
+	}
+	return tag{name: name, isDash: text == "-", takesPrecedence: name != ""}
+}
+
+func isForbiddenInJSONName(r rune) bool {
+	const allowedPunctuation = "!#$%&()*+-./:;<=>?@[]^_{|}~ "
+	return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune(allowedPunctuation, r)
+}
+
+func readCBORTag(text string) tag {
+	parts := strings.Split(text, ",")
+	t := tag{name: parts[0], isDash: text == "-", isInteger: slices.Contains(parts[1:], "keyasint"), takesPrecedence: text != ""}
+	if number, err := strconv.Atoi(t.name); err == nil && t.isInteger {
+		t.name = strconv.Itoa(number) // 01 and 1 are the same key
+	}
+	return t
+}
