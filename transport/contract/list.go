@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"holon/transport/internal/fields"
 )
 
 // maxListCursorBytes is the length of the longest cursor of a List. It leaves room for any key that fits into an index of PostgreSQL.
@@ -133,11 +135,12 @@ func checkKey(key reflect.Value) error {
 }
 
 func checkKeyFields(key reflect.Value) error {
-	for field, value := range key.Fields() {
-		if !field.IsExported() || field.Anonymous || field.Tag.Get("json") == "-" {
-			return fmt.Errorf("a cursor would lose the field %s of %s: use only named, exported fields", field.Name, key.Type())
+	for f := range fields.JSON.Ungrouped(key.Type()) {
+		if !f.IsEncoded() || f.Anonymous || f.IsBehindPointer {
+			return fmt.Errorf("a cursor would lose the field %s of %s: use only exported fields with different names, and embed no pointer or time",
+				f.Name, key.Type())
 		}
-		if err := checkKey(value); err != nil {
+		if err := checkKey(key.FieldByIndex(f.Index)); err != nil {
 			return err
 		}
 	}

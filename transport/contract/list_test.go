@@ -118,6 +118,21 @@ func TestMistakesOfTheAuthorAreInternal(t *testing.T) {
 	requireMistake("would lose the field id")(pageOf[struct{ id int }]())
 }
 
+func TestKeyMayEmbedAStruct(t *testing.T) {
+	t.Parallel()
+	type flat struct{ ID string }
+	page, err := pageOf(flat{"a"}, flat{"b"})
+	require.NoError(t, err)
+	key, err := keyIn[struct{ Base }](page.NextCursor)
+	require.NoError(t, err)
+	require.Equal(t, "a", key.ID)
+
+	_, err = pageOf[struct{ *Base }]()
+	require.ErrorContains(t, err, "would lose the field ID")
+	_, err = pageOf[struct{ time.Time }]()
+	require.ErrorContains(t, err, "would lose the field Time")
+}
+
 func TestErrorOfTheQueryIsReturned(t *testing.T) {
 	t.Parallel()
 	failed := errors.New("no such table")

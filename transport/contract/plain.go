@@ -1,14 +1,14 @@
 package contract
 
 import (
-	"cmp"
 	"encoding"
 	"errors"
 	"fmt"
 	"reflect"
 	"slices"
-	"strings"
 	"time"
+
+	"holon/transport/internal/fields"
 )
 
 // ValidatePlain returns an error if t is not a plain type, because its values would lose data or change their meaning on another node.
@@ -108,9 +108,11 @@ func checkTextMarshaler(path string, t reflect.Type, behindPointer bool) error {
 	if t.Kind() != reflect.Struct {
 		return nil
 	}
-	for f := range t.Fields() {
+	declared := fields.JSON.Declared(t)
+	for _, f := range declared {
 		marshals := f.Type.Implements(textMarshaler) || reflect.PointerTo(f.Type).Implements(textMarshaler)
-		if f.Anonymous && marshals && (t.NumField() > 1 || f.Type.Kind() == reflect.Pointer) {
+		isWholeValue := len(declared) == 1 && f.Type.Kind() != reflect.Pointer
+		if f.Anonymous && marshals && !isWholeValue {
 			return embeddedTextMarshalerError(path+"."+f.Name, f.Type)
 		}
 	}
@@ -119,9 +121,11 @@ func checkTextMarshaler(path string, t reflect.Type, behindPointer bool) error {
 
 // checkProtobuf returns an error if a protobuf message would be copied, or if t is only a struct around an embedded message.
 func checkProtobuf(path string, t reflect.Type, behindPointer bool) error {
-	for i := 0; t.Kind() == reflect.Struct && i < t.NumField(); i++ {
-		if f := t.Field(i); f.Anonymous {
-			return fmt.Errorf("%s.%s: a struct that embeds a protobuf message would lose its other fields: give the field a name", path, f.Name)
+	if t.Kind() == reflect.Struct {
+		for _, f := range fields.JSON.Declared(t) {
+			if f.Anonymous {
+				return fmt.Errorf("%s.%s: a struct that embeds a protobuf message would lose its other fields: give the field a name", path, f.Name)
+			}
 		}
 	}
 	if !behindPointer {
@@ -134,29 +138,46 @@ func embeddedTextMarshalerError(path string, t reflect.Type) error {
 	return fmt.Errorf("%s: the MarshalText of an embedded %s does not encode the struct around it: give the field a name", path, t)
 }
 
+// checkFields checks the fields that t itself declares. Fields that hide each other through an embedded struct pass, because released
+// programs have them. shape.Losses reports those.
 func (c serializableTypeChecker) checkFields(path string, t reflect.Type) error {
 	var errs []error
-	names := make(map[string]bool, t.NumField())
-	for f := range t.Fields() {
-		fieldPath := path + "." + f.Name
-		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-		name = cmp.Or(name, f.Name)
-		_, cborTag := f.Tag.Lookup("cbor")
-		switch {
-		case !f.IsExported():
-			errs = append(errs, fmt.Errorf("%s: unexported fields are not sent to other modules: export the field, or give %s the methods MarshalText and UnmarshalText", fieldPath, t))
-		case f.Tag.Get("json") == "-":
-			errs = append(errs, fmt.Errorf("%s: a field hidden from JSON is not sent to other modules", fieldPath))
-		case cborTag:
-			errs = append(errs, fmt.Errorf("%s: cbor tags are not allowed: name the field with a json tag", fieldPath))
-		case names[name]:
-			errs = append(errs, fmt.Errorf("%s: another field is called %q", fieldPath, name))
-		case c.allowText && f.Anonymous && (EncodesAsText(f.Type) || f.Type.Kind() == reflect.Pointer && EncodesAsText(f.Type.Elem())):
-			errs = append(errs, embeddedTextMarshalerError(fieldPath, f.Type))
-		default:
-			errs = append(errs, c.check(fieldPath, f.Type))
-		}
-		names[name] = true
+	names := make(map[string]bool)
+	for _, f := range fields.JSON.Declared(t) {
+		errs = append(errs, c.checkField(path+f.Path, f, names))
+		names[f.DeclaredName()] = true
 	}
 	return errors.Join(errs...)
+}
+
+// checkField checks one field of a struct. names holds those of the fields before it.
+func (c serializableTypeChecker) checkField(path string, f fields.Field, names map[string]bool) error {
+	_, hasCBORTag := f.Tag.Lookup("cbor")
+	switch {
+	case !f.IsExported() && f.IsGroup():
+		return fmt.Errorf("%s: unexported fields are not sent to other modules: begin the name of the embedded type with a capital letter", path)
+	case !f.IsExported():
+		return fmt.Errorf("%s: unexported fields are not sent to other modules: export the field, or give %s the methods MarshalText and UnmarshalText", path, f.Owner)
+	case f.Tag.Get("json") == "-":
+		return fmt.Errorf("%s: a field hidden from JSON is not sent to other modules", path)
+	case hasCBORTag:
+		return fmt.Errorf("%s: cbor tags are not allowed: name the field with a json tag", path)
+	case names[f.DeclaredName()]:
+		return fmt.Errorf("%s: another field is called %q", path, f.DeclaredName())
+	case c.allowText && embedsText(f):
+		return embeddedTextMarshalerError(path, f.Type)
+	default:
+		return c.check(path, f.Type)
+	}
+}
+
+// embedsText reports whether f embeds a type that is sent as text, or a pointer to one.
+func embedsText(f fields.Field) bool {
+	if !f.Anonymous {
+		return false
+	}
+	if f.Type.Kind() == reflect.Pointer {
+		return EncodesAsText(f.Type.Elem())
+	}
+	return EncodesAsText(f.Type)
 }

@@ -38,6 +38,7 @@ func TestTypesThatCannotCrossAreRefused(t *testing.T) {
 		{"channel", reflect.TypeFor[struct{ C chan int }](), ".C: chan int is not a plain value"},
 		{"complex number", reflect.TypeFor[struct{ Z complex128 }](), ".Z: complex128 is not a plain value"},
 		{"unexported field", reflect.TypeFor[struct{ V hidden }](), ".V.secret: unexported fields are not sent to other modules"},
+		{"unexported embedded struct", reflect.TypeFor[struct{ chain }](), "begin the name of the embedded type with a capital letter"},
 		{"hidden from JSON", reflect.TypeFor[struct {
 			V int `json:"-"`
 		}](), ".V: a field hidden from JSON is not sent to other modules"},

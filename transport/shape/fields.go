@@ -21,6 +21,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"holon/transport/contract"
+	"holon/transport/internal/fields"
 	"holon/transport/internal/wiretype"
 )
 
@@ -52,9 +53,15 @@ type Encoding int
 
 // Events, timers and stored replies are JSON. Requests and replies are CBOR.
 const (
-	JSON Encoding = iota
-	CBOR
+	JSON = Encoding(fields.JSON)
+	CBOR = Encoding(fields.CBOR)
 )
+
+// StructField is a field of a struct, with what an encoder does with it.
+type StructField = fields.Field
+
+// StructFields returns the fields that the struct t declares. Each embedded struct holds its own. The caller must not change the result.
+func (e Encoding) StructFields(t reflect.Type) []StructField { return fields.Encoding(e).Declared(t) }
 
 // fieldsCache holds the results of Encoding.FieldsOf by type.
 var fieldsCache [2]sync.Map
@@ -112,26 +119,34 @@ func (w typeWalker) add(f Fields, path string, t reflect.Type) {
 	}
 }
 
+// addStruct also lists a field that another one hides, and lets the last of them count. Databases have recorded these lists, so another
+// rule would make an unchanged type look changed. [Losses] reports such fields.
 func (w typeWalker) addStruct(f Fields, path string, t reflect.Type) {
-	for field := range t.Fields() {
-		name, options, _ := strings.Cut(field.Tag.Get("json"), ",")
-		at := path + "." + strings.ToLower(cmp.Or(name, field.Name))
-		switch embedded := field.Type; {
-		case field.Anonymous && name == "" && embedded.Kind() == reflect.Struct:
-			w.addStruct(f, path, embedded)
-		case field.Anonymous && name == "" && embedded.Kind() == reflect.Pointer && embedded.Elem().Kind() == reflect.Struct:
-			promoted := Fields{}
-			typeWalker{w.encoding, nil, w.ancestors}.add(promoted, "", embedded)
-			for inner, kind := range promoted { // a nil pointer leaves them all out
-				f[path+inner] = strings.TrimSuffix(kind, optional) + optional
-			}
-		case field.IsExported() && name != "-":
-			if w.add(f, at, field.Type); strings.Contains(options, "omit") {
-				f[at] += optional
-			}
+	f[path] = object
+	for field := range fields.Encoding(w.encoding).All(t) {
+		if field.IsEmbedded() || !field.IsExported() || field.TagName() == "-" {
+			continue
+		}
+		at := path + "." + strings.ToLower(field.DeclaredName())
+		if field.IsBehindPointer {
+			w.addOptional(f, at, field.Type)
+			continue
+		}
+		w.add(f, at, field.Type)
+		if strings.Contains(field.Options(), "omit") {
+			f[at] += optional
 		}
 	}
-	f[path] = object
+}
+
+// addOptional adds a field of an embedded pointer. A nil pointer leaves out the field and all fields inside it.
+func (w typeWalker) addOptional(f Fields, path string, t reflect.Type) {
+	w.types = nil // as in the recorded declarations: a method that is found only now would stop the start of an unchanged program
+	added := Fields{}
+	w.add(added, path, t)
+	for inner := range added {
+		f[inner] = added.kind(inner) + optional
+	}
 }
 
 // addProtobuf adds the fields of a message's canonical JSON. ancestors are the enclosing messages, because a message may contain itself.

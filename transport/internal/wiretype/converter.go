@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"holon/transport/contract"
+	"holon/transport/internal/fields"
 )
 
 // Converter converts the values of one type to and from their wire type.
@@ -123,58 +124,59 @@ func (r rule) converterForMapKey(t reflect.Type) Converter {
 }
 
 func (r rule) converterForStruct(t reflect.Type) (_ Converter, differs bool) {
-	var fields []reflect.StructField
-	var forms []Converter
-	for i := range t.NumField() {
-		field := t.Field(i)
-		if !field.IsExported() { // only contract.Principal may have such fields
+	var wireFields []reflect.StructField
+	var converters []Converter
+	for _, f := range fields.CBOR.Declared(t) {
+		if !f.IsExported() { // only contract.Principal may have such fields
 			continue
 		}
-		f := r.converterForType(field.Type)
-		differs = differs || f.wireType != field.Type
-		if field.Anonymous {
-			f, field.Anonymous = r.converterForEmbedded(field, f)
+		c := r.converterForType(f.Type)
+		differs = differs || c.wireType != f.Type
+		if f.IsEmbedded() {
+			c = r.converterForEmbedded(f.Type)
 		}
-		if field.Type = f.wireType; r.tagOf != nil {
-			field.Tag = r.tagOf(field)
-			differs = differs || field.Tag != t.Field(i).Tag
-		}
-		fields, forms = append(fields, field), append(forms, f)
+		wireField := r.wireFieldOf(f, c.wireType)
+		differs = differs || wireField.Tag != f.Tag
+		wireFields = append(wireFields, wireField)
+		converters = append(converters, c)
 	}
 	return Converter{
-		wireType: reflect.StructOf(fields),
+		wireType: reflect.StructOf(wireFields),
 		encode: func(to, from reflect.Value) (err error) {
-			for i := 0; i < len(forms) && err == nil; i++ {
-				err = forms[i].encode(to.Field(i), from.Field(fields[i].Index[0]))
+			for i := 0; i < len(converters) && err == nil; i++ {
+				err = converters[i].encode(to.Field(i), from.Field(wireFields[i].Index[0]))
 			}
 			return err
 		},
 		decode: func(to, from reflect.Value) (err error) {
-			for i := 0; i < len(forms) && err == nil; i++ {
-				err = forms[i].decode(to.Field(fields[i].Index[0]), from.Field(i))
+			for i := 0; i < len(converters) && err == nil; i++ {
+				err = converters[i].decode(to.Field(wireFields[i].Index[0]), from.Field(i))
 			}
 			return err
 		},
 	}, differs
 }
 
-// converterForEmbedded returns how an embedded field is converted for sending, and whether the field stays embedded. It stays embedded
-// only if the encoding promotes its fields into the outer struct. It then always gets a new type, because reflect.StructOf cannot
-// embed a type that has methods.
-func (r rule) converterForEmbedded(field reflect.StructField, named Converter) (_ Converter, embedded bool) {
-	if tag := field.Tag.Get("json"); tag != "" && tag[0] != ',' {
-		return named, false
+// wireFieldOf returns the field of a wire type that stands for f. It stays embedded only if the encoding promotes its fields.
+func (r rule) wireFieldOf(f fields.Field, wireType reflect.Type) reflect.StructField {
+	wireField := f.StructField
+	wireField.Type = wireType
+	wireField.Anonymous = f.IsEmbedded()
+	if r.tagOf != nil {
+		wireField.Tag = r.tagOf(wireField)
 	}
-	switch t := field.Type; {
-	case t.Kind() == reflect.Struct:
-		f, _ := r.converterForStruct(t)
-		return f, true
-	case t.Kind() == reflect.Pointer && t.Elem().Kind() == reflect.Struct:
-		f, _ := r.converterForStruct(t.Elem())
-		return Converter{reflect.PointerTo(f.wireType), convertPointee(f.encode), convertPointee(f.decode)}, true
-	default:
-		return named, false
+	return wireField
+}
+
+// converterForEmbedded returns how an embedded struct, or a pointer to one, is converted. It always gets a new type, because
+// reflect.StructOf cannot embed a type that has methods.
+func (r rule) converterForEmbedded(t reflect.Type) Converter {
+	if t.Kind() == reflect.Pointer {
+		c := r.converterForEmbedded(t.Elem())
+		return Converter{reflect.PointerTo(c.wireType), convertPointee(c.encode), convertPointee(c.decode)}
 	}
+	c, _ := r.converterForStruct(t)
+	return c
 }
 
 func assignValue(to, from reflect.Value) error {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holon/transport/contract"
+	"holon/transport/internal/fields"
 )
 
 // sampleKind says how much of a sample value is set.
@@ -77,9 +78,9 @@ func basicValueOf(t reflect.Type) reflect.Value {
 func partsOf(t reflect.Type) (parts []reflect.StructField) {
 	switch t.Kind() {
 	case reflect.Struct:
-		for f := range t.Fields() {
-			if f.Name = "." + f.Name; f.IsExported() {
-				parts = append(parts, f)
+		for _, f := range fields.JSON.Declared(t) {
+			if f.IsExported() {
+				parts = append(parts, reflect.StructField{Name: f.Path, Type: f.Type, Index: f.Index})
 			}
 		}
 		return parts

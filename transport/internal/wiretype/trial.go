@@ -2,7 +2,6 @@ package wiretype
 
 import (
 	"bytes"
-	"cmp"
 	"encoding"
 	"encoding/json"
 	"errors"
@@ -10,12 +9,12 @@ import (
 	"math/rand/v2"
 	"reflect"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/fxamacker/cbor/v2"
 
 	"holon/transport/contract"
+	"holon/transport/internal/fields"
 )
 
 // These maps are true for each type that has arrived whole, because many methods share a type, and tests start a module many times.
@@ -118,7 +117,7 @@ func (tr trial) losses(path string, t reflect.Type) (found []string) {
 		return found
 	}
 	if found == nil && t.Kind() == reflect.Struct {
-		found = repeatedNames(path, t, make(map[string]string))
+		found = repeatedNames(path, t)
 	}
 	_, isExplained := errors.AsType[*json.MarshalerError](failure) // the type has refused the sample
 	for _, part := range partsOf(t) {
@@ -132,17 +131,16 @@ func (tr trial) losses(path string, t reflect.Type) (found []string) {
 }
 
 // repeatedNames finds the fields that hide each other through embedded structs. No round trip shows them if another field refuses all
-// samples. pathByName holds the fields that were seen before.
-func repeatedNames(path string, t reflect.Type, pathByName map[string]string) (found []string) {
-	for _, f := range partsOf(t) {
-		tagName, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-		switch name := cmp.Or(tagName, strings.TrimPrefix(f.Name, ".")); {
-		case t.Kind() == reflect.Pointer, f.Anonymous && tagName == "" && (f.Type.Kind() == reflect.Struct || f.Type.Kind() == reflect.Pointer):
-			found = append(found, repeatedNames(path+f.Name, f.Type, pathByName)...)
-		case name != "" && pathByName[name] != "":
-			found = append(found, path+f.Name+" has the same name as "+pathByName[name])
+// samples.
+func repeatedNames(path string, t reflect.Type) (found []string) {
+	pathByName := make(map[string]string)
+	for f := range fields.JSON.All(t) {
+		switch first, isRepeated := pathByName[f.DeclaredName()]; {
+		case f.IsEmbedded(), !f.IsExported():
+		case isRepeated:
+			found = append(found, path+f.Path+" has the same name as "+first)
 		default:
-			pathByName[name] = path + f.Name
+			pathByName[f.DeclaredName()] = path + f.Path
 		}
 	}
 	return found

@@ -26,6 +26,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"holon/transport/contract"
+	"holon/transport/internal/fields"
 	"holon/transport/web/internal/jsonbody"
 )
 
@@ -50,7 +51,8 @@ func (x Inspector) Params(input reflect.Type) Params {
 // structParams returns the parameters of an input struct, or the fields of a form, that need checks. It warns about fields that no
 // request can set.
 func (x Inspector) structParams(t reflect.Type, inForm bool) (params []param) {
-	for f := range t.Fields() {
+	for _, declared := range fields.JSON.Declared(t) {
+		f := declared.StructField
 		switch in, inner := paramLocation(f), jsonbody.Deref(f.Type); {
 		case f.Name == "Body" && !inForm, inForm && strings.HasSuffix(f.Type.String(), "huma.FormFile"):
 		case f.Anonymous && f.IsExported() && f.Type.Kind() == reflect.Struct:
@@ -72,7 +74,7 @@ func (x Inspector) structParams(t reflect.Type, inForm bool) (params []param) {
 			x.warnAboutField(f, x.Route.missingBodyHint())
 		case isJSONMember(f):
 			x.warnAboutField(f, "the JSON body is the field Body of the input: move the field into a struct there, or use web.Bind")
-		case f.IsExported() && inner.Kind() == reflect.Struct && slices.ContainsFunc(reflect.VisibleFields(inner), isParam):
+		case f.IsExported() && inner.Kind() == reflect.Struct && hasVisibleField(inner, isParam):
 			x.warnAboutField(f, "embed a struct with parameters, without a field name and without *")
 		case x.IsRequest && f.IsExported() && f.Name != "RawBody" && f.Tag.Get("json") != "-":
 			x.warnAboutField(f, "nothing fills the field: give it the tag path, query or header, or use web.Bind to fill it from the body")
@@ -97,8 +99,8 @@ func (x Inspector) fieldParams(f reflect.StructField, in string) (params []param
 	}
 	switch deep := slices.Contains(options[1:], "deepObject"); {
 	case deep && p.item.Kind() == reflect.Struct:
-		for member := range p.item.Fields() {
-			params = append(params, param{in: in, name: p.name + "[" + jsonName(member, strings.ToLower(member.Name)) + "]", item: member.Type})
+		for _, member := range fields.JSON.Declared(p.item) {
+			params = append(params, param{in: in, name: p.name + "[" + cmp.Or(member.TagName(), strings.ToLower(member.Name)) + "]", item: member.Type})
 		}
 		return params
 	case deep && p.item.Kind() == reflect.Map:
@@ -161,8 +163,8 @@ func (x Inspector) Warn(faults []Fault) {
 }
 
 // WarnAboutPath logs the placeholders of the route's path that none of the fields gets.
-func (x Inspector) WarnAboutPath(fields []reflect.StructField) {
-	for _, name := range x.Route.UnreadPlaceholders(fields) {
+func (x Inspector) WarnAboutPath(inputFields []reflect.StructField) {
+	for _, name := range x.Route.UnreadPlaceholders(inputFields) {
 		x.Log.Warn("no field of a route gets a placeholder of its path", "route", x.Route.String(), "placeholder", "{"+name+"}",
 			"hint", fmt.Sprintf("give a field the tag path:%q", name))
 	}
@@ -199,10 +201,14 @@ func (x Inspector) warnIfUnexportedEmbedded(f reflect.StructField) {
 	if f.IsExported() || !f.Anonymous || inner.Kind() != reflect.Struct {
 		return
 	}
-	if slices.ContainsFunc(reflect.VisibleFields(inner), reflect.StructField.IsExported) {
+	if hasVisibleField(inner, reflect.StructField.IsExported) {
 		x.Log.Warn("a route ignores the fields of an embedded struct, because its type is not exported",
 			"route", x.Route.String(), "type", f.Type.String(), "hint", "begin the type's name with a capital letter")
 	}
+}
+
+func hasVisibleField(t reflect.Type, matches func(reflect.StructField) bool) bool {
+	return slices.ContainsFunc(reflect.VisibleFields(t), matches)
 }
 
 // IsForm reports whether huma decodes a RawBody of this type as a form.

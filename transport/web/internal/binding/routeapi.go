@@ -2,16 +2,15 @@ package binding
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
 	"reflect"
-	"strings"
 	"sync"
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"holon/transport/internal/fields"
 	"holon/transport/web/internal/jsonbody"
 )
 
@@ -88,18 +87,28 @@ func (api *RouteAPI) setDefaults(v reflect.Value, sent any) {
 			v.SetMapIndex(key, settable)
 		}
 	case reflect.Struct:
-		for f, field := range v.Fields() {
-			member, present := members[jsonName(f, f.Name)]
-			if f.Anonymous && jsonName(f, "") == "" {
-				member = sent
-			}
-			absent := member == nil && (!present || f.Tag.Get("nullable") != "true")
-			if value := api.defaults[[2]any{f.Type, f.Tag}]; value != nil && absent && f.IsExported() && field.IsZero() {
-				setCopy(field, reflect.ValueOf(value))
-			} else if f.IsExported() {
-				api.setDefaults(field, member)
+		for _, f := range fields.JSON.Declared(v.Type()) {
+			if f.IsExported() {
+				api.setFieldDefaults(f, v.FieldByIndex(f.Index), members)
 			}
 		}
+	}
+}
+
+// setFieldDefaults is setDefaults for one field of a struct. members holds what the client has sent for that struct.
+func (api *RouteAPI) setFieldDefaults(f fields.Field, field reflect.Value, members map[string]any) {
+	if f.IsEmbedded() {
+		api.setDefaults(field, members)
+		return
+	}
+	member, isPresent := members[f.EncodedName]
+	mayBeNull := f.Tag.Get("nullable") == "true"
+	isSent := member != nil || (isPresent && mayBeNull)
+	value := api.defaults[[2]any{f.Type, f.Tag}]
+	if value != nil && !isSent && field.IsZero() {
+		setCopy(field, reflect.ValueOf(value))
+	} else {
+		api.setDefaults(field, member)
 	}
 }
 
@@ -136,18 +145,12 @@ func eachField(t reflect.Type, seen map[reflect.Type]bool, fn func(owner reflect
 	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
 		eachField(t.Elem(), seen, fn)
 	case reflect.Struct:
-		for f := range t.Fields() {
-			if fn(t, f) {
+		for _, f := range fields.JSON.Declared(t) {
+			if fn(t, f.StructField) {
 				eachField(f.Type, seen, fn)
 			}
 		}
 	}
-}
-
-// jsonName returns the name in a field's json tag, or else the fallback.
-func jsonName(f reflect.StructField, fallback string) string {
-	name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-	return cmp.Or(name, fallback)
 }
 
 // isJSONMember reports whether a field's tag declares it as a member of a JSON object.

@@ -1,12 +1,13 @@
 package jsonbody
 
 import (
-	"cmp"
 	"encoding"
 	"encoding/json"
 	"reflect"
 	"slices"
 	"strings"
+
+	"holon/transport/internal/fields"
 )
 
 // Member is a field that encoding/json reads and writes as a member of a struct's object.
@@ -40,69 +41,13 @@ func (m Member) MayBeNull() bool {
 	return t.Kind() == reflect.Pointer
 }
 
-// Members returns the members of a struct by the rules of encoding/json. The fields of an embedded struct count as the struct's own,
-// and of several fields with one name the least deep one wins.
-func Members(t reflect.Type) []Member {
-	candidates := appendCandidates(nil, Member{Field: reflect.StructField{Type: t}}, nil)
-	slices.SortStableFunc(candidates, func(a, b Member) int { return cmp.Compare(len(a.Field.Index), len(b.Field.Index)) })
-	var members []Member
-	for i, m := range candidates {
-		isHidden := false
-		for j, other := range candidates {
-			isHidden = isHidden || (i != j && other.hides(m))
-		}
-		if !isHidden {
-			members = append(members, m)
-		}
+// Members returns the members of a struct, with those of the struct itself before those of its embedded structs.
+func Members(t reflect.Type) (members []Member) {
+	for f := range fields.JSON.Encoded(t) {
+		members = append(members, Member{Name: f.EncodedName, Field: f.StructField, Owner: f.Owner, IsBehindPointer: f.IsBehindPointer})
 	}
+	slices.SortStableFunc(members, func(a, b Member) int { return len(a.Field.Index) - len(b.Field.Index) })
 	return members
-}
-
-// hides reports whether m keeps another field out of the object. Two fields of equal rank hide each other.
-func (m Member) hides(other Member) bool {
-	switch depth, otherDepth := len(m.Field.Index), len(other.Field.Index); {
-	case m.Name != other.Name:
-		return false
-	case depth != otherDepth:
-		return depth < otherDepth
-	default:
-		return taggedName(m.Field) != "" || taggedName(other.Field) == ""
-	}
-}
-
-// appendCandidates appends the fields of an embedded struct that may become members. outer lists the structs that embed it.
-func appendCandidates(candidates []Member, embedded Member, outer []reflect.Type) []Member {
-	owner := Deref(embedded.Field.Type)
-	if slices.Contains(outer, owner) {
-		return candidates
-	}
-	for f := range owner.Fields() {
-		f.Index = slices.Concat(embedded.Field.Index, f.Index)
-		m := Member{Name: cmp.Or(taggedName(f), f.Name), Field: f, Owner: owner, IsBehindPointer: embedded.IsBehindPointer}
-		switch {
-		case !isEncoded(f):
-		case embedsStruct(f) && taggedName(f) == "":
-			m.IsBehindPointer = m.IsBehindPointer || f.Type.Kind() == reflect.Pointer
-			candidates = appendCandidates(candidates, m, append(outer, owner))
-		default:
-			candidates = append(candidates, m)
-		}
-	}
-	return candidates
-}
-
-// isEncoded reports whether encoding/json looks at a field.
-func isEncoded(f reflect.StructField) bool {
-	return f.Tag.Get("json") != "-" && (f.IsExported() || embedsStruct(f))
-}
-
-func embedsStruct(f reflect.StructField) bool {
-	return f.Anonymous && Deref(f.Type).Kind() == reflect.Struct
-}
-
-func taggedName(f reflect.StructField) string {
-	name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-	return name
 }
 
 // HasOption reports whether a field's json tag has an option, such as omitempty.
