@@ -21,6 +21,9 @@ type Scope struct {
 	Facts
 	// Key is the idempotency key in the method's request.
 	Key string
+	// FlatCall is the value that Call would have if the request's type had no embedded structs, and Layout is a hash of which fields
+	// lie in which of those. Both are zero for a type without embedded structs. Encode leaves them out, as release 0.5 expects.
+	FlatCall, Layout uint64
 	// IsRoute is true in a route's handler.
 	IsRoute bool
 	// IsRepeated is true in the extra run of a job that events.Repeat makes. A flow then runs each step twice.

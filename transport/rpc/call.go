@@ -53,7 +53,7 @@ func BindBackground[Req, Resp any](l Link, m contract.Method[Req, Resp]) func(co
 // with NotFound "no_such_node" if the node is unknown, and with Unavailable "node_unreachable" if the node cannot be reached.
 func BindAt[Req, Resp any](l Link, m contract.Method[Req, Resp]) func(ctx context.Context, node string, req Req) (Resp, error) {
 	remote, err := newBoundCall(l, m)
-	remote.onceField = nil // the call is never repeated, so its idempotency key does not matter
+	remote.repeatsWithKey = false // the call is never repeated, so its idempotency key does not matter
 	local := *remote
 	local.remoteModule = nil // a call for this node never goes to another one, even while the module does not run here
 	self := ""
@@ -100,14 +100,14 @@ type boundCall[Req, Resp any] struct {
 	slot         *methodSlot[Req, Resp]
 	localMetrics callMetrics
 	permission   permission
-	// keyPath is the index of the idempotency key in the request, also in a nested struct. It is nil if the type has none.
-	keyPath []int
+	// keyed is nil if the type of the request has no idempotency key.
+	keyed *keyedRequest
 
 	// These fields are for calls to other nodes, and are unset if this node cannot call the module there. remoteModule holds the
-	// module's instances. onceField is the index of the request's idempotency key (a contract.Once field), or nil if it has none.
-	remoteModule  *remoteModule
-	remoteMetrics callMetrics
-	onceField     []int
+	// module's instances. repeatsWithKey is true if an idempotency key in the request makes a call safe to repeat.
+	remoteModule   *remoteModule
+	remoteMetrics  callMetrics
+	repeatsWithKey bool
 }
 
 // newBoundCall prepares the calls of one caller to one method, both local and remote. If m contradicts an earlier description of the
@@ -121,9 +121,12 @@ func newBoundCall[Req, Resp any](l Link, m contract.Method[Req, Resp]) (*boundCa
 		l.d.bindErrors[m.Name] = err
 		return c, err
 	}
-	c.slot, c.permission, c.keyPath = s, l.d.permissionFor(l.caller, s.info), findKeyPath(s.info.Req, maxKeyDepth)
+	c.slot = s
+	c.permission = l.d.permissionFor(l.caller, s.info)
+	c.keyed = newKeyedRequest(s.info.Req)
 	if c.remoteModule = l.d.remoteModule(m.Name); c.remoteModule != nil {
-		c.remoteMetrics, c.onceField = l.d.metrics.seriesFor(l.caller, m.Name, placeRemote), findIdempotencyKeyField(s.info.Req)
+		c.remoteMetrics = l.d.metrics.seriesFor(l.caller, m.Name, placeRemote)
+		c.repeatsWithKey = c.keyed != nil && c.keyed.IsOwn && c.keyed.IsSent
 	}
 	return c, nil
 }
@@ -162,7 +165,7 @@ func (c *boundCall[Req, Resp]) invoke(ctx context.Context, req Req) (resp Resp, 
 		}
 		return resp, c.recordRefusal(ctx, moduleUnavailableError(moduleOf(c.method)))
 	}
-	if caused || c.keyPath != nil {
+	if caused || c.keyed != nil {
 		ctx = c.calleeContext(ctx, req)
 	}
 	var span trace.Span

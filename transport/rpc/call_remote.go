@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"reflect"
 	"sync"
 
 	"go.opentelemetry.io/otel/trace"
@@ -104,9 +103,14 @@ func (c *boundCall[Req, Resp]) invokeRemote(ctx context.Context, req Req, journa
 		request: wire.Request{
 			Method: c.method, Caller: string(c.caller), Principal: principal,
 			Trace: trace.SpanContextFromContext(ctx), Idempotent: c.slot.info.Idempotent, Body: body.Bytes(),
-			Measured: rec.measured, Brief: rec.origin.Brief, KeyScope: keyscope.Of(c.calleeContext(ctx, req)).Encode(),
+			Measured: rec.measured, Brief: rec.origin.Brief,
 			Values: contract.EncodedValuesOf(ctx), Baggage: encodedBaggage,
 		},
+	}
+	if scope := c.calleeScope(keyscope.Of(ctx), req); scope != nil {
+		out.request.KeyScope = scope.Encode()
+		out.request.FlatCall = scope.FlatCall
+		out.request.Layout = scope.Layout
 	}
 	if node != "" {
 		err = c.d.remote.callOnNode(ctx, &out, node)
@@ -121,24 +125,6 @@ func (c *boundCall[Req, Resp]) invokeRemote(ctx context.Context, req Req, journa
 func (c *boundCall[Req, Resp]) isServing() bool { return c.slot.isServing() }
 
 func (c *boundCall[Req, Resp]) servingChanged() <-chan struct{} { return c.d.servingChanged.Next() }
-
-// hasIdempotencyKey reports whether the request carries an idempotency key in its contract.Once field. Such a call is safe to retry.
-func (c *boundCall[Req, Resp]) hasIdempotencyKey(req *Req) bool {
-	return c.onceField != nil && reflect.ValueOf(req).Elem().FieldByIndex(c.onceField).FieldByName("Key").Len() > 0
-}
-
-// findIdempotencyKeyField returns the index of the contract.Once field of a request type, or nil if there is none.
-func findIdempotencyKeyField(t reflect.Type) []int {
-	if t.Kind() != reflect.Struct {
-		return nil
-	}
-	for i := range t.NumField() {
-		if f := t.Field(i); f.Type == reflect.TypeFor[contract.Once]() {
-			return f.Index
-		}
-	}
-	return nil
-}
 
 // isRemoteError reports whether err was received from another node. It recognizes such an error by the absence of a wrapped cause,
 // which errors from this node have.

@@ -124,7 +124,7 @@ func chainMiddleware[Req, Resp any](method string, fn handlerFunc[Req, Resp], mi
 			s.reachedHandler.Store(true)
 		}
 		if s := keyscope.Of(ctx); s != nil { // a middleware may repeat the handler, and each run may use the keys again
-			ctx = contract.WithKeyScope(ctx, &keyscope.Scope{Facts: s.Facts, Key: s.Key})
+			ctx = contract.WithKeyScope(ctx, &keyscope.Scope{Facts: s.Facts, Key: s.Key, FlatCall: s.FlatCall, Layout: s.Layout})
 		}
 		return fn(ctx, req)
 	})

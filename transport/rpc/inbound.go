@@ -9,7 +9,6 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/internal/calltree"
-	"holon/transport/keyscope"
 	"holon/transport/status"
 	"holon/transport/trust"
 	"holon/transport/wire"
@@ -96,7 +95,7 @@ func (s *methodSlot[Req, Resp]) handleRequest(ctx context.Context, d *Dispatcher
 		ctx = contract.WithPrincipal(ctx, principal)
 	}
 	if r.KeyScope != "" {
-		ctx = contract.WithKeyScope(ctx, keyscope.Decode(r.KeyScope))
+		ctx = contract.WithKeyScope(ctx, keyScopeOf(r))
 	}
 	var span trace.Span
 	if r.Trace.IsValid() {

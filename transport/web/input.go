@@ -11,6 +11,8 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"holon/transport/contract"
+	"holon/transport/internal/fields"
 	"holon/transport/web/internal/binding"
 	"holon/transport/web/internal/jsonbody"
 )
@@ -29,8 +31,8 @@ type routeInput struct {
 	// method's request, with fields for the body.
 	request    *binding.Request
 	bodyFields *binding.BodyFields
-	// keyIndex leads to the field for the idempotency key in the method's request. It is nil if the handler passes the key on.
-	keyIndex []int
+	// key is the field for the idempotency key in the method's request. It is nil if the handler passes the key on.
+	key *fields.Field
 	// isBound is true for a route of Bind.
 	isBound bool
 
@@ -79,7 +81,7 @@ func (in *routeInput) bindRequest(r Route, t reflect.Type, inspector binding.Ins
 		inspector.Warn(request.Faults)
 	}
 	in.fields = request.Fields
-	if r.isBound || request.HasParams() || in.keyIndex != nil {
+	if r.isBound || request.HasParams() || in.key != nil {
 		in.request = request
 	}
 }
@@ -96,7 +98,7 @@ func (in *routeInput) bindBodyFields(r Route, t reflect.Type, inspector binding.
 
 func (in *routeInput) findKey(r Route, request reflect.Type) {
 	if key, ok := binding.KeyField(request); ok && r.Keyed {
-		in.keyIndex = key.Index
+		in.key = &key
 	}
 }
 
@@ -112,7 +114,7 @@ func (in *routeInput) faults(route binding.Route) error {
 	if name := route.ColonName(); name != "" && len(errs) > 0 {
 		errs = append(errs, fmt.Errorf("%s: a placeholder is written {%s}, not :%s", route, name, name))
 	}
-	if route.Keyed && in.keyIndex == nil {
+	if route.Keyed && in.key == nil {
 		errs = append(errs, fmt.Errorf("%s is Keyed, but no field gets the key: add a contract.Once to %s", route, in.api.Body))
 	}
 	return errors.Join(errs...)
@@ -182,7 +184,7 @@ func (in *routeInput) correct(body *huma.RequestBody) {
 
 // complete fills the fields of the input that huma has left out. input points to the input struct.
 func (in *routeInput) complete(ctx context.Context, input any) error {
-	if !in.needsBody() && in.keyIndex == nil {
+	if !in.needsBody() && in.key == nil {
 		return nil
 	}
 	body, _ := ctx.Value(requestBodyKey{}).(requestBody)
@@ -200,12 +202,21 @@ func (in *routeInput) complete(ctx context.Context, input any) error {
 	case in.takesJSON && in.takesRaw && !in.takesForm:
 		request.FieldByIndex(in.rawBody.Index).SetBytes(body.sent)
 	}
-	if in.keyIndex != nil {
-		if once := OnceOf(ctx); once.Key != "" || in.isBound {
-			request.FieldByIndex(in.keyIndex).Set(reflect.ValueOf(once))
-		}
+	if in.key != nil {
+		in.setKey(request, OnceOf(ctx))
 	}
 	return err
+}
+
+// setKey puts the Idempotency-Key into a method's request. Without that header, a route of Bind removes a key that the body has set.
+func (in *routeInput) setKey(request reflect.Value, once contract.Once) {
+	if once.Key != "" {
+		in.key.AllocateIn(request).Set(reflect.ValueOf(once))
+		return
+	}
+	if field, isPresent := in.key.ValueIn(request); isPresent && in.isBound {
+		field.SetZero()
+	}
 }
 
 // allocate returns the value that v points to, through any number of pointers. It replaces nil pointers on the way.

@@ -1,6 +1,7 @@
 package idempotency
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"net/url"
@@ -17,6 +18,8 @@ import (
 type request struct {
 	http, call, firstOfRoute uint64
 	eventTime                int64
+	// flatCall is the same as call if layout is zero.
+	flatCall, layout uint64
 	// values is the hash of the values of contract.ContextValue that lack MayDiffer, or zero if there are none. It applies to every key.
 	values uint64
 }
@@ -43,6 +46,8 @@ func requestOf(ctx context.Context, once contract.Once) (r request) {
 	}
 	if scope.HasKey(once.Key) {
 		r.call = scope.Call
+		r.flatCall = cmp.Or(scope.FlatCall, scope.Call)
+		r.layout = scope.Layout
 	}
 	return r
 }
@@ -59,11 +64,17 @@ func hashLine(hash uint64) string { return digitsToWhiteSpace.Replace(strconv.Fo
 
 // trailer returns the hashes as four lines of white space, which follow the JSON of a stored reply. A row has no other place for them:
 // holon cannot add a column to a module's own table, and release 0.4 compares the whole fingerprint and decodes the whole answer.
+//
+// A request with embedded structs gets two more lines, which release 0.5 ignores.
 func (r request) trailer() string {
 	if r.eventTime != 0 {
 		r.http = 1 // matches no HTTP request: a job shares its keys with anonymous clients, but may work for a user
 	}
-	return "\n" + hashLine(r.http) + "\n" + hashLine(r.call) + "\n" + hashLine(r.firstOfRoute) + "\n" + hashLine(r.values)
+	lines := "\n" + hashLine(r.http) + "\n" + hashLine(r.call) + "\n" + hashLine(r.firstOfRoute) + "\n" + hashLine(r.values)
+	if r.layout != 0 {
+		lines += "\n" + hashLine(r.flatCall) + "\n" + hashLine(r.layout)
+	}
+	return lines
 }
 
 // matches reports whether r repeats the request of a stored answer. It compares only the hashes that both have, but a reply
@@ -84,7 +95,19 @@ func (r request) matches(answer string) bool {
 		return false
 	}
 	isSameFirstCall := r.firstOfRoute != 0 && lines[2] == hashLine(r.firstOfRoute)
-	return isSameFirstCall || agrees(lines[1], r.call)
+	return agrees(lines[1], r.call) || isSameFirstCall || r.matchesWithMovedFields(lines)
+}
+
+// matchesWithMovedFields reports whether r repeats a stored call whose type had its fields in other embedded structs. If no field has
+// moved, the exact hash must decide: only it tells a nil embedded pointer from a pointer to zero.
+func (r request) matchesWithMovedFields(lines []string) bool {
+	flatCall := lines[1]
+	layout := hashLine(0)
+	if len(lines) >= 6 {
+		flatCall = lines[4]
+		layout = lines[5]
+	}
+	return layout != hashLine(r.layout) && flatCall == hashLine(r.flatCall)
 }
 
 // keyUse is a reply that the function Do or Find has returned.

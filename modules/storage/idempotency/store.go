@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -122,7 +123,12 @@ func (s *Store) put(ctx context.Context, operation string, once contract.Once, r
 	if err != nil || s.skipsClaims {
 		return err
 	}
-	return s.claim(ctx, operation, once.Key, r)
+	for _, call := range slices.Compact([]uint64{r.call, r.flatCall}) { // release 0.5 knows only the first, and the second survives moved fields
+		if err := s.claim(ctx, operation, once.Key, strconv.FormatUint(call, 16), r); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // SetHistory tells the store which fields a release has removed from a type of replies, and returns the name of its table. holon calls it
@@ -140,12 +146,11 @@ func (s *Store) SkipClaims() { s.skipsClaims = true }
 //
 // A claim's subject is the idempotency key, after a prefix that no user or module has. Its key is the hash of the call, so that a user
 // who guesses the key of a job cannot block that job's call with other work.
-func (s *Store) claim(ctx context.Context, operation, key string, r request) error {
+func (s *Store) claim(ctx context.Context, operation, key, call string, r request) error {
 	db := storage.SQL(s.db)
 	subject := "module::" + key
 	kind := "request"
 	expiredBefore := s.now().Add(-TTL).UnixMicro()
-	call := strconv.FormatUint(r.call, 16)
 	if r.eventTime != 0 { // if the job or a request has called Do itself, there is no call to compare, so any claim with the key counts
 		kind = "job"
 		var claims int

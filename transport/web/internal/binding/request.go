@@ -12,6 +12,8 @@ import (
 	"github.com/danielgtaylor/huma/v2/validation"
 
 	"holon/transport/contract"
+	"holon/transport/internal/fields"
+	"holon/transport/internal/requestkey"
 	"holon/transport/status"
 	"holon/transport/web/internal/jsonbody"
 )
@@ -67,7 +69,7 @@ func NewRequest(t reflect.Type, route Route, schemas huma.Registry, keepsMembers
 		}
 	}
 	if key, ok := KeyField(t); ok && route.Keyed {
-		for _, m := range body.membersIn(key) {
+		for _, m := range body.membersIn(key.StructField) {
 			body.release(m.Name, keepsMembers)
 		}
 	}
@@ -88,7 +90,7 @@ func (b *Request) addParam(t reflect.Type, f reflect.StructField, route Route, b
 		hint = "the method Resolve would run before the field is filled: check the value in the module's method instead"
 	case p.paramField == nil:
 		hint = "use a string, a bool, a number, a time, a type with UnmarshalText, or a pointer to or a list of one of these"
-	case isBehindPointer(t, f):
+	case pointersBefore(t, f) != nil:
 		hint = "embed the struct without *"
 	case p.in == "path" && !isInPath:
 		hint = route.missingPlaceholderHint(f)
@@ -129,26 +131,25 @@ func HasResolver(t reflect.Type) bool {
 	return pointer.Implements(reflect.TypeFor[huma.Resolver]()) || pointer.Implements(reflect.TypeFor[huma.ResolverWithPath]())
 }
 
-// KeyField returns the field of a request that holds its idempotency key.
-func KeyField(t reflect.Type) (reflect.StructField, bool) {
-	if t = jsonbody.Deref(t); t.Kind() == reflect.Struct {
-		for _, f := range reflect.VisibleFields(t) {
-			if f.Type == reflect.TypeFor[contract.Once]() && f.IsExported() && !isBehindPointer(t, f) {
-				return f, true
-			}
-		}
+// KeyField returns the field of a request that holds its idempotency key, if a route can set it.
+func KeyField(t reflect.Type) (fields.Field, bool) {
+	t = jsonbody.Deref(t)
+	key := requestkey.Find(t)
+	if key == nil || !key.IsOwn || key.Field.Type != reflect.TypeFor[contract.Once]() {
+		return fields.Field{}, false
 	}
-	return reflect.StructField{}, false
+	isUnexported := func(pointer reflect.StructField) bool { return !pointer.IsExported() }
+	return key.Field, !slices.ContainsFunc(pointersBefore(t, key.Field.StructField), isUnexported)
 }
 
-// isBehindPointer reports whether a field of t is promoted from an embedded pointer.
-func isBehindPointer(t reflect.Type, f reflect.StructField) bool {
+// pointersBefore returns the embedded pointers of t from which a field is promoted.
+func pointersBefore(t reflect.Type, f reflect.StructField) (pointers []reflect.StructField) {
 	for depth := 1; depth < len(f.Index); depth++ {
-		if t.FieldByIndex(f.Index[:depth]).Type.Kind() == reflect.Pointer {
-			return true
+		if embedded := t.FieldByIndex(f.Index[:depth]); embedded.Type.Kind() == reflect.Pointer {
+			pointers = append(pointers, embedded)
 		}
 	}
-	return false
+	return pointers
 }
 
 // HasParams reports whether Fill sets any field.

@@ -40,14 +40,28 @@ func TestCanonicalText(t *testing.T) {
 		`Size:0x2,Wait:5,name:"a,b"}`, canonicalText(reflect.ValueOf(request)))
 }
 
-func TestFindKeyPath(t *testing.T) {
+// TestFlatText guards a stored format too. The canonical texts are those of release 0.5.
+func TestFlatText(t *testing.T) {
 	t.Parallel()
-	type inner struct{ Once *contract.Once }
-	type both struct {
-		Inner inner
-		Once  contract.Once
-	}
-	require.Equal(t, []int{0, 0, 0}, findKeyPath(reflect.TypeFor[*struct{ Inner inner }](), maxKeyDepth))
-	require.Equal(t, []int{1, 0}, findKeyPath(reflect.TypeFor[both](), maxKeyDepth))
-	require.Nil(t, findKeyPath(reflect.TypeFor[*structpb.Value](), maxKeyDepth))
+	type (
+		Day  struct{ time.Time }
+		Line struct {
+			SKU string `json:"sku"`
+			Due Day
+		}
+		Item struct{ *Line }
+	)
+	line := &Line{SKU: "a", Due: Day{time.Unix(1, 0)}}
+	request := reflect.ValueOf(struct {
+		contract.Once
+		Item
+		Others []Item
+		Named  Item `json:"named"`
+	}{contract.Once{Key: "k"}, Item{line}, []Item{{}, {&Line{SKU: "b"}}}, Item{&Line{SKU: "c"}}})
+	require.Equal(t, `{Item:{Line:{Due:{Time:1970-01-01T00:00:01Z},sku:"a"}},Others:{0:,1:{Line:{sku:"b"}}},named:{Line:{sku:"c"}}}`,
+		canonicalText(request))
+	require.Equal(t, `{Due:{Time:1970-01-01T00:00:01Z},Others:{0:,1:{sku:"b"}},named:{sku:"c"},sku:"a"}`, flatText(request))
+
+	require.Empty(t, layoutText(reflect.TypeFor[Line](), nil))
+	require.Equal(t, `{.Items:false{.Line.Due:true,.Line.SKU:true}}`, layoutText(reflect.TypeFor[struct{ Items map[string][]*Item }](), nil))
 }
