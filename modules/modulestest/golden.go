@@ -1,21 +1,17 @@
 package modulestest
 
 import (
-	"cmp"
 	"flag"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"reflect"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
-	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"holon/transport/contract"
 	"holon/transport/shape"
@@ -47,6 +43,8 @@ func Updating() bool { return *updateFlag }
 //
 // Major governs only calls, because events wait in the database. An event's field may go once its type has a ConvertFrom method that reads it.
 //
+// The fields of an embedded struct count as those of the outer struct, so a field may move between the two.
+//
 // An empty file stands for a new module whose contract is not recorded yet. The test is then skipped.
 func Golden(t *testing.T, c contract.Contract) {
 	t.Helper()
@@ -59,20 +57,26 @@ func Golden(t *testing.T, c contract.Contract) {
 	if len(raw) == 0 && !*updateFlag {
 		t.Skipf("%s is empty: run go generate ./... to record the contract", path)
 	}
-	before := strings.FieldsFunc(string(raw), func(r rune) bool { return r == '\n' })
-	if removed := removedLines(before, append(slices.Clone(current), renderConvertedEvents(c)...)); removed != nil {
+	accepted := renderAccepted(c)
+	before := accepted.withoutEmbeddedNames(strings.FieldsFunc(string(raw), func(r rune) bool { return r == '\n' }))
+	if removed := removedLines(before, accepted.lines); removed != nil {
 		t.Fatalf("the contract of %s no longer has these lines: restore them. For a method you may raise the Major instead, and for an event "+
 			"add a ConvertFrom method, or delete the lines from the file once no such event waits.\n"+
 			"If the contract was never released, delete %s and run go generate ./...\n%s", c.Module, path, strings.Join(removed, "\n"))
 	}
-	text := strings.Join(current, "\n") + "\n"
 	if *updateFlag {
+		text := strings.Join(current, "\n") + "\n"
 		require.NoError(t, os.MkdirAll("testdata", 0o755))
 		require.NoError(t, os.WriteFile(path, []byte(text), 0o644))
 		return
 	}
-	require.Equal(t, string(raw), text,
+	require.Equal(t, sortedText(before), sortedText(current),
 		"the contract of %s has changed: review the difference, then record it with go generate ./... or go test -update", c.Module)
+}
+
+// sortedText joins lines for a comparison. Their order does not count, because moving a field into an embedded struct may change it.
+func sortedText(lines []string) string {
+	return strings.Join(slices.Compact(slices.Sorted(slices.Values(lines))), "\n")
 }
 
 // removedLines finds incompatible changes to a contract. It returns the lines of the old golden file (before) that the new file
@@ -111,93 +115,40 @@ func parseSchemaLine(line string) (topic string, schema int, ok bool) {
 // renderContract returns the lines of a contract's golden file. Each line states one fact, so an addition to the contract changes no
 // existing line.
 func renderContract(c contract.Contract) []string {
-	lines := []string{fmt.Sprintf("%s v%d", c.Module, c.Major)}
+	var r rendering
+	addContract(&r, c)
+	return r.lines
+}
+
+func addContract(r *rendering, c contract.Contract) {
+	r.lines = append(r.lines, fmt.Sprintf("%s v%d", c.Module, c.Major))
 	for _, m := range c.Infos() {
-		lines = append(lines, m.Name)
+		r.lines = append(r.lines, m.Name)
 		if m.Idempotent {
-			lines = append(lines, m.Name+" is idempotent")
+			r.lines = append(r.lines, m.Name+" is idempotent")
 		}
 		for _, caller := range slices.Sorted(slices.Values(m.Callers)) {
-			lines = append(lines, fmt.Sprintf("%s for %s", m.Name, caller))
+			r.lines = append(r.lines, fmt.Sprintf("%s for %s", m.Name, caller))
 		}
-		lines = append(lines, renderFields(m.Name+" request", m.Req)...)
-		lines = append(lines, renderFields(m.Name+" reply", m.Resp)...)
+		r.addType(fieldPlace{path: m.Name + " request"}, m.Req)
+		r.addType(fieldPlace{path: m.Name + " reply"}, m.Resp)
 	}
 	byName := func(a, b contract.AnyTopic) int { return strings.Compare(a.Info().Name, b.Info().Name) }
 	for _, topic := range slices.SortedFunc(slices.Values(c.Topics), byName) {
 		t := topic.Info()
-		lines = append(lines, t.Name+" event", fmt.Sprintf("%s schema %d", t.Name, t.Schema))
-		lines = append(lines, renderFields(t.Name+" event", t.Event)...)
+		r.lines = append(r.lines, t.Name+" event", fmt.Sprintf("%s schema %d", t.Name, t.Schema))
+		r.addType(fieldPlace{path: t.Name + " event"}, t.Event)
 	}
-	return lines
 }
 
-// renderConvertedEvents returns the lines of the earlier event types that the contract's topics convert.
-func renderConvertedEvents(c contract.Contract) (lines []string) {
+// renderAccepted renders a contract together with the earlier event types that its topics convert.
+func renderAccepted(c contract.Contract) *rendering {
+	r := new(rendering)
+	addContract(r, c)
 	for _, topic := range c.Topics {
 		for _, earlier := range shape.JSON.ConversionsOf(topic.Info().Event).EarlierTypes() {
-			lines = append(lines, renderFields(topic.Info().Name+" event", earlier)...)
+			r.addType(fieldPlace{path: topic.Info().Name + " event"}, earlier)
 		}
 	}
-	return lines
-}
-
-// renderFields returns one line for each leaf field of type t, with the field's path and its encoding.
-func renderFields(path string, t reflect.Type) []string {
-	switch {
-	case t == reflect.TypeFor[time.Time]():
-		return []string{path + ": time"}
-	case contract.EncodesAsText(t):
-		return []string{path + ": text"}
-	case contract.IsProtobuf(t):
-		return renderProtobuf(path, reflect.New(t).Interface().(protoreflect.ProtoMessage).ProtoReflect().Descriptor(), nil)
-	case t.Kind() == reflect.Struct:
-		var out []string
-		for field := range t.Fields() {
-			name, options, _ := strings.Cut(field.Tag.Get("json"), ",")
-			if options != "" {
-				options = " (" + options + ")"
-			}
-			for _, line := range renderFields(path+"."+cmp.Or(name, field.Name), field.Type) {
-				out = append(out, line+options)
-			}
-		}
-		return out
-	case t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Uint8:
-		return []string{path + ": bytes"}
-	case t.Kind() == reflect.Slice:
-		return renderFields(path+"[]", t.Elem())
-	case t.Kind() == reflect.Map:
-		return renderFields(path+"{"+mapKeyKind(t.Key())+"}", t.Elem())
-	case t.Kind() == reflect.Pointer:
-		return renderFields(path+"?", t.Elem())
-	default:
-		return []string{path + ": " + t.Kind().String()}
-	}
-}
-
-// renderProtobuf returns one line for each field of a protobuf message and of the messages in it. ancestors are the enclosing messages,
-// because a message may contain itself.
-func renderProtobuf(path string, message protoreflect.MessageDescriptor, ancestors []protoreflect.MessageDescriptor) (lines []string) {
-	for i := 0; i < message.Fields().Len() && !slices.Contains(ancestors, message); i++ {
-		f := message.Fields().Get(i)
-		fieldPath := fmt.Sprintf("%s.%s", path, f.Name())
-		lines = append(lines, fmt.Sprintf("%s: protobuf field %d, %v %v", fieldPath, f.Number(), f.Cardinality(), f.Kind()))
-		if f.Message() != nil {
-			lines = append(lines, renderProtobuf(fieldPath, f.Message(), append(slices.Clip(ancestors), message))...)
-		}
-	}
-	return lines
-}
-
-// mapKeyKind returns how map keys of type t are encoded. For string keys it returns "".
-func mapKeyKind(t reflect.Type) string {
-	switch zero := reflect.Zero(t); {
-	case t.Kind() == reflect.String:
-		return ""
-	case zero.CanInt(), zero.CanUint():
-		return t.Kind().String()
-	default:
-		return "text"
-	}
+	return r
 }

@@ -30,6 +30,12 @@ func thingContract(major, schema int) contract.Contract {
 		Topics:  []contract.AnyTopic{topic("thing.was_put"), topic("thing.broke")}}
 }
 
+func renderFields(path string, t reflect.Type) []string {
+	var r rendering
+	r.addType(fieldPlace{path: path}, t)
+	return r.lines
+}
+
 func TestRender(t *testing.T) {
 	t.Parallel()
 	require.Equal(t, []string{
@@ -66,6 +72,44 @@ func TestRenderProtobuf(t *testing.T) {
 	require.Equal(t, []string{"x?.seconds: protobuf field 1, optional int64", "x?.nanos: protobuf field 2, optional int32"},
 		renderFields("x", reflect.TypeFor[*durationpb.Duration]()))
 	require.Contains(t, renderFields("x", reflect.TypeFor[*structpb.ListValue]()), "x?.values.list_value: protobuf field 6, optional message")
+}
+
+type (
+	Base  struct{ ID string }
+	Other struct{ ID int }
+)
+
+func TestLinesOfEmbeddedStructs(t *testing.T) {
+	t.Parallel()
+	type (
+		movedOut struct {
+			Other
+			Name string
+		}
+		shadowing struct {
+			Other
+			ID string
+		}
+		conflicting struct {
+			Base
+			Other
+		}
+	)
+	flat := renderFields("x", reflect.TypeFor[Base]())
+	require.Equal(t, flat, renderFields("x", reflect.TypeFor[struct{ Base }]()))
+	require.Equal(t, flat, renderFields("x", reflect.TypeFor[struct{ *Base }]()))
+
+	removed := func(now reflect.Type, recorded ...string) []string {
+		r := rendering{lines: []string{"thing v1"}}
+		r.addType(fieldPlace{path: "x"}, now)
+		return removedLines(r.withoutEmbeddedNames(append([]string{"thing v1"}, recorded...)), r.lines)
+	}
+	require.Empty(t, removed(reflect.TypeFor[movedOut](), "x.Other.ID: int", "x.Other.Name: string"))
+	require.Empty(t, removed(reflect.TypeFor[shadowing](), "x.Other.ID: int", "x.ID: string"))
+	require.NotEmpty(t, removed(reflect.TypeFor[conflicting](), flat...), "the field is no longer sent")
+	require.NotEmpty(t, removed(reflect.TypeFor[struct{ Base Base }](), flat...), "a named struct has another encoding")
+	require.NotEmpty(t, removed(reflect.TypeFor[Base](), "x.Base.ID: string"), "the struct may have been a named one")
+	require.NotEmpty(t, removed(reflect.TypeFor[struct{ Base }](), "x.Base.ID: int"))
 }
 
 func TestAContractOnlyGrows(t *testing.T) {

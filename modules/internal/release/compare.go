@@ -96,7 +96,7 @@ func (c *comparison) compareMethods(module string, before moduleDeclaration) {
 
 func (c *comparison) compareEvents(topic string, before, after topicDeclaration) {
 	fieldsChanged := c.compareFields(eventChanged, topic, shape.JSON, before.Fields)
-	if before.Key == after.Key || before.Key == "" || after.Key == "" {
+	if !before.hasOtherKeys(after) {
 		return
 	}
 	f := Finding{Name: topic + ":key", Level: Unsafe, kind: keyChanged, subject: topic,

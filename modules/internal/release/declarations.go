@@ -2,7 +2,6 @@ package release
 
 import (
 	"cmp"
-	"hash/crc32"
 	"maps"
 	"reflect"
 	"slices"
@@ -62,12 +61,24 @@ func (d *Declarations) SharesCommits(module string) bool { return d.Modules[modu
 type topicDeclaration struct {
 	Fields shape.Fields `json:"fields"`
 	// Key is a digest of the key of a made-up event. It changes with the topic's Key function.
-	Key         string   `json:"key,omitempty"`
+	Key string `json:"key,omitempty"`
+	// FlatKey is the Key that the topic would have if its event had no embedded structs. It is empty if it equals Key.
+	FlatKey     string   `json:"flat_key,omitempty"`
 	Subscribers []string `json:"subscribers,omitempty"`
 	Staged      bool     `json:"staged,omitempty"`
 	// Predecessors maps a subscriber to the one that it has named as its predecessor.
 	Predecessors map[string]string `json:"predecessors,omitempty"`
 }
+
+// hasOtherKeys reports whether the Key functions of two releases are known to differ.
+func (t topicDeclaration) hasOtherKeys(other topicDeclaration) bool {
+	if t.Key == "" || other.Key == "" {
+		return false
+	}
+	return t.Key != other.Key && t.flatKey() != other.flatKey()
+}
+
+func (t topicDeclaration) flatKey() string { return cmp.Or(t.FlatKey, t.Key) }
 
 // Declare returns the declarations of a program.
 func Declare(all []Module) *Declarations {
@@ -120,9 +131,9 @@ func (d *Declarations) addTopic(t contract.AnyTopic) topicDeclaration {
 	info := t.Info()
 	if d.topics[info.Name] == nil {
 		declared := topicDeclaration{Fields: shape.JSON.FieldsOf(info.Event), Staged: info.Staged, Predecessors: make(map[string]string)}
-		madeUp := func(_ []byte, event any) error { fill(reflect.ValueOf(event).Elem(), "", 6); return nil }
-		if key := keyOf(t, nil, madeUp); key != "" && key == keyOf(t, nil, madeUp) { // a random key says nothing about the function
-			declared.Key = shape.Digest(key)
+		declared.Key = eventMaker{}.keyDigest(t)
+		if flatKey := (eventMaker{isFlat: true}).keyDigest(t); flatKey != declared.Key {
+			declared.FlatKey = flatKey
 		}
 		d.Topics[info.Name], d.topics[info.Name] = declared, t
 		d.addType(info.Name, shape.JSON, info.Event)
@@ -140,29 +151,6 @@ func keyOf(t contract.AnyTopic, data []byte, unmarshal func([]byte, any) error) 
 	}
 	fact, _ := decoder.DecodeWith(unmarshal, data) // it also catches a panic of the Key function
 	return fact.Key
-}
-
-// fill gives each field of v, down to a depth, a value that depends only on the field's path.
-func fill(v reflect.Value, path string, depth int) {
-	switch n := crc32.ChecksumIEEE([]byte(path)); {
-	case depth == 0 || !v.CanSet():
-	case v.Kind() == reflect.String:
-		v.SetString(path)
-	case v.CanInt():
-		v.SetInt(int64(n >> 1))
-	case v.CanUint():
-		v.SetUint(uint64(n))
-	case v.Kind() == reflect.Pointer:
-		v.Set(reflect.New(v.Type().Elem()))
-		fill(v.Elem(), path, depth-1)
-	case v.Kind() == reflect.Array && v.Len() > 0:
-		fill(v.Index(0), path, depth-1)
-	case v.Kind() == reflect.Struct:
-		for field, value := range v.Fields() {
-			name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
-			fill(value, path+"."+strings.ToLower(cmp.Or(name, field.Name)), depth-1)
-		}
-	}
 }
 
 // moduleOf returns the module of a method, topic, subscriber or schedule.

@@ -1,0 +1,151 @@
+package modulestest
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"holon/transport/contract"
+	"holon/transport/shape"
+)
+
+// rendering collects the lines of a golden file. The fields of an embedded struct count as those of the outer struct.
+type rendering struct {
+	lines []string
+	// hiddenLines are those of the fields that are not sent, because another field has the same name.
+	hiddenLines []string
+	// embedded lists the embedded structs, the outer ones first.
+	embedded []embeddedStruct
+}
+
+// fieldPlace describes where a value lies in a request, a reply or an event.
+type fieldPlace struct {
+	path string
+	// options ends each line with the options in the tags of the enclosing fields.
+	options  string
+	isHidden bool
+}
+
+// embeddedStruct says how release 0.5 and earlier wrote the lines of an embedded struct: like those of a named field, at the place named.
+// The lines now have the place outer.
+type embeddedStruct struct{ named, outer fieldPlace }
+
+// field returns the place of a field of the struct at p.
+func (p fieldPlace) field(f shape.StructField) fieldPlace {
+	p.path += "." + f.DeclaredName()
+	if f.Options() != "" {
+		p.options = " (" + f.Options() + ")" + p.options
+	}
+	p.isHidden = p.isHidden || f.IsHidden()
+	return p
+}
+
+func (p fieldPlace) followedBy(suffix string) fieldPlace {
+	p.path += suffix
+	return p
+}
+
+func (r *rendering) addLeaf(at fieldPlace, encoding string) {
+	line := at.path + ": " + encoding + at.options
+	if at.isHidden {
+		r.hiddenLines = append(r.hiddenLines, line)
+	} else {
+		r.lines = append(r.lines, line)
+	}
+}
+
+func (r *rendering) addType(at fieldPlace, t reflect.Type) {
+	switch {
+	case t == reflect.TypeFor[time.Time]():
+		r.addLeaf(at, "time")
+	case contract.EncodesAsText(t):
+		r.addLeaf(at, "text")
+	case contract.IsProtobuf(t):
+		r.addProtobuf(at, reflect.New(t).Interface().(protoreflect.ProtoMessage).ProtoReflect().Descriptor(), nil)
+	case t.Kind() == reflect.Struct:
+		r.addFields(at, shape.JSON.StructFields(t))
+	case t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Uint8:
+		r.addLeaf(at, "bytes")
+	case t.Kind() == reflect.Slice:
+		r.addType(at.followedBy("[]"), t.Elem())
+	case t.Kind() == reflect.Map:
+		r.addType(at.followedBy("{"+mapKeyKind(t.Key())+"}"), t.Elem())
+	case t.Kind() == reflect.Pointer:
+		r.addType(at.followedBy("?"), t.Elem())
+	default:
+		r.addLeaf(at, t.Kind().String())
+	}
+}
+
+func (r *rendering) addFields(at fieldPlace, fields []shape.StructField) {
+	for _, f := range fields {
+		named := at.field(f)
+		if !f.IsGroup() {
+			r.addType(named, f.Type)
+			continue
+		}
+		if f.Type.Kind() == reflect.Pointer {
+			named = named.followedBy("?")
+		}
+		r.embedded = append(r.embedded, embeddedStruct{named: named, outer: at})
+		r.addFields(at, f.Promoted)
+	}
+}
+
+// addProtobuf adds one line for each field of a protobuf message and of the messages in it. ancestors are the enclosing messages,
+// because a message may contain itself.
+func (r *rendering) addProtobuf(at fieldPlace, message protoreflect.MessageDescriptor, ancestors []protoreflect.MessageDescriptor) {
+	if slices.Contains(ancestors, message) {
+		return
+	}
+	for i := range message.Fields().Len() {
+		f := message.Fields().Get(i)
+		field := at.followedBy("." + string(f.Name()))
+		r.addLeaf(field, fmt.Sprintf("protobuf field %d, %v %v", f.Number(), f.Cardinality(), f.Kind()))
+		if f.Message() != nil {
+			r.addProtobuf(field, f.Message(), append(slices.Clip(ancestors), message))
+		}
+	}
+}
+
+// mapKeyKind returns how map keys of type t are encoded. For string keys it returns "".
+func mapKeyKind(t reflect.Type) string {
+	switch zero := reflect.Zero(t); {
+	case t.Kind() == reflect.String:
+		return ""
+	case zero.CanInt(), zero.CanUint():
+		return t.Kind().String()
+	default:
+		return "text"
+	}
+}
+
+// withoutEmbeddedNames returns the lines of a golden file in today's form, if an earlier release has written them.
+func (r *rendering) withoutEmbeddedNames(recorded []string) (lines []string) {
+	for _, line := range recorded {
+		flat := r.flatten(line)
+		wasNeverSent := flat != line && slices.Contains(r.hiddenLines, flat)
+		if !wasNeverSent || slices.Contains(r.lines, flat) {
+			lines = append(lines, flat)
+		}
+	}
+	return lines
+}
+
+func (r *rendering) flatten(line string) string {
+	for _, e := range r.embedded {
+		if slices.Contains(r.lines, line) {
+			break
+		}
+		rest, hasPath := strings.CutPrefix(line, e.named.path+".")
+		rest, hasOptions := strings.CutSuffix(rest, e.named.options)
+		if hasPath && hasOptions {
+			line = e.outer.path + "." + rest + e.outer.options
+		}
+	}
+	return line
+}
