@@ -20,7 +20,8 @@ import (
 // If no change fails, the test writes the file anew. Commit it, so that it also protects what was added.
 func Compatible(t testing.TB, all []modules.Module, accept ...string) {
 	t.Helper()
-	path, next := filepath.Join("testdata", "declarations.json"), modules.Declarations(all)
+	path := filepath.Join("testdata", "declarations.json")
+	next := modules.Declarations(all)
 	recorded, err := os.ReadFile(path)
 	if !os.IsNotExist(err) {
 		var last release.Declarations

@@ -28,21 +28,27 @@ func EachCrash(t *testing.T, mode Mode, modulesToRun []modules.Module, test func
 	var names []string
 	run := func(name string, crashAt place) bool {
 		return t.Run(name, func(t *testing.T) {
+			isFirstRun := crashAt.flow == ""
 			crashed := make(map[string]bool)
 			hook := func(flowName, key string, position int, step flow.Step) (crashes bool) {
 				mu.Lock()
 				defer mu.Unlock()
-				if p := (place{flowName, step.Kind, position}); crashAt.flow == "" && !slices.Contains(places, p) {
-					places, names = append(places, p), append(names, flowName+" crashes after "+step.String())
-				} else if crashes = p == crashAt && !crashed[key]; crashes {
-					crashed[key] = true
+				p := place{flowName, step.Kind, position}
+				if isFirstRun && !slices.Contains(places, p) {
+					places = append(places, p)
+					names = append(names, flowName+" crashes after "+step.String())
 				}
-				return crashes
+				if p != crashAt || crashed[key] {
+					return false
+				}
+				crashed[key] = true
+				return true
 			}
 			n := Start(t, mode, modulesToRun, append(slices.Clip(options), func(c *config) { c.crashHook = hook })...)
 			test(t, n)
 			n.Stop()
-			require.True(t, len(crashed) > 0 || crashAt.flow == "" && places != nil, "no flow has reached a step to crash: let the test wait for its runs")
+			hasFoundSteps := isFirstRun && places != nil
+			require.True(t, len(crashed) > 0 || hasFoundSteps, "no flow has reached a step to crash: let the test wait for its runs")
 		})
 	}
 	if run("no crash", place{}) {

@@ -85,24 +85,33 @@ func sortedText(lines []string) string {
 // A raised schema number and a removed caller are allowed, so these lines do not count. With another major version only the lines of
 // topics count, and with another name of the module none.
 func removedLines(before, current []string) (removed []string) {
-	if len(before) == 0 || strings.Split(before[0], " ")[0] != strings.Split(current[0], " ")[0] {
+	subjectOf := func(line string) string { return strings.Split(line, " ")[0] }
+	if len(before) == 0 || subjectOf(before[0]) != subjectOf(current[0]) {
 		return nil
 	}
+	isSameMajor := before[0] == current[0]
 	for _, line := range before {
-		if subject, _, _ := strings.Cut(line, " "); before[0] != current[0] && !slices.Contains(before, subject+" event") {
-			continue
-		}
-		raisesSchema := func(current string) bool {
-			topic, oldSchema, wasSchema := parseSchemaLine(line)
-			currentTopic, schema, isSchema := parseSchemaLine(current)
-			return wasSchema && isSchema && topic == currentTopic && schema > oldSchema
-		}
-		method, _, namesCaller := strings.Cut(line, " for ")
-		if !slices.Contains(current, line) && (!namesCaller || !slices.Contains(current, method)) && !slices.ContainsFunc(current, raisesSchema) {
+		isOfTopic := slices.Contains(before, subjectOf(line)+" event")
+		if (isSameMajor || isOfTopic) && !stillApplies(line, current) {
 			removed = append(removed, line)
 		}
 	}
 	return removed
+}
+
+// stillApplies reports whether the current lines have a line, or differ from it only by a removed caller or a raised schema number.
+func stillApplies(line string, current []string) bool {
+	if slices.Contains(current, line) {
+		return true
+	}
+	if method, _, namesCaller := strings.Cut(line, " for "); namesCaller && slices.Contains(current, method) {
+		return true
+	}
+	topic, oldSchema, wasSchema := parseSchemaLine(line)
+	return wasSchema && slices.ContainsFunc(current, func(other string) bool {
+		otherTopic, schema, isSchema := parseSchemaLine(other)
+		return isSchema && otherTopic == topic && schema > oldSchema
+	})
 }
 
 // parseSchemaLine parses a line of the form "TOPIC schema N". For any other line, ok is false.

@@ -189,8 +189,8 @@ func (n *Node) AwaitEvents(t *testing.T) {
 			require.NoError(t, err)
 			backlog, err := u.host.Events().Backlog(t.Context())
 			require.NoError(t, err)
-			return slices.ContainsFunc(backlog, func(b events.ModuleBacklog) bool { return b.Open > 0 }) ||
-				len(timers) > 0 && timers[0].Due.Before(time.Now())
+			hasDueTimer := len(timers) > 0 && timers[0].Due.Before(time.Now())
+			return hasDueTimer || slices.ContainsFunc(backlog, func(b events.ModuleBacklog) bool { return b.Open > 0 })
 		})
 		for _, u := range n.holonNodes {
 			enqueued += u.watchHub.EnqueuedCount()
@@ -225,13 +225,16 @@ func (n *Node) Advance(t *testing.T, d time.Duration) {
 // may pass to a node that a round has checked already.
 func (n *Node) awaitIdle(t *testing.T) (next time.Duration) {
 	t.Helper()
-	for idleRounds, began := 0, time.Now(); idleRounds < 2; {
+	began := time.Now()
+	for idleRounds := 0; idleRounds < 2; {
 		var watched uint64 // events that watchers have yet to finish
 		next = math.MaxInt64
 		for _, u := range n.holonNodes {
-			next, watched = min(next, u.untilNextWork(t)), watched+u.watchHub.EnqueuedCount()-u.watchHub.FinishedCount()
+			next = min(next, u.untilNextWork(t))
+			watched += u.watchHub.EnqueuedCount() - u.watchHub.FinishedCount()
 		}
-		if idleRounds++; next == 0 || watched != 0 {
+		idleRounds++
+		if next == 0 || watched != 0 {
 			require.Less(t, time.Since(began), waitTimeout, "time cannot move, because a job, a handler or a schedule is still running")
 			idleRounds = 0
 			<-time.After(pollInterval / 5)

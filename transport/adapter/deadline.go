@@ -10,7 +10,10 @@ import (
 )
 
 // The values of headerDeadline.
-const readDeadline, writeDeadline = "read", "write"
+const (
+	readDeadline  = "read"
+	writeDeadline = "write"
+)
 
 var (
 	errGatewayDeadline = fmt.Errorf("the gateway controls the deadlines, unless the module's handler has AsSent: %w", http.ErrNotSupported)
@@ -42,7 +45,9 @@ func (d *deadlines) SetWriteDeadline(t time.Time) error {
 // SetReadDeadline sets the deadline for the request's body. A handler without AsSent can only clear it.
 func (d *deadlines) SetReadDeadline(t time.Time) error {
 	_, buffered := d.received.Body.(bufferedBody)
-	switch asSent, clearsOnOwnPort := d.writer.original.AsSent, t.IsZero() && usesOwnPort(d.received); {
+	asSent := d.writer.original.AsSent
+	clearsOnOwnPort := t.IsZero() && usesOwnPort(d.received)
+	switch {
 	case asSent && buffered: // after the body's end, a deadline would cancel the request
 		return nil
 	case asSent && clearsOnOwnPort:
@@ -65,7 +70,8 @@ func (d *deadlines) set(t time.Time, kind string, cleared *bool, setOnConn func(
 	}
 	err := errLateDeadline
 	if w.gatewayConn == nil || *cleared || w.sendInterim(headerDeadline, kind) {
-		*cleared, err = true, setOnConn(t)
+		*cleared = true
+		err = setOnConn(t)
 	}
 	if !w.original.AsSent {
 		return nil // programs rely on this success, and holon's own port has no deadline to clear

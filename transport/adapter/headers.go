@@ -110,7 +110,8 @@ func SignPrincipal(h http.Header, auth *trust.PeerAuth) {
 		return
 	}
 	principal := readPrincipal(h) // sign exactly what the other node will read
-	if signature := auth.Vouch(principal, signatureDeadline(h)); !principal.Anonymous() {
+	signature := auth.Vouch(principal, signatureDeadline(h))
+	if !principal.Anonymous() {
 		h.Set(headerSignature, base64.StdEncoding.EncodeToString([]byte(signature.Text)))
 		h.Set(headerSigner, base64.StdEncoding.EncodeToString([]byte(signature.By)))
 	}

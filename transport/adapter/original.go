@@ -50,15 +50,19 @@ type originalKey struct{}
 // the handler gets it in place of the headers that the gateway sends, and with keepURL also the URL of r. isCall marks a call of a gRPC
 // service.
 func KeepOriginal(r *http.Request, header http.Header, keepURL, isCall bool) *http.Request {
-	if r.Proto == defaultProto && r.TLS == nil && header == nil && !isCall {
+	isPlainHTTP := r.Proto == defaultProto && r.TLS == nil
+	if isPlainHTTP && header == nil && !isCall {
 		return r
 	}
 	o := &original{Proto: r.Proto, TLS: (*tlsState)(r.TLS), IsCall: isCall, AsSent: header != nil}
 	if o.AsSent {
-		o.Header, o.TransferEncoding, o.Close = header, r.TransferEncoding, r.Close
+		o.Header = header
+		o.TransferEncoding = r.TransferEncoding
+		o.Close = r.Close
 		o.HasParentSpan = trace.SpanContextFromContext(httpchain.HostContext(r.Context())).IsValid()
 		if keepURL {
-			o.URL, o.RequestURI = new(urlFields(*r.URL)), r.RequestURI
+			o.URL = new(urlFields(*r.URL))
+			o.RequestURI = r.RequestURI
 		}
 	}
 	return r.WithContext(context.WithValue(r.Context(), originalKey{}, o))
@@ -101,18 +105,22 @@ func originalOf(r *http.Request) *original {
 func (o *original) restore(ctx context.Context, r *http.Request) (in *http.Request) {
 	if o.AsSent {
 		in = r.WithContext(ctx)
-		in.Header, in.TransferEncoding, in.Close = o.Header, o.TransferEncoding, o.Close
+		in.Header = o.Header
+		in.TransferEncoding = o.TransferEncoding
+		in.Close = o.Close
 		SetPrincipal(in.Header, readPrincipal(r.Header))
 	} else {
 		in = copyWireFields(ctx, r)
 	}
 	if o.URL != nil {
-		in.URL, in.RequestURI = (*url.URL)(o.URL), o.RequestURI
+		in.URL = (*url.URL)(o.URL)
+		in.RequestURI = o.RequestURI
 	}
 	if in.Body == nil {
 		in.Body = http.NoBody
 	}
-	in.Proto, in.TLS = o.Proto, (*tls.ConnectionState)(o.TLS)
+	in.Proto = o.Proto
+	in.TLS = (*tls.ConnectionState)(o.TLS)
 	in.ProtoMajor, in.ProtoMinor, _ = http.ParseHTTPVersion(o.Proto)
 	return in
 }
@@ -128,7 +136,8 @@ type encodedTLSState struct {
 
 func (s *tlsState) MarshalCBOR() ([]byte, error) {
 	out := encodedTLSState{State: tls.ConnectionState(*s)}
-	out.State.PeerCertificates, out.State.VerifiedChains = nil, nil
+	out.State.PeerCertificates = nil
+	out.State.VerifiedChains = nil
 	for _, chain := range slices.Concat([][]*x509.Certificate{s.PeerCertificates}, s.VerifiedChains) {
 		var der []byte
 		for _, c := range chain {

@@ -33,7 +33,8 @@ const (
 	drainGracePeriod = 100 * time.Millisecond
 	// maxCallsPerConn limits the gRPC calls on one HTTP/2 connection, and callWindow the unread bytes of each. The connection's window
 	// has room for all of them, so that a handler which does not read cannot stall the other calls.
-	maxCallsPerConn, callWindow = 250, 256 << 10
+	maxCallsPerConn = 250
+	callWindow      = 256 << 10
 )
 
 // The reasons for which a node refuses a request without calling a handler. They are sent to the gateway.
@@ -187,12 +188,20 @@ func (p *Port) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p.adapter.serve(h, w, r)
 }
 
+// shouldBufferBody reports whether a request of HTTP/1.1 has a small body that the client sends at once.
+func shouldBufferBody(r *http.Request) bool {
+	if r.ProtoMajor == 2 || r.ContentLength == 0 || r.ContentLength > maxBufferedBody {
+		return false
+	}
+	return r.Header.Get("Expect") == "" && r.Header.Get(headerStreaming) == ""
+}
+
 // bufferBody reads a small request body into memory, and returns a replacement for r.Body.
 //
 // Buffering ensures that the handler's context ends when the gateway disconnects, even if the handler never reads the body. net/http
 // notices a closed connection only after the body has been read.
 func bufferBody(w http.ResponseWriter, r *http.Request) (io.ReadCloser, error) {
-	if r.ProtoMajor == 2 || r.ContentLength == 0 || r.ContentLength > maxBufferedBody || r.Header.Get("Expect") != "" || r.Header.Get(headerStreaming) != "" {
+	if !shouldBufferBody(r) {
 		return r.Body, nil
 	}
 	control := http.NewResponseController(w)

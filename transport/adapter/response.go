@@ -126,7 +126,8 @@ func (w *responseWriter) Flush() { _ = w.FlushError() } // http.Flusher cannot r
 func (w *responseWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.upgradeProtocol == "" && !w.original.AsSent || w.finished {
+	mayHijack := w.upgradeProtocol != "" || w.original.AsSent
+	if !mayHijack || w.finished {
 		return nil, nil, http.ErrNotSupported
 	}
 	c, rw, err := http.NewResponseController(w.inner).Hijack()

@@ -42,10 +42,11 @@ func (a *Adapter) ServeLocal(w http.ResponseWriter, r *http.Request, module stri
 // serve. The handler gets a new context that holds only the user, the declared context values, the trace, and the recorder of the
 // request's calls to modules. A handler with AsSent also has the context of an application's server in this process.
 func (a *Adapter) serve(h *moduleHandler, rw http.ResponseWriter, r *http.Request) {
-	sent, parent := originalOf(r), h.lifetime
+	sent := originalOf(r)
 	w := &responseWriter{inner: rw, original: sent, upgradeProtocol: r.Header.Get("Upgrade")}
 	w.deadlines = deadlines{writer: w, received: r}
 	w.gatewayConn, _ = r.Context().Value(connContextKey{}).(*gatewayConn)
+	parent := h.lifetime
 	if sent.AsSent && !a.strict {
 		parent = httpchain.WithLogger(httpchain.HostContext(r.Context()), h.log)
 	}
@@ -62,15 +63,7 @@ func (a *Adapter) serve(h *moduleHandler, rw http.ResponseWriter, r *http.Reques
 		defer context.AfterFunc(h.streamLifetime, func() { cancel(context.Cause(h.streamLifetime)) })()
 		defer context.AfterFunc(ctx, w.closeHijackedConn)()
 	}
-	peer, _ := r.Context().Value(peerContextKey{}).(*trust.Peer) // nil for a gateway in this process
-	// Admit checks that the sending node may act for the user. Its error can be ignored, because only gateways can send requests here,
-	// and gateways always may.
-	if principal, signature := readPrincipal(r.Header), extractSignature(r.Header); !principal.Anonymous() {
-		if principal, _, _ = peer.Admit(principal, signature); a.strict {
-			principal = trust.Seal(principal, signatureDeadline(r.Header))
-		}
-		ctx = contract.WithPrincipal(ctx, principal)
-	}
+	ctx = a.withPrincipal(ctx, r)
 	ctx = contract.WithEncodedValues(ctx, r.Header.Get(headerValues))
 	r.Header.Del(headerValues)
 	r.Header.Del(headerStreaming)
@@ -99,22 +92,52 @@ func (a *Adapter) serve(h *moduleHandler, rw http.ResponseWriter, r *http.Reques
 	h.http.ServeHTTP(w, handlerRequest)
 }
 
+// withPrincipal adds to ctx the user whom the headers of r name.
+func (a *Adapter) withPrincipal(ctx context.Context, r *http.Request) context.Context {
+	principal := readPrincipal(r.Header)
+	signature := extractSignature(r.Header)
+	if principal.Anonymous() {
+		return ctx
+	}
+	peer, _ := r.Context().Value(peerContextKey{}).(*trust.Peer) // nil for a gateway in this process
+	// Admit checks that the sending node may act for the user. Its error can be ignored, because only gateways can send requests here,
+	// and gateways always may.
+	principal, _, _ = peer.Admit(principal, signature)
+	if a.strict {
+		principal = trust.Seal(principal, signatureDeadline(r.Header))
+	}
+	return contract.WithPrincipal(ctx, principal)
+}
+
 // startTrace puts the gateway's trace into ctx. It returns the request's span, or nil if this node records none.
 //
 // A sampler usually follows the decision of a parent span, so a parent from the gateway would overrule the sampler of a handler with
 // AsSent. Such a handler gets only the trace's ID, which connects its logs to the gateway's, unless holon alone does the tracing.
 func (a *Adapter) startTrace(ctx context.Context, h *moduleHandler, r *http.Request, sent *original) (context.Context, trace.Span) {
 	joined := propagation.TraceContext{}.Extract(ctx, propagation.HeaderCarrier(r.Header))
-	switch parent := trace.SpanContextFromContext(joined); {
+	parent := trace.SpanContextFromContext(joined)
+	beginsTrace := sent.AsSent && !sent.HasParentSpan
+	switch {
 	case trace.SpanContextFromContext(ctx).IsValid(): // the application's own span
 		return ctx, nil
-	case sent.AsSent && !sent.HasParentSpan && (a.tracer == nil || hasOwnTracer()):
+	case beginsTrace && !a.tracesAlone():
 		return trace.ContextWithSpanContext(ctx, trace.SpanContext{}.WithTraceID(parent.TraceID())), nil
-	case a.tracer != nil && (parent.IsSampled() || a.tracesAll && parent.IsValid()):
+	case a.recordsChildOf(parent):
 		return a.tracer.Start(joined, h.module+" "+r.Method, trace.WithSpanKind(trace.SpanKindServer),
 			trace.WithAttributes(attribute.String("holon.module", h.module), attribute.String("url.path", r.URL.Path)))
 	}
 	return joined, nil
+}
+
+// tracesAlone reports whether the node traces, and the program has no tracer of its own.
+func (a *Adapter) tracesAlone() bool { return a.tracer != nil && !hasOwnTracer() }
+
+// recordsChildOf reports whether the node records a span for a request with the given parent.
+func (a *Adapter) recordsChildOf(parent trace.SpanContext) bool {
+	if a.tracer == nil {
+		return false
+	}
+	return parent.IsSampled() || (a.tracesAll && parent.IsValid())
 }
 
 // hasOwnTracer reports whether the program has installed an SDK with otel.SetTracerProvider. Neither OpenTelemetry's default nor the

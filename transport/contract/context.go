@@ -86,7 +86,8 @@ func InTransaction(ctx context.Context) bool { return TransactionOf(ctx) != nil 
 // WithCause returns a context that records the id of the event that is being handled. Only holon itself calls it.
 func WithCause(ctx context.Context, event string) context.Context {
 	s := &requestValuesContext{Context: ctx, requestValues: *requestValuesOf(ctx)}
-	s.cause, s.keyScope = event, nil
+	s.cause = event
+	s.keyScope = nil
 	return s
 }
 

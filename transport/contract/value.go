@@ -31,7 +31,8 @@ type ContextValue[T any] struct {
 func (v ContextValue[T]) With(ctx context.Context, value T) (context.Context, error) {
 	data, encodeErr := json.Marshal(value)
 	all, _ := url.ParseQuery(EncodedValuesOf(ctx)) // only With writes it
-	if all.Set(v.Name, string(data)); v.MayDiffer {
+	all.Set(v.Name, string(data))
+	if v.MayDiffer {
 		all.Add(v.Name, "maydiffer")
 	}
 	withValue := WithEncodedValues(ctx, all.Encode())

@@ -71,7 +71,9 @@ func (s *Scope) ForCall(method, key string, requestHash uint64) *Scope {
 	if s == nil {
 		return callee
 	}
-	callee.EventTime, callee.Fingerprint, callee.HTTP = s.EventTime, s.Fingerprint, s.HTTP
+	callee.EventTime = s.EventTime
+	callee.Fingerprint = s.Fingerprint
+	callee.HTTP = s.HTTP
 	if s.IsRoute && key != "" {
 		type call struct{ method, key string }
 		if first, _ := s.Used.LoadOrStore(call{method, key}, requestHash); first == requestHash {

@@ -141,7 +141,8 @@ func (c *boundCall[Req, Resp]) invoke(ctx context.Context, req Req) (resp Resp, 
 	if inTx {
 		return resp, c.recordRefusal(ctx, inTransactionError(c.method, caused))
 	}
-	if ctx = c.withPrincipal(ctx); c.d.likeCluster {
+	ctx = c.withPrincipal(ctx)
+	if c.d.likeCluster {
 		var refusal *status.Error
 		if ctx, refusal = checkPrincipalStrictly(ctx, c.Link, c.method); refusal != nil {
 			c.slot.refusalLog.Do(func() {

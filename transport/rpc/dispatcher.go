@@ -221,11 +221,13 @@ func (d *Dispatcher) Offered(contracts []contract.Contract) []wire.Module {
 			continue
 		}
 		slices.Sort(handled)
-		majors, digest := majorVersionsByMethod(c), shape.Digest(shape.CallsOf(c))
+		majors := majorVersionsByMethod(c)
+		digest := shape.Digest(shape.CallsOf(c))
 		for _, version := range c.Majors() {
-			out = append(out, wire.Module{Name: c.Module, Major: version.Major, Digest: digest, Methods: slices.DeleteFunc(slices.Clone(handled), func(name string) bool {
+			methods := slices.DeleteFunc(slices.Clone(handled), func(name string) bool {
 				return majors[name] != nil && !slices.Contains(majors[name], version.Major) // a raw handler is listed in every major version
-			})})
+			})
+			out = append(out, wire.Module{Name: c.Module, Major: version.Major, Digest: digest, Methods: methods})
 		}
 	}
 	return out

@@ -61,7 +61,8 @@ func (d *Dispatcher) SetHistory(c contract.Contract, h shape.History) {
 // checkFields returns an error if a caller with the described fields would send or get a wrong zero.
 func (d *Dispatcher) checkFields(m contract.Info, described string) error {
 	found, _ := d.fieldCheckers.LoadOrStore(m.Module(), new(fieldChecker))
-	c, key := found.(*fieldChecker), [2]string{m.Name, described}
+	c := found.(*fieldChecker)
+	key := [2]string{m.Name, described}
 	lost, ok := c.results.Load(key)
 	if !ok {
 		var caller callerFields
@@ -79,8 +80,7 @@ func (d *Dispatcher) checkFields(m contract.Info, described string) error {
 func (c *fieldChecker) lostFields(m contract.Info, caller callerFields) (lost []string) {
 	request := shape.Compare(caller.Request, shape.CBOR.FieldsOf(m.Req))
 	removed := slices.Concat(c.removed[m.Name+" request"], request.Omitted, request.Retyped) // between two types, these need no history
-	// A caller is later than this release if the module has never run the caller's version, and the caller has started after this one.
-	if c.since != 0 && c.versions[caller.Contract] == 0 && caller.Started > c.since {
+	if c.isLater(caller) {
 		removed = append(removed, request.Absent...)
 	}
 	if request.IsAddition() || !shape.CBOR.Converts(m.Req, caller.Request) {
@@ -92,6 +92,12 @@ func (c *fieldChecker) lostFields(m contract.Info, caller callerFields) (lost []
 		lost = append(lost, reply.Lost(slices.Concat(c.removed[m.Name+" reply"], reply.Omitted, reply.Retyped))...)
 	}
 	return lost
+}
+
+// isLater reports whether a caller is later than this release: the module has never run the caller's version, and the caller has started
+// after this one.
+func (c *fieldChecker) isLater(caller callerFields) bool {
+	return c.since != 0 && c.versions[caller.Contract] == 0 && caller.Started > c.since
 }
 
 // reasonIncompatible is the reason of every call that fails because its two nodes run different releases.

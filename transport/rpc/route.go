@@ -188,6 +188,18 @@ func (r *Remote) waitForInstance(ctx context.Context, out *outgoingCall, changed
 	return balance.Wait(ctx, out.waitDeadline, retryAfter, changed, localChanged)
 }
 
+// fieldsFor returns the caller's fields of the method, if a node whose module has the given digest needs them and the header has room.
+func (out *outgoingCall) fieldsFor(digest string) string {
+	if out.fields == nil || digest == "" || digest == out.module.digest() {
+		return ""
+	}
+	fields := out.fields()
+	if len(fields)+len(out.request.Values)+len(out.request.Baggage) > maxCallerFields {
+		return ""
+	}
+	return fields
+}
+
 // sendOn sends the call over conn. It first checks that the other node offers the method and is permitted to run the module. It also
 // attaches the signature that proves the user's identity.
 func (out *outgoingCall) sendOn(ctx context.Context, conn *wire.Conn) error {
@@ -195,10 +207,7 @@ func (out *outgoingCall) sendOn(ctx context.Context, conn *wire.Conn) error {
 	if err != nil {
 		return err
 	}
-	if out.request.Fields = ""; out.fields != nil && offered.Digest != "" && offered.Digest != out.module.digest() &&
-		len(out.fields())+len(out.request.Values)+len(out.request.Baggage) <= maxCallerFields {
-		out.request.Fields = out.fields()
-	}
+	out.request.Fields = out.fieldsFor(offered.Digest)
 	identity := conn.VerifiedPeer()
 	if !identity.Runs(out.module.name) {
 		return &wire.NotSentError{Peer: conn.Peer().String(), Why: wire.WhyIdentity,

@@ -24,7 +24,9 @@ var errHandlerExited = errors.New("the handler has ended its goroutine")
 func (h strictHandler[Req, Resp]) run(ctx context.Context, req Req) (none Resp, _ error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	resp, result, abandoned := none, make(chan error), make(chan struct{})
+	var resp Resp
+	result := make(chan error)
+	abandoned := make(chan struct{})
 	go func() { // Dispatcher.Unregister waits for it
 		err := errHandlerExited
 		defer func() {

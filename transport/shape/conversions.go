@@ -43,13 +43,16 @@ func (e Encoding) ConversionsOf(t reflect.Type) *Conversions {
 	if cached, ok := conversionsCache[e].Load(t); ok {
 		return cached.(*Conversions)
 	}
-	c, w := &Conversions{States: make(map[string]ConversionState)}, typeWalker{encoding: e, types: make(map[string]reflect.Type)}
+	c := &Conversions{States: make(map[string]ConversionState)}
+	w := typeWalker{encoding: e, types: make(map[string]reflect.Type)}
 	w.add(Fields{}, "", t)
 	for path, inner := range w.types {
 		for _, m := range conversionMethods(inner) {
-			if c.States[path+"."+m.Name] = Misplaced; path == "" && isConversionTo(t, m) {
-				c.States["."+m.Name] = c.add(e, m)
+			state := Misplaced
+			if path == "" && isConversionTo(t, m) {
+				state = c.add(e, m)
 			}
+			c.States[path+"."+m.Name] = state
 		}
 	}
 	conversionsCache[e].Store(t, c)
@@ -66,7 +69,12 @@ func conversionMethods(t reflect.Type) (found []reflect.Method) {
 	}
 	pointer := reflect.PointerTo(t)
 	for m := range pointer.Methods() {
-		if form, ok := strings.CutPrefix(m.Name, "ConvertFrom"); ok && (strings.HasPrefix(form, "V") || isConversionTo(t, m) || isConversionTo(pointer, m)) {
+		form, ok := strings.CutPrefix(m.Name, "ConvertFrom")
+		if !ok {
+			continue
+		}
+		namesVersion := strings.HasPrefix(form, "V")
+		if namesVersion || isConversionTo(t, m) || isConversionTo(pointer, m) {
 			found = append(found, m)
 		}
 	}
@@ -75,9 +83,13 @@ func conversionMethods(t reflect.Type) (found []reflect.Method) {
 
 // isConversionTo checks a method's signature. The earlier form of a contract's type must be plain too.
 func isConversionTo(t reflect.Type, m reflect.Method) bool {
-	return m.Type.NumIn() == 2 && m.Type.NumOut() == 1 && m.Type.Out(0) == t &&
-		(contract.ValidatePlain("", m.Type.In(1)) == nil || contract.ValidatePlain("", t) != nil)
+	if m.Type.NumIn() != 2 || m.Type.NumOut() != 1 || m.Type.Out(0) != t {
+		return false
+	}
+	return isPlain(m.Type.In(1)) || !isPlain(t)
 }
+
+func isPlain(t reflect.Type) bool { return contract.ValidatePlain("", t) == nil }
 
 func convert(m reflect.Method, earlier reflect.Value) reflect.Value {
 	return m.Func.Call([]reflect.Value{reflect.New(m.Type.In(0).Elem()), earlier})[0]
@@ -85,13 +97,17 @@ func convert(m reflect.Method, earlier reflect.Value) reflect.Value {
 
 // add adds a method to the usable ones, unless it is ambiguous.
 func (c *Conversions) add(e Encoding, m reflect.Method) ConversionState {
-	earlier, t := m.Type.In(1), m.Type.Out(0)
+	earlier := m.Type.In(1)
+	t := m.Type.Out(0)
 	looksAlike := func(other reflect.Type) bool {
 		return !e.canDistinguish(earlier, other) && !e.canDistinguish(other, earlier)
 	}
 	d := Compare(e.FieldsOf(earlier), e.FieldsOf(t))
 	mayShowNoChange := d.Absent == nil && !slices.ContainsFunc(slices.Concat(d.Unread, d.Retyped), e.FieldsOf(earlier).isRequired)
-	if !e.canDistinguish(earlier, t) || slices.ContainsFunc(c.EarlierTypes(), looksAlike) || mayShowNoChange && fillsNewField(m) {
+	if !e.canDistinguish(earlier, t) || slices.ContainsFunc(c.EarlierTypes(), looksAlike) {
+		return Ambiguous
+	}
+	if mayShowNoChange && fillsNewField(m) {
 		return Ambiguous
 	}
 	c.usable = append(c.usable, m)
@@ -113,7 +129,8 @@ func fillsNewField(m reflect.Method) bool {
 // canDistinguish reports whether the payloads of an earlier type differ from those of t. They do not if 3.0 euros become 3 cents under
 // the same name, unless another field gives them away.
 func (e Encoding) canDistinguish(earlier, t reflect.Type) bool {
-	before, after := e.FieldsOf(earlier), e.FieldsOf(t)
+	before := e.FieldsOf(earlier)
+	after := e.FieldsOf(t)
 	d := Compare(before, after)
 	for _, path := range d.Retyped {
 		if e.decodesKind(t, before, path) && !isAnyWrittenWith(path, d.Unread, before) && !isAnyWrittenWith(path, d.Absent, after) {
@@ -134,19 +151,38 @@ func isAnyWrittenWith(path string, candidates []string, f Fields) bool {
 // decodesKind reports whether t accepts a value of the writer's kind at path, as a decimal accepts a number. JSON is tried for calls too,
 // because replies are stored in it.
 func (e Encoding) decodesKind(t reflect.Type, writer Fields, path string) bool {
-	sample := map[string]any{object: struct{}{}, dictionary: struct{}{}, list: []any{}, text: "0", timestamp: time.Time{}, number: 0, integer: 0, boolean: true}[writer.kind(path)]
-	for path != "" {
-		if parent, isField := parentOf(path); isField {
-			sample, path = map[string]any{path[len(parent)+1:]: sample}, parent
-		} else if path = strings.TrimSuffix(path, "[]"); writer.kind(path) == dictionary {
-			return true // a made-up key may be what the decoder refuses
-		} else {
-			sample = []any{sample}
-		}
+	sample, ok := samplePayload(writer, path)
+	if !ok {
+		return true // a made-up key may be what the decoder refuses
 	}
 	inJSON, _ := json.Marshal(sample) // neither encoder fails for these values
+	if json.Unmarshal(inJSON, reflect.New(t).Interface()) == nil {
+		return true
+	}
 	inCBOR, _ := cbor.Marshal(sample)
-	return json.Unmarshal(inJSON, reflect.New(t).Interface()) == nil || e == CBOR && cbor.Unmarshal(inCBOR, reflect.New(t).Interface()) == nil
+	return e == CBOR && cbor.Unmarshal(inCBOR, reflect.New(t).Interface()) == nil
+}
+
+var sampleByKind = map[string]any{
+	object: struct{}{}, dictionary: struct{}{}, list: []any{}, text: "0", timestamp: time.Time{}, number: 0, integer: 0, boolean: true,
+}
+
+// samplePayload returns a payload that has only a value of the writer's kind at path. ok is false if the path leads through a map.
+func samplePayload(writer Fields, path string) (sample any, ok bool) {
+	sample = sampleByKind[writer.kind(path)]
+	for path != "" {
+		if parent, isField := parentOf(path); isField {
+			sample = map[string]any{path[len(parent)+1:]: sample}
+			path = parent
+			continue
+		}
+		path = strings.TrimSuffix(path, "[]")
+		if writer.kind(path) == dictionary {
+			return nil, false
+		}
+		sample = []any{sample}
+	}
+	return sample, true
 }
 
 // EarlierTypes returns the types that can be converted.

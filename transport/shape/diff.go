@@ -23,7 +23,7 @@ func Compare(writer, reader Fields) (d Diff) {
 		switch {
 		case reader[path] == "" && haveSameParent(path, writer, reader):
 			d.Unread = append(d.Unread, path)
-		case reader[path] != "" && reader.kind(path) != writer.kind(path) && reader.kind(path) != opaque && writer.kind(path) != opaque:
+		case reader[path] != "" && kindsDiffer(writer.kind(path), reader.kind(path)):
 			d.Retyped = append(d.Retyped, path)
 		}
 	}
@@ -35,14 +35,20 @@ func Compare(writer, reader Fields) (d Diff) {
 	return d
 }
 
+// kindsDiffer reports whether two kinds are known to differ. An opaque field may have any kind.
+func kindsDiffer(a, b string) bool { return a != b && a != opaque && b != opaque }
+
 // IsAddition reports whether the reader has all of the writer's fields.
 func (d Diff) IsAddition() bool { return d.Unread == nil && d.Retyped == nil }
 
 // isCloserThan compares two readers of one payload. The closer one knows more of its fields, or else reads all its values and misses
 // only some of the fields that the other misses.
 func (d Diff) isCloserThan(other Diff) bool {
+	if d.unknown != other.unknown {
+		return d.unknown < other.unknown
+	}
 	missesOthers := slices.ContainsFunc(d.Absent, func(path string) bool { return !slices.Contains(other.Absent, path) })
-	return d.unknown < other.unknown || d.unknown == other.unknown && len(d.Unread) == 0 && !missesOthers && len(d.Absent) < len(other.Absent)
+	return len(d.Unread) == 0 && !missesOthers && len(d.Absent) < len(other.Absent)
 }
 
 // haveSameParent reports whether both types have the object that path is a field of.
@@ -70,26 +76,35 @@ func (d *Diff) addValue(path string, value any, reader Fields) {
 	switch members, isMap := membersOf(value); {
 	case value == nil || kind == opaque:
 	case isMap && kind == object:
-		written := make(map[string]bool, len(members))
-		for name, member := range members {
-			at := path + "." + strings.ToLower(name)
-			if written[at] = true; reader[at] != "" {
-				d.addValue(at, member, reader)
-			} else if d.unknown++; !isZero(member) {
-				d.Unread = append(d.Unread, at)
-			}
-		}
-		for at := range reader {
-			if parent, isField := parentOf(at); isField && parent == path && !written[at] {
-				d.addMissing(at, reader)
-			}
-		}
+		d.addMembers(path, members, reader)
 	case kind == list && kindOf(value) == list, kind == list && isMap:
 		for _, element := range elementsOf(value) {
 			d.addValue(path+"[]", element, reader)
 		}
 	case kindOf(value) != kind:
 		d.Retyped = append(d.Retyped, path)
+	}
+}
+
+// addMembers is addValue for the members of an object.
+func (d *Diff) addMembers(path string, members map[string]any, reader Fields) {
+	written := make(map[string]bool, len(members))
+	for name, member := range members {
+		at := path + "." + strings.ToLower(name)
+		written[at] = true
+		if reader[at] != "" {
+			d.addValue(at, member, reader)
+			continue
+		}
+		d.unknown++
+		if !isZero(member) {
+			d.Unread = append(d.Unread, at)
+		}
+	}
+	for at := range reader {
+		if parent, isField := parentOf(at); isField && parent == path && !written[at] {
+			d.addMissing(at, reader)
+		}
 	}
 }
 
@@ -111,7 +126,8 @@ func kindOf(value any) string {
 // membersOf returns the members of a struct or a map. In CBOR, their keys need not be strings.
 func membersOf(value any) (members map[string]any, isMap bool) {
 	inCBOR, isCBOR := value.(map[any]any)
-	if members, isMap = value.(map[string]any); !isCBOR {
+	if !isCBOR {
+		members, isMap = value.(map[string]any)
 		return members, isMap
 	}
 	members = make(map[string]any, len(inCBOR))
@@ -134,7 +150,7 @@ func isZero(value any) bool {
 	if kind := kindOf(value); kind == object || kind == list {
 		return len(elementsOf(value)) == 0
 	}
-	return value == nil || value == "" || value == false || value == 0.0 || value == uint64(0)
+	return slices.Contains([]any{nil, "", false, 0.0, uint64(0)}, value)
 }
 
 // Lost returns the names of the fields for which the reader would get a wrong zero, with those whose values it would miss. The result
@@ -144,14 +160,16 @@ func isZero(value any) bool {
 // that was removed from one that was added.
 func (d Diff) Lost(removed []string) []string {
 	if d.isForeign {
-		d.Absent, d.Omitted = nil, slices.Concat(d.Absent, d.Omitted)
+		d.Omitted = slices.Concat(d.Absent, d.Omitted)
+		d.Absent = nil
 	}
 	isRemoved := func(path string) bool {
 		return slices.Contains(removed, path) || slices.Contains(removed, AcceptedPrefix+path)
 	}
 	isAccepted := func(path string) bool { return slices.Contains(removed, AcceptedPrefix+path) }
 	isUnchanged := func(path string) bool { return !slices.Contains(removed, path) } // then the payload is faulty, as the decoder reports
-	unread, lost := slices.DeleteFunc(slices.Clone(d.Unread), isAccepted), slices.DeleteFunc(slices.Clone(d.Retyped), isUnchanged)
+	unread := slices.DeleteFunc(slices.Clone(d.Unread), isAccepted)
+	lost := slices.DeleteFunc(slices.Clone(d.Retyped), isUnchanged)
 	switch {
 	case len(unread) > 0 && len(d.Absent) > 0:
 		lost = slices.Concat(lost, unread, d.Absent)

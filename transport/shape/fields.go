@@ -6,7 +6,6 @@
 package shape
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"encoding"
 	"encoding/hex"
@@ -32,10 +31,17 @@ type Fields map[string]string
 // These are the kinds of fields. The suffix optional marks a field that the encoder leaves out if it is zero. An opaque field has an
 // encoding of its own, which this package cannot look into.
 const (
-	object, list, text, number, boolean, opaque = "object", "list", "string", "number", "boolean", "opaque"
-	optional                                    = "?"
+	object   = "object"
+	list     = "list"
+	text     = "string"
+	number   = "number"
+	boolean  = "boolean"
+	opaque   = "opaque"
+	optional = "?"
 	// These kinds look like another one in a payload, but a value of that kind may not fit them.
-	dictionary, timestamp, integer = list + ":map", text + ":time", number + ":integer"
+	dictionary = list + ":map"
+	timestamp  = text + ":time"
+	integer    = number + ":integer"
 )
 
 // Optional returns the paths of the fields that a payload may leave out.
@@ -91,10 +97,10 @@ func (w typeWalker) add(f Fields, path string, t reflect.Type) {
 		f[path] = opaque
 		return
 	}
-	if w.ancestors = append(slices.Clip(w.ancestors), t); w.types != nil && w.types[path] == nil {
+	w.ancestors = append(slices.Clip(w.ancestors), t)
+	if w.types != nil && w.types[path] == nil {
 		w.types[path] = t
 	}
-	implements := reflect.PointerTo(t).Implements
 	switch kind := t.Kind(); {
 	case kind == reflect.Pointer:
 		w.add(f, path, t.Elem())
@@ -104,18 +110,41 @@ func (w typeWalker) add(f Fields, path string, t reflect.Type) {
 		f[path] = text
 	case contract.IsProtobuf(t) && w.encoding == JSON:
 		addProtobuf(f, path, reflect.New(t).Interface().(protoreflect.ProtoMessage).ProtoReflect().Descriptor(), nil)
-	case contract.IsProtobuf(t), w.encoding == CBOR && wiretype.IsBinary(t),
-		w.encoding == JSON && (implements(reflect.TypeFor[json.Unmarshaler]()) || implements(reflect.TypeFor[json.Marshaler]()) ||
-			implements(reflect.TypeFor[encoding.TextUnmarshaler]())),
-		(kind == reflect.Slice || kind == reflect.Array) && t.Elem().Kind() == reflect.Uint8:
+	case contract.IsProtobuf(t), w.encoding.usesMethodsOf(t), wiretype.HoldsBytes(t):
 		f[path] = opaque
-	case kind == reflect.Slice, kind == reflect.Array, kind == reflect.Map:
-		f[path] = cmp.Or(map[reflect.Kind]string{reflect.Map: dictionary}[kind], list)
+	case kind == reflect.Slice, kind == reflect.Array:
+		f[path] = list
+		w.add(f, path+"[]", t.Elem())
+	case kind == reflect.Map:
+		f[path] = dictionary
 		w.add(f, path+"[]", t.Elem())
 	case kind == reflect.Struct:
 		w.addStruct(f, path, t)
 	default:
-		f[path] = cmp.Or(map[reflect.Kind]string{reflect.String: text, reflect.Bool: boolean, reflect.Float32: number, reflect.Float64: number}[kind], integer)
+		f[path] = scalarKind(kind)
+	}
+}
+
+var jsonMethods = []reflect.Type{reflect.TypeFor[json.Unmarshaler](), reflect.TypeFor[json.Marshaler](), reflect.TypeFor[encoding.TextUnmarshaler]()}
+
+// usesMethodsOf reports whether the encoding leaves the values of t to the methods of t.
+func (e Encoding) usesMethodsOf(t reflect.Type) bool {
+	if e == CBOR {
+		return wiretype.IsBinary(t)
+	}
+	return slices.ContainsFunc(jsonMethods, reflect.PointerTo(t).Implements)
+}
+
+func scalarKind(kind reflect.Kind) string {
+	switch kind {
+	case reflect.String:
+		return text
+	case reflect.Bool:
+		return boolean
+	case reflect.Float32, reflect.Float64:
+		return number
+	default:
+		return integer
 	}
 }
 
@@ -151,13 +180,15 @@ func (w typeWalker) addOptional(f Fields, path string, t reflect.Type) {
 
 // addProtobuf adds the fields of a message's canonical JSON. ancestors are the enclosing messages, because a message may contain itself.
 func addProtobuf(f Fields, path string, m protoreflect.MessageDescriptor, ancestors []protoreflect.MessageDescriptor) {
-	if f[path] = opaque; m == nil || m.ParentFile().Package() == "google.protobuf" || slices.Contains(ancestors, m) {
+	if m == nil || m.ParentFile().Package() == "google.protobuf" || slices.Contains(ancestors, m) {
+		f[path] = opaque
 		return
 	}
 	f[path] = object
 	for i := range m.Fields().Len() {
 		field := m.Fields().Get(i)
-		at, message := path+"."+strings.ToLower(string(field.Name())), field.Message()
+		at := path + "." + strings.ToLower(string(field.Name()))
+		message := field.Message()
 		if field.IsMap() {
 			message = field.MapValue().Message()
 		}

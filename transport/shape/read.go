@@ -39,15 +39,17 @@ func (e Encoding) Read(data []byte, to any, from Origin, unmarshal func(data []b
 		return err
 	}
 	d := Diff{isForeign: from.IsForeign}
-	if d.addValue("", tree, e.FieldsOf(value.Type())); err == nil {
+	d.addValue("", tree, e.FieldsOf(value.Type()))
+	if err == nil {
 		d.Retyped = nil // the decoder has coped, as it does with a number in a string
-	}
-	if err != nil {
+	} else {
 		d.unknown++
 	}
 	// A payload that only lacks a removed field is from a later release, although it looks like an earlier form.
 	lost := d.Lost(from.Removed)
-	if (lost == nil || d.unknown > 0) && e.setConverted(value, tree, d, from, func(earlier any) error { return unmarshal(data, earlier) }) {
+	mayBeEarlierForm := lost == nil || d.unknown > 0
+	decode := func(earlier any) error { return unmarshal(data, earlier) }
+	if mayBeEarlierForm && e.setConverted(value, tree, d, from, decode) {
 		return nil
 	}
 	if lost != nil {
@@ -60,15 +62,22 @@ func (e Encoding) Read(data []byte, to any, from Origin, unmarshal func(data []b
 // whose differences are best. tree is the payload decoded into an any.
 func (e Encoding) setConverted(value reflect.Value, tree any, best Diff, from Origin, decode func(earlier any) error) (isSet bool) {
 	isCurrent := func(path string) bool { return e.FieldsOf(value.Type())[path] != "" }
+	mayIgnore := func(path string) bool { return from.IsForeign || slices.Contains(from.Removed, AcceptedPrefix+path) }
 	for _, m := range e.ConversionsOf(value.Type()).usable {
-		fit, earlier := Diff{}, reflect.New(m.Type.In(1))
-		if fit.addValue("", tree, e.FieldsOf(m.Type.In(1))); slices.ContainsFunc(fit.Unread, isCurrent) {
+		var fit Diff
+		fit.addValue("", tree, e.FieldsOf(m.Type.In(1)))
+		if slices.ContainsFunc(fit.Unread, isCurrent) {
 			continue
 		}
-		fit.Unread = slices.DeleteFunc(fit.Unread, func(path string) bool { return from.IsForeign || slices.Contains(from.Removed, AcceptedPrefix+path) })
-		if fit.isCloserThan(best) && fit.Lost(nil) == nil && decode(earlier.Interface()) == nil {
+		fit.Unread = slices.DeleteFunc(fit.Unread, mayIgnore)
+		if !fit.isCloserThan(best) || fit.Lost(nil) != nil {
+			continue
+		}
+		earlier := reflect.New(m.Type.In(1))
+		if decode(earlier.Interface()) == nil {
 			value.Set(convert(m, earlier.Elem()))
-			best, isSet = fit, true
+			best = fit
+			isSet = true
 		}
 	}
 	return isSet
@@ -76,7 +85,10 @@ func (e Encoding) setConverted(value reflect.Value, tree any, best Diff, from Or
 
 // NeedsRead reports whether a payload of type t needs [Encoding.Read] even if it has no unknown field.
 func (e Encoding) NeedsRead(t reflect.Type, removed []string) bool {
-	return e.ConversionsOf(t).needFields || len(removed) > 0 && e.MayLack(t, removed)
+	if e.ConversionsOf(t).needFields {
+		return true
+	}
+	return len(removed) > 0 && e.MayLack(t, removed)
 }
 
 // MayLack reports whether a payload of type t may lose a removed field although the decoder has found no unknown field. That is so if t

@@ -6,7 +6,10 @@ import (
 )
 
 // MaxTogetherDelay is how much longer work may take because of [Together]. It usually takes less than QuickRound in all.
-const MaxTogetherDelay, QuickRound = time.Second, 250 * time.Millisecond
+const (
+	MaxTogetherDelay = time.Second
+	QuickRound       = 250 * time.Millisecond
+)
 
 var firstTick = time.Now()
 

@@ -49,7 +49,8 @@ func newAuthAndErrorSettings(p Params) (*authAndErrorSettings, error) {
 			return nil, fmt.Errorf("the gateway's Schemes must be single words, such as Bearer or Token, not %q", scheme)
 		}
 	}
-	d.identify, d.errors = p.Identify, errorWriter{format: p.Errors, page: p.ErrorPage, log: p.Log}
+	d.identify = p.Identify
+	d.errors = errorWriter{format: p.Errors, page: p.ErrorPage, log: p.Log}
 	var err error
 	d.cookies, err = newCookieConfig(p.Cookie)
 	return &d, errors.Join(err, p.Errors.validate())
@@ -57,7 +58,9 @@ func newAuthAndErrorSettings(p Params) (*authAndErrorSettings, error) {
 
 // isCustom reports whether the program has customized how tokens are accepted or how errors are written.
 func (cv *authAndErrorSettings) isCustom() bool {
-	return cv.cookies != nil || cv.identify != nil || cv.errors.isCustom() || cv.realm != defaultAuthAndErrorSettings.realm || !slices.Equal(cv.schemes, defaultAuthAndErrorSettings.schemes)
+	hasOtherCredentials := cv.cookies != nil || cv.identify != nil
+	hasOtherChallenge := cv.realm != defaultAuthAndErrorSettings.realm || !slices.Equal(cv.schemes, defaultAuthAndErrorSettings.schemes)
+	return hasOtherCredentials || hasOtherChallenge || cv.errors.isCustom()
 }
 
 type authAndErrorSettingsKey struct{}

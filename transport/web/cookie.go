@@ -167,7 +167,8 @@ func (cv *authAndErrorSettings) authenticateByCookie(w *response, r *http.Reques
 			return r, nil
 		}
 		refusal := newProblem(r.Context(), http.StatusForbidden, errCrossOrigin.Message)
-		refusal.Code, refusal.denialReason = errCrossOrigin.Name(), fmt.Sprintf("the untrusted origin %.100q sent the request", w.origin)
+		refusal.Code = errCrossOrigin.Name()
+		refusal.denialReason = fmt.Sprintf("the untrusted origin %.100q sent the request", w.origin)
 		refusal.Hint = errCrossOrigin.Details[status.DetailHint]
 		return r, refusal
 	}

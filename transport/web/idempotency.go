@@ -100,8 +100,11 @@ func (ch *routeChain) addKeyScope(c huma.Context, next func(huma.Context)) {
 // keyOwner identifies the sender of an idempotency key, even on a route that ignores tokens. A token that cannot be verified stands for
 // its user.
 func (ch *routeChain) keyOwner(ctx context.Context, r *http.Request) []string {
-	p, header := contract.PrincipalOf(ctx), r.Header["Authorization"]
-	if p.Anonymous() && (header != nil || ch.conventions.identify != nil) && !ch.route.Knows && ch.auth != nil {
+	p := contract.PrincipalOf(ctx)
+	header := r.Header["Authorization"]
+	mayHaveUser := header != nil || ch.conventions.identify != nil
+	routeIgnoresTokens := !ch.route.Knows && ch.auth != nil
+	if p.Anonymous() && mayHaveUser && routeIgnoresTokens {
 		ctx, cancel := context.WithTimeout(ctx, optionalAuthTimeout)
 		defer cancel()
 		p, _ = ch.authenticateToken(ctx, header)

@@ -63,7 +63,9 @@ func newRouteInput(r Route, t reflect.Type, api huma.API, inspector binding.Insp
 	}
 	expectsJSON := in.takesJSON && (!r.isBound || in.body().HasMembers)
 	isWrite := r.Method == http.MethodPost || r.Method == http.MethodPut || r.Method == http.MethodPatch
-	in.takesBody = expectsJSON || in.takesRaw || isWrite || (r.Keyed && r.streamType == "")
+	hashesBody := r.Keyed && r.streamType == ""
+	readsBody := expectsJSON || in.takesRaw
+	in.takesBody = readsBody || isWrite || hashesBody
 	if r.isBound {
 		return in, in.faults(inspector.Route)
 	}
@@ -145,7 +147,8 @@ func (in *routeInput) countsAsEmpty(body []byte) bool {
 
 // needsBody reports whether complete needs the bytes of the body.
 func (in *routeInput) needsBody() bool {
-	return in.request != nil || in.bodyFields != nil || (in.takesJSON && in.takesRaw)
+	takesBothForms := in.takesJSON && in.takesRaw
+	return in.request != nil || in.bodyFields != nil || takesBothForms
 }
 
 // prepare adds to an operation the parameters and the body that huma would not find. It is called before huma gets the operation.

@@ -56,7 +56,8 @@ func (o *requestObserver) beginRequest(w *response, r *http.Request) context.Con
 	id, _ := uuid.NewV7() // sorts by time; without randomness it is the nil UUID, and the request is served anyway
 	state.id = id.String()
 	header, values := w.Header(), []string{"nosniff", state.id} // one allocation for both
-	state.hostNosniff, state.hostRequestID = header["X-Content-Type-Options"], header[RequestIDHeader]
+	state.hostNosniff = header["X-Content-Type-Options"]
+	state.hostRequestID = header[RequestIDHeader]
 	header["X-Content-Type-Options"], header[RequestIDHeader] = values[:1:1], values[1:]
 	ctx := o.startTrace(state, r)
 	if given := contract.JournalOf(ctx); given.Measured() { // a test has supplied its own journal

@@ -145,7 +145,8 @@ func (op *operation) documentedResponses() map[string]*huma.Response {
 	if op.input.takesBody {
 		add(http.StatusRequestTimeout)
 	}
-	if op.table.conventions.cookies != nil && r.Method != http.MethodGet && r.Method != http.MethodHead && out["403"] == nil {
+	isRead := r.Method == http.MethodGet || r.Method == http.MethodHead
+	if op.table.conventions.cookies != nil && !isRead && out["403"] == nil {
 		add(http.StatusForbidden) // for a request from an untrusted origin
 	}
 	if op.input.takesBody && (op.input.takesJSON || op.input.takesForm) {

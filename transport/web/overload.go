@@ -49,7 +49,8 @@ func (d *dispatcher) exemptFromShedding(r *http.Request) bool {
 
 // awaitAdmission makes a request wait until the overloaded node has capacity, and reports whether the request may proceed.
 func (d *dispatcher) awaitAdmission(r *http.Request) (ticket int64, admitted bool) {
-	known := r.Header["Authorization"] != nil || d.conventions.cookies.presentIn(r) || d.conventions.identify != nil && r.Header["Cookie"] != nil
+	mayBeIdentified := d.conventions.identify != nil && r.Header["Cookie"] != nil
+	known := r.Header["Authorization"] != nil || d.conventions.cookies.presentIn(r) || mayBeIdentified
 	return d.admission.Come(AdmissionHints{Known: known, Keyed: r.Header["Idempotency-Key"] != nil}, drainContext(r.Context()).Done())
 }
 

@@ -111,10 +111,12 @@ func (w *response) lacksDownloadType() bool {
 // restoreHostHeaders takes back the two headers that the gateway sets on every response, unless a middleware has changed them.
 func (w *response) restoreHostHeaders() {
 	restore := func(name, own string, host []string) {
-		if h := w.Header(); h.Get(name) == own {
-			if h[name] = host; host == nil {
-				delete(h, name)
-			}
+		switch h := w.Header(); {
+		case h.Get(name) != own:
+		case host == nil:
+			delete(h, name)
+		default:
+			h[name] = host
 		}
 	}
 	restore("X-Content-Type-Options", "nosniff", w.state.hostNosniff)

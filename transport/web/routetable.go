@@ -174,7 +174,8 @@ func (t *routeTable) encodeResponse(c huma.Context, httpStatus string, body any)
 		if httpStatus == "204" || httpStatus == "304" { // huma sends no body with these statuses
 			return encoded, nil
 		}
-		if op := c.Operation(); err == nil {
+		if err == nil {
+			op := c.Operation()
 			t.checkReply(c.Context(), openapi.Response{Method: op.Method, Path: op.Path, Status: op.DefaultStatus}, encoded.Bytes())
 			return encoded, nil
 		}

@@ -88,36 +88,47 @@ func Declare(all []Module) *Declarations {
 		types:       make(map[string]reflect.Type), topics: make(map[string]contract.AnyTopic),
 	}
 	for _, m := range all {
-		declared := moduleDeclaration{Heritage: m.Heritage, Methods: shape.CallsOf(m.Contract), Majors: make(map[string][]int)}
-		declared.sharedCommits = m.SharedCommits
-		for _, version := range m.Contract.Majors() {
-			for _, method := range version.Infos() {
-				declared.Majors[method.Name] = append(declared.Majors[method.Name], version.Major)
-				d.addType(method.Name+" request", shape.CBOR, method.Req)
-				d.addType(method.Name+" reply", shape.CBOR, method.Resp)
-			}
-		}
-		d.Modules[m.Name] = declared
-		for _, t := range m.Contract.Topics {
-			d.addTopic(t)
-		}
+		d.addModule(m)
 	}
 	for _, m := range all {
 		for _, s := range m.Subscribers {
-			for _, t := range s.Topics {
-				name, topic := t.Info().Name, d.addTopic(t)
-				topic.Subscribers = slices.Compact(slices.Sorted(slices.Values(append(topic.Subscribers, s.Name))))
-				for _, p := range m.Heritage.Handlers {
-					if p.Topic == name && (p.To == s.Name || p.To == m.Name) {
-						topic.Predecessors[s.Name] = p.From
-					}
-				}
-				d.Topics[name] = topic
-			}
+			d.addSubscriber(m, s)
 		}
 	}
 	d.digest = shape.Digest(d)
 	return d
+}
+
+func (d *Declarations) addModule(m Module) {
+	declared := moduleDeclaration{Heritage: m.Heritage, Methods: shape.CallsOf(m.Contract), Majors: make(map[string][]int)}
+	declared.sharedCommits = m.SharedCommits
+	for _, version := range m.Contract.Majors() {
+		for _, method := range version.Infos() {
+			declared.Majors[method.Name] = append(declared.Majors[method.Name], version.Major)
+			d.addType(method.Name+" request", shape.CBOR, method.Req)
+			d.addType(method.Name+" reply", shape.CBOR, method.Resp)
+		}
+	}
+	d.Modules[m.Name] = declared
+	for _, t := range m.Contract.Topics {
+		d.addTopic(t)
+	}
+}
+
+func (d *Declarations) addSubscriber(m Module, s contract.Subscriber) {
+	for _, t := range s.Topics {
+		name := t.Info().Name
+		topic := d.addTopic(t)
+		topic.Subscribers = append(topic.Subscribers, s.Name)
+		slices.Sort(topic.Subscribers)
+		topic.Subscribers = slices.Compact(topic.Subscribers)
+		for _, p := range m.Heritage.Handlers {
+			if p.Topic == name && (p.To == s.Name || p.To == m.Name) {
+				topic.Predecessors[s.Name] = p.From
+			}
+		}
+		d.Topics[name] = topic
+	}
 }
 
 func (d *Declarations) addType(subject string, e shape.Encoding, t reflect.Type) {
@@ -135,7 +146,8 @@ func (d *Declarations) addTopic(t contract.AnyTopic) topicDeclaration {
 		if flatKey := (eventMaker{isFlat: true}).keyDigest(t); flatKey != declared.Key {
 			declared.FlatKey = flatKey
 		}
-		d.Topics[info.Name], d.topics[info.Name] = declared, t
+		d.Topics[info.Name] = declared
+		d.topics[info.Name] = t
 		d.addType(info.Name, shape.JSON, info.Event)
 	}
 	return d.Topics[info.Name]
@@ -167,7 +179,8 @@ func renamingBetween(last, next *Declarations) renaming {
 	r := renaming{}
 	for from, before := range last.Modules {
 		for to, after := range next.Modules {
-			if !next.has(from) && !last.has(to) && (after.RenamedFrom == from || before.RenamedFrom == to) {
+			isDeclared := after.RenamedFrom == from || before.RenamedFrom == to
+			if isDeclared && !next.has(from) && !last.has(to) {
 				r[from] = to
 			}
 		}

@@ -14,7 +14,8 @@ import (
 
 const (
 	// MaxMessage limits the bytes of a reply, or of a call including its header. MaxHeader limits that header.
-	MaxMessage, MaxHeader = 4 << 20, 16 << 10
+	MaxMessage = 4 << 20
+	MaxHeader  = 16 << 10
 	// maxError limits the bytes of an error's reason, message and details, so that the error fits in one frame.
 	maxError = 32 << 10
 	// detailOverhead covers the tag and the lengths of one detail.
@@ -51,9 +52,11 @@ func ShortenError(e *status.Error) *status.Error {
 	short := &status.Error{Code: e.Code, Reason: truncate(e.Reason, 1<<10), Details: make(map[string]string)}
 	short.Message = fmt.Sprintf("%s (incomplete: the error has %d bytes, at most %d may be sent)", truncate(e.Message, 8<<10), size, maxError)
 	free := maxError - len(short.Reason) - len(short.Message)
-	for _, name := range slices.SortedFunc(maps.Keys(e.Details), func(a, b string) int { return cmp.Or(len(a)-len(b), strings.Compare(a, b)) }) {
+	shortestFirst := func(a, b string) int { return cmp.Or(len(a)-len(b), strings.Compare(a, b)) }
+	for _, name := range slices.SortedFunc(maps.Keys(e.Details), shortestFirst) {
 		if needed := len(name) + len(e.Details[name]) + detailOverhead; needed <= free {
-			short.Details[name], free = e.Details[name], free-needed
+			short.Details[name] = e.Details[name]
+			free -= needed
 		}
 	}
 	return short.WithCause(e.Unwrap())

@@ -39,7 +39,8 @@ func (c *conn) serve(w http.ResponseWriter, r *http.Request) {
 	c.beginRequest(r.ContentLength != 0)
 	refusal := c.framing.validate(r)
 	first := !c.used
-	c.used, r.TLS = true, c.tlsState
+	c.used = true
+	r.TLS = c.tlsState
 	switch preface := first && isHTTP2Preface(r); {
 	case preface && (c.negotiatedHTTP2 || c.server.tls == nil && c.server.limits.HTTP2Cleartext):
 		c.switchToHTTP2(w)

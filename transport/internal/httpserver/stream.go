@@ -79,7 +79,8 @@ func serveStream(conn *http2Conn, w http.ResponseWriter, r *http.Request) {
 		body = &http2RequestBody{r.Body, s}
 	}
 	*r = *r.WithContext(ctx) // in place, which saves an allocation
-	r.Body, r.TLS = body, conn.conn.tlsState
+	r.Body = body
+	r.TLS = conn.conn.tlsState
 	server.serveRequest(s, r, &s.exchange, refusal)
 	// net/http sends the buffered bytes after the handler has returned, without a deadline. Flushing them here puts a time limit on a
 	// slow client. That costs an extra frame, so it is done only if flow control might block the write.

@@ -119,11 +119,17 @@ func IsBinary(t reflect.Type) bool {
 	if !hasBinaryMethods(t) {
 		return false
 	}
-	if (t.Kind() == reflect.Slice || t.Kind() == reflect.Array) && t.Elem().Kind() == reflect.Uint8 || contract.ValidatePlain("", t) != nil {
+	if HoldsBytes(t) || contract.ValidatePlain("", t) != nil {
 		return true // the decoder passes any bytes to UnmarshalBinary
 	}
 	byFields := CBOR{sending: new(sendingRule().converterWithoutMethods(t))}
 	return callTrial(func(reflect.Type) CBOR { return byFields }).firstFailure(t) != nil
+}
+
+// HoldsBytes reports whether t is a slice or an array of bytes.
+func HoldsBytes(t reflect.Type) bool {
+	isList := t.Kind() == reflect.Slice || t.Kind() == reflect.Array
+	return isList && t.Elem().Kind() == reflect.Uint8
 }
 
 // encodeTime formats a time or a pointer to one in RFC 3339, with its offset from UTC if that format can express it. A zero time and a

@@ -104,7 +104,8 @@ func (r rule) converterForComposite(t reflect.Type) (_ Converter, differs bool) 
 		e := r.converterForType(t.Elem())
 		return Converter{reflect.ArrayOf(t.Len(), e.wireType), convertEachElement(e.encode), convertEachElement(e.decode)}, e.wireType != t.Elem()
 	case reflect.Map:
-		k, e := r.converterForMapKey(t.Key()), r.converterForType(t.Elem())
+		k := r.converterForMapKey(t.Key())
+		e := r.converterForType(t.Elem())
 		return Converter{reflect.MapOf(k.wireType, e.wireType), convertEachMapEntry(k.encode, e.encode), convertEachMapEntry(k.decode, e.decode)},
 			k.wireType != t.Key() || e.wireType != t.Elem()
 	case reflect.Struct:

@@ -65,7 +65,8 @@ func callTrial(encodingOf func(reflect.Type) CBOR) trial {
 var eventTrial = trial{
 	samples: []sampleKind{filled, zero},
 	mayRefuseSamples: func(t reflect.Type) bool {
-		return isOpaque(t) || has[json.Unmarshaler](t) || has[encoding.TextUnmarshaler](t) || t == reflect.TypeFor[json.Number]()
+		hasUnmarshaler := has[json.Unmarshaler](t) || has[encoding.TextUnmarshaler](t)
+		return hasUnmarshaler || isOpaque(t) || t == reflect.TypeFor[json.Number]()
 	},
 	roundTrip: func(from reflect.Value, to any) error {
 		data, err := MarshalJSON(from.Interface())
@@ -107,7 +108,8 @@ func (tr trial) firstFailure(t reflect.Type) (err error) {
 // losses blames a failure on the innermost types that fail by themselves.
 func (tr trial) losses(path string, t reflect.Type) (found []string) {
 	failure := tr.firstFailure(t)
-	if failure == nil || isOpaque(t) || tr.mayRefuseSamples(t) && len(partsOf(t)) == 1 { // a wrapper may round its value, as to a time of day
+	isWrapper := tr.mayRefuseSamples(t) && len(partsOf(t)) == 1 // it may round its value, as to a time of day
+	if failure == nil || isOpaque(t) || isWrapper {
 		return nil
 	}
 	if t.Kind() == reflect.Struct {
@@ -121,13 +123,22 @@ func (tr trial) losses(path string, t reflect.Type) (found []string) {
 	}
 	_, isExplained := errors.AsType[*json.MarshalerError](failure) // the type has refused the sample
 	for _, part := range partsOf(t) {
-		isExplained = isExplained || tr.firstFailure(part.Type) != nil || t.Kind() != reflect.Struct && tr.mayRefuseSamples(part.Type)
+		isExplained = isExplained || tr.explainsFailure(t, part.Type)
 		found = append(found, tr.losses(path+part.Name, part.Type)...)
 	}
 	if found == nil && !isExplained {
 		return []string{path + failure.Error()}
 	}
 	return found
+}
+
+// explainsFailure reports whether a part of t is the reason why a sample of t has not arrived whole.
+func (tr trial) explainsFailure(t, part reflect.Type) bool {
+	if tr.firstFailure(part) != nil {
+		return true
+	}
+	isContainer := t.Kind() != reflect.Struct
+	return isContainer && tr.mayRefuseSamples(part)
 }
 
 // repeatedNames finds the fields that hide each other through embedded structs. No round trip shows them if another field refuses all
@@ -152,7 +163,8 @@ const fieldCombinations = 128
 // lostFields returns the fields that arrive by themselves, but never as part of their struct. It tries many combinations, because one
 // field may rightly hide another, as the flag NaN hides the digits of a number.
 func (tr trial) lostFields(path string, t reflect.Type) (found []string) {
-	sample, random := sampleOf(t, filled), rand.New(rand.NewPCG(0, 0))
+	sample := sampleOf(t, filled)
+	random := rand.New(rand.NewPCG(0, 0))
 	suspects := slices.DeleteFunc(partsOf(t), func(f reflect.StructField) bool { return tr.check(sample.FieldByIndex(f.Index)) != nil })
 	losses := make(map[string]error)
 	for round := 0; round < fieldCombinations && len(suspects) > 0; round++ {

@@ -38,9 +38,12 @@ func newBodyEditor(request reflect.Type, schemas huma.Registry) *bodyEditor {
 
 // membersIn returns the member that a field is, or the members that it adds as an embedded struct.
 func (e *bodyEditor) membersIn(f reflect.StructField) []jsonbody.Member {
-	return slices.DeleteFunc(slices.Clone(e.members), func(m jsonbody.Member) bool {
-		return len(m.Field.Index) < len(f.Index) || !slices.Equal(m.Field.Index[:len(f.Index)], f.Index)
-	})
+	return slices.DeleteFunc(slices.Clone(e.members), func(m jsonbody.Member) bool { return !isWithin(m.Field, f) })
+}
+
+// isWithin reports whether f is the field outer, or is promoted from it.
+func isWithin(f, outer reflect.StructField) bool {
+	return len(f.Index) >= len(outer.Index) && slices.Equal(f.Index[:len(outer.Index)], outer.Index)
 }
 
 // memberOf returns a field's name in JSON, or "" if it has none.

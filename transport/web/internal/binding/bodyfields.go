@@ -24,19 +24,12 @@ type BodyFields struct {
 func NewBodyFields(request reflect.Type, route Route, schemas huma.Registry) *BodyFields {
 	_, hasBody := request.FieldByName("Body")
 	_, hasRawBody := request.FieldByName("RawBody")
-	if hasBody || hasRawBody || HasResolver(request) || !slices.Contains([]string{http.MethodPost, http.MethodPut, http.MethodPatch}, route.Method) {
+	fillsItself := hasBody || hasRawBody || HasResolver(request)
+	isWrite := slices.Contains([]string{http.MethodPost, http.MethodPut, http.MethodPatch}, route.Method)
+	if fillsItself || !isWrite {
 		return nil
 	}
-	var members []jsonbody.Member
-	key, hasKey := KeyField(request)
-	for _, m := range jsonbody.Members(request) {
-		isKey := hasKey && m.Field.Index[0] == key.Index[0] && (m.Field.Type == key.Type || m.Owner == key.Type)
-		// An embedded struct may hold parameters, and huma would not call the Resolve of a member.
-		isPlain := !m.Field.Anonymous && !m.IsBehindPointer && !HasResolver(m.Field.Type)
-		if isJSONMember(m.Field) && !isParam(m.Field) && isPlain && !isKey {
-			members = append(members, m)
-		}
-	}
+	members := membersForBody(request)
 	if len(members) == 0 {
 		return nil
 	}
@@ -46,6 +39,21 @@ func NewBodyFields(request reflect.Type, route Route, schemas huma.Registry) *Bo
 	}
 	maps.DeleteFunc(schema.Properties, func(_ string, s *huma.Schema) bool { return s == nil }) // JSON has no channels or functions
 	return &BodyFields{Body: Body{Schema: schema, HasMembers: true}, members: members}
+}
+
+// membersForBody returns the members of a request that neither a parameter nor the idempotency key fills.
+func membersForBody(request reflect.Type) (members []jsonbody.Member) {
+	key, hasKey := KeyField(request)
+	for _, m := range jsonbody.Members(request) {
+		isKey := hasKey && isWithin(m.Field, key.StructField)
+		isDeclared := isJSONMember(m.Field) && !isParam(m.Field)
+		// An embedded struct may hold parameters, and huma would not call the Resolve of a member.
+		isPlain := !m.Field.Anonymous && !m.IsBehindPointer && !HasResolver(m.Field.Type)
+		if isDeclared && isPlain && !isKey {
+			members = append(members, m)
+		}
+	}
+	return members
 }
 
 // has reports whether a field of a struct takes a member of the body. b may be nil.

@@ -53,7 +53,10 @@ func (x Inspector) Params(input reflect.Type) Params {
 func (x Inspector) structParams(t reflect.Type, inForm bool) (params []param) {
 	for _, declared := range fields.JSON.Declared(t) {
 		f := declared.StructField
-		switch in, inner := paramLocation(f), jsonbody.Deref(f.Type); {
+		in := paramLocation(f)
+		inner := jsonbody.Deref(f.Type)
+		expectsValue := f.IsExported() && f.Name != "RawBody" && f.Tag.Get("json") != "-"
+		switch {
 		case f.Name == "Body" && !inForm, inForm && strings.HasSuffix(f.Type.String(), "huma.FormFile"):
 		case f.Anonymous && f.IsExported() && f.Type.Kind() == reflect.Struct:
 			params = append(params, x.structParams(f.Type, inForm)...)
@@ -76,7 +79,7 @@ func (x Inspector) structParams(t reflect.Type, inForm bool) (params []param) {
 			x.warnAboutField(f, "the JSON body is the field Body of the input: move the field into a struct there, or use web.Bind")
 		case f.IsExported() && inner.Kind() == reflect.Struct && hasVisibleField(inner, isParam):
 			x.warnAboutField(f, "embed a struct with parameters, without a field name and without *")
-		case x.IsRequest && f.IsExported() && f.Name != "RawBody" && f.Tag.Get("json") != "-":
+		case x.IsRequest && expectsValue:
 			x.warnAboutField(f, "nothing fills the field: give it the tag path, query or header, or use web.Bind to fill it from the body")
 		}
 	}
@@ -185,15 +188,21 @@ func (x Inspector) WarnAboutTypes(input, output reflect.Type) {
 		return f.Anonymous && f.IsExported()
 	})
 	eachField(input, make(map[reflect.Type]bool), func(owner reflect.Type, f reflect.StructField) bool {
-		switch p, inner := reflect.PointerTo(owner), jsonbody.Deref(f.Type); {
+		switch p := reflect.PointerTo(owner); {
 		case p.Implements(reflect.TypeFor[huma.SchemaProvider]()), p.Implements(reflect.TypeFor[json.Marshaler]()), f.Tag.Get("json") == "-":
 			return false // the type describes or encodes itself, or the field is left out on purpose
-		case jsonbody.HasOption(f, "string") && (isNumber(inner) || inner.Kind() == reflect.Bool) && !isParam(f):
+		case isQuotedInJSON(f) && !isParam(f):
 			x.warnAboutField(f, "validation ignores the option string: use a type with MarshalText and UnmarshalText")
 		}
 		x.warnIfUnexportedEmbedded(f)
 		return f.IsExported()
 	})
+}
+
+// isQuotedInJSON reports whether a field is a number or a bool with the option string.
+func isQuotedInJSON(f reflect.StructField) bool {
+	t := jsonbody.Deref(f.Type)
+	return jsonbody.HasOption(f, "string") && (isNumber(t) || t.Kind() == reflect.Bool)
 }
 
 func (x Inspector) warnIfUnexportedEmbedded(f reflect.StructField) {

@@ -40,7 +40,8 @@ func newParamField(f reflect.StructField, schemas huma.Registry) *paramField {
 		p.isList = true
 		p.item = p.item.Elem()
 	}
-	isScalar := parsesText(p.item) || isNumber(p.item) || p.item.Kind() == reflect.String || p.item.Kind() == reflect.Bool
+	isBasic := isNumber(p.item) || p.item.Kind() == reflect.String || p.item.Kind() == reflect.Bool
+	isScalar := isBasic || parsesText(p.item)
 	isBytes := p.isList && p.item.Kind() == reflect.Uint8
 	if !isScalar || isBytes || in == "form" {
 		return nil

@@ -229,7 +229,8 @@ func (b *Request) unknownParams(query url.Values) (unknown []string) {
 // hasValue reports whether a member of the body has given a field a value other than zero. After null, the field may have its default.
 func hasValue(field reflect.Value, member json.RawMessage) bool {
 	isEmptyList := field.Kind() == reflect.Slice && field.Len() == 0
-	return member != nil && string(member) != "null" && !field.IsZero() && !isEmptyList
+	isSent := member != nil && string(member) != "null"
+	return isSent && !field.IsZero() && !isEmptyList
 }
 
 // set gives a field the value of its parameter, which is invalid if the parameter is absent. member is the field's member in the body,

@@ -99,7 +99,8 @@ func movePath(paths object, from, to string) {
 	if paths[to] == nil {
 		paths[to] = object{}
 	}
-	source, target := objectAt(paths, from), objectAt(paths, to)
+	source := objectAt(paths, from)
+	target := objectAt(paths, to)
 	for method, op := range source {
 		if target[method] == nil {
 			target[method] = op
