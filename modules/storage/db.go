@@ -50,8 +50,8 @@ type Params struct {
 	// changes nor migrates that schema, and fails on SQLite.
 	Adopt string
 	// ReservedTables names the tables of holon's components, including those that the module does not use. Open warns about a table of the
-	// module with such a name. holon sets the field.
-	ReservedTables []string
+	// module with such a name. holon sets the field, which is a pointer so that Params can be compared with ==.
+	ReservedTables *[]string
 	// SharedCommits lets concurrent writes share a transaction, as modules.SharedCommits describes.
 	SharedCommits bool
 	// Twice exposes write functions that have side effects, such as appending to an outer variable. It makes the SQLite engine run
@@ -143,7 +143,9 @@ func newDB(p Params) *DB {
 		config.Database = new(p.Server.Database) // a copy, because the caller may modify its Server later
 	}
 	parts := engine.NewParts(config)
-	parts.Migrations.ReservedTables = p.ReservedTables
+	if p.ReservedTables != nil {
+		parts.Migrations.ReservedTables = *p.ReservedTables
+	}
 	d := &DB{
 		module: p.Module, adopted: p.Adopt, log: p.Log, parts: parts, gate: &parts.Gate,
 		lifecycleLock: semaphore.NewWeighted(1), unregisterMetrics: func() {},
