@@ -37,7 +37,8 @@ func Compatible(t testing.TB, all []modules.Module, accept ...string) {
 	}
 	current, err := json.MarshalIndent(next, "", "\t")
 	require.NoError(t, err)
-	if current = append(current, '\n'); !t.Failed() && !bytes.Equal(recorded, current) {
+	current = append(current, '\n')
+	if !t.Failed() && !bytes.Equal(recorded, current) {
 		require.NoError(t, os.MkdirAll("testdata", 0o755))
 		require.NoError(t, os.WriteFile(path, current, 0o644))
 	}

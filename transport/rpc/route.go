@@ -228,7 +228,9 @@ func checkMethodOffered(h wire.Hello, out *outgoingCall) (wire.Module, error) {
 			continue
 		}
 		majors, isMethod := out.module.majors[out.request.Method]
-		if _, has := slices.BinarySearch(m.Methods, out.request.Method); has && (!isMethod || slices.Contains(majors, m.Major)) {
+		_, hasMethod := slices.BinarySearch(m.Methods, out.request.Method)
+		fitsMajor := !isMethod || slices.Contains(majors, m.Major)
+		if hasMethod && fitsMajor {
 			return m, nil
 		}
 		err = ErrUnknownMethod

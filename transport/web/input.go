@@ -91,7 +91,8 @@ func (in *routeInput) bindRequest(r Route, t reflect.Type, inspector binding.Ins
 // bindBodyFields prepares for the body and the idempotency key in a method's request that huma fills from parameters.
 func (in *routeInput) bindBodyFields(r Route, t reflect.Type, inspector binding.Inspector) {
 	in.findKey(r, t)
-	if in.bodyFields = binding.NewBodyFields(t, inspector.Route, inspector.Schemas); in.bodyFields != nil {
+	in.bodyFields = binding.NewBodyFields(t, inspector.Route, inspector.Schemas)
+	if in.bodyFields != nil {
 		in.api.Body = t
 		in.takesJSON = true
 		in.ignoresUnknownMembers = true

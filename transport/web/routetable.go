@@ -215,7 +215,9 @@ var forbiddenInSchemaName = regexp.MustCompile(`·[0-9]+|[^A-Za-z0-9._-]`)
 func (t *routeTable) schemaName(typ reflect.Type, hint string) string {
 	base := forbiddenInSchemaName.ReplaceAllString(huma.DefaultSchemaNamer(typ, hint), "")
 	// Problem and FieldError get no module prefix, because all modules share them.
-	if typ = jsonbody.Deref(typ); t.module != "" && typ != reflect.TypeFor[Problem]() && typ != reflect.TypeFor[FieldError]() {
+	typ = jsonbody.Deref(typ)
+	isOfAllModules := typ == reflect.TypeFor[Problem]() || typ == reflect.TypeFor[FieldError]()
+	if t.module != "" && !isOfAllModules {
 		base = strings.ToUpper(t.module[:1]) + t.module[1:] + base
 	}
 	for name, n := base, 2; ; name, n = base+strconv.Itoa(n), n+1 {

@@ -33,7 +33,7 @@ type (
 	}
 	EmbedsLowerPointer struct {
 		*lower
-		number //nolint:unused // the encoders must ignore it
+		number
 		Number
 	}
 	NamesLower struct {
@@ -51,7 +51,7 @@ func (c Code) MarshalJSON() ([]byte, error) { return json.Marshal(c.A) }
 func (c Code) MarshalCBOR() ([]byte, error) { return cbor.Marshal(c.A) }
 
 var declaredTypes = []reflect.Type{
-	reflect.TypeFor[EmbedsLower](), reflect.TypeFor[EmbedsLowerPointer](), reflect.TypeFor[NamesLower](), reflect.TypeFor[Loop](),
+	reflect.TypeFor[EmbedsLower](), reflect.TypeOf(EmbedsLowerPointer{number: 0}), reflect.TypeFor[NamesLower](), reflect.TypeFor[Loop](),
 }
 
 // generator makes struct types with few names, so that many fields conflict.
@@ -167,9 +167,9 @@ func TestEncodersWriteTheEncodedFields(t *testing.T) {
 		v := reflect.New(g.structType(4)).Elem()
 		g.fill(v, new(int64), 4)
 
-		inJSON, err := json.Marshal(v.Interface())
+		written, err := json.Marshal(v.Interface())
 		require.NoError(t, err)
-		require.Equal(t, string(inJSON), predict(fields.JSON, v), "JSON, seed %d: %v", seed, v.Type())
+		require.Equal(t, string(written), predict(fields.JSON, v), "JSON, seed %d: %v", seed, v.Type())
 		require.Equal(t, encodeCall(t, v), predict(fields.CBOR, v), "CBOR, seed %d: %v", seed, v.Type())
 		for f := range fields.JSON.All(v.Type()) {
 			if f.IsHidden() {

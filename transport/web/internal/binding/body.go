@@ -80,7 +80,10 @@ func (e *bodyEditor) release(member string, isKept bool) {
 
 func (e *bodyEditor) result() Body {
 	isClosed := e.schema.AdditionalProperties == false
-	body := Body{HasMembers: !isClosed || len(e.schema.Properties) > len(e.released), IsRequired: !isClosed || len(e.schema.Required) > 0}
+	body := Body{
+		HasMembers: !isClosed || len(e.schema.Properties) > len(e.released),
+		IsRequired: !isClosed || len(e.schema.Required) > 0,
+	}
 	if e.isEdited {
 		body.Schema = &e.schema
 	}
