@@ -15,6 +15,9 @@
 //   - store has the files of a data dir, and the ID by which a data dir recognizes its database.
 //   - sqlconn has small tools for database/sql.
 //
+// A module's *sql.DB has package sqldriver as its driver. For a read, that borrows a connection from [Engine.SQLReadPool] and calls the
+// database's driver directly. So the read passes database/sql once.
+//
 // Package enginetest tests what both engines must do alike, and storagetest has the fixtures of all these tests.
 //
 // # The life of a DB

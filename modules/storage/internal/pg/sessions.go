@@ -23,8 +23,8 @@ import (
 
 const (
 	defaultWriters = 16
-	// maxReaders is how many reads of a module can run or queue for a connection at once. Further reads wait in no particular
-	// order.
+	// maxReaders is how many reads of one of a module's pools can run or queue for a connection at once. Further reads wait for a
+	// session.
 	maxReaders = 256
 )
 

@@ -8,6 +8,6 @@
 //   - Files that are not open: offline.go serves commands outside a node. unopened.go tries the migrations of a release on a copy, and
 //     handover.go moves tables between modules.
 //
-// Tools that need no engine are in the packages disk (locks, syncs and free space), sqlitefile (connections and checks) and wal (the pages
-// that commits write).
+// Tools that need no engine are in the packages disk (locks, syncs and free space), sqlitefile (settings and checks), sqliteconn (the read
+// connections and prepared statements) and wal (the pages that commits write).
 package sqlite
