@@ -3,7 +3,6 @@ package rpc
 import (
 	"cmp"
 	"fmt"
-	"iter"
 	"reflect"
 	"slices"
 	"strconv"
@@ -14,6 +13,7 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/internal/fields"
+	"holon/transport/internal/requestkey"
 	"holon/transport/payload"
 )
 
@@ -22,19 +22,17 @@ import (
 //
 // An embedded struct appears as a field with the name of its type. Release 0.5 compares only this text's hash.
 func canonicalText(request reflect.Value) string {
-	declared := func(t reflect.Type) iter.Seq[fields.Field] { return slices.Values(fields.CBOR.Declared(t)) }
-	return describer{declared}.text(request)
+	return describer{}.text(request)
 }
 
-// flatText is the canonicalText that a request would have without embedded structs.
+// flatText is the canonicalText that a request would have without embedded structs. Two requests of one type that differ in that text
+// also differ in this one.
 func flatText(request reflect.Value) string {
-	return describer{fields.CBOR.Ungrouped}.text(request)
+	return describer{isFlat: true}.text(request)
 }
 
-// describer makes the text of a request from the fields that fieldsOf yields.
-type describer struct {
-	fieldsOf func(reflect.Type) iter.Seq[fields.Field]
-}
+// describer makes the canonicalText or the flatText of a request.
+type describer struct{ isFlat bool }
 
 var onceType = reflect.TypeFor[contract.Once]()
 
@@ -61,7 +59,7 @@ func (d describer) text(v reflect.Value) string {
 	case t.Kind() == reflect.Map:
 		return joinSorted(d.entries(v))
 	case t.Kind() == reflect.Struct:
-		return joinSorted(d.members(v))
+		return joinSorted(d.members(v, fields.CBOR.Declared(t)))
 	default:
 		return fmt.Sprintf("%#v", v)
 	}
@@ -82,21 +80,43 @@ func (d describer) entries(m reflect.Value) (parts []string) {
 }
 
 // members also describes the fields that another field hides, because a method in the same process can read them.
-func (d describer) members(v reflect.Value) (parts []string) {
-	for f := range d.fieldsOf(v.Type()) {
-		if !f.IsExported() || f.Owner == onceType {
-			continue
-		}
+func (d describer) members(v reflect.Value, list []fields.Field) (parts []string) {
+	for _, f := range list {
 		value, isPresent := f.ValueIn(v)
-		if !isPresent {
-			continue
-		}
-		if text := d.text(value); text != "" {
-			parts = append(parts, f.DeclaredName()+":"+text)
+		switch {
+		case !isPresent, isKey(f):
+		case d.isFlat && f.IsGroup():
+			parts = append(parts, d.groupMembers(v, f, value)...)
+		case f.IsExported():
+			if text := d.text(value); text != "" {
+				parts = append(parts, d.nameOf(f)+":"+text)
+			}
 		}
 	}
 	return parts
 }
+
+// groupMembers describes the fields of the struct that v embeds as group. If they are all empty, a pointer must still differ from nil,
+// which may mean "change nothing". A pointer that holds the key is never nil here.
+func (d describer) groupMembers(v reflect.Value, f fields.Field, group reflect.Value) []string {
+	parts := d.members(v, f.Promoted)
+	isPointerToEmpty := parts == nil && group.Kind() == reflect.Pointer && !group.IsNil()
+	if isPointerToEmpty && requestkey.Find(f.Type) == nil {
+		return []string{f.Path + ":zero"}
+	}
+	return parts
+}
+
+// nameOf tells apart the fields of a flat text that have the same name.
+func (d describer) nameOf(f fields.Field) string {
+	if d.isFlat && f.IsHidden() {
+		return f.Path
+	}
+	return f.DeclaredName()
+}
+
+// isKey reports whether a field is a contract.Once, or a part of one.
+func isKey(f fields.Field) bool { return f.Type == onceType || f.Owner == onceType }
 
 func joinSorted(parts []string) string {
 	if parts == nil {
@@ -119,6 +139,9 @@ func layoutText(t reflect.Type, ancestors []reflect.Type) string {
 	case reflect.Struct:
 		var parts []string
 		for f := range fields.CBOR.Ungrouped(t) {
+			if isKey(f) && !f.IsBehindPointer { // neither text has it
+				continue
+			}
 			inner := layoutText(f.Type, ancestors)
 			if f.Owner != t || inner != "" {
 				parts = append(parts, fmt.Sprintf("%s:%t%s", f.Path, f.IsBehindPointer, inner))

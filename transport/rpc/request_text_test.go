@@ -65,3 +65,49 @@ func TestFlatText(t *testing.T) {
 	require.Empty(t, layoutText(reflect.TypeFor[Line](), nil))
 	require.Equal(t, `{.Items:false{.Line.Due:true,.Line.SKU:true}}`, layoutText(reflect.TypeFor[struct{ Items map[string][]*Item }](), nil))
 }
+
+func TestFlatTextTellsRequestsApart(t *testing.T) {
+	t.Parallel()
+	type (
+		Source   struct{ Account string }
+		Target   struct{ Account string }
+		Patch    struct{ Tags []string }
+		Transfer struct {
+			Source
+			Target
+		}
+		Deposit struct {
+			Source
+			Account string
+		}
+		Update struct {
+			ID string
+			*Patch
+		}
+	)
+	for _, pair := range [][2]any{
+		{Transfer{Source{"a"}, Target{"b"}}, Transfer{Source{"b"}, Target{"a"}}},
+		{Deposit{Source{"a"}, "b"}, Deposit{Source{"b"}, "a"}},
+		{Update{"x", nil}, Update{"x", &Patch{}}},
+		{Update{"x", nil}, Update{"x", &Patch{Tags: []string{}}}},
+	} {
+		require.NotEqual(t, flatText(reflect.ValueOf(pair[0])), flatText(reflect.ValueOf(pair[1])))
+	}
+}
+
+func TestPlaceOfKeyChangesNoText(t *testing.T) {
+	t.Parallel()
+	type Meta struct{ Once contract.Once }
+	once := contract.Once{Key: "k"}
+	embedsKey := struct {
+		contract.Once
+		ID int
+	}{once, 1}
+	embedsPointer := struct {
+		*Meta
+		ID int
+	}{&Meta{once}, 1}
+	require.Equal(t, "{ID:1}", flatText(reflect.ValueOf(embedsKey)))
+	require.Equal(t, "{ID:1}", flatText(reflect.ValueOf(embedsPointer)))
+	require.Empty(t, layoutText(reflect.TypeOf(embedsKey), nil), "one hash is enough")
+}

@@ -99,7 +99,7 @@ func (r request) matches(answer string) bool {
 }
 
 // matchesWithMovedFields reports whether r repeats a stored call whose type had its fields in other embedded structs. If no field has
-// moved, the exact hash must decide: only it tells a nil embedded pointer from a pointer to zero.
+// moved, the exact hash decides.
 func (r request) matchesWithMovedFields(lines []string) bool {
 	flatCall := lines[1]
 	layout := hashLine(0)
