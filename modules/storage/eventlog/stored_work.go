@@ -9,7 +9,8 @@ import (
 	"holon/transport/events"
 )
 
-// StoredWork returns the work in an event log, for a deploy. It serves the data of any module on the same engine as db.
+// StoredWork returns the work in an event log, for a deploy. It serves the data of any module on the same engine as db. Module
+// authors do not need it.
 func StoredWork(db *storage.DB) storedwork.EventLog {
 	return storedwork.EventLog{
 		Deliveries: storedDeliveries{onPostgres: db.Shared()},

@@ -5,7 +5,8 @@ import (
 	"holon/transport/events"
 )
 
-// Tables declares the tables of the event log for the rest of holon. The second component has the table of [Arrivals].
+// Tables declares the tables of the event log for the rest of holon. The second component has the table of [Arrivals]. Module
+// authors do not need it.
 func Tables() []owntables.Component { return []owntables.Component{logTables, inletTables} }
 
 var logTables = owntables.Component{Migrations: "eventlog", Tables: []owntables.Table{

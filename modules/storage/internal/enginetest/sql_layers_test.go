@@ -49,6 +49,9 @@ func init() {
 		layersSeenBySQLite.Store(countLayers())
 		return true, nil
 	})
+	sqlite.MustRegisterScalarFunction("panics", 0, func(*sqlite.FunctionContext, []driver.Value) (driver.Value, error) {
+		panic("a fault of the module")
+	})
 }
 
 func TestReadPassesDatabaseSQLOnce(t *testing.T) {
@@ -174,6 +177,14 @@ func TestPanicsUseUpNoReadConnections(t *testing.T) {
 		require.Panics(t, func() { _ = h.SQL.QueryRowContext(ctx, `SELECT $1`, panickingArgument{}).Scan(&n) })
 	}
 	require.NoError(t, h.SQL.QueryRowContext(ctx, `SELECT $1`, 1).Scan(&n))
+}
+
+func TestWriterSurvivesPanicInSQLFunction(t *testing.T) {
+	t.Parallel()
+	h := storagetest.OpenSQLFixture(t, storagetest.Params(t.TempDir()))
+	_, err := h.SQL.ExecContext(t.Context(), `INSERT INTO notes (id, body) VALUES ('a', panics())`)
+	require.ErrorContains(t, err, "panic")
+	require.NoError(t, storagetest.AddNote(t.Context(), h.SQL, "a"))
 }
 
 // TestColumnTypesMatchPlainSQLite compares the descriptions of columns, and the error for an unfit argument, with those of a plain sql.DB.

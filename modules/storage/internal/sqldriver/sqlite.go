@@ -32,9 +32,23 @@ func NewSQLiteWriteConn(shared *sql.Conn) (*SQLiteWriteConn, error) {
 	return c, nil
 }
 
-// withLock calls work with exclusive use of c.conn. A panic in work closes the connection, so arguments are converted before.
+// withLock calls work with exclusive use of c.conn. A function that the program has registered with SQLite may panic in work. That panic
+// must bypass sql.Conn.Raw, which would close the writer's only connection.
 func (c *SQLiteWriteConn) withLock(work func() error) error {
-	return c.shared.Raw(func(any) error { return work() })
+	var panicValue any
+	err := c.shared.Raw(func(any) error {
+		defer func() {
+			panicValue = recover()
+			if panicValue != nil {
+				_ = c.conn.CloseStatements() // the interrupted one would block the rollback
+			}
+		}()
+		return work()
+	})
+	if panicValue != nil {
+		panic(panicValue)
+	}
+	return err
 }
 
 func (c *SQLiteWriteConn) exec(ctx context.Context, text string, args []any) (result execResult, err error) {
