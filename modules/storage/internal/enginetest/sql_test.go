@@ -379,7 +379,7 @@ func TestSQLLimits(t *testing.T) {
 func TestSQLFromConstructorToRestart(t *testing.T) {
 	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
 		s, ctx := storagetest.NewStore(t, p), t.Context()
-		h := storagetest.SQLFixture{s, storage.SQL(s.DB)}
+		h := storagetest.SQLFixture{Store: s, SQL: storage.SQL(s.DB)}
 		require.Same(t, h.SQL, storage.SQL(s.DB))
 		require.NoError(t, h.SQL.PingContext(ctx))
 		insert, err := h.SQL.PrepareContext(ctx, `INSERT INTO notes (id, body) VALUES ($1, '')`)

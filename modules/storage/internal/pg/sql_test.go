@@ -34,7 +34,7 @@ type postgresFixture struct {
 func openPostgresFixture(t *testing.T, p storage.Params, plain *sql.DB, level sql.IsolationLevel) postgresFixture {
 	t.Helper()
 	s := storagetest.NewStore(t, p)
-	h := postgresFixture{storagetest.SQLFixture{s, storage.SQL(s.DB)}, eventlog.New(s.DB).Ports(), plain}
+	h := postgresFixture{storagetest.SQLFixture{Store: s, SQL: storage.SQL(s.DB)}, eventlog.New(s.DB).Ports(), plain}
 	require.NoError(t, errors.Join(s.SetIsolation(level), s.Open(t.Context())))
 	t.Cleanup(func() { require.NoError(t, s.Close(context.WithoutCancel(t.Context()))) })
 	return h
