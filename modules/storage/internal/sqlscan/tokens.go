@@ -21,8 +21,10 @@ func IsSessionLock(token string) bool {
 
 // IsTransactionLock reports whether token, after the token previous, requests an advisory lock or a row lock until the transaction ends.
 func IsTransactionLock(previous, token string) bool {
-	return IsOneOf(previous, "FOR", "KEY") && IsOneOf(token, "UPDATE", "SHARE") ||
-		IsOneOf(token, "pg_advisory_xact_lock", "pg_advisory_xact_lock_shared", "pg_try_advisory_xact_lock", "pg_try_advisory_xact_lock_shared")
+	if IsOneOf(previous, "FOR", "KEY") && IsOneOf(token, "UPDATE", "SHARE") {
+		return true
+	}
+	return IsOneOf(token, "pg_advisory_xact_lock", "pg_advisory_xact_lock_shared", "pg_try_advisory_xact_lock", "pg_try_advisory_xact_lock_shared")
 }
 
 // FirstToken returns the first token of text, or "".
@@ -47,7 +49,8 @@ func LastArgumentIsTrue(text string) bool {
 		if depth <= 0 {
 			return earlier == "," && IsOneOf(previous, "true")
 		}
-		earlier, previous = previous, token
+		earlier = previous
+		previous = token
 	}
 	return false
 }
