@@ -153,7 +153,8 @@ func TestCrashes(t *testing.T) {
 		nodeHasCrashed bool
 		want           actionKind
 	}{
-		{1, true, retakeClaim}, {2, false, awaitShortTurn}, {3, true, awaitTurn}, {4, true, storeFailure}, {9, false, awaitTurn}, {10, false, storeFailure},
+		{1, true, retakeClaim}, {2, true, awaitShortTurn}, {3, true, awaitTurn}, {4, true, storeFailure},
+		{2, false, retakeClaim}, {4, false, retakeClaim}, {5, false, awaitShortTurn}, {9, false, awaitTurn}, {10, false, storeFailure},
 	} {
 		s := state{phase: claiming, facts: facts{nodeHasCrashed: c.nodeHasCrashed}}
 		_, next := transition(s, input{kind: stepEnded, claim: claimStatus{isHeld: true, crashes: c.crashes}})

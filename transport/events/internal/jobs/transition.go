@@ -176,13 +176,14 @@ const (
 // its claim. One crash is usually a kill or a lost machine, and changes nothing. After more crashes these jobs are suspects, which take
 // turns, so that the next crash counts against one of them only.
 const (
-	// After crashesUntilTurns, a turn is short, because long jobs would otherwise wait for days after two kills. After one more crash,
-	// a turn lasts for the whole job.
-	crashesUntilTurns = 2
-	// A job is parked after crashesUntilParked if the node's last run has ended with a panic. Otherwise the cause may be kill -9, which a
-	// job must survive at each of its steps. But a lack of memory looks the same, so killsUntilParked applies then.
+	// These limits apply if the node's last run has ended with a panic. The first turn is short, because long jobs would otherwise wait for
+	// days. After one more crash, a turn lasts for the whole job.
+	crashesUntilTurns  = 2
 	crashesUntilParked = 4
-	killsUntilParked   = 10
+	// Otherwise the cause may be kill -9, after which turns would only make innocent jobs miss their deadlines. But a lack of memory looks
+	// the same, so there are limits too.
+	killsUntilTurns  = 5
+	killsUntilParked = 10
 )
 
 // transition makes every decision about a job on the subscriber's node. It is pure: the runner performs the action, and reports the result
@@ -341,17 +342,19 @@ func afterClaim(s state, claim claimStatus) (state, action) {
 
 // afterTakeover decides by the number of crashes whether a job starts again, waits for its turn, or fails for good.
 func afterTakeover(s state) (state, action) {
-	limit := killsUntilParked
+	untilTurns := killsUntilTurns
+	untilParked := killsUntilParked
 	if s.nodeHasCrashed {
-		limit = crashesUntilParked
+		untilTurns = crashesUntilTurns
+		untilParked = crashesUntilParked
 	}
 	switch {
-	case s.crashes >= limit:
+	case s.crashes >= untilParked:
 		return conclude(s, model.NewRefusedError(model.VerdictPermanent, fmt.Sprintf(
 			"the process has died %d times in a row during this job: look in its output for a panic, or for a lack of memory", s.crashes)))
-	case s.crashes > crashesUntilTurns:
+	case s.crashes > untilTurns:
 		return enter(s, awaitingTurn, awaitTurn)
-	case s.crashes == crashesUntilTurns:
+	case s.crashes == untilTurns:
 		return enter(s, awaitingTurn, awaitShortTurn)
 	default:
 		return restart(s)

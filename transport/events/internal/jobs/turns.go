@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// shortTurn limits the turn of a job that has seen only crashesUntilTurns crashes.
+// shortTurn limits the first turn of a suspect.
 const shortTurn = time.Minute
 
 // suspectTurn is a semaphore for one job that is suspected of killing its process. It is global, because all modules of a process die
