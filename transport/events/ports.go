@@ -143,7 +143,7 @@ func Refused(err error) error { return model.NewRefusedError(model.VerdictReject
 // Permanent wraps err to report a failure that no retry can fix. If a job or a handler returns it, the event is parked at once. From a
 // Publisher, it has this effect only as an element of a [PartialError].
 func Permanent(err error) error {
-	return model.NewRefusedError(model.VerdictPermanent, cmp.Or(err, errNoReason).Error())
+	return model.NewPermanentError(cmp.Or(err, errNoReason))
 }
 
 // ErrPermanent parks an event at once, if the error of its job or handler wraps it. Unlike [Permanent], it leaves the error's status code

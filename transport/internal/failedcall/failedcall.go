@@ -18,7 +18,7 @@ type (
 func Track(ctx context.Context) (_ context.Context, explain func(err error) error) {
 	last := new(atomic.Pointer[failure])
 	return context.WithValue(ctx, contextKey{}, last), func(err error) error {
-		if f := last.Load(); f != nil && strings.Contains(err.Error(), f.text) { // by text, because events.Permanent keeps nothing else
+		if f := last.Load(); f != nil && strings.Contains(err.Error(), f.text) { // by text, because events.Permanent does not wrap
 			return fmt.Errorf("call of %s: %w", f.method, err)
 		}
 		return err

@@ -7,7 +7,7 @@
 //	Event.Cause                  CAUSE, "\n" ATTRIBUTES if there are any, and "\n\n" CONTEXT VALUES if there are any
 //	Event.Timer                  the id of a timer, or of a staged row
 //	Timer.Trace                  TRACEPARENT, and "\n\n" CONTEXT VALUES if there are any
-//	the reason of a failure      a sentence with the PAUSE if the handler has requested one, and then the ERROR
+//	the reason of a failure      a sentence with the PAUSE if the handler has requested one, or a mark if it waits aside; then the ERROR
 //	Claim.Failure                VERDICT " " REASON, and "\n" ROUND once a delivery has fetched the failure
 //	the attribute round          the parts of a [Round]
 //

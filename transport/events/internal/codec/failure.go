@@ -29,6 +29,15 @@ func DecodePause(reason string) time.Duration {
 	return max(pause, 0)
 }
 
+// asidePrefix begins the reason of a delivery that waits without holding back others. An earlier release treats it as any other reason.
+const asidePrefix = "a run waits: "
+
+// EncodeAside returns the reason of a delivery that waits without holding back others.
+func EncodeAside(text string) string { return asidePrefix + text }
+
+// IsAside reports whether a reason comes from EncodeAside.
+func IsAside(reason string) bool { return strings.HasPrefix(reason, asidePrefix) }
+
 // ClaimFailure is the content of Claim.Failure. Verdict is one word, and Reason is one line.
 type ClaimFailure struct {
 	Verdict, Reason string

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"holon/transport/contract"
+	"holon/transport/events/internal/jobs"
 	"holon/transport/events/internal/model"
 	"holon/transport/internal/failedcall"
 	"holon/transport/keyscope"
@@ -84,11 +85,17 @@ func (w *jobWork) callPrepareFunc(ctx context.Context, e *model.Event, handler H
 	limited, nameFailedCall := failedcall.Track(contract.WithKeyScope(limited, keyscope.Of(limited))) // each run may use its keys once
 	w.prepareCtx.Store(&limited)
 	defer w.prepareCtx.Store(nil)
+	liftLimit := func() context.Context {
+		w.prepareCtx.Store(nil)
+		return ctx
+	}
 	began := time.Now()
-	err := handler.Prepare(limited, e)
+	err := handler.Prepare(jobs.WithLiftableLimit(limited, liftLimit), e)
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return context.Cause(ctx)
+	case w.prepareCtx.Load() == nil: // the limit was lifted
+		return err
 	case err != nil && limited.Err() != nil:
 		return fmt.Errorf("the job %s: %s", w.describePrepareTimeout(), nameFailedCall(err).Error()) // not wrapped, so that it always counts
 	case err != nil:

@@ -43,9 +43,17 @@ func (b *Balancer) HasCapacity(now time.Time) bool {
 	return hasCapacity
 }
 
-// Reserve chooses the instance for a job, and counts the job there until Release.
-func (b *Balancer) Reserve(now time.Time) (instance string) {
-	instance, _ = b.leastBusyInstance(now)
+// HasOther reports whether an instance is available that is not among the given ones.
+func (b *Balancer) HasOther(now time.Time, instances []string) bool {
+	return slices.ContainsFunc(b.availableInstances(now), func(other string) bool { return !slices.Contains(instances, other) })
+}
+
+// Reserve chooses the instance for a job, and counts the job there until Release. It avoids the given instances if there is another.
+func (b *Balancer) Reserve(now time.Time, avoid []string) (instance string) {
+	if avoid != nil && !b.HasOther(now, avoid) {
+		avoid = nil
+	}
+	instance, _ = b.leastBusyInstance(now, avoid...)
 	b.inFlight[instance]++
 	return instance
 }

@@ -1,6 +1,7 @@
 package jobs
 
 import (
+	"context"
 	"time"
 
 	"holon/transport/contract"
@@ -39,3 +40,18 @@ func LimitsOf(s contract.Subscriber) Limits {
 // IsBatched reports whether the subscriber gets its events in batches, on one instance. Otherwise each event is a job, which the relay
 // sends alone to the instance that a [Balancer] chooses.
 func (l Limits) IsBatched() bool { return l.Total == 0 }
+
+type liftKey struct{}
+
+// WithLiftableLimit returns a context for a job in which LiftTimeLimit calls lift.
+func WithLiftableLimit(ctx context.Context, lift func() context.Context) context.Context {
+	return context.WithValue(ctx, liftKey{}, lift)
+}
+
+// LiftTimeLimit ends the time limit of the job that ctx belongs to, and returns the job's context without that limit.
+func LiftTimeLimit(ctx context.Context) context.Context {
+	if lift, ok := ctx.Value(liftKey{}).(func() context.Context); ok {
+		return lift()
+	}
+	return ctx
+}

@@ -33,6 +33,16 @@ func decodeFailure(v Verdict, reason string) Failure {
 	return f
 }
 
+// NewAsideError returns the error of a job that waits aside: the subscriber can still handle other events, and a later event of the same key
+// may end the wait. v is VerdictPostponed or VerdictNeedsUpgrade.
+func NewAsideError(v Verdict, text string) error { return NewRefusedError(v, codec.EncodeAside(text)) }
+
+// WaitsAside reports whether the failure comes from NewAsideError.
+func (f Failure) WaitsAside() bool {
+	isWaiting := f.Verdict == VerdictPostponed || f.Verdict == VerdictNeedsUpgrade
+	return isWaiting && codec.IsAside(f.Reason)
+}
+
 // Err returns the failure as the error of a Publisher.
 func (f Failure) Err() error { return NewRefusedError(f.Verdict, f.Reason) }
 

@@ -142,7 +142,7 @@ func (s *jobDestination) currentSendLimits(now time.Time) (maxNew, maxRetries in
 
 func (s *jobDestination) reserveCapacity(now time.Time, batch, retries []*queuedDelivery) {
 	for _, d := range slices.Concat(batch, retries) {
-		d.instance = s.balancer.Reserve(now)
+		d.instance = s.balancer.Reserve(now, d.tooOld)
 	}
 }
 
@@ -168,8 +168,8 @@ func (s *jobDestination) onPublishResult(relayCtx context.Context, a publishAtte
 	needsUpgrade := a.failures != nil && model.VerdictOf(a.failures[0]) == model.VerdictNeedsUpgrade
 	accepted := a.err == nil && !a.allPostponed() && !needsUpgrade
 	s.queue.mu.Lock()
+	defer s.queue.mu.Unlock()
 	othersAvailable := s.balancer.RecordResponse(time.Now(), a.instance, accepted)
-	s.queue.mu.Unlock()
 	switch {
 	case relayCtx.Err() != nil && (a.err != nil || a.failures != nil):
 		return leaveRunning
@@ -177,9 +177,21 @@ func (s *jobDestination) onPublishResult(relayCtx context.Context, a publishAtte
 		return leaveQueued
 	case a.err != nil && othersAvailable:
 		return retryOnOtherInstance
+	case needsUpgrade:
+		return s.afterTooOldInstance(a.sent[0], a.instance)
 	default:
 		return recordResults
 	}
+}
+
+// afterTooOldInstance has a job try each other instance once, before it waits for an upgrade. The caller holds queue.mu.
+func (s *jobDestination) afterTooOldInstance(d *queuedDelivery, instance string) actionAfterPublish {
+	d.tooOld = append(d.tooOld, instance)
+	if s.balancer.HasOther(time.Now(), d.tooOld) {
+		return retryOnOtherInstance
+	}
+	d.tooOld = nil
+	return recordResults
 }
 
 // instanceBackoff is the backoff of one instance.

@@ -53,6 +53,12 @@ type queuedDelivery struct {
 	// instance is the instance of the subscriber's module that gets this delivery next. It is set only for a subscriber with
 	// long-running handlers, by jobDestination.
 	instance string
+	// tooOld lists the instances that have just responded that they need an upgrade for this job.
+	tooOld []string
+	// waitsAside is model.Failure.WaitsAside of the last response. hasNews is true if another delivery of its key has arrived since it was
+	// last sent.
+	waitsAside, hasNews bool
+	isInFlight          bool
 	// needsOwnMessage is true if the delivery has been a successor in a message of which no successor was committed. successorLimit, unless
 	// it is 0, limits the delivery's own successors. Both keep the relay from sending the same events in vain again and again.
 	needsOwnMessage bool
@@ -68,6 +74,25 @@ func (d *queuedDelivery) acceptedOthersSincePostponing() bool {
 	return !d.postponedAt.IsZero() && d.group.acceptedAt.After(d.postponedAt)
 }
 
+// moveTo changes the group of a delivery that is neither due nor scheduled. The caller holds queue.mu.
+func (d *queuedDelivery) moveTo(g *sendGroup) {
+	if g == d.group {
+		return
+	}
+	d.endProbe()
+	d.group.size--
+	d.group = g
+	g.size++
+}
+
+// endProbe lets the group send another probe, if d is one. The caller holds queue.mu.
+func (d *queuedDelivery) endProbe() {
+	if d.isProbe {
+		d.isProbe = false
+		d.group.probes--
+	}
+}
+
 // keyQueues keeps a subscriber's deliveries in order, with one FIFO queue for each event key. Only the first delivery of a key, its
 // head, gets a message. A head is either due, scheduled for a later time, or in flight. The successors in its message keep their places,
 // and do not count as in flight. keyQueues is not safe for concurrent use.
@@ -77,9 +102,10 @@ type keyQueues struct {
 	// byKey has the deliveries of each event key, oldest first.
 	byKey map[string][]*queuedDelivery
 	// The next delivery of each event key is in its group if it is due, and in scheduled if it is due later. groups includes
-	// defaultGroup, which has all topics without a group of their own.
+	// defaultGroup, which has all topics without a group of their own, and asideGroup, which is nil until a delivery has waited aside.
 	groups       []*sendGroup
 	defaultGroup *sendGroup
+	asideGroup   *sendGroup
 	scheduled    dueTimeHeap
 	size         int
 	loadedEvents int // the number of deliveries that have their event
@@ -109,7 +135,7 @@ func (q *keyQueues) add(delivery model.Delivery) *queuedDelivery {
 		}
 	}
 	d := &queuedDelivery{Delivery: delivery, group: q.defaultGroup, snoozed: model.PauseOf(&delivery) > 0}
-	if i := slices.IndexFunc(q.groups, func(g *sendGroup) bool { return g.topic == d.Topic }); i >= 0 {
+	if i := slices.IndexFunc(q.groups, func(g *sendGroup) bool { return g.topic != "" && g.topic == d.Topic }); i >= 0 {
 		d.group = q.groups[i]
 	}
 	// Only the log needs these texts, which would cost memory.
@@ -120,8 +146,40 @@ func (q *keyQueues) add(delivery model.Delivery) *queuedDelivery {
 	q.byKey[delivery.Key] = append(q.byKey[delivery.Key], d)
 	if len(q.byKey[delivery.Key]) == 1 {
 		q.scheduleFrontDelivery(d)
+		return d
+	}
+	head := q.byKey[delivery.Key][0]
+	head.hasNews = true
+	if head.waitsAside && !head.isInFlight {
+		q.unschedule(head)
+		q.requeue(head, time.Time{})
 	}
 	return d
+}
+
+// setAside notes that a delivery in flight is going to wait aside. In an outage, it joins the others that do, and only these back off.
+func (q *keyQueues) setAside(d *queuedDelivery, isOutage bool) {
+	d.waitsAside = true
+	if !isOutage {
+		d.moveTo(q.defaultGroup)
+		return
+	}
+	if q.asideGroup == nil {
+		q.asideGroup = new(sendGroup)
+		q.groups = append(q.groups, q.asideGroup)
+	}
+	d.moveTo(q.asideGroup)
+}
+
+// unschedule is the reverse of scheduleFrontDelivery.
+func (q *keyQueues) unschedule(d *queuedDelivery) {
+	if i := slices.Index(q.scheduled, d); i >= 0 {
+		heap.Remove(&q.scheduled, i)
+		return
+	}
+	isSame := func(other *queuedDelivery) bool { return other == d }
+	d.group.firstAttempts.remove(isSame)
+	d.group.retries.remove(isSame)
 }
 
 // scheduleFrontDelivery schedules a delivery that has reached the front of its key's queue. The delivery may be sent at its due time, or
@@ -200,11 +258,17 @@ func (q *keyQueues) removeSuccessors(head *queuedDelivery, successors []*queuedD
 }
 
 // requeue schedules a delivery that was in flight to be sent again at the time due. If the delivery was dropped meanwhile, requeue
-// removes it instead.
+// removes it instead. News of its key ends a wait aside.
 func (q *keyQueues) requeue(d *queuedDelivery, due time.Time) {
 	if d.removed {
 		q.removeFinished(d)
 		return
+	}
+	d.isInFlight = false
+	if d.waitsAside && d.hasNews {
+		d.waitsAside = false
+		d.moveTo(q.defaultGroup)
+		due = time.Time{}
 	}
 	d.Due, q.hasOutdated = due, q.hasOutdated || d.outdated
 	q.scheduleFrontDelivery(d)

@@ -89,10 +89,16 @@ func (q *queue) roundOf(d *queuedDelivery) model.Round {
 func (q *queue) endProbe(batch []*queuedDelivery) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if batch[0].isProbe {
-		batch[0].isProbe = false
-		batch[0].group.probes--
-	}
+	batch[0].endProbe()
+}
+
+// setAside applies a response for which model.Failure.WaitsAside. For the other deliveries, such a response shows that the subscriber is
+// available.
+func (q *queue) setAside(d *queuedDelivery, f model.Failure) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.keys.defaultGroup.backoff.end(time.Now())
+	q.keys.setAside(d, f.Verdict == model.VerdictPostponed)
 }
 
 // removeFinished removes a finished delivery, so that the next delivery of its key can be sent.

@@ -89,6 +89,7 @@ func (a publishAttempt) allPostponed() bool {
 // the result by sending the event again.
 func (s *sender) deliver(ctx context.Context, batch []*queuedDelivery) {
 	instance, retryNowCalls := batch[0].instance, s.queue.retryNowCalls.Load()
+	group := batch[0].group // a job may leave it to wait aside
 	running, queued := s.send(ctx, batch, publishAttempt{instance: instance})
 	s.queue.endProbe(batch)
 	if s.queue.retryNowCalls.Load() != retryNowCalls { // the subscriber has appeared while the batch went to its old address
@@ -109,7 +110,7 @@ func (s *sender) deliver(ctx context.Context, batch []*queuedDelivery) {
 	s.dest.releaseInstance(instance)
 	s.queue.mu.Lock()
 	defer s.queue.mu.Unlock()
-	batch[0].group.inFlight -= len(batch)
+	group.inFlight -= len(batch)
 }
 
 // waitForNextJobPoll waits until it is time to poll again for the results of events that the subscriber is still handling. It returns the
@@ -164,6 +165,7 @@ func (s *sender) send(relayCtx context.Context, batch []*queuedDelivery, a publi
 	s.recordSuccessors(a, successors)
 	action := s.dest.onPublishResult(relayCtx, a)
 	s.honorRequestedPause(ctx, a)
+	s.honorWaitAside(a)
 	switch {
 	case action == leaveRunning || action == leaveQueued:
 		return a.sent, action == leaveQueued
@@ -327,6 +329,16 @@ func (s *sender) backOff(ctx context.Context, batch []*queuedDelivery, outcome s
 	s.recorder.metrics.countOutcome(outcome, len(batch))
 	if s.queue.requeueAndBackOff(batch, reason) && s.subscriberDown.RecordFailure(reason) {
 		s.cfg.Log.WarnContext(ctx, "a subscriber accepts no events, so they wait", "subscriber", s.subscriber, "err", reason)
+	}
+}
+
+// honorWaitAside sets a job aside if its response asks for that.
+func (s *sender) honorWaitAside(a publishAttempt) {
+	if !s.dest.runsJobs() || a.failures == nil || a.failures[0] == nil {
+		return
+	}
+	if f := model.FailureOf(a.failures[0]); f.WaitsAside() {
+		s.queue.setAside(a.sent[0], f)
 	}
 }
 

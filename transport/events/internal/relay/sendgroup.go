@@ -6,13 +6,14 @@ import (
 )
 
 // sendGroup has the due deliveries that back off together. A subscriber with jobs has a group for each topic, because each job may depend
-// on another provider. Any other subscriber has one group. queue.mu guards the fields.
+// on another provider. Any other subscriber has one group. The runs of a flow share a topic, but not their providers, so those that have met
+// an outage wait aside in a group of their own. queue.mu guards the fields.
 //
 // A group backs off while the subscriber accepts none of its deliveries, for example because its disk is full or its module does not run.
 // Otherwise each event would fail separately, and cost a rolled back transaction. During the backoff the group only sends a probe from time
 // to time: a few deliveries that test whether the subscriber is back. As soon as one of them is accepted, sending continues at full speed.
 type sendGroup struct {
-	// topic is empty in the default group.
+	// topic is empty unless the group is that of one topic.
 	topic                  string
 	firstAttempts, retries dueDeliveryList
 	backoff                backoff
@@ -95,7 +96,11 @@ func (l *dueDeliveryList) take(limit int) []*queuedDelivery {
 			from = &l.postponed
 		}
 		l.taken++
-		out = append(out, popFront(from))
+		d := popFront(from)
+		d.isInFlight = true
+		d.waitsAside = false
+		d.hasNews = false
+		out = append(out, d)
 	}
 	return out
 }
