@@ -13,35 +13,45 @@ import (
 )
 
 // Flow adds work in several steps that either finishes or is undone; see package steps. The function run takes a *steps.Run and the flow's
-// input, and returns an error. Its other parameters are like those of a constructor, so it can be a method such as (*service).buy.
+// input, and returns an error, or a result and an error. Its other parameters are like those of a constructor, so it can be a method such as
+// (*service).buy.
 //
 // The module's constructors can then take a *steps.Store. The module needs no [Database]: holon then adds one for the runs.
 func Flow[In any](f steps.Flow[In], run any, signals ...FlowSignal) Option {
 	return func(m Module) Module {
-		d := flow.Definition{Name: f.Name, Timeout: f.Timeout, Keep: f.Keep, Retry: f.Retry}
+		d := flow.Definition{Name: f.Name, Version: f.Version, Timeout: f.Timeout, Keep: f.Keep, Retry: f.Retry}
 		topic := flow.Topic(f.Name)
 		args := []reflect.Type{reflect.TypeFor[*steps.Run](), reflect.TypeFor[In]()}
-		constructor, ok := wiring.Inject(run, args, []reflect.Type{reflect.TypeFor[error]()}, func(call wiring.Call) []flow.Definition {
+		results := flowResults(run)
+		constructor, ok := wiring.Inject(run, args, results, func(call wiring.Call) []flow.Definition {
 			bound := d
-			bound.Body = func(e *flow.Execution) error {
+			bound.Body = func(e *flow.Execution) (result any, err error) {
 				input := new(In)
 				e.Input(input)
-				err, _ := reflect.TypeAssert[error](call(reflect.ValueOf((*steps.Run)(e)), reflect.ValueOf(input).Elem())[0])
-				return err
+				returned := call(reflect.ValueOf((*steps.Run)(e)), reflect.ValueOf(input).Elem())
+				if len(returned) > 1 {
+					result = returned[0].Interface()
+				}
+				err, _ = reflect.TypeAssert[error](returned[len(returned)-1])
+				return result, err
 			}
 			return []flow.Definition{bound}
 		})
 		isNamedAfterModule := topic.Info().Module() == m.Name && f.Name != m.Name
-		hasNegativeTime := f.Deadline < 0 || f.Keep < 0
+		hasNegativeValue := f.Deadline < 0 || f.Keep < 0 || f.Version < 0
 		switch {
 		case !ok || takesContext(run): // only its steps get a context
 			return m.withError("modules.Flow for %s takes a function such as func(*steps.Run, %v) error, not a %T", f.Name, args[1], run)
-		case !isNamedAfterModule || f.Key == nil || hasNegativeTime:
-			return m.withError("flow %q needs a Name such as %q and a Key, and no negative time", f.Name, m.Name+".checkout")
+		case !isNamedAfterModule || f.Key == nil || hasNegativeValue:
+			return m.withError("flow %q needs a Name such as %q and a Key, and no negative time or Version", f.Name, m.Name+".checkout")
 		case slices.ContainsFunc(m.Contract.Topics, func(t contract.AnyTopic) bool { return t != nil && t.Info().Name == f.Name }):
 			return m.withError("flow %q has the name of another flow, or of a topic: give it its own", f.Name)
 		}
-		if err := flow.CheckType[In]("the input of " + f.Name); err != nil {
+		err := flow.CheckType(args[1], "input", f.Name)
+		if err == nil && len(results) > 1 {
+			err = flow.CheckType(results[0], "result", f.Name)
+		}
+		if err != nil {
 			return m.withError("%w", err)
 		}
 		for _, s := range signals {
@@ -54,9 +64,20 @@ func Flow[In any](f steps.Flow[In], run any, signals ...FlowSignal) Option {
 		m.Contract.Topics = append(slices.Clip(m.Contract.Topics), topic)
 		return m.add(wiring.Contribute(kernel.Flows, constructor),
 			Subscribe(contract.Subscriber{Name: f.Name, Timeout: flow.JobTimeout(f.Timeout), Concurrency: f.Concurrency},
-				Job(topic, func(ctx context.Context, w flow.Wake, s *flow.Store) error { return s.Execute(ctx, f.Name, w.Key) }),
+				Job(topic, func(ctx context.Context, w flow.Wake, s *flow.Store) error {
+					return flow.Execute(ctx, s, f.Name, w.Key)
+				}),
 				OnParked(topic, func(ctx context.Context, w flow.Wake, s *flow.Store) error { return s.Park(ctx, f.Name, w.Key) })))
 	}
+}
+
+// flowResults returns the results that a flow's function must have.
+func flowResults(fn any) []reflect.Type {
+	errorType := reflect.TypeFor[error]()
+	if f := reflect.ValueOf(fn); f.Kind() == reflect.Func && f.Type().NumOut() == 2 {
+		return []reflect.Type{f.Type().Out(0), errorType}
+	}
+	return []reflect.Type{errorType}
 }
 
 func takesContext(fn any) bool {

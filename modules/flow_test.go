@@ -220,14 +220,13 @@ var flowCases = map[string]func(t *testing.T, x *trip){
 		x.after(59*time.Minute, steps.Waiting, "a a a a")
 		require.Equal(t, "deadline_exceeded", x.after(time.Minute, steps.Undone, "a a a a -a").Reason)
 	},
-	"an undo is parked after an outage of a day": func(t *testing.T, x *trip) {
+	"an undo outlasts an outage of any length": func(t *testing.T, x *trip) {
 		down := status.New(status.Unavailable, "", "down")
 		x.start(func(r *steps.Run) error {
 			r.Undo("a", x.step("-a", events.RetryAfter(nil, 24*time.Hour), down, down, down))
 			return errNoResponse
 		})
-		x.after(25*time.Hour, steps.Parked, "-a -a -a -a")
-		require.NoError(t, x.operate("drop"))
+		x.after(25*time.Hour, steps.Undone, "-a -a -a -a -a")
 	},
 	"the deadline ends the context of a step": func(t *testing.T, x *trip) {
 		var left atomic.Int64
@@ -353,7 +352,7 @@ var flowCases = map[string]func(t *testing.T, x *trip){
 		x.start(func(r *steps.Run) error {
 			variable := "unset"
 			_ = r.Do("quote", func(context.Context, contract.Once) error { variable = "set"; return nil }, steps.NothingToUndo)
-			return x.do(r, variable, errNoResponse)
+			return r.Do("a", x.step(variable, errNoResponse), steps.NothingToUndo)
 		})
 		x.after(0, steps.Waiting, "unset")
 		x.deploy(func(r *steps.Run) error { _, err := resultOf(r, tripEvent{}); return err })
@@ -515,7 +514,7 @@ func TestFlow(t *testing.T) {
 			}
 			t.Parallel()
 			m := new(tripModule)
-			m.node = modulestest.Start(t, mode, m.declare())
+			m.node = modulestest.Start(t, mode, m.declare(), modulestest.AllowParkedRuns())
 			for name, test := range flowCases {
 				t.Run(name, func(t *testing.T) { test(t, m.newTrip(t)) })
 			}
@@ -550,7 +549,7 @@ func TestFlowParksWithItsJob(t *testing.T) {
 		return func(*message.Message) ([]*message.Message, error) { return nil, events.Permanent(errNoResponse) }
 	}
 	middleware := modules.EventMiddleware(func() []message.HandlerMiddleware { return []message.HandlerMiddleware{refuse} })
-	m.node = modulestest.Start(t, modulestest.InProcess, []modules.Module{m.declare()[0].With(middleware)})
+	m.node = modulestest.Start(t, modulestest.InProcess, []modules.Module{m.declare()[0].With(middleware)}, modulestest.AllowParkedRuns())
 	x := m.newTrip(t)
 	x.start(func(r *steps.Run) error { return x.do(r, "a") })
 	require.Contains(t, x.after(0, steps.Parked, "").Problem, "no response")

@@ -72,6 +72,7 @@ func Start(t *testing.T, mode Mode, modulesToRun []modules.Module, options ...Op
 	}
 	n := &Node{t: t, placed: modulesToRun, Dir: c.dir, Database: c.database, feeds: c.addFakeBrokers(modulesToRun), mailbox: &c.mailbox}
 	t.Cleanup(func() { reportLikeWarnings(t, n.holonNodes) })
+	t.Cleanup(func() { c.parkedRuns.report(t) })
 	t.Cleanup(n.Stop)
 	if mode.separateNodes {
 		n.addNetworkedNodes(c)
@@ -184,14 +185,7 @@ func (n *Node) AwaitEvents(t *testing.T) {
 		for _, u := range n.holonNodes {
 			finished += u.watchHub.FinishedCount()
 		}
-		hasBacklog := slices.ContainsFunc(n.holonNodes, func(u *holonNode) bool {
-			timers, err := u.host.Events().Timers(t.Context(), "", "", 1) // first, because a timer that fires adds to the backlog
-			require.NoError(t, err)
-			backlog, err := u.host.Events().Backlog(t.Context())
-			require.NoError(t, err)
-			hasDueTimer := len(timers) > 0 && timers[0].Due.Before(time.Now())
-			return hasDueTimer || slices.ContainsFunc(backlog, func(b events.ModuleBacklog) bool { return b.Open > 0 })
-		})
+		hasBacklog := slices.ContainsFunc(n.holonNodes, func(u *holonNode) bool { return u.hasPendingEvents(t) })
 		for _, u := range n.holonNodes {
 			enqueued += u.watchHub.EnqueuedCount()
 		}
@@ -203,12 +197,21 @@ func (n *Node) AwaitEvents(t *testing.T) {
 // Advance lets the time d pass for timers, retries, flows and schedules. It runs all that becomes due in order, each with the work that follows
 // from it, and returns when nothing more is due. Advance(t, 0) only waits for the work that is due now.
 //
-// Retries have no random variation here. A topic whose jobs return status.Unavailable is tried again whenever time moves.
+// Retries have no random variation here. A topic whose jobs return status.Unavailable is tried again whenever time moves. While a
+// step of a flow does so, time moves in growing steps of at least a second.
+//
 // time.Now and the deadlines of contexts do not move. So Advance waits for a running job, and fails the test after 30 seconds.
 func (n *Node) Advance(t *testing.T, d time.Duration) {
 	t.Helper()
 	require.GreaterOrEqual(t, d, time.Duration(0), "time cannot move back")
+	var outage time.Duration // for how long the jobs of flows have waited
 	for step := min(n.awaitIdle(t), d); step > 0; step = min(n.awaitIdle(t), d) {
+		if n.hasWaitingRuns(t) {
+			step = min(step, pauseInOutage(outage))
+			outage += step
+		} else {
+			outage = 0
+		}
 		for _, u := range n.holonNodes {
 			u.clock.Advance(step) // first, because a timer wakes a flow, which reads the clock
 			_, err := u.host.Events().ShortenWaits(t.Context(), step)
@@ -219,6 +222,15 @@ func (n *Node) Advance(t *testing.T, d time.Duration) {
 		}
 		d -= step
 	}
+}
+
+// hasWaitingRuns reports whether a run on an idle node waits for a service or a release.
+func (n *Node) hasWaitingRuns(t *testing.T) bool {
+	t.Helper()
+	return slices.ContainsFunc(n.holonNodes, func(u *holonNode) bool {
+		ofFlows, _ := u.openDeliveries(t)
+		return ofFlows
+	})
 }
 
 // awaitIdle waits until no node has work to do, and returns the time until the next is due. It needs two idle rounds in a row, because work

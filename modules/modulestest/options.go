@@ -68,6 +68,7 @@ type config struct {
 	alsoOnPostgres  bool
 	noSuperuser     bool
 	crashHook       flow.CrashHook
+	parkedRuns      parkedRuns
 	smtp            mailer.Settings
 	// mailbox is shared by all holon nodes of a [Node].
 	mailbox mailer.Mailbox

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/fx"
 
 	"holon/modules"
+	"holon/modules/internal/flow"
 	"holon/modules/internal/kernel"
 	"holon/modules/internal/watching"
 	"holon/transport/adapter"
@@ -64,8 +65,9 @@ func newHolonNode(t *testing.T, c *config, all []modules.Module, modulesToRun []
 
 		API *web.API `optional:"true"`
 	}
+	flowHooks := flow.TestHooks{Crash: c.crashHook, OnParked: c.parkedRuns.add, IsStrict: isStrictSince("0.6")}
 	require.NoError(t, p.Wire(c.log, fx.Options(extra...), fx.Populate(&out, &u.dispatcher, &u.adapter, &u.host, &u.watchHub, &u.clock),
-		fx.Supply(c.crashHook, &c.mailbox, modules.Node{Name: "test", Version: "test", Boot: "boot", DataDir: c.dir, Dir: c.dir, Server: postgresConnector(t, c.database)}),
+		fx.Supply(flowHooks, &c.mailbox, modules.Node{Name: "test", Version: "test", Boot: "boot", DataDir: c.dir, Dir: c.dir, Server: postgresConnector(t, c.database)}),
 		fx.Provide(func() prometheus.Registerer {
 			u.metrics = prometheus.NewRegistry() // Wire may run the constructors twice, and each attempt needs an empty registry
 			return u.metrics
@@ -111,4 +113,42 @@ func (u *holonNode) untilNextWork(t *testing.T) time.Duration {
 		next = min(next, max(s.Next.Sub(u.clock.Now()), 0))
 	}
 	return next
+}
+
+// openDeliveries reports whether the jobs of flows have open deliveries, and whether any other subscriber has.
+func (u *holonNode) openDeliveries(t *testing.T) (ofFlows, ofOthers bool) {
+	t.Helper()
+	backlog, err := u.host.Events().Backlog(t.Context())
+	require.NoError(t, err)
+	for _, b := range backlog {
+		switch {
+		case b.Open == 0:
+		case u.host.Flows().Has(b.Subscriber):
+			ofFlows = true
+		default:
+			ofOthers = true
+		}
+	}
+	return ofFlows, ofOthers
+}
+
+// hasPendingEvents reports whether a timer is due or a delivery is open. A run that waits for a service or a release does not count.
+func (u *holonNode) hasPendingEvents(t *testing.T) bool {
+	t.Helper()
+	timers, err := u.host.Events().Timers(t.Context(), "", "", 1) // first, because a timer that fires adds to the backlog
+	require.NoError(t, err)
+	hasDueTimer := len(timers) > 0 && timers[0].Due.Before(time.Now())
+	ofFlows, ofOthers := u.openDeliveries(t)
+	if hasDueTimer || ofOthers || !ofFlows {
+		return hasDueTimer || ofOthers
+	}
+	for range 2 { // as in Node.awaitIdle
+		next, err := u.host.Events().ShortenWaits(t.Context(), 0)
+		require.NoError(t, err)
+		if next == 0 {
+			return true
+		}
+	}
+	stillOfFlows, ofOthers := u.openDeliveries(t)
+	return ofOthers || !stillOfFlows // a job that has just ended may have left work on another node
 }

@@ -58,7 +58,7 @@ func (u Unopened) Owner(ctx context.Context, db DBTX) (owner string, err error) 
 func (u Unopened) Neighbors(ctx context.Context) ([]string, error) { return u.data.Neighbors(ctx) }
 
 // OtherReplicas returns the nodes that use the data with another release than the one with the given digest. On SQLite there are none. db
-// is a connection to the data.
+// is a connection to the data, and digest may be a pattern for LIKE.
 func (u Unopened) OtherReplicas(ctx context.Context, db DBTX, digest string) ([]string, error) {
 	return u.data.OtherReplicas(ctx, db, digest)
 }

@@ -24,6 +24,8 @@ type Origin struct {
 	// IsForeign is true if another system has written the payload. It may then have more and fewer fields than any release, so only a field
 	// that is in Removed can be lost.
 	IsForeign bool
+	// NeedsAllFields is true if the writer may act on fields that the reader lacks. A value in such a field then counts as lost.
+	NeedsAllFields bool
 }
 
 // Read decodes data into the value that to points to. If the data has the fields of an earlier type that one of the value's ConvertFrom
@@ -51,6 +53,9 @@ func (e Encoding) Read(data []byte, to any, from Origin, unmarshal func(data []b
 	decode := func(earlier any) error { return unmarshal(data, earlier) }
 	if mayBeEarlierForm && e.setConverted(value, tree, d, from, decode) {
 		return nil
+	}
+	if lost == nil && from.NeedsAllFields {
+		lost = Names(d.Unread)
 	}
 	if lost != nil {
 		return &MismatchError{value.Type(), lost}

@@ -100,7 +100,7 @@ func (e *Error) Error() string {
 	if e == nil {
 		return errTypedNil.Error()
 	}
-	if e.cause != nil {
+	if e.cause != nil && e.cause.Error() != "" {
 		return fmt.Sprintf("%s: %s: %v", e.Name(), e.Message, e.cause)
 	}
 	return e.Name() + ": " + e.Message

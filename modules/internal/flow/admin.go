@@ -3,8 +3,8 @@ package flow
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 
@@ -27,9 +27,17 @@ func (a Admin) List(ctx context.Context, flow, key string, only Status, limit in
 	all := []State{}
 	for _, u := range a.owners(flow) {
 		s := u.store
-		add := func(r *record) { all = append(all, r.state(s.p.DB.Module())) }
-		if err := forEachRecord(ctx, s.table.sql, add, s.table.own(query), oneLine(s.storedName(flow)), oneLine(key), limit); err != nil {
+		var found []*record
+		add := func(r *record) { found = append(found, r) }
+		if err := s.table.forEachRecord(ctx, s.table.sql, add, s.table.own(query), oneLine(s.storedName(flow)), oneLine(key), limit); err != nil {
 			return nil, err
+		}
+		for _, r := range found {
+			state, err := s.describe(ctx, new(*r)) // a copy, so that only one run's results are in memory
+			if err != nil {
+				return nil, err
+			}
+			all = append(all, state)
 		}
 	}
 	slices.SortFunc(all, func(a, b State) int {
@@ -61,26 +69,52 @@ func (a Admin) owners(flow string) Admin {
 	return slices.DeleteFunc(slices.Clone(a), func(u *Upkeep) bool { return flow != "" && !strings.HasPrefix(flow, u.store.p.DB.Module()+".") })
 }
 
-// Change applies the verb "cancel", "resume" or "drop" to a run, or to all parked runs of the flow if key is empty. It returns how many runs
-// it has changed, and the first error.
+// Values are the data of a run, which may be personal or secret. Steps has an element for each of State.Steps.
+type Values struct {
+	Input, Result json.RawMessage
+	Steps         []StepValues
+}
+
+// StepValues are the arguments and the result of a step. The result of an await is its event.
+type StepValues struct{ Args, Result json.RawMessage }
+
+// Show returns one run with its values.
+func (a Admin) Show(ctx context.Context, flow, key string) (State, Values, error) {
+	upkeep, err := a.ownerOf(flow, false)
+	if err != nil {
+		return State{}, Values{}, err
+	}
+	r, err := upkeep.store.read(ctx, flow, key)
+	if err != nil {
+		return State{}, Values{}, err
+	}
+	state, err := upkeep.store.describe(ctx, r)
+	values := Values{Input: r.Input, Result: r.Result}
+	for _, s := range r.listedSteps() {
+		values.Steps = append(values.Steps, StepValues{s.Args.Value, s.Result})
+	}
+	return state, values, err
+}
+
+// Change applies a verb to a run, or to all parked runs of the flow if key is empty. It returns how many runs it has changed, and the first
+// error. The verbs are "cancel", "resume", "drop" and "restart". After the first two, " --force" lets the running code take a run over, and
+// adds the runs that wait for another release to the parked ones.
 func (a Admin) Change(ctx context.Context, verb, flow, key string) (changed int, err error) {
-	upkeep, err := a.ownerFor(verb, flow)
+	upkeep, err := a.ownerOf(flow, verb != "drop")
 	if err != nil {
 		return 0, err
 	}
 	defer upkeep.RunOnce(ctx)
 	s := upkeep.store
-	changes := map[string]func(context.Context, string, string, Requester) error{"cancel": s.Cancel, "resume": s.Resume, "drop": s.drop}
-	change := changes[verb]
-	if key != "" {
-		if err := change(ctx, flow, key, byOperator); err != nil {
-			return 0, err
-		}
-		return 1, nil
+	verb, isForced := strings.CutSuffix(verb, " --force")
+	c := command{store: s, isByOperator: true, namesRun: key != "", isForced: isForced}
+	edit := map[string]editFunc{"cancel": c.cancel, "resume": c.resume, "drop": c.drop, "restart": c.restart}[verb]
+	keys := []string{key}
+	if key == "" {
+		keys, err = stuckRuns(ctx, s, flow, isForced)
 	}
-	parked, err := a.List(ctx, flow, "", Parked, math.MaxInt32)
-	for _, r := range parked {
-		runErr := change(ctx, flow, r.Key, byOperatorInBulk)
+	for _, key := range keys {
+		runErr := s.change(ctx, flow, key, edit)
 		if runErr == nil {
 			changed++
 		}
@@ -89,17 +123,38 @@ func (a Admin) Change(ctx context.Context, verb, flow, key string) (changed int,
 	return changed, err
 }
 
-// ownerFor returns the module that can apply a verb to the runs of a flow. The runs of a flow that the module no longer has can be dropped.
-func (a Admin) ownerFor(verb, flow string) (*Upkeep, error) {
+// stuckRuns returns the keys of a flow's parked runs, and optionally of those that wait for another release.
+func stuckRuns(ctx context.Context, s *Store, flow string, includesHeld bool) (keys []string, err error) {
+	condition := `status = 'parked'`
+	if includesHeld {
+		condition += ` OR ` + isActive
+	}
+	runs, err := s.table.find(ctx, `flow = $1 AND (`+condition+`) ORDER BY since DESC`, oneLine(s.storedName(flow)))
+	for _, r := range runs {
+		if r.status == Parked || s.problemOf(r) != "" {
+			keys = append(keys, r.key)
+		}
+	}
+	return keys, err
+}
+
+// ownerOf returns the module that has the runs of a flow. Unless needsCode is true, the module may no longer have the flow itself.
+func (a Admin) ownerOf(flow string, needsCode bool) (*Upkeep, error) {
 	notFound := status.New(status.NotFound, "flow_not_found", "no module of this node has a flow %q", flow)
 	owners := a.owners(flow)
 	if flow == "" || len(owners) == 0 {
 		return nil, notFound
 	}
-	if verb != "drop" && owners[0].store.flows[flow] == nil {
+	if needsCode && owners[0].store.flows[flow] == nil {
 		return nil, notFound
 	}
 	return owners[0], nil
+}
+
+// Has reports whether a module of this node declares a flow.
+func (a Admin) Has(flow string) bool {
+	_, err := a.ownerOf(flow, true)
+	return err == nil
 }
 
 // Parked returns the recent number of parked runs, for each module that has any. It reads only memory.

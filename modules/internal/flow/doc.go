@@ -1,21 +1,34 @@
-// Package flow runs the durable steps that authors declare with package holon/modules/storage/steps. docs/flows.md has the rules.
+// Package flow runs the durable steps that authors declare with package holon/modules/storage/steps. docs/reference/flows.md has the rules.
 //
-// A run is one row (record.go, table.go) in its module's database. Each flow has a topic and a job of its own name. An event of that topic
-// only says "look at this run", so a repeated or outdated one does no harm. The relay, the claims of jobs and the timers do all queueing,
-// leasing and waiting.
+// A run is a row in its module's database. Each flow has a topic and a job of its own name. An event of that topic only says "look at this
+// run", so a repeated or outdated one does no harm. The relay, the claims of jobs and the timers do all queueing, leasing and waiting.
 //
-//   - A [Store] (store.go) starts, signals, cancels and resumes runs. Each change publishes such an event in its transaction.
-//   - An [Execution] (execution.go) calls the flow's function from the top, and answers finished steps from the row. Its job (job.go)
-//     attempts the others, and sets a timer when the run must wait. A failed step also waits by timer, so that the job succeeds and no
-//     event queues behind it.
-//   - [Upkeep] (upkeep.go) parks the open runs of a restored database, counts parked runs and deletes expired ones.
-//   - [Admin] (admin.go) serves operators, and [Store.Check] tries a release against the open runs.
+//   - A [Store] (store.go) starts and signals runs, and applies commands (command.go). Each change publishes such an event in its transaction.
+//   - A job (job.go) reads a run, executes it and saves it. An attempt (attempt.go) calls one step, and judges its error.
+//   - An [Execution] (execution.go) calls the flow's function from the top, and answers finished steps from the record. Its cursor
+//     (cursor.go) compares the two, and its supervisor (supervisor.go) notices a function that hangs or uses goroutines.
+//   - A record (record.go) is a run in memory, with its waiting events (mailbox.go), its values (values.go) and its errors (failure.go).
+//     spare.go lets code take over a run that it does not fit.
+//   - row.go and pages.go have the stored forms, and table.go the SQL. origin.go notices a restore.
+//   - [Upkeep] (upkeep.go) counts parked runs and deletes expired ones. [Admin] (admin.go) serves operators, and [Check] (check.go) tries
+//     a release against the stored runs.
 //
 // # Writes
 //
-// An execution saves the row before each attempt of a step, together with the result of the step before. So the row names every step that
-// may have had an effect, and n steps cost n+1 writes. These writes compare the row's version and read nothing, so on PostgreSQL those of
-// many runs share a commit. If the version has changed, the execution starts over with the new row, and keeps its last attempt's result.
+// A job saves the row before each attempt of a step, together with the result of the step before. So the row names every step that may have
+// had an effect, and n steps cost n+1 writes. These writes compare the row's version and read nothing, so on PostgreSQL those of many runs
+// share a commit. If the version has changed, the job starts over with the new row, and keeps its last attempt's result.
 //
-// The cost of a single row is that each write repeats the earlier results, which is why the number of steps is limited.
+// A short run is one row. A long run moves all that no longer changes to pages, so that each write has the same size.
+//
+// # Replays
+//
+// A step that the function reaches for the first time is tentative. The function is then called again from the top, and must arrive at the
+// same step with the same arguments. So a function that depends on anything but its record is parked before that has an effect. replays.go
+// says how often this happens, because a replay before every step would cost the square of the steps.
+//
+// # Waits
+//
+// A run waits by timer for a sleep, a timeout or a retry, and its job succeeds. In an outage, or for another release, the job itself waits,
+// by the relay's rules.
 package flow

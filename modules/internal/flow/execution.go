@@ -1,20 +1,16 @@
 package flow
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"reflect"
-	"runtime"
-	"runtime/debug"
 	"slices"
-	"sync"
-	"sync/atomic"
+	"strings"
 	"time"
 
 	"holon/transport/contract"
-	"holon/transport/events"
-	"holon/transport/payload"
-	"holon/transport/shape"
 	"holon/transport/status"
 )
 
@@ -30,93 +26,97 @@ const catchUpTime = 15 * time.Second
 // A method that cannot go on ends the goroutine with runtime.Goexit. So the function sees only recorded results. It could mistake an error
 // that means "later" for a failure, and recover from a panic.
 type Execution struct {
-	job *job
-	ctx context.Context
-	run *record
-
-	// mu is held during a step, and for good once the function has ended. overlaps is set if lock has refused a step.
-	mu       sync.Mutex
-	overlaps atomic.Bool
-	// reached counts the recorded steps that this execution has passed. final names the first that is done and has no undo.
-	reached int
-	final   string
-	undos   []undo
-	// hasExited is true once the function may take no further step. isHalted is true if no undos follow either.
-	hasExited, isHalted bool
-	// A halted run is woken at wakeAt, or at once if isYielding is true. If isRestarting is true, this job executes it again. err is the
-	// error of a write.
-	wakeAt                   time.Time
-	isYielding, isRestarting bool
-	err                      error
+	cursor
+	undos     []undo
+	undoNames map[string]bool
 }
 
+// undo has no action if its step has nothing to undo.
 type undo struct {
-	name   string
-	action Action
+	name    string
+	action  Action
+	timeout time.Duration
 }
+
+// StepOptions describe a step. The zero value is one without arguments and with nothing to undo.
+type StepOptions struct {
+	// Args points to the step's arguments.
+	Args any
+	// IsUndoEmpty is true if Undo is steps.NothingToUndo. IsFinal is true if the step cannot be undone.
+	Undo                 Action
+	IsUndoEmpty, IsFinal bool
+	ReturnsError         bool
+	// Retry and Timeout replace those of the flow, unless they are zero.
+	Retry   []time.Duration
+	Timeout time.Duration
+	// Mistake says what is wrong with the options.
+	Mistake string
+}
+
+func (o StepOptions) hasUndo() bool { return o.Undo != nil && !o.IsUndoEmpty }
 
 // toEnd continues the run until it waits, is parked or has ended.
 func (e *Execution) toEnd() {
 	e.setStatus(e.run.activeStatus(Running))
-	problem, result := e.callBody()
-	e.mu.Lock()
-	runUntilExit(func() {
-		switch {
-		case e.overlaps.Load():
-			e.park("a step begins during another, or is deferred: call the steps one after another, from the flow's own goroutine")
-		case problem != "" && !e.hasExited:
-			e.park("%s", problem)
-		case !e.isHalted:
-			e.finish(result)
-		}
-	})
-}
-
-// callBody calls the flow's function. problem is empty if the function has returned.
-func (e *Execution) callBody() (problem string, result error) {
+	end := e.function.call(func() (any, error) { return e.job.flow.Body(e) }, e.job.store.gracePeriod()*2)
+	e.isFunctionOver = true
 	runUntilExit(func() {
 		defer func() {
-			if value := recover(); value != nil {
-				problem = fmt.Sprintf("panic: %v\n%s", value, debug.Stack())
+			if value := recover(); value != nil { // in a method of a result or of an error
+				e.park("panic: %v", value)
 			}
 		}()
-		problem = "its function has called runtime.Goexit"
-		result = e.job.flow.Body(e)
-		problem = ""
+		switch {
+		case end.problem != "" && !e.run.IsForced:
+			e.park("%s", end.problem)
+		case e.halted == nil:
+			e.finish(end)
+		}
 	})
-	return problem, result
 }
 
-// runUntilExit runs fn on a goroutine of its own, which fn may end with runtime.Goexit, and waits for it.
-func runUntilExit(fn func()) {
-	var running sync.WaitGroup
-	running.Go(fn)
-	running.Wait()
-}
-
-// finish ends a run whose function has ended with result, and runs the undos if it has failed.
-func (e *Execution) finish(result error) {
+// finish ends a run whose function has ended, and runs the undos if it has failed.
+func (e *Execution) finish(end ending) {
 	r := e.run
-	switch {
-	case e.reached < len(r.Steps) && r.Steps[e.reached].Kind != kindUndo:
-		e.parkAsChanged("ends")
-	case result == nil && r.Reason == "":
-		e.halt(Done)
-	case e.final != "":
-		if last := r.Steps[e.reached-1]; last.Status == Failed { // so that a resume tries it again
+	if s := e.peek(); s != nil && s.Kind != kindUndo {
+		e.haltAsChanged("ends")
+	}
+	if r.Reason != "" {
+		e.undoAll()
+	}
+	result := e.confirmEnd(end)
+	if end.err == nil {
+		r.Result = result
+		e.halt(Done, halt{})
+	}
+	if final := e.finalName(); final != "" {
+		if last := r.lastStep(); last != nil && last.Status == Failed { // so that a resume tries it again
 			last.Status = Waiting
 			last.Refusal = nil
-			last.Began = e.now()
-			last.Due = time.Time{}
+			last.Failure = nil
+			last.beginAgain(e.now())
 		}
-		e.park("it has failed after the step %q, which cannot be undone: %v", e.final, result)
-	case result != nil:
-		r.fail(result)
+		e.park("it has failed after the step %q, which cannot be undone: %v", final, end.err)
 	}
+	refusal, reason := reasonToUndo(end.err)
+	r.Refusal = refusal
+	r.fail(reason)
 	e.undoAll()
 }
 
-// undoAll runs the undos of a failed run, last first.
+// confirmEnd returns the function's encoded result, once the replays have returned the same.
+func (e *Execution) confirmEnd(end ending) (result json.RawMessage) {
+	if end.err == nil && end.result != nil {
+		result = e.encode("its result", end.result)
+	}
+	if !e.job.replays.noteEnd(returned{end.err != nil, result}) {
+		e.park("its function returns something else when it is called again: %s", determinismHint)
+	}
+	e.replayIfDue()
+	return result
+}
+
+// undoAll runs the undos of a failed run, last first. It does not return.
 func (e *Execution) undoAll() {
 	r := e.run
 	e.setStatus(Undoing)
@@ -131,156 +131,300 @@ func (e *Execution) undoAll() {
 		}
 	}
 	for _, u := range slices.Backward(e.undos) {
-		e.complete(e.next(kindUndo, u.name), u.action)
+		e.runUndo(u)
 	}
-	if e.reached < len(r.Steps) {
-		e.parkAsChanged("ends")
+	if e.peek() != nil {
+		e.haltAsChanged("ends")
 	}
-	e.halt(Undone)
+	e.halt(Undone, halt{})
 }
 
-// Input decodes the run's input into the value that to points to.
-func (e *Execution) Input(to any) { e.decode("its input", e.run.Input, to) }
-
-// decode reads a value that another release may have recorded. No release declares these types, so each optional field counts as one that
-// may have been renamed.
-func (e *Execution) decode(subject string, data []byte, to any) {
-	fields := shape.JSON.FieldsOf(reflect.TypeOf(to).Elem())
-	if err := payload.Read(data, to, shape.Origin{Removed: fields.Optional()}); err != nil {
-		e.park("%s no longer fits, so its type needs a ConvertFrom method: %v", subject, err)
+func (e *Execution) runUndo(u undo) {
+	want := wantedStep{Step: Step{Kind: kindUndo, Name: oneLine(u.name)}}
+	if u.action == nil {
+		if s := e.peek(); s != nil && want.matches(s) { // earlier code has had steps.NothingToUndo
+			e.next(want).Status = Done
+		}
+		return
 	}
+	run := func(ctx context.Context, once contract.Once) (json.RawMessage, error) {
+		return nil, u.action(ctx, once)
+	}
+	e.complete(e.next(want), task{run: run, retry: e.job.flow.Retry, timeout: cmp.Or(u.timeout, e.job.flow.Timeout)})
+}
+
+// Input decodes the run's input into the value that to points to. The function calls it first.
+func (e *Execution) Input(to any) {
+	e.function.enter()
+	defer e.function.leave()
+	r := e.run
+	if problem := versionProblem(r, e.job.flow); problem != "" {
+		e.hold(problem)
+	}
+	// The order of releases does not count here: a build that takes a change back is a later release, and would misread the run too.
+	hasRaisedVersion := r.StartedBy.Version < e.job.flow.Version
+	mayIgnoreFields := hasRaisedVersion || r.StartedBy.Release == 0 || r.WasTakenOver
+	e.decode(r.Input, to, mayIgnoreFields, func() string { return "its input" })
+}
+
+// versionProblem says why the version of a flow must leave a run alone, or is empty.
+func versionProblem(r *record, f *Definition) string {
+	if r.NeedsVersion <= f.Version {
+		return ""
+	}
+	return fmt.Sprintf("it needs version %d of its flow, and this release has version %d: finish the deploy, %s", r.NeedsVersion, f.Version, forceHint)
+}
+
+func (e *Execution) decode(data []byte, to any, mayIgnoreFields bool, subject func() string) {
+	ignored, err := decode(data, to)
+	if err != nil {
+		e.haltAsUnfit(fmt.Sprintf("%s no longer fits (%v)", subject(), err), "give its type a ConvertFrom method")
+	}
+	if ignored != nil && !mayIgnoreFields {
+		e.hold(fmt.Sprintf("%s has values that this release would ignore (%v): finish the deploy, raise the flow's Version if you have "+
+			"removed those fields, %s", subject(), ignored, forceHint))
+	}
+}
+
+func (e *Execution) encode(subject string, value any) json.RawMessage {
+	data, err := encode(value)
+	if err != nil {
+		e.park("%s cannot be recorded: %v", subject, err)
+	}
+	return data
+}
+
+// Now returns the time at which the run first came to this point. Inside a step, it returns the node's clock.
+func (e *Execution) Now() time.Time {
+	if !e.function.tryEnter() {
+		return e.now()
+	}
+	defer e.function.leave()
+	return e.point().time
+}
+
+// Version returns the version of the flow that first came to this point. From then on, an earlier version leaves the run alone.
+func (e *Execution) Version() int {
+	if e.function.isInStep() {
+		e.function.report("a step calls Version: call it before the step, and pass the result in")
+	}
+	e.function.enter()
+	defer e.function.leave()
+	version := e.point().version
+	e.run.NeedsVersion = max(e.run.NeedsVersion, version)
+	return version
 }
 
 // Undo adds an undo that belongs to no step.
 func (e *Execution) Undo(name string, action Action) {
-	defer e.lock()()
-	e.checkUndo(name)
+	e.function.enter()
+	defer e.function.leave()
 	if action == nil {
 		e.park("Undo needs a function for %q", name)
 	}
-	e.undos = append(e.undos, undo{name, action})
+	e.checkUndo(name, true)
+	e.undos = append(e.undos, undo{name: name, action: action})
 }
 
-func (e *Execution) checkUndo(name string) {
-	if e.final != "" {
-		e.park("%q has an undo, but the earlier step %q cannot be undone: give that step an undo, such as steps.NothingToUndo", name, e.final)
-	} else if slices.ContainsFunc(e.undos, func(u undo) bool { return u.name == name }) {
+func (e *Execution) checkUndo(name string, hasEffect bool) {
+	switch {
+	case e.final != "" && hasEffect:
+		e.park("%q has an undo, which could never run, because the earlier step %q cannot be undone: remove the undo", name, e.final)
+	case e.undoNames[name]:
 		e.parkAsDuplicate(name)
 	}
+	e.undoNames[name] = true
 }
 
-// Do returns the recorded outcome of a step. undoAction may be nil.
-//
-// If Do has to run the step, it ends the execution afterwards, and the next one finds the record. So a function that depends on anything but
-// its records, such as a variable that a step has set, fails in its first test and not only after a crash.
-func Do[T any](e *Execution, name string, step func(context.Context, contract.Once) (T, error), undoAction Action) (result T, err error) {
-	defer e.lock()()
-	e.exitBeforeNewStep()
-	if err := CheckType[T]("the result of " + name); err != nil {
-		e.park("%v", err)
-	}
-	if undoAction != nil {
-		e.checkUndo(name)
-	}
-	s := e.next(kindDo, name)
-	if undoAction != nil {
-		e.undos = append(e.undos, undo{name, undoAction})
-	} else if s.Attempts > 0 && !s.IsFinal {
-		e.park("%q began with an undo, which the code no longer has: deploy code with that undo", s)
-	}
+// Do returns the recorded outcome of a step, and first runs the step if it has none.
+func Do[T any](e *Execution, name string, step func(context.Context, contract.Once) (T, error), o StepOptions) (result T, err error) {
+	e.function.enter()
+	defer e.function.leave()
 	_, hasNoResult := any(result).(struct{})
-	wasOpen := s.Status.isOpen()
-	s.IsFinal = undoAction == nil
-	e.complete(s, func(ctx context.Context, once contract.Once) error {
+	run := func(ctx context.Context, once contract.Once) (json.RawMessage, error) {
 		value, err := step(ctx, once)
 		if err != nil || hasNoResult {
-			return err
+			return nil, err
 		}
-		s.Result, err = encode(value)
+		data, err := encode(value)
 		if err != nil {
-			return events.Permanent(err)
+			return nil, bugError{err}
 		}
-		return nil
-	})
-	if wasOpen {
-		e.isRestarting = true
-		e.halt(e.run.status)
+		return data, nil
 	}
-	isBeyondUndo := s.IsFinal && s.Status == Done
-	if isBeyondUndo && e.final == "" {
-		e.final = name
+	s := e.reachStep(name, reflect.TypeFor[T](), o)
+	hasNothingToUndo := !o.hasUndo() && !o.IsFinal
+	t := task{run: run, retry: o.Retry, timeout: cmp.Or(o.Timeout, e.job.flow.Timeout), returnsError: o.ReturnsError || hasNothingToUndo}
+	if t.retry == nil {
+		t.retry = e.job.flow.Retry
 	}
-	if !hasNoResult || s.Refusal != nil {
-		err = e.result(s, &result)
+	e.complete(s, t)
+	if s.isIrreversible() {
+		e.final = cmp.Or(e.final, name)
 	}
-	return result, err
+	if s.Status == Failed {
+		return result, errorOf(s, e.function.report)
+	}
+	if !hasNoResult {
+		e.decodeResult(s, &result)
+	}
+	return result, nil
+}
+
+// reachStep checks a step, adds its undo, and returns its record.
+func (e *Execution) reachStep(name string, resultType reflect.Type, o StepOptions) *stepRecord {
+	want := wantedStep{Step: Step{Kind: kindDo, Name: oneLine(name)}, isFinal: o.IsFinal}
+	e.exitBeforeNewStep(want)
+	if o.Mistake != "" {
+		e.park("the step %q %s", name, o.Mistake)
+	}
+	e.checkType(resultType, "result", name)
+	if o.Args != nil {
+		argsType := reflect.TypeOf(o.Args).Elem()
+		e.checkType(argsType, "arguments", name)
+		want.args = arguments{Value: e.encode("an argument of "+name, o.Args), Fields: valueTypeOf(argsType).digest}
+	}
+	if !o.IsFinal {
+		e.checkUndo(name, o.hasUndo())
+	}
+	s := e.next(want)
+	if !o.IsFinal {
+		e.undos = append(e.undos, undo{name, o.Undo, o.Timeout})
+	} else if s.Attempts > 0 && !s.IsFinal {
+		e.haltAsUnfit(fmt.Sprintf("%q began with an undo, which the code no longer has", s), "deploy code with that undo")
+	}
+	s.IsFinal = o.IsFinal
+	return s
+}
+
+func (e *Execution) checkType(t reflect.Type, part, name string) {
+	if err := CheckType(t, part, name); err != nil {
+		e.park("%v", err)
+	}
+}
+
+func (e *Execution) decodeResult(s *stepRecord, to any) {
+	if s.Result == nil {
+		e.haltAsUnfit(fmt.Sprintf("%q has recorded no result, but the code now needs one", s), "add a step for that")
+	}
+	isEvent := s.Kind == kindAwait // any subscriber may ignore the new fields of an event
+	mayIgnoreFields := isEvent || s.By.isBefore(e.job.code)
+	e.decode(s.Result, to, mayIgnoreFields, func() string { return fmt.Sprintf("the result of %q", s) })
 }
 
 // complete attempts a step or an undo, and returns if that is done or has failed.
-func (e *Execution) complete(s *stepRecord, action Action) {
+func (e *Execution) complete(s *stepRecord, t task) {
 	mayAbandon := s.Kind == kindDo && !s.IsFinal
-	for s.Status != Done && s.Status != Failed {
-		hasRetries := s.Failures <= len(e.job.flow.Retry)
-		if mayAbandon && !hasRetries {
-			e.run.fail(status.New(status.Internal, "step_failed", "the step %q has failed for the last time: %s", s.Name, s.Error))
-		}
-		if s.Kind == kindDo {
-			e.exitIfFailed(mayAbandon)
-		}
-		switch {
-		case !hasRetries:
-			e.park("%q has failed for the last time: %s", s, s.Error)
-		case e.now().Before(s.Due):
-			e.waitUntil(s.Due, mayAbandon)
-		case s.Attempts > 0:
-			e.yieldIfDue()
-		}
-		timeout := e.job.flow.Timeout
+	if t.returnsError && !s.HasBug && !s.hasOutcome() { // if this release has fewer retries, the function still needs a last error
+		s.Failures = min(s.Failures, len(t.retry))
+	}
+	for !s.hasOutcome() {
+		e.haltUnlessDue(s, s.Failures <= len(t.retry), mayAbandon)
+		timeout := t.timeout
 		if mayAbandon && e.hasDeadline() {
 			timeout = min(timeout, e.run.Deadline.Sub(e.now()))
 		}
-		e.err = e.job.attempt(e.ctx, e.run, s, timeout, action)
-		if e.err != nil {
-			e.halt(e.run.status)
+		if err := e.job.attempt(e.ctx, e.run, s, t, timeout); err != nil {
+			e.halt(e.run.status, halt{err: err})
 		}
+	}
+}
+
+// haltUnlessDue returns only if an open step is to be attempted now. mayAbandon is true if the run may be undone during the step.
+func (e *Execution) haltUnlessDue(s *stepRecord, hasRetries, mayAbandon bool) {
+	isOutOfTime := mayAbandon && e.isPastDeadline()
+	isOver := !hasRetries || isOutOfTime
+	if s.HasBug && isOver && s.Status != Abandoned {
+		e.park("%q has a bug: %s", s, s.Error)
+	}
+	if mayAbandon && !hasRetries {
+		e.run.fail(errStepFailed(s.Name, s.Error))
+	}
+	if s.Kind == kindDo {
+		e.exitIfFailed(mayAbandon)
+	}
+	switch {
+	case !hasRetries:
+		e.park("%q has failed for the last time: %s", s, s.Error)
+	case s.isInOutage:
+		e.waitUntil(time.Time{}, mayAbandon)
+	case e.now().Before(s.Due):
+		e.waitUntil(s.Due, mayAbandon)
+	case s.Attempts > 0:
+		e.yieldIfDue()
 	}
 }
 
 // Sleep returns once d has passed since the run first reached it.
 func (e *Execution) Sleep(d time.Duration) {
-	defer e.lock()()
-	e.exitBeforeNewStep()
-	if s := e.next(kindSleep, ""); s.Status != Done {
-		e.waitFor(s, max(d, 1))
+	e.function.enter()
+	defer e.function.leave()
+	want := wantedStep{Step: Step{Kind: kindSleep}, sleep: max(d, 1)}
+	e.exitBeforeNewStep(want)
+	if s := e.next(want); s.Status != Done {
+		e.waitFor(s, want.sleep)
 		s.Status = Done
 	}
 }
 
-// Await decodes the run's next event of a topic into the value that to points to. A timeout of 0 means none.
-func (e *Execution) Await(topic string, timeout time.Duration, to any) error {
-	defer e.lock()()
-	e.exitBeforeNewStep()
-	e.requireSignal(topic)
-	s := e.next(kindAwait, topic)
-	queue := e.run.Events[topic]
-	switch {
-	case s.Status == Done, s.Status == Failed:
-	case len(queue) > 0:
-		e.exitIfFailed(false)
-		s.Status = Done
-		s.Result = queue[0]
-		e.run.Events[topic] = queue[1:]
-	default:
-		for other := range e.run.Events { // the event may have come under the topic's former name
-			e.requireSignal(other)
-		}
-		e.waitFor(s, timeout)
-		e.waitForCatchUp(s)
-		s.Status = Failed
-		s.Refusal = ErrTimeout
-		s.Error = ErrTimeout.Error()
+// Await passes the run's first event that one of the choices wants to that choice, and returns its topic. A timeout of 0 means none.
+func (e *Execution) Await(timeout time.Duration, choices ...Choice) (topic string, err error) {
+	e.function.enter()
+	defer e.function.leave()
+	var topics []string
+	for _, c := range choices {
+		topics = append(topics, c.Topic)
 	}
-	return e.result(s, to)
+	slices.Sort(topics)
+	want := wantedStep{Step: Step{Kind: kindAwait, Name: oneLine(strings.Join(topics, " or "))}}
+	e.exitBeforeNewStep(want)
+	if len(topics) == 0 || len(slices.Compact(topics)) < len(choices) {
+		e.park("AwaitFirst needs at least one topic, and each only once")
+	}
+	for _, c := range choices {
+		e.requireSignal(c.Topic)
+		if len(choices) > 1 || c.Accept != nil || !c.Since.IsZero() {
+			e.run.HasChosenEvents = true
+		}
+	}
+	s := e.next(want)
+	if !s.hasOutcome() {
+		e.receive(s, timeout, choices)
+	}
+	if s.Status == Failed {
+		return "", errorOf(s, e.function.report)
+	}
+	topic = cmp.Or(s.Topic, s.Name)
+	chosen := choices[slices.IndexFunc(choices, func(c Choice) bool { return c.Topic == topic })]
+	chosen.Receive(func(to any) { e.decodeResult(s, to) })
+	return topic, nil
+}
+
+// receive returns once an await has its event, or has timed out.
+func (e *Execution) receive(s *stepRecord, timeout time.Duration, choices []Choice) {
+	e.exitIfFailed(false)
+	isAccepted := func(c Choice, waiting *event) bool {
+		subject := func() string { return "a waiting event of " + c.Topic }
+		return c.Accept == nil || c.Accept(func(to any) { e.decode(waiting.Data, to, true, subject) })
+	}
+	if first := e.run.events.takeFirst(choices, isAccepted); first != nil {
+		s.Status = Done
+		s.Result = first.Data
+		if len(choices) > 1 {
+			s.Topic = first.Topic
+		}
+		return
+	}
+	for _, other := range e.run.events.waiting { // the event may have come under the topic's former name
+		if !e.run.WasTakenOver {
+			e.requireSignal(other.Topic)
+		}
+	}
+	e.waitFor(s, timeout)
+	e.waitForCatchUp(s)
+	s.Status = Failed
+	s.Refusal = ErrTimeout
+	s.Error = ErrTimeout.Error()
 }
 
 // waitForCatchUp keeps an await that began before the module's start from timing out within catchUpTime.
@@ -294,7 +438,7 @@ func (e *Execution) waitForCatchUp(s *stepRecord) {
 
 func (e *Execution) requireSignal(topic string) {
 	if !slices.Contains(e.job.flow.Signals, topic) {
-		e.park("it needs the events of %s: pass a modules.Signal for that topic to modules.Flow", topic)
+		e.haltAsUnfit("it needs the events of "+topic, "pass a modules.Signal for that topic to modules.Flow")
 	}
 }
 
@@ -307,126 +451,4 @@ func (e *Execution) waitFor(s *stepRecord, d time.Duration) {
 	if s.Due.IsZero() || e.now().Before(s.Due) {
 		e.waitUntil(s.Due, true)
 	}
-}
-
-// next returns the next recorded step, which must have this kind and name. If there is none, it adds one.
-func (e *Execution) next(kind, name string) *stepRecord {
-	r := e.run
-	step := Step{Kind: kind, Name: oneLine(name), Status: Waiting, Began: e.now()}
-	isSame := func(s *stepRecord) bool { return s.Kind == kind && s.Name == step.Name }
-	isRecorded := e.reached < len(r.Steps)
-	switch {
-	case isRecorded && !isSame(r.Steps[e.reached]):
-		e.parkAsChanged(fmt.Sprintf("has %q", step))
-	case isRecorded:
-	case kind != kindUndo && e.reached == maxSteps:
-		e.park("it has more than %d steps: let a step start a new run for the rest", maxSteps)
-	case kind == kindDo && slices.ContainsFunc(r.Steps, isSame):
-		e.parkAsDuplicate(name)
-	default:
-		e.yieldIfDue()
-		r.Steps = append(r.Steps, &stepRecord{Step: step})
-	}
-	e.reached++
-	return r.Steps[e.reached-1]
-}
-
-func (e *Execution) result(s *stepRecord, to any) error {
-	if s.Refusal != nil {
-		return status.WithoutCause(s.Refusal) // a copy
-	}
-	if s.Result == nil {
-		e.park("%q has recorded no result, but the code now needs one: add a step for that", s)
-	}
-	e.decode(`the result of "`+s.String()+`"`, s.Result, to)
-	return nil
-}
-
-// lock begins a step. It has the run parked if another step is under way, or if the function is exiting: a deferred step could not run
-// after a cancellation or the deadline.
-func (e *Execution) lock() (unlock func()) {
-	if !e.mu.TryLock() {
-		e.overlaps.Store(true)
-		runtime.Goexit()
-	}
-	if e.hasExited || e.overlaps.Load() {
-		e.overlaps.Store(true)
-		e.mu.Unlock()
-		runtime.Goexit()
-	}
-	return e.mu.Unlock
-}
-
-func (e *Execution) now() time.Time { return e.job.store.p.Now() }
-
-func (e *Execution) setStatus(s Status) { e.run.setStatus(s, e.now(), e.job.flow.Keep) }
-
-func (e *Execution) hasDeadline() bool { return !e.run.Deadline.IsZero() && e.final == "" }
-
-func (e *Execution) isPastDeadline() bool { return e.hasDeadline() && !e.now().Before(e.run.Deadline) }
-
-// exitBeforeNewStep is exitIfFailed, once the function has passed all its recorded steps and so has added their undos.
-func (e *Execution) exitBeforeNewStep() {
-	if e.reached == len(e.run.Steps) || e.run.Steps[e.reached].Kind == kindUndo {
-		e.exitIfFailed(true)
-	}
-}
-
-// exitIfFailed ends the function of a run that is to be undone.
-func (e *Execution) exitIfFailed(obeysDeadline bool) {
-	if obeysDeadline && e.isPastDeadline() {
-		e.run.fail(status.New(status.DeadlineExceeded, "", "the run has passed its deadline"))
-	}
-	e.hasExited = e.run.Reason != ""
-	if e.hasExited {
-		runtime.Goexit()
-	}
-}
-
-// waitUntil halts the run until the given time, or until an event if that is zero.
-func (e *Execution) waitUntil(at time.Time, obeysDeadline bool) {
-	e.wakeAt = at
-	isDeadlineFirst := at.IsZero() || e.run.Deadline.Before(at)
-	if obeysDeadline && e.hasDeadline() && isDeadlineFirst {
-		e.wakeAt = e.run.Deadline
-	}
-	e.halt(e.run.activeStatus(Waiting))
-}
-
-// yieldIfDue leaves the next attempt to a new job, if this one could not give it the whole time limit.
-func (e *Execution) yieldIfDue() {
-	e.isYielding = e.ctx.Err() != nil || e.job.hasUsedItsTime()
-	if e.isYielding {
-		e.halt(e.run.status)
-	}
-}
-
-// needsWake reports whether saving the halted run must also publish its next event, or set or remove its timer. The event of an interrupted
-// job is delivered again, so that job needs no new one.
-func (e *Execution) needsWake(isInterrupted bool) bool {
-	if !e.wakeAt.IsZero() || !e.run.status.isActive() {
-		return true
-	}
-	return e.isYielding && !isInterrupted
-}
-
-func (e *Execution) parkAsChanged(instead string) {
-	e.park("it has recorded %q where the code now %s: deploy code with the recorded steps, in a fixed order", e.run.Steps[e.reached], instead)
-}
-
-func (e *Execution) parkAsDuplicate(name string) {
-	e.park("two steps have the name %q: in a loop, add the item or its number to the name", name)
-}
-
-func (e *Execution) park(format string, args ...any) {
-	e.run.park(e.now(), fmt.Sprintf(format, args...))
-	e.halt(Parked)
-}
-
-// halt ends the execution, and leaves the run with the given status.
-func (e *Execution) halt(s Status) {
-	e.setStatus(s)
-	e.hasExited = true
-	e.isHalted = true
-	runtime.Goexit()
 }

@@ -3,97 +3,196 @@ package flow
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
-	"runtime/debug"
-	"slices"
+	"log/slog"
 	"time"
 
-	"holon/modules/internal/unfit"
 	"holon/transport/contract"
-	"holon/transport/events"
-	"holon/transport/keyscope"
+	"holon/transport/events/flowjob"
 	"holon/transport/status"
+	"holon/transport/wake"
 )
 
-// Action is the function of a step or of an undo.
-type Action = func(context.Context, contract.Once) error
-
-// maxOutage is how long a step waits for an unavailable service before it uses its retries. Its timer is in no backlog, so without this
-// limit no alert would show a refund that never succeeds.
-const maxOutage = 24 * time.Hour
-
-// errDry ends an execution of [Store.Check] at its first write.
+// errDry ends an execution of a [Check] at its first write.
 var errDry = errors.New("a check changes nothing")
 
 // job has the effects of one event's executions: it attempts steps, and saves the run.
 type job struct {
 	store *Store
 	flow  *Definition
+	// code is the stamp of the running code.
+	code  stamp
 	isDry bool
-	// began is when the job has started. hasAttempted is true once it has called an Action.
-	began        time.Time
+	// ended is closed when the job has returned.
+	ended chan struct{}
+
+	// turnEnds is the time from which the job starts no further attempt, once hasAttempted is true.
+	turnEnds     time.Time
 	hasAttempted bool
-	// unsaved is the step of the last attempt, until its result is saved.
-	unsaved *stepRecord
+	// unsaved is the step of the last attempt, until its result is saved. unsavedSeed identifies its run.
+	unsaved     *stepRecord
+	unsavedSeed string
+
+	// isReplaying is true if an earlier execution has agreed with the same record.
+	replays     replayPlan
+	isReplaying bool
 }
 
-// execute continues a run, and saves it. It fails with errChanged if r is outdated.
-func (j *job) execute(ctx context.Context, r *record) error {
-	j.restoreUnsaved(r)
-	e := j.executeUntilHalt(ctx, r)
-	if e.err != nil {
-		return e.err
-	}
-	interruption := context.Cause(ctx) // the event is then delivered again, or parked
-	err := j.save(ctx, r, e.needsWake(interruption != nil), e.wakeAt)
-	if err == nil && r.status == Parked {
-		j.store.p.Log.ErrorContext(ctx, "a run of a flow is parked", "flow", j.flow.Name, "key", r.key, "err", r.problem)
-	}
-	return cmp.Or(err, interruption)
-}
-
-// restoreUnsaved puts the result of the last attempt into a row that was read again, if that row still has the attempt as running.
-func (j *job) restoreUnsaved(r *record) {
-	if j.unsaved == nil || len(r.Steps) == 0 {
-		return
-	}
-	last := len(r.Steps) - 1
-	isSameStep := r.Steps[last].String() == j.unsaved.String()
-	if isSameStep && r.Steps[last].Status == Running {
-		r.Steps[last] = new(*j.unsaved)
-	}
-}
-
-// executeUntilHalt executes a run again after each step that it completes, and returns the last execution.
-func (j *job) executeUntilHalt(ctx context.Context, r *record) *Execution {
+// Execute is the job of a flow. It continues a run until that waits or ends.
+func Execute(ctx context.Context, s *Store, flow, key string) error {
+	ctx = flowjob.LiftTimeLimit(ctx) // each step has its own
+	f := s.flows[flow]
+	j := &job{store: s, flow: f, code: s.stampOf(f), ended: make(chan struct{}), turnEnds: time.Now().Add(f.Timeout / 10)}
+	defer close(j.ended)
 	for {
-		e := &Execution{job: j, ctx: ctx, run: r}
-		e.toEnd()
-		if !e.isRestarting || r.status == Parked {
-			return e
+		err := j.readAndExecute(ctx, key)
+		if errors.Is(err, errChanged) {
+			continue
+		}
+		mayLoseResult := j.unsaved != nil && status.CodeOf(err) == status.Unavailable // so a brief outage of the database repeats no step
+		if !mayLoseResult || wake.Sleep(ctx, time.Second) != nil {
+			return err
 		}
 	}
 }
 
-// hasUsedItsTime reports whether the job has run an Action, and has too little time left to give another its whole limit.
-func (j *job) hasUsedItsTime() bool { return j.hasAttempted && time.Since(j.began) > j.flow.Timeout/10 }
+// readAndExecute reads a run, and continues it if it is active. After errChanged, the caller must try again.
+func (j *job) readAndExecute(ctx context.Context, key string) error {
+	s := j.store
+	reading, cancel := context.WithTimeout(ctx, s.p.Delivery.Timeout)
+	defer cancel()
+	r, restoredAt, err := s.table.get(reading, s.storedName(j.flow.Name), key)
+	switch {
+	case errors.Is(err, sql.ErrNoRows):
+		return nil
+	case err != nil:
+		return err
+	case !r.status.isActive():
+		return nil
+	case restoredAt < 0:
+		return cmp.Or(parkIfRestored(reading, s), errChanged)
+	case r.CausedAt != 0 && r.CausedAt < restoredAt: // the lost data may have had a run for the same event
+		return j.park(ctx, r, restoredProblem)
+	}
+	err = s.table.pages.load(reading, r)
+	if errors.Is(err, errPagesDiffer) {
+		return j.park(ctx, r, err.Error())
+	}
+	if err != nil {
+		return err
+	}
+	return j.execute(contract.WithEncodedValues(ctx, r.Values), r)
+}
+
+func (j *job) park(ctx context.Context, r *record, problem string) error {
+	r.park(j.store.p.Now(), problem)
+	return j.saveHalted(ctx, r, halt{})
+}
+
+// execute continues a run, and saves it. It fails with errChanged if r is outdated.
+func (j *job) execute(ctx context.Context, r *record) error {
+	savedProblem := r.problem
+	j.prepare(r)
+	h := j.executeUntilHalt(ctx, r)
+	if h.err != nil {
+		return h.err
+	}
+	isStillHeld := h.isHeld && r.problem == savedProblem && j.unsaved == nil
+	if !isStillHeld {
+		if err := j.saveHalted(ctx, r, h); err != nil {
+			return err
+		}
+	}
+	last := r.lastStep()
+	isInOutage := last != nil && last.Status == Waiting && last.isInOutage
+	switch {
+	case h.isHeld:
+		return flowjob.WaitForUpgrade(r.problem)
+	case isInOutage && r.status.isActive():
+		return flowjob.WaitForService(fmt.Sprintf("%q has met an outage: %s", last, last.Error))
+	default:
+		return nil
+	}
+}
+
+// prepare adapts a record that was just read to this job and its code.
+func (j *job) prepare(r *record) {
+	j.replays = replayPlan{isStrict: j.store.p.Test.IsStrict}
+	j.isReplaying = false
+	r.problem = ""
+	if j.unsaved != nil && isAtAttempt(r, j.unsavedSeed, j.unsaved) && r.lastStep().Status == Running {
+		*r.lastStep() = *j.unsaved
+	}
+	if r.IsForced {
+		r.takeOver(j.code)
+	}
+	mayBeMended := r.hasTentativeStep() && r.lastStep().By.isBefore(j.code)
+	if mayBeMended || r.Reason != "" {
+		r.dropTentativeStep()
+	}
+}
+
+// isAtAttempt reports whether a run's last attempt is still the one that has left s, in the run with the given seed.
+func isAtAttempt(r *record, seed string, s *stepRecord) bool {
+	last := r.lastStep()
+	if last == nil || r.Seed != seed {
+		return false
+	}
+	return last.String() == s.String() && last.Attempts == s.Attempts
+}
+
+// executeUntilHalt executes a run as often as its replays need, and returns what follows.
+func (j *job) executeUntilHalt(ctx context.Context, r *record) halt {
+	for {
+		e := &Execution{cursor: cursor{job: j, ctx: ctx, run: r}, undoNames: make(map[string]bool)}
+		e.toEnd()
+		if !e.halted.isReplaying {
+			return *e.halted
+		}
+		j.isReplaying = true
+	}
+}
+
+// hasHadItsTurn reports whether the job should make way for those of other runs.
+func (j *job) hasHadItsTurn() bool { return j.hasAttempted && time.Now().After(j.turnEnds) }
+
+// saveHalted saves a run with its next event or its timer. The event of an interrupted job is delivered again, or parked, so that job needs
+// no new one, and fails.
+func (j *job) saveHalted(ctx context.Context, r *record, h halt) error {
+	interruption := context.Cause(ctx)
+	needsEvent := h.isYielding && interruption == nil
+	changesTimer := !h.wakeAt.IsZero() || !r.status.isActive()
+	if err := j.save(ctx, r, needsEvent || changesTimer, h.wakeAt); err != nil {
+		return err
+	}
+	j.store.reporter.report(ctx, j.flow.Name, r)
+	return interruption
+}
 
 // save writes a run, and calls Store.wake in that transaction if wakes is true. It does so even if ctx has ended, so that a finished step
-// does not run again.
+// does not run again. After an error, r must be read again.
 func (j *job) save(ctx context.Context, r *record, wakes bool, wakeAt time.Time) error {
 	if j.isDry {
 		return errDry
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), j.store.p.Delivery.Timeout)
 	defer cancel()
-	err := j.store.table.transact(ctx, func(ctx context.Context) error {
+	if j.unsaved != nil && j.unsaved.Failure != nil {
+		j.unsaved.Failure.seal()
+	}
+	page, err := j.store.table.nextPage(r) // outside the transaction, whose function may run twice
+	if err != nil {
+		return err
+	}
+	err = j.store.table.transact(ctx, func(ctx context.Context) error {
 		if wakes {
 			if err := j.store.wake(ctx, j.flow.Name, r, wakeAt); err != nil {
 				return err
 			}
 		}
-		return j.store.table.update(ctx, r)
+		return j.store.table.update(ctx, r, page)
 	})
 	if err == nil {
 		r.version++
@@ -102,82 +201,66 @@ func (j *job) save(ctx context.Context, r *record, wakes bool, wakeAt time.Time)
 	return err
 }
 
-// attempt records that a step begins, calls its action for at most timeout, and notes the outcome in s.
-func (j *job) attempt(ctx context.Context, r *record, s *stepRecord, timeout time.Duration, action Action) error {
-	if s.Status == Running { // after a crash, the next step gets a new job, so that crashes in different steps do not add up and park the run
-		j.began = time.Time{}
+// attempt records that a step begins, calls its task with a context that ends after timeout, and notes the outcome in s.
+func (j *job) attempt(ctx context.Context, r *record, s *stepRecord, t task, timeout time.Duration) error {
+	// The step after a repeated one gets a new job. So crashes in different steps do not add up and park the run, and the relay learns that
+	// an outage is over.
+	if s.Attempts > 0 {
+		j.turnEnds = time.Time{}
 	}
 	s.Status = Running
 	s.Attempts++
 	s.Due = time.Time{}
+	s.HasBug = false
+	s.By.Release = j.code.Release
+	r.noteWriter(j.code)
 	if err := j.save(ctx, r, false, time.Time{}); err != nil {
 		return err
 	}
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	err := callAction(limited, r, s, action)
-	scope := keyscope.Of(ctx)
-	runsTwice := scope != nil && scope.IsRepeated
-	if err == nil && runsTwice {
-		err = callAction(limited, r, s, action)
-	}
+	a := attempt{task: t, step: *s, once: contract.Once{Key: r.Seed}.For(r.key + "\n" + s.String())}
+	o := a.callOrGiveUp(limited, t.timeout+max(t.timeout/2, j.store.gracePeriod()), func(late outcome) { j.finishLate(ctx, r, a, late) })
 	j.hasAttempted = true
-	if crash := j.store.p.Crash; crash != nil && crash(j.flow.Name, r.key, len(r.Steps), s.Step) {
+	if crash := j.store.p.Test.Crash; crash != nil && crash(j.flow.Name, r.key, len(r.Steps), s.Step) {
 		return errChanged
 	}
-	if err == nil {
-		s.Status = Done
-	} else if ctx.Err() == nil {
-		j.store.p.Log.WarnContext(ctx, "a step of a flow has failed", "flow", j.flow.Name, "key", r.key, "step", s.String(), "attempt", s.Attempts, "err", err)
-		j.noteFailure(s, err)
+	if o.err == nil || ctx.Err() == nil {
+		*s = a.judge(o, j.store.p.Now())
+		j.logFailure(ctx, r, s, o.err)
 	}
 	j.unsaved = new(*s)
+	j.unsavedSeed = r.Seed
 	return nil
 }
 
-func callAction(ctx context.Context, r *record, s *stepRecord, action Action) (err error) {
-	defer func() {
-		if value := recover(); value != nil {
-			err = fmt.Errorf("panic: %v\n%s", value, debug.Stack())
-		}
-	}()
-	// A stored reply expires by the age of the step's first attempt, and not by that of the event that has woken the run.
-	scope := &keyscope.Scope{Facts: keyscope.Facts{EventTime: s.Began.Unix()}}
-	return action(contract.WithKeyScope(ctx, scope), contract.Once{Key: r.Seed}.For(r.key+"\n"+s.String()))
+func (j *job) logFailure(ctx context.Context, r *record, s *stepRecord, err error) {
+	if err == nil {
+		return
+	}
+	level := slog.LevelWarn
+	if s.isInOutage { // the relay warns once for all runs
+		level = slog.LevelDebug
+	}
+	j.store.p.Log.Log(ctx, level, "a step of a flow has failed", "flow", j.flow.Name, "key", r.key, "step", s.String(), "attempt", s.Attempts, "err", err)
 }
 
-var (
-	// refusalCodes say that a request was understood and has had no effect.
-	refusalCodes = []status.Code{status.Malformed, status.Invalid, status.NotFound, status.Conflict, status.PreconditionFailed, status.TooLarge}
-	// doubtfulReasons come with those codes too, but the work may have been done.
-	doubtfulReasons = []string{"idempotency_key_reused", "idempotency_key_expired", "reply_incompatible"}
-)
-
-// noteFailure decides from an attempt's error whether the step has failed, or when it is tried again.
-func (j *job) noteFailure(s *stepRecord, err error) {
-	s.Status = Waiting
-	s.Error = oneLine(err.Error())
-	e := status.WithoutCause(err)
-	// A value that does not fit a database has passed the checks of the request that began the run. So it needs a fix and a retry.
-	isRefusal := slices.Contains(refusalCodes, e.Code) && e.Reason != unfit.Reason
-	isOutage := e.Code == status.Unavailable || e.Code == status.StorageFull
-	pause, isPermanent := events.RetryOf(err)
-	switch {
-	case isPermanent, slices.Contains(doubtfulReasons, e.Reason):
-		s.Failures = len(j.flow.Retry) + 1
-	case pause > 0:
-	case isRefusal && s.Kind == kindDo:
-		s.Status = Failed
-		s.Refusal = e
-	case isOutage && j.store.p.Now().Sub(s.Began) < maxOutage:
-		pause = time.Second << min(s.Attempts-1, 4)
-	default:
-		s.Failures++
-		if s.Failures <= len(j.flow.Retry) {
-			pause = j.flow.Retry[s.Failures-1]
+// finishLate records the outcome of an attempt that the job has given up, if the run is still parked for that.
+func (j *job) finishLate(ctx context.Context, earlier *record, a attempt, o outcome) {
+	<-j.ended
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), j.store.p.Delivery.Timeout)
+	defer cancel()
+	now := j.store.p.Now()
+	err := j.store.change(ctx, j.flow.Name, earlier.key, func(_ context.Context, r *record) (bool, error) {
+		isParkedByJob := r.status == Parked && !r.isParkedByRestore()
+		if !isParkedByJob || !isAtAttempt(r, earlier.Seed, &a.step) || !r.lastStep().HasBug {
+			return false, nil
 		}
-	}
-	if pause > 0 {
-		s.Due = j.store.p.Now().Add(pause)
+		*r.lastStep() = a.judge(o, now)
+		r.unpark(now)
+		return true, nil
+	})
+	if err != nil {
+		j.store.p.Log.WarnContext(ctx, "cannot record a step that has returned late, so its run stays parked", "flow", j.flow.Name, "key", earlier.key, "err", err)
 	}
 }

@@ -1,110 +1,130 @@
 package flow
 
 import (
+	"cmp"
 	"database/sql"
 	"encoding/json"
 	"net/url"
-	"reflect"
 	"slices"
 	"strings"
 	"time"
 
 	"holon/transport/contract"
-	"holon/transport/events"
-	"holon/transport/payload"
-	"holon/transport/shape"
 	"holon/transport/status"
 )
 
-// Status says where a run or a step stands.
-type Status string
-
-// Package steps describes the statuses. A row is unstarted if it only holds events that came before its run.
-const (
-	Running   Status = "running"
-	Waiting   Status = "waiting"
-	Undoing   Status = "undoing"
-	Parked    Status = "parked"
-	Done      Status = "done"
-	Undone    Status = "undone"
-	Dropped   Status = "dropped"
-	Failed    Status = "failed"
-	Abandoned Status = "abandoned"
-	unstarted Status = "unstarted"
-)
-
-func (s Status) isActive() bool { return s == Running || s == Waiting || s == Undoing }
-
-func (s Status) isOpen() bool { return s.isActive() || s == Parked }
-
-// State describes a run, without its input and results. Package steps describes the fields.
-type State struct {
-	Flow    string    `json:"flow"`
-	Key     string    `json:"key"`
-	Status  Status    `json:"status"`
-	Since   time.Time `json:"since"`
-	Problem string    `json:"problem,omitempty"`
-	Summary
-	Steps []Step `json:"steps"`
+// stamp identifies the code that has recorded something. Release 0.5 of holon leaves it zero.
+type stamp struct {
+	// Version is the one that the flow declares. Release numbers the program's releases from 1, in the order of their first starts.
+	Version int `json:"version,omitempty"`
+	Release int `json:"release,omitempty"`
 }
 
-// Summary has the fields of a State that are stored as JSON.
-type Summary struct {
-	Started  time.Time `json:"started"`
-	Deadline time.Time `json:"deadline,omitzero"`
-	Reason   string    `json:"reason,omitempty"`
-	Error    string    `json:"error,omitempty"`
+func (s stamp) isBefore(other stamp) bool {
+	return cmp.Or(cmp.Compare(s.Version, other.Version), cmp.Compare(s.Release, other.Release)) < 0
 }
 
-// Step describes a step that a run has reached. Package steps describes the fields.
-type Step struct {
-	Kind     string    `json:"kind"`
-	Name     string    `json:"name,omitempty"`
-	Status   Status    `json:"status"`
-	IsFinal  bool      `json:"final,omitempty"`
-	Attempts int       `json:"attempts,omitempty"`
-	Error    string    `json:"error,omitempty"`
-	Began    time.Time `json:"began"`
-	Due      time.Time `json:"due,omitzero"`
-}
-
-const (
-	kindDo    = "do"
-	kindUndo  = "undo"
-	kindSleep = "sleep"
-	kindAwait = "await"
-)
-
-func (s Step) String() string { return strings.TrimSpace(s.Kind + " " + s.Name) }
-
-// stepRecord is a Step as it is stored. Failures counts the attempts that use up retries, and Refusal is the error of a failed step.
+// stepRecord is a Step as it is stored, so only add fields.
 type stepRecord struct {
 	Step
+	// Failures counts the attempts that use up retries. Refusal is the status of a failed step's error, and Failure the rest of that error.
 	Failures int             `json:"failures,omitempty"`
 	Result   json.RawMessage `json:"result,omitempty"`
 	Refusal  *status.Error   `json:"refusal,omitempty"`
+	Failure  *failure        `json:"failure,omitempty"`
+	Args     arguments       `json:"args,omitzero"`
+	// Topic is that of the event which has ended an await for several topics.
+	Topic string `json:"topic,omitempty"`
+	// By has the version that has reached the step, and the release that has last attempted it.
+	By stamp `json:"by,omitzero"`
+	// Reached is the run's clock before the step. It is zero if that equals Began.
+	Reached time.Time `json:"reached,omitzero"`
+	// IsTentative is true until a replay has confirmed the step. HasBug is true if the last attempt has shown a fault of the code.
+	IsTentative bool `json:"tentative,omitempty"`
+	HasBug      bool `json:"bug,omitempty"`
+
+	// isInOutage is true if this job's attempt has met an outage.
+	isInOutage bool
 }
 
-// record is the row of a run. Its JSON is the column data, so only add fields.
-type record struct {
+// point is what the function sees of the clock and of the flow's version between two steps.
+type point struct {
+	time    time.Time
+	version int
+}
+
+func (s *stepRecord) pointBefore() point { return point{cmp.Or(s.Reached, s.Began), s.By.Version} }
+
+// beginAgain restarts the step's own times, and keeps the run's clock.
+func (s *stepRecord) beginAgain(now time.Time) {
+	s.Reached = s.pointBefore().time
+	s.Began = now
+	s.Due = time.Time{}
+}
+
+func (s *stepRecord) hasOutcome() bool { return s.Status == Done || s.Status == Failed }
+
+// isIrreversible reports whether the step cannot be undone, and has had its effect or may have had it.
+func (s *stepRecord) isIrreversible() bool {
+	if s.Status == Failed {
+		return s.IsFinal && s.Failure != nil && s.Failure.IsUnknownOutcome
+	}
+	return s.IsFinal && s.Status != Abandoned
+}
+
+// header has the stored fields that release 0.5 keeps up to date too.
+type header struct {
 	Summary
-	// Seed makes the idempotency keys differ from those of a deleted run with the same key. Values are the context values of the start.
-	Seed   string          `json:"seed,omitempty"`
-	Values string          `json:"values,omitempty"`
-	Input  json.RawMessage `json:"input,omitempty"`
-	Steps  []*stepRecord   `json:"steps,omitempty"`
-	// Events holds the events that no step has taken yet, by topic.
-	Events   map[string][]json.RawMessage `json:"events,omitempty"`
-	HasTimer bool                         `json:"timer,omitempty"`
+	// Seed makes the idempotency keys differ from those of an earlier run with the same key. Values are the context values of the start.
+	Seed     string          `json:"seed,omitempty"`
+	Values   string          `json:"values,omitempty"`
+	Input    json.RawMessage `json:"input,omitempty"`
+	HasTimer bool            `json:"timer,omitempty"`
 	// CausedAt is the Unix time of the event that has started the run, or 0. IsRestored is true from a run's release after a restore until
 	// an operator is asked about undoing it.
 	CausedAt   int64 `json:"caused_at,omitempty"`
 	IsRestored bool  `json:"restored,omitempty"`
+}
+
+// progress has the other stored fields of a run. Only add fields.
+type progress struct {
+	// Steps includes the steps in pages only after those were loaded.
+	Steps []*stepRecord `json:"steps,omitempty"`
+	Paged pageIndex     `json:"paged,omitzero"`
+	// Result is what the function has returned, and Refusal its error if that has a status.
+	Result  json.RawMessage `json:"result,omitempty"`
+	Refusal *status.Error   `json:"refusal,omitempty"`
+
+	// StartedBy is the code that has recorded the input, and Latest the latest that has recorded anything. NeedsVersion is the lowest
+	// version of the flow that may go on with the run.
+	StartedBy    stamp `json:"started_by,omitzero"`
+	Latest       stamp `json:"latest,omitzero"`
+	NeedsVersion int   `json:"needs_version,omitempty"`
+	// HasChosenEvents is true once the run has waited for several topics, or for only some events of one.
+	HasChosenEvents bool `json:"chosen_events,omitempty"`
+
+	// IsForced is true if an operator wants the next job to take the run over, whatever its code. WasTakenOver stays true after that.
+	IsForced     bool       `json:"forced,omitempty"`
+	WasTakenOver bool       `json:"taken_over,omitempty"`
+	Spare        spareSteps `json:"spare,omitzero"`
+}
+
+// record is a run in memory.
+type record struct {
+	header
+	progress
+	events mailbox
 
 	// flow lacks the module's name, which may change. The times are in Unix microseconds, and expires is 0 while the run is open.
 	flow, key, problem      string
 	status                  Status
 	version, since, expires int64
+
+	// pagedSteps is how many of the first Steps are in pages. frontier is the point after the last step, once the function has seen it.
+	pagedSteps int
+	frontier   *point
+	// wasLeftActive is true if the row is hidden from release 0.5, and was active when a later release last saved it.
+	wasLeftActive bool
 }
 
 // setStatus changes the status. Unless the run is then open, its row expires after keep.
@@ -125,17 +145,20 @@ func (r *record) park(now time.Time, problem string) {
 	r.problem = oneLine(problem)
 }
 
+func (r *record) isParkedByRestore() bool { return strings.HasPrefix(r.problem, restoredPrefix) }
+
+func (r *record) unpark(now time.Time) { r.setStatus(r.activeStatus(Running), now, 0) }
+
 // reactivate ends a run's parking, and gives its open step all retries again.
 func (r *record) reactivate(now time.Time) {
 	if r.status == Parked {
 		r.CausedAt = 0 // or a restore would park it twice
 	}
-	r.setStatus(r.activeStatus(Running), now, 0)
-	for _, s := range r.Steps {
-		if s.Attempts > 0 {
-			s.Failures = 0
-			s.Due = time.Time{}
-		}
+	r.unpark(now)
+	if s := r.lastStep(); s != nil && s.Attempts > 0 {
+		s.Failures = 0
+		s.HasBug = false
+		s.Due = time.Time{}
 	}
 }
 
@@ -146,11 +169,85 @@ func (r *record) releaseAfterRestore(now time.Time) {
 	if !r.Deadline.IsZero() {
 		r.Deadline = now.Add(r.Deadline.Sub(r.Started))
 	}
-	for _, s := range r.Steps {
-		if s.Kind == kindAwait && s.Status == Waiting {
-			s.Began = now
-			s.Due = time.Time{}
-		}
+	if s := r.lastStep(); s != nil && s.Kind == kindAwait && s.Status == Waiting {
+		s.beginAgain(now)
+	}
+}
+
+// takeOver lets the given code go on with a loaded run, whichever code has recorded it. All steps become spare ones.
+func (r *record) takeOver(by stamp) {
+	r.dropTentativeStep()
+	r.Spare = spareSteps{Steps: slices.Concat(r.Steps, r.Spare.Steps)}
+	r.Steps = nil
+	r.Paged = pageIndex{}
+	r.pagedSteps = 0
+	r.events.forgetPages()
+	r.Latest = by
+	r.NeedsVersion = min(r.NeedsVersion, by.Version)
+	r.WasTakenOver = true
+	r.IsForced = r.Reason != "" // a function that differs from call to call must get through its undos too
+}
+
+// reset turns an ended run into an unstarted one, whose steps get other idempotency keys.
+func (r *record) reset() {
+	seed := contract.Once{Key: r.Seed}.For("restart").Key
+	*r = record{header: header{Seed: seed}, flow: r.flow, key: r.key, status: unstarted, version: r.version}
+}
+
+// lastStep returns the only step that can be open, or nil.
+func (r *record) lastStep() *stepRecord {
+	if len(r.Steps) == 0 {
+		return nil
+	}
+	return r.Steps[len(r.Steps)-1]
+}
+
+func (r *record) hasTentativeStep() bool { return len(r.Steps) > 0 && r.lastStep().IsTentative }
+
+func (r *record) dropTentativeStep() {
+	if r.hasTentativeStep() {
+		r.Steps = r.Steps[:len(r.Steps)-1]
+	}
+}
+
+// pointBefore returns the point before the step at a position. After the last step, that is the first value of present that it was given.
+func (r *record) pointBefore(position int, present point) point {
+	if position < len(r.Steps) {
+		return r.Steps[position].pointBefore()
+	}
+	if r.frontier == nil {
+		r.frontier = new(r.Spare.nextPoint(present))
+	}
+	return *r.frontier
+}
+
+// addStep appends a step that the given code has reached, or the spare one that stands for it.
+func (r *record) addStep(want wantedStep, by stamp, now time.Time) *stepRecord {
+	before := r.pointBefore(len(r.Steps), point{now, by.Version})
+	s := r.Spare.take(want)
+	if s == nil {
+		s = &stepRecord{Step: want.Step, By: by, IsTentative: want.Kind != kindUndo}
+		s.Status = Waiting
+		s.Began = before.time
+	}
+	s.Args = want.args
+	s.By.Version = before.version
+	s.Reached = time.Time{}
+	if !s.Began.Equal(before.time) {
+		s.Reached = before.time
+	}
+	if r.WasTakenOver && s.Attempts == 0 && want.isAction() { // the clock may be that of an old step, whose idempotency key has expired
+		s.beginAgain(now)
+	}
+	r.Steps = append(r.Steps, s)
+	r.frontier = nil
+	r.noteWriter(by)
+	return s
+}
+
+func (r *record) noteWriter(by stamp) {
+	if r.Latest.isBefore(by) {
+		r.Latest = by
 	}
 }
 
@@ -171,21 +268,27 @@ func (r *record) activeStatus(s Status) Status {
 
 // fail records why the run is to be undone, unless it has a reason already.
 func (r *record) fail(err error) {
+	r.dropTentativeStep()
 	if r.Reason == "" {
 		r.Reason = status.From(err).Name()
 		r.Error = oneLine(err.Error())
 	}
 }
 
-// finalStep returns the first step without an undo that has had its effect, or may have had it. It returns nil if there is none.
-func (r *record) finalStep() *stepRecord {
-	for _, s := range r.Steps {
-		mayHaveEffect := s.Status != Failed && s.Status != Abandoned
-		if s.IsFinal && mayHaveEffect {
-			return s
+// finalStep returns an irreversible step, if possible one that is done. It returns nil if there is none.
+func (r *record) finalStep() *Step {
+	return finalStepOf(finalStepOf(r.Paged.Final, r.Steps), r.Spare.Steps)
+}
+
+// finalStepOf is like record.finalStep, for steps that follow others whose result was found.
+func finalStepOf(found *Step, steps []*stepRecord) *Step {
+	for _, s := range steps {
+		mayReplace := found == nil || found.Status != Done
+		if mayReplace && s.isIrreversible() {
+			found = &Step{Kind: s.Kind, Name: s.Name, Status: s.Status, Began: s.Began}
 		}
 	}
-	return nil
+	return found
 }
 
 // checkValues refuses context values that contradict the run's, such as another tenant.
@@ -201,13 +304,19 @@ func (r *record) checkValues(encoded string) error {
 	return nil
 }
 
+// listedSteps returns the steps in the order of State.Steps.
+func (r *record) listedSteps() []*stepRecord { return slices.Concat(r.Spare.Steps, r.Steps) }
+
 func (r *record) state(module string) State {
 	s := State{
 		Flow: module + "." + r.flow, Key: r.key, Status: r.status, Since: time.UnixMicro(r.since).UTC(),
 		Problem: r.problem, Summary: r.Summary, Steps: []Step{},
 	}
-	for _, step := range r.Steps {
+	for _, step := range r.listedSteps() {
 		s.Steps = append(s.Steps, step.Step)
+	}
+	for i := range r.Spare.Steps {
+		s.Steps[i].Status = Skipped
 	}
 	return s
 }
@@ -218,20 +327,4 @@ func oneLine(text string) string {
 	text = strings.ReplaceAll(text, "\x00", "")
 	text = strings.ReplaceAll(text, "\n", "; ")
 	return strings.ToValidUTF8(text, "")
-}
-
-// CheckType returns an error if a T would not come back whole from a run's row. name describes the value.
-func CheckType[T any](name string) error {
-	if err := contract.ValidatePlain(name, reflect.TypeFor[T]()); err != nil {
-		return err
-	}
-	return shape.Losses(contract.Contract{Topics: []contract.AnyTopic{contract.Topic[T]{Name: name}}})
-}
-
-func encode(value any) (json.RawMessage, error) {
-	data, err := payload.Marshal(value)
-	if len(data) > events.MaxPayload {
-		return nil, status.New(status.TooLarge, "", "a flow cannot record a value of %d bytes, which is over 256 KiB: record only its ID", len(data))
-	}
-	return data, err
 }

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"reflect"
 	"strings"
 	"time"
 
@@ -30,10 +31,11 @@ const (
 // Definition is a steps.Flow without its type of input. Signals are the topics that Body may wait for.
 type Definition struct {
 	Name          string
+	Version       int
 	Timeout, Keep time.Duration
 	Retry         []time.Duration
 	Signals       []string
-	Body          func(*Execution) error
+	Body          func(*Execution) (result any, err error)
 }
 
 // Wake is the event that makes a flow's job look at a run.
@@ -46,35 +48,46 @@ func Topic(flow string) contract.Topic[Wake] {
 	return contract.Topic[Wake]{Name: flow, Schema: 1, Key: func(w Wake) string { return w.Key }}
 }
 
-// JobTimeout returns the time limit of a flow's job. It exceeds that of a step, because the job also runs quick steps before it, and saves.
+// JobTimeout returns the Timeout of a flow's subscriber. The job lifts that limit, but it also gives the job's claim a longer lease.
 func JobTimeout(stepTimeout time.Duration) time.Duration { return stepTimeout + stepTimeout/2 }
 
 // CrashHook is called in tests after each attempt of a step. If it returns true, the result is lost, as in a crash.
 type CrashHook func(flow, key string, position int, step Step) bool
 
-// Params are the arguments of NewStore. Crash may be nil.
+// TestHooks are set by package modulestest, and are zero otherwise.
+type TestHooks struct {
+	Crash    CrashHook
+	OnParked func(flow, key, problem string)
+	// IsStrict adds replays, so that a function which differs only in some calls is parked too.
+	IsStrict bool
+}
+
+// Params are the arguments of NewStore.
 type Params struct {
 	DB       *storage.DB
 	Outbox   *events.Outbox
 	Delivery events.Settings
 	// Now is the node's clock, in UTC.
-	Now   func() time.Time
-	Log   *slog.Logger
-	Crash CrashHook
+	Now func() time.Time
+	Log *slog.Logger
+	// Release returns the number of the running release, once the database is open.
+	Release func() int
+	Test    TestHooks
 }
 
 // Store holds the runs of a module's flows. Its methods take a flow's full name, and package steps describes them.
 type Store struct {
-	p     Params
-	table *table
-	flows map[string]*Definition
+	p        Params
+	table    *table
+	reporter reporter
+	flows    map[string]*Definition
 	// started is when the module has started on this node.
 	started time.Time
 }
 
 // NewStore adds the tables of flows to a database that is not open yet.
 func NewStore(p Params) *Store {
-	return &Store{p: p, table: newTable(p.DB), flows: make(map[string]*Definition)}
+	return &Store{p: p, table: newTable(p.DB, p.Now), reporter: newReporter(p), flows: make(map[string]*Definition)}
 }
 
 // Register adds flows before the start. They are no argument of NewStore, because their functions may depend on the Store.
@@ -86,10 +99,19 @@ func (s *Store) Register(flows []Definition) {
 			f.Retry = s.p.Delivery.Retry
 		}
 		s.flows[f.Name] = &f
+		s.reporter.addFlow(f.Name)
 	}
 }
 
 func (s *Store) storedName(flow string) string { return strings.TrimPrefix(flow, s.p.DB.Module()+".") }
+
+// flowOf returns nil if the module no longer has a run's flow.
+func (s *Store) flowOf(r *record) *Definition { return s.flows[s.p.DB.Module()+"."+r.flow] }
+
+func (s *Store) stampOf(f *Definition) stamp { return stamp{f.Version, s.p.Release()} }
+
+// gracePeriod is how long a job waits at least for code that should have returned.
+func (s *Store) gracePeriod() time.Duration { return max(s.p.Delivery.Timeout/3, time.Second) }
 
 // validKey returns key, or "" if no run can have it.
 func validKey(key string) string {
@@ -99,8 +121,8 @@ func validKey(key string) string {
 	return key
 }
 
-// Start begins a run in the transaction of ctx, unless the key has one.
-func (s *Store) Start(ctx context.Context, flow, key string, input any, deadline time.Duration) (started bool, err error) {
+// Start begins a run in the transaction of ctx, unless the key has one. If replacesUndone is true, an undone run does not count.
+func (s *Store) Start(ctx context.Context, flow, key string, input any, deadline time.Duration, replacesUndone bool) (started bool, err error) {
 	f := s.flows[flow]
 	data, err := encode(input)
 	switch {
@@ -113,7 +135,10 @@ func (s *Store) Start(ctx context.Context, flow, key string, input any, deadline
 	case validKey(key) == "":
 		return false, status.New(status.Invalid, "", "the key of a run of %s must be one line of 1 to %d bytes, not %.300q", flow, maxKeyBytes, key)
 	}
-	err = s.createOrChange(ctx, flow, key, func(r *record) (bool, error) {
+	err = s.createOrChange(ctx, flow, key, func(_ context.Context, r *record) (bool, error) {
+		if replacesUndone && r.status == Undone {
+			r.reset()
+		}
 		started = r.status == unstarted
 		if started {
 			s.begin(ctx, f, r, data, deadline)
@@ -131,7 +156,12 @@ func (s *Store) begin(ctx context.Context, f *Definition, r *record, input json.
 	r.Started = s.p.Now()
 	r.Input = input
 	r.Values = contract.EncodedValuesOf(ctx)
-	r.Seed = cmp.Or(contract.CauseOf(ctx), rand.Text()) + f.Name // an event that is delivered again gets the same keys
+	if r.Seed == "" {
+		r.Seed = cmp.Or(contract.CauseOf(ctx), rand.Text()) + f.Name // an event that is delivered again gets the same keys
+	}
+	r.StartedBy = s.stampOf(f)
+	r.noteWriter(r.StartedBy)
+	r.NeedsVersion = f.Version
 	r.CausedAt = 0
 	if scope := keyscope.Of(ctx); scope != nil {
 		r.CausedAt = scope.EventTime
@@ -143,12 +173,12 @@ func (s *Store) begin(ctx context.Context, f *Definition, r *record, input json.
 }
 
 // Signal keeps an event for a run that is open or has yet to start, in the transaction of ctx.
-func (s *Store) Signal(ctx context.Context, flow, key, topic string, event any) error {
-	data, err := encode(event)
+func (s *Store) Signal(ctx context.Context, flow, key, topic string, payload any) error {
+	data, err := encode(payload)
 	if err != nil || validKey(key) == "" {
 		return err
 	}
-	return s.createOrChange(ctx, flow, key, func(r *record) (bool, error) {
+	return s.createOrChange(ctx, flow, key, func(_ context.Context, r *record) (bool, error) {
 		if r.status == unstarted {
 			r.Values = cmp.Or(r.Values, contract.EncodedValuesOf(ctx))
 			keep := max(s.flows[flow].Keep, defaultKeep)
@@ -156,120 +186,131 @@ func (s *Store) Signal(ctx context.Context, flow, key, topic string, event any) 
 		} else if !r.status.isOpen() {
 			return false, nil
 		}
-		if r.Events == nil {
-			r.Events = make(map[string][]json.RawMessage)
-		}
-		r.Events[topic] = append(r.Events[topic], data)
-		if len(r.Events[topic]) > maxSteps {
+		r.events.waiting = append(r.events.waiting, &event{Topic: topic, Arrived: s.p.Now(), Data: data})
+		r.noteWriter(s.stampOf(s.flows[flow]))
+		if r.Paged.Waiting[topic]+r.events.countInRow(topic) > maxSteps {
 			return false, fmt.Errorf("%d events of %s already wait for the run %q of %s: retry this one when it has taken them", maxSteps, topic, key, flow)
 		}
 		return true, nil
 	})
 }
 
-// Requester says who asks for a change of a run.
-type Requester int
-
-// Only an operator may release a run that a restore has parked. Only an operator who names a parked run may cancel it in a step without an
-// undo, and thereby vouches that the step has had no effect.
-const (
-	ByCode Requester = iota
-	byOperatorInBulk
-	byOperator
-)
-
 // Cancel has a run undone.
-func (s *Store) Cancel(ctx context.Context, flow, key string, by Requester) error {
-	return s.change(ctx, flow, key, func(r *record) (bool, error) {
-		final := r.finalStep()
-		isVouchedFor := r.status == Parked && by == byOperator
-		switch {
-		case r.status == Undone || r.status == Undoing:
-			return false, nil
-		case !r.status.isOpen():
-			return false, r.errNotOpen()
-		case final != nil && final.Status == Done:
-			return false, status.New(status.Conflict, "too_late", "the run %q has done the step %q, which cannot be undone", key, final.Name)
-		case r.status == Parked && by == ByCode:
-			return false, status.New(status.Conflict, "run_undecided", "the run %q waits for an operator: try again later", key)
-		case final != nil && !isVouchedFor:
-			return false, status.New(status.Conflict, "run_undecided", "the run %q is in the step %q, which cannot be undone: "+
-				"try again later, or cancel it by its key once it is parked", key, final.Name)
-		}
-		r.fail(status.New(status.Canceled, "", "the run was canceled"))
-		if by != ByCode {
-			r.IsRestored = false
-		}
-		r.reactivate(s.p.Now())
-		return true, nil
-	})
+func (s *Store) Cancel(ctx context.Context, flow, key string) error {
+	return s.change(ctx, flow, key, command{store: s}.cancel)
 }
 
 // Resume makes an open run try its step again now.
-func (s *Store) Resume(ctx context.Context, flow, key string, by Requester) error {
-	return s.change(ctx, flow, key, func(r *record) (bool, error) {
-		switch {
-		case !r.status.isOpen():
-			return false, r.errNotOpen()
-		case strings.HasPrefix(r.problem, restoredPrefix) && by == ByCode:
-			return false, status.New(status.Conflict, "run_undecided", "the run %q comes from a backup, and waits for an operator", key)
-		case r.problem == restoredProblem:
-			r.releaseAfterRestore(s.p.Now())
-		}
-		r.reactivate(s.p.Now())
-		return true, nil
-	})
-}
-
-// drop ends an open run without any further step, even if the module no longer has its flow.
-func (s *Store) drop(ctx context.Context, flow, key string, _ Requester) error {
-	return s.change(ctx, flow, key, func(r *record) (bool, error) {
-		if !r.status.isOpen() {
-			return false, r.errNotOpen()
-		}
-		keep := defaultKeep
-		if f := s.flows[flow]; f != nil {
-			keep = f.Keep
-		}
-		r.setStatus(Dropped, s.p.Now(), keep)
-		return true, nil
-	})
+func (s *Store) Resume(ctx context.Context, flow, key string) error {
+	return s.change(ctx, flow, key, command{store: s}.resume)
 }
 
 // Park parks a run whose job has failed for the last time, for example because a step has killed the process.
 func (s *Store) Park(ctx context.Context, flow, key string) error {
-	return s.change(ctx, flow, key, func(r *record) (bool, error) {
+	return s.change(ctx, flow, key, func(_ context.Context, r *record) (bool, error) {
 		if !r.status.isActive() {
 			return false, nil
 		}
 		r.park(s.p.Now(), "its job is parked: "+events.AttemptOf(ctx).Failure)
+		s.reporter.report(ctx, flow, r)
 		return true, nil
 	})
 }
 
 // State describes a run.
 func (s *Store) State(ctx context.Context, flow, key string) (State, error) {
-	r, _, err := s.table.get(ctx, s.storedName(flow), validKey(key))
-	if errors.Is(err, sql.ErrNoRows) || r.status == unstarted {
-		return State{}, errNoRun(flow, key)
-	}
+	r, err := s.read(ctx, flow, key)
 	if err != nil {
 		return State{}, err
 	}
-	if err := r.checkValues(contract.EncodedValuesOf(ctx)); err != nil {
+	return s.describe(ctx, r)
+}
+
+// describe loads a run's pages, and returns its state. If the pages are lost, the state has only the last steps.
+func (s *Store) describe(ctx context.Context, r *record) (State, error) {
+	if err := s.table.pages.load(ctx, r); err != nil && !errors.Is(err, errPagesDiffer) {
 		return State{}, err
 	}
-	return r.state(s.p.DB.Module()), nil
+	state := r.state(s.p.DB.Module())
+	state.Problem = s.problemOf(r)
+	return state, nil
+}
+
+// problemOf says why a run is parked, or waits for another release. It knows of a later version even before a job has met the run.
+func (s *Store) problemOf(r *record) string {
+	f := s.flowOf(r)
+	if f == nil || !r.status.isActive() || r.IsForced {
+		return r.problem
+	}
+	return cmp.Or(r.problem, versionProblem(r, f))
+}
+
+// waitBackoff spaces the reads of Wait. Any replica may finish the run, so only the database knows when.
+var waitBackoff = wake.Backoff{Min: 5 * time.Millisecond, Max: 250 * time.Millisecond}
+
+// Wait returns when a run has ended or is parked. If it is done, Wait decodes its result into the value that to points to, unless to is nil.
+func (s *Store) Wait(ctx context.Context, flow, key string, to any) error {
+	if contract.InTransaction(ctx) {
+		return fmt.Errorf("wait for %s: inside a transaction, which would never see the run's end: call Wait after the commit", flow)
+	}
+	for reads := 0; ; reads++ {
+		r, err := s.read(ctx, flow, key)
+		if err != nil {
+			return err
+		}
+		if !r.status.isActive() {
+			return resultOf(r, to)
+		}
+		if err := wake.Sleep(ctx, waitBackoff.Delay(reads)); err != nil {
+			return err
+		}
+	}
+}
+
+// resultOf returns the result of Wait for a run that is not active. Its errors have no text that is meant for operators.
+func resultOf(r *record, to any) error {
+	switch {
+	case r.status == Undone && r.Refusal != nil:
+		return r.Refusal
+	case r.status != Done:
+		return status.New(status.Conflict, "run_"+string(r.status), "the run %q is %s", r.key, r.status)
+	case to == nil:
+		return nil
+	case reflect.TypeOf(to).Kind() != reflect.Pointer || reflect.ValueOf(to).IsNil():
+		return fmt.Errorf("wait for the run %q: the result needs a pointer to a variable, not this %T", r.key, to)
+	case r.Result == nil:
+		return fmt.Errorf("the run %q is done, but its function has returned no result: pass nil to Wait", r.key)
+	}
+	reflect.ValueOf(to).Elem().SetZero()
+	if _, err := decode(r.Result, to); err != nil {
+		return fmt.Errorf("read the result of the run %q: %w", r.key, err)
+	}
+	return nil
+}
+
+// read returns the row of a started run, if the context values of ctx may see it.
+func (s *Store) read(ctx context.Context, flow, key string) (*record, error) {
+	r, _, err := s.table.get(ctx, s.storedName(flow), validKey(key))
+	if errors.Is(err, sql.ErrNoRows) || r.status == unstarted {
+		return nil, errNoRun(flow, key)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return r, r.checkValues(contract.EncodedValuesOf(ctx))
 }
 
 func errNoRun(flow, key string) error {
 	return status.New(status.NotFound, "run_not_found", "the flow %s has no run %.300q", flow, key)
 }
 
+// editFunc changes a row inside the transaction of ctx. The run's pages are not loaded.
+type editFunc = func(ctx context.Context, r *record) (isChanged bool, err error)
+
 // createOrChange is like change, but first tries edit on a new row.
-func (s *Store) createOrChange(ctx context.Context, flow, key string, edit func(*record) (bool, error)) error {
+func (s *Store) createOrChange(ctx context.Context, flow, key string, edit editFunc) error {
 	r := &record{flow: s.storedName(flow), key: key, status: unstarted}
-	_, _ = edit(r) // it accepts an empty row
+	_, _ = edit(ctx, r) // it accepts an empty row
 	// The event comes before the row, because a caller may commit although the outbox has refused it.
 	if err := s.wake(ctx, flow, r, time.Time{}); err != nil {
 		return err
@@ -281,7 +322,7 @@ func (s *Store) createOrChange(ctx context.Context, flow, key string, edit func(
 }
 
 // change locks a row and calls edit. If edit has changed the row, change saves it and wakes the run.
-func (s *Store) change(ctx context.Context, flow, key string, edit func(*record) (isChanged bool, err error)) error {
+func (s *Store) change(ctx context.Context, flow, key string, edit editFunc) error {
 	err := s.table.transact(ctx, func(ctx context.Context) error {
 		r, err := s.table.lock(ctx, s.storedName(flow), validKey(key))
 		if err != nil {
@@ -290,13 +331,17 @@ func (s *Store) change(ctx context.Context, flow, key string, edit func(*record)
 		if err := r.checkValues(contract.EncodedValuesOf(ctx)); err != nil {
 			return err
 		}
-		if isChanged, err := edit(r); !isChanged || err != nil {
+		if isChanged, err := edit(ctx, r); !isChanged || err != nil {
 			return err
 		}
 		if err := s.wake(ctx, flow, r, time.Time{}); err != nil {
 			return err
 		}
-		return s.table.update(ctx, r)
+		page, err := s.table.nextPage(r)
+		if err != nil {
+			return err
+		}
+		return s.table.update(ctx, r, page)
 	})
 	if errors.Is(err, sql.ErrNoRows) {
 		return errNoRun(flow, key)
@@ -318,62 +363,4 @@ func (s *Store) wake(ctx context.Context, flow string, r *record, at time.Time) 
 		_, err = s.p.Outbox.Cancel(ctx, Topic(flow), r.key)
 	}
 	return err
-}
-
-// Execute is the job of a flow. It continues a run until that waits or ends.
-func (s *Store) Execute(ctx context.Context, flow, key string) error {
-	j := &job{store: s, flow: s.flows[flow], began: time.Now()}
-	for {
-		err := s.readAndExecute(ctx, j, flow, key)
-		if errors.Is(err, errChanged) {
-			continue
-		}
-		mayLoseResult := j.unsaved != nil && status.CodeOf(err) == status.Unavailable // so a brief outage of the database repeats no step
-		if !mayLoseResult || wake.Sleep(ctx, time.Second) != nil {
-			return err
-		}
-	}
-}
-
-// readAndExecute reads a run, and continues it if it is active. After errChanged, the caller must try again.
-func (s *Store) readAndExecute(ctx context.Context, j *job, flow, key string) error {
-	r, restoredAt, err := s.table.get(ctx, s.storedName(flow), key)
-	switch {
-	case errors.Is(err, sql.ErrNoRows):
-		return nil
-	case err != nil:
-		return err
-	case !r.status.isActive():
-		return nil
-	case restoredAt < 0:
-		if err := parkIfRestored(ctx, s); err != nil {
-			return err
-		}
-		return errChanged
-	case r.CausedAt != 0 && r.CausedAt < restoredAt: // the lost data may have had a run for the same event
-		r.park(s.p.Now(), restoredProblem)
-		return s.table.update(ctx, r)
-	default:
-		return j.execute(contract.WithEncodedValues(ctx, r.Values), r)
-	}
-}
-
-// Check calls each flow's function for its active runs, up to the first step that would have an effect. It calls report for each run that
-// would be parked. db is a connection to data, which need not be open.
-func (s *Store) Check(ctx context.Context, data storage.Unopened, db storage.DBTX, report func(State)) error {
-	if found, err := data.HasTable(ctx, db, "holon_flow_runs"); !found {
-		return err
-	}
-	check := func(r *record) {
-		f := s.flows[s.p.DB.Module()+"."+r.flow]
-		if f == nil {
-			return
-		}
-		dryJob := &job{store: s, flow: f, isDry: true}
-		_ = dryJob.execute(ctx, r) // it fails only to save
-		if r.status == Parked {
-			report(r.state(s.p.DB.Module()))
-		}
-	}
-	return forEachRecord(ctx, db, check, data.Qualify(`SELECT `+columns+` FROM {holon_flow_runs} WHERE `+isActive))
 }

@@ -23,7 +23,7 @@ func (StoredRuns) Count(ctx context.Context, d storedwork.Data, s storedwork.Sel
 	return d.Count(ctx, `{holon_flow_runs} WHERE expires = 0 AND $1 IN ('', flow)`, flow)
 }
 
-// Describe yields nothing. Only the code of a flow knows the types of a run's values, so [Store.Check] runs that code instead.
+// Describe yields nothing. Only the code of a flow knows the types of a run's values, so [Check] runs that code instead.
 func (StoredRuns) Describe(context.Context, storedwork.Data, storedwork.Selection, func(storedwork.Payload)) error {
 	return nil
 }

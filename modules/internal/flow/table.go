@@ -4,11 +4,12 @@ import (
 	"context"
 	"database/sql"
 	"embed"
-	"encoding/json"
 	"errors"
 	"io/fs"
+	"sync/atomic"
 	"time"
 
+	"holon/modules/internal/owntables"
 	"holon/modules/internal/writeflag"
 	"holon/modules/storage"
 	"holon/transport/contract"
@@ -30,27 +31,30 @@ type table struct {
 	db  *storage.DB
 	sql *sql.DB
 	// own turns a statement with table names in braces into one of holon's own.
-	own func(string) string
-	// rowID is an SQL expression that changes when pg_restore brings the module's data back: the table and the transaction of a row that is
-	// never updated. It is empty on SQLite, where a restore changes the store's ID instead.
-	rowID string
+	own    func(string) string
+	now    func() time.Time
+	origin origin
+	pages  pageReader
+	// allowsPages is true if a run may get its first page.
+	allowsPages atomic.Bool
 
-	selectSQL, lockSQL, insertSQL, updateSQL string
+	selectSQL, lockSQL, insertSQL, updateSQL, insertPageSQL string
 }
 
-func newTable(db *storage.DB) *table {
+func newTable(db *storage.DB, now func() time.Time) *table {
 	migrations, _ := fs.Sub(migrationFiles, "migrations") // Sub fails only for an invalid name
 	db.Attach(Tables().Migrations, migrations)
-	t := &table{db: db, sql: storage.SQL(db), own: db.Unopened(db.Module()).OwnStatement, rowID: `''`}
-	if db.Shared() {
-		t.rowID = `(SELECT tableoid::text || '/' || xmin::text FROM {holon_flows_version} ORDER BY id LIMIT 1)`
-	}
-	t.selectSQL = t.own(`SELECT ` + columns + `, coalesce((SELECT restored_at FROM {holon_flow_origin} WHERE one = 1 AND store_id = $3 AND row_id = ` + t.rowID + `), -1)
-		FROM {holon_flow_runs} WHERE key = $1 AND flow = $2`)
+	t := &table{db: db, sql: storage.SQL(db), own: db.Unopened(db.Module()).OwnStatement, now: now}
+	t.origin = newOrigin(db, t.sql, t.own)
+	t.pages = newPageReader(t.sql, t.own)
+	t.selectSQL = t.own(`SELECT ` + columns + `, ` + t.origin.restoredAtSQL + ` FROM {holon_flow_runs} WHERE key = $1 AND flow = $2`)
 	t.lockSQL = t.own(`UPDATE {holon_flow_runs} SET version = version WHERE key = $1 AND flow = $2 RETURNING ` + columns)
 	t.insertSQL = t.own(`INSERT INTO {holon_flow_runs} (` + columns + `) VALUES ($1, $2, $3, $4, $5, $6, $7, $8) ON CONFLICT DO NOTHING`)
 	t.updateSQL = t.own(`UPDATE {holon_flow_runs} SET version = version + 1, status = $4, since = $5, expires = $6, problem = $7, data = $8
 		WHERE key = $1 AND flow = $2 AND version = $3`)
+	// A run that is started again or taken over replaces its earlier pages.
+	t.insertPageSQL = t.own(`INSERT INTO {holon_flow_pages} (key, flow, number, data) VALUES ($1, $2, $3, $4)
+		ON CONFLICT (key, flow, number) DO UPDATE SET data = excluded.data`)
 	return t
 }
 
@@ -65,13 +69,13 @@ func (t *table) transact(ctx context.Context, fn func(context.Context) error) er
 // get returns a row, or sql.ErrNoRows. restoredAt is the Unix time at which the last restore was noticed, or 0. It is negative if
 // parkIfRestored has yet to see this database.
 func (t *table) get(ctx context.Context, flow, key string) (r *record, restoredAt int64, err error) {
-	r, err = scanRecord(t.sql.QueryRowContext(ctx, t.selectSQL, key, flow, t.db.StoreID()).Scan, &restoredAt)
+	r, err = t.scanRecord(t.sql.QueryRowContext(ctx, t.selectSQL, key, flow, t.db.StoreID()).Scan, &restoredAt)
 	return r, restoredAt, err
 }
 
 // lock returns a row, or sql.ErrNoRows. Nobody else can change the row until the transaction ends, at any isolation level.
 func (t *table) lock(ctx context.Context, flow, key string) (*record, error) {
-	return scanRecord(t.sql.QueryRowContext(ctx, t.lockSQL, key, flow).Scan)
+	return t.scanRecord(t.sql.QueryRowContext(ctx, t.lockSQL, key, flow).Scan)
 }
 
 // insert adds a row, unless its run has one.
@@ -84,13 +88,39 @@ func (t *table) insert(ctx context.Context, r *record) (isNew bool, err error) {
 	return n > 0, err
 }
 
-// update saves a row under its next version. The transaction fails with errChanged if the stored version is not that of r.
-func (t *table) update(ctx context.Context, r *record) error {
+// nextPage returns the result of cutPage for a long run, and otherwise nil.
+func (t *table) nextPage(r *record) ([]byte, error) {
+	needsFirstPage := isLong(r) && t.allowsPages.Load()
+	if r.Paged.Count == 0 && !needsFirstPage {
+		return nil, nil
+	}
+	return cutPage(r)
+}
+
+// update saves a row under its next version, with the result of nextPage. The transaction fails with errChanged if the stored version is not
+// that of r.
+func (t *table) update(ctx context.Context, r *record, page []byte) error {
 	values, err := columnValues(r)
 	if err != nil {
 		return err
 	}
-	return storage.ExecOne(ctx, t.sql, errChanged, t.updateSQL, values...)
+	err = storage.ExecOne(ctx, t.sql, errChanged, t.updateSQL, values...)
+	if err != nil || page == nil {
+		return err
+	}
+	return storage.ExecOne(ctx, t.sql, errChanged, t.insertPageSQL, r.key, r.flow, r.Paged.Count, string(page))
+}
+
+// find returns the rows that meet an SQL condition.
+func (t *table) find(ctx context.Context, condition string, args ...any) (found []*record, err error) {
+	add := func(r *record) { found = append(found, r) }
+	err = t.forEachRecord(ctx, t.sql, add, t.own(`SELECT `+columns+` FROM {holon_flow_runs} WHERE `+condition), args...)
+	return found, err
+}
+
+func (t *table) hasReplicaOfRelease05(ctx context.Context) (bool, error) {
+	nodes, err := t.db.Unopened(t.db.Module()).OtherReplicas(ctx, t.sql, owntables.LeaseMark+"%")
+	return len(nodes) > 0, err
 }
 
 // expiredRuns selects the rows that have expired by the time $1.
@@ -117,50 +147,45 @@ func (t *table) parkOpenRuns(ctx context.Context, now time.Time, problem string)
 	return rowsAffected(t.sql.ExecContext(ctx, statement, now.UnixMicro(), problem))
 }
 
-// lockOrigin creates or locks the row that says in which database the runs were, and reports whether that was another than this one.
-func (t *table) lockOrigin(ctx context.Context) (isRestored bool, err error) {
-	statement := t.own(`INSERT INTO {holon_flow_origin} (one, store_id, row_id, restored_at) VALUES (1, $1, '', 0)
-		ON CONFLICT (one) DO UPDATE SET one = 1 RETURNING store_id <> $1 OR (row_id <> '' AND ` + t.rowID + ` NOT IN ('', row_id))`)
-	err = t.sql.QueryRowContext(ctx, statement, t.db.StoreID()).Scan(&isRestored)
-	return isRestored, err
-}
-
-// updateOrigin lets that row describe this database. After a restore, it also notes the time.
-func (t *table) updateOrigin(ctx context.Context, isRestored bool, now time.Time) error {
-	statement := t.own(`UPDATE {holon_flow_origin} SET store_id = $1, row_id = ` + t.rowID + `,
-		restored_at = CASE WHEN $2 THEN $3 ELSE restored_at END`)
-	_, err := t.sql.ExecContext(ctx, statement, t.db.StoreID(), isRestored, now.Unix())
-	return err
-}
-
 func columnValues(r *record) ([]any, error) {
-	data, err := json.Marshal(r)
+	data, err := encodeRow(r)
 	return []any{r.key, r.flow, r.version, string(r.status), r.since, r.expires, r.problem, string(data)}, err
 }
 
-func scanRecord(scan func(...any) error, more ...any) (*record, error) {
+type scanFunc = func(targets ...any) error
+
+func (t *table) scanRecord(scan scanFunc, more ...any) (*record, error) {
 	r := new(record)
 	var data []byte
 	targets := []any{&r.key, &r.flow, &r.version, &r.status, &r.since, &r.expires, &r.problem, &data}
 	if err := scan(append(targets, more...)...); err != nil {
 		return r, err
 	}
-	return r, json.Unmarshal(data, r)
+	return r, decodeRow(data, r, t.now())
 }
 
 // forEachRecord calls fn for each result of a query that selects all columns.
-func forEachRecord(ctx context.Context, db storage.DBTX, fn func(*record), query string, args ...any) error {
+func (t *table) forEachRecord(ctx context.Context, db storage.DBTX, fn func(*record), query string, args ...any) error {
+	visit := func(scan scanFunc) error {
+		r, err := t.scanRecord(scan)
+		if err == nil {
+			fn(r)
+		}
+		return err
+	}
+	return forEachRow(ctx, db, visit, query, args...)
+}
+
+func forEachRow(ctx context.Context, db storage.DBTX, fn func(scanFunc) error, query string, args ...any) error {
 	rows, err := db.QueryContext(ctx, query, args...)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = rows.Close() }() // rows.Err reports any error
 	for rows.Next() {
-		r, err := scanRecord(rows.Scan)
-		if err != nil {
+		if err := fn(rows.Scan); err != nil {
 			return err
 		}
-		fn(r)
 	}
 	return rows.Err()
 }

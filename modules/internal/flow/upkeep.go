@@ -1,23 +1,22 @@
 package flow
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"holon/modules/storage"
 	"holon/transport/wake"
 )
 
 const (
 	upkeepInterval = 5 * time.Second
-	// deleteBatchSize limits the rows that one transaction deletes, so that it does not delay other writes for long.
-	deleteBatchSize = 500
-	restoredPrefix  = "its module was restored from a backup"
-	restoredProblem = restoredPrefix + ", so it may have gone on since: find out how far, and then resume, cancel or drop it"
+	// deleteBatchSize limits the runs that one transaction deletes with their pages, so that it does not delay other writes for long.
+	deleteBatchSize = 100
 )
 
 // Upkeep is the background worker of a module with flows.
@@ -28,7 +27,7 @@ type Upkeep struct {
 	running sync.WaitGroup
 }
 
-// NewUpkeep returns the worker of a store, and registers its metric.
+// NewUpkeep returns the worker of a store, and registers its metrics.
 func NewUpkeep(s *Store, metrics prometheus.Registerer) (*Upkeep, error) {
 	u := &Upkeep{store: s}
 	options := prometheus.GaugeOpts{
@@ -36,7 +35,7 @@ func NewUpkeep(s *Store, metrics prometheus.Registerer) (*Upkeep, error) {
 		ConstLabels: prometheus.Labels{"module": s.p.DB.Module()},
 	}
 	gauge := prometheus.NewGaugeFunc(options, func() float64 { return float64(u.parked.Load()) })
-	return u, metrics.Register(gauge)
+	return u, errors.Join(metrics.Register(gauge), metrics.Register(s.reporter.undone))
 }
 
 // Start parks the runs of a restored database, and begins the background work.
@@ -62,6 +61,9 @@ func (u *Upkeep) Stop() {
 // RunOnce counts the parked runs. On the module's leader, it also deletes the expired ones.
 func (u *Upkeep) RunOnce(ctx context.Context) {
 	p := u.store.p
+	if err := u.watchRelease05(ctx); err != nil { // the next round tries again
+		p.Log.DebugContext(ctx, "cannot look for runs of flows that release 0.5 has parked", "err", err)
+	}
 	for {
 		parked, hasExpired, err := u.store.table.survey(ctx, p.Now())
 		if err != nil { // the module's health check reports a database that cannot be read
@@ -80,25 +82,39 @@ func (u *Upkeep) RunOnce(ctx context.Context) {
 	}
 }
 
-// parkIfRestored parks all open runs if the table holon_flow_origin describes another database, and then lets it describe this one. A copy
-// between the engines is no restore: it keeps the store's ID, and one of the two row IDs is empty.
-func parkIfRestored(ctx context.Context, s *Store) error {
-	var parked int64
-	err := s.table.transact(storage.Freeing(ctx), func(ctx context.Context) error {
-		isRestored, err := s.table.lockOrigin(ctx)
-		if err != nil {
+// watchRelease05 lets runs get pages only while no replica has release 0.5 of holon. Once the last has gone, it resumes the runs that such a
+// replica has parked because it could not read them.
+func (u *Upkeep) watchRelease05(ctx context.Context) error {
+	t := u.store.table
+	hasRelease05, err := t.hasReplicaOfRelease05(ctx)
+	if err != nil {
+		return err
+	}
+	if !hasRelease05 && !t.allowsPages.Load() {
+		if err := u.resumeHiddenRuns(ctx); err != nil {
 			return err
 		}
-		if isRestored {
-			parked, err = s.table.parkOpenRuns(ctx, s.p.Now(), restoredProblem)
-			if err != nil {
-				return err
-			}
+	}
+	t.allowsPages.Store(!hasRelease05)
+	return nil
+}
+
+func (u *Upkeep) resumeHiddenRuns(ctx context.Context) error {
+	s := u.store
+	isParkedByRelease05 := func(r *record) bool { return r.status == Parked && r.wasLeftActive && !r.isParkedByRestore() }
+	hidden, err := s.table.find(ctx, `status = 'parked' AND data LIKE $1`, "%"+placeholderName+"%")
+	for _, r := range hidden {
+		f := s.flowOf(r)
+		if f == nil || !isParkedByRelease05(r) {
+			continue
 		}
-		return s.table.updateOrigin(ctx, isRestored, s.p.Now())
-	})
-	if err == nil && parked > 0 {
-		s.p.Log.WarnContext(ctx, "the data comes from a backup, so the open runs of flows are parked", "runs", parked, "hint", "holon flows ls lists them")
+		err = cmp.Or(err, s.change(ctx, f.Name, r.key, func(_ context.Context, r *record) (bool, error) {
+			if !isParkedByRelease05(r) {
+				return false, nil
+			}
+			r.unpark(s.p.Now())
+			return true, nil
+		}))
 	}
 	return err
 }

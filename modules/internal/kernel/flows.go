@@ -23,11 +23,13 @@ var Flows = newListKind[flow.Definition]("modules.Flow",
 type flowTestHooks struct {
 	fx.In
 
-	Crash flow.CrashHook `optional:"true"`
+	Test flow.TestHooks `optional:"true"`
 }
 
 func newFlowStore(db recordsDB, o *events.Outbox, releases *release.Store, p Placement, c *ScheduleClock, log *slog.Logger, hooks flowTestHooks) *flow.Store {
 	now := func() time.Time { return c.Now().UTC() }
-	releases.Flows = flow.NewStore(flow.Params{DB: db.DB, Outbox: o, Delivery: p.Delivery, Now: now, Log: log, Crash: hooks.Crash})
+	releases.Flows = flow.NewStore(flow.Params{
+		DB: db.DB, Outbox: o, Delivery: p.Delivery, Now: now, Log: log, Release: releases.Number, Test: hooks.Test,
+	})
 	return releases.Flows
 }

@@ -167,23 +167,24 @@ func (p *storePlan) reportRenamedSchedules() {
 	}
 }
 
-// checkFlows adds a finding for each flow whose code would park open runs.
+// checkFlows adds the findings of flows whose code does not fit their stored runs.
 func (p *storePlan) checkFlows(ctx context.Context) error {
+	number := cmp.Or(p.next, new(record)).number() // a release that is refused has no next record
 	return p.source.Read(ctx, func(db storage.DBTX) error {
-		return p.Flows.Check(ctx, p.source, db, p.reportParkedRun)
+		return flow.Check{Store: p.Flows, Data: p.source, DB: db, Release: number, Report: p.reportRun}.Run(ctx)
 	})
 }
 
-// reportParkedRun counts a run in the finding of its flow. The first run adds that finding.
-func (p *storePlan) reportParkedRun(run flow.State) {
-	name := run.Flow + ":steps"
-	if i := slices.IndexFunc(p.findings, func(f Finding) bool { return f.Name == name }); i >= 0 {
-		p.findings[i].Runs++
-		return
+// reportRun counts a run in its finding. The first run adds that finding.
+func (p *storePlan) reportRun(run flow.Obstacle) {
+	i := slices.IndexFunc(p.findings, func(f Finding) bool { return f.Name == run.Name })
+	if i < 0 {
+		i = len(p.findings)
+		p.findings = append(p.findings, Finding{Name: run.Name, Level: Unsafe, Module: p.Module(), Change: run.Change, Remedy: run.Remedy})
 	}
-	p.findings = append(p.findings, Finding{Name: name, Level: Unsafe, Module: p.Module(), Runs: 1,
-		Change: fmt.Sprintf("this code would park runs such as %q: %s", run.Key, run.Problem),
-		Remedy: "Give the changed flow a new name, and keep the old one until its runs have ended."})
+	if !run.HasEnded {
+		p.findings[i].Runs++
+	}
 }
 
 // rename gives the data the module's name.

@@ -30,6 +30,8 @@ type record struct {
 	// Releases identifies the releases that have started here, in the order of their first starts. Last is the one that has saved the record.
 	Releases []string `json:"releases"`
 	Last     string   `json:"last"`
+	// Forgotten counts the releases before those in Releases.
+	Forgotten int `json:"forgotten,omitempty"`
 	// Moves are the handlers of the module's topics that have had several names.
 	Moves     []move                    `json:"moves,omitempty"`
 	Schedules map[string]scheduleRecord `json:"schedules,omitempty"`
@@ -117,6 +119,9 @@ func (r *record) isBefore(release string) bool {
 	return i >= 0 && i < slices.Index(r.Releases, r.Last)
 }
 
+// number returns the position of the last release among all that have started here, counted from 1.
+func (r *record) number() int { return r.Forgotten + max(slices.Index(r.Releases, r.Last), 0) + 1 }
+
 // successor returns the record of the release that follows r. findings are the results of Compare, and accepted the setting accept.
 func (r *record) successor(own binary, findings []Finding, accepted []string) *record {
 	renamed := renamingBetween(r.declared, own.declared)
@@ -133,6 +138,7 @@ func (r *record) successor(own binary, findings []Finding, accepted []string) *r
 		digest:    own.digest,
 		declared:  own.declared,
 	}
+	next.Forgotten = r.Forgotten + max(slices.Index(r.Releases, next.Releases[0]), 0)
 	next.addContractVersions()
 	goesBack := r.isBefore(own.id)
 	if !goesBack {

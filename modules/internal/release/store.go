@@ -54,6 +54,9 @@ func NewStore(db *storage.DB, topics []contract.AnyTopic) *Store {
 // Module returns the name of the module.
 func (s *Store) Module() string { return s.db.Module() }
 
+// Number returns the position of the running release among the program's releases, in the order of their first starts. The first is 1.
+func (s *Store) Number() int { return s.record.Load().number() }
+
 // AddReplies lets the module's stored replies know about removed fields, and a deploy count the replies.
 func (s *Store) AddReplies(replies *idempotency.Store) {
 	s.work.replies = idempotency.StoredWork(replies)

@@ -77,7 +77,7 @@ func isSettled(status steps.Status, recorded []steps.Step) bool {
 	case steps.Running, steps.Undoing, steps.Parked:
 		return false
 	case steps.Waiting:
-		isRetrying := recorded[len(recorded)-1].Attempts > 0
+		isRetrying := len(recorded) > 0 && recorded[len(recorded)-1].Attempts > 0
 		return !isRetrying
 	default:
 		return true

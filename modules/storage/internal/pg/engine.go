@@ -12,6 +12,7 @@ import (
 
 	"github.com/pressly/goose/v3/lock"
 
+	"holon/modules/internal/owntables"
 	"holon/modules/storage/internal/engine"
 	"holon/modules/storage/internal/migrate"
 	"holon/modules/storage/internal/pgdriver"
@@ -152,7 +153,7 @@ func (e *Engine) Start(ctx context.Context, bindings []engine.QueryBinder) error
 	if err != nil {
 		return err
 	}
-	e.lease.id = e.id + e.schema.migrations.Digest // by its end, other replicas recognize their own release
+	e.lease.id = e.id + owntables.LeaseMark + e.schema.migrations.Digest // by its end, other replicas recognize their own release
 	err = e.retryUntilReachable(ctx, func() error {
 		if err := e.prepareSchema(ctx, record); err != nil {
 			return err

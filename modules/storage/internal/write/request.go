@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holon/modules/internal/panics"
 	"holon/modules/internal/writeflag"
 	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/internal/sqldriver"
@@ -136,7 +137,7 @@ func (r *Request) RunAndFlushTallies() (err error) {
 	defer func() {
 		err = r.detachContext(err)
 		if v := recover(); v != nil {
-			err = status.Wrap(fmt.Errorf("panic in a write function: %v\n%s", v, debug.Stack()))
+			err = status.Wrap(fmt.Errorf("%w in a write function: %v\n%s", panics.Err, v, debug.Stack()))
 		}
 	}()
 	if err := r.Run(r.Ctx); err != nil {

@@ -1,0 +1,99 @@
+package flow
+
+import (
+	"context"
+	"time"
+
+	"holon/transport/contract"
+	"holon/transport/status"
+)
+
+// command is a request to change a run, from the module's code or from an operator. Its methods are editFuncs.
+type command struct {
+	store *Store
+	// Only an operator may release a run that a restore has parked. Only an operator who names a parked run may cancel it in a step without
+	// an undo, and thereby vouches that the step has had no effect.
+	isByOperator, namesRun bool
+	// isForced lets the code of the next job take the run over.
+	isForced bool
+}
+
+// cancel has a run undone.
+func (c command) cancel(_ context.Context, r *record) (bool, error) {
+	final := r.finalStep()
+	isVouchedFor := r.status == Parked && c.namesRun
+	switch {
+	case r.status == Undone, r.status == Undoing && !c.isForced:
+		return false, nil
+	case !r.status.isOpen():
+		return false, r.errNotOpen()
+	case final != nil && final.Status == Done:
+		return false, status.New(status.Conflict, "too_late", "the run %q has done the step %q, which cannot be undone", r.key, final.Name)
+	case r.status == Parked && !c.isByOperator:
+		return false, status.New(status.Conflict, "run_undecided", "the run %q waits for an operator: try again later", r.key)
+	case final != nil && !isVouchedFor:
+		return false, status.New(status.Conflict, "run_undecided", "the run %q is in the step %q, which cannot be undone: "+
+			"try again later, or cancel it by its key once it is parked", r.key, final.Name)
+	}
+	r.fail(status.New(status.Canceled, "", "the run was canceled"))
+	if c.isByOperator {
+		r.IsRestored = false
+	}
+	c.reactivate(r)
+	return true, nil
+}
+
+// resume makes an open run try its step again now.
+func (c command) resume(_ context.Context, r *record) (bool, error) {
+	switch {
+	case !r.status.isOpen():
+		return false, r.errNotOpen()
+	case r.isParkedByRestore() && !c.isByOperator:
+		return false, status.New(status.Conflict, "run_undecided", "the run %q comes from a backup, and waits for an operator", r.key)
+	case r.problem == restoredProblem:
+		r.releaseAfterRestore(c.store.p.Now())
+	}
+	c.reactivate(r)
+	return true, nil
+}
+
+func (c command) reactivate(r *record) {
+	r.IsForced = r.IsForced || c.isForced
+	r.reactivate(c.store.p.Now())
+}
+
+// drop ends an open run without any further step, even if the module no longer has its flow.
+func (c command) drop(_ context.Context, r *record) (bool, error) {
+	if !r.status.isOpen() {
+		return false, r.errNotOpen()
+	}
+	keep := defaultKeep
+	if f := c.store.flowOf(r); f != nil {
+		keep = f.Keep
+	}
+	r.setStatus(Dropped, c.store.p.Now(), keep)
+	return true, nil
+}
+
+// restart replaces an undone or dropped run by a new one with the same input, context values and time until its deadline.
+func (c command) restart(ctx context.Context, r *record) (bool, error) {
+	switch r.status {
+	case Undone, Dropped:
+	case unstarted:
+		return false, r.errNotOpen()
+	default:
+		return false, status.New(status.Conflict, "run_not_failed", "the run %q is %s: only an undone or dropped run can start again", r.key, r.status)
+	}
+	if err := c.store.table.pages.load(ctx, r); err != nil {
+		return false, err
+	}
+	ended := *r
+	var deadline time.Duration
+	if !ended.Deadline.IsZero() {
+		deadline = ended.Deadline.Sub(ended.Started)
+	}
+	r.reset()
+	c.store.begin(contract.WithEncodedValues(ctx, ended.Values), c.store.flowOf(r), r, ended.Input, deadline)
+	r.StartedBy = ended.StartedBy // which has written the input
+	return true, nil
+}

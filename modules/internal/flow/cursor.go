@@ -1,0 +1,198 @@
+package flow
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"holon/transport/status"
+)
+
+const (
+	determinismHint = "outside its steps, it must not use a map's order, a random value, time.Now, a database, or a variable that a step has set"
+	forceHint       = "or resume or cancel the run with --force"
+)
+
+// cursor is the position of an [Execution] in its run. It compares each step with the record, and has the ways in which an execution stops.
+type cursor struct {
+	job *job
+	ctx context.Context
+	run *record
+
+	function       supervisor
+	isFunctionOver bool
+	// reached counts the recorded steps that the execution has passed. final names the first of them that is irreversible.
+	reached int
+	final   string
+	// halted is nil while the execution goes on, if only with undos.
+	halted *halt
+}
+
+// halt says what follows an execution.
+type halt struct {
+	// The run is woken at wakeAt, or at once if isYielding is true. If isReplaying is true, this job executes it again.
+	wakeAt                  time.Time
+	isYielding, isReplaying bool
+	// isHeld is true if the run waits for another release.
+	isHeld bool
+	// err is the error of a write.
+	err error
+}
+
+// peek returns the next recorded step, or nil.
+func (c *cursor) peek() *stepRecord {
+	if c.reached == len(c.run.Steps) {
+		return nil
+	}
+	return c.run.Steps[c.reached]
+}
+
+func (c *cursor) point() point {
+	return c.run.pointBefore(c.reached, point{c.now(), c.job.code.Version})
+}
+
+// next passes the next recorded step, which must be the wanted one, and returns it. If there is none, it adds one.
+func (c *cursor) next(want wantedStep) *stepRecord {
+	s := c.peek()
+	if s == nil {
+		s = c.add(want)
+	}
+	if !want.matches(s) {
+		c.haltAsChanged(fmt.Sprintf("has %q", want.Step))
+	}
+	if path := s.Args.difference(want.args); path != "" {
+		c.haltAsChanged("passes another value for " + path)
+	}
+	if s.IsTentative {
+		c.replayIfDue()
+		if want.isAction() {
+			c.yieldIfDue()
+		}
+		s.IsTentative = false
+	}
+	c.reached++
+	return s
+}
+
+func (c *cursor) add(want wantedStep) *stepRecord {
+	switch {
+	case want.Kind == kindUndo:
+		c.yieldIfDue()
+	case c.job.replays.end != nil:
+		c.park("its function has returned, but goes on to %q when it is called again: %s", want.Step, determinismHint)
+	case c.reached == maxSteps:
+		c.park("it has more than %d steps: let a step start a new run for the rest, and read the time with Run.Now", maxSteps)
+	case want.Kind == kindDo && slices.ContainsFunc(c.run.Steps, want.matches):
+		c.parkAsDuplicate(want.Name)
+	}
+	if c.job.hasAttempted || want.args.Value != nil { // otherwise this call was a replay itself, with nothing new to compare
+		c.job.replays.planForStep(c.reached + 1)
+	}
+	return c.run.addStep(want, c.job.code, c.now())
+}
+
+func (c *cursor) now() time.Time { return c.job.store.p.Now() }
+
+func (c *cursor) setStatus(s Status) { c.run.setStatus(s, c.now(), c.job.flow.Keep) }
+
+// finalName names a step for which the run can no longer be undone, or is empty.
+func (c *cursor) finalName() string {
+	if skipped := finalStepOf(nil, c.run.Spare.Steps); skipped != nil {
+		return skipped.Name
+	}
+	return c.final
+}
+
+func (c *cursor) hasDeadline() bool { return !c.run.Deadline.IsZero() && c.finalName() == "" }
+
+func (c *cursor) isPastDeadline() bool { return c.hasDeadline() && !c.now().Before(c.run.Deadline) }
+
+// exitBeforeNewStep is exitIfFailed, once the function has passed all its recorded steps and so has added their undos.
+func (c *cursor) exitBeforeNewStep(want wantedStep) {
+	s := c.peek()
+	if s == nil && c.run.Spare.indexOf(want) >= 0 {
+		return
+	}
+	if s == nil || s.IsTentative || s.Kind == kindUndo {
+		c.exitIfFailed(true)
+	}
+}
+
+// exitIfFailed ends the function of a run that is to be undone.
+func (c *cursor) exitIfFailed(obeysDeadline bool) {
+	if obeysDeadline && c.isPastDeadline() {
+		c.run.fail(status.New(status.DeadlineExceeded, "", "the run has passed its deadline"))
+	}
+	if c.run.Reason != "" {
+		c.function.exit()
+	}
+}
+
+// waitUntil halts the run until the given time, or until an event if that is zero.
+func (c *cursor) waitUntil(at time.Time, obeysDeadline bool) {
+	isDeadlineFirst := at.IsZero() || c.run.Deadline.Before(at)
+	if obeysDeadline && c.hasDeadline() && isDeadlineFirst {
+		at = c.run.Deadline
+	}
+	c.halt(c.run.activeStatus(Waiting), halt{wakeAt: at})
+}
+
+// yieldIfDue leaves the next attempt to a new job, if this one has had its turn.
+func (c *cursor) yieldIfDue() {
+	if c.ctx.Err() != nil || c.job.hasHadItsTurn() {
+		c.halt(c.run.status, halt{isYielding: true})
+	}
+}
+
+func (c *cursor) replayIfDue() {
+	if c.job.replays.takeReplay() {
+		c.halt(c.run.status, halt{isReplaying: true})
+	}
+}
+
+// haltAsChanged halts a run whose function does not take the next recorded step.
+func (c *cursor) haltAsChanged(instead string) {
+	problem := fmt.Sprintf("it has recorded %q where the code now %s", c.peek(), instead)
+	if c.job.isReplaying {
+		c.park("%s, although the function is the same: %s", problem, determinismHint)
+	}
+	c.haltAsUnfit(problem, "deploy code with the recorded steps, in a fixed order")
+}
+
+// haltAsUnfit leaves a run to the later release that has worked on it. If there is none, it parks the run.
+func (c *cursor) haltAsUnfit(problem, remedy string) {
+	if c.job.code.isBefore(c.run.Latest) {
+		c.hold(fmt.Sprintf("a later release has worked on it, and %s: finish the deploy, %s", problem, forceHint))
+	}
+	c.park("%s: %s, %s", problem, remedy, forceHint)
+}
+
+// hold halts the run until a job of another release gets it.
+func (c *cursor) hold(problem string) {
+	c.setStatus(c.run.activeStatus(Waiting))
+	c.run.problem = oneLine(problem)
+	c.halt(c.run.status, halt{isHeld: true})
+}
+
+func (c *cursor) parkAsDuplicate(name string) {
+	c.park("two steps have the name %q: in a loop, add the item or its number to the name", name)
+}
+
+// park halts the run for an operator. If an operator has forced its undoing, a function that cannot go on only ends.
+func (c *cursor) park(format string, args ...any) {
+	if c.run.IsForced && !c.isFunctionOver {
+		c.function.exit()
+	}
+	c.run.park(c.now(), fmt.Sprintf(format, args...))
+	c.halt(Parked, halt{})
+}
+
+// halt ends the execution, and leaves the run with the given status.
+func (c *cursor) halt(s Status, next halt) {
+	if c.halted == nil || c.halted.err == nil { // after a failed write, the record must not be saved
+		c.halted = &next
+	}
+	c.setStatus(s)
+	c.function.exit()
+}
