@@ -154,7 +154,7 @@ var flowCases = map[string]func(t *testing.T, x *trip){
 	"results and refusals are recorded, and outlast a restart": func(t *testing.T, x *trip) {
 		var calls atomic.Int64
 		x.start(func(r *steps.Run) error {
-			price, _ := resultOf(r, calls.Add(1))
+			price, _ := steps.Do(r, "quote", func(context.Context, contract.Once) (int64, error) { return calls.Add(1), nil }, steps.NothingToUndo)
 			refusal := x.do(r, "a", fmt.Errorf("book: %w", errFullyBooked))
 			r.Sleep(10 * time.Minute)
 			return x.do(r, fmt.Sprint(price, ",", errors.Is(refusal, errFullyBooked), ",", status.From(refusal).Details["hotel"]))

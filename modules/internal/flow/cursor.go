@@ -86,9 +86,7 @@ func (c *cursor) add(want wantedStep) *stepRecord {
 	case want.Kind == kindDo && slices.ContainsFunc(c.run.Steps, want.matches):
 		c.parkAsDuplicate(want.Name)
 	}
-	if c.job.hasAttempted || want.args.Value != nil { // otherwise this call was a replay itself, with nothing new to compare
-		c.job.replays.planForStep(c.reached + 1)
-	}
+	c.job.replays.planForStep(c.reached + 1)
 	return c.run.addStep(want, c.job.code, c.now())
 }
 
