@@ -56,10 +56,13 @@ func (m *tripModule) declare() []modules.Module {
 		modules.Flow(bookTrip, func(r *steps.Run, key string) error {
 			body, _ := m.bodies.Load(key)
 			return body.(func(*steps.Run) error)(r)
-		}, modules.Signal(tripAnswered, tripAnswered.Key)),
-		fx.Invoke(func(db *sql.DB, o *events.Outbox, s *steps.Store, u *flow.Upkeep) {
-			m.db, m.outbox, m.store, m.admin = db, o, s, modules.FlowAdmin{u}
-		}))}
+		}, modules.Signal(tripAnswered, tripAnswered.Key)), m.populate())}
+}
+
+func (m *tripModule) populate() fx.Option {
+	return fx.Invoke(func(db *sql.DB, o *events.Outbox, s *steps.Store, u *flow.Upkeep) {
+		m.db, m.outbox, m.store, m.admin = db, o, s, modules.FlowAdmin{u}
+	})
 }
 
 // trip is one run, with a log of its steps' attempts.
@@ -515,8 +518,10 @@ func TestFlow(t *testing.T) {
 			t.Parallel()
 			m := new(tripModule)
 			m.node = modulestest.Start(t, mode, m.declare(), modulestest.AllowParkedRuns())
-			for name, test := range flowCases {
-				t.Run(name, func(t *testing.T) { test(t, m.newTrip(t)) })
+			for _, cases := range []map[string]func(*testing.T, *trip){flowCases, failureCases, replayCases} {
+				for name, test := range cases {
+					t.Run(name, func(t *testing.T) { test(t, m.newTrip(t)) })
+				}
 			}
 		})
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"holon/transport/status"
@@ -22,6 +23,7 @@ type cursor struct {
 
 	function       supervisor
 	isFunctionOver bool
+	isUndoing      bool
 	// reached counts the recorded steps that the execution has passed. final names the first of them that is irreversible.
 	reached int
 	final   string
@@ -48,8 +50,13 @@ func (c *cursor) peek() *stepRecord {
 	return c.run.Steps[c.reached]
 }
 
+// point returns what the function sees here. Its clock begins at the run's start, so that no later event counts as an old one.
 func (c *cursor) point() point {
-	return c.run.pointBefore(c.reached, point{c.now(), c.job.code.Version})
+	present := point{c.now(), c.job.code.Version}
+	if c.reached == 0 {
+		present.time = c.run.Started
+	}
+	return c.run.pointBefore(c.reached, present)
 }
 
 // next passes the next recorded step, which must be the wanted one, and returns it. If there is none, it adds one.
@@ -182,7 +189,12 @@ func (c *cursor) park(format string, args ...any) {
 	if c.run.IsForced && !c.isFunctionOver {
 		c.function.exit()
 	}
-	c.run.park(c.now(), fmt.Sprintf(format, args...))
+	problem := fmt.Sprintf(format, args...)
+	blocksUndos := c.run.Reason != "" && !c.isUndoing
+	if blocksUndos && !strings.HasSuffix(problem, forceHint) {
+		problem = "its undos cannot begin until you mend the code, or cancel the run with --force: " + problem
+	}
+	c.run.park(c.now(), problem)
 	c.halt(Parked, halt{})
 }
 

@@ -119,6 +119,7 @@ func (e *Execution) confirmEnd(end ending) (result json.RawMessage) {
 // undoAll runs the undos of a failed run, last first. It does not return.
 func (e *Execution) undoAll() {
 	r := e.run
+	e.isUndoing = true
 	e.setStatus(Undoing)
 	if r.IsRestored {
 		r.IsRestored = false

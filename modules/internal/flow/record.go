@@ -229,15 +229,15 @@ func (r *record) addStep(want wantedStep, by stamp, now time.Time) *stepRecord {
 		s = &stepRecord{Step: want.Step, By: by, IsTentative: want.Kind != kindUndo}
 		s.Status = Waiting
 		s.Began = before.time
+		if want.isAction() { // only waits count from the run's clock
+			s.Began = now
+		}
 	}
 	s.Args = want.args
 	s.By.Version = before.version
 	s.Reached = time.Time{}
 	if !s.Began.Equal(before.time) {
 		s.Reached = before.time
-	}
-	if r.WasTakenOver && s.Attempts == 0 && want.isAction() { // the clock may be that of an old step, whose idempotency key has expired
-		s.beginAgain(now)
 	}
 	r.Steps = append(r.Steps, s)
 	r.frontier = nil

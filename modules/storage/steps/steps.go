@@ -121,8 +121,9 @@ const (
 // step ends the goroutine with runtime.Goexit instead, which runs the function's deferred calls. A step in such a call parks the run.
 type Run flow.Execution
 
-// Now returns the time at which the run first came to this point, in UTC. It stands still between two steps, and is the same each time the
-// function is called. Inside a step, Now returns the present time. In tests, both move with Node.Advance.
+// Now returns the time at which the run first came to this point, in UTC. Before the first step, that is the run's start. The time stands still
+// between two steps, and is the same each time the function is called. Inside a step, Now returns the present time. In tests, both move with
+// Node.Advance.
 func (r *Run) Now() time.Time { return (*flow.Execution)(r).Now() }
 
 // Version returns the [Flow.Version] of the release with which the run first came to this point. Use it to keep the earlier steps for the

@@ -1,0 +1,58 @@
+package office
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+
+	"holon/modules/storage/steps"
+	"holon/transport/contract"
+	"holon/transport/events"
+)
+
+// File is the input of an import. Each line is the number of an article.
+type File struct {
+	Name  string   `json:"name"`
+	Lines []string `json:"lines"`
+}
+
+type item struct {
+	File string `json:"file"`
+	Line string `json:"line"`
+}
+
+// Import adds a file's articles, and returns the lines that it has skipped. Version 2 first has the file scanned.
+var Import = steps.Flow[File]{Name: "office.import", Key: func(f File) string { return f.Name }, Version: 2}
+
+func (s *Service) importFile(r *steps.Run, f File) (skipped []string, err error) {
+	if r.Version() >= 2 {
+		if err := steps.Exec(r, "scan", s.scan, f.Name); err != nil {
+			return nil, err
+		}
+	}
+	for i, line := range f.Lines {
+		err := steps.Exec(r, fmt.Sprint("add ", i), s.add, item{f.Name, line}, steps.Undo(s.remove), steps.ReturnError())
+		if errors.Is(err, strconv.ErrSyntax) {
+			skipped = append(skipped, line)
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	return skipped, nil
+}
+
+func (s *Service) scan(ctx context.Context, once contract.Once, file string) error {
+	return s.provider(ctx, once, file+" scan")
+}
+
+func (s *Service) add(ctx context.Context, once contract.Once, i item) error {
+	if _, err := strconv.Atoi(i.Line); err != nil {
+		return events.Permanent(err)
+	}
+	return s.provider(ctx, once, i.File+" add "+i.Line)
+}
+
+func (s *Service) remove(ctx context.Context, once contract.Once, i item) error {
+	return s.provider(ctx, once, i.File+" remove "+i.Line)
+}
