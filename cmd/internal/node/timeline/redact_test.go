@@ -31,6 +31,23 @@ func TestRedactText(t *testing.T) {
 	}
 }
 
+func TestRedactNamedJSON(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ name, value, want string }{
+		{"count", `9007199254740993`, `9007199254740993`},
+		{"create token", `"abc"`, `"***"`},
+		{"send code 3", `123456`, `"***"`},
+		{"card.pin", `1234`, `"***"`},
+		{"read card number", `"4111"`, `"***"`},
+		{"make-backup-codes", `[["a"],["b"]]`, `"***"`},
+		{"user.reset_password", `[{"code":"1","user":"ada"}]`, `[{"code":"***","user":"ada"}]`},
+		{"invite", `"https://shop.example/join/abc"`, `"https://shop.example/***"`},
+		{"invite", `{"cut off`, ""},
+	} {
+		require.Equal(t, c.want, RedactNamedJSON(c.name, []byte(c.value)), c.name)
+	}
+}
+
 func TestRedactBody(t *testing.T) {
 	t.Parallel()
 	longText := `["` + strings.Repeat("x", 2*maxTextBytes) + `"]`
