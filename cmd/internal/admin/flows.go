@@ -8,12 +8,38 @@ type FlowRunList struct {
 	HasMore bool          `json:"more,omitempty"`
 }
 
-// FlowChangeRequest is the body of POST /flows/cancel, resume and drop. It selects one run by Key, or All parked runs of the flow.
+// FlowRun is the reply of GET /flows/run. It has either Values, or in ValuesWithheld the reason why the requester may not see them.
+type FlowRun struct {
+	steps.State
+
+	Values         []FlowValue `json:"values,omitempty"`
+	ValuesWithheld string      `json:"values_withheld,omitempty"`
+}
+
+// FlowValue is a value that a run has recorded.
+type FlowValue struct {
+	// Step is the position of the value's step, counted from 1. It is 0 for the run's own input and result.
+	Step int `json:"step"`
+	// Part is "input", "arguments" or "result".
+	Part string `json:"part"`
+	// JSON is the value with its secrets masked. It is a string, so that a browser does not round large numbers.
+	JSON string `json:"json,omitempty"`
+	// Omitted names the size limit because of which JSON is empty.
+	Omitted string `json:"omitted,omitempty"`
+}
+
+// FlowChangeRequest is the body of POST /flows/cancel, resume, drop and restart. It selects one run by Key, or All parked runs of the flow.
 type FlowChangeRequest struct {
 	Flow string `json:"flow"`
 	Key  string `json:"key,omitempty"`
 	All  bool   `json:"all,omitempty"`
+	// Force lets the running code take over a run that it does not fit. Only resume and cancel accept it.
+	Force bool `json:"force,omitempty"`
 }
+
+// FlowForceSuffix after the path of a change means the same as [FlowChangeRequest.Force]. Release 0.5 refuses such a path, whereas it
+// ignores the field.
+const FlowForceSuffix = "/force"
 
 // FlowChangeReply counts the changed runs. If other runs could not be changed, Error has the first reason.
 type FlowChangeReply struct {

@@ -2,6 +2,7 @@ package data
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"net/url"
 	"slices"
@@ -26,7 +27,23 @@ type flowsCommand struct {
 	flow, status string
 	limit        int
 	allParked    bool
+	isForced     bool
 }
+
+const (
+	flowsShowHelp = `Show a run's steps, attempts and errors, its input and result, and each step's arguments and result.
+
+The values need the node's admin token. Secrets in them are masked, and a value over 16 KiB is left out.`
+	flowsRestartHelp = `Start an undone or dropped run again, with the same input.
+
+The new run replaces the old one, and has new idempotency keys. So it repeats every effect that was not undone,
+such as the payment of a dropped run.`
+	flowsForceHelp = `
+
+With --force, the running code takes over a run that it does not fit. Recorded steps are matched by name, and do not
+run again. Those that the code does not ask for get the status skipped, and are not undone.
+With --force, --parked also covers the runs that wait for another release.`
+)
 
 func newFlowsCommand(e program.CommandEnvironment) *cobra.Command {
 	f := &flowsCommand{env: e}
@@ -34,38 +51,63 @@ func newFlowsCommand(e program.CommandEnvironment) *cobra.Command {
 	list.Flags().StringVar(&f.flow, "flow", "", "only the runs of this flow")
 	list.Flags().StringVar(&f.status, "status", "", "only runs that are parked, undoing, running, waiting, undone, dropped or done")
 	list.Flags().IntVar(&f.limit, "limit", admin.DefaultRows, fmt.Sprintf("maximum number of runs from each node, up to %d", admin.MaxRows))
-	show := &cobra.Command{Use: "show FLOW KEY", Short: "show a run's steps, attempts and errors", RunE: f.show}
-	changes := []*cobra.Command{
-		{Use: "resume FLOW [KEY]", Short: "let a run that is parked, or waits for a retry, try again now", RunE: f.change},
-		{Use: "cancel FLOW [KEY]", Short: "stop a run, and undo its steps", RunE: f.change},
-		{Use: "drop FLOW [KEY]", Short: "end a run as it is, with no further step or undo", RunE: f.change},
+	show := &cobra.Command{Use: "show FLOW KEY", Short: "show a run's steps, errors, input and results", Long: flowsShowHelp, RunE: f.show}
+	resume := &cobra.Command{
+		Use: "resume FLOW [KEY]", Short: "let a run that is parked, or waits for a retry, try again now", RunE: f.change,
+		Long: "Let a run that is parked, or waits for a retry, try again now." + flowsForceHelp,
 	}
-	for _, c := range changes {
+	cancel := &cobra.Command{
+		Use: "cancel FLOW [KEY]", Short: "stop a run, and undo its steps", RunE: f.change,
+		Long: "Stop a run, and undo its steps." + flowsForceHelp,
+	}
+	drop := &cobra.Command{Use: "drop FLOW [KEY]", Short: "end a run as it is, with no further step or undo", RunE: f.change}
+	restart := &cobra.Command{Use: "restart FLOW KEY", Short: "start an undone or dropped run again", Long: flowsRestartHelp, RunE: f.change}
+	for _, c := range []*cobra.Command{resume, cancel, drop} {
 		c.Flags().BoolVar(&f.allParked, "parked", false, "all parked runs of the flow, instead of KEY")
 	}
-	all := append([]*cobra.Command{list, show}, changes...)
+	for _, c := range []*cobra.Command{resume, cancel} {
+		c.Flags().BoolVar(&f.isForced, "force", false, "let the running code take over a run that it does not fit")
+	}
+	all := []*cobra.Command{list, show, resume, cancel, drop, restart}
 	for _, c := range all {
 		c.Args = cmdutil.ArgsFromUsage
 		f.finder.AddFlags(cmdutil.WithVerbatimOutput(e, c))
 		f.output.AddFlag(c)
 	}
-	return cmdutil.CommandGroup(&cobra.Command{Use: "flows", Short: "list the runs of flows; resume, cancel or drop them"}, all...)
+	return cmdutil.CommandGroup(&cobra.Command{Use: "flows", Short: "list the runs of flows; resume, cancel, drop or restart them"}, all...)
 }
 
-// findRuns asks all nodes, and returns each run once, although replicas share their runs. It fails only if no node lists its runs.
-func (f *flowsCommand) findRuns(c *cobra.Command, flow, key string) ([]steps.State, error) {
-	query := url.Values{"flow": {flow}, "key": {key}, "status": {f.status}, "limit": {strconv.Itoa(f.limit)}}
-	responses, err := cmdutil.SendToAllNodes(c, f.env, &f.finder, func(n admin.Client, prefix string, l *admin.FlowRunList) error {
-		return n.Get(c.Context(), prefix+"/flows?"+query.Encode(), l)
-	})
-	if err == nil && !slices.ContainsFunc(responses, func(r cmdutil.NodeResponse[admin.FlowRunList]) bool { return r.Err == nil }) {
+// askNodesForRuns returns the responses of the nodes that have answered, and warns of the others. It fails only if no node answers.
+func askNodesForRuns[T any](c *cobra.Command, f *flowsCommand, send func(admin.Client, string, *T) error) ([]cmdutil.NodeResponse[T], error) {
+	responses, err := cmdutil.SendToAllNodes(c, f.env, &f.finder, send)
+	if err != nil {
+		return nil, err
+	}
+	var answered []cmdutil.NodeResponse[T]
+	var missing []cmdutil.MissingNode
+	for _, r := range responses {
+		if r.Err == nil {
+			answered = append(answered, r)
+		} else {
+			missing = append(missing, r.AsMissingNode())
+		}
+	}
+	if len(answered) == 0 {
 		return nil, responses[0].Err
 	}
+	cmdutil.WriteMissingNodes(c.ErrOrStderr(), missing)
+	return answered, nil
+}
+
+// findRuns asks all nodes, and returns each run once, although replicas share their runs.
+func (f *flowsCommand) findRuns(c *cobra.Command) ([]steps.State, error) {
+	query := url.Values{"flow": {f.flow}, "status": {f.status}, "limit": {strconv.Itoa(f.limit)}}
+	responses, err := askNodesForRuns(c, f, func(n admin.Client, prefix string, l *admin.FlowRunList) error {
+		return n.Get(c.Context(), prefix+"/flows?"+query.Encode(), l)
+	})
 	runs := []steps.State{}
 	for _, r := range responses {
-		if r.Err != nil {
-			cmdutil.WriteMissingNodes(c.ErrOrStderr(), []cmdutil.MissingNode{r.AsMissingNode()})
-		} else if r.Reply.HasMore {
+		if r.Reply.HasMore {
 			fmt.Fprintf(c.ErrOrStderr(), "node %s has more runs than these: use --flow, --status or a higher --limit\n", r.Node)
 		}
 		runs = append(runs, slices.DeleteFunc(r.Reply.Items, func(a steps.State) bool {
@@ -76,42 +118,38 @@ func (f *flowsCommand) findRuns(c *cobra.Command, flow, key string) ([]steps.Sta
 }
 
 func (f *flowsCommand) list(c *cobra.Command, _ []string) error {
-	runs, err := f.findRuns(c, f.flow, "")
+	runs, err := f.findRuns(c)
 	if err != nil {
 		return err
 	}
 	table := terminal.NewTable("FLOW", "KEY", "STATUS", "SINCE", "WHY")
 	for _, r := range runs {
-		table.Row(r.Flow, r.Key, string(r.Status), cmdutil.TimeOrDash(r.Since), terminal.TruncateForCell(cmp.Or(r.Problem, r.Error)))
+		table.Row(r.Flow, r.Key, string(r.Status), cmdutil.TimeOrDash(r.Since), terminal.TruncateForCell(cmp.Or(r.Problem, waitingStepError(r), r.Error)))
 	}
 	return f.print(c, runs, cmp.Or(cmdutil.TextIf(len(runs) == 0, "no runs found in the modules that are running"), strings.Join(table.Lines(), "\n")))
 }
 
-func (f *flowsCommand) show(c *cobra.Command, args []string) error {
-	runs, err := f.findRuns(c, args[0], args[1])
-	if len(runs) == 0 || slices.Contains(args, "") { // an empty argument matches all runs
-		return cmp.Or[error](err, exit.Errorf("holon flows ls lists the runs", "found no run %q of the flow %q in the modules that are running", args[1], args[0]))
+// waitingStepError returns the step that waits for a retry or for the end of an outage, with its last error. It is "" if there is none.
+func waitingStepError(r steps.State) string {
+	if r.Status == steps.Dropped { // its steps keep the status that they had
+		return ""
 	}
-	r := runs[0]
-	var text strings.Builder
-	fmt.Fprintf(&text, "%s %q: %s since %s, deadline %s\n", r.Flow, r.Key, r.Status, cmdutil.TimeOrDash(r.Since), cmdutil.TimeOrDash(r.Deadline))
-	if r.Problem != "" {
-		fmt.Fprintln(&text, "parked because", r.Problem)
-	}
-	if r.Error != "" {
-		fmt.Fprintln(&text, "reason to undo:", r.Error)
-	}
-	table := terminal.NewTable("STEP", "STATUS", "ATTEMPTS", "BEGAN", "DUE", "LAST ERROR")
 	for _, s := range r.Steps {
-		table.Row(s.String(), string(s.Status), strconv.Itoa(s.Attempts), cmdutil.TimeOrDash(s.Began), cmdutil.TimeOrDash(s.Due), s.Error)
+		isUnfinished := s.Status == steps.Waiting || s.Status == steps.Running
+		if isUnfinished && s.Error != "" {
+			return s.String() + ": " + s.Error
+		}
 	}
-	return f.print(c, r, text.String()+"\n"+strings.Join(table.Lines(), "\n"))
+	return ""
 }
 
 func (f *flowsCommand) change(c *cobra.Command, args []string) error {
-	req := admin.FlowChangeRequest{Flow: args[0], All: f.allParked}
+	req := admin.FlowChangeRequest{Flow: args[0], All: f.allParked, Force: f.isForced}
 	if len(args) > 1 {
 		req.Key = args[1]
+	}
+	if req.Key == "" && c.Name() == "restart" {
+		return exit.UsageError(c, "give the KEY of a run")
 	}
 	if hasKey := req.Key != ""; hasKey == req.All {
 		return exit.UsageError(c, "give either the KEY of a run, or --parked")
@@ -119,15 +157,25 @@ func (f *flowsCommand) change(c *cobra.Command, args []string) error {
 	module, _, _ := strings.Cut(req.Flow, ".")
 	f.finder.Modules = []string{module}
 	f.finder.AnyNode = true // replicas share their runs
+	path := "/flows/" + c.Name() + cmdutil.TextIf(req.Force, admin.FlowForceSuffix)
 	var reply admin.FlowChangeReply
-	if err := f.finder.Post(c, f.env, "/flows/"+c.Name(), req, &reply); err != nil {
+	err := f.finder.Post(c, f.env, path, req, &reply)
+	if isFromOlderRelease(err) {
+		command := c.Name() + cmdutil.TextIf(req.Force, " --force")
+		return exit.Errorf("upgrade the node, or choose another with --node", "the node runs an older release, which does not have flows %s", command)
+	} else if err != nil {
 		return err
 	}
-	err := f.print(c, reply, fmt.Sprintf("%s: changed %s of %s", c.Name(), terminal.Plural(reply.Changed, "run", "runs"), req.Flow))
+	err = f.print(c, reply, fmt.Sprintf("%s: changed %s of %s", c.Name(), terminal.Plural(reply.Changed, "run", "runs"), req.Flow))
 	if reply.Error != "" {
 		return exit.Errorf("holon flows ls --status parked lists the rest", "cannot %s all parked runs: %s", c.Name(), reply.Error)
 	}
 	return err
+}
+
+func isFromOlderRelease(err error) bool {
+	response, ok := errors.AsType[*admin.ResponseError](err)
+	return ok && response.FromOlderRelease()
 }
 
 // print writes value as JSON if the user has asked for that, and otherwise text.

@@ -2,6 +2,7 @@ package data_test
 
 import (
 	"context"
+	"database/sql"
 	"encoding/json"
 	"strings"
 	"testing"
@@ -17,6 +18,20 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 	"holon/modules/storage/steps"
 )
+
+// giveRunToLaterVersionSQL makes a run look as if version 2 of its flow had started it, with another first step.
+const giveRunToLaterVersionSQL = `UPDATE trip.holon_flow_runs
+	SET data = (replace(data, '"pay"', '"prepay"')::jsonb || '{"needs_version": 2}')::text WHERE key = 'asleep'`
+
+const smoothTripValues = `
+input: {"password":"***","trip":"smooth"}
+result: "confirmed"
+do seat, arguments: "<b>12A</b>\u001b[2J\u009b"
+do seat, result: "<b>12A</b>\u001b[2J\u009b"
+do door code, arguments: "***"
+do door code, result: "***"
+do terms, arguments: too large to show: 20002 bytes, and the limit is 16 KiB
+`
 
 // TestOperatorRepairsFlows runs the flow's module on two replicas. The first node of the data dir has another module.
 func TestOperatorRepairsFlows(t *testing.T) {
@@ -45,9 +60,14 @@ func TestOperatorRepairsFlows(t *testing.T) {
 	o.sees("describe --node c", "2 runs of its flows are parked")
 	require.Equal(t, 1, strings.Count(o.sees("top --once", "(?s).*trip has 2 parked runs.*")[0], "parked run"))
 
+	o.sees("flows ls", `bank-down +waiting .*do pay: the bank does not answer`)
+	require.Contains(t, o.typed(exit.OK, "flows show trip.book smooth --node a"), smoothTripValues)
+	require.NotContains(t, o.typed(exit.OK, "flows show trip.book smooth -o json"), "hunter2")
+
 	for line, message := range map[string]string{
 		"flows ls --status stuck":                  `unknown status "stuck"`,
 		"flows show trip.book nobody":              `found no run "nobody"`,
+		"flows restart trip.book smooth":           "only an undone or dropped run",
 		"flows drop trip.book smooth":              "is already done",
 		"flows resume trip.book --parked --node a": "with --node",
 	} {
@@ -57,9 +77,20 @@ func TestOperatorRepairsFlows(t *testing.T) {
 	}
 	o.typed(exit.Usage, "flows drop trip.book")
 	o.typed(exit.Usage, "flows drop trip.book no-mail --parked")
+	o.typed(exit.Usage, "flows drop trip.book no-mail --force")
+	o.typed(exit.Usage, "flows restart trip.book --parked")
 	nodes, err := admin.LocalNodeClients(o.program, o.dir)
 	require.NoError(t, err)
 	require.ErrorContains(t, nodes[0].Post(t.Context(), "/nodes/b/flows/drop", admin.FlowChangeRequest{Flow: "trip.book"}, nil), "give either")
+	forceAll := admin.FlowChangeRequest{Flow: "trip.book", All: true, Force: true}
+	require.ErrorContains(t, nodes[0].Post(t.Context(), "/nodes/b/flows/drop", forceAll, nil), "only resume and cancel")
+	require.ErrorContains(t, nodes[1].Post(t.Context(), "/flows/restart", forceAll, nil), "of one run")
+	for _, prefix := range []string{"", "/nodes/c"} {
+		var withoutToken admin.FlowRun
+		require.NoError(t, nodes[1].Get(t.Context(), prefix+"/flows/run?flow=trip.book&key=smooth", &withoutToken))
+		require.Empty(t, withoutToken.Values)
+		require.Contains(t, withoutToken.ValuesWithheld, "token")
+	}
 	nodes[1].Token = ""
 	require.ErrorContains(t, nodes[1].Post(t.Context(), "/flows/drop", admin.FlowChangeRequest{Flow: "trip.book", All: true}, nil), "token")
 
@@ -70,6 +101,20 @@ func TestOperatorRepairsFlows(t *testing.T) {
 	var state steps.State
 	require.NoError(t, json.Unmarshal([]byte(o.typed(exit.OK, "flows show trip.book no-mail -o json")), &state))
 	require.Equal(t, steps.Dropped, state.Status)
+
+	o.typed(exit.OK, "flows restart trip.book no-mail")
+	o.sees("flows show trip.book no-mail", `(?s)parked because .*do mail +\w+ +1 `)
+
+	db, err := sql.Open("pgx", database)
+	require.NoError(t, err)
+	defer func() { require.NoError(t, db.Close()) }()
+	_, err = db.ExecContext(t.Context(), giveRunToLaterVersionSQL)
+	require.NoError(t, err)
+	o.sees("flows show trip.book asleep", "waits because it needs version 2 .*--force")
+	require.Contains(t, o.typed(exit.OK, "flows resume trip.book --parked --force"), "changed 2 runs")
+	o.sees("flows show trip.book asleep", `(?s)do prepay +skipped .*do pay +done`)
+	o.typed(exit.OK, "flows cancel trip.book asleep --force")
+	o.sees("flows ls --status undone", "asleep")
 }
 
 func TestProgramKeepsItsOwnFlowsCommand(t *testing.T) {

@@ -33,7 +33,7 @@ type API struct {
 	Events       *EventHandler
 	EventTail    *EventTailHandler
 	EventChanges *EventChangeHandler
-	Flows        FlowHandler
+	Flows        *FlowHandler
 	Gateway      *GatewayHandler
 	LogLevel     *LogLevelHandler
 	Moves        *MoveHandler
@@ -96,10 +96,7 @@ func (a *API) mountForwardableRoutes(mux *http.ServeMux, forward *requestForward
 	mux.HandleFunc("GET /program", jsonHandler(a.Program.describe))
 	mux.HandleFunc("GET /schedules", jsonHandler(a.Schedules.listSchedules))
 	mux.HandleFunc("POST /schedules/run", a.Auth.commandHandler("schedules run", jsonCommand(a.Schedules.runSchedule)))
-	mux.HandleFunc("GET /flows", jsonHandler(a.Flows.listRuns))
-	for _, verb := range []string{"cancel", "resume", "drop"} {
-		mux.HandleFunc("POST /flows/"+verb, a.Auth.commandHandler("flows "+verb, a.Flows.changeRuns(verb)))
-	}
+	a.Flows.mount(mux, a.Auth)
 	mux.HandleFunc("GET /events", jsonHandler(a.Events.listLocalEvents))
 	mux.HandleFunc("GET /events/cluster", jsonHandler(a.Events.listClusterEvents))
 	mux.HandleFunc("GET /events/backlog", jsonHandler(a.Events.listBacklog))

@@ -99,7 +99,8 @@ func (a *Auth) refuseCommand(r *http.Request, name, requester string) error {
 	}
 }
 
-// reasonToHidePayloads returns the reason why the requester may not see event payloads. It returns "" if the request is authenticated.
+// reasonToHidePayloads returns the reason why the requester may not see event payloads and the values of flows. It returns ""
+// if the request is authenticated.
 func (a *Auth) reasonToHidePayloads(r *http.Request) string {
 	if _, ok := a.authenticate(r); ok {
 		return ""

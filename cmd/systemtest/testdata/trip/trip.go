@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"strings"
 	"time"
 
 	"holon/modules"
@@ -16,7 +17,8 @@ import (
 )
 
 type booking struct {
-	Key string `json:"key"`
+	Key      string `json:"trip"`
+	Password string `json:"password"`
 }
 
 var flow = steps.Flow[booking]{
@@ -25,12 +27,12 @@ var flow = steps.Flow[booking]{
 
 // Module has the flow trip.book. Its schedule trip.start starts the runs, whose keys say what happens to them.
 func Module() modules.Module {
-	return modules.New(contract.Contract{Module: "trip", Major: 1}, modules.Database(nil), modules.Flow(flow, book),
+	return modules.New(contract.Contract{Module: "trip", Major: 1}, modules.Database(nil), modules.Flow(flow, bookAndConfirm),
 		modules.Schedules(func(db *sql.DB, store *steps.Store) []schedule.Schedule {
 			return []schedule.Schedule{{Name: "trip.start", Cron: "@every 876000h", Run: func(ctx context.Context) error {
 				return storage.Transact(ctx, db, func(ctx context.Context) error {
 					for _, key := range []string{"smooth", "slow", "asleep", "bank-down", "declined", "no-refund", "no-mail", "paid-twice"} {
-						if _, err := flow.Start(ctx, store, booking{key}); err != nil {
+						if _, err := flow.Start(ctx, store, booking{Key: key, Password: "hunter2"}); err != nil {
 							return err
 						}
 					}
@@ -38,6 +40,19 @@ func Module() modules.Module {
 				})
 			}}}
 		}))
+}
+
+func bookAndConfirm(r *steps.Run, b booking) (string, error) {
+	return "confirmed", book(r, b)
+}
+
+// recordValues takes steps whose values need care when an operator looks at them.
+func recordValues(r *steps.Run) error {
+	echo := func(_ context.Context, _ contract.Once, text string) (string, error) { return text, nil }
+	_, seatErr := steps.Call(r, "seat", echo, "<b>12A</b>\x1b[2J\u009b")
+	_, codeErr := steps.Call(r, "door code", echo, "hunter2")
+	_, termsErr := steps.Call(r, "terms", echo, strings.Repeat("x", 20_000))
+	return errors.Join(seatErr, codeErr, termsErr)
 }
 
 func book(r *steps.Run, b booking) error {
@@ -58,6 +73,10 @@ func book(r *steps.Run, b booking) error {
 		return err
 	}
 	switch b.Key {
+	case "smooth":
+		if err := recordValues(r); err != nil {
+			return err
+		}
 	case "asleep":
 		r.Sleep(time.Hour)
 	case "declined", "no-refund":

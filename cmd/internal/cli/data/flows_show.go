@@ -1,0 +1,92 @@
+package data
+
+import (
+	"cmp"
+	"fmt"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/terminal"
+	"holon/cmd/internal/terminal/exit"
+	"holon/modules/storage/steps"
+)
+
+const valuesOfOlderRelease = "the node runs an older release, which does not show them"
+
+func (f *flowsCommand) show(c *cobra.Command, args []string) error {
+	flow, key := args[0], args[1]
+	notFound := exit.Errorf("holon flows ls lists the runs", "found no run %q of the flow %q in the modules that are running", key, flow)
+	if slices.Contains(args, "") { // an empty argument matches all runs
+		return notFound
+	}
+	query := url.Values{"flow": {flow}, "key": {key}}.Encode()
+	responses, err := askNodesForRuns(c, f, func(n admin.Client, prefix string, run *admin.FlowRun) error {
+		return readRun(c, n, prefix, query, run)
+	})
+	if err != nil {
+		return err
+	}
+	responses = slices.DeleteFunc(responses, func(r cmdutil.NodeResponse[admin.FlowRun]) bool { return r.Reply.Flow == "" })
+	if len(responses) == 0 {
+		return notFound
+	}
+	run := responses[0].Reply
+	for _, r := range responses {
+		if r.Reply.ValuesWithheld == "" { // during an upgrade, only some replicas show values
+			run = r.Reply
+		}
+	}
+	return f.print(c, run, strings.Join(runLines(run), "\n"))
+}
+
+// readRun leaves run unchanged if the node does not have it. It reads the list first, which is all that release 0.5 offers.
+func readRun(c *cobra.Command, n admin.Client, prefix, query string, run *admin.FlowRun) error {
+	var list admin.FlowRunList
+	if err := n.Get(c.Context(), prefix+"/flows?"+query, &list); err != nil || len(list.Items) == 0 {
+		return err
+	}
+	err := cmdutil.GetWithAdminToken(n, c, prefix+"/flows/run?"+query, run)
+	if isFromOlderRelease(err) {
+		*run = admin.FlowRun{State: list.Items[0], ValuesWithheld: valuesOfOlderRelease}
+		return nil
+	}
+	return err
+}
+
+func runLines(r admin.FlowRun) []string {
+	lines := []string{fmt.Sprintf("%s %q: %s since %s, deadline %s", r.Flow, r.Key, r.Status, cmdutil.TimeOrDash(r.Since), cmdutil.TimeOrDash(r.Deadline))}
+	if r.Status == steps.Parked {
+		lines = append(lines, "parked because "+r.Problem)
+	} else if r.Problem != "" {
+		lines = append(lines, "waits because "+r.Problem)
+	}
+	if r.Error != "" {
+		lines = append(lines, "reason to undo: "+r.Error)
+	}
+	table := terminal.NewTable("STEP", "STATUS", "ATTEMPTS", "BEGAN", "DUE", "LAST ERROR")
+	for _, s := range r.Steps {
+		table.Row(s.String(), string(s.Status), strconv.Itoa(s.Attempts), cmdutil.TimeOrDash(s.Began), cmdutil.TimeOrDash(s.Due), s.Error)
+	}
+	return slices.Concat(lines, []string{""}, table.Lines(), []string{""}, runValueLines(r))
+}
+
+// runValueLines uses no table, which would replace the invisible characters of a value with spaces. The command's output escapes them.
+func runValueLines(r admin.FlowRun) (lines []string) {
+	if r.ValuesWithheld != "" {
+		return []string{"no input and results: " + r.ValuesWithheld}
+	}
+	for _, value := range r.Values {
+		label := value.Part
+		if value.Step > 0 && value.Step <= len(r.Steps) {
+			label = terminal.Printable(r.Steps[value.Step-1].String()) + ", " + label
+		}
+		lines = append(lines, label+": "+cmp.Or(value.JSON, value.Omitted))
+	}
+	return lines
+}

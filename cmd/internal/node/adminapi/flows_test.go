@@ -1,0 +1,31 @@
+package adminapi
+
+import (
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestValuesOfALongRunAreLimited(t *testing.T) {
+	t.Parallel()
+	const fitting = maxRunValuesBytes / maxFlowValueBytes
+	largest := strconv.Quote(strings.Repeat(" ", maxFlowValueBytes-2))
+	var list flowValueList
+	for step := range fitting + 1 {
+		list.add(step, "result", "import", []byte(largest))
+	}
+	require.Len(t, list.values[fitting-1].JSON, maxFlowValueBytes)
+	require.Empty(t, list.values[fitting].JSON)
+	require.Contains(t, list.values[fitting].Omitted, "exceed 512 KiB")
+}
+
+func TestForceIsForwardedInThePath(t *testing.T) {
+	t.Parallel()
+	forced := []byte(`{"force": true}`)
+	require.Equal(t, "/flows/cancel/force", pathWithFlowForce("/flows/cancel", forced))
+	require.Equal(t, "/flows/cancel/force", pathWithFlowForce("/flows/cancel/force", forced))
+	require.Equal(t, "/flows/cancel", pathWithFlowForce("/flows/cancel", []byte(`{}`)))
+	require.Equal(t, "/restart", pathWithFlowForce("/restart", forced))
+}
