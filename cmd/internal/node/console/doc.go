@@ -27,7 +27,7 @@
 // # Access
 //
 // A tab that "holon console" has opened can see payloads, bodies and log lines. It can send requests, retry, replay and drop events,
-// run schedules and timers, resume, cancel and drop runs of flows, drain nodes, change the log level, reload routes and release leases.
+// run schedules and timers, repair runs of flows, drain nodes, change the log level, reload routes and release leases.
 //
 // Each action except Try asks for confirmation, and shows the equivalent command. The audit log names the user.
 //

@@ -4,6 +4,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 	"github.com/stretchr/testify/require"
 
@@ -49,6 +50,11 @@ func TestRepairFlowsByKeyboard(t *testing.T) {
 	b.clickButton("no-refund")
 	b.awaitText(".run-steps", "undo pay waiting 1")
 	b.awaitText(".run-steps", "the bank does not answer")
+	b.clickButton("smooth")
+	b.awaitText(".run-steps", `input {"password":"***","trip":"smooth"}`)
+	b.awaitText(".run-steps", `arguments "<b>12A</b>`)
+	b.awaitText(".run-steps", "result too large to show")
+	require.NotContains(t, evalJS[string](b, "document.body.innerText"), "hunter2")
 	b.saveScreenshot("flows-all")
 	axe, err := os.ReadFile("testdata/axe-core/axe.min.js")
 	require.NoError(t, err)
@@ -57,6 +63,7 @@ func TestRepairFlowsByKeyboard(t *testing.T) {
 
 	for _, action := range []struct{ key, button, verb, done string }{
 		{"asleep", "Cancel run", "cancel", "canceled"},
+		{"declined", "Restart", "restart", "restarted"},
 		{"bank-down", "Resume", "resume", "resumed"},
 		{map[string]string{"no-mail": "paid-twice", "paid-twice": "no-mail"}[key], "Drop", "drop", "dropped"},
 	} {
@@ -75,16 +82,29 @@ func TestRepairFlowsByKeyboard(t *testing.T) {
 	evalJS[any](b, "location.hash = '#/flows?status=undone'")
 	b.awaitText("main tr", "asleep trip.book undone")
 	require.Empty(t, b.takeErrors())
+
+	withoutToken := newTab(t, 1280, false, chromedp.WithNewBrowserContext()) // the tabs of one browser share the key
+	withoutToken.open("http://" + first.Admin + "/console/#/flows?key=smooth")
+	withoutToken.awaitText("main tr", "smooth trip.book done")
+	withoutToken.clickButton("smooth")
+	withoutToken.awaitText(".run-steps", "No input and results: open this page with")
 }
 
 func TestReplicasListARunOnce(t *testing.T) {
 	t.Parallel()
 	responses := adminResponses()
 	responses["/members"] = object{"nodes": []object{{"node": "b"}, {"node": "replica"}, {"node": "silent"}}}
+	run := responses["/nodes/b/flows"].(object)["items"].([]object)[0]
+	run["key"] = "held"
+	run["status"] = "waiting"
+	run["problem"] = "it needs version 2: resume the run with --force"
 	responses["/nodes/replica/flows"] = responses["/nodes/b/flows"]
 	b := newTab(t, 1280, false)
 	b.open(startFakeAdmin(t, threeNodeMap(), responses).URL + "/console/#/flows")
 	b.awaitText(".refusal", "Node silent did not list its runs")
+	b.awaitText("main", "Waits because it needs version 2")
+	b.clickButton("held")
+	b.awaitText("main", "flows resume --force --node replica order.checkout held")
 	b.awaitText("main", "There are more runs.")
 	require.Equal(t, 1, evalJS[int](b, "document.querySelectorAll('.runs > tbody').length"))
 }

@@ -1,5 +1,5 @@
-// The Flows page: the runs of all nodes with their steps, and buttons that resume, cancel or drop a run.
-import { desk, get } from './node.js'
+// The Flows page: the runs of all nodes with their steps, and buttons that repair a run.
+import { desk, get, mayChange } from './node.js'
 import { act, address, at, columns, command, empty, head, only, quoted, refusal, tabs, watched } from './parts.js'
 import { isNodeTooOld } from './program.js'
 import { repeat } from './vendor/lit-html/directives/repeat.js'
@@ -8,8 +8,9 @@ import { html, nothing } from './vendor/lit-html/lit-html.js'
 /**
  * @typedef {{kind: string, name?: string, status: string, attempts?: number, error?: string, began: string, due?: string,
  *   final?: boolean}} Step
+ * @typedef {{step: number, part: string, json?: string, omitted?: string}} Value
  * @typedef {{flow: string, key: string, status: string, since: string, started: string, deadline?: string, problem?: string,
- *   error?: string, steps: Step[], node: string}} Run Commands go to its node.
+ *   error?: string, steps: Step[], values?: Value[], values_withheld?: string, node: string}} Run Commands go to its node.
  * @typedef {{flow: string, key: string, status: string}} Filter
  */
 
@@ -35,6 +36,7 @@ export function open(query, redraw) {
   function toggle(run) {
     if (!opened.delete(runID(run))) opened.set(runID(run), run)
     redraw()
+    if (opened.has(runID(run))) page.refresh()
   }
   function view() {
     focused = document.activeElement
@@ -77,8 +79,14 @@ async function load(filter, opened) {
   const first = all.slice(0, maxRuns)
   const missing = [...opened.values()].filter(run => !first.some(listed => runID(listed) === runID(run)))
   const kept = await Promise.all(missing.map(({ node, flow, key }) => ask(node, { flow, key })))
-  return { runs: merge([first, ...kept]), hasMore: hasMore || all.length > maxRuns, problems: [...problems] }
+  const runs = await Promise.all(merge([first, ...kept]).map(run => opened.has(runID(run)) ? withValues(run) : run))
+  return { runs, hasMore: hasMore || all.length > maxRuns, problems: [...problems] }
 }
+
+/** @param {Run} run @returns {Promise<Run>} */
+const withValues = run => get(desk(run.node, '/flows/run'), { flow: run.flow, key: run.key }).then(
+  reply => ({ ...reply, node: run.node }),
+  fault => ({ ...run, values_withheld: isNodeTooOld(fault) ? `node ${run.node} runs an older release` : fault.message }))
 
 /** Sorts the runs and keeps each once, because the replicas of a module list the same runs. @param {Run[][]} lists */
 const merge = lists => [...new Map(lists.flat().map(run => [runID(run), run])).values()]
@@ -98,6 +106,10 @@ function filterForm(filter) {
   </form>`
 }
 
+/** @param {string} verb @param {Run} run */
+const commandLine = (verb, { node, flow, key }) =>
+  `holon flows ${verb} --node ${quoted(node)} ${key.startsWith('-') ? '-- ' : ''}${quoted(flow)} ${quoted(key)}`
+
 /** @param {string} status */
 const statusLabel = status => html`<span class="state ${statusClasses[status] || status}">${status}</span>`
 
@@ -109,7 +121,9 @@ function runRows(run, isOpen, toggle, refresh) {
     <td><a href=${address('flows', { flow: run.flow })}>${run.flow}</a></td>
     <td>${statusLabel(run.status)}</td>
     <td data-name="since">${at(run.since)}</td>
-    <td>${run.problem ? html`<p class="failing">Parked because <bdi>${run.problem}</bdi></p>` : nothing}
+    <td>${run.problem ? html`<p class="failing">${run.status === 'parked' ? 'Parked' : 'Waits'} because <bdi>${run.problem}</bdi></p>` : nothing}
+      ${isOpen && run.problem?.includes('--force') ? html`<p>To go on with the running code, which neither repeats nor undoes the steps
+        that it lacks: ${command(commandLine('resume --force', run))}</p>` : nothing}
       ${step ? html`<p><bdi>${step.kind} ${step.name}${step.error ? `: ${step.error}` : ''}</bdi></p>` : nothing}
       ${run.error ? html`<p class="soft">Reason to undo: <bdi>${run.error}</bdi></p>` : nothing}</td>
     <td><div class="buttons" role="group" aria-label="Actions for ${run.key}">${actions(run, refresh)}</div></td>
@@ -117,25 +131,34 @@ function runRows(run, isOpen, toggle, refresh) {
 }
 
 /** @param {Run} run */
-function stepTable({ key, started, deadline, steps }) {
+function stepTable({ key, started, deadline, steps, values = [], values_withheld: withheld }) {
+  /** @param {number} step 0 for the run itself */
+  const valuesOf = step => values.filter(value => value.step === step).map(value =>
+    html`<p><span class="soft">${value.part}</span> ${value.omitted || html`<code>${value.json}</code>`}</p>`)
   return html`<p class="soft">Started ${at(started)}. ${deadline ? html`Deadline ${at(deadline)}.` : 'No deadline.'}</p>
-    ${steps.length ? html`<table class="list flow" aria-label="Steps of ${key}">${columns('Kind | Step | Status | Attempts | Began | Due | Last error')}
-      <tbody>${steps.map(step => html`<tr>
+    ${withheld ? html`<p class="soft">No input and results: ${mayChange() ? withheld : html`open this page with ${command('holon console')}`}</p>` : valuesOf(0)}
+    ${steps.length ? html`<table class="list flow" aria-label="Steps of ${key}">${columns('Kind | Step | Status | Attempts | Began | Due | Last error | Values')}
+      <tbody>${steps.map((step, i) => html`<tr>
         <td>${step.kind}</td><td><bdi>${step.name}</bdi></td><td>${statusLabel(step.status)}</td>
         <td data-name=${step.attempts ? 'attempts' : nothing}>${step.attempts}</td><td data-name="began">${at(step.began)}</td>
         <td data-name=${step.due ? 'due' : nothing}>${step.due && at(step.due)}</td><td><bdi>${step.error}</bdi></td>
+        <td>${valuesOf(i + 1)}</td>
       </tr>`)}</tbody></table>` : html`<p>The run has reached no step.</p>`}`
 }
 
 /** @param {Run} run @param {() => void} refresh */
-function actions({ flow, key, node, status, error, steps }, refresh) {
+function actions(run, refresh) {
+  const { flow, key, node, status, error, steps } = run
   /** @param {string} verb @param {string} label @param {string} about @param {string} result */
   const button = (verb, label, about, result) => act({
     label: `${label}…`, title: html`${label} <bdi>${key}</bdi> of ${flow}?`, about, path: desk(node, `/flows/${verb}`), body: { flow, key },
-    command: `holon flows ${verb} --node ${quoted(node)} ${key.startsWith('-') ? '-- ' : ''}${quoted(flow)} ${quoted(key)}`,
+    command: commandLine(verb, run),
     done: () => `The run is ${result}.`, then: refresh,
   })
-  if (['undone', 'dropped', 'done'].includes(status)) return nothing
+  if (status === 'done') return nothing
+  if (status === 'undone' || status === 'dropped') {
+    return button('restart', 'Restart', 'The run starts again with its input and new idempotency keys. It repeats every effect that was not undone.', 'restarted')
+  }
   const isParked = status === 'parked'
   return [
     isParked || steps.some(step => step.status === 'waiting' && step.attempts)
