@@ -106,6 +106,12 @@ func TestAlertRules(t *testing.T) {
 		"HolonFlowRunsParked": {
 			series{`holon_flow_runs_parked{instance="a"}`: "0x80 1x10", `holon_flow_runs_parked{instance="b"}`: "0x80 1x10"},
 			series{`holon_flow_runs_parked`: "1x80 0x10"}},
+		"HolonFlowRunsUndone": {
+			series{`holon_flow_runs_undone_total{reason="step_failed"}`: "0x85 1x5"},
+			series{`holon_flow_runs_undone_total{reason="step_failed"}`: "0x10 7x80", `holon_flow_runs_undone_total{reason="refused"}`: "0+1x90"}},
+		"HolonFlowRunsUndone, by the function": {
+			series{`holon_flow_runs_undone_total{reason="error"}`: "0x85 1x5"},
+			series{`holon_flow_runs_undone_total{reason="canceled"}`: "0+1x90"}},
 		"HolonVersionPulled": {
 			series{`holon_canary_pulled{instance="a"}`: "0x85 1x5", `holon_canary_pulled{instance="b"}`: "0x88 1x2"},
 			series{`holon_canary_pulled`: "1x80 0x10"}},

@@ -163,6 +163,15 @@ groups:
             "holon flows ls --status parked" shows why. Fix the cause, then type
             "holon flows resume FLOW KEY", or cancel or drop the run.
 
+      - alert: HolonFlowRunsUndone
+        expr: sum by (namespace, module, flow) (increase(holon_flow_runs_undone_total{reason=~"step_failed|error"}[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Runs of the flow {{ $labels.flow }} were undone after a failure.
+          description: >-
+            "holon flows ls --status undone" shows why. Fix the cause, then type
+            "holon flows restart FLOW KEY" for each run that is still wanted.
+
       - alert: HolonVersionPulled
         expr: max by (namespace, kind, name, version) (holon_canary_pulled) > 0
         labels: {severity: warning}
