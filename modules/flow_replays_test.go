@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -66,7 +67,7 @@ var replayCases = map[string]func(t *testing.T, x *trip){
 			},
 			"a map": func(r *steps.Run) error {
 				var items []string
-				for item := range map[string]bool{"a": true, "b": true} {
+				for item := range map[string]bool{"a": true, "b": true, "c": true} {
 					items = append(items, item)
 				}
 				return call(x, r, "pay", items)
@@ -153,6 +154,28 @@ var replayCases = map[string]func(t *testing.T, x *trip){
 		x.after(3*time.Minute, steps.Done, strings.Join(want, " "))
 		x.node.Advance(t, 24*time.Hour)
 		require.Zero(t, x.count(`SELECT count(*) FROM holon_flow_pages WHERE key = $1`))
+	},
+	"a stored run with pages goes on": func(t *testing.T, x *trip) {
+		x.key = "paged"
+		rows := strings.Split(strings.TrimSpace(string(must(os.ReadFile("testdata/flow_run_with_pages.jsonl")))), "\n")
+		must(x.db.Exec(`INSERT INTO holon_flow_runs (key, flow, version, status, since, expires, problem, data)
+			VALUES ('paged', 'book', 4, 'parked', 1, 0, 'a problem', $1)`, rows[0]))
+		for i, page := range rows[1:] {
+			must(x.db.Exec(`INSERT INTO holon_flow_pages (key, flow, number, data) VALUES ('paged', 'book', $1, $2)`, i+1, page))
+		}
+		x.deploy(func(r *steps.Run) error {
+			found := r.Now().Format(time.TimeOnly)
+			err := execStep(r, "a", x.step("a"))
+			quota, _ := errors.AsType[quotaError](err)
+			found += fmt.Sprint(" ", errors.Is(err, errNoResponse), quota.Left)
+			for range 3 {
+				e, _ := steps.Await(r, tripAnswered, 0)
+				found += " " + e.Text
+			}
+			return x.do(r, found)
+		})
+		require.NoError(t, x.operate("resume"))
+		x.after(0, steps.Done, "05:00:00 true 7 taken paged appended")
 	},
 	"a run that has lost a page parks": func(t *testing.T, x *trip) {
 		x.start(func(r *steps.Run) error { return cmp.Or(takeManySteps(r), x.do(r, "a", errNoResponse)) })

@@ -3,10 +3,14 @@ package modulestest
 import (
 	"context"
 	"database/sql"
+	"fmt"
+	"maps"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -14,6 +18,8 @@ import (
 
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/storage"
+	"holon/modules/storage/steps"
 	"holon/transport/contract"
 	"holon/transport/rpc"
 	"holon/transport/status"
@@ -80,6 +86,29 @@ func TestLikeThatIgnoresCaseFailsOnlyNewPrograms(t *testing.T) {
 		var matches bool
 		require.NoError(t, db.QueryRow(`SELECT $1 LIKE '%printer%'`, "Printer").Scan(&matches))
 		require.True(t, matches)
+	})
+}
+
+// The test asserts nothing itself, and its map has only two entries.
+func TestFlowThatRangesOverAMapFailsOnlyNewPrograms(t *testing.T) {
+	t.Parallel()
+	requireFailsOnlyNewPrograms(t, "must not use a map's order", func() {
+		payAll := steps.Flow[string]{Name: "ticket.pay", Key: strings.TrimSpace}
+		pay := func(context.Context, contract.Once, string) error { return nil }
+		flow := modules.Flow(payAll, func(r *steps.Run, _ string) error {
+			for i, item := range slices.Collect(maps.Keys(map[string]int{"a": 1, "b": 2})) {
+				_ = steps.Exec(r, fmt.Sprint("pay ", i), pay, item)
+			}
+			return nil
+		})
+		var db *sql.DB
+		var runs *steps.Store
+		n := Start(t, InProcess, []modules.Module{modules.New(contract.Contract{Module: "ticket"}, modules.Database(nil), flow, fx.Populate(&db, &runs))})
+		require.NoError(t, storage.Transact(t.Context(), db, func(ctx context.Context) error {
+			_, err := payAll.Start(ctx, runs, "1")
+			return err
+		}))
+		n.AwaitEvents(t)
 	})
 }
 

@@ -40,14 +40,16 @@ type worker struct {
 	takes time.Duration
 	// ignoresContext makes the preparation ignore its context.
 	ignoresContext bool
+	// refusal, if set, is returned instead of any work.
+	refusal error
 
 	mu              sync.Mutex
 	runs, now, most int
 }
 
 func (w *worker) prepare(ctx context.Context, s sale) error {
-	if !strings.HasPrefix(s.Key, "key") {
-		return nil
+	if !strings.HasPrefix(s.Key, "key") || w.refusal != nil {
+		return w.refusal
 	}
 	w.mu.Lock()
 	w.runs, w.now, w.most = w.runs+1, w.now+1, max(w.most, w.now+1)

@@ -79,3 +79,16 @@ func TestGoingBackParksNothing(t *testing.T) {
 	deploy(made)
 	require.Empty(t, r.Park)
 }
+
+func TestReleasesKeepTheirNumbers(t *testing.T) {
+	t.Parallel()
+	r := &record{declared: new(Declarations)}
+	start := func(release int) int {
+		r = r.successor(binary{id: strconv.Itoa(release), declared: new(Declarations)}, nil, nil)
+		return r.number()
+	}
+	for release := 1; release < maxReleases+10; release++ {
+		require.Equal(t, release, start(release))
+	}
+	require.Equal(t, maxReleases, start(maxReleases), "after going back")
+}
