@@ -5,6 +5,9 @@ import (
 	"log/slog"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"holon/transport/events/flowjob"
+	"holon/transport/status"
 )
 
 // reporter tells operators and tests about the runs of one module that are parked or undone.
@@ -53,7 +56,7 @@ func classifyReason(r *record) (label string, level slog.Level) {
 		return r.Reason, slog.LevelInfo
 	case r.Reason == reasonStepFailed, r.Reason == "deadline_exceeded":
 		return r.Reason, slog.LevelWarn
-	case r.Reason == "internal":
+	case r.Refusal == nil, r.Refusal.Code == status.Internal, flowjob.IsOutage(r.Refusal):
 		return "error", slog.LevelWarn
 	default:
 		return "refused", slog.LevelInfo
