@@ -130,12 +130,18 @@ func startHolonFlows(t testing.TB, d *database, calls stepCounts) flowEngine {
 		start: func(in flowInput) error { return n.startRuns(t.Context(), flow, in.ID, in.ID+1) }}
 }
 
-func startDBOSFlows(t testing.TB, d *database, calls stepCounts) flowEngine {
+// newDBOS returns a context that is not launched yet.
+func newDBOS(t testing.TB, d *database) dbos.Context {
 	t.Setenv("DBOS__CLOUD", "") // without this variable, a key or an enterprise feature, DBOS contacts only its database
 	engine, err := dbos.NewContext(t.Context(), dbos.Config{AppName: "bench", ApplicationVersion: "1", DatabaseURL: d.address,
 		Logger: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, dbos.Shutdown(engine, time.Minute)) })
+	return engine
+}
+
+func startDBOSFlows(t testing.TB, d *database, calls stepCounts) flowEngine {
+	engine := newDBOS(t, d)
 	buy := func(ctx dbos.Context, in flowInput) (bool, error) {
 		for i, name := range stepNames {
 			step := func(context.Context) (int32, error) { return calls[in.ID][i].Add(1), nil }
