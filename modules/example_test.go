@@ -264,19 +264,18 @@ func ExampleOnParked() {
 // A purchase is charged, and refunded if no parcel service takes it.
 func ExampleFlow() {
 	effects := make(chan string, 2)
-	effect := func(name string) steps.Func {
-		return func(context.Context, contract.Once) error { effects <- name; return nil }
-	}
-	ship := func(context.Context, contract.Once) error {
+	charge := func(_ context.Context, _ contract.Once, p Purchase) error { effects <- "charged " + p.SKU; return nil }
+	refund := func(_ context.Context, _ contract.Once, p Purchase) error { effects <- "refunded " + p.SKU; return nil }
+	ship := func(context.Context, contract.Once, Purchase) error {
 		return status.New(status.Conflict, "too_heavy", "no service takes the parcel")
 	}
 	deliver := steps.Flow[Purchase]{Name: "store.deliver", Key: wasBought.Key, Deadline: time.Hour}
 	node := start(storeModule().With(
 		modules.Flow(deliver, func(r *steps.Run, p Purchase) error {
-			if err := r.Do("charge", effect("charged "+p.SKU), effect("refunded "+p.SKU)); err != nil {
+			if err := steps.Exec(r, "charge", charge, p, steps.Undo(refund)); err != nil {
 				return err
 			}
-			return r.Do("ship", ship, nil)
+			return steps.Exec(r, "ship", ship, p, steps.Final())
 		}),
 		modules.On(wasBought, func(ctx context.Context, p Purchase, runs *steps.Store) error {
 			_, err := deliver.Start(ctx, runs, p)
@@ -299,7 +298,7 @@ func ExampleSignal() {
 			if err != nil {
 				return err
 			}
-			return r.Do("mail", func(context.Context, contract.Once) error { thanked <- p.SKU; return nil }, nil)
+			return steps.Exec(r, "mail", func(_ context.Context, _ contract.Once, sku string) error { thanked <- sku; return nil }, p.SKU)
 		}, modules.Signal(wasBought, wasBought.Key)),
 		modules.On(wasBought, func(ctx context.Context, p Purchase, runs *steps.Store) error {
 			_, err := thank.Start(ctx, runs, p)

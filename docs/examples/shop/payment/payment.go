@@ -15,50 +15,49 @@ import (
 
 // pay is the flow's function. If the bank declines or the deadline passes, holon runs the undo.
 func pay(r *steps.Run, o order.Order, orders order.Service, bank bankClient) error {
-	p := payment{o, orders, bank}
-	r.Undo("order", p.cancel)
-	if err := r.Do("reserve", p.reserve, steps.NothingToUndo); err != nil { // a job releases the money of each cancelled order
+	p := payment{orders, bank}
+	r.Undo("order", func(ctx context.Context, once contract.Once) error { return p.cancel(ctx, once, o) })
+	if err := steps.Exec(r, "reserve", p.reserve, o); err != nil { // a job releases the money of each cancelled order
 		return err
 	}
-	if err := r.Do("confirm", p.confirm, nil); err != nil { // nil: a confirmed order cannot be cancelled
+	if err := steps.Exec(r, "confirm", p.confirm, o, steps.Final()); err != nil { // a confirmed order cannot be cancelled
 		return err
 	}
-	return r.Do("capture", p.capture, nil)
+	return steps.Exec(r, "capture", p.capture, o, steps.Final())
 }
 
-// payment has the steps for one order. A step may run twice: the bank recognises that by the order's ID, and the order module by once.
+// payment has the steps. A step may run twice: the bank recognises that by the order's ID, and the order module by once.
 type payment struct {
-	order  order.Order
 	orders order.Service
 	bank   bankClient
 }
 
-func (p payment) reserve(ctx context.Context, _ contract.Once) error {
-	return p.bank.post(ctx, "reserve", p.order)
+func (p payment) reserve(ctx context.Context, _ contract.Once, o order.Order) error {
+	return p.bank.post(ctx, "reserve", o)
 }
 
-func (p payment) confirm(ctx context.Context, once contract.Once) error {
-	_, err := p.orders.Confirm(ctx, order.ChangeRequest{ID: p.order.ID, Once: once})
+func (p payment) confirm(ctx context.Context, once contract.Once, o order.Order) error {
+	_, err := p.orders.Confirm(ctx, order.ChangeRequest{ID: o.ID, Once: once})
 	if isAlready(order.Confirmed, err) { // by an admin
 		return nil
 	}
 	return err
 }
 
-func (p payment) capture(ctx context.Context, _ contract.Once) error {
-	return p.bank.post(ctx, "capture", p.order)
+func (p payment) capture(ctx context.Context, _ contract.Once, o order.Order) error {
+	return p.bank.post(ctx, "capture", o)
 }
 
 // cancel cancels the order. If an admin has confirmed it meanwhile, the customer must pay after all. Should the bank decline that, the run
 // is parked for an operator.
-func (p payment) cancel(ctx context.Context, once contract.Once) error {
-	_, err := p.orders.Cancel(ctx, order.ChangeRequest{ID: p.order.ID, Once: once})
+func (p payment) cancel(ctx context.Context, once contract.Once, o order.Order) error {
+	_, err := p.orders.Cancel(ctx, order.ChangeRequest{ID: o.ID, Once: once})
 	switch {
 	case isAlready(order.Cancelled, err):
 		return nil
 	case isAlready(order.Confirmed, err):
-		if err = p.reserve(ctx, once); err == nil {
-			return p.capture(ctx, once)
+		if err = p.reserve(ctx, once, o); err == nil {
+			return p.capture(ctx, once, o)
 		}
 	}
 	return err

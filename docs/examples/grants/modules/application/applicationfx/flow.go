@@ -29,47 +29,59 @@ type awarder struct {
 func newAwarder(s *store, m *mailer, awards budget.Awards) *awarder { return &awarder{s, m, awards} }
 
 func (w *awarder) run(r *steps.Run, s submission) error {
-	r.Undo("submit", w.advance(s.ID, application.Cancelled, application.Submitted, application.Reviewed, application.Approved))
+	r.Undo("submit", func(ctx context.Context, _ contract.Once) error {
+		return w.store.advance(ctx, s.ID, application.Cancelled, application.Submitted, application.Reviewed, application.Approved)
+	})
 	for range s.Reviews {
 		if _, err := steps.Await(r, application.WasReviewed, 0); err != nil {
 			return err
 		}
 	}
-	if err := r.Do("close reviews", w.advance(s.ID, application.Reviewed, application.Submitted), steps.NothingToUndo); err != nil {
+	if err := steps.Exec(r, "close reviews", w.closeReviews, s.ID); err != nil {
 		return err
 	}
 	decision, err := steps.Await(r, application.WasDecided, 0)
 	if err != nil || decision.Status == application.Rejected {
 		return err
 	}
-	a, err := steps.Do(r, "read decision", func(ctx context.Context, _ contract.Once) (application.Application, error) {
-		return w.store.get(ctx, s.ID)
-	}, steps.NothingToUndo)
+	a, err := steps.Call(r, "read decision", w.read, s.ID)
 	if err != nil {
 		return err
 	}
 
 	award := budget.Award{ApplicationID: a.ID, FundID: a.FundID, Cents: *a.GrantedCents}
-	if err := r.Do("reserve", budgetStep(w.awards.Reserve, award), budgetStep(w.awards.Release, award)); err != nil {
+	if err := steps.Exec(r, "reserve", budgetStep(w.awards.Reserve), award, steps.Undo(budgetStep(w.awards.Release))); err != nil {
 		return err // the run is undone, which cancels the application
 	}
-	// The letter is a promise, so the steps from here on have no undo. An address that takes no mail still cancels the application.
-	if err := r.Do("send letter", func(ctx context.Context, _ contract.Once) error { return w.mailer.sendAwardLetter(ctx, a) }, nil); err != nil {
+	// The letter is a promise, so the steps from here on are final. An address that takes no mail still cancels the application.
+	if err := steps.Exec(r, "send letter", w.sendLetter, a, steps.Final()); err != nil {
 		return err
 	}
-	if err := r.Do("pay", budgetStep(w.awards.Pay, award), nil); err != nil {
+	if err := steps.Exec(r, "pay", budgetStep(w.awards.Pay), award, steps.Final()); err != nil {
 		return err
 	}
-	return r.Do("record payout", w.advance(a.ID, application.Paid, application.Approved), nil)
+	return steps.Exec(r, "record payout", w.recordPayout, a.ID, steps.Final())
 }
 
-func (w *awarder) advance(id int64, to application.Status, from ...application.Status) steps.Func {
-	return func(ctx context.Context, _ contract.Once) error { return w.store.advance(ctx, id, to, from...) }
+func (w *awarder) closeReviews(ctx context.Context, _ contract.Once, id int64) error {
+	return w.store.advance(ctx, id, application.Reviewed, application.Submitted)
+}
+
+func (w *awarder) read(ctx context.Context, _ contract.Once, id int64) (application.Application, error) {
+	return w.store.get(ctx, id)
+}
+
+func (w *awarder) sendLetter(ctx context.Context, _ contract.Once, a application.Application) error {
+	return w.mailer.sendAwardLetter(ctx, a)
+}
+
+func (w *awarder) recordPayout(ctx context.Context, _ contract.Once, id int64) error {
+	return w.store.advance(ctx, id, application.Paid, application.Approved)
 }
 
 // budgetStep needs no idempotency key, because the budget module keeps one award for each application.
-func budgetStep(method func(context.Context, budget.Award) (struct{}, error), award budget.Award) steps.Func {
-	return func(ctx context.Context, _ contract.Once) error {
+func budgetStep(method func(context.Context, budget.Award) (struct{}, error)) func(context.Context, contract.Once, budget.Award) error {
+	return func(ctx context.Context, _ contract.Once, award budget.Award) error {
 		_, err := method(ctx, award)
 		return err
 	}
