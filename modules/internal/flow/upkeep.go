@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,6 +18,9 @@ const (
 	upkeepInterval = 5 * time.Second
 	// deleteBatchSize limits the runs that one transaction deletes with their pages, so that it does not delay other writes for long.
 	deleteBatchSize = 100
+	// searchOverlap is how far a search for newly parked runs reaches back before the last one. It allows for late commits, and for clocks
+	// that differ.
+	searchOverlap = time.Minute
 )
 
 // Upkeep is the background worker of a module with flows.
@@ -25,6 +29,8 @@ type Upkeep struct {
 	parked  atomic.Int64
 	cancel  context.CancelFunc
 	running sync.WaitGroup
+	// searchFrom is the time of parking, in Unix microseconds, before which resumeHiddenRuns has seen all runs.
+	searchFrom atomic.Int64
 }
 
 // NewUpkeep returns the worker of a store, and registers its metrics.
@@ -90,19 +96,33 @@ func (u *Upkeep) watchRelease05(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if !hasRelease05 && !t.allowsPages.Load() {
-		if err := u.resumeHiddenRuns(ctx); err != nil {
-			return err
-		}
+	wasAbsent := t.allowsPages.Swap(!hasRelease05)
+	if hasRelease05 {
+		return nil
 	}
-	t.allowsPages.Store(!hasRelease05)
+	if wasAbsent && u.parked.Load() == 0 { // with parked runs, such a replica may have come and gone between two rounds
+		return nil
+	}
+	began := u.store.p.Now()
+	if err := u.resumeHiddenRuns(ctx); err != nil {
+		return err
+	}
+	u.searchFrom.Store(began.Add(-searchOverlap).UnixMicro())
 	return nil
+}
+
+// isParkedByRelease05 reports whether a run is parked only because release 0.5 cannot read it.
+func isParkedByRelease05(r *record) bool {
+	if r.status != Parked || r.isParkedByRestore() {
+		return false
+	}
+	hasMetPlaceholder := strings.Contains(r.problem, placeholderName) // as after an operator has resumed or canceled a parked run on 0.5
+	return r.wasLeftActive || hasMetPlaceholder
 }
 
 func (u *Upkeep) resumeHiddenRuns(ctx context.Context) error {
 	s := u.store
-	isParkedByRelease05 := func(r *record) bool { return r.status == Parked && r.wasLeftActive && !r.isParkedByRestore() }
-	hidden, err := s.table.find(ctx, `status = 'parked' AND data LIKE $1`, "%"+placeholderName+"%")
+	hidden, err := s.table.find(ctx, `status = 'parked' AND since >= $1 AND data LIKE $2`, u.searchFrom.Load(), "%"+placeholderName+"%")
 	for _, r := range hidden {
 		f := s.flowOf(r)
 		if f == nil || !isParkedByRelease05(r) {
