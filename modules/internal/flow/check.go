@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"holon/modules/storage"
@@ -92,12 +93,15 @@ func (c Check) dryJobFor(r *record) *job {
 func (c Check) tryOpenRun(ctx context.Context, j *job, r *record) {
 	j.prepare(r)
 	h := j.executeUntilHalt(ctx, r)
+	problem := strings.TrimSuffix(r.problem, ", "+forceHint) // that advice fits only after a deploy
 	switch {
 	case h.isHeld:
-		c.Report(Obstacle{Name: j.flow.Name + ":waits", Change: fmt.Sprintf("this code would leave runs such as %q waiting: %s", r.key, r.problem),
-			Remedy: "Those runs lose nothing, and go on when a release that fits them runs again."})
+		problem, _, _ = strings.Cut(problem, ": finish the deploy")
+		c.Report(Obstacle{Name: j.flow.Name + ":waits", Change: fmt.Sprintf("this code would leave runs such as %q waiting: %s", r.key, problem),
+			Remedy: "Those runs lose nothing, and go on when a release that fits them runs again. " +
+				"If this code is meant to finish them, raise the flow's Version."})
 	case r.status == Parked:
-		c.Report(Obstacle{Name: j.flow.Name + ":steps", Change: fmt.Sprintf("this code would park runs such as %q: %s", r.key, r.problem),
+		c.Report(Obstacle{Name: j.flow.Name + ":steps", Change: fmt.Sprintf("this code would park runs such as %q: %s", r.key, problem),
 			Remedy: "Raise the flow's Version, and keep the earlier steps where Run.Version is lower."})
 	}
 }
