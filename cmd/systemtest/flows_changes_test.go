@@ -20,6 +20,7 @@ import (
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules"
 	"holon/modules/modulestest/testenv"
+	"holon/modules/storage/steps"
 )
 
 func TestFlowChangesAreChecked(t *testing.T) {
@@ -58,6 +59,51 @@ func TestFlowChangesAreChecked(t *testing.T) {
 	})
 }
 
+// The check first reads the data of release 0.5, which lacks the table of pages, and then that of the current release.
+func TestFlowVersionsAreChecked(t *testing.T) {
+	testenv.Deep(t)
+	old := flowProgramWithoutPages(t)
+	current := currentFlowProgram(t)
+	t.Parallel()
+	twoAtATime(t, flowEngines, func(t *testing.T, engine string) {
+		addedStep := map[string]int{}
+		if engine == "PostgreSQL" { // only there can an older replica get a new run
+			addedStep["work.script:version"] = 0
+		}
+		s := newScriptSystem(t, engine, old)
+		s.startNode()
+		s.post("old-done", "start", "last")
+		s.awaitEnd("old-done", "last")
+		s.post("old-open", "start", manySteps+"await")
+		s.awaitStatus("old-open", steps.Waiting)
+
+		s.program.Path = current
+		require.Empty(t, checkScriptChange(s, 0, ""))
+		require.Equal(t, map[string]int{"work.script:steps": 1}, checkScriptChange(s, 0, "rename a step"))
+		require.Equal(t, addedStep, checkScriptChange(s, 0, "add a step"))
+
+		s.node.Stop()
+		s.program.Env = append(s.program.Env, "FLOW_VERSION=1")
+		s.startNode()
+		s.startPagedRun("done", "await")
+		s.finishPagedRun("done")
+		s.startPagedRun("open", "await")
+		s.post("noted", "start", "await # urgent")
+		s.awaitStatus("noted", steps.Waiting)
+
+		require.Empty(t, checkScriptChange(s, 1, ""))
+		require.Equal(t, map[string]int{"work.script:steps": 2}, checkScriptChange(s, 1, "rename a step"))
+		require.Equal(t, map[string]int{"work.script:waits": 2}, checkScriptChange(s, 0, ""))
+		require.Equal(t, map[string]int{"work.script:waits": 1}, checkScriptChange(s, 1, "remove the note"))
+		require.Empty(t, checkScriptChange(s, 2, "remove the note"))
+		require.Equal(t, addedStep, checkScriptChange(s, 1, "add a step"))
+		require.Empty(t, checkScriptChange(s, 2, "add a step"))
+
+		s.requireEffects("done", manySteps+"last")
+		s.finishPagedRun("open")
+	})
+}
+
 func changedFlowShop(s *flowShop, change string) nodetest.Program {
 	return nodetest.Program{Path: s.program.Path, Env: append(slices.Clip(s.program.Env), "CHECKOUT_CHANGE="+change)}
 }
@@ -65,19 +111,32 @@ func changedFlowShop(s *flowShop, change string) nodetest.Program {
 // checkFlowChange runs the check of a changed program, and returns the number of runs for each finding that fails it.
 func checkFlowChange(s *flowShop, change string) map[string]int {
 	s.t.Helper()
+	return failingFindings(s.t, changedFlowShop(s, change), s.withDatabase("--data-dir", s.dir))
+}
+
+// checkScriptChange is checkFlowChange for testdata/flowprogram, whose flow gets the given Version.
+func checkScriptChange(s *scriptSystem, version int, change string) map[string]int {
+	s.t.Helper()
+	changed := s.program
+	changed.Env = append(slices.Clip(changed.Env), fmt.Sprint("FLOW_VERSION=", version), "FLOW_CHANGE="+change)
+	return failingFindings(s.t, changed, s.withDatabase("--data-dir", s.dir))
+}
+
+func failingFindings(t *testing.T, p nodetest.Program, flags []string) map[string]int {
+	t.Helper()
 	var log lockedBuffer
-	command := changedFlowShop(s, change).Command(s.withDatabase("check", "-o", "json", "--config", "none", "--data-dir", s.dir)...)
+	command := p.Command(append([]string{"check", "-o", "json", "--config", "none"}, flags...)...)
 	command.Stderr = &log
 	out, _ := command.Output() // the exit code is checked below
 	var report modules.ReleaseReport
-	require.NoError(s.t, json.Unmarshal(out, &report), "%s", &log)
+	require.NoError(t, json.Unmarshal(out, &report), "%s", &log)
 	runs := make(map[string]int)
 	for _, f := range report.Findings {
 		if f.Fails() {
 			runs[f.Name] += f.Runs
 		}
 	}
-	require.Equal(s.t, min(len(runs), 1), command.ProcessState.ExitCode(), "%s%s", out, &log)
+	require.Equal(t, min(len(runs), 1), command.ProcessState.ExitCode(), "%s%s", out, &log)
 	return runs
 }
 

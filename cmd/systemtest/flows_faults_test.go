@@ -3,6 +3,7 @@
 package systemtest
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -137,5 +138,39 @@ func TestFlowSurvivesMove(t *testing.T) {
 		s.awaitRepeats(orders)
 		s.finish(orders...)
 		target.AwaitEventsDelivered()
+	})
+}
+
+// If the interrupted steps took turns, as the suspects of a crash do, most runs with a slow step would miss their deadlines.
+func TestFlowStepsRunTogetherAfterTwoKills(t *testing.T) {
+	testenv.Deep(t)
+	binary := currentFlowProgram(t)
+	t.Parallel()
+	twoAtATime(t, flowEngines, func(t *testing.T, engine string) {
+		if engine == "PostgreSQL" {
+			testenv.LongProof(t) // after each kill, the claims must expire
+		}
+		s := newScriptSystem(t, engine, binary)
+		s.startNode()
+		var keys []string
+		for i := range 60 {
+			keys = append(keys, fmt.Sprint("run", i))
+			s.post(keys[i], "start", "hang last")
+		}
+		awaitAttempt := func(number int) {
+			for _, key := range keys {
+				s.awaitCalls(key, "hang", number)
+			}
+		}
+		awaitAttempt(1)
+		for _, attempt := range []int{2, 3} {
+			s.node.Kill()
+			s.startNode()
+			awaitAttempt(attempt)
+		}
+		for _, key := range keys {
+			s.provider.unblock(key)
+			s.awaitEnd(key, "hang last")
+		}
 	})
 }

@@ -1,0 +1,250 @@
+//go:build linux
+
+package systemtest
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage/steps"
+)
+
+// TestRollingUpgradeWithFlows takes a cluster from release 0.5 to the current program, back, and forward again, node by node. Each mix of
+// releases must finish the runs that the mix before has left. Only a run with pages waits until 0.5 is gone.
+func TestRollingUpgradeWithFlows(t *testing.T) {
+	testenv.Slow(t)
+	old := flowProgramWithoutPages(t)
+	current := currentFlowProgram(t)
+	t.Parallel()
+	twoAtATime(t, flowEngines, func(t *testing.T, engine string) {
+		r := &flowRoll{nodes: make([]*process, 1)}
+		if engine == "PostgreSQL" {
+			testenv.Deep(t)
+			r.nodes = make([]*process, 2)
+		}
+		r.scriptSystem = newScriptSystem(t, engine, old)
+		for i := range r.nodes {
+			r.startReplica(i, old)
+		}
+		r.startLastingRun()
+
+		r.rollTo(current, "", manySteps)
+		for _, node := range r.started {
+			node.RequireOutputLacks("is parked")
+		}
+		r.startPagedRuns()
+
+		r.rollTo(old, "")
+		r.steerPagedRuns()
+		r.expire("expiring")
+
+		r.rollTo(current, "", manySteps)
+		r.finishPagedRuns()
+		r.expire("signaled")
+		r.awaitEnd("lasting", r.lastingEffects)
+		require.Empty(t, r.provider.callsOf(""), "a step has run without its input")
+		r.node.AwaitEventsDelivered()
+	})
+}
+
+// A replica of 0.5 may come and go before the other replicas notice it.
+func TestFlowGoesOnAfterBriefRollback(t *testing.T) {
+	testenv.Deep(t)
+	old := flowProgramWithoutPages(t)
+	current := currentFlowProgram(t)
+	t.Parallel()
+	s := newScriptSystem(t, "PostgreSQL", current)
+	lasting := s.startNode()
+	var keys []string
+	for i := range 8 {
+		keys = append(keys, fmt.Sprint("paged", i))
+		s.startPagedRun(keys[i], "await")
+	}
+	lasting.Stop()
+	lasting = s.startNode() // it now looks for older replicas, and then not for some seconds
+
+	s.program.Path = old
+	brief := s.startNode("--name", "n2", "--join", lasting.GossipAddr())
+	s.await(func() bool {
+		for _, key := range keys {
+			if s.state(key).Status == steps.Parked {
+				return true
+			}
+			s.post(key, "resume", "")
+		}
+		return false
+	}, "0.5 has parked no run")
+	brief.Stop()
+
+	s.node = lasting
+	for _, key := range keys {
+		s.finishPagedRun(key)
+	}
+}
+
+// flowRoll is a cluster of testdata/flowprogram. A round is the restart of one node, with the runs that it interrupts.
+type flowRoll struct {
+	*scriptSystem
+	// started also has the nodes that have stopped.
+	nodes, started []*process
+	round          int
+	// lastingEffects are those of the run "lasting" so far.
+	lastingEffects string
+}
+
+// interruptedRun is a run that a restart finds at or after the call lastCall. It gets one signal before the restart, and one after.
+type interruptedRun struct{ key, script, lastCall, effects string }
+
+// interruptedRuns returns this round's runs whose scripts begin with prefix, which is empty or manySteps.
+func (r *flowRoll) interruptedRuns(prefix string) []interruptedRun {
+	size := "short"
+	undos := "undo-open"
+	if prefix != "" {
+		size = "long"
+		undos = manyUndos + undos
+	}
+	runs := []interruptedRun{
+		{"awaiting", "optional await await", "early", "optional early late"},
+		{"running", "hang await await", "hang", "hang early late"},
+		{"retrying", "final fail await await", "fail", "final fail early late"},
+		{"undoing", "sticky refused", "undo-sticky", "sticky refused undo-refused undo-sticky " + undos},
+		{"outage", "down await await", "down", "down early late"},
+	}
+	for i, run := range runs {
+		runs[i].key = fmt.Sprint("round", r.round, "-", size, "-", run.key)
+		runs[i].script = prefix + run.script
+		runs[i].effects = prefix + run.effects
+	}
+	return runs
+}
+
+func (r *flowRoll) startReplica(i int, release string) {
+	args := []string{"--name", fmt.Sprint("n", i)}
+	if r.node != nil && r.node.Running() {
+		args = append(args, "--join", r.node.GossipAddr())
+	}
+	r.program.Path = release
+	r.nodes[i] = r.startNode(args...)
+	r.node.requireRelease(release)
+	r.started = append(r.started, r.node)
+}
+
+// rollTo restarts each node with a release, while the interruptedRuns of each prefix are open.
+func (r *flowRoll) rollTo(release string, prefixes ...string) {
+	for i := range r.nodes {
+		var runs []interruptedRun
+		for _, prefix := range prefixes {
+			runs = append(runs, r.interruptedRuns(prefix)...)
+		}
+		r.startRuns(runs)
+		if i > 0 { // the releases are mixed
+			require.Zero(r.t, r.countPages(fmt.Sprint("round", r.round, "-%")), "a run has got pages beside a replica of 0.5")
+		}
+		if r.database == "" { // a stop would wait for the hanging steps
+			r.nodes[i].Kill()
+		} else { // after a kill, the other replica would wait for their claims
+			r.nodes[i].Stop()
+		}
+		r.startReplica(i, release)
+		r.finishRuns(runs)
+		r.advanceLastingRun()
+		r.round++
+	}
+}
+
+func (r *flowRoll) startRuns(runs []interruptedRun) {
+	for _, run := range runs {
+		r.post(run.key, "signal", "early")
+		r.post(run.key, "start", run.script)
+	}
+	for _, run := range runs {
+		r.awaitCalls(run.key, run.lastCall, 1)
+		if run.lastCall == "early" { // the restart must not interrupt that call, or the next node would repeat it
+			r.awaitStatus(run.key, steps.Waiting)
+		}
+	}
+}
+
+func (r *flowRoll) finishRuns(runs []interruptedRun) {
+	for _, run := range runs {
+		r.provider.unblock(run.key)
+		r.post(run.key, "signal", "late")
+	}
+	for _, run := range runs {
+		r.awaitEnd(run.key, run.effects)
+	}
+}
+
+// startLastingRun starts a long run that takes one step in each round of the three rolls.
+func (r *flowRoll) startLastingRun() {
+	r.post("lasting", "start", manySteps+strings.Repeat("await ", 3*len(r.nodes)))
+	r.awaitStatus("lasting", steps.Waiting)
+	r.lastingEffects = manySteps
+}
+
+func (r *flowRoll) advanceLastingRun() {
+	step := fmt.Sprint("round", r.round)
+	r.post("lasting", "signal", step)
+	r.awaitCalls("lasting", step, 1)
+	r.await(func() bool { return r.state("lasting").Status != steps.Running }, "the step %s is not recorded", step)
+	r.lastingEffects += " " + step
+	require.Zero(r.t, r.countPages("lasting"), "a run of 0.5 must stay in its row")
+}
+
+func (r *flowRoll) startPagedRuns() {
+	r.post("signaled", "signal", "early") // this event waits in a page
+	r.startPagedRun("signaled", "fail await await await")
+	r.startPagedRun("canceled", "await")
+	r.startPagedRun("final", "final next await")
+	r.startPagedRun("parked", "await final refused")
+	r.post("parked", "signal", "last")
+	r.awaitStatus("parked", steps.Parked)
+	r.startPagedRun("untouched", "await")
+	r.startPagedRun("expiring", "await")
+	r.finishPagedRun("expiring")
+}
+
+// steerPagedRuns signals, cancels and resumes runs with pages while only 0.5 runs.
+func (r *flowRoll) steerPagedRuns() {
+	r.provider.unblock("signaled")
+	r.post("signaled", "signal", "second")
+	r.post("signaled", "signal", "third")
+	r.post("canceled", "cancel", "")
+	refusal := r.client().expect(http.StatusConflict, "POST", "/runs/final/cancel", "")
+	require.Contains(r.t, string(refusal.body), "too_late")
+	r.post("final", "signal", "last")
+	r.post("parked", "resume", "")
+	r.node.AwaitEventsDelivered()
+	for key, effects := range map[string]string{"signaled": "", "canceled": "", "final": "final next"} {
+		require.Contains(r.t, r.awaitStatus(key, steps.Parked).Problem, "need a later release of holon")
+		r.requireEffects(key, manySteps+effects)
+	}
+}
+
+func (r *flowRoll) finishPagedRuns() {
+	r.awaitEnd("signaled", manySteps+"fail early second third")
+	r.awaitEnd("canceled", manySteps+manyUndos+"undo-open")
+	r.awaitEnd("final", manySteps+"final next last")
+	r.finishPagedRun("untouched")
+	r.awaitCalls("parked", "refused", 2)
+	require.Contains(r.t, r.awaitStatus("parked", steps.Parked).Problem, "the provider has refused")
+}
+
+// expire lets a finished run expire, and requires that the present release deletes it with its pages.
+func (r *flowRoll) expire(key string) {
+	require.NotZero(r.t, r.countPages(key))
+	r.queryInt(`UPDATE work.holon_flow_runs SET expires = 1 WHERE key = $1 RETURNING expires`, key)
+	if r.database == "" { // a start looks for expired runs at once
+		r.node.Kill()
+		r.startReplica(0, r.program.Path)
+	}
+	r.await(func() bool {
+		return r.queryInt(`SELECT count(*) FROM work.holon_flow_runs WHERE key = $1`, key) == 0
+	}, "%s is not deleted", key)
+	require.Zero(r.t, r.countPages(key))
+}
