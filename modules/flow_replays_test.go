@@ -153,7 +153,7 @@ var replayCases = map[string]func(t *testing.T, x *trip){
 		x.node.Restart(t, "trip")
 		x.after(3*time.Minute, steps.Done, strings.Join(want, " "))
 		x.node.Advance(t, 24*time.Hour)
-		require.Zero(t, x.count(`SELECT count(*) FROM holon_flow_pages WHERE key = $1`))
+		require.Zero(t, x.count(`SELECT count(*) FROM holon_flow_runs_pages WHERE key = $1`))
 	},
 	"a stored run with pages goes on": func(t *testing.T, x *trip) {
 		x.key = "paged"
@@ -161,7 +161,7 @@ var replayCases = map[string]func(t *testing.T, x *trip){
 		must(x.db.Exec(`INSERT INTO holon_flow_runs (key, flow, version, status, since, expires, problem, data)
 			VALUES ('paged', 'book', 4, 'parked', 1, 0, 'a problem', $1)`, rows[0]))
 		for i, page := range rows[1:] {
-			must(x.db.Exec(`INSERT INTO holon_flow_pages (key, flow, number, data) VALUES ('paged', 'book', $1, $2)`, i+1, page))
+			must(x.db.Exec(`INSERT INTO holon_flow_runs_pages (key, flow, number, data) VALUES ('paged', 'book', $1, $2)`, i+1, page))
 		}
 		x.deploy(func(r *steps.Run) error {
 			found := r.Now().Format(time.TimeOnly)
@@ -180,9 +180,9 @@ var replayCases = map[string]func(t *testing.T, x *trip){
 	"a run that has lost a page parks": func(t *testing.T, x *trip) {
 		x.start(func(r *steps.Run) error { return cmp.Or(takeManySteps(r), x.do(r, "a", errNoResponse)) })
 		x.after(0, steps.Waiting, "a")
-		must(x.db.Exec(`DELETE FROM holon_flow_pages WHERE key = $1 AND number = 1`, x.key))
+		must(x.db.Exec(`DELETE FROM holon_flow_runs_pages WHERE key = $1 AND number = 1`, x.key))
 		x.node.Restart(t, "trip")
-		x.requireParked(time.Minute, "a", "holon_flow_pages")
+		x.requireParked(time.Minute, "a", "holon_flow_runs_pages")
 	},
 	"an operator forces a run through code that it does not fit": func(t *testing.T, x *trip) {
 		changed := func(x *trip, r *steps.Run) error {

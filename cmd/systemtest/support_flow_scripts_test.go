@@ -257,5 +257,5 @@ func (s *scriptSystem) queryInt(statement string, args ...any) (result int) {
 // countPages counts the pages of the runs whose keys match a pattern for LIKE.
 func (s *scriptSystem) countPages(pattern string) int {
 	s.t.Helper()
-	return s.queryInt(`SELECT count(*) FROM work.holon_flow_pages WHERE key LIKE $1`, pattern)
+	return s.queryInt(`SELECT count(*) FROM work.holon_flow_runs_pages WHERE key LIKE $1`, pattern)
 }

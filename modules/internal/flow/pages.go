@@ -20,7 +20,7 @@ const (
 	maxCachedBytes = 1 << 20
 )
 
-var errPagesDiffer = errors.New("its rows in the table holon_flow_pages are missing or changed: restore them, or drop the run")
+var errPagesDiffer = errors.New("its rows in the table holon_flow_runs_pages are missing or changed: restore them, or drop the run")
 
 // page is what one save has moved out of a run's row. Its JSON is stored, so only add fields.
 type page struct {
@@ -129,7 +129,7 @@ type pageReader struct {
 
 func newPageReader(db storage.DBTX, qualify func(string) string) pageReader {
 	cache, _ := lru.New[[2]string, pageList](maxCachedRuns) // New fails only for a size below 1
-	const query = `SELECT data FROM {holon_flow_pages} WHERE key = $1 AND flow = $2 AND number > $3 AND number <= $4 ORDER BY number`
+	const query = `SELECT data FROM {holon_flow_runs_pages} WHERE key = $1 AND flow = $2 AND number > $3 AND number <= $4 ORDER BY number`
 	return pageReader{db: db, selectSQL: qualify(query), cache: cache}
 }
 

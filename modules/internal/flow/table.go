@@ -53,7 +53,7 @@ func newTable(db *storage.DB, now func() time.Time) *table {
 	t.updateSQL = t.own(`UPDATE {holon_flow_runs} SET version = version + 1, status = $4, since = $5, expires = $6, problem = $7, data = $8
 		WHERE key = $1 AND flow = $2 AND version = $3`)
 	// A run that is started again or taken over replaces its earlier pages.
-	t.insertPageSQL = t.own(`INSERT INTO {holon_flow_pages} (key, flow, number, data) VALUES ($1, $2, $3, $4)
+	t.insertPageSQL = t.own(`INSERT INTO {holon_flow_runs_pages} (key, flow, number, data) VALUES ($1, $2, $3, $4)
 		ON CONFLICT (key, flow, number) DO UPDATE SET data = excluded.data`)
 	return t
 }

@@ -6,7 +6,7 @@ import "holon/modules/internal/owntables"
 func Tables() owntables.Component {
 	return owntables.Component{Migrations: "holon_flows", Tables: []owntables.Table{
 		{Name: "holon_flow_runs", Engines: owntables.Both, Copy: owntables.CopyRowsIfUsed},
-		{Name: "holon_flow_pages", Engines: owntables.Both, Copy: owntables.CopyRowsIfUsed},
+		{Name: "holon_flow_runs_pages", Engines: owntables.Both, Copy: owntables.CopyRowsIfUsed},
 		{Name: "holon_flow_origin", Engines: owntables.Both, Copy: owntables.CopyRowsIfUsed},
 		{Name: "holon_flow_marker", Engines: owntables.Both, Copy: owntables.LeaveRows},
 	}}

@@ -1,4 +1,4 @@
-// Command checkoutflow is a shop whose checkout is a flow across the modules stock and payment. The manual quotes flow.go, so all that only
+// Command checkoutflow is a shop whose checkout is a flow across the modules stock and payment. flow.go has the flow, and all that only
 // tests need is in other files. The variable CHECKOUT_CHANGE selects a later release.
 package main
 

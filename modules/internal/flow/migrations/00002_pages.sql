@@ -1,5 +1,6 @@
 -- +goose Up
-CREATE TABLE holon_flow_pages (
+-- The name sorts after holon_flow_runs, because pg_restore --data-only loads tables in the order of their names.
+CREATE TABLE holon_flow_runs_pages (
   key    text NOT NULL,
   flow   text NOT NULL,
   number bigint NOT NULL,
