@@ -1,10 +1,10 @@
 package flow
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"holon/modules/storage"
@@ -93,16 +93,16 @@ func (c Check) dryJobFor(r *record) *job {
 func (c Check) tryOpenRun(ctx context.Context, j *job, r *record) {
 	j.prepare(r)
 	h := j.executeUntilHalt(ctx, r)
-	problem := strings.TrimSuffix(r.problem, ", "+forceHint) // that advice fits only after a deploy
+	problem := cmp.Or(h.mismatch, r.problem) // the advice for a mismatch fits only after a deploy
 	switch {
 	case h.isHeld:
-		problem, _, _ = strings.Cut(problem, ": finish the deploy")
 		c.Report(Obstacle{Name: j.flow.Name + ":waits", Change: fmt.Sprintf("this code would leave runs such as %q waiting: %s", r.key, problem),
 			Remedy: "Those runs lose nothing, and go on when a release that fits them runs again. " +
 				"If this code is meant to finish them, raise the flow's Version."})
 	case r.status == Parked:
 		c.Report(Obstacle{Name: j.flow.Name + ":steps", Change: fmt.Sprintf("this code would park runs such as %q: %s", r.key, problem),
-			Remedy: "Raise the flow's Version, and keep the earlier steps where Run.Version is lower."})
+			Remedy: "Raise the flow's Version, and keep the earlier steps where Run.Version is lower. " +
+				"Give a type whose fields have changed a ConvertFrom method."})
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"holon/transport/status"
@@ -13,6 +12,7 @@ import (
 const (
 	determinismHint = "outside its steps, it must not use a map's order, a random value, time.Now, a database, or a variable that a step has set"
 	forceHint       = "or resume or cancel the run with --force"
+	holdHint        = "finish the deploy, " + forceHint
 )
 
 // cursor is the position of an [Execution] in its run. It compares each step with the record, and has the ways in which an execution stops.
@@ -36,8 +36,9 @@ type halt struct {
 	// The run is woken at wakeAt, or at once if isYielding is true. If isReplaying is true, this job executes it again.
 	wakeAt                  time.Time
 	isYielding, isReplaying bool
-	// isHeld is true if the run waits for another release.
-	isHeld bool
+	// isHeld is true if the run waits for another release. mismatch says, without advice, why the code does not fit the run.
+	isHeld   bool
+	mismatch string
 	// err is the error of a write.
 	err error
 }
@@ -166,36 +167,39 @@ func (c *cursor) haltAsChanged(instead string) {
 }
 
 // haltAsUnfit leaves a run to the later release that has worked on it. If there is none, it parks the run.
-func (c *cursor) haltAsUnfit(problem, remedy string) {
+func (c *cursor) haltAsUnfit(mismatch, remedy string) {
 	if c.job.code.isBefore(c.run.Latest) {
-		c.hold(fmt.Sprintf("a later release has worked on it, and %s: finish the deploy, %s", problem, forceHint))
+		c.hold("a later release has worked on it, and " + mismatch)
 	}
-	c.park("%s: %s, %s", problem, remedy, forceHint)
+	c.parkWith(mismatch+": "+remedy+", "+forceHint, halt{mismatch: mismatch})
 }
 
 // hold halts the run until a job of another release gets it.
-func (c *cursor) hold(problem string) {
+func (c *cursor) hold(mismatch string) {
 	c.setStatus(c.run.activeStatus(Waiting))
-	c.run.problem = oneLine(problem)
-	c.halt(c.run.status, halt{isHeld: true})
+	c.run.problem = oneLine(mismatch + ": " + holdHint)
+	c.halt(c.run.status, halt{isHeld: true, mismatch: mismatch})
 }
 
 func (c *cursor) parkAsDuplicate(name string) {
 	c.park("two steps have the name %q: in a loop, add the item or its number to the name", name)
 }
 
-// park halts the run for an operator. If an operator has forced its undoing, a function that cannot go on only ends.
 func (c *cursor) park(format string, args ...any) {
+	problem := fmt.Sprintf(format, args...)
+	if c.run.Reason != "" && !c.isUndoing {
+		problem = "its undos cannot begin until you mend the code, or cancel the run with --force: " + problem
+	}
+	c.parkWith(problem, halt{})
+}
+
+// parkWith halts the run for an operator. If an operator has forced its undoing, a function that cannot go on only ends.
+func (c *cursor) parkWith(problem string, next halt) {
 	if c.run.IsForced && !c.isFunctionOver {
 		c.function.exit()
 	}
-	problem := fmt.Sprintf(format, args...)
-	blocksUndos := c.run.Reason != "" && !c.isUndoing
-	if blocksUndos && !strings.HasSuffix(problem, forceHint) {
-		problem = "its undos cannot begin until you mend the code, or cancel the run with --force: " + problem
-	}
 	c.run.park(c.now(), problem)
-	c.halt(Parked, halt{})
+	c.halt(Parked, next)
 }
 
 // halt ends the execution, and leaves the run with the given status.

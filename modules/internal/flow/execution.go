@@ -159,8 +159,8 @@ func (e *Execution) Input(to any) {
 	e.function.enter()
 	defer e.function.leave()
 	r := e.run
-	if problem := versionProblem(r, e.job.flow); problem != "" {
-		e.hold(problem)
+	if mismatch := versionMismatch(r, e.job.flow); mismatch != "" {
+		e.hold(mismatch)
 	}
 	// The order of releases does not count here: a build that takes a change back is a later release, and would misread the run too.
 	hasRaisedVersion := r.StartedBy.Version < e.job.flow.Version
@@ -168,12 +168,12 @@ func (e *Execution) Input(to any) {
 	e.decode(r.Input, to, mayIgnoreFields, func() string { return "its input" })
 }
 
-// versionProblem says why the version of a flow must leave a run alone, or is empty.
-func versionProblem(r *record, f *Definition) string {
+// versionMismatch says why the version of a flow must leave a run alone, or is empty.
+func versionMismatch(r *record, f *Definition) string {
 	if r.NeedsVersion <= f.Version {
 		return ""
 	}
-	return fmt.Sprintf("it needs version %d of its flow, and this release has version %d: finish the deploy, %s", r.NeedsVersion, f.Version, forceHint)
+	return fmt.Sprintf("it needs version %d of its flow, and this release has version %d", r.NeedsVersion, f.Version)
 }
 
 func (e *Execution) decode(data []byte, to any, mayIgnoreFields bool, subject func() string) {
@@ -182,8 +182,7 @@ func (e *Execution) decode(data []byte, to any, mayIgnoreFields bool, subject fu
 		e.haltAsUnfit(fmt.Sprintf("%s no longer fits (%v)", subject(), err), "give its type a ConvertFrom method")
 	}
 	if ignored != nil && !mayIgnoreFields {
-		e.hold(fmt.Sprintf("%s has values that this release would ignore (%v): finish the deploy, raise the flow's Version if you have "+
-			"removed those fields, %s", subject(), ignored, forceHint))
+		e.hold(fmt.Sprintf("%s has values that this code lacks (%v), which only a higher Version of the flow may ignore", subject(), ignored))
 	}
 }
 

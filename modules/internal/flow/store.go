@@ -242,7 +242,10 @@ func (s *Store) problemOf(r *record) string {
 	if f == nil || !r.status.isActive() || r.IsForced {
 		return r.problem
 	}
-	return cmp.Or(r.problem, versionProblem(r, f))
+	if mismatch := versionMismatch(r, f); mismatch != "" {
+		return mismatch + ": " + holdHint
+	}
+	return r.problem
 }
 
 // waitBackoff spaces the reads of Wait. Any replica may finish the run, so only the database knows when.
