@@ -71,6 +71,7 @@ func examine(err error) string {
 	quota, _ := errors.AsType[quotaError](err)
 	fromServer, _ := errors.AsType[*pgconn.PgError](err)
 	_, hasStatus := errors.AsType[*status.Error](err)
+	found = append(found, errors.As(err, new(interface{ RetryIn() time.Duration })))
 	return fmt.Sprint(found, quota.Left, fromServer, hasStatus, status.From(err).Name())
 }
 
@@ -194,6 +195,18 @@ var failureCases = map[string]func(t *testing.T, x *trip){
 			"twins": func(_ *steps.Run, err error) bool {
 				return errors.Is(err, errors.New("over quota")) || errors.Is(err, twin)
 			},
+			"a twin after a wait": func(r *steps.Run, err error) bool {
+				r.Sleep(time.Minute)
+				return errors.Is(err, errors.New("over quota"))
+			},
+			"twins around a wait": func(r *steps.Run, err error) bool {
+				isOther := errors.Is(err, errors.New("over quota"))
+				r.Sleep(time.Minute)
+				return isOther || errors.Is(err, twin)
+			},
+			"in a step": func(r *steps.Run, err error) bool {
+				return execStep(r, "b", func(context.Context, contract.Once) error { _ = errors.Is(err, errNoResponse); return nil }) == nil
+			},
 			"interface":    func(_ *steps.Run, err error) bool { return errors.As(err, new(net.Error)) },
 			"lost fields":  func(_ *steps.Run, err error) bool { return errors.As(err, new(*net.OpError)) },
 			"after a wait": func(r *steps.Run, err error) bool { r.Sleep(time.Minute); return errors.Is(err, errNoResponse) },
@@ -222,8 +235,11 @@ var failureCases = map[string]func(t *testing.T, x *trip){
 		require.NoError(t, x.cancel())
 		x.after(0, steps.Undone, "-a")
 	},
-	"an outage ends at the deadline": func(t *testing.T, x *trip) {
+	"a run in an outage is tried before its deadline, and undone then": func(t *testing.T, x *trip) {
 		x.start(func(r *steps.Run) error { return r.Do("a", failWith(errDown), x.step("-a")) })
+		x.after(0, steps.Waiting, "")
+		timer := must(x.node.Events().Timers(t.Context(), "", x.key, 1))[0]
+		require.LessOrEqual(t, time.Until(timer.Due), 30*time.Minute)
 		require.Equal(t, "deadline_exceeded", x.after(time.Hour, steps.Undone, "-a").Reason)
 	},
 	"a failed run starts again, with other keys": func(t *testing.T, x *trip) {
@@ -303,6 +319,10 @@ func TestMisbehavingRunsHoldUpNoOther(t *testing.T) {
 		})
 	}
 	start("has been blocked", func(*steps.Run) error { <-released; return nil })
+	start("has been blocked", func(r *steps.Run) error {
+		_, err := steps.AwaitFirst(r, 0, steps.Event(tripAnswered, nil).If(func(tripEvent) bool { <-released; return true }))
+		return err
+	}).answer("")
 	var calls atomic.Int32
 	stuck := start("ignores its context", func(r *steps.Run) error {
 		return execStep(r, "a", func(context.Context, contract.Once) error {

@@ -184,6 +184,47 @@ var replayCases = map[string]func(t *testing.T, x *trip){
 		x.node.Restart(t, "trip")
 		x.requireParked(time.Minute, "a", "holon_flow_runs_pages")
 	},
+	"a forced undo gets the recorded arguments": func(t *testing.T, x *trip) {
+		refund := func(ctx context.Context, once contract.Once, cents int) error {
+			return x.step(fmt.Sprint(-cents))(ctx, once)
+		}
+		pay := func(cents int) func(*steps.Run) error {
+			return func(r *steps.Run) error {
+				return steps.Exec(r, "pay", withArgs[int](x.step("pay", errNoResponse)), cents, steps.Undo(refund))
+			}
+		}
+		x.start(pay(5))
+		x.after(0, steps.Waiting, "pay")
+		x.deploy(pay(777))
+		x.after(time.Minute, steps.Parked, "pay")
+		require.NoError(t, x.operate("cancel --force"))
+		x.after(0, steps.Undone, "pay -5")
+	},
+	"a forced run gets time for new waits, and skips no undo unasked": func(t *testing.T, x *trip) {
+		approvedBy := func(who string) func(*steps.Run) error {
+			return func(r *steps.Run) error {
+				_, err := steps.AwaitFirst(r, 20*time.Minute, steps.Event(tripAnswered, nil).If(func(e tripEvent) bool { return e.Text == who }))
+				if err != nil {
+					return err
+				}
+				return x.do(r, who, errNoResponse)
+			}
+		}
+		x.answer("boss")
+		x.start(approvedBy("boss"))
+		x.after(0, steps.Waiting, "boss")
+		x.deploy(approvedBy("owner"))
+		x.after(3*time.Hour, steps.Parked, "boss")
+		require.NoError(t, x.operate("resume --force"))
+		x.after(19*time.Minute, steps.Waiting, "boss")
+		require.Contains(t, x.after(time.Minute, steps.Parked, "boss").Problem, `the skipped step "boss"`)
+		require.NoError(t, x.operate("cancel --force"))
+		x.after(0, steps.Undone, "boss")
+		require.NoError(t, x.operate("restart"))
+		restarted := x.after(0, steps.Waiting, "boss")
+		require.Equal(t, time.Hour, restarted.Deadline.Sub(restarted.Started))
+		require.NoError(t, x.operate("drop"))
+	},
 	"an operator forces a run through code that it does not fit": func(t *testing.T, x *trip) {
 		changed := func(x *trip, r *steps.Run) error {
 			err := cmp.Or(x.do(r, "b"), x.do(r, "a"), takeManySteps(r))

@@ -93,23 +93,43 @@ func TestLikeThatIgnoresCaseFailsOnlyNewPrograms(t *testing.T) {
 func TestFlowThatRangesOverAMapFailsOnlyNewPrograms(t *testing.T) {
 	t.Parallel()
 	requireFailsOnlyNewPrograms(t, "must not use a map's order", func() {
-		payAll := steps.Flow[string]{Name: "ticket.pay", Key: strings.TrimSpace}
 		pay := func(context.Context, contract.Once, string) error { return nil }
-		flow := modules.Flow(payAll, func(r *steps.Run, _ string) error {
+		runFlow(t, func(r *steps.Run, _ string) error {
 			for i, item := range slices.Collect(maps.Keys(map[string]int{"a": 1, "b": 2})) {
 				_ = steps.Exec(r, fmt.Sprint("pay ", i), pay, item)
 			}
 			return nil
 		})
-		var db *sql.DB
-		var runs *steps.Store
-		n := Start(t, InProcess, []modules.Module{modules.New(contract.Contract{Module: "ticket"}, modules.Database(nil), flow, fx.Populate(&db, &runs))})
-		require.NoError(t, storage.Transact(t.Context(), db, func(ctx context.Context) error {
-			_, err := payAll.Start(ctx, runs, "1")
-			return err
-		}))
-		n.AwaitEvents(t)
 	})
+}
+
+// In an older program, no later code sees the variable, and the end of the function runs once.
+func TestVariableThatAStepSetsFailsOnlyNewPrograms(t *testing.T) {
+	t.Parallel()
+	requireFailsOnlyNewPrograms(t, "a variable that a step has set", func() {
+		var seen []string
+		runFlow(t, func(r *steps.Run, _ string) error {
+			name := "unset"
+			_ = r.Do("a", func(context.Context, contract.Once) error { name = "set"; return nil }, nil)
+			_ = r.Do(name, steps.NothingToUndo, nil)
+			seen = append(seen, name)
+			return nil
+		})
+		require.Equal(t, []string{"unset"}, seen)
+	})
+}
+
+func runFlow(t *testing.T, body func(*steps.Run, string) error) {
+	flow := steps.Flow[string]{Name: "ticket.pay", Key: strings.TrimSpace}
+	var db *sql.DB
+	var runs *steps.Store
+	ticket := modules.New(contract.Contract{Module: "ticket"}, modules.Database(nil), modules.Flow(flow, body), fx.Populate(&db, &runs))
+	n := Start(t, InProcess, []modules.Module{ticket})
+	require.NoError(t, storage.Transact(t.Context(), db, func(ctx context.Context) error {
+		_, err := flow.Start(ctx, runs, "1")
+		return err
+	}))
+	n.AwaitEvents(t)
 }
 
 // requireFailsOnlyNewPrograms runs the test again in folders with another go.mod, as the test of a program. There it calls programTest.

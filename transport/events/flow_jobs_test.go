@@ -51,7 +51,7 @@ func TestJobsThatWaitAsideBackOffLikeOthers(t *testing.T) {
 		return calls
 	}
 	plain := callsInTwoMinutes(errDiskFull, func(*testing.T, *fixture, int) {})
-	aside := callsInTwoMinutes(flowjob.WaitForService("down"), func(t *testing.T, h *fixture, earlier int) {
+	aside := callsInTwoMinutes(flowjob.WaitForService("mail", "down"), func(t *testing.T, h *fixture, earlier int) {
 		h.sell(t, sale{Key: "healthy", Version: int64(earlier + 1)})
 		advance(saveTime)
 		require.Len(t, h.postings(t), earlier+1, "a healthy job does not wait for the backoff")
@@ -59,9 +59,30 @@ func TestJobsThatWaitAsideBackOffLikeOthers(t *testing.T) {
 	require.InEpsilon(t, plain, aside, 0.4)
 }
 
+func TestBriefOutageDoesNotWaitBehindAnotherService(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newFixture(t)
+		var hasFailed atomic.Bool
+		h.runJobs(t, 0, func(_ context.Context, s sale) error {
+			if s.Key != "payment" {
+				return flowjob.WaitForService("mail", "down")
+			}
+			if !hasFailed.Swap(true) {
+				return flowjob.WaitForService("bank", "down")
+			}
+			return nil
+		})
+		h.sellEach(t, 100, 1, 1)
+		advance(30 * time.Second)
+		h.sell(t, sale{Key: "payment", Version: 1})
+		advance(time.Second)
+		require.Len(t, h.postings(t), 1)
+	})
+}
+
 func TestNewsEndsAWaitAside(t *testing.T) {
 	t.Parallel()
-	for _, wait := range []error{flowjob.WaitForService("down"), flowjob.WaitForUpgrade("too old")} {
+	for _, wait := range []error{flowjob.WaitForService("mail", "down"), flowjob.WaitForUpgrade("too old")} {
 		synctest.Test(t, func(t *testing.T) {
 			h := newFixture(t)
 			var isOver atomic.Bool
@@ -92,7 +113,6 @@ func TestJobFindsTheOnlyUpgradedInstance(t *testing.T) {
 			c.h.sell(t, sale{Key: fmt.Sprint("key", i), Version: 1})
 			advance(saveTime)
 			c.h.requireOrder(t, i+1)
-			advance(20 * time.Second) // the old instances are no longer paused
 		}
 	})
 }

@@ -5,8 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"path"
+	"reflect"
+	"runtime"
 	"runtime/debug"
 	"slices"
+	"strings"
 	"time"
 
 	"holon/modules/internal/panics"
@@ -23,11 +27,20 @@ type Action = func(context.Context, contract.Once) error
 
 // task is a step or an undo, with the rules for its attempts.
 type task struct {
-	run     func(context.Context, contract.Once) (result json.RawMessage, err error)
+	run func(context.Context, contract.Once) (result json.RawMessage, err error)
+	// source is the author's function behind run.
+	source  any
 	retry   []time.Duration
 	timeout time.Duration
 	// returnsError is true if the function gets the error of the last attempt.
 	returnsError bool
+}
+
+// service names what a task waits for in an outage. Each function may have a provider of its own, as each job may.
+func (t task) service(outage *status.Error) string {
+	function := runtime.FuncForPC(reflect.ValueOf(t.source).Pointer()).Name()
+	function = strings.TrimSuffix(path.Base(function), "-fm") // the suffix of a method value
+	return fmt.Sprintf("the service of %s (%s)", function, outage.Name())
 }
 
 // bugError is a fault of a step's code that no retry can mend.
@@ -119,7 +132,7 @@ func (a attempt) judge(o outcome, now time.Time) stepRecord {
 		s.Refusal = e
 		s.Failure = newFailure(o.err, false)
 	case flowjob.IsOutage(o.err):
-		s.isInOutage = true
+		s.awaitedService = a.service(e)
 	case s.Failures < len(a.retry):
 		s.Due = now.Add(a.retry[s.Failures])
 		s.Failures++

@@ -110,6 +110,7 @@ func (c Check) tryOpenRun(ctx context.Context, j *job, r *record) {
 func (c Check) tryFinishedRun(ctx context.Context, j *job, r *record) {
 	recorded := len(r.Steps)
 	r.Deadline = time.Time{}
+	r.frontier = &point{time.UnixMicro(r.since).UTC(), j.code.Version}
 	j.executeUntilHalt(ctx, r)
 	if len(r.Steps) > recorded {
 		c.Report(Obstacle{Name: j.flow.Name + ":version", Remedy: "Raise the flow's Version.", HasEnded: true,

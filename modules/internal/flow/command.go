@@ -2,7 +2,6 @@ package flow
 
 import (
 	"context"
-	"time"
 
 	"holon/transport/contract"
 	"holon/transport/status"
@@ -11,8 +10,8 @@ import (
 // command is a request to change a run, from the module's code or from an operator. Its methods are editFuncs.
 type command struct {
 	store *Store
-	// Only an operator may release a run that a restore has parked. Only an operator who names a parked run may cancel it in a step without
-	// an undo, and thereby vouches that the step has had no effect.
+	// Only an operator may release a run that a restore has parked. Only an operator who names a parked run may cancel it in a final
+	// step, and thereby vouches that the step has had no effect.
 	isByOperator, namesRun bool
 	// isForced lets the code of the next job take the run over.
 	isForced bool
@@ -31,6 +30,8 @@ func (c command) cancel(_ context.Context, r *record) (bool, error) {
 		return false, status.New(status.Conflict, "too_late", "the run %q has done the step %q, which cannot be undone", r.key, final.Name)
 	case r.status == Parked && !c.isByOperator:
 		return false, status.New(status.Conflict, "run_undecided", "the run %q waits for an operator: try again later", r.key)
+	case final != nil && final.Status == Failed && !isVouchedFor:
+		return false, status.New(status.Conflict, "too_late", "the run %q may have done the step %q, which cannot be undone", r.key, final.Name)
 	case final != nil && !isVouchedFor:
 		return false, status.New(status.Conflict, "run_undecided", "the run %q is in the step %q, which cannot be undone: "+
 			"try again later, or cancel it by its key once it is parked", r.key, final.Name)
@@ -39,6 +40,7 @@ func (c command) cancel(_ context.Context, r *record) (bool, error) {
 	if c.isByOperator {
 		r.IsRestored = false
 	}
+	r.MaySkipUndos = r.MaySkipUndos || c.isForced
 	c.reactivate(r)
 	return true, nil
 }
@@ -52,6 +54,8 @@ func (c command) resume(_ context.Context, r *record) (bool, error) {
 		return false, status.New(status.Conflict, "run_undecided", "the run %q comes from a backup, and waits for an operator", r.key)
 	case r.problem == restoredProblem:
 		r.releaseAfterRestore(c.store.p.Now())
+	case c.isForced: // the run may need new steps before it reaches those that it could undo
+		r.renewDeadline(c.store.p.Now())
 	}
 	c.reactivate(r)
 	return true, nil
@@ -88,12 +92,8 @@ func (c command) restart(ctx context.Context, r *record) (bool, error) {
 		return false, err
 	}
 	ended := *r
-	var deadline time.Duration
-	if !ended.Deadline.IsZero() {
-		deadline = ended.Deadline.Sub(ended.Started)
-	}
 	r.reset()
-	c.store.begin(contract.WithEncodedValues(ctx, ended.Values), c.store.flowOf(r), r, ended.Input, deadline)
+	c.store.begin(contract.WithEncodedValues(ctx, ended.Values), c.store.flowOf(r), r, ended.Input, ended.timeLimit())
 	r.StartedBy = ended.StartedBy // which has written the input
 	return true, nil
 }

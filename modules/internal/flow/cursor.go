@@ -2,6 +2,7 @@ package flow
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -69,7 +70,7 @@ func (c *cursor) next(want wantedStep) *stepRecord {
 	if !want.matches(s) {
 		c.haltAsChanged(fmt.Sprintf("has %q", want.Step))
 	}
-	if path := s.Args.difference(want.args); path != "" {
+	if path := s.Args.difference(want.args); path != "" && !s.WasSpare {
 		c.haltAsChanged("passes another value for " + path)
 	}
 	if s.IsTentative {
@@ -94,8 +95,11 @@ func (c *cursor) add(want wantedStep) *stepRecord {
 	case want.Kind == kindDo && slices.ContainsFunc(c.run.Steps, want.matches):
 		c.parkAsDuplicate(want.Name)
 	}
-	c.job.replays.planForStep(c.reached + 1)
-	return c.run.addStep(want, c.job.code, c.now())
+	s := c.run.addStep(want, c.job.code, c.now())
+	if s.IsTentative {
+		c.job.replays.planForStep(c.reached + 1)
+	}
+	return s
 }
 
 func (c *cursor) now() time.Time { return c.job.store.p.Now() }
@@ -142,6 +146,25 @@ func (c *cursor) waitUntil(at time.Time, obeysDeadline bool) {
 		at = c.run.Deadline
 	}
 	c.halt(c.run.activeStatus(Waiting), halt{wakeAt: at})
+}
+
+// waitForService halts a run in an outage. The relay tries only a few such runs at a time, so a timer gives a run further attempts as its
+// deadline comes closer.
+func (c *cursor) waitForService(obeysDeadline bool) {
+	var at time.Time
+	if obeysDeadline && c.hasDeadline() {
+		at = c.now().Add(max(c.run.Deadline.Sub(c.now())/2, time.Second))
+	}
+	c.waitUntil(at, obeysDeadline)
+}
+
+// reportMistake has the run parked. Any goroutine may call it. A running step or undo loses its context, and does not count as done.
+func (c *cursor) reportMistake(problem string) {
+	if abort := c.job.abort.Load(); abort != nil {
+		(*abort)(bugError{errors.New(problem)})
+		return
+	}
+	c.function.report(problem)
 }
 
 // yieldIfDue leaves the next attempt to a new job, if this one has had its turn.
@@ -195,7 +218,7 @@ func (c *cursor) park(format string, args ...any) {
 
 // parkWith halts the run for an operator. If an operator has forced its undoing, a function that cannot go on only ends.
 func (c *cursor) parkWith(problem string, next halt) {
-	if c.run.IsForced && !c.isFunctionOver {
+	if c.run.MaySkipUndos && !c.isFunctionOver {
 		c.function.exit()
 	}
 	c.run.park(c.now(), problem)

@@ -25,7 +25,7 @@
 //
 // A step that the function reaches for the first time is tentative. The function is then called again from the top, and must arrive at the
 // same step with the same arguments. So a function that depends on anything but its record is parked before that has an effect. replays.go
-// says how often this happens, because a replay before every step would cost the square of the steps.
+// says when this happens, because a replay before every step would cost the square of the steps.
 //
 // # Waits
 //

@@ -35,11 +35,14 @@ type Execution struct {
 type undo struct {
 	name    string
 	action  Action
+	source  any
 	timeout time.Duration
 }
 
 // StepOptions describe a step. The zero value is one without arguments and with nothing to undo.
 type StepOptions struct {
+	// Source and UndoSource are the functions as the author has passed them.
+	Source, UndoSource any
 	// Args points to the step's arguments.
 	Args any
 	// IsUndoEmpty is true if Undo is steps.NothingToUndo. IsFinal is true if the step cannot be undone.
@@ -55,10 +58,20 @@ type StepOptions struct {
 
 func (o StepOptions) hasUndo() bool { return o.Undo != nil && !o.IsUndoEmpty }
 
+// task returns the rules for the step's attempts.
+func (o StepOptions) task(f *Definition) task {
+	hasNothingToUndo := !o.hasUndo() && !o.IsFinal
+	t := task{source: o.Source, retry: o.Retry, timeout: cmp.Or(o.Timeout, f.Timeout), returnsError: o.ReturnsError || hasNothingToUndo}
+	if t.retry == nil {
+		t.retry = f.Retry
+	}
+	return t
+}
+
 // toEnd continues the run until it waits, is parked or has ended.
 func (e *Execution) toEnd() {
 	e.setStatus(e.run.activeStatus(Running))
-	end := e.function.call(func() (any, error) { return e.job.flow.Body(e) }, e.job.store.gracePeriod()*2)
+	end := e.function.call(func() (any, error) { return e.job.flow.Body(e) }, e.idleLimit())
 	e.isFunctionOver = true
 	runUntilExit(func() {
 		defer func() {
@@ -67,13 +80,16 @@ func (e *Execution) toEnd() {
 			}
 		}()
 		switch {
-		case end.problem != "" && !e.run.IsForced:
+		case end.problem != "" && !e.run.MaySkipUndos:
 			e.park("%s", end.problem)
 		case e.halted == nil:
 			e.finish(end)
 		}
 	})
 }
+
+// idleLimit is how long the author's code may block outside a step.
+func (e *Execution) idleLimit() time.Duration { return 2 * e.job.store.gracePeriod() }
 
 // finish ends a run whose function has ended, and runs the undos if it has failed.
 func (e *Execution) finish(end ending) {
@@ -125,6 +141,9 @@ func (e *Execution) undoAll() {
 		r.IsRestored = false
 		e.park("%s, and it has failed since: resume it to run its undos, or drop it if its work was finished", restoredPrefix)
 	}
+	if skipped := r.Spare.firstToUndo(); skipped != nil && !r.MaySkipUndos {
+		e.park("it has failed, and the code has no undo for the skipped step %q: undo the skipped steps by hand, and cancel the run with --force", skipped.Name)
+	}
 	for _, s := range r.Steps[:e.reached] {
 		if s.Status.isOpen() {
 			s.Status = Abandoned
@@ -151,7 +170,7 @@ func (e *Execution) runUndo(u undo) {
 	run := func(ctx context.Context, once contract.Once) (json.RawMessage, error) {
 		return nil, u.action(ctx, once)
 	}
-	e.complete(e.next(want), task{run: run, retry: e.job.flow.Retry, timeout: cmp.Or(u.timeout, e.job.flow.Timeout)})
+	e.complete(e.next(want), task{run: run, source: u.source, retry: e.job.flow.Retry, timeout: cmp.Or(u.timeout, e.job.flow.Timeout)})
 }
 
 // Input decodes the run's input into the value that to points to. The function calls it first.
@@ -223,7 +242,7 @@ func (e *Execution) Undo(name string, action Action) {
 		e.park("Undo needs a function for %q", name)
 	}
 	e.checkUndo(name, true)
-	e.undos = append(e.undos, undo{name: name, action: action})
+	e.undos = append(e.undos, undo{name: name, action: action, source: action})
 }
 
 func (e *Execution) checkUndo(name string, hasEffect bool) {
@@ -253,22 +272,29 @@ func Do[T any](e *Execution, name string, step func(context.Context, contract.On
 		return data, nil
 	}
 	s := e.reachStep(name, reflect.TypeFor[T](), o)
-	hasNothingToUndo := !o.hasUndo() && !o.IsFinal
-	t := task{run: run, retry: o.Retry, timeout: cmp.Or(o.Timeout, e.job.flow.Timeout), returnsError: o.ReturnsError || hasNothingToUndo}
-	if t.retry == nil {
-		t.retry = e.job.flow.Retry
+	if !s.hasOutcome() {
+		t := o.task(e.job.flow)
+		t.run = run
+		e.complete(s, t)
+		e.job.replays.planAfterStep(e.reached)
+		e.replayIfDue()
 	}
-	e.complete(s, t)
 	if s.isIrreversible() {
 		e.final = cmp.Or(e.final, name)
 	}
 	if s.Status == Failed {
-		return result, errorOf(s, e.function.report)
+		return result, errorOf(s, e.reportMistake)
 	}
 	if !hasNoResult {
 		e.decodeResult(s, &result)
 	}
 	return result, nil
+}
+
+// Do is like the function [Do], for a step without a result.
+func (e *Execution) Do(name string, step Action, o StepOptions) error {
+	_, err := Do(e, name, func(ctx context.Context, once contract.Once) (struct{}, error) { return struct{}{}, step(ctx, once) }, o)
+	return err
 }
 
 // reachStep checks a step, adds its undo, and returns its record.
@@ -283,18 +309,31 @@ func (e *Execution) reachStep(name string, resultType reflect.Type, o StepOption
 		argsType := reflect.TypeOf(o.Args).Elem()
 		e.checkType(argsType, "arguments", name)
 		want.args = arguments{Value: e.encode("an argument of "+name, o.Args), Fields: valueTypeOf(argsType).digest}
+		e.job.replays.confirms = true
 	}
 	if !o.IsFinal {
 		e.checkUndo(name, o.hasUndo())
 	}
 	s := e.next(want)
+	if s.WasSpare {
+		e.restoreArguments(s, o)
+	}
 	if !o.IsFinal {
-		e.undos = append(e.undos, undo{name, o.Undo, o.Timeout})
+		e.undos = append(e.undos, undo{name, o.Undo, o.UndoSource, o.Timeout})
 	} else if s.Attempts > 0 && !s.IsFinal {
 		e.haltAsUnfit(fmt.Sprintf("%q began with an undo, which the code no longer has", s), "deploy code with that undo")
 	}
 	s.IsFinal = o.IsFinal
 	return s
+}
+
+// restoreArguments gives a step's further attempts and its undo the arguments with which the step has begun.
+func (e *Execution) restoreArguments(s *stepRecord, o StepOptions) {
+	areNeeded := o.hasUndo() || !s.hasOutcome()
+	if areNeeded && o.Args != nil && s.Args.Value != nil {
+		reflect.ValueOf(o.Args).Elem().SetZero()
+		e.decode(s.Args.Value, o.Args, true, func() string { return fmt.Sprintf("an argument of %q", s) })
+	}
 }
 
 func (e *Execution) checkType(t reflect.Type, part, name string) {
@@ -308,14 +347,14 @@ func (e *Execution) decodeResult(s *stepRecord, to any) {
 		e.haltAsUnfit(fmt.Sprintf("%q has recorded no result, but the code now needs one", s), "add a step for that")
 	}
 	isEvent := s.Kind == kindAwait // any subscriber may ignore the new fields of an event
-	mayIgnoreFields := isEvent || s.By.isBefore(e.job.code)
+	mayIgnoreFields := isEvent || s.WasSpare || s.By.isBefore(e.job.code)
 	e.decode(s.Result, to, mayIgnoreFields, func() string { return fmt.Sprintf("the result of %q", s) })
 }
 
 // complete attempts a step or an undo, and returns if that is done or has failed.
 func (e *Execution) complete(s *stepRecord, t task) {
 	mayAbandon := s.Kind == kindDo && !s.IsFinal
-	if t.returnsError && !s.HasBug && !s.hasOutcome() { // if this release has fewer retries, the function still needs a last error
+	if t.returnsError && !s.HasBug { // if this release has fewer retries, the function still needs a last error
 		s.Failures = min(s.Failures, len(t.retry))
 	}
 	for !s.hasOutcome() {
@@ -334,7 +373,7 @@ func (e *Execution) complete(s *stepRecord, t task) {
 func (e *Execution) haltUnlessDue(s *stepRecord, hasRetries, mayAbandon bool) {
 	isOutOfTime := mayAbandon && e.isPastDeadline()
 	isOver := !hasRetries || isOutOfTime
-	if s.HasBug && isOver && s.Status != Abandoned {
+	if s.HasBug && isOver && e.run.Reason == "" {
 		e.park("%q has a bug: %s", s, s.Error)
 	}
 	if mayAbandon && !hasRetries {
@@ -346,8 +385,8 @@ func (e *Execution) haltUnlessDue(s *stepRecord, hasRetries, mayAbandon bool) {
 	switch {
 	case !hasRetries:
 		e.park("%q has failed for the last time: %s", s, s.Error)
-	case s.isInOutage:
-		e.waitUntil(time.Time{}, mayAbandon)
+	case s.awaitedService != "":
+		e.waitForService(mayAbandon)
 	case e.now().Before(s.Due):
 		e.waitUntil(s.Due, mayAbandon)
 	case s.Attempts > 0:
@@ -359,10 +398,12 @@ func (e *Execution) haltUnlessDue(s *stepRecord, hasRetries, mayAbandon bool) {
 func (e *Execution) Sleep(d time.Duration) {
 	e.function.enter()
 	defer e.function.leave()
-	want := wantedStep{Step: Step{Kind: kindSleep}, sleep: max(d, 1)}
+	d = max(d, 1)
+	hasSameDuration := func(s *stepRecord) bool { return s.Status == Abandoned || s.Due.Sub(s.Began) == d }
+	want := wantedStep{Step: Step{Kind: kindSleep}, accepts: hasSameDuration}
 	e.exitBeforeNewStep(want)
 	if s := e.next(want); s.Status != Done {
-		e.waitFor(s, want.sleep)
+		e.waitFor(s, d)
 		s.Status = Done
 	}
 }
@@ -377,6 +418,7 @@ func (e *Execution) Await(timeout time.Duration, choices ...Choice) (topic strin
 	}
 	slices.Sort(topics)
 	want := wantedStep{Step: Step{Kind: kindAwait, Name: oneLine(strings.Join(topics, " or "))}}
+	want.accepts = func(s *stepRecord) bool { return s.Status != Done || e.isAccepted(choiceOf(s, choices), s.Result) }
 	e.exitBeforeNewStep(want)
 	if len(topics) == 0 || len(slices.Compact(topics)) < len(choices) {
 		e.park("AwaitFirst needs at least one topic, and each only once")
@@ -392,22 +434,39 @@ func (e *Execution) Await(timeout time.Duration, choices ...Choice) (topic strin
 		e.receive(s, timeout, choices)
 	}
 	if s.Status == Failed {
-		return "", errorOf(s, e.function.report)
+		return "", errorOf(s, e.reportMistake)
 	}
-	topic = cmp.Or(s.Topic, s.Name)
-	chosen := choices[slices.IndexFunc(choices, func(c Choice) bool { return c.Topic == topic })]
-	chosen.Receive(func(to any) { e.decodeResult(s, to) })
-	return topic, nil
+	chosen := choiceOf(s, choices)
+	event := chosen.New()
+	e.decodeResult(s, event)
+	chosen.Receive(event)
+	return chosen.Topic, nil
+}
+
+// choiceOf returns the choice that has ended an await.
+func choiceOf(s *stepRecord, choices []Choice) Choice {
+	topic := cmp.Or(s.Topic, s.Name)
+	return choices[slices.IndexFunc(choices, func(c Choice) bool { return c.Topic == topic })]
+}
+
+// isAccepted calls a choice's filter, which may block like the rest of the function.
+func (e *Execution) isAccepted(c Choice, payload json.RawMessage) bool {
+	if c.Accept == nil {
+		return true
+	}
+	event := c.New()
+	e.decode(payload, event, true, func() string { return "an event of " + c.Topic })
+	end := new(supervisor).call(func() (any, error) { return c.Accept(event), nil }, e.idleLimit())
+	if end.problem != "" {
+		e.park("%s", end.problem)
+	}
+	return end.result.(bool)
 }
 
 // receive returns once an await has its event, or has timed out.
 func (e *Execution) receive(s *stepRecord, timeout time.Duration, choices []Choice) {
 	e.exitIfFailed(false)
-	isAccepted := func(c Choice, waiting *event) bool {
-		subject := func() string { return "a waiting event of " + c.Topic }
-		return c.Accept == nil || c.Accept(func(to any) { e.decode(waiting.Data, to, true, subject) })
-	}
-	if first := e.run.events.takeFirst(choices, isAccepted); first != nil {
+	if first := e.run.events.takeFirst(choices, e.isAccepted); first != nil {
 		s.Status = Done
 		s.Result = first.Data
 		if len(choices) > 1 {

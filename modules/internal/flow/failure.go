@@ -2,6 +2,7 @@ package flow
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -32,7 +33,7 @@ type failure struct {
 	IsUnknownOutcome bool              `json:"unknown,omitempty"`
 	Causes           []cause           `json:"causes"`
 	Answers          map[string]answer `json:"answers,omitempty"`
-	// IsOpaque is true if the error may match more than its Causes show. HasMatched is true once the function has found a cause.
+	// IsOpaque is true if errors.Is may match more than Causes shows. HasMatched is true once the function has found a cause.
 	IsOpaque   bool `json:"opaque,omitempty"`
 	HasMatched bool `json:"matched,omitempty"`
 
@@ -45,13 +46,49 @@ type failure struct {
 type cause struct {
 	Type string `json:"type"`
 	Text string `json:"text"`
+	// Address tells an error that is a pointer from others with its text, but only within one process.
+	Address string   `json:"address,omitempty"`
+	Methods []string `json:"methods,omitempty"`
 	// Value is the error as JSON, if it comes back whole from that. A *status.Error has Status instead.
 	Value  json.RawMessage `json:"value,omitempty"`
 	Status *status.Error   `json:"status,omitempty"`
 }
 
+// processID begins each cause.Address from this process.
+var processID = rand.Text()[:8]
+
 func causeOf(err error) cause {
-	return cause{Type: reflect.TypeOf(err).String(), Text: oneLine(fmt.Sprint(err))}
+	c := cause{Type: reflect.TypeOf(err).String(), Text: oneLine(fmt.Sprint(err))}
+	if reflect.TypeOf(err).Kind() == reflect.Pointer {
+		c.Address = fmt.Sprintf("%s%p", processID, err)
+	}
+	return c
+}
+
+func (c cause) looksLike(other cause) bool { return c.Type == other.Type && c.Text == other.Text }
+
+// isTwinOf reports whether two errors look alike, and are known to be different ones.
+func (c cause) isTwinOf(other cause) bool {
+	return c.looksLike(other) && strings.HasPrefix(c.Address, processID) && c.Address != other.Address
+}
+
+// mayBe reports whether errors.As may find a t through the methods of the cause.
+func (c cause) mayBe(t reflect.Type) bool {
+	if slices.Contains(c.Methods, "As") {
+		return true
+	}
+	isMissing := func(method string) bool { return !slices.Contains(c.Methods, method) }
+	return t.Kind() == reflect.Interface && !slices.ContainsFunc(methodsOf(t), isMissing)
+}
+
+// methodsOf returns the names of a type's exported methods.
+func methodsOf(t reflect.Type) (names []string) {
+	for method := range t.Methods() {
+		if method.IsExported() {
+			names = append(names, method.Name)
+		}
+	}
+	return names
 }
 
 // answer says whether an error matches a target.
@@ -99,6 +136,7 @@ func (f *failure) addTree(err error) {
 		return
 	}
 	c := causeOf(err)
+	c.Methods = methodsOf(reflect.TypeOf(err))
 	if value := reflect.ValueOf(err); value.Kind() == reflect.Pointer && value.IsNil() { // its methods would panic
 		f.Causes = append(f.Causes, c)
 		return
@@ -108,7 +146,7 @@ func (f *failure) addTree(err error) {
 		return
 	case *status.Error:
 		c.Status = status.WithoutCause(err)
-	case interface{ Is(error) bool }, interface{ As(any) bool }:
+	case interface{ Is(error) bool }:
 		pkg, _, _ := strings.Cut(strings.TrimPrefix(c.Type, "*"), ".")
 		f.IsOpaque = f.IsOpaque || !slices.Contains(standardPackages, pkg)
 	}
@@ -174,12 +212,17 @@ func (f *failure) is(target error) answer {
 		if c.Status != nil {
 			return c.Status.Is(target)
 		}
-		return c.Type == want.Type && c.Text == want.Text
+		return c.looksLike(want)
 	}
+	_, isStatus := target.(*status.Error) //nolint:errorlint // errors.Is does not unwrap its target
+	isAlwaysRecorded := isStatus || slices.Contains(standardErrors, target)
 	byCauses := no
-	if slices.ContainsFunc(f.Causes, isMatch) {
+	switch {
+	case !isAlwaysRecorded && slices.ContainsFunc(f.Causes, func(c cause) bool { return c.isTwinOf(want) }): // another process would say yes
+		byCauses = unknown
+	case slices.ContainsFunc(f.Causes, isMatch):
 		byCauses = yes
-	} else if f.IsOpaque && !slices.Contains(standardErrors, target) {
+	case f.IsOpaque && !isAlwaysRecorded:
 		byCauses = unknown
 	}
 	return f.ask("is "+want.Type+" "+want.Text, byCauses, func(live error) bool { return errors.Is(live, target) })
@@ -192,7 +235,7 @@ func (f *failure) as(target any) answer {
 	byCauses := no
 	if i >= 0 {
 		byCauses = yes
-	} else if f.IsOpaque || t.Kind() == reflect.Interface {
+	} else if len(f.Causes) >= maxCauses || slices.ContainsFunc(f.Causes, func(c cause) bool { return c.mayBe(t) }) {
 		byCauses = unknown
 	}
 	found := f.ask("as "+t.String(), byCauses, func(live error) bool { return errors.As(live, reflect.New(t).Interface()) })
@@ -213,6 +256,8 @@ type stepError struct {
 	failure    *failure
 	// status is the first *status.Error among the causes, or nil.
 	status *status.Error
+	// sentinels has the first target of errors.Is for each text, among those from errors.New.
+	sentinels sync.Map
 	// reportProblem has the run parked.
 	reportProblem func(problem string)
 }
@@ -239,10 +284,22 @@ func (e *stepError) Error() string { return e.text }
 // Is serves errors.Is.
 func (e *stepError) Is(target error) bool {
 	found := e.failure.is(target)
+	if e.hasAskedForTwin(causeOf(target)) {
+		found = unknown
+	}
 	if found == unknown {
 		e.reportQuestion(fmt.Sprintf("errors.Is for %q", target))
 	}
 	return found == yes
+}
+
+// hasAskedForTwin reports whether a cause looks like the target, and also like another one that the function has asked for.
+func (e *stepError) hasAskedForTwin(target cause) bool {
+	if target.Type != "*errors.errorString" || !slices.ContainsFunc(e.failure.Causes, target.looksLike) {
+		return false
+	}
+	first, _ := e.sentinels.LoadOrStore(target.Text, target)
+	return target.isTwinOf(first.(cause))
 }
 
 // As serves errors.As.

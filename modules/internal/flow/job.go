@@ -5,8 +5,8 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"fmt"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"holon/transport/contract"
@@ -34,6 +34,8 @@ type job struct {
 	// unsaved is the step of the last attempt, until its result is saved. unsavedSeed identifies its run.
 	unsaved     *stepRecord
 	unsavedSeed string
+	// abort ends the context of the running attempt. It is nil between attempts.
+	abort atomic.Pointer[context.CancelCauseFunc]
 
 	// isReplaying is true if an earlier execution has agreed with the same record.
 	replays     replayPlan
@@ -106,12 +108,12 @@ func (j *job) execute(ctx context.Context, r *record) error {
 		}
 	}
 	last := r.lastStep()
-	isInOutage := last != nil && last.Status == Waiting && last.isInOutage
+	isInOutage := last != nil && last.Status == Waiting && last.awaitedService != ""
 	switch {
 	case h.isHeld:
 		return flowjob.WaitForUpgrade(r.problem)
 	case isInOutage && r.status.isActive():
-		return flowjob.WaitForService(fmt.Sprintf("%q has met an outage: %s", last, last.Error))
+		return flowjob.WaitForService(last.awaitedService, last.Error)
 	default:
 		return nil
 	}
@@ -119,13 +121,13 @@ func (j *job) execute(ctx context.Context, r *record) error {
 
 // prepare adapts a record that was just read to this job and its code.
 func (j *job) prepare(r *record) {
-	j.replays = replayPlan{isStrict: j.store.p.Test.IsStrict}
+	j.replays = newReplayPlan(j.store.p.Test.IsStrict)
 	j.isReplaying = false
 	r.problem = ""
 	if j.unsaved != nil && isAtAttempt(r, j.unsavedSeed, j.unsaved) && r.lastStep().Status == Running {
 		*r.lastStep() = *j.unsaved
 	}
-	if r.IsForced {
+	if r.IsForced || r.MaySkipUndos { // a function that differs from call to call must get through its undos too
 		r.takeOver(j.code)
 	}
 	mayBeMended := r.hasTentativeStep() && r.lastStep().By.isBefore(j.code)
@@ -217,10 +219,8 @@ func (j *job) attempt(ctx context.Context, r *record, s *stepRecord, t task, tim
 	if err := j.save(ctx, r, false, time.Time{}); err != nil {
 		return err
 	}
-	limited, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
 	a := attempt{task: t, step: *s, once: contract.Once{Key: r.Seed}.For(r.key + "\n" + s.String())}
-	o := a.callOrGiveUp(limited, t.timeout+max(t.timeout/2, j.store.gracePeriod()), func(late outcome) { j.finishLate(ctx, r, a, late) })
+	o := j.call(ctx, r, a, timeout)
 	j.hasAttempted = true
 	if crash := j.store.p.Test.Crash; crash != nil && crash(j.flow.Name, r.key, len(r.Steps), s.Step) {
 		return errChanged
@@ -234,12 +234,28 @@ func (j *job) attempt(ctx context.Context, r *record, s *stepRecord, t task, tim
 	return nil
 }
 
+// call makes an attempt. If that is aborted for a bug, the bug is its outcome.
+func (j *job) call(ctx context.Context, r *record, a attempt, timeout time.Duration) outcome {
+	abortable, abort := context.WithCancelCause(ctx)
+	defer abort(nil)
+	j.abort.Store(&abort)
+	defer j.abort.Store(nil)
+	limited, cancel := context.WithTimeout(abortable, timeout)
+	defer cancel()
+	limit := a.timeout + max(a.timeout/2, j.store.gracePeriod())
+	o := a.callOrGiveUp(limited, limit, func(late outcome) { j.finishLate(ctx, r, a, late) })
+	if bug, ok := errors.AsType[bugError](context.Cause(abortable)); ok {
+		return outcome{err: bug}
+	}
+	return o
+}
+
 func (j *job) logFailure(ctx context.Context, r *record, s *stepRecord, err error) {
 	if err == nil {
 		return
 	}
 	level := slog.LevelWarn
-	if s.isInOutage { // the relay warns once for all runs
+	if s.awaitedService != "" { // the relay warns once for all runs
 		level = slog.LevelDebug
 	}
 	j.store.p.Log.Log(ctx, level, "a step of a flow has failed", "flow", j.flow.Name, "key", r.key, "step", s.String(), "attempt", s.Attempts, "err", err)

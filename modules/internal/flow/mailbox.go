@@ -26,17 +26,19 @@ type Choice struct {
 	Topic string
 	// Since discards the events that have arrived earlier.
 	Since time.Time
-	// Accept reports whether an event is wanted, and may be nil. Receive gets the chosen event. Both pass decode a pointer to a zero event.
-	Accept  func(decode func(to any)) bool
-	Receive func(decode func(to any))
+	// New returns a pointer to a zero event, of the kind that the other functions get. Accept reports whether an event is wanted, and may
+	// be nil. Receive gets the chosen event.
+	New     func() any
+	Accept  func(event any) bool
+	Receive func(event any)
 }
 
 // takeFirst removes and returns the event that has arrived first among the wanted ones, or else nil.
-func (m *mailbox) takeFirst(choices []Choice, isAccepted func(Choice, *event) bool) *event {
+func (m *mailbox) takeFirst(choices []Choice, isAccepted func(Choice, json.RawMessage) bool) *event {
 	var first *event
 	for _, c := range choices {
 		m.remove(func(e *event) bool { return e.Topic == c.Topic && e.Arrived.Before(c.Since) })
-		i := slices.IndexFunc(m.waiting, func(e *event) bool { return e.Topic == c.Topic && isAccepted(c, e) })
+		i := slices.IndexFunc(m.waiting, func(e *event) bool { return e.Topic == c.Topic && isAccepted(c, e.Data) })
 		if i < 0 {
 			continue
 		}

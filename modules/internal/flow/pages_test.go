@@ -42,7 +42,7 @@ func (s *storedRun) save(t *testing.T, r *record, cutsPage bool) {
 // The oracle is a run that is never saved. Signals change the stored run without its pages.
 func TestRunIsTheSameInPages(t *testing.T) {
 	t.Parallel()
-	acceptAll := func(Choice, *event) bool { return true }
+	acceptAll := func(Choice, json.RawMessage) bool { return true }
 	for seed := range uint64(30) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		want := &record{header: header{Input: []byte(`"input"`)}}

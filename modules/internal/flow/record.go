@@ -42,9 +42,11 @@ type stepRecord struct {
 	// IsTentative is true until a replay has confirmed the step. HasBug is true if the last attempt has shown a fault of the code.
 	IsTentative bool `json:"tentative,omitempty"`
 	HasBug      bool `json:"bug,omitempty"`
+	// WasSpare is true if other code has taken the step over. It then keeps its recorded arguments, and its values may have unknown fields.
+	WasSpare bool `json:"spare,omitempty"`
 
-	// isInOutage is true if this job's attempt has met an outage.
-	isInOutage bool
+	// awaitedService is set if this job's attempt has met an outage.
+	awaitedService string
 }
 
 // point is what the function sees of the clock and of the flow's version between two steps.
@@ -107,6 +109,10 @@ type progress struct {
 	IsForced     bool       `json:"forced,omitempty"`
 	WasTakenOver bool       `json:"taken_over,omitempty"`
 	Spare        spareSteps `json:"spare,omitzero"`
+	// MaySkipUndos is true once an operator has forced a cancellation.
+	MaySkipUndos bool `json:"may_skip_undos,omitempty"`
+	// TimeLimit is the time from the start to the first deadline. It is set once the deadline has moved.
+	TimeLimit time.Duration `json:"time_limit,omitempty"`
 }
 
 // record is a run in memory.
@@ -166,11 +172,24 @@ func (r *record) reactivate(now time.Time) {
 func (r *record) releaseAfterRestore(now time.Time) {
 	hasBegunUndos := slices.ContainsFunc(r.Steps, func(s *stepRecord) bool { return s.Kind == kindUndo })
 	r.IsRestored = !hasBegunUndos
-	if !r.Deadline.IsZero() {
-		r.Deadline = now.Add(r.Deadline.Sub(r.Started))
-	}
+	r.renewDeadline(now)
 	if s := r.lastStep(); s != nil && s.Kind == kindAwait && s.Status == Waiting {
 		s.beginAgain(now)
+	}
+}
+
+// timeLimit returns 0 for a run without a deadline.
+func (r *record) timeLimit() time.Duration {
+	if r.Deadline.IsZero() {
+		return 0
+	}
+	return cmp.Or(r.TimeLimit, r.Deadline.Sub(r.Started))
+}
+
+func (r *record) renewDeadline(now time.Time) {
+	r.TimeLimit = r.timeLimit()
+	if r.TimeLimit != 0 {
+		r.Deadline = now.Add(r.TimeLimit)
 	}
 }
 
@@ -185,7 +204,7 @@ func (r *record) takeOver(by stamp) {
 	r.Latest = by
 	r.NeedsVersion = min(r.NeedsVersion, by.Version)
 	r.WasTakenOver = true
-	r.IsForced = r.Reason != "" // a function that differs from call to call must get through its undos too
+	r.IsForced = false
 }
 
 // reset turns an ended run into an unstarted one, whose steps get other idempotency keys.
@@ -226,14 +245,13 @@ func (r *record) addStep(want wantedStep, by stamp, now time.Time) *stepRecord {
 	before := r.pointBefore(len(r.Steps), point{now, by.Version})
 	s := r.Spare.take(want)
 	if s == nil {
-		s = &stepRecord{Step: want.Step, By: by, IsTentative: want.Kind != kindUndo}
+		s = &stepRecord{Step: want.Step, Args: want.args, By: by, IsTentative: want.Kind != kindUndo}
 		s.Status = Waiting
-		s.Began = before.time
-		if want.isAction() { // only waits count from the run's clock
-			s.Began = now
+		s.Began = now
+		if want.Kind == kindSleep { // so that a run can sleep until a time of its clock
+			s.Began = before.time
 		}
 	}
-	s.Args = want.args
 	s.By.Version = before.version
 	s.Reached = time.Time{}
 	if !s.Began.Equal(before.time) {

@@ -17,6 +17,9 @@ const (
 // replayPlan says how often a function must still arrive where it has just arrived for the first time.
 type replayPlan struct {
 	isStrict bool
+	// confirms is false for a function whose steps have had no arguments so far. Such a function is replayed right after its steps
+	// instead, so that the code behind its last step runs only once.
+	confirms bool
 	left     int
 	// end is nil until the function has returned.
 	end *returned
@@ -28,13 +31,29 @@ type returned struct {
 	result    json.RawMessage
 }
 
+func newReplayPlan(isStrict bool) replayPlan {
+	return replayPlan{isStrict: isStrict, confirms: isStrict}
+}
+
+// isReplayed reports whether the step with a number gets a replay outside tests.
+func isReplayed(number int) bool {
+	isPowerOfTwo := bits.OnesCount(uint(number)) == 1
+	return number <= alwaysReplayed || isPowerOfTwo
+}
+
+// planAfterStep plans the replay that follows a step's outcome.
+func (p *replayPlan) planAfterStep(number int) {
+	if !p.confirms && isReplayed(number) {
+		p.left = 1
+	}
+}
+
 // planForStep plans the replays for a new step, which is the given one of its run, counted from 1.
 func (p *replayPlan) planForStep(number int) {
-	isPowerOfTwo := bits.OnesCount(uint(number)) == 1
 	switch {
 	case p.isStrict:
 		p.left = min(testReplayBudget/number+1, maxTestReplays)
-	case number <= alwaysReplayed, isPowerOfTwo:
+	case p.confirms && isReplayed(number):
 		p.left = 1
 	default:
 		p.left = 0
@@ -47,10 +66,7 @@ func (p *replayPlan) noteEnd(end returned) (isSame bool) {
 		return p.end.hasFailed == end.hasFailed && string(p.end.result) == string(end.result)
 	}
 	p.end = &end
-	p.left = 1
-	if p.isStrict {
-		p.left = maxTestReplays
-	}
+	p.planForStep(1) // which gets the most replays
 	return true
 }
 

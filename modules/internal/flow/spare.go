@@ -1,17 +1,15 @@
 package flow
 
-import (
-	"slices"
-	"time"
-)
+import "slices"
 
 // wantedStep is a step as the function asks for it. Its Step has only a kind and a name.
 type wantedStep struct {
 	Step
 	args arguments
-	// sleep is the duration of a sleep. isFinal is true for a step that cannot be undone.
-	sleep   time.Duration
+	// isFinal is true for a step that cannot be undone.
 	isFinal bool
+	// accepts reports whether a spare step of the same name can stand for this one. It may be nil.
+	accepts func(*stepRecord) bool
 }
 
 func (w wantedStep) matches(s *stepRecord) bool { return s.Kind == w.Kind && s.Name == w.Name }
@@ -22,15 +20,17 @@ func (w wantedStep) isAction() bool { return w.Kind == kindDo || w.Kind == kindU
 // name instead of by position, so no finished step runs again.
 type spareSteps struct {
 	Steps []*stepRecord `json:"steps,omitempty"`
-	// Next is the index of the step that the earlier code would take now.
+	// Next is the index of the step that the earlier code would take now. A new step moves it on too, so that the clock reaches the present.
 	Next int `json:"next,omitempty"`
 }
 
-// indexOf returns the index of the first step that can stand for a wanted one, or -1. A sleep has only its duration for a name.
+// indexOf returns the index of the first step that can stand for a wanted one, or -1.
 func (p *spareSteps) indexOf(want wantedStep) int {
 	return slices.IndexFunc(p.Steps, func(s *stepRecord) bool {
-		isOtherSleep := s.Kind == kindSleep && s.Status != Abandoned && s.Due.Sub(s.Began) != want.sleep
-		return want.matches(s) && !isOtherSleep
+		if !want.matches(s) {
+			return false
+		}
+		return want.accepts == nil || want.accepts(s)
 	})
 }
 
@@ -43,10 +43,20 @@ func (p *spareSteps) take(want wantedStep) *stepRecord {
 	}
 	s := p.Steps[i]
 	s.IsFinal = want.isFinal
-	s.By.Release = 0 // so that its result may have unknown fields
+	s.WasSpare = true
 	p.Steps = slices.Delete(p.Steps, i, i+1)
 	p.Next = i
 	return s
+}
+
+// firstToUndo returns a step that may need an undo, or nil.
+func (p *spareSteps) firstToUndo() *stepRecord {
+	for _, s := range p.Steps {
+		if s.Kind == kindDo && !s.IsFinal {
+			return s
+		}
+	}
+	return nil
 }
 
 // nextPoint returns the point that the earlier code has seen here, or present if it has not come so far.

@@ -36,12 +36,12 @@ func (a Awaited[E]) choice() flow.Choice { return a.wanted }
 
 // Event selects the events of a topic for [AwaitFirst], which stores the chosen event in the variable that into points to. into may be nil.
 func Event[E any](topic contract.Topic[E], into *E) Awaited[E] {
-	receive := func(decode func(any)) {
+	receive := func(event any) {
 		if into != nil {
-			*into = decoded[E](decode)
+			*into = *event.(*E)
 		}
 	}
-	return Awaited[E]{flow.Choice{Topic: topic.Name, Receive: receive}}
+	return Awaited[E]{flow.Choice{Topic: topic.Name, New: func() any { return new(E) }, Receive: receive}}
 }
 
 // Since discards the events that have arrived before t. Take t from [Run.Now], before the step that asks for the event.
@@ -52,11 +52,6 @@ func (a Awaited[E]) Since(t time.Time) Awaited[E] {
 
 // If selects only the events for which accept returns true. The others stay for a later await.
 func (a Awaited[E]) If(accept func(E) bool) Awaited[E] {
-	a.wanted.Accept = func(decode func(any)) bool { return accept(decoded[E](decode)) }
+	a.wanted.Accept = func(event any) bool { return accept(*event.(*E)) }
 	return a
-}
-
-func decoded[E any](decode func(any)) (event E) {
-	decode(&event)
-	return event
 }

@@ -21,7 +21,18 @@ import (
 // any other error the step is tried again, as a job is, and Call returns the error of the last attempt. [Undo] and [Final] change that. The
 // error is a recorded copy, so examine it with errors.Is and errors.As.
 func Call[A, R any](r *Run, name string, step func(context.Context, contract.Once, A) (R, error), args A, options ...Option) (R, error) {
-	o := flow.StepOptions{Args: &args}
+	bound := func(ctx context.Context, once contract.Once) (R, error) { return step(ctx, once, args) }
+	return flow.Do((*flow.Execution)(r), name, bound, applyOptions(step, &args, options))
+}
+
+// Exec is like [Call], for a step without a result.
+func Exec[A any](r *Run, name string, step func(context.Context, contract.Once, A) error, args A, options ...Option) error {
+	bound := func(ctx context.Context, once contract.Once) error { return step(ctx, once, args) }
+	return (*flow.Execution)(r).Do(name, bound, applyOptions(step, &args, options))
+}
+
+func applyOptions(step, args any, options []Option) flow.StepOptions {
+	o := flow.StepOptions{Source: step, Args: args}
 	for _, option := range options {
 		if option.apply != nil {
 			option.apply(&o)
@@ -30,16 +41,7 @@ func Call[A, R any](r *Run, name string, step func(context.Context, contract.Onc
 	if o.IsFinal && o.Undo != nil {
 		o.Mistake = "has both Undo and Final: remove one"
 	}
-	return flow.Do((*flow.Execution)(r), name, func(ctx context.Context, once contract.Once) (R, error) { return step(ctx, once, args) }, o)
-}
-
-// Exec is like [Call], for a step without a result.
-func Exec[A any](r *Run, name string, step func(context.Context, contract.Once, A) error, args A, options ...Option) error {
-	withResult := func(ctx context.Context, once contract.Once, args A) (struct{}, error) {
-		return struct{}{}, step(ctx, once, args)
-	}
-	_, err := Call(r, name, withResult, args, options...)
-	return err
+	return o
 }
 
 // Option changes the rules for one step. The zero value changes nothing.
@@ -55,6 +57,7 @@ func Undo[A any](undo func(context.Context, contract.Once, A) error) Option {
 		if !ok || undo == nil {
 			o.Mistake = fmt.Sprintf("needs an Undo function that takes a %v, as the step does", reflect.TypeOf(o.Args).Elem())
 		}
+		o.UndoSource = undo
 		o.Undo = func(ctx context.Context, once contract.Once) error { return undo(ctx, once, *args) }
 	}}
 }
@@ -94,6 +97,10 @@ func NothingToUndo(context.Context, contract.Once) error { return nil }
 
 // Do is like [Run.Do], for a step with a result.
 func Do[T any](r *Run, name string, step func(context.Context, contract.Once) (T, error), undo Func) (T, error) {
+	return flow.Do((*flow.Execution)(r), name, step, optionsOfDo(step, undo))
+}
+
+func optionsOfDo(step any, undo Func) flow.StepOptions {
 	isUndoEmpty := reflect.ValueOf(undo).Pointer() == reflect.ValueOf(NothingToUndo).Pointer()
-	return flow.Do((*flow.Execution)(r), name, step, flow.StepOptions{Undo: undo, IsUndoEmpty: isUndoEmpty, IsFinal: undo == nil})
+	return flow.StepOptions{Source: step, Undo: undo, UndoSource: undo, IsUndoEmpty: isUndoEmpty, IsFinal: undo == nil}
 }

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"holon/modules/internal/flow"
-	"holon/transport/contract"
 )
 
 // Flow declares a kind of work, whose runs have an input of type In. In and the results of steps follow the rules for the types of events.
@@ -23,7 +22,7 @@ type Flow[In any] struct {
 	Name string
 	// Key identifies a run, as an order's ID does. It returns one line of up to 255 bytes.
 	Key func(In) string
-	// Deadline is the time after its start at which a run is undone, unless it has reached a step without an undo. 0 means never.
+	// Deadline is the time after its start at which a run is undone, unless it has reached a [Final] step. 0 means never.
 	Deadline time.Duration
 	// Timeout limits each attempt of a step. 0 means two thirds of the setting delivery.timeout.
 	Timeout time.Duration
@@ -71,7 +70,7 @@ func (f Flow[In]) State(ctx context.Context, s *Store, key string) (State, error
 
 // Cancel has a run undone, once its current attempt has ended. If it returns nil, the run takes no further step and never becomes [Done].
 //
-// Otherwise it fails with status.Conflict. The reason is "too_late" if the run is done or dropped, or has done a step without an undo. It is
+// Otherwise it fails with status.Conflict. The reason is "too_late" if the run is done or dropped, or has passed a [Final] step. It is
 // "run_undecided" while the run is in such a step, or is parked.
 func (f Flow[In]) Cancel(ctx context.Context, s *Store, key string) error {
 	return (*flow.Store)(s).Cancel(ctx, f.Name, key)
@@ -140,6 +139,5 @@ func (r *Run) Undo(name string, undo Func) { (*flow.Execution)(r).Undo(name, und
 //
 // undo is like the function of [Undo], or else [NothingToUndo]. A nil undo is like [Final].
 func (r *Run) Do(name string, step, undo Func) error {
-	_, err := Do(r, name, func(ctx context.Context, once contract.Once) (struct{}, error) { return struct{}{}, step(ctx, once) }, undo)
-	return err
+	return (*flow.Execution)(r).Do(name, step, optionsOfDo(step, undo))
 }

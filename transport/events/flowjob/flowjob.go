@@ -23,11 +23,13 @@ func IsOutage(err error) bool { return model.IsUnavailable(err) }
 // PermanentCauseOf returns the error that was passed to events.Permanent, or nil.
 func PermanentCauseOf(err error) error { return model.PermanentCauseOf(err) }
 
-// WaitForService returns the error of a job that has met an outage. The job backs off together with the subscriber's other such jobs, and
-// holds back no event of another key. A new event of its own key has it tried again at once.
-func WaitForService(reason string) error { return model.NewAsideError(model.VerdictPostponed, reason) }
+// WaitForService returns the error of a job that has met an outage. The job backs off together with the subscriber's other jobs that name the
+// same service, and holds back no event of another key. A new event of its own key has it tried again at once.
+func WaitForService(service, reason string) error {
+	return model.NewAsideError(model.VerdictPostponed, service, reason)
+}
 
 // WaitForUpgrade is like WaitForService, for a job that needs another release. The job is offered to each other instance first.
 func WaitForUpgrade(reason string) error {
-	return model.NewAsideError(model.VerdictNeedsUpgrade, reason)
+	return model.NewAsideError(model.VerdictNeedsUpgrade, "another release", reason)
 }

@@ -30,13 +30,18 @@ func DecodePause(reason string) time.Duration {
 }
 
 // asidePrefix begins the reason of a delivery that waits without holding back others. An earlier release treats it as any other reason.
-const asidePrefix = "a run waits: "
+const asidePrefix = "a run waits for "
 
-// EncodeAside returns the reason of a delivery that waits without holding back others.
-func EncodeAside(text string) string { return asidePrefix + text }
+// EncodeAside returns the reason of a delivery that waits for something without holding back others.
+func EncodeAside(awaited, text string) string { return asidePrefix + awaited + ": " + text }
 
-// IsAside reports whether a reason comes from EncodeAside.
-func IsAside(reason string) bool { return strings.HasPrefix(reason, asidePrefix) }
+// DecodeAside returns what a reason from EncodeAside waits for. It returns "" for any other reason.
+func DecodeAside(reason string) (awaited string) {
+	if rest, found := strings.CutPrefix(reason, asidePrefix); found {
+		awaited, _, _ = strings.Cut(rest, ": ")
+	}
+	return awaited
+}
 
 // ClaimFailure is the content of Claim.Failure. Verdict is one word, and Reason is one line.
 type ClaimFailure struct {

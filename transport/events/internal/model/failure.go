@@ -35,12 +35,16 @@ func decodeFailure(v Verdict, reason string) Failure {
 
 // NewAsideError returns the error of a job that waits aside: the subscriber can still handle other events, and a later event of the same key
 // may end the wait. v is VerdictPostponed or VerdictNeedsUpgrade.
-func NewAsideError(v Verdict, text string) error { return NewRefusedError(v, codec.EncodeAside(text)) }
+func NewAsideError(v Verdict, awaited, text string) error {
+	return NewRefusedError(v, codec.EncodeAside(awaited, text))
+}
 
-// WaitsAside reports whether the failure comes from NewAsideError.
-func (f Failure) WaitsAside() bool {
-	isWaiting := f.Verdict == VerdictPostponed || f.Verdict == VerdictNeedsUpgrade
-	return isWaiting && codec.IsAside(f.Reason)
+// Awaited returns what a failure from NewAsideError waits for. It returns "" for any other failure.
+func (f Failure) Awaited() string {
+	if f.Verdict != VerdictPostponed && f.Verdict != VerdictNeedsUpgrade {
+		return ""
+	}
+	return codec.DecodeAside(f.Reason)
 }
 
 // Err returns the failure as the error of a Publisher.

@@ -169,7 +169,8 @@ func (s *jobDestination) onPublishResult(relayCtx context.Context, a publishAtte
 	accepted := a.err == nil && !a.allPostponed() && !needsUpgrade
 	s.queue.mu.Lock()
 	defer s.queue.mu.Unlock()
-	othersAvailable := s.balancer.RecordResponse(time.Now(), a.instance, accepted)
+	takesOtherJobs := accepted || a.waitsAside()
+	othersAvailable := s.balancer.RecordResponse(time.Now(), a.instance, takesOtherJobs)
 	switch {
 	case relayCtx.Err() != nil && (a.err != nil || a.failures != nil):
 		return leaveRunning

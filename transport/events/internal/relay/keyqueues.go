@@ -55,7 +55,7 @@ type queuedDelivery struct {
 	instance string
 	// tooOld lists the instances that have just responded that they need an upgrade for this job.
 	tooOld []string
-	// waitsAside is model.Failure.WaitsAside of the last response. hasNews is true if another delivery of its key has arrived since it was
+	// waitsAside is true if the last response came from model.NewAsideError. hasNews is true if another delivery of its key has arrived since it was
 	// last sent.
 	waitsAside, hasNews bool
 	isInFlight          bool
@@ -102,10 +102,10 @@ type keyQueues struct {
 	// byKey has the deliveries of each event key, oldest first.
 	byKey map[string][]*queuedDelivery
 	// The next delivery of each event key is in its group if it is due, and in scheduled if it is due later. groups includes
-	// defaultGroup, which has all topics without a group of their own, and asideGroup, which is nil until a delivery has waited aside.
+	// defaultGroup, which has all topics without a group of their own, and asideGroups, which are by the awaited service.
 	groups       []*sendGroup
 	defaultGroup *sendGroup
-	asideGroup   *sendGroup
+	asideGroups  map[string]*sendGroup
 	scheduled    dueTimeHeap
 	size         int
 	loadedEvents int // the number of deliveries that have their event
@@ -116,7 +116,10 @@ type keyQueues struct {
 
 func newKeyQueues(limit int) *keyQueues {
 	g := new(sendGroup)
-	return &keyQueues{limit: limit, loadedLimit: maxLoadedEvents, groups: []*sendGroup{g}, defaultGroup: g, byKey: make(map[string][]*queuedDelivery)}
+	return &keyQueues{
+		limit: limit, loadedLimit: maxLoadedEvents, groups: []*sendGroup{g}, defaultGroup: g,
+		asideGroups: make(map[string]*sendGroup), byKey: make(map[string][]*queuedDelivery),
+	}
 }
 
 // full reports whether add would exceed the limit.
@@ -157,18 +160,26 @@ func (q *keyQueues) add(delivery model.Delivery) *queuedDelivery {
 	return d
 }
 
-// setAside notes that a delivery in flight is going to wait aside. In an outage, it joins the others that do, and only these back off.
-func (q *keyQueues) setAside(d *queuedDelivery, isOutage bool) {
+// maxAsideGroups limits the services that back off separately. Any further ones share a group.
+const maxAsideGroups = 64
+
+// setAside notes that a delivery in flight is going to wait aside. In an outage, it joins those that wait for the same service, and only
+// these back off.
+func (q *keyQueues) setAside(d *queuedDelivery, f model.Failure) {
 	d.waitsAside = true
-	if !isOutage {
+	if f.Verdict != model.VerdictPostponed {
 		d.moveTo(q.defaultGroup)
 		return
 	}
-	if q.asideGroup == nil {
-		q.asideGroup = new(sendGroup)
-		q.groups = append(q.groups, q.asideGroup)
+	service := f.Awaited()
+	if q.asideGroups[service] == nil && len(q.asideGroups) >= maxAsideGroups {
+		service = ""
 	}
-	d.moveTo(q.asideGroup)
+	if q.asideGroups[service] == nil {
+		q.asideGroups[service] = new(sendGroup)
+		q.groups = append(q.groups, q.asideGroups[service])
+	}
+	d.moveTo(q.asideGroups[service])
 }
 
 // unschedule is the reverse of scheduleFrontDelivery.

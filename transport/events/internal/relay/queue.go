@@ -92,13 +92,13 @@ func (q *queue) endProbe(batch []*queuedDelivery) {
 	batch[0].endProbe()
 }
 
-// setAside applies a response for which model.Failure.WaitsAside. For the other deliveries, such a response shows that the subscriber is
+// setAside applies a response from model.NewAsideError. For the other deliveries, such a response shows that the subscriber is
 // available.
 func (q *queue) setAside(d *queuedDelivery, f model.Failure) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.keys.defaultGroup.backoff.end(time.Now())
-	q.keys.setAside(d, f.Verdict == model.VerdictPostponed)
+	q.keys.setAside(d, f)
 }
 
 // removeFinished removes a finished delivery, so that the next delivery of its key can be sent.

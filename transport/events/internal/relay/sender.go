@@ -85,6 +85,11 @@ func (a publishAttempt) allPostponed() bool {
 	})
 }
 
+// waitsAside reports whether the response to a job comes from model.NewAsideError.
+func (a publishAttempt) waitsAside() bool {
+	return a.failures != nil && a.failures[0] != nil && model.FailureOf(a.failures[0]).Awaited() != ""
+}
+
 // deliver sends a batch and records each result. If the subscriber is still handling an event in a background job, deliver polls for
 // the result by sending the event again.
 func (s *sender) deliver(ctx context.Context, batch []*queuedDelivery) {
@@ -165,7 +170,9 @@ func (s *sender) send(relayCtx context.Context, batch []*queuedDelivery, a publi
 	s.recordSuccessors(a, successors)
 	action := s.dest.onPublishResult(relayCtx, a)
 	s.honorRequestedPause(ctx, a)
-	s.honorWaitAside(a)
+	if s.dest.runsJobs() && a.waitsAside() {
+		s.queue.setAside(a.sent[0], model.FailureOf(a.failures[0]))
+	}
 	switch {
 	case action == leaveRunning || action == leaveQueued:
 		return a.sent, action == leaveQueued
@@ -329,16 +336,6 @@ func (s *sender) backOff(ctx context.Context, batch []*queuedDelivery, outcome s
 	s.recorder.metrics.countOutcome(outcome, len(batch))
 	if s.queue.requeueAndBackOff(batch, reason) && s.subscriberDown.RecordFailure(reason) {
 		s.cfg.Log.WarnContext(ctx, "a subscriber accepts no events, so they wait", "subscriber", s.subscriber, "err", reason)
-	}
-}
-
-// honorWaitAside sets a job aside if its response asks for that.
-func (s *sender) honorWaitAside(a publishAttempt) {
-	if !s.dest.runsJobs() || a.failures == nil || a.failures[0] == nil {
-		return
-	}
-	if f := model.FailureOf(a.failures[0]); f.WaitsAside() {
-		s.queue.setAside(a.sent[0], f)
 	}
 }
 

@@ -7,7 +7,7 @@ import (
 
 // sendGroup has the due deliveries that back off together. A subscriber with jobs has a group for each topic, because each job may depend
 // on another provider. Any other subscriber has one group. The runs of a flow share a topic, but not their providers, so those that have met
-// an outage wait aside in a group of their own. queue.mu guards the fields.
+// an outage wait aside in a group for each service. queue.mu guards the fields.
 //
 // A group backs off while the subscriber accepts none of its deliveries, for example because its disk is full or its module does not run.
 // Otherwise each event would fail separately, and cost a rolled back transaction. During the backoff the group only sends a probe from time
