@@ -33,12 +33,10 @@ type FlowChangeRequest struct {
 	Flow string `json:"flow"`
 	Key  string `json:"key,omitempty"`
 	All  bool   `json:"all,omitempty"`
-	// Force lets the running code take over a run that it does not fit. Only resume and cancel accept it.
-	Force bool `json:"force,omitempty"`
 }
 
-// FlowForceSuffix after the path of a change means the same as [FlowChangeRequest.Force]. Release 0.5 refuses such a path, whereas it
-// ignores the field.
+// FlowForceSuffix after the path of resume or cancel lets the running code take over a run that it does not fit. It is no field of the
+// request, because release 0.5 would ignore that.
 const FlowForceSuffix = "/force"
 
 // FlowChangeReply counts the changed runs. If other runs could not be changed, Error has the first reason.

@@ -143,8 +143,35 @@ func waitingStepError(r steps.State) string {
 	return ""
 }
 
+func (f *flowsCommand) show(c *cobra.Command, args []string) error {
+	flow := args[0]
+	key := args[1]
+	notFound := exit.Errorf("holon flows ls lists the runs", "found no run %q of the flow %q in the modules that are running", key, flow)
+	if slices.Contains(args, "") { // an empty argument matches all runs
+		return notFound
+	}
+	query := url.Values{"flow": {flow}, "key": {key}}.Encode()
+	responses, err := askNodesForRuns(c, f, func(n admin.Client, prefix string, run *admin.FlowRun) error {
+		return readRun(c, n, prefix, query, run)
+	})
+	if err != nil {
+		return err
+	}
+	responses = slices.DeleteFunc(responses, func(r cmdutil.NodeResponse[admin.FlowRun]) bool { return r.Reply.Flow == "" })
+	if len(responses) == 0 {
+		return notFound
+	}
+	run := responses[0].Reply
+	for _, r := range responses {
+		if r.Reply.ValuesWithheld == "" { // during an upgrade, only some replicas show values
+			run = r.Reply
+		}
+	}
+	return f.print(c, run, strings.Join(runLines(run), "\n"))
+}
+
 func (f *flowsCommand) change(c *cobra.Command, args []string) error {
-	req := admin.FlowChangeRequest{Flow: args[0], All: f.allParked, Force: f.isForced}
+	req := admin.FlowChangeRequest{Flow: args[0], All: f.allParked}
 	if len(args) > 1 {
 		req.Key = args[1]
 	}
@@ -157,11 +184,11 @@ func (f *flowsCommand) change(c *cobra.Command, args []string) error {
 	module, _, _ := strings.Cut(req.Flow, ".")
 	f.finder.Modules = []string{module}
 	f.finder.AnyNode = true // replicas share their runs
-	path := "/flows/" + c.Name() + cmdutil.TextIf(req.Force, admin.FlowForceSuffix)
+	path := "/flows/" + c.Name() + cmdutil.TextIf(f.isForced, admin.FlowForceSuffix)
 	var reply admin.FlowChangeReply
 	err := f.finder.Post(c, f.env, path, req, &reply)
 	if isFromOlderRelease(err) {
-		command := c.Name() + cmdutil.TextIf(req.Force, " --force")
+		command := c.Name() + cmdutil.TextIf(f.isForced, " --force")
 		return exit.Errorf("upgrade the node, or choose another with --node", "the node runs an older release, which does not have flows %s", command)
 	} else if err != nil {
 		return err

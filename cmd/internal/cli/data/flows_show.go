@@ -3,47 +3,18 @@ package data
 import (
 	"cmp"
 	"fmt"
-	"net/url"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/cli/cmdutil"
 	"holon/cmd/internal/terminal"
-	"holon/cmd/internal/terminal/exit"
 	"holon/modules/storage/steps"
 )
 
 const valuesOfOlderRelease = "the node runs an older release, which does not show them"
-
-func (f *flowsCommand) show(c *cobra.Command, args []string) error {
-	flow, key := args[0], args[1]
-	notFound := exit.Errorf("holon flows ls lists the runs", "found no run %q of the flow %q in the modules that are running", key, flow)
-	if slices.Contains(args, "") { // an empty argument matches all runs
-		return notFound
-	}
-	query := url.Values{"flow": {flow}, "key": {key}}.Encode()
-	responses, err := askNodesForRuns(c, f, func(n admin.Client, prefix string, run *admin.FlowRun) error {
-		return readRun(c, n, prefix, query, run)
-	})
-	if err != nil {
-		return err
-	}
-	responses = slices.DeleteFunc(responses, func(r cmdutil.NodeResponse[admin.FlowRun]) bool { return r.Reply.Flow == "" })
-	if len(responses) == 0 {
-		return notFound
-	}
-	run := responses[0].Reply
-	for _, r := range responses {
-		if r.Reply.ValuesWithheld == "" { // during an upgrade, only some replicas show values
-			run = r.Reply
-		}
-	}
-	return f.print(c, run, strings.Join(runLines(run), "\n"))
-}
 
 // readRun leaves run unchanged if the node does not have it. It reads the list first, which is all that release 0.5 offers.
 func readRun(c *cobra.Command, n admin.Client, prefix, query string, run *admin.FlowRun) error {

@@ -82,9 +82,8 @@ func TestOperatorRepairsFlows(t *testing.T) {
 	nodes, err := admin.LocalNodeClients(o.program, o.dir)
 	require.NoError(t, err)
 	require.ErrorContains(t, nodes[0].Post(t.Context(), "/nodes/b/flows/drop", admin.FlowChangeRequest{Flow: "trip.book"}, nil), "give either")
-	forceAll := admin.FlowChangeRequest{Flow: "trip.book", All: true, Force: true}
-	require.ErrorContains(t, nodes[0].Post(t.Context(), "/nodes/b/flows/drop", forceAll, nil), "only resume and cancel")
-	require.ErrorContains(t, nodes[1].Post(t.Context(), "/flows/restart", forceAll, nil), "of one run")
+	allRuns := admin.FlowChangeRequest{Flow: "trip.book", All: true}
+	require.ErrorContains(t, nodes[1].Post(t.Context(), "/flows/restart", allRuns, nil), "of one run")
 	for _, prefix := range []string{"", "/nodes/c"} {
 		var withoutToken admin.FlowRun
 		require.NoError(t, nodes[1].Get(t.Context(), prefix+"/flows/run?flow=trip.book&key=smooth", &withoutToken))

@@ -2,9 +2,8 @@ package adminapi
 
 import (
 	"context"
-	"encoding/json"
 	"net/http"
-	"path"
+	"slices"
 
 	"holon/cmd/internal/admin"
 	"holon/modules"
@@ -23,8 +22,10 @@ func (h *FlowHandler) mount(mux *http.ServeMux, auth *Auth) {
 	mux.HandleFunc("GET /flows", jsonHandler(h.listRuns))
 	mux.HandleFunc("GET /flows/run", jsonHandler(h.showRun))
 	for _, verb := range []string{"cancel", "resume", "drop", "restart"} {
-		mux.HandleFunc("POST /flows/"+verb, auth.commandHandler("flows "+verb, h.changeRuns(verb, false)))
-		mux.HandleFunc("POST /flows/"+verb+admin.FlowForceSuffix, auth.commandHandler("flows "+verb+" --force", h.changeRuns(verb, true)))
+		mux.HandleFunc("POST /flows/"+verb, auth.commandHandler("flows "+verb, h.changeRuns(verb)))
+	}
+	for _, verb := range []string{"cancel", "resume"} {
+		mux.HandleFunc("POST /flows/"+verb+admin.FlowForceSuffix, auth.commandHandler("flows "+verb+" --force", h.changeRuns(verb+" --force")))
 	}
 }
 
@@ -38,17 +39,37 @@ func (h *FlowHandler) listRuns(r *http.Request) (any, error) {
 	return admin.FlowRunList{Items: runs[:min(len(runs), limit)], HasMore: len(runs) > limit}, err
 }
 
-func (h *FlowHandler) changeRuns(verb string, isForcedByPath bool) commandFunc {
+func (h *FlowHandler) showRun(r *http.Request) (any, error) {
+	var flow, key string
+	if err := admin.ParseQuery(r.URL.Query(), map[string]*string{"flow": &flow, "key": &key}); err != nil {
+		return nil, err
+	}
+	state, values, err := h.FlowAdmin().Show(r.Context(), flow, key)
+	if err != nil {
+		return nil, err
+	}
+	run := admin.FlowRun{State: state, ValuesWithheld: h.Auth.reasonToHidePayloads(r)}
+	if run.ValuesWithheld != "" {
+		return run, nil
+	}
+	var shown flowValueList
+	shown.add(0, "input", state.Flow, values.Input)
+	shown.add(0, "result", state.Flow, values.Result)
+	for i, step := range slices.Backward(values.Steps) { // if not all values fit, the latest steps matter most
+		shown.add(i+1, "arguments", state.Steps[i].Name, step.Args)
+		shown.add(i+1, "result", state.Steps[i].Name, step.Result)
+	}
+	slices.SortStableFunc(shown.values, func(a, b admin.FlowValue) int { return a.Step - b.Step })
+	run.Values = shown.values
+	return run, nil
+}
+
+func (h *FlowHandler) changeRuns(verb string) commandFunc {
 	return jsonCommand(func(ctx context.Context, req admin.FlowChangeRequest) (any, error) {
-		req.Force = req.Force || isForcedByPath
 		if err := validateFlowChange(verb, req); err != nil {
 			return nil, err
 		}
-		change := verb
-		if req.Force {
-			change += " --force"
-		}
-		changed, err := h.FlowAdmin().Change(ctx, change, req.Flow, req.Key)
+		changed, err := h.FlowAdmin().Change(ctx, verb, req.Flow, req.Key)
 		if err != nil && changed > 0 { // the audit log records only commands that succeed
 			return admin.FlowChangeReply{Changed: changed, Error: err.Error()}, nil
 		} else if err != nil && status.From(err).Name() == "flow_not_found" {
@@ -65,21 +86,6 @@ func validateFlowChange(verb string, req admin.FlowChangeRequest) error {
 		return status.New(status.Invalid, "", `restart takes the "key" of one run, and not "all"`)
 	case req.All == hasKey:
 		return status.New(status.Invalid, "", `give either the "key" of a run, or "all": true for all parked runs of the flow`)
-	case req.Force && verb != "resume" && verb != "cancel":
-		return status.New(status.Invalid, "", `only resume and cancel take "force"`)
 	}
 	return nil
-}
-
-// pathWithFlowForce returns the path under which to forward a request. It adds admin.FlowForceSuffix to a forced change of a flow's runs,
-// so that a node of an older release refuses the change.
-func pathWithFlowForce(requestPath string, body []byte) string {
-	if path.Dir(requestPath) != "/flows" {
-		return requestPath
-	}
-	var req admin.FlowChangeRequest
-	if err := json.Unmarshal(body, &req); err != nil || !req.Force {
-		return requestPath
-	}
-	return requestPath + admin.FlowForceSuffix
 }

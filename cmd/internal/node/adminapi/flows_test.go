@@ -20,12 +20,3 @@ func TestValuesOfALongRunAreLimited(t *testing.T) {
 	require.Empty(t, list.values[fitting].JSON)
 	require.Contains(t, list.values[fitting].Omitted, "exceed 512 KiB")
 }
-
-func TestForceIsForwardedInThePath(t *testing.T) {
-	t.Parallel()
-	forced := []byte(`{"force": true}`)
-	require.Equal(t, "/flows/cancel/force", pathWithFlowForce("/flows/cancel", forced))
-	require.Equal(t, "/flows/cancel/force", pathWithFlowForce("/flows/cancel/force", forced))
-	require.Equal(t, "/flows/cancel", pathWithFlowForce("/flows/cancel", []byte(`{}`)))
-	require.Equal(t, "/restart", pathWithFlowForce("/restart", forced))
-}

@@ -51,7 +51,6 @@ func (f *requestForwarder) serveHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	name := r.PathValue("node")
 	req := admin.ForwardedRequest{Method: method, Path: "/" + r.PathValue("path"), Query: r.URL.RawQuery, Body: body, Requester: requester}
-	req.Path = pathWithFlowForce(req.Path, body)
 	reply, err := f.send(r.Context(), name, req, trusted)
 	if err != nil {
 		web.WriteProblem(w, r, addHintToListNodes(err))
