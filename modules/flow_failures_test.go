@@ -98,7 +98,7 @@ var failureCases = map[string]func(t *testing.T, x *trip){
 	"a step with an undo returns its last error if asked": func(t *testing.T, x *trip) {
 		undo := steps.Undo(withArgs[string](x.step("-a", errNoResponse)))
 		x.start(func(r *steps.Run) error {
-			_ = execStep(r, "a", x.step("a", errNoResponse), undo, steps.Retry(), steps.ReturnError())
+			_ = execStep(r, "a", x.step("a", events.ErrPermanent), undo, steps.Retry(time.Hour), steps.ReturnError())
 			return x.do(r, "b", errFullyBooked)
 		})
 		x.after(time.Minute, steps.Undone, "a b -b -a -a")

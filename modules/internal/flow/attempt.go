@@ -131,6 +131,8 @@ func (a attempt) judge(o outcome, now time.Time) stepRecord {
 		s.Status = Failed
 		s.Refusal = e
 		s.Failure = newFailure(o.err, false)
+	case errors.Is(o.err, events.ErrPermanent):
+		s.Failures = len(a.retry) + 1
 	case flowjob.IsOutage(o.err):
 		s.awaitedService = a.service(e)
 	case s.Failures < len(a.retry):

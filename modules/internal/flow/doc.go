@@ -5,7 +5,7 @@
 //
 //   - A [Store] (store.go) starts and signals runs, and applies commands (command.go). Each change publishes such an event in its transaction.
 //   - A job (job.go) reads a run, executes it and saves it. An attempt (attempt.go) calls one step, and judges its error.
-//   - An [Execution] (execution.go) calls the flow's function from the top, and answers finished steps from the record. Its cursor
+//   - An [Execution] (execution.go, await.go) calls the flow's function from the top, and answers finished steps from the record. Its cursor
 //     (cursor.go) compares the two, and its supervisor (supervisor.go) notices a function that hangs or uses goroutines.
 //   - A record (record.go) is a run in memory, with its waiting events (mailbox.go), its values (values.go) and its errors (failure.go).
 //     spare.go lets code take over a run that it does not fit.

@@ -7,19 +7,10 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-	"strings"
 	"time"
 
 	"holon/transport/contract"
-	"holon/transport/status"
 )
-
-// ErrTimeout is steps.ErrTimeout.
-var ErrTimeout = status.New(status.DeadlineExceeded, "await_timeout", "the event has not arrived in time")
-
-// catchUpTime is how long after the module's start an earlier await cannot time out. Its event may have been published in time, while the
-// module was down. A relay tries again within 12 s.
-const catchUpTime = 15 * time.Second
 
 // Execution is one call of a flow's function, followed by the undos if the run has failed.
 //
@@ -412,93 +403,7 @@ func (e *Execution) Sleep(d time.Duration) {
 func (e *Execution) Await(timeout time.Duration, choices ...Choice) (topic string, err error) {
 	e.function.enter()
 	defer e.function.leave()
-	var topics []string
-	for _, c := range choices {
-		topics = append(topics, c.Topic)
-	}
-	slices.Sort(topics)
-	want := wantedStep{Step: Step{Kind: kindAwait, Name: oneLine(strings.Join(topics, " or "))}}
-	want.accepts = func(s *stepRecord) bool { return s.Status != Done || e.isAccepted(choiceOf(s, choices), s.Result) }
-	e.exitBeforeNewStep(want)
-	if len(topics) == 0 || len(slices.Compact(topics)) < len(choices) {
-		e.park("AwaitFirst needs at least one topic, and each only once")
-	}
-	for _, c := range choices {
-		e.requireSignal(c.Topic)
-		if len(choices) > 1 || c.Accept != nil || !c.Since.IsZero() {
-			e.run.HasChosenEvents = true
-		}
-	}
-	s := e.next(want)
-	if !s.hasOutcome() {
-		e.receive(s, timeout, choices)
-	}
-	if s.Status == Failed {
-		return "", errorOf(s, e.reportMistake)
-	}
-	chosen := choiceOf(s, choices)
-	event := chosen.New()
-	e.decodeResult(s, event)
-	chosen.Receive(event)
-	return chosen.Topic, nil
-}
-
-// choiceOf returns the choice that has ended an await.
-func choiceOf(s *stepRecord, choices []Choice) Choice {
-	topic := cmp.Or(s.Topic, s.Name)
-	return choices[slices.IndexFunc(choices, func(c Choice) bool { return c.Topic == topic })]
-}
-
-// isAccepted calls a choice's filter, which may block like the rest of the function.
-func (e *Execution) isAccepted(c Choice, payload json.RawMessage) bool {
-	if c.Accept == nil {
-		return true
-	}
-	event := c.New()
-	e.decode(payload, event, true, func() string { return "an event of " + c.Topic })
-	end := new(supervisor).call(func() (any, error) { return c.Accept(event), nil }, e.idleLimit())
-	if end.problem != "" {
-		e.park("%s", end.problem)
-	}
-	return end.result.(bool)
-}
-
-// receive returns once an await has its event, or has timed out.
-func (e *Execution) receive(s *stepRecord, timeout time.Duration, choices []Choice) {
-	e.exitIfFailed(false)
-	if first := e.run.events.takeFirst(choices, e.isAccepted); first != nil {
-		s.Status = Done
-		s.Result = first.Data
-		if len(choices) > 1 {
-			s.Topic = first.Topic
-		}
-		return
-	}
-	for _, other := range e.run.events.waiting { // the event may have come under the topic's former name
-		if !e.run.WasTakenOver {
-			e.requireSignal(other.Topic)
-		}
-	}
-	e.waitFor(s, timeout)
-	e.waitForCatchUp(s)
-	s.Status = Failed
-	s.Refusal = ErrTimeout
-	s.Error = ErrTimeout.Error()
-}
-
-// waitForCatchUp keeps an await that began before the module's start from timing out within catchUpTime.
-func (e *Execution) waitForCatchUp(s *stepRecord) {
-	started := e.job.store.started
-	caughtUp := started.Add(catchUpTime)
-	if s.Began.Before(started) && e.now().Before(caughtUp) {
-		e.waitUntil(caughtUp, true)
-	}
-}
-
-func (e *Execution) requireSignal(topic string) {
-	if !slices.Contains(e.job.flow.Signals, topic) {
-		e.haltAsUnfit("it needs the events of "+topic, "pass a modules.Signal for that topic to modules.Flow")
-	}
+	return await{e, choices, timeout}.take()
 }
 
 // waitFor returns once the time of a sleep or an await is over. A d of 0 is never over.

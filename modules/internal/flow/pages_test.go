@@ -42,7 +42,6 @@ func (s *storedRun) save(t *testing.T, r *record, cutsPage bool) {
 // The oracle is a run that is never saved. Signals change the stored run without its pages.
 func TestRunIsTheSameInPages(t *testing.T) {
 	t.Parallel()
-	acceptAll := func(Choice, json.RawMessage) bool { return true }
 	for seed := range uint64(30) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		want := &record{header: header{Input: []byte(`"input"`)}}
@@ -77,3 +76,13 @@ func TestRunIsTheSameInPages(t *testing.T) {
 		require.Equal(t, want.Input, got.Input, "seed %d", seed)
 	}
 }
+
+func TestAwaitTakesTheEventThatHasArrivedFirst(t *testing.T) {
+	t.Parallel()
+	m := mailbox{waiting: []*event{{Topic: "yes", Arrived: time.Unix(2, 0)}, {Topic: "no", Arrived: time.Unix(1, 0)}}}
+	for _, want := range []string{"no", "yes"} {
+		require.Equal(t, want, m.takeFirst([]Choice{{Topic: "yes"}, {Topic: "no"}}, acceptAll).Topic)
+	}
+}
+
+func acceptAll(Choice, json.RawMessage) bool { return true }
