@@ -139,8 +139,6 @@ type RefusedError struct {
 	verdict Verdict
 	reason  string
 	limit   RateLimit
-	// cause is the argument of NewPermanentError. It is not unwrapped, so that its status code has no effect.
-	cause error
 }
 
 // RateLimit is a receiver's request to slow down. The zero value requests nothing.
@@ -155,19 +153,6 @@ type RateLimit struct {
 // NewRefusedError returns the error with which a subscriber refuses one message. v tells the relay whether to retry, postpone or give up.
 func NewRefusedError(v Verdict, reason string) *RefusedError {
 	return &RefusedError{verdict: v, reason: reason}
-}
-
-// NewPermanentError returns an error with the text of cause that parks a delivery.
-func NewPermanentError(cause error) *RefusedError {
-	return &RefusedError{verdict: VerdictPermanent, reason: cause.Error(), cause: cause}
-}
-
-// PermanentCauseOf returns the argument of NewPermanentError if err wraps its result, and otherwise nil.
-func PermanentCauseOf(err error) error {
-	if r, ok := errors.AsType[*RefusedError](err); ok {
-		return r.cause
-	}
-	return nil
 }
 
 // NewRateLimitError returns an error that postpones a delivery, and tells the relay to pause or slow down as limit says.
