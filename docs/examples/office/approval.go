@@ -29,7 +29,12 @@ var (
 	WasRejected = contract.Topic[Answer]{Name: "office.rejected", Schema: 1, Key: expenseOf}
 )
 
-func (s *Service) approve(r *steps.Run, e Expense) error {
+// approvals has the function and the steps of [Approve].
+type approvals struct{ *Service }
+
+func newApprovals(s *Service) *approvals { return &approvals{s} }
+
+func (s *approvals) approve(r *steps.Run, e Expense) error {
 	var answer Answer
 	yes := steps.Event(WasApproved, &answer).Since(r.Now())
 	no := steps.Event(WasRejected, &answer).Since(r.Now())
@@ -56,22 +61,22 @@ func (s *Service) approve(r *steps.Run, e Expense) error {
 	return nil
 }
 
-func (s *Service) ask(ctx context.Context, once contract.Once, e Expense) error {
+func (s *approvals) ask(ctx context.Context, once contract.Once, e Expense) error {
 	return s.provider(ctx, once, e.ID+" ask")
 }
 
-func (s *Service) remind(ctx context.Context, once contract.Once, e Expense) error {
+func (s *approvals) remind(ctx context.Context, once contract.Once, e Expense) error {
 	return s.provider(ctx, once, e.ID+" remind")
 }
 
-func (s *Service) reimburse(ctx context.Context, once contract.Once, a Answer) error {
+func (s *approvals) reimburse(ctx context.Context, once contract.Once, a Answer) error {
 	return s.provider(ctx, once, a.Expense+" reimburse "+a.By)
 }
 
-func (s *Service) refuse(ctx context.Context, once contract.Once, a Answer) error {
+func (s *approvals) refuse(ctx context.Context, once contract.Once, a Answer) error {
 	return s.provider(ctx, once, a.Expense+" refuse "+a.By)
 }
 
-func (s *Service) archive(ctx context.Context, once contract.Once, e Expense) error {
+func (s *approvals) archive(ctx context.Context, once contract.Once, e Expense) error {
 	return s.provider(ctx, once, e.ID+" archive")
 }

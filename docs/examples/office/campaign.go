@@ -30,7 +30,12 @@ var (
 	sendLetter = steps.Flow[Letter]{Name: "office.send_letter", Key: func(l Letter) string { return l.Campaign + "/" + l.To }}
 )
 
-func (s *Service) announce(r *steps.Run, c Campaign) (map[string]bool, error) {
+// campaigns has the function and the steps of [Announce].
+type campaigns struct{ *Service }
+
+func newCampaigns(s *Service) *campaigns { return &campaigns{s} }
+
+func (s *campaigns) announce(r *steps.Run, c Campaign) (map[string]bool, error) {
 	if err := steps.Exec(r, "start letters", s.startLetters, c); err != nil {
 		return nil, err
 	}
@@ -45,7 +50,7 @@ func (s *Service) announce(r *steps.Run, c Campaign) (map[string]bool, error) {
 	return wasSent, nil
 }
 
-func (s *Service) startLetters(ctx context.Context, _ contract.Once, c Campaign) error {
+func (s *campaigns) startLetters(ctx context.Context, _ contract.Once, c Campaign) error {
 	return storage.Transact(ctx, s.db, func(ctx context.Context) error {
 		for _, to := range c.Recipients {
 			if _, err := sendLetter.Start(ctx, s.Runs, Letter{Campaign: c.ID, To: to}); err != nil {
@@ -56,16 +61,16 @@ func (s *Service) startLetters(ctx context.Context, _ contract.Once, c Campaign)
 	})
 }
 
-func (s *Service) sendLetter(r *steps.Run, l Letter) error {
+func (s *campaigns) sendLetter(r *steps.Run, l Letter) error {
 	err := steps.Exec(r, "mail", s.mailLetter, l)
 	l.WasSent = err == nil
 	return steps.Exec(r, "report", s.publishEnd, l)
 }
 
-func (s *Service) mailLetter(ctx context.Context, once contract.Once, l Letter) error {
+func (s *campaigns) mailLetter(ctx context.Context, once contract.Once, l Letter) error {
 	return s.provider(ctx, once, l.Campaign+" mail "+l.To)
 }
 
-func (s *Service) publishEnd(ctx context.Context, _ contract.Once, l Letter) error {
+func (s *campaigns) publishEnd(ctx context.Context, _ contract.Once, l Letter) error {
 	return s.Publish(ctx, LetterHasEnded.Fact(l))
 }

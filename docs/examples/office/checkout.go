@@ -19,7 +19,12 @@ type Order struct {
 // Buy ships an order that is paid in time, and undoes any other.
 var Buy = steps.Flow[Order]{Name: "office.buy", Key: func(o Order) string { return o.ID }, Deadline: 15 * time.Minute}
 
-func (s *Service) buy(r *steps.Run, o Order) (parcel string, err error) {
+// Checkouts has the function and the steps of [Buy].
+type Checkouts struct{ *Service }
+
+func newCheckouts(s *Service) *Checkouts { return &Checkouts{s} }
+
+func (s *Checkouts) buy(r *steps.Run, o Order) (parcel string, err error) {
 	if err := steps.Exec(r, "reserve", s.reserve, o, steps.Undo(s.release)); err != nil {
 		return "", err
 	}
@@ -29,28 +34,28 @@ func (s *Service) buy(r *steps.Run, o Order) (parcel string, err error) {
 	return steps.Call(r, "ship", s.ship, o, steps.Final())
 }
 
-func (s *Service) pay(ctx context.Context, once contract.Once, o Order) error {
+func (s *Checkouts) pay(ctx context.Context, once contract.Once, o Order) error {
 	return s.provider(ctx, once, fmt.Sprint(o.ID, " pay ", o.Cents))
 }
 
-func (s *Service) refund(ctx context.Context, once contract.Once, o Order) error {
+func (s *Checkouts) refund(ctx context.Context, once contract.Once, o Order) error {
 	return s.provider(ctx, once, o.ID+" refund")
 }
 
-func (s *Service) reserve(ctx context.Context, once contract.Once, o Order) error {
+func (s *Checkouts) reserve(ctx context.Context, once contract.Once, o Order) error {
 	return s.provider(ctx, once, o.ID+" reserve")
 }
 
-func (s *Service) release(ctx context.Context, once contract.Once, o Order) error {
+func (s *Checkouts) release(ctx context.Context, once contract.Once, o Order) error {
 	return s.provider(ctx, once, o.ID+" release")
 }
 
-func (s *Service) ship(ctx context.Context, once contract.Once, o Order) (parcel string, err error) {
+func (s *Checkouts) ship(ctx context.Context, once contract.Once, o Order) (parcel string, err error) {
 	return "parcel-" + o.ID, s.provider(ctx, once, o.ID+" ship")
 }
 
 // Place starts the checkout of an order, and waits for its parcel.
-func (s *Service) Place(ctx context.Context, o Order) (parcel string, err error) {
+func (s *Checkouts) Place(ctx context.Context, o Order) (parcel string, err error) {
 	err = storage.Transact(ctx, s.db, func(ctx context.Context) error {
 		_, err := Buy.Start(ctx, s.Runs, o)
 		return err

@@ -25,7 +25,12 @@ type item struct {
 // Import adds a file's articles, and returns the lines that it has skipped. Version 2 first has the file scanned.
 var Import = steps.Flow[File]{Name: "office.import", Key: func(f File) string { return f.Name }, Version: 2}
 
-func (s *Service) importFile(r *steps.Run, f File) (skipped []string, err error) {
+// imports has the function and the steps of [Import].
+type imports struct{ *Service }
+
+func newImports(s *Service) *imports { return &imports{s} }
+
+func (s *imports) importFile(r *steps.Run, f File) (skipped []string, err error) {
 	if r.Version() >= 2 {
 		if err := steps.Exec(r, "scan", s.scan, f.Name); err != nil {
 			return nil, err
@@ -42,17 +47,17 @@ func (s *Service) importFile(r *steps.Run, f File) (skipped []string, err error)
 	return skipped, nil
 }
 
-func (s *Service) scan(ctx context.Context, once contract.Once, file string) error {
+func (s *imports) scan(ctx context.Context, once contract.Once, file string) error {
 	return s.provider(ctx, once, file+" scan")
 }
 
-func (s *Service) add(ctx context.Context, once contract.Once, i item) error {
+func (s *imports) add(ctx context.Context, once contract.Once, i item) error {
 	if _, err := strconv.Atoi(i.Line); err != nil {
 		return events.Permanent(err)
 	}
 	return s.provider(ctx, once, i.File+" add "+i.Line)
 }
 
-func (s *Service) remove(ctx context.Context, once contract.Once, i item) error {
+func (s *imports) remove(ctx context.Context, once contract.Once, i item) error {
 	return s.provider(ctx, once, i.File+" remove "+i.Line)
 }

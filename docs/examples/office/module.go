@@ -26,16 +26,17 @@ func Module(provider Provider) modules.Module {
 		func(db *sql.DB, outbox *events.Outbox, runs *steps.Store) *Service {
 			return &Service{db, outbox, runs, provider}
 		},
-		modules.Flow(Buy, (*Service).buy),
-		modules.Flow(Subscribe, (*Service).subscribe, modules.Signal(CardWasUpdated, CardWasUpdated.Key)),
-		modules.Flow(Approve, (*Service).approve,
+		newCheckouts, newSubscriptions, newApprovals, newImports, newCampaigns,
+		modules.Flow(Buy, (*Checkouts).buy),
+		modules.Flow(Subscribe, (*subscriptions).subscribe, modules.Signal(CardWasUpdated, CardWasUpdated.Key)),
+		modules.Flow(Approve, (*approvals).approve,
 			modules.Signal(WasApproved, WasApproved.Key), modules.Signal(WasRejected, WasRejected.Key)),
-		modules.Flow(Import, (*Service).importFile),
-		modules.Flow(Announce, (*Service).announce, modules.Signal(LetterHasEnded, LetterHasEnded.Key)),
-		modules.Flow(sendLetter, (*Service).sendLetter))
+		modules.Flow(Import, (*imports).importFile),
+		modules.Flow(Announce, (*campaigns).announce, modules.Signal(LetterHasEnded, LetterHasEnded.Key)),
+		modules.Flow(sendLetter, (*campaigns).sendLetter))
 }
 
-// Service has the flows' functions and their steps.
+// Service has what all flows of the module use.
 type Service struct {
 	db       *sql.DB
 	outbox   *events.Outbox

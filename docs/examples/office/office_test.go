@@ -27,7 +27,8 @@ const day = 24 * time.Hour
 
 // world is the module with a provider that lists its effects.
 type world struct {
-	service *office.Service
+	service   *office.Service
+	checkouts *office.Checkouts
 
 	mu      sync.Mutex
 	effects []string
@@ -37,7 +38,7 @@ type world struct {
 }
 
 func (w *world) modules() []modules.Module {
-	return []modules.Module{office.Module(w.provide).With(fx.Populate(&w.service))}
+	return []modules.Module{office.Module(w.provide).With(fx.Populate(&w.service, &w.checkouts))}
 }
 
 func newWorld() *world { return &world{isDone: make(map[string]bool), errs: make(map[string]error)} }
@@ -92,10 +93,10 @@ func TestCheckout(t *testing.T) {
 	w := newWorld()
 	w.fail("2 pay 999", office.ErrDeclined)
 	modulestest.EachCrash(t, modulestest.InProcess, w.modules(), func(t *testing.T, _ *modulestest.Node) {
-		parcel, err := w.service.Place(t.Context(), office.Order{ID: "1", Cents: 500})
+		parcel, err := w.checkouts.Place(t.Context(), office.Order{ID: "1", Cents: 500})
 		require.NoError(t, err)
 		require.Equal(t, "parcel-1", parcel)
-		_, err = w.service.Place(t.Context(), office.Order{ID: "2", Cents: 999})
+		_, err = w.checkouts.Place(t.Context(), office.Order{ID: "2", Cents: 999})
 		require.ErrorIs(t, err, office.ErrDeclined)
 		require.Equal(t, []string{"1 reserve", "1 pay 500", "1 ship", "2 reserve", "2 refund", "2 release"}, w.takeEffects())
 	})

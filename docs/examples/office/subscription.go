@@ -35,7 +35,12 @@ var (
 	ErrDeclined = status.New(status.Conflict, "declined", "the card was declined")
 )
 
-func (s *Service) subscribe(r *steps.Run, c Customer) error {
+// subscriptions has the function and the steps of [Subscribe].
+type subscriptions struct{ *Service }
+
+func newSubscriptions(s *Service) *subscriptions { return &subscriptions{s} }
+
+func (s *subscriptions) subscribe(r *steps.Run, c Customer) error {
 	began := r.Now()
 	for month := range 12 {
 		r.Sleep(began.AddDate(0, month, 0).Sub(r.Now()))
@@ -55,7 +60,7 @@ func (s *Service) subscribe(r *steps.Run, c Customer) error {
 }
 
 // collect charges an invoice. After a refusal it asks for another card, and tries again within three days.
-func (s *Service) collect(r *steps.Run, due invoice) error {
+func (s *subscriptions) collect(r *steps.Run, due invoice) error {
 	for try := 1; ; try++ {
 		triedAt := r.Now()
 		err := steps.Exec(r, fmt.Sprintf("charge %d/%d", due.Month, try), s.charge, due, steps.Final())
@@ -68,18 +73,18 @@ func (s *Service) collect(r *steps.Run, due invoice) error {
 	}
 }
 
-func (s *Service) charge(ctx context.Context, once contract.Once, i invoice) error {
+func (s *subscriptions) charge(ctx context.Context, once contract.Once, i invoice) error {
 	return s.provider(ctx, once, fmt.Sprint(i.Customer, " charge ", i.Month))
 }
 
-func (s *Service) askForCard(ctx context.Context, once contract.Once, i invoice) error {
+func (s *subscriptions) askForCard(ctx context.Context, once contract.Once, i invoice) error {
 	return s.provider(ctx, once, fmt.Sprint(i.Customer, " dun ", i.Month))
 }
 
-func (s *Service) mailReceipt(ctx context.Context, once contract.Once, i invoice) error {
+func (s *subscriptions) mailReceipt(ctx context.Context, once contract.Once, i invoice) error {
 	return s.provider(ctx, once, fmt.Sprint(i.Customer, " receipt ", i.Month))
 }
 
-func (s *Service) suspend(ctx context.Context, once contract.Once, c Customer) error {
+func (s *subscriptions) suspend(ctx context.Context, once contract.Once, c Customer) error {
 	return s.provider(ctx, once, c.ID+" suspend")
 }
