@@ -10,12 +10,14 @@ import (
 type Level string
 
 // A Handled change needs nothing from the operator. An Unsafe change fails the command check, and a start logs a warning. A Refused change
-// also stops the start. Both become Accepted if the operator names them.
+// also stops the start. Both become Accepted if the operator names them. Unchecked marks something in this data that holon cannot compare.
+// It fails nothing, and the verdict leaves it out.
 const (
-	Handled  Level = "handled"
-	Accepted Level = "accepted"
-	Unsafe   Level = "unsafe"
-	Refused  Level = "refused"
+	Handled   Level = "handled"
+	Accepted  Level = "accepted"
+	Unsafe    Level = "unsafe"
+	Refused   Level = "refused"
+	Unchecked Level = "unchecked"
 )
 
 // Finding describes one change between two releases.

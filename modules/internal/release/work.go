@@ -104,7 +104,7 @@ func (c workCounter) judge(ctx context.Context, f *Finding) (err error) {
 			err = errors.Join(err, c.countUnreadable(ctx, kind, selection, f))
 		}
 	case f.kind == replyChanged && work.replies != nil:
-		err = c.countUnreadable(ctx, workKind{work.replies, repliesOf}, storedwork.Selection{}, f)
+		err = replyCounter{c}.judge(ctx, f)
 	}
 	if f.hasWork() {
 		f.Level = Refused

@@ -25,6 +25,8 @@ type Selection struct {
 	Topic string
 	// Subscriber limits it further, to the work that needs that subscriber's handler of the topic.
 	Subscriber string
+	// Method limits it to the stored replies of a method. It is the method's name without the module, which may have had other names.
+	Method string
 }
 
 // Payload is a stored event or reply.
