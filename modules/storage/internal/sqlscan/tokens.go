@@ -1,9 +1,12 @@
-// Package sqlscan splits SQL into tokens (tokens.go), and translates a statement's parameters between SQLite and PostgreSQL
-// (parameters.go). It recognizes the strings, quoted names and comments of both engines, so their contents are never mistaken for a
+// Package sqlscan splits SQL into tokens (tokens.go), words (words.go) and statements (statements.go), and translates a statement's
+// parameters between SQLite and PostgreSQL (parameters.go).
+//
+// It recognizes the strings, quoted names and comments of both engines, so their contents are never mistaken for a
 // keyword or a parameter. It is machinery of package storage and its drivers.
 package sqlscan
 
 import (
+	"cmp"
 	"iter"
 	"slices"
 	"strings"
@@ -90,7 +93,7 @@ func nextToken(s string) (length int, significant bool) {
 	case strings.HasPrefix(s, "--"):
 		return through(2, "\n"), false
 	case strings.HasPrefix(s, "/*"):
-		return through(2, "*/"), false
+		return cmp.Or(nestedCommentLength(s), through(2, "*/")), false
 	case c == '\'' || c == '"' || c == '`':
 		for length < len(s) && s[length] == c { // a doubled quote does not end the text
 			length = through(length+1, s[:1])
@@ -111,6 +114,26 @@ func nextToken(s string) (length int, significant bool) {
 		return while(func(c byte) bool { return isWordByte(c) || c == '$' }), true
 	}
 	return 1, true
+}
+
+// nestedCommentLength returns the length of a comment in which others may nest, as on PostgreSQL. It is 0 if they do not all end, which is
+// legal on SQLite.
+func nestedCommentLength(s string) int {
+	depth := 0
+	for i := 0; i+1 < len(s); i++ {
+		switch s[i : i+2] {
+		case "/*":
+			depth++
+			i++
+		case "*/":
+			depth--
+			i++
+		}
+		if depth == 0 {
+			return i + 1
+		}
+	}
+	return 0
 }
 
 // escapeStringLength returns the length of a string of the form E'it\'s'.
