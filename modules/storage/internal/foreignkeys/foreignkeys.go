@@ -8,7 +8,6 @@ package foreignkeys
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -18,28 +17,42 @@ import (
 	"holon/modules/storage/internal/sqlscan"
 )
 
-// The patterns in this file match SQL after normalizeSQL has put it in lower case, with one space around each token.
-var (
-	pragmaOffPattern = regexp.MustCompile(` pragma foreign_keys [=(] (off|0|false|no) `)
-	needsOffPattern  = regexp.MustCompile(` drop table | replace into | or replace [^(]| pragma legacy_alter_table |` + pragmaOffPattern.String())
-)
-
-// normalizeSQL returns the tokens of SQL in lower case, without quotes, and each surrounded by spaces. It omits string literals that
-// contain a space or a semicolon.
-func normalizeSQL(sql string) string {
-	var out strings.Builder
-	for _, token := range sqlscan.Tokens(sql) {
-		if token != "[" && token != "]" && (token[0] != '\'' || !strings.ContainsAny(token, " ;")) {
-			out.WriteString(" " + strings.ToLower(strings.Trim(token, "\"'`")))
+// wordsOf returns the words of a migration. SQLite also takes a string for a name, so strings lose their quotes too.
+func wordsOf(migration string) sqlscan.Words {
+	words := sqlscan.WordsOf(migration)
+	for i, word := range words {
+		if !strings.ContainsAny(word, " ;") {
+			words[i] = strings.Trim(word, "'")
 		}
 	}
-	return strings.ReplaceAll(out.String()+" ", " main . ", " ")
+	return words
+}
+
+// setsPragma reports whether a migration has a pragma, with one of the values if there are any.
+func setsPragma(migration sqlscan.Words, pragma string, values ...string) bool {
+	for rest := range migration.After("PRAGMA") {
+		_, name, rest := rest.CutName()
+		if sqlscan.IsOneOf(name, pragma) && (values == nil || rest.Skip("=", "(").Begins(values...)) {
+			return true
+		}
+	}
+	return false
+}
+
+func turnsKeysOff(migration sqlscan.Words) bool {
+	return setsPragma(migration, "foreign_keys", "off", "0", "false", "no")
 }
 
 // MustBeDisabledFor reports whether a migration must run with foreign keys off. That is so if it turns them off itself, or if it drops a table
 // or replaces rows, which SQLite would treat as deletes.
 func MustBeDisabledFor(migration string) bool {
-	return needsOffPattern.MatchString(normalizeSQL(migration))
+	words := wordsOf(migration)
+	for rest := range words.After("OR REPLACE") {
+		if !rest.Begins("(") { // the function replace
+			return true
+		}
+	}
+	return words.Has("DROP TABLE", "REPLACE INTO") || setsPragma(words, "legacy_alter_table") || turnsKeysOff(words)
 }
 
 // Remedy is the advice in the error for a migration that would break foreign keys.
@@ -58,6 +71,41 @@ type foreignKey struct {
 	repairSQL string
 	// orphans is the number of child rows whose parent row does not exist.
 	orphans int
+}
+
+// afterParent returns the words that follow each place where a verb is followed by the parent table.
+func (k foreignKey) afterParent(words sqlscan.Words, verb string) (all []sqlscan.Words) {
+	for rest := range words.After(verb) {
+		if rest.Begins("OR") && len(rest) > 2 { // a conflict clause
+			rest = rest[2:]
+		}
+		if _, table, rest := rest.CutName(); strings.EqualFold(table, k.parent) {
+			all = append(all, rest)
+		}
+	}
+	return all
+}
+
+// deletesParents reports whether a migration deletes parent rows. With onlyIfRefilled, it must also insert some afterwards.
+func (k foreignKey) deletesParents(migration sqlscan.Words, onlyIfRefilled bool) bool {
+	deletes := k.afterParent(migration, "DELETE FROM")
+	return deletes != nil && (!onlyIfRefilled || k.afterParent(deletes[0], "INTO") != nil)
+}
+
+// changesParentKeys reports whether a migration assigns to a referenced column.
+func (k foreignKey) changesParentKeys(migration sqlscan.Words) bool {
+	columns := strings.Split(k.parentColumns, "|")
+	isKey := func(word string) bool { return sqlscan.IsOneOf(word, columns...) }
+	for _, update := range k.afterParent(migration, "UPDATE") {
+		for rest := range update.Until(";").After("SET", ",") {
+			targets := rest.Until("=")
+			isAssignment := len(targets) < len(rest) && (len(targets) == 1 || targets.Begins("(") && !targets.Has("SELECT"))
+			if isAssignment && slices.ContainsFunc(targets, isKey) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 const foreignKeysQuery = `WITH broken AS MATERIALIZED (SELECT "table" AS child, fkid, count(*) AS n FROM pragma_foreign_key_check GROUP BY 1, 2),
@@ -103,20 +151,15 @@ type MigrationGuard struct{ keysBefore []foreignKey }
 // turns foreign keys off itself.
 func NewMigrationGuard(ctx context.Context, db database.DBTxConn, migration string, inTransaction bool) (MigrationGuard, error) {
 	keys, _ := readForeignKeys(ctx, db) // the migration may repair a key that SQLite cannot check; otherwise Check fails
-	text := normalizeSQL(migration)
-	if inTransaction && pragmaOffPattern.MatchString(text) { // the author has explicitly disabled ON DELETE and ON UPDATE
+	words := wordsOf(migration)
+	if inTransaction && turnsKeysOff(words) { // the author has explicitly disabled ON DELETE and ON UPDATE
 		return MigrationGuard{keys}, nil
 	}
 	for _, k := range keys {
-		columns := strings.ReplaceAll(regexp.QuoteMeta(k.parentColumns), `\|`, "|")
-		pattern := `(?is) delete from %[1]s `
-		if inTransaction {
-			pattern += `.* into %[1]s `
-		}
+		refused := k.deletesParents(words, inTransaction)
 		if !inTransaction || k.hasUpdateAction { // otherwise the migration must update the child rows itself, which Check verifies
-			pattern += `| update (or \w+ )?%[1]s (as \w+ )?set (([^;]*, )?(%[2]s) =|\( ([^)]*, )?(%[2]s) )`
+			refused = refused || k.changesParentKeys(words)
 		}
-		refused, _ := regexp.MatchString(fmt.Sprintf(pattern, regexp.QuoteMeta(k.parent), columns), text) // fails only for names that are not UTF-8
 		if refused {
 			if err := db.QueryRowContext(ctx, k.isUsedQuery).Scan(&refused); err != nil {
 				return MigrationGuard{}, err
