@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 
 	"holon/modules/storage/internal/migrate"
@@ -71,7 +72,23 @@ func (u Unopened) Pending(ctx context.Context) ([]Migration, error) { return u.d
 
 // Try runs the pending migrations and the handovers on a copy of the data, and fills in t. It returns the error of a migration.
 func (u Unopened) Try(ctx context.Context, t *Trial, pending []Migration, handovers []Handover) error {
-	return u.data.Try(ctx, t, pending, internalHandovers(handovers))
+	upgrade := u.Upgrade(pending, handovers)
+	maxBytes := max(t.MaxBytes, 1) // a file is always copied whole
+	err := TryUpgrades(ctx, []*Upgrade{upgrade}, maxBytes)
+	t.Took = upgrade.Took
+	t.Incomplete = upgrade.Incomplete
+	for _, c := range upgrade.Changes {
+		t.Broken = append(t.Broken, c.Text)
+	}
+	return cmp.Or(err, upgrade.Failure)
+}
+
+// Migrations compares the DB's own migrations with those that have run on the data.
+func (u Unopened) Migrations() migrate.Folder { return migrate.Folder{Data: u.data} }
+
+// Upgrade returns what opening would do to the data.
+func (u Unopened) Upgrade(pending []Migration, handovers []Handover) *Upgrade {
+	return &Upgrade{Data: u.data, Pending: pending, Handovers: internalHandovers(handovers)}
 }
 
 // Rename gives the data to the DB's own module. owner is the result of [Unopened.Owner]. rewrite runs in the same transaction. After a
@@ -98,6 +115,15 @@ type Migration = migrate.Migration
 // Its fields are MaxBytes, Took, Broken and Incomplete.
 type Trial = migrate.Trial
 
+// Upgrade is what opening would do to the tables of one module, and what a trial has shown of that. It is holon's machinery.
+type Upgrade = migrate.Upgrade
+
+// TryUpgrades runs the upgrades of a node on copies, in their order. If maxBytes is 0, the copies have no rows. Otherwise it limits the
+// rows on PostgreSQL. It is holon's machinery.
+func TryUpgrades(ctx context.Context, upgrades []*Upgrade, maxBytes int64) error {
+	return migrate.Try(ctx, upgrades, maxBytes)
+}
+
 // Handover copies the rows of some tables from one module to another, whose migrations create tables of the same names. It is holon's
 // machinery.
 type Handover struct {
@@ -115,7 +141,7 @@ func (h Handover) IsDone(ctx context.Context, receiver Unopened) (done bool, err
 	return h.internal().IsDone(ctx, receiver.data)
 }
 
-// IsChangedBy reports whether a migration of the giving module changes the first table or its rows, which the copy would miss.
+// IsChangedBy reports whether a migration of the giving module may change the first table or its rows, which the copy would miss.
 func (h Handover) IsChangedBy(pending []Migration) bool { return h.internal().IsChangedBy(pending) }
 
 // IsUsedBy reports whether a migration of the receiving module reads or writes rows of the first table, which is still empty then.

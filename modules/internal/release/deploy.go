@@ -89,9 +89,9 @@ func needsRename(p *storePlan) bool {
 	return p.owner != p.Module() || p.source.Module != p.Module()
 }
 
-// openInOrder opens the databases one by one. Those with data and pending migrations come last, in case another cannot be opened. A
+// inOpeningOrder sorts the plans. Those with data and pending migrations come last, in case another cannot be opened. A
 // module that takes a table comes before the module whose migration may drop it.
-func openInOrder(ctx context.Context, plans []*storePlan) error {
+func inOpeningOrder(plans []*storePlan) []*storePlan {
 	rank := func(p *storePlan) int {
 		switch {
 		case p.owner == "" || len(p.pending) == 0:
@@ -104,7 +104,12 @@ func openInOrder(ctx context.Context, plans []*storePlan) error {
 	}
 	ordered := slices.Clone(plans)
 	slices.SortStableFunc(ordered, func(a, b *storePlan) int { return rank(a) - rank(b) })
-	for _, p := range ordered {
+	return ordered
+}
+
+// openInOrder opens the databases one by one.
+func openInOrder(ctx context.Context, plans []*storePlan) error {
+	for _, p := range inOpeningOrder(plans) {
 		if err := p.db.Open(ctx); err != nil {
 			return err
 		}
@@ -160,7 +165,7 @@ func (d Deploy) Check(ctx context.Context) (Report, error) {
 	plans, findings, err := d.plan(ctx, true)
 	r := Report{Safe: !slices.ContainsFunc(findings, Finding.Fails), Findings: append([]Finding{}, findings...)}
 	for _, p := range plans {
-		m := ModuleReport{Module: p.Module(), HasData: p.owner != "", Seconds: p.trial.Took.Seconds()}
+		m := ModuleReport{Module: p.Module(), HasData: p.owner != "", Seconds: p.upgrade.Took.Seconds()}
 		if p.last != nil {
 			m.LastRelease = cmp.Or(p.last.Release, "unnamed")
 		}
@@ -193,6 +198,9 @@ func (d Deploy) plan(ctx context.Context, isCheck bool) (plans []*storePlan, fin
 	}
 	if err := tryMigrations(ctx, plans, d.Accept, isCheck); err != nil {
 		return nil, nil, err
+	}
+	if slices.ContainsFunc(plans, func(p *storePlan) bool { return p.upgrade.IsOutdated(ctx) }) {
+		return d.plan(ctx, isCheck)
 	}
 	if isCheck {
 		if err := tryFlows(ctx, plans); err != nil {
@@ -253,7 +261,7 @@ func (d Deploy) read(ctx context.Context, s *Store, isCheck bool) (*storePlan, e
 	versions, err := s.db.Versions()
 	own := binary{module: s.Module(), version: d.Version, declared: d.Declared, schedules: s.schedules}
 	own.id = shape.Digest([]string{d.Declared.digest, d.Version})
-	own.digest = shape.Digest([]any{own.id, own.module, own.schedules, versions, d.Accept})
+	own.digest = shape.Digest([]any{own.id, own.module, own.schedules, versions, s.data.Migrations().All(), d.Accept})
 	p := &storePlan{Store: s, own: own, source: s.data}
 	if isCheck && err == nil { // Validate would wait for a server that is down
 		err = s.data.Read(ctx, func(storage.DBTX) error { return nil })
@@ -296,5 +304,8 @@ func (d Deploy) compare(ctx context.Context, p *storePlan) (err error) {
 	if p.pending, err = p.source.Pending(ctx); err != nil {
 		return fmt.Errorf("cannot open the store of module %s: %w", p.Module(), err)
 	}
-	return p.compare(ctx, d.Accept)
+	if err := p.compare(ctx, d.Accept); err != nil {
+		return err
+	}
+	return compareApplied(ctx, p)
 }

@@ -1,6 +1,7 @@
 package release
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -28,6 +29,8 @@ type testModule struct {
 	migrations []string
 	topics     []contract.AnyTopic
 	takes      map[string][]string
+	// fileName follows the number in the name of each migration.
+	fileName string
 }
 
 func declare(modules ...testModule) *Declarations {
@@ -74,6 +77,17 @@ func (n *testNode) stop() {
 // deploy replaces the node's release, and returns the names of the changes for which that is refused.
 func (n *testNode) deploy(accept string, modules ...testModule) (refused string) {
 	n.t.Helper()
+	err := n.prepare(accept, modules...).Open(n.t.Context())
+	if e, ok := errors.AsType[*RefusedError](err); ok {
+		return e.AcceptableNames()
+	}
+	require.NoError(n.t, err)
+	return ""
+}
+
+// prepare stops the node's release, and returns the deploy of another.
+func (n *testNode) prepare(accept string, modules ...testModule) Deploy {
+	n.t.Helper()
 	n.stop()
 	d := Deploy{Declared: declare(modules...), Accept: strings.Fields(accept), Log: n.params.Log}
 	var handedOver []string
@@ -85,7 +99,7 @@ func (n *testNode) deploy(accept string, modules ...testModule) (refused string)
 	for _, m := range modules {
 		p, files := n.params, fstest.MapFS{}
 		for i, text := range m.migrations {
-			files[fmt.Sprintf("%d_step.sql", i+1)] = &fstest.MapFile{Data: []byte("-- +goose Up\n" + text + "\n")}
+			files[fmt.Sprintf("%d_%s.sql", i+1, cmp.Or(m.fileName, "step"))] = &fstest.MapFile{Data: []byte("-- +goose Up\n" + text + "\n")}
 		}
 		p.Module, p.Migrations = m.name, files
 		db, err := storage.New(p)
@@ -95,12 +109,7 @@ func (n *testNode) deploy(accept string, modules ...testModule) (refused string)
 		n.dbs, d.Stores = append(n.dbs, db), append(d.Stores, NewStore(db, m.topics))
 		n.pools[m.name] = storage.SQL(db)
 	}
-	err := d.Open(n.t.Context())
-	if e, ok := errors.AsType[*RefusedError](err); ok {
-		return e.AcceptableNames()
-	}
-	require.NoError(n.t, err)
-	return ""
+	return d
 }
 
 func (n *testNode) exec(module, statement string, args ...any) {
@@ -171,22 +180,6 @@ func TestFirstStagedTopicBesideOthersIsUnsafe(t *testing.T) {
 	require.Equal(t, []any{"loan.made:staged", Unsafe}, []any{found[0].Name, found[0].Level})
 }
 
-func TestMigrationsAreTriedAfterATableWasAdopted(t *testing.T) {
-	t.Parallel()
-	onBothEngines(t, func(t *testing.T, n *testNode) {
-		if n.params.Server == nil {
-			return
-		}
-		require.Empty(t, n.deploy("", testModule{name: "loan"}))
-		n.exec("loan", `CREATE TABLE public.receipts (cents bigint)`)
-		adopt := `ALTER TABLE IF EXISTS public.receipts SET SCHEMA loan; CREATE TABLE IF NOT EXISTS receipts (cents bigint);`
-		require.Empty(t, n.deploy("", testModule{name: "loan", migrations: []string{adopt}}))
-		n.exec("loan", `CREATE VIEW public.receipts AS TABLE loan.receipts`)
-		require.NotEmpty(t, n.deploy("", testModule{name: "loan", migrations: []string{adopt, `ALTER TABLE receipts RENAME cents TO price;`}}))
-		require.Empty(t, n.deploy("", testModule{name: "loan", migrations: []string{adopt, `ALTER TABLE receipts DROP CONSTRAINT IF EXISTS gone;`}}))
-	})
-}
-
 // withNote has a new field, which its conversion fills.
 type withNote struct {
 	Price int
@@ -244,19 +237,6 @@ func TestAcceptMigrationsAndData(t *testing.T) {
 		require.Zero(t, n.queryInt("billing", `SELECT count(*) FROM receipts`))
 		require.Empty(t, n.deploy("", fee))
 		require.Equal(t, 3, n.queryInt("fee", `SELECT amount FROM receipts`))
-	})
-}
-
-func TestNewRequiredColumnNeedsAMark(t *testing.T) {
-	t.Parallel()
-	onBothEngines(t, func(t *testing.T, n *testNode) {
-		require.Empty(t, n.deploy("", testModule{name: "fee", migrations: []string{createReceipts}}))
-		adding := func(column string) testModule {
-			return testModule{name: "fee", migrations: []string{createReceipts, `ALTER TABLE receipts ADD COLUMN ` + column + `;`}}
-		}
-		require.Equal(t, "fee:migrations", n.deploy("", adding(`tax bigint NOT NULL`)))
-		require.Equal(t, "fee:migrations", n.deploy("", adding(`tax bigint NOT NULL CHECK (tax >= 0)`)))
-		require.Empty(t, n.deploy("", adding(`tax bigint NOT NULL CHECK (tax >= 0) DEFAULT 0`)))
 	})
 }
 

@@ -100,12 +100,8 @@ func (h *handoverPlanner) takeRows(table string) {
 		p.refuse(name, "Rename one of the tables in an earlier release.", "module %s takes another table of that name, so these rows would stay behind", h.receiver)
 		return
 	}
-	h.pending.Tables = append(h.pending.Tables, table) // also if one of these refusals is accepted, because the giver may drop the table
-	handover := h.handoverOf(table)
-	switch {
-	case h.giverPlan != nil && handover.IsChangedBy(h.giverPlan.pending):
-		p.refuse(name, "Hand it over in a later release.", "a migration of module %s changes the table after its rows are copied", h.giver)
-	case handover.IsUsedBy(p.pending):
+	h.pending.Tables = append(h.pending.Tables, table) // also if the refusal is accepted, because the giver may drop the table
+	if h.handoverOf(table).IsUsedBy(p.pending) {
 		p.refuse(name, "First deploy a release that only creates and takes the table.", "a migration of module %s works on the table's rows before they are copied", h.receiver)
 	}
 }

@@ -38,7 +38,7 @@ type storePlan struct {
 	findings  []Finding
 	pending   []storage.Migration
 	handovers []storage.Handover
-	trial     storage.Trial
+	upgrade   *storage.Upgrade
 }
 
 // read reads the owner and the record of a database.

@@ -32,6 +32,8 @@ type record struct {
 	Last     string   `json:"last"`
 	// Forgotten counts the releases before those in Releases.
 	Forgotten int `json:"forgotten,omitempty"`
+	// Migrations are the module's own. Release 0.5 records none.
+	Migrations []migrationRecord `json:"migrations,omitempty"`
 	// Moves are the handlers of the module's topics that have had several names.
 	Moves     []move                    `json:"moves,omitempty"`
 	Schedules map[string]scheduleRecord `json:"schedules,omitempty"`

@@ -12,30 +12,47 @@ import (
 // maxTrialBytes limits the rows that a start copies on PostgreSQL to try migrations. The copy fills the server's disk, and nobody has asked for it.
 const maxTrialBytes = 4 << 30
 
-// tryMigrations runs pending migrations on copies. A check tries all of them with the real rows.
+// tryMigrations runs the pending migrations and handovers on copies, and adds what that shows to the plans.
 //
-// A start does so only if one step may put some data beyond the reach of the release before, and another step may fail. Otherwise it tries
-// only the migrations that may need a mark and have none.
+// A check copies the real rows. A start begins with empty tables, and copies the rows only if it needs them.
 func tryMigrations(ctx context.Context, plans []*storePlan, accept []string, isCheck bool) error {
 	var trials []migrationTrial
-	for _, p := range plans {
-		trials = append(trials, migrationTrial{p})
+	var upgrades []*storage.Upgrade
+	for _, p := range inOpeningOrder(plans) {
+		t := newMigrationTrial(p, plans, accept)
+		trials = append(trials, t)
+		if t.steps() > 0 && (isCheck || !t.isAccepted) {
+			upgrades = append(upgrades, t.Upgrade)
+		}
 	}
-	options := trialOptions{isCheck: isCheck, withRows: isCheck || mayStrandData(trials), accept: accept}
+	withRows := isCheck || needsRows(trials)
+	if !withRows && slices.ContainsFunc(trials, migrationTrial.changesData) {
+		if err := storage.TryUpgrades(ctx, upgrades, 0); err != nil {
+			return err
+		}
+		withRows = needsRows(trials) || slices.ContainsFunc(trials, migrationTrial.mayHaveMissedRemoval)
+	}
+	if withRows {
+		maxBytes := int64(maxTrialBytes)
+		if isCheck {
+			maxBytes = math.MaxInt64
+		}
+		if err := storage.TryUpgrades(ctx, upgrades, maxBytes); err != nil {
+			return err
+		}
+	}
 	for _, t := range trials {
 		t.reportMarks()
-		if !t.isNeeded(options) {
-			continue
-		}
-		if err := t.run(ctx, options); err != nil {
-			return err
+		t.reportChangedGifts()
+		if slices.Contains(upgrades, t.Upgrade) {
+			t.reportOutcome(withRows)
 		}
 	}
 	return nil
 }
 
-// mayStrandData reports whether a start could fail after a step that locks the release before out, so that neither release could run.
-func mayStrandData(trials []migrationTrial) bool {
+// needsRows reports whether a start could fail after a step that locks the release before out, so that neither release could run.
+func needsRows(trials []migrationTrial) bool {
 	steps := 0
 	for _, t := range trials {
 		steps += t.steps()
@@ -43,132 +60,109 @@ func mayStrandData(trials []migrationTrial) bool {
 	return steps > 1 && slices.ContainsFunc(trials, migrationTrial.mayLockOutLastRelease)
 }
 
-// trialOptions apply to the trials of all databases.
-type trialOptions struct {
-	isCheck bool
-	// withRows is false if a trial on empty tables is enough.
-	withRows bool
-	// accept is the setting accept.
-	accept []string
+// migrationTrial judges the pending migrations and handovers of one database.
+type migrationTrial struct {
+	*storage.Upgrade
+	plan *storePlan
+	// isAccepted is true if the operator lets the migrations run without a trial.
+	isAccepted bool
 }
 
-func (o trialOptions) accepts(findingName string) bool {
-	return slices.Contains(o.accept, findingName) || slices.Contains(o.accept, AcceptAll)
-}
-
-// maxBytes returns the value for [storage.Trial.MaxBytes].
-func (o trialOptions) maxBytes() int64 {
-	switch {
-	case o.isCheck:
-		return math.MaxInt64
-	case o.withRows:
-		return maxTrialBytes
-	default:
-		return 0
+func newMigrationTrial(p *storePlan, all []*storePlan, accept []string) migrationTrial {
+	p.upgrade = p.source.Upgrade(p.pending, p.handovers)
+	t := migrationTrial{Upgrade: p.upgrade, plan: p}
+	t.isAccepted = slices.Contains(accept, t.findingName()) || slices.Contains(accept, AcceptAll)
+	t.Incomplete = "they were not tried"
+	for _, receiver := range all {
+		for _, h := range receiver.handovers {
+			if h.From.Module == p.Module() {
+				t.Gives = append(t.Gives, h.Tables...)
+			}
+		}
 	}
+	return t
 }
-
-// migrationTrial judges the pending migrations and handovers of one database, and adds its findings to the plan.
-type migrationTrial struct{ plan *storePlan }
 
 func (t migrationTrial) findingName() string { return t.plan.Module() + ":migrations" }
 
 // steps counts the changes that opening the database would commit one by one.
-func (t migrationTrial) steps() int { return len(t.plan.pending) + len(t.plan.handovers) }
+func (t migrationTrial) steps() int { return len(t.Pending) + len(t.Handovers) }
 
-func (t migrationTrial) hasData() bool { return t.plan.owner != "" }
+func (t migrationTrial) changesData() bool { return t.plan.owner != "" && len(t.Pending) > 0 }
 
-// mayLockOutLastRelease reports whether a step may put data beyond the reach of the release before.
+// isMarkedAsBreaking reports whether a migration stops the release before. That mark covers the other migrations too.
+func (t migrationTrial) isMarkedAsBreaking() bool {
+	return slices.ContainsFunc(t.Pending, func(m storage.Migration) bool { return m.Breaks })
+}
+
+// mayLockOutLastRelease reports whether a step is known to put data beyond the reach of the release before.
 func (t migrationTrial) mayLockOutLastRelease() bool {
-	if len(t.plan.handovers) > 0 {
-		return true
-	}
-	mayBreak := func(m storage.Migration) bool { return m.Breaks || m.MayRemove }
-	return t.hasData() && slices.ContainsFunc(t.plan.pending, mayBreak)
+	removes := t.isMarkedAsBreaking() || len(t.Removing) > 0
+	return len(t.Handovers) > 0 || t.changesData() && removes
 }
 
-// unmarked returns the names of the pending migrations that may remove something, and have neither mark.
-func (t migrationTrial) unmarked() (names []string) {
-	for _, m := range t.plan.pending {
-		if m.MayRemove && !m.Decided {
-			names = append(names, m.Name)
-		}
-	}
-	return names
-}
-
-// mayLackMark reports whether an unmarked migration may break the release before. One that is marked as breaking covers the others.
-func (t migrationTrial) mayLackMark() bool {
-	isMarkedAsBreaking := func(m storage.Migration) bool { return m.Breaks }
-	if slices.ContainsFunc(t.plan.pending, isMarkedAsBreaking) {
-		return false
-	}
-	return len(t.unmarked()) > 0
+// mayHaveMissedRemoval reports whether the trial has ended before a migration that may remove something.
+func (t migrationTrial) mayHaveMissedRemoval() bool {
+	mayRemove := func(m storage.Migration) bool { return m.MayRemove }
+	return t.changesData() && !t.isAccepted && slices.ContainsFunc(t.Untried(), mayRemove)
 }
 
 // reportMarks adds a finding for each migration that is marked as breaking the release before.
 func (t migrationTrial) reportMarks() {
-	if !t.hasData() {
-		return
-	}
-	for _, m := range t.plan.pending {
-		if m.Breaks {
+	for _, m := range t.Pending {
+		if m.Breaks && t.changesData() {
 			t.report(Handled, m.Name+" breaks the release before: its nodes of the module must stop, and it cannot come back", "")
 		}
 	}
 }
 
-func (t migrationTrial) isNeeded(o trialOptions) bool {
-	switch {
-	case t.steps() == 0:
-		return false
-	case o.isCheck:
-		return true
-	case o.accepts(t.findingName()):
-		return false
-	case o.withRows:
-		return true
+// reportChangedGifts refuses to hand over a table whose changes the new owner would miss.
+func (t migrationTrial) reportChangedGifts() {
+	for _, table := range t.Gives {
+		mayChangeUnseen := t.Incomplete != "" && storage.Handover{Tables: []string{table}}.IsChangedBy(t.Pending)
+		if mayChangeUnseen || slices.Contains(t.ChangedGifts, table) {
+			t.plan.refuse(t.plan.Module()+":"+table, "Hand it over in a later release.",
+				"a migration of module %s changes the table after its rows are copied", t.plan.Module())
+		}
+	}
+}
+
+func (t migrationTrial) reportOutcome(needsRows bool) {
+	if t.Failure != nil {
+		t.report(Refused, "a migration fails on a copy of the data: "+t.Failure.Error(), "Correct the migration or the rows that it fails on.")
+		return
+	}
+	if t.changesData() && t.Exposures() != "" {
+		t.plan.refuse(t.plan.Module()+":row_security", "Enable and force it again at the end of the migration, with its policies.",
+			"%s, so statements would see rows that a policy has hidden", t.Exposures())
+	}
+	if !t.isMarkedAsBreaking() && t.reportMissingMark() {
+		return
+	}
+	if needsRows && t.Incomplete != "" {
+		t.report(Unsafe, "the migrations could not be tried on the real data: "+t.Incomplete, "Try them on a restored backup.")
+	}
+}
+
+// reportMissingMark adds a finding, and returns true, if a migration needs a mark. It leaves to Open what the copy could not show.
+func (t migrationTrial) reportMissingMark() bool {
+	const remedy = `Add the line "-- +holon breaks older releases" to it, or "-- +holon keeps older releases" if the release before works without that.`
+	asksForMarks := t.plan.last != nil // the data of an early release of holon has no record
+	var unjudged []string
+	if asksForMarks {
+		unjudged = t.Guard()
+	}
+	switch changes, isCertain := t.UnmarkedChanges(); {
+	case isCertain && asksForMarks:
+		t.report(Refused, changes+", which the release before may need", remedy)
+	case unjudged != nil:
+		t.report(Refused, strings.Join(unjudged, " or ")+" may remove what the release before needs, and could not be tried: "+t.Incomplete, remedy)
+	case changes != "":
+		t.report(Unsafe, changes+", which may break the release before", remedy)
 	default:
-		return t.hasData() && t.mayLackMark()
-	}
-}
-
-// run tries the steps on a copy, and reports the result as a finding. It returns an error only if ctx has ended.
-func (t migrationTrial) run(ctx context.Context, o trialOptions) error {
-	p := t.plan
-	p.trial.MaxBytes = o.maxBytes()
-	err := p.source.Try(ctx, &p.trial, p.pending, p.handovers)
-	switch {
-	case ctx.Err() != nil:
-		return ctx.Err()
-	case err != nil:
-		t.report(Refused, "a migration fails on a copy of the data: "+err.Error(), "Correct the migration or the rows that it fails on.")
-	case p.trial.Broken != nil && t.mayLackMark():
-		t.reportMissingMark()
-	case t.fellShort(o):
-		t.report(Unsafe, "the migrations could not be tried on the real data: "+p.trial.Incomplete, "Try them on a restored backup.")
-	}
-	return nil
-}
-
-// fellShort reports whether the trial lacked rows that it needed, or did not run at all.
-func (t migrationTrial) fellShort(o trialOptions) bool {
-	if t.plan.trial.Incomplete == "" {
 		return false
 	}
-	hasRun := t.plan.trial.Took > 0
-	return o.withRows || !hasRun
-}
-
-func (t migrationTrial) reportMissingMark() {
-	level := Refused
-	if t.plan.last == nil { // the data is from a release of holon that asked for no mark
-		level = Unsafe
-	}
-	names := strings.Join(t.unmarked(), " or ")
-	effects := strings.Join(t.plan.trial.Broken, " and ")
-	t.report(level, names+" "+effects+", which the release before may need",
-		`Add the line "-- +holon breaks older releases" to it, or "-- +holon keeps older releases" if the release before works without that.`)
+	return true
 }
 
 func (t migrationTrial) report(level Level, change, remedy string) {

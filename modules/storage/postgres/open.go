@@ -74,6 +74,8 @@ type SessionOptions struct {
 	AdoptedSchema string
 	// UTC makes queries return times in UTC instead of the local time zone.
 	UTC bool
+	// AllRows makes a statement fail if row-level security would hide rows from it. It cannot be combined with Shared.
+	AllRows bool
 }
 
 // Open returns a pool of at most maxSessions sessions, which connects on first use. Unless options.Shared is set, each session has its own
@@ -82,7 +84,7 @@ func (c Config) Open(options SessionOptions, maxSessions int) *sql.DB {
 	isModuleRead := options.Reads && !options.Loose
 	settings := pgdriver.Settings{
 		Schema: options.Schema, AdoptedSchema: options.AdoptedSchema, OnlySchema: options.OnlySchema, ApplicationName: options.Name,
-		LockTimeout: options.LockTimeout, AllowSeqScan: options.Patient || isModuleRead,
+		LockTimeout: options.LockTimeout, AllowSeqScan: options.Patient || isModuleRead, AllRows: options.AllRows,
 	}
 	if !options.Patient {
 		settings.StatementTimeout, settings.IdleInTransactionTimeout = c.statementTimeout, idleInTransactionTimeout

@@ -44,8 +44,11 @@ func withLineNumber(ctx context.Context, pool *sql.DB, text string, statements [
 		quoted, _ := strconv.Unquote(match[1])
 		statements = []string{quoted}
 	}
-	first, found := firstLineOfLast(text, statements)
-	if !found {
+	if len(statements) == 0 {
+		return err
+	}
+	first := firstLines(text, statements)[len(statements)-1]
+	if first == 0 {
 		return err
 	}
 	if linesBefore, ok := linesBeforeMistake(ctx, pool, statements, err); ok {
@@ -83,21 +86,22 @@ func (r *statementRecorder) Enabled(context.Context, slog.Level) bool { return t
 func (r *statementRecorder) WithAttrs([]slog.Attr) slog.Handler       { return r }
 func (r *statementRecorder) WithGroup(string) slog.Handler            { return r }
 
-// firstLineOfLast returns the number of the line in which the last of a file's first statements begins. goose's statements consist of whole
-// lines. found is false without statements, or if goose has put an environment variable into the first line of one.
-func firstLineOfLast(file string, statements []string) (number int, found bool) {
+// firstLines returns the number of the line in which each of a file's first statements begins. goose's statements consist of whole lines.
+// The numbers are 0 from a statement on into whose first line goose has put an environment variable.
+func firstLines(file string, statements []string) []int {
+	numbers := make([]int, len(statements))
 	lines := strings.Split(file, "\n")
 	next := 0
-	for _, statement := range statements {
+	for i, statement := range statements {
 		firstLine, _, _ := strings.Cut(statement, "\n")
 		skipped := slices.IndexFunc(lines[next:], func(line string) bool { return strings.TrimSpace(line) == strings.TrimSpace(firstLine) })
 		if skipped < 0 {
-			return 0, false
+			break
 		}
-		number = next + skipped + 1
-		next = min(number+strings.Count(statement, "\n"), len(lines))
+		numbers[i] = next + skipped + 1
+		next = min(numbers[i]+strings.Count(statement, "\n"), len(lines))
 	}
-	return number, number > 0
+	return numbers
 }
 
 // linesBeforeMistake returns how many lines of the last statement precede the cause of err. ok is false if the engine does not tell.
@@ -118,6 +122,8 @@ var remedies = [...][2]string{
 	{`unexpected state 0|must start with '-- \+goose Up'`, `put the line "-- +goose Up" before the first statement`},
 	{`unterminated|incomplete input|unrecognized token: "'|at end of input|missing semicolon`, `a statement ends at the first line that ends with ";": ` +
 		`put a function, trigger or text with such lines between the lines "-- +goose StatementBegin" and "-- +goose StatementEnd"`},
+	{`would be affected by row-level security`, `a migration must see all rows: begin it with "ALTER TABLE … NO FORCE ROW LEVEL SECURITY", ` +
+		`and force that again at its end; or, to work on the rows of one tenant, begin it with "SET LOCAL row_security = on"`},
 	{`inside a transaction|within a transaction`, `put the statement into a file of its own, with the line "-- +goose NO TRANSACTION"`},
 }
 

@@ -1,8 +1,9 @@
 // Package migrate holds a module's migrations, and the rules that judge them. The rules are the same on both engines, which run the SQL.
-// Begin at [Set] for how migrations run, and at judge.go for whether a release may run them.
+// Begin at [Set] for how migrations run, and at [Try] for whether a release may run them.
 //
-//   - judge.go reads the author's marks, decides from its text whether a migration may remove something, and compares the columns before and
-//     after a [Trial] on a copy. Package release decides from these results whether a deploy may go on.
+//   - An [Upgrade] (upgrade.go) is tried on a copy. An [Observer] reads the copy's schema after each migration, and judge.go compares
+//     two schemas. Package release decides from the outcome whether a deploy may go on.
+//   - migration.go reads the author's marks, script.go splits a file as goose does, and applied.go finds files that will be skipped.
 //   - requirements.go keeps a release from writing to a database that a later release has changed incompatibly.
 //   - warnings.go finds what is legal but probably a mistake, such as a file that never runs or an edited migration. names.go
 //     does so for tables with reserved names.

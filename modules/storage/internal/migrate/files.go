@@ -39,3 +39,9 @@ func SortedMigrations(migrations fs.FS) []string {
 	slices.SortFunc(names, func(a, b string) int { return cmp.Compare(migrationVersion(a), migrationVersion(b)) })
 	return names
 }
+
+// PendingOnPostgres returns the names of a component's migrations for PostgreSQL whose numbers are not among applied, in order.
+func PendingOnPostgres(p Component, applied []int64) []string {
+	hasRun := func(name string) bool { return slices.Contains(applied, migrationVersion(name)) }
+	return slices.DeleteFunc(SortedMigrations(PostgresMigrations(p.Migrations)), hasRun)
+}

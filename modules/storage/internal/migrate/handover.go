@@ -5,12 +5,11 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
-	"holon/modules/storage/internal/portable"
 	"holon/modules/storage/internal/sqlconn"
+	"holon/modules/storage/internal/sqlscan"
 )
 
 // Handover copies the rows of some tables from one module to another, whose migrations create tables of the same names. It is holon's
@@ -61,15 +60,20 @@ func (h Handover) IsDone(ctx context.Context, receiver Unopened) (done bool, err
 	return done, err
 }
 
-// IsChangedBy reports whether a migration of the giving module changes the first table or its rows, which the copy would miss.
-func (h Handover) IsChangedBy(pending []Migration) bool {
-	changes := regexp.MustCompile(`(?i)\b(ALTER\s+TABLE|UPDATE|INTO|DELETE\s+FROM)\s+"?` + regexp.QuoteMeta(h.Tables[0]) + `\b`)
-	return slices.ContainsFunc(pending, func(m Migration) bool { return changes.MatchString(m.up) })
-}
+// IsUsedBy reports whether the statements of some migrations read or write rows of the first table. That is for a table without its rows,
+// where the database shows no effect.
+func (h Handover) IsUsedBy(pending []Migration) bool { return usesRows(pending, h.Tables[0]) }
 
-// IsUsedBy reports whether a migration of the receiving module reads or writes rows of the first table, which is still empty then.
-func (h Handover) IsUsedBy(pending []Migration) bool {
-	return slices.ContainsFunc(pending, func(m Migration) bool { return portable.UsesRows(m.up, h.Tables[0]) })
+// IsChangedBy is like IsUsedBy, but any ALTER TABLE of the first table counts too.
+func (h Handover) IsChangedBy(pending []Migration) bool {
+	for _, m := range pending {
+		for rest := range sqlscan.WordsOf(m.up).After("ALTER TABLE") {
+			if _, table, _ := rest.Skip("IF EXISTS", "ONLY").CutName(); strings.EqualFold(table, h.Tables[0]) {
+				return true
+			}
+		}
+	}
+	return h.IsUsedBy(pending)
 }
 
 // Begin waits until no node of another release uses the giving module, and keeps such releases from starting. h.From must belong to the
@@ -129,14 +133,14 @@ func (h Handover) ExplainError(err error) error {
 // ColumnsToCopy returns the target's columns for all columns of a table of the source. It fails if a value would be lost.
 func ColumnsToCopy(table string, source, target []Column) (matched []Column, err error) {
 	for _, c := range source {
-		if !strings.EqualFold(c.Table, table) {
+		if !strings.EqualFold(c.Table, table) || c.IsGenerated {
 			continue
 		}
-		to, found := findColumn(target, table, c.Name)
-		if !found {
+		i := slices.IndexFunc(target, func(to Column) bool { return to.Table == c.Table && to.Name == c.Name && !to.IsGenerated })
+		if i < 0 {
 			return nil, fmt.Errorf("the module's migrations do not create %s.%s: create the table with all its columns, and change it in a later release", table, c.Name)
 		}
-		matched = append(matched, to)
+		matched = append(matched, target[i])
 	}
 	if matched == nil {
 		return nil, fmt.Errorf("there is no table %s to copy", table)

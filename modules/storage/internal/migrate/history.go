@@ -51,12 +51,20 @@ func (h History) PendingMigrations(ctx context.Context, db *sql.DB) (pending []*
 		pending, dbVersion = slices.DeleteFunc(pending, func(s *goose.Source) bool { return s.Version == m.Version }), max(dbVersion, m.Version)
 	}
 	for _, m := range pending {
-		if m.Version < dbVersion && !h.AllowsOutOfOrder(m) {
-			return nil, 0, fmt.Errorf("%s has not run, but migration %d has, as after a merge of two branches: give the file a number above %[2]d; "+
-				"a database that has run it under its old number will run it again", m.Path, dbVersion)
+		if err := CheckOrder(m.Path, dbVersion); err != nil && !h.AllowsOutOfOrder(m) {
+			return nil, 0, err
 		}
 	}
 	return pending, dbVersion, nil
+}
+
+// CheckOrder returns an error if a pending migration has a lower number than dbVersion, which has run.
+func CheckOrder(name string, dbVersion int64) error {
+	if migrationVersion(name) >= dbVersion {
+		return nil
+	}
+	return fmt.Errorf("%s has not run, but migration %d has, as after a merge of two branches: give the file a number above %[2]d; "+
+		"a database that has run it under its old number will run it again", name, dbVersion)
 }
 
 // RunPendingMigrations calls run for each pending migration, with the migration's text. It adds the file name to an error.

@@ -1,108 +1,139 @@
 package migrate
 
 import (
-	"regexp"
 	"slices"
 	"strings"
-	"time"
-
-	"holon/modules/storage/internal/portable"
 )
 
-// Migration is one of a module's own migrations.
-type Migration struct {
-	Name, up string
-	// Breaks is true if the author has marked the migration as breaking older releases, and Decided if it has either mark.
-	Breaks, Decided bool
-	// MayRemove is false if the migration's text shows that it leaves every column as it is.
-	MayRemove bool
-}
-
-// UpSection returns the SQL that applies m. It is no method, because package storage exports those of Migration.
-func UpSection(m Migration) string { return m.up }
-
-var (
-	harmlessPattern  = regexp.MustCompile(`(?i)\b(DROP\s+(INDEX|TRIGGER)|NOT\s+NULL\s+DEFAULT)\b`)
-	mayRemovePattern = regexp.MustCompile(`(?i)\b(DROP|RENAME)\b|\bALTER\s+TABLE\b[^;]*\b(TYPE|SCHEMA|NOT\s+NULL)\b`)
-)
-
-// judgeText returns a migration with all that its text shows: the author's marks, and whether it may remove something.
-func judgeText(name, text string) Migration {
-	up := portable.UpSection(text)
-	breaks, _ := portable.ParseDirectives(text)
-	withoutHarmless := harmlessPattern.ReplaceAllString(up, "")
-	return Migration{
-		Name:      name,
-		up:        up,
-		Breaks:    breaks,
-		Decided:   breaks || portable.KeepsOlderReleases(text),
-		MayRemove: mayRemovePattern.MatchString(withoutHarmless),
-	}
-}
-
-// Trial is a run of a module's pending migrations on a copy of its data.
-type Trial struct {
-	// MaxBytes limits the rows that are copied on PostgreSQL. With more, the migrations run on empty tables.
-	MaxBytes int64
-	// Took is the time of the migrations, without that of the copy.
-	Took time.Duration
-	// Broken lists the columns that the release before can no longer use.
-	Broken []string
-	// Incomplete says why the migrations were not tried on the real rows. It is empty if they were.
-	Incomplete string
+// Schema is what a database says about a module's tables at one moment.
+type Schema struct {
+	Columns []Column
+	// Objects describes other things that a release may rely on, such as constraints and functions.
+	Objects []string
 }
 
 // Column is a column of a table or view. Category is the kind of its type, which on SQLite is text or any other. A required column needs a
-// value in each INSERT.
+// value in each INSERT. On SQLite, the names are in lower case.
 type Column struct {
-	Table, Name, Category string
-	Required              bool
-	// On PostgreSQL, OwnType names a type of the same schema, and HasSequence is true for a generated ID.
-	OwnType             string
-	HasSequence, IsView bool
+	Table, Name, Category             string
+	Required, HasDefault, IsGenerated bool
+	// The other fields are for PostgreSQL. OwnType names a type of the same schema, and Labels has the values of an enum, one in each line.
+	// HasSequence is true for a generated ID.
+	OwnType, Labels string
+	HasSequence     bool
+	// IsOutside is true for a table of another schema. Table is then qualified.
+	IsOutside bool
+	// Protection is 1 if the table has row-level security, and 2 if that is also forced.
+	Protection int
 }
 
-// breakingChanges compares the columns before and after a trial, and describes each change that the release before cannot live with. The
-// tables in handedOver may go.
-func breakingChanges(before, after []Column, handedOver []string) (broken []string) {
-	for _, old := range before {
-		now, isKept := findColumn(after, old.Table, old.Name)
-		switch {
-		case slices.Contains(handedOver, old.Table):
-		case !hasTable(after, old.Table):
-			broken = append(broken, "removes the table "+old.Table)
-		case !isKept:
-			broken = append(broken, "removes "+old.Table+"."+old.Name)
-		case now.Category != old.Category:
-			broken = append(broken, "changes the type of "+old.Table+"."+old.Name)
+// Harm says how sure it is that a [Change] does harm, and to whom.
+type Harm int
+
+const (
+	// Breaks means that the release before cannot use the table as it did.
+	Breaks Harm = iota
+	// MayBreak means that only the author can tell.
+	MayBreak
+	// Exposes means that row-level security no longer hides the rows that it hid.
+	Exposes
+)
+
+// Change is a harmful difference between two schemas.
+type Change struct {
+	// Text follows the name of the migration in a sentence.
+	Text string
+	Harm Harm
+	// Migration has made the change.
+	Migration Migration
+	// tightened is a column that has only become NOT NULL.
+	tightened *Column
+}
+
+// Compare returns the harmful changes between two schemas. The tables in handedOver may go.
+func Compare(before, after Schema, handedOver []string) (changes []Change) {
+	oldTables := before.tables()
+	newTables := after.tables()
+	add := func(c Column, change Change) {
+		if change.Text == "" || slices.ContainsFunc(changes, change.isLike) {
+			return
+		}
+		if c.IsOutside { // holon does not know who uses that table
+			change.Harm = MayBreak
+		}
+		changes = append(changes, change)
+	}
+	for _, old := range before.Columns {
+		isHandedOver := slices.ContainsFunc(handedOver, func(table string) bool { return strings.EqualFold(table, old.Table) })
+		if isHandedOver && newTables[old.Table] == nil {
+			continue
+		}
+		add(old, Change{Text: describeLoss(old, newTables[old.Table])})
+		if now, isKept := newTables[old.Table][old.Name]; isKept && now.Protection < old.Protection {
+			add(old, Change{Text: "weakens the row-level security of " + old.Table, Harm: Exposes})
 		}
 	}
-	for _, now := range after {
-		if becomesRequired(now, before) {
-			broken = append(broken, "demands a value for "+now.Table+"."+now.Name)
+	for _, now := range after.Columns {
+		old, existed := oldTables[now.Table][now.Name]
+		if !now.Required || old.Required || oldTables[now.Table] == nil {
+			continue
 		}
-	}
-	return slices.Compact(broken)
-}
-
-// becomesRequired reports whether an INSERT of the release before may lack a value that the column now needs.
-func becomesRequired(now Column, before []Column) bool {
-	if !now.Required || !hasTable(before, now.Table) {
-		return false
-	}
-	old, existed := findColumn(before, now.Table, now.Name)
-	return !existed || !old.Required
-}
-
-func findColumn(columns []Column, table, name string) (Column, bool) {
-	for _, c := range columns {
-		if strings.EqualFold(c.Table, table) && strings.EqualFold(c.Name, name) {
-			return c, true
+		change := Change{Text: "demands a value for " + now.Table + "." + now.Name}
+		if existed && !old.HasDefault && !old.IsOutside {
+			change.tightened = &old
 		}
+		add(now, change)
 	}
-	return Column{}, false
+	return changes
 }
 
-func hasTable(columns []Column, table string) bool {
-	return slices.ContainsFunc(columns, func(c Column) bool { return strings.EqualFold(c.Table, table) })
+func (c Change) isLike(other Change) bool { return c.Text == other.Text }
+
+// Describe returns some changes as a sentence, whose subjects are their migrations.
+func Describe(changes []Change) string {
+	var texts []string
+	var subject string
+	for _, c := range changes {
+		if c.Migration.Name != subject {
+			subject = c.Migration.Name
+			c.Text = subject + " " + c.Text
+		}
+		texts = append(texts, c.Text)
+	}
+	return strings.Join(texts, " and ")
+}
+
+// tables returns the columns by their tables and names.
+func (s Schema) tables() map[string]map[string]Column {
+	tables := make(map[string]map[string]Column)
+	for _, c := range s.Columns {
+		if tables[c.Table] == nil {
+			tables[c.Table] = make(map[string]Column)
+		}
+		tables[c.Table][c.Name] = c
+	}
+	return tables
+}
+
+// describeLoss says what a column has lost, or returns "". table has the columns of its table afterwards.
+func describeLoss(old Column, table map[string]Column) string {
+	name := old.Table + "." + old.Name
+	now, isKept := table[old.Name]
+	switch {
+	case table == nil:
+		return "removes the table " + old.Table
+	case !isKept:
+		return "removes " + name
+	case now.Category != old.Category:
+		return "changes the type of " + name
+	case now.IsGenerated && !old.IsGenerated:
+		return "forbids writing " + name
+	case !containsAll(strings.Split(now.Labels, "\n"), strings.Split(old.Labels, "\n")):
+		return "removes a value of the type of " + name
+	}
+	return ""
+}
+
+func containsAll(list, elements []string) bool {
+	return !slices.ContainsFunc(elements, func(element string) bool { return !slices.Contains(list, element) })
 }

@@ -43,6 +43,8 @@ type Set struct {
 	HandedOver []string
 	Digest     string
 	Handovers  []Handover
+	// Guarded has the names of the migrations that [Upgrade.Guard] has selected.
+	Guarded []string
 	// problems holds the portability problems that Open has found in the SQLite schema, for storage.DB.Problems.
 	problems atomic.Pointer[[]Problem]
 }
@@ -81,15 +83,20 @@ func (s *Set) ComponentsAndModule() []Component {
 	return append(slices.Clone(s.Parts), Component{s.Module, goose.DefaultTablename, s.ModuleFiles})
 }
 
+// ownFiles returns the folder of the module's migrations for its engine.
+func (s *Set) ownFiles() fs.FS {
+	if s.OnPostgres {
+		return PostgresMigrations(s.ModuleFiles)
+	}
+	return s.ModuleFiles
+}
+
 // OwnMigrations returns the module's migrations for its engine, in order.
 func (s *Set) OwnMigrations() (all []Migration) {
-	files := s.ModuleFiles
-	if s.OnPostgres {
-		files = PostgresMigrations(files)
-	}
+	files := s.ownFiles()
 	for _, name := range SortedMigrations(files) {
 		text, _ := fs.ReadFile(files, name) // an unreadable migration fails later, when it runs
-		all = append(all, judgeText(name, string(text)))
+		all = append(all, newMigration(name, string(text)))
 	}
 	return all
 }

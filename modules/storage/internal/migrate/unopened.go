@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pressly/goose/v3"
+
 	"holon/modules/internal/owntables"
 	"holon/modules/storage/internal/presence"
 	"holon/modules/storage/internal/sqlconn"
@@ -37,8 +39,10 @@ type Data interface {
 	// HasTableSQL returns a query that reports whether the table $1 exists.
 	HasTableSQL() string
 	Neighbors(ctx context.Context) ([]string, error)
-	// Try runs the pending migrations and the handovers on a copy, and returns the columns before and after.
-	Try(ctx context.Context, t *Trial, pending []Migration, handovers []Handover) (before, after []Column, err error)
+	// QueryAllRows returns the one value of a query, from which no policy hides a row.
+	QueryAllRows(ctx context.Context, query string) (string, error)
+	// Try implements [Try] for the upgrades on this engine.
+	Try(ctx context.Context, upgrades []*Upgrade, maxBytes int64)
 	// Change runs fn in a transaction, when no node of another release can write any more. It then gives the data the name newName.
 	Change(ctx context.Context, lockOut, newName string, fn func(sqlconn.DBTX) error) error
 }
@@ -129,7 +133,7 @@ func (u Unopened) Tables() []string { return u.migrations.ownTables() }
 func (u Unopened) Pending(ctx context.Context) ([]Migration, error) {
 	var applied []int64
 	err := u.Read(ctx, func(db sqlconn.DBTX) (err error) {
-		applied, err = u.appliedVersions(ctx, db)
+		applied, err = u.AppliedVersions(ctx, db, goose.DefaultTablename)
 		if err != nil {
 			return err
 		}
@@ -139,15 +143,15 @@ func (u Unopened) Pending(ctx context.Context) ([]Migration, error) {
 	return slices.DeleteFunc(u.migrations.OwnMigrations(), hasRun), err
 }
 
-// appliedVersions returns the numbers of the module's own migrations that have run on the data.
-func (u Unopened) appliedVersions(ctx context.Context, db sqlconn.DBTX) (versions []int64, err error) {
-	found, err := u.HasTable(ctx, db, "goose_db_version")
+// AppliedVersions returns the numbers of the migrations that have run on the data. table is a [Component.Table].
+func (u Unopened) AppliedVersions(ctx context.Context, db sqlconn.DBTX, table string) (versions []int64, err error) {
+	found, err := u.HasTable(ctx, db, table)
 	if !found {
 		return nil, err
 	}
 	var version int64
 	add := func() { versions = append(versions, version) }
-	err = sqlrows.ForEach(ctx, db, u.Qualify(`SELECT version_id FROM {goose_db_version}`), nil, []any{&version}, add)
+	err = sqlrows.ForEach(ctx, db, u.Qualify(`SELECT version_id FROM {`+table+`}`), nil, []any{&version}, add)
 	return versions, err
 }
 
@@ -163,18 +167,6 @@ func (u Unopened) checkReleaseMayWrite(ctx context.Context, db sqlconn.DBTX) err
 		latest[RenameLock] = 1
 	}
 	return errors.Join(err, u.migrations.CheckReleaseMayWrite(requirements, latest))
-}
-
-// Try runs the pending migrations and the handovers on a copy of the data, and fills in t. It returns the error of a migration.
-func (u Unopened) Try(ctx context.Context, t *Trial, pending []Migration, handovers []Handover) error {
-	u.migrations.Progress.SetStep("trying the migrations on a copy", 0)
-	defer u.migrations.Progress.Clear()
-	before, after, err := u.engine.Try(ctx, t, pending, handovers)
-	if err != nil || after == nil {
-		return err
-	}
-	t.Broken = append(t.Broken, breakingChanges(before, after, u.migrations.HandedOver)...)
-	return nil
 }
 
 // RenameLock is the row of holon_needs that stops the nodes of a module before its PostgreSQL schema is renamed.

@@ -143,11 +143,7 @@ func (s *Set) WarnAboutEditedMigrations(ctx context.Context, db *sql.DB, h Histo
 		return fmt.Errorf("read schema version: %w", err)
 	}
 	key := s.migrationHashKey(h.Name)
-	digests := make(map[int64]string)
-	var version int64
-	var stored string
-	err = sqlrows.ForEach(ctx, db, `SELECT version, digest FROM holon_migrations WHERE part = $1`, []any{key}, []any{&version, &stored},
-		func() { digests[version] = stored })
+	digests, err := readDigests(ctx, db, "holon_migrations", key)
 	if err != nil {
 		return fmt.Errorf("read the digests of migrations: %w", err)
 	}

@@ -7,22 +7,9 @@ import (
 	"strings"
 
 	"holon/modules/storage/internal/migrate"
+	"holon/modules/storage/internal/pgcopy"
 	"holon/modules/storage/internal/sqlconn"
-	"holon/modules/storage/internal/sqlrows"
 )
-
-// readColumns returns the columns of a schema, apart from those of partitions and of holon's own tables.
-func readColumns(ctx context.Context, db sqlrows.Querier, schema string) (all []migrate.Column, err error) {
-	var c migrate.Column
-	err = sqlrows.ForEach(ctx, db, `SELECT relname::text, attname::text, typcategory::text, attnotnull AND NOT atthasdef AND attidentity = '',
-			CASE WHEN typnamespace = relnamespace THEN format_type(t.oid, NULL) ELSE '' END,
-			pg_get_serial_sequence(c.oid::regclass::text, attname) IS NOT NULL, relkind IN ('v', 'm')
-		FROM pg_class c JOIN pg_attribute ON attrelid = c.oid JOIN pg_type t ON t.oid = atttypid
-		WHERE relnamespace = to_regnamespace($1) AND relkind IN ('r', 'p', 'v', 'm') AND NOT relispartition AND NOT starts_with(relname, 'holon_')
-			AND attnum > 0 AND NOT attisdropped AND attgenerated = '' ORDER BY relname, attnum`,
-		[]any{sqlconn.QuoteName(schema)}, []any{&c.Table, &c.Name, &c.Category, &c.Required, &c.OwnType, &c.HasSequence, &c.IsView}, func() { all = append(all, c) })
-	return all, err
-}
 
 // takeTables copies the tables of a handover into a schema.
 func takeTables(ctx context.Context, tx sqlconn.DBTX, schema string, h migrate.Handover) error {
@@ -63,14 +50,13 @@ func copyTables(ctx context.Context, tx sqlconn.DBTX, from, to string, tables []
 		disableTriggers += `ALTER TABLE ` + c.to + ` DISABLE TRIGGER USER;`
 		enableTriggers += `ALTER TABLE ` + c.to + ` ENABLE TRIGGER USER;`
 	}
-	script := disableTriggers +
-		`SET LOCAL row_security = off; ` + // a policy that would hide rows is then an error
-		`WITH ` + strings.Join(inserts, ", ") + ` SELECT;` +
-		counters +
-		`SET LOCAL row_security = on;` +
-		checkDeferredConstraints +
-		enableTriggers
-	_, err = tx.ExecContext(ctx, script)
+	if _, err := tx.ExecContext(ctx, disableTriggers); err != nil {
+		return err
+	}
+	if _, err := pgcopy.SeeingAllRows(ctx, tx, to, `WITH `+strings.Join(inserts, ", ")+` SELECT;`+counters+`SELECT ''`); err != nil {
+		return err
+	}
+	_, err = tx.ExecContext(ctx, checkDeferredConstraints+enableTriggers)
 	return err
 }
 

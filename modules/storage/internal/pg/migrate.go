@@ -169,7 +169,7 @@ func (m *migrator) migrateExcludingOlderReleases(ctx context.Context, h migrate.
 		return err
 	}
 	if breaking == 0 {
-		return m.runPendingMigrations(ctx, h)
+		return m.runPendingMigrations(ctx, h, dbVersion == 0)
 	}
 	// The migration that breaks older releases may already have run, perhaps on a release that does not lock older releases out. Nodes of
 	// that release may still be running. An empty owner leaves the module name in the schema unchanged, because those nodes would
@@ -182,7 +182,7 @@ func (m *migrator) migrateExcludingOlderReleases(ctx context.Context, h migrate.
 		err = m.lockOutOlderNodes(ctx, owner, h.Name, breaking)
 	}
 	if err == nil {
-		err = m.runPendingMigrations(ctx, h)
+		err = m.runPendingMigrations(ctx, h, dbVersion == 0)
 	}
 	if err == nil {
 		return nil
@@ -218,24 +218,50 @@ func (m *migrator) lockOutOlderNodes(ctx context.Context, owner, part string, ve
 	return err
 }
 
-// runPendingMigrations runs the pending migrations of h in order. Each migration begins with the settings of a new session.
-func (m *migrator) runPendingMigrations(ctx context.Context, h migrate.History) error {
-	return h.RunPendingMigrations(ctx, m.pool, m.log, func(source *goose.Source, text string) (err error) {
+// runPendingMigrations runs the pending migrations of h in order. Each migration begins with the settings of a new session. isFirstRun is
+// true if none of h has run before.
+func (m *migrator) runPendingMigrations(ctx context.Context, h migrate.History, isFirstRun bool) error {
+	return h.RunPendingMigrations(ctx, m.pool, m.log, func(source *goose.Source, text string) error {
 		m.progress.SetStep("migrating "+h.Name, 0)
-		options := m.schema.migrationOptions()
-		if options.OnlySchema, err = m.refersToOtherSchemas(ctx, m.pool, source.Path, text); err != nil {
+		options, err := m.sessionFor(ctx, source.Path, portable.UpSection(text), isFirstRun)
+		if err != nil {
 			return err
 		}
 		if portable.NoTransaction.MatchString(text) {
 			return m.runWithoutTransaction(ctx, h, source, text, options)
 		}
-		return m.retryWhileBlocked(ctx, source.Path, func() error {
-			if options.OnlySchema {
-				return m.runInOwnSession(ctx, h, source, options)
+		guarded := h
+		if h.Name == m.schema.module && slices.Contains(m.schema.migrations.Guarded, source.Path) {
+			before, err := readSchema(ctx, m.pool, m.schema.name)
+			if err != nil {
+				return err
 			}
-			return runAndResetSession(ctx, m.pool, h, source)
+			guarded.Versions = guardingVersionTable{Store: h.Versions, schema: m.schema, before: before}
+		}
+		return m.retryWhileBlocked(ctx, source.Path, func() error {
+			if options != m.schema.migrationOptions() {
+				return m.runInOwnSession(ctx, guarded, source, options)
+			}
+			return runAndResetSession(ctx, m.pool, guarded, source)
 		})
 	})
+}
+
+// sessionFor returns the settings for one migration.
+func (m *migrator) sessionFor(ctx context.Context, file, up string, isFirstRun bool) (postgres.SessionOptions, error) {
+	options := m.schema.migrationOptions()
+	others, err := namesInOtherSchemas(ctx, m.pool, m.schema.name, up)
+	if err != nil {
+		return options, err
+	}
+	if others != "" {
+		options.OnlySchema = true
+		m.log.Info("a migration names what another schema has too, so it sees only its own schema", "file", file, "names", others,
+			"hint", "if it needs an extension, write that with its schema, as in public.citext")
+	}
+	applies, err := policiesApply(ctx, m.pool, m.schema.name, up, isFirstRun)
+	options.AllRows = !applies
+	return options, err
 }
 
 // retryWhileBlocked repeats the migration function run whenever it times out waiting for a table lock, or is aborted by a deadlock or

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -14,18 +13,13 @@ import (
 	"holon/modules/storage/internal/portable"
 	"holon/modules/storage/internal/sqlconn"
 	"holon/modules/storage/internal/sqlrows"
+	"holon/modules/storage/internal/sqlscan"
 	"holon/modules/storage/postgres"
 )
 
 // The search path has the module's schema first and then the server's default schemas, so that extensions are found. A migration
 // normally names only tables of its own schema. The exception is IF EXISTS: DROP TABLE IF EXISTS users could drop another
 // application's table in the schema public.
-
-var (
-	ifExistsPattern = regexp.MustCompile(`(?is)\bIF\s+EXISTS\b([^;]*)`)
-	// sqlNamePattern matches an identifier, which may be quoted or qualified with a schema.
-	sqlNamePattern = regexp.MustCompile(`(?:"[^"]+"|[\pL_][\pL\d_$]*)(?:\.(?:"[^"]+"|[\pL_][\pL\d_$]*))*`)
-)
 
 // selectForeignObjects lists the tables, types and functions outside the schema $2 to which the names in $1 resolve. It ignores
 // objects of PostgreSQL itself and of extensions.
@@ -36,64 +30,57 @@ const selectForeignObjects = `SELECT coalesce(string_agg(DISTINCT format('%s.%I'
 	) AS found (id, name, space)
 	WHERE space NOT IN (to_regnamespace($2), 'pg_catalog'::regnamespace) AND NOT EXISTS (SELECT FROM pg_depend WHERE objid = id AND deptype = 'e')`
 
-// refersToOtherSchemas reports whether a migration could accidentally affect another application's object. For example, DROP TABLE IF
-// EXISTS users could drop public.users. Such a migration must run with only the module's schema in the search path.
-func (m *migrator) refersToOtherSchemas(ctx context.Context, db sqlrows.Querier, file, text string) (bool, error) {
+// namesInOtherSchemas returns the objects of other applications that a migration could affect by accident, or "". Such a migration must
+// run with only the module's schema in the search path.
+func namesInOtherSchemas(ctx context.Context, db sqlrows.Querier, schema, up string) (others string, err error) {
 	var names []string
-	for _, statement := range ifExistsPattern.FindAllStringSubmatch(portable.UpSection(text), -1) {
-		for _, name := range sqlNamePattern.FindAllString(statement[1], -1) {
-			names = append(names, strings.ToLower(name), strings.Trim(name, `"`))
+	for rest := range sqlscan.NestedWordsOf(up).After("IF EXISTS") {
+		for rest = rest.Until(";"); len(rest) > 0; {
+			var qualifier, name string
+			if qualifier, name, rest = rest.CutName(); qualifier == "" {
+				names = append(names, name)
+			}
 		}
 	}
 	if len(names) == 0 {
-		return false, nil
+		return "", nil
 	}
-	var others string
-	if err := db.QueryRowContext(ctx, selectForeignObjects, names, sqlconn.QuoteName(m.schema.name)).Scan(&others); err != nil {
-		return false, fmt.Errorf("resolve the names in %s: %w", file, err)
+	if err := db.QueryRowContext(ctx, selectForeignObjects, names, sqlconn.QuoteName(schema)).Scan(&others); err != nil {
+		return "", fmt.Errorf("resolve its names: %w", err)
 	}
-	if others != "" {
-		m.log.Info("a migration names what another schema has too, so it sees only its own schema", "file", file, "names", others,
-			"hint", "if it needs an extension, write that with its schema, as in public.citext")
-	}
-	return others != "", nil
+	return others, nil
 }
 
-var (
-	// targetTablePattern finds the tables that a migration creates, alters or fills, also in the body of a function.
-	targetTablePattern = regexp.MustCompile(`(?i)\b(?:TABLE|INTO|SEQUENCE|MATERIALIZED\s+VIEW|RENAME\s+TO)\s+(?:IF\s+NOT\s+EXISTS\s+)?(` + sqlNamePattern.String() + `)`)
-	// otherSchemaPattern matches a migration that can make an unqualified name refer to a schema other than the module's.
-	otherSchemaPattern = regexp.MustCompile(`(?i)search_path|\bSET\s+(LOCAL\s+|SESSION\s+)?SCHEMA\b|\bCREATE\s+SCHEMA\b`)
-)
-
 // selectTablesOutside finds the tables and sequences that migrations have created outside all module schemas. $1 lists their possible
-// names. Objects of extensions are ignored. An unqualified name counts only if $2 is true and the module's schema $3 has no such
+// names, and $4 the schemas of those. Objects of extensions are ignored. An unqualified name counts only if $2 is true and the module's schema $3 has no such
 // table.
 const selectTablesOutside = `SELECT coalesce(string_agg(DISTINCT format('%I.%I', nspname, relname), ', '), '')
-	FROM unnest($1::text[]) AS name, parse_ident(name) AS parts, pg_class c JOIN pg_namespace n ON n.oid = relnamespace
-	WHERE relname = parts[cardinality(parts)] AND relkind IN ('r', 'p', 'm', 'S') AND nspname !~ '^(pg_|information_schema$)'
-		AND coalesce(nspname = parts[cardinality(parts) - 1], $2 AND to_regclass(format('%I.%I', $3::text, relname)) IS NULL)
+	FROM unnest($1::text[], $4::text[]) AS named (name, schema), pg_class c JOIN pg_namespace n ON n.oid = relnamespace
+	WHERE relname = name AND relkind IN ('r', 'p', 'm', 'S') AND nspname !~ '^(pg_|information_schema$)'
+		AND coalesce(nspname = nullif(schema, ''), $2 AND to_regclass(format('%I.%I', $3::text, relname)) IS NULL)
 		AND NOT EXISTS (SELECT FROM pg_class WHERE relnamespace = n.oid AND relname = 'holon_store')
 		AND NOT EXISTS (SELECT FROM pg_depend WHERE objid = c.oid AND deptype = 'e')`
 
 // warnAboutTablesOutsideSchema logs the tables that migrations have created outside the module's schema. It runs at every start,
 // because the tables stay there.
 func (m *migrator) warnAboutTablesOutsideSchema(ctx context.Context) {
-	var names []string
+	var names, schemas []string
 	var unqualified bool
 	for _, p := range m.schema.migrations.ComponentsAndModule() {
 		files := migrate.PostgresMigrations(p.Migrations)
 		for _, file := range migrate.SortedMigrations(files) {
 			text, _ := fs.ReadFile(files, file) // migrateComponent has already read every file
-			up := portable.UpSection(string(text))
-			unqualified = unqualified || otherSchemaPattern.MatchString(up)
-			for _, found := range targetTablePattern.FindAllStringSubmatch(up, -1) {
-				names = append(names, strings.ToValidUTF8(found[1], "?"))
+			words := sqlscan.NestedWordsOf(portable.UpSection(string(text)))
+			unqualified = unqualified || words.Has("search_path", "SET SCHEMA", "LOCAL SCHEMA", "SESSION SCHEMA", "CREATE SCHEMA")
+			for rest := range words.After("TABLE", "INTO", "SEQUENCE", "MATERIALIZED VIEW", "RENAME TO") {
+				schema, name, _ := rest.Skip("IF NOT EXISTS").CutName()
+				schemas = append(schemas, schema)
+				names = append(names, name)
 			}
 		}
 	}
 	var outside string
-	if err := m.pool.QueryRowContext(ctx, selectTablesOutside, names, unqualified, m.schema.name).Scan(&outside); err != nil {
+	if err := m.pool.QueryRowContext(ctx, selectTablesOutside, names, unqualified, m.schema.name, schemas).Scan(&outside); err != nil {
 		m.log.Warn("cannot check for tables outside the module's schema, which a backup of that schema would leave out", "err", err)
 	} else if outside != "" {
 		m.log.Warn("migrations use tables outside the module's schema, which a backup of that schema and db copy leave out", "tables", outside,
@@ -103,7 +90,7 @@ func (m *migrator) warnAboutTablesOutsideSchema(ctx context.Context) {
 
 // selectKeysAcrossSchemas lists the foreign keys into and out of the schema $1, each with the statement that removes it. The manual's
 // restore renames a schema to NAME_before, and the keys follow it there. A partition's copy of a key cannot be removed on its own.
-// The module's own tables get no schema, because a migration that names one cannot be tried on a copy.
+// The module's own tables get no schema, because its name depends on the setting database_prefix.
 const selectKeysAcrossSchemas = `SELECT format('%s.%I', connamespace::regnamespace, t.relname), format('%s.%I', r.relnamespace::regnamespace, r.relname),
 		format('ALTER TABLE %s%I DROP CONSTRAINT IF EXISTS %I', nullif(connamespace::regnamespace::text, quote_ident($1)) || '.', t.relname, conname)
 	FROM pg_constraint JOIN pg_class t ON t.oid = conrelid JOIN pg_class r ON r.oid = confrelid

@@ -4,11 +4,12 @@ import (
 	"context"
 	"fmt"
 	"io/fs"
-	"regexp"
+	"strings"
 
 	"holon/modules/storage/internal/migrate"
 	"holon/modules/storage/internal/portable"
 	"holon/modules/storage/internal/sqlconn"
+	"holon/modules/storage/internal/sqlscan"
 )
 
 // Rehearse runs all PostgreSQL migrations of a set in tx, on an empty schema. The caller must roll tx back.
@@ -32,7 +33,7 @@ func Rehearse(ctx context.Context, tx sqlconn.DBTX, migrations *migrate.Set) err
 				return err
 			}
 			up := portable.UpSection(string(text))
-			if _, err := tx.ExecContext(ctx, concurrentIndexPattern.ReplaceAllString(up, "$1")+"\n;SELECT set_config('search_path', "+path+", true)"); err != nil {
+			if _, err := tx.ExecContext(ctx, withoutConcurrently(up)+"\n;SELECT set_config('search_path', "+path+", true)"); err != nil {
 				return fmt.Errorf("migration %s of %s: %w", name, p.Name, err)
 			}
 		}
@@ -40,5 +41,13 @@ func Rehearse(ctx context.Context, tx sqlconn.DBTX, migrations *migrate.Set) err
 	return nil
 }
 
-// concurrentIndexPattern matches INDEX CONCURRENTLY, which PostgreSQL does not allow in a transaction.
-var concurrentIndexPattern = regexp.MustCompile(`(?i)\b(INDEX)\s+CONCURRENTLY\b`)
+// withoutConcurrently removes the keyword CONCURRENTLY, which PostgreSQL does not allow in a transaction.
+func withoutConcurrently(sql string) string {
+	text := []byte(sql)
+	for at, token := range sqlscan.Tokens(sql) {
+		if sqlscan.IsOneOf(token, "CONCURRENTLY") {
+			copy(text[at:], strings.Repeat(" ", len(token)))
+		}
+	}
+	return string(text)
+}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -12,6 +11,7 @@ import (
 	"holon/modules/storage/internal/presence"
 	"holon/modules/storage/internal/sqlconn"
 	"holon/modules/storage/internal/sqlrows"
+	"holon/modules/storage/internal/sqlscan"
 	"holon/modules/storage/internal/store"
 	"holon/modules/storage/postgres"
 )
@@ -107,8 +107,9 @@ func (s *moduleSchema) dropInvalidIndexes(ctx context.Context, db *sql.DB, migra
 	if err != nil {
 		return fmt.Errorf("list invalid indexes: %w", err)
 	}
-	for name := range strings.FieldsSeq(names) {
-		if !regexp.MustCompile(`(?i)INDEX\s+CONCURRENTLY\s+(IF\s+NOT\s+EXISTS\s+)?"?` + regexp.QuoteMeta(name) + `"?\s+ON\b`).MatchString(migration) {
+	for rest := range sqlscan.WordsOf(migration).After("INDEX CONCURRENTLY") {
+		_, name, rest := rest.Skip("IF NOT EXISTS").CutName()
+		if !rest.Begins("ON") || !slices.Contains(strings.Fields(names), name) {
 			continue
 		}
 		if _, err := db.ExecContext(ctx, `DROP INDEX CONCURRENTLY IF EXISTS `+s.table(name)); err != nil {

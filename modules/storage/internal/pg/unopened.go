@@ -2,12 +2,11 @@ package pg
 
 import (
 	"context"
-	"crypto/rand"
 	"database/sql"
 	"errors"
-	"strings"
 
 	"holon/modules/storage/internal/migrate"
+	"holon/modules/storage/internal/pgcopy"
 	"holon/modules/storage/internal/sqlconn"
 	"holon/modules/storage/internal/sqlrows"
 	"holon/modules/storage/postgres"
@@ -75,21 +74,25 @@ func (p unopened) moduleOfProgram(ctx context.Context, pool *sql.DB, schema stri
 	return info.owner, hasOwnPrefix && p.own.setup.checkSchemaOwnedByProgram(info, nil) == nil
 }
 
-// Try builds the copy in a new schema, in a transaction that it rolls back. It replays the applied migrations there, so that indexes and
-// constraints have their real names. It only reads the live tables.
-func (p unopened) Try(ctx context.Context, t *migrate.Trial, pending []migrate.Migration, handovers []migrate.Handover) (before, after []migrate.Column, err error) {
-	scratch := &moduleSchema{name: "holon_trial_" + strings.ToLower(rand.Text()), migrations: p.schema.migrations}
-	err = p.withPool(scratch.name, func(pool *sql.DB) error {
+func (p unopened) QueryAllRows(ctx context.Context, query string) (result string, err error) {
+	err = p.withPool(p.schema.name, func(pool *sql.DB) error {
 		tx, err := pool.BeginTx(ctx, nil)
 		if err != nil {
 			return err
 		}
 		defer func() { _ = tx.Rollback() }() // the server rolls back too if the connection is lost
-		trial := migrationTrial{tx: tx, live: p.schema, scratch: scratch, result: t}
-		before, after, err = trial.try(ctx, scriptsOf(pending), handovers)
+		result, err = pgcopy.SeeingAllRows(ctx, tx, p.schema.name, query)
 		return err
 	})
-	return before, after, err
+	return result, err
+}
+
+func (p unopened) Try(ctx context.Context, upgrades []*migrate.Upgrade, maxBytes int64) {
+	const noSchema = "holon_none"                       // the search path then has only the server's default schemas
+	_ = p.withPool(noSchema, func(pool *sql.DB) error { // the outcomes have the errors
+		trial{pool: pool, upgrades: upgrades, maxBytes: maxBytes}.run(ctx)
+		return nil
+	})
 }
 
 func (p unopened) Change(ctx context.Context, lockOut, newName string, fn func(sqlconn.DBTX) error) error {
@@ -99,7 +102,7 @@ func (p unopened) Change(ctx context.Context, lockOut, newName string, fn func(s
 		m := &migrator{schema: p.schema, pool: pool, log: p.own.log, progress: p.own.progress}
 		err := m.retryWhileOlderNodesRun(ctx, func() error { return p.lockOutOtherReleases(ctx, m, lockOut) })
 		if err == nil {
-			err = p.changeAndRename(ctx, pool, newSchema, fn)
+			err = m.retryWhileBlocked(ctx, "of module "+newName, func() error { return p.changeAndRename(ctx, pool, newSchema, fn) })
 		}
 		if err != nil && lockOut == migrate.RenameLock {
 			return p.cleanUpFailedRename(context.WithoutCancel(ctx), pool, newSchema, err)

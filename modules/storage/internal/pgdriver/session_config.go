@@ -63,6 +63,8 @@ type Settings struct {
 	// AllowSeqScan allows query plans that read whole tables. By default they are avoided, for two reasons. Under SERIALIZABLE, such a
 	// scan locks the whole table. And a prepared statement would keep scanning after a small table has grown.
 	AllowSeqScan bool
+	// AllRows turns the setting row_security off. No other session turns it on again, so the connection must not be shared.
+	AllRows bool
 }
 
 var (
@@ -107,6 +109,9 @@ func (s *Settings) valuesFor(c *conn) map[string]string {
 		"statement_timeout": ms(s.StatementTimeout), "lock_timeout": ms(s.LockTimeout), "idle_in_transaction_session_timeout": ms(s.IdleInTransactionTimeout),
 		"synchronous_commit": c.synchronousCommit, "enable_seqscan": "on", "jit": c.jit,
 		"client_min_messages": "warning", // only a warning reports that the standby has not confirmed a commit
+	}
+	if s.AllRows {
+		values["row_security"] = "off"
 	}
 	if c.pin != nil { // its caller may hold a lock for hours without a statement
 		values["idle_session_timeout"] = "0"

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf16"
+
+	"holon/modules/storage/internal/sqlscan"
 )
 
 const (
@@ -108,35 +110,6 @@ func beginsTriggerBody(s tokens) bool {
 	return s.indexOfKeywords("TRIGGER") > 0 && s.indexOfKeywords("BEGIN") > 0
 }
 
-// touchesRows reports whether a statement reads or writes rows, rather than only defining something.
-func touchesRows(s tokens) bool {
-	switch {
-	case s[0].isOneOf("INSERT", "UPDATE", "DELETE", "REPLACE", "MERGE", "WITH", "DO"):
-		return true
-	case s[0].isOneOf("ALTER"):
-		return s.indexOfKeywords("TYPE") > 0 && s.indexOfKeywords("USING") > 0 // it converts a column
-	}
-	createsTable := max(s.indexOfKeywords("CREATE TABLE"), s.indexOfKeywords("CREATE MATERIALIZED")) == 0
-	return createsTable && s.indexOfKeywords("AS") > 0
-}
-
-// UsesRows reports whether the up section of a migration reads or writes rows of a table. The definition of a view, function or trigger
-// does not count.
-func UsesRows(up, table string) bool {
-	name := regexp.MustCompile(`(?i)(,|\b(UPDATE( OR \w+)?|INTO|FROM|JOIN|USING|TABLE|ONLY))\s+"?` + regexp.QuoteMeta(table) + `\b`)
-	inTrigger := false
-	for _, s := range tokenize(up).split(";") {
-		switch {
-		case len(s) == 0:
-		case inTrigger || beginsTriggerBody(s):
-			inTrigger = !s[0].isOneOf("END")
-		case name.MatchString(s.join(" ")) && touchesRows(s):
-			return true
-		}
-	}
-	return false
-}
-
 // downDirective matches the start of a migration's down section, in every form that goose accepts.
 var downDirective = regexp.MustCompile(`(?mi)^--[ \t]*\+goose[ \t]*down\s*$`)
 
@@ -149,8 +122,8 @@ func TablesAfterMigrations(migrations fs.FS, folders ...string) (tables []string
 		names, _ := fs.Glob(migrations, path.Join(folder, "*.sql"))
 		for _, name := range names {
 			text, _ := fs.ReadFile(migrations, name) // an unreadable file fails later, when it is run
-			for _, statement := range tokenize(UpSection(string(text))).split(";") {
-				tables = tablesAfterStatement(tables, statement)
+			for _, statement := range sqlscan.Statements(UpSection(string(text))) {
+				tables = tablesAfterStatement(tables, sqlscan.WordsOf(statement))
 			}
 		}
 	}
@@ -159,24 +132,23 @@ func TablesAfterMigrations(migrations fs.FS, folders ...string) (tables []string
 }
 
 // tablesAfterStatement applies a statement that creates, drops or renames a table to the list of tables.
-func tablesAfterStatement(tables []string, statement tokens) []string {
-	if len(statement) < 3 || !statement[1].isOneOf("TABLE") {
+func tablesAfterStatement(tables []string, statement sqlscan.Words) []string {
+	if !statement.Begins("CREATE TABLE", "ALTER TABLE", "DROP TABLE") {
 		return tables
 	}
-	remainder, _ := statement[2:].cutPrefix("IF NOT EXISTS")
-	if remainder, _ = remainder.cutPrefix("IF EXISTS"); len(remainder) == 0 {
+	schema, name, rest := statement[2:].Skip("IF NOT EXISTS", "IF EXISTS", "ONLY").CutName()
+	if schema == "public" || schema == "temp" || name == "" {
 		return tables
 	}
-	tableName := func(t token) string { return strings.ToLower(strings.Trim(t.text, `"`)) }
-	renamed, renames := remainder[1:].cutPrefix("RENAME TO")
-	if statement[0].isOneOf("DROP") || renames {
-		tables = slices.DeleteFunc(tables, func(table string) bool { return table == tableName(remainder[0]) })
+	renamed, renames := rest.Cut("RENAME TO")
+	if statement.Begins("DROP") || renames {
+		tables = slices.DeleteFunc(tables, func(table string) bool { return strings.EqualFold(table, name) })
 	}
 	switch {
-	case statement[0].isOneOf("CREATE"):
-		return append(tables, tableName(remainder[0]))
+	case statement.Begins("CREATE"):
+		return append(tables, strings.ToLower(name))
 	case renames && len(renamed) > 0:
-		return append(tables, tableName(renamed[0]))
+		return append(tables, strings.ToLower(renamed[0]))
 	}
 	return tables
 }

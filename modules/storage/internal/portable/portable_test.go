@@ -68,24 +68,6 @@ func TestTables(t *testing.T) {
 	}, "."))
 }
 
-func TestUsesRows(t *testing.T) {
-	t.Parallel()
-	const trigger = `CREATE TRIGGER t AFTER UPDATE ON a BEGIN DELETE FROM a; UPDATE a SET n = 1; END;`
-	for _, up := range []string{
-		`update "A" set n = 1`, `INSERT INTO b SELECT sum(n) FROM a`, `CREATE TABLE b AS SELECT * FROM a`, trigger + `DELETE FROM a`,
-		`INSERT INTO c SELECT n FROM b, a`, `UPDATE OR IGNORE a SET n = 1`, `CREATE MATERIALIZED VIEW b AS SELECT * FROM a`,
-		`ALTER TABLE a ALTER n TYPE bigint USING 100 * n`, `DO $$ BEGIN PERFORM 1; UPDATE a SET n = 1; END $$`,
-	} {
-		require.True(t, UsesRows(up, "a"), up)
-	}
-	for _, up := range []string{
-		`CREATE TABLE a (n int); ALTER TABLE a ADD m int; -- UPDATE a`, `CREATE VIEW b AS SELECT * FROM a`, trigger, `UPDATE ab SET a = 'a'`,
-		`CREATE FUNCTION f() RETURNS TABLE (n int) AS $$ BEGIN PERFORM 1; UPDATE a SET n = 1; END $$`, `ALTER TABLE a ADD m int GENERATED ALWAYS AS (n)`,
-	} {
-		require.False(t, UsesRows(up, "a"), up)
-	}
-}
-
 func FuzzAdapt(f *testing.F) {
 	f.Add("CREATE TABLE t (id serial PRIMARY KEY, at timestamptz DEFAULT (now()) CHECK (1), n numeric(3,1) DEFAULT '1'::numeric); ALTER TABLE t ADD j json")
 	f.Add("CREATE TABLE t (a date DEFAULT ', b numeric(, c")
@@ -95,7 +77,6 @@ func FuzzAdapt(f *testing.F) {
 		if got := rewriteCastsForSQLite(sql); !strings.Contains(strings.ToUpper(sql), "CAST") {
 			require.Equal(t, sql, got)
 		}
-		require.True(t, !UsesRows(sql, "t") || strings.ContainsAny(sql, "tT"))
 		got, err := AdaptColumnsToSQLite(sql)
 		if err == nil && !strings.Contains(strings.ToUpper(sql), "TABLE") {
 			require.Equal(t, sql, got)

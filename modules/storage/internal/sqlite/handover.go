@@ -75,12 +75,3 @@ func copyCounterSQL(table string) string {
 	return fmt.Sprintf(`UPDATE main.sqlite_sequence SET seq = max(seq, coalesce((SELECT seq FROM giver.sqlite_sequence WHERE name = %[1]s), 0))
 		WHERE name = %[1]s;`, sqlconn.QuoteText(table))
 }
-
-// readColumns returns the columns of a database that the connection has attached under the name schema, apart from holon's own.
-func readColumns(ctx context.Context, db sqlrows.Querier, schema string) (all []migrate.Column, err error) {
-	var c migrate.Column
-	err = sqlrows.ForEach(ctx, db, `SELECT t.name, c.name, c."notnull" AND c.dflt_value IS NULL AND NOT c.pk, c.type LIKE '%TEXT%' OR c.type LIKE '%CHAR%'
-		FROM `+schema+`.sqlite_schema t, pragma_table_info(t.name, $1) c WHERE t.type IN ('table', 'view') AND t.name NOT GLOB 'holon_*'`,
-		[]any{schema}, []any{&c.Table, &c.Name, &c.Required, &c.Category}, func() { all = append(all, c) })
-	return all, err
-}

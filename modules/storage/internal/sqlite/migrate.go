@@ -19,6 +19,7 @@ import (
 	"holon/modules/storage/internal/foreignkeys"
 	"holon/modules/storage/internal/migrate"
 	"holon/modules/storage/internal/portable"
+	"holon/modules/storage/internal/sqlscan"
 	"holon/modules/storage/internal/store"
 )
 
@@ -28,6 +29,8 @@ type migrator struct {
 	migrations *migrate.Set
 	// pool has the one connection that writes.
 	pool *sql.DB
+	// observer is nil unless the file is a copy for a trial.
+	observer *migrate.Observer
 }
 
 // migrate runs all pending migrations of the attached components and of the module.
@@ -125,10 +128,14 @@ func (m *migrator) applyPendingMigrations(ctx context.Context, h migrate.History
 	all := migrate.SortedMigrations(h.Migrations)
 	err = h.RunPendingMigrations(ctx, m.pool, m.file.log, func(source *goose.Source, _ string) error {
 		m.file.progress.SetStep(fmt.Sprintf("migration %d of %d of %s", slices.Index(all, source.Path)+1, len(all), h.Name), 0)
-		if _, err := h.Versions.GetMigration(ctx, m.pool, source.Version); !errors.Is(err, database.ErrVersionNotFound) {
-			return err // nil if migrateUntilForeignKeysHold has already run the migration
+		_, err := h.Versions.GetMigration(ctx, m.pool, source.Version) // migrateUntilForeignKeysHold may have run the migration
+		if errors.Is(err, database.ErrVersionNotFound) {
+			err = m.runMigration(ctx, h, source, pending, true)
 		}
-		return m.runMigration(ctx, h, source, pending, true)
+		if err != nil || m.observer == nil || h.Name != m.migrations.Module {
+			return err
+		}
+		return errors.Join(m.observer.CompareRows(ctx), m.observer.CompareSchema(ctx))
 	})
 	if err != nil { // even if ctx has ended, require only what has run
 		err = errors.Join(err, m.migrations.UpdateRequiredMigration(context.WithoutCancel(ctx), m.pool, m.migrations.Module, h, false))
@@ -160,7 +167,8 @@ func (m *migrator) runMigration(ctx context.Context, h migrate.History, source *
 	if err == nil {
 		err = migrate.Apply(ctx, m.pool, files, versions, source)
 	}
-	if err != nil || connectionStatePattern.MatchString(up) { // a failed commit leaves its transaction open
+	mayChangeConnection := sqlscan.WordsOf(up).Has("PRAGMA", "TEMP", "TEMPORARY", "ATTACH")
+	if err != nil || mayChangeConnection { // a failed commit leaves its transaction open
 		err = cmp.Or(err, m.reconnect(ctx))
 	}
 	if err != nil && enforceForeignKeys && atomic && foreignKeyErrorPattern.MatchString(err.Error()) {
@@ -212,12 +220,8 @@ func (m *migrator) setForeignKeyCheckPending(ctx context.Context, unchecked bool
 	return nil
 }
 
-var (
-	// connectionStatePattern matches every migration that may change the state of its connection. False matches only cost a reconnect.
-	connectionStatePattern = regexp.MustCompile(`(?i)\b(PRAGMA|TEMP|TEMPORARY|ATTACH)\b`)
-	// foreignKeyErrorPattern matches the errors that SQLite returns only while foreign keys are enforced.
-	foreignKeyErrorPattern = regexp.MustCompile(`(?i)foreign key|REFERENCES column|no such table: main\.`)
-)
+// foreignKeyErrorPattern matches the errors that SQLite returns only while foreign keys are enforced.
+var foreignKeyErrorPattern = regexp.MustCompile(`(?i)foreign key|REFERENCES column|no such table: main\.`)
 
 // foreignKeyCheckingVersionTable checks the foreign keys just before a migration commits. It is for migrations that run without
 // foreign key enforcement. It wraps goose's table of applied migrations, because writing to that table is the last step of a
