@@ -219,6 +219,12 @@ type Call struct {
 	Reply   Fields `json:"reply"`
 }
 
+// Signature is the full name of a method and the fields of its request, as one release has them.
+type Signature struct {
+	Method  string `json:"method"`
+	Request Fields `json:"request"`
+}
+
 // CallsOf returns the fields of all methods of a contract, by name.
 func CallsOf(c contract.Contract) map[string]Call {
 	calls := make(map[string]Call)

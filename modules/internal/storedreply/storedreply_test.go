@@ -1,0 +1,65 @@
+package storedreply
+
+import (
+	"encoding/json"
+	"math"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/transport/contract"
+	"holon/transport/shape"
+)
+
+func TestTrailerFormat(t *testing.T) {
+	t.Parallel()
+	trailer := Trailer{HTTP: 1, Call: 2, FirstOfRoute: 3, Method: 5, Typed: []uint64{6, math.MaxUint64}}
+	answer := strings.NewReplacer("0", " ", "1", "\t", "2", "\r").Replace("7\n1\n2\n10\n0\n12\n20\n11112220022122120101211020120210210211220")
+	require.Equal(t, answer, string(trailer.AppendTo([]byte("7"))))
+	require.Equal(t, trailer, TrailerOf([]byte(answer)))
+	require.Equal(t, trailer, TrailerOf([]byte(answer+"\n\n\t")), "a later release may add lines")
+	require.True(t, json.Valid([]byte(answer)), "release 0.4 decodes the whole answer")
+	require.Zero(t, TrailerOf([]byte("7")))
+}
+
+var (
+	deployTime = time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
+	fee        = map[string]shape.Call{"fee.charge": {Request: shape.Fields{"": "object"}}}
+	billing    = map[string]shape.Call{"billing.charge": {Request: shape.Fields{"": "object", ".currency": "string"}}}
+)
+
+// TestHistoryFormat reads a part of the table holon_release. Never change the file.
+func TestHistoryFormat(t *testing.T) {
+	t.Parallel()
+	text, err := os.ReadFile("testdata/history.json")
+	require.NoError(t, err)
+	var stored History
+	require.NoError(t, json.Unmarshal(text, &stored))
+	require.Equal(t, stored, History{}.AfterDeploy(fee, billing, map[string]string{"fee": "billing"}, deployTime))
+}
+
+func TestSignaturesLastAsLongAsReplies(t *testing.T) {
+	t.Parallel()
+	require.Zero(t, History{}.AfterDeploy(fee, fee, nil, deployTime))
+	h := History{}.AfterDeploy(fee, billing, nil, deployTime)
+	end := deployTime.Add(MaxAge)
+	h = h.AfterDeploy(billing, billing, nil, end)
+	require.Len(t, h.Signatures("billing.charge", end), 2)
+	require.Len(t, h.Signatures("billing.charge", end.Add(time.Second)), 1)
+	require.Zero(t, h.AfterDeploy(billing, billing, nil, end.Add(time.Second)))
+}
+
+func TestModuleKeepsItsFirstSubject(t *testing.T) {
+	t.Parallel()
+	var h History
+	last := "desk"
+	for _, next := range []string{"counter", "office", "counter", "desk"} {
+		h = h.AfterDeploy(nil, nil, map[string]string{last: next}, deployTime)
+		require.Equal(t, "module:desk", h.Subject(contract.ModulePrincipal(contract.Caller(next))))
+		last = next
+	}
+	require.Equal(t, "counter", h.Subject(contract.Principal{Subject: "counter"}), "a user is not a module")
+}

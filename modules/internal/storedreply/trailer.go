@@ -1,0 +1,83 @@
+// Package storedreply has what package idempotency and a deploy both know about stored replies: the hashes that follow a reply, and the
+// changes of a program that a repeated request must survive. It does not read or write the table of replies.
+package storedreply
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"holon/transport/keyscope"
+)
+
+// Trailer identifies the request that a stored reply belongs to. A hash is zero if it is unknown, or does not apply.
+//
+// The trailer follows the reply's JSON as white space, with a line for each hash. A row has no other place for it: holon cannot add a
+// column to a module's own table, and release 0.4 compares the whole fingerprint and decodes the whole answer. Release 0.5 reads and writes
+// the first four lines.
+type Trailer struct {
+	// HTTP, Call and FirstOfRoute are those of keyscope.Facts.
+	HTTP, Call, FirstOfRoute uint64
+	// Values is the hash of the values of contract.ContextValue that lack MayDiffer.
+	Values uint64
+	// Method is the [MethodHash] of the method that has stored the reply, if the reply has the type that the method returns.
+	Method uint64
+	// Typed identifies the call in several releases, as package callhash describes. An empty line ends the list, so that more can follow.
+	Typed []uint64
+}
+
+// MethodHash returns the hash of a method's name without the module. It is short, because a module has few methods.
+func MethodHash(name string) uint64 { return keyscope.Hash(name) >> 40 }
+
+// ShortName returns the name of a method without the module.
+func ShortName(method string) string {
+	_, name, _ := strings.Cut(method, ".")
+	return name
+}
+
+// digits are those of a hash, which is written in base 3. maxDigits is the length of the largest hash.
+const (
+	digits    = " \t\r"
+	maxDigits = 41
+)
+
+// AppendTo returns the answer to store for the JSON of a reply.
+func (t Trailer) AppendTo(reply []byte) []byte {
+	fixed := []uint64{t.HTTP, t.Call, t.FirstOfRoute, t.Values, t.Method}
+	answer := slices.Grow(reply, (len(fixed)+len(t.Typed))*(1+maxDigits))
+	answer = appendLines(answer, fixed)
+	return appendLines(answer, t.Typed)
+}
+
+func appendLines(answer []byte, hashes []uint64) []byte {
+	for _, hash := range hashes {
+		answer = append(answer, '\n')
+		for _, digit := range strconv.AppendUint(make([]byte, 0, maxDigits), hash, len(digits)) {
+			answer = append(answer, digits[digit-'0'])
+		}
+	}
+	return answer
+}
+
+// TrailerOf returns the trailer of a stored answer. It is zero for an answer of release 0.4.
+func TrailerOf(answer []byte) (t Trailer) {
+	fixed := []*uint64{&t.HTTP, &t.Call, &t.FirstOfRoute, &t.Values, &t.Method}
+	for i, line := range strings.Split(string(answer), "\n")[1:] {
+		switch {
+		case line == "":
+			return t
+		case i < len(fixed):
+			*fixed[i] = parseLine(line)
+		default:
+			t.Typed = append(t.Typed, parseLine(line))
+		}
+	}
+	return t
+}
+
+func parseLine(line string) (hash uint64) {
+	for _, digit := range line {
+		hash = hash*uint64(len(digits)) + uint64(strings.IndexRune(digits, digit))
+	}
+	return hash
+}
