@@ -5,7 +5,6 @@ package keyscope
 
 import (
 	"context"
-	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"github.com/google/uuid"
 
 	"holon/transport/contract"
+	"holon/transport/internal/callhash"
 )
 
 // Scope belongs to one run of a route's handler, a method or a job.
@@ -21,9 +21,10 @@ type Scope struct {
 	Facts
 	// Key is the idempotency key in the method's request.
 	Key string
-	// FlatCall is the value that Call would have if the request's type had no embedded structs, and Layout is a hash of which fields
-	// lie in which of those. Both are zero for a type without embedded structs. Encode leaves them out, as release 0.5 expects.
-	FlatCall, Layout uint64
+	// Method is the method that runs, or nil outside of one. Request is nil unless the method's request has a key. The method's node
+	// sets both, so Encode leaves them out.
+	Method  *contract.Info
+	Request *callhash.Call
 	// IsRoute is true in a route's handler.
 	IsRoute bool
 	// IsRepeated is true in the extra run of a job that events.Repeat makes. A flow then runs each step twice.
@@ -112,7 +113,4 @@ func Decode(encoded string) *Scope {
 }
 
 // Hash returns the first 64 bits of the SHA-256 of data. These are enough, because only requests with the same key are compared.
-func Hash[T string | []byte](data T) uint64 {
-	sum := sha256.Sum256([]byte(data))
-	return binary.BigEndian.Uint64(sum[:])
-}
+func Hash[T string | []byte](data T) uint64 { return callhash.Sum(data) }

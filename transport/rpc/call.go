@@ -15,6 +15,7 @@ import (
 	"holon/transport/internal/callsize"
 	"holon/transport/internal/calltree"
 	"holon/transport/internal/failedcall"
+	"holon/transport/internal/requestkey"
 	"holon/transport/status"
 )
 
@@ -101,7 +102,7 @@ type boundCall[Req, Resp any] struct {
 	localMetrics callMetrics
 	permission   permission
 	// keyed is nil if the type of the request has no idempotency key.
-	keyed *keyedRequest
+	keyed *requestkey.Location
 
 	// These fields are for calls to other nodes, and are unset if this node cannot call the module there. remoteModule holds the
 	// module's instances. repeatsWithKey is true if an idempotency key in the request makes a call safe to repeat.
@@ -123,7 +124,7 @@ func newBoundCall[Req, Resp any](l Link, m contract.Method[Req, Resp]) (*boundCa
 	}
 	c.slot = s
 	c.permission = l.d.permissionFor(l.caller, s.info)
-	c.keyed = newKeyedRequest(s.info.Req)
+	c.keyed = requestkey.Find(s.info.Req)
 	if c.remoteModule = l.d.remoteModule(m.Name); c.remoteModule != nil {
 		c.remoteMetrics = l.d.metrics.seriesFor(l.caller, m.Name, placeRemote)
 		c.repeatsWithKey = c.keyed != nil && c.keyed.IsOwn && c.keyed.IsSent

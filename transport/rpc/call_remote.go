@@ -107,11 +107,7 @@ func (c *boundCall[Req, Resp]) invokeRemote(ctx context.Context, req Req, journa
 			Values: contract.EncodedValuesOf(ctx), Baggage: encodedBaggage,
 		},
 	}
-	if scope := c.calleeScope(keyscope.Of(ctx), req); scope != nil {
-		out.request.KeyScope = scope.Encode()
-		out.request.FlatCall = scope.FlatCall
-		out.request.Layout = scope.Layout
-	}
+	out.request.KeyScope = c.calleeScope(keyscope.Of(ctx), req).Encode()
 	if node != "" {
 		err = c.d.remote.callOnNode(ctx, &out, node)
 	} else {

@@ -124,7 +124,7 @@ func chainMiddleware[Req, Resp any](method string, fn handlerFunc[Req, Resp], mi
 			s.reachedHandler.Store(true)
 		}
 		if s := keyscope.Of(ctx); s != nil { // a middleware may repeat the handler, and each run may use the keys again
-			ctx = contract.WithKeyScope(ctx, &keyscope.Scope{Facts: s.Facts, Key: s.Key, FlatCall: s.FlatCall, Layout: s.Layout})
+			ctx = contract.WithKeyScope(ctx, &keyscope.Scope{Facts: s.Facts, Key: s.Key, Method: s.Method, Request: s.Request})
 		}
 		return fn(ctx, req)
 	})

@@ -5,30 +5,10 @@ import (
 	"reflect"
 
 	"holon/transport/contract"
-	"holon/transport/internal/requestkey"
+	"holon/transport/internal/callhash"
 	"holon/transport/keyscope"
-	"holon/transport/wire"
+	"holon/transport/shape"
 )
-
-// keyedRequest describes a type of requests that have an idempotency key.
-type keyedRequest struct {
-	*requestkey.Location
-	// layout is the value for keyscope.Scope.Layout.
-	layout uint64
-}
-
-// newKeyedRequest returns nil if the type has no idempotency key.
-func newKeyedRequest(t reflect.Type) *keyedRequest {
-	location := requestkey.Find(t)
-	if location == nil {
-		return nil
-	}
-	k := &keyedRequest{Location: location}
-	if layout := layoutText(t, nil); layout != "" {
-		k.layout = keyscope.Hash(layout)
-	}
-	return k
-}
 
 // hasIdempotencyKey reports whether the request carries an idempotency key of its own to the other node. Such a call is safe to retry.
 func (c *boundCall[Req, Resp]) hasIdempotencyKey(req *Req) bool {
@@ -52,30 +32,32 @@ func (c *boundCall[Req, Resp]) calleeScope(caller *keyscope.Scope, req Req) *key
 	if c.keyed != nil {
 		request := reflect.ValueOf(req)
 		if key := c.keyed.KeyIn(request); key != "" && len(key) <= contract.MaxOnceKey {
-			return c.keyed.scopeOfCall(caller, c.method, key, reflect.Indirect(request))
+			call := callhash.New(c.method, request)
+			scope := caller.ForCall(c.method, key, call.Hash())
+			scope.Method = &c.slot.info
+			scope.Request = call
+			return scope
 		}
 	}
 	if caller == nil {
 		return nil
 	}
-	return caller.ForCall(c.method, "", 0)
-}
-
-func (k *keyedRequest) scopeOfCall(caller *keyscope.Scope, method, key string, request reflect.Value) *keyscope.Scope {
-	scope := caller.ForCall(method, key, keyscope.Hash(method+" "+canonicalText(request)))
-	if k.layout != 0 {
-		scope.FlatCall = keyscope.Hash(method + " " + flatText(request))
-		scope.Layout = k.layout
-	}
+	scope := caller.ForCall(c.method, "", 0)
+	scope.Method = &c.slot.info
 	return scope
 }
 
-// keyScopeOf returns the key scope in the header of a call, or nil if it is damaged.
-func keyScopeOf(r *wire.Request) *keyscope.Scope {
-	scope := keyscope.Decode(r.KeyScope)
-	if scope != nil {
-		scope.FlatCall = r.FlatCall
-		scope.Layout = r.Layout
+// receivedScope returns the key scope of a call from another node, or nil if it is damaged. sentFields are the fields of the request in
+// the caller's release, or nil if the caller has not described them.
+func receivedScope[Req any](encoded string, method *contract.Info, req Req, sentFields shape.Fields) *keyscope.Scope {
+	scope := keyscope.Decode(encoded)
+	if scope == nil {
+		return nil
+	}
+	scope.Method = method
+	if scope.Key != "" {
+		scope.Request = callhash.New(method.Name, reflect.ValueOf(req))
+		scope.Request.SetSender(scope.Call, sentFields)
 	}
 	return scope
 }

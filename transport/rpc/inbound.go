@@ -71,14 +71,13 @@ func (s *methodSlot[Req, Resp]) handleRequest(ctx context.Context, d *Dispatcher
 	if err != nil {
 		return err
 	}
-	if r.Fields != "" {
-		if err := d.checkFields(s.info, r.Fields); err != nil {
-			s.refusalLog.Do(func() {
-				d.log.WarnContext(ctx, "call refused: a field would be lost between two releases", "method", s.info.Name, "caller", r.Caller, "err", err,
-					"hint", "finish the deploy, or go back; docs/change.md shows how to change a field without failing calls")
-			})
-			return wire.NotBegun(err)
-		}
+	sentFields, err := d.checkFields(&s.info, r.Fields)
+	if err != nil {
+		s.refusalLog.Do(func() {
+			d.log.WarnContext(ctx, "call refused: a field would be lost between two releases", "method", s.info.Name, "caller", r.Caller, "err", err,
+				"hint", "finish the deploy, or go back; docs/change.md shows how to change a field without failing calls")
+		})
+		return wire.NotBegun(err)
 	}
 	req, err := s.decodeRequest(r.Body)
 	if err != nil {
@@ -95,7 +94,7 @@ func (s *methodSlot[Req, Resp]) handleRequest(ctx context.Context, d *Dispatcher
 		ctx = contract.WithPrincipal(ctx, principal)
 	}
 	if r.KeyScope != "" {
-		ctx = contract.WithKeyScope(ctx, keyScopeOf(r))
+		ctx = contract.WithKeyScope(ctx, receivedScope(r.KeyScope, &s.info, req, sentFields))
 	}
 	var span trace.Span
 	if r.Trace.IsValid() {

@@ -47,8 +47,14 @@ type fieldChecker struct {
 	// versions is the module's entry in shape.History.Contracts, and since is the value of this release's version there.
 	versions map[string]int64
 	since    int64
-	// results caches the lost fields by method and description.
+	// results caches a checkedFields by method and description.
 	results sync.Map
+}
+
+// checkedFields holds the fields of a caller's request, and the names of the fields that a call would lose.
+type checkedFields struct {
+	request shape.Fields
+	lost    []string
 }
 
 // SetHistory tells the dispatcher which fields of a module's methods earlier releases had. Without that, it can find a renamed field, but
@@ -58,23 +64,28 @@ func (d *Dispatcher) SetHistory(c contract.Contract, h shape.History) {
 	d.fieldCheckers.Store(c.Module, &fieldChecker{removed: h.Removed, versions: versions, since: versions[shape.Digest(shape.CallsOf(c))]})
 }
 
-// checkFields returns an error if a caller with the described fields would send or get a wrong zero.
-func (d *Dispatcher) checkFields(m contract.Info, described string) error {
+// checkFields returns the fields of the caller's request, or nil if the caller has not described them. It fails if the caller would send or
+// get a wrong zero.
+func (d *Dispatcher) checkFields(m *contract.Info, described string) (request shape.Fields, _ error) {
+	if described == "" {
+		return request, nil
+	}
 	found, _ := d.fieldCheckers.LoadOrStore(m.Module(), new(fieldChecker))
 	c := found.(*fieldChecker)
 	key := [2]string{m.Name, described}
-	lost, ok := c.results.Load(key)
+	result, ok := c.results.Load(key)
 	if !ok {
 		var caller callerFields
 		if err := json.Unmarshal([]byte(described), &caller); err != nil {
-			return status.New(status.Malformed, "", "the caller's description of %s cannot be read", m.Name).WithCause(err)
+			return nil, status.New(status.Malformed, "", "the caller's description of %s cannot be read", m.Name).WithCause(err)
 		}
-		lost, _ = c.results.LoadOrStore(key, c.lostFields(m, caller))
+		result, _ = c.results.LoadOrStore(key, checkedFields{caller.Request, c.lostFields(*m, caller)})
 	}
-	if fields := lost.([]string); fields != nil {
-		return fieldsDifferError(m.Name, fields)
+	checked := result.(checkedFields)
+	if checked.lost != nil {
+		return nil, fieldsDifferError(m.Name, checked.lost)
 	}
-	return nil
+	return checked.request, nil
 }
 
 func (c *fieldChecker) lostFields(m contract.Info, caller callerFields) (lost []string) {

@@ -37,8 +37,6 @@ type Request struct {
 	Brief bool
 	// KeyScope describes the work in which the call's idempotency keys are used. Release 0.4 neither sends nor reads it.
 	KeyScope string
-	// FlatCall and Layout are the fields of the same names in keyscope.Scope. Release 0.5 neither sends nor reads them.
-	FlatCall, Layout uint64
 	// Fields describes the method's types as the caller has them. It is sent only if Module.Digest shows that they may differ.
 	Fields string
 	// Values are the encoded values of contract.ContextValue, and Baggage is W3C baggage. Release 0.4 neither sends nor reads them.
@@ -65,8 +63,6 @@ const (
 	headerFields     = 16
 	headerValues     = 17
 	headerBaggage    = 18
-	headerFlatCall   = 19
-	headerLayout     = 20
 )
 
 // traceSize is the size of a trace id, a span id and the trace flags.
@@ -109,12 +105,6 @@ func appendCallHeader(b []byte, r *Request, timeLeft time.Duration) []byte {
 	b = appendFieldIfSet(b, headerFields, r.Fields)
 	b = appendFieldIfSet(b, headerValues, r.Values)
 	b = appendFieldIfSet(b, headerBaggage, r.Baggage)
-	if r.FlatCall != 0 {
-		b = appendNumber(b, headerFlatCall, r.FlatCall)
-	}
-	if r.Layout != 0 {
-		b = appendNumber(b, headerLayout, r.Layout)
-	}
 	return b
 }
 
@@ -182,10 +172,6 @@ func parseCallHeader(b []byte, r *Request, interner *stringInterner) (timeLeft t
 			r.Values = string(value)
 		case headerBaggage:
 			r.Baggage = string(value)
-		case headerFlatCall:
-			r.FlatCall, err = parseNumber(value)
-		case headerLayout:
-			r.Layout, err = parseNumber(value)
 		}
 		if err != nil {
 			return 0, err

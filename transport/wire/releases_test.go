@@ -70,11 +70,3 @@ func TestFormatOfContextValues(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, Request{Method: "user.get", Values: "tenant=7", Baggage: "plan=gold"}, r)
 }
-
-func TestFormatOfFlatCall(t *testing.T) {
-	t.Parallel()
-	var r Request
-	_, err := parseCallHeader([]byte("\x01\x08user.get\x13\x02\x81\x01\x14\x01\x07"), &r, newStringInterner())
-	require.NoError(t, err)
-	require.Equal(t, Request{Method: "user.get", FlatCall: 129, Layout: 7}, r)
-}

@@ -25,6 +25,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 
+	"holon/modules/internal/storedreply"
 	"holon/modules/internal/writeflag"
 	"holon/transport/contract"
 	"holon/transport/payload"
@@ -38,8 +39,8 @@ const TTL = 24 * time.Hour
 // maxEventAge limits how long after its event a job can start work with a key. A job's reply is kept for jobTTL, whose extra day covers
 // differing clocks. Neither follows a setting, because raising it would admit events whose replies are already gone.
 const (
-	maxEventAge = 30 * 24 * time.Hour
-	jobTTL      = maxEventAge + TTL
+	maxEventAge = jobTTL - TTL
+	jobTTL      = storedreply.MaxAge
 )
 
 var (
@@ -58,6 +59,8 @@ var (
 // their keys must be random. Do fails with status.Invalid if a key returns with another request or other context values, if one run of
 // a method uses it twice (see [contract.Once.For]), or if a user's request and a job use it for the same work. It fails with
 // status.Conflict if the work is for an event that is over 30 days old, and no reply is stored.
+//
+// Never rename an operation, except together with its module: a repeat would miss the stored reply, and do the work again.
 //
 // The rules of storage.Transact apply to change: it passes its context to each statement, may run more than once, and cannot call other
 // modules. The reply is stored in the same transaction, so neither exists without the other. A request that has failed runs again.
@@ -78,7 +81,7 @@ func Do[Reply any](ctx context.Context, s *Store, operation string, once contrac
 			}
 		}
 	}()
-	if requestOf(ctx, once).isTooOld(s.now()) {
+	if s.requestOf(ctx, once).isTooOld(s.now()) {
 		return findReply[Reply](ctx, s, operation, once)
 	}
 	writeErr := s.queries.Write(writeflag.RunsTwiceInTests.Set(ctx), func(ctx context.Context, _ statements) (err error) {
@@ -117,16 +120,16 @@ func findReply[Reply any](ctx context.Context, s *Store, operation string, once 
 	}
 	var fingerprint, encoded []byte
 	err = s.readDurable(ctx, func(ctx context.Context, q statements) error {
-		return q.find.QueryRowContext(ctx, contract.PrincipalOf(ctx).Subject, operation, once.Key, s.now().Add(-TTL).UnixMicro()).Scan(&fingerprint, &encoded)
+		return q.find.QueryRowContext(ctx, s.subjectOf(ctx), operation, once.Key, s.now().Add(-TTL).UnixMicro()).Scan(&fingerprint, &encoded)
 	})
-	switch r := requestOf(ctx, once); {
+	switch r := s.requestOf(ctx, once); {
 	case errors.Is(err, sql.ErrNoRows) && r.isTooOld(s.now()):
 		return reply, false, errEventTooOld
 	case errors.Is(err, sql.ErrNoRows):
 		return reply, false, nil
 	case err != nil:
 		return reply, false, err
-	case !bytes.Equal(fingerprint, once.Fingerprint), !r.matches(string(encoded)):
+	case !bytes.Equal(fingerprint, once.Fingerprint), !r.matches(encoded):
 		return reply, false, errKeyReused
 	}
 	err = payload.Read(encoded, &reply, shape.Origin{Removed: s.removedFields(reflect.TypeFor[Reply]())})

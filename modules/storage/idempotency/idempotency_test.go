@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"database/sql"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -33,13 +32,13 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // fixture is a module with the table sales, and a clock that only the test moves.
 type fixture struct {
 	*Store
-	t   *testing.T
+	t   testing.TB
 	db  *sql.DB
 	at  time.Time
 	log bytes.Buffer
 }
 
-func newFixture(t *testing.T) *fixture {
+func newFixture(t testing.TB) *fixture {
 	t.Helper()
 	migrations := fstest.MapFS{"1_sales.sql": {Data: []byte("-- +goose Up\nCREATE TABLE sales (price double precision);")}}
 	db, err := storage.New(storage.Params{Module: "till", Dir: t.TempDir(), Migrations: migrations, Log: slog.New(slog.DiscardHandler)})
@@ -99,19 +98,12 @@ func TestStoredFormat(t *testing.T) {
 	f.requireSale("k", 1, 19.99)
 }
 
-func TestReleaseBeforeTrailersReadsAnswers(t *testing.T) {
-	t.Parallel()
-	var reply int
-	require.NoError(t, json.Unmarshal([]byte("42"+request{http: 5, call: math.MaxUint64}.trailer()), &reply))
-	require.Equal(t, 42, reply)
-}
-
 func TestStoredHashOfContextValues(t *testing.T) {
 	t.Parallel()
 	const withoutValues = "42\n \n \n "
-	require.True(t, request{values: 5}.matches(withoutValues), "a deploy may add the first value between two attempts")
+	require.True(t, request{values: 5}.matches([]byte(withoutValues)), "a deploy may add the first value between two attempts")
 	for hash, want := range map[uint64]bool{5: true, 6: false, 0: false} {
-		require.Equal(t, want, request{values: hash}.matches(withoutValues+"\n\t\r"))
+		require.Equal(t, want, request{values: hash}.matches([]byte(withoutValues+"\n\t\r")))
 	}
 }
 

@@ -1,16 +1,17 @@
 package idempotency
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"net/url"
-	"strconv"
-	"strings"
+	"reflect"
+	"slices"
 	"time"
 
+	"holon/modules/internal/storedreply"
 	"holon/transport/contract"
 	"holon/transport/keyscope"
+	"holon/transport/shape"
 )
 
 // request identifies the request that uses a key, beyond Once.Fingerprint. Package keyscope describes the values. Each is zero if it is
@@ -18,15 +19,16 @@ import (
 type request struct {
 	http, call, firstOfRoute uint64
 	eventTime                int64
-	// flatCall is the same as call if layout is zero.
-	flatCall, layout uint64
+	// scope is nil if the work has none. signatures are those that its method has had.
+	scope      *keyscope.Scope
+	signatures []shape.Signature
 	// values is the hash of the values of contract.ContextValue that lack MayDiffer, or zero if there are none. It applies to every key.
 	values uint64
 }
 
 // requestOf returns what ctx knows about the request of once. A key that a method has made up, such as "welcome-" and a user's ID, is
 // meant to match across requests. So the other hashes apply only to a key that came with the request.
-func requestOf(ctx context.Context, once contract.Once) (r request) {
+func (s *Store) requestOf(ctx context.Context, once contract.Once) (r request) {
 	if encoded := contract.EncodedValuesOf(ctx); encoded != "" {
 		values, _ := url.ParseQuery(encoded) // package contract has written it
 		mayDiffer := func(_ string, entries []string) bool { return len(entries) > 1 }
@@ -39,6 +41,7 @@ func requestOf(ctx context.Context, once contract.Once) (r request) {
 	if scope == nil || once.Key == "" {
 		return r
 	}
+	r.scope = scope
 	r.eventTime = scope.EventTime
 	if scope.IsFromHTTP(once.Fingerprint) {
 		r.http = scope.HTTP
@@ -46,8 +49,9 @@ func requestOf(ctx context.Context, once contract.Once) (r request) {
 	}
 	if scope.HasKey(once.Key) {
 		r.call = scope.Call
-		r.flatCall = cmp.Or(scope.FlatCall, scope.Call)
-		r.layout = scope.Layout
+	}
+	if scope.Method != nil {
+		r.signatures = s.history().Signatures(scope.Method.Name, s.now())
 	}
 	return r
 }
@@ -57,57 +61,65 @@ func (r request) isTooOld(now time.Time) bool {
 	return r.eventTime != 0 && now.Sub(time.Unix(r.eventTime, 0)) > maxEventAge
 }
 
-var digitsToWhiteSpace = strings.NewReplacer("0", " ", "1", "\t", "2", "\r")
+// hasCall reports whether the key came with the request of a method.
+func (r request) hasCall() bool { return r.call != 0 && r.scope.Request != nil }
 
-// hashLine writes a hash in base 3, with white space for digits.
-func hashLine(hash uint64) string { return digitsToWhiteSpace.Replace(strconv.FormatUint(hash, 3)) }
-
-// trailer returns the hashes as four lines of white space, which follow the JSON of a stored reply. A row has no other place for them:
-// holon cannot add a column to a module's own table, and release 0.4 compares the whole fingerprint and decodes the whole answer.
-//
-// A request with embedded structs gets two more lines, which release 0.5 ignores.
-func (r request) trailer() string {
+// hashes returns the trailer for a reply of the given type, and the calls to claim. A release finds only a claim of the call as it would
+// have made it.
+func (r request) hashes(reply reflect.Type) (_ storedreply.Trailer, claims []uint64) {
+	t := storedreply.Trailer{HTTP: r.http, Call: r.call, FirstOfRoute: r.firstOfRoute, Values: r.values}
 	if r.eventTime != 0 {
-		r.http = 1 // matches no HTTP request: a job shares its keys with anonymous clients, but may work for a user
+		t.HTTP = 1 // matches no HTTP request: a job shares its keys with anonymous clients, but may work for a user
 	}
-	lines := "\n" + hashLine(r.http) + "\n" + hashLine(r.call) + "\n" + hashLine(r.firstOfRoute) + "\n" + hashLine(r.values)
-	if r.layout != 0 {
-		lines += "\n" + hashLine(r.flatCall) + "\n" + hashLine(r.layout)
+	isInMethod := r.scope != nil && r.scope.Method != nil
+	if isInMethod && r.scope.Method.Resp == reply {
+		t.Method = storedreply.MethodHash(storedreply.ShortName(r.scope.Method.Name))
 	}
-	return lines
+	if !r.hasCall() {
+		return t, []uint64{r.call}
+	}
+	hashes := r.scope.Request.Hashes(r.signatures)
+	t.Typed = hashes.Typed
+	slices.Sort(hashes.Plain) // two releases must lock the rows in the same order
+	return t, hashes.Plain
 }
 
 // matches reports whether r repeats the request of a stored answer. It compares only the hashes that both have, but a reply
 // to a request with context values needs the same values.
-//
-// A route's handler may put the time or a new ID into its call. So its first call with a key is identified by the HTTP request alone.
-func (r request) matches(answer string) bool {
-	lines := strings.Split(answer, "\n")[1:]
-	if len(lines) < 3 {
-		return true
-	}
-	hasValues := len(lines) > 3 && lines[3] != hashLine(0)
-	if hasValues && lines[3] != hashLine(r.values) {
+func (r request) matches(answer []byte) bool {
+	first := storedreply.TrailerOf(answer)
+	if first.Values != 0 && first.Values != r.values {
 		return false
 	}
-	agrees := func(line string, hash uint64) bool { return hash == 0 || line == hashLine(0) || line == hashLine(hash) }
-	if !agrees(lines[0], r.http) {
+	agree := func(a, b uint64) bool { return a == 0 || b == 0 || a == b }
+	if !agree(first.HTTP, r.http) {
 		return false
 	}
-	isSameFirstCall := r.firstOfRoute != 0 && lines[2] == hashLine(r.firstOfRoute)
-	return agrees(lines[1], r.call) || isSameFirstCall || r.matchesWithMovedFields(lines)
+	return agree(first.Call, r.call) || r.repeatsFirstOfRoute(first) || r.repeatsCallOfOtherRelease(first)
 }
 
-// matchesWithMovedFields reports whether r repeats a stored call whose type had its fields in other embedded structs. If no field has
-// moved, the exact hash decides.
-func (r request) matchesWithMovedFields(lines []string) bool {
-	flatCall := lines[1]
-	layout := hashLine(0)
-	if len(lines) >= 6 {
-		flatCall = lines[4]
-		layout = lines[5]
+// repeatsFirstOfRoute reports whether both calls are the first that a route's handler has made to the method with the key. The handler may
+// put the time or a new ID into that call, so the HTTP request alone identifies it.
+func (r request) repeatsFirstOfRoute(first storedreply.Trailer) bool {
+	if r.firstOfRoute == 0 {
+		return false
 	}
-	return layout != hashLine(r.layout) && flatCall == hashLine(r.flatCall)
+	hasStoredName := func(s shape.Signature) bool { return keyscope.Hash(s.Method) == first.FirstOfRoute }
+	return r.firstOfRoute == first.FirstOfRoute || slices.ContainsFunc(r.signatures, hasStoredName)
+}
+
+// repeatsCallOfOtherRelease reports whether two calls differ only in the module's name, in their embedded structs, or in fields that one
+// release has added.
+func (r request) repeatsCallOfOtherRelease(first storedreply.Trailer) bool {
+	if !r.hasCall() {
+		return false
+	}
+	if first.Typed != nil {
+		return r.scope.Request.Hashes(r.signatures).Repeats(first.Typed)
+	}
+	// The reply is from holon 0.5. That keeps no signatures, so the oldest one is that of the last release which was built with it.
+	oldest := r.signatures[:min(len(r.signatures), 1)]
+	return slices.Contains(r.scope.Request.Hashes(oldest).Plain, first.Call)
 }
 
 // keyUse is a reply that the function Do or Find has returned.

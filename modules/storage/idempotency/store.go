@@ -8,12 +8,12 @@ import (
 	"io/fs"
 	"log/slog"
 	"reflect"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
 
+	"holon/modules/internal/storedreply"
 	"holon/modules/storage"
 	"holon/modules/storage/internal/ownschema"
 	"holon/transport/contract"
@@ -39,6 +39,8 @@ type Store struct {
 	table       string
 	// removedFields returns the fields that a release has removed from a type of replies.
 	removedFields func(reflect.Type) []string
+	// history returns what the running release knows about the calls of other releases.
+	history func() storedreply.History
 	// now is the wall clock. Only tests replace it.
 	now         func() time.Time
 	stopCleanup context.CancelFunc
@@ -89,6 +91,7 @@ func NewOnTable(db *storage.DB, table string, log *slog.Logger) *Store {
 		return q, err
 	})
 	s := &Store{queries: queries, db: db, readDurable: queries.Read, log: log, now: time.Now, table: table, removedFields: func(reflect.Type) []string { return nil }}
+	s.history = func() storedreply.History { return storedreply.History{} }
 	s.putSQL = forTable(putSQL)
 	s.claimSQL = forTable(claimSQL)
 	s.countClaimsSQL = forTable(countClaimsSQL)
@@ -113,23 +116,32 @@ func (s *Store) put(ctx context.Context, operation string, once contract.Once, r
 	}
 	now := s.now()
 	fingerprint := append([]byte{}, once.Fingerprint...) // never nil, which would be stored as NULL
-	r := requestOf(ctx, once)
+	r := s.requestOf(ctx, once)
+	trailer, claims := r.hashes(reflect.TypeOf(reply))
 	createdAt := now
 	if r.eventTime != 0 {
 		createdAt = now.Add(jobTTL - TTL) // a row lasts longer by being postdated, which the cleanup of release 0.4 respects too
 	}
-	err = storage.ExecOne(ctx, storage.SQL(s.db), errDuplicateKey, s.putSQL, contract.PrincipalOf(ctx).Subject, operation, once.Key,
-		fingerprint, string(encoded)+r.trailer(), createdAt.UnixMicro(), now.Add(-TTL).UnixMicro())
+	err = storage.ExecOne(ctx, storage.SQL(s.db), errDuplicateKey, s.putSQL, s.subjectOf(ctx), operation, once.Key,
+		fingerprint, string(trailer.AppendTo(encoded)), createdAt.UnixMicro(), now.Add(-TTL).UnixMicro())
 	if err != nil || s.skipsClaims {
 		return err
 	}
-	for _, call := range slices.Compact([]uint64{r.call, r.flatCall}) { // release 0.5 knows only the first, and the second survives moved fields
+	for _, call := range claims {
 		if err := s.claim(ctx, operation, once.Key, strconv.FormatUint(call, 16), r); err != nil {
 			return err
 		}
 	}
 	return nil
 }
+
+// subjectOf returns the subject under which the replies to the principal of ctx are stored.
+func (s *Store) subjectOf(ctx context.Context) string {
+	return s.history().Subject(contract.PrincipalOf(ctx))
+}
+
+// SetCallHistory lets the store recognize a repeat of another release's call. holon calls it before the start.
+func (s *Store) SetCallHistory(history func() storedreply.History) { s.history = history }
 
 // SetHistory tells the store which fields a release has removed from a type of replies, and returns the name of its table. holon calls it
 // before the start.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"holon/modules/internal/storedreply"
 	"holon/modules/internal/storedwork"
 )
 
@@ -18,7 +19,7 @@ func (storedReplies) Count(context.Context, storedwork.Data, storedwork.Selectio
 	return 0, nil
 }
 
-// Describe yields the unexpired replies of all methods, unless a topic is selected.
+// Describe yields the unexpired replies, unless a topic is selected. A reply that names no method is selected with every method.
 func (w storedReplies) Describe(ctx context.Context, d storedwork.Data, s storedwork.Selection, fn func(storedwork.Payload)) error {
 	if s.Topic != "" {
 		return nil
@@ -28,8 +29,14 @@ func (w storedReplies) Describe(ctx context.Context, d storedwork.Data, s stored
 	}
 	query := `SELECT answer FROM {` + w.table + `} WHERE created_at >= $1`
 	expiredBefore := time.Now().Add(-TTL).UnixMicro()
+	selected := storedreply.MethodHash(s.Method)
 	var p storedwork.Payload
-	return d.ForEach(ctx, query, []any{expiredBefore}, []any{&p.Data}, func() { fn(p) })
+	return d.ForEach(ctx, query, []any{expiredBefore}, []any{&p.Data}, func() {
+		method := storedreply.TrailerOf(p.Data).Method
+		if s.Method == "" || method == 0 || method == selected {
+			fn(p)
+		}
+	})
 }
 
 // Rekey copies the replies, because the author may or may not have renamed the operations.

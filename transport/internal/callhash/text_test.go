@@ -1,9 +1,10 @@
-package rpc
+package callhash
 
 import (
 	"math/big"
 	"net/netip"
 	"reflect"
+	"slices"
 	"testing"
 	"time"
 
@@ -11,7 +12,13 @@ import (
 	"google.golang.org/protobuf/types/known/structpb"
 
 	"holon/transport/contract"
+	"holon/transport/shape"
 )
+
+func canonicalText(request reflect.Value) string { return format{}.text(new(valueOf(request)), "") }
+func flatText(request reflect.Value) string {
+	return format{isFlat: true}.text(new(valueOf(request)), "")
+}
 
 // TestCanonicalText guards a stored format. If the text changes, repeats are refused after an upgrade.
 func TestCanonicalText(t *testing.T) {
@@ -61,9 +68,6 @@ func TestFlatText(t *testing.T) {
 	require.Equal(t, `{Item:{Line:{Due:{Time:1970-01-01T00:00:01Z},sku:"a"}},Others:{0:,1:{Line:{sku:"b"}}},named:{Line:{sku:"c"}}}`,
 		canonicalText(request))
 	require.Equal(t, `{Due:{Time:1970-01-01T00:00:01Z},Others:{0:,1:{sku:"b"}},named:{sku:"c"},sku:"a"}`, flatText(request))
-
-	require.Empty(t, layoutText(reflect.TypeFor[Line](), nil))
-	require.Equal(t, `{.Items:false{.Line.Due:true,.Line.SKU:true}}`, layoutText(reflect.TypeFor[struct{ Items map[string][]*Item }](), nil))
 }
 
 func TestFlatTextTellsRequestsApart(t *testing.T) {
@@ -109,5 +113,19 @@ func TestPlaceOfKeyChangesNoText(t *testing.T) {
 	}{&Meta{once}, 1}
 	require.Equal(t, "{ID:1}", flatText(reflect.ValueOf(embedsKey)))
 	require.Equal(t, "{ID:1}", flatText(reflect.ValueOf(embedsPointer)))
-	require.Empty(t, layoutText(reflect.TypeOf(embedsKey), nil), "one hash is enough")
+	require.Len(t, New("till.sell", reflect.ValueOf(embedsKey)).Hashes(nil).Plain, 1)
+}
+
+func TestMethodMayChangeItsRequest(t *testing.T) {
+	t.Parallel()
+	type earlier struct{ SKUs []string }
+	request := struct {
+		SKUs []string
+		Note string
+	}{[]string{"b", "a"}, "new"}
+	first := New("till.sell", reflect.ValueOf(earlier{request.SKUs})).Hashes(nil)
+	repeat := New("till.sell", reflect.ValueOf(request))
+	slices.Sort(request.SKUs)
+	signature := shape.Signature{Method: "till.sell", Request: shape.CBOR.FieldsOf(reflect.TypeFor[earlier]())}
+	require.True(t, repeat.Hashes([]shape.Signature{signature}).Repeats(first.Typed))
 }
