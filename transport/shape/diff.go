@@ -35,6 +35,12 @@ func Compare(writer, reader Fields) (d Diff) {
 	return d
 }
 
+// CompareValue returns the differences between a payload, which was decoded into an any, and a type.
+func CompareValue(payload any, reader Fields) (d Diff) {
+	d.addValue("", payload, reader)
+	return d
+}
+
 // kindsDiffer reports whether two kinds are known to differ. An opaque field may have any kind.
 func kindsDiffer(a, b string) bool { return a != b && a != opaque && b != opaque }
 
