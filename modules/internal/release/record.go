@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"holon/modules/internal/storedreply"
 	"holon/modules/storage"
 	"holon/transport/shape"
 )
@@ -37,6 +38,8 @@ type record struct {
 	// Moves are the handlers of the module's topics that have had several names.
 	Moves     []move                    `json:"moves,omitempty"`
 	Schedules map[string]scheduleRecord `json:"schedules,omitempty"`
+	// Calls lets a repeated request find the reply that another release has stored.
+	Calls storedreply.History `json:"calls,omitzero"`
 	// Park and Rekey are left for the takeover. Park lists topics and subscribers whose deliveries nothing handles any more. Rekey lists the
 	// topics whose timers need new keys.
 	Park  [][2]string `json:"park,omitempty"`
@@ -141,6 +144,7 @@ func (r *record) successor(own binary, findings []Finding, accepted []string) *r
 		declared:  own.declared,
 	}
 	next.Forgotten = r.Forgotten + max(slices.Index(r.Releases, next.Releases[0]), 0)
+	next.Calls = r.Calls.AfterDeploy(r.declared.Modules[r.Module].Methods, own.declared.Modules[own.module].Methods, renamed, time.Now())
 	next.addContractVersions()
 	goesBack := r.isBefore(own.id)
 	if !goesBack {

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"holon/modules/internal/flow"
+	"holon/modules/internal/storedreply"
 	"holon/modules/internal/storedwork"
 	"holon/modules/storage"
 	"holon/modules/storage/eventlog"
@@ -57,9 +58,10 @@ func (s *Store) Module() string { return s.db.Module() }
 // Number returns the position of the running release among the program's releases, in the order of their first starts. The first is 1.
 func (s *Store) Number() int { return s.record.Load().number() }
 
-// AddReplies lets the module's stored replies know about removed fields, and a deploy count the replies.
+// AddReplies lets the module's stored replies know about other releases, and a deploy count the replies.
 func (s *Store) AddReplies(replies *idempotency.Store) {
 	s.work.replies = idempotency.StoredWork(replies)
+	replies.SetCallHistory(func() storedreply.History { return s.record.Load().Calls })
 	replies.SetHistory(func(reply reflect.Type) (removed []string) {
 		r := s.record.Load()
 		for subject, paths := range r.Removed {
