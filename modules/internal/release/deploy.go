@@ -141,40 +141,10 @@ func abandonHandovers(ctx context.Context, plans []*storePlan) (err error) {
 	return err
 }
 
-// Report is the result of [Deploy.Check].
-type Report struct {
-	// Safe is true if no finding fails.
-	Safe     bool           `json:"safe"`
-	Modules  []ModuleReport `json:"modules"`
-	Findings []Finding      `json:"findings"`
-}
-
-// ModuleReport describes what a check has found of one module's database.
-type ModuleReport struct {
-	Module string `json:"module"`
-	// HasData is false if the module would start empty. LastRelease is empty if the data has no record of declarations to compare with.
-	HasData     bool   `json:"has_data"`
-	LastRelease string `json:"last_release,omitempty"`
-	// Migrations have not run yet, and Seconds is their time on a copy of the data.
-	Migrations []string `json:"migrations,omitempty"`
-	Seconds    float64  `json:"seconds,omitempty"`
-}
-
 // Check finds out what Open would do, and tries all pending migrations on copies. It only reads the databases, which nodes may have open.
 func (d Deploy) Check(ctx context.Context) (Report, error) {
 	plans, findings, err := d.plan(ctx, true)
-	r := Report{Safe: !slices.ContainsFunc(findings, Finding.Fails), Findings: append([]Finding{}, findings...)}
-	for _, p := range plans {
-		m := ModuleReport{Module: p.Module(), HasData: p.owner != "", Seconds: p.upgrade.Took.Seconds()}
-		if p.last != nil {
-			m.LastRelease = cmp.Or(p.last.Release, "unnamed")
-		}
-		for _, migration := range p.pending {
-			m.Migrations = append(m.Migrations, migration.Name)
-		}
-		r.Modules = append(r.Modules, m)
-	}
-	return r, err
+	return newReport(plans, findings), err
 }
 
 // plan reads all databases. If the release is the one that they have recorded, that takes one query for each.

@@ -43,7 +43,7 @@ func declare(modules ...testModule) *Declarations {
 
 // testNode has the open databases of the release that was deployed last.
 type testNode struct {
-	t      *testing.T
+	t      testing.TB
 	params storage.Params
 	dbs    []*storage.DB
 	pools  map[string]*sql.DB
@@ -55,16 +55,21 @@ func onBothEngines(t *testing.T, test func(*testing.T, *testNode)) {
 	for _, engine := range []string{"sqlite", "postgres"} {
 		t.Run(engine, func(t *testing.T) {
 			t.Parallel()
-			n := &testNode{t: t, params: storage.Params{Dir: t.TempDir(), Log: slog.New(slog.DiscardHandler)}}
-			if engine == "postgres" {
-				database, err := postgres.Parse(postgrestest.Database(t))
-				require.NoError(t, err)
-				n.params.Server = &storage.Server{Database: database, Writers: 1}
-			}
-			t.Cleanup(n.stop)
-			test(t, n)
+			test(t, newTestNode(t, engine))
 		})
 	}
+}
+
+func newTestNode(t testing.TB, engine string) *testNode {
+	t.Helper()
+	n := &testNode{t: t, params: storage.Params{Dir: t.TempDir(), Log: slog.New(slog.DiscardHandler)}}
+	if engine == "postgres" {
+		database, err := postgres.Parse(postgrestest.Database(t))
+		require.NoError(t, err)
+		n.params.Server = &storage.Server{Database: database, Writers: 1}
+	}
+	t.Cleanup(n.stop)
+	return n
 }
 
 func (n *testNode) stop() {

@@ -311,9 +311,12 @@ func TestBreakingMigrationDoesNotRunWithoutATrial(t *testing.T) {
 	require.ErrorContains(t, n.start("", n.fee(onlyWithRows)), "rolled back, because it removes bills.cents")
 
 	n.administer(`ALTER DATABASE %I OWNER TO CURRENT_USER`) // the role can no longer create a schema
-	verdict, texts := n.verdict(true, n.fee(rename))
-	require.Equal(t, unsafeMigration, verdict)
-	require.Contains(t, texts, "permission denied")
+	report, err := n.prepare("", n.fee(rename)).Check(t.Context())
+	require.NoError(t, err)
+	require.False(t, report.Safe)
+	require.Contains(t, report.Findings[0].Change, "permission denied")
+	require.Equal(t, []string{"the declarations and the stored work of fee"}, report.Checked)
+	require.Equal(t, []string{"the pending migrations of fee"}, report.NotChecked)
 	require.ErrorContains(t, n.start("", n.fee(rename)), "rolled back, because it removes bills.cents")
 	require.Equal(t, "fee:migrations", n.deploy("", n.fee(noTransaction+rename)))
 
@@ -371,4 +374,26 @@ func TestAppliedMigrationsAreCompared(t *testing.T) {
 		require.Equal(t, "refused fee:2_new.sql", check(reusing))
 		require.Empty(t, check(n.fee()), "the release before")
 	})
+}
+
+// BenchmarkStart opens a module with 50 migrations, and with one that is pending.
+func BenchmarkStart(b *testing.B) {
+	for _, engine := range []string{"sqlite", "postgres"} {
+		for _, change := range []string{"unchanged", "new column"} {
+			b.Run(engine+"/"+change, func(b *testing.B) {
+				n := newTestNode(b, engine)
+				fee := testModule{name: "fee"}
+				for i := range 50 {
+					fee.migrations = append(fee.migrations, fmt.Sprintf(`CREATE TABLE t%d (id bigint PRIMARY KEY, name text NOT NULL, cents bigint);`, i))
+				}
+				require.Empty(b, n.deploy("", fee))
+				for b.Loop() {
+					if change != "unchanged" {
+						fee.migrations = append(fee.migrations, fmt.Sprintf(`ALTER TABLE t0 ADD c%d bigint;`, len(fee.migrations)))
+					}
+					require.Empty(b, n.deploy("", fee))
+				}
+			})
+		}
+	}
 }

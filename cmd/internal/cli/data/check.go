@@ -30,9 +30,9 @@ func newCheckCommand(e program.CommandEnvironment) *cobra.Command {
 	var check checkCommand
 	c := &cobra.Command{
 		Use: "check", Short: "say what this binary would break if it replaced the running one",
-		Long: "check compares this binary with the release that has last run on the data. It counts the waiting events, timers and stored " +
+		Long: "check compares this binary with the release that has last run on the data. It counts the waiting events, timers, runs and stored " +
 			"replies that a change concerns, and runs the pending migrations on a copy of the data. Give it the settings of the node, or a " +
-			"backup. It runs no handler, sends nothing and blocks no table, so nodes may run meanwhile.\n\n" +
+			"backup. It runs no handler, sends nothing and blocks no table, so nodes may run meanwhile. It ends with what it has checked, and what not.\n\n" +
 			"The copy of an SQLite file goes to TMPDIR. On PostgreSQL the copy is made on the server, in a transaction that is rolled back.\n\n" +
 			"The exit code is 0 if every change is safe or accepted, 1 if one is not, and 69 if the data cannot be read.",
 		Example: "  holon check --data-dir /var/lib/holon\n  holon check --database postgres://holon@db/holon -o json\n" +
@@ -135,8 +135,20 @@ func printReport(w io.Writer, report modules.ReleaseReport) error {
 	for _, f := range report.Findings {
 		fmt.Fprintf(w, "\n%s  %s\n", f.Level, f)
 	}
+	fmt.Fprintln(w)
+	printLabelled(w, "checked:", report.Checked)
+	printLabelled(w, "not checked:", report.NotChecked)
+	printLabelled(w, "no check sees:", report.Unseen)
 	if report.Safe {
 		fmt.Fprintln(w, "\nsafe to deploy")
 	}
 	return nil
+}
+
+// printLabelled prints indented lines, with a label before the first.
+func printLabelled(w io.Writer, label string, lines []string) {
+	for _, line := range lines {
+		fmt.Fprintf(w, "%-15s %s\n", label, line)
+		label = ""
+	}
 }

@@ -70,7 +70,7 @@ func TestFailedCheckOutsideTheSchemaOnlyWarns(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	address := postgrestest.Database(t)
-	storagetest.AsAdmin(t, address, `ALTER AGGREGATE string_agg(text, text) RENAME TO hidden`, `SELECT 1`)
+	storagetest.AsAdmin(t, address, `DELETE FROM pg_operator WHERE oprname = '!~'`, `SELECT 1`) // only the check uses it
 	p := library(storagetest.PostgresParams(t, address), "")
 	log, text := storagetest.BufferLogger()
 	p.Log = log
