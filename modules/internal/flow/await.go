@@ -17,6 +17,9 @@ var ErrTimeout = status.New(status.DeadlineExceeded, "await_timeout", "the event
 // module was down. A relay tries again within 12 s.
 const catchUpTime = 15 * time.Second
 
+// topicSeparator joins the topics in the name of an await.
+const topicSeparator = " or "
+
 // await is a step that waits for an event.
 type await struct {
 	execution *Execution
@@ -27,7 +30,7 @@ type await struct {
 // take has the results of Execution.Await.
 func (a await) take() (topic string, err error) {
 	e := a.execution
-	want := wantedStep{Step: Step{Kind: kindAwait, Name: oneLine(strings.Join(a.topics(), " or "))}}
+	want := wantedStep{Step: Step{Kind: kindAwait, Name: oneLine(strings.Join(a.topics(), topicSeparator))}}
 	want.accepts = func(s *stepRecord) bool { return s.Status != Done || a.isAccepted(a.choiceOf(s), s.Result) }
 	e.exitBeforeNewStep(want)
 	a.checkChoices()

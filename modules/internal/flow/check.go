@@ -30,6 +30,8 @@ type Check struct {
 	DB      storage.DBTX
 	Release int
 	Report  func(Obstacle)
+	// RenamedModules is described at [Store.SetRenamedModules].
+	RenamedModules map[string]string
 }
 
 // Run reports the open runs that the release could not continue. With replicas, it also reports finished runs to which it would add steps.
@@ -87,7 +89,7 @@ func (c Check) dryJobFor(r *record) *job {
 	if f == nil {
 		return nil
 	}
-	return &job{store: c.Store, flow: f, code: stamp{f.Version, c.Release}, isDry: true}
+	return &job{store: c.Store, flow: f, code: stamp{f.Version, c.Release}, isDry: true, renamedModules: c.RenamedModules}
 }
 
 func (c Check) tryOpenRun(ctx context.Context, j *job, r *record) {
@@ -108,6 +110,7 @@ func (c Check) tryOpenRun(ctx context.Context, j *job, r *record) {
 
 // tryFinishedRun finds a step that was added at the end. No open run shows such a step to the release before, which would leave it out.
 func (c Check) tryFinishedRun(ctx context.Context, j *job, r *record) {
+	j.renameTopics(r)
 	recorded := len(r.Steps)
 	r.Deadline = time.Time{}
 	r.frontier = &point{time.UnixMicro(r.since).UTC(), j.code.Version}

@@ -25,6 +25,8 @@ type job struct {
 	// code is the stamp of the running code.
 	code  stamp
 	isDry bool
+	// renamedModules is described at Store.SetRenamedModules.
+	renamedModules map[string]string
 	// ended is closed when the job has returned.
 	ended chan struct{}
 
@@ -47,6 +49,7 @@ func Execute(ctx context.Context, s *Store, flow, key string) error {
 	ctx = flowjob.LiftTimeLimit(ctx) // each step has its own
 	f := s.flows[flow]
 	j := &job{store: s, flow: f, code: s.stampOf(f), ended: make(chan struct{}), turnEnds: time.Now().Add(f.Timeout / 10)}
+	j.renamedModules = s.renamedModules
 	defer close(j.ended)
 	for {
 		err := j.readAndExecute(ctx, key)
@@ -124,6 +127,7 @@ func (j *job) prepare(r *record) {
 	j.replays = newReplayPlan(j.store.p.Test.IsStrict)
 	j.isReplaying = false
 	r.problem = ""
+	j.renameTopics(r)
 	if j.unsaved != nil && isAtAttempt(r, j.unsavedSeed, j.unsaved) && r.lastStep().Status == Running {
 		*r.lastStep() = *j.unsaved
 	}
@@ -135,6 +139,8 @@ func (j *job) prepare(r *record) {
 		r.dropTentativeStep()
 	}
 }
+
+func (j *job) renameTopics(r *record) { topicRenamer{j.renamedModules, j.flow.Signals}.rename(r) }
 
 // isAtAttempt reports whether a run's last attempt is still the one that has left s, in the run with the given seed.
 func isAtAttempt(r *record, seed string, s *stepRecord) bool {

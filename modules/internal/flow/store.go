@@ -82,7 +82,8 @@ type Store struct {
 	reporter reporter
 	flows    map[string]*Definition
 	// started is when the module has started on this node.
-	started time.Time
+	started        time.Time
+	renamedModules map[string]string
 }
 
 // NewStore adds the tables of flows to a database that is not open yet.
@@ -102,6 +103,10 @@ func (s *Store) Register(flows []Definition) {
 		s.reporter.addFlow(f.Name)
 	}
 }
+
+// SetRenamedModules lets the runs go on that have awaited a topic under another name of its module. names maps each such name to the
+// present one. It must be called before the start.
+func (s *Store) SetRenamedModules(names map[string]string) { s.renamedModules = names }
 
 func (s *Store) storedName(flow string) string { return strings.TrimPrefix(flow, s.p.DB.Module()+".") }
 

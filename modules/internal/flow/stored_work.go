@@ -28,5 +28,5 @@ func (StoredRuns) Describe(context.Context, storedwork.Data, storedwork.Selectio
 	return nil
 }
 
-// Rekey changes nothing, because a run is stored without the name of its module.
+// Rekey changes nothing, because a run is stored without the name of its module. A topicRenamer adapts the topics that it awaits.
 func (StoredRuns) Rekey(context.Context, storedwork.Data, string, string) error { return nil }

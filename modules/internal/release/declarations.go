@@ -204,6 +204,16 @@ func (r renaming) apply(name string) string {
 	return cmp.Or(r[module], module) + name[len(module):]
 }
 
+// followedBy returns the renaming that leads from the old names of both r and next to the new names of next.
+func (r renaming) followedBy(next renaming) renaming {
+	both := renaming{}
+	for from, to := range r {
+		both[from] = next.apply(to)
+	}
+	maps.Copy(both, next)
+	return both
+}
+
 func renameKeys[V any](r renaming, m map[string]V) map[string]V {
 	renamed := make(map[string]V, len(m))
 	for key, value := range m {

@@ -169,9 +169,11 @@ func (p *storePlan) reportRenamedSchedules() {
 
 // checkFlows adds the findings of flows whose code does not fit their stored runs.
 func (p *storePlan) checkFlows(ctx context.Context) error {
-	number := cmp.Or(p.next, new(record)).number() // a release that is refused has no next record
+	next := cmp.Or(p.next, &record{declared: p.own.declared}) // a release that is refused has no next record
 	return p.source.Read(ctx, func(db storage.DBTX) error {
-		return flow.Check{Store: p.Flows, Data: p.source, DB: db, Release: number, Report: p.reportRun}.Run(ctx)
+		return flow.Check{
+			Store: p.Flows, Data: p.source, DB: db, Release: next.number(), RenamedModules: next.renamedModules(), Report: p.reportRun,
+		}.Run(ctx)
 	})
 }
 

@@ -28,6 +28,8 @@ type record struct {
 	Release string `json:"release,omitempty"`
 	// FormerNames are the other names that the module has had.
 	FormerNames []string `json:"former_names,omitempty"`
+	// Renamed maps the other names that any module of the program has had to its present one.
+	Renamed renaming `json:"renamed,omitempty"`
 	// Releases identifies the releases that have started here, in the order of their first starts. Last is the one that has saved the record.
 	Releases []string `json:"releases"`
 	Last     string   `json:"last"`
@@ -127,6 +129,21 @@ func (r *record) isBefore(release string) bool {
 // number returns the position of the last release among all that have started here, counted from 1.
 func (r *record) number() int { return r.Forgotten + max(slices.Index(r.Releases, r.Last), 0) + 1 }
 
+// renamedModules returns r.Renamed, with the renames that release 0.5 of holon has recorded in other fields.
+func (r *record) renamedModules() renaming {
+	all := renaming{}
+	for name, m := range r.declared.Modules {
+		if m.RenamedFrom != "" {
+			all[m.RenamedFrom] = name
+		}
+	}
+	for _, name := range r.FormerNames {
+		all[name] = r.Module
+	}
+	maps.Copy(all, r.Renamed)
+	return all
+}
+
 // successor returns the record of the release that follows r. findings are the results of Compare, and accepted the setting accept.
 func (r *record) successor(own binary, findings []Finding, accepted []string) *record {
 	renamed := renamingBetween(r.declared, own.declared)
@@ -136,6 +153,7 @@ func (r *record) successor(own binary, findings []Finding, accepted []string) *r
 		Release:   own.version,
 		Releases:  r.releasesWith(own.id),
 		Last:      own.id,
+		Renamed:   r.Renamed.followedBy(renamed),
 		Moves:     r.movesIn(own.declared, renamed),
 		Schedules: matchSchedules(r.Schedules, own.schedules, renamed),
 		Park:      r.unhandledIn(own.declared),

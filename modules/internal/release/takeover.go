@@ -35,6 +35,9 @@ func (t *Takeover) SetOutbox(o *events.Outbox) { t.outbox = o }
 // begin saves the record of a database that has just opened, and takes over if it can. hasChanged is true if the record differs from the saved one.
 func (t *Takeover) begin(ctx context.Context, hasChanged bool) error {
 	r := t.store.record.Load()
+	if t.store.Flows != nil {
+		t.store.Flows.SetRenamedModules(r.renamedModules())
+	}
 	hasWork := t.hasMoves() || len(r.Park)+len(r.Rekey) > 0
 	if !hasChanged && !hasWork {
 		return nil
