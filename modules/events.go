@@ -10,6 +10,7 @@ import (
 
 	"holon/modules/broker"
 	"holon/modules/internal/kernel"
+	"holon/modules/internal/release"
 	"holon/modules/internal/wiring"
 	"holon/transport/contract"
 	"holon/transport/events"
@@ -26,7 +27,7 @@ import (
 // order. So that order also holds across topics, and renaming a function loses no events. But a slow event delays the others of its batch.
 func On[E any](topic contract.Topic[E], handle any) Option {
 	newHandler := func(f func(context.Context, E) error) events.Handler { return events.On(topic, f) }
-	return addHandler("On for "+topic.Name, "events", topic, handle, newHandler)
+	return addNamedHandler("On for "+topic.Name, "events", topic, handle, newHandler)
 }
 
 // Job is like [On], for work that does not fit into one transaction, such as sending a mail or calling other modules. After an error, run
@@ -37,7 +38,7 @@ func On[E any](topic contract.Topic[E], handle any) Option {
 // the subscriber <module>.jobs, and have the time limit delivery.timeout. A node then runs up to 64 jobs of each topic at once.
 func Job[E any](topic contract.Topic[E], run any) Option {
 	newHandler := func(f func(context.Context, E) error) events.Handler { return events.OnPrepared(topic, f, nil) }
-	add := addHandler("Job for "+topic.Name, "jobs", topic, run, newHandler)
+	add := addNamedHandler("Job for "+topic.Name, "jobs", topic, run, newHandler)
 	return func(m Module) Module {
 		name := cmp.Or(m.enclosingSubscriber, m.Name+".jobs")
 		own := kernel.FindOrAddSubscriber(&m.Subscribers, contract.Subscriber{Name: name})
@@ -102,6 +103,14 @@ func Forget(forget any) Option { return addHandler("Forget", "events", nil, forg
 // also needs a [Database].
 func ProvideState(constructor any) fx.Option {
 	return wiring.Contribute(kernel.StateProviders, constructor)
+}
+
+// addNamedHandler is like addHandler, and lets a later release recognize the handler by the name of fn.
+func addNamedHandler[E any](part, purpose string, topic contract.Topic[E], fn any, newHandler func(func(context.Context, E) error) events.Handler) Option {
+	return func(m Module) Module {
+		h := release.Handler{Topic: topic.Name, Subscriber: cmp.Or(m.enclosingSubscriber, m.Name+"."+purpose), Function: fn}
+		return m.add(addHandler(part, purpose, topic, fn, newHandler), wiring.Note(h))
+	}
 }
 
 // addHandler adds the function fn to the enclosing subscriber, or else to <module>.<purpose>. part describes the public function, for

@@ -45,7 +45,7 @@ func TakeTables(from string, tables ...string) Option {
 // as "fee.events" or "fee.jobs". The handler gets the events that wait for that subscriber, and none that it has handled. Inside
 // [Subscribe], TakeHandler applies to that subscriber's handler.
 //
-// A handler that stays in its module needs no declaration, unless several handlers of one topic move at once.
+// A handler that stays in its module needs no declaration if it keeps its function, and that is neither a closure nor generic.
 func TakeHandler(from string, topic contract.AnyTopic) Option {
 	return func(m Module) Module {
 		if module, purpose, _ := strings.Cut(from, "."); !contract.IsModuleName(module) || purpose == "" || topic == nil {

@@ -76,6 +76,8 @@ var programChanges = []programChange{
 	{name: "drop an unused column"},
 	{name: "mark only one of two", unsafe: "fee:migrations", refused: true},
 	{name: "retype a column", unsafe: "fee:migrations", refused: true},
+	{name: "replace On by another Job", unsafe: "loan.made:fee.events", refused: true},
+	{name: "take a handler within its module", quick: mixedNodes},
 	{name: "move a handler", receipts: "none"},
 	{name: "move a handler silently", unsafe: "loan.made:fee.events", refused: true},
 	{name: "rename a module silently", unsafe: "billing:data fee loan.made:fee.events", refused: true, feeNode: "billing,till"},

@@ -100,7 +100,7 @@ type Fact struct {
 // Subscriber declares a named consumer of topics, which may belong to other modules or to its own. Each subscriber of a topic gets its
 // own delivery of every event. Pass it to modules.Subscribe, which fills in Topics, Forgets and HasJobs.
 type Subscriber struct {
-	// Name has the form "<module>.<purpose>" in snake_case. A handler that gets another subscriber keeps its waiting events; see
+	// Name has the form "<module>.<purpose>" in snake_case. A handler that gets another subscriber can keep its waiting events; see
 	// modules.TakeHandler.
 	Name   string
 	Topics []AnyTopic

@@ -7,14 +7,18 @@ import (
 	"slices"
 
 	"holon/modules/internal/release"
+	"holon/modules/internal/wiring"
 )
 
 // Declare returns what the modules of a program declare. all must be a result of [Complete].
 func Declare(all []Module) *release.Declarations {
 	modules := make([]release.Module, len(all))
 	for i, m := range all {
-		modules[i] = release.Module{Name: m.Name, Contract: m.Contract, Subscribers: m.Subscribers, Heritage: m.Heritage,
-			SharedCommits: m.sharesCommits()}
+		offer := wiring.InspectOptions(m.Offer)
+		modules[i] = release.Module{
+			Name: m.Name, Contract: m.Contract, Subscribers: m.Subscribers, Heritage: m.Heritage, SharedCommits: m.sharesCommits(),
+			Handlers: wiring.NotesOf[release.Handler](offer),
+		}
 	}
 	return release.Declare(modules)
 }

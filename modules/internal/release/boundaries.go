@@ -127,7 +127,42 @@ func (b boundaries) findHandovers(ctx context.Context, p *storePlan) error {
 			}
 		}
 	}
+	b.checkReplacedHandlers(ctx, p)
 	return b.checkTakenHandlers(ctx, p)
+}
+
+// checkReplacedHandlers refuses to start a new handler of a topic while the release before may still deliver that topic to a removed one.
+// The new handler would catch up on the same events.
+func (b boundaries) checkReplacedHandlers(ctx context.Context, p *storePlan) {
+	isOnThisNode := func(subscriber string) bool { return b.planOf(moduleOf(subscriber)) != nil }
+	for i := range p.findings {
+		f := &p.findings[i]
+		if f.hasWork() || !slices.ContainsFunc(f.newSubscribers, isOnThisNode) {
+			continue
+		}
+		if b.mayRunOtherRelease(ctx, p, f.Module) && b.mayRunOtherRelease(ctx, p, moduleOf(f.subscriber)) {
+			f.Level = Refused
+			f.Remedy = fmt.Sprintf("If the handler has moved, declare modules.TakeHandler(%q, TOPIC) beside the new one. "+
+				"Otherwise remove the old handler in a release of its own, or accept the change.", f.subscriber)
+		}
+	}
+}
+
+// mayRunOtherRelease reports whether a module may run in another release. That is so if this node cannot find out.
+func (b boundaries) mayRunOtherRelease(ctx context.Context, p *storePlan, module string) bool {
+	data := p.db.Unopened(module)
+	if own := b.planOf(module); own != nil {
+		data = own.source
+	} else if !p.db.Shared() && b.declared.has(module) { // SQLite has no leases that show another node
+		return true
+	}
+	mayRun := true
+	err := data.Read(ctx, func(db storage.DBTX) error {
+		replicas, err := data.OtherReplicas(ctx, db, b.declared.digest)
+		mayRun = len(replicas) > 0
+		return err
+	})
+	return mayRun || err != nil
 }
 
 // decidesHandover reports whether p is the plan that decides on a handover: the receiver's, or the giver's if this node lacks the receiver.

@@ -10,14 +10,17 @@ import (
 )
 
 // Compare returns the changes from last to next, other than additions. next must be a result of [Declare].
-func Compare(last, next *Declarations) []Finding {
-	c := comparison{next: next, renamed: renamingBetween(last, next)}
+func Compare(last, next *Declarations) []Finding { return compareWithMoves(last, next, nil) }
+
+// compareWithMoves is like Compare, and also knows that the subscribers in each of moves have the same handler.
+func compareWithMoves(last, next *Declarations, moves []move) []Finding {
+	c := comparison{last: last, next: next, moves: moves, renamed: renamingBetween(last, next)}
 	c.lastConversions = renameKeys(c.renamed, last.Conversions)
 	for _, name := range sortedKeys(last.Modules) {
 		c.compareModule(name, last.Modules[name])
 	}
 	for _, name := range sortedKeys(last.Topics) {
-		c.compareTopic(name, last)
+		c.compareTopic(name)
 	}
 	return c.findings
 }
@@ -29,9 +32,10 @@ func stagesEvents(d *Declarations, module string) bool {
 
 // comparison collects the findings of [Compare].
 type comparison struct {
-	next     *Declarations
-	renamed  renaming
-	findings []Finding
+	last, next *Declarations
+	moves      []move
+	renamed    renaming
+	findings   []Finding
 	// lastConversions are those of the last release, under the new names of their subjects.
 	lastConversions map[string]map[string]shape.ConversionState
 }
@@ -58,7 +62,7 @@ func (c *comparison) compareModule(name string, before moduleDeclaration) {
 }
 
 // compareTopic compares a topic of the last release with its successor.
-func (c *comparison) compareTopic(name string, last *Declarations) {
+func (c *comparison) compareTopic(name string) {
 	to := c.renamed.apply(name)
 	after, isKept := c.next.Topics[to]
 	if !isKept {
@@ -68,10 +72,10 @@ func (c *comparison) compareTopic(name string, last *Declarations) {
 		}
 		return
 	}
-	before := last.Topics[name]
-	c.compareHandlers(to, before, after)
+	before := c.last.Topics[name]
+	c.compareHandlers(name, to)
 	c.compareEvents(to, before, after)
-	if stagesEvents(last, moduleOf(name)) != stagesEvents(c.next, moduleOf(to)) {
+	if stagesEvents(c.last, moduleOf(name)) != stagesEvents(c.next, moduleOf(to)) {
 		c.add(Finding{Name: to + ":staged", Level: Unsafe,
 			Change: "the module begins or ceases to stage its events, so the events of one release may overtake those of the other",
 			Remedy: "Stop all nodes of the module before you deploy, when no staged event waits."})
@@ -183,15 +187,32 @@ func fieldFinding(k kind, subject string, fields []string, goType string) Findin
 	}
 }
 
-// compareHandlers pairs the subscribers that have lost a topic with those that have gained it. A pair is one that a release has declared, one
-// that only a module's new name separates, or the only one within a module.
-func (c *comparison) compareHandlers(topic string, before, after topicDeclaration) {
-	gone := without(before.Subscribers, after.Subscribers)
-	added := without(after.Subscribers, before.Subscribers)
-	isDeclared := func(from, to string) bool { return after.Predecessors[to] == from || before.Predecessors[from] == to }
+// successorRules returns the ways to know that a subscriber of the next release has the handler of one in the last, the surest first.
+// lastName is the topic's name in the last release.
+func (c *comparison) successorRules(lastName, topic string) []func(from, to string) bool {
+	isDeclared := func(from, to string) bool {
+		return c.renamed.apply(c.next.Topics[topic].Predecessors[to]) == c.renamed.apply(from)
+	}
 	isRenamed := func(from, to string) bool { return c.renamed.apply(from) == to }
-	isInSameModule := func(from, to string) bool { return moduleOf(c.renamed.apply(from)) == moduleOf(to) }
-	for _, isPair := range []func(from, to string) bool{isDeclared, isRenamed, isInSameModule} {
+	isRecorded := func(from, to string) bool {
+		return slices.ContainsFunc(c.moves, func(m move) bool { return m.Topic == lastName && m.has(from) && m.has(to) })
+	}
+	hasSameFunctions := func(from, to string) bool {
+		isInSameModule := moduleOf(c.renamed.apply(from)) == moduleOf(to)
+		movesBack := c.last.Topics[lastName].Predecessors[from] == to
+		functions := c.last.Functions[lastName][from]
+		return (isInSameModule || movesBack) && functions != "" && functions == c.next.Functions[topic][to]
+	}
+	return []func(from, to string) bool{isDeclared, isRenamed, isRecorded, hasSameFunctions}
+}
+
+// compareHandlers pairs the subscribers that have lost a topic with their successors. The others have lost their handler.
+func (c *comparison) compareHandlers(lastName, topic string) {
+	before := c.last.Topics[lastName].Subscribers
+	after := c.next.Topics[topic].Subscribers
+	gone := without(before, after)
+	added := without(after, before)
+	for _, isPair := range c.successorRules(lastName, topic) {
 		for _, from := range slices.Clone(gone) {
 			to, found := onlyPartner(from, gone, added, isPair)
 			if !found {
@@ -208,9 +229,9 @@ func (c *comparison) compareHandlers(topic string, before, after topicDeclaratio
 			Change: "subscriber " + from + " no longer handles the topic",
 			Remedy: "Keep the handler until no event waits for it, or drop those: holon events drop --subscriber " + from + " --topic " + topic}
 		if len(added) > 0 {
-			f.Level = Refused
-			f.Change += ", and " + strings.Join(added, " and ") + " begins to: if that is the same work, events would have two effects"
-			f.Remedy = fmt.Sprintf("If the handler has moved, declare modules.TakeHandler(%q, TOPIC) beside the new one.", from)
+			f.newSubscribers = added
+			f.Change += ", and " + strings.Join(added, " and ") + " begins to: if that is the same work, events may have two effects"
+			f.Remedy = fmt.Sprintf("If the handler has moved, declare modules.TakeHandler(%q, TOPIC) beside the new one. Otherwise: %s", from, f.Remedy)
 		}
 		c.add(f)
 	}

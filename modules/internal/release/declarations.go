@@ -19,6 +19,7 @@ type Module struct {
 	Heritage    Heritage
 	// SharedCommits is true if the module declares modules.SharedCommits.
 	SharedCommits bool
+	Handlers      []Handler
 }
 
 // Heritage is what a module has inherited from other modules.
@@ -39,11 +40,19 @@ type Declarations struct {
 	Topics  map[string]topicDeclaration  `json:"topics"`
 	// Conversions has the ConvertFrom methods of each subject.
 	Conversions map[string]map[string]shape.ConversionState `json:"conversions,omitempty"`
+	details
 
 	// These fields are set only for the running binary. types has the Go type of each subject of shape.History.Removed.
 	types  map[string]reflect.Type
 	topics map[string]contract.AnyTopic
+	// digest is the result of baseDigest, and tells the replicas of two releases apart.
 	digest string
+}
+
+// details are the declarations that release 0.5 of holon does not record. So an entry that the last release lacks may only be unknown.
+type details struct {
+	// Functions names the functions of each handler, by topic and subscriber. It lacks a handler with an unnamed function.
+	Functions map[string]map[string]string `json:"functions,omitempty"`
 }
 
 type moduleDeclaration struct {
@@ -87,6 +96,7 @@ func Declare(all []Module) *Declarations {
 		Conversions: make(map[string]map[string]shape.ConversionState),
 		types:       make(map[string]reflect.Type), topics: make(map[string]contract.AnyTopic),
 	}
+	d.Functions = make(map[string]map[string]string)
 	for _, m := range all {
 		d.addModule(m)
 	}
@@ -95,8 +105,18 @@ func Declare(all []Module) *Declarations {
 			d.addSubscriber(m, s)
 		}
 	}
-	d.digest = shape.Digest(d)
+	d.digest = d.baseDigest()
 	return d
+}
+
+// baseDigest returns a digest of the declarations that every release of holon records, so an upgrade of holon leaves it as it is.
+func (d *Declarations) baseDigest() string {
+	base := Declarations{Modules: d.Modules, Topics: make(map[string]topicDeclaration), Conversions: d.Conversions}
+	for name, topic := range d.Topics {
+		topic.FlatKey = ""
+		base.Topics[name] = topic
+	}
+	return shape.Digest(base)
 }
 
 func (d *Declarations) addModule(m Module) {
@@ -128,6 +148,9 @@ func (d *Declarations) addSubscriber(m Module, s contract.Subscriber) {
 			}
 		}
 		d.Topics[name] = topic
+		if functions := functionNames(m.Handlers, name, s.Name); functions != "" {
+			setEntry(d.Functions, name, s.Name, functions)
+		}
 	}
 }
 
@@ -220,6 +243,14 @@ func renameKeys[V any](r renaming, m map[string]V) map[string]V {
 		renamed[r.apply(key)] = value
 	}
 	return renamed
+}
+
+// setEntry sets m[outer][inner].
+func setEntry[V any](m map[string]map[string]V, outer, inner string, value V) {
+	if m[outer] == nil {
+		m[outer] = make(map[string]V)
+	}
+	m[outer][inner] = value
 }
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

@@ -41,6 +41,8 @@ type Finding struct {
 	paths   []string
 	// subscriber had the handler in the last release, and successor has it now.
 	subscriber, successor string
+	// newSubscribers begin to handle the topic, and are no successors.
+	newSubscribers []string
 }
 
 // kind says which work a finding concerns.

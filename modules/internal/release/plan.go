@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"holon/modules/internal/flow"
 	"holon/modules/internal/storedwork"
@@ -19,6 +20,20 @@ type binary struct {
 	schedules       map[string]string
 	// id identifies the release in record.Releases. digest is the value for record.digest.
 	id, digest string
+}
+
+// identify sets the id and the digest. settings are what else a start must look at if it changes.
+func (b *binary) identify(settings ...any) {
+	b.id = shape.Digest([]any{b.declared.digest, b.declared.details, b.version})
+	b.digest = shape.Digest([]any{b.id, b.module, b.schedules, settings})
+}
+
+// keepEarlierID gives the release the id under which it has started with release 0.5 of holon, if it has. So an upgrade of holon alone
+// keeps the release's place in the order of releases.
+func (b *binary) keepEarlierID(last *record) {
+	if id := shape.Digest([]string{b.declared.digest, b.version}); slices.Contains(last.Releases, id) {
+		b.id = id
+	}
 }
 
 // storePlan is what a start would do to one module's database.
@@ -77,6 +92,13 @@ func (p *storePlan) isHeirOf(name string) bool {
 
 func (p *storePlan) goesBack() bool { return p.last != nil && p.last.isBefore(p.own.id) }
 
+// selectStored selects the work of one of the module's topics, whose stored name differs before a rename. subscriber is one of the last
+// release, or empty.
+func (p *storePlan) selectStored(topic, subscriber string) storedwork.Selection {
+	topic = p.owner + strings.TrimPrefix(topic, p.Module())
+	return storedwork.Selection{Topic: topic, Subscriber: p.last.storedSubscriber(topic, subscriber)}
+}
+
 func (p *storePlan) refuse(name, remedy, format string, args ...any) {
 	p.findings = append(p.findings, Finding{Name: name, Level: Refused, Module: p.Module(), Change: fmt.Sprintf(format, args...), Remedy: remedy})
 }
@@ -84,13 +106,16 @@ func (p *storePlan) refuse(name, remedy, format string, args ...any) {
 // compare sets the findings and the next record.
 func (p *storePlan) compare(ctx context.Context, accepted []string) error {
 	last := cmp.Or(p.last, &record{declared: new(Declarations)})
-	findings := Compare(last.declared, p.own.declared)
+	p.own.keepEarlierID(last)
+	findings := compareWithMoves(last.declared, p.own.declared, last.movesKnownTo(p.own.id))
 	p.next = last.successor(p.own, findings, accepted)
 	p.next.FormerNames = p.formerNames(last)
 	if p.last == nil {
 		return nil
 	}
-	findings = append(findings, p.topicsWithLaterFields(findings)...)
+	if last.HasDetails { // an upgrade of holon alone must start, and such events only go on waiting
+		findings = append(findings, p.topicsWithLaterFields(findings)...)
+	}
 	err := p.judgeByWork(ctx, findings)
 	for _, f := range findings {
 		p.report(f)

@@ -26,6 +26,8 @@ type record struct {
 	// Module is the name of the module, and Release the version of the program, when the record was saved.
 	Module  string `json:"module"`
 	Release string `json:"release,omitempty"`
+	// HasDetails is false if release 0.5 of holon has saved the record, so that its declarations lack their details.
+	HasDetails bool `json:"details,omitempty"`
 	// FormerNames are the other names that the module has had.
 	FormerNames []string `json:"former_names,omitempty"`
 	// Renamed maps the other names that any module of the program has had to its present one.
@@ -148,18 +150,19 @@ func (r *record) renamedModules() renaming {
 func (r *record) successor(own binary, findings []Finding, accepted []string) *record {
 	renamed := renamingBetween(r.declared, own.declared)
 	next := &record{
-		History:   shape.History{Removed: renameKeys(renamed, r.Removed), Contracts: renameKeys(renamed, r.Contracts)},
-		Module:    own.module,
-		Release:   own.version,
-		Releases:  r.releasesWith(own.id),
-		Last:      own.id,
-		Renamed:   r.Renamed.followedBy(renamed),
-		Moves:     r.movesIn(own.declared, renamed),
-		Schedules: matchSchedules(r.Schedules, own.schedules, renamed),
-		Park:      r.unhandledIn(own.declared),
-		Rekey:     slices.Clone(r.Rekey),
-		digest:    own.digest,
-		declared:  own.declared,
+		History:    shape.History{Removed: renameKeys(renamed, r.Removed), Contracts: renameKeys(renamed, r.Contracts)},
+		Module:     own.module,
+		Release:    own.version,
+		Releases:   r.releasesWith(own.id),
+		HasDetails: true,
+		Last:       own.id,
+		Renamed:    r.Renamed.followedBy(renamed),
+		Moves:      r.movesIn(own, renamed),
+		Schedules:  matchSchedules(r.Schedules, own.schedules, renamed),
+		Park:       r.unhandledIn(own.declared),
+		Rekey:      slices.Clone(r.Rekey),
+		digest:     own.digest,
+		declared:   own.declared,
 	}
 	next.Forgotten = r.Forgotten + max(slices.Index(r.Releases, next.Releases[0]), 0)
 	next.Calls = r.Calls.AfterDeploy(r.declared.Modules[r.Module].Methods, own.declared.Modules[own.module].Methods, renamed, time.Now())
@@ -184,10 +187,34 @@ func (r *record) releasesWith(release string) []string {
 	return append(slices.Clone(r.Releases[forgotten:]), release)
 }
 
-// movesIn returns r.Moves as they apply to another release.
-func (r *record) movesIn(d *Declarations, renamed renaming) (moves []move) {
+// movesKnownTo returns r.Moves if a release has run here before. A new release may use a former subscriber's name for other work.
+func (r *record) movesKnownTo(release string) []move {
+	if !slices.Contains(r.Releases, release) {
+		return nil
+	}
+	return r.Moves
+}
+
+// storedSubscriber returns the name under which a subscriber's deliveries of a topic are stored. It differs until a takeover has finished.
+func (r *record) storedSubscriber(topic, subscriber string) string {
 	for _, m := range r.Moves {
+		if m.Topic == topic && m.has(subscriber) {
+			return m.Current
+		}
+	}
+	return subscriber
+}
+
+// movesIn returns r.Moves as they apply to another release.
+func (r *record) movesIn(own binary, renamed renaming) (moves []move) {
+	d := own.declared
+	for _, m := range r.Moves {
+		before := r.declared.Topics[m.Topic].Subscribers
 		m.Topic = renamed.apply(m.Topic)
+		if r.movesKnownTo(own.id) == nil { // apply adds a successor again
+			newSubscribers := without(d.Topics[m.Topic].Subscribers, before)
+			m.Names = without(m.Names, newSubscribers)
+		}
 		// A subscriber that gets the topic again, beside its successor, has a new handler.
 		withOtherHandlers := without(d.Topics[m.Topic].Subscribers, []string{m.ownName(d)})
 		m.Names = without(m.Names, withOtherHandlers)
@@ -263,7 +290,7 @@ func (r *record) apply(f Finding, goesBack, isAccepted bool) {
 	case f.kind == keyChanged:
 		r.Rekey = withLast(r.Rekey, f.subject)
 	case losesHandler && !goesBack:
-		r.Park = append(r.Park, [2]string{f.subject, f.subscriber})
+		r.Park = append(r.Park, [2]string{f.subject, r.storedSubscriber(f.subject, f.subscriber)})
 	case f.kind == handlerMoved:
 		m := r.findOrAddMove(f.subject, f.subscriber)
 		m.Names = withLast(m.Names, f.successor)

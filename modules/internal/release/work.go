@@ -73,15 +73,10 @@ type workCounter struct {
 
 func (c workCounter) data() storedwork.Data { return storedwork.In(c.plan.source, c.conn) }
 
-// storedTopic returns the name under which the topic of a finding is stored. It differs before a rename.
-func (c workCounter) storedTopic(f *Finding) string {
-	return c.plan.owner + strings.TrimPrefix(f.subject, c.plan.Module())
-}
-
 // judge fills in the counts of a finding, and raises its level if work would be lost.
 func (c workCounter) judge(ctx context.Context, f *Finding) (err error) {
 	work := c.plan.work
-	selection := storedwork.Selection{Topic: c.storedTopic(f), Subscriber: f.subscriber}
+	selection := c.plan.selectStored(f.subject, f.subscriber)
 	switch {
 	case f.kind == moduleRemoved:
 		err = c.countInRemovedModule(ctx, f)
@@ -157,7 +152,7 @@ func isLostBy(f *Finding, readErr error) bool {
 
 // judgeNewKeys counts the timers whose key changes. That is refused if two would get the same key, or if a replica still uses the old keys.
 func (c workCounter) judgeNewKeys(ctx context.Context, f *Finding) error {
-	keys, err := newTimerKeys(ctx, c.plan.work.Timers, c.data(), c.plan.next, f.subject, c.storedTopic(f))
+	keys, err := newTimerKeys(ctx, c.plan.work.Timers, c.data(), c.plan.next, f.subject, c.plan.selectStored(f.subject, "").Topic)
 	if err != nil {
 		return err
 	}

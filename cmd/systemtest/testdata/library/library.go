@@ -240,23 +240,31 @@ const markedRename = `
 ALTER TABLE notes RENAME COLUMN note TO remark;
 `
 
+func chargeFor[Event any](ctx context.Context, e Event, db *sql.DB) error {
+	dir := os.Getenv("LIBRARY_DIR")
+	if _, err := os.Stat(filepath.Join(dir, "hold")); err == nil {
+		return status.New(status.Unavailable, "", "the till is closed")
+	}
+	loan, price := fieldsOf(e)
+	return storage.Transact(ctx, db, func(ctx context.Context) error {
+		_, err := db.ExecContext(ctx, `INSERT INTO receipts (loan, cents) VALUES ($1, $2)`, loan, price)
+		return errors.Join(err, storage.AfterCommit(ctx, func() {
+			f, err := os.OpenFile(filepath.Join(dir, "charges"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+			if _, writeErr := fmt.Fprintln(f, loan, price); errors.Join(err, writeErr, f.Close()) != nil {
+				panic("cannot record a charge")
+			}
+		}))
+	})
+}
+
+// chargeCents is not generic, so holon recognizes it under another subscriber.
+func chargeCents(ctx context.Context, e cents, db *sql.DB) error { return chargeFor(ctx, e, db) }
+
 // declareFees returns the module that charges for loans, and the one that has its receipts. They are the same unless a release has cut them.
 func declareFees[Event any](change string, wasMade, isBilled contract.Topic[Event]) []modules.Module {
-	charge := func(ctx context.Context, e Event, db *sql.DB) error {
-		dir := os.Getenv("LIBRARY_DIR")
-		if _, err := os.Stat(filepath.Join(dir, "hold")); err == nil {
-			return status.New(status.Unavailable, "", "the till is closed")
-		}
-		loan, price := fieldsOf(e)
-		return storage.Transact(ctx, db, func(ctx context.Context) error {
-			_, err := db.ExecContext(ctx, `INSERT INTO receipts (loan, cents) VALUES ($1, $2)`, loan, price)
-			return errors.Join(err, storage.AfterCommit(ctx, func() {
-				f, err := os.OpenFile(filepath.Join(dir, "charges"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
-				if _, writeErr := fmt.Fprintln(f, loan, price); errors.Join(err, writeErr, f.Close()) != nil {
-					panic("cannot record a charge")
-				}
-			}))
-		})
+	var charge any = chargeFor[Event]
+	if reflect.TypeFor[Event]() == reflect.TypeFor[cents]() {
+		charge = chargeCents
 	}
 	// declare returns a module with a route that counts its receipts.
 	declare := func(name string, migrations fstest.MapFS, parts ...any) modules.Module {
@@ -305,6 +313,10 @@ func declareFees[Event any](change string, wasMade, isBilled contract.Topic[Even
 		fee = fee.With(modules.On(wasMade, charge), modules.On(isBilled, charge))
 	case "turn On into Job":
 		fee = fee.With(modules.Job(wasMade, charge))
+	case "replace On by another Job":
+		fee = fee.With(modules.Job(wasMade, chargeFor[Event]))
+	case "take a handler within its module":
+		fee = fee.With(modules.Job(wasMade, chargeFor[Event]), modules.TakeHandler("fee.events", wasMade))
 	case "rename a subscriber":
 		fee = fee.With(modules.Subscribe(contract.Subscriber{Name: "fee.charges"}, modules.On(wasMade, charge)))
 	case "rename a schedule":
