@@ -7,6 +7,7 @@ import (
 
 	"holon/modules/internal/flow"
 	"holon/modules/internal/kernel"
+	"holon/modules/internal/release"
 	"holon/modules/internal/wiring"
 	"holon/modules/storage/steps"
 	"holon/transport/contract"
@@ -54,15 +55,17 @@ func Flow[In any](f steps.Flow[In], run any, signals ...FlowSignal) Option {
 		if err != nil {
 			return m.withError("%w", err)
 		}
+		keys := release.Flow{Input: contract.Topic[In]{Name: f.Name, Key: f.Key}}
 		for _, s := range signals {
 			if s.handler == nil || slices.Contains(d.Signals, s.topic) {
 				return m.withError("flow %q takes one modules.Signal for %s, with a function that returns the key of the event's run", f.Name, s.topic)
 			}
 			d.Signals = append(d.Signals, s.topic)
-			m = m.add(Subscribe(contract.Subscriber{Name: f.Name + "_signals"}, s.handler(f.Name)))
+			keys.Signals = append(keys.Signals, s.runKey)
+			m = m.add(Subscribe(contract.Subscriber{Name: flow.SignalSubscriber(f.Name)}, s.handler(f.Name)))
 		}
 		m.Contract.Topics = append(slices.Clip(m.Contract.Topics), topic)
-		return m.add(wiring.Contribute(kernel.Flows, constructor),
+		return m.add(wiring.Contribute(kernel.Flows, constructor), wiring.Note(keys),
 			Subscribe(contract.Subscriber{Name: f.Name, Timeout: flow.JobTimeout(f.Timeout), Concurrency: f.Concurrency},
 				Job(topic, func(ctx context.Context, w flow.Wake, s *flow.Store) error {
 					return flow.Execute(ctx, s, f.Name, w.Key)
@@ -87,6 +90,7 @@ func takesContext(fn any) bool {
 // FlowSignal is the result of [Signal].
 type FlowSignal struct {
 	topic   string
+	runKey  contract.AnyTopic
 	handler func(flowName string) Option
 }
 
@@ -96,7 +100,7 @@ func Signal[E any](topic contract.Topic[E], runKey func(E) string) FlowSignal {
 	if runKey == nil {
 		return FlowSignal{topic: topic.Name}
 	}
-	return FlowSignal{topic.Name, func(flowName string) Option {
+	return FlowSignal{topic.Name, contract.Topic[E]{Name: topic.Name, Key: runKey}, func(flowName string) Option {
 		return On(topic, func(ctx context.Context, e E, s *flow.Store) error {
 			return s.Signal(ctx, flowName, runKey(e), topic.Name, e)
 		})

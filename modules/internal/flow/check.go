@@ -3,7 +3,6 @@ package flow
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -55,32 +54,12 @@ func (c Check) Run(ctx context.Context) error {
 
 // forEachRun calls try for each wanted run of a declared flow that meets an SQL condition.
 func (c Check) forEachRun(ctx context.Context, condition string, isWanted func(*job, *record) bool, try func(context.Context, *job, *record)) error {
-	var long []*record // the connection can read their pages only after the query
-	visit := func(r *record) {
+	isWantedAndDeclared := func(r *record) bool {
 		j := c.dryJobFor(r)
-		switch {
-		case j == nil || !isWanted(j, r):
-		case r.Paged.Count > 0:
-			long = append(long, r)
-		default:
-			try(ctx, j, r)
-		}
+		return j != nil && isWanted(j, r)
 	}
-	query := c.Data.Qualify(`SELECT ` + columns + ` FROM {holon_flow_runs} WHERE ` + condition)
-	if err := c.Store.table.forEachRecord(ctx, c.DB, visit, query); err != nil {
-		return err
-	}
-	pages := newPageReader(c.DB, c.Data.Qualify)
-	for _, row := range long {
-		r := *row // a copy, so that only one run's pages are in memory
-		err := pages.load(ctx, &r)
-		if err == nil {
-			try(ctx, c.dryJobFor(&r), &r)
-		} else if !errors.Is(err, errPagesDiffer) { // a node may have deleted the run meanwhile
-			return err
-		}
-	}
-	return nil
+	reader := Reader{Data: c.Data, DB: c.DB, Now: c.Store.p.Now}
+	return reader.forEachLoaded(ctx, isWantedAndDeclared, func(r *record) { try(ctx, c.dryJobFor(r), r) }, condition)
 }
 
 // dryJobFor returns nil if the release lacks the run's flow.

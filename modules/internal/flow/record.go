@@ -316,7 +316,8 @@ func (r *record) checkValues(encoded string) error {
 	for name, entries := range own {
 		mustAgree := len(entries) == 1 && len(other[name]) == 1 // a second entry stands for MayDiffer
 		if mustAgree && entries[0] != other.Get(name) {
-			return status.New(status.Conflict, "run_key_reused", "the run %q belongs to another %s: make that value a part of the flow's key", r.key, name)
+			return status.New(status.Conflict, "run_key_reused", "the run %q belongs to another %s: "+
+				"give new runs keys that are unique, such as UUIDs, and let the existing runs keep theirs", r.key, name)
 		}
 	}
 	return nil

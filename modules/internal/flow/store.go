@@ -48,6 +48,9 @@ func Topic(flow string) contract.Topic[Wake] {
 	return contract.Topic[Wake]{Name: flow, Schema: 1, Key: func(w Wake) string { return w.Key }}
 }
 
+// SignalSubscriber returns the name of the subscriber that passes events to the runs of a flow.
+func SignalSubscriber(flow string) string { return flow + "_signals" }
+
 // JobTimeout returns the Timeout of a flow's subscriber. The job lifts that limit, but it also gives the job's claim a longer lease.
 func JobTimeout(stepTimeout time.Duration) time.Duration { return stepTimeout + stepTimeout/2 }
 

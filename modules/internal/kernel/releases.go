@@ -17,7 +17,7 @@ func Declare(all []Module) *release.Declarations {
 		offer := wiring.InspectOptions(m.Offer)
 		modules[i] = release.Module{
 			Name: m.Name, Contract: m.Contract, Subscribers: m.Subscribers, Heritage: m.Heritage, SharedCommits: m.sharesCommits(),
-			Handlers: wiring.NotesOf[release.Handler](offer),
+			Handlers: wiring.NotesOf[release.Handler](offer), Flows: wiring.NotesOf[release.Flow](offer),
 		}
 	}
 	return release.Declare(modules)

@@ -75,6 +75,7 @@ func (c *comparison) compareTopic(name string) {
 	before := c.last.Topics[name]
 	c.compareHandlers(name, to)
 	c.compareEvents(to, before, after)
+	c.compareRunKeys(to, c.last.RunKeys[name])
 	if stagesEvents(c.last, moduleOf(name)) != stagesEvents(c.next, moduleOf(to)) {
 		c.add(Finding{Name: to + ":staged", Level: Unsafe,
 			Change: "the module begins or ceases to stage its events, so the events of one release may overtake those of the other",
@@ -103,13 +104,20 @@ func (c *comparison) compareEvents(topic string, before, after topicDeclaration)
 	if !before.hasOtherKeys(after) {
 		return
 	}
-	f := Finding{Name: topic + ":key", Level: Unsafe, kind: keyChanged, subject: topic,
-		Change: "the topic's Key gives other keys: timers get their new keys, but waiting events may be overtaken",
-		Remedy: "Stop all nodes of the module before you deploy, when no event of the topic waits."}
+	f := topicKeyFinding(topic, Unsafe)
 	if fieldsChanged { // the key's field may only have a new name, which the timers will show
 		f.Level = ""
 	}
 	c.add(f)
+}
+
+func (c *comparison) compareRunKeys(flow string, before map[string]keyDeclaration) {
+	for topic, key := range before {
+		if key.differsIn(c.next.RunKeys[flow][c.renamed.apply(topic)]) {
+			c.add(runKeyFinding(flow, Unsafe))
+			return
+		}
+	}
 }
 
 // compareFields adds a finding, and returns true, if a subject has lost a field.

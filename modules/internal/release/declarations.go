@@ -20,6 +20,13 @@ type Module struct {
 	// SharedCommits is true if the module declares modules.SharedCommits.
 	SharedCommits bool
 	Handlers      []Handler
+	Flows         []Flow
+}
+
+// Flow has the functions that return the key of a run, each as the Key of a topic. Input has the flow's name and its type of input.
+type Flow struct {
+	Input   contract.AnyTopic
+	Signals []contract.AnyTopic
 }
 
 // Heritage is what a module has inherited from other modules.
@@ -43,8 +50,9 @@ type Declarations struct {
 	details
 
 	// These fields are set only for the running binary. types has the Go type of each subject of shape.History.Removed.
-	types  map[string]reflect.Type
-	topics map[string]contract.AnyTopic
+	types   map[string]reflect.Type
+	topics  map[string]contract.AnyTopic
+	runKeys map[string]map[string]contract.AnyTopic
 	// digest is the result of baseDigest, and tells the replicas of two releases apart.
 	digest string
 }
@@ -53,6 +61,8 @@ type Declarations struct {
 type details struct {
 	// Functions names the functions of each handler, by topic and subscriber. It lacks a handler with an unnamed function.
 	Functions map[string]map[string]string `json:"functions,omitempty"`
+	// RunKeys describes the functions of each Flow, by the names of the flow and of the function's topic.
+	RunKeys map[string]map[string]keyDeclaration `json:"run_keys,omitempty"`
 }
 
 type moduleDeclaration struct {
@@ -96,6 +106,8 @@ func Declare(all []Module) *Declarations {
 		Conversions: make(map[string]map[string]shape.ConversionState),
 		types:       make(map[string]reflect.Type), topics: make(map[string]contract.AnyTopic),
 	}
+	d.RunKeys = make(map[string]map[string]keyDeclaration)
+	d.runKeys = make(map[string]map[string]contract.AnyTopic)
 	d.Functions = make(map[string]map[string]string)
 	for _, m := range all {
 		d.addModule(m)
@@ -133,7 +145,21 @@ func (d *Declarations) addModule(m Module) {
 	for _, t := range m.Contract.Topics {
 		d.addTopic(t)
 	}
+	for _, f := range m.Flows {
+		d.addFlow(f)
+	}
 }
+
+func (d *Declarations) addFlow(f Flow) {
+	name := f.Input.Info().Name
+	for _, t := range append(slices.Clip(f.Signals), f.Input) {
+		setEntry(d.RunKeys, name, t.Info().Name, declareKey(t))
+		setEntry(d.runKeys, name, t.Info().Name, t)
+	}
+}
+
+// isFlow reports whether a topic of the running binary is that of a flow's job.
+func (d *Declarations) isFlow(topic string) bool { return d.runKeys[topic] != nil }
 
 func (d *Declarations) addSubscriber(m Module, s contract.Subscriber) {
 	for _, t := range s.Topics {
@@ -174,18 +200,6 @@ func (d *Declarations) addTopic(t contract.AnyTopic) topicDeclaration {
 		d.addType(info.Name, shape.JSON, info.Event)
 	}
 	return d.Topics[info.Name]
-}
-
-// keyOf returns the key of the event that unmarshal makes of data, or "" if there is none.
-func keyOf(t contract.AnyTopic, data []byte, unmarshal func([]byte, any) error) string {
-	decoder, ok := t.(interface {
-		DecodeWith(func([]byte, any) error, []byte) (contract.Fact, error)
-	})
-	if !ok {
-		return ""
-	}
-	fact, _ := decoder.DecodeWith(unmarshal, data) // it also catches a panic of the Key function
-	return fact.Key
 }
 
 // moduleOf returns the module of a method, topic, subscriber or schedule.

@@ -32,6 +32,9 @@ type Finding struct {
 	Timers  int `json:"timers,omitempty"`
 	Replies int `json:"replies,omitempty"`
 	Runs    int `json:"runs,omitempty"`
+	// FinishedRuns still keep a Start from repeating them. Signals wait for a run that has not started.
+	FinishedRuns int `json:"finished_runs,omitempty"`
+	Signals      int `json:"signals,omitempty"`
 	// Remedy says what to do instead of accepting the change.
 	Remedy string `json:"remedy,omitempty"`
 
@@ -57,9 +60,12 @@ const (
 	eventChanged
 	replyChanged
 	keyChanged
+	runKeyChanged
 )
 
-func (f Finding) hasWork() bool { return f.Events+f.Timers+f.Replies+f.Runs > 0 }
+func (f Finding) hasWork() bool {
+	return f.Events+f.Timers+f.Replies+f.Runs+f.FinishedRuns+f.Signals > 0
+}
 
 // describeAs replaces the name, the level and the texts of a finding with those of another.
 func (f *Finding) describeAs(other Finding) {
@@ -87,6 +93,8 @@ func (f Finding) Text() string {
 	add(f.Timers, "timer", "timers")
 	add(f.Replies, "stored reply", "stored replies")
 	add(f.Runs, "open run", "open runs")
+	add(f.FinishedRuns, "finished run", "finished runs")
+	add(f.Signals, "early signal", "early signals")
 	if counts == nil {
 		return f.Change
 	}
@@ -129,7 +137,9 @@ func (e *RefusedError) Error() string {
 func (e *RefusedError) AcceptableNames() string {
 	var names []string
 	for _, f := range e.Findings {
-		names = append(names, f.Name)
+		if !slices.Contains(names, f.Name) {
+			names = append(names, f.Name)
+		}
 	}
 	return strings.Join(names, ",")
 }

@@ -92,6 +92,15 @@ func (p *storePlan) isHeirOf(name string) bool {
 
 func (p *storePlan) goesBack() bool { return p.last != nil && p.last.isBefore(p.own.id) }
 
+// lastName returns the name that a module, or a name that begins with a module, had in the last release.
+func (p *storePlan) lastName(name string) string {
+	return renamingBetween(p.own.declared, p.last.declared).apply(name)
+}
+
+func (p *storePlan) lastTopic(topic string) topicDeclaration {
+	return p.last.declared.Topics[p.lastName(topic)]
+}
+
 // selectStored selects the work of one of the module's topics, whose stored name differs before a rename. subscriber is one of the last
 // release, or empty.
 func (p *storePlan) selectStored(topic, subscriber string) storedwork.Selection {
@@ -116,10 +125,8 @@ func (p *storePlan) compare(ctx context.Context, accepted []string) error {
 	if last.HasDetails { // an upgrade of holon alone must start, and such events only go on waiting
 		findings = append(findings, p.topicsWithLaterFields(findings)...)
 	}
+	findings = append(findings, p.otherKeys(findings)...)
 	err := p.judgeByWork(ctx, findings)
-	for _, f := range findings {
-		p.report(f)
-	}
 	p.reportRenamedSchedules()
 	return err
 }
@@ -147,7 +154,34 @@ func (p *storePlan) topicsWithLaterFields(known []Finding) (findings []Finding) 
 	return findings
 }
 
-// judgeByWork fills in the counts of findings, and raises their levels if work would be lost.
+// otherKeys returns a finding without a level for each Key function that has none yet, because it may differ only for real values. That
+// includes the flows of other modules, whose signals may wait here.
+func (p *storePlan) otherKeys(known []Finding) (findings []Finding) {
+	for _, topic := range sortedKeys(p.own.declared.Topics) {
+		f := topicKeyFinding(topic, "")
+		if p.own.declared.isFlow(topic) {
+			f = runKeyFinding(topic, "")
+			f.Module = p.Module()
+		}
+		isSame := func(other Finding) bool {
+			return other.kind == f.kind && other.subject == topic && other.Module == f.Module
+		}
+		if f.Module == p.Module() && !slices.ContainsFunc(known, isSame) {
+			findings = append(findings, f)
+		}
+	}
+	return findings
+}
+
+// checkWork adds what only the command check looks for. A start takes a release with the same version and declarations for the same code.
+func (p *storePlan) checkWork(ctx context.Context) error {
+	if !p.isUnchanged() {
+		return nil
+	}
+	return p.judgeByWork(ctx, p.otherKeys(nil))
+}
+
+// judgeByWork fills in the counts of findings, raises their levels if work would be lost, and reports them.
 func (p *storePlan) judgeByWork(ctx context.Context, findings []Finding) error {
 	return p.source.Read(ctx, func(db storage.DBTX) error {
 		counter := workCounter{plan: p, conn: db}
@@ -155,6 +189,7 @@ func (p *storePlan) judgeByWork(ctx context.Context, findings []Finding) error {
 			if err := counter.judge(ctx, &findings[i]); err != nil {
 				return fmt.Errorf("count the waiting work of module %s: %w", p.Module(), err)
 			}
+			p.report(findings[i])
 		}
 		return nil
 	})
@@ -170,7 +205,7 @@ func (p *storePlan) report(f Finding) {
 		if mattersOnlyWithWork && !f.hasWork() {
 			return
 		}
-		if f.Fails() && f.kind != keyChanged {
+		if f.Fails() && f.kind != keyChanged && f.kind != runKeyChanged {
 			f.Level = Unsafe
 			f.Remedy = "That work waits until the later release runs again."
 		}

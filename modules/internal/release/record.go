@@ -48,6 +48,8 @@ type record struct {
 	// topics whose timers need new keys.
 	Park  [][2]string `json:"park,omitempty"`
 	Rekey []string    `json:"rekey,omitempty"`
+	// OldKeys names the findings about keys with which a release has started, for as long as work has such keys.
+	OldKeys []string `json:"old_keys,omitempty"`
 
 	// digest changes with anything that a start must look at. declared is nil if the record was read by a release with the same digest.
 	digest   string

@@ -210,8 +210,11 @@ func (t *Takeover) moveDeliveries(ctx context.Context, data storedwork.Data, m *
 }
 
 func (t *Takeover) changeTimerKeys(ctx context.Context, data storedwork.Data, r *record, topic string) error {
+	if r.declared.topics[topic] == nil { // a later release has removed it
+		return nil
+	}
 	timers := t.store.work.Timers
-	keys, err := newTimerKeys(ctx, timers, data, r, topic, topic)
+	keys, err := newTimerKeys(ctx, timers, data, newKeyFunction(r.declared.topics[topic], r), storedwork.Selection{Topic: topic})
 	if err != nil {
 		return err
 	}

@@ -1,13 +1,12 @@
 package release
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"reflect"
 	"slices"
-	"strings"
+	"time"
 
 	"holon/modules/internal/flow"
 	"holon/modules/internal/storedwork"
@@ -55,6 +54,17 @@ func (w storedWork) count(ctx context.Context, data storedwork.Data, s storedwor
 	return nil
 }
 
+// forEachEvent calls fn for the selected events, and for the timers that will become such events.
+func (w storedWork) forEachEvent(ctx context.Context, data storedwork.Data, s storedwork.Selection, fn func(workKind, storedwork.Payload)) error {
+	describe := func(kind workKind, s storedwork.Selection) error {
+		return kind.Describe(ctx, data, s, func(p storedwork.Payload) { fn(kind, p) })
+	}
+	return errors.Join(
+		describe(workKind{w.Timers, timersOf}, storedwork.Selection{Topic: s.Topic}),
+		describe(workKind{w.Staged, eventsOf}, s),
+		describe(workKind{w.Deliveries, eventsOf}, s))
+}
+
 // rekey gives all work the new name of its module.
 func (w storedWork) rekey(ctx context.Context, data storedwork.Data, from, to string) error {
 	for _, kind := range w.kinds() {
@@ -73,6 +83,10 @@ type workCounter struct {
 
 func (c workCounter) data() storedwork.Data { return storedwork.In(c.plan.source, c.conn) }
 
+func (c workCounter) runs() flow.Reader {
+	return flow.Reader{Data: c.plan.source, DB: c.conn, Now: time.Now}
+}
+
 // judge fills in the counts of a finding, and raises its level if work would be lost.
 func (c workCounter) judge(ctx context.Context, f *Finding) (err error) {
 	work := c.plan.work
@@ -85,7 +99,9 @@ func (c workCounter) judge(ctx context.Context, f *Finding) (err error) {
 	case f.kind == handlerMoved: // its events are not lost
 		return work.count(ctx, c.data(), selection, f)
 	case f.kind == keyChanged:
-		return c.judgeNewKeys(ctx, f)
+		return keyJudge{c}.judgeTimers(ctx, f)
+	case f.kind == runKeyChanged:
+		return keyJudge{c}.judgeRuns(ctx, f)
 	case f.kind == handlerRemoved:
 		err = work.count(ctx, c.data(), selection, f)
 	case f.kind == topicRemoved:
@@ -148,65 +164,4 @@ func isLostBy(f *Finding, readErr error) bool {
 	default:
 		return true
 	}
-}
-
-// judgeNewKeys counts the timers whose key changes. That is refused if two would get the same key, or if a replica still uses the old keys.
-func (c workCounter) judgeNewKeys(ctx context.Context, f *Finding) error {
-	keys, err := newTimerKeys(ctx, c.plan.work.Timers, c.data(), c.plan.next, f.subject, c.plan.selectStored(f.subject, "").Topic)
-	if err != nil {
-		return err
-	}
-	if keys.collisions > 0 {
-		f.Level = Refused
-		f.Timers = keys.collisions
-		f.Change = "the topic's Key gives several timers the same key, so Cancel would miss them"
-		f.Remedy = "Choose a key that tells them apart, or let them fire first."
-		return nil
-	}
-	f.Timers = len(keys.changes)
-	if f.Timers == 0 {
-		return nil
-	}
-	f.Level = Unsafe
-	replicas, err := c.plan.source.OtherReplicas(ctx, c.conn, c.plan.own.declared.digest)
-	if len(replicas) > 0 {
-		f.Level = Refused
-		f.Change = "the topic's Key gives other keys, so Cancel would miss timers while " + strings.Join(replicas, ", ") + " has the old one"
-	}
-	return err
-}
-
-// timerKeys lists the timers of a topic whose key changes. collisions counts those that keep their key, because another timer has the new one.
-type timerKeys struct {
-	changes    []storedwork.KeyChange
-	collisions int
-}
-
-// newTimerKeys computes the keys of a topic's timers anew. storedAs is the topic's name in the data.
-func newTimerKeys(ctx context.Context, timers storedwork.Kind, data storedwork.Data, r *record, topic, storedAs string) (keys timerKeys, err error) {
-	read := func(data []byte, event any) error {
-		return payload.Read(data, event, shape.Origin{Removed: r.Removed[topic]})
-	}
-	newKeys := make(map[string]string)
-	users := make(map[string]int)
-	err = timers.Describe(ctx, data, storedwork.Selection{Topic: storedAs}, func(timer storedwork.Payload) {
-		newKey := cmp.Or(keyOf(r.declared.topics[topic], timer.Data, read), timer.Key)
-		newKeys[timer.Key] = newKey
-		users[newKey]++
-	})
-	// A key stays taken if the timer that has it now cannot get its own new key.
-	staysTaken := func(key string) bool {
-		holdersNewKey, isTaken := newKeys[key]
-		return isTaken && users[holdersNewKey] > 1
-	}
-	for from, to := range newKeys {
-		switch {
-		case from == to:
-		case users[to] > 1 || staysTaken(to):
-			keys.collisions++
-		default:
-			keys.changes = append(keys.changes, storedwork.KeyChange{From: from, To: to})
-		}
-	}
-	return keys, err
 }
