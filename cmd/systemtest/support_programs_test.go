@@ -91,17 +91,19 @@ const shopReleaseVariable = "SHOP_RELEASE"
 // release gives that handler another subscriber, and every other one has a job.
 func runChangingShop() {
 	release, _ := strconv.Atoi(os.Getenv(shopReleaseVariable))
-	handlers := []modules.Option{modules.On(order.WasCreated, func(ctx context.Context, o order.Order, db *sql.DB) error {
-		_, err := db.ExecContext(ctx, `CREATE TABLE IF NOT EXISTS tally (id text)`)
-		if err == nil {
-			_, err = db.ExecContext(ctx, `INSERT INTO tally (id) VALUES ($1)`, o.ID)
-		}
-		return err
-	})}
+	tally := contract.Subscriber{Name: fmt.Sprint("order.tally", release)}
 	if release%2 == 1 {
-		handlers = append(handlers, modules.Job(order.WasCreated, func(context.Context, order.Order) error { return nil }))
+		tally.Concurrency = 64 // its events are then delivered like those of a job
 	}
 	p := program.Program{Name: "holon", Version: fmt.Sprint("0.1.", release), Modules: standardModules()}
-	p.Modules[1] = p.Modules[1].With(modules.Subscribe(contract.Subscriber{Name: fmt.Sprint("order.tally", release)}, handlers...))
+	p.Modules[1] = p.Modules[1].With(modules.Subscribe(tally, modules.On(order.WasCreated, tallyOrder)))
 	runAs(p)()
+}
+
+func tallyOrder(ctx context.Context, o order.Order, db *sql.DB) error {
+	_, err := db.ExecContext(ctx, `CREATE TABLE IF NOT EXISTS tally (id text)`)
+	if err == nil {
+		_, err = db.ExecContext(ctx, `INSERT INTO tally (id) VALUES ($1)`, o.ID)
+	}
+	return err
 }

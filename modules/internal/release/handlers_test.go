@@ -2,6 +2,7 @@ package release_test
 
 import (
 	"context"
+	"strconv"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -75,5 +76,18 @@ func TestIdleHandlerIsReplaced(t *testing.T) {
 		s.stop()
 		require.Equal(t, "unsafe bill.sent:bill.events", s.check("2", second...))
 		require.Empty(t, s.deploy("2", second...))
+	})
+}
+
+func TestFormerSubscriberDoesNotCatchUp(t *testing.T) {
+	t.Parallel()
+	onEachEngine(t, func(t *testing.T, s *site) {
+		first := handling(modules.On(sent, closureOf(archive)))
+		for version, m := range []modules.Module{first, handling(modules.Job(sent, archive), modules.TakeHandler("bill.events", sent)), first} {
+			require.Empty(t, s.deploy(strconv.Itoa(version), m))
+			s.publish(t.Context(), sent.Fact(invoice{"1001"}))
+			s.awaitRows(0, `deliveries`)
+		}
+		s.awaitRows(3, `inbox`)
 	})
 }

@@ -159,7 +159,7 @@ func (r *record) successor(own binary, findings []Finding, accepted []string) *r
 		HasDetails: true,
 		Last:       own.id,
 		Renamed:    r.Renamed.followedBy(renamed),
-		Moves:      r.movesIn(own, renamed),
+		Moves:      r.movesIn(own.declared, renamed),
 		Schedules:  matchSchedules(r.Schedules, own.schedules, renamed),
 		Park:       r.unhandledIn(own.declared),
 		Rekey:      slices.Clone(r.Rekey),
@@ -208,15 +208,9 @@ func (r *record) storedSubscriber(topic, subscriber string) string {
 }
 
 // movesIn returns r.Moves as they apply to another release.
-func (r *record) movesIn(own binary, renamed renaming) (moves []move) {
-	d := own.declared
+func (r *record) movesIn(d *Declarations, renamed renaming) (moves []move) {
 	for _, m := range r.Moves {
-		before := r.declared.Topics[m.Topic].Subscribers
 		m.Topic = renamed.apply(m.Topic)
-		if r.movesKnownTo(own.id) == nil { // apply adds a successor again
-			newSubscribers := without(d.Topics[m.Topic].Subscribers, before)
-			m.Names = without(m.Names, newSubscribers)
-		}
 		// A subscriber that gets the topic again, beside its successor, has a new handler.
 		withOtherHandlers := without(d.Topics[m.Topic].Subscribers, []string{m.ownName(d)})
 		m.Names = without(m.Names, withOtherHandlers)

@@ -174,7 +174,7 @@ func (t *Takeover) changeWork(ctx context.Context, data storedwork.Data, r *reco
 		return err
 	}
 	for i := range r.Moves {
-		if err := t.moveDeliveries(ctx, data, &r.Moves[i]); err != nil {
+		if err := t.moveDeliveries(ctx, data, &r.Moves[i], r.Park); err != nil {
 			return err
 		}
 	}
@@ -195,12 +195,16 @@ func (t *Takeover) changeWork(ctx context.Context, data storedwork.Data, r *reco
 }
 
 // moveDeliveries gives the deliveries of a handler its current name, if switchNames has changed that name. It then sets m.LastID.
-func (t *Takeover) moveDeliveries(ctx context.Context, data storedwork.Data, m *move) (err error) {
+// The unhandled deliveries stay behind, because a release has given one of their handler's former names to other work.
+func (t *Takeover) moveDeliveries(ctx context.Context, data storedwork.Data, m *move, unhandled [][2]string) (err error) {
 	if m.LastID != afterAllIDs {
 		return nil
 	}
 	deliveries := t.store.work.Deliveries
 	for _, name := range without(m.Names, []string{m.Current}) {
+		if slices.Contains(unhandled, [2]string{m.Topic, name}) {
+			continue
+		}
 		if err := deliveries.Move(ctx, data, storedwork.Selection{Topic: m.Topic, Subscriber: name}, m.Current); err != nil {
 			return err
 		}
