@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"holon/modules/broker"
+	"holon/modules/internal/storedwork"
 )
 
 // The payload of a parked event holds the message as the inlet received it, so that a retry can convert the message again. The payload
@@ -22,7 +23,7 @@ import (
 // The first line has the message's fields as a URL query. A body that is not printable text is stored as a Go string literal, and the
 // first line then has "quoted=true".
 const (
-	parkedPrefix    = "parked message: "
+	parkedPrefix    = storedwork.ParkedMessagePrefix
 	headerPrefix    = "header."
 	attributePrefix = "attribute."
 )

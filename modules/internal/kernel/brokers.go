@@ -11,6 +11,7 @@ import (
 	"holon/modules/broker"
 	"holon/modules/internal/inlets"
 	"holon/modules/internal/outlets"
+	"holon/modules/internal/release"
 	"holon/modules/storage"
 	"holon/modules/storage/eventlog"
 	"holon/transport/contract"
@@ -125,4 +126,21 @@ func (p Placement) brokerInletNames(module string) (names []string) {
 		}
 	}
 	return names
+}
+
+// brokersOf returns the names of a module's inlets, and of the outlets that send any of its topics.
+func (p Placement) brokersOf(m Module) (b release.Brokers) {
+	for _, in := range p.Inlets {
+		if in.Module == m.Name {
+			b.Inlets = append(b.Inlets, in.Name)
+		}
+	}
+	for _, o := range p.Outlets {
+		if slices.ContainsFunc(o.Topics, func(topic string) bool { return hasTopic(m.Public, topic) }) {
+			b.Outlets = append(b.Outlets, o.Name)
+		}
+	}
+	slices.Sort(b.Inlets)
+	slices.Sort(b.Outlets)
+	return b
 }

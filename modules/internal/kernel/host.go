@@ -69,7 +69,7 @@ func newHost(
 		return nil, fmt.Errorf("register the metrics of modules: %w", err)
 	}
 	s := &nodeServices{dispatcher: d, adapter: a, localEvents: local, watchHub: hub, statuses: statuses, log: log}
-	declared := sync.OnceValue(func() *release.Declarations { return Declare(l.placement.All) })
+	declared := sync.OnceValue(func() *release.Declarations { return declareWithBrokers(l.placement) })
 	s.deployer = &deployer{declared: declared, placement: l.placement, version: node.Version, log: log}
 	h := &Host{node: s, layout: l, factory: &moduleRunFactory{nodeServices: s, layout: l, values: values, metrics: metrics}, mesh: optional.Mesh}
 	l.hostCreated = true

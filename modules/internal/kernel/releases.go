@@ -11,13 +11,16 @@ import (
 )
 
 // Declare returns what the modules of a program declare. all must be a result of [Complete].
-func Declare(all []Module) *release.Declarations {
-	modules := make([]release.Module, len(all))
-	for i, m := range all {
+func Declare(all []Module) *release.Declarations { return declareWithBrokers(Placement{All: all}) }
+
+// declareWithBrokers is like Declare, and adds the inlets and outlets of a node's settings.
+func declareWithBrokers(p Placement) *release.Declarations {
+	modules := make([]release.Module, len(p.All))
+	for i, m := range p.All {
 		offer := wiring.InspectOptions(m.Offer)
 		modules[i] = release.Module{
 			Name: m.Name, Contract: m.Contract, Subscribers: m.Subscribers, Heritage: m.Heritage, SharedCommits: m.sharesCommits(),
-			Handlers: wiring.NotesOf[release.Handler](offer), Flows: wiring.NotesOf[release.Flow](offer),
+			Handlers: wiring.NotesOf[release.Handler](offer), Flows: wiring.NotesOf[release.Flow](offer), Brokers: p.brokersOf(m),
 		}
 	}
 	return release.Declare(modules)

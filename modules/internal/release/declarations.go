@@ -21,6 +21,7 @@ type Module struct {
 	SharedCommits bool
 	Handlers      []Handler
 	Flows         []Flow
+	Brokers       Brokers
 }
 
 // Flow has the functions that return the key of a run, each as the Key of a topic. Input has the flow's name and its type of input.
@@ -72,6 +73,7 @@ type moduleDeclaration struct {
 	Majors map[string][]int `json:"majors,omitempty"`
 	// sharedCommits is neither stored nor compared, because a release may change it freely.
 	sharedCommits bool
+	brokers       Brokers
 }
 
 // SharesCommits reports whether a module of the running binary declares modules.SharedCommits.
@@ -134,6 +136,7 @@ func (d *Declarations) baseDigest() string {
 func (d *Declarations) addModule(m Module) {
 	declared := moduleDeclaration{Heritage: m.Heritage, Methods: shape.CallsOf(m.Contract), Majors: make(map[string][]int)}
 	declared.sharedCommits = m.SharedCommits
+	declared.brokers = m.Brokers
 	for _, version := range m.Contract.Majors() {
 		for _, method := range version.Infos() {
 			declared.Majors[method.Name] = append(declared.Majors[method.Name], version.Major)

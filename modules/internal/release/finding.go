@@ -35,11 +35,14 @@ type Finding struct {
 	// FinishedRuns still keep a Start from repeating them. Signals wait for a run that has not started.
 	FinishedRuns int `json:"finished_runs,omitempty"`
 	Signals      int `json:"signals,omitempty"`
+	// Receipts are the IDs and positions by which an inlet recognizes repeated messages.
+	Receipts int `json:"receipts,omitempty"`
 	// Remedy says what to do instead of accepting the change.
 	Remedy string `json:"remedy,omitempty"`
 
 	kind kind
-	// subject is a topic, or a method followed by " request" or " reply". paths are the fields that it no longer has in the same form.
+	// subject is a topic, an inlet, an outlet, or a method followed by " request" or " reply". paths are the fields that it no longer has
+	// in the same form.
 	subject string
 	paths   []string
 	// subscriber had the handler in the last release, and successor has it now.
@@ -61,10 +64,18 @@ const (
 	replyChanged
 	keyChanged
 	runKeyChanged
+	inletRemoved
+	inletReplaced
+	outletRemoved
 )
 
 func (f Finding) hasWork() bool {
-	return f.Events+f.Timers+f.Replies+f.Runs+f.FinishedRuns+f.Signals > 0
+	return f.Events+f.Timers+f.Replies+f.Runs+f.FinishedRuns+f.Signals+f.Receipts > 0
+}
+
+// stopsGoingBack reports whether the work of a finding would be lost or doubled, instead of waiting for the later release.
+func (f Finding) stopsGoingBack() bool {
+	return f.kind == keyChanged || f.kind == runKeyChanged || f.kind == inletReplaced
 }
 
 // describeAs replaces the name, the level and the texts of a finding with those of another.
@@ -95,6 +106,7 @@ func (f Finding) Text() string {
 	add(f.Runs, "open run", "open runs")
 	add(f.FinishedRuns, "finished run", "finished runs")
 	add(f.Signals, "early signal", "early signals")
+	add(f.Receipts, "receipt", "receipts")
 	if counts == nil {
 		return f.Change
 	}

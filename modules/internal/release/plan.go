@@ -25,8 +25,10 @@ type binary struct {
 // identify sets the id and the digest. settings are what else a start must look at if it changes.
 func (b *binary) identify(settings ...any) {
 	b.id = shape.Digest([]any{b.declared.digest, b.declared.details, b.version})
-	b.digest = shape.Digest([]any{b.id, b.module, b.schedules, settings})
+	b.digest = shape.Digest([]any{b.id, b.module, b.schedules, b.brokers(), settings})
 }
+
+func (b *binary) brokers() Brokers { return b.declared.Modules[b.module].brokers }
 
 // keepEarlierID gives the release the id under which it has started with release 0.5 of holon, if it has. So an upgrade of holon alone
 // keeps the release's place in the order of releases.
@@ -126,6 +128,7 @@ func (p *storePlan) compare(ctx context.Context, accepted []string) error {
 		findings = append(findings, p.topicsWithLaterFields(findings)...)
 	}
 	findings = append(findings, p.otherKeys(findings)...)
+	findings = append(findings, last.Brokers.goneIn(p.own.brokers(), p.Module())...)
 	err := p.judgeByWork(ctx, findings)
 	p.reportRenamedSchedules()
 	return err
@@ -205,7 +208,7 @@ func (p *storePlan) report(f Finding) {
 		if mattersOnlyWithWork && !f.hasWork() {
 			return
 		}
-		if f.Fails() && f.kind != keyChanged && f.kind != runKeyChanged {
+		if f.Fails() && !f.stopsGoingBack() {
 			f.Level = Unsafe
 			f.Remedy = "That work waits until the later release runs again."
 		}

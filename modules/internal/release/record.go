@@ -43,7 +43,8 @@ type record struct {
 	Moves     []move                    `json:"moves,omitempty"`
 	Schedules map[string]scheduleRecord `json:"schedules,omitempty"`
 	// Calls lets a repeated request find the reply that another release has stored.
-	Calls storedreply.History `json:"calls,omitzero"`
+	Calls   storedreply.History `json:"calls,omitzero"`
+	Brokers Brokers             `json:"brokers,omitzero"`
 	// Park and Rekey are left for the takeover. Park lists topics and subscribers whose deliveries nothing handles any more. Rekey lists the
 	// topics whose timers need new keys.
 	Park  [][2]string `json:"park,omitempty"`
@@ -161,6 +162,7 @@ func (r *record) successor(own binary, findings []Finding, accepted []string) *r
 		Renamed:    r.Renamed.followedBy(renamed),
 		Moves:      r.movesIn(own.declared, renamed),
 		Schedules:  matchSchedules(r.Schedules, own.schedules, renamed),
+		Brokers:    own.brokers(),
 		Park:       r.unhandledIn(own.declared),
 		Rekey:      slices.Clone(r.Rekey),
 		digest:     own.digest,

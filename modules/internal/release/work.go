@@ -102,6 +102,10 @@ func (c workCounter) judge(ctx context.Context, f *Finding) (err error) {
 		return keyJudge{c}.judgeTimers(ctx, f)
 	case f.kind == runKeyChanged:
 		return keyJudge{c}.judgeRuns(ctx, f)
+	case f.kind == inletRemoved:
+		return inletJudge{c}.judge(ctx, f)
+	case f.kind == outletRemoved:
+		f.Events, err = work.Brokers.CountUnsent(ctx, c.data(), f.subject)
 	case f.kind == handlerRemoved:
 		err = work.count(ctx, c.data(), selection, f)
 	case f.kind == topicRemoved:

@@ -44,6 +44,7 @@ type EventLog struct {
 	Staged     Kind
 	Timers     Timers
 	Inbox      Inbox
+	Brokers    Brokers
 }
 
 // Deliveries are the events that wait for a subscriber. Their methods must run in a transaction.
@@ -69,6 +70,19 @@ type Timers interface {
 
 // KeyChange is the old and the new key of a timer.
 type KeyChange struct{ From, To string }
+
+// Brokers counts what is stored under the names of inlets and outlets.
+type Brokers interface {
+	CountInlet(ctx context.Context, d Data, inlet string) (InletCounts, error)
+	// CountUnsent counts the events that wait for an outlet.
+	CountUnsent(ctx context.Context, d Data, outlet string) (int, error)
+}
+
+// InletCounts has the Receipts and Positions by which an inlet recognizes a repeated message, and the Parked messages that only it can retry.
+type InletCounts struct{ Receipts, Positions, Parked int }
+
+// ParkedMessagePrefix begins the payload of an event that stands for a message which an inlet could not convert.
+const ParkedMessagePrefix = "parked message: "
 
 // Inbox records which events a module's subscribers have handled.
 type Inbox interface {

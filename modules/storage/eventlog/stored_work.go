@@ -16,6 +16,7 @@ func StoredWork(db *storage.DB) storedwork.EventLog {
 		Deliveries: storedDeliveries{onPostgres: db.Shared()},
 		Staged:     storedStagedEvents{},
 		Timers:     storedTimers{},
+		Brokers:    storedBrokers{},
 		Inbox:      storedReceipts{onPostgres: db.Shared()},
 	}
 }
@@ -178,6 +179,27 @@ func (w storedReceipts) Find(ctx context.Context, d storedwork.Data, r events.Re
 	default:
 		return storedwork.NotBegun, nil
 	}
+}
+
+// storedBrokers implements storedwork.Brokers.
+type storedBrokers struct{}
+
+func (storedBrokers) CountInlet(ctx context.Context, d storedwork.Data, inlet string) (c storedwork.InletCounts, err error) {
+	if found, err := d.HasTable(ctx, "holon_inlet_receipts"); !found {
+		return c, err
+	}
+	const query = `SELECT (SELECT count(*) FROM {holon_inlet_receipts} WHERE inlet = $1),
+		(SELECT count(*) FROM {caught_up} WHERE substr(subscriber, 1, length(CAST($2 AS text))) = $2),
+		(SELECT count(*) FROM {events} WHERE id IN (SELECT event FROM {deliveries})
+			AND substr(cause, 1, length(CAST($3 AS text))) = $3 AND substr(data, 1, $4) = $5)`
+	parked := []byte(storedwork.ParkedMessagePrefix)
+	args := []any{inlet, positionPrefix + inlet + "/", "inlet " + inlet + ":", len(parked), parked}
+	err = d.Scan(ctx, query, args, &c.Receipts, &c.Positions, &c.Parked)
+	return c, err
+}
+
+func (storedBrokers) CountUnsent(ctx context.Context, d storedwork.Data, outlet string) (int, error) {
+	return d.Count(ctx, `{deliveries} WHERE subscriber = $1`, "outlet."+outlet)
 }
 
 // describeEvents calls fn for each row of a FROM clause with logged or staged events.

@@ -1,0 +1,88 @@
+package release_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules"
+	"holon/modules/broker"
+)
+
+// queue is a broker that sends its messages once.
+type queue []broker.Message
+
+func (queue) String() string                             { return "queue" }
+func (queue) Shared() bool                               { return true }
+func (q queue) Open(broker.Env) (broker.Receiver, error) { return q, nil }
+
+func (q queue) Receive(ctx context.Context, sink broker.Sink) error {
+	if err := sink.Store(ctx, q); err != nil {
+		return err
+	}
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+// deadTarget is a broker that accepts nothing.
+type deadTarget struct{}
+
+func (deadTarget) String() string                             { return "dead" }
+func (deadTarget) Open(broker.Env) (broker.Sender, error)     { return deadTarget{}, nil }
+func (deadTarget) Send(context.Context, []broker.Event) error { return errors.New("down") }
+func (deadTarget) Close() error                               { return nil }
+
+func TestInletIsGone(t *testing.T) {
+	t.Parallel()
+	program := handling(modules.On(sent, archive), modules.Inbound(sent))
+	inlet := func(name string, messages ...broker.Message) []broker.Inlet {
+		return []broker.Inlet{{Name: name, Module: "bill", Kind: "test", Topic: sent.Name, Source: queue(messages)}}
+	}
+	onEachEngine(t, func(t *testing.T, s *site) {
+		s.inlets = inlet("idle")
+		require.Empty(t, s.deploy("1", program))
+		s.inlets = inlet("bank", broker.Message{ID: "1", Body: []byte(`{"Number":"1001"}`)})
+		require.Empty(t, s.deploy("1", program))
+		s.awaitRows(1, `holon_inlet_receipts`)
+
+		s.inlets = inlet("giro")
+		require.Equal(t, "refused inlet.bank (1 receipt)", s.check("1", program))
+		s.inlets = nil
+		require.Empty(t, s.deploy("1", program), "no inlet could repeat the message")
+		s.inlets = inlet("giro", broker.Message{ID: "2", Body: []byte(`no JSON`)})
+		require.Equal(t, "inlet.bank", s.deploy("1", program))
+		s.accept = []string{"inlet.bank"}
+		require.Empty(t, s.deploy("1", program))
+		s.awaitRows(1, `deliveries WHERE parked = 1`)
+		require.Empty(t, s.check("2", program))
+
+		s.inlets = nil
+		require.Equal(t, "inlet.giro", s.deploy("1", program), "only its inlet can retry a parked message")
+	})
+}
+
+func TestOutletIsGone(t *testing.T) {
+	t.Parallel()
+	program := handling(modules.Public(sent))
+	outlet := func(name string) []broker.Outlet {
+		return []broker.Outlet{{Name: name, Kind: "test", Topics: []string{sent.Name}, Target: deadTarget{}}}
+	}
+	onEachEngine(t, func(t *testing.T, s *site) {
+		s.outlets = outlet("idle")
+		require.Empty(t, s.deploy("1", program))
+		s.outlets = outlet("books")
+		require.Empty(t, s.check("1", program))
+		require.Empty(t, s.deploy("1", program))
+		s.publish(t.Context(), sent.Fact(invoice{"1001"}))
+
+		s.outlets = outlet("ledger")
+		require.Equal(t, "refused outlet.books (1 waiting event)", s.check("1", program))
+		require.Equal(t, "outlet.books", s.deploy("1", program))
+		s.accept = []string{"outlet.books"}
+		require.Empty(t, s.deploy("1", program))
+		require.Empty(t, s.deploy("1", program))
+		s.awaitRows(1, `deliveries WHERE subscriber = 'outlet.books'`)
+	})
+}
