@@ -15,7 +15,7 @@
 //     [SharedCommits] lets its handlers and writes share transactions.
 //   - Events: [On] handles an event in a transaction, and [Job] outside of one. [Subscribe] gives them a name, a time limit, concurrency,
 //     retries and replay. [OnParked] reacts when they give up. [Watch] and [Missed] run on every instance. [Forget] and
-//     [ProvideState] correct data after a restore.
+//     [ProvideState] correct data after a restore. [NeedsValues] names the context values that handlers and flows need.
 //   - Work in several steps: [Flow] finishes it or undoes it, and [Signal] lets it wait for an event.
 //   - Brokers: [Public], [Inbound] and [InboundAdapter] say which events may leave and enter the program.
 //   - Background work: [Run], [Schedules] and [StopTimeout].

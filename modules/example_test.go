@@ -531,3 +531,8 @@ func ExampleRouteMiddleware() {
 	fmt.Println(node.do("POST", "/buy/book"))
 	// Output: 403 closed today
 }
+
+func ExampleNeedsValues() {
+	tenant := contract.ContextValue[string]{Name: "tenant"}
+	_ = modules.New(contract.Contract{Module: "invoice", Major: 1}, modules.NeedsValues(tenant))
+}

@@ -64,6 +64,26 @@ func (v ContextValue[T]) Of(ctx context.Context) (value T, err error) {
 	return value, nil
 }
 
+// Info returns the value's description without type parameters.
+func (v ContextValue[T]) Info() ContextValueInfo {
+	isIn := func(ctx context.Context) bool {
+		_, err := v.Of(ctx)
+		return err == nil
+	}
+	return ContextValueInfo{Name: v.Name, Type: reflect.TypeFor[T](), IsIn: isIn}
+}
+
+// ContextValueInfo describes a [ContextValue] without type parameters.
+type ContextValueInfo struct {
+	Name string
+	Type reflect.Type
+	// IsIn reports whether [ContextValue.Of] succeeds for a context.
+	IsIn func(context.Context) bool
+}
+
+// AnyContextValue is a [ContextValue] of any type.
+type AnyContextValue interface{ Info() ContextValueInfo }
+
 // EncodedValuesOf returns all values of [ContextValue] in ctx, as a URL query of JSON texts. A name has a second entry if its value
 // has MayDiffer. Only holon itself calls it.
 func EncodedValuesOf(ctx context.Context) string { return requestValuesOf(ctx).declared }

@@ -8,6 +8,7 @@ import (
 
 	"holon/modules/internal/release"
 	"holon/modules/internal/wiring"
+	"holon/transport/contract"
 )
 
 // Declare returns what the modules of a program declare. all must be a result of [Complete].
@@ -21,6 +22,7 @@ func declareWithBrokers(p Placement) *release.Declarations {
 		modules[i] = release.Module{
 			Name: m.Name, Contract: m.Contract, Subscribers: m.Subscribers, Heritage: m.Heritage, SharedCommits: m.sharesCommits(),
 			Handlers: wiring.NotesOf[release.Handler](offer), Flows: wiring.NotesOf[release.Flow](offer), Brokers: p.brokersOf(m),
+			Values: wiring.NotesOf[contract.ContextValueInfo](offer),
 		}
 	}
 	return release.Declare(modules)

@@ -22,6 +22,8 @@ type Module struct {
 	Handlers      []Handler
 	Flows         []Flow
 	Brokers       Brokers
+	// Values are those of modules.NeedsValues.
+	Values []contract.ContextValueInfo
 }
 
 // Flow has the functions that return the key of a run, each as the Key of a topic. Input has the flow's name and its type of input.
@@ -64,6 +66,8 @@ type details struct {
 	Functions map[string]map[string]string `json:"functions,omitempty"`
 	// RunKeys describes the functions of each Flow, by the names of the flow and of the function's topic.
 	RunKeys map[string]map[string]keyDeclaration `json:"run_keys,omitempty"`
+	// Values has a digest of the type of each needed context value, by module and name.
+	Values map[string]map[string]string `json:"values,omitempty"`
 }
 
 type moduleDeclaration struct {
@@ -73,6 +77,7 @@ type moduleDeclaration struct {
 	Majors map[string][]int `json:"majors,omitempty"`
 	// sharedCommits is neither stored nor compared, because a release may change it freely.
 	sharedCommits bool
+	values        []contract.ContextValueInfo
 	brokers       Brokers
 }
 
@@ -110,6 +115,7 @@ func Declare(all []Module) *Declarations {
 	}
 	d.RunKeys = make(map[string]map[string]keyDeclaration)
 	d.runKeys = make(map[string]map[string]contract.AnyTopic)
+	d.Values = make(map[string]map[string]string)
 	d.Functions = make(map[string]map[string]string)
 	for _, m := range all {
 		d.addModule(m)
@@ -137,6 +143,10 @@ func (d *Declarations) addModule(m Module) {
 	declared := moduleDeclaration{Heritage: m.Heritage, Methods: shape.CallsOf(m.Contract), Majors: make(map[string][]int)}
 	declared.sharedCommits = m.SharedCommits
 	declared.brokers = m.Brokers
+	declared.values = m.Values
+	for _, v := range m.Values {
+		setEntry(d.Values, m.Name, v.Name, shape.Digest([]any{v.Type.Name(), v.Type.Kind().String(), shape.JSON.FieldsOf(v.Type)}))
+	}
 	for _, version := range m.Contract.Majors() {
 		for _, method := range version.Infos() {
 			declared.Majors[method.Name] = append(declared.Majors[method.Name], version.Major)
@@ -231,6 +241,11 @@ func renamingBetween(last, next *Declarations) renaming {
 func (d *Declarations) has(module string) bool {
 	_, ok := d.Modules[module]
 	return ok
+}
+
+// needsValue reports whether any module needs the context value with the given name.
+func (d *Declarations) needsValue(name string) bool {
+	return slices.ContainsFunc(sortedKeys(d.Values), func(module string) bool { return d.Values[module][name] != "" })
 }
 
 // takes reports whether any module takes a table from the module giver.

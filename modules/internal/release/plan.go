@@ -129,7 +129,9 @@ func (p *storePlan) compare(ctx context.Context, accepted []string) error {
 	}
 	findings = append(findings, p.otherKeys(findings)...)
 	findings = append(findings, last.Brokers.goneIn(p.own.brokers(), p.Module())...)
-	err := p.judgeByWork(ctx, findings)
+	err := p.readWork(ctx, func(c workCounter) error {
+		return cmp.Or(c.judgeAndReport(ctx, findings), valueJudge{c}.reportMissing(ctx))
+	})
 	p.reportRenamedSchedules()
 	return err
 }
@@ -176,26 +178,27 @@ func (p *storePlan) otherKeys(known []Finding) (findings []Finding) {
 	return findings
 }
 
-// checkWork adds what only the command check looks for. A start takes a release with the same version and declarations for the same code.
+// checkWork adds what only the command check looks for: undeclared context values, and the keys of a release that looks unchanged.
 func (p *storePlan) checkWork(ctx context.Context) error {
-	if !p.isUnchanged() {
+	if p.last == nil || p.next == nil {
 		return nil
 	}
-	return p.judgeByWork(ctx, p.otherKeys(nil))
+	var keys []Finding
+	if p.isUnchanged() {
+		keys = p.otherKeys(nil)
+	}
+	return p.readWork(ctx, func(c workCounter) error {
+		return cmp.Or(c.judgeAndReport(ctx, keys), valueJudge{c}.reportUndeclared(ctx))
+	})
 }
 
-// judgeByWork fills in the counts of findings, raises their levels if work would be lost, and reports them.
-func (p *storePlan) judgeByWork(ctx context.Context, findings []Finding) error {
-	return p.source.Read(ctx, func(db storage.DBTX) error {
-		counter := workCounter{plan: p, conn: db}
-		for i := range findings {
-			if err := counter.judge(ctx, &findings[i]); err != nil {
-				return fmt.Errorf("count the waiting work of module %s: %w", p.Module(), err)
-			}
-			p.report(findings[i])
-		}
-		return nil
-	})
+// readWork calls fn with a connection to the data.
+func (p *storePlan) readWork(ctx context.Context, fn func(workCounter) error) error {
+	err := p.source.Read(ctx, func(db storage.DBTX) error { return fn(workCounter{plan: p, conn: db}) })
+	if err != nil {
+		return fmt.Errorf("count the waiting work of module %s: %w", p.Module(), err)
+	}
+	return nil
 }
 
 // report adds a judged finding to the plan, unless it has turned out not to matter. A release that goes back is judged more mildly.

@@ -87,6 +87,17 @@ func (c workCounter) runs() flow.Reader {
 	return flow.Reader{Data: c.plan.source, DB: c.conn, Now: time.Now}
 }
 
+// judgeAndReport judges findings, and adds those that matter to the plan.
+func (c workCounter) judgeAndReport(ctx context.Context, findings []Finding) error {
+	for _, f := range findings {
+		if err := c.judge(ctx, &f); err != nil {
+			return err
+		}
+		c.plan.report(f)
+	}
+	return nil
+}
+
 // judge fills in the counts of a finding, and raises its level if work would be lost.
 func (c workCounter) judge(ctx context.Context, f *Finding) (err error) {
 	work := c.plan.work

@@ -128,8 +128,10 @@ func (w storedTimers) Count(ctx context.Context, d storedwork.Data, s storedwork
 
 func (w storedTimers) Describe(ctx context.Context, d storedwork.Data, s storedwork.Selection, fn func(storedwork.Payload)) error {
 	from, args := w.selectTimers(s)
-	var p storedwork.Payload
-	return d.ForEach(ctx, `SELECT key, data FROM `+from, args, []any{&p.Key, &p.Data}, func() { fn(p) })
+	var t events.Timer
+	return d.ForEach(ctx, `SELECT key, data, trace FROM `+from, args, []any{&t.Key, &t.Data, &t.Trace}, func() {
+		fn(storedwork.Payload{Key: t.Key, Data: t.Data, Values: events.EncodedValuesIn(t.Trace)})
+	})
 }
 
 func (storedTimers) Rekey(ctx context.Context, d storedwork.Data, from, to string) error {
@@ -206,7 +208,7 @@ func (storedBrokers) CountUnsent(ctx context.Context, d storedwork.Data, outlet 
 func describeEvents(ctx context.Context, d storedwork.Data, fn func(storedwork.Payload), from string, args ...any) error {
 	var e events.Event
 	return d.ForEach(ctx, `SELECT key, data, cause FROM `+from, args, []any{&e.Key, &e.Data, &e.Cause}, func() {
-		fn(storedwork.Payload{Key: e.Key, Data: e.Data, IsForeign: e.IsFromInlet()})
+		fn(storedwork.Payload{Key: e.Key, Data: e.Data, Values: events.EncodedValuesIn(e.Cause), IsForeign: e.IsFromInlet()})
 	})
 }
 
