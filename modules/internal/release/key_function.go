@@ -175,23 +175,36 @@ func encodedFields(declared []shape.StructField) (fields []shape.StructField) {
 	return fields
 }
 
-// givesKeyWith reports whether a made-up value gets a key once it has the fields of a related value, which may be of another type.
-func (k keyFunction) givesKeyWith(related []byte, key string) bool {
-	return key == keyOf(k.topic, related, func(data []byte, to any) error {
+// converted returns the JSON of a stored value in its present form.
+func (k keyFunction) converted(data []byte) []byte {
+	keyOf(k.topic, data, func(stored []byte, to any) (err error) { // keyOf catches a panic of the conversion
+		if err = k.read(stored, to); err == nil {
+			data, err = json.Marshal(to)
+		}
+		return err
+	})
+	return data
+}
+
+// givesKeyWith reports whether a made-up value gets a key once it has the fields of related values, which may be of other types.
+func (k keyFunction) givesKeyWith(key string, related ...[]byte) bool {
+	return key == keyOf(k.topic, nil, func(_ []byte, to any) error {
 		eventMaker{isFlat: true}.fill(reflect.ValueOf(to).Elem(), "", madeUpDepth)
-		_ = json.Unmarshal(data, to) // it skips a field of another type
+		for _, data := range related {
+			_ = json.Unmarshal(data, to) // it skips a field of another type
+		}
 		return nil
 	})
 }
 
-// passesOn reports whether a made-up value gets a key once one of its fields holds that key, as a string or as a number.
-func (k keyFunction) passesOn(key string) bool {
+// passesOn is like givesKeyWith, but also puts the key itself into each field in turn, as a string and as a number.
+func (k keyFunction) passesOn(key string, related []byte) bool {
 	for path := range k.fields {
 		for _, value := range []any{key, json.Number(key)} {
 			for _, name := range slices.Backward(strings.Split(path, ".")[1:]) {
 				value = map[string]any{name: value}
 			}
-			if data, err := json.Marshal(value); err == nil && k.givesKeyWith(data, key) {
+			if data, err := json.Marshal(value); err == nil && k.givesKeyWith(key, related, data) {
 				return true
 			}
 		}

@@ -105,7 +105,7 @@ func (j keyJudge) judgeRuns(ctx context.Context, f *Finding) error {
 	f.Change = "the flow's Key or a Signal gives other keys, or needs a field that stored values lack, " +
 		"so signals and Cancel would miss runs, and Start would repeat them"
 	f.Remedy = "In Key and in each Signal, return the old key for existing work. Tell it from new work by a value that the stored " +
-		"inputs and all events have, such as a range of IDs."
+		"inputs and all events have, such as a range of IDs, or that a ConvertFrom method fills."
 	return nil
 }
 
@@ -190,21 +190,31 @@ func (k runKeys) countIfMissed(run flow.StoredRun, f *Finding) {
 	}
 }
 
+// functionOf returns the function of a stored signal, if the flow still has one.
+func (k runKeys) functionOf(s flow.StoredSignal) (key keyFunction, isDeclared bool) {
+	if key, isDeclared = k.signals[s.Topic]; !isDeclared {
+		key, isDeclared = k.signals[k.renamed.apply(s.Topic)]
+	}
+	return key, isDeclared
+}
+
 // keepsSignals reports whether the signals that a run has got would still reach it.
 func (k runKeys) keepsSignals(run flow.StoredRun) bool {
 	return !slices.ContainsFunc(run.Signals, func(s flow.StoredSignal) bool {
-		key, isDeclared := k.signals[s.Topic]
-		if !isDeclared {
-			key, isDeclared = k.signals[k.renamed.apply(s.Topic)]
-		}
+		key, isDeclared := k.functionOf(s)
 		return isDeclared && !key.keeps(s.Data, run.Key)
 	})
 }
 
 // canStart reports whether an input can still get the key of some early signals. No input is stored yet, so it tries made-up ones.
 func (k runKeys) canStart(run flow.StoredRun) bool {
-	leadsToKey := func(s flow.StoredSignal) bool { return k.input.givesKeyWith(s.Data, run.Key) }
-	return !k.input.hasChanged || slices.ContainsFunc(run.Signals, leadsToKey) || k.input.passesOn(run.Key)
+	leadsToKey := func(s flow.StoredSignal) bool {
+		if key, isDeclared := k.functionOf(s); isDeclared {
+			s.Data = key.converted(s.Data)
+		}
+		return k.input.givesKeyWith(run.Key, s.Data) || k.input.passesOn(run.Key, s.Data)
+	}
+	return !k.input.hasChanged || slices.ContainsFunc(run.Signals, leadsToKey)
 }
 
 // canSignal reports whether each changed Signal can still return the key of a run, for a made-up event. A Signal that changes without the
@@ -212,8 +222,8 @@ func (k runKeys) canStart(run flow.StoredRun) bool {
 func (k runKeys) canSignal(run flow.StoredRun) bool {
 	for _, key := range k.signals {
 		switch {
-		case !key.hasChanged, key.givesKeyWith(run.Input, run.Key):
-		case k.input.hasChanged && key.passesOn(run.Key):
+		case !key.hasChanged, key.givesKeyWith(run.Key, k.input.converted(run.Input)):
+		case k.input.hasChanged && key.passesOn(run.Key, k.input.converted(run.Input)):
 		default:
 			return false
 		}

@@ -172,3 +172,20 @@ func TestNoChangeOfAKey(t *testing.T) {
 	requireSameKeys(t, "unused field", invoice{"1001"}, byNumber, func(i withTenant) string { return i.Number })
 	requireSameKeys(t, "omitted field", withOptionalTenant{Number: "1001"}, byOptionalTenant, byOptionalTenant)
 }
+
+func TestFirstTenantKeepsItsKeys(t *testing.T) {
+	t.Parallel()
+	key := func(i withConvertedTenant) string { return strings.TrimPrefix(byTenant(withTenant(i)), "acme/") }
+	onEachEngine(t, func(t *testing.T, s *site) {
+		first, second := newBilling(byNumber, byNumber), newBilling(key, key)
+		require.Empty(t, s.deploy("1", first.Module))
+		first.start(t.Context(), s, invoice{"1001"})
+		s.publish(t.Context(), first.paid.Fact(invoice{"1002"}))
+		s.awaitRuns(1, steps.Waiting)
+		require.Empty(t, s.deploy("2", second.Module))
+		s.publish(t.Context(), second.paid.Fact(withConvertedTenant{"acme", "1001"}))
+		require.True(t, second.start(t.Context(), s, withConvertedTenant{"acme", "1002"}))
+		require.True(t, second.start(t.Context(), s, withConvertedTenant{"other", "1001"}))
+		s.awaitRuns(2, steps.Done)
+	})
+}
