@@ -89,13 +89,13 @@ func (k keyFunction) newKey(data []byte, storedKey string) (key string, isKnown 
 		return storedKey, true
 	}
 	key = keyOf(k.topic, data, k.read)
-	filledKey := keyOf(k.topic, data, k.readAndFill)
+	lacksField := key != keyOf(k.topic, data, k.readAndFill)
 	switch {
-	case key == storedKey && key == filledKey:
+	case key == storedKey && !lacksField:
 		return storedKey, true
 	case key != keyOf(k.topic, data, k.read):
 		return storedKey, true
-	case key != filledKey && !k.convertsZero(data):
+	case lacksField && !k.convertsZero(data):
 		return storedKey, false
 	case key == "":
 		return storedKey, true
