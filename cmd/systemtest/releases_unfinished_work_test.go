@@ -86,8 +86,16 @@ func TestKeptReleasesFinishTheirWork(t *testing.T) {
 // requireWorkFinishes starts a node on the data, and returns its client when all events are delivered.
 func (k *workRecord) requireWorkFinishes(t *testing.T, dir string, args ...string) *apiClient {
 	t.Helper()
-	require.Empty(t, checkWorkshop(t, nil, dir, args).Findings)
-	findings := checkWorkshop(t, []string{workshop.NoTimerHandlerVariable + "=1"}, dir, args).Findings
+	check := func(env ...string) (changes modules.ReleaseReport) {
+		for _, f := range checkWorkshop(t, env, dir, args).Findings {
+			if f.Level != "unchecked" { // the program declares none of its context values
+				changes.Findings = append(changes.Findings, f)
+			}
+		}
+		return changes
+	}
+	require.Empty(t, check().Findings)
+	findings := check(workshop.NoTimerHandlerVariable + "=1").Findings
 	require.Len(t, findings, 1, "the recorded declarations must show that a handler is gone")
 	require.Contains(t, findings[0].Name, "task.due")
 	require.True(t, findings[0].Fails())

@@ -88,7 +88,7 @@ func programWithExport() program.Program {
 const shopReleaseVariable = "SHOP_RELEASE"
 
 // runChangingShop runs the tested program with one more handler in module order, which adds a row to the table tally for each order. Each
-// release gives that handler another subscriber, and every other one has a job.
+// release gives that handler another subscriber, and every other one delivers each event separately.
 func runChangingShop() {
 	release, _ := strconv.Atoi(os.Getenv(shopReleaseVariable))
 	tally := contract.Subscriber{Name: fmt.Sprint("order.tally", release)}
