@@ -10,7 +10,6 @@ import (
 	"sync"
 
 	"holon/modules/storage"
-	"holon/transport/shape"
 )
 
 // Deploy opens the databases of some modules for one release of a program.
@@ -173,7 +172,7 @@ func (d Deploy) plan(ctx context.Context, isCheck bool) (plans []*storePlan, fin
 		return d.plan(ctx, isCheck)
 	}
 	if isCheck {
-		if err := tryFlows(ctx, plans); err != nil {
+		if err := tryCode(ctx, plans); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -182,9 +181,13 @@ func (d Deploy) plan(ctx context.Context, isCheck bool) (plans []*storePlan, fin
 	return plans, findings, nil
 }
 
-// tryFlows tries the flows on their open runs. It does so even for an unchanged record, which knows nothing of the steps.
-func tryFlows(ctx context.Context, plans []*storePlan) error {
+// tryCode tries the Key functions on the stored work, and the flows on their open runs. It does so even for an unchanged record, which
+// knows nothing of that code.
+func tryCode(ctx context.Context, plans []*storePlan) error {
 	for _, p := range plans {
+		if err := p.checkWork(ctx); err != nil {
+			return err
+		}
 		if p.Flows == nil || p.owner == "" {
 			continue
 		}
@@ -230,8 +233,7 @@ func (d Deploy) readAll(ctx context.Context, isCheck bool) (plans []*storePlan, 
 func (d Deploy) read(ctx context.Context, s *Store, isCheck bool) (*storePlan, error) {
 	versions, err := s.db.Versions()
 	own := binary{module: s.Module(), version: d.Version, declared: d.Declared, schedules: s.schedules}
-	own.id = shape.Digest([]string{d.Declared.digest, d.Version})
-	own.digest = shape.Digest([]any{own.id, own.module, own.schedules, versions, s.data.Migrations().All(), d.Accept})
+	own.identify(versions, s.data.Migrations().All(), d.Accept)
 	p := &storePlan{Store: s, own: own, source: s.data}
 	if isCheck && err == nil { // Validate would wait for a server that is down
 		err = s.data.Read(ctx, func(storage.DBTX) error { return nil })

@@ -39,7 +39,12 @@ var (
 // ExtendedModule is Module with context values, an inbound and a public topic, and a job that calls the bank.
 func ExtendedModule() modules.Module {
 	application.Contract.Topics = append(application.Contract.Topics, wasReferred)
+	var needed []contract.AnyContextValue
+	for _, value := range neededValues {
+		needed = append(needed, value)
+	}
 	return Module().With(
+		modules.NeedsValues(needed...),
 		modules.RouteMiddleware(setValues),
 		modules.Inbound(wasReferred),
 		modules.On(wasReferred, countReference),
