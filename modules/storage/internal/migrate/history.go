@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -36,6 +37,19 @@ func NewGooseProvider(db *sql.DB, migrations fs.FS, versions database.Store, opt
 	return p, WithAdvice(err)
 }
 
+// sources returns the migrations in order. goose lists them by their names, where 10 comes before 9.
+func (h History) sources() []*goose.Source {
+	byVersion := func(a, b *goose.Source) int { return cmp.Compare(a.Version, b.Version) }
+	return slices.SortedFunc(slices.Values(h.Provider.ListSources()), byVersion)
+}
+
+// LatestVersions returns the highest number of a migration that has run, and the highest one in this binary.
+func (h History) LatestVersions(ctx context.Context) (dbVersion, binaryVersion int64, err error) {
+	dbVersion, _, err = h.Provider.GetVersions(ctx)
+	sources := h.sources()
+	return dbVersion, sources[len(sources)-1].Version, err
+}
+
 // PendingMigrations returns the migrations that have not run yet, in order. dbVersion is the highest migration number that has run. A pending
 // migration with a lower number is an error, unless AllowsOutOfOrder permits it.
 func (h History) PendingMigrations(ctx context.Context, db *sql.DB) (pending []*goose.Source, dbVersion int64, err error) {
@@ -46,7 +60,7 @@ func (h History) PendingMigrations(ctx context.Context, db *sql.DB) (pending []*
 	if err != nil {
 		return nil, 0, err
 	}
-	pending = h.Provider.ListSources()
+	pending = h.sources()
 	for _, m := range applied {
 		pending, dbVersion = slices.DeleteFunc(pending, func(s *goose.Source) bool { return s.Version == m.Version }), max(dbVersion, m.Version)
 	}

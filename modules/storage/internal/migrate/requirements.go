@@ -90,7 +90,7 @@ func (s *Set) stillUsesTable(table string) bool {
 // older releases, and saves it as required. With includePending, the migrations that are about to run count as applied. owner is the
 // module name to save, as in SetRequiredMigration.
 func (s *Set) UpdateRequiredMigration(ctx context.Context, db *sql.DB, owner string, h History, includePending bool) error {
-	dbVersion, binaryVersion, err := h.Provider.GetVersions(ctx)
+	dbVersion, binaryVersion, err := h.LatestVersions(ctx)
 	if err != nil {
 		return err
 	}

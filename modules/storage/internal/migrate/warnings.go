@@ -138,7 +138,7 @@ const DigestColumns = `part TEXT NOT NULL, version BIGINT NOT NULL, digest TEXT 
 // An edit has no effect on this database, so code that relies on the edit will fail. The database still opens, because an earlier
 // release may have left it in this state.
 func (s *Set) WarnAboutEditedMigrations(ctx context.Context, db *sql.DB, h History) error {
-	dbVersion, _, err := h.Provider.GetVersions(ctx)
+	dbVersion, _, err := h.LatestVersions(ctx)
 	if err != nil {
 		return fmt.Errorf("read schema version: %w", err)
 	}

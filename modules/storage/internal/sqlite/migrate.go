@@ -51,7 +51,7 @@ func (m *migrator) migrate(ctx context.Context) error {
 		return err
 	}
 	for _, h := range histories {
-		dbVersion, binaryVersion, err := h.Provider.GetVersions(ctx)
+		dbVersion, binaryVersion, err := h.LatestVersions(ctx)
 		if err != nil {
 			return fmt.Errorf("read schema version of %s: %w", h.Name, err)
 		}
