@@ -14,7 +14,8 @@ const maxTrialBytes = 4 << 30
 
 // tryMigrations runs the pending migrations and handovers on copies, and adds what that shows to the plans.
 //
-// A check copies the real rows. A start begins with empty tables, and copies the rows only if it needs them.
+// A check copies the real rows. A start begins with empty tables. On PostgreSQL it makes no copy for migrations that only add, because
+// Open guards those.
 func tryMigrations(ctx context.Context, plans []*storePlan, accept []string, isCheck bool) error {
 	var trials []migrationTrial
 	var upgrades []*storage.Upgrade
@@ -25,14 +26,15 @@ func tryMigrations(ctx context.Context, plans []*storePlan, accept []string, isC
 			upgrades = append(upgrades, t.Upgrade)
 		}
 	}
-	withRows := isCheck || needsRows(trials)
-	if !withRows && slices.ContainsFunc(trials, migrationTrial.changesData) {
+	mustSucceed := func() bool { return isCheck || mayStrandData(trials) }
+	mayRemove := func() bool { return slices.ContainsFunc(trials, migrationTrial.hasUntriedRemoval) }
+	migratesFile := slices.ContainsFunc(trials, func(t migrationTrial) bool { return t.changesData() && !t.plan.db.Shared() })
+	if !mustSucceed() && (mayRemove() || migratesFile) {
 		if err := storage.TryUpgrades(ctx, upgrades, 0); err != nil {
 			return err
 		}
-		withRows = needsRows(trials) || slices.ContainsFunc(trials, migrationTrial.mayHaveMissedRemoval)
 	}
-	if withRows {
+	if mustSucceed() || mayRemove() {
 		maxBytes := int64(maxTrialBytes)
 		if isCheck {
 			maxBytes = math.MaxInt64
@@ -43,16 +45,20 @@ func tryMigrations(ctx context.Context, plans []*storePlan, accept []string, isC
 	}
 	for _, t := range trials {
 		t.reportMarks()
-		t.reportChangedGifts()
-		if slices.Contains(upgrades, t.Upgrade) {
-			t.reportOutcome(withRows)
+		t.reportChangedTables()
+		if !slices.Contains(upgrades, t.Upgrade) {
+			continue
+		}
+		t.reportOutcome(mustSucceed())
+		if t.needsMarks() {
+			t.Guard()
 		}
 	}
 	return nil
 }
 
-// needsRows reports whether a start could fail after a step that locks the release before out, so that neither release could run.
-func needsRows(trials []migrationTrial) bool {
+// mayStrandData reports whether a start could fail after a step that locks the release before out, so that neither release could run.
+func mayStrandData(trials []migrationTrial) bool {
 	steps := 0
 	for _, t := range trials {
 		steps += t.steps()
@@ -95,14 +101,18 @@ func (t migrationTrial) isMarkedAsBreaking() bool {
 	return slices.ContainsFunc(t.Pending, func(m storage.Migration) bool { return m.Breaks })
 }
 
-// mayLockOutLastRelease reports whether a step is known to put data beyond the reach of the release before.
+// needsMarks is false if the data is from an early release of holon, which has no record and asked for no marks.
+func (t migrationTrial) needsMarks() bool { return t.plan.last != nil && !t.isMarkedAsBreaking() }
+
+// mayLockOutLastRelease reports whether the author or the copy says that a step may put data beyond the reach of the release before.
 func (t migrationTrial) mayLockOutLastRelease() bool {
-	removes := t.isMarkedAsBreaking() || len(t.Removing) > 0
+	isMarked := func(m storage.Migration) bool { return m.Breaks || m.Decided && m.MayRemove }
+	removes := t.Removes || slices.ContainsFunc(t.Pending, isMarked)
 	return len(t.Handovers) > 0 || t.changesData() && removes
 }
 
-// mayHaveMissedRemoval reports whether the trial has ended before a migration that may remove something.
-func (t migrationTrial) mayHaveMissedRemoval() bool {
+// hasUntriedRemoval reports whether a migration that may remove something has not run on a copy.
+func (t migrationTrial) hasUntriedRemoval() bool {
 	mayRemove := func(m storage.Migration) bool { return m.MayRemove }
 	return t.changesData() && !t.isAccepted && slices.ContainsFunc(t.Untried(), mayRemove)
 }
@@ -116,19 +126,20 @@ func (t migrationTrial) reportMarks() {
 	}
 }
 
-// reportChangedGifts refuses to hand over a table whose changes the new owner would miss.
-func (t migrationTrial) reportChangedGifts() {
+// reportChangedTables refuses to hand over a table whose changes the new owner would miss.
+func (t migrationTrial) reportChangedTables() {
 	for _, table := range t.Gives {
 		mayChangeUnseen := t.Incomplete != "" && storage.Handover{Tables: []string{table}}.IsChangedBy(t.Pending)
-		if mayChangeUnseen || slices.Contains(t.ChangedGifts, table) {
+		if mayChangeUnseen || slices.Contains(t.ChangedTables, table) {
 			t.plan.refuse(t.plan.Module()+":"+table, "Hand it over in a later release.",
 				"a migration of module %s changes the table after its rows are copied", t.plan.Module())
 		}
 	}
 }
 
-func (t migrationTrial) reportOutcome(needsRows bool) {
-	if t.Failure != nil {
+// reportOutcome leaves a failure to the real run, unless that must succeed. A copy may differ from the original, and then fail alone.
+func (t migrationTrial) reportOutcome(mustSucceed bool) {
+	if t.Failure != nil && (mustSucceed || t.Unjudged() != nil) {
 		t.report(Refused, "a migration fails on a copy of the data: "+t.Failure.Error(), "Correct the migration or the rows that it fails on.")
 		return
 	}
@@ -139,23 +150,19 @@ func (t migrationTrial) reportOutcome(needsRows bool) {
 	if !t.isMarkedAsBreaking() && t.reportMissingMark() {
 		return
 	}
-	if needsRows && t.Incomplete != "" {
+	if mustSucceed && t.Incomplete != "" {
 		t.report(Unsafe, "the migrations could not be tried on the real data: "+t.Incomplete, "Try them on a restored backup.")
 	}
 }
 
-// reportMissingMark adds a finding, and returns true, if a migration needs a mark. It leaves to Open what the copy could not show.
+// reportMissingMark adds a finding, and returns true, if a migration needs a mark.
 func (t migrationTrial) reportMissingMark() bool {
 	const remedy = `Add the line "-- +holon breaks older releases" to it, or "-- +holon keeps older releases" if the release before works without that.`
-	asksForMarks := t.plan.last != nil // the data of an early release of holon has no record
-	var unjudged []string
-	if asksForMarks {
-		unjudged = t.Guard()
-	}
+	unjudged := t.Unjudged()
 	switch changes, isCertain := t.UnmarkedChanges(); {
-	case isCertain && asksForMarks:
+	case isCertain && t.needsMarks():
 		t.report(Refused, changes+", which the release before may need", remedy)
-	case unjudged != nil:
+	case unjudged != nil && t.needsMarks():
 		t.report(Refused, strings.Join(unjudged, " or ")+" may remove what the release before needs, and could not be tried: "+t.Incomplete, remedy)
 	case changes != "":
 		t.report(Unsafe, changes+", which may break the release before", remedy)

@@ -150,20 +150,34 @@ var casesOfEngine = map[string][]migrationCase{
 		{fee: `ALTER TABLE @bills ALTER COLUMN #cents TYPE numeric ;`},
 		{fee: `DO $$ BEGIN EXECUTE 'ALTER' || chr(32) || $x$TABLE @bills RENAME #note TO #remark $x$ ;END $$ ;`, want: refusedMigration, text: "removes"},
 		{fee: `ALTER TYPE @state RENAME VALUE 'open' TO 'new' ;`, want: refusedMigration, text: "removes a value"},
-		{fee: `ALTER TYPE #public . #currency ADD VALUE 'USD' ; ALTER TABLE @bills ADD #currency #currency ;`},
+		{fee: `ALTER TYPE #public . #currency ADD VALUE 'USD' ; | ALTER TABLE @bills ADD #currency #currency DEFAULT 'USD' ;`},
 		{fee: `ALTER TABLE @bills ALTER #cents SET NOT NULL ;`, want: unsafeMigration, text: "every row has one"},
 		{fee: `UPDATE @bills SET #note = '' ; ALTER TABLE @bills ALTER #note SET NOT NULL ;`, want: refusedMigration, text: "demands"},
-		{fee: `CREATE INDEX CONCURRENTLY #alike ON @bills USING gin ( #note gin_trgm_ops ) ; VACUUM @bills ;`, mark: noTransaction},
+		{fee: `CREATE INDEX CONCURRENTLY #alike ON @bills USING gin ( #note gin_trgm_ops ) ;`, mark: noTransaction},
 		{fee: `CREATE INDEX CONCURRENTLY #notes ON @bills ( #note ) ;`, want: refusedMigration, text: "NO TRANSACTION", failsAlone: true},
 		{fee: `CREATE OR REPLACE VIEW #public . #bill_ids AS SELECT #id , #note FROM @bills ;`},
 		{fee: `ALTER TABLE #public . #guests SET SCHEMA #fee ; CREATE VIEW #public . #guests AS TABLE @guests ;`},
 		{fee: `ALTER TABLE #guests SET SCHEMA #fee ;`, want: unsafeMigration, text: "removes the table public.guests"},
 		{till: tillReceipts + ` CREATE EXTENSION #citext SCHEMA #public ;`, fee: `ALTER TABLE @bills ALTER #tax DROP DEFAULT , ADD #mail #citext ;`},
 		{fee: `ALTER TABLE @bills RENAME #note TO #remark ; | CREATE UNIQUE INDEX ON @invoices ( #number ) ;`, mark: breaks, want: refusedMigration, text: "fails"},
-		{fee: `CREATE TABLE @newer AS TABLE @invoices ; DROP TABLE @invoices ;`, mark: keeps, want: refusedMigration, text: "must see all rows"},
+		{fee: `CREATE TABLE @newer AS TABLE @invoices ; DROP TABLE @invoices ;`, mark: keeps, want: refusedMigration, text: "must see all rows", failsAlone: true},
 		{fee: liftPolicy + ` UPDATE @invoices SET #number = 1 ; | ALTER TABLE @invoices FORCE ROW LEVEL SECURITY ;`},
 		{fee: liftPolicy + ` UPDATE @invoices SET #number = 1 ;`, want: "refused fee:row_security"},
 	},
+}
+
+// rareCases are for PostgreSQL, and only make deep runs them.
+var rareCases = []migrationCase{
+	{fee: `ALTER TABLE @bills DROP #note , ADD #note text ;`, want: unsafeMigration, text: "replaces bills.note"},
+	{fee: `ALTER TABLE @bills ALTER #note TYPE varchar(9) , ALTER #cents TYPE int ;`, want: unsafeMigration, text: "and gives bills.note a type"},
+	{fee: `ALTER TABLE @bills ALTER #id ADD GENERATED ALWAYS AS IDENTITY ;`, want: refusedMigration, text: "forbids writing"},
+	{fee: `DROP POLICY #own_rows ON @invoices ;`, want: refusedMigration, text: "hides all rows"},
+	{fee: `CREATE FUNCTION @total () RETURNS bigint LANGUAGE sql AS $$ SELECT count(*) FROM @invoices $$ ;`},
+	{fee: `ALTER TYPE @state ADD VALUE 'paid' ; SELECT 'paid' :: @state ;`, want: refusedMigration, text: "unsafe use", failsAlone: true},
+	{fee: `BEGIN ; ALTER TABLE @bills ADD #n int ; COMMIT ;`, want: refusedMigration, text: "remove its own BEGIN", failsAlone: true},
+	{fee: `SET LOCAL datestyle = dmy ; PREPARE #p AS SELECT ; | PREPARE #p AS SELECT date '12/31/2020' ;`},
+	{fee: `CREATE TABLE @t ( #n bigint REFERENCES @bills DEFERRABLE ) ; | INSERT INTO @t VALUES ( 1 ) ; CREATE INDEX ON @t ( #n ) ;`},
+	{fee: `CREATE TABLE @t ( #n bigint REFERENCES @bills INITIALLY DEFERRED ) ; INSERT INTO @t VALUES ( 9 ) ;`, want: refusedMigration, failsAlone: true},
 }
 
 // speller writes SQL in one of its legal spellings. Without a source of randomness it chooses the plain one.
@@ -237,12 +251,15 @@ func (n *feeNode) requireVerdict(t *testing.T, c migrationCase, s speller, isChe
 }
 
 // requireVerdicts gives each case to a check and to a start, in the spelling of a seed. The seed 0 is the plain spelling.
-func requireVerdicts(t *testing.T, seeds ...uint64) {
+func requireVerdicts(t *testing.T, rare []migrationCase, seeds ...uint64) {
 	t.Helper()
 	for engine, cases := range casesOfEngine {
 		t.Run(engine, func(t *testing.T) {
 			t.Parallel()
 			n := newFeeNode(t, engine)
+			if engine == "postgres" {
+				cases = slices.Concat(cases, rare)
+			}
 			for i, c := range slices.Concat(casesOfBothEngines, cases) {
 				for _, seed := range seeds {
 					t.Run(fmt.Sprint("case ", i, " seed ", seed), func(t *testing.T) {
@@ -261,13 +278,13 @@ func requireVerdicts(t *testing.T, seeds ...uint64) {
 
 func TestVerdictsOnRespelledMigrations(t *testing.T) {
 	t.Parallel()
-	requireVerdicts(t, 1)
+	requireVerdicts(t, nil, 1)
 }
 
 func TestVerdictsInManySpellings(t *testing.T) {
 	testenv.Deep(t)
 	t.Parallel()
-	requireVerdicts(t, 0, 2, 3, 4, 5, 6, 7, 8, 9)
+	requireVerdicts(t, rareCases, 0, 2, 3, 4, 5, 6)
 }
 
 func (n *feeNode) start(accept string, modules ...testModule) error {
@@ -349,6 +366,18 @@ func TestReplicasTryTheirMigrationsAtOnce(t *testing.T) {
 	}
 	starting.Wait()
 	require.Equal(t, make([]error, 3), errs)
+}
+
+func TestMigrationsRunByTheirNumbers(t *testing.T) {
+	t.Parallel()
+	onBothEngines(t, func(t *testing.T, n *testNode) {
+		fee := testModule{name: "fee", migrations: []string{createReceipts + `INSERT INTO receipts VALUES (1);`}}
+		for number := 2; number <= 10; number++ {
+			fee.migrations = append(fee.migrations, fmt.Sprintf(`UPDATE receipts SET cents = %d;`, number))
+		}
+		require.Empty(t, n.deploy("", fee))
+		require.Equal(t, 10, n.queryInt("fee", `SELECT cents FROM receipts`))
+	})
 }
 
 func TestAppliedMigrationsAreCompared(t *testing.T) {

@@ -12,8 +12,8 @@ type Schema struct {
 	Objects []string
 }
 
-// Column is a column of a table or view. Category is the kind of its type, which on SQLite is text or any other. A required column needs a
-// value in each INSERT. On SQLite, the names are in lower case.
+// Column is a column of a table or view. Category is the kind of its type, which on SQLite is text or any other, or empty if it is
+// unknown. A required column needs a value in each INSERT. On SQLite, the names are in lower case.
 type Column struct {
 	Table, Name, Category             string
 	Required, HasDefault, IsGenerated bool
@@ -23,8 +23,14 @@ type Column struct {
 	HasSequence     bool
 	// IsOutside is true for a table of another schema. Table is then qualified.
 	IsOutside bool
-	// Protection is 1 if the table has row-level security, and 2 if that is also forced.
-	Protection int
+	// These describe the row-level security of the table.
+	HasRowSecurity, IsForced, HasPolicy bool
+	IsAlwaysIdentity                    bool
+	// TableID and Number identify the column, whatever its name.
+	TableID, Number int64
+	// WiderTypes lists the types to which PostgreSQL casts Type by itself. Size is the type's modifier, or -1.
+	Type, WiderTypes string
+	Size             int
 }
 
 // Harm says how sure it is that a [Change] does harm, and to whom.
@@ -69,8 +75,9 @@ func Compare(before, after Schema, handedOver []string) (changes []Change) {
 			continue
 		}
 		add(old, Change{Text: describeLoss(old, newTables[old.Table])})
-		if now, isKept := newTables[old.Table][old.Name]; isKept && now.Protection < old.Protection {
-			add(old, Change{Text: "weakens the row-level security of " + old.Table, Harm: Exposes})
+		if now, isKept := newTables[old.Table][old.Name]; isKept {
+			add(old, Change{Text: describeRisk(old, now), Harm: MayBreak})
+			add(old, compareRowSecurity(old, now))
 		}
 	}
 	for _, now := range after.Columns {
@@ -83,6 +90,17 @@ func Compare(before, after Schema, handedOver []string) (changes []Change) {
 			change.tightened = &old
 		}
 		add(now, change)
+	}
+	return changes
+}
+
+// NewHarm returns what one migration is sure to have done to the schema first. last is the schema before that migration.
+func NewHarm(first, last, after Schema, handedOver []string) (changes []Change) {
+	earlier := Compare(first, last, handedOver)
+	for _, c := range Compare(first, after, handedOver) {
+		if c.Harm != MayBreak && !slices.ContainsFunc(earlier, c.isLike) {
+			changes = append(changes, c)
+		}
 	}
 	return changes
 }
@@ -124,9 +142,9 @@ func describeLoss(old Column, table map[string]Column) string {
 		return "removes the table " + old.Table
 	case !isKept:
 		return "removes " + name
-	case now.Category != old.Category:
+	case now.Category != old.Category && now.Category != "" && old.Category != "":
 		return "changes the type of " + name
-	case now.IsGenerated && !old.IsGenerated:
+	case now.IsGenerated && !old.IsGenerated, now.IsAlwaysIdentity && !old.HasDefault:
 		return "forbids writing " + name
 	case !containsAll(strings.Split(now.Labels, "\n"), strings.Split(old.Labels, "\n")):
 		return "removes a value of the type of " + name
@@ -134,6 +152,38 @@ func describeLoss(old Column, table map[string]Column) string {
 	return ""
 }
 
+// describeRisk says why a column that keeps its name and its kind of type may not keep its values, or returns "".
+func describeRisk(old, now Column) string {
+	name := old.Table + "." + old.Name
+	holdsType := now.Type == old.Type || now.Labels != "" || slices.Contains(strings.Fields(old.WiderTypes), now.Type)
+	holdsSize := now.Size < 0 || old.Size >= 0 && now.Size >= old.Size
+	switch {
+	case now.Category != old.Category:
+	case now.TableID == old.TableID && now.Number != old.Number && !now.IsGenerated:
+		return "replaces " + name + " with another column"
+	case !holdsType || !holdsSize:
+		return "gives " + name + " a type that does not hold every value of the old one"
+	}
+	return ""
+}
+
+// compareRowSecurity returns a change without a text if the column's table hides the same kind of rows.
+func compareRowSecurity(old, now Column) Change {
+	switch {
+	case old.HasRowSecurity && !now.HasRowSecurity, old.IsForced && !now.IsForced:
+		return Change{Text: "weakens the row-level security of " + old.Table, Harm: Exposes}
+	case now.IsForced && !now.HasPolicy && (old.HasPolicy || !old.IsForced):
+		return Change{Text: "hides all rows of " + old.Table}
+	case now.IsForced && !old.IsForced:
+		return Change{Text: "hides rows of " + old.Table, Harm: MayBreak}
+	}
+	return Change{}
+}
+
 func containsAll(list, elements []string) bool {
-	return !slices.ContainsFunc(elements, func(element string) bool { return !slices.Contains(list, element) })
+	sorted := slices.Sorted(slices.Values(list))
+	return !slices.ContainsFunc(elements, func(element string) bool {
+		_, found := slices.BinarySearch(sorted, element)
+		return !found
+	})
 }

@@ -12,20 +12,22 @@ type Migration struct {
 	Name, up string
 	// Breaks is true if the author has marked the migration as breaking older releases, and Decided if it has either mark.
 	Breaks, Decided bool
-	// MayRemove is false if the migration has only kinds of statements that leave every column as it is. It counts only where the
-	// database cannot tell.
-	MayRemove bool
+	// MayRemove is false if the migration has only kinds of statements that leave every column as it is. It saves a start the copy,
+	// and decides only where the database cannot tell.
+	MayRemove     bool
+	inTransaction bool
 }
 
 func newMigration(name, text string) Migration {
 	up := portable.UpSection(text)
 	breaks, _ := portable.ParseDirectives(text)
 	return Migration{
-		Name:      name,
-		up:        up,
-		Breaks:    breaks,
-		Decided:   breaks || portable.KeepsOlderReleases(text),
-		MayRemove: slices.ContainsFunc(sqlscan.Statements(up), mayRemove),
+		Name:          name,
+		up:            up,
+		Breaks:        breaks,
+		inTransaction: !portable.NoTransaction.MatchString(text),
+		Decided:       breaks || portable.KeepsOlderReleases(text),
+		MayRemove:     slices.ContainsFunc(sqlscan.Statements(up), mayRemove),
 	}
 }
 
@@ -33,8 +35,10 @@ func mayRemove(statement string) bool {
 	words := sqlscan.WordsOf(statement)
 	switch {
 	case words.Begins("ALTER TABLE"):
-		demandsValue := words.Has("NOT NULL", "PRIMARY KEY") && (!words.Has("DEFAULT") || words.Has(","))
-		return demandsValue || words[2:].Has("ALTER", "DROP", "RENAME", "SCHEMA")
+		demandsValue := words.Has("NOT NULL", "PRIMARY KEY") && (!words.Has("DEFAULT") || words.Has(",", "SET DEFAULT"))
+		return demandsValue || words[2:].Has("ALTER", "DROP", "RENAME", "SCHEMA", "SECURITY", "ATTACH")
+	case words.Begins("DO"):
+		return sqlscan.NestedWordsOf(statement).Has("ALTER", "DROP", "EXECUTE", "CALL")
 	case words.Begins("ALTER TYPE"):
 		return !words.Has("ADD VALUE")
 	}
@@ -50,10 +54,10 @@ func usesRows(migrations []Migration, table string) bool {
 			if !namesSource(statement, names) {
 				continue
 			}
-			words := sqlscan.WordsOf(statement)
-			if worksOnRows(words) {
+			if WorksOnRows(statement) {
 				return true
 			}
+			words := sqlscan.WordsOf(statement)
 			if definition := words.Skip("CREATE", "OR REPLACE", "TEMP", "TEMPORARY"); definition.Begins("VIEW", "FUNCTION", "PROCEDURE") {
 				_, name, _ := definition[1:].Skip("IF NOT EXISTS").CutName()
 				names = append(names, name)
@@ -78,13 +82,14 @@ func namesSource(statement string, names []string) bool {
 	return slices.ContainsFunc(names[1:], func(name string) bool { return words.Has(name + " (") })
 }
 
-// worksOnRows reports whether a statement reads or writes rows, rather than only defining something.
-func worksOnRows(statement sqlscan.Words) bool {
+// WorksOnRows reports whether a statement reads or writes rows, rather than only defining something.
+func WorksOnRows(sql string) bool {
+	statement := sqlscan.WordsOf(sql)
 	switch created := statement.Skip("CREATE", "TEMP", "TEMPORARY", "UNLOGGED"); {
 	case statement.Begins("ALTER"):
 		return statement.Has("TYPE") && statement.Has("USING") // it converts a column
 	case statement.Begins("CREATE"):
-		return created.Begins("TABLE", "MATERIALIZED") && created.Has("SELECT", "AS TABLE")
+		return created.Begins("TABLE", "MATERIALIZED") && created.Has("SELECT", "AS TABLE", "( TABLE", ") TABLE", "AS EXECUTE", "AS VALUES")
 	}
-	return !statement.Begins("DROP", "COMMENT", "GRANT", "REVOKE", "LOCK", "ANALYZE", "REINDEX")
+	return !statement.Begins("DROP", "COMMENT", "GRANT", "REVOKE", "LOCK", "ANALYZE", "REINDEX", "SET", "RESET")
 }

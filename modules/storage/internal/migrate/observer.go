@@ -39,7 +39,7 @@ func Observe(ctx context.Context, u *Upgrade, copied Inspector) (*Observer, erro
 func (o *Observer) CompareRows(ctx context.Context) error {
 	u := o.upgrade
 	for _, table := range u.Gives {
-		if slices.Contains(u.ChangedGifts, table) {
+		if slices.Contains(u.ChangedTables, table) {
 			continue
 		}
 		digest, err := o.copy.Digest(ctx, table)
@@ -47,7 +47,7 @@ func (o *Observer) CompareRows(ctx context.Context) error {
 			return err
 		}
 		if digest != "" && digest != o.digests[table] {
-			u.ChangedGifts = append(u.ChangedGifts, table)
+			u.ChangedTables = append(u.ChangedTables, table)
 		}
 	}
 	return nil
@@ -64,8 +64,9 @@ func (o *Observer) CompareSchema(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if Compare(o.last, schema, nil) != nil || !containsAll(schema.Objects, o.last.Objects) {
-		u.Removing = append(u.Removing, migration)
+	u.Removes = u.Removes || Compare(o.first, schema, nil) != nil || !containsAll(schema.Objects, o.first.Objects)
+	if NewHarm(o.first, o.last, schema, nil) != nil {
+		u.harmful = append(u.harmful, migration)
 	}
 	changes := Compare(o.first, schema, u.Data.migrations.HandedOver)
 	for i, c := range changes {

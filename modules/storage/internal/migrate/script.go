@@ -9,45 +9,61 @@ import (
 
 	"github.com/pressly/goose/v3"
 
+	"holon/modules/storage/internal/portable"
 	"holon/modules/storage/internal/sqlscan"
 )
 
-// Script is a migration for PostgreSQL, as goose would run it.
-type Script struct {
-	Statements    []Statement
+// Statement is one statement of a migration for PostgreSQL.
+type Statement struct {
+	SQL string
+	// Line is where goose's statement begins, which may hold several. It is 0 if it is unknown.
+	Line          int
 	InTransaction bool
 }
 
-// Statement is one statement of a [Script]. Line is where goose's statement begins, which may hold several. It is 0 if it is unknown.
-type Statement struct {
-	SQL  string
-	Line int
-}
-
-// ReadScript parses a migration. goose does not export its parser, so the function lets it run the file on a driver that only takes notes.
-func ReadScript(ctx context.Context, files fs.FS, name string) (Script, error) {
+// ReadStatements parses a migration. goose does not export its parser, so it runs the file on a driver that only takes notes.
+func ReadStatements(ctx context.Context, files fs.FS, name string) (all []Statement, err error) {
 	text, err := fs.ReadFile(files, name)
 	if err != nil {
-		return Script{}, err
+		return nil, err
 	}
 	notes := new(notingDriver)
 	db := sql.OpenDB(notes)
 	defer func() { _ = db.Close() }() // it has no connection
 	provider, err := goose.NewProvider(goose.DialectPostgres, db, files, goose.WithDisableVersioning(true), goose.WithDisableGlobalRegistry(true))
 	if err != nil {
-		return Script{}, err
+		return nil, err
 	}
 	if _, err := provider.ApplyVersion(ctx, migrationVersion(name), true); err != nil {
-		return Script{}, err
+		return nil, err
 	}
-	script := Script{InTransaction: notes.hasBegun}
 	lines := firstLines(string(text), notes.statements)
-	for i, statements := range notes.statements {
-		for _, statement := range sqlscan.Statements(statements) {
-			script.Statements = append(script.Statements, Statement{SQL: statement, Line: lines[i]})
+	inTransaction := notes.hasBegun
+	for i, script := range notes.statements {
+		statements := sqlscan.Statements(script)
+		for _, statement := range statements { // PostgreSQL runs several statements of one message in a transaction
+			all = append(all, Statement{SQL: statement, Line: lines[i], InTransaction: inTransaction || len(statements) > 1})
+			inTransaction = isInTransactionAfter(statement, inTransaction)
 		}
 	}
-	return script, nil
+	return all, CheckKeepsTransaction(string(text))
+}
+
+func isInTransactionAfter(statement string, isBefore bool) bool {
+	first := sqlscan.FirstToken(statement)
+	return sqlscan.IsOneOf(first, "BEGIN", "START") || isBefore && !sqlscan.IsOneOf(first, "COMMIT", "END")
+}
+
+// CheckKeepsTransaction refuses a migration for PostgreSQL that would commit before it is recorded, and then fail.
+func CheckKeepsTransaction(text string) error {
+	inTransaction := true
+	for _, statement := range sqlscan.Statements(portable.UpSection(text)) {
+		inTransaction = isInTransactionAfter(statement, inTransaction)
+	}
+	if inTransaction || portable.NoTransaction.MatchString(text) {
+		return nil
+	}
+	return errors.New("the file has a transaction already: remove its own BEGIN and COMMIT")
 }
 
 // notingDriver is a driver, a connection and a transaction of database/sql. It notes what it is told to run.

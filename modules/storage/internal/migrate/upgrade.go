@@ -3,11 +3,9 @@ package migrate
 import (
 	"context"
 	"fmt"
-	"io/fs"
 	"slices"
 	"time"
 
-	"holon/modules/storage/internal/portable"
 	"holon/modules/storage/internal/sqlconn"
 )
 
@@ -23,7 +21,7 @@ type Upgrade struct {
 	hasOutcome bool
 }
 
-// Trial is a run of a module's pending migrations on a copy of its data.
+// Trial is the short form of an [Outcome] that storage.Unopened.Try fills in. A node does not use it.
 type Trial struct {
 	// MaxBytes limits the rows that are copied on PostgreSQL. With more, the migrations run on empty tables.
 	MaxBytes int64
@@ -45,10 +43,11 @@ type Outcome struct {
 	// Tried counts the migrations that have run on the copy, and Changes is what they have done together.
 	Tried   int
 	Changes []Change
-	// Removing has the migrations that take something away, even if a later one brings it back.
-	Removing []Migration
-	// ChangedGifts are the tables of Upgrade.Gives whose rows or columns a migration changes.
-	ChangedGifts []string
+	// Removes is true if a migration takes anything away, and harmful lists those that make a Change. A later migration may undo either.
+	Removes bool
+	harmful []Migration
+	// ChangedTables are the tables of Upgrade.Gives whose rows or columns a migration changes.
+	ChangedTables []string
 }
 
 // Fail records the error of a migration. On a copy without the real rows, that proves nothing.
@@ -112,21 +111,27 @@ func (u *Upgrade) excuseFilledColumns(ctx context.Context) {
 func (u *Upgrade) Untried() []Migration { return u.Pending[u.Tried:] }
 
 // Guard makes Open compare the schema within the transaction of each unmarked migration on PostgreSQL, and roll a harmful one back. That
-// covers what a copy could not show. Guard returns the unmarked migrations that may remove something, and that are neither tried nor guarded.
-func (u *Upgrade) Guard() (unjudged []string) {
+// covers what no copy has shown. It leaves out a migration whose changes the caller has seen in the outcome.
+func (u *Upgrade) Guard() {
 	set := u.Data.migrations
 	set.Guarded = nil
-	for i, m := range u.Pending {
-		text, _ := fs.ReadFile(set.ownFiles(), m.Name) // an unreadable migration fails later, when it runs
-		switch {
-		case m.Decided || slices.Contains(u.Removing, m):
-		case set.OnPostgres && !portable.NoTransaction.Match(text):
+	for _, m := range u.Pending {
+		if !m.Decided && !slices.Contains(u.harmful, m) && u.canGuard(m) {
 			set.Guarded = append(set.Guarded, m.Name)
-		case i >= u.Tried && m.MayRemove:
-			unjudged = append(unjudged, m.Name)
 		}
 	}
-	return unjudged
+}
+
+func (u *Upgrade) canGuard(m Migration) bool { return u.Data.migrations.OnPostgres && m.inTransaction }
+
+// Unjudged returns the names of the unmarked migrations that may remove something, were not tried, and cannot be guarded.
+func (u *Upgrade) Unjudged() (names []string) {
+	for _, m := range u.Untried() {
+		if m.MayRemove && !m.Decided && !u.canGuard(m) {
+			names = append(names, m.Name)
+		}
+	}
+	return names
 }
 
 // IsOutdated reports whether a replica is seen to have performed a part of the upgrade since it was planned. The outcome is then wrong.

@@ -15,7 +15,10 @@ const selectColumns = `SELECT relname::text, attname::text, concat(t.typcategory
 		CASE WHEN t.typnamespace = relnamespace THEN format_type(t.oid, NULL) ELSE '' END,
 		(SELECT coalesce(string_agg(enumlabel, E'\n'), '') FROM pg_enum WHERE enumtypid IN (t.oid, t.typelem, t.typbasetype)),
 		pg_get_serial_sequence(c.oid::regclass::text, attname) IS NOT NULL,
-		relrowsecurity::int + (relrowsecurity AND relforcerowsecurity)::int
+		relrowsecurity, relrowsecurity AND relforcerowsecurity, EXISTS (SELECT FROM pg_policy WHERE polrelid = c.oid),
+		attidentity = 'a', c.oid::bigint, attnum, t.typname::text, atttypmod,
+		(SELECT coalesce(string_agg(typname, ' '), '') FROM pg_cast JOIN pg_type wider ON wider.oid = casttarget
+			WHERE castsource = t.oid AND castcontext = 'i')
 	FROM pg_class c JOIN pg_attribute ON attrelid = c.oid JOIN pg_type t ON t.oid = atttypid
 		LEFT JOIN pg_type element ON element.oid = t.typelem AND t.typcategory = 'A',
 		LATERAL (SELECT atthasdef OR attidentity <> '' OR t.typdefault IS NOT NULL AS has_default) AS defaults
@@ -24,7 +27,10 @@ const selectColumns = `SELECT relname::text, attname::text, concat(t.typcategory
 
 func readColumns(ctx context.Context, db sqlrows.Querier, schema string) (all []migrate.Column, err error) {
 	var c migrate.Column
-	fields := []any{&c.Table, &c.Name, &c.Category, &c.Required, &c.HasDefault, &c.IsGenerated, &c.OwnType, &c.Labels, &c.HasSequence, &c.Protection}
+	fields := []any{
+		&c.Table, &c.Name, &c.Category, &c.Required, &c.HasDefault, &c.IsGenerated, &c.OwnType, &c.Labels, &c.HasSequence,
+		&c.HasRowSecurity, &c.IsForced, &c.HasPolicy, &c.IsAlwaysIdentity, &c.TableID, &c.Number, &c.Type, &c.Size, &c.WiderTypes,
+	}
 	err = sqlrows.ForEach(ctx, db, selectColumns, []any{sqlconn.QuoteName(schema)}, fields, func() { all = append(all, c) })
 	return all, err
 }

@@ -341,7 +341,8 @@ func (e *Engine) TranslateError(err error) error {
 
 // explainStartError adds the database's address to an error with which the server has rejected the node.
 func (e *Engine) explainStartError(err error) error {
-	if _, explained := errors.AsType[*GrantError](err); !explained && postgres.KindOf(err) == postgres.Refused {
+	_, explained := errors.AsType[*GrantError](err)
+	if !explained && !isHiddenByPolicy(err) && postgres.KindOf(err) == postgres.Refused {
 		return fmt.Errorf("the database at %s refuses this node's connection: %w", e.schema.database.Where(), err)
 	}
 	return err

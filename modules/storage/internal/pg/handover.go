@@ -60,6 +60,9 @@ func copyTables(ctx context.Context, tx sqlconn.DBTX, from, to string, tables []
 	return err
 }
 
+// checkDeferredConstraints does what a commit would. A table with unchecked rows cannot be altered.
+const checkDeferredConstraints = `SET CONSTRAINTS ALL IMMEDIATE; SET CONSTRAINTS ALL DEFERRED;`
+
 // tableCopy writes the SQL that copies one table. from and to are quoted, and qualified with their schemas.
 type tableCopy struct {
 	from, to string

@@ -160,7 +160,7 @@ func (m *migrator) migrateExcludingOlderReleases(ctx context.Context, h migrate.
 	if err := m.schema.checkReleaseMayWrite(ctx, m.pool); err != nil {
 		return err
 	}
-	dbVersion, _, err := h.Provider.GetVersions(ctx)
+	dbVersion, _, err := h.LatestVersions(ctx)
 	if err != nil {
 		return err
 	}
@@ -221,9 +221,20 @@ func (m *migrator) lockOutOlderNodes(ctx context.Context, owner, part string, ve
 // runPendingMigrations runs the pending migrations of h in order. Each migration begins with the settings of a new session. isFirstRun is
 // true if none of h has run before.
 func (m *migrator) runPendingMigrations(ctx context.Context, h migrate.History, isFirstRun bool) error {
+	policies, err := newPolicyRule(ctx, m.pool, m.schema.name, isFirstRun)
+	if err != nil {
+		return err
+	}
+	guard, err := newGuard(ctx, m.pool, m.schema, h)
+	if err != nil {
+		return err
+	}
 	return h.RunPendingMigrations(ctx, m.pool, m.log, func(source *goose.Source, text string) error {
 		m.progress.SetStep("migrating "+h.Name, 0)
-		options, err := m.sessionFor(ctx, source.Path, portable.UpSection(text), isFirstRun)
+		if err := migrate.CheckKeepsTransaction(text); err != nil {
+			return err
+		}
+		options, err := m.sessionFor(ctx, source.Path, portable.UpSection(text), policies)
 		if err != nil {
 			return err
 		}
@@ -231,12 +242,8 @@ func (m *migrator) runPendingMigrations(ctx context.Context, h migrate.History, 
 			return m.runWithoutTransaction(ctx, h, source, text, options)
 		}
 		guarded := h
-		if h.Name == m.schema.module && slices.Contains(m.schema.migrations.Guarded, source.Path) {
-			before, err := readSchema(ctx, m.pool, m.schema.name)
-			if err != nil {
-				return err
-			}
-			guarded.Versions = guardingVersionTable{Store: h.Versions, schema: m.schema, before: before}
+		if guarded.Versions, err = guard.tableFor(ctx, m.pool, source.Path); err != nil {
+			return err
 		}
 		return m.retryWhileBlocked(ctx, source.Path, func() error {
 			if options != m.schema.migrationOptions() {
@@ -248,7 +255,7 @@ func (m *migrator) runPendingMigrations(ctx context.Context, h migrate.History, 
 }
 
 // sessionFor returns the settings for one migration.
-func (m *migrator) sessionFor(ctx context.Context, file, up string, isFirstRun bool) (postgres.SessionOptions, error) {
+func (m *migrator) sessionFor(ctx context.Context, file, up string, policies policyRule) (postgres.SessionOptions, error) {
 	options := m.schema.migrationOptions()
 	others, err := namesInOtherSchemas(ctx, m.pool, m.schema.name, up)
 	if err != nil {
@@ -259,7 +266,7 @@ func (m *migrator) sessionFor(ctx context.Context, file, up string, isFirstRun b
 		m.log.Info("a migration names what another schema has too, so it sees only its own schema", "file", file, "names", others,
 			"hint", "if it needs an extension, write that with its schema, as in public.citext")
 	}
-	applies, err := policiesApply(ctx, m.pool, m.schema.name, up, isFirstRun)
+	applies, err := policies.appliesTo(ctx, m.pool, up)
 	options.AllRows = !applies
 	return options, err
 }

@@ -211,7 +211,7 @@ func (s *moduleSchema) copyGrants(ctx context.Context, tx sqlconn.DBTX, table st
 // explainPermissionError converts "permission denied" and "must be owner" (42501) into a *GrantError, if it can find the missing
 // privilege.
 func (s *moduleSchema) explainPermissionError(ctx context.Context, db sqlrows.Querier, err error) error {
-	if sqlState(err) != "42501" {
+	if sqlState(err) != "42501" || isHiddenByPolicy(err) {
 		return err
 	}
 	switch g, queryErr := s.missingGrants(ctx, db); {

@@ -55,7 +55,7 @@ func (t trial) attempt(ctx context.Context) error {
 	if err := t.checkNobodyMigrates(ctx); err != nil {
 		return err
 	}
-	if err := t.copyAndMigrate(ctx); err != nil {
+	if err := t.copyAndMigrate(ctx, ""); err != nil {
 		return err
 	}
 	return t.checkNobodyMigrates(ctx) // the copy may have had a half-finished migration
@@ -79,8 +79,8 @@ func (t trial) checkNobodyMigrates(ctx context.Context) error {
 	return nil
 }
 
-func (t trial) copyAndMigrate(ctx context.Context) error {
-	request := pgcopy.Request{MaxBytes: t.maxBytes, NeedsRows: t.needsRows}
+func (t trial) copyAndMigrate(ctx context.Context, enums pgcopy.Enums) error {
+	request := pgcopy.Request{MaxBytes: t.maxBytes, StaysEmpty: t.isHolonsTable, Enums: enums}
 	var modules []*moduleTrial
 	for _, u := range t.upgrades {
 		m, err := newModuleTrial(ctx, t.pool, u)
@@ -101,12 +101,22 @@ func (t trial) copyAndMigrate(ctx context.Context) error {
 		return err
 	}
 	for _, m := range modules {
-		m.upgrade.Outcome = migrate.Outcome{Incomplete: copied.LacksRows}
+		m.upgrade.Outcome = migrate.Outcome{Incomplete: copied.Shortfall}
 		if err := m.moveTo(ctx, tx, copied); err != nil {
 			return err
 		}
 	}
-	return migrateInTurn(ctx, tx, modules)
+	if err := migrateInTurn(ctx, tx, modules); err != nil {
+		return err
+	}
+	i := slices.IndexFunc(modules, func(m *moduleTrial) bool { return m.neededEnums != "" })
+	if i < 0 || len(modules[i].neededEnums) <= len(enums) {
+		return nil
+	}
+	if err := tx.Rollback(); err != nil {
+		return err
+	}
+	return t.copyAndMigrate(ctx, modules[i].neededEnums) // it has more values than this copy
 }
 
 // migrateInTurn runs the upgrades. One that fails is rolled back, and the others go on.
@@ -123,6 +133,9 @@ func migrateInTurn(ctx context.Context, tx *sql.Tx, modules []*moduleTrial) erro
 		if _, err := tx.ExecContext(ctx, `ROLLBACK TO holon_module`); err != nil {
 			return failure
 		}
+		if err := m.copy.Session.Reset(ctx); err != nil {
+			return err
+		}
 		mayNeedEarlierModule := lacksEarlierModule && strings.HasPrefix(sqlState(failure), "42") // as an unknown name
 		if mayComeFromTrial(failure) || mayNeedEarlierModule {
 			m.upgrade.Incomplete = failure.Error()
@@ -133,22 +146,19 @@ func migrateInTurn(ctx context.Context, tx *sql.Tx, modules []*moduleTrial) erro
 	return nil
 }
 
-// needsRows is false for holon's own tables.
-func (t trial) needsRows(schema, table string) bool {
-	return !slices.ContainsFunc(t.upgrades, func(u *migrate.Upgrade) bool {
+func (t trial) isHolonsTable(schema, table string) bool {
+	return slices.ContainsFunc(t.upgrades, func(u *migrate.Upgrade) bool {
 		s := dataOf(u).schema
 		return s.name == schema && (owntables.HasPrefix(table) || slices.Contains(s.migrations.TakenTableNames(), table))
 	})
 }
 
-// errNeedsCommit marks the error of a statement that runs outside a transaction when it is not tried.
+// errNeedsCommit marks an error that comes from running all files in one transaction.
 var errNeedsCommit = fmt.Errorf("%w: it needs a commit", pgcopy.ErrLeavesCopy)
 
-// mayComeFromTrial reports whether an error may come from the copy, from running all files in one transaction, or from the server's load.
+// mayComeFromTrial reports whether an error may come from the copy, or from the server's load.
 func mayComeFromTrial(err error) bool {
-	code := sqlState(err)
-	usesNewEnumValue := code == "55P04"
-	lacksResources := strings.HasPrefix(code, "53")
+	lacksResources := strings.HasPrefix(sqlState(err), "53")
 	isBusy := isLockTimeoutOrConflict(err) || postgres.KindOf(err) == postgres.Unavailable
-	return errors.Is(err, pgcopy.ErrLeavesCopy) || usesNewEnumValue || lacksResources || isBusy
+	return errors.Is(err, pgcopy.ErrLeavesCopy) || lacksResources || isBusy
 }

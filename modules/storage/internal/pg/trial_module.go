@@ -1,6 +1,7 @@
 package pg
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -16,15 +17,15 @@ import (
 
 // pendingFile is a migration that a trial runs. err says why a start would not even begin it.
 type pendingFile struct {
-	migrate.Script
-	name string
-	err  error
+	statements []migrate.Statement
+	name       string
+	err        error
 }
 
 // sql returns the statements as one text.
 func (f pendingFile) sql() string {
 	var text strings.Builder
-	for _, s := range f.Statements {
+	for _, s := range f.statements {
 		text.WriteString(s.SQL + "\n;")
 	}
 	return text.String()
@@ -36,11 +37,14 @@ type moduleTrial struct {
 	// componentFiles belong to the attached components, such as the event log.
 	componentFiles, ownFiles []pendingFile
 	isFirstRun               bool
+	// neededEnums is set if a migration has failed on a value of an enum that is not committed.
+	neededEnums pgcopy.Enums
 
 	tx   *sql.Tx
 	copy *pgcopy.Copy
 	// schema is the copy's name in the catalog.
-	schema string
+	schema   string
+	policies policyRule
 }
 
 func newModuleTrial(ctx context.Context, db *sql.DB, u *migrate.Upgrade) (*moduleTrial, error) {
@@ -68,7 +72,7 @@ func newModuleTrial(ctx context.Context, db *sql.DB, u *migrate.Upgrade) (*modul
 func readFiles(ctx context.Context, p migrate.Component, names []string, applied []int64) (files []pendingFile) {
 	for _, name := range names {
 		f := pendingFile{name: name}
-		f.Script, f.err = migrate.ReadScript(ctx, migrate.PostgresMigrations(p.Migrations), name)
+		f.statements, f.err = migrate.ReadStatements(ctx, migrate.PostgresMigrations(p.Migrations), name)
 		if f.err == nil && !migrate.HasPostgresFolder(p.Migrations) {
 			f.err = migrate.CheckOrder(name, slices.Max(append(applied, 0)))
 		}
@@ -80,7 +84,7 @@ func readFiles(ctx context.Context, p migrate.Component, names []string, applied
 // statements returns the statements of the module's own migrations.
 func (m *moduleTrial) statements() (all []string) {
 	for _, f := range m.ownFiles {
-		for _, s := range f.Statements {
+		for _, s := range f.statements {
 			all = append(all, s.SQL)
 		}
 	}
@@ -101,7 +105,10 @@ func (m *moduleTrial) moveTo(ctx context.Context, tx *sql.Tx, copied *pgcopy.Cop
 }
 
 // run runs the migrations, and then the handovers.
-func (m *moduleTrial) run(ctx context.Context) error {
+func (m *moduleTrial) run(ctx context.Context) (err error) {
+	if m.policies, err = newPolicyRule(ctx, m.tx, m.schema, m.isFirstRun); err != nil {
+		return err
+	}
 	for _, f := range m.componentFiles {
 		if err := m.runFile(ctx, f, func(context.Context) error { return nil }); err != nil {
 			return fmt.Errorf("%s: %w", f.name, err)
@@ -119,7 +126,7 @@ func (m *moduleTrial) run(ctx context.Context) error {
 			return err
 		}
 	}
-	if m.copy.LacksRows != "" {
+	if m.copy.Shortfall != "" {
 		return nil
 	}
 	defer m.addTimeSince(time.Now())
@@ -133,9 +140,6 @@ func (m *moduleTrial) run(ctx context.Context) error {
 
 func (m *moduleTrial) addTimeSince(began time.Time) { m.upgrade.Took += time.Since(began) }
 
-// checkDeferredConstraints does what a commit would.
-const checkDeferredConstraints = `SET CONSTRAINTS ALL IMMEDIATE; SET CONSTRAINTS ALL DEFERRED;`
-
 func (m *moduleTrial) runFile(ctx context.Context, f pendingFile, afterStatement func(context.Context) error) error {
 	if f.err != nil {
 		return f.err
@@ -143,8 +147,8 @@ func (m *moduleTrial) runFile(ctx context.Context, f pendingFile, afterStatement
 	if err := m.beginSession(ctx, f.sql()); err != nil {
 		return err
 	}
-	for _, s := range f.Statements {
-		err := m.runStatement(ctx, s.SQL, f.InTransaction)
+	for _, s := range f.statements {
+		err := m.explain(m.runStatement(ctx, s), f, s)
 		if err != nil && s.Line > 0 {
 			return fmt.Errorf("the statement at line %d: %w", s.Line, err)
 		}
@@ -155,8 +159,10 @@ func (m *moduleTrial) runFile(ctx context.Context, f pendingFile, afterStatement
 			return err
 		}
 	}
-	_, err := m.tx.ExecContext(ctx, checkDeferredConstraints+`SET LOCAL ROLE TO DEFAULT; DISCARD TEMP`)
-	return err
+	if err := m.copy.Session.Commit(ctx); err != nil {
+		return err
+	}
+	return m.copy.Session.Reset(ctx)
 }
 
 // beginSession applies the settings that a start would give a migration.
@@ -171,7 +177,7 @@ func (m *moduleTrial) beginSession(ctx context.Context, up string) error {
 	if err := m.copy.Use(ctx, m.schema, others != ""); err != nil {
 		return err
 	}
-	applies, err := policiesApply(ctx, m.tx, m.schema, up, m.isFirstRun)
+	applies, err := m.policies.appliesTo(ctx, m.tx, up)
 	if err != nil {
 		return err
 	}
@@ -179,21 +185,53 @@ func (m *moduleTrial) beginSession(ctx context.Context, up string) error {
 	return err
 }
 
-func (m *moduleTrial) runStatement(ctx context.Context, statement string, inTransaction bool) error {
+func (m *moduleTrial) runStatement(ctx context.Context, s migrate.Statement) error {
 	defer m.addTimeSince(time.Now())
-	switch words := sqlscan.WordsOf(statement); {
+	words := sqlscan.WordsOf(s.SQL)
+	switch {
 	case words.Begins("BEGIN", "START TRANSACTION", "SET TRANSACTION"):
 		return nil
 	case words.Begins("COMMIT", "END"):
-		_, err := m.tx.ExecContext(ctx, checkDeferredConstraints)
-		return err
-	case inTransaction:
-		return m.copy.Exec(ctx, statement)
+		return m.copy.Session.Commit(ctx)
+	case s.InTransaction:
+		return m.copy.Exec(ctx, s.SQL)
 	case words.Begins("VACUUM"):
 		return nil
 	}
-	err := m.copy.Exec(ctx, withoutConcurrently(statement))
-	if code := sqlState(err); code == "25001" || code == "2D000" { // it refuses a transaction, or ends it
+	if err := m.checkConcurrentIndex(ctx, words); err != nil {
+		return err
+	}
+	if err := m.copy.Exec(ctx, withoutConcurrently(s.SQL)); err != nil {
+		return err
+	}
+	return m.copy.Session.Commit(ctx)
+}
+
+// checkConcurrentIndex returns the error that a statement would have only with CONCURRENTLY.
+func (m *moduleTrial) checkConcurrentIndex(ctx context.Context, statement sqlscan.Words) error {
+	if !statement.Skip("CREATE", "UNIQUE").Begins("INDEX CONCURRENTLY") {
+		return nil
+	}
+	schema, table, _ := statement[len(statement.Until("on")):].Skip("ON", "ONLY").CutName()
+	const query = `SELECT EXISTS (SELECT FROM pg_class WHERE oid = to_regclass(format('%I.%I', $1::text, $2::text)) AND relkind = 'p')`
+	var isPartitioned bool
+	if err := m.tx.QueryRowContext(ctx, query, m.copy.Schema(cmp.Or(schema, m.schema)), table).Scan(&isPartitioned); err != nil || !isPartitioned {
+		return err
+	}
+	return fmt.Errorf("PostgreSQL cannot build an index on the partitioned table %s concurrently: build one on each partition first", table)
+}
+
+// explain marks the error of a statement that a real start would have run after a commit, or outside a transaction.
+func (m *moduleTrial) explain(err error, f pendingFile, s migrate.Statement) error {
+	var needsCommit bool
+	switch sqlState(err) {
+	case "55P04": // a new value of an enum, which a real start cannot use in the same transaction either
+		m.neededEnums = m.copy.Session.Committed
+		needsCommit = !s.InTransaction || !sqlscan.NestedWordsOf(f.sql()).Has("ADD VALUE")
+	case "25001", "2D000": // the statement refuses a transaction, or ends it
+		needsCommit = !s.InTransaction
+	}
+	if needsCommit {
 		return fmt.Errorf("%w: %w", errNeedsCommit, err)
 	}
 	return err

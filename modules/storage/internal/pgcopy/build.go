@@ -2,7 +2,6 @@ package pgcopy
 
 import (
 	"context"
-	"database/sql"
 	_ "embed"
 	"errors"
 	"fmt"
@@ -12,158 +11,84 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"holon/modules/storage/internal/sqlrows"
-	"holon/modules/storage/internal/sqlscan"
 )
 
-var (
-	//go:embed relations.sql
-	selectRelations string
-	//go:embed definitions.sql
-	selectDefinitions string
-)
+//go:embed definitions.sql
+var selectDefinitions string
 
-// relation is a live table, view, sequence or composite type that is copied.
-type relation struct {
-	id           int64
-	schema, name string
-	// isRequired is false for a relation that is copied only because it is tied to another. The copy can do without it.
-	isRequired          bool
-	isTable, isReadable bool
-	bytes               int64
-}
-
-// definition is a statement that creates a part of the copy. id is the live object.
+// definition is a statement that creates a part of the copy.
 type definition struct {
 	sql                     string
-	id                      int64
 	followsRows, isRequired bool
 }
 
-// builder makes one [Copy].
+// builder fills one [Copy].
 type builder struct {
-	tx      *sql.Tx
-	request Request
-	names   *names
-	fence   *fence
-
-	relations   []relation
+	*Copy
+	live        *inventory
 	definitions []definition
 }
 
-func (b *builder) build(ctx context.Context) (_ *Copy, err error) {
-	if b.fence, err = newFence(ctx, b.tx); err != nil {
-		return nil, err
+func (b *builder) build(ctx context.Context) (err error) {
+	if err := b.useAllSchemas(ctx); err != nil {
+		return err
 	}
-	if b.names, err = newNames(ctx, b.tx); err != nil {
-		return nil, err
+	if b.live, err = takeInventory(ctx, b.tx, b.request); err != nil {
+		return err
 	}
-	for _, step := range []func(context.Context) error{b.readRelations, b.readDefinitions, b.createSchemas} {
-		if err := step(ctx); err != nil {
-			return nil, err
-		}
+	if err := b.readDefinitions(ctx); err != nil {
+		return err
+	}
+	if err := b.createSchemas(ctx); err != nil {
+		return err
 	}
 	if err := b.create(ctx, false); err != nil {
-		return nil, err
+		return err
 	}
-	tables, lacksRows := b.tablesToFill()
-	if err := copyRows(ctx, b.tx, b.names, b.fence.schema, tables); err != nil {
-		return nil, fmt.Errorf("copy the rows: %w", err)
+	if err := b.fill(ctx); err != nil {
+		return err
 	}
-	if err := copySequences(ctx, b.tx, b.names, b.relations); err != nil {
-		return nil, fmt.Errorf("copy the values of the sequences: %w", err)
-	}
-	if err := b.create(ctx, true); err != nil {
-		return nil, err
-	}
-	return &Copy{LacksRows: lacksRows, tx: b.tx, names: b.names, fence: b.fence}, exec(ctx, b.tx, `RESET check_function_bodies`)
+	return b.create(ctx, true)
 }
 
 func (b *builder) useAllSchemas(ctx context.Context) error {
 	return b.names.setPath(ctx, slices.Concat(b.request.Schemas, b.names.defaultPath), nil)
 }
 
-func (b *builder) readRelations(ctx context.Context) error {
-	if err := b.useAllSchemas(ctx); err != nil {
-		return err
-	}
-	all, schemas := wordsOf(b.request.Statements)
-	var r relation
-	columns := []any{&r.id, &r.schema, &r.name, &r.isRequired, &r.isTable, &r.isReadable, &r.bytes}
-	add := func() { b.relations = append(b.relations, r) }
-	return sqlrows.ForEach(ctx, b.tx, selectRelations, []any{b.request.Schemas, all, schemas}, columns, add)
-}
-
-// wordsOf returns the words of some statements, and those that may name a schema. A word too many only copies a relation in vain.
-func wordsOf(statements []string) (all, schemas []string) {
-	for _, statement := range statements {
-		words := sqlscan.NestedWordsOf(statement)
-		mayChangePath := words.Has("search_path", "SCHEMA")
-		for i, word := range words {
-			if mayChangePath || words[i+1:].Begins(".") {
-				schemas = append(schemas, word)
-			}
-		}
-		all = append(all, words...)
-	}
-	return possibleNames(all), possibleNames(schemas)
-}
-
 func (b *builder) readDefinitions(ctx context.Context) error {
-	all, required := []int64{}, []int64{}
-	for _, r := range b.relations {
-		all = append(all, r.id)
-		if r.isRequired {
-			required = append(required, r.id)
-		}
-	}
 	if err := b.names.setPath(ctx, nil, nil); err != nil {
 		return err
 	}
+	args := []any{b.live.types, b.live.allRelations, b.live.requiredRelations, b.live.routines, string(b.request.Enums)}
 	var d definition
-	columns := []any{&d.sql, &d.followsRows, &d.id, &d.isRequired}
 	add := func() { b.definitions = append(b.definitions, d) }
-	return sqlrows.ForEach(ctx, b.tx, selectDefinitions, []any{b.request.Schemas, all, required}, columns, add)
+	return sqlrows.ForEach(ctx, b.tx, selectDefinitions, args, []any{&d.sql, &d.followsRows, &d.isRequired}, add)
 }
 
 func (b *builder) createSchemas(ctx context.Context) error {
-	for _, schema := range slices.Sorted(slices.Values(b.request.Schemas)) { // in one order, so that two copies cannot deadlock
-		if err := b.names.addSchema(ctx, schema, true); err != nil {
+	whole := slices.Sorted(slices.Values(b.request.Schemas)) // in one order, so that two copies cannot deadlock
+	for _, schema := range slices.Concat(whole, b.live.schemas) {
+		if err := b.names.addSchema(ctx, schema, slices.Contains(whole, schema)); err != nil {
 			return err
 		}
 	}
-	for _, r := range b.relations {
-		if err := b.names.addSchema(ctx, r.schema, false); err != nil {
-			return err
-		}
-		b.names.originals = append(b.names.originals, r.id)
-	}
-	for _, d := range b.definitions {
-		b.names.originals = append(b.names.originals, d.id)
-	}
+	b.names.originals = append(b.names.originals, slices.Concat(b.live.types, b.live.routines, b.live.allRelations)...)
 	if err := b.useAllSchemas(ctx); err != nil { // for the bodies of functions in constraints and indexes
 		return err
 	}
 	return exec(ctx, b.tx, `SET LOCAL check_function_bodies = off`)
 }
 
-// tablesToFill returns the tables whose rows are copied, and the value for [Copy.LacksRows].
-func (b *builder) tablesToFill() (tables []relation, lacksRows string) {
-	var bytes int64
-	named, _ := wordsOf(b.request.Statements)
-	for _, r := range b.relations {
-		switch {
-		case !r.isTable || !b.request.NeedsRows(r.schema, r.name):
-		case r.isReadable:
-			tables = append(tables, r)
-			bytes += r.bytes
-		case slices.Contains(named, r.name):
-			lacksRows = fmt.Sprintf("the rows of %s.%s are on another server or hidden from this role", r.schema, r.name)
-		}
+func (b *builder) fill(ctx context.Context) error {
+	tables, shortfall := b.live.tablesToFill()
+	b.Shortfall = shortfall
+	if err := copyRows(ctx, b.tx, b.names, b.fence.schema, tables); err != nil {
+		return fmt.Errorf("copy the rows: %w", err)
 	}
-	if bytes > b.request.MaxBytes {
-		return nil, fmt.Sprintf("the tables have %d MiB, so the migrations ran on empty ones", bytes>>20)
+	if err := copySequences(ctx, b.tx, b.names, b.live.relations); err != nil {
+		return fmt.Errorf("copy the values of the sequences: %w", err)
 	}
-	return tables, lacksRows
+	return nil
 }
 
 // create runs the definitions that follow the rows, or those that precede them. An object may depend on a younger one, so a statement
@@ -178,7 +103,7 @@ func (b *builder) create(ctx context.Context, followsRows bool) error {
 		if err != nil {
 			return err
 		}
-		d.sql = b.fence.guardSequences(redirected)
+		d.sql = b.fence.guardSequences(b.names.redirectPathOfFunction(redirected))
 		waiting = append(waiting, d)
 	}
 	for {

@@ -3,9 +3,6 @@ package pgcopy
 import (
 	"context"
 	"database/sql"
-	"fmt"
-
-	"holon/modules/storage/internal/sqlscan"
 )
 
 // Request says what to copy.
@@ -14,33 +11,50 @@ type Request struct {
 	Schemas []string
 	// Statements will run on the copy.
 	Statements []string
-	// MaxBytes limits the size of the tables. Beyond it, and if it is 0, the copy has no rows.
+	// MaxBytes limits the size of the tables. Beyond it, the copy has no rows.
 	MaxBytes int64
-	// NeedsRows reports whether a table's rows matter.
-	NeedsRows func(schema, table string) bool
+	// StaysEmpty reports whether a table's rows do not matter.
+	StaysEmpty func(schema, table string) bool
+	// Enums may come from an earlier copy.
+	Enums Enums
 }
 
 // Copy is a copy of some schemas. It ends with its transaction.
 type Copy struct {
-	// LacksRows says why the copy does not have the live rows. It is empty if it has them.
-	LacksRows string
+	// Shortfall says why the copy lacks live rows or rights that matter, or is empty.
+	Shortfall string
+	Session   *Session
 
-	tx    *sql.Tx
-	names *names
-	fence *fence
+	request Request
+	tx      *sql.Tx
+	names   *names
+	fence   *fence
 }
 
 // Make builds a copy in tx, which cannot commit afterwards. The search path of tx must be the server's default. Make only reads the live
 // tables. It waits for a transaction that has another copy of one of the schemas.
-func Make(ctx context.Context, tx *sql.Tx, r Request) (*Copy, error) {
-	b := builder{tx: tx, request: r}
-	return b.build(ctx)
+func Make(ctx context.Context, tx *sql.Tx, r Request) (_ *Copy, err error) {
+	c := &Copy{tx: tx, request: r}
+	if c.fence, err = newFence(ctx, tx); err != nil {
+		return nil, err
+	}
+	if c.names, err = newNames(ctx, tx); err != nil {
+		return nil, err
+	}
+	if c.Session, err = newSession(ctx, tx, c.names); err != nil {
+		return nil, err
+	}
+	b := builder{Copy: c}
+	if err := b.build(ctx); err != nil {
+		return nil, err
+	}
+	return c, c.Session.Reset(ctx)
 }
 
 // Schema returns the name under which a schema's copy is found in the catalog. A schema without a copy keeps its name.
 func (c *Copy) Schema(name string) string { return c.names.copyOf(name) }
 
-// OtherSchemas returns the schemas of which only some relations were copied.
+// OtherSchemas returns the schemas of which only some objects were copied.
 func (c *Copy) OtherSchemas() []string { return c.names.partlyCopied() }
 
 // Rename gives a copied schema another name.
@@ -66,8 +80,14 @@ func (c *Copy) Use(ctx context.Context, schema string, isOnly bool) error {
 // Exec runs one statement on the copy. It returns [ErrLeavesCopy] if the statement cannot be tried there, and the caller must then roll
 // back at once.
 func (c *Copy) Exec(ctx context.Context, statement string) error {
-	if endsTransaction(sqlscan.WordsOf(statement)) {
-		return fmt.Errorf("%w: it ends the transaction", ErrLeavesCopy)
+	if err := checkInAdvance(statement, c.request.Schemas); err != nil {
+		return err
+	}
+	if c.request.Enums != "" {
+		statement = toleratingEnums(statement)
+	}
+	if err := c.Session.limitWaits(ctx); err != nil {
+		return err
 	}
 	if err := c.names.preparePath(ctx, statement); err != nil {
 		return err
@@ -77,7 +97,7 @@ func (c *Copy) Exec(ctx context.Context, statement string) error {
 		return err
 	}
 	if err := exec(ctx, c.tx, c.fence.guardSequences(redirected)); err != nil {
-		return c.fence.explain(err)
+		return explain(err, statement)
 	}
 	return c.fence.check(ctx)
 }

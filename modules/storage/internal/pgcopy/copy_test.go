@@ -52,10 +52,10 @@ func withRollback(t *testing.T, db *sql.DB, fn func(*sql.Tx)) {
 // runOnCopy returns the first error of the statements.
 func runOnCopy(t *testing.T, tx *sql.Tx, statements ...string) error {
 	t.Helper()
-	request := Request{Schemas: []string{"fee"}, Statements: statements, MaxBytes: math.MaxInt64, NeedsRows: func(_, _ string) bool { return true }}
+	request := Request{Schemas: []string{"fee"}, Statements: statements, MaxBytes: math.MaxInt64, StaysEmpty: func(_, _ string) bool { return false }}
 	c, err := Make(t.Context(), tx, request)
 	require.NoError(t, err)
-	require.Empty(t, c.LacksRows)
+	require.Empty(t, c.Shortfall)
 	require.NoError(t, c.Use(t.Context(), "fee", false))
 	for _, statement := range statements {
 		if err := c.Exec(t.Context(), statement); err != nil {
@@ -85,7 +85,9 @@ func describe(t *testing.T, tx *sql.Tx) []string {
 	require.NoError(t, exec(t.Context(), tx, `SET LOCAL search_path = ''`))
 	text, err := SeeingAllRows(t.Context(), tx, "public", query)
 	require.NoError(t, err)
-	return strings.Split(regexp.MustCompile(livePrefix+`\w+`).ReplaceAllString(text, "fee"), "\f")
+	text = regexp.MustCompile(livePrefix+`\w+`).ReplaceAllString(text, "fee")
+	text = regexp.MustCompile(copyPrefix+`\w+`).ReplaceAllString(text, "public")
+	return strings.Split(text, "\f")
 }
 
 // The oracle is the live schema, on which the same statements run and are rolled back.
@@ -103,6 +105,9 @@ func TestCopyBehavesLikeTheOriginal(t *testing.T) {
 		`DROP VIEW totals, PUBLIC."fees" CASCADE; ALTER TABLE fee ALTER number TYPE varchar(20); CREATE VIEW public.fees AS SELECT 1`,
 		`ALTER TABLE public.audit RENAME TO log; ALTER TABLE public.log SET SCHEMA fee; DROP SEQUENCE audit_id_seq CASCADE`,
 		`SET LOCAL search_path = public; DELETE FROM countries`,
+		`ALTER INDEX lines_old_pkey RENAME TO older; INSERT INTO notes SELECT normalized('A')`,
+		`ALTER TYPE currency RENAME VALUE 'EUR' TO 'DEM'; DROP TYPE public.currency CASCADE; DROP FUNCTION public.audit CASCADE`,
+		`INSERT INTO notes SELECT public.code FROM public.countries public`,
 		`INSERT INTO lines VALUES (7, 7, '2020-01-01', 1)`,
 	} {
 		statements := strings.Split(script, "; ")
@@ -136,6 +141,8 @@ func TestNothingReachesTheLiveData(t *testing.T) {
 	for statement, want := range map[string]error{
 		`SELECT pg_catalog.setval('numbers', 1), setval('public.audit_id_seq', 9), nextval('fee.lines_id_seq')`: nil,
 		`SELECT setval(seqrelid, 5) FROM pg_sequence`:                                                           ErrLeavesCopy,
+		`SELECT restart('public.' || 'audit' || '_id_seq')`:                                                     ErrLeavesCopy,
+		`DO $$ BEGIN EXECUTE 'INSERT INTO public' || '.countries VALUES (''fr'')'; END $$`:                      ErrLeavesCopy,
 		`ROLLBACK`: ErrLeavesCopy,
 		`DO $$ BEGIN EXECUTE format('UPDATE %I.%I SET code = code', 'public', 'countries'); END $$`: ErrLeavesCopy,
 		`DROP EXTENSION pg_trgm CASCADE`: ErrLeavesCopy,

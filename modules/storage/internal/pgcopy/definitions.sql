@@ -1,12 +1,12 @@
--- Selects the statements that create the types and functions of the schemas $1, and the relations $2 with all that belongs to them. $3 has
--- the relations that must be complete; the others get only their columns and keys. The search path must be empty, so that every name is
--- qualified.
+-- Selects the statements that create the types $1, the functions $4, and the relations $2 with all that belongs to them. $3 has the
+-- relations that must be complete; the others get only their columns and keys. $5 is a value of Enums. The search path must be empty, so
+-- that every name is qualified.
 WITH
-  extension_members AS (SELECT classid, objid FROM pg_depend WHERE deptype = 'e'),
-  schemas AS (SELECT oid FROM pg_namespace WHERE nspname = ANY($1)),
-  types AS (
-    SELECT *, oid::regtype AS name FROM pg_type
-    WHERE typnamespace IN (TABLE schemas) AND (tableoid, oid) NOT IN (TABLE extension_members)),
+  types AS (SELECT *, oid::regtype AS name FROM pg_type WHERE oid = ANY($1::bigint[])),
+  enums AS (
+    SELECT oid, name, ARRAY(SELECT enumlabel::text FROM pg_enum WHERE enumtypid = t.oid ORDER BY enumsortorder) AS live,
+      ARRAY(SELECT jsonb_array_elements_text(nullif($5, '')::jsonb -> name::text)) AS requested
+    FROM types t WHERE typtype = 'e'),
   relations AS (
     SELECT *, oid::regclass AS name, oid = ANY($3::bigint[]) AS is_required FROM pg_class WHERE oid = ANY($2::bigint[])),
   sequences AS (
@@ -34,9 +34,9 @@ WITH
 
   -- The steps up to 3 precede the rows. id is the object that the statement creates, and relation the one that this belongs to.
   statements (step, id, relation, sql) AS (
-    SELECT 1, t.oid, NULL::oid, format('CREATE TYPE %s AS ENUM (%s)', name,
-      (SELECT string_agg(quote_literal(enumlabel), ', ' ORDER BY enumsortorder) FROM pg_enum WHERE enumtypid = t.oid))
-    FROM types t WHERE typtype = 'e'
+    SELECT 1, oid, NULL::oid, format('CREATE TYPE %s AS ENUM (%s)', name,
+      (SELECT string_agg(quote_literal(label), ', ') FROM unnest(CASE WHEN requested @> live THEN requested ELSE live END) AS label))
+    FROM enums
 
     UNION ALL SELECT 1, oid, NULL, concat_ws(' ', 'CREATE DOMAIN', name, format_type(typbasetype, typtypmod),
       'COLLATE ' || nullif(typcollation, 0)::regcollation, 'DEFAULT ' || pg_get_expr(typdefaultbin, 0), CASE WHEN typnotnull THEN 'NOT NULL' END)
@@ -48,9 +48,11 @@ WITH
 
     UNION ALL SELECT 1, oid, oid, format('CREATE SEQUENCE %s AS %s %s', name, type, options) FROM sequences WHERE is_identity IS NOT TRUE
 
-    UNION ALL SELECT 2, oid, NULL, pg_get_functiondef(oid) FROM pg_proc p
-    WHERE pronamespace IN (TABLE schemas) AND prokind IN ('f', 'p') AND (tableoid, oid) NOT IN (TABLE extension_members)
-      AND prolang IN (SELECT oid FROM pg_language WHERE lanpltrusted)
+    UNION ALL SELECT 2, oid, NULL, pg_get_functiondef(oid) FROM pg_proc WHERE oid = ANY($4::bigint[])
+
+    UNION ALL SELECT 2, oid, NULL, format('CREATE CAST (%s AS %s) WITH INOUT %s', castsource::regtype, casttarget::regtype,
+      CASE castcontext WHEN 'i' THEN 'AS IMPLICIT' WHEN 'a' THEN 'AS ASSIGNMENT' END)
+    FROM pg_cast WHERE castmethod = 'i' AND (castsource = ANY($1::bigint[]) OR casttarget = ANY($1::bigint[]))
 
     UNION ALL SELECT 2, oid, oid, format('CREATE TYPE %s AS (%s)', name, list) FROM relations LEFT JOIN columns USING (oid) WHERE relkind = 'c'
 
@@ -75,15 +77,19 @@ WITH
     UNION ALL SELECT CASE WHEN contype = 'p' THEN 3 ELSE 4 END, c.oid, r.oid,
       format('ALTER TABLE %s ADD CONSTRAINT %I %s', name, conname, pg_get_constraintdef(c.oid))
     FROM relations r JOIN pg_constraint c ON conrelid = r.oid
-    WHERE conislocal AND conparentid = 0 AND (contype IN ('p', 'u') OR contype IN ('c', 'x') AND is_required)
+    WHERE contype IN ('p', 'u') OR contype IN ('c', 'x') AND conislocal AND is_required
 
-    UNION ALL SELECT 4, indexrelid, r.oid, replace(pg_get_indexdef(indexrelid), ' ON ONLY ' || name, ' ON ' || name)
+    -- The rows may not fit an invalid index.
+    UNION ALL SELECT 4, indexrelid, r.oid, CASE
+      WHEN indisvalid THEN replace(pg_get_indexdef(indexrelid), ' ON ONLY ' || name, ' ON ' || name)
+      WHEN relkind = 'p' THEN pg_get_indexdef(indexrelid)
+      ELSE replace(pg_get_indexdef(indexrelid), 'CREATE UNIQUE', 'CREATE') END
     FROM relations r JOIN pg_index ON indrelid = r.oid
-    WHERE indisvalid AND (indisunique OR is_required) AND indexrelid NOT IN (SELECT oid FROM parents)
+    WHERE (indisunique OR is_required)
       AND NOT EXISTS (SELECT FROM pg_constraint WHERE conindid = indexrelid AND contype IN ('p', 'u', 'x'))
 
     UNION ALL SELECT 4, s.oid, r.oid, pg_get_statisticsobjdef(s.oid)
-    FROM relations r JOIN pg_statistic_ext s ON stxrelid = r.oid WHERE stxnamespace IN (TABLE schemas)
+    FROM relations r JOIN pg_statistic_ext s ON stxrelid = r.oid WHERE stxnamespace = relnamespace
 
     UNION ALL SELECT 4, oid, oid, 'REFRESH MATERIALIZED VIEW ' || name FROM relations WHERE relkind = 'm' AND relispopulated AND is_required
 
@@ -104,7 +110,13 @@ WITH
     FROM relations r JOIN pg_namespace n ON n.oid = relnamespace JOIN pg_policies ON schemaname = nspname AND tablename = relname
     WHERE is_required
 
+    UNION ALL SELECT 6, oid, oid, format('ALTER TABLE %s REPLICA IDENTITY FULL', name) FROM relations WHERE relreplident IN ('f', 'i')
+    UNION ALL SELECT 6, oid, oid, format('GRANT ALL ON %s TO PUBLIC', name) FROM relations WHERE relacl IS NOT NULL
+    UNION ALL SELECT 6, oid, oid, format('ALTER TABLE %s OWNER TO %s', name, relowner::regrole)
+    FROM relations WHERE relkind IN ('r', 'p', 'v', 'm') AND pg_get_userbyid(relowner) <> current_user AND pg_has_role(relowner, 'USAGE')
     UNION ALL SELECT 6, oid, oid, format('ALTER TABLE %s ENABLE ROW LEVEL SECURITY', name) FROM relations WHERE relrowsecurity
     UNION ALL SELECT 6, oid, oid, format('ALTER TABLE %s FORCE ROW LEVEL SECURITY', name) FROM relations WHERE relforcerowsecurity)
 
-SELECT sql, step > 3, id::bigint, coalesce(relation = ANY($3::bigint[]), true) FROM statements ORDER BY step, id
+-- A partition gets its indexes before its parent, which then adopts them under their own names.
+SELECT sql, step > 3, coalesce(relation = ANY($3::bigint[]), true) FROM statements
+ORDER BY step, (SELECT count(*) FROM pg_partition_ancestors(relation) WHERE step > 2) DESC, id

@@ -3,11 +3,10 @@
 //
 // The copy is built from the catalog (definitions.sql), so it also has what no migration has created. It takes the name of its schema,
 // which the transaction renames first. No other session sees that, and it blocks none that only uses the tables. So a qualified name, a
-// function's body and a query of the catalog all find the copy.
+// function's body and a query of the catalog for that schema all find the copy.
 //
-// A relation of another schema is copied too if the SQL names it, or if a view or foreign key ties it to a copied one (relations.sql). That
-// schema keeps its name. Extensions, and the types and functions of other schemas, are not copied. names.go leads each name to the right
-// place.
+// An object of another schema is copied too if the SQL names it, or if it is tied to a copied one (inventory.go). That schema keeps its
+// name. Extensions and rare kinds of objects are not copied. names.go leads each name to the right place.
 //
-// SQL can still reach a live table, by a name that it computes or through a function that was not copied. fence.go then ends the work.
+// SQL can still reach a live table, by a name that it computes or through a function. fence.go then ends the work.
 package pgcopy

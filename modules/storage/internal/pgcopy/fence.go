@@ -47,9 +47,27 @@ func newFence(ctx context.Context, tx *sql.Tx) (*fence, error) {
 	return f, exec(ctx, tx, fmt.Sprintf(createFence, f.schema))
 }
 
-// endsTransaction reports whether the statements after this one would run on the live data.
-func endsTransaction(statement sqlscan.Words) bool {
-	return statement.Begins("COMMIT", "END", "ROLLBACK", "ABORT", "PREPARE TRANSACTION") && !statement.Has("TO")
+// checkInAdvance refuses a statement after which the others would run on the live data. It also refuses one that would build statements
+// from the catalog of all schemas, and so for the originals too.
+func checkInAdvance(statement string, schemas []string) error {
+	words := sqlscan.NestedWordsOf(statement)
+	if words.Begins("COMMIT", "END", "ROLLBACK", "ABORT") && !words.Has("TO") || words.Begins("PREPARE TRANSACTION") {
+		return fmt.Errorf("%w: it ends the transaction", ErrLeavesCopy)
+	}
+	namesSchema := words.Has("current_schema", ":: regclass") || words.Has(schemas...)
+	if words.Begins("DO") && words.Has("LOOP") && words.Has("EXECUTE") && readsCatalog(words) && !namesSchema {
+		return fmt.Errorf("%w: it loops over the catalog beyond the module's schema", ErrLeavesCopy)
+	}
+	return nil
+}
+
+func readsCatalog(statement sqlscan.Words) bool {
+	for rest := range statement.After("FROM", "JOIN") {
+		if len(rest) > 0 && (rest[0] == "information_schema" || strings.HasPrefix(rest[0], "pg_")) {
+			return true
+		}
+	}
+	return false
 }
 
 // guardSequences makes a statement call the fence's setval.
@@ -68,11 +86,14 @@ func (f *fence) guardSequences(statement string) string {
 	return statement
 }
 
-// check returns an error if the transaction has locked or changed a live relation. A new row blocks nobody, as one from an audit trigger.
+// check returns an error if the transaction has locked or changed a live relation. A new row, as from an audit trigger, blocks nobody
+// if each unique key of its table has a generated value.
 func (f *fence) check(ctx context.Context) error {
 	query := `SELECT coalesce(min(name), '') FROM pg_locks JOIN ` + f.schema + `.live ON id = relation WHERE pid = pg_backend_pid()
 		AND (mode NOT IN ('AccessShareLock', 'RowShareLock', 'RowExclusiveLock')
-			OR pg_stat_get_xact_tuples_updated(id) + pg_stat_get_xact_tuples_deleted(id) > changes)`
+			OR pg_stat_get_xact_tuples_updated(id) + pg_stat_get_xact_tuples_deleted(id) > changes
+			OR mode = 'RowExclusiveLock' AND EXISTS (SELECT FROM pg_index WHERE indrelid = id AND indisunique AND NOT EXISTS (
+				SELECT FROM pg_attribute WHERE attrelid = id AND attnum = ANY(indkey) AND (atthasdef OR attidentity <> ''))))`
 	var name string
 	if err := f.tx.QueryRowContext(ctx, query).Scan(&name); err != nil || name == "" {
 		return err
@@ -80,14 +101,17 @@ func (f *fence) check(ctx context.Context) error {
 	return fmt.Errorf("%w: it changes %s", ErrLeavesCopy, name)
 }
 
-// explain adds [ErrLeavesCopy] to the error of a statement that has failed only because the originals exist too.
-func (f *fence) explain(err error) error {
+// explain adds [ErrLeavesCopy] to the error of a statement that may have failed only because the originals exist too, or because its
+// kind of object is not copied.
+func explain(err error, statement string) error {
 	e, ok := errors.AsType[*pgconn.PgError](err)
 	if !ok {
 		return err
 	}
-	concernsOriginal := strings.Contains(e.Message+e.Detail, livePrefix)
-	if concernsOriginal || e.Code == codeSetsLiveSequence {
+	words := sqlscan.NestedWordsOf(statement)
+	concernsOriginal := strings.Contains(e.Message+e.Detail, livePrefix) || e.Code == codeSetsLiveSequence
+	isOnLiveObject := words.Begins("ALTER", "DROP") && words[1:].Begins("EXTENSION", "PUBLICATION", "COLLATION", "AGGREGATE", "OPERATOR", "TEXT")
+	if concernsOriginal || isOnLiveObject || readsCatalog(words) {
 		return fmt.Errorf("%w: %w", ErrLeavesCopy, err)
 	}
 	return err

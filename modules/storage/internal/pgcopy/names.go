@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"database/sql"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -112,7 +113,8 @@ func (n *names) addSchema(ctx context.Context, name string, isWhole bool) error 
 			return err
 		}
 	}
-	return exec(ctx, n.tx, `CREATE SCHEMA `+sqlconn.QuoteName(s.copy))
+	const create = `CREATE SCHEMA %[1]s; GRANT ALL ON SCHEMA %[1]s TO PUBLIC` // for SET ROLE and OWNER TO; no other session ever sees it
+	return exec(ctx, n.tx, fmt.Sprintf(create, sqlconn.QuoteName(s.copy)))
 }
 
 func (n *names) renameInCatalog(ctx context.Context, from, to string) error {
@@ -211,9 +213,26 @@ func (n *names) redirect(ctx context.Context, statement string) (string, error) 
 	return statement, nil
 }
 
+// redirectPathOfFunction adapts the search path in a result of pg_get_functiondef, as setPath does.
+func (n *names) redirectPathOfFunction(definition string) string {
+	const clause = "\n SET search_path TO '"
+	before, rest, hasPath := strings.Cut(definition, clause)
+	if !hasPath {
+		return definition
+	}
+	path, after, _ := strings.Cut(rest, "'\n")
+	entries := strings.Split(path, "', '")
+	for i, name := range entries {
+		if s := n.find(name); s != nil {
+			entries[i] = s.copy + "', '" + s.live
+		}
+	}
+	return before + clause + strings.Join(entries, "', '") + "'\n" + after
+}
+
 // selectIsOnlyLive looks for the name $1 in the live schema $2 and in its copy $3, and reports whether the object is live and has no copy.
 // $4 has the originals. Functions count, and come first, if $5 is true. An operator is known by its first character. A column
-// counts if its table has the name of the schema, because SQL does not tell the two apart.
+// counts last, because its table may have the name of the schema, or that alias.
 const selectIsOnlyLive = `SELECT nspname = $2 AND id <> ALL($4::bigint[]) FROM (
 		SELECT oid, pronamespace, true FROM pg_proc WHERE proname = $1
 		UNION ALL SELECT *, false FROM (
@@ -224,10 +243,11 @@ const selectIsOnlyLive = `SELECT nspname = $2 AND id <> ALL($4::bigint[]) FROM (
 			UNION ALL SELECT oid, cfgnamespace FROM pg_ts_config WHERE cfgname = $1
 			UNION ALL SELECT oid, dictnamespace FROM pg_ts_dict WHERE dictname = $1
 			UNION ALL SELECT oid, oprnamespace FROM pg_operator WHERE length($1) = 1 AND $1 <> '*' AND starts_with(oprname, $1)
-			UNION ALL SELECT 0, relnamespace FROM pg_class JOIN pg_attribute ON attrelid = oid WHERE relname = $2 AND $1 IN (attname, '*')
+			UNION ALL SELECT 0, relnamespace FROM pg_class JOIN pg_attribute ON attrelid = oid
+				WHERE NOT starts_with($2, '` + livePrefix + `') AND relnamespace = to_regnamespace(quote_ident($2)) AND $1 IN (attname, '*')
 		) AS others
 	) AS found (id, schema, is_function) JOIN pg_namespace ON oid = schema
-	WHERE nspname IN ($2, $3) AND ($5 OR NOT is_function) ORDER BY is_function DESC, 1 DESC LIMIT 1`
+	WHERE nspname IN ($2, $3) AND ($5 OR NOT is_function) ORDER BY is_function DESC, id = 0, 1 DESC LIMIT 1`
 
 // homeOf returns the name in the catalog of the schema in which an object is, or is to be created. The object's qualified name begins at
 // tokens[i].

@@ -1,5 +1,5 @@
 -- Selects the relations that a copy needs, each with its schema. $1 has the schemas that are copied whole, $2 the words of the SQL that
--- will run, and $3 those words that may name a schema.
+-- will run, $3 those words that may name a schema, and $4 the copied types.
 WITH RECURSIVE
   named AS (
     SELECT coalesce(indrelid, c.oid) AS id, nspname = ANY($1) AS is_own
@@ -11,6 +11,8 @@ WITH RECURSIVE
     WHERE classid = 'pg_rewrite'::regclass AND refclassid = 'pg_class'::regclass),
   neighbors AS (
     SELECT id FROM named
+    UNION SELECT objid FROM pg_depend WHERE classid = 'pg_class'::regclass AND objsubid > 0 AND refclassid = 'pg_type'::regclass
+      AND refobjid = ANY($4::bigint[])
     UNION SELECT confrelid FROM named JOIN pg_constraint ON conrelid = id AND contype = 'f'
     UNION SELECT conrelid FROM named JOIN pg_constraint ON confrelid = id
     UNION SELECT source_id FROM named JOIN view_sources ON view_id = id WHERE NOT is_own),
@@ -29,6 +31,7 @@ SELECT id::bigint, nspname::text, relname::text,
   relkind IN ('r', 'f'),
   relkind = 'r' AND has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(id, 'SELECT')
     AND (pg_has_role(relowner, 'USAGE') OR NOT row_security_active(id)),
+  pg_has_role(relowner, 'MEMBER'),
   coalesce(pg_total_relation_size(id), 0)
 FROM needed JOIN pg_class c ON c.oid = id JOIN pg_namespace n ON n.oid = relnamespace
 WHERE NOT starts_with(nspname, 'pg_') AND nspname <> 'information_schema'

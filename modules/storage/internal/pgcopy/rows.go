@@ -33,12 +33,16 @@ func copyRows(ctx context.Context, tx *sql.Tx, n *names, scratch string, tables 
 
 // copySequences gives the copies of the sequences among some relations their live values.
 func copySequences(ctx context.Context, tx *sql.Tx, n *names, relations []relation) error {
-	const advance = `SELECT CASE WHEN has_sequence_privilege(seqrelid, 'SELECT, USAGE')
-			THEN setval(to_regclass(name), pg_sequence_last_value(seqrelid)) END
-		FROM unnest($1::bigint[], $2::text[]) AS relations (id, name) JOIN pg_sequence ON seqrelid = id::oid`
+	const selectScript = `SELECT concat(string_agg(format('SELECT setval(to_regclass(%L), last_value, is_called) FROM %s;', name, id::regclass), ''),
+			'SELECT')
+		FROM unnest($1::bigint[], $2::text[]) AS relations (id, name) JOIN pg_class ON oid = id::oid
+		WHERE relkind = 'S' AND has_table_privilege(oid, 'SELECT') AND has_schema_privilege(relnamespace, 'USAGE')`
 	ids, copies := n.copiesOf(relations)
-	_, err := tx.ExecContext(ctx, advance, ids, copies)
-	return err
+	var script string
+	if err := tx.QueryRowContext(ctx, selectScript, ids, copies).Scan(&script); err != nil {
+		return err
+	}
+	return exec(ctx, tx, script)
 }
 
 // runInCascade runs the query %[2]s in a trigger that a foreign key's action fires, and leaves "=" and its result in the setting holon.result.

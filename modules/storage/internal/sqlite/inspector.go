@@ -80,12 +80,12 @@ func (i inspector) Digest(ctx context.Context, table string) (string, error) {
 func readColumns(ctx context.Context, db sqlrows.Querier, schema string) (all []migrate.Column, err error) {
 	var tables []string
 	var c migrate.Column
-	selectTables := `SELECT lower(name) FROM ` + schema + `.sqlite_schema WHERE type IN ('table', 'view') AND name NOT GLOB 'holon_*' ORDER BY 1`
-	if err := sqlrows.ForEach(ctx, db, selectTables, nil, []any{&c.Table}, func() { tables = append(tables, c.Table) }); err != nil {
+	const selectTables = `SELECT lower(name) FROM pragma_table_list WHERE schema = $1 AND type <> 'shadow' AND name NOT GLOB 'holon_*' ORDER BY 1`
+	if err := sqlrows.ForEach(ctx, db, selectTables, []any{schema}, []any{&c.Table}, func() { tables = append(tables, c.Table) }); err != nil {
 		return nil, err
 	}
-	const selectColumns = `SELECT lower(name), type LIKE '%TEXT%' OR type LIKE '%CHAR%', "notnull" AND dflt_value IS NULL AND NOT pk AND NOT hidden,
-		dflt_value IS NOT NULL, hidden > 0 FROM pragma_table_xinfo($1, $2)`
+	const selectColumns = `SELECT lower(name), iif(type = '', '', type LIKE '%TEXT%' OR type LIKE '%CHAR%'),
+		"notnull" AND dflt_value IS NULL AND NOT pk AND NOT hidden, dflt_value IS NOT NULL, hidden > 0 FROM pragma_table_xinfo($1, $2)`
 	fields := []any{&c.Name, &c.Category, &c.Required, &c.HasDefault, &c.IsGenerated}
 	for _, c.Table = range tables {
 		err := sqlrows.ForEach(ctx, db, selectColumns, []any{c.Table, schema}, fields, func() { all = append(all, c) })

@@ -1,7 +1,23 @@
 package sqlscan
 
-// Statements splits SQL at its semicolons, except those in parentheses and in the body of a trigger or function. It omits empty statements.
+import "strings"
+
+// Statements splits a migration at its semicolons, except those in parentheses and in the body of a trigger or function. goose's line
+// StatementEnd needs no semicolon. Empty statements are omitted.
 func Statements(text string) (all []string) {
+	var start, end int
+	for line := range strings.Lines(text) {
+		end += len(line)
+		comment, isComment := strings.CutPrefix(line, "--")
+		if end == len(text) || isComment && WordsOf(comment).Begins("+ goose StatementEnd") {
+			all = append(all, splitAtSemicolons(text[start:end])...)
+			start = end
+		}
+	}
+	return all
+}
+
+func splitAtSemicolons(text string) (all []string) {
 	var statement Words
 	var start, parentheses int
 	for at, token := range Tokens(text) {

@@ -18,6 +18,7 @@ func TestStatements(t *testing.T) {
 		`BEGIN`,
 	}
 	require.Equal(t, want, Statements(strings.Join(want, "; ;\n")))
+	require.Len(t, Statements("CREATE VIEW v AS SELECT 1\n-- +goose StatementEnd\nDROP TABLE t;"), 2)
 	require.Equal(t, Words{"a", "b", "c"}, WordsOf(`a/* /* ' */ ; */b /* /* */ c`))
 }
 
@@ -35,7 +36,7 @@ func FuzzStatements(f *testing.F) {
 		}
 		withoutSemicolons := func(words Words) string { return strings.ReplaceAll(strings.Join(words, ""), ";", "") }
 		var words Words
-		for _, statement := range Statements(sql) {
+		for _, statement := range splitAtSemicolons(sql) {
 			words = append(words, WordsOf(statement)...)
 		}
 		require.Equal(t, withoutSemicolons(WordsOf(sql)), withoutSemicolons(words), "no word is lost")

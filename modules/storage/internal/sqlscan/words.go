@@ -31,8 +31,8 @@ func lowerASCII(r rune) rune {
 
 // WordsOf returns the words of SQL. A string is one word.
 func WordsOf(text string) (words Words) {
-	for _, token := range Tokens(text) {
-		if token != "[" && token != "]" {
+	for at, token := range Tokens(text) {
+		if token != "[" && token != "]" || strings.HasPrefix(text[at:], "[]") {
 			words = append(words, Name(token))
 		}
 	}

@@ -9,7 +9,9 @@ CREATE TYPE public.currency AS ENUM ('EUR', 'USD');
 CREATE TABLE public.countries (code text PRIMARY KEY);
 CREATE TABLE public.audit (id serial, what text);
 CREATE FUNCTION public.audit() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO public.audit (what) VALUES (TG_OP); RETURN NULL; END';
+CREATE FUNCTION public.restart(name text) RETURNS bigint LANGUAGE sql AS 'SELECT setval(name, 9)';
 
+CREATE FUNCTION normalized(text) RETURNS text LANGUAGE sql SET search_path = fee AS 'SELECT lower($1::citext)';
 CREATE TYPE state AS ENUM ('open', 'it''s paid');
 CREATE DOMAIN amount AS numeric(12, 2) DEFAULT 0 CHECK (VALUE >= 0);
 CREATE SEQUENCE numbers START 1000 INCREMENT 10;
@@ -41,6 +43,7 @@ CREATE TABLE lines (id serial, fee bigint REFERENCES fee ON DELETE CASCADE, day 
   PARTITION BY RANGE (day);
 CREATE TABLE lines_old PARTITION OF lines FOR VALUES FROM (MINVALUE) TO ('2020-01-01');
 CREATE TABLE lines_new PARTITION OF lines DEFAULT;
+ALTER TABLE lines_old RENAME TO lines_2019;
 CREATE INDEX by_fee ON lines (fee);
 CREATE UNLOGGED TABLE notes (note text);
 CREATE TABLE urgent_notes (level int) INHERITS (notes);
