@@ -37,6 +37,8 @@ type Request struct {
 	Brief bool
 	// KeyScope describes the work in which the call's idempotency keys are used. Release 0.4 neither sends nor reads it.
 	KeyScope string
+	// KeyOrigin lets another release recognize a retry of the call. Releases 0.4 and 0.5 neither send nor read it.
+	KeyOrigin string
 	// Fields describes the method's types as the caller has them. It is sent only if Module.Digest shows that they may differ.
 	Fields string
 	// Values are the encoded values of contract.ContextValue, and Baggage is W3C baggage. Release 0.4 neither sends nor reads them.
@@ -63,6 +65,7 @@ const (
 	headerFields     = 16
 	headerValues     = 17
 	headerBaggage    = 18
+	headerKeyOrigin  = 19
 )
 
 // traceSize is the size of a trace id, a span id and the trace flags.
@@ -105,6 +108,7 @@ func appendCallHeader(b []byte, r *Request, timeLeft time.Duration) []byte {
 	b = appendFieldIfSet(b, headerFields, r.Fields)
 	b = appendFieldIfSet(b, headerValues, r.Values)
 	b = appendFieldIfSet(b, headerBaggage, r.Baggage)
+	b = appendFieldIfSet(b, headerKeyOrigin, r.KeyOrigin)
 	return b
 }
 
@@ -172,6 +176,8 @@ func parseCallHeader(b []byte, r *Request, interner *stringInterner) (timeLeft t
 			r.Values = string(value)
 		case headerBaggage:
 			r.Baggage = string(value)
+		case headerKeyOrigin:
+			r.KeyOrigin = string(value)
 		}
 		if err != nil {
 			return 0, err

@@ -70,3 +70,11 @@ func TestFormatOfContextValues(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, Request{Method: "user.get", Values: "tenant=7", Baggage: "plan=gold"}, r)
 }
+
+func TestFormatOfKeyOrigin(t *testing.T) {
+	t.Parallel()
+	var r Request
+	_, err := parseCallHeader([]byte("\x01\x08user.get\x13\x03abc"), &r, newStringInterner())
+	require.NoError(t, err)
+	require.Equal(t, Request{Method: "user.get", KeyOrigin: "abc"}, r)
+}
