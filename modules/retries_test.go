@@ -23,6 +23,7 @@ import (
 	"holon/modules/storage/idempotency"
 	"holon/modules/storage/steps"
 	"holon/transport/contract"
+	"holon/transport/keyscope"
 	"holon/transport/rpc"
 	"holon/transport/status"
 	"holon/transport/web"
@@ -72,6 +73,9 @@ type billing struct {
 	t    *testing.T
 	mode modulestest.Mode
 	dir  string
+	// methods are the names of the next release's methods, which share one operation. Callers use the one at the index called.
+	methods []string
+	called  int
 
 	node         *modulestest.Node
 	names        billingNames
@@ -89,7 +93,7 @@ func eachBilling(t *testing.T, test func(*testing.T, *billing)) {
 	for _, mode := range []modulestest.Mode{modulestest.InProcess, modulestest.Wire, modulestest.InProcess.OnPostgres()} {
 		t.Run(mode.Name, func(t *testing.T) {
 			t.Parallel()
-			test(t, &billing{t: t, mode: mode, dir: t.TempDir(), stepResults: make(chan error, 10)})
+			test(t, &billing{t: t, mode: mode, dir: t.TempDir(), methods: []string{"charge"}, stepResults: make(chan error, 10)})
 		})
 	}
 }
@@ -97,23 +101,41 @@ func eachBilling(t *testing.T, test func(*testing.T, *billing)) {
 // deployBilling replaces the running release.
 func deployBilling[Bill any](b *billing, names billingNames) {
 	type client func(context.Context, Bill) (int, error)
-	method := contract.Method[Bill, int]{Name: names.callee + ".charge", Callers: []contract.Caller{contract.Gateway}}
+	method := func(name string) contract.Method[Bill, int] {
+		return contract.Method[Bill, int]{Name: names.callee + "." + name, Callers: []contract.Caller{contract.Gateway}}
+	}
+	var methods []contract.Described
+	for _, name := range b.methods {
+		methods = append(methods, method(name))
+	}
+	newClient := func(l rpc.Link) client {
+		var clients []client
+		for _, name := range b.methods {
+			clients = append(clients, rpc.Bind(l, method(name)))
+		}
+		return func(ctx context.Context, bill Bill) (int, error) { return clients[b.called](ctx, bill) }
+	}
 	newBill := func(once contract.Once, changes string) (bill Bill) {
 		require.NoError(b.t, json.Unmarshal([]byte(fullBill), &bill))
 		require.NoError(b.t, json.Unmarshal([]byte(changes), &bill))
 		b.copyFields(SaleKey{once}, &bill)
 		return bill
 	}
-	handlers := func(replies *idempotency.Store, db *sql.DB) []rpc.Handler {
-		return []rpc.Handler{rpc.Handle(method, func(ctx context.Context, bill Bill) (int, error) {
+	operation := names.callee + ".charge"
+	handlers := func(replies *idempotency.Store, db *sql.DB) (all []rpc.Handler) {
+		charge := func(ctx context.Context, bill Bill) (int, error) {
 			var keyed SaleKey
 			b.copyFields(bill, &keyed)
-			number, _, err := idempotency.Do(ctx, replies, method.Name, keyed.Once, func(ctx context.Context) (number int, err error) {
+			number, _, err := idempotency.Do(ctx, replies, operation, keyed.Once, func(ctx context.Context) (number int, err error) {
 				err = db.QueryRowContext(ctx, `UPDATE charges SET total = total + 1 RETURNING total`).Scan(&number)
 				return number, err
 			})
 			return number, err
-		})}
+		}
+		for _, name := range b.methods {
+			all = append(all, rpc.Handle(method(name), charge))
+		}
+		return all
 	}
 	routes := func(a *web.API, charge client) {
 		web.Add(a, web.Route{Method: http.MethodPost, Path: "/charges", ID: "charge", Keyed: true, Access: web.Public},
@@ -132,15 +154,15 @@ func deployBilling[Bill any](b *billing, names billingNames) {
 			return err
 		}, nil)
 	}
-	b.start(names, method,
-		[]any{modules.Routes(routes), modules.Serve(func(l rpc.Link) client { return rpc.Bind(l, method) }, handlers)},
+	b.start(names, methods,
+		[]any{modules.Routes(routes), modules.Serve(newClient, handlers)},
 		[]any{modules.Flow(names.flow(), pay)})
 	b.charge = func(ctx context.Context, from contract.Caller, key, changes string) (int, error) {
 		return modulestest.Client[client](b.node, names.callee, from)(ctx, newBill(contract.Once{Key: key}, changes))
 	}
 }
 
-func (b *billing) start(names billingNames, method contract.Described, callee, caller []any) {
+func (b *billing) start(names billingNames, methods []contract.Described, callee, caller []any) {
 	if b.node != nil {
 		b.node.Stop()
 	}
@@ -156,7 +178,7 @@ func (b *billing) start(names billingNames, method contract.Described, callee, c
 	b.names = names
 	b.node = modulestest.Start(b.t, b.mode, []modules.Module{
 		gatewayfx.With(gatewayfx.Options{Authenticator: func() web.Authenticator { return tokenIsSubject{} }}),
-		modules.New(contract.Contract{Module: names.callee, Major: 1, Methods: []contract.Described{method}}, callee...).Grant(method, names.caller),
+		modules.New(contract.Contract{Module: names.callee, Major: 1, Methods: methods}, callee...).Grant(methods[0], names.caller),
 		modules.New(contract.Contract{Module: names.caller, Major: 1}, caller...),
 	}, modulestest.Dir(b.dir))
 }
@@ -203,12 +225,12 @@ func (b *billing) requireOnlyRepeats(key string, first [4]int) {
 }
 
 // keepOnlyHashesOf05 cuts the replies off after the four lines of release 0.5. TestRelease05FindsItsHashes checks those lines.
-func (b *billing) keepOnlyHashesOf05(key string) {
-	for _, sender := range []string{"", " of a user", " of a job", " of a module"} {
+func (b *billing) keepOnlyHashesOf05(keys ...string) {
+	for _, key := range keys {
 		var answer string
-		require.NoError(b.t, b.db.QueryRowContext(b.t.Context(), `SELECT answer FROM stored_replies WHERE key = $1`, key+sender).Scan(&answer))
+		require.NoError(b.t, b.db.QueryRowContext(b.t.Context(), `SELECT answer FROM stored_replies WHERE key = $1`, key).Scan(&answer))
 		answer = strings.Join(strings.Split(answer, "\n")[:5], "\n")
-		_, err := b.db.ExecContext(b.t.Context(), `UPDATE stored_replies SET answer = $1 WHERE key = $2`, answer, key+sender)
+		_, err := b.db.ExecContext(b.t.Context(), `UPDATE stored_replies SET answer = $1 WHERE key = $2`, answer, key)
 		require.NoError(b.t, err)
 	}
 }
@@ -233,7 +255,7 @@ func TestRetrySurvivesADeploy(t *testing.T) {
 				deployBilling[billV1](b, firstNames)
 				before := b.chargeAsEach("before")
 				of05 := b.chargeAsEach("0.5")
-				b.keepOnlyHashesOf05("0.5")
+				b.keepOnlyHashesOf05("0.5", "0.5 of a user", "0.5 of a job", "0.5 of a module")
 
 				deploy(b)
 				b.requireOnlyRepeats("before", before)
@@ -288,23 +310,119 @@ func TestStepThatHasPaidSurvivesADeploy(t *testing.T) {
 	})
 }
 
+// attemptOf returns the context of a new attempt of a job. It is that of a step if work is the key of its calls.
+func (b *billing) attemptOf(work string) context.Context {
+	scope := &keyscope.Scope{Facts: keyscope.Facts{EventTime: time.Now().Unix()}, Origin: keyscope.Hash(work)}
+	return contract.WithKeyScope(b.t.Context(), scope)
+}
+
+func (b *billing) requireCharge(ctx context.Context, key string, wantNumber int) {
+	b.t.Helper()
+	number, err := b.charge(ctx, contract.Gateway, key, `{}`)
+	require.NoError(b.t, err)
+	require.Equal(b.t, wantNumber, number)
+}
+
+func (b *billing) requireUndecided(ctx context.Context, key string) {
+	b.t.Helper()
+	_, err := b.charge(ctx, contract.Gateway, key, `{}`)
+	modulestest.Refused(b.t, err, status.Conflict, "reply_incompatible")
+	require.ErrorContains(b.t, err, "has already taken effect under another release")
+}
+
+func TestOriginDecidesIfCallsCannotBeCompared(t *testing.T) {
+	t.Parallel()
+	type otherFields struct {
+		Cents    float64
+		Currency string
+		Once     contract.Once
+	}
+	for name, change := range map[string]struct {
+		methods []string
+		deploy  func(*billing, billingNames)
+	}{
+		"other fields":   {[]string{"charge"}, deployBilling[otherFields]},
+		"renamed method": {[]string{"send"}, deployBilling[billV1]},
+		"second method":  {[]string{"send", "charge"}, deployBilling[billV2]},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			eachBilling(t, func(t *testing.T, b *billing) {
+				post := modulestest.Request{Method: "POST", Path: "/charges", Header: map[string]string{"Idempotency-Key": "client"}}
+				deployBilling[billV1](b, firstNames)
+				b.requireCharge(b.attemptOf("job"), "before", 1)
+				b.requireCharge(b.attemptOf("step of 0.5"), "step of 0.5", 2)
+				b.requireCharge(b.attemptOf("job"), "job of 0.5", 3)
+				b.keepOnlyHashesOf05("step of 0.5", "job of 0.5")
+				b.requireCharge(t.Context(), "no job", 4)
+				require.JSONEq(t, "5", string(b.node.Do(t, post).Body))
+
+				b.methods = change.methods
+				change.deploy(b, firstNames)
+				retry := b.attemptOf("job")
+				b.requireCharge(retry, "before", 1)
+				b.requireRefused(retry, "before", `{"Cents":6}`) // the second call of a loop with one key
+				b.requireUndecided(b.attemptOf("another job"), "before")
+				b.requireRefused(t.Context(), "before", `{}`)
+				b.requireCharge(b.attemptOf("step of 0.5"), "step of 0.5", 2)
+				b.requireUndecided(b.attemptOf("job"), "job of 0.5")
+				b.requireUndecided(t.Context(), "no job")
+				require.JSONEq(t, "5", string(b.node.Do(t, post).Body))
+				b.requireCharge(b.attemptOf("job"), "after", 6)
+				b.requireRefused(b.attemptOf("job"), "after", `{"Cents":6}`)
+
+				b.methods = []string{"charge"}
+				deployBilling[billV1](b, firstNames)
+				b.requireCharge(b.attemptOf("job"), "after", 6)
+			})
+		})
+	}
+}
+
+func TestOriginExcusesNoKnownDifference(t *testing.T) {
+	t.Parallel()
+	eachBilling(t, func(t *testing.T, b *billing) {
+		b.methods = []string{"charge", "refund"}
+		deployBilling[billV1](b, firstNames)
+		b.requireCharge(b.attemptOf("job"), "before", 1)
+
+		b.methods = []string{"charge", "refund", "send"}
+		deployBilling[billV1](b, firstNames)
+		b.requireCharge(b.attemptOf("job"), "after", 2)
+		b.called = 1
+		b.requireRefused(b.attemptOf("job"), "before", `{}`) // both releases have both methods
+		b.called = 2
+		b.requireRefused(b.attemptOf("job"), "after", `{}`) // one release has made both calls
+		b.requireRefused(b.attemptOf("job"), "before", `{"Cents":6}`)
+
+		b.called = 0
+		deployBilling[billV2](b, firstNames)
+		b.requireRefused(b.attemptOf("job"), "before", `{"Cents":6}`)
+		b.requireRefused(t.Context(), "before", `{}`) // an anonymous client
+	})
+}
+
 // TestFormatOfReplyWithItsMethod has the hashes in base 3. Never change them.
 func TestFormatOfReplyWithItsMethod(t *testing.T) {
 	t.Parallel()
 	const want = `1
-0
+1
 1210002122102202120121222201000120011211
 0
 0
 200122201011010
-120212220000000111122112221122111010102`
+111010012022202020100121102000000120020
+200122201011010
+200001102100120
+11122012121011021212
+1221100202220201122220210120210100002221`
 	type bill struct {
 		Cents int
 		Once  contract.Once
 	}
 	eachBilling(t, func(t *testing.T, b *billing) {
 		deployBilling[bill](b, firstNames)
-		_, err := b.charge(t.Context(), contract.Gateway, "k", `{}`)
+		_, err := b.charge(b.attemptOf("job"), contract.Gateway, "k", `{}`)
 		require.NoError(t, err)
 		var answer string
 		require.NoError(t, b.db.QueryRowContext(t.Context(), `SELECT answer FROM stored_replies WHERE key = 'k'`).Scan(&answer))

@@ -25,12 +25,22 @@ type Scope struct {
 	// sets both, so Encode leaves them out.
 	Method  *contract.Info
 	Request *callhash.Call
+	// Origin is the same in each attempt of one piece of work, whatever the release, or zero if it is unknown. For a flow's step it is the
+	// Hash of the step's key, and for a job that of its subscriber and event. A method's origin depends on that of its caller, and on the
+	// position of the call among those with the same key. Encode leaves it out, because release 0.5 reads a fixed number of Facts.
+	Origin uint64
+	// ReusesKey is true if the caller's run is known to have sent another request to the method with Key.
+	ReusesKey bool
+	// CallerContract is the digest of the module's methods in the caller's release. It is empty if this node has the same.
+	CallerContract string
 	// IsRoute is true in a route's handler.
 	IsRoute bool
 	// IsRepeated is true in the extra run of a job that events.Repeat makes. A flow then runs each step twice.
 	IsRepeated bool
 	// Used records how this run has used its keys. As in a context, each package has its own type of map key.
 	Used sync.Map
+
+	calls callCounter
 }
 
 // Facts are sent to other nodes in this order. Zero means that a value is unknown, or does not apply.
@@ -75,6 +85,11 @@ func (s *Scope) ForCall(method, key string, requestHash uint64) *Scope {
 	callee.EventTime = s.EventTime
 	callee.Fingerprint = s.Fingerprint
 	callee.HTTP = s.HTTP
+	origin := s.Origin
+	if s.IsRoute {
+		origin = s.Fingerprint ^ s.HTTP
+	}
+	s.calls.count(origin, method, callee)
 	if s.IsRoute && key != "" {
 		type call struct{ method, key string }
 		if first, _ := s.Used.LoadOrStore(call{method, key}, requestHash); first == requestHash {

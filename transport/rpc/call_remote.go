@@ -107,7 +107,7 @@ func (c *boundCall[Req, Resp]) invokeRemote(ctx context.Context, req Req, journa
 			Values: contract.EncodedValuesOf(ctx), Baggage: encodedBaggage,
 		},
 	}
-	out.request.KeyScope = c.calleeScope(keyscope.Of(ctx), req).Encode()
+	sendScope(&out.request, c.calleeScope(keyscope.Of(ctx), req))
 	if node != "" {
 		err = c.d.remote.callOnNode(ctx, &out, node)
 	} else {

@@ -2,12 +2,13 @@ package rpc
 
 import (
 	"context"
+	"encoding/binary"
 	"reflect"
 
 	"holon/transport/contract"
 	"holon/transport/internal/callhash"
 	"holon/transport/keyscope"
-	"holon/transport/shape"
+	"holon/transport/wire"
 )
 
 // hasIdempotencyKey reports whether the request carries an idempotency key of its own to the other node. Such a call is safe to retry.
@@ -47,17 +48,42 @@ func (c *boundCall[Req, Resp]) calleeScope(caller *keyscope.Scope, req Req) *key
 	return scope
 }
 
-// receivedScope returns the key scope of a call from another node, or nil if it is damaged. sentFields are the fields of the request in
-// the caller's release, or nil if the caller has not described them.
-func receivedScope[Req any](encoded string, method *contract.Info, req Req, sentFields shape.Fields) *keyscope.Scope {
-	scope := keyscope.Decode(encoded)
+// keyOrigin is the content of wire.Request.KeyOrigin. A later release may add fields at the end.
+type keyOrigin struct {
+	Origin    uint64
+	Request   callhash.Version
+	ReusesKey bool
+}
+
+// sendScope puts the key scope of a call, which may be nil, into its header.
+func sendScope(r *wire.Request, scope *keyscope.Scope) {
+	if scope == nil {
+		return
+	}
+	sent := keyOrigin{Origin: scope.Origin, ReusesKey: scope.ReusesKey}
+	if scope.Request != nil {
+		sent.Request = scope.Request.Version()
+	}
+	encoded, _ := binary.Append(nil, binary.BigEndian, sent) // fails only for a type without a fixed size
+	r.KeyOrigin = string(encoded)
+	r.KeyScope = scope.Encode()
+}
+
+// receivedScope returns the key scope of a call from another node, or nil if it is damaged.
+func receivedScope[Req any](r *wire.Request, method *contract.Info, req Req, caller checkedFields) *keyscope.Scope {
+	scope := keyscope.Decode(r.KeyScope)
 	if scope == nil {
 		return nil
 	}
+	var sent keyOrigin
+	_, _ = binary.Decode([]byte(r.KeyOrigin), binary.BigEndian, &sent) // it stays zero for a call from release 0.5
+	scope.Origin = sent.Origin
+	scope.ReusesKey = sent.ReusesKey
 	scope.Method = method
+	scope.CallerContract = caller.contract
 	if scope.Key != "" {
 		scope.Request = callhash.New(method.Name, reflect.ValueOf(req))
-		scope.Request.SetSender(scope.Call, sentFields)
+		scope.Request.SetSender(scope.Call, sent.Request, caller.request)
 	}
 	return scope
 }

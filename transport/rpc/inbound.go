@@ -71,7 +71,7 @@ func (s *methodSlot[Req, Resp]) handleRequest(ctx context.Context, d *Dispatcher
 	if err != nil {
 		return err
 	}
-	sentFields, err := d.checkFields(&s.info, r.Fields)
+	described, err := d.checkFields(&s.info, r.Fields)
 	if err != nil {
 		s.refusalLog.Do(func() {
 			d.log.WarnContext(ctx, "call refused: a field would be lost between two releases", "method", s.info.Name, "caller", r.Caller, "err", err,
@@ -94,7 +94,7 @@ func (s *methodSlot[Req, Resp]) handleRequest(ctx context.Context, d *Dispatcher
 		ctx = contract.WithPrincipal(ctx, principal)
 	}
 	if r.KeyScope != "" {
-		ctx = contract.WithKeyScope(ctx, receivedScope(r.KeyScope, &s.info, req, sentFields))
+		ctx = contract.WithKeyScope(ctx, receivedScope(r, &s.info, req, described))
 	}
 	var span trace.Span
 	if r.Trace.IsValid() {

@@ -51,10 +51,11 @@ type fieldChecker struct {
 	results sync.Map
 }
 
-// checkedFields holds the fields of a caller's request, and the names of the fields that a call would lose.
+// checkedFields holds the fields of a caller's request, the digest of its contract, and the names of the fields that a call would lose.
 type checkedFields struct {
-	request shape.Fields
-	lost    []string
+	request  shape.Fields
+	contract string
+	lost     []string
 }
 
 // SetHistory tells the dispatcher which fields of a module's methods earlier releases had. Without that, it can find a renamed field, but
@@ -64,11 +65,11 @@ func (d *Dispatcher) SetHistory(c contract.Contract, h shape.History) {
 	d.fieldCheckers.Store(c.Module, &fieldChecker{removed: h.Removed, versions: versions, since: versions[shape.Digest(shape.CallsOf(c))]})
 }
 
-// checkFields returns the fields of the caller's request, or nil if the caller has not described them. It fails if the caller would send or
+// checkFields returns what the caller has described, which is zero if it has the same contract. It fails if the caller would send or
 // get a wrong zero.
-func (d *Dispatcher) checkFields(m *contract.Info, described string) (request shape.Fields, _ error) {
+func (d *Dispatcher) checkFields(m *contract.Info, described string) (checkedFields, error) {
 	if described == "" {
-		return request, nil
+		return checkedFields{}, nil
 	}
 	found, _ := d.fieldCheckers.LoadOrStore(m.Module(), new(fieldChecker))
 	c := found.(*fieldChecker)
@@ -77,15 +78,15 @@ func (d *Dispatcher) checkFields(m *contract.Info, described string) (request sh
 	if !ok {
 		var caller callerFields
 		if err := json.Unmarshal([]byte(described), &caller); err != nil {
-			return nil, status.New(status.Malformed, "", "the caller's description of %s cannot be read", m.Name).WithCause(err)
+			return checkedFields{}, status.New(status.Malformed, "", "the caller's description of %s cannot be read", m.Name).WithCause(err)
 		}
-		result, _ = c.results.LoadOrStore(key, checkedFields{caller.Request, c.lostFields(*m, caller)})
+		result, _ = c.results.LoadOrStore(key, checkedFields{caller.Request, caller.Contract, c.lostFields(*m, caller)})
 	}
 	checked := result.(checkedFields)
 	if checked.lost != nil {
-		return nil, fieldsDifferError(m.Name, checked.lost)
+		return checkedFields{}, fieldsDifferError(m.Name, checked.lost)
 	}
-	return checked.request, nil
+	return checked, nil
 }
 
 func (c *fieldChecker) lostFields(m contract.Info, caller callerFields) (lost []string) {

@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"testing"
 
+	dto "github.com/prometheus/client_model/go"
 	"github.com/stretchr/testify/require"
 
 	"holon/transport/contract"
@@ -75,7 +76,8 @@ func TestRepeatsBetweenMixedReleases(t *testing.T) {
 	for a, first := range attempts {
 		for b, second := range attempts {
 			currenciesAgree := a.currency == b.currency || a.currency == noField || b.currency == noField
-			require.Equal(t, a.cents == b.cents && currenciesAgree, second.Repeats(first.Typed), "%v, then %v", a, b)
+			require.Equal(t, a.cents == b.cents && currenciesAgree, second.Repeats(first.Versions), "%v, then %v", a, b)
+			require.NotEqual(t, second.Repeats(first.Versions), second.Differs(first.Versions), "%v, then %v", a, b)
 		}
 	}
 }
@@ -83,11 +85,47 @@ func TestRepeatsBetweenMixedReleases(t *testing.T) {
 func TestRenamedFieldStillTellsRequestsApart(t *testing.T) {
 	t.Parallel()
 	once := contract.Once{Key: "k"}
-	first := hashesAt[renamedCharge](t, chargeV1{5, once}).Typed
+	first := hashesAt[renamedCharge](t, chargeV1{5, once}).Versions
 	require.True(t, hashesAt[renamedCharge](t, renamedCharge{5, once}).Repeats(first))
 	require.False(t, hashesAt[renamedCharge](t, renamedCharge{6, once}).Repeats(first))
 	require.False(t, hashesAt[renamedCharge](t, chargeV1{6, once}).Repeats(first))
 
-	zero := hashesAt[chargeV1](t, chargeV1{0, once}).Typed
+	zero := hashesAt[chargeV1](t, chargeV1{0, once}).Versions
 	require.False(t, hashesAt[renamedCharge](t, renamedCharge{6, once}).Repeats(zero))
+}
+
+type chargeOf[Amount any] struct {
+	Amount Amount
+	Once   contract.Once
+}
+
+// TestProtobufMessageGainsAField uses two messages of Prometheus. A Counter is a Gauge with more fields.
+func TestProtobufMessageGainsAField(t *testing.T) {
+	t.Parallel()
+	type (
+		before = chargeOf[*dto.Gauge]
+		after  = chargeOf[*dto.Counter]
+	)
+	once := contract.Once{Key: "k"}
+	withNewField := func(value float64) after {
+		return after{&dto.Counter{Value: new(5.0), Exemplar: &dto.Exemplar{Value: &value}}, once}
+	}
+	first := hashesAt[before](t, withNewField(1)).Versions
+	require.False(t, hashesAt[before](t, withNewField(2)).Repeats(first), "the field counts even if only the caller has it")
+	require.True(t, hashesAt[after](t, withNewField(1)).Repeats(first))
+	require.True(t, hashesAt[after](t, withNewField(2)).Differs(first))
+
+	old := before{&dto.Gauge{Value: new(5.0)}, once}
+	retry := hashesAt[after](t, withNewField(1))
+	require.False(t, retry.Differs(hashesAt[before](t, old).Versions))
+	require.False(t, retry.Differs(hashesAt[after](t, old).Versions))
+}
+
+func TestRetypedFieldProvesNoDifference(t *testing.T) {
+	t.Parallel()
+	once := contract.Once{Key: "k"}
+	first := hashesAt[chargeOf[int]](t, chargeOf[int]{5, once}).Versions
+	require.False(t, hashesAt[chargeOf[uint]](t, chargeOf[uint]{5, once}).Differs(first))
+	require.False(t, hashesAt[chargeOf[string]](t, chargeOf[string]{"5", once}).Differs(first))
+	require.True(t, hashesAt[chargeOf[int64]](t, chargeOf[int64]{6, once}).Differs(first))
 }

@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"holon/modules/internal/flow"
@@ -61,7 +62,14 @@ func (s *Store) Number() int { return s.record.Load().number() }
 // AddReplies lets the module's stored replies know about other releases, and a deploy count the replies.
 func (s *Store) AddReplies(replies *idempotency.Store) {
 	s.work.replies = idempotency.StoredWork(replies)
-	replies.SetCallHistory(func() storedreply.History { return s.record.Load().Calls })
+	methods := func() map[string]shape.Call { return s.record.Load().declared.Modules[s.Module()].Methods }
+	digest := sync.OnceValue(func() string { return shape.Digest(methods()) }) // no reply is stored before the deploy
+	replies.SetCallHistory(func() storedreply.History {
+		h := s.record.Load().Calls
+		h.Running = methods()
+		h.Digest = digest()
+		return h
+	})
 	replies.SetHistory(func(reply reflect.Type) (removed []string) {
 		r := s.record.Load()
 		for subject, paths := range r.Removed {

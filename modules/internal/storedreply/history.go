@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holon/transport/contract"
+	"holon/transport/keyscope"
 	"holon/transport/shape"
 )
 
@@ -21,6 +22,12 @@ type History struct {
 	// Subjects maps the subject of a renamed module's principal to its first subject, under which its replies are stored. Copying those
 	// would not do, because older replicas of the called module go on storing replies during the deploy.
 	Subjects map[string]string `json:"subjects,omitempty"`
+	// AddedAt has the Unix time at which each new method first started, by [ShortName].
+	AddedAt map[string]int64 `json:"added_at,omitempty"`
+
+	// Running are the module's methods in the running release, and Digest is their shape.Digest.
+	Running map[string]shape.Call `json:"-"`
+	Digest  string                `json:"-"`
 }
 
 type signature struct {
@@ -30,7 +37,26 @@ type signature struct {
 }
 
 func (s signature) hasExpired(now time.Time) bool {
-	return s.ReplacedAt != 0 && now.Sub(time.Unix(s.ReplacedAt, 0)) > MaxAge
+	return s.ReplacedAt != 0 && isOlderThanReplies(s.ReplacedAt, now)
+}
+
+func isOlderThanReplies(unixTime int64, now time.Time) bool {
+	return now.Sub(time.Unix(unixTime, 0)) > MaxAge
+}
+
+// IsNewOrGone reports whether the method with a [MethodHash] was added within MaxAge, or is missing from the running release.
+func (h History) IsNewOrGone(methodHash uint64, now time.Time) bool {
+	for method := range h.Running {
+		if name := ShortName(method); MethodHash(name) == methodHash {
+			return !isOlderThanReplies(h.AddedAt[name], now)
+		}
+	}
+	return h.Running != nil
+}
+
+// ContractHash returns a short hash of the module's methods as a caller has them. Calls that differ in it are from different releases.
+func (h History) ContractHash(call *keyscope.Scope) uint64 {
+	return keyscope.Hash(cmp.Or(call.CallerContract, h.Digest)) >> 40
 }
 
 // Signatures returns the signatures under which a method's replies may be stored, oldest first. It is empty if the method is unchanged.
@@ -51,7 +77,23 @@ func (h History) Subject(p contract.Principal) string {
 // AfterDeploy returns the history for the next release. last and next are the module's methods in the two releases. renamed maps the last
 // name of each renamed module of the program to its next name.
 func (h History) AfterDeploy(last, next map[string]shape.Call, renamed map[string]string, now time.Time) History {
-	return History{Methods: h.methodsAfter(last, next, now), Subjects: h.subjectsAfter(renamed)}
+	return History{Methods: h.methodsAfter(last, next, now), Subjects: h.subjectsAfter(renamed), AddedAt: h.addedAfter(last, next, now)}
+}
+
+func (h History) addedAfter(last, next map[string]shape.Call, now time.Time) map[string]int64 {
+	if len(last) == 0 { // no method has stored a reply
+		return nil
+	}
+	added := make(map[string]int64)
+	for method := range next {
+		added[ShortName(method)] = now.Unix()
+	}
+	for method := range last {
+		name := ShortName(method)
+		added[name] = h.AddedAt[name]
+	}
+	maps.DeleteFunc(added, func(_ string, at int64) bool { return isOlderThanReplies(at, now) })
+	return nilIfEmpty(added)
 }
 
 func (h History) methodsAfter(last, next map[string]shape.Call, now time.Time) map[string][]signature {

@@ -11,13 +11,16 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/transport/contract"
+	"holon/transport/keyscope"
 	"holon/transport/shape"
 )
 
 func TestTrailerFormat(t *testing.T) {
 	t.Parallel()
-	trailer := Trailer{HTTP: 1, Call: 2, FirstOfRoute: 3, Method: 5, Typed: []uint64{6, math.MaxUint64}}
-	answer := strings.NewReplacer("0", " ", "1", "\t", "2", "\r").Replace("7\n1\n2\n10\n0\n12\n20\n11112220022122120101211020120210210211220")
+	trailer := Trailer{HTTP: 1, Call: 2, FirstOfRoute: 3, Method: 5, Origin: 7, Called: 8, Contract: 9}
+	trailer.Versions = []keyscope.Version{{Form: 6, Hash: math.MaxUint64}}
+	answer := strings.NewReplacer("0", " ", "1", "\t", "2", "\r").
+		Replace("7\n1\n2\n10\n0\n12\n21\n22\n100\n20\n11112220022122120101211020120210210211220")
 	require.Equal(t, answer, string(trailer.AppendTo([]byte("7"))))
 	require.Equal(t, trailer, TrailerOf([]byte(answer)))
 	require.Equal(t, trailer, TrailerOf([]byte(answer+"\n\n\t")), "a later release may add lines")
@@ -62,4 +65,20 @@ func TestModuleKeepsItsFirstSubject(t *testing.T) {
 		last = next
 	}
 	require.Equal(t, "counter", h.Subject(contract.Principal{Subject: "counter"}), "a user is not a module")
+}
+
+func TestMethodIsNewAsLongAsRepliesLast(t *testing.T) {
+	t.Parallel()
+	both := map[string]shape.Call{"fee.charge": fee["fee.charge"], "fee.send": {}}
+	end := deployTime.Add(MaxAge)
+	h := History{}.AfterDeploy(nil, fee, nil, deployTime).AfterDeploy(fee, both, nil, deployTime).AfterDeploy(both, both, nil, end)
+	h.Running = both
+	stored, err := json.Marshal(h)
+	require.NoError(t, err)
+	require.JSONEq(t, `{"added_at": {"send": 1798761600}}`, string(stored))
+	require.False(t, h.IsNewOrGone(MethodHash("charge"), end))
+	require.True(t, h.IsNewOrGone(MethodHash("refund"), end))
+	require.True(t, h.IsNewOrGone(MethodHash("send"), end))
+	require.False(t, h.IsNewOrGone(MethodHash("send"), end.Add(time.Second)))
+	require.Zero(t, h.AfterDeploy(both, both, nil, end.Add(time.Second)))
 }

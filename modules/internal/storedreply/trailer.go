@@ -22,8 +22,12 @@ type Trailer struct {
 	Values uint64
 	// Method is the [MethodHash] of the method that has stored the reply, if the reply has the type that the method returns.
 	Method uint64
-	// Typed identifies the call in several releases, as package callhash describes. An empty line ends the list, so that more can follow.
-	Typed []uint64
+	// Origin is keyscope.Scope.Origin. It and the following are set only if the key came with the request of a method.
+	Origin uint64
+	// Called is the [MethodHash] of that method, and Contract the result of [History.ContractHash].
+	Called, Contract uint64
+	// Versions identify the request in several releases, with two lines each. An empty line ends the list, so that more can follow.
+	Versions []keyscope.Version
 }
 
 // MethodHash returns the hash of a method's name without the module. It is short, because a module has few methods.
@@ -41,36 +45,43 @@ const (
 	maxDigits = 41
 )
 
-// AppendTo returns the answer to store for the JSON of a reply.
-func (t Trailer) AppendTo(reply []byte) []byte {
-	fixed := []uint64{t.HTTP, t.Call, t.FirstOfRoute, t.Values, t.Method}
-	answer := slices.Grow(reply, (len(fixed)+len(t.Typed))*(1+maxDigits))
-	answer = appendLines(answer, fixed)
-	return appendLines(answer, t.Typed)
+// fixedLines returns the hashes that precede the versions, in their stored order.
+func (t *Trailer) fixedLines() []*uint64 {
+	return []*uint64{&t.HTTP, &t.Call, &t.FirstOfRoute, &t.Values, &t.Method, &t.Origin, &t.Called, &t.Contract}
 }
 
-func appendLines(answer []byte, hashes []uint64) []byte {
-	for _, hash := range hashes {
-		answer = append(answer, '\n')
-		for _, digit := range strconv.AppendUint(make([]byte, 0, maxDigits), hash, len(digits)) {
-			answer = append(answer, digits[digit-'0'])
-		}
+// AppendTo returns the answer to store for the JSON of a reply.
+func (t *Trailer) AppendTo(reply []byte) []byte {
+	fixed := t.fixedLines()
+	answer := slices.Grow(reply, (len(fixed)+2*len(t.Versions))*(1+maxDigits))
+	for _, hash := range fixed {
+		answer = appendLine(answer, *hash)
+	}
+	for _, v := range t.Versions {
+		answer = appendLine(answer, v.Form)
+		answer = appendLine(answer, v.Hash)
+	}
+	return answer
+}
+
+func appendLine(answer []byte, hash uint64) []byte {
+	answer = append(answer, '\n')
+	for _, digit := range strconv.AppendUint(make([]byte, 0, maxDigits), hash, len(digits)) {
+		answer = append(answer, digits[digit-'0'])
 	}
 	return answer
 }
 
 // TrailerOf returns the trailer of a stored answer. It is zero for an answer of release 0.4.
 func TrailerOf(answer []byte) (t Trailer) {
-	fixed := []*uint64{&t.HTTP, &t.Call, &t.FirstOfRoute, &t.Values, &t.Method}
-	for i, line := range strings.Split(string(answer), "\n")[1:] {
-		switch {
-		case line == "":
-			return t
-		case i < len(fixed):
-			*fixed[i] = parseLine(line)
-		default:
-			t.Typed = append(t.Typed, parseLine(line))
-		}
+	known, _, _ := strings.Cut(string(answer), "\n\n")
+	lines := strings.Split(known, "\n")[1:]
+	fixed := t.fixedLines()
+	for i := range min(len(fixed), len(lines)) {
+		*fixed[i] = parseLine(lines[i])
+	}
+	for i := len(fixed); i+1 < len(lines); i += 2 {
+		t.Versions = append(t.Versions, keyscope.Version{Form: parseLine(lines[i]), Hash: parseLine(lines[i+1])})
 	}
 	return t
 }

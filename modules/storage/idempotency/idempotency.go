@@ -48,6 +48,10 @@ var (
 			With(status.DetailHint, "use a new key for a new request; in a module, give each part of a request its own key with Once.For")
 	errKeyClaimed = status.New(status.Invalid, "idempotency_key_reused",
 		"a request and a job have used this idempotency key for one operation, so the work may be done: use the key in only one of them")
+	// errOtherRelease has a reason from which the flows of release 0.5 also know that the work may be done.
+	errOtherRelease = status.New(status.Conflict, "reply_incompatible",
+		"a request with this idempotency key has already taken effect under another release, and cannot be compared with this one").
+		With(status.DetailHint, "look up the result of the first request, and do not order the work again")
 	errEventTooOld = status.New(status.Conflict, "idempotency_key_expired",
 		"the event is over 30 days old, so its work may already be done: check that, drop the event, and publish a new one if needed")
 )
@@ -58,7 +62,8 @@ var (
 // Keys are separate for each user and each operation, which is a name such as "cart.add". All anonymous requests count as one user, so
 // their keys must be random. Do fails with status.Invalid if a key returns with another request or other context values, if one run of
 // a method uses it twice (see [contract.Once.For]), or if a user's request and a job use it for the same work. It fails with
-// status.Conflict if the work is for an event that is over 30 days old, and no reply is stored.
+// status.Conflict if the work is for an event that is over 30 days old, and no reply is stored. It also does so if the key has
+// a reply from another release, and Do cannot tell whether the request is the same.
 //
 // Never rename an operation, except together with its module: a repeat would miss the stored reply, and do the work again.
 //
@@ -122,15 +127,19 @@ func findReply[Reply any](ctx context.Context, s *Store, operation string, once 
 	err = s.readDurable(ctx, func(ctx context.Context, q statements) error {
 		return q.find.QueryRowContext(ctx, s.subjectOf(ctx), operation, once.Key, s.now().Add(-TTL).UnixMicro()).Scan(&fingerprint, &encoded)
 	})
-	switch r := s.requestOf(ctx, once); {
+	r := s.requestOf(ctx, once)
+	switch {
 	case errors.Is(err, sql.ErrNoRows) && r.isTooOld(s.now()):
 		return reply, false, errEventTooOld
 	case errors.Is(err, sql.ErrNoRows):
 		return reply, false, nil
 	case err != nil:
 		return reply, false, err
-	case !bytes.Equal(fingerprint, once.Fingerprint), !r.matches(encoded):
+	case !bytes.Equal(fingerprint, once.Fingerprint):
 		return reply, false, errKeyReused
+	}
+	if err := r.checkRepeats(encoded, s.now()); err != nil {
+		return reply, false, err
 	}
 	err = payload.Read(encoded, &reply, shape.Origin{Removed: s.removedFields(reflect.TypeFor[Reply]())})
 	if mismatch, ok := errors.AsType[*shape.MismatchError](err); ok {

@@ -101,9 +101,9 @@ func TestStoredFormat(t *testing.T) {
 func TestStoredHashOfContextValues(t *testing.T) {
 	t.Parallel()
 	const withoutValues = "42\n \n \n "
-	require.True(t, request{values: 5}.matches([]byte(withoutValues)), "a deploy may add the first value between two attempts")
+	require.NoError(t, request{values: 5}.checkRepeats([]byte(withoutValues), time.Now()), "a deploy may add the first value between two attempts")
 	for hash, want := range map[uint64]bool{5: true, 6: false, 0: false} {
-		require.Equal(t, want, request{values: hash}.matches([]byte(withoutValues+"\n\t\r")))
+		require.Equal(t, want, request{values: hash}.checkRepeats([]byte(withoutValues+"\n\t\r"), time.Now()) == nil)
 	}
 }
 

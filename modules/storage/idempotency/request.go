@@ -14,6 +14,9 @@ import (
 	"holon/transport/shape"
 )
 
+// httpOfJob matches no HTTP request: a job shares its keys with anonymous clients, but may work for a user.
+const httpOfJob = 1
+
 // request identifies the request that uses a key, beyond Once.Fingerprint. Package keyscope describes the values. Each is zero if it is
 // unknown, as in a call from release 0.4.
 type request struct {
@@ -22,6 +25,7 @@ type request struct {
 	// scope is nil if the work has none. signatures are those that its method has had.
 	scope      *keyscope.Scope
 	signatures []shape.Signature
+	history    storedreply.History
 	// values is the hash of the values of contract.ContextValue that lack MayDiffer, or zero if there are none. It applies to every key.
 	values uint64
 }
@@ -51,7 +55,8 @@ func (s *Store) requestOf(ctx context.Context, once contract.Once) (r request) {
 		r.call = scope.Call
 	}
 	if scope.Method != nil {
-		r.signatures = s.history().Signatures(scope.Method.Name, s.now())
+		r.history = s.history()
+		r.signatures = r.history.Signatures(scope.Method.Name, s.now())
 	}
 	return r
 }
@@ -64,38 +69,119 @@ func (r request) isTooOld(now time.Time) bool {
 // hasCall reports whether the key came with the request of a method.
 func (r request) hasCall() bool { return r.call != 0 && r.scope.Request != nil }
 
+func (r request) methodHash() uint64 {
+	return storedreply.MethodHash(storedreply.ShortName(r.scope.Method.Name))
+}
+
 // hashes returns the trailer for a reply of the given type, and the calls to claim. A release finds only a claim of the call as it would
 // have made it.
 func (r request) hashes(reply reflect.Type) (_ storedreply.Trailer, claims []uint64) {
 	t := storedreply.Trailer{HTTP: r.http, Call: r.call, FirstOfRoute: r.firstOfRoute, Values: r.values}
 	if r.eventTime != 0 {
-		t.HTTP = 1 // matches no HTTP request: a job shares its keys with anonymous clients, but may work for a user
+		t.HTTP = httpOfJob
 	}
 	isInMethod := r.scope != nil && r.scope.Method != nil
 	if isInMethod && r.scope.Method.Resp == reply {
-		t.Method = storedreply.MethodHash(storedreply.ShortName(r.scope.Method.Name))
+		t.Method = r.methodHash()
 	}
 	if !r.hasCall() {
 		return t, []uint64{r.call}
 	}
 	hashes := r.scope.Request.Hashes(r.signatures)
-	t.Typed = hashes.Typed
+	t.Origin = r.scope.Origin
+	t.Called = r.methodHash()
+	t.Contract = r.history.ContractHash(r.scope)
+	t.Versions = hashes.Versions
 	slices.Sort(hashes.Plain) // two releases must lock the rows in the same order
 	return t, hashes.Plain
 }
 
-// matches reports whether r repeats the request of a stored answer. It compares only the hashes that both have, but a reply
-// to a request with context values needs the same values.
-func (r request) matches(answer []byte) bool {
+// verdict is the result of comparing a request with that of a stored reply.
+type verdict int
+
+const (
+	otherRequest verdict = iota
+	sameRequest
+	// incomparable requests are from releases that differ in the method, and are not known to differ in a value.
+	incomparable
+)
+
+// checkRepeats fails unless r may get a stored answer. If a deploy has made the requests incomparable, their origins decide.
+func (r request) checkRepeats(answer []byte, now time.Time) error {
 	first := storedreply.TrailerOf(answer)
-	if first.Values != 0 && first.Values != r.values {
-		return false
+	switch v := r.compare(first, now); {
+	case v == sameRequest, v == incomparable && r.hasOriginOf(first):
+		return nil
+	case v == incomparable && !r.scope.ReusesKey:
+		return errOtherRelease
+	default:
+		return errKeyReused
 	}
+}
+
+// compare compares only the hashes that both requests have, but a reply to a request with context values needs the same values.
+func (r request) compare(first storedreply.Trailer, now time.Time) verdict {
 	agree := func(a, b uint64) bool { return a == 0 || b == 0 || a == b }
-	if !agree(first.HTTP, r.http) {
+	switch {
+	case first.Values != 0 && first.Values != r.values, !agree(first.HTTP, r.http):
+		return otherRequest
+	case agree(first.Call, r.call), r.repeatsFirstOfRoute(first):
+		return sameRequest
+	case !r.hasCall(), first.HTTP == httpOfJob && r.eventTime == 0: // only a job retries the call of a job
+		return otherRequest
+	case first.Versions == nil:
+		return r.compareCallOf05(first, now)
+	default:
+		return r.compareCall(first, now)
+	}
+}
+
+func (r request) compareCall(first storedreply.Trailer, now time.Time) verdict {
+	hashes := r.scope.Request.Hashes(r.signatures)
+	isSameMethod := first.Called == r.methodHash()
+	mayDiffer := r.firstOfRoute != 0 && r.hasOriginOf(first) // see repeatsFirstOfRoute
+	switch {
+	case hashes.Differs(first.Versions) && !mayDiffer:
+		return otherRequest
+	case isSameMethod && hashes.Repeats(first.Versions):
+		return sameRequest
+	case isSameMethod || r.mayReplaceMethodOf(first, now):
+		return incomparable
+	default:
+		return otherRequest
+	}
+}
+
+// mayReplaceMethodOf reports whether a deploy may have put the method of r in the place of the stored call's method.
+func (r request) mayReplaceMethodOf(first storedreply.Trailer, now time.Time) bool {
+	if first.Contract == r.history.ContractHash(r.scope) {
 		return false
 	}
-	return agree(first.Call, r.call) || r.repeatsFirstOfRoute(first) || r.repeatsCallOfOtherRelease(first)
+	return r.history.IsNewOrGone(first.Called, now) || r.history.IsNewOrGone(r.methodHash(), now)
+}
+
+// compareCallOf05 is compareCall for a reply of holon 0.5. That keeps no signatures, so the oldest one is that of the last release which
+// was built with it.
+func (r request) compareCallOf05(first storedreply.Trailer, now time.Time) verdict {
+	oldest := r.signatures[:min(len(r.signatures), 1)]
+	hashes := r.scope.Request.Hashes(oldest)
+	switch {
+	case slices.Contains(hashes.Plain, first.Call):
+		return sameRequest
+	case !hashes.IsComplete, r.history.IsNewOrGone(r.methodHash(), now):
+		return incomparable
+	default:
+		return otherRequest
+	}
+}
+
+// hasOriginOf reports whether r and the stored call are known to be the same call in two attempts of one job, step or HTTP request.
+func (r request) hasOriginOf(first storedreply.Trailer) bool {
+	if first.Origin == 0 { // release 0.5 knows no origins
+		return first.HTTP == httpOfJob && r.scope.IsFirstOfStep()
+	}
+	isRetriedWork := r.eventTime != 0 || r.http != 0 // two equal HTTP requests are one piece of work only if the key is theirs
+	return isRetriedWork && first.Origin == r.scope.Origin
 }
 
 // repeatsFirstOfRoute reports whether both calls are the first that a route's handler has made to the method with the key. The handler may
@@ -106,20 +192,6 @@ func (r request) repeatsFirstOfRoute(first storedreply.Trailer) bool {
 	}
 	hasStoredName := func(s shape.Signature) bool { return keyscope.Hash(s.Method) == first.FirstOfRoute }
 	return r.firstOfRoute == first.FirstOfRoute || slices.ContainsFunc(r.signatures, hasStoredName)
-}
-
-// repeatsCallOfOtherRelease reports whether two calls differ only in the module's name, in their embedded structs, or in fields that one
-// release has added.
-func (r request) repeatsCallOfOtherRelease(first storedreply.Trailer) bool {
-	if !r.hasCall() {
-		return false
-	}
-	if first.Typed != nil {
-		return r.scope.Request.Hashes(r.signatures).Repeats(first.Typed)
-	}
-	// The reply is from holon 0.5. That keeps no signatures, so the oldest one is that of the last release which was built with it.
-	oldest := r.signatures[:min(len(r.signatures), 1)]
-	return slices.Contains(r.scope.Request.Hashes(oldest).Plain, first.Call)
 }
 
 // keyUse is a reply that the function Do or Find has returned.

@@ -127,5 +127,5 @@ func TestMethodMayChangeItsRequest(t *testing.T) {
 	repeat := New("till.sell", reflect.ValueOf(request))
 	slices.Sort(request.SKUs)
 	signature := shape.Signature{Method: "till.sell", Request: shape.CBOR.FieldsOf(reflect.TypeFor[earlier]())}
-	require.True(t, repeat.Hashes([]shape.Signature{signature}).Repeats(first.Typed))
+	require.True(t, repeat.Hashes([]shape.Signature{signature}).Repeats(first.Versions))
 }
