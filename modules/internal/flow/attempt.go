@@ -93,7 +93,7 @@ func (a attempt) callOrGiveUp(ctx context.Context, limit time.Duration, finishLa
 
 func (a attempt) call(ctx context.Context) outcome {
 	// A stored reply expires by the age of the step's first attempt, and not by that of the event that has woken the run.
-	ctx = contract.WithKeyScope(ctx, &keyscope.Scope{Facts: keyscope.Facts{EventTime: a.step.Began.Unix()}})
+	ctx = contract.WithKeyScope(ctx, &keyscope.Scope{Facts: keyscope.Facts{EventTime: a.step.Began.Unix()}, Origin: keyscope.Hash(a.once.Key)})
 	ctx = flowjob.WithAttempt(ctx, a.step.Failures+1, a.step.Failures >= len(a.retry))
 	result, err := a.run(ctx, a.once)
 	return outcome{result, err}

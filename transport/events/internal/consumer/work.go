@@ -82,7 +82,11 @@ func (w *jobWork) prepareAndHandle(ctx context.Context, e *model.Event, handler 
 func (w *jobWork) callPrepareFunc(ctx context.Context, e *model.Event, handler Handler) error {
 	limited, cancel := context.WithTimeout(ctx, w.prepareTimeout())
 	defer cancel()
-	limited, nameFailedCall := failedcall.Track(contract.WithKeyScope(limited, keyscope.Of(limited))) // each run may use its keys once
+	scope := keyscope.Of(limited)
+	if scope != nil {
+		scope.Origin = keyscope.Hash(w.owner.subscriber.Name + " " + e.ID)
+	}
+	limited, nameFailedCall := failedcall.Track(contract.WithKeyScope(limited, scope)) // each run may use its keys once
 	w.prepareCtx.Store(&limited)
 	defer w.prepareCtx.Store(nil)
 	liftLimit := func() context.Context {
