@@ -29,7 +29,10 @@ import (
 	"holon/transport/status"
 )
 
-var errDown = status.New(status.Unavailable, "", "down")
+var (
+	errDown      = status.New(status.Unavailable, "", "down")
+	errKeyReused = status.New(status.Invalid, keyReused, "another request")
+)
 
 // withArgs turns a step into one that takes arguments, and ignores them.
 func withArgs[A any](step steps.Func) func(context.Context, contract.Once, A) error {
@@ -84,6 +87,25 @@ var failureCases = map[string]func(t *testing.T, x *trip){
 			return r.Do("log", x.step(err.Error()), steps.NothingToUndo)
 		})
 		x.after(2*time.Minute, steps.Done, "a mail mail mail charge sql: no rows in result set")
+	},
+	"a reused key in a first attempt undoes the run": func(t *testing.T, x *trip) {
+		x.start(func(r *steps.Run) error { return x.do(r, "pay", errKeyReused) })
+		x.after(0, steps.Undone, "pay -pay")
+	},
+	"a reused key in a retry parks the run": func(t *testing.T, x *trip) {
+		x.start(func(r *steps.Run) error { return x.do(r, "pay", errNoResponse, errKeyReused) })
+		require.Contains(t, x.after(time.Minute, steps.Parked, "pay pay").Problem, "an earlier attempt")
+		require.NoError(t, x.operate("resume"))
+		x.after(0, steps.Done, "pay pay pay")
+	},
+	"a reused key in a retry does not reach the function": func(t *testing.T, x *trip) {
+		x.start(func(r *steps.Run) error {
+			_ = x.do(r, "a")
+			return execStep(r, "pay", x.step("pay", errNoResponse, errKeyReused))
+		})
+		x.after(2*time.Hour, steps.Parked, "a pay pay")
+		require.NoError(t, x.operate("cancel"))
+		x.after(0, steps.Undone, "a pay pay -a")
 	},
 	"a last error that the function returns undoes the run": func(t *testing.T, x *trip) {
 		x.start(func(r *steps.Run) error {
