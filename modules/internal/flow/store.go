@@ -87,6 +87,7 @@ type Store struct {
 	// started is when the module has started on this node.
 	started        time.Time
 	renamedModules map[string]string
+	seedModule     string
 }
 
 // NewStore adds the tables of flows to a database that is not open yet.
@@ -110,6 +111,9 @@ func (s *Store) Register(flows []Definition) {
 // SetRenamedModules lets the runs go on that have awaited a topic under another name of its module. names maps each such name to the
 // present one. It must be called before the start.
 func (s *Store) SetRenamedModules(names map[string]string) { s.renamedModules = names }
+
+// SetSeedModule sets the module name from which the idempotency keys of new runs derive. It must be called before the start.
+func (s *Store) SetSeedModule(name string) { s.seedModule = name }
 
 func (s *Store) storedName(flow string) string { return strings.TrimPrefix(flow, s.p.DB.Module()+".") }
 
@@ -165,7 +169,9 @@ func (s *Store) begin(ctx context.Context, f *Definition, r *record, input json.
 	r.Input = input
 	r.Values = contract.EncodedValuesOf(ctx)
 	if r.Seed == "" {
-		r.Seed = cmp.Or(contract.CauseOf(ctx), rand.Text()) + f.Name // an event that is delivered again gets the same keys
+		// An event that is delivered again gets the same keys, even if the module has a new name by then.
+		name := cmp.Or(s.seedModule, s.p.DB.Module()) + "." + r.flow
+		r.Seed = cmp.Or(contract.CauseOf(ctx), rand.Text()) + name
 	}
 	r.StartedBy = s.stampOf(f)
 	r.noteWriter(r.StartedBy)

@@ -30,6 +30,8 @@ type record struct {
 	HasDetails bool `json:"details,omitempty"`
 	// FormerNames are the other names that the module has had.
 	FormerNames []string `json:"former_names,omitempty"`
+	// SeedModule is the module's name in the idempotency keys of its flows. A rename leaves it as it is. Release 0.5 uses Module.
+	SeedModule string `json:"seed_module,omitempty"`
 	// Renamed maps the other names that any module of the program has had to its present one.
 	Renamed renaming `json:"renamed,omitempty"`
 	// Releases identifies the releases that have started here, in the order of their first starts. Last is the one that has saved the record.
@@ -155,6 +157,7 @@ func (r *record) successor(own binary, findings []Finding, accepted []string) *r
 	next := &record{
 		History:    shape.History{Removed: renameKeys(renamed, r.Removed), Contracts: renameKeys(renamed, r.Contracts)},
 		Module:     own.module,
+		SeedModule: cmp.Or(r.SeedModule, r.Module, own.module),
 		Release:    own.version,
 		Releases:   r.releasesWith(own.id),
 		HasDetails: true,

@@ -1,6 +1,7 @@
 package release_test
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -8,6 +9,7 @@ import (
 
 	"holon/modules"
 	"holon/modules/storage/steps"
+	"holon/transport/contract"
 )
 
 // TestRunAwaitsTopicsOfARenamedModule has a run that is long enough for pages, and that has an event for a later await.
@@ -68,5 +70,26 @@ func TestRunAwaitsATopicOfAnotherRenamedModule(t *testing.T) {
 		s.awaitRuns(1, steps.Waiting)
 		require.Empty(t, s.deploy("2", program("till", modules.RenamedFrom("bank"))...))
 		require.Empty(t, s.check("3", program("cash", modules.RenamedFrom("till"))...))
+	})
+}
+
+// TestLostRunKeepsItsKeysAfterARename has an event that starts its run again, as after a restore.
+func TestLostRunKeepsItsKeysAfterARename(t *testing.T) {
+	t.Parallel()
+	onEachEngine(t, func(t *testing.T, s *site) {
+		keyOfStep := func(version, module string, parts ...any) (key string) {
+			collect := steps.Flow[invoice]{Name: module + ".collect", Key: byNumber}
+			pay := func(_ context.Context, once contract.Once) (string, error) { return once.Key, nil }
+			run := func(r *steps.Run, _ invoice) (string, error) { return steps.Do(r, "pay", pay, nil) }
+			require.Empty(t, s.deploy(version, moduleOf(module).With(modules.Flow(collect, run)).With(parts...)))
+			_, err := s.db.ExecContext(t.Context(), `DELETE FROM holon_flow_runs`)
+			require.NoError(t, err)
+			billing[invoice, invoice]{collect: collect}.start(contract.WithCause(t.Context(), "an event"), s, invoice{"1001"})
+			require.NoError(t, collect.Wait(t.Context(), s.runs, "1001", &key))
+			return key
+		}
+		first := keyOfStep("1", "bill")
+		require.Equal(t, first, keyOfStep("2", "till", modules.RenamedFrom("bill")))
+		require.Equal(t, first, keyOfStep("3", "till"))
 	})
 }

@@ -37,6 +37,7 @@ func (t *Takeover) begin(ctx context.Context, hasChanged bool) error {
 	r := t.store.record.Load()
 	if t.store.Flows != nil {
 		t.store.Flows.SetRenamedModules(r.renamedModules())
+		t.store.Flows.SetSeedModule(r.SeedModule)
 	}
 	hasWork := t.hasMoves() || len(r.Park)+len(r.Rekey) > 0
 	if !hasChanged && !hasWork {
