@@ -3,6 +3,7 @@ package release_test
 import (
 	"context"
 	"strconv"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -89,5 +90,62 @@ func TestFormerSubscriberDoesNotCatchUp(t *testing.T) {
 			s.awaitRows(0, `deliveries`)
 		}
 		s.awaitRows(3, `inbox`)
+	})
+}
+
+func TestReplacedHandlerRepeatsNothing(t *testing.T) {
+	t.Parallel()
+	onEachEngine(t, func(t *testing.T, s *site) {
+		var effects atomic.Int64
+		count := func(context.Context, invoice) error {
+			effects.Add(1)
+			return nil
+		}
+		releases := [][]modules.Module{
+			{handling(modules.On(sent, count)), moduleOf("file")},
+			{handling(modules.Job(sent, count)), moduleOf("file")},
+			{handling(), moduleOf("file").With(modules.On(sent, count))},
+			{handling(), moduleOf("file").With(modules.Job(sent, count), modules.TakeHandler("file.events", sent))},
+		}
+		for i, version := range []int{0, 1, 2, 3, 0, 1, 3} {
+			require.Empty(t, s.deploy(strconv.Itoa(version), releases[version]...))
+			s.publish(t.Context(), sent.Fact(invoice{"1001"}))
+			s.awaitRows(0, `deliveries`)
+			require.EqualValues(t, i+1, effects.Load())
+			if i == 0 {
+				recordAs05(s, `null`, releases[0][0])
+			}
+		}
+	})
+}
+
+func TestReplacedHandlerKeepsItsWaitingEvents(t *testing.T) {
+	t.Parallel()
+	onEachEngine(t, func(t *testing.T, s *site) {
+		first := handling(modules.On(sent, archive))
+		require.Empty(t, s.deploy("1", first))
+		require.Empty(t, s.deploy("2", handling(modules.Job(sent, postpone))))
+		s.publish(t.Context(), sent.Fact(invoice{"1001"}))
+		require.Empty(t, s.deploy("1", first))
+		s.publish(t.Context(), sent.Fact(invoice{"1001"}))
+		s.awaitRows(0, `deliveries WHERE subscriber = 'bill.events'`)
+		s.awaitRows(1, `deliveries WHERE subscriber = 'bill.jobs' AND parked = 0`)
+		var handled int
+		require.NoError(t, s.db.QueryRowContext(t.Context(), `SELECT count(*) FROM inbox`).Scan(&handled))
+		require.Equal(t, 1, handled)
+	})
+}
+
+// TestSilentMoveFromRelease05 has a release before that would repeat the other module's events if it ran again.
+func TestSilentMoveFromRelease05(t *testing.T) {
+	t.Parallel()
+	onEachEngine(t, func(t *testing.T, s *site) {
+		first := handling(modules.On(sent, archive))
+		second := []modules.Module{handling(), moduleOf("file").With(modules.On(sent, archive))}
+		require.Empty(t, s.deploy("1", first))
+		recordAs05(s, `null`, first)
+		require.Equal(t, "bill.sent:bill.events", s.deploy("2", second...))
+		require.Empty(t, s.deploy("1", first))
+		require.Empty(t, s.deploy("2", second...))
 	})
 }

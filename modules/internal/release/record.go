@@ -41,6 +41,8 @@ type record struct {
 	Forgotten int `json:"forgotten,omitempty"`
 	// Migrations are the module's own. Release 0.5 records none.
 	Migrations []migrationRecord `json:"migrations,omitempty"`
+	// Replaced lists, by topic, the subscribers that have lost or gained it in one release without a known move. They may do the same work.
+	Replaced map[string][]string `json:"replaced,omitempty"`
 	// Moves are the handlers of the module's topics that have had several names.
 	Moves     []move                    `json:"moves,omitempty"`
 	Schedules map[string]scheduleRecord `json:"schedules,omitempty"`
@@ -163,6 +165,7 @@ func (r *record) successor(own binary, findings []Finding, accepted []string) *r
 		HasDetails: true,
 		Last:       own.id,
 		Renamed:    r.Renamed.followedBy(renamed),
+		Replaced:   renameKeys(renamed, r.Replaced),
 		Moves:      r.movesIn(own.declared, renamed),
 		Schedules:  matchSchedules(r.Schedules, own.schedules, renamed),
 		Brokers:    own.brokers(),
@@ -180,6 +183,7 @@ func (r *record) successor(own binary, findings []Finding, accepted []string) *r
 	}
 	for _, f := range findings {
 		next.apply(f, goesBack, slices.Contains(accepted, f.Name))
+		next.noteReplacement(f)
 	}
 	next.markAcceptedLosses(accepted)
 	return next
@@ -296,6 +300,16 @@ func (r *record) apply(f Finding, goesBack, isAccepted bool) {
 		m := r.findOrAddMove(f.subject, f.subscriber)
 		m.Names = withLast(m.Names, f.successor)
 	}
+}
+
+// noteReplacement adds the subscribers of a finding to r.Replaced, if it is about a handler that others may have replaced.
+func (r *record) noteReplacement(f Finding) {
+	if f.Module != r.Module || len(f.newSubscribers) == 0 {
+		return
+	}
+	names := slices.Concat(r.Replaced[f.subject], f.newSubscribers, []string{f.subscriber})
+	slices.Sort(names)
+	r.Replaced[f.subject] = slices.Compact(names)
 }
 
 // findOrAddMove returns the move of the handler that a subscriber has for a topic.

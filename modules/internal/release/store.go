@@ -129,6 +129,26 @@ func (s *Store) OtherNames(subscriber, topic string) (names []string, lastID str
 	return nil, ""
 }
 
+// Substitutes implements storedwork.Substitutions. A handler that this release has too does other work, so it is no substitute.
+func (s *Store) Substitutes(subscriber, topic string) (substitutes []string) {
+	r := s.record.Load()
+	isDeclared := func(name string) bool { return slices.Contains(r.declared.Topics[topic].Subscribers, name) }
+	wasReplaced := false
+	for _, replaced := range r.Replaced[topic] {
+		names, _ := s.OtherNames(replaced, topic)
+		names = append(names, replaced)
+		if slices.Contains(names, subscriber) {
+			wasReplaced = true
+		} else if !slices.ContainsFunc(names, isDeclared) {
+			substitutes = append(substitutes, names...)
+		}
+	}
+	if !wasReplaced {
+		return nil
+	}
+	return substitutes
+}
+
 // HasHandled implements events.History.
 func (s *Store) HasHandled(ctx context.Context, r events.Receipt) (bool, error) {
 	module := s.moduleWithReceiptsOf(r.Subscriber)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"holon/modules/internal/writeflag"
+	"holon/modules/internal/storedwork"
 	"holon/modules/storage"
 	"holon/transport/events"
 	"holon/transport/wake"
@@ -170,12 +171,16 @@ func scanMissedEvent(r rowScanner, e *missedEvent) error {
 	return r.Scan(&e.id, &e.key, &e.topic, &e.subscribers)
 }
 
-// wentToOtherName reports whether an event had a delivery for the subscriber's handler, under the name that it has in another release.
+// wentToOtherName reports whether an event had a delivery for the subscriber's handler, under a name that it has or may have in
+// another release.
 func (c *catchUpStore) wentToOtherName(subscriber string, e missedEvent) bool {
 	if c.db.history == nil {
 		return false
 	}
 	names, _ := c.db.history.OtherNames(subscriber, e.topic)
+	if history, ok := c.db.history.(storedwork.Substitutions); ok {
+		names = slices.Concat(names, history.Substitutes(subscriber, e.topic))
+	}
 	return slices.ContainsFunc(strings.Split(e.subscribers, ","), func(name string) bool { return slices.Contains(names, name) })
 }
 
