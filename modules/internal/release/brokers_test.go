@@ -59,7 +59,8 @@ func TestInletIsGone(t *testing.T) {
 		require.Empty(t, s.check("2", program))
 
 		s.inlets = nil
-		require.Equal(t, "inlet.giro", s.deploy("1", program), "only its inlet can retry a parked message")
+		require.Equal(t, "unchecked inlet.giro (1 waiting event)", s.check("1", program))
+		require.Empty(t, s.deploy("1", program), "the parked message waits for its inlet")
 	})
 }
 
@@ -84,5 +85,54 @@ func TestOutletIsGone(t *testing.T) {
 		require.Empty(t, s.deploy("1", program))
 		require.Empty(t, s.deploy("1", program))
 		s.awaitRows(1, `deliveries WHERE subscriber = 'outlet.books'`)
+	})
+}
+
+func TestOutletIsLeftOut(t *testing.T) {
+	t.Parallel()
+	program := []modules.Module{handling(modules.Public(sent)), moduleOf("file")}
+	both := []broker.Outlet{
+		{Name: "books", Kind: "test", Topics: []string{sent.Name}, Target: deadTarget{}},
+		{Name: "ledger", Kind: "test", Topics: []string{sent.Name}, Target: deadTarget{}},
+	}
+	onEachEngine(t, func(t *testing.T, s *site) {
+		s.outlets = both
+		require.Empty(t, s.deploy("1", program...))
+		s.publish(t.Context(), sent.Fact(invoice{"1001"}))
+
+		s.outlets = both[:1]
+		require.Equal(t, "unsafe outlet.ledger (1 waiting event)", s.check("1", program...))
+		require.Empty(t, s.deploy("1", program...), "in an emergency")
+
+		s.outlets = nil
+		require.Equal(t, "unchecked outlet.books (1 waiting event)", s.check("2", program...), "without the node's settings")
+		s.placed = []string{"file"}
+		require.Empty(t, s.check("2", program...))
+		s.placed = nil
+		if s.server != nil {
+			require.Empty(t, s.replica().deploy("1", program...), "a replica that is not configured yet")
+		}
+		s.outlets = both
+		require.Empty(t, s.deploy("1", program...))
+		s.awaitRows(2, `deliveries WHERE parked = 0`)
+	})
+}
+
+func TestInletIsLeftOut(t *testing.T) {
+	t.Parallel()
+	filed := topicOf("file.sent", byNumber)
+	program := []modules.Module{
+		handling(modules.On(sent, archive), modules.Inbound(sent)),
+		moduleOf("file", filed).With(modules.On(filed, archive), modules.Inbound(filed)),
+	}
+	bank := broker.Inlet{Name: "bank", Module: "bill", Kind: "test", Topic: sent.Name, Source: queue{{ID: "1", Body: []byte(`{"Number":"1"}`)}}}
+	idle := broker.Inlet{Name: "idle", Module: "bill", Kind: "test", Topic: sent.Name, Source: queue{}}
+	onEachEngine(t, func(t *testing.T, s *site) {
+		for _, s.inlets = range [][]broker.Inlet{{bank, idle}, nil, {idle}} {
+			require.Empty(t, s.deploy("1", program...), "an inlet that returns replaces no other")
+			s.awaitRows(1, `holon_inlet_receipts`)
+		}
+		s.inlets = []broker.Inlet{{Name: "bank", Module: "file", Kind: "test", Topic: filed.Name, Source: bank.Source}}
+		require.Equal(t, "inlet.bank", s.deploy("1", program...), "its receipts stay in the other module")
 	})
 }

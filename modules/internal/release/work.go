@@ -114,9 +114,9 @@ func (c workCounter) judge(ctx context.Context, f *Finding) (err error) {
 	case f.kind == runKeyChanged:
 		return keyJudge{c}.judgeRuns(ctx, f)
 	case f.kind == inletRemoved:
-		return inletJudge{c}.judge(ctx, f)
+		return brokerJudge{c}.judgeInlet(ctx, f)
 	case f.kind == outletRemoved:
-		f.Events, err = work.Brokers.CountUnsent(ctx, c.data(), f.subject)
+		return brokerJudge{c}.judgeOutlet(ctx, f)
 	case f.kind == handlerRemoved:
 		err = work.count(ctx, c.data(), selection, f)
 	case f.kind == topicRemoved:
