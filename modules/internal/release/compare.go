@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"holon/modules/internal/flow"
 	"holon/transport/shape"
 )
 
@@ -75,7 +76,7 @@ func (c *comparison) compareTopic(name string) {
 	before := c.last.Topics[name]
 	c.compareHandlers(name, to)
 	c.compareEvents(to, before, after)
-	c.compareRunKeys(to, c.last.RunKeys[name])
+	c.compareRunKeys(name, to)
 	if stagesEvents(c.last, moduleOf(name)) != stagesEvents(c.next, moduleOf(to)) {
 		c.add(Finding{Name: to + ":staged", Level: Unsafe,
 			Change: "the module begins or ceases to stage its events, so the events of one release may overtake those of the other",
@@ -101,22 +102,35 @@ func (c *comparison) compareMethods(module string, before moduleDeclaration) {
 
 func (c *comparison) compareEvents(topic string, before, after topicDeclaration) {
 	fieldsChanged := c.compareFields(eventChanged, topic, shape.JSON, before.Fields)
-	if !before.hasOtherKeys(after) {
+	if !before.hasOtherKeys(after) && !usesNewField(c.next.topics[topic], before.Fields) {
 		return
 	}
-	f := topicKeyFinding(topic, Unsafe)
+	f := Finding{Name: topic + ":key", Level: Unsafe, kind: keyChanged, subject: topic,
+		Change: "the topic's Key gives other keys: timers get their new keys, but waiting events may be overtaken",
+		Remedy: "Stop all nodes of the module before you deploy, when no event of the topic waits."}
 	if fieldsChanged { // the key's field may only have a new name, which the timers will show
 		f.Level = ""
 	}
 	c.add(f)
 }
 
-func (c *comparison) compareRunKeys(flow string, before map[string]keyDeclaration) {
-	for topic, key := range before {
-		if key.differsIn(c.next.RunKeys[flow][c.renamed.apply(topic)]) {
-			c.add(runKeyFinding(flow, Unsafe))
-			return
+// compareRunKeys compares the Key and the Signals of a flow. lastName is the flow's name in the last release.
+func (c *comparison) compareRunKeys(lastName, name string) {
+	var changed []string
+	for topic, function := range c.next.runKeys[name] {
+		before := renameKeys(c.renamed, c.last.RunKeys[lastName])[topic]
+		lastTopic := renameKeys(c.renamed, c.last.Topics)[topic]
+		if slices.Contains(lastTopic.Subscribers, flow.SignalSubscriber(lastName)) { // release 0.5 records a signal's fields only there
+			before.Fields = lastTopic.Fields
 		}
+		if before.differsIn(c.next.RunKeys[name][topic]) || usesNewField(function, before.Fields) {
+			changed = append(changed, topic)
+		}
+	}
+	if len(changed) > 0 {
+		c.add(Finding{Name: name + ":key", Level: Unsafe, kind: runKeyChanged, subject: name, changedKeys: changed,
+			Change: "the flow's Key or a Signal gives other keys, so one release may miss the runs of the other",
+			Remedy: "Stop all nodes of the module before you deploy, so that the start sees every run."})
 	}
 }
 

@@ -49,6 +49,8 @@ type Finding struct {
 	subscriber, successor string
 	// newSubscribers begin to handle the topic, and are no successors.
 	newSubscribers []string
+	// changedKeys names the functions of a flow that give other keys: its Key by the flow, and a Signal by its topic.
+	changedKeys []string
 }
 
 // kind says which work a finding concerns.

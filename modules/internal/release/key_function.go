@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"holon/transport/contract"
 	"holon/transport/payload"
@@ -22,22 +23,29 @@ type keyDeclaration struct {
 
 func declareKey(t contract.AnyTopic) keyDeclaration {
 	maker := eventMaker{isFlat: true}
-	d := keyDeclaration{Fields: shape.JSON.FieldsOf(t.Info().Event), Key: maker.keyDigest(t)}
-	if d.Key == "" {
+	d := keyDeclaration{Fields: shape.JSON.FieldsOf(t.Info().Event)}
+	key, isStable := maker.key(t)
+	mayChangeNextYear := strings.Contains(key, time.Now().Format("2006"))
+	if key == "" || !isStable || mayChangeNextYear {
 		return d
 	}
+	d.Key = shape.Digest(key)
+	function := keyFunction{topic: t, fields: d.Fields, isCompared: true, hasChanged: true}
 	for _, earlier := range shape.JSON.ConversionsOf(t.Info().Event).EarlierTypes() {
-		convert := func(_ []byte, to any) error {
-			old := reflect.New(earlier).Elem()
-			maker.fill(old, "", madeUpDepth)
-			data, _ := payload.Marshal(old.Interface()) // Read then fails too
-			return payload.Read(data, to, shape.Origin{})
-		}
-		if key := keyOf(t, nil, convert); key == keyOf(t, nil, convert) {
+		if key, isKnown := function.newKey(madeUpJSON(earlier), ""); isKnown {
 			d.Converted = append(d.Converted, shape.Digest(key))
 		}
 	}
 	return d
+}
+
+// madeUpJSON returns the JSON of a made-up value, or nil if its type cannot encode that.
+func madeUpJSON(t reflect.Type) (data []byte) {
+	defer func() { _ = recover() }() // a MarshalJSON method may panic for such a value
+	v := reflect.New(t).Elem()
+	eventMaker{isFlat: true}.fill(v, "", madeUpDepth)
+	data, _ = payload.Marshal(v.Interface())
+	return data
 }
 
 // differsIn reports whether the function of the next release is known to give other keys.
@@ -46,8 +54,22 @@ func (d keyDeclaration) differsIn(next keyDeclaration) bool {
 		return false
 	}
 	isConverted := slices.Contains(next.Converted, d.Key) || slices.Contains(d.Converted, next.Key)
-	hasRenamedField := isConverted && !next.Fields.ReadsAll(d.Fields)
-	return !hasRenamedField
+	hasRenamedField := !next.Fields.ReadsAll(d.Fields) && !d.Fields.ReadsAll(next.Fields)
+	return !isConverted || !hasRenamedField
+}
+
+// usesNewField reports whether a topic's event has only gained fields, and its Key depends on one of those. That shows a change even if
+// the last release has no digest of its Key.
+func usesNewField(t contract.AnyTopic, lastFields shape.Fields) bool {
+	fields := shape.JSON.FieldsOf(t.Info().Event)
+	added := without(sortedKeys(fields), sortedKeys(lastFields))
+	if lastFields == nil || len(added) == 0 || !fields.ReadsAll(lastFields) {
+		return false
+	}
+	maker := eventMaker{isFlat: true, fillsAllKinds: true}
+	key, isStable := maker.key(t)
+	maker.skipped = added
+	return isStable && key != keyOf(t, nil, maker.makeUp)
 }
 
 // keyOf returns the key of the event that unmarshal makes of data, or "" if there is none.
@@ -67,8 +89,8 @@ type keyFunction struct {
 	topic  contract.AnyTopic
 	fields shape.Fields
 	origin shape.Origin
-	// isStable is false if the keys are random or come from the clock. No caller can compute such a key again, so none depends on that.
-	isStable bool
+	// isCompared is false if every value keeps its stored key, as when keys are random or come from the clock.
+	isCompared bool
 	// hasChanged is true if the declarations show that the last release had another function. lastFields are nil if they are unknown.
 	hasChanged bool
 	lastFields shape.Fields
@@ -77,7 +99,7 @@ type keyFunction struct {
 func newKeyFunction(t contract.AnyTopic, r *record) keyFunction {
 	info := t.Info()
 	_, isStable := eventMaker{isFlat: true}.key(t)
-	return keyFunction{topic: t, fields: shape.JSON.FieldsOf(info.Event), origin: shape.Origin{Removed: r.Removed[info.Name]}, isStable: isStable}
+	return keyFunction{topic: t, fields: shape.JSON.FieldsOf(info.Event), origin: shape.Origin{Removed: r.Removed[info.Name]}, isCompared: isStable}
 }
 
 func (k keyFunction) read(data []byte, to any) error { return payload.Read(data, to, k.origin) }
@@ -85,7 +107,7 @@ func (k keyFunction) read(data []byte, to any) error { return payload.Read(data,
 // newKey returns the key that a stored value gets now. That is storedKey if the value is unreadable, or gets no key or a random one.
 // isKnown is false if the key depends on a field that the value lacks, because new calls will fill that field.
 func (k keyFunction) newKey(data []byte, storedKey string) (key string, isKnown bool) {
-	if !k.isStable {
+	if !k.isCompared {
 		return storedKey, true
 	}
 	key = keyOf(k.topic, data, k.read)
@@ -186,25 +208,33 @@ func (k keyFunction) converted(data []byte) []byte {
 	return data
 }
 
-// givesKeyWith reports whether a made-up value gets a key once it has the fields of related values, which may be of other types.
-func (k keyFunction) givesKeyWith(key string, related ...[]byte) bool {
-	return key == keyOf(k.topic, nil, func(_ []byte, to any) error {
-		eventMaker{isFlat: true}.fill(reflect.ValueOf(to).Elem(), "", madeUpDepth)
-		for _, data := range related {
-			_ = json.Unmarshal(data, to) // it skips a field of another type
-		}
-		return nil
-	})
-}
-
-// passesOn is like givesKeyWith, but also puts the key itself into each field in turn, as a string and as a number.
-func (k keyFunction) passesOn(key string, related []byte) bool {
+// canReturn reports whether the function returns a key for some made-up value. That value has the fields of a related one, which may be of
+// another type. One field at a time also gets the key itself, or a member of the related value, in case their names differ.
+func (k keyFunction) canReturn(key string, related []byte) bool {
+	returnsKeyWith := func(override any) bool {
+		return key == keyOf(k.topic, nil, func(_ []byte, to any) error {
+			eventMaker{isFlat: true}.fill(reflect.ValueOf(to).Elem(), "", madeUpDepth)
+			data, err := json.Marshal(override)
+			_ = json.Unmarshal(related, to) // it skips a field of another type
+			_ = json.Unmarshal(data, to)
+			return err
+		})
+	}
+	if returnsKeyWith(struct{}{}) {
+		return true
+	}
+	values := []any{key, json.Number(key), json.RawMessage(related)}
+	var members map[string]json.RawMessage
+	_ = json.Unmarshal(related, &members) // it need not be an object
+	for _, member := range members {
+		values = append(values, member)
+	}
 	for path := range k.fields {
-		for _, value := range []any{key, json.Number(key)} {
+		for _, value := range values {
 			for _, name := range slices.Backward(strings.Split(path, ".")[1:]) {
 				value = map[string]any{name: value}
 			}
-			if data, err := json.Marshal(value); err == nil && k.givesKeyWith(key, related, data) {
+			if returnsKeyWith(value) {
 				return true
 			}
 		}

@@ -2,7 +2,6 @@ package release
 
 import (
 	"context"
-	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -11,47 +10,71 @@ import (
 	"holon/modules/internal/storedwork"
 )
 
-// maxSampledRuns limits the finished runs of a flow whose keys are computed anew, unless the declarations show a change.
+// maxSampledRuns limits the finished runs of a flow that reportUnexplained looks at.
 const maxSampledRuns = 1000
 
-func topicKeyFinding(topic string, level Level) Finding {
-	return Finding{Name: topic + ":key", Level: level, Module: moduleOf(topic), kind: keyChanged, subject: topic,
-		Change: "the topic's Key gives other keys: timers get their new keys, but waiting events may be overtaken",
-		Remedy: "Stop all nodes of the module before you deploy, when no event of the topic waits."}
-}
-
-func runKeyFinding(flow string, level Level) Finding {
-	return Finding{Name: flow + ":key", Level: level, Module: moduleOf(flow), kind: runKeyChanged, subject: flow,
-		Change: "the flow's Key or a Signal gives other keys, so one release may miss the runs of the other",
-		Remedy: "Stop all nodes of the module before you deploy, so that the start sees every run."}
-}
-
-// keyJudge computes the keys of stored work anew. A finding that it gets has a level only if the declarations show a change.
+// keyJudge computes the keys of stored work anew. A start does that only for a function whose change the declarations show. A stored key
+// alone proves nothing: it may be set by hand, or depend on something that is not stored, such as a time's zone or a variable.
 type keyJudge struct{ workCounter }
 
-// judgeTimers counts the timers whose key changes. The takeover gives them their new keys, unless that is refused.
-func (j keyJudge) judgeTimers(ctx context.Context, f *Finding) error {
+// reportUnexplained tries the functions that look unchanged, because they may differ only for real values. It serves the command check.
+func (j keyJudge) reportUnexplained(ctx context.Context) error {
+	p := j.plan
+	for _, topic := range p.topics {
+		f := Finding{Name: topic + ":key", Level: Unsafe, Module: p.Module(), subject: topic,
+			Change: "stored work keeps keys that this release does not compute for it; holon cannot tell whether a function has changed",
+			Remedy: "If a Key or a Signal has changed, return the old key for existing work. Otherwise accept this."}
+		if slices.ContainsFunc(p.findings, func(known Finding) bool { return known.Name == f.Name }) {
+			continue
+		}
+		var err error
+		if p.own.declared.isFlow(topic) {
+			err = j.countRuns(ctx, newRunKeys(p, f), maxSampledRuns, &f)
+		} else {
+			_, err = j.countTimers(ctx, &f, false)
+		}
+		if err != nil {
+			return err
+		}
+		if slices.Contains(p.next.OldKeys, f.Name) {
+			f.Level = Unchecked
+		}
+		if f.hasWork() {
+			p.findings = append(p.findings, f)
+		}
+	}
+	return nil
+}
+
+// countTimers counts the timers that the topic's Key would miss. hasChanged is described at keyFunction.
+func (j keyJudge) countTimers(ctx context.Context, f *Finding, hasChanged bool) (timerKeys, error) {
 	p := j.plan
 	key := newKeyFunction(p.own.declared.topics[f.subject], p.next)
-	key.hasChanged = f.Level != ""
+	key.hasChanged = hasChanged
 	key.lastFields = p.lastTopic(f.subject).Fields
 	keys, err := newTimerKeys(ctx, p.work.Timers, j.data(), key, p.selectStored(f.subject, ""))
 	f.Timers = keys.unknown + keys.collisions + len(keys.changes)
+	return keys, err
+}
+
+func (j keyJudge) countRuns(ctx context.Context, keys runKeys, maxFinished int, f *Finding) error {
+	return j.runs().ForEach(ctx, f.subject, maxFinished, func(run flow.StoredRun) { keys.countIfMissed(run, f) })
+}
+
+// judgeTimers counts the timers whose key changes. The takeover gives them their new keys, unless that is refused.
+func (j keyJudge) judgeTimers(ctx context.Context, f *Finding) error {
+	keys, err := j.countTimers(ctx, f, f.Level != "")
 	if err != nil || f.Timers == 0 {
 		return err
 	}
-	if j.toleratesOldKeys(f, key.hasChanged, f.subject) {
-		return nil
-	}
-	p.next.Rekey = withLast(p.next.Rekey, f.subject)
 	switch {
 	case keys.unknown > 0:
-		j.refuse(f)
+		f.Level = Refused
 		f.Timers = keys.unknown
 		f.Change = "the topic's Key depends on a field that timers lack, so Cancel would miss them"
 		f.Remedy = "Fill the field in a ConvertFrom method. Or add only the field now, and use it in Key when those timers have fired."
 	case keys.collisions > 0:
-		j.refuse(f)
+		f.Level = Refused
 		f.Timers = keys.collisions
 		f.Change = "the topic's Key gives several timers the same key, so Cancel would miss them"
 		f.Remedy = "Choose a key that tells them apart, or let them fire first."
@@ -63,12 +86,8 @@ func (j keyJudge) judgeTimers(ctx context.Context, f *Finding) error {
 
 // judgeReplicas refuses to change the keys of timers while a replica uses the old ones.
 func (j keyJudge) judgeReplicas(ctx context.Context, f *Finding) error {
-	digest := j.plan.own.declared.digest
-	if digest == j.plan.last.declared.baseDigest() { // the leases of the two releases look alike, so every replica counts
-		digest = "of no release"
-	}
 	f.Level = Unsafe
-	replicas, err := j.plan.source.OtherReplicas(ctx, j.conn, digest)
+	replicas, err := j.plan.source.OtherReplicas(ctx, j.conn, j.plan.own.declared.digest)
 	if len(replicas) > 0 {
 		f.Level = Refused
 		f.Change = "the topic's Key gives other keys, so Cancel would miss timers while " + strings.Join(replicas, ", ") + " has the old one"
@@ -79,29 +98,24 @@ func (j keyJudge) judgeReplicas(ctx context.Context, f *Finding) error {
 // judgeRuns refuses a release that would not find the runs of a flow. A run cannot get another key, because the idempotency keys of its
 // steps derive from it.
 func (j keyJudge) judgeRuns(ctx context.Context, f *Finding) error {
-	keys := newRunKeys(j.plan, f.subject)
-	if moduleOf(f.subject) == j.plan.Module() {
-		maxFinished := maxSampledRuns
-		if keys.input.hasChanged {
-			maxFinished = math.MaxInt32
-		}
-		if err := j.runs().ForEach(ctx, f.subject, maxFinished, func(run flow.StoredRun) { keys.countIfMissed(run, f) }); err != nil {
+	keys := newRunKeys(j.plan, *f)
+	if f.Module == j.plan.Module() {
+		if err := j.countRuns(ctx, keys, math.MaxInt32, f); err != nil {
 			return err
 		}
 	}
-	hasChanged := keys.input.hasChanged
 	for topic, key := range keys.signals {
-		hasChanged = hasChanged || key.hasChanged
 		if key.hasChanged && moduleOf(topic) == j.plan.Module() {
 			if err := j.countUndeliveredSignals(ctx, key, f); err != nil {
 				return err
 			}
 		}
 	}
-	if !f.hasWork() || j.toleratesOldKeys(f, hasChanged, sortedKeys(keys.signals)...) {
+	if !f.hasWork() {
 		return nil
 	}
-	j.refuse(f)
+	f.Module = j.plan.Module() // the signals of another module's flow may wait here
+	f.Level = Refused
 	f.Change = "the flow's Key or a Signal gives other keys, or needs a field that stored values lack, " +
 		"so signals and Cancel would miss runs, and Start would repeat them"
 	f.Remedy = "In Key and in each Signal, return the old key for existing work. Tell it from new work by a value that the stored " +
@@ -121,36 +135,6 @@ func (j keyJudge) countUndeliveredSignals(ctx context.Context, key keyFunction, 
 	})
 }
 
-// refuse also notes the finding in the next record, which is saved only if the operator accepts the finding.
-func (j keyJudge) refuse(f *Finding) {
-	f.Level = Refused
-	j.plan.next.OldKeys = withLast(j.plan.next.OldKeys, f.Name)
-}
-
-// toleratesOldKeys reports whether the keys may already have differed under the last release, and then completes the finding. That is so if
-// an operator has accepted it, or if release 0.5 of holon, which computes no keys anew, has run with the same topics.
-func (j keyJudge) toleratesOldKeys(f *Finding, hasChanged bool, topics ...string) bool {
-	p := j.plan
-	differs := func(topic string) bool {
-		before, after := p.lastTopic(topic), p.own.declared.Topics[topic]
-		return before.hasOtherKeys(after) || !maps.Equal(before.Fields, after.Fields)
-	}
-	switch {
-	case hasChanged:
-		return false
-	case slices.Contains(p.last.OldKeys, p.lastName(f.Name)):
-		f.Level = Accepted
-	case !p.last.HasDetails && !slices.ContainsFunc(topics, differs):
-		f.Level = Unsafe
-	default:
-		return false
-	}
-	f.Change = "stored work keeps keys that this release does not compute for it"
-	f.Remedy = "If this release changes a Key, upgrade holon alone first."
-	p.next.OldKeys = withLast(p.next.OldKeys, f.Name)
-	return true
-}
-
 // runKeys are the functions that return the key of a flow's run. signals has them by topic.
 type runKeys struct {
 	input   keyFunction
@@ -158,14 +142,16 @@ type runKeys struct {
 	renamed renaming
 }
 
-func newRunKeys(p *storePlan, flow string) runKeys {
+// newRunKeys returns the functions of a finding's flow. If the finding names some as changed, the others keep every stored key.
+func newRunKeys(p *storePlan, f Finding) runKeys {
 	keys := runKeys{signals: make(map[string]keyFunction), renamed: p.next.renamedModules()}
-	for name, topic := range p.own.declared.runKeys[flow] {
-		before := p.last.declared.RunKeys[p.lastName(flow)][p.lastName(name)]
+	for name, topic := range p.own.declared.runKeys[f.subject] {
 		key := newKeyFunction(topic, p.next)
-		key.hasChanged = before.differsIn(p.own.declared.RunKeys[flow][name])
-		key.lastFields = before.Fields
-		if name == flow {
+		key.hasChanged = slices.Contains(f.changedKeys, name)
+		if len(f.changedKeys) > 0 && !key.hasChanged {
+			key.isCompared = false
+		}
+		if name == f.subject {
 			keys.input = key
 		} else {
 			keys.signals[name] = key
@@ -212,19 +198,15 @@ func (k runKeys) canStart(run flow.StoredRun) bool {
 		if key, isDeclared := k.functionOf(s); isDeclared {
 			s.Data = key.converted(s.Data)
 		}
-		return k.input.givesKeyWith(run.Key, s.Data) || k.input.passesOn(run.Key, s.Data)
+		return k.input.canReturn(run.Key, s.Data)
 	}
 	return !k.input.hasChanged || slices.ContainsFunc(run.Signals, leadsToKey)
 }
 
-// canSignal reports whether each changed Signal can still return the key of a run, for a made-up event. A Signal that changes without the
-// flow's Key may now pass on the wrong field, so there only the fields of the run's input count.
+// canSignal reports whether each changed Signal can still return the key of a run, for a made-up event.
 func (k runKeys) canSignal(run flow.StoredRun) bool {
 	for _, key := range k.signals {
-		switch {
-		case !key.hasChanged, key.givesKeyWith(run.Key, k.input.converted(run.Input)):
-		case k.input.hasChanged && key.passesOn(run.Key, k.input.converted(run.Input)):
-		default:
+		if key.hasChanged && !key.canReturn(run.Key, k.input.converted(run.Input)) {
 			return false
 		}
 	}

@@ -21,8 +21,13 @@ type (
 		Tenant string `json:",omitempty"`
 		Number string
 	}
+	withCopy struct {
+		Number string
+		IsCopy bool
+	}
 	withConvertedTenant withTenant
 	withID              struct{ ID string }
+	withTenantAndID     struct{ Tenant, ID string }
 	Head                invoice
 	withHead            struct{ Head }
 )
@@ -33,11 +38,24 @@ func (withConvertedTenant) ConvertFromV1(old invoice) withConvertedTenant {
 
 func (withID) ConvertFromV1(old invoice) withID { return withID{old.Number} }
 
+func (withTenantAndID) ConvertFromV1(old invoice) withTenantAndID {
+	return withTenantAndID{ID: old.Number}
+}
+
+func byTenantAndID(i withTenantAndID) string       { return path.Join(i.Tenant, i.ID) }
 func byTenant(i withTenant) string                 { return i.Tenant + "/" + i.Number }
 func byTenantIfAny(i withTenant) string            { return path.Join(i.Tenant, i.Number) }
 func byOptionalTenant(i withOptionalTenant) string { return path.Join(i.Tenant, i.Number) }
 func byID(i withID) string                         { return "no. " + i.ID }
 func withPrefix(i invoice) string                  { return "no. " + i.Number }
+
+// byCopy differs from byNumber only in a field that the recorded digest leaves at zero.
+func byCopy(i withCopy) string {
+	if i.IsCopy {
+		return i.Number + " copy"
+	}
+	return i.Number
+}
 
 // withoutZeros differs from byNumber only for real values.
 func withoutZeros(i invoice) string { return strings.ReplaceAll(i.Number, "0", "") }
@@ -59,11 +77,12 @@ func TestChangedKeyOfAFlow(t *testing.T) {
 		s.publish(t.Context(), first.paid.Fact(invoice{"1003"}))
 		s.awaitRuns(1, steps.Done)
 
-		for _, next := range []modules.Module{billingBy(byTenant), billingBy(byTenantIfAny), billingBy(byOptionalTenant), billingBy(withoutZeros)} {
+		for _, next := range []modules.Module{billingBy(byTenant), billingBy(byTenantIfAny), billingBy(byOptionalTenant), billingBy(byTenantAndID)} {
 			require.Equal(t, "refused bill.collect:key (1 open run, 1 finished run, 1 early signal)", s.check("1", next))
 			require.Equal(t, "bill.collect:key", s.deploy("2", next))
 		}
 		require.Equal(t, "refused bill.collect:key (1 open run, 1 early signal)", s.check("2", newBilling(byNumber, withPrefix).Module))
+		require.Equal(t, "unsafe bill.collect:key (1 open run, 1 finished run, 1 early signal)", s.check("1", billingBy(withoutZeros)))
 
 		// This is the remedy. It holds although callers now fill in the tenant.
 		onlyNewInvoices := func(i withTenant) string {
@@ -85,6 +104,7 @@ func TestChangedKeyOfAFlow(t *testing.T) {
 		s.accept = []string{"bill.collect:key"}
 		require.Empty(t, s.deploy("1", first.Module))
 		require.Empty(t, s.deploy("3", first.Module), "the flag is needed only once")
+		require.Contains(t, s.check("4", first.Module), "unchecked bill.collect:key (1 open run)")
 		require.Equal(t, "bill.collect:key", s.deploy("4", billingBy(withPrefix)), "it does not cover another change")
 	})
 }
@@ -94,15 +114,17 @@ func TestSignalWithOtherFieldsThanTheInput(t *testing.T) {
 	type payment struct{ Invoice, Receipt string }
 	onlyNew := func(number string) string {
 		if number == "1001" {
-			return number
+			return "no. " + number
 		}
-		return "no. " + number
+		return "new " + number
 	}
 	onEachEngine(t, func(t *testing.T, s *site) {
-		first := newBilling(byNumber, func(p payment) string { return p.Invoice })
+		first := newBilling(withPrefix, func(p payment) string { return "no. " + p.Invoice })
 		require.Empty(t, s.deploy("1", first.Module))
 		first.start(t.Context(), s, invoice{"1001"})
-		require.Equal(t, "bill.collect:key", s.deploy("2", newBilling(byNumber, func(p payment) string { return p.Receipt }).Module))
+		require.Equal(t, "bill.collect:key", s.deploy("2", newBilling(withPrefix, func(p payment) string { return "#" + p.Invoice }).Module))
+		tolerant := newBilling(withPrefix, func(p payment) string { return "no. " + strings.ToUpper(p.Invoice) })
+		require.Equal(t, "unsafe bill.collect:key", s.check("2", tolerant.Module))
 		second := newBilling(func(i invoice) string { return onlyNew(i.Number) }, func(p payment) string { return onlyNew(p.Invoice) })
 		require.Empty(t, s.deploy("2", second.Module))
 	})
@@ -118,20 +140,35 @@ func TestSignalOnItsWayLacksAFieldOfTheKey(t *testing.T) {
 	})
 }
 
+func TestSignalWaitsInAnotherModule(t *testing.T) {
+	t.Parallel()
+	onEachEngine(t, func(t *testing.T, s *site) {
+		require.Empty(t, s.deploy("1", bankAndBill(byNumber)...))
+		s.setTimer(t.Context(), topicOf("bank.paid", byNumber).Fact(invoice{"1001"}))
+		require.Equal(t, "bill.collect:key", s.deploy("2", bankAndBill(byTenant)...))
+	})
+}
+
+func bankAndBill[T any](key func(T) string) []modules.Module {
+	paid := topicOf("bank.paid", func(T) string { return "all" })
+	collect := modules.Flow(steps.Flow[T]{Name: "bill.collect", Key: key}, func(*steps.Run, T) error { return nil }, modules.Signal(paid, key))
+	return []modules.Module{moduleOf("bank", paid), moduleOf("bill").With(collect)}
+}
+
 func TestChangedKeyOfTimers(t *testing.T) {
 	t.Parallel()
 	onEachEngine(t, func(t *testing.T, s *site) {
 		require.Empty(t, s.deploy("1", timersBy(byNumber)))
 		s.setTimer(t.Context(), topicOf("bill.due", byNumber).Fact(invoice{"1001"}))
 		if s.server != nil {
-			require.Equal(t, "bill.due:key", s.replica().deploy("2", timersBy(withoutZeros)))
+			require.Equal(t, "bill.due:key", s.replica().deploy("2", timersBy(withPrefix)))
 		}
-		for _, next := range []modules.Module{timersBy(byTenant), timersBy(byTenantIfAny), timersBy(byOptionalTenant)} {
+		for _, next := range []modules.Module{timersBy(byTenant), timersBy(byTenantIfAny), timersBy(byOptionalTenant), timersBy(byCopy)} {
 			require.Equal(t, "bill.due:key", s.deploy("2", next))
 		}
 		require.Equal(t, "unsafe bill.due:key (1 timer)", s.check("1", timersBy(withoutZeros)))
 		require.Empty(t, s.deploy("2", timersBy(withoutZeros)))
-		s.awaitRows(1, `timers WHERE key = '11'`)
+		s.awaitRows(1, `timers WHERE key = '1001'`)
 		require.Empty(t, s.deploy("3", timersBy(func(i withConvertedTenant) string { return byTenant(withTenant(i)) })))
 		s.awaitRows(1, `timers WHERE key = 'acme/1001'`)
 	})
@@ -187,5 +224,6 @@ func TestFirstTenantKeepsItsKeys(t *testing.T) {
 		require.True(t, second.start(t.Context(), s, withConvertedTenant{"acme", "1002"}))
 		require.True(t, second.start(t.Context(), s, withConvertedTenant{"other", "1001"}))
 		s.awaitRuns(2, steps.Done)
+		require.Equal(t, "bill.collect:key", s.deploy("1", first.Module), "going back would miss the run of the other tenant")
 	})
 }

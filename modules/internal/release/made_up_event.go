@@ -19,6 +19,8 @@ type eventMaker struct {
 	isFlat bool
 	// fillsAllKinds also fills booleans, fractions, times and lists. The stored digests have these at zero.
 	fillsAllKinds bool
+	// skipped are the paths of fields that stay zero.
+	skipped []string
 }
 
 // madeUpDepth limits how many structs, pointers and arrays an eventMaker enters.
@@ -60,7 +62,7 @@ func (m eventMaker) makeUp(_ []byte, event any) error {
 
 func (m eventMaker) fill(v reflect.Value, path string, depth int) {
 	switch n := crc32.ChecksumIEEE([]byte(path)); {
-	case depth == 0 || !v.CanSet():
+	case depth == 0 || !v.CanSet() || slices.Contains(m.skipped, path):
 	case v.Kind() == reflect.String:
 		v.SetString(path)
 	case v.CanInt():
@@ -86,7 +88,7 @@ func (m eventMaker) fillOtherKind(v reflect.Value, path string, depth int) (isFi
 	case v.CanFloat():
 		v.SetFloat(1)
 	case v.Type() == reflect.TypeFor[time.Time]():
-		v.Set(reflect.ValueOf(time.Now()))
+		v.Set(reflect.ValueOf(time.Unix(1e9, 0).UTC()))
 	case v.Kind() == reflect.Slice:
 		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
 		m.fill(v.Index(0), path, depth-1)

@@ -127,7 +127,6 @@ func (p *storePlan) compare(ctx context.Context, accepted []string) error {
 	if last.HasDetails { // an upgrade of holon alone must start, and such events only go on waiting
 		findings = append(findings, p.topicsWithLaterFields(findings)...)
 	}
-	findings = append(findings, p.otherKeys(findings)...)
 	findings = append(findings, last.Brokers.goneIn(p.own.brokers(), p.Module())...)
 	err := p.readWork(ctx, func(c workCounter) error {
 		return cmp.Or(c.judgeAndReport(ctx, findings), valueJudge{c}.reportMissing(ctx))
@@ -159,36 +158,13 @@ func (p *storePlan) topicsWithLaterFields(known []Finding) (findings []Finding) 
 	return findings
 }
 
-// otherKeys returns a finding without a level for each Key function that has none yet, because it may differ only for real values. That
-// includes the flows of other modules, whose signals may wait here.
-func (p *storePlan) otherKeys(known []Finding) (findings []Finding) {
-	for _, topic := range sortedKeys(p.own.declared.Topics) {
-		f := topicKeyFinding(topic, "")
-		if p.own.declared.isFlow(topic) {
-			f = runKeyFinding(topic, "")
-			f.Module = p.Module()
-		}
-		isSame := func(other Finding) bool {
-			return other.kind == f.kind && other.subject == topic && other.Module == f.Module
-		}
-		if f.Module == p.Module() && !slices.ContainsFunc(known, isSame) {
-			findings = append(findings, f)
-		}
-	}
-	return findings
-}
-
-// checkWork adds what only the command check looks for: undeclared context values, and the keys of a release that looks unchanged.
+// checkWork adds what only the command check looks for: undeclared context values, and the keys of functions that look unchanged.
 func (p *storePlan) checkWork(ctx context.Context) error {
 	if p.last == nil || p.next == nil {
 		return nil
 	}
-	var keys []Finding
-	if p.isUnchanged() {
-		keys = p.otherKeys(nil)
-	}
 	return p.readWork(ctx, func(c workCounter) error {
-		return cmp.Or(c.judgeAndReport(ctx, keys), valueJudge{c}.reportUndeclared(ctx))
+		return cmp.Or(keyJudge{c}.reportUnexplained(ctx), valueJudge{c}.reportUndeclared(ctx))
 	})
 }
 

@@ -53,7 +53,7 @@ type record struct {
 	// topics whose timers need new keys.
 	Park  [][2]string `json:"park,omitempty"`
 	Rekey []string    `json:"rekey,omitempty"`
-	// OldKeys names the findings about keys with which a release has started, for as long as work has such keys.
+	// OldKeys names the findings about keys that an operator has accepted. Stored keys that differ then no longer fail a check.
 	OldKeys []string `json:"old_keys,omitempty"`
 
 	// digest changes with anything that a start must look at. declared is nil if the record was read by a release with the same digest.
@@ -176,6 +176,11 @@ func (r *record) successor(own binary, findings []Finding, accepted []string) *r
 	}
 	next.Forgotten = r.Forgotten + max(slices.Index(r.Releases, next.Releases[0]), 0)
 	next.Calls = r.Calls.AfterDeploy(r.declared.Modules[r.Module].Methods, own.declared.Modules[own.module].Methods, renamed, time.Now())
+	for _, name := range slices.Concat(r.OldKeys, accepted) {
+		if strings.HasSuffix(name, ":key") {
+			next.OldKeys = withLast(next.OldKeys, renamed.apply(name))
+		}
+	}
 	next.addContractVersions()
 	goesBack := r.isBefore(own.id)
 	if !goesBack {

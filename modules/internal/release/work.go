@@ -105,14 +105,14 @@ func (c workCounter) judge(ctx context.Context, f *Finding) (err error) {
 	switch {
 	case f.kind == moduleRemoved:
 		err = c.countInRemovedModule(ctx, f)
+	case f.kind == runKeyChanged:
+		return keyJudge{c}.judgeRuns(ctx, f)
 	case f.Module != c.plan.Module():
 		return nil
 	case f.kind == handlerMoved: // its events are not lost
 		return work.count(ctx, c.data(), selection, f)
 	case f.kind == keyChanged:
 		return keyJudge{c}.judgeTimers(ctx, f)
-	case f.kind == runKeyChanged:
-		return keyJudge{c}.judgeRuns(ctx, f)
 	case f.kind == inletRemoved:
 		return brokerJudge{c}.judgeInlet(ctx, f)
 	case f.kind == outletRemoved:
