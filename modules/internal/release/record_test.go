@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"os"
+	"reflect"
 	"strconv"
 	"testing"
 	"time"
@@ -45,6 +46,37 @@ func TestRecordFormat(t *testing.T) {
 	require.NoError(t, decoder.Decode(&row))
 	require.Empty(t, Compare(row.Declared, program))
 	row.Declared = program
+	written, err := json.Marshal(row)
+	require.NoError(t, err)
+	require.JSONEq(t, string(text), string(written))
+}
+
+type renumbered struct{ ID string }
+
+func (renumbered) ConvertFromV1(old struct{ Number string }) renumbered {
+	return renumbered{old.Number}
+}
+
+// TestFormatOfDetails is like TestRecordFormat, for the fields that release 0.5 lacks. Never change the file.
+func TestFormatOfDetails(t *testing.T) {
+	t.Parallel()
+	paid := contract.Topic[string]{Name: "billing.paid"}
+	program := Declare([]Module{{
+		Name:        "billing",
+		Subscribers: []contract.Subscriber{{Name: "billing.events", Topics: []contract.AnyTopic{paid}}},
+		Handlers:    []Handler{{Topic: paid.Name, Subscriber: "billing.events", Function: strconv.Itoa}},
+		Flows:       []Flow{{Input: contract.Topic[renumbered]{Name: "billing.collect", Key: func(r renumbered) string { return r.ID }}}},
+		Values:      []contract.ContextValueInfo{{Name: "tenant", Type: reflect.TypeFor[string]()}},
+	}})
+
+	text, err := os.ReadFile("testdata/record_details.json")
+	require.NoError(t, err)
+	var row struct {
+		History record  `json:"history"`
+		Details details `json:"details"`
+	}
+	require.NoError(t, json.Unmarshal(text, &row))
+	require.Equal(t, row.Details, program.details)
 	written, err := json.Marshal(row)
 	require.NoError(t, err)
 	require.JSONEq(t, string(text), string(written))
