@@ -31,7 +31,7 @@ func TestADeadOutletStopsNoWrite(t *testing.T) {
 	}
 	n.stop()
 
-	n = s.start(t, withoutOutlet, small, func(p *modules.Placement) { p.Accept = []string{farOutlet} })
+	n = s.start(t, withoutOutlet, small)
 	await(t, func() bool {
 		return strings.Contains(n.log.String(), "gone for good: holon events drop --subscriber outlet.far")
 	})
