@@ -99,13 +99,13 @@ func (a attempt) call(ctx context.Context) outcome {
 	return outcome{result, err}
 }
 
-const reasonKeyReused = "idempotency_key_reused"
-
 var (
 	// refusalCodes say that a request was understood and has had no effect.
 	refusalCodes = []status.Code{status.Malformed, status.Invalid, status.NotFound, status.Conflict, status.PreconditionFailed, status.TooLarge}
 	// doubtfulReasons come with those codes too, but the work may have been done.
-	doubtfulReasons = []string{reasonKeyReused, "idempotency_key_expired", "reply_incompatible"}
+	doubtfulReasons = append([]string{"idempotency_key_expired"}, mismatchReasons...)
+	// mismatchReasons say that the key has a stored reply, which does not fit this attempt.
+	mismatchReasons = []string{"idempotency_key_reused", "reply_incompatible"}
 )
 
 // judge returns the step after an outcome: it is done, has failed, or waits.
@@ -125,8 +125,8 @@ func (a attempt) judge(o outcome, now time.Time) stepRecord {
 	isRefusal := slices.Contains(refusalCodes, e.Code) && e.Reason != unfit.Reason
 	pause, isPermanent := events.RetryOf(o.err)
 	switch {
-	case e.Reason == reasonKeyReused && s.Attempts > 1: // as after a deploy that changes a price
-		s.Error = "its request differs from that of an earlier attempt, which may have had its effect: " + s.Error
+	case slices.Contains(mismatchReasons, e.Reason) && s.Attempts > 1: // as after a deploy that changes a price
+		s.Error = "its call differs from that of an earlier attempt, which may have had its effect: " + s.Error
 		s.HasBug = true
 		s.Failures = len(a.retry) + 1
 	case isHopeless, isPermanent, slices.Contains(doubtfulReasons, e.Reason):
