@@ -3,7 +3,7 @@
 //
 // The reply is stored whole, instead of being rebuilt from the module's data. A repeated request thus gets the same reply even if the
 // data has changed since, or an error if a field of the reply would be lost. The cost is one row for each request with an idempotency key, kept for [TTL]. For an order, that
-// row has about 400 bytes. In a module that jobs can reach, a second, smaller row, the claim, is kept for 31 days. It stops a request and
+// row has about 550 bytes. In a module that jobs can reach, a second, smaller row, the claim, is kept for 31 days. It stops a request and
 // its job from both doing the work.
 //
 // A method gets the idempotency key in a contract.Once, from one of these sources:
