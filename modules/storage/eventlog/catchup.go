@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"holon/modules/internal/writeflag"
 	"holon/modules/internal/storedwork"
+	"holon/modules/internal/writeflag"
 	"holon/modules/storage"
 	"holon/transport/events"
 	"holon/transport/wake"
