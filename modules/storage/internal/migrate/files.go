@@ -35,8 +35,12 @@ func migrationVersion(name string) int64 {
 // SortedMigrations returns the names of the migrations in a folder, sorted by their numbers.
 func SortedMigrations(migrations fs.FS) []string {
 	names, _ := fs.Glob(migrations, "*.sql") // the pattern is valid
-	names = slices.DeleteFunc(names, func(name string) bool { return migrationVersion(name) == 0 })
-	slices.SortFunc(names, func(a, b string) int { return cmp.Compare(migrationVersion(a), migrationVersion(b)) })
+	versions := make(map[string]int64, len(names))
+	for _, name := range names {
+		versions[name] = migrationVersion(name)
+	}
+	names = slices.DeleteFunc(names, func(name string) bool { return versions[name] == 0 })
+	slices.SortFunc(names, func(a, b string) int { return cmp.Compare(versions[a], versions[b]) })
 	return names
 }
 

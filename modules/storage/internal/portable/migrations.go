@@ -25,12 +25,22 @@ const (
 	KeepingDirective = "-- +holon keeps older releases"
 )
 
-var directiveLine = regexp.MustCompile(`(?im)^[ \t]*--[ \t]*\+[ \t]*holon\b.*`)
+var directiveLine = regexp.MustCompile(`(?i)^[ \t]*--[ \t]*\+[ \t]*holon\b`)
+
+// directivesOf returns the lines of a migration that address holon.
+func directivesOf(migration string) (lines []string) {
+	for line := range strings.Lines(migration) {
+		if strings.Contains(line, "+") && directiveLine.MatchString(line) {
+			lines = append(lines, line)
+		}
+	}
+	return lines
+}
 
 // ParseDirectives reads the "-- +holon" comment lines of a migration. breaksOlderReleases is true if one of them is
 // [BreakingDirective], in any spacing or case. unknown lists the lines that are not valid.
 func ParseDirectives(migration string) (breaksOlderReleases bool, unknown []string) {
-	for _, line := range directiveLine.FindAllString(migration, -1) {
+	for _, line := range directivesOf(migration) {
 		if normalize(line) == normalize(BreakingDirective) {
 			breaksOlderReleases = true
 		} else if !hasPortableDirective(line) && !KeepsOlderReleases(line) {
@@ -42,14 +52,18 @@ func ParseDirectives(migration string) (breaksOlderReleases bool, unknown []stri
 
 // KeepsOlderReleases reports whether a migration has the line [KeepingDirective], in any spacing or case.
 func KeepsOlderReleases(migration string) bool {
-	return slices.ContainsFunc(directiveLine.FindAllString(migration, -1), func(line string) bool { return normalize(line) == normalize(KeepingDirective) })
+	return slices.ContainsFunc(directivesOf(migration), func(line string) bool { return normalize(line) == normalize(KeepingDirective) })
 }
 
 func normalize(line string) string { return strings.ToLower(strings.Join(strings.Fields(line), "")) }
 
 // hasPortableDirective reports whether a migration has the line "-- +holon portable". It allows the same spacing as goose does in its own
 // directives.
-var hasPortableDirective = regexp.MustCompile(`(?m)^[ \t]*--[ \t]*\+holon portable\s*$`).MatchString
+func hasPortableDirective(migration string) bool {
+	return slices.ContainsFunc(directivesOf(migration), portableLine.MatchString)
+}
+
+var portableLine = regexp.MustCompile(`^[ \t]*--[ \t]*\+holon portable\s*$`)
 
 // HasPortableMigration reports whether any migration has the line "-- +holon portable". It skips unreadable files, which fail later when
 // they are run.
@@ -111,10 +125,19 @@ func beginsTriggerBody(s tokens) bool {
 }
 
 // downDirective matches the start of a migration's down section, in every form that goose accepts.
-var downDirective = regexp.MustCompile(`(?mi)^--[ \t]*\+goose[ \t]*down\s*$`)
+var downDirective = regexp.MustCompile(`(?i)^--[ \t]*\+goose[ \t]*down\s*$`)
 
 // UpSection returns a migration without its down section, which holon never runs.
-func UpSection(migration string) string { return downDirective.Split(migration, 2)[0] }
+func UpSection(migration string) string {
+	length := 0
+	for line := range strings.Lines(migration) {
+		if strings.HasPrefix(line, "--") && downDirective.MatchString(line) {
+			break
+		}
+		length += len(line)
+	}
+	return migration[:length]
+}
 
 // TablesAfterMigrations returns the sorted, lower-case names of the tables that exist after the migrations in the folders have run.
 func TablesAfterMigrations(migrations fs.FS, folders ...string) (tables []string) {
