@@ -13,14 +13,14 @@ import (
 // maxSampledRuns limits the finished runs of a flow that reportUnexplained looks at.
 const maxSampledRuns = 1000
 
-// keyJudge computes the keys of stored work anew. A start does that only for a function whose change the declarations show. A stored key
+// keyJudge computes the keys of stored work anew. A start acts on that only for a function whose change the declarations show. A stored key
 // alone proves nothing: it may be set by hand, or depend on something that is not stored, such as a time's zone or a variable.
 type keyJudge struct{ workCounter }
 
-// reportUnexplained tries the functions that look unchanged, because they may differ only for real values. It serves the command check.
-func (j keyJudge) reportUnexplained(ctx context.Context) error {
+// reportUnexplained tries the functions of some topics that look unchanged, because they may differ only for real values.
+func (j keyJudge) reportUnexplained(ctx context.Context, topics []string) error {
 	p := j.plan
-	for _, topic := range p.topics {
+	for _, topic := range topics {
 		f := Finding{Name: topic + ":key", Level: Unsafe, Module: p.Module(), subject: topic,
 			Change: "stored work keeps keys that this release does not compute for it; holon cannot tell whether a function has changed",
 			Remedy: "If a Key or a Signal has changed, return the old key for existing work. Otherwise accept this."}

@@ -129,10 +129,15 @@ func (p *storePlan) compare(ctx context.Context, accepted []string) error {
 	}
 	findings = append(findings, last.Brokers.goneIn(p.own.brokers(), p.Module())...)
 	err := p.readWork(ctx, func(c workCounter) error {
-		return cmp.Or(c.judgeAndReport(ctx, findings), valueJudge{c}.reportMissing(ctx))
+		return cmp.Or(c.judgeAndReport(ctx, findings), valueJudge{c}.reportMissing(ctx), keyJudge{c}.reportUnexplained(ctx, p.unrecordedFlows()))
 	})
 	p.reportRenamedSchedules()
 	return err
+}
+
+// unrecordedFlows returns the module's flows if the last record lacks their keys.
+func (p *storePlan) unrecordedFlows() []string {
+	return slices.DeleteFunc(slices.Clone(p.topics), func(topic string) bool { return p.last.HasDetails || !p.own.declared.isFlow(topic) })
 }
 
 // formerNames returns the other names that the module has had, in order.
@@ -164,7 +169,7 @@ func (p *storePlan) checkWork(ctx context.Context) error {
 		return nil
 	}
 	return p.readWork(ctx, func(c workCounter) error {
-		return cmp.Or(keyJudge{c}.reportUnexplained(ctx), valueJudge{c}.reportUndeclared(ctx))
+		return cmp.Or(keyJudge{c}.reportUnexplained(ctx, p.topics), valueJudge{c}.reportUndeclared(ctx))
 	})
 }
 

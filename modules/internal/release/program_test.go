@@ -1,10 +1,12 @@
 package release_test
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"slices"
 	"strings"
@@ -39,6 +41,8 @@ type site struct {
 	outlets []broker.Outlet
 	// placed names the modules of the node. If it is nil, the node has all.
 	placed []string
+	// warnings receives the log of the next release, if it is set.
+	warnings io.Writer
 
 	*node
 }
@@ -93,8 +97,9 @@ func (s *site) wire(version string, all []modules.Module) (n *node, placed []str
 	}
 	own := modules.Node{Name: uuid.NewString(), Boot: uuid.NewString(), Version: version, DataDir: s.dir}
 	own.Server = func(string) *storage.Server { return s.server }
+	log := slog.New(slog.NewTextHandler(cmp.Or(s.warnings, io.Discard), &slog.HandlerOptions{Level: slog.LevelWarn}))
 	newMetrics := func() prometheus.Registerer { return prometheus.NewRegistry() }
-	require.NoError(s.t, p.Wire(slog.New(slog.DiscardHandler), fx.Supply(own), fx.Populate(&n.host), fx.Provide(newMetrics)))
+	require.NoError(s.t, p.Wire(log, fx.Supply(own), fx.Populate(&n.host), fx.Provide(newMetrics)))
 	return n, p.Placed
 }
 

@@ -31,7 +31,7 @@ type ModuleReport struct {
 
 func newReport(plans []*storePlan, findings []Finding) Report {
 	r := Report{Safe: !slices.ContainsFunc(findings, Finding.Fails), Findings: append([]Finding{}, findings...)}
-	var compared, withoutRecord, withoutData, tried, untried []string
+	var compared, withoutRecord, withoutData, withoutDetails, tried, untried []string
 	for _, p := range plans {
 		m := newModuleReport(p)
 		r.Modules = append(r.Modules, m)
@@ -42,6 +42,9 @@ func newReport(plans []*storePlan, findings []Finding) Report {
 			withoutRecord = append(withoutRecord, m.Module)
 		default:
 			compared = append(compared, m.Module)
+		}
+		if p.last != nil && !p.last.HasDetails {
+			withoutDetails = append(withoutDetails, m.Module)
 		}
 		switch {
 		case m.Migrations == nil:
@@ -63,10 +66,11 @@ func newReport(plans []*storePlan, findings []Finding) Report {
 	r.NotChecked = phrases(
 		phrase{"any data elsewhere of ", withoutData},
 		phrase{"the declarations and the stored work of ", withoutRecord},
+		phrase{"inlets and outlets, which holon 0.5 has not recorded, of ", withoutDetails},
 		phrase{"the pending migrations of ", untried},
 		phrase{"", unchecked})
 	r.Unseen = []string{
-		"a field with a new meaning, or an idempotency key or operation that your code builds differently",
+		"a field's new meaning, a changed idempotency key or operation, a context value without NeedsValues",
 		"a query that a changed constraint, function, policy or right breaks, and rows that are written after this check",
 	}
 	return r

@@ -157,7 +157,8 @@ func (t migrationTrial) reportOutcome(mustSucceed bool) {
 
 // reportMissingMark adds a finding, and returns true, if a migration needs a mark.
 func (t migrationTrial) reportMissingMark() bool {
-	const remedy = `Add the line "-- +holon breaks older releases" to it, or "-- +holon keeps older releases" if the release before works without that.`
+	const remedy = `Add the line "-- +holon breaks older releases" to it, ` +
+		`or "-- +holon keeps older releases" if the release before works without that.`
 	unjudged := t.Unjudged()
 	switch changes, isCertain := t.UnmarkedChanges(); {
 	case isCertain && t.needsMarks():

@@ -2,6 +2,7 @@ package release_test
 
 import (
 	"encoding/json"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -48,7 +49,11 @@ func TestUpgradeWithOldKeys(t *testing.T) {
 		require.Empty(t, s.check("2", first.Module))
 		require.Equal(t, "unsafe bill.collect:key (1 open run)", s.check("2", second))
 		require.Equal(t, "bill.collect:key", s.deploy("2", billingBy(byTenant)), "that is no upgrade alone")
+		var warnings strings.Builder
+		s.warnings = &warnings
 		require.Empty(t, s.deploy("2", second))
+		s.stop()
+		require.Contains(t, warnings.String(), "bill.collect:key")
 		require.Empty(t, s.deploy("3", second))
 	})
 }

@@ -32,7 +32,8 @@ func newCheckCommand(e program.CommandEnvironment) *cobra.Command {
 		Use: "check", Short: "say what this binary would break if it replaced the running one",
 		Long: "check compares this binary with the release that has last run on the data. It counts the waiting events, timers, runs and stored " +
 			"replies that a change concerns, and runs the pending migrations on a copy of the data. Give it the settings of the node, or a " +
-			"backup. It runs no handler, sends nothing and blocks no table, so nodes may run meanwhile. It ends with what it has checked, and what not.\n\n" +
+			"backup. It runs no handler, sends nothing and blocks no table, so nodes may run meanwhile. " +
+			"It ends with what it has checked, and what not.\n\n" +
 			"The copy of an SQLite file goes to TMPDIR. On PostgreSQL the copy is made on the server, in a transaction that is rolled back.\n\n" +
 			"The exit code is 0 if every change is safe or accepted, 1 if one is not, and 69 if the data cannot be read.",
 		Example: "  holon check --data-dir /var/lib/holon\n  holon check --database postgres://holon@db/holon -o json\n" +

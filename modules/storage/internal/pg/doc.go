@@ -6,8 +6,7 @@
 //     what became of a commit whose response was lost. groups.go lets several writes share a commit.
 //   - Schemas that are not open: unopened.go reads and renames them. trial.go and trial_module.go try the migrations of a release on a copy
 //     from package pgcopy, and guard.go watches the real ones. columns.go reads what both compare, and policies.go keeps row-level
-//     security from hiding rows. handover.go moves tables between
-//     modules. copy.go and rehearse.go serve the command db copy.
+//     security from hiding rows. handover.go moves tables between modules. copy.go and rehearse.go serve the command db copy.
 //
 // The connections and the wire protocol are in package pgdriver. The public package postgres has the address of a server, and classifies
 // its errors.

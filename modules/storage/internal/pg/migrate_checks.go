@@ -52,8 +52,8 @@ func namesInOtherSchemas(ctx context.Context, db sqlrows.Querier, schema, up str
 }
 
 // selectTablesOutside finds the tables and sequences that migrations have created outside all module schemas. $1 lists their possible
-// names, and $4 the schemas of those. Objects of extensions are ignored. An unqualified name counts only if $2 is true and the module's schema $3 has no such
-// table.
+// names, and $4 the schemas of those. Objects of extensions are ignored. An unqualified name counts only if $2 is true and the
+// module's schema $3 has no such table.
 const selectTablesOutside = `SELECT coalesce(string_agg(DISTINCT format('%I.%I', nspname, relname), ', '), '')
 	FROM unnest($1::text[], $4::text[]) AS named (name, schema), pg_class c JOIN pg_namespace n ON n.oid = relnamespace
 	WHERE relname = name AND relkind IN ('r', 'p', 'm', 'S') AND nspname !~ '^(pg_|information_schema$)'

@@ -45,8 +45,8 @@ func copySequences(ctx context.Context, tx *sql.Tx, n *names, relations []relati
 	return exec(ctx, tx, script)
 }
 
-// runInCascade runs the query %[2]s in a trigger that a foreign key's action fires, and leaves "=" and its result in the setting holon.result.
-// %[1]s is a name for the table and the function that this takes.
+// runInCascade runs the query %[2]s in a trigger that a foreign key's action fires, and leaves "=" and its result in the setting
+// holon.result. %[1]s is a name for the table and the function that this takes.
 const runInCascade = `CREATE TABLE %[1]s (id int PRIMARY KEY, parent int REFERENCES %[1]s ON DELETE CASCADE, query text);
 	CREATE FUNCTION %[1]s() RETURNS trigger LANGUAGE plpgsql SET row_security = off AS $$
 	DECLARE result text;
