@@ -129,7 +129,11 @@ func (p *storePlan) compare(ctx context.Context, accepted []string) error {
 	}
 	findings = append(findings, last.Brokers.goneIn(p.own.brokers(), p.Module())...)
 	err := p.readWork(ctx, func(c workCounter) error {
-		return cmp.Or(c.judgeAndReport(ctx, findings), valueJudge{c}.reportMissing(ctx), keyJudge{c}.reportUnexplained(ctx, p.unrecordedFlows()))
+		if err := c.judgeAndReport(ctx, findings); err != nil {
+			return err
+		}
+		_ = keyJudge{c}.reportUnexplained(ctx, p.unrecordedFlows()) // it only warns, so a damaged run must not stop the start
+		return valueJudge{c}.reportMissing(ctx)
 	})
 	p.reportRenamedSchedules()
 	return err

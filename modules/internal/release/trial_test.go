@@ -334,7 +334,9 @@ func TestBreakingMigrationDoesNotRunWithoutATrial(t *testing.T) {
 	require.Contains(t, report.Findings[0].Change, "permission denied")
 	require.Equal(t, []string{"the declarations and the stored work of fee"}, report.Checked)
 	require.Equal(t, []string{"the pending migrations of fee"}, report.NotChecked)
-	require.ErrorContains(t, n.start("", n.fee(rename)), "rolled back, because it removes bills.cents")
+	var refusal interface{ AcceptableNames() string } // a node then exits with 65
+	require.ErrorAs(t, n.start("", n.fee(rename)), &refusal)
+	require.Equal(t, "fee:migrations", refusal.AcceptableNames())
 	require.Equal(t, "fee:migrations", n.deploy("", n.fee(noTransaction+rename)))
 
 	n.applied = append(n.applied, `ALTER TABLE bills ALTER cents TYPE numeric;`, noTransaction+`CREATE INDEX CONCURRENTLY ON bills (cents);`)
