@@ -14,8 +14,8 @@ const maxTrialBytes = 4 << 30
 
 // tryMigrations runs the pending migrations and handovers on copies, and adds what that shows to the plans.
 //
-// A check copies the real rows. A start begins with empty tables. On PostgreSQL it makes no copy for migrations that only add, because
-// Open guards those.
+// A check copies the real rows. A start begins with empty tables. It makes no copy if the migrations only add, and Open can guard them,
+// which takes a transaction on PostgreSQL.
 func tryMigrations(ctx context.Context, plans []*storePlan, accept []string, isCheck bool) error {
 	var trials []migrationTrial
 	var upgrades []*storage.Upgrade
@@ -28,8 +28,8 @@ func tryMigrations(ctx context.Context, plans []*storePlan, accept []string, isC
 	}
 	mustSucceed := func() bool { return isCheck || mayStrandData(trials) }
 	mayRemove := func() bool { return slices.ContainsFunc(trials, migrationTrial.hasUntriedRemoval) }
-	migratesFile := slices.ContainsFunc(trials, func(t migrationTrial) bool { return t.changesData() && !t.plan.db.Shared() })
-	if !mustSucceed() && (mayRemove() || migratesFile) {
+	lacksGuard := slices.ContainsFunc(trials, func(t migrationTrial) bool { return t.changesData() && !t.CanGuardAll() })
+	if !mustSucceed() && (mayRemove() || lacksGuard) {
 		if err := storage.TryUpgrades(ctx, upgrades, 0); err != nil {
 			return err
 		}

@@ -26,11 +26,16 @@ const (
 		CREATE VIEW lines_view AS SELECT bill FROM lines;
 		INSERT INTO receipts VALUES (5);
 		INSERT INTO bills (id, cents, note) VALUES (1, 5, 'a'), (2, 5, NULL);`
-	feeOnSQLite = `CREATE VIRTUAL TABLE words USING fts5 (word); CREATE VIEW broken AS SELECT 1 FROM words;`
+	feeOnSQLite = `CREATE VIRTUAL TABLE words USING fts5 (word); CREATE VIEW broken AS SELECT 1 FROM words;
+		CREATE TABLE tags (name text PRIMARY KEY);
+		CREATE TABLE visits (id integer PRIMARY KEY);
+		INSERT INTO visits VALUES (1);`
 	// feeOnPostgres has what a team's schema has beside plain tables. Its invoices belong to two tenants.
 	feeOnPostgres = `CREATE EXTENSION pg_trgm SCHEMA public;
 		CREATE TYPE public.currency AS ENUM ('EUR');
 		CREATE TYPE state AS ENUM ('open');
+		CREATE TYPE address AS (street text, zip text);
+		CREATE TABLE shops (place address, rent numeric(10, 2));
 		CREATE VIEW public.bill_ids AS SELECT id FROM fee.bills;
 		CREATE TABLE public.guests (id serial);
 		CREATE TABLE invoices (tenant text, number bigint, currency currency, state state);
@@ -131,6 +136,9 @@ var casesOfBothEngines = []migrationCase{
 	{fee: `ALTER TABLE @bills DROP COLUMN #note ; | DROP VIEW @lines_view ;`, mark: keeps, want: refusedMigration, text: "4_step.sql removes the table"},
 	{fee: `ALTER TABLE @bills DROP COLUMN #gross ;`, want: refusedMigration, text: "removes bills.gross"},
 	{fee: `ALTER TABLE @lines ADD COLUMN #n bigint NOT NULL ;`, want: refusedMigration, text: "demands a value for lines.n"},
+	{fee: `ALTER TABLE @receipts RENAME TO #older ; CREATE VIEW @receipts AS SELECT DISTINCT #cents FROM #older ;`,
+		want: refusedMigration, text: "forbids writing receipts.cents"},
+	{fee: `DROP VIEW @lines_view ; CREATE VIEW @lines_view AS SELECT DISTINCT #bill FROM #lines ;`},
 	{fee: `INSERT INTO @lines VALUES ( 1 ) ; | ALTER TABLE @bills DROP COLUMN #note ;`, want: refusedMigration, text: "removes bills.note"},
 	{fee: `ALTER TABLE @bills DROP COLUMN #note ; | CREATE UNIQUE INDEX #one ON #bills ( #cents ) ;`, mark: keeps, want: refusedMigration, text: "fails"},
 	{fee: `CREATE UNIQUE INDEX #one ON #bills ( #cents ) ;`, want: refusedMigration, text: "fails", failsAlone: true},
@@ -144,6 +152,12 @@ var casesOfBothEngines = []migrationCase{
 var casesOfEngine = map[string][]migrationCase{
 	"sqlite": {
 		{fee: `DROP TABLE @words ;`, want: refusedMigration, text: "removes the table broken"},
+		{fee: `DROP TABLE @tags ; CREATE TABLE @tags ( #tenant text NOT NULL , #name text , PRIMARY KEY ( #tenant , #name ) ) ;`,
+			want: refusedMigration, text: "demands a value for tags.tenant"},
+		{fee: `DROP TABLE @tags ; CREATE TABLE @tags ( #id integer NOT NULL PRIMARY KEY , #name text NOT NULL UNIQUE ) ;`},
+		{fee: `DROP TABLE @visits ; CREATE TABLE @visits ( #id bigint PRIMARY KEY ) ;`, want: refusedMigration, text: "demands a value for visits.id"},
+		{fee: `ALTER TABLE @tags RENAME TO #labels ; CREATE VIEW @tags AS SELECT #name FROM #labels ;
+			CREATE TRIGGER #add_tag INSTEAD OF INSERT ON #tags BEGIN INSERT INTO #labels VALUES ( new.name ) ;END ;`},
 	},
 	"postgres": {
 		{fee: `ALTER TABLE @bills ALTER COLUMN #cents TYPE text ;`, want: refusedMigration, text: "changes the type of bills.cents"},
@@ -170,6 +184,13 @@ var casesOfEngine = map[string][]migrationCase{
 var rareCases = []migrationCase{
 	{fee: `ALTER TABLE @bills DROP #note , ADD #note text ;`, want: unsafeMigration, text: "replaces bills.note"},
 	{fee: `ALTER TABLE @bills ALTER #note TYPE varchar(9) , ALTER #cents TYPE int ;`, want: unsafeMigration, text: "and gives bills.note a type"},
+	{fee: `ALTER TABLE @shops ALTER #rent TYPE numeric(12,4) ;`},
+	{fee: `ALTER TABLE @shops ALTER #rent TYPE numeric(11,4) ;`, want: unsafeMigration, text: "gives shops.rent a type"},
+	{fee: `ALTER TABLE @shops ALTER #rent TYPE numeric(12,0) ;`, want: unsafeMigration, text: "gives shops.rent a type"},
+	{fee: `ALTER TABLE @shops ALTER #rent TYPE real ;`, want: unsafeMigration, text: "gives shops.rent a type"},
+	{fee: `ALTER TYPE @address ADD ATTRIBUTE #city text ;`},
+	{fee: `ALTER TYPE @address DROP ATTRIBUTE #zip ;`, want: refusedMigration, text: "of the type of shops.place"},
+	{fee: `ALTER TABLE @receipts RENAME TO #older ; CREATE VIEW @receipts AS TABLE #older ;`},
 	{fee: `ALTER TABLE @bills ALTER #id ADD GENERATED ALWAYS AS IDENTITY ;`, want: refusedMigration, text: "forbids writing"},
 	{fee: `DROP POLICY #own_rows ON @invoices ;`, want: refusedMigration, text: "hides all rows"},
 	{fee: `CREATE FUNCTION @total () RETURNS bigint LANGUAGE sql AS $$ SELECT count(*) FROM @invoices $$ ;`},
@@ -326,6 +347,9 @@ func TestBreakingMigrationDoesNotRunWithoutATrial(t *testing.T) {
 	const rename = `ALTER TABLE bills RENAME cents TO price;`
 	const onlyWithRows = `DO $$ BEGIN IF EXISTS (TABLE bills) THEN ` + rename + ` END IF; END $$;`
 	require.ErrorContains(t, n.start("", n.fee(onlyWithRows)), "rolled back, because it removes bills.cents")
+	const renamingFunction = `CREATE FUNCTION migrate() RETURNS bigint LANGUAGE sql AS $$ ` + rename + ` SELECT 1 $$;`
+	const callWithoutTransaction = noTransaction + `INSERT INTO receipts SELECT migrate();`
+	require.Equal(t, "fee:migrations", n.deploy("", n.fee(renamingFunction, callWithoutTransaction)), "no rollback could undo it")
 
 	n.administer(`ALTER DATABASE %I OWNER TO CURRENT_USER`) // the role can no longer create a schema
 	report, err := n.prepare("", n.fee(rename)).Check(t.Context())

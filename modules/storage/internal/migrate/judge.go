@@ -17,8 +17,10 @@ type Schema struct {
 type Column struct {
 	Table, Name, Category             string
 	Required, HasDefault, IsGenerated bool
-	// The other fields are for PostgreSQL. OwnType names a type of the same schema, and Labels has the values of an enum, one in each line.
-	// HasSequence is true for a generated ID.
+	// IsReadOnly is true for a column of a view that passes no write on to a table.
+	IsInView, IsReadOnly bool
+	// The other fields are for PostgreSQL. OwnType names a type of the same schema. Labels has the values of an enum, or the fields of a
+	// composite type, one in each line. HasSequence is true for a generated ID.
 	OwnType, Labels string
 	HasSequence     bool
 	// IsOutside is true for a table of another schema. Table is then qualified.
@@ -28,9 +30,10 @@ type Column struct {
 	IsAlwaysIdentity                    bool
 	// TableID and Number identify the column, whatever its name.
 	TableID, Number int64
-	// WiderTypes lists the types to which PostgreSQL casts Type by itself. Size is the type's modifier, or -1.
+	// WiderTypes lists the types to which PostgreSQL casts Type by itself, without rounding. Size is the type's modifier, or -1. For a
+	// numeric, Size counts the digits before the point, and Scale those after it.
 	Type, WiderTypes string
-	Size             int
+	Size, Scale      int
 }
 
 // Harm says how sure it is that a [Change] does harm, and to whom.
@@ -137,6 +140,7 @@ func (s Schema) tables() map[string]map[string]Column {
 func describeLoss(old Column, table map[string]Column) string {
 	name := old.Table + "." + old.Name
 	now, isKept := table[old.Name]
+	wasWritten := !old.IsGenerated && !old.IsInView
 	switch {
 	case table == nil:
 		return "removes the table " + old.Table
@@ -144,10 +148,10 @@ func describeLoss(old Column, table map[string]Column) string {
 		return "removes " + name
 	case now.Category != old.Category && now.Category != "" && old.Category != "":
 		return "changes the type of " + name
-	case now.IsGenerated && !old.IsGenerated, now.IsAlwaysIdentity && !old.HasDefault:
+	case wasWritten && (now.IsGenerated || now.IsReadOnly), now.IsAlwaysIdentity && !old.HasDefault:
 		return "forbids writing " + name
 	case !containsAll(strings.Split(now.Labels, "\n"), strings.Split(old.Labels, "\n")):
-		return "removes a value of the type of " + name
+		return "removes a value or field of the type of " + name
 	}
 	return ""
 }
@@ -156,7 +160,8 @@ func describeLoss(old Column, table map[string]Column) string {
 func describeRisk(old, now Column) string {
 	name := old.Table + "." + old.Name
 	holdsType := now.Type == old.Type || now.Labels != "" || slices.Contains(strings.Fields(old.WiderTypes), now.Type)
-	holdsSize := now.Size < 0 || old.Size >= 0 && now.Size >= old.Size
+	hasRoom := old.Size >= 0 && now.Size >= old.Size && now.Scale >= old.Scale
+	holdsSize := now.Size < 0 || hasRoom
 	switch {
 	case now.Category != old.Category:
 	case now.TableID == old.TableID && now.Number != old.Number && !now.IsGenerated:

@@ -122,6 +122,11 @@ func (u *Upgrade) Guard() {
 	}
 }
 
+// CanGuardAll reports whether each pending migration runs in a transaction that [Upgrade.Guard] can roll back.
+func (u *Upgrade) CanGuardAll() bool {
+	return !slices.ContainsFunc(u.Pending, func(m Migration) bool { return !u.canGuard(m) })
+}
+
 func (u *Upgrade) canGuard(m Migration) bool { return u.Data.migrations.OnPostgres && m.inTransaction }
 
 // Unjudged returns the names of the unmarked migrations that may remove something, were not tried, and cannot be guarded.

@@ -12,13 +12,17 @@ import (
 // give a default, and the kind of an array includes that of its elements.
 const selectColumns = `SELECT relname::text, attname::text, concat(t.typcategory, element.typcategory),
 		(attnotnull OR t.typnotnull) AND NOT has_default AND relkind IN ('r', 'p'), has_default, attgenerated <> '',
+		relkind IN ('v', 'm'), CASE WHEN relkind = 'v' AND NOT relhastriggers THEN NOT pg_column_is_updatable(c.oid, attnum, false) ELSE relkind = 'm' END,
 		CASE WHEN t.typnamespace = relnamespace THEN format_type(t.oid, NULL) ELSE '' END,
-		(SELECT coalesce(string_agg(enumlabel, E'\n'), '') FROM pg_enum WHERE enumtypid IN (t.oid, t.typelem, t.typbasetype)),
+		(SELECT coalesce(string_agg(label, E'\n'), '') FROM (
+			SELECT enumlabel AS label FROM pg_enum WHERE enumtypid IN (t.oid, t.typelem, t.typbasetype)
+			UNION ALL SELECT field.attname FROM pg_attribute field
+				WHERE field.attrelid IN (t.typrelid, element.typrelid) AND field.attnum > 0 AND NOT field.attisdropped) AS labels),
 		pg_get_serial_sequence(c.oid::regclass::text, attname) IS NOT NULL,
 		relrowsecurity, relrowsecurity AND relforcerowsecurity, EXISTS (SELECT FROM pg_policy WHERE polrelid = c.oid),
 		attidentity = 'a', c.oid::bigint, attnum, t.typname::text, atttypmod,
 		(SELECT coalesce(string_agg(typname, ' '), '') FROM pg_cast JOIN pg_type wider ON wider.oid = casttarget
-			WHERE castsource = t.oid AND castcontext = 'i')
+			WHERE castsource = t.oid AND castcontext = 'i' AND (wider.typname NOT IN ('float4', 'float8') OR t.typname = 'float4'))
 	FROM pg_class c JOIN pg_attribute ON attrelid = c.oid JOIN pg_type t ON t.oid = atttypid
 		LEFT JOIN pg_type element ON element.oid = t.typelem AND t.typcategory = 'A',
 		LATERAL (SELECT atthasdef OR attidentity <> '' OR t.typdefault IS NOT NULL AS has_default) AS defaults
@@ -27,12 +31,30 @@ const selectColumns = `SELECT relname::text, attname::text, concat(t.typcategory
 
 func readColumns(ctx context.Context, db sqlrows.Querier, schema string) (all []migrate.Column, err error) {
 	var c migrate.Column
+	var modifier int
 	fields := []any{
-		&c.Table, &c.Name, &c.Category, &c.Required, &c.HasDefault, &c.IsGenerated, &c.OwnType, &c.Labels, &c.HasSequence,
-		&c.HasRowSecurity, &c.IsForced, &c.HasPolicy, &c.IsAlwaysIdentity, &c.TableID, &c.Number, &c.Type, &c.Size, &c.WiderTypes,
+		&c.Table, &c.Name, &c.Category, &c.Required, &c.HasDefault, &c.IsGenerated, &c.IsInView, &c.IsReadOnly,
+		&c.OwnType, &c.Labels, &c.HasSequence, &c.HasRowSecurity, &c.IsForced, &c.HasPolicy, &c.IsAlwaysIdentity,
+		&c.TableID, &c.Number, &c.Type, &modifier, &c.WiderTypes,
 	}
-	err = sqlrows.ForEach(ctx, db, selectColumns, []any{sqlconn.QuoteName(schema)}, fields, func() { all = append(all, c) })
+	err = sqlrows.ForEach(ctx, db, selectColumns, []any{sqlconn.QuoteName(schema)}, fields, func() {
+		c.Size, c.Scale = decodeModifier(c.Type, modifier)
+		all = append(all, c)
+	})
 	return all, err
+}
+
+// decodeModifier returns the values for migrate.Column's Size and Scale. After a header of 4, the modifier of a numeric has the precision in
+// its upper 16 bits, and the scale as a signed number in its lowest 11.
+func decodeModifier(typeName string, modifier int) (size, scale int) {
+	isNumeric := typeName == "numeric" || typeName == "_numeric"
+	if !isNumeric || modifier < 0 {
+		return modifier, 0
+	}
+	bits := modifier - 4
+	precision := bits >> 16
+	scale = bits&0x3ff - bits&0x400
+	return max(precision-scale, 0), scale
 }
 
 // selectObjects lists the values for migrate.Schema.Objects.

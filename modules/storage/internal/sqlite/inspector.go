@@ -75,6 +75,15 @@ func (i inspector) Digest(ctx context.Context, table string) (string, error) {
 	return fmt.Sprint(values, sum), err
 }
 
+// selectColumns describes the columns of the table $1 in the schema $2, whose quoted name is %s. A primary key without an index is the
+// rowid, which SQLite fills in. Any other needs a value, even if SQLite would store NULL there.
+const selectColumns = `SELECT lower(c.name), iif(c.type = '', '', instr(upper(c.type), 'TEXT') OR instr(upper(c.type), 'CHAR')),
+		("notnull" OR pk) AND NOT has_default AND NOT hidden, has_default, hidden > 0, t.type = 'view',
+		t.type = 'view' AND NOT EXISTS (SELECT 1 FROM %s.sqlite_schema WHERE type = 'trigger' AND tbl_name = $1 COLLATE NOCASE)
+	FROM (SELECT *, dflt_value IS NOT NULL OR pk AND NOT EXISTS (SELECT 1 FROM pragma_index_list($1, $2) WHERE origin = 'pk') AS has_default
+		FROM pragma_table_xinfo($1, $2)) c
+	JOIN pragma_table_list($1) t ON t.schema = $2 ORDER BY cid`
+
 // readColumns returns the columns of a database that the connection has attached under the name schema, apart from holon's own. A view
 // that no longer works has none.
 func readColumns(ctx context.Context, db sqlrows.Querier, schema string) (all []migrate.Column, err error) {
@@ -84,11 +93,10 @@ func readColumns(ctx context.Context, db sqlrows.Querier, schema string) (all []
 	if err := sqlrows.ForEach(ctx, db, selectTables, []any{schema}, []any{&c.Table}, func() { tables = append(tables, c.Table) }); err != nil {
 		return nil, err
 	}
-	const selectColumns = `SELECT lower(name), iif(type = '', '', type LIKE '%TEXT%' OR type LIKE '%CHAR%'),
-		"notnull" AND dflt_value IS NULL AND NOT pk AND NOT hidden, dflt_value IS NOT NULL, hidden > 0 FROM pragma_table_xinfo($1, $2)`
-	fields := []any{&c.Name, &c.Category, &c.Required, &c.HasDefault, &c.IsGenerated}
+	query := fmt.Sprintf(selectColumns, sqlconn.QuoteName(schema))
+	fields := []any{&c.Name, &c.Category, &c.Required, &c.HasDefault, &c.IsGenerated, &c.IsInView, &c.IsReadOnly}
 	for _, c.Table = range tables {
-		err := sqlrows.ForEach(ctx, db, selectColumns, []any{c.Table, schema}, fields, func() { all = append(all, c) })
+		err := sqlrows.ForEach(ctx, db, query, []any{c.Table, schema}, fields, func() { all = append(all, c) })
 		if err != nil && !strings.Contains(err.Error(), "SQL logic error") {
 			return nil, err
 		}
