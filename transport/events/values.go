@@ -1,7 +1,9 @@
 package events
 
-import "holon/transport/events/internal/codec"
+import "holon/transport/events/internal/model"
 
-// EncodedValuesIn returns the context values in the Cause of an [Event] or the Trace of a [Timer], as contract.EncodedValuesOf does for a
-// context. Only holon itself calls it.
-func EncodedValuesIn(field string) string { return codec.ValuesIn(field) }
+// EncodedValuesOfEvent returns the context values of an event, as contract.EncodedValuesOf does for a context. Only holon itself calls it.
+func EncodedValuesOfEvent(e *Event) string { return model.EnvelopeOf(e).Values }
+
+// EncodedValuesOfTimer is like [EncodedValuesOfEvent], for a timer.
+func EncodedValuesOfTimer(t *Timer) string { return model.EnvelopeOfTimer(t).Values }

@@ -130,7 +130,7 @@ func (w storedTimers) Describe(ctx context.Context, d storedwork.Data, s storedw
 	from, args := w.selectTimers(s)
 	var t events.Timer
 	return d.ForEach(ctx, `SELECT key, data, trace FROM `+from, args, []any{&t.Key, &t.Data, &t.Trace}, func() {
-		fn(storedwork.Payload{Key: t.Key, Data: t.Data, Values: events.EncodedValuesIn(t.Trace)})
+		fn(storedwork.Payload{Key: t.Key, Data: t.Data, Values: events.EncodedValuesOfTimer(&t)})
 	})
 }
 
@@ -208,7 +208,7 @@ func (storedBrokers) CountUnsent(ctx context.Context, d storedwork.Data, outlet 
 func describeEvents(ctx context.Context, d storedwork.Data, fn func(storedwork.Payload), from string, args ...any) error {
 	var e events.Event
 	return d.ForEach(ctx, `SELECT key, data, cause FROM `+from, args, []any{&e.Key, &e.Data, &e.Cause}, func() {
-		fn(storedwork.Payload{Key: e.Key, Data: e.Data, Values: events.EncodedValuesIn(e.Cause), IsForeign: e.IsFromInlet()})
+		fn(storedwork.Payload{Key: e.Key, Data: e.Data, Values: events.EncodedValuesOfEvent(&e), IsForeign: e.IsFromInlet()})
 	})
 }
 

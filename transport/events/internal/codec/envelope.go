@@ -64,12 +64,6 @@ func DecodeTimer(id, trace string) Envelope {
 	return Envelope{Trace: traceparent, Values: values, SourceID: id}
 }
 
-// ValuesIn returns the context values in the field Cause of an event, or in the field Trace of a timer.
-func ValuesIn(field string) string {
-	_, values, _ := strings.Cut(field, valuesSeparator)
-	return values
-}
-
 func appendValues(text, values string) string {
 	if values == "" {
 		return text
