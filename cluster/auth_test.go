@@ -158,5 +158,8 @@ func TestIdleUnauthenticatedConnections(t *testing.T) {
 		strangers(8)
 		return hasNodes(2)(n.View()) && hasNodes(2)(m.View())
 	})
-	clustertest.Await(t, time.Minute, "a refusal", func() bool { return n.Metrics().Refused("crowded") > 0 })
+	clustertest.Await(t, time.Minute, "a refusal", func() bool {
+		strangers(8) // on a busy machine, the first handshakes have timed out by now
+		return n.Metrics().Refused("crowded") > 0
+	})
 }
