@@ -136,7 +136,7 @@ func forKernel(all []Module) (out []kernel.Module) {
 			Subscribers: m.Subscribers, Watches: m.Watches, SurfaceWatches: m.SurfaceWatches, Public: m.Public, Inbound: m.Inbound,
 			Settings: m.Settings, Client: m.Client, BaseClient: m.BaseClient, Surface: m.Surface, Offer: m.Offer, StopTimeout: m.StopTimeout,
 			ProgramMiddleware: kernel.Middleware(m.programMiddleware), SurfaceParts: wiring.List(m.moreRoutes, m.routeMiddleware), OnDemand: m.onDemand,
-			Heritage: m.heritage}
+			Heritage: m.heritage, Tenants: m.tenants}
 		if m.HTTP != nil {
 			k.HealthPath = m.HTTP.Health
 			if m.routeMiddleware != nil && slices.Contains(wiring.InspectOptions(m.Offer).Provides, wiring.KeyOf[http.Handler]()) { // a stand-in has none
@@ -164,6 +164,12 @@ func ResolveNeeds(all []Module) []Module {
 // Declarations returns what a program's modules declare, in the form that two releases are compared in. It is holon's machinery.
 func Declarations(all []Module) *release.Declarations {
 	return kernel.Declare(kernel.Complete(forKernel(all)))
+}
+
+// TenantValue describes the context value that a program's modules declare with [Tenant]. Its Name is empty if they declare none. It is
+// holon's machinery.
+func TenantValue(all []Module) contract.ContextValueInfo {
+	return kernel.ProgramTenants(forKernel(all)).Value
 }
 
 // Part returns an fx.Module in which the given options can call the modules listed in needs. Module authors do not need Part. holon

@@ -86,6 +86,8 @@ type Module struct {
 	onDemand        []kernel.OnDemand
 	// heritage holds the parts [RenamedFrom], [TakeTables] and [TakeHandler].
 	heritage release.Heritage
+	// tenants holds the parts [Tenant], [FirstTenant], [SharedByTenants] and [TenantOf].
+	tenants kernel.TenantParts
 	// enclosingSubscriber is the name of a subscriber while [Subscribe] adds its handlers, and otherwise empty.
 	enclosingSubscriber string
 }

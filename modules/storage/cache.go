@@ -6,17 +6,19 @@ import (
 	"sync/atomic"
 
 	"holon/transport/contract"
+	"holon/transport/tenancy"
 )
 
 // Cache keeps query results in memory by key, until a write changes that key. Use it for data that most requests read, because a query
 // costs more than the rest of a typical response.
 //
 // The cache returns the same value as the query would. It shows every write that has returned, and no write that was rolled back. On
-// PostgreSQL it caches nothing, because other nodes write too.
+// PostgreSQL it caches nothing, because other nodes write too. With modules.Tenant, a key holds the value of one tenant at a time.
 type Cache[V any] struct {
 	// endedTransactions counts the transactions that the SQLite writer has ended. It is nil on PostgreSQL.
 	endedTransactions *atomic.Uint64
 	maxKeys           int
+	tenant            tenancy.Name
 
 	mu      sync.RWMutex
 	entries map[string]*cacheEntry[V]
@@ -27,13 +29,15 @@ type Cache[V any] struct {
 type cacheEntry[V any] struct {
 	value V
 	valid bool
+	// owner is the tenant for whom the value was loaded.
+	owner tenancy.Tenant
 	// changedBy is the sequence number of the SQLite transaction that changes the key, or 0 if no transaction does.
 	changedBy uint64
 }
 
 // NewCache returns a cache for db that holds about maxKeys keys.
 func NewCache[V any](db *DB, maxKeys int) *Cache[V] {
-	c := &Cache[V]{maxKeys: maxKeys, entries: make(map[string]*cacheEntry[V])}
+	c := &Cache[V]{maxKeys: maxKeys, tenant: db.Tenant(), entries: make(map[string]*cacheEntry[V])}
 	if db.sqlite != nil {
 		c.endedTransactions = db.sqlite.EndedTransactionCounter()
 	}
@@ -46,13 +50,14 @@ func (c *Cache[V]) Get(ctx context.Context, key string, load func(ctx context.Co
 	if c.endedTransactions == nil || contract.InTransaction(ctx) {
 		return load(ctx, key)
 	}
+	owner := c.tenant.Of(ctx)
 	c.mu.RLock()
 	entry := c.entries[key]
 	c.mu.RUnlock()
-	if entry != nil && entry.valid {
+	if entry != nil && entry.valid && entry.owner == owner {
 		return entry.value, nil
 	}
-	placeholder := c.beginRead(key)
+	placeholder := c.beginRead(key, owner)
 	value, err := load(ctx, key)
 	if placeholder != nil {
 		c.endRead(key, placeholder, value, err)
@@ -88,13 +93,15 @@ func (c *Cache[V]) put(key string, entry *cacheEntry[V]) {
 
 // beginRead stores a placeholder for a key that is about to be loaded from the database. It returns nil if the loaded value must not
 // be cached. That is the case while another reader loads the key, or while a transaction changes it.
-func (c *Cache[V]) beginRead(key string) *cacheEntry[V] {
+func (c *Cache[V]) beginRead(key string, owner tenancy.Tenant) *cacheEntry[V] {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if entry := c.entries[key]; entry != nil && (entry.changedBy == 0 || c.hasUncommittedChange(entry)) {
+	known := c.entries[key]
+	isOfOtherTenant := known != nil && known.valid && known.owner != owner
+	if known != nil && !isOfOtherTenant && (known.changedBy == 0 || c.hasUncommittedChange(known)) {
 		return nil
 	}
-	entry := &cacheEntry[V]{}
+	entry := &cacheEntry[V]{owner: owner}
 	c.put(key, entry)
 	return entry
 }
@@ -108,7 +115,7 @@ func (c *Cache[V]) endRead(key string, placeholder *cacheEntry[V], value V, err 
 	case err != nil:
 		delete(c.entries, key)
 	default:
-		c.entries[key] = &cacheEntry[V]{value: value, valid: true}
+		c.entries[key] = &cacheEntry[V]{value: value, valid: true, owner: placeholder.owner}
 	}
 }
 

@@ -21,6 +21,7 @@ import (
 	"holon/modules/storage/internal/sqlite"
 	"holon/modules/storage/internal/store"
 	"holon/modules/storage/internal/write"
+	"holon/transport/tenancy"
 )
 
 // Params are the parameters of [New].
@@ -54,6 +55,8 @@ type Params struct {
 	ReservedTables *[]string
 	// SharedCommits lets concurrent writes share a transaction, as modules.SharedCommits describes.
 	SharedCommits bool
+	// Tenant is the name of the context value of modules.Tenant, or empty for a module without tenants.
+	Tenant tenancy.Name
 	// Twice exposes write functions that have side effects, such as appending to an outer variable. It makes the SQLite engine run
 	// each write function, roll it back, and run it again, as PostgreSQL does after a conflict. On PostgreSQL it does that for the
 	// functions of [Transact].
@@ -137,7 +140,7 @@ func New(p Params) (*DB, error) {
 func newDB(p Params) *DB {
 	config := engine.Config{
 		Module: p.Module, Dir: p.Dir, Node: p.Node, Release: p.Release, Log: p.Log, Migrations: p.Migrations,
-		NewStore: p.NewStore, SharedCommits: p.SharedCommits, Twice: p.Twice, Testing: p.Testing,
+		NewStore: p.NewStore, SharedCommits: p.SharedCommits, Tenant: p.Tenant, Twice: p.Twice, Testing: p.Testing,
 	}
 	if p.Server != nil {
 		config.Database = new(p.Server.Database) // a copy, because the caller may modify its Server later
@@ -168,6 +171,9 @@ func (d *DB) runRead(ctx context.Context, work func(context.Context) error) erro
 	}
 	return d.sqlite.Read(ctx, work)
 }
+
+// Tenant returns Params.Tenant. Only holon itself calls it.
+func (d *DB) Tenant() tenancy.Name { return d.gate.Tenant }
 
 // LimitCache sets the total size in bytes of the page caches of all SQLite connections. Go's runtime does not count that memory.
 // LimitCache must be called before Open.

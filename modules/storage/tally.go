@@ -20,7 +20,7 @@ type Tally[T any] struct {
 // The callback newValue creates that value when the write function first calls Within. If the write function succeeds, the callback
 // flush saves the value in the same transaction. If flush fails, the function's changes are rolled back. After a savepoint that was
 // set through [SQL], Within creates a new value. Events that differ in a contract.ContextValue, such as the tenant, get separate values
-// too, and flush gets their context values.
+// too, and flush gets their context values. With modules.Tenant, only the tenant separates them, and flush gets the values of the first.
 func NewTally[T any](newValue func() T, flush func(ctx context.Context, t T) error) *Tally[T] {
 	return &Tally[T]{newValue, flush}
 }
@@ -34,11 +34,18 @@ func (t *Tally[T]) Within(ctx context.Context) (T, error) {
 		return none, fmt.Errorf("use a tally: %w", write.ErrNoTransaction)
 	}
 	contextValues := contract.EncodedValuesOf(ctx)
-	if value, found := r.FindTally(t, contextValues); found {
+	key := contextValues
+	if name := r.Gate.Tenant; name != "" {
+		var err error
+		if key, err = name.Key(ctx, "a tally", ""); err != nil {
+			return none, err
+		}
+	}
+	if value, found := r.FindTally(t, key); found {
 		return value.(T), nil
 	}
 	value := t.begin()
-	r.AddTally(t, contextValues, value, func(ctx context.Context) error {
+	r.AddTally(t, key, value, func(ctx context.Context) error {
 		return t.write(contract.WithEncodedValues(ctx, contextValues), value)
 	})
 	return value, nil

@@ -13,6 +13,9 @@ import (
 // maxContextValueBytes limits the encoding of all values of a context, because every call and event carries it.
 const maxContextValueBytes = 1 << 10
 
+// allTenants stands in place of a value's JSON in a context from [ContextValue.All]. Package tenancy reads it.
+const allTenants = "*"
+
 // ContextValue declares a value that travels with a request's context, such as a tenant or a locale:
 //
 //	var Tenant = contract.ContextValue[uuid.UUID]{Name: "tenant"}
@@ -23,14 +26,14 @@ type ContextValue[T any] struct {
 	// Name identifies the value in all modules and releases of a program.
 	Name string
 	// MayDiffer lets a request repeat an idempotency key with another value, as suits a locale. By default such a request is refused, so
-	// that no tenant gets the reply of another.
+	// that no tenant gets the reply of another. With modules.Tenant, only the tenant counts, so every other value may differ.
 	MayDiffer bool
 }
 
 // With returns a context that has the value. It fails if JSON would change the value, or if the context's values would exceed 1 KiB.
 func (v ContextValue[T]) With(ctx context.Context, value T) (context.Context, error) {
 	data, encodeErr := json.Marshal(value)
-	all, _ := url.ParseQuery(EncodedValuesOf(ctx)) // only With writes it
+	all, _ := url.ParseQuery(EncodedValuesOf(ctx)) // only With and All write it
 	all.Set(v.Name, string(data))
 	if v.MayDiffer {
 		all.Add(v.Name, "maydiffer")
@@ -50,11 +53,22 @@ func (v ContextValue[T]) With(ctx context.Context, value T) (context.Context, er
 	return withValue, nil
 }
 
+// All returns a context for work of all tenants. v must be the value of modules.Tenant. Statements with that context see every tenant's rows,
+// and its keys belong to no tenant. Like a value, that also holds in the calls and events of the work, until [ContextValue.With] names a tenant.
+func (v ContextValue[T]) All(ctx context.Context) context.Context {
+	all, _ := url.ParseQuery(EncodedValuesOf(ctx)) // only With and All write it
+	all.Set(v.Name, allTenants)
+	return WithEncodedValues(ctx, all.Encode())
+}
+
 // Of returns the value in ctx. It returns the zero T and an error if ctx has none, or has one of another type.
 func (v ContextValue[T]) Of(ctx context.Context) (value T, err error) {
-	all, _ := url.ParseQuery(EncodedValuesOf(ctx)) // only With writes it
+	all, _ := url.ParseQuery(EncodedValuesOf(ctx)) // only With and All write it
 	if !all.Has(v.Name) {
 		return value, fmt.Errorf("the context has no value %s: set it with ContextValue.With where the work begins", v.Name)
+	}
+	if all.Get(v.Name) == allTenants {
+		return value, fmt.Errorf("the context is for all tenants, so it has no value %s: name one with ContextValue.With", v.Name)
 	}
 	decoder := json.NewDecoder(strings.NewReader(all.Get(v.Name)))
 	decoder.DisallowUnknownFields() // a renamed field must not become zero

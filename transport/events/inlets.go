@@ -11,6 +11,7 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/events/internal/model"
+	"holon/transport/tenancy"
 )
 
 // Arrival is a message that was received from an external system, such as a broker, and is to be published as an event. The component
@@ -23,6 +24,8 @@ type Arrival struct {
 	Event Event
 	// Attributes are the message's CloudEvents attributes, which a handler gets from [AttributesOf].
 	Attributes map[string]string
+	// Tenant is the tenant that the module has read from the message. It may be missing.
+	Tenant tenancy.Tenant
 	// Reason says why the message is invalid, and is empty for a valid message. The deliveries of an invalid message are parked as
 	// dead letters with this reason.
 	Reason string
@@ -57,13 +60,14 @@ func (o *Outbox) Receive(ctx context.Context, log ArrivalLog, batch []*Arrival) 
 		if t == nil {
 			return fmt.Errorf("publish %q: module %s has no such topic", e.Topic, o.module)
 		}
+		e.Key = a.Tenant.Key(tenancy.Sanitize(e.Key))
 		e.Schema = t.info.Schema
 		e.Time = now
 		a.Subscribers = o.prepareDelivery(t, e)
 		a.Reason = model.FirstLine(a.Reason, model.MaxReasonLength)
 		envelope := model.EnvelopeOf(e)
 		envelope.Attributes = model.EncodeAttributes(a.Attributes)
-		envelope.Values = "" // an external system must not set context values
+		envelope.Values = a.Tenant.AddTo("") // an external system must not set other context values
 		envelope.Trace = model.Traceparent(trace.SpanContextFromContext(model.WithTrace(context.Background(), envelope.Trace)))
 		model.SetEnvelope(e, envelope)
 	}

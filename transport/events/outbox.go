@@ -23,6 +23,7 @@ import (
 	"holon/transport/events/internal/relay"
 	"holon/transport/payload"
 	"holon/transport/status"
+	"holon/transport/tenancy"
 	"holon/transport/tracedetail"
 	"holon/transport/wake"
 )
@@ -93,6 +94,7 @@ import (
 // calls the other methods.
 type Outbox struct {
 	module   string
+	tenant   tenancy.Name
 	ports    *model.Ports
 	settings Settings
 	log      *slog.Logger
@@ -158,6 +160,8 @@ type OutboxParams struct {
 	Outlets map[string]int
 	// Inlets are the names of the external message sources that are configured for the module on this node.
 	Inlets []string
+	// Tenant gives each tenant its own keys of events and timers. It is empty for a module without tenants.
+	Tenant tenancy.Name
 }
 
 // topic is a topic that the module may publish, with its subscribers.
@@ -191,7 +195,7 @@ func NewOutbox(p OutboxParams) (*Outbox, error) {
 		store, publisher = adaptOutboxParams(p)
 	}
 	o := &Outbox{
-		module: p.Module, ports: store, settings: p.Settings, log: p.Log, metrics: p.Metrics, clock: cmp.Or(p.Clock, NewClock(p.Log)),
+		module: p.Module, tenant: p.Tenant, ports: store, settings: p.Settings, log: p.Log, metrics: p.Metrics, clock: cmp.Or(p.Clock, NewClock(p.Log)),
 		topics: make(map[string]*topic), appendEvent: store.Log.Append, refusedTotal: p.Metrics.refusedTotal.WithLabelValues(p.Module),
 		backlog: &backlogCounter{module: p.Module, store: store.Log, log: p.Log, busy: make(chan struct{}, 1), slowWrites: p.SlowWrites},
 	}
@@ -218,7 +222,7 @@ func NewOutbox(p OutboxParams) (*Outbox, error) {
 	o.relay = relay.New(cfg)
 	o.backlog.relay = o.relay
 	o.mover = &stagedEventMover{topics: slices.Collect(maps.Keys(o.topics)), log: p.Log, isDraining: o.relay.IsDraining,
-		subscribers: func(e *Event) []string { return o.prepareDelivery(o.topics[e.Topic], e) },
+		subscribers: o.prepareStaged,
 		committed:   func(e *Event, deliveries []Delivery) { o.topics[e.Topic].afterCommitCallback(e)(deliveries) }}
 	if canStage {
 		o.mover.store = store.Staging
@@ -302,6 +306,9 @@ func (o *Outbox) Publish(ctx context.Context, f contract.Fact) error {
 	if err != nil {
 		return err
 	}
+	if f.Key, err = o.tenant.Key(ctx, f.Topic, f.Key); err != nil {
+		return err
+	}
 	t := o.topics[f.Topic]
 	e := newEvent(ctx, f, data)
 	if o.stagesEvents {
@@ -312,6 +319,14 @@ func (o *Outbox) Publish(ctx context.Context, f contract.Fact) error {
 		committed = traceOnCommit(ctx, e, committed)
 	}
 	return o.appendEvent(ctx, e, o.prepareDelivery(t, e), committed)
+}
+
+// prepareStaged is prepareDelivery for a staged event. It also adds the tenant to the key, which [PublishIn] cannot know.
+func (o *Outbox) prepareStaged(e *Event) (subscribers []string) {
+	if o.tenant != "" {
+		e.Key = o.tenant.In(model.EnvelopeOf(e).Values).Key(tenancy.Sanitize(e.Key))
+	}
+	return o.prepareDelivery(o.topics[e.Topic], e)
 }
 
 // newEvent returns the event of f, with the trace, the cause and the context values of ctx.
@@ -340,11 +355,14 @@ func traceOnCommit(ctx context.Context, e *Event, committed func([]Delivery)) fu
 }
 
 // PublishAt sets a timer that publishes an event at the given time. The timer is set if, and only if, the transaction of ctx commits. There
-// is one timer for each topic and key, so a second call moves it. A time in the past means at once. The event carries the time at which it
+// is one timer for each topic, key and tenant, so a second call moves it. A time in the past means at once. The event carries the time at which it
 // is published, which is later than the given time if the module did not run then.
 func (o *Outbox) PublishAt(ctx context.Context, at time.Time, f contract.Fact) error {
 	data, err := o.validateAndEncode(ctx, f)
 	if err != nil {
+		return err
+	}
+	if f.Key, err = o.tenant.Key(ctx, f.Topic, f.Key); err != nil {
 		return err
 	}
 	t := Timer{Topic: f.Topic, Key: f.Key, Due: o.clock.dueTime(at).UTC().Truncate(time.Microsecond), Version: f.Version, Schema: f.Schema, Data: data}
@@ -367,6 +385,10 @@ func (o *Outbox) PublishAt(ctx context.Context, at time.Time, f contract.Fact) e
 func (o *Outbox) Cancel(ctx context.Context, topic contract.AnyTopic, key string) (bool, error) {
 	if !contract.InTransaction(ctx) {
 		return false, fmt.Errorf("cancel %s: not inside a transaction: use the context that the write function was given", topic.Info().Name)
+	}
+	key, err := o.tenant.Key(ctx, topic.Info().Name, key)
+	if err != nil {
+		return false, err
 	}
 	return o.ports.Timers.DropTimer(ctx, topic.Info().Name, key)
 }

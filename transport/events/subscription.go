@@ -14,6 +14,7 @@ import (
 	"holon/transport/payload"
 	"holon/transport/shape"
 	"holon/transport/status"
+	"holon/transport/tenancy"
 )
 
 // Handler is a subscriber's function for one topic. [On], [OnPrepared], [OnParked] and [Forget] create one, for modules.On,
@@ -120,7 +121,17 @@ func Subscribe(s contract.Subscriber, handlers ...Handler) Subscription {
 // still exists. forget uses transactions of its own, and may be called again for the same keys. The subscriber must be declared
 // Replayable, and all its topics must belong to one module.
 func Forget(forget func(ctx context.Context, keys []string) error) Handler {
-	return Handler{consumer.Handler{Forget: forget}}
+	if forget == nil {
+		return Handler{}
+	}
+	return Handler{consumer.Handler{Forget: func(ctx context.Context, stored []string) error {
+		for tenant, keys := range tenancy.ByTenant(stored) {
+			if err := forget(tenant.With(ctx), keys); err != nil {
+				return err
+			}
+		}
+		return nil
+	}}}
 }
 
 // Repeat is a middleware that tests whether a subscriber tolerates redelivery. It runs an event's prepare and handle functions, rolls

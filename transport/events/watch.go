@@ -2,6 +2,7 @@ package events
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"holon/transport/contract"
 	"holon/transport/events/internal/model"
 	"holon/transport/payload"
+	"holon/transport/tenancy"
 	"holon/transport/wake"
 )
 
@@ -85,7 +87,7 @@ func (w Watcher) Call(ctx context.Context, e *Event) error {
 
 // Feed broadcasts events to any number of clients of one instance, such as open streams. A slow client does not delay the others, and
 // is disconnected when it is more than 1,024 events behind. All clients get the same value, so they must not modify it. The zero Feed
-// is ready for use.
+// is ready for use. With modules.Tenant, a client gets only the events of its own tenant, and those of no tenant.
 //
 // The part modules.Feed provides a feed; docs/http.md has a typed route that uses it. A plain handler needs modules.HTTP.Streams, and
 // serves each client like this:
@@ -96,11 +98,37 @@ type Feed[E any] struct {
 	mu sync.Mutex
 	// recent is a ring buffer of the latest events. Events are numbered, and event n is at index n % maxFeedLag. sent is the number of
 	// the next event.
-	recent []E
+	recent []feedEntry[E]
 	sent   int
 	// generation counts the calls of Disconnect. A client that connected at an earlier count is disconnected.
 	generation int
 	changed    wake.Signal
+}
+
+// feedEntry is an event of a Feed, with its origin.
+type feedEntry[E any] struct {
+	event  E
+	origin feedParty
+}
+
+// feedParty is the sender of an event, or a client. tenantName is empty unless its context is marked; see [tenancy.Name.Mark].
+type feedParty struct {
+	values     string
+	tenantName tenancy.Name
+}
+
+func feedPartyOf(ctx context.Context) feedParty {
+	return feedParty{contract.EncodedValuesOf(ctx), tenancy.NameOf(ctx)}
+}
+
+// maySee reports whether a client gets an event. It is enough that one of the two knows which value is the tenant.
+func (client feedParty) maySee(origin feedParty) bool {
+	name := cmp.Or(client.tenantName, origin.tenantName)
+	if name == "" {
+		return true
+	}
+	owner, reader := name.In(origin.values), name.In(client.values)
+	return owner.ID == "" || reader.IsAll || owner.ID == reader.ID
 }
 
 const (
@@ -124,12 +152,13 @@ func (f *Feed[E]) Watch(topics ...contract.Topic[E]) []Watcher {
 }
 
 // Send passes an event to the connected clients. It never waits for them.
-func (f *Feed[E]) Send(_ context.Context, e E) {
+func (f *Feed[E]) Send(ctx context.Context, e E) {
+	entry := feedEntry[E]{e, feedPartyOf(ctx)}
 	f.mu.Lock()
 	if len(f.recent) < maxFeedLag {
-		f.recent = append(f.recent, e)
+		f.recent = append(f.recent, entry)
 	} else {
-		f.recent[f.sent%maxFeedLag] = e
+		f.recent[f.sent%maxFeedLag] = entry
 	}
 	f.sent++
 	f.mu.Unlock()
@@ -147,7 +176,7 @@ func (f *Feed[E]) Disconnect(context.Context) {
 // Follow returns the events that are sent from this call on, for a WebSocket or a long poll. The sequence ends when ctx does, or
 // when the client has missed events.
 func (f *Feed[E]) Follow(ctx context.Context) iter.Seq[E] {
-	pos := f.currentPosition()
+	pos := f.currentPosition(feedPartyOf(ctx))
 	return func(yield func(E) bool) {
 		for ctx.Err() == nil {
 			changed := f.changed.Next()
@@ -168,7 +197,7 @@ func (f *Feed[E]) Follow(ctx context.Context) iter.Seq[E] {
 	}
 }
 
-// Stream is the part of a *web.Stream that a Feed writes to.
+// Stream is the part of a *web.Stream that a Feed writes to. A stream without the method Context of web.Stream has no tenant.
 type Stream interface {
 	io.Writer
 	Wait(news <-chan struct{}, d time.Duration) error
@@ -180,7 +209,11 @@ type Stream interface {
 // Serve returns nil when the client has gone or the node stops, and [ErrMissed] when the client has missed events. Any other error
 // comes from the JSON encoding.
 func (f *Feed[E]) Serve(s Stream, view func(E) (data any, ok bool)) error {
-	pos := f.currentPosition()
+	var client feedParty
+	if s, ok := s.(interface{ Context() context.Context }); ok {
+		client = feedPartyOf(s.Context())
+	}
+	pos := f.currentPosition(client)
 	var out bytes.Buffer
 	var written time.Time
 	for {
@@ -215,15 +248,18 @@ func (f *Feed[E]) Serve(s Stream, view func(E) (data any, ok bool)) error {
 
 // feedPosition is a client's read position in a Feed. next is the number of the next event to read. generation is how often
 // Feed.Disconnect had been called when the client connected.
-type feedPosition struct{ next, generation int }
-
-func (f *Feed[E]) currentPosition() feedPosition {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return feedPosition{f.sent, f.generation}
+type feedPosition struct {
+	next, generation int
+	client           feedParty
 }
 
-// readFrom returns the events from a position on, and advances the position. It returns ErrMissed if the client must be disconnected.
+func (f *Feed[E]) currentPosition(client feedParty) feedPosition {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return feedPosition{f.sent, f.generation, client}
+}
+
+// readFrom returns the client's events from a position on, and advances the position. It returns ErrMissed if the client must be disconnected.
 func (f *Feed[E]) readFrom(pos *feedPosition) ([]E, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -232,7 +268,9 @@ func (f *Feed[E]) readFrom(pos *feedPosition) ([]E, error) {
 	}
 	batch := make([]E, 0, f.sent-pos.next)
 	for ; pos.next < f.sent; pos.next++ {
-		batch = append(batch, f.recent[pos.next%maxFeedLag])
+		if entry := f.recent[pos.next%maxFeedLag]; pos.client.maySee(entry.origin) {
+			batch = append(batch, entry.event)
+		}
 	}
 	return batch, nil
 }

@@ -20,7 +20,7 @@ import (
 type Stream struct {
 	w        http.ResponseWriter
 	control  *http.ResponseController
-	done     <-chan struct{}
+	ctx      context.Context
 	draining <-chan struct{}
 }
 
@@ -30,8 +30,11 @@ func OpenStream(w http.ResponseWriter, r *http.Request, mediaType string) *Strea
 	h.Set("Content-Type", mediaType)
 	h.Set("Cache-Control", "no-store")
 	h.Set("X-Accel-Buffering", "no") // nginx would otherwise buffer the stream
-	return &Stream{w: w, control: http.NewResponseController(w), done: r.Context().Done(), draining: drainContext(r.Context()).Done()}
+	return &Stream{w: w, control: http.NewResponseController(w), ctx: r.Context(), draining: drainContext(r.Context()).Done()}
 }
+
+// Context returns the context of the stream's request.
+func (s *Stream) Context() context.Context { return s.ctx }
 
 // streamWriteTimeout is how long one write to a stream may take. A slower client is disconnected, and is expected to reconnect.
 const streamWriteTimeout = 10 * time.Second
@@ -42,7 +45,7 @@ var ErrStreamOver = errors.New("the stream has ended")
 // Write sends p to the client at once, without buffering.
 func (s *Stream) Write(p []byte) (int, error) {
 	select {
-	case <-s.done: // checked here too, because a busy writer may never call Wait
+	case <-s.ctx.Done(): // checked here too, because a busy writer may never call Wait
 		return 0, ErrStreamOver
 	default:
 	}
@@ -57,7 +60,7 @@ func (s *Stream) Write(p []byte) (int, error) {
 // Wait returns nil when it receives from wakeup or when timeout has passed, and ErrStreamOver when the stream must end.
 func (s *Stream) Wait(wakeup <-chan struct{}, timeout time.Duration) error {
 	select {
-	case <-s.done:
+	case <-s.ctx.Done():
 		return ErrStreamOver
 	case <-s.draining:
 		return ErrStreamOver

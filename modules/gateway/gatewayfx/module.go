@@ -41,6 +41,7 @@ func Module() modules.Module { return With(Options{}) }
 // error bodies or title.
 func With(o Options) modules.Module {
 	return modules.New(gateway.Contract,
+		modules.SharedByTenants(),
 		newUserModuleClient, newKeyring, newRevocations, newIssuers, newAPIKeys, newAuthenticator, o.authentication(), newCertificateManager,
 		modules.About("the public HTTP API of all modules"),
 		modules.Settings(defaults),

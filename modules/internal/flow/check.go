@@ -77,11 +77,11 @@ func (c Check) tryOpenRun(ctx context.Context, j *job, r *record) {
 	problem := cmp.Or(h.mismatch, r.problem) // the advice for a mismatch fits only after a deploy
 	switch {
 	case h.isHeld:
-		c.Report(Obstacle{Name: j.flow.Name + ":waits", Change: fmt.Sprintf("this code would leave runs such as %q waiting: %s", r.key, problem),
+		c.Report(Obstacle{Name: j.flow.Name + ":waits", Change: fmt.Sprintf("this code would leave runs such as %q waiting: %s", r.plainKey(), problem),
 			Remedy: "Those runs lose nothing, and go on when a release that fits them runs again. " +
 				"If this code is meant to finish them, raise the flow's Version."})
 	case r.status == Parked:
-		c.Report(Obstacle{Name: j.flow.Name + ":steps", Change: fmt.Sprintf("this code would park runs such as %q: %s", r.key, problem),
+		c.Report(Obstacle{Name: j.flow.Name + ":steps", Change: fmt.Sprintf("this code would park runs such as %q: %s", r.plainKey(), problem),
 			Remedy: "Raise the flow's Version, and keep the earlier steps where Run.Version is lower. " +
 				"Give a type whose fields have changed a ConvertFrom method."})
 	}
@@ -96,6 +96,6 @@ func (c Check) tryFinishedRun(ctx context.Context, j *job, r *record) {
 	j.executeUntilHalt(ctx, r)
 	if len(r.Steps) > recorded {
 		c.Report(Obstacle{Name: j.flow.Name + ":version", Remedy: "Raise the flow's Version.", HasEnded: true,
-			Change: fmt.Sprintf("this code adds %q to runs such as %q, but an older replica would finish new runs without it", r.Steps[recorded], r.key)})
+			Change: fmt.Sprintf("this code adds %q to runs such as %q, but an older replica would finish new runs without it", r.Steps[recorded], r.plainKey())})
 	}
 }

@@ -27,11 +27,11 @@ func (c command) cancel(_ context.Context, r *record) (bool, error) {
 	case !r.status.isOpen():
 		return false, r.errNotOpen()
 	case final != nil && final.Status == Done:
-		return false, status.New(status.Conflict, "too_late", "the run %q has done the step %q, which cannot be undone", r.key, final.Name)
+		return false, status.New(status.Conflict, "too_late", "the run %q has done the step %q, which cannot be undone", r.plainKey(), final.Name)
 	case r.status == Parked && !c.isByOperator:
-		return false, status.New(status.Conflict, "run_undecided", "the run %q waits for an operator: try again later", r.key)
+		return false, status.New(status.Conflict, "run_undecided", "the run %q waits for an operator: try again later", r.plainKey())
 	case final != nil && final.Status == Failed && !isVouchedFor:
-		return false, status.New(status.Conflict, "too_late", "the run %q may have done the step %q, which cannot be undone", r.key, final.Name)
+		return false, status.New(status.Conflict, "too_late", "the run %q may have done the step %q, which cannot be undone", r.plainKey(), final.Name)
 	case final != nil && !isVouchedFor:
 		return false, status.New(status.Conflict, "run_undecided", "the run %q is in the step %q, which cannot be undone: "+
 			"try again later, or cancel it by its key once it is parked", r.key, final.Name)
@@ -51,7 +51,7 @@ func (c command) resume(_ context.Context, r *record) (bool, error) {
 	case !r.status.isOpen():
 		return false, r.errNotOpen()
 	case r.isParkedByRestore() && !c.isByOperator:
-		return false, status.New(status.Conflict, "run_undecided", "the run %q comes from a backup, and waits for an operator", r.key)
+		return false, status.New(status.Conflict, "run_undecided", "the run %q comes from a backup, and waits for an operator", r.plainKey())
 	case r.problem == restoredProblem:
 		r.releaseAfterRestore(c.store.p.Now())
 	case c.isForced: // the run may need new steps before it reaches those that it could undo
@@ -86,7 +86,7 @@ func (c command) restart(ctx context.Context, r *record) (bool, error) {
 	case unstarted:
 		return false, r.errNotOpen()
 	default:
-		return false, status.New(status.Conflict, "run_not_failed", "the run %q is %s: only an undone or dropped run can start again", r.key, r.status)
+		return false, status.New(status.Conflict, "run_not_failed", "the run %q is %s: only an undone or dropped run can start again", r.plainKey(), r.status)
 	}
 	if err := c.store.table.pages.load(ctx, r); err != nil {
 		return false, err

@@ -51,6 +51,7 @@ func Execute(ctx context.Context, s *Store, flow, key string) error {
 	j := &job{store: s, flow: f, code: s.stampOf(f), ended: make(chan struct{}), turnEnds: time.Now().Add(f.Timeout / 10)}
 	j.renamedModules = s.renamedModules
 	defer close(j.ended)
+	key = s.keyOfWake(ctx, key)
 	for {
 		err := j.readAndExecute(ctx, key)
 		if errors.Is(err, errChanged) {
@@ -225,10 +226,10 @@ func (j *job) attempt(ctx context.Context, r *record, s *stepRecord, t task, tim
 	if err := j.save(ctx, r, false, time.Time{}); err != nil {
 		return err
 	}
-	a := attempt{task: t, step: *s, once: contract.Once{Key: r.Seed}.For(r.key + "\n" + s.String())}
+	a := attempt{task: t, step: *s, once: contract.Once{Key: r.Seed}.For(r.plainKey() + "\n" + s.String())}
 	o := j.call(ctx, r, a, timeout)
 	j.hasAttempted = true
-	if crash := j.store.p.Test.Crash; crash != nil && crash(j.flow.Name, r.key, len(r.Steps), s.Step) {
+	if crash := j.store.p.Test.Crash; crash != nil && crash(j.flow.Name, r.plainKey(), len(r.Steps), s.Step) {
 		return errChanged
 	}
 	if o.err == nil || ctx.Err() == nil {
@@ -264,7 +265,7 @@ func (j *job) logFailure(ctx context.Context, r *record, s *stepRecord, err erro
 	if s.awaitedService != "" { // the relay warns once for all runs
 		level = slog.LevelDebug
 	}
-	j.store.p.Log.Log(ctx, level, "a step of a flow has failed", "flow", j.flow.Name, "key", r.key, "step", s.String(), "attempt", s.Attempts, "err", err)
+	j.store.p.Log.Log(ctx, level, "a step of a flow has failed", "flow", j.flow.Name, "key", r.plainKey(), "step", s.String(), "attempt", s.Attempts, "err", err)
 }
 
 // finishLate records the outcome of an attempt that the job has given up, if the run is still parked for that.
@@ -283,6 +284,6 @@ func (j *job) finishLate(ctx context.Context, earlier *record, a attempt, o outc
 		return true, nil
 	})
 	if err != nil {
-		j.store.p.Log.WarnContext(ctx, "cannot record a step that has returned late, so its run stays parked", "flow", j.flow.Name, "key", earlier.key, "err", err)
+		j.store.p.Log.WarnContext(ctx, "cannot record a step that has returned late, so its run stays parked", "flow", j.flow.Name, "key", earlier.plainKey(), "err", err)
 	}
 }

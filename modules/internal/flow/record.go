@@ -11,6 +11,7 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/status"
+	"holon/transport/tenancy"
 )
 
 // stamp identifies the code that has recorded something. Release 0.5 of holon leaves it zero.
@@ -121,7 +122,8 @@ type record struct {
 	progress
 	events mailbox
 
-	// flow lacks the module's name, which may change. The times are in Unix microseconds, and expires is 0 while the run is open.
+	// flow lacks the module's name, which may change. key includes the tenant. The times are in Unix microseconds, and expires is 0 while the
+	// run is open.
 	flow, key, problem      string
 	status                  Status
 	version, since, expires int64
@@ -132,6 +134,9 @@ type record struct {
 	// wasLeftActive is true if the row is hidden from release 0.5, and was active when a later release last saved it.
 	wasLeftActive bool
 }
+
+// plainKey returns the key by which the module's code knows the run.
+func (r *record) plainKey() string { return tenancy.PlainKey(r.key) }
 
 // setStatus changes the status. Unless the run is then open, its row expires after keep.
 func (r *record) setStatus(s Status, now time.Time, keep time.Duration) {
@@ -273,7 +278,7 @@ func (r *record) errNotOpen() error {
 	if r.status == unstarted {
 		return sql.ErrNoRows
 	}
-	return status.New(status.Conflict, "too_late", "the run %q is already %s", r.key, r.status)
+	return status.New(status.Conflict, "too_late", "the run %q is already %s", r.plainKey(), r.status)
 }
 
 // activeStatus returns Undoing if the run has failed, and otherwise s.
@@ -317,7 +322,7 @@ func (r *record) checkValues(encoded string) error {
 		mustAgree := len(entries) == 1 && len(other[name]) == 1 // a second entry stands for MayDiffer
 		if mustAgree && entries[0] != other.Get(name) {
 			return status.New(status.Conflict, "run_key_reused", "the run %q belongs to another %s: "+
-				"give new runs keys that are unique, such as UUIDs, and let the existing runs keep theirs", r.key, name)
+				"if that is the tenant, declare it with modules.Tenant; otherwise give new runs unique keys, and let the existing runs keep theirs", r.plainKey(), name)
 		}
 	}
 	return nil
@@ -327,8 +332,9 @@ func (r *record) checkValues(encoded string) error {
 func (r *record) listedSteps() []*stepRecord { return slices.Concat(r.Spare.Steps, r.Steps) }
 
 func (r *record) state(module string) State {
+	key, owner := tenancy.Split(r.key)
 	s := State{
-		Flow: module + "." + r.flow, Key: r.key, Status: r.status, Since: time.UnixMicro(r.since).UTC(),
+		Flow: module + "." + r.flow, Key: key, Tenant: owner.ID, Status: r.status, Since: time.UnixMicro(r.since).UTC(),
 		Problem: r.problem, Summary: r.Summary, Steps: []Step{},
 	}
 	for _, step := range r.listedSteps() {

@@ -31,6 +31,7 @@ func (s Status) isOpen() bool { return s.isActive() || s == Parked }
 type State struct {
 	Flow    string    `json:"flow"`
 	Key     string    `json:"key"`
+	Tenant  string    `json:"tenant,omitempty"`
 	Status  Status    `json:"status"`
 	Since   time.Time `json:"since"`
 	Problem string    `json:"problem,omitempty"`

@@ -18,6 +18,7 @@ import (
 	"holon/transport/events"
 	"holon/transport/keyscope"
 	"holon/transport/status"
+	"holon/transport/tenancy"
 	"holon/transport/wake"
 )
 
@@ -125,12 +126,22 @@ func (s *Store) stampOf(f *Definition) stamp { return stamp{f.Version, s.p.Relea
 // gracePeriod is how long a job waits at least for code that should have returned.
 func (s *Store) gracePeriod() time.Duration { return max(s.p.Delivery.Timeout/3, time.Second) }
 
-// validKey returns key, or "" if no run can have it.
+// validKey returns key, or "" if no run can have it. key may be a stored one.
 func validKey(key string) string {
-	if len(key) > maxKeyBytes || key != oneLine(key) {
+	if len(tenancy.PlainKey(key)) > maxKeyBytes || key != oneLine(key) {
 		return ""
 	}
 	return key
+}
+
+// storedKey returns the key of a row, for the key that the module's code has given with ctx.
+func (s *Store) storedKey(ctx context.Context, flow, key string) (string, error) {
+	return s.p.DB.Tenant().Key(ctx, "a run of "+flow, key)
+}
+
+// keyOfWake is like storedKey, for the event of a flow's job. Such an event may be from before the module had tenants.
+func (s *Store) keyOfWake(ctx context.Context, key string) string {
+	return s.p.DB.Tenant().Of(ctx).Key(key)
 }
 
 // Start begins a run in the transaction of ctx, unless the key has one. If replacesUndone is true, an undone run does not count.
@@ -146,6 +157,9 @@ func (s *Store) Start(ctx context.Context, flow, key string, input any, deadline
 		return false, fmt.Errorf("start %s: not inside a transaction: use the context that storage.Transact passes to its function", flow)
 	case validKey(key) == "":
 		return false, status.New(status.Invalid, "", "the key of a run of %s must be one line of 1 to %d bytes, not %.300q", flow, maxKeyBytes, key)
+	}
+	if key, err = s.storedKey(ctx, flow, key); err != nil {
+		return false, err
 	}
 	err = s.createOrChange(ctx, flow, key, func(_ context.Context, r *record) (bool, error) {
 		if replacesUndone && r.status == Undone {
@@ -172,6 +186,7 @@ func (s *Store) begin(ctx context.Context, f *Definition, r *record, input json.
 		// An event that is delivered again gets the same keys, even if the module has a new name by then.
 		name := cmp.Or(s.seedModule, s.p.DB.Module()) + "." + r.flow
 		r.Seed = cmp.Or(contract.CauseOf(ctx), rand.Text()) + name
+		r.Seed = s.p.DB.Tenant().Of(ctx).Key(r.Seed) // one event may start the same run for several tenants
 	}
 	r.StartedBy = s.stampOf(f)
 	r.noteWriter(r.StartedBy)
@@ -192,6 +207,9 @@ func (s *Store) Signal(ctx context.Context, flow, key, topic string, payload any
 	if err != nil || validKey(key) == "" {
 		return err
 	}
+	if key, err = s.storedKey(ctx, flow, key); err != nil {
+		return events.Permanent(err)
+	}
 	return s.createOrChange(ctx, flow, key, func(_ context.Context, r *record) (bool, error) {
 		if r.status == unstarted {
 			r.Values = cmp.Or(r.Values, contract.EncodedValuesOf(ctx))
@@ -203,7 +221,7 @@ func (s *Store) Signal(ctx context.Context, flow, key, topic string, payload any
 		r.events.waiting = append(r.events.waiting, &event{Topic: topic, Arrived: s.p.Now(), Data: data})
 		r.noteWriter(s.stampOf(s.flows[flow]))
 		if r.Paged.Waiting[topic]+r.events.countInRow(topic) > maxSteps {
-			return false, fmt.Errorf("%d events of %s already wait for the run %q of %s: retry this one when it has taken them", maxSteps, topic, key, flow)
+			return false, fmt.Errorf("%d events of %s already wait for the run %q of %s: retry this one when it has taken them", maxSteps, topic, r.plainKey(), flow)
 		}
 		return true, nil
 	})
@@ -211,17 +229,25 @@ func (s *Store) Signal(ctx context.Context, flow, key, topic string, payload any
 
 // Cancel has a run undone.
 func (s *Store) Cancel(ctx context.Context, flow, key string) error {
+	key, err := s.storedKey(ctx, flow, key)
+	if err != nil {
+		return err
+	}
 	return s.change(ctx, flow, key, command{store: s}.cancel)
 }
 
 // Resume makes an open run try its step again now.
 func (s *Store) Resume(ctx context.Context, flow, key string) error {
+	key, err := s.storedKey(ctx, flow, key)
+	if err != nil {
+		return err
+	}
 	return s.change(ctx, flow, key, command{store: s}.resume)
 }
 
 // Park parks a run whose job has failed for the last time, for example because a step has killed the process.
 func (s *Store) Park(ctx context.Context, flow, key string) error {
-	return s.change(ctx, flow, key, func(_ context.Context, r *record) (bool, error) {
+	return s.change(ctx, flow, s.keyOfWake(ctx, key), func(_ context.Context, r *record) (bool, error) {
 		if !r.status.isActive() {
 			return false, nil
 		}
@@ -233,6 +259,10 @@ func (s *Store) Park(ctx context.Context, flow, key string) error {
 
 // State describes a run.
 func (s *Store) State(ctx context.Context, flow, key string) (State, error) {
+	key, err := s.storedKey(ctx, flow, key)
+	if err != nil {
+		return State{}, err
+	}
 	r, err := s.read(ctx, flow, key)
 	if err != nil {
 		return State{}, err
@@ -270,6 +300,10 @@ func (s *Store) Wait(ctx context.Context, flow, key string, to any) error {
 	if contract.InTransaction(ctx) {
 		return fmt.Errorf("wait for %s: inside a transaction, which would never see the run's end: call Wait after the commit", flow)
 	}
+	key, err := s.storedKey(ctx, flow, key)
+	if err != nil {
+		return err
+	}
 	for reads := 0; ; reads++ {
 		r, err := s.read(ctx, flow, key)
 		if err != nil {
@@ -290,22 +324,22 @@ func resultOf(r *record, to any) error {
 	case r.status == Undone && r.Refusal != nil:
 		return r.Refusal
 	case r.status != Done:
-		return status.New(status.Conflict, "run_"+string(r.status), "the run %q is %s", r.key, r.status)
+		return status.New(status.Conflict, "run_"+string(r.status), "the run %q is %s", r.plainKey(), r.status)
 	case to == nil:
 		return nil
 	case reflect.TypeOf(to).Kind() != reflect.Pointer || reflect.ValueOf(to).IsNil():
-		return fmt.Errorf("wait for the run %q: the result needs a pointer to a variable, not this %T", r.key, to)
+		return fmt.Errorf("wait for the run %q: the result needs a pointer to a variable, not this %T", r.plainKey(), to)
 	case r.Result == nil:
-		return fmt.Errorf("the run %q is done, but its function has returned no result: pass nil to Wait", r.key)
+		return fmt.Errorf("the run %q is done, but its function has returned no result: pass nil to Wait", r.plainKey())
 	}
 	reflect.ValueOf(to).Elem().SetZero()
 	if _, err := decode(r.Result, to); err != nil {
-		return fmt.Errorf("read the result of the run %q: %w", r.key, err)
+		return fmt.Errorf("read the result of the run %q: %w", r.plainKey(), err)
 	}
 	return nil
 }
 
-// read returns the row of a started run, if the context values of ctx may see it.
+// read returns the row of a started run by its stored key, if the context values of ctx may see it.
 func (s *Store) read(ctx context.Context, flow, key string) (*record, error) {
 	r, _, err := s.table.get(ctx, s.storedName(flow), validKey(key))
 	if errors.Is(err, sql.ErrNoRows) || r.status == unstarted {
@@ -314,11 +348,19 @@ func (s *Store) read(ctx context.Context, flow, key string) (*record, error) {
 	if err != nil {
 		return nil, err
 	}
-	return r, r.checkValues(contract.EncodedValuesOf(ctx))
+	return r, s.checkValues(ctx, r)
+}
+
+// checkValues refuses context values that contradict those of a run. A module with tenants needs no such guess, because of its keys.
+func (s *Store) checkValues(ctx context.Context, r *record) error {
+	if s.p.DB.Tenant() != "" {
+		return nil
+	}
+	return r.checkValues(contract.EncodedValuesOf(ctx))
 }
 
 func errNoRun(flow, key string) error {
-	return status.New(status.NotFound, "run_not_found", "the flow %s has no run %.300q", flow, key)
+	return status.New(status.NotFound, "run_not_found", "the flow %s has no run %.300q", flow, tenancy.PlainKey(key))
 }
 
 // editFunc changes a row inside the transaction of ctx. The run's pages are not loaded.
@@ -338,14 +380,14 @@ func (s *Store) createOrChange(ctx context.Context, flow, key string, edit editF
 	return s.change(ctx, flow, key, edit)
 }
 
-// change locks a row and calls edit. If edit has changed the row, change saves it and wakes the run.
+// change locks the row with a stored key, and calls edit. If edit has changed the row, change saves it and wakes the run.
 func (s *Store) change(ctx context.Context, flow, key string, edit editFunc) error {
 	err := s.table.transact(ctx, func(ctx context.Context) error {
 		r, err := s.table.lock(ctx, s.storedName(flow), validKey(key))
 		if err != nil {
 			return err
 		}
-		if err := r.checkValues(contract.EncodedValuesOf(ctx)); err != nil {
+		if err := s.checkValues(ctx, r); err != nil {
 			return err
 		}
 		if isChanged, err := edit(ctx, r); !isChanged || err != nil {
@@ -368,7 +410,13 @@ func (s *Store) change(ctx context.Context, flow, key string, edit editFunc) err
 
 // wake has the job look at an active run at the given time, or at once if that is zero. Any other run loses its timer.
 func (s *Store) wake(ctx context.Context, flow string, r *record, at time.Time) (err error) {
-	event := Topic(flow).Fact(Wake{r.key})
+	key := r.key
+	if name := s.p.DB.Tenant(); name != "" { // the context of an operator has no tenant
+		var owner tenancy.Tenant
+		key, owner = tenancy.Split(r.key)
+		ctx = cmp.Or(owner, name.All()).With(ctx)
+	}
+	event := Topic(flow).Fact(Wake{key})
 	switch {
 	case r.status.isActive() && at.IsZero():
 		err = s.p.Outbox.Publish(ctx, event)
@@ -377,7 +425,7 @@ func (s *Store) wake(ctx context.Context, flow string, r *record, at time.Time) 
 		r.HasTimer = true
 		err = s.p.Outbox.PublishAt(ctx, time.Now().Add(pause), event)
 	case r.HasTimer:
-		_, err = s.p.Outbox.Cancel(ctx, Topic(flow), r.key)
+		_, err = s.p.Outbox.Cancel(ctx, Topic(flow), key)
 	}
 	return err
 }

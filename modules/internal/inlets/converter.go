@@ -32,9 +32,10 @@ type topicDecoder interface {
 // messageConverter turns the messages from one broker or webhook into events that are ready to be stored. It determines each message's
 // topic, key and version. For an invalid message, it determines the reason to record with the dead letter.
 type messageConverter struct {
-	inlet  broker.Inlet
-	topics map[string]topicDecoder
-	fields map[string]fieldSet
+	inlet   broker.Inlet
+	topics  map[string]topicDecoder
+	fields  map[string]fieldSet
+	tenants TenantSources
 	// tombstones is nil if the inlet cannot deliver tombstones.
 	tombstones *tombstoneKeys
 	// fallbackTopic is used for a message that the settings assign to no topic. Such a message is stored as a dead letter, and every
@@ -150,6 +151,11 @@ func (c *messageConverter) toArrival(m broker.Message, adapters []broker.Adapter
 		}
 		a.Event.Data = bytes.Clone(e.Data) // watchers read the data after the broker's client has reused its buffer
 	}
+	tenant, err := c.tenants.TenantOf(topic, a.Event.Data)
+	if err != nil {
+		return a, err
+	}
+	a.Tenant = tenant
 	a.Event.Key, a.Event.Version = cmp.Or(storableText(fact.Key), a.Event.Key), fact.Version
 	if c.tombstones != nil && m.Key != "" {
 		isTombstoneEvent := e.Type() == tombstoneType && hasNoData(e)

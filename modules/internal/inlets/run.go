@@ -24,6 +24,7 @@ type ModuleInletsParams struct {
 	Topics      []contract.AnyTopic
 	Subscribers []contract.Subscriber
 	Outbox      *events.Outbox
+	Tenants     TenantSources
 	// Store records the IDs of the received messages, so that duplicates are recognised. It is nil if Topics is empty.
 	Store events.ArrivalLog
 	// Env is the environment, such as the logger, for the clients of the brokers and webhooks. Each client gets a copy with its own
@@ -61,6 +62,7 @@ func (h *Hub) NewModuleInlets(p ModuleInletsParams) (*ModuleInlets, error) {
 		if err != nil {
 			return nil, err
 		}
+		conv.tenants = p.Tenants
 		w := &messageWriter{inlet: in, converter: conv, outbox: p.Outbox, store: p.Store, env: env, parkedLog: rate.Sometimes{Interval: time.Minute}}
 		writers[in.Name] = w
 		if in.Hook != nil {

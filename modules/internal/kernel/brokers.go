@@ -108,7 +108,7 @@ func newModuleInlets(
 	m enclosingModule, p Placement, n Node, hub *inlets.Hub, db *storage.DB, store *eventlog.Log, outbox *events.Outbox, log *slog.Logger,
 ) (*inlets.ModuleInlets, error) {
 	params := inlets.ModuleInletsParams{
-		Topics: m.Inbound, Subscribers: p.subscribers(), Outbox: outbox,
+		Topics: m.Inbound, Subscribers: p.subscribers(), Outbox: outbox, Tenants: m.Tenants.Sources,
 		Env: broker.Env{Program: n.Program, Node: n.Name, Log: log, Roots: n.Roots},
 	}
 	if len(m.Inbound) > 0 {

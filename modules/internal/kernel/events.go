@@ -67,7 +67,7 @@ func newOutbox(owner enclosingModule, params eventDependencies, db *storage.DB, 
 		Module: owner.Name, Topics: owner.Contract.Topics, Subscribers: params.Placement.subscribers(), Ports: store.Ports(), Publisher: publisher,
 		Settings: params.Placement.Delivery, Free: db.Free, Reusable: db.Reusable, Log: params.Log, Metrics: params.Metrics, Clock: params.Clock,
 		SlowWrites: db.SlowWrites, Release: params.Node.Version, Boot: params.Node.Boot, Watched: params.Hub.CommitHooks(owner.Contract.Topics),
-		Outlets: params.Placement.outletBacklogLimits(), Inlets: params.Placement.brokerInletNames(owner.Name),
+		Outlets: params.Placement.outletBacklogLimits(), Inlets: params.Placement.brokerInletNames(owner.Name), Tenant: db.Tenant(),
 	})
 }
 
@@ -154,6 +154,7 @@ func newWatchHub(p Placement, d *rpc.Dispatcher, o optionalNodeServices, log *sl
 	for _, m := range p.All {
 		for _, w := range []watchedTopics{topicsWatchedByImplementation(m), topicsWatchedByRoutes(m)} {
 			if len(w.Topics) > 0 {
+				w.Tenant = p.tenantOf(m.Name)
 				params.Declarations = append(params.Declarations, w.Declaration)
 			}
 		}

@@ -13,6 +13,7 @@ import (
 	"holon/modules/internal/wiring"
 	"holon/transport/adapter"
 	"holon/transport/rpc"
+	"holon/transport/tenancy"
 	"holon/transport/web"
 )
 
@@ -112,8 +113,10 @@ func (mw moduleMiddleware) programMiddleware() Middleware {
 	return m.ProgramMiddleware
 }
 
+func (mw moduleMiddleware) tenant() tenancy.Name { return mw.Placement.tenantOf(string(mw.Name)) }
+
 func (mw moduleMiddleware) wrapMethods(handlers []rpc.Handler) ([]rpc.Handler, error) {
-	all, err := joinMiddleware(mw.Name, mw.programMiddleware().Calls, mw.Calls)
+	all, err := joinMiddleware(mw.Name, mw.programMiddleware().Calls, concat(mw.Calls, markCalls(mw.tenant())))
 	out := make([]rpc.Handler, len(handlers))
 	for i, h := range handlers {
 		out[i] = h.Wrap(all...)
@@ -126,12 +129,12 @@ func (mw moduleMiddleware) eventMiddleware() ([]message.HandlerMiddleware, error
 }
 
 func (mw moduleMiddleware) wrapHTTPRoutes(s web.Surface) (_ web.Surface, err error) {
-	s.Middleware, err = joinMiddleware(mw.Name, mw.programMiddleware().Routes, concat(mw.Routes, s.Middleware))
+	s.Middleware, err = joinMiddleware(mw.Name, mw.programMiddleware().Routes, slices.Concat(mw.Routes, s.Middleware, markRequests(mw.tenant())))
 	return s, err
 }
 
 func (mw moduleMiddleware) wrapHandler(h http.Handler) (http.Handler, error) {
-	all, err := joinMiddleware(mw.Name, mw.programMiddleware().Routes, mw.Routes)
+	all, err := joinMiddleware(mw.Name, mw.programMiddleware().Routes, concat(mw.Routes, markRequests(mw.tenant())))
 	return adapter.Wrap(h, all...), err
 }
 

@@ -37,6 +37,7 @@ type Module struct {
 	SurfaceParts      fx.Option
 	OnDemand          []OnDemand
 	Heritage          release.Heritage
+	Tenants           TenantParts
 }
 
 // OnDemand is a value that a module's implementation and its routes each get if they take it: a feed of events, or the nil client of a

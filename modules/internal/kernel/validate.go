@@ -51,7 +51,7 @@ func validateModules(all []Module) error {
 			}
 		}
 	}
-	return cmp.Or(validateGrants(all), validateEvents(all), validateHeritage(all))
+	return cmp.Or(validateGrants(all), validateEvents(all), validateHeritage(all), validateTenants(all))
 }
 
 // hasNilEntry reports whether one of the lists in a module's declaration contains nil.

@@ -15,6 +15,7 @@ import (
 	"holon/modules/broker"
 	"holon/modules/storage/eventlog"
 	"holon/transport/events"
+	"holon/transport/tenancy"
 )
 
 // outlet sends one module's events to one external broker or webhook. Its field Topics lists only the topics of that module.
@@ -160,6 +161,7 @@ func toCloudEvent(m *message.Message, source string) broker.Event {
 			attributes[name] = value
 		}
 	}
+	attributes["subject"] = tenancy.PlainKey(attributes["subject"])
 	attributes["source"], attributes["partitionkey"] = source, attributes["subject"]
 	return broker.Event{Attributes: attributes, Data: m.Payload}
 }

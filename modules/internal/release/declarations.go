@@ -23,7 +23,8 @@ type Module struct {
 	Flows         []Flow
 	Brokers       Brokers
 	// Values are those of modules.NeedsValues.
-	Values []contract.ContextValueInfo
+	Values  []contract.ContextValueInfo
+	Tenants Tenants
 }
 
 // Flow has the functions that return the key of a run, each as the Key of a topic. Input has the flow's name and its type of input.

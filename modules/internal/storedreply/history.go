@@ -17,6 +17,10 @@ const MaxAge = 31 * 24 * time.Hour
 // History is what a module must know about other releases to recognize a repeat of their requests. Its JSON is stored, so only add fields.
 // Its methods do not change it.
 type History struct {
+	// TenantsSince is the Unix time at which a module with stored data has declared tenants, or 0. FirstTenant is the ID of the tenant that
+	// owns the earlier replies without a tenant. It may be empty.
+	TenantsSince int64  `json:"tenants_since,omitempty"`
+	FirstTenant  string `json:"first_tenant,omitempty"`
 	// Methods has the signatures of each method that has had several, by [ShortName] and in the order of their first starts.
 	Methods map[string][]signature `json:"methods,omitempty"`
 	// Subjects maps the subject of a renamed module's principal to its first subject, under which its replies are stored. Copying those
@@ -77,7 +81,10 @@ func (h History) Subject(p contract.Principal) string {
 // AfterDeploy returns the history for the next release. last and next are the module's methods in the two releases. renamed maps the last
 // name of each renamed module of the program to its next name.
 func (h History) AfterDeploy(last, next map[string]shape.Call, renamed map[string]string, now time.Time) History {
-	return History{Methods: h.methodsAfter(last, next, now), Subjects: h.subjectsAfter(renamed), AddedAt: h.addedAfter(last, next, now)}
+	return History{
+		Methods: h.methodsAfter(last, next, now), Subjects: h.subjectsAfter(renamed), AddedAt: h.addedAfter(last, next, now),
+		TenantsSince: h.TenantsSince, FirstTenant: h.FirstTenant,
+	}
 }
 
 func (h History) addedAfter(last, next map[string]shape.Call, now time.Time) map[string]int64 {

@@ -14,6 +14,7 @@ import (
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/rpc"
+	"holon/transport/tenancy"
 )
 
 // Declaration lists the topics that a module watches. Watching means that every instance of the module receives each event, at most
@@ -25,6 +26,8 @@ type Declaration struct {
 	// Host is the module whose nodes run that code. It is the gateway for HTTP routes, and otherwise the module itself.
 	Name, Host string
 	Topics     []contract.AnyTopic
+	// Tenant marks the contexts of the watchers.
+	Tenant tenancy.Name
 }
 
 // rpcMethodName returns the name of the RPC method by which other nodes send events to this module's instances. The "#" prevents

@@ -110,7 +110,7 @@ func (r *Receiver) Start() {
 	r.watcher.localQueue.Store(queue)
 	go func() {
 		defer close(stopped)
-		r.run(rpc.InBackground(ctx), queue)
+		r.run(r.watcher.Tenant.Mark(rpc.InBackground(ctx)), queue)
 	}()
 }
 

@@ -21,6 +21,7 @@ func Module() modules.Module {
 		modules.Routes(api.AddRoutes),
 		modules.Database(store.Migrations),
 		modules.SharedCommits(),
+		modules.SharedByTenants(),
 		modules.ReplyTable("answers"), // the table of this module's first migration; a new module gets one from holon
 		modules.Public(order.WasCreated, order.WasConfirmed, order.WasCancelled),
 		modules.ProvideState(func(c *core.Core) events.StateProvider { return c.CurrentState }),

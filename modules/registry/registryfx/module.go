@@ -30,6 +30,7 @@ import (
 // that must not import this package can supply an *atomic.Pointer[registry.Admin].
 func Module() modules.Module {
 	return modules.New(registry.Contract, newCore, newView, (*Settings).readPolicy, new(moduleStartIDGenerator).next,
+		modules.SharedByTenants(),
 		modules.About("services, their instances and their health"),
 		modules.Settings(defaultSettings),
 		modules.Serve(api.NewClient, api.Methods),

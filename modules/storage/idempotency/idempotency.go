@@ -59,7 +59,7 @@ var (
 // Do runs change in a transaction of the module, at most once for each idempotency key. If a request with the same key has already
 // succeeded, Do returns that request's reply instead, and replayed is true. Without a key, Do only runs the transaction.
 //
-// Keys are separate for each user and each operation, which is a name such as "cart.add". All anonymous requests count as one user, so
+// Keys are separate for each tenant, user and operation, which is a name such as "cart.add". All anonymous requests count as one user, so
 // their keys must be random. Do fails with status.Invalid if a key returns with another request or other context values, if one run of
 // a method uses it twice (see [contract.Once.For]), or if a user's request and a job use it for the same work. It fails with
 // status.Conflict if the work is for an event that is over 30 days old, and no reply is stored. It also does so if the key has
@@ -75,10 +75,14 @@ func Do[Reply any](ctx context.Context, s *Store, operation string, once contrac
 	if len(once.Key) > contract.MaxOnceKey {
 		return none, false, status.New(status.Invalid, "", "the idempotency key is over %d bytes", contract.MaxOnceKey)
 	}
-	use := keyUse{"Do", operation, once.Key}
+	subject, err := s.subjectOf(ctx, once)
+	if err != nil {
+		return none, false, err
+	}
+	use := keyUse{"Do", subject, operation, once.Key}
 	defer func() {
 		if err == nil {
-			keyUse{"Find", operation, once.Key}.record(ctx) // Do may follow Find, but a Find after Do is the next turn of a loop
+			keyUse{"Find", subject, operation, once.Key}.record(ctx) // Do may follow Find, but a Find after Do is the next turn of a loop
 			if use.record(ctx) {
 				reply = none
 				replayed = false
@@ -87,13 +91,13 @@ func Do[Reply any](ctx context.Context, s *Store, operation string, once contrac
 		}
 	}()
 	if s.requestOf(ctx, once).isTooOld(s.now()) {
-		return findReply[Reply](ctx, s, operation, once)
+		return findReply[Reply](ctx, s, subject, operation, once)
 	}
 	writeErr := s.queries.Write(writeflag.RunsTwiceInTests.Set(ctx), func(ctx context.Context, _ statements) (err error) {
 		if reply, err = change(ctx); err != nil || once.Key == "" {
 			return err
 		}
-		return s.put(ctx, operation, once, reply)
+		return s.put(ctx, subject, operation, once, reply)
 	})
 	if writeErr == nil {
 		return reply, false, nil
@@ -103,7 +107,7 @@ func Do[Reply any](ctx context.Context, s *Store, operation string, once contrac
 	}
 	// Most keys are new, so the lookup happens only after the transaction has failed. A client that repeats a request thus gets the
 	// first reply, even if the request would be rejected now. Of two concurrent requests, the second finds the reply of the first.
-	if reply, replayed, err = findReply[Reply](ctx, s, operation, once); err != nil || replayed {
+	if reply, replayed, err = findReply[Reply](ctx, s, subject, operation, once); err != nil || replayed {
 		return reply, replayed, err
 	}
 	return none, false, writeErr
@@ -112,20 +116,29 @@ func Do[Reply any](ctx context.Context, s *Store, operation string, once contrac
 // Find returns the reply that [Do] has stored for a key, if there is one. Call it first in a method that does other work before Do,
 // such as calls of other modules. It fails like Do for a key of another request, and for an old event.
 func Find[Reply any](ctx context.Context, s *Store, operation string, once contract.Once) (reply Reply, found bool, err error) {
-	stored, found, err := findReply[Reply](ctx, s, operation, once)
-	if found && (keyUse{"Find", operation, once.Key}).record(ctx) {
+	subject, err := s.subjectOf(ctx, once)
+	if err != nil {
+		return reply, false, err
+	}
+	stored, found, err := findReply[Reply](ctx, s, subject, operation, once)
+	if found && (keyUse{"Find", subject, operation, once.Key}).record(ctx) {
 		return reply, false, errKeyReused
 	}
 	return stored, found, err
 }
 
-func findReply[Reply any](ctx context.Context, s *Store, operation string, once contract.Once) (reply Reply, found bool, err error) {
+func findReply[Reply any](ctx context.Context, s *Store, subject, operation string, once contract.Once) (reply Reply, found bool, err error) {
 	if once.Key == "" {
 		return reply, false, nil
 	}
 	var fingerprint, encoded []byte
 	err = s.readDurable(ctx, func(ctx context.Context, q statements) error {
-		return q.find.QueryRowContext(ctx, s.subjectOf(ctx), operation, once.Key, s.now().Add(-TTL).UnixMicro()).Scan(&fingerprint, &encoded)
+		find := func(args ...any) *sql.Row { return q.find.QueryRowContext(ctx, args...) }
+		err := find(subject, operation, once.Key, s.now().Add(-TTL).UnixMicro()).Scan(&fingerprint, &encoded)
+		if errors.Is(err, sql.ErrNoRows) {
+			fingerprint, encoded, err = s.beforeTenants().findReply(ctx, operation, once.Key, find)
+		}
+		return err
 	})
 	r := s.requestOf(ctx, once)
 	switch {

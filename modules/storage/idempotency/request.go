@@ -27,7 +27,9 @@ type request struct {
 	signatures []shape.Signature
 	history    storedreply.History
 	// values is the hash of the values of contract.ContextValue that lack MayDiffer, or zero if there are none. It applies to every key.
-	values uint64
+	// A module with tenants does not compare it, but stores it for a release without them.
+	values     uint64
+	hasTenants bool
 }
 
 // requestOf returns what ctx knows about the request of once. A key that a method has made up, such as "welcome-" and a user's ID, is
@@ -35,12 +37,9 @@ type request struct {
 func (s *Store) requestOf(ctx context.Context, once contract.Once) (r request) {
 	if encoded := contract.EncodedValuesOf(ctx); encoded != "" {
 		values, _ := url.ParseQuery(encoded) // package contract has written it
-		mayDiffer := func(_ string, entries []string) bool { return len(entries) > 1 }
-		maps.DeleteFunc(values, mayDiffer)
-		if len(values) > 0 {
-			r.values = keyscope.Hash(values.Encode())
-		}
+		r.values = hashOfValues(values)
 	}
+	r.hasTenants = s.db.Tenant() != ""
 	scope := keyscope.Of(ctx)
 	if scope == nil || once.Key == "" {
 		return r
@@ -59,6 +58,16 @@ func (s *Store) requestOf(ctx context.Context, once contract.Once) (r request) {
 		r.signatures = r.history.Signatures(scope.Method.Name, s.now())
 	}
 	return r
+}
+
+// hashOfValues returns request.values. It removes the values with MayDiffer from its argument.
+func hashOfValues(values url.Values) uint64 {
+	mayDiffer := func(_ string, entries []string) bool { return len(entries) > 1 }
+	maps.DeleteFunc(values, mayDiffer)
+	if len(values) == 0 {
+		return 0
+	}
+	return keyscope.Hash(values.Encode())
 }
 
 // isTooOld reports whether an earlier attempt of the request may have stored a reply that has expired since.
@@ -119,11 +128,12 @@ func (r request) checkRepeats(answer []byte, now time.Time) error {
 	}
 }
 
-// compare compares only the hashes that both requests have, but a reply to a request with context values needs the same values.
+// compare compares only the hashes that both requests have, but without tenants, a reply to a request with context values needs the same values.
 func (r request) compare(first storedreply.Trailer, now time.Time) verdict {
 	agree := func(a, b uint64) bool { return a == 0 || b == 0 || a == b }
+	hasOtherValues := !r.hasTenants && first.Values != 0 && first.Values != r.values
 	switch {
-	case first.Values != 0 && first.Values != r.values, !agree(first.HTTP, r.http):
+	case hasOtherValues, !agree(first.HTTP, r.http):
 		return otherRequest
 	case agree(first.Call, r.call), r.repeatsFirstOfRoute(first):
 		return sameRequest
@@ -194,14 +204,14 @@ func (r request) repeatsFirstOfRoute(first storedreply.Trailer) bool {
 	return r.firstOfRoute == first.FirstOfRoute || slices.ContainsFunc(r.signatures, hasStoredName)
 }
 
-// keyUse is a reply that the function Do or Find has returned.
-type keyUse struct{ function, operation, key string }
+// keyUse is a reply that the function Do or Find has returned. subject is the result of Store.subjectOf.
+type keyUse struct{ function, subject, operation, key string }
 
-// record notes the use, and reports whether this run of the method has made it for this user before, as a loop with one key does. A
+// record notes the use, and reports whether this run of the method has made it before, as a loop with one key does. A
 // use inside a transaction does not count, because the transaction may run again.
 func (u keyUse) record(ctx context.Context) (isRepeated bool) {
 	if scope := keyscope.Of(ctx); scope != nil && u.key != "" && !contract.InTransaction(ctx) {
-		_, isRepeated = scope.Used.LoadOrStore([2]any{u, contract.PrincipalOf(ctx).Subject}, nil)
+		_, isRepeated = scope.Used.LoadOrStore(u, nil)
 	}
 	return isRepeated
 }

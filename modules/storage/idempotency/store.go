@@ -31,7 +31,7 @@ type Store struct {
 	queries *storage.Queries[statements]
 	db      *storage.DB
 	// These are the constants of the same names, for the store's table.
-	putSQL, claimSQL, countClaimsSQL string
+	findSQL, putSQL, claimSQL, countClaimsSQL, countEarlierClaimsSQL string
 	// readDurable runs a read that sees only data that will survive a failover of the database.
 	readDurable func(context.Context, func(context.Context, statements) error) error
 	log         *slog.Logger
@@ -92,6 +92,8 @@ func NewOnTable(db *storage.DB, table string, log *slog.Logger) *Store {
 	})
 	s := &Store{queries: queries, db: db, readDurable: queries.Read, log: log, now: time.Now, table: table, removedFields: func(reflect.Type) []string { return nil }}
 	s.history = func() storedreply.History { return storedreply.History{} }
+	s.findSQL = forTable(findSQL)
+	s.countEarlierClaimsSQL = forTable(countEarlierClaimsSQL)
 	s.putSQL = forTable(putSQL)
 	s.claimSQL = forTable(claimSQL)
 	s.countClaimsSQL = forTable(countClaimsSQL)
@@ -109,7 +111,10 @@ var errDuplicateKey = status.New(status.Unavailable, "", "another request with t
 	With(status.DetailRetryAfter, "1")
 
 // put stores a reply in the transaction of ctx. The transaction fails with errDuplicateKey if the key has one.
-func (s *Store) put(ctx context.Context, operation string, once contract.Once, reply any) error {
+func (s *Store) put(ctx context.Context, subject, operation string, once contract.Once, reply any) error {
+	if err := s.beforeTenants().checkNoReply(ctx, operation, once.Key); err != nil {
+		return err
+	}
 	encoded, err := payload.Marshal(reply)
 	if err != nil {
 		return fmt.Errorf("encode the reply for key %q: %w", once.Key, err)
@@ -122,7 +127,7 @@ func (s *Store) put(ctx context.Context, operation string, once contract.Once, r
 	if r.eventTime != 0 {
 		createdAt = now.Add(jobTTL - TTL) // a row lasts longer by being postdated, which the cleanup of release 0.4 respects too
 	}
-	err = storage.ExecOne(ctx, storage.SQL(s.db), errDuplicateKey, s.putSQL, s.subjectOf(ctx), operation, once.Key,
+	err = storage.ExecOne(ctx, storage.SQL(s.db), errDuplicateKey, s.putSQL, subject, operation, once.Key,
 		fingerprint, string(trailer.AppendTo(encoded)), createdAt.UnixMicro(), now.Add(-TTL).UnixMicro())
 	if err != nil || s.skipsClaims {
 		return err
@@ -135,9 +140,19 @@ func (s *Store) put(ctx context.Context, operation string, once contract.Once, r
 	return nil
 }
 
-// subjectOf returns the subject under which the replies to the principal of ctx are stored.
-func (s *Store) subjectOf(ctx context.Context) string {
-	return s.history().Subject(contract.PrincipalOf(ctx))
+// subjectOf returns the subject under which the replies to the principal and the tenant of ctx are stored. Without a key there is none.
+func (s *Store) subjectOf(ctx context.Context, once contract.Once) (string, error) {
+	if once.Key == "" {
+		return "", nil
+	}
+	return s.db.Tenant().Key(ctx, "an idempotency key", s.history().Subject(contract.PrincipalOf(ctx)))
+}
+
+func (s *Store) beforeTenants() rowsBeforeTenants {
+	if s.db.Tenant() == "" {
+		return rowsBeforeTenants{db: s.db}
+	}
+	return rowsBeforeTenants{db: s.db, findSQL: s.findSQL, countClaimsSQL: s.countEarlierClaimsSQL, history: s.history(), now: s.now()}
 }
 
 // SetCallHistory lets the store recognize a repeat of another release's call. holon calls it before the start.
@@ -160,7 +175,10 @@ func (s *Store) SkipClaims() { s.skipsClaims = true }
 // who guesses the key of a job cannot block that job's call with other work.
 func (s *Store) claim(ctx context.Context, operation, key, call string, r request) error {
 	db := storage.SQL(s.db)
-	subject := "module::" + key
+	subject, err := s.db.Tenant().Key(ctx, "an idempotency key", "module::"+key)
+	if err != nil {
+		return err
+	}
 	kind := "request"
 	expiredBefore := s.now().Add(-TTL).UnixMicro()
 	if r.eventTime != 0 { // if the job or a request has called Do itself, there is no call to compare, so any claim with the key counts
@@ -172,6 +190,9 @@ func (s *Store) claim(ctx context.Context, operation, key, call string, r reques
 		if claims > 0 {
 			return errKeyClaimed
 		}
+	}
+	if err := s.beforeTenants().checkNoClaim(ctx, subject, operation, call, kind); err != nil {
+		return err
 	}
 	return storage.ExecOne(ctx, db, errKeyClaimed, s.claimSQL, subject, operation, call, []byte{}, kind,
 		s.now().Add(jobTTL-TTL).UnixMicro(), expiredBefore)

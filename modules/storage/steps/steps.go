@@ -84,7 +84,7 @@ func (f Flow[In]) Resume(ctx context.Context, s *Store, key string) error {
 
 type (
 	// State describes a run:
-	//   - Flow and Key identify it. Started and Deadline are its times, and Since is when it got its Status.
+	//   - Flow, Key and Tenant identify it. Started and Deadline are its times, and Since is when it got its Status.
 	//   - Reason and Error say why it is undone. Reason is "canceled", "deadline_exceeded", "step_failed", or the status.Error.Name of the
 	//     function's error. Error is a text for operators.
 	//   - Problem says why it is parked, or waits for another release.

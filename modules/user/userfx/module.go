@@ -42,6 +42,7 @@ func With(o Options) modules.Module {
 		roles.Declare(append([]string{contract.RoleAdmin}, o.Roles...)),
 		modules.Serve(api.NewClient, api.Methods[contractImplementation]),
 		modules.SharedCommits(),
+		modules.SharedByTenants(),
 		modules.Public(user.WasCreated, user.WasUpdated, user.WasDeleted),
 		modules.ProvideState(func(c *core.Core) events.StateProvider { return c.CurrentState }),
 		modules.Run(newSigningKeyInitializer),

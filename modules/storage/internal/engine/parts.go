@@ -9,6 +9,7 @@ import (
 	"holon/modules/storage/internal/store"
 	"holon/modules/storage/internal/write"
 	"holon/modules/storage/postgres"
+	"holon/transport/tenancy"
 )
 
 // Config holds the settings that both engines need. storage.Params describes them.
@@ -19,6 +20,7 @@ type Config struct {
 	// Database is the PostgreSQL database, or nil on SQLite.
 	Database                                *postgres.Config
 	NewStore, SharedCommits, Twice, Testing bool
+	Tenant                                  tenancy.Name
 }
 
 // Parts holds everything of one module's database that is the same on both engines. A storage.DB shares it with its engine.
@@ -38,7 +40,7 @@ func NewParts(c Config) *Parts {
 	onPostgres := c.Database != nil
 	p.Gate = write.Gate{
 		Module: c.Module, OnPostgres: onPostgres, Metrics: write.NewMetrics(), Progress: &p.Progress,
-		Isolation: sql.LevelSerializable, TransactsTwice: c.Twice || c.Testing, SharesCommits: c.SharedCommits,
+		Isolation: sql.LevelSerializable, TransactsTwice: c.Twice || c.Testing, SharesCommits: c.SharedCommits, Tenant: c.Tenant,
 	}
 	p.Gate.InFlight.Close()
 	p.Store = store.Tracker{Module: c.Module, Release: c.Release, Log: c.Log, Dir: c.Dir, NewStore: c.NewStore, Database: c.Database}

@@ -10,6 +10,7 @@ import (
 	"holon/modules/storage/internal/sqldriver"
 	"holon/modules/storage/internal/store"
 	"holon/transport/contract"
+	"holon/transport/tenancy"
 	"holon/transport/tracedetail"
 	"holon/transport/wake"
 )
@@ -23,6 +24,8 @@ type Gate struct {
 	Isolation sql.IsolationLevel
 	// TransactsTwice is storage.Params.Twice or storage.Params.Testing. SharesCommits is storage.Params.SharedCommits.
 	TransactsTwice, SharesCommits bool
+	// Tenant is storage.Params.Tenant.
+	Tenant tenancy.Name
 
 	Metrics  *Metrics
 	Progress *store.Progress

@@ -35,7 +35,8 @@ type Event struct {
 	// concurrent transactions may commit in another order.
 	ID    string `json:"id"`
 	Topic string `json:"topic"`
-	// Key identifies the thing that the event is about, and Version is that thing's version after the event.
+	// Key identifies the thing that the event is about, and Version is that thing's version after the event. In a module with tenants, Key
+	// also has the tenant; see tenancy.Split.
 	Key     string `json:"key"`
 	Version int64  `json:"version"`
 	// Schema is the version of the payload's format.

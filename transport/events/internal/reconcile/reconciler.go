@@ -12,6 +12,7 @@ import (
 
 	"holon/transport/events/internal/model"
 	"holon/transport/payload"
+	"holon/transport/tenancy"
 )
 
 const (
@@ -269,17 +270,19 @@ func (r *Reconciler) correctKeys(ctx context.Context, readGaps gapReader) (int, 
 	if _, err := r.request(ctx, model.ReconcileRequest{Gaps: gaps, Forget: keys}); err != nil {
 		return 0, err
 	}
-	if err := r.sendCurrentState(ctx, gaps[0].After, keys); err != nil {
-		return 0, err
+	for tenant, ownKeys := range tenancy.ByTenant(keys) {
+		if err := r.sendCurrentState(ctx, gaps[0].After, tenant, ownKeys); err != nil {
+			return 0, err
+		}
 	}
 	_, err = r.request(ctx, model.ReconcileRequest{Gaps: gaps, Unhear: keys})
 	return len(keys), err
 }
 
-// sendCurrentState sends the subscriber the current state of some keys, in the form of events. All these events get the id eventID,
-// which belongs to a past event. So they sort before all later events.
-func (r *Reconciler) sendCurrentState(ctx context.Context, eventID string, keys []string) error {
-	facts, err := r.State(ctx, keys)
+// sendCurrentState sends the subscriber the current state of some keys of a tenant, in the form of events. All these events get the
+// id eventID, which belongs to a past event. So they sort before all later events.
+func (r *Reconciler) sendCurrentState(ctx context.Context, eventID string, tenant tenancy.Tenant, keys []string) error {
+	facts, err := r.State(tenant.With(ctx), keys)
 	if err != nil {
 		return fmt.Errorf("read the current state: %w", err)
 	}
@@ -291,9 +294,11 @@ func (r *Reconciler) sendCurrentState(ctx context.Context, eventID string, keys 
 			if err != nil {
 				return fmt.Errorf("encode %s: %w", f.Topic, err)
 			}
-			deliveries[i] = model.Delivery{Replay: CurrentStatePrefix + model.NewID(), Event: &model.Event{
-				ID: cmp.Or(eventID, uuid.Nil.String()), Topic: f.Topic, Key: f.Key, Version: f.Version, Schema: f.Schema, Time: time.Now().UTC(), Data: data,
-			}}
+			e := &model.Event{
+				ID: cmp.Or(eventID, uuid.Nil.String()), Topic: f.Topic, Key: tenant.Key(f.Key), Version: f.Version, Schema: f.Schema, Time: time.Now().UTC(), Data: data,
+			}
+			model.SetEnvelope(e, model.Envelope{Values: tenant.AddTo("")})
+			deliveries[i] = model.Delivery{Replay: CurrentStatePrefix + model.NewID(), Event: e}
 		}
 		errs = append(errs, r.Send(ctx, deliveries))
 	}

@@ -1,0 +1,89 @@
+package modules
+
+import (
+	"context"
+	"errors"
+	"regexp"
+	"slices"
+
+	"holon/modules/internal/inlets"
+	"holon/modules/internal/release"
+	"holon/transport/contract"
+	"holon/transport/payload"
+	"holon/transport/shape"
+	"holon/transport/tenancy"
+)
+
+// tenantNamePattern limits the name of the tenant's value, because it is also the name of a column and of a setting of PostgreSQL.
+var tenantNamePattern = regexp.MustCompile(`^[a-z][a-z0-9_]{0,39}$`)
+
+// Tenant declares which context value is the tenant. One module's declaration applies to all modules of the program, except those with
+// [SharedByTenants]. Others may repeat it, so that it also applies in their own tests. docs/tenants.md is the guide.
+//
+// Each tenant then has its own keys for events, timers, runs, signals, stored replies, tallies, caches and feeds. On PostgreSQL, the modules'
+// statements run under row-level security, with the tenant in the setting app.NAME. Work without a tenant fails, unless its context comes
+// from [contract.ContextValue.All].
+func Tenant[T any](v contract.ContextValue[T]) Option {
+	return func(m Module) Module {
+		if !tenantNamePattern.MatchString(v.Name) || v.MayDiffer {
+			return m.withError("modules.Tenant takes a context value without MayDiffer, whose Name has up to 40 lower-case letters, digits and "+
+				"underscores, not %q", v.Name)
+		}
+		m.tenants.Declared = append(slices.Clip(m.tenants.Declared), release.Tenants{Value: v.Info()})
+		return m
+	}
+}
+
+// FirstTenant is like [Tenant], for a program that has run without the value. The events, timers, runs and stored replies that have no
+// tenant at the first start then belong to first. On later starts the part is like Tenant, so it can stay.
+func FirstTenant[T any](v contract.ContextValue[T], first T) Option {
+	return func(m Module) Module {
+		tenant, err := tenantWithValue(v, first)
+		if err != nil {
+			return m.withError("modules.FirstTenant: %w", err)
+		}
+		m.tenants.Declared = append(slices.Clip(m.tenants.Declared), release.Tenants{Value: v.Info(), First: tenant})
+		return m.add(Tenant(v))
+	}
+}
+
+// SharedByTenants exempts a module from [Tenant], because its data belongs to no tenant. All tenants then share its keys, and its statements
+// see all rows. The modules that come with holon declare it.
+func SharedByTenants() Option {
+	return func(m Module) Module { m.tenants.IsShared = true; return m }
+}
+
+// TenantOf names the tenant of each message that a webhook or a broker sends to an [Inbound] topic of the module. v is the value of [Tenant].
+// A message for which tenant returns the empty string is parked.
+//
+// Without the part, such a message has no tenant. Its handlers must then set one themselves, and as a [Signal] it is parked.
+func TenantOf[E, T any](topic contract.Topic[E], v contract.ContextValue[T], tenant func(E) T) Option {
+	read := func(data []byte) (tenancy.Tenant, error) {
+		var e E
+		if err := payload.Read(data, &e, shape.Origin{IsForeign: true}); err != nil {
+			return tenancy.Tenant{}, err
+		}
+		return tenantWithValue(v, tenant(e))
+	}
+	return func(m Module) Module {
+		if tenant == nil {
+			return m.withError("modules.TenantOf for %s takes a function that returns the tenant of a message", topic.Name)
+		}
+		m.tenants.Sources = append(slices.Clip(m.tenants.Sources), inlets.TenantSource{Topic: topic.Name, Read: read})
+		return m.add(Tenant(v))
+	}
+}
+
+var errInvalidTenant = errors.New("the tenant is empty, too long or not on one line")
+
+func tenantWithValue[T any](v contract.ContextValue[T], value T) (tenancy.Tenant, error) {
+	ctx, err := v.With(context.Background(), value)
+	if err != nil {
+		return tenancy.Tenant{}, err
+	}
+	tenant := tenancy.Name(v.Name).Of(ctx)
+	if tenant.IsMissing() {
+		return tenant, errInvalidTenant
+	}
+	return tenant, nil
+}
