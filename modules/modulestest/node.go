@@ -71,7 +71,7 @@ func Start(t *testing.T, mode Mode, modulesToRun []modules.Module, options ...Op
 		c.database = databaseForDir(t, c.dir, c.noSuperuser)
 	}
 	n := &Node{t: t, placed: modulesToRun, Dir: c.dir, Database: c.database, feeds: c.addFakeBrokers(modulesToRun), mailbox: &c.mailbox}
-	t.Cleanup(func() { reportLikeWarnings(t, n.holonNodes) })
+	t.Cleanup(func() { reportSQLiteWarnings(t, n.holonNodes) })
 	t.Cleanup(func() { c.parkedRuns.report(t) })
 	t.Cleanup(n.Stop)
 	if mode.separateNodes {

@@ -7,6 +7,7 @@ import (
 	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/internal/write"
 	"holon/modules/storage/postgres"
+	"holon/transport/contract"
 )
 
 // AfterCommit calls fn when the transaction that ctx belongs to is on disk, and never after a rollback. fn must not block. On SQLite
@@ -28,7 +29,9 @@ func WithCommit(ctx context.Context, statement postgres.CommitStatement) error {
 	if r == nil || !r.Gate.OnPostgres {
 		return fmt.Errorf("write with a commit: %w", write.ErrNoTransaction)
 	}
-	r.CommitStatements = append(r.CommitStatements, pgdriver.CommitStatement(statement))
+	r.CommitStatements = append(r.CommitStatements, pgdriver.CommitStatement{
+		SQL: statement.SQL, Args: statement.Args, Row: statement.Row, Proof: statement.Proof, Proven: statement.Proven, Values: contract.EncodedValuesOf(ctx),
+	})
 	return nil
 }
 

@@ -35,6 +35,14 @@ func (d *DB) Check(ctx context.Context) error {
 	return d.gate.WhileOpen(func() error { return d.engine.CheckWritable(ctx) })
 }
 
+// FilterWarnings describes each statement on SQLite that lacks the filter of its tenant; see Params.Testing. Only holon itself calls it.
+func (d *DB) FilterWarnings() []string {
+	if d.sqlite == nil {
+		return nil
+	}
+	return d.sqlite.FilterWarnings()
+}
+
 // LikeWarnings describes each statement whose LIKE would have had another result on PostgreSQL; see Params.Testing. Only holon itself
 // calls it.
 func (d *DB) LikeWarnings() []string {

@@ -164,6 +164,9 @@ func (s *Store) HasHandled(ctx context.Context, r events.Receipt) (bool, error) 
 	return handling == storedwork.Handled, nil
 }
 
+// asOwner returns a context whose statements run as the node's role, and not as a tenant.
+func (s *Store) asOwner(ctx context.Context) context.Context { return s.db.Tenant().All().With(ctx) }
+
 // moduleWithReceiptsOf returns the module whose data has a subscriber's receipts. Those of a renamed module are in this module's database.
 func (s *Store) moduleWithReceiptsOf(subscriber string) string {
 	module := moduleOf(subscriber)
@@ -175,6 +178,7 @@ func (s *Store) moduleWithReceiptsOf(subscriber string) string {
 
 // findReceipt looks into the inbox of a module. The connections of this module reach it, unless it is another SQLite file.
 func (s *Store) findReceipt(ctx context.Context, module string, r events.Receipt) (handling storedwork.Handling, err error) {
+	ctx = s.asOwner(ctx)
 	source := s.db.Unopened(module)
 	find := func(conn storage.DBTX) (err error) {
 		handling, err = s.work.Inbox.Find(ctx, storedwork.In(source, conn), r)

@@ -117,7 +117,7 @@ func (t *Takeover) isAlone(ctx context.Context) (isAlone bool, err error) {
 	if !t.store.db.Shared() {
 		return true, nil
 	}
-	err = t.store.queries.Read(ctx, func(ctx context.Context, db storage.DBTX) (err error) {
+	err = t.store.queries.Read(t.store.asOwner(ctx), func(ctx context.Context, db storage.DBTX) (err error) {
 		others, err := t.store.data.OtherReplicas(ctx, db, t.store.record.Load().declared.digest)
 		isAlone = others == nil && err == nil
 		return err
@@ -228,5 +228,5 @@ func (t *Takeover) changeTimerKeys(ctx context.Context, data storedwork.Data, r 
 
 // write runs fn as holon's own work, which on PostgreSQL is READ COMMITTED.
 func (t *Takeover) write(ctx context.Context, fn func(context.Context, storage.DBTX) error) error {
-	return t.store.queries.Write(storage.Freeing(ctx), fn)
+	return t.store.queries.Write(storage.Freeing(t.store.asOwner(ctx)), fn)
 }

@@ -15,7 +15,7 @@ const maxTrialBytes = 4 << 30
 // tryMigrations runs the pending migrations and handovers on copies, and adds what that shows to the plans.
 //
 // A check copies the real rows. A start begins with empty tables. It makes no copy if the migrations only add, and Open can guard them,
-// which takes a transaction on PostgreSQL.
+// which takes a transaction on PostgreSQL. Open cannot guard the policies of a module with tenants.
 func tryMigrations(ctx context.Context, plans []*storePlan, accept []string, isCheck bool) error {
 	var trials []migrationTrial
 	var upgrades []*storage.Upgrade
@@ -28,7 +28,7 @@ func tryMigrations(ctx context.Context, plans []*storePlan, accept []string, isC
 	}
 	mustSucceed := func() bool { return isCheck || mayStrandData(trials) }
 	mayRemove := func() bool { return slices.ContainsFunc(trials, migrationTrial.hasUntriedRemoval) }
-	lacksGuard := slices.ContainsFunc(trials, func(t migrationTrial) bool { return t.changesData() && !t.CanGuardAll() })
+	lacksGuard := slices.ContainsFunc(trials, func(t migrationTrial) bool { return t.changesData() && (!t.CanGuardAll() || t.needsPolicies()) })
 	if !mustSucceed() && (mayRemove() || lacksGuard) {
 		if err := storage.TryUpgrades(ctx, upgrades, 0); err != nil {
 			return err
@@ -46,6 +46,9 @@ func tryMigrations(ctx context.Context, plans []*storePlan, accept []string, isC
 	for _, t := range trials {
 		t.reportMarks()
 		t.reportChangedTables()
+		if err := t.reportPolicyGaps(ctx); err != nil {
+			return err
+		}
 		if !slices.Contains(upgrades, t.Upgrade) {
 			continue
 		}
@@ -95,6 +98,27 @@ func (t migrationTrial) findingName() string { return t.plan.Module() + ":migrat
 func (t migrationTrial) steps() int { return len(t.Pending) + len(t.Handovers) }
 
 func (t migrationTrial) changesData() bool { return t.plan.owner != "" && len(t.Pending) > 0 }
+
+// needsPolicies reports whether Open would refuse a table without row-level security. After a migration, so would the release before.
+func (t migrationTrial) needsPolicies() bool { return t.plan.db.Shared() && t.plan.db.Tenant() != "" }
+
+// reportPolicyGaps refuses what Open would refuse, before any migration has run.
+func (t migrationTrial) reportPolicyGaps(ctx context.Context) error {
+	p := t.plan
+	gaps := t.PolicyGaps
+	var err error
+	if t.needsPolicies() && t.steps() == 0 && p.owner != "" && !p.isUnchanged() {
+		err = p.source.Read(ctx, func(db storage.DBTX) (err error) {
+			gaps, err = t.Data.PolicyGaps(ctx, db)
+			return err
+		})
+	}
+	if gaps != "" {
+		p.refuse(p.Module()+":policies", "Add those statements to a migration. A table that all tenants share can have the policy USING (true).",
+			"policies would not keep the tenants apart: %s", gaps)
+	}
+	return err
+}
 
 // isMarkedAsBreaking reports whether a migration stops the release before. That mark covers the other migrations too.
 func (t migrationTrial) isMarkedAsBreaking() bool {

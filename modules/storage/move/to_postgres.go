@@ -41,9 +41,11 @@ func (c *moduleCopy) copyToPostgres(ctx context.Context) (err error) {
 	case c.result.StoreID:
 		c.Tell("comparing " + c.module + " with an earlier copy on the server")
 		c.result.Already = true
-		err = inTransaction(ctx, c.conn, func(tx *sql.Tx) (err error) {
-			c.result.Tables, err = c.compareTables(ctx, tx)
-			return err
+		err = inTransaction(ctx, c.conn, func(tx *sql.Tx) error {
+			return withoutForce(ctx, tx, func() (err error) {
+				c.result.Tables, err = c.compareTables(ctx, tx)
+				return err
+			})
 		})
 	case "":
 		c.Tell("copying " + c.module)
@@ -87,8 +89,10 @@ func (c *moduleCopy) copyDataIntoSchema(ctx context.Context) (copied []Table, er
 			if err != nil {
 				return err
 			}
-			copied, err = c.copyTablesIntoSchema(ctx, file, tx, tables)
-			return err
+			return withoutForce(ctx, tx, func() (err error) {
+				copied, err = c.copyTablesIntoSchema(ctx, file, tx, tables)
+				return err
+			})
 		})
 		for _, t := range tables { // name each table, because the database may hold tables of other applications
 			if err == nil {

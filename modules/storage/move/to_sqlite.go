@@ -70,14 +70,17 @@ func (c *moduleCopy) copyToSQLite(ctx context.Context) (err error) {
 		if err := checkNothingWaits(ctx, tx, c.module); err != nil {
 			return err
 		}
-		if fileExists {
-			c.Tell("comparing " + c.module + " with an earlier copy in " + c.DataDir)
-			c.result.Already = true
-			c.result.Tables, err = c.compareTables(ctx, tx)
-		} else {
-			c.Tell("copying " + c.module)
-			c.result.Tables, err = c.copyDataIntoSQLiteFile(ctx, tx, tables)
-		}
+		err = withoutForce(ctx, tx, func() (err error) {
+			if fileExists {
+				c.Tell("comparing " + c.module + " with an earlier copy in " + c.DataDir)
+				c.result.Already = true
+				c.result.Tables, err = c.compareTables(ctx, tx)
+			} else {
+				c.Tell("copying " + c.module)
+				c.result.Tables, err = c.copyDataIntoSQLiteFile(ctx, tx, tables)
+			}
+			return err
+		})
 		if err != nil {
 			return err
 		}
@@ -279,6 +282,9 @@ func (c *moduleCopy) dryRunCopyToSQLite(ctx context.Context) error {
 		}
 		tables, err := postgresTables(ctx, tx, c.module)
 		if err != nil {
+			return err
+		}
+		if err := shadowForcedTables(ctx, tx, c.schemaName()); err != nil {
 			return err
 		}
 		return storage.ViewLocked(ctx, c.stagingDir(), c.module, func(ctx context.Context, file storage.DBTX) error {

@@ -116,7 +116,7 @@ func (s Session) Begin(loose bool) error {
 func (s Session) Commit(ctx context.Context, last []CommitStatement) error {
 	all := make([]pgdriver.CommitStatement, len(last))
 	for i, l := range last {
-		all[i] = pgdriver.CommitStatement(l)
+		all[i] = pgdriver.CommitStatement{SQL: l.SQL, Args: l.Args, Row: l.Row, Proof: l.Proof, Proven: l.Proven}
 	}
 	return pgdriver.WithSession(s.Conn, func(s *pgdriver.Session) error {
 		_, err := s.Commit(ctx, all, false)

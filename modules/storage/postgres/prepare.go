@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"holon/modules/storage/internal/shadowing"
+	"holon/modules/storage/internal/tenantrole"
 )
 
 // Prepare sets up PostgreSQL for a node. It creates the role and the database that c names, and the given schemas, if they are
@@ -44,6 +45,22 @@ func Prepare(ctx context.Context, admin, c Config, schemas []string) (created []
 		}
 	}
 	return nil, checkPrivileges(ctx, p.db, p.role, p.database, schemas)
+}
+
+// PrepareTenants follows [Prepare] for a program with modules.Tenant. It creates the second role that the statements of tenants need, unless the
+// node's role has one or owns the database. It returns a description of the new role, if there is one.
+func PrepareTenants(ctx context.Context, admin, c Config) (created []string, err error) {
+	p := &provisioner{admin: admin}
+	err = p.connect(ctx, c.pgx.Database)
+	defer func() { err = errors.Join(err, p.db.Close()) }()
+	if err != nil {
+		return nil, err
+	}
+	role, isNew, err := tenantrole.FindOrCreate(ctx, p.db, c.pgx.User)
+	if isNew {
+		created = append(created, "role "+role+", for the statements of tenants")
+	}
+	return created, err
 }
 
 // provisioner creates the role, the database and the schemas that a node needs. It lives for one call of Prepare.

@@ -12,6 +12,7 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
+	"holon/modules"
 	"holon/modules/storage"
 	"holon/modules/storage/postgres"
 )
@@ -56,6 +57,7 @@ func newDBInitCommand(e program.CommandEnvironment) *cobra.Command {
 			if len(args) > 0 && postgres.HasPassword(url) || postgres.HasPassword(adminURL) {
 				fmt.Fprintln(c.ErrOrStderr(), "warning: every account of this machine can read the password in the list of processes: write it to ~/.pgpass")
 			}
+			hasTenants := modules.TenantValue(e.Program.Modules).Name != ""
 			modules, err := node.ModulesWithStores(s.WithAllModules())
 			if err != nil {
 				return err
@@ -67,6 +69,11 @@ func newDBInitCommand(e program.CommandEnvironment) *cobra.Command {
 				}
 			}
 			created, err := postgres.Prepare(c.Context(), creator, database, schemas)
+			if err == nil && hasTenants {
+				var role []string
+				role, err = postgres.PrepareTenants(c.Context(), creator, database)
+				created = append(created, role...)
+			}
 			for _, what := range created {
 				fmt.Fprintln(c.OutOrStdout(), "made", what)
 			}

@@ -45,6 +45,7 @@ func NewParts(c Config) *Parts {
 	p.Gate.InFlight.Close()
 	p.Store = store.Tracker{Module: c.Module, Release: c.Release, Log: c.Log, Dir: c.Dir, NewStore: c.NewStore, Database: c.Database}
 	p.Migrations = migrate.Set{Module: c.Module, Release: c.Release, Log: c.Log, OnPostgres: onPostgres, Location: p.Store.Location, Progress: &p.Progress}
+	p.Migrations.Tenant = c.Tenant
 	p.Migrations.SetModuleFiles(c.Migrations)
 	p.DiskFull = DiskFullReporter{module: c.Module, log: c.Log}
 	p.Ownership = OwnershipCheck{module: c.Module}

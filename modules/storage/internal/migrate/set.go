@@ -16,11 +16,14 @@ import (
 	"holon/modules/storage/internal/sqlconn"
 	"holon/modules/storage/internal/sqlrows"
 	"holon/modules/storage/internal/store"
+	"holon/transport/tenancy"
 )
 
 // Set holds all migrations that this binary has for one database: the module's own, and those of attached components such as
 // the event log. Both engines use it to compare a database with this binary.
 type Set struct {
+	// Tenant is storage.Params.Tenant.
+	Tenant          tenancy.Name
 	Module, Release string
 	// ModuleFiles are the migrations of the module itself.
 	ModuleFiles fs.FS
@@ -157,4 +160,12 @@ type LaterSchemaError struct {
 func (e *LaterSchemaError) Error() string {
 	return fmt.Sprintf("a later release has changed the schema of %s in %s (it is at %d, and this release knows %d)",
 		e.Part, e.Path, e.Has, e.Knows)
+}
+
+// SQLiteFiles returns the migrations of a component as SQLite runs them.
+func (s *Set) SQLiteFiles(files fs.FS) fs.FS {
+	if s.Tenant == "" {
+		return portable.RewriteForSQLite(files)
+	}
+	return portable.RewriteForSQLite(portable.WithoutRowSecurity(files))
 }

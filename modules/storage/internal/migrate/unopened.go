@@ -41,6 +41,8 @@ type Data interface {
 	Neighbors(ctx context.Context) ([]string, error)
 	// QueryAllRows returns the one value of a query, from which no policy hides a row.
 	QueryAllRows(ctx context.Context, query string) (string, error)
+	// PolicyGaps implements [Unopened.PolicyGaps].
+	PolicyGaps(ctx context.Context, db sqlconn.DBTX) (string, error)
 	// Try implements [Try] for the upgrades on this engine.
 	Try(ctx context.Context, upgrades []*Upgrade, maxBytes int64)
 	// Change runs fn in a transaction, when no node of another release can write any more. It then gives the data the name newName.
@@ -52,6 +54,12 @@ type Validator interface {
 	// Validate calls read after the check, unless the schema has no data. Its connections stay open until Disconnect.
 	Validate(ctx context.Context, read func(sqlconn.DBTX) error) error
 	Disconnect()
+}
+
+// PolicyGaps describes where row-level security would not keep the module's tenants apart, with the remedies. It is empty on SQLite. db must
+// come from Read.
+func (u Unopened) PolicyGaps(ctx context.Context, db sqlconn.DBTX) (string, error) {
+	return u.engine.PolicyGaps(ctx, db)
 }
 
 // SetHandedOver names the tables that this release takes from the DB's module or gives to it.

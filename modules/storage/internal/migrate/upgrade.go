@@ -46,6 +46,8 @@ type Outcome struct {
 	// Removes is true if a migration takes anything away, and harmful lists those that make a Change. A later migration may undo either.
 	Removes bool
 	harmful []Migration
+	// PolicyGaps is what [Unopened.PolicyGaps] would return after the migrations.
+	PolicyGaps string
 	// ChangedTables are the tables of Upgrade.Gives whose rows or columns a migration changes.
 	ChangedTables []string
 }

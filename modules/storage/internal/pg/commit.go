@@ -11,6 +11,7 @@ import (
 	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/internal/write"
 	"holon/modules/storage/postgres"
+	"holon/transport/contract"
 	"holon/transport/wake"
 )
 
@@ -146,6 +147,7 @@ func (c *committer) resolveUnconfirmedCommit(ctx context.Context, lockKey int64,
 	if proof < 0 {
 		return false, false
 	}
+	ctx = contract.WithEncodedValues(ctx, commitStatements[proof].Values)
 	ctx, cancel := context.WithTimeout(pgdriver.WithPin(ctx, nil), time.Until(retryDeadline(ctx))*9/10) // leave time to tell the caller that the outcome is unknown
 	defer cancel()
 	for {

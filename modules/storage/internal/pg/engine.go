@@ -96,6 +96,7 @@ func New(parts *engine.Parts, o Options) *Engine {
 		log: c.Log, progress: &parts.Progress, diskFull: &parts.DiskFull, gate: &parts.Gate,
 		prefix: o.Prefix, id: rand.Text(), node: c.Node, schema: schema,
 	}
+	e.pools.tenancy.Name = c.Tenant
 	e.setup = schemaSetup{schema: schema, pools: &e.pools, store: &parts.Store, log: c.Log, program: o.Program, joining: o.Joining, isCopy: o.IsCopy}
 	e.lease = schemaLease{schema: schema, pools: &e.pools, node: c.Node}
 	e.retrier.metric = metrics.Retries
@@ -158,6 +159,9 @@ func (e *Engine) Start(ctx context.Context, bindings []engine.QueryBinder) error
 		if err := e.prepareSchema(ctx, record); err != nil {
 			return err
 		}
+		if err := e.prepareTenants(ctx); err != nil {
+			return err
+		}
 		if err := e.lease.acquire(ctx); err != nil {
 			return err
 		}
@@ -194,6 +198,32 @@ func (e *Engine) prepareSchema(ctx context.Context, record *store.Record) error 
 		lock: migrationLock{table: e.schema.table(lock.DefaultLockTableName), id: e.id, renewPool: e.pools.internal, progress: e.progress},
 	}
 	return migrator.migrate(ctx)
+}
+
+// prepareTenants checks that the policies keep the module's tenants apart, and makes its statements run under their role.
+func (e *Engine) prepareTenants(ctx context.Context) error {
+	protection := e.schema.protection()
+	if protection.name == "" {
+		return nil
+	}
+	role, err := tenantGrants{protection}.apply(ctx, e.pools.internal)
+	if err != nil {
+		return err
+	}
+	gaps, err := protection.gaps(ctx, e.pools.internal)
+	if err != nil {
+		return err
+	}
+	if gaps != "" {
+		return fmt.Errorf("policies would not keep its tenants apart: %s", gaps)
+	}
+	e.pools.tenancy.Activate(role)
+	hidden, err := protection.hiddenTables(ctx, e.pools.internal)
+	if hidden != "" {
+		e.log.Warn("policies also hide rows from the node's role, so dumps and work for all tenants fail", "tables", hidden,
+			"hint", "add a migration with ALTER TABLE … NO FORCE ROW LEVEL SECURITY")
+	}
+	return err
 }
 
 // prepareQueries opens the sessions for writing, and prepares the module's queries on them and on the read pools.
@@ -342,7 +372,7 @@ func (e *Engine) TranslateError(err error) error {
 // explainStartError adds the database's address to an error with which the server has rejected the node.
 func (e *Engine) explainStartError(err error) error {
 	_, explained := errors.AsType[*GrantError](err)
-	if !explained && !isHiddenByPolicy(err) && postgres.KindOf(err) == postgres.Refused {
+	if !explained && !pgdriver.IsHiddenByPolicy(err) && postgres.KindOf(err) == postgres.Refused {
 		return fmt.Errorf("the database at %s refuses this node's connection: %w", e.schema.database.Where(), err)
 	}
 	return err

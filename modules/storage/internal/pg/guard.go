@@ -26,9 +26,14 @@ func newGuard(ctx context.Context, db sqlrows.Querier, schema *moduleSchema, h m
 	v = guardingVersionTable{Store: h.Versions, schema: schema}
 	if h.Name == schema.module && schema.migrations.Guarded != nil {
 		v.files = schema.migrations.Guarded
-		v.first.Columns, err = readColumns(ctx, db, schema.name)
+		v.first, err = v.readSchema(ctx, db)
 	}
 	return v, err
+}
+
+func (v guardingVersionTable) readSchema(ctx context.Context, db sqlrows.Querier) (migrate.Schema, error) {
+	columns, err := readColumns(ctx, db, v.schema.name)
+	return migrate.Schema{Columns: columns, HasTenants: v.schema.migrations.Tenant != ""}, err
 }
 
 // tableFor returns the table for the migration that runs next.
@@ -36,16 +41,16 @@ func (v guardingVersionTable) tableFor(ctx context.Context, db sqlrows.Querier, 
 	if !slices.Contains(v.files, file) {
 		return v.Store, nil
 	}
-	v.last.Columns, err = readColumns(ctx, db, v.schema.name)
+	v.last, err = v.readSchema(ctx, db)
 	return v, err
 }
 
 func (v guardingVersionTable) Insert(ctx context.Context, db database.DBTxConn, r database.InsertRequest) error {
-	after, err := readColumns(ctx, db, v.schema.name)
+	after, err := v.readSchema(ctx, db)
 	if err != nil {
 		return err
 	}
-	if changes := migrate.NewHarm(v.first, v.last, migrate.Schema{Columns: after}, v.schema.migrations.HandedOver); changes != nil {
+	if changes := migrate.NewHarm(v.first, v.last, after, v.schema.migrations.HandedOver); changes != nil {
 		return &unmarkedError{module: v.schema.module, changes: changes}
 	}
 	return v.Store.Insert(ctx, db, r)

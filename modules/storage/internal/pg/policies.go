@@ -2,10 +2,7 @@ package pg
 
 import (
 	"context"
-	"errors"
 	"slices"
-
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"holon/modules/storage/internal/migrate"
 	"holon/modules/storage/internal/sqlconn"
@@ -74,10 +71,4 @@ func setsCustomSetting(statement string) bool {
 		}
 	}
 	return false
-}
-
-// isHiddenByPolicy reports whether a statement has failed because row_security is off. Its code is that of a missing right.
-func isHiddenByPolicy(err error) bool {
-	e, ok := errors.AsType[*pgconn.PgError](err)
-	return ok && e.Routine == "check_enable_rls"
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"holon/modules/storage/internal/migrate"
+	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/internal/presence"
 	"holon/modules/storage/internal/sqlconn"
 	"holon/modules/storage/internal/sqlrows"
@@ -211,7 +212,7 @@ func (s *moduleSchema) copyGrants(ctx context.Context, tx sqlconn.DBTX, table st
 // explainPermissionError converts "permission denied" and "must be owner" (42501) into a *GrantError, if it can find the missing
 // privilege.
 func (s *moduleSchema) explainPermissionError(ctx context.Context, db sqlrows.Querier, err error) error {
-	if sqlState(err) != "42501" || isHiddenByPolicy(err) {
+	if sqlState(err) != "42501" || pgdriver.IsHiddenByPolicy(err) {
 		return err
 	}
 	switch g, queryErr := s.missingGrants(ctx, db); {
@@ -273,4 +274,9 @@ func inspectSchema(ctx context.Context, db sqlrows.Querier, schema string) (info
 func tableExists(ctx context.Context, db sqlrows.Querier, name string) (exists bool, err error) {
 	err = db.QueryRowContext(ctx, `SELECT to_regclass($1) IS NOT NULL`, name).Scan(&exists)
 	return exists, err
+}
+
+// protection returns the check of the module's tables against its tenants.
+func (s *moduleSchema) protection() tenantProtection {
+	return tenantProtection{name: s.migrations.Tenant, schemas: []string{s.name, s.adopted}}
 }

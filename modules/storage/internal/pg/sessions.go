@@ -41,6 +41,8 @@ type modulePools struct {
 	grouping *sql.DB
 	// periodic is the pool for statements that serve all modules of the node. It has no schema.
 	periodic *sql.DB
+	// tenancy applies to the pools that run the module's statements, if it has a name.
+	tenancy pgdriver.Tenancy
 }
 
 // open creates the pools, which connect when they are first used.
@@ -58,6 +60,11 @@ func (p *modulePools) open(schema *moduleSchema, node string, writers int, isola
 	p.readCommitted = open(postgres.SessionOptions{AdoptedSchema: schema.adopted, Reads: true, Loose: true}, maxReaders)
 	p.internal = open(postgres.SessionOptions{Loose: true}, writers)
 	p.grouping = open(postgres.SessionOptions{AdoptedSchema: schema.adopted, LockTimeout: groupLockTimeout}, 1)
+	if p.tenancy.Name != "" {
+		for _, db := range []*sql.DB{p.writing, p.reading, p.readCommitted, p.grouping} {
+			p.tenancy.ApplyTo(db)
+		}
+	}
 	name := presence.ApplicationName("*", presence.LeasedPrefix+node)
 	p.periodic = schema.database.Open(postgres.SessionOptions{Name: name, Shared: true, Loose: true, LockTimeout: periodic.LockTimeout}, defaultWriters)
 }

@@ -21,6 +21,7 @@ import (
 	"holon/modules/storage/internal/sqlitefile"
 	"holon/modules/storage/internal/sqlrows"
 	"holon/modules/storage/internal/store"
+	"holon/modules/storage/internal/tenantrole"
 	"holon/modules/storage/postgres"
 	"holon/transport/wake"
 )
@@ -110,6 +111,9 @@ func (s *schemaSetup) validate(ctx context.Context, db sqlrows.Querier, record *
 	}
 	if err == nil {
 		err = s.checkSessionSettings(ctx, info.exists)
+	}
+	if err == nil && s.schema.migrations.Tenant != "" {
+		_, err = tenantrole.Find(ctx, db, "")
 	}
 	if err == nil && info.hasTable("holon_needs") {
 		err = s.schema.checkReleaseMayWrite(ctx, db)

@@ -104,7 +104,7 @@ func (m *moduleTrial) moveTo(ctx context.Context, tx *sql.Tx, copied *pgcopy.Cop
 	return err
 }
 
-// run runs the migrations, and then the handovers.
+// run runs the migrations, checks the policies that they leave, and then runs the handovers.
 func (m *moduleTrial) run(ctx context.Context) (err error) {
 	if m.policies, err = newPolicyRule(ctx, m.tx, m.schema, m.isFirstRun); err != nil {
 		return err
@@ -125,6 +125,11 @@ func (m *moduleTrial) run(ctx context.Context) (err error) {
 		if err := observer.CompareSchema(ctx); err != nil {
 			return err
 		}
+	}
+	protection := dataOf(m.upgrade).schema.protection()
+	protection.schemas[0] = m.schema
+	if m.upgrade.PolicyGaps, err = protection.gaps(ctx, m.tx); err != nil {
+		return err
 	}
 	if m.copy.Shortfall != "" {
 		return nil
@@ -243,6 +248,7 @@ func (m *moduleTrial) Schema(ctx context.Context) (migrate.Schema, error) {
 	if err != nil {
 		return all, err
 	}
+	all.HasTenants = dataOf(m.upgrade).schema.migrations.Tenant != ""
 	for _, other := range m.copy.OtherSchemas() {
 		columns, err := readColumns(ctx, m.tx, m.copy.Schema(other))
 		if err != nil {

@@ -74,6 +74,10 @@ func (p unopened) moduleOfProgram(ctx context.Context, pool *sql.DB, schema stri
 	return info.owner, hasOwnPrefix && p.own.setup.checkSchemaOwnedByProgram(info, nil) == nil
 }
 
+func (p unopened) PolicyGaps(ctx context.Context, db sqlconn.DBTX) (string, error) {
+	return p.schema.protection().gaps(ctx, db)
+}
+
 func (p unopened) QueryAllRows(ctx context.Context, query string) (result string, err error) {
 	err = p.withPool(p.schema.name, func(pool *sql.DB) error {
 		tx, err := pool.BeginTx(ctx, nil)

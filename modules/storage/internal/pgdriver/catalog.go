@@ -51,7 +51,7 @@ var selectCatalogFacts = newInternalStatement(`WITH RECURSIVE statement AS MATER
 	UNION ALL SELECT '', unnest(proconfig) FROM functions
 	UNION ALL SELECT 'hidden writes', NULL FROM functions WHERE provolatile = 'v' AND (source ~* '(?<!raise )exception|execute' OR NOT is_readable)
 	UNION ALL SELECT 'side effects', NULL FROM used WHERE EXISTS (SELECT FROM functions WHERE provolatile <> 'i')
-		OR EXISTS (SELECT FROM pg_class WHERE oid = ANY (oids) AND (relhasrules OR relrowsecurity OR relkind = 'f'))
+		OR EXISTS (SELECT FROM pg_class WHERE oid = ANY (oids) AND (relhasrules OR relkind = 'f'))
 		OR EXISTS (SELECT FROM pg_proc WHERE provolatile = 'v' AND proname = ANY (calls))
 		OR EXISTS (SELECT FROM pg_type WHERE typname = ANY (names) AND typtype = 'd')
 	UNION ALL SELECT 'side effects', NULL FROM used, pg_proc WHERE NOT writes AND provolatile = 'v' AND oid = ANY (ARRAY(

@@ -82,6 +82,8 @@ type pipelineStep struct {
 	effects effects
 	// allowsScans is true if the statement may scan tables, although the settings of its transaction avoid that.
 	allowsScans bool
+	// identity is set for the statements of a module with tenants.
+	identity identity
 	// errNotOneRow is nil unless the statement was delayed, and must change exactly one row.
 	errNotOneRow error
 
@@ -220,7 +222,7 @@ func (c *conn) send(ctx context.Context, steps []*pipelineStep) *roundTrip {
 	p := c.pg.StartPipeline(ctx)
 	c.pooled.closeLeftovers(p)
 	c.deallocateOutdated(ctx, p, steps)
-	steps = c.state.track(c, steps)
+	steps = withIdentities(c.state.track(c, steps))
 	endsTransaction := len(steps) > 0 && steps[len(steps)-1].endsTransaction()
 	cleansSession := endsTransaction && c.state.isChanged() && c.pin == nil
 	if cleansSession {

@@ -40,6 +40,8 @@
 //
 // Package sqldriver borrows its read sessions from a [SessionPool] (session_pool.go), without database/sql.
 //
+// In a module with tenants, each round trip first sets the role and the tenant of its statements (tenant.go).
+//
 // A [Pin] keeps one server session for a caller's sql.Conn (pin.go). That session is cleaned only when the Pin is closed.
 //
 // # Connections

@@ -95,13 +95,14 @@ func (s *Session) execScript(ctx context.Context, text string) (tag pgconn.Comma
 			e |= changesSession | takesLock
 		}
 	}
-	err = s.withPgxConn(ctx, e, s.mayAllowScansFor(text), func(c *pgx.Conn) error {
+	id := s.identityFor(ctx, text)
+	err = s.withPgxConn(ctx, e, s.mayAllowScansFor(text), id, func(c *pgx.Conn) error {
 		results := c.PgConn().Exec(ctx, text)
 		for results.NextResult() {
 			tag, _ = results.ResultReader().Close() // results.Close returns the error too
 			s.invalidateSettings(tag)
 		}
-		return results.Close()
+		return id.explain(results.Close())
 	})
 	if code := errorCode(err); needsBegin && (code == codeActiveTransaction || code == codeInvalidTermination) {
 		err = s.execOutsideTransaction(ctx, text)
@@ -116,11 +117,11 @@ func (s *Session) execScript(ctx context.Context, text string) (tag pgconn.Comma
 
 // WithPgxConn calls work with the underlying pgx connection, inside the session's transaction and with its settings.
 func (s *Session) WithPgxConn(ctx context.Context, work func(*pgx.Conn) error) error {
-	return s.withPgxConn(ctx, 0, false, work)
+	return s.withPgxConn(ctx, 0, false, identity{}, work)
 }
 
-// withPgxConn is WithPgxConn for work that has the effects e.
-func (s *Session) withPgxConn(ctx context.Context, e effects, allowsScans bool, work func(*pgx.Conn) error) error {
+// withPgxConn is WithPgxConn for work that has the effects e, and runs as id.
+func (s *Session) withPgxConn(ctx context.Context, e effects, allowsScans bool, id identity, work func(*pgx.Conn) error) error {
 	if err := s.ensureConn(ctx); err != nil {
 		return s.reportError(ctx, err)
 	}
@@ -134,6 +135,7 @@ func (s *Session) withPgxConn(ctx context.Context, e effects, allowsScans bool, 
 	if allowsScans {
 		settings = c.state.scans.set(c, true)
 	}
+	settings = append(settings, id.steps(kindOther)...)
 	if settings = append(settings, c.state.add(e)...); err == nil && len(settings) > 0 {
 		err = c.run(ctx, settings...)
 	}
@@ -159,6 +161,9 @@ var resetAll = newInternalStatement("RESET ALL")
 // that backend on to another client. A pooler does so only after the protocol message Sync, so this method sends no Sync, and closes
 // the connection instead.
 func (s *Session) execOutsideTransaction(ctx context.Context, text string) error {
+	if err := s.identityFor(ctx, text).checkMayLeaveTransaction(); err != nil {
+		return err
+	}
 	if err := s.ensureConn(ctx); err != nil {
 		return s.reportError(ctx, err)
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"database/sql/driver"
+	"slices"
 	"strings"
 	"time"
 
@@ -53,6 +54,9 @@ func (s *Session) describeStatement(ctx context.Context, text string, allowSeqSc
 	if hasOwnNames {
 		st.name = ""
 	}
+	if id := s.identityFor(ctx, text); !id.tenant.IsMissing() { // without a tenant, the server would refuse to prepare a module's queries
+		st.identity = id
+	}
 	if err := s.execute(ctx, st); err != nil {
 		return nil, err
 	}
@@ -74,6 +78,7 @@ func (s *Session) newPipelineStep(ctx context.Context, text string, args []any) 
 	if err != nil || st.catalog == nil {
 		return st, err
 	}
+	st.identity = s.identityFor(ctx, text)
 	if st.catalog.isOutdated(s.pool.clock.Load()) && st.kind != kindOther && !s.sessionConfig.ReadCommitted {
 		if err := st.catalog.read(ctx, s); err != nil {
 			return nil, err
@@ -87,6 +92,14 @@ func (s *Session) newPipelineStep(ctx context.Context, text string, args []any) 
 		st.statement, err = s.describeStatement(ctx, text, true)
 	}
 	return st, err
+}
+
+// identityFor returns as whom a statement runs.
+func (s *Session) identityFor(ctx context.Context, text string) identity {
+	if s.sessionConfig.tenancy == nil || strings.HasSuffix(text, OwnStatementSuffix) {
+		return identity{}
+	}
+	return s.sessionConfig.tenancy.identityOf(ctx).forStatement(text)
 }
 
 // allowsAllScans reports whether the settings leave the planner its own choice.
@@ -340,6 +353,9 @@ func (s *Session) updateAfterRoundTrip(ctx context.Context, steps []*pipelineSte
 		if c.pendingSettings = nil; s.tx.begin != nil {
 			s.tx.fatalErr = cmp.Or(s.tx.fatalErr, err, errTransactionEnded)
 		}
+	}
+	if failed := slices.IndexFunc(steps, func(st *pipelineStep) bool { return !st.done }); failed >= 0 {
+		err = steps[failed].identity.explain(err)
 	}
 	switch {
 	case errorCode(err) != codeReadOnly:

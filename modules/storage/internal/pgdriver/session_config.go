@@ -26,6 +26,8 @@ type SessionConfig struct {
 	Isolation sql.IsolationLevel
 	// UTC makes queries return times in UTC.
 	UTC bool
+	// tenancy is nil unless the session runs the statements of a module with tenants.
+	tenancy *Tenancy
 }
 
 func (r *SessionConfig) defaultLevel() sql.IsolationLevel {

@@ -74,7 +74,7 @@ func (s *statement) effectsWith(args []any) effects {
 	return e
 }
 
-// isRepeatableQuery reports whether s is a module's query that can run a second time unnoticed. A view, a policy or a function could hide
+// isRepeatableQuery reports whether s is a module's query that can run a second time unnoticed. A view or a function could hide
 // a side effect.
 func (s *statement) isRepeatableQuery() bool {
 	if s.kind != kindSelect || s.catalog == nil {

@@ -14,6 +14,7 @@ import (
 
 	"holon/modules/internal/writeflag"
 	"holon/modules/storage/internal/sqltrace"
+	"holon/transport/contract"
 )
 
 // TxOptions are the options of [Session.Begin].
@@ -258,7 +259,7 @@ func (s *Session) HasFailed(delayed DelayedStatements) bool {
 	return slices.ContainsFunc(s.tx.failed, func(st *pipelineStep) bool { return delayed == nil || slices.Contains(delayed, st) })
 }
 
-// CommitStatement is a statement that is sent in the same round trip as COMMIT. The type mirrors postgres.CommitStatement.
+// CommitStatement is a statement that is sent in the same round trip as COMMIT. It extends postgres.CommitStatement.
 //
 // Row is called for each row of the result. Proof is a second SQL statement, and Proven are its arguments. This driver never runs
 // Proof. Package storage runs it if the outcome of the commit is unknown, to find out whether the commit has succeeded.
@@ -268,6 +269,8 @@ type CommitStatement struct {
 	Row    func(scan func(into ...any) error) error
 	Proof  string
 	Proven []any
+	// Values are the context values of the statement's author. A commit that several writes share has no such context.
+	Values string
 }
 
 // The code below keeps a transaction from relying on data that a failover could lose.
@@ -329,7 +332,7 @@ func (s *Session) Commit(ctx context.Context, statements []CommitStatement, wait
 	}
 	steps := make([]*pipelineStep, len(statements), len(statements)+2)
 	for i, l := range statements {
-		if steps[i], err = s.newPipelineStep(ctx, l.SQL, l.Args); err != nil {
+		if steps[i], err = s.newPipelineStep(contract.WithEncodedValues(ctx, l.Values), l.SQL, l.Args); err != nil {
 			return false, err
 		}
 		steps[i].onRow, t.changedRows = l.Row, t.changedRows || l.Proof != "" // a statement with a proof inserts a row

@@ -11,6 +11,7 @@
 //   - [RewriteForSQLite] rewrites the migration files before goose reads them (migrations.go), and [AdaptColumnsToSQLite] rewrites their column declarations
 //     (adapt.go). An adapted column has a type that ends in _text, such as timestamptz_text. SQLite then stores text without
 //     converting it, and the name shows the PostgreSQL type.
+//   - [WithoutRowSecurity] removes the policies of a module with tenants (row_security.go).
 //   - [WrapConnector] converts arguments, casts and results at run time (driver.go). time.go and decimal.go define the text of the
 //     values.
 //   - [Column.PortabilityProblem] describes a column that behaves differently on the two engines (types.go).

@@ -33,6 +33,8 @@ type conn struct {
 	// tx is nil outside of a sql.Tx.
 	tx       transaction
 	readOnly bool
+	// txValues are the context values of BeginTx. They apply to the statements without any, such as those of Tx.Exec.
+	txValues string
 	// session is nil unless the connection is behind a sql.Conn on PostgreSQL.
 	session *session
 	// retired keeps database/sql from reusing the connection after an Exec or a Prepare inside a write function. database/sql locks the
@@ -54,6 +56,7 @@ func (c *conn) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx, erro
 	}
 	c.tx = tx
 	c.readOnly = o.ReadOnly
+	c.txValues = contract.EncodedValuesOf(ctx)
 	return c, nil
 }
 
@@ -173,6 +176,9 @@ func (c *conn) execute(ctx context.Context, call *statementCall) error {
 		return c.handle.execute(ctx, call)
 	case c.readOnly && call.kind == kindWrite && !c.handle.isPostgres:
 		return errReadOnly
+	}
+	if contract.EncodedValuesOf(ctx) == "" {
+		ctx = contract.WithEncodedValues(ctx, c.txValues)
 	}
 	return c.tx.execute(ctx, call)
 }

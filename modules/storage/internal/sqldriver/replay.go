@@ -11,6 +11,7 @@ import (
 
 	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/postgres"
+	"holon/transport/contract"
 	"holon/transport/status"
 )
 
@@ -52,6 +53,7 @@ func (t *replayingTx) execute(ctx context.Context, c *statementCall) error {
 		t.holdsLock = s.MayHoldLock()
 		return nil
 	})
+	c.values = contract.EncodedValuesOf(ctx)
 	t.recordForReplay(*c)
 	return err
 }
@@ -116,7 +118,7 @@ func (t *replayingTx) replay(ctx context.Context, conflict error) error {
 	t.topLevelTx = next
 	for _, original := range t.history {
 		repeated := original
-		err := next.execute(ctx, &repeated)
+		err := next.execute(contract.WithEncodedValues(ctx, original.values), &repeated)
 		if isSerializationConflict(err) {
 			return err
 		}

@@ -16,6 +16,7 @@ import (
 	"holon/modules/internal/writeflag"
 	"holon/modules/storage/internal/disk"
 	"holon/modules/storage/internal/engine"
+	"holon/modules/storage/internal/filtercheck"
 	"holon/modules/storage/internal/likecheck"
 	"holon/modules/storage/internal/migrate"
 	"holon/modules/storage/internal/portable"
@@ -55,6 +56,8 @@ type Engine struct {
 	writerCache, readerCache sqlitefile.CacheSize
 	// likes is nil, except under --strict and in tests.
 	likes *likecheck.Checker
+	// filters watches the connections of a module with tenants.
+	filters *filtercheck.Checker
 
 	file      *databaseFile
 	queue     writeQueue
@@ -92,6 +95,7 @@ func New(parts *engine.Parts) *Engine {
 	if c.Twice || c.Testing {
 		e.likes = likecheck.New(c.Log)
 	}
+	e.filters = filtercheck.New(c.Tenant, c.Twice || c.Testing, c.Log)
 	e.LimitCache(defaultCacheSize)
 	return e
 }
@@ -139,6 +143,7 @@ func (e *Engine) Start(ctx context.Context, bindings []engine.QueryBinder) (err 
 	if err := e.parts.Store.UpdateStoreIDFile(); err != nil {
 		return err
 	}
+	e.filters.Activate()
 	go e.writer.loop(context.WithoutCancel(ctx))
 	return nil
 }
@@ -218,6 +223,9 @@ func (e *Engine) driverWrappers() []func(driver.Connector) driver.Connector {
 	if e.likes != nil { // first, because it needs the driver's own connections
 		wrappers = append(wrappers, e.likes.WrapConnector)
 	}
+	if e.parts.Config.Tenant != "" {
+		wrappers = append(wrappers, e.filters.WrapConnector)
+	}
 	if tracedetail.AnyEnabled() {
 		wrappers = append(wrappers, sqltrace.WrapSQLite)
 	}
@@ -237,7 +245,7 @@ func (e *Engine) RunWrite(ctx context.Context, r *write.Request) error {
 // writeOwnTables runs a write of the engine itself, which waits in the queue like those of the module.
 func (e *Engine) writeOwnTables(ctx context.Context, fn func(context.Context, sqlconn.DBTX) error) error {
 	r := &write.Request{Run: func(ctx context.Context) error { return fn(ctx, e.writeConn) }}
-	return e.parts.Gate.Submit(ctx, r, e)
+	return e.parts.Gate.Submit(e.parts.Config.Tenant.All().With(ctx), r, e)
 }
 
 // Read runs work, and then checks that no other node has taken over the module.
@@ -364,6 +372,9 @@ func (e *Engine) Stats() engine.Stats {
 }
 
 func (e *Engine) InternalQuerier() sqlrows.Querier { return e.readPool.DB }
+
+// FilterWarnings describes each statement that has reached the rows of other tenants.
+func (e *Engine) FilterWarnings() []string { return e.filters.Warnings() }
 
 // LikeWarnings describes each statement whose LIKE would have had another result on PostgreSQL.
 func (e *Engine) LikeWarnings() []string {

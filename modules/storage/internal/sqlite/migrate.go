@@ -105,7 +105,7 @@ func (m *migrator) newMigrationHistory(p migrate.Component) (migrate.History, er
 		text, err := fs.ReadFile(p.Migrations, source.Path)
 		return err == nil && migrate.HasPostgresFolder(p.Migrations) && !foreignkeys.MustBeDisabledFor(portable.UpSection(string(text)))
 	}}
-	h.Provider, err = migrate.NewGooseProvider(m.pool, portable.RewriteForSQLite(p.Migrations), versions)
+	h.Provider, err = migrate.NewGooseProvider(m.pool, m.migrations.SQLiteFiles(p.Migrations), versions)
 	if err != nil {
 		return migrate.History{}, fmt.Errorf("read migrations of %s: %w", p.Name, err)
 	}
@@ -146,7 +146,7 @@ func (m *migrator) applyPendingMigrations(ctx context.Context, h migrate.History
 // runMigration runs one migration. It enforces foreign keys if enforceForeignKeys is set and the migration's statements allow that. If
 // the migration then violates a foreign key, it runs again without enforcement, because only its final state has to be consistent.
 func (m *migrator) runMigration(ctx context.Context, h migrate.History, source *goose.Source, pending []*goose.Source, enforceForeignKeys bool) error {
-	files := portable.RewriteForSQLite(h.Migrations)
+	files := m.migrations.SQLiteFiles(h.Migrations)
 	text, err := fs.ReadFile(files, source.Path)
 	if err != nil {
 		return err

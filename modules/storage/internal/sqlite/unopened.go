@@ -57,6 +57,8 @@ func (s unopened) Neighbors(context.Context) (modules []string, err error) {
 	return modules, err
 }
 
+func (unopened) PolicyGaps(context.Context, sqlconn.DBTX) (string, error) { return "", nil }
+
 func (s unopened) QueryAllRows(ctx context.Context, query string) (result string, err error) {
 	err = s.Read(ctx, func(db sqlconn.DBTX) error { return db.QueryRowContext(ctx, query).Scan(&result) })
 	return result, err
