@@ -64,6 +64,11 @@ func (u Unopened) OtherReplicas(ctx context.Context, db DBTX, digest string) ([]
 	return u.data.OtherReplicas(ctx, db, digest)
 }
 
+// RecordTenants keeps release 0.5 of holon from using the data, if the DB's module has tenants. Otherwise it lifts that ban.
+func (u Unopened) RecordTenants(ctx context.Context, tx DBTX) error {
+	return u.data.RecordTenants(ctx, tx)
+}
+
 // Tables returns the tables that the DB's own migrations create.
 func (u Unopened) Tables() []string { return u.data.Tables() }
 

@@ -76,6 +76,9 @@ type moduleDeclaration struct {
 	Methods map[string]shape.Call `json:"methods,omitempty"`
 	// Majors lists the major versions that have each method.
 	Majors map[string][]int `json:"majors,omitempty"`
+	// Tenant is the digest of tenants.
+	Tenant  string `json:"tenant,omitempty"`
+	tenants Tenants
 	// sharedCommits is neither stored nor compared, because a release may change it freely.
 	sharedCommits bool
 	values        []contract.ContextValueInfo
@@ -145,8 +148,10 @@ func (d *Declarations) addModule(m Module) {
 	declared.sharedCommits = m.SharedCommits
 	declared.brokers = m.Brokers
 	declared.values = m.Values
+	declared.tenants = m.Tenants
+	declared.Tenant = m.Tenants.digest()
 	for _, v := range m.Values {
-		setEntry(d.Values, m.Name, v.Name, shape.Digest([]any{v.Type.Name(), v.Type.Kind().String(), shape.JSON.FieldsOf(v.Type)}))
+		setEntry(d.Values, m.Name, v.Name, digestOfValue(v))
 	}
 	for _, version := range m.Contract.Majors() {
 		for _, method := range version.Infos() {
@@ -162,6 +167,11 @@ func (d *Declarations) addModule(m Module) {
 	for _, f := range m.Flows {
 		d.addFlow(f)
 	}
+}
+
+// digestOfValue returns a digest of the type of a context value.
+func digestOfValue(v contract.ContextValueInfo) string {
+	return shape.Digest([]any{v.Type.Name(), v.Type.Kind().String(), shape.JSON.FieldsOf(v.Type)})
 }
 
 func (d *Declarations) addFlow(f Flow) {
@@ -244,9 +254,12 @@ func (d *Declarations) has(module string) bool {
 	return ok
 }
 
-// needsValue reports whether any module needs the context value with the given name.
+// needsValue reports whether any module needs the context value with the given name, or has it as its tenant.
 func (d *Declarations) needsValue(name string) bool {
-	return slices.ContainsFunc(sortedKeys(d.Values), func(module string) bool { return d.Values[module][name] != "" })
+	needsIt := func(module string) bool {
+		return d.Values[module][name] != "" || d.Modules[module].tenants.Value.Name == name
+	}
+	return slices.ContainsFunc(sortedKeys(d.Modules), needsIt)
 }
 
 // takes reports whether any module takes a table from the module giver.

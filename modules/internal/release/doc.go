@@ -10,6 +10,7 @@
 //   - A keyJudge (keys.go) computes the keys of timers and runs anew, each with a keyFunction (key_function.go). values.go compares
 //     context values, brokers.go the names of inlets and outlets, and applied.go the migrations that have run. replies.go finds a
 //     method's stored replies.
+//   - tenants.go judges a release that changes the declaration of tenants, and a tenantChange (tenant_change.go) gives the work its keys.
 //   - A [Deploy] (deploy.go) plans all databases of a node, tries their migrations (trial.go), and only then opens them. The command check
 //     makes the same plan, and stops there with a [Report] (report.go).
 //   - While the module runs, its [Store] (store.go) answers the questions of the outbox and the consumer. Its takeover (takeover.go)

@@ -8,6 +8,7 @@ import (
 
 	"holon/modules/internal/flow"
 	"holon/modules/internal/storedwork"
+	"holon/transport/tenancy"
 )
 
 // maxSampledRuns limits the finished runs of a flow that reportUnexplained looks at.
@@ -225,7 +226,9 @@ func newTimerKeys(ctx context.Context, timers storedwork.Kind, data storedwork.D
 	newKeys := make(map[string]string)
 	users := make(map[string]int)
 	err = timers.Describe(ctx, data, s, func(timer storedwork.Payload) {
-		newKey, isKnown := key.newKey(timer.Data, timer.Key)
+		plainKey, owner := tenancy.Split(timer.Key)
+		newKey, isKnown := key.newKey(timer.Data, plainKey)
+		newKey = owner.Key(newKey)
 		if !isKnown {
 			keys.unknown++
 		}

@@ -121,6 +121,7 @@ func (p *storePlan) compare(ctx context.Context, accepted []string) error {
 	findings := compareWithMoves(last.declared, p.own.declared, last.movesKnownTo(p.own.id))
 	p.next = last.successor(p.own, findings, accepted)
 	p.next.FormerNames = p.formerNames(last)
+	p.changeTenants(last)
 	if p.last == nil {
 		return nil
 	}
@@ -133,6 +134,9 @@ func (p *storePlan) compare(ctx context.Context, accepted []string) error {
 			return err
 		}
 		_ = keyJudge{c}.reportUnexplained(ctx, p.unrecordedFlows()) // it only warns, so a damaged run must not stop the start
+		if err := c.reportTenantChange(ctx); err != nil {
+			return err
+		}
 		return valueJudge{c}.reportMissing(ctx)
 	})
 	p.reportRenamedSchedules()

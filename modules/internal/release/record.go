@@ -59,6 +59,8 @@ type record struct {
 	// digest changes with anything that a start must look at. declared is nil if the record was read by a release with the same digest.
 	digest   string
 	declared *Declarations
+	// tenantChange is left for the takeover, which saves the record only together with it. It is nil if the tenants are declared as before.
+	tenantChange *tenantChange
 }
 
 // move lists the subscribers that have had one handler of a topic.

@@ -18,7 +18,7 @@ import (
 const replicaPollInterval = 500 * time.Millisecond
 
 // Takeover adapts a module's waiting work to this release: it renames the deliveries of moved handlers, parks those that nothing handles,
-// and gives timers their new keys. It does so when the database opens, or else as soon as no replica of another release is left.
+// and gives work its new keys. It does so when the database opens, or else as soon as no replica of another release is left.
 type Takeover struct {
 	store  *Store
 	outbox *events.Outbox
@@ -39,7 +39,7 @@ func (t *Takeover) begin(ctx context.Context, hasChanged bool) error {
 		t.store.Flows.SetRenamedModules(r.renamedModules())
 		t.store.Flows.SetSeedModule(r.SeedModule)
 	}
-	hasWork := t.hasMoves() || len(r.Park)+len(r.Rekey) > 0
+	hasWork := t.hasMoves() || len(r.Park)+len(r.Rekey) > 0 || r.tenantChange != nil
 	if !hasChanged && !hasWork {
 		return nil
 	}
@@ -61,8 +61,11 @@ func (t *Takeover) finishOrPostpone(ctx context.Context) error {
 		t.switchNames()
 		return t.finish(ctx)
 	}
-	t.isPending = true
 	r := t.store.record.Load()
+	if r.tenantChange != nil { // the two releases would not find each other's work
+		return fmt.Errorf("module %s declares other tenants than its running replicas: stop those first", t.store.Module())
+	}
+	t.isPending = true
 	return t.write(ctx, func(ctx context.Context, tx storage.DBTX) error { return r.save(ctx, t.store.data, tx) })
 }
 
@@ -157,6 +160,11 @@ func (t *Takeover) finish(ctx context.Context) error {
 		if err := t.changeWork(ctx, storedwork.In(t.store.data, tx), &after); err != nil {
 			return fmt.Errorf("take over the waiting events and timers of module %s: %w", t.store.Module(), err)
 		}
+		if before.tenantChange != nil {
+			if err := t.store.data.RecordTenants(ctx, tx); err != nil {
+				return err
+			}
+		}
 		return after.save(ctx, t.store.data, tx)
 	})
 	if err == nil {
@@ -167,7 +175,7 @@ func (t *Takeover) finish(ctx context.Context) error {
 
 // changeWork does what a record has left for the takeover, and notes in the record that it is done.
 func (t *Takeover) changeWork(ctx context.Context, data storedwork.Data, r *record) error {
-	if len(r.Moves)+len(r.Park)+len(r.Rekey) == 0 {
+	if len(r.Moves)+len(r.Park)+len(r.Rekey) == 0 && r.tenantChange == nil {
 		return nil
 	}
 	deliveries := t.store.work.Deliveries
@@ -190,8 +198,14 @@ func (t *Takeover) changeWork(ctx context.Context, data storedwork.Data, r *reco
 			return err
 		}
 	}
+	if r.tenantChange != nil {
+		if err := r.tenantChange.apply(ctx, data); err != nil {
+			return err
+		}
+	}
 	r.Park = nil
 	r.Rekey = nil
+	r.tenantChange = nil
 	return nil
 }
 

@@ -22,6 +22,9 @@ func (j valueJudge) reportMissing(ctx context.Context) error {
 	declared := j.plan.own.declared
 	for _, module := range sortedKeys(declared.Values) {
 		for _, v := range declared.Modules[module].values {
+			if v.Name == string(j.plan.db.Tenant()) { // reportTenantChange judges it
+				continue
+			}
 			f := Finding{Name: module + ":" + v.Name, Level: Refused, Module: j.plan.Module(),
 				Change: fmt.Sprintf("module %s needs the context value %s of type %s, which work of module %s lacks", module, v.Name, v.Type, j.plan.Module()),
 				Remedy: "First deploy a release that sets the value, and copes without it. Add it to modules.NeedsValues when the older work has finished."}

@@ -30,7 +30,7 @@ func runsOf(f *Finding) *int    { return &f.Runs }
 type storedWork struct {
 	storedwork.EventLog
 	// replies is nil if the module stores no replies.
-	replies storedwork.Kind
+	replies storedwork.Replies
 }
 
 // kinds returns all kinds. Work only moves to a kind that is earlier in the list, as when a timer fires.

@@ -47,6 +47,8 @@ type EventLog struct {
 	Timers     Timers
 	Inbox      Inbox
 	Brokers    Brokers
+	// These are the waiting events, the staged events and the timers as [Keyed] work.
+	KeyedEvents, KeyedStaged, KeyedTimers Keyed
 }
 
 // Deliveries are the events that wait for a subscriber. Their methods must run in a transaction.
@@ -68,6 +70,12 @@ type Timers interface {
 	Kind
 	// ChangeKeys gives timers of a topic new keys. A new key may be the old key of another of these timers. It must run in a transaction.
 	ChangeKeys(ctx context.Context, d Data, topic string, changes []KeyChange) error
+}
+
+// Replies are the stored replies of a module.
+type Replies interface {
+	Kind
+	Keyed
 }
 
 // KeyChange is the old and the new key of a timer.

@@ -13,11 +13,14 @@ import (
 // authors do not need it.
 func StoredWork(db *storage.DB) storedwork.EventLog {
 	return storedwork.EventLog{
-		Deliveries: storedDeliveries{onPostgres: db.Shared()},
-		Staged:     storedStagedEvents{},
-		Timers:     storedTimers{},
-		Brokers:    storedBrokers{},
-		Inbox:      storedReceipts{onPostgres: db.Shared()},
+		Deliveries:  storedDeliveries{onPostgres: db.Shared()},
+		Staged:      storedStagedEvents{},
+		Timers:      storedTimers{},
+		Brokers:     storedBrokers{},
+		Inbox:       storedReceipts{onPostgres: db.Shared()},
+		KeyedEvents: keyedEvents{onPostgres: db.Shared()},
+		KeyedStaged: keyedStagedEvents{},
+		KeyedTimers: keyedTimers{},
 	}
 }
 

@@ -69,6 +69,9 @@ func (s *Set) CheckReleaseMayWrite(requirements []Requirement, latest map[string
 		if r.Part == FormatPart {
 			continue // CheckFormat has checked the format
 		}
+		if r.Part == tenantsPart {
+			continue
+		}
 		if table, isHandover := strings.CutPrefix(r.Part, handoverPrefix); isHandover && !s.stillUsesTable(table) {
 			continue
 		}

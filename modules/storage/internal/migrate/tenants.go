@@ -1,0 +1,22 @@
+package migrate
+
+import (
+	"context"
+
+	"holon/modules/storage/internal/sqlconn"
+)
+
+// tenantsPart is the row of holon_needs in a database whose keys have tenants. It stops release 0.5 of holon, which would not find that work.
+// Later releases ignore the row, and compare their declarations instead.
+const tenantsPart = "keys with tenants"
+
+// RecordTenants adds or removes the row tenantsPart in tx, as the DB's module has tenants or not.
+func (u Unopened) RecordTenants(ctx context.Context, tx sqlconn.DBTX) (err error) {
+	if u.migrations.Tenant == "" {
+		_, err = tx.ExecContext(ctx, u.Qualify(`DELETE FROM {holon_needs} WHERE part = $1`), tenantsPart)
+		return err
+	}
+	const insert = `INSERT INTO {holon_needs} (part, version, release) VALUES ($1, 1, $2) ON CONFLICT DO NOTHING`
+	_, err = tx.ExecContext(ctx, u.Qualify(insert), tenantsPart, u.migrations.Release)
+	return err
+}
