@@ -186,7 +186,9 @@ func (s *Store) begin(ctx context.Context, f *Definition, r *record, input json.
 		// An event that is delivered again gets the same keys, even if the module has a new name by then.
 		name := cmp.Or(s.seedModule, s.p.DB.Module()) + "." + r.flow
 		r.Seed = cmp.Or(contract.CauseOf(ctx), rand.Text()) + name
-		r.Seed = s.p.DB.Tenant().Of(ctx).Key(r.Seed) // one event may start the same run for several tenants
+		if tenant := s.p.DB.Tenant().Of(ctx).ID; tenant != "" { // one event may start a run with the same key for several tenants
+			r.Seed = contract.Once{Key: r.Seed}.For(tenant).Key
+		}
 	}
 	r.StartedBy = s.stampOf(f)
 	r.noteWriter(r.StartedBy)

@@ -145,7 +145,7 @@ func (s *Store) subjectOf(ctx context.Context, once contract.Once) (string, erro
 	if once.Key == "" {
 		return "", nil
 	}
-	return s.db.Tenant().Key(ctx, "an idempotency key", s.history().Subject(contract.PrincipalOf(ctx)))
+	return s.db.Tenant().Key(ctx, "a keyed request", s.history().Subject(contract.PrincipalOf(ctx)))
 }
 
 func (s *Store) beforeTenants() rowsBeforeTenants {
@@ -175,7 +175,7 @@ func (s *Store) SkipClaims() { s.skipsClaims = true }
 // who guesses the key of a job cannot block that job's call with other work.
 func (s *Store) claim(ctx context.Context, operation, key, call string, r request) error {
 	db := storage.SQL(s.db)
-	subject, err := s.db.Tenant().Key(ctx, "an idempotency key", "module::"+key)
+	subject, err := s.db.Tenant().Key(ctx, "a keyed request", "module::"+key)
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,125 @@
+package tenanttest_test
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/fx"
+
+	"holon/modules"
+	"holon/modules/modulestest"
+	"holon/modules/storage"
+	"holon/modules/storage/schedule"
+	"holon/transport/contract"
+	"holon/transport/events"
+	"holon/transport/status"
+)
+
+func as(t *testing.T, id string) context.Context {
+	t.Helper()
+	ctx, err := tenant.With(t.Context(), id)
+	require.NoError(t, err)
+	return ctx
+}
+
+func operateOn(n *modulestest.Node) func(ctx context.Context, verb string) (string, error) {
+	client := modulestest.Client[Billing](n, "billing", contract.Gateway)
+	return func(ctx context.Context, verb string) (string, error) {
+		result, err := client.Operate(ctx, operation{Verb: verb, Invoice: invoice{Number: "1001", Cents: 5}})
+		return result.Text, err
+	}
+}
+
+func TestWorkWithoutTenantFails(t *testing.T) {
+	t.Parallel()
+	modulestest.Each(t, (&program{hasTenants: true}).modules(), func(t *testing.T, n *modulestest.Node) {
+		operate := operateOn(n)
+		for _, verb := range []string{"issue", "list", "remind", "do not remind", "mail", "collect", "cancel", "state"} {
+			for _, ctx := range []context.Context{t.Context(), as(t, ""), as(t, "two\nlines")} {
+				_, err := operate(ctx, verb)
+				modulestest.Refused(t, err, status.Internal, "no_tenant")
+			}
+		}
+		_, err := operate(as(t, "a"), "remind")
+		require.NoError(t, err)
+		existed, err := operate(tenant.All(as(t, "a")), "do not remind")
+		require.NoError(t, err)
+		require.Equal(t, "false false", existed, "work for all tenants has keys of its own")
+	}, modulestest.AlsoOnPostgres())
+}
+
+func TestMessageWithoutTenantIsParked(t *testing.T) {
+	t.Parallel()
+	for want, lacksTenantOf := range map[string]bool{"names no tenant for modules.TenantOf": false, "or with modules.TenantOf": true} {
+		n := modulestest.Start(t, modulestest.InProcess, (&program{hasTenants: true, lacksTenantOf: lacksTenantOf}).modules())
+		_, err := operateOn(n)(as(t, "a"), "collect")
+		require.NoError(t, err)
+		n.Feed(t, paid, "1", invoice{Number: "1001\uFDD0a\uFDD0tenant"})
+		n.Feed(t, paid, "2", invoice{Number: "1001"})
+		n.Advance(t, 0)
+		parked, err := n.Events().List(t.Context(), events.Filter{State: events.Parked, Limit: 10})
+		require.NoError(t, err)
+		require.Len(t, parked, 2)
+		for _, entry := range parked {
+			require.Contains(t, entry.Reason, want)
+			require.NotContains(t, entry.Event.Key, "\uFDD0", "a sender cannot name a tenant in a key")
+		}
+		state, err := operateOn(n)(as(t, "a"), "state")
+		require.NoError(t, err)
+		require.Contains(t, state, "waiting")
+	}
+}
+
+func TestScheduleForEachTenant(t *testing.T) {
+	t.Parallel()
+	all := (&program{hasTenants: true}).modules()
+	all[0] = all[0].With(modules.Schedules(func(b *billing) []schedule.Schedule {
+		list := func(ctx context.Context) ([]string, error) {
+			return storage.Select(ctx, b.db, func(id *string) []any { return []any{id} }, `SELECT DISTINCT tenant FROM invoices ORDER BY 1`)
+		}
+		addFee := func(ctx context.Context) error {
+			if id, _ := tenant.Of(ctx); id == "a" {
+				return errors.New("closed")
+			}
+			_, err := b.operate(ctx, operation{Verb: "issue", Invoice: invoice{Number: "1001", Cents: 1}})
+			return err
+		}
+		return []schedule.Schedule{{Name: "billing.fees", Cron: "@every 1h", Run: schedule.ForEachTenant(tenant, list, addFee)}}
+	}))
+	modulestest.Each(t, all, func(t *testing.T, n *modulestest.Node) {
+		operate := operateOn(n)
+		for _, id := range []string{"a", "b", "c"} {
+			_, err := operate(as(t, id), "issue")
+			require.NoError(t, err)
+		}
+		n.Advance(t, time.Hour)
+		for id, want := range map[string]string{"a": "1001 5 false", "b": "1001 6 false", "c": "1001 6 false"} {
+			got, err := operate(as(t, id), "list")
+			require.NoError(t, err)
+			require.Equal(t, want, got, id)
+		}
+	}, modulestest.AlsoOnPostgres())
+}
+
+func TestContradictoryDeclarations(t *testing.T) {
+	t.Parallel()
+	byPayer := func(i invoice) string { return i.Payer }
+	for want, part := range map[string]modules.Option{
+		"a program has one such value": modules.Tenant(contract.ContextValue[int]{Name: "tenant"}),
+		"lower-case letters":           modules.Tenant(contract.ContextValue[string]{Name: "tenant", MayDiffer: true}),
+		"the tenant is empty":          modules.FirstTenant(tenant, ""),
+		"each of its Inbound topics":   modules.TenantOf(issued, tenant, byPayer),
+	} {
+		all := (&program{hasTenants: true}).modules()
+		all[1] = all[1].With(part)
+		p := modules.Placement{All: all, Placed: modules.Names(all), Delivery: events.DefaultSettings()}
+		node := fx.Options(fx.Supply(modules.Node{DataDir: t.TempDir()}), fx.Invoke(func(*modules.Host) {}),
+			fx.Provide(func() prometheus.Registerer { return prometheus.NewRegistry() }))
+		require.ErrorContains(t, p.Wire(slog.New(slog.DiscardHandler), node), want)
+	}
+}
