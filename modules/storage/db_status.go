@@ -99,7 +99,7 @@ type Stats = engine.Stats
 
 // ServerStats describes a module's use of its PostgreSQL server.
 //
-// Its fields are At, Schema, Adopted, Writers, Busy and Retries.
+// Its fields are At, Schema, Adopted, HiddenTables, Writers, Busy and Retries.
 type ServerStats = engine.ServerStats
 
 // Tenure records when an SQLite file has served as its module's live database. Only one node may run a module on SQLite. If several

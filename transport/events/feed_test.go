@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,6 +15,7 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/tenancy"
 )
 
 func TestFeedDisconnectsOnlyTheClientThatIsBehind(t *testing.T) {
@@ -78,4 +80,41 @@ func TestFeedServesUntilEventsAreMissed(t *testing.T) {
 		require.ErrorIs(t, <-served, events.ErrMissed)
 		require.Equal(t, ":\n\ndata: \"two\\nlines\"\n\n:\n\n", out.String())
 	})
+}
+
+// contextPipe is a stream that has a request, as web.Stream does.
+type contextPipe struct{ pipe }
+
+func (p contextPipe) Context() context.Context { return p.ctx }
+
+func TestFeedKeepsTenantsApart(t *testing.T) {
+	t.Parallel()
+	const name tenancy.Name = "tenant"
+	with := func(ctx context.Context, values string) context.Context {
+		return contract.WithEncodedValues(ctx, values)
+	}
+	for _, markedSide := range []string{"sender", "client"} {
+		for clientValues, want := range map[string]string{"tenant=1": "1 0", "plan=1&tenant=2": "2 0", "tenant=%2A": "1 2 0", "": "0"} {
+			synctest.Test(t, func(t *testing.T) {
+				sender := t.Context()
+				client, stop := context.WithCancel(with(t.Context(), clientValues))
+				if markedSide == "sender" {
+					sender = name.Mark(sender)
+				} else {
+					client = name.Mark(client)
+				}
+				var feed events.Feed[int]
+				var out bytes.Buffer
+				go func() { _ = feed.Serve(contextPipe{pipe{&out, client}}, func(e int) (any, bool) { return e, true }) }()
+				synctest.Wait()
+				feed.Send(with(sender, "tenant=1"), 1)
+				feed.Send(with(sender, "plan=2&tenant=2"), 2)
+				feed.Send(sender, 0)
+				synctest.Wait()
+				stop()
+				got := strings.Fields(strings.NewReplacer("data:", "", ":", "").Replace(out.String()))
+				require.Equal(t, want, strings.Join(got, " "), clientValues)
+			})
+		}
+	}
 }

@@ -130,9 +130,11 @@ type PostgresStatus struct {
 	Schema string `json:"schema,omitempty"`
 	// Adopted is the schema of the existing tables that the module has adopted, if any.
 	Adopted string `json:"adopted_schema,omitempty"`
-	Writers int    `json:"writers"`
-	Busy    int    `json:"busy"`
-	Retries int64  `json:"retries"`
+	// HiddenTables lists the tables whose policies hide rows from the node's role.
+	HiddenTables string `json:"hidden_tables,omitempty"`
+	Writers      int    `json:"writers"`
+	Busy         int    `json:"busy"`
+	Retries      int64  `json:"retries"`
 }
 
 // DiskStatus describes the disk that holds the data dir.

@@ -25,6 +25,7 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/tenancy"
 )
 
 var wasStaged = contract.Topic[part]{Name: "order.staged", Schema: 1, Key: changed.Key, Version: changed.Version, Staged: true}
@@ -34,6 +35,7 @@ type application struct {
 	*sql.DB
 	address string
 	params  storage.Params
+	tenant  tenancy.Name
 }
 
 func newApplication(t *testing.T, prefix string) application {
@@ -244,6 +246,7 @@ func (a application) startBilling(t *testing.T, watch func(*events.Event)) *modu
 	f.box, err = events.NewOutbox(events.OutboxParams{
 		Module: "order", Topics: s.Topics, Subscribers: []contract.Subscriber{s}, Ports: f.order.Ports(), Publisher: f.local, Log: log,
 		Settings: events.DefaultSettings(), Free: f.order.db.Free, Metrics: f.metrics, Watched: map[string]func(*events.Event){wasStaged.Name: watch},
+		Tenant: a.tenant,
 	})
 	require.NoError(t, err)
 	require.NoError(t, errors.Join(f.in.Start(t.Context()), f.box.Start(t.Context())))
@@ -306,4 +309,14 @@ func TestWatcherGetsTheContextOfPublishIn(t *testing.T) {
 	e := <-watched
 	require.Equal(t, "00-01000000000000000000000000000000-0200000000000000-00", e.Trace)
 	require.Equal(t, "earlier\n\ntenant=7", e.Cause)
+}
+
+func TestStagedEventGetsTheKeyOfItsTenant(t *testing.T) {
+	a, watched := newApplication(t, ""), make(chan *events.Event, 1)
+	a.tenant = "tenant"
+	defer a.startBilling(t, func(e *events.Event) { watched <- e }).close(t)
+	require.NoError(t, a.count(contract.WithEncodedValues(t.Context(), "tenant=7"), "a", (*sql.Tx).Commit))
+	key, tenant := tenancy.Split((<-watched).Key)
+	require.Equal(t, "a", key)
+	require.Equal(t, "7", tenant.ID)
 }

@@ -167,12 +167,16 @@ func writeBackupReport(w io.Writer, b admin.BackupReply, dataDir string) error {
 // modules that use PostgreSQL. Both results are empty if no module does.
 func pgDumpCommand(s admin.NodeStatus) (modules, command string) {
 	var names []string
-	var server, schemas, underCompose string
+	var server, schemas, underCompose, aboutPolicies string
 	var hasAdopted bool
 	for _, m := range s.Modules {
 		if m.Store != nil && m.Store.Postgres != nil {
 			names, server, schemas = append(names, m.Name), m.Store.Postgres.Address, schemas+` -n '"`+cmp.Or(m.Store.Postgres.Schema, m.Name)+`"'`
 			hasAdopted = hasAdopted || m.Store.Postgres.Adopted != ""
+			if hidden := m.Store.Postgres.HiddenTables; hidden != "" {
+				aboutPolicies = "\n    Policies hide rows of " + hidden + " from the node's role, so run it as a superuser or a role with BYPASSRLS. " +
+					"With modules.Tenant and without FORCE, the node's role can dump them."
+			}
 		}
 	}
 	if hasAdopted {
@@ -189,7 +193,7 @@ func pgDumpCommand(s admin.NodeStatus) (modules, command string) {
 		}
 		server = fmt.Sprintf("-h %s -p %s -d %s", terminal.ShellQuote(at[1]), at[2], terminal.ShellQuote(at[3]))
 	}
-	return strings.Join(names, ", "), fmt.Sprintf("pg_dump %s%s -Fc -f %s.dump", server, schemas, strings.Join(names, "-")) + underCompose
+	return strings.Join(names, ", "), fmt.Sprintf("pg_dump %s%s -Fc -f %s.dump", server, schemas, strings.Join(names, "-")) + underCompose + aboutPolicies
 }
 
 // postgresAddressPattern splits HOST:PORT/DATABASE into its three parts.

@@ -183,7 +183,9 @@ func (r *ModuleStatusReporter) storeStatus(module string) *admin.StoreStatus {
 		out.Problems = append(out.Problems, p.String())
 	}
 	if s := stats.Server; s != nil {
-		out.Postgres = &admin.PostgresStatus{Address: s.At, Schema: s.Schema, Adopted: s.Adopted, Writers: s.Writers, Busy: s.Busy, Retries: s.Retries}
+		out.Postgres = &admin.PostgresStatus{
+			Address: s.At, Schema: s.Schema, Adopted: s.Adopted, HiddenTables: s.HiddenTables, Writers: s.Writers, Busy: s.Busy, Retries: s.Retries,
+		}
 	}
 	return out
 }

@@ -22,6 +22,8 @@ type ServerStats struct {
 	Schema string
 	// Adopted is the schema of the existing tables that the module has adopted, or "".
 	Adopted string
+	// HiddenTables lists the tables whose policies hid rows from the node's role at the start. That role cannot dump them.
+	HiddenTables string
 	// Writers is the maximum number of write functions that can run at once, and Busy is the number that are running. Retries counts
 	// the reads and writes that had to run again. The cause is a conflict, or a batched statement that did not change exactly one row
 	// as assumed.

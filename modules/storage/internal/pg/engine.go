@@ -79,6 +79,8 @@ type Engine struct {
 	// serving is set once the engine has started. Before that, error messages are written for the operator. Afterwards they are
 	// written for clients.
 	serving atomic.Bool
+	// hiddenTables holds the string for engine.ServerStats.HiddenTables, once the engine has started.
+	hiddenTables atomic.Value
 }
 
 // New returns an engine that is not started yet, and makes no connection.
@@ -200,11 +202,14 @@ func (e *Engine) prepareSchema(ctx context.Context, record *store.Record) error 
 	return migrator.migrate(ctx)
 }
 
-// prepareTenants checks that the policies keep the module's tenants apart, and makes its statements run under their role.
+// prepareTenants notes the tables whose rows are hidden from the node. If the module has tenants, it checks that the policies keep them
+// apart, and makes their statements run under their role.
 func (e *Engine) prepareTenants(ctx context.Context) error {
 	protection := e.schema.protection()
-	if protection.name == "" {
-		return nil
+	hidden, err := protection.hiddenTables(ctx, e.pools.internal)
+	e.hiddenTables.Store(hidden)
+	if err != nil || protection.name == "" {
+		return err
 	}
 	role, err := tenantGrants{protection}.apply(ctx, e.pools.internal)
 	if err != nil {
@@ -218,12 +223,11 @@ func (e *Engine) prepareTenants(ctx context.Context) error {
 		return fmt.Errorf("policies would not keep its tenants apart: %s", gaps)
 	}
 	e.pools.tenancy.Activate(role)
-	hidden, err := protection.hiddenTables(ctx, e.pools.internal)
 	if hidden != "" {
 		e.log.Warn("policies also hide rows from the node's role, so dumps and work for all tenants fail", "tables", hidden,
 			"hint", "add a migration with ALTER TABLE … NO FORCE ROW LEVEL SECURITY")
 	}
-	return err
+	return nil
 }
 
 // prepareQueries opens the sessions for writing, and prepares the module's queries on them and on the read pools.
@@ -403,7 +407,11 @@ func (e *Engine) WriteCapacityUsage() (used, limit int) {
 
 func (e *Engine) Stats() engine.Stats {
 	busy, writers := e.WriteCapacityUsage()
-	return engine.Stats{Free: -1, Server: &engine.ServerStats{At: e.schema.database.Where(), Schema: e.schema.name, Adopted: e.schema.adopted, Writers: writers, Busy: busy, Retries: e.retrier.retries.Load()}}
+	hidden, _ := e.hiddenTables.Load().(string)
+	return engine.Stats{Free: -1, Server: &engine.ServerStats{
+		At: e.schema.database.Where(), Schema: e.schema.name, Adopted: e.schema.adopted, HiddenTables: hidden,
+		Writers: writers, Busy: busy, Retries: e.retrier.retries.Load(),
+	}}
 }
 
 // sqlState returns the SQLSTATE code of a PostgreSQL error, or "" for any other error.

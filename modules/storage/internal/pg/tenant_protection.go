@@ -71,9 +71,10 @@ func (p tenantProtection) gaps(ctx context.Context, db sqlrows.Querier) (string,
 	return strings.Join(all, "; "), nil
 }
 
-// hiddenTables lists the protected tables whose policies also hide rows from the node's role.
+// hiddenTables lists the tables whose policies hide rows from the node's role, and so from its dumps. It also serves a module without tenants.
 func (p tenantProtection) hiddenTables(ctx context.Context, db sqlrows.Querier) (names string, err error) {
-	const query = protectedTables + ` SELECT coalesce(string_agg(relname, ', ' ORDER BY relname), '') FROM protected WHERE row_security_active(oid)`
-	err = db.QueryRowContext(ctx, query, p.arguments("")...).Scan(&names)
+	const query = `SELECT coalesce(string_agg(relname, ', ' ORDER BY relname), '') FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
+		WHERE CASE WHEN relrowsecurity THEN nspname = ANY ($1::text[]) AND row_security_active(c.oid) END`
+	err = db.QueryRowContext(ctx, query, p.schemas).Scan(&names)
 	return names, err
 }

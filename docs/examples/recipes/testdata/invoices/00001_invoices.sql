@@ -5,5 +5,5 @@ CREATE TABLE invoices (
   sent   boolean NOT NULL DEFAULT false,
   PRIMARY KEY (tenant, number)
 );
-ALTER TABLE invoices ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY;
+ALTER TABLE invoices ENABLE ROW LEVEL SECURITY;
 CREATE POLICY own_rows ON invoices USING (tenant = current_setting('app.tenant')::uuid);
