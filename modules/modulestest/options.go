@@ -116,7 +116,7 @@ func AlsoOnPostgres() Option { return func(c *config) { c.alsoOnPostgres = true 
 func AllowLosses() Option { return func(c *config) { c.allowLosses = true } }
 
 // NoSuperuser makes the modules connect to the tests' own PostgreSQL server with an ordinary role that owns the database. By default
-// they are a superuser, to whom row-level security does not apply. With HOLON_TEST_DATABASE, they always have the role in that address.
+// they are a superuser, to whom row-level security applies only with modules.Tenant. With HOLON_TEST_DATABASE, they always have the role in that address.
 func NoSuperuser() Option { return func(c *config) { c.noSuperuser = true } }
 
 // Elsewhere adds modules that belong to the program but run on no node. Their clients and routes exist, and calls to them fail with

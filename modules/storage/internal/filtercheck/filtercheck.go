@@ -103,7 +103,7 @@ func (c *Checker) useOf(ctx context.Context, conn driver.QueryerContext, text st
 // report logs no literals of the statement, because they may be users' data.
 func (c *Checker) report(statement string, tables []string) {
 	statement = sqltrace.WithoutLiterals(statement)
-	hint := fmt.Sprintf("compare the tenant's column of %s, or use ContextValue.All", strings.Join(tables, " and "))
+	hint := fmt.Sprintf("compare the tenant's column of %s, here or in the view that reads it, or use ContextValue.All", strings.Join(tables, " and "))
 	warning := statement + ": " + hint
 	c.mu.Lock()
 	defer c.mu.Unlock()

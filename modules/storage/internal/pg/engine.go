@@ -211,8 +211,11 @@ func (e *Engine) prepareTenants(ctx context.Context) error {
 	if err != nil || protection.name == "" {
 		return err
 	}
-	role, err := tenantGrants{protection}.apply(ctx, e.pools.internal)
-	if err != nil {
+	var roles pgdriver.Roles
+	if roles.Tenants, err = (tenantGrants{protection}).apply(ctx, e.pools.internal); err != nil {
+		return err
+	}
+	if err := e.pools.internal.QueryRowContext(ctx, `SELECT current_setting('role')`).Scan(&roles.Node); err != nil {
 		return err
 	}
 	gaps, err := protection.gaps(ctx, e.pools.internal)
@@ -222,7 +225,7 @@ func (e *Engine) prepareTenants(ctx context.Context) error {
 	if gaps != "" {
 		return fmt.Errorf("policies would not keep its tenants apart: %s", gaps)
 	}
-	e.pools.tenancy.Activate(role)
+	e.pools.tenancy.Activate(roles, e.pools.reading)
 	if hidden != "" {
 		e.log.Warn("policies also hide rows from the node's role, so dumps and work for all tenants fail", "tables", hidden,
 			"hint", "add a migration with ALTER TABLE … NO FORCE ROW LEVEL SECURITY")

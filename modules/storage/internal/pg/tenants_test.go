@@ -214,6 +214,29 @@ func checkConcurrentReads(t *testing.T, s tenantStore) {
 	callers.Wait()
 }
 
+func TestTenantsRoleStaysOffOtherSessions(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	p := tenantParams(t, postgrestest.Database(t), invoiceSchema)
+	p.Server.Database = p.Server.Database.WithConnections(2)
+	s, err := openTenantStore(t, p)
+	require.NoError(t, err)
+	other := p.Server.Database.Open(postgres.SessionOptions{Shared: true, Loose: true}, 1)
+	defer func() { require.NoError(t, other.Close()) }()
+	asA := storagetest.As(t, "a")
+	for range 3 {
+		require.Equal(t, "a", storagetest.ValueOf(t, asA, s.sql, selectTenants))
+		require.Error(t, storagetest.TryAll(t.Context(), other, `SELECT 1 / (random() * 0)::int`), "a failure rolls its settings back")
+		require.Equal(t, "true", storagetest.ValueOf(t, t.Context(), other, `SELECT current_user = session_user`))
+	}
+	conn, err := s.sql.Conn(asA)
+	require.NoError(t, err)
+	require.Equal(t, "a", storagetest.ValueOf(t, asA, conn, selectTenants))
+	require.Equal(t, "a,b", storagetest.ValueOf(t, storagetest.Tenant.All(asA), conn, selectTenants))
+	require.NoError(t, conn.Close())
+	require.Equal(t, "a", storagetest.ValueOf(t, asA, s.sql, selectTenants))
+}
+
 func TestTenantTakesNoRoundTrip(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
@@ -313,7 +336,7 @@ func BenchmarkTenantRead(b *testing.B) {
 			if route == "pooler" {
 				return postgrestest.Pooler(b, postgrestest.Database(b), "transaction")
 			}
-			return postgrestest.Database(b)
+			return storagetest.OwnerAddress(b, postgrestest.Database(b))
 		}
 		protected := open(tenantParams(b, address(), fill+enableSecurity+createPolicy))
 		plainParams := tenantParams(b, address(), fill)

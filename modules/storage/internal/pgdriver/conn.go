@@ -42,12 +42,14 @@ type conn struct {
 	initialSettings string
 
 	// prepared holds the statements that are prepared on this connection, each with the server's description once that has arrived.
-	// Only the session that has borrowed the connection uses this field and the next seven.
+	// Only the session that has borrowed the connection uses this field and the next eight.
 	prepared map[*statement]*pgconn.StatementDescription
 	pooled   pooledStatements
 	// settings are the current settings of the server session, or nil if they are unknown. pendingSettings were applied in the open
 	// transaction, so a rollback would revert them.
 	settings, pendingSettings *Settings
+	// nodeRole is empty until Settings with the tenants' role are applied. All later Settings then restore this one.
+	nodeRole string
 	// standbyWaitCancelled is set when the server warns that a commit has stopped waiting for the synchronous standby.
 	standbyWaitCancelled bool
 	state                sessionState

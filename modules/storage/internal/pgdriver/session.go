@@ -99,7 +99,9 @@ func (s *Session) identityFor(ctx context.Context, text string) identity {
 	if s.sessionConfig.tenancy == nil || strings.HasSuffix(text, OwnStatementSuffix) {
 		return identity{}
 	}
-	return s.sessionConfig.tenancy.identityOf(ctx).forStatement(text)
+	id := s.sessionConfig.tenancy.identityOf(ctx)
+	id.beginsWithRole = s.sessionConfig.roles.Tenants != "" && s.conn == nil && s.tx.begin == nil && PinOf(ctx) == nil
+	return id.forStatement(text)
 }
 
 // allowsAllScans reports whether the settings leave the planner its own choice.

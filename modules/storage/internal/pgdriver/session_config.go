@@ -67,6 +67,8 @@ type Settings struct {
 	AllowSeqScan bool
 	// AllRows turns the setting row_security off. No other session turns it on again, so the connection must not be shared.
 	AllRows bool
+	// roles is zero unless the session reads for tenants. It then has their role, so a read outside a transaction need not change it.
+	roles Roles
 }
 
 var (
@@ -102,7 +104,7 @@ func (s *Settings) searchPath(c *conn) string {
 	return path
 }
 
-// valuesFor returns the values to apply to c, by the settings' names. It records the search path in c.
+// valuesFor returns the values to apply to c, by the settings' names. It records the search path and the role in c.
 func (s *Settings) valuesFor(c *conn) map[string]string {
 	c.state.modulePath = s.searchPath(c)
 	ms := func(d time.Duration) string { return strconv.FormatInt(d.Milliseconds(), 10) }
@@ -114,6 +116,12 @@ func (s *Settings) valuesFor(c *conn) map[string]string {
 	}
 	if s.AllRows {
 		values["row_security"] = "off"
+	}
+	if s.roles.Tenants != "" && c.pin == nil {
+		values["role"] = s.roles.Tenants
+		c.nodeRole = s.roles.Node
+	} else if c.nodeRole != "" {
+		values["role"] = c.nodeRole
 	}
 	if c.pin != nil { // its caller may hold a lock for hours without a statement
 		values["idle_session_timeout"] = "0"

@@ -17,18 +17,21 @@ import (
 
 // Tenancy makes a module's statements run as the tenant of their contexts. Three settings do that, each until the transaction ends:
 //
-//	the context has   role         app.NAME   row_security
-//	one tenant        Role         its ID     on
-//	no tenant         Role         empty      off, so a statement fails if a policy applies to it
-//	all tenants       the node's   empty      off, so a statement fails if FORCE would hide rows
+//	the context has   role            app.NAME   row_security
+//	one tenant        Roles.Tenants   its ID     on
+//	no tenant         Roles.Tenants   empty      off, so a statement fails if a policy applies to it
+//	all tenants       Roles.Node      empty      off, so a statement fails if FORCE would hide rows
 //
 // The settings precede the first statement of every round trip, and again each statement that might not have them. So they cost no round
 // trip, and nothing depends on what an earlier one has achieved. holon's own statements work under either role.
 type Tenancy struct {
 	Name tenancy.Name
-	// role is nil until the role has its rights.
-	role atomic.Pointer[string]
+	// roles is nil until the tenants' role has its rights.
+	roles atomic.Pointer[Roles]
 }
+
+// Roles are values for the setting role. Node is that of a new connection, which is usually "none".
+type Roles struct{ Tenants, Node string }
 
 // SettingPrefix and the name of the context value form the setting that policies read.
 const SettingPrefix = "app."
@@ -36,22 +39,28 @@ const SettingPrefix = "app."
 // ApplyTo must be called before db is used. db must come from [Pool.Open].
 func (t *Tenancy) ApplyTo(db *sql.DB) { db.Driver().(*connector).sessionConfig.tenancy = t }
 
-// Activate names the role to which policies apply. Earlier statements run as the node's role.
-func (t *Tenancy) Activate(role string) { t.role.Store(&role) }
+// Activate names the role to which policies apply. Earlier statements run as the node's role. reading is the pool for the module's reads,
+// which must not be in use yet.
+func (t *Tenancy) Activate(roles Roles, reading *sql.DB) {
+	reading.Driver().(*connector).sessionConfig.roles = roles
+	t.roles.Store(&roles)
+}
 
-// identityOf returns the zero value if t is nil, or not active yet.
+// identityOf returns the zero value if t is not active yet.
 func (t *Tenancy) identityOf(ctx context.Context) identity {
-	if t == nil || t.role.Load() == nil {
+	if t.roles.Load() == nil {
 		return identity{}
 	}
-	return identity{name: t.Name, role: *t.role.Load(), tenant: t.Name.Of(ctx)}
+	return identity{name: t.Name, roles: *t.roles.Load(), tenant: t.Name.Of(ctx)}
 }
 
 // identity says as whom a statement runs. The zero value leaves the transaction's settings as they are.
 type identity struct {
 	name   tenancy.Name
-	role   string
+	roles  Roles
 	tenant tenancy.Tenant
+	// beginsWithRole is true for a statement that is a transaction by itself, in a session whose Settings have the role.
+	beginsWithRole bool
 }
 
 func (id identity) isSet() bool { return id.name != "" }
@@ -64,7 +73,10 @@ func (id identity) forStatement(text string) identity {
 	return id
 }
 
-var setIdentity = newInternalStatement(`SELECT WHERE (set_config('role', $1, true) || set_config($2, $3, true) || set_config('row_security', $4, true)) IS NULL`)
+var (
+	setIdentity = newInternalStatement(`SELECT WHERE (set_config('role', $1, true) || set_config($2, $3, true) || set_config('row_security', $4, true)) IS NULL`)
+	setTenant   = newInternalStatement(`SELECT WHERE set_config($1, $2, true) IS NULL`)
+)
 
 // steps returns the statements that apply the identity before a statement of the given kind. No query may precede a LOCK TABLE or a SET
 // TRANSACTION, so other kinds get slower commands.
@@ -72,12 +84,15 @@ func (id identity) steps(next statementKind) []*pipelineStep {
 	if !id.isSet() {
 		return nil
 	}
-	role := id.role
+	role := id.roles.Tenants
 	if id.tenant.IsAll {
-		role = "none"
+		role = id.roles.Node
 	}
 	setting := SettingPrefix + string(id.name)
 	hasRowSecurity := strconv.FormatBool(id.tenant.ID != "")
+	if next != kindOther && id.beginsWithRole && id.tenant.ID != "" {
+		return []*pipelineStep{newStep(setTenant, setting, id.tenant.ID)}
+	}
 	if next != kindOther {
 		st := newStep(setIdentity, role, setting, "", hasRowSecurity)
 		st.values[2] = append([]byte{}, id.tenant.ID...) // never nil, which would be NULL
@@ -134,7 +149,7 @@ func (id identity) explain(err error) error {
 	case IsHiddenByPolicy(err) && id.tenant.IsAll:
 		return fmt.Errorf("%w: work for all tenants needs tables that the node's role owns, and that have no FORCE ROW LEVEL SECURITY", err)
 	case e.Routine == "aclcheck_error" && !id.tenant.IsAll:
-		return fmt.Errorf("%w: a tenant's statements run as the role %s, so grant it that right, or use ContextValue.All", err, id.role)
+		return fmt.Errorf("%w: a tenant's statements run as the role %s, so grant it that right, or use ContextValue.All", err, id.roles.Tenants)
 	}
 	return err
 }
