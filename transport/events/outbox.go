@@ -346,7 +346,7 @@ func (o *Outbox) prepareDelivery(t *topic, e *Event) (subscribers []string) {
 // traceOnCommit extends an after-commit callback, so that it adds the event to the trace of ctx. An event that is rolled back is left out.
 func traceOnCommit(ctx context.Context, e *Event, committed func([]Delivery)) func([]Delivery) {
 	span, published := tracedetail.Start(ctx, tracedetail.Event, e.Topic), time.Now()
-	span.SetAttributes(attribute.String("holon.key", e.Key))
+	span.SetAttributes(model.KeySpanAttrs(e.Key)...)
 	return func(deliveries []Delivery) {
 		span.SetAttributes(tracedetail.EventKey.String(e.ID)) // on PostgreSQL, the commit assigns the ID
 		span.End(trace.WithTimestamp(published))
@@ -373,7 +373,8 @@ func (o *Outbox) PublishAt(ctx context.Context, at time.Time, f contract.Fact) e
 	}
 	span := tracedetail.Start(ctx, tracedetail.Timer, t.Topic)
 	setAt := time.Now()
-	span.SetAttributes(attribute.String("holon.key", t.Key), attribute.Stringer("holon.delay", max(at.Sub(setAt), 0).Round(time.Second)))
+	span.SetAttributes(model.KeySpanAttrs(t.Key)...)
+	span.SetAttributes(attribute.Stringer("holon.delay", max(at.Sub(setAt), 0).Round(time.Second)))
 	return o.ports.Timers.SetTimer(ctx, t, func() {
 		span.End(trace.WithTimestamp(setAt)) // only now, so that the trace leaves out a timer that is rolled back
 		committed()
@@ -398,7 +399,8 @@ func (o *Outbox) Cancel(ctx context.Context, topic contract.AnyTopic, key string
 func (o *Outbox) publishTimer(ctx context.Context, timer Timer) error {
 	t := o.topics[timer.Topic]
 	if t == nil {
-		o.log.WarnContext(ctx, "a due timer has a topic that this release does not know, and is postponed by an hour", "topic", timer.Topic, "key", timer.Key)
+		o.log.WarnContext(ctx, "a due timer has a topic that this release does not know, and is postponed by an hour",
+			tenancy.LogAttrs(timer.Key, "topic", timer.Topic, "key", tenancy.PlainKey(timer.Key))...)
 		timer.Due = timer.Due.Add(max(time.Since(timer.Due), 0) + time.Hour)
 		return o.ports.Timers.SetTimer(ctx, timer, func() {})
 	}

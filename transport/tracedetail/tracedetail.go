@@ -29,6 +29,8 @@ const (
 	ExchangeKey attribute.Key = "holon.exchange"
 	// EventKey is an event's ID.
 	EventKey attribute.Key = "messaging.message.id"
+	// TenantKey holds the tenant of a request, an event or a timer.
+	TenantKey attribute.Key = "holon.tenant"
 )
 
 // The kinds of details.

@@ -16,6 +16,7 @@ import (
 	"holon/modules/order"
 	"holon/transport/contract"
 	"holon/transport/rpc"
+	"holon/transport/tenancy"
 )
 
 // Program describes one binary: its name, version, modules, commands and brokers. It is passed as a value, so that tests can use their
@@ -33,6 +34,9 @@ type Program struct {
 	// with the replacements for the flags that the message names.
 	ExplainFlags func(message string) string
 }
+
+// Tenant returns the name of the context value that is the program's tenant, or "" if the program has no tenants.
+func (p Program) Tenant() tenancy.Name { return tenancy.Name(modules.TenantValue(p.Modules).Name) }
 
 // CommandName returns the binary with which operators run commands against the program's nodes.
 func (p Program) CommandName() string {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holon/modules/storage"
+	"holon/transport/tenancy"
 )
 
 // A check looks at the module's last recentRuns finished runs, and tries up to recentRunsPerFlow of each flow.
@@ -77,11 +78,11 @@ func (c Check) tryOpenRun(ctx context.Context, j *job, r *record) {
 	problem := cmp.Or(h.mismatch, r.problem) // the advice for a mismatch fits only after a deploy
 	switch {
 	case h.isHeld:
-		c.Report(Obstacle{Name: j.flow.Name + ":waits", Change: fmt.Sprintf("this code would leave runs such as %q waiting: %s", r.plainKey(), problem),
+		c.Report(Obstacle{Name: j.flow.Name + ":waits", Change: fmt.Sprintf("this code would leave runs such as %s waiting: %s", tenancy.Quote(r.key), problem),
 			Remedy: "Those runs lose nothing, and go on when a release that fits them runs again. " +
 				"If this code is meant to finish them, raise the flow's Version."})
 	case r.status == Parked:
-		c.Report(Obstacle{Name: j.flow.Name + ":steps", Change: fmt.Sprintf("this code would park runs such as %q: %s", r.plainKey(), problem),
+		c.Report(Obstacle{Name: j.flow.Name + ":steps", Change: fmt.Sprintf("this code would park runs such as %s: %s", tenancy.Quote(r.key), problem),
 			Remedy: "Raise the flow's Version, and keep the earlier steps where Run.Version is lower. " +
 				"Give a type whose fields have changed a ConvertFrom method."})
 	}
@@ -96,6 +97,6 @@ func (c Check) tryFinishedRun(ctx context.Context, j *job, r *record) {
 	j.executeUntilHalt(ctx, r)
 	if len(r.Steps) > recorded {
 		c.Report(Obstacle{Name: j.flow.Name + ":version", Remedy: "Raise the flow's Version.", HasEnded: true,
-			Change: fmt.Sprintf("this code adds %q to runs such as %q, but an older replica would finish new runs without it", r.Steps[recorded], r.plainKey())})
+			Change: fmt.Sprintf("this code adds %q to runs such as %s, but an older replica would finish new runs without it", r.Steps[recorded], tenancy.Quote(r.key))})
 	}
 }

@@ -34,7 +34,7 @@ func (c command) cancel(_ context.Context, r *record) (bool, error) {
 		return false, status.New(status.Conflict, "too_late", "the run %q may have done the step %q, which cannot be undone", r.plainKey(), final.Name)
 	case final != nil && !isVouchedFor:
 		return false, status.New(status.Conflict, "run_undecided", "the run %q is in the step %q, which cannot be undone: "+
-			"try again later, or cancel it by its key once it is parked", r.key, final.Name)
+			"try again later, or cancel it by its key once it is parked", r.plainKey(), final.Name)
 	}
 	r.fail(status.New(status.Canceled, "", "the run was canceled"))
 	if c.isByOperator {

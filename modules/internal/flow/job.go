@@ -265,7 +265,7 @@ func (j *job) logFailure(ctx context.Context, r *record, s *stepRecord, err erro
 	if s.awaitedService != "" { // the relay warns once for all runs
 		level = slog.LevelDebug
 	}
-	j.store.p.Log.Log(ctx, level, "a step of a flow has failed", "flow", j.flow.Name, "key", r.plainKey(), "step", s.String(), "attempt", s.Attempts, "err", err)
+	j.store.p.Log.Log(ctx, level, "a step of a flow has failed", r.logAttrs(j.flow.Name, "step", s.String(), "attempt", s.Attempts, "err", err)...)
 }
 
 // finishLate records the outcome of an attempt that the job has given up, if the run is still parked for that.
@@ -284,6 +284,6 @@ func (j *job) finishLate(ctx context.Context, earlier *record, a attempt, o outc
 		return true, nil
 	})
 	if err != nil {
-		j.store.p.Log.WarnContext(ctx, "cannot record a step that has returned late, so its run stays parked", "flow", j.flow.Name, "key", earlier.plainKey(), "err", err)
+		j.store.p.Log.WarnContext(ctx, "cannot record a step that has returned late, so its run stays parked", earlier.logAttrs(j.flow.Name, "err", err)...)
 	}
 }

@@ -138,6 +138,11 @@ type record struct {
 // plainKey returns the key by which the module's code knows the run.
 func (r *record) plainKey() string { return tenancy.PlainKey(r.key) }
 
+// logAttrs returns the log attributes that identify a run of the flow, followed by more.
+func (r *record) logAttrs(flow string, more ...any) []any {
+	return append(tenancy.LogAttrs(r.key, "flow", flow, "key", r.plainKey()), more...)
+}
+
 // setStatus changes the status. Unless the run is then open, its row expires after keep.
 func (r *record) setStatus(s Status, now time.Time, keep time.Duration) {
 	if s != r.status {

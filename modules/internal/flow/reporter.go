@@ -37,14 +37,14 @@ func (p reporter) addFlow(flow string) {
 func (p reporter) report(ctx context.Context, flow string, r *record) {
 	switch r.status {
 	case Parked:
-		p.log.ErrorContext(ctx, "a run of a flow is parked", "flow", flow, "key", r.plainKey(), "err", r.problem)
+		p.log.ErrorContext(ctx, "a run of a flow is parked", r.logAttrs(flow, "err", r.problem)...)
 		if p.onParked != nil {
 			p.onParked(flow, r.plainKey(), r.problem)
 		}
 	case Undone:
 		label, level := classifyReason(r)
 		p.undone.WithLabelValues(flow, label).Inc()
-		p.log.Log(ctx, level, "a run of a flow is undone", "flow", flow, "key", r.plainKey(), "reason", r.Reason, "err", r.Error)
+		p.log.Log(ctx, level, "a run of a flow is undone", r.logAttrs(flow, "reason", r.Reason, "err", r.Error)...)
 	default:
 	}
 }

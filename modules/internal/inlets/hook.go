@@ -24,6 +24,7 @@ import (
 	"holon/transport/events"
 	"holon/transport/rpc"
 	"holon/transport/status"
+	"holon/transport/tenancy"
 	"holon/transport/tracedetail"
 	"holon/transport/web"
 	"holon/transport/wire"
@@ -153,7 +154,10 @@ func (h *webhookHandler) writeAndTrace(ctx context.Context, a *events.Arrival) e
 	if err := h.writeInSharedBatch(ctx, a); err != nil {
 		return err // the span never ends, so the time line leaves it out
 	}
-	span.SetAttributes(attribute.String("holon.key", a.Event.Key), attribute.Bool("holon.again", !a.New))
+	span.SetAttributes(attribute.String("holon.key", tenancy.PlainKey(a.Event.Key)), attribute.Bool("holon.again", !a.New))
+	if a.Tenant.ID != "" {
+		span.SetAttributes(tracedetail.TenantKey.String(a.Tenant.ID))
+	}
 	if a.New {
 		span.SetAttributes(tracedetail.EventKey.String(a.Event.ID), attribute.Bool("holon.parked", a.Reason != ""))
 	}

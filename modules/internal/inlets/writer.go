@@ -11,6 +11,7 @@ import (
 
 	"holon/modules/broker"
 	"holon/transport/events"
+	"holon/transport/tenancy"
 	"holon/transport/wake"
 )
 
@@ -158,8 +159,8 @@ func (w *messageWriter) countResults(arrivals []*events.Arrival) {
 		default:
 			total := w.parked.Add(1)
 			w.parkedLog.Do(func() {
-				w.env.Log.Warn("a bad message is parked", "event", a.Event.ID, "reason", a.Reason, "parked_so_far", total,
-					"hint", "holon events show "+a.Event.ID)
+				w.env.Log.Warn("a bad message is parked", tenancy.LogAttrs(a.Event.Key, "event", a.Event.ID, "reason", a.Reason,
+					"parked_so_far", total, "hint", "holon events show "+a.Event.ID)...)
 			})
 		}
 	}

@@ -40,6 +40,9 @@ func NewLogger(e program.CommandEnvironment, l configs.Log) (*slog.Logger, *LogL
 	} else if IsTextLog(w, l) {
 		h = tint.NewTextHandler(out, &tint.Options{Level: level, TimeFormat: time.TimeOnly, NoColor: !out.Colours, ReplaceAttr: withProgramName(formatTextAttr)})
 	}
+	if tenant := e.Program.Tenant(); tenant != "" {
+		h = tenantHandler{Handler: h, name: tenant}
+	}
 	log = slog.New(traceIDHandler{h})
 	return log, level, nil
 }

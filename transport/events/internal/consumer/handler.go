@@ -435,8 +435,8 @@ func (h *subscriberHandler) startSpan(ctx context.Context, e *model.Event) (cont
 			attribute.String("messaging.system", "holon"),
 			attribute.String("messaging.destination.name", e.Topic),
 			attribute.String("messaging.message.id", e.ID),
-			attribute.String("holon.subscriber", h.subscriber.Name),
-			attribute.String("holon.key", e.Key)))
+			attribute.String("holon.subscriber", h.subscriber.Name)),
+		trace.WithAttributes(model.KeySpanAttrs(e.Key)...))
 }
 
 // endSpan records the result and ends the span. ran is false if the event had been handled before.

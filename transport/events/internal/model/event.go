@@ -25,8 +25,12 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/google/uuid"
+	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
+
+	"holon/transport/tenancy"
+	"holon/transport/tracedetail"
 )
 
 // Event is a published event as it is stored and sent: the JSON payload with its metadata.
@@ -239,9 +243,19 @@ func NewID() string { return uuid.Must(uuid.NewV7()).String() }
 
 // LogAttrs returns the log attributes that describe an event. The trace comes from the context.
 func LogAttrs(subscriber string, e *Event) []any {
-	out := []any{"subscriber", subscriber, "topic", e.Topic, "event", e.ID, "key", e.Key, "version", e.Version}
+	out := tenancy.LogAttrs(e.Key, "subscriber", subscriber, "topic", e.Topic, "event", e.ID, "key", tenancy.PlainKey(e.Key), "version", e.Version)
 	if cause := e.CauseWithoutAttributes(); cause != "" {
 		out = append(out, "cause", cause)
 	}
 	return out
+}
+
+// KeySpanAttrs returns the span attributes for the stored key of an event or a timer.
+func KeySpanAttrs(stored string) []attribute.KeyValue {
+	key, tenant := tenancy.Split(stored)
+	attrs := []attribute.KeyValue{attribute.String("holon.key", key)}
+	if tenant.ID != "" {
+		attrs = append(attrs, tracedetail.TenantKey.String(tenant.ID))
+	}
+	return attrs
 }

@@ -264,8 +264,12 @@ func (r *Reconciler) correctKeys(ctx context.Context, readGaps gapReader) (int, 
 		return 0, err
 	}
 	if r.State == nil {
+		first, tenant := tenancy.Split(keys[0])
+		if tenant.ID != "" {
+			first = tenancy.Quote(keys[0])
+		}
 		return 0, fmt.Errorf("%s has handled events that the log of %s has lost, and that module has no state provider (modules.ProvideState) to correct it; the first key is %s",
-			r.Subscriber, r.Module, keys[0])
+			r.Subscriber, r.Module, first)
 	}
 	if _, err := r.request(ctx, model.ReconcileRequest{Gaps: gaps, Forget: keys}); err != nil {
 		return 0, err

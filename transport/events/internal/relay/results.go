@@ -11,6 +11,7 @@ import (
 
 	"holon/transport/events/internal/jobs"
 	"holon/transport/events/internal/model"
+	"holon/transport/tenancy"
 	"holon/transport/wake"
 )
 
@@ -86,8 +87,9 @@ func (r *resultRecorder) warnIfKeyIsBehind(d *queuedDelivery, e *model.Event) {
 	r.queue.mu.Unlock()
 	isBehind := queued >= minKeyBacklog && time.Since(e.Time) >= minKeyLag
 	if sharingMayHelp && isBehind && r.keyBacklogWarning.RecordFailure(nil) {
-		r.cfg.Log.Warn("an event key is behind, because its events commit one at a time", "subscriber", r.subscriber, "key", d.Key,
-			"queued", queued, "hint", "use more keys, or add modules.SharedCommits to the subscriber's module if it lacks that part")
+		r.cfg.Log.Warn("an event key is behind, because its events commit one at a time", tenancy.LogAttrs(d.Key,
+			"subscriber", r.subscriber, "key", tenancy.PlainKey(d.Key), "queued", queued,
+			"hint", "use more keys, or add modules.SharedCommits to the subscriber's module if it lacks that part")...)
 	}
 }
 
@@ -124,8 +126,8 @@ func (r *resultRecorder) recordFailure(d *queuedDelivery, err error) {
 // park makes a delivery a dead letter, and lets the next event of its key go.
 func (r *resultRecorder) park(d *queuedDelivery, decision jobs.Decision, reason string, err error) {
 	r.metrics.countOutcome("parked", 1)
-	r.cfg.Log.Error("event parked", "subscriber", r.subscriber, "event", d.EventID, "key", d.Key, "attempts", decision.FailedAttempts,
-		"err", err, "hint", "holon events retry --id "+d.EventID)
+	r.cfg.Log.Error("event parked", tenancy.LogAttrs(d.Key, "subscriber", r.subscriber, "event", d.EventID, "key", tenancy.PlainKey(d.Key),
+		"attempts", decision.FailedAttempts, "err", err, "hint", "holon events retry --id "+d.EventID)...)
 	r.queueOutcomeForSaving(d, model.Outcome{State: model.Parked, Attempts: decision.FailedAttempts, Reason: reason})
 	r.queue.removeFinished(d)
 }
