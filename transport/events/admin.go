@@ -14,6 +14,7 @@ import (
 	"holon/transport/contract"
 	"holon/transport/events/internal/model"
 	"holon/transport/status"
+	"holon/transport/tenancy"
 	"holon/transport/wake"
 )
 
@@ -293,7 +294,7 @@ type TimerCount struct {
 	Next    time.Time
 }
 
-// Timers returns up to limit timers of this node's modules, earliest first. An empty topic or key matches all.
+// Timers returns up to limit timers of this node's modules, earliest first. An empty topic matches all. key is a tenancy.Pattern.
 func (a *Admin) Timers(ctx context.Context, topic, key string, limit int) (all []Timer, err error) {
 	if err := a.validateFilter(ctx, Filter{Topic: topic}); err != nil {
 		return nil, err
@@ -323,7 +324,8 @@ func (a *Admin) TimerCounts(ctx context.Context) (all []TimerCount, err error) {
 	return all, nil
 }
 
-// MoveTimer changes a timer's due time, or removes the timer if due is zero. It fails with NotFound if there is no such timer.
+// MoveTimer changes a timer's due time, or removes the timer if due is zero. key is the stored key, as in [Timer]. MoveTimer fails with
+// NotFound if there is no such timer.
 func (a *Admin) MoveTimer(ctx context.Context, topic, key string, due time.Time) error {
 	if err := a.validateFilter(ctx, Filter{Topic: topic}); err != nil {
 		return err
@@ -343,7 +345,7 @@ func (a *Admin) MoveTimer(ctx context.Context, topic, key string, due time.Time)
 			return err
 		}
 	}
-	return status.New(status.NotFound, "timer_not_found", "no event of topic %q and key %q is due later", topic, key).
+	return status.New(status.NotFound, "timer_not_found", "no event of topic %q and key %s is due later", topic, tenancy.Quote(key)).
 		With(status.DetailHint, "holon events due lists them")
 }
 

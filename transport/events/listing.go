@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holon/transport/events/internal/model"
+	"holon/transport/tenancy"
 )
 
 // runningJobsTimeout is how long a list of deliveries waits for subscribers to say which jobs they are running.
@@ -68,7 +69,7 @@ func listRunning(ctx context.Context, o *Outbox, f Filter, req model.JobRequest)
 // matchesEvent applies the fields of a filter that concern the event.
 func matchesEvent(f Filter, e *Event) bool {
 	matches := func(want, got string) bool { return want == "" || want == got }
-	hasNames := matches(f.ID, e.ID) && matches(f.Topic, e.Topic) && matches(f.Key, e.Key)
+	hasNames := matches(f.ID, e.ID) && matches(f.Topic, e.Topic) && tenancy.PatternOf(f.Key, f.Tenant).Matches(e.Key)
 	isOnPage := f.Before == "" || e.ID < f.Before
 	isInPeriod := !e.Time.Before(f.Since) && (f.Until.IsZero() || e.Time.Before(f.Until))
 	return hasNames && isOnPage && isInPeriod

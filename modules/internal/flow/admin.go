@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"holon/transport/status"
+	"holon/transport/tenancy"
 )
 
 // Admin serves an operator's commands for the modules with flows on one node.
@@ -17,16 +18,16 @@ type Admin []*Upkeep
 // listedStatuses has the statuses of runs, in the order of an operator's interest.
 var listedStatuses = []Status{Parked, Undoing, Running, Waiting, Undone, Dropped, Done}
 
-// List returns up to limit runs: parked ones first and finished ones last, and the newest of a status first. An empty flow, key or status
-// matches all.
+// List returns up to limit runs: parked ones first and finished ones last, and the newest of a status first. An empty flow or status matches
+// all. key is a tenancy.Pattern.
 func (a Admin) List(ctx context.Context, flow, key string, only Status, limit int) ([]State, error) {
 	if only != "" && !slices.Contains(listedStatuses, only) {
 		return nil, status.New(status.Invalid, "", "unknown status %q: use one of %v", only, listedStatuses)
 	}
-	query := listQuery(only, key != "")
 	all := []State{}
 	for _, u := range a.owners(flow) {
 		s := u.store
+		query := listQuery(only, key != "" && s.p.DB.Tenant() == "")
 		var found []*record
 		add := func(r *record) { found = append(found, r) }
 		if err := s.table.forEachRecord(ctx, s.table.sql, add, s.table.own(query), oneLine(s.storedName(flow)), oneLine(key), limit); err != nil {
@@ -47,11 +48,11 @@ func (a Admin) List(ctx context.Context, flow, key string, only Status, limit in
 	return all[:min(len(all), limit)], nil
 }
 
-// listQuery selects the first $3 runs of the flow $1 with the key $2, in the order of List. It is one statement, because a run that changed
-// its status between two statements would be missed, or listed twice. Each status has a subquery, so that an index serves its limit.
-func listQuery(only Status, hasKey bool) string {
-	filter := `$2 = '' AND status`
-	if hasKey {
+// listQuery selects the first $3 runs of the flow $1 whose keys match $2, in the order of List. It is one statement, because a run that
+// changed its status between two statements would be missed, or listed twice. Each status has a subquery, so that an index serves its limit.
+func listQuery(only Status, isWholeKey bool) string {
+	filter := tenancy.MatchesSQL("$2", "key") + ` AND status`
+	if isWholeKey {
 		filter = `key = $2 AND status || ''` // the concatenation makes the planner use the primary key
 	}
 	var subqueries []string
@@ -78,7 +79,23 @@ type Values struct {
 // StepValues are the arguments and the result of a step. The result of an await is its event.
 type StepValues struct{ Args, Result json.RawMessage }
 
-// Show returns one run with its values.
+// StoredKeys returns the stored keys of up to limit runs of a flow that match a pattern. It returns none for a module without tenants, whose
+// stored keys are those of the author.
+func (a Admin) StoredKeys(ctx context.Context, flow string, pattern tenancy.Pattern, limit int) (keys []string, err error) {
+	upkeep, err := a.ownerOf(flow, false)
+	if err != nil || upkeep.store.p.DB.Tenant() == "" || oneLine(string(pattern)) != string(pattern) {
+		return nil, err
+	}
+	s := upkeep.store
+	condition := `flow = $1 AND ` + tenancy.MatchesSQL("$2", "key") + ` AND status <> $3 ORDER BY key LIMIT $4`
+	runs, err := s.table.find(ctx, condition, oneLine(s.storedName(flow)), string(pattern), string(unstarted), limit)
+	for _, r := range runs {
+		keys = append(keys, r.key)
+	}
+	return keys, err
+}
+
+// Show returns the run with a stored key, and its values.
 func (a Admin) Show(ctx context.Context, flow, key string) (State, Values, error) {
 	upkeep, err := a.ownerOf(flow, false)
 	if err != nil {
@@ -96,10 +113,19 @@ func (a Admin) Show(ctx context.Context, flow, key string) (State, Values, error
 	return state, values, err
 }
 
-// Change applies a verb to a run, or to all parked runs of the flow if key is empty. It returns how many runs it has changed, and the first
-// error. The verbs are "cancel", "resume", "drop" and "restart". After the first two, " --force" lets the running code take a run over, and
-// adds the runs that wait for another release to the parked ones.
+// Change applies a verb to the run with a stored key, or to all parked runs of the flow if key is empty. It returns how many runs it has
+// changed, and the first error. The verbs are "cancel", "resume", "drop" and "restart". After the first two, " --force" lets the running
+// code take a run over, and adds the runs that wait for another release to the parked ones.
 func (a Admin) Change(ctx context.Context, verb, flow, key string) (changed int, err error) {
+	return a.change(ctx, verb, flow, key, "")
+}
+
+// ChangeParked is like [Admin.Change] with an empty key, for the runs of one tenant. An empty tenant matches all.
+func (a Admin) ChangeParked(ctx context.Context, verb, flow, tenant string) (changed int, err error) {
+	return a.change(ctx, verb, flow, "", tenancy.PatternOf("", tenant))
+}
+
+func (a Admin) change(ctx context.Context, verb, flow, key string, parked tenancy.Pattern) (changed int, err error) {
 	upkeep, err := a.ownerOf(flow, verb != "drop")
 	if err != nil {
 		return 0, err
@@ -112,6 +138,7 @@ func (a Admin) Change(ctx context.Context, verb, flow, key string) (changed int,
 	keys := []string{key}
 	if key == "" {
 		keys, err = stuckRuns(ctx, s, flow, isForced)
+		keys = slices.DeleteFunc(keys, func(stored string) bool { return !parked.Matches(stored) })
 	}
 	for _, key := range keys {
 		runErr := s.change(ctx, flow, key, edit)

@@ -4,19 +4,17 @@ import (
 	"time"
 
 	"holon/transport/events"
+	"holon/transport/tenancy"
 )
 
 // These SQL conditions apply an events.Filter. They use a statement's first eight parameters, which filterArgs returns:
 //   - $1 and $2 bound the event's id. They are always set, so that only that range of the primary key is scanned.
 //   - $3 and $4 bound the event's time.
-//   - $5 is the topic, $6 the key, $7 the subscriber and $8 the state.
-const (
-	eventFilterSQLite        = idAndKeyFilter + ` AND ` + timeAndTopicFilterSQLite
-	eventFilterPostgres      = idAndKeyFilter + ` AND ` + timeAndTopicFilterPostgres
-	idAndKeyFilter           = `id >= $1 AND id < $2 AND ($6 = '' OR key = $6)`
-	timeAndTopicFilterSQLite = `($3 IS NULL OR time >= $3) AND ($4 IS NULL OR time < $4) AND ($5 = '' OR topic = $5)`
-	// PostgreSQL needs the casts, because it infers the type of a parameter from its first use.
-	timeAndTopicFilterPostgres = `($3::bigint IS NULL OR time >= $3) AND ($4::bigint IS NULL OR time < $4) AND ($5 = '' OR topic = $5)`
+//   - $5 is the topic, $6 the pattern of the key and the tenant, $7 the subscriber and $8 the state.
+var (
+	eventFilterSQLite   = idAndKeyFilter + ` AND ` + timeAndTopicFilterSQLite
+	eventFilterPostgres = idAndKeyFilter + ` AND ` + timeAndTopicFilterPostgres
+	idAndKeyFilter      = `id >= $1 AND id < $2 AND ` + tenancy.MatchesSQL("$6", "key")
 
 	// These two SQL conditions apply an events.Filter to the table of deliveries, which must have the alias d. They read the
 	// delivery's event only if the filter has a time or a topic. So an operator can still find and drop a delivery whose event is
@@ -25,8 +23,14 @@ const (
 		OR EXISTS (SELECT 1 FROM {events} WHERE id = d.event AND ` + timeAndTopicFilterSQLite + `))`
 	deliveryFilterPostgres = deliveryColumnFilter + ` AND ($3::bigint IS NULL AND $4::bigint IS NULL AND $5 = ''
 		OR EXISTS (SELECT 1 FROM {events} WHERE id = d.event AND ` + timeAndTopicFilterPostgres + `))`
-	deliveryColumnFilter = `d.event >= $1 AND d.event < $2 AND ($6 = '' OR d.key = $6) AND ($7 = '' OR d.subscriber = $7)
+	deliveryColumnFilter = `d.event >= $1 AND d.event < $2 AND ` + tenancy.MatchesSQL("$6", "d.key") + ` AND ($7 = '' OR d.subscriber = $7)
 		AND ($8 = '' OR ` + deliveryState + ` = $8)`
+)
+
+const (
+	timeAndTopicFilterSQLite = `($3 IS NULL OR time >= $3) AND ($4 IS NULL OR time < $4) AND ($5 = '' OR topic = $5)`
+	// PostgreSQL needs the casts, because it infers the type of a parameter from its first use.
+	timeAndTopicFilterPostgres = `($3::bigint IS NULL OR time >= $3) AND ($4::bigint IS NULL OR time < $4) AND ($5 = '' OR topic = $5)`
 
 	// deliveryState computes the events.State of the delivery d. A delivery with a stored due time counts as retrying, even if it has
 	// no failed attempt. The relay stores no due time for a delivery that is only postponed, so that delivery counts as waiting.
@@ -65,7 +69,8 @@ func filterArgs(db *database, f events.Filter, extraArgs ...any) []any {
 			below = min(below, minEventIDAt(f.Until.Add(maxIDTimeSkew)))
 		}
 	}
-	return append([]any{from, below, since, until, f.Topic, f.Key, f.Subscriber, string(f.State)}, extraArgs...)
+	keys := string(tenancy.PatternOf(f.Key, f.Tenant))
+	return append([]any{from, below, since, until, f.Topic, keys, f.Subscriber, string(f.State)}, extraArgs...)
 }
 
 // unixMicrosRoundedUp returns t in microseconds since 1970, rounded up. Stored times are whole microseconds, so "stored < result" holds exactly

@@ -60,7 +60,7 @@ func New(db *storage.DB) *Log {
 		catchUp:   &catchUpStore{db: d, deliveries: deliveries},
 		reconcile: &reconcileStore{db: d, deliveries: deliveries, storeID: db.StoreID},
 		inbox:     &inbox{db: d},
-		timers:    &timerStore{db: d, ids: ids},
+		timers:    &timerStore{db: d, ids: ids, hasTenants: db.Tenant() != ""},
 		staging:   &stagingStore{db: d, ids: ids, found: foundStaged},
 	}
 	d.Queries = storage.BindReadCommitted(db, l.prepareStatements)

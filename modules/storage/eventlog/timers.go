@@ -9,12 +9,15 @@ import (
 
 	"holon/modules/storage"
 	"holon/transport/events"
+	"holon/transport/tenancy"
 )
 
 // timerStore stores the events that are to be published at a later time.
 type timerStore struct {
 	db  *database
 	ids *eventIDGenerator
+	// hasTenants is true if several timers of a topic may have the same author's key.
+	hasTenants bool
 }
 
 var (
@@ -27,9 +30,9 @@ var (
 		`SELECT `+timerColumns+` FROM {timers} WHERE due <= $1 AND ($3 = '' OR instr($3, ',' || topic || ',')) ORDER BY due, rowid LIMIT $2`,
 		`SELECT `+timerColumns+` FROM {timers} WHERE due <= $1 AND ($3 = '' OR 0 < strpos($3, ',' || topic || ',')) ORDER BY due, topic, key LIMIT $2`)
 	selectMatchingTimers = logSQL.addPerEngine(
-		`SELECT `+timerColumns+` FROM {timers} WHERE ($1 = '' OR topic = $1) AND ($2 = '' OR key = $2)
+		`SELECT `+timerColumns+` FROM {timers} WHERE ($1 = '' OR topic = $1) AND `+tenancy.MatchesSQL("$2", "key")+`
 			ORDER BY due, rowid LIMIT $3`,
-		`SELECT `+timerColumns+` FROM {timers} WHERE ($1 = '' OR topic = $1) AND ($2 = '' OR key = $2)
+		`SELECT `+timerColumns+` FROM {timers} WHERE ($1 = '' OR topic = $1) AND `+tenancy.MatchesSQL("$2", "key")+`
 			ORDER BY due, topic, key LIMIT $3`)
 	selectTimer   = logSQL.addForBothEngines(`SELECT ` + timerColumns + ` FROM {timers} WHERE topic = ? AND key = ?`)
 	updateTimer   = logSQL.addForBothEngines(`UPDATE {timers} SET due = ? WHERE topic = ? AND key = ?`)
@@ -93,9 +96,9 @@ func scanTimer(r rowScanner, t *events.Timer) error {
 	return err
 }
 
-// Timers returns up to limit timers, earliest first. An empty topic or key matches all.
+// Timers returns up to limit timers, earliest first. An empty topic matches all. key is a tenancy.Pattern.
 func (s *timerStore) Timers(ctx context.Context, topic, key string, limit int) (timers []events.Timer, err error) {
-	if topic != "" && key != "" { // a lookup by primary key avoids a scan of all timers
+	if topic != "" && key != "" && !s.hasTenants { // a lookup by primary key avoids a scan of all timers
 		timers, err = queryRowsReadOnly(ctx, s.db, selectTimer, scanTimer, topic, key)
 	} else {
 		timers, err = queryRowsReadOnly(ctx, s.db, selectMatchingTimers, scanTimer, topic, key, limit)

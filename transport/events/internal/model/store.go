@@ -119,7 +119,7 @@ type TimerStore interface {
 	// Fire deletes the given timers and calls fn with the stored version of each, all in one transaction. It skips a timer that was
 	// rescheduled or canceled since it was read.
 	Fire(ctx context.Context, due []Timer, fn func(context.Context, Timer) error) error
-	// Timers returns up to limit timers, earliest first. An empty topic or key matches all.
+	// Timers returns up to limit timers, earliest first. An empty topic matches all. key is a tenancy.Pattern.
 	Timers(ctx context.Context, topic, key string, limit int) ([]Timer, error)
 	// CountTimers counts the timers up to a limit, and returns the due time of the first.
 	CountTimers(ctx context.Context, limit int) (int, time.Time, error)
@@ -311,11 +311,12 @@ type LogAdmin interface {
 
 // Filter selects the events and deliveries that match all its fields. A zero field matches everything.
 type Filter struct {
-	ID         string
-	Topic      string
-	Key        string
-	Subscriber string
-	State      State
+	ID    string
+	Topic string
+	// Key is the author's key, and matches that key of every tenant. Tenant is a tenant's ID.
+	Key, Tenant string
+	Subscriber  string
+	State       State
 	// Since and Until bound the event's time. Since is inclusive, and Until is exclusive.
 	Since, Until time.Time
 	// Before selects only events older than the event with this id. Use it to get the next page of a list.
