@@ -6,8 +6,10 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"holon/transport/internal/calltree"
 	"holon/transport/internal/httpchain"
@@ -30,6 +32,8 @@ type responseWriter struct {
 	gatewayConn *gatewayConn
 	// measurement records the handler's calls to modules, if the gateway has requested a report of them.
 	measurement calltree.Recorder
+	// tenant is the ID of the request's tenant, or nil if it has none. A middleware may run the handler in another goroutine.
+	tenant atomic.Pointer[string]
 
 	mu sync.Mutex
 	// status is 0 until the final header has been written. finished is true once the handler has returned.
@@ -72,8 +76,8 @@ func (w *responseWriter) writeHeaderLocked(code int) {
 }
 
 // removeForbiddenHeaders removes the X-Holon- headers from the response, and the hop-by-hop headers unless the response is an upgrade or
-// the handler has AsSent. If the peer is no longer trusted, it adds "Connection: close". It keeps or adds the header with the request's
-// pattern.
+// the handler has AsSent. If the peer is no longer trusted, it adds "Connection: close". It keeps or adds the headers with the request's
+// pattern and tenant.
 func (w *responseWriter) removeForbiddenHeaders(code int) {
 	h := w.Header()
 	if code != http.StatusSwitchingProtocols && !w.original.AsSent {
@@ -90,6 +94,9 @@ func (w *responseWriter) removeForbiddenHeaders(code int) {
 	}
 	if pattern != "" && code >= http.StatusOK {
 		h.Set(headerRoute, pattern)
+	}
+	if tenant := w.tenant.Load(); tenant != nil && code >= http.StatusOK {
+		h.Set(headerTenant, url.QueryEscape(*tenant))
 	}
 }
 

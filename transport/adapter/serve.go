@@ -19,6 +19,7 @@ import (
 	"holon/transport/contract"
 	"holon/transport/internal/httpchain"
 	"holon/transport/status"
+	"holon/transport/tenancy"
 	"holon/transport/tracedetail"
 	"holon/transport/trust"
 	"holon/transport/web"
@@ -176,8 +177,11 @@ func (a *Adapter) handlePanic(ctx context.Context, h *moduleHandler, w *response
 	if err, ok := panicValue.(error); ok && errors.Is(err, http.ErrAbortHandler) {
 		return http.ErrAbortHandler
 	}
-	a.log.ErrorContext(tracedetail.AsCause(ctx), "handler panicked", "module", h.module, "method", r.Method, "path", r.URL.Path,
-		"err", fmt.Sprint(panicValue), "stack", string(debug.Stack()))
+	attrs := []any{"module", h.module, "method", r.Method, "path", r.URL.Path, "err", fmt.Sprint(panicValue), "stack", string(debug.Stack())}
+	if tenant := w.tenant.Load(); tenant != nil {
+		attrs = append(attrs, tenancy.LogKey, *tenant)
+	}
+	a.log.ErrorContext(tracedetail.AsCause(ctx), "handler panicked", attrs...)
 	if w.sentStatus() != 0 {
 		return http.ErrAbortHandler // a partial response must not appear to be complete
 	}
@@ -205,7 +209,7 @@ func Wrap(h http.Handler, middleware ...func(http.Handler) http.Handler) http.Ha
 	if len(middleware) == 0 || h == nil {
 		return h
 	}
-	wrapped := httpchain.Wrap(withPatternHeader(h), middleware)
+	wrapped := httpchain.Wrap(withTenantReport(withPatternHeader(h)), middleware)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if isHealthCheck(w) {
 			h.ServeHTTP(w, r)

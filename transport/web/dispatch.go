@@ -296,7 +296,7 @@ func (d *dispatcher) recoverPanic(w *response, r *http.Request) {
 		}
 		panic(http.ErrAbortHandler)
 	}
-	d.log.ErrorContext(tracedetail.AsCause(r.Context()), "request panicked", "err", p, "stack", string(debug.Stack()))
+	d.log.ErrorContext(tracedetail.AsCause(r.Context()), "request panicked", w.state.logAttrs("err", p, "stack", string(debug.Stack()))...)
 	if w.status != 0 {
 		w.state.abortCode = codePanicked
 		panic(http.ErrAbortHandler)

@@ -12,6 +12,7 @@ import (
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"holon/transport/status"
+	"holon/transport/tenancy"
 )
 
 // middlewareContinuation remembers how to continue serving a request, while the request passes through a module's own middleware
@@ -25,6 +26,8 @@ type middlewareContinuation struct {
 	// state holds the results of the steps that run inside the module's middleware, such as the caller's ID. It is set when those
 	// steps return. That may happen in another goroutine, after the response has ended.
 	state atomic.Pointer[requestState]
+	// tenant is the ID of the tenant that the middleware has set. It is stored before those steps, which may panic or time out.
+	tenant atomic.Pointer[string]
 }
 
 type middlewareContinuationKey struct{}
@@ -40,6 +43,11 @@ func asHumaMiddleware(middleware http.Handler, route Route) func(huma.Context, f
 	return func(c huma.Context, next func(huma.Context)) {
 		r, w := humago.Unwrap(c)
 		s := &middlewareContinuation{operation: c.Operation(), next: next, request: r, wildcards: wildcards}
+		defer func() {
+			if tenant := s.tenant.Load(); tenant != nil {
+				SetTenant(w, *tenant)
+			}
+		}()
 		middleware.ServeHTTP(w, r.WithContext(context.WithValue(c.Context(), middlewareContinuationKey{}, s)))
 		if result := s.state.Load(); result != nil {
 			state := requestStateOf(w)
@@ -66,6 +74,9 @@ func (cv *authAndErrorSettings) resumeAfterModuleMiddleware(w http.ResponseWrite
 	}
 	if r.Body == nil {
 		r.Body = http.NoBody
+	}
+	if tenant := tenancy.NameOf(r.Context()).Of(r.Context()).ID; tenant != "" {
+		s.tenant.Store(new(tenant))
 	}
 	resp := &response{ResponseWriter: w}
 	s.next(humago.NewContext(s.operation, r, resp))

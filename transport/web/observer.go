@@ -20,6 +20,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"holon/transport/contract"
+	"holon/transport/tracedetail"
 	"holon/transport/web/internal/routestats"
 )
 
@@ -84,7 +85,7 @@ func (o *requestObserver) endRequest(w *response, r *http.Request) {
 		state.duration = time.Since(state.start)
 	}
 	if ctx := r.Context(); o.log.Enabled(ctx, slog.LevelDebug) {
-		attrs := []any{"method", r.Method, "route", state.route, "status", httpStatus, "took", state.duration}
+		attrs := state.logAttrs("method", r.Method, "route", state.route, "status", httpStatus, "took", state.duration)
 		if why := cmp.Or(state.reason, state.abortCode); why != "" {
 			attrs = append(attrs, "why", why)
 		}
@@ -132,7 +133,7 @@ func newRequestRecord(state *requestState, r *http.Request, httpStatus int) Requ
 		Time: state.start, Method: truncateText(r.Method, maxRecordedMethod), Route: state.route, Path: truncateText(r.URL.Path, maxRecordedPath),
 		Status: httpStatus, Code: state.journal.Code(), Took: state.duration, Waited: state.bodyWait, Read: state.responseWait,
 		TraceID:   trace.SpanContextFromContext(r.Context()).TraceID().String(),
-		RequestID: state.id, Subject: state.subject, Why: state.reason,
+		RequestID: state.id, Subject: state.subject, Tenant: state.tenant, Why: state.reason,
 	}
 	switch {
 	case state.abortCode != "":
@@ -193,6 +194,9 @@ func endSpan(state *requestState, httpStatus int) {
 			attribute.Int("rpc.grpc.status_code", int(state.grpc.code)))
 	} else if httpStatus != 0 { // 0 means that the response never began
 		state.span.SetAttributes(attribute.Int("http.response.status_code", httpStatus))
+	}
+	if state.tenant != "" {
+		state.span.SetAttributes(tracedetail.TenantKey.String(state.tenant))
 	}
 	switch {
 	case state.abortCode == codePanicked:

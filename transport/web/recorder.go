@@ -59,6 +59,8 @@ type Request struct {
 	RequestID string        `json:"request_id"`
 	// Subject is the caller's ID. It is empty if the caller is not authenticated.
 	Subject string `json:"subject,omitempty"`
+	// Tenant is the ID of the tenant that the request had after the middleware of a module with tenants.
+	Tenant string `json:"tenant,omitempty"`
 	// Calls are the calls to modules, in the order in which they ended. MoreCalls counts the further calls that were not kept.
 	Calls     []contract.Call `json:"calls,omitempty"`
 	MoreCalls int             `json:"more_calls,omitempty"`

@@ -15,6 +15,7 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/internal/httpserver"
+	"holon/transport/tenancy"
 	"holon/transport/web/internal/routestats"
 )
 
@@ -217,6 +218,8 @@ type requestState struct {
 	hostNosniff, hostRequestID []string
 	// subject is the caller's ID, once the caller is authenticated.
 	subject string
+	// tenant is the ID of the tenant with which the request has reached a module's handler.
+	tenant string
 	// abortCode is set if the response was aborted. It is codeAborted, codePanicked or a code from SetAbortReason.
 	abortCode string
 	// reason explains a failure in a sentence. It is empty if the error code is explanation enough.
@@ -239,6 +242,14 @@ const (
 	// codePanicked means that the handler panicked after the response had begun.
 	codePanicked = "panicked"
 )
+
+// logAttrs returns attrs, followed by the request's tenant if it has one. The context outside a module's middleware lacks the tenant.
+func (s *requestState) logAttrs(attrs ...any) []any {
+	if s.tenant != "" {
+		return append(attrs, tenancy.LogKey, s.tenant)
+	}
+	return attrs
+}
 
 // setRoute stores the route's pattern and names the span after it. Naming the span after the path would create a name for every ID.
 func (s *requestState) setRoute(method, route string) {

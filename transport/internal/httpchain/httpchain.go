@@ -47,6 +47,14 @@ func serveAndRemoveUploads(h http.Handler, w http.ResponseWriter, r *http.Reques
 	h.ServeHTTP(w, r)
 }
 
+// OriginalWriter returns the ResponseWriter with which the request of ctx has entered [Wrap], or nil if it has not.
+func OriginalWriter(ctx context.Context) http.ResponseWriter {
+	if o, ok := ctx.Value(outerWriterKey{}).(*outerWriter); ok {
+		return o.ResponseWriter
+	}
+	return nil
+}
+
 // CloseNotify returns the channel of an http.CloseNotifier, for the request of ctx.
 func CloseNotify(ctx context.Context) <-chan bool {
 	closed := make(chan bool, 1)

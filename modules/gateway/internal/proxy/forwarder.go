@@ -277,6 +277,9 @@ func (f *forwarder) beginResponse(st *requestState, code int, header http.Header
 	if st.call != nil {
 		st.call.fromHandler = true
 	}
+	if f.route.ToHandler {
+		web.SetTenant(&st.writer, adapter.ReportedTenant(header))
+	}
 	if f.route.Implicit && (st.call == nil || !st.call.isKnown) { // a route of the configuration keeps the name that the operator gave it
 		// A pattern outside the module's prefix, such as /, could be mistaken for a route of another module.
 		if pattern := f.route.Strip + adapter.RoutePattern(header); strings.HasPrefix(pattern, strings.TrimSuffix(f.route.Path, "{rest...}")) {
