@@ -12,6 +12,7 @@ import (
 	"holon/cmd/internal/terminal"
 	"holon/transport/events"
 	"holon/transport/status"
+	"holon/transport/tenancy"
 )
 
 // Selection selects events or deliveries. Flags, query parameters and JSON bodies all use the same field names. An event must match
@@ -20,6 +21,7 @@ type Selection struct {
 	ID         string `json:"id,omitempty"`
 	Topic      string `json:"topic,omitempty"`
 	Key        string `json:"key,omitempty"`
+	Tenant     string `json:"tenant,omitempty"`
 	Subscriber string `json:"subscriber,omitempty"`
 	State      string `json:"state,omitempty"`
 	// Since and Until are in the format of [ParseTimeOrAge]. Since is inclusive, and Until is exclusive.
@@ -30,7 +32,7 @@ type Selection struct {
 // FieldsByQueryParam maps each query parameter's name to a pointer to the field that stores its value.
 func (s *Selection) FieldsByQueryParam() map[string]*string {
 	return map[string]*string{
-		"id": &s.ID, "topic": &s.Topic, "key": &s.Key, "subscriber": &s.Subscriber, "state": &s.State,
+		"id": &s.ID, "topic": &s.Topic, "key": &s.Key, "tenant": &s.Tenant, "subscriber": &s.Subscriber, "state": &s.State,
 		"since": &s.Since, "until": &s.Until,
 	}
 }
@@ -40,7 +42,7 @@ func (s Selection) HasFilter() bool { return s != Selection{} }
 
 // Filter converts the selection to an events.Filter. It returns an Invalid error if Since or Until cannot be parsed.
 func (s Selection) Filter(now time.Time) (events.Filter, error) {
-	f := events.Filter{ID: s.ID, Topic: s.Topic, Key: s.Key, Subscriber: s.Subscriber, State: events.State(s.State)}
+	f := events.Filter{ID: s.ID, Topic: s.Topic, Key: s.Key, Tenant: s.Tenant, Subscriber: s.Subscriber, State: events.State(s.State)}
 	var err error
 	if f.Since, err = ParseTimeOrAge(s.Since, now); err != nil {
 		return f, status.New(status.Invalid, "", "since: %v", err)
@@ -91,8 +93,9 @@ func (r EventRow) TraceID() string {
 
 // NewEventRow converts an entry of the event log to a row of an event list.
 func NewEventRow(e events.Entry) EventRow {
+	key, tenant := tenancy.Split(e.Event.Key)
 	head := EventHead{
-		ID: e.Event.ID, Topic: e.Event.Topic, Key: e.Event.Key, Version: e.Event.Version,
+		ID: e.Event.ID, Topic: e.Event.Topic, Key: key, Tenant: tenant.ID, Version: e.Event.Version,
 		Schema: e.Event.Schema, Time: e.Event.Time, Trace: e.Event.Trace, Cause: e.Event.Cause,
 	}
 	return EventRow{EventHead: head, DeliveryStatus: NewDeliveryStatus(e)}
@@ -103,6 +106,7 @@ type EventHead struct {
 	ID      string    `json:"id"`
 	Topic   string    `json:"topic"`
 	Key     string    `json:"key"`
+	Tenant  string    `json:"tenant,omitempty"`
 	Version int64     `json:"version"`
 	Schema  int       `json:"schema"`
 	Time    time.Time `json:"time"`
@@ -269,7 +273,15 @@ func (l *EventList) SortAndTrim(limit int) {
 // EventWithPayload is an event with its payload. Data is empty if the requester may not see payloads.
 type EventWithPayload struct {
 	events.Event
-	Data json.RawMessage `json:"data,omitempty"`
+	Tenant string          `json:"tenant,omitempty"`
+	Data   json.RawMessage `json:"data,omitempty"`
+}
+
+// NewEventWithPayload converts a stored event to the form that operators see. It leaves Data to the caller.
+func NewEventWithPayload(e events.Event) EventWithPayload {
+	key, tenant := tenancy.Split(e.Key)
+	e.Key, e.Cause = key, e.CauseWithoutAttributes()
+	return EventWithPayload{Event: e, Tenant: tenant.ID}
 }
 
 // PayloadJSON returns an event's payload as JSON. A payload that is not JSON, such as a malformed message from a broker, becomes a
@@ -358,14 +370,22 @@ type TimerList struct {
 
 // Timer is an event that will be published at the time Due.
 type Timer struct {
-	Topic string    `json:"topic"`
-	Key   string    `json:"key"`
-	Due   time.Time `json:"due"`
+	Topic  string    `json:"topic"`
+	Key    string    `json:"key"`
+	Tenant string    `json:"tenant,omitempty"`
+	Due    time.Time `json:"due"`
+}
+
+// NewTimer returns the timer with a stored key.
+func NewTimer(topic, storedKey string, due time.Time) Timer {
+	key, tenant := tenancy.Split(storedKey)
+	return Timer{Topic: topic, Key: key, Tenant: tenant.ID, Due: due}
 }
 
 // TimerRequest is the body of POST /events/due. It fires a timer now, or cancels it.
 type TimerRequest struct {
-	Topic  string `json:"topic"`
-	Key    string `json:"key"`
-	Cancel bool   `json:"cancel,omitempty"`
+	Topic string `json:"topic"`
+	Key   string `json:"key"`
+	Owner
+	Cancel bool `json:"cancel,omitempty"`
 }

@@ -29,10 +29,12 @@ type FlowValue struct {
 }
 
 // FlowChangeRequest is the body of POST /flows/cancel, resume, drop and restart. It selects one run by Key, or All parked runs of the flow.
+// With All, Owner.Tenant limits the runs to those of one tenant.
 type FlowChangeRequest struct {
 	Flow string `json:"flow"`
 	Key  string `json:"key,omitempty"`
-	All  bool   `json:"all,omitempty"`
+	Owner
+	All bool `json:"all,omitempty"`
 }
 
 // FlowForceSuffix after the path of resume or cancel lets the running code take over a run that it does not fit. It is no field of the

@@ -82,6 +82,8 @@ type TimelineStep struct {
 	Event string `json:"event,omitempty"`
 	// Key is the event key of an event, a timer or an attempt.
 	Key string `json:"key,omitempty"`
+	// Tenant is the tenant of that key, or of a request.
+	Tenant string `json:"tenant,omitempty"`
 	// Parked marks the attempt after which a delivery was parked, and the event of a webhook's bad message.
 	Parked bool `json:"parked,omitempty"`
 	// Folded marks an SQL statement of holon's own, which is shown only on request. A failed, slow or longest step is not folded.

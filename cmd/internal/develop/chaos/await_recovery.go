@@ -97,8 +97,12 @@ func reportStuckRuns(ctx context.Context, nodes []admin.Client, r *Report) {
 					continue
 				}
 				problem := cmp.Or(run.Problem, "a step does not finish")
-				stuck = cmp.Or(stuck, fmt.Errorf("the run %q of %s is still %s: %s", run.Key, run.Flow, run.Status, problem))
-				id := admin.FlowChangeRequest{Flow: run.Flow, Key: run.Key}
+				name := fmt.Sprintf("%q of %s", run.Key, run.Flow)
+				if run.Tenant != "" {
+					name += " of the tenant " + run.Tenant
+				}
+				stuck = cmp.Or(stuck, fmt.Errorf("the run %s is still %s: %s", name, run.Status, problem))
+				id := admin.FlowChangeRequest{Flow: run.Flow, Key: run.Key, Owner: admin.Owner{Tenant: run.Tenant, NoTenant: run.Tenant == ""}}
 				if !resumed[id] {
 					err := n.Post(ctx, "/flows/resume", id, &admin.FlowChangeReply{})
 					resumed[id] = err == nil

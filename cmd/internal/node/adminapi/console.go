@@ -47,19 +47,24 @@ func (c *ConsoleHandler) mount(mux *http.ServeMux) {
 	if c.Settings.DevConsoleDir != "" {
 		files = os.DirFS(c.Settings.DevConsoleDir)
 	}
-	mux.Handle("GET "+admin.ConsolePath, withSecurityHeaders(consoleFileServer(files, c.Settings.Program.CommandName(), c.commandMetaTags)))
+	mux.Handle("GET "+admin.ConsolePath, withSecurityHeaders(consoleFileServer(files, c.Settings.Program.CommandName(), c.metaTags)))
 	mux.Handle("GET "+admin.ConsolePath+"icon.svg", withSecurityHeaders(http.HandlerFunc(c.serveIcon)))
 }
 
-// commandMetaTags returns the HTML tags from which the page learns how a command in a terminal reaches this node.
-func (c *ConsoleHandler) commandMetaTags() string {
+// metaTags returns the HTML tags from which the page learns how a command in a terminal reaches this node, and whether the program
+// has tenants.
+func (c *ConsoleHandler) metaTags() string {
 	executable := c.Settings.Program.CommandName()
 	if embedded := c.Settings.Sources.Program != nil; !embedded { // an application that embeds a node does not have its commands
 		executable = executableForShell(executable)
 	}
 	dataDir, _ := filepath.Abs(c.Node.DataDir) // stays empty if the working directory is gone
-	return fmt.Sprintf(`<meta name="executable" content="%s"><meta name="node" content="%s"><meta name="data-dir" content="%s">`,
+	tags := fmt.Sprintf(`<meta name="executable" content="%s"><meta name="node" content="%s"><meta name="data-dir" content="%s">`,
 		html.EscapeString(executable), html.EscapeString(c.Node.Name), html.EscapeString(dataDir))
+	if c.Settings.Program.Tenant() != "" {
+		tags += `<meta name="tenants">`
+	}
+	return tags
 }
 
 // executableForShell returns the program's name if PATH leads from that name to the running binary. Otherwise it returns the binary's

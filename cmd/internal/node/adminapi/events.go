@@ -13,6 +13,7 @@ import (
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/status"
+	"holon/transport/tenancy"
 )
 
 // EventHandler serves the routes that read events, deliveries and timers, of this node or of the whole cluster.
@@ -43,7 +44,7 @@ func (h *EventHandler) showEvent(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := admin.EventDetails{EventWithPayload: admin.EventWithPayload{Event: *e}, Deliveries: []admin.DeliveryStatus{}}
+	out := admin.EventDetails{EventWithPayload: admin.NewEventWithPayload(*e), Deliveries: []admin.DeliveryStatus{}}
 	for _, entry := range entries {
 		out.Deliveries = append(out.Deliveries, admin.NewDeliveryStatus(entry))
 	}
@@ -53,7 +54,6 @@ func (h *EventHandler) showEvent(r *http.Request) (any, error) {
 	if r.URL.Query().Has("warn") { // on request only, because it may read much of the log
 		out.Warning = laterEventsWarning(r.Context(), h.EventAdmin(), events.Filter{ID: e.ID})
 	}
-	out.Cause = e.CauseWithoutAttributes()
 	return out, nil
 }
 
@@ -158,15 +158,15 @@ func (h *EventHandler) modulePublishesTopic(module, topic string) bool {
 
 // listTimers lists the events that are scheduled for later publication. It serves GET /events/due.
 func (h *EventHandler) listTimers(r *http.Request) (any, error) {
-	var topic, key string
-	n, err := admin.ParseListQuery(r.URL.Query(), map[string]*string{"topic": &topic, "key": &key})
+	var topic, key, tenant string
+	n, err := admin.ParseListQuery(r.URL.Query(), map[string]*string{"topic": &topic, "key": &key, "tenant": &tenant})
 	if err != nil {
 		return nil, err
 	}
-	found, err := h.EventAdmin().Timers(r.Context(), topic, key, n)
+	found, err := h.EventAdmin().Timers(r.Context(), topic, string(tenancy.PatternOf(key, tenant)), n)
 	list := admin.TimerList{Items: make([]admin.Timer, len(found))}
 	for i, t := range found {
-		list.Items[i] = admin.Timer{Topic: t.Topic, Key: t.Key, Due: t.Due}
+		list.Items[i] = admin.NewTimer(t.Topic, t.Key, t.Due)
 	}
 	return list, err
 }

@@ -13,6 +13,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/transport/events"
 	"holon/transport/status"
+	"holon/transport/tenancy"
 )
 
 // EventChangeHandler serves the commands that retry or drop deliveries, cancel jobs, and replay events. It also fires or cancels timers,
@@ -46,11 +47,15 @@ func laterEventsWarning(ctx context.Context, a *events.Admin, f events.Filter) s
 	} else if len(overtaken) == 0 {
 		return ""
 	}
-	which := fmt.Sprintf("key %q", overtaken[0].Event.Key)
+	which := "key " + tenancy.Quote(overtaken[0].Event.Key)
 	if len(overtaken) > 1 {
 		which += fmt.Sprintf(", and of the keys of %d more,", len(overtaken)-1)
 	}
-	return "later events of " + which + " have been handled, so a retry may act on outdated facts: see events ls --key KEY"
+	command := "events ls --key KEY"
+	if _, tenant := tenancy.Split(overtaken[0].Event.Key); tenant.ID != "" {
+		command += " --tenant ID"
+	}
+	return "later events of " + which + " have been handled, so a retry may act on outdated facts: see " + command
 }
 
 func (h *EventChangeHandler) cancelJob(ctx context.Context, body []byte) (any, error) {
@@ -137,8 +142,18 @@ func (h *EventChangeHandler) fireOrCancelTimer(ctx context.Context, req admin.Ti
 	if req.Cancel {
 		due = time.Time{}
 	}
-	if err := h.EventAdmin().MoveTimer(ctx, req.Topic, req.Key, due); err != nil {
+	stored, err := resolveKey("timer", req.Key, req.Owner, func(pattern tenancy.Pattern, limit int) (keys []string, err error) {
+		timers, err := h.EventAdmin().Timers(ctx, req.Topic, string(pattern), limit)
+		for _, t := range timers {
+			keys = append(keys, t.Key)
+		}
+		return keys, err
+	})
+	if err != nil {
 		return nil, err
 	}
-	return admin.Timer{Topic: req.Topic, Key: req.Key, Due: due}, nil
+	if err := h.EventAdmin().MoveTimer(ctx, req.Topic, stored, due); err != nil {
+		return nil, err
+	}
+	return admin.NewTimer(req.Topic, stored, due), nil
 }

@@ -11,6 +11,7 @@ import (
 	"holon/modules"
 	"holon/transport/events"
 	"holon/transport/status"
+	"holon/transport/tenancy"
 )
 
 // Limits of GET /events/tail.
@@ -40,7 +41,7 @@ func (h *EventTailHandler) tailEvents(r *http.Request) (any, error) {
 	var f events.Filter
 	var cursor, wait, last string
 	err := admin.ParseQuery(r.URL.Query(), map[string]*string{
-		"topic": &f.Topic, "key": &f.Key, "subscriber": &f.Subscriber, "cursor": &cursor, "wait": &wait, "last": &last,
+		"topic": &f.Topic, "key": &f.Key, "tenant": &f.Tenant, "subscriber": &f.Subscriber, "cursor": &cursor, "wait": &wait, "last": &last,
 	})
 	if err != nil {
 		return nil, err
@@ -65,7 +66,7 @@ func (h *EventTailHandler) tailEvents(r *http.Request) (any, error) {
 		return nil, err
 	}
 	for _, e := range found {
-		item := admin.EventWithPayload{Event: e}
+		item := admin.NewEventWithPayload(e)
 		if withPayloads {
 			item.Data = admin.PayloadJSON(e.Data)
 		}
@@ -83,10 +84,11 @@ func parseWaitParam(text string) (time.Duration, error) {
 	return min(d, maxTailWait), nil
 }
 
-// awaitEvents waits for events after the cursor, and returns them with the next cursor. Only events that match the filter's topic, key
-// and subscriber count. After the timeout it returns no events.
+// awaitEvents waits for events after the cursor, and returns them with the next cursor. Only events that match the filter's topic, key,
+// tenant and subscriber count. After the timeout it returns no events.
 func (h *EventTailHandler) awaitEvents(ctx context.Context, f events.Filter, cursor string, timeout time.Duration) ([]events.Event, string, error) {
 	topics := h.subscribedTopics(f.Subscriber)
+	keys := tenancy.PatternOf(f.Key, f.Tenant)
 	for until := time.Now().Add(timeout); ; {
 		if !h.Ready() {
 			return nil, "", errNotReady
@@ -97,7 +99,7 @@ func (h *EventTailHandler) awaitEvents(ctx context.Context, f events.Filter, cur
 			return nil, "", err
 		}
 		found = slices.DeleteFunc(found, func(e events.Event) bool {
-			return f.Topic != "" && e.Topic != f.Topic || f.Key != "" && e.Key != f.Key || f.Subscriber != "" && !slices.Contains(topics, e.Topic)
+			return f.Topic != "" && e.Topic != f.Topic || !keys.Matches(e.Key) || f.Subscriber != "" && !slices.Contains(topics, e.Topic)
 		})
 		if cursor = after; len(found) > 0 || left <= 0 || ctx.Err() != nil {
 			return found, cursor, nil

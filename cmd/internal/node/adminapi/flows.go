@@ -9,6 +9,7 @@ import (
 	"holon/modules"
 	"holon/modules/storage/steps"
 	"holon/transport/status"
+	"holon/transport/tenancy"
 )
 
 // FlowHandler lists, shows and changes the runs of a node's flows.
@@ -30,21 +31,28 @@ func (h *FlowHandler) mount(mux *http.ServeMux, auth *Auth) {
 }
 
 func (h *FlowHandler) listRuns(r *http.Request) (any, error) {
-	var flow, key, only string
-	limit, err := admin.ParseListQuery(r.URL.Query(), map[string]*string{"flow": &flow, "key": &key, "status": &only})
+	var flow, key, tenant, only string
+	limit, err := admin.ParseListQuery(r.URL.Query(), map[string]*string{"flow": &flow, "key": &key, "tenant": &tenant, "status": &only})
 	if err != nil {
 		return nil, err
 	}
-	runs, err := h.FlowAdmin().List(r.Context(), flow, key, steps.Status(only), limit+1)
+	runs, err := h.FlowAdmin().List(r.Context(), flow, string(tenancy.PatternOf(key, tenant)), steps.Status(only), limit+1)
 	return admin.FlowRunList{Items: runs[:min(len(runs), limit)], HasMore: len(runs) > limit}, err
 }
 
 func (h *FlowHandler) showRun(r *http.Request) (any, error) {
-	var flow, key string
-	if err := admin.ParseQuery(r.URL.Query(), map[string]*string{"flow": &flow, "key": &key}); err != nil {
+	var flow, key, tenant, noTenant string
+	if err := admin.ParseQuery(r.URL.Query(), map[string]*string{"flow": &flow, "key": &key, "tenant": &tenant, "no_tenant": &noTenant}); err != nil {
 		return nil, err
 	}
-	state, values, err := h.FlowAdmin().Show(r.Context(), flow, key)
+	if noTenant != "" && noTenant != "true" {
+		return nil, status.New(status.Invalid, "", "no_tenant must be true or left out, not %.64q", noTenant)
+	}
+	stored, err := h.storedKey(r.Context(), flow, key, admin.Owner{Tenant: tenant, NoTenant: noTenant != ""})
+	if err != nil {
+		return nil, err
+	}
+	state, values, err := h.FlowAdmin().Show(r.Context(), flow, stored)
 	if err != nil {
 		return nil, err
 	}
@@ -69,13 +77,31 @@ func (h *FlowHandler) changeRuns(verb string) commandFunc {
 		if err := validateFlowChange(verb, req); err != nil {
 			return nil, err
 		}
-		changed, err := h.FlowAdmin().Change(ctx, verb, req.Flow, req.Key)
+		changed, err := h.applyChange(ctx, verb, req)
 		if err != nil && changed > 0 { // the audit log records only commands that succeed
 			return admin.FlowChangeReply{Changed: changed, Error: err.Error()}, nil
 		} else if err != nil && status.From(err).Name() == "flow_not_found" {
 			err = status.From(err).With(status.DetailHint, "check the name, or choose a node of its module with --node, on that node's machine")
 		}
 		return admin.FlowChangeReply{Changed: changed}, err
+	})
+}
+
+func (h *FlowHandler) applyChange(ctx context.Context, verb string, req admin.FlowChangeRequest) (changed int, err error) {
+	if req.All {
+		return h.FlowAdmin().ChangeParked(ctx, verb, req.Flow, req.Tenant)
+	}
+	stored, err := h.storedKey(ctx, req.Flow, req.Key, req.Owner)
+	if err != nil {
+		return 0, err
+	}
+	return h.FlowAdmin().Change(ctx, verb, req.Flow, stored)
+}
+
+// storedKey returns the stored key of the run that an operator has named.
+func (h *FlowHandler) storedKey(ctx context.Context, flow, key string, owner admin.Owner) (string, error) {
+	return resolveKey("run", key, owner, func(pattern tenancy.Pattern, limit int) ([]string, error) {
+		return h.FlowAdmin().StoredKeys(ctx, flow, pattern, limit)
 	})
 }
 
@@ -86,6 +112,8 @@ func validateFlowChange(verb string, req admin.FlowChangeRequest) error {
 		return status.New(status.Invalid, "", `restart takes the "key" of one run, and not "all"`)
 	case req.All == hasKey:
 		return status.New(status.Invalid, "", `give either the "key" of a run, or "all": true for all parked runs of the flow`)
+	case req.All && req.NoTenant:
+		return status.New(status.Invalid, "", `"no_tenant" takes the "key" of one run, and not "all"`)
 	}
 	return nil
 }

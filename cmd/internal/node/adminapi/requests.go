@@ -38,11 +38,12 @@ const (
 )
 
 // listRequests serves GET /requests. It lists this gateway's recent requests, newest first. Given a trace ID, it asks all nodes instead.
-// Given an event key, it lists only the requests that have led to an event with that key.
+// Given an event key, it lists only the requests that have led to an event with that key. A tenant then selects the events,
+// because the request of a webhook has none.
 func (h *RequestHandler) listRequests(r *http.Request, forward *requestForwarder, eventLog *EventHandler) (any, error) {
 	var f web.Filter
-	var key string
-	params := map[string]*string{"kind": &f.Kind, "route": &f.Route, "trace_id": &f.TraceID, "key": &key}
+	var key, tenant string
+	params := map[string]*string{"kind": &f.Kind, "route": &f.Route, "trace_id": &f.TraceID, "key": &key, "tenant": &tenant}
 	limit, err := admin.ParseListQuery(r.URL.Query(), params)
 	list := admin.RequestList{KeepsAll: h.Store.KeepsAll()}
 	switch {
@@ -69,10 +70,12 @@ func (h *RequestHandler) listRequests(r *http.Request, forward *requestForwarder
 		list.Items = slices.CompactFunc(list.Items, func(a, b web.Request) bool { return a.RequestID == b.RequestID })
 	}
 	if key != "" {
-		err = addEvents(r.Context(), &list, eventLog, limit, admin.Selection{Key: key})
+		err = addEvents(r.Context(), &list, eventLog, limit, admin.Selection{Key: key, Tenant: tenant})
 		list.Items = slices.DeleteFunc(list.Items, func(q web.Request) bool {
 			return !slices.ContainsFunc(list.Events, func(e admin.NodeEvent) bool { return e.TraceID() == q.TraceID })
 		})
+	} else if tenant != "" {
+		list.Items = slices.DeleteFunc(list.Items, func(q web.Request) bool { return q.Tenant != tenant })
 	}
 	list.Items = append([]web.Request{}, list.Items[:min(len(list.Items), limit)]...)
 	if key == "" && list.KeepsAll {
@@ -104,7 +107,8 @@ func addFailingEvents(ctx context.Context, list *admin.RequestList, eventLog *Ev
 		if list.Timeline == nil {
 			return !slices.ContainsFunc(list.Items, func(q web.Request) bool { return q.TraceID == e.TraceID() })
 		}
-		return e.TraceID() != traceID && !slices.ContainsFunc(list.Timeline.Steps, func(s admin.TimelineStep) bool { return s.Key == e.Key })
+		hasSameKey := func(s admin.TimelineStep) bool { return s.Key == e.Key && s.Tenant == e.Tenant }
+		return e.TraceID() != traceID && !slices.ContainsFunc(list.Timeline.Steps, hasSameKey)
 	})
 	return nil
 }

@@ -17,12 +17,14 @@ import (
 	"holon/modules/storage"
 	"holon/modules/storage/eventlog"
 	"holon/transport/events"
+	"holon/transport/tenancy"
 )
 
 // exportedEvent is the JSON form of an event in the file that exportEvents writes.
 type exportedEvent struct {
 	events.Event
-	Data json.RawMessage `json:"data"`
+	Tenant string          `json:"tenant,omitempty"`
+	Data   json.RawMessage `json:"data"`
 }
 
 // ExplainModuleTakeover builds the error for the operator after other nodes have taken over modules of this node. If no module was taken
@@ -78,7 +80,9 @@ func exportEvents(ctx context.Context, dataDir, module string, since time.Time) 
 	err = storage.View(ctx, filepath.Join(dataDir, storage.FileOf(module)), module, func(ctx context.Context, db storage.DBTX) error {
 		return eventlog.ForEachEventSince(ctx, db, since, func(e events.Event) error {
 			count++
-			return encode.Encode(exportedEvent{Event: e, Data: e.Data})
+			key, tenant := tenancy.Split(e.Key)
+			e.Key = key
+			return encode.Encode(exportedEvent{Event: e, Tenant: tenant.ID, Data: e.Data})
 		})
 	})
 	if err != nil || count == 0 {

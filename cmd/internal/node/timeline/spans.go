@@ -52,7 +52,7 @@ func (p spanProcessor) OnEnd(s sdk.ReadOnlySpan) {
 	span := Span{ID: s.SpanContext().SpanID().String(), Parent: s.Parent().SpanID().String(), Began: s.StartTime(), TimelineStep: admin.TimelineStep{
 		Kind: cmp.Or(value(tracedetail.KindKey).AsString(), kindByTracer[s.InstrumentationScope().Name], admin.StepSpan),
 		Name: truncate(s.Name()), Took: s.EndTime().Sub(s.StartTime()), Site: value(tracedetail.SiteKey).AsString(),
-		Key: redactText(value("holon.key").AsString()), Parked: value("holon.parked").AsBool(),
+		Key: redactText(value("holon.key").AsString()), Tenant: value(tracedetail.TenantKey).AsString(), Parked: value("holon.parked").AsBool(),
 	}, Replayed: value("holon.replayed").AsBool()}
 	if value("holon.again").AsBool() {
 		span.Remark = "skipped as a duplicate"

@@ -89,7 +89,7 @@ func (s *Store) addSpan(traceID string, span Span) {
 	if span.Kind == tracedetail.SQL || span.Kind == admin.StepLog {
 		limit /= 2
 	}
-	size := len(span.Name) + len(span.Failure) + len(span.Site) + len(span.Key)
+	size := len(span.Name) + len(span.Failure) + len(span.Site) + len(span.Key) + len(span.Tenant)
 	s.add(traceID, size, limit, span.Failure != "" || span.Took >= slowSpan, func(p *Part) { p.Spans = append(p.Spans, span) })
 }
 
