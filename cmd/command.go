@@ -25,6 +25,9 @@ import (
 //
 // Users write such a flag as --reason, and a flag of one letter as -r. A flag named node, admin, data-dir or config replaces the built-in
 // flag of that name.
+//
+// In a program with modules.Tenant, the flags --tenant ID and --all-tenants set the tenant in the context of Run. A command that defines
+// one of those flags gets neither.
 type Command struct {
 	// Name is what the user types: "reindex", or "article reindex" for a command in a group.
 	Name string

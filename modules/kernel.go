@@ -172,6 +172,9 @@ func TenantValue(all []Module) contract.ContextValueInfo {
 	return kernel.ProgramTenants(forKernel(all)).Value
 }
 
+// IsSharedByTenants reports whether the module declares [SharedByTenants]. It is holon's machinery.
+func (m Module) IsSharedByTenants() bool { return m.tenants.IsShared }
+
 // Part returns an fx.Module in which the given options can call the modules listed in needs. Module authors do not need Part. holon
 // uses it to wire the modules and the commands of an operator.
 //

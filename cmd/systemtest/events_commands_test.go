@@ -170,7 +170,7 @@ func TestInvalidEventRequests(t *testing.T) {
 	o := startClerkNode(t)
 	admin := &apiClient{t: t, url: "http://" + o.admin, token: o.adminToken}
 	for path, wantText := range map[string]string{
-		"/events?sate=parked":                         `unknown parameter "sate": use before, id, key, limit, since, state, subscriber, topic, until`,
+		"/events?sate=parked":                         `unknown parameter "sate": use before, id, key, limit, since, state, subscriber, tenant, topic, until`,
 		"/events?state=parked&state=waiting":          `"state" is given 2 times`,
 		"/events?state=stuck":                         "waiting, running, retrying, parked or delivered",
 		"/events?topic=order.made":                    "the topics are clerk.reminded, order.cancelled",

@@ -15,6 +15,7 @@ import (
 	"holon/cmd/internal/cli"
 	nodefleet "holon/cmd/internal/process/fleet"
 	"holon/cmd/internal/program"
+	"holon/cmd/systemtest/testdata/billing"
 	"holon/cmd/systemtest/testdata/calc"
 	"holon/cmd/systemtest/testdata/jobprogram"
 	"holon/cmd/systemtest/testdata/library"
@@ -84,6 +85,7 @@ func TestMain(m *testing.M) {
 		"awkward":           func() { runAs(awkwardProgram())() },
 		"holon-stepping":    runStepping,
 		"library":           func() { os.Exit(library.Main()) },
+		"holon-billing":     func() { os.Exit(billing.Program().Main()) },
 		"holon-changing":    runChangingShop,
 		"holon-workshop":    func() { os.Exit(workshop.Main(testedProgram.Version)) },
 		"shapes":            func() { os.Exit(shapes.Main()) },

@@ -19,6 +19,7 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
+	"holon/modules"
 	"holon/transport/contract"
 	"holon/transport/rpc"
 	"holon/transport/status"
@@ -96,11 +97,16 @@ func newCustomCommand(e program.CommandEnvironment, custom program.Command, name
 	help := strings.TrimSpace(custom.Help)
 	short, _, _ := strings.Cut(help, "\n")
 	connector := newModuleClientConnector(e)
+	tenant := tenantFlags{value: modules.TenantValue(e.Program.Modules)}
 	c := &cobra.Command{
 		Use: strings.TrimSpace(name + " " + custom.Args), Short: short, Long: help, Args: cmdutil.ArgCountValidator(custom.Args),
 		RunE: func(c *cobra.Command, args []string) error {
 			ctx, stop := cmdutil.CancelOnInterrupt(c.Context())
 			defer stop()
+			ctx, err := tenant.apply(ctx)
+			if err != nil {
+				return exit.UsageError(c, err.Error())
+			}
 			return addHintToCallError(custom.Run(ctx, program.CommandInvocation{
 				Args: args, In: e.In, Out: escapeIfTerminal(e.Out), Err: escapeIfTerminal(e.Err),
 				Connect:    func(client any) error { return connector.connect(ctx, client) },
@@ -116,6 +122,7 @@ func newCustomCommand(e program.CommandEnvironment, custom program.Command, name
 	if c.Flags().ShorthandLookup("h") != nil && c.Flags().Lookup("help") == nil { // Cobra's own --help would also register -h, and panic.
 		c.Flags().Bool("help", false, "help for "+name)
 	}
+	tenant.addTo(c)
 	connector.flagHolder.Flags().VisitAll(func(f *pflag.Flag) {
 		if !f.Hidden && c.Flags().Lookup(f.Name) == nil {
 			f.Annotations = nil // Drop the rule that --admin and --node exclude each other: the program may define one of them itself.

@@ -39,6 +39,7 @@ var eventFilters = map[string]struct {
 	"id":         {"only the event with this ID", validateEventID},
 	"topic":      {"only events of this topic, such as order.created", nil},
 	"key":        {"only events with this key, such as the ID of an order", nil},
+	"tenant":     {"only events of the tenant with this ID", nil},
 	"subscriber": {"only deliveries to this subscriber, such as user.orders or outlet.NAME", nil},
 	"state":      {"only deliveries that are waiting, running (ls only), retrying, parked or delivered", nil},
 	"since":      {"only events from this time on: RFC 3339, or an age such as 90s, 2h or 3d", validateTimeFilter},
@@ -50,6 +51,7 @@ func addFilterFlags(s *admin.Selection, c *cobra.Command, e program.CommandEnvir
 	for _, name := range names {
 		c.Flags().Var(&filterFlag{value: s.FieldsByQueryParam()[name], validate: eventFilters[name].check}, name, eventFilters[name].help)
 	}
+	cmdutil.HideTenantFlags(c, e.Program)
 	// Ignore the errors: registering a completion fails only if c lacks that flag, which is harmless.
 	_ = c.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(deliveryStateNames(), cobra.ShellCompDirectiveNoFileComp))
 	_ = c.RegisterFlagCompletionFunc("topic", cobra.FixedCompletions(topicNames(e.Program), cobra.ShellCompDirectiveNoFileComp))

@@ -21,6 +21,7 @@ func newEventsDueCommand(e program.CommandEnvironment) *cobra.Command {
 	var output terminal.OutputFormat
 	var now, cancel bool
 	var limit int
+	var owner admin.Owner
 	c := &cobra.Command{
 		Use: "due [TOPIC [KEY]]", Short: "list events that are set for a later time; publish or cancel one",
 		Long: "due lists the events that the modules of one node have stored to publish at a later time, the earliest first. " +
@@ -31,6 +32,9 @@ func newEventsDueCommand(e program.CommandEnvironment) *cobra.Command {
 			if (now || cancel) && len(args) != 2 {
 				return exit.UsageError(c, "--now and --cancel are for one event: give its TOPIC and KEY")
 			}
+			if owner.NoTenant && !now && !cancel {
+				return exit.UsageError(c, "--no-tenant is for --now and --cancel")
+			}
 			n, err := finder.Find(c, e, !now && !cancel)
 			if err != nil {
 				return err
@@ -38,29 +42,31 @@ func newEventsDueCommand(e program.CommandEnvironment) *cobra.Command {
 			args = append(args, "", "")
 			if now || cancel {
 				var done admin.Timer
-				if err := n.Post(c.Context(), "/events/due", admin.TimerRequest{Topic: args[0], Key: args[1], Cancel: cancel}, &done); err != nil {
+				req := admin.TimerRequest{Topic: args[0], Key: args[1], Owner: owner, Cancel: cancel}
+				if err := n.Post(c.Context(), "/events/due", req, &done); err != nil {
 					return err
 				}
-				_, err := fmt.Fprintf(c.OutOrStdout(), "%s of %s is %s\n", done.Topic, done.Key, cmp.Or(cmdutil.TextIf(cancel, "cancelled"), "published now"))
+				key := done.Key + cmdutil.OfTenant(done.Tenant)
+				_, err := fmt.Fprintf(c.OutOrStdout(), "%s of %s is %s\n", done.Topic, key, cmp.Or(cmdutil.TextIf(cancel, "cancelled"), "published now"))
 				return err
 			}
 			var l admin.TimerList
 			q := url.Values{"topic": {args[0]}, "key": {args[1]}, "limit": {strconv.Itoa(limit)}}
-			if err := n.Get(c.Context(), "/events/due?"+q.Encode(), &l); err != nil {
+			if err := n.Get(c.Context(), "/events/due?"+queryWithTenant(q, owner.Tenant), &l); err != nil {
 				return err
 			}
 			if output == "json" {
 				return terminal.PrintJSON(c, l.Items)
 			}
 			if len(l.Items) == 0 {
-				_, err := fmt.Fprintf(c.OutOrStdout(), "node %s has no events to publish later\n", n.Name)
+				_, err := fmt.Fprintf(c.OutOrStdout(), "node %s has no events%s to publish later\n", n.Name, cmdutil.OfTenant(owner.Tenant))
 				return err
 			}
-			table := terminal.NewTable("DUE", "IN", "TOPIC", "KEY")
+			table := cmdutil.NewTenantTable("KEY", "DUE", "IN", "TOPIC", "KEY")
 			for _, timer := range l.Items {
-				table.Row(terminal.Timestamp(timer.Due), max(time.Until(timer.Due), 0).Round(time.Second).String(), timer.Topic, timer.Key)
+				table.Row(timer.Tenant, terminal.Timestamp(timer.Due), max(time.Until(timer.Due), 0).Round(time.Second).String(), timer.Topic, timer.Key)
 			}
-			return table.Print(c.OutOrStdout())
+			return table.Table().Print(c.OutOrStdout())
 		},
 	}
 	finder.AddFlags(c)
@@ -68,6 +74,7 @@ func newEventsDueCommand(e program.CommandEnvironment) *cobra.Command {
 	c.Flags().BoolVar(&now, "now", false, "publish the event now")
 	c.Flags().BoolVar(&cancel, "cancel", false, "remove the event without publishing it")
 	c.MarkFlagsMutuallyExclusive("now", "cancel")
+	addOwnerFlags(&owner, c, e.Program, "timer")
 	c.Flags().IntVar(&limit, "limit", admin.DefaultRows, fmt.Sprintf("maximum number of lines, up to %d", admin.MaxRows))
 	return c
 }

@@ -49,7 +49,7 @@ func newEventsListCommand(e program.CommandEnvironment) *cobra.Command {
 	}
 	finder.AddFlags(c)
 	output.AddFlag(c)
-	addFilterFlags(&req.Selection, c, e, &finder, "id", "topic", "key", "subscriber", "state", "since", "until")
+	addFilterFlags(&req.Selection, c, e, &finder, "id", "topic", "key", "tenant", "subscriber", "state", "since", "until")
 	c.Flags().Var(&filterFlag{value: &req.Before, validate: validateEventID}, "before", "only events older than the event with this ID, for the next page")
 	c.Flags().IntVar(&req.Limit, "limit", admin.DefaultRows, fmt.Sprintf("maximum number of lines, up to %d", admin.MaxRows))
 	return c
@@ -116,11 +116,11 @@ func writeEvents(l admin.EventList, w io.Writer, now time.Time, programName, nex
 	case len(l.Items) == 0:
 		fmt.Fprintf(w, "no such events in the logs of %s\n", nodesText)
 	default:
-		t := terminal.NewTable(cells("NODE", "TIME", "EVENT", "TOPIC", "KEY", "SUBSCRIBER", "STATE", "REFUSED", "NEXT", "REASON")...)
+		t := cmdutil.NewTenantTable("KEY", cells("NODE", "TIME", "EVENT", "TOPIC", "KEY", "SUBSCRIBER", "STATE", "REFUSED", "NEXT", "REASON")...)
 		for _, i := range l.Items {
-			t.Row(cells(i.Node, terminal.Timestamp(i.Time), i.ID, i.Topic, i.Key, i.FormatSubscriber(), string(i.State), strconv.Itoa(i.Attempts), i.FormatNextAttempt(now), terminal.TruncateForCell(i.Reason))...)
+			t.Row(i.Tenant, cells(i.Node, terminal.Timestamp(i.Time), i.ID, i.Topic, i.Key, i.FormatSubscriber(), string(i.State), strconv.Itoa(i.Attempts), i.FormatNextAttempt(now), terminal.TruncateForCell(i.Reason))...)
 		}
-		if err := t.Print(w); err != nil {
+		if err := t.Table().Print(w); err != nil {
 			return err
 		}
 	}

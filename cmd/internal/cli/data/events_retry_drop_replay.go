@@ -112,7 +112,7 @@ func newRetryOrDropCommand(e program.CommandEnvironment, v retryOrDropCommandSpe
 	}
 	finder.AddFlags(c)
 	output.AddFlag(c)
-	addFilterFlags(&req.Selection, c, e, &finder, "id", "topic", "key", "subscriber", "state", "since", "until")
+	addFilterFlags(&req.Selection, c, e, &finder, "id", "topic", "key", "tenant", "subscriber", "state", "since", "until")
 	c.Flags().BoolVar(&req.All, "all", false, "all undelivered events of the node's modules")
 	return c
 }
@@ -159,7 +159,7 @@ func newEventsReplayCommand(e program.CommandEnvironment) *cobra.Command {
 	}
 	finder.AddFlags(c)
 	output.AddFlag(c)
-	addFilterFlags(&req.Selection, c, e, &finder, "id", "topic", "key", "subscriber", "since", "until")
+	addFilterFlags(&req.Selection, c, e, &finder, "id", "topic", "key", "tenant", "subscriber", "since", "until")
 	c.Flags().BoolVar(&req.All, "all", false, "all events of the subscriber's topics that the log has")
 	return c
 }

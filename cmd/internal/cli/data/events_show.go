@@ -88,6 +88,9 @@ func writeEvent(d admin.EventDetails, w io.Writer, cause admin.EventDetails, hin
 	t.Row("event", d.ID)
 	t.Row("topic", fmt.Sprintf("%s  (schema %d)", d.Topic, d.Schema))
 	t.Row("key", fmt.Sprintf("%s  (version %d)", d.Key, d.Version))
+	if d.Tenant != "" {
+		t.Row("tenant", d.Tenant)
+	}
 	t.Row("time", d.Time.UTC().Format(time.RFC3339Nano))
 	if parts := strings.Split(d.Trace, "-"); len(parts) > 1 {
 		t.Row("trace id", parts[1])

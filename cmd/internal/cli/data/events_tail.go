@@ -57,7 +57,7 @@ func newEventsTailCommand(e program.CommandEnvironment) *cobra.Command {
 	}
 	finder.AddFlags(c)
 	output.AddFlag(c)
-	addFilterFlags(&s, c, e, &finder, "topic", "key", "subscriber")
+	addFilterFlags(&s, c, e, &finder, "topic", "key", "tenant", "subscriber")
 	c.Flags().IntVarP(&last, "last", "n", 10, fmt.Sprintf("how many past events to print first, up to %d", admin.MaxTailHistory))
 	return c
 }
@@ -86,6 +86,7 @@ func writeTailEvent(a admin.EventWithPayload, w io.Writer, asJSON bool) error {
 	if asJSON {
 		return json.NewEncoder(w).Encode(a)
 	}
-	_, err := fmt.Fprintln(w, terminal.Printable(fmt.Sprintf("%s  %s  %-16s  %s  v%d", terminal.Timestamp(a.Time), a.ID, a.Topic, a.Key, a.Version)))
+	line := fmt.Sprintf("%s  %s  %-16s  %s  v%d", terminal.Timestamp(a.Time), a.ID, a.Topic, a.Key, a.Version)
+	_, err := fmt.Fprintln(w, terminal.Printable(line+cmdutil.TextIf(a.Tenant != "", "  tenant "+a.Tenant)))
 	return err
 }

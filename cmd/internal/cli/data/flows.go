@@ -25,6 +25,7 @@ type flowsCommand struct {
 	finder       cmdutil.NodeFinder
 	output       terminal.OutputFormat
 	flow, status string
+	owner        admin.Owner
 	limit        int
 	allParked    bool
 	isForced     bool
@@ -50,6 +51,8 @@ func newFlowsCommand(e program.CommandEnvironment) *cobra.Command {
 	list := &cobra.Command{Use: "ls", Short: "list the runs of all nodes, with each node's parked runs first", RunE: f.list}
 	list.Flags().StringVar(&f.flow, "flow", "", "only the runs of this flow")
 	list.Flags().StringVar(&f.status, "status", "", "only runs that are parked, undoing, running, waiting, undone, dropped or done")
+	list.Flags().Var(&filterFlag{value: &f.owner.Tenant}, "tenant", "only the runs of the tenant with this ID")
+	cmdutil.HideTenantFlags(list, e.Program)
 	list.Flags().IntVar(&f.limit, "limit", admin.DefaultRows, fmt.Sprintf("maximum number of runs from each node, up to %d", admin.MaxRows))
 	show := &cobra.Command{Use: "show FLOW KEY", Short: "show a run's steps, errors, input and results", Long: flowsShowHelp, RunE: f.show}
 	resume := &cobra.Command{
@@ -68,6 +71,9 @@ func newFlowsCommand(e program.CommandEnvironment) *cobra.Command {
 	for _, c := range []*cobra.Command{resume, cancel} {
 		c.Flags().BoolVar(&f.isForced, "force", false, "let the running code take over a run that it does not fit")
 	}
+	for _, c := range []*cobra.Command{show, resume, cancel, drop, restart} {
+		addOwnerFlags(&f.owner, c, e.Program, "run")
+	}
 	all := []*cobra.Command{list, show, resume, cancel, drop, restart}
 	for _, c := range all {
 		c.Args = cmdutil.ArgsFromUsage
@@ -77,7 +83,8 @@ func newFlowsCommand(e program.CommandEnvironment) *cobra.Command {
 	return cmdutil.CommandGroup(&cobra.Command{Use: "flows", Short: "list the runs of flows; resume, cancel, drop or restart them"}, all...)
 }
 
-// askNodesForRuns returns the responses of the nodes that have answered, and warns of the others. It fails only if no node answers.
+// askNodesForRuns returns the responses of the nodes that have answered, and warns of the others. It fails only if no node answers,
+// or if the request must name a tenant.
 func askNodesForRuns[T any](c *cobra.Command, f *flowsCommand, send func(admin.Client, string, *T) error) ([]cmdutil.NodeResponse[T], error) {
 	responses, err := cmdutil.SendToAllNodes(c, f.env, &f.finder, send)
 	if err != nil {
@@ -86,9 +93,12 @@ func askNodesForRuns[T any](c *cobra.Command, f *flowsCommand, send func(admin.C
 	var answered []cmdutil.NodeResponse[T]
 	var missing []cmdutil.MissingNode
 	for _, r := range responses {
-		if r.Err == nil {
+		switch {
+		case r.Err == nil:
 			answered = append(answered, r)
-		} else {
+		case hasErrorCode(r.Err, admin.CodeTenantNeeded):
+			return nil, r.Err
+		default:
 			missing = append(missing, r.AsMissingNode())
 		}
 	}
@@ -103,7 +113,7 @@ func askNodesForRuns[T any](c *cobra.Command, f *flowsCommand, send func(admin.C
 func (f *flowsCommand) findRuns(c *cobra.Command) ([]steps.State, error) {
 	query := url.Values{"flow": {f.flow}, "status": {f.status}, "limit": {strconv.Itoa(f.limit)}}
 	responses, err := askNodesForRuns(c, f, func(n admin.Client, prefix string, l *admin.FlowRunList) error {
-		return n.Get(c.Context(), prefix+"/flows?"+query.Encode(), l)
+		return n.Get(c.Context(), prefix+"/flows?"+queryWithTenant(query, f.owner.Tenant), l)
 	})
 	runs := []steps.State{}
 	for _, r := range responses {
@@ -111,7 +121,7 @@ func (f *flowsCommand) findRuns(c *cobra.Command) ([]steps.State, error) {
 			fmt.Fprintf(c.ErrOrStderr(), "node %s has more runs than these: use --flow, --status or a higher --limit\n", r.Node)
 		}
 		runs = append(runs, slices.DeleteFunc(r.Reply.Items, func(a steps.State) bool {
-			return slices.ContainsFunc(runs, func(b steps.State) bool { return a.Key == b.Key && a.Flow == b.Flow })
+			return slices.ContainsFunc(runs, func(b steps.State) bool { return a.Key == b.Key && a.Tenant == b.Tenant && a.Flow == b.Flow })
 		})...)
 	}
 	return runs, err
@@ -122,11 +132,11 @@ func (f *flowsCommand) list(c *cobra.Command, _ []string) error {
 	if err != nil {
 		return err
 	}
-	table := terminal.NewTable("FLOW", "KEY", "STATUS", "SINCE", "WHY")
+	table := cmdutil.NewTenantTable("KEY", "FLOW", "KEY", "STATUS", "SINCE", "WHY")
 	for _, r := range runs {
-		table.Row(r.Flow, r.Key, string(r.Status), cmdutil.TimeOrDash(r.Since), terminal.TruncateForCell(cmp.Or(r.Problem, waitingStepError(r), r.Error)))
+		table.Row(r.Tenant, r.Flow, r.Key, string(r.Status), cmdutil.TimeOrDash(r.Since), terminal.TruncateForCell(cmp.Or(r.Problem, waitingStepError(r), r.Error)))
 	}
-	return f.print(c, runs, cmp.Or(cmdutil.TextIf(len(runs) == 0, "no runs found in the modules that are running"), strings.Join(table.Lines(), "\n")))
+	return f.print(c, runs, cmp.Or(cmdutil.TextIf(len(runs) == 0, "no runs found in the modules that are running"), strings.Join(table.Table().Lines(), "\n")))
 }
 
 // waitingStepError returns the step that waits for a retry or for the end of an outage, with its last error. It is "" if there is none.
@@ -146,13 +156,14 @@ func waitingStepError(r steps.State) string {
 func (f *flowsCommand) show(c *cobra.Command, args []string) error {
 	flow := args[0]
 	key := args[1]
-	notFound := exit.Errorf("holon flows ls lists the runs", "found no run %q of the flow %q in the modules that are running", key, flow)
+	notFound := exit.Errorf("holon flows ls lists the runs", "found no run %q of the flow %q%s in the modules that are running", key, flow,
+		cmdutil.OfTenant(f.owner.Tenant))
 	if slices.Contains(args, "") { // an empty argument matches all runs
 		return notFound
 	}
-	query := url.Values{"flow": {flow}, "key": {key}}.Encode()
+	query := queryWithTenant(url.Values{"flow": {flow}, "key": {key}}, f.owner.Tenant)
 	responses, err := askNodesForRuns(c, f, func(n admin.Client, prefix string, run *admin.FlowRun) error {
-		return readRun(c, n, prefix, query, run)
+		return readRun(c, n, prefix, query, f.owner.NoTenant, run)
 	})
 	if err != nil {
 		return err
@@ -171,7 +182,7 @@ func (f *flowsCommand) show(c *cobra.Command, args []string) error {
 }
 
 func (f *flowsCommand) change(c *cobra.Command, args []string) error {
-	req := admin.FlowChangeRequest{Flow: args[0], All: f.allParked}
+	req := admin.FlowChangeRequest{Flow: args[0], Owner: f.owner, All: f.allParked}
 	if len(args) > 1 {
 		req.Key = args[1]
 	}
@@ -181,12 +192,14 @@ func (f *flowsCommand) change(c *cobra.Command, args []string) error {
 	if hasKey := req.Key != ""; hasKey == req.All {
 		return exit.UsageError(c, "give either the KEY of a run, or --parked")
 	}
+	if req.All && req.NoTenant {
+		return exit.UsageError(c, "--no-tenant is for the KEY of one run, not for --parked")
+	}
 	module, _, _ := strings.Cut(req.Flow, ".")
 	f.finder.Modules = []string{module}
 	f.finder.AnyNode = true // replicas share their runs
 	path := "/flows/" + c.Name() + cmdutil.TextIf(f.isForced, admin.FlowForceSuffix)
-	var reply admin.FlowChangeReply
-	err := f.finder.Post(c, f.env, path, req, &reply)
+	reply, err := f.sendChange(c, path, req)
 	if isFromOlderRelease(err) {
 		command := c.Name() + cmdutil.TextIf(f.isForced, " --force")
 		return exit.Errorf("upgrade the node, or choose another with --node", "the node runs an older release, which does not have flows %s", command)
@@ -195,9 +208,27 @@ func (f *flowsCommand) change(c *cobra.Command, args []string) error {
 	}
 	err = f.print(c, reply, fmt.Sprintf("%s: changed %s of %s", c.Name(), terminal.Plural(reply.Changed, "run", "runs"), req.Flow))
 	if reply.Error != "" {
-		return exit.Errorf("holon flows ls --status parked lists the rest", "cannot %s all parked runs: %s", c.Name(), reply.Error)
+		tenantFlag := cmdutil.TextIf(req.Tenant != "", " --tenant "+terminal.ShellQuote(req.Tenant))
+		return exit.Errorf("holon flows ls --status parked"+tenantFlag+" lists the rest", "cannot %s all parked runs: %s", c.Name(), reply.Error)
 	}
 	return err
+}
+
+// sendChange posts a request to a node of the flow's module. An older node would ignore the tenant in the body, and change the runs of all
+// tenants. It refuses the tenant in a query, so sendChange tries that first.
+func (f *flowsCommand) sendChange(c *cobra.Command, path string, req admin.FlowChangeRequest) (reply admin.FlowChangeReply, err error) {
+	n, err := f.finder.Find(c, f.env, f.finder.AnyNode)
+	if err != nil {
+		return reply, err
+	}
+	if req.All && req.Tenant != "" {
+		query := queryWithTenant(url.Values{"flow": {req.Flow}, "status": {string(steps.Parked)}, "limit": {"1"}}, req.Tenant)
+		if err := n.Get(c.Context(), "/flows?"+query, &admin.FlowRunList{}); err != nil {
+			return reply, err
+		}
+	}
+	err = n.Post(c.Context(), path, req, &reply)
+	return reply, err
 }
 
 func isFromOlderRelease(err error) bool {

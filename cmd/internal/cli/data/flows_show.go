@@ -17,12 +17,15 @@ import (
 const valuesOfOlderRelease = "the node runs an older release, which does not show them"
 
 // readRun leaves run unchanged if the node does not have it. It reads the list first, which is all that release 0.5 offers.
-func readRun(c *cobra.Command, n admin.Client, prefix, query string, run *admin.FlowRun) error {
+func readRun(c *cobra.Command, n admin.Client, prefix, query string, noTenant bool, run *admin.FlowRun) error {
 	var list admin.FlowRunList
 	if err := n.Get(c.Context(), prefix+"/flows?"+query, &list); err != nil || len(list.Items) == 0 {
 		return err
 	}
-	err := cmdutil.GetWithAdminToken(n, c, prefix+"/flows/run?"+query, run)
+	err := cmdutil.GetWithAdminToken(n, c, prefix+"/flows/run?"+query+cmdutil.TextIf(noTenant, "&no_tenant=true"), run)
+	if hasErrorCode(err, "run_not_found") { // the list may have had only the runs of tenants
+		return nil
+	}
 	if isFromOlderRelease(err) {
 		*run = admin.FlowRun{State: list.Items[0], ValuesWithheld: valuesOfOlderRelease}
 		return nil
@@ -31,7 +34,8 @@ func readRun(c *cobra.Command, n admin.Client, prefix, query string, run *admin.
 }
 
 func runLines(r admin.FlowRun) []string {
-	lines := []string{fmt.Sprintf("%s %q: %s since %s, deadline %s", r.Flow, r.Key, r.Status, cmdutil.TimeOrDash(r.Since), cmdutil.TimeOrDash(r.Deadline))}
+	name := fmt.Sprintf("%s %q%s", r.Flow, r.Key, cmdutil.OfTenant(r.Tenant))
+	lines := []string{fmt.Sprintf("%s: %s since %s, deadline %s", name, r.Status, cmdutil.TimeOrDash(r.Since), cmdutil.TimeOrDash(r.Deadline))}
 	if r.Status == steps.Parked {
 		lines = append(lines, "parked because "+r.Problem)
 	} else if r.Problem != "" {

@@ -33,6 +33,9 @@ type moduleDescription struct {
 	Placed  bool   `json:"placed"`
 	// SharedCommits is true if the module declares modules.SharedCommits.
 	SharedCommits bool `json:"shared_commits,omitempty"`
+	// Tenant names the context value that is the module's tenant. SharedByTenants is true if the program has one, and the module is exempt.
+	Tenant          string `json:"tenant,omitempty"`
+	SharedByTenants bool   `json:"shared_by_tenants,omitempty"`
 	// Status is the module's status on the running node. It is nil if no node runs, or if the node does not run the module.
 	Status  *admin.ModuleStatus       `json:"now,omitempty"`
 	Needs   []string                  `json:"needs"`
@@ -111,6 +114,7 @@ func newDescribeCommand(e program.CommandEnvironment) *cobra.Command {
 func describeModules(s *settings.Settings, api *web.API, nodeStatus *admin.NodeStatus) []moduleDescription {
 	var list []moduleDescription
 	declared := modules.Declarations(s.Program.Modules)
+	tenant := s.Program.Tenant()
 	for _, m := range s.Placement().All {
 		d := moduleDescription{
 			Name: m.Name, About: m.About, Major: m.Contract.Major, Placed: slices.Contains(s.Placed, m.Name),
@@ -121,6 +125,8 @@ func describeModules(s *settings.Settings, api *web.API, nodeStatus *admin.NodeS
 		if d.Status != nil && d.Status.Store != nil { // the node may run another release than this binary
 			d.SharedCommits = d.Status.Store.SharedCommits
 		}
+		d.SharedByTenants = tenant != "" && m.IsSharedByTenants()
+		d.Tenant = cmdutil.TextIf(!d.SharedByTenants, string(tenant))
 		d.Topics = admin.DescribeTopics(m, s.Program, d.Outlets)
 		if len(m.Public)+len(m.Inbound) > 0 {
 			d.BrokerKinds = brokerKinds(s.Program)
@@ -191,6 +197,11 @@ func writeModuleDescriptions(w io.Writer, list []moduleDescription) error {
 		}
 		if d.SharedCommits {
 			fmt.Fprintln(w, "  handlers and ExecOne writes share transactions (modules.SharedCommits)")
+		}
+		if d.Tenant != "" {
+			fmt.Fprintf(w, "  keeps tenants apart by the context value %s (modules.Tenant)\n", d.Tenant)
+		} else if d.SharedByTenants {
+			fmt.Fprintln(w, "  is shared by all tenants (modules.SharedByTenants)")
 		}
 		var table strings.Builder
 		t := tabwriter.NewWriter(&table, 0, 0, 2, ' ', 0)

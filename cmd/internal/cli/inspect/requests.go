@@ -26,7 +26,7 @@ func newRequestsCommand(e program.CommandEnvironment) *cobra.Command {
 	finder := cmdutil.NodeFinder{Modules: []string{"gateway"}}
 	var output terminal.OutputFormat
 	var failedOnly, slowOnly, refusedOnly, allSQL bool
-	var route, key string
+	var route, key, tenant string
 	var limit int
 	c := &cobra.Command{
 		Use: "requests [TRACE]", Short: "list recent requests, or show what one of them did",
@@ -59,6 +59,9 @@ func newRequestsCommand(e program.CommandEnvironment) *cobra.Command {
 			if key != "" {
 				q.Set("key", key)
 			}
+			if tenant != "" {
+				q.Set("tenant", tenant)
+			}
 			if len(args) == 1 {
 				q.Set("trace_id", args[0])
 			}
@@ -90,17 +93,19 @@ func newRequestsCommand(e program.CommandEnvironment) *cobra.Command {
 	c.Flags().BoolVar(&refusedOnly, "refused", false, "list only requests whose token or API key was refused")
 	c.Flags().StringVar(&route, "route", "", "list only requests to this route, such as /orders/{id}")
 	c.Flags().StringVar(&key, "key", "", "list the events with this event key, and only the requests that led to them")
+	c.Flags().StringVar(&tenant, "tenant", "", "list only requests of the tenant with this ID; with --key, only the events of that tenant")
+	cmdutil.HideTenantFlags(c, e.Program)
 	c.Flags().BoolVar(&allSQL, "all-sql", false, "show holon's own SQL statements on the time line too")
 	c.Flags().IntVar(&limit, "limit", admin.DefaultRows, fmt.Sprintf("maximum number of requests, up to %d", admin.MaxRows))
 	return c
 }
 
 func writeRequests(w io.Writer, list []web.Request) error {
-	t := terminal.NewTable("TIME", "METHOD", "ROUTE", "STATUS", "CODE", "TOOK", "MOST OF IT IN", "TRACE")
+	t := cmdutil.NewTenantTable("ROUTE", "TIME", "METHOD", "ROUTE", "STATUS", "CODE", "TOOK", "MOST OF IT IN", "TRACE")
 	for _, r := range list {
-		t.Row(terminal.Timestamp(r.Time), r.Method, r.Route, formatStatusCode(r.Status), cmdutil.OrDash(r.Code), cmdutil.FormatShortDuration(r.Took), describeSlowestPart(r), r.TraceID)
+		t.Row(r.Tenant, terminal.Timestamp(r.Time), r.Method, r.Route, formatStatusCode(r.Status), cmdutil.OrDash(r.Code), cmdutil.FormatShortDuration(r.Took), describeSlowestPart(r), r.TraceID)
 	}
-	return t.Print(w)
+	return t.Table().Print(w)
 }
 
 // writeEventsOfRequests prints the deliveries that the node has sent with the requests, if there are any.
@@ -112,11 +117,11 @@ func writeEventsOfRequests(w io.Writer, l admin.RequestList) error {
 		return nil
 	}
 	fmt.Fprintln(w)
-	t := terminal.NewTable("EVENT", "TOPIC", "KEY", "SUBSCRIBER", "STATE", "TRACE", "REASON")
+	t := cmdutil.NewTenantTable("KEY", "EVENT", "TOPIC", "KEY", "SUBSCRIBER", "STATE", "TRACE", "REASON")
 	for _, e := range l.Events {
-		t.Row(e.ID, e.Topic, e.Key, e.FormatSubscriber(), string(e.State), cmdutil.OrDash(e.TraceID()), cmdutil.OrDash(e.Reason))
+		t.Row(e.Tenant, e.ID, e.Topic, e.Key, e.FormatSubscriber(), string(e.State), cmdutil.OrDash(e.TraceID()), cmdutil.OrDash(e.Reason))
 	}
-	return t.Print(w)
+	return t.Table().Print(w)
 }
 
 // describeSlowestPart says where most of a request's time went. That is "the client" if waiting for the HTTP client took more than half, and
@@ -167,7 +172,7 @@ func writeRequest(w io.Writer, r web.Request) error {
 	for _, row := range [][2]string{
 		{"request", r.Method + " " + r.Path}, {"route", r.Route}, {"at", r.Time.UTC().Format(time.RFC3339Nano)},
 		{"status", formatStatusCode(r.Status)}, {"code", cmdutil.OrDash(r.Code)}, {"why", r.Why}, {"took", formatRequestTime(r)}, {"user", cmdutil.OrDash(r.Subject)},
-		{"trace", r.TraceID}, {"request id", r.RequestID},
+		{"tenant", r.Tenant}, {"trace", r.TraceID}, {"request id", r.RequestID},
 	} {
 		if row[1] != "" {
 			t.Row(row[0], row[1])

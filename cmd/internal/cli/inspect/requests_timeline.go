@@ -82,6 +82,9 @@ func describeStep(s admin.TimelineStep) string {
 	if s.Key != "" && s.Kind != admin.StepAttempt {
 		remarks = append(remarks, "key "+s.Key)
 	}
+	if s.Tenant != "" && s.Kind != admin.StepAttempt {
+		remarks = append(remarks, "tenant "+s.Tenant)
+	}
 	if s.Parked {
 		remarks = append(remarks, "parked")
 	}

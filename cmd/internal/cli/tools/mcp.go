@@ -45,6 +45,9 @@ func newMCPCommand(e program.CommandEnvironment, newRoot func(program.CommandEnv
 				if finder.AdminAddr != "" || finder.NodeName != "" { // The user has chosen the node, so the agent may not.
 					t.flags = slices.DeleteFunc(slices.Clone(t.flags), func(name string) bool { return name == "node" })
 				}
+				if e.Program.Tenant() == "" {
+					t.flags = slices.DeleteFunc(slices.Clone(t.flags), func(name string) bool { return name == "tenant" })
+				}
 				t.newRoot = newRoot
 				t.register(s, e, nodeSelectionFlags(c))
 			}

@@ -66,7 +66,7 @@ var allTools = []mcpTool{
 			"(the trace_id of an error, an event or a line of the log) show that request on a time line: the error with its file and line, the calls " +
 			"between modules on all nodes, and under dev its SQL, its events and each attempt of their handlers. Bodies and log lines are withheld.",
 		args:  []positionalArg{{name: "trace", description: "trace id of one request, 32 hexadecimal digits; leave it out for the list"}},
-		flags: []string{"failed", "slow", "refused", "route", "key", "all-sql", "limit"},
+		flags: []string{"failed", "slow", "refused", "route", "key", "tenant", "all-sql", "limit"},
 	},
 	{
 		name: "meter", title: "Calls of each route", commandLine: []string{"meter"}, requiredModule: "gateway",
@@ -80,7 +80,7 @@ var allTools = []mcpTool{
 		description: "List events that modules have published, newest first, with the state of each delivery and why a subscriber refused it. Without a filter it " +
 			"begins with how many deliveries each subscriber waits for, why an outlet (the subscriber outlet.NAME) cannot send to its broker, and the state of " +
 			"each inlet. State parked is what has failed too often and waits for a repair.",
-		flags: []string{"state", "subscriber", "topic", "key", "since", "until", "limit", "before"},
+		flags: []string{"state", "subscriber", "topic", "key", "tenant", "since", "until", "limit", "before"},
 	},
 	{
 		name: "event", title: "One event", commandLine: []string{"events", "show"},
@@ -110,12 +110,12 @@ var allTools = []mcpTool{
 	{
 		name: "retry_events", title: "Retry deliveries", commandLine: []string{"events", "retry"}, mutating: true, nonDestructive: true,
 		description: "Try failed deliveries of events again at once. First remove what made them fail; the tool events shows it. It needs a filter, or all.",
-		flags:       []string{"id", "subscriber", "state", "topic", "key", "since", "until", "all", "node"},
+		flags:       []string{"id", "subscriber", "state", "topic", "key", "tenant", "since", "until", "all", "node"},
 	},
 	{
 		name: "replay_events", title: "Replay events", commandLine: []string{"events", "replay"}, mutating: true,
 		description: "Deliver events to one subscriber again that have taken effect already, so that they take effect once more. It needs a filter, or all.",
-		flags:       []string{"subscriber", "id", "topic", "key", "since", "until", "all", "node"}, required: []string{"subscriber"},
+		flags:       []string{"subscriber", "id", "topic", "key", "tenant", "since", "until", "all", "node"}, required: []string{"subscriber"},
 	},
 	{
 		name: "drain", title: "Take a node out of service", commandLine: []string{"drain"}, mutating: true,
