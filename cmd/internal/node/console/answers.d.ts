@@ -1,6 +1,6 @@
 // What a node answers, for editors that check the scripts in static/. No browser loads this file.
 
-type Query = Record<string, string | string[] | number | undefined>
+type Query = Record<string, string | string[] | number | boolean | undefined>
 
 // /pulse
 type Module = {name: string, state: string, home?: boolean}
@@ -17,7 +17,7 @@ type Picture = Brokers & {incidents?: Incident[], asked: string, version: string
 // /requests
 type Call = {method: string, caller?: string, place: string, start_ns: number, took_ns: number, code: string}
 type Kept = {time: string, kind: string, method: string, route: string, path: string, status: number, code?: string, why?: string, took_ns: number,
-  waited_ns?: number, read_ns?: number, trace_id: string, request_id: string, subject?: string, calls?: Call[], more_calls?: number}
+  waited_ns?: number, read_ns?: number, trace_id: string, request_id: string, subject?: string, tenant?: string, calls?: Call[], more_calls?: number}
 
 // /meter
 type Count = {median: number, most: number}
@@ -31,7 +31,7 @@ type Meter = {placement: string[][], rtt_ns: number, crossing_ns: number, gatewa
 
 // /events/cluster
 type Entry = {id: string, node: string, topic: string, key: string, time: string, trace?: string, cause?: string, subscriber?: string, state: string,
-  replay?: string, attempts: number, due?: string, reason?: string}
+  tenant?: string, replay?: string, attempts: number, due?: string, reason?: string}
 type Backlog = {node: string, module: string, subscriber: string, open: number, oldest?: string, parked: number}
 
 // /catalogue

@@ -60,6 +60,7 @@ func TestRunScheduleAndTimerByKeyboard(t *testing.T) {
 	}
 	b.awaitText("main tr", "done in")
 	b.awaitText("main", "No timer is pending.")
+	b.awaitAbsent("[name=tenant]")
 	require.Empty(t, b.takeErrors())
 }
 

@@ -1,7 +1,6 @@
 // Addresses, the title, and which page is shown.
 import { enter, get, onKey, program } from './node.js'
-import { html, render } from './vendor/lit-html/lit-html.js'
-import { address, refusal } from './parts.js'
+import { address, html, refusal, render } from './parts.js'
 
 /**
  * A page has a view, which is drawn anew whenever it calls again; undefined leaves what is there until the answers have come. One that has a

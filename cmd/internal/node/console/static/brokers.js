@@ -1,6 +1,5 @@
 // Outlets and inlets: where events leave the cluster, and where they come in.
-import { address, age, columns, empty, many, number } from './parts.js'
-import { html, nothing } from './vendor/lit-html/lit-html.js'
+import { address, age, columns, empty, html, many, nothing, number } from './parts.js'
 
 /** @typedef {{id: string, name: string, what: string, place: string, column: number, topics: string[], state: string, mood: string, reason?: string}} Outside */
 

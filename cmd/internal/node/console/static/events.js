@@ -1,16 +1,15 @@
 // Events: what waits for whom, what is stuck and why, and what became of each.
 import { inletTable, outletTrouble } from './brokers.js'
 import { desk, get, mayChange } from './node.js'
-import { act, address, age, at, columns, command, empty, head, many, only, quoted, refusal, tabs, watched } from './parts.js'
-import { html, nothing } from './vendor/lit-html/lit-html.js'
-import { repeat } from './vendor/lit-html/directives/repeat.js'
+import { act, address, age, at, columns, command, empty, filterOf, head, html, many, nothing, only, quoted, refusal, repeat, tabs, watched } from './parts.js'
+import { tenantFilter, tenantLabel } from './tenants.js'
 
-const fields = ['id', 'topic', 'key', 'subscriber', 'state', 'since', 'until']
+const fields = ['id', 'topic', 'key', 'tenant', 'subscriber', 'state', 'since', 'until']
 const rowID = r => `${r.id} ${r.subscriber} ${r.replay || ''}`
 
 /** @param {URLSearchParams} query */
 export function open(query, again) {
-  const filter = Object.fromEntries(fields.map(name => [name, query.get(name) || '']))
+  const filter = filterOf(query, fields)
   /** @type {Entry[]} */
   let older = []
   let next = ''
@@ -30,7 +29,7 @@ export function open(query, again) {
   }, fault => { list.fault = fault }).then(again)
 
   function view() {
-    if (!list.data) return list.fault && html`${head('Events', list.tools())}${refusal(list.fault)}`
+    if (!list.data) return list.failure('Events')
     const { backlog, event, inlets, items, missing, on, outlets, parked } = list.data
     const place = node => ({ node, flag: ` --node ${quoted(node)}` })
     const states = /** @type {[string, string][]} */ (['all', 'waiting', 'running', 'retrying', 'parked', 'delivered'].map(s => [s, address('events', { ...filter, state: s === 'all' ? '' : s })]))
@@ -38,17 +37,18 @@ export function open(query, again) {
     const rows = [...items, ...older.filter(r => !known.has(rowID(r)))]
     const narrowed = fields.filter(name => name !== 'state' && filter[name])
     return html`${head('Events', list.tools())}
-      ${list.fault ? refusal(list.fault) : nothing}
+      ${refusal(list.fault)}
       ${missing.map(text => html`<p class="refusal">Not all events are here. <bdi>${text}</bdi></p>`)}
       ${filter.id ? detail(event, filter.id, place(on || ''), list.refresh) : html`<section class="sheet stack"><h2>Subscribers</h2>${subscribers(backlog, parked, outlets, place, list.refresh)}${only()}</section>`}
       ${filter.id || !inlets.length ? nothing : html`<section class="sheet stack"><h2>Inlets</h2>${inletTable(inlets)}</section>`}
       ${filter.id ? nothing : html`<section class="sheet stack">
         <div class="head">${tabs('State', states, filter.state || 'all')}
           ${narrowed.length ? html`<span>only ${narrowed.map(name => html`${name} <code>${filter[name]}</code> `)}<a href=${address('events', { state: filter.state })}>all events</a></span>` : nothing}</div>
+        ${tenantFilter('events', filter)}
         ${rows.length ? html`<table class="list flow">${columns('Time | Topic | For | State | Key')}
           <tbody>${repeat(rows, rowID, r => html`<tr><td>${at(r.time)}</td><td><a href=${address('events', { id: r.id })}>${r.topic}</a></td>
-            <td>${r.subscriber ? html`<a href=${address('events', { subscriber: r.subscriber, state: filter.state })}>${r.subscriber}</a>` : nobody}${r.replay ? html`<small class="soft">replay</small>` : nothing}</td>
-            <td>${state(r)}</td><td><bdi><code>${r.key}</code></bdi></td></tr>`)}</tbody></table>`
+            <td>${r.subscriber ? html`<a href=${address('events', { subscriber: r.subscriber, state: filter.state, tenant: filter.tenant })}>${r.subscriber}</a>` : nobody}${r.replay ? html`<small class="soft">replay</small>` : nothing}</td>
+            <td>${state(r)}</td><td><bdi><code>${r.key}</code></bdi>${tenantLabel(r)}</td></tr>`)}</tbody></table>`
     : empty(filter.state || narrowed.length ? 'No such events.' : 'No events yet.', filter.state === 'parked' ? 'Nothing is stuck.' : 'What modules announce is listed here, newest first.')}
         ${next ? html`<p><button type="button" @click=${more}>Older events</button></p>` : nothing}
       </section>`}`
@@ -115,7 +115,7 @@ function detail(e, id, there, refresh) {
   if (!e) return html`<section class="sheet">${head('Event', back)}${empty('No node that answers has an event with this id.', html`<a href=${address('search', { text: id })}>Look for it as a key</a>`)}</section>`
   const trace = e.trace?.split('-')[1]
   return html`<section class="sheet stack"><div class="head"><h2>${e.topic}</h2>${back}</div>
-    <dl class="facts"><div><dt>Time</dt><dd>${at(e.time)}</dd></div><div><dt>Key</dt><dd><code>${e.key}</code></dd></div><div><dt>Id</dt><dd><code>${e.id}</code></dd></div><div><dt>Node</dt><dd><bdi>${there.node}</bdi></dd></div>
+    <dl class="facts"><div><dt>Time</dt><dd>${at(e.time)}</dd></div><div><dt>Key</dt><dd><code>${e.key}</code>${tenantLabel(e)}</dd></div><div><dt>Id</dt><dd><code>${e.id}</code></dd></div><div><dt>Node</dt><dd><bdi>${there.node}</bdi></dd></div>
       ${trace ? html`<div><dt>Request</dt><dd><a href=${address('requests', { trace_id: trace })}><code>${trace}</code></a></dd></div>` : nothing}
       ${e.cause?.startsWith('inlet ') ? html`<div><dt>Received by</dt><dd><bdi>${e.cause}</bdi></dd></div>`
     : e.cause ? html`<div><dt>Caused by</dt><dd><a href=${address('events', { id: e.cause })}><code>${e.cause}</code></a></dd></div>` : nothing}</dl>

@@ -1,17 +1,16 @@
 // The Flows page: the runs of all nodes with their steps, and buttons that repair a run.
 import { desk, get, mayChange } from './node.js'
-import { act, address, at, columns, command, empty, head, only, quoted, refusal, tabs, watched } from './parts.js'
+import { act, address, at, columns, command, empty, filterField, filterOf, head, html, incomplete, nothing, only, quoted, refusal, repeat, tabs, watched } from './parts.js'
 import { isNodeTooOld } from './program.js'
-import { repeat } from './vendor/lit-html/directives/repeat.js'
-import { html, nothing } from './vendor/lit-html/lit-html.js'
+import { owner, ownerFlag, tenantFilter, tenantLabel } from './tenants.js'
 
 /**
  * @typedef {{kind: string, name?: string, status: string, attempts?: number, error?: string, began: string, due?: string,
  *   final?: boolean}} Step
  * @typedef {{step: number, part: string, json?: string, omitted?: string}} Value
- * @typedef {{flow: string, key: string, status: string, since: string, started: string, deadline?: string, problem?: string,
+ * @typedef {{flow: string, key: string, tenant?: string, status: string, since: string, started: string, deadline?: string, problem?: string,
  *   error?: string, steps: Step[], values?: Value[], values_withheld?: string, node: string}} Run Commands go to its node.
- * @typedef {{flow: string, key: string, status: string}} Filter
+ * @typedef {Record<string, string | undefined>} Filter
  */
 
 const maxRuns = 100
@@ -21,11 +20,11 @@ const statuses = ['parked', 'undoing', 'running', 'waiting', 'undone', 'dropped'
 const statusClasses = { done: 'ready', failed: 'failing', undoing: 'retrying' }
 
 /** @param {Run} run */
-const runID = run => `${run.flow} ${run.key}`
+const runID = run => `${run.flow} ${run.key}\n${run.tenant}`
 
 /** @param {URLSearchParams} query @param {() => void} redraw */
 export function open(query, redraw) {
-  const filter = { flow: query.get('flow') || '', key: query.get('key') || '', status: query.get('status') || '' }
+  const filter = filterOf(query, ['flow', 'key', 'status', 'tenant'])
   /** The runs whose steps are shown. @type {Map<string, Run>} */
   const opened = new Map()
   const page = watched(() => load(filter, opened), redraw)
@@ -40,11 +39,11 @@ export function open(query, redraw) {
   }
   function view() {
     focused = document.activeElement
-    if (!page.data) return page.fault && html`${head('Flows', page.tools())}${refusal(page.fault)}`
+    if (!page.data) return page.failure('Flows')
     const { runs, hasMore, problems } = page.data
     return html`${head('Flows', page.tools())}
-      ${page.fault ? refusal(page.fault) : nothing}
-      ${problems.map(problem => html`<p class="refusal">This page may be incomplete. <bdi>${problem}</bdi></p>`)}
+      ${refusal(page.fault)}
+      ${incomplete(problems)}
       <section class="sheet stack">${filterForm(filter)}
         ${runs.length ? html`<table class="list flow runs">${columns('Key | Flow | Status | Since | Details | Actions')}
           ${repeat(runs, runID, (/** @type {Run} */ run) => runRows(run, opened.has(runID(run)), toggle, page.refresh))}</table>`
@@ -67,7 +66,7 @@ async function load(filter, opened) {
   /** @type {Set<string>} */
   const problems = new Set()
   let hasMore = false
-  /** @param {string} node @param {Partial<Filter>} query @returns {Promise<Run[]>} */
+  /** @param {string} node @param {Filter} query @returns {Promise<Run[]>} */
   const ask = (node, query) => get(desk(node, '/flows'), { ...query, limit: maxRuns }).then(reply => {
     hasMore ||= Boolean(reply.more)
     return reply.items.map((/** @type {Run} */ run) => ({ ...run, node }))
@@ -78,13 +77,13 @@ async function load(filter, opened) {
   const all = merge(await Promise.all(nodes.map(({ node }) => ask(node, filter))))
   const first = all.slice(0, maxRuns)
   const missing = [...opened.values()].filter(run => !first.some(listed => runID(listed) === runID(run)))
-  const kept = await Promise.all(missing.map(({ node, flow, key }) => ask(node, { flow, key })))
+  const kept = await Promise.all(missing.map(({ node, flow, key, tenant }) => ask(node, { flow, key, tenant })))
   const runs = await Promise.all(merge([first, ...kept]).map(run => opened.has(runID(run)) ? withValues(run) : run))
   return { runs, hasMore: hasMore || all.length > maxRuns, problems: [...problems] }
 }
 
 /** @param {Run} run @returns {Promise<Run>} */
-const withValues = run => get(desk(run.node, '/flows/run'), { flow: run.flow, key: run.key }).then(
+const withValues = run => get(desk(run.node, '/flows/run'), { flow: run.flow, key: run.key, ...owner(run) }).then(
   reply => ({ ...reply, node: run.node }),
   fault => ({ ...run, values_withheld: isNodeTooOld(fault) ? `node ${run.node} runs an older release` : fault.message }))
 
@@ -93,22 +92,15 @@ const merge = lists => [...new Map(lists.flat().map(run => [runID(run), run])).v
   .sort((a, b) => statuses.indexOf(a.status) - statuses.indexOf(b.status) || Date.parse(b.since) - Date.parse(a.since))
 
 /** @param {Filter} filter */
-function filterForm(filter) {
-  /** @param {SubmitEvent} event */
-  const submit = event => {
-    event.preventDefault()
-    location.hash = address('flows', { ...filter, key: String(new FormData(/** @type {HTMLFormElement} */ (event.target)).get('key')) })
-  }
-  return html`<form class="ask" @submit=${submit}>
-    ${tabs('Status', ['', ...statuses].map(status => [status || 'all', address('flows', { ...filter, status })]), filter.status || 'all')}
-    <label>Whole key <input type="search" name="key" .value=${filter.key} autocomplete="off" spellcheck="false"></label><button>Find</button>
-    ${filter.flow ? html`<p>only <code>${filter.flow}</code> <a href=${address('flows', { ...filter, flow: '' })}>all flows</a></p>` : nothing}
-  </form>`
-}
+const filterForm = filter => html`<div class="ask">
+  ${tabs('Status', ['', ...statuses].map(status => [status || 'all', address('flows', { ...filter, status })]), filter.status || 'all')}
+  ${filterField('Whole key', 'flows', filter, 'key')}${tenantFilter('flows', filter)}
+  ${filter.flow ? html`<p>only <code>${filter.flow}</code> <a href=${address('flows', { ...filter, flow: '' })}>all flows</a></p>` : nothing}
+</div>`
 
 /** @param {string} verb @param {Run} run */
-const commandLine = (verb, { node, flow, key }) =>
-  `holon flows ${verb} --node ${quoted(node)} ${key.startsWith('-') ? '-- ' : ''}${quoted(flow)} ${quoted(key)}`
+const commandLine = (verb, { node, flow, key, tenant }) =>
+  `holon flows ${verb} --node ${quoted(node)}${ownerFlag({ tenant })} ${key.startsWith('-') ? '-- ' : ''}${quoted(flow)} ${quoted(key)}`
 
 /** @param {string} status */
 const statusLabel = status => html`<span class="state ${statusClasses[status] || status}">${status}</span>`
@@ -117,7 +109,7 @@ const statusLabel = status => html`<span class="state ${statusClasses[status] ||
 function runRows(run, isOpen, toggle, refresh) {
   const step = run.status === 'dropped' || run.problem ? undefined : run.steps.find(s => s.status === 'running' || s.status === 'waiting')
   return html`<tbody><tr>
-    <td><button type="button" class="quiet" aria-expanded=${isOpen} @click=${() => toggle(run)}><bdi>${run.key}</bdi></button></td>
+    <td><button type="button" class="quiet" aria-expanded=${isOpen} @click=${() => toggle(run)}><bdi>${run.key}</bdi></button>${tenantLabel(run)}</td>
     <td><a href=${address('flows', { flow: run.flow })}>${run.flow}</a></td>
     <td>${statusLabel(run.status)}</td>
     <td data-name="since">${at(run.since)}</td>
@@ -151,7 +143,7 @@ function actions(run, refresh) {
   const { flow, key, node, status, error, steps } = run
   /** @param {string} verb @param {string} label @param {string} about @param {string} result */
   const button = (verb, label, about, result) => act({
-    label: `${label}…`, title: html`${label} <bdi>${key}</bdi> of ${flow}?`, about, path: desk(node, `/flows/${verb}`), body: { flow, key },
+    label: `${label}…`, title: html`${label} <bdi>${key}</bdi> of ${flow}?${tenantLabel(run)}`, about, path: desk(node, `/flows/${verb}`), body: { flow, key, ...owner(run) },
     command: commandLine(verb, run),
     done: () => `The run is ${result}.`, then: refresh,
   })

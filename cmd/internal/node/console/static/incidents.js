@@ -1,7 +1,6 @@
 // @ts-check
 // Recent incidents: what has happened in the cluster, even if it is over now.
-import { age, at } from './parts.js'
-import { html, nothing } from './vendor/lit-html/lit-html.js'
+import { age, at, html, nothing } from './parts.js'
 
 /** For this long after a failure, the map does not say that all is well. */
 const recentFailureMs = 15 * 60 * 1000

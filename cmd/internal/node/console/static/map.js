@@ -1,12 +1,10 @@
 // The map: a table of nodes and modules, with lines over it. What crosses a line between rows crosses the network.
 import { feed, get } from './node.js'
-import { address, age, columns, command, empty, many, number, rate, refusal, span, withCommand } from './parts.js'
+import { address, age, columns, command, empty, html, many, nothing, number, rate, refusal, render, repeat, span, svg, withCommand } from './parts.js'
 import { outsideDetails, outsides } from './brokers.js'
 import { placeChanges } from './commands.js'
 import { afterFailure, incidentList, recentFailure } from './incidents.js'
 import { ends, path, step } from './lines.js'
-import { html, nothing, render, svg } from './vendor/lit-html/lit-html.js'
-import { repeat } from './vendor/lit-html/directives/repeat.js'
 
 /**
  * @typedef {import('./lines.js').Box} Box

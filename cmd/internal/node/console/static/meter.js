@@ -1,8 +1,6 @@
 // What each route calls, and what it would take with the modules on other nodes.
 import { get } from './node.js'
-import { address, bar, columns, command, empty, head, many, quoted, refusal, span, watched } from './parts.js'
-import { html, nothing } from './vendor/lit-html/lit-html.js'
-import { repeat } from './vendor/lit-html/directives/repeat.js'
+import { address, bar, columns, command, empty, head, html, many, nothing, quoted, refusal, repeat, span, watched } from './parts.js'
 
 /** @param {URLSearchParams} query */
 export function open(query, again) {
@@ -16,7 +14,7 @@ export function open(query, again) {
     if (!m) return meter.fault && html`${head('Meter', html`<a class="button" href="#/meter">Reset</a>${meter.tools()}`)}${refusal(meter.fault)}`
     return html`${head('Meter', html`${asked.route ? html`<a class="button" href=${to({ route: '' })}>All routes</a>` : nothing}${meter.tools()}`)}
       <p class="soft">Calls between modules, from the latest requests of each route on <bdi>${m.gateways.join(', ') || 'no gateway'}</bdi>.</p>
-      ${meter.fault ? refusal(meter.fault) : nothing}${m.missing?.map(g => refusal({ message: `Node ${g.node} is left out`, hint: g.why }))}
+      ${refusal(meter.fault)}${m.missing?.map(g => refusal({ message: `Node ${g.node} is left out`, hint: g.why }))}
       ${m.loops.map(finding('Loop'))}${m.cycles.map(finding('Cycle'))}
       <section class="sheet stack"><h2>Forecast for this placement</h2>${placement(m, change => { location.hash = to(change) })}
         <p class="soft">A call to another node costs the round trip and ${took(m.crossing_ns)}. ${command(typed.filter(Boolean).join(' '))}</p></section>

@@ -1,7 +1,6 @@
 // The Modules page: each module's methods with their callers, and its topics with their subscribers.
-import { address, columns, empty, head, many, refusal, watched } from './parts.js'
+import { address, columns, empty, head, html, many, nothing, refusal, watched } from './parts.js'
 import { loadProgram } from './program.js'
-import { html, nothing } from './vendor/lit-html/lit-html.js'
 
 /**
  * @typedef {import('./program.js').Method} Method
@@ -15,11 +14,11 @@ export function open(query, redraw) {
   const program = watched(() => loadProgram(), redraw, undefined, 60)
 
   function view() {
-    if (!program.data) return program.fault && html`${head('Modules', program.tools())}${refusal(program.fault)}`
+    if (!program.data) return program.failure('Modules')
     const modules = program.data.modules.filter(module => !chosen || module.name === chosen)
     const back = chosen ? html`<a class="button" href="#/modules">All modules</a>` : nothing
     return html`${head('Modules', html`${back} ${program.tools()}`)}
-      ${program.fault ? refusal(program.fault) : nothing}
+      ${refusal(program.fault)}
       ${modules.length
         ? modules.map(moduleSection)
         : html`<section class="sheet">${empty(html`The program has no module <bdi>${chosen}</bdi>.`)}</section>`}`

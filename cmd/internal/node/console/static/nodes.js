@@ -1,9 +1,7 @@
 // Nodes: a table that stays quick at a hundred rows, and all that one of them says of itself.
 import { incidentList } from './incidents.js'
 import { desk, feed, get } from './node.js'
-import { act, address, at, columns, command, empty, head, many, only, quoted, refusal, size, watched, withCommand } from './parts.js'
-import { html, nothing } from './vendor/lit-html/lit-html.js'
-import { repeat } from './vendor/lit-html/directives/repeat.js'
+import { act, address, at, columns, command, empty, head, html, many, nothing, only, quoted, refusal, repeat, size, watched, withCommand } from './parts.js'
 
 /** @param {URLSearchParams} query */
 export function open(query, again) {
@@ -24,14 +22,14 @@ export function open(query, again) {
   }, () => follow('no answer'))
 
   function view() {
-    if (!list.data) return list.fault && html`${head('Nodes', list.tools())}${refusal(list.fault)}`
+    if (!list.data) return list.failure('Nodes')
     const { asked } = list.data
     const nodes = withLostNodes(list.data.nodes, map?.rows)
     const incidents = incidentList(map?.incidents?.filter(i => !chosen || i.nodes.includes(chosen)))
     const one = nodes.find(n => n.node === chosen)
     if (chosen) return one ? single(one, list, incidents) : html`${head('Node', html`<a class="button" href="#/nodes">All nodes</a>`)}<section class="sheet">${empty(html`No node is called <bdi>${chosen}</bdi>.`, html`Node <bdi>${asked}</bdi> knows ${many(nodes.length, 'node')}.`)}</section>${incidents}`
     return html`${head('Nodes', list.tools())}
-      <p class="soft">${many(nodes.length, 'node')}, as node <bdi>${asked}</bdi> sees them.</p>${list.fault ? refusal(list.fault) : nothing}
+      <p class="soft">${many(nodes.length, 'node')}, as node <bdi>${asked}</bdi> sees them.</p>${refusal(list.fault)}
       <section class="sheet"><table class="list">${columns('Node | Modules | Release | Up | Heap> | Disk free> | Backup | Log')}
         <tbody>${repeat(nodes, n => `${n.node} ${n.address}`, n => html`<tr><td><a class="state ${health(n)}" href=${address('nodes', { node: n.node })}><bdi>${n.node}</bdi></a>${health(n) === 'ready' ? nothing : html`<small>${n.status && n.state === 'ready' ? 'unwell' : n.state}</small>`}</td>
           ${n.status ? html`<td>${n.status.modules.map(m => html`<span class=${m.well ? '' : 'failing'}>${m.name}</span> `)}</td><td>${n.status.version}</td><td>${n.status.uptime}</td>
@@ -66,7 +64,7 @@ function single(n, list, incidents) {
   if (!s) return html`${head(html`<bdi>${n.node}</bdi>`, tools)}<section class="sheet"><p class="refusal"><bdi>${n.fault || 'It does not answer.'}</bdi></p></section>${incidents}`
   const { modules, moves, limits, gateway, events, absolute_data_dir, ...rest } = s
   return html`${head(html`<span class="state ${health(n)}"><bdi>${n.node}</bdi></span>`, tools)}
-    ${list.fault ? refusal(list.fault) : nothing}
+    ${refusal(list.fault)}
     ${modules.flatMap(m => (m.why || []).map(why => html`<p class="refusal"><strong>${m.name}</strong> ${withCommand(why)}</p>`))}
     ${moves?.map(m => html`<p class=${m.error ? 'refusal' : 'notice'}><strong>${m.module}</strong> moves from <bdi>${m.from}</bdi> to <bdi>${m.to}</bdi>: ${m.error || m.step} ${m.next && withCommand(`→ ${m.next}`)}</p>`)}
     ${incidents}

@@ -1,5 +1,5 @@
 // What several pages are made of.
-import { html, nothing, render } from './vendor/lit-html/lit-html.js'
+import { html, nothing, render, svg } from './vendor/lit-html/lit-html.js'
 import { placeChanges, quoted, runnable, splitHint } from './commands.js'
 import { mayChange, order, program, search } from './node.js'
 
@@ -37,7 +37,8 @@ export function at(time) {
 /** address is that of a page of the console. @param {Query} [query] */
 export const address = (page, query) => `#/${page}${search(query)}`
 
-export { quoted }
+export { html, nothing, quoted, render, svg }
+export { repeat } from './vendor/lit-html/directives/repeat.js'
 
 /** command is what does the same in a terminal, with a button that copies it. A command with a placeholder has no button. */
 export function command(typed) {
@@ -70,7 +71,7 @@ export function bar(call, all, remote) {
 }
 
 /** refusal shows what went wrong and what to do. */
-export const refusal = fault => html`<div class="refusal" role="alert"><p>${fault.message}</p>${fault.hint ? html`<p class="soft">${withCommand(fault.hint)}</p>` : nothing}</div>`
+export const refusal = fault => !fault ? nothing : html`<div class="refusal" role="alert"><p>${fault.message}</p>${fault.hint ? html`<p class="soft">${withCommand(fault.hint)}</p>` : nothing}</div>`
 
 /** empty says that there is nothing, and why that may be. @param {unknown} [more] */
 export const empty = (title, more) => html`<div class="empty"><p>${title}</p>${more ? html`<p class="soft">${more}</p>` : nothing}</div>`
@@ -97,6 +98,7 @@ export function watched(load, again, ids, every = 5) {
       document.removeEventListener('visibilitychange', tick)
       placeChanges.removeEventListener('change', again)
     },
+    failure: title => w.fault && html`${head(title, w.tools())}${refusal(w.fault)}`,
     /** tools are the button and what is new. */
     tools: () => html`${w.news ? html`<button type="button" class="news" @click=${unfold}>${w.news} new</button>` : nothing}
       ${ids ? html`<button type="button" aria-pressed=${follows} title="Show new rows as they come" @click=${follow}>${follows ? 'Pause' : 'Follow'}</button>` : nothing}
@@ -195,7 +197,7 @@ function confirm(a) {
     <h2 id="asked">${a.title}</h2>
     ${state.done ? html`<p role="status">${state.done}</p>` : html`${a.about ? html`<p>${a.about}</p>` : nothing}${state.told || nothing}
       ${a.typed ? html`<label>Type ${a.typed} to go on <input name="typed" inputmode="numeric" autocomplete="off" autofocus @input=${type}></label>` : nothing}`}
-    ${state.fault ? refusal(state.fault) : nothing}
+    ${refusal(state.fault)}
     <p class="soft">The same in a terminal: ${command(a.command)}</p>
     <div class="buttons">${state.done ? html`<button>Close</button>` : html`<button type="button" ?autofocus=${!a.typed} @click=${close}>Cancel</button>
       <button class="main" ?disabled=${state.busy || Boolean(a.typed) && state.typed !== a.typed}>${state.busy ? 'Working…' : a.label.replace('…', '')}</button>`}</div>
@@ -218,3 +220,17 @@ export const head = (title, tools) => html`<div class="head"><h1>${title}</h1><d
 /** tabs are filters of which one is chosen. @param {[string, string][]} all names and addresses */
 export const tabs = (label, all, chosen) => html`<nav class="tabs" aria-label=${label}>${all.map(([name, to]) =>
   html`<a href=${to} aria-current=${name === chosen ? 'true' : nothing}>${name}</a>`)}</nav>`
+
+export const filterOf = (query, names) => Object.fromEntries(names.map(name => [name, query.get(name) || '']))
+
+/** filterField is a form that sets one name in the page's filter. */
+export function filterField(label, page, filter, name) {
+  const submit = e => {
+    e.preventDefault()
+    location.hash = address(page, { ...filter, [name]: e.target[name].value })
+  }
+  return html`<form class="ask" @submit=${submit}>
+    <label>${label} <input type="search" name=${name} .value=${filter[name]} autocomplete="off" spellcheck="false"></label><button>Find</button></form>`
+}
+
+export const incomplete = problems => problems.map(text => html`<p class="refusal">This page may be incomplete. <bdi>${text}</bdi></p>`)

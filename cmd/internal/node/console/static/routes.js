@@ -1,9 +1,8 @@
 // The modules' routes, the routes to services and handlers, and whether their instances take requests.
 import { desk, get } from './node.js'
-import { act, at, columns, command, empty, head, number, only, quoted, refusal, watched } from './parts.js'
+import { act, at, columns, command, empty, head, html, nothing, number, only, quoted, refusal, watched } from './parts.js'
 import { loadProgram } from './program.js'
 import { moduleRoutes, routeFinder } from './routes_modules.js'
-import { html, nothing } from './vendor/lit-html/lit-html.js'
 
 /** @param {URLSearchParams} query */
 export function open(query, again) {
@@ -20,11 +19,11 @@ export function open(query, again) {
       done: d => `${(d.added || []).length} added, ${(d.removed || []).length} removed, ${(d.changed || []).length} changed, ${d.same || 0} unchanged.`,
     })
     const tools = html`${reload} ${list.tools()}`
-    if (!list.data) return list.fault && html`${head('Routes', list.tools())}${refusal(list.fault)}`
+    if (!list.data) return list.failure('Routes')
     const { crowds, items, node, program, pulled = [] } = list.data
     return html`${head('Routes', tools)}
       <p class="soft">As the gateway on node <bdi>${node}</bdi> has them.</p>
-      ${list.fault ? refusal(list.fault) : nothing}
+      ${refusal(list.fault)}
       ${finder(program)}${items.length ? nothing : moduleRoutes(program)}
       <section class="sheet stack"><h2>To services and handlers</h2>
         ${items.length ? html`<table class="list flow">${columns('Route | Takes | Who may | Goes to | In flight> | Retried> | Refused>')}<tbody>${items.map(r => route(r, pulled))}</tbody></table>`

@@ -1,7 +1,6 @@
 // Two parts of the Routes page: the routes that modules declare, and the form that finds the route of a request.
-import { address, columns, command, empty, quoted, refusal } from './parts.js'
+import { address, columns, command, empty, html, nothing, quoted, refusal } from './parts.js'
 import { locateGateway, matchRequest, nodesOfModule, routeName } from './program.js'
-import { html, nothing } from './vendor/lit-html/lit-html.js'
 
 /**
  * @typedef {import('./program.js').ModuleRoute} ModuleRoute

@@ -1,13 +1,12 @@
 // The Schedules page: the schedules and the pending timers of all nodes, each with a button that runs it now.
 import { desk, get } from './node.js'
-import { act, address, at, columns, command, empty, head, only, quoted, refusal, span, watched } from './parts.js'
+import { act, address, at, columns, command, empty, head, html, incomplete, nothing, only, quoted, refusal, repeat, span, watched } from './parts.js'
 import { isNodeTooOld } from './program.js'
-import { repeat } from './vendor/lit-html/directives/repeat.js'
-import { html, nothing } from './vendor/lit-html/lit-html.js'
+import { owner, ownerFlag, tenantFilter, tenantLabel } from './tenants.js'
 
 /**
  * @typedef {{name: string, cron: string, zone?: string, next?: string, began?: string, ended?: string, fault?: string}} Schedule
- * @typedef {{topic: string, key: string, due: string, node: string}} Timer
+ * @typedef {{topic: string, key: string, tenant?: string, due: string, node: string}} Timer
  * @typedef {{name: string, schedules?: Schedule[], later?: {waiting: number}}} ModuleStatus
  * @typedef {{version: string, ready: boolean, modules: ModuleStatus[], faults?: Record<string, string>}} NodeStatus
  * @typedef {{asked: string, nodes: {node: string, fault?: string, status?: NodeStatus}[]}} Cluster
@@ -16,28 +15,30 @@ import { html, nothing } from './vendor/lit-html/lit-html.js'
 
 const maxTimers = 50
 
-/** @param {URLSearchParams} _query @param {() => void} redraw */
-export function open(_query, redraw) {
-  const page = watched(load, redraw)
+/** @param {URLSearchParams} query @param {() => void} redraw */
+export function open(query, redraw) {
+  const tenant = query.get('tenant') || ''
+  const page = watched(() => load(tenant), redraw)
 
   function view() {
-    if (!page.data) return page.fault && html`${head('Schedules', page.tools())}${refusal(page.fault)}`
+    if (!page.data) return page.failure('Schedules')
     const { modules, oldNodes, timers, problems } = page.data
     return html`${head('Schedules', page.tools())}
-      ${page.fault ? refusal(page.fault) : nothing}
-      ${problems.map(problem => html`<p class="refusal">This page may be incomplete. <bdi>${problem}</bdi></p>`)}
+      ${refusal(page.fault)}
+      ${incomplete(problems)}
       <section class="sheet stack"><h2>Schedules</h2>${scheduleTable(modules, oldNodes, page.refresh)}</section>
-      <section class="sheet stack"><h2>Timers</h2>${timerTable(timers, page.refresh)}</section>
+      <section class="sheet stack"><h2>Timers</h2>${tenantFilter('schedules', { tenant })}${timerTable(timers, page.refresh)}</section>
       ${only()}`
   }
   return { view, close: page.close }
 }
 
-async function load() {
+/** @param {string} tenant */
+async function load(tenant) {
   /** @type {Cluster} */
   const cluster = await get('/cluster')
   const modules = runningModules(cluster)
-  const [oldNodes, { timers, problems }] = await Promise.all([findOldNodes(modules), loadTimers(modules)])
+  const [oldNodes, { timers, problems }] = await Promise.all([findOldNodes(modules), loadTimers(modules, tenant)])
   return { modules, oldNodes, timers, problems: [...nodeProblems(cluster), ...problems] }
 }
 
@@ -80,14 +81,14 @@ async function findOldNodes(modules) {
   return nodes.filter((_, i) => isOld[i])
 }
 
-/** Loads the earliest timers. It loads more than maxTimers if there are more. @param {RunningModule[]} modules */
-async function loadTimers(modules) {
+/** Loads the earliest timers. It loads more than maxTimers if there are more. @param {RunningModule[]} modules @param {string} tenant */
+async function loadTimers(modules, tenant) {
   /** @type {Map<string, Timer>} */
   const timers = new Map()
   /** @type {string[]} */
   const problems = []
   const nodes = commandNodes(modules.filter(module => module.later))
-  const replies = await Promise.allSettled(nodes.map(node => get(desk(node, '/events/due'), { limit: maxTimers + 1 })))
+  const replies = await Promise.allSettled(nodes.map(node => get(desk(node, '/events/due'), { tenant, limit: maxTimers + 1 })))
   for (const [i, reply] of replies.entries()) {
     if (reply.status === 'rejected') problems.push(`Node ${nodes[i]} did not list its timers: ${reply.reason.message}`)
     else for (const timer of reply.value.items) timers.set(timerID(timer), { ...timer, node: nodes[i] })
@@ -96,7 +97,7 @@ async function loadTimers(modules) {
 }
 
 /** @param {Timer} timer */
-const timerID = timer => `${timer.topic} ${timer.key}`
+const timerID = timer => `${timer.topic} ${timer.key}\n${timer.tenant}`
 
 /** @param {string} node */
 const nodeLink = node => html`<a href=${address('nodes', { node })}><bdi>${node}</bdi></a>`
@@ -159,19 +160,20 @@ function timerTable(timers, refresh) {
 }
 
 /** @param {Timer} timer @param {() => void} refresh */
-function timerRow({ topic, key, due, node }, refresh) {
+function timerRow(timer, refresh) {
+  const { topic, key, due, node } = timer
   const endOfFlags = key.startsWith('-') ? '-- ' : ''
   const runNow = act({
-    label: 'Run now…', title: `Publish ${topic} now?`,
+    label: 'Run now…', title: html`Publish ${topic} now?${tenantLabel(timer)}`,
     about: html`The event with key <bdi><code>${key}</code></bdi> is published now, and not again at ${dateAndTime(due)}.`,
-    path: desk(node, '/events/due'), body: { topic, key },
-    command: `holon events due --now --node ${quoted(node)} ${endOfFlags}${quoted(topic)} ${quoted(key)}`,
+    path: desk(node, '/events/due'), body: { topic, key, ...owner(timer) },
+    command: `holon events due --now --node ${quoted(node)}${ownerFlag(timer)} ${endOfFlags}${quoted(topic)} ${quoted(key)}`,
     done: () => `${topic} is published now.`, then: refresh,
   })
   return html`<tr>
     <td>${dateAndTime(due)}</td>
     <td><a href=${address('events', { topic })}>${topic}</a></td>
-    <td data-name="key"><bdi><code>${key}</code></bdi></td>
+    <td data-name="key"><bdi><code>${key}</code></bdi>${tenantLabel(timer)}</td>
     <td data-name="node">${nodeLink(node)}</td>
     <td>${runNow}</td>
   </tr>`

@@ -1,11 +1,10 @@
 // The page for the search field: it finds routes, modules, methods, topics, subscribers, schedules and nodes by a part of their name.
 // It finds events and their requests by a whole event key.
 import { desk, gateway, get } from './node.js'
-import { address, columns, empty, head, refusal, watched } from './parts.js'
+import { address, columns, empty, head, html, nothing, refusal, watched } from './parts.js'
 import { loadProgram, matchRequest, routeName } from './program.js'
 import { runningModules } from './schedules.js'
 import { eventsMissing, traceOf } from './timeline.js'
-import { html, nothing } from './vendor/lit-html/lit-html.js'
 
 /**
  * @typedef {import('./program.js').Program} Program
@@ -60,7 +59,7 @@ async function searchEventKey(key) {
   })
   const events = items.map(e => ({
     kind: 'event', name: e.topic, link: address('events', { id: e.id }),
-    about: e.subscriber ? [e.subscriber, e.state, e.reason].filter(Boolean).join(': ') : 'nobody listens',
+    about: (e.tenant ? `tenant ${e.tenant}, ` : '') + (e.subscriber ? [e.subscriber, e.state, e.reason].filter(Boolean).join(': ') : 'nobody listens'),
   }))
   const older = next ? [{ kind: 'event', name: 'All events with this key', about: '', link: address('events', { key }) }] : []
   return { found: [...requests, ...events, ...older], missing }

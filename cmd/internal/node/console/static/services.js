@@ -1,8 +1,6 @@
 // What runs where, modules and services outside, and why one of them is not ready.
 import { get } from './node.js'
-import { act, address, age, columns, command, empty, head, many, only, quoted, refusal, watched } from './parts.js'
-import { html, nothing } from './vendor/lit-html/lit-html.js'
-import { repeat } from './vendor/lit-html/directives/repeat.js'
+import { act, address, age, columns, command, empty, head, html, many, nothing, only, quoted, refusal, repeat, watched } from './parts.js'
 
 const works = i => i.health.status !== 'failing' && i.state !== 'starting' && i.state !== 'stopping'
 
@@ -15,14 +13,14 @@ export function open(query, again) {
   }, again)
 
   function view() {
-    if (!list.data) return list.fault && html`${head('Services', list.tools())}${refusal(list.fault)}<p>This page needs the module registry. <a href="#/">The map</a> shows where modules run.</p>`
+    if (!list.data) return list.fault && html`${list.failure('Services')}<p>This page needs the module registry. <a href="#/">The map</a> shows where modules run.</p>`
     const { graph, registry, services } = list.data
     /** ready walks through what a service depends on. @param {Set<string>} seen @returns {boolean} */
     const ready = (name, seen = new Set()) => seen.has(name) || (services.get(name) || []).some(works) &&
       (graph.get(name)?.depends_on || []).every(need => ready(need, seen.add(name)))
     const names = [...new Set([...services.keys(), ...graph.keys()])].sort()
     return html`${head('Services', list.tools())}
-      ${list.fault ? refusal(list.fault) : nothing}
+      ${refusal(list.fault)}
       ${registry ? guard(registry, list.refresh) : nothing}
       <div class="beside"><section class="sheet">
         ${names.length ? html`<table class="list flow">${columns('Service | Kind | Instances | Depends on | Needed by')}

@@ -1,14 +1,14 @@
 // @ts-check
 // The page of one request: its outcome, the causes of its failures, its steps on a time line, and its bodies.
 import { desk, gateway, get, mayChange } from './node.js'
-import { address, at, columns, command, empty, head, many, quoted, refusal, size, span, watched } from './parts.js'
-import { html, nothing } from './vendor/lit-html/lit-html.js'
+import { address, at, columns, command, empty, head, html, many, nothing, quoted, refusal, size, span, watched } from './parts.js'
+import { tenantLabel } from './tenants.js'
 
 /**
  * These types are the JSON of admin.Timeline.
  * @typedef {{kind: string, name: string, node: string, depth: number, start_ns: number, took_ns: number, from: number, to: number,
  *   remote?: boolean, longest?: boolean, failure?: string, remark?: string, site?: string, event?: string, key?: string,
- *   parked?: boolean, folded?: boolean}} Step
+ *   tenant?: string, parked?: boolean, folded?: boolean}} Step
  * @typedef {{node: string, in?: string, error: string, site?: string}} Cause
  * @typedef {{type?: string, size: number, text?: string}} KeptBody
  * @typedef {{record: Kept, origin?: string, query?: string, has_token?: boolean, request: KeptBody, response: KeptBody}} Exchange
@@ -41,14 +41,14 @@ export function openRequest(query, redraw) {
 
   function view() {
     const tools = html`<a class="button" href="#/requests">All requests</a> ${poller.tools()}`
-    const fault = poller.fault ? refusal(poller.fault) : nothing
+    const fault = refusal(poller.fault)
     const trace = poller.data
     if (!trace) return poller.fault && html`${head('Request', tools)}${fault}`
     const { items, timeline } = trace
     const request = items.find(r => r.request_id === query.get('request_id')) || items[0]
     const exchange = timeline.exchanges?.find(x => x.record.request_id === request?.request_id)
     const found = request || timeline.steps.length || timeline.causes?.length
-    return html`${head(request ? html`<bdi>${request.method} ${request.path}</bdi>` : 'Request', tools)}${fault}
+    return html`${head(request ? html`<bdi>${request.method} ${request.path}</bdi>${tenantLabel(request)}` : 'Request', tools)}${fault}
       ${timeline.missing?.map(text => html`<p class="refusal">The time line may have gaps: <bdi>${text}</bdi>.</p>`)}
       ${eventsMissing(trace.events_missing)}${failingEvents(trace.events || [], traceID)}
       ${found ? html`${summary(request, traceID, timeline)}${steps(trace, traceID, showsAllSQL, toggleSQL)}` : notKept(trace, traceID)}
@@ -197,7 +197,7 @@ function stepRow(step) {
     <td><div class="step">${Array.from({ length: step.depth }, () => html`<span class="indent"></span>`)}<div>
       <span class="kind">${step.kind}${step.kind === 'log' ? ` ${step.remark}` : ''}</span> ${stepName(step)}
       ${step.key && step.kind !== 'attempt'
-    ? html`<span class="kind">key</span> <a href=${address('search', { text: step.key })}><bdi>${step.key}</bdi></a>` : nothing}
+    ? html`<span class="kind">key</span> <a href=${address('search', { text: step.key })}><bdi>${step.key}</bdi></a>${tenantLabel(step)}` : nothing}
       ${step.parked ? html`<strong class="failing">parked</strong>` : nothing}
       ${remarks || step.site ? html`<small class="soft">${remarks}${remarks && step.site ? ' · ' : ''}<bdi>${step.site}</bdi></small>` : nothing}
       ${step.failure ? html`<small class="failing"><bdi>${step.failure}</bdi></small>` : nothing}

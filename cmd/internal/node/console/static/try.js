@@ -1,8 +1,7 @@
 // The Try page: it sends a request through the gateway, as a client would, and shows the response.
 import { desk, mayChange, order } from './node.js'
-import { address, command, head, only, quoted, refusal, size, span, watched } from './parts.js'
+import { address, command, head, html, nothing, only, quoted, refusal, size, span, watched } from './parts.js'
 import { loadProgram, locateGateway } from './program.js'
-import { html, nothing } from './vendor/lit-html/lit-html.js'
 
 /**
  * @typedef {import('./program.js').Program} Program
@@ -28,7 +27,7 @@ export function open(query, redraw) {
   const program = watched(() => loadProgram(), redraw, undefined, 60)
 
   function view() {
-    if (!program.data) return program.fault && html`${head('Try a request', program.tools())}${refusal(program.fault)}`
+    if (!program.data) return program.failure('Try a request')
     return html`${head('Try a request', html`<a class="button" href="#/routes">All routes</a>`)}
       ${program.data.hasGateway ? nothing : html`<p class="refusal">No node that responds runs a gateway, so nothing can take a request.</p>`}
       <div class="halves">
