@@ -106,7 +106,7 @@ func TestSchemathesisOnGrants(t *testing.T) {
 
 	eachEngineAndUser(t, program, "staff", func(t *testing.T, run schemathesisRun, user string) {
 		signUpApplicant := sync.OnceValues(signUpWith(program, run.node))
-		signUpStaff := signUpWith(program, run.node, "user", "roles", "--add", "reviewer", "--add", "officer")
+		signUpStaff := signUpWith(program, run.node, "user", "roles", "--add", "north:reviewer", "--add", "north:officer")
 		run.config = fmt.Sprintf(grantsConfig, addApplications(t, run.node, signUpApplicant, signUpStaff))
 		want := []string{"create-application", "list-applications", "get-application", "list-documents", "list-funds"}
 		run.signUp = signUpApplicant

@@ -114,7 +114,7 @@ var grantsFieldChanges = []grantsChange{
 	{name: "remove an event field", unsafe: inAllTopics("owner"), edits: []sourceEdit{
 		{grantsContractFile, eventOwner, ""},
 		{grantsStoreFile, `Owner: a.Owner,`, ""},
-		{grantsAccessFile, `e.Owner == p.Subject`, `!isStaff(p)`},
+		{grantsAccessFile, `e.Owner == contract.PrincipalOf(ctx).Subject`, `!isStaff(ctx)`},
 	}},
 	{name: "convert an event field", edits: []sourceEdit{
 		renameEventStatus,
@@ -150,7 +150,7 @@ var grantsNameChanges = []grantsChange{
 	{name: "rename an inlet", inlet: "experts", unsafe: "inlet.referees", isRefused: true},
 	{name: "rename an outlet", outlet: "ministry", unsafe: "outlet.partner", isRefused: true},
 	{name: "introduce a context value", variant: "introduce a value", unsafe: "application:region", isRefused: true},
-	{name: "rename a context value", variant: "rename a value", unsafe: "application:foundation", isRefused: true},
+	{name: "rename a context value", variant: "rename a value", unsafe: "application:branch", isRefused: true},
 }
 
 // changeTimerKey gives the topic of the draft's timer a Key that returns an expression of the event e.

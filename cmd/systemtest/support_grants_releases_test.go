@@ -41,7 +41,7 @@ var firstGrantsEdits = []sourceEdit{
 	{"main.go", `cmd.Program{Name: "grants", Modules: allModules()}`, `extendedProgram()`},
 	{"main.go", `"holon/cmd"`, ``},
 	{"main.go", `applicationfx.Module()`, `applicationfx.ExtendedModule()`},
-	{grantsBudgetFile, `"grants/roles"`, `"grants/roles"; "grants/release"`},
+	{grantsBudgetFile, `"grants/modules/budget"`, `"grants/modules/budget"; "grants/release"`},
 	{grantsBudgetFile, `Database(migrations)`, `Database(release.Migrations("budget"))`},
 	{grantsModuleFile, `Database(migrations)`, `Database(testMigrations)`},
 	{grantsModuleFile, `application.Event.Key`, `runKeyOf`},
@@ -132,7 +132,7 @@ ALTER TABLE applications ADD COLUMN urgency public.urgency NOT NULL DEFAULT 'low
 `
 
 const grantsPublicObjects = `
-CREATE VIEW public.fund_names AS SELECT id, name FROM funds;
+CREATE VIEW public.fund_names WITH (security_invoker = true) AS SELECT id, name FROM funds;
 CREATE EXTENSION pg_trgm SCHEMA public;
 CREATE INDEX funds_by_trigram ON funds USING gin (name public.gin_trgm_ops);
 ALTER TABLE funds ADD COLUMN urgency public.urgency NOT NULL DEFAULT 'low';

@@ -186,7 +186,7 @@ func (g *grantsSite) requireRows() {
 	if g.engine == grantsOnPostgres {
 		const isForced = `SELECT relrowsecurity AND relforcerowsecurity FROM pg_class WHERE oid = 'budget.pledges'::regclass`
 		require.True(g.t, queryValue[bool](g.t, db, isForced), "the policy is no longer forced")
-		require.Equal(g.t, 2, queryValue[int](g.t, db, `SELECT count(*) FROM public.fund_names`), "the rows of the view")
+		require.Equal(g.t, 4, queryValue[int](g.t, db, `SELECT count(*) FROM public.fund_names`), "the rows of the view")
 	}
 }
 

@@ -30,12 +30,13 @@ const (
 
 const grantsProposal = `{"title":"Mural","summary":"A wall","fund_id":1,"cents":5000}`
 
-// leaveWork begins an outage, and leaves every kind of stored work waiting. All of it has the context value "tenant".
+// leaveWork begins an outage, and leaves every kind of stored work waiting. All of it belongs to the foundation north, and has the context
+// value "office".
 func (g *grantsSite) leaveWork() {
 	writeWithFolders(g.t, g.path("outage"), "")
 	g.applicant.register("ada@example.com")
 	g.staff.register("olga@example.com")
-	g.node.RunCommand("user", "roles", "olga@example.com", "--add", "reviewer", "--add", "officer")
+	g.node.RunCommand("user", "roles", "olga@example.com", "--add", "north:reviewer", "--add", "north:officer")
 	g.staff.signIn("olga@example.com")
 
 	for _, id := range []string{approvedApplication, submittedApplication} {

@@ -13,13 +13,12 @@ import (
 
 	"grants/modules/application"
 	"grants/modules/application/applicationfx"
-	"grants/roles"
 )
 
 func TestDrafts(t *testing.T) {
 	t.Parallel()
 	modulestest.Each(t, allModules(), func(t *testing.T, n *modulestest.Node) {
-		f := newFoundation(t, n)
+		f := signUpAtNorth(t, n)
 		ada := f.applicant
 		choir := application.Proposal{Title: "Choir", FundID: arts, Cents: 100}
 		created := ada.do("POST /applications", choir, "Idempotency-Key", "first")
@@ -45,7 +44,7 @@ func TestDrafts(t *testing.T) {
 		n.Advance(t, 6*24*time.Hour)
 		require.Empty(t, subjects(n.Mails(t), "Still a draft"))
 		n.Advance(t, 30*24*time.Hour)
-		require.Equal(t, []string{"Still a draft: Choir"}, subjects(n.Mails(t), "Still a draft"))
+		require.Equal(t, []string{"Still a draft: Choir (north)"}, subjects(n.Mails(t), "Still a draft"))
 	}, modulestest.AlsoOnPostgres())
 }
 
@@ -66,7 +65,7 @@ func (p person) titles(query string) (titles []string) {
 func TestList(t *testing.T) {
 	t.Parallel()
 	modulestest.Each(t, allModules(), func(t *testing.T, n *modulestest.Node) {
-		f := newFoundation(t, n)
+		f := signUpAtNorth(t, n)
 		ada := f.applicant
 		bob := signUp(t, n, "bob@example.com")
 		require.JSONEq(t, `{"items":[],"next_cursor":""}`, string(ada.do("GET /applications", nil).Body))
@@ -93,8 +92,8 @@ func TestReviews(t *testing.T) {
 	t.Parallel()
 	twoReviews := modulestest.Settings("application", func(s *applicationfx.Settings) { s.Reviews = 2 })
 	modulestest.Each(t, allModules(), func(t *testing.T, n *modulestest.Node) {
-		f := newFoundation(t, n)
-		insider := signUp(t, n, "ines@example.com", roles.Staff...)
+		f := signUpAtNorth(t, n)
+		insider := signUp(t, n, "ines@example.com", "north:reviewer", "north:officer")
 		path := insider.draft("Choir", arts, 100)
 		insider.submit(path)
 
@@ -108,7 +107,7 @@ func TestReviews(t *testing.T) {
 		n.Advance(t, 0)
 		f.officer.do("POST "+path+"/decision", `{"granted_cents":100}`).Problem(t, http.StatusConflict, "wrong_status")
 
-		signUp(t, n, "rolf@example.com", roles.Reviewer).do("POST "+path+"/reviews", `{"score":2,"comment":""}`)
+		signUp(t, n, "rolf@example.com", "north:reviewer").do("POST "+path+"/reviews", `{"score":2,"comment":""}`)
 		n.Advance(t, 0)
 		require.Len(t, decode[application.ReviewList](t, f.officer.do("GET "+path+"/reviews", nil), http.StatusOK).Items, 2)
 		require.Equal(t, application.Reviewed, insider.get(path).Status)

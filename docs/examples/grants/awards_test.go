@@ -13,12 +13,13 @@ import (
 	"holon/modules/modulestest"
 	"holon/transport/status"
 
+	"grants/foundation"
 	"grants/modules/application"
 	"grants/modules/budget"
 )
 
 // decide takes an application for the whole fund for the arts to its end, and returns its last status.
-func (f foundation) decide(t *testing.T, title string, grantedCents int64) application.Status {
+func (f people) decide(t *testing.T, title string, grantedCents int64) application.Status {
 	t.Helper()
 	path := f.applicant.draft(title, arts, 50_000_00)
 	f.applicant.submit(path)
@@ -31,7 +32,7 @@ func (f foundation) decide(t *testing.T, title string, grantedCents int64) appli
 
 // decideThree takes an application to each of its ends, and checks that the fund has paid once.
 func decideThree(t *testing.T, n *modulestest.Node) {
-	f := newFoundation(t, n)
+	f := signUpAtNorth(t, n)
 	require.Equal(t, application.Paid, f.decide(t, "<Choir>", 30_000_00))
 	require.Equal(t, application.Cancelled, f.decide(t, "Opera", 20_000_01), "the fund lacks a cent")
 	require.Equal(t, application.Rejected, f.decide(t, "Mural", 0))
@@ -50,9 +51,9 @@ func TestAwards(t *testing.T) {
 		decideThree(t, n)
 		mails := n.Mails(t)
 		require.ElementsMatch(t, []string{
-			"Application submitted: <Choir>", "Grant awarded: <Choir>",
-			"Application submitted: Opera", "Application cancelled: Opera",
-			"Application submitted: Mural", "Application rejected: Mural",
+			"Application submitted: <Choir> (north)", "Grant awarded: <Choir> (north)",
+			"Application submitted: Opera (north)", "Application cancelled: Opera (north)",
+			"Application submitted: Mural (north)", "Application rejected: Mural (north)",
 		}, subjects(mails, ""))
 		letter := mails[slices.IndexFunc(mails, func(m mail.Message) bool { return m.HTML != "" })]
 		require.Contains(t, letter.To[0], "<ada@example.com>")
@@ -65,13 +66,13 @@ func TestAwards(t *testing.T) {
 func TestPayoutWaitsForTheLetter(t *testing.T) {
 	t.Parallel()
 	n := modulestest.Start(t, modulestest.Wire, allModules())
-	f := newFoundation(t, n)
+	f := signUpAtNorth(t, n)
 	n.WithdrawMail()
 	require.Equal(t, application.Approved, f.decide(t, "Choir", 100))
 	n.ServeMail()
 	n.Advance(t, time.Minute)
 	require.Equal(t, application.Paid, f.applicant.get("/applications/1").Status)
-	require.Equal(t, []string{"Grant awarded: Choir"}, subjects(n.Mails(t), "Grant"))
+	require.Equal(t, []string{"Grant awarded: Choir (north)"}, subjects(n.Mails(t), "Grant"))
 }
 
 // TestAwardsSurviveCrashes repeats each step and undo of the flow. A letter may then go out twice, but no money does.
@@ -83,7 +84,7 @@ func TestAwardsSurviveCrashes(t *testing.T) {
 func TestFunds(t *testing.T) {
 	t.Parallel()
 	modulestest.Each(t, allModules(), func(t *testing.T, n *modulestest.Node) {
-		f := newFoundation(t, n)
+		f := signUpAtNorth(t, n)
 		sports := budget.AddFundRequest{Name: "Sports", Cents: 100}
 		require.Equal(t, http.StatusForbidden, f.reviewer.do("POST /funds", sports).Status)
 		require.Equal(t, http.StatusForbidden, f.reviewer.do("GET /funds/1/payouts.csv", nil).Status)
@@ -94,17 +95,19 @@ func TestFunds(t *testing.T) {
 		awards := modulestest.Client[budget.Awards](n, "budget", "application")
 		first := budget.Award{ApplicationID: 1, FundID: fund.ID, Cents: 100}
 		second := budget.Award{ApplicationID: 2, FundID: fund.ID, Cents: 100}
-		_, err := awards.Reserve(t.Context(), first)
+		ctx, err := foundation.Current.With(t.Context(), "north")
 		require.NoError(t, err)
-		_, err = awards.Reserve(t.Context(), second)
+		_, err = awards.Reserve(ctx, first)
+		require.NoError(t, err)
+		_, err = awards.Reserve(ctx, second)
 		modulestest.Refused(t, err, status.Conflict, "fund_exhausted")
-		_, err = awards.Release(t.Context(), first)
+		_, err = awards.Release(ctx, first)
 		require.NoError(t, err)
-		_, err = awards.Reserve(t.Context(), first)
+		_, err = awards.Reserve(ctx, first)
 		modulestest.Refused(t, err, status.Conflict, "award_released")
-		_, err = awards.Pay(t.Context(), first)
+		_, err = awards.Pay(ctx, first)
 		modulestest.Refused(t, err, status.Conflict, "not_reserved")
-		_, err = awards.Reserve(t.Context(), second)
+		_, err = awards.Reserve(ctx, second)
 		require.NoError(t, err)
 	}, modulestest.AlsoOnPostgres())
 }

@@ -25,7 +25,7 @@ func (p person) upload(name, contentType, content string) modulestest.Reply {
 func TestWhoMayReadDocuments(t *testing.T) {
 	t.Parallel()
 	modulestest.Each(t, allModules(), func(t *testing.T, n *modulestest.Node) {
-		f := newFoundation(t, n)
+		f := signUpAtNorth(t, n)
 		ada := f.applicant
 		stranger := signUp(t, n, "bob@example.com")
 		path := ada.draft("Choir", arts, 100)
@@ -42,7 +42,7 @@ func TestWhoMayReadDocuments(t *testing.T) {
 		ada.do("DELETE /documents/"+plan.ID, nil).Problem(t, http.StatusConflict, "wrong_status")
 		stranger.do("GET "+plan.URL, nil).Problem(t, http.StatusNotFound, "document_not_found")
 		stranger.do("GET "+path+"/documents", nil).Problem(t, http.StatusNotFound, "application_not_found")
-		person{t: t, node: n}.do("GET "+plan.URL, nil).Problem(t, http.StatusUnauthorized, "unauthenticated")
+		person{t: t, node: n, site: "north"}.do("GET "+plan.URL, nil).Problem(t, http.StatusUnauthorized, "unauthenticated")
 
 		require.Equal(t, []document.Document{plan}, decode[document.ListReply](t, f.reviewer.do("GET "+path+"/documents", nil), http.StatusOK).Items)
 		whole := f.reviewer.do("GET "+plan.URL, nil)

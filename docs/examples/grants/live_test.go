@@ -20,7 +20,10 @@ import (
 func (p person) watch(server *httptest.Server) (next func() application.Event) {
 	p.t.Helper()
 	client := http.Client{Timeout: time.Minute}
-	response, err := client.Get(server.URL + "/live?access_token=" + p.token)
+	request, err := http.NewRequest(http.MethodGet, server.URL+"/live?access_token="+p.token, nil)
+	require.NoError(p.t, err)
+	request.Host = p.site + ".localhost"
+	response, err := client.Do(request)
 	require.NoError(p.t, err)
 	p.t.Cleanup(func() { response.Body.Close() })
 	lines := bufio.NewScanner(response.Body)
@@ -43,7 +46,7 @@ func TestLiveUpdatesShowOnlyWhatTheUserMaySee(t *testing.T) {
 	modulestest.Each(t, allModules(), func(t *testing.T, n *modulestest.Node) {
 		server := httptest.NewServer(n.API)
 		t.Cleanup(server.Close)
-		f := newFoundation(t, n)
+		f := signUpAtNorth(t, n)
 		bob := signUp(t, n, "bob@example.com")
 		nextForAda := f.applicant.watch(server)
 		nextForBob := bob.watch(server)

@@ -1,7 +1,8 @@
-// Command grants manages a foundation's grant applications, from the first draft to the payout.
+// Command grants manages the grant applications of several foundations, from the first draft to the payout.
 package main
 
 import (
+	"net/http"
 	"os"
 
 	"holon/cmd"
@@ -11,6 +12,7 @@ import (
 	"holon/modules/user/userfx"
 	"holon/transport/web"
 
+	"grants/foundation"
 	"grants/modules/application/applicationfx"
 	"grants/modules/budget/budgetfx"
 	"grants/modules/document/documentfx"
@@ -21,13 +23,17 @@ import (
 func main() { os.Exit(cmd.Program{Name: "grants", Modules: allModules()}.Main()) }
 
 func allModules() []modules.Module {
-	return []modules.Module{
-		gatewayfx.With(gatewayfx.Options{Title: "Grants", Cookie: web.Cookie{Name: "session"}}),
+	shared := []modules.Module{
+		gatewayfx.With(gatewayfx.Options{Title: "Grants", Cookie: web.Cookie{Name: "session"},
+			Description: "Each foundation has this API at its own host name. All foundations share the accounts."}),
 		// Jobs and flows run without a user, so the application module needs a Grant to look up an applicant's address.
-		userfx.With(userfx.Options{Roles: roles.Staff}).Grant(user.Get, "application"),
-		budgetfx.Module(),
+		userfx.With(userfx.Options{Roles: roles.OfAllFoundations()}).Grant(user.Get, "application"),
+	}
+	perFoundation := modules.Middleware{Routes: []func(http.Handler) http.Handler{foundation.FromHost}}.Wrap(
+		budgetfx.Module().With(modules.Tenant(foundation.Current)), // one declaration applies to all modules
 		applicationfx.Module(),
 		documentfx.Module(),
 		page.Module(),
-	}
+	)
+	return append(shared, perFoundation...)
 }

@@ -14,7 +14,6 @@ import (
 	"holon/modules/modulestest"
 
 	"grants/modules/application"
-	"grants/roles"
 )
 
 // TestCompatible fails for a change that would break the release before, such as a renamed field or a removed handler.
@@ -34,40 +33,49 @@ func TestPortable(t *testing.T) {
 
 func TestPageLeavesTheAPIAlone(t *testing.T) {
 	t.Parallel()
-	visitor := person{t: t, node: modulestest.Start(t, modulestest.Strict, allModules())}
+	visitor := person{t: t, node: modulestest.Start(t, modulestest.Strict, allModules()), site: "north"}
 	require.Contains(t, string(visitor.do("GET /", nil, "Accept", "text/html").Body), "Apply for a grant")
 	require.Contains(t, string(visitor.do("GET /openapi.json", nil).Body), "create-application")
 	visitor.do("POST /nowhere", nil).Problem(t, http.StatusNotFound, "no_route")
 }
 
-// The funds that the first migration creates.
+// The funds that the first migration creates. The first two belong to the foundation north.
 const (
-	arts    = 1
-	science = 2
+	arts      = 1
+	science   = 2
+	southArts = 3
 )
 
-// person sends requests as a signed-in user.
+// person sends requests as a signed-in user, to the site of a foundation.
 type person struct {
 	t     *testing.T
 	node  *modulestest.Node
 	token string
+	site  string
 }
 
-// foundation is a running program with a user for each part.
-type foundation struct{ applicant, reviewer, officer person }
+// people has a user for each part, at one foundation.
+type people struct{ applicant, reviewer, officer person }
 
+// signUp creates an account with roles such as "north:officer". The person uses the site of the foundation north.
 func signUp(t *testing.T, n *modulestest.Node, email string, roles ...string) person {
 	t.Helper()
 	_, token := n.SignUpAs(t, email, roles...)
-	return person{t, n, token}
+	return person{t, n, token, "north"}
 }
 
-func newFoundation(t *testing.T, n *modulestest.Node) foundation {
+// at returns the same user at the site of another foundation.
+func (p person) at(site string) person {
+	p.site = site
+	return p
+}
+
+func signUpAtNorth(t *testing.T, n *modulestest.Node) people {
 	t.Helper()
-	return foundation{
+	return people{
 		applicant: signUp(t, n, "ada@example.com"),
-		reviewer:  signUp(t, n, "rita@example.com", roles.Reviewer),
-		officer:   signUp(t, n, "olga@example.com", roles.Officer),
+		reviewer:  signUp(t, n, "rita@example.com", "north:reviewer"),
+		officer:   signUp(t, n, "olga@example.com", "north:officer"),
 	}
 }
 
@@ -75,7 +83,8 @@ func newFoundation(t *testing.T, n *modulestest.Node) foundation {
 func (p person) do(request string, body any, header ...string) modulestest.Reply {
 	p.t.Helper()
 	method, path, _ := strings.Cut(request, " ")
-	r := modulestest.Request{Method: method, Path: path, Token: p.token, Body: body, Header: map[string]string{}}
+	r := modulestest.Request{Method: method, Path: "http://" + p.site + ".localhost" + path, Token: p.token, Body: body,
+		Header: map[string]string{}}
 	for i := 0; i < len(header); i += 2 {
 		r.Header[header[i]] = header[i+1]
 	}

@@ -58,9 +58,12 @@ func TestGrants(t *testing.T) {
 	})
 }
 
-// walkThroughGrants uses the site as an applicant and as a member of the staff. userNode runs the user module.
-func walkThroughGrants(t *testing.T, site string, userNode *nodetest.Node) {
+// walkThroughGrants uses the site of the foundation south as an applicant and as a member of the staff. address is the gateway's URL,
+// and userNode runs the user module.
+func walkThroughGrants(t *testing.T, address string, userNode *nodetest.Node) {
+	site := strings.Replace(address, "127.0.0.1", "south.localhost", 1)
 	ada := openGrants(t, site)
+	ada.awaitText("h1", "Grants · south")
 	ada.saveScreenshot(t.Name() + "-sign-in")
 	ada.fillForm("#sign-in", "email", "ada@example.com", "password", "correct horse", "name", "Ada Lovelace")
 	ada.clickSelector("#sign-up")
@@ -90,10 +93,11 @@ func walkThroughGrants(t *testing.T, site string, userNode *nodetest.Node) {
 
 	olga := openGrants(t, site)
 	require.Equal(t, http.StatusUnauthorized, evalJS[int](olga, fmt.Sprintf("fetch(%q).then(r => r.status)", filmURL)))
-	(&node{Node: &nodetest.Node{URL: site}}).post(t, "/users", "", `{"name":"Olga","email":"olga@example.com","password":"correct horse"}`)
-	userNode.RunCommand("user", "roles", "olga@example.com", "--add", "reviewer", "--add", "officer")
+	(&node{Node: &nodetest.Node{URL: address}}).post(t, "/users", "", `{"name":"Olga","email":"olga@example.com","password":"correct horse"}`)
+	userNode.RunCommand("user", "roles", "olga@example.com", "--add", "south:reviewer", "--add", "south:officer")
 	olga.fillForm("#sign-in", "email", "olga@example.com", "password", "correct horse")
 	olga.clickSelector("#sign-in button")
+	olga.awaitText("#me", "Olga · officer · reviewer")
 	olga.awaitText("#applications", "engine")
 	olga.fillForm("#filter", "search", "opera")
 	olga.awaitAbsent("#applications li")
@@ -114,14 +118,22 @@ func walkThroughGrants(t *testing.T, site string, userNode *nodetest.Node) {
 	olga.fillForm("#decision", "euros", "1000")
 	olga.clickSelector("#decision button")
 	ada.awaitText("#status", "paid")
-	ada.awaitText("#funds", "€49,000.00 of €50,000.00 available")
+	ada.awaitText("#funds", "€29,000.00 of €30,000.00 available")
 	olga.awaitText("#status", "paid")
 	olga.saveScreenshot(t.Name() + "-paid")
-	require.Contains(t, string(olga.download("/funds/1/payouts.csv", "payouts.csv")), "\n1,100000,")
+	require.Contains(t, string(olga.download("/funds/3/payouts.csv", "payouts.csv")), "\n1,100000,")
 	letter := findMail(t, userNode.Dir, "Subject: Grant awarded: An <engine> for the school")
 	for _, part := range []string{"<ada@example.com>", "text/plain", "text/html", "terms.txt"} {
 		require.Contains(t, letter, part)
 	}
+
+	// At the other foundation, Olga is only an applicant.
+	olga.open(strings.Replace(site, "south", "north", 1))
+	olga.fillForm("#sign-in", "email", "olga@example.com", "password", "correct horse")
+	olga.clickSelector("#sign-in button")
+	olga.awaitText("#funds", "€50,000.00 of €50,000.00 available")
+	require.Equal(t, "Olga", evalJS[string](olga, "document.querySelector('#me').textContent"))
+	olga.awaitAbsent("#applications li, #funds a")
 
 	ada.clickSelector("#sign-out")
 	ada.awaitText("#sign-in:not([hidden])", "Apply for a grant")

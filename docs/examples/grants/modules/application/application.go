@@ -24,8 +24,8 @@ var (
 	DraftIsIdle = contract.Topic[Event]{Name: "application.draft_idle", Schema: 1, Key: Event.Key}
 )
 
-// Service has the module's methods. Applicants see their own applications, and the staff see all that were submitted. Any other
-// application is NotFound.
+// Service has the module's methods, which work on the applications of the context's foundation. Applicants see their own applications,
+// and the foundation's staff see all that were submitted. Any other application is NotFound.
 type Service interface {
 	// Create starts a draft.
 	Create(ctx context.Context, r CreateRequest) (Application, error)
@@ -73,7 +73,7 @@ type Proposal struct {
 
 // Application is a request for a grant.
 type Application struct {
-	ID int64 `json:"id"`
+	ID int64 `json:"id" doc:"each foundation numbers its applications from 1"`
 	Proposal
 	Owner        string     `json:"owner" doc:"the ID of the applicant's account"`
 	Applicant    string     `json:"applicant"`
@@ -98,7 +98,7 @@ type Event struct {
 	Status Status `json:"status"`
 }
 
-// Key makes the events of one application arrive in order.
+// Key makes the events of one application arrive in order. It needs no foundation, because holon keeps the keys of tenants apart.
 func (e Event) Key() string { return strconv.FormatInt(e.ID, 10) }
 
 // ID names an application.

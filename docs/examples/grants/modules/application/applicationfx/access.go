@@ -2,7 +2,6 @@ package applicationfx
 
 import (
 	"context"
-	"slices"
 
 	"holon/transport/contract"
 	"holon/transport/status"
@@ -11,21 +10,19 @@ import (
 	"grants/roles"
 )
 
-func isStaff(p contract.Principal) bool {
-	return slices.ContainsFunc(roles.Staff, func(role string) bool { return slices.Contains(p.Roles, role) })
-}
+func isStaff(ctx context.Context) bool { return roles.Has(ctx, roles.Staff...) }
 
 // maySee is the rule for single applications and for live updates. store.list has the same rule in SQL.
-func maySee(p contract.Principal, e application.Event) bool {
-	if e.Owner == p.Subject {
+func maySee(ctx context.Context, e application.Event) bool {
+	if e.Owner == contract.PrincipalOf(ctx).Subject {
 		return true
 	}
-	return isStaff(p) && e.Status != application.Draft
+	return isStaff(ctx) && e.Status != application.Draft
 }
 
 // requireVisible fails as if the application did not exist, unless the user may see it.
 func requireVisible(ctx context.Context, a application.Application) error {
-	if !maySee(contract.PrincipalOf(ctx), eventOf(a)) {
+	if !maySee(ctx, eventOf(a)) {
 		return notFound(a.ID)
 	}
 	return nil

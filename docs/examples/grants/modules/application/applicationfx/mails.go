@@ -11,6 +11,7 @@ import (
 	"holon/modules/user"
 	"holon/transport/status"
 
+	"grants/foundation"
 	"grants/modules/application"
 )
 
@@ -72,7 +73,7 @@ func (m *mailer) sendAwardLetter(ctx context.Context, a application.Application)
 	})
 }
 
-// send mails to the applicant's current address. A deleted account gets no mail.
+// send mails to the applicant's current address, and adds the foundation to the subject. A deleted account gets no mail.
 func (m *mailer) send(ctx context.Context, a application.Application, message mail.Message) error {
 	applicant, err := m.users.Get(ctx, user.GetRequest{ID: a.Owner})
 	if status.CodeOf(err) == status.NotFound {
@@ -82,6 +83,7 @@ func (m *mailer) send(ctx context.Context, a application.Application, message ma
 		return err
 	}
 	message.To = []string{mail.Address(applicant.Name, applicant.Email)}
+	message.Subject += " (" + foundation.Of(ctx) + ")"
 	return m.sender.Send(ctx, message)
 }
 

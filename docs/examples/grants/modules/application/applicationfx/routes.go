@@ -4,13 +4,11 @@ import (
 	"context"
 	"net/http"
 
-	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/status"
 	"holon/transport/web"
 
 	"grants/modules/application"
-	"grants/roles"
 )
 
 func addRoutes(a *web.API, s application.Service) {
@@ -28,19 +26,19 @@ func addRoutes(a *web.API, s application.Service) {
 		Codes: refused}, s.Submit)
 
 	web.Bind(a, web.Route{Method: http.MethodPost, Path: "/applications/{id}/reviews", ID: "add-review", Summary: "Review an application",
-		Roles: []string{roles.Reviewer}, Status: http.StatusCreated, Codes: refused}, s.AddReview)
+		About: "For reviewers.", Status: http.StatusCreated, Codes: refused}, s.AddReview)
 	web.Bind(a, web.Route{Method: http.MethodGet, Path: "/applications/{id}/reviews", ID: "list-reviews", Summary: "List the reviews",
-		Roles: roles.Staff, Codes: notFound}, s.ListReviews)
+		About: "For reviewers and officers.", Codes: notFound}, s.ListReviews)
 	web.Bind(a, web.Route{Method: http.MethodPost, Path: "/applications/{id}/decision", ID: "decide", Summary: "Approve or reject",
-		Roles: []string{roles.Officer}, Codes: refused}, s.Decide)
+		About: "For officers.", Codes: refused}, s.Decide)
 }
 
+// addLiveRoute needs no filter for the foundation, because a feed gives a client only the events of its own tenant.
 func addLiveRoute(a *web.API, feed *events.Feed[application.Event]) {
 	web.AddStream(a, web.Route{Method: http.MethodGet, Path: "/live", ID: "watch-applications", Summary: "Watch applications change"},
 		"text/event-stream", func(ctx context.Context, _ *struct{}) (func(*web.Stream), error) {
-			me := contract.PrincipalOf(ctx)
 			return func(s *web.Stream) {
-				_ = feed.Serve(s, func(e application.Event) (any, bool) { return e, maySee(me, e) }) // the page reconnects after an error
+				_ = feed.Serve(s, func(e application.Event) (any, bool) { return e, maySee(ctx, e) }) // the page reconnects after an error
 			}, nil
 		})
 }

@@ -14,6 +14,7 @@ import (
 
 	"grants/modules/application"
 	"grants/modules/budget"
+	"grants/roles"
 )
 
 // service implements the contract's methods. It calls other modules first, and then changes its own data in one transaction.
@@ -81,10 +82,13 @@ func (s *service) Get(ctx context.Context, r application.ID) (application.Applic
 }
 
 func (s *service) List(ctx context.Context, r application.ListRequest) (contract.Page[application.Application], error) {
-	return s.store.list(ctx, contract.PrincipalOf(ctx), r)
+	return s.store.list(ctx, r)
 }
 
 func (s *service) AddReview(ctx context.Context, r application.ReviewRequest) (review application.Review, err error) {
+	if err := roles.Require(ctx, roles.Reviewer); err != nil {
+		return review, err
+	}
 	me, err := s.users.Get(ctx, user.GetRequest{ID: contract.PrincipalOf(ctx).Subject})
 	if err != nil {
 		return review, err
@@ -106,6 +110,9 @@ func (s *service) AddReview(ctx context.Context, r application.ReviewRequest) (r
 }
 
 func (s *service) ListReviews(ctx context.Context, r application.ID) (list application.ReviewList, err error) {
+	if err := roles.Require(ctx, roles.Staff...); err != nil {
+		return list, err
+	}
 	if _, err := s.getToJudge(ctx, r.ID); err != nil {
 		return list, err
 	}
@@ -114,6 +121,9 @@ func (s *service) ListReviews(ctx context.Context, r application.ID) (list appli
 }
 
 func (s *service) Decide(ctx context.Context, r application.DecideRequest) (application.Application, error) {
+	if err := roles.Require(ctx, roles.Officer); err != nil {
+		return application.Application{}, err
+	}
 	return s.change(ctx, r.ID, application.Reviewed, func(ctx context.Context, a *application.Application) error {
 		if err := requireImpartial(ctx, *a); err != nil {
 			return err

@@ -8,7 +8,9 @@ import (
 	"holon/modules/storage"
 	"holon/transport/status"
 
+	"grants/foundation"
 	"grants/modules/budget"
+	"grants/roles"
 )
 
 // service implements the contract's methods.
@@ -17,9 +19,13 @@ type service struct{ db *sql.DB }
 func newService(db *sql.DB) *service { return &service{db} }
 
 func (s *service) AddFund(ctx context.Context, r budget.AddFundRequest) (budget.Fund, error) {
+	if err := roles.Require(ctx, roles.Officer); err != nil {
+		return budget.Fund{}, err
+	}
 	fund := budget.Fund{Name: r.Name, Cents: r.Cents, AvailableCents: r.Cents}
-	err := s.db.QueryRowContext(ctx, `INSERT INTO funds (name, cents) VALUES ($1, $2) RETURNING id`, r.Name, r.Cents).Scan(&fund.ID)
-	if storage.UniqueKey(err) == "funds(name)" {
+	err := s.db.QueryRowContext(ctx, `INSERT INTO funds (foundation, name, cents) VALUES ($1, $2, $3) RETURNING id`,
+		foundation.Of(ctx), r.Name, r.Cents).Scan(&fund.ID)
+	if storage.UniqueKey(err) == "funds(foundation, name)" {
 		return fund, status.New(status.Conflict, "name_taken", "a fund is already called %q", r.Name)
 	}
 	return fund, err
@@ -27,16 +33,20 @@ func (s *service) AddFund(ctx context.Context, r budget.AddFundRequest) (budget.
 
 func (s *service) ListFunds(ctx context.Context, _ struct{}) (budget.FundList, error) {
 	funds, err := storage.Select(ctx, s.db, func(f *budget.Fund) []any { return []any{&f.ID, &f.Name, &f.Cents, &f.AvailableCents} },
-		`SELECT id, name, cents, available_cents FROM fund_balances ORDER BY id`)
+		`SELECT id, name, cents, available_cents FROM fund_balances WHERE foundation = $1 ORDER BY id`, foundation.Of(ctx))
 	return budget.FundList{Items: funds}, err
 }
 
 func (s *service) ListPayouts(ctx context.Context, r budget.FundRequest) (list budget.PayoutList, err error) {
+	if err := roles.Require(ctx, roles.Officer); err != nil {
+		return list, err
+	}
 	if _, err := s.availableCents(ctx, r.ID); err != nil { // the fund must exist
 		return list, err
 	}
 	list.Items, err = storage.Select(ctx, s.db, func(p *budget.Payout) []any { return []any{&p.ApplicationID, &p.Cents, &p.PaidAt} },
-		`SELECT application_id, cents, paid_at FROM awards WHERE fund_id = $1 AND state = 'paid' ORDER BY paid_at`, r.ID)
+		`SELECT application_id, cents, paid_at FROM awards WHERE foundation = $1 AND fund_id = $2 AND state = 'paid' ORDER BY paid_at`,
+		foundation.Of(ctx), r.ID)
 	return list, err
 }
 
@@ -44,8 +54,10 @@ func (s *service) ListPayouts(ctx context.Context, r budget.FundRequest) (list b
 func (s *service) Reserve(ctx context.Context, r budget.Award) (struct{}, error) {
 	return struct{}{}, storage.Transact(ctx, s.db, func(ctx context.Context) error {
 		released := status.New(status.Conflict, "award_released", "the award of application %d was released", r.ApplicationID)
-		err := storage.ExecOne(ctx, s.db, released, `INSERT INTO awards (application_id, fund_id, cents, state) VALUES ($1, $2, $3, 'reserved')
-			ON CONFLICT (application_id) DO UPDATE SET state = awards.state WHERE awards.state <> 'released'`, r.ApplicationID, r.FundID, r.Cents)
+		err := storage.ExecOne(ctx, s.db, released, `INSERT INTO awards (foundation, application_id, fund_id, cents, state)
+			VALUES ($1, $2, $3, $4, 'reserved')
+			ON CONFLICT (foundation, application_id) DO UPDATE SET state = awards.state WHERE awards.state <> 'released'`,
+			foundation.Of(ctx), r.ApplicationID, r.FundID, r.Cents)
 		if err != nil {
 			return err
 		}
@@ -59,8 +71,9 @@ func (s *service) Reserve(ctx context.Context, r budget.Award) (struct{}, error)
 
 // Release leaves a row even if nothing is reserved, so that a Reserve that is still on its way is refused.
 func (s *service) Release(ctx context.Context, r budget.Award) (struct{}, error) {
-	_, err := s.db.ExecContext(ctx, `INSERT INTO awards (application_id, fund_id, cents, state) VALUES ($1, $2, $3, 'released')
-		ON CONFLICT (application_id) DO UPDATE SET state = 'released' WHERE awards.state = 'reserved'`, r.ApplicationID, r.FundID, r.Cents)
+	_, err := s.db.ExecContext(ctx, `INSERT INTO awards (foundation, application_id, fund_id, cents, state) VALUES ($1, $2, $3, $4, 'released')
+		ON CONFLICT (foundation, application_id) DO UPDATE SET state = 'released' WHERE awards.state = 'reserved'`,
+		foundation.Of(ctx), r.ApplicationID, r.FundID, r.Cents)
 	return struct{}{}, err
 }
 
@@ -68,12 +81,13 @@ func (s *service) Pay(ctx context.Context, r budget.Award) (struct{}, error) {
 	return struct{}{}, storage.Transact(ctx, s.db, func(ctx context.Context) error {
 		notReserved := status.New(status.Conflict, "not_reserved", "no money is reserved for application %d", r.ApplicationID)
 		return storage.ExecOne(ctx, s.db, notReserved, `UPDATE awards SET state = 'paid', paid_at = coalesce(paid_at, now())
-			WHERE application_id = $1 AND state <> 'released'`, r.ApplicationID)
+			WHERE foundation = $1 AND application_id = $2 AND state <> 'released'`, foundation.Of(ctx), r.ApplicationID)
 	})
 }
 
 func (s *service) availableCents(ctx context.Context, fundID int64) (cents int64, err error) {
-	err = s.db.QueryRowContext(ctx, `SELECT available_cents FROM fund_balances WHERE id = $1`, fundID).Scan(&cents)
+	err = s.db.QueryRowContext(ctx, `SELECT available_cents FROM fund_balances WHERE foundation = $1 AND id = $2`,
+		foundation.Of(ctx), fundID).Scan(&cents)
 	if errors.Is(err, sql.ErrNoRows) {
 		return 0, status.New(status.NotFound, "fund_not_found", "there is no fund %d", fundID)
 	}

@@ -114,7 +114,9 @@ function removeDocument(d) {
 async function start() {
   if (!(await refresh())) return showSignIn()
   me = await api('GET', '/users/me')
-  byID('me').textContent = [me.name, ...(me.roles ?? [])].join(' · ')
+  const prefix = `${byID('foundation').textContent}:` // the account may also have roles at other foundations
+  me.roles = (me.roles ?? []).filter(role => role.startsWith(prefix)).map(role => role.slice(prefix.length))
+  byID('me').textContent = [me.name, ...me.roles].join(' · ')
   view.showFundChoices((await api('GET', '/funds')).items)
   byID('sign-in').hidden = true
   byID('account').hidden = false

@@ -13,6 +13,7 @@ import (
 	"holon/transport/status"
 	"holon/transport/web"
 
+	"grants/foundation"
 	"grants/modules/application"
 	"grants/modules/bank"
 	"grants/modules/budget"
@@ -36,7 +37,7 @@ var (
 	testMigrations = release.Migrations("application")
 )
 
-// ExtendedModule is Module with context values, an inbound and a public topic, and a job that calls the bank.
+// ExtendedModule is Module with further context values, an inbound and a public topic, and a job that calls the bank.
 func ExtendedModule() modules.Module {
 	application.Contract.Topics = append(application.Contract.Topics, wasReferred)
 	var needed []contract.AnyContextValue
@@ -47,6 +48,7 @@ func ExtendedModule() modules.Module {
 		modules.NeedsValues(needed...),
 		modules.RouteMiddleware(setValues),
 		modules.Inbound(wasReferred),
+		modules.TenantOf(wasReferred, foundation.Current, func(reference) string { return "north" }),
 		modules.On(wasReferred, countReference),
 		modules.Public(application.WasDecided),
 		modules.Job(application.WasDecided, payFee),
@@ -54,7 +56,7 @@ func ExtendedModule() modules.Module {
 }
 
 func declareValues() []contract.ContextValue[string] {
-	values := []contract.ContextValue[string]{{Name: release.Choose("rename a value", "foundation", "tenant")}}
+	values := []contract.ContextValue[string]{{Name: release.Choose("rename a value", "branch", "office")}}
 	if release.Is("introduce a value") {
 		values = append(values, contract.ContextValue[string]{Name: "region"})
 	}

@@ -1,7 +1,8 @@
 -- +holon portable
 -- +goose Up
 CREATE TABLE applications (
-  id            bigserial PRIMARY KEY,
+  foundation    text NOT NULL,
+  id            bigint NOT NULL, -- each foundation counts from 1
   owner         text NOT NULL,
   applicant     text NOT NULL,
   title         text NOT NULL,
@@ -13,17 +14,24 @@ CREATE TABLE applications (
   status        text NOT NULL DEFAULT 'draft'
     CHECK (status IN ('draft', 'submitted', 'reviewed', 'approved', 'rejected', 'paid', 'cancelled')),
   created_at    timestamptz NOT NULL DEFAULT now(),
-  submitted_at  timestamptz
+  submitted_at  timestamptz,
+  PRIMARY KEY (foundation, id)
 );
-CREATE INDEX applications_by_owner ON applications (owner, id);
-CREATE INDEX applications_by_status ON applications (status, id);
+CREATE INDEX applications_by_owner ON applications (foundation, owner, id);
+CREATE INDEX applications_by_status ON applications (foundation, status, id);
+ALTER TABLE applications ENABLE ROW LEVEL SECURITY;
+CREATE POLICY own_rows ON applications USING (foundation = current_setting('app.foundation'));
 
 CREATE TABLE reviews (
-  application_id bigint NOT NULL REFERENCES applications (id) ON DELETE CASCADE,
+  foundation     text NOT NULL,
+  application_id bigint NOT NULL,
   reviewer_id    text NOT NULL,
   reviewer       text NOT NULL,
   score          smallint NOT NULL CHECK (score BETWEEN 1 AND 5),
   comment        text NOT NULL,
   created_at     timestamptz NOT NULL DEFAULT now(),
-  PRIMARY KEY (application_id, reviewer_id)
+  PRIMARY KEY (foundation, application_id, reviewer_id),
+  FOREIGN KEY (foundation, application_id) REFERENCES applications (foundation, id) ON DELETE CASCADE
 );
+ALTER TABLE reviews ENABLE ROW LEVEL SECURITY;
+CREATE POLICY own_rows ON reviews USING (foundation = current_setting('app.foundation'));

@@ -1,24 +1,39 @@
 -- +holon portable
 -- +goose Up
 CREATE TABLE funds (
-  id    bigserial PRIMARY KEY,
-  name  text NOT NULL UNIQUE,
-  cents bigint NOT NULL CHECK (cents > 0)
+  foundation text NOT NULL,
+  id         bigserial PRIMARY KEY,
+  name       text NOT NULL,
+  cents      bigint NOT NULL CHECK (cents > 0),
+  UNIQUE (foundation, name),
+  UNIQUE (foundation, id)
 );
+ALTER TABLE funds ENABLE ROW LEVEL SECURITY;
+CREATE POLICY own_rows ON funds USING (foundation = current_setting('app.foundation'));
 
 CREATE TABLE awards (
-  application_id bigint PRIMARY KEY,
-  fund_id        bigint NOT NULL REFERENCES funds (id),
+  foundation     text NOT NULL,
+  application_id bigint NOT NULL,
+  fund_id        bigint NOT NULL,
   cents          bigint NOT NULL CHECK (cents > 0),
   state          text NOT NULL CHECK (state IN ('reserved', 'released', 'paid')),
   created_at     timestamptz NOT NULL DEFAULT now(),
-  paid_at        timestamptz
+  paid_at        timestamptz,
+  PRIMARY KEY (foundation, application_id),
+  -- A foreign key ignores policies. Without the foundation, it would accept the fund of another.
+  FOREIGN KEY (foundation, fund_id) REFERENCES funds (foundation, id)
 );
-CREATE INDEX awards_by_fund ON awards (fund_id, state);
+CREATE INDEX awards_by_fund ON awards (foundation, fund_id, state);
+ALTER TABLE awards ENABLE ROW LEVEL SECURITY;
+CREATE POLICY own_rows ON awards USING (foundation = current_setting('app.foundation'));
 
 CREATE VIEW fund_balances AS
-SELECT id, name, cents,
-  cents - (SELECT CAST(coalesce(sum(a.cents), 0) AS bigint) FROM awards a WHERE a.fund_id = f.id AND a.state <> 'released') AS available_cents
+SELECT foundation, id, name, cents,
+  cents - (SELECT CAST(coalesce(sum(a.cents), 0) AS bigint) FROM awards a
+    WHERE a.foundation = f.foundation AND a.fund_id = f.id AND a.state <> 'released') AS available_cents
 FROM funds f;
+ALTER VIEW fund_balances SET (security_invoker = true);
 
-INSERT INTO funds (name, cents) VALUES ('Arts', 5000000), ('Science', 12000000);
+INSERT INTO funds (foundation, name, cents) VALUES
+  ('north', 'Arts', 5000000), ('north', 'Science', 12000000),
+  ('south', 'Arts', 3000000), ('south', 'Nature', 8000000);
