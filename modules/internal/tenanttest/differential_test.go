@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/modulestest"
@@ -87,10 +86,8 @@ func (a *actor) context(t *testing.T) context.Context {
 	if a.id == "" {
 		return t.Context()
 	}
-	ctx, err := tenant.With(t.Context(), a.id)
-	assert.NoError(t, err)
-	ctx, err = plan.With(ctx, a.requests)
-	assert.NoError(t, err)
+	ctx, err := plan.With(as(t, a.id), a.requests)
+	require.NoError(t, err)
 	return ctx
 }
 

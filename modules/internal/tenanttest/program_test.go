@@ -112,8 +112,18 @@ func (p *program) database(table, columns string) fx.Option {
 	if p.hasTenants {
 		up += fmt.Sprintf(`ALTER TABLE %[1]s ENABLE ROW LEVEL SECURITY; CREATE POLICY own_rows ON %[1]s USING (tenant = current_setting('app.tenant'));`, table)
 	}
-	return modules.Database(fstest.MapFS{"1_table.sql": {Data: []byte("-- +holon portable\n-- +goose Up\n" + up + "\n")}})
+	file := "-- +holon portable\n-- +goose Up\n" + up + "\n"
+	if p.reliesOnPolicies {
+		file = "-- +goose Up\n" + up + fmt.Sprintf(checkAtCommit, table)
+	}
+	return modules.Database(fstest.MapFS{"1_table.sql": {Data: []byte(file)}})
 }
+
+// checkAtCommit fails a transaction whose deferred trigger runs as another tenant than the row's.
+const checkAtCommit = `
+	CREATE FUNCTION check_tenant() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN ASSERT NEW.tenant = ALL (SELECT tenant FROM %[1]s); RETURN NULL; END';
+	CREATE CONSTRAINT TRIGGER check_tenant AFTER INSERT ON %[1]s INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION check_tenant();
+`
 
 // table runs statements whose first parameter is the tenant. OWN stands for the filter.
 type table struct {

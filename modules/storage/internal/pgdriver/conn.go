@@ -42,7 +42,7 @@ type conn struct {
 	initialSettings string
 
 	// prepared holds the statements that are prepared on this connection, each with the server's description once that has arrived.
-	// Only the session that has borrowed the connection uses this field and the next eight.
+	// Only the session that has borrowed the connection uses this field and the next nine.
 	prepared map[*statement]*pgconn.StatementDescription
 	pooled   pooledStatements
 	// settings are the current settings of the server session, or nil if they are unknown. pendingSettings were applied in the open
@@ -53,6 +53,7 @@ type conn struct {
 	// standbyWaitCancelled is set when the server warns that a commit has stopped waiting for the synchronous standby.
 	standbyWaitCancelled bool
 	state                sessionState
+	identities           identityTracker
 	// pin is nil unless the connection is reserved for one caller.
 	pin *Pin
 	// hasSeries is true once the server session has planned a statement with the SeriesPrefix, which is expensive.
@@ -224,7 +225,7 @@ func (c *conn) send(ctx context.Context, steps []*pipelineStep) *roundTrip {
 	p := c.pg.StartPipeline(ctx)
 	c.pooled.closeLeftovers(p)
 	c.deallocateOutdated(ctx, p, steps)
-	steps = withIdentities(c.state.track(c, steps))
+	steps = c.identities.track(c.state.track(c, steps))
 	endsTransaction := len(steps) > 0 && steps[len(steps)-1].endsTransaction()
 	cleansSession := endsTransaction && c.state.isChanged() && c.pin == nil
 	if cleansSession {

@@ -140,6 +140,7 @@ func (s *Session) withPgxConn(ctx context.Context, e effects, allowsScans bool, 
 		err = c.run(ctx, settings...)
 	}
 	c.state.scans.forget()
+	c.identities.noteUnknownStatement(id)
 	if err == nil {
 		c.state.useOwnTimeout()
 		err = c.runWithHangDetection(ctx, func() error { return work(c.pgx) })

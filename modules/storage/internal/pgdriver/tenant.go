@@ -61,6 +61,8 @@ type identity struct {
 	tenant tenancy.Tenant
 	// beginsWithRole is true for a statement that is a transaction by itself, in a session whose Settings have the role.
 	beginsWithRole bool
+	// isMixed is true for the COMMIT of a transaction that has written for several tenants. Its tenant is missing.
+	isMixed bool
 }
 
 func (id identity) isSet() bool { return id.name != "" }
@@ -105,31 +107,6 @@ func (id identity) steps(next statementKind) []*pipelineStep {
 	}
 }
 
-// withIdentities returns the statements of a round trip, together with those that apply their identities.
-func withIdentities(steps []*pipelineStep) []*pipelineStep {
-	var all []*pipelineStep // nil for a module without tenants
-	var applied identity
-	for i, st := range steps {
-		if st.identity.isSet() && st.identity != applied {
-			if all == nil {
-				all = append(make([]*pipelineStep, 0, 2*len(steps)), steps[:i]...)
-			}
-			all = append(all, st.identity.steps(st.kind)...)
-			applied = st.identity
-		}
-		if all != nil {
-			all = append(all, st)
-		}
-		if st.kind == kindOther || st.kind == kindBegin || st.effects&changesState != 0 { // as a COMMIT, or a rollback to a savepoint
-			applied = identity{}
-		}
-	}
-	if all == nil {
-		return steps
-	}
-	return all
-}
-
 // checkMayLeaveTransaction fails for a statement that would lose its identity, because it runs outside a transaction.
 func (id identity) checkMayLeaveTransaction() error {
 	if !id.isSet() || id.tenant.IsAll {
@@ -144,6 +121,9 @@ func (id identity) explain(err error) error {
 	switch {
 	case !id.isSet() || !ok:
 		return err
+	case IsHiddenByPolicy(err) && id.isMixed:
+		return fmt.Errorf("%w: a deferred trigger has no tenant in a transaction that writes for several: "+
+			"use one transaction for each, or run SET CONSTRAINTS ALL IMMEDIATE before the tenant changes", err)
 	case IsHiddenByPolicy(err) && id.tenant.IsMissing():
 		return id.name.MissingError("a statement on a protected table").WithCause(err)
 	case IsHiddenByPolicy(err) && id.tenant.IsAll:
