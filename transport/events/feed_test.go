@@ -90,11 +90,9 @@ func (p contextPipe) Context() context.Context { return p.ctx }
 func TestFeedKeepsTenantsApart(t *testing.T) {
 	t.Parallel()
 	const name tenancy.Name = "tenant"
-	with := func(ctx context.Context, values string) context.Context {
-		return contract.WithEncodedValues(ctx, values)
-	}
+	with := contract.WithEncodedValues
 	for _, markedSide := range []string{"sender", "client"} {
-		for clientValues, want := range map[string]string{"tenant=1": "1 0", "plan=1&tenant=2": "2 0", "tenant=%2A": "1 2 0", "": "0"} {
+		for clientValues, want := range map[string]string{"tenant=1": "1 0", "plan=1&tenant=2": "2 0", "tenant=%2A": "1 2 0 3 4", "": "0"} {
 			synctest.Test(t, func(t *testing.T) {
 				sender := t.Context()
 				client, stop := context.WithCancel(with(t.Context(), clientValues))
@@ -109,7 +107,9 @@ func TestFeedKeepsTenantsApart(t *testing.T) {
 				synctest.Wait()
 				feed.Send(with(sender, "tenant=1"), 1)
 				feed.Send(with(sender, "plan=2&tenant=2"), 2)
-				feed.Send(sender, 0)
+				feed.Send(tenancy.MarkShared(sender), 0)
+				feed.Send(sender, 3)
+				feed.Send(with(sender, "tenant=%2A"), 4)
 				synctest.Wait()
 				stop()
 				got := strings.Fields(strings.NewReplacer("data:", "", ":", "").Replace(out.String()))

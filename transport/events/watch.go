@@ -87,7 +87,7 @@ func (w Watcher) Call(ctx context.Context, e *Event) error {
 
 // Feed broadcasts events to any number of clients of one instance, such as open streams. A slow client does not delay the others, and
 // is disconnected when it is more than 1,024 events behind. All clients get the same value, so they must not modify it. The zero Feed
-// is ready for use. With modules.Tenant, a client gets only the events of its own tenant, and those of no tenant.
+// is ready for use. With modules.Tenant, a client gets only the events of its own tenant, and those of a shared module that have none.
 //
 // The part modules.Feed provides a feed; docs/http.md has a typed route that uses it. A plain handler needs modules.HTTP.Streams, and
 // serves each client like this:
@@ -115,10 +115,11 @@ type feedEntry[E any] struct {
 type feedParty struct {
 	values     string
 	tenantName tenancy.Name
+	isShared   bool
 }
 
 func feedPartyOf(ctx context.Context) feedParty {
-	return feedParty{contract.EncodedValuesOf(ctx), tenancy.NameOf(ctx)}
+	return feedParty{contract.EncodedValuesOf(ctx), tenancy.NameOf(ctx), tenancy.IsShared(ctx)}
 }
 
 // maySee reports whether a client gets an event. It is enough that one of the two knows which value is the tenant.
@@ -128,7 +129,10 @@ func (client feedParty) maySee(origin feedParty) bool {
 		return true
 	}
 	owner, reader := name.In(origin.values), name.In(client.values)
-	return owner.ID == "" || reader.IsAll || owner.ID == reader.ID
+	if owner.ID == "" {
+		return reader.IsAll || origin.isShared
+	}
+	return reader.IsAll || reader.ID == owner.ID
 }
 
 const (

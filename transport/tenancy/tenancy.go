@@ -141,6 +141,16 @@ func (n Name) Mark(ctx context.Context) context.Context {
 	return context.WithValue(ctx, nameKey{}, n)
 }
 
+type sharedKey struct{}
+
+// MarkShared marks the context of a watcher whose event is from a module without tenants.
+func MarkShared(ctx context.Context) context.Context {
+	return context.WithValue(ctx, sharedKey{}, true)
+}
+
+// IsShared reports whether ctx is from [MarkShared].
+func IsShared(ctx context.Context) bool { return ctx.Value(sharedKey{}) != nil }
+
 // NameOf returns the name with which ctx is marked, or "".
 func NameOf(ctx context.Context) Name {
 	n, _ := ctx.Value(nameKey{}).(Name)

@@ -155,6 +155,7 @@ func newWatchHub(p Placement, d *rpc.Dispatcher, o optionalNodeServices, log *sl
 		for _, w := range []watchedTopics{topicsWatchedByImplementation(m), topicsWatchedByRoutes(m)} {
 			if len(w.Topics) > 0 {
 				w.Tenant = p.tenantOf(m.Name)
+				w.SharedTopics = p.sharedTopics()
 				params.Declarations = append(params.Declarations, w.Declaration)
 			}
 		}

@@ -52,6 +52,21 @@ func (p Placement) tenantOf(module string) tenancy.Name {
 	return m.tenantsIn(p.All).Name()
 }
 
+// sharedTopics returns the topics of the modules that all tenants share. It is empty for a program without tenants.
+func (p Placement) sharedTopics() (names []string) {
+	if ProgramTenants(p.All).Name() == "" {
+		return nil
+	}
+	for _, m := range p.All {
+		for _, topic := range m.Contract.Topics {
+			if m.Tenants.IsShared {
+				names = append(names, topic.Info().Name)
+			}
+		}
+	}
+	return names
+}
+
 // validateTenants rejects declarations that contradict each other.
 func validateTenants(all []Module) error {
 	program := ProgramTenants(all)

@@ -28,6 +28,8 @@ type Declaration struct {
 	Topics     []contract.AnyTopic
 	// Tenant marks the contexts of the watchers.
 	Tenant tenancy.Name
+	// SharedTopics names the topics whose modules have no tenants, in a program with tenants.
+	SharedTopics []string
 }
 
 // rpcMethodName returns the name of the RPC method by which other nodes send events to this module's instances. The "#" prevents

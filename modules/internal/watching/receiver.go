@@ -14,6 +14,7 @@ import (
 	"holon/transport/events"
 	"holon/transport/rpc"
 	"holon/transport/status"
+	"holon/transport/tenancy"
 	"holon/transport/wire"
 )
 
@@ -161,6 +162,9 @@ func (r *Receiver) run(ctx context.Context, q *eventQueue) {
 // callWatchers passes an event to all handler functions of its topic. It returns false if a handler could not decode the event or
 // panicked.
 func (r *Receiver) callWatchers(ctx context.Context, topic string, e *events.Event) (allSucceeded bool) {
+	if slices.Contains(r.watcher.SharedTopics, topic) {
+		ctx = tenancy.MarkShared(ctx)
+	}
 	allSucceeded = true
 	for _, w := range r.watchersByTopic[topic] {
 		if err := callWatcher(ctx, w, e); err != nil {
