@@ -43,7 +43,7 @@ func (b rowsBeforeTenants) findReply(ctx context.Context, operation, key string,
 	return fingerprint, answer, err
 }
 
-// isOfTenant reports whether a reply was stored with the values of ctx. A reply to the first tenant may lack the tenant's value.
+// isOfTenant reports whether a reply was stored with the values of ctx. A reply to the first tenant may lack that value, or all.
 func (b rowsBeforeTenants) isOfTenant(ctx context.Context, stored storedreply.Trailer) bool {
 	values, _ := url.ParseQuery(contract.EncodedValuesOf(ctx)) // package contract has written it
 	if stored.Values == hashOfValues(values) {
@@ -51,7 +51,7 @@ func (b rowsBeforeTenants) isOfTenant(ctx context.Context, stored storedreply.Tr
 	}
 	name := b.db.Tenant()
 	values.Del(string(name))
-	return name.Of(ctx).ID == b.history.FirstTenant && stored.Values == hashOfValues(values)
+	return name.Of(ctx).ID == b.history.FirstTenant && (stored.Values == 0 || stored.Values == hashOfValues(values))
 }
 
 // checkNoReply fails with errDuplicateKey if the key has such a reply. It reads in the transaction of ctx.
