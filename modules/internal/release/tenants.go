@@ -44,6 +44,11 @@ func (p *storePlan) changeTenants(last *record) {
 	}
 }
 
+// dropsTenants reports whether the module had tenants in the release before, and has none now.
+func (p *storePlan) dropsTenants() bool {
+	return p.next != nil && p.next.tenantChange != nil && p.next.tenantChange.to.Name() == ""
+}
+
 // reportTenantChange refuses a change of the declaration that would leave work behind, or that a replica would not follow.
 func (c workCounter) reportTenantChange(ctx context.Context) error {
 	p := c.plan
@@ -62,11 +67,11 @@ func (c workCounter) reportTenantChange(ctx context.Context) error {
 	switch {
 	case f.hasWork() && change.to.Name() == "":
 		f.Change = "without modules.Tenant, work of several tenants would have the same key"
-		f.Remedy = "Keep the declaration, or let that work finish first."
+		f.Remedy = "Keep the declaration, or wait until that work has finished and its runs have expired."
 	case f.hasWork():
 		f.Change = fmt.Sprintf("work lacks the tenant %s of type %s, so no tenant would find it", change.to.Name(), change.to.Value.Type)
 		f.Remedy = "If the program had no tenants, name the owner of that work with modules.FirstTenant. " +
-			"Otherwise first deploy a release that sets the value, and let the older work finish."
+			"Otherwise first deploy a release that sets the value, and wait until the older work has finished and its runs have expired."
 	case len(replicas) > 0:
 		f.Change = "the keys of waiting work change with the tenants, and " + strings.Join(replicas, ", ") + " would not find it"
 		f.Remedy = "Stop the module's replicas before you start this release."

@@ -141,7 +141,9 @@ func TestFirstTenant(t *testing.T) {
 		s.awaitRows(1, `events WHERE topic = 'bill.sent' AND cause LIKE '%tenant=%'`)
 		s.awaitRows(1, `holon_flow_runs WHERE status = 'waiting' AND data LIKE '%tenant=%'`)
 		p.leaveWork(as(t, "b"), s, "1001")
-		p.requireWork(as(t, "a"), s, "1001")
+		withLocale, err := contract.ContextValue[string]{Name: "locale"}.With(as(t, "a"), "de")
+		require.NoError(t, err)
+		p.requireWork(withLocale, s, "1001")
 		s.awaitRows(2, keysOfWaitingEvents)
 	})
 }
@@ -186,7 +188,7 @@ func TestPoliciesAreJudgedBeforeMigrating(t *testing.T) {
 		require.Empty(t, s.deploy("1", program(create, createLines)))
 		s.stop()
 		require.Equal(t, "refused bill:policies", s.check("2", declaring(create, createLines)))
-		require.Equal(t, "bill:migrations", s.deploy("2", declaring(create, createLines, dropLines, liftForce)), "release 1 needs FORCE")
+		require.Equal(t, "bill:row_security", s.deploy("2", declaring(create, createLines, dropLines, keeps+liftForce)), "release 1 needs FORCE")
 		applied := []string{create, createLines, dropLines, breaks + liftForce}
 		require.Empty(t, s.deploy("2", declaring(applied...)))
 		var seen sql.NullString
@@ -195,5 +197,8 @@ func TestPoliciesAreJudgedBeforeMigrating(t *testing.T) {
 
 		require.Equal(t, "bill:policies", s.deploy("3", declaring(append(applied, `CREATE VIEW tenants AS TABLE invoices;`)...)))
 		require.Empty(t, s.deploy("2", declaring(applied...)), "the view was not created")
+
+		s.stop()
+		require.Equal(t, "bill:policies", s.deploy("3", program(applied...)), "without the declaration, no policy would apply")
 	})
 }

@@ -99,23 +99,31 @@ func (t migrationTrial) steps() int { return len(t.Pending) + len(t.Handovers) }
 
 func (t migrationTrial) changesData() bool { return t.plan.owner != "" && len(t.Pending) > 0 }
 
-// needsPolicies reports whether Open would refuse a table without row-level security. After a migration, so would the release before.
-func (t migrationTrial) needsPolicies() bool { return t.plan.db.Shared() && t.plan.db.Tenant() != "" }
+// needsPolicies reports whether this release or the one before relies on row-level security to keep its tenants apart.
+func (t migrationTrial) needsPolicies() bool {
+	return t.plan.db.Shared() && (t.plan.db.Tenant() != "" || t.plan.dropsTenants())
+}
 
-// reportPolicyGaps refuses what Open would refuse, before any migration has run.
+// reportPolicyGaps refuses a release whose tenants would see each other's rows, before any migration has run.
 func (t migrationTrial) reportPolicyGaps(ctx context.Context) error {
+	if !t.needsPolicies() {
+		return nil
+	}
 	p := t.plan
 	gaps := t.PolicyGaps
 	var err error
-	if t.needsPolicies() && t.steps() == 0 && p.owner != "" && !p.isUnchanged() {
+	if t.steps() == 0 && p.owner != "" && !p.isUnchanged() {
 		err = p.source.Read(ctx, func(db storage.DBTX) (err error) {
 			gaps, err = t.Data.PolicyGaps(ctx, db)
 			return err
 		})
 	}
+	remedy := "Add those statements to a migration. A table that all tenants share can have the policy USING (true)."
+	if p.dropsTenants() {
+		remedy = "Keep modules.Tenant for this module, or add a migration with ALTER TABLE … FORCE ROW LEVEL SECURITY."
+	}
 	if gaps != "" {
-		p.refuse(p.Module()+":policies", "Add those statements to a migration. A table that all tenants share can have the policy USING (true).",
-			"policies would not keep the tenants apart: %s", gaps)
+		p.refuse(p.Module()+":policies", remedy, "policies would not keep the tenants apart: %s", gaps)
 	}
 	return err
 }
@@ -167,16 +175,27 @@ func (t migrationTrial) reportOutcome(mustSucceed bool) {
 		t.report(Refused, "a migration fails on a copy of the data: "+t.Failure.Error(), "Correct the migration or the rows that it fails on.")
 		return
 	}
-	if t.changesData() && t.Exposures() != "" {
-		t.plan.refuse(t.plan.Module()+":row_security", "Enable and force it again at the end of the migration, with its policies.",
-			"%s, so statements would see rows that a policy has hidden", t.Exposures())
-	}
+	t.reportExposures()
 	if !t.isMarkedAsBreaking() && t.reportMissingMark() {
 		return
 	}
 	if mustSucceed && t.Incomplete != "" {
 		t.report(Unsafe, "the migrations could not be tried on the real data: "+t.Incomplete, "Try them on a restored backup.")
 	}
+}
+
+// reportExposures lets a module with tenants lift FORCE, because its statements run under a second role. Those of older releases may not.
+func (t migrationTrial) reportExposures() {
+	hasTenants := t.plan.db.Tenant() != ""
+	exposures := t.Exposures(hasTenants && t.isMarkedAsBreaking())
+	if exposures == "" || !t.changesData() {
+		return
+	}
+	remedy := "Enable and force it again at the end of the migration, with its policies."
+	if hasTenants && t.Exposures(true) == "" {
+		remedy = `Add the line "-- +holon breaks older releases" to it, because a release without modules.Tenant relies on FORCE.`
+	}
+	t.plan.refuse(t.plan.Module()+":row_security", remedy, "%s, so statements would see rows that a policy has hidden", exposures)
 }
 
 // reportMissingMark adds a finding, and returns true, if a migration needs a mark.

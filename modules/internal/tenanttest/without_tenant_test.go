@@ -3,8 +3,10 @@ package tenanttest_test
 import (
 	"context"
 	"errors"
+	"iter"
 	"log/slog"
 	"testing"
+	"testing/fstest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -72,6 +74,48 @@ func TestMessageWithoutTenantIsParked(t *testing.T) {
 		state, err := operateOn(n)(as(t, "a"), "state")
 		require.NoError(t, err)
 		require.Contains(t, state, "waiting")
+	}
+}
+
+func TestFeedShowsEventsWithoutTenantOnlyFromSharedModules(t *testing.T) {
+	t.Parallel()
+	priced := topicOf("prices.changed")
+	prices := modules.New(contract.Contract{Module: "prices", Major: 1, Topics: []contract.AnyTopic{priced}}, modules.SharedByTenants(),
+		modules.Inbound(priced), modules.Database(fstest.MapFS{}))
+	var feed *events.Feed[invoice]
+	billing := modules.New(contract.Contract{Module: "billing", Major: 1, Topics: []contract.AnyTopic{paid}}, modules.Tenant(tenant),
+		modules.Inbound(paid), modules.Database(fstest.MapFS{}), modules.Feed(priced, paid), fx.Invoke(func(f *events.Feed[invoice]) { feed = f }))
+	n := modulestest.Start(t, modulestest.InProcess, []modules.Module{prices, billing})
+	nextOfAll, stopAll := iter.Pull(feed.Follow(tenant.All(t.Context())))
+	defer stopAll()
+	nextOfA, stopA := iter.Pull(feed.Follow(as(t, "a")))
+	defer stopA()
+
+	n.Feed(t, paid, "1", invoice{Number: "payment"})
+	got, _ := nextOfAll()
+	require.Equal(t, "payment", got.Number)
+	n.Feed(t, priced, "2", invoice{Number: "price"})
+	got, _ = nextOfA()
+	require.Equal(t, "price", got.Number)
+}
+
+// TestTenantNamedLikeAColumnOfHolon uses a column of holon_store, and one of deliveries.
+func TestTenantNamedLikeAColumnOfHolon(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"store", "subscriber"} {
+		all := (&program{}).modules()
+		value := contract.ContextValue[string]{Name: name}
+		all[0] = all[0].With(modules.Tenant(value))
+		modulestest.Each(t, all, func(t *testing.T, n *modulestest.Node) {
+			ctx, err := value.With(t.Context(), "a")
+			require.NoError(t, err)
+			_, err = operateOn(n)(ctx, "issue")
+			require.NoError(t, err)
+			n.Advance(t, 0)
+			ledger, err := modulestest.Client[Ledger](n, "ledger", contract.Gateway).Book(ctx, operation{Verb: "list"})
+			require.NoError(t, err)
+			require.Contains(t, ledger.Text, "issued 1001 5")
+		}, modulestest.AlsoOnPostgres())
 	}
 }
 

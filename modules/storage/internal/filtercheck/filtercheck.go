@@ -31,7 +31,8 @@ type Checker struct {
 	name          tenancy.Name
 	checksFilters bool
 	log           *slog.Logger
-	isActive      atomic.Bool
+	// rule is nil until the checks are on.
+	rule atomic.Pointer[protectionRule]
 
 	mu       sync.Mutex
 	known    map[string]tableUse
@@ -43,8 +44,8 @@ func New(name tenancy.Name, checksFilters bool, log *slog.Logger) *Checker {
 	return &Checker{name: name, checksFilters: checksFilters, log: log}
 }
 
-// Activate turns the checks on. They are off at first, because migrations work on all rows.
-func (c *Checker) Activate() { c.isActive.Store(true) }
+// Activate turns the checks on. They are off at first, because migrations work on all rows. ownTables are holon's.
+func (c *Checker) Activate(ownTables []string) { c.rule.Store(&protectionRule{c.name, ownTables}) }
 
 // Warnings returns what c has logged, in order.
 func (c *Checker) Warnings() []string {
@@ -55,7 +56,7 @@ func (c *Checker) Warnings() []string {
 
 // check runs before each statement.
 func (c *Checker) check(ctx context.Context, conn driver.QueryerContext, text string, args []driver.NamedValue) error {
-	if !c.isActive.Load() || strings.HasSuffix(text, sqltrace.OwnStatementSuffix) {
+	if c.rule.Load() == nil || strings.HasSuffix(text, sqltrace.OwnStatementSuffix) {
 		return nil
 	}
 	tenant := c.name.Of(ctx)
@@ -86,7 +87,7 @@ func (c *Checker) useOf(ctx context.Context, conn driver.QueryerContext, text st
 		if !sqlscan.IsOneOf(sqlscan.FirstToken(statement), "SELECT", "WITH", "VALUES", "INSERT", "REPLACE", "UPDATE", "DELETE") {
 			continue
 		}
-		err := use.add(ctx, conn, c.name, statement, args)
+		err := use.add(ctx, conn, *c.rule.Load(), statement, args)
 		if err != nil && i == 0 { // a later statement of a script may name a table that an earlier one creates
 			return use, err
 		}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 
+	"holon/modules/internal/owntables"
 	"holon/transport/tenancy"
 )
 
@@ -15,12 +16,12 @@ import (
 type tableUse struct{ touched, unfiltered []string }
 
 // add adds the tables of one statement.
-func (u *tableUse) add(ctx context.Context, conn driver.QueryerContext, name tenancy.Name, statement string, args []driver.NamedValue) error {
+func (u *tableUse) add(ctx context.Context, conn driver.QueryerContext, rule protectionRule, statement string, args []driver.NamedValue) error {
 	program, err := readProgram(ctx, conn, statement, args)
 	if err != nil {
 		return err
 	}
-	trees, err := readProtectedTrees(ctx, conn, name)
+	trees, err := rule.readTrees(ctx, conn)
 	if err != nil {
 		return err
 	}
@@ -68,15 +69,23 @@ const selectTrees = `WITH protected AS (SELECT t.name AS tbl, t.rootpage, c.name
 		coalesce((SELECT min(seqno) FROM pragma_index_xinfo(i.name) x WHERE x.name = col), -1), false FROM protected, pragma_index_list(tbl) i
 	ORDER BY 1`
 
-// readProtectedTrees returns the trees by their root pages.
-func readProtectedTrees(ctx context.Context, conn driver.QueryerContext, name tenancy.Name) (map[int64]tree, error) {
+// protectionRule says which tables are protected: those with the tenant's column, except holon's own.
+type protectionRule struct {
+	name      tenancy.Name
+	ownTables []string
+}
+
+// readTrees returns the trees by their root pages.
+func (r protectionRule) readTrees(ctx context.Context, conn driver.QueryerContext) (map[int64]tree, error) {
 	var args []driver.NamedValue
-	for i, column := range name.Columns() {
+	for i, column := range r.name.Columns() {
 		args = append(args, driver.NamedValue{Ordinal: i + 1, Value: column})
 	}
 	trees := make(map[int64]tree)
 	err := forEachRow(ctx, conn, selectTrees, args, func(row []driver.Value) {
-		trees[row[1].(int64)] = tree{table: row[2].(string), tenantField: row[3].(int64), isRowID: row[4].(int64) != 0}
+		if table := row[2].(string); !owntables.HasPrefix(table) && !slices.Contains(r.ownTables, table) {
+			trees[row[1].(int64)] = tree{table: table, tenantField: row[3].(int64), isRowID: row[4].(int64) != 0}
+		}
 	})
 	return trees, err
 }

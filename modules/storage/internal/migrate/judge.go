@@ -10,8 +10,6 @@ type Schema struct {
 	Columns []Column
 	// Objects describes other things that a release may rely on, such as constraints and functions.
 	Objects []string
-	// HasTenants is true if the module's statements run under a second role, to which policies apply without FORCE.
-	HasTenants bool
 }
 
 // Column is a column of a table or view. Category is the kind of its type, which on SQLite is text or any other, or empty if it is
@@ -59,6 +57,8 @@ type Change struct {
 	Migration Migration
 	// tightened is a column that has only become NOT NULL.
 	tightened *Column
+	// onlyLiftsForce is true if the table's policies still apply to other roles than its owner.
+	onlyLiftsForce bool
 }
 
 // Compare returns the harmful changes between two schemas. The tables in handedOver may go.
@@ -82,7 +82,7 @@ func Compare(before, after Schema, handedOver []string) (changes []Change) {
 		add(old, Change{Text: describeLoss(old, newTables[old.Table])})
 		if now, isKept := newTables[old.Table][old.Name]; isKept {
 			add(old, Change{Text: describeRisk(old, now), Harm: MayBreak})
-			add(old, compareRowSecurity(old, now, after.HasTenants))
+			add(old, compareRowSecurity(old, now))
 		}
 	}
 	for _, now := range after.Columns {
@@ -175,12 +175,10 @@ func describeRisk(old, now Column) string {
 }
 
 // compareRowSecurity returns a change without a text if the column's table hides the same kind of rows.
-func compareRowSecurity(old, now Column, hasTenants bool) Change {
+func compareRowSecurity(old, now Column) Change {
 	switch {
-	case hasTenants && old.IsForced && !now.IsForced && now.HasRowSecurity: // a release without modules.Tenant relies on it
-		return Change{Text: "lifts FORCE ROW LEVEL SECURITY from " + old.Table}
 	case old.HasRowSecurity && !now.HasRowSecurity, old.IsForced && !now.IsForced:
-		return Change{Text: "weakens the row-level security of " + old.Table, Harm: Exposes}
+		return Change{Text: "weakens the row-level security of " + old.Table, Harm: Exposes, onlyLiftsForce: now.HasRowSecurity}
 	case now.IsForced && !now.HasPolicy && (old.HasPolicy || !old.IsForced):
 		return Change{Text: "hides all rows of " + old.Table}
 	case now.IsForced && !old.IsForced:

@@ -56,7 +56,7 @@ type Validator interface {
 	Disconnect()
 }
 
-// PolicyGaps describes where row-level security would not keep the module's tenants apart, with the remedies. It is empty on SQLite. db must
+// PolicyGaps describes where row-level security would not keep the module's tenants apart. It is empty on SQLite. db must
 // come from Read.
 func (u Unopened) PolicyGaps(ctx context.Context, db sqlconn.DBTX) (string, error) {
 	return u.engine.PolicyGaps(ctx, db)

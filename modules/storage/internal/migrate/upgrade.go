@@ -65,9 +65,11 @@ func (o *Outcome) UnmarkedChanges() (text string, isCertain bool) {
 	return Describe(unmarked), slices.ContainsFunc(unmarked, func(c Change) bool { return c.Harm == Breaks })
 }
 
-// Exposures describes how the migrations weaken row-level security, or is empty.
-func (o *Outcome) Exposures() string {
-	return Describe(slices.DeleteFunc(slices.Clone(o.Changes), func(c Change) bool { return c.Harm != Exposes }))
+// Exposures describes how the migrations weaken row-level security, or is empty. mayLiftForce is true if no release that relies on FORCE
+// can run after them.
+func (o *Outcome) Exposures(mayLiftForce bool) string {
+	isHarmless := func(c Change) bool { return c.Harm != Exposes || mayLiftForce && c.onlyLiftsForce }
+	return Describe(slices.DeleteFunc(slices.Clone(o.Changes), isHarmless))
 }
 
 // Try runs some upgrades of one node on copies, in their order, and sets their outcomes. If maxBytes is 0, the copies have no rows.

@@ -33,7 +33,7 @@ func newGuard(ctx context.Context, db sqlrows.Querier, schema *moduleSchema, h m
 
 func (v guardingVersionTable) readSchema(ctx context.Context, db sqlrows.Querier) (migrate.Schema, error) {
 	columns, err := readColumns(ctx, db, v.schema.name)
-	return migrate.Schema{Columns: columns, HasTenants: v.schema.migrations.Tenant != ""}, err
+	return migrate.Schema{Columns: columns}, err
 }
 
 // tableFor returns the table for the migration that runs next.

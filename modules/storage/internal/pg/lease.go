@@ -49,6 +49,7 @@ type schemaLease struct {
 	id, node string
 	// latestMigrations has this binary's highest migration numbers. acquire sets it, so that a renewal need not list the files.
 	latestMigrations map[string]int64
+	tenants          migrate.TenantsWatch
 
 	// renewedAt is when the last successful renewal of the lease began. writableAt is the same, but counts only renewals that found
 	// this release allowed to write. writableAt is nil if the schema requires a later release, or no longer exists.
@@ -70,6 +71,7 @@ func (l *schemaLease) acquire(ctx context.Context) error {
 		return fmt.Errorf("remove the leases of nodes that have gone: %w", err)
 	}
 	l.latestMigrations = l.schema.migrations.LatestMigrationVersions()
+	l.tenants = migrate.TenantsWatch{}
 	renewCtx, cancel := context.WithCancel(context.Background()) // without the values of ctx, which belong to the start
 	stop := make(chan struct{})
 	l.renewRequests, l.stopped = make(chan chan error), make(chan struct{})
@@ -133,7 +135,7 @@ func (l *schemaLease) renew(ctx context.Context) error {
 			if !isRecent(l.renewedAt.Swap(&began), leaseCommitWindow) {
 				continue
 			}
-			err = l.schema.migrations.CheckReleaseMayWrite(requirements, l.latestMigrations)
+			err = cmp.Or(l.schema.migrations.CheckReleaseMayWrite(requirements, l.latestMigrations), l.tenants.Check(l.schema.migrations, requirements))
 		case errors.Is(ctx.Err(), context.DeadlineExceeded):
 			err = fmt.Errorf("renew the node's lease: %w", os.ErrDeadlineExceeded)
 		case !retried && postgres.IsConnectionLost(err) && postgres.WasConnected(err): // the connection was idle while the server restarted

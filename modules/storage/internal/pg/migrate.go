@@ -86,7 +86,7 @@ func (m *migrator) migrateComponent(ctx context.Context, p migrate.Component) er
 	if err != nil {
 		return err
 	}
-	h.Versions = lockCheckingVersionTable{store, &m.lock}
+	h.Versions = grantingVersionTable{lockCheckingVersionTable{store, &m.lock}, tenantGrants{m.schema.protection()}}
 	h.Provider, err = migrate.NewGooseProvider(m.pool, files, h.Versions)
 	if errors.Is(err, goose.ErrNoMigrations) {
 		return nil

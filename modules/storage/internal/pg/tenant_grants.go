@@ -6,21 +6,23 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/pressly/goose/v3/database"
+
 	"holon/modules/storage/internal/sqlconn"
+	"holon/modules/storage/internal/sqlrows"
 	"holon/modules/storage/internal/tenantrole"
 )
 
 // tenantGrants gives the tenants' role its rights in the schemas of a module. The role may read and change rows, except through a relation
 // that bypasses the policies and cannot have its own: a partition, a materialized view or a foreign table. TRUNCATE would bypass them too.
+// Default privileges would also cover such a relation, if the module creates it while it runs.
 type tenantGrants struct {
 	protection tenantProtection
 }
 
 // selectGrantChanges returns the statements that are still needed, as one script. It has the parameters of protectedTables.
 const selectGrantChanges = protectedTables + `,
-	relations AS (SELECT c.oid, relkind, CASE
-			WHEN relispartition THEN NOT relrowsecurity AND pg_partition_root(c.oid) IN (SELECT oid FROM protected)
-			WHEN relkind IN ('m', 'f') THEN c.oid IN (SELECT oid FROM with_column UNION SELECT viewer FROM viewed) ELSE false END AS is_withheld
+	relations AS (SELECT oid, relkind, oid IN (SELECT oid FROM withheld) AS is_withheld
 		FROM pg_class c WHERE relnamespace IN (SELECT oid FROM schemas) AND relkind IN ('r', 'p', 'v', 'm', 'f', 'S')),
 	changes AS (
 		SELECT format('GRANT USAGE ON SCHEMA %s TO %I;', oid::regnamespace, $3::text) AS statement, true AS is_needed FROM schemas
@@ -31,18 +33,17 @@ const selectGrantChanges = protectedTables + `,
 				WHEN 'S' THEN has_sequence_privilege(oid, needed) AND NOT has_sequence_privilege($3::name, oid, needed)
 				ELSE has_table_privilege(oid, needed) AND NOT has_table_privilege($3::name, oid, needed) END)
 		UNION ALL SELECT format('REVOKE ALL ON %s FROM %I;', oid::regclass, $3::text), false FROM relations
-			WHERE is_withheld AND has_table_privilege($3::name, oid, 'SELECT, INSERT, UPDATE, DELETE')
-		UNION ALL SELECT format('ALTER DEFAULT PRIVILEGES IN SCHEMA %s GRANT %s TO %I;', s.oid::regnamespace, rights, $3::text), false
-			FROM schemas s, (VALUES ('r', 'SELECT, INSERT, UPDATE, DELETE ON TABLES'), ('S', 'USAGE, SELECT, UPDATE ON SEQUENCES')) AS d (kind, rights)
-			WHERE has_schema_privilege(s.oid, 'CREATE') AND NOT EXISTS (SELECT FROM pg_default_acl, aclexplode(defaclacl) AS acl
-				WHERE defaclnamespace = s.oid AND defaclobjtype::text = kind AND acl.grantee = (SELECT oid FROM tenant_role)))
+			WHERE is_withheld AND has_table_privilege($3::name, oid, 'SELECT, INSERT, UPDATE, DELETE'))
 	SELECT coalesce(string_agg(statement, ' '), ''), coalesce(string_agg(statement, ' ') FILTER (WHERE is_needed), '') FROM changes`
 
-// grantsLockKey is the advisory lock of nodes that change rights. Without it, the second of two would fail.
-const grantsLockKey = 0x686f6c6f6e_74_67
+// lockGrants takes the advisory lock of nodes that change rights. Without it, the second of two would fail.
+func lockGrants(ctx context.Context, tx database.DBTxConn) error {
+	const key int64 = 0x686f6c6f6e_74_67
+	_, err := tx.ExecContext(ctx, `SELECT pg_advisory_xact_lock($1)`, key)
+	return err
+}
 
-// apply returns the tenants' role, which it creates if that is needed and allowed. The default privileges cover the tables of a later
-// release, from the moment of their migration.
+// apply returns the tenants' role, which it creates if that is needed and allowed.
 func (g tenantGrants) apply(ctx context.Context, db *sql.DB) (role string, err error) {
 	if role, err = tenantrole.Find(ctx, db, ""); err != nil {
 		return "", err
@@ -53,18 +54,24 @@ func (g tenantGrants) apply(ctx context.Context, db *sql.DB) (role string, err e
 		}
 	}
 	err = sqlconn.WithTx(ctx, db, func(tx *sql.Tx) (err error) {
-		if _, err := tx.ExecContext(ctx, `SELECT pg_advisory_xact_lock($1)`, int64(grantsLockKey)); err != nil {
+		if err := lockGrants(ctx, tx); err != nil {
 			return err
 		}
 		if role, _, err = tenantrole.FindOrCreate(ctx, tx, ""); err != nil {
 			return err
 		}
-		return g.grant(ctx, tx, role)
+		if err := g.grant(ctx, tx, role); err != nil {
+			return err
+		}
+		return g.checkGranted(ctx, tx, role)
 	})
 	return role, err
 }
 
-func (g tenantGrants) grant(ctx context.Context, tx *sql.Tx, role string) error {
+func (g tenantGrants) grant(ctx context.Context, tx database.DBTxConn, role string) error {
+	if err := lockGrants(ctx, tx); err != nil {
+		return err
+	}
 	all, _, err := g.changes(ctx, tx, role)
 	if err != nil || all == "" {
 		return err
@@ -72,14 +79,37 @@ func (g tenantGrants) grant(ctx context.Context, tx *sql.Tx, role string) error 
 	if _, err := tx.ExecContext(ctx, all); err != nil {
 		return fmt.Errorf("give the tenants' role its rights: %w", err)
 	}
-	_, needed, err := g.changes(ctx, tx, role) // a GRANT on the table of another role only warns
+	return nil
+}
+
+// checkGranted is needed because a GRANT on the table of another role only warns.
+func (g tenantGrants) checkGranted(ctx context.Context, db sqlrows.Querier, role string) error {
+	_, needed, err := g.changes(ctx, db, role)
 	if err == nil && needed != "" {
 		err = errors.New("the tenants' role lacks rights that this role cannot grant: have the owner run " + needed)
 	}
 	return err
 }
 
-func (g tenantGrants) changes(ctx context.Context, db sqlconn.DBTX, role string) (all, needed string, err error) {
+func (g tenantGrants) changes(ctx context.Context, db sqlrows.Querier, role string) (all, needed string, err error) {
 	err = db.QueryRowContext(ctx, selectGrantChanges, g.protection.arguments(role)...).Scan(&all, &needed)
 	return all, needed, err
+}
+
+// grantingVersionTable gives the tenants' role its rights within a migration's transaction. So running replicas can use a table or view that
+// the migration has replaced.
+type grantingVersionTable struct {
+	lockCheckingVersionTable
+	grants tenantGrants
+}
+
+func (v grantingVersionTable) Insert(ctx context.Context, db database.DBTxConn, r database.InsertRequest) error {
+	if err := v.lockCheckingVersionTable.Insert(ctx, db, r); err != nil || v.grants.protection.name == "" {
+		return err
+	}
+	role, err := tenantrole.Find(ctx, db, "")
+	if err != nil || role == "" { // no replica runs under that role yet
+		return err
+	}
+	return v.grants.grant(ctx, db, role)
 }

@@ -11,16 +11,16 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
 	"testing/fstest"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
 
 	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
+	"holon/modules/storage/internal/pg"
 	"holon/modules/storage/internal/storagetest"
 	"holon/modules/storage/postgres"
 	"holon/modules/storage/postgres/postgrestest"
@@ -39,8 +39,11 @@ const (
 		CREATE VIEW numbers WITH (security_invoker) AS SELECT tenant, number FROM invoices;
 		CREATE VIEW outer_numbers AS SELECT * FROM numbers;
 		CREATE MATERIALIZED VIEW counts AS SELECT count(*) FROM numbers;
+		CREATE VIEW report AS TABLE counts;
 		CREATE TABLE logs (tenant text, line text) PARTITION BY LIST (line);
 		CREATE TABLE other_logs PARTITION OF logs DEFAULT;
+		CREATE VIEW recent_logs AS TABLE other_logs;
+		CREATE RULE append_only AS ON DELETE TO logs DO INSTEAD NOTHING;
 		ALTER TABLE logs ENABLE ROW LEVEL SECURITY;
 		CREATE POLICY own_rows ON logs USING (tenant = current_setting('app.tenant'));
 		CREATE PROCEDURE purge() LANGUAGE plpgsql AS 'BEGIN COMMIT; DELETE FROM invoices; END';`
@@ -172,13 +175,17 @@ func checkWrites(t *testing.T, s tenantStore) {
 	all := storagetest.Tenant.All(t.Context())
 	require.NoError(t, storagetest.TryAll(asA, s.sql, `INSERT INTO invoices (number) VALUES ('7')`, `DELETE FROM invoices WHERE number = '1001'`,
 		`INSERT INTO logs VALUES ('a', 'x')`))
+	require.NoError(t, storagetest.TryAll(all, s.sql, `CREATE TABLE new_logs PARTITION OF logs FOR VALUES IN ('y')`))
 	for statement, want := range map[string]string{
 		`INSERT INTO invoices (tenant, number) VALUES ('b', '8')`: "violates row-level security",
-		`TRUNCATE invoices`:        "run as the role",
-		`SELECT * FROM counts`:     "permission denied for materialized view",
-		`SELECT * FROM other_logs`: "permission denied for table",
-		`VACUUM invoices`:          "ContextValue.All",
-		`CALL purge()`:             "2D000",
+		`TRUNCATE invoices`:         "run as the role",
+		`SELECT * FROM counts`:      "permission denied for materialized view",
+		`SELECT * FROM other_logs`:  "permission denied for table",
+		`SELECT * FROM new_logs`:    "permission denied for table",
+		`SELECT * FROM recent_logs`: "permission denied for view",
+		`SELECT * FROM report`:      "permission denied for view",
+		`VACUUM invoices`:           "ContextValue.All",
+		`CALL purge()`:              "2D000",
 	} {
 		require.ErrorContains(t, storagetest.TryAll(asA, s.sql, statement), want)
 	}
@@ -197,21 +204,74 @@ func checkWrites(t *testing.T, s tenantStore) {
 // checkConcurrentReads lets the reads of two tenants share batches.
 func checkConcurrentReads(t *testing.T, s tenantStore) {
 	t.Helper()
-	var callers sync.WaitGroup
+	var callers errgroup.Group
 	for i := range 16 {
 		tenant := []string{"a", "b"}[i%2]
 		ctx := storagetest.As(t, tenant)
-		callers.Go(func() {
+		callers.Go(func() error {
 			for range 40 {
 				var got string
 				err := s.sql.QueryRowContext(ctx, selectTenants).Scan(&got)
-				if !assert.NoError(t, err) || !assert.Equal(t, tenant, got) {
-					return
+				if err != nil || got != tenant {
+					return cmp.Or(err, fmt.Errorf("%s has read the rows of %s", tenant, got))
 				}
 			}
+			return nil
 		})
 	}
-	callers.Wait()
+	require.NoError(t, callers.Wait())
+}
+
+func TestDeferredTriggersRunAsTheWriter(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	p := tenantParams(t, postgrestest.Database(t), invoiceSchema+`CREATE TABLE seen (writer text, tenants text);
+		CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO seen VALUES (NEW.tenant, (`+strings.ReplaceAll(selectTenants, "'", "''")+`)); RETURN NULL; END';
+		CREATE CONSTRAINT TRIGGER note AFTER INSERT ON invoices INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION note();`)
+	p.SharedCommits = true
+	s, err := openTenantStore(t, p)
+	require.NoError(t, err)
+	const insert = `INSERT INTO invoices (number) VALUES (gen_random_uuid())`
+	insertAndThen := func(statement string) error {
+		return storage.Transact(storagetest.As(t, "a"), s.sql, func(ctx context.Context) error {
+			return errors.Join(storagetest.TryAll(ctx, s.sql, insert), storagetest.TryAll(storagetest.Tenant.All(ctx), s.sql, statement))
+		})
+	}
+	require.NoError(t, insertAndThen(`SELECT count(*) FROM plans`))
+	require.ErrorContains(t, insertAndThen(`DELETE FROM plans`), "a deferred trigger has no tenant")
+
+	var writers errgroup.Group
+	for i := range 32 {
+		ctx := storagetest.As(t, []string{"a", "b"}[i%2])
+		writers.Go(func() error {
+			return storage.Transact(ctx, s.sql, func(ctx context.Context) error { return storage.ExecOne(ctx, s.sql, nil, insert) })
+		})
+	}
+	require.NoError(t, writers.Wait())
+	require.Equal(t, "33", storagetest.ValueOf(t, t.Context(), s.sql, `SELECT count(*) FROM seen WHERE writer = tenants`))
+}
+
+func TestReplicaKeepsItsRightsDuringMigrations(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	address := postgrestest.Database(t)
+	running, err := openTenantStore(t, tenantParams(t, address, invoiceSchema))
+	require.NoError(t, err)
+	next := tenantParams(t, address, invoiceSchema)
+	next.Migrations.(fstest.MapFS)["2_view.sql"] = storagetest.Migration(`DROP VIEW outer_numbers; CREATE VIEW outer_numbers AS TABLE numbers;`)
+	next.Migrations.(fstest.MapFS)["3_fail.sql"] = storagetest.Migration(`SELECT 1 / 0;`)
+	_, err = openTenantStore(t, next)
+	require.ErrorContains(t, err, "division by zero")
+	require.Equal(t, "a", storagetest.ValueOf(t, storagetest.As(t, "a"), running.sql, `SELECT tenant FROM outer_numbers`))
+}
+
+func TestReplicaStopsWhenTenantsAreDeclared(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	h := storagetest.OpenSQLFixture(t, storagetest.PostgresParams(t, postgrestest.Database(t)))
+	require.NoError(t, storagetest.TryAll(t.Context(), h.SQL, `INSERT INTO holon_needs (part, version, release) VALUES ('keys with tenants', 1, '2')`))
+	pg.AgeLease(h.DB)
+	require.ErrorContains(t, h.ExecOne(t.Context(), storagetest.InsertNew, "1"), "another release has added or removed the tenants")
 }
 
 func TestTenantsRoleStaysOffOtherSessions(t *testing.T) {
@@ -256,6 +316,7 @@ func TestStartNamesUnprotectedRelations(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	protected := createInvoices + enableSecurity + createPolicy
+	const softDelete = `CREATE RULE soft AS ON DELETE TO invoices DO INSTEAD UPDATE invoices SET id = 0 WHERE number = OLD.number`
 	for schema, want := range map[string]string{
 		createInvoices + createPolicy:                                    "the table invoices has no row-level security: add ALTER TABLE invoices ENABLE ROW LEVEL SECURITY",
 		createInvoices + enableSecurity:                                  "add CREATE POLICY own_rows ON invoices USING (tenant = current_setting('app.tenant')::text)",
@@ -263,6 +324,7 @@ func TestStartNamesUnprotectedRelations(t *testing.T) {
 		protected + `ALTER POLICY own_rows ON invoices TO pg_monitor`:    "the table invoices has no policy for the tenants' role",
 		protected + `ALTER TABLE invoices OWNER TO pg_database_owner`:    "the policies of the table invoices do not apply to the role pg_database_owner",
 		protected + `CREATE VIEW numbers AS SELECT number FROM invoices`: "the view numbers bypasses the policies of its tables",
+		protected + softDelete:                                           "the rule soft on invoices",
 	} {
 		_, err := openTenantStore(t, tenantParams(t, postgrestest.Database(t), schema))
 		require.ErrorContains(t, err, want)
@@ -303,17 +365,16 @@ func TestTenantsInTheDatabaseOfAnotherRole(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, created, 1)
 
-	var starting sync.WaitGroup // all of them grant the rights
+	var starting errgroup.Group // all of them grant the rights
 	stores := make([]tenantStore, 3)
 	for i := range stores {
 		p := tenantParams(t, u.String(), invoiceSchema)
-		starting.Go(func() {
-			var err error
+		starting.Go(func() (err error) {
 			stores[i], err = openTenantStore(t, p)
-			assert.NoError(t, err)
+			return err
 		})
 	}
-	starting.Wait()
+	require.NoError(t, starting.Wait())
 	require.Equal(t, "a", storagetest.ValueOf(t, storagetest.As(t, "a"), stores[0].sql, selectTenants))
 }
 
@@ -361,15 +422,16 @@ func compareRates(b *testing.B, callers int, asTenant, withWhere func(i int) err
 	const readsPerTurn = 1600
 	rateOf := func(read func(int) error) float64 {
 		began := time.Now()
-		var running sync.WaitGroup
+		var running errgroup.Group
 		for caller := range callers {
-			running.Go(func() {
-				for i := caller; i < readsPerTurn; i += callers {
-					assert.NoError(b, read(i))
+			running.Go(func() (err error) {
+				for i := caller; i < readsPerTurn && err == nil; i += callers {
+					err = read(i)
 				}
+				return err
 			})
 		}
-		running.Wait()
+		require.NoError(b, running.Wait())
 		return readsPerTurn / time.Since(began).Seconds()
 	}
 	results := make(map[string][]float64)

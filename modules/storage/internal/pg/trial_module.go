@@ -248,7 +248,6 @@ func (m *moduleTrial) Schema(ctx context.Context) (migrate.Schema, error) {
 	if err != nil {
 		return all, err
 	}
-	all.HasTenants = dataOf(m.upgrade).schema.migrations.Tenant != ""
 	for _, other := range m.copy.OtherSchemas() {
 		columns, err := readColumns(ctx, m.tx, m.copy.Schema(other))
 		if err != nil {

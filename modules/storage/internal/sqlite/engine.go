@@ -143,7 +143,9 @@ func (e *Engine) Start(ctx context.Context, bindings []engine.QueryBinder) (err 
 	if err := e.parts.Store.UpdateStoreIDFile(); err != nil {
 		return err
 	}
-	e.filters.Activate()
+	if e.parts.Config.Tenant != "" {
+		e.filters.Activate(e.parts.Migrations.TakenTableNames())
+	}
 	go e.writer.loop(context.WithoutCancel(ctx))
 	return nil
 }
