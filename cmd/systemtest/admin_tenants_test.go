@@ -106,8 +106,8 @@ func (o tenantOperator) rows(line string) (rows []string) {
 func (o tenantOperator) awaitRows(line string, want ...string) {
 	o.t.Helper()
 	rows := o.rows(line)
-	for began := time.Now(); len(rows) < len(want) && time.Since(began) < time.Minute; rows = o.rows(line) {
-		time.Sleep(50 * time.Millisecond)
+	for began := time.Now(); len(rows) < len(want) && time.Since(began) < time.Minute; <-time.After(50 * time.Millisecond) {
+		rows = o.rows(line)
 	}
 	require.ElementsMatch(o.t, want, rows, line)
 }
