@@ -41,6 +41,13 @@ func TestPgDumpCommandUnderCompose(t *testing.T) {
 	require.Contains(t, command, "exec -T postgres pg_dump -U shop -Fc shop > ../shop.dump")
 }
 
+func TestPgDumpCommandNamesHiddenTables(t *testing.T) {
+	t.Parallel()
+	_, command := pgDumpCommand(admin.NodeStatus{Modules: []admin.ModuleStatus{
+		{Name: "bill", Store: &admin.StoreStatus{Postgres: &admin.PostgresStatus{Address: "db:5432/shop", HiddenTables: "invoices"}}}}})
+	require.Contains(t, command, "rows of invoices from the node's role, so run it as a superuser or a role with BYPASSRLS")
+}
+
 func TestProgressOfALargeRestore(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
