@@ -30,13 +30,14 @@ func (b rowsBeforeTenants) mayExist(ctx context.Context) bool {
 	return b.now.Sub(time.Unix(b.history.TenantsSince, 0)) < jobTTL && b.db.Tenant().Of(ctx).ID != ""
 }
 
-// findReply returns a reply to the tenant of ctx, or sql.ErrNoRows. find runs findSQL with the arguments that it gets.
-func (b rowsBeforeTenants) findReply(ctx context.Context, operation, key string, find func(args ...any) *sql.Row) (fingerprint, answer []byte, err error) {
+// findReply returns the fingerprint and the answer of a reply to the tenant of ctx, or sql.ErrNoRows. find runs findSQL with its arguments.
+func (b rowsBeforeTenants) findReply(ctx context.Context, operation, key string, find func(args ...any) *sql.Row) ([]byte, []byte, error) {
 	if !b.mayExist(ctx) {
 		return nil, nil, sql.ErrNoRows
 	}
 	subject := b.history.Subject(contract.PrincipalOf(ctx))
-	err = find(subject, operation, key, b.now.Add(-TTL).UnixMicro()).Scan(&fingerprint, &answer)
+	var fingerprint, answer []byte
+	err := find(subject, operation, key, b.now.Add(-TTL).UnixMicro()).Scan(&fingerprint, &answer)
 	if err == nil && !b.isOfTenant(ctx, storedreply.TrailerOf(answer)) {
 		err = sql.ErrNoRows
 	}
