@@ -89,7 +89,7 @@ var grantsTableChanges = []grantsChange{
 		migrations:     inBudget("ALTER TABLE pledges ADD FOREIGN KEY (donor_id) REFERENCES donors (id);")},
 	{name: "backfill between NO FORCE and FORCE", onlyOn: grantsOnPostgres, addedToPledges: 2,
 		migrations: inBudget(liftPolicy + backfillPledges + forcePolicy)},
-	{name: "forget the closing FORCE", onlyOn: grantsOnPostgres, unsafe: "budget:migrations", isRefused: true,
+	{name: "forget the closing FORCE", onlyOn: grantsOnPostgres, unsafe: "budget:row_security", isRefused: true,
 		migrations: inBudget(liftPolicy + backfillPledges)},
 	{name: "disable the policy", onlyOn: grantsOnPostgres, unsafe: "budget:policies budget:row_security", isRefused: true,
 		migrations: inBudget("ALTER TABLE pledges DISABLE ROW LEVEL SECURITY;")},
