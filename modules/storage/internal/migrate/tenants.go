@@ -9,7 +9,7 @@ import (
 )
 
 // tenantsPart is the row of holon_needs in a database whose keys have tenants. It stops release 0.5 of holon, which would not find that work.
-// Later releases ignore the row, and compare their declarations instead.
+// A later release compares the declarations at its start instead, and then has a [TenantsWatch].
 const tenantsPart = "keys with tenants"
 
 // RecordTenants adds or removes the row tenantsPart in tx, as the DB's module has tenants or not.
