@@ -154,8 +154,8 @@ func newWatchHub(p Placement, d *rpc.Dispatcher, o optionalNodeServices, log *sl
 	for _, m := range p.All {
 		for _, w := range []watchedTopics{topicsWatchedByImplementation(m), topicsWatchedByRoutes(m)} {
 			if len(w.Topics) > 0 {
-				w.Tenant = p.tenantOf(m.Name)
-				w.SharedTopics = p.sharedTopics()
+				w.Tenant = tenantOf(p.All, m.Name)
+				w.SharedTopics = sharedTopics(p.All)
 				params.Declarations = append(params.Declarations, w.Declaration)
 			}
 		}

@@ -113,7 +113,7 @@ func (mw moduleMiddleware) programMiddleware() Middleware {
 	return m.ProgramMiddleware
 }
 
-func (mw moduleMiddleware) tenant() tenancy.Name { return mw.Placement.tenantOf(string(mw.Name)) }
+func (mw moduleMiddleware) tenant() tenancy.Name { return tenantOf(mw.Placement.All, string(mw.Name)) }
 
 func (mw moduleMiddleware) wrapMethods(handlers []rpc.Handler) ([]rpc.Handler, error) {
 	all, err := joinMiddleware(mw.Name, mw.programMiddleware().Calls, concat(mw.Calls, markCalls(mw.tenant())))

@@ -177,7 +177,7 @@ func Storage(migrations func() (fs.FS, error), adoptedSchema string) fx.Option {
 			p := storage.Params{
 				Module: string(name), Dir: n.DataDir, Migrations: files, Node: n.Name, Log: log, Metrics: r,
 				NewStore: slices.Contains(n.NewStores, string(name)), Release: n.Version, Twice: place.Strict, Testing: place.Testing, Adopt: adoptedSchema,
-				ReservedTables: new(catalog.ReservedNames()), Tenant: place.tenantOf(string(name)),
+				ReservedTables: new(catalog.ReservedNames()), Tenant: tenantOf(place.All, string(name)),
 			}
 			if owner, err := findModule(place.All, string(name)); err == nil { // a Part may belong to no module
 				p.SharedCommits = owner.sharesCommits()

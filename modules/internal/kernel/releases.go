@@ -22,7 +22,7 @@ func declareWithBrokers(p Placement) *release.Declarations {
 		modules[i] = release.Module{
 			Name: m.Name, Contract: m.Contract, Subscribers: m.Subscribers, Heritage: m.Heritage, SharedCommits: m.sharesCommits(),
 			Handlers: wiring.NotesOf[release.Handler](offer), Flows: wiring.NotesOf[release.Flow](offer), Brokers: p.brokersOf(m),
-			Values: wiring.NotesOf[contract.ContextValueInfo](offer), Tenants: m.tenantsIn(p.All),
+			Values: wiring.NotesOf[contract.ContextValueInfo](offer), Tenants: tenantsIn(p.All, m),
 		}
 	}
 	return release.Declare(modules)

@@ -33,8 +33,8 @@ func ProgramTenants(all []Module) (program release.Tenants) {
 	return program
 }
 
-// tenantsIn returns what applies to the module in a program.
-func (m Module) tenantsIn(all []Module) release.Tenants {
+// tenantsIn returns what applies to a module in a program.
+func tenantsIn(all []Module, m Module) release.Tenants {
 	if m.Tenants.IsShared {
 		return release.Tenants{}
 	}
@@ -44,24 +44,25 @@ func (m Module) tenantsIn(all []Module) release.Tenants {
 }
 
 // tenantOf returns the name of a module's tenant. A part that belongs to no module has none.
-func (p Placement) tenantOf(module string) tenancy.Name {
-	m, err := findModule(p.All, module)
+func tenantOf(all []Module, module string) tenancy.Name {
+	m, err := findModule(all, module)
 	if err != nil {
 		return ""
 	}
-	return m.tenantsIn(p.All).Name()
+	return tenantsIn(all, m).Name()
 }
 
 // sharedTopics returns the topics of the modules that all tenants share. It is empty for a program without tenants.
-func (p Placement) sharedTopics() (names []string) {
-	if ProgramTenants(p.All).Name() == "" {
+func sharedTopics(all []Module) (names []string) {
+	if ProgramTenants(all).Name() == "" {
 		return nil
 	}
-	for _, m := range p.All {
+	for _, m := range all {
+		if !m.Tenants.IsShared {
+			continue
+		}
 		for _, topic := range m.Contract.Topics {
-			if m.Tenants.IsShared {
-				names = append(names, topic.Info().Name)
-			}
+			names = append(names, topic.Info().Name)
 		}
 	}
 	return names

@@ -15,7 +15,8 @@ import (
 	"holon/modules/storage/internal/sqlrows"
 )
 
-// selectRoles returns the node's role $1, the name for its second role, the usable second role or ”, and whether the session may create one.
+// selectRoles returns the node's role $1, the name for its second role, the usable second role if there is one, whether the session may
+// create roles, and whether a role has that name.
 const selectRoles = `SELECT node.rolname::text, second::text, coalesce((SELECT rolname::text FROM pg_roles r
 			WHERE rolname = second AND pg_has_role(node.oid, r.oid, CASE WHEN current_setting('server_version_num')::int < 160000 THEN 'MEMBER' ELSE 'SET' END)),
 		(SELECT rolname::text FROM pg_roles, pg_database WHERE rolname = 'pg_database_owner' AND datname = current_database() AND datdba = node.oid), ''),
