@@ -20,9 +20,13 @@ import (
 // Deliveries with the same key get their ids in commit order, because their publishers change a common row. Deliveries with different
 // keys can be committed out of order, so a simple cursor would skip a late commit. Instead, a relay keeps polling every id above the
 // horizon: the id below which no new delivery can appear.
+//
+// The poller returns a delivery only once the synchronous standby, if there is one, has it. Otherwise a failover could lose an event that
+// has already taken effect.
 type deliveryPoller struct {
 	db      *database
 	horizon *committedIDTracker
+	standby standbyConfirmer
 	// foundStaged is the channel of stagingStore.Found.
 	foundStaged chan struct{}
 }
@@ -126,7 +130,7 @@ func (p *deliveryPoller) queryState(ctx context.Context, alone func(context.Cont
 var selectPoll = logSQL.addForPostgres(`SELECT ` + revisionColumns + `, coalesce(d.id, 0), coalesce(d.event, ''), coalesce(d.key, ''), coalesce(d.replay, ''),
 		coalesce(d.attempts, 0), coalesce(d.due, 0), coalesce(e.topic, ''), coalesce(e.version, 0), coalesce(e.schema, 0),
 		coalesce(e.time, 0), coalesce(e.trace, ''), coalesce(e.cause, ''), e.data, coalesce(e.timer, ''),
-		coalesce(d.reason, ''), coalesce(e.topic, ` + topicOfDelivery + `)
+		coalesce(d.reason, ''), coalesce(e.topic, ` + topicOfDelivery + `), ` + epochToConfirm + `
 	FROM (SELECT) AS one LEFT JOIN (
 		SELECT id, event, key, replay, attempts, due, reason FROM {deliveries} WHERE id > (SELECT $2::bigint) AND CASE
 			WHEN subscriber <> $1 OR parked <> 0 OR ($3::bigint >> shard::int) & 1 = 0 THEN false
@@ -158,11 +162,12 @@ func (p *deliveryPoller) Poll(ctx context.Context, query events.Poll) (open []ev
 	if query.Events {
 		maxPayload = maxPolledPayload
 	}
+	var toConfirm string
 	scan := func(r rowScanner, d *events.Delivery) error {
 		var e events.Event
 		var due, at int64
 		err := r.Scan(&revision.Epoch, &revision.Changes, &d.ID, &d.EventID, &d.Key, &d.Replay, &d.Attempts, &due,
-			&e.Topic, &e.Version, &e.Schema, &at, &e.Trace, &e.Cause, &e.Data, &e.Timer, &d.Reason, &d.Topic)
+			&e.Topic, &e.Version, &e.Schema, &at, &e.Trace, &e.Cause, &e.Data, &e.Timer, &d.Reason, &d.Topic, &toConfirm)
 		d.Subscriber, d.Due = query.Subscriber, fromUnixMicrosOrZero(due)
 		if e.Topic != "" {
 			e.ID, e.Key, e.Time, d.Event = d.EventID, d.Key, fromUnixMicros(at), &e
@@ -170,10 +175,13 @@ func (p *deliveryPoller) Poll(ctx context.Context, query events.Poll) (open []ev
 		return err
 	}
 	open, err = queryRowsReadOnly(ctx, p.db, selectPoll, scan, query.Subscriber, query.After, shards, jsonArray(query.SkipIDs), jsonArray(query.SkipKeys), query.Limit, maxPayload)
+	open = slices.DeleteFunc(open, func(d events.Delivery) bool { return d.ID == 0 })
+	if err == nil && len(open) > 0 {
+		err = p.standby.confirm(ctx, p.db, toConfirm)
+	}
 	if err != nil {
 		return nil, events.Revision{}, fmt.Errorf("read open deliveries: %w", err)
 	}
-	open = slices.DeleteFunc(open, func(d events.Delivery) bool { return d.ID == 0 })
 	slices.SortFunc(open, func(a, b events.Delivery) int { return cmp.Compare(a.ID, b.ID) })
 	return open, revision, nil
 }
@@ -186,12 +194,14 @@ var (
 			SELECT id, key FROM {deliveries} WHERE subscriber = $1 AND id > $2 AND parked = 0
 				AND shard IN (SELECT value::bigint FROM json_array_elements_text($4::json) AS value) ORDER BY id LIMIT $3
 		), page AS (SELECT max(id) AS last, count(*) AS n FROM found)
-		SELECT d.id, d.event, d.subscriber, d.key, d.replay, d.attempts, d.due, page.last, page.n, d.reason, ` + topicOfDelivery + `
+		SELECT d.id, d.event, d.subscriber, d.key, d.replay, d.attempts, d.due, page.last, page.n, d.reason, ` + topicOfDelivery + `,
+			` + epochToConfirm + `
 		FROM page, (SELECT DISTINCT key FROM found) AS k CROSS JOIN LATERAL (
 			` + openOfKeyQuery + ` LIMIT $5
 		) AS d ORDER BY d.id`)
 	// selectOpenOfKeys selects the oldest pending deliveries for each event key in the JSON array $2.
-	selectOpenOfKeys = logSQL.addForPostgres(`SELECT d.id, d.event, d.subscriber, d.key, d.replay, d.attempts, d.due, 0, 0, d.reason, ` + topicOfDelivery + `
+	selectOpenOfKeys = logSQL.addForPostgres(`SELECT d.id, d.event, d.subscriber, d.key, d.replay, d.attempts, d.due, 0, 0, d.reason, ` + topicOfDelivery + `,
+			` + epochToConfirm + `
 		FROM (SELECT value AS key FROM json_array_elements_text($2::json) AS value) AS k CROSS JOIN LATERAL (
 			` + openOfKeyQuery + ` LIMIT $3
 		) AS d ORDER BY d.id`)
@@ -225,12 +235,16 @@ func (p *deliveryPoller) Next(ctx context.Context, subscriber string, keys []str
 // deliveries than were returned.
 func (p *deliveryPoller) readDeliveryPage(ctx context.Context, afterID int64, limit, perKey int, query *perEngineSQL, args ...any) (page events.Page, err error) {
 	var found int
+	var toConfirm string
 	page.Open, err = queryRowsReadOnly(ctx, p.db, query, func(r rowScanner, d *events.Delivery) error {
 		var due int64
-		err := r.Scan(&d.ID, &d.EventID, &d.Subscriber, &d.Key, &d.Replay, &d.Attempts, &due, &page.Last, &found, &d.Reason, &d.Topic)
+		err := r.Scan(&d.ID, &d.EventID, &d.Subscriber, &d.Key, &d.Replay, &d.Attempts, &due, &page.Last, &found, &d.Reason, &d.Topic, &toConfirm)
 		d.Due = fromUnixMicrosOrZero(due)
 		return err
 	}, args...)
+	if err == nil && len(page.Open) > 0 {
+		err = p.standby.confirm(ctx, p.db, toConfirm)
+	}
 	if err != nil {
 		return events.Page{}, fmt.Errorf("read open deliveries: %w", err)
 	}
@@ -246,6 +260,12 @@ func (p *deliveryPoller) readDeliveryPage(ctx context.Context, afterID int64, li
 		}
 	}
 	return page, nil
+}
+
+// Confirm returns nil once a failover to the synchronous standby cannot lose anything that the caller has read from the module's database.
+// epoch is a result of reconcileStore.Epoch from before those reads.
+func (p *deliveryPoller) Confirm(ctx context.Context, epoch string) error {
+	return p.standby.confirm(ctx, p.db, epoch)
 }
 
 // deliveryWritersSnapshot records which transactions could still commit a delivery at one moment. LastID is the highest delivery id that had
