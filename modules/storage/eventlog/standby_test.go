@@ -2,6 +2,7 @@ package eventlog_test
 
 import (
 	"context"
+	"sync"
 	"testing"
 	"time"
 
@@ -104,4 +105,55 @@ func TestPollsWaitOnlyForAConfiguredStandby(t *testing.T) {
 	for name, read := range relayReads(t.Context(), m) {
 		require.Eventually(t, func() bool { _, err := read(); return err != nil }, time.Minute, 10*time.Millisecond, name)
 	}
+}
+
+// beforeCorrection is a publisher that calls a function whenever the subscriber is told to forget keys.
+type beforeCorrection struct {
+	events.Publisher
+	call func()
+}
+
+func (p beforeCorrection) Ask(ctx context.Context, subscriber string, req events.ReconcileRequest) (events.ReconcileResponse, error) {
+	if len(req.Forget) > 0 {
+		p.call()
+	}
+	return p.Publisher.Ask(ctx, subscriber, req)
+}
+
+// TestCorrectionHasNoUnconfirmedChange changes a key without the standby, just before its state is read to correct a subscriber.
+func TestCorrectionHasNoUnconfirmedChange(t *testing.T) {
+	testenv.Deep(t)
+	t.Parallel()
+	pair := postgrestest.StartPair(t)
+	p := databaseParams(t, "order", pair.Database)
+	p.Dir = t.TempDir()
+	f := openModules(t, moduleWith(t, p), newModule(t, "billing", t.TempDir()))
+	f.startConsumer(t)
+	f.startOutbox(t, f.local)
+	defer f.close(t)
+	f.change(t, 1, "a")
+	f.box.Stop()
+	require.NoError(t, f.order.exec(t.Context(), `DELETE FROM events`)) // as after a restore
+
+	correcting, proceed := make(chan struct{}), make(chan struct{})
+	f.startOutbox(t, beforeCorrection{f.local, sync.OnceFunc(func() {
+		close(correcting)
+		select {
+		case <-proceed:
+		case <-time.After(time.Minute): // the test has failed
+		}
+	})})
+	<-correcting
+	require.NoError(t, pair.Standby.Kill())
+	pair.CancelWaits(t)
+	require.Error(t, f.order.upsertPart(t.Context(), part{"a", 2}))
+	close(proceed)
+	require.Eventually(t, func() bool {
+		backlog, err := events.NewAdmin([]*events.Outbox{f.box}, nil).Backlog(t.Context())
+		return err == nil && backlog[0].Comparison == nil
+	}, time.Minute, 5*time.Millisecond)
+	require.NotEqual(t, int64(2), f.billing.parts(t)["a"])
+
+	pair.FailOver(t)
+	require.Eventually(t, func() bool { return f.billing.parts(t)["a"] == 1 }, time.Minute, 5*time.Millisecond)
 }

@@ -214,6 +214,8 @@ type ReconcileStore interface {
 //
 // Two nodes may briefly deliver the same shard, for example after a node has joined or was frozen. That only costs duplicate work:
 // both send a key's events in order, and the subscriber skips duplicates.
+//
+// If the server has a synchronous standby, Poll and Next return only deliveries that the standby has. They fail while it is down.
 type PollStore interface {
 	// Enlist registers a node as one that delivers from this log, by taking or renewing a lease for the given duration. A duration of
 	// 0 ends the lease. It returns the sorted names of all nodes with a lease, and the number of times an operator has changed
@@ -229,6 +231,13 @@ type PollStore interface {
 	Poll(ctx context.Context, p Poll) ([]Delivery, Revision, error)
 	// Next returns the oldest waiting and retrying deliveries to a subscriber for each of the given event keys.
 	Next(ctx context.Context, subscriber string, keys []string) (Page, error)
+}
+
+// ConfirmingStore is a PollStore that can wait for PostgreSQL's synchronous standby. A plain read may see commits that the standby lacks.
+type ConfirmingStore interface {
+	// Confirm returns nil once a failover to the standby cannot lose anything that the caller has read from the module's database. epoch
+	// is a result of ReconcileStore.Epoch from before those reads.
+	Confirm(ctx context.Context, epoch string) error
 }
 
 // Log is the event log of one module. It has the published events and their unfinished deliveries.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"holon/transport/contract"
 	"holon/transport/events/internal/model"
 	"holon/transport/payload"
 	"holon/transport/tenancy"
@@ -286,7 +287,7 @@ func (r *Reconciler) correctKeys(ctx context.Context, readGaps gapReader) (int, 
 // sendCurrentState sends the subscriber the current state of some keys of a tenant, in the form of events. All these events get the
 // id eventID, which belongs to a past event. So they sort before all later events.
 func (r *Reconciler) sendCurrentState(ctx context.Context, eventID string, tenant tenancy.Tenant, keys []string) error {
-	facts, err := r.State(tenant.With(ctx), keys)
+	facts, err := r.readConfirmedState(ctx, tenant, keys)
 	if err != nil {
 		return fmt.Errorf("read the current state: %w", err)
 	}
@@ -310,6 +311,24 @@ func (r *Reconciler) sendCurrentState(ctx context.Context, eventID string, tenan
 		return fmt.Errorf("send the current state to %s: %w", r.Subscriber, err)
 	}
 	return nil
+}
+
+// readConfirmedState returns the current state of some keys of a tenant, once the synchronous standby has it too. Otherwise a correction
+// could give the subscriber a change that a failover then loses, and no later comparison would find that.
+func (r *Reconciler) readConfirmedState(ctx context.Context, tenant tenancy.Tenant, keys []string) ([]contract.Fact, error) {
+	store, canConfirm := r.Ports.Poller.(model.ConfirmingStore)
+	if !r.Ports.Shared || !canConfirm {
+		return r.State(tenant.With(ctx), keys)
+	}
+	epoch, err := r.Ports.Reconcile.Epoch(ctx)
+	if err != nil {
+		return nil, err
+	}
+	facts, err := r.State(tenant.With(ctx), keys)
+	if err != nil {
+		return nil, err
+	}
+	return facts, store.Confirm(ctx, epoch)
 }
 
 // redeliverLostEvents sends events again that were delivered, but that the subscriber has lost in a restore. It does nothing if the subscriber
