@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"database/sql/driver"
@@ -33,6 +34,8 @@ const (
 	Damaged
 	// Refused means that the server denies access to this user or database. An operator has to change a setting.
 	Refused
+	// OutOfResources means that the server lacks memory, locks or another resource, except disk space and connections.
+	OutOfResources
 )
 
 var kindByCode = map[string]Kind{
@@ -61,6 +64,8 @@ func KindOf(err error) Kind {
 		return Busy
 	case isServerError && e.Code[:2] == "08":
 		return Unavailable
+	case isServerError && e.Code[:2] == "53":
+		return cmp.Or(kindByCode[e.Code], OutOfResources)
 	case isServerError:
 		return kindByCode[e.Code]
 	case IsConnectionLost(err) || errors.Is(err, pgdriver.ErrUnconfirmed):

@@ -76,6 +76,7 @@ type Engine struct {
 	lease    schemaLease
 	writer   writer
 	retrier  conflictRetrier
+	shortage shortageReporter
 	// serving is set once the engine has started. Before that, error messages are written for the operator. Afterwards they are
 	// written for clients.
 	serving atomic.Bool
@@ -101,6 +102,8 @@ func New(parts *engine.Parts, o Options) *Engine {
 	e.pools.tenancy.Name = c.Tenant
 	e.setup = schemaSetup{schema: schema, pools: &e.pools, store: &parts.Store, log: c.Log, program: o.Program, joining: o.Joining, isCopy: o.IsCopy}
 	e.lease = schemaLease{schema: schema, pools: &e.pools, node: c.Node}
+	e.shortage = shortageReporter{module: c.Module, pools: &e.pools, log: c.Log}
+	e.shortage.logging.Interval = wake.Backoff{Min: shortageLogInterval, Max: shortageLogInterval}
 	e.retrier.metric = metrics.Retries
 	for i := range e.retrier.turns {
 		e.retrier.turns[i] = make(chan struct{}, 1)
@@ -366,6 +369,8 @@ func (e *Engine) TranslateError(err error) error {
 	}
 	switch _, newer := errors.AsType[*migrate.NewerStoreError](err); {
 	case !e.serving.Load():
+	case postgres.KindOf(err) == postgres.OutOfResources:
+		return e.shortage.report(err)
 	case newer:
 		return store.UnavailableError("storage_newer", retryAfterSeconds, err, "the storage of module %s was changed by a later release than this node's", module)
 	case postgres.KindOf(err) == postgres.Refused && !postgres.WasConnected(err):

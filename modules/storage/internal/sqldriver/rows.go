@@ -30,8 +30,8 @@ type rows struct {
 	// err is the error that follows the buffered rows.
 	err error
 	// translateError converts a database error that occurs while further rows are fetched. endStream is called after the underlying
-	// result is closed, and returns an error if a shutdown has cut the result short. Both are set only for a large result whose rows
-	// are fetched on demand outside a transaction.
+	// result is closed, and returns an error if a shutdown has cut the result short. Both are set for a large result whose rows
+	// are fetched on demand outside a transaction. A transaction from BeginTx sets only translateError.
 	translateError func(error) error
 	endStream      func() error
 }

@@ -153,7 +153,11 @@ func (t *topLevelTx) runInTx(work func() error) error {
 }
 
 func (t *topLevelTx) execute(ctx context.Context, c *statementCall) error {
-	return t.runInTx(func() error { return t.storeTx.execute(ctx, c) })
+	err := t.runInTx(func() error { return t.storeTx.execute(ctx, c) })
+	if c.rows.isStreaming() {
+		c.rows.translateError = t.handle.store.TranslateError
+	}
+	return err
 }
 
 func (t *topLevelTx) shareThroughContext() (contextValue any, runInTx func(func() error) error) {
