@@ -35,6 +35,9 @@ func SQL(db *DB) *sql.DB { return db.sql.get(db).DB }
 //
 // fn may run more than once: after a conflict, in strict mode, and in modulestest. So it must set its results anew each time, and change
 // nothing outside the database. It cannot call other modules.
+//
+// On PostgreSQL, a long SERIALIZABLE transaction fails if it is about to use up the server's predicate locks. For long work, use
+// [TransactAt] with a lower level, BeginTx with ReadOnly, or several transactions.
 func Transact(ctx context.Context, handle *sql.DB, fn func(ctx context.Context) error) error {
 	return TransactAt(ctx, handle, sql.LevelDefault, fn)
 }

@@ -63,6 +63,7 @@ type conn struct {
 	// abortErr is the reason why the connection was aborted, or nil.
 	waitingSince atomic.Int64
 	abortErr     atomic.Pointer[error]
+	transactions txTracker
 
 	// idleSince is the tick of the pool's clock at which the connection was returned to the pool. retired is true if the connection
 	// must be closed instead of being reused. Pool.mu guards these three fields.
@@ -181,6 +182,11 @@ func (c *conn) runWithHangDetection(ctx context.Context, work func() error) erro
 	c.waitingSince.Store(c.pool.clock.Load())
 	err := work()
 	c.waitingSince.Store(0)
+	c.pool.lockGuard.noteError(err)
+	if cause := c.transactions.causeOfCancellation(err); cause != nil {
+		c.close()
+		return cause
+	}
 	switch cause := c.abortErr.Load(); {
 	case !c.pg.IsClosed():
 		c.pool.lastResponseTick.Store(c.pool.clock.Load())
@@ -225,7 +231,9 @@ func (c *conn) send(ctx context.Context, steps []*pipelineStep) *roundTrip {
 	p := c.pg.StartPipeline(ctx)
 	c.pooled.closeLeftovers(p)
 	c.deallocateOutdated(ctx, p, steps)
-	steps = c.identities.track(c.state.track(c, steps))
+	steps = c.state.track(c, steps)
+	c.transactions.beforeRoundTrip(c, steps)
+	steps = c.identities.track(steps)
 	endsTransaction := len(steps) > 0 && steps[len(steps)-1].endsTransaction()
 	cleansSession := endsTransaction && c.state.isChanged() && c.pin == nil
 	if cleansSession {
@@ -299,6 +307,9 @@ func (rt *roundTrip) receive(mayPause bool) (more bool, err error) {
 		}
 		return cmp.Or(err, rt.pipeline.Close())
 	})
+	if !more {
+		rt.conn.transactions.afterRoundTrip(rt.conn)
+	}
 	if rt.cleansSession && len(rt.steps) == 0 {
 		rt.conn.forgetSessionState()
 	}

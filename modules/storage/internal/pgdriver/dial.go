@@ -21,6 +21,8 @@ const (
 	// cancelGrace is how long a statement may continue after its context has ended. Interrupting a statement closes the connection,
 	// and most statements finish within this time.
 	cancelGrace = 100 * time.Millisecond
+	// poolApplicationName names a session while no module's settings apply.
+	poolApplicationName = "holon pool"
 )
 
 // dialer opens the connections of a pool. If the database URL lists several hosts, it remembers which host accepts writes.
@@ -130,10 +132,10 @@ func (d *dialer) connect(ctx context.Context, config *pgx.ConnConfig, multiHost 
 }
 
 // directSessionSettings returns settings that make the server end a session within a minute after the node has vanished. They
-// also name the session while no module's settings apply, so that FindOtherClient does not report it. A pooler gets none of them.
+// also name the session while no module's settings apply. A pooler gets none of them.
 func (d *dialer) directSessionSettings() map[string]string {
 	settings := map[string]string{"tcp_keepalives_idle": "20", "tcp_keepalives_interval": "5", "tcp_keepalives_count": "4", "tcp_user_timeout": "40s"}
-	settings["application_name"] = "holon pool"
+	settings["application_name"] = poolApplicationName
 	if !d.config.Dedicated {
 		settings["idle_session_timeout"] = "45s" // the pool closes an idle connection much earlier
 	}

@@ -24,7 +24,8 @@
 // script.go instead.
 //
 // The Pool lends connections (pool.go). In the background it opens them, closes idle ones and detects a failed server
-// (pool_monitor.go). Its dialer finds the host that accepts writes (dial.go).
+// (pool_monitor.go). Its dialer finds the host that accepts writes (dial.go). Its lockGuard stops a long transaction that is about to
+// make others fail (lock_guard.go, tx_tracker.go).
 //
 // # Keeping callers apart
 //

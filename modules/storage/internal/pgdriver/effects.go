@@ -26,6 +26,7 @@ const (
 	// The remaining effects say what changes, and occur only with changesState.
 	changesTimeout
 	asksForReadOnly
+	changesIsolation
 	changesSearchPath
 	changesPlanner
 	createsTempTable
@@ -42,6 +43,7 @@ const (
 var effectsByWord = map[string]effects{
 	"pg_settings": changesSession, "setseed": changesSession, "set_limit": changesSession, "statement_timeout": changesTimeout,
 	"only": asksForReadOnly, "transaction_read_only": asksForReadOnly, "default_transaction_read_only": asksForReadOnly,
+	"isolation": changesIsolation, "transaction_isolation": changesIsolation, "default_transaction_isolation": changesIsolation,
 	"reset": resetsSettings, "discard": resetsSettings, "default": resetsSettings, "prepare": preparesStatement,
 	"search_path": changesSearchPath, "schema": changesSearchPath, "enable_seqscan": changesPlanner, "jit": changesPlanner,
 }

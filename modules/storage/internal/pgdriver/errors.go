@@ -56,6 +56,8 @@ func (e *ConnectError) Unwrap() error { return e.Cause }
 // These are the SQLSTATE codes that this package handles.
 const (
 	codeTooManyConnections  = "53300"
+	codeOutOfMemory         = "53200"
+	codeQueryCanceled       = "57014"
 	codeReadOnly            = "25006"
 	codeInFailedTransaction = "25P02"
 	// These SQLSTATE codes mean that a statement must run outside a transaction. The first is for a statement such as VACUUM, and the

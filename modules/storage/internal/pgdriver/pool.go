@@ -46,6 +46,7 @@ type Pool struct {
 	config     Config
 	dialer     dialer
 	statements statementCache
+	lockGuard  lockGuard
 	// clock measures time in ticks of the pool's periodic health check. It stands still while the process is frozen, so a freeze
 	// causes no timeouts. lastResponseTick is the tick at which the server last responded.
 	clock, lastResponseTick atomic.Int64
@@ -109,6 +110,8 @@ type connWaiter struct {
 func NewPool(c Config) *Pool {
 	p := &Pool{config: c, limit: cmp.Or(c.MaxConns, minDefaultLimit)}
 	p.dialer.config = &p.config
+	p.lockGuard.pool = p
+	p.lockGuard.requests = make(chan struct{}, 1)
 	p.clock.Store(1)
 	return p
 }
@@ -155,6 +158,9 @@ func (p *Pool) registerDB() {
 	p.mu.Unlock()
 	p.goroutines.Go(func() { wake.Every(ctx, tickInterval, p.checkConns) })
 	p.goroutines.Go(func() { p.dialLoop(ctx, requests) })
+	if !p.config.Dedicated { // migrations and copies have no limits
+		p.goroutines.Go(func() { p.lockGuard.run(ctx) })
+	}
 }
 
 // unregisterDB records that one of the sql.DBs that share the pool has closed. The pool's current connections are not reused

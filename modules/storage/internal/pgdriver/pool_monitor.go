@@ -22,7 +22,8 @@ const (
 func durationToTicks(duration time.Duration) int64 { return int64(duration / tickInterval) }
 
 // checkConns is the pool's periodic health check. It closes connections that have been idle for too long, and aborts connections that
-// have waited too long for a response. If the server seems down, it requests a new connection as a test.
+// have waited too long for a response. If the server seems down, it requests a new connection as a test. While a write is
+// running, it also wakes the lockGuard.
 func (p *Pool) checkConns(context.Context) {
 	now := p.clock.Add(1)
 	p.closeConnsWhenIdle(func(c *conn) bool {
@@ -42,6 +43,9 @@ func (p *Pool) checkConns(context.Context) {
 	}
 	if p.serverSeemsDown() {
 		wake.Notify(p.dialRequests)
+	}
+	if p.writeConns > 0 {
+		wake.Notify(p.lockGuard.requests)
 	}
 	p.mu.Unlock()
 }

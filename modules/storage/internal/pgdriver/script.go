@@ -143,6 +143,7 @@ func (s *Session) withPgxConn(ctx context.Context, e effects, allowsScans bool, 
 	c.identities.noteUnknownStatement(id)
 	if err == nil {
 		c.state.useOwnTimeout()
+		c.transactions.beforeRoundTrip(c, nil)
 		err = c.runWithHangDetection(ctx, func() error { return work(c.pgx) })
 	}
 	if autoCommit && err == nil && c.inTransaction() {

@@ -374,7 +374,7 @@ func (s *Session) sendCommit(ctx context.Context, last, opening []*pipelineStep)
 	err := s.execute(ctx, append(append(last, end), opening...)...)
 	isFromServer := errorCode(err) != "" && !strings.HasPrefix(errorCode(err), "08") // a pooler reports a lost server in class 08
 	switch onlyNextHasFailed := end.done && len(opening) > 0 && !c.pg.IsClosed(); {
-	case isFromServer && slices.ContainsFunc(last, (*pipelineStep).hasFailed):
+	case isFromServer && slices.ContainsFunc(last, (*pipelineStep).hasFailed), errors.Is(err, ErrHarmfulTransaction) && !end.done:
 		return commitOutcome{err: err}
 	case err != nil && !onlyNextHasFailed:
 		return commitOutcome{err, end.done || c.pg.IsClosed()}
