@@ -330,7 +330,11 @@ func (m *migrator) runInOwnSession(ctx context.Context, h migrate.History, sourc
 // runAndResetSession runs a PostgreSQL migration on the single connection of pool, and then resets any session state that the migration has
 // left.
 func runAndResetSession(ctx context.Context, pool *sql.DB, h migrate.History, m *goose.Source) error {
-	if err := migrate.Apply(ctx, pool, h.Migrations, h.Versions, m); err != nil {
+	err := migrate.Apply(ctx, pool, h.Migrations, h.Versions, m)
+	if code := sqlState(err); code == "25P03" || code == "25P04" { // the migration has set a time limit, which it would exceed again
+		return &pgdriver.CallerError{Err: err}
+	}
+	if err != nil {
 		return err
 	}
 	return withSession(ctx, pool, func(session *pgdriver.Session) error { return session.Reset(ctx) })

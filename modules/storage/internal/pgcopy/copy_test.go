@@ -160,3 +160,22 @@ func TestNothingReachesTheLiveData(t *testing.T) {
 	require.NoError(t, db.QueryRowContext(t.Context(), `SELECT nextval('public.audit_id_seq')`).Scan(&next))
 	require.Equal(t, 1, next)
 }
+
+// A trial is one long transaction, so a reset must not bring back the limits that the server's operator has set.
+func TestResetKeepsTheTimeLimitsOff(t *testing.T) {
+	t.Parallel()
+	db := liveDatabase(t)
+	const timeouts = ` FROM pg_settings WHERE name ~ '^(statement|transaction|idle_.*session)_timeout$'`
+	_, err := db.ExecContext(t.Context(), `DO $$ BEGIN
+		EXECUTE (SELECT string_agg(format('ALTER ROLE CURRENT_USER SET %s = %L', name, '1h'), ';')`+timeouts+`); END $$`)
+	require.NoError(t, err)
+	db.SetMaxIdleConns(0) // only a new connection gets the role's settings
+	withRollback(t, db, func(tx *sql.Tx) {
+		session, err := newSession(t.Context(), tx, nil)
+		require.NoError(t, err)
+		require.NoError(t, session.Reset(t.Context()))
+		var limits string
+		require.NoError(t, tx.QueryRowContext(t.Context(), `SELECT concat(string_agg(name, ' '))`+timeouts+` AND setting <> '0'`).Scan(&limits))
+		require.Empty(t, limits)
+	})
+}

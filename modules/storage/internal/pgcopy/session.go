@@ -26,7 +26,8 @@ type Session struct {
 
 func newSession(ctx context.Context, tx *sql.Tx, n *names) (*Session, error) {
 	s := &Session{tx: tx, names: n}
-	const query = `SELECT json_object_agg(name, setting)::text FROM pg_settings WHERE source = 'session' AND name NOT LIKE 'transaction%'`
+	const query = `SELECT json_object_agg(name, setting)::text FROM pg_settings
+		WHERE source = 'session' AND name NOT IN ('transaction_isolation', 'transaction_read_only', 'transaction_deferrable')`
 	return s, tx.QueryRowContext(ctx, query).Scan(&s.settings)
 }
 

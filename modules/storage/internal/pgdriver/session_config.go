@@ -60,7 +60,8 @@ type Settings struct {
 	AdoptedSchema string
 	// OnlySchema makes Schema the whole search_path, without the server's default entries.
 	OnlySchema bool
-	// The server enforces these timeouts. 0 means no timeout.
+	// The server enforces these timeouts. 0 means no timeout. Without a StatementTimeout, a session that keeps its connection also turns
+	// off the limits that the server's operator has set for whole transactions and idle sessions.
 	StatementTimeout, LockTimeout, IdleInTransactionTimeout time.Duration
 	// AllowSeqScan allows query plans that read whole tables. By default they are avoided, for two reasons. Under SERIALIZABLE, such a
 	// scan locks the whole table. And a prepared statement would keep scanning after a small table has grown.
@@ -104,6 +105,14 @@ func (s *Settings) searchPath(c *conn) string {
 	return path
 }
 
+// laterTimeouts maps the timeouts that older servers lack to the major version that has added them.
+var laterTimeouts = map[string]int{"idle_session_timeout": 14, "transaction_timeout": 17}
+
+func serverMajorVersion(c *conn) (major int) {
+	_, _ = fmt.Sscanf(c.pg.ParameterStatus("server_version"), "%d", &major) // 0 stands for an unknown version
+	return major
+}
+
 // valuesFor returns the values to apply to c, by the settings' names. It records the search path and the role in c.
 func (s *Settings) valuesFor(c *conn) map[string]string {
 	c.state.modulePath = s.searchPath(c)
@@ -113,6 +122,13 @@ func (s *Settings) valuesFor(c *conn) map[string]string {
 		"statement_timeout": ms(s.StatementTimeout), "lock_timeout": ms(s.LockTimeout), "idle_in_transaction_session_timeout": ms(s.IdleInTransactionTimeout),
 		"synchronous_commit": c.synchronousCommit, "enable_seqscan": "on", "jit": c.jit,
 		"client_min_messages": "warning", // only a warning reports that the standby has not confirmed a commit
+	}
+	if s.StatementTimeout == 0 && c.pool.config.Dedicated {
+		for name, since := range laterTimeouts {
+			if serverMajorVersion(c) >= since { // SET LOCAL fails for a setting that the server lacks
+				values[name] = "0"
+			}
+		}
 	}
 	if s.AllRows {
 		values["row_security"] = "off"
