@@ -67,7 +67,7 @@ type Table struct {
 	Derived  *DerivedColumn
 }
 
-// Sequence generates the values of a column. It is declared only if PostgreSQL does not know that the two belong together.
+// Sequence generates the values of a column. It is declared only if it was created by itself, and so has a name that a table could take.
 type Sequence struct{ Name, Column string }
 
 // DerivedColumn is computed from the text column From. A copy to PostgreSQL computes it, and a copy to SQLite leaves it out.

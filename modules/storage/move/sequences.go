@@ -80,11 +80,6 @@ func copyIDCounters(ctx context.Context, file, server storage.DBTX, tables []*ta
 	if err != nil {
 		return err
 	}
-	for _, t := range tables {
-		if s := t.declared.Sequence; s != nil {
-			sequences = append(sequences, sequence{name: quoteName(s.Name), table: t.name, column: s.Column})
-		}
-	}
 	for _, s := range sequences {
 		if findTable(tables, s.table) == nil {
 			continue

@@ -126,7 +126,7 @@ func TestDeclarationsMatchTheDatabases(t *testing.T) {
 	t.Parallel()
 	listTables := map[owntables.Engines]string{
 		owntables.SQLite: `SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT GLOB 'sqlite_*'`,
-		// The second condition finds the sequences that belong to no column.
+		// The second condition finds the sequences that belong to no column. Nothing would raise those after a copy of the rows.
 		owntables.Postgres: `SELECT relname::text FROM pg_class c WHERE relnamespace = 'trip'::regnamespace AND (relkind IN ('r', 'p', 'v', 'm')
 			OR relkind = 'S' AND NOT EXISTS (SELECT FROM pg_depend WHERE objid = c.oid AND deptype IN ('a', 'i')))`,
 	}
@@ -141,9 +141,6 @@ func TestDeclarationsMatchTheDatabases(t *testing.T) {
 					continue
 				}
 				want = append(want, table.Name)
-				if table.Sequence != nil && engine == owntables.Postgres {
-					want = append(want, table.Sequence.Name)
-				}
 			}
 		}
 		_, err := p.open(t, moduleWithEveryFeature(), func(db *sql.DB) {
@@ -151,6 +148,21 @@ func TestDeclarationsMatchTheDatabases(t *testing.T) {
 		})
 		require.NoError(t, err)
 	})
+}
+
+// TestTablesCanBeReplicated fails for a table whose changes PostgreSQL refuses once it is published for logical replication, and for a
+// sequence that replicated rows do not raise. The exceptions are a row that never changes, and the sequences that only a start uses.
+func TestTablesCanBeReplicated(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	const tables = `SELECT relname::text FROM pg_class c WHERE relnamespace = 'trip'::regnamespace AND relkind = 'r' AND `
+	_, err := newPlace(t, owntables.Postgres).open(t, moduleWithEveryFeature(), func(db *sql.DB) {
+		require.Equal(t, []string{"holon_flow_marker"}, queryStrings(t, db, tables+`pg_get_replica_identity_index(oid) IS NULL`))
+		require.Empty(t, queryStrings(t, db, tables+`relname !~ '_version$'
+			AND oid IN (SELECT refobjid FROM pg_depend JOIN pg_sequence ON seqrelid = objid)
+			AND oid NOT IN (SELECT tgrelid FROM pg_trigger WHERE tgenabled = 'R')`))
+	})
+	require.NoError(t, err)
 }
 
 // TestCopyFollowsTheDeclarations gives each table that is to be copied a row, and copies the database to PostgreSQL and back.

@@ -53,6 +53,10 @@ type migrator struct {
 // migrate runs all pending migrations of the attached components and of the module. If several nodes start at once, one node migrates
 // and the others wait.
 func (m *migrator) migrate(ctx context.Context) error {
+	err := m.retryWhileBlocked(ctx, "of holon's sequences", func() error { return raiseOwnSequences(ctx, m.pool, m.schema, m.log) })
+	if err != nil {
+		return err
+	}
 	for _, p := range m.schema.migrations.ComponentsAndModule() {
 		err := m.migrateComponent(ctx, p)
 		if err == nil {
