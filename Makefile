@@ -22,11 +22,18 @@ GO := GOGC=400 go
 # Tests and the linker write gigabytes that nobody keeps. They go to memory if TMPDIR is not set, and /dev/shm has 4 GB free and
 # may hold programs.
 ifneq ($(shell ! grep -qs ' /dev/shm .*noexec' /proc/mounts && df -Pk /dev/shm 2>/dev/null | awk 'NR == 2 && $$4 > 4000000'),)
-test slow race race-all race-brokers system outside compat fuzz: export TMPDIR ?= /dev/shm
+test slow race race-all race-brokers system outside compat newest-postgres fuzz: export TMPDIR ?= /dev/shm
 endif
 
 # The programs that .ci/install and the target litestream install, and Debian's servers.
-export PATH := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/holon-test-tools/bin:$(CURDIR)/bin/tools:$(PATH):/usr/sbin
+CACHE       := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)
+export PATH := $(CACHE)/holon-test-tools/bin:$(CURDIR)/bin/tools:$(PATH):/usr/sbin
+
+# The folder with the programs of the newest PostgreSQL, which only the tiers beyond the gate install and use. Root's tests run a server as
+# the user nobody, who cannot enter root's home.
+NEWEST_POSTGRES := 18.6
+export HOLON_TEST_NEWEST_POSTGRES ?= $(if $(filter 0,$(shell id -u)),/var/cache,$(CACHE))/holon-test-postgres-$(NEWEST_POSTGRES)/bin
+NEWEST_INITDB   := $(HOLON_TEST_NEWEST_POSTGRES)/initdb
 
 PREFIX   ?= /usr/local
 INTO     := $(DESTDIR)$(PREFIX)
@@ -64,11 +71,14 @@ WAITING    := -parallel $(shell echo $$((2 * $(JOBS))))
 
 # TIER adds the tests with a further mark of package testenv. Some proofs need the machine for themselves.
 ifeq ($(TIER),deep)
-slow system outside compat: export HOLON_TEST_DEEP := 1
+slow system outside compat newest-postgres: export HOLON_TEST_DEEP := 1
+system: $(NEWEST_INITDB)
 TEST_FLAGS += -timeout 45m
 else ifeq ($(TIER),proof)
 slow system outside compat: export HOLON_TEST_LONG := 1
+newest-postgres: export HOLON_TEST_DEEP := 1
 slow system: litestream
+system: $(NEWEST_INITDB)
 outside: TEST_FLAGS += -p 1
 TEST_FLAGS += -timeout 120m
 WAITING    :=
@@ -118,7 +128,7 @@ FUZZED     = $(shell grep -rl --include='*_test.go' '^func Fuzz' . | xargs -n 1 
 SQLC_FILES = $(shell find cmd modules -name sqlc.yaml)
 
 .PHONY: help run build install install-docs uninstall image sbom package generate keep picture bench
-.PHONY: check deep prove cover test slow race race-all race-brokers system outside compat release litestream
+.PHONY: check deep prove cover test slow race race-all race-brokers system outside compat newest-postgres release litestream
 .PHONY: lint format tidy lint-go lint-js lint-ci generated darwin reproducible vuln fuzz
 
 help: ## list the targets
@@ -160,7 +170,7 @@ uninstall: ## remove what make install has installed
 check: ## run the gate, which every change must pass: static checks, test, slow, race, system, outside and release
 	@.ci/run check
 
-DEEP_STAGES := slow system outside compat race-all race-brokers
+DEEP_STAGES := slow system outside compat newest-postgres race-all race-brokers
 
 deep: ## run the gate's tests and their variants; PKG=./modules/... and RUN='TestA|TestB' narrow any run of tests
 	@TIER=deep .ci/run $(DEEP_STAGES)
@@ -190,6 +200,16 @@ outside: build ## test the nested Go modules: the examples, the console in a bro
 
 compat: build ## check the Go API and the OpenAPI document against the latest release, and test that release's program
 	@$(call go_test,$(COMPAT),-count=1,$(IN_WORKSPACE) $(WITH_BINARY))
+
+# Package release is here because it tries migrations on a copy, which is built from the server's catalog.
+ON_NEWEST_POSTGRES := ./modules/storage/... ./transport/events/... ./modules/internal/release
+WITH_NEWEST        := PATH="$(HOLON_TEST_NEWEST_POSTGRES):$$PATH"
+
+newest-postgres: $(NEWEST_INITDB) ## run the tests of storage and events on the newest PostgreSQL, from conda-forge
+	@[ -x $< ] || exec .ci/need $<; $(call go_test,$(call packages,$(ON_NEWEST_POSTGRES)),-count=1,$(WITH_NEWEST))
+
+$(NEWEST_INITDB):
+	@.ci/need micromamba micromamba create -q -y -p $(@D:/bin=) --override-channels -c conda-forge postgresql=$(NEWEST_POSTGRES)
 
 release: ## build the image and the packages, and run the tutorial with the .deb
 	@.ci/need dpkg-deb .ci/test-package
