@@ -77,7 +77,8 @@ func (c *backlogCounter) run(ctx context.Context) {
 	started := time.Now()
 	var nextTrim time.Time
 	isIdle := false
-	for first := true; ctx.Err() == nil; first = false {
+	hasWarned := false
+	for ctx.Err() == nil {
 		// On PostgreSQL, assume that every replica has published as many events as this node.
 		published := c.published.Swap(0) * int64(max(c.relay.NodesMissingFromBacklogEstimate(), 1))
 		perEvent := time.Since(started) / time.Duration(max(published, 1))
@@ -95,7 +96,8 @@ func (c *backlogCounter) run(ctx context.Context) {
 			duration -= wake.MaxTogetherDelay
 		}
 		outage.RecordResult(ctx, "could not count the backlog", err)
-		if first {
+		if _, knowsReplicas := c.relay.OtherReplicas(); knowsReplicas && !hasWarned {
+			hasWarned = true
 			c.warnOfUnknownSubscribers()
 		}
 		if err == nil && !started.Before(nextTrim) {
@@ -172,11 +174,11 @@ func (c *backlogCounter) lastCount() []Backlog {
 	return nil
 }
 
-// warnOfUnknownSubscribers logs the deliveries that wait for a subscriber which no longer exists.
+// warnOfUnknownSubscribers logs the deliveries that wait for a subscriber which neither this node nor another replica has.
 func (c *backlogCounter) warnOfUnknownSubscribers() {
 	for _, b := range c.lastCount() {
 		switch {
-		case slices.Contains(c.relay.Subscribers(), b.Subscriber), slices.Contains(c.backpressure.subscribers, b.Subscriber):
+		case c.relay.IsKnownToAnyReplica(b.Subscriber), slices.Contains(c.backpressure.subscribers, b.Subscriber):
 		case strings.HasPrefix(b.Subscriber, model.StagedPrefix):
 			c.log.Warn("staged events of a topic that this binary does not have hold back their keys", "topic", b.Subscriber[len(model.StagedPrefix):],
 				"events", b.Open, "hint", "add the topic to the module's contract, or delete its rows from the module's table holon_staged")

@@ -14,14 +14,23 @@ import (
 // runningJobsTimeout is how long a list of deliveries waits for subscribers to say which jobs they are running.
 const runningJobsTimeout = time.Second
 
-// listDeliveries returns the matching deliveries of one log, together with what the log does not know: recent failures, and which jobs are
-// running.
+// listDeliveries returns the matching deliveries of one log, together with what the log does not know: recent failures, which jobs are
+// running, and why the other deliveries wait.
 func listDeliveries(ctx context.Context, o *Outbox, f Filter) ([]Entry, error) {
 	if f.State == Running {
 		return listRunning(ctx, o, f, model.JobRequest{})
 	}
 	entries, err := o.ports.Admin.List(ctx, f)
+	if err != nil {
+		return nil, err
+	}
 	o.relay.AddUnsavedFailures(entries)
+	markRunningJobs(ctx, o, entries)
+	return entries, o.relay.ExplainWaits(ctx, entries)
+}
+
+// markRunningJobs gives the state Running to the deliveries whose jobs a subscriber is running.
+func markRunningJobs(ctx context.Context, o *Outbox, entries []Entry) {
 	ctx, cancel := context.WithTimeout(ctx, runningJobsTimeout)
 	defer cancel()
 	running := make(map[string][]RunningJob)
@@ -37,7 +46,6 @@ func listDeliveries(ctx context.Context, o *Outbox, f Filter) ([]Entry, error) {
 			entries[i].Due = time.Time{}
 		}
 	}
-	return entries, err
 }
 
 // listRunning returns the matching events of one log whose jobs are running, even if their deliveries were dropped. If req cancels the

@@ -87,13 +87,13 @@ func (d *Direct) Publish(subscriber string, messages ...*message.Message) error 
 	return combineMessageErrors(errs)
 }
 
-// InstanceLister returns a function that lists the instances of a subscriber's module that can take new work. The list is always empty
-// unless p is a *Direct or embeds a *Direct.
+// InstanceLister returns a function that lists the instances that have a subscriber and can take new work. Unless p is a *Direct or
+// embeds a *Direct, the list has one instance, which stands for whatever p chooses.
 func InstanceLister(p message.Publisher) func(subscriber string) []string {
 	if d, ok := p.(interface{ instances(string) []string }); ok {
 		return d.instances
 	}
-	return func(string) []string { return nil }
+	return func(string) []string { return []string{model.DefaultInstance} }
 }
 
 // CarriesSuccessors reports whether a publisher or a source of messages may get model.Successors. Only holon's own types may, because a

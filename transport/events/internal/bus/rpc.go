@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -35,15 +36,17 @@ func (t rpcTransport) Carry(ctx context.Context, subscriber string, batch []byte
 	return t.CarryTo(ctx, t.affinity[subscriber], subscriber, batch, onResponse)
 }
 
-// Instances returns the ids of the remote instances of the subscriber's module, except those that are draining or have recently
-// failed.
+// Instances returns the ids of the remote instances of the subscriber's module, except those that are draining, have recently
+// failed, or are known to run a release without the subscriber.
 func (t rpcTransport) Instances(subscriber string) (ids []string) {
 	if t.remote == nil {
 		return nil
 	}
 	module, _, _ := strings.Cut(subscriber, ".")
 	for _, s := range t.remote.States(module) {
-		if !s.Instance.Draining && !time.Now().Before(s.Until) {
+		mayHaveSubscriber := s.Methods == nil || slices.Contains(s.Methods, batchMethod(subscriber)) ||
+			slices.Contains(s.Methods, legacyBatchMethod(subscriber))
+		if mayHaveSubscriber && !s.Instance.Draining && !time.Now().Before(s.Until) {
 			ids = append(ids, s.Instance.ID)
 		}
 	}

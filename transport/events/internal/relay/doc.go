@@ -35,9 +35,13 @@
 // Several nodes publish into one log, so the relay reads the deliveries from the table, and a commit only wakes this node's relay.
 //
 // One node delivers all events to a subscriber, because two nodes would change the same rows and roll back each other's batches. Every
-// second, each node renews a lease of 3 seconds in the table relays. A hash over the leases picks the node for each subscriber. If that
-// node does not run the subscriber's module, another hash picks the instance that gets the batches. Jobs are the exception: they are
-// divided among all nodes, by 64 shards of their event keys. The comment of leaseCoordinator has the details.
+// second, each node renews a lease of 3 seconds in the table relays, whose name says which subscribers the node knows and reaches
+// (leases.go). Among the nodes that can deliver the most of a subscriber's events, a hash picks one. If that node does not run the
+// subscriber's module, another hash picks the instance that gets the batches. Jobs are the exception: they are divided among all those
+// nodes, by 64 shards of their event keys.
+//
+// A node of release 0.5 takes its shards even if it cannot deliver them. Once they make no progress, another node delivers them too
+// (standin.go). Each node can tell an operator why a delivery waits, from the leases and the log (reasons.go).
 //
 // Correctness does not depend on the leases. If two nodes deliver for a moment, each sends the events of an event key in order, and the
 // inbox drops the duplicates.
@@ -52,9 +56,10 @@
 //
 // This design has these costs:
 //
-//   - One instance handles all of a subscriber's events, and limits their speed. A handler that hangs there delays them all. In a rolling
-//     upgrade, events with a new schema wait until that instance is upgraded.
+//   - One instance handles all of a subscriber's events, and limits their speed. A handler that hangs there delays them all. If it runs on
+//     another node than the relay, events with a new topic or schema wait until a rolling upgrade has reached it.
 //   - In an idle cluster, an event that another node publishes waits up to half a second.
+//   - A node that no longer reaches a subscriber gets a new lease, and the subscriber's events wait about two seconds for another node.
 //   - The size of the backlog is known only from the last count, which is usually made every 5 seconds.
 //
 // # Jobs

@@ -176,7 +176,7 @@ func (q *keyQueues) setAside(d *queuedDelivery, f model.Failure) {
 		service = ""
 	}
 	if q.asideGroups[service] == nil {
-		q.asideGroups[service] = new(sendGroup)
+		q.asideGroups[service] = &sendGroup{isAside: true}
 		q.groups = append(q.groups, q.asideGroups[service])
 	}
 	d.moveTo(q.asideGroups[service])

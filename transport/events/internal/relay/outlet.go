@@ -130,9 +130,9 @@ func (o *outlet) adjustRate(ctx context.Context, a publishAttempt) {
 func (*outlet) successResetsBackoff() bool { return true }
 
 // onPostponed saves the receiver's error in the event log, where an operator can see it. It does so only for a batch of one delivery.
-// That delivery may be the only one waiting, and the error may be specific to its event.
+// That delivery may be the only one waiting, and the error may be specific to its event. On PostgreSQL, the sender saves the error.
 func (o *outlet) onPostponed(a publishAttempt) {
-	if len(a.sent) == 1 {
+	if len(a.sent) == 1 && !o.cfg.Ports.Shared {
 		o.recorder.savePostponeReason(a.sent[0], a.failures[0], false)
 	}
 }
@@ -153,24 +153,26 @@ func (o *outlet) onDelivered(d *queuedDelivery) {
 	}
 }
 
-// setReplicaCounts pauses sending while only some replicas of the module are configured for this external subscriber. It reports
-// whether sending is paused. The other replicas create no deliveries for the subscriber, so later events could overtake their events
-// of the same key.
-func (o *outlet) setReplicaCounts(withOutlet, total int) (paused bool) {
+// setReplicaCounts pauses sending while only some replicas of the module are configured for this external subscriber. The other
+// replicas create no deliveries for the subscriber, so later events could overtake their events of the same key.
+func (o *outlet) setReplicaCounts(withOutlet, total int) {
 	o.queue.mu.Lock()
 	if withOutlet == total {
 		o.replicaPause.end(time.Now())
 		o.queue.mu.Unlock()
 		o.replicasLog.RecordRecovery(context.Background())
-		return false
+		return
 	}
-	reason := fmt.Sprintf("only %d of the %d replicas of module %s have this outlet: configure it on all of them", withOutlet, total, o.cfg.Module)
+	reason := outletPauseReason(withOutlet, total, o.cfg.Module)
 	o.replicaPause, o.mustCatchUp = backoff{since: cmp.Or(o.replicaPause.since, time.Now()), reason: reason}, true
 	o.queue.mu.Unlock()
 	if o.replicasLog.RecordFailure(nil) {
 		o.cfg.Log.Warn("a replica lacks an outlet, so the outlet's events wait", "subscriber", o.name, "hint", reason)
 	}
-	return true
+}
+
+func outletPauseReason(withOutlet, total int, module string) string {
+	return fmt.Sprintf("only %d of the %d replicas of module %s have this outlet: configure it on all of them", withOutlet, total, module)
 }
 
 // mustCreateMissingDeliveries reports whether the relay must now create missing deliveries. Deliveries are missing if a replica has published events

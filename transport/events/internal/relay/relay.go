@@ -37,7 +37,7 @@ type Config struct {
 	Publisher model.Publisher
 	// SendsSuccessors is true if Publisher may get messages with model.Successors.
 	SendsSuccessors bool
-	// Instances lists the instances of a subscriber's module that can take new work. It must not block or call the relay.
+	// Instances lists the instances that have a subscriber and can take new work. It must not block or call the relay.
 	Instances func(subscriber string) []string
 	// Interceptor may take the place of the subscriber for some events, and then returns true. It may be nil.
 	Interceptor func(context.Context, *model.Event) (intercepted bool, err error)
@@ -55,6 +55,12 @@ type Config struct {
 	LogChanged *wake.Signal
 	// OnNextTimer is called every second on PostgreSQL with the due time of the earliest timer, which another node may have set.
 	OnNextTimer func(due time.Time)
+}
+
+// reaches reports whether this node can send to a subscriber that it knows.
+func (c *Config) reaches(subscriber string) bool {
+	_, isOutlet := c.Outlets[subscriber]
+	return isOutlet || len(c.Instances(subscriber)) > 0
 }
 
 // Relay delivers the events of one module to all their subscribers.
@@ -76,7 +82,8 @@ type Relay struct {
 
 // New returns a relay that accepts committed deliveries at once, and sends them while Run runs.
 func New(cfg Config) *Relay {
-	r := &Relay{cfg: &cfg, subscribers: make(map[string]*subscriberRelay), outlets: make(map[string]*outlet), coordinator: singleNodeCoordinator{}}
+	r := &Relay{cfg: &cfg, subscribers: make(map[string]*subscriberRelay), outlets: make(map[string]*outlet)}
+	r.coordinator = singleNodeCoordinator{r.cfg}
 	engine := sqliteLimits
 	if cfg.Ports.Shared {
 		engine, r.coordinator = postgresLimits, newLeaseCoordinator(r.cfg, &r.draining, r.outlets)
@@ -123,7 +130,7 @@ func (r *Relay) addSubscriber(s contract.Subscriber, lim deliveryLimits) {
 		dest = r.outlets[s.Name]
 	}
 	pub := newPausablePublisher(cfg, s.Name, &r.sends, &r.draining)
-	r.subscribers[s.Name] = newSubscriberRelay(s, lim, newSender(rec, dest, pub), r.Enqueue)
+	r.subscribers[s.Name] = newSubscriberRelay(s, lim, newSender(rec, dest, pub), r.coordinator, r.Enqueue)
 }
 
 // SetStateProvider sets the function that returns the module's current state, which repairs subscribers after a restore from a backup.
@@ -273,6 +280,23 @@ func (r *Relay) ReadsInlet(inlet string) bool { return r.coordinator.readsInlet(
 // only at the next periodic count. On PostgreSQL these are all nodes of the module. On SQLite the result is 0.
 func (r *Relay) NodesMissingFromBacklogEstimate() int {
 	return r.coordinator.nodesMissingFromBacklogEstimate()
+}
+
+// OtherReplicas returns the Config.Boot of the other nodes that deliver from the log. ok is false if they are not known now.
+func (r *Relay) OtherReplicas() (boots []string, ok bool) {
+	all, ok := r.coordinator.replicas()
+	for _, l := range all {
+		if l.id != r.cfg.Boot {
+			boots = append(boots, l.id)
+		}
+	}
+	return slices.Compact(boots), ok
+}
+
+// IsKnownToAnyReplica reports whether this node has a subscriber, or another node that delivers from the log says that it has.
+func (r *Relay) IsKnownToAnyReplica(subscriber string) bool {
+	all, _ := r.coordinator.replicas()
+	return r.subscribers[subscriber] != nil || slices.ContainsFunc(all, func(l *lease) bool { return l.has(subscriber) })
 }
 
 // Subscribers returns the names of the subscribers, sorted.

@@ -176,15 +176,42 @@ func (r *resultRecorder) postpone(d *queuedDelivery, err error) {
 	})
 }
 
-// savePostponeReason writes to the event log why a delivery is postponed, so that an operator can see the reason. It counts no failed
-// attempt, and writes nothing the first time that a delivery is postponed, unless it waits for a deploy. It updates the text at most once
-// per model.LogInterval, because each error may differ by a port or a request id.
+// savePostponeReason writes to the event log why a delivery is postponed, so that an operator can see the reason. It writes nothing the
+// first time that a delivery is postponed, unless it waits for a deploy.
 func (r *resultRecorder) savePostponeReason(d *queuedDelivery, failure error, waitsForDeploy bool) {
-	reason := model.FirstLine(failure.Error(), model.MaxReasonLength)
+	r.queue.mu.Lock()
+	isWorthSaving := waitsForDeploy || !d.postponedAt.IsZero()
+	r.queue.mu.Unlock()
+	if isWorthSaving {
+		r.saveReason(d, model.FirstLine(failure.Error(), model.MaxReasonLength))
+	}
+}
+
+// savePause writes to a log on PostgreSQL why the group of a delivery backs off, so that the module's other nodes can tell an operator. It
+// skips a delivery that has failed before or has a due time, because the reason would replace that record.
+func (r *resultRecorder) savePause(d *queuedDelivery, failure error) {
+	if !r.cfg.Ports.Shared {
+		return
+	}
+	reason := model.FirstLine(failure.Error(), MaxPauseReasonLength)
+	r.queue.mu.Lock()
+	if !d.group.isAside {
+		reason = pauseReason(d.group, reason)
+	}
+	isWorthSaving := d.Attempts == 0 && d.savedDue.IsZero() && !d.outdated
+	r.queue.mu.Unlock()
+	if isWorthSaving {
+		r.saveReason(d, reason)
+	}
+}
+
+// saveReason writes why a delivery waits, and counts no failed attempt. It updates a reason of the same kind at most once per
+// model.LogInterval, because each error may differ by a port or a request id.
+func (r *resultRecorder) saveReason(d *queuedDelivery, reason string) {
 	r.queue.mu.Lock()
 	attempts := d.Attempts
-	isWorthSaving := waitsForDeploy || !d.postponedAt.IsZero()
-	changed := isWorthSaving && d.savedReason != reason && time.Since(d.reasonSavedAt) >= model.LogInterval
+	isOtherKind := isPauseReason(reason) != isPauseReason(d.savedReason)
+	changed := d.savedReason != reason && (isOtherKind || time.Since(d.reasonSavedAt) >= model.LogInterval)
 	if changed {
 		d.savedReason, d.reasonSavedAt = reason, time.Now()
 	}

@@ -334,8 +334,13 @@ func (s *sender) loadEvents(ctx context.Context, batch []*queuedDelivery) ([]*mo
 // the label under which the metrics count the batch.
 func (s *sender) backOff(ctx context.Context, batch []*queuedDelivery, outcome string, reason error) {
 	s.recorder.metrics.countOutcome(outcome, len(batch))
+	s.recorder.savePause(batch[0], reason)
 	if s.queue.requeueAndBackOff(batch, reason) && s.subscriberDown.RecordFailure(reason) {
-		s.cfg.Log.WarnContext(ctx, "a subscriber accepts no events, so they wait", "subscriber", s.subscriber, "err", reason)
+		attrs := []any{"subscriber", s.subscriber, "err", reason}
+		if !s.cfg.reaches(s.subscriber) {
+			attrs = append(attrs, "hint", "start a node of its module; if one runs, check that it has joined this node (holon members)")
+		}
+		s.cfg.Log.WarnContext(ctx, "a subscriber accepts no events, so they wait", attrs...)
 	}
 }
 
@@ -343,14 +348,17 @@ func (s *sender) backOff(ctx context.Context, batch []*queuedDelivery, outcome s
 // longest pause applies.
 func (s *sender) honorRequestedPause(ctx context.Context, a publishAttempt) {
 	pause, reason := min(model.RateLimitOf(a.err).Pause, maxRequestedPause), a.err
-	for _, err := range a.failures {
+	refused := a.sent[0]
+	for i, err := range a.failures {
 		if requested := model.RateLimitOf(err).Pause; requested > pause {
 			pause, reason = min(requested, maxRequestedPause), err
+			refused = a.sent[i]
 		}
 	}
 	if pause <= 0 {
 		return
 	}
+	s.recorder.savePause(refused, reason)
 	s.queue.pauseFor(a.sent[0].group, pause, reason)
 	if pause > maxPause && s.subscriberDown.RecordFailure(reason) {
 		s.cfg.Log.WarnContext(ctx, "a subscriber has requested a pause, so its events wait", "subscriber", s.subscriber, "pause", pause, "err", reason,

@@ -13,8 +13,9 @@ import (
 // Otherwise each event would fail separately, and cost a rolled back transaction. During the backoff the group only sends a probe from time
 // to time: a few deliveries that test whether the subscriber is back. As soon as one of them is accepted, sending continues at full speed.
 type sendGroup struct {
-	// topic is empty unless the group is that of one topic.
+	// topic is empty unless the group is that of one topic. isAside is true if it is that of one service.
 	topic                  string
+	isAside                bool
 	firstAttempts, retries dueDeliveryList
 	backoff                backoff
 	// acceptedAt is when the subscriber last accepted a delivery.

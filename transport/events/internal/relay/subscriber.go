@@ -67,16 +67,17 @@ func deliveryLimitsForJobs(concurrency int) deliveryLimits {
 
 // subscriberRelay is the loop that delivers one module's events to one subscriber.
 type subscriberRelay struct {
-	cfg        *Config
-	name       string
-	queue      *queue
-	reader     reader
-	dest       destination
-	sender     *sender
-	recorder   *resultRecorder
-	publisher  *pausablePublisher
-	catchUp    reconcile.MissedDeliveryCreator
-	reconciler reconcile.Reconciler
+	cfg         *Config
+	name        string
+	queue       *queue
+	reader      reader
+	dest        destination
+	sender      *sender
+	recorder    *resultRecorder
+	publisher   *pausablePublisher
+	catchUp     reconcile.MissedDeliveryCreator
+	reconciler  reconcile.Reconciler
+	coordinator coordinator
 
 	batchSize int
 	// capacity is how many more deliveries may be put in flight, not counting retries. queue.mu guards it.
@@ -93,10 +94,10 @@ type subscriberRelay struct {
 	catchUpCheckedAt time.Time
 }
 
-func newSubscriberRelay(s contract.Subscriber, lim deliveryLimits, sender *sender, enqueue func([]model.Delivery)) *subscriberRelay {
+func newSubscriberRelay(s contract.Subscriber, lim deliveryLimits, sender *sender, c coordinator, enqueue func([]model.Delivery)) *subscriberRelay {
 	cfg := sender.cfg
 	r := &subscriberRelay{
-		cfg: cfg, name: s.Name, queue: sender.queue, reader: sender.recorder.reader, dest: sender.dest, sender: sender,
+		cfg: cfg, name: s.Name, queue: sender.queue, reader: sender.recorder.reader, dest: sender.dest, sender: sender, coordinator: c,
 		recorder: sender.recorder, publisher: sender.publisher, batchSize: lim.batchSize, capacity: lim.maxInFlight,
 		sendSlots: make(chan struct{}, lim.maxSends), retrySlots: make(chan struct{}, lim.maxRetrySends), exclusiveWork: make(chan func()),
 	}
@@ -250,20 +251,22 @@ func (r *subscriberRelay) createMissingDeliveries(ctx context.Context) bool {
 	}
 }
 
-// checkForMissingDeliveries looks for events that have no delivery to the subscriber, at most once per catchUpInterval. The store
-// remembers how far it has checked, so the next start has less to read.
+// checkForMissingDeliveries looks for events that have no delivery to the subscriber, once per catchUpInterval, or at each
+// call while another node lacks the subscriber or one of its topics. The store remembers how far it has checked, so the next start has
+// less to read.
 //
 // On PostgreSQL it also creates the missing deliveries. Checking only at startup would not be enough there. A node that does not know
 // the subscriber may publish events and leave, without any other node starting afterwards.
 func (r *subscriberRelay) checkForMissingDeliveries(ctx context.Context) {
-	if time.Since(r.catchUpCheckedAt) < catchUpInterval {
+	isExpected := r.coordinator.expectsMissingDeliveries(r.name)
+	if !isExpected && time.Since(r.catchUpCheckedAt) < catchUpInterval {
 		return
 	}
 	r.catchUpCheckedAt = time.Now()
 	checkCtx, cancel := context.WithTimeout(ctx, RecheckInterval) // the loop is blocked meanwhile, and a handler may hold the store
 	defer cancel()
 	lacks, err := r.catchUp.HasMissingDeliveries(checkCtx)
-	if lacks && r.cfg.Ports.Shared && (r.reader.runsSubscriberMaintenance() || r.dest.allNodesCreateMissingDeliveries()) {
+	if lacks && r.cfg.Ports.Shared && (isExpected || r.reader.runsSubscriberMaintenance() || r.dest.allNodesCreateMissingDeliveries()) {
 		err = r.catchUp.Run(ctx)
 	}
 	if err != nil && ctx.Err() == nil {
@@ -297,6 +300,24 @@ type RelayState struct {
 }
 
 func (r *subscriberRelay) state() RelayState {
+	s := r.stateOfStore()
+	r.queue.mu.Lock()
+	defer r.queue.mu.Unlock()
+	for _, g := range r.queue.keys.groups {
+		if !r.reader.deliversAnyKeys() { // then no event waits for this node
+			break
+		}
+		g.backoff.fillRelayState(&s)
+		if g.backoff.isActive() && g.topic != "" {
+			s.Reason = g.topic + ": " + s.Reason
+		}
+	}
+	r.dest.fillRelayState(&s)
+	return s
+}
+
+// stateOfStore is the part of the state that says whether the module's own store pauses the deliveries.
+func (r *subscriberRelay) stateOfStore() RelayState {
 	s := RelayState{Module: r.cfg.Module, Subscriber: r.name}
 	if since, err := r.recorder.results.outage.LastError(); err != nil && r.recorder.results.backpressureDelay() > 0 {
 		s.Resting = true
@@ -306,13 +327,6 @@ func (r *subscriberRelay) state() RelayState {
 	r.queue.mu.Lock()
 	defer r.queue.mu.Unlock()
 	r.queue.readBackoff.fillRelayState(&s)
-	for _, g := range r.queue.keys.groups {
-		g.backoff.fillRelayState(&s)
-		if g.backoff.isActive() && g.topic != "" {
-			s.Reason = g.topic + ": " + s.Reason
-		}
-	}
-	r.dest.fillRelayState(&s)
 	return s
 }
 
@@ -337,7 +351,7 @@ func (r *subscriberRelay) traffic(lastBacklog model.Backlog) Traffic {
 	q := r.queue
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	t.Resting = q.anyGroupBacksOff() || q.readBackoff.isActive()
+	t.Resting = r.reader.deliversAnyKeys() && q.anyGroupBacksOff() || q.readBackoff.isActive()
 	if !q.behind && !r.cfg.Ports.Shared { // the queue has all open deliveries, and is newer than the count
 		if t.Open = q.keys.size; t.Open == 0 {
 			t.Oldest = time.Time{}
