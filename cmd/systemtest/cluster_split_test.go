@@ -69,7 +69,7 @@ func TestCommandsCoverTheCluster(t *testing.T) {
 	require.Contains(t, runCLIInDir(t, s.dir, 1, "events", "ls", "--topic", "order.made"), `publishes topic "order.made"`)
 
 	s.order.Stop()
-	list = runCLIInDir(t, s.dir, 0, "events", "ls", "--topic", "order.created")
+	list = runCLIInDir(t, s.dir, 1, "events", "ls", "--topic", "order.created")
 	require.Contains(t, list, "some events are missing from this list\n  !! module order: its data is on node order, which does not run now\n")
 	why := runCLIInDir(t, s.dir, 1, "why-not-ready", "order")
 	require.Contains(t, why, "order is NOT READY: 0 of 0 instances work\n")

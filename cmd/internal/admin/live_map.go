@@ -31,6 +31,8 @@ type NodeCounters struct {
 	FailedSchedules []FailedSchedule `json:"failed_schedules,omitempty"`
 	// ParkedRuns counts the parked runs of flows, by module.
 	ParkedRuns map[string]int `json:"parked_runs,omitempty"`
+	// Unjoined lists the modules whose events watchers miss, because some of their replicas are not in the cluster.
+	Unjoined []UnjoinedReplicas `json:"unjoined,omitempty"`
 	// StartedAfterCrash is true if the node's previous process ended without an orderly stop.
 	StartedAfterCrash bool `json:"started_after_crash,omitempty"`
 	Brokers

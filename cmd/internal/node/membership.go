@@ -35,7 +35,8 @@ type clusterMembership struct {
 		Withdraw(module string)
 		Events() *events.Admin
 	}
-	calls *rpc.Dispatcher
+	calls    *rpc.Dispatcher
+	unjoined *unjoinedMonitor
 	// fail stops the node with an error.
 	fail func(error)
 	// checkOpenFiles logs a warning if modules that have moved to this node may run out of file descriptors.
@@ -109,6 +110,7 @@ func (m *clusterMembership) join(ctx context.Context) error {
 	if at := m.opener.Ports.All()["node"]; s.Config.InsecureNetwork && !terminal.IsLoopback(at) {
 		m.watchers.Go(func() { m.repeatInsecureWarning(inCluster, at) })
 	}
+	m.watchers.Go(func() { m.unjoined.run(inCluster) })
 	m.watchers.Go(m.renewer.Run)
 	return nil
 }

@@ -1,6 +1,7 @@
 package cmdutil
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -149,6 +150,26 @@ func WriteMissingNodes(w io.Writer, all []MissingNode) {
 	for _, m := range all {
 		fmt.Fprintf(w, "!! node %s is left out: %s\n", m.Node, terminal.Printable(m.Reason))
 	}
+}
+
+// LacksAnswer reports whether a node may have what the others have not found. A node whose release lacks the request has nothing to
+// report, so it counts only if no node has answered.
+func LacksAnswer[T any](responses []NodeResponse[T]) bool {
+	hasAnswer := false
+	for _, r := range responses {
+		if r.Err != nil && !r.AsMissingNode().TooOld {
+			return true
+		}
+		hasAnswer = hasAnswer || r.Err == nil
+	}
+	return !hasAnswer
+}
+
+// NoAnswerError is the error of a command that has found nothing while some nodes have not answered. A script must not take that for an
+// empty result. what names the things that the command has looked for. advice may be empty.
+func NoAnswerError(what, advice string) error {
+	return exit.Errorf(cmp.Or(advice, "check the nodes with holon members, then repeat the command"),
+		"cannot tell whether there are such %s, because the answer of a node is missing", what)
 }
 
 // FindMember returns the node with this name, and whether the list has it.

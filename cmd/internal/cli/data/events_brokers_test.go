@@ -243,7 +243,7 @@ inlets:
 	require.Regexp(t, `^1201 events go to outlet.both again, as replay \S+,\S+\n$`, o.typed(exit.OK, "events replay --subscriber outlet.both --all"))
 	require.Regexp(t, `^1 event goes .*\n$`, o.typed(exit.OK, "events replay --subscriber outlet.both --topic shop.noted"))
 	require.Regexp(t, `^1 event goes .*\n!! not done for module stock: .* --node b\n$`, o.typed(exit.OK, "events replay --subscriber outlet.both --all --node a"))
-	require.Regexp(t, `"missing": \[\s+"module stock`, o.typed(exit.OK, "events retry --subscriber outlet.both --node a -o json"))
+	require.Regexp(t, `"missing": \[\s+"module stock`, o.typed(exit.Failed, "events retry --subscriber outlet.both --node a -o json"))
 	ofStock := o.sees("events ls --topic stock.noted", `(\S+) +stock.noted`)[1]
 	require.Contains(t, o.typed(exit.OK, "events replay --subscriber outlet.both --id "+ofStock), "1 event goes")
 	o.sees("events ls --state waiting", "no such events")

@@ -42,9 +42,14 @@ func newEventsListCommand(e program.CommandEnvironment) *cobra.Command {
 				return err
 			}
 			if output == "json" {
-				return terminal.PrintJSON(c, l)
+				err = terminal.PrintJSON(c, l)
+			} else {
+				err = writeEvents(l, c.OutOrStdout(), time.Now(), e.Program.Name, nextPageCommand(c, l.Next))
 			}
-			return writeEvents(l, c.OutOrStdout(), time.Now(), e.Program.Name, nextPageCommand(c, l.Next))
+			if err == nil && len(l.Items) == 0 && len(l.Missing) > 0 {
+				return cmdutil.NoAnswerError("events", "check the nodes with holon members; if the search took too long, narrow it with --since")
+			}
+			return err
 		},
 	}
 	finder.AddFlags(c)

@@ -283,10 +283,13 @@ func queueMatchesEventFilter(s admin.Selection, b admin.BacklogStatus) bool {
 
 // printResult prints the given result line, and a warning for each node or module that the request did not reach. With -o json, it
 // prints ch instead. It returns sendErr, the error from sending the request. It prints nothing if the request failed before changing
-// anything.
+// anything. It also fails if nothing has changed and the request has not reached some node.
 func (ch *eventChangeSender) printResult(c *cobra.Command, output terminal.OutputFormat, line string, sendErr error) error {
 	if sendErr != nil && ch.Count == 0 {
 		return sendErr
+	}
+	if ch.Count == 0 && len(ch.Missing) > 0 {
+		sendErr = exit.Errorf("repeat the command for the nodes that it has missed", "nothing has changed, and the answer of a node is missing")
 	}
 	if output == "json" {
 		return cmp.Or(terminal.PrintJSON(c, ch), sendErr)

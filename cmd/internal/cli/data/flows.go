@@ -83,9 +83,11 @@ func newFlowsCommand(e program.CommandEnvironment) *cobra.Command {
 	return cmdutil.CommandGroup(&cobra.Command{Use: "flows", Short: "list the runs of flows; resume, cancel, drop or restart them"}, all...)
 }
 
-// askNodesForRuns returns the responses of the nodes that have answered, and warns of the others. It fails only if no node answers,
-// or if the request must name a tenant.
-func askNodesForRuns[T any](c *cobra.Command, f *flowsCommand, send func(admin.Client, string, *T) error) ([]cmdutil.NodeResponse[T], error) {
+// askNodesForRuns returns the responses of the nodes that have runs, and warns of the nodes that have not answered. It fails if only those
+// can have runs, or if the request must name a tenant.
+func askNodesForRuns[T any](
+	c *cobra.Command, f *flowsCommand, hasRuns func(T) bool, send func(admin.Client, string, *T) error,
+) ([]cmdutil.NodeResponse[T], error) {
 	responses, err := cmdutil.SendToAllNodes(c, f.env, &f.finder, send)
 	if err != nil {
 		return nil, err
@@ -106,13 +108,18 @@ func askNodesForRuns[T any](c *cobra.Command, f *flowsCommand, send func(admin.C
 		return nil, responses[0].Err
 	}
 	cmdutil.WriteMissingNodes(c.ErrOrStderr(), missing)
+	answered = slices.DeleteFunc(answered, func(r cmdutil.NodeResponse[T]) bool { return !hasRuns(r.Reply) })
+	if len(answered) == 0 && cmdutil.LacksAnswer(responses) {
+		return nil, cmdutil.NoAnswerError("runs", "")
+	}
 	return answered, nil
 }
 
 // findRuns asks all nodes, and returns each run once, although replicas share their runs.
 func (f *flowsCommand) findRuns(c *cobra.Command) ([]steps.State, error) {
 	query := url.Values{"flow": {f.flow}, "status": {f.status}, "limit": {strconv.Itoa(f.limit)}}
-	responses, err := askNodesForRuns(c, f, func(n admin.Client, prefix string, l *admin.FlowRunList) error {
+	hasRuns := func(l admin.FlowRunList) bool { return len(l.Items) > 0 }
+	responses, err := askNodesForRuns(c, f, hasRuns, func(n admin.Client, prefix string, l *admin.FlowRunList) error {
 		return n.Get(c.Context(), prefix+"/flows?"+queryWithTenant(query, f.owner.Tenant), l)
 	})
 	runs := []steps.State{}
@@ -162,13 +169,13 @@ func (f *flowsCommand) show(c *cobra.Command, args []string) error {
 		return notFound
 	}
 	query := queryWithTenant(url.Values{"flow": {flow}, "key": {key}}, f.owner.Tenant)
-	responses, err := askNodesForRuns(c, f, func(n admin.Client, prefix string, run *admin.FlowRun) error {
+	hasRun := func(run admin.FlowRun) bool { return run.Flow != "" }
+	responses, err := askNodesForRuns(c, f, hasRun, func(n admin.Client, prefix string, run *admin.FlowRun) error {
 		return readRun(c, n, prefix, query, f.owner.NoTenant, run)
 	})
 	if err != nil {
 		return err
 	}
-	responses = slices.DeleteFunc(responses, func(r cmdutil.NodeResponse[admin.FlowRun]) bool { return r.Reply.Flow == "" })
 	if len(responses) == 0 {
 		return notFound
 	}

@@ -75,7 +75,7 @@ func newRequestsCommand(e program.CommandEnvironment) *cobra.Command {
 			}
 			switch {
 			case output == "json":
-				return terminal.PrintJSON(c, l)
+				return cmp.Or(terminal.PrintJSON(c, l), noAnswerError(l, key))
 			case len(args) == 1:
 				err = writeTrace(c.OutOrStdout(), e, l, n.Name, args[0], allSQL)
 			case len(l.Items) == 0:
@@ -83,7 +83,7 @@ func newRequestsCommand(e program.CommandEnvironment) *cobra.Command {
 			default:
 				err = writeRequests(c.OutOrStdout(), l.Items)
 			}
-			return cmp.Or(err, writeEventsOfRequests(c.OutOrStdout(), l))
+			return cmp.Or(err, writeEventsOfRequests(c.OutOrStdout(), l), noAnswerError(l, key))
 		},
 	}
 	finder.AddFlags(c)
@@ -98,6 +98,16 @@ func newRequestsCommand(e program.CommandEnvironment) *cobra.Command {
 	c.Flags().BoolVar(&allSQL, "all-sql", false, "show holon's own SQL statements on the time line too")
 	c.Flags().IntVar(&limit, "limit", admin.DefaultRows, fmt.Sprintf("maximum number of requests, up to %d", admin.MaxRows))
 	return c
+}
+
+// noAnswerError returns an error if a search of all nodes, for an event key or a trace, has found nothing and lacks a node's answer.
+func noAnswerError(l admin.RequestList, key string) error {
+	lacksEvents := key != "" && len(l.Events) == 0 && len(l.EventsMissing) > 0
+	lacksTrace := l.Timeline != nil && len(l.Timeline.Steps)+len(l.Timeline.Causes) == 0 && len(l.Timeline.Missing) > 0
+	if len(l.Items) == 0 && (lacksEvents || lacksTrace) {
+		return cmdutil.NoAnswerError("requests", "")
+	}
+	return nil
 }
 
 func writeRequests(w io.Writer, list []web.Request) error {

@@ -54,9 +54,14 @@ func newCanaryListCommand(e program.CommandEnvironment) *cobra.Command {
 			}
 			l := mergeCanaryStates(responses)
 			if output == "json" {
-				return terminal.PrintJSON(c, l)
+				err = terminal.PrintJSON(c, l)
+			} else {
+				err = l.print(c.OutOrStdout())
 			}
-			return l.print(c.OutOrStdout())
+			if err == nil && len(l.Items) == 0 && cmdutil.LacksAnswer(responses) {
+				return cmdutil.NoAnswerError("guards", "")
+			}
+			return err
 		},
 	}
 	finder.AddFlags(c)

@@ -47,7 +47,7 @@ func TestCanaryNamesTheNodesThatItMisses(t *testing.T) {
 !! node away is left out: node away: no connection
 !! node old is left out: it runs an older release, which does not have this command
 `
-	require.Contains(t, typed(exit.OK, "canary", "ls"), missing)
-	require.Contains(t, typed(exit.OK, "canary", "ls", "-o", "json"), `"too_old": true`)
+	require.Contains(t, typed(exit.Failed, "canary", "ls"), missing)
+	require.Contains(t, typed(exit.Failed, "canary", "ls", "-o", "json"), `"too_old": true`)
 	require.Contains(t, typed(exit.Failed, "canary", "retry", "shop"), missing+"holon: the version may still be pulled on 1 node: away\n")
 }

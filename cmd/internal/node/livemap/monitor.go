@@ -180,7 +180,8 @@ func (m *Monitor) buildSnapshot(ctx context.Context, tracker *nodeTracker) *mapS
 	moves := unfinishedMoves(nodes)
 	snap.Moves = describeActiveMoves(moves)
 	snap.Problems = slices.Concat(findProblems(m.Modules, m.moduleHistory.missingSinceByModule(), nodes, snap.Edges, m.Advice),
-		moveProblems(moves, m.Advice), scheduleProblems(nodes, m.Advice), canaryProblems(nodes, m.Advice), brokerProblems(snap.Brokers, m.Advice))
+		moveProblems(moves, m.Advice), scheduleProblems(nodes, m.Advice), canaryProblems(nodes, m.Advice), brokerProblems(snap.Brokers, m.Advice),
+		unjoinedProblems(nodes, m.Advice))
 	SuggestMoveCommands(snap.Problems, moves, m.Advice)
 	for _, n := range nodes {
 		m.incidents.recordCounters(n, now)

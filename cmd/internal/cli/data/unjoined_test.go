@@ -1,0 +1,47 @@
+package data_test
+
+import (
+	"context"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal/exit"
+	"holon/modules"
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage/postgres/postgrestest"
+	"holon/transport/contract"
+)
+
+// TestOperatorSeesAnUnjoinedReplica runs two replicas of a publisher. The subscriber's node has joined only the first.
+func TestOperatorSeesAnUnjoinedReplica(t *testing.T) {
+	testenv.Slow(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	shop := noting("shop", 100)
+	noted := shop.Public[0].(contract.Topic[note])
+	invite := modules.New(contract.Contract{Module: "invite"}, modules.Job(noted, func(context.Context, note) error { return nil }),
+		modules.Watch(noted, func(context.Context, note) {}))
+	joined := operator{t: t, dir: t.TempDir(), program: program.Program{Name: "holon", Version: "0.1.0", Modules: []modules.Module{shop, invite}}}
+	alone := operator{t: t, dir: t.TempDir(), program: joined.program}
+	database := postgrestest.Database(t)
+	joined.typed(exit.OK, "db init "+database)
+	run := "run --log-format text --admin-addr 127.0.0.1:0 --node-addr 127.0.0.1:0 --gossip-addr 127.0.0.1:0 --database " + database
+	joinedLog := joined.background(run + " --name a -m shop")
+	gossip := joined.await(joinedLog.String, `gossip on (\S+)\)`)[1]
+	joined.await(joined.background(run+" --name c -m invite --join "+gossip).String, "node ready")
+	aloneLog := alone.background(run + " --name b -m shop")
+	alone.await(aloneLog.String, "node ready")
+
+	alone.typed(exit.OK, "schedules run shop.note")
+	alone.sees("events ls", `(?s)shop +invite.jobs +0 .* delivered `)
+
+	const loss = `live updates are lost: 1 replica of shop has not joined this cluster, and watchers \(module invite\) .* --join`
+	for o, log := range map[*operator]*liveOutput{&joined: joinedLog, &alone: aloneLog} {
+		o.await(log.String, `watchers miss events.* of=shop replicas=1 .*module invite`)
+		o.sees("describe --cluster", loss)
+		o.sees("top --once -o json", loss)
+	}
+	require.NotContains(t, aloneLog.String(), "no node serves")
+}
