@@ -143,6 +143,11 @@ func TestEventsFlowBesideAnUnequalReplica(t *testing.T) {
 			older, _ := handlersAndJobs(len(subscribers), "", wasCounted)
 			startLoneReplica(t, p, "old", older).runSubscribers(t, acceptAll)
 		}},
+		{name: "older flow", events: 40, startOther: func(t *testing.T, p storage.Params, subscribers []contract.Subscriber) {
+			startLoneReplica(t, p, "old", subscribers).runSubscribers(t, func(*message.Message) (verdict, reason string) {
+				return "upgrade", "the run needs version 2"
+			})
+		}},
 		{name: "older program on holon 0.5", events: 40, startOther: func(t *testing.T, p storage.Params, _ []contract.Subscriber) {
 			holdLeaseOfRelease05(t, p, nil)
 		}},

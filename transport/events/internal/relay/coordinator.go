@@ -20,6 +20,8 @@ const (
 	// lasts.
 	HeartbeatInterval = time.Second
 	leaseDuration     = 3 * time.Second
+	// tooOldDuration is how long a node leaves a subscriber to other nodes, after an event has needed a newer release of it.
+	tooOldDuration = 10 * time.Minute
 )
 
 // coordinator decides which of a module's deliveries and background tasks this node is responsible for. It is a singleNodeCoordinator on SQLite,
@@ -197,6 +199,9 @@ func (c *leaseCoordinator) currentOffers() []offer {
 	}
 	for _, s := range c.cfg.Subscribers {
 		o := offer{name: s.Name, hasJobs: !jobs.LimitsOf(s).IsBatched(), isUnreachable: !c.cfg.reaches(s.Name)}
+		if at := c.subscribers[s.Name].reader.queue.neededUpgradeAt.Load(); at != nil {
+			o.isTooOld = time.Since(*at) < tooOldDuration
+		}
 		for _, topic := range s.Topics {
 			if info := topic.Info(); info.Module() == c.cfg.Module {
 				o.schemas += info.Schema

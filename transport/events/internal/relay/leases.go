@@ -3,6 +3,7 @@ package relay
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,7 +15,7 @@ import (
 // The name of a lease says what its node can do. It is a comma-separated list: an id that is new at each start of the node, the node's
 // offers, and an end mark. For example:
 //
-//	ID,outlet.warehouse,#bank,user.orders,*3,+invoice.jobs,-mail.events,=
+//	ID,outlet.warehouse,#bank,user.orders,*3,+invoice.jobs,!,-mail.events,=
 //
 // Releases up to 0.5 write and read only the plain names of subscribers with batches, and the inlets. They ignore the other entries, so
 // no subscriber's name may begin with one of these marks.
@@ -22,8 +23,10 @@ const (
 	inletMark       = "#"
 	jobsMark        = "+"
 	unreachableMark = "-"
-	// schemasMark precedes offer.schemas of the entry before. It is left out if that number is 1.
+	// schemasMark precedes offer.schemas of the subscriber before. It is left out if that number is 1.
 	schemasMark = "*"
+	// tooOldMark is an entry that sets offer.isTooOld of the subscriber before.
+	tooOldMark = "!"
 	// endMark begins the last entry. If some offers did not fit, a digest of all offers follows the mark.
 	endMark = "="
 	// maxLeaseNameLength bounds the name up to the end mark, in bytes, because a database index has the name as its key.
@@ -38,6 +41,8 @@ type offer struct {
 	hasJobs bool
 	// isUnreachable is true while the node reaches no instance that has the subscriber.
 	isUnreachable bool
+	// isTooOld is true if the node has recently found only instances that need an upgrade for an event, such as for a newer flow.
+	isTooOld bool
 	// schemas is the sum of the schema numbers of the subscriber's topics. It rises when a release adds a topic or a schema.
 	schemas int
 }
@@ -53,15 +58,22 @@ func (o offer) String() string {
 	if o.schemas > 1 {
 		entry += "," + schemasMark + strconv.Itoa(o.schemas)
 	}
+	if o.isTooOld {
+		entry += "," + tooOldMark
+	}
 	return entry
 }
 
 // rank is higher for a node that can deliver more of the subscriber's events.
 func (o offer) rank() int {
-	if o.isUnreachable {
+	switch {
+	case o.isUnreachable:
 		return 0
+	case o.isTooOld:
+		return o.schemas
+	default:
+		return math.MaxInt32/2 + o.schemas
 	}
-	return o.schemas
 }
 
 // leaseName returns the name of a node's lease, with as many of its offers as fit.
@@ -109,8 +121,10 @@ func parseLease(name string) *lease {
 		}
 		if number, isNumber := strings.CutPrefix(entry, schemasMark); isNumber {
 			last.schemas, _ = strconv.Atoi(number)
+		} else if entry == tooOldMark {
+			last.isTooOld = true
 		} else {
-			last.schemas = 1
+			last = offer{schemas: 1}
 			last.name, last.isUnreachable = strings.CutPrefix(entry, unreachableMark)
 			last.name, last.hasJobs = strings.CutPrefix(last.name, jobsMark)
 		}

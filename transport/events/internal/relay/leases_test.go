@@ -52,7 +52,9 @@ func TestEachShardGoesToANodeThatCanDeliverIt(t *testing.T) {
 				hasJobs = random.IntN(2) == 0 // a release may turn a handler into a job
 			}
 			if random.IntN(4) > 0 {
-				own = append(own, offer{name: subscriber, hasJobs: hasJobs, isUnreachable: random.IntN(3) == 0, schemas: 1 + random.IntN(2)})
+				own = append(own, offer{
+					name: subscriber, hasJobs: hasJobs, isUnreachable: random.IntN(3) == 0, isTooOld: random.IntN(3) == 0, schemas: 1 + random.IntN(2),
+				})
 				bestRank = max(bestRank, own[len(own)-1].rank())
 			}
 			names = append(names, leaseName(fmt.Sprint(round, "n", i), own))

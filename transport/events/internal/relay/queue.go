@@ -37,6 +37,8 @@ type queue struct {
 	// retryNowCalls counts the requests to skip the backoff (calls of retryNow). A sender reads it before and after a Publish, to
 	// notice a request that came while its batch was in flight.
 	retryNowCalls atomic.Uint32
+	// neededUpgradeAt is when a delivery last began to wait for an upgrade of the subscriber. It is nil if none has.
+	neededUpgradeAt atomic.Pointer[time.Time]
 
 	// mu guards the fields below, the queued deliveries, and the state of the subscriber's reader and destination.
 	mu   sync.Mutex

@@ -159,6 +159,7 @@ func (r *resultRecorder) awaitUpgrade(d *queuedDelivery, err error) {
 	now := time.Now()
 	r.metrics.countOutcome("postponed", 1)
 	r.savePostponeReason(d, err, true)
+	r.queue.neededUpgradeAt.Store(&now)
 	r.queue.requeue(d, func() time.Time {
 		d.postponements++
 		return now.Add(wake.Jitter(upgradeBackoff.Delay(d.postponements)))
