@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -130,9 +131,12 @@ func TestDrainOnADatabaseAsWritten(t *testing.T) {
 	o.stopAndVerify()
 }
 
+// initdbCommand creates the data folder of a server for startPostgresShell.
+const initdbCommand = "initdb -U holon -A trust -E UTF8 --locale=C --no-sync --wal-segsize=1"
+
 // startPostgresShell starts a new PostgreSQL server. It returns a shell of the server's user, a folder for backups, and the server's
-// address.
-func startPostgresShell(t *testing.T) (sh *shell, backups, addr string) {
+// address. The shell looks for programs in the folders first, and then in PATH.
+func startPostgresShell(t *testing.T, folders ...string) (sh *shell, backups, addr string) {
 	t.Helper()
 	tools, _ := filepath.Glob("/usr/lib/postgresql/*/bin")
 	if _, err := exec.LookPath("initdb"); err != nil && len(tools) == 0 {
@@ -143,7 +147,7 @@ func startPostgresShell(t *testing.T) (sh *shell, backups, addr string) {
 	host, port, _ := strings.Cut(addr, ":")
 
 	bash := exec.Command("bash") // it outlasts the test's context, to stop the server
-	bash.Dir, bash.Env = home, []string{"PATH=" + strings.Join(append([]string{os.Getenv("PATH")}, tools...), ":"), "HOME=" + home,
+	bash.Dir, bash.Env = home, []string{"PATH=" + strings.Join(slices.Concat(folders, []string{os.Getenv("PATH")}, tools), ":"), "HOME=" + home,
 		"PGDATA=" + home + "/data", "PGHOST=" + host, "PGPORT=" + port, "PGUSER=holon"}
 	if os.Getuid() == 0 { // the server refuses to run as root
 		require.NoError(t, os.Chown(home, serviceUser, serviceUser))
@@ -152,7 +156,7 @@ func startPostgresShell(t *testing.T) (sh *shell, backups, addr string) {
 	sh = startShell(t, bash)
 	t.Cleanup(sh.close)
 	sh.expect(exit.OK, "trap 'pg_ctl stop -m immediate >/dev/null 2>&1; exit 0' EXIT")
-	sh.expect(exit.OK, "mkdir backups && initdb -U holon -A trust -E UTF8 --locale=C --no-sync --wal-segsize=1")
+	sh.expect(exit.OK, "mkdir backups && "+initdbCommand)
 	sh.expect(exit.OK, `printf '%s\n' "listen_addresses='`+host+`'" "unix_socket_directories=''" max_connections=300 fsync=off >>data/postgresql.conf`)
 	sh.expect(exit.OK, "pg_ctl start -l backups/server.log")
 	return sh, filepath.Join(home, "backups"), addr
