@@ -1,9 +1,11 @@
 -- +goose Up
--- What the module has announced. Without a rowid there is one tree, kept in the order of ids: a new event goes to its
--- right edge, and a page of a list, the tail and what is to be forgotten are ranges of it. The payload is last, so that
--- a list does not follow it to its overflow pages.
+-- Revised for new databases.
+-- What the module has announced. The payload is last, so that a list does not follow it to its overflow pages.
+--
+-- In the stores of releases up to 0.5, this table is WITHOUT ROWID, and every statement must work with both forms. There, each row above
+-- 1,000 bytes takes an overflow page of its own.
 CREATE TABLE events (
-  id          text PRIMARY KEY,
+  id          text NOT NULL PRIMARY KEY,
   topic       text NOT NULL,
   key         text NOT NULL,
   version     bigint NOT NULL,
@@ -13,7 +15,7 @@ CREATE TABLE events (
   cause       text NOT NULL,
   subscribers text NOT NULL,
   data        blob NOT NULL
-) WITHOUT ROWID;
+);
 
 -- Who has yet to get an event. There is no index but the id: the relay keeps the order in memory, every announcement
 -- would pay for one, and what is done leaves the table.

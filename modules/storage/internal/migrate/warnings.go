@@ -155,6 +155,9 @@ func (s *Set) WarnAboutEditedMigrations(ctx context.Context, db *sql.DB, h Histo
 		if err != nil {
 			return err
 		}
+		if strings.Contains(string(text), revisedMark) {
+			continue
+		}
 		recorded, isRecorded := digests[source.Version]
 		switch current := migrationDigest(string(text)); {
 		case !isRecorded:
@@ -169,6 +172,9 @@ func (s *Set) WarnAboutEditedMigrations(ctx context.Context, db *sql.DB, h Histo
 	}
 	return nil
 }
+
+// revisedMark is a line in a migration of holon's own components, whose text was changed on purpose for new databases only.
+const revisedMark = "\n-- Revised for new databases.\n"
 
 // migrationHashKey returns the key for the migration hashes of a module or component in the table holon_migrations. The key is normally the
 // name. If a module and a component have the same name, the module's key is "module <name>". Earlier releases mixed the hashes of both
