@@ -123,21 +123,27 @@ func (t *table) hasReplicaOfRelease05(ctx context.Context) (bool, error) {
 	return len(nodes) > 0, err
 }
 
-// expiredRuns selects the rows that have expired by the time $1.
-const expiredRuns = `FROM {holon_flow_runs} WHERE expires > 0 AND expires <= $1`
+// expiredRuns selects the rows that have expired from the time $2 on, and by the time $1.
+const expiredRuns = `FROM {holon_flow_runs} WHERE expires > 0 AND expires BETWEEN $2 AND $1`
 
-// survey counts the parked runs, and reports whether any row has expired.
-func (t *table) survey(ctx context.Context, now time.Time) (parked int64, hasExpired bool, err error) {
+// survey counts the parked runs, and reports whether any row has expired from the Unix microsecond from on.
+func (t *table) survey(ctx context.Context, from int64, now time.Time) (parked int64, hasExpired bool, err error) {
 	query := t.own(`SELECT count(*), EXISTS (SELECT 1 ` + expiredRuns + `) FROM {holon_flow_runs} WHERE status = 'parked'`)
-	err = t.sql.QueryRowContext(ctx, query, now.UnixMicro()).Scan(&parked, &hasExpired)
+	err = t.sql.QueryRowContext(ctx, query, now.UnixMicro(), from).Scan(&parked, &hasExpired)
 	return parked, hasExpired, err
 }
 
-// deleteExpired deletes up to limit expired rows.
-func (t *table) deleteExpired(ctx context.Context, now time.Time, limit int) error {
-	statement := t.own(`DELETE ` + expiredRuns + ` AND (key, flow) IN (SELECT key, flow ` + expiredRuns + ` LIMIT $2)`)
-	_, err := t.sql.ExecContext(storage.Freeing(ctx), statement, now.UnixMicro(), limit)
-	return err
+// deleteExpired deletes the first limit rows that have expired from the Unix microsecond from on. It returns when the last of them expired.
+func (t *table) deleteExpired(ctx context.Context, from int64, now time.Time, limit int) (last int64, err error) {
+	statement := t.own(`DELETE ` + expiredRuns + ` AND (key, flow) IN (SELECT key, flow ` + expiredRuns + ` ORDER BY expires LIMIT $3) RETURNING expires`)
+	last = from
+	err = forEachRow(storage.Freeing(ctx), t.sql, func(scan scanFunc) error {
+		var expires int64
+		err := scan(&expires)
+		last = max(last, expires)
+		return err
+	}, statement, now.UnixMicro(), from, limit)
+	return last, err
 }
 
 // parkOpenRuns parks all open runs with a problem, and returns their number.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -21,6 +22,8 @@ const (
 	// searchOverlap is how far a search for newly parked runs reaches back before the last one. It allows for late commits, and for clocks
 	// that differ.
 	searchOverlap = time.Minute
+	// roundsPerFullSearch is how often the search for expired runs starts from the beginning, to find those that a restore has brought back.
+	roundsPerFullSearch = 120
 )
 
 // Upkeep is the background worker of a module with flows.
@@ -31,6 +34,10 @@ type Upkeep struct {
 	running sync.WaitGroup
 	// searchFrom is the time of parking, in Unix microseconds, before which resumeHiddenRuns has seen all runs.
 	searchFrom atomic.Int64
+	// deletedUpTo is when the last run that this node has deleted had expired, in Unix microseconds. The search for expired runs begins
+	// there, because PostgreSQL keeps the deleted rows while any older transaction is open.
+	deletedUpTo atomic.Int64
+	rounds      atomic.Int64
 }
 
 // NewUpkeep returns the worker of a store, and registers its metrics.
@@ -70,21 +77,30 @@ func (u *Upkeep) RunOnce(ctx context.Context) {
 	if err := u.watchRelease05(ctx); err != nil { // the next round tries again
 		p.Log.DebugContext(ctx, "cannot look for runs of flows that release 0.5 has parked", "err", err)
 	}
+	if u.rounds.Add(1)%roundsPerFullSearch == 0 {
+		u.deletedUpTo.Store(0)
+	}
 	for {
-		parked, hasExpired, err := u.store.table.survey(ctx, p.Now())
+		from := u.deletedUpTo.Load()
+		if !p.Outbox.IsLeader() {
+			from = math.MaxInt64
+		}
+		parked, hasExpired, err := u.store.table.survey(ctx, from, p.Now())
 		if err != nil { // the module's health check reports a database that cannot be read
 			return
 		}
 		u.parked.Store(parked)
-		if !hasExpired || !p.Outbox.IsLeader() {
+		if !hasExpired {
 			return
 		}
-		if err := u.store.table.deleteExpired(ctx, p.Now(), deleteBatchSize); err != nil {
+		last, err := u.store.table.deleteExpired(ctx, from, p.Now(), deleteBatchSize)
+		if err != nil {
 			if ctx.Err() == nil {
 				p.Log.Error("cannot delete the expired runs of flows", "err", err)
 			}
 			return
 		}
+		u.deletedUpTo.Store(last)
 	}
 }
 

@@ -166,7 +166,7 @@ func TestCleanup(t *testing.T) {
 func TestStatementsUseIndexes(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
-	for statement, args := range map[string][]any{findSQL: {"", "", "", 0}, countClaimsSQL: {"", "", 0, ""}, removeExpiredSQL: {0, 1}} {
+	for statement, args := range map[string][]any{findSQL: {"", "", "", 0}, countClaimsSQL: {"", "", 0, ""}, removeExpiredSQL: {0, 1, 0}} {
 		rows, err := f.db.QueryContext(t.Context(), "EXPLAIN QUERY PLAN "+owntables.Qualify("", statement), args...)
 		require.NoError(t, err)
 		var plan string

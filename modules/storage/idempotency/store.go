@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"math"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -62,7 +64,8 @@ const (
 	countClaimsSQL = `SELECT count(*) FROM {stored_replies} WHERE subject = $1 AND operation = $2 AND answer = 'request' AND created_at >= $3
 		AND (key = '0' OR $4 = '0')`
 	removeExpiredSQL = `DELETE FROM {stored_replies} WHERE (subject, operation, key) IN (
-		SELECT a.subject, a.operation, a.key FROM {stored_replies} a WHERE a.created_at < $1 LIMIT $2)`
+		SELECT a.subject, a.operation, a.key FROM {stored_replies} a WHERE a.created_at >= $3 AND a.created_at < $1 ORDER BY a.created_at LIMIT $2)
+		RETURNING created_at`
 )
 
 // New adds the table of replies to a database that is not open yet, and returns its Store. holon calls it for a module.
@@ -221,13 +224,13 @@ func (s *Store) Stop() {
 	s.cleanup.Wait()
 }
 
+// removeExpired deletes the expired replies in batches. Each batch begins where the last has ended, because PostgreSQL keeps the deleted
+// rows while any older transaction is open.
 func (s *Store) removeExpired(ctx context.Context) {
-	for removed := int64(cleanupBatchSize); removed == cleanupBatchSize; {
-		err := s.queries.Write(ctx, func(ctx context.Context, q statements) error {
-			result, err := q.removeExpired.ExecContext(ctx, s.now().Add(-TTL).UnixMicro(), cleanupBatchSize)
-			if err == nil {
-				removed, err = result.RowsAffected()
-			}
+	for from := int64(math.MinInt64); ; {
+		var times []int64
+		err := s.queries.Write(ctx, func(ctx context.Context, q statements) (err error) {
+			times, err = q.removeBatch(ctx, from, s.now().Add(-TTL))
 			return err
 		})
 		if err != nil {
@@ -236,5 +239,26 @@ func (s *Store) removeExpired(ctx context.Context) {
 			}
 			return
 		}
+		if len(times) < cleanupBatchSize {
+			return
+		}
+		from = slices.Max(times)
 	}
+}
+
+// removeBatch deletes the oldest replies that were stored from the Unix microsecond from on, and before cutoff. It returns their times.
+func (q statements) removeBatch(ctx context.Context, from int64, cutoff time.Time) (times []int64, err error) {
+	rows, err := q.removeExpired.QueryContext(ctx, cutoff.UnixMicro(), cleanupBatchSize, from)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = rows.Close() }() // rows.Err reports any error
+	for rows.Next() {
+		var stored int64
+		if err := rows.Scan(&stored); err != nil {
+			return nil, err
+		}
+		times = append(times, stored)
+	}
+	return times, rows.Err()
 }
