@@ -489,7 +489,8 @@ func (o *Outbox) Start(ctx context.Context) error {
 	flushCtx := context.WithoutCancel(ctx)
 	ctx, cancel := context.WithCancel(flushCtx)
 	var running wake.InFlight
-	for _, run := range []func(context.Context){o.relay.Run, o.backlog.run, o.timers.run, o.mover.run, o.disk.run, o.cleanUpEvents} {
+	indexes := model.IndexMaintenance(o.ports.Log, o.log)
+	for _, run := range []func(context.Context){o.relay.Run, o.backlog.run, o.timers.run, o.mover.run, o.disk.run, o.cleanUpEvents, indexes} {
 		running.Begin()
 		go func() {
 			defer running.End()

@@ -12,10 +12,10 @@ import (
 // A stored key has three parts: the author's key, the tenant's ID, and the name of the context value. The name ends in notStringMark
 // unless the value is a JSON string. The key of a module without tenants, and that of work for all tenants, is the author's key alone.
 //
-// The separator is a noncharacter, which Unicode reserves for a program's internal use. Both engines store it in a text column.
+// Separator stands between them. It is a noncharacter, which Unicode reserves for a program's internal use. Both engines store it in a text column.
 const (
 	separatorRune = '\uFDD0'
-	separator     = string(separatorRune)
+	Separator     = string(separatorRune)
 	notStringMark = "#"
 )
 
@@ -29,7 +29,7 @@ func (n Name) Key(ctx context.Context, what, key string) (string, error) {
 	if t.IsMissing() {
 		return "", n.MissingError(what)
 	}
-	if strings.Contains(key, separator) {
+	if strings.Contains(key, Separator) {
 		return "", status.New(status.Invalid, "", "the key of %s must not contain the noncharacter %U", what, separatorRune)
 	}
 	return t.Key(key), nil
@@ -41,15 +41,15 @@ func (t Tenant) Key(key string) string {
 	case t.ID == "":
 		return key
 	case t.isString:
-		return key + separator + t.ID + separator + string(t.name)
+		return key + Separator + t.ID + Separator + string(t.name)
 	}
-	return key + separator + t.ID + separator + string(t.name) + notStringMark
+	return key + Separator + t.ID + Separator + string(t.name) + notStringMark
 }
 
 // Split is the reverse of [Tenant.Key]. The tenant is missing for a key that belongs to no single tenant.
 func Split(stored string) (key string, t Tenant) {
-	key, rest, _ := strings.Cut(stored, separator)
-	id, name, isScoped := strings.Cut(rest, separator)
+	key, rest, _ := strings.Cut(stored, Separator)
+	id, name, isScoped := strings.Cut(rest, Separator)
 	if !isScoped {
 		return stored, Tenant{}
 	}
@@ -64,7 +64,7 @@ func PlainKey(stored string) string {
 }
 
 // Sanitize is like [PlainKey], for a key that may come from outside the program. The result cannot pass for a part of a tenant's key.
-func Sanitize(key string) string { return strings.ReplaceAll(PlainKey(key), separator, "\uFFFD") }
+func Sanitize(key string) string { return strings.ReplaceAll(PlainKey(key), Separator, "\uFFFD") }
 
 // ByTenant groups stored keys by their tenants, in the order of their first keys. It yields the authors' keys.
 func ByTenant(stored []string) iter.Seq2[Tenant, []string] {
@@ -94,20 +94,20 @@ func PatternOf(key, id string) Pattern {
 	if id == "" {
 		return Pattern(key)
 	}
-	return Pattern(key + separator + id)
+	return Pattern(key + Separator + id)
 }
 
 // Matches reports whether p selects a stored key.
 func (p Pattern) Matches(stored string) bool {
-	wanted := string(p) + separator
-	if strings.HasPrefix(string(p), separator) {
+	wanted := string(p) + Separator
+	if strings.HasPrefix(string(p), Separator) {
 		return strings.Contains(stored, wanted)
 	}
-	return p == "" || strings.HasPrefix(stored+separator, wanted)
+	return p == "" || strings.HasPrefix(stored+Separator, wanted)
 }
 
 // MatchesSQL returns [Pattern.Matches] as a condition for both engines. parameter holds the pattern as a string, as in "$1".
 func MatchesSQL(parameter, column string) string {
 	return fmt.Sprintf(`(%[1]s = '' OR substr(%[2]s || '%[3]s', 1, length(%[1]s) + 1) = %[1]s || '%[3]s'
-		OR substr(%[1]s, 1, 1) = '%[3]s' AND replace(%[2]s, %[1]s || '%[3]s', '') <> %[2]s)`, parameter, column, separator)
+		OR substr(%[1]s, 1, 1) = '%[3]s' AND replace(%[2]s, %[1]s || '%[3]s', '') <> %[2]s)`, parameter, column, Separator)
 }

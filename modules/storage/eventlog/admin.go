@@ -49,13 +49,15 @@ func (a *adminStore) List(ctx context.Context, f events.Filter) (entries []event
 
 // selectEntries lists the unfinished deliveries with their events. It starts from the table of deliveries, which is small even if
 // there are millions of events. $9 is the page size minus one. The inner query skips $9 matches, and the result ends with the event of
-// the next match.
-var selectEntries = logSQL.addPerEngine(fmt.Sprintf(entriesWithFilter, deliveryFilterSQLite), fmt.Sprintf(entriesWithFilter, deliveryFilterPostgres))
+// the next match. PostgreSQL gets a lateral join, because a plain join could scan all events.
+var selectEntries = logSQL.addPerEngine(
+	fmt.Sprintf(entriesWithFilter, deliveryFilterSQLite, `{events} e ON e.id = d.event`),
+	fmt.Sprintf(entriesWithFilter, deliveryFilterPostgres, `LATERAL (SELECT * FROM {events} WHERE id = d.event LIMIT 1) AS e ON true`))
 
 const entriesWithFilter = `SELECT d.event, coalesce(e.topic, ''), d.key, coalesce(e.version, 0), coalesce(e.schema, 0),
 		coalesce(e.time, 0), coalesce(e.trace, ''), coalesce(e.cause, ''),
 		d.subscriber, d.replay, ` + deliveryState + `, d.attempts, d.due, d.reason
-	FROM {deliveries} d LEFT JOIN {events} e ON e.id = d.event
+	FROM {deliveries} d LEFT JOIN %[2]s
 	WHERE %[1]s AND d.event >= coalesce(
 		(SELECT d.event FROM {deliveries} d WHERE %[1]s ORDER BY d.event DESC LIMIT 1 OFFSET $9), '')
 	ORDER BY d.event DESC, d.id`
@@ -84,14 +86,15 @@ var (
 	// For the state Delivered, the SQLite statement skips events without a finished delivery. A long backlog would otherwise produce
 	// many batches without a match. On PostgreSQL, the Go code discards such events instead.
 	selectEventPage = logSQL.addPerEngine(
-		`SELECT id, topic, key, version, schema, time, trace, cause, subscribers FROM {events}
-			WHERE `+eventFilterSQLite+` AND ($7 = '' OR instr(',' || subscribers || ',', ',' || $7 || ',')
-				OR id IN (SELECT event FROM {deliveries} WHERE subscriber = $7 AND replay <> ''))
-			AND ($8 = '' OR `+hasFinishedDelivery+`) ORDER BY id DESC LIMIT $9`,
-		`SELECT id, topic, key, version, schema, time, trace, cause, subscribers FROM {events}
-			WHERE `+eventFilterPostgres+` AND ($7 = '' OR 0 < strpos(',' || subscribers || ',', ',' || $7 || ',')
-				OR id IN (SELECT event FROM {deliveries} WHERE subscriber = $7 AND replay <> ''))
-			AND ($8 = '' OR true) ORDER BY id DESC LIMIT $9`)
+		`SELECT `+pageColumns+` FROM {events} WHERE `+idFilter+` AND `+pageFilterSQLite+` ORDER BY id DESC LIMIT $9`,
+		`SELECT `+pageColumns+` FROM {events} WHERE `+idFilter+` AND `+pageFilterPostgres+` ORDER BY id DESC LIMIT $9`)
+	// selectEventPageOfKey is selectEventPage for a filter with a key.
+	selectEventPageOfKey = logSQL.addPerEngine(eventsOfKeySQL(pageColumns, pageFilterSQLite, pageFilterPostgres, "DESC", "$9"))
+	pageFilterSQLite     = eventFilterSQLite + ` AND ($7 = '' OR instr(',' || subscribers || ',', ',' || $7 || ',') OR ` + isReplayed + `)
+		AND ($8 = '' OR ` + hasFinishedDelivery + `)`
+	pageFilterPostgres = eventFilterPostgres + ` AND ($7 = '' OR 0 < strpos(',' || subscribers || ',', ',' || $7 || ',') OR ` + isReplayed + `)
+		AND ($8 = '' OR true)`
+
 	selectPageDeliveries = logSQL.addPerEngine(
 		`SELECT d.event, d.subscriber, d.replay, `+deliveryState+`, d.attempts, d.due, d.reason
 			FROM {deliveries} d WHERE d.event IN (SELECT value FROM json_each($1)) ORDER BY d.id`,
@@ -103,6 +106,9 @@ var (
 )
 
 const (
+	pageColumns = `id, topic, key, version, schema, time, trace, cause, subscribers`
+	// isReplayed is an SQL condition for events that are being delivered to the subscriber $7 again.
+	isReplayed = `id IN (SELECT event FROM {deliveries} WHERE subscriber = $7 AND replay <> '')`
 	// hasFinishedDelivery is an SQL condition for events that were delivered to the subscriber $7, or to any subscriber if $7 is
 	// empty. A finished delivery is deleted, so the condition looks for a missing row.
 	hasFinishedDelivery = `(id, CASE $7 WHEN '' THEN 1 + length(subscribers) - length(replace(subscribers, ',', '')) ELSE 1 END)
@@ -122,8 +128,12 @@ type eventWithSubscribers struct {
 // listDeliveriesByEvent lists the deliveries that match f, including finished deliveries. A finished delivery has no row any more, so the search
 // starts from the events. It reads them in batches, newest first, and looks up which of their deliveries still exist.
 func (a *adminStore) listDeliveriesByEvent(ctx context.Context, q preparedStatements, f events.Filter) (entries []events.Entry, err error) {
+	selectPage := selectEventPage
+	if f.Key != "" {
+		selectPage = selectEventPageOfKey
+	}
 	for size := minPageSize; ; size = min(2*size, maxPageSize) {
-		page, err := queryAll(ctx, q[selectEventPage], scanEventWithSubscribers, filterArgs(a.db, f, size)...)
+		page, err := queryAll(ctx, q[selectPage], scanEventWithSubscribers, filterArgs(a.db, f, size)...)
 		if err != nil || len(page) == 0 {
 			return entries, err
 		}
@@ -268,7 +278,7 @@ var (
 			WHERE `+idInListPostgres+` AND ($2 = '' OR `+deliveryState+` = $2) ON CONFLICT DO NOTHING`)
 	// selectOldestDeliveries selects the oldest deliveries of the subscriber $1 with ids above $2. The subqueries and the CASE hide
 	// the conditions from PostgreSQL's planner, whose statistics of a queue table are usually wrong.
-	selectOldestDeliveries = logSQL.addForBothEngines(`SELECT d.id, d.event, coalesce((SELECT time FROM {events} WHERE id = d.event), 0) FROM {deliveries} d
+	selectOldestDeliveries = logSQL.addForBothEngines(`SELECT d.id, d.event, coalesce((SELECT time FROM {events} WHERE id = d.event), 0), d.parked FROM {deliveries} d
 		WHERE d.id > (SELECT CAST($2 AS bigint)) AND CASE WHEN d.subscriber = $1 THEN d.replay = '' OR d.parked <> 0 ELSE false END
 		ORDER BY d.id LIMIT (SELECT CAST($3 AS bigint))`)
 	deleteDropped = logSQL.addPerEngine(
@@ -339,12 +349,15 @@ func dropDeliveries(ctx context.Context, q preparedStatements, idsJSON string, s
 // DropOldest deletes and returns up to limit of a subscriber's oldest deliveries with ids above afterID. It includes parked deliveries
 // (dead letters). It skips redeliveries of past events that are still being attempted.
 //
-// The Event of each returned delivery has only its id and, if the log still has the event, its time. Unlike Drop, DropOldest does not
-// make other nodes reload their deliveries.
+// The Event of each returned delivery has only its id and, if the log still has the event, its time. Unlike Drop, DropOldest makes other
+// nodes reload their deliveries only if it has dropped a parked one, which they have counted.
 func (a *adminStore) DropOldest(ctx context.Context, subscriber string, afterID int64, limit int) (oldest []events.Delivery, err error) {
+	var hasParked bool
 	scan := func(r rowScanner, d *events.Delivery) error {
 		var at int64
-		err := r.Scan(&d.ID, &d.EventID, &at)
+		var isParked bool
+		err := r.Scan(&d.ID, &d.EventID, &at, &isParked)
+		hasParked = hasParked || isParked
 		d.Subscriber, d.Event = subscriber, &events.Event{ID: d.EventID, Time: fromUnixMicrosOrZero(at)}
 		return err
 	}
@@ -355,7 +368,10 @@ func (a *adminStore) DropOldest(ctx context.Context, subscriber string, afterID 
 		// The write ignores the cancellation of ctx, because the caller must learn which deliveries were dropped.
 		err = a.db.Write(storage.Freeing(context.WithoutCancel(ctx)), func(ctx context.Context, q preparedStatements) (err error) {
 			dropped, err = dropDeliveries(ctx, q, jsonArray(ids), "")
-			return err
+			if err != nil || !hasParked {
+				return err
+			}
+			return a.deliveries.incrementChangeCounter(ctx, q)
 		})
 	}
 	if err != nil {
@@ -396,9 +412,11 @@ var (
 	// selectEventsToReplay selects the matching events of the comma-delimited topics $9. The PostgreSQL text mentions $7 and $8 only
 	// to give these unused parameters a type.
 	selectEventsToReplay = logSQL.addPerEngine(
-		`SELECT id, key, topic FROM {events} WHERE `+eventFilterSQLite+` AND instr($9, ',' || topic || ',') ORDER BY id LIMIT $10`,
-		`SELECT id, key, topic FROM {events} WHERE `+eventFilterPostgres+` AND 0 < strpos($9, ',' || topic || ',')
-			AND $7::text || $8::text IS NOT NULL ORDER BY id LIMIT $10`)
+		`SELECT id, key, topic FROM {events} WHERE `+idFilter+` AND `+replayFilterSQLite+` ORDER BY id LIMIT $10`,
+		`SELECT id, key, topic FROM {events} WHERE `+idFilter+` AND `+replayFilterPostgres+` ORDER BY id LIMIT $10`)
+	selectEventsOfKeyToReplay = logSQL.addPerEngine(eventsOfKeySQL("id, key, topic", replayFilterSQLite, replayFilterPostgres, "ASC", "$10"))
+	replayFilterSQLite        = eventFilterSQLite + ` AND instr($9, ',' || topic || ',')`
+	replayFilterPostgres      = eventFilterPostgres + ` AND 0 < strpos($9, ',' || topic || ',') AND $7::text || $8::text IS NOT NULL`
 )
 
 // Replay delivers past events to one subscriber again, oldest first, and returns their number. It selects the events of the given
@@ -418,8 +436,12 @@ func (a *adminStore) Replay(
 		f.Before = end
 	}
 	args := filterArgs(a.db, f, joinAndEncloseInCommas(topics...), changeBatchSize)
+	query := selectEventsToReplay
+	if f.Key != "" {
+		query = selectEventsOfKeyToReplay
+	}
 	for {
-		batch, err := a.replayBatch(ctx, subscriber, replayID, args, committed)
+		batch, err := a.replayBatch(ctx, subscriber, replayID, query, args, committed)
 		created += len(batch)
 		if len(batch) < changeBatchSize {
 			return created, wrapError(err, "replay events")
@@ -428,15 +450,15 @@ func (a *adminStore) Replay(
 	}
 }
 
-// replayBatch creates new deliveries for one batch of past events, and returns them after the commit. args are the parameters of
-// selectEventsToReplay, which selects the events.
+// replayBatch creates new deliveries for one batch of past events, and returns them after the commit. query selects the
+// events, and args are its parameters.
 func (a *adminStore) replayBatch(
-	ctx context.Context, subscriber, replayID string, args []any, committed func([]events.Delivery),
+	ctx context.Context, subscriber, replayID string, query *perEngineSQL, args []any, committed func([]events.Delivery),
 ) (batch []events.Delivery, err error) {
 	a.deliveries.retentionMu.Lock()
 	defer a.deliveries.retentionMu.Unlock()
 	scan := func(r rowScanner, d *events.Delivery) error { return r.Scan(&d.EventID, &d.Key, &d.Topic) }
-	batch, err = queryRowsReadOnly(ctx, a.db, selectEventsToReplay, scan, args...)
+	batch, err = queryRowsReadOnly(ctx, a.db, query, scan, args...)
 	if err != nil || len(batch) == 0 {
 		return nil, err
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"holon/modules/storage"
@@ -22,7 +23,7 @@ var (
 			SELECT inlet, source, id, $4::bigint FROM unnest($1::text[], $2::text[], $3::text[]) AS r (inlet, source, id)
 			ORDER BY inlet COLLATE "C", source COLLATE "C", id COLLATE "C" ON CONFLICT DO NOTHING RETURNING inlet, source, id`)
 	deleteInletReceipts = inletSQL.addForBothEngines(`DELETE FROM {holon_inlet_receipts} WHERE (inlet, source, id) IN
-		(SELECT inlet, source, id FROM {holon_inlet_receipts} WHERE stored_at < $1 ORDER BY stored_at LIMIT $2)`)
+		(SELECT inlet, source, id FROM {holon_inlet_receipts} WHERE stored_at >= $3 AND stored_at < $1 ORDER BY stored_at LIMIT $2) RETURNING stored_at`)
 )
 
 // insertArrivalEvents inserts a batch of events and their deliveries in one statement. PostgreSQL calls nextval after it has sorted
@@ -46,6 +47,9 @@ type Arrivals struct {
 	deliveries *deliveryWriter
 	events     *eventStore
 	queries    *storage.Queries[preparedStatements]
+	// cleanedUpTo is the latest time in the last batch that ForgetReceipts has deleted, if that batch was full, and otherwise 0. The next
+	// batch begins there, because PostgreSQL keeps the deleted rows while any older transaction is open.
+	cleanedUpTo *atomic.Int64
 }
 
 // NewArrivals returns the store for the messages that a module receives from brokers and webhooks. It adds a table for their ids to
@@ -55,7 +59,7 @@ func NewArrivals(db *storage.DB, log *Log) *Arrivals {
 	queries := storage.BindReadCommitted(db, func(ctx context.Context, db storage.DBTX) (preparedStatements, error) {
 		return inletSQL.prepareAll(ctx, db, log.db)
 	})
-	return &Arrivals{db: log.db, ids: log.ids, deliveries: log.deliveries, events: log.events, queries: queries}
+	return &Arrivals{db: log.db, ids: log.ids, deliveries: log.deliveries, events: log.events, queries: queries, cleanedUpTo: new(atomic.Int64)}
 }
 
 // Receive stores a batch of incoming messages as events, and skips duplicates. It sets the field New of each message that is not a
@@ -179,15 +183,19 @@ func appendBatchAtCommit(ctx context.Context, db *database, ids *eventIDGenerato
 // ForgetReceipts deletes up to limit recorded message ids that are older than cutoff, and returns their number. A duplicate of such a
 // message is no longer recognized.
 func (s *Arrivals) ForgetReceipts(ctx context.Context, cutoff time.Time, limit int) (int, error) {
-	var n int64
+	var times []int64
+	from := s.cleanedUpTo.Swap(0)
 	err := s.queries.Write(storage.Freeing(ctx), func(ctx context.Context, q preparedStatements) (err error) {
-		n, err = q.execRowsAffected(ctx, deleteInletReceipts, cutoff.UnixMicro(), limit)
+		times, err = queryAll(ctx, q[deleteInletReceipts], scanValue[int64], cutoff.UnixMicro(), limit, from)
 		return err
 	})
 	if err != nil {
 		return 0, fmt.Errorf("remove expired receipts of inlets: %w", err)
 	}
-	return int(n), nil
+	if len(times) > 0 && len(times) == limit {
+		s.cleanedUpTo.Store(slices.Max(times))
+	}
+	return len(times), nil
 }
 
 var _ events.ArrivalLog = (*Arrivals)(nil)

@@ -2,8 +2,8 @@ package eventlog
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -32,18 +32,20 @@ var (
 		`SELECT subscriber, event FROM {caught_up} WHERE subscriber IN (SELECT value FROM json_array_elements_text($1::json) AS value)`)
 	insertCaughtUp = logSQL.addForBothEngines(`INSERT INTO {caught_up} (subscriber, event) VALUES ($1, $2) ON CONFLICT DO NOTHING`)
 	upsertCaughtUp = logSQL.addForBothEngines(upsertCaughtUpText)
-	// selectMissingEvents selects the events that were published without a delivery for the subscriber $3. It searches the topics $2,
-	// and the ids above $1. $2 and $3 have the form ",a,b,".
+	// selectMissingEvents selects the events that were published without a delivery for the subscriber $4. It searches the topics $3,
+	// and the ids above $1 up to $2. $3 and $4 have the form ",a,b,".
 	selectMissingEvents = logSQL.addPerEngine(
-		`SELECT id, key, topic, subscribers FROM {events} WHERE id > $1 AND instr($2, ',' || topic || ',') AND
-			NOT instr(',' || subscribers || ',', $3) ORDER BY id LIMIT $4`,
-		`SELECT id, key, topic, subscribers FROM {events} WHERE id > $1 AND 0 < strpos($2, ',' || topic || ',') AND
-			0 = strpos(',' || subscribers || ',', $3) ORDER BY id LIMIT $4`)
+		`SELECT id, key, topic, subscribers FROM {events} WHERE id > $1 AND id <= $2 AND instr($3, ',' || topic || ',') AND
+			NOT instr(',' || subscribers || ',', $4) ORDER BY id LIMIT $5`,
+		`SELECT id, key, topic, subscribers FROM {events} WHERE id > $1 AND id <= $2 AND 0 < strpos($3, ',' || topic || ',') AND
+			0 = strpos(',' || subscribers || ',', $4) ORDER BY id LIMIT $5`)
 	selectOpenAfter = logSQL.addForBothEngines(`SELECT id, event FROM {deliveries} WHERE subscriber = $1 AND event > $2 AND replay = '' AND parked = 0 ORDER BY event`)
 
-	updateSubscribers = logSQL.addForBothEngines(`UPDATE {events} SET subscribers = CASE subscribers WHEN '' THEN $1 ELSE subscribers || ',' || $1 END WHERE id = $2`)
-	setLockTimeout    = logSQL.addForPostgres(`SET LOCAL lock_timeout = '250ms'`)
-	lockDeliveries    = logSQL.addForPostgres(`LOCK TABLE {deliveries} IN SHARE ROW EXCLUSIVE MODE`)
+	// updateSubscribers adds the subscriber $1 to an event, unless another node has done so since the search.
+	updateSubscribers = logSQL.addForBothEngines(`UPDATE {events} SET subscribers = CASE subscribers WHEN '' THEN $1 ELSE subscribers || ',' || $1 END
+		WHERE id = $2 AND replace(',' || subscribers || ',', ',' || $1 || ',', '') = ',' || subscribers || ','`)
+	setLockTimeout = logSQL.addForPostgres(`SET LOCAL lock_timeout = '250ms'`)
+	lockDeliveries = logSQL.addForPostgres(`LOCK TABLE {deliveries} IN SHARE ROW EXCLUSIVE MODE`)
 	// reorderDeliveries assigns new ids to a subscriber's unfinished deliveries, so that the deliveries of each key are in the order
 	// of their events. For each key, it renumbers the first delivery that is out of order and all later deliveries.
 	reorderDeliveries = logSQL.addForPostgres(`WITH open AS (
@@ -84,17 +86,11 @@ func (c *catchUpStore) Rejoin(ctx context.Context, subscriber, topic string, max
 	if err != nil {
 		return time.Time{}, time.Time{}, fmt.Errorf("record that %s subscribes to %s: %w", subscriber, topic, err)
 	}
-	first, err := withReadStatements(ctx, c.db, func(ctx context.Context, q preparedStatements) ([]events.Event, error) {
-		p, err := c.readSearchProgress(ctx, q, subscriber, topic)
-		if err != nil {
-			return nil, err
-		}
-		missing, err := queryAll(ctx, q[selectMissingEvents], scanMissedEvent, max(p.upTo, minEventIDAt(since)), joinAndEncloseInCommas(topic), joinAndEncloseInCommas(subscriber), 1)
-		if err != nil || len(missing) == 0 || missing[0].id >= minEventIDAt(c.db.now().Add(-maxAbsence)) {
-			return nil, err
-		}
-		return queryAll(ctx, q[selectEvents], scanEvent, jsonArray([]string{missing[0].id}))
-	})
+	var first []events.Event
+	id, err := c.firstMissedID(ctx, subscriber, topic, since)
+	if err == nil && id != "" && id < minEventIDAt(c.db.now().Add(-maxAbsence)) {
+		first, err = queryRowsReadOnly(ctx, c.db, selectEvents, scanEvent, jsonArray([]string{id}))
+	}
 	if err == nil && len(first) > 0 {
 		since, missed = fromUnixMicros(c.db.now().UnixMicro()), first[0].Time
 		err = c.db.exec(writeflag.Upkeep.Set(ctx), updateListening, subscriber, topic, since.UnixMicro())
@@ -103,6 +99,22 @@ func (c *catchUpStore) Rejoin(ctx context.Context, subscriber, topic string, max
 		return time.Time{}, time.Time{}, fmt.Errorf("find out for how long %s has missed %s: %w", subscriber, topic, err)
 	}
 	return since, missed, nil
+}
+
+// firstMissedID returns the oldest event of a topic, from the time since on, that has no delivery for a subscriber. It returns "" for none.
+func (c *catchUpStore) firstMissedID(ctx context.Context, subscriber, topic string, since time.Time) (id string, err error) {
+	p, err := c.readSearchProgress(ctx, subscriber, topic)
+	if err != nil {
+		return "", err
+	}
+	err = forEachRange(ctx, c.db, selectEventRangeEnd, max(p.upTo, minEventIDAt(since)), func(r idRange) (bool, error) {
+		missed, err := c.selectMissed(ctx, subscriber, []string{topic}, r, 1)
+		if len(missed) > 0 {
+			id = missed[0].id
+		}
+		return id == "", err
+	})
+	return id, err
 }
 
 // maxCommitDelay is how late another node's event may appear in a log on PostgreSQL, counted from the timestamp in its id. The causes
@@ -126,13 +138,13 @@ func topicProgressKey(subscriber, topic string) string { return subscriber + ","
 
 // readSearchProgress reads how far the log has been searched for events that a subscriber has missed. If the subscriber has a
 // separate position for each topic, the lowest position counts.
-func (c *catchUpStore) readSearchProgress(ctx context.Context, q preparedStatements, subscriber string, topics ...string) (p missedEventSearchProgress, err error) {
+func (c *catchUpStore) readSearchProgress(ctx context.Context, subscriber string, topics ...string) (p missedEventSearchProgress, err error) {
 	names := []string{subscriber}
 	for _, topic := range topics {
 		names = append(names, topicProgressKey(subscriber, topic))
 	}
 	type progressRow struct{ name, event string }
-	rows, err := queryAll(ctx, q[selectCaughtUp], func(r rowScanner, n *progressRow) error { return r.Scan(&n.name, &n.event) }, jsonArray(names))
+	rows, err := queryRowsReadOnly(ctx, c.db, selectCaughtUp, func(r rowScanner, n *progressRow) error { return r.Scan(&n.name, &n.event) }, jsonArray(names))
 	if err != nil {
 		return p, err
 	}
@@ -145,7 +157,7 @@ func (c *catchUpStore) readSearchProgress(ctx context.Context, q preparedStateme
 	for _, n := range rows {
 		p.upTo, p.rowNames = min(p.upTo, n.event), append(p.rowNames, n.name)
 	}
-	if err := q[selectLastEvent].QueryRowContext(ctx).Scan(&p.newest); err != nil {
+	if p.newest, err = queryValueReadOnly[string](ctx, c.db, selectLastEvent); err != nil {
 		return p, err
 	}
 	if c.db.onPostgres {
@@ -154,10 +166,10 @@ func (c *catchUpStore) readSearchProgress(ctx context.Context, q preparedStateme
 	return p, nil
 }
 
-// save records that the search for a subscriber's missed events is complete up to the event id p.newest.
-func (p missedEventSearchProgress) save(ctx context.Context, q preparedStatements) error {
+// save records that the search for a subscriber's missed events is complete up to an event id.
+func (p missedEventSearchProgress) save(ctx context.Context, q preparedStatements, upTo string) error {
 	for _, name := range p.rowNames {
-		if err := q.exec(ctx, upsertCaughtUp, name, p.newest); err != nil {
+		if err := q.exec(ctx, upsertCaughtUp, name, upTo); err != nil {
 			return err
 		}
 	}
@@ -184,66 +196,75 @@ func (c *catchUpStore) wentToOtherName(subscriber string, e missedEvent) bool {
 	return slices.ContainsFunc(strings.Split(e.subscribers, ","), func(name string) bool { return slices.Contains(names, name) })
 }
 
-// Lacks reports whether a subscriber has missed events of the topics. That happens when the publishing node ran an older release
-// without that subscriber. Lacks reads only the events since the last search that found none missing.
+// selectMissed returns up to limit events in a range that have no delivery for a subscriber.
+func (c *catchUpStore) selectMissed(ctx context.Context, subscriber string, topics []string, r idRange, limit int) ([]missedEvent, error) {
+	return queryRowsReadOnly(ctx, c.db, selectMissingEvents, scanMissedEvent, r.after, r.upTo, joinAndEncloseInCommas(topics...), joinAndEncloseInCommas(subscriber), limit)
+}
+
+// Lacks reports whether a subscriber may have missed events of the topics. That happens when the publishing node ran an older release
+// without that subscriber. Lacks reads only the events that no earlier search has read.
+//
+// It does not search a long log for a new subscriber, and reports true instead. CatchUp knows when the subscription began, and starts there.
 func (c *catchUpStore) Lacks(ctx context.Context, subscriber string, topics []string) (lacks bool, err error) {
-	var p missedEventSearchProgress
-	lacks, err = withReadStatements(ctx, c.db, func(ctx context.Context, q preparedStatements) (_ bool, err error) {
-		if p, err = c.readSearchProgress(ctx, q, subscriber, topics...); err != nil {
-			return false, err
-		}
-		missing, err := queryAll(ctx, q[selectMissingEvents], scanMissedEvent, p.upTo, joinAndEncloseInCommas(topics...), joinAndEncloseInCommas(subscriber), 1)
-		return len(missing) > 0, err
-	})
-	if err == nil && !lacks && p.upTo != p.newest {
-		err = c.db.Write(writeflag.Upkeep.Set(ctx), p.save)
+	p, err := c.readSearchProgress(ctx, subscriber, topics...)
+	if err == nil {
+		err = forEachRange(ctx, c.db, selectEventRangeEnd, p.upTo, func(r idRange) (bool, error) {
+			missed, err := c.selectMissed(ctx, subscriber, topics, r, 1)
+			lacks = len(missed) > 0 || p.upTo == "" && !r.isLast()
+			if searched := min(r.upTo, p.newest); err == nil && !lacks && searched > r.after {
+				err = c.db.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q preparedStatements) error { return p.save(ctx, q, searched) })
+			}
+			return !lacks, err
+		})
 	}
-	return lacks, wrapError(err, "check whether %s has missed events", subscriber)
+	return lacks && err == nil, wrapError(err, "check whether %s has missed events", subscriber)
+}
+
+// findMissed returns the events above the id after that a subscriber wants, and for which it has had no delivery. since is as for CatchUp.
+func (c *catchUpStore) findMissed(ctx context.Context, subscriber string, since map[string]time.Time, after string) (missed []missedEvent, err error) {
+	earliestID := aboveAllIDs
+	for _, from := range since {
+		earliestID = min(earliestID, minEventIDAt(from))
+	}
+	topics := slices.Collect(maps.Keys(since))
+	err = forEachRange(ctx, c.db, selectEventRangeEnd, max(after, earliestID), func(r idRange) (bool, error) {
+		found, err := c.selectMissed(ctx, subscriber, topics, r, math.MaxInt64)
+		missed = append(missed, slices.DeleteFunc(found, func(e missedEvent) bool {
+			return e.id < minEventIDAt(since[e.topic]) || c.wentToOtherName(subscriber, e)
+		})...)
+		return true, err
+	})
+	return missed, err
 }
 
 // CatchUp creates deliveries for the events that a subscriber has missed, and returns their number. since maps each topic to the time
 // from which the subscriber wants its events. The subscriber's unfinished deliveries of later events get new ids, so that all its
-// deliveries are in the order of their events. All this happens in one transaction.
+// deliveries are in the order of their events. One transaction makes all these changes.
 //
 // On SQLite, none of the subscriber's deliveries may be in flight meanwhile. On PostgreSQL they may, and can then be delivered again.
 func (c *catchUpStore) CatchUp(ctx context.Context, subscriber string, since map[string]time.Time) (created int, err error) {
-	topics, earliestID := make([]string, 0, len(since)), ""
-	for topic, from := range since {
-		if topics = append(topics, topic); earliestID == "" || minEventIDAt(from) < earliestID {
-			earliestID = minEventIDAt(from)
-		}
-	}
 	c.deliveries.retentionMu.Lock()
 	defer c.deliveries.retentionMu.Unlock()
-	var oldest string
-	var p missedEventSearchProgress
-	err = c.db.Write(ctx, func(ctx context.Context, q preparedStatements) (err error) {
-		created = 0
-		if p, err = c.readSearchProgress(ctx, q, subscriber, topics...); err != nil {
-			return err
-		}
-		missing, err := queryAll(ctx, q[selectMissingEvents], scanMissedEvent, max(p.upTo, earliestID), joinAndEncloseInCommas(topics...), joinAndEncloseInCommas(subscriber), math.MaxInt64)
-		if err != nil {
-			return err
-		}
-		missing = slices.DeleteFunc(missing, func(e missedEvent) bool {
-			return e.id < minEventIDAt(since[e.topic]) || c.wentToOtherName(subscriber, e)
-		})
-		if created = len(missing); created > 0 {
-			oldest = missing[0].id
-			if err := errors.Join(c.addMissingDeliveries(ctx, q, subscriber, missing), c.deliveries.incrementChangeCounter(ctx, q)); err != nil {
+	var missed []missedEvent
+	p, err := c.readSearchProgress(ctx, subscriber, slices.Collect(maps.Keys(since))...)
+	if err == nil {
+		missed, err = c.findMissed(ctx, subscriber, since, p.upTo)
+	}
+	if err == nil {
+		err = c.db.Write(ctx, func(ctx context.Context, q preparedStatements) (err error) {
+			if created, err = c.addMissingDeliveries(ctx, q, subscriber, missed); err != nil {
 				return err
 			}
-		}
-		return p.save(ctx, q)
-	})
+			return p.save(ctx, q, p.newest)
+		})
+	}
 	if err != nil {
 		return 0, fmt.Errorf("create the deliveries that %s has missed: %w", subscriber, err)
 	}
 	// Reorder the deliveries only for a subscriber that forwards to a broker or webhook. Other subscribers start to receive events
 	// before all nodes have been upgraded, so they may already have received later events.
 	if c.db.onPostgres && p.isOutlet && created > 0 {
-		err = c.restoreDeliveryOrder(ctx, subscriber, oldest)
+		err = c.restoreDeliveryOrder(ctx, subscriber, missed[0].id)
 	}
 	return created, wrapError(err, "put the deliveries of %s in order", subscriber)
 }
@@ -280,33 +301,43 @@ func (c *catchUpStore) restoreDeliveryOrder(ctx context.Context, subscriber, fro
 	}
 }
 
-// addMissingDeliveries creates a delivery for each event that a subscriber has missed. To keep the order of events, it gives higher
-// ids to the subscriber's unfinished deliveries of later events.
-func (c *catchUpStore) addMissingDeliveries(ctx context.Context, q preparedStatements, subscriber string, missing []missedEvent) error {
+// addMissingDeliveries creates a delivery for each event that a subscriber has missed and still lacks, and returns their number. To keep the
+// order of events, it gives higher ids to the subscriber's unfinished deliveries of later events.
+func (c *catchUpStore) addMissingDeliveries(ctx context.Context, q preparedStatements, subscriber string, missed []missedEvent) (int, error) {
+	var missing []missedEvent
+	for _, e := range missed {
+		changed, err := q.execRowsAffected(ctx, updateSubscribers, subscriber, e.id)
+		if err != nil {
+			return 0, err
+		}
+		if changed > 0 {
+			missing = append(missing, e)
+		}
+	}
+	if len(missing) == 0 {
+		return 0, nil
+	}
 	open, err := queryAll(ctx, q[selectOpenAfter], scanDeliveryAndEventID, subscriber, missing[0].id)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	for _, e := range missing {
 		for len(open) > 0 && open[0].EventID < e.id {
 			if err := c.deliveries.moveToEndOfQueue(ctx, q, open[0].ID); err != nil {
-				return err
+				return 0, err
 			}
 			open = open[1:]
 		}
 		if err := c.deliveries.add(ctx, q, &events.Delivery{EventID: e.id, Subscriber: subscriber, Key: e.key}); err != nil {
-			return err
-		}
-		if err := q.exec(ctx, updateSubscribers, subscriber, e.id); err != nil {
-			return err
+			return 0, err
 		}
 	}
 	for _, d := range open {
 		if err := c.deliveries.moveToEndOfQueue(ctx, q, d.ID); err != nil {
-			return err
+			return 0, err
 		}
 	}
-	return nil
+	return len(missing), c.deliveries.incrementChangeCounter(ctx, q)
 }
 
 func scanDeliveryAndEventID(r rowScanner, d *events.Delivery) error { return r.Scan(&d.ID, &d.EventID) }

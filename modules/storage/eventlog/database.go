@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holon/modules/storage"
+	"holon/modules/storage/internal/onlineindex"
 	"holon/modules/storage/internal/periodic"
 	"holon/transport/events"
 )
@@ -24,6 +25,10 @@ type database struct {
 	// periodicSQL holds the statements that combiner sends for all modules at once, with the schema's name. Both are nil on SQLite.
 	periodicSQL map[*perEngineSQL]string
 	combiner    periodic.Combiner
+	// indexes is nil on SQLite.
+	indexes onlineindex.Source
+	// timerFloor says from which due time on the timers are read.
+	timerFloor timerFloor
 	// history may be nil.
 	history events.History
 	// now is the wall clock. Only tests replace it.

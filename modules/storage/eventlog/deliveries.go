@@ -3,6 +3,7 @@ package eventlog
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 
 	"holon/modules/storage"
 	"holon/transport/events"
@@ -14,6 +15,8 @@ type deliveryWriter struct {
 	// lastID is the highest id of a delivery on SQLite. It needs no lock, because it is used only while the database opens and inside
 	// write transactions, which run one at a time. PostgreSQL uses the sequence delivery_ids instead.
 	lastID int64
+	// changes counts the transactions of this process that have changed parked deliveries, or the order of open ones.
+	changes atomic.Int64
 	// retentionMu keeps an expired event from being deleted while a new delivery is added for it. The deleting code and the adding
 	// code both hold it from selecting the events until the end of their write. It must be locked before a write transaction begins,
 	// never inside one.
@@ -87,11 +90,13 @@ func (w *deliveryWriter) moveToEndOfQueue(ctx context.Context, q preparedStateme
 	return err
 }
 
-// incrementChangeCounter increments a change counter, which makes the relays of all nodes reload their deliveries. It does nothing on
-// SQLite. It must be called in the transaction that has changed the deliveries.
+// incrementChangeCounter increments a change counter, which makes the relays of all nodes reload their deliveries, and voids
+// each queueFloor. It must be called in the transaction that has changed the deliveries.
 func (w *deliveryWriter) incrementChangeCounter(ctx context.Context, q preparedStatements) error {
-	if !w.db.onPostgres {
-		return nil
+	if w.db.onPostgres {
+		if err := q.exec(ctx, incrementChanges); err != nil {
+			return err
+		}
 	}
-	return q.exec(ctx, incrementChanges)
+	return storage.AfterCommit(ctx, func() { w.changes.Add(1) })
 }

@@ -20,21 +20,21 @@ type eventStore struct {
 	ids        *eventIDGenerator
 	deliveries *deliveryWriter
 	counter    *backlogCounter
+	retention  *eventRetention
 }
 
 // The SQLite statements that run for every event use ? for their parameters, because the driver looks up numbered parameters by name
 // on each call.
-var (
-	insertEvent = logSQL.addForSQLite(`INSERT INTO {events} (id, topic, key, version, schema, time, trace, cause, subscribers, data, timer)
-		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, coalesce(?, x''), ?)`)
-	// insertEventWithDeliveries writes an event and its deliveries in one statement. $9 has the comma-separated subscribers. $11 is
-	// the shard of the event's key, which decides which node delivers the event.
-	insertEventWithDeliveries = logSQL.addForPostgres(`WITH event AS (
-			INSERT INTO {events} (id, topic, key, version, schema, time, trace, cause, subscribers, data, timer)
-			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, coalesce($10, ''::bytea), $12))
-		INSERT INTO {deliveries} (id, event, subscriber, key, shard, replay, attempts, due, parked, reason)
-		SELECT nextval('{delivery_ids}'), $1, name, $3, $11, '', 0, 0, 0, '' FROM unnest(string_to_array($9, ',')) AS name RETURNING id, subscriber`)
-)
+var insertEvent = logSQL.addForSQLite(`INSERT INTO {events} (id, topic, key, version, schema, time, trace, cause, subscribers, data, timer)
+	VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, coalesce(?, x''), ?)`)
+
+// insertEventWithDeliveries writes an event and its deliveries on PostgreSQL, together with the commit. $9 has the comma-separated
+// subscribers. $11 is the shard of the event's key, which decides which node delivers the event.
+const insertEventWithDeliveries = `WITH event AS (
+		INSERT INTO {events} (id, topic, key, version, schema, time, trace, cause, subscribers, data, timer)
+		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, coalesce($10, ''::bytea), $12))
+	INSERT INTO {deliveries} (id, event, subscriber, key, shard, replay, attempts, due, parked, reason)
+	SELECT nextval('{delivery_ids}'), $1, name, $3, $11, '', 0, 0, 0, '' FROM unnest(string_to_array($9, ',')) AS name RETURNING id, subscriber`
 
 // probeEvent finds out whether a commit has succeeded, after the connection was lost during that commit. It tries to insert the event
 // id $1 again. A duplicate key shows that the commit has succeeded. Otherwise the insert is rolled back.
@@ -141,14 +141,22 @@ var (
 // Open lists the open deliveries, which are those that are waiting or being retried. It returns up to limit of them with ids above
 // afterID, in ascending order and without their events.
 func (s *eventStore) Open(ctx context.Context, afterID int64, limit int) ([]events.Delivery, error) {
-	open, err := queryRowsReadOnly(ctx, s.db, selectOpen, scanDelivery, afterID, limit)
+	open, err := queryRowsReadOnly(ctx, s.db, selectOpen, scanDelivery, s.skipClosed(afterID), limit)
 	return open, wrapError(err, "read open deliveries")
+}
+
+// skipClosed returns afterID, or on SQLite a higher id if no delivery up to that is open.
+func (s *eventStore) skipClosed(afterID int64) int64 {
+	if s.db.onPostgres {
+		return afterID
+	}
+	return max(afterID, s.counter.currentFloor().lastClosedID())
 }
 
 // Skip lets a relay jump over the deliveries of other subscribers. The subscriber has no pending delivery with an id in the range
 // (afterID, upTo]. Skip is for SQLite only.
 func (s *eventStore) Skip(ctx context.Context, subscriber string, afterID int64) (upTo int64, err error) {
-	upTo, err = queryValueReadOnly[int64](ctx, s.db, selectSkipTarget, subscriber, afterID)
+	upTo, err = queryValueReadOnly[int64](ctx, s.db, selectSkipTarget, subscriber, s.skipClosed(afterID))
 	if err != nil {
 		return 0, fmt.Errorf("find the next delivery of %s: %w", subscriber, err)
 	}
@@ -192,14 +200,9 @@ func (s *eventStore) Load(ctx context.Context, deliveries []*events.Delivery) er
 	return nil
 }
 
-// Backlog counts the unfinished deliveries of each subscriber, sorted by name. On SQLite it reads every delivery.
+// Backlog counts the unfinished deliveries of each subscriber, sorted by name.
 func (s *eventStore) Backlog(ctx context.Context) ([]events.Backlog, error) {
-	backlog, err := withReadStatements(ctx, s.db, func(ctx context.Context, q preparedStatements) ([]events.Backlog, error) {
-		if s.db.onPostgres {
-			return s.counter.count(ctx, q)
-		}
-		return queryAll(ctx, q[selectBacklog], scanBacklog)
-	})
+	backlog, err := withReadStatements(ctx, s.db, s.counter.count)
 	return backlog, wrapError(err, "count deliveries")
 }
 
@@ -224,6 +227,9 @@ const (
 func (s *eventStore) Settle(ctx context.Context, outcomes []events.Outcome) error {
 	if len(outcomes) == 0 {
 		return nil
+	}
+	if floor := s.counter.currentFloor(); slices.ContainsFunc(outcomes, func(o events.Outcome) bool { return floor.hasSummedUp(o.ID) }) {
+		defer s.deliveries.changes.Add(1) // two nodes have sent the same delivery, and the other may have parked it
 	}
 	// Saving a failure frees no disk space, but the relay must be able to save its results on a full disk too, which storage.Freeing
 	// allows. On PostgreSQL it also selects READ COMMITTED, which avoids serialization conflicts.
@@ -288,80 +294,8 @@ func boolToInt(b bool) int64 {
 	return 0
 }
 
-// These statements delete expired events. The events are selected on a read-only connection, so that the writer is busy only with
-// deleting them.
-var (
-	// selectOldEvents selects the events below the id $1 that have no delivery left. The PostgreSQL text avoids NOT IN, which scans
-	// all deliveries again for each event once they exceed work_mem.
-	selectOldEvents = logSQL.addPerEngine(
-		`SELECT id FROM {events} WHERE id < $1 AND id NOT IN (SELECT event FROM {deliveries} WHERE event < $1)
-			ORDER BY id LIMIT $2`,
-		`WITH held AS MATERIALIZED (SELECT event FROM {deliveries} WHERE event < $1)
-			SELECT id FROM {events} WHERE id < $1 AND NOT EXISTS (SELECT FROM held WHERE event = id) ORDER BY id LIMIT $2`)
-	deleteEvents = logSQL.addPerEngine(
-		`DELETE FROM {events} WHERE id IN (SELECT value FROM json_each($1))`,
-		`DELETE FROM {events} WHERE id IN (SELECT value FROM json_array_elements_text($1::json) AS value)`)
-	deleteEventDrops = logSQL.addPerEngine(
-		`DELETE FROM {dropped} WHERE event IN (SELECT value FROM json_each($1))`,
-		`DELETE FROM {dropped} WHERE event IN (SELECT value FROM json_array_elements_text($1::json) AS value)`)
-	updateForgotten = logSQL.addForBothEngines(`INSERT INTO {forgotten} (one, last) VALUES (1, $1)
-		ON CONFLICT (one) DO UPDATE SET last = excluded.last WHERE forgotten.last < excluded.last`)
-)
-
-// selectFutureEvents selects past events whose ids contain a future timestamp. Such ids appear after the clock was once far ahead: ids
-// never decrease, so they stay ahead until the real time catches up. Only the column "time" shows the real age of these events.
-var (
-	selectFutureEvents = logSQL.addForBothEngines(`SELECT id, time FROM {events} WHERE id >= $1 AND time <= $2 AND
-		id NOT IN (SELECT event FROM {deliveries} WHERE event >= $1) ORDER BY id LIMIT $3`)
-)
-
 // Forget deletes up to limit events that are older than cutoff and have no delivery left, and returns their number.
 func (s *eventStore) Forget(ctx context.Context, cutoff time.Time, limit int) (int, error) {
-	s.deliveries.retentionMu.Lock() // otherwise a replay could add a delivery for an event that is about to be removed
-	defer s.deliveries.retentionMu.Unlock()
-	var ids []string
-	upTo, err := s.upperBoundOfExpiredIDs(ctx, cutoff, limit)
-	if err == nil {
-		ids, err = queryRowsReadOnly(ctx, s.db, selectOldEvents, scanValue[string], upTo, limit)
-	}
-	if err == nil && len(ids) > 0 {
-		err = s.db.Write(storage.Freeing(ctx), func(ctx context.Context, q preparedStatements) error {
-			if err := q.exec(ctx, deleteEvents, jsonArray(ids)); err != nil {
-				return err
-			}
-			if err := q.exec(ctx, deleteEventDrops, jsonArray(ids)); err != nil {
-				return err
-			}
-			return q.exec(ctx, updateForgotten, ids[len(ids)-1])
-		})
-	}
-	if err != nil {
-		return 0, fmt.Errorf("remove expired events: %w", err)
-	}
-	return len(ids), nil
+	deleted, err := s.retention.deleteExpired(ctx, cutoff, limit)
+	return deleted, wrapError(err, "remove expired events")
 }
-
-// upperBoundOfExpiredIDs returns an id that is above the ids of all events older than cutoff. Ids begin with a timestamp, so this is normally
-// the lowest id for the time cutoff.
-//
-// If the clock was once far ahead, an old event can have an id with a future timestamp. The result is then just above that id. All
-// events with lower ids were published earlier, so they count as expired too, whatever their stored time is.
-func (s *eventStore) upperBoundOfExpiredIDs(ctx context.Context, cutoff time.Time, limit int) (string, error) {
-	future, limitID := s.db.latestPlausibleIDTime(cutoff), minEventIDAt(cutoff)
-	ahead, err := queryRowsReadOnly(ctx, s.db, selectFutureEvents, scanEventIDAndTime, minEventIDAt(future), future.UnixMicro(), limit)
-	for _, e := range ahead {
-		if e.micros >= cutoff.UnixMicro() {
-			break
-		}
-		limitID = e.id + "+" // sorts between this id and the next
-	}
-	return limitID, err
-}
-
-// eventIDAndTime is an event's id and its stored time.
-type eventIDAndTime struct {
-	id     string
-	micros int64
-}
-
-func scanEventIDAndTime(r rowScanner, d *eventIDAndTime) error { return r.Scan(&d.id, &d.micros) }

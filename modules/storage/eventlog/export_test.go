@@ -1,6 +1,7 @@
 package eventlog
 
 import (
+	"context"
 	"reflect"
 	"slices"
 	"time"
@@ -56,3 +57,29 @@ func (s *perEngineSQL) SQLite() string { return forFile(s.sqlite) }
 
 // Postgres returns the statement's text for PostgreSQL.
 func (s *perEngineSQL) Postgres() string { return owntables.Qualify("", s.postgres) }
+
+// RegisteredStatements returns the text of every statement that the log prepares on its engine.
+func RegisteredStatements(l *Log) (all []string) {
+	for _, s := range slices.Concat(logSQL, inletSQL) {
+		text := s.sqlite
+		if l.db.onPostgres {
+			text = s.postgres
+		}
+		if text != "" {
+			all = append(all, l.db.qualify(text))
+		}
+	}
+	return all
+}
+
+// HasNothingNew runs the statement with which several idle modules count their backlogs together.
+func HasNothingNew(ctx context.Context, l *Log) (bool, error) {
+	floor, staged := l.events.counter.currentFloor(), l.staging.floor.current()
+	return queryValueReadOnly[bool](ctx, l.db, selectHasNothingNew, floor.id, floor.revision, staged.seq, staged.epoch)
+}
+
+// UpdateKeyTable does one round of the background work that indexes the events' keys on SQLite.
+func UpdateKeyTable(ctx context.Context, l *Log) error {
+	_, err := keyTable{l.db}.update(ctx)
+	return err
+}

@@ -12,22 +12,23 @@ import (
 //   - $3 and $4 bound the event's time.
 //   - $5 is the topic, $6 the pattern of the key and the tenant, $7 the subscriber and $8 the state.
 var (
-	eventFilterSQLite   = idAndKeyFilter + ` AND ` + timeAndTopicFilterSQLite
-	eventFilterPostgres = idAndKeyFilter + ` AND ` + timeAndTopicFilterPostgres
-	idAndKeyFilter      = `id >= $1 AND id < $2 AND ` + tenancy.MatchesSQL("$6", "key")
+	// These two SQL conditions lack idFilter, because a search for a key applies that to another index.
+	eventFilterSQLite   = tenancy.MatchesSQL("$6", "key") + ` AND ` + timeAndTopicFilterSQLite
+	eventFilterPostgres = tenancy.MatchesSQL("$6", "key") + ` AND ` + timeAndTopicFilterPostgres
 
 	// These two SQL conditions apply an events.Filter to the table of deliveries, which must have the alias d. They read the
 	// delivery's event only if the filter has a time or a topic. So an operator can still find and drop a delivery whose event is
-	// gone.
+	// gone. With EXISTS, PostgreSQL could scan all events.
 	deliveryFilterSQLite = deliveryColumnFilter + ` AND ($3 IS NULL AND $4 IS NULL AND $5 = ''
 		OR EXISTS (SELECT 1 FROM {events} WHERE id = d.event AND ` + timeAndTopicFilterSQLite + `))`
 	deliveryFilterPostgres = deliveryColumnFilter + ` AND ($3::bigint IS NULL AND $4::bigint IS NULL AND $5 = ''
-		OR EXISTS (SELECT 1 FROM {events} WHERE id = d.event AND ` + timeAndTopicFilterPostgres + `))`
+		OR (SELECT true FROM {events} WHERE id = d.event AND ` + timeAndTopicFilterPostgres + `))`
 	deliveryColumnFilter = `d.event >= $1 AND d.event < $2 AND ` + tenancy.MatchesSQL("$6", "d.key") + ` AND ($7 = '' OR d.subscriber = $7)
 		AND ($8 = '' OR ` + deliveryState + ` = $8)`
 )
 
 const (
+	idFilter                 = `id >= $1 AND id < $2`
 	timeAndTopicFilterSQLite = `($3 IS NULL OR time >= $3) AND ($4 IS NULL OR time < $4) AND ($5 = '' OR topic = $5)`
 	// PostgreSQL needs the casts, because it infers the type of a parameter from its first use.
 	timeAndTopicFilterPostgres = `($3::bigint IS NULL OR time >= $3) AND ($4::bigint IS NULL OR time < $4) AND ($5 = '' OR topic = $5)`

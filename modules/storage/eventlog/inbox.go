@@ -3,9 +3,9 @@ package eventlog
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"holon/modules/internal/writeflag"
@@ -18,7 +18,12 @@ import (
 
 // inbox records each event that the module has handled, so that a repeated delivery has no second effect. Such a record is called a
 // receipt.
-type inbox struct{ db *database }
+type inbox struct {
+	db *database
+	// cleanedUpTo is the last event of the last batch that ForgetReceipts has deleted, if that batch was full. The next batch begins there,
+	// because PostgreSQL keeps the deleted rows while any older transaction is open.
+	cleanedUpTo atomic.Pointer[string]
+}
 
 var (
 	insertReceipt = logSQL.addForSQLite(`INSERT INTO {inbox} (event, subscriber, replay, handled_at, key) VALUES (?, ?, ?, ?, ?) ON CONFLICT DO NOTHING`)
@@ -225,9 +230,9 @@ func (in *inbox) Claim(ctx context.Context, r events.Receipt, holder string, dur
 }
 
 var (
-	// selectOldReceipts selects the inbox rows that were written before the time $2. It scans only the event ids below $1, because an
+	// selectOldReceipts selects the inbox rows that were written before the time $2. It scans only the event ids from $4 to below $1, because an
 	// event is always older than the row that records its handling.
-	selectOldReceipts = logSQL.addForBothEngines(`SELECT event, subscriber, replay FROM {inbox} WHERE event < $1 AND handled_at < $2
+	selectOldReceipts = logSQL.addForBothEngines(`SELECT event, subscriber, replay FROM {inbox} WHERE event >= $4 AND event < $1 AND handled_at < $2
 		ORDER BY event, subscriber, replay LIMIT $3`)
 	deleteReceipts = logSQL.addPerEngine(
 		`DELETE FROM {inbox} WHERE (event, subscriber, replay) IN
@@ -241,12 +246,12 @@ var (
 )
 
 // ForgetReceipts cleans up the inbox. It deletes up to limit records of events that were handled before cutoff, and returns their
-// number. With them, it deletes the claims that expired long ago.
+// number. With the last batch, it deletes the claims that expired long ago.
 //
 // It also finds events whose ids contain a future timestamp, because the clock was once ahead. A record that was itself written while
 // the clock was ahead is kept longer, by as much as the clock was ahead.
 func (in *inbox) ForgetReceipts(ctx context.Context, cutoff time.Time, limit int) (int, error) {
-	keys, err := queryRowsReadOnly(ctx, in.db, selectOldReceipts, scanReceiptKey, minEventIDAt(cutoff), cutoff.UnixMicro(), limit)
+	keys, err := in.selectExpired(ctx, cutoff, limit)
 	if err == nil && len(keys) != limit {
 		var ahead [][3]string
 		future := in.db.latestPlausibleIDTime(cutoff)
@@ -254,13 +259,32 @@ func (in *inbox) ForgetReceipts(ctx context.Context, cutoff time.Time, limit int
 		keys = append(keys, ahead...)
 	}
 	if err == nil && len(keys) > 0 {
-		ctx = storage.Freeing(ctx)
-		err = errors.Join(in.db.exec(ctx, deleteReceipts, jsonArray(keys)), in.db.exec(ctx, deleteExpiredClaims))
+		err = in.db.exec(storage.Freeing(ctx), deleteReceipts, jsonArray(keys))
+	}
+	if err == nil && len(keys) > 0 && len(keys) != limit { // the statement reads all claims, so it runs only with the last batch
+		err = in.db.exec(storage.Freeing(ctx), deleteExpiredClaims)
 	}
 	if err != nil {
 		return 0, fmt.Errorf("remove expired receipts: %w", err)
 	}
 	return len(keys), nil
+}
+
+// selectExpired returns the keys of up to limit receipts whose events and times are before cutoff.
+func (in *inbox) selectExpired(ctx context.Context, cutoff time.Time, limit int) (keys [][3]string, err error) {
+	selectFrom := func(event string) ([][3]string, error) {
+		return queryRowsReadOnly(ctx, in.db, selectOldReceipts, scanReceiptKey, minEventIDAt(cutoff), cutoff.UnixMicro(), limit, event)
+	}
+	if event := in.cleanedUpTo.Swap(nil); event != nil {
+		keys, err = selectFrom(*event)
+	}
+	if err == nil && len(keys) < limit {
+		keys, err = selectFrom("")
+	}
+	if len(keys) > 0 && len(keys) == limit {
+		in.cleanedUpTo.Store(&keys[limit-1][0])
+	}
+	return keys, err
 }
 
 // scanReceiptKey scans the primary key of a row that is kept to detect duplicates. The key has three columns.

@@ -3,6 +3,7 @@ package eventlog
 import (
 	"context"
 	"errors"
+	"math"
 	"time"
 
 	"holon/modules/internal/writeflag"
@@ -123,14 +124,23 @@ func (s *jobStore) FailJob(ctx context.Context, subscriber, event, failure strin
 	return jobs, err
 }
 
-// handledEvents selects from the events after $1 that have fewer deliveries left than subscribers.
-const handledEvents = `SELECT key, max(id) FROM {events}
-	LEFT JOIN (SELECT event, count(*) AS n FROM {deliveries} WHERE replay = '' GROUP BY event) AS d ON d.event = id
-	WHERE id > $1 AND subscribers <> '' AND coalesce(n, 0) <= length(subscribers) - length(replace(subscribers, ',', ''))`
+// lastHandledSQL returns a query for the newest event of each key that has fewer deliveries left than subscribers. candidates selects the
+// columns id, key and subscribers.
+func lastHandledSQL(candidates string) string {
+	return `SELECT key, max(id) FROM (` + candidates + `) AS e
+		LEFT JOIN (SELECT event, count(*) AS n FROM {deliveries} WHERE replay = '' GROUP BY event) AS d ON d.event = id
+		WHERE subscribers <> '' AND coalesce(n, 0) <= length(subscribers) - length(replace(subscribers, ',', '')) GROUP BY key`
+}
 
 var (
-	selectLastHandled = logSQL.addPerEngine(handledEvents+` AND key IN (SELECT value FROM json_each($2)) GROUP BY key`,
-		handledEvents+` AND key IN (SELECT json_array_elements_text($2::json)) GROUP BY key`)
+	// selectLastHandled searches the events after $1 whose keys are in the JSON array $2.
+	selectLastHandled = logSQL.addPerEngine(
+		lastHandledSQL(`SELECT e.id, e.key, subscribers FROM json_each($2) CROSS JOIN {holon_event_keys} CROSS JOIN {events} e ON e.id = event
+				WHERE plain_key = `+plainKeySQLite("value")+` AND event > $1 AND e.key = value
+			UNION ALL SELECT id, key, subscribers FROM {events} WHERE id > max($1, `+firstUnindexedID+`) AND key IN (SELECT value FROM json_each($2))`),
+		lastHandledSQL(`SELECT id, key, subscribers FROM {events}
+			WHERE `+plainKeyPostgres("key")+` = ANY (ARRAY(SELECT `+plainKeyPostgres("value")+` FROM json_array_elements_text($2::json) AS value))
+				AND id > (SELECT $1::text) AND key IN (SELECT json_array_elements_text($2::json))`))
 	shortenTimers  = logSQL.addForBothEngines(`UPDATE {timers} SET due = due - $1`)
 	shortenRetries = logSQL.addForBothEngines(`UPDATE {deliveries} SET due = due - $1 WHERE due > $1`)
 )
@@ -148,5 +158,6 @@ func (s *jobStore) LastHandled(ctx context.Context, keys []string, after string)
 
 // ShortenWaits makes all timers and retries due earlier.
 func (s *jobStore) ShortenWaits(ctx context.Context, by time.Duration) error {
+	defer s.db.timerFloor.lower(math.MinInt64)
 	return errors.Join(s.db.exec(ctx, shortenRetries, by.Microseconds()), s.db.exec(ctx, shortenTimers, by.Microseconds()))
 }

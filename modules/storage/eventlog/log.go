@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holon/modules/storage"
+	"holon/modules/storage/internal/onlineindex"
 	"holon/modules/storage/internal/ownschema"
 	"holon/modules/storage/internal/periodic"
 	"holon/transport/events"
@@ -37,7 +38,7 @@ type Log struct {
 func New(db *storage.DB) *Log {
 	attachMigrations(db, logTables.Migrations, "migrations")
 	d := &database{onPostgres: db.Shared(), qualify: ownschema.Qualifier(db), now: time.Now}
-	d.commitSQL.insertEvent = d.qualify(insertEventWithDeliveries.postgres)
+	d.commitSQL.insertEvent = d.qualify(insertEventWithDeliveries)
 	d.commitSQL.insertArrivals = d.qualify(insertArrivalEvents)
 	d.commitSQL.deleteDelivered = d.qualify(deleteDeliveredPostgres)
 	d.commitSQL.updateFailed = d.qualify(updateFailedPostgres)
@@ -46,22 +47,24 @@ func New(db *storage.DB) *Log {
 	d.commitSQL.insertReceipts = d.qualify(insertReceipts.postgres)
 	if d.onPostgres {
 		d.periodicSQL = make(map[*perEngineSQL]string)
-		for _, s := range []*perEngineSQL{upsertHeartbeat, selectLastID, selectHasNoBacklog} {
+		for _, s := range []*perEngineSQL{upsertHeartbeat, selectLastID, selectHasNothingNew} {
 			d.periodicSQL[s] = ownschema.Qualify(db.Stats().Server.Schema, s.postgres)
 		}
 	}
 	ids, deliveries, horizon := &eventIDGenerator{db: d}, &deliveryWriter{db: d}, &committedIDTracker{}
-	foundStaged := make(chan struct{}, 1)
+	foundStaged, staged := make(chan struct{}, 1), &stagedFloor{}
+	counter := &backlogCounter{db: d, horizon: horizon, staged: staged, changes: &deliveries.changes}
+	retention := &eventRetention{db: d, deliveries: deliveries, counter: counter}
 	l := &Log{
 		db: d, ids: ids, deliveries: deliveries,
-		events:    &eventStore{db: d, ids: ids, deliveries: deliveries, counter: &backlogCounter{db: d, horizon: horizon}},
+		events:    &eventStore{db: d, ids: ids, deliveries: deliveries, counter: counter, retention: retention},
 		admin:     &adminStore{db: d, deliveries: deliveries},
-		poller:    &deliveryPoller{db: d, horizon: horizon, foundStaged: foundStaged},
+		poller:    &deliveryPoller{db: d, horizon: horizon, counter: counter, staged: staged, foundStaged: foundStaged},
 		catchUp:   &catchUpStore{db: d, deliveries: deliveries},
 		reconcile: &reconcileStore{db: d, deliveries: deliveries, storeID: db.StoreID},
 		inbox:     &inbox{db: d},
 		timers:    &timerStore{db: d, ids: ids, hasTenants: db.Tenant() != ""},
-		staging:   &stagingStore{db: d, ids: ids, found: foundStaged},
+		staging:   &stagingStore{db: d, ids: ids, floor: staged, found: foundStaged},
 	}
 	d.Queries = storage.BindReadCommitted(db, l.prepareStatements)
 	return l
@@ -101,6 +104,7 @@ func (l *Log) Rejoin(ctx context.Context, subscriber, topic string, maxAbsence t
 // continue after them.
 func (l *Log) prepareStatements(ctx context.Context, db storage.DBTX) (preparedStatements, error) {
 	l.db.combiner, _ = db.(periodic.Combiner) // the connection for reads comes last
+	l.db.indexes, _ = db.(onlineindex.Source)
 	q, err := logSQL.prepareAll(ctx, db, l.db)
 	if err != nil || l.db.onPostgres {
 		return q, err

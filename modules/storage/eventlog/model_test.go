@@ -49,6 +49,7 @@ func TestLogAgainstModel(t *testing.T) {
 			"retry":  func(r *rapid.T) { m.retry(r, ctx, log) },
 			"drop":   func(r *rapid.T) { m.drop(r, ctx, log) },
 			"replay": func(r *rapid.T) { m.replay(r, ctx, log) },
+			"index":  func(r *rapid.T) { require.NoError(r, eventlog.UpdateKeyTable(ctx, log.Log)) },
 			"forget": func(r *rapid.T) { m.forget(r, ctx, log) },
 			"reopen": func(r *rapid.T) {
 				if rapid.IntRange(0, 3).Draw(r, "really") != 0 {
@@ -70,7 +71,8 @@ func TestLogAgainstModel(t *testing.T) {
 // empty deletes the rows of an earlier run, and returns the model of the empty log. Opening a new database for each run would be slow.
 func empty(r *rapid.T, ctx context.Context, log module) *model {
 	committed := log.publish(r, ctx, order(created, 1), mailer)
-	require.NoError(r, log.exec(ctx, `DELETE FROM deliveries`))
+	_, err := log.Drop(ctx, events.Filter{})
+	require.NoError(r, err)
 	require.NoError(r, log.exec(ctx, `DELETE FROM events`))
 	return &model{last: committed[0].ID}
 }

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"holon/modules/storage"
@@ -27,39 +26,37 @@ type deliveryPoller struct {
 	db      *database
 	horizon *committedIDTracker
 	standby standbyConfirmer
+	counter *backlogCounter
+	staged  *stagedFloor
 	// foundStaged is the channel of stagingStore.Found.
 	foundStaged chan struct{}
 }
 
 // These statements return a logState. For a log that is only partly restored, upsertHeartbeat returns NULL, which fails the heartbeat.
 var (
-	selectLastID    = logSQL.addForPostgres(`SELECT json_build_object('LastID', (` + lastIDQuery + `), 'HasStaged', ` + hasStaged + `)::text`)
+	selectLastID = logSQL.addForPostgres(`SELECT json_build_object('LastID', (` + lastIDQuery + `), 'FirstStaged', ` + firstStagedSQL("$1", "$2") + `)::text`)
+	// upsertHeartbeat looks for a timer that is due from $5 to $6. $7 and $8 are a stagedPosition, and $9 is the horizon of staged events.
 	upsertHeartbeat = logSQL.addForPostgres(`INSERT INTO {relays} (node, until) VALUES ($1, now() + $2 * interval '1 microsecond')
 		ON CONFLICT (node) DO UPDATE SET until = excluded.until
 		RETURNING (SELECT json_build_object('Nodes', ARRAY(SELECT node FROM {relays} WHERE until > now() AND node <> $1), 'Epoch', last.epoch,
-			'Changes', last.changes, 'Due', (SELECT min(due) FROM {timers}), 'LastID', last.id, 'Writers', ARRAY(` + writersQuery + `),
-			'HasStaged', ` + hasStaged + `)::text FROM (SELECT ` + revisionColumns + `, (` + lastIDQuery + `) OFFSET 0) AS last (epoch, changes, id)
+			'Changes', last.changes, 'Due', (SELECT min(due) FROM {timers} WHERE due BETWEEN $5 AND $6), 'LastID', last.id,
+			'Writers', ARRAY(` + writersSQL("{delivery_ids}", "last.id", "$3") + `), 'FirstStaged', ` + firstStagedSQL("$7", "$8") + `,
+			'Staging', json_build_object('LastID', last.staged, 'Writers', ARRAY(` + writersSQL("{holon_staged}", "last.staged", "$9") + `)))::text
+			FROM (SELECT ` + revisionColumns + `, (` + lastIDQuery + `), (` + lastStagedQuery + `) OFFSET 0) AS last (epoch, changes, id, staged)
 			WHERE last.epoch IS NOT NULL AND last.changes IS NOT NULL)`)
 )
 
-// logState is what a relay reads of the log periodically. Nodes lacks the calling node, and Due is the time of the next timer.
+// logState is what a relay reads of the log periodically. Nodes lacks the calling node. Due is the time of the next timer, and FirstStaged
+// the lowest seq of a staged event. Both are nil if there is none.
 type logState struct {
 	events.Heartbeat
-	Writers   []string
-	Due       int64
-	HasStaged bool
+	Writers          []string
+	Due, FirstStaged *int64
+	Staging          writersSnapshot
 }
 
 const (
-	lastIDQuery = `SELECT CASE WHEN is_called THEN last_value ELSE last_value - 1 END AS id FROM {delivery_ids}`
-	// writersQuery finds the transactions that may still commit a delivery. After the last delivery id was read, it lists the
-	// running transactions that have taken an id. It recognizes them by the lock that nextval holds on the sequence. The reference to
-	// last.id forces this order of the two reads.
-	//
-	// pg_locks lists the locks of the whole server, so it is not read if the horizon $3 of the epoch $4 has reached the last id.
-	writersQuery = `SELECT virtualtransaction FROM pg_locks
-		WHERE (last.id, last.epoch) <> ($3::bigint, $4::text) AND relation = '{delivery_ids}'::regclass AND mode = 'RowExclusiveLock'
-			AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`
+	lastIDQuery     = `SELECT CASE WHEN is_called THEN last_value ELSE last_value - 1 END AS id FROM {delivery_ids}`
 	revisionColumns = `(SELECT ` + currentEpoch + `), (SELECT n FROM {desk_changes} WHERE one = 1)`
 )
 
@@ -71,15 +68,19 @@ func (p *deliveryPoller) Enlist(ctx context.Context, node string, leaseDuration 
 }
 
 // Heartbeat renews a node's lease for delivering events, or ends it if leaseDuration is 0. With the same statement it reads what a
-// relay checks each second: the live nodes, changes to the log, and the next due timer. It also updates the id below which no new
-// delivery can appear.
+// relay checks each second: the live nodes, changes to the log, and the next timer if that is due within a minute. It also updates the
+// id below which no new delivery can appear, and the floors of timers and staged events.
 func (p *deliveryPoller) Heartbeat(ctx context.Context, node string, leaseDuration time.Duration) (h events.Heartbeat, err error) {
 	p.horizon.samplingMu.Lock()
 	defer p.horizon.samplingMu.Unlock()
 	horizon, epoch := p.horizon.lastCommittedOrAbandonedID()
+	timers := p.db.timerFloor.beginSample(p.db.now())
+	staged := p.staged.current()
+	stagedHorizon, _ := p.staged.horizon.lastCommittedOrAbandonedID()
 	// A heartbeat frees no disk space. storage.Freeing is used for its other effects: the write runs at READ COMMITTED, so the
 	// heartbeats of different nodes cause no serialization conflict, and it is allowed on a full disk.
-	s, err := p.queryState(storage.Freeing(ctx), p.db.Write, "relay lease", upsertHeartbeat, node, leaseDuration.Microseconds(), horizon, epoch)
+	s, err := p.queryState(storage.Freeing(ctx), p.db.Write, "relay lease", upsertHeartbeat, node, leaseDuration.Microseconds(), horizon, epoch,
+		timers.from, timers.to, staged.seq, staged.epoch, stagedHorizon)
 	if err != nil {
 		return events.Heartbeat{}, fmt.Errorf("renew the lease of this node's relay: %w", err)
 	}
@@ -88,14 +89,19 @@ func (p *deliveryPoller) Heartbeat(ctx context.Context, node string, leaseDurati
 		h.Nodes = append(h.Nodes, node)
 	}
 	slices.Sort(h.Nodes)
-	h.Horizon = p.horizon.updateFromSample(h.Epoch, deliveryWritersSnapshot{s.LastID, s.Writers})
-	h.NextTimer = fromUnixMicrosOrZero(s.Due)
+	h.Horizon = p.horizon.updateFromSample(h.Epoch, writersSnapshot{s.LastID, s.Writers})
+	p.staged.update(h.Epoch, s.Staging, s.FirstStaged)
+	p.db.timerFloor.update(timers, s.Due, h)
+	if s.Due != nil {
+		h.NextTimer = fromUnixMicrosOrZero(*s.Due)
+	}
 	return h, nil
 }
 
 // LastID returns the highest id that was assigned to a delivery, committed or not.
 func (p *deliveryPoller) LastID(ctx context.Context) (id int64, err error) {
-	s, err := p.queryState(ctx, p.db.Read, "poll", selectLastID)
+	staged := p.staged.current()
+	s, err := p.queryState(ctx, p.db.Read, "poll", selectLastID, staged.seq, staged.epoch)
 	return s.LastID, wrapError(err, "read the last id of a delivery")
 }
 
@@ -110,7 +116,7 @@ func (p *deliveryPoller) queryState(ctx context.Context, alone func(context.Cont
 		})
 	}
 	err = cmp.Or(err, json.Unmarshal([]byte(state), &s))
-	if s.HasStaged {
+	if s.FirstStaged != nil {
 		wake.Notify(p.foundStaged)
 	}
 	return s, err
@@ -123,7 +129,7 @@ func (p *deliveryPoller) queryState(ctx context.Context, alone func(context.Cont
 // are wrapped in subqueries, and filters in a CASE. The planner then cannot estimate them, or choose another index for them.
 
 // selectPoll selects the pending deliveries of the subscriber $1. The bit mask $3 selects the shards (groups of event keys). A row
-// includes the event if its payload has at most $7 bytes.
+// includes the event if its payload has at most $7 bytes. No delivery up to the id $8 is open, unless the revision differs from $9.
 //
 // The first two columns change whenever the relay must reload its deliveries, for example after a restore. The relay always needs
 // these columns, so a result without deliveries has one placeholder row with the id 0.
@@ -132,7 +138,8 @@ var selectPoll = logSQL.addForPostgres(`SELECT ` + revisionColumns + `, coalesce
 		coalesce(e.time, 0), coalesce(e.trace, ''), coalesce(e.cause, ''), e.data, coalesce(e.timer, ''),
 		coalesce(d.reason, ''), coalesce(e.topic, ` + topicOfDelivery + `), ` + epochToConfirm + `
 	FROM (SELECT) AS one LEFT JOIN (
-		SELECT id, event, key, replay, attempts, due, reason FROM {deliveries} WHERE id > (SELECT $2::bigint) AND CASE
+		SELECT id, event, key, replay, attempts, due, reason FROM {deliveries}
+		WHERE id > (SELECT greatest($2::bigint, CASE WHEN $8::bigint <= $2 THEN 0 WHEN $9 = ` + currentRevision + ` THEN $8 END)) AND CASE
 			WHEN subscriber <> $1 OR parked <> 0 OR ($3::bigint >> shard::int) & 1 = 0 THEN false
 			ELSE id NOT IN (SELECT value::bigint FROM json_array_elements_text($4::json) AS value)
 				AND key NOT IN (SELECT value FROM json_array_elements_text($5::json) AS value) END
@@ -174,7 +181,9 @@ func (p *deliveryPoller) Poll(ctx context.Context, query events.Poll) (open []ev
 		}
 		return err
 	}
-	open, err = queryRowsReadOnly(ctx, p.db, selectPoll, scan, query.Subscriber, query.After, shards, jsonArray(query.SkipIDs), jsonArray(query.SkipKeys), query.Limit, maxPayload)
+	floor := p.counter.currentFloor()
+	open, err = queryRowsReadOnly(ctx, p.db, selectPoll, scan, query.Subscriber, query.After, shards, jsonArray(query.SkipIDs), jsonArray(query.SkipKeys),
+		query.Limit, maxPayload, floor.lastClosedID(), floor.revision)
 	open = slices.DeleteFunc(open, func(d events.Delivery) bool { return d.ID == 0 })
 	if err == nil && len(open) > 0 {
 		err = p.standby.confirm(ctx, p.db, toConfirm)
@@ -266,54 +275,4 @@ func (p *deliveryPoller) readDeliveryPage(ctx context.Context, afterID int64, li
 // epoch is a result of reconcileStore.Epoch from before those reads.
 func (p *deliveryPoller) Confirm(ctx context.Context, epoch string) error {
 	return p.standby.confirm(ctx, p.db, epoch)
-}
-
-// deliveryWritersSnapshot records which transactions could still commit a delivery at one moment. LastID is the highest delivery id that had
-// been assigned. Writers are the transactions that had taken an id and were still running.
-type deliveryWritersSnapshot struct {
-	LastID  int64
-	Writers []string
-}
-
-// committedIDTracker tracks the delivery id below which no new delivery can appear. Every id up to it is either committed or abandoned.
-//
-// At each heartbeat, the relay samples the highest assigned id, and the running transactions that have taken an id. Once all those
-// transactions have ended, the tracked id advances to the sampled id. Transactions that have taken no id do not delay this, however
-// old they are.
-type committedIDTracker struct {
-	// samplingMu makes the relay's heartbeats run one at a time. Each heartbeat reads the list of running transactions, and these
-	// lists must be applied in the order in which they were read. Lock samplingMu before mu.
-	samplingMu sync.Mutex
-
-	// mu guards the fields below. No new delivery can appear below id. pending holds the next candidate for id, with the transactions
-	// that must end first. epoch changes when the database is restarted or restored.
-	mu      sync.Mutex
-	epoch   string
-	id      int64
-	pending deliveryWritersSnapshot
-}
-
-// updateFromSample updates and returns the id below which no new delivery can appear. sample lists the transactions that are now inserting
-// deliveries. epoch is a value that changes when the database is restarted or restored. Such a change resets the id to 0.
-func (h *committedIDTracker) updateFromSample(epoch string, sample deliveryWritersSnapshot) int64 {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if epoch != h.epoch {
-		h.epoch, h.id, h.pending = epoch, 0, deliveryWritersSnapshot{}
-	}
-	if !slices.ContainsFunc(h.pending.Writers, func(w string) bool { return slices.Contains(sample.Writers, w) }) {
-		h.id, h.pending = h.pending.LastID, sample
-		if len(sample.Writers) == 0 {
-			h.id = sample.LastID
-		}
-	}
-	return h.id
-}
-
-// lastCommittedOrAbandonedID returns the id below which no new delivery can appear. A restart or restore of the database invalidates that id. To detect
-// this, compare epoch with the value of the SQL expression currentEpoch.
-func (h *committedIDTracker) lastCommittedOrAbandonedID() (id int64, epoch string) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.id, h.epoch
 }

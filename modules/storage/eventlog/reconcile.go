@@ -27,28 +27,28 @@ type reconcileStore struct {
 	// savedCheckpoints avoids writing an unchanged value again. It maps each name to the arguments of this node's last call of
 	// SetCheckpoint.
 	savedCheckpoints sync.Map
+	latest           latestReceipts
 }
 
 var (
-	insertResumed = logSQL.addForBothEngines(`INSERT INTO {resumed} (after) VALUES ($1) ON CONFLICT DO NOTHING`)
+	insertResumed = logSQL.addForSQLite(`INSERT INTO {resumed} (after) VALUES ($1) ON CONFLICT DO NOTHING`)
 	// deleteResumed cleans up the table "resumed", which records the id of the newest event at each start of the module. It deletes
 	// the ids below the last expired event. The events after such an id may have expired too, and would be mistaken for events that a
 	// restore has lost.
-	deleteResumed = logSQL.addForBothEngines(`DELETE FROM {resumed} WHERE after < (SELECT last FROM {forgotten})`)
+	deleteResumed = logSQL.addForSQLite(`DELETE FROM {resumed} WHERE after < (SELECT last FROM {forgotten})`)
 	selectGaps    = logSQL.addForBothEngines(`SELECT after, coalesce((SELECT min(id) FROM {events} WHERE id > after), '` + aboveAllIDs + `') FROM {resumed}
 		WHERE after >= coalesce((SELECT last FROM {forgotten}), '') ORDER BY after DESC LIMIT $1`)
-	deleteExpiredDrops = logSQL.addForBothEngines(`DELETE FROM {dropped} WHERE event <= (SELECT last FROM {forgotten}) AND event NOT IN (SELECT id FROM {events})`)
-	// selectDelivered selects the events above the id $1 that were delivered to a subscriber. $2 is the subscriber's name between
+	deleteExpiredDrops = logSQL.addForSQLite(`DELETE FROM {dropped} WHERE event <= (SELECT last FROM {forgotten}) AND event NOT IN (SELECT id FROM {events})`)
+	// selectDelivered selects the events with ids above $1, up to $5, that were delivered to a subscriber. $2 is the subscriber's name between
 	// commas, and $3 is the plain name. The PostgreSQL text avoids NOT IN, which scans all deliveries again for each event once they
 	// exceed work_mem.
 	selectDelivered = logSQL.addPerEngine(
-		`SELECT id, key FROM {events} WHERE id > $1 AND instr(',' || subscribers || ',', $2)
+		`SELECT id, key FROM {events} WHERE id > $1 AND id <= $5 AND instr(',' || subscribers || ',', $2)
 			AND id NOT IN (SELECT event FROM {deliveries} WHERE subscriber = $3)
 			AND id NOT IN (SELECT event FROM {dropped} WHERE subscriber = $3) ORDER BY id LIMIT $4`,
-		`SELECT id, key FROM {events} AS e WHERE id > $1 AND 0 < strpos(',' || subscribers || ',', $2)
+		`SELECT id, key FROM {events} AS e WHERE id > $1 AND id <= $5 AND 0 < strpos(',' || subscribers || ',', $2)
 			AND NOT EXISTS (SELECT FROM {deliveries} WHERE subscriber = $3 AND key = e.key AND event = e.id)
 			AND NOT EXISTS (SELECT FROM {dropped} WHERE subscriber = $3 AND event = e.id) ORDER BY id LIMIT $4`)
-	selectLatestHandled = logSQL.addForBothEngines(`SELECT coalesce((SELECT event FROM {inbox} WHERE subscriber = $1 AND ` + isNotCorrection + ` ORDER BY event DESC LIMIT 1), '')`)
 	selectKeysInGap     = logSQL.addForBothEngines(`SELECT DISTINCT key FROM {inbox} WHERE event > $1 AND event < $2 AND subscriber = $3 AND key <> '' LIMIT $4`)
 	deleteReceiptsInGap = logSQL.addPerEngine(
 		`DELETE FROM {inbox} WHERE event > $1 AND event < $2 AND subscriber = $3 AND key IN (SELECT value FROM json_each($4))`,
@@ -101,7 +101,12 @@ func (s *reconcileStore) Gaps(ctx context.Context) ([]events.Gap, error) {
 // Delivered lists up to limit deliveries that a subscriber has finished, oldest first. It considers only events with ids above afterID
 // that were published from since on. Dropped deliveries do not count.
 func (s *reconcileStore) Delivered(ctx context.Context, subscriber, afterID string, since time.Time, limit int) ([]events.Delivery, error) {
-	done, err := queryRowsReadOnly(ctx, s.db, selectDelivered, scanEventIDAndKey, max(afterID, minEventIDAt(since)), joinAndEncloseInCommas(subscriber), subscriber, limit)
+	var done []events.Delivery
+	err := forEachRange(ctx, s.db, selectEventRangeEnd, max(afterID, minEventIDAt(since)), func(r idRange) (bool, error) {
+		found, err := queryRowsReadOnly(ctx, s.db, selectDelivered, scanEventIDAndKey, r.after, joinAndEncloseInCommas(subscriber), subscriber, limit-len(done), r.upTo)
+		done = append(done, found...)
+		return len(done) < limit, err
+	})
 	return done, wrapError(err, "list the events that were delivered to %s", subscriber)
 }
 
@@ -121,9 +126,10 @@ func (s *reconcileStore) Store() string {
 	return s.storeID()
 }
 
-// Latest returns the id of the newest event that the subscriber has handled, or "" if it has handled none.
+// Latest returns the id of the newest event that the subscriber has handled, or "" if it has handled none. In a large inbox, the
+// result may for a while be an older event; see latestReceipts.
 func (s *reconcileStore) Latest(ctx context.Context, subscriber string) (string, error) {
-	event, err := queryValueReadOnly[string](ctx, s.db, selectLatestHandled, subscriber)
+	event, err := s.latest.find(ctx, s.db, subscriber)
 	return event, wrapError(err, "read the last event that %s has handled", subscriber)
 }
 
@@ -187,7 +193,8 @@ var (
 	invalidateReceipts = logSQL.addPerEngine(
 		`UPDATE {inbox} SET replay = $5 || replay WHERE event > $1 AND event < $2 AND subscriber = $3 AND key IN (SELECT value FROM json_each($4))`,
 		`UPDATE {inbox} SET replay = $5 || replay WHERE event > $1 AND event < $2 AND subscriber = $3 AND key IN (SELECT value FROM json_array_elements_text($4::json) AS value)`)
-	selectHandled = logSQL.addForBothEngines(`SELECT DISTINCT event FROM {inbox} WHERE event > $1 AND subscriber = $2 AND key <> '' ORDER BY event LIMIT $3`)
+	selectHandled = logSQL.addForBothEngines(`SELECT DISTINCT event FROM {inbox} WHERE event > $1 AND event <= $2 AND subscriber = $3 AND key <> ''
+		ORDER BY event LIMIT $4`)
 	selectUnknown = logSQL.addPerEngine(
 		`SELECT value FROM json_each($1)
 			WHERE value > coalesce((SELECT last FROM {forgotten}), '') AND NOT EXISTS (SELECT 1 FROM {events} WHERE id = value)`,
@@ -278,7 +285,12 @@ func (s *reconcileStore) Rewind(ctx context.Context, subscriber, checkpoint, rep
 // Handled lists the ids of up to limit events that a subscriber has handled, oldest first and starting after afterID. It omits inbox
 // rows without an event key. If the publisher had lost such an event, the subscriber could not tell which state to discard.
 func (s *reconcileStore) Handled(ctx context.Context, subscriber, afterID string, limit int) ([]string, error) {
-	ids, err := queryRowsReadOnly(ctx, s.db, selectHandled, scanValue[string], afterID, subscriber, limit)
+	var ids []string
+	err := forEachRange(ctx, s.db, selectReceiptRangeEnd, afterID, func(r idRange) (bool, error) {
+		found, err := queryRowsReadOnly(ctx, s.db, selectHandled, scanValue[string], r.after, r.upTo, subscriber, limit-len(ids))
+		ids = append(ids, found...)
+		return len(ids) < limit, err
+	})
 	return ids, wrapError(err, "list the events that %s has handled", subscriber)
 }
 

@@ -19,28 +19,39 @@ import (
 type stagingStore struct {
 	db    *database
 	ids   *eventIDGenerator
+	floor *stagedFloor
 	found chan struct{}
 }
 
-const (
-	insertStaged = `INSERT INTO {holon_staged} (id, topic, key, version, schema, time, trace, cause, data) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9)`
-	// hasStaged and stagedBacklog are parts of statements that an idle node sends anyway. stagedBacklog has the columns of scanBacklog.
-	hasStaged     = `(SELECT min(seq) IS NOT NULL FROM {holon_staged})`
-	stagedBacklog = `SELECT 'staged:' || topic, count(*), 0, 0, 0, min(time) FROM {holon_staged} WHERE ` + hasStaged + ` GROUP BY topic`
-)
+const insertStaged = `INSERT INTO {holon_staged} (id, topic, key, version, schema, time, trace, cause, data) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9)`
+
+// stagedRowsSQL returns a FROM clause with the staged events. seq and epoch are the parameters that hold a stagedPosition.
+func stagedRowsSQL(seq, epoch string) string {
+	return `{holon_staged} WHERE seq > (SELECT CASE WHEN ` + epoch + ` = ` + currentEpoch + ` THEN ` + seq + `::bigint ELSE 0 END)`
+}
+
+// firstStagedSQL returns an expression for the lowest seq, or NULL. It is part of statements that an idle node sends anyway.
+func firstStagedSQL(seq, epoch string) string {
+	return `(SELECT seq FROM ` + stagedRowsSQL(seq, epoch) + ` ORDER BY seq LIMIT 1)`
+}
+
+// stagedBacklogSQL returns a query with the columns of scanBacklog.
+func stagedBacklogSQL(seq, epoch string) string {
+	return `SELECT 'staged:' || topic, count(*), 0, 0, 0, min(time) FROM ` + stagedRowsSQL(seq, epoch) + ` GROUP BY topic`
+}
 
 var (
 	// tryLockStaged takes a lock that is specific to the schema. Its first key is "holn" in ASCII.
 	tryLockStaged = logSQL.addForPostgres(`SELECT pg_try_advisory_xact_lock(1752132718, tableoid::int) FROM ` + owntables.StoreRow)
-	// deleteOldestStaged has no cursor, because a lower seq may commit later. It guides the planner in the same way as selectPoll.
+	// deleteOldestStaged takes a stagedPosition as $3 and $4. It guides the planner in the same way as selectPoll.
 	// It leaves a key that has an event of an unknown topic to the release which knows that topic. Finding those keys reads the whole
 	// table, so that happens only if such an event is among the oldest.
 	deleteOldestStaged = logSQL.addForPostgres(`WITH held AS MATERIALIZED (
-			SELECT coalesce(jsonb_object_agg(key, true), '{}') AS keys FROM {holon_staged} WHERE topic <> ALL ($1::text[])
-				AND (SELECT bool_or(topic <> ALL ($1)) FROM (SELECT topic FROM {holon_staged} ORDER BY seq LIMIT (SELECT $2::bigint)) AS oldest)
+			SELECT coalesce(jsonb_object_agg(key, true), '{}') AS keys FROM ` + stagedRowsSQL("$3", "$4") + ` AND topic <> ALL ($1::text[])
+				AND (SELECT bool_or(topic <> ALL ($1)) FROM (SELECT topic FROM ` + stagedRowsSQL("$3", "$4") + ` ORDER BY seq LIMIT (SELECT $2::bigint)) AS oldest)
 		), taken AS (
-			DELETE FROM {holon_staged} WHERE ctid = ANY (ARRAY(SELECT ctid FROM {holon_staged}
-				WHERE CASE WHEN NOT jsonb_exists((SELECT keys FROM held), key) THEN true END ORDER BY seq LIMIT (SELECT $2))) RETURNING *)
+			DELETE FROM {holon_staged} WHERE ctid = ANY (ARRAY(SELECT ctid FROM ` + stagedRowsSQL("$3", "$4") + `
+				AND CASE WHEN NOT jsonb_exists((SELECT keys FROM held), key) THEN true END ORDER BY seq LIMIT (SELECT $2))) RETURNING *)
 		SELECT '', topic, key, version, schema, time, trace, cause, data, id FROM taken ORDER BY seq`)
 )
 
@@ -70,7 +81,8 @@ func (s *stagingStore) MoveToLog(ctx context.Context, topics []string, limit int
 		if !isLocked {
 			return err
 		}
-		staged, err = queryAll(ctx, q[deleteOldestStaged], scanEvent, topics, limit)
+		floor := s.floor.current()
+		staged, err = queryAll(ctx, q[deleteOldestStaged], scanEvent, topics, limit, floor.seq, floor.epoch)
 		if err != nil || len(staged) == 0 {
 			return err
 		}

@@ -26,6 +26,9 @@ var logTables = owntables.Component{Migrations: "eventlog", Tables: []owntables.
 	{Name: "caught_up", Engines: owntables.Both, Copy: owntables.CopyRows},
 	{Name: "resumed", Engines: owntables.Both, Copy: owntables.CopyRows},
 	{Name: "holon_staged", Engines: owntables.Postgres, Copy: owntables.MustBeEmpty, Holds: "staged events"},
+	// The index of the events' keys, which a node builds again.
+	{Name: "holon_event_keys", Engines: owntables.SQLite, Copy: owntables.LeaveRows},
+	{Name: "holon_event_keys_end", Engines: owntables.SQLite, Copy: owntables.LeaveRows},
 	// The claims of running jobs. No job runs during a copy.
 	{Name: "holon_claims", Engines: owntables.Both, Copy: owntables.LeaveRows},
 	// The running relays, a counter that tells them to reload, and the events from which a comparison after a restore begins.

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"holon/modules/storage"
@@ -18,6 +19,10 @@ type timerStore struct {
 	ids *eventIDGenerator
 	// hasTenants is true if several timers of a topic may have the same author's key.
 	hasTenants bool
+
+	// batchEnd is the last timer of the last full batch from DueTimers. Once that batch has fired, it becomes resumeAt, from where the next
+	// batch is read on PostgreSQL. Otherwise each batch would read the deleted timers before it, while an older transaction is open.
+	batchEnd, resumeAt atomic.Pointer[timerPosition]
 }
 
 var (
@@ -28,7 +33,8 @@ var (
 	deleteDueTimer  = logSQL.addForBothEngines(`DELETE FROM {timers} WHERE topic = ? AND key = ? AND due = ? RETURNING ` + timerColumns)
 	selectDueTimers = logSQL.addPerEngine(
 		`SELECT `+timerColumns+` FROM {timers} WHERE due <= $1 AND ($3 = '' OR instr($3, ',' || topic || ',')) ORDER BY due, rowid LIMIT $2`,
-		`SELECT `+timerColumns+` FROM {timers} WHERE due <= $1 AND ($3 = '' OR 0 < strpos($3, ',' || topic || ',')) ORDER BY due, topic, key LIMIT $2`)
+		`SELECT `+timerColumns+` FROM {timers} WHERE (due, topic, key) >= ($4, $5, $6) AND due <= $1
+			AND ($3 = '' OR 0 < strpos($3, ',' || topic || ',')) ORDER BY due, topic, key LIMIT $2`)
 	selectMatchingTimers = logSQL.addPerEngine(
 		`SELECT `+timerColumns+` FROM {timers} WHERE ($1 = '' OR topic = $1) AND `+tenancy.MatchesSQL("$2", "key")+`
 			ORDER BY due, rowid LIMIT $3`,
@@ -36,9 +42,19 @@ var (
 			ORDER BY due, topic, key LIMIT $3`)
 	selectTimer   = logSQL.addForBothEngines(`SELECT ` + timerColumns + ` FROM {timers} WHERE topic = ? AND key = ?`)
 	updateTimer   = logSQL.addForBothEngines(`UPDATE {timers} SET due = ? WHERE topic = ? AND key = ?`)
-	countTimers   = logSQL.addForBothEngines(`SELECT count(*), coalesce(min(due), 0) FROM (SELECT due FROM {timers} ORDER BY due LIMIT $1) AS first`)
+	countTimers   = logSQL.addForBothEngines(`SELECT count(*), coalesce(min(due), 0) FROM (SELECT due FROM {timers} WHERE due >= $2 ORDER BY due LIMIT $1) AS first`)
 	selectNextDue = logSQL.addForBothEngines(`SELECT min(due) FROM {timers} WHERE due > $1`)
 )
+
+// timerPosition is a place in the order in which timers fire on PostgreSQL.
+type timerPosition struct {
+	due        int64
+	topic, key string
+}
+
+func positionOf(t *events.Timer) *timerPosition {
+	return &timerPosition{t.Due.UnixMicro(), t.Topic, t.Key}
+}
 
 const timerColumns = `id, topic, key, due, version, schema, data, trace`
 
@@ -55,7 +71,11 @@ func (s *timerStore) SetTimer(ctx context.Context, t events.Timer, committed fun
 	if err := q.exec(ctx, upsertTimer, t.ID, t.Topic, t.Key, t.Due.UnixMicro(), t.Version, t.Schema, t.Data, t.Trace); err != nil {
 		return fmt.Errorf("set timer: %w", err)
 	}
-	return storage.AfterCommit(ctx, committed)
+	due := t.Due.UnixMicro()
+	return storage.AfterCommit(ctx, func() {
+		s.db.timerFloor.lower(due)
+		committed()
+	})
 }
 
 // DropTimer removes a timer in the transaction that ctx belongs to, and reports whether it existed.
@@ -72,11 +92,13 @@ func (s *timerStore) DropTimer(ctx context.Context, topic, key string) (bool, er
 // or zero if there is none. It leaves out the topics that this release lacks, so that their timers stay due for another release.
 func (s *timerStore) DueTimers(ctx context.Context, dueBy time.Time, limit int) (due []events.Timer, next time.Time, err error) {
 	var first sql.NullInt64
-	var topics string
-	if s.db.history != nil {
-		topics = joinAndEncloseInCommas(s.db.history.Topics()...)
+	if from := s.resumeAt.Swap(nil); from != nil {
+		due, err = s.readDue(ctx, *from, dueBy, limit)
 	}
-	if due, err = queryRowsReadOnly(ctx, s.db, selectDueTimers, scanTimer, dueBy.UnixMicro(), limit, topics); err == nil {
+	if err == nil && len(due) == 0 {
+		due, err = s.readDue(ctx, timerPosition{due: s.db.timerFloor.current()}, dueBy, limit)
+	}
+	if err == nil {
 		first, err = queryValueReadOnly[sql.NullInt64](ctx, s.db, selectNextDue, dueBy.UnixMicro())
 	}
 	if err != nil {
@@ -86,6 +108,23 @@ func (s *timerStore) DueTimers(ctx context.Context, dueBy time.Time, limit int) 
 		next = fromUnixMicros(first.Int64)
 	}
 	return due, next, nil
+}
+
+// readDue returns a batch of due timers. On PostgreSQL it begins at the position from.
+func (s *timerStore) readDue(ctx context.Context, from timerPosition, dueBy time.Time, limit int) ([]events.Timer, error) {
+	var topics string
+	if s.db.history != nil {
+		topics = joinAndEncloseInCommas(s.db.history.Topics()...)
+	}
+	if !s.db.onPostgres {
+		return queryRowsReadOnly(ctx, s.db, selectDueTimers, scanTimer, dueBy.UnixMicro(), limit, topics)
+	}
+	due, err := queryRowsReadOnly(ctx, s.db, selectDueTimers, scanTimer, dueBy.UnixMicro(), limit, topics, from.due, from.topic, from.key)
+	s.batchEnd.Store(nil)
+	if len(due) > 0 && len(due) == limit {
+		s.batchEnd.Store(positionOf(&due[limit-1]))
+	}
+	return due, err
 }
 
 // scanTimer scans timerColumns.
@@ -110,7 +149,7 @@ func (s *timerStore) Timers(ctx context.Context, topic, key string, limit int) (
 func (s *timerStore) CountTimers(ctx context.Context, limit int) (count int, next time.Time, err error) {
 	var due int64
 	err = s.db.Read(ctx, func(ctx context.Context, q preparedStatements) error {
-		return q[countTimers].QueryRowContext(ctx, limit).Scan(&count, &due)
+		return q[countTimers].QueryRowContext(ctx, limit, s.db.timerFloor.current()).Scan(&count, &due)
 	})
 	if err != nil || count == 0 {
 		return 0, time.Time{}, wrapError(err, "count timers")
@@ -129,13 +168,16 @@ func (s *timerStore) MoveTimer(ctx context.Context, topic, key string, due time.
 		}
 		return wrapError(err, "change timer")
 	})
+	if !due.IsZero() {
+		s.db.timerFloor.lower(due.UnixMicro())
+	}
 	return n > 0, err
 }
 
 // Fire deletes the due timers and calls fn for each, all in one transaction. It skips a timer that was rescheduled or deleted since
 // the caller read it. If a timer was set again for the same time, fn gets the new payload.
 func (s *timerStore) Fire(ctx context.Context, due []events.Timer, fn func(context.Context, events.Timer) error) error {
-	return s.db.Write(ctx, func(ctx context.Context, q preparedStatements) error {
+	err := s.db.Write(ctx, func(ctx context.Context, q preparedStatements) error {
 		for _, t := range due {
 			var removed events.Timer
 			err := scanTimer(q[deleteDueTimer].QueryRowContext(ctx, t.Topic, t.Key, t.Due.UnixMicro()), &removed)
@@ -151,4 +193,8 @@ func (s *timerStore) Fire(ctx context.Context, due []events.Timer, fn func(conte
 		}
 		return nil
 	})
+	if end := s.batchEnd.Swap(nil); err == nil && end != nil && len(due) > 0 && *end == *positionOf(&due[len(due)-1]) {
+		s.resumeAt.Store(end)
+	}
+	return err
 }

@@ -15,6 +15,7 @@ import (
 	"holon/modules/internal/owntables"
 	"holon/modules/storage/internal/engine"
 	"holon/modules/storage/internal/migrate"
+	"holon/modules/storage/internal/onlineindex"
 	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/internal/shadowing"
 	"holon/modules/storage/internal/sqlconn"
@@ -238,9 +239,11 @@ func (e *Engine) prepareTenants(ctx context.Context) error {
 
 // prepareQueries opens the sessions for writing, and prepares the module's queries on them and on the read pools.
 func (e *Engine) prepareQueries(ctx context.Context, bindings []engine.QueryBinder) error {
+	indexes := onlineindex.Builder{Database: e.schema.database, Schema: e.schema.name, Catalog: e.pools.internal}
+	readCommitted := combiningConn{dollarParamsConn{e.pools.readCommitted}, &e.lease, indexes}
 	writers, err := e.writer.connect(ctx)
 	for i := 0; err == nil && i < len(bindings); i++ {
-		err = bindings[i](ctx, writers, dollarParamsConn{e.pools.reading}, combiningConn{dollarParamsConn{e.pools.readCommitted}, &e.lease})
+		err = bindings[i](ctx, writers, dollarParamsConn{e.pools.reading}, readCommitted)
 	}
 	return err
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"holon/modules/storage/internal/onlineindex"
 	"holon/modules/storage/internal/periodic"
 	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/internal/presence"
@@ -189,7 +190,10 @@ func (n dollarParamsConn) QueryRowContext(ctx context.Context, query string, arg
 type combiningConn struct {
 	dollarParamsConn
 	periodic.Combiner
+	indexes onlineindex.Builder
 }
+
+func (c combiningConn) IndexBuilder() onlineindex.Builder { return c.indexes }
 
 // toDollarParameters rewrites ? parameters to $1, $2 and so on. It leaves a statement without arguments unchanged, because a question
 // mark there can only be an operator.
