@@ -308,6 +308,12 @@ func (s *Store) Wait(ctx context.Context, flow, key string, to any) error {
 	}
 	for reads := 0; ; reads++ {
 		r, err := s.read(ctx, flow, key)
+		if err == nil && !r.status.isActive() && s.p.DB.Shared() { // only a transaction waits until the synchronous standby has the end
+			err = s.table.transact(ctx, func(ctx context.Context) (err error) {
+				r, err = s.read(ctx, flow, key)
+				return err
+			})
+		}
 		if err != nil {
 			return err
 		}
