@@ -45,7 +45,7 @@ func TestTake(t *testing.T) {
 	require.Positive(t, m.HeldMicros)
 	alpha, beta := m.Stores[0], m.Stores[1]
 	require.Equal(t, a.StoreID(), alpha.StoreID)
-	require.Equal(t, map[string]int64{"alpha": 1, "eventlog": 8}, alpha.Schema)
+	require.Equal(t, map[string]int64{"alpha": 1, "eventlog": 9}, alpha.Schema)
 	require.EqualValues(t, 300, alpha.Rows["rows"])
 	require.Equal(t, map[string]int64{"events": 0, "open": 0, "parked": 0, "receipts": 0}, alpha.Summary)
 	require.Equal(t, map[string]int64{"events": 3, "open": 3, "parked": 0, "receipts": 0, "oldest_open_us": eventTime.UnixMicro()}, beta.Summary)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net/url"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -56,6 +57,19 @@ func TestSearchForAKey(t *testing.T) {
 			require.Zero(t, m.count(t, ctx, `SELECT count(*) FROM holon_event_keys`), "keys expire with their events")
 		}
 	})
+}
+
+func TestStoredTableOfKeys(t *testing.T) {
+	t.Parallel()
+	m, ctx := openModule(t, t.TempDir()), t.Context()
+	stored, err := os.ReadFile("testdata/event_keys.sql")
+	require.NoError(t, err)
+	require.NoError(t, m.exec(ctx, string(stored)))
+	var versions []int64
+	for _, e := range m.list(t, ctx, events.Filter{Key: "k"}) {
+		versions = append(versions, e.Event.Version)
+	}
+	require.Equal(t, []int64{3, 2, 1}, versions)
 }
 
 const (

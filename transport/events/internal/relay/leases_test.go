@@ -2,7 +2,9 @@ package relay
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -32,6 +34,23 @@ func shardsInRelease05(node, subscriber string, nodes []string) (shards []int64)
 		}
 	}
 	return shards
+}
+
+func TestStoredLeaseName(t *testing.T) {
+	t.Parallel()
+	stored, err := os.ReadFile("testdata/lease_name.txt")
+	require.NoError(t, err)
+	name := strings.TrimSpace(string(stored))
+	offers := []offer{
+		{name: "outlet.warehouse", schemas: 1},
+		{name: "#bank", schemas: 1},
+		{name: "user.orders", schemas: 3},
+		{name: "invoice.jobs", schemas: 1, hasJobs: true, isTooOld: true},
+		{name: "mail.events", schemas: 1, isUnreachable: true},
+		{name: "mail.jobs", schemas: 1, hasJobs: true, isUnreachable: true},
+	}
+	require.Equal(t, name, leaseName("n1", offers))
+	require.ElementsMatch(t, offers, slices.Collect(maps.Values(parseLease(name).offers)))
 }
 
 // TestEachShardGoesToANodeThatCanDeliverIt divides the shards among random nodes, of which each computes only its own share.
