@@ -26,7 +26,8 @@ func listDeliveries(ctx context.Context, o *Outbox, f Filter) ([]Entry, error) {
 	}
 	o.relay.AddUnsavedFailures(entries)
 	markRunningJobs(ctx, o, entries)
-	return entries, o.relay.ExplainWaits(ctx, entries)
+	o.relay.ExplainWaits(ctx, entries)
+	return entries, nil
 }
 
 // markRunningJobs gives the state Running to the deliveries whose jobs a subscriber is running.

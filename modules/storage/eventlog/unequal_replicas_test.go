@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 
 	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
+	"holon/modules/storage/postgres/postgrestest"
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/wake"
@@ -47,11 +49,15 @@ func startLoneReplica(t *testing.T, p storage.Params, boot string, subscribers [
 	return r
 }
 
-// listeningPublisher says that each subscriber has always listened to the topic created.
+// listeningPublisher says that each subscriber has always listened to the topic created, and runs no job.
 type listeningPublisher struct{ *events.Direct }
 
 func (listeningPublisher) Since(context.Context, string) (map[string]time.Time, error) {
 	return map[string]time.Time{created: time.Unix(1, 0)}, nil
+}
+
+func (listeningPublisher) Ask(context.Context, string, events.ReconcileRequest) (events.ReconcileResponse, error) {
+	return events.ReconcileResponse{}, nil
 }
 
 // runSubscribers runs the replica's subscribers in its process. Each accepts the events of its topics, unless refuse returns a verdict.
@@ -193,48 +199,45 @@ func TestNewSubscriberGetsEventsOfAnOlderReplica(t *testing.T) {
 	}
 }
 
-// reasons returns the reasons that the replica lists for a subscriber's unfinished deliveries, oldest event first.
-func (r loneReplica) reasons(t *testing.T, subscriber string) (reasons []string) {
+// awaitReasons waits until the replica lists these reasons for a subscriber's unfinished deliveries, oldest event first.
+func (r loneReplica) awaitReasons(t *testing.T, subscriber string, want ...string) {
 	t.Helper()
-	entries, err := events.NewAdmin([]*events.Outbox{r.out}, r.subscribers).List(t.Context(), events.Filter{})
-	require.NoError(t, err)
-	for _, e := range slices.Backward(entries) {
-		if e.Subscriber == subscriber && e.State != events.Delivered {
-			reasons = append(reasons, e.Reason)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	var got []string
+	for !slices.Equal(want, got) && wake.Sleep(ctx, 50*time.Millisecond) == nil {
+		entries, err := events.NewAdmin([]*events.Outbox{r.out}, r.subscribers).List(t.Context(), events.Filter{})
+		require.NoError(t, err)
+		got = nil
+		for _, e := range slices.Backward(entries) {
+			if e.Subscriber == subscriber && e.State != events.Delivered {
+				got = append(got, e.Reason)
+			}
 		}
 	}
-	return reasons
+	require.Equal(t, want, got)
 }
 
-// TestEachReplicaSaysWhyEventsWait asks a replica that has the subscribers, and an older one that has none of them.
+// TestEachReplicaSaysWhyEventsWait asks a node that has the subscribers. On PostgreSQL it also asks an older replica that has none.
 func TestEachReplicaSaysWhyEventsWait(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
+	t.Run("SQLite", func(t *testing.T) {
+		t.Parallel()
+		checkReasons(t, sqliteParams("order"), "paused: this node is draining and delivers no events (holon undrain)")
+	})
+	t.Run("PostgreSQL", func(t *testing.T) {
+		t.Parallel()
+		p := postgresParams(t, "order")
+		checkReasons(t, p, "all nodes of order are draining (holon undrain)", startLoneReplica(t, p, "old", nil))
+	})
+}
+
+func checkReasons(t *testing.T, p storage.Params, whileDraining string, others ...loneReplica) {
 	const absent, full, failing, removed = "invite.absent", "invite.full", "invite.failing", "invite.removed"
-	topics := []contract.AnyTopic{wasCreated}
+	topics := []contract.AnyTopic{wasCounted} // no subscriber catches up on this topic, so each has only the deliveries that it gets here
 	running := []contract.Subscriber{{Name: full, Topics: topics}, {Name: failing, Topics: topics, Retry: []time.Duration{time.Hour}}}
-	p := postgresParams(t, "order")
 	newer := startLoneReplica(t, p, "new", append(running, contract.Subscriber{Name: absent, Topics: topics}))
-	older := startLoneReplica(t, p, "old", nil)
-	publish := func(key int, subscriber string) string {
-		e := order(created, key)
-		require.NoError(t, newer.write(t.Context(), func(ctx context.Context) error {
-			return newer.Append(ctx, e, []string{subscriber}, func([]events.Delivery) {})
-		}))
-		return e.ID
-	}
-	expect := func(subscriber string, want ...string) {
-		t.Helper()
-		for _, r := range []loneReplica{newer, older} {
-			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-			got := r.reasons(t, subscriber)
-			for !slices.Equal(want, got) && wake.Sleep(ctx, 50*time.Millisecond) == nil {
-				got = r.reasons(t, subscriber)
-			}
-			cancel()
-			require.Equal(t, want, got)
-		}
-	}
 	newer.subscribers = running
 	newer.runSubscribers(t, func(m *message.Message) (verdict, reason string) {
 		if m.Metadata["subject"] == "order-0" {
@@ -242,21 +245,58 @@ func TestEachReplicaSaysWhyEventsWait(t *testing.T) {
 		}
 		return "later", "the disk is full"
 	})
+	all := append([]loneReplica{newer}, others...)
+	expect := func(subscriber string, want ...string) {
+		t.Helper()
+		for _, r := range all {
+			r.awaitReasons(t, subscriber, want...)
+		}
+	}
 
-	publish(1, absent)
-	publish(1, removed)
-	first := publish(0, failing)
-	publish(0, failing)
+	newer.publish(t, t.Context(), order(wasCounted.Name, 0), absent, removed, failing)
+	newer.publish(t, t.Context(), order(wasCounted.Name, 0), failing)
 	for key := 1; key <= 3; key++ {
-		publish(key, full)
+		newer.publish(t, t.Context(), order(wasCounted.Name, key), full)
 	}
 	expect(absent, "no node of order reaches a node with invite.absent: start one, or check that it has joined (holon members)")
 	expect(removed, "no running node of order knows invite.removed: deploy a release or settings that have it, or drop its events")
-	expect(failing, "bad address", "behind event "+first+" of its key")
+	expect(failing, "bad address", "behind event "+newer.open(t, t.Context())[0].EventID+" of its key")
 	expect(full, slices.Repeat([]string{"paused: the disk is full"}, 3)...)
 
-	newer.out.SetDraining(true)
-	older.out.SetDraining(true)
-	const draining = "all nodes of order are draining (holon undrain)"
-	expect(failing, draining+"; last error: bad address", draining)
+	for _, r := range all {
+		r.out.SetDraining(true)
+	}
+	expect(full, slices.Repeat([]string{whileDraining}, 3)...)
+}
+
+// TestPauseEndsWithTheStartOfAJob has a job that runs for long, after its subscriber was unavailable.
+func TestPauseEndsWithTheStartOfAJob(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	subscribers, names := handlersAndJobs(2, "", wasCreated)
+	r := startLoneReplica(t, postgresParams(t, "order"), "new", subscribers)
+	var isBack atomic.Bool
+	r.runSubscribers(t, func(*message.Message) (verdict, reason string) {
+		if isBack.Load() {
+			return "working", ""
+		}
+		return "later", "the disk is full"
+	})
+	r.fill(t, t.Context(), 1, names[1])
+	hasPause := func() bool { return strings.HasPrefix(r.open(t, t.Context())[0].Reason, "paused: ") }
+	require.Eventually(t, hasPause, time.Minute, 50*time.Millisecond)
+	isBack.Store(true)
+	require.Eventually(t, func() bool { return !hasPause() }, time.Minute, 50*time.Millisecond)
+	require.Zero(t, r.open(t, t.Context())[0].Attempts)
+}
+
+func TestListSaysThatTheStandbyIsDown(t *testing.T) {
+	testenv.Deep(t)
+	t.Parallel()
+	pair := postgrestest.StartPair(t)
+	r := startLoneReplica(t, databaseParams(t, "order", pair.Database), "new", []contract.Subscriber{{Name: counter, Topics: []contract.AnyTopic{wasCreated}}})
+	r.fill(t, t.Context(), 1, counter)
+	require.NoError(t, pair.Standby.Kill())
+	r.awaitReasons(t, counter, "this node cannot write to the event log: the database does not respond, as when its synchronous standby is down")
+	require.NoError(t, pair.Standby.Run())
 }

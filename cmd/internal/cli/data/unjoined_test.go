@@ -14,7 +14,8 @@ import (
 	"holon/transport/contract"
 )
 
-// TestOperatorSeesAnUnjoinedReplica runs two replicas of a publisher. The subscriber's node has joined only the first.
+// TestOperatorSeesAnUnjoinedReplica runs two replicas of a publisher. The subscriber's nodes join only the first: one of a release
+// without its job, and then one with it.
 func TestOperatorSeesAnUnjoinedReplica(t *testing.T) {
 	testenv.Slow(t)
 	testenv.SkipIfRace(t)
@@ -30,11 +31,15 @@ func TestOperatorSeesAnUnjoinedReplica(t *testing.T) {
 	run := "run --log-format text --admin-addr 127.0.0.1:0 --node-addr 127.0.0.1:0 --gossip-addr 127.0.0.1:0 --database " + database
 	joinedLog := joined.background(run + " --name a -m shop")
 	gossip := joined.await(joinedLog.String, `gossip on (\S+)\)`)[1]
-	joined.await(joined.background(run+" --name c -m invite --join "+gossip).String, "node ready")
+	older := operator{t: t, dir: joined.dir, program: joined.program}
+	older.program.Modules = []modules.Module{shop, modules.New(contract.Contract{Module: "invite"}, modules.Database(nil))}
+	older.await(older.background(run+" --name c -m invite --join "+gossip).String, "node ready")
 	aloneLog := alone.background(run + " --name b -m shop")
 	alone.await(aloneLog.String, "node ready")
 
 	alone.typed(exit.OK, "schedules run shop.note")
+	alone.sees("events ls --limit 1", "invite.jobs +waiting .* no node of shop reaches a node with invite.jobs")
+	joined.await(joined.background(run+" --name d -m invite --join "+gossip).String, "node ready")
 	alone.sees("events ls", `(?s)shop +invite.jobs +0 .* delivered `)
 
 	const loss = `live updates are lost: 1 replica of shop has not joined this cluster, and watchers \(module invite\) .* --join`

@@ -96,8 +96,10 @@ type leaseCoordinator struct {
 	// applied has the leases by which this node divides the work. It is nil until the node takes part in that.
 	applied atomic.Pointer[leases]
 	// seen has the leases that the last heartbeat has returned. It is nil before the first heartbeat, and if the last has failed.
-	seen   atomic.Pointer[leases]
-	outage *model.OutageLogger
+	seen atomic.Pointer[leases]
+	// renewingSince is when the running heartbeat began, or nil. outage has the error of the last heartbeat.
+	renewingSince atomic.Pointer[time.Time]
+	outage        *model.OutageLogger
 }
 
 // sharedSubscriber is the state of one subscriber in a leaseCoordinator.
@@ -117,7 +119,7 @@ func newLeaseCoordinator(cfg *Config, draining *atomic.Bool, outlets map[string]
 
 func (c *leaseCoordinator) newReader(base readerBase) reader {
 	r := &pollReader{readerBase: base, inMemory: make(map[deliveryKey]bool), skippedKeys: make(map[string]bool)}
-	c.subscribers[base.subscriber] = &sharedSubscriber{reader: r, standIn: standIn{cfg: c.cfg, subscriber: base.subscriber}}
+	c.subscribers[base.subscriber] = &sharedSubscriber{reader: r, standIn: standIn{cfg: c.cfg, subscriber: base.subscriber, queue: base.queue}}
 	return r
 }
 
@@ -169,7 +171,9 @@ func (c *leaseCoordinator) renewLease(ctx context.Context) (model.Heartbeat, lea
 	previous := c.name
 	c.offers = c.currentOffers()
 	c.name = leaseName(c.id, c.offers)
+	c.renewingSince.Store(new(time.Now()))
 	h, err := c.cfg.Ports.Poller.Heartbeat(ctx, c.name, duration)
+	c.renewingSince.Store(nil)
 	if err != nil {
 		c.seen.Store(nil)
 		return h, nil, err
@@ -261,7 +265,7 @@ func (c *leaseCoordinator) claimShards(subscriber string, all leases) []int64 {
 
 // watchRelease05 checks whether the nodes of release 0.5 deliver their shards, until ctx ends. Without such nodes, it sends no statement.
 func (c *leaseCoordinator) watchRelease05(ctx context.Context) {
-	for wake.Sleep(ctx, standInDelay) == nil {
+	for wake.Sleep(ctx, standInCheckInterval) == nil {
 		for _, s := range c.subscribers {
 			s.standIn.check(ctx)
 		}
@@ -310,6 +314,9 @@ func (c *leaseCoordinator) replicas() (leases, bool) {
 func (c *leaseCoordinator) obstacle(subscriber string) string {
 	if _, err := c.outage.LastError(); err != nil {
 		return "this node cannot write to the event log: " + model.FirstLine(err.Error(), MaxPauseReasonLength)
+	}
+	if since := c.renewingSince.Load(); since != nil && time.Since(*since) > leaseDuration {
+		return "this node cannot write to the event log: the database does not respond, as when its synchronous standby is down"
 	}
 	all, ok := c.replicas()
 	switch {

@@ -65,6 +65,11 @@ type queuedDelivery struct {
 	successorLimit  int
 }
 
+// hasOnlyAReason reports whether the log has no failure or due time of the delivery, which a saved reason would replace.
+func (d *queuedDelivery) hasOnlyAReason() bool {
+	return d.Attempts == 0 && d.savedDue.IsZero() && !d.outdated
+}
+
 // isPostponed reports whether a delivery that is due later only waits for its subscriber to be available.
 func (d *queuedDelivery) isPostponed() bool { return d.Attempts == 0 && !d.snoozed }
 

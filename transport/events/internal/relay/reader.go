@@ -86,6 +86,9 @@ func (r *readerBase) enqueue(d model.Delivery) *queuedDelivery {
 	}
 	queued := r.queue.keys.add(d)
 	queued.savedDue = savedDue
+	if isPauseReason(d.Reason) {
+		queued.savedReason = pausedPrefix
+	}
 	return queued
 }
 

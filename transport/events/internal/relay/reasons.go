@@ -28,7 +28,7 @@ type waitReasons struct {
 
 // ExplainWaits sets the reason of each waiting or retrying delivery in a list, unless its own last failure is the reason. It gives the
 // same reason on each of the module's nodes.
-func (r *Relay) ExplainWaits(ctx context.Context, entries []model.Entry) error {
+func (r *Relay) ExplainWaits(ctx context.Context, entries []model.Entry) {
 	waiting := make(map[string][]*model.Entry)
 	for i, e := range entries {
 		if e.State == model.Waiting || e.State == model.Retrying {
@@ -37,25 +37,24 @@ func (r *Relay) ExplainWaits(ctx context.Context, entries []model.Entry) error {
 	}
 	for subscriber, list := range waiting {
 		w := waitReasons{relay: r, subscriber: subscriber, first: make(map[string]model.Delivery), pauses: make(map[string]string)}
-		if err := w.explain(ctx, list); err != nil {
-			return fmt.Errorf("find out why events wait for %s: %w", subscriber, err)
-		}
+		w.explain(ctx, list)
 	}
-	return nil
 }
 
-func (w *waitReasons) explain(ctx context.Context, entries []*model.Entry) error {
+func (w *waitReasons) explain(ctx context.Context, entries []*model.Entry) {
 	keys := make(map[string]bool)
 	for _, e := range entries {
 		keys[e.Event.Key] = true
 	}
 	obstacle := w.relay.coordinator.obstacle(w.subscriber)
-	if obstacle == "" && w.relay.cfg.Ports.Shared {
-		if err := w.readLog(ctx, slices.Collect(maps.Keys(keys))); err != nil {
-			return err
-		}
-	} else if obstacle == "" {
+	switch _, hasStarted := w.relay.coordinator.replicas(); {
+	case obstacle != "" || !hasStarted:
+	case !w.relay.cfg.Ports.Shared:
 		w.readQueue(keys)
+	default:
+		if err := w.readLog(ctx, slices.Collect(maps.Keys(keys))); err != nil { // the relay reads the log in the same way
+			obstacle = "could not read deliveries: " + model.FirstLine(err.Error(), MaxPauseReasonLength)
+		}
 	}
 	for _, e := range entries {
 		switch reason := cmp.Or(obstacle, w.reasonFor(e)); {
@@ -66,7 +65,6 @@ func (w *waitReasons) explain(ctx context.Context, entries []*model.Entry) error
 			e.Reason = reason
 		}
 	}
-	return nil
 }
 
 // readLog fills w from a log on PostgreSQL, because any node may be the one that delivers.

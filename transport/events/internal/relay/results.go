@@ -199,10 +199,20 @@ func (r *resultRecorder) savePause(d *queuedDelivery, failure error) {
 	if !d.group.isAside {
 		reason = pauseReason(d.group, reason)
 	}
-	isWorthSaving := d.Attempts == 0 && d.savedDue.IsZero() && !d.outdated
+	isWorthSaving := d.hasOnlyAReason()
 	r.queue.mu.Unlock()
 	if isWorthSaving {
 		r.saveReason(d, reason)
+	}
+}
+
+// clearPause removes the reason that savePause has written, once the subscriber has accepted the job. That may run for hours.
+func (r *resultRecorder) clearPause(d *queuedDelivery) {
+	r.queue.mu.Lock()
+	isPaused := isPauseReason(d.savedReason) && d.hasOnlyAReason()
+	r.queue.mu.Unlock()
+	if isPaused {
+		r.saveReason(d, "")
 	}
 }
 

@@ -100,6 +100,9 @@ func (s *sender) deliver(ctx context.Context, batch []*queuedDelivery) {
 	if s.queue.retryNowCalls.Load() != retryNowCalls { // the subscriber has appeared while the batch went to its old address
 		s.queue.skipPauses()
 	}
+	for _, d := range running {
+		s.recorder.clearPause(d)
+	}
 	for {
 		if queued {
 			instance, running = s.tryOtherInstance(ctx, instance, running)

@@ -104,7 +104,9 @@ func newSubscriberRelay(s contract.Subscriber, lim deliveryLimits, sender *sende
 	peer := reconcile.Peer{Subscriber: s.Name, Ports: cfg.Ports, Publisher: cfg.Publisher, Log: cfg.Log}
 	r.catchUp = reconcile.MissedDeliveryCreator{Peer: peer, Topics: cfg.Topics[s.Name], OnCreated: func(n int) {
 		r.recorder.adjustBacklogEstimate(n)
-		r.reader.reloadQueue() // a queued delivery may have a new id now
+		if !cfg.Ports.Shared { // a queued delivery may have a new id now, which a log on PostgreSQL tells all nodes by its revision
+			r.reader.reloadQueue()
+		}
 	}}
 	r.reconciler = reconcile.Reconciler{
 		Peer: peer, Module: cfg.Module, Forgets: s.Forgets, Keep: cfg.Settings.Keep,
