@@ -49,9 +49,10 @@ type lockGuard struct {
 	requests chan struct{}
 	// serverRanOut is set if a statement has failed for lack of predicate locks or conflicts since the last check.
 	serverRanOut atomic.Bool
-	// watched holds the transactions of the last check, and lastFill its result. Only the goroutine of run uses them.
-	watched  []watchedTx
-	lastFill float64
+	// watched, lastFill and checkedAt are the transactions, the result and the time of the last check. Only the goroutine of run uses them.
+	watched   []watchedTx
+	lastFill  float64
+	checkedAt time.Time
 }
 
 // watchedTx is an old transaction of the pool.
@@ -95,8 +96,10 @@ func (g *lockGuard) check(ctx context.Context) {
 	}
 	expectedFill := usage.fill
 	if continuesWatch {
-		expectedFill += checksAhead * max(usage.fill-g.lastFill, 0)
+		ticks := max(float64(time.Since(g.checkedAt))/float64(tickInterval), 1) // more than one after a slow or failed check
+		expectedFill += checksAhead * max(usage.fill-g.lastFill, 0) / ticks
 	}
+	g.checkedAt = time.Now()
 	for i := range old {
 		old[i].lowestFill = min(old[i].lowestFill, usage.fill)
 	}
