@@ -128,8 +128,12 @@ type eventWithSubscribers struct {
 // listDeliveriesByEvent lists the deliveries that match f, including finished deliveries. A finished delivery has no row any more, so the search
 // starts from the events. It reads them in batches, newest first, and looks up which of their deliveries still exist.
 func (a *adminStore) listDeliveriesByEvent(ctx context.Context, q preparedStatements, f events.Filter) (entries []events.Entry, err error) {
+	byKey, err := usesKeyIndex(ctx, a.db, q, f)
+	if err != nil {
+		return nil, err
+	}
 	selectPage := selectEventPage
-	if f.Key != "" {
+	if byKey {
 		selectPage = selectEventPageOfKey
 	}
 	for size := minPageSize; ; size = min(2*size, maxPageSize) {
@@ -436,8 +440,12 @@ func (a *adminStore) Replay(
 		f.Before = end
 	}
 	args := filterArgs(a.db, f, joinAndEncloseInCommas(topics...), changeBatchSize)
+	byKey, err := withReadStatements(ctx, a.db, func(ctx context.Context, q preparedStatements) (bool, error) { return usesKeyIndex(ctx, a.db, q, f) })
+	if err != nil {
+		return 0, fmt.Errorf("replay events: %w", err)
+	}
 	query := selectEventsToReplay
-	if f.Key != "" {
+	if byKey {
 		query = selectEventsOfKeyToReplay
 	}
 	for {

@@ -1,6 +1,7 @@
 package eventlog
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -39,7 +40,7 @@ var (
 			NOT instr(',' || subscribers || ',', $4) ORDER BY id LIMIT $5`,
 		`SELECT id, key, topic, subscribers FROM {events} WHERE id > $1 AND id <= $2 AND 0 < strpos($3, ',' || topic || ',') AND
 			0 = strpos(',' || subscribers || ',', $4) ORDER BY id LIMIT $5`)
-	selectOpenAfter = logSQL.addForBothEngines(`SELECT id, event FROM {deliveries} WHERE subscriber = $1 AND event > $2 AND replay = '' AND parked = 0 ORDER BY event`)
+	selectOpenAfter = logSQL.addForBothEngines(`SELECT id, event, key FROM {deliveries} WHERE subscriber = $1 AND event > $2 AND replay = '' AND parked = 0 ORDER BY event`)
 
 	// updateSubscribers adds the subscriber $1 to an event, unless another node has done so since the search.
 	updateSubscribers = logSQL.addForBothEngines(`UPDATE {events} SET subscribers = CASE subscribers WHEN '' THEN $1 ELSE subscribers || ',' || $1 END
@@ -107,7 +108,7 @@ func (c *catchUpStore) firstMissedID(ctx context.Context, subscriber, topic stri
 	if err != nil {
 		return "", err
 	}
-	err = forEachRange(ctx, c.db, selectEventRangeEnd, max(p.upTo, minEventIDAt(since)), func(r idRange) (bool, error) {
+	err = forEachRange(ctx, c.db, selectEventRangeEnd, rowsPerRange, max(p.upTo, minEventIDAt(since)), func(r idRange) (bool, error) {
 		missed, err := c.selectMissed(ctx, subscriber, []string{topic}, r, 1)
 		if len(missed) > 0 {
 			id = missed[0].id
@@ -125,9 +126,9 @@ const maxCommitDelay = time.Minute
 // known to need no further search. newest becomes the next upTo, if the current search finds no missed event.
 type missedEventSearchProgress struct {
 	upTo, newest string
-	// rowNames are the keys of the rows in the table caught_up that store this progress. Most subscribers have one row. A subscriber
-	// that forwards to a broker or webhook (isOutlet) has one row per topic. This keeps a node with an older release from advancing
-	// the progress of a topic that it does not forward.
+	// rowNames are the keys of the rows in the table caught_up that store this progress. A subscriber that forwards to a broker or
+	// webhook (isOutlet) has one row per topic. This keeps a node with an older release from advancing the progress of a topic that it
+	// lacks. Other subscribers have one row, and on PostgreSQL one per topic besides.
 	rowNames []string
 	isOutlet bool
 }
@@ -136,32 +137,76 @@ type missedEventSearchProgress struct {
 // webhook.
 func topicProgressKey(subscriber, topic string) string { return subscriber + "," + topic }
 
+// subscriptionProgressKey is topicProgressKey for a subscriber that is no outlet. It differs, because all releases recognize an outlet
+// by its keys.
+func subscriptionProgressKey(subscriber, topic string) string { return subscriber + " " + topic }
+
+// maxTopicAbsence is for how long only replicas that lack one of a subscriber's topics may run, as while a canary restarts. The subscriber
+// does not get that topic's earlier events, which a team may have left out on purpose.
+const maxTopicAbsence = 15 * time.Minute
+
 // readSearchProgress reads how far the log has been searched for events that a subscriber has missed. If the subscriber has a
 // separate position for each topic, the lowest position counts.
 func (c *catchUpStore) readSearchProgress(ctx context.Context, subscriber string, topics ...string) (p missedEventSearchProgress, err error) {
 	names := []string{subscriber}
 	for _, topic := range topics {
-		names = append(names, topicProgressKey(subscriber, topic))
+		names = append(names, topicProgressKey(subscriber, topic), subscriptionProgressKey(subscriber, topic))
 	}
 	type progressRow struct{ name, event string }
 	rows, err := queryRowsReadOnly(ctx, c.db, selectCaughtUp, func(r rowScanner, n *progressRow) error { return r.Scan(&n.name, &n.event) }, jsonArray(names))
 	if err != nil {
 		return p, err
 	}
-	if p.isOutlet = slices.ContainsFunc(rows, func(n progressRow) bool { return n.name != subscriber }); p.isOutlet {
-		rows = slices.DeleteFunc(rows, func(n progressRow) bool { return n.name == subscriber })
-	} else if len(rows) == 0 {
-		rows = []progressRow{{name: subscriber}}
+	saved := make(map[string]string, len(rows))
+	for _, row := range rows {
+		saved[row.name] = row.event
 	}
-	p.upTo = rows[0].event
-	for _, n := range rows {
-		p.upTo, p.rowNames = min(p.upTo, n.event), append(p.rowNames, n.name)
+	if p = outletProgress(saved, subscriber, topics); !p.isOutlet {
+		if p, err = c.subscriptionProgress(ctx, saved, subscriber, topics); err != nil {
+			return p, err
+		}
 	}
 	if p.newest, err = queryValueReadOnly[string](ctx, c.db, selectLastEvent); err != nil {
 		return p, err
 	}
 	if c.db.onPostgres {
 		p.newest = max(p.upTo, min(p.newest, minEventIDAt(c.db.now().Add(-maxCommitDelay))))
+	}
+	return p, nil
+}
+
+// outletProgress returns the lowest position that is saved for the topics of an outlet. isOutlet is false if there is none.
+func outletProgress(saved map[string]string, subscriber string, topics []string) missedEventSearchProgress {
+	p := missedEventSearchProgress{upTo: aboveAllIDs}
+	for _, topic := range topics {
+		name := topicProgressKey(subscriber, topic)
+		if upTo, ok := saved[name]; ok {
+			p.isOutlet = true
+			p.upTo = min(p.upTo, upTo)
+			p.rowNames = append(p.rowNames, name)
+		}
+	}
+	return p
+}
+
+// subscriptionProgress is outletProgress for the other subscribers. It saves the position of a new topic at once, because an older replica
+// advances the subscriber's own row.
+func (c *catchUpStore) subscriptionProgress(ctx context.Context, saved map[string]string, subscriber string, topics []string) (missedEventSearchProgress, error) {
+	p := missedEventSearchProgress{upTo: saved[subscriber], rowNames: []string{subscriber}}
+	if !c.db.onPostgres {
+		return p, nil
+	}
+	earliest := minEventIDAt(c.db.now().Add(-maxTopicAbsence))
+	for _, topic := range topics {
+		name := subscriptionProgressKey(subscriber, topic)
+		p.rowNames = append(p.rowNames, name)
+		if upTo, ok := saved[name]; ok {
+			p.upTo = min(p.upTo, max(upTo, earliest))
+		} else if saved[subscriber] != "" {
+			if err := c.db.exec(writeflag.Upkeep.Set(ctx), insertCaughtUp, name, saved[subscriber]); err != nil {
+				return p, err
+			}
+		}
 	}
 	return p, nil
 }
@@ -208,7 +253,7 @@ func (c *catchUpStore) selectMissed(ctx context.Context, subscriber string, topi
 func (c *catchUpStore) Lacks(ctx context.Context, subscriber string, topics []string) (lacks bool, err error) {
 	p, err := c.readSearchProgress(ctx, subscriber, topics...)
 	if err == nil {
-		err = forEachRange(ctx, c.db, selectEventRangeEnd, p.upTo, func(r idRange) (bool, error) {
+		err = forEachRange(ctx, c.db, selectEventRangeEnd, rowsPerRange, p.upTo, func(r idRange) (bool, error) {
 			missed, err := c.selectMissed(ctx, subscriber, topics, r, 1)
 			lacks = len(missed) > 0 || p.upTo == "" && !r.isLast()
 			if searched := min(r.upTo, p.newest); err == nil && !lacks && searched > r.after {
@@ -227,7 +272,7 @@ func (c *catchUpStore) findMissed(ctx context.Context, subscriber string, since 
 		earliestID = min(earliestID, minEventIDAt(from))
 	}
 	topics := slices.Collect(maps.Keys(since))
-	err = forEachRange(ctx, c.db, selectEventRangeEnd, max(after, earliestID), func(r idRange) (bool, error) {
+	err = forEachRange(ctx, c.db, selectEventRangeEnd, rowsPerRange, max(after, earliestID), func(r idRange) (bool, error) {
 		found, err := c.selectMissed(ctx, subscriber, topics, r, math.MaxInt64)
 		missed = append(missed, slices.DeleteFunc(found, func(e missedEvent) bool {
 			return e.id < minEventIDAt(since[e.topic]) || c.wentToOtherName(subscriber, e)
@@ -238,8 +283,8 @@ func (c *catchUpStore) findMissed(ctx context.Context, subscriber string, since 
 }
 
 // CatchUp creates deliveries for the events that a subscriber has missed, and returns their number. since maps each topic to the time
-// from which the subscriber wants its events. The subscriber's unfinished deliveries of later events get new ids, so that all its
-// deliveries are in the order of their events. One transaction makes all these changes.
+// from which the subscriber wants its events. The subscriber's unfinished deliveries of later events with the same keys get new
+// ids, so that each key's deliveries are in the order of their events. One transaction makes all these changes.
 //
 // On SQLite, none of the subscriber's deliveries may be in flight meanwhile. On PostgreSQL they may, and can then be delivered again.
 func (c *catchUpStore) CatchUp(ctx context.Context, subscriber string, since map[string]time.Time) (created int, err error) {
@@ -249,6 +294,10 @@ func (c *catchUpStore) CatchUp(ctx context.Context, subscriber string, since map
 	p, err := c.readSearchProgress(ctx, subscriber, slices.Collect(maps.Keys(since))...)
 	if err == nil {
 		missed, err = c.findMissed(ctx, subscriber, since, p.upTo)
+	}
+	if c.db.onPostgres {
+		// This selects READ COMMITTED. The transaction may be long, and at SERIALIZABLE it would be stopped for the sake of the others.
+		ctx = storage.Freeing(ctx)
 	}
 	if err == nil {
 		err = c.db.Write(ctx, func(ctx context.Context, q preparedStatements) (err error) {
@@ -302,9 +351,10 @@ func (c *catchUpStore) restoreDeliveryOrder(ctx context.Context, subscriber, fro
 }
 
 // addMissingDeliveries creates a delivery for each event that a subscriber has missed and still lacks, and returns their number. To keep the
-// order of events, it gives higher ids to the subscriber's unfinished deliveries of later events.
+// order of each key, it gives higher ids to the subscriber's unfinished deliveries of later events with those keys.
 func (c *catchUpStore) addMissingDeliveries(ctx context.Context, q preparedStatements, subscriber string, missed []missedEvent) (int, error) {
 	var missing []missedEvent
+	firstOfKey := make(map[string]string)
 	for _, e := range missed {
 		changed, err := q.execRowsAffected(ctx, updateSubscribers, subscriber, e.id)
 		if err != nil {
@@ -312,14 +362,21 @@ func (c *catchUpStore) addMissingDeliveries(ctx context.Context, q preparedState
 		}
 		if changed > 0 {
 			missing = append(missing, e)
+			firstOfKey[e.key] = cmp.Or(firstOfKey[e.key], e.id)
 		}
 	}
 	if len(missing) == 0 {
 		return 0, nil
 	}
-	open, err := queryAll(ctx, q[selectOpenAfter], scanDeliveryAndEventID, subscriber, missing[0].id)
+	open, err := queryAll(ctx, q[selectOpenAfter], scanDeliveryPosition, subscriber, missing[0].id)
 	if err != nil {
 		return 0, err
+	}
+	open = slices.DeleteFunc(open, func(d events.Delivery) bool { return d.EventID < cmp.Or(firstOfKey[d.Key], aboveAllIDs) })
+	if len(open) > 0 { // new deliveries alone need no reload of the relays, which would also end their pauses
+		if err := c.deliveries.incrementChangeCounter(ctx, q); err != nil {
+			return 0, err
+		}
 	}
 	for _, e := range missing {
 		for len(open) > 0 && open[0].EventID < e.id {
@@ -337,10 +394,12 @@ func (c *catchUpStore) addMissingDeliveries(ctx context.Context, q preparedState
 			return 0, err
 		}
 	}
-	return len(missing), c.deliveries.incrementChangeCounter(ctx, q)
+	return len(missing), nil
 }
 
-func scanDeliveryAndEventID(r rowScanner, d *events.Delivery) error { return r.Scan(&d.ID, &d.EventID) }
+func scanDeliveryPosition(r rowScanner, d *events.Delivery) error {
+	return r.Scan(&d.ID, &d.EventID, &d.Key)
+}
 
 // joinAndEncloseInCommas joins names with commas, and adds a comma at each end. A statement can then search for a whole name as a substring.
 func joinAndEncloseInCommas(names ...string) string { return "," + strings.Join(names, ",") + "," }

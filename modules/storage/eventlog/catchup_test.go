@@ -120,6 +120,48 @@ func TestATopicThatOnlySomeReplicasHave(t *testing.T) {
 	})
 }
 
+// TestTopicOfACanaryThatIsAway lets an older replica publish a topic and search the log, while the only replica that subscribes to that
+// topic is away.
+func TestTopicOfACanaryThatIsAway(t *testing.T) {
+	older, canary := openReplicas(t)
+	ctx, began := t.Context(), time.Now().Add(-time.Minute)
+	lacks := func(m module, after time.Duration, topics ...string) bool {
+		eventlog.SetClock(m.Log, func() time.Time { return time.Now().Add(after) })
+		lacks, err := m.Lacks(ctx, counter, topics)
+		require.NoError(t, err)
+		return lacks
+	}
+	older.publish(t, ctx, order(created, 1), counter)
+	require.False(t, lacks(older, 5*time.Minute, created))
+	require.False(t, lacks(canary, 0, created, paid))
+
+	older.publish(t, ctx, order(paid, 1))
+	require.False(t, lacks(older, 5*time.Minute, created))
+	require.True(t, lacks(canary, 5*time.Minute, created, paid))
+	n, err := canary.CatchUp(ctx, counter, map[string]time.Time{created: began, paid: began})
+	require.NoError(t, err)
+	require.Equal(t, 1, n)
+
+	older.publish(t, ctx, order(paid, 2))
+	require.False(t, lacks(older, time.Hour, created))
+	require.False(t, lacks(canary, time.Hour, created, paid), "a topic that was left out for long")
+}
+
+// TestCatchUpLeavesOtherKeysAlone checks that deliveries keep their ids, and relays their queues, unless a key's order needs a change.
+func TestCatchUpLeavesOtherKeysAlone(t *testing.T) {
+	m, _ := openReplicas(t)
+	ctx := t.Context()
+	m.publish(t, ctx, order(created, 1))
+	other := m.publish(t, ctx, order(created, 2), counter)
+	before, _ := m.raiseFloors(t, "a")
+	n, err := m.CatchUp(ctx, counter, map[string]time.Time{created: time.Now().Add(-time.Minute)})
+	require.NoError(t, err)
+	require.Equal(t, 1, n)
+	after, _ := m.raiseFloors(t, "a")
+	require.Equal(t, before.Revision, after.Revision)
+	require.Equal(t, other[0].ID, m.open(t, ctx)[0].ID)
+}
+
 // TestCatchUpLetsWritersPass checks that a catch-up which cannot get its lock does not keep publishers blocked.
 func TestCatchUpLetsWritersPass(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, m module) {

@@ -6,13 +6,14 @@
 //
 // [New] creates one type for each port, and [Log.Ports] returns them:
 //
-//   - eventStore (events.go) appends events, reads open deliveries, saves their outcomes and removes expired events. On PostgreSQL,
-//     backlogCounter (backlog.go) counts its backlog.
+//   - eventStore (events.go) appends events, reads open deliveries and saves their outcomes. backlogCounter (backlog.go) counts its
+//     backlog, and eventRetention (retention.go) deletes expired events.
 //   - inbox (inbox.go) has the receipts of handled events.
 //   - jobStore (jobs.go) has the claims of running jobs.
 //   - timerStore (timers.go) has the events that are to be published later.
 //   - stagingStore (staging.go) has the events that wait to enter the log on PostgreSQL.
 //   - deliveryPoller (poller.go) has the leases of the relays on PostgreSQL, and reads the deliveries of their shards.
+//     standbyConfirmer (standby.go) holds them back until a synchronous standby has them.
 //   - adminStore (admin.go, filter.go) serves an operator's commands.
 //   - catchUpStore (catchup.go) creates the deliveries that a new subscriber has missed.
 //   - reconcileStore (reconcile.go) compares and corrects a log and an inbox after a restore.
@@ -43,6 +44,16 @@
 // Unlike the modules' stores, this package has no generated queries. Generated code cannot express its batches, filters and lists, and
 // would allocate for each row on the path of every event. In return, only the tests check that a statement's columns match its scan
 // function.
+//
+// # Large tables
+//
+// A statement must not read more as the history grows. TestNoStatementGrowsWithHistory runs each at two sizes, also while an old
+// snapshot keeps PostgreSQL from removing deleted rows. The means are these:
+//
+//   - A floor marks where the live rows of a queue begin: of deliveries (floor.go), timers (timer_floor.go) and staged events
+//     (staged_floor.go). It is kept in memory, and a scan of the whole table finds it again.
+//   - A search that no index serves reads ranges of ids, one statement for each (scans.go).
+//   - An index that an earlier release lacks is built in the background (indexes.go, keytable.go).
 //
 // # Order
 //

@@ -119,6 +119,23 @@ func TestOverdueTimerBelowTheFloor(t *testing.T) {
 	_, err := b.Heartbeat(t.Context(), "b", 0)
 	require.NoError(t, err)
 	requireSees(a, "a")
+
+	_, err = a.MoveTimer(t.Context(), paid, "1", time.Time{})
+	require.NoError(t, err)
+	a.raiseFloors(t, "a")
+	require.NoError(t, b.write(t.Context(), func(ctx context.Context) error { return b.SetTimer(ctx, timer, func() {}) }))
+	requireSees(a, "a") // although b has set it without a lease
+}
+
+func TestEndOfALeaseDeletesExpiredOnes(t *testing.T) {
+	a, b := openReplicas(t)
+	ctx := t.Context()
+	b.raiseFloors(t, "b")
+	require.NoError(t, a.exec(ctx, `INSERT INTO relays (node, until) VALUES ('crashed', now() - interval '1 hour')`))
+	live, _, err := a.Enlist(ctx, "a", 0)
+	require.NoError(t, err)
+	require.Equal(t, []string{"b"}, live)
+	require.Equal(t, 2, a.count(t, ctx, `SELECT count(*) FROM relays`))
 }
 
 // TestStagedEventCommitsAfterLaterOnes keeps a transaction open while a later event is moved, and the floor is raised.

@@ -50,6 +50,8 @@ type agedLog struct {
 const (
 	rareKey, busyKey = "order-7", "busy"
 	quietSubscriber  = "quiet.orders"
+	// recentSubscriber has handled only the thousandth event from the end.
+	recentSubscriber = "recent.orders"
 )
 
 func openAgedLog(t *testing.T, ctx context.Context, h logAge) *agedLog {
@@ -182,7 +184,8 @@ func (l *agedLog) insertHistory() {
 	l.insertDeliveries(l.parked, l.began.Add(-time.Hour), 1)
 	l.insert(l.rows, l.began, insertEvents)
 	l.insert(l.rows, l.began, `INSERT INTO inbox (event, subscriber, replay, handled_at, key)
-		SELECT {id}, CASE i WHEN 1 THEN '`+quietSubscriber+`' ELSE '`+counter+`' END, '', {time}, 'order-' || i`)
+		SELECT {id}, CASE i WHEN 1 THEN '`+quietSubscriber+`' WHEN `+fmt.Sprint(l.rows-1000)+` THEN '`+recentSubscriber+`'
+			ELSE '`+counter+`' END, '', {time}, 'order-' || i`)
 	l.insert(l.rows, l.began, `INSERT INTO holon_inlet_receipts (inlet, source, id, stored_at) SELECT 'hook', '', {id}, {time}`)
 	l.insertTimers(l.rows, "order.renewed", l.began.AddDate(1, 0, 0))
 }

@@ -84,6 +84,7 @@ var operations = []operation{
 		l.need(l.ports.Poller.LastID(ctx))
 		l.need(eventlog.HasNothingNew(ctx, l.Log))
 	}},
+	{name: "end a lease", onlyOnServer: true, run: func(ctx context.Context, l *agedLog) { l.need(l.ports.Poller.Enlist(ctx, "b", 0)) }},
 	{name: "poll from the beginning", onlyOnServer: true, prepare: publishOne, run: func(ctx context.Context, l *agedLog) {
 		open, _, err := l.ports.Poller.Poll(ctx, events.Poll{Subscriber: mailer, Shards: []int64{events.ShardOf(rareKey)}, Limit: 100, Events: true})
 		require.NoError(l.t, err)
@@ -197,6 +198,11 @@ var operations = []operation{
 			require.NotEmpty(l.t, latest)
 		},
 	},
+	{name: "the last receipt of a subscriber, at a start", run: func(ctx context.Context, l *agedLog) {
+		latest, err := l.ports.Reconcile.Latest(ctx, recentSubscriber)
+		require.NoError(l.t, err)
+		require.NotEmpty(l.t, latest)
+	}},
 	{name: "compare with a subscriber", reads: wholeQueue, run: func(ctx context.Context, l *agedLog) {
 		r := l.ports.Reconcile
 		epoch, err := r.Epoch(ctx)
@@ -250,5 +256,14 @@ var operations = []operation{
 		l.need(l.ports.Log.Forget(ctx, l.began, 100))
 		l.need(l.ports.Inbox.ForgetReceipts(ctx, l.timeAt(l.rows/2+10), 100))
 	}},
+	{
+		name: "search for a busy key before its index is built", reads: wholeQueue, onlyOnServer: true,
+		prepare: func(_ context.Context, l *agedLog) {
+			l.exec(`UPDATE pg_index SET indisvalid = false WHERE indexrelid = 'holon_events_by_key'::regclass`)
+		},
+		run: func(ctx context.Context, l *agedLog) {
+			require.Len(l.t, l.list(l.t, ctx, events.Filter{Key: busyKey, Limit: 20}), 20)
+		},
+	},
 	{name: "a test's jump in time", reads: wholeTable, run: func(ctx context.Context, l *agedLog) { l.need(l.ports.Jobs.ShortenWaits(ctx, time.Second)) }},
 }

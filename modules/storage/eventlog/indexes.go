@@ -5,6 +5,7 @@ import (
 	"log/slog"
 
 	"holon/modules/storage/internal/onlineindex"
+	"holon/transport/events"
 	"holon/transport/tenancy"
 )
 
@@ -41,6 +42,18 @@ func eventsOfKeySQL(columns, conditionSQLite, conditionPostgres, order, limit st
 	postgres = `SELECT ` + columns + ` FROM {events} WHERE (` + plainKey + `, id) >= (` + wanted + `, $1) AND (` + plainKey + `, id) < (` + wanted + `, $2)
 		AND ` + conditionPostgres + ` ORDER BY ` + plainKey + ` ` + order + `, id ` + order + ` LIMIT ` + limit
 	return sqlite, postgres
+}
+
+var selectHasKeyIndex = logSQL.addForPostgres(`SELECT EXISTS (SELECT FROM pg_index JOIN pg_class c ON c.oid = indexrelid
+	WHERE indrelid = '{events}'::regclass AND relname = 'holon_events_by_key' AND indisvalid)`)
+
+// usesKeyIndex reports whether a search should use a text of eventsOfKeySQL. While PostgreSQL lacks the index, that would sort the whole log.
+func usesKeyIndex(ctx context.Context, db *database, q preparedStatements, f events.Filter) (uses bool, err error) {
+	if f.Key == "" || !db.onPostgres {
+		return f.Key != "", nil
+	}
+	err = q[selectHasKeyIndex].QueryRowContext(ctx).Scan(&uses)
+	return uses, err
 }
 
 // MaintainIndexes does the work on the log's indexes that must not stop its writers, until that is done or ctx ends.

@@ -25,6 +25,8 @@ var (
 	// selectRecentlyHandled searches the $2 newest receipts.
 	selectRecentlyHandled = logSQL.addForBothEngines(`SELECT coalesce(max(CASE WHEN subscriber = $1 AND ` + isNotCorrection + ` THEN event END), ''), count(*)
 		FROM (SELECT event, subscriber, replay FROM {inbox} ORDER BY event DESC LIMIT $2) AS newest`)
+	// selectReceiptRangeStart returns the event id that begins the range before the id $1. $2 is the size of the range, less one.
+	selectReceiptRangeStart = logSQL.addForBothEngines(`SELECT coalesce((SELECT event FROM {inbox} WHERE event < $1 ORDER BY event DESC LIMIT 1 OFFSET $2), '')`)
 	// selectLatestHandled searches the events from $2 to $3.
 	selectLatestHandled = logSQL.addForBothEngines(`SELECT coalesce((SELECT event FROM {inbox}
 		WHERE event BETWEEN $2 AND $3 AND subscriber = $1 AND ` + isNotCorrection + ` ORDER BY event DESC LIMIT 1), '')`)
@@ -57,14 +59,25 @@ func (l *latestReceipts) find(ctx context.Context, db *database, subscriber stri
 		return last.event, nil
 	}
 	began := time.Now()
-	err = forEachRange(ctx, db, selectReceiptRangeEnd, last.event, func(r idRange) (bool, error) {
-		event, err := queryValueReadOnly[string](ctx, db, selectLatestHandled, subscriber, r.after, r.upTo)
-		last.event = max(last.event, event)
-		return true, err
-	})
-	if err != nil {
+	if last.event, err = searchReceiptsBackwards(ctx, db, subscriber, last.event); err != nil {
 		return "", err
 	}
 	l.bySubscriber.Store(subscriber, latestReceipt{last.event, nextFullScan(began)})
 	return last.event, nil
+}
+
+// searchReceiptsBackwards returns a subscriber's newest event, or known if there is no later one. It reads one range of receipts at a time.
+func searchReceiptsBackwards(ctx context.Context, db *database, subscriber, known string) (string, error) {
+	for upTo := aboveAllIDs; upTo > known; {
+		from, err := queryValueReadOnly[string](ctx, db, selectReceiptRangeStart, upTo, rowsPerRange-1)
+		if err != nil {
+			return "", err
+		}
+		event, err := queryValueReadOnly[string](ctx, db, selectLatestHandled, subscriber, max(from, known), upTo)
+		if err != nil || event != "" {
+			return event, err
+		}
+		upTo = from
+	}
+	return known, nil
 }

@@ -46,6 +46,9 @@ var (
 			WHERE last.epoch IS NOT NULL AND last.changes IS NOT NULL)`)
 )
 
+// deleteExpiredLeases keeps the table of leases small, because each heartbeat reads all of it.
+var deleteExpiredLeases = logSQL.addForPostgres(`DELETE FROM {relays} WHERE until < now() - interval '1 minute'`)
+
 // logState is what a relay reads of the log periodically. Nodes lacks the calling node. Due is the time of the next timer, and FirstStaged
 // the lowest seq of a staged event. Both are nil if there is none.
 type logState struct {
@@ -64,6 +67,9 @@ const (
 // ends it. relays are the sorted names of all registered nodes. changes is a counter that rises when an operator changes deliveries.
 func (p *deliveryPoller) Enlist(ctx context.Context, node string, leaseDuration time.Duration) (relays []string, changes int64, err error) {
 	h, err := p.Heartbeat(ctx, node, leaseDuration)
+	if err == nil && leaseDuration == 0 {
+		err = wrapError(p.db.exec(storage.Freeing(ctx), deleteExpiredLeases), "delete expired leases")
+	}
 	return h.Nodes, h.Changes, err
 }
 
@@ -91,7 +97,7 @@ func (p *deliveryPoller) Heartbeat(ctx context.Context, node string, leaseDurati
 	slices.Sort(h.Nodes)
 	h.Horizon = p.horizon.updateFromSample(h.Epoch, writersSnapshot{s.LastID, s.Writers})
 	p.staged.update(h.Epoch, s.Staging, s.FirstStaged)
-	p.db.timerFloor.update(timers, s.Due, h)
+	p.db.timerFloor.update(timers, s.Due, h, leaseDuration)
 	if s.Due != nil {
 		h.NextTimer = fromUnixMicrosOrZero(*s.Due)
 	}

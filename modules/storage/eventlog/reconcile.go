@@ -44,7 +44,7 @@ var (
 	// exceed work_mem.
 	selectDelivered = logSQL.addPerEngine(
 		`SELECT id, key FROM {events} WHERE id > $1 AND id <= $5 AND instr(',' || subscribers || ',', $2)
-			AND id NOT IN (SELECT event FROM {deliveries} WHERE subscriber = $3)
+			AND id NOT IN (SELECT event FROM {deliveries} WHERE subscriber = $3 AND event > $1 AND event <= $5)
 			AND id NOT IN (SELECT event FROM {dropped} WHERE subscriber = $3) ORDER BY id LIMIT $4`,
 		`SELECT id, key FROM {events} AS e WHERE id > $1 AND id <= $5 AND 0 < strpos(',' || subscribers || ',', $2)
 			AND NOT EXISTS (SELECT FROM {deliveries} WHERE subscriber = $3 AND key = e.key AND event = e.id)
@@ -102,7 +102,8 @@ func (s *reconcileStore) Gaps(ctx context.Context) ([]events.Gap, error) {
 // that were published from since on. Dropped deliveries do not count.
 func (s *reconcileStore) Delivered(ctx context.Context, subscriber, afterID string, since time.Time, limit int) ([]events.Delivery, error) {
 	var done []events.Delivery
-	err := forEachRange(ctx, s.db, selectEventRangeEnd, max(afterID, minEventIDAt(since)), func(r idRange) (bool, error) {
+	size := max(limit, rowsPerRange) // each statement reads the whole table of deliveries on SQLite
+	err := forEachRange(ctx, s.db, selectEventRangeEnd, size, max(afterID, minEventIDAt(since)), func(r idRange) (bool, error) {
 		found, err := queryRowsReadOnly(ctx, s.db, selectDelivered, scanEventIDAndKey, r.after, joinAndEncloseInCommas(subscriber), subscriber, limit-len(done), r.upTo)
 		done = append(done, found...)
 		return len(done) < limit, err
@@ -286,7 +287,7 @@ func (s *reconcileStore) Rewind(ctx context.Context, subscriber, checkpoint, rep
 // rows without an event key. If the publisher had lost such an event, the subscriber could not tell which state to discard.
 func (s *reconcileStore) Handled(ctx context.Context, subscriber, afterID string, limit int) ([]string, error) {
 	var ids []string
-	err := forEachRange(ctx, s.db, selectReceiptRangeEnd, afterID, func(r idRange) (bool, error) {
+	err := forEachRange(ctx, s.db, selectReceiptRangeEnd, rowsPerRange, afterID, func(r idRange) (bool, error) {
 		found, err := queryRowsReadOnly(ctx, s.db, selectHandled, scanValue[string], r.after, r.upTo, subscriber, limit-len(ids))
 		ids = append(ids, found...)
 		return len(ids) < limit, err

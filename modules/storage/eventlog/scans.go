@@ -21,10 +21,11 @@ type idRange struct{ after, upTo string }
 func (r idRange) isLast() bool { return r.upTo == aboveAllIDs }
 
 // forEachRange divides the events or receipts above the id after into ranges, and calls search for each until that returns false. So a search
-// for rare rows never reaches the time limit of a statement, however large the table is. rangeEnd selects the table.
-func forEachRange(ctx context.Context, db *database, rangeEnd *perEngineSQL, after string, search func(idRange) (more bool, err error)) error {
+// for rare rows never reaches the time limit of a statement, however large the table is. rangeEnd selects the table, and size is
+// the number of rows in a range.
+func forEachRange(ctx context.Context, db *database, rangeEnd *perEngineSQL, size int, after string, search func(idRange) (more bool, err error)) error {
 	for {
-		upTo, err := queryValueReadOnly[string](ctx, db, rangeEnd, after, rowsPerRange-1)
+		upTo, err := queryValueReadOnly[string](ctx, db, rangeEnd, after, size-1)
 		if err != nil {
 			return err
 		}

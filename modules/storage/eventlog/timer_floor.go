@@ -13,8 +13,9 @@ import (
 // fired ones while any older transaction is open. Only a heartbeat raises the floor, so there is none on SQLite.
 //
 // The floor stays timerFloorLag behind the clock, so it is below nearly every new timer. A timer that is overdue by more at its commit
-// lowers the floor of the node that has set it. That node fires the timer when it sees that the leader has not. All nodes read from the
-// beginning again when a node comes or goes, when the log's revision changes, and at the time of nextFullScan.
+// lowers the floor of the node that has set it. That node fires the timer when it sees that the leader has not, and a node without a
+// lease changes the log's revision instead. All nodes read from the beginning again when a node comes or goes, when the revision changes,
+// and at the time of nextFullScan.
 type timerFloor struct {
 	mu sync.Mutex
 	// due is the floor, in Unix microseconds. It counts only if isSet is true.
@@ -26,6 +27,8 @@ type timerFloor struct {
 	nodes    []string
 	revision events.Revision
 	expires  time.Time
+	// leasedUntil is when the lease of this node's relay ends.
+	leasedUntil time.Time
 }
 
 const (
@@ -60,6 +63,13 @@ func (f *timerFloor) lower(due int64) {
 	f.lowestSet = min(f.lowestSet, due)
 }
 
+// isHiddenFromLeases reports whether a timer that this node sets could lie below the floor of every node with a lease.
+func (f *timerFloor) isHiddenFromLeases(due, now time.Time) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return now.Sub(due) > timerFloorLag/2 && time.Now().After(f.leasedUntil)
+}
+
 // beginSample is called before the statement of a heartbeat.
 func (f *timerFloor) beginSample(now time.Time) timerSample {
 	f.mu.Lock()
@@ -69,9 +79,10 @@ func (f *timerFloor) beginSample(now time.Time) timerSample {
 }
 
 // update moves the floor after a heartbeat. first is the earliest timer in the sample, or nil.
-func (f *timerFloor) update(sample timerSample, first *int64, h events.Heartbeat) {
+func (f *timerFloor) update(sample timerSample, first *int64, h events.Heartbeat, leaseDuration time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	f.leasedUntil = sample.began.Add(leaseDuration)
 	if sample.from == math.MinInt64 { // the heartbeat has read from the beginning
 		f.expires = nextFullScan(sample.began)
 	}

@@ -71,11 +71,22 @@ func (s *timerStore) SetTimer(ctx context.Context, t events.Timer, committed fun
 	if err := q.exec(ctx, upsertTimer, t.ID, t.Topic, t.Key, t.Due.UnixMicro(), t.Version, t.Schema, t.Data, t.Trace); err != nil {
 		return fmt.Errorf("set timer: %w", err)
 	}
+	if err := s.announceIfOverdue(ctx, q, t.Due); err != nil {
+		return fmt.Errorf("set timer: %w", err)
+	}
 	due := t.Due.UnixMicro()
 	return storage.AfterCommit(ctx, func() {
 		s.db.timerFloor.lower(due)
 		committed()
 	})
+}
+
+// announceIfOverdue makes the other nodes read all timers again, if this node sets an overdue one while it drains or stops.
+func (s *timerStore) announceIfOverdue(ctx context.Context, q preparedStatements, due time.Time) error {
+	if !s.db.onPostgres || !s.db.timerFloor.isHiddenFromLeases(due, s.db.now()) {
+		return nil
+	}
+	return q.exec(ctx, incrementChanges)
 }
 
 // DropTimer removes a timer in the transaction that ctx belongs to, and reports whether it existed.
@@ -165,6 +176,9 @@ func (s *timerStore) MoveTimer(ctx context.Context, topic, key string, due time.
 			n, err = q.execRowsAffected(ctx, deleteTimer, topic, key)
 		} else {
 			n, err = q.execRowsAffected(ctx, updateTimer, due.UnixMicro(), topic, key)
+			if err == nil {
+				err = s.announceIfOverdue(ctx, q, due)
+			}
 		}
 		return wrapError(err, "change timer")
 	})
