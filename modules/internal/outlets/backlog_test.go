@@ -84,7 +84,7 @@ func TestTheOldestAreDroppedAndAReplayBringsThemBack(t *testing.T) {
 		require.Equal(t, map[events.State]int{events.Dropped: total + 1 - limit, events.Waiting: limit}, n.countByState())
 		require.Empty(t, n.entries(events.Delivered))
 		if s.database != "" {
-			require.Zero(t, n.queryInt(`SELECT n FROM desk_changes`), "no other relay has read the log again")
+			require.Equal(t, 1, n.queryInt(`SELECT n FROM desk_changes`), "other relays read the log again only for the parked delivery")
 		}
 
 		s.broker.respondWith(nil)

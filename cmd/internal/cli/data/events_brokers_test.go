@@ -176,10 +176,17 @@ func (o operator) await(text func() string, pattern string) []string {
 	}
 }
 
-// sees repeats a command until it prints the pattern.
+// sees repeats a command until it prints the pattern. The command may fail only while the nodes have not yet found each other.
 func (o operator) sees(line, pattern string) []string {
 	o.t.Helper()
-	return o.await(func() string { return o.typed(exit.OK, line) }, pattern)
+	return o.await(func() string {
+		var out liveOutput
+		if code := o.run(o.t.Context(), line, &out); code != exit.OK {
+			require.Contains(o.t, out.String(), "the answer of a node is missing", line)
+			return ""
+		}
+		return out.String()
+	}, pattern)
 }
 
 // TestOperatorSeesBrokers splits two modules over two nodes. One outlet sends the events of both, and another those of one.
