@@ -3,7 +3,6 @@ package events
 import (
 	"cmp"
 	"errors"
-	"hash/fnv"
 	"time"
 
 	"holon/transport/contract"
@@ -119,11 +118,7 @@ const Shards = model.Shards
 
 // ShardOf returns the partition (shard) to which an event key is hashed. On PostgreSQL, nodes divide the deliveries among themselves
 // by shard.
-func ShardOf(key string) int64 {
-	h := fnv.New32a()
-	_, _ = h.Write([]byte(key)) // never fails
-	return int64(h.Sum32() % Shards)
-}
+func ShardOf(key string) int64 { return model.ShardOf(key) }
 
 // DefaultSettings returns the settings that apply unless an operator changes them.
 func DefaultSettings() Settings {

@@ -269,6 +269,28 @@ func checkReasons(t *testing.T, p storage.Params, whileDraining string, others .
 	expect(full, slices.Repeat([]string{whileDraining}, 3)...)
 }
 
+func TestListNamesAReplicaOfRelease05(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	p := postgresParams(t, "order")
+	subscribers, names := handlersAndJobs(2, "", wasCounted)
+	r := startLoneReplica(t, p, "new", subscribers)
+	r.runSubscribers(t, acceptAll)
+	holdLeaseOfRelease05(t, p, nil)
+	r.awaitHeartbeats(t, 2)
+	for key := range 40 {
+		e := order(wasCounted.Name, key)
+		e.Time = time.Now().Add(-time.Minute)
+		r.publish(t, t.Context(), e, names[1])
+	}
+	var entries []events.Entry
+	require.Eventually(t, func() bool {
+		entries, _ = events.NewAdmin([]*events.Outbox{r.out}, subscribers).List(t.Context(), events.Filter{State: events.Waiting})
+		return !slices.ContainsFunc(entries, func(e events.Entry) bool { return !strings.Contains(e.Reason, "belongs to a replica of holon 0.5") })
+	}, time.Minute, 50*time.Millisecond)
+	require.NotEmpty(t, entries)
+}
+
 // TestPauseEndsWithTheStartOfAJob has a job that runs for long, after its subscriber was unavailable.
 func TestPauseEndsWithTheStartOfAJob(t *testing.T) {
 	testenv.Slow(t)

@@ -2,6 +2,7 @@ package model
 
 import (
 	"context"
+	"hash/fnv"
 	"time"
 )
 
@@ -438,6 +439,13 @@ type Page struct {
 // Shards is the number of partitions into which event keys are hashed on PostgreSQL, so that nodes can divide the deliveries. It
 // cannot change, because each stored delivery has its shard number.
 const Shards = 64
+
+// ShardOf returns the shard of an event key.
+func ShardOf(key string) int64 {
+	h := fnv.New32a()
+	_, _ = h.Write([]byte(key)) // never fails
+	return int64(h.Sum32() % Shards)
+}
 
 // Revision is a version number of an event log on PostgreSQL. It changes after a restore from a backup, and after an operator's
 // command. A relay then knows that the deliveries in its memory may be stale.

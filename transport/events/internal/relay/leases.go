@@ -228,16 +228,21 @@ func (all leases) shardOwners(subscriber string, sendsBatches func(*lease) bool)
 	return owners
 }
 
+// shardOwnersInRelease05 is the assignment that a node of release 0.5 computes.
+func (all leases) shardOwnersInRelease05(subscriber string) [model.Shards]*lease {
+	return all.shardOwners(subscriber, func(l *lease) bool {
+		o, isListed := l.listed[subscriber]
+		return isListed && !o.hasJobs && !o.isUnreachable
+	})
+}
+
 // share returns the shards that belong to the node with the given id, as one of the best nodes for a subscriber. contested has those
 // that a node of release 0.5 takes too, and free the others.
 func (all leases) share(id, subscriber string) (free, contested []int64) {
 	owners := all.best(subscriber).shardOwners(subscriber, func(l *lease) bool { return !l.offers[subscriber].hasJobs })
 	ownersInRelease05 := owners
 	if all.hasRelease05() {
-		ownersInRelease05 = all.shardOwners(subscriber, func(l *lease) bool {
-			o, isListed := l.listed[subscriber]
-			return isListed && !o.hasJobs && !o.isUnreachable
-		})
+		ownersInRelease05 = all.shardOwnersInRelease05(subscriber)
 	}
 	for shard, owner := range owners {
 		switch {
