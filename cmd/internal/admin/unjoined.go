@@ -22,8 +22,8 @@ type UnjoinedReplicas struct {
 const UnjoinedReplicasHint = "give all replicas the same cluster_secret, --listen auto and a --join name that resolves to them; " +
 	"if they cannot reach each other, run one replica"
 
-// Describe returns a sentence about the loss, with the remedy.
+// Describe returns the loss, the remedy and the cause. The cause comes last, because the console appends for how long it has lasted.
 func (u UnjoinedReplicas) Describe() string {
-	return fmt.Sprintf("live updates are lost: %s not joined this cluster, and watchers (%s) get only the events of their own cluster; %s",
-		terminal.Plural(u.Count, "replica of "+u.Module+" has", "replicas of "+u.Module+" have"), strings.Join(u.Watchers, ", "), UnjoinedReplicasHint)
+	return fmt.Sprintf("live updates are lost: watchers (%s) get only the events of their own cluster. Remedy: %s. Cause: %s not joined this cluster",
+		strings.Join(u.Watchers, ", "), UnjoinedReplicasHint, terminal.Plural(u.Count, "replica of "+u.Module+" has", "replicas of "+u.Module+" have"))
 }

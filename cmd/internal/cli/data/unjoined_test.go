@@ -42,7 +42,7 @@ func TestOperatorSeesAnUnjoinedReplica(t *testing.T) {
 	joined.await(joined.background(run+" --name d -m invite --join "+gossip).String, "node ready")
 	alone.sees("events ls", `(?s)shop +invite.jobs +0 .* delivered `)
 
-	const loss = `live updates are lost: 1 replica of shop has not joined this cluster, and watchers \(module invite\) .* --join`
+	const loss = `live updates are lost: watchers \(module invite\) .* --join .* 1 replica of shop has not joined this cluster`
 	for o, log := range map[*operator]*liveOutput{&joined: joinedLog, &alone: aloneLog} {
 		o.await(log.String, `watchers miss events.* of=shop replicas=1 .*module invite`)
 		o.sees("describe --cluster", loss)
