@@ -128,7 +128,9 @@ func TestBehindPgBouncer(t *testing.T) {
 		t.Run(mode, func(t *testing.T) {
 			t.Parallel()
 			database := postgrestest.Pooler(t, hostedDatabase(t), mode)
-			const state = `SELECT (SELECT string_agg(name || '=' || setting, E'\n' ORDER BY name) FROM pg_settings)
+			// A session lists the settings of PL/pgSQL only once a migration has used that language.
+			const state = `SELECT (SELECT string_agg(name || '=' || setting, E'\n' ORDER BY name) FROM pg_settings
+					WHERE name NOT LIKE 'plpgsql.%' OR source <> 'default')
 				|| E'\nprepared statements: ' || (SELECT count(*) FROM pg_prepared_statements)
 				|| E'\nadvisory locks: ' || (SELECT count(*) FROM pg_locks WHERE locktype = 'advisory')
 				|| E'\nin public: ' || (SELECT count(*) FROM pg_depend WHERE refobjid = 'public'::regnamespace)`
