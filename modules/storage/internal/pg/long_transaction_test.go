@@ -28,7 +28,7 @@ type smallServer struct {
 	*postgrestest.Server
 	admin   *sql.DB
 	busy    storagetest.SQLFixture
-	busyLog *sharedLog
+	busyLog *storagetest.LogBuffer
 	writes  int
 }
 

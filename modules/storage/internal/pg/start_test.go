@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"net/url"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -32,28 +31,10 @@ func newRole(t *testing.T, address string) (role, its string) {
 	return role, u.String()
 }
 
-// sharedLog is a log that a test reads while it is written.
-type sharedLog struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-func logOf(p *storage.Params) *sharedLog {
-	l := &sharedLog{}
+func logOf(p *storage.Params) *storagetest.LogBuffer {
+	l := &storagetest.LogBuffer{}
 	p.Log = slog.New(slog.NewTextHandler(l, nil))
 	return l
-}
-
-func (l *sharedLog) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(b)
-}
-
-func (l *sharedLog) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.String()
 }
 
 // openInBackground opens a store in the background, and closes it at the end of the test.

@@ -1,12 +1,12 @@
 package storagetest
 
 import (
-	"bytes"
 	"database/sql"
 	"errors"
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 
@@ -47,9 +47,27 @@ func MustRead(t *testing.T, path string) []byte {
 	return b
 }
 
+// LogBuffer is a log that a test may read while it is written.
+type LogBuffer struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (l *LogBuffer) Write(b []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.Write(b)
+}
+
+func (l *LogBuffer) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.String()
+}
+
 // BufferLogger returns a logger and the buffer to which it writes.
-func BufferLogger() (*slog.Logger, *bytes.Buffer) {
-	var text bytes.Buffer
+func BufferLogger() (*slog.Logger, *LogBuffer) {
+	var text LogBuffer
 	return slog.New(slog.NewTextHandler(&text, &slog.HandlerOptions{Level: slog.LevelDebug})), &text
 }
 
