@@ -246,7 +246,7 @@ var operations = []operation{
 	{
 		name: "a late batch of expired rows",
 		prepare: func(ctx context.Context, l *agedLog) {
-			for range l.rows / 500 / 2 {
+			for range l.rows/500/2 + 1 { // not a multiple of 50,000 events, after which the next ones are selected
 				l.deleteExpired(ctx, 500)
 			}
 		},
@@ -254,7 +254,7 @@ var operations = []operation{
 	},
 	{name: "the end of a cleanup", reads: wholeQueue, prepare: vacuum, run: func(ctx context.Context, l *agedLog) {
 		l.need(l.ports.Log.Forget(ctx, l.began, 100))
-		l.need(l.ports.Inbox.ForgetReceipts(ctx, l.timeAt(l.rows/2+10), 100))
+		l.need(l.ports.Inbox.ForgetReceipts(ctx, l.timeAt(l.rows/2+510), 100))
 	}},
 	{
 		name: "search for a busy key before its index is built", reads: wholeQueue, onlyOnServer: true,
