@@ -152,22 +152,22 @@ func WriteMissingNodes(w io.Writer, all []MissingNode) {
 	}
 }
 
-// LacksAnswer reports whether a node may have what the others have not found. A node whose release lacks the request has nothing to
+// LacksResponse reports whether a node may have what the others have not found. A node whose release lacks the request has nothing to
 // report, so it counts only if no node has answered.
-func LacksAnswer[T any](responses []NodeResponse[T]) bool {
-	hasAnswer := false
+func LacksResponse[T any](responses []NodeResponse[T]) bool {
+	hasResponse := false
 	for _, r := range responses {
 		if r.Err != nil && !r.AsMissingNode().TooOld {
 			return true
 		}
-		hasAnswer = hasAnswer || r.Err == nil
+		hasResponse = hasResponse || r.Err == nil
 	}
-	return !hasAnswer
+	return !hasResponse
 }
 
-// NoAnswerError is the error of a command that has found nothing while some nodes have not answered. A script must not take that for an
+// NoResponseError is the error of a command that has found nothing while some nodes have not answered. A script must not take that for an
 // empty result. what names the things that the command has looked for. advice may be empty.
-func NoAnswerError(what, advice string) error {
+func NoResponseError(what, advice string) error {
 	return exit.Errorf(cmp.Or(advice, "check the nodes with holon members, then repeat the command"),
 		"cannot tell whether there are such %s, because the answer of a node is missing", what)
 }

@@ -47,7 +47,7 @@ func newEventsListCommand(e program.CommandEnvironment) *cobra.Command {
 				err = writeEvents(l, c.OutOrStdout(), time.Now(), e.Program.Name, nextPageCommand(c, l.Next))
 			}
 			if err == nil && len(l.Items) == 0 && len(l.Missing) > 0 {
-				return cmdutil.NoAnswerError("events", "check the nodes with holon members; if the search took too long, narrow it with --since")
+				return cmdutil.NoResponseError("events", "check the nodes with holon members; if the search took too long, narrow it with --since")
 			}
 			return err
 		},

@@ -109,8 +109,8 @@ func askNodesForRuns[T any](
 	}
 	cmdutil.WriteMissingNodes(c.ErrOrStderr(), missing)
 	answered = slices.DeleteFunc(answered, func(r cmdutil.NodeResponse[T]) bool { return !hasRuns(r.Reply) })
-	if len(answered) == 0 && cmdutil.LacksAnswer(responses) {
-		return nil, cmdutil.NoAnswerError("runs", "")
+	if len(answered) == 0 && cmdutil.LacksResponse(responses) {
+		return nil, cmdutil.NoResponseError("runs", "")
 	}
 	return answered, nil
 }

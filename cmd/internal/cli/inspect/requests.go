@@ -75,7 +75,7 @@ func newRequestsCommand(e program.CommandEnvironment) *cobra.Command {
 			}
 			switch {
 			case output == "json":
-				return cmp.Or(terminal.PrintJSON(c, l), noAnswerError(l, key))
+				return cmp.Or(terminal.PrintJSON(c, l), noResponseError(l, key))
 			case len(args) == 1:
 				err = writeTrace(c.OutOrStdout(), e, l, n.Name, args[0], allSQL)
 			case len(l.Items) == 0:
@@ -83,7 +83,7 @@ func newRequestsCommand(e program.CommandEnvironment) *cobra.Command {
 			default:
 				err = writeRequests(c.OutOrStdout(), l.Items)
 			}
-			return cmp.Or(err, writeEventsOfRequests(c.OutOrStdout(), l), noAnswerError(l, key))
+			return cmp.Or(err, writeEventsOfRequests(c.OutOrStdout(), l), noResponseError(l, key))
 		},
 	}
 	finder.AddFlags(c)
@@ -100,12 +100,12 @@ func newRequestsCommand(e program.CommandEnvironment) *cobra.Command {
 	return c
 }
 
-// noAnswerError returns an error if a search of all nodes, for an event key or a trace, has found nothing and lacks a node's answer.
-func noAnswerError(l admin.RequestList, key string) error {
+// noResponseError returns an error if a search of all nodes, for an event key or a trace, has found nothing and lacks a node's answer.
+func noResponseError(l admin.RequestList, key string) error {
 	lacksEvents := key != "" && len(l.Events) == 0 && len(l.EventsMissing) > 0
 	lacksTrace := l.Timeline != nil && len(l.Timeline.Steps)+len(l.Timeline.Causes) == 0 && len(l.Timeline.Missing) > 0
 	if len(l.Items) == 0 && (lacksEvents || lacksTrace) {
-		return cmdutil.NoAnswerError("requests", "")
+		return cmdutil.NoResponseError("requests", "")
 	}
 	return nil
 }

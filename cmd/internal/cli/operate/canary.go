@@ -58,8 +58,8 @@ func newCanaryListCommand(e program.CommandEnvironment) *cobra.Command {
 			} else {
 				err = l.print(c.OutOrStdout())
 			}
-			if err == nil && len(l.Items) == 0 && cmdutil.LacksAnswer(responses) {
-				return cmdutil.NoAnswerError("guards", "")
+			if err == nil && len(l.Items) == 0 && cmdutil.LacksResponse(responses) {
+				return cmdutil.NoResponseError("guards", "")
 			}
 			return err
 		},
