@@ -41,6 +41,9 @@ func TestOperatorSeesAnUnjoinedReplica(t *testing.T) {
 	alone.sees("events ls --limit 1", "invite.jobs +waiting .* no node of shop reaches a node with invite.jobs")
 	joined.await(joined.background(run+" --name d -m invite --join "+gossip).String, "node ready")
 	alone.sees("events ls", `(?s)shop +invite.jobs +0 .* delivered `)
+	whileNoneReached := aloneLog.String()
+	alone.typed(exit.OK, "schedules run shop.note")
+	alone.sees("events ls", `(?s)shop +invite.jobs +0 .* delivered `)
 
 	const loss = `live updates are lost: watchers \(module invite\) .* --join .* 1 replica of shop has not joined this cluster`
 	for o, log := range map[*operator]*liveOutput{&joined: joinedLog, &alone: aloneLog} {
@@ -48,5 +51,5 @@ func TestOperatorSeesAnUnjoinedReplica(t *testing.T) {
 		o.sees("describe --cluster", loss)
 		o.sees("top --once -o json", loss)
 	}
-	require.NotContains(t, aloneLog.String(), "no node serves")
+	require.NotContains(t, aloneLog.String()[len(whileNoneReached):], "no node serves", "the other replica reaches the subscriber")
 }

@@ -44,7 +44,7 @@ func (t rpcTransport) Instances(subscriber string) (ids []string) {
 	}
 	module, _, _ := strings.Cut(subscriber, ".")
 	for _, s := range t.remote.States(module) {
-		mayHaveSubscriber := s.Methods == nil || slices.Contains(s.Methods, batchMethod(subscriber)) ||
+		mayHaveSubscriber := !s.Connected || slices.Contains(s.Methods, batchMethod(subscriber)) ||
 			slices.Contains(s.Methods, legacyBatchMethod(subscriber))
 		if mayHaveSubscriber && !s.Instance.Draining && !time.Now().Before(s.Until) {
 			ids = append(ids, s.Instance.ID)
