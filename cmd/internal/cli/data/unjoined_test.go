@@ -2,7 +2,9 @@ package data_test
 
 import (
 	"context"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -39,11 +41,16 @@ func TestOperatorSeesAnUnjoinedReplica(t *testing.T) {
 
 	alone.typed(exit.OK, "schedules run shop.note")
 	alone.sees("events ls --limit 1", "invite.jobs +waiting .* no node of shop reaches a node with invite.jobs")
+	alone.await(aloneLog.String, "a subscriber accepts no events.* check that it has joined this node")
+	alone.sees("describe", "its events have been waiting for invite.jobs")
+
 	joined.await(joined.background(run+" --name d -m invite --join "+gossip).String, "node ready")
 	alone.sees("events ls", `(?s)shop +invite.jobs +0 .* delivered `)
-	whileNoneReached := aloneLog.String()
-	alone.typed(exit.OK, "schedules run shop.note")
-	alone.sees("events ls", `(?s)shop +invite.jobs +0 .* delivered `)
+	// The unjoined replica keeps trying until its next heartbeat shows that the other reaches the subscriber.
+	require.Eventually(t, func() bool {
+		var out liveOutput
+		return alone.run(t.Context(), "describe", &out) == exit.OK && !strings.Contains(out.String(), "have been waiting")
+	}, time.Minute, 20*time.Millisecond, "the unjoined replica leaves the subscriber to the other")
 
 	const loss = `live updates are lost: watchers \(module invite\) .* --join .* 1 replica of shop has not joined this cluster`
 	for o, log := range map[*operator]*liveOutput{&joined: joinedLog, &alone: aloneLog} {
@@ -51,5 +58,4 @@ func TestOperatorSeesAnUnjoinedReplica(t *testing.T) {
 		o.sees("describe --cluster", loss)
 		o.sees("top --once -o json", loss)
 	}
-	require.NotContains(t, aloneLog.String()[len(whileNoneReached):], "no node serves", "the other replica reaches the subscriber")
 }
