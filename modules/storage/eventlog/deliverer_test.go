@@ -98,7 +98,8 @@ func startOutbox(t *testing.T, log events.Log, to message.Publisher, subscribers
 // awaitHeartbeats returns when n nodes deliver, and each has sent two heartbeats since, so that it has acted on the first.
 func (m module) awaitHeartbeats(t *testing.T, n int) {
 	t.Helper()
-	for since, round := 0, 0; round < 3; round++ {
+	since := m.count(t, t.Context(), "SELECT ceil(extract(epoch FROM now()) * 1000)::bigint") // an ended lease keeps its row
+	for range 3 {
 		require.Eventually(t, func() bool {
 			return m.count(t, t.Context(), "SELECT count(*) FROM relays WHERE extract(epoch FROM until) * 1000 > $1::bigint", since) == n
 		}, time.Minute, 20*time.Millisecond)
