@@ -3,7 +3,6 @@ package eventlog_test
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -17,6 +16,7 @@ import (
 
 	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
+	"holon/modules/storage/internal/storagetest"
 	"holon/modules/storage/postgres/postgrestest"
 	"holon/transport/contract"
 	"holon/transport/events"
@@ -31,17 +31,19 @@ type loneReplica struct {
 	out         *events.Outbox
 	local       *events.Local
 	subscribers []contract.Subscriber
+	logged      *storagetest.LogBuffer
 }
 
 func startLoneReplica(t *testing.T, p storage.Params, boot string, subscribers []contract.Subscriber) loneReplica {
 	t.Helper()
-	r := loneReplica{module: openShared(t, p), local: events.NewLocal(), subscribers: subscribers}
+	log, logged := storagetest.BufferLogger()
+	r := loneReplica{module: openShared(t, p), local: events.NewLocal(), subscribers: subscribers, logged: logged}
 	metrics, err := events.NewMetrics(prometheus.NewRegistry())
 	require.NoError(t, err)
 	r.out, err = events.NewOutbox(events.OutboxParams{
 		Module: "order", Boot: boot, Topics: []contract.AnyTopic{wasCreated, wasCounted}, Subscribers: subscribers, Ports: r.Ports(),
 		Publisher: listeningPublisher{events.NewDirect(r.local, nil)}, Metrics: metrics, Settings: events.DefaultSettings(), Free: r.db.Free,
-		Log: slog.New(slog.DiscardHandler),
+		Log: log,
 	})
 	require.NoError(t, err)
 	require.NoError(t, r.out.Start(t.Context()))
@@ -133,7 +135,11 @@ func TestEventsFlowBesideAnUnequalReplica(t *testing.T) {
 	t.Parallel()
 	type starter func(t *testing.T, p storage.Params, subscribers []contract.Subscriber)
 	var notJoined starter = func(t *testing.T, p storage.Params, subscribers []contract.Subscriber) {
-		startLoneReplica(t, p, "old", subscribers)
+		openShared(t, p).awaitHeartbeats(t, 1) // the first replica's lease then says that it reaches the subscribers
+		r := startLoneReplica(t, p, "old", subscribers)
+		t.Cleanup(func() {
+			require.NotContains(t, r.logged.String(), "subscriber="+subscribers[0].Name, "the replica neither tries the subscriber nor warns of it")
+		})
 	}
 	var olderProgram starter = func(t *testing.T, p storage.Params, _ []contract.Subscriber) { startLoneReplica(t, p, "old", nil) }
 	for _, row := range []struct {
