@@ -64,7 +64,7 @@ func TestGatewayWithoutUserModule(t *testing.T) {
 					return
 				}
 				code := "no_keys"
-				if route.Access == web.Public {
+				if route.Access == web.Public && !route.Knows {
 					code = "module_unavailable"
 				}
 				reply.Problem(t, http.StatusServiceUnavailable, code)

@@ -2,6 +2,7 @@ package gateway_test
 
 import (
 	"context"
+	"database/sql/driver"
 	"errors"
 	"fmt"
 	"io"
@@ -27,7 +28,9 @@ func identifyBySession(r *http.Request) (contract.Principal, error) {
 	}
 	switch p := (contract.Principal{Subject: cookies[0].Value}); p.Subject {
 	case "fail":
-		return p, errors.New("no database")
+		return p, errors.New("the cookie is malformed")
+	case "outage":
+		return p, driver.ErrBadConn
 	case "panic":
 		panic("in Identify")
 	case "body":
@@ -76,6 +79,7 @@ func TestIdentify(t *testing.T) {
 			{"GET", "/who", header{"Cookie": "sid=bob", "Authorization": "Bearer unchecked"}, 200, `^"bob"`},
 			{"GET", "/page", session, 200, "^ada@example.com<nil>$"},
 			{"GET", "/page", header{"Cookie": "sid=fail"}, 200, "^$"},
+			{"GET", "/page", header{"Cookie": "sid=outage"}, 503, "sign_in_unchecked"},
 			{"POST", "/private/", session, 200, "^" + id},
 			{"POST", "/private/", header{"X-Forwarded-User": "bob"}, 200, "^bob"},
 			{"POST", "/private/", header{"Cookie": "sid=bob", "Sec-Fetch-Site": "cross-site"}, 403, "cross_origin"},

@@ -56,7 +56,8 @@ func Identify(ctx context.Context, a Authenticator, header []string) (contract.P
 }
 
 // authenticateToken returns the principal that Params.Identify finds, or else that of the token in an Authorization header. If the API
-// has no sign-in route, it replaces any hint in the error that would suggest that route.
+// has no sign-in route, it replaces any hint in the error that would suggest that route. The errors of both checks have passed through
+// classifyAuthError.
 func (cv *authAndErrorSettings) authenticateToken(ctx context.Context, a Authenticator, header []string) (contract.Principal, error) {
 	if p, err := identifyRequest(ctx); err != nil || !p.Anonymous() {
 		return p, err
@@ -69,6 +70,7 @@ func (cv *authAndErrorSettings) authenticateToken(ctx context.Context, a Authent
 		return contract.Principal{}, err
 	}
 	p, err := a.Authenticate(ctx, token)
+	err = cv.classifyAuthError(ctx, err)
 	if status.CodeOf(err) == status.Unauthenticated {
 		e := status.From(err).With(status.DetailTokenFault, faultInvalidToken)
 		if !cv.hasSignInRoute && strings.Contains(e.Details[status.DetailHint], signInRoute) {

@@ -107,7 +107,7 @@ func TestAuthenticatorIsNotWaitedForWithoutEnd(t *testing.T) {
 			return ada, ctx.Err()
 		}, func(context.Context) { t.Error("the handler ran") })
 		began := time.Now()
-		e.refused(t, 504, "POST", "/books", textBody("{"), "Authorization", "Bearer a")
+		e.refused(t, 503, "POST", "/books", textBody("{"), "Authorization", "Bearer a")
 		require.Equal(t, e.limits.RequestTimeout, time.Since(began))
 	})
 }

@@ -8,7 +8,6 @@ import (
 	"net/netip"
 	"os"
 	"slices"
-	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
@@ -285,24 +284,28 @@ func (ch *routeChain) addClientAddrToContext(c huma.Context, next func(huma.Cont
 	next(huma.WithValue(c, clientKey{}, ch.clientAddr(r)))
 }
 
-// optionalAuthTimeout limits how long a public route waits for the check of a token.
-const optionalAuthTimeout = time.Second
+// findOptionalUser returns the user of a request to a public route, or the zero Principal if its credentials are missing or refused. It
+// returns an error only if the credentials could not be checked.
+func (ch *routeChain) findOptionalUser(ctx context.Context, header []string) (contract.Principal, error) {
+	if header == nil && ch.conventions.identify == nil {
+		return contract.Principal{}, nil
+	}
+	principal, err := ch.authenticateToken(ctx, header)
+	if isAuthOutage(err) {
+		return contract.Principal{}, err
+	}
+	return principal, nil
+}
 
-// authenticateOptionally puts the principal of a valid token into the context. It ignores any other token.
+// authenticateOptionally puts the request's user into the context, if there is one.
 func (ch *routeChain) authenticateOptionally(c huma.Context, next func(huma.Context)) {
 	r, w := humago.Unwrap(c)
-	if _, sent := r.Header["Authorization"]; !sent && ch.conventions.identify == nil {
-		next(c)
-		return
+	principal, err := ch.findOptionalUser(c.Context(), r.Header["Authorization"])
+	if !principal.Anonymous() {
+		w.(*response).state.subject = principal.Subject
+		c = huma.WithContext(c, contract.WithPrincipal(c.Context(), principal))
 	}
-	ctx, cancel := context.WithTimeout(c.Context(), optionalAuthTimeout)
-	p, err := ch.conventions.authenticateToken(ctx, ch.auth, r.Header["Authorization"])
-	cancel()
-	if err == nil {
-		w.(*response).state.subject = p.Subject
-		c = huma.WithContext(c, contract.WithPrincipal(c.Context(), p))
-	}
-	next(c)
+	ch.rejectOrContinue(err, c, next)
 }
 
 // checkParams rejects a request whose parameters huma would silently change, for example by truncating a number.

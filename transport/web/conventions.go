@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"slices"
 	"strings"
@@ -37,7 +38,8 @@ const (
 
 // defaultAuthAndErrorSettings are the token scheme and the error format of an API that customizes neither. They apply if a request's
 // context has no other settings.
-var defaultAuthAndErrorSettings = authAndErrorSettings{schemes: []string{bearerScheme}, realm: "holon", hasSignInRoute: true}
+var defaultAuthAndErrorSettings = authAndErrorSettings{schemes: []string{bearerScheme}, realm: "holon", hasSignInRoute: true,
+	errors: errorWriter{log: slog.New(slog.DiscardHandler)}}
 
 func newAuthAndErrorSettings(p Params) (*authAndErrorSettings, error) {
 	d := defaultAuthAndErrorSettings

@@ -5,6 +5,8 @@ import (
 	"crypto/tls"
 	"net/http"
 	"time"
+
+	"holon/transport/contract"
 )
 
 // Deprecated: Use [Admission].
@@ -112,6 +114,14 @@ func OnLeaving(ctx context.Context, f func()) (stop func() bool) { return OnDrai
 //go:fix inline
 func Confirm(ctx context.Context, check func(context.Context) error, onDenied func(error)) (stop func()) {
 	return RecheckAccess(ctx, check, onDenied)
+}
+
+// IdentifyOptionally returns the user that Params.Identify finds for the request of ctx, or else the zero Principal.
+//
+// Deprecated: Use [IdentifyForPublicHandler], which does not mistake an outage for a request without a user.
+func IdentifyOptionally(ctx context.Context, timeout time.Duration) contract.Principal {
+	principal, _ := IdentifyForPublicHandler(ctx, timeout)
+	return principal
 }
 
 // Bearer returns the bearer token in an Authorization header. If there is none, it returns Unauthenticated with a hint.

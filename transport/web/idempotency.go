@@ -84,7 +84,12 @@ func (ch *routeChain) addKeyScope(c huma.Context, next func(huma.Context)) {
 		return
 	}
 	r, _ := humago.Unwrap(c)
-	parts := url.Values{"method": {r.Method}, "query": {r.URL.Query().Encode()}, "user": ch.keyOwner(c.Context(), r)}
+	owner, err := ch.keyOwner(c.Context(), r)
+	if err != nil {
+		ch.conventions.errors.reject(c, err)
+		return
+	}
+	parts := url.Values{"method": {r.Method}, "query": {r.URL.Query().Encode()}, "user": owner}
 	for _, field := range ch.input.fields {
 		if name := http.CanonicalHeaderKey(field.Tag.Get("header")); name != "" && name != "Authorization" { // a repeat may have a new token
 			parts["header "+name] = r.Header[name]
@@ -97,20 +102,21 @@ func (ch *routeChain) addKeyScope(c huma.Context, next func(huma.Context)) {
 	next(huma.WithContext(c, contract.WithKeyScope(c.Context(), &keyscope.Scope{Facts: facts, IsRoute: true})))
 }
 
-// keyOwner identifies the sender of an idempotency key, even on a route that ignores tokens. A token that cannot be verified stands for
-// its user.
-func (ch *routeChain) keyOwner(ctx context.Context, r *http.Request) []string {
+// keyOwner identifies the sender of an idempotency key, even on a route that ignores tokens. A refused token stands for its user.
+// keyOwner returns an error if the credentials could not be checked, because a repeat would then look like another user's request.
+func (ch *routeChain) keyOwner(ctx context.Context, r *http.Request) ([]string, error) {
 	p := contract.PrincipalOf(ctx)
 	header := r.Header["Authorization"]
-	mayHaveUser := header != nil || ch.conventions.identify != nil
 	routeIgnoresTokens := !ch.route.Knows && ch.auth != nil
-	if p.Anonymous() && mayHaveUser && routeIgnoresTokens {
-		ctx, cancel := context.WithTimeout(ctx, optionalAuthTimeout)
-		defer cancel()
-		p, _ = ch.authenticateToken(ctx, header)
+	if p.Anonymous() && routeIgnoresTokens {
+		var err error
+		p, err = ch.findOptionalUser(ctx, header)
+		if err != nil {
+			return nil, err
+		}
 	}
 	if p.Anonymous() {
-		return header
+		return header, nil
 	}
-	return []string{p.Subject}
+	return []string{p.Subject}, nil
 }

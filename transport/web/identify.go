@@ -15,14 +15,14 @@ import (
 // requestIdentity finds the user of one request with the program's own function, Params.Identify. It travels in the request's context,
 // where every check of a token finds it, also the repeated checks of a stream.
 type requestIdentity struct {
-	identify func(*http.Request) (contract.Principal, error)
+	settings *authAndErrorSettings
 	// request is a copy from before the gateway has removed or changed any header.
 	request  *http.Request
 	response *response
 	// crossOrigin is true if a page of an untrusted origin has sent the request. Such a request may proceed only if it has a token,
 	// which no browser adds by itself.
 	crossOrigin, hasToken bool
-	// found is true once identify has returned a user.
+	// found is true once Params.Identify has returned a user.
 	found atomic.Bool
 }
 
@@ -34,11 +34,23 @@ var sameOriginOnly = &cookieConfig{origins: http.NewCrossOriginProtection()}
 // withRequestIdentity returns a copy of r whose context holds a requestIdentity.
 func withRequestIdentity(cv *authAndErrorSettings, w *response, r *http.Request) *http.Request {
 	id := &requestIdentity{
-		identify: cv.identify, request: r.Clone(r.Context()), response: w,
+		settings: cv, request: r.Clone(r.Context()), response: w,
 		crossOrigin: cmp.Or(cv.cookies, sameOriginOnly).isUntrustedOrigin(r, w.cors), hasToken: cv.hasKnownScheme(r.Header.Get("Authorization")),
 	}
 	id.request.Body = unreadableBody{}
 	return r.WithContext(context.WithValue(r.Context(), requestIdentityKey{}, id))
+}
+
+// findUser calls Params.Identify with r. It returns the zero Principal and no error if the request has no session.
+func (id *requestIdentity) findUser(r *http.Request) (contract.Principal, error) {
+	principal, err := id.settings.identify(r)
+	if err == nil && !principal.Anonymous() {
+		return principal, nil
+	}
+	if err == nil || isMissingSession(err) {
+		err = r.Context().Err() // a function that drops its errors also finds no user when its time is up
+	}
+	return contract.Principal{}, id.settings.classifyAuthError(r.Context(), err)
 }
 
 var errCrossOrigin = status.New(status.PermissionDenied, "cross_origin", "the request comes from a page of another origin, which is not trusted").
@@ -56,7 +68,7 @@ func identifyRequest(ctx context.Context) (contract.Principal, error) {
 	if id.crossOrigin && id.hasToken {
 		r.Header.Del("Cookie")
 	}
-	switch principal, err := id.identify(r); {
+	switch principal, err := id.findUser(r); {
 	case err != nil || principal.Anonymous():
 		return contract.Principal{}, err
 	case id.crossOrigin && !id.hasToken:
@@ -69,17 +81,21 @@ func identifyRequest(ctx context.Context) (contract.Principal, error) {
 	}
 }
 
-// IdentifyOptionally returns the user that Params.Identify finds for the request of ctx, or else the zero Principal. It is holon's
-// machinery: the gateway calls it for a public handler, which decides on access and on forged requests itself.
-func IdentifyOptionally(ctx context.Context, timeout time.Duration) contract.Principal {
-	if id, ok := ctx.Value(requestIdentityKey{}).(*requestIdentity); ok {
-		ctx, cancel := context.WithTimeout(ctx, timeout)
-		defer cancel()
-		if principal, err := id.identify(id.request.Clone(ctx)); err == nil {
-			return principal
-		}
+// IdentifyForPublicHandler returns the user that Params.Identify finds for the request of ctx, or else the zero Principal. It returns an
+// error only if the sign-in could not be checked, and the handler must then not run. It is holon's machinery: the gateway calls it for a
+// public handler, which decides on access and on forged requests itself.
+func IdentifyForPublicHandler(ctx context.Context, timeout time.Duration) (contract.Principal, error) {
+	id, ok := ctx.Value(requestIdentityKey{}).(*requestIdentity)
+	if !ok {
+		return contract.Principal{}, nil
 	}
-	return contract.Principal{}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	principal, err := id.findUser(id.request.Clone(ctx))
+	if isAuthOutage(err) {
+		return contract.Principal{}, err
+	}
+	return principal, nil
 }
 
 // unreadableBody replaces the body, which belongs to the route. An empty body would pass a check of a signature unnoticed.

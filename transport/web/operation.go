@@ -171,6 +171,9 @@ func (op *operation) gatewayErrorCodes() []status.Code {
 	if r.Access == SignedIn {
 		codes = append(codes, status.Unauthenticated, status.PermissionDenied, status.Unavailable) // an API key may lack the scope for this route
 	}
+	if r.Knows || r.Keyed {
+		codes = append(codes, status.Unavailable) // the sign-in may be impossible to check
+	}
 	if op.input.takesBody {
 		codes = append(codes, status.Malformed, status.TooLarge)
 	}

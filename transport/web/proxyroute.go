@@ -162,8 +162,8 @@ func (d *dispatcher) serveProxyRoute(w *response, r *http.Request, p *ProxyRoute
 	case p.Streams, p.Upgrades && r.Header.Get("Upgrade") != "":
 		x.SetStreaming(httpserver.StreamChunkTimeout)
 	}
-	if !d.customConventions && !d.conventions.hasSignInRoute && p.Token {
-		r = d.conventions.attachToRequest(r) // so that the hints of Identify name no sign-in route
+	if !d.customConventions && p.Token {
+		r = d.conventions.attachToRequest(r) // Identify needs the log, and whether its hints may name the sign-in route
 	}
 	if !p.Module || !d.conventions.errors.isCustom() {
 		p.Handler.ServeHTTP(w, r)

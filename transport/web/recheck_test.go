@@ -45,7 +45,37 @@ func (b *fakeAccess) after(d time.Duration, result error) (int, []error) {
 	return b.checks, b.ended
 }
 
-// TestRecheckAccess checks that a request continues while access is granted or cannot be verified, and that no check runs after stop.
+func TestRecheckAccessEndsARequestAfterALongOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var b fakeAccess
+		defer RecheckAccess(t.Context(), b.check, b.onDenied)()
+		b.after(maxUncheckedTime-recheckInterval, context.DeadlineExceeded)
+		b.after(recheckInterval, nil)
+		_, ended := b.after(maxUncheckedTime-recheckInterval, context.DeadlineExceeded)
+		require.Empty(t, ended, "a success starts the time anew")
+		_, ended = b.after(time.Hour, context.DeadlineExceeded)
+		require.Len(t, ended, 1)
+		require.Equal(t, status.Unavailable, status.CodeOf(ended[0]))
+	})
+}
+
+func TestRecheckAccessWaitsForASlowCheck(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var b fakeAccess
+		defer RecheckAccess(t.Context(), func(ctx context.Context) error {
+			select {
+			case <-ctx.Done():
+			case <-time.After(5 * time.Second):
+			}
+			return ctx.Err()
+		}, b.onDenied)()
+		_, ended := b.after(2*maxUncheckedTime, nil)
+		require.Empty(t, ended)
+	})
+}
+
+// TestRecheckAccess checks that a request continues while access is granted or briefly cannot be verified, and that no check runs
+// after stop.
 func TestRecheckAccess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var b fakeAccess

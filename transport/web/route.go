@@ -31,8 +31,8 @@ type Route struct {
 	// Access says whether the route needs a token. Its zero value is [SignedIn], so a route needs a token unless it is declared
 	// [Public].
 	Access Access
-	// Knows makes authentication optional on a Public route: a valid token sets the principal. A token that is invalid, or that cannot be
-	// checked at the moment, is ignored.
+	// Knows makes authentication optional on a Public route: a valid token sets the principal. An invalid token is ignored. If the
+	// token cannot be checked at the moment, the request gets 503.
 	Knows bool
 	// Alone says that the route calls no module, so it cannot fail because one is unavailable or slow. The gateway serves it even under
 	// overload, if its path has no parameters.

@@ -117,11 +117,21 @@ type drainContextKey struct{}
 // ends within five seconds.
 const recheckInterval = 3 * time.Second
 
+// recheckTimeout limits one check of RecheckAccess. It is the time that the first check of a request has by default.
+const recheckTimeout = 10 * time.Second
+
+// maxUncheckedTime is how long a request may continue after its last successful check. It outlasts a restart or a database's failover.
+const maxUncheckedTime = time.Minute
+
+var errAccessUnchecked = status.New(status.Unavailable, "sign_in_unchecked", "the sign-in could not be checked again for a minute")
+
 // RecheckAccess calls check every 3 s during a long request, to verify that the caller still has access. If check returns
-// Unauthenticated or PermissionDenied, it calls onDenied once and checks no more. Other errors are ignored, so the request continues
-// while access cannot be verified. stop ends the checks, and waits for a running check to return.
+// Unauthenticated or PermissionDenied, it calls onDenied once with that error, and checks no more. After other errors the request
+// continues. But if a check fails a minute or more after the last success, onDenied gets an Unavailable error.
+//
+// check must return when its context ends, which is after 10 s. stop ends the checks, and waits for a running check to return.
 func RecheckAccess(ctx context.Context, check func(context.Context) error, onDenied func(error)) (stop func()) {
-	c := &accessChecker{ctx: ctx, check: check, onDenied: onDenied}
+	c := &accessChecker{ctx: ctx, check: check, onDenied: onDenied, verifiedAt: time.Now()}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.pending.Add(1)
@@ -143,12 +153,14 @@ type accessChecker struct {
 	// cancel cancels the running check.
 	cancel  context.CancelFunc
 	stopped bool
+	// verifiedAt is the time of the last successful check.
+	verifiedAt time.Time
 }
 
-// run performs one check, and schedules the next unless access was denied.
+// run performs one check, and schedules the next unless the request must end.
 func (c *accessChecker) run() {
 	defer c.pending.Done()
-	ctx, cancel := context.WithTimeout(c.ctx, recheckInterval)
+	ctx, cancel := context.WithTimeout(c.ctx, recheckTimeout)
 	defer cancel()
 	if !c.beginCheck(cancel) {
 		return
@@ -156,10 +168,15 @@ func (c *accessChecker) run() {
 	err := c.check(ctx)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	switch code := status.CodeOf(err); {
+	if err == nil {
+		c.verifiedAt = time.Now()
+	}
+	switch {
 	case c.stopped:
-	case err != nil && (code == status.Unauthenticated || code == status.PermissionDenied):
+	case isAuthRefusal(err):
 		c.onDenied(err)
+	case time.Since(c.verifiedAt) >= maxUncheckedTime:
+		c.onDenied(errAccessUnchecked.WithCause(err))
 	default:
 		c.pending.Add(1)
 		c.timer.Reset(recheckInterval)

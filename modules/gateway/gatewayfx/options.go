@@ -38,17 +38,25 @@ type Options struct {
 	// results. Its calls have the gateway as their caller, and no principal. Rate limits count by the subject that it returns.
 	//
 	// If the authentication fails, the client's response depends on what the authenticator returned:
-	//   - An error with the code NotFound, Invalid or Malformed becomes 401 "invalid_token".
+	//   - sql.ErrNoRows, or an error with the code NotFound, Invalid or Malformed, becomes 401 "invalid_token".
 	//   - So does a principal whose subject is empty or begins with "module:". The log has the cause.
+	//   - A timeout, a network error or a database's failure becomes 503 "sign_in_unchecked". So do the codes StorageFull and
+	//     Unimplemented.
 	//   - Any other status.Error, such as Unauthenticated or Unavailable, reaches the client unchanged.
 	//   - Any other error or a panic becomes 500. The log has the cause.
+	//
+	// 503 and 429 mean that the token could not be checked, and fail a public route too. After any other error, a public route runs
+	// without a user. So return Unavailable for an outage that holon may not recognize. An open stream ends at once with 401 or 403,
+	// and otherwise when the checks have failed for a minute.
 	Authenticator any
 	// Identify returns the user of a request by the program's own rules, such as a session cookie. If it returns the zero Principal,
-	// the gateway checks the request's token as usual. Its errors are treated like those of the Authenticator.
+	// http.ErrNoCookie or sql.ErrNoRows, the gateway checks the request's token as usual. Its other errors are treated like those of the
+	// Authenticator.
 	//
 	// It runs for every route that needs or accepts a user, and every 3 seconds while a request that needs a user is open. It also runs
-	// for a public handler, whose calls are then made for that user; there an error means no user. It gets the headers as they were
-	// sent, so it must not trust one that a client can forge. It cannot read the body.
+	// for a public handler, which is treated like a public route, and whose calls are then made for that user. It gets the headers as
+	// they were sent, so it must not trust one that a client can forge. It cannot read the body, and must return when the request's
+	// context ends.
 	Identify func(*http.Request) (contract.Principal, error)
 	// Needs names modules that the gateway needs. The modules whose clients the Authenticator takes need not be listed.
 	Needs []string

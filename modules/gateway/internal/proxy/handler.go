@@ -76,7 +76,11 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case h.route.ToHandler && call == nil && isBidirectionalConnect(r):
 		web.WriteRefusal(w, r, http.StatusHTTPVersionNotSupported, "no_grpc", "module "+h.route.Service+" takes no bidirectional calls of this service: list it in GRPC of the module's handler")
 	case h.route.ToHandler && h.route.Auth == routes.AuthNone:
-		principal = web.IdentifyOptionally(r.Context(), h.route.Timeout) // after the rate limits, which must treat the route as public
+		principal, err = web.IdentifyForPublicHandler(r.Context(), h.route.Timeout) // after the rate limits, which must treat the route as public
+		if err != nil {
+			web.WriteProblem(w, r, err)
+			return
+		}
 		web.SetSubject(w, principal.Subject)
 		fallthrough
 	default:
