@@ -95,7 +95,7 @@ func TestGatewayUsesSavedKeys(t *testing.T) {
 				modulestest.Elsewhere(userfx.Module()))
 			n.Do(t, orders).OK(t, http.StatusOK, "items", "next_cursor")
 			orders.Token = tokenFromUnknownKey(t)
-			n.Do(t, orders).Problem(t, http.StatusUnauthorized, "invalid_token")
+			n.Do(t, orders).Problem(t, http.StatusServiceUnavailable, "no_keys") // the user module may have a new key
 		})
 	}
 }

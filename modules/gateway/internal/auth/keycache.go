@@ -22,6 +22,10 @@ const unknownKeyFetchInterval = 30 * time.Second
 // errStopped is returned to requests that wait for a background goroutine which has been stopped.
 var errStopped = errors.New("the gateway is stopping")
 
+// errKeysNotRefreshed is returned for a token whose key is not cached and cannot be fetched. The issuer may have added the key, so the
+// token may be valid.
+var errKeysNotRefreshed = status.New(status.Unavailable, "no_keys", "the token cannot be checked: its issuer's keys could not be fetched")
+
 // maxSavedTimeLag limits how stale the download time in the key file may get. Unchanged keys are saved again once the saved time lags
 // by this much. The time matters only for keys that expire.
 const maxSavedTimeLag = time.Minute
@@ -147,7 +151,7 @@ func (c *keyCache) Stop() {
 }
 
 // keyByID returns the key with this ID, and may fetch the keys to find it. The error is Unavailable if the cache has no keys at all,
-// and Unauthenticated if the ID is unknown.
+// or if the ID is unknown and the last fetch has failed. It is Unauthenticated if the issuer does not have the key.
 func (c *keyCache) keyByID(ctx context.Context, id string) (*publicKey, error) {
 	if k, ok := c.currentKeys()[id]; ok {
 		return k, nil
@@ -161,7 +165,7 @@ func (c *keyCache) keyByID(ctx context.Context, id string) (*publicKey, error) {
 		return nil, c.errNoKeys.WithCause(err)
 	}
 	if err != nil {
-		c.log.DebugContext(ctx, "keys not refreshed for an unknown key id", "err", err)
+		return nil, errKeysNotRefreshed.WithCause(err)
 	}
 	return nil, status.New(status.Unauthenticated, "invalid_token", "the token is signed by an unknown key").
 		WithCause(fmt.Errorf("its kid is %.40q, and the known keys are %.200q", id, slices.Sorted(maps.Keys(keys))))
@@ -180,6 +184,8 @@ func (c *keyCache) soleKeyID(ctx context.Context, alg string) (string, error) {
 		return ids[0], nil
 	case len(c.currentKeys()) == 0:
 		return "", c.errNoKeys.WithCause(err)
+	case err != nil:
+		return "", errKeysNotRefreshed.WithCause(err)
 	default:
 		return "", invalidTokenError("the token names no key, and its issuer has %d that it may be signed by", len(ids))
 	}
@@ -223,15 +229,15 @@ func (c *keyCache) expired(s *keySet, now time.Time) bool {
 
 // fetchForMissingKey waits for the running fetch, or starts one, because a token needs a key that is not cached. It reports whether a
 // fetch has succeeded. Anybody can invent key IDs, so it starts at most one fetch per unknownKeyFetchInterval, and otherwise returns
-// at once.
+// at once, with the error of the last fetch.
 func (c *keyCache) fetchForMissingKey(ctx context.Context) (fetched bool, err error) {
 	unlimited := c.alwaysFetchWhenEmpty && len(c.currentKeys()) == 0
 	c.mu.Lock()
 	if !c.fetching && !unlimited {
 		now := c.now()
 		if now.Sub(c.lastUnknownKeyFetch) < unknownKeyFetchInterval {
-			c.mu.Unlock()
-			return false, nil
+			defer c.mu.Unlock()
+			return false, c.lastErr
 		}
 		c.lastUnknownKeyFetch = now
 	}

@@ -28,11 +28,12 @@ func TestUnknownKeyFetchIsRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newKeySource(returnKeys(userKey))
 		k := idleKeyring(t, s)
+		code, reason := status.Unauthenticated, "invalid_token"
 		lookUp := func(questions int32) {
 			t.Helper()
 			for range 10 {
 				_, err := k.Key(t.Context(), "invented")
-				modulestest.Refused(t, err, status.Unauthenticated, "invalid_token")
+				modulestest.Refused(t, err, code, reason)
 			}
 			require.Equal(t, questions, s.calls.Load())
 		}
@@ -43,6 +44,7 @@ func TestUnknownKeyFetchIsRateLimited(t *testing.T) {
 		lookUp(3)
 		s.respondWith(returnUnavailable)
 		advanceTime(30 * time.Second)
+		code, reason = status.Unavailable, "no_keys" // the key may be new
 		lookUp(4)
 		require.True(t, k.HasKey(userKey.id))
 	})
