@@ -1,6 +1,9 @@
 package status
 
-// Code is the class of an error, and determines its HTTP status. Modules cannot add codes; use [Error.Reason] for finer distinctions.
+import "google.golang.org/grpc/codes"
+
+// Code is the class of an error, and determines its HTTP status and its gRPC code. Modules cannot add codes; use [Error.Reason] for finer
+// distinctions.
 //
 // The numbers are sent between nodes, so a number is never reused, and a new code is added at the end.
 type Code uint8
@@ -39,29 +42,31 @@ const (
 	Unimplemented Code = 15
 )
 
-// codeInfo holds the name and the HTTP status of a code.
+// codeInfo holds the name, the HTTP status and the gRPC code of a code.
 type codeInfo struct {
 	name       string
 	httpStatus int
+	grpc       codes.Code
 }
 
-// codeTable is the only mapping between codes and HTTP statuses. 499 is the customary status for a client that has disconnected.
+// codeTable is the only mapping from codes to HTTP statuses and gRPC codes. 499 is the customary status for a client that has
+// disconnected.
 var codeTable = [...]codeInfo{
-	Internal:           {"internal", 500},
-	Malformed:          {"malformed", 400},
-	Invalid:            {"invalid", 422},
-	Unauthenticated:    {"unauthenticated", 401},
-	PermissionDenied:   {"permission_denied", 403},
-	NotFound:           {"not_found", 404},
-	Conflict:           {"conflict", 409},
-	PreconditionFailed: {"precondition_failed", 412},
-	TooLarge:           {"too_large", 413},
-	Exhausted:          {"exhausted", 429},
-	Unavailable:        {"unavailable", 503},
-	DeadlineExceeded:   {"deadline_exceeded", 504},
-	Canceled:           {"canceled", 499},
-	StorageFull:        {"storage_full", 507},
-	Unimplemented:      {"unimplemented", 501},
+	Internal:           {"internal", 500, codes.Internal},
+	Malformed:          {"malformed", 400, codes.InvalidArgument},
+	Invalid:            {"invalid", 422, codes.InvalidArgument},
+	Unauthenticated:    {"unauthenticated", 401, codes.Unauthenticated},
+	PermissionDenied:   {"permission_denied", 403, codes.PermissionDenied},
+	NotFound:           {"not_found", 404, codes.NotFound},
+	Conflict:           {"conflict", 409, codes.Aborted},
+	PreconditionFailed: {"precondition_failed", 412, codes.FailedPrecondition},
+	TooLarge:           {"too_large", 413, codes.ResourceExhausted},
+	Exhausted:          {"exhausted", 429, codes.ResourceExhausted},
+	Unavailable:        {"unavailable", 503, codes.Unavailable},
+	DeadlineExceeded:   {"deadline_exceeded", 504, codes.DeadlineExceeded},
+	Canceled:           {"canceled", 499, codes.Canceled},
+	StorageFull:        {"storage_full", 507, codes.ResourceExhausted},
+	Unimplemented:      {"unimplemented", 501, codes.Unimplemented},
 }
 
 // Codes returns every code in ascending order.
@@ -81,6 +86,9 @@ func (c Code) String() string { return c.info().name }
 
 // HTTP returns the code's HTTP status. For an unknown code it returns 500.
 func (c Code) HTTP() int { return c.info().httpStatus }
+
+// GRPC returns the code's equivalent in gRPC and Connect. For an unknown code it returns Internal.
+func (c Code) GRPC() codes.Code { return c.info().grpc }
 
 func (c Code) info() codeInfo {
 	if !c.Known() {

@@ -8,8 +8,8 @@ import (
 	"holon/transport/status"
 )
 
-// TestCodes pins the numbers, names and HTTP statuses. The numbers are sent between releases, and clients depend on the names and
-// statuses.
+// TestCodes pins the numbers, names, HTTP statuses and gRPC codes. The numbers are sent between releases, and clients depend on the
+// others.
 func TestCodes(t *testing.T) {
 	t.Parallel()
 	frozen := []struct {
@@ -17,22 +17,23 @@ func TestCodes(t *testing.T) {
 		number uint8
 		name   string
 		http   int
+		grpc   string
 	}{
-		{status.Internal, 1, "internal", 500},
-		{status.Malformed, 2, "malformed", 400},
-		{status.Invalid, 3, "invalid", 422},
-		{status.Unauthenticated, 4, "unauthenticated", 401},
-		{status.PermissionDenied, 5, "permission_denied", 403},
-		{status.NotFound, 6, "not_found", 404},
-		{status.Conflict, 7, "conflict", 409},
-		{status.PreconditionFailed, 8, "precondition_failed", 412},
-		{status.TooLarge, 9, "too_large", 413},
-		{status.Exhausted, 10, "exhausted", 429},
-		{status.Unavailable, 11, "unavailable", 503},
-		{status.DeadlineExceeded, 12, "deadline_exceeded", 504},
-		{status.Canceled, 13, "canceled", 499},
-		{status.StorageFull, 14, "storage_full", 507},
-		{status.Unimplemented, 15, "unimplemented", 501},
+		{status.Internal, 1, "internal", 500, "Internal"},
+		{status.Malformed, 2, "malformed", 400, "InvalidArgument"},
+		{status.Invalid, 3, "invalid", 422, "InvalidArgument"},
+		{status.Unauthenticated, 4, "unauthenticated", 401, "Unauthenticated"},
+		{status.PermissionDenied, 5, "permission_denied", 403, "PermissionDenied"},
+		{status.NotFound, 6, "not_found", 404, "NotFound"},
+		{status.Conflict, 7, "conflict", 409, "Aborted"},
+		{status.PreconditionFailed, 8, "precondition_failed", 412, "FailedPrecondition"},
+		{status.TooLarge, 9, "too_large", 413, "ResourceExhausted"},
+		{status.Exhausted, 10, "exhausted", 429, "ResourceExhausted"},
+		{status.Unavailable, 11, "unavailable", 503, "Unavailable"},
+		{status.DeadlineExceeded, 12, "deadline_exceeded", 504, "DeadlineExceeded"},
+		{status.Canceled, 13, "canceled", 499, "Canceled"},
+		{status.StorageFull, 14, "storage_full", 507, "ResourceExhausted"},
+		{status.Unimplemented, 15, "unimplemented", 501, "Unimplemented"},
 	}
 	codes := status.Codes()
 	require.Len(t, codes, len(frozen), "a new code needs a line here")
@@ -43,6 +44,7 @@ func TestCodes(t *testing.T) {
 			require.EqualValues(t, f.number, f.code)
 			require.Equal(t, f.name, f.code.String())
 			require.Equal(t, f.http, f.code.HTTP())
+			require.Equal(t, f.grpc, f.code.GRPC().String())
 			require.True(t, f.code.Known())
 			require.Equal(t, f.code, status.FromHTTP(f.code.HTTP()), "round trip through HTTP")
 		})

@@ -1,0 +1,66 @@
+package status
+
+import (
+	"errors"
+	"maps"
+	"slices"
+
+	"connectrpc.com/connect"
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	grpcstatus "google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/protoadapt"
+)
+
+// GRPCStatus lets a method of a grpc-go server return the error as it is. The client gets the code, the message and the hint, but not
+// the cause. An ErrorInfo in the status's details has the error's name, and a BadRequest has the fields of [Error.WithField].
+func (e *Error) GRPCStatus() *grpcstatus.Status {
+	e = From(e)
+	s := grpcstatus.New(e.Code.GRPC(), e.messageWithHint())
+	for _, detail := range e.grpcDetails() {
+		if detailed, err := s.WithDetails(protoadapt.MessageV1Of(detail)); err == nil { // fails for text that is not UTF-8
+			s = detailed
+		}
+	}
+	return s
+}
+
+// As lets a handler of connect-go return the error as it is. It converts the error to a *connect.Error with the content of
+// [Error.GRPCStatus], and to no other type.
+func (e *Error) As(target any) bool {
+	converted, ok := target.(**connect.Error)
+	if !ok {
+		return false
+	}
+	e = From(e)
+	*converted = connect.NewError(connect.Code(e.Code.GRPC()), errors.New(e.messageWithHint()))
+	for _, detail := range e.grpcDetails() {
+		if encoded, err := connect.NewErrorDetail(detail); err == nil { // fails for text that is not UTF-8
+			(*converted).AddDetail(encoded)
+		}
+	}
+	return true
+}
+
+func (e *Error) messageWithHint() string {
+	if hint := e.Details[DetailHint]; hint != "" {
+		return e.Message + " (" + hint + ")"
+	}
+	return e.Message
+}
+
+// grpcDetails returns the error's name and fields as the standard details of a gRPC status.
+func (e *Error) grpcDetails() []proto.Message {
+	details := []proto.Message{&errdetails.ErrorInfo{Reason: e.Name()}}
+	fields := e.Fields()
+	if fields == nil {
+		return details
+	}
+	invalid := new(errdetails.BadRequest)
+	for _, field := range slices.Sorted(maps.Keys(fields)) {
+		for _, message := range fields[field] {
+			invalid.FieldViolations = append(invalid.FieldViolations, &errdetails.BadRequest_FieldViolation{Field: field, Description: message})
+		}
+	}
+	return append(details, invalid)
+}
