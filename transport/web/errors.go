@@ -16,6 +16,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
+	"holon/internal/grpcwire"
 	"holon/transport/contract"
 	"holon/transport/internal/httpchain"
 	"holon/transport/tracedetail"
@@ -48,7 +49,7 @@ func WriteRefusal(w http.ResponseWriter, r *http.Request, httpStatus int, code, 
 }
 
 // writeProblem sends an error response directly, without huma. It also stores the error's code and reason for the list of recent
-// failed requests. A gRPC call gets a grpc-status instead.
+// failed requests. A call by gRPC, gRPC-Web or Connect gets the error in its own protocol.
 func writeProblem(w http.ResponseWriter, r *http.Request, p *Problem) {
 	contract.JournalOf(r.Context()).Fail(p.Code)
 	switch state := requestStateOf(w); {
@@ -57,8 +58,8 @@ func writeProblem(w http.ResponseWriter, r *http.Request, p *Problem) {
 	case p.Status >= http.StatusInternalServerError || p.Status == http.StatusRequestTimeout:
 		state.reason = p.Detail // the detail of other client errors may contain personal data
 	}
-	if isGRPC(r) {
-		writeGRPC(w, p)
+	if grpcwire.IsCall(r) {
+		writeCallError(w, r, p)
 		return
 	}
 	d := authAndErrorSettingsOf(r.Context())

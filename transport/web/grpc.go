@@ -1,26 +1,24 @@
 package web
 
 import (
-	"fmt"
+	"maps"
 	"net/http"
 	"strconv"
 	"strings"
 
+	rpccode "google.golang.org/genproto/googleapis/rpc/code"
 	"google.golang.org/grpc/codes"
+
+	"holon/internal/grpcwire"
+	"holon/transport/status"
 )
 
-const grpcType = "application/grpc"
+// isGRPC reports whether a request is a call by gRPC itself, and not by gRPC-Web or Connect.
+func isGRPC(r *http.Request) bool { return r.ProtoMajor == 2 && isGRPCPost(r) }
 
-// isGRPC reports whether a request is a gRPC call. Any client can make its request look like gRPC. So use the result only to choose
-// the format of an error, never to lift a limit.
-func isGRPC(r *http.Request) bool {
-	return r.ProtoMajor == 2 && r.Method == http.MethodPost && hasGRPCType(r)
-}
-
-// hasGRPCType reports whether a request has gRPC's content type. It is false for gRPC-Web, which is plain HTTP.
-func hasGRPCType(r *http.Request) bool {
-	suffix, ok := strings.CutPrefix(r.Header.Get("Content-Type"), grpcType)
-	return ok && (suffix == "" || suffix[0] == '+' || suffix[0] == ';')
+// isGRPCPost is like isGRPC, for any version of HTTP.
+func isGRPCPost(r *http.Request) bool {
+	return r.Method == http.MethodPost && grpcwire.ProtocolOf(r.Header) == grpcwire.GRPC
 }
 
 // grpcResult is the outcome of a gRPC call. The HTTP status of such a call is always 200.
@@ -31,103 +29,65 @@ type grpcResult struct {
 	code       uint8
 }
 
-// grpcCodes has the name of each code and the HTTP status that google.rpc.Code gives for it.
-var grpcCodes = [...]struct {
-	name       string
-	httpStatus int16
-}{
-	codes.OK: {"OK", 200}, codes.Canceled: {"CANCELLED", 499}, codes.Unknown: {"UNKNOWN", 500}, codes.InvalidArgument: {"INVALID_ARGUMENT", 400},
-	codes.DeadlineExceeded: {"DEADLINE_EXCEEDED", 504}, codes.NotFound: {"NOT_FOUND", 404}, codes.AlreadyExists: {"ALREADY_EXISTS", 409},
-	codes.PermissionDenied: {"PERMISSION_DENIED", 403}, codes.ResourceExhausted: {"RESOURCE_EXHAUSTED", 429},
-	codes.FailedPrecondition: {"FAILED_PRECONDITION", 400}, codes.Aborted: {"ABORTED", 409}, codes.OutOfRange: {"OUT_OF_RANGE", 400},
-	codes.Unimplemented: {"UNIMPLEMENTED", 501}, codes.Internal: {"INTERNAL", 500}, codes.Unavailable: {"UNAVAILABLE", 503},
-	codes.DataLoss: {"DATA_LOSS", 500}, codes.Unauthenticated: {"UNAUTHENTICATED", 401},
-}
-
 // SetGRPCStatus reports the grpc-status with which an upstream has ended a call on a ProxyRoute. It returns the equivalent HTTP
 // status, which metrics, traces and records then show.
 //
 // The same alerts and dashboards thus cover HTTP and gRPC. The cost is that metrics show UNKNOWN, INTERNAL and DATA_LOSS all as 500.
 // Spans and the command `holon requests` distinguish them.
 func SetGRPCStatus(w http.ResponseWriter, code uint32) (httpStatus int) {
-	if code >= uint32(len(grpcCodes)) {
-		code = uint32(codes.Unknown)
-	}
-	known := grpcCodes[code]
+	known := grpcwire.Known(codes.Code(code))
+	httpStatus = grpcwire.HTTPStatus(known)
 	state := requestStateOf(w)
-	state.grpc = grpcResult{known.httpStatus, uint8(code)}
-	if code != uint32(codes.OK) {
-		state.journal.Fail(strings.ToLower(known.name))
-		state.reason = "the service ended the call with grpc-status " + known.name // the upstream's message may contain personal data
+	state.grpc = grpcResult{int16(httpStatus), uint8(known)}
+	if known != codes.OK {
+		name := rpccode.Code(known).String()
+		state.journal.Fail(strings.ToLower(name))
+		state.reason = "the service ended the call with grpc-status " + name // the upstream's message may contain personal data
 	}
-	return int(known.httpStatus)
+	return httpStatus
 }
 
-// grpcCodeFor returns the gRPC code for the HTTP status of an error. gRPC clients retry only the code Unavailable by default. A
-// request that would exceed the same limit again therefore gets another code.
-func grpcCodeFor(httpStatus int) codes.Code {
-	switch httpStatus {
-	case http.StatusUnauthorized:
-		return codes.Unauthenticated
-	case http.StatusForbidden:
-		return codes.PermissionDenied
-	case http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusUnsupportedMediaType, http.StatusNotImplemented:
-		return codes.Unimplemented
-	case http.StatusRequestTimeout, http.StatusGatewayTimeout:
-		return codes.DeadlineExceeded
-	case http.StatusRequestEntityTooLarge, http.StatusRequestURITooLong, http.StatusTooManyRequests, http.StatusRequestHeaderFieldsTooLarge:
-		return codes.ResourceExhausted
-	case statusClientGone:
-		return codes.Canceled
-	case http.StatusBadGateway, http.StatusServiceUnavailable:
-		return codes.Unavailable
-	default:
-		return codes.Internal
-	}
+// refusalCodes has the class of each HTTP status that says how a request has failed as HTTP, before any method has seen it.
+var refusalCodes = map[int]status.Code{
+	http.StatusBadRequest:                  status.Internal, // as gRPC prescribes for a call that cannot be parsed
+	http.StatusNotFound:                    status.Unimplemented,
+	http.StatusMethodNotAllowed:            status.Unimplemented,
+	http.StatusUnsupportedMediaType:        status.Unimplemented,
+	http.StatusHTTPVersionNotSupported:     status.Unimplemented,
+	http.StatusRequestTimeout:              status.DeadlineExceeded,
+	http.StatusRequestURITooLong:           status.TooLarge,
+	http.StatusRequestHeaderFieldsTooLarge: status.TooLarge,
+	http.StatusBadGateway:                  status.Unavailable,
 }
 
-// writeGRPC ends a gRPC call with the error p. The status goes into the headers if the response has not begun, and into the trailers
-// otherwise.
-func writeGRPC(w http.ResponseWriter, p *Problem) {
-	code, prefix := grpcCodeFor(p.Status), ""
-	if a := findWriter[*response](w); a != nil {
-		a.state.grpc = grpcResult{int16(p.Status), uint8(code)}
-		if a.status >= http.StatusOK {
-			prefix = http.TrailerPrefix
-		}
+// grpcCodeOf returns the gRPC code of an error response.
+func grpcCodeOf(p *Problem) codes.Code {
+	isMissingResource := p.Status == http.StatusNotFound && p.cause != nil && p.Code != "no_route"
+	if code, ok := refusalCodes[p.Status]; ok && !isMissingResource {
+		return code.GRPC()
 	}
-	message := p.Detail
+	return status.FromHTTP(p.Status).GRPC()
+}
+
+// writeCallError ends a call by gRPC, gRPC-Web or Connect with the error p, before or after its response has begun.
+func writeCallError(w http.ResponseWriter, r *http.Request, p *Problem) {
+	e := grpcwire.Error{Code: grpcCodeOf(p), Message: p.Detail, Metadata: http.Header{"Holon-Code": {p.Code}}}
 	if p.Hint != "" {
-		message += " (" + p.Hint + ")"
+		e.Message += " (" + p.Hint + ")"
 	}
-	h := w.Header()
-	h.Set(prefix+"Grpc-Status", strconv.Itoa(int(code)))
-	h.Set(prefix+"Grpc-Message", percentEncode(message))
-	h.Set(prefix+"Holon-Code", p.Code)
-	if after := p.header.Get("Retry-After"); after != "" {
-		h.Set(prefix+"Retry-After", after)
-		if seconds, err := strconv.Atoi(after); err == nil {
-			h.Set(prefix+"Grpc-Retry-Pushback-Ms", strconv.Itoa(1000*seconds))
-		}
+	maps.Copy(e.Metadata, p.header)
+	if seconds, err := strconv.Atoi(p.header.Get("Retry-After")); err == nil && isGRPC(r) {
+		e.Metadata.Set("Grpc-Retry-Pushback-Ms", strconv.Itoa(1000*seconds))
 	}
-	if prefix == "" {
-		h.Set("Content-Type", grpcType)
-		h["Content-Length"] = nil
-		w.WriteHeader(http.StatusOK)
+	resp := findWriter[*response](w)
+	if resp != nil {
+		resp.state.grpc = grpcResult{int16(p.Status), uint8(e.Code)}
 	}
-}
-
-// percentEncode encodes text for the grpc-message header.
-func percentEncode(text string) string {
-	var b strings.Builder
-	for _, c := range []byte(text) {
-		if c < ' ' || c > '~' || c == '%' {
-			fmt.Fprintf(&b, "%%%02X", c)
-		} else {
-			b.WriteByte(c)
-		}
+	if resp != nil && resp.status >= http.StatusOK {
+		e.WriteEnd(w)
+		return
 	}
-	return b.String()
+	e.Write(w, r)
 }
 
 // checkProtocol returns an error response if the request and the route disagree on whether to use gRPC, and nil otherwise.
@@ -144,11 +104,11 @@ func (p *ProxyRoute) checkProtocol(r *http.Request, isCall bool) *Problem {
 		return refusal(http.StatusUnsupportedMediaType, "no_grpc", "goes to a module, which takes no gRPC calls of this service", "list the service in GRPC of the module's handler")
 	case !p.GRPC:
 		return refusal(http.StatusUnsupportedMediaType, "no_grpc", "takes no gRPC calls", "set grpc: true for the route")
-	case r.Method == http.MethodPost && hasGRPCType(r):
+	case isGRPCPost(r):
 		return refusal(http.StatusUnsupportedMediaType, "grpc_only", "takes gRPC calls, which need HTTP/2, and this one came by "+r.Proto,
 			"have the proxy in front pass HTTP/2 on; without TLS, set gateway.http2: always")
 	default:
-		return refusal(http.StatusUnsupportedMediaType, "grpc_only", "takes only gRPC calls: POST by HTTP/2 with Content-Type "+grpcType,
+		return refusal(http.StatusUnsupportedMediaType, "grpc_only", "takes only gRPC calls: POST by HTTP/2 with Content-Type "+string(grpcwire.GRPC),
 			"use a gRPC client, such as grpcurl; gRPC-Web is not translated")
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 
+	"holon/internal/grpcwire"
 	"holon/transport/status"
 )
 
@@ -67,7 +68,7 @@ func (d *dispatcher) rejectOverloaded(w *response, r *http.Request) {
 		d.log.Warn("this node is overloaded, and refuses some requests", "metric", "holon_http_refused_total", "hint", "gateway.shed")
 	})
 	h := w.Header()
-	if d.conventions.errors.isCustom() || isGRPC(r) {
+	if d.conventions.errors.isCustom() || grpcwire.IsCall(r) {
 		h.Set("X-Content-Type-Options", "nosniff")
 		WriteProblem(w, r, errOverloaded)
 		return
