@@ -33,7 +33,8 @@ type responseWriter struct {
 	// measurement records the handler's calls to modules, if the gateway has requested a report of them.
 	measurement calltree.Recorder
 	// tenant is the ID of the request's tenant, or nil if it has none. A middleware may run the handler in another goroutine.
-	tenant atomic.Pointer[string]
+	tenant       atomic.Pointer[string]
+	trailersOnly trailersOnly
 
 	mu sync.Mutex
 	// status is 0 until the final header has been written. finished is true once the handler has returned.
@@ -44,7 +45,13 @@ type responseWriter struct {
 }
 
 // Header returns the response's headers. The handler may change them until the response begins.
-func (w *responseWriter) Header() http.Header { return w.inner.Header() }
+func (w *responseWriter) Header() http.Header {
+	h := w.inner.Header()
+	if w.original.IsCall {
+		w.trailersOnly.observeHeader(h)
+	}
+	return h
+}
 
 // WriteHeader sends the status and the headers, except for those that a handler may not send.
 func (w *responseWriter) WriteHeader(code int) {
@@ -67,6 +74,7 @@ func (w *responseWriter) writeHeaderLocked(code int) {
 	if code == http.StatusSwitchingProtocols && (w.upgradeProtocol == "" || !strings.EqualFold(w.upgradeProtocol, w.Header().Get("Upgrade"))) {
 		code = http.StatusInternalServerError // the client has not requested that protocol
 	}
+	w.trailersOnly.moveTrailers(w.Header())
 	w.removeForbiddenHeaders(code)
 	if code >= 200 || code == http.StatusSwitchingProtocols {
 		w.status = code
@@ -121,6 +129,9 @@ func (w *responseWriter) FlushError() error {
 		return http.ErrHandlerTimeout
 	}
 	if w.status == 0 {
+		if w.trailersOnly.skipFlush(w.inner.Header()) {
+			return nil
+		}
 		w.writeHeaderLocked(http.StatusOK)
 	}
 	return http.NewResponseController(w.inner).Flush()
@@ -197,6 +208,7 @@ func (w *responseWriter) rejectFurtherWrites() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.status == 0 {
+		w.trailersOnly.moveTrailers(w.Header())
 		w.removeForbiddenHeaders(http.StatusOK) // the server is about to send the implicit 200
 		w.addCallReportHeader()
 	}

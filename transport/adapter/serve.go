@@ -16,6 +16,7 @@ import (
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 
+	"holon/internal/grpcwire"
 	"holon/transport/contract"
 	"holon/transport/internal/httpchain"
 	"holon/transport/status"
@@ -57,7 +58,11 @@ func (a *Adapter) serve(h *moduleHandler, rw http.ResponseWriter, r *http.Reques
 		defer context.AfterFunc(h.lifetime, func() { cancel(nil) })()
 	}
 	if sent.IsCall && r.ProtoMajor == 2 && r.Body != nil {
-		defer context.AfterFunc(ctx, func() { _ = r.Body.Close() })() // a handler that waits for a message may not watch its context
+		if grpcwire.ProtocolOf(r.Header) != grpcwire.Unframed {
+			ctx = withFlowControl(ctx, r, sent)
+		}
+		body := r.Body
+		defer context.AfterFunc(ctx, func() { _ = body.Close() })() // a handler that waits for a message may not watch its context
 	}
 	defer context.AfterFunc(r.Context(), func() { cancel(context.Cause(r.Context())) })()
 	if r.Header.Get(headerStreaming) != "" {
