@@ -2,6 +2,7 @@ package httpserver
 
 import (
 	"context"
+	"math"
 	"net"
 	"net/http"
 	"net/netip"
@@ -14,9 +15,6 @@ import (
 const (
 	// streamWindow is how many bytes of a body a client may send before the handler reads them.
 	streamWindow = 256 << 10
-	// connWindow is how many unread body bytes a client may send on all streams of a connection together. It is the maximum that
-	// net/http allows, and is exhausted only when 16 handlers do not read.
-	connWindow = 4<<20 - 1
 	// maxFrameSize is the largest frame that the server accepts, and the minimum that HTTP/2 allows. It is small because each
 	// connection keeps a buffer of this size, and a handler gets no byte of a frame before the frame is complete.
 	maxFrameSize = 16 << 10
@@ -37,6 +35,10 @@ func isHTTP2Preface(r *http.Request) bool {
 
 type http2ConnKey struct{}
 
+// connWindow returns how many unread body bytes a client may send on all streams of a connection together. It has room for every
+// stream, so that slow gRPC methods cannot stall the other calls. The limit on all requests of the server bounds the memory.
+func connWindow(l Limits) int { return min(l.MaxStreams*streamWindow, math.MaxInt32) }
+
 // newHTTP2Server returns the http.Server for HTTP/2 connections. It has no read or write timeout, because net/http would apply such a
 // timeout to a whole body or response.
 func newHTTP2Server(l Limits) *http.Server {
@@ -52,7 +54,7 @@ func newHTTP2Server(l Limits) *http.Server {
 		Protocols: new(http.Protocols),
 		HTTP2: &http.HTTP2Config{
 			MaxConcurrentStreams: l.MaxStreams, MaxReadFrameSize: maxFrameSize,
-			MaxReceiveBufferPerStream: streamWindow, MaxReceiveBufferPerConnection: connWindow,
+			MaxReceiveBufferPerStream: streamWindow, MaxReceiveBufferPerConnection: connWindow(l),
 			SendPingTimeout: l.PingInterval, PingTimeout: l.PingTimeout,
 		},
 	}
