@@ -149,9 +149,8 @@ func (p *streamingBody) Close() error { return nil }
 // responseBody wraps an upstream's response body. It runs the idle timer during reads, and Close reports the outcome of the attempt to
 // the balancer.
 type responseBody struct {
-	body     io.ReadCloser
-	response *http.Response
-	attempt  balance.Attempt
+	body    io.ReadCloser
+	attempt balance.Attempt
 	// ctx ends when the client disconnects or the idle timer expires.
 	ctx       context.Context
 	idleTimer *idleTimer
@@ -191,18 +190,15 @@ func (b *responseBody) Write(p []byte) (int, error) {
 func (b *responseBody) Close() error {
 	if !b.closed {
 		b.closed = true
-		switch call := requestStateFrom(b.ctx).call; {
+		switch {
 		case b.idleTimer.timeout >= balance.HangThreshold && errors.Is(context.Cause(b.ctx), errUpstreamTimeout):
 			b.attempt.Done(balance.Failed)
 		case errors.Is(context.Cause(b.ctx), errUpstreamTimeout):
 			b.attempt.Done(balance.Late)
-		case b.ctx.Err() != nil, b.requestBody.clientErr() != nil, call.isInterrupted(b.readErr):
+		case b.ctx.Err() != nil, b.requestBody.clientErr() != nil:
 			b.attempt.Done(balance.Unknown)
 		case b.readErr != nil:
 			b.attempt.Done(balance.Broken)
-		case call.hasFailed(b.response.Trailer):
-			b.attempt.MarkErrorResponse()
-			fallthrough
 		default:
 			b.attempt.Done(balance.Worked)
 		}

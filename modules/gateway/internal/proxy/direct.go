@@ -18,14 +18,7 @@ type directWriter struct {
 
 // serve passes out to the module's handler in this process. It returns false if the handler does not accept the request.
 func (w directWriter) serve(out *http.Request) bool {
-	st := w.request
-	out.Body = st.in.Body
-	if st.call.isDuplex() {
-		out.Body = st.call.body.readerFromStart()
-		if out.Body == nil {
-			return false
-		}
-	}
+	out.Body = w.request.in.Body
 	module := w.forwarder.service.handlerModule
 	if !module.handlers.ServeLocal(w, out, module.name) {
 		return false

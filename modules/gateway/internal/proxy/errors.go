@@ -43,6 +43,14 @@ type clientError struct{ error }
 
 func (e *clientError) Unwrap() error { return e.error }
 
+// asClientError wraps err in a clientError, unless it is nil.
+func asClientError(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &clientError{err}
+}
+
 // noInstanceError means that no instance accepted the request. lastErr is the error of the last attempt, or nil if there was none.
 type noInstanceError struct{ lastErr error }
 
@@ -81,7 +89,7 @@ func (fr *failureReporter) write(w http.ResponseWriter, r *http.Request, err err
 	case accessRevokedCause(r.Context()) != nil:
 		web.WriteProblem(w, r, accessRevokedCause(r.Context()))
 	case wrapsErrorType[*http.MaxBytesError](err):
-		web.WriteProblem(w, r, fr.tooLargeError())
+		web.WriteProblem(w, r, fr.tooLargeError("the request body"))
 	case web.BodyTimedOut(r):
 		web.WriteBodyTimeout(w, r)
 	case errors.Is(cause, errUpstreamTimeout), errors.Is(cause, context.DeadlineExceeded):
@@ -119,13 +127,13 @@ func (fr *failureReporter) unavailableError(lastErr error) error {
 		With(status.DetailRetryAfter, "1")
 }
 
-// tooLargeError returns the error for a request body over the limit, with a hint that names the setting.
-func (fr *failureReporter) tooLargeError() error {
+// tooLargeError returns the error for a body or a message over the limit, with a hint that names the setting.
+func (fr *failureReporter) tooLargeError(what string) error {
 	setting := "max_body of route " + fr.route.Name
 	if fr.route.Implicit {
 		setting = "gateway.max_upload, or MaxBody of module " + fr.route.Service
 	}
-	return status.New(status.TooLarge, "", "the request body is over %s", fr.route.MaxBody).With(status.DetailHint, "the limit is "+setting)
+	return status.New(status.TooLarge, "", "%s is over %s", what, fr.route.MaxBody).With(status.DetailHint, "the limit is "+setting)
 }
 
 // reportTruncatedResponse handles a response that must be aborted halfway. It records a timeout if that was the cause, and flushes the

@@ -61,26 +61,13 @@ func (perRequestTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 // Other requests go to a module's http.Handler in this process, or through httputil.ReverseProxy.
 func (f *forwarder) serve(w *statusWriter, r *http.Request, st *requestState, body *requestBody) {
 	st.requestID = w.Header().Get(web.RequestIDHeader)
-	st.upstream = &upstreamRequest{service: f.service, repeatable: isSafeToRetry(f.route, r), body: body, clientCtx: r.Context(), isStream: isStream(f.route, r), remoteAddr: r.RemoteAddr}
-	if f.route.ToHandler {
-		st.upstream.maxWait = min(balance.MaxWait, f.route.Timeout/2)
-		st.endCallRecord = adapter.RecordCall(r, f.route.Service)
-	}
-	if st.call != nil {
-		st.upstream.isStream = st.call.isStream
-		if st.call.isStream {
-			st.releaseSlot(0) // a few idle streams would exhaust the limit
-		}
-	}
-	f.service.budget.Earn()
+	st.upstream = &upstreamRequest{service: f.service, repeatable: isSafeToRetry(f.route, r), body: body, clientCtx: r.Context(), isStream: isStream(f.route, r)}
+	st.begin(f.route, r)
 	ctx, cancel := f.withCancellation(r, st)
 	defer cancel()
 	r = r.WithContext(context.WithValue(ctx, requestStateKey{}, st))
 	st.in = r
 	w.request = st
-	if st.call != nil {
-		defer func() { st.call.end(r, f.errors, recover()) }()
-	}
 	completed := false
 	defer func() {
 		st.recordCallMetrics(w.status, nil)
@@ -133,7 +120,7 @@ func isSafeToRetry(c *routes.CompiledRoute, r *http.Request) bool {
 func (f *forwarder) withCancellation(r *http.Request, st *requestState) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(r.Context())
 	st.idleTimer = newIdleTimer(f.route.Timeout, cancel)
-	if f.route.NoTimeout || st.call != nil { // a call runs until its client's deadline
+	if f.route.NoTimeout {
 		st.idleTimer.stop()
 	}
 	stopOnDrain := func() bool { return true }
@@ -219,7 +206,7 @@ func addHeaders(to, from http.Header) {
 
 // copyResponseBody copies the response body to the client. A body of unknown length or an event stream may be produced gradually, so
 // each chunk of it is flushed.
-func copyResponseBody(w *statusWriter, resp *http.Response) error {
+func copyResponseBody(w http.ResponseWriter, resp *http.Response) error {
 	if resp.Body == http.NoBody {
 		return nil
 	}
@@ -274,17 +261,8 @@ func (f *forwarder) beginResponse(st *requestState, code int, header http.Header
 	st.stopStreamTimeout()
 	st.releaseSlot(code)
 	st.recordCallMetrics(code, header)
-	if st.call != nil {
-		st.call.fromHandler = true
-	}
 	if f.route.ToHandler {
-		web.SetTenant(&st.writer, adapter.ReportedTenant(header))
-	}
-	if f.route.Implicit && (st.call == nil || !st.call.isKnown) { // a route of the configuration keeps the name that the operator gave it
-		// A pattern outside the module's prefix, such as /, could be mistaken for a route of another module.
-		if pattern := f.route.Strip + adapter.RoutePattern(header); strings.HasPrefix(pattern, strings.TrimSuffix(f.route.Path, "{rest...}")) {
-			web.SetRoutePattern(&st.writer, pattern)
-		}
+		recordHandlerReport(&st.writer, f.route, header, true)
 	}
 	redirectRewriter{route: f.route, service: f.service, table: f.table, in: st.in, upstream: st.upstream.target, forwardedPrefix: st.forwardedPrefix}.rewriteHeaders(header)
 	if _, present := header["X-Accel-Buffering"]; !present && !f.route.AsSent && strings.HasPrefix(header.Get("Content-Type"), "text/event-stream") {
@@ -293,9 +271,17 @@ func (f *forwarder) beginResponse(st *requestState, code int, header http.Header
 	f.rewriter.dropGatewayHeaders(header)
 }
 
-// maxLocalRefusals limits the retries when a module's http.Handler in this process refuses a request. A handler that was restarting
-// accepts the next try, but an overloaded handler would refuse forever.
-const maxLocalRefusals = 5
+// recordHandlerReport records the tenant that a module's handler reports in its response, and with usePattern also the pattern of its route.
+func recordHandlerReport(w http.ResponseWriter, route *routes.CompiledRoute, response http.Header, usePattern bool) {
+	web.SetTenant(w, adapter.ReportedTenant(response))
+	if !usePattern || !route.Implicit { // a route of the configuration keeps the name that the operator gave it
+		return
+	}
+	// A pattern outside the module's prefix, such as /, could be mistaken for a route of another module.
+	if pattern := route.Strip + adapter.RoutePattern(response); strings.HasPrefix(pattern, strings.TrimSuffix(route.Path, "{rest...}")) {
+		web.SetRoutePattern(w, pattern)
+	}
+}
 
 // handleError writes the error response for a request that could not be forwarded. The exception is errServeLocally, for which it
 // calls the module's http.Handler in this process instead.
@@ -305,14 +291,11 @@ func (f *forwarder) handleError(w http.ResponseWriter, r *http.Request, err erro
 		if f.serveLocally(w.(*statusWriter), st.in, st) {
 			return
 		}
-		if f.service.servesLocally() {
-			st.upstream.localRefusals++
-		}
-		if st.upstream.localRefusals < maxLocalRefusals { // start over, which waits for a handler that has just stopped
+		err = st.upstream.countLocalRefusal()
+		if err == nil { // start over, which waits for a handler that has just stopped
 			f.proxy.ServeHTTP(w, st.in)
 			return
 		}
-		err = &noInstanceError{}
 	}
 	f.errors.write(w, r, err)
 }
@@ -324,8 +307,6 @@ type requestState struct {
 	requestID string
 	upstream  *upstreamRequest
 	idleTimer *idleTimer
-	// call is nil unless the request calls a gRPC service of a module.
-	call *moduleCall
 	// direct is true if a handler in this process may run on the request's own goroutine; see directWriter.
 	direct bool
 	// in is the client's request.
@@ -346,6 +327,16 @@ type requestStateKey struct{}
 // requestStateFrom returns the state that the forwarder has put into ctx. It panics for any other context.
 func requestStateFrom(ctx context.Context) *requestState {
 	return ctx.Value(requestStateKey{}).(*requestState)
+}
+
+// begin counts the request toward its service's retry budget, and prepares a request to a module's handler.
+func (st *requestState) begin(route *routes.CompiledRoute, r *http.Request) {
+	st.upstream.service.budget.Earn()
+	if route.ToHandler {
+		st.upstream.remoteAddr = r.RemoteAddr
+		st.upstream.maxWait = min(balance.MaxWait, route.Timeout/2)
+		st.endCallRecord = adapter.RecordCall(r, route.Service)
+	}
 }
 
 // releaseSlot frees the request's slot in the concurrency limit, and reports the status to the limiter. Only its first call counts.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/http/httptrace"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"golang.org/x/net/http2"
 	"google.golang.org/grpc/codes"
 
+	"holon/internal/grpcwire"
 	"holon/modules/gateway/internal/routes"
 	"holon/transport/adapter"
 	"holon/transport/balance"
@@ -23,7 +23,8 @@ import (
 	"holon/transport/web"
 )
 
-// grpcForwarder forwards the admitted calls of a gRPC route.
+// grpcForwarder forwards the admitted calls of a route, to a service with grpc: true or to a module's handler. A module also takes calls
+// by gRPC-Web and Connect.
 type grpcForwarder struct {
 	route        *routes.CompiledRoute
 	service      *Service
@@ -34,74 +35,22 @@ type grpcForwarder struct {
 	unaryMethods unaryMethodSet
 }
 
-// serve forwards a call that has passed authentication and the rate limits. It applies the client's deadline and the concurrency
-// limit.
-func (g *grpcForwarder) serve(w http.ResponseWriter, r *http.Request, principal contract.Principal) {
-	c := &grpcCall{forwarder: g, unary: g.unaryMethods.has(r.URL.Path)}
-	ctx, cancel := context.WithCancelCause(context.WithValue(r.Context(), requestStateKey{}, &c.state))
-	defer cancel(nil)
-	if given := r.Header[grpcTimeoutHeader]; given != nil {
-		timeout, ok := parseGRPCTimeout(given[0])
-		if !ok {
-			web.WriteProblem(w, r, status.New(status.Malformed, "", "grpc-timeout must be up to 8 digits and one of the units H, M, S, m, u, n, not %.32q", given[0]))
-			return
-		}
-		var stop context.CancelFunc
-		c.deadline, c.slack = web.ArrivalTime(w).Add(timeout), min(timeout/10, maxDeadlineSlack)
-		ctx, stop = context.WithDeadline(ctx, c.deadline)
-		defer stop()
+// newCall returns the call that r makes, or nil if r is an ordinary request. A module's known method is counted under its own name.
+func (g *grpcForwarder) newCall(w http.ResponseWriter, r *http.Request) *grpcCall {
+	if g.route.GRPC && !web.IsPreflight(r) {
+		return &grpcCall{forwarder: g, unary: g.unaryMethods.has(r.URL.Path)}
 	}
-	done, err := g.admission.EnterProxied(ctx, r, g.route, principal)
-	if err != nil {
-		web.WriteProblem(w, r, err)
-		return
+	if !isModuleCall(g.route, r) {
+		return nil
 	}
-	c.ctx, c.body = ctx, newReplayableBody(r.Body)
-	defer c.body.close(w)
-	c.watcher.start(r.Context(), c.body, g.route.Timeout, cancel, done)
-	defer c.watcher.close()
-	if !c.unary {
-		c.watcher.releaseConcurrencySlot(0)
+	method := findMethod(r.URL.Path)
+	if method != nil {
+		web.SetRoutePattern(w, "/"+string(method.Parent().FullName())+"/"+string(method.Name()))
 	}
-	defer g.authorizer.reauthorize(r, c.watcher.cancelAtMessageBoundary)()
-	c.upstream = upstreamRequest{service: g.service, repeatable: isSafeToRetry(g.route, r), clientCtx: r.Context(), grpcCall: c}
-	c.state = requestState{principal: principal, requestID: w.Header().Get(web.RequestIDHeader), upstream: &c.upstream}
-	g.service.budget.Earn()
-	c.forward(w, r.WithContext(ctx))
+	return &grpcCall{forwarder: g, unary: isUnaryModuleCall(r, method), hasDescriptor: method != nil}
 }
 
-// maxUnaryMethods limits how many methods a route remembers as unary.
-const maxUnaryMethods = 1024
-
-// unaryMethodSet remembers which gRPC methods of a route are unary, meaning that their last successful call had one message in each
-// direction. A request does not show this, so it has to be learned. Only unary calls count toward the concurrency limit, because a few
-// dozen idle streams would exhaust it.
-type unaryMethodSet struct {
-	mu    sync.RWMutex
-	paths map[string]struct{}
-}
-
-func (u *unaryMethodSet) has(path string) bool {
-	u.mu.RLock()
-	defer u.mu.RUnlock()
-	_, ok := u.paths[path]
-	return ok
-}
-
-func (u *unaryMethodSet) set(path string, unary bool) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	switch {
-	case !unary:
-		delete(u.paths, path)
-	case u.paths == nil:
-		u.paths = map[string]struct{}{strings.Clone(path): {}}
-	case len(u.paths) < maxUnaryMethods:
-		u.paths[strings.Clone(path)] = struct{}{}
-	}
-}
-
-// grpcCall is the state of one proxied gRPC call.
+// grpcCall is the state of one forwarded call.
 type grpcCall struct {
 	forwarder *grpcForwarder
 	state     requestState
@@ -113,40 +62,175 @@ type grpcCall struct {
 	// slack is a short margin before the gRPC call's deadline. If the client cancels within this margin, the gateway counts a timeout,
 	// because the client's timer started earlier than the gateway's.
 	slack time.Duration
-	// unary is true if earlier calls have shown that the method takes one request message and returns one response message.
-	unary bool
-	body  *replayableBody
+	// unary is true if the method is known to take one request message and to return one response message. hasDescriptor is true if
+	// the program has the descriptor of a module's method.
+	unary, hasDescriptor bool
+	body                 *replayableBody
+	response             callWriter
 	// headersSent is true once the headers of the current attempt have been written.
 	headersSent atomic.Bool
 	// attempt identifies the instance whose response goes to the client, so that the result can be reported to the load balancer.
 	attempt balance.Attempt
 }
 
-// forward sends the call upstream, copies the response to the client, and reports the outcome to the balancer and the limiter.
-func (c *grpcCall) forward(w http.ResponseWriter, r *http.Request) {
-	out := c.forwarder.rewriter.outgoingRequest(r, r.Header)
-	out.Header["Te"] = []string{"trailers"}
-	out.RequestURI = ""
-	resp, err := c.upstream.RoundTrip(out)
-	code := codes.Unknown
-	if err == nil {
-		outcome := balance.Unknown // reported if a middleware's writer panics
-		defer func() { c.attempt.Done(outcome) }()
-		reset := sync.OnceFunc(func() { _ = resp.Body.Close() }) // resets the stream, unless it has ended
-		defer reset()
-		defer context.AfterFunc(c.ctx, reset)() // net/http does not watch the context while it sends the request body
-		code, err = c.copyResponse(w, resp)
-		outcome = c.classifyResult(code, err)
+// serve forwards a call that has passed authentication and the rate limits. It applies the client's deadline and the concurrency limit.
+func (c *grpcCall) serve(w http.ResponseWriter, r *http.Request, principal contract.Principal) {
+	g := c.forwarder
+	if err := c.parseDeadline(w, r); err != nil {
+		web.WriteProblem(w, r, err)
+		return
 	}
+	ctx, cancel := context.WithCancelCause(context.WithValue(r.Context(), requestStateKey{}, &c.state))
+	defer cancel(nil)
+	if !c.deadline.IsZero() && !g.route.ToHandler { // a module applies it itself, so that its method sees a deadline and no cancellation
+		var stop context.CancelFunc
+		ctx, stop = context.WithDeadline(ctx, c.deadline)
+		defer stop()
+	}
+	done, err := g.admission.EnterProxied(ctx, r, g.route, principal)
 	if err != nil {
+		web.WriteProblem(w, r, err)
+		return
+	}
+	c.ctx = ctx
+	c.body = newReplayableBody(w, r, g.route.BodyLimit(), cancel)
+	defer c.body.close(w)
+	c.watcher = grpcCallWatcher{clientCtx: r.Context(), body: c.body, timeout: g.route.Timeout, cancel: cancel, guessesStreams: !g.route.ToHandler}
+	c.watcher.start(done)
+	defer c.watcher.close()
+	if !c.unary {
+		c.watcher.releaseConcurrencySlot(0)
+	}
+	defer g.authorizer.reauthorize(r, c.watcher.cancelAtMessageBoundary)()
+	c.upstream = upstreamRequest{service: g.service, repeatable: isSafeToRetry(g.route, r), clientCtx: r.Context(), grpcCall: c,
+		isStream: g.route.ToHandler && !c.unary}
+	if c.upstream.isStream {
+		defer web.OnDrain(r.Context(), func() { cancel(errGatewayStopping) })()
+	}
+	c.state = requestState{principal: principal, requestID: w.Header().Get(web.RequestIDHeader), upstream: &c.upstream, in: r}
+	c.state.begin(g.route, r)
+	defer c.state.recordCallMetrics(0, nil)
+	c.response = callWriter{ResponseWriter: w, call: c}
+	c.forward(w, r.WithContext(ctx))
+}
+
+// parseDeadline reads the client's grpc-timeout, if it has sent one.
+func (c *grpcCall) parseDeadline(w http.ResponseWriter, r *http.Request) error {
+	given := r.Header[grpcTimeoutHeader]
+	if given == nil {
+		return nil
+	}
+	timeout, ok := parseGRPCTimeout(given[0])
+	if !ok {
+		return status.New(status.Malformed, "", "grpc-timeout must be up to 8 digits and one of the units H, M, S, m, u, n, not %.32q", given[0])
+	}
+	c.deadline = web.ArrivalTime(w).Add(timeout)
+	c.slack = min(timeout/10, maxDeadlineSlack)
+	return nil
+}
+
+// forward passes the call on, ends it with a status, and reports the outcome to the balancer and the limiter.
+func (c *grpcCall) forward(w http.ResponseWriter, r *http.Request) {
+	route := c.forwarder.route
+	if !route.AsSent {
+		w.Header().Del("X-Content-Type-Options") // the upstream decides this header for its own responses
+	}
+	outcome := balance.Unknown // reported if a middleware's writer panics
+	defer func() {
+		if c.attempt.Entry != nil {
+			c.attempt.Done(outcome)
+		}
+	}()
+	err := c.exchange(r)
+	if err == nil {
+		err = c.response.finish()
+	}
+	code := c.response.code
+	outcome = c.classifyResult(code, err)
+	if route.ToHandler && err == nil && c.response.blamesServer() && c.attempt.Entry != nil {
+		c.attempt.MarkErrorResponse()
+	}
+	if err != nil && !c.response.hasStatus {
+		c.response.prepareForError()
 		c.watcher.releaseConcurrencySlot(c.statusForLimiter(c.writeError(w, r, err), err))
 		return
 	}
-	c.watcher.releaseConcurrencySlot(c.statusForLimiter(web.SetGRPCStatus(w, uint32(code)), nil))
+	if c.response.hasStatus {
+		c.watcher.releaseConcurrencySlot(c.statusForLimiter(web.SetGRPCStatus(w, uint32(code)), nil))
+	}
 	requests, _ := c.body.progress()
-	if unary := requests == 1 && c.watcher.responseCount() == 1; code == codes.OK && unary != c.unary {
+	unary := requests == 1 && c.watcher.responseCount() == 1
+	if !route.ToHandler && code == codes.OK && unary != c.unary {
 		c.forwarder.unaryMethods.set(r.URL.Path, unary)
 	}
+}
+
+// exchange passes the request to a module's handler in this process, or else to an instance. It writes the response to c.response.
+func (c *grpcCall) exchange(r *http.Request) error {
+	service := c.forwarder.service
+	out := c.forwarder.rewriter.outgoingRequest(r, r.Header) // no copy: the original headers are not needed again
+	out.RequestURI = ""
+	out.Close = false // the connection is shared with other calls
+	delete(out.Header, "Connection")
+	delete(out.Header, "Upgrade")
+	if !c.forwarder.route.ToHandler {
+		out.Header["Te"] = []string{"trailers"}
+	}
+	for local := service.prefersLocalHandler(); ; local = true {
+		if local {
+			if served, err := c.serveLocally(out); served || err != nil {
+				return err
+			}
+		}
+		resp, err := c.upstream.RoundTrip(out)
+		switch {
+		case err == nil:
+			return c.copyResponse(resp)
+		case !errors.Is(err, errServeLocally):
+			return err
+		}
+	}
+}
+
+// errCallAborted means that a module's handler in this process has broken off its response.
+var errCallAborted = errors.New("the handler has aborted its response")
+
+// serveLocally runs the module's handler on the call's own goroutine, because the gateway never responds while it runs. It returns false
+// if the handler does not accept the call.
+func (c *grpcCall) serveLocally(out *http.Request) (served bool, err error) {
+	in := asServerRequest(out)
+	in.ProtoMajor = 2 // as from another node: closing the body interrupts a read
+	in.Body = c.body.readerFromStart()
+	if in.Body == nil {
+		return false, errRefusedNoReplay
+	}
+	defer func() {
+		if v := recover(); v == http.ErrAbortHandler { //nolint:errorlint // net/http compares it in the same way
+			err = errCallAborted
+		} else if v != nil {
+			panic(v)
+		}
+	}()
+	module := c.forwarder.service.handlerModule
+	if module.handlers.ServeLocal(&c.response, in, module.name) {
+		return true, nil
+	}
+	return false, c.upstream.countLocalRefusal()
+}
+
+// beginResponse runs just before the upstream's headers go to the client. It removes those that only the gateway may set.
+func (c *grpcCall) beginResponse(w http.ResponseWriter, httpStatus int) {
+	route, h := c.forwarder.route, w.Header()
+	if route.ToHandler {
+		c.watcher.releaseConcurrencySlot(httpStatus) // a method's own status says nothing about the load
+		c.state.recordCallMetrics(httpStatus, h)
+		recordHandlerReport(w, route, h, !c.hasDescriptor)
+	}
+	c.forwarder.rewriter.dropGatewayHeaders(h)
+	if !route.AsSent {
+		h.Set(web.RequestIDHeader, c.state.requestID)
+	}
+	c.body.closeConnIfUnread(h)
 }
 
 // maxGRPCRefusals limits how often a call is sent to an instance that keeps refusing it without processing it.
@@ -156,7 +240,13 @@ const maxGRPCRefusals = 3
 // is false only if the instance has certainly not processed the call. If the instance responds slowly, send starts a background check
 // for a hung process.
 func (c *grpcCall) send(out *http.Request) (resp *http.Response, sent bool, err error) {
-	out = out.WithContext(httptrace.WithClientTrace(c.ctx, &httptrace.ClientTrace{WroteHeaders: func() { c.headersSent.Store(true) }}))
+	trace := &httptrace.ClientTrace{WroteHeaders: func() { c.headersSent.Store(true) }}
+	if c.forwarder.route.ToHandler {
+		interim := &interimWriter{ResponseWriter: c.response.ResponseWriter, request: c.state.in}
+		defer interim.stop()
+		trace.Got1xxResponse = interim.clearDeadline
+	}
+	out = out.WithContext(httptrace.WithClientTrace(c.ctx, trace))
 	target := c.upstream.target
 	slow := time.AfterFunc(balance.HangThreshold, func() { c.upstream.service.checkUnresponsive(target) })
 	defer func() {
@@ -201,7 +291,7 @@ func (c *grpcCall) metadataError(err error) *gatewayError {
 		return nil
 	case strings.Contains(err.Error(), "header list larger"):
 		return &gatewayError{http.StatusRequestHeaderFieldsTooLarge, "metadata_too_large", "the metadata is larger than service " + c.forwarder.route.Name + " accepts"}
-	case strings.Contains(err.Error(), "invalid header"):
+	case strings.Contains(err.Error(), "invalid "):
 		return &gatewayError{http.StatusBadRequest, "malformed", "the metadata, or a claim of the token, has a control character"}
 	}
 	return nil
@@ -214,7 +304,9 @@ var errRefusedNoReplay = errors.New("it takes no new calls")
 // handleResponse decides whether to pass an instance's response to the client. It returns true if the response is a failure and the
 // call should be retried on another instance.
 func (c *grpcCall) handleResponse(attempt balance.Attempt, resp *http.Response) (retry bool) {
-	if code, _ := parseGRPCStatus(resp.Header); code == codes.Unavailable || isServerFailure(resp.StatusCode) {
+	code, _ := grpcwire.ParseStatus(resp.Header[grpcwire.StatusHeader])
+	failed := code == codes.Unavailable || isServerFailure(resp.StatusCode)
+	if failed && !c.forwarder.route.ToHandler { // every response of a handler module is final
 		_ = resp.Body.Close() // the headers hold the result, and closing stops the transport from reading more of the request
 		resp.Body = http.NoBody
 		if !c.body.isConsumed() && c.upstream.consumeRetryBudget(c.ctx) {
@@ -243,65 +335,45 @@ func (c *grpcCall) nonGRPCResponseError(httpStatus int, format string, args ...a
 	return &gatewayError{httpStatus, "bad_gateway", "service " + c.forwarder.route.Name + " " + fmt.Sprintf(format, args...)}
 }
 
-// copyResponse copies the response to the client and returns its grpc-status. After an error, the client has not received a status
-// yet.
-func (c *grpcCall) copyResponse(w http.ResponseWriter, resp *http.Response) (codes.Code, error) {
-	code, trailersOnly := parseGRPCStatus(resp.Header)
-	switch mediaType := resp.Header.Get("Content-Type"); {
-	case trailersOnly:
-	case resp.StatusCode >= http.StatusBadRequest:
-		return code, c.nonGRPCResponseError(resp.StatusCode, "answered with HTTP status %d and no grpc-status", resp.StatusCode)
-	case resp.StatusCode != http.StatusOK || !strings.HasPrefix(mediaType, "application/grpc"):
-		return code, c.nonGRPCResponseError(http.StatusBadGateway, "does not speak gRPC: it answered with HTTP status %d and Content-Type %.64q", resp.StatusCode, mediaType)
+// copyResponse copies an instance's response to c.response.
+func (c *grpcCall) copyResponse(resp *http.Response) error {
+	reset := sync.OnceFunc(func() { _ = resp.Body.Close() }) // resets the stream, unless it has ended
+	defer reset()
+	defer context.AfterFunc(c.ctx, reset)() // net/http does not watch the context while it sends the request body
+	httpStatus := resp.StatusCode
+	if !c.forwarder.route.ToHandler {
+		if err := c.checkServiceResponse(resp); err != nil {
+			return err
+		}
+		httpStatus = http.StatusOK
 	}
-	header := w.Header()
-	delete(header, "X-Content-Type-Options")
+	w := &c.response
 	adapter.RemoveHopByHop(resp.Header)
-	c.forwarder.rewriter.dropGatewayHeaders(resp.Header)
-	header["Date"] = nil // clients would treat Date and Content-Length as metadata
-	addHeaders(header, resp.Header)
-	header["Content-Length"] = nil
-	w.WriteHeader(http.StatusOK)
-	if trailersOnly {
-		return code, nil // without a flush, the HEADERS frame ends the stream
+	addHeaders(w.Header(), resp.Header)
+	w.WriteHeader(httpStatus)
+	if w.trailersOnly {
+		return nil
 	}
-	if err := c.copyMessages(w, resp.Body); err != nil {
-		return code, err
-	}
-	code, found := parseGRPCStatus(resp.Trailer)
-	if !found {
-		return code, c.nonGRPCResponseError(http.StatusInternalServerError, "ended its response without a grpc-status")
+	if err := copyResponseBody(w, resp); err != nil {
+		return err
 	}
 	c.forwarder.rewriter.dropGatewayHeaders(resp.Trailer)
 	for name, values := range resp.Trailer {
-		header[http.TrailerPrefix+name] = values
+		w.Header()[http.TrailerPrefix+name] = values
 	}
-	return code, nil
+	return nil
 }
 
-// copyMessages flushes the headers, and then copies and flushes each chunk as it arrives.
-func (c *grpcCall) copyMessages(w http.ResponseWriter, body io.Reader) error {
-	control := http.NewResponseController(w)
-	buffer := buffers.pool.Get().(*[]byte)
-	defer buffers.pool.Put(buffer)
-	for {
-		if err := control.Flush(); err != nil {
-			return &clientError{err}
-		}
-		read, err := body.Read(*buffer)
-		n, stopped := c.watcher.forwardableBytes((*buffer)[:read])
-		if _, err := w.Write((*buffer)[:n]); err != nil {
-			return &clientError{err}
-		}
-		switch {
-		case err == io.EOF && n == read:
-			return nil
-		case stopped != nil:
-			return stopped
-		case err != nil:
-			return err
-		}
+// checkServiceResponse returns an error if a service's response is not gRPC.
+func (c *grpcCall) checkServiceResponse(resp *http.Response) error {
+	switch mediaType := resp.Header.Get("Content-Type"); {
+	case resp.Header[grpcwire.StatusHeader] != nil:
+	case resp.StatusCode >= http.StatusBadRequest:
+		return c.nonGRPCResponseError(resp.StatusCode, "answered with HTTP status %d and no grpc-status", resp.StatusCode)
+	case resp.StatusCode != http.StatusOK || !strings.HasPrefix(mediaType, string(grpcwire.GRPC)):
+		return c.nonGRPCResponseError(http.StatusBadGateway, "does not speak gRPC: it answered with HTTP status %d and Content-Type %.64q", resp.StatusCode, mediaType)
 	}
+	return nil
 }
 
 // maxDeadlineSlack caps the margin before a call's deadline in which a cancellation by the client counts as a timeout.
@@ -324,6 +396,10 @@ func (c *grpcCall) classifyResult(code codes.Code, err error) balance.Outcome {
 	switch {
 	case err != nil && c.ctx.Err() == nil && isRequestNotDeliveredError(err):
 		return balance.Unreached
+	case c.forwarder.route.ToHandler && err == nil: // a module's node works even if its method fails
+		return balance.Worked
+	case c.forwarder.route.ToHandler && (isGatewayErr || c.ctx.Err() != nil || http2ResetCode(err) != http2.ErrCodeNo):
+		return balance.Unknown
 	case err == nil && code == codes.DeadlineExceeded && !c.deadline.IsZero(), (err != nil || code == codes.Canceled) && c.deadlineExpired():
 		switch waited := c.watcher.timeWaitedForFirstResponse(c.deadline); {
 		case waited >= c.forwarder.route.Timeout:
@@ -394,6 +470,8 @@ func (c *grpcCall) writeError(w http.ResponseWriter, r *http.Request, err error)
 		return problem(accessRevokedCause(c.ctx))
 	case errors.Is(context.Cause(c.ctx), errGatewayStopping):
 		return refusal(http.StatusServiceUnavailable, errStopping.Name(), errStopping.Message)
+	case wrapsErrorType[*http.MaxBytesError](context.Cause(c.ctx)):
+		return problem(c.forwarder.errors.tooLargeError("a message of the call"))
 	case isGatewayErr:
 		return refusal(gatewayErr.httpStatus, gatewayErr.code, gatewayErr.detail)
 	case isNoInstance && c.ctx.Err() == nil:
@@ -406,6 +484,8 @@ func (c *grpcCall) writeError(w http.ResponseWriter, r *http.Request, err error)
 		return problem(status.New(status.Unavailable, "service_unavailable", "service %s is not available: %v", name, err))
 	case strings.Contains(err.Error(), "header list larger"):
 		return refusal(http.StatusInternalServerError, "bad_gateway", "service "+name+" "+c.forwarder.errors.describeBadResponse(err))
+	case c.forwarder.route.ToHandler:
+		return problem(status.New(status.Unavailable, "service_unavailable", "module %s stopped, moved or failed during the call, which may have taken effect", c.forwarder.route.Service))
 	}
 	switch code := http2ResetCode(err); code {
 	case http2.ErrCodeNo:

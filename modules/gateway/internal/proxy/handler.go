@@ -53,7 +53,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		r.Header.Del("Authorization")
 		r.Header.Del("Cookie")
 	}
-	call := newModuleCall(h.route, w, r)
+	call := h.grpc.newCall(w, r)
 	if c := h.route; c.AsSent {
 		r = adapter.KeepOriginal(r, headersAsSent(r), c.Strip == "" && c.Rewrite == "", call != nil)
 		r.Header = r.Header.Clone() // the application's middleware around the node may still read its own
@@ -68,23 +68,19 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w = preflightWriter{w}
 	}
 	principal, err := h.admit(w, r, preflight)
+	if err == nil && h.route.ToHandler && h.route.Auth == routes.AuthNone {
+		principal, err = web.IdentifyForPublicHandler(r.Context(), h.route.Timeout) // after the rate limits, which must treat the route as public
+		web.SetSubject(w, principal.Subject)
+	}
 	switch {
 	case err != nil:
 		web.WriteProblem(w, r, err)
-	case h.route.GRPC && !preflight:
-		h.grpc.serve(w, r, principal)
-	case h.route.ToHandler && call == nil && isBidirectionalConnect(r):
+	case call != nil:
+		call.serve(w, r, principal)
+	case h.route.ToHandler && isBidirectionalConnect(r):
 		web.WriteRefusal(w, r, http.StatusHTTPVersionNotSupported, "no_grpc", "module "+h.route.Service+" takes no bidirectional calls of this service: list it in GRPC of the module's handler")
-	case h.route.ToHandler && h.route.Auth == routes.AuthNone:
-		principal, err = web.IdentifyForPublicHandler(r.Context(), h.route.Timeout) // after the rate limits, which must treat the route as public
-		if err != nil {
-			web.WriteProblem(w, r, err)
-			return
-		}
-		web.SetSubject(w, principal.Subject)
-		fallthrough
 	default:
-		h.receiveAndForward(w, r, &requestState{principal: principal, call: call})
+		h.receiveAndForward(w, r, &requestState{principal: principal})
 	}
 }
 
@@ -111,29 +107,17 @@ func (h *handler) admit(w http.ResponseWriter, r *http.Request, preflight bool) 
 // client that sends slowly does not occupy a slot.
 func (h *handler) receiveAndForward(w http.ResponseWriter, r *http.Request, st *requestState) {
 	c := h.route
-	if limit := int64(c.MaxBody); limit > 0 && !c.NoMaxBody && r.ContentLength != 0 {
+	if limit := c.BodyLimit(); limit > 0 && r.ContentLength != 0 {
 		if r.ContentLength > limit {
-			web.WriteProblem(w, r, h.errors.tooLargeError())
+			web.WriteProblem(w, r, h.errors.tooLargeError("the request body"))
 			return
 		}
 		r.Body = http.MaxBytesReader(w, r.Body, limit)
 	}
-	var body *requestBody
-	var err error
-	isDuplexCall := st.call != nil && st.call.protocol != unframed && r.ProtoMajor == 2
 	isUnrestricted := c.NoTimeout && c.NoMaxBody && c.Auth == routes.AuthNone
-	switch {
-	case isDuplexCall:
-		st.direct = true
-		st.call.body = newReplayableBody(r.Body)
-		defer st.call.body.close(w)
-	case isUnrestricted && h.http.service.prefersLocalHandler():
-		st.direct = true
-		body, err = newRequestBody(r, h.bufferedBytes, true)
-	default:
-		mayBeStream := r.ContentLength < 0 && (c.AsSent || st.call != nil)
-		body, err = newRequestBody(r, h.bufferedBytes, c.Streams || mayBeStream)
-	}
+	st.direct = isUnrestricted && h.http.service.prefersLocalHandler()
+	mayBeStream := c.Streams || (c.AsSent && r.ContentLength < 0)
+	body, err := newRequestBody(r, h.bufferedBytes, st.direct || mayBeStream)
 	if err != nil {
 		h.errors.write(w, r, err)
 		return
@@ -149,10 +133,6 @@ func (h *handler) receiveAndForward(w http.ResponseWriter, r *http.Request, st *
 	}
 	if !st.direct {
 		body.allowEarlyResponse(w, r)
-	}
-	if st.call != nil {
-		st.call.ResponseWriter = w
-		w = st.call
 	}
 	st.writer.ResponseWriter = w
 	st.leaveLimiter = done
@@ -176,7 +156,7 @@ func (a *authorizer) authorize(ctx context.Context, authorization []string) (con
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	principal, err := web.Identify(ctx, a.auth, authorization)
-	if err != nil && len(authorization) == 0 && c.Implicit {
+	if status.CodeOf(err) == status.Unauthenticated && len(authorization) == 0 && c.Implicit {
 		e := status.From(err)
 		err = e.With(status.DetailHint, e.Details[status.DetailHint]+". To let everyone in, declare module "+c.Service+" with Access: web.Public")
 	}

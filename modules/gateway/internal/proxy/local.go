@@ -20,14 +20,7 @@ import (
 // does not accept the request. The handler sees the same request as it would on another node. It runs in its own goroutine, so that
 // the client gets a timeout response even if the handler ignores its context. A direct request is the exception.
 func (f *forwarder) serveLocally(w *statusWriter, r *http.Request, st *requestState) bool {
-	out := f.rewriter.outgoingRequest(r, r.Header.Clone())
-	out.RequestURI = out.URL.RequestURI()
-	if u, err := url.ParseRequestURI(out.RequestURI); err == nil { // parsed as a server would parse it
-		out.URL = u
-	}
-	if agent := out.Header["User-Agent"]; len(agent) == 1 && agent[0] == "" {
-		out.Header.Del("User-Agent")
-	}
+	out := asServerRequest(f.rewriter.outgoingRequest(r, r.Header.Clone()))
 	if st.direct {
 		return directWriter{w.ResponseWriter, f, st}.serve(out)
 	}
@@ -85,6 +78,19 @@ func (f *forwarder) serveLocally(w *statusWriter, r *http.Request, st *requestSt
 	}
 	f.errors.write(w, r, err)
 	return true
+}
+
+// asServerRequest returns a copy of an outgoing request, as the server of another node would parse it. The copy shares its headers.
+func asServerRequest(out *http.Request) *http.Request {
+	in := *out
+	in.RequestURI = out.URL.RequestURI()
+	if u, err := url.ParseRequestURI(in.RequestURI); err == nil {
+		in.URL = u
+	}
+	if agent := in.Header["User-Agent"]; len(agent) == 1 && agent[0] == "" {
+		in.Header.Del("User-Agent")
+	}
+	return &in
 }
 
 // growStack gives a new goroutine a stack of 16 KiB, which a handler with a query needs. The runtime would otherwise copy the stack

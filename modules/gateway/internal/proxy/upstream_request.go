@@ -151,6 +151,21 @@ func (u *upstreamRequest) RoundTrip(req *http.Request) (*http.Response, error) {
 	}
 }
 
+// maxLocalRefusals limits the retries when a module's http.Handler in this process refuses a request. A handler that was restarting
+// accepts the next try, but an overloaded handler would refuse forever.
+const maxLocalRefusals = 5
+
+// countLocalRefusal is called when the handler in this process has refused the request. It returns an error if the request must give up.
+func (u *upstreamRequest) countLocalRefusal() error {
+	if u.service.servesLocally() {
+		u.localRefusals++
+	}
+	if u.localRefusals < maxLocalRefusals {
+		return nil
+	}
+	return &noInstanceError{}
+}
+
 // waitForInstance waits until the list of instances changes, or for a short retry interval. It returns false if the deadline has
 // passed or ctx has ended.
 func (u *upstreamRequest) waitForInstance(ctx context.Context, changed <-chan struct{}, deadline time.Time) bool {
@@ -225,9 +240,6 @@ func (u *upstreamRequest) instanceName(e *balance.Entry) (name, version string) 
 func (u *upstreamRequest) send(transport http.RoundTripper, out *http.Request) (resp *http.Response, sent bool, err error) {
 	if u.grpcCall != nil {
 		return u.grpcCall.send(out)
-	}
-	if call := requestStateFrom(out.Context()).call; call.isDuplex() {
-		return call.send(u.service.keepAlive.pool.http2, out)
 	}
 	if u.fastPath && out.URL.Scheme == "http" { // an instance with TLS may have been added since the request began
 		if addr := u.service.snapshot.Load().addrs[out.URL.Host]; addr != nil { // nil if the instance has just been removed
@@ -308,7 +320,7 @@ func (u *upstreamRequest) handleResponse(attempt balance.Attempt, resp *http.Res
 		} else {
 			attempt.MarkResponding()
 		}
-		resp.Body = &responseBody{body: resp.Body, response: resp, attempt: attempt, requestBody: u.body, ctx: resp.Request.Context(), idleTimer: requestStateFrom(resp.Request.Context()).idleTimer}
+		resp.Body = &responseBody{body: resp.Body, attempt: attempt, requestBody: u.body, ctx: resp.Request.Context(), idleTimer: requestStateFrom(resp.Request.Context()).idleTimer}
 		return false
 	}
 	attempt.Done(balance.Failed)
@@ -334,7 +346,7 @@ func (u *upstreamRequest) classifyFailure(ctx context.Context, err error, elapse
 	case elapsed < balance.HangThreshold && !isRequestNotDeliveredError(err) && errors.Is(context.Cause(ctx), errUpstreamTimeout):
 		return balance.Late
 	case u.clientCtx.Err() != nil, ctx.Err() != nil && (elapsed < balance.HangThreshold || accessRevokedCause(ctx) != nil),
-		wrapsErrorType[*http.MaxBytesError](err), wrapsErrorType[*clientError](err), requestStateFrom(ctx).call.isInterrupted(err):
+		wrapsErrorType[*http.MaxBytesError](err), wrapsErrorType[*clientError](err):
 		return balance.Unknown
 	case isRequestNotDeliveredError(err):
 		return balance.Unreached

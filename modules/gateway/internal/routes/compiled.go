@@ -39,6 +39,14 @@ type HandlerOptions struct {
 // UsesRegistry reports whether the route leads to a service whose instances register themselves in the service registry.
 func (c *CompiledRoute) UsesRegistry() bool { return c.Service != "" && !c.ToModule && !c.ToHandler }
 
+// BodyLimit returns the limit in bytes on a request's body, or on each message of a call. It is 0 if there is none.
+func (c *CompiledRoute) BodyLimit() int64 {
+	if c.NoMaxBody || c.GRPC {
+		return 0
+	}
+	return int64(c.MaxBody)
+}
+
 // APIKeyScope returns the scope that an API key needs for the route: "module:NAME" or "service:NAME". The same string identifies the
 // route's concurrency limit.
 func (c *CompiledRoute) APIKeyScope() string {

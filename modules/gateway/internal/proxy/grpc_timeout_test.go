@@ -1,7 +1,6 @@
 package proxy
 
 import (
-	"encoding/binary"
 	"testing"
 	"time"
 
@@ -25,26 +24,5 @@ func FuzzGRPCTimeout(f *testing.F) {
 		passed, ok := parseGRPCTimeout(formatGRPCTimeout(left))
 		require.True(t, ok)
 		require.True(t, passed <= left && left-passed <= left/100_000, "%s became %s", left, passed)
-	})
-}
-
-// FuzzMessageCounter holds that the count does not depend on the pieces in which a body arrives.
-func FuzzMessageCounter(f *testing.F) {
-	f.Add([]byte("\x00\x00\x00\x00\x00\x01\x00\x00\x00\x02ab\x00\x00\x00\x00\x01"), uint8(2))
-	f.Add([]byte("\x00\x00\x00\x00\x01a\x00\xff\xff\xff\xffa"), uint8(0))
-	f.Fuzz(func(t *testing.T, body []byte, size uint8) {
-		want, rest := 0, body
-		for ; len(rest) >= 5 && int64(len(rest)-5) >= int64(binary.BigEndian.Uint32(rest[1:])); want++ {
-			rest = rest[5+binary.BigEndian.Uint32(rest[1:]):]
-		}
-		var m messageCounter
-		for len(body) > 0 {
-			piece := body[:min(len(body), int(size)+1)]
-			n := m.consumeBytes(piece, true)
-			require.True(t, n == len(piece) || m.atBoundary())
-			body = body[n+m.consumeBytes(piece[n:], false):]
-		}
-		require.Equal(t, want, m.complete)
-		require.Equal(t, len(rest) == 0, m.atBoundary())
 	})
 }
