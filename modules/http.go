@@ -3,6 +3,7 @@ package modules
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"net/http"
 	"reflect"
 	"slices"
@@ -67,6 +68,9 @@ type HTTP struct {
 	// gateway.request_timeout. MaxBody limits the size of a request body in bytes. Zero means the setting gateway.max_upload.
 	Timeout time.Duration
 	MaxBody int64
+	// MaxRequests limits the requests that the handler runs at once on a node, including streams and WebSockets. Further requests go
+	// to another node, or get 503. Zero means 4096.
+	MaxRequests int
 	// Streams allows bodies that are forwarded piece by piece and may never end, such as server-sent events.
 	//
 	// Upgrades lets clients switch to another protocol, such as WebSocket.
@@ -86,8 +90,8 @@ type HTTP struct {
 	// AsSent is for an application that has run without holon. The handler gets each request as the client has sent it, and is itself
 	// in charge of headers that a client could forge, such as X-Forwarded-For. Only X-Holon- headers are removed.
 	//
-	// AsSent includes Upgrades, RawPaths and ForwardToken, and a zero Timeout or MaxBody then means no limit. With the Prefix /, the
-	// handler also gets the gateway's own paths, such as /health.
+	// AsSent includes Upgrades, RawPaths and ForwardToken, and a zero Timeout, MaxBody or MaxRequests then means no limit. With the
+	// Prefix /, the handler also gets the gateway's own paths, such as /health.
 	AsSent bool
 	// GRPC lists the full names of the services that the handler serves by gRPC, gRPC-Web or Connect, such as "helloworld.Greeter". The
 	// handler gets their paths too, so Prefix may be empty. A *grpc.Server is an http.Handler. Timeout does not apply to calls.
@@ -108,6 +112,14 @@ func (h *HTTP) Prefixes() (all []string) {
 		all = append(all, "/"+service+"/")
 	}
 	return all
+}
+
+// maxRequests returns the limit on the handler's concurrent requests, or 0 for the default.
+func (h *HTTP) maxRequests() int {
+	if h.AsSent && h.MaxRequests == 0 {
+		return math.MaxInt
+	}
+	return h.MaxRequests
 }
 
 // Handler makes the module serve a plain http.Handler, on the nodes that run the module.
@@ -174,8 +186,8 @@ func (h *HTTP) validate() error {
 		return fmt.Errorf("module %q: Strip cannot be set with the Prefix /", h.Name)
 	case h.Health != "" && !strings.HasPrefix(h.Health, "/"):
 		return fmt.Errorf("module %q: Health must be a path of its handler, not %q", h.Name, h.Health)
-	case h.Timeout < 0 || h.MaxBody < 0:
-		return fmt.Errorf("module %q: Timeout and MaxBody cannot be less than 0", h.Name)
+	case h.Timeout < 0 || h.MaxBody < 0 || h.MaxRequests < 0:
+		return fmt.Errorf("module %q: Timeout, MaxBody and MaxRequests cannot be less than 0", h.Name)
 	case constructor.Kind() != reflect.Func && constructor.Implements(handlerType):
 		return fmt.Errorf("module %q: Handler must be a constructor, such as func() http.Handler, not a handler: give New, not New()", h.Name)
 	case constructor.Kind() != reflect.Func || constructor.NumOut() == 0 || !constructor.Out(0).Implements(handlerType):

@@ -28,6 +28,7 @@ func TestInvalidHTTPModulesAreRejected(t *testing.T) {
 		"not a func() int":                       func(h *modules.HTTP) { h.Handler = func() int { return 1 } },
 		"Strip cannot be set":                    func(h *modules.HTTP) { h.Prefix, h.Strip = "/", true },
 		`Health must be a path`:                  func(h *modules.HTTP) { h.Health = "healthz" },
+		"MaxRequests cannot be less":             func(h *modules.HTTP) { h.MaxRequests = -1 },
 		"cannot be less than 0":                  func(h *modules.HTTP) { h.Timeout = -1 },
 	} {
 		_, err := modules.Placement{All: []modules.Module{httpModule(edit)}, Placed: []string{"market"}}.Options()

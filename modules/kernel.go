@@ -139,6 +139,7 @@ func forKernel(all []Module) (out []kernel.Module) {
 			Heritage: m.heritage, Tenants: m.tenants}
 		if m.HTTP != nil {
 			k.HealthPath = m.HTTP.Health
+			k.MaxRequests = m.HTTP.maxRequests()
 			if m.routeMiddleware != nil && slices.Contains(wiring.InspectOptions(m.Offer).Provides, wiring.KeyOf[http.Handler]()) { // a stand-in has none
 				k.Offer = wiring.List(m.Offer, m.routeMiddleware)
 			}

@@ -9,9 +9,11 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"go.opentelemetry.io/otel/trace"
 	"go.opentelemetry.io/otel/trace/noop"
+	"golang.org/x/time/rate"
 
 	"holon/transport/internal/httpchain"
 	"holon/transport/tracedetail"
@@ -61,6 +63,8 @@ type moduleHandler struct {
 	http       http.Handler
 	healthPath string
 	log        *slog.Logger
+	// fullWarning limits how often the adapter logs that the handler runs maxRequests requests.
+	fullWarning rate.Sometimes
 	// lifetime is the parent context of this handler's requests, and streamLifetime is the parent context of its streaming requests.
 	// Unregister cancels them. Each also ends with the Adapter's context of the same name.
 	lifetime, streamLifetime context.Context
@@ -72,15 +76,15 @@ type moduleHandler struct {
 	// handler is healthy.
 	serving   bool
 	healthErr error
-	// inFlight counts the requests that the handler is running.
-	inFlight int
+	// inFlight counts the requests that the handler is running, and maxRequests limits them. A request counts until the handler
+	// returns, even if its client has disconnected.
+	inFlight, maxRequests int
 	// nonStreaming counts the running requests that are not streams.
 	nonStreaming int
 }
 
-// maxInFlight limits the requests that one handler runs at once. A request counts until the handler returns, even if its client has
-// disconnected.
-const maxInFlight = 4096
+// defaultMaxRequests limits the requests that one handler runs at once, until SetMaxRequests is called.
+const defaultMaxRequests = 4096
 
 const tracerName = "holon/transport/adapter"
 
@@ -108,11 +112,36 @@ func (a *Adapter) Register(module string, h http.Handler, healthPath string) err
 	case healthPath != "" && !strings.HasPrefix(healthPath, "/"):
 		return fmt.Errorf("module %q: the path of its health check must begin with /, not %q", module, healthPath)
 	}
-	entry := &moduleHandler{module: module, http: h, healthPath: healthPath, log: a.log.With("module", module)}
+	entry := &moduleHandler{module: module, http: h, healthPath: healthPath, log: a.log.With("module", module), maxRequests: defaultMaxRequests}
+	entry.fullWarning.Interval = time.Minute
 	entry.lifetime, entry.cancel = context.WithCancel(httpchain.WithLogger(a.lifetime, entry.log))
 	entry.streamLifetime, entry.cancelStreams = context.WithCancelCause(a.streamLifetime)
 	a.handlers[module] = entry
 	return nil
+}
+
+// SetMaxRequests sets how many requests a module's handler may run at once. It does nothing if the module has no handler.
+func (a *Adapter) SetMaxRequests(module string, limit int) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if h := a.handlers[module]; h != nil {
+		h.maxRequests = limit
+	}
+}
+
+// FullReason returns the text for a client whose request was refused because the module's handler was running its maximum of requests.
+func (a *Adapter) FullReason(module string) string {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if h := a.handlers[module]; h != nil {
+		return h.fullReason()
+	}
+	return reasonNoModule
+}
+
+// fullReason names the handler's limit and the field that changes it. The caller holds Adapter.mu.
+func (h *moduleHandler) fullReason() string {
+	return fmt.Sprintf("module %s already runs its maximum of %d requests on a node (raise MaxRequests in its modules.HTTP)", h.module, h.maxRequests)
 }
 
 // Unregister removes a module's handler, if there is one, so that the module can be registered again. It stops the health checks, and
@@ -208,21 +237,26 @@ func (a *Adapter) Faults() map[string]error {
 
 // beginRequest counts a new request and returns the module's handler. The caller must call endRequest afterwards.
 //
-// The result is nil if the request cannot be served: the module has no handler, refuses requests, or already runs maxInFlight
-// requests.
-func (a *Adapter) beginRequest(module string, streaming bool) *moduleHandler {
+// If the module has no handler, refuses requests, or already runs its maximum of requests, beginRequest returns nil and the reason.
+func (a *Adapter) beginRequest(module string, streaming bool) (h *moduleHandler, refusal string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	h := a.handlers[module]
-	if h == nil || !h.serving || h.inFlight >= maxInFlight {
-		return nil
+	h = a.handlers[module]
+	if h == nil || !h.serving {
+		return nil, reasonNoModule
+	}
+	if h.inFlight >= h.maxRequests {
+		h.fullWarning.Do(func() {
+			h.log.Warn("a handler runs its maximum of requests, and refuses more", "requests", h.maxRequests, "hint", "MaxRequests in modules.HTTP")
+		})
+		return nil, h.fullReason()
 	}
 	a.inFlight++
 	h.inFlight++
 	if !streaming {
 		h.nonStreaming++
 	}
-	return h
+	return h, ""
 }
 
 func (a *Adapter) endRequest(h *moduleHandler, streaming bool) {

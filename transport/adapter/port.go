@@ -164,9 +164,9 @@ func (p *Port) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		panic(http.ErrAbortHandler)
 	}
 	streaming := r.Header.Get(headerStreaming) != ""
-	h := p.adapter.beginRequest(module, streaming)
+	h, refusal := p.adapter.beginRequest(module, streaming)
 	if h == nil {
-		writeRefusal(w, reasonNoModule)
+		writeRefusal(w, refusal)
 		return
 	}
 	defer p.adapter.endRequest(h, streaming)

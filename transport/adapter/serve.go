@@ -31,7 +31,7 @@ import (
 // returns false. Like any handler, it panics with http.ErrAbortHandler to abort a response.
 func (a *Adapter) ServeLocal(w http.ResponseWriter, r *http.Request, module string) bool {
 	streaming := r.Header.Get(headerStreaming) != ""
-	h := a.beginRequest(module, streaming)
+	h, _ := a.beginRequest(module, streaming)
 	if h == nil {
 		return false
 	}

@@ -31,6 +31,8 @@ type Module struct {
 	StopTimeout                              time.Duration
 	// HealthPath is the path of a plain handler's health check, or empty.
 	HealthPath string
+	// MaxRequests limits the requests that a plain handler runs at once. Zero means the adapter's default.
+	MaxRequests int
 	// ProgramMiddleware is the middleware that the program has put around the module. SurfaceParts holds the routes beyond
 	// those of Surface, and the module's own middleware for all routes.
 	ProgramMiddleware Middleware

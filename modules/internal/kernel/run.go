@@ -78,6 +78,9 @@ func (run *moduleRun) registerHandlers() error {
 	}
 	for _, handler := range run.HTTPHandlers {
 		errs = append(errs, run.adapter.Register(handler.module, handler.handler, m.HealthPath))
+		if m.MaxRequests > 0 {
+			run.adapter.SetMaxRequests(handler.module, m.MaxRequests)
+		}
 	}
 	return errors.Join(errs...)
 }

@@ -116,6 +116,8 @@ func (fr *failureReporter) write(w http.ResponseWriter, r *http.Request, err err
 func (fr *failureReporter) unavailableError(lastErr error) error {
 	detail := fr.service.noInstanceReason()
 	switch {
+	case wrapsErrorType[refusedError](lastErr):
+		detail = connectFailureReason(lastErr)
 	case lastErr != nil:
 		detail = "none of its instances can be reached: " + connectFailureReason(lastErr)
 	case fr.route.ToHandler && detail == reasonNoInstance:

@@ -163,7 +163,8 @@ func (u *upstreamRequest) countLocalRefusal() error {
 	if u.localRefusals < maxLocalRefusals {
 		return nil
 	}
-	return &noInstanceError{}
+	module := u.service.handlerModule
+	return &noInstanceError{refusedError{module.handlers.FullReason(module.name)}}
 }
 
 // waitForInstance waits until the list of instances changes, or for a short retry interval. It returns false if the deadline has
