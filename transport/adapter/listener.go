@@ -16,6 +16,8 @@ type handoffListener struct {
 	closeOnce sync.Once
 	// slots is a semaphore that limits the number of open connections. It holds one element for each.
 	slots chan struct{}
+	// servingSlots is how many connections may carry requests to handlers. The remaining slots are for spare connections.
+	servingSlots int
 	// openConns is the set of open connections. Its keys are of type *gatewayConn.
 	openConns sync.Map
 }
@@ -28,7 +30,7 @@ func (l *handoffListener) add(c net.Conn) {
 		_ = c.Close() // the gateway then tries another instance
 		return
 	}
-	conn := &gatewayConn{Conn: c}
+	conn := &gatewayConn{Conn: c, isSpare: len(l.slots) > l.servingSlots}
 	conn.releaseSlot = sync.OnceFunc(func() {
 		l.openConns.Delete(conn)
 		<-l.slots
@@ -61,6 +63,8 @@ func (l *handoffListener) Addr() net.Addr { return &net.TCPAddr{} }
 type gatewayConn struct {
 	net.Conn
 	releaseSlot func()
+	// isSpare is true if the connection was accepted only to refuse its request with a reason.
+	isSpare bool
 	// hasUnreadBody is true if the gateway may still be sending the body of a request whose handler has returned.
 	hasUnreadBody atomic.Bool
 	// distrusted is true once Port.CloseUntrusted has found that the peer is no longer trusted.

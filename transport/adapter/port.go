@@ -11,15 +11,19 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"holon/transport/contract"
 	"holon/transport/trust"
 	"holon/transport/wake"
 )
 
 const (
-	// maxHeaderBytes limits the size of a forwarded request's headers. The limit must cover the headers that a gateway accepts from
-	// clients, plus the headers that the gateway adds.
-	maxHeaderBytes = 1 << 20
+	// maxHeaderBytes limits the size of a forwarded request's headers. It covers the 1 MiB that an application's server accepts by
+	// default. With AsSent, the gateway adds a copy of the headers and three of the URL, all in base64.
+	maxHeaderBytes = 8 << 20
+	// spareConnRatio says that one connection in this many is kept to tell gateways that the port is full.
+	spareConnRatio = 64
 	// maxBufferedBody is the size in bytes up to which a request's body is read into memory first. Both the gateway and the node that
 	// receives the forwarded request do so.
 	maxBufferedBody = 64 << 10
@@ -59,12 +63,16 @@ type Port struct {
 
 	// requests counts the requests for which a gateway is still waiting. After Drain, it admits no new requests.
 	requests wake.InFlight
+
+	log *slog.Logger
+	// fullWarning limits how often the port logs that its connections are all in use.
+	fullWarning rate.Sometimes
 }
 
 // NewPort returns an HTTP server that passes requests from gateways on other nodes to the adapter a. instanceID identifies this process
 // as "<node name>~<ID of the node's start>". maxConns limits the number of open connections.
 func NewPort(a *Adapter, instanceID string, maxConns int, log *slog.Logger) *Port {
-	p := &Port{adapter: a, instanceID: instanceID, done: make(chan struct{}), listener: &handoffListener{pending: make(chan net.Conn), closed: make(chan struct{})}}
+	p := &Port{adapter: a, instanceID: instanceID, log: log, done: make(chan struct{}), listener: &handoffListener{pending: make(chan net.Conn), closed: make(chan struct{})}}
 	p.server = &http.Server{
 		Handler: p, ReadHeaderTimeout: readTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes, DisableGeneralOptionsHandler: true,
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
@@ -82,6 +90,8 @@ func NewPort(a *Adapter, instanceID string, maxConns int, log *slog.Logger) *Por
 	p.server.Protocols.SetHTTP1(true)
 	p.server.Protocols.SetUnencryptedHTTP2(true) // TLS is handled below net/http
 	p.listener.slots = make(chan struct{}, maxConns)
+	p.listener.servingSlots = maxConns - maxConns/spareConnRatio
+	p.fullWarning.Interval = time.Minute
 	return p
 }
 
@@ -126,6 +136,7 @@ func (p *Port) InFlight() int { return p.requests.Count() }
 func (p *Port) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	module := r.Header.Get(headerModule)
 	instance, remoteAddr := r.Header.Get(headerInstance), r.Header.Get(headerRemoteAddr)
+	conn := r.Context().Value(connContextKey{}).(*gatewayConn)
 	draining := !p.requests.Begin()
 	if draining {
 		w.Header().Set("Connection", "close")
@@ -153,6 +164,9 @@ func (p *Port) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case draining:
 		writeRefusal(w, reasonStopping)
 		return
+	case conn.isSpare:
+		p.refuseOnSpareConn(w)
+		return
 	}
 	ctx, err := receiveOriginal(r)
 	if err != nil {
@@ -174,7 +188,7 @@ func (p *Port) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		// The gateway has sent "Expect: 100-continue". If the handler responds without reading the body, net/http closes the
 		// connection with data unread, which can destroy the response. Mark the connection so that closing it is delayed.
 		w.WriteHeader(http.StatusContinue)
-		defer r.Context().Value(connContextKey{}).(*gatewayConn).hasUnreadBody.Store(true)
+		defer conn.hasUnreadBody.Store(true)
 	}
 	r = r.WithContext(ctx)
 	r.Body = body
@@ -186,6 +200,16 @@ func (p *Port) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		r.Header.Del("Connection") // it applies only to the gateway's connection
 	}
 	p.adapter.serve(h, w, r)
+}
+
+// refuseOnSpareConn refuses a request because all other connections are in use, and frees its connection for the next refusal.
+func (p *Port) refuseOnSpareConn(w http.ResponseWriter) {
+	limit := p.listener.servingSlots
+	p.fullWarning.Do(func() {
+		p.log.Warn("all connections from gateways are in use: further requests are refused", "connections", limit, "hint", "ulimit -n, or LimitNOFILE= in a systemd unit")
+	})
+	w.Header().Set("Connection", "close")
+	writeRefusal(w, fmt.Sprintf("its node already has its maximum of %d connections from gateways (raise ulimit -n there)", limit))
 }
 
 // shouldBufferBody reports whether a request of HTTP/1.1 has a small body that the client sends at once.

@@ -3,6 +3,7 @@ package ports
 import (
 	"fmt"
 	"log/slog"
+	"math"
 	"syscall"
 
 	"holon/cmd/internal/terminal/exit"
@@ -36,18 +37,15 @@ func openFileLimit() (uint64, error) {
 	return limit.Cur, nil
 }
 
-// maxGatewayConns limits the connections that other nodes' gateways may open to this node. They carry requests for modules that are
-// made from an http.Handler.
-const maxGatewayConns = 4096
-
-// GatewayConnLimit returns how many connections from gateways the node accepts. They may use a quarter of the unreserved file
-// descriptors, up to maxGatewayConns.
+// GatewayConnLimit returns how many connections other nodes' gateways may open to this node. Each carries one request for a module that
+// is made from an http.Handler. They may use a quarter of the unreserved file descriptors.
 func GatewayConnLimit() (int, error) {
 	files, err := openFileLimit()
 	if err != nil || files <= reservedFiles {
 		return 1, err
 	}
-	return int(min(maxGatewayConns, (files-reservedFiles)/4+1)), nil
+	files = min(files, math.MaxInt32) // the limit may be infinite
+	return int((files-reservedFiles)/4 + 1), nil
 }
 
 // fitConnsToFileLimit returns how many of the configured connections fit into the process's limit of open files. It leaves the
