@@ -361,9 +361,9 @@ gateway:
   # maximum number of clients that rate limits track at once; each takes 32 bytes; beyond it the least active clients are forgotten
   # HOLON_GATEWAY_MAX_CLIENTS
   #max_clients: 100000
-  # what the gateway protects from overload by refusing requests with 503; services, node (services and this node), all (also each module) or none; less important requests are refused first
+  # what the gateway protects from overload by refusing requests with 503; services, node (services and this node), all (also each module), none, or auto (like node, but exempts a handler with AsSent in your own server); less important requests are refused first
   # HOLON_GATEWAY_SHED
-  #shed: node
+  #shed: auto
   # rate limits for clients; with several gateways, each allows its share
   # a list, which only the file can set; each item has these settings:
   #   name: ""

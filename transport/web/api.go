@@ -52,6 +52,9 @@ type Params struct {
 	Guard Guard
 	// Doorman is the load shedder: it delays or rejects requests while the node is overloaded. It may be nil.
 	Doorman Admission
+	// ExemptEmbeddedAsSent keeps Doorman from delaying or rejecting the requests that an application's own server passes to a proxy
+	// route with AsSent.
+	ExemptEmbeddedAsSent bool
 	// Client returns the IP address of a request's client. If it is nil, ClientOf returns the zero Addr.
 	Client func(*http.Request) netip.Addr
 	// BaseURL returns the scheme, the host and any path prefix under which a request's client has reached the API. If it is nil,
@@ -94,6 +97,7 @@ func New(p Params) (*API, error) {
 	a := &API{table: routes, stats: stats, baseURL: p.BaseURL, dispatcher: &dispatcher{
 		table: routes, conventions: d, customConventions: d.isCustom(), limits: p.Limits, log: p.Log, stats: stats, metrics: metrics,
 		frontPage: p.Front, admission: p.Doorman, overloadWarning: rate.Sometimes{Interval: time.Minute}, observer: newRequestObserver(p),
+		exemptEmbeddedAsSent: p.ExemptEmbeddedAsSent,
 	}}
 	// The API's own paths are registered first, so that a module which uses such a path gets the usual error for a conflict.
 	routes.mux.HandleFunc("/", a.dispatcher.serveUnmatched)

@@ -81,6 +81,8 @@ type dispatcher struct {
 	limits            Limits
 	admission         Admission
 	overloadWarning   rate.Sometimes
+	// exemptEmbeddedAsSent is Params.ExemptEmbeddedAsSent.
+	exemptEmbeddedAsSent bool
 
 	observer requestObserver
 	stats    *routestats.Table
@@ -129,7 +131,7 @@ func (d *dispatcher) route(w *response, r *http.Request) {
 	p := d.findProxyRoute(r)
 	d.selectCORS(w, r, p)
 	asSent := p != nil && p.AsSent
-	if !asSent || httpserver.ExchangeOf(r.Context()) != nil { // otherwise the application's server has applied its own limits
+	if !p.isEmbeddedAsSent(r) { // otherwise the application's server has applied its own limits
 		if p := d.checkHeadLimits(r); p != nil {
 			d.rejectUnrouted(w, r, p)
 			return

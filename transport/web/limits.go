@@ -124,7 +124,7 @@ func (l Limits) Describe() []Limit {
 		limitConnectionsPerAddress: set("max_connections_per_address", formatCountOrNone(l.MaxConnsPerAddress), "connection closed"),
 		limitWriteTimeout:          {Name: "write_timeout", Now: describeStallLimit(httpserver.MaxResponseStall), Refusal: "connection closed"},
 		limitMalformed:             {Name: "malformed", Refusal: "400 malformed"},
-		limitOverload:              {Name: "overload", Setting: "gateway.shed", Now: "the node's CPU capacity, if set to node or all", Refusal: "503 crowded"},
+		limitOverload:              {Name: "overload", Setting: "gateway.shed", Now: "the node's CPU capacity, if set to auto, node or all", Refusal: "503 crowded"},
 	}
 }
 

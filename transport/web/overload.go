@@ -37,11 +37,11 @@ type AdmissionHints struct {
 	Known, Keyed bool
 }
 
-// exemptFromShedding reports whether a request must be served even under overload. Two kinds of routes are exempt: proxy routes with
-// Vital set, and routes that call no module and have no path parameters.
+// exemptFromShedding reports whether a request must be served even under overload. Proxy routes with Vital set are exempt, and so are
+// routes that call no module and have no path parameters. Params.ExemptEmbeddedAsSent adds a third kind.
 func (d *dispatcher) exemptFromShedding(r *http.Request) bool {
 	if p := d.findProxyRoute(r); p != nil {
-		return p.Vital
+		return p.Vital || d.exemptEmbeddedAsSent && p.isEmbeddedAsSent(r)
 	}
 	return slices.ContainsFunc(d.table.routes, func(route *RouteInfo) bool {
 		return route.Alone && route.Path == r.URL.Path && (route.Method == r.Method || r.Method == http.MethodHead)
@@ -83,7 +83,8 @@ func (d *dispatcher) rejectOverloaded(w *response, r *http.Request) {
 }
 
 var errOverloaded = status.New(status.Unavailable, "crowded", "this node is overloaded").
-	With(status.DetailHint, "repeat the request after the time in Retry-After; it had no effect")
+	With(status.DetailHint, "repeat the request after the time in Retry-After; it had no effect. "+
+		"The limit is the node's CPU capacity; set gateway.shed to services to lift it")
 
 // overloadedBody and overloadedHeader are the response to requests that are rejected for overload. They are prepared once, to keep a
 // rejection cheap. There is no trace ID, because such requests are neither traced nor recorded.

@@ -3,6 +3,7 @@ package web_test
 import (
 	"context"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -65,7 +66,7 @@ func TestOverloadedNodeRefuses(t *testing.T) {
 		require.Equal(t, "application/problem+json", r.Header.Get("Content-Type"))
 		require.JSONEq(t, `{"type":"about:blank","title":"Service Unavailable","status":503,"code":"crowded",
 			"detail":"this node is overloaded",
-			"hint":"repeat the request after the time in Retry-After; it had no effect"}`, body)
+			"hint":"repeat the request after the time in Retry-After; it had no effect. The limit is the node's CPU capacity; set gateway.shed to services to lift it"}`, body)
 	}
 	require.Equal(t, 2, e.refusalCount(t, "overload"))
 	require.Contains(t, e.log.String(), "refuses some requests")
@@ -101,11 +102,34 @@ func TestVitalProxyRoutesAreNotShed(t *testing.T) {
 	}
 }
 
-// vitalRouter is a ProxyRouter whose route for payments is Vital.
+func TestEmbeddedAsSentIsNotShed(t *testing.T) {
+	t.Parallel()
+	for isExempt, want := range map[bool]int{true: http.StatusNoContent, false: http.StatusServiceUnavailable} {
+		e := newTestAPI(t, func(*web.API) {}, func(p *web.Params) { p.Doorman, p.ExemptEmbeddedAsSent = &fakeAdmission{}, isExempt })
+		e.SetProxyRouter(vitalRouter{})
+		s, port := serve(t, e, e.limits)
+		embeddedStatus := func(path string) int {
+			w := httptest.NewRecorder()
+			s.ServeHTTP(w, httptest.NewRequest(http.MethodGet, path, nil))
+			return w.Code
+		}
+		require.Equal(t, want, embeddedStatus("/app"))
+		require.Equal(t, http.StatusServiceUnavailable, embeddedStatus("/other"))
+
+		c := port.dial(t)
+		c.send("GET /app HTTP/1.1\r\nHost: h\r\n\r\n")
+		r, _ := c.receive()
+		require.Equal(t, http.StatusServiceUnavailable, r.StatusCode, "the gateway's own port keeps its protection")
+		require.NoError(t, c.Close())
+		require.NoError(t, s.Shutdown(t.Context()))
+	}
+}
+
+// vitalRouter is a ProxyRouter whose route for payments is Vital, and whose route /app has AsSent.
 type vitalRouter struct{}
 
 func (vitalRouter) Find(r *http.Request) *web.ProxyRoute {
-	return &web.ProxyRoute{Name: "out", Vital: strings.HasPrefix(r.URL.Path, "/pay"), Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	return &web.ProxyRoute{Name: "out", Vital: strings.HasPrefix(r.URL.Path, "/pay"), AsSent: r.URL.Path == "/app", Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusNoContent)
 	})}
 }

@@ -59,6 +59,11 @@ type ProxyRoute struct {
 	stats map[proxyStatsKey]*routestats.Route
 }
 
+// isEmbeddedAsSent reports whether the route has AsSent, and an application's own server has accepted r. p may be nil.
+func (p *ProxyRoute) isEmbeddedAsSent(r *http.Request) bool {
+	return p != nil && p.AsSent && httpserver.ExchangeOf(r.Context()) == nil
+}
+
 // proxyStatsKey identifies statistics of a ProxyRoute. name is the route's name, or a pattern from SetRoutePattern.
 type proxyStatsKey struct{ method, name string }
 

@@ -42,7 +42,7 @@ type Settings struct {
 	TrustedProxies           []string      `yaml:"trusted_proxies" help:"networks of the proxies whose X-Forwarded headers the gateway trusts; unix means the clients of its Unix socket"`
 	CORS                     routes.CORS   `yaml:"cors"`
 	MaxClients               int           `yaml:"max_clients" help:"maximum number of clients that rate limits track at once; each takes 32 bytes; beyond it the least active clients are forgotten"`
-	Shed                     string        `yaml:"shed" help:"what the gateway protects from overload by refusing requests with 503; services, node (services and this node), all (also each module) or none; less important requests are refused first"`
+	Shed                     string        `yaml:"shed" help:"what the gateway protects from overload by refusing requests with 503; services, node (services and this node), all (also each module), none, or auto (like node, but exempts a handler with AsSent in your own server); less important requests are refused first"`
 	RateLimits               []RateLimit   `yaml:"rate_limits" help:"rate limits for clients; with several gateways, each allows its share"`
 	Routes                   []Route       `yaml:"routes" help:"routes to services that are not modules"`
 }
@@ -68,7 +68,7 @@ func defaults() *Settings {
 		MaxConnections: l.MaxConns, MaxConnectionsPerAddress: l.MaxConnsPerAddress, HTTP2: l.HTTP2, MaxStreams: l.MaxStreams,
 		PingInterval: l.PingInterval, PingTimeout: l.PingTimeout,
 		SlowRequest: 500 * time.Millisecond, Docs: true,
-		KeyRefresh: 15 * time.Second, TokenCache: 10_000, IssuerRefresh: 5 * time.Minute, MaxClients: limit.DefaultKeys, Shed: edge.ShedNode,
+		KeyRefresh: 15 * time.Second, TokenCache: 10_000, IssuerRefresh: 5 * time.Minute, MaxClients: limit.DefaultKeys, Shed: edge.ShedAuto,
 	}
 	s.CORS.Defaults()
 	s.ACME.Directory = acme.LetsEncrypt
@@ -95,7 +95,7 @@ func (s *Settings) Validate() error {
 		configs.Between("slow_request", s.SlowRequest, 0, time.Hour),
 		configs.Between("key_refresh", s.KeyRefresh, 10*time.Millisecond, 30*time.Second),
 		configs.Between("token_cache", s.TokenCache, 1, 10_000_000),
-		configs.OneOf("shed", s.Shed, edge.ShedServices, edge.ShedNode, edge.ShedAll, edge.ShedNone),
+		configs.OneOf("shed", s.Shed, edge.ShedAuto, edge.ShedServices, edge.ShedNode, edge.ShedAll, edge.ShedNone),
 		configs.Between("issuer_refresh", s.IssuerRefresh, auth.MinRefreshInterval, auth.MaxRefreshInterval),
 		configs.Between("max_clients", s.MaxClients, limit.MinKeys, 100_000_000),
 		s.CORS.Validate(),

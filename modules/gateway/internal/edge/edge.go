@@ -49,7 +49,7 @@ type Params struct {
 	TrustedProxies proxy.TrustedProxies
 	// MaxClients is the number of clients that the rate limits can track.
 	MaxClients int
-	// Shed selects where requests are rejected under overload: ShedServices, ShedNode, ShedAll or ShedNone.
+	// Shed selects where requests are rejected under overload: ShedAuto, ShedServices, ShedNode, ShedAll or ShedNone.
 	Shed    string
 	Routing Routing
 	// Registry is nil in a program without the registry module. Services then cannot register.
@@ -81,6 +81,7 @@ func New(p Params) (*web.API, *Routes, error) {
 	a.BaseURL = p.TrustedProxies.BaseURL
 	if probe != nil {
 		a.Doorman = g
+		a.ExemptEmbeddedAsSent = p.Shed == ShedAuto
 	}
 	if a.Front, err = api.NewFrontPageHandler(api.FrontPage{Title: a.Title, Program: program, Version: a.Version}); err != nil {
 		return nil, nil, fmt.Errorf("make the front page: %w", err)
@@ -141,7 +142,11 @@ const defaultDescription = "Any route may return 414 if the URL is too long, 431
 
 // These are the values of the setting gateway.shed, which selects where the gateway rejects requests under overload. ShedServices
 // protects only proxied services. ShedNode protects those services and this process's CPU. ShedAll protects the modules as well.
+//
+// ShedAuto is like ShedNode, but exempts a handler with AsSent in an application's own server. Nothing shed that application's requests
+// before it was wrapped.
 const (
+	ShedAuto     = "auto"
 	ShedServices = "services"
 	ShedNode     = "node"
 	ShedAll      = "all"
@@ -149,7 +154,7 @@ const (
 )
 
 // newGuard builds the admission control, which applies rate limits and rejects requests under overload. It also returns the probe that
-// measures this process's CPU backlog. The probe is nil unless Shed is ShedNode or ShedAll.
+// measures this process's CPU backlog. The probe is nil unless Shed is ShedAuto, ShedNode or ShedAll.
 func newGuard(p Params) (*guard.Guard, *schedulerBacklogProbe, error) {
 	params := guard.Params{MaxClients: p.MaxClients, Gateways: newGatewayCounter(p.Cluster), ClientAddr: p.TrustedProxies.ClientAddr, Metrics: p.API.Metrics}
 	var probe *schedulerBacklogProbe
@@ -159,7 +164,7 @@ func newGuard(p Params) (*guard.Guard, *schedulerBacklogProbe, error) {
 		// backend could serve.
 		params.Concurrency.Start = 256
 	}
-	if p.Shed == ShedNode || p.Shed == ShedAll {
+	if p.Shed == ShedAuto || p.Shed == ShedNode || p.Shed == ShedAll {
 		params.Node = limit.NewCPULimiter(runtime.GOMAXPROCS(0), func() { probe.startMeasurement() })
 		probe = newSchedulerBacklogProbe(params.Node.AdmitNextBatch)
 	}

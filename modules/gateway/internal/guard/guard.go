@@ -173,6 +173,7 @@ func (g *Guard) acquireConcurrencySlot(ctx context.Context, target string, class
 		g.shed.WithLabelValues(target, class.String()).Inc()
 		g.rejectionsFor(target).shed.Add(1)
 		return nil, status.New(status.Unavailable, "crowded", "this service is overloaded").
+			With(status.DetailHint, fmt.Sprintf("its adaptive limit is now %d requests at once; set gateway.shed to none to lift it", refused.Limit)).
 			With(status.DetailRetryAfter, limit.FormatRetryAfter(refused.RetryAfter))
 	}
 	if err != nil {

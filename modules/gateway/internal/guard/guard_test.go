@@ -173,6 +173,7 @@ func TestLoadShedding(t *testing.T) {
 			if err != nil {
 				require.Equal(t, "crowded", status.From(err).Name())
 				require.NotEmpty(t, status.From(err).Details[status.DetailRetryAfter])
+				require.Regexp(t, "10 requests at once.*gateway.shed", status.From(err).Details[status.DetailHint])
 				break
 			}
 			under = append(under, done)
