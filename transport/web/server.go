@@ -32,6 +32,9 @@ type mountedRequests struct {
 	handler    http.Handler
 	draining   context.Context
 	startDrain context.CancelFunc
+	log        *slog.Logger
+	// http2Warning logs the first preface of HTTP/2, because such a client cannot read the error response.
+	http2Warning sync.Once
 }
 
 // apiHandler is implemented by an API, and by any handler that embeds an API.
@@ -49,7 +52,7 @@ func NewServer(h http.Handler, l Limits, log *slog.Logger) *Server {
 		MaxConns:     l.MaxConns, MaxConnsPerAddress: l.MaxConnsPerAddress, MaxStreams: l.MaxStreams,
 		HTTP2OverTLS: l.HTTP2 == HTTP2OverTLS || l.HTTP2 == HTTP2Always, HTTP2Cleartext: l.HTTP2 == HTTP2Always,
 	}, log)}
-	s.mounted = &mountedRequests{handler: h}
+	s.mounted = &mountedRequests{handler: h, log: log}
 	s.mounted.draining, s.mounted.startDrain = context.WithCancel(context.Background())
 	if servesAPI {
 		d := a.unwrapAPI().dispatcher
@@ -76,7 +79,22 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer s.mounted.End()
+	if r.Method == "PRI" && r.RequestURI == "*" {
+		s.mounted.refuseHTTP2Preface(w, r)
+		return
+	}
 	s.mounted.handler.ServeHTTP(w, r.WithContext(context.WithValue(httpchain.WithHostContext(r.Context()), drainContextKey{}, s.mounted.draining)))
+}
+
+// refuseHTTP2Preface responds to a client that has begun HTTP/2 without TLS, which the application's server does not allow. An
+// h2c.NewHandler inside a module's handler must not get the preface: it would take over the connection, and all requests on that
+// connection would bypass the gateway.
+func (m *mountedRequests) refuseHTTP2Preface(w http.ResponseWriter, r *http.Request) {
+	m.http2Warning.Do(func() {
+		m.log.Warn("refused a client that began with HTTP/2 without TLS, as gRPC clients do",
+			"hint", "allow unencrypted HTTP/2 in Protocols of your http.Server, or put h2c.NewHandler around the node and not inside a module")
+	})
+	WriteRefusal(w, r, http.StatusHTTPVersionNotSupported, "no_http2", "this server does not allow HTTP/2 without TLS")
 }
 
 // InFlight returns how many requests are being served.
