@@ -41,7 +41,7 @@ func TestDatabasePasswordsAreNotPrinted(t *testing.T) {
 			require.NotContains(t, commandOutput(t, nil, args...), "hunter2", "%v", args)
 		}
 	}
-	mistyped := launch(t, t.TempDir(), "--database", database+"?password=hunter2&pool_max_conns=4")
+	mistyped := launch(t, t.TempDir(), "--database", database+"?password=hunter2&timezon=UTC")
 	require.Equal(t, exit.Config, mistyped.Wait())
 	mistyped.AwaitOutput("correct that parameter")
 	mistyped.RequireOutputLacks("hunter2")

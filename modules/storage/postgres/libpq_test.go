@@ -241,3 +241,12 @@ func TestStartUpParameters(t *testing.T) {
 	require.Equal(t, map[string]string{"client_encoding": "utf-8"}, encoded.pgx.RuntimeParams)
 	require.Equal(t, 2*time.Second, c.pgx.ConnectTimeout)
 }
+
+// An application can give its node the address that it gives its own driver.
+func TestParametersOfOtherDriversAreIgnored(t *testing.T) {
+	withoutSettings(t)
+	c, err := Parse("postgres://db/shop?timezone=UTC&pool_max_conns=4&pool_max_conn_lifetime=1h&binary_parameters=yes" +
+		"&disable_prepared_binary_result=yes&default_query_exec_mode=exec&prefer_simple_protocol=true&read_timeout=5s&x-migrations-table=m")
+	require.NoError(t, err)
+	require.Equal(t, map[string]string{"timezone": "UTC"}, c.pgx.RuntimeParams)
+}

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -169,11 +170,22 @@ func (s connectionSettings) intValue(key string) (int, error) {
 	return max(int(n), 0), nil
 }
 
+// otherLibraryParameterPattern matches the parameters of the Go libraries with which an application may share its address. The server
+// would refuse them.
+var otherLibraryParameterPattern = regexp.MustCompile(`^(pool_.*` + // pgxpool
+	`|prefer_simple_protocol|statement_cache_mode|min_read_buffer_size` + // pgx 4
+	`|binary_parameters|disable_prepared_binary_result` + // lib/pq
+	`|dial_timeout|read_timeout|write_timeout` + // bun's pgdriver
+	`|x-.*)$`) // golang-migrate
+
 // isServerParameter reports whether a connection parameter that the driver does not use must be sent to the server. Any key that libpq
-// does not define is a server setting, such as timezone.
+// does not define is a server setting, such as timezone, unless it belongs to another Go library.
 func isServerParameter(key, value string) bool {
 	if key == "client_encoding" { // Go strings are UTF-8, and with any other encoding the server would garble them
 		return strings.EqualFold(strings.ReplaceAll(value, "-", ""), "UTF8")
+	}
+	if otherLibraryParameterPattern.MatchString(key) {
+		return false
 	}
 	return !isLibpqParameter(key) || value != "" && (key == "options" || key == "application_name")
 }
