@@ -76,6 +76,8 @@ func stagingRemedy(err error, module, schema string) string {
 		return ": start module " + module + " once on this database; if it runs with database_prefix, use events.DatabasePrefix; if it was renamed, rebuild this program"
 	case hasCode && coded.SQLState() == "42501": // insufficient_privilege
 		return ": grant this role USAGE on the schema " + schema + " and INSERT on its table holon_staged"
+	case strings.Contains(err.Error(), "there is no parameter $1"), strings.Contains(err.Error(), "expected 9 arguments, got 0"): // server, pgx
+		return ": this transaction does not pass arguments to the database; if it is a bun.Tx, pass tx.Tx"
 	case strings.Contains(err.Error(), "no such table"):
 		return ": PublishIn needs PostgreSQL; on SQLite, use Outbox.Publish"
 	}

@@ -3,12 +3,14 @@ package orms
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"fmt"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/jackc/pgx/v5/stdlib"
 	"github.com/jmoiron/sqlx"
 	_ "github.com/lib/pq"
 	"github.com/stretchr/testify/require"
@@ -41,6 +43,13 @@ func (q pgxQueries) InsertMember(ctx context.Context, name string) error {
 	return err
 }
 
+// formattingTx has the shape of bun.Tx, which puts arguments in place of question marks, and passes none to the driver.
+type formattingTx struct{ *sql.Tx }
+
+func (tx formattingTx) ExecContext(ctx context.Context, query string, _ ...any) (sql.Result, error) {
+	return tx.Tx.ExecContext(ctx, query)
+}
+
 // TestPublishInOnOwnPools commits one transaction of each library, and rolls one back.
 func TestPublishInOnOwnPools(t *testing.T) {
 	t.Parallel()
@@ -56,6 +65,15 @@ func TestPublishInOnOwnPools(t *testing.T) {
 	defer pq.Close()
 	pq.MustExec(`CREATE TABLE members (name text)`)
 	require.ErrorContains(t, events.PublishIn(ctx, pool, signedUp.Fact("pool")), "not a transaction")
+	pgxDB := stdlib.OpenDB(*c)
+	defer pgxDB.Close()
+	for _, db := range []*sql.DB{pq.DB, pgxDB} {
+		tx, err := db.BeginTx(ctx, nil)
+		require.NoError(t, err)
+		err = events.PublishIn(ctx, formattingTx{tx}, signedUp.Fact("bun"))
+		require.NoError(t, tx.Rollback())
+		require.ErrorContains(t, err, "pass tx.Tx")
+	}
 
 	signUps := map[string]func(name string, result error) error{
 		"sqlx on lib/pq": func(name string, result error) error {
