@@ -28,3 +28,18 @@ func TestOwnServerWithoutHTTP2(t *testing.T) {
 	}
 	require.Equal(t, 1, strings.Count(log.String(), "h2c.NewHandler"))
 }
+
+// emptyResponseRouter is a ProxyRouter whose handler writes nothing, as many health checks do.
+type emptyResponseRouter struct{}
+
+func (emptyResponseRouter) Find(*http.Request) *web.ProxyRoute {
+	return &web.ProxyRoute{Name: "app", Module: true, AsSent: true, Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})}
+}
+
+func TestEmptyResponseOfAHandlerCountsAsSuccess(t *testing.T) {
+	t.Parallel()
+	e := newTestAPI(t, func(*web.API) {})
+	e.SetProxyRouter(emptyResponseRouter{})
+	e.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/health", nil))
+	require.Equal(t, 1, e.metricValue(t, "holon_http_requests_total", map[string]string{"method": "GET", "route": "app", "code": "200"}))
+}

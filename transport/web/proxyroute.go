@@ -170,13 +170,16 @@ func (d *dispatcher) serveProxyRoute(w *response, r *http.Request, p *ProxyRoute
 	if !d.customConventions && p.Token {
 		r = d.conventions.attachToRequest(r) // Identify needs the log, and whether its hints may name the sign-in route
 	}
-	if !p.Module || !d.conventions.errors.isCustom() {
+	if p.Module && d.conventions.errors.isCustom() {
+		s := &problemConverter{ResponseWriter: w}
+		p.Handler.ServeHTTP(s, r)
+		s.sendConvertedError(r, d.conventions)
+	} else {
 		p.Handler.ServeHTTP(w, r)
-		return
 	}
-	s := &problemConverter{ResponseWriter: w}
-	p.Handler.ServeHTTP(s, r)
-	s.sendConvertedError(r, d.conventions)
+	if w.status == 0 {
+		w.prepareHeaders(http.StatusOK) // net/http is about to send this status, and the statistics take 0 for a panic
+	}
 }
 
 // serveModule serves a request with the routes of the named module only.
