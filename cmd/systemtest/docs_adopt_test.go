@@ -54,7 +54,25 @@ func (c calendar) routes() http.Handler {
 			http.Error(w, err.Error(), http.StatusInternalServerError)
 		}
 	})
-	return mux
+	return withLanguage(reportPattern(mux))
+}
+
+func reportPattern(mux *http.ServeMux) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, pattern := mux.Handler(r)
+		w.Header().Set("X-Holon-Route", pattern)
+		mux.ServeHTTP(w, r)
+	})
+}
+
+type languageKey struct{}
+
+// withLanguage passes on a copy of the request, as most middleware does.
+func withLanguage(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		ctx := context.WithValue(r.Context(), languageKey{}, r.Header.Get("Accept-Language"))
+		next.ServeHTTP(w, r.WithContext(ctx))
+	})
 }
 
 func (c calendar) plan(ctx context.Context, p party) error {
