@@ -187,6 +187,9 @@ var errNoTrustedKey = errors.New("the node there has no trusted key, and unencry
 // WriteToAddress encrypts a packet with a key that the receiver accepts, and sends it. It sends a packet unencrypted only if
 // trust.PeerAuth allows that for the address.
 func (t *AuthTransport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
+	if t.isShutDown() {
+		return time.Time{}, net.ErrClosed
+	}
 	keys, known := t.peers.KeysOf(a.Name)
 	plaintextAllowed := t.auth.AllowsPlaintext(a.Addr)
 	if !known && !plaintextAllowed {
@@ -219,7 +222,7 @@ func (t *AuthTransport) DialTimeout(addr string, timeout time.Duration) (net.Con
 }
 
 func (t *AuthTransport) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
-	if t.readCtx.Err() != nil { // memberlist does not wait for its probes, and one must not read the credentials of a node that has stopped
+	if t.isShutDown() {
 		return nil, net.ErrClosed
 	}
 	ctx, cancel := context.WithTimeout(t.readCtx, timeout)
@@ -232,6 +235,10 @@ func (t *AuthTransport) DialAddressTimeout(a memberlist.Address, timeout time.Du
 	}
 	return t.auth.Dial(dial)(ctx, "tcp", a.Addr)
 }
+
+// isShutDown reports whether Shutdown has closed the ports. memberlist does not wait for its probes, and one must not read the
+// credentials of a node that has stopped.
+func (t *AuthTransport) isShutDown() bool { return t.readCtx.Err() != nil }
 
 // Shutdown closes the ports before it stops reading, because memberlist's transport would block forever on input that is not read.
 func (t *AuthTransport) Shutdown() error {
