@@ -4,6 +4,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 
 	"connectrpc.com/connect"
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
@@ -14,6 +15,8 @@ import (
 
 // GRPCStatus lets a method of a grpc-go server return the error as it is. The client gets the code, the message and the hint, but not
 // the cause. An ErrorInfo in the status's details has the error's name, and a BadRequest has the fields of [Error.WithField].
+//
+// If the method wraps the error, grpc-go keeps the code, but sends the whole text with the cause.
 func (e *Error) GRPCStatus() *grpcstatus.Status {
 	e = From(e)
 	s := grpcstatus.New(e.Code.GRPC(), e.messageWithHint())
@@ -42,11 +45,13 @@ func (e *Error) As(target any) bool {
 	return true
 }
 
+// messageWithHint returns the message of a gRPC status. grpc-go panics if a status with details has invalid UTF-8.
 func (e *Error) messageWithHint() string {
+	message := e.Message
 	if hint := e.Details[DetailHint]; hint != "" {
-		return e.Message + " (" + hint + ")"
+		message += " (" + hint + ")"
 	}
-	return e.Message
+	return strings.ToValidUTF8(message, "\uFFFD")
 }
 
 // grpcDetails returns the error's name and fields as the standard details of a gRPC status.

@@ -44,6 +44,12 @@ func TestErrorKeepsItsMeaningInGRPCAndConnect(t *testing.T) {
 	}
 }
 
+func TestGRPCStatusCanBeEncodedWhateverItsText(t *testing.T) {
+	t.Parallel()
+	_, err := proto.Marshal(status.New(status.NotFound, "", "no %s", "\xff").WithField("\xff", "\xff").GRPCStatus().Proto())
+	require.NoError(t, err)
+}
+
 func TestNilErrorIsInternalInGRPCAndConnect(t *testing.T) {
 	t.Parallel()
 	var typedNil *status.Error
