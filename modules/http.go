@@ -94,7 +94,8 @@ type HTTP struct {
 	// Prefix /, the handler also gets the gateway's own paths, such as /health.
 	AsSent bool
 	// GRPC lists the full names of the services that the handler serves by gRPC, gRPC-Web or Connect, such as "helloworld.Greeter". The
-	// handler gets their paths too, so Prefix may be empty. A *grpc.Server is an http.Handler. Timeout does not apply to calls.
+	// handler gets their paths too, so Prefix may be empty. A *grpc.Server is an http.Handler. Timeout does not apply to calls,
+	// and MaxBody limits each message.
 	GRPC []string
 	// Needs is like the part [Needs]. The modules whose clients the Handler constructor takes need not be listed.
 	Needs []string

@@ -16,13 +16,13 @@ func FuzzCounter(f *testing.F) {
 		var complete int
 		var largest int64
 		rest := body
-		for len(rest) >= prefixSize {
+		for len(rest) >= PrefixSize {
 			length := int64(binary.BigEndian.Uint32(rest[1:]))
 			largest = max(largest, length)
-			if length > int64(len(rest)-prefixSize) {
+			if length > int64(len(rest)-PrefixSize) {
 				break
 			}
-			rest = rest[prefixSize+length:]
+			rest = rest[PrefixSize+length:]
 			complete++
 		}
 

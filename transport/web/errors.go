@@ -58,7 +58,7 @@ func writeProblem(w http.ResponseWriter, r *http.Request, p *Problem) {
 	case p.Status >= http.StatusInternalServerError || p.Status == http.StatusRequestTimeout:
 		state.reason = p.Detail // the detail of other client errors may contain personal data
 	}
-	if grpcwire.IsCall(r) {
+	if grpcwire.IsCall(r) || hasBegunMessages(w) {
 		writeCallError(w, r, p)
 		return
 	}

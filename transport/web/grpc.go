@@ -79,15 +79,25 @@ func writeCallError(w http.ResponseWriter, r *http.Request, p *Problem) {
 	if seconds, err := strconv.Atoi(p.header.Get("Retry-After")); err == nil && isGRPC(r) {
 		e.Metadata.Set("Grpc-Retry-Pushback-Ms", strconv.Itoa(1000*seconds))
 	}
-	resp := findWriter[*response](w)
-	if resp != nil {
+	if resp := findWriter[*response](w); resp != nil {
 		resp.state.grpc = grpcResult{int16(p.Status), uint8(e.Code)}
 	}
-	if resp != nil && resp.status >= http.StatusOK {
+	if hasBegun(w) {
 		e.WriteEnd(w)
 		return
 	}
 	e.Write(w, r)
+}
+
+// hasBegun reports whether the final headers of a response have been written.
+func hasBegun(w http.ResponseWriter) bool {
+	resp := findWriter[*response](w)
+	return resp != nil && resp.status >= http.StatusOK
+}
+
+// hasBegunMessages reports whether a response has begun in a protocol of calls, whatever its request looked like.
+func hasBegunMessages(w http.ResponseWriter) bool {
+	return hasBegun(w) && grpcwire.ProtocolOf(w.Header()) != grpcwire.Unframed
 }
 
 // checkProtocol returns an error response if the request and the route disagree on whether to use gRPC, and nil otherwise.

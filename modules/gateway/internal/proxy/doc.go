@@ -46,22 +46,26 @@
 //
 // # gRPC
 //
-// A gRPC call shares authentication, rate limits and the choice of an instance with other requests. The other parts are separate:
-//   - grpc.go sends the call, forwards the response, and judges the instance by the status in the trailers.
+// One forwarder serves the calls of routes with grpc: true and those of modules, which may also use gRPC-Web and Connect. A call shares
+// authentication, rate limits and the choice of an instance with other requests. The other parts are separate:
+//   - grpcCall (grpc.go) passes the call to a module's handler in this process, or sends it by HTTP/2. It then judges the instance.
 //   - http2Pool (http2pool.go) keeps the HTTP/2 connections, and combines their writes.
-//   - grpc_stream.go forwards the request as it arrives, and keeps its first 64 KiB for another attempt. It also checks each call once a
-//     second. When the gateway stops or the caller loses access, it ends the call between two messages.
+//   - replayableBody (grpc_request.go) forwards the request as it arrives, limits its size, and keeps its start for another attempt.
+//   - callWriter (grpc_response.go) passes the response on, and finds its status.
+//   - grpcCallWatcher (grpc_watcher.go) checks each call once a second. When the gateway stops or the caller loses access, it ends the
+//     call between two messages.
+//
+// A module's methods are known from their descriptors (grpc_method.go). For a service, the gateway must guess which ones are streams.
 //
 // # Handler modules
 //
 // Every gateway has a route for the prefix of each handler module (handlerRoutes in package edge). Its requests take the same steps as
-// requests to a service. If the handler runs on another node, upstreamRequest picks the node and sends HTTP/1.1 to its node port. Package
-// transport/adapter describes that hop, and when a retry is safe.
+// requests to a service. If the handler runs on another node, upstreamRequest picks the node and sends the request to its node port.
+// Package transport/adapter describes that hop, and when a retry is safe.
 //
 // A handler in this process runs in a new goroutine for each request, which costs about two microseconds. The client thus gets a response
 // when the timeout expires, whatever the handler does, just as with a handler on another node. handler_module_test.go runs an unmodified
 // application both ways, and compares everything that the application and its client see.
 //
-// A request without a timeout needs no such goroutine (direct.go). That covers a public handler with AsSent, and the calls of a module's
-// gRPC services (module_call.go). Those calls do not use grpc.go, which must guess what a service's methods are, and knows no Connect.
+// A request without a timeout needs no such goroutine. That covers a public handler with AsSent (direct.go), and gRPC calls.
 package proxy

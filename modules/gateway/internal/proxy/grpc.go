@@ -47,7 +47,7 @@ func (g *grpcForwarder) newCall(w http.ResponseWriter, r *http.Request) *grpcCal
 	if method != nil {
 		web.SetRoutePattern(w, "/"+string(method.Parent().FullName())+"/"+string(method.Name()))
 	}
-	return &grpcCall{forwarder: g, unary: isUnaryModuleCall(r, method), hasDescriptor: method != nil}
+	return &grpcCall{forwarder: g, unary: isUnaryModuleCall(r, method), hasDescriptor: method != nil, limitsEachMessage: isClientStream(g.route, r, method)}
 }
 
 // grpcCall is the state of one forwarded call.
@@ -65,8 +65,10 @@ type grpcCall struct {
 	// unary is true if the method is known to take one request message and to return one response message. hasDescriptor is true if
 	// the program has the descriptor of a module's method.
 	unary, hasDescriptor bool
-	body                 *replayableBody
-	response             callWriter
+	// limitsEachMessage is true if the route's limit on bodies applies to each message, and not to all together.
+	limitsEachMessage bool
+	body              *replayableBody
+	response          callWriter
 	// headersSent is true once the headers of the current attempt have been written.
 	headersSent atomic.Bool
 	// attempt identifies the instance whose response goes to the client, so that the result can be reported to the load balancer.
@@ -87,31 +89,48 @@ func (c *grpcCall) serve(w http.ResponseWriter, r *http.Request, principal contr
 		ctx, stop = context.WithDeadline(ctx, c.deadline)
 		defer stop()
 	}
+	c.ctx = ctx
+	c.body = c.newBody(cancel)
+	c.body.start(w, r) // before the concurrency limit, so that a client that sends slowly does not occupy a slot
+	defer c.body.close(w)
 	done, err := g.admission.EnterProxied(ctx, r, g.route, principal)
 	if err != nil {
+		c.body.closeConnIfUnread(w.Header())
 		web.WriteProblem(w, r, err)
 		return
 	}
-	c.ctx = ctx
-	c.body = newReplayableBody(w, r, g.route.BodyLimit(), cancel)
-	defer c.body.close(w)
-	c.watcher = grpcCallWatcher{clientCtx: r.Context(), body: c.body, timeout: g.route.Timeout, cancel: cancel, guessesStreams: !g.route.ToHandler}
-	c.watcher.start(done)
+	c.watcher = grpcCallWatcher{clientCtx: r.Context(), body: c.body, timeout: g.route.Timeout, cancel: cancel, release: done}
 	defer c.watcher.close()
 	if !c.unary {
 		c.watcher.releaseConcurrencySlot(0)
 	}
-	defer g.authorizer.reauthorize(r, c.watcher.cancelAtMessageBoundary)()
 	c.upstream = upstreamRequest{service: g.service, repeatable: isSafeToRetry(g.route, r), clientCtx: r.Context(), grpcCall: c,
 		isStream: g.route.ToHandler && !c.unary}
-	if c.upstream.isStream {
+	stop := cancel // a module's call can end at any time, because the client gets only whole messages
+	switch {
+	case !g.route.ToHandler:
+		c.watcher.startChecks()
+		stop = c.watcher.cancelAtMessageBoundary
+	case c.upstream.isStream:
 		defer web.OnDrain(r.Context(), func() { cancel(errGatewayStopping) })()
 	}
+	defer g.authorizer.reauthorize(r, stop)()
 	c.state = requestState{principal: principal, requestID: w.Header().Get(web.RequestIDHeader), upstream: &c.upstream, in: r}
 	c.state.begin(g.route, r)
 	defer c.state.recordCallMetrics(0, nil)
 	c.response = callWriter{ResponseWriter: w, call: c}
 	c.forward(w, r.WithContext(ctx))
+}
+
+// newBody returns the call's request body, which has not been started.
+func (c *grpcCall) newBody(cancel context.CancelCauseFunc) *replayableBody {
+	g := c.forwarder
+	body := &replayableBody{limit: g.route.BodyLimit(), limitsEachMessage: c.limitsEachMessage, arrivesAtOnce: c.hasDescriptor && c.unary,
+		maxBuffer: maxBufferedBody, cancel: cancel}
+	if g.route.ToHandler && !g.service.prefersLocalHandler() {
+		body.maxBuffer = maxBufferForNode
+	}
+	return body
 }
 
 // parseDeadline reads the client's grpc-timeout, if it has sent one.
@@ -167,10 +186,14 @@ func (c *grpcCall) forward(w http.ResponseWriter, r *http.Request) {
 
 // exchange passes the request to a module's handler in this process, or else to an instance. It writes the response to c.response.
 func (c *grpcCall) exchange(r *http.Request) error {
+	if err := context.Cause(c.ctx); err != nil {
+		return err
+	}
 	service := c.forwarder.service
 	out := c.forwarder.rewriter.outgoingRequest(r, r.Header) // no copy: the original headers are not needed again
 	out.RequestURI = ""
 	out.Close = false // the connection is shared with other calls
+	out.Trailer = nil // calls have none, and c.body may be writing to the client's map
 	delete(out.Header, "Connection")
 	delete(out.Header, "Upgrade")
 	if !c.forwarder.route.ToHandler {
@@ -222,7 +245,7 @@ func (c *grpcCall) serveLocally(out *http.Request) (served bool, err error) {
 func (c *grpcCall) beginResponse(w http.ResponseWriter, httpStatus int) {
 	route, h := c.forwarder.route, w.Header()
 	if route.ToHandler {
-		c.watcher.releaseConcurrencySlot(httpStatus) // a method's own status says nothing about the load
+		c.watcher.releaseConcurrencySlot(http.StatusOK) // a method's own status says nothing about the load
 		c.state.recordCallMetrics(httpStatus, h)
 		recordHandlerReport(w, route, h, !c.hasDescriptor)
 	}
@@ -237,23 +260,24 @@ func (c *grpcCall) beginResponse(w http.ResponseWriter, httpStatus int) {
 const maxGRPCRefusals = 3
 
 // send sends a gRPC call to the instance in out.URL. It retries if the instance refuses the stream or is closing the connection. sent
-// is false only if the instance has certainly not processed the call. If the instance responds slowly, send starts a background check
-// for a hung process.
+// is false only if the instance has certainly not processed the call. If a service responds slowly, send starts a background check for
+// a hung process. The cluster does that for nodes.
 func (c *grpcCall) send(out *http.Request) (resp *http.Response, sent bool, err error) {
 	trace := &httptrace.ClientTrace{WroteHeaders: func() { c.headersSent.Store(true) }}
 	if c.forwarder.route.ToHandler {
 		interim := &interimWriter{ResponseWriter: c.response.ResponseWriter, request: c.state.in}
 		defer interim.stop()
 		trace.Got1xxResponse = interim.clearDeadline
+	} else {
+		target := c.upstream.target
+		slow := time.AfterFunc(balance.HangThreshold, func() { c.upstream.service.checkUnresponsive(target) })
+		defer func() {
+			if slow.Stop() && err != nil && c.ctx.Err() != nil {
+				c.upstream.service.checkUnresponsive(target)
+			}
+		}()
 	}
 	out = out.WithContext(httptrace.WithClientTrace(c.ctx, trace))
-	target := c.upstream.target
-	slow := time.AfterFunc(balance.HangThreshold, func() { c.upstream.service.checkUnresponsive(target) })
-	defer func() {
-		if slow.Stop() && err != nil && c.ctx.Err() != nil {
-			c.upstream.service.checkUnresponsive(target)
-		}
-	}()
 	for range maxGRPCRefusals {
 		if out.Body = c.body.readerFromStart(); out.Body == nil {
 			break
@@ -316,6 +340,9 @@ func (c *grpcCall) handleResponse(attempt balance.Attempt, resp *http.Response) 
 	}
 	c.attempt = attempt
 	attempt.MarkResponding()
+	if c.upstream.isStream {
+		attempt.MarkHealthy() // the stream may not end for hours
+	}
 	c.body.disableReplay()
 	c.watcher.setUpstreamAttempt(attempt)
 	return false
@@ -471,7 +498,7 @@ func (c *grpcCall) writeError(w http.ResponseWriter, r *http.Request, err error)
 	case errors.Is(context.Cause(c.ctx), errGatewayStopping):
 		return refusal(http.StatusServiceUnavailable, errStopping.Name(), errStopping.Message)
 	case wrapsErrorType[*http.MaxBytesError](context.Cause(c.ctx)):
-		return problem(c.forwarder.errors.tooLargeError("a message of the call"))
+		return problem(c.forwarder.errors.tooLargeError(c.body.limitedPart()))
 	case isGatewayErr:
 		return refusal(gatewayErr.httpStatus, gatewayErr.code, gatewayErr.detail)
 	case isNoInstance && c.ctx.Err() == nil:
@@ -482,10 +509,10 @@ func (c *grpcCall) writeError(w http.ResponseWriter, r *http.Request, err error)
 		return problem(status.New(status.Canceled, "", "the client went away"))
 	case errors.Is(err, errRefusedNoReplay):
 		return problem(status.New(status.Unavailable, "service_unavailable", "service %s is not available: %v", name, err))
-	case strings.Contains(err.Error(), "header list larger"):
-		return refusal(http.StatusInternalServerError, "bad_gateway", "service "+name+" "+c.forwarder.errors.describeBadResponse(err))
 	case c.forwarder.route.ToHandler:
 		return problem(status.New(status.Unavailable, "service_unavailable", "module %s stopped, moved or failed during the call, which may have taken effect", c.forwarder.route.Service))
+	case strings.Contains(err.Error(), "header list larger"):
+		return refusal(http.StatusInternalServerError, "bad_gateway", "service "+name+" "+c.forwarder.errors.describeBadResponse(err))
 	}
 	switch code := http2ResetCode(err); code {
 	case http2.ErrCodeNo:

@@ -44,6 +44,18 @@ func isUnaryModuleCall(r *http.Request, method protoreflect.MethodDescriptor) bo
 	return !method.IsStreamingClient() && !method.IsStreamingServer()
 }
 
+// isClientStream reports whether r calls a module's method that may take any number of messages. Such a request has no limit on its total
+// size, so a client must not be able to make a request to another handler look like one. The path must name a listed service, at the root
+// or directly below the route's prefix.
+func isClientStream(route *routes.CompiledRoute, r *http.Request, method protoreflect.MethodDescriptor) bool {
+	if grpcwire.ProtocolOf(r.Header) == grpcwire.Unframed || (method != nil && !method.IsStreamingClient()) {
+		return false
+	}
+	prefix, service := path.Split(path.Dir(r.URL.Path))
+	isAtStart := prefix == "/" || prefix+"{rest...}" == route.Path
+	return isAtStart && slices.Contains(route.GRPCServices, service)
+}
+
 // isBidirectionalConnect reports whether r calls a method by Connect that streams in both directions.
 func isBidirectionalConnect(r *http.Request) bool {
 	if grpcwire.ProtocolOf(r.Header) != grpcwire.ConnectStream {

@@ -10,28 +10,38 @@ import (
 	"holon/internal/grpcwire"
 )
 
-// initialReplayBuffer is the initial size, in bytes, of a replayableBody's buffer. Most calls send less.
-const initialReplayBuffer = 512
+const (
+	// initialReplayBuffer is the initial size, in bytes, of a replayableBody's buffer. Most calls send less.
+	initialReplayBuffer = 512
+	// maxBufferForNode is more than net/http can take of a request that another node does not read. So a call that a node refuses can
+	// always go to the next.
+	maxBufferForNode = 1 << 20
+)
 
-// replayableBody is the request body of a gRPC call. It passes each chunk on as it arrives, and keeps up to maxBufferedBody bytes for a
-// retry.
+// replayableBody is the request body of a call. It passes each chunk on as it arrives, and keeps the first bytes for a retry.
 //
 // A separate goroutine reads from the client, so that a Read by net/http can be interrupted. net/http cannot end a failed attempt
 // while its Read is blocked, and a client may be idle for hours.
 type replayableBody struct {
+	// limit is the largest size in bytes of the body, or with limitsEachMessage of each message. It is 0 if there is none.
+	limit             int64
+	limitsEachMessage bool
+	// arrivesAtOnce is true if the client sends the whole body without waiting for a response.
+	arrivesAtOnce bool
+	// maxBuffer is how many bytes are kept for a retry.
+	maxBuffer int
+	// cancel ends the call if the body breaks off or exceeds its limit. A method must not appear to have received it whole.
+	cancel context.CancelCauseFunc
+
 	source  io.ReadCloser
 	filling sync.WaitGroup
 	// isHTTP1 is true if the body arrives by HTTP/1.x. isFramed is false if the whole body is one message without a prefix.
 	isHTTP1, isFramed bool
-	// maxMessage limits each message, in bytes. It is 0 if there is no limit.
-	maxMessage int64
-	// cancel ends the call if the body breaks off or has too large a message. A method must not appear to have received it whole.
-	cancel context.CancelCauseFunc
 
 	mu      sync.Mutex
 	changed sync.Cond
 	// buffer holds the gRPC request's bytes from the client. buffer[sent:] has not been sent to the current upstream instance yet.
-	// Only readFromClient moves or overwrites bytes.
+	// Only ensureSpace moves bytes, and only readOnce writes them.
 	buffer []byte
 	sent   int
 	// replayable is true while the body can be sent again: the buffer still has the first byte, and no response has been accepted.
@@ -45,21 +55,54 @@ type replayableBody struct {
 	current  *replayableBodyReader
 }
 
-// newReplayableBody starts to read the body of r. The caller must call close.
-func newReplayableBody(w http.ResponseWriter, r *http.Request, maxMessage int64, cancel context.CancelCauseFunc) *replayableBody {
-	b := &replayableBody{source: r.Body, replayable: true, maxMessage: maxMessage, cancel: cancel,
-		isHTTP1: r.ProtoMajor == 1, isFramed: grpcwire.ProtocolOf(r.Header) != grpcwire.Unframed}
+// start begins to read the body of r. The caller has set the fields above source, and must call close.
+func (b *replayableBody) start(w http.ResponseWriter, r *http.Request) {
+	b.source = r.Body
+	b.isHTTP1 = r.ProtoMajor == 1
+	b.isFramed = grpcwire.ProtocolOf(r.Header) != grpcwire.Unframed
+	b.replayable = true
 	b.changed.L = &b.mu
-	if r.ContentLength == 0 {
-		b.err = io.EOF
-		b.endedAt = time.Now()
-		return b
+	switch {
+	case r.ContentLength == 0:
+		b.err = b.accept(nil, io.EOF)
+	case b.exceedsLimit(r.ContentLength):
+		b.err = b.accept(nil, &http.MaxBytesError{Limit: b.limit})
+	case b.arrivesAtOnce:
+		b.readStart()
+	}
+	if b.err != nil {
+		return
 	}
 	if b.isHTTP1 {
 		_ = http.NewResponseController(w).EnableFullDuplex() // a writer without this feature discards nothing
 	}
 	b.filling.Go(b.readFromClient)
-	return b
+}
+
+// readStart reads up to maxBufferedBody bytes. Most bodies end before that, and then need no goroutine.
+func (b *replayableBody) readStart() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for b.err == nil && b.received < maxBufferedBody && b.ensureSpace() {
+		b.readOnce()
+	}
+}
+
+// exceedsLimit reports whether a body of the given size, with the messages so far, is too large. The caller holds mu.
+func (b *replayableBody) exceedsLimit(size int64) bool {
+	if b.isFramed {
+		size -= grpcwire.PrefixSize
+	}
+	isTotalOver := !b.limitsEachMessage && size > b.limit
+	return b.limit > 0 && (isTotalOver || b.messages.Largest > b.limit)
+}
+
+// limitedPart names what the limit applies to, for an error.
+func (b *replayableBody) limitedPart() string {
+	if b.limitsEachMessage {
+		return "a message of the call"
+	}
+	return "the request body"
 }
 
 // readFromClient reads the client's body into the buffer until the body ends or is closed.
@@ -67,31 +110,34 @@ func (b *replayableBody) readFromClient() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for b.err == nil {
-		if !b.ensureSpace() {
+		if b.ensureSpace() {
+			b.readOnce()
+		} else {
 			b.changed.Wait()
-			continue
 		}
-		free := b.buffer[len(b.buffer):cap(b.buffer)]
-		b.mu.Unlock()
-		n, err := b.source.Read(free)
-		b.mu.Lock()
-		if b.err == nil {
-			b.err = b.accept(free[:n], err)
-		}
-		b.changed.Broadcast()
 	}
+}
+
+// readOnce reads from the client into the free part of the buffer. The caller holds mu, which is released during the read.
+func (b *replayableBody) readOnce() {
+	free := b.buffer[len(b.buffer):cap(b.buffer)]
+	b.mu.Unlock()
+	n, err := b.source.Read(free)
+	b.mu.Lock()
+	if b.err == nil {
+		b.err = b.accept(free[:n], err)
+	}
+	b.changed.Broadcast()
 }
 
 // accept adds the bytes of one read to the buffer, and returns the error that ends the body, if any. The caller holds mu.
 func (b *replayableBody) accept(read []byte, err error) error {
 	b.received += int64(len(read))
-	largest := b.received
 	if b.isFramed {
 		b.messages.Consume(read)
-		largest = b.messages.Largest
 	}
-	if b.maxMessage > 0 && largest > b.maxMessage {
-		err = &http.MaxBytesError{Limit: b.maxMessage}
+	if b.exceedsLimit(b.received) {
+		err = &http.MaxBytesError{Limit: b.limit}
 	}
 	if err != nil && err != io.EOF {
 		err = &clientError{err}
@@ -108,15 +154,18 @@ func (b *replayableBody) accept(read []byte, err error) error {
 // ensureSpace grows or reuses the buffer if it is full. It returns false if the buffer has its maximum size and the current attempt
 // has not read all of it. The caller holds mu.
 func (b *replayableBody) ensureSpace() bool {
-	switch size := cap(b.buffer); {
+	size := cap(b.buffer)
+	restOfMessage := int(min(b.messages.PayloadLeft, int64(b.maxBuffer)))
+	switch {
 	case len(b.buffer) < size:
-	case b.sent == size && size > 0 && (!b.replayable || size >= maxBufferedBody):
+	case b.sent == size && size > 0 && (!b.replayable || size >= b.maxBuffer):
 		b.buffer, b.sent, b.replayable = b.buffer[:0], 0, false
-		if b.messages.PayloadLeft > int64(size) && size < maxBufferedBody {
+		if restOfMessage > size && size < maxBufferedBody {
 			b.buffer = make([]byte, 0, maxBufferedBody)
 		}
-	case size < maxBufferedBody:
-		b.buffer = append(make([]byte, 0, min(max(4*size, initialReplayBuffer, size+int(min(b.messages.PayloadLeft, maxBufferedBody))+1), maxBufferedBody)), b.buffer...)
+	case size < b.maxBuffer:
+		wanted := max(4*size, initialReplayBuffer, size+restOfMessage+1)
+		b.buffer = append(make([]byte, 0, min(wanted, b.maxBuffer)), b.buffer...)
 	default:
 		return false
 	}

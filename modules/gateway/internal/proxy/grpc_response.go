@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/http"
 	"net/textproto"
-	"slices"
 	"strings"
 	"sync"
 
@@ -28,6 +27,8 @@ type callWriter struct {
 	httpStatus   int
 	trailersOnly bool
 	protocol     grpcwire.Protocol
+	// announced holds the names of the trailers that a handler will set as headers.
+	announced []string
 	// partial holds the bytes of a module's message that is still incomplete. However its node fails, the call can then end with a
 	// status. A service's messages are not held, because the gateway cannot trust their size.
 	partial bytes.Buffer
@@ -56,6 +57,10 @@ func (w *callWriter) WriteHeader(httpStatus int) {
 	if w.protocol != grpcwire.Unframed { // clients would treat these headers as metadata
 		h["Date"] = nil
 		h["Content-Length"] = nil
+	}
+	if w.protocol == grpcwire.GRPC { // the same holds for this one, and HTTP/2 does not need it
+		w.announced = h["Trailer"]
+		delete(h, "Trailer")
 	}
 	w.call.beginResponse(w, httpStatus)
 	w.ResponseWriter.WriteHeader(httpStatus)
@@ -125,12 +130,29 @@ func (w *callWriter) finish() error {
 	if w.protocol == grpcwire.Unframed {
 		return nil
 	}
-	h := w.Header()
-	w.code, w.hasStatus = grpcwire.ParseStatus(slices.Concat(h[http.TrailerPrefix+grpcwire.StatusHeader], h[grpcwire.StatusHeader]))
+	w.markAnnouncedTrailers()
+	w.code, w.hasStatus = grpcwire.ParseStatus(w.Header()[http.TrailerPrefix+grpcwire.StatusHeader])
 	if !w.hasStatus {
 		return w.call.nonGRPCResponseError(http.StatusInternalServerError, "ended its response without a grpc-status")
 	}
+	if w.code == codes.OK && w.partial.Len() > 0 {
+		w.hasStatus = false
+		return w.call.nonGRPCResponseError(http.StatusInternalServerError, "ended its response inside a message")
+	}
 	return nil
+}
+
+// markAnnouncedTrailers has net/http send the trailers whose announcement WriteHeader has removed.
+func (w *callWriter) markAnnouncedTrailers() {
+	h := w.Header()
+	for _, line := range w.announced {
+		for name := range strings.SplitSeq(line, ",") {
+			name = http.CanonicalHeaderKey(strings.TrimSpace(name))
+			if values := h[name]; values != nil {
+				h[http.TrailerPrefix+name] = values
+			}
+		}
+	}
 }
 
 // prepareForError removes any status that the upstream has set, so that the gateway can send its own. A response that has no messages

@@ -17,15 +17,14 @@ const callCheckInterval = time.Second
 // grpcCallWatcher supervises a gRPC call, which may be a stream that lasts for days. Once a call turns out to be long, it no longer
 // counts toward the concurrency limit. If the call has to stop, the watcher ends it between two messages. After a partial message,
 // clients would report an internal error in place of the real status.
+//
+// A call to a module needs no checks, because its method is known. Its watcher only counts messages, and holds the slot.
 type grpcCallWatcher struct {
 	clientCtx context.Context
 	body      *replayableBody
 	// timeout is the route's timeout.
 	timeout time.Duration
 	cancel  context.CancelCauseFunc
-	// guessesStreams is true for a call to a service, whose methods the gateway does not know. The watcher then also decides when the
-	// call must end for a shutdown.
-	guessesStreams bool
 
 	mu    sync.Mutex
 	timer *time.Timer
@@ -46,11 +45,10 @@ type grpcCallWatcher struct {
 	stopCause error
 }
 
-// start begins the periodic checks. The caller has set the fields above mu.
-func (w *grpcCallWatcher) start(releaseSlot func(httpStatus int)) {
+// startChecks begins the periodic checks, which guess whether the call is a stream.
+func (w *grpcCallWatcher) startChecks() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.release = releaseSlot
 	w.timer = time.AfterFunc(callCheckInterval, w.checkLongRunningCall)
 }
 
@@ -66,7 +64,7 @@ func (w *grpcCallWatcher) checkLongRunningCall() {
 		w.cancel(w.stopCause) // the current message did not complete in time
 		return
 	}
-	if w.guessesStreams && w.stopOnDrain == nil {
+	if w.stopOnDrain == nil {
 		w.stopOnDrain = web.OnDrain(w.clientCtx, func() {
 			w.mu.Lock()
 			defer w.mu.Unlock()
@@ -167,7 +165,9 @@ func (w *grpcCallWatcher) close() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.ended = true
-	w.timer.Stop()
+	if w.timer != nil {
+		w.timer.Stop()
+	}
 	w.releaseConcurrencySlotLocked(0)
 	if w.stopOnDrain != nil {
 		w.stopOnDrain()

@@ -41,6 +41,8 @@ var errNoHTTP2 = errors.New("it does not speak HTTP/2 (check the port, and wheth
 type http2Pool struct {
 	dialPlain, dialTLS dialFunc
 	pingAfter          time.Duration
+	// maxHeaderBytes limits the headers of a response, and its trailers.
+	maxHeaderBytes int64
 	// ctx is canceled by close, which aborts the running dials.
 	ctx     context.Context
 	cancel  context.CancelFunc
@@ -68,7 +70,8 @@ func newHTTP2Pool(dial dialFunc, roots *x509.CertPool) *http2Pool {
 		}
 		return c, err
 	}
-	p := &http2Pool{pingAfter: pingAfter, dialPlain: plain, dialTLS: withTLS(plain, roots, http2.NextProtoTLS), conns: map[origin][]*http.ClientConn{}, dials: map[origin]*pendingDial{}}
+	p := &http2Pool{pingAfter: pingAfter, maxHeaderBytes: maxResponseHeaderBytes, dialPlain: plain, dialTLS: withTLS(plain, roots, http2.NextProtoTLS),
+		conns: map[origin][]*http.ClientConn{}, dials: map[origin]*pendingDial{}}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	return p
 }
@@ -155,7 +158,7 @@ func (p *http2Pool) open(ctx context.Context, scheme, address string) (*http.Cli
 	conn := &http2HandshakeConn{Conn: newWriteBatchingConn(raw), result: make(chan error, 1)}
 	t := &http.Transport{
 		DialContext: func(context.Context, string, string) (net.Conn, error) { return conn, nil },
-		Protocols:   new(http.Protocols), IdleConnTimeout: http2IdleTimeout, DisableCompression: true, MaxResponseHeaderBytes: maxResponseHeaderBytes,
+		Protocols:   new(http.Protocols), IdleConnTimeout: http2IdleTimeout, DisableCompression: true, MaxResponseHeaderBytes: p.maxHeaderBytes,
 		HTTP2: &http.HTTP2Config{SendPingTimeout: p.pingAfter, MaxReceiveBufferPerStream: streamWindow},
 	}
 	t.Protocols.SetUnencryptedHTTP2(true) // dial has already added TLS, if any

@@ -38,7 +38,10 @@ const (
 	// maxNodeHeaderBytes limits the response headers from a module's http.Handler on another node. It is generous, because the same
 	// handler has no limit when it runs in this process.
 	maxNodeHeaderBytes = 1 << 20
-	copyBufferSize     = 32 << 10
+	// maxNodeMetadataBytes is the same for calls. It is larger, because a status may quote its request, and because a header over the
+	// limit ends the connection with all its calls.
+	maxNodeMetadataBytes = 32 << 20
+	copyBufferSize       = 32 << 10
 )
 
 // DialControl has the signature of net.Dialer.Control. It returns an error for an address that must not be dialed.
@@ -130,6 +133,7 @@ func newPeerNodeConnPool(peerAuth *trust.PeerAuth, module string) *connPool {
 	})
 	p.http2 = newHTTP2Pool(connect, nil) // HTTP/2 has a handshake of its own
 	p.http2.pingAfter = nodePingAfter
+	p.http2.maxHeaderBytes = maxNodeMetadataBytes
 	return p
 }
 
