@@ -9,6 +9,9 @@
 // The adapter is not a proxy. The gateway decides on access, routing, timeouts and retries. Calls between modules go through package
 // rpc.
 //
+// A grpc.Server is served through its ServeHTTP, so that its methods get the request's context. That path of grpc-go lacks flow control
+// and retries, which grpc_flow.go and grpc_trailers.go add.
+//
 // # Requests from other nodes
 //
 // Package wire recognizes its own connections on the node port by their first bytes, and passes all others to the Port. The hop uses

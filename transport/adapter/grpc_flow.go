@@ -31,7 +31,7 @@ func init() {
 	add(grpc.StatsHandler(grpcObserver{}))
 }
 
-// flowControlledBody is the request body of a call that has messages. It makes the client wait for a slow method.
+// flowControlledBody is the request body of a streaming call. It makes the client wait for a slow method.
 //
 // grpc-go's ServeHTTP reads a request into memory as fast as it arrives. So while such a server has the call, Read blocks until the
 // method has received the messages that it was given. Other handlers read only what they need, and never block.

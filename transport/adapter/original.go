@@ -23,22 +23,22 @@ import (
 // The request itself is sanitized as for any handler. A node of a release that ignores the header therefore sees no forged headers.
 type original struct {
 	Proto string
-	TLS   *tlsState
+	TLS   *tlsState `cbor:",omitempty"`
 	// IsCall is true for a call of a gRPC service, by any protocol.
 	IsCall bool
 	// ViaHostServer is true if a call has come through an application's own server, and not through the gateway's port.
 	ViaHostServer bool `cbor:",omitempty"`
 
 	// AsSent is true if the handler gets the request as it was sent. Only then are the following fields set.
-	AsSent           bool
-	Header           http.Header
-	TransferEncoding []string
-	Close            bool
+	AsSent           bool        `cbor:",omitempty"`
+	Header           http.Header // never left out, because a handler may write to an empty one
+	TransferEncoding []string    `cbor:",omitempty"`
+	Close            bool        `cbor:",omitempty"`
 	// URL is nil if the route changes the path.
-	URL        *urlFields
-	RequestURI string
+	URL        *urlFields `cbor:",omitempty"`
+	RequestURI string     `cbor:",omitempty"`
 	// HasParentSpan is true if the application had started a span before it passed the request to its node.
-	HasParentSpan bool
+	HasParentSpan bool `cbor:",omitempty"`
 }
 
 // urlFields is encoded field by field. A url.URL would be encoded as text, with other escapes than the client's.

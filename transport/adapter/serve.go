@@ -58,7 +58,7 @@ func (a *Adapter) serve(h *moduleHandler, rw http.ResponseWriter, r *http.Reques
 		defer context.AfterFunc(h.lifetime, func() { cancel(nil) })()
 	}
 	if sent.IsCall && r.ProtoMajor == 2 && r.Body != nil {
-		if grpcwire.ProtocolOf(r.Header) != grpcwire.Unframed {
+		if r.Header.Get(headerStreaming) != "" && grpcwire.ProtocolOf(r.Header) != grpcwire.Unframed {
 			ctx = withFlowControl(ctx, r, sent)
 		}
 		body := r.Body
