@@ -3,8 +3,10 @@ package http2_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"maps"
+	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -22,6 +24,7 @@ import (
 	"google.golang.org/grpc/health/grpc_health_v1"
 	testpb "google.golang.org/grpc/interop/grpc_testing"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/reflection"
 	grpcstatus "google.golang.org/grpc/status"
 
@@ -29,6 +32,7 @@ import (
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/transport/contract"
+	"holon/transport/status"
 	"holon/transport/web"
 )
 
@@ -289,5 +293,87 @@ func interruptStreams(t *testing.T, split bool, event string) {
 		err := end()
 		require.Equal(t, connect.Code(want), connect.CodeOf(err), "%d: %v", i, err)
 		require.True(t, connect.IsWireError(err), "%d: the status is not a broken connection: %v", i, err)
+	}
+}
+
+// TestMethodGetsItsContext sends the headers in which nodes pass the user and the values, as a forger would.
+func TestMethodGetsItsContext(t *testing.T) {
+	t.Parallel()
+	region := contract.ContextValue[string]{Name: "region"}
+	type ownKey struct{}
+	options := byHeader(new(atomic.Bool))
+	options.Middleware = append(options.Middleware, func(next http.Handler) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			ctx, _ := region.With(r.Context(), "north")
+			next.ServeHTTP(w, r.WithContext(ctx))
+		})
+	})
+	ownMiddleware := modules.RouteMiddleware(func(next http.Handler) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), ownKey{}, "own")))
+		})
+	})
+	describeContext := grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
+		ctx := stream.Context()
+		value, _ := region.Of(ctx)
+		client, _ := peer.FromContext(ctx)
+		host, _, _ := net.SplitHostPort(client.Addr.String())
+		p := contract.PrincipalOf(ctx)
+		return stream.SendMsg(payload(fmt.Sprintf("%q %q %s %v %s %s", p.Subject, p.Roles, value, ctx.Value(ownKey{}), host, client.AuthInfo.AuthType())))
+	})
+	inBothModes(t, func(t *testing.T, split bool) {
+		c := startEmbedded(t, split, options, ownMiddleware, modules.Handler(modules.HTTP{Access: web.Public, GRPC: []string{"grpc.testing.TestService"},
+			Handler: func() http.Handler { return grpc.NewServer(describeContext) }}))
+		conn := c.public.dialGRPC(t, "app"+testDomain)
+		for _, user := range []string{"ada", ""} {
+			ctx := metadata.AppendToOutgoingContext(t.Context(), "session", user, "x-holon-subject", "root", "x-holon-roles", "admin",
+				"x-holon-values", "region=%22south%22", "x-holon-remote", "192.0.2.1:1")
+			for _, method := range []string{"UnaryCall", "FullDuplexCall"} {
+				reply := new(testpb.Payload)
+				require.NoError(t, conn.Invoke(ctx, testService+method, payload(""), reply))
+				require.Equal(t, fmt.Sprintf("%q [] north own 127.0.0.1 tls", user), string(reply.Body))
+			}
+		}
+	})
+}
+
+// TestGatewaysRefusalsReachEveryClient refuses calls before their handler runs, and while it runs.
+func TestGatewaysRefusalsReachEveryClient(t *testing.T) {
+	t.Parallel()
+	var exhausted atomic.Bool
+	options := gatewayfx.Options{Identify: func(*http.Request) (contract.Principal, error) {
+		if exhausted.Load() {
+			return contract.Principal{}, status.New(status.Exhausted, "quota_used", "the quota is used up")
+		}
+		return contract.Principal{Subject: "ada"}, nil
+	}}
+	for _, split := range []bool{false, true} {
+		c := startEmbedded(t, split, options, modules.Handler(modules.HTTP{GRPC: []string{"grpc.testing.TestService"}, MaxBody: 1 << 10,
+			Handler: func() http.Handler { return connectService(func() {}) }}))
+		for i, client := range connectClients(t, c.public) {
+			// send makes a unary call with the last text, and a client stream with all.
+			send := func(texts ...string) [2]error {
+				ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+				defer cancel()
+				_, unaryErr := client.method("UnaryCall").CallUnary(ctx, connect.NewRequest(payload(texts[len(texts)-1])))
+				upload := client.method("StreamingInputCall").CallClientStream(ctx)
+				for _, text := range texts {
+					_ = upload.Send(payload(text)) // CloseAndReceive has the error
+				}
+				_, streamErr := upload.CloseAndReceive()
+				return [2]error{unaryErr, streamErr}
+			}
+			small := strings.Repeat("s", 600)
+			require.Equal(t, [2]error{}, send(small, small, small), "%d: the limit is on each message", i)
+			for _, err := range send(small, small+small) {
+				require.Equal(t, connect.CodeResourceExhausted, connect.CodeOf(err), "%d: %v", i, err)
+				require.ErrorContains(t, err, "is over 1KiB (the limit is gateway.max_upload, or MaxBody of module app)", i)
+			}
+			exhausted.Store(true)
+			for _, err := range send(small) {
+				require.EqualError(t, err, "resource_exhausted: the quota is used up", i)
+			}
+			exhausted.Store(false)
+		}
 	}
 }
