@@ -8,7 +8,8 @@
 // and records the CPU time and SQL statements that it uses (resource_usage_test.go). A summary table is printed at the end (report_test.go).
 // docs/performance.md has the results. Only Orders//pgbouncer needs PgBouncer. BenchmarkJobs (jobs_test.go), BenchmarkFlows
 // (flows_test.go) and the proof TestWaitingRuns (waiting_runs_test.go) describe their own methods. So do BenchmarkFirstReads and
-// BenchmarkFirstSales (first_modules_test.go), which measure the program of docs/first-modules.md.
+// BenchmarkFirstSales (first_modules_test.go), which measure the program of docs/first-modules.md, and BenchmarkModuleGRPC
+// (module_grpc_test.go), which needs no database.
 //
 // # A usual schema
 //
