@@ -205,7 +205,7 @@ func (c *grpcCall) exchange(r *http.Request) error {
 				return err
 			}
 		}
-		resp, err := c.upstream.RoundTrip(out)
+		resp, err := c.upstream.RoundTrip(out) //nolint:bodyclose // copyResponse closes it
 		switch {
 		case err == nil:
 			return c.copyResponse(resp)

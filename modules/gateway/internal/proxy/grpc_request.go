@@ -139,13 +139,14 @@ func (b *replayableBody) accept(read []byte, err error) error {
 	if b.exceedsLimit(b.received) {
 		err = &http.MaxBytesError{Limit: b.limit}
 	}
-	if err != nil && err != io.EOF {
+	isComplete := err == io.EOF //nolint:errorlint // an error that wraps io.EOF is a broken upload
+	if err != nil && !isComplete {
 		err = &clientError{err}
 		b.cancel(err)
 		return err
 	}
 	b.buffer = b.buffer[:len(b.buffer)+len(read)]
-	if err == io.EOF {
+	if isComplete {
 		b.endedAt = time.Now()
 	}
 	return err
@@ -180,7 +181,7 @@ func (b *replayableBody) readerFromStart() io.ReadCloser {
 	if !b.replayable {
 		return nil
 	}
-	if b.err == io.EOF && b.received == 0 {
+	if !b.endedAt.IsZero() && b.received == 0 {
 		return http.NoBody
 	}
 	b.current, b.sent = &replayableBodyReader{b}, 0
