@@ -17,8 +17,9 @@ import (
 
 var (
 	errInvalidToken = status.New(status.Unauthenticated, "invalid_token", "the token is not valid")
-	errAuthTimeout  = status.New(status.Unavailable, "sign_in_unchecked", "the sign-in could not be checked in time")
-	errAuthOutage   = status.New(status.Unavailable, "sign_in_unchecked", "the sign-in cannot be checked: a database or service that the check needs has failed")
+	errAuthTimeout  = status.New(status.Unavailable, "sign_in_unchecked", "the sign-in could not be checked in time").
+			With(status.DetailHint, "the limit is the route's timeout, which is gateway.request_timeout by default")
+	errAuthOutage = status.New(status.Unavailable, "sign_in_unchecked", "the sign-in cannot be checked: a database or service that the check needs has failed")
 )
 
 // classifyAuthError decides what it means that Params.Identify or an Authenticator has returned err. ctx is the context of that check.
@@ -26,7 +27,7 @@ var (
 //   - The credentials are refused (isAuthRefusal). The request has no user.
 //   - The credentials could not be checked (isAuthOutage). The request may have a user, so it must not run without one.
 //   - The cause is unknown, as with a plain error. A stale cookie is a common cause, so a public route runs without a user, and the
-//     client can sign in again. An outage is possible too, so an open stream does not end at once.
+//     client can sign in again. An outage is possible too, so a keyed write fails, and an open stream does not end at once.
 func (cv *authAndErrorSettings) classifyAuthError(ctx context.Context, err error) error {
 	if err == nil {
 		return nil

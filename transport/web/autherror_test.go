@@ -69,6 +69,7 @@ func TestRepeatKeepsItsUser(t *testing.T) {
 				"slow":        {delay: 1500 * time.Millisecond, httpStatus: 204},
 				"too slow":    {delay: time.Hour, httpStatus: 503},
 				"unavailable": {err: errSessionsDown, httpStatus: 503},
+				"unknown":     {err: errors.New("database is locked"), httpStatus: 500},
 			} {
 				t.Run(fmt.Sprintf("%s/Knows=%t/%s", method, knows, name), func(t *testing.T) {
 					synctest.Test(t, func(t *testing.T) {
@@ -99,9 +100,9 @@ func TestRepeatKeepsItsUser(t *testing.T) {
 							require.Equal(t, []write{writes[0], writes[0]}, writes)
 						} else {
 							require.Len(t, writes, 1)
-							require.Equal(t, "1", repeat.Header().Get("Retry-After"))
 						}
 						require.Equal(t, row.httpStatus, repeat.Code)
+						require.Equal(t, row.httpStatus == 503, repeat.Header().Get("Retry-After") == "1")
 					})
 				})
 			}

@@ -285,13 +285,18 @@ func (ch *routeChain) addClientAddrToContext(c huma.Context, next func(huma.Cont
 }
 
 // findOptionalUser returns the user of a request to a public route, or the zero Principal if its credentials are missing or refused. It
-// returns an error only if the credentials could not be checked.
-func (ch *routeChain) findOptionalUser(ctx context.Context, header []string) (contract.Principal, error) {
+// returns an error if the credentials could not be checked.
+//
+// If the check fails for an unknown cause, the request has no user. The exception is a request with an idempotency key, which would then
+// do its work again for nobody.
+func (ch *routeChain) findOptionalUser(ctx context.Context, r *http.Request) (contract.Principal, error) {
+	header := r.Header["Authorization"]
 	if header == nil && ch.conventions.identify == nil {
 		return contract.Principal{}, nil
 	}
 	principal, err := ch.authenticateToken(ctx, header)
-	if isAuthOutage(err) {
+	hasKey := ch.route.Keyed && r.Header["Idempotency-Key"] != nil
+	if isAuthOutage(err) || (hasKey && err != nil && !isAuthRefusal(err)) {
 		return contract.Principal{}, err
 	}
 	return principal, nil
@@ -300,7 +305,7 @@ func (ch *routeChain) findOptionalUser(ctx context.Context, header []string) (co
 // authenticateOptionally puts the request's user into the context, if there is one.
 func (ch *routeChain) authenticateOptionally(c huma.Context, next func(huma.Context)) {
 	r, w := humago.Unwrap(c)
-	principal, err := ch.findOptionalUser(c.Context(), r.Header["Authorization"])
+	principal, err := ch.findOptionalUser(c.Context(), r)
 	if !principal.Anonymous() {
 		w.(*response).state.subject = principal.Subject
 		c = huma.WithContext(c, contract.WithPrincipal(c.Context(), principal))

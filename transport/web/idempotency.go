@@ -110,7 +110,7 @@ func (ch *routeChain) keyOwner(ctx context.Context, r *http.Request) ([]string, 
 	routeIgnoresTokens := !ch.route.Knows && ch.auth != nil
 	if p.Anonymous() && routeIgnoresTokens {
 		var err error
-		p, err = ch.findOptionalUser(ctx, header)
+		p, err = ch.findOptionalUser(ctx, r)
 		if err != nil {
 			return nil, err
 		}
