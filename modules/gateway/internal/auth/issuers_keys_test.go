@@ -384,5 +384,8 @@ func TestIssuerThatNamesNoKeys(t *testing.T) {
 			modulestest.Refused(t, try(edSigner("stranger")), status.Unauthenticated, "invalid_token")
 		}
 		require.Equal(t, asked, server.fetched.Load(), "strangers cannot have it asked again and again")
+		server.respondWith(down)
+		advanceTime(30 * time.Second)
+		modulestest.Refused(t, try(edSigner("newer")), status.Unavailable, "no_keys")
 	})
 }

@@ -151,7 +151,7 @@ func (c *keyCache) Stop() {
 }
 
 // keyByID returns the key with this ID, and may fetch the keys to find it. The error is Unavailable if the cache has no keys at all,
-// or if the ID is unknown and the last fetch has failed. It is Unauthenticated if the issuer does not have the key.
+// or if the ID is unknown and the last fetch has failed. It is Unauthenticated if the last fetch has not brought the key.
 func (c *keyCache) keyByID(ctx context.Context, id string) (*publicKey, error) {
 	if k, ok := c.currentKeys()[id]; ok {
 		return k, nil
@@ -201,11 +201,14 @@ func (c *keyCache) keyIDsForAlgorithm(alg string) (ids []string) {
 }
 
 // keyWasReplaced reports whether the issuer has withdrawn the signing key k. It fetches the keys again to find out, and returns false
-// if fetches are rate-limited. It is needed for tokens without a kid header, where a wrong signature is the only sign of a key
-// rotation.
-func (c *keyCache) keyWasReplaced(ctx context.Context, id string, k *publicKey) bool {
-	fetched, _ := c.fetchForMissingKey(ctx)
-	return fetched && !c.hasKey(id, k, c.now())
+// if fetches are rate-limited. The error is Unavailable if the last fetch has failed. It is needed for tokens without a kid header, where
+// a wrong signature is the only sign of a key rotation.
+func (c *keyCache) keyWasReplaced(ctx context.Context, id string, k *publicKey) (bool, error) {
+	fetched, err := c.fetchForMissingKey(ctx)
+	if err != nil {
+		return false, errKeysNotRefreshed.WithCause(err)
+	}
+	return fetched && !c.hasKey(id, k, c.now()), nil
 }
 
 // hasKey reports whether k is still the valid key with this ID. It never fetches.

@@ -78,8 +78,13 @@ func (v *verifier) verify(ctx context.Context, token string) (verifiedToken, err
 		}
 		return e.key.public, nil
 	})
-	if keyIDInferred && errors.Is(err, jwt.ErrTokenSignatureInvalid) && v.keys.keyWasReplaced(ctx, e.keyID, e.key) {
-		return v.verify(ctx, token)
+	if keyIDInferred && errors.Is(err, jwt.ErrTokenSignatureInvalid) {
+		switch replaced, fetchErr := v.keys.keyWasReplaced(ctx, e.keyID, e.key); {
+		case fetchErr != nil:
+			err = fetchErr
+		case replaced:
+			return v.verify(ctx, token)
+		}
 	}
 	if err != nil {
 		return verifiedToken{}, v.withIssuerName(v.translateError(err, t, &c))
