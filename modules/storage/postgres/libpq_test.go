@@ -245,7 +245,7 @@ func TestStartUpParameters(t *testing.T) {
 // An application can give its node the address that it gives its own driver.
 func TestParametersOfOtherDriversAreIgnored(t *testing.T) {
 	withoutSettings(t)
-	c, err := Parse("postgres://db/shop?timezone=UTC&pool_max_conns=4&pool_max_conn_lifetime=1h&binary_parameters=yes" +
+	c, err := Parse("postgres://db/shop?timezone=UTC&timeout=5s&pool_max_conns=4&pool_max_conn_lifetime=1h&binary_parameters=yes" +
 		"&disable_prepared_binary_result=yes&default_query_exec_mode=exec&prefer_simple_protocol=true&read_timeout=5s&x-migrations-table=m")
 	require.NoError(t, err)
 	require.Equal(t, map[string]string{"timezone": "UTC"}, c.pgx.RuntimeParams)

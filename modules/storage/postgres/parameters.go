@@ -172,10 +172,10 @@ func (s connectionSettings) intValue(key string) (int, error) {
 
 // otherLibraryParameterPattern matches the parameters of the Go libraries with which an application may share its address. The server
 // would refuse them.
-var otherLibraryParameterPattern = regexp.MustCompile(`^(pool_.*` + // pgxpool
+var otherLibraryParameterPattern = regexp.MustCompile(`^(pool_[^.]*` + // pgxpool
 	`|prefer_simple_protocol|statement_cache_mode|min_read_buffer_size` + // pgx 4
 	`|binary_parameters|disable_prepared_binary_result` + // lib/pq
-	`|dial_timeout|read_timeout|write_timeout` + // bun's pgdriver
+	`|timeout|dial_timeout|read_timeout|write_timeout` + // bun's pgdriver
 	`|x-.*)$`) // golang-migrate
 
 // isServerParameter reports whether a connection parameter that the driver does not use must be sent to the server. Any key that libpq
