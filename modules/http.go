@@ -95,7 +95,7 @@ type HTTP struct {
 	AsSent bool
 	// GRPC lists the full names of the services that the handler serves by gRPC, gRPC-Web or Connect, such as "helloworld.Greeter". The
 	// handler gets their paths too, so Prefix may be empty. A *grpc.Server is an http.Handler. Timeout does not apply to calls,
-	// and MaxBody limits each message.
+	// and MaxBody limits each message of a client's stream.
 	GRPC []string
 	// Needs is like the part [Needs]. The modules whose clients the Handler constructor takes need not be listed.
 	Needs []string

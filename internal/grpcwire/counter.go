@@ -2,8 +2,8 @@ package grpcwire
 
 import "encoding/binary"
 
-// PrefixSize is the size of a message's prefix: one byte of flags, and four bytes for the length of the payload.
-const PrefixSize = 5
+// prefixSize is the size of a message's prefix: one byte of flags, and four bytes for the length of the payload.
+const prefixSize = 5
 
 // Counter finds the ends of the messages in a body that arrives in pieces. The zero value is at the start of a body.
 type Counter struct {
@@ -14,7 +14,7 @@ type Counter struct {
 	// PayloadLeft is how many bytes of the current message are still to come, once its prefix is complete.
 	PayloadLeft int64
 
-	prefix     [PrefixSize]byte
+	prefix     [prefixSize]byte
 	prefixRead int
 }
 
@@ -30,10 +30,10 @@ func (c *Counter) Consume(p []byte) {
 
 // ConsumeMessage is like Consume, but stops when a message ends. It returns how many bytes it has counted.
 func (c *Counter) ConsumeMessage(p []byte) (n int) {
-	if c.prefixRead < PrefixSize {
+	if c.prefixRead < prefixSize {
 		n = copy(c.prefix[c.prefixRead:], p)
 		c.prefixRead += n
-		if c.prefixRead < PrefixSize {
+		if c.prefixRead < prefixSize {
 			return n
 		}
 		c.PayloadLeft = int64(binary.BigEndian.Uint32(c.prefix[1:]))

@@ -16,13 +16,13 @@ func FuzzCounter(f *testing.F) {
 		var complete int
 		var largest int64
 		rest := body
-		for len(rest) >= PrefixSize {
+		for len(rest) >= prefixSize {
 			length := int64(binary.BigEndian.Uint32(rest[1:]))
 			largest = max(largest, length)
-			if length > int64(len(rest)-PrefixSize) {
+			if length > int64(len(rest)-prefixSize) {
 				break
 			}
-			rest = rest[PrefixSize+length:]
+			rest = rest[prefixSize+length:]
 			complete++
 		}
 

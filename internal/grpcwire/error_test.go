@@ -87,7 +87,7 @@ func FuzzParseEnd(f *testing.F) {
 			require.True(t, isEnd)
 			require.Equal(t, want, got)
 
-			got, _ = p.ParseEnd([]byte(strings.Repeat("\xff", PrefixSize) + text))
+			got, _ = p.ParseEnd([]byte(strings.Repeat("\xff", prefixSize) + text))
 			require.Equal(t, Known(got), got)
 		}
 	})

@@ -59,7 +59,7 @@ func (p Protocol) ParseEnd(message []byte) (code codes.Code, isEnd bool) {
 	if message[0]&endFlags[p] == 0 {
 		return codes.OK, false
 	}
-	text := message[PrefixSize:]
+	text := message[prefixSize:]
 	if compressed, err := gzip.NewReader(bytes.NewReader(text)); err == nil {
 		text, _ = io.ReadAll(io.LimitReader(compressed, maxEndSize))
 	}

@@ -7,6 +7,11 @@ import (
 	"sync/atomic"
 )
 
+const grpcDetailsTrailer = "Grpc-Status-Details-Bin"
+
+// grpcTrailers are the trailers that grpc-go's ServeHTTP announces in the header Trailer.
+var grpcTrailers = []string{"Grpc-Status", "Grpc-Message", grpcDetailsTrailer}
+
 // trailersOnly lets a method of grpc-go fail with a response of one frame, as it does under Server.Serve. A client's retry policy
 // applies only to such a response.
 //
@@ -23,7 +28,7 @@ type trailersOnly struct {
 
 // observeHeader must be called each time that the handler gets the response's headers.
 func (t *trailersOnly) observeHeader(h http.Header) {
-	if t.standardHeaders.Load() == 0 && slices.Contains(h["Trailer"], "Grpc-Status-Details-Bin") {
+	if t.standardHeaders.Load() == 0 && slices.Contains(h["Trailer"], grpcDetailsTrailer) {
 		t.standardHeaders.Store(int32(len(h)))
 	}
 }
@@ -37,18 +42,34 @@ func (t *trailersOnly) skipFlush(h http.Header) bool {
 	return t.skippedFlush
 }
 
-// moveTrailers must be called before the response begins. If a flush was skipped, it turns the trailers into headers.
-func (t *trailersOnly) moveTrailers(h http.Header) {
+// beginResponse must be called before the headers are sent. It removes the announcement of grpc-go's trailers, which a client would treat
+// as metadata. If a flush was skipped, it turns the trailers into headers.
+func (t *trailersOnly) beginResponse(h http.Header) {
+	if t.standardHeaders.Load() == 0 {
+		return
+	}
+	h["Trailer"] = slices.DeleteFunc(h["Trailer"], func(name string) bool { return slices.Contains(grpcTrailers, name) })
 	if !t.skippedFlush {
 		return
 	}
-	delete(h, "Trailer")
-	h["Content-Length"] = nil // a client would treat it as metadata
+	h["Content-Length"] = nil // a client would treat it as metadata too
 	for key, values := range h {
 		if name, ok := strings.CutPrefix(key, http.TrailerPrefix); ok {
 			delete(h, key)
 			name = http.CanonicalHeaderKey(name)
 			h[name] = append(h[name], values...)
+		}
+	}
+}
+
+// endResponse must be called when the handler has returned. It has net/http send the trailers that are no longer announced.
+func (t *trailersOnly) endResponse(h http.Header) {
+	if t.standardHeaders.Load() == 0 || t.skippedFlush {
+		return
+	}
+	for _, name := range grpcTrailers {
+		if values := h[name]; values != nil {
+			h[http.TrailerPrefix+name] = values
 		}
 	}
 }

@@ -74,7 +74,7 @@ func (w *responseWriter) writeHeaderLocked(code int) {
 	if code == http.StatusSwitchingProtocols && (w.upgradeProtocol == "" || !strings.EqualFold(w.upgradeProtocol, w.Header().Get("Upgrade"))) {
 		code = http.StatusInternalServerError // the client has not requested that protocol
 	}
-	w.trailersOnly.moveTrailers(w.Header())
+	w.trailersOnly.beginResponse(w.Header())
 	w.removeForbiddenHeaders(code)
 	if code >= 200 || code == http.StatusSwitchingProtocols {
 		w.status = code
@@ -208,10 +208,11 @@ func (w *responseWriter) rejectFurtherWrites() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.status == 0 {
-		w.trailersOnly.moveTrailers(w.Header())
+		w.trailersOnly.beginResponse(w.Header())
 		w.removeForbiddenHeaders(http.StatusOK) // the server is about to send the implicit 200
 		w.addCallReportHeader()
 	}
+	w.trailersOnly.endResponse(w.Header())
 	w.finished = true
 }
 

@@ -206,7 +206,7 @@ func TestHandlerLiftsTheServersDeadlines(t *testing.T) {
 	t.Parallel()
 	app := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var lifted []error
-		if c := http.NewResponseController(w); r.URL.Path == "/lift" {
+		if c := http.NewResponseController(w); r.URL.Path != "/keep" {
 			lifted = []error{c.SetReadDeadline(time.Time{}), c.SetWriteDeadline(time.Time{})}
 		}
 		w.Header().Add("Vary", "Inner")
@@ -219,15 +219,15 @@ func TestHandlerLiftsTheServersDeadlines(t *testing.T) {
 			node := startEmbedded(t, split, gatewayfx.Options{}, wrap(app, asSent)).front
 			server := startOwnServer(t, middleware.SetHeader("Vary", "Outer")(node), serverTimeout)
 			for _, version := range []int{1, 2} {
-				for _, path := range []string{"/lift", "/keep"} {
+				for path, mediaType := range map[string]string{"/lift": "text/plain", "/lift/call": "application/grpc-web", "/keep": "text/plain"} {
 					tests[fmt.Sprint(asSent, version, path)] = func(t *testing.T) {
 						var text []byte
-						resp, err := newClient(t, version).Post("https://"+server.addr+path, "text/plain", io.MultiReader(strings.NewReader(strings.Repeat("b", 100_000)), lateBody{}))
+						resp, err := newClient(t, version).Post("https://"+server.addr+path, mediaType, io.MultiReader(strings.NewReader(strings.Repeat("b", 100_000)), lateBody{}))
 						if err == nil {
 							defer resp.Body.Close()
 							text, err = io.ReadAll(resp.Body)
 						}
-						if path == "/lift" {
+						if path != "/keep" {
 							require.Equal(t, "[<nil> <nil>] 100000 <nil>", string(text), "%v", err)
 							require.Equal(t, []string{"Outer", "Inner"}, resp.Header["Vary"])
 						} else {

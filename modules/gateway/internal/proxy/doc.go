@@ -4,7 +4,7 @@
 //
 // The [Router] (router.go) holds the route table, and builds the parts that serve each route. A request passes them in this order:
 //   - handler (handler.go) has the sanitizer (sanitizer.go) check the request, and then admits it.
-//   - forwarder (forwarder.go), or grpcForwarder (grpc.go) for a gRPC call, has the rewriter (rewrite.go) build the outgoing request.
+//   - forwarder (forwarder.go), or grpcCall (grpc.go) for a gRPC call, has the rewriter (rewrite.go) build the outgoing request.
 //     A handler module in this process is called directly (local.go).
 //   - upstreamRequest (upstream_request.go) picks an instance from the route's [Service] (service.go), and sends the request. It tries
 //     another instance if the first did not receive the request, or if a retry is safe.
@@ -46,7 +46,7 @@
 //
 // # gRPC
 //
-// One forwarder serves the calls of routes with grpc: true and those of modules, which may also use gRPC-Web and Connect. A call shares
+// The calls of routes with grpc: true and those of modules take one path. A module also takes gRPC-Web and Connect. A call shares
 // authentication, rate limits and the choice of an instance with other requests. The other parts are separate:
 //   - grpcCall (grpc.go) passes the call to a module's handler in this process, or sends it by HTTP/2. It then judges the instance.
 //   - http2Pool (http2pool.go) keeps the HTTP/2 connections, and combines their writes.

@@ -26,7 +26,8 @@ import (
 	"holon/transport/web"
 )
 
-// forwarder sends the admitted HTTP requests of a route to its service, and copies the responses to the clients.
+// forwarder sends the admitted requests of a route to its service, and copies the responses to the clients. For a gRPC call, a
+// grpcCall does that with the forwarder's parts.
 type forwarder struct {
 	route      *routes.CompiledRoute
 	service    *Service
@@ -35,7 +36,8 @@ type forwarder struct {
 	rewriter   *requestRewriter
 	errors     *failureReporter
 	// proxy forwards the requests that the lightweight client in package http1 cannot send, such as streams and large uploads.
-	proxy *httputil.ReverseProxy
+	proxy        *httputil.ReverseProxy
+	unaryMethods unaryMethodSet
 }
 
 func (f *forwarder) newReverseProxy(log *slog.Logger) *httputil.ReverseProxy {
@@ -60,9 +62,7 @@ func (perRequestTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 // serve forwards an admitted request and writes its response. Simple requests go through the lightweight client in package http1.
 // Other requests go to a module's http.Handler in this process, or through httputil.ReverseProxy.
 func (f *forwarder) serve(w *statusWriter, r *http.Request, st *requestState, body *requestBody) {
-	st.requestID = w.Header().Get(web.RequestIDHeader)
-	st.upstream = &upstreamRequest{service: f.service, repeatable: isSafeToRetry(f.route, r), body: body, clientCtx: r.Context(), isStream: isStream(f.route, r)}
-	st.begin(f.route, r)
+	st.begin(w, r, f.route, &upstreamRequest{service: f.service, repeatable: isSafeToRetry(f.route, r), body: body, clientCtx: r.Context(), isStream: isStream(f.route, r)})
 	ctx, cancel := f.withCancellation(r, st)
 	defer cancel()
 	r = r.WithContext(context.WithValue(ctx, requestStateKey{}, st))
@@ -329,9 +329,15 @@ func requestStateFrom(ctx context.Context) *requestState {
 	return ctx.Value(requestStateKey{}).(*requestState)
 }
 
-// begin counts the request toward its service's retry budget, and prepares a request to a module's handler.
-func (st *requestState) begin(route *routes.CompiledRoute, r *http.Request) {
-	st.upstream.service.budget.Earn()
+// begin prepares an admitted request for its upstream, and counts it toward the service's retry budget.
+func (st *requestState) begin(w http.ResponseWriter, r *http.Request, route *routes.CompiledRoute, upstream *upstreamRequest) {
+	st.in = r
+	st.requestID = w.Header().Get(web.RequestIDHeader)
+	st.upstream = upstream
+	upstream.service.budget.Earn()
+	if !route.AsSent {
+		w.Header().Del("X-Content-Type-Options") // the upstream decides this header for its own responses
+	}
 	if route.ToHandler {
 		st.upstream.remoteAddr = r.RemoteAddr
 		st.upstream.maxWait = min(balance.MaxWait, route.Timeout/2)

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/http/httptrace"
+	"net/textproto"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -15,44 +17,16 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"holon/internal/grpcwire"
-	"holon/modules/gateway/internal/routes"
 	"holon/transport/adapter"
 	"holon/transport/balance"
-	"holon/transport/contract"
 	"holon/transport/status"
 	"holon/transport/web"
 )
 
-// grpcForwarder forwards the admitted calls of a route, to a service with grpc: true or to a module's handler. A module also takes calls
-// by gRPC-Web and Connect.
-type grpcForwarder struct {
-	route        *routes.CompiledRoute
-	service      *Service
-	admission    Admission
-	authorizer   *authorizer
-	rewriter     *requestRewriter
-	errors       *failureReporter
-	unaryMethods unaryMethodSet
-}
-
-// newCall returns the call that r makes, or nil if r is an ordinary request. A module's known method is counted under its own name.
-func (g *grpcForwarder) newCall(w http.ResponseWriter, r *http.Request) *grpcCall {
-	if g.route.GRPC && !web.IsPreflight(r) {
-		return &grpcCall{forwarder: g, unary: g.unaryMethods.has(r.URL.Path)}
-	}
-	if !isModuleCall(g.route, r) {
-		return nil
-	}
-	method := findMethod(r.URL.Path)
-	if method != nil {
-		web.SetRoutePattern(w, "/"+string(method.Parent().FullName())+"/"+string(method.Name()))
-	}
-	return &grpcCall{forwarder: g, unary: isUnaryModuleCall(r, method), hasDescriptor: method != nil, limitsEachMessage: isClientStream(g.route, r, method)}
-}
-
-// grpcCall is the state of one forwarded call.
+// grpcCall is one admitted call, to a service with grpc: true or to a module's handler. A module also takes calls by gRPC-Web and Connect.
 type grpcCall struct {
-	forwarder *grpcForwarder
+	forwarder *forwarder
+	method    callMethod
 	state     requestState
 	upstream  upstreamRequest
 	watcher   grpcCallWatcher
@@ -61,14 +35,9 @@ type grpcCall struct {
 	deadline time.Time
 	// slack is a short margin before the gRPC call's deadline. If the client cancels within this margin, the gateway counts a timeout,
 	// because the client's timer started earlier than the gateway's.
-	slack time.Duration
-	// unary is true if the method is known to take one request message and to return one response message. hasDescriptor is true if
-	// the program has the descriptor of a module's method.
-	unary, hasDescriptor bool
-	// limitsEachMessage is true if the route's limit on bodies applies to each message, and not to all together.
-	limitsEachMessage bool
-	body              *replayableBody
-	response          callWriter
+	slack    time.Duration
+	body     *replayableBody
+	response callWriter
 	// headersSent is true once the headers of the current attempt have been written.
 	headersSent atomic.Bool
 	// attempt identifies the instance whose response goes to the client, so that the result can be reported to the load balancer.
@@ -76,70 +45,58 @@ type grpcCall struct {
 }
 
 // serve forwards a call that has passed authentication and the rate limits. It applies the client's deadline and the concurrency limit.
-func (c *grpcCall) serve(w http.ResponseWriter, r *http.Request, principal contract.Principal) {
-	g := c.forwarder
+func (c *grpcCall) serve(w http.ResponseWriter, r *http.Request, admission Admission) {
+	f := c.forwarder
 	if err := c.parseDeadline(w, r); err != nil {
 		web.WriteProblem(w, r, err)
 		return
 	}
 	ctx, cancel := context.WithCancelCause(context.WithValue(r.Context(), requestStateKey{}, &c.state))
 	defer cancel(nil)
-	if !c.deadline.IsZero() && !g.route.ToHandler { // a module applies it itself, so that its method sees a deadline and no cancellation
+	if !c.deadline.IsZero() && !f.route.ToHandler { // a module applies it itself, so that its method sees a deadline and no cancellation
 		var stop context.CancelFunc
 		ctx, stop = context.WithDeadline(ctx, c.deadline)
 		defer stop()
 	}
-	c.ctx = ctx
-	c.body = c.newBody(cancel)
-	c.body.start(w, r) // before the concurrency limit, so that a client that sends slowly does not occupy a slot
-	defer c.body.close(w)
-	done, err := g.admission.EnterProxied(ctx, r, g.route, principal)
+	done, err := admission.EnterProxied(ctx, r, f.route, c.state.principal)
 	if err != nil {
-		c.body.closeConnIfUnread(w.Header())
 		web.WriteProblem(w, r, err)
 		return
 	}
-	c.watcher = grpcCallWatcher{clientCtx: r.Context(), body: c.body, timeout: g.route.Timeout, cancel: cancel, release: done}
-	defer c.watcher.close()
-	if !c.unary {
-		c.watcher.releaseConcurrencySlot(0)
+	c.ctx = ctx
+	c.state.leaveLimiter = done
+	defer c.state.releaseSlot(0)
+	if !c.method.isUnary {
+		c.state.releaseSlot(0) // a few idle streams would exhaust the limit
 	}
-	c.upstream = upstreamRequest{service: g.service, repeatable: isSafeToRetry(g.route, r), clientCtx: r.Context(), grpcCall: c,
-		isStream: g.route.ToHandler && !c.unary}
+	c.body = newReplayableBody(w, r, f.route, cancel)
+	defer c.body.close(w)
+	c.upstream = upstreamRequest{service: f.service, repeatable: isSafeToRetry(f.route, r), clientCtx: r.Context(), grpcCall: c,
+		isStream: f.route.ToHandler && !c.method.isUnary}
+	c.state.begin(w, r, f.route, &c.upstream)
+	defer c.state.recordCallMetrics(0, nil)
+	c.watcher = grpcCallWatcher{request: &c.state, body: c.body, timeout: f.route.Timeout, cancel: cancel}
 	stop := cancel // a module's call can end at any time, because the client gets only whole messages
 	switch {
-	case !g.route.ToHandler:
-		c.watcher.startChecks()
+	case !f.route.ToHandler:
+		c.watcher.start()
+		defer c.watcher.close()
 		stop = c.watcher.cancelAtMessageBoundary
 	case c.upstream.isStream:
 		defer web.OnDrain(r.Context(), func() { cancel(errGatewayStopping) })()
 	}
-	defer g.authorizer.reauthorize(r, stop)()
-	c.state = requestState{principal: principal, requestID: w.Header().Get(web.RequestIDHeader), upstream: &c.upstream, in: r}
-	c.state.begin(g.route, r)
-	defer c.state.recordCallMetrics(0, nil)
+	defer f.authorizer.reauthorize(r, stop)()
 	c.response = callWriter{ResponseWriter: w, call: c}
 	c.forward(w, r.WithContext(ctx))
 }
 
-// newBody returns the call's request body, which has not been started.
-func (c *grpcCall) newBody(cancel context.CancelCauseFunc) *replayableBody {
-	g := c.forwarder
-	body := &replayableBody{limit: g.route.BodyLimit(), limitsEachMessage: c.limitsEachMessage, arrivesAtOnce: c.hasDescriptor && c.unary,
-		maxBuffer: maxBufferedBody, cancel: cancel}
-	if g.route.ToHandler && !g.service.prefersLocalHandler() {
-		body.maxBuffer = maxBufferForNode
-	}
-	return body
-}
-
 // parseDeadline reads the client's grpc-timeout, if it has sent one.
 func (c *grpcCall) parseDeadline(w http.ResponseWriter, r *http.Request) error {
-	given := r.Header[grpcTimeoutHeader]
+	given := r.Header[grpcwire.TimeoutHeader]
 	if given == nil {
 		return nil
 	}
-	timeout, ok := parseGRPCTimeout(given[0])
+	timeout, ok := grpcwire.ParseTimeout(given[0])
 	if !ok {
 		return status.New(status.Malformed, "", "grpc-timeout must be up to 8 digits and one of the units H, M, S, m, u, n, not %.32q", given[0])
 	}
@@ -151,9 +108,6 @@ func (c *grpcCall) parseDeadline(w http.ResponseWriter, r *http.Request) error {
 // forward passes the call on, ends it with a status, and reports the outcome to the balancer and the limiter.
 func (c *grpcCall) forward(w http.ResponseWriter, r *http.Request) {
 	route := c.forwarder.route
-	if !route.AsSent {
-		w.Header().Del("X-Content-Type-Options") // the upstream decides this header for its own responses
-	}
 	outcome := balance.Unknown // reported if a middleware's writer panics
 	defer func() {
 		if c.attempt.Entry != nil {
@@ -171,25 +125,21 @@ func (c *grpcCall) forward(w http.ResponseWriter, r *http.Request) {
 	}
 	if err != nil && !c.response.hasStatus {
 		c.response.prepareForError()
-		c.watcher.releaseConcurrencySlot(c.statusForLimiter(c.writeError(w, r, err), err))
+		c.state.releaseSlot(c.statusForLimiter(c.writeError(w, r, err), err))
 		return
 	}
 	if c.response.hasStatus {
-		c.watcher.releaseConcurrencySlot(c.statusForLimiter(web.SetGRPCStatus(w, uint32(code)), nil))
+		c.state.releaseSlot(c.statusForLimiter(web.SetGRPCStatus(w, uint32(code)), nil))
 	}
 	requests, _ := c.body.progress()
 	unary := requests == 1 && c.watcher.responseCount() == 1
-	if !route.ToHandler && code == codes.OK && unary != c.unary {
+	if !route.ToHandler && code == codes.OK && unary != c.method.isUnary {
 		c.forwarder.unaryMethods.set(r.URL.Path, unary)
 	}
 }
 
 // exchange passes the request to a module's handler in this process, or else to an instance. It writes the response to c.response.
 func (c *grpcCall) exchange(r *http.Request) error {
-	if err := context.Cause(c.ctx); err != nil {
-		return err
-	}
-	service := c.forwarder.service
 	out := c.forwarder.rewriter.outgoingRequest(r, r.Header) // no copy: the original headers are not needed again
 	out.RequestURI = ""
 	out.Close = false // the connection is shared with other calls
@@ -199,7 +149,7 @@ func (c *grpcCall) exchange(r *http.Request) error {
 	if !c.forwarder.route.ToHandler {
 		out.Header["Te"] = []string{"trailers"}
 	}
-	for local := service.prefersLocalHandler(); ; local = true {
+	for local := c.forwarder.service.prefersLocalHandler(); ; local = true {
 		if local {
 			if served, err := c.serveLocally(out); served || err != nil {
 				return err
@@ -245,9 +195,9 @@ func (c *grpcCall) serveLocally(out *http.Request) (served bool, err error) {
 func (c *grpcCall) beginResponse(w http.ResponseWriter, httpStatus int) {
 	route, h := c.forwarder.route, w.Header()
 	if route.ToHandler {
-		c.watcher.releaseConcurrencySlot(http.StatusOK) // a method's own status says nothing about the load
+		c.state.releaseSlot(http.StatusOK) // a method's own status says nothing about the load
 		c.state.recordCallMetrics(httpStatus, h)
-		recordHandlerReport(w, route, h, !c.hasDescriptor)
+		recordHandlerReport(w, route, h, c.method.name == "")
 	}
 	c.forwarder.rewriter.dropGatewayHeaders(h)
 	if !route.AsSent {
@@ -265,9 +215,18 @@ const maxGRPCRefusals = 3
 func (c *grpcCall) send(out *http.Request) (resp *http.Response, sent bool, err error) {
 	trace := &httptrace.ClientTrace{WroteHeaders: func() { c.headersSent.Store(true) }}
 	if c.forwarder.route.ToHandler {
-		interim := &interimWriter{ResponseWriter: c.response.ResponseWriter, request: c.state.in}
-		defer interim.stop()
-		trace.Got1xxResponse = interim.clearDeadline
+		// A handler clears the client's deadlines with 1xx responses. net/http may report one after RoundTrip has returned, so the
+		// lock is then taken for good.
+		var responding sync.Mutex
+		defer responding.Lock()
+		trace.Got1xxResponse = func(httpStatus int, header textproto.MIMEHeader) error {
+			if httpStatus == http.StatusContinue && responding.TryLock() {
+				defer responding.Unlock()
+				maps.Copy(c.response.Header(), header) // c.response removes the X-Holon- headers again
+				adapter.ClearDeadline(&c.response, c.state.in)
+			}
+			return nil
+		}
 	} else {
 		target := c.upstream.target
 		slow := time.AfterFunc(balance.HangThreshold, func() { c.upstream.service.checkUnresponsive(target) })
@@ -287,7 +246,7 @@ func (c *grpcCall) send(out *http.Request) (resp *http.Response, sent bool, err 
 			return nil, false, err
 		}
 		if !c.deadline.IsZero() {
-			out.Header[grpcTimeoutHeader] = []string{formatGRPCTimeout(time.Until(c.deadline))}
+			out.Header[grpcwire.TimeoutHeader] = []string{grpcwire.FormatTimeout(time.Until(c.deadline))}
 		}
 		c.headersSent.Store(false)
 		resp, err = conn.RoundTrip(out)
@@ -498,7 +457,7 @@ func (c *grpcCall) writeError(w http.ResponseWriter, r *http.Request, err error)
 	case errors.Is(context.Cause(c.ctx), errGatewayStopping):
 		return refusal(http.StatusServiceUnavailable, errStopping.Name(), errStopping.Message)
 	case wrapsErrorType[*http.MaxBytesError](context.Cause(c.ctx)):
-		return problem(c.forwarder.errors.tooLargeError(c.body.limitedPart()))
+		return problem(c.forwarder.errors.tooLargeError("the request, or one of its messages,"))
 	case isGatewayErr:
 		return refusal(gatewayErr.httpStatus, gatewayErr.code, gatewayErr.detail)
 	case isNoInstance && c.ctx.Err() == nil:

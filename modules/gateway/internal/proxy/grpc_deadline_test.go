@@ -21,7 +21,7 @@ func TestCancelJustBeforeTheDeadlineIsATimeout(t *testing.T) {
 		route := new(routes.CompiledRoute)
 		route.Timeout = time.Second
 		for early, want := range map[time.Duration]balance.Outcome{0: balance.Failed, maxDeadlineSlack: balance.Failed, maxDeadlineSlack + 1: balance.Unknown} {
-			c := &grpcCall{forwarder: &grpcForwarder{route: route}, ctx: canceled, deadline: time.Now().Add(early), slack: maxDeadlineSlack}
+			c := &grpcCall{forwarder: &forwarder{route: route}, ctx: canceled, deadline: time.Now().Add(early), slack: maxDeadlineSlack}
 			c.watcher.body = &replayableBody{endedAt: time.Now().Add(-time.Minute)}
 			require.Equal(t, want, c.classifyResult(codes.Unknown, context.Canceled), "canceled %s before the deadline", early)
 		}

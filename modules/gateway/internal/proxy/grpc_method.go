@@ -35,25 +35,32 @@ func findMethod(urlPath string) protoreflect.MethodDescriptor {
 	return method
 }
 
-// isUnaryModuleCall reports whether r calls a module's method that has one message in each direction. A call with messages counts as a
-// stream if the method has no descriptor, so that it cannot delay a stop.
-func isUnaryModuleCall(r *http.Request, method protoreflect.MethodDescriptor) bool {
-	if method == nil {
-		return grpcwire.ProtocolOf(r.Header) == grpcwire.Unframed
-	}
-	return !method.IsStreamingClient() && !method.IsStreamingServer()
+// callMethod is what the gateway knows of the method that a request calls.
+type callMethod struct {
+	// name is the method's full path if the program has its descriptor, and otherwise empty.
+	name string
+	// isUnary is true if the method is known to take one request message and to return one response message.
+	isUnary bool
+	// takesStream is true if the request may have any number of messages, so that the route's limit applies only to each.
+	takesStream bool
 }
 
-// isClientStream reports whether r calls a module's method that may take any number of messages. Such a request has no limit on its total
-// size, so a client must not be able to make a request to another handler look like one. The path must name a listed service, at the root
-// or directly below the route's prefix.
-func isClientStream(route *routes.CompiledRoute, r *http.Request, method protoreflect.MethodDescriptor) bool {
-	if grpcwire.ProtocolOf(r.Header) == grpcwire.Unframed || (method != nil && !method.IsStreamingClient()) {
-		return false
-	}
+// moduleMethodOf returns the method of a call to a module. A call with messages counts as a stream if the method has no descriptor, so
+// that it cannot delay a stop.
+//
+// A client must not be able to lift the limit on another handler's body. So a method takes a stream only if the path names a listed
+// service, at the root or directly below the route's prefix.
+func moduleMethodOf(route *routes.CompiledRoute, r *http.Request) callMethod {
+	hasMessages := grpcwire.ProtocolOf(r.Header) != grpcwire.Unframed
 	prefix, service := path.Split(path.Dir(r.URL.Path))
-	isAtStart := prefix == "/" || prefix+"{rest...}" == route.Path
-	return isAtStart && slices.Contains(route.GRPCServices, service)
+	isListed := strings.HasPrefix(route.Path, prefix) && slices.Contains(route.GRPCServices, service)
+	m := callMethod{isUnary: !hasMessages, takesStream: hasMessages && isListed}
+	if descriptor := findMethod(r.URL.Path); descriptor != nil {
+		m.name = "/" + string(descriptor.Parent().FullName()) + "/" + string(descriptor.Name())
+		m.isUnary = !descriptor.IsStreamingClient() && !descriptor.IsStreamingServer()
+		m.takesStream = m.takesStream && descriptor.IsStreamingClient()
+	}
+	return m
 }
 
 // isBidirectionalConnect reports whether r calls a method by Connect that streams in both directions.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holon/internal/grpcwire"
+	"holon/modules/gateway/internal/routes"
 )
 
 const (
@@ -23,25 +24,20 @@ const (
 // A separate goroutine reads from the client, so that a Read by net/http can be interrupted. net/http cannot end a failed attempt
 // while its Read is blocked, and a client may be idle for hours.
 type replayableBody struct {
-	// limit is the largest size in bytes of the body, or with limitsEachMessage of each message. It is 0 if there is none.
-	limit             int64
-	limitsEachMessage bool
-	// arrivesAtOnce is true if the client sends the whole body without waiting for a response.
-	arrivesAtOnce bool
-	// maxBuffer is how many bytes are kept for a retry.
-	maxBuffer int
-	// cancel ends the call if the body breaks off or exceeds its limit. A method must not appear to have received it whole.
-	cancel context.CancelCauseFunc
-
 	source  io.ReadCloser
 	filling sync.WaitGroup
-	// isHTTP1 is true if the body arrives by HTTP/1.x. isFramed is false if the whole body is one message without a prefix.
-	isHTTP1, isFramed bool
+	isHTTP1 bool
+	// maxMessage limits each message, in bytes. It is 0 if there is no limit.
+	maxMessage int64
+	// maxBuffer is how many bytes are kept for a retry.
+	maxBuffer int
+	// cancel ends the call if the body breaks off or is too large. A method must not appear to have received it whole.
+	cancel context.CancelCauseFunc
 
 	mu      sync.Mutex
 	changed sync.Cond
 	// buffer holds the gRPC request's bytes from the client. buffer[sent:] has not been sent to the current upstream instance yet.
-	// Only ensureSpace moves bytes, and only readOnce writes them.
+	// Only readFromClient moves or overwrites bytes.
 	buffer []byte
 	sent   int
 	// replayable is true while the body can be sent again: the buffer still has the first byte, and no response has been accepted.
@@ -51,58 +47,26 @@ type replayableBody struct {
 	err      error
 	endedAt  time.Time
 	messages grpcwire.Counter
-	received int64
 	current  *replayableBodyReader
 }
 
-// start begins to read the body of r. The caller has set the fields above source, and must call close.
-func (b *replayableBody) start(w http.ResponseWriter, r *http.Request) {
-	b.source = r.Body
-	b.isHTTP1 = r.ProtoMajor == 1
-	b.isFramed = grpcwire.ProtocolOf(r.Header) != grpcwire.Unframed
-	b.replayable = true
+// newReplayableBody starts to read the body of r. The caller must call close.
+func newReplayableBody(w http.ResponseWriter, r *http.Request, route *routes.CompiledRoute, cancel context.CancelCauseFunc) *replayableBody {
+	b := &replayableBody{source: r.Body, isHTTP1: r.ProtoMajor == 1, maxBuffer: maxBufferedBody, cancel: cancel, replayable: true}
 	b.changed.L = &b.mu
-	switch {
-	case r.ContentLength == 0:
+	if route.ToHandler {
+		b.maxBuffer = maxBufferForNode
+	}
+	if grpcwire.ProtocolOf(r.Header) != grpcwire.Unframed {
+		b.maxMessage = route.BodyLimit()
+	}
+	if r.ContentLength == 0 {
 		b.err = b.accept(nil, io.EOF)
-	case b.exceedsLimit(r.ContentLength):
-		b.err = b.accept(nil, &http.MaxBytesError{Limit: b.limit})
-	case b.arrivesAtOnce:
-		b.readStart()
+		return b
 	}
-	if b.err != nil {
-		return
-	}
-	if b.isHTTP1 {
-		_ = http.NewResponseController(w).EnableFullDuplex() // a writer without this feature discards nothing
-	}
+	_ = http.NewResponseController(w).EnableFullDuplex() // a writer without this feature discards nothing
 	b.filling.Go(b.readFromClient)
-}
-
-// readStart reads up to maxBufferedBody bytes. Most bodies end before that, and then need no goroutine.
-func (b *replayableBody) readStart() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for b.err == nil && b.received < maxBufferedBody && b.ensureSpace() {
-		b.readOnce()
-	}
-}
-
-// exceedsLimit reports whether a body of the given size, with the messages so far, is too large. The caller holds mu.
-func (b *replayableBody) exceedsLimit(size int64) bool {
-	if b.isFramed {
-		size -= grpcwire.PrefixSize
-	}
-	isTotalOver := !b.limitsEachMessage && size > b.limit
-	return b.limit > 0 && (isTotalOver || b.messages.Largest > b.limit)
-}
-
-// limitedPart names what the limit applies to, for an error.
-func (b *replayableBody) limitedPart() string {
-	if b.limitsEachMessage {
-		return "a message of the call"
-	}
-	return "the request body"
+	return b
 }
 
 // readFromClient reads the client's body into the buffer until the body ends or is closed.
@@ -110,45 +74,34 @@ func (b *replayableBody) readFromClient() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for b.err == nil {
-		if b.ensureSpace() {
-			b.readOnce()
-		} else {
+		if !b.ensureSpace() {
 			b.changed.Wait()
+			continue
 		}
+		free := b.buffer[len(b.buffer):cap(b.buffer)]
+		b.mu.Unlock()
+		n, err := b.source.Read(free)
+		b.mu.Lock()
+		if b.err == nil {
+			b.err = b.accept(free[:n], err)
+		}
+		b.changed.Broadcast()
 	}
-}
-
-// readOnce reads from the client into the free part of the buffer. The caller holds mu, which is released during the read.
-func (b *replayableBody) readOnce() {
-	free := b.buffer[len(b.buffer):cap(b.buffer)]
-	b.mu.Unlock()
-	n, err := b.source.Read(free)
-	b.mu.Lock()
-	if b.err == nil {
-		b.err = b.accept(free[:n], err)
-	}
-	b.changed.Broadcast()
 }
 
 // accept adds the bytes of one read to the buffer, and returns the error that ends the body, if any. The caller holds mu.
 func (b *replayableBody) accept(read []byte, err error) error {
-	b.received += int64(len(read))
-	if b.isFramed {
-		b.messages.Consume(read)
+	b.messages.Consume(read)
+	if b.maxMessage > 0 && b.messages.Largest > b.maxMessage {
+		err = &http.MaxBytesError{Limit: b.maxMessage}
 	}
-	if b.exceedsLimit(b.received) {
-		err = &http.MaxBytesError{Limit: b.limit}
-	}
-	isComplete := err == io.EOF //nolint:errorlint // an error that wraps io.EOF is a broken upload
-	if err != nil && !isComplete {
-		err = &clientError{err}
-		b.cancel(err)
-		return err
+	if err == io.EOF { //nolint:errorlint // an error that wraps io.EOF is a broken upload
+		b.endedAt = time.Now()
+	} else if err != nil {
+		b.cancel(&clientError{err})
+		return &clientError{err}
 	}
 	b.buffer = b.buffer[:len(b.buffer)+len(read)]
-	if isComplete {
-		b.endedAt = time.Now()
-	}
 	return err
 }
 
@@ -156,7 +109,7 @@ func (b *replayableBody) accept(read []byte, err error) error {
 // has not read all of it. The caller holds mu.
 func (b *replayableBody) ensureSpace() bool {
 	size := cap(b.buffer)
-	restOfMessage := int(min(b.messages.PayloadLeft, int64(b.maxBuffer)))
+	restOfMessage := int(min(b.messages.PayloadLeft, maxBufferedBody)) // only a hint, because the client may never send it
 	switch {
 	case len(b.buffer) < size:
 	case b.sent == size && size > 0 && (!b.replayable || size >= b.maxBuffer):
@@ -181,7 +134,7 @@ func (b *replayableBody) readerFromStart() io.ReadCloser {
 	if !b.replayable {
 		return nil
 	}
-	if !b.endedAt.IsZero() && b.received == 0 {
+	if !b.endedAt.IsZero() && len(b.buffer) == 0 {
 		return http.NoBody
 	}
 	b.current, b.sent = &replayableBodyReader{b}, 0

@@ -7,14 +7,12 @@ import (
 	"maps"
 	"net"
 	"net/http"
-	"net/textproto"
+	"slices"
 	"strings"
-	"sync"
 
 	"google.golang.org/grpc/codes"
 
 	"holon/internal/grpcwire"
-	"holon/transport/adapter"
 )
 
 // callWriter passes the response of a call to the client, and finds its status. A module's handler in this process writes to it
@@ -27,8 +25,6 @@ type callWriter struct {
 	httpStatus   int
 	trailersOnly bool
 	protocol     grpcwire.Protocol
-	// announced holds the names of the trailers that a handler will set as headers.
-	announced []string
 	// partial holds the bytes of a module's message that is still incomplete. However its node fails, the call can then end with a
 	// status. A service's messages are not held, because the gateway cannot trust their size.
 	partial bytes.Buffer
@@ -57,10 +53,6 @@ func (w *callWriter) WriteHeader(httpStatus int) {
 	if w.protocol != grpcwire.Unframed { // clients would treat these headers as metadata
 		h["Date"] = nil
 		h["Content-Length"] = nil
-	}
-	if w.protocol == grpcwire.GRPC { // the same holds for this one, and HTTP/2 does not need it
-		w.announced = h["Trailer"]
-		delete(h, "Trailer")
 	}
 	w.call.beginResponse(w, httpStatus)
 	w.ResponseWriter.WriteHeader(httpStatus)
@@ -130,8 +122,8 @@ func (w *callWriter) finish() error {
 	if w.protocol == grpcwire.Unframed {
 		return nil
 	}
-	w.markAnnouncedTrailers()
-	w.code, w.hasStatus = grpcwire.ParseStatus(w.Header()[http.TrailerPrefix+grpcwire.StatusHeader])
+	h := w.Header()
+	w.code, w.hasStatus = grpcwire.ParseStatus(slices.Concat(h[http.TrailerPrefix+grpcwire.StatusHeader], h[grpcwire.StatusHeader]))
 	if !w.hasStatus {
 		return w.call.nonGRPCResponseError(http.StatusInternalServerError, "ended its response without a grpc-status")
 	}
@@ -140,19 +132,6 @@ func (w *callWriter) finish() error {
 		return w.call.nonGRPCResponseError(http.StatusInternalServerError, "ended its response inside a message")
 	}
 	return nil
-}
-
-// markAnnouncedTrailers has net/http send the trailers whose announcement WriteHeader has removed.
-func (w *callWriter) markAnnouncedTrailers() {
-	h := w.Header()
-	for _, line := range w.announced {
-		for name := range strings.SplitSeq(line, ",") {
-			name = http.CanonicalHeaderKey(strings.TrimSpace(name))
-			if values := h[name]; values != nil {
-				h[http.TrailerPrefix+name] = values
-			}
-		}
-	}
 }
 
 // prepareForError removes any status that the upstream has set, so that the gateway can send its own. A response that has no messages
@@ -178,37 +157,3 @@ func (w *callWriter) blamesServer() bool {
 	}
 	return isServerFailure(w.httpStatus)
 }
-
-// interimWriter handles the 1xx responses with which a handler on another node clears a deadline of the client's connection. It is the
-// client's ResponseWriter, with the headers of such a response.
-type interimWriter struct {
-	http.ResponseWriter
-	request *http.Request
-
-	mu      sync.Mutex
-	header  http.Header
-	stopped bool
-}
-
-// clearDeadline is called by net/http, on a goroutine of its own and even after RoundTrip has returned.
-func (w *interimWriter) clearDeadline(_ int, header textproto.MIMEHeader) error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if !w.stopped {
-		w.header = http.Header(header)
-		adapter.ClearDeadline(w, w.request)
-	}
-	return nil
-}
-
-// stop makes clearDeadline leave the client's connection alone.
-func (w *interimWriter) stop() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.stopped = true
-}
-
-func (w *interimWriter) Header() http.Header { return w.header }
-
-// Unwrap lets http.ResponseController find the connection.
-func (w *interimWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }

@@ -18,10 +18,10 @@ const callCheckInterval = time.Second
 // counts toward the concurrency limit. If the call has to stop, the watcher ends it between two messages. After a partial message,
 // clients would report an internal error in place of the real status.
 //
-// A call to a module needs no checks, because its method is known. Its watcher only counts messages, and holds the slot.
+// A call to a module needs no checks, because its method is known. Its watcher is not started, and only counts messages.
 type grpcCallWatcher struct {
-	clientCtx context.Context
-	body      *replayableBody
+	request *requestState
+	body    *replayableBody
 	// timeout is the route's timeout.
 	timeout time.Duration
 	cancel  context.CancelCauseFunc
@@ -29,8 +29,6 @@ type grpcCallWatcher struct {
 	mu    sync.Mutex
 	timer *time.Timer
 	ended bool
-	// release frees the call's slot in the concurrency limit. It is nil once it has been called.
-	release func(httpStatus int)
 	// attempt is the handle for reporting the responding instance's health to the load balancer. It is cleared after a long-running
 	// stream has been reported as a success, so that the success counts only once.
 	attempt   balance.Attempt
@@ -45,8 +43,8 @@ type grpcCallWatcher struct {
 	stopCause error
 }
 
-// startChecks begins the periodic checks, which guess whether the call is a stream.
-func (w *grpcCallWatcher) startChecks() {
+// start begins the periodic checks.
+func (w *grpcCallWatcher) start() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.timer = time.AfterFunc(callCheckInterval, w.checkLongRunningCall)
@@ -65,7 +63,7 @@ func (w *grpcCallWatcher) checkLongRunningCall() {
 		return
 	}
 	if w.stopOnDrain == nil {
-		w.stopOnDrain = web.OnDrain(w.clientCtx, func() {
+		w.stopOnDrain = web.OnDrain(w.request.in.Context(), func() {
 			w.mu.Lock()
 			defer w.mu.Unlock()
 			w.drainStarted = time.Now()
@@ -74,7 +72,7 @@ func (w *grpcCallWatcher) checkLongRunningCall() {
 	_, ended := w.body.progress()
 	streams := ended.IsZero() || w.responses.Complete > 0
 	if streams || time.Since(ended) > w.timeout+callCheckInterval {
-		w.releaseConcurrencySlotLocked(0)
+		w.request.releaseSlot(0)
 	}
 	if w.wasStream && streams && w.attempt.Entry != nil {
 		w.attempt.MarkHealthy() // the stream may not end for hours
@@ -145,30 +143,12 @@ func (w *grpcCallWatcher) cancelAtMessageBoundaryLocked(cause error) {
 	}
 }
 
-// releaseConcurrencySlot stops counting the gRPC call toward the concurrency limit, and reports httpStatus to the limiter. The limiter
-// does not adapt its limit to a status of 0.
-func (w *grpcCallWatcher) releaseConcurrencySlot(httpStatus int) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.releaseConcurrencySlotLocked(httpStatus)
-}
-
-func (w *grpcCallWatcher) releaseConcurrencySlotLocked(httpStatus int) {
-	if w.release != nil {
-		w.release(httpStatus)
-		w.release = nil
-	}
-}
-
 // close stops the watcher when the call is over.
 func (w *grpcCallWatcher) close() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.ended = true
-	if w.timer != nil {
-		w.timer.Stop()
-	}
-	w.releaseConcurrencySlotLocked(0)
+	w.timer.Stop()
 	if w.stopOnDrain != nil {
 		w.stopOnDrain()
 	}

@@ -36,8 +36,7 @@ type handler struct {
 	errors     *failureReporter
 	// bufferedBytes counts the bytes of the request bodies that all routes hold in memory.
 	bufferedBytes *atomic.Int64
-	http          *forwarder
-	grpc          *grpcForwarder
+	forwarder     *forwarder
 }
 
 // ServeHTTP serves a request that matches the route.
@@ -53,7 +52,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		r.Header.Del("Authorization")
 		r.Header.Del("Cookie")
 	}
-	call := h.grpc.newCall(w, r)
+	call := h.newCall(w, r)
 	if c := h.route; c.AsSent {
 		r = adapter.KeepOriginal(r, headersAsSent(r), c.Strip == "" && c.Rewrite == "", call != nil)
 		r.Header = r.Header.Clone() // the application's middleware around the node may still read its own
@@ -72,16 +71,35 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		principal, err = web.IdentifyForPublicHandler(r.Context(), h.route.Timeout) // after the rate limits, which must treat the route as public
 		web.SetSubject(w, principal.Subject)
 	}
+	if err == nil && (call == nil || !call.method.takesStream) {
+		err = h.limitBody(w, r)
+	}
 	switch {
 	case err != nil:
 		web.WriteProblem(w, r, err)
 	case call != nil:
-		call.serve(w, r, principal)
+		call.state.principal = principal
+		call.serve(w, r, h.admission)
 	case h.route.ToHandler && isBidirectionalConnect(r):
 		web.WriteRefusal(w, r, http.StatusHTTPVersionNotSupported, "no_grpc", "module "+h.route.Service+" takes no bidirectional calls of this service: list it in GRPC of the module's handler")
 	default:
 		h.receiveAndForward(w, r, &requestState{principal: principal})
 	}
+}
+
+// newCall returns the call that r makes, or nil if r is an ordinary request. A module's known method is counted under its own name.
+func (h *handler) newCall(w http.ResponseWriter, r *http.Request) *grpcCall {
+	if h.route.GRPC && !web.IsPreflight(r) {
+		return &grpcCall{forwarder: h.forwarder, method: callMethod{isUnary: h.forwarder.unaryMethods.has(r.URL.Path)}}
+	}
+	if !isModuleCall(h.route, r) {
+		return nil
+	}
+	method := moduleMethodOf(h.route, r)
+	if method.name != "" {
+		web.SetRoutePattern(w, method.name)
+	}
+	return &grpcCall{forwarder: h.forwarder, method: method}
 }
 
 // admit authenticates and authorizes the request, and applies the rate limits. It does not apply the concurrency limit, which follows
@@ -103,19 +121,25 @@ func (h *handler) admit(w http.ResponseWriter, r *http.Request, preflight bool) 
 	}, applyLimits)
 }
 
+// limitBody applies the route's limit to the request's body. It returns an error if the body is known to be too large.
+func (h *handler) limitBody(w http.ResponseWriter, r *http.Request) error {
+	limit := h.route.BodyLimit()
+	if limit == 0 || r.ContentLength == 0 {
+		return nil
+	}
+	if r.ContentLength > limit {
+		return h.errors.tooLargeError("the request body")
+	}
+	r.Body = http.MaxBytesReader(w, r.Body, limit)
+	return nil
+}
+
 // receiveAndForward buffers a short request body, takes a slot in the concurrency limit, and forwards the request. In this order, a
 // client that sends slowly does not occupy a slot.
 func (h *handler) receiveAndForward(w http.ResponseWriter, r *http.Request, st *requestState) {
 	c := h.route
-	if limit := c.BodyLimit(); limit > 0 && r.ContentLength != 0 {
-		if r.ContentLength > limit {
-			web.WriteProblem(w, r, h.errors.tooLargeError("the request body"))
-			return
-		}
-		r.Body = http.MaxBytesReader(w, r.Body, limit)
-	}
 	isUnrestricted := c.NoTimeout && c.NoMaxBody && c.Auth == routes.AuthNone
-	st.direct = isUnrestricted && h.http.service.prefersLocalHandler()
+	st.direct = isUnrestricted && h.forwarder.service.prefersLocalHandler()
 	mayBeStream := c.Streams || (c.AsSent && r.ContentLength < 0)
 	body, err := newRequestBody(r, h.bufferedBytes, st.direct || mayBeStream)
 	if err != nil {
@@ -128,16 +152,13 @@ func (h *handler) receiveAndForward(w http.ResponseWriter, r *http.Request, st *
 		web.WriteProblem(w, r, err)
 		return
 	}
-	if !c.AsSent {
-		w.Header().Del("X-Content-Type-Options") // the upstream decides this header for its own responses
-	}
 	if !st.direct {
 		body.allowEarlyResponse(w, r)
 	}
 	st.writer.ResponseWriter = w
 	st.leaveLimiter = done
 	defer func() { st.releaseSlot(st.writer.status) }()
-	h.http.serve(&st.writer, r, st, body)
+	h.forwarder.serve(&st.writer, r, st, body)
 }
 
 // authorizer authenticates the callers of a route, and checks that they have the roles and scopes that the route requires.

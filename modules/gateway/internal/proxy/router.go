@@ -213,8 +213,7 @@ func (rt *Router) newProxyRoute(c *routes.CompiledRoute, s *Service) *web.ProxyR
 	errs := &failureReporter{route: c, service: s, log: rt.params.Log}
 	f := &forwarder{route: c, service: s, table: rt.Table, authorizer: auth, rewriter: rw, errors: errs}
 	f.proxy = f.newReverseProxy(rt.params.Log)
-	p.Handler = &handler{route: c, admission: rt.params.Admission, authorizer: auth, sanitizer: sanitize, rewriter: rw, errors: errs, bufferedBytes: &rt.bufferedBytes, http: f,
-		grpc: &grpcForwarder{route: c, service: s, admission: rt.params.Admission, authorizer: auth, rewriter: rw, errors: errs}}
+	p.Handler = &handler{route: c, admission: rt.params.Admission, authorizer: auth, sanitizer: sanitize, rewriter: rw, errors: errs, bufferedBytes: &rt.bufferedBytes, forwarder: f}
 	return p
 }
 

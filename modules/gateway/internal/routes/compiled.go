@@ -39,7 +39,7 @@ type HandlerOptions struct {
 // UsesRegistry reports whether the route leads to a service whose instances register themselves in the service registry.
 func (c *CompiledRoute) UsesRegistry() bool { return c.Service != "" && !c.ToModule && !c.ToHandler }
 
-// BodyLimit returns the limit in bytes on a request's body, or on each message of a call. It is 0 if there is none.
+// BodyLimit returns the limit in bytes on a request's body, or on each message of a client's stream. It is 0 if there is none.
 func (c *CompiledRoute) BodyLimit() int64 {
 	if c.NoMaxBody || c.GRPC {
 		return 0

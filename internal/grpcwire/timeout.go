@@ -1,4 +1,4 @@
-package proxy
+package grpcwire
 
 import (
 	"math"
@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-const grpcTimeoutHeader = "Grpc-Timeout"
+// TimeoutHeader holds the time that is left until the deadline of a call.
+const TimeoutHeader = "Grpc-Timeout"
 
 // timeoutUnits are the units of grpc-timeout, smallest first, in the order of timeoutLetters.
 var timeoutUnits = [...]time.Duration{time.Nanosecond, time.Microsecond, time.Millisecond, time.Second, time.Minute, time.Hour}
@@ -18,8 +19,8 @@ const (
 	maxTimeoutValue  = 99_999_999
 )
 
-// parseGRPCTimeout reads a grpc-timeout, such as 100m.
-func parseGRPCTimeout(text string) (time.Duration, bool) {
+// ParseTimeout reads a grpc-timeout, such as 100m.
+func ParseTimeout(text string) (time.Duration, bool) {
 	digits := len(text) - 1
 	if digits < 1 || digits > maxTimeoutDigits {
 		return 0, false
@@ -32,8 +33,8 @@ func parseGRPCTimeout(text string) (time.Duration, bool) {
 	return min(time.Duration(n), math.MaxInt64/timeoutUnits[unit]) * timeoutUnits[unit], true
 }
 
-// formatGRPCTimeout formats a timeout for the grpc-timeout header, rounding down.
-func formatGRPCTimeout(timeout time.Duration) string {
+// FormatTimeout formats a timeout for the grpc-timeout header, rounding down.
+func FormatTimeout(timeout time.Duration) string {
 	timeout = max(timeout, time.Nanosecond)
 	unit := 0
 	for timeout/timeoutUnits[unit] > maxTimeoutValue {
