@@ -18,8 +18,8 @@ import (
 	"holon/cmd/internal/process/nodetest"
 )
 
-// BenchmarkModuleGRPC compares a module's gRPC service (./grpcmodule) with the same service on plain grpc-go, in one process and split.
-// The systems take turns, without TLS.
+// BenchmarkModuleGRPC compares a module's gRPC service (./grpcmodule) with the same service on plain grpc-go (./grpcplain), in one
+// process and split. The systems take turns, without TLS.
 //
 //   - "calls": 64 callers on one connection make unary calls of 100 bytes. Each figure is the median of 31 turns of half a second.
 //     HOLON_BENCH_EARLIER may name a binary of ./grpcmodule that was built with an earlier release, to compare with that too.
@@ -33,7 +33,7 @@ func BenchmarkModuleGRPC(b *testing.B) {
 	}{{"one-process", []string{"all"}}, {"split", []string{"gateway", "app"}}} {
 		b.Run("calls/"+placement.name, func(b *testing.B) {
 			module := startGRPCModule(b, program, placement.nodes)
-			others := map[string]grpcSystem{"plain": startPlainGRPC(b, program)}
+			others := map[string]grpcSystem{"plain": startPlainGRPC(b)}
 			if earlier := os.Getenv("HOLON_BENCH_EARLIER"); earlier != "" {
 				others["earlier"] = startGRPCModule(b, nodetest.Program{Path: earlier}, placement.nodes)
 			}
@@ -48,7 +48,7 @@ func BenchmarkModuleGRPC(b *testing.B) {
 		b.Run("stream/"+placement.name, func(b *testing.B) {
 			reportMedians(b, 3, func() figures {
 				f := withOwnCleanups(b, func(t testing.TB) figures { return measureGRPCStream(t, startGRPCModule(t, program, placement.nodes)) })
-				plain := withOwnCleanups(b, func(t testing.TB) figures { return measureGRPCStream(t, startPlainGRPC(t, program)) })
+				plain := withOwnCleanups(b, func(t testing.TB) figures { return measureGRPCStream(t, startPlainGRPC(t)) })
 				f.addComparison("plain", "MB", plain)
 				return f
 			}, "grown-MB", "plain-grown-MB", "x-plain")
@@ -56,7 +56,7 @@ func BenchmarkModuleGRPC(b *testing.B) {
 	}
 }
 
-// grpcSystem is the processes that serve ./grpcmodule's service, with a client.
+// grpcSystem is the processes that serve ./grpcservice, with a client.
 type grpcSystem struct {
 	processes []*nodetest.Node
 	client    testpb.TestServiceClient
@@ -68,9 +68,10 @@ func startGRPCModule(t testing.TB, p nodetest.Program, modulesPerNode []string) 
 	return connectGRPC(t, nodes, nodes[0].HTTPAddr())
 }
 
-func startPlainGRPC(t testing.TB, p nodetest.Program) grpcSystem {
+func startPlainGRPC(t testing.TB) grpcSystem {
+	p := nodetest.Build(t, "cmd/release/bench/grpcplain")
 	addr := nodetest.ReserveAddr(t)
-	return connectGRPC(t, []*nodetest.Node{nodetest.StartProcess(t, p.Command("plain", addr))}, addr)
+	return connectGRPC(t, []*nodetest.Node{nodetest.StartProcess(t, p.Command(addr))}, addr)
 }
 
 // connectGRPC returns once a first call has succeeded.
