@@ -67,7 +67,7 @@ var rules = []importRule{
 	{packages: "holon/transport/status", onlyStdlib: true, except: []string{"connectrpc.com/connect", "google.golang.org/grpc/codes", "google.golang.org/grpc/status",
 		"google.golang.org/genproto/googleapis/rpc/errdetails", "google.golang.org/protobuf/proto", "google.golang.org/protobuf/protoadapt"},
 		why: "every contract imports it, so it adds only the types by which grpc-go and connect-go recognize an error"},
-	{packages: "holon/internal/grpcwire", never: []string{"holon/..."}, why: "the gateway, web and adapter all import it"},
+	{packages: "holon/transport/grpcwire", never: []string{"holon/..."}, why: "the gateway, web and adapter all import it"},
 	{packages: "holon/transport/trust", onlyStdlib: true, except: []string{"holon/transport/contract"}, why: "what decides on trust is read whole"},
 	{packages: "holon/modules/X", onlyStdlib: true, except: []string{"holon/transport/contract", "holon/transport/status"},
 		why: "contracts are leaves: order may call user while user listens to order"},

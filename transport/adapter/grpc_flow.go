@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/stats"
 
-	"holon/internal/grpcwire"
+	"holon/transport/grpcwire"
 	"holon/transport/internal/httpchain"
 	"holon/transport/status"
 	"holon/transport/tracedetail"

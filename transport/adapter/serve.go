@@ -16,8 +16,8 @@ import (
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 
-	"holon/internal/grpcwire"
 	"holon/transport/contract"
+	"holon/transport/grpcwire"
 	"holon/transport/internal/httpchain"
 	"holon/transport/status"
 	"holon/transport/tenancy"

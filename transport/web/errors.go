@@ -16,8 +16,8 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
-	"holon/internal/grpcwire"
 	"holon/transport/contract"
+	"holon/transport/grpcwire"
 	"holon/transport/internal/httpchain"
 	"holon/transport/tracedetail"
 	"holon/transport/web/internal/jsonbody"

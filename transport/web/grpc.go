@@ -9,7 +9,7 @@ import (
 	rpccode "google.golang.org/genproto/googleapis/rpc/code"
 	"google.golang.org/grpc/codes"
 
-	"holon/internal/grpcwire"
+	"holon/transport/grpcwire"
 	"holon/transport/status"
 )
 

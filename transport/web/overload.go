@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strconv"
 
-	"holon/internal/grpcwire"
+	"holon/transport/grpcwire"
 	"holon/transport/status"
 )
 

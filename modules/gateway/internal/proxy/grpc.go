@@ -16,9 +16,9 @@ import (
 	"golang.org/x/net/http2"
 	"google.golang.org/grpc/codes"
 
-	"holon/internal/grpcwire"
 	"holon/transport/adapter"
 	"holon/transport/balance"
+	"holon/transport/grpcwire"
 	"holon/transport/status"
 	"holon/transport/web"
 )

@@ -10,8 +10,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
-	"holon/internal/grpcwire"
 	"holon/modules/gateway/internal/routes"
+	"holon/transport/grpcwire"
 )
 
 // isModuleCall reports whether r calls a service that the route's module has listed. Connect may use GET for that. A handler with AsSent

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"holon/internal/grpcwire"
 	"holon/modules/gateway/internal/routes"
+	"holon/transport/grpcwire"
 )
 
 const (

@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"holon/internal/grpcwire"
 	"holon/transport/balance"
+	"holon/transport/grpcwire"
 	"holon/transport/web"
 )
 
