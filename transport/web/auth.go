@@ -70,7 +70,7 @@ func (cv *authAndErrorSettings) authenticateToken(ctx context.Context, a Authent
 		return contract.Principal{}, err
 	}
 	p, err := a.Authenticate(ctx, token)
-	err = cv.classifyAuthError(ctx, err)
+	err = classifyAuthError(ctx, cv.errors.log, err)
 	if status.CodeOf(err) == status.Unauthenticated {
 		e := status.From(err).With(status.DetailTokenFault, faultInvalidToken)
 		if !cv.hasSignInRoute && strings.Contains(e.Details[status.DetailHint], signInRoute) {

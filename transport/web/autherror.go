@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"errors"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/url"
@@ -28,7 +29,7 @@ var (
 //   - The credentials could not be checked (isAuthOutage). The request may have a user, so it must not run without one.
 //   - The cause is unknown, as with a plain error. A stale cookie is a common cause, so a public route runs without a user, and the
 //     client can sign in again. An outage is possible too, so a keyed write fails, and an open stream does not end at once.
-func (cv *authAndErrorSettings) classifyAuthError(ctx context.Context, err error) error {
+func classifyAuthError(ctx context.Context, log *slog.Logger, err error) error {
 	if err == nil {
 		return nil
 	}
@@ -50,10 +51,10 @@ func (cv *authAndErrorSettings) classifyAuthError(ctx context.Context, err error
 	case e.Code != status.Internal:
 		return e
 	case isNetworkError(err), isDatabaseFailure(err):
-		cv.errors.log.ErrorContext(ctx, "the program's authenticator failed", "err", err)
+		log.ErrorContext(ctx, "the program's authenticator failed", "err", err)
 		return errAuthOutage.WithCause(err)
 	default:
-		cv.errors.log.ErrorContext(ctx, "the program's authenticator failed", "err", err,
+		log.ErrorContext(ctx, "the program's authenticator failed", "err", err,
 			"hint", "return status.Unauthenticated for a bad token or session, and status.Unavailable for an outage")
 		return status.New(status.Internal, "", "internal error")
 	}
@@ -85,7 +86,7 @@ func isNetworkError(err error) bool {
 	_, isOpError := errors.AsType[*net.OpError](err)
 	_, isDNSError := errors.AsType[*net.DNSError](err)
 	netErr, isNetError := errors.AsType[net.Error](err)
-	return isOpError || isDNSError || isNetError && netErr.Timeout()
+	return isOpError || isDNSError || (isNetError && netErr.Timeout())
 }
 
 // sqlStateError is implemented by the errors of pgx and lib/pq.

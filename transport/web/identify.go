@@ -50,7 +50,7 @@ func (id *requestIdentity) findUser(r *http.Request) (contract.Principal, error)
 	if err == nil || isMissingSession(err) {
 		err = r.Context().Err() // a function that drops its errors also finds no user when its time is up
 	}
-	return contract.Principal{}, id.settings.classifyAuthError(r.Context(), err)
+	return contract.Principal{}, classifyAuthError(r.Context(), id.settings.errors.log, err)
 }
 
 var errCrossOrigin = status.New(status.PermissionDenied, "cross_origin", "the request comes from a page of another origin, which is not trusted").

@@ -41,7 +41,7 @@ type AdmissionHints struct {
 // routes that call no module and have no path parameters. Params.ExemptEmbeddedAsSent adds a third kind.
 func (d *dispatcher) exemptFromShedding(r *http.Request) bool {
 	if p := d.findProxyRoute(r); p != nil {
-		return p.Vital || d.exemptEmbeddedAsSent && p.isEmbeddedAsSent(r)
+		return p.Vital || (d.exemptEmbeddedAsSent && p.isEmbeddedAsSent(r))
 	}
 	return slices.ContainsFunc(d.table.routes, func(route *RouteInfo) bool {
 		return route.Alone && route.Path == r.URL.Path && (route.Method == r.Method || r.Method == http.MethodHead)

@@ -52,8 +52,8 @@
 //   - http2Pool (http2pool.go) keeps the HTTP/2 connections, and combines their writes.
 //   - replayableBody (grpc_request.go) forwards the request as it arrives, limits its size, and keeps its start for another attempt.
 //   - callWriter (grpc_response.go) passes the response on, and finds its status.
-//   - grpcCallWatcher (grpc_watcher.go) checks each call once a second. When the gateway stops or the caller loses access, it ends the
-//     call between two messages.
+//   - grpcCallWatcher (grpc_watcher.go) checks each call to a service once a second. When the gateway stops or the caller loses
+//     access, it ends the call between two messages.
 //
 // A module's methods are known from their descriptors (grpc_method.go). For a service, the gateway must guess which ones are streams.
 //
