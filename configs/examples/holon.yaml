@@ -813,7 +813,7 @@ user:
     # inbound topic for each CloudEvents type; a comma or YAML list of TYPE=TOPIC; TYPE=ignore acknowledges a message and drops it
     # HOLON_INLETS_NAME_TYPES
     #types: []
-    # functions that rewrite each message, in this order; schema-registry, connect, tombstones, or a name from the module's InboundAdapters
+    # functions that rewrite each message, in this order; schema-registry, connect, tombstones, debezium, or a name from the module's InboundAdapters
     # HOLON_INLETS_NAME_ADAPTERS
     #adapters: []
     # header that holds a message's id, such as id for Debezium's outbox or _watermill_message_uuid; empty uses the broker's id

@@ -2,8 +2,11 @@ package broker
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
+
+	"holon/modules/internal/debezium"
 )
 
 // Adapter rewrites a received message before holon parses it, so that a module can take messages of any shape. It returns a message
@@ -19,14 +22,19 @@ type Adapter func(Message) (Message, error)
 // ErrIgnore is the error with which an [Adapter] or a [Verifier] drops a message on purpose.
 var ErrIgnore = errors.New("the message is ignored")
 
-// BuiltInAdapters returns, by name, the adapters that every module can use. Each leaves a message of another shape unchanged.
+// BuiltInAdapters returns, by name, the adapters that every module can use. The first three leave a message of another shape
+// unchanged.
 //
 //   - "schema-registry" removes the five bytes that Confluent's serializers put before JSON, in the body and in the key.
 //   - "connect" unwraps the envelope of Kafka Connect's JsonConverter, in the body, in a CloudEvent's data and in the key. It also unwraps
 //     a JSON object that is encoded as a string, as Debezium's outbox router sends it.
 //   - "tombstones" turns a Kafka tombstone into a message without data. Its type is "tombstone", and its subject is the record's key.
+//   - "debezium" takes the change events of Debezium's connector for PostgreSQL, and refuses anything else. It decodes decimals and times,
+//     and gives each change an ID. The message's type and key are the table's name. docs/debezium.md shows the setup.
 func BuiltInAdapters() map[string]Adapter {
-	return map[string]Adapter{"schema-registry": removeRegistryPrefix, "connect": unwrapConnect, "tombstones": deliverTombstone}
+	return map[string]Adapter{
+		"schema-registry": removeRegistryPrefix, "connect": unwrapConnect, "tombstones": deliverTombstone, "debezium": readDebeziumChange,
+	}
 }
 
 // registryPrefixBytes is the size of the schema registry's prefix: a zero byte, and the schema's id in four bytes.
@@ -69,7 +77,7 @@ func unwrapConnect(m Message) (Message, error) {
 		if data, found := cutConnectEnvelope(event["data"]); found {
 			body = bytes.Replace(body, event["data"], data, 1)
 		}
-	case enveloped && string(body) == "null": // the JsonConverter of older Kafka releases wraps tombstones too
+	case enveloped && string(body) == "null": // how Debezium's transforms send a deleted row
 		body, m.Tombstone = nil, true
 	case bytes.HasPrefix(body, []byte(`"`)):
 		if inner := bytes.TrimSpace([]byte(jsonValueAsText(body))); json.Valid(inner) && (inner[0] == '{' || inner[0] == '[') {
@@ -84,5 +92,21 @@ func deliverTombstone(m Message) (Message, error) {
 	if m.Tombstone {
 		m.Tombstone, m.Attributes["type"], m.Attributes["subject"] = false, "tombstone", keyAsText(m.Key)
 	}
+	return m, nil
+}
+
+func readDebeziumChange(m Message) (Message, error) {
+	if m.Tombstone {
+		return m, ErrIgnore // it follows the change that has deleted the row
+	}
+	change, err := debezium.Parse(debezium.Record{Key: m.Key, Value: m.Body, Unordered: m.Unordered})
+	if err != nil {
+		return m, err
+	}
+	m.ID = cmp.Or(change.ID, m.ID)
+	m.Key = change.Table // a truncate, a changed primary key and a unique constraint all need the order of the whole table
+	m.Attributes["type"] = change.Table
+	m.Attributes[debezium.OpAttribute] = change.Op
+	m.Body = change.Data
 	return m, nil
 }

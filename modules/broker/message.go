@@ -35,6 +35,8 @@ type Message struct {
 	// Tombstone is true for a Kafka record without a value, which says that its key was deleted. holon ignores such a message, unless
 	// an [Adapter] clears this field.
 	Tombstone bool
+	// Unordered is true for a Kafka record without a key in a topic with several partitions. Such a record may overtake any other.
+	Unordered bool
 }
 
 // Event parses the message as a CloudEvent. Plain JSON becomes an event that has the message's ID and no source. Only a message with

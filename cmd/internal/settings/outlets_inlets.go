@@ -100,7 +100,7 @@ type brokerReceiveSettings struct {
 	Topic string   `yaml:"topic" like:"topics,to" help:"inbound topic for messages whose type is not listed in types; empty parks those messages, and ignore drops them"`
 	Types []string `yaml:"types" help:"inbound topic for each CloudEvents type; a comma or YAML list of TYPE=TOPIC; TYPE=ignore acknowledges a message and drops it"`
 
-	Adapters []string      `yaml:"adapters" like:"adapter,adapt" help:"functions that rewrite each message, in this order; schema-registry, connect, tombstones, or a name from the module's InboundAdapters"`
+	Adapters []string      `yaml:"adapters" like:"adapter,adapt" help:"functions that rewrite each message, in this order; schema-registry, connect, tombstones, debezium, or a name from the module's InboundAdapters"`
 	IDHeader string        `yaml:"id_header" help:"header that holds a message's id, such as id for Debezium's outbox or _watermill_message_uuid; empty uses the broker's id"`
 	MaxBytes configs.Bytes `yaml:"max_bytes" like:"max_body" help:"maximum size of a message's data, up to 3MiB; 0 means 256KiB, or 3MiB for GitHub; a webhook refuses a larger message, and any other inlet parks it"`
 

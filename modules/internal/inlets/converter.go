@@ -17,6 +17,7 @@ import (
 
 	"holon/configs"
 	"holon/modules/broker"
+	"holon/modules/internal/debezium"
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/payload"
@@ -106,8 +107,9 @@ func (c *messageConverter) suggestAdapter(m broker.Message, reason error) error 
 	if len(c.inlet.Adapters) > 0 {
 		return reason
 	}
-	for name, adapter := range broker.BuiltInAdapters() {
-		if a, err := c.toArrival(m, []broker.Adapter{adapter}, ""); a != nil && err == nil {
+	builtIn := broker.BuiltInAdapters()
+	for _, name := range []string{"debezium", "connect", "schema-registry"} { // connect takes Debezium's records too, but decodes no column
+		if a, err := c.toArrival(m, []broker.Adapter{builtIn[name]}, ""); a != nil && err == nil {
 			return fmt.Errorf("the message needs an adapter: set inlets.%s.adapters to [%s], and retry it (%w)", c.inlet.Name, name, reason)
 		}
 	}
@@ -151,6 +153,9 @@ func (c *messageConverter) toArrival(m broker.Message, adapters []broker.Adapter
 		}
 		a.Event.Data = bytes.Clone(e.Data) // watchers read the data after the broker's client has reused its buffer
 	}
+	if fact.Key != "" && e.Attributes[debezium.OpAttribute] == debezium.OpTruncate {
+		return a, fmt.Errorf("a truncate needs the order of the whole table: remove the function Key from topic %s", topic)
+	}
 	tenant, err := c.tenants.TenantOf(topic, a.Event.Data)
 	if err != nil {
 		return a, err
@@ -175,10 +180,11 @@ func (c *messageConverter) idOf(m broker.Message, e broker.Event) string {
 		return cmp.Or(m.ID, e.ID()) // adapt has taken m.ID from the header
 	case strings.HasPrefix(e.Attributes["source"], "/debezium/") && strings.HasPrefix(e.ID(), "name:"):
 		// Such an ID is a position in the database's log, which all rows of a snapshot share.
-		if m.Key == "" && e.Attributes["iodebeziumop"] == "r" {
-			m.Key = m.ID // the snapshot of a table without a key may have equal rows
+		row := cmp.Or(m.Key, e.Attributes["iodebeziumtxdatacollectionorder"]) // a table without a key may have equal rows
+		if row == "" && e.Attributes["iodebeziumop"] == "r" {
+			row = m.ID
 		}
-		return fmt.Sprintf("%s#%.12x", e.ID(), sha256.Sum256(append([]byte(e.Attributes["iodebeziumtable"]+m.Key), e.Data...)))
+		return fmt.Sprintf("%s#%.12x", e.ID(), sha256.Sum256(append([]byte(e.Attributes["iodebeziumtable"]+row), e.Data...)))
 	}
 	return e.ID()
 }

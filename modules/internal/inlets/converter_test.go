@@ -93,16 +93,19 @@ func TestTombstoneFromAnAdapterOfTheProgram(t *testing.T) {
 	}
 }
 
-func TestEqualRowsOfASnapshotWithoutKeys(t *testing.T) {
+func TestEqualRowsOfATableWithoutAKey(t *testing.T) {
 	t.Parallel()
 	c, _ := newConverter[row](t, nil)
-	ids := map[string]bool{}
-	for _, offset := range []string{"1", "2", "2"} {
-		a, err := c.convert(broker.Message{ID: offset, Body: cloudEvent("/debezium/postgresql/shop", `{"id":7},"iodebeziumop":"r"`)})
+	idOf := func(offset, attributes string) string {
+		a, err := c.convert(broker.Message{ID: offset, Body: cloudEvent("/debezium/postgresql/shop", `{"id":7},`+attributes)})
 		require.NoError(t, err)
-		ids[a.ID] = true
+		return a.ID
 	}
-	require.Len(t, ids, 2)
+	const snapshot, insert = `"iodebeziumop":"r","iodebeziumtxdatacollectionorder":null`, `"iodebeziumop":"c","iodebeziumtxdatacollectionorder":`
+	require.NotEqual(t, idOf("1", snapshot), idOf("2", snapshot))
+	require.Equal(t, idOf("2", snapshot), idOf("2", snapshot))
+	require.NotEqual(t, idOf("3", insert+`"1"`), idOf("4", insert+`"2"`))
+	require.Equal(t, idOf("3", insert+`"1"`), idOf("5", insert+`"1"`))
 }
 
 func TestEnvelopeNeverArrivesAsZeroValues(t *testing.T) {
@@ -158,5 +161,33 @@ func TestCloudEventsWithOneID(t *testing.T) {
 			ids[a.ID] = true
 		}
 		require.Len(t, ids, tc.want, tc)
+	}
+}
+
+func TestDebeziumChangesOfATable(t *testing.T) {
+	t.Parallel()
+	type change struct{ Op string }
+	message := func(op string) broker.Message {
+		return broker.Message{ID: "1", Key: "k", Body: []byte(enveloped(`{"op":"` + op + `","source":{"connector":"postgresql","schema":"public","table":"t"}}`))}
+	}
+	byTable, _ := newConverter[change](t, nil, "debezium")
+	byRow, _ := newConverter(t, func(change) string { return "row" }, "debezium")
+	plain, _ := newConverter[change](t, nil)
+	for _, tc := range []struct {
+		converter       *messageConverter
+		op, key, reason string
+	}{
+		{byTable, "c", "public.t", ""},
+		{byTable, "t", "public.t", ""},
+		{byRow, "c", "row", ""},
+		{byRow, "t", "", "remove the function Key from topic pay.row"},
+		{plain, "c", "", "set inlets.bank.adapters to [debezium]"},
+	} {
+		if a, err := tc.converter.convert(message(tc.op)); tc.reason == "" {
+			require.NoError(t, err)
+			require.Equal(t, tc.key, a.Event.Key)
+		} else {
+			require.ErrorContains(t, err, tc.reason)
+		}
 	}
 }

@@ -215,8 +215,10 @@ func TestRequestOfAnEarlierGateway(t *testing.T) {
 }
 
 func FuzzRead(f *testing.F) {
+	adapters := broker.BuiltInAdapters()
+	delete(adapters, "debezium") // it would refuse all these messages
 	c, err := newMessageConverter(broker.Inlet{
-		Name: "in", Types: map[string]string{"": topic.Name, "t": topic.Name}, Adapters: slices.Collect(maps.Values(broker.BuiltInAdapters())),
+		Name: "in", Types: map[string]string{"": topic.Name, "t": topic.Name}, Adapters: slices.Collect(maps.Values(adapters)),
 	}, []contract.AnyTopic{topic}, nil, slog.New(slog.DiscardHandler))
 	require.NoError(f, err)
 	f.Add("1", "k", []byte(`{"Name":"a\u0000"}`))

@@ -49,6 +49,9 @@ func encodeParkedMessage(inlet string, m broker.Message) []byte {
 	if m.Tombstone {
 		fields.Set("tombstone", "true")
 	}
+	if m.Unordered {
+		fields.Set("unordered", "true")
+	}
 	body := m.Body
 	if len(body) > maxParkedBytes {
 		body = body[:maxParkedBytes]
@@ -77,7 +80,8 @@ func decodeParkedMessage(payload []byte) (inlet string, m broker.Message, err er
 		return "", m, errors.New("only the beginning of the message was kept: drop this event, and have a smaller message sent")
 	}
 	m = broker.Message{
-		ID: fields.Get("id"), Key: fields.Get("key"), ContentType: fields.Get("content_type"), Tombstone: fields.Has("tombstone"),
+		ID: fields.Get("id"), Key: fields.Get("key"), ContentType: fields.Get("content_type"),
+		Tombstone: fields.Has("tombstone"), Unordered: fields.Has("unordered"),
 		Headers: fieldsWithPrefix(fields, headerPrefix), Attributes: fieldsWithPrefix(fields, attributePrefix), Body: body,
 	}
 	return fields.Get("inlet"), m, nil

@@ -23,6 +23,16 @@ func TestStoredFormatOfParkedMessages(t *testing.T) {
 	}, m)
 }
 
+// TestParkedMessageStaysUnordered guards against a retry that would apply a truncate at a wrong place.
+func TestParkedMessageStaysUnordered(t *testing.T) {
+	t.Parallel()
+	const payload = "parked message: inlet=bank&unordered=true\n{}"
+	require.Equal(t, payload, string(encodeParkedMessage("bank", broker.Message{Body: []byte("{}"), Unordered: true})))
+	_, m, err := decodeParkedMessage([]byte(payload))
+	require.NoError(t, err)
+	require.True(t, m.Unordered)
+}
+
 func TestRetryOfAMessageThatCannotBeConverted(t *testing.T) {
 	testenv.Slow(t)
 	testenv.SkipIfRace(t)
