@@ -31,6 +31,7 @@ func TestSamplesAreCompiled(t *testing.T) {
 		filesBelow(t, "docs/examples", "cmd/systemtest/testdata/calc", "cmd/systemtest/testdata/invite", "cmd/systemtest/testdata/library"),
 		glob(t, "cmd/systemtest/docs_adopt_test.go", "cmd/systemtest/interop/orms/*.go", "cmd/systemtest/interop/broker/nats/*/*.go"),
 		glob(t, "cmd/systemtest/interop/http2/module_grpc_test.go", "cmd/systemtest/events_webhooks_test.go"),
+		glob(t, "cmd/systemtest/interop/broker/debezium_copy_test.go"),
 	) {
 		if ext := path.Ext(file); ext == ".go" || ext == ".sql" {
 			sources = append(sources, withoutLayout(read(t, file)))

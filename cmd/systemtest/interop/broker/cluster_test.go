@@ -40,9 +40,14 @@ type programNode struct {
 
 // newCluster prepares a cluster without starting it. An empty database means SQLite.
 func newCluster(t testing.TB, database string, nodes int) *cluster {
+	return newClusterOf(t, "program", database, nodes)
+}
+
+// newClusterOf is like newCluster, for any holon program of childPrograms.
+func newClusterOf(t testing.TB, program, database string, nodes int) *cluster {
 	c := &cluster{dir: t.TempDir(), database: database, client: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 128}}}
 	t.Cleanup(c.client.CloseIdleConnections)
-	child := childCommand(t, "program", "HOLON_CONFIG="+c.configFile())
+	child := childCommand(t, program, "HOLON_CONFIG="+c.configFile())
 	c.program = nodetest.Program{Path: child.Path, Env: child.Env, Prepare: func(cmd *exec.Cmd) { cmd.ExtraFiles = child.ExtraFiles }}
 	for i := range nodes {
 		c.nodes = append(c.nodes, &programNode{name: fmt.Sprint("n", i),

@@ -1,0 +1,26 @@
+-- +holon portable
+-- +goose Up
+CREATE TABLE products (
+  id          bigint PRIMARY KEY,
+  sku         text NOT NULL UNIQUE,
+  price       numeric(20,2) NOT NULL,
+  colour      text,
+  description text NOT NULL,
+  details     jsonb,
+  sold_from   date,
+  changed_at  timestamptz NOT NULL
+);
+
+-- The source table has no key, and may have equal rows.
+CREATE TABLE tags (
+  id      bigserial PRIMARY KEY,
+  product bigint NOT NULL,
+  tag     text NOT NULL
+);
+CREATE INDEX tags_by_product ON tags (product, tag);
+
+CREATE TABLE snapshots (
+  table_name text NOT NULL,
+  lsn        bigint NOT NULL,
+  PRIMARY KEY (table_name, lsn)
+);
