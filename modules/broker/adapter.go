@@ -99,7 +99,7 @@ func readDebeziumChange(m Message) (Message, error) {
 	if m.Tombstone {
 		return m, ErrIgnore // it follows the change that has deleted the row
 	}
-	change, err := debezium.Parse(debezium.Record{Key: m.Key, Value: m.Body, Unordered: m.Unordered})
+	change, err := debezium.Parse(debezium.Record{Key: m.Key, Value: m.Body, Position: m.Position})
 	if err != nil {
 		return m, err
 	}

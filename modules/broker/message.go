@@ -35,8 +35,9 @@ type Message struct {
 	// Tombstone is true for a Kafka record without a value, which says that its key was deleted. holon ignores such a message, unless
 	// an [Adapter] clears this field.
 	Tombstone bool
-	// Unordered is true for a Kafka record without a key in a topic with several partitions. Such a record may overtake any other.
-	Unordered bool
+	// Position is a Kafka record's offset plus 1, if its topic has a single partition. Otherwise the message has no place in an order of
+	// all messages, and Position is 0.
+	Position int64
 }
 
 // Event parses the message as a CloudEvent. Plain JSON becomes an event that has the message's ID and no source. Only a message with

@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 )
 
 // These are values of a change event's member "op".
@@ -28,8 +29,8 @@ const OpAttribute = "debeziumop"
 type Record struct {
 	Key   string
 	Value []byte
-	// Unordered is true if Kafka keeps no order between this record and the others of its topic.
-	Unordered bool
+	// Position is the record's place in its Kafka topic, counted from 1. It is 0 if the topic has several partitions.
+	Position int64
 }
 
 // Change is a change of one table.
@@ -39,7 +40,7 @@ type Change struct {
 	// ID stays the same when a restarted connector sends the change again. It is empty for a row of a snapshot, because a connector that
 	// restarts takes a new snapshot.
 	ID string
-	// Data is the change event without its schema. The columns of "before" and "after" are decoded.
+	// Data is the change event without its schema. The columns of "before" and "after" are decoded, and the member "position" is added.
 	Data []byte
 }
 
@@ -56,30 +57,45 @@ type event struct {
 	}
 	// Transaction is nil unless the connector has provide.transaction.metadata.
 	Transaction *struct {
-		// Position counts the transaction's changes to this table.
-		Position int64 `json:"data_collection_order"`
+		// Count numbers the transaction's changes to this table.
+		Count int64 `json:"data_collection_order"`
 	}
+}
+
+// envelope is the value of a record.
+type envelope struct {
+	Schema  *schema
+	Payload json.RawMessage
+}
+
+// unwrap returns an error unless a record's value is a change event with its schema.
+func unwrap(value []byte) (outer envelope, e event, err error) {
+	if json.Unmarshal(value, &outer) != nil || outer.Schema == nil {
+		return outer, e, errors.New("the record has no Connect schema: give the connector the JsonConverter with schemas.enable=true, " +
+			"and list no adapter before debezium")
+	}
+	if json.Unmarshal(outer.Payload, &e) != nil || e.Op == "" || e.Source.Connector != "postgresql" {
+		return outer, e, errors.New("the record is not a change event of Debezium's connector for PostgreSQL: remove the connector's " +
+			"transforms, or use the adapter connect")
+	}
+	return outer, e, nil
+}
+
+// IsChange reports whether a record's value has the shape that Parse takes.
+func IsChange(value []byte) bool {
+	_, _, err := unwrap(value)
+	return err == nil
 }
 
 // Parse reads a record.
 func Parse(r Record) (Change, error) {
-	var value struct {
-		Schema  *schema
-		Payload json.RawMessage
-	}
-	if json.Unmarshal(r.Value, &value) != nil || value.Schema == nil {
-		return Change{}, errors.New("the record has no Connect schema: give the connector the JsonConverter with schemas.enable=true, " +
-			"and list no adapter before debezium")
-	}
-	var e event
-	if json.Unmarshal(value.Payload, &e) != nil || e.Op == "" || e.Source.Connector != "postgresql" {
-		return Change{}, errors.New("the record is not a change event of Debezium's connector for PostgreSQL: remove the connector's " +
-			"transforms, or use the adapter connect")
+	outer, e, err := unwrap(r.Value)
+	if err != nil {
+		return Change{}, err
 	}
 	change := Change{Table: e.Source.Schema + "." + e.Source.Table, Op: e.Op}
-	err := e.checkComplete(r, value.Schema.field("after"))
-	if err == nil {
-		change.Data, err = decodeRows(value.Payload, value.Schema)
+	if err = e.checkComplete(r, outer.Schema.field("after")); err == nil {
+		change.Data, err = outer.decode(r.Position)
 	}
 	if err != nil {
 		return Change{}, fmt.Errorf("%s: %w", change.Table, err)
@@ -94,9 +110,9 @@ func Parse(r Record) (Change, error) {
 func (e *event) checkComplete(r Record, rowSchema *schema) error {
 	const onePartition = "its Kafka topic has several partitions: give the topic one partition, and take a new snapshot"
 	switch {
-	case r.Unordered && e.Op == OpTruncate:
+	case r.Position == 0 && e.Op == OpTruncate:
 		return errors.New("a truncate has no order, because " + onePartition)
-	case r.Unordered:
+	case r.Position == 0 && r.Key == "":
 		return errors.New("the changes of a table without a key have no order, because " + onePartition)
 	case e.Op == opSnapshot || e.Op == OpTruncate:
 		return nil
@@ -104,7 +120,7 @@ func (e *event) checkComplete(r Record, rowSchema *schema) error {
 		return errors.New("the table has no key, so equal rows look like repeats: give the connector provide.transaction.metadata=true")
 	}
 	var row map[string]json.RawMessage
-	_ = json.Unmarshal(e.After, &row) // decodeRows reports a value that is not a row
+	_ = json.Unmarshal(e.After, &row) // decodeRow reports a value that is not a row
 	if column := findNullableAtDefault(row, rowSchema); column != "" && e.Source.Snapshot == "false" {
 		return fmt.Errorf("%q may be NULL in the source: give the connector value.converter.replace.null.with.default=false, "+
 			"and take a new snapshot", column)
@@ -119,27 +135,28 @@ func (e *event) checkComplete(r Record, rowSchema *schema) error {
 // digest distinguishes the changes that share a position in the log, such as the rows of one COPY. It omits all members that change
 // when the connector restarts.
 func (e *event) digest(key string) [sha256.Size]byte {
-	var position int64
-	if e.Transaction != nil {
-		position = e.Transaction.Position
+	var count int64
+	if key == "" && e.Transaction != nil { // only a table without a key has equal rows
+		count = e.Transaction.Count
 	}
-	parts := fmt.Appendf(nil, "%q %q %d %d %q %q", e.Source.Name, e.Source.DB, e.Source.CommitTime, position, e.Op, key)
+	parts := fmt.Appendf(nil, "%q %q %d %d %q %q", e.Source.Name, e.Source.DB, e.Source.CommitTime, count, e.Op, key)
 	return sha256.Sum256(slices.Concat(parts, e.Before, e.After))
 }
 
-// decodeRows returns a change event in which the columns of "before" and "after" are decoded.
-func decodeRows(payload json.RawMessage, s *schema) ([]byte, error) {
+// decode returns the data of a Change.
+func (outer envelope) decode(position int64) ([]byte, error) {
 	var members map[string]json.RawMessage
-	if err := json.Unmarshal(payload, &members); err != nil {
+	if err := json.Unmarshal(outer.Payload, &members); err != nil {
 		return nil, err
 	}
 	for _, name := range []string{"before", "after"} {
-		row, err := s.field(name).decode(members[name])
+		row, err := outer.Schema.field(name).decodeRow(members[name])
 		if err != nil {
 			return nil, err
 		}
 		members[name] = row
 	}
+	members["position"] = strconv.AppendInt(nil, position, 10)
 	return marshal(members)
 }
 

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"math/big"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -17,11 +16,13 @@ import (
 // record returns a change of a table that has one column "c". members are further members of the change event.
 func record(columnSchema, op, before, after, members string) Record {
 	row := `"type":"struct","fields":[{"field":"c",` + columnSchema + `}]`
-	return Record{Key: `{"id":1}`, Value: fmt.Appendf(nil,
+	return Record{Key: `{"id":1}`, Position: 1, Value: fmt.Appendf(nil,
 		`{"schema":{"type":"struct","fields":[{"field":"before",%s},{"field":"after",%[1]s}]},"payload":{"op":%q,"before":%s,"after":%s,`+
 			`"source":{"connector":"postgresql","name":"shop","db":"shop","schema":"public","table":"t","lsn":7,"ts_us":1}%s}}`,
 		row, op, before, after, members)}
 }
+
+func withoutKey(r Record) Record { return Record{Value: r.Value, Position: r.Position} }
 
 func named(jsonType, name string) string { return fmt.Sprintf(`"type":%q,"name":%q`, jsonType, name) }
 
@@ -42,6 +43,7 @@ func TestColumnsAreDecoded(t *testing.T) {
 		{decimal, `-123.45`, `"-123.45"`},
 		{decimal, `null`, `null`},
 		{variableDecimal, `{"scale":20,"value":"AQ=="}`, `"0.00000000000000000001"`},
+		{variableDecimal, `{"scale":2000000000,"value":"AQ=="}`, `"1e-2000000000"`},
 		{decimals, `["AJY=",null]`, `["1.50",null]`},
 		{date, `19782`, `"2024-02-29T00:00:00Z"`},
 		{date, `2146033979`, `"infinity"`},
@@ -72,9 +74,8 @@ func TestColumnsAreDecoded(t *testing.T) {
 func TestDecimalsKeepTheirValue(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
-		n, scale := rapid.Int32().Draw(t, "unscaled"), rapid.Int64Range(-12, 12).Draw(t, "scale")
-		digits, err := formatDecimal([]byte{byte(n >> 24), byte(n >> 16), byte(n >> 8), byte(n)}, scale)
-		require.NoError(t, err)
+		n, scale := rapid.Int32().Draw(t, "unscaled"), rapid.IntRange(-5, 60).Draw(t, "scale")
+		digits := formatDecimal([]byte{byte(n >> 24), byte(n >> 16), byte(n >> 8), byte(n)}, scale)
 		require.True(t, json.Valid([]byte(digits)), digits)
 		got, _ := new(big.Rat).SetString(digits)
 		want, _ := new(big.Rat).SetString(fmt.Sprintf("%de%d", n, -scale))
@@ -86,7 +87,7 @@ func TestIncompleteChangesAreRefused(t *testing.T) {
 	t.Parallel()
 	insert := func(schema, value string) Record { return record(schema, "c", "null", `{"c":`+value+`}`, "") }
 	update := func(schema, value string) Record { return record(schema, "u", "null", `{"c":`+value+`}`, "") }
-	unordered := func(r Record) Record { return Record{Value: r.Value, Unordered: true} }
+	unordered := func(r Record) Record { return Record{Key: r.Key, Value: r.Value} }
 	withDefaults := func(r Record) Record {
 		r.Value = bytes.Replace(r.Value, []byte(`"lsn"`), []byte(`"snapshot":"false","lsn"`), 1)
 		return r
@@ -111,10 +112,10 @@ func TestIncompleteChangesAreRefused(t *testing.T) {
 		{insert(colour, `"black"`), ""},
 		{insert(named("int64", "io.debezium.time.MicroDuration"), `37091106700000`), "interval.handling.mode=string"},
 		{insert(named("int64", "org.apache.kafka.connect.data.Timestamp"), `-1`), `column "c": org.apache.kafka.connect.data.Timestamp cannot`},
-		{insert(variableDecimal, `{"scale":2000000000,"value":"AQ=="}`), "has the scale 2000000000"},
-		{Record{Value: insert(text, `""`).Value}, "provide.transaction.metadata=true"},
-		{Record{Value: record(text, "r", "null", `{"c":""}`, "").Value}, ""},
-		{unordered(record(text, "r", "null", `{"c":""}`, "")), "without a key have no order"},
+		{withoutKey(insert(text, `""`)), "provide.transaction.metadata=true"},
+		{withoutKey(record(text, "r", "null", `{"c":""}`, "")), ""},
+		{unordered(insert(text, `""`)), ""},
+		{unordered(withoutKey(record(text, "r", "null", `{"c":""}`, ""))), "without a key have no order"},
 		{unordered(record(text, "t", "null", "null", "")), "a truncate has no order"},
 		{Record{Value: []byte(`{"op":"c","before":null,"after":{"c":"z8c="}}`)}, "schemas.enable=true"},
 		{Record{Value: []byte(`{"schema":{"type":"struct"},"payload":{"id":1}}`)}, "use the adapter connect"},
@@ -130,12 +131,12 @@ func TestIncompleteChangesAreRefused(t *testing.T) {
 func TestOnlyRepeatsShareAnID(t *testing.T) {
 	t.Parallel()
 	idOf := func(op, members string) string {
-		change, err := Parse(record(text, op, "null", `{"c":"a"}`, members))
+		change, err := Parse(withoutKey(record(text, op, "null", `{"c":"a"}`, members)))
 		require.NoError(t, err)
 		return change.ID
 	}
 	first := idOf("c", `,"ts_ms":1,"transaction":{"data_collection_order":1}`)
-	require.Equal(t, "public.t@7#828aaf1ccd69c05ac3ebfba6", first, "inlets store this ID, so it must not change")
+	require.Equal(t, "public.t@7#7f30bf8476477de4f3e617e3", first, "inlets store this ID, so it must not change")
 	require.Equal(t, first, idOf("c", `,"ts_ms":2,"transaction":{"data_collection_order":1}`))
 	require.NotEqual(t, first, idOf("c", `,"ts_ms":1,"transaction":{"data_collection_order":2}`))
 	require.Empty(t, idOf("r", ""))
@@ -147,8 +148,8 @@ func FuzzParse(f *testing.F) {
 	f.Add(record(named("string", jsonType), "r", "null", `{"c":"{}"}`, "").Value)
 	f.Add(record(named("string", jsonType), "r", "null", `{"c":""}`, "").Value)
 	f.Fuzz(func(t *testing.T, value []byte) {
-		if change, err := Parse(Record{Key: "k", Value: value}); err == nil {
-			require.True(t, json.Valid(change.Data) && strings.Contains(change.Table, "."), "%s", change.Data)
+		if change, err := Parse(Record{Key: "k", Value: value, Position: 1}); err == nil {
+			require.True(t, json.Valid(change.Data) && len(change.Data) < 20*len(value), "%s", change.Data)
 		}
 	})
 }

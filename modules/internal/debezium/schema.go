@@ -12,7 +12,7 @@ type schema struct {
 	// Type is the form in JSON, such as int64, bytes or struct. Name is the meaning, such as io.debezium.time.Date, and may be empty.
 	Type, Name string
 	Parameters struct {
-		Scale json.Number
+		Scale int `json:",string"`
 	}
 	Optional bool
 	Default  json.RawMessage
@@ -46,8 +46,48 @@ var decoders = map[string]func(json.RawMessage, *schema) (string, error){
 // jsonType is the meaning of a string that holds JSON.
 const jsonType = "io.debezium.data.Json"
 
-// decode returns a value in the form that a Go program expects: decimals and times as strings, and JSON as JSON.
-func (s *schema) decode(value json.RawMessage) (json.RawMessage, error) {
+// decodeRow returns a row in the form that a Go program expects: decimals and times as strings, and JSON as JSON.
+func (s *schema) decodeRow(row json.RawMessage) (json.RawMessage, error) {
+	if isNull(row) {
+		return row, nil
+	}
+	var columns map[string]json.RawMessage
+	if err := json.Unmarshal(row, &columns); err != nil {
+		return nil, err
+	}
+	decoded := make(map[string]json.RawMessage, len(columns))
+	for _, column := range s.Fields {
+		value := columns[column.Field]
+		delete(columns, column.Field) // a schema that names a column many times must not multiply the work
+		if value == nil || (column.Name == jsonType && isNull(value)) {
+			continue // a json.RawMessage is then nil for NULL, and "null" for JSON's null
+		}
+		var err error
+		if decoded[column.Field], err = column.decodeColumn(value); err != nil {
+			return nil, fmt.Errorf("column %q: %w", column.Field, err)
+		}
+	}
+	return marshal(decoded)
+}
+
+func (s *schema) decodeColumn(value json.RawMessage) (json.RawMessage, error) {
+	if s.Items == nil {
+		return s.decodeValue(value)
+	}
+	var items []json.RawMessage
+	if err := json.Unmarshal(value, &items); err != nil {
+		return nil, err
+	}
+	for i, item := range items {
+		var err error
+		if items[i], err = s.Items.decodeValue(item); err != nil {
+			return nil, err
+		}
+	}
+	return marshal(items)
+}
+
+func (s *schema) decodeValue(value json.RawMessage) (json.RawMessage, error) {
 	decoder := decoders[s.Name]
 	switch {
 	case isNull(value):
@@ -62,48 +102,10 @@ func (s *schema) decode(value json.RawMessage) (json.RawMessage, error) {
 		var text string
 		err := json.Unmarshal(value, &text)
 		return json.RawMessage(text), err
-	case s.Type == "struct":
-		return s.decodeStruct(value)
-	case s.Items != nil:
-		return s.decodeArray(value)
 	case s.Name == "io.debezium.time.MicroDuration":
 		return nil, errors.New("the interval has lost its months and days: give the connector interval.handling.mode=string")
-	case s.Name != "" && s.Type != "string":
+	case s.Name != "" && s.Type != "string" && s.Type != "struct":
 		return nil, fmt.Errorf("%s cannot be decoded exactly: remove the connector's time.precision.mode, or exclude the column", s.Name)
 	}
 	return value, nil
-}
-
-func (s *schema) decodeStruct(value json.RawMessage) (json.RawMessage, error) {
-	members := map[string]json.RawMessage{}
-	if err := json.Unmarshal(value, &members); err != nil {
-		return nil, err
-	}
-	for _, field := range s.Fields {
-		if field.Name == jsonType && isNull(members[field.Field]) {
-			delete(members, field.Field) // a json.RawMessage is then nil for NULL, and "null" for JSON's null
-			continue
-		}
-		decoded, err := field.decode(members[field.Field])
-		if err != nil {
-			return nil, fmt.Errorf("column %q: %w", field.Field, err)
-		}
-		members[field.Field] = decoded
-	}
-	return marshal(members)
-}
-
-func (s *schema) decodeArray(value json.RawMessage) (json.RawMessage, error) {
-	var items []json.RawMessage
-	if err := json.Unmarshal(value, &items); err != nil {
-		return nil, err
-	}
-	for i, item := range items {
-		decoded, err := s.Items.decode(item)
-		if err != nil {
-			return nil, err
-		}
-		items[i] = decoded
-	}
-	return marshal(items)
 }

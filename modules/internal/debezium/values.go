@@ -15,37 +15,27 @@ func decodeDecimal(value json.RawMessage, s *schema) (string, error) {
 		err := json.Unmarshal(value, &number)
 		return number.String(), err
 	}
-	scale, err := s.Parameters.Scale.Int64()
-	if err != nil {
-		return "", fmt.Errorf("read the scale: %w", err)
-	}
 	var unscaled []byte
-	if err := json.Unmarshal(value, &unscaled); err != nil {
-		return "", err
-	}
-	return formatDecimal(unscaled, scale)
+	err := json.Unmarshal(value, &unscaled)
+	return formatDecimal(unscaled, s.Parameters.Scale), err
 }
 
 // decodeVariableDecimal reads a numeric column without a declared scale.
 func decodeVariableDecimal(value json.RawMessage, _ *schema) (string, error) {
 	var decimal struct {
-		Scale int64
+		Scale int
 		Value []byte
 	}
-	if err := json.Unmarshal(value, &decimal); err != nil {
-		return "", err
-	}
-	return formatDecimal(decimal.Value, decimal.Scale)
+	err := json.Unmarshal(value, &decimal)
+	return formatDecimal(decimal.Value, decimal.Scale), err
 }
 
-// PostgreSQL's numeric has at most these many digits before and after the point.
-const maxIntegerDigits, maxFractionDigits = 131072, 16383
+// maxLeadingZeros is how many zeros a decimal gets before its digits. A smaller decimal is written with an exponent, so that a short
+// record cannot give a huge result.
+const maxLeadingZeros = 40
 
 // formatDecimal returns unscaled / 10^scale. unscaled is a big-endian integer in two's complement.
-func formatDecimal(unscaled []byte, scale int64) (string, error) {
-	if scale < -maxIntegerDigits || scale > maxFractionDigits {
-		return "", fmt.Errorf("no decimal of PostgreSQL has the scale %d", scale)
-	}
+func formatDecimal(unscaled []byte, scale int) string {
 	n, sign := new(big.Int).SetBytes(unscaled), ""
 	if len(unscaled) > 0 && unscaled[0] >= 0x80 {
 		modulus := new(big.Int).Lsh(big.NewInt(1), 8*uint(len(unscaled)))
@@ -53,14 +43,14 @@ func formatDecimal(unscaled []byte, scale int64) (string, error) {
 	}
 	digits := n.String()
 	switch {
-	case scale > 0:
-		digits = strings.Repeat("0", max(0, int(scale)+1-len(digits))) + digits
-		point := len(digits) - int(scale)
-		digits = digits[:point] + "." + digits[point:]
-	case n.Sign() != 0:
-		digits += strings.Repeat("0", int(-scale))
+	case scale == 0:
+		return sign + digits
+	case scale < 0 || scale >= len(digits)+maxLeadingZeros:
+		return fmt.Sprintf("%s%se%d", sign, digits, -scale)
 	}
-	return sign + digits, nil
+	digits = strings.Repeat("0", max(0, scale+1-len(digits))) + digits
+	point := len(digits) - scale
+	return sign + digits[:point] + "." + digits[point:]
 }
 
 // fromInteger returns a decoder for a value that Debezium sends as an integer.

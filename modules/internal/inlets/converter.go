@@ -107,10 +107,13 @@ func (c *messageConverter) suggestAdapter(m broker.Message, reason error) error 
 	if len(c.inlet.Adapters) > 0 {
 		return reason
 	}
-	builtIn := broker.BuiltInAdapters()
-	for _, name := range []string{"debezium", "connect", "schema-registry"} { // connect takes Debezium's records too, but decodes no column
-		if a, err := c.toArrival(m, []broker.Adapter{builtIn[name]}, ""); a != nil && err == nil {
-			return fmt.Errorf("the message needs an adapter: set inlets.%s.adapters to [%s], and retry it (%w)", c.inlet.Name, name, reason)
+	const hint = "the message needs an adapter: set inlets.%s.adapters to [%s], and retry it (%w)"
+	if debezium.IsChange(m.Body) { // connect might take it too, but with damaged values
+		return fmt.Errorf(hint, c.inlet.Name, "debezium", reason)
+	}
+	for name, adapter := range broker.BuiltInAdapters() {
+		if a, err := c.toArrival(m, []broker.Adapter{adapter}, ""); a != nil && err == nil {
+			return fmt.Errorf(hint, c.inlet.Name, name, reason)
 		}
 	}
 	return reason

@@ -168,7 +168,10 @@ func TestDebeziumChangesOfATable(t *testing.T) {
 	t.Parallel()
 	type change struct{ Op string }
 	message := func(op string) broker.Message {
-		return broker.Message{ID: "1", Key: "k", Body: []byte(enveloped(`{"op":"` + op + `","source":{"connector":"postgresql","schema":"public","table":"t"}}`))}
+		return broker.Message{
+			ID: "1", Key: "k", Position: 1,
+			Body: []byte(enveloped(`{"op":"` + op + `","source":{"connector":"postgresql","schema":"public","table":"t"}}`)),
+		}
 	}
 	byTable, _ := newConverter[change](t, nil, "debezium")
 	byRow, _ := newConverter(t, func(change) string { return "row" }, "debezium")

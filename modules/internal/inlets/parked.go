@@ -49,8 +49,8 @@ func encodeParkedMessage(inlet string, m broker.Message) []byte {
 	if m.Tombstone {
 		fields.Set("tombstone", "true")
 	}
-	if m.Unordered {
-		fields.Set("unordered", "true")
+	if m.Position != 0 {
+		fields.Set("position", strconv.FormatInt(m.Position, 10))
 	}
 	body := m.Body
 	if len(body) > maxParkedBytes {
@@ -80,10 +80,10 @@ func decodeParkedMessage(payload []byte) (inlet string, m broker.Message, err er
 		return "", m, errors.New("only the beginning of the message was kept: drop this event, and have a smaller message sent")
 	}
 	m = broker.Message{
-		ID: fields.Get("id"), Key: fields.Get("key"), ContentType: fields.Get("content_type"),
-		Tombstone: fields.Has("tombstone"), Unordered: fields.Has("unordered"),
+		ID: fields.Get("id"), Key: fields.Get("key"), ContentType: fields.Get("content_type"), Tombstone: fields.Has("tombstone"),
 		Headers: fieldsWithPrefix(fields, headerPrefix), Attributes: fieldsWithPrefix(fields, attributePrefix), Body: body,
 	}
+	m.Position, _ = strconv.ParseInt(fields.Get("position"), 10, 64) // 0 if the field is missing
 	return fields.Get("inlet"), m, nil
 }
 

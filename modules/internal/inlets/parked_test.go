@@ -23,14 +23,13 @@ func TestStoredFormatOfParkedMessages(t *testing.T) {
 	}, m)
 }
 
-// TestParkedMessageStaysUnordered guards against a retry that would apply a truncate at a wrong place.
-func TestParkedMessageStaysUnordered(t *testing.T) {
+func TestParkedMessageKeepsItsPosition(t *testing.T) {
 	t.Parallel()
-	const payload = "parked message: inlet=bank&unordered=true\n{}"
-	require.Equal(t, payload, string(encodeParkedMessage("bank", broker.Message{Body: []byte("{}"), Unordered: true})))
+	const payload = "parked message: inlet=bank&position=12\n{}"
+	require.Equal(t, payload, string(encodeParkedMessage("bank", broker.Message{Body: []byte("{}"), Position: 12})))
 	_, m, err := decodeParkedMessage([]byte(payload))
 	require.NoError(t, err)
-	require.True(t, m.Unordered)
+	require.EqualValues(t, 12, m.Position)
 }
 
 func TestRetryOfAMessageThatCannotBeConverted(t *testing.T) {
