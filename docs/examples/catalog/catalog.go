@@ -3,14 +3,17 @@
 package catalog
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"embed"
 	"encoding/json"
+	"errors"
 	"time"
 
 	"holon/modules"
 	"holon/transport/contract"
+	"holon/transport/events"
 )
 
 //go:embed migrations
@@ -24,6 +27,7 @@ type Change[Row any] struct {
 	Source struct {
 		LSN int64 `json:"lsn"`
 	} `json:"source"`
+	Position int64 `json:"position"` // in the Kafka topic
 }
 
 // Product is a row of the table products.
@@ -58,22 +62,19 @@ func Module() modules.Module {
 }
 
 func copyProduct(ctx context.Context, c Change[Product], db *sql.DB) error {
-	if err := clearIfReplaced(ctx, c, db, "products"); err != nil {
-		return err
-	}
-	var err error
-	if p := c.After; p != nil {
-		_, err = db.ExecContext(ctx, `INSERT INTO products VALUES ($1, $2, $3, $4, $5, $6, $7, $8) ON CONFLICT (id) DO UPDATE
-			SET (sku, price, colour, description, details, sold_from, changed_at) = ($2, $3, $4, $5, $6, $7, $8)`,
-			p.ID, p.SKU, p.Price, p.Colour, p.Description, p.Details, p.SoldFrom, p.ChangedAt)
-	} else if p := c.Before; p != nil {
+	err := advance(ctx, c, db, "products")
+	if p := cmp.Or(c.Before, c.After); p != nil && c.Op != "c" && err == nil {
 		_, err = db.ExecContext(ctx, `DELETE FROM products WHERE id = $1`, p.ID)
+	}
+	if p := c.After; p != nil && err == nil {
+		_, err = db.ExecContext(ctx, `INSERT INTO products VALUES ($1, $2, $3, $4, $5, $6, $7, $8)`,
+			p.ID, p.SKU, p.Price, p.Colour, p.Description, p.Details, p.SoldFrom, p.ChangedAt)
 	}
 	return err
 }
 
 func copyTag(ctx context.Context, c Change[Tag], db *sql.DB) error {
-	err := clearIfReplaced(ctx, c, db, "tags")
+	err := advance(ctx, c, db, "tags")
 	if t := c.Before; t != nil && err == nil {
 		_, err = db.ExecContext(ctx, `DELETE FROM tags WHERE id = (SELECT min(id) FROM tags WHERE product = $1 AND tag = $2)`,
 			t.Product, t.Tag)
@@ -84,20 +85,24 @@ func copyTag(ctx context.Context, c Change[Tag], db *sql.DB) error {
 	return err
 }
 
-// clearIfReplaced empties the copy of a table at a truncate, and before the first row of each snapshot. All rows of one snapshot have the
-// same LSN.
-func clearIfReplaced[Row any](ctx context.Context, c Change[Row], db *sql.DB, table string) error {
-	if c.Op == "r" {
-		result, err := db.ExecContext(ctx, `INSERT INTO snapshots VALUES ($1, $2) ON CONFLICT DO NOTHING`, table, c.Source.LSN)
-		if err != nil {
-			return err
-		}
-		if added, err := result.RowsAffected(); added == 0 {
-			return err
-		}
-	} else if c.Op != "t" {
-		return nil
+var errOutOfOrder = errors.New("the change is out of order: later changes are copied already, or the Kafka topic has several partitions")
+
+// advance records that the copy of a table has reached a change. It refuses a change that others have overtaken, such as a parked one. It
+// empties the copy at a truncate, and before the first row of each snapshot. All rows of one snapshot have the same LSN.
+func advance[Row any](ctx context.Context, c Change[Row], db *sql.DB, table string) error {
+	var emptiedAt int64
+	err := db.QueryRowContext(ctx, `UPDATE progress SET position = $2 WHERE table_name = $1 AND position < $2 RETURNING emptied_at`,
+		table, c.Position).Scan(&emptiedAt)
+	if errors.Is(err, sql.ErrNoRows) {
+		return events.Permanent(errOutOfOrder)
 	}
-	_, err := db.ExecContext(ctx, `DELETE FROM `+table) //nolint:gosec // the table's name is a constant
+	startsSnapshot := c.Op == "r" && c.Source.LSN != emptiedAt
+	if err != nil || (!startsSnapshot && c.Op != "t") {
+		return err
+	}
+	if _, err := db.ExecContext(ctx, `UPDATE progress SET emptied_at = $2 WHERE table_name = $1`, table, c.Source.LSN); err != nil {
+		return err
+	}
+	_, err = db.ExecContext(ctx, `DELETE FROM `+table) //nolint:gosec // the table's name is a constant
 	return err
 }

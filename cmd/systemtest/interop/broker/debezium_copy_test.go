@@ -1,46 +1,16 @@
 package broker_test
 
 import (
-	"database/sql"
+	"context"
 	"encoding/json"
-	"net/http"
 	"strings"
 	"testing"
 
-	_ "github.com/jackc/pgx/v5/stdlib"
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/modulestest/testenv"
 	"holon/modules/storage/postgres/postgrestest"
 )
-
-// debeziumSource is a database that Debezium reads.
-type debeziumSource struct {
-	*sql.DB
-	url string
-}
-
-func startSourceServer(t testing.TB) *postgrestest.Server {
-	return postgrestest.Start(t, "wal_level=logical", "max_replication_slots=20")
-}
-
-func newDebeziumSource(t testing.TB, server *postgrestest.Server) debeziumSource {
-	t.Helper()
-	url := server.Database(t)
-	db, err := sql.Open("pgx", url)
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, db.Close()) })
-	return debeziumSource{db, url}
-}
-
-// run runs each text of statements in its own transaction.
-func (s debeziumSource) run(t testing.TB, transactions ...string) {
-	t.Helper()
-	for _, statements := range transactions {
-		_, err := s.ExecContext(t.Context(), statements)
-		require.NoError(t, err, statements)
-	}
-}
 
 // manualConnector returns the connector's settings from docs/debezium.md.
 func manualConnector(t testing.TB) (settings map[string]string) {
@@ -135,15 +105,20 @@ func TestDebeziumFeedsAModule(t *testing.T) {
 			})
 		}
 	})
-	step("restarts and kills during large transactions", func(t *testing.T) {
-		for i, c := range copies {
+	step("kills during large transactions, of which the connector has saved a part", func(t *testing.T) {
+		worker.stop()
+		worker.settings["offset.flush.interval.ms"] = "50"
+		for range 3 {
 			source.run(t, `COPY tags FROM PROGRAM 'yes 8,bulk | head -4000' (FORMAT csv); UPDATE products SET price = price / 2`)
-			require.NoError(t, worker.request(t.Context(), http.MethodPost, "/connectors/shop/tasks/0/restart", nil))
+		}
+		worker.start(t)
+		for i, c := range copies {
+			awaitMoreRecords(t, k, "shop.public.tags", 3000)
+			worker.process.Kill()
 			c.nodes[i].process.Kill()
 			c.startNode(owner, c.nodes[i])
+			worker.start(t)
 		}
-		worker.process.Kill()
-		worker.start(t)
 	})
 	step("truncate", func(t *testing.T) {
 		source.run(t, `UPDATE products SET colour = 'grey'; TRUNCATE products, tags;
@@ -157,18 +132,39 @@ func TestDebeziumFeedsAModule(t *testing.T) {
 		}
 		source.run(t, `ALTER TABLE products REPLICA IDENTITY FULL`, `UPDATE products SET sku = sku WHERE id = 1`)
 	})
-	step("a value does not fit the Go type, and a new snapshot repairs the copy", func(t *testing.T) {
+	step("a value does not fit the Go type, and a new snapshot repairs the copy while the source is written", func(t *testing.T) {
 		source.run(t, `INSERT INTO products (id, sku, price) VALUES (3, 'three', 'NaN')`)
 		for _, c := range copies {
 			c.awaitParked(t, "does not fit topic catalog.product_changed")
 		}
+		stop := source.keepInserting(t)
+		defer stop()
 		for line := range strings.Lines(codeOfManual(t, "debezium.md", "sh", "/offsets")) {
-			words := strings.Fields(line)
-			method, path := words[2], strings.TrimPrefix(words[3], "connect:8083")
-			await(t, line, func() error { return worker.request(t.Context(), method, path, nil) })
-			if method == http.MethodDelete {
+			await(t, line, func() error { return runManualCommand(t.Context(), line, worker, source) })
+			if strings.HasPrefix(line, "psql") {
 				source.run(t, `UPDATE products SET price = 3 WHERE id = 3`, `DELETE FROM products WHERE id = 2`)
 			}
 		}
+		source.awaitStreaming(t)
 	})
+}
+
+// runManualCommand does what a line with curl or psql does.
+func runManualCommand(ctx context.Context, line string, worker *connectWorker, source debeziumSource) error {
+	if words := strings.Fields(line); words[0] == "curl" {
+		return worker.request(ctx, words[2], strings.TrimPrefix(words[3], "connect:8083"), nil)
+	}
+	_, err := source.ExecContext(ctx, strings.Split(line, `"`)[1])
+	return err
+}
+
+// awaitMoreRecords waits until a topic with one partition has grown by n records.
+func awaitMoreRecords(t *testing.T, k *apacheKafka, topic string, n int64) {
+	count := func() int64 {
+		ends, err := k.admin.ListEndOffsets(t.Context(), topic)
+		require.NoError(t, err)
+		return ends[topic][0].Offset
+	}
+	want := count() + n
+	kafkaEventually(t, func() bool { return count() >= want })
 }

@@ -55,10 +55,32 @@ func TestRecordedChangesAreCopied(t *testing.T) {
 	})
 }
 
-func TestRecordedTruncateIsParkedIfItsTopicHasSeveralPartitions(t *testing.T) {
+func TestRecordedChangesAreParkedIfTheirTopicHasSeveralPartitions(t *testing.T) {
 	t.Parallel()
 	_, addr := kafkaCluster(t, kfake.SeedTopics(2, "shop.public.products", "shop.public.tags"))
 	client := kafkaClient(t, addr, kgo.RecordPartitioner(kgo.ManualPartitioner())) // all to partition 0
-	require.NoError(t, client.ProduceSync(t.Context(), recordedChanges(t, "products")[:2]...).FirstErr())
-	startCatalog(t, addr, "", 1).awaitParked(t, "a truncate has no order, because its Kafka topic has several partitions")
+	c := startCatalog(t, addr, "", 1)
+	for i, reason := range []string{"the change is out of order", "a truncate has no order, because its Kafka topic has several partitions"} {
+		require.NoError(t, client.ProduceSync(t.Context(), recordedChanges(t, "products")[i]).FirstErr())
+		c.awaitParked(t, reason)
+	}
+}
+
+// TestRetriedChangeDoesNotUndoLaterOnes parks a snapshot's row because it is too large, and retries it after later changes.
+func TestRetriedChangeDoesNotUndoLaterOnes(t *testing.T) {
+	t.Parallel()
+	_, addr := kafkaCluster(t, kfake.SeedTopics(1, "shop.public.products", "shop.public.tags"))
+	records := recordedChanges(t, "tags")
+	records[0].Value = bytes.Replace(records[0].Value, []byte(`"new"`), fmt.Appendf(nil, `"%0300000d"`, 0), 1)
+	require.NoError(t, kafkaClient(t, addr).ProduceSync(t.Context(), records[0], records[2]).FirstErr())
+	want := []string{`[{"product":7,"tag":"sale"}]`}
+	c := startCatalog(t, addr, "", 1)
+	c.awaitRows(t, want)
+
+	c.nodes[0].process.Stop()
+	c.program.Env = append(c.program.Env, "HOLON_INLETS_TAGS_MAX_BYTES=1MiB")
+	c.startNode(t, c.nodes[0])
+	require.Equal(t, 1, c.runEventsCommand(t, "retry", "--subscriber", "catalog.events", "--state", "parked").Count)
+	c.awaitParked(t, "the change is out of order")
+	c.awaitRows(t, want)
 }

@@ -21,16 +21,17 @@ import (
 // connectWorker is a worker of Kafka Connect with Debezium's connector for PostgreSQL. It keeps its connectors and their offsets in Kafka.
 type connectWorker struct {
 	// owner is the test whose end stops the worker, even if a subtest has restarted it.
-	owner        testing.TB
-	addr         string
-	settingsFile string
-	process      *nodetest.Node
+	owner testing.TB
+	addr  string
+	// settings take effect at the next start.
+	settings javaProperties
+	process  *nodetest.Node
 }
 
 func startConnectWorker(t testing.TB, k *apacheKafka) *connectWorker {
 	t.Helper()
 	w := &connectWorker{owner: t, addr: nodetest.ReserveAddr(t)}
-	w.settingsFile = javaProperties{
+	w.settings = javaProperties{
 		"bootstrap.servers": strings.Join(k.addrs(), ","),
 		"listeners":         "http://" + w.addr,
 		"group.id":          "connect",
@@ -54,7 +55,7 @@ func startConnectWorker(t testing.TB, k *apacheKafka) *connectWorker {
 		"session.timeout.ms":               "6000",
 		"heartbeat.interval.ms":            "1000",
 		"scheduled.rebalance.max.delay.ms": "0",
-	}.write(t)
+	}
 	w.start(t)
 	return w
 }
@@ -62,7 +63,7 @@ func startConnectWorker(t testing.TB, k *apacheKafka) *connectWorker {
 // start starts the worker, and waits until it takes requests.
 func (w *connectWorker) start(t testing.TB) {
 	t.Helper()
-	w.process = nodetest.StartProcess(w.owner, javaCommand(t, "org.apache.kafka.connect.cli.ConnectDistributed", w.settingsFile))
+	w.process = nodetest.StartProcess(w.owner, javaCommand(t, "org.apache.kafka.connect.cli.ConnectDistributed", w.settings.write(w.owner)))
 	await(t, "Kafka Connect", func() error {
 		require.False(t, w.process.Exited(), "Kafka Connect has exited")
 		return w.request(t.Context(), http.MethodGet, "/health", nil)

@@ -45,10 +45,7 @@ func (f debeziumFixture) start(t *testing.T, name, tables string, settings map[s
 	t.Cleanup(func() {
 		require.NoError(t, f.worker.request(f.worker.owner.Context(), "DELETE", "/connectors/"+name, nil))
 	})
-	await(t, "the end of the snapshot", func() error {
-		const isStreaming = `SELECT FROM pg_stat_activity WHERE datname = current_database() AND query LIKE 'START_REPLICATION%'`
-		return source.QueryRowContext(t.Context(), isStreaming).Scan()
-	})
+	source.awaitStreaming(t)
 	return source
 }
 

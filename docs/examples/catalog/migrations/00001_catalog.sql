@@ -19,8 +19,10 @@ CREATE TABLE tags (
 );
 CREATE INDEX tags_by_product ON tags (product, tag);
 
-CREATE TABLE snapshots (
-  table_name text NOT NULL,
-  lsn        bigint NOT NULL,
-  PRIMARY KEY (table_name, lsn)
+-- For each table: the position of its latest change, and the LSN at which its copy was last emptied.
+CREATE TABLE progress (
+  table_name text PRIMARY KEY,
+  position   bigint NOT NULL,
+  emptied_at bigint NOT NULL
 );
+INSERT INTO progress VALUES ('products', 0, 0), ('tags', 0, 0);
