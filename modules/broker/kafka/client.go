@@ -14,6 +14,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"holon/transport/wake"
+)
+
+const (
+	// newTopicTimeout limits the wait until a broker knows a topic that has just been created.
+	newTopicTimeout = 5 * time.Second
+	// newTopicPollInterval is the time between two queries for such a topic.
+	newTopicPollInterval = 50 * time.Millisecond
 )
 
 // client wraps a franz-go client, and can diagnose why it makes no progress. franz-go itself retries without reporting the cause.
@@ -24,10 +33,18 @@ type client struct {
 	lifetime  context.Context
 	cancel    context.CancelCauseFunc
 	closeOnce sync.Once
-	// topicIDs maps the name of each topic that is known to exist to its id.
-	topicIDs sync.Map
+	// topics maps the name of each topic that is known to exist to its knownTopic.
+	topics          sync.Map
+	partitionCounts *partitionCounts
+	watching        sync.WaitGroup
 	// lastConnectErr holds the error of the last failed connection attempt. A successful attempt clears it.
 	lastConnectErr atomic.Pointer[error]
+}
+
+// knownTopic is a topic as the client first found it.
+type knownTopic struct {
+	topicIdentity
+	partitions int32
 }
 
 // topicError is a failure of one topic. The client can still use other topics.
@@ -36,14 +53,15 @@ type topicError struct{ error }
 // partialOutageError is a failure of some partitions. The client can still use the topic's other partitions.
 type partialOutageError struct{ error }
 
-func newClient(settings clusterSettings, options ...kgo.Opt) (*client, error) {
+func newClient(settings clusterSettings, counts *partitionCounts, options ...kgo.Opt) (*client, error) {
 	lifetime, cancel := context.WithCancelCause(context.Background())
-	c := &client{cluster: settings, lifetime: lifetime, cancel: cancel}
+	c := &client{cluster: settings, lifetime: lifetime, cancel: cancel, partitionCounts: counts}
 	var err error
 	if c.Client, err = kgo.NewClient(slices.Concat(options, []kgo.Opt{kgo.WithContext(lifetime), kgo.WithHooks(c)})...); err != nil {
 		cancel(err)
 		return nil, err
 	}
+	c.watching.Go(c.watchPartitionCounts)
 	return c, nil
 }
 
@@ -80,26 +98,29 @@ func unconfirmedEventError(err error) error {
 func (c *client) close(reason error) {
 	c.cancel(reason)
 	c.closeOnce.Do(c.CloseAllowingRebalance)
+	c.watching.Wait()
 }
 
-// ensureTopic returns nil if the topic exists, and creates a missing topic if the settings allow that. Once it has found a topic, it
-// does not query the broker for it again.
-func (c *client) ensureTopic(ctx context.Context, name string) error {
-	if _, ok := c.topicIDs.Load(name); ok {
-		return nil
+// ensureTopic returns a topic if it exists, and creates a missing topic if the settings allow that. Once it has found a topic, it does
+// not query the broker for it again.
+func (c *client) ensureTopic(ctx context.Context, name string) (knownTopic, error) {
+	if known, ok := c.topics.Load(name); ok {
+		return known.(knownTopic), nil
 	}
 	topic, err := c.describeTopic(ctx, name)
 	if err == nil && topic.ErrorCode == kerr.UnknownTopicOrPartition.Code && c.cluster.createTopics {
 		topic, err = c.createTopic(ctx, name)
 	}
 	if err != nil {
-		return err
+		return knownTopic{}, err
 	}
 	if err := kerr.ErrorForCode(topic.ErrorCode); err != nil {
-		return topicError{c.addOperatorHint(name, err)}
+		return knownTopic{}, topicError{c.addOperatorHint(name, err)}
 	}
-	c.topicIDs.Store(name, topic.TopicID)
-	return nil
+	known := knownTopic{topicIdentity{name, topic.TopicID}, int32(len(topic.Partitions))} //nolint:gosec // Kafka counts in int32
+	c.topics.Store(name, known)
+	c.partitionCounts.record(known.topicIdentity, known.partitions)
+	return known, nil
 }
 
 // describeTopic fetches the metadata of a topic, without creating the topic.
@@ -120,8 +141,7 @@ func (c *client) describeTopic(ctx context.Context, name string) (kmsg.MetadataR
 	return response.Topics[0], nil
 }
 
-// createTopic creates a topic, and succeeds if the topic already exists. The result holds only the topic's id, and only if the broker
-// returned one.
+// createTopic creates a topic and returns its metadata. It also succeeds if another client has just created the topic.
 func (c *client) createTopic(ctx context.Context, name string) (kmsg.MetadataResponseTopic, error) {
 	const brokersDefault = -1
 	request := kmsg.NewPtrCreateTopicsRequest()
@@ -130,35 +150,50 @@ func (c *client) createTopic(ctx context.Context, name string) (kmsg.MetadataRes
 		NumPartitions:     int32(cmp.Or(c.cluster.partitions, brokersDefault)), //nolint:gosec // validate bounds it
 		ReplicationFactor: int16(cmp.Or(c.cluster.replicas, brokersDefault)),   //nolint:gosec // validate bounds it
 	}}
-	var created kmsg.MetadataResponseTopic
 	response, err := request.RequestWith(ctx, c)
 	if err != nil {
-		return created, c.cluster.addOperatorHint(err)
+		return kmsg.MetadataResponseTopic{}, c.cluster.addOperatorHint(err)
 	}
 	for _, topic := range response.Topics {
 		if err := kerr.TypedErrorForCode(topic.ErrorCode); err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
-			detail := cmp.Or(topic.ErrorMessage, &err.Description)
-			return created, topicError{fmt.Errorf("the broker did not create the topic %q: %s: %s", name, err.Message, *detail)}
+			detail := *cmp.Or(topic.ErrorMessage, &err.Description)
+			if errors.Is(err, kerr.TopicAuthorizationFailed) {
+				detail = "with create: true, the user needs the ACL Create"
+			}
+			return kmsg.MetadataResponseTopic{}, topicError{fmt.Errorf("the broker did not create the topic %q: %s: %s", name, err.Message, detail)}
 		}
-		created.TopicID = topic.TopicID
 	}
-	return created, nil
+	return c.awaitNewTopic(ctx, name)
 }
 
-// diagnoseTopic returns the reason why the client can no longer use a topic that existed earlier. It returns nil if it finds no
-// problem.
-func (c *client) diagnoseTopic(ctx context.Context, name string) error {
+// awaitNewTopic returns the metadata of a topic that has just been created. The brokers learn of the topic only after the controller has
+// confirmed it.
+func (c *client) awaitNewTopic(ctx context.Context, name string) (kmsg.MetadataResponseTopic, error) {
+	waitCtx, cancel := context.WithTimeout(ctx, newTopicTimeout)
+	defer cancel()
+	for {
+		topic, err := c.describeTopic(ctx, name)
+		isPending := err == nil && kerr.IsRetriable(kerr.ErrorForCode(topic.ErrorCode))
+		if !isPending || wake.Sleep(waitCtx, newTopicPollInterval) != nil {
+			return topic, err
+		}
+	}
+}
+
+// diagnoseTopic returns the reason why the client can no longer use a topic that ensureTopic has found. If it finds no problem, it
+// returns the topic's partitions.
+func (c *client) diagnoseTopic(ctx context.Context, name string) ([]kmsg.MetadataResponseTopicPartition, error) {
 	topic, err := c.describeTopic(ctx, name)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if err := kerr.ErrorForCode(topic.ErrorCode); err != nil {
-		return c.addOperatorHint(name, err)
+		return nil, c.addOperatorHint(name, err)
 	}
-	if id, _ := c.topicIDs.Swap(name, topic.TopicID); id != topic.TopicID && id != [16]byte{} {
-		return c.addOperatorHint(name, kerr.UnknownTopicID)
+	if known, _ := c.topics.Load(name); known.(knownTopic).id != topic.TopicID {
+		return nil, c.addOperatorHint(name, kerr.UnknownTopicID)
 	}
-	return c.checkLeaders(ctx, name, topic.Partitions)
+	return topic.Partitions, c.checkLeaders(ctx, name, topic.Partitions)
 }
 
 // checkLeaders returns nil if each partition has a leader that responds. If only some partitions lack such a leader, the error is a
@@ -171,8 +206,8 @@ func (c *client) checkLeaders(ctx context.Context, topic string, partitions []km
 			failure = fmt.Errorf("partition %d of the topic %q has no leader: check the cluster's brokers", partition.Partition, topic)
 		case !checked[leader]:
 			checked[leader] = true
-			if _, err := c.Broker(int(leader)).Request(ctx, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}); err != nil {
-				failure = fmt.Errorf("broker %d cannot be reached: check that it runs, and its advertised.listeners: %w", leader, c.cluster.addOperatorHint(err))
+			if err := c.pingBroker(ctx, leader); err != nil {
+				failure = fmt.Errorf("broker %d cannot be reached: check that it runs, and its advertised.listeners: %w", leader, err)
 			} else {
 				someReachable = true
 			}
@@ -184,6 +219,26 @@ func (c *client) checkLeaders(ctx context.Context, topic string, partitions []km
 	return failure
 }
 
+// checkInSyncReplicas returns nil if each in-sync replica responds. A leader confirms no record while it waits for such a replica.
+func (c *client) checkInSyncReplicas(ctx context.Context, topic string, partitions []kmsg.MetadataResponseTopicPartition) error {
+	var replicas []int32
+	for _, partition := range partitions {
+		replicas = append(replicas, partition.ISR...)
+	}
+	slices.Sort(replicas)
+	for _, replica := range slices.Compact(replicas) {
+		if err := c.pingBroker(ctx, replica); err != nil {
+			return fmt.Errorf("broker %d cannot be reached, and the topic %q waits for its replicas there: check that it runs: %w", replica, topic, err)
+		}
+	}
+	return nil
+}
+
+func (c *client) pingBroker(ctx context.Context, id int32) error {
+	_, err := c.Broker(int(id)).Request(ctx, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}})
+	return c.cluster.addOperatorHint(err)
+}
+
 // addOperatorHint adds advice for the operator to an error about a topic. It passes other errors to clusterSettings.addOperatorHint.
 func (c *client) addOperatorHint(topic string, err error) error {
 	switch {
@@ -191,6 +246,8 @@ func (c *client) addOperatorHint(topic string, err error) error {
 		return fmt.Errorf("the broker has no topic %q: create it, or set create: true", topic)
 	case errors.Is(err, kerr.UnknownTopicOrPartition), errors.Is(err, kerr.UnknownTopicID):
 		return fmt.Errorf("the topic %q has just been deleted or created: %w", topic, err)
+	case errors.Is(err, kerr.NotEnoughReplicas):
+		return fmt.Errorf("the topic %q has too few in-sync replicas: check the cluster's brokers, and min.insync.replicas: %w", topic, err)
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
 		return fmt.Errorf("not authorized for the topic %q: an outlet's user needs the ACL Write, and an inlet's Read: %w", topic, err)
 	case errors.Is(err, kerr.ClusterAuthorizationFailed):

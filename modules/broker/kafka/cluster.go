@@ -56,7 +56,7 @@ func (c clusterSettings) clientOptions(env broker.Env) ([]kgo.Opt, error) {
 		// meanwhile.
 		kgo.RequestRetries(3),
 		kgo.MetadataMinAge(250 * time.Millisecond),
-		kgo.MetadataMaxAge(30 * time.Second),
+		kgo.MetadataMaxAge(metadataMaxAge),
 	}
 	if c.sasl.enabled() {
 		mechanism, err := c.sasl.mechanism(env)
@@ -100,11 +100,14 @@ func (c clusterSettings) addOperatorHint(err error) error {
 	switch {
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
 		credentials, toCheck := c.sasl.describeCredentials()
-		return fmt.Errorf("the broker refused %s: check %s: %w", credentials, toCheck, err)
+		// Kafka keeps a password for each SCRAM mechanism, and responds alike if the user has none for this one.
+		return fmt.Errorf("the broker refused %s: check %s, and sasl.mechanism: %w", credentials, toCheck, err)
 	case strings.Contains(fmt.Sprint(err), "cannot determine the region"): // franz-go has no type for this error
 		return fmt.Errorf("the broker's name does not show its AWS region: set AWS_REGION: %w", err)
 	case errors.Is(err, kerr.UnsupportedSaslMechanism), errors.Is(err, kerr.IllegalSaslState):
 		return fmt.Errorf("the broker does not offer %s on this port: check sasl.mechanism and brokers: %w", c.sasl.Mechanism, err)
+	case strings.Contains(fmt.Sprint(err), "appear to be a tls alert"): // franz-go has no type for this error
+		return fmt.Errorf("the broker expects TLS on this port: set use_tls: true: %w", err)
 	case untrusted:
 		return fmt.Errorf("the broker's certificate is not trusted: check tls.ca_file and tls.server_name: %w", err)
 	case op != nil && op.Op == "remote error": // a TLS alert

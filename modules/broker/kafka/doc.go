@@ -7,5 +7,6 @@
 //
 // The sender (sender.go) and the receiver (receiver.go) both use franz-go through client (client.go), which explains failures to
 // operators. The receiver is a member of a consumer group. Its offsetCommitter (offsets.go) commits an offset only after the record is
-// stored, and its oldRecordFilter (resets.go) keeps a reset of the offsets from delivering very old records again.
+// stored, and its oldRecordFilter (resets.go) keeps a reset of the offsets from delivering very old records again. Its boundsWatcher
+// (bounds.go) notices partitions that retention has emptied, or that an open transaction holds up.
 package kafka

@@ -10,7 +10,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"holon/transport/wake"
 )
@@ -81,14 +80,16 @@ func (o *offsetCommitter) commit(ctx context.Context, c *kgo.Client) error {
 	for _, p := range o.pending.Range {
 		if r := p.(*lastUncommittedRecord).Load(); r != nil {
 			pending, records = append(pending, p.(*lastUncommittedRecord)), append(records, r)
-			nextOffsets[o.guard.savedOffsetKey(r.Partition)] = r.Offset + 1
+			if !isPlaceholder(r) { // a saved position without receipts would count as expired, and so become the floor
+				nextOffsets[o.guard.savedOffsetKey(r.Partition)] = r.Offset + 1
+			}
 		}
 	}
 	if len(records) == 0 {
 		return nil
 	}
-	if err := o.guard.positions.Save(ctx, nextOffsets, false); err != nil {
-		return fmt.Errorf("save the inlet's position: %w", err)
+	if err := o.guard.positions.save(ctx, nextOffsets, false); err != nil {
+		return err
 	}
 	if err := c.CommitRecords(ctx, records...); err != nil {
 		return fmt.Errorf("commit offsets: %w", err)
@@ -113,42 +114,37 @@ func (o *offsetCommitter) onPartitionsLost(_ context.Context, _ *kgo.Client, par
 	defer o.commitMu.Unlock()
 	for _, partition := range partitions[o.topic] {
 		o.pending.Delete(partition)
+		o.guard.cursors.Delete(partition)
 	}
 }
 
 // commitEndOffsets commits the current end offset of each partition that is to be read from its end, and writes that offset to starts.
 // Without the commit, a consumer that restarts before its first message would skip the messages that arrived in between.
-func (o *offsetCommitter) commitEndOffsets(ctx context.Context, c *kgo.Client, starts map[int32]kgo.Offset) error {
-	const end, readCommitted = -1, 1
-	topic := kmsg.ListOffsetsRequestTopic{Topic: o.topic}
+func (o *offsetCommitter) commitEndOffsets(ctx context.Context, c *client, starts map[int32]kgo.Offset) error {
+	var partitions []int32
 	for partition, start := range starts {
-		if start.EpochOffset().Offset == end {
-			p := kmsg.NewListOffsetsRequestTopicPartition()
-			p.Partition, p.Timestamp = partition, end
-			topic.Partitions = append(topic.Partitions, p)
+		if start == kgo.NewOffset().AtEnd() {
+			partitions = append(partitions, partition)
 		}
 	}
-	if len(topic.Partitions) == 0 {
-		return nil
-	}
-	request := kmsg.NewPtrListOffsetsRequest()
-	request.IsolationLevel, request.Topics = readCommitted, []kmsg.ListOffsetsRequestTopic{topic}
-	response, err := request.RequestWith(ctx, c)
-	if err != nil {
+	ends, err := c.listOffsets(ctx, o.topic, partitions, readableEndOffset)
+	if err != nil || len(ends) == 0 {
 		return err
 	}
 	var skipped []*kgo.Record
-	for _, topic := range response.Topics {
-		for _, p := range topic.Partitions {
-			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
-				return err
-			}
-			starts[p.Partition] = kgo.NewOffset().At(p.Offset)
-			skipped = append(skipped, &kgo.Record{Topic: o.topic, Partition: p.Partition, Offset: p.Offset - 1, LeaderEpoch: -1})
-		}
+	for partition, end := range ends {
+		starts[partition] = kgo.NewOffset().At(end)
+		skipped = append(skipped, placeholderBefore(o.topic, partition, end))
 	}
 	return c.CommitRecords(ctx, skipped...)
 }
+
+// placeholderBefore returns a record that stands for skipped records. Committing it moves the group's offset to next.
+func placeholderBefore(topic string, partition int32, next int64) *kgo.Record {
+	return &kgo.Record{Topic: topic, Partition: partition, Offset: next - 1, LeaderEpoch: -1}
+}
+
+func isPlaceholder(r *kgo.Record) bool { return r.Timestamp.IsZero() }
 
 // isRebalanceError reports whether err means only that the group's membership is changing.
 func isRebalanceError(err error) bool {

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -15,6 +16,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"holon/modules/broker"
+	"holon/transport/wake"
 )
 
 const (
@@ -38,10 +40,12 @@ const (
 // six hours. The newest position that is older than every receipt is the floor. After a reset, the oldRecordFilter skips old records below
 // the floor. A time alone would not be enough, because a record may be old and still unread.
 type receiver struct {
-	settings  sourceSettings
-	options   []kgo.Opt
-	env       broker.Env
-	outageLog rate.Sometimes
+	settings        sourceSettings
+	options         []kgo.Opt
+	env             broker.Env
+	positions       positionStore
+	outageLog       rate.Sometimes
+	partitionCounts *partitionCounts
 }
 
 func (s *sourceSettings) Open(env broker.Env) (broker.Receiver, error) {
@@ -49,10 +53,7 @@ func (s *sourceSettings) Open(env broker.Env) (broker.Receiver, error) {
 	if err != nil {
 		return nil, err
 	}
-	if env.Positions == nil {
-		env.Positions = noopPositions{}
-	}
-	return &receiver{settings: *s, env: env, outageLog: rate.Sometimes{Interval: time.Minute}, options: append(options,
+	options = append(options,
 		kgo.ConsumerGroup(s.Group),
 		kgo.SessionTimeout(s.SessionTimeout),
 		kgo.HeartbeatInterval(min(s.SessionTimeout/10, 3*time.Second)),
@@ -64,7 +65,11 @@ func (s *sourceSettings) Open(env broker.Env) (broker.Receiver, error) {
 		kgo.FetchMaxWait(500*time.Millisecond),            // a newly assigned partition has to wait for the fetch in flight
 		kgo.ConsumeStartOffset(kgo.NewOffset().AtStart()), // the oldRecordFilter applies "start: latest"
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), // skips no new record; deduplication and the oldRecordFilter drop old ones
-	)}, nil
+	)
+	return &receiver{
+		settings: *s, options: options, env: env, positions: positionStore{env.Positions},
+		outageLog: rate.Sometimes{Interval: time.Minute}, partitionCounts: newPartitionCounts(env.Log),
+	}, nil
 }
 
 // Shared returns true, so all replicas of the module receive at once. Messages with the same key still stay in order, because Kafka
@@ -72,12 +77,13 @@ func (s *sourceSettings) Open(env broker.Env) (broker.Receiver, error) {
 func (*receiver) Shared() bool { return true }
 
 func (r *receiver) Receive(ctx context.Context, sink broker.Sink) error {
-	guard := &oldRecordFilter{positions: r.env.Positions, log: r.env.Log}
+	guard := &oldRecordFilter{positions: r.positions, log: r.env.Log, topic: r.settings.Topic}
+	bounds := newBoundsWatcher(r.settings.Topic, r.env.Log)
 	offsets := &offsetCommitter{topic: r.settings.Topic, guard: guard, commitNeeded: make(chan struct{}, 1)}
 	connected := sync.OnceFunc(sink.Connected)
 	var c *client
-	var fromLatest bool // is set before the client joins the group
-	c, err := newClient(r.settings.cluster(), slices.Concat(r.options, []kgo.Opt{
+	var latestPartitions int32 // is set before the client joins the group
+	c, err := newClient(r.settings.cluster(), r.partitionCounts, slices.Concat(r.options, []kgo.Opt{
 		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, assigned map[string][]int32) {
 			if len(assigned) == 0 { // the group has more members than partitions
 				connected()
@@ -85,9 +91,11 @@ func (r *receiver) Receive(ctx context.Context, sink broker.Sink) error {
 		}),
 		kgo.AdjustFetchOffsetsFn(func(ctx context.Context, starts map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
 			topicStarts := starts[r.settings.Topic]
-			if err := guard.adjustStartOffsets(ctx, topicStarts, fromLatest, func() error { return offsets.commitEndOffsets(ctx, c.Client, topicStarts) }); err != nil {
+			commitEndOffsets := func() error { return offsets.commitEndOffsets(ctx, c, topicStarts) }
+			if err := guard.adjustStartOffsets(ctx, topicStarts, latestPartitions, commitEndOffsets); err != nil {
 				return nil, err
 			}
+			wake.Notify(bounds.assigned)
 			connected()
 			return starts, nil
 		}),
@@ -98,65 +106,67 @@ func (r *receiver) Receive(ctx context.Context, sink broker.Sink) error {
 		return err
 	}
 	defer c.close(nil)
-	if err := c.ensureTopic(ctx, r.settings.Topic); err != nil {
+	topic, err := c.ensureTopic(ctx, r.settings.Topic)
+	if err != nil {
 		return err
 	}
-	id, _ := c.topicIDs.Load(r.settings.Topic)
-	guard.namePrefix = fmt.Sprintf("%s/%s/%x/", r.env.Name, r.settings.Topic, id)
-	if fromLatest, err = r.startsAtLatest(ctx, id.([16]byte)); err != nil {
+	guard.namePrefix = fmt.Sprintf("%s/%s/%x/", r.env.Name, topic.name, topic.id)
+	if latestPartitions, err = r.countLatestPartitions(ctx, topic, guard.namePrefix); err != nil {
 		return err
 	}
 	c.AddConsumeTopics(r.settings.Topic)
 
 	runCtx, stop := context.WithCancelCause(ctx)
-	var committing sync.WaitGroup
-	committing.Go(func() { stop(r.addOperatorHint(c, offsets.run(runCtx, c.Client))) })
-	stop(r.consume(runCtx, c, offsets, sink))
+	var background sync.WaitGroup
+	background.Go(func() { bounds.run(runCtx, c, guard.ownPartitions) })
+	background.Go(func() { stop(r.addOperatorHint(c, offsets.run(runCtx, c.Client))) })
+	stop(r.consume(runCtx, c, offsets, bounds, sink))
 
 	// Ignore errors while shutting down the consumer. At worst, the next consumer reads some records again, or gets the partitions
 	// only after the session timeout.
 	defer time.AfterFunc(leaveTimeout, func() { c.cancel(nil) }).Stop()
-	committing.Wait()
+	background.Wait()
 	_ = offsets.commit(c.lifetime, c.Client)
 	_ = c.LeaveGroupContext(c.lifetime)
 	return context.Cause(runCtx)
 }
 
-// startsAtLatest reports whether to skip the records that a partition has when the inlet first reads it. The setting "start: latest"
-// applies only to the topic that the inlet found at its first start. If that topic was created again, all of its records are new.
-//
-// Positions keeps the first beginning that is saved under a name, so it can hold the first half of that topic's id in place of an offset.
-// The name includes the brokers, because a topic in another cluster may be a mirror with old records.
-func (r *receiver) startsAtLatest(ctx context.Context, topicID [16]byte) (bool, error) {
-	id := int64(binary.BigEndian.Uint64(topicID[:])) //nolint:gosec // the number is only compared
-	if r.settings.Start != startLatest || id == 0 {  // topics have no id before Kafka 2.8
-		return r.settings.Start == startLatest, nil
+// countLatestPartitions returns the number of partitions whose existing records are skipped when the inlet first reads them. The setting
+// "start: latest" applies only to the topic and the partitions that the inlet found at its first start. If that topic was created again,
+// or a partition was added, all of its records are new.
+func (r *receiver) countLatestPartitions(ctx context.Context, topic knownTopic, namePrefix string) (int32, error) {
+	if r.settings.Start != startLatest {
+		return 0, nil
 	}
-	name := fmt.Sprintf("%s/%s/first id/%s/%s", r.env.Name, r.settings.Topic, r.settings.Group, strings.Join(r.settings.Brokers, ","))
-	if err := r.env.Positions.Save(ctx, map[string]int64{name: id}, true); err != nil {
-		return false, fmt.Errorf("save the inlet's position: %w", err)
+	// Half of the id identifies the topic well enough. Topics have no id before Kafka 2.8.
+	if id := int64(binary.BigEndian.Uint64(topic.id[:])); id != 0 { //nolint:gosec // the number is only compared
+		// The name includes the brokers, because a topic in another cluster may be a mirror with old records.
+		name := fmt.Sprintf("%s/%s/first id/%s/%s", r.env.Name, topic.name, r.settings.Group, strings.Join(r.settings.Brokers, ","))
+		if firstID, err := r.positions.keepFirstValue(ctx, name, id); err != nil || firstID != id {
+			return 0, err
+		}
 	}
-	firstID, savedAt, err := r.env.Positions.Floor(ctx, name)
-	if err != nil {
-		return false, fmt.Errorf("read the inlet's position: %w", err)
-	}
-	return savedAt.IsZero() || firstID == id, nil
+	count, err := r.positions.keepFirstValue(ctx, namePrefix+"first partition count", int64(topic.partitions))
+	return int32(count), err //nolint:gosec // it was saved as an int32
 }
 
 // consume polls for records and stores them, until ctx ends or an error occurs. Fetching the next batch and committing the previous
 // batch run concurrently with storing.
-func (r *receiver) consume(ctx context.Context, c *client, offsets *offsetCommitter, sink broker.Sink) error {
+func (r *receiver) consume(ctx context.Context, c *client, offsets *offsetCommitter, bounds *boundsWatcher, sink broker.Sink) error {
 	for ctx.Err() == nil {
 		pollCtx, cancel := context.WithTimeout(ctx, idleCheckInterval)
 		fetches := c.PollRecords(pollCtx, maxStoreBatch)
 		cancel()
 		records, committable, err := offsets.guard.dropOldRecords(ctx, fetches)
+		if c.BufferedFetchRecords() == 0 { // the client may still hold records that the broker has deleted
+			committable = append(committable, offsets.guard.skipToFirstOffsets(ctx, bounds.takeEmptyPartitions())...)
+		}
 		markStored := offsets.prepareCommit(committable)
 		// Allow rebalances now, because storing the batch may block for minutes. A consumer that takes over a partition starts at the
 		// committed offset. If both consumers store a message, the second copy is recognised by its ID and dropped.
 		c.AllowRebalance()
 		if err != nil {
-			return fmt.Errorf("read the inlet's position: %w", err)
+			return err
 		}
 		batch := make([]broker.Message, 0, len(records))
 		for _, record := range records {
@@ -199,7 +209,7 @@ func (r *receiver) handlePollError(ctx context.Context, c *client, err error) er
 // If only some partitions are unavailable, it logs a warning and returns nil. An error would make the receiver leave the consumer
 // group, which would stop the healthy partitions too and cause a rebalance.
 func (r *receiver) checkAfterEmptyPoll(ctx context.Context, c *client) error {
-	err := c.diagnoseTopic(ctx, r.settings.Topic)
+	_, err := c.diagnoseTopic(ctx, r.settings.Topic)
 	if _, partial := errors.AsType[partialOutageError](err); !partial {
 		return err
 	}
@@ -211,7 +221,16 @@ func (r *receiver) checkAfterEmptyPoll(ctx context.Context, c *client) error {
 
 // addOperatorHint adds advice for the operator to an error about the consumer group. It passes other errors to client.addOperatorHint.
 func (r *receiver) addOperatorHint(c *client, err error) error {
+	_, isDatabaseError := errors.AsType[positionError](err)
+	_, isNetworkError := errors.AsType[*net.OpError](err)
 	switch {
+	case isDatabaseError:
+		return err
+	case isNetworkError:
+		return fmt.Errorf("the group %q needs a broker that cannot be reached: %w", r.settings.Group, c.cluster.addOperatorHint(err))
+	case errors.Is(err, kerr.CoordinatorNotAvailable):
+		return fmt.Errorf("no broker coordinates the group %q: check that enough brokers run for offsets.topic.replication.factor: %w",
+			r.settings.Group, err)
 	case errors.Is(err, kerr.GroupAuthorizationFailed):
 		return fmt.Errorf("not authorized for the group %q: the user needs the ACL Read on it: %w", r.settings.Group, err)
 	case errors.Is(err, kerr.InvalidSessionTimeout):

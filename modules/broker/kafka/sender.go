@@ -39,8 +39,9 @@ var errClosed = errors.New("the outlet is closed")
 //
 // The retries during an outage would otherwise pile up copies. The cost is that a record which was in flight can be written twice.
 type sender struct {
-	settings targetSettings
-	options  []kgo.Opt
+	settings        targetSettings
+	options         []kgo.Opt
+	partitionCounts *partitionCounts
 	// sendLock is a read-write lock. It is a semaphore, so that a caller can stop waiting when its context ends.
 	sendLock *semaphore.Weighted
 
@@ -55,7 +56,7 @@ func (t *targetSettings) Open(env broker.Env) (broker.Sender, error) {
 		return nil, err
 	}
 	// No option for idempotent writes is needed, because the franz-go library enables them by default.
-	return &sender{settings: *t, sendLock: semaphore.NewWeighted(exclusiveWeight), options: append(options,
+	options = append(options,
 		kgo.RequiredAcks(kgo.AllISRAcks()),
 		kgo.RecordPartitioner(kgo.StickyKeyPartitioner(nil)), // murmur2, as in the Java client
 		kgo.ProducerLinger(0),
@@ -64,7 +65,8 @@ func (t *targetSettings) Open(env broker.Env) (broker.Sender, error) {
 		kgo.BrokerMaxWriteBytes(int32(t.MaxRequestBytes)),                    //nolint:gosec // Validate bounds it
 		kgo.RecordRetries(4),
 		kgo.RequestTimeoutOverhead(dialTimeout), // reports a hanging broker before the delivery times out
-	)}, nil
+	)
+	return &sender{settings: *t, options: options, partitionCounts: newPartitionCounts(env.Log), sendLock: semaphore.NewWeighted(exclusiveWeight)}, nil
 }
 
 // currentClient returns the client, and creates a new one if the last one was closed.
@@ -75,7 +77,7 @@ func (s *sender) currentClient() (*client, error) {
 		return nil, errClosed
 	}
 	if s.current == nil || s.current.lifetime.Err() != nil {
-		c, err := newClient(s.settings.cluster(), s.options...)
+		c, err := newClient(s.settings.cluster(), s.partitionCounts, s.options...)
 		if err != nil {
 			return nil, err
 		}
@@ -118,6 +120,9 @@ func (s *sender) sendEventExclusively(ctx context.Context, e broker.Event) error
 	case isRecordTooLarge(errs[0]):
 		return events.Permanent(fmt.Errorf("the event is too large for Kafka, with %d bytes of data: check the topic's max.message.bytes, "+
 			"and the outlet's max_bytes (%s) and max_request_bytes (%s): %w", len(e.Data), s.settings.MaxBytes, s.settings.MaxRequestBytes, errs[0]))
+	case isInvalidRecord(errs[0]) && e.Key() == "": // franz-go drops the broker's own explanation
+		return events.Refused(fmt.Errorf("the broker refused the record: the event has no key, which a compacted topic needs: "+
+			"give its topic a Key, or check the Kafka topic's cleanup.policy: %w", errs[0]))
 	case isInvalidRecord(errs[0]):
 		return events.Refused(fmt.Errorf("the broker refused the record: %w", errs[0]))
 	}
@@ -146,7 +151,7 @@ func (s *sender) send(ctx context.Context, batch []broker.Event, lockWeight int6
 	for i, e := range batch {
 		topic := pattern.FillPlaceholders(s.settings.Topic, e.Type(), "")
 		if _, checked := topicErrs[topic]; !checked {
-			topicErrs[topic] = c.ensureTopic(ctx, topic)
+			_, topicErrs[topic] = c.ensureTopic(ctx, topic)
 		}
 		if errs[i] = topicErrs[topic]; errs[i] == nil {
 			records[i] = encodeRecord(e, topic, s.settings.Mode)
@@ -198,7 +203,7 @@ func produceRecords(ctx context.Context, c *client, records []*kgo.Record, errs 
 		case errors.Is(err, kerr.TopicAuthorizationFailed):
 			errs[i] = c.addOperatorHint(r.Topic, err)
 		case errors.Is(err, kgo.ErrRecordRetries) && c.lifetime.Err() == nil: // this error does not name the cause
-			errs[i] = c.abort(ctx, cmp.Or(c.diagnoseTopic(ctx, r.Topic), err))
+			errs[i] = c.abort(ctx, cmp.Or(diagnoseWrites(ctx, c, r.Topic), err))
 		default:
 			errs[i] = c.abort(ctx, c.addOperatorHint(r.Topic, err))
 		}
@@ -210,10 +215,19 @@ func produceRecords(ctx context.Context, c *client, records []*kgo.Record, errs 
 func awaitTopicFailure(ctx context.Context, c *client, topics []string) error {
 	for wake.Sleep(ctx, diagnoseAfter) == nil {
 		for _, topic := range topics {
-			if err := c.diagnoseTopic(ctx, topic); err != nil {
+			if err := diagnoseWrites(ctx, c, topic); err != nil {
 				return err
 			}
 		}
 	}
 	return ctx.Err()
+}
+
+// diagnoseWrites returns the reason why a topic takes no records, or nil if it finds none.
+func diagnoseWrites(ctx context.Context, c *client, topic string) error {
+	partitions, err := c.diagnoseTopic(ctx, topic)
+	if err != nil {
+		return err
+	}
+	return c.checkInSyncReplicas(ctx, topic, partitions)
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -50,9 +51,14 @@ var kafkaEnv = broker.Env{Name: "test", Program: "shop", Node: "a", Log: slog.Ne
 
 func kafkaSender(t *testing.T, addr, fields string) broker.Sender {
 	t.Helper()
+	return kafkaSenderIn(t, kafkaEnv, addr, fields)
+}
+
+func kafkaSenderIn(t *testing.T, env broker.Env, addr, fields string) broker.Sender {
+	t.Helper()
 	settings := kafka.Kind().Target()
 	require.NoError(t, kafkaLoadSettings(kafkaConfigFile(t, fmt.Sprintf("brokers: [%q], %s", addr, fields)), settings))
-	sender, err := settings.Open(kafkaEnv)
+	sender, err := settings.Open(env)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, sender.Close()) })
 	return sender
@@ -110,6 +116,35 @@ func (l kafkaLog) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
+func kafkaEnvWithLog() (broker.Env, kafkaLog) {
+	env, logged := kafkaEnv, make(kafkaLog, 100)
+	env.Log = slog.New(slog.NewTextHandler(logged, nil))
+	return env, logged
+}
+
+// requireNext waits for the next line, and requires that it has all the texts.
+func (l kafkaLog) requireNext(t *testing.T, texts ...string) {
+	t.Helper()
+	select {
+	case line := <-l:
+		for _, text := range texts {
+			require.Contains(t, line, text)
+		}
+	case <-time.After(kafkaTimeout):
+		require.FailNow(t, "nothing was logged", "%q", texts)
+	}
+}
+
+// requireNoMore requires that all lines have been taken.
+func (l kafkaLog) requireNoMore(t *testing.T) {
+	t.Helper()
+	select {
+	case line := <-l:
+		require.FailNow(t, "an unexpected line was logged", line)
+	default:
+	}
+}
+
 // kafkaMember runs Receive as a member of a consumer group, and records the messages that Receive stores.
 type kafkaMember struct {
 	connected, ended chan struct{}
@@ -125,10 +160,15 @@ type kafkaMember struct {
 
 func kafkaReceive(t *testing.T, addr, fields string, permits chan struct{}) *kafkaMember {
 	t.Helper()
+	return kafkaReceiveWithPositions(t, nil, addr, fields, permits)
+}
+
+func kafkaReceiveWithPositions(t *testing.T, positions broker.Positions, addr, fields string, permits chan struct{}) *kafkaMember {
+	t.Helper()
 	settings := kafka.Kind().Source()
 	require.NoError(t, kafkaLoadSettings(kafkaConfigFile(t, fmt.Sprintf("brokers: [%q], %s", addr, fields)), settings))
-	env, logged := kafkaEnv, make(kafkaLog, 1)
-	env.Log = slog.New(slog.NewTextHandler(logged, nil))
+	env, logged := kafkaEnvWithLog()
+	env.Positions = positions
 	receiver, err := settings.Open(env)
 	require.NoError(t, err)
 	require.True(t, receiver.Shared())
@@ -209,4 +249,14 @@ func kafkaEventually(t *testing.T, done func() bool) {
 			require.FailNow(t, "the condition was never met")
 		}
 	}
+}
+
+// awaitSendFault sends an event again and again, as a node would, until the reason has the text.
+func awaitSendFault(t *testing.T, sender broker.Sender, text string) {
+	t.Helper()
+	await(t, "the reason "+text, func() error {
+		err := kafkaSend(t, sender, kafkaEvents("a"))[0]
+		requireKafkaFault(t, err, "")
+		return errorUnless(strings.Contains(fmt.Sprintf("%.200s", err), text), "the reason is: %w", err)
+	})
 }

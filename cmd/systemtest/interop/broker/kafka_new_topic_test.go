@@ -2,24 +2,34 @@ package broker_test
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"holon/modules/broker/kafka"
 )
 
 // startPositions is the broker.Positions of an inlet whose receipts have not expired, so each floor is the offset at which reading began.
-type startPositions struct{ offsets sync.Map }
+type startPositions struct {
+	offsets sync.Map
+	// progress counts the saved offsets that are not beginnings.
+	progress atomic.Int64
+}
 
 func (p *startPositions) Save(_ context.Context, offsets map[string]int64, beginning bool) error {
 	for partition, offset := range offsets {
 		if beginning {
 			p.offsets.LoadOrStore(partition, offset)
+		} else {
+			p.progress.Add(1)
 		}
 	}
 	return nil
@@ -64,4 +74,27 @@ func TestKafkaStartLatestReadsAllOfATopicThatIsCreatedAgain(t *testing.T) {
 
 	_, mirror := kafkaCluster(t, kfake.SeedTopics(1, "in"))
 	require.Equal(t, []string{"after"}, read(mirror), "a topic in another cluster was not created again")
+}
+
+// requireNoZeroTopicID requires that no position is saved under a name that lacks the topic's id. The next start would not find it.
+func (p *startPositions) requireNoZeroTopicID(t *testing.T) {
+	t.Helper()
+	for name := range p.offsets.Range {
+		require.NotContains(t, name, fmt.Sprintf("%x", [16]byte{}))
+	}
+}
+
+// saveAsEarlierRelease saves what an earlier release saved at its first start, for the topic "in" and the group "g".
+func (p *startPositions) saveAsEarlierRelease(topicID [16]byte, addr string) {
+	p.offsets.Store("test/in/first id/g/"+addr, int64(binary.BigEndian.Uint64(topicID[:])))
+}
+
+// Another replica has just created the topic, and the broker does not know it yet.
+func TestKafkaWaitsForATopicThatAnotherReplicaHasCreated(t *testing.T) {
+	t.Parallel()
+	cluster, addr := kafkaCluster(t, kfake.SeedTopics(1, "in"))
+	cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Metadata}, Topic: "in", Err: kerr.UnknownTopicOrPartition, Count: 3})
+	positions := new(startPositions)
+	kafkaReceiveWithPositions(t, positions, addr, kafkaInletSettings+", create: true, start: latest", nil).awaitConnected(t)
+	positions.requireNoZeroTopicID(t)
 }

@@ -105,7 +105,7 @@ func TestKafkaWritesOnceWhenItMustRetry(t *testing.T) {
 func TestKafkaSendNamesTheBrokersFaultAndRecovers(t *testing.T) {
 	t.Parallel()
 	for text, fault := range map[string]kfake.Fault{
-		"NOT_ENOUGH_REPLICAS":                {Keys: []kmsg.Key{kmsg.Produce}, Err: kerr.NotEnoughReplicas},
+		"too few in-sync replicas":           {Keys: []kmsg.Key{kmsg.Produce}, Err: kerr.NotEnoughReplicas},
 		`not authorized for the topic "out"`: {Keys: []kmsg.Key{kmsg.Produce}, Err: kerr.TopicAuthorizationFailed},
 		"IdempotentWrite on the cluster":     {Keys: []kmsg.Key{kmsg.InitProducerID}, Err: kerr.ClusterAuthorizationFailed},
 	} {

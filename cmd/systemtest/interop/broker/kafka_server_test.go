@@ -1,17 +1,13 @@
 package broker_test
 
 import (
-	"context"
 	"encoding/hex"
-	"encoding/json"
 	"fmt"
 	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -24,7 +20,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"holon/cmd/internal/process/nodetest"
-	"holon/modules/broker"
 )
 
 func init() { childPrograms["kfake"] = runKfake }
@@ -120,145 +115,28 @@ func kafkaClient(t testing.TB, addr string, more ...kgo.Opt) *kgo.Client {
 
 func (s *kafkaServer) newTopic(t testing.TB) (*kgo.Client, kadm.CreateTopicResponse) {
 	t.Helper()
-	c := kafkaClient(t, s.addr(), kgo.AllowIdempotentProduceCancellation(), kgo.RecordRetries(2))
-	topic, err := kadm.NewClient(c).CreateTopic(t.Context(), kafkaPartitions, 1, nil, fmt.Sprint("t", s.topics.Add(1)))
-	require.NoError(t, err)
-	return c, topic
+	topic := s.createTopic(t)
+	return topic.client, kadm.CreateTopicResponse{Topic: topic.name, ID: topic.id}
+}
+
+func (s *kafkaServer) createTopic(t testing.TB) kafkaTopic {
+	t.Helper()
+	return createKafkaTopic(t, []string{s.addr()}, fmt.Sprint("t", s.topics.Add(1)), kafkaPartitions, nil)
 }
 
 func (s *kafkaServer) target(t testing.TB) outletTarget {
 	t.Helper()
-	c, topic := s.newTopic(t)
-	reader := &kafkaReader{client: c, topic: topic.Topic, id: topic.ID}
-	return outletTarget{
-		settings: fmt.Sprintf("kafka: {brokers: [%q], topic: %s}", s.addr(), topic.Topic),
-		received: reader.events,
-		refuse: func(t testing.TB, key string) func() {
-			file := filepath.Join(s.dir, "refused", kafkaRefusalFile(topic.ID, key))
-			require.NoError(t, os.WriteFile(file, nil, 0o600))
-			return func() { require.NoError(t, os.RemoveAll(file)) }
-		},
-		sendBare: func(ctx context.Context, all []broker.Event) error { return kafkaProduce(ctx, c, topic.Topic, all) },
+	topic := s.createTopic(t)
+	target := topic.target()
+	target.refuse = func(t testing.TB, key string) func() {
+		file := filepath.Join(s.dir, "refused", kafkaRefusalFile(topic.id, key))
+		require.NoError(t, os.WriteFile(file, nil, 0o600))
+		return func() { require.NoError(t, os.RemoveAll(file)) }
 	}
+	return target
 }
 
 func (s *kafkaServer) source(t testing.TB) inletSource {
 	t.Helper()
-	c, created := s.newTopic(t)
-	topic := created.Topic
-	return inletSource{
-		settings: fmt.Sprintf("kafka: {brokers: [%q], topic: %s, group: %[2]s, session_timeout: 2s}", s.addr(), topic),
-		send:     func(ctx context.Context, batch []broker.Event) error { return kafkaProduce(ctx, c, topic, batch) },
-		sendRaw: func(ctx context.Context, id string, body []byte) error {
-			return c.ProduceSync(ctx, &kgo.Record{Topic: topic, Key: []byte(id), Value: body}).FirstErr()
-		},
-		unacknowledged: func(t testing.TB) int { return kafkaLag(t, c, topic, topic) },
-		receiveBare:    func(ctx context.Context, n int) error { return kafkaConsume(ctx, s.addr(), topic, n) },
-	}
-}
-
-func kafkaProduce(ctx context.Context, c *kgo.Client, topic string, all []broker.Event) error {
-	records := make([]*kgo.Record, len(all))
-	for i, e := range all {
-		r := &kgo.Record{Topic: topic, Key: []byte(e.Key()), Value: e.Data}
-		for name, value := range e.Attributes {
-			r.Headers = append(r.Headers, kgo.RecordHeader{Key: strings.Replace("ce_"+name, "ce_datacontenttype", "content-type", 1), Value: []byte(value)})
-		}
-		records[i] = r
-	}
-	return c.ProduceSync(ctx, records...).FirstErr()
-}
-
-// kafkaConsume reads n records in a new group, and commits after each poll.
-func kafkaConsume(ctx context.Context, addr, topic string, n int) error {
-	c, err := kgo.NewClient(kafkaOptions(addr, kgo.ConsumeTopics(topic), kgo.ConsumerGroup(topic), kgo.DisableAutoCommit(),
-		kgo.FetchIsolationLevel(kgo.ReadCommitted()))...)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	for n > 0 {
-		fetches := c.PollRecords(ctx, min(n, 512))
-		if err := fetches.Err(); err != nil {
-			return err
-		}
-		if err := c.CommitUncommittedOffsets(ctx); err != nil {
-			return err
-		}
-		n -= fetches.NumRecords()
-	}
-	return nil
-}
-
-// kafkaLag returns how many records of a topic lie after the group's committed offsets.
-func kafkaLag(t testing.TB, c *kgo.Client, topic, group string) (lag int) {
-	t.Helper()
-	admin := kadm.NewClient(c)
-	committed, err := admin.FetchOffsets(t.Context(), group)
-	if err != kerr.GroupIDNotFound { //nolint:errorlint // kadm does not wrap it
-		require.NoError(t, err)
-	}
-	ends, err := admin.ListEndOffsets(t.Context(), topic)
-	require.NoError(t, err)
-	require.NoError(t, ends.Error())
-	ends.Each(func(end kadm.ListedOffset) {
-		at, _ := committed.Lookup(topic, end.Partition)
-		lag += int(end.Offset - max(at.At, 0))
-	})
-	return lag
-}
-
-// kafkaReader reads a topic from a single broker. It uses raw fetch requests, whose high watermark shows when all records have been
-// read.
-type kafkaReader struct {
-	client *kgo.Client
-	topic  string
-	id     [16]byte
-
-	mu   sync.Mutex
-	next [kafkaPartitions]int64
-	read []broker.Event
-}
-
-func (r *kafkaReader) events(t testing.TB) []broker.Event {
-	t.Helper()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for more := true; more; {
-		request := kmsg.NewPtrFetchRequest()
-		request.Topics = []kmsg.FetchRequestTopic{{Topic: r.topic, TopicID: r.id}}
-		for partition, offset := range r.next {
-			p := kmsg.NewFetchRequestTopicPartition()
-			p.Partition, p.FetchOffset, p.PartitionMaxBytes = int32(partition), offset, 8<<20
-			request.Topics[0].Partitions = append(request.Topics[0].Partitions, p)
-		}
-		response, err := r.client.SeedBrokers()[0].RetriableRequest(t.Context(), request)
-		require.NoError(t, err)
-		more = false
-		for _, topic := range response.(*kmsg.FetchResponse).Topics {
-			for _, p := range topic.Partitions {
-				read, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: r.next[p.Partition]}, &p, kgo.DefaultDecompressor(), nil)
-				require.NoError(t, read.Err)
-				for _, record := range read.Records {
-					r.read = append(r.read, kafkaEvent(t, record))
-				}
-				r.next[p.Partition], more = next, more || next < p.HighWatermark
-			}
-		}
-	}
-	return slices.Clip(r.read)
-}
-
-// kafkaEvent decodes a record in the binary mode of CloudEvents.
-func kafkaEvent(t testing.TB, r *kgo.Record) broker.Event {
-	e := broker.Event{Attributes: map[string]string{}, Data: r.Value}
-	for _, h := range r.Headers {
-		if name, ok := strings.CutPrefix(h.Key, "ce_"); ok {
-			e.Attributes[name] = string(h.Value)
-		} else if h.Key == "content-type" {
-			e.Attributes["datacontenttype"] = string(h.Value)
-		}
-	}
-	require.True(t, e.Key() == string(r.Key) && json.Valid(r.Value), "the record has the key %q and the event %q", r.Key, e)
-	return e
+	return s.createTopic(t).source(2 * time.Second)
 }
