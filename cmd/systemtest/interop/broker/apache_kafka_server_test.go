@@ -2,12 +2,14 @@ package broker_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -29,6 +31,7 @@ type apacheKafka struct {
 	certificates certificateFiles
 	client       *kgo.Client
 	admin        *kadm.Client
+	topics       atomic.Int64
 }
 
 // apacheBroker is one broker, whose ID is its index in apacheKafka.brokers. It keeps its ports and its data across restarts.
@@ -165,4 +168,59 @@ func checkBrokerView(ctx context.Context, b *kgo.Broker, brokers int) error {
 		}
 	}
 	return errorUnless(len(metadata.Brokers) == brokers, "%d brokers serve", len(metadata.Brokers))
+}
+
+// createTopic creates a topic, and waits until each partition's leader serves it. Each setting has the form name=value.
+func (k *apacheKafka) createTopic(t testing.TB, name string, partitions int32, settings ...string) kafkaTopic {
+	t.Helper()
+	values := map[string]*string{}
+	for _, setting := range settings {
+		name, value, _ := strings.Cut(setting, "=")
+		values[name] = &value
+	}
+	topic := createKafkaTopic(t, k.addrs(), name, partitions, values)
+	k.awaitPartitions(t, name, int(partitions))
+	return topic
+}
+
+// awaitPartitions waits until all brokers know that a topic has n partitions, and the leaders serve them.
+func (k *apacheKafka) awaitPartitions(t testing.TB, topic string, n int) {
+	t.Helper()
+	await(t, "the partitions of "+topic, func() error {
+		request := kmsg.NewPtrMetadataRequest()
+		request.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
+		for id, b := range k.client.SeedBrokers() {
+			metadata, err := request.RequestWith(t.Context(), b)
+			if err != nil {
+				return err
+			}
+			if known := len(metadata.Topics[0].Partitions); known != n {
+				return fmt.Errorf("broker %d knows %d partitions", id, known)
+			}
+		}
+		ends, err := k.admin.ListEndOffsets(t.Context(), topic)
+		return errors.Join(err, ends.Error())
+	})
+}
+
+// target creates a topic for an outlet. A real broker cannot refuse the events of one key, so the target lacks refuse.
+func (k *apacheKafka) target(t testing.TB) outletTarget {
+	t.Helper()
+	return k.createTopic(t, fmt.Sprint("t", k.topics.Add(1)), kafkaPartitions).target()
+}
+
+// source creates a topic for an inlet.
+func (k *apacheKafka) source(t testing.TB) inletSource {
+	t.Helper()
+	return k.createTopic(t, fmt.Sprint("t", k.topics.Add(1)), kafkaPartitions).source(apacheSessionTimeout)
+}
+
+// apacheSessionTimeout is the shortest session_timeout that Kafka allows by default.
+const apacheSessionTimeout = 6 * time.Second
+
+func (k *apacheKafka) setTopicSetting(t testing.TB, topic, name, value string) {
+	t.Helper()
+	results, err := k.admin.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: name, Value: &value}}, topic)
+	require.NoError(t, err)
+	require.NoError(t, results[0].Err, results[0].ErrMessage)
 }
