@@ -46,6 +46,13 @@ func (p *partitionCounts) record(topic topicIdentity, count int32) {
 	p.counts[topic] = max(previous, count)
 }
 
+// isSingle reports whether a topic has only one partition, as far as any client has seen.
+func (p *partitionCounts) isSingle(topic topicIdentity) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.counts[topic] == 1
+}
+
 // watchPartitionCounts records how many partitions of each topic the client uses, until the client is closed.
 func (c *client) watchPartitionCounts() {
 	for wake.Sleep(c.lifetime, partitionCountInterval) == nil {

@@ -77,7 +77,7 @@ func (s *sourceSettings) Open(env broker.Env) (broker.Receiver, error) {
 func (*receiver) Shared() bool { return true }
 
 func (r *receiver) Receive(ctx context.Context, sink broker.Sink) error {
-	guard := &oldRecordFilter{positions: r.positions, log: r.env.Log, topic: r.settings.Topic}
+	guard := &oldRecordFilter{positions: r.positions, log: r.env.Log, topic: r.settings.Topic, gapLog: rate.Sometimes{Interval: time.Hour}}
 	bounds := newBoundsWatcher(r.settings.Topic, r.env.Log)
 	offsets := &offsetCommitter{topic: r.settings.Topic, guard: guard, commitNeeded: make(chan struct{}, 1)}
 	connected := sync.OnceFunc(sink.Connected)
@@ -120,7 +120,7 @@ func (r *receiver) Receive(ctx context.Context, sink broker.Sink) error {
 	var background sync.WaitGroup
 	background.Go(func() { bounds.run(runCtx, c, guard.ownPartitions) })
 	background.Go(func() { stop(r.addOperatorHint(c, offsets.run(runCtx, c.Client))) })
-	stop(r.consume(runCtx, c, offsets, bounds, sink))
+	stop(r.consume(runCtx, c, topic.topicIdentity, offsets, bounds, sink))
 
 	// Ignore errors while shutting down the consumer. At worst, the next consumer reads some records again, or gets the partitions
 	// only after the session timeout.
@@ -152,7 +152,7 @@ func (r *receiver) countLatestPartitions(ctx context.Context, topic knownTopic, 
 
 // consume polls for records and stores them, until ctx ends or an error occurs. Fetching the next batch and committing the previous
 // batch run concurrently with storing.
-func (r *receiver) consume(ctx context.Context, c *client, offsets *offsetCommitter, bounds *boundsWatcher, sink broker.Sink) error {
+func (r *receiver) consume(ctx context.Context, c *client, topic topicIdentity, offsets *offsetCommitter, bounds *boundsWatcher, sink broker.Sink) error {
 	for ctx.Err() == nil {
 		pollCtx, cancel := context.WithTimeout(ctx, idleCheckInterval)
 		fetches := c.PollRecords(pollCtx, maxStoreBatch)
@@ -169,8 +169,9 @@ func (r *receiver) consume(ctx context.Context, c *client, offsets *offsetCommit
 			return err
 		}
 		batch := make([]broker.Message, 0, len(records))
+		isOnlyPartition := r.partitionCounts.isSingle(topic)
 		for _, record := range records {
-			if m, ok := decodeRecord(record); ok {
+			if m, ok := decodeRecord(record, isOnlyPartition); ok {
 				batch = append(batch, m)
 			}
 		}

@@ -33,7 +33,7 @@ func encodeRecord(e broker.Event, topic string, mode broker.Mode) *kgo.Record {
 }
 
 // decodeRecord converts a Kafka record to a message. It returns false for a transaction marker, which carries no message.
-func decodeRecord(r *kgo.Record) (broker.Message, bool) {
+func decodeRecord(r *kgo.Record, isOnlyPartition bool) (broker.Message, bool) {
 	m := broker.Message{
 		// The ID includes the timestamp, because a topic that is deleted and created again reuses its offsets.
 		ID:         fmt.Sprintf("%s/%d/%d@%d", r.Topic, r.Partition, r.Offset, r.Timestamp.UnixMilli()),
@@ -49,5 +49,8 @@ func decodeRecord(r *kgo.Record) (broker.Message, bool) {
 	}
 	m.ContentType = m.Headers[contentTypeHeader]
 	m.Tombstone = r.Value == nil && m.Attributes["specversion"] == "" // a CloudEvent without data has no value either
+	if isOnlyPartition && r.Partition == 0 {
+		m.Position = r.Offset + 1
+	}
 	return m, !r.Attrs.IsControl()
 }

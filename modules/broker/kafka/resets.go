@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/time/rate"
 )
 
 // oldRecordFilter keeps old Kafka records from being processed twice after the consumer group's offsets were reset or lost. The filter
@@ -25,6 +26,7 @@ type oldRecordFilter struct {
 	namePrefix string
 	// cursors maps each partition of this consumer to its *partitionReadState.
 	cursors sync.Map
+	gapLog  rate.Sometimes
 }
 
 // partitionReadState tracks the reading of one partition. nextOffset is the offset that is expected next, or negative while the
@@ -102,6 +104,10 @@ func (g *oldRecordFilter) dropOldRecords(ctx context.Context, fetches kgo.Fetche
 		}
 		var old bool
 		for _, r := range p.Records {
+			// The gap of an aborted transaction mostly ends at a transactional record, such as its marker.
+			if c.nextOffset >= p.LogStartOffset && r.Offset > c.nextOffset && !r.Attrs.IsTransactional() {
+				g.warnOfGap(ctx, p.Partition, c.nextOffset, r.Offset)
+			}
 			if c.nextOffset, old = r.Offset+1, r.Offset < c.floor && !r.Timestamp.After(c.floorTime); !old {
 				toStore = append(toStore, r)
 			}
@@ -142,6 +148,13 @@ func (g *oldRecordFilter) skipToFirstOffsets(ctx context.Context, firstOffsets m
 func (g *oldRecordFilter) warnOfDeletedRecords(ctx context.Context, partition int32, from, below int64) {
 	g.log.WarnContext(ctx, "the broker has deleted records that the inlet may not have read", "topic", g.topic, "partition", partition,
 		"from", from, "below", below, "hint", "raise the topic's retention, and have the producer send them again")
+}
+
+func (g *oldRecordFilter) warnOfGap(ctx context.Context, partition int32, from, below int64) {
+	g.gapLog.Do(func() {
+		g.log.WarnContext(ctx, "compaction has removed records that the inlet has not read, or their transaction was aborted", "topic", g.topic,
+			"partition", partition, "from", from, "below", below, "hint", "if every version of a key matters, raise the topic's min.compaction.lag.ms")
+	})
 }
 
 // ownPartitions returns the partitions that are assigned to this consumer.

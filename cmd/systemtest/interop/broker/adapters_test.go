@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -38,12 +39,9 @@ func changeID(c change) string { return fmt.Sprint(c.Key, "#", c.Version) }
 
 // debeziumSender writes records as Debezium's outbox router does with Connect's JsonConverter.
 func debeziumSender(t *testing.T, c *cluster, s *kafkaServer) foreignSender {
-	client, created := s.newTopic(t)
-	topic := created.Topic
-	source := &inletSource{
-		settings:       fmt.Sprintf("adapters: [connect], id_header: id, kafka: {brokers: [%q], topic: %s, group: %[2]s, session_timeout: 2s}", s.addr(), topic),
-		unacknowledged: func(t testing.TB) int { return kafkaLag(t, client, topic, topic) },
-	}
+	topic := s.createTopic(t)
+	source := new(topic.source(2 * time.Second))
+	source.settings += ", adapters: [connect], id_header: id"
 	return foreignSender{&brokerLink{cluster: c, kind: "debezium", source: source}, func(ctx context.Context, changes []change) error {
 		var records []*kgo.Record
 		for _, change := range append(changes, changes...) {
@@ -52,11 +50,11 @@ func debeziumSender(t *testing.T, c *cluster, s *kafkaServer) foreignSender {
 				return err
 			}
 			records = append(records, &kgo.Record{
-				Topic: topic, Key: []byte(change.Key), Headers: []kgo.RecordHeader{{Key: "id", Value: []byte(changeID(change))}},
+				Topic: topic.name, Key: []byte(change.Key), Headers: []kgo.RecordHeader{{Key: "id", Value: []byte(changeID(change))}},
 				Value: []byte(`{"schema":{"type":"string"},"payload":` + strconv.Quote(string(data)) + `}`),
 			})
 		}
-		return client.ProduceSync(ctx, records...).FirstErr()
+		return topic.client.ProduceSync(ctx, records...).FirstErr()
 	}}
 }
 
@@ -83,7 +81,7 @@ func watermillSender(t *testing.T, c *cluster, r *rabbitServer) foreignSender {
 // adapters. Each message must have one effect, in the order of its key.
 func TestAdaptedMessagesSurviveKills(t *testing.T) {
 	testenv.LongProof(t)
-	kafka, rabbit := startKafka(t).(*kafkaServer), newRabbit(t)
+	kafka, rabbit := startKafka(t), newRabbit(t)
 	clusters := []*cluster{newCluster(t, "", 1), newCluster(t, postgrestest.Database(t), 3)}
 	var senders []foreignSender
 	for _, c := range clusters {

@@ -60,6 +60,7 @@ func (k *apacheKafka) checkTransactions(t *testing.T) {
 	topic.awaitCommitted(t, 7)
 	require.Zero(t, topic.lag(t))
 	require.Equal(t, []string{"committed", "behind"}, messageKeys(member.messages()))
+	member.logged.requireNext(t, "their transaction was aborted", "from=4 below=5") // the only gap that ends at a plain record
 	member.logged.requireNoMore(t)
 }
 
@@ -82,6 +83,7 @@ func (k *apacheKafka) checkCompaction(t *testing.T) {
 	awaitZero(t, "uncommitted records", func() int { return topic.lag(t) })
 	messages := second.messages()
 	require.Equal(t, []string{"a.6", "b.6"}, []string{messages[0].Attributes["id"], messages[1].Attributes["id"]})
+	second.logged.requireNext(t, compactionWarning, "from=2 below=10")
 	second.logged.requireNoMore(t)
 }
 

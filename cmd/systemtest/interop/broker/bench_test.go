@@ -36,9 +36,11 @@ const benchKeys, benchVersions = 5000, 4
 //
 // The binary sizes in docs/performance.md are those of go build -trimpath -ldflags '-s -w'.
 func BenchmarkBrokers(b *testing.B) {
-	servers := map[string]brokerServer{}
+	servers := map[string]outletServer{"kafka": startWarmKafka(b)}
 	for _, kind := range builtInBrokers() {
-		servers[kind.kind.Name] = kind.start(b)
+		if servers[kind.kind.Name] == nil {
+			servers[kind.kind.Name] = kind.start(b)
+		}
 	}
 	for _, storage := range []string{"files", "postgres"} {
 		b.Run(storage, func(b *testing.B) {
@@ -67,7 +69,7 @@ func BenchmarkBrokers(b *testing.B) {
 					b.Run(kind.kind.Name+"/in", func(b *testing.B) {
 						l := start(b)
 						compareThroughput(b, publishing, l.measureSource, func(b *testing.B, all []broker.Event) throughput {
-							alone := servers[l.kind].(sourceServer).source(b)
+							alone := servers[l.kind].(inletServer).source(b)
 							fillSource(b, &alone, all)
 							return timed(len(all), func() { require.NoError(b, alone.receiveBare(b.Context(), len(all))) })
 						})
@@ -76,6 +78,21 @@ func BenchmarkBrokers(b *testing.B) {
 			}
 		})
 	}
+}
+
+// startWarmKafka starts one broker of Apache Kafka, and uses it until the JVM has compiled its busy code.
+func startWarmKafka(b *testing.B) *apacheKafka {
+	k := startApacheKafka(b, 1, nil)
+	_, _, changes := benchChanges()
+	all := cloudEvents(changes)
+	for range 10 {
+		source := k.source(b)
+		for batch := range slices.Chunk(all, 20) {
+			require.NoError(b, source.send(b.Context(), batch))
+		}
+		require.NoError(b, source.receiveBare(b.Context(), len(all)))
+	}
+	return k
 }
 
 // throughput is a number of events, with their elapsed time and the node's CPU time.

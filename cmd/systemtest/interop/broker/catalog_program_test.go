@@ -22,16 +22,28 @@ import (
 	"holon/modules/broker"
 	"holon/modules/broker/kafka"
 	"holon/modules/gateway/gatewayfx"
+	"holon/transport/contract"
 	"holon/transport/web"
 )
 
-// init registers the child "catalog", a holon program with the module of docs/debezium.md. It adds a route that returns the module's rows.
+// init registers the child "catalog", a holon program with the module of docs/debezium.md. It adds a route that returns the module's rows,
+// and the topic tagAdded.
 func init() {
 	childPrograms["catalog"] = func() {
-		module := catalog.Module().With(modules.Handler(modules.HTTP{Prefix: "/catalog/", Access: web.Public, Handler: newRowsHandler}))
+		module := catalog.Module().With(modules.Handler(modules.HTTP{Prefix: "/catalog/", Access: web.Public, Handler: newRowsHandler}),
+			modules.Inbound(tagAdded), modules.On(tagAdded, addTag))
+		module.Contract.Topics = append(module.Contract.Topics, tagAdded)
 		p := cmd.Program{Name: "catalog", Modules: []modules.Module{gatewayfx.Module(), module}, Brokers: []broker.Kind{kafka.Kind()}}
 		os.Exit(p.Main()) //nolint:forbidigo // this is the main function of a child
 	}
+}
+
+// tagAdded takes inserts without the adapter debezium, which have no position.
+var tagAdded = contract.Topic[catalog.Change[catalog.Tag]]{Name: "catalog.tag_added", Schema: 1}
+
+func addTag(ctx context.Context, c catalog.Change[catalog.Tag], db *sql.DB) error {
+	_, err := db.ExecContext(ctx, `INSERT INTO tags (product, tag) VALUES ($1, $2)`, c.After.Product, c.After.Tag)
+	return err
 }
 
 func newRowsHandler(db *sql.DB) http.Handler {

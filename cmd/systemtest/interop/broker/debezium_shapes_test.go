@@ -234,7 +234,7 @@ func (f debeziumFixture) checkRepeats(t *testing.T) {
 	addr := f.kafka.brokers[0].addr
 	till, tags := newCluster(t, "", 1), catalogCluster{newClusterOf(t, "catalog", "", 1)}
 	till.start(t, strings.NewReplacer("127.0.0.1:9092", addr, "payment.settled", inboundTopic).Replace(codeOfManual(t, "brokers.md", "yaml", "outbox.event")))
-	tags.start(t, fmt.Sprintf("inlets: {tags: {topic: catalog.tag_changed, adapters: [connect], kafka: {brokers: [%q], topic: cloud.public.tags, group: cloud}}}\n", addr))
+	tags.start(t, fmt.Sprintf("inlets: {tags: {topic: catalog.tag_added, adapters: [connect], kafka: {brokers: [%q], topic: cloud.public.tags, group: cloud}}}\n", addr))
 	awaitEffects := func() {
 		await(t, "the outbox's events", func() error { return till.verifyEffects(t.Context(), "outbox/", sent) })
 		want, err := readCatalog(t.Context(), shop.DB)

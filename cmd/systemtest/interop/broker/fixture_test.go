@@ -43,10 +43,10 @@ type brokerLink struct {
 	source *inletSource
 }
 
-func newBrokerLink(t testing.TB, c *cluster, b builtInBroker, s brokerServer) *brokerLink {
+func newBrokerLink(t testing.TB, c *cluster, b builtInBroker, s outletServer) *brokerLink {
 	kind := b.kind.Name
 	l := &brokerLink{cluster: c, kind: kind, topic: publicTopic(kind), outlet: "outlet." + kind, target: s.target(t)}
-	if s, ok := s.(sourceServer); ok {
+	if s, ok := s.(inletServer); ok {
 		l.source = new(s.source(t))
 	} else if b.kind.Hook != nil {
 		l.source = new(gatewaySource(c, kind))

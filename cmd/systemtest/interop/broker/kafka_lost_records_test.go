@@ -7,7 +7,30 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-const deletedRecordsWarning = "the broker has deleted records that the inlet may not have read"
+const (
+	deletedRecordsWarning = "the broker has deleted records that the inlet may not have read"
+	compactionWarning     = "compaction has removed records that the inlet has not read"
+)
+
+func TestKafkaWarnsWhenCompactionHasRemovedUnreadRecords(t *testing.T) {
+	t.Parallel()
+	cluster, addr := kafkaCluster(t)
+	topic := createKafkaTopic(t, []string{addr}, "in", 1, map[string]*string{"cleanup.policy": new("compact")})
+	topic.write(t, "read")
+	first := topic.receive(t, nil)
+	topic.awaitCommitted(t, 1)
+	first.stop()
+
+	for _, key := range []string{"a", "a", "a", "newest"} {
+		topic.write(t, key)
+	}
+	cluster.Compact()
+	second := topic.receive(t, nil)
+	topic.awaitCommitted(t, 5)
+	require.Equal(t, []string{"a", "newest"}, messageKeys(second.messages()))
+	second.logged.requireNext(t, compactionWarning, "topic=in partition=0 from=1 below=3")
+	second.logged.requireNoMore(t)
+}
 
 func TestKafkaWarnsWhenRetentionHasEmptiedAPartition(t *testing.T) {
 	t.Parallel()

@@ -198,7 +198,7 @@ func TestKafkaNamesALeaderThatCannotBeReached(t *testing.T) {
 
 func TestKafkaReportsKilledBrokerAndRecovers(t *testing.T) {
 	t.Parallel()
-	server := startKafka(t).(*kafkaServer)
+	server := startKafka(t)
 	out := server.target(t)
 	const reads = "topic: t1, group: g, session_timeout: 1s"
 	sender, member := kafkaSender(t, server.addr(), "topic: t1"), kafkaReceive(t, server.addr(), reads, nil)

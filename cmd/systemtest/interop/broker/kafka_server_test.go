@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -75,7 +74,7 @@ type kafkaServer struct {
 	topics atomic.Int64
 }
 
-func startKafka(t testing.TB) sourceServer {
+func startKafka(t testing.TB) *kafkaServer {
 	t.Helper()
 	s := &kafkaServer{owner: t, dir: t.TempDir(), port: freePort(t)}
 	require.NoError(t, os.Mkdir(filepath.Join(s.dir, "refused"), 0o700))
@@ -111,12 +110,6 @@ func kafkaClient(t testing.TB, addr string, more ...kgo.Opt) *kgo.Client {
 	require.NoError(t, err)
 	t.Cleanup(c.Close)
 	return c
-}
-
-func (s *kafkaServer) newTopic(t testing.TB) (*kgo.Client, kadm.CreateTopicResponse) {
-	t.Helper()
-	topic := s.createTopic(t)
-	return topic.client, kadm.CreateTopicResponse{Topic: topic.name, ID: topic.id}
 }
 
 func (s *kafkaServer) createTopic(t testing.TB) kafkaTopic {

@@ -7,19 +7,29 @@ import (
 	"holon/modules/broker"
 )
 
-// brokerServer is a broker that a test has started on loopback. It stops when the test ends.
-type brokerServer interface {
-	// kill stops the broker as a crash would. restart starts it again with the same port and the confirmed data, and waits until it is
-	// ready.
-	kill(t testing.TB)
-	restart(t testing.TB)
+// outletServer is a broker that a test has started on loopback. It stops when the test ends.
+type outletServer interface {
 	// target creates a topic, queue, bus or path for an outlet.
 	target(t testing.TB) outletTarget
 }
 
-// sourceServer is a broker from which inlets can read.
+// brokerServer is a broker that a test can kill.
+type brokerServer interface {
+	outletServer
+	// kill stops the broker as a crash would. restart starts it again with the same port and the confirmed data, and waits until it is
+	// ready.
+	kill(t testing.TB)
+	restart(t testing.TB)
+}
+
+// sourceServer is a brokerServer from which inlets can read.
 type sourceServer interface {
 	brokerServer
+	inletServer
+}
+
+// inletServer is a broker from which inlets can read.
+type inletServer interface {
 	// source creates a topic or queue for an inlet.
 	source(t testing.TB) inletSource
 }
