@@ -138,15 +138,16 @@ func (r *receiver) countLatestPartitions(ctx context.Context, topic knownTopic, 
 	if r.settings.Start != startLatest {
 		return 0, nil
 	}
+	// The names include the brokers, because a topic in another cluster may be a mirror with old records.
+	consumer := r.settings.Group + "/" + strings.Join(r.settings.Brokers, ",")
 	// Half of the id identifies the topic well enough. Topics have no id before Kafka 2.8.
 	if id := int64(binary.BigEndian.Uint64(topic.id[:])); id != 0 { //nolint:gosec // the number is only compared
-		// The name includes the brokers, because a topic in another cluster may be a mirror with old records.
-		name := fmt.Sprintf("%s/%s/first id/%s/%s", r.env.Name, topic.name, r.settings.Group, strings.Join(r.settings.Brokers, ","))
+		name := fmt.Sprintf("%s/%s/first id/%s", r.env.Name, topic.name, consumer)
 		if firstID, err := r.positions.keepFirstValue(ctx, name, id); err != nil || firstID != id {
 			return 0, err
 		}
 	}
-	count, err := r.positions.keepFirstValue(ctx, namePrefix+"first partition count", int64(topic.partitions))
+	count, err := r.positions.keepFirstValue(ctx, namePrefix+"first partition count/"+consumer, int64(topic.partitions))
 	return int32(count), err //nolint:gosec // it was saved as an int32
 }
 

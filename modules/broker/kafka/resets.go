@@ -90,11 +90,12 @@ func (g *oldRecordFilter) adjustStartOffsets(ctx context.Context, starts map[int
 // reads from the start of the partition after a reset.
 func (g *oldRecordFilter) dropOldRecords(ctx context.Context, fetches kgo.Fetches) (toStore, committable []*kgo.Record, err error) {
 	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
+		if len(p.Records) == 0 || err != nil { // the client reports an error of the group as an empty fetch of partition 0
+			return
+		}
 		found, _ := g.cursors.LoadOrStore(p.Partition, new(partitionReadState))
 		c := found.(*partitionReadState)
 		switch {
-		case len(p.Records) == 0 || err != nil:
-			return
 		case p.Records[0].Offset < c.nextOffset:
 			c.floor, c.floorTime, err = g.positions.floor(ctx, g.savedOffsetKey(p.Partition))
 			g.log.WarnContext(ctx, "the Kafka client has reset an offset, so the inlet reads records again, and skips those that are too old to be recognised",

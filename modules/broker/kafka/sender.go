@@ -24,6 +24,10 @@ import (
 // diagnoseAfter is how long records may stay unconfirmed before the sender checks for the cause.
 const diagnoseAfter = time.Second
 
+// followerTimeout is how long records may wait for a follower that does not respond. By default, Kafka drops a dead follower after 9
+// seconds, and then confirms the records. Giving them up earlier would write them twice.
+const followerTimeout = 15 * time.Second
+
 // These weights make the semaphore sender.sendLock work as a read-write lock. Ordinary batches share the lock. A record that must be
 // sent alone takes it exclusively.
 const (
@@ -203,7 +207,8 @@ func produceRecords(ctx context.Context, c *client, records []*kgo.Record, errs 
 		case errors.Is(err, kerr.TopicAuthorizationFailed):
 			errs[i] = c.addOperatorHint(r.Topic, err)
 		case errors.Is(err, kgo.ErrRecordRetries) && c.lifetime.Err() == nil: // this error does not name the cause
-			errs[i] = c.abort(ctx, cmp.Or(diagnoseWrites(ctx, c, r.Topic), err))
+			_, cause := c.diagnoseTopic(ctx, r.Topic)
+			errs[i] = c.abort(ctx, cmp.Or(cause, err))
 		default:
 			errs[i] = c.abort(ctx, c.addOperatorHint(r.Topic, err))
 		}
@@ -213,21 +218,17 @@ func produceRecords(ctx context.Context, c *client, records []*kgo.Record, errs 
 // awaitTopicFailure checks the topics periodically until a topic cannot be written, and returns the reason. If ctx ends first, it
 // returns the context's error.
 func awaitTopicFailure(ctx context.Context, c *client, topics []string) error {
+	began := time.Now()
 	for wake.Sleep(ctx, diagnoseAfter) == nil {
 		for _, topic := range topics {
-			if err := diagnoseWrites(ctx, c, topic); err != nil {
+			partitions, err := c.diagnoseTopic(ctx, topic)
+			if err == nil && time.Since(began) >= followerTimeout {
+				err = c.checkInSyncReplicas(ctx, topic, partitions)
+			}
+			if err != nil {
 				return err
 			}
 		}
 	}
 	return ctx.Err()
-}
-
-// diagnoseWrites returns the reason why a topic takes no records, or nil if it finds none.
-func diagnoseWrites(ctx context.Context, c *client, topic string) error {
-	partitions, err := c.diagnoseTopic(ctx, topic)
-	if err != nil {
-		return err
-	}
-	return c.checkInSyncReplicas(ctx, topic, partitions)
 }

@@ -1,6 +1,7 @@
 package broker_test
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -44,6 +45,8 @@ func TestKafkaStartLatestReadsAllOfAnAddedPartition(t *testing.T) {
 	second := kafkaReceiveWithPositions(t, positions, addr, settings, nil)
 	topic.awaitCommitted(t, 1, 1)
 	require.Equal(t, []string{"new"}, messageKeys(second.messages()))
+	count, _ := positions.offsets.Load(fmt.Sprintf("test/in/%x/first partition count/in/%s", topic.id, addr))
+	require.EqualValues(t, 1, count, "inlets store this name, so it must not change")
 }
 
 // An earlier release has saved no count of partitions, and may have read only some of them.

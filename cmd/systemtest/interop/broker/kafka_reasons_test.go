@@ -7,6 +7,7 @@ import (
 	"net"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -107,4 +108,17 @@ func TestKafkaNamesAReplicaThatCannotBeReached(t *testing.T) {
 		return nil, nil, true // no response
 	})
 	requireKafkaFault(t, kafkaSend(t, kafkaSender(t, addr, "topic: t"), kafkaEvents("a"))[0], `broker 1 cannot be reached, and the topic "t" waits`)
+}
+
+func TestKafkaWritesOnceWhileTheLeaderWaitsForADeadFollower(t *testing.T) {
+	t.Parallel()
+	cluster, addr := kafkaClusterWithBrokerDown(t, "t", 1)
+	require.NoError(t, cluster.MoveTopicPartition("t", 0, 0))
+	cluster.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
+		cluster.DropControl()
+		cluster.SleepControl(func() { <-time.After(2500 * time.Millisecond) }) // the sender checks the brokers every second
+		return nil, nil, false
+	})
+	require.NoError(t, kafkaSend(t, kafkaSender(t, addr, "topic: t"), kafkaEvents("a"))[0])
+	require.EqualValues(t, 1, cluster.PartitionInfo("t", 0).HighWatermark)
 }
