@@ -101,6 +101,7 @@ func TestIncompleteChangesAreRefused(t *testing.T) {
 		{update(text, `"__debezium_unavailable_value"`), lacksValue},
 		{insert(text, `"__debezium_unavailable_value"`), lacksValue}, // the second half of a changed key
 		{update(`"type":"bytes"`, `"X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ=="`), lacksValue},
+		{update(`"type":"array"`, `[95,95,100,101,98,101,122,105,117,109,95,117,110,97,118,97,105,108,97,98,108,101,95,118,97,108,117,101]`), lacksValue},
 		{update(decimals, `null`), lacksValue},
 		{update(variableDecimal, `null`), lacksValue},
 		{update(text, `null`), ""},

@@ -21,7 +21,7 @@ var placeholderForms = []string{
 	strconv.Quote(fmt.Sprintf("{%q:%[1]q}", placeholder)),                 // hstore
 	fmt.Sprintf("{%q:%[1]q}", placeholder),                                // hstore with hstore.handling.mode=map
 	fmt.Sprintf("[%q]", placeholder),                                      // arrays of texts
-	strings.ReplaceAll(fmt.Sprint([]byte(placeholder)), " ", ","),         // arrays of integers and of dates
+	strings.ReplaceAll(fmt.Sprintf("%d", []byte(placeholder)), " ", ","),  // arrays of integers and of dates
 	`["b68a35a7-17ad-35b3-af2a-ae46edb4545a"]`,                            // arrays of UUIDs
 }
 

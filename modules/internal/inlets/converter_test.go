@@ -102,8 +102,9 @@ func TestEqualRowsOfATableWithoutAKey(t *testing.T) {
 		return a.ID
 	}
 	const snapshot, insert = `"iodebeziumop":"r","iodebeziumtxdatacollectionorder":null`, `"iodebeziumop":"c","iodebeziumtxdatacollectionorder":`
-	require.NotEqual(t, idOf("1", snapshot), idOf("2", snapshot))
-	require.Equal(t, idOf("2", snapshot), idOf("2", snapshot))
+	first := idOf("1", snapshot)
+	require.Equal(t, first, idOf("1", snapshot))
+	require.NotEqual(t, first, idOf("2", snapshot))
 	require.NotEqual(t, idOf("3", insert+`"1"`), idOf("4", insert+`"2"`))
 	require.Equal(t, idOf("3", insert+`"1"`), idOf("5", insert+`"1"`))
 }

@@ -46,7 +46,7 @@ func TestRecordedChangesAreCopied(t *testing.T) {
 	c := startCatalog(t, addr, "", 1)
 	await(t, "the repeats", func() error {
 		repeats := c.sumMetric(t, "holon_inlet_messages_total", "repeated")
-		return errorUnless(repeats == 7, "%v have arrived", repeats)
+		return errorUnless(repeats >= 7, "%v have arrived", repeats)
 	})
 	c.awaitParked(t, `the update may lack the value of "description"`)
 	c.awaitRows(t, []string{

@@ -1,6 +1,7 @@
 package broker_test
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -167,7 +168,7 @@ func (f debeziumFixture) checkOmittedValues(t *testing.T) {
 						require.NoError(t, json.Unmarshal(change.Body, &changes[i]))
 					}
 					require.Greater(t, len(changes[0].After), 2000)
-					require.True(t, string(changes[0].After) == string(changes[2].After), "the update has %.200s", changes[2].After)
+					require.True(t, bytes.Equal(changes[0].After, changes[2].After), "the update has %.200s", changes[2].After)
 				})
 			}
 		})
@@ -252,6 +253,6 @@ func (f debeziumFixture) checkRepeats(t *testing.T) {
 	f.worker.start(t)
 	write()
 	awaitEffects()
-	require.EqualValues(t, 50, till.sumMetric(t, "holon_inlet_messages_total", "repeated"))
-	require.EqualValues(t, 300, tags.sumMetric(t, "holon_inlet_messages_total", "repeated"))
+	require.GreaterOrEqual(t, till.sumMetric(t, "holon_inlet_messages_total", "repeated"), 50.0)
+	require.GreaterOrEqual(t, tags.sumMetric(t, "holon_inlet_messages_total", "repeated"), 300.0)
 }

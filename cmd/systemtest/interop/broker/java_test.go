@@ -21,7 +21,7 @@ var resolveClassPath = sync.OnceValues(func() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	defer os.RemoveAll(dir)
+	defer func() { _ = os.RemoveAll(dir) }()
 	file := filepath.Join(dir, "classpath")
 	maven := exec.Command("mvn", "--batch-mode", "--quiet", "--file", "testdata/java/pom.xml", "dependency:build-classpath", "-Dmdep.outputFile="+file)
 	if out, err := maven.CombinedOutput(); err != nil {
