@@ -38,6 +38,12 @@ func TestDrain(t *testing.T) {
 	require.Contains(t, dry, "order      is ready on no other node")
 	command(exit.OK, "health", "--node", "order")
 
+	// The watcher must start from the state "ready", which gossip brings to its node a little later.
+	require.Eventually(t, func() bool {
+		var members admin.MemberList
+		err := admin.Client{Name: "g", AdminAddr: s.gateway.Admin}.Get(t.Context(), "/members", &members)
+		return err == nil && slices.ContainsFunc(members.Nodes, func(m admin.Member) bool { return m.Node == "order" && m.State == "ready" })
+	}, time.Minute, 10*time.Millisecond)
 	ctx, stop := context.WithCancel(t.Context())
 	var watched lockedBuffer
 	watch := make(chan int, 1)
@@ -50,7 +56,7 @@ func TestDrain(t *testing.T) {
 	command(exit.OK, "drain", "order") // the command is idempotent
 	require.Contains(t, command(exit.Failed, "health", "--node", "order"), "node: the node is draining since")
 	require.Contains(t, command(exit.OK, "describe", "--node", "order"), "is DRAINING since")
-	require.Eventually(t, func() bool { return strings.Contains(watched.String(), "order  draining (was ready)") }, time.Minute, time.Millisecond)
+	require.Eventually(t, func() bool { return strings.Contains(watched.String(), "order  draining (was ready)") }, time.Minute, time.Millisecond, "%s", &watched)
 	require.Regexp(t, `order +remote +\S+ +draining +0 +- +last +it is draining`, command(exit.OK, "explain", "POST", "/orders"))
 	require.Regexp(t, `order +1 +order +remote +\S+ +draining`, command(exit.OK, "services", "--node", "g"))
 	require.Equal(t, "draining", instanceState(ada, "order"))
