@@ -24,6 +24,7 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
 	"holon/configs"
+	"holon/docs/examples/catalog"
 	"holon/modules"
 	"holon/modules/broker"
 	"holon/modules/modulestest/testenv"
@@ -49,7 +50,7 @@ func TestDocumentedSettingsLoad(t *testing.T) {
 			return nil, errors.ErrUnsupported
 		},
 	}
-	p := program.Program{Modules: append(standardModules(), payment), Brokers: append(brokers(), nats.Kind())}
+	p := program.Program{Modules: append(standardModules(), payment, catalog.Module()), Brokers: append(brokers(), nats.Kind())}
 	pages, err := filepath.Glob("../../docs/*.md")
 	require.NoError(t, err)
 	reference, err := filepath.Glob("../../docs/reference/*.md")

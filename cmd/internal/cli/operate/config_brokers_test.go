@@ -175,7 +175,7 @@ func TestWrongOutletsAndInlets(t *testing.T) {
 		{file: inlet("topic: bank.private"), says: "which is not inbound  (add it to the field Inbound of module bank's"},
 		{file: inlet("topic: bank.unheard"), says: "which has no subscriber"},
 		{file: inlet("types: [a=bank.settled, b=post.arrived]"), says: ":4:29  inlets.p.types[1] names the topic post.arrived, but the inlet also has bank.settled"},
-		{file: inlet("topic: bank.settled\n    adapters: [connect, post]"), says: `inlets.p.adapters[1] must be one of bank, connect, schema-registry, tombstones, not "post"`},
+		{file: inlet("topic: bank.settled\n    adapters: [connect, post]"), says: `inlets.p.adapters[1] must be one of bank, connect, debezium, schema-registry, tombstones, not "post"`},
 		{file: inlet("topic: bank.settled\n    max_bytes: 25MiB"), says: "inlets.p.max_bytes must be between 1KiB and 3MiB"},
 		{file: inlet("types: bank.settled"), says: "must be TYPE=TOPIC or TYPE=ignore"},
 		{file: inlet("types: [=bank.settled]"), says: "must be TYPE=TOPIC or TYPE=ignore"},
