@@ -20,16 +20,21 @@ func (k *apacheKafka) loginSettings(mechanism, user, password string) string {
 	return fmt.Sprintf("tls: {ca_file: %q}, sasl: {mechanism: %s, user: %s, password: %s}", k.certificates.ca, mechanism, user, password)
 }
 
-// createUser creates a user without ACLs, and waits until the broker accepts its login.
+// createUser creates a user without ACLs, and waits until all brokers know it.
 func (k *apacheKafka) createUser(t *testing.T, user string, mechanism kadm.ScramMechanism) (settings string) {
 	t.Helper()
 	results, err := k.admin.AlterUserSCRAMs(t.Context(), nil,
 		[]kadm.UpsertSCRAM{{User: user, Mechanism: mechanism, Iterations: 4096, Password: apachePassword}})
 	require.NoError(t, err)
 	require.NoError(t, results.Error())
-	settings = k.loginSettings(strings.ToLower(mechanism.String()), user, apachePassword)
-	awaitSendFault(t, kafkaSender(t, k.brokers[0].secureAddr, "topic: forbidden, "+settings), "not authorized")
-	return settings
+	k.awaitEarlierChanges(t)
+	return k.loginSettings(strings.ToLower(mechanism.String()), user, apachePassword)
+}
+
+// awaitEarlierChanges waits until all brokers know of a new topic. They apply the cluster's changes in order.
+func (k *apacheKafka) awaitEarlierChanges(t *testing.T) {
+	t.Helper()
+	k.createTopic(t, fmt.Sprint("marker", k.topics.Add(1)), 1)
 }
 
 func topicACL(user, topic string, operation kadm.ACLOperation) *kadm.ACLBuilder {
@@ -40,19 +45,15 @@ func groupACL(user, group string) *kadm.ACLBuilder {
 	return kadm.NewACLs().Allow("User:" + user).AllowHosts("*").ResourcePatternType(kadm.ACLPatternLiteral).Groups(group).Operations(kadm.OpRead)
 }
 
-// grant creates ACLs, and waits until the broker has them.
+// grant creates ACLs, and waits until all brokers have them.
 func (k *apacheKafka) grant(t *testing.T, acls ...*kadm.ACLBuilder) {
 	t.Helper()
 	for _, acl := range acls {
 		results, err := k.admin.CreateACLs(t.Context(), acl)
 		require.NoError(t, err)
 		require.NoError(t, results[0].Err)
-		await(t, "the new ACL", func() error {
-			found, err := k.admin.DescribeACLs(t.Context(), acl)
-			require.NoError(t, err)
-			return errorUnless(len(found[0].Described) == 1, "the broker has %v", found)
-		})
 	}
+	k.awaitEarlierChanges(t)
 }
 
 func (k *apacheKafka) revoke(t *testing.T, acl *kadm.ACLBuilder) {
@@ -65,7 +66,7 @@ func (k *apacheKafka) revoke(t *testing.T, acl *kadm.ACLBuilder) {
 func TestApacheKafkaLoginsAndPermissions(t *testing.T) {
 	testenv.Deep(t)
 	testenv.SkipIfRace(t)
-	k := startApacheKafka(t, 1, nil)
+	k := startApacheKafka(t, 3, nil)
 	t.Run("logins", k.checkLogins)
 	t.Run("missing ACLs", k.checkMissingACLs)
 	t.Run("revoked ACLs", k.checkRevokedACLs)

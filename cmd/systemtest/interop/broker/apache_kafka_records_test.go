@@ -18,7 +18,7 @@ import (
 func TestApacheKafkaRecords(t *testing.T) {
 	testenv.Deep(t)
 	testenv.SkipIfRace(t)
-	k := startApacheKafka(t, 1, nil)
+	k := startApacheKafka(t, 3, nil)
 	runConcurrently(t, map[string]func(*testing.T){
 		"transactions":                k.checkTransactions,
 		"compaction":                  k.checkCompaction,
