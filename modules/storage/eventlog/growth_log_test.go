@@ -62,7 +62,7 @@ func openAgedLog(t *testing.T, ctx context.Context, h logAge) *agedLog {
 	if h.server != nil {
 		address = h.server.Database(t)
 		l.watchServer(address)
-		p = databaseParams(t, "order", address)
+		p = oneConnectionParams(t, "order", address)
 	}
 	p.Dir = t.TempDir()
 	if h.server == nil {
@@ -90,7 +90,8 @@ func openAgedLog(t *testing.T, ctx context.Context, h logAge) *agedLog {
 	return l
 }
 
-// watchServer counts the pages of the log's statements. It leaves out the node's lease on the schema, which a goroutine renews.
+// watchServer counts the pages of the log's statements. It leaves out what runs in the background: the renewal of the node's lease on
+// the schema, and the check of predicate locks during a slow transaction, which has the column snapshot_age.
 func (l *agedLog) watchServer(address string) {
 	db := connect(l.t, address)
 	conn := db.conn
@@ -101,7 +102,7 @@ func (l *agedLog) watchServer(address string) {
 	}
 	l.pagesRead = func() (pages int) {
 		require.NoError(l.t, conn.QueryRow(l.t.Context(), `SELECT sum(shared_blks_hit + shared_blks_read)::bigint FROM pg_stat_statements
-			WHERE dbid = (SELECT oid FROM pg_database WHERE datname = current_database()) AND query !~ 'holon_nodes|holon_needs'`).Scan(&pages))
+			WHERE dbid = (SELECT oid FROM pg_database WHERE datname = current_database()) AND query !~ 'holon_nodes|holon_needs|snapshot_age'`).Scan(&pages))
 		return pages
 	}
 }

@@ -14,7 +14,6 @@ import (
 	"holon/modules/modulestest/testenv"
 	"holon/modules/storage/eventlog"
 	"holon/modules/storage/internal/sqltrace"
-	"holon/modules/storage/postgres/postgrestest"
 	"holon/transport/tracedetail"
 )
 
@@ -27,12 +26,11 @@ func TestNoStatementGrowsWithHistory(t *testing.T) {
 	if testenv.Proving() {
 		large = 300_000
 	}
-	server := postgrestest.Start(t, "shared_preload_libraries=pg_stat_statements", "autovacuum=off")
 	variants := map[string]logAge{
 		"file":                        {},
-		"server":                      {server: server},
-		"server with generic plans":   {server: server, hasGenericPlans: true},
-		"server with an old snapshot": {server: server, hasOldSnapshot: true, hasGenericPlans: true},
+		"server":                      {server: startCountingServer(t)},
+		"server with generic plans":   {server: startCountingServer(t), hasGenericPlans: true},
+		"server with an old snapshot": {server: startCountingServer(t), hasOldSnapshot: true, hasGenericPlans: true},
 	}
 	for name, h := range variants {
 		t.Run(name, func(t *testing.T) {

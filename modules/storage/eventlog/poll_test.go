@@ -62,11 +62,10 @@ func (p psql) pages(work func()) (n int) {
 func TestPollsCostByWhatTheyReturn(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	server := postgrestest.Start(t, "shared_preload_libraries=pg_stat_statements", "autovacuum=off")
 	begin := func(t *testing.T) (address string, db psql, m module, got *deliveryCounts, oneByOne func(n int)) {
 		t.Helper()
-		address, got = server.Database(t), new(deliveryCounts)
-		m, db = openShared(t, databaseParams(t, "order", address)), connect(t, address)
+		address, got = startCountingServer(t).Database(t), new(deliveryCounts)
+		m, db = openShared(t, oneConnectionParams(t, "order", address)), connect(t, address)
 		db.exec("CREATE EXTENSION pg_stat_statements")
 		return address, db, m, got, func(n int) {
 			for range n {

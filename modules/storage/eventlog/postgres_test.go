@@ -39,6 +39,22 @@ func databaseParams(t testing.TB, name, address string) storage.Params {
 	return storage.Params{Module: name, Migrations: schema, Log: slog.New(slog.DiscardHandler), Server: &storage.Server{Database: database}}
 }
 
+// startCountingServer starts a server that counts the pages of statements. Parallel tests must not share it, because one's migrations
+// can empty the catalog caches of the other's connections, whose statements then read more pages.
+func startCountingServer(t testing.TB) *postgrestest.Server {
+	t.Helper()
+	return postgrestest.Start(t, "shared_preload_libraries=pg_stat_statements", "autovacuum=off")
+}
+
+// oneConnectionParams is databaseParams for a test that counts pages. The server adds its catalog lookups to a statement's pages, which
+// are about 100 on a new connection. A larger pool would open one whenever a statement coincides with a renewal of the node's lease.
+func oneConnectionParams(t testing.TB, name, address string) storage.Params {
+	t.Helper()
+	p := databaseParams(t, name, address)
+	p.Server.Database = p.Server.Database.WithConnections(1)
+	return p
+}
+
 // counted is the event of the relay's tests: the nth of its key.
 type counted struct{ Key string }
 
