@@ -57,7 +57,8 @@ func (c *comparison) compareModule(name string, before moduleDeclaration) {
 		return
 	}
 	if to != name {
-		c.add(Finding{Name: to, Level: Handled, Change: "module " + name + " becomes " + to + " and keeps its data; nodes that use the old name cannot reach it"})
+		c.add(Finding{Name: to, Level: Handled, StopsOlderNodes: true,
+			Change: "module " + name + " becomes " + to + " and keeps its data; nodes that use the old name cannot reach it"})
 	}
 	c.compareMethods(to, before)
 }

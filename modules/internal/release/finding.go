@@ -39,6 +39,8 @@ type Finding struct {
 	Receipts int `json:"receipts,omitempty"`
 	// Remedy says what to do instead of accepting the change.
 	Remedy string `json:"remedy,omitempty"`
+	// StopsOlderNodes is true if nodes of the release before fail requests once this release starts.
+	StopsOlderNodes bool `json:"stops_older_nodes,omitempty"`
 
 	kind kind
 	// subject is a topic, an inlet, an outlet, or a method followed by " request" or " reply". paths are the fields that it no longer has

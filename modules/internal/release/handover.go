@@ -120,7 +120,7 @@ func (h *handoverPlanner) addPending() {
 	}
 	change := "module " + h.receiver + " takes the rows of " + strings.Join(h.pending.Tables, ", ") +
 		": the nodes of " + h.giver + " must stop, and the release before cannot come back"
-	p.findings = append(p.findings, Finding{Name: name, Level: Handled, Module: h.receiver, Change: change})
+	p.findings = append(p.findings, Finding{Name: name, Level: Handled, Module: h.receiver, Change: change, StopsOlderNodes: true})
 }
 
 // givenTable describes a table in the database of the module that hands it over. Both fields are false if there is no such table.

@@ -153,7 +153,8 @@ func (t migrationTrial) hasUntriedRemoval() bool {
 func (t migrationTrial) reportMarks() {
 	for _, m := range t.Pending {
 		if m.Breaks && t.changesData() {
-			t.report(Handled, m.Name+" breaks the release before: its nodes of the module must stop, and it cannot come back", "")
+			t.plan.findings = append(t.plan.findings, Finding{Name: t.findingName(), Level: Handled, Module: t.plan.Module(), StopsOlderNodes: true,
+				Change: m.Name + " breaks the release before: its nodes of the module must stop, and it cannot come back"})
 		}
 	}
 }

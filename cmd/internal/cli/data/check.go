@@ -100,7 +100,7 @@ func (check *checkCommand) checkData(backupFolder string) error {
 		return cannotCheck(err)
 	}
 	foundData := slices.ContainsFunc(report.Modules, func(m modules.ReleaseModuleReport) bool { return m.HasData })
-	if report.Safe && !foundData {
+	if report.Safe && !foundData { // the generated update.sh recognizes a first start by this text
 		return cannotCheck(exit.Errorf("name the data with --data-dir, --database or --from", "no module has data there, so nothing was checked"))
 	}
 	if check.output == "json" {
@@ -133,10 +133,15 @@ func printReport(w io.Writer, report modules.ReleaseReport) error {
 	if err := t.Print(w); err != nil {
 		return err
 	}
+	var stopping []string
 	for _, f := range report.Findings {
 		fmt.Fprintf(w, "\n%s  %s\n", f.Level, f)
+		if f.StopsOlderNodes {
+			stopping = append(stopping, "fail requests until this release has started, because of "+f.Name)
+		}
 	}
 	fmt.Fprintln(w)
+	printLabelled(w, "older nodes:", slices.Compact(stopping)) // the generated update.sh looks for this label
 	printLabelled(w, "checked:", report.Checked)
 	printLabelled(w, "not checked:", report.NotChecked)
 	printLabelled(w, "no check sees:", report.Unseen)
