@@ -60,7 +60,7 @@ func TestDocumentedSettingsLoad(t *testing.T) {
 		page, err := os.ReadFile(name)
 		require.NoError(t, err)
 		for _, example := range regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllSubmatch(page, -1) {
-			if regexp.MustCompile(`kind: Kustomization|http_sd_configs:|^  proxy:`).Match(example[1]) {
+			if regexp.MustCompile(`kind: Kustomization|http_sd_configs:|^services:\n  (proxy|postgres):`).Match(example[1]) {
 				continue // a file for another program
 			}
 			file := filepath.Join(t.TempDir(), "holon.yaml")

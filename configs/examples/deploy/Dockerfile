@@ -13,6 +13,10 @@ RUN mkdir -p /out/empty /out/etc/holon && cp /etc/mime.types /out/etc/
 # The image gets the settings without secrets. This step fails if a setting was added that would not work in a container as it is.
 RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache/go-build \
     test ! -e holon.yaml || CGO_ENABLED=0 go run -trimpath ./cmd/holon config export holon.yaml /out/etc/holon/holon.yaml
+# update.sh recognizes the same code and settings in another build by this digest. Unlike the binary, it does not depend on the version.
+RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache/go-build \
+    CGO_ENABLED=0 GOARCH=$TARGETARCH go list -trimpath -deps -export -f '{{.BuildID}}' ./cmd/holon > /out/packages && \
+    find /out/packages /out/etc/holon -type f -exec cat {} + | sha256sum > /out/etc/program-digest
 
 # The binary is static, and has the public root certificates and the time zones built in.
 FROM scratch

@@ -1,10 +1,11 @@
 # Every replica runs all modules. README.md explains how to create the secrets and start the program.
+# "new deploy --force" replaces this file, so put your own changes into compose.override.yaml.
 name: holon
 
 x-logging: &logging {driver: json-file, options: {max-size: 10m, max-file: "3"}}
 
 x-replica: &replica
-  image: holon
+  image: ${COMPOSE_PROJECT_NAME} # so that two deployments on one host never run each other's builds
   pull_policy: never
   restart: unless-stopped
   stop_grace_period: 75s # a stop takes up to 60 s after HOLON_LB_GRACE
@@ -32,6 +33,7 @@ services:
       HOLON_DATABASE_CONNECTIONS: "8"
       # Old replicas end only when the new ones are healthy. So a migration that breaks them must stop their writes instead of waiting.
       HOLON_DATABASE_STOP_OLDER: "true"
+      HOLON_ACCEPT: # update.sh sets it from --accept
       HOLON_CLUSTER_SECRET_FILE: /run/secrets/cluster-secret
       HOLON_DATABASE_FILE: /run/secrets/database
     secrets: [cluster-secret, database]

@@ -189,7 +189,7 @@ func pgDumpCommand(s admin.NodeStatus) (modules, command string) {
 	// colon.
 	if at := postgresAddressPattern.FindStringSubmatch(server); at != nil {
 		if at[1] == "postgres" { // the service of the generated compose files, whose name only containers can resolve
-			underCompose = fmt.Sprintf("\n    Under Compose: docker compose -f deploy/compose.yaml exec -T postgres pg_dump -U %[1]s -Fc %[1]s > ../%[1]s.dump", terminal.ShellQuote(at[3]))
+			underCompose = fmt.Sprintf("\n    Under Compose: docker compose --project-directory deploy exec -T postgres pg_dump -U %[1]s -Fc %[1]s > ../%[1]s.dump", terminal.ShellQuote(at[3]))
 		}
 		server = fmt.Sprintf("-h %s -p %s -d %s", terminal.ShellQuote(at[1]), at[2], terminal.ShellQuote(at[3]))
 	}

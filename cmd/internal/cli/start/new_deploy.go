@@ -30,6 +30,7 @@ func newScaffoldDeployCommand(e program.CommandEnvironment) *cobra.Command {
 			"every replica runs all modules. In the split layout, --apart groups the modules into nodes, and each node becomes a compose service " +
 			"and a Kubernetes Deployment. Modules keep their data on PostgreSQL. No file holds a secret.\n\n" +
 			"Each build copies holon.yaml into the image. deploy names each setting that it replaces or leaves out.\n\n" +
+			"Put your own changes into compose.override.yaml and compose.split.override.yaml, which deploy never replaces.\n\n" +
 			"Run it in the folder of the program's go.mod. It reads the modules from the running binary, so use go run.",
 		Example: "  go run . new deploy\n  go run . new deploy --force      after adding a module; repeat any --apart flags\n" +
 			"  go run . new deploy --apart order --apart user,payment",
@@ -52,7 +53,7 @@ func newScaffoldDeployCommand(e program.CommandEnvironment) *cobra.Command {
 			}
 			readme, err := scaffold.WriteDeployFiles(c.Context(), d)
 			if errors.Is(err, fs.ErrExist) {
-				return exit.Errorf("name another folder, or add --force, which replaces the files and your changes in them", "%v", err)
+				return exit.Errorf("name another folder, or add --force, which replaces the files and your changes in them, except the override files", "%v", err)
 			}
 			if err != nil {
 				return exit.Errorf("", "%v", err)
@@ -64,7 +65,7 @@ func newScaffoldDeployCommand(e program.CommandEnvironment) *cobra.Command {
 	}
 	c.Flags().StringArrayVar(&apart, "apart", nil, program.ApartFlagHelp)
 	c.Flags().StringVar(&configFile, "config", "", "configuration file for the image, or none (default holon.yaml)")
-	c.Flags().BoolVar(&d.Force, "force", false, "replace files that exist")
+	c.Flags().BoolVar(&d.Force, "force", false, "replace files that exist, except the override files")
 	return c
 }
 

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -66,7 +67,8 @@ type ModuleRequirements struct {
 // WriteDeployFiles writes a Dockerfile, compose files, Kubernetes manifests and a README with the next steps. It returns the README's
 // text.
 //
-// If one of the files exists and d.Force is false, it writes nothing and returns an error that wraps fs.ErrExist.
+// If one of the files exists and d.Force is false, it writes nothing and returns an error that wraps fs.ErrExist. Even with d.Force, it
+// leaves the override files as they are, and keeps the name of the Compose project.
 func WriteDeployFiles(ctx context.Context, d DeployOptions) (readme string, err error) {
 	b, err := readDockerBuildInfo(d)
 	if err != nil {
@@ -77,18 +79,15 @@ func WriteDeployFiles(ctx context.Context, d DeployOptions) (readme string, err 
 		b.embeddedFiles = embedded
 		d.Warnings = slices.Concat(d.Warnings, warnings)
 	}
-	files, err := renderDeployFiles(newDeployLayout(d, b, false), newDeployLayout(d, b, true))
+	allInOne := keepProjectName(newDeployLayout(d, b, false), d.OutputDir)
+	split := keepProjectName(newDeployLayout(d, b, true), d.OutputDir)
+	files, err := renderDeployFiles(allInOne, split)
 	if err != nil {
 		return "", err
 	}
-	names := slices.Sorted(maps.Keys(files))
-	for _, name := range names {
-		to := filepath.Join(d.OutputDir, name)
-		if _, err := os.Lstat(to); err == nil && !d.Force {
-			return "", fmt.Errorf("write %s: %w", to, fs.ErrExist)
-		} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return "", err
-		}
+	names, err := filesToWrite(d, files)
+	if err != nil {
+		return "", err
 	}
 	for _, name := range names {
 		if err := writeFile(filepath.Join(d.OutputDir, name), files[name]); err != nil {
@@ -99,6 +98,39 @@ func WriteDeployFiles(ctx context.Context, d DeployOptions) (readme string, err 
 		err = os.Chmod(filepath.Join(d.OutputDir, "haproxy.cfg"), 0o644) //nolint:gosec // HAProxy runs as another user, whatever the umask
 	}
 	return files["README.md"], err
+}
+
+var projectNamePattern = regexp.MustCompile(`(?m)^name:[ \t]*(\S.*?)\s*$`)
+
+// keepProjectName gives a layout the project name of its compose file in dir, if that file exists. A team may have changed the name. If that
+// change were lost, the next update would go to another deployment, such as production instead of staging.
+func keepProjectName(l deployLayout, dir string) deployLayout {
+	text, _ := os.ReadFile(filepath.Join(dir, l.ComposeFile()+".yaml")) // filesToWrite reports an unreadable file
+	if found := projectNamePattern.FindSubmatch(text); found != nil {
+		l.Project = string(found[1])
+	}
+	return l
+}
+
+// filesToWrite returns the names of the files that are missing, or that must be replaced. An unchanged file keeps its modification time,
+// by which update.sh sees whether the proxy has read it.
+func filesToWrite(d DeployOptions, files map[string]string) (names []string, err error) {
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		to := filepath.Join(d.OutputDir, name)
+		present, err := os.ReadFile(to)
+		switch {
+		case errors.Is(err, fs.ErrNotExist):
+			names = append(names, name)
+		case err != nil:
+			return nil, err
+		case strings.HasSuffix(name, ".override.yaml"): // it belongs to the team
+		case !d.Force:
+			return nil, fmt.Errorf("write %s: %w", to, fs.ErrExist)
+		case string(present) != files[name]:
+			names = append(names, name)
+		}
+	}
+	return names, nil
 }
 
 // renderDeployFiles executes the templates of the command "holon new deploy". It returns the text of each file, keyed by its path in
@@ -126,8 +158,10 @@ func renderDeployFiles(allInOne, split deployLayout) (map[string]string, error) 
 	add("Dockerfile", "Dockerfile", allInOne)
 	add("Dockerfile.dockerignore", "dockerignore", allInOne)
 	add("update.sh", "update.sh", allInOne)
-	add("compose.yaml", "compose.yaml", allInOne)
-	add("compose.split.yaml", "compose.yaml", split)
+	for _, l := range []deployLayout{allInOne, split} {
+		add(l.ComposeFile()+".yaml", "compose.yaml", l)
+		add(l.ComposeFile()+".override.yaml", "compose.override.yaml", l)
+	}
 	if allInOne.HasGateway {
 		add("haproxy.cfg", "haproxy.cfg", allInOne)
 	}

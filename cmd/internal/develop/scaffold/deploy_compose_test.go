@@ -159,10 +159,14 @@ func TestTLSRecipes(t *testing.T) {
 	var own, behind struct {
 		Proxy struct{ Ports, Volumes, Environment []string }
 	}
-	require.NoError(t, yaml.Unmarshal([]byte(docsCodeBlock(t, "deploy.md", "TLS_CERTIFICATE")), &own))
-	require.NoError(t, yaml.Unmarshal([]byte(docsCodeBlock(t, "deploy.md", ":8082")), &behind))
+	readServices := func(substring string, into any) {
+		services := strings.NewReplacer("services:\n", "", "!override", "").Replace(docsCodeBlock(t, "deploy.md", substring))
+		require.NoError(t, yaml.Unmarshal([]byte(services), into))
+	}
+	readServices("TLS_CERTIFICATE", &own)
+	readServices(":8082", &behind)
 	published := func(mappings []string) string { return ports[strings.Split(mappings[0], ":")[2]] }
-	mount := strings.Split(own.Proxy.Volumes[1], ":")
+	mount := strings.Split(own.Proxy.Volumes[0], ":")
 	certificate := filepath.Join(here.dir, "deploy", mount[0])
 
 	serveHTTP(t, "127.0.0.2:"+ports["8081"], func(http.ResponseWriter, *http.Request) {})

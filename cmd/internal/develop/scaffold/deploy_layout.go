@@ -14,7 +14,9 @@ import (
 type deployLayout struct {
 	dockerBuildInfo
 	// Name is the program's name, converted to a DNS label so that Kubernetes and compose accept it.
-	Name                    string
+	Name string
+	// Project is the name of the Compose project.
+	Project                 string
 	Split                   bool
 	HasGateway, HasDatabase bool
 	Workloads               []workload
@@ -73,6 +75,7 @@ func newDeployLayout(d DeployOptions, b dockerBuildInfo, split bool) deployLayou
 		StopTimeoutSeconds: int(d.StopTimeout.Seconds()), TerminationSeconds: int((d.StopTimeout + lbGrace + 10*time.Second).Seconds()),
 		Warnings: d.Warnings,
 	}
+	l.Project = l.Name
 	cluster := SecretFile{Name: "cluster-secret", Variable: "HOLON_CLUSTER_SECRET_FILE"}
 	database := SecretFile{Name: "database", Variable: "HOLON_DATABASE_FILE"}
 	secretsByModule := secretFilesByModule(d.Modules, newDNSLabelSet(cluster.Name, database.Name, "postgres-password", "data"))
@@ -117,6 +120,14 @@ func (l *deployLayout) addWorkload(w workload) {
 			l.Secrets = append(l.Secrets, s)
 		}
 	}
+}
+
+// ComposeFile returns the name of the layout's compose file, without its extension.
+func (l deployLayout) ComposeFile() string {
+	if l.Split {
+		return "compose.split"
+	}
+	return "compose"
 }
 
 // SpareConnections returns the number of PostgreSQL's connections that update.sh leaves free.

@@ -4,9 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/signal"
 	"path/filepath"
-	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -14,145 +13,288 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/cmd/internal/develop/scaffold/dockertest"
 	"holon/modules/modulestest/testenv"
 )
 
-// startShopOnFakeEngine starts the test program shop with its update.sh.
-func startShopOnFakeEngine(t *testing.T) *fakeEngine {
-	t.Helper()
-	e := &fakeEngine{t: t, dir: filepath.Join(writeTestDeployment(t, "shop"), "deploy"), configs: map[string]string{}, images: map[string]string{}}
-	compose := commandRunner{e.dir, []string{"HOME=" + e.dir, "DOCKER_HOST=unix://" + e.dir + "/no-engine"}}
-	for _, file := range []string{"compose.yaml", "compose.split.yaml"} {
-		e.configs[file] = compose.mustRun(t, "", "docker-compose", "-f", file, "config")
-	}
-	e.maxConnections, _ = strconv.Atoi(regexp.MustCompile(`max_connections=(\d+)`).FindStringSubmatch(e.configs["compose.yaml"])[1])
-	// Another process writes the programs, because a file that a parallel test's child has inherited cannot be run.
-	compose.mustRun(t, dockerClient, "sh", "-ec", "mkdir bin; cat > bin/docker; echo '#!/bin/sh' | tee bin/go > bin/sleep; chmod +x bin/*")
-	e.requireUpdate(allInOneOf(3))
-	return e
+func TestUpdateGoesBackAndChangesLayout(t *testing.T) {
+	d := startDeployment(t)
+	first, second := d.versionOf("v1"), d.deploy("v2")
+	r := d.requireUpdate(allInOneOf("v1"), "--to", "previous")
+	require.Equal(t, "version "+first+" runs; to go back: sh deploy/update.sh --to previous\n", r.lastLine())
+	d.requireUpdate(splitOf("v2"), "--to", second, "--split")
+	d.setRelease("v3")
+	d.requireUpdate(splitOf("v3"))
+	d.requireUpdate(allInOneOf("v3"), "--all-in-one")
 }
 
-func allInOneOf(n int) map[string]int { return map[string]int{"shop": n} }
+func TestFailedUpdateIsUndone(t *testing.T) {
+	d := startDeployment(t)
+	serving := "3 of 3 replicas serve version " + d.versionOf("v1")
+	require.Contains(t, d.requireRefusal("there is no version unknown", "--to", "unknown").lastLine(), serving+"; choose one from: docker image ls shop")
+	d.setRelease("v2", doesNotCompile)
+	require.NotContains(t, d.requireRefusal("syntax error").output, "buildx")
+	d.setRelease("v2", exits)
+	require.Contains(t, d.requireRefusal("the log of shop-", "--split").lastLine(), serving)
+	d.setRelease("v2", hangs)
+	require.Contains(t, d.requireRefusal("/shop health fails", "--timeout", "3").lastLine(), "higher --timeout")
 
-var splitOfTwo = map[string]int{"shop-gateway": 2, "shop-note": 2, "shop-user": 2}
-
-// requireUpdate runs update.sh, and checks that only these replicas are left, all from the image that Compose would use now.
-func (e *fakeEngine) requireUpdate(scales map[string]int, args ...string) string {
-	e.t.Helper()
-	out, code := e.update(args...)
-	require.Zero(e.t, code, out)
-	want := make(map[string]int)
-	for service, n := range scales {
-		want[service+" "+e.images["shop"]] = n
-	}
-	require.Equal(e.t, want, e.replicas(), out)
-	require.True(e.t, e.isServing())
-	return out
+	require.NoError(t, os.Symlink(strconv.Itoa(os.Getpid()), filepath.Join(d.root, "deploy", ".update-lock")))
+	require.Contains(t, d.requireRefusal("another update runs").lastLine(), "nothing was changed")
 }
 
-// requireRefusal runs update.sh, and checks that it fails with the reason and changes nothing.
-func (e *fakeEngine) requireRefusal(reason string, args ...string) {
-	e.t.Helper()
-	replicas, image := e.replicas(), e.images["shop"]
-	out, code := e.update(args...)
-	require.Equal(e.t, 1, code, out)
-	require.Contains(e.t, out, reason)
-	require.Equal(e.t, replicas, e.replicas())
-	require.Equal(e.t, image, e.images["shop"])
+func TestUpdateNamesMissingBuildx(t *testing.T) {
+	d := newDeployment(t)
+	d.host.engine.HasBuildx = false
+	d.requireRefusal("no buildx plugin")
 }
 
-func TestUpdateScript(t *testing.T) {
-	requireTools(t, "docker-compose", "bash")
-	t.Parallel()
-	e := startShopOnFakeEngine(t)
-	first := e.images["shop"]
-	version := regexp.MustCompile(`version (\S+) runs`).FindStringSubmatch(e.requireUpdate(allInOneOf(3)))[1]
-	second := e.images["shop"]
-	require.NotEqual(t, first, second)
-	e.requireUpdate(allInOneOf(3), "--to", "previous")
-	require.Equal(t, first, e.images["shop"])
-	e.requireUpdate(splitOfTwo, "--to", version, "--split")
-	require.Equal(t, second, e.images["shop"])
-	e.requireUpdate(splitOfTwo)
-	e.requireUpdate(allInOneOf(3), "--all-in-one")
+func TestUpdateTakesTheHostAsItIs(t *testing.T) {
+	d := startDeployment(t)
+	d.write(".update.shop", "none\nreplaced\n")
+	d.deploy("v2") // the journal is outdated
 
-	e.requireRefusal("the old replicas stay", "--to", "unknown")
-	e.defect = "exits"
-	e.requireRefusal("logs of a replica that exits", "--split")
-	e.defect = "hangs"
-	e.requireRefusal("exec of a replica that hangs", "--timeout", "3")
-	e.defect = ""
+	clear(d.host.engine.Images.Names)
+	d.setRelease("v3")
+	require.Contains(t, d.requireUpdate(allInOneOf("v3")).output, "cannot give the running image the name shop:previous")
 
-	lock := filepath.Join(e.dir, ".update-lock")
-	require.NoError(t, os.Symlink(strconv.Itoa(os.Getpid()), lock))
-	e.requireRefusal("another update runs")
-	require.NoError(t, os.Remove(lock))
+	d.run("docker compose -f deploy/compose.split.yaml up --no-recreate --no-deps shop-note")
+	d.requireRefusal("both layouts have replicas")
+	d.write("compose.override.yaml", "services: {mail: {image: 'mail:1'}}")
+	d.requireUpdate(allInOneOf("v3"), "--all-in-one")
+	require.Len(t, d.containers("mail"), 1)
 
-	require.NoError(t, writeFile(filepath.Join(e.dir, ".update.shop"), "none\nreplaced\n"))
-	e.requireUpdate(allInOneOf(3)) // the journal is outdated
-
-	clear(e.images)
-	require.Contains(t, e.requireUpdate(allInOneOf(3)), "cannot give the running image the name shop:previous")
-
-	// A killed update has left healthy new replicas, and the old ones are broken since.
-	service, journal := e.services("compose.yaml")["shop"], "none\n"
-	for _, c := range e.containers[2:] {
-		c.defect, journal = "exits", journal+c.id+"\n"
-	}
-	require.NoError(t, writeFile(filepath.Join(e.dir, ".update.shop"), journal))
-	service.Scale = 6
-	e.scale("shop", service)
-	e.containers[len(e.containers)-1].inspections = 2
-	e.requireUpdate(allInOneOf(3))
-
-	e.scale("shop-note", e.services("compose.split.yaml")["shop-note"])
-	e.requireRefusal("both layouts have replicas")
-	e.scale("canary", composeService{Image: "shop:v1"})
-	canary := e.containers[len(e.containers)-1]
-	e.requireUpdate(allInOneOf(3), "--all-in-one")
-	require.False(t, canary.isStopped)
-
-	service.Scale = 8
-	e.scale("shop", service)
-	e.requireUpdate(allInOneOf(8))
-	e.maxConnections = 100
-	e.requireRefusal("need 154 connections, but PostgreSQL allows 100")
+	d.run("docker compose -f deploy/compose.yaml up --no-recreate --scale shop=8")
+	d.requireUpdate(map[string]int{"shop v3": 8})
+	d.containers("postgres")[0].Command = []string{"max_connections=100"}
+	d.requireRefusal("need 154 connections, but PostgreSQL allows 100")
 }
 
-// TestUpdateScriptFailsAtEachStep breaks each docker command of an update in turn, and then runs the update again.
-func TestUpdateScriptFailsAtEachStep(t *testing.T) {
-	testenv.Deep(t)
-	requireTools(t, "docker-compose", "bash")
-	t.Parallel()
-	if signal.Ignored(syscall.SIGINT) { // as in a background job, whose children could not trap it
-		signal.Notify(make(chan os.Signal, 1), syscall.SIGINT)
+// Once a breaking migration has run, only the new replicas can serve, although Docker still calls the old ones healthy.
+func TestUpdateEndsAfterABreakingMigration(t *testing.T) {
+	lastReplica := func(d *deployment) *dockertest.Container {
+		return d.host.engine.Containers[len(d.host.engine.Containers)-1]
 	}
-	for name, sent := range map[string]syscall.Signal{"error": 0, "Ctrl-C": syscall.SIGINT, "kill": syscall.SIGKILL} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			e := startShopOnFakeEngine(t)
-			for step := 1; ; step++ {
-				before, commands := e.replicas(), 0
-				e.wrap = func(group int, command func() error) error {
-					if commands++; commands != step {
-						return command()
-					} else if sent != 0 {
-						return errors.Join(command(), syscall.Kill(-group, sent))
-					}
-					return fmt.Errorf("step %d fails", step)
+	isStarting := func(c dockertest.Call) bool { return slices.Contains(c.Args, "--scale") }
+	for name, arrange := range map[string]func(*deployment){
+		"Ctrl-C":          func(d *deployment) { d.signalWhen(syscall.SIGINT, d.hasMigrated) },
+		"closed terminal": func(d *deployment) { d.signalWhen(syscall.SIGHUP, d.hasMigrated) },
+		"a replica exits": func(d *deployment) {
+			d.intercept = func(c dockertest.Call, run func() error) error {
+				if d.hasMigrated(c) {
+					processOf(lastReplica(d)).exits = true
 				}
-				out, code := e.update([]string{"--all-in-one", "--split"}[step%2])
-				if e.wrap = nil; commands < step {
-					require.Greater(t, step, 15)
-					return
-				}
-				if sent != syscall.SIGKILL && !strings.Contains(out, "warning: cannot give the running image") {
-					require.Equal(t, 1, code, "step %d: %s", step, out)
-					isUpdated := regexp.MustCompile(`version \S+ runs`).MatchString(out)
-					require.Equal(t, isUpdated, fmt.Sprint(before) != fmt.Sprint(e.replicas()), "step %d: %s", step, out)
-				}
-				e.requireUpdate(allInOneOf(3), "--all-in-one")
+				return run()
 			}
+		},
+		"timeout": func(d *deployment) {
+			d.intercept = func(c dockertest.Call, run func() error) error {
+				err := run()
+				if isStarting(c) {
+					processOf(lastReplica(d)).age = -100 * startupTime
+				}
+				return err
+			}
+		},
+		"Ctrl-C, and the migration runs while the new replicas are stopped": func(d *deployment) {
+			d.intercept = func(c dockertest.Call, run func() error) error {
+				if isStarting(c) {
+					return errors.Join(run(), c.Signal(syscall.SIGINT))
+				}
+				if c.Args[1] == "stop" {
+					d.host.Sleep(startupTime)
+				}
+				return run()
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if name != "Ctrl-C" {
+				testenv.Deep(t)
+			}
+			d := startDeployment(t)
+			d.setRelease("v2", breaks)
+			arrange(d)
+			r := d.update("--timeout", "5")
+			require.Equal(t, 1, r.code, r.output)
+			require.True(t, d.isServing(), r.output)
+			require.Equal(t, map[string]int{"shop v1": 3, "shop v2": 3}, d.replicas())
+			require.Contains(t, r.lastLine(), " of 6 replicas serve version "+d.versionOf("v2")+"; no replica was removed; ")
+			require.Contains(t, r.lastLine(), "run this command again")
+			require.Equal(t, "v2", d.releaseNamed("shop"), "Compose must add replicas that can start")
+
+			require.NotContains(t, d.requireUpdate(allInOneOf("v2")).lastLine(), "go back")
+			require.Equal(t, "v1", d.releaseNamed("shop:previous"))
 		})
 	}
+}
+
+func TestSecondCtrlCStillEndsWithTheLastLine(t *testing.T) {
+	d := startDeployment(t)
+	d.setRelease("v2")
+	d.intercept = func(c dockertest.Call, run func() error) error {
+		if slices.Contains(c.Args, "--scale") || c.Args[1] == "stop" {
+			return errors.Join(run(), c.Signal(syscall.SIGINT))
+		}
+		return run()
+	}
+	r := d.update()
+	require.Contains(t, r.lastLine(), "3 of 6 replicas serve version "+d.versionOf("v1"), r.output)
+	d.requireUpdate(allInOneOf("v2"))
+}
+
+func TestUpdateFailsWithADeadProxy(t *testing.T) {
+	d := newDeployment(t)
+	d.setRelease("v1")
+	d.edit("haproxy.cfg", "global", "mistake")
+	r := d.update()
+	require.Equal(t, 1, r.code, r.output)
+	require.Contains(t, r.output, "the log of proxy")
+	require.Contains(t, r.lastLine(), "no replica serves")
+	d.edit("haproxy.cfg", "mistake", "global")
+	d.deploy("v1")
+
+	// The proxy dies while the new replicas start.
+	d.setRelease("v2")
+	d.intercept = func(c dockertest.Call, run func() error) error {
+		if slices.Contains(c.Args, "--scale") {
+			processOf(d.containers("proxy")[0]).exits = true
+		}
+		return run()
+	}
+	r = d.update()
+	require.Equal(t, 1, r.code)
+	require.Contains(t, r.lastLine(), "the proxy does not answer, although 6 of 6 replicas are ready")
+	d.deploy("v2")
+}
+
+func TestUpdateKeepsOldReplicasThatAloneAreReachable(t *testing.T) {
+	d := startDeployment(t)
+	d.deploy("v2")
+	d.setRelease("v3", unreachable)
+	d.requireRefusal("the new replicas do not serve without the old ones")
+	require.True(t, d.isServing())
+	require.Equal(t, "v1", d.releaseNamed("shop:previous"))
+}
+
+func TestUpdateWarnsOfEditsThatItDoesNotApply(t *testing.T) {
+	d := startDeployment(t)
+	d.regenerate()
+	require.NotContains(t, d.requireUpdate(splitOf("v1"), "--split").output, "warning")
+	d.edit("compose.split.yaml", "127.0.0.1:8080:8080", "127.0.0.1:8080:8082")
+	d.edit("haproxy.cfg", "4096", "8192")
+	r := d.requireUpdate(splitOf("v1"))
+	require.Contains(t, r.output, "haproxy.cfg has changed")
+	_, advice, _ := strings.Cut(r.output, "proxy was created from other settings")
+	_, command, _ := strings.Cut(strings.Split(advice, "\n")[0], ", run: ")
+	require.Zero(t, d.run("sh -c 'cd deploy; "+command+"'").code, r.output)
+	require.NotContains(t, d.requireUpdate(splitOf("v1")).output, "warning")
+}
+
+func TestUpdateRunsCheck(t *testing.T) {
+	d := newDeployment(t)
+	d.setRelease("v1")
+	d.requireUpdate(allInOneOf("v1"))
+	d.setRelease("v2", renamesField)
+	d.env = []string{"HOLON_ACCEPT=" + acceptName} // only the flag counts
+	require.Contains(t, d.requireRefusal("unsafe  "+acceptName).lastLine(), "--accept NAME")
+	refused := d.imageNames("shop:2")[1]
+	d.requireRefusal("unsafe  "+acceptName, "--to", strings.TrimPrefix(refused, "shop:"))
+	d.requireRefusal("unsafe  "+acceptName, "--split")
+
+	first := d.versionOf("v1")
+	require.Contains(t, d.requireUpdate(allInOneOf("v2"), "--accept", acceptName, "--accept", "other").output, "safe to deploy")
+	require.Equal(t, acceptName+",other", d.containers("shop")[0].Env["HOLON_ACCEPT"])
+	require.Contains(t, d.requireUpdate(allInOneOf("v1"), "--to", "previous").output, "going back although the check has failed")
+	d.requireUpdate(allInOneOf("v2"), "--no-check")
+	r := d.requireUpdate(splitOf("v1"), "--to", first, "--split")
+	require.NotContains(t, d.containers("shop-note")[0].Env, "HOLON_ACCEPT")
+	require.Equal(t, 2, strings.Count(r.output, "checking version"), "the gateway has no data")
+	d.setRelease("v1")
+	require.Contains(t, d.requireUpdate(splitOf("v1")).output, "check --modules note: safe to deploy")
+
+	// The database's address was changed by mistake.
+	d.host.databases["shop"] = ""
+	d.requireRefusal("no module has data there")
+}
+
+func TestCheckDoesNotBlockTheRepeatOfAFirstStart(t *testing.T) {
+	d := newDeployment(t)
+	d.setRelease("v1", exits)
+	require.Contains(t, d.update().lastLine(), "no replica serves")
+	d.setRelease("v2")
+	r := d.requireUpdate(allInOneOf("v2"))
+	require.Contains(t, r.output, "shop has no data yet")
+	require.Empty(t, d.releaseNamed("shop:previous"))
+}
+
+func TestUpdateAnnouncesABreakingMigration(t *testing.T) {
+	d := startDeployment(t)
+	d.setRelease("v2", breaks)
+	d.signalWhen(syscall.SIGINT, func(c dockertest.Call) bool { return c.Args[0] == "sleep" })
+	d.requireRefusal("this release breaks the running one")
+	require.False(t, d.hasMigrated(dockertest.Call{}))
+	r := d.requireUpdate(allInOneOf("v2"))
+	require.Equal(t, "version "+d.versionOf("v2")+" runs\n", r.lastLine())
+	d.requireRefusal("a new replica has exited", "--to", "previous")
+}
+
+// TestUpdateFailsAtEachStep breaks each command of an update in turn, and then runs the update again.
+func TestUpdateFailsAtEachStep(t *testing.T) {
+	testenv.Deep(t)
+	for name, sent := range map[string]syscall.Signal{"error": 0, "Ctrl-C": syscall.SIGINT, "kill": syscall.SIGKILL} {
+		for _, kind := range []string{"ordinary", breaks} {
+			t.Run(name+" "+kind, func(t *testing.T) {
+				d := startDeployment(t)
+				step := 1
+				for breakStep(d, step, sent, kind) {
+					step++
+				}
+				require.Greater(t, step, 40)
+			})
+		}
+	}
+}
+
+// breakStep ends an update of the release v1 at one step, by a signal or else an error. It returns false if the update has fewer steps.
+func breakStep(d *deployment, step int, sent syscall.Signal, kind string) bool {
+	t := d.t
+	t.Helper()
+	before := fmt.Sprint("v1.", step)
+	d.host.databases["shop"] = "restored"
+	d.setRelease(before)
+	d.requireUpdate(allInOneOf(before), "--all-in-one")
+
+	d.setRelease("v2", kind)
+	commands := 0
+	d.intercept = func(c dockertest.Call, run func() error) error {
+		commands++
+		switch {
+		case commands != step:
+			return run()
+		case sent != 0:
+			return errors.Join(run(), c.Signal(sent))
+		default:
+			return errors.New("this step fails")
+		}
+	}
+	r := d.update([]string{"--all-in-one", "--split"}[step%2])
+	where := fmt.Sprintf("step %d:\n%s", step, r.output)
+	require.True(t, d.isServing(), where)
+	switch {
+	case r.code == 0: // the script has repeated the step, or can do without it
+		require.True(t, sent == 0 || commands < step, where)
+		require.Contains(t, []map[string]int{allInOneOf("v2"), splitOf("v2")}, d.replicas(), where)
+	case sent == syscall.SIGKILL:
+	case strings.Contains(r.lastLine(), "nothing was changed"):
+		require.Equal(t, allInOneOf(before), d.replicas(), where)
+	default:
+		require.Equal(t, 1, r.code, where)
+		require.Contains(t, r.lastLine(), d.describeService(), where)
+	}
+	d.requireUpdate(allInOneOf("v2"), "--all-in-one")
+	if sent != 0 {
+		require.Equal(t, before, d.releaseNamed("shop:previous"), where)
+	}
+	return commands >= step
 }
