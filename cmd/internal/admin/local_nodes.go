@@ -78,26 +78,44 @@ func RespondingNodes(ctx context.Context, nodes []Client) []Client {
 const livenessTimeout = 2 * time.Second
 
 // CheckForHungNodes returns an error if any of these unresponsive nodes still locks its folder, and so is hung or runs in another
-// container. The error keeps the operator from starting a second process beside it. A process ID proves nothing here, because each
-// container has its own.
+// container. The error keeps the operator from starting a second process beside it. It advises a signal only if the recorded
+// process ID is the node's here, because each container has its own IDs.
 func CheckForHungNodes(nodes []Client) error {
 	for _, n := range nodes {
 		if !IsNodeDirLocked(n.nodeDir) {
 			continue
 		}
-		var holder struct{ Host string }
-		text, _ := os.ReadFile(filepath.Join(n.nodeDir, LockFile))
-		_ = json.Unmarshal(text, &holder) // the file is empty if the disk was full
-		host, _ := os.Hostname()
-		isOtherProcess := n.PID > 1 && n.PID != os.Getpid()
-		if holder.Host == host && isOtherProcess && ProcessExists(n.PID) {
+		if n.isLocalProcess() && sharesNetwork(n.PID) {
 			return exit.Errorf("check its log; kill -QUIT ends the process and logs what it was doing",
 				"node %s does not answer on %s within %s, and its process %d is still there", n.Name, n.AdminAddr, livenessTimeout, n.PID)
 		}
 		return exit.Errorf("run the command there, such as with docker exec or kubectl exec; if you are there, check the node's log",
-			"node %s runs on host %q, but does not respond on %s from here", n.Name, holder.Host, n.AdminAddr)
+			"node %s runs on host %q, but does not respond on %s from here", n.Name, n.recordedHost(), n.AdminAddr)
 	}
 	return nil
+}
+
+// recordedHost returns the host name in the node's lock file. That file is empty if the disk was full.
+func (c Client) recordedHost() string {
+	var holder struct{ Host string }
+	text, _ := os.ReadFile(filepath.Join(c.nodeDir, LockFile))
+	_ = json.Unmarshal(text, &holder)
+	return holder.Host
+}
+
+// WatchForStop returns a function that reports whether the node has stopped. Call WatchForStop while the node still runs. The result
+// is meaningful only for a client from [LocalNodeClients].
+//
+// If the node's process is visible here, it must have exited. A node in another container must have released its folder.
+func (c Client) WatchForStop() (hasStopped func() bool) {
+	if c.isLocalProcess() {
+		return func() bool { return !ProcessExists(c.PID) }
+	}
+	return func() bool {
+		// A supervisor may have started the node again since the last call. Each start writes a new token.
+		token, _ := os.ReadFile(filepath.Join(c.nodeDir, TokenFile)) // a stopped node has none
+		return string(token) != c.Token || !IsNodeDirLocked(c.nodeDir)
+	}
 }
 
 // IsNodeDirLocked reports whether a running node holds the lock of the node folder at path.
@@ -110,7 +128,7 @@ func IsNodeDirLocked(path string) bool {
 	return errors.Is(syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB), syscall.EWOULDBLOCK)
 }
 
-// ProcessExists reports whether a process with this ID exists.
+// ProcessExists reports whether a process with this ID exists. An ID that another container has recorded may name any process here.
 func ProcessExists(pid int) bool {
 	err := syscall.Kill(pid, 0)
 	return err == nil || errors.Is(err, syscall.EPERM)

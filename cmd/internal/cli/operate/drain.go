@@ -37,6 +37,7 @@ func newDrainCommand(e program.CommandEnvironment) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			hasExited := n.WatchForStop()
 			var r admin.DrainReply
 			if err := n.PostWithTimeout(c.Context(), admin.RequestTimeout, "/drain", req, &r); err != nil {
 				return err
@@ -49,7 +50,7 @@ func newDrainCommand(e program.CommandEnvironment) *cobra.Command {
 			if err != nil || !req.Exit || req.DryRun {
 				return err
 			}
-			return waitForStop(n, c, r, output == "json")
+			return waitForStop(n, hasExited, c, r, output == "json")
 		},
 	}
 	finder.AddFlags(c)
@@ -166,10 +167,10 @@ func lastInstanceDrainNotice(req admin.DrainRequest) string {
 }
 
 // waitForStop waits until the drained node has stopped, and prints that unless quiet is set.
-func waitForStop(client admin.Client, c *cobra.Command, r admin.DrainReply, quiet bool) error {
+func waitForStop(client admin.Client, hasExited func() bool, c *cobra.Command, r admin.DrainReply, quiet bool) error {
 	ctx, cancel := context.WithTimeout(c.Context(), node.StopTimeout+maxLBGrace)
 	defer cancel()
-	for !hasStopped(ctx, client, r) {
+	for !hasStopped(ctx, client, hasExited, r) {
 		if wake.Sleep(ctx, 100*time.Millisecond) != nil {
 			return exit.Errorf("check its log", "node %s has not stopped within %s", r.Node, node.StopTimeout+maxLBGrace)
 		}
@@ -183,11 +184,11 @@ func waitForStop(client admin.Client, c *cobra.Command, r admin.DrainReply, quie
 const maxLBGrace = 10 * time.Minute
 
 // hasStopped reports whether the drained node r.Node has stopped. The check depends on the node that the client connects to:
-//   - The drained node itself: its process has exited. If the process ID is unknown, its admin port no longer responds.
+//   - The drained node itself: hasExited returns true. If the process ID is unknown, its admin port no longer responds.
 //   - Another node: the drained node has left the cluster or has restarted.
-func hasStopped(ctx context.Context, client admin.Client, r admin.DrainReply) bool {
+func hasStopped(ctx context.Context, client admin.Client, hasExited func() bool, r admin.DrainReply) bool {
 	if client.Name == r.Node {
-		return client.PID > 0 && !admin.ProcessExists(client.PID) || client.PID <= 0 && client.Get(ctx, "/livez", &admin.LivenessReply{}) != nil
+		return client.PID > 0 && hasExited() || client.PID <= 0 && client.Get(ctx, "/livez", &admin.LivenessReply{}) != nil
 	}
 	var l admin.MemberList
 	if client.Get(ctx, "/members", &l) != nil {

@@ -80,7 +80,7 @@ func MessageAndCode(err error) (string, int) {
 	case isLocked && locked.Owner.Node != "":
 		code, next = InUse, fmt.Sprintf("stop node %s, or use another data dir: --data-dir ./holon-data-2", locked.Owner.Node)
 	case isLocked:
-		code, next = InUse, "stop that process, or use another data dir: --data-dir ./holon-data-2"
+		code, next = InUse, "stop that process (its ID may be one inside a container), or use another data dir: --data-dir ./holon-data-2"
 	}
 	text := "holon: " + strings.TrimSpace(err.Error())
 	if next != "" {
