@@ -217,6 +217,14 @@ outlets: {crm: {topics: order.created, webhook: {url: "https://example.com/open-
 		require.Contains(t, out, want)
 		require.NotContains(t, out, "open-sesame")
 	}
+	writeConfig(t, root, strings.Replace(file, "***", "https://example.com/?sort_key=open-sesame", 1))
+	for _, command := range []string{export, name + " new deploy --force"} {
+		out, code = execInDir(t, root, nil, "sh", "-ec", command)
+		require.Zero(t, code, out)
+		require.Regexp(t, `user\.mail\.username .*enters the image`, out)
+		require.NotContains(t, out, "open-sesame")
+	}
+	require.Contains(t, readTree(t, root)["copy"], "sort_key=open-sesame")
 	require.NoError(t, os.Remove(filepath.Join(root, "holon.yaml")))
 	_, code = execInDir(t, root, nil, "sh", "-ec", export)
 	require.NotZero(t, code, "a clone lacks the file if git ignores it")

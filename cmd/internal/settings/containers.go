@@ -19,6 +19,8 @@ type ContainerChange struct {
 	Key, Explanation string
 	// IsOmitted is true if the image's configuration file lacks the setting.
 	IsOmitted bool
+	// IsOnlyWarning is true if the setting arrives as it is, and a part of its value merely looks like a secret.
+	IsOnlyWarning bool
 	// MountVariable is set if the containers get the setting from a mounted file. It is the variable for that file's path. LocalFile
 	// is the file to mount, or empty if the user must write the value into one.
 	MountVariable, LocalFile string
@@ -37,16 +39,24 @@ var (
 )
 
 // ContainerChanges returns the changes to the settings that come from the given layer. It fails for a secret in the configuration file
-// that no mounted file can replace, because the program would otherwise run without it.
+// that no mounted file can replace, because the program would otherwise run without it. A value that only may be a secret gets a warning.
 func ContainerChanges(l *configs.Loaded, from configs.Layer) (changes []ContainerChange, err error) {
 	for _, e := range l.Entries() {
 		if l.Origin(e.Key).Layer != from {
 			continue
 		}
-		if c := containerChange(e, from); !c.IsOmitted && holdsSecret(e) {
+		c := containerChange(e, from)
+		switch {
+		case c.IsOmitted || !mayHoldSecret(e):
+		case e.Secret || !isMaskedOnAGuess(unmaskedText(l, e.Key)):
 			return nil, exit.Errorf(`move the secret to a setting with the tag secret:"true", outside any list; or run new deploy with --config none, `+
 				"and mount a file at /etc/holon/holon.yaml", "%s (%s) has a secret, which must not enter an image", e.Key, e.Source)
-		} else if c.Explanation != "" {
+		case c.Explanation == "":
+			c.Explanation, c.IsOnlyWarning = possibleSecretWarning, true
+		default:
+			c.Explanation += "; it also " + possibleSecretWarning
+		}
+		if c.Explanation != "" {
 			changes = append(changes, c)
 		}
 	}
@@ -69,7 +79,7 @@ func containerChange(e configs.Entry, from configs.Layer) ContainerChange {
 		return omit("is left out, because replicas have no SQLite files: back up PostgreSQL")
 	case gatewayTLSKeys.MatchString(e.Key):
 		return omit("is left out, because TLS ends at the proxy or the Ingress")
-	case e.Secret && holdsSecret(e) && e.Env != "":
+	case e.Secret && mayHoldSecret(e) && e.Env != "":
 		c := omit("is a secret, and is replaced by a file in the folder secrets")
 		c.MountVariable = e.Env + "_FILE"
 		return c
@@ -91,12 +101,6 @@ func containerChange(e configs.Entry, from configs.Layer) ContainerChange {
 	default:
 		return keep("")
 	}
-}
-
-// holdsSecret reports whether a value was masked, because of its tag or its form. Three stars that the user has written do not count.
-func holdsSecret(e configs.Entry) bool {
-	refilled := strings.ReplaceAll(e.Value, "***", strings.Repeat("a", 16))
-	return refilled != e.Value && (e.Secret || configs.HideSecrets(refilled) != refilled)
 }
 
 // localPaths returns the values of a setting that name a file or folder. An absolute path of a folder counts only by the setting's name,

@@ -129,7 +129,7 @@ func newConfigExportCommand(p program.Program) *cobra.Command {
 		Use: "export FROM TO", Short: "copy a configuration file for an image, without secrets and this machine's settings", Args: cmdutil.ArgsFromUsage,
 		Long: "export is a step of the Dockerfile that new deploy writes. It fails if the file has gained a setting that would not work in a " +
 			"container as it is, such as a secret, a path or a local address.",
-		RunE: func(_ *cobra.Command, args []string) error {
+		RunE: func(command *cobra.Command, args []string) error {
 			s, err := settings.LoadFrom(p, configs.Sources{File: args[0]})
 			if s == nil { // validation may fail, because the build has no secrets
 				return err
@@ -145,7 +145,11 @@ func newConfigExportCommand(p program.Program) *cobra.Command {
 			for _, c := range changes {
 				mayBeKept := !c.IsOmitted || c.LocalFile != ""
 				isKept := mayBeKept && slices.Contains(kept, c.Key)
-				if !isKept && !slices.Contains(omitted, c.Key) {
+				switch {
+				case isKept || slices.Contains(omitted, c.Key):
+				case c.IsOnlyWarning:
+					fmt.Fprintf(command.ErrOrStderr(), "!! %s (%s) %s\n", c.Key, s.Origin(c.Key), c.Explanation)
+				default:
 					return exit.Errorf("run new deploy again with --force, and read what it says about this setting",
 						"the deploy files were written without the setting %s (%s), which %s", c.Key, s.Origin(c.Key), c.Explanation)
 				}
