@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"time"
 
 	"holon/configs"
 )
@@ -14,7 +15,8 @@ import (
 // value is the value of that setting, and file is the value of the setting with the suffix "_file". Secret returns "" if neither is
 // set, and an error if both are.
 //
-// Call Secret for each new connection, so that the file can be replaced while the node runs.
+// Call Secret for each new connection, so that the file can be replaced while the node runs. If the file has just been emptied, Secret
+// waits up to a second for its new content.
 func Secret(name, value, file string) (string, error) {
 	switch {
 	case file == "":
@@ -22,11 +24,32 @@ func Secret(name, value, file string) (string, error) {
 	case value != "":
 		return "", fmt.Errorf("%s and %s_file are both set: remove one of them", name, name)
 	}
-	secret, err := configs.ReadSecretFile(file)
+	secret, err := readRewrittenSecretFile(file)
 	if err != nil {
 		return "", fmt.Errorf("%s_file: %w", name, err)
 	}
 	return secret, nil
+}
+
+const (
+	// rewriteTimeout is how long a secret's file may stay empty while another program writes it in place.
+	rewriteTimeout      = time.Second
+	rewritePollInterval = 10 * time.Millisecond
+)
+
+// readRewrittenSecretFile repeats a failed read while the file's last change is recent. Falling back to the previous secret would be
+// quicker, but could accept a secret that the operator has removed.
+func readRewrittenSecretFile(file string) (string, error) {
+	for began := time.Now(); ; <-time.After(rewritePollInterval) {
+		secret, err := configs.ReadSecretFile(file)
+		if err == nil {
+			return secret, nil
+		}
+		info, statErr := os.Stat(file)
+		if statErr != nil || !info.Mode().IsRegular() || max(time.Since(info.ModTime()).Abs(), time.Since(began)) >= rewriteTimeout {
+			return "", err
+		}
+	}
 }
 
 // TLS holds the certificate settings for connecting to a broker. The built-in brokers have them under the key "tls". To support

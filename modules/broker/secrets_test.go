@@ -3,7 +3,10 @@ package broker_test
 import (
 	"os"
 	"path/filepath"
+	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -23,6 +26,36 @@ func TestSecret(t *testing.T) {
 	_, err = broker.Secret("password", "", "hunter2")
 	require.ErrorContains(t, err, "password_file: there is no such file")
 	require.NotContains(t, err.Error(), "hunter2")
+}
+
+// A shell empties a file before it writes the new secret. A webhook that arrives in between must not be refused.
+func TestSecretThatIsWrittenInPlace(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "password")
+	synctest.Test(t, func(t *testing.T) {
+		empty := func() {
+			require.NoError(t, os.WriteFile(file, nil, 0o600))
+			require.NoError(t, os.Chtimes(file, time.Now(), time.Now()))
+		}
+		empty()
+		var secret string
+		var err error
+		var reading sync.WaitGroup
+		reading.Go(func() { secret, err = broker.Secret("password", "", file) })
+		synctest.Wait()
+		require.NoError(t, os.WriteFile(file, []byte("next\n"), 0o600))
+		reading.Wait()
+		require.NoError(t, err)
+		require.Equal(t, "next", secret)
+
+		empty()
+		_, err = broker.Secret("password", "", file)
+		require.ErrorContains(t, err, "is empty")
+		began := time.Now()
+		_, err = broker.Secret("password", "", file)
+		require.ErrorContains(t, err, "is empty")
+		require.Zero(t, time.Since(began), "a file that has stayed empty must not delay each request")
+	})
 }
 
 func TestTLSNamesTheBadSetting(t *testing.T) {

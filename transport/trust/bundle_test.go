@@ -163,3 +163,52 @@ func FuzzParseBundle(f *testing.F) {
 		}
 	})
 }
+
+// Files that are written in place can be read at any length. Many of those lengths are a valid bundle with fewer keys or authorities.
+func TestUnfinishedBundleIsIgnored(t *testing.T) {
+	t.Parallel()
+	a := authority(t, "shop")
+	whole := encode(t, issue(t, a, order, time.Now(), time.Hour).bundle)
+	cert, ca, key := split(whole)
+	_, otherCA, _ := split(encode(t, issue(t, authority(t, "other"), order, time.Now(), time.Hour).bundle))
+	for name, c := range map[string]struct {
+		bundle, written string
+		files           map[string]string
+	}{
+		"file":   {"order.pem", "order.pem", map[string]string{"order.pem": whole}},
+		"folder": {".", "ca.crt", map[string]string{"tls.crt": cert + ca, "tls.key": key, "ca.crt": otherCA}},
+	} {
+		dir := t.TempDir()
+		for file, text := range c.files {
+			require.NoError(t, os.WriteFile(filepath.Join(dir, file), []byte(text), 0o600))
+		}
+		source, err := trust.File(filepath.Join(dir, c.bundle), slog.New(slog.DiscardHandler))
+		require.NoError(t, err)
+		before, text := bundleOf(t, source), c.files[c.written]
+		for length := range len(text) - 1 { // the last newline does not matter
+			require.NoError(t, os.WriteFile(filepath.Join(dir, c.written), []byte(text[:length]), 0o600))
+			require.Same(t, before, bundleOf(t, source), "%s: %d of %d bytes were used", name, length, len(text))
+		}
+		require.NoError(t, os.WriteFile(filepath.Join(dir, c.written), []byte(text), 0o600))
+		require.NotSame(t, before, bundleOf(t, source), name)
+	}
+}
+
+// Some issuers put the root into tls.crt, and always leave ca.crt empty.
+func TestBundleWithEmptyCAFileIsRenewed(t *testing.T) {
+	t.Parallel()
+	a, dir := authority(t, "shop"), t.TempDir()
+	write := func(b *trust.Bundle) {
+		cert, ca, key := split(encode(t, b))
+		for file, text := range map[string]string{"tls.crt": cert + ca, "tls.key": key, "ca.crt": ""} {
+			require.NoError(t, os.WriteFile(filepath.Join(dir, file), []byte(text), 0o600))
+			require.NoError(t, os.Chtimes(filepath.Join(dir, file), b.Until, b.Until))
+		}
+	}
+	write(issue(t, a, order, time.Now(), time.Hour).bundle)
+	source, err := trust.File(dir, slog.New(slog.DiscardHandler))
+	require.NoError(t, err)
+	renewed := issue(t, a, order, time.Now(), 2*time.Hour).bundle
+	write(renewed)
+	require.Equal(t, renewed.Until, bundleOf(t, source).Until)
+}

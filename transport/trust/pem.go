@@ -102,6 +102,23 @@ func parseBlocks(text []byte) (b pemBlocks, err error) {
 	return b, nil
 }
 
+// checkPEMIsComplete returns an error if text has no PEM block, or ends inside one. The standard library skips an unfinished block without
+// an error, so such a file would pass for a valid one with fewer certificates or keys.
+func checkPEMIsComplete(text []byte) error {
+	const begin = "-----BEGIN "
+	block, rest := pem.Decode(text)
+	if block == nil {
+		return errors.New("it has no complete PEM block")
+	}
+	for block != nil {
+		block, rest = pem.Decode(rest)
+	}
+	if bytes.Contains(rest, []byte(begin)) || len(rest) > 0 && bytes.HasPrefix([]byte(begin), rest) {
+		return errors.New("it ends inside a PEM block")
+	}
+	return nil
+}
+
 func (b pemBlocks) encode() ([]byte, error) {
 	var out bytes.Buffer
 	var err error

@@ -3,6 +3,7 @@ package trust
 import (
 	"bytes"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -81,6 +82,9 @@ type fileSource struct {
 	mu     sync.Mutex
 	cached *Bundle
 	stamp  string
+	// allowsIncomplete is true if the node has started with a file that looks unfinished, such as an empty ca.crt next to a tls.crt
+	// that includes the root. Renewed files will look the same.
+	allowsIncomplete bool
 }
 
 // File returns a Source that reads a bundle from a file, or from a folder with tls.crt, tls.key and ca.crt. The source reloads the
@@ -89,8 +93,9 @@ func File(path string, log *slog.Logger) (Source, error) {
 	f := &fileSource{path: path, log: log}
 	paths, stamp, err := f.stat()
 	var text []byte
+	var incomplete error
 	if err == nil {
-		text, err = readBundleFiles(paths)
+		text, incomplete, err = readBundleFiles(paths)
 	}
 	if err == nil {
 		f.cached, err = ParseBundle(text)
@@ -98,7 +103,7 @@ func File(path string, log *slog.Logger) (Source, error) {
 	if err != nil {
 		return nil, fmt.Errorf("bundle %s: %w", path, err)
 	}
-	f.stamp = stamp
+	f.stamp, f.allowsIncomplete = stamp, incomplete != nil
 	return f, nil
 }
 
@@ -109,14 +114,20 @@ func (f *fileSource) Bundle() (*Bundle, error) {
 	if err != nil || stamp == f.stamp {
 		return f.cached, nil // After an error the files may be in the middle of an update. The next call checks again.
 	}
-	text, err := readBundleFiles(paths)
+	text, incomplete, err := readBundleFiles(paths)
 	if err != nil {
 		return f.cached, nil
 	}
 	f.stamp = stamp
 	b, err := ParseBundle(text)
-	if err == nil && (b.Node != f.cached.Node || b.Cluster != f.cached.Cluster) {
+	switch {
+	case err != nil:
+	case incomplete != nil && !f.allowsIncomplete:
+		err = incomplete
+	case b.Node != f.cached.Node || b.Cluster != f.cached.Cluster:
 		err = fmt.Errorf("it is for node %s of cluster %s", b.Node, b.Cluster)
+	case len(paths) == 1 && f.cached.HasGossipKey() && !b.HasGossipKey(): // The file may be written only up to the gossip key.
+		err = errors.New("it has no gossip key; restart the node if that is intended")
 	}
 	if err != nil {
 		f.log.Warn("cannot use the new bundle, continuing with the old one", "bundle", f.path, "err", err, "until", f.cached.Until)
@@ -150,19 +161,23 @@ func (f *fileSource) stat() (paths []string, changeFingerprint string, err error
 	return paths, changeFingerprint, nil
 }
 
-// readBundleFiles concatenates the files to one PEM text. It wraps the content of gossipKeyFile in a PEM block.
-func readBundleFiles(paths []string) (text []byte, err error) {
+// readBundleFiles concatenates the files to one PEM text. It wraps the content of gossipKeyFile in a PEM block. incomplete
+// describes a file that another program seems to be still writing.
+func readBundleFiles(paths []string) (text []byte, incomplete, err error) {
 	for _, path := range paths {
 		one, err := os.ReadFile(path)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		if filepath.Base(path) == gossipKeyFile {
 			one = pem.EncodeToMemory(&pem.Block{Type: blockSecret, Bytes: bytes.TrimSpace(one)})
 		}
+		if err := checkPEMIsComplete(one); err != nil {
+			incomplete = fmt.Errorf("%s: %w", filepath.Base(path), err)
+		}
 		text = append(append(text, one...), '\n')
 	}
-	return text, nil
+	return text, incomplete, nil
 }
 
 // WithGossipKeys returns a Source that adds gossip encryption keys to the credentials from s. Any two nodes that share a key can read

@@ -1,8 +1,10 @@
 package web
 
 import (
+	"bytes"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -21,14 +23,14 @@ type Certificate struct {
 
 	mu        sync.Mutex
 	pair      *tls.Certificate
-	modTimes  [2]time.Time
+	versions  [2]fileVersion
 	checkedAt time.Time
 }
 
 // LoadCertificate reads the files. The results of later reloads go to log.
 func LoadCertificate(certFile, keyFile string, log *slog.Logger) (*Certificate, error) {
 	c := &Certificate{certFile: certFile, keyFile: keyFile, log: log, checkedAt: time.Now()}
-	c.modTimes = c.readModTimes()
+	c.versions = c.readVersions()
 	pair, err := tls.LoadX509KeyPair(certFile, keyFile)
 	if err != nil {
 		return nil, fmt.Errorf("read the certificate %s with the key %s: %w", certFile, keyFile, err)
@@ -56,12 +58,12 @@ func (c *Certificate) getCertificate(*tls.ClientHelloInfo) (*tls.Certificate, er
 		return c.pair, nil
 	}
 	c.checkedAt = time.Now()
-	modTimes := c.readModTimes()
-	if modTimes == c.modTimes {
+	versions := c.readVersions()
+	if versions == c.versions {
 		return c.pair, nil
 	}
-	c.modTimes = modTimes
-	pair, err := tls.LoadX509KeyPair(c.certFile, c.keyFile)
+	c.versions = versions
+	pair, err := c.readCompletePair()
 	if err != nil { // perhaps only one of the two files has been written so far
 		c.log.Warn("cannot use the new certificate, continuing with the old one", "file", c.certFile, "err", err)
 		return c.pair, nil
@@ -71,12 +73,35 @@ func (c *Certificate) getCertificate(*tls.ClientHelloInfo) (*tls.Certificate, er
 	return c.pair, nil
 }
 
-// readModTimes returns the modification times of the two files. A missing file has the zero time.
-func (c *Certificate) readModTimes() (modTimes [2]time.Time) {
+// readCompletePair fails for a chain that is only partly written. Its first certificate would match the key, but clients could not
+// verify it.
+func (c *Certificate) readCompletePair() (tls.Certificate, error) {
+	chain, err := os.ReadFile(c.certFile)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	if bytes.Count(chain, []byte("-----BEGIN CERTIFICATE-----")) > bytes.Count(chain, []byte("-----END CERTIFICATE-----")) {
+		return tls.Certificate{}, errors.New("the file ends inside a certificate")
+	}
+	key, err := os.ReadFile(c.keyFile)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	return tls.X509KeyPair(chain, key)
+}
+
+// fileVersion changes when a file is written. It has the size, because emptying a file and filling it can leave the same time.
+type fileVersion struct {
+	modTime time.Time
+	size    int64
+}
+
+// readVersions returns the versions of the two files. A missing file has the zero version.
+func (c *Certificate) readVersions() (versions [2]fileVersion) {
 	for i, path := range [...]string{c.certFile, c.keyFile} {
 		if info, err := os.Stat(path); err == nil {
-			modTimes[i] = info.ModTime()
+			versions[i] = fileVersion{info.ModTime(), info.Size()}
 		}
 	}
-	return modTimes
+	return versions
 }

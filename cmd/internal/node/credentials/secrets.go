@@ -17,6 +17,8 @@ const (
 	newSecretHint = "holon cluster secret   (it prints a new one; so does openssl rand -base64 32)"
 	// secretReloadInterval is how often a running node rereads a file with secrets.
 	secretReloadInterval = time.Second
+	// secretSettleTime is how long a changed file must keep its content before the node uses it.
+	secretSettleTime = 250 * time.Millisecond
 )
 
 // ValidateSettings checks the settings for the cluster secret and the gossip keys. Call it before the node writes anything.
@@ -55,19 +57,26 @@ func validateClusterSecret(s *settings.Settings) error {
 // value, and is not safe for concurrent use.
 //
 // It rereads the file at intervals. Checking the file's size and modification time would not do, because a new secret may change
-// neither.
+// neither. A change counts only when a second read confirms it. A file that is written in place may have just some of its secrets for
+// a moment, and dropping the others would end connections.
 //
 // If the path is empty or names a pipe, the initial value never changes. Opening a pipe again could block.
 func newSecretReloader(path, initial string) func() (string, error) {
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		path = ""
 	}
-	text, readAt := initial, time.Now()
+	text, nextReadAt := initial, time.Now().Add(secretReloadInterval)
 	var err error
+	lastRead := initial // it is empty after a failed read
 	return func() (string, error) {
-		if path != "" && time.Since(readAt) >= secretReloadInterval {
-			text, err = configs.ReadSecretFile(path)
-			readAt = time.Now()
+		if path == "" || time.Now().Before(nextReadAt) {
+			return text, err
+		}
+		content, readErr := configs.ReadSecretFile(path)
+		if content == lastRead {
+			text, err, nextReadAt = content, readErr, time.Now().Add(secretReloadInterval)
+		} else {
+			lastRead, nextReadAt = content, time.Now().Add(secretSettleTime)
 		}
 		return text, err
 	}
