@@ -3,11 +3,13 @@ package operate
 import (
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -70,7 +72,7 @@ func newClusterBundleCommand(e program.CommandEnvironment) *cobra.Command {
 				}
 				path := filepath.Join(to, file)
 				if err == nil {
-					err = formats.Replace(path, text)
+					err = writeBundle(path, text)
 				}
 				if err != nil {
 					return fmt.Errorf("cannot write the bundle of %s: %w", name, err)
@@ -89,6 +91,33 @@ func newClusterBundleCommand(e program.CommandEnvironment) *cobra.Command {
 	c.Flags().Var(&ttl, "ttl", "how long the certificates are valid")
 	c.Flags().BoolVar(&operator, "operator", false, "let operators of these nodes control other nodes, and create admins and API keys")
 	return c
+}
+
+// writeBundle writes over an earlier bundle in place. A container that mounts the file would never see a new file of the same name, and
+// its user needs the file's owner and permissions. Any other file is replaced, so that the key does not inherit loose permissions.
+func writeBundle(path string, text []byte) error {
+	f, err := os.OpenFile(path, os.O_RDWR|syscall.O_NOFOLLOW, 0)
+	if err != nil {
+		return formats.Replace(path, text)
+	}
+	if !containsBundle(f) {
+		return errors.Join(f.Close(), formats.Replace(path, text))
+	}
+	if err = f.Truncate(0); err == nil {
+		_, err = f.WriteAt(text, 0)
+	}
+	return errors.Join(err, f.Sync(), f.Close())
+}
+
+func containsBundle(f *os.File) bool {
+	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
+		return false
+	}
+	text, err := io.ReadAll(f)
+	if err == nil {
+		_, err = trust.ParseBundle(text)
+	}
+	return err == nil
 }
 
 // parseModuleList splits a list of modules at commas and spaces, and checks that each is known. The list "all" means all
