@@ -46,6 +46,7 @@ func newNode(p *processResources) *node {
 // start. If done is false, the caller may try again.
 func (n *node) run(ctx context.Context) (done bool, err error) {
 	defer func() { err = errors.Join(err, n.setupSteps.stop(ctx)) }()
+	files := newReplacedFileWatcher(n.setup.settings, n.log)
 	if stopped, err := n.start(ctx); stopped || err != nil {
 		return stopped, err
 	}
@@ -58,7 +59,7 @@ func (n *node) run(ctx context.Context) (done bool, err error) {
 		freeStartupMemory()
 	}
 	n.process.onReady(n.components)
-	fault := n.waitForStop(ctx)
+	fault := n.waitForStop(ctx, files)
 	n.process.notifyServiceManager(daemon.SdNotifyStopping)
 	if err := n.steps.stop(ctx); err != nil {
 		return true, errors.Join(n.explainModuleTakeover(ctx, fault), err)
@@ -161,12 +162,16 @@ func (n *node) claimStores(ctx context.Context) error {
 }
 
 // waitForStop blocks until the node must stop. It returns the error that caused the stop, or nil for a normal stop. Meanwhile it
-// reloads the gateway's routes on SIGHUP.
-func (n *node) waitForStop(ctx context.Context) (fault error) {
+// reloads the gateway's routes on SIGHUP, and warns about mounted files that were replaced on the host.
+func (n *node) waitForStop(ctx context.Context, files *replacedFileWatcher) (fault error) {
+	fileChecks := time.NewTicker(replacedFileCheckInterval)
+	defer fileChecks.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
+		case <-fileChecks.C:
+			files.check()
 		case <-n.process.hangUps:
 			n.components.api.Gateway.ReloadOnSignal()
 		case sig := <-n.process.signals:
