@@ -51,6 +51,8 @@ type platform struct {
 	started   int
 	running   sync.WaitGroup
 	ending    atomic.Bool
+	// secretsDir has a file for each secret that a pod has mounted, like the folder deploy/secrets under Compose.
+	secretsDir string
 	// imageEtc is the folder /etc of the image, if one was built.
 	imageEtc string
 	// hasHAProxy is set if HAProxy is the load balancer.
@@ -100,7 +102,7 @@ func newPlatform(t *testing.T, image string, templates []podTemplate) *platform 
 	_, err = rules.WriteString("host all all all trust\n")
 	require.NoError(t, errors.Join(err, rules.Chmod(0o644), rules.Close()))
 	database := postgrestest.Start(t, "listen_addresses=127.0.0.1,"+platformIP, "hba_file="+rules.Name(), "max_connections=100").Database(t)
-	pl := &platform{t: t, image: image, roots: t.TempDir(), templates: templates, secrets: map[string]string{
+	pl := &platform{t: t, image: image, roots: t.TempDir(), secretsDir: t.TempDir(), templates: templates, secrets: map[string]string{
 		"cluster-secret": string(runBinary(t, image, "cluster", "secret")),
 		"database":       strings.Replace(database, "127.0.0.1", platformIP, 1) + "?sslmode=disable\n",
 	}}

@@ -52,7 +52,7 @@ func (pl *platform) startPod(from *podTemplate) *pod {
 		err := syscall.Unshare(syscall.CLONE_NEWNET | syscall.CLONE_NEWUTS | syscall.CLONE_NEWNS)
 		thread <- syscall.Gettid()
 		if err = errors.Join(err, <-linked); err == nil {
-			err = p.enter(root, pl.image)
+			err = p.enter(root, pl.image, pl.secretsDir)
 		}
 		if started <- err; err == nil {
 			_ = p.cmd.Wait() // probe checks the exit code
@@ -74,8 +74,8 @@ func (pl *platform) createRoot(p *pod) string {
 		require.NoError(pl.t, os.CopyFS(filepath.Join(root, "etc"), os.DirFS(pl.imageEtc)))
 	}
 	for path, name := range p.secrets {
-		require.Contains(pl.t, pl.secrets, name)
-		files[path] = pl.secrets[name]
+		pl.writeSecretIfAbsent(name)
+		files[path] = "" // enter mounts the secret's file here
 	}
 	for path, text := range files {
 		require.NoError(pl.t, os.MkdirAll(filepath.Dir(filepath.Join(root, path)), 0o755))
@@ -88,10 +88,25 @@ func (pl *platform) createRoot(p *pod) string {
 	return root
 }
 
-// enter sets up the namespaces of this thread, and starts the process in them.
-func (p *pod) enter(root, image string) error {
+// writeSecretIfAbsent creates a secret's file in secretsDir. It keeps an existing file, which the test may have changed.
+func (pl *platform) writeSecretIfAbsent(name string) {
+	pl.t.Helper()
+	require.Contains(pl.t, pl.secrets, name)
+	path := filepath.Join(pl.secretsDir, name)
+	if _, err := os.Stat(path); err != nil {
+		require.NoError(pl.t, os.WriteFile(path, []byte(pl.secrets[name]), 0o644))
+	}
+}
+
+// enter sets up the namespaces of this thread, and starts the process in them. It mounts the file of each secret, as Compose does.
+func (p *pod) enter(root, image, secretsDir string) error {
 	if err := syscall.Mount("", "/", "", syscall.MS_REC|syscall.MS_PRIVATE, ""); err != nil {
 		return fmt.Errorf("keep mounts from other namespaces: %w", err)
+	}
+	for path, name := range p.secrets {
+		if err := syscall.Mount(filepath.Join(secretsDir, name), filepath.Join(root, path), "", syscall.MS_BIND, ""); err != nil {
+			return fmt.Errorf("mount the secret %s: %w", name, err)
+		}
 	}
 	if err := errors.Join(
 		syscall.Mount(image, filepath.Join(root, filepath.Base(image)), "", syscall.MS_BIND, ""),
