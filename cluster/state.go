@@ -11,7 +11,8 @@ const (
 	Ready State = 1
 	// Draining means that the node or module is about to stop. It still serves, but callers choose it last.
 	Draining State = 2
-	// Failing means that a module's own health checks fail. It still serves, but callers choose it last. Nodes never have this state.
+	// Failing means that a module's own health checks fail, or that a later release has locked it out of its database. It still serves, but
+	// callers choose it last. Nodes never have this state.
 	Failing State = 3
 )
 

@@ -18,8 +18,12 @@ import (
 
 // ReadinessErrors returns the reasons why the node is not ready, by module. The key "node" is for the node as a whole. The map is empty if the
 // node is ready.
+//
+// A load balancer acts on that result, but other nodes do not see it. So ReadinessErrors also announces the modules that a later release has
+// locked out.
 func (s *State) ReadinessErrors(ctx context.Context) map[string]error {
 	faults := s.Host.Check(ctx)
+	s.announceLockouts(faults)
 	if !s.ready.Load() {
 		faults["node"] = errors.New("the node is " + s.CurrentStep())
 	} else if since := s.DrainingSince(); !since.IsZero() {

@@ -2,6 +2,7 @@ package lifecycle
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -11,6 +12,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/settings"
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/storage"
 	"holon/transport/adapter"
 	"holon/transport/wake"
 )
@@ -113,6 +115,23 @@ func (s *State) AnnounceReady(context.Context) error {
 // announceHealth announces the new result of a module's health check to the cluster. fault is nil if the module is healthy.
 func (s *State) announceHealth(module string, fault error) {
 	s.announceModuleState(module, func() cluster.State { return moduleStateForHealth(fault) })
+}
+
+// announceLockouts announces a module as failing while a later release keeps it from writing, so that callers prefer that release's
+// replicas. Other faults of a database concern all replicas alike. faults is the result of ModuleHost.Check.
+func (s *State) announceLockouts(faults map[string]error) {
+	if !s.ready.Load() {
+		return
+	}
+	for _, m := range s.Cluster.View().Self.Modules {
+		_, isLockedOut := errors.AsType[*storage.NewerStoreError](faults[m.Name])
+		switch {
+		case isLockedOut && m.State == cluster.Ready:
+			s.announceHealth(m.Name, faults[m.Name])
+		case faults[m.Name] == nil && m.State == cluster.Failing: // the later release has given up before its migration
+			s.AnnounceModule(m.Name, true)
+		}
+	}
 }
 
 // AnnounceModule announces to the cluster that a module is unavailable during a restart or move, or that it is serving again.
