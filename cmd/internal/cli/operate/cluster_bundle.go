@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -103,10 +104,21 @@ func writeBundle(path string, text []byte) error {
 	if !containsBundle(f) {
 		return errors.Join(f.Close(), formats.Replace(path, text))
 	}
-	if err = f.Truncate(0); err == nil {
-		_, err = f.WriteAt(text, 0)
+	return errors.Join(overwrite(f, text), f.Sync(), f.Close())
+}
+
+// overwrite replaces a file's content with one write, and never leaves it empty, so that a kill or a full disk does not lose a valid
+// bundle. Blank lines cover the end of a longer text until it is cut off.
+func overwrite(f *os.File, text []byte) error {
+	info, err := f.Stat()
+	if err != nil {
+		return err
 	}
-	return errors.Join(err, f.Sync(), f.Close())
+	padding := bytes.Repeat([]byte("\n"), max(int(info.Size())-len(text), 0))
+	if _, err := f.WriteAt(slices.Concat(text, padding), 0); err != nil {
+		return err
+	}
+	return f.Truncate(int64(len(text)))
 }
 
 func containsBundle(f *os.File) bool {

@@ -17,8 +17,8 @@ const (
 	newSecretHint = "holon cluster secret   (it prints a new one; so does openssl rand -base64 32)"
 	// secretReloadInterval is how often a running node rereads a file with secrets.
 	secretReloadInterval = time.Second
-	// secretSettleTime is how long a changed file must keep its content before the node uses it.
-	secretSettleTime = 250 * time.Millisecond
+	// secretConfirmDelay is how long a changed file must keep its content before the node uses it.
+	secretConfirmDelay = 250 * time.Millisecond
 )
 
 // ValidateSettings checks the settings for the cluster secret and the gossip keys. Call it before the node writes anything.
@@ -76,7 +76,7 @@ func newSecretReloader(path, initial string) func() (string, error) {
 		if content == lastRead {
 			text, err, nextReadAt = content, readErr, time.Now().Add(secretReloadInterval)
 		} else {
-			lastRead, nextReadAt = content, time.Now().Add(secretSettleTime)
+			lastRead, nextReadAt = content, time.Now().Add(secretConfirmDelay)
 		}
 		return text, err
 	}
