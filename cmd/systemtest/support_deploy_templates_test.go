@@ -167,7 +167,9 @@ func composeTemplates(t *testing.T, file string) (all []podTemplate) {
 		p := podTemplate{name: name, args: s.Command, secrets: make(map[string]string), names: append(s.Networks.Default.Aliases, name),
 			readyAt: ":" + probe[2] + probe[1], period: time.Second, threshold: 2, grace: s.Grace, env: imageVariables(t, filepath.Dir(file))}
 		for variable, value := range s.Environment {
-			p.env = append(p.env, variable+"="+value)
+			if value != "" { // Compose takes such a variable from the shell
+				p.env = append(p.env, variable+"="+value)
+			}
 		}
 		for _, secret := range s.Secrets {
 			p.secrets["/run/secrets/"+secret] = secret

@@ -19,7 +19,10 @@ x-replica: &replica
 services:
   holon:
     <<: *replica
-    build: {context: "../../..", dockerfile: "configs/examples/deploy/Dockerfile"}
+    build:
+      context: "../../.."
+      dockerfile: "configs/examples/deploy/Dockerfile"
+      labels: ["com.docker.compose.project=${COMPOSE_PROJECT_NAME}"] # update.sh needs this label, which Compose 2.37 and 2.38 leave out
     command: [run, --listen, auto, --join, holon-peers]
     scale: 3
     environment:

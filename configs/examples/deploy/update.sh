@@ -172,7 +172,8 @@ warn_of_pending_edits() {
 
 has_proxy() { printf '%s\n' "$config" | grep -q '^  proxy:'; }
 proxy_runs() { docker inspect -f '{{.State.Status}}' "$(container_of proxy)" | grep -qx running; }
-proxy_answers() { ! has_proxy || docker exec "$(container_of proxy)" wget -qO /dev/null http://127.0.0.1:8080/health 2> /dev/null; }
+# Compose may have given the container the host's http_proxy, which -Y turns off.
+proxy_answers() { ! has_proxy || docker exec "$(container_of proxy)" wget -Y off -qO /dev/null http://127.0.0.1:8080/health 2> /dev/null; }
 fail_for_proxy() {
   docker logs --tail 30 "$(container_of proxy)" >&2
   fail "$@"
@@ -189,7 +190,7 @@ revive_proxy() {
 # warn_of_unread_files names the files that have changed since the proxy has read them.
 warn_of_unread_files() {
   has_proxy || return 0
-  touch -d "$(docker inspect -f '{{.State.StartedAt}}' "$(container_of proxy)")" .update-proxy-start || return 0
+  touch -d "$(docker inspect -f '{{.State.StartedAt}}' "$(container_of proxy)")" .update-proxy-start 2> /dev/null || return 0
   find haproxy.cfg secrets/tls.pem -newer .update-proxy-start 2> /dev/null | while read -r file; do
     warn "$file has changed since the proxy has started. To apply it, $(recreate_hint proxy)"
   done
@@ -287,7 +288,7 @@ check_service() {
     return
   fi
   printf '%s\n' "$verdict"
-  ! echo "$verdict" | grep -q '^older nodes:' || stops_old=true
+  ! echo "$verdict" | grep -q '^older nodes:' || can_go_back=false
   $is_safe || passes=false
 }
 
@@ -301,10 +302,10 @@ $services
 END
   [ -n "$old" ] || return 0
   if ! $passes; then
-    goes_back || fail "the check has failed; its result is above" "correct the cause, or run this command again with --accept NAME"
+    goes_back || fail "the check has failed; its result is above" "correct the cause, or run this command again with --accept NAME or --no-check"
     warn "going back although the check has failed"
   fi
-  if $stops_old; then
+  if ! $can_go_back; then
     warn "this release breaks the running one. In 10 s the old replicas begin to respond with 503, until the new ones have migrated \
 the data. To cancel, press Ctrl-C now; afterwards you cannot count on going back"
     sleep 10
@@ -329,16 +330,39 @@ finish() {
   read_replicas
   surplus=$(others)
   if [ -n "$surplus" ]; then
-    are_serving $(kept) || return 0
+    are_serving $(kept) || { restart_surplus; return; }
+    : > "$journal.stopping"
     docker stop $surplus > /dev/null
-    if ! are_serving $(kept); then # a migration has just run, or the proxy has reached only the others
-      docker start $surplus > /dev/null
-      retry 15 proxy_answers || true
-      return
-    fi
+    are_serving $(kept) || { restart_surplus; return; } # a migration has just run, or the proxy has reached only the others
     docker rm -v $surplus > /dev/null
   fi
-  rm "$journal"
+  rm -f "$journal.stopping" "$journal.new" "$journal"
+}
+
+# restart_surplus starts the replicas that finish has begun to stop.
+restart_surplus() {
+  [ -f "$journal.stopping" ] || return 0
+  for id in $surplus; do is_ready "$id" || docker stop "$id" > /dev/null; done # an interrupted stop may still be under way
+  docker start $surplus > /dev/null
+  rm "$journal.stopping"
+  retry 15 proxy_answers || true
+}
+
+# keep_new decides for the new replicas. $journal.new has the image that becomes the previous one, or "none", and then those replicas.
+keep_new() {
+  read -r next_previous next_kept < "$journal.new"
+  [ "$next_previous" = none ] || name_image "$next_previous" "$project:previous"
+  keep $next_kept
+  rm "$journal.new"
+}
+
+# resume undoes an earlier update that has left its journal. If only its new replicas serve, resume completes it instead.
+resume() {
+  finish
+  if [ -f "$journal" ] && [ -f "$journal.new" ] && are_serving $(cut -d' ' -f2- "$journal.new"); then
+    keep_new
+    finish
+  fi
 }
 
 # describe_service prints which version serves, and gives its image the name with which Compose adds replicas.
@@ -362,6 +386,7 @@ give_up() {
   trap : INT TERM HUP PIPE
   set +e
   (set -e; finish)
+  [ ! -f "$journal.stopping" ] || (set -e; finish) # it was interrupted while it may have stopped the only replicas that serve
   [ ! -f "$journal" ] || remedy="no replica was removed; $remedy"
   state=$(set -e; describe_service)
   rm .update-lock
@@ -381,12 +406,16 @@ if owner=$(readlink .update-lock) && ! kill -0 "$owner" 2> /dev/null && [ ! -d "
 ln -s $$ .update-lock || fail "another update runs as process $owner" "wait for it; if it does not run, remove $PWD/.update-lock"
 trap give_up EXIT
 
-finish # an earlier update may have left its journal
+adopt_images
+resume
 read_replicas
 old=$(all_replicas)
 ready=$(ready_replicas)
-# The incumbents stand for the release that runs. If both sets of an earlier update have stayed, this update replaces them all.
-if [ -f "$journal" ]; then has_both_sets=true incumbents="$ready $(kept)"; else has_both_sets=false incumbents="$ready $old"; fi
+# The first of the incumbents has the release that runs. If both sets of an earlier update have stayed, this update replaces them all.
+has_both_sets=false incumbents="$ready $old"
+if [ -f "$journal" ]; then
+  has_both_sets=true incumbents="$(echo "$ready" | grep -xFf "$journal" || true) $ready $(kept)"
+fi
 old_image=$(image_of $incumbents)
 
 choose_layout
@@ -395,15 +424,15 @@ check_overrides
 read_services
 plan_scales
 
-adopt_images
 name_image "$old_image" "$project:before-update" # Docker may drop an image that the build leaves without a name
 if [ -n "$target" ]; then select_image; else build_image; fi
 
 [ ! -O haproxy.cfg ] || chmod a+r haproxy.cfg # HAProxy runs as another user
-[ -z "$supporting" ] || compose up -d --no-deps --no-recreate $supporting
-stops_old=false
+[ -z "$supporting" ] || compose up -d --no-deps --no-recreate $supporting ||
+  fail "a supporting service does not start" "correct that; $(recreate_hint SERVICE); then run this command again"
+can_go_back=true
 check_connections
-$skips_check || check_release
+if $skips_check; then can_go_back=false; else check_release; fi
 revive_proxy
 
 keep $old
@@ -411,18 +440,20 @@ compose up -d --no-build --no-deps --no-recreate $scales
 read_replicas
 new=$(others)
 [ "$(echo "$new" | grep -c .)" = "$wanted" ] || fail "Compose has not created $wanted new replicas"
+previous=$(release_before)
+former_previous=$(image_id "$project:previous")
+# The way back renames the previous image only at its end. Otherwise a second run of an interrupted one would go forward again.
+if [ "$target" = previous ]; then echo none $new; else echo "${previous:-none}" $new; fi > "$journal.new"
+
 echo "waiting for $wanted replicas of version $version"
 await_health
 sleep 3 # other containers need this long to notice the new replicas
 await_health
 retry 15 proxy_answers ||
   fail_for_proxy "the proxy does not answer; its log is above" "correct that; $(recreate_hint proxy); then run this command again"
-
 [ -z "$target" ] || version=$(version_of $new | grep .)
-previous=$(release_before)
-former_previous=$(image_id "$project:previous")
-[ "$target" = previous ] || name_image "$previous" "$project:previous"
-keep $new
+
+keep_new
 finish
 if [ -f "$journal" ]; then
   keep $old
@@ -430,14 +461,14 @@ if [ -f "$journal" ]; then
   fail "the new replicas do not serve without the old ones"
 fi
 outcome='the update has finished' remedy='nothing is left to do'
-# Only now may this name change. Otherwise a second run of an interrupted "--to previous" would go forward again.
 [ "$target" != previous ] || name_image "$previous" "$project:previous"
 
 remove_old_images
 warn_of_pending_edits
 warn_of_unread_files
-way_back="; to go back: sh $0 --to previous"
-case $(image_id "$project:previous") in '' | "$(image_id "$project")") way_back='' ;; esac
-if $stops_old || $has_both_sets; then way_back=''; fi # a migration may have barred the way
 trap 'rm .update-lock' EXIT
-echo "version $version runs$way_back"
+if [ -n "$previous" ] && $can_go_back && ! $has_both_sets; then
+  echo "version $version runs; to go back: sh $0 --to previous"
+else
+  echo "version $version runs"
+fi

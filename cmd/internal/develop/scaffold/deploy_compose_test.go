@@ -39,7 +39,11 @@ func TestComposeAcceptsTheFiles(t *testing.T) {
 		for _, file := range []string{"compose.yaml", "compose.split.yaml"} {
 			var project struct {
 				Services map[string]struct {
-					Build   *struct{ Context, Dockerfile string }
+					Image string
+					Build *struct {
+						Context, Dockerfile string
+						Labels              map[string]string
+					}
 					Volumes []struct{ Type, Source string }
 				}
 				Secrets map[string]struct{ File string }
@@ -50,6 +54,7 @@ func TestComposeAcceptsTheFiles(t *testing.T) {
 			for _, s := range project.Services {
 				if s.Build != nil {
 					builds++
+					require.Equal(t, map[string]string{"com.docker.compose.project": s.Image}, s.Build.Labels)
 					require.FileExists(t, filepath.Join(s.Build.Context, "go.mod"))
 					require.FileExists(t, filepath.Join(s.Build.Context, s.Build.Dockerfile))
 				}

@@ -129,18 +129,54 @@ func TestUpdateEndsAfterABreakingMigration(t *testing.T) {
 	}
 }
 
-func TestSecondCtrlCStillEndsWithTheLastLine(t *testing.T) {
+// The second Ctrl-C comes while the script stops the new replicas, which have just run their breaking migration.
+func TestSecondCtrlCLeavesNoServingReplicaStopped(t *testing.T) {
+	testenv.Deep(t)
 	d := startDeployment(t)
-	d.setRelease("v2")
+	d.setRelease("v2", breaks)
+	signals := 0
 	d.intercept = func(c dockertest.Call, run func() error) error {
-		if slices.Contains(c.Args, "--scale") || c.Args[1] == "stop" {
-			return errors.Join(run(), c.Signal(syscall.SIGINT))
+		isDue := slices.Contains(c.Args, "--scale") || c.Args[1] == "stop"
+		if !isDue || signals == 2 {
+			return run()
+		}
+		signals++
+		d.host.Sleep(startupTime)
+		return errors.Join(run(), c.Signal(syscall.SIGINT))
+	}
+	r := d.update()
+	require.Contains(t, r.lastLine(), "3 of 6 replicas serve version "+d.versionOf("v2"), r.output)
+}
+
+// PostgreSQL has connections for two sets of eight replicas, but not for a third.
+func TestLargeUpdateResumesAfterABreakingMigration(t *testing.T) {
+	testenv.Deep(t)
+	d := newDeployment(t)
+	d.write("compose.override.yaml", "services: {shop: {scale: 8}}")
+	d.setRelease("v1")
+	d.requireUpdate(map[string]int{"shop v1": 8})
+	d.setRelease("v2", breaks)
+	d.signalWhen(syscall.SIGINT, d.hasMigrated)
+	require.Contains(t, d.update().lastLine(), "8 of 16 replicas serve")
+	d.requireUpdate(map[string]int{"shop v2": 8})
+}
+
+// An old replica is broken, so that failed updates are not undone.
+func TestPreviousIsNoReleaseThatHasFailed(t *testing.T) {
+	testenv.Deep(t)
+	d := startDeployment(t)
+	processOf(d.containers("shop")[0]).exits = true
+	d.setRelease("v2")
+	d.intercept = func(_ dockertest.Call, run func() error) error {
+		if replicas := d.containers("shop"); len(replicas) == 6 {
+			processOf(replicas[3]).exits = true
+			d.host.Sleep(startupTime)
 		}
 		return run()
 	}
-	r := d.update()
-	require.Contains(t, r.lastLine(), "3 of 6 replicas serve version "+d.versionOf("v1"), r.output)
-	d.requireUpdate(allInOneOf("v2"))
+	require.Contains(t, d.update().lastLine(), "4 of 6 replicas serve")
+	d.deploy("v3")
+	require.Equal(t, "v1", d.releaseNamed("shop:previous"))
 }
 
 func TestUpdateFailsWithADeadProxy(t *testing.T) {
@@ -152,6 +188,13 @@ func TestUpdateFailsWithADeadProxy(t *testing.T) {
 	require.Contains(t, r.output, "the log of proxy")
 	require.Contains(t, r.lastLine(), "no replica serves")
 	d.edit("haproxy.cfg", "mistake", "global")
+	d.intercept = func(c dockertest.Call, run func() error) error {
+		if slices.Contains(c.Args, "proxy") {
+			return errors.New("port is already allocated")
+		}
+		return run()
+	}
+	require.Contains(t, d.update().lastLine(), "--force-recreate SERVICE")
 	d.deploy("v1")
 
 	// The proxy dies while the new replicas start.
@@ -169,12 +212,24 @@ func TestUpdateFailsWithADeadProxy(t *testing.T) {
 }
 
 func TestUpdateKeepsOldReplicasThatAloneAreReachable(t *testing.T) {
+	testenv.Deep(t)
 	d := startDeployment(t)
 	d.deploy("v2")
 	d.setRelease("v3", unreachable)
 	d.requireRefusal("the new replicas do not serve without the old ones")
 	require.True(t, d.isServing())
 	require.Equal(t, "v1", d.releaseNamed("shop:previous"))
+
+	for _, s := range []syscall.Signal{syscall.SIGINT, syscall.SIGKILL} {
+		d.signalWhen(s, isCommand("stop"))
+		d.update()
+		if s == syscall.SIGKILL {
+			d.update("--to", "unknown")
+		}
+		require.True(t, d.isServing(), s)
+		d.deploy("v2")
+		d.setRelease("v3", unreachable)
+	}
 }
 
 func TestUpdateWarnsOfEditsThatItDoesNotApply(t *testing.T) {

@@ -96,6 +96,9 @@ func TestUpdateTakesOverFromRelease05(t *testing.T) {
 
 	staging.regenerate()
 	staging.setRelease("s3")
+	staging.write("compose.override.yml", "")
+	require.Contains(t, staging.update().output, "would be ignored") // a refused run must not keep the next from renaming the images
+	staging.run("rm deploy/compose.override.yml")
 	require.NotContains(t, staging.requireUpdate(splitOf("s3")).output, "warning")
 	staging.requireUpdate(splitOf("s2"), "--to", "previous")
 	require.Len(t, staging.imageNames("staging:2"), 3)

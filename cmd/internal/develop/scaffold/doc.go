@@ -8,6 +8,7 @@
 //     program's list of modules.
 //   - deploy.go renders templates/new-deploy. deploy_layout.go computes the replicas, secrets and connection pools for these
 //     templates, and deploy_dockerfile.go the inputs of the Docker build. deploy_source.go finds what the program needs of its machine.
+//     The package dockertest stands in for Docker in the tests of update.sh.
 //
 // # The copy of holon
 //
@@ -21,7 +22,8 @@
 // # The deployment files
 //
 // The deployment files are generated as plain YAML. The deployments, secrets and connection pools follow from the program's modules,
-// and a team can read and change the result. The cost is that --force overwrites such changes, and that there is no Helm chart.
+// and a team can read and change the result. The cost is that --force overwrites such changes unless they are in an override file, and that
+// there is no Helm chart. Each layout has its own override file, because Compose rejects an override of a service that a layout lacks.
 //
 // The Compose file puts HAProxy in front of the nodes, at the cost of one more container. HAProxy follows DNS and /readyz, so that
 // "docker compose up --scale" works.
