@@ -25,6 +25,8 @@ type deployment struct {
 	// root has go.mod. project is the Compose project that the test expects the files to name.
 	root, project string
 	env           []string
+	// modules replace those of shop when the files are generated again.
+	modules []ModuleRequirements
 	// intercept, if set, gets each command of the next script.
 	intercept func(c dockertest.Call, run func() error) error
 }
@@ -86,7 +88,10 @@ func (d *deployment) useFilesOf05() {
 // regenerate does what "new deploy --force" does.
 func (d *deployment) regenerate() {
 	d.t.Helper()
-	options := testDeployOptions(d.t, "shop", testPrograms()["shop"])
+	if d.modules == nil {
+		d.modules = testPrograms()["shop"]
+	}
+	options := testDeployOptions(d.t, "shop", d.modules)
 	options.ProgramDir, options.OutputDir, options.Force = d.root, filepath.Join(d.root, "deploy"), true
 	_, err := WriteDeployFiles(d.t.Context(), options)
 	require.NoError(d.t, err)

@@ -353,3 +353,19 @@ func breakStep(d *deployment, step int, sent syscall.Signal, kind string) bool {
 	}
 	return commands >= step
 }
+
+func TestUpdateOfAProgramWithoutGatewayOrDatabase(t *testing.T) {
+	for _, program := range []string{"pages", "postgres"} {
+		t.Run(program, func(t *testing.T) {
+			testenv.Deep(t)
+			d := newDeployment(t)
+			d.modules = testPrograms()[program]
+			d.regenerate()
+			d.deploy("v1")
+			d.deploy("v2")
+			d.setRelease("v3", exits)
+			require.Contains(t, d.requireRefusal("a new replica has exited").lastLine(), "3 of 3 replicas serve")
+			d.requireUpdate(allInOneOf("v1"), "--to", "previous")
+		})
+	}
+}

@@ -1,0 +1,39 @@
+package lifecycle
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cluster"
+	"holon/cluster/clustertest"
+	"holon/modules/storage"
+	"holon/transport/adapter"
+)
+
+func TestLockedOutModuleIsAnnouncedAsFailing(t *testing.T) {
+	t.Parallel()
+	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
+		node := f.Add(nil)
+		s := &State{Cluster: node.Cluster, Handlers: new(adapter.Adapter)}
+		s.ready.Store(true)
+		stateAfter := func(fault error) cluster.State {
+			synctest.Wait()
+			s.announceLockouts(map[string]error{"work": fault})
+			synctest.Wait()
+			m, _ := node.View().Self.Module("work")
+			return m.State
+		}
+		lockedOut := fmt.Errorf("renew the lease: %w", new(storage.NewerStoreError))
+		s.AnnounceModule("work", true)
+		require.Equal(t, cluster.Ready, stateAfter(errors.New("the server is down")))
+		require.Equal(t, cluster.Failing, stateAfter(lockedOut))
+		require.Equal(t, cluster.Ready, stateAfter(nil))
+
+		s.AnnounceModule("work", false)
+		require.Equal(t, cluster.Starting, stateAfter(lockedOut), "a module that restarts must get no calls at all")
+	})
+}
