@@ -348,7 +348,7 @@ restart_surplus() {
   retry 15 proxy_answers || true
 }
 
-# keep_new decides for the new replicas. $journal.new has the image that becomes the previous one, or "none", and then those replicas.
+# keep_new puts the new replicas into the journal. $journal.new has the image that becomes the previous one, or "none", and then those replicas.
 keep_new() {
   read -r next_previous next_kept < "$journal.new"
   [ "$next_previous" = none ] || name_image "$next_previous" "$project:previous"

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
-	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -21,9 +21,9 @@ func TestLockedOutModuleIsAnnouncedAsFailing(t *testing.T) {
 		s := &State{Cluster: node.Cluster, Handlers: new(adapter.Adapter)}
 		s.ready.Store(true)
 		stateAfter := func(fault error) cluster.State {
-			synctest.Wait()
+			<-time.After(time.Second) // the view follows with a delay; this clock is synctest's
 			s.announceLockouts(map[string]error{"work": fault})
-			synctest.Wait()
+			<-time.After(time.Second)
 			m, _ := node.View().Self.Module("work")
 			return m.State
 		}
