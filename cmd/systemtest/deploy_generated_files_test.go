@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -200,7 +201,8 @@ outlets: {crm: {topics: order.created, webhook: {url: "https://example.com/open-
 	require.Contains(t, files["kubernetes/split/deployment-order.yaml"], "HOLON_OUTLETS_CRM_WEBHOOK_URL_FILE")
 
 	steps := dockerfileSteps(t, filepath.Join(root, "deploy"), "RUN")
-	export := strings.NewReplacer("go run -trimpath ./cmd/holon", name, "/out/etc/holon/holon.yaml", "copy").Replace(steps[len(steps)-1])
+	export := steps[slices.IndexFunc(steps, func(step string) bool { return strings.Contains(step, "config export") })]
+	export = strings.NewReplacer("go run -trimpath ./cmd/holon", name, "/out/etc/holon/holon.yaml", "copy").Replace(export)
 	out, _ = execInDir(t, root, nil, "sh", "-ec", export+"; cat copy")
 	require.JSONEq(t, `{"backup": {}, "gateway": {"acme": {}, "routes": [{"name": "cmd", "path": "/usr", "upstreams": [{"url": "http://localhost:3000"}]}]},
 		"user": {"sign_up_closed": "true", "mail": {"username": "***"}},

@@ -13,7 +13,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"golang.org/x/tools/txtar"
 
 	"holon/cmd/internal/develop/scaffold/dockertest"
 )
@@ -71,16 +70,14 @@ func (d *deployment) edit(name, old, replacement string) {
 // setRelease changes the program's source.
 func (d *deployment) setRelease(words ...string) { d.write("../release", strings.Join(words, " ")) }
 
-// useFilesOf05 replaces the deploy files with those of holon 0.5.
+// useFilesOf05 replaces the deploy files with those that holon 0.5 (4b84bff) writes for shop.
 func (d *deployment) useFilesOf05() {
 	d.t.Helper()
-	archive, err := txtar.ParseFile("testdata/deploy-0.5.txtar")
-	require.NoError(d.t, err)
 	for _, name := range []string{"compose.override.yaml", "compose.split.override.yaml"} {
 		require.NoError(d.t, os.RemoveAll(filepath.Join(d.root, "deploy", name)))
 	}
-	for _, f := range archive.Files {
-		d.write(f.Name, string(f.Data))
+	for _, name := range []string{"update.sh", "compose.yaml", "compose.split.yaml"} {
+		d.write(name, readText(d.t, "testdata/deploy-0.5", name))
 	}
 	d.write("Dockerfile", "# it writes no digest\n")
 }
