@@ -219,9 +219,11 @@ func (c *Cluster) UncertifiedNodes() []string {
 	return c.roster.peersWithoutSharedKey(c.params.Trust.HasGossipKey)
 }
 
-// SetState changes the state of this node and gossips it in the background. Call Announce to wait until the change was sent.
+// SetState changes the state of this node and gossips it in the background. Call Announce to wait until the change was sent. This node's
+// own View has the new state when SetState returns.
 func (c *Cluster) SetState(s State) {
 	c.roster.editOwnRecord(func(r *nodeRecord) { r.state = knownStateOrStarting(s) })
+	c.views.publish(time.Now())
 	c.announcer.announce()
 }
 

@@ -21,6 +21,17 @@ func hasNodes(n int) func(*cluster.View) bool {
 // next push/pull, which happens every ten seconds.
 const fullViewTimeout = 20 * time.Second
 
+// A node that has become ready must not list itself as starting, however soon it is asked.
+func TestOwnViewHasNewStateAtOnce(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
+		n := f.Start(1)[0]
+		for _, state := range []cluster.State{cluster.Draining, cluster.Ready} {
+			n.SetState(state)
+			require.Equal(t, state, n.View().Self.State)
+		}
+	})
+}
+
 // TestFleet checks how quickly all nodes of a fleet notice a change of one node.
 func TestFleet(t *testing.T) {
 	for _, size := range []int{5, 30, 100} {

@@ -18,7 +18,10 @@ type viewPublisher struct {
 	homes *moduleLocationTable
 	lost  *lostPeers
 	feed  *viewFeed
-	stale vanishedPeers
+
+	// publishMu keeps the views in order, and guards stale.
+	publishMu sync.Mutex
+	stale     vanishedPeers
 
 	mu         sync.Mutex
 	instancers map[string]*instancer
@@ -38,6 +41,8 @@ func (p *viewPublisher) run(ctx context.Context) {
 // publish builds a snapshot of the cluster and sends it to the watchers. It returns how soon the snapshot must be rebuilt even if
 // nothing changes.
 func (p *viewPublisher) publish(now time.Time) time.Duration {
+	p.publishMu.Lock()
+	defer p.publishMu.Unlock()
 	before, v := p.feed.view(), p.roster.view()
 	expires := p.stale.addToView(before, v, now, p.params.MaxStale)
 	p.lost.update(before, v, now)
