@@ -18,6 +18,7 @@ import (
 	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 	"holon/modules/storage/eventlog"
+	"holon/modules/storage/internal/presence"
 	"holon/modules/storage/move"
 	"holon/modules/storage/postgres"
 	"holon/modules/storage/postgres/postgrestest"
@@ -327,6 +328,27 @@ func TestInterruptedCopy(t *testing.T) {
 		require.NotEmpty(t, r.Tables)
 	}
 	require.Equal(t, want, rows(t, filepath.Join(dir, "order.db")))
+}
+
+// A copy that is killed while it migrates the schema leaves its lease behind. That lease must not pass for a node's afterwards.
+func TestLeaseOfAKilledCopy(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	dir, server := t.TempDir(), database(t)
+	open(t, dir, nil).close(t)
+	crash := errors.New("crash")
+	_, err := copyTableToPostgres.run(t, dir, server, func(string) error { return crash })
+	require.ErrorIs(t, err, crash)
+	db := server.Database.Open(postgres.SessionOptions{Schema: "order", Loose: true}, 1)
+	defer func() { require.NoError(t, db.Close()) }()
+	_, err = db.ExecContext(t.Context(), `INSERT INTO "order".holon_nodes VALUES ('killed copy', '', '', now() + interval '50 seconds')`)
+	require.NoError(t, err)
+
+	_, err = copyTableToPostgres.run(t, dir, server, nil)
+	require.NoError(t, err)
+	nodes, err := presence.NodesUsingSchema(t.Context(), db, "order")
+	require.NoError(t, err)
+	require.Empty(t, nodes)
 }
 
 // PostgreSQL crashes in the middle of a copy, in both directions. When it is back, the same copy succeeds.

@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"strings"
 
+	"holon/modules/storage/internal/presence"
 	"holon/modules/storage/internal/sqlconn"
 	"holon/modules/storage/internal/store"
 )
@@ -58,6 +59,10 @@ func CompleteCopy(ctx context.Context, tx sqlconn.DBTX, module, storeID string) 
 	}
 	if n, err := done.RowsAffected(); err != nil || n != 1 {
 		return errors.Join(err, errors.New("another copy has been made there meanwhile"))
+	}
+	// No node has had the schema open yet. So a lease is that of a killed copy, which would otherwise count as a running node.
+	if _, err := tx.ExecContext(ctx, `DELETE FROM `+presence.Table); err != nil {
+		return fmt.Errorf("remove the leases of interrupted copies: %w", err)
 	}
 	return nil
 }
