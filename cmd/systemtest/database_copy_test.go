@@ -48,7 +48,7 @@ func TestDatabaseCopy(t *testing.T) {
 
 	killCopy(t, dir, url)
 	out := try(exit.OK, dir, url)
-	require.Regexp(t, `order +orders +\d+ +[0-9a-f]{16}\n`, out)
+	require.Regexp(t, `user +accounts +3 +[0-9a-f]{16}\n`, out)
 	require.Contains(t, out, "next: holon run --data-dir "+dir+" --database "+url)
 	require.Contains(t, out, "lower(a) LIKE lower(b)")
 	alone := launch(t, dir)
@@ -60,7 +60,7 @@ func TestDatabaseCopy(t *testing.T) {
 	require.Contains(t, try(exit.InUse, url, dir), "a running node uses the data of module order")
 	node.Stop()
 	killCopy(t, url, dir)
-	require.Contains(t, try(exit.OK, url, dir), "the server has the data from before in the schemas order_replaced_")
+	require.Regexp(t, `the server has the data from before in the schemas (order_replaced_\w+, )?user_replaced_`, try(exit.OK, url, dir))
 	shared := launch(t, dir, "--database", url)
 	require.Equal(t, exit.Config, shared.Wait())
 	shared.AwaitOutput("→ start the node without --database")
@@ -70,10 +70,11 @@ func TestDatabaseCopy(t *testing.T) {
 	require.Contains(t, try(exit.Failed, url, t.TempDir()), "has no data of order, user")
 }
 
-// killCopy starts holon db copy and kills it while it copies.
+// killCopy starts holon db copy for module order, and kills it when it has begun to copy. On a busy machine the kill comes at any later
+// step, or after the end. So only module user is certain to be left for the next copy.
 func killCopy(t *testing.T, from, to string) {
 	t.Helper()
-	c := exec.CommandContext(t.Context(), binary, "db", "copy", "--from", from, "--to", to, "--config", "none")
+	c := exec.CommandContext(t.Context(), binary, "db", "copy", "--from", from, "--to", to, "--only", "order", "--config", "none")
 	c.Env = nodetest.CleanEnv()
 	stderr, err := c.StderrPipe()
 	require.NoError(t, err)
@@ -82,5 +83,8 @@ func killCopy(t *testing.T, from, to string) {
 	for lines.Scan() && !strings.HasPrefix(lines.Text(), "copying ") {
 	}
 	require.NoError(t, c.Process.Kill())
-	require.Error(t, c.Wait())
+	if err := c.Wait(); err != nil {
+		require.EqualError(t, err, "signal: killed")
+	}
+	require.Equal(t, "copying order", lines.Text())
 }

@@ -26,8 +26,8 @@ func startSplit(t *testing.T, dir string) *splitCluster {
 	s := &splitCluster{t: t, dir: dir}
 	s.gateway = start(t, dir, "--name", "g", "-m", "gateway,registry")
 	s.user, s.order = s.launch("user"), s.launch("order")
-	s.user.AwaitStarted()
-	s.order.AwaitStarted()
+	s.user.AwaitReady()
+	s.order.AwaitReady() // not before gossip has brought the state of module user
 	s.order.URL, s.user.URL = s.gateway.URL, s.gateway.URL
 	return s
 }
