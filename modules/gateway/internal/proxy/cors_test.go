@@ -23,8 +23,7 @@ func (f *front) preflight(path, method string, more ...string) response {
 // TestErrorsHaveCORSHeaders includes the errors that the gateway generates, before and after it contacts the service.
 func TestErrorsHaveCORSHeaders(t *testing.T) {
 	t.Parallel()
-	gone := newUpstream(t, echo)
-	gone.Close()
+	gone := refusingUpstream(t)
 	let := func(r *routes.Route) { r.CORS.Origins = []string{page} }
 	f := newFront(t, with(to("gone", "/gone", gone), let), with(with(to("closed", "/closed", gone), let), func(r *routes.Route) { r.Auth = routes.AuthAny }))
 	for path, want := range map[string]int{"/gone": 503, "/closed": 401, "/closed?" + strings.Repeat("x", 1<<14): 414} {

@@ -50,6 +50,18 @@ func newUpstream(t testing.TB, h http.HandlerFunc) *upstream {
 	return u
 }
 
+// refusingUpstream returns a service that refuses connections. Its port is the client's end of an open connection, so it stays in use.
+// The port of a closed server could go to the server of a parallel test, which would then receive this test's requests.
+func refusingUpstream(t testing.TB) *upstream {
+	t.Helper()
+	server := newUpstream(t, echo).Listener.Addr()
+	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}}
+	conn, err := dialer.DialContext(t.Context(), "tcp", server.String())
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = conn.Close() })
+	return &upstream{Server: &httptest.Server{URL: "http://" + conn.LocalAddr().String()}}
+}
+
 func (u *upstream) count() int {
 	u.mu.Lock()
 	defer u.mu.Unlock()

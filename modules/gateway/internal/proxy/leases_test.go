@@ -73,8 +73,7 @@ func TestLeasedServices(t *testing.T) {
 // TestLeasedWeights checks that the weights apply to versions, whichever instances come and go.
 func TestLeasedWeights(t *testing.T) {
 	t.Parallel()
-	old, canary, gone := newUpstream(t, echo), newUpstream(t, echo), newUpstream(t, echo)
-	gone.Close()
+	old, canary, gone := newUpstream(t, echo), newUpstream(t, echo), refusingUpstream(t)
 	f := newFront(t, with(toService("shop", "/shop", "shop"), func(r *routes.Route) {
 		r.Weights = []routes.Weight{{Version: "1.0.0", Weight: 9}, {Version: "1.1.0", Weight: 1}}
 	}))

@@ -126,8 +126,7 @@ func TestFailuresHaveDistinctErrors(t *testing.T) {
 		}
 	})
 	t.Cleanup(func() { close(wait) })
-	gone := newUpstream(t, echo)
-	gone.Close()
+	gone := refusingUpstream(t)
 	quick := func(r *routes.Route) { r.Timeout, r.MaxBody = 100*time.Millisecond, 10 }
 	f := newFront(t, to("gone", "/gone", gone), to("broken", "/broken", broken), with(to("late", "/late", late), quick))
 	for request, want := range map[string][]any{
@@ -155,8 +154,7 @@ func TestRetryOnAnotherInstance(t *testing.T) {
 		bad.Add(1)
 		w.WriteHeader(http.StatusInternalServerError)
 	})
-	good, gone := newUpstream(t, echo), newUpstream(t, echo)
-	gone.Close()
+	good, gone := newUpstream(t, echo), refusingUpstream(t)
 	f := newFront(t, to("half", "/half", gone, good), to("bad", "/bad", failing, good))
 	for range 20 {
 		require.Equal(t, 200, f.request("POST", "/half", "body").code, "what nobody has got goes to another")
@@ -344,8 +342,7 @@ func TestReload(t *testing.T) {
 		}
 		echo(w, r)
 	})
-	gone := newUpstream(t, echo)
-	gone.Close()
+	gone := refusingUpstream(t)
 	f := newFront(t, to("a", "/a", slow), to("b", "/b", gone))
 	for range 6 {
 		f.request("GET", "/b", "")
