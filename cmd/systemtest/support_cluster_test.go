@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"holon/cmd/internal/process/nodetest"
 	"holon/modules/modulestest/testenv"
 )
 
@@ -21,13 +22,13 @@ type splitCluster struct {
 	gateway, user, order *process
 }
 
+// startSplit returns when all three nodes are ready, and gossip has told each of them so.
 func startSplit(t *testing.T, dir string) *splitCluster {
 	t.Helper()
 	s := &splitCluster{t: t, dir: dir}
 	s.gateway = start(t, dir, "--name", "g", "-m", "gateway,registry")
 	s.user, s.order = s.launch("user"), s.launch("order")
-	s.user.AwaitReady()
-	s.order.AwaitReady() // not before gossip has brought the state of module user
+	nodetest.AwaitCluster(s.gateway.Node, s.user.Node, s.order.Node)
 	s.order.URL, s.user.URL = s.gateway.URL, s.gateway.URL
 	return s
 }

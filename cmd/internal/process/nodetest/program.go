@@ -97,11 +97,17 @@ func (p Program) StartCluster(t testing.TB, dir string, modulesPerNode []string,
 		nodeArgs := []string{"--name", fmt.Sprint("n", i+2), "-m", modules, "--join", nodes[0].GossipAddr()}
 		nodes = append(nodes, p.StartWithoutWaiting(t, dir, append(nodeArgs, args...)...))
 	}
+	AwaitCluster(nodes...)
+	return nodes
+}
+
+// AwaitCluster waits until each node is ready, and sees all of them as ready.
+func AwaitCluster(nodes ...*Node) {
 	for _, n := range nodes {
+		n.t.Helper()
 		n.AwaitReady()
 		n.awaitReadyMembers(len(nodes))
 	}
-	return nodes
 }
 
 // RemoveFlags removes flags and their values from a command. Call it in Program.Prepare to drop flags that StartWithoutWaiting adds by
