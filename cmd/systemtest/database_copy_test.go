@@ -2,10 +2,12 @@ package systemtest
 
 import (
 	"bufio"
+	"context"
 	"os/exec"
 	"strings"
 	"testing"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/cli"
@@ -46,7 +48,7 @@ func TestDatabaseCopy(t *testing.T) {
 	require.Contains(t, try(exit.InUse, dir, url), "stop node n1")
 	node.Kill() // leaves undelivered events
 
-	killCopy(t, dir, url)
+	killCopy(t, dir, url, beginWith(t, url, `CREATE SCHEMA "user"`))
 	out := try(exit.OK, dir, url)
 	require.Regexp(t, `user +accounts +3 +[0-9a-f]{16}\n`, out)
 	require.Contains(t, out, "next: holon run --data-dir "+dir+" --database "+url)
@@ -59,7 +61,7 @@ func TestDatabaseCopy(t *testing.T) {
 	require.NotContains(t, runCLIInDir(t, dir, exit.OK, "members"), "HOME OF", "a module on PostgreSQL has no home")
 	require.Contains(t, try(exit.InUse, url, dir), "a running node uses the data of module order")
 	node.Stop()
-	killCopy(t, url, dir)
+	killCopy(t, url, dir, beginWith(t, url, `LOCK TABLE "user".accounts IN ROW EXCLUSIVE MODE`))
 	require.Regexp(t, `the server has the data from before in the schemas (order_replaced_\w+, )?user_replaced_`, try(exit.OK, url, dir))
 	shared := launch(t, dir, "--database", url)
 	require.Equal(t, exit.Config, shared.Wait())
@@ -70,11 +72,24 @@ func TestDatabaseCopy(t *testing.T) {
 	require.Contains(t, try(exit.Failed, url, t.TempDir()), "has no data of order, user")
 }
 
-// killCopy starts holon db copy for module order, and kills it when it has begun to copy. On a busy machine the kill comes at any later
-// step, or after the end. So only module user is certain to be left for the next copy.
-func killCopy(t *testing.T, from, to string) {
+// beginWith returns an open transaction that has run the statement.
+func beginWith(t *testing.T, url, statement string) pgx.Tx {
 	t.Helper()
-	c := exec.CommandContext(t.Context(), binary, "db", "copy", "--from", from, "--to", to, "--only", "order", "--config", "none")
+	conn, err := pgx.Connect(t.Context(), url)
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, conn.Close(context.Background())) })
+	tx, err := conn.Begin(t.Context())
+	require.NoError(t, err)
+	_, err = tx.Exec(t.Context(), statement)
+	require.NoError(t, err)
+	return tx
+}
+
+// killCopy starts holon db copy and kills it while it copies. On a busy machine the kill may come after module order is done. So the
+// transaction blocker must keep the copy from finishing module user. killCopy rolls it back.
+func killCopy(t *testing.T, from, to string, blocker pgx.Tx) {
+	t.Helper()
+	c := exec.CommandContext(t.Context(), binary, "db", "copy", "--from", from, "--to", to, "--config", "none")
 	c.Env = nodetest.CleanEnv()
 	stderr, err := c.StderrPipe()
 	require.NoError(t, err)
@@ -83,8 +98,6 @@ func killCopy(t *testing.T, from, to string) {
 	for lines.Scan() && !strings.HasPrefix(lines.Text(), "copying ") {
 	}
 	require.NoError(t, c.Process.Kill())
-	if err := c.Wait(); err != nil {
-		require.EqualError(t, err, "signal: killed")
-	}
-	require.Equal(t, "copying order", lines.Text())
+	require.EqualError(t, c.Wait(), "signal: killed")
+	require.NoError(t, blocker.Rollback(t.Context()))
 }
