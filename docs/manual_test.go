@@ -15,14 +15,14 @@ import (
 var (
 	repository  = os.DirFS("..")
 	manualPages = []string{"*.md", "docs/*.md", "docs/reference/*.md"}
-	codeBlock   = regexp.MustCompile("(?ms)^ *```(?:go|sql)\n(.*?)^ *```$")
+	codeBlock   = regexp.MustCompile("(?ms)^ *```(?:go|sql|js)\n(.*?)^ *```$")
 	// wholeFile matches a block of code that begins with the path of its file. The system tests write such files and build them.
 	wholeFile = regexp.MustCompile(`^(//|--) modules/\S+\n`)
 	// comment matches a Go comment, but no directive such as //holon:idempotent.
 	comment = regexp.MustCompile(`(?m)(^|\s)// .*`)
 )
 
-// TestSamplesAreCompiled checks that every sample of Go or SQL quotes a file that tests compile. A sample may have its own comments,
+// TestSamplesAreCompiled checks that every sample of Go, SQL or JavaScript quotes a file that tests run. A sample may have its own comments,
 // and may leave out lines where it has an empty line.
 func TestSamplesAreCompiled(t *testing.T) {
 	t.Parallel()
@@ -33,7 +33,7 @@ func TestSamplesAreCompiled(t *testing.T) {
 		glob(t, "cmd/systemtest/interop/http2/module_grpc_test.go", "cmd/systemtest/events_webhooks_test.go"),
 		glob(t, "cmd/systemtest/interop/broker/debezium_copy_test.go"),
 	) {
-		if ext := path.Ext(file); ext == ".go" || ext == ".sql" {
+		if ext := path.Ext(file); ext == ".go" || ext == ".sql" || ext == ".js" {
 			sources = append(sources, withoutLayout(read(t, file)))
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -37,6 +38,22 @@ func TestPageLeavesTheAPIAlone(t *testing.T) {
 	require.Contains(t, string(visitor.do("GET /", nil, "Accept", "text/html").Body), "Apply for a grant")
 	require.Contains(t, string(visitor.do("GET /openapi.json", nil).Body), "create-application")
 	visitor.do("POST /nowhere", nil).Problem(t, http.StatusNotFound, "no_route")
+}
+
+// TestReminder uses none of the helpers below, so that docs/product.md can show it whole.
+func TestReminder(t *testing.T) {
+	t.Parallel()
+	modulestest.Each(t, allModules(), func(t *testing.T, n *modulestest.Node) {
+		_, token := n.SignUp(t, "ada@example.com")
+		created := n.Do(t, modulestest.Request{Method: http.MethodPost, Path: "http://localhost/applications", Token: token,
+			Body: application.Proposal{Title: "Choir", FundID: arts, Cents: 100}})
+		require.Equal(t, http.StatusCreated, created.Status)
+
+		n.Advance(t, 8*24*time.Hour)
+		mails := n.Mails(t)
+		require.Len(t, mails, 1)
+		require.Equal(t, "Still a draft: Choir (north)", mails[0].Subject)
+	})
 }
 
 // The funds that the first migration creates. The first two belong to the foundation north.
