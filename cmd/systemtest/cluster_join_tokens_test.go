@@ -140,8 +140,8 @@ func TestSameVolumeUnderANewHostName(t *testing.T) {
 	})
 }
 
-// TestFirstNodeLosesItsDisk checks that the commands in docs/backups.md restore the authority, even after the node has started once on
-// the empty disk.
+// TestFirstNodeLosesItsDisk checks that the commands in docs/reference/restores.md restore the authority, even after the node has
+// started once on the empty disk.
 func TestFirstNodeLosesItsDisk(t *testing.T) {
 	testenv.Deep(t)
 	t.Parallel()
@@ -177,9 +177,9 @@ func TestFirstNodeLosesItsDisk(t *testing.T) {
 	})
 }
 
-// documentedScript returns the commands below a marker in docs/backups.md.
+// documentedScript returns the commands below a marker in docs/reference/restores.md.
 func documentedScript(m *machine, marker string) string {
-	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "backups.md"))
+	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "reference", "restores.md"))
 	_, rest, found := strings.Cut(string(page), "<!-- "+marker+" -->\n```sh\n")
 	if !found {
 		m.fail("no commands for %s: %v", marker, err)

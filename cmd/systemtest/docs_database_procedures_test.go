@@ -34,7 +34,7 @@ func (o *operator) useDatabase(database, modules string) (flags string) {
 func (o *operator) restoreSchema(module string) {
 	o.t.Helper()
 	o.substitute(`"order"`, `"`+module+`"`, "-n order", "-n "+module)
-	o.runCommands(documentedCommands(o.t, "backups.md", "Restore one schema")[0])
+	o.runCommands(documentedCommands(o.t, "reference/restores.md", "Restore one schema")[0])
 }
 
 // TestRestoreDumpAsWritten checks the documented restore of all modules or one from a dump, with the other module on PostgreSQL or
@@ -168,7 +168,7 @@ func TestPointInTimeAsWritten(t *testing.T) {
 	testenv.Deep(t)
 	t.Parallel()
 	sh, backups, addr := startPostgresShell(t)
-	blocks := documentedCommands(t, "backups.md", "Restore the server to a point in time")
+	blocks := documentedCommands(t, "reference/restores.md", "Restore the server to a point in time")
 	shops := map[string]*operator{}
 	open := func(name, onServer, modules string) (o *operator, database string) {
 		o = newOperator(t)

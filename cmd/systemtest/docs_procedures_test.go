@@ -74,7 +74,7 @@ func TestBackUpStoppedAsWritten(t *testing.T) {
 	o.awaitTraffic()
 	o.nodes["shop"].Kill()
 	require.Contains(t, o.runCommand(exit.Failed, "holon backup --to /backups/monday"), "holon backup --stopped --to ")
-	o.runCommands(documentedCommands(t, "backups.md", "Back up a stopped node")[0])
+	o.runCommands(documentedCommands(t, "reference/restores.md", "Back up a stopped node")[0])
 
 	require.NoError(t, os.Remove(filepath.Join(o.dir, "user.db")))
 	require.Contains(t, o.runCommand(exit.Corrupt, "holon run --name shop"), "backups/monday --replace", "the node knows its last backup")

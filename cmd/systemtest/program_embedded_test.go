@@ -120,19 +120,19 @@ func TestForeignKeysOfAMovedTable(t *testing.T) {
 		"ALTER TABLE guests DROP CONSTRAINT IF EXISTS guests_host_fkey", "ALTER TABLE public.seats DROP CONSTRAINT IF EXISTS seats_guest_fkey",
 	}, advised())
 
-	runDocumented := func(heading string) (string, int) {
-		script := strings.Join(documentedCommands(t, "backups.md", heading)[0], "\n")
+	runDocumented := func(page, heading string) (string, int) {
+		script := strings.Join(documentedCommands(t, page, heading)[0], "\n")
 		return execInDir(t, dir, nil, "sh", "-c", strings.NewReplacer("order", "invite", "-d holon", "-d '"+database+"'").Replace(script))
 	}
-	out, code := runDocumented("Dump the database")
+	out, code := runDocumented("backups.md", "Dump the database")
 	require.Zero(t, code, out)
 	runSQL(t, database, `DELETE FROM hosts`)
-	out, _ = runDocumented("Restore one schema")
+	out, _ = runDocumented("reference/restores.md", "Restore one schema")
 	require.Contains(t, out, `violates foreign key constraint "guests_host_fkey"`)
 	require.Len(t, advised(), 2, "the live schema is unchanged")
 
 	runSQL(t, database, `INSERT INTO hosts VALUES (1)`)
-	out, code = runDocumented("Restore one schema")
+	out, code = runDocumented("reference/restores.md", "Restore one schema")
 	require.Zero(t, code, out)
 	statements := advised()
 	require.Len(t, statements, 3, "two keys have stayed with the renamed schema")

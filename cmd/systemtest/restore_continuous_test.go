@@ -35,7 +35,7 @@ func TestLostFirstNodeAsWritten(t *testing.T) {
 	testenv.Deep(t)
 	t.Parallel()
 	o := newOperator(t)
-	steps := documentedCommands(t, "backups.md", "Restore the first node")
+	steps := documentedCommands(t, "reference/restores.md", "Restore the first node")
 	require.Len(t, steps, 5)
 	o.prepare = func(c *exec.Cmd) { c.Env = append(c.Env, "HOLON_BACKUP_EVERY=100ms") }
 	const first = "--name a -m gateway,user --backup-to /backups/holon"
