@@ -32,7 +32,7 @@ func TestMoveAsWritten(t *testing.T) {
 	o.startOrders()
 	require.Contains(t, o.runCommand(exit.InUse, "holon backup --move --to /backups/early"), "holon drain old --exit")
 
-	for _, line := range documentedCommands(t, "split.md", "Move it by a backup")[0] {
+	for _, line := range documentedCommands(t, "reference/moves.md", "Move it by a backup")[0] {
 		out := o.runCommands([]string{line})
 		switch {
 		case strings.HasPrefix(line, "holon backup"):
