@@ -15,13 +15,18 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestCertificateCommands checks that the commands for secrets and certificates in docs/cluster.md succeed, including those in its table.
-// Nodes only validate their settings here. Other tests run them, and use the files for Kubernetes.
+// TestCertificateCommands checks that the commands for secrets and certificates in docs/cluster.md succeed, including those in its table
+// and those for bundles in the reference. Nodes only validate their settings here. Other tests run them, and use the files for
+// Kubernetes.
 func TestCertificateCommands(t *testing.T) {
 	testenv.Deep(t)
 	t.Parallel()
 	_, page, _ := strings.Cut(readPage(t, "docs/cluster.md"), "## One secret for all replicas\n")
 	page, _, _ = strings.Cut(page, "## Addresses\n")
+	_, bundles, found := strings.Cut(readPage(t, "docs/reference/membership.md"), "## Bundles\n")
+	require.True(t, found)
+	bundles, _, _ = strings.Cut(bundles, "\n## ")
+	page += bundles
 	script := `holon() { if [ "$1" = run ]; then shift; set -- config validate "$@"; fi; "` + binary + `" "$@"; }; kubectl() { :; }` + "\n"
 	for _, block := range commandBlock.FindAllStringSubmatch(page, -1) {
 		script += block[2]
