@@ -2,8 +2,8 @@
 // authors of modules that call the user module.
 //
 // Begin with [Service]. [Sessions], [Passwords], [Roles], [Links], [Support] and [Operators] have further methods. A constructor can take
-// any of these interfaces if its module lists "user" in Needs. The variables such as [Get] name methods for modules.Module.Allow and
-// Grant. See docs/accounts.md.
+// any of these interfaces as a parameter. The program then permits each call with modules.Module.Allow or Grant, for which the variables
+// such as [Get] name the methods. See docs/accounts.md.
 //
 // The module publishes the topics [WasCreated], [WasUpdated] and [WasDeleted], whose event is [Changed]. A program can deliver each [Mail]
 // with its own [Sender].
