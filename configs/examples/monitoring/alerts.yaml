@@ -188,7 +188,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its {{ $labels.resource }} {{ $labels.name }}."
-          description: Add replicas, or raise the limit. docs/monitoring.md names the setting for each resource.
+          description: Add replicas, or raise the limit. docs/reference/telemetry.md names the setting for each resource.
 
       - alert: HolonNodeCertificateExpires
         # holon renews a certificate after half of its lifetime, and cert-manager after two thirds.
