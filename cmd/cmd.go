@@ -64,7 +64,7 @@ func (p Program) toInternal() program.Program {
 // ends or [Node.Stop] is called.
 //
 // The node reads no arguments, handles no signals, and leaves the garbage collector and the globals of slog, otel and Prometheus alone.
-// docs/adopt.md lists two exceptions.
+// docs/reference/embedding.md lists two exceptions.
 //
 // It opens no public port, unless the setting http.addr is given: mount the [Node] in your own HTTP server. Its other ports are as for
 // the command run, so the operator's commands reach it, and other nodes can join it.

@@ -11,6 +11,5 @@
 //
 // The rest of the program need not compile for that. Commit both files.
 //
-// docs/modules.md#add-a-method lists the options of a method. docs/reference/generate.md covers the flag -check, build tags, vendoring and
-// hand-written modules.
+// docs/reference/generate.md lists the options of a method, and covers the flag -check, build tags, vendoring and hand-written modules.
 package main

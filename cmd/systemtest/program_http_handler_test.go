@@ -47,7 +47,7 @@ var buildMarket = sync.OnceValues(func() (string, error) {
 	if module = strings.Replace(module, "web.Public", "web.SignedIn", 1); !strings.Contains(module, "web.SignedIn") {
 		return "", fmt.Errorf("the market module of docs/http.md is not public")
 	}
-	test, err := documentedFile("testing.md", "modules/market/market_test.go")
+	test, err := documentedFile("reference/test-helpers.md", "modules/market/market_test.go")
 	if err != nil {
 		return "", err
 	}
@@ -94,7 +94,7 @@ func marketBinary(t *testing.T) string {
 	return path
 }
 
-// TestModuleTestAsShown checks that the module test which docs/testing.md shows passes.
+// TestModuleTestAsShown checks that the module test which docs/reference/test-helpers.md shows passes.
 func TestModuleTestAsShown(t *testing.T) {
 	testenv.Deep(t)
 	marketBinary(t)

@@ -25,8 +25,8 @@ import (
 // Parameters are written $1, $2 or ?, on both engines. In a statement with $1, a ? is left alone, because it is also an operator of
 // PostgreSQL. The same holds for the queries of [Bind].
 //
-// A write that has waited 5 s for other transactions fails as Unavailable. docs/data.md lists all differences from a plain
-// driver.
+// A write that has waited 5 s for other transactions fails as Unavailable. docs/reference/transactions.md lists all differences from
+// a plain driver.
 func SQL(db *DB) *sql.DB { return db.sql.get(db).DB }
 
 // Transact runs fn in one transaction of the handle that [SQL] has returned. Statements and events that use fn's context are committed

@@ -103,7 +103,7 @@ func forEachStringLiteral(t *testing.T, fn func(file, literal string)) {
 
 func TestManualListsTheReservedNames(t *testing.T) {
 	t.Parallel()
-	page, err := fs.ReadFile(repository, "docs/data.md")
+	page, err := fs.ReadFile(repository, "docs/reference/migrations.md")
 	require.NoError(t, err)
 	list := regexp.MustCompile("(?s)## Reserved table names\n.*?Also avoid:(.*?)\\.\n").FindSubmatch(page)
 	require.NotNil(t, list)
