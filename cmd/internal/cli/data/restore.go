@@ -253,6 +253,7 @@ func (r *restoreCommand) writeSideEffects(w io.Writer, effects restoreSideEffect
 	writeBrokerWarnings(w, admin.ConfiguredBrokers(s.Placement(), restored), m.TakenAt)
 	newUnrestoredModules(s.Program, restored, s.Config.Delivery.Keep).writeEventReplayAdvice(w, m, restored, now)
 	fmt.Fprint(w, effects.Access)
+	fmt.Fprintln(w, "\nThe checklist for the time after a restore is in holon's docs/backups.md#after-a-restore.")
 }
 
 // restoreNodeWithoutModules restores a node whose modules have all moved to other nodes. There are no databases to restore, only the records
