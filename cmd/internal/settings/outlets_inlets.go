@@ -135,7 +135,7 @@ func (in *brokerReceiveSettings) Validate() error {
 			errs = append(errs, err)
 		case !in.hasSubscriber(topic):
 			errs = append(errs, configs.Invalid(key, "names the topic %s, which has no subscriber, so its messages would have no effect  "+
-				"(add one to the field Subscribers of a modules.Module)", topic))
+				"(give a module the part modules.On or modules.Job for it)", topic))
 		case first != "" && moduleOfTopic(first) != moduleOfTopic(topic):
 			errs = append(errs, configs.Invalid(key, "names the topic %s, but the inlet also has %s of another module  (make an inlet for each module)", topic, first))
 		default:
