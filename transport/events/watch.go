@@ -58,6 +58,7 @@ func Watch[E any](t contract.Topic[E], fn func(ctx context.Context, e E)) Watche
 // An instance also misses events in the following cases, and fn is not called:
 //
 //   - The other nodes have not yet seen that the instance's node is ready.
+//   - The publishing node shares the database, but has not joined the instance's cluster. The log warns of that.
 //   - The publishing node crashes before it sends the events, or never learns that its commit succeeded.
 //   - The publishing node runs a release of the program that does not declare the watcher.
 func Missed(fn func(ctx context.Context)) Watcher {
