@@ -140,6 +140,8 @@ run: build ## build and run everything in one process, data in ./holon-data
 build: ## build ./bin/holon
 	$(BUILD) -o bin/holon ./cmd/holon
 
+UNIT_FILE := configs/examples/deploy/systemd/holon
+
 # Root may have no Go toolchain, so what is built already is taken as it is.
 install: install-docs ## install what make build has built, with man pages and completions, below PREFIX (/usr/local)
 	@test -x bin/holon || $(MAKE) build
@@ -149,8 +151,8 @@ install: install-docs ## install what make build has built, with man pages and c
 	bin/holon completion bash > $(FOR_BASH)
 	bin/holon completion zsh > $(FOR_ZSH)
 	bin/holon completion fish > $(FOR_FISH)
-	install -m 644 configs/examples/holon.service configs/examples/holon.socket $(UNITS)
-	sed '/holon\.socket/d; s/^Description=.*/& node %i/; s/holon\.env/%i.env/' configs/examples/holon.service > $(UNITS)/holon@.service
+	install -m 644 $(UNIT_FILE).service $(UNIT_FILE).socket $(UNITS)
+	sed '/holon\.socket/d; s/^Description=.*/& node %i/; s/holon\.env/%i.env/' $(UNIT_FILE).service > $(UNITS)/holon@.service
 
 # The manual comes with the code that it links to. The pages on changing holon need the whole source, so they and their row in the README
 # are left out.

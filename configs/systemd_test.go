@@ -50,7 +50,7 @@ func (u unit) duration(t testing.TB, key string) time.Duration {
 }
 
 func TestServiceUnitHasValidSettings(t *testing.T) {
-	service, socket := readUnit(t, "examples/holon.service"), readUnit(t, "examples/holon.socket")
+	service, socket := readUnit(t, "examples/deploy/systemd/holon.service"), readUnit(t, "examples/deploy/systemd/holon.socket")
 
 	s := testSources(t)
 	for _, variable := range service["Service.Environment"] {
@@ -71,7 +71,7 @@ func TestServiceUnitHasValidSettings(t *testing.T) {
 
 // The unit repeats exit codes and a timeout as numbers. This package may not import cmd, so the test reads them from the source.
 func TestServiceUnitMatchesExitCodesAndTimeouts(t *testing.T) {
-	service := readUnit(t, "examples/holon.service")
+	service := readUnit(t, "examples/deploy/systemd/holon.service")
 
 	var final []string
 	for _, code := range constants(t, "terminal/exit/exit.go", `(?m)^\t[A-Z]\w+ += (\d+)$`) {
@@ -123,7 +123,7 @@ func placedUnits(t testing.TB) (service, socket string) {
 	t.Helper()
 	dir := t.TempDir()
 	for _, name := range []string{"holon.service", "holon.socket"} {
-		text, err := os.ReadFile(filepath.Join("examples", name))
+		text, err := os.ReadFile(filepath.Join("examples/deploy/systemd", name))
 		require.NoError(t, err)
 		writeFile(t, dir, name, strings.Replace(string(text), "ExecStart=holon", "ExecStart=true", 1))
 	}

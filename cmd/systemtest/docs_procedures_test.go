@@ -281,7 +281,7 @@ func TestSystemdAsWritten(t *testing.T) {
 			}
 		}
 	}
-	follow(documentedCommands(t, "deploy.md", "systemd")[0])
+	follow(documentedCommands(t, "deploy.md", "Run holon's own service")[0])
 	follow(documentedCommands(t, "backups.md", "Restore under systemd")[0])
 	o.loss = lost
 

@@ -25,8 +25,9 @@ func newScaffoldDeployCommand(e program.CommandEnvironment) *cobra.Command {
 	var configFile string
 	d := scaffold.DeployOptions{ProgramDir: ".", OutputDir: "deploy", ProgramName: e.Program.Name, StopTimeout: node.StopTimeout}
 	c := &cobra.Command{
-		Use: "deploy [DIR]", Short: "write a Dockerfile, compose files and Kubernetes manifests for this program",
-		Long: "deploy writes the files that run this program as identical replicas, into DIR (default ./deploy). It writes two layouts. In the first, " +
+		Use: "deploy [DIR]", Short: "write systemd units, compose files and Kubernetes manifests for this program",
+		Long: "deploy writes the files that run this program, into DIR (default ./deploy). The folder systemd runs it on one machine.\n\n" +
+			"The other files run it in containers, as identical replicas, in two layouts. In the first, " +
 			"every replica runs all modules. In the split layout, --apart groups the modules into nodes, and each node becomes a compose service " +
 			"and a Kubernetes Deployment. Modules keep their data on PostgreSQL. No file holds a secret.\n\n" +
 			"Each build copies holon.yaml into the image. deploy names each setting that it replaces or leaves out.\n\n" +

@@ -19,12 +19,12 @@ import (
 	"holon/cmd/internal/terminal"
 )
 
-// DeployOptions describes the program for which WriteDeployFiles writes a Dockerfile, compose files and Kubernetes manifests.
+// DeployOptions describes the program for which WriteDeployFiles writes the files.
 type DeployOptions struct {
 	// ProgramDir is the folder with the program's go.mod. OutputDir is the folder to write the files to.
 	ProgramDir, OutputDir string
-	// ProgramName names the image and the Kubernetes objects. GoModulePath and MainPackage are import paths from the running binary's
-	// build information. Both are empty if the binary has no such information.
+	// ProgramName names the units, the image and the Kubernetes objects. GoModulePath and MainPackage are import paths from the running
+	// binary's build information. Both are empty if the binary has no such information.
 	ProgramName, GoModulePath, MainPackage string
 	Modules                                []ModuleRequirements
 	// BuildTags are the running binary's, separated by commas.
@@ -64,8 +64,8 @@ type ModuleRequirements struct {
 	HasSurface bool
 }
 
-// WriteDeployFiles writes a Dockerfile, compose files, Kubernetes manifests and a README with the next steps. It returns the README's
-// text.
+// WriteDeployFiles writes systemd units, a Dockerfile, compose files, Kubernetes manifests and a README with the next steps. It returns
+// the README's text.
 //
 // If one of the files exists and d.Force is false, it writes nothing and returns an error that wraps fs.ErrExist. Even with d.Force, it
 // leaves the override files as they are, and keeps the name of the Compose project.
@@ -158,12 +158,15 @@ func renderDeployFiles(allInOne, split deployLayout) (map[string]string, error) 
 	add("Dockerfile", "Dockerfile", allInOne)
 	add("Dockerfile.dockerignore", "dockerignore", allInOne)
 	add("update.sh", "update.sh", allInOne)
+	add("systemd/install.sh", "install.sh", allInOne)
+	add("systemd/"+allInOne.ServiceName+".service", "systemd.service", allInOne)
 	for _, l := range []deployLayout{allInOne, split} {
 		add(l.ComposeFile()+".yaml", "compose.yaml", l)
 		add(l.ComposeFile()+".override.yaml", "compose.override.yaml", l)
 	}
 	if allInOne.HasGateway {
 		add("haproxy.cfg", "haproxy.cfg", allInOne)
+		add("systemd/"+allInOne.ServiceName+".socket", "systemd.socket", allInOne)
 	}
 	for folder, l := range map[string]deployLayout{"kubernetes/all-in-one/": allInOne, "kubernetes/split/": split} {
 		for _, name := range []string{"kustomization.yaml", "namespace.yaml", "services.yaml", "network-policy.yaml"} {

@@ -9,12 +9,14 @@ import (
 	"time"
 )
 
-// deployLayout is the data for the compose and Kubernetes templates. There are two layouts. In the all-in-one layout, every replica
+// deployLayout is the data for the templates of "holon new deploy". There are two layouts. In the all-in-one layout, every replica
 // runs all modules. In the split layout, each group of modules has its own replicas.
 type deployLayout struct {
 	dockerBuildInfo
 	// Name is the program's name, converted to a DNS label so that Kubernetes and compose accept it.
 	Name string
+	// ServiceName names the systemd units, and the service's binary, user and folders.
+	ServiceName string
 	// Project is the name of the Compose project.
 	Project                 string
 	Split                   bool
@@ -73,7 +75,7 @@ func newDeployLayout(d DeployOptions, b dockerBuildInfo, split bool) deployLayou
 	l := deployLayout{
 		dockerBuildInfo: b, Name: newDNSLabelSet("default", "postgres", "proxy").allocate(d.ProgramName), Split: split, LBGrace: lbGrace,
 		StopTimeoutSeconds: int(d.StopTimeout.Seconds()), TerminationSeconds: int((d.StopTimeout + lbGrace + 10*time.Second).Seconds()),
-		Warnings: d.Warnings,
+		Warnings: d.Warnings, ServiceName: serviceName(d.ProgramName),
 	}
 	l.Project = l.Name
 	cluster := SecretFile{Name: "cluster-secret", Variable: "HOLON_CLUSTER_SECRET_FILE"}
@@ -128,6 +130,21 @@ func (l deployLayout) ComposeFile() string {
 		return "compose.split"
 	}
 	return "compose"
+}
+
+// UsesDefaultConfigFile reports whether the service's configuration file is /etc/holon/holon.yaml, which every program reads by default.
+// Other services name their own file, so that several programs can share a machine.
+func (l deployLayout) UsesDefaultConfigFile() bool { return l.ServiceName == "holon" }
+
+// userNamePattern matches the names that systemd accepts for a dynamic user.
+var userNamePattern = regexp.MustCompile(`^[a-zA-Z_][\w-]{0,30}$`)
+
+// serviceName returns the program's name if systemd accepts it for a user and a unit, and otherwise a similar name.
+func serviceName(program string) string {
+	if userNamePattern.MatchString(program) {
+		return program
+	}
+	return newDNSLabelSet().allocate(program)
 }
 
 // SpareConnections returns the number of PostgreSQL's connections that update.sh leaves free.

@@ -25,6 +25,9 @@
 // and a team can read and change the result. The cost is that --force overwrites such changes unless they are in an override file, and that
 // there is no Helm chart. Each layout has its own override file, because Compose rejects an override of a service that a layout lacks.
 //
+// holon's own systemd units are the output of the same templates, in configs/examples/deploy/systemd. The steps of an installation are in
+// install.sh and not in a new program's Makefile, so that older programs get them too, and so that a server needs no make.
+//
 // The Compose file puts HAProxy in front of the nodes, at the cost of one more container. HAProxy follows DNS and /readyz, so that
 // "docker compose up --scale" works.
 package scaffold

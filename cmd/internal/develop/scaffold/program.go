@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"path"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -24,7 +25,10 @@ type ProgramOptions struct {
 // strictLines make a new program strict under holon dev and in its tests.
 const strictLines = "// The next line turns on the checks of dev and of the tests that holon has had up to this release.\n//holon:strict 0.6\n"
 
-// WriteProgram writes the files of a new program: main.go with its test, go.mod, a Makefile, a .gitignore and a first module.
+var majorVersionSuffix = regexp.MustCompile(`/v([2-9]|[1-9]\d+)$`)
+
+// WriteProgram writes the files of a new program: main.go with its test, go.mod, a README, a Makefile, a .gitignore and a first
+// module.
 func WriteProgram(opts ProgramOptions) error {
 	name := filepath.Base(opts.Dir)
 	if opts.GoModulePath == "" {
@@ -41,12 +45,15 @@ func WriteProgram(opts ProgramOptions) error {
 	if err := validateModuleName(opts.Dir, opts.FirstModule, DataModule); err != nil { // fail before writing any file
 		return err
 	}
-	for from, to := range map[string]string{"main.go.txt": "main.go", "main_test.go.txt": "main_test.go", "Makefile.txt": "Makefile", "gitignore.txt": ".gitignore"} {
-		text, err := fs.ReadFile(templateFS, "templates/new-program/"+from)
+	// Under go run, and so for the command new deploy, a program is named after its Go module.
+	goRunName := path.Base(majorVersionSuffix.ReplaceAllString(opts.GoModulePath, ""))
+	names := strings.NewReplacer("PROGRAM", name, "SERVICE", serviceName(goRunName))
+	for _, file := range []string{"main.go", "main_test.go", "README.md", "Makefile", ".gitignore"} {
+		text, err := fs.ReadFile(templateFS, "templates/new-program/"+strings.TrimPrefix(file, ".")+".txt")
 		if err != nil {
 			return err
 		}
-		if err := writeFile(filepath.Join(opts.Dir, to), strings.ReplaceAll(string(text), "PROGRAM", name)); err != nil {
+		if err := writeFile(filepath.Join(opts.Dir, file), names.Replace(string(text))); err != nil {
 			return err
 		}
 	}
