@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -99,6 +101,7 @@ func (b *backupCommand) backUpRunningNode(c *cobra.Command, e program.CommandEnv
 	if err := n.PostWithTimeout(c.Context(), admin.BackupTimeout, "/backup", admin.BackupRequest{To: b.to}, &taken); err != nil {
 		return err
 	}
+	fmt.Fprint(c.ErrOrStderr(), privateTmpWarning(taken.Dir))
 	if b.output == "json" {
 		return terminal.PrintJSON(c, taken)
 	}
@@ -111,6 +114,17 @@ func (b *backupCommand) backUpRunningNode(c *cobra.Command, e program.CommandEnv
 		fmt.Fprintf(w, "\nto save the data of %s on the database server: %s\n", onServer, dump)
 	}
 	return nil
+}
+
+// privateTmpWarning returns a warning if the node has written its backup into a folder for temporary files that this command does not
+// share. systemd gives a service such folders, and deletes them when the service stops.
+func privateTmpWarning(dir string) string {
+	isTemporary := strings.HasPrefix(dir, "/tmp/") || strings.HasPrefix(dir, "/var/tmp/")
+	if _, err := os.Stat(dir); !isTemporary || !errors.Is(err, fs.ErrNotExist) {
+		return ""
+	}
+	return fmt.Sprintf("warning: only the node sees %s. Under systemd or in a container, that folder is deleted when the node stops: "+
+		"back up to a folder that lasts, such as the service's folder for backups in /var/lib\n", dir)
 }
 
 // backUpStoppedNode backs up a node that is not running. The command itself copies the node's SQLite files.

@@ -1,6 +1,7 @@
 package data
 
 import (
+	"crypto/rand"
 	"os"
 	"path/filepath"
 	"strings"
@@ -46,6 +47,15 @@ func TestPgDumpCommandNamesHiddenTables(t *testing.T) {
 	_, command := pgDumpCommand(admin.NodeStatus{Modules: []admin.ModuleStatus{
 		{Name: "bill", Store: &admin.StoreStatus{Postgres: &admin.PostgresStatus{Address: "db:5432/shop", HiddenTables: "invoices"}}}}})
 	require.Contains(t, command, "rows of invoices from the node's role, so run it as a superuser or a role with BYPASSRLS")
+}
+
+func TestWarnsOfABackupInAPrivateTmp(t *testing.T) {
+	t.Parallel()
+	unseen := rand.Text()
+	require.Contains(t, privateTmpWarning("/tmp/"+unseen), "only the node sees /tmp/"+unseen)
+	require.Contains(t, privateTmpWarning("/var/tmp/"+unseen), "deleted when the node stops")
+	require.Empty(t, privateTmpWarning("/tmp/."), "the command sees the folder too")
+	require.Empty(t, privateTmpWarning("/backups/"+unseen), "a folder on another machine may well last")
 }
 
 func TestProgressOfALargeRestore(t *testing.T) {
