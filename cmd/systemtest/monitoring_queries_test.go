@@ -100,7 +100,7 @@ func TestShippedQueries(t *testing.T) {
 	probe.expect(503, "GET", "/readyz", "")
 	m.await(`count by (instance) (ALERTS{alertname="HolonNodeNotReady",instance="gateway-2"})`, "instance=gateway-2 1")
 
-	require.Equal(t, backlog, documentedQuery(t, "deploy.md"))
+	require.Equal(t, backlog, documentedQuery(t, "reference/autoscaling.md"))
 	m.queryUntil(documentedQuery(t, "monitoring.md"), func(all []string) bool { return len(all) == 1 })
 
 	m.requireSeries(orders)

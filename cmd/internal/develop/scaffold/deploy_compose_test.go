@@ -154,7 +154,7 @@ func startShippedProxy(t *testing.T, ports map[string]string, variable string, r
 	startServerProcess(t, append(haproxy, "-db")...)
 }
 
-// TestTLSRecipes follows both recipes of docs/deploy.md. A replica must get each client's address and scheme, whatever the client claims.
+// TestTLSRecipes follows both recipes of the manual. A replica must get each client's address and scheme, whatever the client claims.
 func TestTLSRecipes(t *testing.T) {
 	requireTools(t, "haproxy", "openssl", "curl")
 	t.Parallel()
@@ -164,12 +164,12 @@ func TestTLSRecipes(t *testing.T) {
 	var own, behind struct {
 		Proxy struct{ Ports, Volumes, Environment []string }
 	}
-	readServices := func(substring string, into any) {
-		services := strings.NewReplacer("services:\n", "", "!override", "").Replace(docsCodeBlock(t, "deploy.md", substring))
+	readServices := func(page, substring string, into any) {
+		services := strings.NewReplacer("services:\n", "", "!override", "").Replace(docsCodeBlock(t, page, substring))
 		require.NoError(t, yaml.Unmarshal([]byte(services), into))
 	}
-	readServices("TLS_CERTIFICATE", &own)
-	readServices(":8082", &behind)
+	readServices("deploy.md", "TLS_CERTIFICATE", &own)
+	readServices(deployReference, ":8082", &behind)
 	published := func(mappings []string) string { return ports[strings.Split(mappings[0], ":")[2]] }
 	mount := strings.Split(own.Proxy.Volumes[0], ":")
 	certificate := filepath.Join(here.dir, "deploy", mount[0])
@@ -181,7 +181,7 @@ func TestTLSRecipes(t *testing.T) {
 	startShippedProxy(t, ports, strings.Replace(own.Proxy.Environment[0], mount[1], certificate, 1), func() []string { return []string{"127.0.0.2"} })
 	file := filepath.Join(here.dir, "front.cfg")
 	require.NoError(t, writeFile(file, strings.NewReplacer(":443", "127.0.0.1:"+front, "/etc/haproxy/tls.pem", certificate,
-		":8080", ":"+published(behind.Proxy.Ports)).Replace(docsCodeBlock(t, "deploy.md", "option forwardfor"))))
+		":8080", ":"+published(behind.Proxy.Ports)).Replace(docsCodeBlock(t, deployReference, "option forwardfor"))))
 	startServerProcess(t, "haproxy", "-db", "-f", file)
 
 	for _, port := range []string{published(own.Proxy.Ports), front} {

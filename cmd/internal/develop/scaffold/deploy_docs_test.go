@@ -9,6 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// deployReference is the page with the rules and rarer recipes of the deploy files.
+const deployReference = "reference/deploy-files.md"
+
 // docsCodeBlock returns the first code block of a docs page that contains substring.
 func docsCodeBlock(t *testing.T, page, substring string) string {
 	t.Helper()

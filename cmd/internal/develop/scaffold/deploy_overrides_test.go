@@ -28,7 +28,7 @@ func TestOverridesApplyAndSurvive(t *testing.T) {
 	d.requireRefusal("compose.override.yml would be ignored")
 }
 
-// TestComposeAcceptsTheManualsOverrides applies each recipe of docs/deploy.md to both layouts, with the manual's own COMPOSE_FILE.
+// TestComposeAcceptsTheManualsOverrides applies each recipe of the manual to both layouts, with the manual's own COMPOSE_FILE.
 func TestComposeAcceptsTheManualsOverrides(t *testing.T) {
 	d := newDeployment(t)
 	home := t.TempDir()
@@ -36,8 +36,11 @@ func TestComposeAcceptsTheManualsOverrides(t *testing.T) {
 	d.write(".env", "COMPOSE_PROJECT_NAME=staging\n")
 	exports := strings.Split(strings.TrimSpace(docsCodeBlock(t, "deploy.md", "export COMPOSE_FILE")), "\n")
 	for i, layout := range []string{"compose", "compose.split"} {
-		for recipe, want := range map[string]string{"TLS_CERTIFICATE": "443:8443", ":8082": "8080:8082"} {
-			d.write(layout+".override.yaml", docsCodeBlock(t, "deploy.md", recipe))
+		for want, recipe := range map[string]string{
+			"443:8443":  docsCodeBlock(t, "deploy.md", "TLS_CERTIFICATE"),
+			"8080:8082": docsCodeBlock(t, deployReference, ":8082"),
+		} {
+			d.write(layout+".override.yaml", recipe)
 			var project struct {
 				Name     string
 				Services map[string]struct {

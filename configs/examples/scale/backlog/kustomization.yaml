@@ -1,5 +1,5 @@
 # Scales a module with slow jobs by its backlog of events. The cluster needs KEDA, and a Prometheus with
-# ../../monitoring/pod-monitor.yaml. See docs/deploy.md.
+# ../../monitoring/pod-monitor.yaml. See docs/reference/autoscaling.md.
 #
 # More replicas help only a subscriber that declares Concurrency or Timeout, and holon's own modules have none. So all pods run
 # docs/examples/invoices, which adds the module invoice. To build its image, put that folder in place of ./cmd/holon in

@@ -1,4 +1,4 @@
-# Scales each Deployment by its CPU use. The cluster needs metrics-server. See docs/deploy.md.
+# Scales each Deployment by its CPU use. The cluster needs metrics-server. See docs/reference/autoscaling.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: holon

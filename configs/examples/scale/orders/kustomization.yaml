@@ -1,5 +1,5 @@
 # Scales the module order by the orders that are placed each second. The cluster needs a Prometheus with
-# ../../monitoring/pod-monitor.yaml, and prometheus-adapter with adapter.yaml. See docs/deploy.md.
+# ../../monitoring/pod-monitor.yaml, and prometheus-adapter with adapter.yaml. See docs/reference/autoscaling.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: holon
