@@ -272,6 +272,17 @@ var flowCases = map[string]func(t *testing.T, x *trip){
 		})
 		x.after(time.Minute, steps.Done, "a a")
 	},
+	"a run is failing only until its step succeeds": func(t *testing.T, x *trip) {
+		x.start(func(r *steps.Run) error {
+			err := x.do(r, "a", errNoResponse)
+			r.Sleep(time.Hour)
+			return err
+		})
+		x.after(0, steps.Waiting, "a")
+		require.Len(t, must(x.admin.List(t.Context(), bookTrip.Name, x.key, "failing", 10)), 1)
+		x.after(time.Minute, steps.Waiting, "a a")
+		require.Empty(t, must(x.admin.List(t.Context(), bookTrip.Name, x.key, "failing", 10)))
+	},
 	"a failed undo parks": func(t *testing.T, x *trip) {
 		x.start(func(r *steps.Run) error {
 			return cmp.Or(x.do(r, "a"), r.Do("b", x.step("b"), x.step("-b", errFullyBooked, events.Permanent(errNoResponse))), x.do(r, "c", errFullyBooked))

@@ -19,18 +19,16 @@ type Admin []*Upkeep
 var listedStatuses = []Status{Parked, Undoing, Running, Waiting, Undone, Dropped, Done}
 
 // List returns up to limit runs: parked ones first and finished ones last, and the newest of a status first. An empty flow or status matches
-// all. key is a tenancy.Pattern.
+// all, and the status "failing" matches the runs that retry a step. key is a tenancy.Pattern.
 func (a Admin) List(ctx context.Context, flow, key string, only Status, limit int) ([]State, error) {
-	if only != "" && !slices.Contains(listedStatuses, only) {
-		return nil, status.New(status.Invalid, "", "unknown status %q: use one of %v", only, listedStatuses)
+	if only != "" && only != failing && !slices.Contains(listedStatuses, only) {
+		return nil, status.New(status.Invalid, "", "unknown status %q: use one of %v, or %s", only, listedStatuses, failing)
 	}
 	all := []State{}
 	for _, u := range a.owners(flow) {
 		s := u.store
-		query := listQuery(only, key != "" && s.p.DB.Tenant() == "")
-		var found []*record
-		add := func(r *record) { found = append(found, r) }
-		if err := s.table.forEachRecord(ctx, s.table.sql, add, s.table.own(query), oneLine(s.storedName(flow)), oneLine(key), limit); err != nil {
+		found, err := findListed(ctx, s.table, oneLine(s.storedName(flow)), oneLine(key), only, limit)
+		if err != nil {
 			return nil, err
 		}
 		for _, r := range found {
@@ -46,6 +44,17 @@ func (a Admin) List(ctx context.Context, flow, key string, only Status, limit in
 		return cmp.Or(byStatus, b.Since.Compare(a.Since))
 	})
 	return all[:min(len(all), limit)], nil
+}
+
+// findListed returns one module's runs for List.
+func findListed(ctx context.Context, t *table, flow, key string, only Status, limit int) (found []*record, err error) {
+	if only == failing {
+		return t.findFailing(ctx, flow, key, limit)
+	}
+	query := listQuery(only, key != "" && t.db.Tenant() == "")
+	add := func(r *record) { found = append(found, r) }
+	err = t.forEachRecord(ctx, t.sql, add, t.own(query), flow, key, limit)
+	return found, err
 }
 
 // listQuery selects the first $3 runs of the flow $1 whose keys match $2, in the order of List. It is one statement, because a run that
@@ -190,6 +199,18 @@ func (a Admin) Parked() map[string]int {
 	for _, u := range a {
 		if n := u.parked.Load(); n > 0 {
 			counts[u.store.p.DB.Module()] = int(n)
+		}
+	}
+	return counts
+}
+
+// Failing returns the recent number of runs that retry a step, for each module that has any. It reads only memory. The runs are counted
+// in the background, and only after a call, so the first result after a long pause is outdated.
+func (a Admin) Failing() map[string]int {
+	counts := make(map[string]int)
+	for _, u := range a {
+		if n := u.failing.lastCount(); n > 0 {
+			counts[u.store.p.DB.Module()] = n
 		}
 	}
 	return counts

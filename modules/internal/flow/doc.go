@@ -11,7 +11,7 @@
 //     spare.go lets code take over a run that it does not fit.
 //   - row.go and pages.go have the stored forms, and table.go the SQL. origin.go notices a restore.
 //   - [Upkeep] (upkeep.go) counts parked runs and deletes expired ones. [Admin] (admin.go) serves operators, and [Check] (check.go) tries
-//     a release against the stored runs. A [Reader] (reader.go) shows them to a deploy.
+//     a release against the stored runs. A [Reader] (reader.go) shows them to a deploy. failing.go finds the runs that retry a step.
 //
 // # Writes
 //

@@ -30,6 +30,7 @@ const (
 type Upkeep struct {
 	store   *Store
 	parked  atomic.Int64
+	failing failingCounter
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 	// searchFrom is the time of parking, in Unix microseconds, before which resumeHiddenRuns has seen all runs.
@@ -42,7 +43,7 @@ type Upkeep struct {
 
 // NewUpkeep returns the worker of a store, and registers its metrics.
 func NewUpkeep(s *Store, metrics prometheus.Registerer) (*Upkeep, error) {
-	u := &Upkeep{store: s}
+	u := &Upkeep{store: s, failing: failingCounter{table: s.table, requested: make(chan struct{}, 1)}}
 	options := prometheus.GaugeOpts{
 		Name: "holon_flow_runs_parked", Help: "Runs of flows that wait for an operator.",
 		ConstLabels: prometheus.Labels{"module": s.p.DB.Module()},
@@ -62,6 +63,7 @@ func (u *Upkeep) Start(ctx context.Context) error {
 		u.RunOnce(ctx)
 		wake.Every(ctx, upkeepInterval, u.RunOnce)
 	})
+	u.running.Go(func() { u.failing.run(ctx) })
 	return nil
 }
 

@@ -50,7 +50,7 @@ func newFlowsCommand(e program.CommandEnvironment) *cobra.Command {
 	f := &flowsCommand{env: e}
 	list := &cobra.Command{Use: "ls", Short: "list the runs of all nodes, with each node's parked runs first", RunE: f.list}
 	list.Flags().StringVar(&f.flow, "flow", "", "only the runs of this flow")
-	list.Flags().StringVar(&f.status, "status", "", "only runs that are parked, undoing, running, waiting, undone, dropped or done")
+	list.Flags().StringVar(&f.status, "status", "", "only runs that are parked, undoing, running, waiting, undone, dropped or done; or failing, for those that retry a step")
 	list.Flags().Var(&filterFlag{value: &f.owner.Tenant}, "tenant", "only the runs of the tenant with this ID")
 	cmdutil.HideTenantFlags(list, e.Program)
 	list.Flags().IntVar(&f.limit, "limit", admin.DefaultRows, fmt.Sprintf("maximum number of runs from each node, up to %d", admin.MaxRows))

@@ -61,6 +61,8 @@ func TestOperatorRepairsFlows(t *testing.T) {
 	require.Equal(t, 1, strings.Count(o.sees("top --once", "(?s).*trip has 2 parked runs.*")[0], "parked run"))
 
 	o.sees("flows ls", `bank-down +waiting .*do pay: the bank does not answer`)
+	o.sees("flows ls --status failing", `^FLOW.*\n.*no-refund +undoing .*\n.*bank-down +waiting .*\n$`)
+	o.sees("top --once", "trip has 2 failing runs")
 	require.Contains(t, o.typed(exit.OK, "flows show trip.book smooth --node a"), smoothTripValues)
 	require.NotContains(t, o.typed(exit.OK, "flows show trip.book smooth -o json"), "hunter2")
 
