@@ -327,6 +327,8 @@ type BacklogStatus struct {
 	Open   int       `json:"open"`
 	Oldest time.Time `json:"oldest,omitzero"`
 	Parked int       `json:"parked"`
+	// Failing counts the open deliveries that have failed at least once.
+	Failing int `json:"failing,omitempty"`
 	// Comparison is set while the node compares the module's log with the subscriber, as after a restore.
 	Comparison *events.Comparison `json:"comparison,omitempty"`
 }
@@ -347,7 +349,9 @@ func ReadBacklog(ctx context.Context, eventAdmin *events.Admin) ([]BacklogStatus
 func BacklogStatuses(backlog []events.ModuleBacklog) []BacklogStatus {
 	out := make([]BacklogStatus, len(backlog))
 	for i, b := range backlog {
-		out[i] = BacklogStatus{Module: b.Module, Subscriber: b.Subscriber, Open: b.Open, Oldest: b.Oldest, Parked: b.Parked, Comparison: b.Comparison}
+		out[i] = BacklogStatus{
+			Module: b.Module, Subscriber: b.Subscriber, Open: b.Open, Oldest: b.Oldest, Parked: b.Parked, Failing: b.Retrying, Comparison: b.Comparison,
+		}
 	}
 	return out
 }

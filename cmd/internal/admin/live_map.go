@@ -31,6 +31,8 @@ type NodeCounters struct {
 	FailedSchedules []FailedSchedule `json:"failed_schedules,omitempty"`
 	// ParkedRuns counts the parked runs of flows, by module.
 	ParkedRuns map[string]int `json:"parked_runs,omitempty"`
+	// FailingRuns counts the runs that retry a step after an error, by module.
+	FailingRuns map[string]int `json:"failing_runs,omitempty"`
 	// Unjoined lists the modules whose events watchers miss, because some of their replicas are not in the cluster.
 	Unjoined []UnjoinedReplicas `json:"unjoined,omitempty"`
 	// StartedAfterCrash is true if the node's previous process ended without an orderly stop.
@@ -87,6 +89,8 @@ type EventCount struct {
 	Open       int       `json:"open,omitempty"`
 	Parked     int       `json:"parked,omitempty"`
 	Oldest     time.Time `json:"oldest,omitzero"`
+	// Failing counts the open deliveries that have failed at least once.
+	Failing int `json:"failing,omitempty"`
 }
 
 // LiveMap shows which modules run on which nodes, and the traffic between them. GET /pulse returns it, and `holon top -o json` prints
@@ -105,9 +109,24 @@ type LiveMap struct {
 	Moves []string      `json:"moves,omitempty"`
 	Rows  []LiveMapRow  `json:"rows"`
 	Edges []LiveMapEdge `json:"lines"`
+	// Dependencies lists who may call whom and who gets whose events, whether or not there has been any traffic.
+	Dependencies []Dependency `json:"dependencies,omitempty"`
+	// Work has an entry for each module that has parked or failing work.
+	Work map[string]StuckWork `json:"stuck_work,omitempty"`
 	// Incidents lists what the node in ServedBy has seen happen recently, newest first.
 	Incidents []Incident `json:"incidents,omitempty"`
 	Brokers
+}
+
+// StuckWork is the work of one module that is parked, or is being retried after an error.
+type StuckWork struct {
+	// ParkedEvents and FailingEvents count the deliveries to the module, by subscriber.
+	ParkedEvents  map[string]int `json:"parked_events,omitempty"`
+	FailingEvents map[string]int `json:"failing_events,omitempty"`
+	ParkedRuns    int            `json:"parked_runs,omitempty"`
+	FailingRuns   int            `json:"failing_runs,omitempty"`
+	// FailedSchedules names the schedules whose last run failed.
+	FailedSchedules []string `json:"failed_schedules,omitempty"`
 }
 
 // Incident is something that happened in the cluster, such as the loss of a node. Unlike a [ClusterProblem], it stays listed when it is
@@ -151,6 +170,9 @@ type LiveMapModule struct {
 	Name  string `json:"name"`
 	State string `json:"state"`
 	Home  bool   `json:"home,omitempty"`
+	// Nodes is set in a row of several nodes, and counts those that run the module. If that is only one, Node is its name.
+	Nodes int    `json:"nodes,omitempty"`
+	Node  string `json:"node,omitempty"`
 }
 
 // The kinds of a [LiveMapEdge]: client requests, calls between modules, and events.
@@ -184,6 +206,8 @@ type LiveMapEdge struct {
 	Open          int     `json:"open"`
 	Parked        int     `json:"parked"`
 	OldestSeconds float64 `json:"oldest_seconds"`
+	// Failing counts the open events that have failed at least once.
+	Failing int `json:"failing"`
 }
 
 // MarshalJSON writes only the fields that apply to the edge's kind.
@@ -202,7 +226,8 @@ func (e LiveMapEdge) MarshalJSON() ([]byte, error) {
 		Open    *int     `json:"open,omitempty"`
 		Parked  *int     `json:"parked,omitempty"`
 		Oldest  *float64 `json:"oldest_seconds,omitempty"`
-	}{Kind: e.Kind, From: e.From, To: e.To, Subscriber: e.Subscriber, Place: e.Place, PerSecond: e.PerSecond}
+		Failing int      `json:"failing,omitempty"`
+	}{Kind: e.Kind, From: e.From, To: e.To, Subscriber: e.Subscriber, Place: e.Place, PerSecond: e.PerSecond, Failing: e.Failing}
 	switch e.Kind {
 	case EdgeHTTP:
 		out.Failed = &e.FailedPerSecond

@@ -11,7 +11,6 @@ import (
 	"holon/cmd/internal/cli/cmdutil"
 	"holon/cmd/internal/terminal"
 	"holon/modules"
-	"holon/transport/contract"
 )
 
 // dryRunMove prints what moving a module to another node would do, and changes nothing.
@@ -146,7 +145,8 @@ func (p nodesByModule) crossesNetwork(x trafficFlow) bool {
 func flowsCrossingNetwork(all []modules.Module, before nodesByModule, plan admin.MovePlan) (out []trafficFlow) {
 	after := maps.Clone(before)
 	after[plan.Module] = append(slices.DeleteFunc(slices.Clone(before[plan.Module]), func(n string) bool { return n == plan.From || n == plan.To }), plan.To)
-	for _, x := range declaredTrafficFlows(all) {
+	for _, d := range admin.DeclaredDependencies(all) {
+		x := trafficFlow{Kind: d.Kind, From: d.From, To: d.To, Subscriber: d.Subscriber}
 		x.Before, x.After = before.crossesNetwork(x), after.crossesNetwork(x)
 		if x.From != x.To && (x.From == plan.Module || x.To == plan.Module) && (x.Before || x.After) {
 			out = append(out, x)
@@ -156,37 +156,6 @@ func flowsCrossingNetwork(all []modules.Module, before nodesByModule, plan admin
 		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To), cmp.Compare(a.Subscriber, b.Subscriber))
 	})
 	return slices.Compact(out)
-}
-
-// declaredTrafficFlows returns each pair of modules that exchange calls or events, according to the modules' declarations. The result can
-// contain duplicates.
-func declaredTrafficFlows(all []modules.Module) (out []trafficFlow) {
-	gateway, owners := string(contract.Gateway), map[string]string{}
-	for _, m := range all {
-		for _, topic := range cmdutil.TopicNames(m.Contract.Topics) {
-			owners[topic] = m.Name
-		}
-	}
-	addEventFlows := func(module, subscriber string, topics []string) {
-		for _, topic := range topics {
-			out = append(out, trafficFlow{Kind: admin.EdgeEvent, From: owners[topic], To: module, Subscriber: subscriber})
-		}
-	}
-	for _, m := range all {
-		if m.Surface != nil || m.HTTP != nil {
-			out = append(out, trafficFlow{Kind: admin.EdgeCall, From: gateway, To: m.Name})
-		}
-		for _, called := range slices.Concat(m.Needs, m.Uses) {
-			out = append(out, trafficFlow{Kind: admin.EdgeCall, From: m.Name, To: called})
-		}
-		for _, s := range m.Subscribers {
-			addEventFlows(m.Name, s.Name, cmdutil.TopicNames(s.Topics))
-		}
-		offer, surface := cmdutil.WatchedTopics(m)
-		addEventFlows(m.Name, "", offer)
-		addEventFlows(gateway, "", surface)
-	}
-	return out
 }
 
 // addMeasuredRates fills in the PerSecond field of each flow, by summing the rates that the nodes have measured for it.

@@ -40,6 +40,7 @@ func (c *CounterCollector) Collect() admin.NodeCounters {
 	p.StartedAfterCrash = c.StartedAfterCrash
 	if c.Host != nil {
 		p.ParkedRuns = c.Host.Flows().Parked()
+		p.FailingRuns = c.Host.Flows().Failing()
 		for _, s := range c.Host.FailedSchedules() {
 			p.FailedSchedules = append(p.FailedSchedules, admin.NewFailedSchedule(s))
 		}
@@ -66,10 +67,13 @@ func (c *CounterCollector) Collect() admin.NodeCounters {
 		p.RemoteCalls = append(p.RemoteCalls, admin.RemoteCallCount{Module: l.Module, Node: l.Node, Calls: l.Calls})
 	}
 	c.addProxiedRequests(&p)
+	backlog := c.Events().LastBacklog()
 	for _, t := range c.Events().Traffic() {
 		if t.Delivered > 0 || t.Open > 0 || t.Parked > 0 {
+			counted := findOrZero(backlog, func(b events.ModuleBacklog) bool { return b.Module == t.Module && b.Subscriber == t.Subscriber })
 			p.Events = append(p.Events, admin.EventCount{
 				Module: t.Module, Subscriber: t.Subscriber, Delivered: t.Delivered, Open: t.Open, Parked: t.Parked, Oldest: t.Oldest,
+				Failing: min(counted.Retrying, t.Open), // Open may be newer than the count
 			})
 		}
 	}

@@ -1,7 +1,8 @@
 // Package livemap computes the live map of a cluster, which the console and holon top show.
 //
 // The map is a grid with a column for each module and a row for each node. Edges between its cells show the traffic, and a list of
-// problems says what an operator should fix. The only history is a short list of recent incidents, in memory (incidents.go).
+// problems says what an operator should fix. The map also has the modules' declared dependencies, and their parked or failing work
+// (stuck_work.go). The only history is a short list of recent incidents, in memory (incidents.go).
 //
 // On each node, a [CounterCollector] reads the local counters. While a client views the map, the [Monitor] of the node that serves it polls
 // these counters from all nodes. It turns the results into one sample for each node (node_tracker.go). The rows and columns

@@ -38,6 +38,7 @@ type trafficTotals struct {
 	calls, failed, took float64
 	waiting             int
 	open, parked        int
+	failing             int
 	oldest              time.Time
 }
 
@@ -66,7 +67,7 @@ func buildEdges(nodes []nodeSample, rows map[string]string, now time.Time) []adm
 func (t *trafficTotals) toMapEdge(key edgeKey, now time.Time) admin.LiveMapEdge {
 	out := admin.LiveMapEdge{
 		Kind: key.kind, From: key.from, To: key.to, Subscriber: key.subscriber, PerSecond: roundRate(t.calls), FailedPerSecond: roundRate(t.failed),
-		Waiting: t.waiting, Open: t.open, Parked: t.parked,
+		Waiting: t.waiting, Open: t.open, Parked: t.parked, Failing: t.failing,
 	}
 	if key.kind != admin.EdgeHTTP {
 		if out.Place = "local"; t.remote {
@@ -184,6 +185,7 @@ func (b *edgeBuilder) addEventEdges(n *nodeSample) {
 			}
 			b.shownBacklogs[backlog] = true
 			edge.open, edge.parked = edge.open+e.Open, edge.parked+e.Parked
+			edge.failing += e.Failing
 			if !e.Oldest.IsZero() && (edge.oldest.IsZero() || e.Oldest.Before(edge.oldest)) {
 				edge.oldest = e.Oldest
 			}

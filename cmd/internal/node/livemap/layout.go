@@ -48,6 +48,18 @@ func layoutColumns(all []modules.Module) []string {
 	return out
 }
 
+// listDependencies returns the declared calls and events between different modules of the program, sorted.
+func listDependencies(all []modules.Module) []admin.Dependency {
+	names := modules.Names(all)
+	out := slices.DeleteFunc(admin.DeclaredDependencies(all), func(d admin.Dependency) bool {
+		return d.From == d.To || !slices.Contains(names, d.From) || !slices.Contains(names, d.To)
+	})
+	slices.SortFunc(out, func(a, b admin.Dependency) int {
+		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To), cmp.Compare(a.Subscriber, b.Subscriber))
+	})
+	return slices.Compact(out)
+}
+
 // maxRows limits the rows in the diagram of the cluster. Up to maxRows nodes get one row each. In a larger cluster, healthy nodes are
 // grouped into at most maxGroups rows.
 const (
@@ -156,5 +168,23 @@ func newMapRow(rowByNode map[string]string, id string, nodes ...nodeSample) admi
 			}
 		}
 	}
+	if len(nodes) > 1 {
+		for i := range row.Modules {
+			countNodes(&row.Modules[i], nodes)
+		}
+	}
 	return row
+}
+
+// countNodes records how many of a row's nodes run a module, and the node's name if there is only one.
+func countNodes(m *admin.LiveMapModule, nodes []nodeSample) {
+	for _, n := range nodes {
+		if n.runsModule(m.Name) {
+			m.Nodes++
+			m.Node = n.name
+		}
+	}
+	if m.Nodes > 1 {
+		m.Node = ""
+	}
 }

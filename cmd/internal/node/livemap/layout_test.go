@@ -106,3 +106,9 @@ func TestRows(t *testing.T) {
 		})
 	}
 }
+
+func TestRowOfSeveralNodesSaysWhoRunsAModule(t *testing.T) {
+	t.Parallel()
+	row := newMapRow(map[string]string{}, otherRowID, sampleWith("a", "ready", "order", "user"), sampleWith("b", "ready", "user"))
+	require.Equal(t, []admin.LiveMapModule{{Name: "order", State: "ready", Nodes: 1, Node: "a"}, {Name: "user", State: "ready", Nodes: 2}}, row.Modules)
+}

@@ -176,12 +176,14 @@ func (m *Monitor) buildSnapshot(ctx context.Context, tracker *nodeTracker) *mapS
 	var rows map[string]string
 	snap.Rows, rows = layoutRows(nodes)
 	snap.Edges = buildEdges(nodes, rows, now)
+	snap.Dependencies = listDependencies(m.Modules)
+	snap.Work = findStuckWork(nodes, snap.Edges)
 	snap.Brokers = mergeBrokerStatuses(nodes)
 	moves := unfinishedMoves(nodes)
 	snap.Moves = describeActiveMoves(moves)
 	snap.Problems = slices.Concat(findProblems(m.Modules, m.moduleHistory.missingSinceByModule(), nodes, snap.Edges, m.Advice),
-		moveProblems(moves, m.Advice), scheduleProblems(nodes, m.Advice), canaryProblems(nodes, m.Advice), brokerProblems(snap.Brokers, m.Advice),
-		unjoinedProblems(nodes, m.Advice))
+		workProblems(snap.Work, m.Advice), moveProblems(moves, m.Advice), scheduleProblems(nodes, m.Advice), canaryProblems(nodes, m.Advice),
+		brokerProblems(snap.Brokers, m.Advice), unjoinedProblems(nodes, m.Advice))
 	SuggestMoveCommands(snap.Problems, moves, m.Advice)
 	for _, n := range nodes {
 		m.incidents.recordCounters(n, now)

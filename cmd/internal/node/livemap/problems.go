@@ -3,7 +3,6 @@ package livemap
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -22,35 +21,21 @@ type CommandSuggester struct {
 	Start func(module string) string
 }
 
-// findProblems lists missing modules, unresponsive nodes, failing health checks, parked events and parked runs of flows.
+// findProblems lists missing modules, unresponsive nodes and failing health checks.
 func findProblems(all []modules.Module, missingSince map[string]time.Time, nodes []nodeSample, edges []admin.LiveMapEdge, suggester CommandSuggester) []admin.ClusterProblem {
 	out := missingModuleProblems(all, missingSince, nodes, edges, suggester)
-	parkedRuns := make(map[string]int) // by module, because replicas count the same runs
 	for _, n := range nodes {
 		if n.state == admin.StateUnresponsive {
 			out = append(out, admin.ClusterProblem{Text: "node " + n.name + " does not answer", Since: n.since, Command: suggester.Program + " members"})
 			continue
 		}
-		maps.Copy(parkedRuns, cmp.Or(n.counters, new(admin.NodeCounters)).ParkedRuns)
 		for _, m := range n.modules {
 			if m.State == "failing" {
 				out = append(out, admin.ClusterProblem{Text: m.Name + " is failing on node " + n.name, Command: suggester.Program + " describe --cluster"})
 			}
 		}
 	}
-	for _, l := range edges {
-		if l.Parked > 0 {
-			out = append(out, admin.ClusterProblem{
-				Text:    fmt.Sprintf("%s parked for %s", terminal.Plural(l.Parked, "event is", "events are"), l.Subscriber),
-				Command: suggester.Program + " events ls --state parked --subscriber " + l.Subscriber,
-			})
-		}
-	}
-	for _, module := range slices.Sorted(maps.Keys(parkedRuns)) {
-		text := module + " has " + terminal.Plural(parkedRuns[module], "parked run", "parked runs")
-		out = append(out, admin.ClusterProblem{Text: text, Command: suggester.Program + " flows ls --status parked"})
-	}
-	return slices.CompactFunc(out, func(x, y admin.ClusterProblem) bool { return x.Text == y.Text })
+	return out
 }
 
 // runsNowhereSuffix ends the message about a module that no node runs. SuggestMoveCommands recognizes such messages by this suffix.

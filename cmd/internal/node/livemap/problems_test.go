@@ -45,11 +45,6 @@ func TestProblems(t *testing.T) {
 			nodes: []nodeSample{sampleWith("a", "ready", "gateway", "user"), failing},
 			want:  []admin.ClusterProblem{{Text: "order is failing on node b", Command: "holon describe --cluster"}},
 		},
-		"events are parked": {
-			nodes: []nodeSample{sampleWith("a", "ready", "gateway", "user", "order")},
-			lines: []admin.LiveMapEdge{{Kind: "event", To: "a/user", Subscriber: "user.orders", Parked: 2}},
-			want:  []admin.ClusterProblem{{Text: "2 events are parked for user.orders", Command: "holon events ls --state parked --subscriber user.orders"}},
-		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
