@@ -40,20 +40,32 @@ func (r *release) writeSBOM(w io.Writer) error {
 		c.Properties = &[]cdx.Property{{Name: "go.sum", Value: m.Sum}}
 		components = append(components, c)
 	}
-	// The console's lit-html library is not a Go module. Its version is read from the embedded script.
-	if found := litHTMLVersion.FindSubmatch(r.binary); found != nil {
-		purl := "pkg:npm/lit-html@" + string(found[1])
-		components = append(components, cdx.Component{
-			BOMRef: purl, Type: cdx.ComponentTypeLibrary, Name: "lit-html", Version: string(found[1]), PackageURL: purl,
-			Licenses: &cdx.Licenses{{License: &cdx.License{ID: "BSD-3-Clause"}}},
-		})
+	for _, library := range consoleLibraries {
+		if found := library.version.FindSubmatch(r.binary); found != nil {
+			components = append(components, npmComponent(library.name, string(found[1]), library.license))
+		}
 	}
 	bom.Components = &components
 	// Use an older version of the format, because scanners take a year or two to support a new one.
 	return cdx.NewBOMEncoder(w, cdx.BOMFileFormatJSON).SetPretty(true).EncodeVersion(bom, cdx.SpecVersion1_6)
 }
 
-var litHTMLVersion = regexp.MustCompile(`litHtmlVersions\?\?=\[\]\)\.push\("([0-9.]+)"\)`)
+// consoleLibraries are the console's JavaScript libraries, which are not Go modules. Their versions are read from the embedded scripts.
+var consoleLibraries = []struct {
+	name, license string
+	version       *regexp.Regexp
+}{
+	{"@dagrejs/dagre", "MIT", regexp.MustCompile(`var le="([0-9.]+)";var ue=class`)},
+	{"lit-html", "BSD-3-Clause", regexp.MustCompile(`litHtmlVersions\?\?=\[\]\)\.push\("([0-9.]+)"\)`)},
+}
+
+func npmComponent(name, version, license string) cdx.Component {
+	purl := "pkg:npm/" + strings.Replace(name, "@", "%40", 1) + "@" + version
+	return cdx.Component{
+		BOMRef: purl, Type: cdx.ComponentTypeLibrary, Name: name, Version: version, PackageURL: purl,
+		Licenses: &cdx.Licenses{{License: &cdx.License{ID: license}}},
+	}
+}
 
 func goComponent(path, version string) cdx.Component {
 	purl := "pkg:golang/" + path + "@" + url.QueryEscape(version) // a version may contain "+", as in v2.0.0+incompatible

@@ -27,15 +27,16 @@ func TestSBOMListsWhatIsLinked(t *testing.T) {
 	require.Equal(t, "1.2.3", bom.Metadata.Component.Version)
 	sums, err := os.ReadFile("../../../go.sum")
 	require.NoError(t, err)
+	scripts := map[string]string{"lit-html": "pkg:npm/lit-html@3.3.3", "@dagrejs/dagre": "pkg:npm/%40dagrejs/dagre@3.1.5"}
 	names := map[string]bool{}
 	for _, c := range *bom.Components {
 		names[c.Name] = true
-		if c.Name == "lit-html" {
-			require.Equal(t, "pkg:npm/lit-html@3.3.3", c.PackageURL)
+		if purl, isScript := scripts[c.Name]; isScript {
+			require.Equal(t, purl, c.PackageURL)
 		} else if c.Name != "stdlib" {
 			require.Contains(t, string(sums), c.Name+" "+c.Version+" "+(*c.Properties)[0].Value+"\n")
 		}
 	}
-	require.True(t, names["stdlib"] && names["modernc.org/sqlite"] && names["lit-html"])
+	require.True(t, names["stdlib"] && names["modernc.org/sqlite"] && names["lit-html"] && names["@dagrejs/dagre"])
 	require.False(t, names["github.com/stretchr/testify"], "only tests link it")
 }

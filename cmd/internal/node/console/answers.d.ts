@@ -3,16 +3,20 @@
 type Query = Record<string, string | string[] | number | boolean | undefined>
 
 // /pulse
-type Module = {name: string, state: string, home?: boolean}
+type Module = {name: string, state: string, home?: boolean, nodes?: number, node?: string}
 type Row = {id: string, nodes: number, state: string, since?: string, why?: string, modules: Module[]}
 type Line = {kind: string, from?: string, to: string, place?: string, subscriber?: string, per_second: number, failed_per_second?: number,
-  mean_ms?: number, waiting?: number, open?: number, parked?: number, oldest_seconds?: number}
+  mean_ms?: number, waiting?: number, open?: number, parked?: number, failing?: number, oldest_seconds?: number}
+type Dependency = {kind: string, from: string, to: string, subscriber?: string}
+type StuckWork = {parked_events?: Record<string, number>, failing_events?: Record<string, number>, parked_runs?: number, failing_runs?: number,
+  failed_schedules?: string[]}
 type Outlet = {name: string, module: string, kind: string, to: string, topics: string[], since?: string, reason?: string, dropped?: number}
 type Inlet = {name: string, module: string, kind: string, from: string, topics: string[], state: string, reason?: string, stored: number, repeated: number,
   parked: number, ignored: number}
 type Brokers = {outlets?: Outlet[], inlets?: Inlet[]}
 type Incident = {at: string, text: string, nodes: string[], failure?: boolean}
-type Picture = Brokers & {incidents?: Incident[], asked: string, version: string, modules: string[], rows: Row[], lines: Line[], moves?: string[], troubles?: {text: string, since?: string, command?: string}[]}
+type Picture = Brokers & {incidents?: Incident[], asked: string, version: string, modules: string[], rows: Row[], lines: Line[], moves?: string[], troubles?: {text: string, since?: string, command?: string}[],
+  dependencies?: Dependency[], stuck_work?: Record<string, StuckWork>}
 
 // /requests
 type Call = {method: string, caller?: string, place: string, start_ns: number, took_ns: number, code: string}
@@ -32,7 +36,7 @@ type Meter = {placement: string[][], rtt_ns: number, crossing_ns: number, gatewa
 // /events/cluster
 type Entry = {id: string, node: string, topic: string, key: string, time: string, trace?: string, cause?: string, subscriber?: string, state: string,
   tenant?: string, replay?: string, attempts: number, due?: string, reason?: string}
-type Backlog = {node: string, module: string, subscriber: string, open: number, oldest?: string, parked: number}
+type Backlog = {node: string, module: string, subscriber: string, open: number, oldest?: string, parked: number, failing?: number}
 
 // /catalogue
 type Instance = {id: string, kind: string, node: string, version: string, address?: string, state: string, health: {status: string, reason?: string, since: string}, tags?: string[], ttl_seconds?: number, since: string}

@@ -6,9 +6,9 @@
 //
 // # Pages
 //
-//   - Map shows which node runs which module, the traffic between them, and the progress of moves. A line that leaves its row crosses the
-//     network. Each outlet and inlet has a row below the nodes. The problems above the map and the incidents below it come
-//     from package livemap.
+//   - Map shows who calls whom and who gets whose events, with a box for each module, outlet and inlet. A box names the nodes that run
+//     its module, and is marked while the module has parked or failing work. The library dagre lays the boxes out (map_layout.js). The
+//     problems above the map and the incidents below it come from package livemap.
 //   - Requests shows a gateway's routes with their rates and times, and its recent requests. The page of one request (timeline.js) shows
 //     what package timeline has kept of it.
 //   - Meter shows the calls of each route, with loops and cycles. It forecasts a route's time for a chosen placement and round trip.

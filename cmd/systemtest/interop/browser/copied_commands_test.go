@@ -45,7 +45,7 @@ func TestCopiedCommandsInTheSplitDemo(t *testing.T) {
 	require.NoError(t, err)
 	b.awaitText("[data-chip='c/user']", "data")
 	b.awaitAbsent("[data-chip='a/user']")
-	require.Empty(t, evalJS[[]string](b, strayArrowEndsJS))
+	require.Empty(t, evalJS[[]string](b, layoutFaultsJS))
 	b.saveScreenshot("demo-split")
 
 	evalJS[any](b, "location.hash = '#/meter'")

@@ -31,6 +31,8 @@ type (
 		Moves          []string     `json:"moves,omitempty"`
 		Outlets        []object     `json:"outlets,omitempty"`
 		Inlets         []object     `json:"inlets,omitempty"`
+		Dependencies   []object     `json:"dependencies,omitempty"`
+		StuckWork      object       `json:"stuck_work,omitempty"`
 	}
 	mapRow struct {
 		ID      string      `json:"id"`
@@ -212,6 +214,7 @@ func mapWithBrokers() clusterMap {
 		mapEdge{Kind: "event", From: "orders/order", To: "/outlet.partner", Subscriber: "outlet.partner", Place: "remote", PerSecond: 9, Parked: 2},
 		mapEdge{Kind: "event", From: "orders/order", To: "/outlet.warehouse", Subscriber: "outlet.warehouse", Place: "remote", PerSecond: 12},
 		mapEdge{Kind: "event", From: "users/user", To: "/outlet.warehouse", Subscriber: "outlet.warehouse", Place: "remote", Open: 52})
+	p.StuckWork = object{"outlet.partner": object{"parked_events": object{"outlet.partner": 2}}}
 	p.Problems = []mapProblem{{Text: "outlet warehouse cannot send: " + away, Since: since, Command: "holon events ls --subscriber outlet.warehouse"}}
 	return p
 }

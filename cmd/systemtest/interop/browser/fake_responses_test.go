@@ -33,6 +33,7 @@ func hundredNodeMap() clusterMap {
 		{Text: "shop runs nowhere", Since: p.Rows[1].Since, Command: "holon run -m shop --join 127.0.0.1:7946"},
 		{Text: "52 events are parked for user.orders", Command: "holon events ls --state parked --subscriber user.orders"},
 	}
+	p.StuckWork = object{"user": object{"parked_events": object{"user.orders": 52}, "failing_runs": 3}}
 	const gates = "gateway, registry nodes/gateway"
 	p.Edges = []mapEdge{
 		{Kind: "http", To: gates, PerSecond: 4100, Failed: 3},

@@ -48,7 +48,7 @@ func TestRepairFlowsByKeyboard(t *testing.T) {
 	evalJS[any](b, "location.hash = '#/flows'")
 	b.awaitText("main tr", "no-refund trip.book undoing")
 	b.clickButton("no-refund")
-	b.awaitText(".run-steps", "undo pay waiting 1")
+	b.awaitText(".run-steps", "undo pay failing 1")
 	b.awaitText(".run-steps", "the bank does not answer")
 	b.clickButton("smooth")
 	b.awaitText(".run-steps", `input {"password":"***","trip":"smooth"}`)

@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/chromedp/cdproto/emulation"
 	"github.com/stretchr/testify/require"
 )
 
@@ -37,31 +36,18 @@ func TestMapFollowsAMove(t *testing.T) {
 	require.Empty(t, b.takeErrors())
 }
 
-// strayArrowEndsJS is a script that waits for the map's animations, and then lists the ends of arrows that touch no chip.
-const strayArrowEndsJS = `(async () => {
-	await Promise.all(document.getAnimations().map(a => a.finished))
-	const origin = document.querySelector('.map').getBoundingClientRect()
-	const chips = [...document.querySelectorAll('[data-chip]')].map(c => c.getBoundingClientRect())
-	const touches = (x, y) => chips.some(c => y > c.top && y < c.bottom && Math.min(Math.abs(x - c.left), Math.abs(x - c.right)) < 1)
-	return [...document.querySelectorAll('.map .line')].flatMap(l => [l.getPointAtLength(0), l.getPointAtLength(l.getTotalLength())])
-		.filter(p => !touches(p.x + origin.left, p.y + origin.top)).map(p => p.x + ',' + p.y)
-})()`
-
-// TestArrowsFollowASplit splits one node into three while animations are on. The table grows, so the page measures it while chips slide.
+// TestArrowsFollowASplit splits one node into three. The boxes change their sizes, because they name other nodes.
 func TestArrowsFollowASplit(t *testing.T) {
 	t.Parallel()
 	s := startFakeAdmin(t, singleNodeMap(), nil)
 	b := newTab(t, 1280, false)
-	callCDP(b, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{{Name: "prefers-reduced-motion", Value: "no-preference"}}})
 	b.open(s.URL + "/console/")
-	b.awaitTrue("() => document.querySelectorAll('.map .line').length === 6")
-	evalJS[any](b, `{ const animate = Element.prototype.animate
-		Element.prototype.animate = function (...args) { window.animated = true; return animate.apply(this, args) } }; 0`)
+	b.awaitText("[data-box=order]", "on laptop")
 
 	s.setMap(threeNodeMap())
-	b.awaitTrue("() => window.animated === true")
-	require.Empty(t, evalJS[[]string](b, strayArrowEndsJS))
-	require.Equal(t, 6, evalJS[int](b, "document.querySelectorAll('.map .line').length"))
+	b.awaitText("[data-box=order]", "on orders")
+	require.Empty(t, evalJS[[]string](b, layoutFaultsJS))
+	require.Len(t, evalJS[[]string](b, listArrowsJS), 6)
 	b.saveScreenshot("split")
 }
 

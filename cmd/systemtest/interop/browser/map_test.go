@@ -23,8 +23,8 @@ func TestMap(t *testing.T) {
 		b := newTab(t, 1280, name == "together")
 		b.open(s.URL + "/console/")
 		b.awaitText(".verdict", "All is well.")
-		b.awaitTrue("() => document.querySelectorAll('.map .line').length === 6")
-		require.Equal(t, name == "three", evalJS[int](b, "document.querySelectorAll('.map .pipe').length") == 5)
+		b.awaitTrue("() => document.querySelectorAll('.diagram .line').length === 6")
+		require.Equal(t, name == "three", evalJS[int](b, "document.querySelectorAll('.diagram .pipe').length") == 5)
 		b.saveScreenshot(name)
 		require.Empty(t, b.takeErrors())
 	}
@@ -38,21 +38,18 @@ func TestMapOfBrokers(t *testing.T) {
 		"backlog": []object{{"node": "users", "module": "user", "subscriber": "outlet.warehouse", "open": 52, "parked": 0}}}})
 	b := newTab(t, 1280, false)
 	b.open(s.URL + "/console/")
-	b.awaitTrue("() => document.querySelectorAll('.map .line').length === 10")
+	b.awaitTrue("() => document.querySelectorAll('.diagram .line').length === 10")
 	b.awaitText("[data-chip='/outlet.warehouse'].failing", "cannot send")
 	b.awaitText("[data-chip='/inlet.payments']", "receiving")
-	require.Subset(t, evalJS[[]string](b, "[...document.querySelectorAll('.map text')].map(t => t.textContent)"), []string{"52 waiting", "× 2 parked", "4/s"})
+	require.Subset(t, evalJS[[]string](b, "[...document.querySelectorAll('.map text')].map(t => t.textContent)"), []string{"52 waiting", "4/s"})
+	b.awaitText("[data-box='outlet.partner'].troubled", "2 parked")
+	require.Empty(t, evalJS[[]string](b, layoutFaultsJS))
 	b.saveScreenshot("brokers")
 
 	evalJS[any](b, "document.querySelector('[data-chip=\"/outlet.warehouse\"]').click()")
 	b.awaitText("aside", "connection refused")
 	b.awaitText("aside", "52 events waiting")
 	b.saveScreenshot("brokers-outlet")
-
-	p.Modules = p.Modules[:3] // user is the last module now
-	s.setMap(p)
-	b.awaitText(".map thead", "Outlets")
-	b.saveScreenshot("brokers-beyond")
 
 	evalJS[any](b, "location.hash = '#/events'")
 	b.awaitText("main", "3 events dropped")
@@ -132,13 +129,13 @@ func TestMapOfOneAndThreeNodes(t *testing.T) {
 	// Kill the node that runs order, and then start order on a new node.
 	b := tabs[edge]
 	order.Kill()
-	b.awaitText("tr.silent, tr.lost", "b ")
+	b.awaitText(".nodes .silent, .nodes .lost", "b ")
 	b.awaitText(".verdict", "order runs nowhere")
-	b.awaitText("tr.lost", "lost")
+	b.awaitText("[data-chip='b/order']", "lost")
 	b.awaitText(".nowhere", "runs nowhere")
 	b.saveScreenshot("real-lost")
 	startNode(t, dir, "d", "-m", "order", "--join", edge.GossipAddr())
-	b.awaitText("tr.ready:has([data-chip='d/order'])", "ready")
+	b.awaitText("[data-chip='d/order'].ready", "on d")
 	b.awaitText(".verdict", "Working now, after a failure. node b was lost")
 	b.awaitText("main", "order moved from node b to node d")
 	b.saveScreenshot("real-again")

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/url"
 	"os"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -73,24 +72,3 @@ func TestPages(t *testing.T) {
 // accessibilityViolationsJS is a script that lists the violations of WCAG 2 A and AA that axe finds.
 const accessibilityViolationsJS = `axe.run(document, {runOnly: ['wcag2a', 'wcag2aa', 'wcag21a', 'wcag21aa']}).then(r => r.violations.flatMap(v =>
 	v.nodes.map(n => v.id + ': ' + n.target.join(' ') + ' ' + n.failureSummary)))`
-
-// TestMapEdgePaths checks the SVG paths that the console computes for the edges of the map.
-func TestMapEdgePaths(t *testing.T) {
-	t.Parallel()
-	b := newTab(t, 1280, false)
-	b.open(startPlainNode(t).admin + "/console/")
-	lines := func(from, to, kind string) string {
-		return evalJS[string](b, fmt.Sprintf("import('/console/lines.js').then(m => m.path(%s, %s, '%s').d)", from, to, kind))
-	}
-	const (
-		gateway = `{row: 0, column: 1, left: 100, right: 200, top: 20, bottom: 60}`
-		order   = `{row: 0, column: 2, left: 260, right: 360, top: 20, bottom: 60}`
-		user    = `{row: 1, column: 3, left: 420, right: 520, top: 120, bottom: 160}`
-	)
-	require.Equal(t, "M200 32L260 32", lines(gateway, order, "call"), "neighbours are joined straight")
-	require.Equal(t, "M200 48L260 48", lines(gateway, order, "event"), "events have a place of their own")
-	require.Equal(t, "M260 56L200 56", lines(order, gateway, "event"), "so has the way back")
-	across := lines(gateway, user, "call")
-	require.True(t, strings.HasPrefix(across, "M200 32") && strings.HasSuffix(across, "L420 132"), across)
-	require.Contains(t, across, " 110", "it passes above the row of user")
-}

@@ -8,8 +8,7 @@ import { resolve } from 'node:path'
 
 // These scripts are not fully typed, so they are not checked. Other scripts may import them. Do not add to this list.
 const unchecked = [
-  'app.js', 'brokers.js', 'events.js', 'lines.js', 'map.js', 'meter.js', 'node.js', 'nodes.js', 'parts.js', 'requests.js', 'routes.js',
-  'services.js',
+  'app.js', 'brokers.js', 'events.js', 'map.js', 'meter.js', 'node.js', 'nodes.js', 'parts.js', 'requests.js', 'routes.js', 'services.js',
 ]
 
 const tools = resolve(process.argv[2])

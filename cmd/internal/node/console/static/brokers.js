@@ -1,22 +1,20 @@
 // Outlets and inlets: where events leave the cluster, and where they come in.
 import { address, age, columns, empty, html, many, nothing, number } from './parts.js'
 
-/** @typedef {{id: string, name: string, what: string, place: string, column: number, topics: string[], state: string, mood: string, reason?: string}} Outside */
+/** @typedef {{id: string, name: string, what: string, place: string, topics: string[], state: string, mood: string, reason?: string}} Outside */
 
 /**
- * outsides are the things on the map that run on no node. An outlet of several modules is one. Inlets stand to the left of their modules and
- * outlets to the right, so that their lines have room for labels.
+ * outsides are the things on the map that run on no node. An outlet of several modules is one.
  * @param {Picture} map @returns {Outside[]}
  */
-export function outsides({ modules, outlets = [], inlets = [] }) {
-  const right = modules.length + Number(outlets.some(o => o.module === modules.at(-1)))
-  const entering = inlets.map(i => ({ ...i, id: `/inlet.${i.name}`, what: `inlet, ${i.kind}`, place: i.from, mood: inletMood(i), column: Number(i.module !== modules[0]) }))
+export function outsides({ outlets = [], inlets = [] }) {
+  const entering = inlets.map(i => ({ ...i, id: `/inlet.${i.name}`, what: `inlet, ${i.kind}`, place: i.from, mood: inletMood(i) }))
   return [...entering, ...[...new Set(outlets.map(o => o.name))].map(name => {
     const parts = outlets.filter(o => o.name === name)
     const { kind, to } = parts[0]
     const reason = parts.find(o => o.reason)?.reason
     const dropped = parts.reduce((n, o) => n + (o.dropped || 0), 0)
-    return { id: `/outlet.${name}`, name, what: `outlet, ${kind}`, place: to, column: right, topics: parts.flatMap(o => o.topics), reason,
+    return { id: `/outlet.${name}`, name, what: `outlet, ${kind}`, place: to, topics: parts.flatMap(o => o.topics), reason,
       state: reason ? 'cannot send' : dropped ? `${number(dropped)} dropped` : 'ready', mood: reason || dropped ? 'failing' : 'ready' }
   })]
 }

@@ -59,8 +59,11 @@ export function open(query, again) {
 const nobody = html`<span class="soft">nobody listens</span>`
 
 /** @param {Entry} r */
-const state = r => html`<span class="state ${r.state}">${r.state}</span>${r.attempts ? html`<small class="soft">${many(r.attempts, 'attempt')}</small>` : nothing}
-  ${r.reason ? html`<small class=${r.state === 'parked' ? 'failing' : 'soft'}><bdi>${r.reason}</bdi></small>` : nothing}`
+const isFailing = r => r.state === 'retrying' && r.attempts > 0
+
+/** @param {Entry} r */
+const state = r => html`<span class="state ${isFailing(r) ? 'failing' : r.state}">${isFailing(r) ? 'failing, retrying' : r.state}</span>${r.attempts ? html`<small class="soft">${many(r.attempts, 'attempt')}</small>` : nothing}
+  ${r.reason ? html`<small class=${r.state === 'parked' || isFailing(r) ? 'failing' : 'soft'}><bdi>${r.reason}</bdi></small>` : nothing}`
 
 /** flags are a filter as the verbs take it. @param {Record<string, string | undefined>} filter */
 const flags = filter => Object.entries(filter).filter(([, value]) => value).map(([name, value]) => ` --${name} ${quoted(value || '')}`).join('')
@@ -70,17 +73,20 @@ const flags = filter => Object.entries(filter).filter(([, value]) => value).map(
 /** subscribers is what each has yet to get. What is parked is told with its reasons. @param {Backlog[]} backlog @param {Entry[]} parked @param {Outlet[]} outlets @param {(node: string) => Place} place */
 function subscribers(backlog, parked, outlets, place, then) {
   if (!backlog.length) return empty('No module subscribes to events.')
-  return html`<table class="list flow">${columns('Subscriber | Publisher | Waiting> | Oldest> | Parked> | Why')}
+  return html`<table class="list flow">${columns('Subscriber | Publisher | Waiting> | Failing> | Oldest> | Parked> | Why')}
     <tbody>${repeat(backlog, b => `${b.module} ${b.subscriber}`, b => {
     /** @type {Map<string, number>} */
     const reasons = new Map()
     for (const r of parked) if (r.subscriber === b.subscriber && r.topic.startsWith(`${b.module}.`)) reasons.set(r.reason || 'unknown', (reasons.get(r.reason || 'unknown') || 0) + 1)
     const filter = { subscriber: b.subscriber, state: 'parked' }
     const there = place(b.node)
+    const waiting = b.open - (b.failing || 0)
     // The filter also takes what other modules of the node have parked for this subscriber.
     const taken = backlog.reduce((n, o) => o.node === b.node && o.subscriber === b.subscriber ? n + o.parked : n, 0)
     return html`<tr><td><a href=${address('events', { subscriber: b.subscriber })}>${b.subscriber}</a></td><td>${b.module} <small class="soft">on <bdi>${b.node}</bdi></small></td>
-      <td data-name="waiting" class="n ${b.open ? 'waiting' : ''}">${b.open.toLocaleString('en')}</td><td data-name="oldest" class="n">${b.oldest && b.open ? age(b.oldest) : '–'}</td>
+      <td data-name="waiting" class="n ${waiting ? 'waiting' : ''}">${waiting.toLocaleString('en')}</td>
+      <td data-name="failing" class="n">${b.failing ? html`<a class="failing" href=${address('events', { ...filter, state: 'retrying' })}>${b.failing.toLocaleString('en')}</a>` : 0}</td>
+      <td data-name="oldest" class="n">${b.oldest && b.open ? age(b.oldest) : '–'}</td>
       <td data-name="parked" class="n">${b.parked ? html`<a class="failing" href=${address('events', filter)}>${b.parked.toLocaleString('en')}</a>` : 0}</td>
       <td>${outletTrouble(outlets.find(o => `outlet.${o.name}` === b.subscriber && o.module === b.module))}${[...reasons].sort((x, y) => y[1] - x[1]).slice(0, 5).map(([reason, n]) => html`<p class="reason">${n} × <bdi>${reason}</bdi></p>`)}
         ${b.parked ? html`<div class="buttons">${retry(filter, taken, there, then)} ${drop(filter, taken, there, then)}</div>${command(`holon events retry${flags(filter)}${there.flag}`)}` : nothing}</td></tr>`

@@ -93,7 +93,7 @@ const merge = lists => [...new Map(lists.flat().map(run => [runID(run), run])).v
 
 /** @param {Filter} filter */
 const filterForm = filter => html`<div class="ask">
-  ${tabs('Status', ['', ...statuses].map(status => [status || 'all', address('flows', { ...filter, status })]), filter.status || 'all')}
+  ${tabs('Status', ['', 'failing', ...statuses].map(status => [status || 'all', address('flows', { ...filter, status })]), filter.status || 'all')}
   ${filterField('Whole key', 'flows', filter, 'key')}${tenantFilter('flows', filter)}
   ${filter.flow ? html`<p>only <code>${filter.flow}</code> <a href=${address('flows', { ...filter, flow: '' })}>all flows</a></p>` : nothing}
 </div>`
@@ -105,18 +105,21 @@ const commandLine = (verb, { node, flow, key, tenant }) =>
 /** @param {string} status */
 const statusLabel = status => html`<span class="state ${statusClasses[status] || status}">${status}</span>`
 
+/** Reports whether a step has failed, and will be tried again. @param {Step} [step] */
+const isFailing = step => Boolean(step?.error) && (step?.status === 'waiting' || step?.status === 'running')
+
 /** @param {Run} run @param {boolean} isOpen @param {(run: Run) => void} toggle @param {() => void} refresh */
 function runRows(run, isOpen, toggle, refresh) {
   const step = run.status === 'dropped' || run.problem ? undefined : run.steps.find(s => s.status === 'running' || s.status === 'waiting')
   return html`<tbody><tr>
     <td><button type="button" class="quiet" aria-expanded=${isOpen} @click=${() => toggle(run)}><bdi>${run.key}</bdi></button>${tenantLabel(run)}</td>
     <td><a href=${address('flows', { flow: run.flow })}>${run.flow}</a></td>
-    <td>${statusLabel(run.status)}</td>
+    <td>${statusLabel(isFailing(step) && run.status !== 'undoing' ? 'failing' : run.status)}</td>
     <td data-name="since">${at(run.since)}</td>
     <td>${run.problem ? html`<p class="failing">${run.status === 'parked' ? 'Parked' : 'Waits'} because <bdi>${run.problem}</bdi></p>` : nothing}
       ${isOpen && run.problem?.includes('--force') ? html`<p>To go on with the running code, which neither repeats nor undoes the steps
         that it lacks: ${command(commandLine('resume --force', run))}</p>` : nothing}
-      ${step ? html`<p><bdi>${step.kind} ${step.name}${step.error ? `: ${step.error}` : ''}</bdi></p>` : nothing}
+      ${step ? html`<p class=${isFailing(step) ? 'failing' : ''}><bdi>${step.kind} ${step.name}${step.error ? `: ${step.error}` : ''}</bdi></p>` : nothing}
       ${run.error ? html`<p class="soft">Reason to undo: <bdi>${run.error}</bdi></p>` : nothing}</td>
     <td><div class="buttons" role="group" aria-label="Actions for ${run.key}">${actions(run, refresh)}</div></td>
   </tr>${isOpen ? html`<tr class="run-steps"><td colspan="6"><div>${stepTable(run)}</div></td></tr>` : nothing}</tbody>`
@@ -131,7 +134,7 @@ function stepTable({ key, started, deadline, steps, values = [], values_withheld
     ${withheld ? html`<p class="soft">No input and results: ${mayChange() ? withheld : html`open this page with ${command('holon console')}`}</p>` : valuesOf(0)}
     ${steps.length ? html`<table class="list flow" aria-label="Steps of ${key}">${columns('Kind | Step | Status | Attempts | Began | Due | Last error | Values')}
       <tbody>${steps.map((step, i) => html`<tr>
-        <td>${step.kind}</td><td><bdi>${step.name}</bdi></td><td>${statusLabel(step.status)}</td>
+        <td>${step.kind}</td><td><bdi>${step.name}</bdi></td><td>${statusLabel(isFailing(step) ? 'failing' : step.status)}</td>
         <td data-name=${step.attempts ? 'attempts' : nothing}>${step.attempts}</td><td data-name="began">${at(step.began)}</td>
         <td data-name=${step.due ? 'due' : nothing}>${step.due && at(step.due)}</td><td><bdi>${step.error}</bdi></td>
         <td>${valuesOf(i + 1)}</td>

@@ -1,13 +1,15 @@
-// The map: a table of nodes and modules, with lines over it. What crosses a line between rows crosses the network.
+// The Map page: how the cluster is doing, the diagram of its modules (map_diagram.js), and the traffic or the chosen module beside it.
 import { feed, get } from './node.js'
-import { address, age, columns, command, empty, html, many, nothing, number, rate, refusal, render, repeat, span, svg, withCommand } from './parts.js'
+import { address, age, columns, command, empty, html, many, nothing, number, rate, refusal, span, withCommand } from './parts.js'
 import { outsideDetails, outsides } from './brokers.js'
 import { placeChanges } from './commands.js'
 import { afterFailure, incidentList, recentFailure } from './incidents.js'
-import { ends, path, step } from './lines.js'
+import { otherPlacements } from './map_boxes.js'
+import { newDiagram } from './map_diagram.js'
+import { ends, idleLines } from './map_graph.js'
+import { stuckWorkOf, workLinks } from './map_work.js'
 
 /**
- * @typedef {import('./lines.js').Box} Box
  * @typedef {{at: number, requests: number, failed: number}} Beat
  */
 
@@ -22,14 +24,9 @@ export function open(query, again, named) {
   let map
   let quiet = 0 // since when nothing new comes
   let version = ''
-  let shape = '' // what decides where everything is
-  let measured = false
+  let shape = '' // what runs where
   let ticking = 0
-  let over = '' // the module below the pointer
-  /** @type {Map<string, Box>} */
-  let boxes = new Map()
-  /** @type {Map<string, Box>} */
-  let before = new Map()
+  const diagram = newDiagram(again)
   /** @type {Beat[]} */
   const past = []
   let chosen = query.get('at') || ''
@@ -39,10 +36,8 @@ export function open(query, again, named) {
   const show = (/** @type {Picture} */ next) => {
     quiet = 0
     version ||= next.version
-    const now = JSON.stringify([next.modules, next.rows, outsides(next).map(o => [o.id, o.column])])
+    const now = JSON.stringify([next.modules, next.rows])
     if (now !== shape) {
-      before = map ? places() : new Map()
-      measured = false
       shape = now
       look()
     }
@@ -72,89 +67,21 @@ export function open(query, again, named) {
     }, () => {}).then(again)
   }
 
-  const chips = () => /** @type {HTMLElement[]} */ ([...document.querySelectorAll('[data-chip]')])
-  /** places are those on the map: when all of it moves, no chip has. */
-  const places = () => new Map([...boxes].filter(([id]) => id.split('/').every(Boolean)))
-
-  /** measure reads where the chips are. It is needed only when the table has changed. */
-  function measure() {
-    const area = document.querySelector('.map')
-    if (!area) return
-    const at = area.getBoundingClientRect()
-    boxes = new Map(chips().map(c => {
-      const r = c.getBoundingClientRect()
-      const shift = new DOMMatrix(getComputedStyle(c).transform) // a chip that slides is not in its cell yet
-      const [x, y] = [at.left + shift.e, at.top + shift.f]
-      return [c.dataset.chip || '', { left: r.left - x, right: r.right - x, top: r.top - y, bottom: r.bottom - y,
-        row: Number(c.dataset.row), column: Number(c.dataset.column) }]
-    }))
-    measured = true
-  }
-
-  const sized = new ResizeObserver(() => {
-    measured = false
-    again()
-  })
-  /** @type {Element | null} */
-  let watched = null
-
   function drawn() {
-    const table = document.querySelector('.map table')
-    if (table !== watched) {
-      sized.disconnect()
-      if (table) sized.observe(table)
-      watched = table
-    }
-    if (map && !measured) {
-      measure()
-      slide()
-    }
-    const lines = /** @type {SVGElement | null} */ (document.querySelector('.map svg'))
-    if (map && lines) render(drawing(map, boxes, over || ends(chosen)[1] && chosen), lines)
+    diagram.place()
     clearTimeout(ticking)
     const aging = quiet || recentFailure(map?.incidents) || map?.rows.some(r => silent.includes(r.state))
     if (aging && !document.hidden) ticking = setTimeout(again, 1000)
   }
 
-  /** slide moves a chip from where it was to where it is now. A module that another node took over comes from the lost one. */
-  function slide() {
-    if (!before.size || matchMedia('(prefers-reduced-motion: reduce)').matches) return
-    const now = places()
-    const gone = id => !now.has(id) || map?.rows.some(r => r.id === ends(id)[0] && silent.includes(r.state))
-    for (const chip of chips()) {
-      const id = chip.dataset.chip || ''
-      const to = now.get(id)
-      const from = before.get(id) || [...before].find(([old]) => ends(old)[1] === ends(id)[1] && gone(old))?.[1]
-      if (from && to && (from.left !== to.left || from.top !== to.top)) {
-        chip.animate([{ transform: `translate(${from.left - to.left}px, ${from.top - to.top}px)` }, { transform: 'none' }], { duration: 600, easing: 'ease-in-out' })
-      }
-    }
-    before = new Map()
-    if (chips().some(c => c.getAnimations().length)) document.querySelector('.map > svg')?.animate([{ opacity: 0 }, { opacity: 0, offset: .7 }, { opacity: 1 }], 800)
-  }
-
   function view() {
     if (!map) return fault ? refusal(fault) : quiet ? empty('The node does not answer.', 'The map comes back by itself.') : undefined
     const picture = map
-    const hover = e => {
-      const chip = /** @type {HTMLElement} */ (e.target).closest('[data-chip]')
-      const now = /** @type {HTMLElement | null} */ (chip)?.dataset.chip || ''
-      if (now !== over) {
-        over = now
-        again()
-      }
-    }
     return html`<h1 class="away">Map</h1>
       ${verdict(picture, quiet, past)}
       ${picture.version !== version ? html`<p class="notice">The node runs another release now. <button type="button" @click=${() => location.reload()}>Load its page</button></p>` : nothing}
       <div class="beside">
-        <section class="sheet" aria-label="Nodes and modules" @pointerover=${hover} @focusin=${hover} @pointerleave=${hover}>
-          <div class="map">
-            <svg class="lines" aria-hidden="true"></svg>
-            ${table(picture, chosen)}
-          </div>
-          ${legend}
-        </section>
+        ${diagram.view(picture, chosen)}
         <aside>${chosen ? details(picture, chosen, more) : traffic(picture)}</aside>
       </div>
       ${incidentList(picture.incidents)}`
@@ -174,7 +101,7 @@ export function open(query, again, named) {
     close() {
       stop()
       placeChanges.removeEventListener('change', again)
-      sized.disconnect()
+      diagram.close()
       clearTimeout(ticking)
     },
   }
@@ -195,7 +122,7 @@ function verdict(map, quiet, past) {
     : troubles.length ? nothing : failure ? afterFailure(failure) : html`<p><strong>All is well.</strong></p>`}
       ${troubles.map(t => html`<p><strong>${withCommand(t.text)}${t.since ? html` <span class="soft" aria-live="off">for ${age(t.since)}</span>` : nothing}</strong>
         ${t.command ? command(t.command) : nothing}${t.command?.includes(' schedules ') ? html`<a href="#/schedules">Schedules</a>` : nothing}
-        ${t.command?.includes(' flows ls ') ? html`<a href="#/flows?status=parked">Flows</a>` : nothing}</p>`)}
+        ${t.command?.includes(' flows ls ') ? html`<a href=${address('flows', { status: t.command.split(' ').pop() })}>Flows</a>` : nothing}</p>`)}
       ${map.moves?.map(m => html`<p class="waiting">${m}</p>`)}
     </div>
     <div class="figures"><dl class="figures">
@@ -215,95 +142,6 @@ function sparkline(past) {
     <polyline points="0,29 120,29"></polyline><polyline points=${points.join(' ')}></polyline></svg>`
 }
 
-/** @param {Picture} map */
-function table(map, chosen) {
-  const runs = name => map.rows.some(r => !silent.includes(r.state) && r.modules.some(m => m.name === name))
-  const http = new Map(map.lines.filter(l => l.kind === 'http').map(l => [ends(l.to)[0], l]))
-  const outside = outsides(map)
-  const beyond = outside.some(o => o.column > map.modules.length) // outlets need a column after the last module
-  const cells = ['clients', ...map.modules, ...beyond ? ['outlets'] : []]
-  return html`<table role="table">
-    <thead role="rowgroup"><tr role="row">
-      <th scope="col">Node</th><th scope="col">Clients</th>
-      ${repeat(map.modules, m => m, (m, i) => html`<th scope="col">${m}${runs(m) ? nothing
-    : html` <span class="nowhere" data-chip="/${m}" data-row="-1" data-column=${i + 1}>runs nowhere</span>`}</th>`)}
-      ${beyond ? html`<th scope="col">Outlets</th>` : nothing}
-    </tr></thead>
-    <tbody role="rowgroup">${repeat(map.rows, r => r.id, (r, i) => html`<tr role="row" class=${r.state}>
-      <th scope="row" role="rowheader">${r.nodes === 1 ? html`<a href=${address('nodes', { node: r.id })}><bdi>${r.id}</bdi></a>` : html`<bdi>${r.id}</bdi>`}
-        <small>${r.nodes > 1 ? `${r.nodes} nodes, ` : ''}${stateOf(r)}${r.modules.length ? '' : ', no modules'}</small>${r.why ? html`<small>${r.why}</small>` : nothing}</th>
-      <td role="cell" class="clients">${clients(http.get(r.id), r, i)}</td>
-      ${map.modules.map((name, column) => html`<td role="cell">${chip(r, r.modules.find(m => m.name === name), i, column + 1, chosen)}</td>`)}
-      ${beyond ? html`<td role="cell"></td>` : nothing}
-    </tr>`)}
-    ${repeat(outside, o => o.id, (o, i) => html`<tr role="row" class="outside">
-      <th scope="row" role="rowheader">${o.name}<small>${o.what}</small></th>
-      ${cells.map((_, column) => html`<td role="cell">${column === o.column ? outsideChip(o, map.rows.length + i, chosen) : nothing}</td>`)}
-    </tr>`)}</tbody>
-  </table>`
-}
-
-/** @param {Line | undefined} line @param {Row} row */
-const clients = (line, row, at) => line ? html`<span data-chip="${row.id}/" data-row=${at} data-column="0">${rate(line.per_second)}
-  ${line.failed_per_second ? html`<small class="failing">${rate(line.failed_per_second)} failed</small>` : nothing}</span>` : nothing
-
-/** @param {Row} r */
-function stateOf(r) {
-  if (r.state === 'silent') return `silent${r.since ? ` for ${age(r.since)}` : ''}`
-  if (r.state === 'lost') return `lost${r.since ? ` ${age(r.since)} ago` : ''}`
-  return r.state
-}
-
-/** @param {Row} row @param {Module | undefined} m */
-function chip(row, m, at, column, chosen) {
-  if (!m) return nothing
-  const id = `${row.id}/${m.name}`
-  return html`<a class="chip ${m.state}" data-chip=${id} data-row=${at} data-column=${column} aria-current=${id === chosen ? 'true' : nothing}
-    href=${address('', id === chosen ? {} : { at: id })}>${m.name}<small>${m.state}${m.home ? html` · <span title="The data of ${m.name} is here">data</span>` : nothing}</small></a>`
-}
-
-/** @param {import('./brokers.js').Outside} o */
-const outsideChip = (o, at, chosen) => html`<a class="chip ${o.mood}" data-chip=${o.id} data-row=${at} data-column=${o.column} title=${o.place}
-  aria-current=${o.id === chosen ? 'true' : nothing} href=${address('', o.id === chosen ? {} : { at: o.id })}>${o.name}<small>${o.state}</small></a>`
-
-const legend = html`<p class="legend soft" aria-hidden="true">
-  <svg viewBox="0 0 34 10"><path class="line call two" d="M0 5H32"></path></svg> call
-  <svg viewBox="0 0 34 10"><path class="line event two" d="M0 5H32"></path></svg> event
-  <svg viewBox="0 0 34 10"><path class="pipe" d="M0 5H34"></path><path class="line call two" d="M0 5H32"></path></svg> crosses the network
-  <span><b>data</b> the module's database is on this node</span></p>`
-
-/** drawing is the lines: at most one for two chips and a kind. @param {Picture} map @param {Map<string, Box>} boxes */
-function drawing(map, boxes, over) {
-  const all = map.lines.map(l => ({ ...l, from: l.from || `${ends(l.to)[0]}/` })).filter(l => boxes.has(l.from) && boxes.has(l.to))
-  const busiest = all.filter(l => l.kind === 'call').map(l => l.per_second).sort((a, b) => b - a)[2] || 0.05
-  const drawn = all.map(l => {
-    const event = l.kind === 'event'
-    const failing = Boolean(l.failed_per_second || l.parked)
-    const near = over !== '' && (l.from === over || l.to === over)
-    return {
-      l, failing, near, id: `${l.kind} ${l.from} ${l.to} ${l.subscriber || ''}`, kind: failing ? 'failing' : event ? 'event' : 'call',
-      p: path(/** @type {any} */ (boxes.get(l.from)), /** @type {any} */ (boxes.get(l.to)), l.kind),
-      told: l.kind !== 'http' && (near || failing || Boolean(l.waiting || l.open) || l.kind === 'call' && l.per_second >= busiest || l.per_second > 0 && (isOutside(l.from) || isOutside(l.to))),
-    }
-  })
-  return svg`<defs>${['call', 'event', 'failing'].map(kind => svg`<marker id="to-${kind}" class=${kind} viewBox="0 0 8 8" refX="7" refY="4" markerWidth="8" markerHeight="8"
-      markerUnits="userSpaceOnUse" orient="auto"><path d="M0 0L8 4L0 8Z"></path></marker>`)}</defs>
-    ${repeat(drawn, d => d.id, ({ l, p, kind, near, failing }) => svg`<g class=${over && !near ? 'dim' : ''}>
-      ${l.place === 'remote' ? svg`<path class="pipe" d=${p.d}></path>` : nothing}
-      <path class="line ${l.kind === 'event' ? 'event' : 'call'} ${['zero', 'one', 'two', 'three'][step(l.per_second)]} ${failing ? 'failing' : ''}"
-        marker-end="url(#to-${kind})" d=${p.d}></path></g>`)}
-    ${repeat(drawn.filter(d => d.told && (d.near || !over)), d => d.id, ({ l, p, kind }) =>
-    svg`<text class=${kind} x=${p.x} y=${p.y} text-anchor=${p.anchor}>${said(l)}</text>`)}`
-}
-
-/** said is the label of a line. @param {Line} l */
-function said(l) {
-  if (l.parked) return `× ${number(l.parked)} parked`
-  if (l.failed_per_second) return `× ${number(l.failed_per_second)} failed/s`
-  if (l.waiting || l.open) return `${number(l.waiting || l.open || 0)} waiting`
-  return rate(l.per_second)
-}
-
 /** traffic lists what goes between modules, however many nodes they run on. @param {Picture} map */
 function traffic(map) {
   /** @type {Map<string, Line & {caller: string, callee: string, worked: number}>} */
@@ -312,13 +150,14 @@ function traffic(map) {
     if (l.kind === 'http') continue
     const [caller, callee] = [ends(l.from || '/')[1], ends(l.to)[1]]
     const id = `${l.kind} ${caller} ${callee} ${l.place}`
-    const p = pairs.get(id) || { ...l, caller, callee, per_second: 0, failed_per_second: 0, waiting: 0, open: 0, parked: 0, worked: 0 }
+    const p = pairs.get(id) || { ...l, caller, callee, per_second: 0, failed_per_second: 0, waiting: 0, open: 0, parked: 0, failing: 0, worked: 0 }
     p.per_second += l.per_second
     p.worked += l.per_second * (l.mean_ms || 0)
     p.failed_per_second = (p.failed_per_second || 0) + (l.failed_per_second || 0)
     p.waiting = (p.waiting || 0) + (l.waiting || 0)
     p.open = (p.open || 0) + (l.open || 0)
     p.parked = (p.parked || 0) + (l.parked || 0)
+    p.failing = (p.failing || 0) + (l.failing || 0)
     pairs.set(id, p)
   }
   // Its place has nothing to do with its numbers.
@@ -326,7 +165,7 @@ function traffic(map) {
     (p.kind === 'event' ? 1e4 : 0) + (isOutside(p.caller) || isOutside(p.callee) ? 2e4 : 0) + map.modules.indexOf(p.caller) * 100 + map.modules.indexOf(p.callee)
   return html`<h2>Between modules</h2>
     ${pairs.size ? lineTable([...pairs.values()].sort((a, b) => order(a) - order(b)).map(p => ({ ...p, mean_ms: p.per_second ? p.worked / p.per_second : 0 })), p => html`${p.caller} ${p.kind === 'event' ? '⇢' : '→'} ${p.callee}`)
-    : empty('No module has called another one yet.', 'Place an order, and a line appears.')}
+    : empty('No module has called another one yet.', 'Send a request, and its calls appear here.')}
     <p class="soft">Choose a module to see who calls it, what it calls and why.</p>`
 }
 
@@ -335,7 +174,8 @@ const lineTable = (lines, name) => html`<table class="list">${columns('What | Ra
   <tbody>${lines.map(l => html`<tr><td>${name(l)} ${l.place === 'remote' ? html`<small class="soft">network</small>` : nothing}
     ${l.failed_per_second ? html`<small class="failing">${rate(l.failed_per_second)} failed</small>` : nothing}
     ${l.waiting ? html`<small class="waiting">${l.waiting} waiting</small>` : nothing}
-    ${l.open ? html`<a class="waiting" href=${address('events', { subscriber: l.subscriber, state: 'waiting' })}><small>${many(l.open, 'event')} waiting</small></a>` : nothing}
+    ${l.open > (l.failing || 0) ? html`<a class="waiting" href=${address('events', { subscriber: l.subscriber, state: 'waiting' })}><small>${many(l.open - (l.failing || 0), 'event')} waiting</small></a>` : nothing}
+    ${l.failing ? html`<a class="failing" href=${address('events', { subscriber: l.subscriber, state: 'retrying' })}><small>${l.failing} failing</small></a>` : nothing}
     ${l.parked ? html`<a class="failing" href=${address('events', { subscriber: l.subscriber, state: 'parked' })}><small>${l.parked} parked</small></a>` : nothing}</td>
     <td class="n">${rate(l.per_second)}</td><td class="n">${l.mean_ms ? span(l.mean_ms) : '–'}</td></tr>`)}</tbody></table>`
 
@@ -343,19 +183,23 @@ const lineTable = (lines, name) => html`<table class="list">${columns('What | Ra
 function details(map, chosen, more) {
   const [row, module] = ends(chosen)
   const here = map.rows.find(r => r.id === row)?.modules.find(m => m.name === module)
+  const nodeOf = (r, m) => map.rows.find(o => o.id === r)?.modules.find(o => o.name === m)?.node || r
   const other = end => {
     const [r, m] = ends(end)
-    return html`<a href=${address('', { at: end })}>${m}</a>${r && r !== row ? html` <small class="soft">on <bdi>${r}</bdi></small>` : nothing}`
+    return html`<a href=${address('', { at: end })}>${m}</a>${r && r !== row ? html` <small class="soft">on <bdi>${nodeOf(r, m)}</bdi></small>` : nothing}`
   }
-  const calls = map.lines.filter(l => l.kind === 'call')
-  const events = map.lines.filter(l => l.kind === 'event' && (l.from === chosen || l.to === chosen))
+  const lines = [...map.lines, ...idleLines(map, chosen)]
+  const calls = lines.filter(l => l.kind === 'call')
+  const events = lines.filter(l => l.kind === 'event' && (l.from === chosen || l.to === chosen))
   const part = (title, /** @type {Line[]} */ lines, /** @type {(l: Line) => unknown} */ name) =>
     lines.length ? html`<section><h3>${title}</h3>${lineTable(lines, name)}</section>` : nothing
   const eventPart = part('Events', events, l => l.from === chosen ? html`to ${other(l.to)}` : html`from ${other(l.from || '/')}`)
   if (isOutside(chosen)) return outsideDetails(outsides(map).find(o => o.id === chosen), eventPart)
   const [callers, called] = [calls.filter(l => l.to === chosen), calls.filter(l => l.from === chosen)]
-  return html`<div class="head"><h2>${module} <span class="soft">on</span> <bdi>${row || 'no node'}</bdi></h2><a class="button quiet" href="#/">Close</a></div>
+  return html`<div class="head"><h2>${module} <span class="soft">on</span> <bdi>${nodeOf(row, module) || 'no node'}</bdi></h2><a class="button quiet" href="#/">Close</a></div>
     <p>${here ? html`<span class="state ${here.state}">${here.state}</span>${here.home ? ' Its data is here.' : ''}` : 'It does not run here any more.'}</p>
+    ${otherPlacements(map, chosen)}
+    ${workLinks(stuckWorkOf(map, module))}
     ${more.why?.map(why => html`<p class="refusal">${withCommand(why)}</p>`)}
     <div class="parts">${part('Called by', callers, l => other(l.from || '/'))}
     ${part('Calls', called, l => other(l.to))}
