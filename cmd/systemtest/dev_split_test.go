@@ -26,10 +26,11 @@ func TestDevSplit(t *testing.T) {
 	require.NoError(t, err)
 	c := nodetest.Program{Path: binary, Env: []string{"XDG_CACHE_HOME=" + t.TempDir(), "GOCACHE=" + strings.TrimSpace(string(buildCache))}}.
 		Command("dev", "holon/cmd/holon", "--split", "--config", config, "--data-dir", dir, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
+	c.Env = append(c.Env, "HOLON_NO_SUCH_THING=1") // each node warns of it
 	dev := spawn(t, c)
 	starts := func() int { return dev.CountInOutput("dev: ready") }
 	require.Eventually(t, func() bool { return starts() == 1 || dev.Exited() }, 10*time.Minute, 50*time.Millisecond, "%s", dev)
-	ada := &apiClient{t: t, url: dev.AwaitOutputMatch(`gateway +\| +API +(\S+)\s`)[1]}
+	ada := &apiClient{t: t, url: dev.AwaitOutputMatch(`\n  API +(\S+)\s`)[1]}
 	ada.register("ada@example.com")
 
 	require.NoError(t, os.WriteFile(config, []byte("user: {token_ttl: 2h}"), 0o600))
@@ -42,6 +43,9 @@ func TestDevSplit(t *testing.T) {
 	require.Contains(t, string(runBinary(t, binary, "requests", "--config", "none", "--data-dir", dir)), "POST    /orders  201", "dev keeps all requests")
 	dev.Signal(syscall.SIGINT)
 	require.Zero(t, dev.Wait(), "%s", dev)
+	require.Equal(t, 2, dev.CountInOutput("Ctrl-C stops"), "each start has one banner: %s", dev)
+	require.Regexp(t, `\n  order +order +SQLite +http://`, dev.FinalOutput())
+	require.Regexp(t, `\norder +\| .*WRN check the configuration.*HOLON_NO_SUCH_THING`, dev.FinalOutput())
 	records, err := filepath.Glob(filepath.Join(dir, "nodes", "*", "node.json"))
 	require.NoError(t, err)
 	require.Empty(t, records, "each node has stopped in order")

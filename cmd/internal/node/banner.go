@@ -2,6 +2,7 @@ package node
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"io"
 	"log/slog"
@@ -55,7 +56,11 @@ func newBanner(s *nodeSetup, p *nodeComponents) startupBanner {
 // log format is text, it first prints the banner.
 func (b startupBanner) reportReady(e program.CommandEnvironment, log *slog.Logger) {
 	s := b.settings
-	if !e.Embedded && telemetry.IsTextLog(e.Err, s.Config.Log) {
+	switch {
+	case e.Embedded || !telemetry.IsTextLog(e.Err, s.Config.Log):
+	case program.Getenv(e.Env, settings.SplitVariable) != "":
+		b.writeForSplit(e.Err)
+	default:
 		b.write(&terminal.SafeWriter{To: e.Err, Colours: true, Program: e.Program.Name}, telemetry.UseColour(e.Err, e.Env))
 	}
 	log.Info("node ready", "node", b.node.Name, "took", b.startDuration.Round(time.Millisecond).String(),
@@ -106,23 +111,8 @@ func (b startupBanner) write(w io.Writer, colour bool) {
 			name = ""
 		}
 	}
-	api := ports.AddressesOfPort(addrs, "http")
-	for _, at := range api {
-		row("API", "%s", terminal.URL(b.scheme, at))
-	}
-	for _, at := range ports.AddressesOfPort(addrs, ports.Redirect) {
-		row("Redirect", "%s   (to HTTPS)", terminal.URL("http", at))
-	}
-	browsable := slices.IndexFunc(api, func(at string) bool { return !terminal.IsSocketPath(at) })
-	if gateway, ok := b.settings.Sections["gateway"].(*gatewayfx.Settings); ok && gateway.Docs && browsable >= 0 {
-		row("API docs", "%s/docs", terminal.URL(b.scheme, api[browsable]))
-	}
-	if !terminal.IsSocketPath(addrs["admin"]) {
-		row("Console", "%s", terminal.URL("http", addrs["admin"])+admin.ConsolePath)
-	}
-	row("Admin", "%s   (/status /readyz /metrics /debug/pprof/)", terminal.URL("http", addrs["admin"]))
-	if at, ok := addrs["health"]; ok {
-		row("Health", "%s   (/livez /readyz /metrics)", terminal.URL("http", at))
+	for _, r := range b.addressRows() {
+		row(r[0], "%s", r[1])
 	}
 	files, servers := b.describeStorage()
 	rows("Database", servers)
@@ -148,11 +138,64 @@ func (b startupBanner) write(w io.Writer, colour bool) {
 	if what := b.waitingFor; what != "" {
 		row("Waits for", "%s   (/readyz answers 503 until then)", what)
 	}
-	if browsable >= 0 {
-		row("Try", "curl -s %s/health", terminal.URL(b.scheme, api[browsable]))
+	if api := b.browsableAPI(); api != "" {
+		row("Try", "curl -s %s/health", api)
 	}
 	_ = t.Flush() // a write error means that the terminal is closed
 	fmt.Fprintf(w, "\n  Ctrl-C stops; twice stops at once.\n\n")
+}
+
+// addressRows returns the names and texts of the banner's rows for the ports that people use.
+func (b startupBanner) addressRows() (rows [][2]string) {
+	addrs := b.node.Ports.All()
+	row := func(name, text string) { rows = append(rows, [2]string{name, text}) }
+	for _, at := range ports.AddressesOfPort(addrs, "http") {
+		row("API", terminal.URL(b.scheme, at))
+	}
+	for _, at := range ports.AddressesOfPort(addrs, ports.Redirect) {
+		row("Redirect", terminal.URL("http", at)+"   (to HTTPS)")
+	}
+	if gateway, ok := b.settings.Sections["gateway"].(*gatewayfx.Settings); ok && gateway.Docs && b.browsableAPI() != "" {
+		row("API docs", b.browsableAPI()+"/docs")
+	}
+	if !terminal.IsSocketPath(addrs["admin"]) {
+		row("Console", terminal.URL("http", addrs["admin"])+admin.ConsolePath)
+	}
+	row("Admin", terminal.URL("http", addrs["admin"])+"   (/status /readyz /metrics /debug/pprof/)")
+	if at, ok := addrs["health"]; ok {
+		row("Health", terminal.URL("http", at)+"   (/livez /readyz /metrics)")
+	}
+	return rows
+}
+
+// browsableAPI returns the URL of the first API port that is no Unix socket, or "".
+func (b startupBanner) browsableAPI() string {
+	for _, at := range ports.AddressesOfPort(b.node.Ports.All(), "http") {
+		if !terminal.IsSocketPath(at) {
+			return terminal.URL(b.scheme, at)
+		}
+	}
+	return ""
+}
+
+// writeForSplit prints one line, from which "holon dev --split" makes a banner for all its nodes.
+func (b startupBanner) writeForSplit(w io.Writer) {
+	addrs := b.node.Ports.All()
+	part := admin.NodeBanner{Title: b.settings.Program.Name + " " + b.node.Version, Modules: b.settings.Placed}
+	part.AdminURL = terminal.URL("http", addrs["admin"])
+	part.Rows = append(b.addressRows(), [2]string{"Data", b.displayDataDir()})
+	part.Rows = append(part.Rows, [2]string{"Security", strings.Join(b.describeSecurity(addrs), "; ")})
+	for _, d := range b.stores {
+		database := "SQLite"
+		if server := d.Stats().Server; server != nil {
+			database = "PostgreSQL at " + server.At
+		}
+		if !slices.Contains(part.Databases, database) {
+			part.Databases = append(part.Databases, database)
+		}
+	}
+	encoded, _ := json.Marshal(part) // strings cannot fail
+	fmt.Fprintf(w, "%s%s\n", admin.NodeBannerPrefix, encoded)
 }
 
 // describeBrokers describes the node's connections to message brokers and webhooks, one line each. Outlets send events, and inlets

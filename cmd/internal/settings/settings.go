@@ -25,6 +25,9 @@ const AdminVariable = "HOLON_ADMIN"
 // the process list.
 const TokenVariable = "HOLON_TOKEN"
 
+// SplitVariable is set for the nodes of "holon dev --split". Such a node leaves its banner to that command.
+const SplitVariable = "HOLON_DEV_SPLIT"
+
 // Settings is everything that a node needs to start: the loaded configuration, and options that apply to this start only.
 type Settings struct {
 	*configs.Loaded
@@ -69,7 +72,7 @@ func Load(c *cobra.Command, e program.CommandEnvironment) (*Settings, error) {
 }
 
 // knownVariables are the variables that begin with HOLON_, but are not settings.
-var knownVariables = []string{AdminVariable, TokenVariable, TokenVariable + "_FILE"}
+var knownVariables = []string{AdminVariable, TokenVariable, TokenVariable + "_FILE", SplitVariable}
 
 // LoadEmbedded loads the settings of a node inside another application: from the given values, the environment and the file.
 func LoadEmbedded(e program.CommandEnvironment, values map[string]string) (*Settings, error) {

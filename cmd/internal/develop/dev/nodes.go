@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"holon/cmd/internal/process"
+	"holon/cmd/internal/settings"
 )
 
 // FlagsSetBySplit are the node flags that "holon dev --split" overrides. That mode runs each module on its own node, and these values
@@ -39,6 +40,8 @@ type nodeSet struct {
 	startBatches [][]*node
 	// exits receives each node that has exited.
 	exits chan *node
+	// banner is used only with --split.
+	banner *splitBanner
 }
 
 // node is one process of the program.
@@ -53,6 +56,7 @@ type node struct {
 // start starts all nodes, and waits until they have started. If it fails, the caller must call stop.
 func (ns *nodeSet) start(ctx context.Context, p StartupPlan, dataDir string, s *apiSocket) error {
 	ns.exits = make(chan *node, len(p.Modules))
+	ns.banner = newSplitBanner(p.Modules, func(text string) { ns.output.printLine(ns.Err, "%s", text) })
 	batches, seed := ns.nodeFlagsInStartOrder(p), ""
 	for i, batch := range batches {
 		ns.startBatches = append(ns.startBatches, nil)
@@ -139,6 +143,13 @@ func (ns *nodeSet) launch(p StartupPlan, flags Flags, publicSocket *os.File) (*n
 		width := len(slices.MaxFunc(p.Modules, func(a, b string) int { return len(a) - len(b) }))
 		prefix := fmt.Sprintf("%-*s | ", width, flags["name"])
 		out, errs := ns.output.writerWithPrefix(ns.Out, prefix), ns.output.writerWithPrefix(ns.Err, prefix)
+		banner, printLine := ns.banner, errs.OnLine
+		errs.OnLine = func(line string) {
+			if !banner.take(flags["name"], line) {
+				printLine(line)
+			}
+		}
+		c.Env = append(c.Env, settings.SplitVariable+"=true")
 		n.displayName, c.Stdout, c.Stderr, flush = "node "+flags["name"], out, errs, func() { out.Flush(); errs.Flush() }
 	}
 	if n.servesAPI {
