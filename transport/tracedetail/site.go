@@ -70,6 +70,9 @@ func isOwnCode(function, location string) bool {
 			return false
 		}
 	}
+	if path.Dir(location) == modulesDir() && !strings.Contains(location, "_test.go:") { // an inlined closure is named after its caller
+		return false
+	}
 	if strings.Contains(location, ".gen.go:") || strings.Contains(function, ".(*Queries).") {
 		return false
 	}
@@ -82,6 +85,12 @@ func isOwnCode(function, location string) bool {
 	root, _, hasPath := strings.Cut(function, "/")
 	return hasPath && strings.Contains(root, ".") && !strings.Contains(location, "@v") && !strings.Contains(location, "vendor/")
 }
+
+// modulesDir is the folder of package holon/modules, as stacks name it.
+var modulesDir = sync.OnceValue(func() string {
+	_, file, _, _ := runtime.Caller(0)
+	return path.Join(file, "../../../modules")
+})
 
 var mainModule = sync.OnceValue(func() string {
 	if info, ok := debug.ReadBuildInfo(); ok {

@@ -25,6 +25,7 @@ func TestPanicSite(t *testing.T) {
 		"holon/modules/storage.Transact", "holon/modules/storage/sql.go:3",
 		"example.com/shop/db.(*Queries).Get", "/src/shop/db/query.sql.go:4",
 		"example.com/shop/notefx.(*generatedClient).Add", "/src/shop/notefx/calls.gen.go:5",
+		"example.com/shop/notefx.Module.Flow[...].func1", modulesDir() + "/flow.go:71",
 	}
 	own := []string{"example.com/shop/notefx.(*service).Add", "/home/ada/src/shop/notefx/module.go:42"}
 	require.Equal(t, "src/shop/notefx/module.go:42", PanicSite(stackOf(append(foreign, own...)...)))

@@ -1,5 +1,5 @@
 // Package tracedetail lets transport and storage add details to a request's trace that never leave the cluster: SQL statements,
-// transactions, events, timers and bodies. It is holon's machinery, which module authors do not need. Package
+// transactions, events, timers, the steps of flows, and bodies. It is holon's machinery, which module authors do not need. Package
 // cmd/internal/node/timeline keeps and shows the details.
 //
 // A detail is an ordinary span without children, which has the attribute [KindKey]. Details are recorded only in the traces of a
@@ -31,6 +31,10 @@ const (
 	EventKey attribute.Key = "messaging.message.id"
 	// TenantKey holds the tenant of a request, an event or a timer.
 	TenantKey attribute.Key = "holon.tenant"
+	// RemarkKey is a short text that is shown beside a detail's name.
+	RemarkKey attribute.Key = "holon.remark"
+	// FlowKey holds the name of a flow, on the span of that flow's job.
+	FlowKey attribute.Key = "holon.flow"
 )
 
 // The kinds of details.
@@ -40,6 +44,14 @@ const (
 	Event       = "event"
 	Timer       = "timer"
 	Exchange    = "exchange"
+	// Trial is the first run of a transaction's function under --strict, which is rolled back.
+	Trial = "trial"
+	// Step and Undo are one attempt in a flow. Wait is the moment at which a run begins or ends to wait, and Run that at which it ends or is
+	// parked.
+	Step = "step"
+	Undo = "undo"
+	Wait = "wait"
+	Run  = "run"
 )
 
 // HTTPExchange is a finished HTTP request and its response. R is web.Request, which this package cannot import.

@@ -106,6 +106,7 @@ func (a await) receive(s *stepRecord) {
 		if len(a.choices) > 1 {
 			s.Topic = first.Topic
 		}
+		e.traceWaitEnd(s, "received "+cmp.Or(s.Topic, "the event"))
 		return
 	}
 	if !e.run.WasTakenOver {
@@ -118,6 +119,7 @@ func (a await) receive(s *stepRecord) {
 	s.Status = Failed
 	s.Refusal = ErrTimeout
 	s.Error = ErrTimeout.Error()
+	e.traceWaitEnd(s, "timed out")
 }
 
 // waitForCatchUp keeps an await that began before the module's start from timing out within catchUpTime.

@@ -396,6 +396,7 @@ func (e *Execution) Sleep(d time.Duration) {
 	if s := e.next(want); s.Status != Done {
 		e.waitFor(s, d)
 		s.Status = Done
+		e.traceWaitEnd(s, "is over")
 	}
 }
 

@@ -47,6 +47,7 @@ type job struct {
 // Execute is the job of a flow. It continues a run until that waits or ends.
 func Execute(ctx context.Context, s *Store, flow, key string) error {
 	ctx = flowjob.LiftTimeLimit(ctx) // each step has its own
+	traceJob(ctx, flow)
 	f := s.flows[flow]
 	j := &job{store: s, flow: f, code: s.stampOf(f), ended: make(chan struct{}), turnEnds: time.Now().Add(f.Timeout / 10)}
 	j.renamedModules = s.renamedModules
@@ -176,6 +177,7 @@ func (j *job) saveHalted(ctx context.Context, r *record, h halt) error {
 	if err := j.save(ctx, r, needsEvent || changesTimer, h.wakeAt); err != nil {
 		return err
 	}
+	j.traceHalt(ctx, r, h)
 	j.store.reporter.report(ctx, j.flow.Name, r)
 	return interruption
 }
@@ -227,7 +229,9 @@ func (j *job) attempt(ctx context.Context, r *record, s *stepRecord, t task, tim
 		return err
 	}
 	a := attempt{task: t, step: *s, once: contract.Once{Key: r.Seed}.For(r.plainKey() + "\n" + s.String())}
+	endTrace := traceAttempt(ctx, s)
 	o := j.call(ctx, r, a, timeout)
+	endTrace(o.err)
 	j.hasAttempted = true
 	if crash := j.store.p.Test.Crash; crash != nil && crash(j.flow.Name, r.plainKey(), len(r.Steps), s.Step) {
 		return errChanged

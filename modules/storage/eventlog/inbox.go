@@ -12,6 +12,7 @@ import (
 	"holon/modules/storage"
 	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/internal/txchain"
+	"holon/modules/storage/internal/write"
 	"holon/transport/contract"
 	"holon/transport/events"
 )
@@ -145,6 +146,9 @@ func runIfNew(ctx context.Context, e *events.Effect) error {
 	handlerCtx := contract.WithinTransaction(context.WithoutCancel(e.Context), contract.TransactionOf(ctx))
 	if e.Pipelined {
 		handlerCtx = writeflag.MayRunLate.Set(handlerCtx)
+	}
+	if r := write.RequestOf(ctx); r != nil {
+		r.TraceTrial(e.Context) //nolint:contextcheck // the trace is that of the handler's event
 	}
 	return e.Run(handlerCtx) //nolint:contextcheck // a handler gets the values of its own event
 }

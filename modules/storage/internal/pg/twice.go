@@ -38,7 +38,10 @@ func (t *trialRunner) run(ctx context.Context, r *write.Request, write func() er
 	}
 	run := r.Run
 	defer func() { r.Run = run }()
-	r.Run = func(ctx context.Context) error { return cmp.Or(run(ctx), errTrialEnded) }
+	r.Run = func(ctx context.Context) error {
+		err := r.RunTrial(func() error { return run(ctx) })
+		return cmp.Or(err, errTrialEnded)
+	}
 	if err := write(); !errors.Is(err, errTrialEnded) {
 		return err
 	}

@@ -120,7 +120,12 @@ func (t *transaction) runWrite(ctx context.Context, r *write.Request, noSavepoin
 			return nil, transactionLostError(err)
 		}
 	}
-	if writeErr = r.RunAndFlushTallies(); writeErr == nil && twice && !t.rolledBack {
+	if twice {
+		writeErr = r.RunTrial(r.RunAndFlushTallies)
+	} else {
+		writeErr = r.RunAndFlushTallies()
+	}
+	if writeErr == nil && twice && !t.rolledBack {
 		if _, err := t.undoStmt.ExecContext(ctx); err != nil {
 			return writeErr, transactionLostError(err)
 		}

@@ -12,6 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"holon/modules/internal/panics"
 	"holon/modules/internal/writeflag"
 	"holon/modules/storage/internal/pgdriver"
@@ -69,6 +71,8 @@ type Request struct {
 	// RunFirst makes the SQLite writer run this write before the others in the same transaction. It is set if the write's statements
 	// can be cancelled, because a cancellation rolls back the whole transaction. IsFirst is set if the write does run first.
 	RunFirst, IsFirst bool
+	// trialSpans has the details of a running trial, by the ID of their parent span. It is nil outside [Request.RunTrial].
+	trialSpans map[trace.SpanID]trace.Span
 }
 
 // Session is the connection on which a write function runs.
