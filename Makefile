@@ -315,8 +315,8 @@ generated: ## fail when generated code is not what its source gives
 	@for f in $(SQLC_FILES); do $(SQLC) diff -f $$f || exit 1; done
 	go run ./cmd/generate -check ./... ./docs/examples/grants/...
 
-picture: ## take the README's picture anew: the console during holon demo, in Chromium
-	cd cmd/systemtest/interop/browser && HOLON_TEST_DEEP=1 HOLON_README_PICTURE=$(CURDIR)/docs/console.png go test -count=1 -run 'TestDemo$$' .
+picture: ## take the README's picture anew: the time line of a request to docs/examples/grants, in Chromium
+	cd cmd/systemtest/interop/browser && HOLON_README_PICTURE=$(CURDIR)/docs/timeline.png go test -count=1 -run 'TestTimelineOfAFlow$$' .
 
 keep: ## when you make a release: record both APIs, so that make compat guards them
 	cd cmd/release/compat && go test -count=1 -run 'TestAPI$$|TestOpenAPI$$' ./... -update

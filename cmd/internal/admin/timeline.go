@@ -41,7 +41,8 @@ type FailureCause struct {
 	Span string `json:"span,omitempty"`
 }
 
-// The kinds of a [TimelineStep]. The others are the kinds of package tracedetail: sql, transaction, event and timer.
+// The kinds of a [TimelineStep]. The others are the kinds of package tracedetail: sql, transaction, trial, event and timer, and for
+// flows step, undo, wait and run.
 const (
 	StepRequest = "request"
 	StepCall    = "call"
@@ -58,7 +59,7 @@ const (
 // TimelineStep is a span or a log line of a trace.
 type TimelineStep struct {
 	Kind string `json:"kind"`
-	// Name is a route, a method, an SQL statement, a topic, a subscriber with a topic, or a log line.
+	// Name is a route, a method, an SQL statement, a topic, a subscriber with a topic, a flow's step, or a log line.
 	Name string `json:"name"`
 	Node string `json:"node"`
 	// Depth counts the steps that this step is inside of.
@@ -86,6 +87,11 @@ type TimelineStep struct {
 	Tenant string `json:"tenant,omitempty"`
 	// Parked marks the attempt after which a delivery was parked, and the event of a webhook's bad message.
 	Parked bool `json:"parked,omitempty"`
-	// Folded marks an SQL statement of holon's own, which is shown only on request. A failed, slow or longest step is not folded.
+	// Folded marks an SQL statement of holon's own, which is shown only on request, and a transaction or a trial run with nothing else
+	// inside. A failed, slow or longest step is not folded.
 	Folded bool `json:"folded,omitempty"`
+	// InTrial marks the steps inside a trial run. The transaction has rolled them back, and has then made them again.
+	InTrial bool `json:"in_trial,omitempty"`
+	// Flow is the name of the flow, for an attempt that continues a run.
+	Flow string `json:"flow,omitempty"`
 }

@@ -95,7 +95,7 @@ func newRequestsCommand(e program.CommandEnvironment) *cobra.Command {
 	c.Flags().StringVar(&key, "key", "", "list the events with this event key, and only the requests that led to them")
 	c.Flags().StringVar(&tenant, "tenant", "", "list only requests of the tenant with this ID; with --key, only the events of that tenant")
 	cmdutil.HideTenantFlags(c, e.Program)
-	c.Flags().BoolVar(&allSQL, "all-sql", false, "show holon's own SQL statements on the time line too")
+	c.Flags().BoolVar(&allSQL, "all-sql", false, "show holon's own SQL statements, and the trial runs of transactions, on the time line too")
 	c.Flags().IntVar(&limit, "limit", admin.DefaultRows, fmt.Sprintf("maximum number of requests, up to %d", admin.MaxRows))
 	return c
 }

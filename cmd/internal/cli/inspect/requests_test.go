@@ -62,3 +62,36 @@ the request's SQL, log lines and events are not kept
   → to keep them, start every node with --keep-requests 500
 `, out.String())
 }
+
+func TestWriteTimelineWithTrialAndFlow(t *testing.T) {
+	t.Parallel()
+	l := admin.RequestList{Timeline: &admin.Timeline{Complete: true, Steps: []admin.TimelineStep{
+		{Kind: "trial", Name: "trial run"},
+		{Kind: "sql", Name: "INSERT", Depth: 1, InTrial: true},
+		{Kind: "sql", Name: "own", Depth: 1, InTrial: true, Folded: true},
+		{Kind: "sql", Name: "INSERT"},
+		{Kind: "sql", Name: "own", Folded: true},
+		{Kind: "attempt", Name: "trip.book handles trip.book", Flow: "trip.book", Key: "7", Remark: "attempt 1"},
+		{Kind: "transaction", Name: "transaction of trip", Depth: 1, Folded: true},
+		{Kind: "step", Name: "pay", Depth: 1, Remark: "attempt 2"},
+	}, Exchanges: []admin.KeptExchange{{Query: "city=Rome"}}}}
+	var out strings.Builder
+	require.NoError(t, writeTimeline(&out, l, false, ""))
+	require.Equal(t, `
+query: city=Rome
+
+AFTER  TOOK  WHEN                      NODE  STEP
+0s     0s    █·······················  -     trial run
+0s     0s    █·······················  -     sql INSERT
+0s     0s    █·······················  -     flow trip.book  [key 7]
+0s     0s    █·······················  -     · step pay  [attempt 2]
+
+the steps of trial runs and 1 SQL statement of holon's own not shown
+  → add --all-sql
+`, out.String())
+
+	out.Reset()
+	require.NoError(t, writeTimeline(&out, l, true, ""))
+	require.Contains(t, out.String(), "· sql INSERT")
+	require.NotContains(t, out.String(), "not shown")
+}

@@ -16,29 +16,18 @@ import (
 // timelineWidth is the width of a request's time line in characters. It leaves room for SQL statements.
 const timelineWidth = 24
 
-// writeTimeline prints what the nodes have kept of a trace: the causes of its failures, its steps and its bodies. hint says how to see
+// instantKinds are the kinds of steps that have no duration.
+var instantKinds = []string{admin.StepLog, tracedetail.Event, tracedetail.Timer, tracedetail.Wait, tracedetail.Run}
+
+// writeTimeline prints what the nodes have kept of a trace: the causes of its failures, its bodies and its steps. hint says how to see
 // what the nodes have withheld.
 func writeTimeline(w io.Writer, l admin.RequestList, allSQL bool, hint string) error {
 	trace := l.Timeline
-	shown := slices.DeleteFunc(slices.Clone(trace.Steps), func(s admin.TimelineStep) bool { return s.Folded && !allSQL })
+	shown := slices.DeleteFunc(slices.Clone(trace.Steps), func(s admin.TimelineStep) bool { return (s.Folded || s.InTrial) && !allSQL })
 	for _, c := range trace.Causes {
 		fmt.Fprintf(w, "\nfailed in %s on node %s: %s\n", cmp.Or(c.In, "the gateway"), c.Node, terminal.Printable(c.Error))
 		if c.Site != "" {
 			fmt.Fprintf(w, "  at %s\n", c.Site)
-		}
-	}
-	if len(trace.Steps) > 0 {
-		fmt.Fprintln(w)
-		t := terminal.NewTable("AFTER", "TOOK", "WHEN", "NODE", "STEP")
-		for _, s := range shown {
-			took := terminal.Dash
-			if s.Kind != admin.StepLog && s.Kind != tracedetail.Event && s.Kind != tracedetail.Timer {
-				took = cmdutil.FormatShortDuration(s.Took)
-			}
-			t.Row(cmdutil.FormatShortDuration(s.Start), took, timelineBar(s.From, s.To, timelineWidth), cmdutil.OrDash(s.Node), describeStep(s))
-		}
-		if err := t.Print(w); err != nil {
-			return err
 		}
 	}
 	for _, x := range trace.Exchanges {
@@ -48,9 +37,23 @@ func writeTimeline(w io.Writer, l admin.RequestList, allSQL bool, hint string) e
 			}
 		}
 	}
+	if len(trace.Steps) > 0 {
+		fmt.Fprintln(w)
+		t := terminal.NewTable("AFTER", "TOOK", "WHEN", "NODE", "STEP")
+		for _, s := range shown {
+			took := terminal.Dash
+			if !slices.Contains(instantKinds, s.Kind) {
+				took = cmdutil.FormatShortDuration(s.Took)
+			}
+			t.Row(cmdutil.FormatShortDuration(s.Start), took, timelineBar(s.From, s.To, timelineWidth), cmdutil.OrDash(s.Node), describeStep(s))
+		}
+		if err := t.Print(w); err != nil {
+			return err
+		}
+	}
 	footers := trace.Missing
-	if n := len(trace.Steps) - len(shown); n > 0 {
-		footers = append(footers, terminal.Plural(n, "SQL statement", "SQL statements")+" of holon's own not shown\n  → add --all-sql")
+	if hidden := describeHidden(trace.Steps); hidden != "" && !allSQL {
+		footers = append(footers, hidden+" not shown\n  → add --all-sql")
 	}
 	if trace.Dropped > 0 {
 		footers = append(footers, terminal.Plural(trace.Dropped, "further step was", "further steps were")+" not kept")
@@ -69,13 +72,39 @@ func writeTimeline(w io.Writer, l admin.RequestList, allSQL bool, hint string) e
 	return nil
 }
 
+// describeHidden names what only --all-sql shows. The count leaves out the statements of trial runs, which are made again.
+func describeHidden(steps []admin.TimelineStep) string {
+	var hidden []string
+	if slices.ContainsFunc(steps, func(s admin.TimelineStep) bool { return s.InTrial && !s.Folded }) {
+		hidden = append(hidden, "the steps of trial runs")
+	}
+	own := 0
+	for _, s := range steps {
+		if s.Kind == tracedetail.SQL && s.Folded && !s.InTrial {
+			own++
+		}
+	}
+	if own > 0 {
+		hidden = append(hidden, terminal.Plural(own, "SQL statement", "SQL statements")+" of holon's own")
+	}
+	return strings.Join(hidden, " and ")
+}
+
 // describeStep returns one line for a step, indented by its depth.
 func describeStep(s admin.TimelineStep) string {
 	text, _, _ := strings.Cut(s.Name, "\n") // a stack would break the table
-	if s.Kind != admin.StepRequest && s.Kind != admin.StepAttempt && (s.Kind == admin.StepLog || !strings.HasPrefix(text, s.Kind+" ")) {
+	remarks := []string{s.Remark, s.Site}
+	switch {
+	case s.Flow != "":
+		text = "flow " + s.Flow
+		remarks = []string{"key " + s.Key, s.Remark}
+		if s.Remark == "attempt 1" { // the steps count their own attempts
+			remarks = remarks[:1]
+		}
+	case s.Kind == admin.StepRequest, s.Kind == admin.StepAttempt:
+	case s.Kind == admin.StepLog, s.Kind == tracedetail.Step, s.Kind == tracedetail.Undo, !strings.HasPrefix(text, s.Kind+" "):
 		text = s.Kind + " " + text
 	}
-	remarks := []string{s.Remark, s.Site}
 	if s.Kind == tracedetail.Event {
 		remarks = append(remarks, s.Event)
 	}

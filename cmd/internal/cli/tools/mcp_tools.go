@@ -64,7 +64,8 @@ var allTools = []mcpTool{
 		name: "requests", title: "Requests, and what one did", commandLine: []string{"requests"}, requiredModule: "gateway",
 		description: "List recent HTTP requests, newest first: those that failed, were slow or had a refused token, and under dev all others too. With a trace " +
 			"(the trace_id of an error, an event or a line of the log) show that request on a time line: the error with its file and line, the calls " +
-			"between modules on all nodes, and under dev its SQL, its events and each attempt of their handlers. Bodies and log lines are withheld.",
+			"between modules on all nodes, and under dev its SQL, its events, each attempt of their handlers, and the steps of flows. " +
+			"Bodies and log lines are withheld.",
 		args:  []positionalArg{{name: "trace", description: "trace id of one request, 32 hexadecimal digits; leave it out for the list"}},
 		flags: []string{"failed", "slow", "refused", "route", "key", "tenant", "all-sql", "limit"},
 	},

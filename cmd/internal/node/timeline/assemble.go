@@ -41,6 +41,7 @@ func Assemble(parts []Part) ([]web.Request, *admin.Timeline) {
 		return isSamePlace && a.Error == b.Error
 	})
 	markLongest(result.Steps, b.ownTimes)
+	foldBookkeeping(result.Steps)
 	placeOnAxis(result.Steps)
 	return requests, result
 }
@@ -74,10 +75,14 @@ type spanNode struct {
 // whose parent is not kept.
 func buildTree(spans []Span) (roots []*spanNode) {
 	nodes, byID := make([]*spanNode, len(spans)), map[string]*spanNode{}
+	flowByName := map[string]string{} // a delivery that only waits for a running job does not know its flow
 	for i, s := range spans {
 		nodes[i] = &spanNode{Span: s}
 		if s.ID != "" {
 			byID[s.ID] = nodes[i]
+		}
+		if s.Flow != "" {
+			flowByName[s.Name] = s.Flow
 		}
 	}
 	attempts := map[[2]string]int{}
@@ -85,6 +90,9 @@ func buildTree(spans []Span) (roots []*spanNode) {
 		if key := [2]string{n.Event, n.Name}; n.Kind == admin.StepAttempt && n.Remark == "" {
 			attempts[key]++
 			n.Remark = fmt.Sprintf("attempt %d", attempts[key])
+		}
+		if n.Kind == admin.StepAttempt {
+			n.Flow = flowByName[n.Name]
 		}
 		if parent := byID[n.Parent]; parent == nil || n.Kind == admin.StepAttempt {
 			roots = append(roots, n)
@@ -95,17 +103,30 @@ func buildTree(spans []Span) (roots []*spanNode) {
 	return roots
 }
 
-// adopt adds a child. A transaction's span is not in the context of its statements, so whatever begins and ends during the latest
-// transaction goes below that.
+// adopt adds a child. The span of a transaction, a trial run or a flow's step is not in the context of its work, so whatever begins and
+// ends during the latest of them goes below that.
 func (n *spanNode) adopt(child *spanNode) {
-	if len(n.children) > 0 && child.Kind != tracedetail.Transaction {
-		last := n.children[len(n.children)-1]
-		if last.Kind == tracedetail.Transaction && child.Node == last.Node && !child.end().After(last.end()) && child.Kind != admin.StepCall {
-			n = last
+	if len(n.children) > 0 {
+		if last := n.children[len(n.children)-1]; last.encloses(child) {
+			last.adopt(child)
+			return
 		}
 	}
 	n.children = append(n.children, child)
 }
+
+// encloses reports whether a span with the same parent, which has begun later, is part of this span's work.
+func (n *spanNode) encloses(later *spanNode) bool {
+	if later.Node != n.Node || later.end().After(n.end()) {
+		return false
+	}
+	if n.Kind == tracedetail.Transaction || n.Kind == tracedetail.Trial {
+		return later.Kind != tracedetail.Transaction && later.Kind != admin.StepCall
+	}
+	return n.isFlowStep()
+}
+
+func (n *spanNode) isFlowStep() bool { return n.Kind == tracedetail.Step || n.Kind == tracedetail.Undo }
 
 func (n *spanNode) end() time.Time { return n.Began.Add(n.Took) }
 
@@ -128,9 +149,15 @@ func (b *stepBuilder) add(n *spanNode, origin time.Time, depth int) {
 		step.Node, step.Remark = "", "the other node does not keep its part"
 	}
 	b.explainFailure(n, &step)
-	b.steps, b.ownTimes = append(b.steps, step), append(b.ownTimes, ownTime(step.Took, n))
+	own := ownTime(step.Took, n)
+	isTrialWork := n.InTrial || n.Kind == tracedetail.Trial
+	if isTrialWork { // production has no trial, so it must not be the longest step
+		own = 0
+	}
+	b.steps, b.ownTimes = append(b.steps, step), append(b.ownTimes, own)
 	returnedStoredReply := n.Replayed && n.Failure == ""
 	for _, child := range n.children {
+		child.InTrial = isTrialWork
 		isRolledBack := child.Kind == tracedetail.Transaction && child.Failure != ""
 		if returnedStoredReply && isRolledBack {
 			markAsRepeat(child)
@@ -162,6 +189,25 @@ func markLongest(steps []admin.TimelineStep, ownTimes []time.Duration) {
 	}
 }
 
+// foldBookkeeping folds each transaction and trial run that has only folded steps inside, such as the one that saves a flow's run.
+func foldBookkeeping(steps []admin.TimelineStep) {
+	for i := len(steps) - 1; i >= 0; i-- { // a trial comes before its transaction in this order
+		s := &steps[i]
+		isNotable := s.Failure != "" || s.Longest || s.Took >= slowSpan
+		if s.Kind != tracedetail.Transaction && s.Kind != tracedetail.Trial || isNotable {
+			continue
+		}
+		end := i + 1
+		for end < len(steps) && steps[end].Depth > s.Depth {
+			end++
+		}
+		isRepeat := s.Kind == tracedetail.Transaction && s.Remark != ""
+		hasShownStep := slices.ContainsFunc(steps[i+1:end], func(inner admin.TimelineStep) bool { return !inner.Folded })
+		isEmptyTransaction := s.Kind == tracedetail.Transaction && end == i+1
+		s.Folded = !isRepeat && !hasShownStep && !isEmptyTransaction
+	}
+}
+
 // ownTime returns the part of took that the span's children do not account for. Children may overlap.
 func ownTime(took time.Duration, n *spanNode) time.Duration {
 	var busyUntil time.Time
@@ -186,12 +232,22 @@ func (b *stepBuilder) explainFailure(n *spanNode, step *admin.TimelineStep) {
 	}
 	if n.Kind == admin.StepAttempt {
 		b.causes = slices.DeleteFunc(b.causes, func(c admin.FailureCause) bool { return c.Span == n.ID })
-		for _, child := range n.children {
-			if n.Failure != "" && child.Kind == admin.StepCall && child.Failure != "" {
-				step.Remark = n.Remark + ", in which " + child.Name + " failed"
-			}
+		if call := lastFailedCall(n); n.Failure != "" && call != "" {
+			step.Remark = n.Remark + ", in which " + call + " failed"
 		}
 	}
+}
+
+// lastFailedCall returns the method of the last failed call that a span or one of its flow's steps has made.
+func lastFailedCall(n *spanNode) (method string) {
+	for _, child := range n.children {
+		if child.isFlowStep() {
+			method = cmp.Or(lastFailedCall(child), method)
+		} else if child.Kind == admin.StepCall && child.Failure != "" {
+			method = child.Name
+		}
+	}
+	return method
 }
 
 // failedStatementSite returns the source line of the statement inside a span whose error is part of cause.

@@ -3,6 +3,7 @@ package timeline
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -90,4 +91,68 @@ func TestOutcomesOfSpans(t *testing.T) {
 		{Kind: "attempt", Remark: "attempt 2", Failure: "invalid", Parked: true},
 		{Kind: "transaction", Failure: "rolled back"},
 	}, outcomes)
+}
+
+func TestTrialRunsAndStepsOfFlows(t *testing.T) {
+	t.Parallel()
+	span := func(kind, id, parent string, start, took time.Duration) Span {
+		s := timedSpan("a", kind, id, parent, start, took)
+		s.Folded = strings.HasPrefix(id, "own")
+		return s
+	}
+	job, poll := span(admin.StepAttempt, "job", "request", 100, 50), span(admin.StepAttempt, "poll", "request", 200, 1)
+	job.Flow, job.Failure, poll.Name = "trip.book", "unavailable", job.Name
+	call := span(admin.StepCall, "bank.pay", "job", 121, 5)
+	call.Failure = "unavailable"
+	_, result := Assemble([]Part{{Spans: []Span{
+		span(admin.StepRequest, "request", "client", 0, 50),
+		span(tracedetail.Transaction, "write", "request", 1, 48),
+		span(tracedetail.Trial, "trial", "request", 2, 36),
+		span(tracedetail.SQL, "first insert", "request", 3, 30),
+		span(admin.StepSpan, "span", "request", 34, 3),
+		span(admin.StepLog, "log", "span", 35, 0),
+		span(tracedetail.SQL, "second insert", "request", 39, 9),
+		job,
+		span(tracedetail.Transaction, "save", "job", 101, 10),
+		span(tracedetail.Trial, "trial of save", "job", 102, 3),
+		span(tracedetail.SQL, "own first", "job", 103, 1),
+		span(tracedetail.SQL, "own second", "job", 106, 1),
+		span(tracedetail.Step, "pay", "job", 120, 20),
+		call,
+		span(tracedetail.Transaction, "note", "job", 130, 5),
+		span(tracedetail.SQL, "update", "job", 131, 1),
+		span(tracedetail.Wait, "wait", "job", 145, 0),
+		poll,
+	}}})
+	var rows []string
+	for _, s := range result.Steps {
+		row := strings.Repeat(". ", s.Depth) + s.Name
+		for i, isSet := range []bool{s.InTrial, s.Folded, s.Longest, s.Flow != ""} {
+			if isSet {
+				row += []string{" (in trial)", " (folded)", " (longest)", " (flow)"}[i]
+			}
+		}
+		rows = append(rows, row)
+	}
+	require.Equal(t, []string{
+		"request",
+		". write",
+		". . trial",
+		". . . first insert (in trial)",
+		". . . span (in trial)",
+		". . . . log (in trial)",
+		". . second insert (longest)",
+		"job (flow)",
+		". save (folded)",
+		". . trial of save (folded)",
+		". . . own first (in trial) (folded)",
+		". . own second (folded)",
+		". pay",
+		". . bank.pay",
+		". . note",
+		". . . update",
+		". wait",
+		"job (flow)",
+	}, rows)
+	require.Equal(t, "attempt 1, in which bank.pay failed", result.Steps[7].Remark)
 }

@@ -40,6 +40,8 @@ var kindByTracer = map[string]string{
 // waitsPrefix begins the remark of an attempt that has returned events.RetryAfter. That error may be logged, but is no failure.
 const waitsPrefix = "waits "
 
+const trialRemark = "rolled back: --strict runs each transaction twice"
+
 // OnEnd stores a span. It keeps only the attributes that it knows, because a library's attributes may hold anything.
 func (p spanProcessor) OnEnd(s sdk.ReadOnlySpan) {
 	attrs, traceID := s.Attributes(), s.SpanContext().TraceID().String()
@@ -79,13 +81,17 @@ func (p spanProcessor) OnEnd(s sdk.ReadOnlySpan) {
 		}
 	case tracedetail.SQL:
 		span.Folded = value("holon.own").AsBool() && span.Failure == "" && span.Took < slowSpan
+	case tracedetail.Trial:
+		span.Remark, span.Site = trialRemark, ""
+	case tracedetail.Step, tracedetail.Undo, tracedetail.Wait, tracedetail.Run: // the name of a step in a loop has its item
+		span.Name, span.Remark = redactText(s.Name()), value(tracedetail.RemarkKey).AsString()
 	case tracedetail.Timer:
 		span.Remark = "due in " + value("holon.delay").AsString()
 	case tracedetail.Event:
 		span.Event = value(tracedetail.EventKey).AsString()
 	case admin.StepAttempt:
 		span.Name = value("holon.subscriber").AsString() + " handles " + value("messaging.destination.name").AsString()
-		span.Event = value(tracedetail.EventKey).AsString()
+		span.Event, span.Flow = value(tracedetail.EventKey).AsString(), value(tracedetail.FlowKey).AsString()
 		if value("holon.running").AsBool() {
 			span.Remark = "the job goes on"
 		} else if pause := value("holon.snoozed").AsString(); pause != "" {

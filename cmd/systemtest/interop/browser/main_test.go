@@ -49,6 +49,7 @@ func run(m *testing.M) (int, error) {
 		chromedp.ExecPath(path), chromedp.UserDataDir(filepath.Join(dir, "profile")), chromedp.WSURLReadTimeout(time.Minute),
 		chromedp.NoFirstRun, chromedp.Flag("hide-scrollbars", true), chromedp.Flag("headless", true), chromedp.Flag("disable-gpu", true), chromedp.Flag("disable-quic", true),
 		chromedp.Flag("disable-background-networking", true), chromedp.Flag("disable-component-update", true), chromedp.Flag("disable-sync", true),
+		chromedp.Flag("disable-lcd-text", true), // coloured fringes would look wrong in a scaled screenshot
 	}
 	if os.Geteuid() == 0 {
 		flags = append(flags, chromedp.NoSandbox) // Chromium cannot use its sandbox as root

@@ -1,5 +1,5 @@
 // @ts-check
-// The page of one request: its outcome, the causes of its failures, its steps on a time line, and its bodies.
+// The page of one request: its outcome, the causes of its failures, its bodies, and its steps on a time line.
 import { desk, gateway, get, mayChange } from './node.js'
 import { address, at, columns, command, empty, head, html, many, nothing, quoted, refusal, size, span, watched } from './parts.js'
 import { tenantLabel } from './tenants.js'
@@ -8,7 +8,7 @@ import { tenantLabel } from './tenants.js'
  * These types are the JSON of admin.Timeline.
  * @typedef {{kind: string, name: string, node: string, depth: number, start_ns: number, took_ns: number, from: number, to: number,
  *   remote?: boolean, longest?: boolean, failure?: string, remark?: string, site?: string, event?: string, key?: string,
- *   tenant?: string, parked?: boolean, folded?: boolean}} Step
+ *   tenant?: string, parked?: boolean, folded?: boolean, in_trial?: boolean, flow?: string}} Step
  * @typedef {{node: string, in?: string, error: string, site?: string}} Cause
  * @typedef {{type?: string, size: number, text?: string}} KeptBody
  * @typedef {{record: Kept, origin?: string, query?: string, has_token?: boolean, request: KeptBody, response: KeptBody}} Exchange
@@ -21,6 +21,20 @@ import { tenantLabel } from './tenants.js'
  * @typedef {{items: Kept[], keeps_all?: boolean, timeline: Timeline, events?: Entry[], events_missing?: string[], node: string,
  *   publicAddress: string}} Trace
  */
+
+/**
+ * Toggles remembers what the reader has opened or closed, by a name for each.
+ * @typedef {{has: (name: string) => boolean, flip: (name: string) => void}} Toggles
+ */
+
+/** A body of more characters may not fit its box, so it gets a button that shows all of it. */
+const shortBodyLength = 160
+
+/** An SQL statement or a log line of more characters can be cut off after one line. */
+const shortTextLength = 60
+
+/** The kinds of steps that have no duration. */
+const instantKinds = ['log', 'event', 'timer', 'wait', 'run']
 
 /** The page polls often, because an event's handlers may run after the page was opened. */
 const pollSeconds = 2
@@ -38,6 +52,16 @@ export function openRequest(query, redraw) {
     showsAllSQL = !showsAllSQL
     redraw()
   }
+  /** @type {Set<string>} */
+  const flipped = new Set()
+  /** @type {Toggles} */
+  const toggles = {
+    has: name => flipped.has(name),
+    flip(name) {
+      if (!flipped.delete(name)) flipped.add(name)
+      redraw()
+    },
+  }
 
   function view() {
     const tools = html`<a class="button" href="#/requests">All requests</a> ${poller.tools()}`
@@ -51,8 +75,9 @@ export function openRequest(query, redraw) {
     return html`${head(request ? html`<bdi>${request.method} ${request.path}</bdi>${tenantLabel(request)}` : 'Request', tools)}${fault}
       ${timeline.missing?.map(text => html`<p class="refusal">The time line may have gaps: <bdi>${text}</bdi>.</p>`)}
       ${eventsMissing(trace.events_missing)}${failingEvents(trace.events || [], traceID)}
-      ${found ? html`${summary(request, traceID, timeline)}${steps(trace, traceID, showsAllSQL, toggleSQL)}` : notKept(trace, traceID)}
-      ${request ? bodies(request, exchange, trace) : nothing}`
+      ${found ? html`${summary(request, traceID, timeline, bodies(exchange, timeline, toggles))}
+        ${steps(trace, traceID, showsAllSQL, toggleSQL, toggles)}` : notKept(trace, traceID)}
+      ${request ? repeatSection(request, exchange, trace) : nothing}`
   }
   return { view, close: poller.close }
 }
@@ -123,15 +148,19 @@ function failingEvents(failing, traceID) {
  * @param {Kept | undefined} request is missing if only the later work of the request is still kept
  * @param {string} traceID
  * @param {Timeline} timeline
+ * @param {unknown} shownBodies
  */
-function summary(request, traceID, timeline) {
+function summary(request, traceID, timeline, shownBodies) {
   const causes = timeline.causes || []
   const failedAttempts = timeline.steps.filter(step => step.kind === 'attempt' && step.failure).length
+  const failedSteps = timeline.steps.filter(step => (step.kind === 'step' || step.kind === 'undo') && step.failure).length
   return html`<section class="sheet stack">
     ${causes.map(cause)}
     ${request?.why && !causes.length ? html`<p class="refusal"><bdi>${request.why}</bdi></p>` : nothing}
     ${failedAttempts ? html`<p class="waiting">${many(failedAttempts, 'attempt')} to handle its events failed.</p>` : nothing}
+    ${failedSteps ? html`<p class="waiting">${many(failedSteps, 'attempt')} of a flow's steps failed.</p>` : nothing}
     <dl class="facts">${request ? facts(request) : fact('Request', 'no longer kept')}${fact('Trace', html`<code>${traceID}</code>`)}</dl>
+    ${shownBodies}
   </section>`
 }
 
@@ -169,12 +198,13 @@ function duration(nanoseconds) {
  * @param {string} traceID
  * @param {boolean} showsAllSQL
  * @param {() => void} toggleSQL
+ * @param {Toggles} toggles
  */
-function steps({ timeline, node, keeps_all: keepsAll }, traceID, showsAllSQL, toggleSQL) {
-  const folded = timeline.steps.filter(step => step.folded).length
+function steps({ timeline, node, keeps_all: keepsAll }, traceID, showsAllSQL, toggleSQL, toggles) {
+  const folded = timeline.steps.filter(step => step.kind === 'sql' && step.folded && !step.in_trial).length
   const shown = timeline.steps.filter(step => showsAllSQL || !step.folded)
   return html`<section class="sheet stack"><h2>Time line</h2>
-    <table class="list steps">${columns('Step | Node | When | After> | Took>')}<tbody>${shown.map(stepRow)}</tbody></table>
+    <table class="list steps">${columns('Step | Node | When | After> | Took>')}<tbody>${stepRows(shown, toggles)}</tbody></table>
     ${folded ? html`<p><button type="button" class="unfold" @click=${toggleSQL}>
       ${showsAllSQL ? 'Hide' : 'Show'} ${many(folded, 'SQL statement')} of holon's own</button></p>` : nothing}
     ${timeline.dropped ? html`<p class="soft">${many(timeline.dropped, 'further step was', 'further steps were')} not kept.</p>` : nothing}
@@ -188,18 +218,50 @@ function steps({ timeline, node, keeps_all: keepsAll }, traceID, showsAllSQL, to
   </section>`
 }
 
-/** @param {Step} step */
-function stepRow(step) {
-  const isInstant = step.kind === 'log' || step.kind === 'event' || step.kind === 'timer'
+/**
+ * Returns the rows of the steps that are not inside a closed one. A closed SQL statement or log line is cut off after one line.
+ * @param {Step[]} shown
+ * @param {Toggles} toggles
+ */
+function stepRows(shown, toggles) {
+  const rows = []
+  let closedDepth = Infinity
+  for (const [i, step] of shown.entries()) {
+    if (step.depth > closedDepth) continue
+    const name = `${step.kind} ${step.depth} ${step.start_ns}` // a poll may insert steps, so the index would not do
+    const hasLongText = (step.kind === 'sql' || step.kind === 'log') && step.name.length > shortTextLength
+    const isNotable = step.failure || step.longest || step.remark === 'warn' || step.remark === 'error'
+    const startsClosed = step.kind === 'trial' || (hasLongText && !isNotable)
+    const isOpen = startsClosed === toggles.has(name)
+    closedDepth = isOpen ? Infinity : step.depth
+    const opener = hasLongText || shown[i + 1]?.depth > step.depth
+      ? html`<button type="button" class="opener" aria-expanded=${isOpen} aria-label="Details of ${step.kind} ${step.name}"
+        @click=${() => toggles.flip(name)}></button>`
+      : html`<span class="opener"></span>`
+    rows.push(stepRow(step, opener, hasLongText && !isOpen))
+  }
+  return rows
+}
+
+/**
+ * @param {Step} step
+ * @param {unknown} opener the button that opens and closes the step
+ * @param {boolean} isCutOff
+ */
+function stepRow(step, opener, isCutOff) {
+  const isInstant = instantKinds.includes(step.kind)
+  const site = isCutOff ? step.site?.split('/').at(-1) : step.site
+  const isFirstJobOfFlow = step.flow && step.remark === 'attempt 1' // the steps count their own attempts
   const took = step.longest ? html`<strong>${duration(step.took_ns)}</strong>` : duration(step.took_ns)
-  const remarks = [step.kind !== 'log' && step.remark, step.remote && 'over the network', step.longest && 'the longest'].filter(Boolean).join(' · ')
-  return html`<tr class="${step.kind}-step ${step.longest ? 'longest' : ''}">
-    <td><div class="step">${Array.from({ length: step.depth }, () => html`<span class="indent"></span>`)}<div>
-      <span class="kind">${step.kind}${step.kind === 'log' ? ` ${step.remark}` : ''}</span> ${stepName(step)}
-      ${step.key && step.kind !== 'attempt'
+  const remarks = [step.kind !== 'log' && !isFirstJobOfFlow && step.remark, step.remote && 'over the network', step.longest && 'the longest']
+    .filter(Boolean).join(' · ')
+  return html`<tr class="${step.kind}-step ${step.longest ? 'longest' : ''} ${step.in_trial ? 'soft' : ''}">
+    <td><div class="step">${Array.from({ length: step.depth }, () => html`<span class="indent"></span>`)}${opener}<div class=${isCutOff ? 'one-line' : ''}>
+      <span class="kind">${step.flow ? 'flow' : step.kind}${step.kind === 'log' ? ` ${step.remark}` : ''}</span> ${stepName(step)}
+      ${step.key && (step.kind !== 'attempt' || step.flow)
     ? html`<span class="kind">key</span> <a href=${address('search', { text: step.key })}><bdi>${step.key}</bdi></a>${tenantLabel(step)}` : nothing}
       ${step.parked ? html`<strong class="failing">parked</strong>` : nothing}
-      ${remarks || step.site ? html`<small class="soft">${remarks}${remarks && step.site ? ' · ' : ''}<bdi>${step.site}</bdi></small>` : nothing}
+      ${remarks || step.site ? html`<small class="soft">${remarks}${remarks && step.site ? ' · ' : ''}<bdi>${site}</bdi></small>` : nothing}
       ${step.failure ? html`<small class="failing"><bdi>${step.failure}</bdi></small>` : nothing}
     </div></div></td>
     <td class="node"><bdi>${step.node}</bdi></td>
@@ -210,8 +272,9 @@ function stepRow(step) {
 
 /** @param {Step} step */
 function stepName(step) {
-  if (step.event) return html`<a href=${address('events', { id: step.event })}>${step.name}</a>`
+  if (step.event) return html`<a href=${address('events', { id: step.event })}>${step.flow || step.name}</a>`
   if (step.kind === 'sql') return html`<code>${step.name}</code>`
+  if (step.kind === 'step' || step.kind === 'undo') return html`<strong><bdi>${step.name}</bdi></strong>`
   if (step.kind !== 'log') return html`<bdi>${step.name.replace(`${step.kind} `, '')}</bdi>`
   const [firstLine, ...stack] = step.name.split('\n')
   return stack.length ? html`<code>${firstLine}</code><details><summary>Stack</summary><pre>${stack.join('\n')}</pre></details>`
@@ -228,15 +291,24 @@ function stepBar(step) {
 }
 
 /**
+ * @param {Exchange | undefined} exchange
+ * @param {Timeline} timeline
+ * @param {Toggles} toggles
+ */
+function bodies(exchange, timeline, toggles) {
+  if (!exchange?.origin || timeline.withheld) return nothing
+  return html`<div class="bodies">${body('Request', exchange.request, toggles)}${body('Response', exchange.response, toggles)}</div>`
+}
+
+/**
  * @param {Kept} request
  * @param {Exchange | undefined} exchange
  * @param {Trace} trace
  */
-function bodies(request, exchange, trace) {
+function repeatSection(request, exchange, trace) {
   const target = encodeURI(request.path) + (exchange?.query ? `?${exchange.query}` : '')
   const isWhole = exchange?.origin && !trace.timeline.withheld // only a request that was kept with its bodies has an origin
-  return html`<section class="sheet stack"><h2>Request and response</h2>
-    ${isWhole ? html`${body('Request', exchange.request)}${body('Response', exchange.response)}` : nothing}
+  return html`<section class="sheet stack"><h2>Send it again</h2>
     ${isWhole && trace.publicAddress && (exchange.request.text || !exchange.request.size) ? repeatCommand(exchange, target, trace.publicAddress)
     : html`<p class="soft">The page does not have all that the client sent, so it cannot offer the request as a command.</p>`}
     <p><a href=${address('try', { method: request.method, path: target })}>Try a request to this path</a></p>
@@ -246,12 +318,17 @@ function bodies(request, exchange, trace) {
 /**
  * @param {string} title
  * @param {KeptBody} kept
+ * @param {Toggles} toggles
  */
-function body(title, kept) {
+function body(title, kept, toggles) {
   if (!kept.size) return html`<p class="soft">${title}: no body.</p>`
   const label = html`${title}: ${size(kept.size)} <bdi>${kept.type}</bdi>`
   if (!kept.text) return html`<p class="soft">${label}. A body is kept only if it is JSON or a form of up to 16 KiB, and was read.</p>`
-  return html`<div><p class="soft">${label}</p><pre>${kept.text}</pre></div>`
+  const isWhole = toggles.has(title)
+  return html`<div><p class="soft">${label}
+    ${kept.text.length > shortBodyLength ? html`<button type="button" class="quiet" aria-expanded=${isWhole}
+      @click=${() => toggles.flip(title)}>${isWhole ? 'Show less' : 'Show all'}</button>` : nothing}</p>
+    <pre class=${isWhole ? '' : 'clipped'} tabindex="0">${kept.text}</pre></div>`
 }
 
 /**
