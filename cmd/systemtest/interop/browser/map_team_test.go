@@ -161,7 +161,7 @@ func TestMapFitsALaptop(t *testing.T) {
 			b.saveScreenshot(fmt.Sprintf("team-%d-%d", c.size, len(modulesPerNode)))
 
 			b.tabTo("attachment")
-			b.awaitText(".box.highlighted", "attachment")
+			b.awaitText("[data-box=attachment].highlighted", "attachment")
 			unrelated := func(arrow string) bool { return !strings.Contains(arrow, "attachment") }
 			near := slices.DeleteFunc(arrows, unrelated)
 			require.ElementsMatch(t, near, evalJS[[]string](b, "[...document.querySelectorAll('.near > .line')].map(line => line.dataset.arrow)"))
