@@ -106,7 +106,7 @@ func (k *apacheKafka) checkLogins(t *testing.T) {
 	}
 }
 
-// checkMissingACLs grants the ACLs of docs/brokers.md one by one. Each error must name an ACL that is still missing.
+// checkMissingACLs grants the ACLs of docs/reference/kafka.md one by one. Each error must name an ACL that is still missing.
 func (k *apacheKafka) checkMissingACLs(t *testing.T) {
 	addr := k.brokers[0].secureAddr
 	t.Run("outlet", func(t *testing.T) {
