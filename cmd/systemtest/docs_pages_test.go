@@ -50,7 +50,10 @@ func TestDocumentedSettingsLoad(t *testing.T) {
 			return nil, errors.ErrUnsupported
 		},
 	}
-	p := program.Program{Modules: append(standardModules(), payment, catalog.Module()), Brokers: append(brokers(), nats.Kind())}
+	added := []contract.AnyTopic{contract.Topic[struct{}]{Name: "note.added", Schema: 1}}
+	note := modules.Module{Name: "note", Contract: contract.Contract{Topics: added}, Public: added}
+	ofTheGuides := []modules.Module{payment, note, catalog.Module(), {Name: "app"}, {Name: "invite"}}
+	p := program.Program{Modules: append(standardModules(), ofTheGuides...), Brokers: append(brokers(), nats.Kind())}
 	pages, err := filepath.Glob("../../docs/*.md")
 	require.NoError(t, err)
 	reference, err := filepath.Glob("../../docs/reference/*.md")
