@@ -120,10 +120,10 @@ func (b *backupCommand) backUpRunningNode(c *cobra.Command, e program.CommandEnv
 // share. systemd gives a service such folders, and deletes them when the service stops.
 func privateTmpWarning(dir string) string {
 	isTemporary := strings.HasPrefix(dir, "/tmp/") || strings.HasPrefix(dir, "/var/tmp/")
-	if _, err := os.Stat(dir); !isTemporary || !errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(filepath.Join(dir, "manifest.json")); !isTemporary || !errors.Is(err, fs.ErrNotExist) {
 		return ""
 	}
-	return fmt.Sprintf("warning: only the node sees %s. Under systemd or in a container, that folder is deleted when the node stops: "+
+	return fmt.Sprintf("warning: only the node sees the backup in %s. Under systemd or in a container, that folder is deleted when the node stops: "+
 		"back up to a folder that lasts, such as the service's folder for backups in /var/lib\n", dir)
 }
 

@@ -52,9 +52,14 @@ func TestPgDumpCommandNamesHiddenTables(t *testing.T) {
 func TestWarnsOfABackupInAPrivateTmp(t *testing.T) {
 	t.Parallel()
 	unseen := rand.Text()
-	require.Contains(t, privateTmpWarning("/tmp/"+unseen), "only the node sees /tmp/"+unseen)
+	require.Contains(t, privateTmpWarning("/tmp/"+unseen), "only the node sees the backup in /tmp/"+unseen)
 	require.Contains(t, privateTmpWarning("/var/tmp/"+unseen), "deleted when the node stops")
-	require.Empty(t, privateTmpWarning("/tmp/."), "the command sees the folder too")
+	dir := "/tmp/" + unseen
+	require.NoError(t, os.Mkdir(dir, 0o700))
+	t.Cleanup(func() { require.NoError(t, os.RemoveAll(dir)) })
+	require.NotEmpty(t, privateTmpWarning(dir), "the command sees another folder of that name")
+	require.NoError(t, os.WriteFile(dir+"/manifest.json", nil, 0o600))
+	require.Empty(t, privateTmpWarning(dir), "the command sees the backup too")
 	require.Empty(t, privateTmpWarning("/backups/"+unseen), "a folder on another machine may well last")
 }
 
