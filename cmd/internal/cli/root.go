@@ -106,6 +106,11 @@ func wrapArgErrorsAsUsage(c *cobra.Command) {
 
 // flagErrorWithSuggestion turns a flag error into a usage error. For an unknown flag, it suggests the most similar one.
 func flagErrorWithSuggestion(c *cobra.Command, err error) error {
+	if words := c.Flags().Args(); c.HasSubCommands() && len(words) > 0 { // the flag may be right for the command that was meant
+		if unknownCommand := c.ValidateArgs(words); unknownCommand != nil {
+			return unknownCommand
+		}
+	}
 	text := err.Error()
 	if missing, ok := errors.AsType[*pflag.NotExistError](err); ok {
 		var names []string
