@@ -25,8 +25,9 @@ const AdminVariable = "HOLON_ADMIN"
 // the process list.
 const TokenVariable = "HOLON_TOKEN"
 
-// SplitVariable is set for the nodes of "holon dev --split". Such a node leaves its banner to that command.
-const SplitVariable = "HOLON_DEV_SPLIT"
+// SplitVariable is set for the nodes of "holon dev --split". Such a node leaves its banner to that command. The name does not begin with
+// HOLON_, because a program of release 0.5 would warn of an unknown setting.
+const SplitVariable = "STARTED_BY_HOLON_DEV_SPLIT"
 
 // Settings is everything that a node needs to start: the loaded configuration, and options that apply to this start only.
 type Settings struct {
@@ -72,7 +73,7 @@ func Load(c *cobra.Command, e program.CommandEnvironment) (*Settings, error) {
 }
 
 // knownVariables are the variables that begin with HOLON_, but are not settings.
-var knownVariables = []string{AdminVariable, TokenVariable, TokenVariable + "_FILE", SplitVariable}
+var knownVariables = []string{AdminVariable, TokenVariable, TokenVariable + "_FILE"}
 
 // LoadEmbedded loads the settings of a node inside another application: from the given values, the environment and the file.
 func LoadEmbedded(e program.CommandEnvironment, values map[string]string) (*Settings, error) {
