@@ -283,6 +283,15 @@ var flowCases = map[string]func(t *testing.T, x *trip){
 		x.after(time.Minute, steps.Waiting, "a a")
 		require.Empty(t, must(x.admin.List(t.Context(), bookTrip.Name, x.key, "failing", 10)))
 	},
+	"a step that asks for a pause is not failing": func(t *testing.T, x *trip) {
+		x.start(func(r *steps.Run) error {
+			return x.do(r, "a", events.RetryAfter(errNoResponse, time.Minute), errNoResponse)
+		})
+		x.after(0, steps.Waiting, "a")
+		require.Empty(t, must(x.admin.List(t.Context(), bookTrip.Name, x.key, "failing", 10)))
+		x.after(time.Minute, steps.Waiting, "a a")
+		require.Len(t, must(x.admin.List(t.Context(), bookTrip.Name, x.key, "failing", 1)), 1)
+	},
 	"a failed undo parks": func(t *testing.T, x *trip) {
 		x.start(func(r *steps.Run) error {
 			return cmp.Or(x.do(r, "a"), r.Do("b", x.step("b"), x.step("-b", errFullyBooked, events.Permanent(errNoResponse))), x.do(r, "c", errFullyBooked))

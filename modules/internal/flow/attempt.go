@@ -111,6 +111,7 @@ var (
 // judge returns the step after an outcome: it is done, has failed, or waits.
 func (a attempt) judge(o outcome, now time.Time) stepRecord {
 	s := a.step
+	s.IsPaused = false
 	if o.err == nil {
 		s.Status = Done
 		s.Result = o.result
@@ -133,6 +134,7 @@ func (a attempt) judge(o outcome, now time.Time) stepRecord {
 		s.Failures = len(a.retry) + 1
 	case pause > 0:
 		s.Due = now.Add(pause)
+		s.IsPaused = true
 	case isRefusal && s.Kind == kindDo:
 		s.Status = Failed
 		s.Refusal = e

@@ -2,6 +2,7 @@ package flow
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"time"
 
@@ -12,8 +13,15 @@ import (
 // failing selects the active runs whose open step has failed, and will be tried again. It is a filter, and no run is stored with it.
 const failing Status = "failing"
 
-// failingCountPauseFactor is how many times as long as a count of failing runs the pause after it is, at least.
-const failingCountPauseFactor = 20
+const (
+	// failingCountPauseFactor is how many times as long as a count of failing runs the pause after it is, at least.
+	failingCountPauseFactor = 20
+	// failingCountTimeout limits a count, and so the pause after a database has hung.
+	failingCountTimeout = 10 * time.Second
+)
+
+// errEnoughRuns ends the reading of a query's rows early.
+var errEnoughRuns = errors.New("enough runs were found")
 
 // mayBeFailing selects the active runs that have recorded an error. No index serves it, so it reads all active runs.
 const mayBeFailing = isActive + ` AND data LIKE '%"error":%'`
@@ -21,23 +29,32 @@ const mayBeFailing = isActive + ` AND data LIKE '%"error":%'`
 // isFailing reports whether the last attempt of an active run's open step has failed.
 func (r *record) isFailing() bool {
 	s := r.lastStep()
-	return s != nil && s.Error != "" && (s.Status == Waiting || s.Status == Running)
+	return s != nil && s.Error != "" && !s.IsPaused && (s.Status == Waiting || s.Status == Running)
 }
 
 // findFailing returns the newest failing runs. An empty flow matches all, and key is a tenancy.Pattern.
 func (t *table) findFailing(ctx context.Context, flow, key string, limit int) (found []*record, err error) {
 	query := t.own(`SELECT ` + columns + ` FROM {holon_flow_runs} WHERE $1 IN ('', flow) AND ` + tenancy.MatchesSQL("$2", "key") +
 		` AND ` + mayBeFailing + ` ORDER BY since DESC`)
-	add := func(r *record) {
-		if r.isFailing() && len(found) < limit {
+	add := func(scan scanFunc) error {
+		if len(found) == limit {
+			return errEnoughRuns
+		}
+		r, err := t.scanRecord(scan)
+		if err == nil && r.isFailing() {
 			found = append(found, r)
 		}
+		return err
 	}
-	err = t.forEachRecord(ctx, t.sql, add, query, flow, key)
-	return found, err
+	if err := forEachRow(ctx, t.sql, add, query, flow, key); err != nil && !errors.Is(err, errEnoughRuns) {
+		return nil, err
+	}
+	return found, nil
 }
 
 func (t *table) countFailing(ctx context.Context) (count int64, err error) {
+	ctx, cancel := context.WithTimeout(ctx, failingCountTimeout)
+	defer cancel()
 	add := func(r *record) {
 		if r.isFailing() {
 			count++

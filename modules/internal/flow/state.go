@@ -57,6 +57,7 @@ type Step struct {
 	Error    string    `json:"error,omitempty"`
 	Began    time.Time `json:"began"`
 	Due      time.Time `json:"due,omitzero"`
+	IsPaused bool      `json:"paused,omitempty"`
 }
 
 const (

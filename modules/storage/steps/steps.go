@@ -94,7 +94,7 @@ type (
 	//   - Kind is "do", "undo", "sleep" or "await". Name is the name of the step, or the awaited topics.
 	//   - Status is Running, Waiting, Done, Failed, Abandoned or Skipped. IsFinal is true for a step that cannot be undone.
 	//   - Attempts counts the calls of its function, and Error is the last error, even if a later attempt has succeeded.
-	//   - Began is when the run reached it, and Due is when its wait ends.
+	//   - Began is when the run reached it, and Due is when its wait ends. IsPaused is true if the last error was events.RetryAfter.
 	Step = flow.Step
 	// Status says where a run or a step stands.
 	Status = flow.Status

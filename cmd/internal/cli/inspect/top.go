@@ -88,6 +88,7 @@ func pollClusterMap(c *cobra.Command, e program.CommandEnvironment, finder *cmdu
 		return current
 	}
 	last.Rows, last.Edges, last.Moves = []admin.LiveMapRow{}, []admin.LiveMapEdge{}, nil
+	last.Work = nil
 	last.Problems = []admin.ClusterProblem{{Text: "node " + n.Name + " does not respond; still trying"}}
 	return last
 }

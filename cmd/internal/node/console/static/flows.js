@@ -6,7 +6,7 @@ import { owner, ownerFlag, tenantFilter, tenantLabel } from './tenants.js'
 
 /**
  * @typedef {{kind: string, name?: string, status: string, attempts?: number, error?: string, began: string, due?: string,
- *   final?: boolean}} Step
+ *   final?: boolean, paused?: boolean}} Step
  * @typedef {{step: number, part: string, json?: string, omitted?: string}} Value
  * @typedef {{flow: string, key: string, tenant?: string, status: string, since: string, started: string, deadline?: string, problem?: string,
  *   error?: string, steps: Step[], values?: Value[], values_withheld?: string, node: string}} Run Commands go to its node.
@@ -106,11 +106,14 @@ const commandLine = (verb, { node, flow, key, tenant }) =>
 const statusLabel = status => html`<span class="state ${statusClasses[status] || status}">${status}</span>`
 
 /** Reports whether a step has failed, and will be tried again. @param {Step} [step] */
-const isFailing = step => Boolean(step?.error) && (step?.status === 'waiting' || step?.status === 'running')
+const isFailing = step => Boolean(step?.error) && !step?.paused && (step?.status === 'waiting' || step?.status === 'running')
+
+/** Returns the step that a run is at, unless the run has stopped there. @param {Run} run */
+const openStep = run => run.status === 'dropped' || run.problem ? undefined : run.steps.find(s => s.status === 'running' || s.status === 'waiting')
 
 /** @param {Run} run @param {boolean} isOpen @param {(run: Run) => void} toggle @param {() => void} refresh */
 function runRows(run, isOpen, toggle, refresh) {
-  const step = run.status === 'dropped' || run.problem ? undefined : run.steps.find(s => s.status === 'running' || s.status === 'waiting')
+  const step = openStep(run)
   return html`<tbody><tr>
     <td><button type="button" class="quiet" aria-expanded=${isOpen} @click=${() => toggle(run)}><bdi>${run.key}</bdi></button>${tenantLabel(run)}</td>
     <td><a href=${address('flows', { flow: run.flow })}>${run.flow}</a></td>
@@ -126,7 +129,8 @@ function runRows(run, isOpen, toggle, refresh) {
 }
 
 /** @param {Run} run */
-function stepTable({ key, started, deadline, steps, values = [], values_withheld: withheld }) {
+function stepTable(run) {
+  const { key, started, deadline, steps, values = [], values_withheld: withheld } = run
   /** @param {number} step 0 for the run itself */
   const valuesOf = step => values.filter(value => value.step === step).map(value =>
     html`<p><span class="soft">${value.part}</span> ${value.omitted || html`<code>${value.json}</code>`}</p>`)
@@ -134,7 +138,7 @@ function stepTable({ key, started, deadline, steps, values = [], values_withheld
     ${withheld ? html`<p class="soft">No input and results: ${mayChange() ? withheld : html`open this page with ${command('holon console')}`}</p>` : valuesOf(0)}
     ${steps.length ? html`<table class="list flow" aria-label="Steps of ${key}">${columns('Kind | Step | Status | Attempts | Began | Due | Last error | Values')}
       <tbody>${steps.map((step, i) => html`<tr>
-        <td>${step.kind}</td><td><bdi>${step.name}</bdi></td><td>${statusLabel(isFailing(step) ? 'failing' : step.status)}</td>
+        <td>${step.kind}</td><td><bdi>${step.name}</bdi></td><td>${statusLabel(step === openStep(run) && isFailing(step) ? 'failing' : step.status)}</td>
         <td data-name=${step.attempts ? 'attempts' : nothing}>${step.attempts}</td><td data-name="began">${at(step.began)}</td>
         <td data-name=${step.due ? 'due' : nothing}>${step.due && at(step.due)}</td><td><bdi>${step.error}</bdi></td>
         <td>${valuesOf(i + 1)}</td>

@@ -158,6 +158,7 @@ function traffic(map) {
     p.open = (p.open || 0) + (l.open || 0)
     p.parked = (p.parked || 0) + (l.parked || 0)
     p.failing = (p.failing || 0) + (l.failing || 0)
+    if (p.subscriber !== l.subscriber) p.subscriber = undefined // the row's links then list the events of all subscribers
     pairs.set(id, p)
   }
   // Its place has nothing to do with its numbers.
