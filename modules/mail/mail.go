@@ -65,6 +65,6 @@ func Address(name, address string) string {
 }
 
 // ErrUndeliverable matches, by errors.Is, the error for a message that no retry can deliver: it has no recipient or an invalid address,
-// or the server has refused a recipient for good. A job that returns the error is parked at once. In a flow, the step fails and returns
-// the error to the flow's function.
+// or the server has refused a recipient for good. A job that returns the error is parked at once, and so is the run of a Final step.
+// Any other step, or one with steps.ReturnError, returns the error to the flow's function.
 var ErrUndeliverable error = status.New(status.Invalid, "mail_undeliverable", "the mail cannot be delivered")

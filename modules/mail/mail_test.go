@@ -1,6 +1,7 @@
 package mail_test
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -29,7 +30,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-type guest struct{ Email string }
+type guest struct{ Email, Host string }
 
 var (
 	wasInvited = contract.Topic[guest]{Name: "party.invited", Schema: 1, Key: func(g guest) string { return g.Email }}
@@ -60,7 +61,7 @@ func (p *party) mailInvitation(ctx context.Context, g guest) error {
 	return p.sender.Send(ctx, mail.Message{To: []string{g.Email}, Subject: "Come\r\nalong", Attachments: []mail.Attachment{{Name: "map", Data: []byte("x")}}})
 }
 
-// remindGuest tells the host if the guest cannot be reached.
+// remindGuest tells the host, in a Final step, if the guest cannot be reached.
 func (p *party) remindGuest(r *steps.Run, g guest) error {
 	mailTo := func(address string) steps.Func {
 		return func(ctx context.Context, once contract.Once) error {
@@ -69,20 +70,20 @@ func (p *party) remindGuest(r *steps.Run, g guest) error {
 	}
 	err := r.Do("guest", mailTo(g.Email), steps.NothingToUndo)
 	if errors.Is(err, mail.ErrUndeliverable) {
-		return r.Do("host", mailTo("host@example.com"), nil)
+		return r.Do("host", mailTo(cmp.Or(g.Host, "host@example.com")), nil)
 	}
 	return err
 }
 
 func (p *party) invite(t *testing.T, email string) {
 	t.Helper()
-	require.NoError(t, storage.Transact(t.Context(), p.db, func(ctx context.Context) error { return p.outbox.Publish(ctx, wasInvited.Fact(guest{email})) }))
+	require.NoError(t, storage.Transact(t.Context(), p.db, func(ctx context.Context) error { return p.outbox.Publish(ctx, wasInvited.Fact(guest{Email: email})) }))
 }
 
-func (p *party) remind(t *testing.T, email string) {
+func (p *party) remind(t *testing.T, g guest) {
 	t.Helper()
 	require.NoError(t, storage.Transact(t.Context(), p.db, func(ctx context.Context) error {
-		_, err := remind.Start(ctx, p.runs, guest{email})
+		_, err := remind.Start(ctx, p.runs, g)
 		return err
 	}))
 }
@@ -102,7 +103,7 @@ func TestMailboxInEveryMode(t *testing.T) {
 				Attachments: []mail.Attachment{{Name: "map", ContentType: "application/octet-stream", Data: []byte("x")}}}}, n.Mails(t))
 
 			n.Restart(t, "party")
-			p.remind(t, "not an address")
+			p.remind(t, guest{Email: "not an address"})
 			n.Advance(t, 0)
 			require.Len(t, n.Mails(t), 2)
 			require.Equal(t, []string{"host@example.com"}, n.Mails(t)[1].To, "the flow has got ErrUndeliverable")
@@ -116,7 +117,7 @@ func TestJobsAndStepsOutlastAnOutage(t *testing.T) {
 	n, p := startParty(t, modulestest.InProcess, nil, withoutRetries)
 	n.WithdrawMail()
 	p.invite(t, "ada@example.com")
-	p.remind(t, "max@example.com")
+	p.remind(t, guest{Email: "max@example.com"})
 	n.Advance(t, 10*time.Second)
 	require.Empty(t, n.Mails(t))
 	n.ServeMail()
@@ -145,10 +146,22 @@ func TestRefusedRecipientParksTheJobAtOnce(t *testing.T) {
 	require.Contains(t, log.String(), "mail_undeliverable")
 }
 
+func TestUndeliverableMailOfAFinalStepParksItsRun(t *testing.T) {
+	t.Parallel()
+	n, p := startParty(t, modulestest.InProcess, nil, modulestest.AllowParkedRuns())
+	p.remind(t, guest{Email: "no address", Host: "no address either"})
+	n.Advance(t, 0)
+	state, err := remind.State(t.Context(), p.runs, "no address")
+	require.NoError(t, err)
+	require.Equal(t, steps.Parked, state.Status)
+	require.Contains(t, state.Problem, "not an email address")
+	require.Equal(t, 1, state.Steps[1].Attempts)
+}
+
 func TestSendingInATransactionIsRefused(t *testing.T) {
 	t.Parallel()
 	n, p := startParty(t, modulestest.InProcess, nil)
-	err := storage.Transact(t.Context(), p.db, func(ctx context.Context) error { return p.mailInvitation(ctx, guest{"ada@example.com"}) })
+	err := storage.Transact(t.Context(), p.db, func(ctx context.Context) error { return p.mailInvitation(ctx, guest{Email: "ada@example.com"}) })
 	require.Equal(t, status.Internal, status.CodeOf(err))
 	require.ErrorContains(t, err, "send the mail from its modules.Job")
 	require.Empty(t, n.Mails(t))

@@ -124,13 +124,15 @@ func (a attempt) judge(o outcome, now time.Time) stepRecord {
 	e := status.WithoutCause(o.err)
 	// A value that does not fit a database has passed the checks of the request that began the run. So it needs a fix and a retry.
 	isRefusal := slices.Contains(refusalCodes, e.Code) && e.Reason != unfit.Reason
+	// As in a job, an undeliverable mail is for an operator to see. A function that only returns the error would end the run unnoticed.
+	needsOperator := s.IsFinal && !a.returnsError && errors.Is(o.err, events.ErrPermanent)
 	pause, isPermanent := events.RetryOf(o.err)
 	switch {
 	case slices.Contains(mismatchReasons, e.Reason) && s.Attempts > 1: // as after a deploy that changes a price
 		s.Error = "its call differs from that of an earlier attempt, which may have had its effect: " + s.Error
 		s.HasBug = true
 		s.Failures = len(a.retry) + 1
-	case isHopeless, isPermanent, slices.Contains(doubtfulReasons, e.Reason):
+	case isHopeless, isPermanent, needsOperator, slices.Contains(doubtfulReasons, e.Reason):
 		s.Failures = len(a.retry) + 1
 	case pause > 0:
 		s.Due = now.Add(pause)

@@ -53,7 +53,7 @@ func (w *awarder) run(r *steps.Run, s submission) error {
 	if err := steps.Exec(r, "reserve", budgetStep(w.awards.Reserve), award, steps.Undo(budgetStep(w.awards.Release))); err != nil {
 		return err // the run is undone, which cancels the application
 	}
-	// The letter is a promise, so the steps from here on are final. An address that takes no mail still cancels the application.
+	// The letter is a promise, so the steps from here on are final. An address that takes no mail parks the run.
 	if err := steps.Exec(r, "send letter", w.sendLetter, a, steps.Final()); err != nil {
 		return err
 	}
