@@ -45,12 +45,19 @@ func (p *pipes) dial2(t *testing.T, settings ...http2.Setting) *frameClient {
 
 func newFrameClient(t *testing.T, c *client, settings ...http2.Setting) *frameClient {
 	t.Helper()
+	f := newDeafFrameClient(t, c, settings...)
+	go f.listen() // the bubble waits for it
+	synctest.Wait()
+	return f
+}
+
+// newDeafFrameClient returns a client that reads nothing until listen runs.
+func newDeafFrameClient(t *testing.T, c *client, settings ...http2.Setting) *frameClient {
+	t.Helper()
 	f := &frameClient{client: c, Framer: http2.NewFramer(c, c.in), next: 1, events: make(chan frameEvent, 1000), pings: make(chan [8]byte, 1000)}
 	f.ReadMetaHeaders = hpack.NewDecoder(4096, nil)
-	go f.listen() // the bubble waits for it
 	c.send(http2.ClientPreface)
 	require.NoError(t, f.WriteSettings(settings...))
-	synctest.Wait()
 	return f
 }
 

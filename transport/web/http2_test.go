@@ -112,6 +112,29 @@ func TestHTTP2EarlyResponseIsAheadOfItsReset(t *testing.T) {
 	})
 }
 
+// TestHTTP2ReadAfterTheHandlerKeepsTheConnection has a handler that leaves a goroutine reading the body, as a proxy does after an early
+// response. The client reads nothing at first, so the response is still unsent when the body arrives.
+func TestHTTP2ReadAfterTheHandlerKeepsTheConnection(t *testing.T) {
+	withHTTP2(t, func(t *testing.T, w *http2Fixture) {
+		early := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			go func() { _, _ = r.Body.Read(make([]byte, 16<<10)) }() // the bubble waits for it
+			synctest.Wait()
+			w.WriteHeader(http.StatusAccepted)
+		})
+		w.SetProxyRouter(pathRouter{"/early": {Name: "early", Handler: early}})
+		c := newDeafFrameClient(t, w.dial(t))
+		id := c.begin("POST", "/early")
+		for _, isLast := range []bool{false, true} {
+			<-time.After(time.Millisecond) // the server has done all that it can
+			require.NoError(t, c.WriteData(id, isLast, make([]byte, 16<<10)))
+		}
+		synctest.Wait()
+		go c.listen() // the bubble waits for it
+		require.Equal(t, http.StatusAccepted, c.readResponse(id).status)
+		require.Equal(t, http.StatusNoContent, c.roundTrip("GET", "/books").status)
+	})
+}
+
 func TestHTTP2SlowBodies(t *testing.T) {
 	for name, row := range map[string]struct {
 		path    string
@@ -220,11 +243,7 @@ func TestHTTP2ClientWithoutAWindow(t *testing.T) {
 
 func TestHTTP2ClientThatReadsNothing(t *testing.T) {
 	withHTTP2(t, func(t *testing.T, w *http2Fixture) {
-		raw := w.dial(t)
-		c := &frameClient{client: raw, Framer: http2.NewFramer(raw, nil), next: 1}
-		raw.send(http2.ClientPreface)
-		require.NoError(t, c.WriteSettings())
-		c.begin("GET", "/large")
+		newDeafFrameClient(t, w.dial(t)).begin("GET", "/large")
 		<-time.After(63 * time.Second)
 		require.Equal(t, []int{0, 0, 1}, []int{w.server.InFlight(), w.server.Connections(), w.refusalCount(t, "write_timeout")})
 	})

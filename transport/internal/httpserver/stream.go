@@ -76,7 +76,9 @@ func serveStream(conn *http2Conn, w http.ResponseWriter, r *http.Request) {
 		if s.unreadBody.Store(r.ContentLength); r.ContentLength < 0 {
 			s.unreadBody.Store(math.MaxInt64)
 		}
-		body = &http2RequestBody{r.Body, s}
+		upload := &http2RequestBody{ReadCloser: r.Body, stream: s}
+		defer upload.endReads()
+		body = upload
 	}
 	*r = *r.WithContext(ctx) // in place, which saves an allocation
 	r.Body = body
@@ -203,9 +205,22 @@ func (s *http2ResponseWriter) Unwrap() http.ResponseWriter { return s.ResponseWr
 type http2RequestBody struct {
 	io.ReadCloser
 	stream *http2ResponseWriter
+	// reading is held during a Read.
+	reading sync.Mutex
+}
+
+// endReads closes the body, and waits for a Read in progress. A goroutine that outlives the handler may still be reading, such as that
+// of a proxy after an early response. Its reads would queue window updates behind the end of the response. net/http panics if it sends
+// one for a closed stream, which ends all requests of the connection.
+func (b *http2RequestBody) endReads() {
+	_ = b.Close() // net/http's body returns no error
+	b.reading.Lock()
+	defer b.reading.Unlock()
 }
 
 func (b *http2RequestBody) Read(p []byte) (int, error) {
+	b.reading.Lock()
+	defer b.reading.Unlock()
 	s, start := b.stream, time.Now()
 	until, _ := s.exchange.bodyDeadline(start)
 	s.readTimer.setWaitDeadline(until)
