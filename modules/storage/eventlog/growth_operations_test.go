@@ -265,5 +265,10 @@ var operations = []operation{
 			require.Len(l.t, l.list(l.t, ctx, events.Filter{Key: busyKey, Limit: 20}), 20)
 		},
 	},
-	{name: "a test's jump in time", reads: wholeTable, run: func(ctx context.Context, l *agedLog) { l.need(l.ports.Jobs.ShortenWaits(ctx, time.Second)) }},
+	{
+		name: "a test's jump in time", reads: wholeTable,
+		// Rewriting every timer could occupy the log's only connection until the node's lease has expired.
+		prepare: func(_ context.Context, l *agedLog) { l.exec(`DELETE FROM timers WHERE key <> '` + rareKey + `'`) },
+		run:     func(ctx context.Context, l *agedLog) { l.need(l.ports.Jobs.ShortenWaits(ctx, time.Second)) },
+	},
 }
