@@ -1,6 +1,7 @@
 package systemtest
 
 import (
+	"crypto/ed25519"
 	"database/sql"
 	"encoding/base64"
 	"fmt"
@@ -147,7 +148,7 @@ func urlPort(t *testing.T, url string) int {
 }
 
 // TestGatewayUsesStoredKeys checks that a gateway without the user module verifies tokens with the keys of an earlier run, and returns
-// 503 if it has none.
+// 503 if it lacks a token's key.
 func TestGatewayUsesStoredKeys(t *testing.T) {
 	testenv.Deep(t)
 	t.Parallel()
@@ -167,6 +168,9 @@ func TestGatewayUsesStoredKeys(t *testing.T) {
 	ada.url = alone.URL
 	require.Equal(t, "module_unavailable", ada.expect(503, "GET", "/users/"+id, "").field(t, "code"))
 	nobody.url = alone.URL
+	require.Equal(t, "no_keys", nobody.expect(503, "GET", "/users/"+id, "").field(t, "code"), "user may have added this token's key")
+	signed := ada.token[:strings.LastIndex(ada.token, ".")]
+	nobody.token = signed + "." + base64.RawURLEncoding.EncodeToString(make([]byte, ed25519.SignatureSize))
 	nobody.expect(401, "GET", "/users/"+id, "")
 }
 
