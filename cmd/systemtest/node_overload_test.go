@@ -37,6 +37,12 @@ func (t loadResult) responsesPerCPUSecond() float64 { return float64(t.Succeeded
 func (p *process) startLoadProcess(t testing.TB, v loadSpec, how func(*exec.Cmd)) func() loadResult {
 	t.Helper()
 	v.NodePID, v.Address = p.PID(), strings.TrimPrefix(p.URL, "http://")
+	return v.start(t, how)
+}
+
+// start starts a process that sends this load. The returned function waits for its result.
+func (v *loadSpec) start(t testing.TB, how func(*exec.Cmd)) func() loadResult {
+	t.Helper()
 	in, err := json.Marshal(v)
 	require.NoError(t, err)
 	clients := exec.CommandContext(t.Context(), os.Args[0])
@@ -53,10 +59,26 @@ func (p *process) startLoadProcess(t testing.TB, v loadSpec, how func(*exec.Cmd)
 	}
 }
 
+// bareThroughputRatio returns the throughput of a bare net/http handler with 1,000 clients, relative to that with 32. So many connections
+// slow down any server whose requests are cheap, by a share that depends on the machine.
+func bareThroughputRatio(t *testing.T) float64 {
+	t.Helper()
+	bare := startBenchServer(t)
+	require.NoError(t, exec.CommandContext(t.Context(), "taskset", "-a", "-p", "-c", "0", strconv.Itoa(bare.pid)).Run())
+	throughput := func(clients int) float64 {
+		load := loadSpec{Address: bare.addr, NodePID: bare.pid, User: "ada", Clients: clients, Duration: 5 * time.Second}
+		return load.start(t, onCore(1))().responsesPerCPUSecond()
+	}
+	ratio := throughput(1000) / throughput(32)
+	t.Logf("a bare handler: %.2f of what it can do", ratio)
+	return min(ratio, 1)
+}
+
 // TestOverload checks that a node keeps its throughput and a bounded latency under three times its capacity, or 1,000 eager clients.
 // Soon afterwards it must refuse nothing.
 //
-// The node and the clients have one core each. The baseline is 32 clients, which the node can just serve.
+// The node and the clients have one core each. The baseline is 32 clients, which the node can just serve. For reads, it is lowered by what
+// a bare handler loses too.
 func TestOverload(t *testing.T) {
 	testenv.LongProof(t) // not parallel: it needs the machine for itself
 	requireTools(t, "taskset")
@@ -71,7 +93,9 @@ func TestOverload(t *testing.T) {
 	for _, kind := range []struct {
 		name   string
 		orders int
-	}{{"reads", 0}, {"mixed", 2}, {"orders", 10}} {
+		// unavoidable is the throughput ratio that the number of connections alone causes.
+		unavoidable float64
+	}{{"reads", 0, bareThroughputRatio(t)}, {"mixed", 2, 1}, {"orders", 10, 1}} {
 		t.Run(kind.name, func(t *testing.T) {
 			ask := func(clients int, rate float64, lasts time.Duration) loadResult {
 				return node.startLoadProcess(t, loadSpec{Token: ada.token, User: id, Orders: kind.orders, Clients: clients, Rate: rate, Duration: lasts}, onCore(1))()
@@ -83,7 +107,7 @@ func TestOverload(t *testing.T) {
 				t.Logf("%s: %.2f of what it can do, in %s instead of %s, %d turns instead of %d, %d refused a second", name, over.responsesPerCPUSecond()/full.responsesPerCPUSecond(),
 					over.Median.Round(time.Microsecond), full.Median.Round(time.Microsecond), over.MedianTurns, full.MedianTurns, over.Refused/10)
 				require.Zero(t, over.Failed)
-				require.GreaterOrEqual(t, over.responsesPerCPUSecond(), minThroughputRatio*full.responsesPerCPUSecond())
+				require.GreaterOrEqual(t, over.responsesPerCPUSecond(), minThroughputRatio*kind.unavoidable*full.responsesPerCPUSecond())
 				require.LessOrEqual(t, over.MedianTurns, maxLatencyRatio*full.MedianTurns)
 			}
 			ask(32, rate/4, 2*time.Second)

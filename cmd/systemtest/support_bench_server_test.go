@@ -119,21 +119,21 @@ type benchServer struct {
 }
 
 // startBenchServer starts the service or, given the address of one, a bare proxy in front of it.
-func startBenchServer(b *testing.B, to ...string) benchServer {
-	b.Helper()
-	cmd := exec.CommandContext(b.Context(), os.Args[0], to...)
+func startBenchServer(t testing.TB, to ...string) benchServer {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), os.Args[0], to...)
 	cmd.Env = append(os.Environ(), benchServerVariable+"=1")
 	in, err := cmd.StdinPipe()
-	require.NoError(b, err)
+	require.NoError(t, err)
 	out, err := cmd.StdoutPipe()
-	require.NoError(b, err)
-	require.NoError(b, cmd.Start())
-	b.Cleanup(func() {
+	require.NoError(t, err)
+	require.NoError(t, cmd.Start())
+	t.Cleanup(func() {
 		_ = in.Close()
 		_ = cmd.Wait()
 	})
 	line := make([]byte, 64)
 	n, err := out.Read(line)
-	require.NoError(b, err)
+	require.NoError(t, err)
 	return benchServer{strings.TrimSpace(string(line[:n])), cmd.Process.Pid}
 }
