@@ -172,7 +172,8 @@ uninstall: ## remove what make install has installed
 check: ## run the gate, which every change must pass: static checks, test, slow, race, system, outside and release
 	@.ci/run check
 
-DEEP_STAGES := slow system outside compat newest-postgres race-all race-brokers
+# The longest stages come last, so that a run shows most kinds of failure early.
+DEEP_STAGES := compat race-brokers newest-postgres race-all outside slow system
 
 deep: ## run the gate's tests and their variants; PKG=./modules/... and RUN='TestA|TestB' narrow any run of tests
 	@TIER=deep .ci/run $(DEEP_STAGES)
@@ -226,7 +227,7 @@ cover: ## measure which statements of bin/holon the gate's tests run (TIER=deep:
 	@go tool cover -func bin/cover/profile | tail -n 1
 
 prove: ## before a release: make deep with the long proofs, fuzzing, vet for macOS, a second build and vuln
-	@TIER=proof .ci/run darwin reproducible vuln $(DEEP_STAGES) fuzz
+	@TIER=proof .ci/run darwin reproducible vuln fuzz $(DEEP_STAGES)
 
 litestream:
 	GOBIN="$(CURDIR)/bin/tools" $(GO) install $(LITESTREAM)
