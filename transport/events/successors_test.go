@@ -196,6 +196,14 @@ func TestTransactionsForOneKey(t *testing.T) {
 				return h.post(ctx, s)
 			}
 		}, 0, count/2 + 1}, // the last two are too few to share one
+		"one slow handler does not end the sharing": {func(h *fixture) {
+			h.handle = func(ctx context.Context, s sale) error {
+				if s.Version == 1 {
+					<-time.After(100 * time.Millisecond)
+				}
+				return h.post(ctx, s)
+			}
+		}, 0, 5}, // they have 2, 3, 6, 12 and 17 events
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {

@@ -98,7 +98,8 @@ func (in *inbox) OnceInTurn(current *events.Effect, takeNext func() *events.Effe
 	}
 }
 
-// successorTime is for how long a batch starts successors. So slow handlers of one event key do not hold the other keys.
+// successorTime is for how long a batch starts successors. So slow handlers of one event key do not hold the other keys. The first
+// successor always starts: if none is committed, the relay concludes that the subscriber takes none, and sends them all one at a time.
 const successorTime = 50 * time.Millisecond
 
 // OnceEach runs the handlers of several events in order, in one transaction. It skips each event that has been handled before. The
@@ -114,7 +115,7 @@ func (in *inbox) OnceEach(ctx context.Context, independent []*events.Effect) err
 		began := time.Now()
 		for done = 0; err == nil && done < len(effects); done++ {
 			if done >= len(independent) {
-				if time.Since(began) > successorTime {
+				if done > len(independent) && time.Since(began) > successorTime {
 					return removeReceipts(ctx, q, effects[done:])
 				}
 				tallies := contract.TransactionOf(ctx).(interface{ FlushTallies() error })
