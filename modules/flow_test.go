@@ -282,6 +282,8 @@ var flowCases = map[string]func(t *testing.T, x *trip){
 		require.Len(t, must(x.admin.List(t.Context(), bookTrip.Name, x.key, "failing", 10)), 1)
 		x.after(time.Minute, steps.Waiting, "a a")
 		require.Empty(t, must(x.admin.List(t.Context(), bookTrip.Name, x.key, "failing", 10)))
+		require.NoError(t, x.cancel())
+		x.after(0, steps.Undone, "a a -a")
 	},
 	"a step that asks for a pause is not failing": func(t *testing.T, x *trip) {
 		x.start(func(r *steps.Run) error {
@@ -291,6 +293,7 @@ var flowCases = map[string]func(t *testing.T, x *trip){
 		require.Empty(t, must(x.admin.List(t.Context(), bookTrip.Name, x.key, "failing", 10)))
 		x.after(time.Minute, steps.Waiting, "a a")
 		require.Len(t, must(x.admin.List(t.Context(), bookTrip.Name, x.key, "failing", 1)), 1)
+		x.after(time.Minute, steps.Done, "a a a")
 	},
 	"a failed undo parks": func(t *testing.T, x *trip) {
 		x.start(func(r *steps.Run) error {
@@ -540,7 +543,14 @@ func TestFlow(t *testing.T) {
 			m.node = modulestest.Start(t, mode, m.declare(), modulestest.AllowParkedRuns())
 			for _, cases := range []map[string]func(*testing.T, *trip){flowCases, failureCases, replayCases} {
 				for name, test := range cases {
-					t.Run(name, func(t *testing.T) { test(t, m.newTrip(t)) })
+					t.Run(name, func(t *testing.T) {
+						x := m.newTrip(t)
+						test(t, x)
+						for _, s := range must(x.admin.List(t.Context(), "", "", "", 1000)) {
+							require.Contains(t, []steps.Status{steps.Done, steps.Undone, steps.Dropped}, s.Status,
+								"the cases share a node, so each must end its runs: %+v", s)
+						}
+					})
 				}
 			}
 		})
