@@ -2,9 +2,11 @@ package eventlog_test
 
 import (
 	"context"
+	"database/sql"
 	"database/sql/driver"
 	"fmt"
 	"log/slog"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -66,6 +68,7 @@ func openAgedLog(t *testing.T, ctx context.Context, h logAge) *agedLog {
 	}
 	p.Dir = t.TempDir()
 	if h.server == nil {
+		createFileThatNeverShrinks(t, filepath.Join(p.Dir, "order.db"))
 		l.watchFile(p.Dir)
 	}
 	l.module = moduleWith(t, p)
@@ -88,6 +91,17 @@ func openAgedLog(t *testing.T, ctx context.Context, h logAge) *agedLog {
 	l.insertAndDeleteFinishedWork()
 	l.exec(`VACUUM ANALYZE events, deliveries, inbox, timers, holon_claims, holon_staged, holon_inlet_receipts`)
 	return l
+}
+
+// createFileThatNeverShrinks creates an empty SQLite file without auto_vacuum. A module's usual file shrinks in the background after many
+// deletions, and those pages would count for the operation that happens to run.
+func createFileThatNeverShrinks(t *testing.T, path string) {
+	t.Helper()
+	db, err := sql.Open("sqlite", path)
+	require.NoError(t, err)
+	_, err = db.ExecContext(t.Context(), "PRAGMA auto_vacuum = NONE; VACUUM")
+	require.NoError(t, err)
+	require.NoError(t, db.Close())
 }
 
 // watchServer counts the pages of the log's statements. It leaves out what runs in the background: the renewal of the node's lease on
