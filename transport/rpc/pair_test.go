@@ -61,6 +61,22 @@ func serveNodeWithAuth(t testing.TB, auth *trust.PeerAuth, id string, n *node) *
 	return o
 }
 
+// reserveAddr returns a loopback address on which a server can listen again after it has stopped. An open connection to the port keeps
+// the system from giving it to another socket meanwhile.
+func reserveAddr(t testing.TB) string {
+	t.Helper()
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer ln.Close()
+	client, err := net.Dial("tcp", ln.Addr().String())
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = client.Close() })
+	server, err := ln.Accept()
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = server.Close() })
+	return ln.Addr().String()
+}
+
 // listen starts the owner's server at addr.
 func (o *owner) listen(t testing.TB, addr string) {
 	t.Helper()

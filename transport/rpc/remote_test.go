@@ -209,9 +209,10 @@ func TestCallsInFlightSurviveRemovalFromDiscovery(t *testing.T) {
 // TestInstanceThatComesBack checks that waiting calls reach an instance as soon as it listens again.
 func TestInstanceThatComesBack(t *testing.T) {
 	t.Parallel()
-	o := newOwner(t, "one~b")
+	addr := reserveAddr(t)
+	o := &owner{node: newNode(t, false), id: "one~b"}
+	o.listen(t, addr)
 	o.serveGreetWithID(t)
-	addr := o.ln.Addr().String()
 	n := newCaller(t, &discovery{instances: []string{o.instance()}})
 	call := rpc.Bind(n.For(contract.Gateway), greet)
 	_, err := call(t.Context(), greetRequest{})

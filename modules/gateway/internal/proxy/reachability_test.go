@@ -2,7 +2,9 @@ package proxy_test
 
 import (
 	"net"
+	"net/http"
 	"net/http/httptest"
+	"os"
 	"strconv"
 	"strings"
 	"syscall"
@@ -23,8 +25,8 @@ func silentUpstream(t *testing.T) (u *upstream, wake func()) {
 	t.Helper()
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
 	require.NoError(t, err)
-	f := func() { _ = syscall.Close(fd) }
-	t.Cleanup(func() { f() })
+	socket := os.NewFile(uintptr(fd), "silent upstream")
+	t.Cleanup(func() { _ = socket.Close() })
 	require.NoError(t, syscall.Bind(fd, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}))
 	require.NoError(t, syscall.Listen(fd, 0))
 	at, err := syscall.Getsockname(fd)
@@ -37,12 +39,10 @@ func silentUpstream(t *testing.T) (u *upstream, wake func()) {
 		}
 	}
 	return &upstream{Server: &httptest.Server{URL: "http://" + address}}, func() {
-		f()
-		f = func() {}
-		ln, err := net.Listen("tcp", address)
+		require.NoError(t, syscall.Listen(fd, syscall.SOMAXCONN))
+		ln, err := net.FileListener(socket)
 		require.NoError(t, err)
-		s := httptest.NewUnstartedServer(nil)
-		s.Listener = ln
+		s := &httptest.Server{Listener: ln, Config: &http.Server{ReadHeaderTimeout: time.Minute}}
 		s.Start()
 		t.Cleanup(s.Close)
 	}
