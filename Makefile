@@ -81,7 +81,6 @@ slow system: litestream
 system: $(NEWEST_INITDB)
 outside: TEST_FLAGS += -p 1
 TEST_FLAGS += -timeout 120m
-WAITING    :=
 else ifneq ($(TIER),)
 $(error unknown TIER "$(TIER)": use deep or proof)
 endif
