@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -32,6 +33,11 @@ func onCore(core int) func(*exec.Cmd) {
 // responsesPerCPUSecond returns the successful responses per second of the node's CPU time. Other programs on the machine change that
 // little.
 func (t loadResult) responsesPerCPUSecond() float64 { return float64(t.Succeeded) / t.CPU.Seconds() }
+
+// rateOver returns the successful responses per second of a load with this duration.
+func (t loadResult) rateOver(duration time.Duration) float64 {
+	return float64(t.Succeeded) / duration.Seconds()
+}
 
 // startLoadProcess starts a process that sends requests to the node. The returned function waits for its result.
 func (p *process) startLoadProcess(t testing.TB, v loadSpec, how func(*exec.Cmd)) func() loadResult {
@@ -59,26 +65,55 @@ func (v *loadSpec) start(t testing.TB, how func(*exec.Cmd)) func() loadResult {
 	}
 }
 
-// bareThroughputRatio returns the throughput of a bare net/http handler with 1,000 clients, relative to that with 32. So many connections
+// The loads that TestOverload compares. The node can just serve the baseline.
+const (
+	baselineClients, baselineDuration = 32, 2 * time.Second
+	overloadClients, overloadDuration = 1000, 5 * time.Second
+)
+
+// loadRunner runs a load to its end. Its arguments are the fields of a loadSpec.
+type loadRunner func(clients int, rate float64, duration time.Duration) loadResult
+
+// measureOverload returns the throughput and the latency under overload, relative to the baseline. The clients send excess times the
+// baseline's rate, or as fast as they can if excess is 0. The results are medians of three rounds, because the speed of a shared machine
+// changes within seconds.
+func (run loadRunner) measureOverload(t *testing.T, excess float64) (throughput, latency float64) {
+	t.Helper()
+	var throughputs, latencies []float64
+	for range 3 {
+		baseline := run(baselineClients, 0, baselineDuration)
+		over := run(overloadClients, excess*baseline.rateOver(baselineDuration), overloadDuration)
+		require.Zero(t, over.Failed, over.FirstFailure)
+		throughput = over.responsesPerCPUSecond() / baseline.responsesPerCPUSecond()
+		t.Logf("%.2f of the baseline's throughput, in %s instead of %s, %d turns instead of %d, %d refused", throughput,
+			over.Median.Round(time.Microsecond), baseline.Median.Round(time.Microsecond), over.MedianTurns, baseline.MedianTurns, over.Refused)
+		throughputs = append(throughputs, throughput)
+		latencies = append(latencies, float64(over.MedianTurns)/float64(baseline.MedianTurns))
+	}
+	slices.Sort(throughputs)
+	slices.Sort(latencies)
+	return throughputs[1], latencies[1]
+}
+
+// bareThroughputRatio returns the throughput of a bare net/http handler under overload, relative to its baseline. So many connections
 // slow down any server whose requests are cheap, by a share that depends on the machine.
 func bareThroughputRatio(t *testing.T) float64 {
 	t.Helper()
 	bare := startBenchServer(t)
 	require.NoError(t, exec.CommandContext(t.Context(), "taskset", "-a", "-p", "-c", "0", strconv.Itoa(bare.pid)).Run())
-	throughput := func(clients int) float64 {
-		load := loadSpec{Address: bare.addr, NodePID: bare.pid, User: "ada", Clients: clients, Duration: 5 * time.Second}
-		return load.start(t, onCore(1))().responsesPerCPUSecond()
-	}
-	ratio := throughput(1000) / throughput(32)
-	t.Logf("a bare handler: %.2f of what it can do", ratio)
+	run := loadRunner(func(clients int, rate float64, duration time.Duration) loadResult {
+		load := loadSpec{Address: bare.addr, NodePID: bare.pid, User: "ada", Clients: clients, Rate: rate, Duration: duration}
+		return load.start(t, onCore(1))()
+	})
+	ratio, _ := run.measureOverload(t, 0)
+	t.Logf("a bare handler keeps %.2f of its throughput", ratio)
 	return min(ratio, 1)
 }
 
 // TestOverload checks that a node keeps its throughput and a bounded latency under three times its capacity, or 1,000 eager clients.
 // Soon afterwards it must refuse nothing.
 //
-// The node and the clients have one core each. The baseline is 32 clients, which the node can just serve. For reads, it is lowered by what
-// a bare handler loses too.
+// The node and the clients have one core each. For reads, the bound is lowered by what a bare handler loses too.
 func TestOverload(t *testing.T) {
 	testenv.LongProof(t) // not parallel: it needs the machine for itself
 	requireTools(t, "taskset")
@@ -97,21 +132,19 @@ func TestOverload(t *testing.T) {
 		unavoidable float64
 	}{{"reads", 0, bareThroughputRatio(t)}, {"mixed", 2, 1}, {"orders", 10, 1}} {
 		t.Run(kind.name, func(t *testing.T) {
-			ask := func(clients int, rate float64, lasts time.Duration) loadResult {
-				return node.startLoadProcess(t, loadSpec{Token: ada.token, User: id, Orders: kind.orders, Clients: clients, Rate: rate, Duration: lasts}, onCore(1))()
+			run := loadRunner(func(clients int, rate float64, duration time.Duration) loadResult {
+				node.AwaitEventsDelivered() // or this load would pay for the events of the one before
+				load := loadSpec{Token: ada.token, User: id, Orders: kind.orders, Clients: clients, Rate: rate, Duration: duration}
+				return node.startLoadProcess(t, load, onCore(1))()
+			})
+			capacity := run(baselineClients, 0, baselineDuration).rateOver(baselineDuration)
+			for _, excess := range []float64{0, 3} {
+				throughput, latency := run.measureOverload(t, excess)
+				require.GreaterOrEqual(t, throughput, minThroughputRatio*kind.unavoidable, "excess %v", excess)
+				require.LessOrEqual(t, latency, maxLatencyRatio, "excess %v", excess)
 			}
-			ask(32, 0, time.Second)
-			full := ask(32, 0, 5*time.Second)
-			rate := float64(full.Succeeded) / 5
-			for name, over := range map[string]loadResult{"closed": ask(1000, 0, 10*time.Second), "open": ask(1000, 3*rate, 10*time.Second)} {
-				t.Logf("%s: %.2f of what it can do, in %s instead of %s, %d turns instead of %d, %d refused a second", name, over.responsesPerCPUSecond()/full.responsesPerCPUSecond(),
-					over.Median.Round(time.Microsecond), full.Median.Round(time.Microsecond), over.MedianTurns, full.MedianTurns, over.Refused/10)
-				require.Zero(t, over.Failed)
-				require.GreaterOrEqual(t, over.responsesPerCPUSecond(), minThroughputRatio*kind.unavoidable*full.responsesPerCPUSecond())
-				require.LessOrEqual(t, over.MedianTurns, maxLatencyRatio*full.MedianTurns)
-			}
-			ask(32, rate/4, 2*time.Second)
-			require.Zero(t, ask(32, rate/4, 2*time.Second).Refused)
+			run(baselineClients, capacity/4, baselineDuration)
+			require.Zero(t, run(baselineClients, capacity/4, baselineDuration).Refused)
 		})
 	}
 }
@@ -119,7 +152,7 @@ func TestOverload(t *testing.T) {
 // The bounds of TestOverload, relative to the results with 32 clients. They are limits, not expected values.
 const (
 	minThroughputRatio = 0.7
-	maxLatencyRatio    = 10
+	maxLatencyRatio    = 10.0
 )
 
 // TestRestartUnderOverload checks that no request fails when the only node of a module restarts while its gateway is saturated.
