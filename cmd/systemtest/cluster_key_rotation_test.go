@@ -21,6 +21,7 @@ import (
 func TestKeyRotationUnderLoad(t *testing.T) {
 	testenv.Deep(t)
 	t.Parallel()
+	takeCore(t)
 	const shortest = 40 * time.Second
 	onMachine(t, func(m *machine) {
 		f := newFiveNodeCluster(m)
@@ -76,6 +77,7 @@ func TestEnableCertificatesUnderLoad(t *testing.T) {
 	testenv.LongProof(t)
 	release := buildRelease(t, "0.1")
 	t.Parallel()
+	takeCore(t)
 	onMachine(t, func(m *machine) {
 		f := newFiveNodeCluster(m)
 		now := maps.Clone(f.args)

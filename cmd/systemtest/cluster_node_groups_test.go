@@ -167,6 +167,7 @@ func (f *fiveNodeCluster) requireNoPeerLost() {
 func TestCertManagerUnderLoad(t *testing.T) {
 	testenv.Deep(t)
 	t.Parallel()
+	takeCore(t)
 	specs, old, next := certificateSpecs(t), trust.NewSecret(), trust.NewSecret()
 	patches := make(map[string]string)
 	for _, r := range groupReplicas {
@@ -220,6 +221,7 @@ func TestCertManagerUnderLoad(t *testing.T) {
 func TestGroupsUnderLoad(t *testing.T) {
 	testenv.Deep(t)
 	t.Parallel()
+	takeCore(t)
 	onMachine(t, func(m *machine) {
 		authorityDir := m.t.TempDir()
 		expect := func(code int, wantText string, args ...string) {

@@ -28,6 +28,7 @@ func (f *fiveNodeCluster) writeSecrets(name string, list ...string) {
 func TestSecretRotationUnderLoad(t *testing.T) {
 	testenv.Deep(t)
 	t.Parallel()
+	takeCore(t)
 	old, next := trust.NewSecret(), trust.NewSecret()
 	onMachine(t, func(m *machine) {
 		f := newFiveNodeCluster(m)
@@ -114,6 +115,7 @@ func TestSecretRotationByRestarts(t *testing.T) {
 	testenv.LongProof(t)
 	old, next, release := trust.NewSecret(), trust.NewSecret(), buildRelease(t, "0.2")
 	t.Parallel()
+	takeCore(t)
 	onMachine(t, func(m *machine) {
 		f, three := newFiveNodeCluster(m), fiveNodeNames[:3]
 		f.args["a"] = append(f.args["a"], "--join", "10.9.0.2,10.9.0.3")
