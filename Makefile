@@ -69,7 +69,7 @@ TEST_FLAGS += -toolexec 'env GOGC=1600 GOMEMLIMIT=1500MiB'
 # The tests of cmd/systemtest wait the most, so twice as many of them run at once.
 WAITING    := -parallel $(shell echo $$((2 * $(JOBS))))
 
-# TIER adds the tests with a further mark of package testenv. Some proofs need the machine for themselves.
+# TIER adds the tests with a further mark of package testenv. The proofs of the nested modules are heavy, so fewer packages run at once.
 ifeq ($(TIER),deep)
 slow system outside compat newest-postgres: export HOLON_TEST_DEEP := 1
 system: $(NEWEST_INITDB)
@@ -79,7 +79,7 @@ slow system outside compat: export HOLON_TEST_LONG := 1
 newest-postgres: export HOLON_TEST_DEEP := 1
 slow system: litestream
 system: $(NEWEST_INITDB)
-outside: TEST_FLAGS += -p 1
+outside: TEST_FLAGS += -p 2
 TEST_FLAGS += -timeout 120m
 else ifneq ($(TIER),)
 $(error unknown TIER "$(TIER)": use deep or proof)
