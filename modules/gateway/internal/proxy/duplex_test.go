@@ -322,7 +322,8 @@ func TestUploadOutlastsResponse(t *testing.T) {
 				_ = resp.Body.Close()
 			}
 			require.True(t, err != nil || resp.StatusCode == http.StatusRequestEntityTooLarge, "the body is too large, and the client sees a success")
-			require.Contains(t, <-read, "unexpected EOF")
+			// TCP resets the connection if the gateway closes it before it has read the response.
+			require.Regexp(t, "unexpected EOF|connection reset", <-read, "the service takes a part of the body for the whole")
 		})
 	}
 }
