@@ -34,7 +34,7 @@ func TestApacheKafkaRecords(t *testing.T) {
 func TestApacheKafkaWithoutOffsetsTopic(t *testing.T) {
 	testenv.Deep(t)
 	testenv.SkipIfRace(t)
-	k := startApacheKafka(t, 1, javaProperties{"offsets.topic.replication.factor": "3"})
+	k := startApacheBrokers(t, 1, javaProperties{"offsets.topic.replication.factor": "3"})
 	requireKafkaFault(t, k.createTopic(t, "in", 1).receive(t, nil).awaitFailure(t), "offsets.topic.replication.factor")
 }
 

@@ -42,8 +42,17 @@ type apacheBroker struct {
 	process                          *nodetest.Node
 }
 
-// startApacheKafka starts a cluster, and returns when all brokers serve. settings replace or add to each broker's settings.
+// startApacheKafka starts a cluster, and returns when it serves topics and consumer groups. settings replace or add to each broker's
+// settings.
 func startApacheKafka(t testing.TB, brokers int, settings javaProperties) *apacheKafka {
+	t.Helper()
+	k := startApacheBrokers(t, brokers, settings)
+	k.awaitGroupCoordinators(t)
+	return k
+}
+
+// startApacheBrokers is like startApacheKafka, but does not wait for the coordinators of consumer groups.
+func startApacheBrokers(t testing.TB, brokers int, settings javaProperties) *apacheKafka {
 	t.Helper()
 	k := &apacheKafka{owner: t, certificates: newCertificates(t)}
 	for range brokers {
@@ -168,6 +177,20 @@ func checkBrokerView(ctx context.Context, b *kgo.Broker, brokers int) error {
 		}
 	}
 	return errorUnless(len(metadata.Brokers) == brokers, "%d brokers serve", len(metadata.Brokers))
+}
+
+// awaitGroupCoordinators waits until every consumer group has a coordinator. Kafka creates its offsets topic at the first request for a
+// group, which can take longer than a receiver retries. A node would then call Receive again, but most tests call it only once.
+func (k *apacheKafka) awaitGroupCoordinators(t testing.TB) {
+	t.Helper()
+	// Kafka hashes these names to the three partitions of the offsets topic.
+	for _, group := range []string{"a", "b", "c"} {
+		await(t, "the coordinator of the group "+group, func() error {
+			_, err := k.admin.FetchOffsets(t.Context(), group)
+			return err
+		})
+	}
+	k.awaitPartitions(t, "__consumer_offsets", 3)
 }
 
 // createTopic creates a topic, and waits until each partition's leader serves it. Each setting has the form name=value.
