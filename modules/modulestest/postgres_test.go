@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/fstest"
@@ -94,6 +95,27 @@ func TestOnPostgres(t *testing.T) {
 			require.Equal(t, 2, e.queryInt(t, countWords))
 		})
 	}
+}
+
+// TestEventDuringATrialRunKeepsItsID delivers an event between the two runs of a transaction's function. A relay does not read an ID that
+// it has passed, so the next event would be lost if it got the same ID.
+func TestEventDuringATrialRunKeepsItsID(t *testing.T) {
+	testenv.Slow(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	var e echo
+	n := modulestest.Start(t, modulestest.InProcess.OnPostgres(), e.modules())
+	publishMeanwhile := sync.OnceFunc(func() {
+		require.NoError(t, e.publish(t.Context(), "meanwhile", nil))
+		n.AwaitEvents(t)
+	})
+	require.NoError(t, storage.Transact(t.Context(), e.db.Load(), func(ctx context.Context) error {
+		publishMeanwhile()
+		return e.outbox.Load().Publish(ctx, wasSaid.Fact("afterwards"))
+	}))
+	n.AwaitEvents(t)
+	require.Equal(t, 2, e.queryInt(t, countWords))
+	require.Equal(t, 2, e.queryInt(t, `SELECT last_value FROM delivery_ids`), "two deliveries have had the same ID")
 }
 
 // TestChild runs only as a child process of TestServerFromTheEnvironment.
