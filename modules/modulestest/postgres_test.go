@@ -97,7 +97,7 @@ func TestOnPostgres(t *testing.T) {
 	}
 }
 
-// TestEventDuringATrialRunKeepsItsID delivers an event between the two runs of a transaction's function. A relay does not read an ID that
+// TestEventDuringATrialRunKeepsItsID delivers an event during the first run of a transaction's function. A relay does not read an ID that
 // it has passed, so the next event would be lost if it got the same ID.
 func TestEventDuringATrialRunKeepsItsID(t *testing.T) {
 	testenv.Slow(t)
