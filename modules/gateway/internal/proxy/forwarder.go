@@ -81,7 +81,7 @@ func (f *forwarder) serve(w *statusWriter, r *http.Request, st *requestState, bo
 		f.forwardWithHTTP1Client(w, r, st)
 	case !f.service.prefersLocalHandler() || !f.serveLocally(w, r, st):
 		w.gatewayHeader = w.Header().Clone()
-		f.proxy.ServeHTTP(w, r)
+		f.forwardWithReverseProxy(w, r)
 	}
 	completed = true
 	if tried := st.upstream.tried; isServerFailure(w.status) && len(tried) > 0 && !f.route.ToHandler {
@@ -154,6 +154,16 @@ func principalIsHeaderSafe(principal contract.Principal) bool {
 }
 
 func isInvalidHeaderValue(text string) bool { return !httpguts.ValidHeaderFieldValue(text) }
+
+// forwardWithReverseProxy forwards a request with httputil.ReverseProxy, but keeps it from closing the client's body. Closing waits for
+// the client's next bytes, which would hold back a response that ends before the upload does.
+func (f *forwarder) forwardWithReverseProxy(w http.ResponseWriter, r *http.Request) {
+	if r.Body != nil && r.Body != http.NoBody {
+		r = new(*r)
+		r.Body = io.NopCloser(r.Body)
+	}
+	f.proxy.ServeHTTP(w, r)
+}
 
 // forwardWithHTTP1Client forwards a request with the lightweight client in package http1, and copies the response back. It behaves like
 // httputil.ReverseProxy, but starts no goroutine.
@@ -293,7 +303,7 @@ func (f *forwarder) handleError(w http.ResponseWriter, r *http.Request, err erro
 		}
 		err = st.upstream.countLocalRefusal()
 		if err == nil { // start over, which waits for a handler that has just stopped
-			f.proxy.ServeHTTP(w, st.in)
+			f.forwardWithReverseProxy(w, st.in)
 			return
 		}
 	}
