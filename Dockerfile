@@ -1,6 +1,6 @@
 # The image of `make image`, for who has an engine and no Go toolchain: docker build -t holon .
 # A static binary on nothing. The data dir is a volume; the process is nobody. cmd/release/image/image.go says the same.
-FROM golang:1.26 AS build
+FROM golang:1.27 AS build
 ARG VERSION=dev
 WORKDIR /src
 COPY go.mod go.sum ./

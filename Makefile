@@ -45,10 +45,10 @@ FOR_ZSH  := $(INTO)/share/zsh/site-functions/_holon
 FOR_FISH := $(INTO)/share/fish/vendor_completions.d/holon.fish
 
 # Tools are run at a pinned version, so that they are no dependency of the module.
-GOLANGCI := $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
-NFPM     := $(GO) run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
+GOLANGCI := $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.16.0
+NFPM     := $(GO) run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.2
 SQLC     := $(GO) run github.com/sqlc-dev/sqlc/cmd/sqlc@v1.31.1
-VULN     := go run golang.org/x/vuln/cmd/govulncheck@v1.9.0
+VULN     := go run golang.org/x/vuln/cmd/govulncheck@v1.11.0
 # Litestream's command, in the version of its library in go.mod.
 LITESTREAM = github.com/benbjohnson/litestream/cmd/litestream@$(shell go list -m -f '{{.Version}}' github.com/benbjohnson/litestream)
 # A number of inputs, not a time: go test may fail when a time runs out in the middle of one.

@@ -29,7 +29,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       # GitHub sets CI=true, so no test may be skipped. Some tests mount disks and create network namespaces.
       options: --privileged --init --shm-size 2g
     env:
@@ -51,6 +51,13 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 25
       - run: .ci/install
       - run: .ci/run ${{ matrix.stage }}
       - if: failure()

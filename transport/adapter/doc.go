@@ -9,8 +9,8 @@
 // The adapter is not a proxy. The gateway decides on access, routing, timeouts and retries. Calls between modules go through package
 // rpc.
 //
-// A grpc.Server is served through its ServeHTTP, so that its methods get the request's context. That path of grpc-go lacks flow control
-// and retries, which grpc_flow.go and grpc_trailers.go add.
+// A grpc.Server is served through its ServeHTTP, so that its methods get the request's context. That path of grpc-go defeats a
+// client's retry policy, which grpc_trailers.go mends.
 //
 // # Requests from other nodes
 //

@@ -26,8 +26,6 @@ type original struct {
 	TLS   *tlsState `cbor:",omitempty"`
 	// IsCall is true for a call of a gRPC service, by any protocol.
 	IsCall bool
-	// ViaHostServer is true if a call has come through an application's own server, and not through the gateway's port.
-	ViaHostServer bool `cbor:",omitempty"`
 
 	// AsSent is true if the handler gets the request as it was sent. Only then are the following fields set.
 	AsSent           bool        `cbor:",omitempty"`
@@ -57,7 +55,6 @@ func KeepOriginal(r *http.Request, header http.Header, keepURL, isCall bool) *ht
 		return r
 	}
 	o := &original{Proto: r.Proto, TLS: (*tlsState)(r.TLS), IsCall: isCall, AsSent: header != nil}
-	o.ViaHostServer = isCall && !usesOwnPort(r)
 	if o.AsSent {
 		o.Header = header
 		o.TransferEncoding = r.TransferEncoding

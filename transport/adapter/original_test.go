@@ -37,7 +37,7 @@ func TestOriginalFormat(t *testing.T) {
 	require.ErrorContains(t, err, "cannot be read")
 }
 
-// The fixture is the header of a call through an application's own server. It lacks the fields that have their zero values.
+// The fixture is the header of a gRPC call. It lacks the fields that have their zero values.
 func TestOriginalFormatOfACall(t *testing.T) {
 	t.Parallel()
 	fixture, err := os.ReadFile("testdata/original_call.txt")
@@ -48,7 +48,7 @@ func TestOriginalFormatOfACall(t *testing.T) {
 	require.Equal(t, strings.TrimSpace(string(fixture)), hop.Header.Get(headerOriginal))
 	ctx, err := receiveOriginal(hop)
 	require.NoError(t, err)
-	require.Equal(t, &original{Proto: "HTTP/2.0", IsCall: true, ViaHostServer: true}, originalOf(hop.WithContext(ctx)))
+	require.Equal(t, &original{Proto: "HTTP/2.0", IsCall: true}, originalOf(hop.WithContext(ctx)))
 }
 
 // The variables that turn on an application's tracing turn on the node's too.

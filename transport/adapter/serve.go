@@ -17,7 +17,6 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/transport/contract"
-	"holon/transport/grpcwire"
 	"holon/transport/internal/httpchain"
 	"holon/transport/status"
 	"holon/transport/tenancy"
@@ -58,9 +57,6 @@ func (a *Adapter) serve(h *moduleHandler, rw http.ResponseWriter, r *http.Reques
 		defer context.AfterFunc(h.lifetime, func() { cancel(nil) })()
 	}
 	if sent.IsCall && r.ProtoMajor == 2 && r.Body != nil {
-		if r.Header.Get(headerStreaming) != "" && grpcwire.ProtocolOf(r.Header) != grpcwire.Unframed {
-			ctx = withFlowControl(ctx, r, sent)
-		}
 		body := r.Body
 		defer context.AfterFunc(ctx, func() { _ = body.Close() })() // a handler that waits for a message may not watch its context
 	}

@@ -52,7 +52,7 @@ func TestInvalidRequestNamesWhatIsWrong(t *testing.T) {
 		{"number beyond the type", "", `{"email":"a@b.c","password":"hunter2secret","age":18446744073709551616}`,
 			"body", "the number of age is out of range or not whole"},
 		{"number deep inside beyond the type", "", `{"email":"a@b.c","password":"hunter2secret","items":[{"sku":"x","quantity":1e30}]}`,
-			"body", "the number of items.quantity is out of range or not whole"},
+			"body", "the number of items.0.quantity is out of range or not whole"},
 		{"half a thing", "", `{"email":"a@b.c","password":"hunter2secret","age":1.5}`, "body.age", "expected integer"},
 		{"not an object", "", `["hunter2secret"]`, "body", "expected object"},
 		{"unknown parameter", "?password=hunter2secret", goodAccount, "query.password", "unknown query parameter"},

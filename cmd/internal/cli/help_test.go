@@ -84,7 +84,7 @@ func TestHeadingsOfCommands(t *testing.T) {
 func TestHelpShowsOnlyUsedFlags(t *testing.T) {
 	t.Parallel()
 	require.Regexp(t, `\nCommon flags:\n  -m, --modules (?s:.*)\nContinuous backup flags:\n +--backup-to `, helpOf(t, testProgram, "run"))
-	require.Contains(t, helpOf(t, testProgram, "backup"), "  --stopped ", "a flag that is declared before those of the settings")
+	require.Contains(t, helpOf(t, testProgram, "backup"), "  --stopped[=true|false] ", "a flag that is declared before those of the settings")
 	for _, command := range []string{"dev", "openapi", "describe", "routes validate"} {
 		help := helpOf(t, testProgram, append(strings.Fields(command), "--backup-keep=2h")...) // the hidden flag is accepted
 		require.Contains(t, help, "--config file")

@@ -62,7 +62,7 @@ func breakingOpenAPIChanges(t *testing.T, before, now []byte) (breaks []string) 
 		both[i], err = load.NewSpecInfoFromData(openapi3.NewLoader(), text, []string{"before", "now"}[i])
 		require.NoError(t, err)
 	}
-	differences, operations, err := diff.GetWithOperationsSourcesMap(diff.NewConfig(), both[0], both[1])
+	differences, err := diff.GetFromSpecInfo(diff.NewConfig(), both[0], both[1])
 	require.NoError(t, err)
 	levels := checker.GetCheckLevels()
 	for id, level := range levels {
@@ -73,7 +73,7 @@ func breakingOpenAPIChanges(t *testing.T, before, now []byte) (breaks []string) 
 	}
 	rules := checker.NewConfig(checker.GetAllChecks(), checker.WithSeverityLevels(levels))
 	localizer := checker.NewDefaultLocalizer()
-	for _, c := range checker.CheckBackwardCompatibility(rules, differences, operations) {
+	for _, c := range checker.CheckBackwardCompatibility(rules, differences) {
 		breaks = append(breaks, c.GetOperation()+" "+c.GetPath()+": "+c.GetUncolorizedText(localizer))
 	}
 	return breaks

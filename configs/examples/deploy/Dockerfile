@@ -1,5 +1,5 @@
 # Build the image with BuildKit, in the folder of go.mod: docker build -f configs/examples/deploy/Dockerfile -t holon .
-FROM --platform=$BUILDPLATFORM golang:1.26 AS build
+FROM --platform=$BUILDPLATFORM golang:1.27 AS build
 # The package mime reads the types of file extensions from this file.
 RUN test -f /etc/mime.types || { apt-get update && apt-get install -y media-types; }
 ARG TARGETARCH

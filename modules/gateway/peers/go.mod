@@ -1,6 +1,6 @@
 module holon/modules/gateway/peers
 
-go 1.26.0
+go 1.27.0
 
 tool github.com/caddyserver/caddy/v2/cmd/caddy
 

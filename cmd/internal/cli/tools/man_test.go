@@ -40,10 +40,10 @@ shop \- sell things
 sell an item\(aqs rest
 .SH OPTIONS
 .TP
-.B \-h, \-\-help
+.B \-h, \-\-help[=true|false]
 help for shop
 .TP
-.B \-v, \-\-version
+.B \-v, \-\-version[=true|false]
 version for shop
 `, readFile(t, pages[1]))
 	require.Equal(t, `.TH SHOP-SELL-OFF 1 "" "shop 1.2.3"
@@ -59,7 +59,7 @@ sell\-off ends what \(gashop ls\(ga shows.
 .B \-f, \-\-for price
 the price, in EUR (default 3)
 .TP
-.B \-h, \-\-help
+.B \-h, \-\-help[=true|false]
 help for sell\-off
 .SH EXAMPLES
 .EX

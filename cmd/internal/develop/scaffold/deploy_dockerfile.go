@@ -13,7 +13,7 @@ import (
 
 // dockerBuildInfo holds the facts about a program's source that the Dockerfile template needs. All paths use forward slashes.
 type dockerBuildInfo struct {
-	// GoVersion is the Go version without its patch number, such as 1.26. MainPackage is the package to build, such as ./cmd/shop.
+	// GoVersion is the Go version without its patch number, such as 1.27. MainPackage is the package to build, such as ./cmd/shop.
 	GoVersion, MainPackage string
 	// OutputDir is the folder of the written files, relative to the folder of go.mod. ProgramDir is the folder of go.mod, relative to
 	// OutputDir.

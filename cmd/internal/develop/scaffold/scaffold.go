@@ -53,7 +53,7 @@ func readGoModulePath(root string) (string, error) {
 	return goModule, nil
 }
 
-// goLanguageVersion returns the Go version of the running binary without its patch number, such as 1.26. A new go.mod needs this
+// goLanguageVersion returns the Go version of the running binary without its patch number, such as 1.27. A new go.mod needs this
 // version in its go directive. Without the directive, the go command would load the requirements of every transitive dependency.
 func goLanguageVersion() string {
 	return strings.Join(strings.SplitN(strings.TrimPrefix(runtime.Version(), "go"), ".", 3)[:2], ".")

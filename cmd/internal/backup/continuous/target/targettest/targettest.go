@@ -28,7 +28,7 @@ const (
 	// seaweedfs 4.18 works too, but delays all writes after the first by 15 s.
 	installSeaweedfs = "micromamba install -c conda-forge seaweedfs=4.09"
 	// Litestream before 0.5.16 cannot read the files.
-	installLitestream = "go install github.com/benbjohnson/litestream/cmd/litestream@v0.5.18"
+	installLitestream = "go install github.com/benbjohnson/litestream/cmd/litestream@v0.5.22"
 )
 
 // Bucket is an empty key prefix on a test S3 server. It is reached through its own TCP proxy, so a test can break the connection.

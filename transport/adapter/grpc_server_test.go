@@ -42,14 +42,13 @@ func (e *endlessMessages) Read(p []byte) (int, error) {
 }
 
 // callMethod passes a call to a grpc-go server that has only the given method. It returns the adapter's log.
-func callMethod(t *testing.T, sent *original, body io.Reader, method func(grpc.ServerStream) error) string {
+func callMethod(t *testing.T, body io.Reader, method func(grpc.ServerStream) error) string {
 	var log bytes.Buffer
 	a := New(Params{Log: slog.New(slog.NewTextHandler(&log, nil))})
 	server := grpc.NewServer(grpc.WaitForHandlers(true), grpc.UnknownServiceHandler(func(_ any, s grpc.ServerStream) error { return method(s) }))
 	require.NoError(t, a.Register("app", server, ""))
 	a.Serve("app")
-	sent.Proto = "HTTP/2.0"
-	sent.IsCall = true
+	sent := &original{Proto: "HTTP/2.0", IsCall: true}
 	r := httptest.NewRequestWithContext(context.WithValue(t.Context(), originalKey{}, sent), http.MethodPost, "/s/M", body)
 	r.ProtoMajor = 2
 	r.Header.Set("Content-Type", "application/grpc")
@@ -59,41 +58,44 @@ func callMethod(t *testing.T, sent *original, body io.Reader, method func(grpc.S
 	return log.String()
 }
 
+// Before its version 1.86, grpc-go read a request into memory as fast as it arrived.
 func TestGRPCServerReadsOnlyAsFastAsItsMethod(t *testing.T) {
-	const oneRead = 16 << 10
-	for viaHostServer, window := range map[bool]int64{false: 0, true: sharedWindow} {
-		synctest.Test(t, func(t *testing.T) {
-			var source endlessMessages
-			receive := make(chan int)
-			var call sync.WaitGroup
-			call.Go(func() {
-				callMethod(t, &original{ViaHostServer: viaHostServer}, &source, func(s grpc.ServerStream) error {
-					for messages := range receive {
-						for range messages {
-							if err := s.RecvMsg(new(emptypb.Empty)); err != nil {
-								return err
-							}
+	const (
+		window      = 32 << 10
+		messageSize = 5
+		messages    = 20_000
+	)
+	synctest.Test(t, func(t *testing.T) {
+		var source endlessMessages
+		receive := make(chan int)
+		var call sync.WaitGroup
+		call.Go(func() {
+			callMethod(t, &source, func(s grpc.ServerStream) error {
+				for count := range receive {
+					for range count {
+						if err := s.RecvMsg(new(emptypb.Empty)); err != nil {
+							return err
 						}
 					}
-					return nil
-				})
+				}
+				return nil
 			})
-			defer call.Wait()
-			defer close(receive)
-			synctest.Wait()
-			require.Equal(t, window+oneRead, source.read.Load())
-
-			receive <- 4 * oneRead / 5
-			synctest.Wait()
-			require.InDelta(t, window+5*oneRead, source.read.Load(), oneRead)
 		})
-	}
+		defer call.Wait()
+		defer close(receive)
+		synctest.Wait()
+		require.LessOrEqual(t, source.read.Load(), int64(window))
+
+		receive <- messages
+		synctest.Wait()
+		require.InDelta(t, messages*messageSize, source.read.Load(), window)
+	})
 }
 
 func TestCauseOfAMethodsInternalErrorIsLogged(t *testing.T) {
 	t.Parallel()
 	logOf := func(err error) string {
-		return callMethod(t, new(original), strings.NewReader(""), func(grpc.ServerStream) error { return err })
+		return callMethod(t, strings.NewReader(""), func(grpc.ServerStream) error { return err })
 	}
 	require.Regexp(t, `level=ERROR msg="request failed" module=app method=/s/M err=".*the disk is gone"`, logOf(status.Wrap(errors.New("the disk is gone"))))
 	require.Empty(t, logOf(status.New(status.NotFound, "", "no such order").WithCause(errors.New("no rows"))))
