@@ -160,6 +160,8 @@ func (c serializableTypeChecker) checkField(path string, f fields.Field, names m
 		return fmt.Errorf("%s: unexported fields are not sent to other modules: export the field, or give %s the methods MarshalText and UnmarshalText", path, f.Owner)
 	case f.Tag.Get("json") == "-":
 		return fmt.Errorf("%s: a field hidden from JSON is not sent to other modules", path)
+	case f.HasEmbedOption():
+		return fmt.Errorf("%s: calls do not know the json option embed: embed the struct as Go does, or remove the option", path)
 	case hasCBORTag:
 		return fmt.Errorf("%s: cbor tags are not allowed: name the field with a json tag", path)
 	case names[f.DeclaredName()]:

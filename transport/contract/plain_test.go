@@ -45,6 +45,9 @@ func TestTypesThatCannotCrossAreRefused(t *testing.T) {
 		{"named for the codec alone", reflect.TypeFor[struct {
 			V int `cbor:"x"`
 		}](), ".V: cbor tags are not allowed: name the field with a json tag"},
+		{"embedded for JSON alone", reflect.TypeFor[struct {
+			V struct{ A int } `json:",embed"`
+		}](), ".V: calls do not know the json option embed: embed the struct as Go does, or remove the option"},
 		{"two fields of one name", reflect.TypeFor[struct {
 			A int `json:"B"`
 			B int

@@ -125,14 +125,13 @@ func (w typeWalker) add(f Fields, path string, t reflect.Type) {
 	}
 }
 
-var jsonMethods = []reflect.Type{reflect.TypeFor[json.Unmarshaler](), reflect.TypeFor[json.Marshaler](), reflect.TypeFor[encoding.TextUnmarshaler]()}
-
 // usesMethodsOf reports whether the encoding leaves the values of t to the methods of t.
 func (e Encoding) usesMethodsOf(t reflect.Type) bool {
 	if e == CBOR {
 		return wiretype.IsBinary(t)
 	}
-	return slices.ContainsFunc(jsonMethods, reflect.PointerTo(t).Implements)
+	pointer := reflect.PointerTo(t)
+	return fields.MarshalsJSON(pointer) || fields.UnmarshalsJSON(pointer) || pointer.Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
 }
 
 func scalarKind(kind reflect.Kind) string {

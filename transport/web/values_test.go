@@ -330,7 +330,8 @@ func TestFieldsThatCannotWorkAreNamed(t *testing.T) {
 		Level   slog.Level  `query:"level"`
 		Choice  int         `query:"choice" enum:"1,2"`
 		Body    struct {
-			Quoted int64 `json:"s,omitempty,string"`
+			Quoted   int64           `json:"s,omitempty,string"`
+			Promoted struct{ N int } `json:",embed" required:"false"`
 		}
 	}
 	type output struct {
@@ -339,7 +340,7 @@ func TestFieldsThatCannotWorkAreNamed(t *testing.T) {
 	e := &echo[input]{testAPI: newTestAPI(t, func(a *web.API) {
 		web.Add(a, public("POST", "/rows"), func(context.Context, *input) (*output, error) { return nil, nil })
 	})}
-	for _, field := range strings.Fields("Paging Nested Name private Stray UUIDs IDs Flags Level Choice Quoted Total") {
+	for _, field := range strings.Fields("Paging Nested Name private Stray UUIDs IDs Flags Level Choice Quoted Promoted Total") {
 		require.Regexp(t, `level=WARN .* route="POST /rows" field=`+field+` .* hint=`, e.log.String())
 	}
 	for _, query := range []string{"uuid=" + uuid.NewString(), "id=1", "flag=true"} {

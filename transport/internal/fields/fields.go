@@ -72,6 +72,12 @@ func (f Field) Options() string {
 	return options
 }
 
+// HasEmbedOption reports whether the option embed makes encoding/json treat a named field like an embedded one. CBOR and huma do not know
+// the option, and the other methods of Field ignore it.
+func (f Field) HasEmbedOption() bool {
+	return !f.Anonymous && f.TagName() == "" && slices.Contains(strings.Split(f.Options(), ","), "embed")
+}
+
 // ValueIn returns the field in a value of the outer struct. ok is false if an embedded pointer on the way is nil.
 func (f Field) ValueIn(outer reflect.Value) (_ reflect.Value, ok bool) {
 	value, err := outer.FieldByIndexErr(f.Index)
@@ -192,17 +198,4 @@ func pointee(t reflect.Type) reflect.Type {
 		return t.Elem()
 	}
 	return t
-}
-
-// These are the methods that encode a whole value. MarshalBinary is not among them, because a call sends the fields if it can.
-type (
-	jsonMarshaler interface{ MarshalJSON() ([]byte, error) }
-	textMarshaler interface{ MarshalText() ([]byte, error) }
-	cborMarshaler interface{ MarshalCBOR() ([]byte, error) }
-)
-
-var marshalers = []reflect.Type{reflect.TypeFor[jsonMarshaler](), reflect.TypeFor[textMarshaler](), reflect.TypeFor[cborMarshaler]()}
-
-func hasMarshaler(t reflect.Type) bool {
-	return slices.ContainsFunc(marshalers, reflect.PointerTo(pointee(t)).Implements)
 }

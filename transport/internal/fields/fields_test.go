@@ -65,7 +65,8 @@ func pick[T any](g *generator, choices ...T) T { return choices[g.IntN(len(choic
 
 func (g *generator) tag() reflect.StructTag {
 	return pick[reflect.StructTag](g, "", "", "", "", "", "", `json:"A"`, `json:"B,omitempty"`, `json:"a"`, `json:",omitempty"`, `json:"-"`,
-		`json:"-,"`, `json:"a€"`, `json:"1"`, `json:"1,keyasint"`, `cbor:"01,keyasint"`, `cbor:"C" json:"A"`, `cbor:"-"`)
+		`json:"-,"`, `json:"a€"`, `json:"a1'b"`, `json:"1'"`, `json:"1"`, `json:"1,keyasint"`,
+		`cbor:"01,keyasint"`, `cbor:"C" json:"A"`, `cbor:"-"`)
 }
 
 func (g *generator) structType(depth int) reflect.Type {
@@ -138,9 +139,14 @@ func predict(e fields.Encoding, v reflect.Value) string {
 	}
 	var members []string
 	for f := range e.Encoded(v.Type()) {
-		name := strconv.QuoteToASCII(f.EncodedName)
-		if e == fields.CBOR && strings.Contains(string(f.Tag), "keyasint") {
+		var name string
+		switch {
+		case e == fields.JSON:
+			name = strconv.Quote(f.EncodedName)
+		case strings.Contains(string(f.Tag), "keyasint"):
 			name = f.EncodedName
+		default:
+			name = strconv.QuoteToASCII(f.EncodedName)
 		}
 		if value, ok := f.ValueIn(v); ok {
 			members = append(members, name+":"+predict(e, value))

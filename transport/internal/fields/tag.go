@@ -3,10 +3,10 @@ package fields
 import (
 	"cmp"
 	"reflect"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"unicode"
 )
 
 // tag is what an encoder reads in the tag of a field.
@@ -29,16 +29,14 @@ func (e Encoding) readTag(tags reflect.StructTag) tag {
 
 func readJSONTag(text string) tag {
 	name, _, _ := strings.Cut(text, ",")
-	if strings.ContainsFunc(name, isForbiddenInJSONName) {
-		name = ""
+	if strings.ContainsAny(name, "\\'\"`") {
+		name = leadingIdentifier.FindString(name)
 	}
 	return tag{name: name, isDash: text == "-", takesPrecedence: name != ""}
 }
 
-func isForbiddenInJSONName(r rune) bool {
-	const allowedPunctuation = "!#$%&()*+-./:;<=>?@[]^_{|}~ "
-	return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune(allowedPunctuation, r)
-}
+// leadingIdentifier matches what encoding/json keeps of a name with a backslash or a quotation mark.
+var leadingIdentifier = regexp.MustCompile(`^[\pL_][\pL\pN_]*`)
 
 func readCBORTag(text string) tag {
 	parts := strings.Split(text, ",")

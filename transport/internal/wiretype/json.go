@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"holon/transport/contract"
+	"holon/transport/internal/fields"
 )
 
 // jsonByType caches the results of ForJSON.
@@ -23,7 +24,7 @@ func ForJSON(t reflect.Type) *Converter {
 			hasProtobuf = true
 			return protobufAsJSON, true
 		}
-		return unchanged(t), contract.EncodesAsText(t) || has[json.Marshaler](t)
+		return unchanged(t), contract.EncodesAsText(t) || fields.MarshalsJSON(reflect.PointerTo(t))
 	}})
 	if !hasProtobuf {
 		c = nil

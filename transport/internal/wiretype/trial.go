@@ -65,7 +65,7 @@ func callTrial(encodingOf func(reflect.Type) CBOR) trial {
 var eventTrial = trial{
 	samples: []sampleKind{filled, zero},
 	mayRefuseSamples: func(t reflect.Type) bool {
-		hasUnmarshaler := has[json.Unmarshaler](t) || has[encoding.TextUnmarshaler](t)
+		hasUnmarshaler := fields.UnmarshalsJSON(reflect.PointerTo(t)) || has[encoding.TextUnmarshaler](t)
 		return hasUnmarshaler || isOpaque(t) || t == reflect.TypeFor[json.Number]()
 	},
 	roundTrip: func(from reflect.Value, to any) error {

@@ -12,7 +12,6 @@ package binding
 import (
 	"cmp"
 	"encoding"
-	"encoding/json"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -189,10 +188,12 @@ func (x Inspector) WarnAboutTypes(input, output reflect.Type) {
 	})
 	eachField(input, make(map[reflect.Type]bool), func(owner reflect.Type, f reflect.StructField) bool {
 		switch p := reflect.PointerTo(owner); {
-		case p.Implements(reflect.TypeFor[huma.SchemaProvider]()), p.Implements(reflect.TypeFor[json.Marshaler]()), f.Tag.Get("json") == "-":
+		case p.Implements(reflect.TypeFor[huma.SchemaProvider]()), fields.MarshalsJSON(p), f.Tag.Get("json") == "-":
 			return false // the type describes or encodes itself, or the field is left out on purpose
 		case isQuotedInJSON(f) && !isParam(f):
 			x.warnAboutField(f, "validation ignores the option string: use a type with MarshalText and UnmarshalText")
+		case fields.Field{StructField: f}.HasEmbedOption():
+			x.warnAboutField(f, "validation ignores the option embed: embed the struct as Go does, or remove the option")
 		}
 		x.warnIfUnexportedEmbedded(f)
 		return f.IsExported()

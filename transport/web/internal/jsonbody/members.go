@@ -1,8 +1,6 @@
 package jsonbody
 
 import (
-	"encoding"
-	"encoding/json"
 	"reflect"
 	"slices"
 	"strings"
@@ -56,10 +54,8 @@ func HasOption(f reflect.StructField, option string) bool {
 	return slices.Contains(strings.Split(options, ","), option)
 }
 
-// EncodesItself reports whether a type has the method MarshalJSON or MarshalText.
-func EncodesItself(t reflect.Type) bool {
-	return t.Implements(reflect.TypeFor[json.Marshaler]()) || t.Implements(reflect.TypeFor[encoding.TextMarshaler]())
-}
+// EncodesItself reports whether a type has a method that writes its JSON or its text.
+func EncodesItself(t reflect.Type) bool { return fields.MarshalsJSON(t) || fields.MarshalsText(t) }
 
 // IsBytes reports whether encoding/json writes a type as base64.
 func IsBytes(t reflect.Type) bool {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"holon/transport/internal/fields"
 	"holon/transport/web/internal/jsonbody"
 )
 
@@ -81,7 +82,7 @@ func (d *ReplySchemas) Schema(declared reflect.Type, _ bool, hint string) *huma.
 		return d.byKind(t, hint)
 	case declared == t && !jsonbody.EncodesItself(t):
 		return new(huma.Schema) // encoding/json calls a method with a pointer receiver only for some values
-	case pointer.Implements(reflect.TypeFor[json.Marshaler]()):
+	case fields.MarshalsJSON(pointer):
 		return d.marshaler(t, hint)
 	}
 	return &huma.Schema{Type: huma.TypeString}

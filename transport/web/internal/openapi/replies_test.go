@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"database/sql"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"fmt"
 	"log/slog"
 	"math/big"
@@ -57,6 +58,9 @@ type (
 		N    int
 		Rows []audit `json:",omitempty"`
 	}
+	// streamed and appended are strings, by the two other methods that encoding/json calls.
+	streamed struct{ N int }
+	appended struct{ N int }
 	// transformed changes its own schema.
 	transformed struct{ Last *audit }
 )
@@ -78,6 +82,14 @@ func (l labelled) MarshalJSON() ([]byte, error) {
 	}{plain(l), "n"})
 }
 
+func (s streamed) MarshalJSONTo(e *jsontext.Encoder) error {
+	return e.WriteToken(jsontext.String(strconv.Itoa(s.N)))
+}
+
+func (a appended) AppendText(b []byte) ([]byte, error) {
+	return strconv.AppendInt(b, int64(a.N), 10), nil
+}
+
 func (transformed) TransformSchema(_ huma.Registry, s *huma.Schema) *huma.Schema {
 	s.Title = "transformed"
 	return s
@@ -88,7 +100,7 @@ var (
 	plainLeaves = typesOf(false, "", 0, uint16(0), 0.0, []byte{}, [2]byte{}, tree{}, page[audit]{}, page[*page[int]]{}, withAudit{},
 		withAuditPointer{}, withTags{}, struct{}{}, sql.NullString{})
 	otherLeaves = typesOf(time.Time{}, time.Duration(0), json.Number(""), json.RawMessage{}, big.Int{}, net.IP{}, netip.Addr{}, url.URL{},
-		slog.Level(0), weekday(0), nullText{}, labelled{}, transformed{})
+		slog.Level(0), weekday(0), nullText{}, labelled{}, streamed{}, appended{}, transformed{})
 )
 
 func typesOf(values ...any) (types []reflect.Type) {
