@@ -2,8 +2,7 @@
 // The first argument is the folder in which npm has installed the tools of package.json. The other arguments are scripts outside the
 // console, which are checked too.
 import { spawnSync } from 'node:child_process'
-import { readdirSync } from 'node:fs'
-import { createRequire } from 'node:module'
+import { readdirSync, readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 
 // These scripts are not fully typed, so they are not checked. Other scripts may import them. Do not add to this list.
@@ -12,26 +11,36 @@ const unchecked = [
 ]
 
 const tools = resolve(process.argv[2])
-const ts = createRequire(`${tools}/`)('typescript')
+
+/** Runs a tool of package.json, and returns its exit status and its standard output. */
+function run(tool, args) {
+  const result = spawnSync(`${tools}/node_modules/.bin/${tool}`, args, { stdio: ['ignore', 'pipe', 'inherit'], encoding: 'utf8' })
+  if (result.error) throw result.error
+  return result
+}
+
+/** Reports whether an error of the compiler is in one of the files, or in no file. The compiler also checks every script that they import. */
+function concerns(error, files) {
+  const place = error.match(/^(.+?)\(\d+,\d+\): /)
+  return !place || files.some(file => resolve(file) === resolve(place[1]))
+}
 
 /** Prints the type errors and the unused code in the files, and returns true if there are none. */
 function checkTypes(files) {
-  const { config } = ts.readConfigFile('jsconfig.json', ts.sys.readFile)
-  const { options } = ts.convertCompilerOptionsFromJson(config.compilerOptions, '.')
-  const strictOptions = { allowJs: true, noEmit: true, types: [], strict: true, noUnusedLocals: true, noUnusedParameters: true }
-  const program = ts.createProgram(files, { ...options, ...strictOptions })
-  // The program also contains every script that the files import, so the compiler is asked about one file at a time.
-  const errors = files.flatMap(file => ts.getPreEmitDiagnostics(program, program.getSourceFile(file)))
-  const host = { getCanonicalFileName: name => name, getCurrentDirectory: ts.sys.getCurrentDirectory, getNewLine: () => '\n' }
-  process.stderr.write(ts.formatDiagnostics(errors, host))
+  const { target, module } = JSON.parse(readFileSync('jsconfig.json', 'utf8')).compilerOptions
+  const strict = ['--allowJs', '--checkJs', '--strict', '--noUnusedLocals', '--noUnusedParameters']
+  const { status, stdout } = run('tsc', ['--ignoreConfig', '--noEmit', '--target', target, '--module', module, ...strict, ...files])
+  const allErrors = stdout.split(/^(?=\S)/m).filter(Boolean) // an error continues on indented lines
+  if (status !== 0 && allErrors.length === 0) throw new Error(`tsc has failed with status ${status}, and printed no error`)
+  const errors = allErrors.filter(error => concerns(error, files))
+  process.stderr.write(errors.join(''))
   return errors.length === 0
 }
 
 /** Prints the linter's findings in the files, and returns true if there are none. */
 function lint(files) {
-  const args = ['lint', '--error-on-warnings', ...files]
-  const { error, status } = spawnSync(`${tools}/node_modules/.bin/biome`, args, { stdio: 'inherit' })
-  if (error) throw error
+  const { status, stdout } = run('biome', ['lint', '--error-on-warnings', ...files])
+  process.stdout.write(stdout)
   return status === 0
 }
 
