@@ -83,7 +83,7 @@ var pages = map[string]http.HandlerFunc{
 // newApplication returns the same application on three routers. The request's host selects one.
 func newApplication() http.Handler {
 	mux, onChi, onGin := http.NewServeMux(), chi.NewRouter(), gin.New()
-	onChi.Use(middleware.RealIP, middleware.Compress(1))
+	onChi.Use(middleware.RealIP, middleware.Compress(1)) //nolint:staticcheck // applications use RealIP, so it must get their clients' headers
 	for path, page := range pages {
 		mux.Handle(path, page)
 		onChi.Handle(path, page)
