@@ -20,8 +20,8 @@
 //
 // A statement passes through the files in this order. sql.go adapts a Session to database/sql. The Session (session.go) finds the
 // statement's types in a cache and encodes its arguments (statement.go), which gives a step. It adds the steps that its [SessionConfig] needs
-// (session_config.go), and sends them all in one round trip (conn.go). rows.go decodes the result. SQL that cannot be prepared takes the path in
-// script.go instead.
+// (session_config.go), and sends them all in one round trip (conn.go). rows.go decodes the result, and scan.go copies it to the
+// caller. SQL that cannot be prepared takes the path in script.go instead.
 //
 // The Pool lends connections (pool.go). In the background it opens them, closes idle ones and detects a failed server
 // (pool_monitor.go). Its dialer finds the host that accepts writes (dial.go). Its lockGuard stops a long transaction that is about to

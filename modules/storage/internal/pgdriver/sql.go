@@ -65,7 +65,12 @@ func (c sqlConn) ExecContext(ctx context.Context, text string, args []driver.Nam
 }
 
 func (c sqlConn) QueryContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Rows, error) {
-	return c.session.Query(ctx, text, argValues(args))
+	result, err := c.session.Query(ctx, text, argValues(args))
+	if err != nil {
+		return nil, err
+	}
+	typed := result.(*rows)
+	return WithPgxScanning(typed, len(typed.fields)), nil
 }
 
 // PrepareContext only requests the statement's types from the server, which validates the SQL. Each connection prepares the statement

@@ -151,6 +151,9 @@ func (c *conn) QueryContext(ctx context.Context, text string, args []driver.Name
 	if c.session != nil && !call.mayStream {
 		c.session.rows = call.rows
 	}
+	if c.handle.isPostgres {
+		return pgdriver.WithPgxScanning(call.rows, len(call.rows.names)), nil
+	}
 	return call.rows, nil
 }
 
