@@ -46,7 +46,7 @@ FOR_FISH := $(INTO)/share/fish/vendor_completions.d/holon.fish
 
 # Tools are run at a pinned version, so that they are no dependency of the module.
 GOLANGCI := $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.16.0
-NFPM     := $(GO) run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.2
+NFPM     := $(GO) run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 SQLC     := $(GO) run github.com/sqlc-dev/sqlc/cmd/sqlc@v1.31.1
 VULN     := go run golang.org/x/vuln/cmd/govulncheck@v1.11.0
 # Litestream's command, in the version of its library in go.mod.
