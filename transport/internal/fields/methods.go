@@ -9,13 +9,17 @@ import (
 
 // MarshalsJSON reports whether t has a method that writes its JSON: MarshalJSON or MarshalJSONTo.
 func MarshalsJSON(t reflect.Type) bool {
-	return has[json.Marshaler](t) || has[jsonv2.MarshalerTo](t)
+	return !isNumber(t) && (has[json.Marshaler](t) || has[jsonv2.MarshalerTo](t))
 }
 
 // UnmarshalsJSON reports whether t has a method that reads its JSON: UnmarshalJSON or UnmarshalJSONFrom.
 func UnmarshalsJSON(t reflect.Type) bool {
-	return has[json.Unmarshaler](t) || has[jsonv2.UnmarshalerFrom](t)
+	return !isNumber(t) && (has[json.Unmarshaler](t) || has[jsonv2.UnmarshalerFrom](t))
 }
+
+// isNumber reports whether t is json.Number or a pointer to it. Its methods do not count, because they follow the rules for numbers, and
+// recorded declarations describe the type by its kind.
+func isNumber(t reflect.Type) bool { return pointee(t) == reflect.TypeFor[json.Number]() }
 
 // MarshalsText reports whether t has a method whose result encoding/json writes as a string: MarshalText or AppendText.
 func MarshalsText(t reflect.Type) bool {

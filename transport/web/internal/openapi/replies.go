@@ -57,7 +57,7 @@ func (d *ReplySchemas) withTags(f reflect.StructField, hint string) (s *huma.Sch
 // isQuoted reports whether the option "string" of a field's json tag takes effect.
 func isQuoted(f reflect.StructField) bool {
 	t := f.Type
-	if t.Kind() == reflect.Pointer && t.Name() == "" {
+	if t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
 	isScalar := (reflect.Bool <= t.Kind() && t.Kind() <= reflect.Float64) || t.Kind() == reflect.String

@@ -61,6 +61,8 @@ type (
 	// streamed and appended are strings, by the two other methods that encoding/json calls.
 	streamed struct{ N int }
 	appended struct{ N int }
+	// count is a pointer type with a name.
+	count *int
 	// transformed changes its own schema.
 	transformed struct{ Last *audit }
 )
@@ -100,7 +102,7 @@ var (
 	plainLeaves = typesOf(false, "", 0, uint16(0), 0.0, []byte{}, [2]byte{}, tree{}, page[audit]{}, page[*page[int]]{}, withAudit{},
 		withAuditPointer{}, withTags{}, struct{}{}, sql.NullString{})
 	otherLeaves = typesOf(time.Time{}, time.Duration(0), json.Number(""), json.RawMessage{}, big.Int{}, net.IP{}, netip.Addr{}, url.URL{},
-		slog.Level(0), weekday(0), nullText{}, labelled{}, streamed{}, appended{}, transformed{})
+		slog.Level(0), weekday(0), nullText{}, labelled{}, streamed{}, appended{}, count(nil), transformed{})
 )
 
 func typesOf(values ...any) (types []reflect.Type) {
