@@ -127,7 +127,7 @@ FUZZED     = $(shell grep -rl --include='*_test.go' '^func Fuzz' . | xargs -n 1 
 SQLC_FILES = $(shell find cmd modules -name sqlc.yaml)
 
 .PHONY: help run build install install-docs uninstall image sbom package generate keep picture bench
-.PHONY: check deep prove cover test slow race race-all race-brokers system outside compat newest-postgres release litestream
+.PHONY: check deep prove cover test slow race race-all race-brokers system outside compat newest-postgres release litestream compile-tests
 .PHONY: lint format tidy lint-go lint-js lint-ci generated darwin reproducible vuln fuzz
 
 help: ## list the targets
@@ -172,10 +172,8 @@ check: ## run the gate, which every change must pass: static checks, test, slow,
 	@.ci/run check
 
 # The longest stages come last, so that a run shows most kinds of failure early.
-DEEP_STAGES := compat race-brokers newest-postgres race-all outside slow system
-
 deep: ## run the gate's tests and their variants; PKG=./modules/... and RUN='TestA|TestB' narrow any run of tests
-	@TIER=deep .ci/run $(DEEP_STAGES)
+	@TIER=deep .ci/run compat race-brokers newest-postgres race-all outside slow system
 
 test: ## run the quick tests of every package: units, contracts, a journey on one node and on three
 	@$(call go_test,$(ALL),-short)
@@ -225,8 +223,17 @@ cover: ## measure which statements of bin/holon the gate's tests run (TIER=deep:
 	@go tool cover -html bin/cover/profile -o bin/cover/index.html
 	@go tool cover -func bin/cover/profile | tail -n 1
 
+# The long proofs mostly wait, so other work runs beside them.
 prove: ## before a release: make deep with the long proofs, fuzzing, vet for macOS, a second build and vuln
-	@TIER=proof .ci/run darwin reproducible vuln fuzz $(DEEP_STAGES)
+	@TIER=proof .ci/run system+background race-brokers newest-postgres race-all outside+slow
+
+# This fills the build cache for the later stages of make prove. It links and runs nothing.
+COMPILE = $(GO) list -deps -test -export
+compile-tests:
+	$(COMPILE) ./... >/dev/null
+	$(IN_WORKSPACE) $(COMPILE) $(NESTED:%=./%/...) >/dev/null
+	$(RACE_ENV) env $(COMPILE) $(RACE) $(filter-out $(TOO_SLOW_FOR_RACE),$(ALL)) >/dev/null
+	$(IN_WORKSPACE) $(RACE_ENV) env $(COMPILE) $(RACE) $(SYSTEM)/interop/broker >/dev/null
 
 litestream:
 	GOBIN="$(CURDIR)/bin/tools" $(GO) install $(LITESTREAM)
