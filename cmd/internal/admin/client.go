@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
@@ -101,7 +103,7 @@ func (c Client) Do(
 		if err := json.NewEncoder(&body).Encode(in); err != nil {
 			return 0, err
 		}
-		if hasInvalidUTF8(body.Bytes()) {
+		if hasInvalidUTF8(in) {
 			return 0, &exit.Error{Code: exit.Usage, Text: "the arguments are not valid UTF-8", Next: "use a terminal or a script that uses UTF-8"}
 		}
 	}
@@ -155,10 +157,10 @@ func (c Client) httpClient() (client *http.Client, host string) {
 	return client, "localhost"
 }
 
-// hasInvalidUTF8 reports whether the JSON was encoded from a string that is not valid UTF-8. The encoder writes the escape \ufffd for
-// invalid bytes, while it leaves a real U+FFFD unescaped.
-func hasInvalidUTF8(body []byte) bool {
-	return bytes.Contains(bytes.ReplaceAll(body, []byte(`\\`), nil), []byte(`\ufffd`))
+// hasInvalidUTF8 reports whether a value that encoding/json can encode holds text that is not valid UTF-8. That package silently
+// replaces the invalid bytes.
+func hasInvalidUTF8(v any) bool {
+	return jsonv2.MarshalWrite(io.Discard, v, json.DefaultOptionsV1(), jsontext.AllowInvalidUTF8(false)) != nil
 }
 
 // explainNoResponse turns a network error into a message and a hint for the operator.
