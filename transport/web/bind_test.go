@@ -189,6 +189,7 @@ func FuzzBindReadsParamsLikeHuma(f *testing.F) {
 		"", "name=abc&page=2", "name=abcd", "name=", "name=a&name=b", "name=a&name=a", "small=-5", "small=-6", "small=128", "small=1.0", "count=0",
 		"count=-1", "count=", "ratio=0.1", "ratio=NaN", "ratio=-1e39", "exact", "exact&page=1", "exact=no", "id=1,2", "id=1&id=2", "id=&id=2", "id=1,2,3",
 		"id=x", "tag=a&tag=b", "tag=a,b", "since=2026-01-02T03:04:05Z", "since=2026", "day=2026-01-02", "key=" + uuid.NewString(), "key=1", "other=1",
+		"name&name", "%6eame",
 	} {
 		f.Add(query, "agent")
 	}

@@ -197,6 +197,7 @@ func TestQueryArrivesAsWritten(t *testing.T) {
 	e := newEcho[search](t, "GET", "/rows")
 	for query, want := range map[string]search{
 		"q=a;b": {Q: "a;b"}, "exact&q=a;b+c": {"a;b c", true}, "q=a&exact": {"a", true}, "exact=&q": {},
+		"q&q": {}, "%71": {}, "exact&exact": {Exact: true}, "%65xact&q=a": {"a", true}, "exact&exact=": {},
 	} {
 		t.Run(query, func(t *testing.T) {
 			require.Equal(t, want, *e.input(t, "GET", "/rows?"+query, ""))

@@ -53,9 +53,19 @@ func (params Params) Check(r *http.Request) error {
 	return nil
 }
 
-// lacksEqualsSign reports whether the query has the parameter's name alone, as in "?flag".
+// lacksEqualsSign reports whether the query has the parameter, and each time without "=", as in "?flag".
 func (p param) lacksEqualsSign(r *http.Request, query url.Values) bool {
-	return p.in == "query" && slices.Equal(query[p.name], []string{""}) && slices.Contains(strings.Split(r.URL.RawQuery, "&"), p.name)
+	if p.in != "query" || !query.Has(p.name) || query.Get(p.name) != "" {
+		return false
+	}
+	for pair := range strings.SplitSeq(r.URL.RawQuery, "&") {
+		escaped, _, hasSign := strings.Cut(pair, "=")
+		name, _ := url.QueryUnescape(escaped) // package web has validated the query
+		if hasSign && name == p.name {
+			return false
+		}
+	}
+	return true
 }
 
 // requestValues returns all values from the parameter's location in the request, such as the whole query or all headers. For the path
