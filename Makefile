@@ -296,15 +296,16 @@ vuln: ## look for known vulnerabilities, where their database can be reached
 	exit $$code
 
 fuzz: ## run every fuzz target for FUZZTIME
-	@set -e; dir=$$(mktemp -d); trap 'rm -r "$$dir"' EXIT; \
+	@set -e; status=0; dir=$$(mktemp -d); trap 'rm -r "$$dir"' EXIT; \
 	for pkg in $(FUZZED); do \
 	  $(GO) test -vet=off -c -fuzz . -ldflags '-s -w' -o "$$dir/fuzz" $$pkg; \
 	  for target in $$(grep -ho '^func Fuzz[A-Za-z0-9_]*' $$pkg/*_test.go | cut -c 6-); do \
 	    echo "$$pkg $$target"; \
 	    (cd $$pkg && "$$dir/fuzz" -test.run '^$$' -test.fuzz "^$$target$$" -test.fuzztime $(FUZZTIME) \
-	      -test.fuzzcachedir "$$(go env GOCACHE)/fuzz/holon/$$pkg") || exit 1; \
+	      -test.fuzzcachedir "$$(go env GOCACHE)/fuzz/holon/$$pkg") || { status=1; echo "repeat: make fuzz FUZZED=$$pkg"; }; \
 	  done; \
-	done
+	done; \
+	exit $$status
 
 bench: ## run the benchmarks, COUNT times each, in a form benchstat reads
 	go test -run '^$$' -bench . -benchmem -count $(COUNT) ./...
