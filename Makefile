@@ -111,8 +111,10 @@ UNWATCHED := modernc.org/sqlite/lib modernc.org/libc/... modernc.org/memory rege
   $(addprefix crypto/internal/fips140/, edwards25519/... nistec/... bigmod mlkem)
 RACE := -race $(foreach pkg,$(UNWATCHED),'-gcflags=$(pkg)=-race=false -dwarf=false')
 # Without atexit_sleep_ms, each process that a test starts would sleep for a second at its end. Property tests get all their cases in
-# make slow.
-RACE_ENV = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 RAPID_CHECKS=10 .ci/need $(firstword $(shell go env CC))
+# make slow. Go's size-specialized allocator is off, because the unwatched packages would use it without telling the detector, which
+# then reports a race with the earlier object at the same address.
+RACE_ENV = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 RAPID_CHECKS=10 GOEXPERIMENT=nosizespecializedmalloc \
+  .ci/need $(firstword $(shell go env CC))
 # The packages whose goroutines share the most state. The nodes of the system tests bring all others under the race detector.
 SHARED_STATE := $(SYSTEM) $(addprefix holon/, cluster modules cmd/internal/node/move \
   $(addprefix modules/, storage storage/eventlog internal/watching) \
