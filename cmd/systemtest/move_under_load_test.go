@@ -186,6 +186,15 @@ func TestMoveWithoutACopy(t *testing.T) {
 	})
 }
 
+// TestMoveWithoutCertificates checks that order moves between nodes that trust each other only as processes of the same user.
+func TestMoveWithoutCertificates(t *testing.T) {
+	testenv.LongProof(t)
+	s := newMoveCluster(t)
+	s.noTokens = true
+	g, a, b := s.add("g", "gateway,registry,user"), s.add("a", "order"), s.add("b", "none")
+	s.moveBackAndForth(newMoveLoad(t, moveRate(), g), "order", a, b, 2)
+}
+
 // TestMoveAmongOlderNodes checks that a gateway of the last release without moves follows them, and that its node is refused as source
 // and as target.
 func TestMoveAmongOlderNodes(t *testing.T) {
@@ -195,7 +204,9 @@ func TestMoveAmongOlderNodes(t *testing.T) {
 	s.dataDir = t.TempDir()
 	a := s.add("a", "order")
 	g := s.addBinary(old, "g", "gateway,registry,user")
-	s.dataDir, s.noTokens = "", true
+	// Node b joins with a token. Without a certificate, the old gateway would look for b in the machine's whole socket table, and miss
+	// its dial timeout when other tests have left tens of thousands of sockets there.
+	s.dataDir = ""
 	b := s.add("b", "none")
 	s.awaitHome("order")
 	s.moveBackAndForth(newMoveLoad(t, moveRate(), g), "order", a, b, 5)
