@@ -114,11 +114,12 @@ func TestConfirmedByAdmin(t *testing.T) {
 }
 
 // TestUnreliableBank makes about a third of the bank's requests fail, before or after they take effect, while the customer cancels some
-// orders. In the end, each order's status must match its payment.
+// orders. Once the bank has recovered, each order's status must match its payment.
 func TestUnreliableBank(t *testing.T) {
 	t.Parallel()
-	b := &bank.Bank{InjectFault: func(string, string, string) int {
-		if rand.IntN(6) == 0 {
+	var recovered sync.Map // by order ID, because the test's modes share the bank
+	b := &bank.Bank{InjectFault: func(_, _, id string) int {
+		if _, hasRecovered := recovered.Load(id); !hasRecovered && rand.IntN(6) == 0 {
 			return http.StatusBadGateway
 		}
 		return 0
@@ -133,6 +134,10 @@ func TestUnreliableBank(t *testing.T) {
 			}
 		}
 		n.Advance(t, time.Hour)
+		for _, id := range placed {
+			recovered.Store(id, true)
+		}
+		n.Advance(t, time.Minute) // a job that found the bank down at its last try runs again when time moves
 		for _, id := range placed {
 			p := b.Payments()[id]
 			switch state := orderStatus(t, n, token, id); state {
