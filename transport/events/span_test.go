@@ -43,12 +43,12 @@ func TestSpan(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h, provider, out := traced(t, nil)
 		ctx, request := provider.Tracer("test").Start(t.Context(), "POST /orders")
+		defer request.End()
 		require.NoError(t, h.publish(ctx, sold, sale{Key: "a", Version: 1}))
-		request.End()
 		advance(saveTime)
 		spans := out.GetSpans()
-		require.Len(t, spans, 2)
-		span := spans[1]
+		require.Len(t, spans, 1)
+		span := spans[0]
 		require.Equal(t, "process till.ledger", span.Name)
 		require.Equal(t, trace.SpanKindConsumer, span.SpanKind)
 		require.Equal(t, request.SpanContext().TraceID(), span.SpanContext.TraceID())
