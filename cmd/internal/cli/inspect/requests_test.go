@@ -54,7 +54,7 @@ request id  01a2
 AFTER  TOOK  WHEN                      NODE  STEP
 0s     10s   ████████████████████████  -     POST /orders  [FAILED: deadline_exceeded]
 1ms    2.5s  ██████··················  -     · call user.exists
-2.5s   7.5s  ······██████████████████  -     · call order.place  [the longest]  [FAILED: deadline_exceeded]
+2.5s   7.5s  ······██████████████████  -     · call order.place  [the longest self time in the request]  [FAILED: deadline_exceeded]
 
 1 further step was not kept
 

@@ -121,7 +121,7 @@ func describeStep(s admin.TimelineStep) string {
 		remarks = append(remarks, "over the network")
 	}
 	if s.Longest {
-		remarks = append(remarks, "the longest")
+		remarks = append(remarks, "the longest self time in the request")
 	}
 	if s.Failure != "" {
 		remarks = append(remarks, "FAILED: "+s.Failure)

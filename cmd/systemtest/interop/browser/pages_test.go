@@ -16,7 +16,7 @@ var consolePages = []struct{ name, address, selector, text string }{
 	{"map", "", ".map", "96 nodes"},
 	{"module", "?at=b%2Forder", "aside", "Called by"},
 	{"requests", "requests", "main", "/orders"},
-	{"request", "requests?trace_id=" + testTraceID, "main", "the longest"},
+	{"request", "requests?trace_id=" + testTraceID, "main", "the longest self time in the request"},
 	{"meter", "meter", "main", "calls user.get 40 times"},
 	{"events", "events", "main", "Retry 52"},
 	{"event", "events?id=" + testEventID, "main", "Caused by"},

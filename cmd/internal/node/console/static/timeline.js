@@ -253,8 +253,11 @@ function stepRow(step, opener, isCutOff) {
   const site = isCutOff ? step.site?.split('/').at(-1) : step.site
   const isFirstJobOfFlow = step.flow && step.remark === 'attempt 1' // the steps count their own attempts
   const took = step.longest ? html`<strong>${duration(step.took_ns)}</strong>` : duration(step.took_ns)
-  const remarks = [step.kind !== 'log' && !isFirstJobOfFlow && step.remark, step.remote && 'over the network', step.longest && 'the longest']
-    .filter(Boolean).join(' · ')
+  const remarks = [
+    step.kind !== 'log' && !isFirstJobOfFlow && step.remark,
+    step.remote && 'over the network',
+    step.longest && 'the longest self time in the request',
+  ].filter(Boolean).join(' · ')
   return html`<tr class="${step.kind}-step ${step.longest ? 'longest' : ''} ${step.in_trial ? 'soft' : ''}">
     <td><div class="step">${Array.from({ length: step.depth }, () => html`<span class="indent"></span>`)}${opener}<div class=${isCutOff ? 'one-line' : ''}>
       <span class="kind">${step.flow ? 'flow' : step.kind}${step.kind === 'log' ? ` ${step.remark}` : ''}</span> ${stepName(step)}
