@@ -36,3 +36,14 @@ func TestRejectionBeforeTheStart(t *testing.T) {
 	require.ErrorContains(t, Reimburse.Wait(t.Context(), s.runs, "taxi", nil), "the expense was rejected")
 	require.Equal(t, []string{"reserve", "release"}, s.bank.actionsOf("taxi"))
 }
+
+func TestLateDecisionChangesNothing(t *testing.T) {
+	t.Parallel()
+	var s *service
+	n := modulestest.Start(t, modulestest.Strict, []modules.Module{Module().With(fx.Populate(&s))})
+	require.NoError(t, s.Submit(t.Context(), Expense{ID: "taxi", Cents: 2500}))
+	n.Advance(t, 15*24*time.Hour)
+	require.NoError(t, s.Decide(t.Context(), Decision{Expense: "taxi", IsApproved: true}))
+	n.AwaitEvents(t)
+	require.Equal(t, []string{"reserve", "release"}, s.bank.actionsOf("taxi"))
+}
