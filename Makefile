@@ -4,7 +4,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 MAKEFLAGS += --no-print-directory
 
-# A build is named after its tag, or else after the release that it follows and its commit: 0.5-1a2b3c4d.
+# A build is named after its tag, or else after the release that it follows and its commit: 0.6-1a2b3c4d.
 FOLLOWS := $(shell sed -n 's/^const Release = "\(.*\)"/\1/p' cmd/internal/program/program.go)
 COMMIT  := $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 VERSION ?= $(if $(findstring .,$(COMMIT)),,$(FOLLOWS)-)$(COMMIT)
@@ -200,7 +200,7 @@ system: ## test the whole binary: placements, faults, the manual's procedures, t
 outside: build ## test the nested Go modules: the examples, the console in a browser, brokers, HTTP/2, gRPC, ACME, ORMs, the image
 	@$(call go_test,$(filter-out $(COMPAT),$(call packages,$(NESTED:%=./%/...))),-count=1,$(IN_WORKSPACE) $(WITH_BINARY))
 
-compat: build ## check the Go API and the OpenAPI document against the latest release, and test that release's program
+compat: build ## check the OpenAPI document against the latest release, and test that release's program after the upgrade steps
 	@$(call go_test,$(COMPAT),-count=1,$(IN_WORKSPACE) $(WITH_BINARY))
 
 # Package release is here because it tries migrations on a copy, which is built from the server's catalog.
@@ -328,8 +328,8 @@ generated: ## fail when generated code is not what its source gives
 picture: ## take the README's picture anew: the time line of a request to docs/examples/grants, in Chromium
 	cd cmd/systemtest/interop/browser && HOLON_README_PICTURE=$(CURDIR)/docs/timeline.png go test -count=1 -run 'TestTimelineOfAFlow$$' .
 
-keep: ## when you make a release: record both APIs, so that make compat guards them
-	cd cmd/release/compat && go test -count=1 -run 'TestAPI$$|TestOpenAPI$$' ./... -update
+keep: ## when you make a release: record the OpenAPI document, so that make compat guards it
+	cd cmd/release/compat && go test -count=1 -run 'TestOpenAPI$$' ./... -update
 
 # The image is for linux and ARCH, and neither an engine nor a registry is asked; the Dockerfile is for who has an engine.
 ARCH     ?= $(shell go env GOARCH)

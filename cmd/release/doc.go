@@ -2,7 +2,7 @@
 // not depend on the libraries that these tools need.
 //
 //   - bench measures the binary's throughput, and bench/rpc the cost of a remote call (`make bench`).
-//   - compat checks that code written for the latest release still works (`make compat`).
+//   - compat checks that programs and HTTP clients of the latest release still work (`make compat`).
 //   - image builds the container image and the software bill of materials (`make image`).
 //   - package has the files from which nfpm builds the .deb and .rpm packages (`make package`).
 package release

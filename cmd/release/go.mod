@@ -20,7 +20,6 @@ require (
 	github.com/riverqueue/river/riverdriver/riverpgxv5 v0.52.0
 	github.com/stretchr/testify v1.12.1
 	go.uber.org/fx v1.24.0
-	golang.org/x/exp v0.0.0-20261211212107-2c960c75c82f
 	google.golang.org/grpc v1.86.0
 	google.golang.org/protobuf v1.36.12
 	holon v0.0.0
@@ -147,7 +146,6 @@ require (
 	golang.org/x/sys v0.51.0 // indirect
 	golang.org/x/text v0.45.0 // indirect
 	golang.org/x/time v0.16.0 // indirect
-	golang.org/x/tools v0.54.0 // indirect
 	google.golang.org/genproto/googleapis/api v0.0.0-20261208174415-ec42e8b014cb // indirect
 	google.golang.org/genproto/googleapis/rpc v0.0.0-20261221170044-6871568f69e5 // indirect
 	gopkg.in/ini.v1 v1.67.3 // indirect

@@ -120,7 +120,7 @@ func (p Program) AssignModulesToNodes(apartFlagValues []string) (nodes [][]strin
 var version string
 
 // Release is the latest release of holon that this source includes. The Makefile reads this line.
-const Release = "0.5"
+const Release = "0.6"
 
 // BuiltVersion returns the version recorded in the binary, or "devel" if there is none. A version set at link time overrides the
 // version from Go's build information.

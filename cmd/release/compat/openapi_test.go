@@ -1,6 +1,7 @@
 package compat_test
 
 import (
+	"flag"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -17,6 +18,8 @@ import (
 	"holon/cmd/internal/process/nodetest"
 )
 
+var update = flag.Bool("update", false, "record the present API as that of a new release")
+
 // TestOpenAPI checks that the public HTTP API still accepts the requests of the latest release, and still responds as that release
 // documented.
 func TestOpenAPI(t *testing.T) {
@@ -24,15 +27,12 @@ func TestOpenAPI(t *testing.T) {
 	now := currentOpenAPI(t)
 	before, err := os.ReadFile(file)
 	require.NoError(t, err)
-	breaks := slices.DeleteFunc(breakingOpenAPIChanges(t, before, now), neverSentJSON.MatchString)
+	breaks := breakingOpenAPIChanges(t, before, now)
 	require.Empty(t, breaks, "Clients written for the latest release would break. Keep what they use, and add the new beside it.")
 	if *update {
 		require.NoError(t, os.WriteFile(file, now, 0o644))
 	}
 }
-
-// neverSentJSON matches a correction: release 0.5 also documented the HTML pages behind mailed links as JSON.
-var neverSentJSON = regexp.MustCompile("^GET /users/(reset-password|verify-email): removed the media type `application/json`")
 
 // currentOpenAPI returns the output of `holon openapi`, unaffected by any configuration on this machine.
 func currentOpenAPI(t *testing.T) []byte {

@@ -1,5 +1,0 @@
-package eventbridge
-
-import "holon/modules/broker"
-
-func Kind() broker.Kind

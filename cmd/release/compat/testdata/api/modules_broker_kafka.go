@@ -1,5 +1,0 @@
-package kafka
-
-import "holon/modules/broker"
-
-func Kind() broker.Kind

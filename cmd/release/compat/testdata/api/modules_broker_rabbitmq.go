@@ -1,5 +1,0 @@
-package rabbitmq
-
-import "holon/modules/broker"
-
-func Kind() broker.Kind

@@ -1,5 +1,0 @@
-package webhook
-
-import "holon/modules/broker"
-
-func Kind() broker.Kind

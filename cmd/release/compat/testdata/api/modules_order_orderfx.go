@@ -1,5 +1,0 @@
-package orderfx
-
-import "holon/modules"
-
-func Module() modules.Module

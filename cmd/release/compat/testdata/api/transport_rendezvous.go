@@ -1,3 +1,0 @@
-package rendezvous
-
-func Owner(kind string, id string, nodes []string) (owner string)
