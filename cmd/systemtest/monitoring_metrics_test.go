@@ -79,7 +79,7 @@ func metricSignatures(metrics string) (lines []string) {
 	return lines
 }
 
-// TestMetricsKeepTheirNames checks that every series which release 0.5 showed after the same requests still exists.
+// TestMetricsKeepTheirNames checks that every series which release 0.6 showed after the same requests still exists.
 func TestMetricsKeepTheirNames(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
@@ -93,7 +93,7 @@ func TestMetricsKeepTheirNames(t *testing.T) {
 	for _, n := range nodes {
 		n.AwaitEventsDelivered()
 	}
-	kept, err := os.ReadFile(filepath.Join("testdata", "metrics-0.5.txt"))
+	kept, err := os.ReadFile(filepath.Join("testdata", "metrics-0.6.txt"))
 	require.NoError(t, err)
 	var missing []string
 	for began := time.Now(); time.Since(began) < time.Minute; <-time.After(50 * time.Millisecond) { // the last effect is counted a moment later

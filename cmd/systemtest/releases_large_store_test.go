@@ -14,11 +14,11 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestUpgradeOfALargeStore upgrades a node of the latest release whose order module has 2 million events, under load and behind a socket
+// TestUpgradeOfALargeStore upgrades a node of release 0.5 whose order module has 2 million events, under load and behind a socket
 // that systemd would hold. No request may fail, and afterwards the search for a key must find its event.
 func TestUpgradeOfALargeStore(t *testing.T) {
 	testenv.LongProof(t)
-	old := buildRelease(t, latestRelease)
+	old := buildRelease(t, "0.5") // the last release without the index of keys
 	for _, engine := range []string{"SQLite", "PostgreSQL"} {
 		t.Run(engine, func(t *testing.T) {
 			dir, socket := t.TempDir(), openSocket(t)

@@ -1,12 +1,9 @@
 package systemtest
 
 import (
-	"database/sql"
 	"encoding/json"
 	"fmt"
-	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -18,19 +15,21 @@ import (
 	"holon/cmd/systemtest/testdata/workshop"
 	"holon/modules"
 	"holon/modules/modulestest/testenv"
-	"holon/modules/storage/postgres/postgrestest"
 	"holon/modules/storage/steps"
 )
 
-// unfinishedTasks lists the work that a release leaves in testdata/workshop. Each task has a tenant of the same name.
-var unfinishedTasks = []struct {
+// unfinishedTask is work that a release leaves in testdata/workshop.
+type unfinishedTask struct {
 	kind, name string
-	// before are the effects that the release has had, and after are those that the current program must add.
+	// before are the effects that the release has had, and after are those that the current program must add. TENANT stands for the
+	// task's tenant.
 	before, after       []string
 	runBefore, runAfter steps.Status
 	// needsAction is true if the work must wait for a request or an operator.
 	needsAction bool
-}{
+}
+
+var tasksSince05 = []unfinishedTask{
 	{"run", "sleeping", []string{"reserve"}, []string{"ship book"}, steps.Waiting, steps.Done, false},
 	{"run", "mid-step", []string{"reserve", "begin charge"}, []string{"end charge", "ship book"}, steps.Running, steps.Done, false},
 	{"run", "retrying", []string{"reserve"}, []string{"charge", "ship book"}, steps.Waiting, steps.Done, false},
@@ -46,7 +45,111 @@ var unfinishedTasks = []struct {
 	{"signal", "signalled", nil, []string{"reserve", "ship approved book"}, "", steps.Done, true},
 }
 
-// workRecord describes the data that a release has left in testdata/releases/RELEASE/work.
+// tasksSince06 have replies that another module has stored, and runs with pages.
+var tasksSince06 = []unfinishedTask{
+	{"job", "paying-job", []string{oldReceipt}, []string{oldReceipt, "second"}, "", "", false},
+	{"run", "paying-step", []string{"reserve", oldReceipt}, []string{oldReceipt, "ship book"}, steps.Waiting, steps.Done, false},
+	{"run", "long", packedParcels(), []string{"ship approved 19000 g"}, steps.Waiting, steps.Done, false},
+	{"run", "long-overdue", packedParcels(), unpackedParcels(), steps.Waiting, steps.Undone, false},
+}
+
+const oldReceipt = "old receipt of TENANT"
+
+func packedParcels() []string {
+	effects := []string{"reserve"}
+	for parcel := range workshop.Parcels {
+		effects = append(effects, fmt.Sprint("pack ", parcel))
+	}
+	return effects
+}
+
+func unpackedParcels() (effects []string) {
+	for parcel := workshop.Parcels - 1; parcel >= 0; parcel-- {
+		effects = append(effects, fmt.Sprint("unpack ", parcel))
+	}
+	return append(effects, "release")
+}
+
+// workshopData is a set of fixtures that a release has recorded on both engines.
+type workshopData struct {
+	release string
+	// hasTenants is true if the program declares its tenants.
+	hasTenants bool
+}
+
+func workshopDataOf(release string) []workshopData {
+	switch release {
+	case "0.1", "0.2", "0.3", "0.4": // these had no flows and no context values
+		return nil
+	case "0.5":
+		return []workshopData{{release, false}}
+	}
+	return []workshopData{{release, false}, {release, true}}
+}
+
+func (d workshopData) name() string {
+	if d.hasTenants {
+		return "tenants"
+	}
+	return "work"
+}
+
+func (d workshopData) file(name string) string {
+	return filepath.Join(releaseFolder(d.release), d.name(), name)
+}
+
+func (d workshopData) hasBank() bool { return d.release != "0.5" }
+
+func (d workshopData) tasks() []unfinishedTask {
+	if d.release == "0.5" {
+		return tasksSince05
+	}
+	return slices.Concat(tasksSince05, tasksSince06)
+}
+
+// tenants returns the tenants that each have all tasks, with the same keys. Without the declaration, there is one without a name.
+func (d workshopData) tenants() []workshopTenant {
+	if d.hasTenants {
+		return []workshopTenant{"north", "south"}
+	}
+	return []workshopTenant{""}
+}
+
+func (d workshopData) program(path string, env ...string) nodetest.Program {
+	if d.hasTenants {
+		env = append(env, workshop.TenantsVariable+"=1")
+	}
+	return nodetest.Program{Path: path, Env: env}
+}
+
+// workshopTenant is a declared tenant, or empty.
+type workshopTenant string
+
+// valueFor returns the context value "tenant" of a task. Without the declaration, it is the task's name.
+func (w workshopTenant) valueFor(task string) string {
+	if w == "" {
+		return task
+	}
+	return string(w)
+}
+
+// replyKey returns a task's key in workRecord.Replies.
+func (w workshopTenant) replyKey(task string) string {
+	if w == "" {
+		return task
+	}
+	return string(w) + "/" + task
+}
+
+// command returns a command line that concerns only this tenant.
+func (w workshopTenant) command(args ...string) []string {
+	if w == "" {
+		return args
+	}
+	return append(args, "--tenant", string(w))
+}
+
+// workRecord describes the data that a release has left on one engine.
 type workRecord struct {
 	KilledAt time.Time `json:"killed_at"`
 	// Replies has the response to the request of each task.
@@ -59,70 +162,70 @@ func TestKeptReleasesFinishTheirWork(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	for release := range releaseCommits {
-		if slices.Contains([]string{"0.1", "0.2", "0.3", "0.4"}, release) {
-			continue // these had no flows and no context values
+		for _, d := range workshopDataOf(release) {
+			t.Run(release+"/"+d.name()+"/SQLite", func(t *testing.T) {
+				t.Parallel()
+				var k workRecord
+				readRecord(t, d.file("answers.json"), &k)
+				dir := unpackArchive(t, d.file("files.tar.gz"))
+				d.shiftTimes(t, k, func(module string) moduleData {
+					return openModuleData(t, "sqlite", filepath.Join(dir, module+".db"), module)
+				})
+				d.requireWorkFinishes(t, k, dir)
+			})
+			t.Run(release+"/"+d.name()+"/PostgreSQL", func(t *testing.T) {
+				t.Parallel()
+				var k workRecord
+				readRecord(t, d.file("database.json"), &k)
+				database := loadDump(t, d.file("database.sql"))
+				d.shiftTimes(t, k, func(module string) moduleData { return openModuleData(t, "pgx", database, module) })
+				client := d.requireWorkFinishes(t, k, t.TempDir(), "--database", database)
+				for _, tenant := range d.tenants() {
+					client.awaitTask(tenant, "staged", "", []string{"first", "second"})
+				}
+			})
 		}
-		folder := filepath.Join(releaseFolder(release), "work")
-		t.Run(release+"/SQLite", func(t *testing.T) {
-			t.Parallel()
-			var k workRecord
-			readRecord(t, filepath.Join(folder, "answers.json"), &k)
-			dir := unpackArchive(t, filepath.Join(folder, "files.tar.gz"))
-			k.shiftTimes(t, "sqlite", filepath.Join(dir, "task.db"))
-			k.requireWorkFinishes(t, dir)
-		})
-		t.Run(release+"/PostgreSQL", func(t *testing.T) {
-			t.Parallel()
-			var k workRecord
-			readRecord(t, filepath.Join(folder, "database.json"), &k)
-			database := loadDump(t, filepath.Join(folder, "database.sql"))
-			k.shiftTimes(t, "pgx", database)
-			client := k.requireWorkFinishes(t, t.TempDir(), "--database", database)
-			client.awaitTask("staged", "", []string{"first", "second"})
-		})
 	}
 }
 
 // requireWorkFinishes starts a node on the data, and returns its client when all events are delivered.
-func (k *workRecord) requireWorkFinishes(t *testing.T, dir string, args ...string) *apiClient {
+func (d workshopData) requireWorkFinishes(t *testing.T, k workRecord, dir string, args ...string) *apiClient {
 	t.Helper()
-	check := func(env ...string) (changes modules.ReleaseReport) {
-		for _, f := range checkWorkshop(t, env, dir, args).Findings {
-			if f.Level != "unchecked" { // the program declares none of its context values
-				changes.Findings = append(changes.Findings, f)
-			}
-		}
-		return changes
-	}
-	require.Empty(t, check().Findings)
-	findings := check(workshop.NoTimerHandlerVariable + "=1").Findings
+	require.Empty(t, checkWorkshop(t, d.program("holon-workshop"), dir, args).Findings)
+	findings := checkWorkshop(t, d.program("holon-workshop", workshop.NoTimerHandlerVariable+"=1"), dir, args).Findings
 	require.Len(t, findings, 1, "the recorded declarations must show that a handler is gone")
 	require.Contains(t, findings[0].Name, "task.due")
 	require.True(t, findings[0].Fails())
 
-	node := startBinary(t, "holon-workshop", dir, args...)
+	node := startProgram(t, d.program("holon-workshop"), dir, args...)
 	client := &apiClient{t: t, url: node.URL}
-	for _, task := range unfinishedTasks {
-		require.JSONEq(t, string(k.Replies[task.name]), string(client.beginTask(200, task.kind, task.name, task.name).body), task.name)
-		if task.needsAction {
-			client.awaitTask(task.name, task.runBefore, task.before)
-		} else {
-			client.awaitTask(task.name, task.runAfter, slices.Concat(task.before, task.after))
+	for _, tenant := range d.tenants() { // the actions for one tenant must leave the work of the next waiting
+		for _, task := range d.tasks() {
+			reply := client.beginTask(200, task.kind, task.name, tenant.valueFor(task.name))
+			require.JSONEq(t, string(k.Replies[tenant.replyKey(task.name)]), string(reply.body), task.name)
+			if task.needsAction {
+				client.awaitTask(tenant, task.name, task.runBefore, task.before)
+			} else {
+				client.awaitTask(tenant, task.name, task.runAfter, slices.Concat(task.before, task.after))
+			}
 		}
+		require.Equal(t, "idempotency_key_reused", client.beginTask(422, "job", "due", tenant.valueFor("due")).field(t, "code"))
+		if d.hasBank() {
+			client.requirePaymentIsStored(tenant.valueFor("payment"))
+		}
+		releaseWaitingTasks(node, client, tenant)
+		node.AwaitEventsDelivered()
 	}
 	node.AwaitOutputMatch(`a job starts again.*task\.queued`) // only the release's claim shows that the job was running
-	require.Equal(t, "idempotency_key_reused", client.beginTask(422, "timer", "due", "another tenant").field(t, "code"))
-	require.Equal(t, "idempotency_key_reused", client.beginTask(422, "job", "due", "due").field(t, "code"))
-
-	node.RunCommand("events", "due", "task.due", "distant", "--now")
-	node.RunCommand("flows", "resume", "task.fulfil", "parked")
-	client.expect(200, "POST", "/tasks/awaiting?kind=signal", "") // without values, so that the steps can only have those of the run
-	client.expect(200, "POST", "/tasks/signalled?kind=run", "", "X-Tenant", "signalled")
-	client.expect(200, "POST", "/tasks/done?kind=run", "", "X-Tenant", "done") // its key is still taken
+	if !d.hasTenants {
+		require.Equal(t, "idempotency_key_reused", client.beginTask(422, "timer", "due", "another tenant").field(t, "code"))
+	}
 
 	for range 2 { // the second round finds an effect that a late delivery has doubled
-		for _, task := range unfinishedTasks {
-			client.awaitTask(task.name, task.runAfter, slices.Concat(task.before, task.after))
+		for _, tenant := range d.tenants() {
+			for _, task := range d.tasks() {
+				client.awaitTask(tenant, task.name, task.runAfter, slices.Concat(task.before, task.after))
+			}
 		}
 		node.AwaitEventsDelivered()
 	}
@@ -130,14 +233,31 @@ func (k *workRecord) requireWorkFinishes(t *testing.T, dir string, args ...strin
 	return client
 }
 
-// checkWorkshop runs the command check of the current program.
-func checkWorkshop(t *testing.T, env []string, dir string, args []string) (report modules.ReleaseReport) {
+// releaseWaitingTasks does what a tenant's tasks with needsAction wait for.
+func releaseWaitingTasks(node *process, client *apiClient, tenant workshopTenant) {
+	node.RunCommand(tenant.command("events", "due", "task.due", "distant", "--now")...)
+	node.RunCommand(tenant.command("flows", "resume", "task.fulfil", "parked")...)
+	// Without the declaration, this request has no values, so that the steps can only have those of the run.
+	client.expect(200, "POST", "/tasks/awaiting?kind=signal", "", "X-Tenant", string(tenant))
+	client.expect(200, "POST", "/tasks/signalled?kind=run", "", "X-Tenant", tenant.valueFor("signalled"))
+	client.expect(200, "POST", "/tasks/done?kind=run", "", "X-Tenant", tenant.valueFor("done")) // its key is still taken
+}
+
+// checkWorkshop runs the command check, and returns the changes that it has found.
+func checkWorkshop(t *testing.T, program nodetest.Program, dir string, args []string) (report modules.ReleaseReport) {
 	t.Helper()
 	var log lockedBuffer
-	command := nodetest.Program{Path: "holon-workshop", Env: env}.Command(append([]string{"check", "-o", "json", "--config", "none", "--data-dir", dir}, args...)...)
+	command := program.Command(append([]string{"check", "-o", "json", "--config", "none", "--data-dir", dir}, args...)...)
 	command.Stderr = &log
 	out, err := command.Output() // it fails if it finds an unsafe change
 	require.NoError(t, json.Unmarshal(out, &report), "%v: %s", err, &log)
+	all := report.Findings
+	report.Findings = nil
+	for _, f := range all {
+		if f.Level != "unchecked" { // the program has no modules.NeedsValues
+			report.Findings = append(report.Findings, f)
+		}
+	}
 	return report
 }
 
@@ -147,117 +267,34 @@ func (p *apiClient) beginTask(code int, kind, name, tenant string) apiResponse {
 	return p.expect(code, "POST", "/tasks/"+name+"?kind="+kind, "", "Idempotency-Key", name, "X-Tenant", tenant)
 }
 
-// awaitTask waits until a task's run has a status, and the task has exactly these effects, each with the task's context values.
-func (p *apiClient) awaitTask(name string, run steps.Status, effects []string) {
+// payAs sends a payment of a signed-in user. All payments have the same idempotency key.
+func (p *apiClient) payAs(code int, user, tenant string, cents int) apiResponse {
 	p.t.Helper()
+	return p.expect(code, "POST", "/payments", fmt.Sprintf(`{"cents":%d}`, cents), "Idempotency-Key", "payment", "X-User", user, "X-Tenant", tenant)
+}
+
+// requirePaymentIsStored requires that the release's reply to ada goes to her repeat, and to no other request.
+func (p *apiClient) requirePaymentIsStored(tenant string) {
+	p.t.Helper()
+	require.JSONEq(p.t, `"old receipt of `+tenant+`"`, string(p.payAs(200, "ada", tenant, 700).body))
+	require.Equal(p.t, "idempotency_key_reused", p.payAs(422, "ada", tenant, 701).field(p.t, "code"))
+	require.JSONEq(p.t, `"new receipt of `+tenant+`"`, string(p.payAs(200, "bob", tenant, 700).body))
+}
+
+// awaitTask waits until a task's run has a status, and the task has exactly these effects, each with the task's context values.
+func (p *apiClient) awaitTask(tenant workshopTenant, name string, run steps.Status, effects []string) {
+	p.t.Helper()
+	value := tenant.valueFor(name)
 	want := workshop.Progress{Run: run, Effects: []string{}}
 	for _, text := range effects {
-		want.Effects = append(want.Effects, fmt.Sprintf("%s for %s in %s", text, name, workshop.Locale))
+		want.Effects = append(want.Effects, fmt.Sprintf("%s for %s in %s", strings.ReplaceAll(text, "TENANT", value), value, workshop.Locale))
 	}
 	for began := time.Now(); ; <-time.After(20 * time.Millisecond) {
 		var got workshop.Progress
-		require.NoError(p.t, json.Unmarshal(p.expect(200, "GET", "/tasks/"+name, "").body, &got))
+		require.NoError(p.t, json.Unmarshal(p.expect(200, "GET", "/tasks/"+name, "", "X-Tenant", value).body, &got))
 		if got.Run == run && len(got.Effects) >= len(effects) || time.Since(began) > time.Minute {
 			require.Equal(p.t, want, got, name)
 			return
 		}
 	}
-}
-
-var jsonTime = regexp.MustCompile(`\d{4}-\d\d-\d\dT[\d:.]+Z`)
-
-// shiftTimes makes the data look as if its node had been killed two hours ago, whatever today's date is. The claims and the pauses have
-// then ended, and the stored replies have not expired.
-//
-// It runs before the current program migrates the data, so it uses the tables of release 0.5 even when today's differ.
-func (k *workRecord) shiftTimes(t *testing.T, driver, database string) {
-	t.Helper()
-	db, err := sql.Open(driver, database)
-	require.NoError(t, err)
-	defer db.Close()
-	qualify := func(statement string) string {
-		if driver == "sqlite" {
-			return strings.ReplaceAll(statement, "task.", "")
-		}
-		return statement
-	}
-	execute := func(statement string, args ...any) {
-		_, err := db.ExecContext(t.Context(), qualify(statement), args...)
-		require.NoError(t, err, statement)
-	}
-	shift := time.Since(k.KilledAt) - 2*workshop.Pause
-	for _, statement := range []string{
-		`UPDATE task.stored_replies SET created_at = created_at + $1`,
-		`UPDATE task.timers SET due = due + $1`,
-		`UPDATE task.deliveries SET due = due + $1 WHERE due > 0`,
-		`UPDATE task.holon_flow_runs SET since = since + $1`,
-		`UPDATE task.holon_flow_runs SET expires = expires + $1 WHERE expires > 0`,
-	} {
-		execute(statement, shift.Microseconds())
-	}
-	for _, task := range unfinishedTasks {
-		if task.kind != "run" {
-			continue
-		}
-		var data string
-		require.NoError(t, db.QueryRowContext(t.Context(), qualify(`SELECT data FROM task.holon_flow_runs WHERE key = $1`), task.name).Scan(&data))
-		execute(`UPDATE task.holon_flow_runs SET data = $1 WHERE key = $2`, jsonTime.ReplaceAllStringFunc(data, func(text string) string {
-			at, err := time.Parse(time.RFC3339Nano, text)
-			require.NoError(t, err)
-			return at.Add(shift).Format(time.RFC3339Nano)
-		}), task.name)
-	}
-	if driver == "sqlite" {
-		execute(`UPDATE holon_claims SET until = unixepoch('now', '-2 hours')`)
-		return
-	}
-	for _, table := range []string{"task.holon_claims", "task.holon_nodes", "task.relays", "legacy.holon_nodes", "legacy.relays"} {
-		execute(`UPDATE ` + table + ` SET until = now() - interval '2 hours'`)
-	}
-	// holon parks the runs of a schema that comes from a dump. Here the dump stands for a database that has stayed in place.
-	execute(`UPDATE task.holon_flow_origin SET row_id = (SELECT tableoid::text || '/' || xmin::text FROM task.holon_flows_version ORDER BY id LIMIT 1)`)
-}
-
-// TestKeepReleaseWork writes the fixtures of a release for TestKeptReleasesFinishTheirWork, with a binary built from that release's commit.
-// It runs only on demand, together with TestKeepRelease.
-func TestKeepReleaseWork(t *testing.T) {
-	if *keepReleaseFlag == "" {
-		t.Skip("on demand: -keep-release RELEASE")
-	}
-	old := buildTestProgram(t, *keepReleaseFlag, "workshop", "Main(%q)")
-	folder := filepath.Join(releaseFolder(*keepReleaseFlag), "work")
-	require.NoError(t, os.MkdirAll(folder, 0o755))
-
-	dir := t.TempDir()
-	writeRecord(t, filepath.Join(folder, "answers.json"), leaveWorkUnfinished(t, old, dir))
-	writeArchive(t, dir, filepath.Join(folder, "files.tar.gz"))
-
-	database := postgrestest.Database(t)
-	runBinary(t, old, "db", "init", database)
-	writeRecord(t, filepath.Join(folder, "database.json"), leaveWorkUnfinished(t, old, t.TempDir(), "--database", database))
-	runBinary(t, old, "stage", database)
-	writeDump(t, database, filepath.Join(folder, "database.sql"))
-}
-
-// leaveWorkUnfinished begins all tasks on a node of a release, and kills the node when none can go on.
-func leaveWorkUnfinished(t *testing.T, old, dir string, args ...string) workRecord {
-	t.Helper()
-	node := startProgram(t, nodetest.Program{Path: old, Env: []string{workshop.StallVariable + "=1", "HOLON_DELIVERY_TIMEOUT=5m"}}, dir, args...)
-	client, replies := &apiClient{t: t, url: node.URL}, make(map[string]json.RawMessage)
-	for _, task := range unfinishedTasks {
-		replies[task.name] = client.beginTask(200, task.kind, task.name, task.name).body
-		client.awaitTask(task.name, task.runBefore, task.before)
-	}
-	// A finished delivery that the relay has not saved would run again once its receipt has expired.
-	require.Eventually(t, func() bool {
-		var backlog struct{ Items []struct{ Open int } }
-		node.GetAdminJSON("/events/backlog", &backlog)
-		open := 0
-		for _, subscriber := range backlog.Items {
-			open += subscriber.Open
-		}
-		return open == 6 // two runs hang, and the tasks claimed and postponed have two events each
-	}, time.Minute, 20*time.Millisecond)
-	node.Kill()
-	return workRecord{KilledAt: time.Now().UTC(), Replies: replies}
 }

@@ -20,10 +20,12 @@ import (
 )
 
 // latestRelease is the release from which the tests upgrade. The long proofs also upgrade from the others.
-const latestRelease = "0.5"
+const latestRelease = "0.6"
 
 // releaseCommits has the commit of each release.
-var releaseCommits = map[string]string{"0.1": "47fb551", "0.2": "86a1bbc", "0.3": "59d527e", "0.4": "fee654d", "0.5": "4b84bff"}
+var releaseCommits = map[string]string{
+	"0.1": "47fb551", "0.2": "86a1bbc", "0.3": "59d527e", "0.4": "fee654d", "0.5": "4b84bff", "0.6": "fc1b2907",
+}
 
 // builtReleases has a func() (string, error) for each release, which builds it once.
 var builtReleases sync.Map

@@ -1,5 +1,5 @@
 // Package jobprogram has programs whose jobs call a provider, and end as its response says. The tests of releases compile it with earlier
-// releases too, so it may use only what 0.5 exports.
+// releases too, so it may use only what the latest release exports.
 //
 // POST /tasks/mail and /tasks/bill publish an event for each word in the body. With the query ?later, they set timers.
 package jobprogram

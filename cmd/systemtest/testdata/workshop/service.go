@@ -19,6 +19,9 @@ import (
 // Pause is the length of the sleeps, deadlines and timers, and of the pauses before retries.
 const Pause = time.Hour
 
+// Parcels is how many steps a long run takes before it waits. holon moves the steps of such a run into pages.
+const Parcels = 20
+
 var (
 	fulfil     = steps.Flow[Task]{Name: "task.fulfil", Key: taskName}
 	errStalled = errors.New("left for a later release")
@@ -29,11 +32,12 @@ type service struct {
 	outbox  *events.Outbox
 	replies *idempotency.Store
 	runs    *steps.Store
+	bank    Bank
 	stalls  bool
 }
 
-func newService(db *sql.DB, outbox *events.Outbox, replies *idempotency.Store, runs *steps.Store) *service {
-	return &service{db, outbox, replies, runs, os.Getenv(StallVariable) != ""}
+func newService(db *sql.DB, outbox *events.Outbox, replies *idempotency.Store, runs *steps.Store, bank Bank) *service {
+	return &service{db, outbox, replies, runs, bank, os.Getenv(StallVariable) != ""}
 }
 
 // Begin starts the work, and returns a random text, which only a stored reply can repeat.
@@ -58,8 +62,13 @@ func (s *service) startWork(ctx context.Context, kind, name string) error {
 		return s.outbox.PublishAt(ctx, due, isDue.Fact(Task{name, "fire"}))
 	}
 	flow := fulfil
-	if name == "overdue" {
+	switch name {
+	case "overdue", "long-overdue":
 		flow.Deadline = Pause
+	case "long": // the signal waits in a page while the run sleeps
+		if err := s.outbox.Publish(ctx, wasApproved.Fact(Task{name, "approved"})); err != nil {
+			return err
+		}
 	}
 	_, err := flow.Start(ctx, s.runs, Task{Name: name})
 	return err
@@ -70,7 +79,7 @@ func (s *service) Get(ctx context.Context, name string) (Progress, error) {
 	if err != nil && status.CodeOf(err) != status.NotFound {
 		return Progress{}, err
 	}
-	rows, err := s.db.QueryContext(ctx, `SELECT effect FROM effects WHERE task = $1 ORDER BY number`, name)
+	rows, err := s.db.QueryContext(ctx, `SELECT effect FROM effects WHERE tenant = $1 AND task = $2 ORDER BY number`, ownerOfRows(ctx), name)
 	if err != nil {
 		return Progress{}, err
 	}
@@ -86,6 +95,15 @@ func (s *service) Get(ctx context.Context, name string) (Progress, error) {
 	return p, rows.Err()
 }
 
+// ownerOfRows returns the value of the column tenant, which is empty unless the program declares its tenants.
+func ownerOfRows(ctx context.Context) string {
+	if !hasTenants() {
+		return ""
+	}
+	name, _ := tenant.Of(ctx) // without a tenant, holon refuses the statement
+	return name
+}
+
 // record stores an effect with its context values. Work that runs twice leaves two rows.
 func (s *service) record(ctx context.Context, t Task) error {
 	tenantName, errTenant := tenant.Of(ctx)
@@ -93,8 +111,9 @@ func (s *service) record(ctx context.Context, t Task) error {
 	if err := errors.Join(errTenant, errLocale); err != nil {
 		return err
 	}
-	_, err := s.db.ExecContext(ctx, `INSERT INTO effects VALUES ($1, (SELECT count(*) FROM effects WHERE task = $1), $2)`,
-		t.Name, fmt.Sprintf("%s for %s in %s", t.Text, tenantName, localeName))
+	_, err := s.db.ExecContext(ctx, `INSERT INTO effects (tenant, task, number, effect)
+		VALUES ($1, $2, (SELECT count(*) FROM effects WHERE tenant = $1 AND task = $2), $3)`,
+		ownerOfRows(ctx), t.Name, fmt.Sprintf("%s for %s in %s", t.Text, tenantName, localeName))
 	return err
 }
 
@@ -128,6 +147,24 @@ func (s *service) hangingStep(name, text string) steps.Func {
 	}
 }
 
+// payingStep returns work that calls the bank, and then fails if the program stalls. A later release gets a new receipt unless the bank
+// recognizes the repeat.
+func (s *service) payingStep(name string) steps.Func {
+	return func(ctx context.Context, once contract.Once) error {
+		receipt, err := s.bank.Pay(ctx, Payment{Cents: 1250, Once: once})
+		if err != nil {
+			return err
+		}
+		if err := s.record(ctx, Task{name, receipt}); err != nil {
+			return err
+		}
+		if s.stalls {
+			return events.RetryAfter(errStalled, Pause)
+		}
+		return nil
+	}
+}
+
 func (s *service) runJob(ctx context.Context, t Task) error {
 	work := s.step(t.Name, t.Text)
 	switch t {
@@ -135,6 +172,8 @@ func (s *service) runJob(ctx context.Context, t Task) error {
 		work = s.hangingStep(t.Name, t.Text)
 	case Task{"postponed", "first"}:
 		work = s.failingStep(t.Name, t.Text, events.RetryAfter(errStalled, Pause))
+	case Task{"paying-job", "first"}:
+		work = s.payingStep(t.Name)
 	}
 	return work(ctx, contract.Once{Key: t.Name}.For(t.Text))
 }
@@ -154,6 +193,10 @@ func (s *service) fulfil(r *steps.Run, t Task) error {
 		var signal Task
 		signal, err = steps.Await(r, wasApproved, 0)
 		item = signal.Text + " " + item
+	case "long", "long-overdue":
+		item, err = s.packAndAwait(r, t.Name)
+	case "paying-step":
+		err = r.Do("charge", s.payingStep(t.Name), nil)
 	case "mid-step":
 		err = r.Do("charge", s.hangingStep(t.Name, "charge"), s.step(t.Name, "refund"))
 	case "retrying":
@@ -167,4 +210,25 @@ func (s *service) fulfil(r *steps.Run, t Task) error {
 		return err
 	}
 	return r.Do("ship", s.step(t.Name, "ship "+item), nil)
+}
+
+// packAndAwait packs the parcels, sleeps, and takes a signal. It returns the signal's text and the sum of the steps' results.
+func (s *service) packAndAwait(r *steps.Run, name string) (item string, err error) {
+	pack := func(ctx context.Context, _ contract.Once, parcel int) (grams int, err error) {
+		return 100 * parcel, s.record(ctx, Task{name, fmt.Sprint("pack ", parcel)})
+	}
+	unpack := func(ctx context.Context, _ contract.Once, parcel int) error {
+		return s.record(ctx, Task{name, fmt.Sprint("unpack ", parcel)})
+	}
+	total := 0
+	for parcel := range Parcels {
+		grams, err := steps.Call(r, fmt.Sprint("pack ", parcel), pack, parcel, steps.Undo(unpack))
+		if err != nil {
+			return "", err
+		}
+		total += grams
+	}
+	r.Sleep(Pause)
+	signal, err := steps.Await(r, wasApproved, 0)
+	return fmt.Sprintf("%s %d g", signal.Text, total), err
 }

@@ -1,5 +1,5 @@
-// Package workshop is a program that one release leaves with unfinished work, for a later release to finish. The tests of releases compile
-// it with earlier releases too, so it may use only what 0.5 exports. The recorded data depends on its declarations and steps: only add to them.
+// Package workshop is a program that one release leaves with unfinished work, for a later release to finish. To record a release's
+// data, the tests compile it with that release too. The recorded data depends on its declarations and steps: only add to them.
 package workshop
 
 import (
@@ -28,6 +28,8 @@ const (
 	StallVariable = "WORKSHOP_STALL"
 	// NoTimerHandlerVariable removes the handler of the timers.
 	NoTimerHandlerVariable = "WORKSHOP_NO_TIMER_HANDLER"
+	// TenantsVariable declares the context value "tenant" with modules.Tenant.
+	TenantsVariable = "WORKSHOP_TENANTS"
 )
 
 var (
@@ -95,13 +97,28 @@ func methods(s *service) []rpc.Handler {
 	return []rpc.Handler{rpc.Handle(begin, s.Begin), rpc.Handle(get, s.Get)}
 }
 
-var migrations = fstest.MapFS{"00001_effects.sql": {Data: []byte(`-- +goose Up
-CREATE TABLE effects (task text NOT NULL, number bigint NOT NULL, effect text NOT NULL);`)}}
+func hasTenants() bool { return os.Getenv(TenantsVariable) != "" }
 
-// Main runs the program. Besides holon's commands, it has "stage DATABASE".
+func migrations() fstest.MapFS {
+	files := fstest.MapFS{
+		"00001_effects.sql": {Data: []byte(`-- +goose Up
+CREATE TABLE effects (task text NOT NULL, number bigint NOT NULL, effect text NOT NULL);`)},
+		"00002_tenant.sql": {Data: []byte(`-- +goose Up
+ALTER TABLE effects ADD COLUMN tenant text NOT NULL DEFAULT '';`)},
+	}
+	if hasTenants() {
+		files["00003_policy.sql"] = &fstest.MapFile{Data: []byte(`-- +holon portable
+-- +goose Up
+ALTER TABLE effects ENABLE ROW LEVEL SECURITY;
+CREATE POLICY own_rows ON effects USING (tenant = current_setting('app.tenant'));`)}
+	}
+	return files
+}
+
+// Main runs the program. Besides holon's commands, it has "stage DATABASE TENANT".
 func Main(version string) int {
-	if len(os.Args) == 3 && os.Args[1] == "stage" {
-		if err := stageEvents(context.Background(), os.Args[2]); err != nil {
+	if len(os.Args) == 4 && os.Args[1] == "stage" {
+		if err := stageEvents(context.Background(), os.Args[2], os.Args[3]); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			return 1
 		}
@@ -109,15 +126,24 @@ func Main(version string) int {
 	}
 	task := modules.New(
 		contract.Contract{Module: "task", Major: 1, Methods: []contract.Described{begin, get}, Topics: []contract.AnyTopic{wasQueued, wasApproved, isDue}},
-		newService, modules.Serve(newClient, methods), modules.Database(migrations), modules.Routes(addRoutes),
-		modules.RouteMiddleware(func() []func(http.Handler) http.Handler { return []func(http.Handler) http.Handler{setValues} }),
+		newService, modules.Serve(newClient, methods), modules.Database(migrations()),
+		modules.Routes(addRoutes), modules.RouteMiddleware(routeMiddleware),
 		modules.Flow(fulfil, (*service).fulfil, modules.Signal(wasApproved, taskName)),
 		modules.Job(wasQueued, (*service).runJob), modules.On(wasImported, (*service).record))
 	if os.Getenv(NoTimerHandlerVariable) == "" {
 		task = task.With(modules.On(isDue, (*service).record))
 	}
+	if hasTenants() {
+		task = task.With(modules.Tenant(tenant))
+	}
+	gateway := gatewayfx.With(gatewayfx.Options{Identify: identify})
 	legacy := modules.New(contract.Contract{Module: "legacy", Major: 1, Topics: []contract.AnyTopic{wasImported}}, modules.Database(nil))
-	return cmd.Program{Name: "holon", Version: version, Modules: []modules.Module{gatewayfx.Module(), legacy, task}}.Main()
+	return cmd.Program{Name: "holon", Version: version, Modules: []modules.Module{gateway, bankModule(), legacy, task}}.Main()
+}
+
+// identify signs in the user that the header X-User names.
+func identify(r *http.Request) (contract.Principal, error) {
+	return contract.Principal{Subject: r.Header.Get("X-User")}, nil
 }
 
 func addRoutes(a *web.API, s Service) {
@@ -129,11 +155,17 @@ func addRoutes(a *web.API, s Service) {
 		Name string `path:"name"`
 	}
 	web.Add(a, web.Route{Method: http.MethodPost, Path: "/tasks/{name}", ID: "begin-task", Access: web.Public, Keyed: true},
-		web.FromParams(func(ctx context.Context, p beginParams) (string, error) {
-			return s.Begin(ctx, Request{Kind: p.Kind, Name: p.Name, Once: web.OnceOf(ctx)})
-		}))
+		func(ctx context.Context, p *beginParams) (*web.JSON[string], error) {
+			return web.Reply(s.Begin(ctx, Request{Kind: p.Kind, Name: p.Name, Once: web.OnceOf(ctx)}))
+		})
 	web.Add(a, web.Route{Method: http.MethodGet, Path: "/tasks/{name}", ID: "get-task", Access: web.Public},
-		web.FromParams(func(ctx context.Context, p getParams) (Progress, error) { return s.Get(ctx, p.Name) }))
+		func(ctx context.Context, p *getParams) (*web.JSON[Progress], error) {
+			return web.Reply(s.Get(ctx, p.Name))
+		})
+}
+
+func routeMiddleware() []func(http.Handler) http.Handler {
+	return []func(http.Handler) http.Handler{setValues}
 }
 
 // setValues gives context values to a request with the header X-Tenant.
@@ -159,9 +191,9 @@ func withValues(ctx context.Context, tenantName string) (context.Context, error)
 	return locale.With(ctx, Locale)
 }
 
-// stageEvents publishes two events for the task and tenant "staged", as an application does that has its own pool and no node.
-func stageEvents(ctx context.Context, database string) error {
-	ctx, err := withValues(ctx, "staged")
+// stageEvents publishes two events for the task "staged", as an application does that has its own pool and no node.
+func stageEvents(ctx context.Context, database, tenantName string) error {
+	ctx, err := withValues(ctx, tenantName)
 	if err != nil {
 		return err
 	}
