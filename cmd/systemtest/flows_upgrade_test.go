@@ -14,23 +14,38 @@ import (
 	"holon/modules/storage/steps"
 )
 
-// TestRollingUpgradeWithFlows takes a cluster from release 0.5 to the current program, back, and forward again, node by node. Each mix of
-// releases must finish the runs that the mix before has left. Only a run with pages waits until 0.5 is gone.
+// TestRollingUpgradeWithFlows takes a cluster from the latest release to the current program, back, and forward again, node by node. Each
+// mix of releases must finish the runs that the mix before has left, with and without pages.
 func TestRollingUpgradeWithFlows(t *testing.T) {
 	testenv.Slow(t)
+	old := buildTestProgram(t, latestRelease, "flowprogram", "Program(%q).Main()")
+	current := currentFlowProgram(t)
+	t.Parallel()
+	twoAtATime(t, flowEngines, func(t *testing.T, engine string) {
+		r := startFlowRoll(t, engine, old)
+		r.startLastingRun()
+		require.NotZero(t, r.countPages("lasting"))
+		for _, release := range []string{current, old, current} {
+			r.rollTo(release, "", manySteps)
+		}
+		r.awaitEnd("lasting", r.lastingEffects)
+		for _, node := range r.started {
+			node.RequireOutputLacks("is parked")
+		}
+		require.Empty(t, r.provider.callsOf(""), "a step has run without its input")
+		r.node.AwaitEventsDelivered()
+	})
+}
+
+// TestRollingUpgradeWithFlowsOf05 is like TestRollingUpgradeWithFlows, for release 0.5. A run with pages waits until 0.5 is gone.
+func TestRollingUpgradeWithFlowsOf05(t *testing.T) {
+	testenv.Deep(t)
 	old := flowProgramWithoutPages(t)
 	current := currentFlowProgram(t)
 	t.Parallel()
 	twoAtATime(t, flowEngines, func(t *testing.T, engine string) {
-		r := &flowRoll{nodes: make([]*process, 1)}
-		if engine == "PostgreSQL" {
-			testenv.Deep(t)
-			r.nodes = make([]*process, 2)
-		}
-		r.scriptSystem = newScriptSystem(t, engine, old)
-		for i := range r.nodes {
-			r.startReplica(i, old)
-		}
+		r := startFlowRoll(t, engine, old)
+		r.isFrom05 = true
 		r.startLastingRun()
 
 		r.rollTo(current, "", manySteps)
@@ -95,6 +110,22 @@ type flowRoll struct {
 	round          int
 	// lastingEffects are those of the run "lasting" so far.
 	lastingEffects string
+	// isFrom05 is true if the earlier release knows no pages.
+	isFrom05 bool
+}
+
+// startFlowRoll starts one node of a release on SQLite, or two on PostgreSQL.
+func startFlowRoll(t *testing.T, engine, release string) *flowRoll {
+	r := &flowRoll{nodes: make([]*process, 1)}
+	if engine == "PostgreSQL" {
+		testenv.Deep(t)
+		r.nodes = make([]*process, 2)
+	}
+	r.scriptSystem = newScriptSystem(t, engine, release)
+	for i := range r.nodes {
+		r.startReplica(i, release)
+	}
+	return r
 }
 
 // interruptedRun is a run that a restart finds at or after the call lastCall. It gets one signal before the restart, and one after.
@@ -142,7 +173,7 @@ func (r *flowRoll) rollTo(release string, prefixes ...string) {
 			runs = append(runs, r.interruptedRuns(prefix)...)
 		}
 		r.startRuns(runs)
-		if i > 0 { // the releases are mixed
+		if r.isFrom05 && i > 0 { // the releases are mixed
 			require.Zero(r.t, r.countPages(fmt.Sprint("round", r.round, "-%")), "a run has got pages beside a replica of 0.5")
 		}
 		if r.database == "" { // a stop would wait for the hanging steps
@@ -193,7 +224,9 @@ func (r *flowRoll) advanceLastingRun() {
 	r.awaitCalls("lasting", step, 1)
 	r.await(func() bool { return r.state("lasting").Status != steps.Running }, "the step %s is not recorded", step)
 	r.lastingEffects += " " + step
-	require.Zero(r.t, r.countPages("lasting"), "a run of 0.5 must stay in its row")
+	if r.isFrom05 {
+		require.Zero(r.t, r.countPages("lasting"), "a run of 0.5 must stay in its row")
+	}
 }
 
 func (r *flowRoll) startPagedRuns() {
