@@ -58,7 +58,8 @@ type HTTP struct {
 	Health string
 	// Access says who may send requests to the handler: web.SignedIn, the default, or web.Public. With SignedIn, X-Holon-Subject and
 	// other headers identify the user, and an API key needs a scope such as module:NAME. A public handler gets them only from
-	// gatewayfx.Options.Identify.
+	// gatewayfx.Options.Identify. A browser's CORS preflight request has no user, so only a public handler gets it: see the setting
+	// gateway.cors.
 	//
 	// ForwardToken passes the client's Authorization header on to the handler, after the gateway has checked it. A public handler
 	// always gets that header.

@@ -16,6 +16,7 @@ import (
 	"holon/modules/internal/wiring"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/web"
 )
 
 // Node describes the process in which a module runs. Any constructor of a module can take it. Modules use these fields:
@@ -140,6 +141,7 @@ func forKernel(all []Module) (out []kernel.Module) {
 		if m.HTTP != nil {
 			k.HealthPath = m.HTTP.Health
 			k.MaxRequests = m.HTTP.maxRequests()
+			k.NeedsSignIn = m.HTTP.Access != web.Public
 			if m.routeMiddleware != nil && slices.Contains(wiring.InspectOptions(m.Offer).Provides, wiring.KeyOf[http.Handler]()) { // a stand-in has none
 				k.Offer = wiring.List(m.Offer, m.routeMiddleware)
 			}

@@ -62,7 +62,9 @@ type moduleHandler struct {
 	module     string
 	http       http.Handler
 	healthPath string
-	log        *slog.Logger
+	// needsSignIn is true if the handler is not public. It does not change once the handler serves.
+	needsSignIn bool
+	log         *slog.Logger
 	// fullWarning limits how often the adapter logs that the handler runs maxRequests requests.
 	fullWarning rate.Sometimes
 	// lifetime is the parent context of this handler's requests, and streamLifetime is the parent context of its streaming requests.

@@ -16,6 +16,7 @@ import (
 	"holon/transport/contract"
 	"holon/transport/trust"
 	"holon/transport/wake"
+	"holon/transport/web"
 )
 
 const (
@@ -184,6 +185,10 @@ func (p *Port) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer p.adapter.endRequest(h, streaming)
+	if !h.admits(r) {
+		web.WriteProblem(w, r, errNotAdmitted)
+		return
+	}
 	if r.Header.Get("Expect") != "" {
 		// The gateway has sent "Expect: 100-continue". If the handler responds without reading the body, net/http closes the
 		// connection with data unread, which can destroy the response. Mark the connection so that closing it is delayed.
@@ -193,7 +198,7 @@ func (p *Port) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	r = r.WithContext(ctx)
 	r.Body = body
 	r.RemoteAddr, r.Host = remoteAddr, r.Header.Get(headerHost)
-	for _, name := range []string{headerModule, headerInstance, headerRemoteAddr, headerHost, "Expect"} {
+	for _, name := range []string{headerModule, headerInstance, headerRemoteAddr, headerHost, headerAdmitted, "Expect"} {
 		r.Header.Del(name)
 	}
 	if r.Header.Get("Upgrade") == "" {

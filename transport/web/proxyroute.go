@@ -50,7 +50,7 @@ type ProxyRoute struct {
 	Module bool
 	// Owner is the name of the module that the route leads to, if Module is set.
 	Owner string
-	// CORS is the route's policy. It is nil if the upstream handles CORS itself.
+	// CORS is the route's policy. If it is nil, Handler gets the preflight requests.
 	CORS *CORS
 	// Handler serves the requests. It sends errors with WriteProblem, and reports the caller with SetSubject.
 	Handler http.Handler

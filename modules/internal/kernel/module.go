@@ -33,6 +33,8 @@ type Module struct {
 	HealthPath string
 	// MaxRequests limits the requests that a plain handler runs at once. Zero means the adapter's default.
 	MaxRequests int
+	// NeedsSignIn is true if the module has a plain handler that is not public.
+	NeedsSignIn bool
 	// ProgramMiddleware is the middleware that the program has put around the module. SurfaceParts holds the routes beyond
 	// those of Surface, and the module's own middleware for all routes.
 	ProgramMiddleware Middleware

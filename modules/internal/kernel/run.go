@@ -81,6 +81,9 @@ func (run *moduleRun) registerHandlers() error {
 		if m.MaxRequests > 0 {
 			run.adapter.SetMaxRequests(handler.module, m.MaxRequests)
 		}
+		if m.NeedsSignIn {
+			run.adapter.RequireSignIn(handler.module)
+		}
 	}
 	return errors.Join(errs...)
 }

@@ -2,14 +2,12 @@ package proxy_test
 
 import (
 	"net/http"
-	"slices"
 	"strings"
 	"testing"
 
-	"holon/modules/gateway/internal/proxy"
+	"github.com/stretchr/testify/require"
+
 	"holon/modules/gateway/internal/routes"
-	"holon/transport/contract"
-	"holon/transport/status"
 )
 
 const page = "https://shop.example"
@@ -58,63 +56,16 @@ func TestPreflightMatchesRequestedMethod(t *testing.T) {
 	}
 }
 
-// countingAdmission records the admitted principals.
-type countingAdmission struct {
-	admitAll
-	who  []contract.Principal
-	full bool
-}
-
-func (c *countingAdmission) AdmitProxied(_ http.Header, _ *http.Request, _ *routes.CompiledRoute, principal contract.Principal) error {
-	c.who = append(c.who, principal)
-	if c.full {
-		return status.New(status.Exhausted, "rate_limited", "too often")
-	}
-	return nil
-}
-
-// TestPreflightGoesToTheService uses a service that handles CORS itself. Only preflight requests pass without a token, and only CORS
-// headers come back.
-func TestPreflightGoesToTheService(t *testing.T) {
+// TestOnlyAPublicServiceAnswersItsPreflights uses a service that handles CORS itself.
+func TestOnlyAPublicServiceAnswersItsPreflights(t *testing.T) {
 	t.Parallel()
-	u := newUpstream(t, func(w http.ResponseWriter, _ *http.Request) { // ignores the method
-		w.Header().Set("Access-Control-Allow-Origin", page)
-		w.Header().Set("Set-Cookie", "secret=1")
-		w.Header().Set("X-Secret", "1")
-		_, _ = w.Write([]byte("secret"))
-	})
-	guard := &countingAdmission{}
-	f := newFrontWith(t, func(p *proxy.Params) { p.Admission = guard }, with(to("shop", "/shop", u), func(r *routes.Route) {
-		r.Auth, r.Roles, r.ForwardToken, r.Upgrade, r.Streams = routes.AuthAny, []string{"admin"}, true, true, true
-	}))
-	a := f.preflight("/shop", "PUT", "Authorization", "Bearer ada", "Cookie", "a=b", "X-Holon-Subject", "u1")
-	if a.code != 200 || a.header.Get("Access-Control-Allow-Origin") != page || a.body != "" || a.header["Set-Cookie"] != nil || a.header["X-Secret"] != nil {
-		t.Errorf("%d %v %q", a.code, a.header, a.body)
-	}
-	got := u.last()
-	for _, name := range []string{"Authorization", "Cookie", "X-Holon-Subject"} {
-		if got.Header.Get(name) != "" {
-			t.Errorf("the service got %s", name)
-		}
-	}
-	if got.Method != http.MethodOptions || got.Header.Get("Access-Control-Request-Method") != "PUT" || !slices.EqualFunc(guard.who, []contract.Principal{{}}, samePrincipal) {
-		t.Errorf("%s %v, for %v", got.Method, got.Header, guard.who)
-	}
-	for what, a := range map[string]response{
-		"OPTIONS that asks nothing":     f.request("OPTIONS", "/shop", "", "Origin", page),
-		"a question without a page":     f.request("OPTIONS", "/shop", "", "Access-Control-Request-Method", "PUT"),
-		"a question that brings a body": f.request("OPTIONS", "/shop", "x", "Origin", page, "Access-Control-Request-Method", "PUT"),
-		"another method":                f.request("GET", "/shop", "", "Origin", page, "Access-Control-Request-Method", "PUT"),
-		"an upgrade":                    f.preflight("/shop", "GET", "Connection", "Upgrade", "Upgrade", "websocket"),
-	} {
-		if a.code != 401 {
-			t.Errorf("%s: %d", what, a.code)
-		}
-	}
-	guard.full = true
-	if a := f.preflight("/shop", "PUT"); a.code != 429 || u.count() != 1 {
-		t.Errorf("too many questions: %d, and the service got %d", a.code, u.count())
-	}
-}
+	u := newUpstream(t, func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Access-Control-Allow-Origin", page) })
+	f := newFront(t, to("open", "/open", u), with(to("closed", "/closed", u), func(r *routes.Route) { r.Auth = routes.AuthAny }))
 
-func samePrincipal(a, b contract.Principal) bool { return a.Subject == b.Subject && a.Key == b.Key }
+	refusal := f.preflight("/closed", "PUT")
+	require.Equal(t, http.StatusForbidden, refusal.code)
+	require.Contains(t, refusal.body, "the route's cors.origins in gateway.routes")
+	require.Empty(t, refusal.header.Get("Access-Control-Allow-Origin"))
+
+	require.Equal(t, page, f.preflight("/open", "PUT").header.Get("Access-Control-Allow-Origin"))
+}

@@ -95,7 +95,7 @@ func (f *forwarder) serve(w *statusWriter, r *http.Request, st *requestState, bo
 
 // isStream reports whether the response to r may last for hours.
 func isStream(c *routes.CompiledRoute, r *http.Request) bool {
-	return (c.Streams || c.Upgrade && r.Header.Get("Upgrade") != "") && !web.IsPreflight(r)
+	return c.Streams || c.Upgrade && r.Header.Get("Upgrade") != ""
 }
 
 // isSafeToRetry reports whether r is safe to retry after an instance may have processed it. The route's settings list the safe methods.

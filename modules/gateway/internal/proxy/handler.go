@@ -45,12 +45,9 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		web.WriteRefusal(w, r, http.StatusLoopDetected, "loop", "route "+h.route.Name+" has passed this request on before: its service sends it back here")
 		return
 	}
-	// Browsers send a CORS preflight request without a token. If the gateway has not responded to it already, it goes to the service
-	// anonymously, and the client receives only the CORS headers of the response.
-	preflight := h.route.Auth != routes.AuthNone && web.IsPreflight(r)
-	if preflight {
-		r.Header.Del("Authorization")
-		r.Header.Del("Cookie")
+	if h.route.Auth != routes.AuthNone && web.IsPreflight(r) { // package web has already responded if the route has a CORS policy
+		h.refusePreflight(w, r)
+		return
 	}
 	call := h.newCall(w, r)
 	if c := h.route; c.AsSent {
@@ -63,10 +60,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		web.WriteProblem(w, r, err)
 		return
 	}
-	if preflight {
-		w = preflightWriter{w}
-	}
-	principal, err := h.admit(w, r, preflight)
+	principal, err := h.admit(w, r)
 	if err == nil && h.route.ToHandler && h.route.Auth == routes.AuthNone {
 		principal, err = web.IdentifyForPublicHandler(r.Context(), h.route.Timeout) // after the rate limits, which must treat the route as public
 		web.SetSubject(w, principal.Subject)
@@ -87,6 +81,17 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// refusePreflight responds to a CORS preflight request for a route that needs a sign-in. Browsers send it without a token, so it must not
+// reach the upstream, which may ignore the method and do its work.
+func (h *handler) refusePreflight(w http.ResponseWriter, r *http.Request) {
+	setting := "the route's cors.origins in gateway.routes"
+	if h.route.Implicit {
+		setting = "gateway.cors.origins"
+	}
+	web.WriteProblem(w, r, status.New(status.PermissionDenied, "cross_origin", "route %s does not accept requests from pages of other origins", h.route.Name).
+		With(status.DetailHint, "the operator can list the page's origin in "+setting))
+}
+
 // newCall returns the call that r makes, or nil if r is an ordinary request. A module's known method is counted under its own name.
 func (h *handler) newCall(w http.ResponseWriter, r *http.Request) *grpcCall {
 	if h.route.GRPC && !web.IsPreflight(r) {
@@ -104,11 +109,8 @@ func (h *handler) newCall(w http.ResponseWriter, r *http.Request) *grpcCall {
 
 // admit authenticates and authorizes the request, and applies the rate limits. It does not apply the concurrency limit, which follows
 // just before the request is forwarded.
-func (h *handler) admit(w http.ResponseWriter, r *http.Request, preflight bool) (contract.Principal, error) {
+func (h *handler) admit(w http.ResponseWriter, r *http.Request) (contract.Principal, error) {
 	applyLimits := func(p contract.Principal) error { return h.admission.AdmitProxied(w.Header(), r, h.route, p) }
-	if preflight {
-		return contract.Principal{}, applyLimits(contract.Principal{})
-	}
 	if h.route.Auth != routes.AuthNone && web.MoveStreamToken(r) {
 		w.Header().Set("Cache-Control", "private") // without an Authorization header, a cache would share the response
 	}
@@ -207,7 +209,7 @@ func checkPermissions(c *routes.CompiledRoute, principal contract.Principal) err
 
 // reauthorize repeats the authorization periodically until stop is called, and calls cancel if the caller has lost access.
 func (a *authorizer) reauthorize(r *http.Request, cancel func(why error)) (stop func()) {
-	if a.route.Auth == routes.AuthNone || web.IsPreflight(r) {
+	if a.route.Auth == routes.AuthNone {
 		return func() {}
 	}
 	authorization := r.Header["Authorization"]
@@ -216,30 +218,6 @@ func (a *authorizer) reauthorize(r *http.Request, cancel func(why error)) (stop 
 		return err
 	}, func(err error) { cancel(&accessRevokedError{err}) })
 }
-
-// preflightWriter passes on only the status and the CORS headers of a response. Preflight requests are not authenticated, and an
-// upstream that ignores the method would otherwise reveal its data to anyone.
-type preflightWriter struct{ http.ResponseWriter }
-
-// WriteHeader removes all headers except those for CORS, the rate limits and the request ID.
-func (w preflightWriter) WriteHeader(code int) {
-	for name := range w.Header() {
-		switch name {
-		case "Vary", "Retry-After", "Ratelimit", "Ratelimit-Policy", web.RequestIDHeader:
-		default:
-			if !strings.HasPrefix(name, "Access-Control-") {
-				w.Header().Del(name)
-			}
-		}
-	}
-	w.ResponseWriter.WriteHeader(code)
-}
-
-// Write discards the body, which browsers do not read.
-func (w preflightWriter) Write(p []byte) (int, error) { return len(p), nil }
-
-// Unwrap lets http.ResponseController find the connection.
-func (w preflightWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 // moduleRouteForwarder serves a route that exposes a module's public routes under another path. Those routes do their own authentication.
 type moduleRouteForwarder struct {

@@ -217,7 +217,7 @@ func (rt *Router) newProxyRoute(c *routes.CompiledRoute, s *Service) *web.ProxyR
 	return p
 }
 
-// corsPolicy returns the route's CORS policy, or nil if the route leaves CORS to its upstream.
+// corsPolicy returns the route's CORS policy, or nil if the route has none.
 func corsPolicy(c *routes.CompiledRoute) *web.CORS {
 	policy := c.CORS.Web()
 	if policy != nil && len(policy.Methods) == 0 {

@@ -182,6 +182,7 @@ func (u *upstreamRequest) waitForInstance(ctx context.Context, changed <-chan st
 func (u *upstreamRequest) setPeerNodeHeaders(out *http.Request, e *balance.Entry) {
 	out.Header = out.Header.Clone()
 	adapter.SetTarget(out.Header, u.service.handlerModule.name, e.Instance().ID, u.remoteAddr, out.Host)
+	adapter.MarkAdmitted(out)
 	adapter.SendOriginal(out)
 	adapter.SignPrincipal(out.Header, u.service.handlerModule.peerAuth)
 	if u.body != nil && !u.body.buffered {
