@@ -512,9 +512,9 @@ user:
   # number of wrong passwords that one IP address may send to all accounts together before it has to wait; 0 means twenty times guesses
   # HOLON_USER_GUESSES_PER_IP
   #guesses_per_ip: 0
-  # let only admins, and modules with a Grant, create accounts
+  # let only admins, and modules with a Grant, create accounts; auto closes POST /users if the gateway has issuers, Identify or an Authenticator
   # HOLON_USER_SIGN_UP_CLOSED
-  #sign_up_closed: false
+  #sign_up_closed: auto
 
   mail:
     # older form of smtp.addr, for the mails of all modules; used only if smtp.addr is empty

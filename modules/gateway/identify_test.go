@@ -63,7 +63,7 @@ func TestIdentify(t *testing.T) {
 	private := modules.FromHTTP(modules.HTTP{Name: "private", Version: "1.0.0", Prefix: "/private/", Handler: func() http.HandlerFunc { return echoCredentials }})
 	all := []modules.Module{gatewayfx.With(gatewayfx.Options{Identify: identifyBySession}), userfx.Module().Allow(user.Get, "app"), app, private}
 	modulestest.Each(t, all, func(t *testing.T, n *modulestest.Node) {
-		id, token := n.SignUp(t, "ada@example.com")
+		id, token := n.SignUpAs(t, "ada@example.com")
 		type header = map[string]string
 		session := header{"Cookie": "sid=" + id}
 		for _, c := range []struct {

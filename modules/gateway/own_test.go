@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/fx"
 
+	"holon/configs"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
@@ -204,7 +205,7 @@ func TestOwnAPI(t *testing.T) {
 
 		n.Restart(t, "badges")
 		check(`200 "ada"`, "POST /badges", badge{}, auth, "Token badge-ada")
-	}, settings)
+	}, settings, modulestest.Settings("user", func(s *userfx.Settings) { s.SignUpClosed = configs.False }))
 }
 
 func TestOwnDocument(t *testing.T) {

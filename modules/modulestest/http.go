@@ -129,12 +129,12 @@ func HasNames(t *testing.T, object any, names ...string) {
 // Password is the password of every account that [Node.SignUp] and [Node.SignUpAs] create.
 const Password = "correct horse battery"
 
-const userRoutesHint = "SignUp and SignIn need the routes of the user module. With NoRoutes, use SignUpAs"
+const userRoutesHint = "SignUp and SignIn need the routes of the user module. With NoRoutes or a closed sign-up, use SignUpAs"
 
 // SignUp creates an account through the public API and signs in. It returns the user's ID and an access token. It computes two
 // password hashes, which is slow, so reuse the token where you can.
 //
-// The node must run the user module with its routes. In a program without those routes, use [Node.SignUpAs].
+// The node must run the user module with its routes. In a program without those routes, or with a closed sign-up, use [Node.SignUpAs].
 func (n *Node) SignUp(t *testing.T, email string) (id, token string) {
 	t.Helper()
 	id = n.postToUserModule(t, "/users", map[string]string{"name": "Ada", "email": email, "password": Password}, "id")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/configs"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
@@ -84,5 +85,5 @@ func TestSignUpAsNeedsNoRoutesAndNoOpenSignUp(t *testing.T) {
 			require.Equal(t, id, got["subject"])
 			require.ElementsMatch(t, roles, got["roles"])
 		}
-	}, modulestest.Settings("user", func(s *userfx.Settings) { s.SignUpClosed = true }))
+	}, modulestest.Settings("user", func(s *userfx.Settings) { s.SignUpClosed = configs.True }))
 }

@@ -56,7 +56,7 @@ type Service interface {
 	// Errors:
 	//   - Invalid, which names the field, and StorageFull.
 	//   - Conflict "email_taken" if an account has the address in any spelling.
-	//   - PermissionDenied "sign_up_closed" with the setting user.sign_up_closed, unless the caller is an admin or has a Grant.
+	//   - PermissionDenied "sign_up_closed" if the sign-up is closed, unless the caller is an admin or has a Grant.
 	//   - Exhausted "too_many_mails" if user.mail.verify is "require" and a rate limit prevents the verification mail.
 	Register(ctx context.Context, r RegisterRequest) (User, error)
 
@@ -131,6 +131,9 @@ type RegisterRequest struct {
 	Password string `json:"password"`
 	// Client is the client's IP address, or "" if it is not known.
 	Client string `json:"client,omitempty"`
+	// ClosedByDefault closes the sign-up for this request, unless the setting user.sign_up_closed is false. The route POST /users sets it
+	// if the gateway has other users than this module's. The gateway's settings may be unknown on this module's node.
+	ClosedByDefault bool `json:"closed_by_default,omitempty"`
 }
 
 // LoginRequest holds the credentials of a sign-in.

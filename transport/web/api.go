@@ -29,6 +29,8 @@ type Params struct {
 	Auth    Authenticator
 	// Identify finds a request's user before Auth is asked, which happens only if it returns the zero Principal. It may be nil.
 	Identify func(*http.Request) (contract.Principal, error)
+	// HasOtherUsers is true if Auth or Identify may accept users who have no account in the user module.
+	HasOtherUsers bool
 	// Schemes lists the accepted schemes of the Authorization header. The default is Bearer.
 	Schemes []string
 	Cookie  Cookie
@@ -75,6 +77,8 @@ type API struct {
 	dispatcher *dispatcher
 	stats      *routestats.Table
 	baseURL    func(*http.Request) string
+
+	hasOtherUsers bool
 }
 
 // New builds an API with the routes of all modules in p.Surfaces. It fails if two routes have the same method and path.
@@ -94,7 +98,7 @@ func New(p Params) (*API, error) {
 		}
 	}
 	routes := newRouteTable(p, &chainConfig{auth: p.Auth, guard: p.Guard, clientAddr: p.Client, conventions: d, stats: stats, metrics: metrics})
-	a := &API{table: routes, stats: stats, baseURL: p.BaseURL, dispatcher: &dispatcher{
+	a := &API{table: routes, stats: stats, baseURL: p.BaseURL, hasOtherUsers: p.HasOtherUsers, dispatcher: &dispatcher{
 		table: routes, conventions: d, customConventions: d.isCustom(), limits: p.Limits, log: p.Log, stats: stats, metrics: metrics,
 		frontPage: p.Front, admission: p.Doorman, overloadWarning: rate.Sometimes{Interval: time.Minute}, observer: newRequestObserver(p),
 		exemptEmbeddedAsSent: p.ExemptEmbeddedAsSent,
@@ -147,6 +151,9 @@ func (a *API) CheckReplies(report func(context.Context, error)) { a.table.onMism
 
 // ServesDocs reports whether the API serves /docs and /openapi.json.
 func (a *API) ServesDocs() bool { return a.table.servesDocs }
+
+// HasOtherUsers returns Params.HasOtherUsers.
+func (a *API) HasOtherUsers() bool { return a.hasOtherUsers }
 
 // Scheme returns the scheme that clients send tokens with: the first of Params.Schemes, or Bearer.
 func (a *API) Scheme() string { return a.table.conventions.schemes[0] }

@@ -53,7 +53,7 @@ func TestOwnSignIn(t *testing.T) {
 		return contract.Principal{Subject: userID}, err
 	}})
 	n := modulestest.Start(t, modulestest.InProcess, []modules.Module{gateway, userfx.Module()})
-	id, _ := n.SignUp(t, "ada@example.com")
+	id, _ := n.SignUpAs(t, "ada@example.com")
 	require.Equal(t, http.StatusOK, n.Do(t, modulestest.Request{Method: "GET", Path: "/users/" + id, Header: map[string]string{"Session": id}}).Status)
 }
 

@@ -166,7 +166,7 @@ func (o Options) newEdge(p edgeParams) (*web.API, *Routes, error) {
 	public, r, err := edge.New(edge.Params{
 		API: web.Params{
 			Title: o.Title, About: o.Description, License: o.License, Schemes: o.Schemes, Cookie: o.Cookie, Errors: o.Errors, Lenient: o.Lenient, Middleware: o.Middleware,
-			Identify:  edge.WrapIdentify(o.Identify),
+			Identify: edge.WrapIdentify(o.Identify), HasOtherUsers: o.hasOwnSignIn() || len(s.Issuers) > 0,
 			ErrorPage: o.ErrorPage, NoDocs: !s.Docs, Surfaces: p.Surfaces.All, Auth: p.Auth, Limits: p.Limits, Log: p.Log, Metrics: p.Metrics, Recorder: p.Recorder, Tracer: p.Tracer,
 		},
 		Issuers: p.Issuers, Certificates: p.Certificates, Node: p.Node, Modules: p.Placement.All, Roles: o.knownRoles(p.Placement.All, s),

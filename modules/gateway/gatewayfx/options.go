@@ -57,6 +57,8 @@ type Options struct {
 	// for a public handler, which is treated like a public route, and whose calls are then made for that user. It gets the headers as
 	// they were sent, so it must not trust one that a client can forge. It cannot read the body, and must return when the request's
 	// context ends.
+	//
+	// With Identify or an Authenticator, the user module's sign-up is closed unless the setting user.sign_up_closed is false.
 	Identify func(*http.Request) (contract.Principal, error)
 	// Needs names modules that the gateway needs. The modules whose clients the Authenticator takes need not be listed.
 	Needs []string
@@ -75,6 +77,9 @@ type Options struct {
 	// streams and WebSockets fail.
 	Middleware []func(http.Handler) http.Handler
 }
+
+// hasOwnSignIn reports whether the program's own code decides who a request's user is.
+func (o Options) hasOwnSignIn() bool { return o.Authenticator != nil || o.Identify != nil }
 
 // authentication returns the fx option that provides the gateway's edge.Authenticator. It uses Options.Authenticator if that is set,
 // and otherwise the built-in authenticator.

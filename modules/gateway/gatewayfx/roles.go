@@ -9,7 +9,7 @@ import (
 // knownRoles returns the roles that the user module and the external issuers can give to a user. It returns nil if the program's own code
 // chooses roles, because any role is then possible.
 func (o Options) knownRoles(all []modules.Module, settings *Settings) *edge.KnownRoles {
-	if o.Authenticator != nil || o.Identify != nil {
+	if o.hasOwnSignIn() {
 		return nil
 	}
 	known := new(edge.KnownRoles)

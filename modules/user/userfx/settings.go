@@ -21,7 +21,8 @@ type Settings struct {
 	Hashes       int           `yaml:"hashes" help:"maximum number of passwords hashed at once; each takes 19 MiB, or up to 128 MiB for an imported hash; 0 means one for each core"`
 	Guesses      int           `yaml:"guesses" help:"number of wrong passwords after which an account allows only one attempt a minute; 0 means no limit"`
 	GuessesPerIP int           `yaml:"guesses_per_ip" help:"number of wrong passwords that one IP address may send to all accounts together before it has to wait; 0 means twenty times guesses"`
-	SignUpClosed bool          `yaml:"sign_up_closed" help:"let only admins, and modules with a Grant, create accounts"`
+
+	SignUpClosed configs.AutoBool `yaml:"sign_up_closed" help:"let only admins, and modules with a Grant, create accounts; auto closes POST /users if the gateway has issuers, Identify or an Authenticator"`
 
 	Mail MailSettings `yaml:"mail"`
 }
@@ -54,7 +55,8 @@ func (s *Settings) coreSettings() core.Settings {
 		TokenTTL: s.TokenTTL, SessionTTL: s.SessionTTL, SessionIdle: s.SessionIdle, KeyLead: s.KeyLead, MaxWrongAttempts: s.Guesses,
 		MaxConcurrentHashes: cmp.Or(s.Hashes, runtime.GOMAXPROCS(0)), MaxWrongAttemptsPerIP: s.GuessesPerIP,
 		AccountPolicy: core.AccountPolicy{
-			SignUpClosed: s.SignUpClosed, VerifyNewEmail: s.Mail.withDefaults().Verify != verifyOptional, RequireVerified: s.Mail.Verify == verifyRequire,
+			SignUpClosed: s.SignUpClosed == configs.True, SignUpOpened: s.SignUpClosed == configs.False,
+			VerifyNewEmail: s.Mail.withDefaults().Verify != verifyOptional, RequireVerified: s.Mail.Verify == verifyRequire,
 		},
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
+	"holon/configs"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
@@ -41,7 +42,10 @@ func eachWithStaleTokens(t *testing.T, test func(*testing.T, *modulestest.Node))
 	t.Helper()
 	gateway := gatewayfx.With(gatewayfx.Options{Authenticator: func(builtin web.Authenticator) *staleAuthenticator { return &staleAuthenticator{builtin: builtin} }})
 	modulestest.Each(t, []modules.Module{gateway, orderfx.Module(), userfx.Module()}, test,
-		modulestest.Settings("user", func(s *userfx.Settings) { s.Hashes = 2 }))
+		modulestest.Settings("user", func(s *userfx.Settings) {
+			s.Hashes = 2
+			s.SignUpClosed = configs.False
+		}))
 }
 
 // staleAuthenticator accepts every token that was valid once.

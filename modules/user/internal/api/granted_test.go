@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/fx"
 
+	"holon/configs"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
@@ -98,5 +99,5 @@ func TestGrantedModule(t *testing.T) {
 		_, err = sessions.IssueSession(ctx, user.IssueSessionRequest{ID: ada.ID})
 		modulestest.Refused(t, err, status.NotFound, "user_not_found")
 		awaitStatus(t, n, "/drafts", first.AccessToken, http.StatusUnauthorized)
-	}, modulestest.Settings("user", func(s *userfx.Settings) { s.Guesses, s.SignUpClosed = 1, true }))
+	}, modulestest.Settings("user", func(s *userfx.Settings) { s.Guesses, s.SignUpClosed = 1, configs.True }))
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/configs"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
@@ -91,7 +92,7 @@ func TestCurrentUserInABrowser(t *testing.T) {
 		return contract.Principal{Subject: r.Header.Get("X-Visitor")}, nil
 	}})
 	n := modulestest.Start(t, modulestest.InProcess, []modules.Module{gateway, userfx.Module()})
-	ada, _ := n.SignUp(t, "ada@example.com")
+	ada, _ := n.SignUpAs(t, "ada@example.com")
 	jar := modulestest.NewJar()
 	n.Do(t, modulestest.Request{Method: http.MethodPost, Path: "/sessions", Jar: jar,
 		Body: map[string]string{"email": "ada@example.com", "password": modulestest.Password}})
@@ -208,5 +209,5 @@ func TestClosedSignUp(t *testing.T) {
 		signUp("").Problem(t, http.StatusForbidden, "sign_up_closed")
 		signUp(n.SignIn(t, "root@example.com")).OK(t, http.StatusCreated, profileFields...)
 		signUp(n.SignIn(t, "ada@example.com")).Problem(t, http.StatusForbidden, "sign_up_closed")
-	}, modulestest.AlsoOnPostgres(), modulestest.Settings("user", func(s *userfx.Settings) { s.SignUpClosed = true }))
+	}, modulestest.AlsoOnPostgres(), modulestest.Settings("user", func(s *userfx.Settings) { s.SignUpClosed = configs.True }))
 }

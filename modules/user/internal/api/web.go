@@ -18,7 +18,7 @@ import (
 func AddRoutes(a *web.API, s user.Service, sessions user.Sessions, passwords user.Passwords, roles user.Roles, links user.Links,
 	checker user.LinkChecker, support user.Support,
 ) {
-	r := &accountRoutes{s, support}
+	r := &accountRoutes{service: s, support: support, hasOtherUsers: a.HasOtherUsers()}
 	web.Add(a, web.Route{Method: http.MethodPost, Path: "/users", ID: "register", Summary: "Create an account",
 		About:  "If the operator has closed sign-up, only admins can create accounts.",
 		Access: web.Public, Knows: true, Status: http.StatusCreated, NeedsClient: true,
@@ -55,6 +55,8 @@ func AddRoutes(a *web.API, s user.Service, sessions user.Sessions, passwords use
 type accountRoutes struct {
 	service user.Service
 	support user.Support
+	// hasOtherUsers is true if the program brings its own users. A stranger must then not become one by signing up.
+	hasOtherUsers bool
 }
 
 // profile is an account in an HTTP response.
@@ -101,7 +103,8 @@ type registerIn struct {
 }
 
 func (r *accountRoutes) register(ctx context.Context, in *registerIn) (*profileOut, error) {
-	u, err := r.service.Register(ctx, user.RegisterRequest{Name: in.Body.Name, Email: in.Body.Email, Password: in.Body.Password, Client: clientIP(ctx)})
+	u, err := r.service.Register(ctx, user.RegisterRequest{Name: in.Body.Name, Email: in.Body.Email, Password: in.Body.Password, Client: clientIP(ctx),
+		ClosedByDefault: r.hasOtherUsers})
 	return &profileOut{ETag: etag(u.Version), Location: "/users/" + u.ID, Body: toProfile(u)}, err
 }
 

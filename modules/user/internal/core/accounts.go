@@ -27,9 +27,10 @@ type Accounts struct {
 
 // Register creates an account.
 func (a *Accounts) Register(ctx context.Context, req user.RegisterRequest) (user.User, error) {
-	if a.policy.SignUpClosed && !contract.PrincipalOf(ctx).Admin() {
+	isClosed := a.policy.SignUpClosed || req.ClosedByDefault && !a.policy.SignUpOpened
+	if isClosed && !contract.PrincipalOf(ctx).Admin() {
 		return user.User{}, status.New(status.PermissionDenied, "sign_up_closed", "this service does not let users create accounts").
-			With(status.DetailHint, "ask an admin to create the account")
+			With(status.DetailHint, "ask an admin to create the account; the operator can open the sign-up with user.sign_up_closed: false")
 	}
 	email, err := normalizeNewEmail(req.Email)
 	if err := cmp.Or(validateName(req.Name, user.MaxName), err, validatePassword(req.Password)); err != nil {

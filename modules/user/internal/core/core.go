@@ -61,6 +61,8 @@ type Settings struct {
 type AccountPolicy struct {
 	// SignUpClosed lets only admins and permitted modules create accounts.
 	SignUpClosed bool
+	// SignUpOpened lets anybody create an account, even by a request that is closed by default.
+	SignUpOpened bool
 	// VerifyNewEmail keeps a changed address pending until its link is used.
 	VerifyNewEmail bool
 	// RequireVerified rejects a sign-in while the account's address is not verified.
