@@ -284,6 +284,8 @@ gateway:
   #     value of the claim aud in tokens that are meant for this program
   #   audience_claim: aud
   #     claim that holds the audience, if it is not aud; client_id for Amazon Cognito, azp for Keycloak without an audience mapper
+  #   id_tokens: false
+  #     accept the issuer's ID tokens too; for issuers such as Google and Dex, whose clients have no other token for this program
   #   jwks: ""
   #     https URL of the issuer's public keys (JWKS)
   #   insecure_jwks: false

@@ -29,6 +29,7 @@ type Issuer struct {
 	Audience string `yaml:"audience" help:"value of the claim aud in tokens that are meant for this program"`
 	// AudienceClaim names the claim with the audience, for issuers whose access tokens have no aud. Empty means aud.
 	AudienceClaim string        `yaml:"audience_claim" help:"claim that holds the audience, if it is not aud; client_id for Amazon Cognito, azp for Keycloak without an audience mapper"`
+	IDTokens      bool          `yaml:"id_tokens" help:"accept the issuer's ID tokens too; for issuers such as Google and Dex, whose clients have no other token for this program"`
 	JWKS          string        `yaml:"jwks" help:"https URL of the issuer's public keys (JWKS)"`
 	InsecureJWKS  bool          `yaml:"insecure_jwks" help:"allow an http URL in jwks; anyone on the network path can then replace the keys"`
 	Algorithms    []string      `yaml:"algorithms" help:"accepted signature algorithms; any of EdDSA, ES256, ES384, RS256 and PS256"`

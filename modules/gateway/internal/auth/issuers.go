@@ -156,6 +156,9 @@ func (e *externalIssuer) principalFromClaims(c *claims, now time.Time) (contract
 			return contract.Principal{}, errWrongAudience.WithCause(audienceMismatchError(e.AudienceClaim, audiences, e.Audience))
 		}
 	}
+	if err := c.checkPurpose(e.IDTokens); err != nil {
+		return contract.Principal{}, err
+	}
 	if e.tokenLifetime(c, now) > e.MaxLifetime {
 		return contract.Principal{}, invalidTokenError("the token's lifetime is longer than %s", e.MaxLifetime)
 	}
