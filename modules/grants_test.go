@@ -10,6 +10,8 @@ import (
 	"holon/modules/modulestest"
 	"holon/modules/order"
 	"holon/modules/order/orderfx"
+	"holon/modules/registry"
+	"holon/modules/registry/registryfx"
 	"holon/modules/user"
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
@@ -30,6 +32,30 @@ func TestInvalidGrantsAreRejected(t *testing.T) {
 	} {
 		_, err := modules.Placement{All: []modules.Module{m, userfx.Module()}}.Options()
 		require.EqualError(t, err, want)
+	}
+}
+
+// A method that ignores the user would give an operator's rights to an anonymous request.
+func TestAllowGivesNoRightsOfAnOperator(t *testing.T) {
+	t.Parallel()
+	shop := toy("shop", nil)
+	export := contract.Method[ping, ping]{Name: "report.export", Callers: []contract.Caller{contract.Node, "shop"}}
+	report := modules.New(contract.Contract{Module: "report", Major: 1, Methods: []contract.Described{export}})
+	for _, c := range []struct {
+		owner   modules.Module
+		methods []contract.Described
+	}{
+		{userfx.Module(), []contract.Described{user.Find, user.AssignPassword, user.Promote, user.CreateAPIKey, user.ImportAccounts, user.Exists, user.ListRevocations}},
+		{registryfx.Module(), []contract.Described{registry.List, registry.Nodes, registry.Changes, registry.Sync}},
+		{report, []contract.Described{export}},
+	} {
+		for _, method := range c.methods {
+			_, err := modules.Placement{All: []modules.Module{c.owner.Allow(method, "shop"), shop}}.Options()
+			require.EqualError(t, err, method.Info().Name+` cannot be allowed to "shop", because it does not check the user's rights: `+
+				"use Grant in place of Allow, and check the user in that module")
+			_, err = modules.Placement{All: []modules.Module{c.owner.Grant(method, "shop"), shop}}.Options()
+			require.NoError(t, err)
+		}
 	}
 }
 

@@ -172,8 +172,9 @@ func (m Module) Grant(method contract.Described, to ...string) Module {
 //
 //	userfx.Module().Allow(user.Get, "article")
 //
-// The method gets the principal of the caller's context, which may be anonymous, and gives that user the same rights as over HTTP. Use
-// [Module.Grant] for a call that needs an admin's rights.
+// The method gets the principal of the caller's context, which may be anonymous, and checks that user's rights itself: the Access and
+// Roles of its route do not apply. Use [Module.Grant] for a call that needs an admin's rights. The program does not start if Allow names
+// a method for operators, which checks no user. Such a method has the caller node, and not gateway.
 func (m Module) Allow(method contract.Described, to ...string) Module {
 	m.Allows = append(slices.Clone(m.Allows), Grant{Method: method, To: to})
 	return m

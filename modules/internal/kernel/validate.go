@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"holon/modules/broker"
+	"holon/modules/internal/unchecked"
 	"holon/modules/internal/watching"
 	"holon/transport/contract"
 	"holon/transport/events"
@@ -82,6 +83,9 @@ func validateGrants(all []Module) error {
 		if err := cmp.Or(validateAddedCallers(all, m, m.Grants, "grant", "granted"), validateAddedCallers(all, m, m.Allows, "allow", "allowed")); err != nil {
 			return err
 		}
+		if err := validateAllowedMethods(m); err != nil {
+			return err
+		}
 	}
 	grants, allows := callersAddedByProgram(all)
 	for _, method := range slices.Sorted(maps.Keys(allows)) {
@@ -89,6 +93,18 @@ func validateGrants(all []Module) error {
 			if slices.Contains(grants[method], to) {
 				return fmt.Errorf("%s is both allowed and granted to %q: keep Allow to call for the user of the request, or Grant to call as an admin", method, to)
 			}
+		}
+	}
+	return nil
+}
+
+// validateAllowedMethods rejects an Allow for a method that ignores the user, because even an anonymous request would get an operator's
+// rights.
+func validateAllowedMethods(m Module) error {
+	for _, g := range m.Allows {
+		if info := g.Method.Info(); len(g.To) > 0 && unchecked.Is(info, m.Offer) {
+			return fmt.Errorf("%s cannot be allowed to %q, because it does not check the user's rights: use Grant in place of Allow, "+
+				"and check the user in that module", info.Name, g.To[0])
 		}
 	}
 	return nil

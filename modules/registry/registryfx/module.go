@@ -14,6 +14,7 @@ import (
 	"go.uber.org/fx"
 
 	"holon/modules"
+	"holon/modules/internal/unchecked"
 	"holon/modules/registry"
 	"holon/modules/registry/internal/api"
 	"holon/modules/registry/internal/core"
@@ -34,6 +35,8 @@ func Module() modules.Module {
 		modules.About("services, their instances and their health"),
 		modules.Settings(defaultSettings),
 		modules.Serve(api.NewClient, api.Methods),
+		// The routes check who may read, and only registry nodes replicate.
+		unchecked.Declare(registry.List, registry.Get, registry.Nodes, registry.Graph, registry.Changes, registry.Sync, registry.Fetch),
 		modules.Routes(addRoutes),
 		modules.Uses[user.Service]("user"),
 		modules.Run(func(c *core.Core) modules.Runner { return c }),

@@ -9,6 +9,7 @@ import (
 
 	"holon/modules"
 	"holon/modules/internal/roles"
+	"holon/modules/internal/unchecked"
 	"holon/modules/order"
 	"holon/modules/storage"
 	"holon/modules/user"
@@ -40,6 +41,7 @@ func With(o Options) modules.Module {
 		modules.About("accounts, sign-in, API keys and the keys of access tokens"),
 		modules.Settings(defaultSettings),
 		roles.Declare(append([]string{contract.RoleAdmin}, o.Roles...)),
+		unchecked.Declare(user.Exists, user.Gone, user.ListRevocations),
 		modules.Serve(api.NewClient, api.Methods[contractImplementation]),
 		modules.SharedCommits(),
 		modules.SharedByTenants(),
