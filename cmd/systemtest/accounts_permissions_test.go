@@ -30,6 +30,8 @@ const (
 	forAdmins
 	// forLeaseHolders is for admins, and for API keys with a scope for the service.
 	forLeaseHolders
+	// forRegistryReaders is for admins, and for API keys with a scope for any service.
+	forRegistryReaders
 	// These audiences exclude API keys. forSignedIn is for every user, forAccounts for the named account and for admins, and
 	// forAccountOnly for the named account only.
 	forSignedIn
@@ -39,8 +41,9 @@ const (
 
 // audiences has the audience of every operation in the OpenAPI document. A new operation fails the test until it is listed here.
 var audiences = map[string]audience{
-	"register": forAll, "sign-in": forAll, "get-keys": forAll, "get-health": forAll, "list-services": forAll, "get-service": forAll, "list-nodes": forAll,
-	"get-graph": forAll, "list-targets": forAll, "watch-services": forAll,
+	"register": forAll, "sign-in": forAll, "get-keys": forAll, "get-health": forAll,
+	"list-services": forRegistryReaders, "get-service": forRegistryReaders, "list-nodes": forRegistryReaders,
+	"get-graph": forRegistryReaders, "list-targets": forRegistryReaders, "watch-services": forRegistryReaders,
 	"request-reset": forAll, "reset-password": forAll, "get-reset-page": forAll,
 	"request-verification": forAll, "verify-email": forAll, "get-verification-page": forAll, "check-link": forAll,
 	"get-current-user": forUsers, "place-order": forUsers, "list-orders": forUsers,
@@ -66,6 +69,8 @@ type caller struct {
 	// service shop.
 	modules  []string
 	mayLease bool
+	// mayReadRegistry is true if the key may lease any service at all.
+	mayReadRegistry bool
 	// invalidToken is true if the token is missing or not valid.
 	invalidToken bool
 }
@@ -77,6 +82,8 @@ func (c caller) wantStatus(a audience, module string) int {
 		return 200
 	case c.invalidToken:
 		return 401
+	case a == forRegistryReaders && c.mayReadRegistry:
+		return 200
 	case c.modules != nil && !strings.Contains(strings.Join(c.modules, " "), module) && (a != forLeaseHolders || !c.mayLease):
 		return 403
 	case a >= forSignedIn:
@@ -127,8 +134,8 @@ func TestOperationPermissions(t *testing.T) {
 			"the owner's key for a route": {token: key("ada@example.com", "route:get-nothing"), isOwner: true, modules: []string{}},
 			"somebody else's key for all": {token: key("bob@example.com", "*"), modules: all},
 			"an admin's key for all":      {token: key("root@example.com", "*"), modules: all},
-			"a key that leases shop":      {token: key("bob@example.com", "registry:shop"), modules: []string{}, mayLease: true},
-			"a key that leases another":   {token: key("bob@example.com", "registry:shop2"), modules: []string{}},
+			"a key that leases shop":      {token: key("bob@example.com", "registry:shop"), modules: []string{}, mayLease: true, mayReadRegistry: true},
+			"a key that leases another":   {token: key("bob@example.com", "registry:shop2"), modules: []string{}, mayReadRegistry: true},
 		}
 		last := slices.DeleteFunc(slices.Clone(c.ops), func(op operation) bool { return !revokesTokens[op.id] })
 		for _, op := range append(slices.DeleteFunc(slices.Clone(c.ops), func(op operation) bool { return revokesTokens[op.id] }), last...) {
@@ -136,7 +143,7 @@ func TestOperationPermissions(t *testing.T) {
 				a, known := audiences[op.id]
 				require.True(t, known, "who may use %s is not said here", op.id)
 				if op.id == "watch-services" {
-					continue // the stream never ends; it is public like the other registry reads
+					continue // the stream never ends; TestClosedRegistry has its readers
 				}
 				r := sampleRequest(t, op)
 				if r.token = caller.token; caller.email != "" && revokesTokens[op.id] {

@@ -55,8 +55,8 @@ func TestSchemathesisOnBuiltInModules(t *testing.T) {
 	requireTools(t, "schemathesis")
 	// Without a limit on wrong passwords, because the generated ones would end in nothing but 429.
 	program := nodetest.Program{Path: binary, Env: []string{"HOLON_USER_GUESSES=0"}}
-	forUsers := []string{"register", "get-current-user", "list-sessions", "sign-out", "place-order", "list-orders", "list-services"}
-	forAdmins := []string{"list-users", "get-user", "update-user", "set-roles", "suspend-user"}
+	forUsers := []string{"register", "get-current-user", "list-sessions", "sign-out", "place-order", "list-orders"}
+	forAdmins := []string{"list-users", "get-user", "update-user", "set-roles", "suspend-user", "list-services"}
 
 	eachEngineAndUser(t, program, "admin", func(t *testing.T, run schemathesisRun, user string) {
 		run.config = fmt.Sprintf(builtInConfig, (&apiClient{t: t, url: run.node.URL}).register("ada@example.com"))

@@ -203,11 +203,14 @@ func (c *apiChecker) checkModuleResponses(promote func(email string)) testAccoun
 	send(401, "POST", "/sessions", "", `{"email":"ada@example.com","password":"wrong"}`)
 	send(200, "GET", "/.well-known/jwks.json", "", "")
 	send(200, "GET", "/health", "", "")
-	send(200, "GET", "/registry/services", "", "")
-	send(200, "GET", "/registry/services/user", "", "")
-	send(404, "GET", "/registry/services/nobody", "", "")
-	send(200, "GET", "/registry/nodes", "", "")
-	send(200, "GET", "/registry/graph", "", "")
+	send(200, "GET", "/registry/services", p.admin, "")
+	send(200, "GET", "/registry/services/user", p.admin, "")
+	send(404, "GET", "/registry/services/nobody", p.admin, "")
+	send(200, "GET", "/registry/nodes", p.admin, "")
+	send(200, "GET", "/registry/graph", p.admin, "")
+	for _, path := range []string{"services", "services/user", "nodes", "graph", "prometheus", "watch"} {
+		send(403, "GET", "/registry/"+path, p.ada, "")
+	}
 	const shop = "/registry/services/shop/instances/1"
 	send(200, "PUT", shop, p.admin, sampleLease)
 	send(403, "PUT", shop, p.ada, sampleLease)
@@ -365,7 +368,8 @@ func (c *apiChecker) checkTimeoutOrFullDisk(code int, requestTimeout time.Durati
 			failingHandler(order.Confirm, fail), failingHandler(order.Cancel, fail)),
 		modulestest.Fake(registryfx.Module(), failingHandler(registry.List, fail), failingHandler(registry.Get, fail),
 			failingHandler(registry.Nodes, fail), failingHandler(registry.Graph, fail), failingHandler(registry.Put, fail), failingHandler(registry.Beat, fail), failingHandler(registry.Drop, fail)),
-	}, modulestest.Settings("gateway", func(s *gatewayfx.Settings) { s.RequestTimeout = requestTimeout }))
+	}, modulestest.Settings("gateway", func(s *gatewayfx.Settings) { s.RequestTimeout = requestTimeout }),
+		modulestest.Settings("registry", func(s *registryfx.Settings) { s.AnonymousRead = true })) // the token below is no admin's
 	c.handler = node.API
 	now := time.Now()
 	token := jwt.NewWithClaims(jwt.SigningMethodEdDSA, jwt.MapClaims{

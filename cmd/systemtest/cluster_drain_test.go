@@ -59,8 +59,9 @@ func TestDrain(t *testing.T) {
 	require.Eventually(t, func() bool { return strings.Contains(watched.String(), "order  draining (was ready)") }, time.Minute, time.Millisecond, "%s", &watched)
 	require.Regexp(t, `order +remote +\S+ +draining +0 +- +last +it is draining`, command(exit.OK, "explain", "POST", "/orders"))
 	require.Regexp(t, `order +1 +order +remote +\S+ +draining`, command(exit.OK, "services", "--node", "g"))
-	require.Equal(t, "draining", instanceState(ada, "order"))
-	require.Equal(t, "ready", instanceState(ada, "user"))
+	reader := &apiClient{t: t, url: ada.url, token: createLeaseKey(t, s.dir)}
+	require.Equal(t, "draining", instanceState(reader, "order"))
+	require.Equal(t, "ready", instanceState(reader, "user"))
 
 	ada.expect(201, "POST", "/orders", oneBookOrder)
 	require.Eventually(t, func() bool {

@@ -234,7 +234,7 @@ func TestRevokedKeysEndTheirStreams(t *testing.T) {
 	}))
 	t.Cleanup(up.Close)
 	dir := t.TempDir()
-	file := writeConfig(t, dir, "gateway:\n  routes:\n    - {name: tail, path: /tail, streams: true, upstreams: [{url: '"+up.URL+"'}]}\n")
+	file := writeConfig(t, dir, "registry: {anonymous_read: true}\ngateway:\n  routes:\n    - {name: tail, path: /tail, streams: true, upstreams: [{url: '"+up.URL+"'}]}\n")
 	node := start(t, dir, "--config", file)
 	(&apiClient{t: t, url: node.URL}).register("ada@example.com")
 	made := runHolon(t, "apikey", "create", "--owner", "ada@example.com", "--name", "streams", "--scope", "registry:shop", "--scope", "service:tail", "--data-dir", dir)

@@ -302,8 +302,10 @@ func TestHandlerModuleUnhealthy(t *testing.T) {
 	require.Contains(t, out, "market: GET /healthz returned status 503")
 	_, out = runMarketCommand(t, "routes", "ls", "--node", one, "--data-dir", dir)
 	require.Regexp(t, `market +all +all +/market/\{rest\.\.\.\} +any +this node 1\.4\.2 +closed, fails its checks or drains`, out)
+	_, out = runMarketCommand(t, "apikey", "create", "--owner", "ada@example.com", "--name", "reader", "--scope", "module:registry", "--data-dir", dir)
+	reader := &apiClient{t: t, url: ada.url, token: apiKeyPattern.FindString(out)}
 	require.Eventually(t, func() bool {
-		a, err := ada.send("GET", "/registry/services/market", "")
+		a, err := reader.send("GET", "/registry/services/market", "")
 		return err == nil && strings.Contains(string(a.body), `"version":"1.4.2"`) && strings.Contains(string(a.body), `"health":{"status":"failing","since"`)
 	}, time.Minute, 20*time.Millisecond)
 	_, out = runMarketCommand(t, "services", "--node", one, "--data-dir", dir)

@@ -18,17 +18,16 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestClosedRegistry checks that anonymous_read: false protects every read route of the registry, whether the gateway's node or the
-// registry's sets it.
+// TestClosedRegistry checks that every read route of the registry stays closed if only the gateway's node or the registry's opens it.
 func TestClosedRegistry(t *testing.T) {
 	testenv.Deep(t)
 	t.Parallel()
-	closed := filepath.Join(t.TempDir(), "holon.yaml")
-	require.NoError(t, os.WriteFile(closed, []byte("registry: {anonymous_read: false}"), 0o600))
+	opened := filepath.Join(t.TempDir(), "holon.yaml")
+	require.NoError(t, os.WriteFile(opened, []byte("registry: {anonymous_read: true}"), 0o600))
 	for name, c := range map[string]struct {
 		gateway, registry string
 		anonymous         int
-	}{"gateway": {closed, "none", 401}, "both": {closed, closed, 401}, "registry": {"none", closed, 403}} {
+	}{"registry": {"none", opened, 401}, "neither": {"none", "none", 401}, "gateway": {opened, "none", 403}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			dir := t.TempDir()
@@ -64,7 +63,7 @@ func TestClosedRegistry(t *testing.T) {
 				for token, code := range refused {
 					require.Equal(t, code, statusOfGet(t, url+path, token), path)
 				}
-				if c.gateway != closed {
+				if c.gateway == opened {
 					continue
 				}
 				require.Len(t, item.Get.Security, 1, path)

@@ -25,7 +25,7 @@ import (
 )
 
 // TestRegistryPrometheus checks that a real Prometheus with the shipped example scrapes holon and a registered instance, until that
-// deregisters. The registry is closed to anonymous readers.
+// deregisters.
 func TestRegistryPrometheus(t *testing.T) {
 	testenv.Deep(t)
 	requireTools(t, "prometheus", "promtool")
@@ -35,9 +35,8 @@ func TestRegistryPrometheus(t *testing.T) {
 	require.NoError(t, err, "%s", out)
 
 	dir := t.TempDir()
-	closed, key := filepath.Join(t.TempDir(), "holon.yaml"), filepath.Join(t.TempDir(), "holon.key")
-	require.NoError(t, os.WriteFile(closed, []byte("registry: {anonymous_read: false}"), 0o600))
-	node := start(t, dir, "--config", closed)
+	key := filepath.Join(t.TempDir(), "holon.key")
+	node := start(t, dir)
 	(&apiClient{t: t, url: node.URL}).register("ada@example.com")
 	shop := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/own/metrics" {
@@ -57,7 +56,7 @@ func TestRegistryPrometheus(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(key, made, 0o600))
 	prometheus := startPrometheus(t, shipped, strings.NewReplacer("http://127.0.0.1:8080", node.URL, "127.0.0.1:7948", node.Admin,
-		"interval: 15s", "interval: 1s", "#authorization", "authorization", "/etc/prometheus/holon.key", key))
+		"interval: 15s", "interval: 1s", "/etc/prometheus/holon.key", key))
 	asked := func(query string, want ...string) {
 		t.Helper()
 		began := time.Now()

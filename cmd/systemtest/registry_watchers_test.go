@@ -36,7 +36,7 @@ func TestRegistryWatchers(t *testing.T) {
 		started.Go(func() {
 			slots <- struct{}{}
 			defer func() { <-slots }()
-			watchers[i] = startWatcher(r.url(0))
+			watchers[i] = startWatcher(r.url(0), r.key)
 		})
 	}
 	started.Wait()
@@ -84,13 +84,13 @@ type registryWatcher struct {
 }
 
 // startWatcher opens a watch and waits for its snapshot.
-func startWatcher(url string) *registryWatcher {
+func startWatcher(url, key string) *registryWatcher {
 	w := &registryWatcher{done: make(chan struct{}), changed: make(chan struct{}), seenAt: make(map[string]time.Time)}
 	if w.conn, w.err = net.Dial("tcp", strings.TrimPrefix(url, "http://")); w.err != nil {
 		close(w.done)
 		return w
 	}
-	_, w.err = fmt.Fprint(w.conn, "GET /registry/watch HTTP/1.1\r\nHost: x\r\nAccept: text/event-stream\r\n\r\n")
+	_, w.err = fmt.Fprintf(w.conn, "GET /registry/watch HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer %s\r\nAccept: text/event-stream\r\n\r\n", key)
 	resp, err := http.ReadResponse(bufio.NewReaderSize(w.conn, 1024), nil)
 	if err != nil || w.err != nil || resp.StatusCode != http.StatusOK {
 		w.err = errors.Join(err, w.err, fmt.Errorf("watch: %v", resp))

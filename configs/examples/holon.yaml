@@ -488,9 +488,9 @@ registry:
   # threshold of the protection against mass expiry; if at least this many of an owner's instances, and more than half of them, stop sending heartbeats at once, the registry keeps them
   # HOLON_REGISTRY_GUARD_MIN
   #guard_min: 10
-  # allow everyone to read the registry over HTTP; false allows only admins and API keys for the registry; set it on the nodes of the gateway and of the registry
+  # allow everyone to read the registry over HTTP, and not only admins and API keys for the registry; set it on the nodes of the gateway and of the registry
   # HOLON_REGISTRY_ANONYMOUS_READ
-  #anonymous_read: true
+  #anonymous_read: false
 
 user:
   # how long an access token is valid; 1m to 24h

@@ -1,5 +1,7 @@
 # A Prometheus that scrapes the services in holon's registry, and holon's own nodes.
-# It works unchanged beside a node with the default ports: prometheus --config.file=configs/examples/prometheus.yaml
+# It works beside a node with the default ports, once it has an API key for the registry:
+#   holon apikey create --owner ada@example.com --name prometheus --scope route:list-targets > /etc/prometheus/holon.key
+#   prometheus --config.file=configs/examples/prometheus.yaml
 
 global:
   scrape_interval: 15s
@@ -12,8 +14,7 @@ scrape_configs:
     http_sd_configs:
       - url: http://127.0.0.1:8080/registry/prometheus
         refresh_interval: 15s
-        # With registry.anonymous_read: false, an API key with the scope route:list-targets:
-        #authorization: {type: Bearer, credentials_file: /etc/prometheus/holon.key}
+        authorization: {type: Bearer, credentials_file: /etc/prometheus/holon.key}
     relabel_configs:
       # One job for each service. The label instance is the ID, which stays the same when the address changes.
       - {source_labels: [__meta_holon_service], target_label: job}

@@ -73,8 +73,10 @@ func containerChange(e configs.Entry, from configs.Layer) ContainerChange {
 	isOfNode := e.Flag != ""
 	namesOneFile := len(paths) == 1 && isRegularFile(paths[0])
 	switch {
-	case isOfNode && machineKeys.MatchString(e.Key), e.Key == "registry.anonymous_read":
+	case isOfNode && machineKeys.MatchString(e.Key):
 		return omit("is left out, because the deploy files decide it")
+	case e.Key == "registry.anonymous_read":
+		return omit("is left out, so that the deployed registry is not public")
 	case isOfNode && strings.HasPrefix(e.Key, "backup."):
 		return omit("is left out, because replicas have no SQLite files: back up PostgreSQL")
 	case gatewayTLSKeys.MatchString(e.Key):

@@ -32,7 +32,6 @@ services:
       HOLON_LB_GRACE: 5s
       # Docker's networks use these private ranges. They can be trusted, because only the proxy publishes a port.
       HOLON_GATEWAY_TRUSTED_PROXIES: 10.0.0.0/8,172.16.0.0/12,192.168.0.0/16
-      HOLON_REGISTRY_ANONYMOUS_READ: "false"
       HOLON_CLUSTER_SECRET_FILE: /run/secrets/cluster-secret
     secrets: [cluster-secret]
     networks:

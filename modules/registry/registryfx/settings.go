@@ -12,11 +12,11 @@ type Settings struct {
 	MaxLeases int `yaml:"max_leases" help:"maximum number of registered service instances; one owner may use at most fifteen sixteenths of them"`
 	GuardMin  int `yaml:"guard_min" help:"threshold of the protection against mass expiry; if at least this many of an owner's instances, and more than half of them, stop sending heartbeats at once, the registry keeps them"`
 
-	AnonymousRead bool `yaml:"anonymous_read" help:"allow everyone to read the registry over HTTP; false allows only admins and API keys for the registry; set it on the nodes of the gateway and of the registry"`
+	AnonymousRead bool `yaml:"anonymous_read" help:"allow everyone to read the registry over HTTP, and not only admins and API keys for the registry; set it on the nodes of the gateway and of the registry"`
 }
 
 func defaultSettings() *Settings {
-	return &Settings{MaxLeases: 65_536, GuardMin: 10, AnonymousRead: true}
+	return &Settings{MaxLeases: 65_536, GuardMin: 10}
 }
 
 func (s *Settings) readPolicy() api.ReadPolicy { return api.ReadPolicy{Closed: !s.AnonymousRead} }

@@ -42,10 +42,7 @@ type workload struct {
 	Modules, Peers          string
 	Replicas                int
 	HasGateway, HasDatabase bool
-	// ServesRegistry is true if these replicas need the setting registry.anonymous_read. That is the case if they run the registry
-	// module, or a gateway that serves the registry's routes.
-	ServesRegistry bool
-	Secrets        []SecretFile
+	Secrets                 []SecretFile
 }
 
 // SecretFile is a secret that is mounted into a container as a file. The environment variable named by Variable holds the file's path.
@@ -86,7 +83,6 @@ func newDeployLayout(d DeployOptions, b dockerBuildInfo, split bool) deployLayou
 	for _, group := range d.modulesPerWorkload(split) {
 		w := workload{Name: l.Name, Component: "all", File: "deployment.yaml", Peers: l.Name + "-peers", Replicas: 3, Secrets: []SecretFile{cluster}}
 		w.HasGateway = slices.Contains(group, "gateway")
-		w.ServesRegistry = slices.Contains(group, "registry") || w.HasGateway && slices.Contains(slices.Concat(d.SplitGroups...), "registry")
 		if split {
 			w.Component = components.allocate(moduleGroupName(group))
 			w.Modules = strings.Join(group, ",")

@@ -125,22 +125,9 @@ func TestSplitLayoutFollowsApart(t *testing.T) {
 	require.Equal(t, []string{"shop-gateway blog,gateway,registry database=false", "shop-cart cart database=false", "shop-pay pay,user database=true"}, got)
 }
 
-// The gateway checks who may read the registry, so it needs the setting even if the registry runs elsewhere.
-func TestGatewayClosesARegistryThatRunsApart(t *testing.T) {
-	t.Parallel()
-	d := testDeployOptions(t, "shop", []ModuleRequirements{{Name: "gateway"}, {Name: "registry"}, {Name: "blog"}}, "registry", "blog")
-	files, err := renderDeployFiles(newDeployLayout(d, dockerBuildInfo{}, false), newDeployLayout(d, dockerBuildInfo{}, true))
-	require.NoError(t, err)
-	const variable = "HOLON_REGISTRY_ANONYMOUS_READ"
-	require.Contains(t, files["kubernetes/split/deployment-gateway.yaml"], variable)
-	require.Contains(t, files["kubernetes/split/deployment-registry.yaml"], variable)
-	require.NotContains(t, files["kubernetes/split/deployment-blog.yaml"], variable)
-	require.Equal(t, 2, strings.Count(files["compose.split.yaml"], variable))
-}
-
 func TestFilesLeaveOutWhatAProgramLacks(t *testing.T) {
 	t.Parallel()
-	for name, lacks := range map[string]string{"pages": `(?i)postgres|database|HOLON_REGISTRY`, "postgres": `8080|haproxy|HOLON_(GATEWAY|HTTP|LB_GRACE:)`} {
+	for name, lacks := range map[string]string{"pages": `(?i)postgres|database`, "postgres": `8080|haproxy|HOLON_(GATEWAY|HTTP|LB_GRACE:)`} {
 		dir := filepath.Join(writeTestDeployment(t, name), "deploy")
 		require.NoError(t, filepath.WalkDir(dir, func(file string, d fs.DirEntry, err error) error {
 			if err == nil && !d.IsDir() {

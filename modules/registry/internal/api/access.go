@@ -39,7 +39,7 @@ var (
 	errMayNotRead = status.New(status.PermissionDenied, "out_of_scope", "only admins and API keys for the registry may read it").
 			With(status.DetailHint, "use an API key with the scope module:registry")
 	errClosedOnRegistryNode = status.New(status.PermissionDenied, "out_of_scope", "the registry is closed to anonymous readers").
-				With(status.DetailHint, "set registry.anonymous_read to false on the gateway's node too, so that it asks for credentials")
+				With(status.DetailHint, "give registry.anonymous_read the same value on the nodes of the gateway and of the registry")
 )
 
 // withAccess returns a read-only route with the access level that the policy requires.

@@ -51,7 +51,7 @@ func withAPIKeys(t *testing.T, test func(t *testing.T, n *modulestest.Node, key 
 	modulestest.Each(t, placed, func(t *testing.T, n *modulestest.Node) {
 		n.SignUp(t, "ada@example.com")
 		test(t, n, func(scopes ...string) client { return newKeyClient(t, n, "ada@example.com", scopes[0], scopes...) })
-	})
+	}, anonymousRead())
 }
 
 func newKeyClient(t *testing.T, n *modulestest.Node, owner, name string, scopes ...string) client {

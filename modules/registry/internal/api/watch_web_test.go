@@ -120,7 +120,7 @@ func TestWatch(t *testing.T) {
 		body, err := io.ReadAll(resp.Body)
 		require.NoError(t, err)
 		require.Equal(t, http.StatusServiceUnavailable, resp.StatusCode, "%s", body)
-	})
+	}, anonymousRead())
 }
 
 // TestWatchersEndWithTheServer checks that stopping the server ends its watchers and their follower.

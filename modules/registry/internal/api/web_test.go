@@ -17,6 +17,29 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
+// anonymousRead opens the registry to every reader.
+func anonymousRead() modulestest.Option {
+	return modulestest.Settings("registry", func(s *registryfx.Settings) { s.AnonymousRead = true })
+}
+
+func TestRegistryIsNotPublicByDefault(t *testing.T) {
+	t.Parallel()
+	modulestest.Each(t, []modules.Module{gatewayfx.Module(), registryfx.Module(), userfx.Module()}, func(t *testing.T, n *modulestest.Node) {
+		_, token := n.SignUp(t, "eve@example.com")
+		reads := 0
+		for _, route := range n.API.Routes() {
+			if route.Module != "registry" || route.Method != http.MethodGet {
+				continue
+			}
+			reads++
+			client{t, n, ""}.get(route.Path).Problem(t, http.StatusUnauthorized, "unauthenticated")
+			client{t, n, token}.get(route.Path).Problem(t, http.StatusForbidden, "out_of_scope")
+		}
+		require.Equal(t, 6, reads)
+		newKeyClient(t, n, "eve@example.com", "reader", "module:registry").get("/registry/nodes").OK(t, http.StatusOK, "nodes")
+	})
+}
+
 func TestGetServices(t *testing.T) {
 	t.Parallel()
 	placed := []modules.Module{gatewayfx.Module(), orderfx.Module(), registryfx.Module(), modulestest.Fake(userfx.Module())}
@@ -47,5 +70,5 @@ func TestGetServices(t *testing.T) {
 			n.Withdraw("registry")
 			get(t, "/registry/services").Problem(t, http.StatusServiceUnavailable, "module_unavailable")
 		})
-	}, modulestest.Together())
+	}, modulestest.Together(), anonymousRead())
 }

@@ -41,7 +41,6 @@ spec:
             - {name: HOLON_LB_GRACE, value: 5s}
             # Behind an ingress, set this to the ingress's network. Otherwise all anonymous clients share its address and one rate limit.
             # - {name: HOLON_GATEWAY_TRUSTED_PROXIES, value: 10.244.0.0/16}
-            - {name: HOLON_REGISTRY_ANONYMOUS_READ, value: "false"}
             # During an update, 8 replicas need 81 connections; PostgreSQL allows 100 by default.
             - {name: HOLON_DATABASE_CONNECTIONS, value: "8"}
             # Old pods end only when a new one is ready. So a migration that breaks them must stop their writes instead of waiting.

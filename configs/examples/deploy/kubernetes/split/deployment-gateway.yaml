@@ -41,7 +41,6 @@ spec:
             - {name: HOLON_LB_GRACE, value: 5s}
             # Behind an ingress, set this to the ingress's network. Otherwise all anonymous clients share its address and one rate limit.
             # - {name: HOLON_GATEWAY_TRUSTED_PROXIES, value: 10.244.0.0/16}
-            - {name: HOLON_REGISTRY_ANONYMOUS_READ, value: "false"}
             - {name: HOLON_CLUSTER_SECRET_FILE, value: /secrets/cluster-secret/value}
           ports:
             - {name: http, containerPort: 8080}
