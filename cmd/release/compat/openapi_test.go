@@ -34,12 +34,13 @@ func TestOpenAPI(t *testing.T) {
 	}
 }
 
-// currentOpenAPI returns the output of `holon openapi`, unaffected by any configuration on this machine.
+// currentOpenAPI returns the output of `holon openapi`, unaffected by any configuration on this machine. It opens the registry,
+// because the recorded document is that of a public one.
 func currentOpenAPI(t *testing.T) []byte {
 	t.Helper()
 	dir := t.TempDir()
 	cmd := nodetest.HolonProgram(t).Command("openapi")
-	cmd.Dir, cmd.Env = dir, []string{"HOME=" + dir}
+	cmd.Dir, cmd.Env = dir, []string{"HOME=" + dir, "HOLON_REGISTRY_ANONYMOUS_READ=true"}
 	out, err := cmd.Output()
 	require.NoError(t, err)
 	// Replace the build's version, so that it does not count as a change of the API.
