@@ -16,10 +16,7 @@ require (
 	github.com/aws/smithy-go v1.35.0
 	github.com/benbjohnson/litestream v0.5.22
 	github.com/coreos/go-systemd/v22 v22.8.0
-	// Later versions break programs of holon's releases. 2.37.3 sends some errors with the wrong status. From 2.39 on, routes refuse
-	// mail addresses with a name, and relative URIs. From 2.40 on, an emptied form field gets its default, and a limit beyond the range
-	// of its field's type fails the start.
-	github.com/danielgtaylor/huma/v2 v2.37.2
+	github.com/danielgtaylor/huma/v2 v2.42.0
 	github.com/dustin/go-humanize v1.1.0
 	github.com/emersion/go-sasl v0.0.0-20241020182733-b788ff22d5a6
 	github.com/emersion/go-smtp v0.26.1
@@ -50,6 +47,7 @@ require (
 	github.com/rabbitmq/amqp091-go v1.17.0
 	github.com/robfig/cron/v3 v3.0.1
 	github.com/rogpeppe/go-internal v1.16.0
+	github.com/shopspring/decimal v1.6.0
 	github.com/sony/gobreaker v1.0.0
 	github.com/spf13/cobra v1.10.2
 	github.com/spf13/pflag v1.1.0

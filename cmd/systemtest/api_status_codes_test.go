@@ -211,6 +211,9 @@ func (c *apiChecker) checkModuleResponses(promote func(email string)) testAccoun
 	for _, path := range []string{"services", "services/user", "nodes", "graph", "prometheus", "watch"} {
 		send(403, "GET", "/registry/"+path, p.ada, "")
 	}
+	for _, path := range []string{"services", "services/user", "nodes", "graph"} {
+		send(304, "GET", "/registry/"+path, p.admin, "", "If-None-Match", "*")
+	}
 	const shop = "/registry/services/shop/instances/1"
 	send(200, "PUT", shop, p.admin, sampleLease)
 	send(403, "PUT", shop, p.ada, sampleLease)

@@ -86,6 +86,7 @@ func TestMain(m *testing.M) {
 		"holon-stepping":    runStepping,
 		"library":           func() { os.Exit(library.Main()) },
 		"holon-billing":     func() { os.Exit(billing.Program().Main()) },
+		"holon-nested":      runAs(programWithNestedRequest()),
 		"holon-changing":    runChangingShop,
 		"holon-workshop":    func() { os.Exit(workshop.Main(testedProgram.Version)) },
 		"shapes":            func() { os.Exit(shapes.Main()) },

@@ -297,8 +297,8 @@ func backModule() modules.Module {
 			return func(ctx context.Context, name string) string { return bound[name](ctx) }
 		}, func() []rpc.Handler { return handlers }),
 		modules.Routes(func(a *web.API, observe backObserver) {
-			web.Add(a, web.Route{Method: http.MethodPost, Path: "/typed", ID: "typed"},
-				web.FromBody(func(ctx context.Context, in struct{ Case string }) (string, error) { return observe(ctx, in.Case), nil }))
+			web.Bind(a, web.Route{Method: http.MethodPost, Path: "/typed", ID: "typed"},
+				func(ctx context.Context, in struct{ Case string }) (string, error) { return observe(ctx, in.Case), nil })
 		}),
 		modules.On(wasObserved, func(ctx context.Context, key string, outbox *events.Outbox) error {
 			return errors.Join(printContext("first handler")(ctx, key), outbox.Publish(ctx, wasHandled.Fact(key)))

@@ -26,6 +26,7 @@ import (
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/web"
 )
 
 // standardModules returns the modules that the tests run. The list repeats that of cmd/holon, so that a fork can add a module there without
@@ -82,6 +83,29 @@ func programWithExport() program.Program {
 				return []events.Subscription{events.Subscribe(exportJobs, events.OnPrepared(order.WasCreated, send, func(context.Context, order.Order) error { return nil }))}
 			})),
 	})}
+}
+
+// nestedRequest has the kinds of values in which one body can have many errors.
+type nestedRequest struct {
+	Items []struct{ A, B, C, D, E int } `json:"items,omitempty" maxItems:"100"`
+	Lists map[string][]int              `json:"lists,omitempty"`
+	Tree  *nestedTree                   `json:"tree,omitempty"`
+	Tags  []string                      `json:"tags,omitempty" uniqueItems:"true"`
+}
+
+type nestedTree struct {
+	Name  string      `json:"name"`
+	Child *nestedTree `json:"child,omitempty"`
+}
+
+// programWithNestedRequest is the tested program with the route POST /nested.
+func programWithNestedRequest() program.Program {
+	routes := modules.Routes(func(a *web.API) {
+		web.Bind(a, web.Route{Method: http.MethodPost, Path: "/nested", ID: "nested", Access: web.Public},
+			func(context.Context, nestedRequest) (bool, error) { return true, nil })
+	})
+	nested := modules.New(contract.Contract{Module: "nested", Major: 1}, modules.About("takes a nested request"), routes)
+	return program.Program{Name: "holon", Modules: append(standardModules(), nested)}
 }
 
 // shopReleaseVariable selects a release of the program holon-changing, from 0.

@@ -1,9 +1,7 @@
 package web_test
 
 import (
-	"context"
 	"net/http"
-	"net/http/httptest"
 	"testing"
 	"time"
 
@@ -32,30 +30,4 @@ func TestRecordingCostsOneAllocation(t *testing.T) {
 	plain := measure()
 	require.LessOrEqual(t, measure(func(p *web.Params) { p.Recorder = web.NewRecorder(time.Hour) }), plain+1)
 	require.LessOrEqual(t, measure(func(p *web.Params) { p.Tracer = noop.NewTracerProvider() }), plain)
-}
-
-func TestBindCostsFewAllocations(t *testing.T) {
-	testenv.SkipIfRace(t) // the race detector makes pools drop items at random
-	type request struct {
-		Shelf string `json:"shelf" path:"shelf"`
-	}
-	count := func(context.Context, request) (int, error) { return 1, nil }
-	e := newTestAPI(t, func(a *web.API) {
-		web.Bind(a, public("GET", "/bound/{shelf}"), count)
-		web.Add(a, public("GET", "/params/{shelf}"), web.FromParams(count))
-	})
-	measure := func(target string) float64 {
-		r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, target, nil)
-		answer := httptest.NewRecorder()
-		e.ServeHTTP(answer, r)
-		require.Equal(t, http.StatusOK, answer.Code)
-		w := discardWriter{make(http.Header)}
-		return testing.AllocsPerRun(1000, func() {
-			clear(w.header)
-			e.ServeHTTP(w, r)
-		})
-	}
-	bound := measure("/bound/top")
-	fromParams := measure("/params/top")
-	require.LessOrEqual(t, bound, fromParams+3)
 }

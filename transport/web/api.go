@@ -97,7 +97,8 @@ func New(p Params) (*API, error) {
 			return nil, fmt.Errorf("register http metrics: %w", err)
 		}
 	}
-	routes := newRouteTable(p, &chainConfig{auth: p.Auth, guard: p.Guard, clientAddr: p.Client, conventions: d, stats: stats, metrics: metrics})
+	routes := newRouteTable(p, &chainConfig{auth: p.Auth, guard: p.Guard, clientAddr: p.Client, conventions: d, stats: stats, metrics: metrics,
+		body: bodyReader{defaultLimit: p.Limits.MaxBody, metrics: metrics}})
 	a := &API{table: routes, stats: stats, baseURL: p.BaseURL, hasOtherUsers: p.HasOtherUsers, dispatcher: &dispatcher{
 		table: routes, conventions: d, customConventions: d.isCustom(), limits: p.Limits, log: p.Log, stats: stats, metrics: metrics,
 		frontPage: p.Front, admission: p.Doorman, overloadWarning: rate.Sometimes{Interval: time.Minute}, observer: newRequestObserver(p),

@@ -3,6 +3,8 @@ package web_test
 import (
 	"bufio"
 	"context"
+	"encoding/json"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
@@ -129,6 +131,61 @@ func BenchmarkTypedRoute(b *testing.B) {
 				body.Reset(row.body)
 				e.ServeHTTP(w, r)
 			}
+		})
+	}
+}
+
+// BenchmarkBody compares a typed route with a handler that decodes by encoding/json and checks by hand. The two take turns, and x-plain is
+// the handler's time divided by the route's.
+func BenchmarkBody(b *testing.B) {
+	type line struct {
+		SKU      string    `json:"sku" minLength:"1" maxLength:"64"`
+		Quantity int       `json:"quantity" minimum:"1" maximum:"1000"`
+		Price    float64   `json:"price" minimum:"0"`
+		Due      time.Time `json:"due"`
+		Tags     []string  `json:"tags,omitempty" maxItems:"5"`
+	}
+	type order struct {
+		Currency string `json:"currency" enum:"EUR,USD"`
+		Lines    []line `json:"lines" minItems:"1"`
+	}
+	route := newTestAPI(b, func(a *web.API) {
+		web.Bind(a, public("POST", "/orders"), func(_ context.Context, o order) (int, error) { return len(o.Lines), nil })
+	})
+	isBad := func(l line) bool {
+		return l.SKU == "" || len(l.SKU) > 64 || l.Quantity < 1 || l.Quantity > 1000 || l.Price < 0 || len(l.Tags) > 5
+	}
+	plain := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var o order
+		if json.NewDecoder(r.Body).Decode(&o) != nil || len(o.Lines) == 0 || slices.ContainsFunc(o.Lines, isBad) {
+			w.WriteHeader(http.StatusUnprocessableEntity)
+			return
+		}
+		fmt.Fprintln(w, len(o.Lines))
+	})
+	const good = `{"sku":"pen-blue-07","quantity":3,"price":19.99,"due":"2027-03-01T10:00:00Z","tags":["office","sale"]}`
+	for _, row := range []struct {
+		name, line string
+		count      int
+	}{{"2 lines", good, 2}, {"2000 lines", good, 2000}, {"invalid", "{}", 300_000}} {
+		body := `{"currency":"EUR","lines":[` + strings.Repeat(row.line+",", row.count-1) + row.line + `]}`
+		b.Run(row.name, func(b *testing.B) {
+			serve := func(h http.Handler) time.Duration {
+				r := httptest.NewRequestWithContext(b.Context(), "POST", "/orders", strings.NewReader(body))
+				start := time.Now()
+				h.ServeHTTP(discardWriter{make(http.Header)}, r)
+				return time.Since(start)
+			}
+			var ratios, times []float64
+			for b.Loop() {
+				own := serve(route)
+				ratios = append(ratios, float64(serve(plain))/float64(own))
+				times = append(times, float64(own))
+			}
+			slices.Sort(ratios)
+			slices.Sort(times)
+			b.ReportMetric(times[len(times)/2], "ns/op")
+			b.ReportMetric(ratios[len(ratios)/2], "x-plain")
 		})
 	}
 }

@@ -3,10 +3,11 @@ package web_test
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"log/slog"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -14,6 +15,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/danielgtaylor/huma/v2"
+	"github.com/danielgtaylor/huma/v2/adapters/humago"
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
@@ -62,10 +64,9 @@ func TestBodyNeverOverridesThePath(t *testing.T) {
 	t.Parallel()
 	route := public("POST", "/tickets/{id}/answers")
 	for name, add := range map[string]func(*web.API){
-		"Bind":     func(a *web.API) { web.Bind(a, route, same[answerRequest]) },
-		"FromBody": func(a *web.API) { web.Add(a, route, web.FromBody(same[answerRequest])) },
-		"pointer":  func(a *web.API) { web.Bind(a, route, same[*answerRequest]) },
-		"JSON":     func(a *web.API) { web.Add(a, route, same[*web.JSON[answerRequest]]) },
+		"Bind":    func(a *web.API) { web.Bind(a, route, same[answerRequest]) },
+		"pointer": func(a *web.API) { web.Bind(a, route, same[*answerRequest]) },
+		"JSON":    func(a *web.API) { web.Add(a, route, same[*web.JSON[answerRequest]]) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			e := newTestAPI(t, add)
@@ -89,82 +90,47 @@ func TestBodyNeverOverridesThePath(t *testing.T) {
 	}
 }
 
-func TestFromParamsReadsTheBody(t *testing.T) {
-	t.Parallel()
-	type request struct {
-		ID     int64  `json:"id" path:"id"`
-		Notify bool   `json:"notify" query:"notify" default:"true"`
-		Text   string `json:"text" minLength:"1"`
-		Rank   int    `json:"rank" default:"3"`
-	}
-	e := newTestAPI(t, func(a *web.API) {
-		web.Add(a, public("POST", "/tickets/{id}"), web.FromParams(same[request]))
-		web.Add(a, public("POST", "/handwritten/{id}"), func(ctx context.Context, in *request) (*web.JSON[request], error) {
-			return web.Reply(same(ctx, *in))
-		})
-	})
-	require.JSONEq(t, `{"id":1,"notify":false,"text":"x","rank":0}`, e.replyTo(t, "POST", "/tickets/1?notify=false", `{"id":2,"ID":2,"text":"x","rank":0}`))
-	require.JSONEq(t, `{"id":1,"notify":true,"text":"","rank":3}`, e.replyTo(t, "POST", "/tickets/1", ""), "a client of the time without a body")
-	require.Contains(t, e.faultOf(t, "POST", "/tickets/1", `{"text":""}`), "body.text")
-	require.Contains(t, e.faultOf(t, "POST", "/tickets/1", `{"rank":1e30}`), "rank")
-	require.JSONEq(t, `{"id":1,"notify":true,"text":"","rank":3}`, e.replyTo(t, "POST", "/tickets/1", "button=\xff", "Content-Type", formType))
-	require.Contains(t, e.log.String(), `clients can set a field of web.FromParams in the body" route="POST /tickets/{id}" field=Text`)
-
-	require.JSONEq(t, `{"id":1,"notify":true,"text":"","rank":0}`, e.replyTo(t, "POST", "/handwritten/1", `{"text":"x"}`),
-		"a handwritten handler may rely on fields that no client can set")
-	require.Contains(t, e.log.String(), `route="POST /handwritten/{id}" field=Text`)
-}
-
-// TestFromBodyKeepsItsMembers has a request that another route reads from parameters. Its clients send everything in the body.
-func TestFromBodyKeepsItsMembers(t *testing.T) {
-	t.Parallel()
-	type search struct {
-		Shelf int    `json:"shelf" path:"shelf"`
-		Words string `json:"words" query:"q"`
-	}
-	e := newTestAPI(t, func(a *web.API) { web.Add(a, public("POST", "/searches"), web.FromBody(same[search])) })
-	require.JSONEq(t, `{"shelf":1,"words":"emma"}`, e.replyTo(t, "POST", "/searches", `{"shelf":1,"words":"emma"}`))
-	require.JSONEq(t, `{"shelf":1,"words":"emma"}`, e.replyTo(t, "POST", "/searches?q=emma", `{"shelf":1}`))
-	require.JSONEq(t, `{"shelf":1,"words":"emma"}`, e.replyTo(t, "POST", "/searches?q=other", `{"shelf":1,"words":"emma"}`))
-	require.JSONEq(t, `{"shelf":1,"words":""}`, e.replyTo(t, "POST", "/searches", `{"shelf":1,"words":""}`))
-	require.Equal(t, "body: expected required property words to be present", e.faultOf(t, "POST", "/searches", `{"shelf":1}`))
-	require.Empty(t, e.log.String())
-}
-
-// resolvedRequest gets its user from huma's hook.
-type resolvedRequest struct {
-	User   string `json:"user,omitempty"`
-	Tenant string `json:"tenant,omitempty" header:"X-Tenant"`
-}
-
-func (r *resolvedRequest) Resolve(huma.Context) []error {
-	*r = resolvedRequest{User: "ada", Tenant: "checked"}
-	return nil
-}
-
 // TicketRef is a struct with a path parameter.
 type TicketRef struct {
 	ID int `json:"id" path:"id"`
 }
 
-func TestOlderAdaptersKeepWhatClientsCouldNotSet(t *testing.T) {
+// checkedRequest has huma's hook, and so do its lines.
+type (
+	checkedRequest struct {
+		Tenant string        `json:"tenant,omitempty" header:"X-Tenant"`
+		Lines  []checkedLine `json:"lines"`
+	}
+	checkedLine struct {
+		SKU string `json:"sku"`
+	}
+)
+
+func (r *checkedRequest) Resolve(huma.Context) []error {
+	r.Tenant = strings.ToUpper(r.Tenant)
+	if r.Tenant == "EVE" {
+		return []error{huma.ErrorWithHeaders(huma.Error403Forbidden("not you"), http.Header{"Link": {"</why>"}})}
+	}
+	return nil
+}
+
+func (l *checkedLine) Resolve(_ huma.Context, path *huma.PathBuffer) []error {
+	if l.SKU == "" {
+		return []error{&huma.ErrorDetail{Location: path.With("sku"), Message: "is sold out"}}
+	}
+	return nil
+}
+
+func TestResolveRunsOnTheFilledInput(t *testing.T) {
 	t.Parallel()
-	type named struct {
-		TicketRef `json:"ref"`
-	}
-	e := newTestAPI(t, func(a *web.API) {
-		web.Add(a, public("POST", "/params"), web.FromParams(same[resolvedRequest]))
-		web.Add(a, public("POST", "/body"), web.FromBody(same[resolvedRequest]))
-		web.Add(a, public("POST", "/named/{id}"), web.FromParams(same[named]))
-		web.Add(a, public("POST", "/optional/{id}"), web.FromBody(same[*answerRequest]))
-		web.Bind(a, public("POST", "/required/{id}"), same[*answerRequest])
-	})
-	for _, path := range []string{"/params", "/body"} {
-		require.JSONEq(t, `{"user":"ada","tenant":"checked"}`, e.replyTo(t, "POST", path, `{"user":"eve"}`, "X-Tenant", "raw"))
-	}
-	require.JSONEq(t, `{"ref":{"id":1}}`, e.replyTo(t, "POST", "/named/1", `{"ref":{"id":2}}`))
-	require.JSONEq(t, `null`, e.replyTo(t, "POST", "/optional/1", ""))
-	e.refused(t, http.StatusBadRequest, "POST", "/required/1", nil)
+	e := newTestAPI(t, func(a *web.API) { web.Bind(a, public("POST", "/orders"), same[checkedRequest]) })
+	require.JSONEq(t, `{"tenant":"A","lines":[]}`, e.replyTo(t, "POST", "/orders", `{"lines":[]}`, "X-Tenant", "a"))
+	require.Equal(t, "body.lines[1].sku: is sold out", e.faultOf(t, "POST", "/orders", `{"lines":[{"sku":"x"},{"sku":""}]}`))
+	many := `{"lines":[` + strings.Repeat(`{"sku":""},`, 1000) + `{"sku":""}]}`
+	require.Len(t, e.refused(t, http.StatusUnprocessableEntity, "POST", "/orders", textBody(many)).Errors, 100)
+	w := e.do(t, "POST", "/orders", textBody(`{"lines":[]}`), "X-Tenant", "eve")
+	require.Equal(t, http.StatusForbidden, w.Code)
+	require.Equal(t, "</why>", w.Header().Get("Link"))
 }
 
 // plainParams has the parameters that huma can read too.
@@ -183,8 +149,8 @@ type plainParams struct {
 	Agent string    `header:"x-agent"`
 }
 
-// FuzzBindReadsParamsLikeHuma compares Bind's reader of parameters with huma's, which FromParams uses.
-func FuzzBindReadsParamsLikeHuma(f *testing.F) {
+// FuzzParamsAreReadLikeHumas compares the parser of parameters with huma's, for the queries that both define alike.
+func FuzzParamsAreReadLikeHumas(f *testing.F) {
 	for _, query := range []string{
 		"", "name=abc&page=2", "name=abcd", "name=", "name=a&name=b", "name=a&name=a", "small=-5", "small=-6", "small=128", "small=1.0", "count=0",
 		"count=-1", "count=", "ratio=0.1", "ratio=NaN", "ratio=-1e39", "exact", "exact&page=1", "exact=no", "id=1,2", "id=1&id=2", "id=&id=2", "id=1,2,3",
@@ -193,31 +159,49 @@ func FuzzBindReadsParamsLikeHuma(f *testing.F) {
 	} {
 		f.Add(query, "agent")
 	}
-	e := newTestAPI(f, func(a *web.API) {
-		web.Bind(a, public("GET", "/bound"), same[plainParams])
-		web.Add(a, public("GET", "/huma"), web.FromParams(same[plainParams]))
+	e := newTestAPI(f, func(a *web.API) { web.Bind(a, public("GET", "/rows"), same[plainParams]) })
+	oracle := http.NewServeMux()
+	config := huma.DefaultConfig("oracle", "1")
+	config.CreateHooks = nil
+	config.RejectUnknownQueryParameters = true
+	huma.Get(humago.New(oracle, config), "/rows", func(_ context.Context, in *plainParams) (*web.JSON[plainParams], error) {
+		return &web.JSON[plainParams]{Body: *in}, nil
 	})
-	require.Empty(f, e.log.String())
 	f.Fuzz(func(t *testing.T, query, agent string) {
 		values, err := url.ParseQuery(query)
 		if err != nil || strings.ContainsFunc(query+agent, func(r rune) bool { return r <= ' ' || r > '~' || r == '#' }) {
 			t.Skip()
 		}
-		bound := e.do(t, "GET", "/bound?"+query, nil, "X-Agent", agent)
-		plain := e.do(t, "GET", "/huma?"+query, nil, "X-Agent", agent)
-		require.Less(t, bound.Code, http.StatusInternalServerError, "%s", bound.Body)
-		if hasEmptyItem(values["id"]) || hasEmptyItem(values["tag"]) || !utf8.ValidString(strings.Join(values["name"], "")) {
-			return // only Bind skips every empty item, and refuses text that is not UTF-8
+		got := e.do(t, "GET", "/rows?"+query, nil, "X-Agent", agent)
+		require.Less(t, got.Code, http.StatusInternalServerError, "%s", got.Body)
+		if !isPlainQuery(values) {
+			return
 		}
-		require.Equal(t, plain.Code, bound.Code, "%s%s", plain.Body, bound.Body)
-		if bound.Code == http.StatusOK {
-			require.Equal(t, plain.Body.String(), bound.Body.String())
+		r := httptest.NewRequestWithContext(t.Context(), "GET", "/rows?"+values.Encode(), nil)
+		r.Header.Set("X-Agent", agent)
+		want := httptest.NewRecorder()
+		oracle.ServeHTTP(want, r)
+		if want.Code == http.StatusOK {
+			require.Equal(t, strings.ReplaceAll(want.Body.String(), ":null", ":[]"), strings.ReplaceAll(got.Body.String(), ":null", ":[]"))
+		} else if !looseSpelling.MatchString(values.Encode()) {
+			require.Equal(t, want.Code, got.Code, "%s%s", want.Body, got.Body)
 		}
 	})
 }
 
-func hasEmptyItem(list []string) bool {
-	return len(list) > 0 && slices.Contains(strings.Split(strings.Join(list, ","), ","), "")
+// looseSpelling matches what only holon takes: a checkbox, an integer with a fraction or a sign, a + in a time, and a tracker.
+var looseSpelling = regexp.MustCompile(`exact=o|(page|small|count|id)=[^&]*[.eE%]|since=.*\+|utm_|clid|_g|ratio=`)
+
+// isPlainQuery reports whether each name has one value that is text. Huma drops repeated and empty values, and takes NaN for a number.
+func isPlainQuery(values url.Values) bool {
+	for name, list := range values {
+		isText := utf8.ValidString(list[0]) && !strings.Contains(list[0], "\x00")
+		isDecimal := name != "ratio" || strings.Trim(list[0], "0123456789.") == ""
+		if len(list) > 1 || slices.Contains(strings.Split(list[0], ","), "") || !isText || !isDecimal {
+			return false
+		}
+	}
+	return true
 }
 
 func TestBindTakesAnyRequest(t *testing.T) {
@@ -256,9 +240,8 @@ func TestBindTakesAnyRequest(t *testing.T) {
 		require.Contains(t, e.replyTo(t, "GET", "/rows?limit=5", ignored, "X-Tenant", "a"), `"limit":5`)
 	}
 	require.Contains(t, e.faultOf(t, "GET", "/rows?rank=3", "", "X-Tenant", "a"), "query.rank")
-	require.Equal(t, "header.X-Tenant: expected text in UTF-8", e.faultOf(t, "GET", "/rows", "", "X-Tenant", "\xff"))
+	require.Equal(t, "header.X-Tenant: expected text in UTF-8 without NUL", e.faultOf(t, "GET", "/rows", "", "X-Tenant", "\xff"))
 	require.Equal(t, "null", e.inDocument(t, "paths", "/rows", "get", "requestBody"))
-	e.refused(t, http.StatusRequestEntityTooLarge, "GET", "/nothing", textBody(strings.Repeat(" ", int(e.limits.MaxBody)+1)))
 
 	require.JSONEq(t, `{"path":"a/b","draft":true,"body":"x","raw":"y"}`, e.replyTo(t, "PUT", "/comments/a/b?draft", `{"body":"x","raw":"y"}`))
 	require.JSONEq(t, `{"path":"a","draft":false,"body":"none"}`, e.replyTo(t, "PUT", "/comments/a", "", "Content-Type", formType))
@@ -282,73 +265,19 @@ func TestRequestGetsTheIdempotencyKey(t *testing.T) {
 	}
 	type embedded struct{ contract.Once }
 	keyOf := func(_ context.Context, r reserve) (string, error) { return r.Once.Key, nil }
-	keyed := func(path string) web.Route {
-		r := public("POST", path)
-		r.Keyed = true
-		return r
-	}
 	e := newTestAPI(t, func(a *web.API) {
 		web.Bind(a, public("POST", "/bound/{sku}"), keyOf)
 		web.Bind(a, public("POST", "/embedded/a"), func(_ context.Context, r embedded) (string, error) { return r.Key, nil })
-		web.Add(a, keyed("/body/{sku}"), web.FromBody(keyOf))
-		web.Add(a, keyed("/params/{sku}"), web.FromParams(keyOf))
+		web.Add(a, public("POST", "/added/{sku}"), func(ctx context.Context, in *web.JSON[reserve]) (*web.JSON[string], error) {
+			return web.Reply(keyOf(ctx, in.Body))
+		})
 	})
-	for _, path := range []string{"/bound/a", "/embedded/a", "/body/a", "/params/a"} {
+	for _, path := range []string{"/bound/a", "/embedded/a", "/added/a"} {
 		require.JSONEq(t, `"k1"`, e.replyTo(t, "POST", path, "", "Idempotency-Key", "k1"))
 		require.JSONEq(t, `""`, e.replyTo(t, "POST", path, ""))
 	}
 	require.JSONEq(t, `""`, e.replyTo(t, "POST", "/bound/a", `{"once":{"key":"forged"}}`))
 	require.JSONEq(t, `""`, e.replyTo(t, "POST", "/embedded/a", `{"key":"forged"}`))
-	require.JSONEq(t, `"own"`, e.replyTo(t, "POST", "/body/a", `{"once":{"key":"own"}}`), "a client of the time when the key came from the body")
 	require.Contains(t, e.inDocument(t, "paths", "/bound/{sku}", "post", "parameters"), "Idempotency-Key")
 	require.Empty(t, e.log.String())
-}
-
-// requireNamed checks that a mistake fails the start with Bind, and is a warning with an older adapter.
-func requireNamed[Req any](t *testing.T, method, path, wantError, wantWarning string) {
-	t.Helper()
-	_, err := mountSurfaces(web.Surface{Module: "books", Routes: func(a *web.API) { web.Bind(a, public(method, path), same[Req]) }})
-	require.ErrorContains(t, err, fmt.Sprintf("%s %s: %s", method, path, wantError))
-	e := newTestAPI(t, func(a *web.API) {
-		if method == "GET" {
-			web.Add(a, public(method, path), web.FromParams(same[Req]))
-		} else {
-			web.Add(a, public(method, path), web.FromBody(same[Req]))
-		}
-	})
-	require.Contains(t, e.log.String(), wantWarning)
-}
-
-func TestStartNamesWhatNothingFills(t *testing.T) {
-	t.Parallel()
-	type untagged struct{ ID int }
-	type tagged struct {
-		ID int `json:"-" path:"id"`
-	}
-	type member struct {
-		Text string `json:"text"`
-	}
-	type deep struct {
-		Filter map[string]string `json:"-" query:"filter"`
-	}
-	type pointer struct{ *Paging }
-	type pointerToPath struct{ *TicketRef }
-	type unexported struct{ member }
-	requireNamed[untagged](t, "POST", "/x/{id}", `no field gets the placeholder {id}: give a field of web_test.untagged the tag path:"id"`, "placeholder={id}")
-	requireNamed[untagged](t, "GET", "/x/:id", "a placeholder is written {id}, not :id", "write {id}, not :id")
-	requireNamed[untagged](t, "GET", "/x", "field ID of web_test.untagged: nothing fills the field, because a GET has no body", "field=ID")
-	requireNamed[member](t, "GET", "/x", "field Text of web_test.member: nothing fills the field", "because a GET has no body")
-	requireNamed[tagged](t, "GET", "/x", "field ID of web_test.tagged: nothing fills the field: add the placeholder {id}", "add the placeholder {id}")
-	requireNamed[tagged](t, "POST", "/x/{ID}", "no field gets the placeholder {ID}", "add the placeholder {id}")
-	requireNamed[deep](t, "POST", "/x", "field Filter of web_test.deep: use a string", "field=Filter")
-	requireNamed[pointer](t, "GET", "/x", "field Page of web_test.pointer: embed the struct without *", "field=Paging")
-	requireNamed[pointerToPath](t, "POST", "/x/{id}", "field ID of web_test.pointerToPath: embed the struct without *", "embed the struct without *")
-	requireNamed[unexported](t, "POST", "/x", "field Text of web_test.unexported: nothing fills the field", "its type is not exported")
-
-	_, err := mountSurfaces(web.Surface{Module: "books", Routes: func(a *web.API) { web.Bind(a, public("POST", "/x"), same[resolvedRequest]) }})
-	require.ErrorContains(t, err, "field Tenant of web_test.resolvedRequest: the method Resolve would run before the field is filled")
-	_, err = mountSurfaces(web.Surface{Module: "books", Routes: func(a *web.API) {
-		web.Bind(a, web.Route{Method: "POST", Path: "/x", ID: "x", Keyed: true}, same[member])
-	}})
-	require.ErrorContains(t, err, "POST /x is Keyed, but no field gets the key: add a contract.Once to web_test.member")
 }

@@ -1,7 +1,6 @@
 package web
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -14,17 +13,13 @@ import (
 	"net/url"
 	"os"
 	"slices"
-	"strings"
 	"syscall"
 	"unicode/utf8"
-
-	"github.com/danielgtaylor/huma/v2"
 
 	"holon/transport/internal/httpchain"
 	"holon/transport/internal/httpserver"
 	"holon/transport/status"
 	"holon/transport/web/internal/binding"
-	"holon/transport/web/internal/jsonbody"
 )
 
 // bodyReader reads request bodies and forms within a size limit, and converts failures into errors for the client.
@@ -32,40 +27,7 @@ type bodyReader struct {
 	// defaultLimit is the API's default limit on a body's size, Limits.MaxBody. It is used only to name the right setting in the error
 	// for a body that is too large.
 	defaultLimit int64
-	schemas      huma.Registry
 	metrics      *serverMetrics
-}
-
-// requestBody is a body that has been read.
-type requestBody struct {
-	// sent holds the exact bytes, which a handler needs to verify a signature. normalized is what huma reads.
-	sent, normalized []byte
-}
-
-// requestBodyKey is the context key of the requestBody, for routeInput.complete.
-type requestBodyKey struct{}
-
-// readAndNormalize reads the body for a route's input, and replaces r.Body with the normalized body that huma will read.
-func (b *bodyReader) readAndNormalize(r *http.Request, limit int64, input *routeInput, op *huma.Operation) (requestBody, error) {
-	sent, err := b.readAll(r, limit)
-	normalized := sent
-	switch {
-	case err != nil:
-	case input.countsAsEmpty(sent):
-		normalized = []byte("{}")
-		r.Header.Set("Content-Type", jsonbody.MediaType)
-	case input.takesJSON:
-		normalized, err = jsonbody.Normalize(sent)
-	}
-	if err != nil {
-		return requestBody{}, err
-	}
-	if input.takesJSON && input.ignoresUnknownMembers {
-		normalized = jsonbody.WithoutUnknownMembers(normalized, jsonbody.Schema(op), b.schemas)
-	}
-	r.Body = io.NopCloser(bytes.NewReader(normalized))
-	normalizeContentType(r.Header)
-	return requestBody{sent: sent, normalized: normalized}, nil
 }
 
 // readAll reads a whole body of at most limit bytes. It returns os.ErrDeadlineExceeded if the body does not arrive in time.
@@ -118,26 +80,15 @@ func (b *bodyReader) tooLargeError(limit int64) error {
 // explainCompressedBody replaces the error for a malformed body with 415 if the request has a Content-Encoding. A request is not
 // refused for that header alone: some clients put a character set there, and a middleware may have decompressed the body.
 func explainCompressedBody(r *http.Request, err error) error {
-	if coding := r.Header.Get("Content-Encoding"); coding == "" || coding == "identity" || status.From(err).Code != status.Malformed {
+	refusal, _ := errors.AsType[*binding.Refusal](err)
+	isMalformed := status.From(err).Code == status.Malformed || (refusal != nil && refusal.Status == http.StatusBadRequest)
+	if coding := r.Header.Get("Content-Encoding"); coding == "" || coding == "identity" || !isMalformed {
 		return err
 	}
 	p := newProblem(r.Context(), http.StatusUnsupportedMediaType, "this route does not accept the request's Content-Encoding")
 	p.Hint = "send the body uncompressed, and without that header"
 	p.GetHeaders().Set("Accept-Encoding", "identity")
 	return p
-}
-
-// normalizeContentType reduces the Content-Type header to the media type by which huma finds the decoder. For example,
-// "Application/JSON ; charset=utf-8" becomes "application/json".
-func normalizeContentType(h http.Header) {
-	given := h.Get("Content-Type")
-	if given == "" || given == jsonbody.MediaType {
-		return
-	}
-	// multipart needs its boundary parameter
-	if mediaType, _, err := mime.ParseMediaType(given); err == nil && !strings.HasPrefix(mediaType, "multipart/") {
-		h.Set("Content-Type", mediaType)
-	}
 }
 
 // BodyTimedOut reports whether a request has ended because its body stalled or arrived too slowly. The request's context has then
@@ -165,7 +116,7 @@ const (
 	maxFormFiles = 100
 )
 
-// readForm reads a whole multipart or URL-encoded form of at most limit bytes. The caller must pass the form to removeFormFiles.
+// readForm reads a whole multipart or URL-encoded form of at most limit bytes. The caller must call removeForm.
 func (b *bodyReader) readForm(r *http.Request, limit int64) (*multipart.Form, error) {
 	mediaType, params, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	switch {
@@ -199,7 +150,7 @@ func (b *bodyReader) readForm(r *http.Request, limit int64) (*multipart.Form, er
 		err = validateForm(form)
 	}
 	if err != nil {
-		removeFormFiles(form)
+		removeForm(&binding.Content{Form: form})
 		return nil, err
 	}
 	return form, nil
@@ -243,28 +194,12 @@ func validateForm(form *multipart.Form) error {
 	return nil
 }
 
-// removeFormFiles deletes a form's temporary file. It empties the file first: huma leaves it open, which would keep its disk space in use until
-// the next garbage collection.
-func removeFormFiles(form *multipart.Form) {
-	for _, list := range form.File {
-		for _, header := range list {
-			f, err := header.Open()
-			if err != nil {
-				continue // the handler has moved the file
-			}
-			var at io.ReaderAt = f
-			if section, ok := f.(interface {
-				Outer() (io.ReaderAt, int64, int64)
-			}); ok {
-				at, _, _ = section.Outer()
-			}
-			if file, ok := at.(*os.File); ok {
-				_ = os.Truncate(file.Name(), 0) // if this fails, the space is only freed later
-			}
-			_ = f.Close() // nothing was written
-		}
+// removeForm closes the files of a form, and deletes its temporary file.
+func removeForm(content *binding.Content) {
+	for _, file := range content.Opened {
+		_ = file.Close() // nothing was written, and the handler may have closed it
 	}
-	_ = form.RemoveAll() // if this fails, the system must clean up its temporary directory
+	_ = content.Form.RemoveAll() // if this fails, the system must clean up its temporary directory
 }
 
 // formDigest returns a hash of a form's content, to recognize a retry with the same Idempotency-Key. The raw body is unsuitable,

@@ -3,7 +3,6 @@ package web
 import (
 	"context"
 	"errors"
-	"mime/multipart"
 	"net/http"
 	"net/netip"
 	"os"
@@ -15,6 +14,7 @@ import (
 	"holon/transport/contract"
 	"holon/transport/internal/calltree"
 	"holon/transport/status"
+	"holon/transport/web/internal/binding"
 	"holon/transport/web/internal/routestats"
 )
 
@@ -29,16 +29,15 @@ type chainConfig struct {
 	metrics     *serverMetrics
 }
 
-// routeChain runs the steps that a request to one route passes before huma parses it. Each step either calls next or sends an error.
+// routeChain runs the steps that a request to one route passes before its input is filled. Each step either calls next or sends an error.
 type routeChain struct {
 	*chainConfig
 	route      Route
 	info       *RouteInfo
 	routeStats *routestats.Route
-	input      *routeInput
+	input      *binding.Input
+	takesBody  bool
 	middleware http.Handler
-	// needsExchange is true if the route calls exchangeOf.
-	needsExchange bool
 }
 
 // steps returns the middleware that runs before the route's handler, outermost first. The main steps are authentication with rate
@@ -48,7 +47,7 @@ type routeChain struct {
 // handler's time.
 func (ch *routeChain) steps() huma.Middlewares {
 	r, chain := ch.route, huma.Middlewares{ch.measureRequest}
-	if !ch.input.takesBody && r.streamType == "" {
+	if !ch.takesBody && r.streamType == "" {
 		chain = append(chain, ch.setDeadline)
 	}
 	if r.streamType != "" {
@@ -65,10 +64,11 @@ func (ch *routeChain) steps() huma.Middlewares {
 	if ch.middleware != nil {
 		chain = append(chain, asHumaMiddleware(ch.middleware, r))
 	}
-	if ch.input.takesBody {
-		chain = append(chain, ch.readBody, ch.setDeadline)
-	} else if ch.input.takesJSON {
-		chain = append(chain, ch.readUnexpectedBody)
+	if ch.takesBody {
+		chain = append(chain, ch.readBody)
+	}
+	if ch.takesBody && r.streamType == "" {
+		chain = append(chain, ch.setDeadline)
 	}
 	if ch.guard != nil && r.streamType == "" {
 		chain = append(chain, ch.limitConcurrency)
@@ -84,12 +84,6 @@ func (ch *routeChain) steps() huma.Middlewares {
 	}
 	if r.Keyed {
 		chain = append(chain, ch.addKeyScope)
-	}
-	if len(ch.input.params) > 0 {
-		chain = append(chain, ch.checkParams)
-	}
-	if ch.needsExchange {
-		chain = append(chain, addExchangeToContext)
 	}
 	return chain
 }
@@ -201,26 +195,22 @@ func (ch *routeChain) readBody(c huma.Context, next func(huma.Context)) {
 	if ch.route.Keyed {
 		once.Key, err = parseIdempotencyKey(r.Header)
 	}
+	content := &w.(*response).content
 	var body []byte
 	switch {
 	case err != nil:
-	case ch.input.takesForm:
-		var form *multipart.Form
-		if form, err = ch.body.readForm(r, ch.route.MaxBody); err != nil {
+	case ch.input.IsForm():
+		if content.Form, err = ch.body.readForm(r, ch.route.MaxBody); err != nil {
 			break
 		}
-		defer removeFormFiles(form)
-		r.MultipartForm, r.Body = form, http.NoBody // huma reads the form from this field
+		defer removeForm(content)
+		r.MultipartForm = content.Form // for a method Resolve
 		if once.Key != "" {
-			body, err = formDigest(form)
+			body, err = formDigest(content.Form)
 		}
 	default:
-		var read requestBody
-		read, err = ch.body.readAndNormalize(r, ch.route.MaxBody, ch.input, c.Operation())
-		body = read.sent
-		if ch.input.needsBody() {
-			c = huma.WithValue(c, requestBodyKey{}, read)
-		}
+		body, err = ch.body.readAll(r, ch.route.MaxBody)
+		content.Body = body
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		WriteBodyTimeout(w, r)
@@ -238,30 +228,6 @@ func (ch *routeChain) readBody(c huma.Context, next func(huma.Context)) {
 		c = huma.WithValue(c, idempotencyStateKey{}, &idempotencyKeyState{once: once})
 	}
 	next(c)
-}
-
-// readUnexpectedBody discards the body of a request to a route that expects none. Huma would read it without any limit.
-func (ch *routeChain) readUnexpectedBody(c huma.Context, next func(huma.Context)) {
-	r, _ := humago.Unwrap(c)
-	if r.ContentLength != 0 {
-		ch.readBody(c, next)
-		return
-	}
-	r.Body = http.NoBody
-	next(c)
-}
-
-type exchangeKey struct{}
-
-// addExchangeToContext puts the request and its writer into the context, for exchangeOf.
-func addExchangeToContext(c huma.Context, next func(huma.Context)) {
-	next(huma.WithValue(c, exchangeKey{}, c))
-}
-
-// exchangeOf returns the request and its writer, which huma does not pass to a route's handler.
-func exchangeOf(ctx context.Context) (*http.Request, *response) {
-	r, w := humago.Unwrap(ctx.Value(exchangeKey{}).(huma.Context))
-	return r, w.(*response)
 }
 
 // limitConcurrency is the middleware that limits how many requests run at once, through Guard.Enter. When an admitted request ends, it
@@ -311,12 +277,6 @@ func (ch *routeChain) authenticateOptionally(c huma.Context, next func(huma.Cont
 		c = huma.WithContext(c, contract.WithPrincipal(c.Context(), principal))
 	}
 	ch.rejectOrContinue(err, c, next)
-}
-
-// checkParams rejects a request whose parameters huma would silently change, for example by truncating a number.
-func (ch *routeChain) checkParams(c huma.Context, next func(huma.Context)) {
-	r, _ := humago.Unwrap(c)
-	ch.rejectOrContinue(ch.input.params.Check(r), c, next)
 }
 
 // newAccessCheck returns a function that verifies, during a long request, that the caller's token is still valid. The function also

@@ -27,8 +27,8 @@ import (
 // # The parts
 //
 // [New] builds an [API], which has three parts:
-//   - The routes. routeTable (routetable.go) registers each route with huma, the library that parses and validates requests, and keeps
-//     the OpenAPI document.
+//   - The routes. routeTable (routetable.go) registers each route with huma, the library that describes routes and writes their
+//     responses, and keeps the OpenAPI document.
 //   - The server. [Server] (server.go) owns the connections. dispatcher (dispatch.go) runs the steps that all requests share, and
 //     routeChain (chain.go) runs the steps of one route.
 //   - The recorder. requestObserver (observer.go) traces and logs each request, and passes failed and slow requests to the [Recorder]
@@ -46,8 +46,8 @@ import (
 //     table's http.ServeMux.
 //   - The mux calls huma, which first runs the steps that routeChain.steps lists: [Admit] (admit.go) for authentication and the [Guard]'s
 //     rate limits, the roles, [Surface.Middleware] (middleware.go), reading the body (body.go) and the Guard's concurrency limits.
-//   - Huma fills and validates the input struct. The closure in addRoute then calls the function that the module passed to [Add], and
-//     converts an error into a [Problem] (problem.go).
+//   - The closure in addRoute lets package internal/binding fill and validate the input. It then calls the function that the module
+//     passed to [Add], and converts an error into a [Problem] (problem.go).
 //   - routeTable.encodeResponse encodes the output or the problem, and huma writes it. response.prepareHeaders adds the CORS, cache and
 //     connection headers just before the status is sent.
 //   - As the calls return, routeChain.measureRequest counts the request, and requestObserver.endRequest ends the span and records the
@@ -163,10 +163,10 @@ func (d *dispatcher) route(w *response, r *http.Request) {
 	}
 }
 
-// serveModuleRoute passes a request to the routes that modules have added. It first refuses a query that is not valid text, because a
-// database would reject such text with an error that seems to be the server's fault.
+// serveModuleRoute passes a request to the routes that modules have added. It first refuses a query of which url.ParseQuery would drop
+// parts, because a middleware and the route must see the same parameters.
 func (d *dispatcher) serveModuleRoute(w http.ResponseWriter, r *http.Request) {
-	if query, err := url.QueryUnescape(r.URL.RawQuery); err != nil || !isValidText(query) || strings.Count(r.URL.RawQuery, "&") >= maxQueryParams {
+	if _, err := url.QueryUnescape(r.URL.RawQuery); err != nil || strings.Count(r.URL.RawQuery, "&") >= maxQueryParams {
 		d.rejectInvalidText(w, r)
 		return
 	}

@@ -81,8 +81,8 @@ func TestEveryErrorHasTheProgramsBody(t *testing.T) {
 	}{
 		{"POST /users", `{"user":{"name":"Ada","email":"a@b.c"}}`, "", 409, `{"email":["is taken","is odd"]}`},
 		{"POST /users", `{"user":{"name":""}}`, "", 422, `{"name":["minLength"],"email":["required"]}`},
-		{"POST /users?page=0", `{"user":{"name":"Augusta","email":"x","tags":["a",1],"plan":"x","pin":"x","age":1}}`, "", 422,
-			`{"page":["minimum"],"name":["maxLength"],"email":["format"],"tags":["maxItems","type"],"plan":["enum"],"pin":["pattern"],"age":["additionalProperties"]}`},
+		{"POST /users?page=0", `{"user":{"name":"Augusta","email":"x","tags":[1,"a"],"plan":"x","pin":"x","age":1}}`, "", 422,
+			`{"page":["minimum"],"name":["maxLength"],"email":["format"],"tags":["type","maxItems"],"plan":["enum"],"pin":["pattern"],"age":["additionalProperties"]}`},
 		{"POST /users?x=1", `{}`, "", 422, `{"x":["additionalProperties"]}`},
 		{"POST /users", ``, "", 400, `{"code":["malformed"]}`},
 		{"POST /users", strings.Repeat(" ", 201), "", 413, `{"code":["too_large"]}`},

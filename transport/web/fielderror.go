@@ -22,7 +22,7 @@ type FieldError struct {
 }
 
 // Field returns the name of the invalid field or parameter. For example, it returns "email" if body.user.email is invalid, or is
-// required and missing. It returns "body" if the body as a whole is invalid, or if the UnmarshalText method of a JSON member fails.
+// required and missing. It returns "body" if the body as a whole is invalid.
 func (f FieldError) Field() string {
 	before, after, _ := strings.Cut(validation.MsgExpectedRequiredProperty, "%s")
 	if property, ok := strings.CutPrefix(cmp.Or(f.originalMessage, f.Message), before); ok {
@@ -46,7 +46,7 @@ func (f FieldError) Rule() string {
 	return ""
 }
 
-// validationRules maps huma's messages to JSON Schema keywords, because huma reports only the message. More specific messages come
+// validationRules maps the messages of validation to JSON Schema keywords, because an error has only its message. More specific messages come
 // first.
 var validationRules = []struct {
 	keyword  string
@@ -57,6 +57,7 @@ var validationRules = []struct {
 	{"dependentRequired", []string{validation.MsgExpectedDependentRequiredProperty}},
 	{"additionalProperties", []string{validation.MsgUnexpectedProperty, "unknown query parameter"}},
 	{"enum", []string{validation.MsgExpectedOneOf}},
+	{"const", []string{validation.MsgExpectedConst}},
 	{"minLength", []string{validation.MsgExpectedMinLength}},
 	{"maxLength", []string{validation.MsgExpectedMaxLength}},
 	{"minimum", []string{validation.MsgExpectedMinimumNumber}},
@@ -70,7 +71,7 @@ var validationRules = []struct {
 	{"minProperties", []string{validation.MsgExpectedMinProperties}},
 	{"maxProperties", []string{validation.MsgExpectedMaxProperties}},
 	{"format", []string{"expected string to be RFC %s", validation.MsgExpectedRFCIPAddr, "expected string to be regex", "expected duration",
-		validation.MsgExpectedBase64String}},
+		validation.MsgExpectedBase64String, "invalid date/time for format %s"}},
 	{"pattern", []string{validation.MsgExpectedMatchPattern, validation.MsgExpectedBePattern}},
 	{"type", []string{validation.MsgExpectedBoolean, validation.MsgExpectedNumber, validation.MsgExpectedInteger, validation.MsgExpectedString,
 		validation.MsgExpectedArray, validation.MsgExpectedObject, "invalid integer", "invalid float", "invalid boolean", "expected number in the range of %s"}},

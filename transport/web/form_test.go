@@ -164,3 +164,52 @@ func TestSlowUploads(t *testing.T) {
 		require.NoError(t, c.Close())
 	})
 }
+
+func TestFormsAsBrowsersSendThem(t *testing.T) {
+	t.Parallel()
+	type fields struct {
+		Agree    bool      `form:"agree"`
+		Toppings []string  `form:"topping"`
+		Age      *int      `form:"age" minimum:"1"`
+		Size     int       `form:"size" enum:"1,2" default:"1"`
+		Day      time.Time `form:"day" format:"date" required:"false"`
+		Note     string    `form:"note"`
+	}
+	e := newEcho[struct {
+		RawBody huma.MultipartFormFiles[fields]
+	}](t, "POST", "/orders")
+	for body, want := range map[string]fields{
+		"note=a%0D%0Ab&age=&day=": {Size: 1, Note: "a\r\nb"},
+		"note=a&agree=on&topping=&topping=x%2Cy&age=7&size=2&day=2027-03-01": {true, []string{"x,y"}, new(7), 2, time.Date(2027, 3, 1, 0, 0, 0, 0, time.UTC), "a"},
+	} {
+		require.Equal(t, want, *e.input(t, "POST", "/orders", body, "Content-Type", formType).RawBody.Data(), body)
+	}
+	for body, location := range map[string]string{"note=": "form.note", "note=a&size=3": "form.size", "note=a%00": "form.note", "note=a&age=0": "form.age"} {
+		require.Equal(t, location, e.invalid(t, "POST", "/orders", body, "Content-Type", formType).Location, body)
+	}
+	require.Contains(t, string(e.Document()), `"required": [
+                  "note"
+                ]`)
+}
+
+func TestUploadHasADeclaredType(t *testing.T) {
+	t.Parallel()
+	e := newEcho[struct {
+		RawBody huma.MultipartFormFiles[struct {
+			Text   huma.FormFile   `form:"text" contentType:"text/plain" required:"false"`
+			Photos []huma.FormFile `form:"photo" contentType:"image/*" required:"false"`
+		}]
+	}](t, "POST", "/files")
+	const contentType = "multipart/form-data; boundary=x"
+	part := func(name, filename, mediaType string) string {
+		return fmt.Sprintf("--x\r\nContent-Disposition: form-data; name=%q; filename=%q\r\nContent-Type: %s\r\n\r\n\r\n--x--\r\n", name, filename, mediaType)
+	}
+	require.True(t, e.input(t, "POST", "/files", part("text", "a", "Text/Plain; charset=utf-8"), "Content-Type", contentType).RawBody.Data().Text.IsSet)
+	require.Len(t, e.input(t, "POST", "/files", part("photo", "a", "image/png"), "Content-Type", contentType).RawBody.Data().Photos, 1)
+	notChosen := part("text", "", "application/octet-stream")
+	require.False(t, e.input(t, "POST", "/files", notChosen, "Content-Type", contentType).RawBody.Data().Text.IsSet)
+
+	require.Equal(t, "text", e.invalid(t, "POST", "/files", part("text", "a", "text/html"), "Content-Type", contentType).Location)
+	require.Equal(t, "photo[0]", e.invalid(t, "POST", "/files", part("photo", "a", "image/png,text/html"), "Content-Type", contentType).Location)
+	require.Contains(t, e.invalid(t, "POST", "/files", "text=plan.txt", "Content-Type", formType).Message, "expected a file")
+}

@@ -36,12 +36,9 @@ func TestTooManyHeaderFields(t *testing.T) {
 func TestTargetThatIsInvalidText(t *testing.T) {
 	t.Parallel()
 	e := newTestAPI(t, func(a *web.API) {
-		web.Add(a, public("GET", "/books/{id}"), ok)
+		web.Add(a, public("GET", "/books/{id}"), okWith[IDParam])
 	})
-	for _, target := range []string{
-		"/books/%ff", "/books/a%00b", "/books/%0a", "/books/1?q=%ff", "/books/1?q=%00", "/books/1?%00=q", "/books/1?q=%zz",
-		"/nothing/%ff",
-	} {
+	for _, target := range []string{"/books/%ff", "/books/a%00b", "/books/%0a", "/books/1?q=%zz", "/nothing/%ff"} {
 		p := e.refused(t, 422, "GET", target, nil)
 		require.Equal(t, "the request's path or query is not valid text", p.Detail, target)
 	}

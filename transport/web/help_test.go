@@ -118,6 +118,34 @@ func public(method, path string) web.Route {
 
 func ok(context.Context, *struct{}) (*struct{}, error) { return nil, nil }
 
+// IDParam is the input of a route with the placeholder {id}.
+type IDParam struct {
+	ID string `path:"id"`
+}
+
+func okWith[In any](context.Context, *In) (*struct{}, error) { return nil, nil }
+
+// addOK adds a route that does nothing. Its path may have the placeholders {id} and {what}.
+func addOK(a *web.API, r web.Route) {
+	type what struct {
+		What string `path:"what"`
+	}
+	type both struct {
+		IDParam
+		What string `path:"what"`
+	}
+	switch hasID, hasWhat := strings.Contains(r.Path, "{id"), strings.Contains(r.Path, "{what"); {
+	case hasID && hasWhat:
+		web.Add(a, r, okWith[both])
+	case hasID:
+		web.Add(a, r, okWith[IDParam])
+	case hasWhat:
+		web.Add(a, r, okWith[what])
+	default:
+		web.Add(a, r, ok)
+	}
+}
+
 // fails is a route's function that only fails.
 func fails(err error) func(context.Context, *struct{}) (*struct{}, error) {
 	return func(context.Context, *struct{}) (*struct{}, error) { return nil, err }

@@ -90,12 +90,14 @@ func (ch *routeChain) addKeyScope(c huma.Context, next func(huma.Context)) {
 		return
 	}
 	parts := url.Values{"method": {r.Method}, "query": {r.URL.Query().Encode()}, "user": owner}
-	for _, field := range ch.input.fields {
-		if name := http.CanonicalHeaderKey(field.Tag.Get("header")); name != "" && name != "Authorization" { // a repeat may have a new token
+	for _, name := range ch.input.ParamNames("header") {
+		if name != "Authorization" { // a repeat may have a new token
 			parts["header "+name] = r.Header[name]
 		}
-		for _, cookie := range r.CookiesNamed(field.Tag.Get("cookie")) {
-			parts.Add("cookie "+cookie.Name, cookie.Value)
+	}
+	for _, name := range ch.input.ParamNames("cookie") {
+		for _, cookie := range r.CookiesNamed(name) {
+			parts.Add("cookie "+name, cookie.Value)
 		}
 	}
 	facts := keyscope.Facts{Fingerprint: keyscope.Hash(state.once.Fingerprint), HTTP: keyscope.Hash(parts.Encode())}

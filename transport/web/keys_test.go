@@ -26,7 +26,7 @@ func keyedAPI(t *testing.T) (e *testAPI, got *contract.Once, title *string) {
 	}
 	e = newTestAPI(t, func(a *web.API) {
 		web.Add(a, keyed("/orders"), take)
-		web.Add(a, keyed("/orders/{id}/confirm"), func(ctx context.Context, _ *struct{}) (*struct{}, error) {
+		web.Add(a, keyed("/orders/{id}/confirm"), func(ctx context.Context, _ *IDParam) (*struct{}, error) {
 			*got = web.OnceOf(ctx)
 			return nil, nil
 		})

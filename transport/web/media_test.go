@@ -52,8 +52,6 @@ func TestUnreadableBody(t *testing.T) {
 		{"not JSON", textBody("title=x"), "the request body could not be read", "not JSON at byte 2"},
 		{"half of it", textBody(`{"title"`), "the request body could not be read", "unexpected end of JSON input"},
 		{"more than one", textBody(`{"title":"x"}{}`), "the request body could not be read", "after top-level value"},
-		{"number beyond numbers", textBody(`{"title":1e400}`), "the request body could not be read", "the number of title is out of range"},
-		{"nothing but a number beyond numbers", textBody(`1e400`), "the request body could not be read", "a number is out of range"},
 		{"the connection broke", iotest.ErrReader(errors.New("reset")), "the request body could not be read", ""},
 	} {
 		t.Run(row.name, func(t *testing.T) {

@@ -3,10 +3,7 @@ package web
 import (
 	"context"
 	"reflect"
-	"runtime"
 	"strings"
-
-	"holon/transport/web/internal/binding"
 )
 
 // Bind adds a route that calls a method, and sends the method's reply as JSON:
@@ -18,14 +15,12 @@ import (
 //
 // The node does not start if the path has a placeholder without a field, or if nothing fills a field.
 func Bind[Req, Resp any](a *API, r Route, method func(context.Context, Req) (Resp, error)) {
-	_, hasKey := binding.KeyField(reflect.TypeFor[Req]())
-	r.Keyed = r.Keyed || hasKey
 	r.isBound = true
-	Add(a, r, FromBody(method))
+	Add(a, r, func(ctx context.Context, in *JSON[Req]) (*JSON[Resp], error) { return Reply(method(ctx, in.Body)) })
 }
 
-// JSON is the input or the output of a route that has only a JSON body. As an input, its Body also gets the parameters that the fields
-// of T are tagged with.
+// JSON is the input or the output of a route that has only a JSON body. As an input, its Body is filled like the
+// request of [Bind].
 type JSON[T any] struct{ Body T }
 
 // isJSON reports whether t is an instance of JSON.
@@ -37,24 +32,3 @@ func isJSON(t reflect.Type) bool {
 //
 //	return web.Reply(notes.Get(ctx, note.GetRequest{ID: in.ID}))
 func Reply[T any](reply T, err error) (*JSON[T], error) { return &JSON[T]{reply}, err }
-
-// FromBody returns a handler for [Add] that calls a method. Prefer [Bind]: here a field that is tagged as a query parameter or a header
-// may also come from the body, and mistakes are only warnings.
-func FromBody[Req, Resp any](method func(context.Context, Req) (Resp, error)) func(context.Context, *JSON[Req]) (*JSON[Resp], error) {
-	return func(ctx context.Context, in *JSON[Req]) (*JSON[Resp], error) { return Reply(method(ctx, in.Body)) }
-}
-
-// FromParams returns a handler for [Add] that calls a method. Prefer [Bind]: here all members of the body are optional, a parameter
-// cannot be a pointer, and mistakes are only warnings.
-//
-//go:noinline
-func FromParams[Req, Resp any](method func(context.Context, Req) (Resp, error)) func(context.Context, *Req) (*JSON[Resp], error) {
-	return func(ctx context.Context, in *Req) (*JSON[Resp], error) { return Reply(method(ctx, *in)) }
-}
-
-// isFromParams reports whether FromParams has made a handler. The handler's type cannot show that, and a handwritten handler of the same
-// type may rely on fields that no client can set. FromParams is not inlined, so its closure is named after it.
-func isFromParams(handler any) bool {
-	name := runtime.FuncForPC(reflect.ValueOf(handler).Pointer()).Name()
-	return strings.HasPrefix(name, reflect.TypeFor[Route]().PkgPath()+".FromParams[")
-}

@@ -70,8 +70,8 @@ func TestRequestsAreCountedByRoute(t *testing.T) {
 func TestRouteHasNoSeriesBeforeItsFirstRequest(t *testing.T) {
 	t.Parallel()
 	e := newTestAPI(t, func(a *web.API) {
-		web.Add(a, public("GET", "/books/{id}"), ok)
-		web.Add(a, public("GET", "/pens/{id}"), ok)
+		web.Add(a, public("GET", "/books/{id}"), okWith[IDParam])
+		web.Add(a, public("GET", "/pens/{id}"), okWith[IDParam])
 	})
 	e.do(t, "GET", "/books/1", nil)
 	families, err := e.metrics.Gather()
@@ -83,7 +83,7 @@ func TestRouteHasNoSeriesBeforeItsFirstRequest(t *testing.T) {
 func TestEveryResponseIsLoggedAtDebugLevel(t *testing.T) {
 	t.Parallel()
 	var log logBuffer
-	e := newTestAPI(t, func(a *web.API) { web.Add(a, public("GET", "/books/{id}"), ok) },
+	e := newTestAPI(t, func(a *web.API) { web.Add(a, public("GET", "/books/{id}"), okWith[IDParam]) },
 		func(p *web.Params) {
 			p.Log = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 		})

@@ -19,7 +19,7 @@ func mountSurfaces(surfaces ...web.Surface) (*web.API, error) {
 func surface(module string, routes ...web.Route) web.Surface {
 	return web.Surface{Module: module, Routes: func(a *web.API) {
 		for _, r := range routes {
-			web.Add(a, r, ok)
+			addOK(a, r)
 		}
 	}}
 }
@@ -36,7 +36,7 @@ func TestNewRefusesRoutesAndNamesTheModule(t *testing.T) {
 	}{
 		{"the route of another module", public("GET", "/books")},
 		{"the same route under another name", named(public("GET", "/books"), "another")},
-		{"the same route with another parameter", named(public("GET", "/books/{key}"), "another")},
+		{"the same route with another parameter", named(public("GET", "/books/{what}"), "another")},
 		{"an id that is taken", named(public("GET", "/elsewhere"), "get-books")},
 		{"the document's path", public("GET", "/openapi.json")},
 		{"the docs page's path", public("GET", "/docs")},
@@ -57,7 +57,7 @@ func TestOutputThatIsNoStructIsRefused(t *testing.T) {
 	_, err := mountSurfaces(web.Surface{Module: "films", Routes: func(a *web.API) {
 		web.Add(a, public("GET", "/films"), func(context.Context, *struct{}) (*string, error) { return nil, nil })
 	}})
-	require.ErrorContains(t, err, `mount the routes of module "films": output must be a struct`)
+	require.ErrorContains(t, err, `mount the routes of module "films": GET /films: output must be a struct`)
 }
 
 func TestRoutesAreSorted(t *testing.T) {

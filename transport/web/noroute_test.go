@@ -14,7 +14,7 @@ func booksAPI(t *testing.T) *testAPI {
 		web.Add(a, public("GET", "/books"), ok)
 		web.Add(a, public("POST", "/books"), ok)
 		web.Add(a, public("PUT", "/books/cover"), ok)
-		web.Add(a, public("DELETE", "/books/{id}"), ok)
+		web.Add(a, public("DELETE", "/books/{id}"), okWith[IDParam])
 	})
 }
 

@@ -3,6 +3,7 @@ package web
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"reflect"
@@ -11,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
+	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"holon/transport/contract"
 	"holon/transport/status"
@@ -24,9 +26,18 @@ type operation struct {
 	table  *routeTable
 	route  Route
 	info   *RouteInfo
-	input  *routeInput
+	input  *binding.Input
 	output *routeOutput
 	huma   huma.Operation
+}
+
+// humaInput is the input that huma sees for every route. Package binding fills the route's own input, so huma only passes its context.
+type humaInput struct{ context huma.Context }
+
+// Resolve is huma's hook for an input.
+func (in *humaInput) Resolve(c huma.Context) []error {
+	in.context = c
+	return nil
 }
 
 // addRoute registers a route with huma, together with its middleware and its OpenAPI operation. The closure that it registers calls
@@ -35,81 +46,107 @@ func addRoute[In, Out any](t *routeTable, r Route, fn func(context.Context, *In)
 	if fn == nil {
 		panic(fmt.Errorf("%s %s has no handler: pass a function to web.Add", r.Method, r.Path))
 	}
-	op, err := newOperation(t, r, fn)
+	op, err := newOperation(t, r, reflect.TypeFor[In](), reflect.TypeFor[Out]())
 	if err != nil {
 		panic(err) // addModuleRoutes returns it as an error
 	}
-	huma.Register(op.input.api, op.huma, func(ctx context.Context, in *In) (out *Out, err error) {
-		if err = op.input.complete(ctx, in); err == nil {
-			out, err = fn(ctx, in)
+	huma.Register(t.huma, op.huma, func(ctx context.Context, request *humaInput) (out *Out, err error) {
+		in := new(In)
+		if err = op.readInput(request.context, in); err != nil {
+			return nil, err
 		}
-		return out, op.finishRequest(ctx, out, out != nil, err)
+		out, err = fn(ctx, in)
+		return out, op.finishRequest(request.context, out, out != nil, err)
 	})
 	op.addToTable()
 }
 
-// newOperation prepares a route for huma. handler is the function that was passed to Add.
-func newOperation(t *routeTable, r Route, handler any) (*operation, error) {
+// newOperation prepares a route for huma.
+func newOperation(t *routeTable, r Route, inputType, outputType reflect.Type) (*operation, error) {
 	if err := r.validate(); err != nil {
 		return nil, err
 	}
 	r.Timeout = cmp.Or(r.Timeout, t.limits.RequestTimeout)
 	r.MaxBody = cmp.Or(r.MaxBody, t.limits.MaxBody)
 	r.Lenient = r.Lenient || t.lenient
-	inputType := reflect.TypeOf(handler).In(1).Elem()
-	outputType := reflect.TypeOf(handler).Out(0).Elem()
-	switch {
-	case inputType.Kind() != reflect.Struct:
-		return nil, fmt.Errorf("input must be a struct, but that of %s %s is %s", r.Method, r.Path, inputType)
-	case outputType.Kind() != reflect.Struct:
-		return nil, fmt.Errorf("output must be a struct, but that of %s %s is %s", r.Method, r.Path, outputType)
-	}
-	if r.isBound && isDownloadOutput(outputType.Field(0).Type) {
-		return nil, fmt.Errorf("%s %s: web.Bind would send the download %s as JSON: use web.Add, with a handler that returns it",
-			r.Method, r.Path, outputType.Field(0).Type)
-	}
-	inspector := binding.Inspector{Route: binding.Route{Method: r.Method, Path: r.Path, Keyed: r.Keyed},
-		Schemas: t.huma.OpenAPI().Components.Schemas, Log: t.log, IsRequest: isFromParams(handler)}
-	input, err := newRouteInput(r, inputType, t.huma, inspector)
+	input, err := examineTypes(r, inputType, outputType, t.schemas.Requests)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%s %s: %w", r.Method, r.Path, err)
 	}
-	inspector.WarnAboutTypes(inputType, outputType)
+	r.Keyed = r.Keyed || input.HasKey()
 	op := &operation{table: t, route: r, input: input, output: newRouteOutput(r, outputType)}
 	op.info = &RouteInfo{Module: t.module, Method: r.Method, Path: r.Path, ID: r.ID, Access: r.Access, Keyed: r.Keyed, Alone: r.Alone,
 		Scope: r.Scope, Yields: r.Yields, Knows: r.Knows, Roles: strings.Join(r.Roles, ",")}
-	chain := &routeChain{chainConfig: t.chains, route: r, info: op.info, middleware: t.middleware, input: input,
-		routeStats: t.chains.stats.NewRoute(r.Method, r.Path, r.Status), needsExchange: input.request != nil || op.output.mayBeDownload()}
+	chain := &routeChain{chainConfig: t.chains, route: r, info: op.info, middleware: t.middleware, input: input, takesBody: op.takesBody(),
+		routeStats: t.chains.stats.NewRoute(r.Method, r.Path, r.Status)}
 	op.huma = huma.Operation{
 		OperationID: r.ID, Method: r.Method, Path: r.Path, Summary: r.Summary, Description: r.About,
-		Tags: []string{t.module}, DefaultStatus: r.Status, Responses: op.documentedResponses(),
+		Tags: []string{t.module}, DefaultStatus: r.Status, Parameters: op.documentedParams(), Responses: op.documentedResponses(),
 		Middlewares: chain.steps(), Security: t.conventions.securityRequirements(r),
-		// routeChain.readBody has already read the body within holon's limits, so huma's limits are off.
-		MaxBodyBytes: -1, BodyReadTimeout: -1,
 	}
-	if r.Keyed {
-		op.huma.Parameters = append(op.huma.Parameters, idempotencyKeyParam())
+	if input.HasBody() {
+		op.huma.RequestBody = new(huma.RequestBody) // addToTable fills it, because huma would read a body that it knows of
 	}
-	if r.streamType != "" && (r.Access == SignedIn || r.Knows) {
-		op.huma.Parameters = append(op.huma.Parameters, accessTokenParam())
-	}
-	input.prepare(&op.huma, inspector.Route)
 	return op, nil
 }
 
-// addToTable corrects huma's description of the registered route, and adds the route to the table.
+// examineTypes returns the input of a route, or the reasons why its input or output cannot work.
+func examineTypes(r Route, inputType, outputType reflect.Type, schemas *openapi.RequestSchemas) (*binding.Input, error) {
+	switch {
+	case inputType.Kind() != reflect.Struct:
+		return nil, fmt.Errorf("input must be a struct, but is %s", inputType)
+	case outputType.Kind() != reflect.Struct:
+		return nil, fmt.Errorf("output must be a struct, but is %s", outputType)
+	case r.isBound && isDownloadOutput(outputType.Field(0).Type):
+		return nil, fmt.Errorf("web.Bind would send the download %s as JSON: use web.Add, with a handler that returns it", outputType.Field(0).Type)
+	}
+	route := binding.Route{Method: r.Method, Path: r.Path, ID: r.ID, IsLenient: r.Lenient}
+	input, err := binding.NewInput(route, inputType, isJSON(inputType), schemas)
+	if err == nil && r.isBound && r.Keyed && !input.HasKey() {
+		err = fmt.Errorf("the route is Keyed, but no field gets the key: add a contract.Once to %s", inputType.Field(0).Type)
+	}
+	return input, errors.Join(err, binding.CheckOutput(outputType))
+}
+
+// takesBody reports whether the route reads a body. That includes every POST, PUT and PATCH and every Keyed route, because a repeated
+// Idempotency-Key is checked against a hash of the body.
+func (op *operation) takesBody() bool {
+	r := op.route
+	isWrite := r.Method == http.MethodPost || r.Method == http.MethodPut || r.Method == http.MethodPatch
+	hashesBody := r.Keyed && r.streamType == ""
+	return op.input.HasBody() || isWrite || hashesBody
+}
+
+// addToTable completes huma's description of the registered route, and adds the route to the table.
 func (op *operation) addToTable() {
-	op.input.correct(op.huma.RequestBody)
+	if op.input.HasBody() {
+		*op.huma.RequestBody = *op.input.RequestBody()
+	}
 	if op.output.body.Type != nil {
-		op.output.describe(op.huma.Responses[strconv.Itoa(op.output.status)], op.table.replies)
+		op.output.describe(op.huma.Responses[strconv.Itoa(op.output.status)], op.table.schemas.Replies)
 	}
 	op.table.routes = append(op.table.routes, op.info)
-	op.table.operations = append(op.table.operations, openapi.Operation{Method: op.route.Method, Path: op.route.Path,
-		IsLenient: op.input.ignoresUnknownMembers, HasNoBody: !op.input.body().HasMembers})
+	op.table.operations = append(op.table.operations, openapi.Operation{Method: op.route.Method, Path: op.route.Path, IsLenient: op.route.Lenient})
+}
+
+// readInput fills and validates the struct that input points to, and returns the error for huma.
+func (op *operation) readInput(c huma.Context, input any) error {
+	ctx := c.Context()
+	r, w := humago.Unwrap(c)
+	err := op.input.Read(c, r, &w.(*response).content, reflect.ValueOf(input).Elem(), OnceOf)
+	if err == nil {
+		return nil
+	}
+	err = explainCompressedBody(r, err)
+	if refusal, ok := errors.AsType[*binding.Refusal](err); ok {
+		return routeError{refusalProblem(ctx, refusal)}
+	}
+	return routeError{op.table.conventions.errors.logAndConvertToProblem(ctx, err)}
 }
 
 // finishRequest takes the results of the handler, and returns the error for huma.
-func (op *operation) finishRequest(ctx context.Context, output any, hasOutput bool, err error) error {
+func (op *operation) finishRequest(c huma.Context, output any, hasOutput bool, err error) error {
+	ctx := c.Context()
 	if err == nil && isIdempotencyKeyUnread(ctx) {
 		err = errKeyIgnored
 	}
@@ -117,15 +154,34 @@ func (op *operation) finishRequest(ctx context.Context, output any, hasOutput bo
 	case err != nil:
 		return routeError{op.table.conventions.errors.logAndConvertToProblem(ctx, err)}
 	case hasOutput && op.output.mayBeDownload():
-		op.output.setDownloadType(ctx, output)
+		_, w := humago.Unwrap(c)
+		op.output.prepareDownload(w.(*response), output)
 	case !hasOutput && op.output.isJSON():
 		op.table.checkReply(ctx, openapi.Response{Method: op.route.Method, Path: op.route.Path, Status: op.output.status}, nil)
 	}
 	return nil
 }
 
+// documentedParams returns the parameters that the OpenAPI document lists for a route: the gateway's own, and those of the input.
+func (op *operation) documentedParams() (params []*huma.Param) {
+	r := op.route
+	if r.Keyed {
+		params = append(params, idempotencyKeyParam())
+	}
+	if r.streamType != "" && (r.Access == SignedIn || r.Knows) {
+		params = append(params, accessTokenParam())
+	}
+	for _, p := range op.input.Params() {
+		if !slices.ContainsFunc(params, func(other *huma.Param) bool { return other.In == p.In && other.Name == p.Name }) {
+			params = append(params, p)
+		}
+	}
+	return params
+}
+
 // documentedResponses returns the error responses that the OpenAPI document lists for a route: those of Route.Codes and those that the
-// gateway can produce for this route. For a stream it also returns the successful response, which huma documents for other routes.
+// gateway can produce for this route. It also returns the successful responses that huma does not document: that of a stream,
+// and 304.
 func (op *operation) documentedResponses() map[string]*huma.Response {
 	r := op.route
 	out := make(map[string]*huma.Response)
@@ -142,15 +198,18 @@ func (op *operation) documentedResponses() map[string]*huma.Response {
 	if len(r.Roles) > 0 {
 		out["403"].Description += ": the route needs one of the roles " + strings.Join(r.Roles, ", ")
 	}
-	if op.input.takesBody {
+	if op.takesBody() {
 		add(http.StatusRequestTimeout)
 	}
 	isRead := r.Method == http.MethodGet || r.Method == http.MethodHead
 	if op.table.conventions.cookies != nil && !isRead && out["403"] == nil {
 		add(http.StatusForbidden) // for a request from an untrusted origin
 	}
-	if op.input.takesBody && (op.input.takesJSON || op.input.takesForm) {
+	if op.takesBody() && op.input.ParsesBody() {
 		add(http.StatusUnsupportedMediaType)
+	}
+	if op.output.choosesStatus && slices.Contains(op.input.ParamNames("header"), "If-None-Match") {
+		out["304"] = &huma.Response{Description: http.StatusText(http.StatusNotModified)}
 	}
 	if r.streamType != "" {
 		out["200"] = &huma.Response{
@@ -174,7 +233,7 @@ func (op *operation) gatewayErrorCodes() []status.Code {
 	if r.Knows || r.Keyed {
 		codes = append(codes, status.Unavailable) // the sign-in may be impossible to check
 	}
-	if op.input.takesBody {
+	if op.takesBody() {
 		codes = append(codes, status.Malformed, status.TooLarge)
 	}
 	return codes

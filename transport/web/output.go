@@ -2,9 +2,10 @@ package web
 
 import (
 	"cmp"
-	"context"
+	"mime"
 	"net/http"
 	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -13,13 +14,15 @@ import (
 	"holon/transport/web/internal/openapi"
 )
 
-// routeOutput describes the successful response of a route, and gives a download its media type.
+// routeOutput describes the successful response of a route, and gives a download its media type and its sandbox.
 type routeOutput struct {
 	// body is the output's field Body. Its Type is nil if there is none.
 	body reflect.StructField
 	// schemaHint names the body's schema, if its type has no name.
 	schemaHint string
 	status     int
+	// choosesStatus is true if the output has the field Status.
+	choosesStatus bool
 	// isDownload is true if the handler returns bytes or writes the body itself.
 	isDownload bool
 	// mediaTypes are those of the body's tag contentType.
@@ -33,6 +36,7 @@ const binaryMediaType = "application/octet-stream"
 
 func newRouteOutput(r Route, t reflect.Type) *routeOutput {
 	out := &routeOutput{status: cmp.Or(r.Status, http.StatusOK)}
+	_, out.choosesStatus = t.FieldByName("Status")
 	body, hasBody := t.FieldByName("Body")
 	if !hasBody || r.streamType != "" {
 		return out
@@ -79,9 +83,9 @@ func (out *routeOutput) isJSON() bool {
 	return out.body.Type != nil && !out.isDownload && out.status != http.StatusNoContent
 }
 
-// mayBeDownload reports whether the handler can return bytes that huma sends as they are.
+// mayBeDownload reports whether the handler can return bytes that huma sends as they are, or choose the media type of its reply.
 func (out *routeOutput) mayBeDownload() bool {
-	return out.isDownload || (out.body.Type != nil && out.body.Type.Kind() == reflect.Interface)
+	return out.isDownload || out.typeHeader != nil || (out.body.Type != nil && out.body.Type.Kind() == reflect.Interface)
 }
 
 // describe replaces huma's description of the response's body.
@@ -104,21 +108,42 @@ func (out *routeOutput) describe(response *huma.Response, schemas *openapi.Reply
 	}
 }
 
-// setDownloadType gives a download its media type, before huma applies the output's headers. output points to the output struct.
-func (out *routeOutput) setDownloadType(ctx context.Context, output any) {
+// prepareDownload gives a download its media type, before huma applies the output's headers. output points to the output struct.
+func (out *routeOutput) prepareDownload(w *response, output any) {
 	fields := reflect.ValueOf(output).Elem()
 	content, isBytes := fields.FieldByIndex(out.body.Index).Interface().([]byte)
-	switch _, w := exchangeOf(ctx); {
-	case !isBytes && !out.isDownload, w.Header().Get("Content-Type") != "", out.setsType(fields): // JSON, or the type is chosen
+	if !isBytes && !out.isDownload && !out.setsType(fields) {
+		return // plain JSON
+	}
+	w.download = out
+	switch {
+	case w.Header().Get("Content-Type") != "", out.setsType(fields):
 	case out.declaredType() != "":
 		w.Header().Set("Content-Type", out.declaredType())
 	case isBytes:
 		w.Header().Set("Content-Type", guessMediaType(content))
 	case len(out.mediaTypes) > 0:
 		w.Header().Set("Content-Type", binaryMediaType) // so that http.ServeContent does not guess
-	default:
-		w.isUntypedDownload = true
 	}
+}
+
+// sandbox keeps a browser from running a download as a page of the site, because it may be a user's upload. Only the author can declare
+// a page, in the tag contentType, or set a sandbox of their own.
+func (out *routeOutput) sandbox(h http.Header) {
+	const policy = "Content-Security-Policy"
+	hasOwn := slices.ContainsFunc(h[policy], func(value string) bool { return strings.Contains(value, "sandbox") })
+	if !hasOwn && slices.ContainsFunc(h["Content-Type"], out.mayRun) {
+		h.Add(policy, "sandbox")
+	}
+}
+
+// mayRun reports whether a media type could run scripts that the author does not expect. That is any type other than the declared one.
+// Among declared types it is XML, such as an SVG image.
+func (out *routeOutput) mayRun(contentType string) bool {
+	sent, _, err := mime.ParseMediaType(contentType)
+	declared, _, _ := mime.ParseMediaType(out.declaredType()) // empty if there is none
+	isXML := strings.HasSuffix(sent, "xml") || strings.HasSuffix(sent, "xsl")
+	return err != nil || sent != declared || (isXML && sent != "application/xhtml+xml")
 }
 
 // setsType reports whether the handler has filled the output's field for the header Content-Type.

@@ -15,6 +15,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/transport/status"
+	"holon/transport/web/internal/binding"
 )
 
 // Problem is an error as HTTP clients get it: an RFC 9457 document with a code for programs, a hint for people, and the trace ID under
@@ -43,9 +44,6 @@ type Problem struct {
 	hiddenCauses error
 	// denialReason explains to the operator why a token was refused.
 	denialReason string
-	// fromHuma is true if huma has refused the request, for example during validation. It is false if the route's handler returns a
-	// Problem as its output.
-	fromHuma bool
 }
 
 // Error returns the explanation for the client, p.Detail.
@@ -171,18 +169,16 @@ func defaultErrorCode(httpStatus int) string {
 	return strings.ReplaceAll(strings.ToLower(http.StatusText(httpStatus)), " ", "_")
 }
 
-// humaProblem builds the error response for a request that huma could not parse or validate.
-func humaProblem(ctx context.Context, httpStatus int, detail string, errs []error) *Problem {
-	p := problemWithErrors(ctx, httpStatus, detail, errs)
-	p.fromHuma = true
-	switch httpStatus {
-	case http.StatusBadRequest:
-		if len(errs) > 0 { // without errors the body is missing, and huma's detail says so
-			p.Detail = "the request body could not be read"
-		}
-	case http.StatusUnsupportedMediaType:
-		p.Detail = "this route does not accept the request's content type"
+// refusalProblem builds the error response for a request whose input is not valid.
+func refusalProblem(ctx context.Context, refusal *binding.Refusal) *Problem {
+	p := problemWithErrors(ctx, refusal.Status, refusal.Detail, refusal.Errors)
+	if p.Status == http.StatusUnsupportedMediaType {
 		p.Hint = "send JSON with Content-Type: application/json (curl: -H 'Content-Type: application/json')"
+	}
+	for _, err := range refusal.Errors {
+		if own, ok := errors.AsType[huma.HeadersError](err); ok { // from a method Resolve
+			maps.Copy(p.GetHeaders(), errorHeader(own))
+		}
 	}
 	return p
 }
@@ -203,8 +199,8 @@ func problemWithErrors(ctx context.Context, httpStatus int, detail string, errs 
 	return p
 }
 
-// configureHuma makes huma use Problem for its errors, and tightens its validation. Huma's options are package variables, so they are
-// set once for the process and are the same for all APIs.
+// configureHuma makes huma use Problem for its errors. Huma's options are package variables, so they are set once for the process
+// and are the same for all APIs.
 var configureHuma = sync.OnceFunc(func() {
 	huma.NewError = func(s int, detail string, errs ...error) huma.StatusError {
 		p := problemWithErrors(context.Background(), s, detail, errs)
@@ -212,22 +208,10 @@ var configureHuma = sync.OnceFunc(func() {
 		return p
 	}
 	huma.NewErrorWithContext = func(c huma.Context, s int, detail string, errs ...error) huma.StatusError {
-		return humaProblem(c.Context(), s, detail, errs)
+		return problemWithErrors(c.Context(), s, detail, errs)
 	}
-	// Make validation case-sensitive. Otherwise a member "Password" would skip the schema of "password", and still be decoded into
-	// that field.
-	huma.ValidateStrictCasing = true
 	// An absent list is an empty list. Null is refused in requests, and jsonbody.EncodeReply never sends it.
 	huma.DefaultArrayNullable = false
-	// Errors of the standard library's parsers repeat the value, which may be secret, so they are left out of messages.
-	huma.ErrorFormatter = func(format string, args ...any) string {
-		for _, arg := range args {
-			if _, ok := arg.(error); ok {
-				return strings.TrimSuffix(format, ": %v")
-			}
-		}
-		return fmt.Sprintf(format, args...)
-	}
 })
 
 // asHTTPError returns the error in err's chain that has its own HTTP status of 300 to 599, such as huma.Error404NotFound. It returns

@@ -112,9 +112,12 @@ func TestTagsForRequestsDoNotStopTheStart(t *testing.T) {
 
 func TestWildcardsAreDocumentedAsPlaceholders(t *testing.T) {
 	t.Parallel()
+	type file struct {
+		Name string `path:"name"`
+	}
 	e := newTestAPI(t, func(a *web.API) {
-		web.Add(a, public("GET", "/files/{name...}"), ok)
-		web.Add(a, public("DELETE", "/files/{name}"), ok)
+		web.Bind(a, public("GET", "/files/{name...}"), same[file])
+		web.Bind(a, public("DELETE", "/files/{name}"), same[file])
 	})
 	paths := documentOf(t, e).Paths
 	require.Len(t, paths, 1)
@@ -227,4 +230,111 @@ func TestBytesNeverBecomeAPageByAGuess(t *testing.T) {
 			require.NotContains(t, content, "application/json", path)
 		}
 	}
+}
+
+func TestOnlyADeclaredPageRuns(t *testing.T) {
+	t.Parallel()
+	script := []byte(`<svg xmlns="http://www.w3.org/2000/svg"><script>alert(1)</script></svg>`)
+	type stored struct {
+		ContentType string `header:"Content-Type"`
+		Policy      string `header:"Content-Security-Policy"`
+		Body        []byte `contentType:"image/*"`
+	}
+	type text struct {
+		ContentType string `header:"Content-Type"`
+		Body        []byte `contentType:"text/plain"`
+	}
+	type drawing struct {
+		Body []byte `contentType:"image/svg+xml"`
+	}
+	type page struct {
+		Body []byte `contentType:"text/html; charset=utf-8"`
+	}
+	type writtenPage struct {
+		Body func(huma.Context) `contentType:"text/html"`
+	}
+	type typedJSON struct {
+		ContentType string `header:"Content-Type"`
+		Body        string
+	}
+	serve := func(c huma.Context) {
+		r, w := humago.Unwrap(c)
+		http.ServeContent(w, r, "upload.html", time.Unix(1, 0), bytes.NewReader(script))
+	}
+	routes := func(a *web.API) {
+		addDownload(a, "/stored", stored{ContentType: "image/svg+xml", Body: script})
+		addDownload(a, "/stored-with-policy", stored{"text/html", "default-src *", script})
+		addDownload(a, "/own-sandbox", stored{"text/html", "sandbox allow-scripts", script})
+		addDownload(a, "/replaced", text{"text/html", script})
+		addDownload(a, "/two-types", text{"text/plain;a=b,text/html", script})
+		addDownload(a, "/drawing", drawing{script})
+		addDownload(a, "/served", huma.StreamResponse{Body: serve})
+		addDownload(a, "/json", typedJSON{"application/a+json", "<script>"})
+		addDownload(a, "/text", text{Body: script})
+		addDownload(a, "/page", page{script})
+		addDownload(a, "/written-page", writtenPage{serve})
+	}
+	passOn := func(next http.Handler) http.Handler { return next }
+	behindMiddleware := func(p *web.Params) { p.Surfaces[0].Middleware = append(p.Surfaces[0].Middleware, passOn) }
+	for _, e := range []*testAPI{newTestAPI(t, routes), newTestAPI(t, routes, behindMiddleware)} {
+		for path, want := range map[string][]string{
+			"/stored": {"sandbox"}, "/stored-with-policy": {"default-src *", "sandbox"}, "/own-sandbox": {"sandbox allow-scripts"},
+			"/replaced": {"sandbox"}, "/two-types": {"sandbox"}, "/drawing": {"sandbox"}, "/served": {"sandbox"}, "/json": {"sandbox"},
+			"/text": nil, "/page": nil, "/written-page": nil,
+		} {
+			w := e.do(t, "GET", path, nil)
+			require.Equal(t, http.StatusOK, w.Code, path)
+			require.Equal(t, want, w.Result().Header["Content-Security-Policy"], path)
+		}
+		cached := e.do(t, "GET", "/written-page", nil, "If-Modified-Since", time.Unix(2, 0).UTC().Format(http.TimeFormat))
+		require.Equal(t, http.StatusNotModified, cached.Code)
+		require.Empty(t, cached.Result().Header["Content-Security-Policy"], "a browser would add it to the page that it has")
+	}
+}
+
+func TestTimeInAHeaderIsInGMT(t *testing.T) {
+	t.Parallel()
+	type output struct {
+		LastModified time.Time `header:"Last-Modified"`
+	}
+	seoul := time.Date(2027, 3, 1, 23, 13, 20, 0, time.FixedZone("KST", 9*60*60))
+	e := newTestAPI(t, func(a *web.API) { addDownload(a, "/file", output{seoul}) })
+	require.Equal(t, "Mon, 01 Mar 2027 14:13:20 GMT", e.do(t, "GET", "/file", nil).Header().Get("Last-Modified"))
+}
+
+// withTotal adds a member to its own fields.
+type withTotal struct {
+	Lines []int `json:"lines"`
+}
+
+func (w withTotal) MarshalJSON() ([]byte, error) {
+	return json.Marshal(map[string]any{"lines": w.Lines, "total": len(w.Lines)})
+}
+
+// TestRepliesFollowEncodingJSON has the cases in which the defaults of encoding/json/v2 differ.
+func TestRepliesFollowEncodingJSON(t *testing.T) {
+	t.Parallel()
+	type plain struct {
+		Count  int            `json:"count,omitempty"`
+		Writer writer         `json:"writer,omitempty"`
+		Wait   time.Duration  `json:"wait"`
+		Sorted map[string]int `json:"sorted"`
+		Pair   [2]byte        `json:"pair"`
+		Bytes  []byte         `json:"bytes"`
+		Flag   bool           `json:"flag,string"`
+		Text   string         `json:"text"`
+	}
+	type exceptions struct {
+		Any     any       `json:"any"`
+		Pointer *[]int    `json:"pointer"`
+		Own     withTotal `json:"own"`
+		List    []int     `json:"list"`
+	}
+	e := newTestAPI(t, func(a *web.API) {
+		web.Bind(a, public("GET", "/plain"), replyWith(plain{Wait: 5, Sorted: map[string]int{"c": 3, "a": 1, "b": 2}, Text: "<\u2028\xff>"}))
+		web.Bind(a, public("GET", "/exceptions"), replyWith(exceptions{Any: []int(nil), Pointer: new([]int)}))
+	})
+	require.Equal(t, `{"writer":{"name":""},"wait":5,"sorted":{"a":1,"b":2,"c":3},"pair":[0,0],"bytes":"","flag":"false","text":"<\u2028`+"\ufffd>\"}\n",
+		e.replyTo(t, "GET", "/plain", ""))
+	require.Equal(t, `{"any":null,"pointer":null,"own":{"lines":[],"total":0},"list":[]}`+"\n", e.replyTo(t, "GET", "/exceptions", ""))
 }

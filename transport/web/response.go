@@ -16,6 +16,7 @@ import (
 	"holon/transport/contract"
 	"holon/transport/internal/httpserver"
 	"holon/transport/tenancy"
+	"holon/transport/web/internal/binding"
 	"holon/transport/web/internal/routestats"
 )
 
@@ -31,9 +32,10 @@ type response struct {
 	// signedInByCookie is true if the token came from a cookie. The response must then be marked private, because caches recognize a
 	// personal response only by the request's Authorization header.
 	signedInByCookie bool
-	// isUntypedDownload is true if a typed route's handler writes the body itself, and has declared no media type. net/http must not
-	// guess one.
-	isUntypedDownload bool
+	// content is the body or the form of a request to a typed route.
+	content binding.Content
+	// download is set if the body of a typed route's response may be a user's bytes.
+	download *routeOutput
 	// statusOverride, if it is not 0, replaces the status that is passed to WriteHeader.
 	statusOverride int16
 	// blockedCookies is set only for a request from an untrusted origin. It names the token cookies that the response must not set.
@@ -88,8 +90,11 @@ func (w *response) FlushError() error {
 func (w *response) prepareHeaders(code int) {
 	w.status = code
 	w.sampling.ResponseBegins(code)
-	if w.lacksDownloadType() && code >= http.StatusOK && code != http.StatusNoContent {
+	if w.lacksDownloadType() && code >= http.StatusOK && code != http.StatusNoContent && code != http.StatusNotModified {
 		w.Header().Set("Content-Type", binaryMediaType)
+	}
+	if w.download != nil && code >= http.StatusOK {
+		w.download.sandbox(w.Header())
 	}
 	if w.cors != nil && code >= http.StatusOK {
 		w.cors.setHeaders(w.Header(), w.origin)
@@ -105,8 +110,9 @@ func (w *response) prepareHeaders(code int) {
 	}
 }
 
+// lacksDownloadType reports whether a typed route's handler writes the body itself, and has set no media type. net/http must not guess one.
 func (w *response) lacksDownloadType() bool {
-	return w.isUntypedDownload && w.Header()["Content-Type"] == nil
+	return w.download != nil && w.download.isDownload && w.Header()["Content-Type"] == nil
 }
 
 // restoreHostHeaders takes back the two headers that the gateway sets on every response, unless a middleware has changed them.

@@ -42,7 +42,7 @@ type Route struct {
 	Scope string
 	// NeedsClient makes the client's address available to the handler, through [ClientOf].
 	NeedsClient bool
-	// Keyed routes accept an Idempotency-Key header. The handler must pass it on: see [OnceOf].
+	// Keyed routes accept an Idempotency-Key header. The handler must pass it on: see [OnceOf]. A request with a contract.Once sets it.
 	Keyed bool
 	// Status is the HTTP status of a successful response, 200 by default.
 	Status int

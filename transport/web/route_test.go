@@ -49,7 +49,7 @@ func TestRouteYields(t *testing.T) {
 		prefix string
 		stays  bool
 	}{
-		"same path":      {other: web.Route{Method: "PUT", Path: "/users/{name}/password", ID: "other"}},
+		"same path":      {other: web.Route{Method: "PUT", Path: "/users/{what}/password", ID: "other"}},
 		"same ID":        {other: web.Route{Method: "GET", Path: "/other", ID: "change"}},
 		"wider path":     {other: web.Route{Method: "PUT", Path: "/users/{id}/{what}", ID: "other"}},
 		"all below":      {other: web.Route{Method: "PUT", Path: "/users/{id}/password/", ID: "other"}},
@@ -60,9 +60,9 @@ func TestRouteYields(t *testing.T) {
 		"another method": {other: public("GET", "/users/{id}/password"), stays: true},
 	} {
 		e := newTestAPI(t, func(a *web.API) {
-			web.Add(a, web.Route{Method: "PUT", Path: "/users/{id}/password", ID: "change", Yields: true}, ok)
+			web.Add(a, web.Route{Method: "PUT", Path: "/users/{id}/password", ID: "change", Yields: true}, okWith[IDParam])
 		}, func(p *web.Params) {
-			p.Surfaces = append(p.Surfaces, web.Surface{Module: "later", Routes: func(a *web.API) { web.Add(a, c.other, ok) }})
+			p.Surfaces = append(p.Surfaces, web.Surface{Module: "later", Routes: func(a *web.API) { addOK(a, c.other) }})
 			if c.prefix != "" {
 				p.Prefixes = []string{c.prefix}
 			}
@@ -76,11 +76,11 @@ func TestRouteYields(t *testing.T) {
 func TestRouteKeepsWhatItsModuleHad(t *testing.T) {
 	t.Parallel()
 	e := newTestAPI(t, func(a *web.API) {
-		web.Add(a, web.Route{Method: "GET", Path: "/users/{id}", ID: "get-user"}, ok)
+		web.Add(a, web.Route{Method: "GET", Path: "/users/{id}", ID: "get-user"}, okWith[IDParam])
 		web.Add(a, web.Route{Method: "GET", Path: "/users/reset", ID: "reset", Access: web.Public, Yields: true}, echoCaller)
 	}, func(p *web.Params) {
 		p.Surfaces = append(p.Surfaces, web.Surface{Module: "pages", Routes: func(a *web.API) {
-			web.Add(a, web.Route{Method: "GET", Path: "/{first}/{rest...}", ID: "page"}, ok)
+			addOK(a, web.Route{Method: "GET", Path: "/{id}/{what...}", ID: "page"})
 		}})
 	})
 	require.Equal(t, http.StatusOK, e.do(t, "GET", "/users/reset", nil).Code)
@@ -122,27 +122,4 @@ func TestTypesOfOneNameInOneModule(t *testing.T) {
 	e.refused(t, http.StatusUnprocessableEntity, "PUT", "/b", textBody(`{"a":1}`))
 	require.Contains(t, string(e.Document()), `"BooksItem2"`)
 	require.NotContains(t, string(e.Document()), `"BooksItem3"`)
-}
-
-func TestUnexportedEmbeddedStructsAreNamed(t *testing.T) {
-	t.Parallel()
-	type paging struct {
-		Limit int `query:"limit"`
-	}
-	type Paging paging
-	type node struct {
-		paging
-		Children []node
-	}
-	e := newTestAPI(t, func(a *web.API) {
-		web.Add(a, public("GET", "/good"), func(context.Context, *struct{ Paging }) (*struct{}, error) { return nil, nil })
-		web.Add(a, public("GET", "/input"), func(context.Context, *struct{ paging }) (*struct{}, error) { return nil, nil })
-		web.Add(a, public("GET", "/output"), func(context.Context, *struct{}) (*struct{ paging }, error) { return nil, nil })
-		web.Add(a, public("POST", "/body"), func(context.Context, *struct{ Body []node }) (*struct{}, error) { return nil, nil })
-		web.Add(a, public("GET", "/good/reply"), func(context.Context, *struct{}) (*struct{ Body []node }, error) { return nil, nil })
-	})
-	require.NotContains(t, e.log.String(), "/good")
-	require.Contains(t, e.log.String(), `route="GET /input" type=web_test.paging`)
-	require.Contains(t, e.log.String(), `route="GET /output" type=web_test.paging`)
-	require.Contains(t, e.log.String(), `route="POST /body" type=web_test.paging`)
 }

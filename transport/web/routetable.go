@@ -4,13 +4,13 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"log/slog"
 	"net/http"
 	"net/url"
 	"reflect"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 
@@ -19,7 +19,6 @@ import (
 
 	"holon/transport/internal/httpchain"
 	"holon/transport/status"
-	"holon/transport/web/internal/binding"
 	"holon/transport/web/internal/jsonbody"
 	"holon/transport/web/internal/openapi"
 )
@@ -36,9 +35,9 @@ type routeTable struct {
 	chains      *chainConfig
 	// lenient is true if all routes ignore unknown query parameters and JSON members.
 	lenient bool
-	// operations and replies complete huma's OpenAPI document.
+	// operations and schemas complete huma's OpenAPI document.
 	operations []openapi.Operation
-	replies    *openapi.ReplySchemas
+	schemas    openapi.Schemas
 	// errorContent describes the body of errors in the OpenAPI document.
 	errorContent map[string]*huma.MediaType
 	// document renders the OpenAPI document on first use, because rendering would take a tenth of a node's start-up time.
@@ -55,8 +54,7 @@ type routeTable struct {
 	optionalRoutes []optionalRoute
 }
 
-// newRouteTable returns a table that so far serves only the OpenAPI document and the docs page. It also creates the reader of request
-// bodies in chains.body, which needs the table's JSON schemas.
+// newRouteTable returns a table that so far serves only the OpenAPI document and the docs page.
 func newRouteTable(p Params, chains *chainConfig) *routeTable {
 	t := &routeTable{mux: http.NewServeMux(), conventions: chains.conventions, limits: p.Limits, log: p.Log, chains: chains,
 		servesDocs: !p.NoDocs, lenient: p.Lenient}
@@ -69,15 +67,14 @@ func newRouteTable(p Params, chains *chainConfig) *routeTable {
 	// Package openapi serves the document, because huma builds its copy lazily without a lock. It also serves the docs page, which
 	// huma would load from a CDN. Without CreateHooks, huma adds no $schema to responses.
 	config.OpenAPIPath, config.DocsPath, config.SchemasPath, config.CreateHooks = "", "", "", nil
-	config.Formats = jsonbody.Formats()
-	config.Components.Schemas = huma.NewMapRegistry(openapi.SchemaPrefix, t.schemaName)
+	config.Formats = map[string]huma.Format{jsonbody.MediaType: huma.DefaultJSONFormat}
+	t.schemas = openapi.NewSchemas(t.schemaName)
+	config.Components.Schemas = t.schemas.Replies // huma describes only outputs
 	config.Transformers = []huma.Transformer{t.encodeResponse}
-	t.huma = humago.New(t.mux, config)
-	chains.body = bodyReader{defaultLimit: p.Limits.MaxBody, schemas: config.Components.Schemas, metrics: chains.metrics}
-	t.replies = openapi.NewReplySchemas(config.Components.Schemas)
-	t.errorContent = p.Errors.openAPIContent(t.replies)
+	t.huma = bufferedAPI{humago.New(t.mux, config)}
+	t.errorContent = p.Errors.openAPIContent(t.schemas.Replies)
 	t.document = sync.OnceValue(func() []byte {
-		document, err := openapi.Render(t.huma.OpenAPI(), t.replies, t.operations)
+		document, err := openapi.Render(t.huma.OpenAPI(), t.schemas, t.operations)
 		if err != nil {
 			panic(fmt.Errorf("render the OpenAPI document: %w", err)) // a route's type cannot be described
 		}
@@ -163,14 +160,14 @@ func (t *routeTable) hasRouteFor(r *http.Request) bool {
 }
 
 // encodeResponse is huma's hook for response bodies. It encodes a body before huma sends the status, so that a body which cannot be
-// encoded, such as one with NaN, becomes 500. It also encodes the errors of handlers and of huma's validation.
+// encoded, such as one with NaN, becomes 500. It also encodes the errors of handlers and of validation.
 func (t *routeTable) encodeResponse(c huma.Context, httpStatus string, body any) (any, error) {
 	r, w := humago.Unwrap(c)
-	p, _ := body.(*Problem)
+	var p *Problem
 	if f, ok := body.(routeError); ok {
 		p = f.problem
-	} else if p == nil || !p.fromHuma {
-		encoded, err := binding.Encode(t.huma, w.Header().Get("Content-Type"), body)
+	} else {
+		encoded, err := encodeReply(w.Header().Get("Content-Type"), body)
 		if httpStatus == "204" || httpStatus == "304" { // huma sends no body with these statuses
 			return encoded, nil
 		}
@@ -193,6 +190,29 @@ func (t *routeTable) encodeResponse(c huma.Context, httpStatus string, body any)
 	return bytes.NewBuffer(encoded), nil
 }
 
+// replyBuffers holds the buffers that carry response bodies from encodeResponse to bufferedAPI.Marshal.
+var replyBuffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
+
+// encodeReply encodes a response body into a pooled buffer. It fails for a media type other than JSON.
+func encodeReply(contentType string, body any) (*bytes.Buffer, error) {
+	encoded := replyBuffers.Get().(*bytes.Buffer)
+	encoded.Reset()
+	if !jsonbody.IsMediaType(contentType) {
+		return encoded, fmt.Errorf("the Content-Type %s is not JSON: give the output a Body of the type []byte", contentType)
+	}
+	return encoded, jsonbody.EncodeReply(encoded, body)
+}
+
+// bufferedAPI is the huma.API of routes whose bodies encodeResponse has encoded.
+type bufferedAPI struct{ huma.API }
+
+// Marshal writes an encoded body, and puts its buffer back into the pool.
+func (bufferedAPI) Marshal(w io.Writer, _ string, body any) error {
+	defer replyBuffers.Put(body)
+	_, err := body.(*bytes.Buffer).WriteTo(w)
+	return err
+}
+
 // checkReply reports a handler's reply that does not fit its schema, if API.CheckReplies has asked for that.
 func (t *routeTable) checkReply(ctx context.Context, r openapi.Response, body []byte) {
 	if t.onMismatch == nil {
@@ -208,8 +228,8 @@ func (t *routeTable) checkReply(ctx context.Context, r openapi.Response, body []
 // number after a type argument that is declared in a function.
 var forbiddenInSchemaName = regexp.MustCompile(`·[0-9]+|[^A-Za-z0-9._-]`)
 
-// schemaName returns the name of a type's schema in the OpenAPI document. It prefixes the module's name, because two modules may use
-// the same type name. If another type has the resulting name already, it appends a number.
+// schemaName proposes the name of a type's schema in the OpenAPI document. It prefixes the module's name, because two modules may use
+// the same type name.
 //
 // The cost of the prefix is a longer name, such as OrderDocument where Document would do.
 func (t *routeTable) schemaName(typ reflect.Type, hint string) string {
@@ -220,9 +240,5 @@ func (t *routeTable) schemaName(typ reflect.Type, hint string) string {
 	if t.module != "" && !isOfAllModules {
 		base = strings.ToUpper(t.module[:1]) + t.module[1:] + base
 	}
-	for name, n := base, 2; ; name, n = base+strconv.Itoa(n), n+1 {
-		if existing := t.huma.OpenAPI().Components.Schemas.TypeFromRef(openapi.SchemaPrefix + name); existing == nil || existing == typ {
-			return name
-		}
-	}
+	return base
 }

@@ -5,7 +5,6 @@ import (
 	"compress/gzip"
 	"context"
 	"encoding/json"
-	"log/slog"
 	"math"
 	"net/http"
 	"net/http/httptest"
@@ -154,7 +153,7 @@ func TestListsGetAllTheirValues(t *testing.T) {
 	}
 	in := e.input(t, "GET", "/rows?color=blue&color=grey&tag=x,y&tag=z", "", "X-Id", "1, 2", "X-Id", "3")
 	require.Equal(t, []any{[]color{"blue", "grey"}, []string{"x,y", "z"}, []int{1, 2, 3}}, []any{in.Colors, in.Exploded, in.Header})
-	for _, query := range []string{"id=1&id=70000", "id=1&id=x", "id=1,2&id=3,4", "ratio=1,NaN", "ratio=1&ratio=-1", "tag=&tag=a"} {
+	for _, query := range []string{"id=1&id=70000", "id=1&id=x", "id=1,2&id=3,4", "ratio=1,NaN", "ratio=1&ratio=-1"} {
 		e.invalid(t, "GET", "/rows?"+query, "")
 	}
 }
@@ -197,7 +196,7 @@ func TestQueryArrivesAsWritten(t *testing.T) {
 	e := newEcho[search](t, "GET", "/rows")
 	for query, want := range map[string]search{
 		"q=a;b": {Q: "a;b"}, "exact&q=a;b+c": {"a;b c", true}, "q=a&exact": {"a", true}, "exact=&q": {},
-		"q&q": {}, "%71": {}, "exact&exact": {Exact: true}, "%65xact&q=a": {"a", true}, "exact&exact=": {},
+		"q&q": {}, "%71": {}, "exact&exact": {Exact: true}, "%65xact&q=a": {"a", true},
 	} {
 		t.Run(query, func(t *testing.T) {
 			require.Equal(t, want, *e.input(t, "GET", "/rows?"+query, ""))
@@ -211,6 +210,50 @@ func TestQueryArrivesAsWritten(t *testing.T) {
 
 	form := newEcho[everywhere[string]](t, "POST", "/rows/{n}")
 	require.Equal(t, "a;b", form.input(t, "POST", "/rows/1", "n=a;b", "Content-Type", formType).RawBody.Data().N)
+}
+
+func TestQueriesAsBrowsersSendThem(t *testing.T) {
+	t.Parallel()
+	type rowID int64
+	type search struct {
+		Q      string      `query:"q"`
+		Exact  bool        `query:"exact"`
+		Since  time.Time   `query:"since"`
+		Tags   []string    `query:"tag"`
+		States []string    `query:"state" enum:"open,closed"`
+		Rows   []rowID     `query:"row" uniqueItems:"true"`
+		Flags  []bool      `query:"flag"`
+		Owners []uuid.UUID `query:"owner"`
+		Rank   int         `query:"rank" enum:"1,2"`
+	}
+	bound := newTestAPI(t, func(a *web.API) { web.Bind(a, public("GET", "/rows"), same[search]) })
+	added := newEcho[search](t, "GET", "/rows")
+	owner := uuid.New()
+	for query, want := range map[string]search{
+		"q=a%0Ab%09":                      {Q: "a\nb\t"},
+		"exact=on&flag=on,off":            {Exact: true, Flags: []bool{true, false}},
+		"since=2027-03-01T10:00:00+05:30": {Since: time.Date(2027, 3, 1, 10, 0, 0, 0, time.FixedZone("", 330*60))},
+		"tag=Doe%2C+Jo&tag=b,c":           {Tags: []string{"Doe, Jo", "b", "c"}},
+		"state=open%2Cclosed&row=1%2C2":   {States: []string{"open", "closed"}, Rows: []rowID{1, 2}},
+		"rank=2&owner=" + owner.String():  {Rank: 2, Owners: []uuid.UUID{owner}},
+		"q=a&utm_source=mail&fbclid=x":    {Q: "a"},
+	} {
+		require.Equal(t, want, *added.input(t, "GET", "/rows?"+query, ""), query)
+		encoded, err := json.Marshal(want)
+		require.NoError(t, err)
+		require.JSONEq(t, strings.ReplaceAll(string(encoded), "null", "[]"), bound.replyTo(t, "GET", "/rows?"+query, ""), query)
+	}
+	for query, want := range map[string]string{
+		"q=a%00":                 "query.q: expected text in UTF-8 without NUL",
+		"q=%ff":                  "query.q: expected text in UTF-8 without NUL",
+		"since=2027-03-01T10:00": "query.since: expected string to be RFC 3339 date-time",
+		"rank=3":                 `query.rank: expected value to be one of "1, 2"`,
+		"row=1,01":               "query.row: expected array items to be unique",
+		"qq=a":                   "query.qq: unknown query parameter",
+	} {
+		require.Equal(t, want, added.faultOf(t, "GET", "/rows?"+query, ""))
+		require.Equal(t, want, bound.faultOf(t, "GET", "/rows?"+query, ""))
+	}
 }
 
 // Switch is embedded in settings.
@@ -282,17 +325,6 @@ func TestDefaultIsNotDecodedAgain(t *testing.T) {
 	require.Equal(t, cents(50), e.input(t, "POST", "/orders", "{}").Body.Fee)
 }
 
-func TestFormBesideBodyIsRead(t *testing.T) {
-	t.Parallel()
-	e := newEcho[struct {
-		Body    Switch
-		RawBody huma.MultipartFormFiles[struct {
-			N int `form:"n"`
-		}]
-	}](t, "POST", "/rows")
-	require.Equal(t, 1, e.input(t, "POST", "/rows", "n=1", "Content-Type", formType).RawBody.Data().N)
-}
-
 func TestFormFieldsGetTheirDefaults(t *testing.T) {
 	t.Parallel()
 	type fields struct {
@@ -316,41 +348,7 @@ type Paging struct {
 	Page int `query:"page"`
 }
 
-func TestFieldsThatCannotWorkAreNamed(t *testing.T) {
-	t.Parallel()
-	type rowID int64
-	type input struct {
-		*Paging
-		Nested  Paging
-		Name    string      `json:"name"`
-		private int         `query:"private"` //nolint:unused // that is the fault
-		Stray   string      `form:"stray" required:"false"`
-		UUIDs   []uuid.UUID `query:"uuid"`
-		IDs     []rowID     `query:"id"`
-		Flags   []bool      `query:"flag"`
-		Level   slog.Level  `query:"level"`
-		Choice  int         `query:"choice" enum:"1,2"`
-		Body    struct {
-			Quoted   int64           `json:"s,omitempty,string"`
-			Promoted struct{ N int } `json:",embed" required:"false"`
-		}
-	}
-	type output struct {
-		Total int `json:"total"`
-	}
-	e := &echo[input]{testAPI: newTestAPI(t, func(a *web.API) {
-		web.Add(a, public("POST", "/rows"), func(context.Context, *input) (*output, error) { return nil, nil })
-	})}
-	for _, field := range strings.Fields("Paging Nested Name private Stray UUIDs IDs Flags Level Choice Quoted Promoted Total") {
-		require.Regexp(t, `level=WARN .* route="POST /rows" field=`+field+` .* hint=`, e.log.String())
-	}
-	for _, query := range []string{"uuid=" + uuid.NewString(), "id=1", "flag=true"} {
-		e.invalid(t, "POST", "/rows?"+query, "{}")
-	}
-	e.input(t, "POST", "/rows", "{}")
-}
-
-// uuids and quoted are the types that the warnings and the manual advise.
+// uuids and quoted read their own text.
 type (
 	uuids  struct{ all []uuid.UUID }
 	quoted int64
@@ -369,7 +367,7 @@ func (u *uuids) UnmarshalText(text []byte) error {
 
 func (q *quoted) UnmarshalText(text []byte) error { return json.Unmarshal(text, (*int64)(q)) }
 
-func TestFieldsThatWorkGetNoWarning(t *testing.T) {
+func TestTypesOfParameters(t *testing.T) {
 	t.Parallel()
 	e := newEcho[struct {
 		Paging

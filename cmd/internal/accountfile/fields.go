@@ -100,5 +100,5 @@ func parseTime(text string, mayBeFuture bool) (time.Time, error) {
 	if isLongWord || strings.Contains(text, "$") {
 		text = "(hidden)" // in a shifted row, this can be a hash of an algorithm that hashPart does not know
 	}
-	return time.Time{}, fmt.Errorf("%.60q is ambiguous or not a past time: write the year first, as in 2024-12-31 or 2024-12-31 23:59:00", text)
+	return time.Time{}, fmt.Errorf("%.60q is not a past time in a known form: write the year first, as in 2024-12-31 or 2024-12-31 23:59:00", text)
 }

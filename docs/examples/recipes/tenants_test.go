@@ -96,10 +96,10 @@ func declaringModule() modules.Module {
 		modules.Inbound(invoiceWasPaid), modules.On(invoiceWasPaid, deletePaid),
 		modules.Serve(func(l rpc.Link) invoiceClient { return invoiceClient{add: rpc.Bind(l, addInvoice)} }, methods),
 		modules.Routes(func(a *web.API, invoices invoiceClient) {
-			web.Add(a, web.Route{Method: http.MethodPost, Path: "/invoices", ID: "add-invoice"},
-				web.FromBody(func(ctx context.Context, in struct{ Number string }) (string, error) {
+			web.Bind(a, web.Route{Method: http.MethodPost, Path: "/invoices", ID: "add-invoice"},
+				func(ctx context.Context, in struct{ Number string }) (string, error) {
 					return invoices.add(ctx, Invoice{Number: in.Number})
-				}))
+				})
 		})).With(tenantParts(isMember)...)
 }
 

@@ -112,10 +112,10 @@ func invoiceModule() modules.Module {
 		}, invoiceMethods),
 		modules.RouteMiddleware(requireTenant(isMember)),
 		modules.Routes(func(a *web.API, invoices invoiceClient) {
-			web.Add(a, web.Route{Method: http.MethodPost, Path: "/invoices", ID: "add-invoice"},
-				web.FromBody(func(ctx context.Context, in struct{ Number, Key string }) (string, error) {
+			web.Bind(a, web.Route{Method: http.MethodPost, Path: "/invoices", ID: "add-invoice"},
+				func(ctx context.Context, in struct{ Number, Key string }) (string, error) {
 					return invoices.add(ctx, Invoice{in.Number, contract.Once{Key: in.Key}})
-				}))
+				})
 		}))
 }
 

@@ -1,7 +1,6 @@
 package inlets
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -226,8 +225,8 @@ type responderOutput struct {
 	Body        []byte `contentType:"*/*"`
 }
 
-// Resolve copies the request's headers into the input. The HTTP library huma calls it before the handler. The Cookie header is left
-// out, because a browser's session must not reach the module.
+// Resolve copies the request's headers into the input. Package web calls it before the handler. The Cookie header is left out,
+// because a browser's session must not reach the module.
 func (in *webhookInput) Resolve(ctx huma.Context) []error {
 	in.request, _ = humago.Unwrap(ctx)
 	ctx.EachHeader(func(name, value string) {
@@ -257,8 +256,7 @@ func WebhookRoutes(link rpc.Link, in broker.Inlet, hub *Hub, log *slog.Logger) w
 	}
 	return web.Surface{Module: in.Module, Routes: func(a *web.API) {
 		forward := func(ctx context.Context, req *webhookInput) (*responderOutput, error) {
-			// The body is cloned, because huma reuses its buffer.
-			reply, err := call(ctx, webhookRequest{Header: req.header, Body: bytes.Clone(req.RawBody), URL: []byte(a.PublicURL(req.request))})
+			reply, err := call(ctx, webhookRequest{Header: req.header, Body: req.RawBody, URL: []byte(a.PublicURL(req.request))})
 			if err != nil {
 				return nil, errorForWebhookSender(in, err)
 			}

@@ -25,10 +25,8 @@ var allowedWalkers = []string{
 	"modules/internal/wiring/inspect.go: dependencyKeysOfType",
 
 	// the parameters and headers of HTTP, which follow Go's rules for promoted fields
-	"transport/web/input.go: newRouteInput",
-	"transport/web/internal/binding/inspect.go: WarnAboutTypes",
-	"transport/web/internal/binding/inspect.go: hasVisibleField",
-	"transport/web/internal/binding/request.go: NewRequest",
+	"transport/web/internal/binding/check.go: CheckOutput",
+	"transport/web/internal/binding/check.go: hasVisibleField",
 	"transport/web/output.go: newRouteOutput",
 }
 

@@ -129,7 +129,7 @@ func (g *greeter) welcome(ctx context.Context, _ user.Changed, log *slog.Logger)
 }
 
 func addRoutes(a *web.API, add client) {
-	web.Add(a, web.Route{Method: http.MethodPost, Path: "/sums", ID: "add", Access: web.Public}, web.FromBody(add))
+	web.Bind(a, web.Route{Method: http.MethodPost, Path: "/sums", ID: "add", Access: web.Public}, add)
 }
 
 func pages() modules.Module {

@@ -210,14 +210,14 @@ func declareModules[Request, Reply, Event any](change string) []modules.Module {
 		}}
 	}
 	addRoutes := func(a *web.API, client loanClient) {
-		web.Add(a, web.Route{Method: http.MethodPost, Path: "/loans", ID: "make", Access: web.Public}, web.FromBody(func(ctx context.Context, r removed) (madeV1, error) {
+		web.Bind(a, web.Route{Method: http.MethodPost, Path: "/loans", ID: "make", Access: web.Public}, func(ctx context.Context, r removed) (madeV1, error) {
 			price, err := client.make(ctx, r.Loan)
 			return madeV1{r.Loan, price}, err
-		}))
-		web.Add(a, web.Route{Method: http.MethodPost, Path: "/returns", ID: "return", Access: web.Public}, web.FromBody(func(ctx context.Context, r removed) (count, error) {
+		})
+		web.Bind(a, web.Route{Method: http.MethodPost, Path: "/returns", ID: "return", Access: web.Public}, func(ctx context.Context, r removed) (count, error) {
 			wasOut, err := client.giveBack(ctx, r)
 			return count{map[bool]int{true: 1}[wasOut]}, err
-		}))
+		})
 	}
 	loan := modules.New(c, modules.Serve(newClient, newHandlers), modules.Routes(addRoutes),
 		modules.Database(migrationsOf(`CREATE TABLE loans (id text PRIMARY KEY, tool text NOT NULL);`,
@@ -277,7 +277,7 @@ func declareFees[Event any](change string, wasMade, isBilled contract.Topic[Even
 				})}
 			}),
 			modules.Routes(func(a *web.API, c client) {
-				web.Add(a, web.Route{Method: http.MethodGet, Path: "/" + name + "/receipts", ID: "count-" + name, Access: web.Public}, web.FromParams(c))
+				web.Bind(a, web.Route{Method: http.MethodGet, Path: "/" + name + "/receipts", ID: "count-" + name, Access: web.Public}, c)
 			}),
 		).With(parts...)
 	}

@@ -1,154 +1,309 @@
 package binding
 
 import (
-	"math"
+	"cmp"
+	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"reflect"
+	"regexp"
 	"slices"
-	"strconv"
 	"strings"
+	"unicode/utf8"
 
-	"holon/transport/status"
+	"github.com/danielgtaylor/huma/v2"
+
+	"holon/transport/internal/fields"
+	"holon/transport/web/internal/decode"
+	"holon/transport/web/internal/jsonbody"
+	"holon/transport/web/internal/openapi"
 )
 
-// Params lists the parameters of a route that need an extra check in each request, because huma could silently change their values.
-type Params []param
-
-// param is a parameter of a route, or a text field of the route's form.
+// param is a parameter of a route, or a text field of its form.
 type param struct {
-	// in is path, query, header, cookie or form.
-	in, name string
-	// item is the type of the value, or of the items of a list or map.
-	item reflect.Type
-	// exploded is true if each item of a list is sent as a separate value. isMap is true for a deepObject with arbitrary keys.
-	// unsupported is true if huma cannot parse the parameter's type.
-	isList, exploded, isMap, unsupported bool
-	// defaults holds the default values for a list parameter or form field that the request omits. Huma applies the defaults of other
-	// parameters.
+	// in is path, query, header, cookie or form. location joins it with the name.
+	in, name, location string
+	// field has an Index that leads from the outer struct through the embedded ones.
+	field reflect.StructField
+	// member is the field's name in the JSON of a method's request, or "".
+	member     string
+	schema     *huma.Schema
+	isRequired bool
+
+	// deep is set for a deepObject. The other fields are for other parameters.
+	deep    *deepObject
+	decoder *decode.Text
+	// defaults are the texts that an absent parameter has.
 	defaults []string
+	// isExploded is true if each item of a list is sent as a separate value.
+	isList, isExploded bool
+	// isFreeText is true if the items are strings that may contain commas.
+	isBool, isString, isFreeText, isDateTime bool
 }
 
-// Check makes sure that the handler gets exactly the parameter values that the client sent. On its own, huma truncates a number to the
-// size of its field, and reads only one of several values. Check rewrites the request so that huma reads all values, or returns an
-// error.
-func (params Params) Check(r *http.Request) error {
-	query, _ := url.ParseQuery(r.URL.RawQuery) // package web has validated the query
-	rewrite := false
-	for _, p := range params {
-		source := p.requestValues(r, query)
-		// Huma reads a name without "=" as "true" whatever the field's type, and misses it if another parameter follows.
-		bare := p.lacksEqualsSign(r, query)
-		if values := p.normalize(source[p.name], bare); bare || !slices.Equal(values, source[p.name]) {
-			source[p.name], rewrite = values, rewrite || p.in == "query"
-		}
-		if fault := p.validationMessage(r, source); fault != "" {
-			return status.New(status.Invalid, "", "validation failed").WithField(p.in+"."+p.name, fault)
-		}
-	}
-	if rewrite {
-		r.URL = new(*r.URL) // a copy, so that middleware keeps the original URL
-		r.URL.RawQuery = query.Encode()
-	}
-	return nil
-}
-
-// lacksEqualsSign reports whether the query has the parameter, and each time without "=", as in "?flag".
-func (p param) lacksEqualsSign(r *http.Request, query url.Values) bool {
-	if p.in != "query" || !query.Has(p.name) || query.Get(p.name) != "" {
-		return false
-	}
-	for pair := range strings.SplitSeq(r.URL.RawQuery, "&") {
-		escaped, _, hasSign := strings.Cut(pair, "=")
-		name, _ := url.QueryUnescape(escaped) // package web has validated the query
-		if hasSign && name == p.name {
-			return false
-		}
-	}
-	return true
-}
-
-// requestValues returns all values from the parameter's location in the request, such as the whole query or all headers. For the path
-// and for cookies the result is a copy, so changing it does not change the request.
-func (p param) requestValues(r *http.Request, query url.Values) url.Values {
-	switch p.in {
-	case "query":
-		return query
-	case "header":
-		return url.Values(r.Header)
-	case "form":
-		return r.MultipartForm.Value
-	case "path":
-		return url.Values{p.name: {r.PathValue(p.name)}}
-	}
-	values := make(url.Values)
-	for _, cookie := range r.CookiesNamed(p.name) {
-		values.Add(p.name, cookie.Value)
-	}
-	return values
-}
-
-// normalize rewrites the values of a parameter so that huma reads all of them. lacksEqualsSign is true if the query has the name
-// without "=".
-func (p param) normalize(values []string, lacksEqualsSign bool) []string {
-	isString, isJoined := p.item.Kind() == reflect.String && !p.isList, p.in == "query" && p.isList && !p.exploded
-	if isJoined { // an HTML form also sends the fields that were left blank
-		values = slices.DeleteFunc(slices.Clone(values), func(v string) bool { return v == "" })
-	}
-	if len(values) == 0 || p.defaults != nil && !isString && slices.Equal(values, []string{""}) {
-		values = slices.Clone(p.defaults) // the handler may change its list
-	}
-	switch {
-	case lacksEqualsSign && p.item.Kind() == reflect.Bool:
-		return []string{"true"}
-	case p.in == "header" && p.isList && len(values) > 0:
-		return []string{strings.ReplaceAll(strings.Join(values, ","), ", ", ",")}
-	case p.in == "header" && isString && hasDistinctValues(values), isJoined && len(values) > 1:
-		return []string{strings.Join(values, ",")} // equivalent to several header lines (RFC 9110, section 5.3)
-	}
-	return values
-}
-
-func hasDistinctValues(values []string) bool {
-	return slices.ContainsFunc(values, func(v string) bool { return v != values[0] })
-}
-
-const (
-	multipleValuesMessage = "expected at most one value, but received multiple values"
-	outOfRangeMessage     = "expected number in the range of "
-)
-
-// validationMessage returns a message if the parameter is invalid, and "" otherwise. It covers only the mistakes that huma would miss.
-func (p param) validationMessage(r *http.Request, source url.Values) string {
-	if p.in == "form" && r.MultipartForm.File[p.name] != nil {
-		return "expected text, not a file" // huma would count the field as given, leave it empty and not validate it
-	}
-	for name, values := range source {
-		switch {
-		case name != p.name && (!p.isMap || !strings.HasPrefix(name, p.name+"[")): // another parameter
-		case hasDistinctValues(values) && (!p.isList || !p.exploded) && p.in != "cookie": // a browser may send one cookie for each path and domain
-			return multipleValuesMessage
-		case hasDistinctValues(values) && values[0] == "" && p.exploded:
-			return "expected the first value not to be empty" // huma would drop all values
-		case p.unsupported && source.Get(name) != "":
-			return "the route cannot read this parameter"
-		case mayOverflow(p.item) && slices.ContainsFunc(strings.Split(strings.Join(values, ","), ","), p.isOutOfRange):
-			return outOfRangeMessage + p.item.Kind().String()
+// paramLocation returns the name of the tag that makes a field a parameter, or "" for other fields.
+func paramLocation(f reflect.StructField) string {
+	for _, in := range []string{"path", "query", "header", "form", "cookie"} {
+		if f.Tag.Get(in) != "" {
+			return in
 		}
 	}
 	return ""
 }
 
-// mayOverflow reports whether huma accepts numbers that are invalid for t. Huma always parses 64 bits, and accepts NaN and Inf for
-// floats.
-func mayOverflow(t reflect.Type) bool {
-	return isNumber(t) && (t.Bits() < 64 || t.Kind() == reflect.Float64)
+func isParam(f reflect.StructField) bool { return paramLocation(f) != "" }
+
+// paramsOf returns the parameters of a struct and of those that it embeds. In a form, it leaves out the files.
+func (b *builder) paramsOf(t reflect.Type, inForm bool) (params []*param) {
+	for _, f := range fields.JSON.Declared(t) {
+		var reason string
+		switch {
+		case f.Anonymous && !isParam(f.StructField) && hasVisibleField(jsonbody.Deref(f.Type), isParam):
+			if reason = checkEmbedded(f.StructField); reason == "" {
+				params = append(params, promote(b.paramsOf(f.Type, inForm), f.Index)...)
+			}
+		case inForm && isFile(f.Type):
+		case isParam(f.StructField), inForm && f.IsExported():
+			if reason = b.checkParam(f, inForm); reason == "" {
+				params = append(params, b.tryParam(f))
+			}
+		}
+		if reason != "" {
+			b.refuse(t, f.StructField, reason)
+		}
+	}
+	return params
 }
 
-// isOutOfRange reports whether a number is not finite, or beyond the range of the parameter's type.
-func (p param) isOutOfRange(text string) bool {
-	n, _ := strconv.ParseFloat(text, 64) // exact for 32-bit integers; huma itself refuses text that is not a number
-	zero := reflect.Zero(p.item)
-	return math.IsNaN(n) || math.IsInf(n, 0) || p.item.Kind() == reflect.Float32 && math.IsInf(float64(float32(n)), 0) ||
-		zero.CanInt() && zero.OverflowInt(int64(n)) || zero.CanUint() && zero.OverflowUint(uint64(max(n, 0)))
+// promote makes the fields of an embedded struct relative to the struct around it.
+func promote(params []*param, embedded []int) []*param {
+	for _, p := range params {
+		p.field.Index = slices.Concat(embedded, p.field.Index)
+	}
+	return params
+}
+
+// tryParam returns the parameter of a field. It is incomplete if the builder has refused the field.
+func (b *builder) tryParam(f fields.Field) *param {
+	in := paramLocation(f.StructField)
+	options := strings.Split(f.Tag.Get(in), ",")
+	p := &param{in: in, name: options[0], field: f.StructField, isExploded: in == "form" || slices.Contains(options[1:], "explode")}
+	if in == "header" {
+		p.name = http.CanonicalHeaderKey(p.name)
+	}
+	p.location = in + "." + p.name
+	complete := b.completeParam
+	if in == "query" && slices.Contains(options[1:], "deepObject") {
+		complete = b.completeDeepObject
+	}
+	if err := catch(func() error { return complete(p) }); err != nil {
+		b.refuse(f.Owner, f.StructField, err.Error())
+	}
+	return p
+}
+
+// completeParam prepares a parameter that has its field, its name and its location.
+func (b *builder) completeParam(p *param) (err error) {
+	f := p.field
+	f.Type = parsedType(f.Type)
+	item := jsonbody.ItemOf(f.Type)
+	isArray := jsonbody.Deref(f.Type).Kind() == reflect.Array && item != jsonbody.Deref(f.Type)
+	if isArray || (!jsonbody.IsScalar(item) && !jsonbody.ReadsText(item)) {
+		return errors.New("use a string, a bool, a number, a time, a type with UnmarshalText, or a pointer to or a list of one of these")
+	}
+	p.schema = b.schemas.Param(f)
+	if jsonbody.Deref(p.field.Type) == reflect.TypeFor[url.URL]() {
+		p.schema.Format = cmp.Or(p.schema.Format, "uri-reference")
+	}
+	items := cmp.Or(p.schema.Items, p.schema)
+	p.isList = item != jsonbody.Deref(f.Type)
+	p.isBool = item.Kind() == reflect.Bool && !jsonbody.ReadsText(item)
+	p.isString = item.Kind() == reflect.String
+	p.isFreeText = p.isString && len(items.Enum) == 0
+	p.isDateTime = items.Format == "date-time"
+	p.defaults = defaultTexts(p.schema.Default, f)
+	p.isRequired = p.needsValue()
+	if p.decoder, err = b.compiler.Text(f.Type, p.schema); err != nil {
+		return err
+	}
+	return p.checkDefault()
+}
+
+// parsedType returns the type that a field's texts are parsed into.
+func parsedType(t reflect.Type) reflect.Type {
+	if wrapper, ok := reflect.New(t).Interface().(huma.ParamWrapper); ok {
+		t = wrapper.Receiver().Type()
+	}
+	if inner := jsonbody.Deref(t); inner == reflect.TypeFor[url.URL]() || inner == reflect.TypeFor[http.Cookie]() {
+		return reflect.TypeFor[string]()
+	}
+	return t
+}
+
+func defaultTexts(value any, f reflect.StructField) (texts []string) {
+	list := reflect.ValueOf(value)
+	switch {
+	case value == nil:
+		return nil
+	case list.Kind() != reflect.Slice:
+		return []string{cmp.Or(f.Tag.Get("default"), openapi.TextOf(value))}
+	}
+	for _, item := range list.Seq2() {
+		texts = append(texts, openapi.TextOf(item.Interface()))
+	}
+	return texts
+}
+
+// needsValue reports whether a request without the parameter is refused. A browser sends nothing for a checkbox that is not ticked, or
+// for a list from which nothing is chosen.
+func (p *param) needsValue() bool {
+	declared := p.field.Tag.Get("required")
+	switch {
+	case p.in == "path":
+		return true
+	case declared != "":
+		return declared == "true"
+	}
+	mayBeAbsent := p.isBool || p.isList || p.defaults != nil || p.field.Type.Kind() == reflect.Pointer
+	return p.in == "form" && !mayBeAbsent
+}
+
+func (p *param) checkDefault() error {
+	if p.defaults == nil {
+		return nil
+	}
+	var faults decode.Faults
+	p.set(p.defaults, reflect.New(p.field.Type).Elem(), p.location, &faults)
+	if len(faults.List) > 0 {
+		return fmt.Errorf("the default is not valid: %s", faults.List[0].(*huma.ErrorDetail).Message)
+	}
+	return nil
+}
+
+// describe returns the parameter for the OpenAPI document.
+func (p *param) describe() *huma.Param {
+	described := &huma.Param{Name: p.name, In: p.in, Required: p.isRequired, Description: p.schema.Description, Schema: p.schema}
+	if p.in == "query" {
+		described.Explode = &p.isExploded
+	}
+	if p.deep != nil {
+		described.Style = "deepObject"
+	}
+	return described
+}
+
+// reads reports whether a name in the query belongs to the parameter.
+func (p *param) reads(name string) bool {
+	switch {
+	case p.in != "query":
+		return false
+	case p.deep != nil:
+		return p.deep.reads(p.name, name)
+	}
+	return name == p.name
+}
+
+// read fills a zero field from the request.
+func (p *param) read(s *sent, field reflect.Value, faults *decode.Faults) {
+	switch {
+	case p.deep != nil:
+		p.readDeepObject(s, field, faults)
+	case p.in == "form" && s.content.Form.File[p.name] != nil:
+		faults.Add(p.location, "expected text, not a file")
+	default:
+		p.readTexts(s.texts(p, p.name), field, p.location, faults)
+	}
+}
+
+// readBesideBody fills a field of a method's request, which the body may have set. A Go client sends the whole request as its body. So
+// the body may repeat a parameter or have its zero value, but never another one.
+func (p *param) readBesideBody(s *sent, field reflect.Value, faults *decode.Faults) {
+	isEmptyList := field.Kind() == reflect.Slice && field.Len() == 0
+	var fromBody any
+	if !field.IsZero() && !isEmptyList {
+		fromBody = field.Interface()
+	}
+	field.SetZero()
+	earlierFaults := len(faults.List)
+	p.read(s, field, faults)
+	if fromBody != nil && p.member != "" && len(faults.List) == earlierFaults && !reflect.DeepEqual(fromBody, field.Interface()) {
+		faults.Add("body."+p.member, fmt.Sprintf("differs from the %s parameter %s: leave it out of the body", p.in, p.name))
+	}
+}
+
+// readTexts fills a zero field from the values that were sent. An empty value counts as absent, because a form also sends the fields that
+// were left blank.
+func (p *param) readTexts(texts []string, field reflect.Value, location string, faults *decode.Faults) {
+	if !p.isList && hasDistinctValues(texts) {
+		faults.Add(location, "expected at most one value, but received multiple values")
+		return
+	}
+	if slices.ContainsFunc(texts, isBadText) {
+		faults.Add(location, badTextMessage)
+		return
+	}
+	emptiesDefault := p.in == "form" && p.isString && !p.isList && p.defaults != nil && !p.isRequired
+	if slices.Contains(texts, "") && !emptiesDefault {
+		texts = slices.DeleteFunc(slices.Clone(texts), func(text string) bool { return text == "" })
+	}
+	switch {
+	case len(texts) > 0:
+		p.set(texts, field, location, faults)
+	case p.defaults != nil:
+		p.set(p.defaults, field, location, faults)
+	case p.isRequired:
+		faults.Add(location, "required "+p.in+" parameter is missing")
+	}
+}
+
+const badTextMessage = "expected text in UTF-8 without NUL"
+
+// isBadText reports whether PostgreSQL would refuse a text.
+func isBadText(text string) bool { return !utf8.ValidString(text) || strings.Contains(text, "\x00") }
+
+// set parses texts into a zero field.
+func (p *param) set(texts []string, field reflect.Value, location string, faults *decode.Faults) {
+	target := field
+	if wrapper, ok := field.Addr().Interface().(huma.ParamWrapper); ok {
+		target = wrapper.Receiver()
+	}
+	switch link := allocate(target).Addr().Interface().(type) {
+	case *http.Cookie:
+		link.Name = p.name
+		p.decoder.Decode(texts, reflect.ValueOf(&link.Value).Elem(), location, faults)
+	case *url.URL:
+		p.decoder.Decode(texts, reflect.ValueOf(new(string)).Elem(), location, faults)
+		if link.UnmarshalBinary([]byte(texts[0])) != nil && len(faults.List) == 0 {
+			faults.Add(location, "invalid value")
+		}
+	default:
+		p.decoder.Decode(p.respell(texts), target, location, faults)
+	}
+	if reactor, ok := field.Addr().Interface().(huma.ParamReactor); ok {
+		reactor.OnParamSet(true, target.Interface())
+	}
+}
+
+// spaceBeforeOffset matches the end of a time whose + was not escaped, and so has become a space.
+var spaceBeforeOffset = regexp.MustCompile(` (\d\d:\d\d)$`)
+
+// respell returns what a browser sends in the spelling of JSON.
+func (p *param) respell(texts []string) []string {
+	if !p.isBool && !p.isDateTime {
+		return texts
+	}
+	respelled := make([]string, len(texts))
+	for i, text := range texts {
+		switch {
+		case p.isDateTime:
+			text = spaceBeforeOffset.ReplaceAllString(text, "+$1")
+		case text == "on": // a ticked checkbox
+			text = "true"
+		case text == "off":
+			text = "false"
+		}
+		respelled[i] = text
+	}
+	return respelled
 }

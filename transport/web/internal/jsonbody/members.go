@@ -32,8 +32,8 @@ func (m Member) MayBeNull() bool {
 	if declared := m.Field.Tag.Get("nullable"); declared != "" {
 		return declared == "true"
 	}
-	t := m.Field.Type
-	if t.Kind() == reflect.Pointer && m.omitsZero() {
+	t, isOptional := OptionalValue(m.Field.Type)
+	if t.Kind() == reflect.Pointer && m.omitsZero() && !isOptional {
 		t = t.Elem()
 	}
 	return t.Kind() == reflect.Pointer
@@ -52,20 +52,4 @@ func Members(t reflect.Type) (members []Member) {
 func HasOption(f reflect.StructField, option string) bool {
 	_, options, _ := strings.Cut(f.Tag.Get("json"), ",")
 	return slices.Contains(strings.Split(options, ","), option)
-}
-
-// EncodesItself reports whether a type has a method that writes its JSON or its text.
-func EncodesItself(t reflect.Type) bool { return fields.MarshalsJSON(t) || fields.MarshalsText(t) }
-
-// IsBytes reports whether encoding/json writes a type as base64.
-func IsBytes(t reflect.Type) bool {
-	return t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Uint8 && !EncodesItself(reflect.PointerTo(t.Elem()))
-}
-
-// Deref returns the type that t points to, through any number of pointers.
-func Deref(t reflect.Type) reflect.Type {
-	for t.Kind() == reflect.Pointer {
-		t = t.Elem()
-	}
-	return t
 }

@@ -18,33 +18,28 @@ type Operation struct {
 	Method, Path string
 	// IsLenient is true if the route ignores unknown members of its body.
 	IsLenient bool
-	// HasNoBody is true if huma expects a JSON body, but no field is left for it.
-	HasNoBody bool
 }
 
-// Render encodes the OpenAPI document as JSON, adjusted for the tools that read it. It adds the schemas of replies, and removes unused
-// schemas.
+// Render encodes the OpenAPI document as JSON, adjusted for the tools that read it. It adds the schemas that the
+// operations use.
 //
-// Huma forbids additional properties in all schemas. Render keeps that rule only for request bodies, because a response may gain
-// members in a later release. Lenient operations accept additional properties in requests too.
+// Only request bodies forbid additional properties, because a response may gain members in a later release. Lenient operations accept
+// additional properties in requests too.
 //
 // The cost is that a type with one schema for requests and responses, such as the item of an order, forbids additional properties in
 // responses too.
-func Render(api *huma.OpenAPI, replies *ReplySchemas, operations []Operation) ([]byte, error) {
+func Render(api *huma.OpenAPI, described Schemas, operations []Operation) ([]byte, error) {
 	doc, err := asObject(api)
 	if err != nil {
 		return nil, err
 	}
-	replySchemas, err := asObject(replies.structs)
-	if err != nil {
-		return nil, err
-	}
 	schemas := make(components)
-	for name, schema := range objectAt(doc, "components", "schemas") {
-		schemas[SchemaPrefix+name] = schema
-	}
-	for name, schema := range replySchemas {
-		schemas[replyPrefix+name] = schema
+	for _, r := range []registry{described.Requests.registry, described.Replies.registry} {
+		for name, schema := range r.structs {
+			if schemas[r.prefix+name], err = asObject(schema); err != nil {
+				return nil, err
+			}
+		}
 	}
 	paths := objectAt(doc, "paths")
 	describeBodies(paths, schemas, operations)
@@ -68,17 +63,15 @@ func asObject(v any) (decoded object, err error) {
 	return decoded, err
 }
 
-// describeBodies removes the request bodies that have no members, and allows unknown members wherever no route refuses them.
+// describeBodies allows unknown members wherever no route refuses them.
 func describeBodies(paths object, schemas components, operations []Operation) {
 	var strictBodies []any
 	for _, o := range operations {
-		switch op := objectAt(paths, o.Path, strings.ToLower(o.Method)); {
-		case o.HasNoBody:
-			delete(op, "requestBody")
-		case o.IsLenient:
-			allowUnknownMembers(op["requestBody"])
-		default:
-			strictBodies = append(strictBodies, op["requestBody"])
+		body := objectAt(paths, o.Path, strings.ToLower(o.Method))["requestBody"]
+		if o.IsLenient {
+			allowUnknownMembers(body)
+		} else {
+			strictBodies = append(strictBodies, body)
 		}
 	}
 	isStrict := schemas.referencesIn(strictBodies)

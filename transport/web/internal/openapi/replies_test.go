@@ -210,25 +210,24 @@ func fill(t *rapid.T, v reflect.Value, depth int) {
 // validatorFor renders the document of a route that replies with a type, and maybe takes it too. It returns the reply's schema.
 func validatorFor(t *rapid.T, replyType reflect.Type, isRequestToo bool) *jsonschema.Resolved {
 	names := make(map[reflect.Type]string)
-	registry := huma.NewMapRegistry(openapi.SchemaPrefix, func(t reflect.Type, _ string) string {
+	schemas := openapi.NewSchemas(func(t reflect.Type, _ string) string {
 		if t = jsonbody.Deref(t); names[t] == "" {
 			names[t] = "T" + strconv.Itoa(len(names))
 		}
 		return names[t]
 	})
-	replies := openapi.NewReplySchemas(registry)
 	content := func(s *huma.Schema) map[string]*huma.MediaType {
 		return map[string]*huma.MediaType{jsonbody.MediaType: {Schema: s}}
 	}
 	op := &huma.Operation{Method: "POST", Path: "/", Responses: map[string]*huma.Response{
-		"200": {Content: content(replies.Field(reflect.StructField{Name: "Body", Type: replyType}, ""))},
+		"200": {Content: content(schemas.Replies.Field(reflect.StructField{Name: "Body", Type: replyType}, ""))},
 	}}
 	if isRequestToo {
-		op.RequestBody = &huma.RequestBody{Content: content(registry.Schema(replyType, true, ""))}
+		op.RequestBody = &huma.RequestBody{Content: content(requestSchema(schemas, replyType))}
 	}
-	api := &huma.OpenAPI{Components: &huma.Components{Schemas: registry}}
+	api := &huma.OpenAPI{Components: &huma.Components{Schemas: schemas.Replies}}
 	api.AddOperation(op)
-	rendered, err := openapi.Render(api, replies, []openapi.Operation{{Method: "POST", Path: "/"}})
+	rendered, err := openapi.Render(api, schemas, []openapi.Operation{{Method: "POST", Path: "/"}})
 	require.NoError(t, err)
 	t.Logf("%s", rendered)
 
@@ -246,6 +245,16 @@ func validatorFor(t *rapid.T, replyType reflect.Type, isRequestToo bool) *jsonsc
 	resolved, err := root.Resolve(nil)
 	require.NoError(t, err)
 	return resolved
+}
+
+// requestSchema describes a type as a request. It returns an empty schema for a type that a route would refuse.
+func requestSchema(schemas openapi.Schemas, t reflect.Type) (s *huma.Schema) {
+	defer func() {
+		if recover() != nil {
+			s = new(huma.Schema)
+		}
+	}()
+	return schemas.Requests.Schema(t, true, "")
 }
 
 func decode(t *rapid.T, encoded []byte) (value any) {

@@ -1,5 +1,6 @@
-// Package openapi makes a true OpenAPI document of huma's. [ReplySchemas] describes replies as they are encoded, [Render] writes the
-// document, [Mount] serves it with a page that shows it, and a [Checker] holds replies against it. It is machinery of package web.
+// Package openapi makes a true OpenAPI document of huma's. [Schemas] describes requests and replies as they are
+// read and written, [Render] writes the document, [Mount] serves it with a page that shows it, and a [Checker] holds
+// replies against it. It is machinery of package web.
 package openapi
 
 import (

@@ -18,12 +18,13 @@ func FuzzEncodeReply(f *testing.F) {
 		Raw    json.RawMessage  `json:"raw"`
 		ByName map[string][]int `json:"by_name"`
 		After  map[string]int   `json:"after"`
+		Kept   []int            `json:"kept" nullable:"true"`
 	}
 	f.Fuzz(func(t *testing.T, raw, name string) {
 		if !json.Valid([]byte(raw)) {
 			t.Skip()
 		}
-		want, err := Marshal(reply{[]int{}, json.RawMessage(raw), map[string][]int{name: {}}, map[string]int{}})
+		want, err := Marshal(reply{[]int{}, json.RawMessage(raw), map[string][]int{name: {}}, map[string]int{}, nil})
 		require.NoError(t, err)
 		var got bytes.Buffer
 		require.NoError(t, EncodeReply(&got, reply{Raw: json.RawMessage(raw), ByName: map[string][]int{name: nil}}))

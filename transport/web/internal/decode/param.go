@@ -1,0 +1,54 @@
+package decode
+
+import (
+	"reflect"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"holon/transport/web/internal/jsonbody"
+)
+
+// Text decodes and validates the texts of a parameter, by the rules that apply in a body.
+type Text struct {
+	// list is nil if the parameter has one value.
+	list *node
+	item *node
+}
+
+// Text returns the decoder of a parameter. Its type is a bool, a number, a string, a type with UnmarshalText, or a list of one of these.
+func (c *Compiler) Text(t reflect.Type, s *huma.Schema) (_ *Text, err error) {
+	d := new(Text)
+	if item := jsonbody.ItemOf(t); item != jsonbody.Deref(t) {
+		d.list = &node{schema: s, comparesJSON: hasOneWayType(item, make(map[reflect.Type]bool))}
+		d.item, err = c.compilePart(jsonbody.Deref(t), s.Items, fromText)
+	} else {
+		d.item, err = c.compile(t, s, fromText)
+	}
+	return d, err
+}
+
+// Decode reads texts into the zero value v, and adds the ways in which they miss the schema to faults. A parameter that is no list
+// has one text.
+func (d *Text) Decode(texts []string, v reflect.Value, location string, faults *Faults) {
+	r := newReader(location, faults, 0)
+	defer r.release()
+	r.isParam = true
+	v = r.allocate(v)
+	if d.list == nil {
+		r.text(d.item, []byte(texts[0]), v)
+		return
+	}
+	earlierFaults := len(faults.List)
+	var unique itemSet
+	for i, text := range texts {
+		item := nextItem(v, i)
+		r.text(d.item, []byte(text), r.allocate(item))
+		if len(faults.List) > earlierFaults {
+			return
+		}
+		if d.list.schema.UniqueItems {
+			unique.add(identity(d.list, item, []byte(text)))
+		}
+	}
+	r.checkList(d.list, len(texts), unique)
+}
