@@ -78,6 +78,8 @@ type Placement struct {
 	Testing bool
 	// Lenient is set by package modulestest for a program without the line //holon:strict; see rpc.Params.Lenient.
 	Lenient bool
+	// InDevelopment is true under the commands dev, demo and chaos. A node without a mail server then writes mails into files.
+	InDevelopment bool
 	// Accept names the changes with which the node starts although they lose work; see docs/change.md.
 	Accept []string
 	// Delivery configures the delivery of events.
@@ -128,7 +130,7 @@ func (p Placement) OutletSubscribers() []contract.Subscriber {
 func (p Placement) forKernel() kernel.Placement {
 	p.All = ResolveNeeds(p.All)
 	return kernel.Placement{All: forKernel(p.All), Placed: p.Placed, Settings: p.Settings, Strict: p.Strict, Testing: p.Testing, Accept: p.Accept,
-		Lenient: p.Lenient, Delivery: p.Delivery, Outlets: p.Outlets, Inlets: p.Inlets, SMTP: p.SMTP, Supply: fx.Supply(p)}
+		Lenient: p.Lenient, InDevelopment: p.InDevelopment, Delivery: p.Delivery, Outlets: p.Outlets, Inlets: p.Inlets, SMTP: p.SMTP, Supply: fx.Supply(p)}
 }
 
 func forKernel(all []Module) (out []kernel.Module) {

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/process/nodetest"
+	"holon/cmd/internal/settings"
 	"holon/modules/modulestest/testenv"
 )
 
@@ -27,11 +28,14 @@ func TestDevSplit(t *testing.T) {
 	c := nodetest.Program{Path: binary, Env: []string{"XDG_CACHE_HOME=" + t.TempDir(), "GOCACHE=" + strings.TrimSpace(string(buildCache))}}.
 		Command("dev", "holon/cmd/holon", "--split", "--config", config, "--data-dir", dir, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
 	c.Env = append(c.Env, "HOLON_NO_SUCH_THING=1") // each node warns of it
+	c.Env = append(c.Env, settings.DevelopmentVariable+"=")
 	dev := spawn(t, c)
 	starts := func() int { return dev.CountInOutput("dev: ready") }
 	require.Eventually(t, func() bool { return starts() == 1 || dev.Exited() }, 10*time.Minute, 50*time.Millisecond, "%s", dev)
 	ada := &apiClient{t: t, url: dev.AwaitOutputMatch(`\n  API +(\S+)\s`)[1]}
 	ada.register("ada@example.com")
+	ada.expect(202, "POST", "/users/reset-link", `{"email":"ada@example.com"}`)
+	require.NotEmpty(t, mailedToken(t, dir, "reset"), "dev writes mails into files")
 
 	require.NoError(t, os.WriteFile(config, []byte("user: {token_ttl: 2h}"), 0o600))
 	for tick, after := time.Tick(20*time.Millisecond), 0; after < 10; <-tick {

@@ -197,7 +197,7 @@ log:
   #format: auto
 
 smtp:
-  # SMTP server for the mails of all modules, as host:port; if empty, a node on loopback writes mails into its data dir, and any other node sends none
+  # SMTP server for the mails of all modules, as host:port; if empty, mails wait, and holon dev writes them into the data dir
   # HOLON_SMTP_ADDR
   #addr: ""
   # encryption of the SMTP connection; starttls, implicit, none or auto; auto means implicit for port 465, none for a server on loopback, and starttls otherwise

@@ -15,7 +15,7 @@ import (
 // Sender sends mail. Any constructor of a module can take one. It is safe for concurrent use.
 type Sender interface {
 	// Send returns nil once the mail server has accepted the message for all recipients. If the server refuses one recipient, nobody gets
-	// the message. Without a server, a node that listens only on loopback writes a file into the folder mail of its data dir.
+	// the message. Under holon dev and in tests, a node without a server writes a file into the folder mail of its data dir instead.
 	//
 	// Return the error from your job or step, which then does the right thing:
 	//   - It waits after status.Unavailable, which means that the server is down or not set up.

@@ -28,6 +28,8 @@ type Mail struct {
 	To string
 	// UserID and Name come from the account. Anyone can sign up with another person's address, so do not trust Name.
 	UserID, Name string
+	// QueuedAt is the time of the request or the change that has caused the mail. A mail waits while the node cannot send it.
+	QueuedAt time.Time
 	// Link is the address to open, and ValidFor is how long it works. Both are zero in a mail without a link.
 	Link     string
 	ValidFor time.Duration

@@ -191,12 +191,16 @@ func markCachePrivate(h http.Header) {
 
 // isDirectHTTPLoopback reports whether the client connects directly to an address such as http://localhost. Some clients discard a
 // Secure cookie there.
+//
+// A local proxy may replace the Host and add no header. Only the Origin then shows that a browser uses HTTPS, so a browser that sends none
+// does not count as direct.
 func isDirectHTTPLoopback(w *response, r *http.Request) bool {
 	host := (&url.URL{Host: r.Host}).Hostname()
 	addr, _ := netip.ParseAddr(host)
 	encrypted := IsTLS(r) || strings.HasPrefix(w.origin, "https:")
 	proxied := r.Header["X-Forwarded-For"] != nil || r.Header["X-Forwarded-Proto"] != nil || r.Header["Forwarded"] != nil
-	return (host == "localhost" || strings.HasSuffix(host, ".localhost") || addr.IsLoopback()) && !encrypted && !proxied
+	mayBeEncrypted := r.Header["Sec-Fetch-Site"] != nil && !strings.HasPrefix(w.origin, "http:")
+	return (host == "localhost" || strings.HasSuffix(host, ".localhost") || addr.IsLoopback()) && !encrypted && !mayBeEncrypted && !proxied
 }
 
 // cookieJar lets a route read the refresh token and set the cookies. Only a request from a trusted origin has a jar in its context.

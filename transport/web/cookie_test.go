@@ -52,6 +52,8 @@ func TestCookieIsSet(t *testing.T) {
 	require.True(t, secure("https://localhost/in"))
 	require.True(t, secure("http://127.0.0.1/in", "X-Forwarded-For", "192.0.2.1"), "behind a proxy that replaces the host")
 	require.True(t, secure("http://127.0.0.1/in", "Origin", "https://app.test"))
+	require.True(t, secure("http://127.0.0.1/in", "Sec-Fetch-Site", "none"), "a browser without an Origin may be behind a proxy that adds no header")
+	require.False(t, secure("http://127.0.0.1/in", "Sec-Fetch-Site", "same-origin", "Origin", "http://127.0.0.1"))
 
 	for says, c := range map[string]web.Cookie{
 		"needs a Name":       {Domain: "example.com"},

@@ -29,6 +29,10 @@ const TokenVariable = "HOLON_TOKEN"
 // HOLON_, because a program of release 0.5 would warn of an unknown setting.
 const SplitVariable = "STARTED_BY_HOLON_DEV_SPLIT"
 
+// DevelopmentVariable is "true" for the nodes that the commands dev, demo and chaos start. Such a node may write mails into files. It is
+// no setting, so that no configuration file can take it into production.
+const DevelopmentVariable = "STARTED_BY_HOLON_DEV"
+
 // Settings is everything that a node needs to start: the loaded configuration, and options that apply to this start only.
 type Settings struct {
 	*configs.Loaded
@@ -215,6 +219,7 @@ func (s *Settings) Placement() modules.Placement {
 	return modules.Placement{
 		All: s.Program.Modules, Placed: s.Placed, Settings: s.Sections, Strict: s.Config.Strict, Delivery: delivery,
 		Outlets: s.Outlets, Inlets: s.Inlets, Accept: s.Config.Accept, SMTP: s.SMTP,
+		InDevelopment: program.Getenv(s.Sources.Env, DevelopmentVariable) == "true",
 	}
 }
 

@@ -26,10 +26,12 @@ func newMailClient(p Placement, n Node, test optionalMailbox) *mailer.Client {
 			settings = settings.Or(older.SMTP())
 		}
 	}
-	return &mailer.Client{Settings: settings, Roots: n.Roots, DataDir: n.DataDir, Ports: n.Ports.All, Mailbox: test.Mailbox}
+	inDevelopment := p.InDevelopment || test.Mailbox != nil
+	return &mailer.Client{Settings: settings, Roots: n.Roots, DataDir: n.DataDir, InDevelopment: inDevelopment, Mailbox: test.Mailbox}
 }
 
-// newMailSender returns the sender of one module, or of its routes. Its warning waits for the module's start, when the node's ports are known.
+// newMailSender returns the sender of one module, or of its routes. Its warning waits for the module's start, so that commands which only
+// inspect the program do not print it.
 func newMailSender(shared *mailer.Client, module enclosingModuleName, log *slog.Logger, lifecycle fx.Lifecycle) mail.Sender {
 	client := shared.For(string(module), log)
 	lifecycle.Append(fx.StartHook(client.WarnIfNotSetUp))

@@ -38,6 +38,7 @@ type Placement struct {
 	Settings        map[string]any
 	Strict, Testing bool
 	Lenient         bool
+	InDevelopment   bool
 	Accept          []string
 	Delivery        events.Settings
 	Outlets         []broker.Outlet

@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/x509"
 	"log/slog"
-	"net"
 	"path/filepath"
 
 	"holon/modules/mail"
@@ -22,8 +21,8 @@ type Client struct {
 	Roots *x509.CertPool
 	// DataDir is the node's data dir, which has the folder for mails.
 	DataDir string
-	// Ports returns the addresses on which the node listens. They are complete when the modules start.
-	Ports func() map[string]string
+	// InDevelopment is true under the commands dev, demo and chaos, and in tests. Without a server, the client then writes files.
+	InDevelopment bool
 	// Mailbox is nil except in tests. It records the mails that are written into the folder.
 	Mailbox *Mailbox
 
@@ -41,19 +40,9 @@ func (c Client) For(label string, log *slog.Logger) Client {
 // HasServer reports whether the settings name a mail server.
 func (c Client) HasServer() bool { return c.Settings.Addr != "" }
 
-// IsLocal reports whether no other machine can connect to the node. Unix sockets have no host, and count as local.
-func (c Client) IsLocal() bool {
-	for _, addr := range c.Ports() {
-		if host, _, err := net.SplitHostPort(addr); err == nil && !IsLoopback(host) {
-			return false
-		}
-	}
-	return true
-}
-
 // WarnIfNotSetUp logs a warning if every Send will fail, because the node has no server and may not use the folder.
 func (c Client) WarnIfNotSetUp() {
-	if !c.HasServer() && !c.IsLocal() {
+	if !c.HasServer() && !c.InDevelopment {
 		c.log.Warn("a module takes a mail.Sender, but this node has no mail server: sending will fail, and jobs will wait", "hint", setupHint)
 	}
 }
@@ -70,7 +59,7 @@ func (c Client) Send(ctx context.Context, m mail.Message) error {
 	switch {
 	case c.HasServer():
 		return smtpServer{Settings: c.Settings, roots: c.Roots}.send(ctx, d)
-	case !c.IsLocal():
+	case !c.InDevelopment:
 		return errNotSetUp
 	case c.Mailbox != nil:
 		return c.Mailbox.receive(d.Message, func() error { return c.writeFile(ctx, d) })

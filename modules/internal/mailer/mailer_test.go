@@ -246,17 +246,15 @@ func TestSilentServerEndsWithTheContext(t *testing.T) {
 	require.ErrorContains(t, <-result, "context canceled")
 }
 
-// clientWithoutServer only lists the address as the node's port. It does not listen on it.
-func clientWithoutServer(t *testing.T, port string, log io.Writer) mailer.Client {
-	ports := func() map[string]string { return map[string]string{"admin": "/run/holon/admin", "http": port} }
-	c := mailer.Client{Settings: mailer.DefaultSettings(), DataDir: t.TempDir(), Ports: ports}
+func clientWithoutServer(t *testing.T, inDevelopment bool, log io.Writer) mailer.Client {
+	c := mailer.Client{Settings: mailer.DefaultSettings(), DataDir: t.TempDir(), InDevelopment: inDevelopment}
 	return c.For("billing", slog.New(slog.NewTextHandler(log, nil)))
 }
 
 func TestFolder(t *testing.T) {
 	t.Parallel()
 	var log bytes.Buffer
-	c := clientWithoutServer(t, "127.0.0.1:8080", &log)
+	c := clientWithoutServer(t, true, &log)
 	c.WarnIfNotSetUp()
 	require.Empty(t, log.String())
 	for i := range 102 {
@@ -282,10 +280,10 @@ func TestFolder(t *testing.T) {
 	require.NotContains(t, log.String(), "@")
 }
 
-func TestPublicNodeWithoutServerLosesNoMail(t *testing.T) {
+func TestNodeWithoutServerLosesNoMail(t *testing.T) {
 	t.Parallel()
 	var log bytes.Buffer
-	c := clientWithoutServer(t, "[::]:8080", &log)
+	c := clientWithoutServer(t, false, &log)
 	c.WarnIfNotSetUp()
 	require.Regexp(t, `level=WARN .*set smtp.addr`, log.String())
 	err := c.Send(t.Context(), letter)

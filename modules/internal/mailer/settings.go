@@ -17,7 +17,7 @@ const SettingsKey = "smtp"
 
 // Settings describe the mail server of all modules.
 type Settings struct {
-	Addr     string        `yaml:"addr" like:"host,server" help:"SMTP server for the mails of all modules, as host:port; if empty, a node on loopback writes mails into its data dir, and any other node sends none"`
+	Addr     string        `yaml:"addr" like:"host,server" help:"SMTP server for the mails of all modules, as host:port; if empty, mails wait, and holon dev writes them into the data dir"`
 	TLS      string        `yaml:"tls" help:"encryption of the SMTP connection; starttls, implicit, none or auto; auto means implicit for port 465, none for a server on loopback, and starttls otherwise"`
 	Username string        `yaml:"username" like:"user" help:"user name at the SMTP server; empty means no authentication"`
 	Password string        `yaml:"password" secret:"optional" help:"password at the SMTP server"`

@@ -58,14 +58,17 @@ func newSMTP(settings *Settings, shared *mailer.Client, log *slog.Logger) user.S
 	return sender
 }
 
-func newMailQueue(db *storage.DB, settings *Settings, sender user.Sender, log *slog.Logger, r prometheus.Registerer) (*links.Queue, error) {
+func newMailQueue(db *storage.DB, settings *Settings, sender user.Sender, shared *mailer.Client, log *slog.Logger, r prometheus.Registerer,
+) (*links.Queue, error) {
 	s := settings.Mail.withDefaults()
 	timeout := s.Timeout
 	if builtIn, ok := sender.(builtInSender); ok {
 		timeout = builtIn.client.Settings.Timeout
 	}
+	// A notice waits in the queue until a node can send it. Only a node that writes mails into files makes none.
+	writesFiles := sender == nil && shared.InDevelopment
 	return links.NewQueue(db, links.Settings{
-		Notify: sender != nil, Verify: s.Verify != verifyOptional, ResetTTL: s.ResetTTL, VerifyTTL: s.VerifyTTL,
+		Notify: !writesFiles, Verify: s.Verify != verifyOptional, ResetTTL: s.ResetTTL, VerifyTTL: s.VerifyTTL,
 		SendTimeout: timeout, MailsPerIP: s.PerIP, SignInPage: s.SignInPage,
 	}, log, r, time.Now)
 }
@@ -89,8 +92,8 @@ type workerParams struct {
 	Core     *core.Core
 }
 
-// newWorker returns the worker that sends queued mails, or nil if this node cannot send mail. For development, a node that has no mail
-// sender and listens only on loopback writes the mails into files.
+// newWorker returns the worker that sends queued mails, or nil if this node cannot send mail. In development, a node that has no mail
+// sender writes the mails into files.
 func (p workerParams) newWorker() (*links.Worker, error) {
 	s, sender, ports := p.Settings.Mail.withDefaults(), p.Sender, p.Node.Ports.All()
 	builtIn := newBuiltInSender(p.Settings, p.Client, p.Log)
@@ -98,14 +101,14 @@ func (p workerParams) newWorker() (*links.Worker, error) {
 		p.Log.Warn("the user module does not use the mail server, because its links need the public address of the gateway",
 			"hint", "set user.mail.url, such as https://shop.example.com")
 	}
-	switch local := builtIn.client.IsLocal(); {
+	switch {
 	case p.Options.Sender != nil && s.SMTP != "":
 		return nil, errors.New("user.mail.smtp has no effect, because this program has its own sender: remove the setting, " +
 			"or move the server's settings to the section smtp if other modules need them")
-	case sender != nil && !local && !s.hasLinkURLs():
+	case sender != nil && !p.Client.InDevelopment && !s.hasLinkURLs():
 		return nil, errors.New("links in mails need the public address of the gateway: set user.mail.url, such as https://shop.example.com")
 	case sender != nil:
-	case local:
+	case p.Client.InDevelopment:
 		sender = builtIn.withoutServer()
 	case s.Verify != verifyOptional:
 		return nil, fmt.Errorf("user.mail.verify is %q, but this node cannot send mail: %s", s.Verify, links.SetupHint)

@@ -2,8 +2,6 @@ package userfx
 
 import (
 	"log/slog"
-	"net"
-	"net/netip"
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -46,38 +44,35 @@ func TestMailSettings(t *testing.T) {
 	require.Equal(t, good.Helo, sender.(builtInSender).client.Settings.Helo)
 }
 
-// TestWhoSendsMail only lists addresses as the node's ports. It does not listen on them.
 func TestWhoSendsMail(t *testing.T) {
 	t.Parallel()
-	on := func(http string, s MailSettings, sender user.Sender) (*links.Worker, error) {
-		ports := new(modules.Ports)
-		ports.Set("admin", &net.UnixAddr{Name: "/run/holon/admin"})
-		ports.Set("http", net.TCPAddrFromAddrPort(netip.MustParseAddrPort(http)))
-		d := workerParams{Core: &core.Core{}, Settings: &Settings{Mail: s}, Node: modules.Node{Ports: ports}, Sender: sender,
-			Client: &mailer.Client{Ports: ports.All}}
+	const underDev, underRun = true, false
+	on := func(inDevelopment bool, s MailSettings, sender user.Sender) (*links.Worker, error) {
+		d := workerParams{Core: &core.Core{}, Settings: &Settings{Mail: s}, Node: modules.Node{Ports: new(modules.Ports)}, Sender: sender,
+			Client: &mailer.Client{InDevelopment: inDevelopment}}
 		if sender != nil {
 			d.Options.Sender = func() user.Sender { return sender }
 		}
 		return d.newWorker()
 	}
-	c, err := on("127.0.0.1:8080", MailSettings{}, nil)
+	c, err := on(underDev, MailSettings{}, nil)
 	require.NoError(t, err)
 	require.NotNil(t, c)
-	c, err = on("[::]:8080", MailSettings{}, nil)
+	c, err = on(underRun, MailSettings{}, nil)
 	require.NoError(t, err)
-	require.Nil(t, c, "only a node on loopback writes files")
-	_, err = on("0.0.0.0:8080", MailSettings{Verify: verifyRequire}, nil)
+	require.Nil(t, c, "only a node in development writes files")
+	_, err = on(underRun, MailSettings{Verify: verifyRequire}, nil)
 	require.ErrorContains(t, err, "set smtp.addr")
-	_, err = on("0.0.0.0:8080", MailSettings{}, builtInSender{})
+	_, err = on(underRun, MailSettings{}, builtInSender{})
 	require.ErrorContains(t, err, "set user.mail.url")
-	_, err = on("127.0.0.1:8080", MailSettings{SMTP: "localhost:25"}, builtInSender{})
+	_, err = on(underDev, MailSettings{SMTP: "localhost:25"}, builtInSender{})
 	require.ErrorContains(t, err, "its own sender")
 
 	// Without a worker, the error of a request names the settings to set.
 	log := slog.New(slog.DiscardHandler)
 	db, err := storage.New(storage.Params{Module: "user", Dir: t.TempDir(), Migrations: store.Migrations, Log: log})
 	require.NoError(t, err)
-	queue, err := newMailQueue(db, defaultSettings(), nil, log, prometheus.NewRegistry())
+	queue, err := newMailQueue(db, defaultSettings(), nil, new(mailer.Client), log, prometheus.NewRegistry())
 	require.NoError(t, err)
 	_, err = links.NewService(queue, nil, nil).RequestReset(t.Context(), user.LinkRequest{Email: "ada@example.com"})
 	require.ErrorContains(t, err, "not set up to send mail")

@@ -138,6 +138,7 @@ func (ns *nodeSet) launch(p StartupPlan, flags Flags, publicSocket *os.File) (*n
 	// Hide NOTIFY_SOCKET from the node. Otherwise the node would report each restart to systemd as if "holon dev" itself were
 	// stopping.
 	c.Dir, c.Env, c.Stdout, c.Stderr = ns.Dir, process.EnvWithout(ns.Env, "NOTIFY_SOCKET="), ns.Out, ns.Err
+	c.Env = append(c.Env, settings.DevelopmentVariable+"=true")
 	n, flush := &node{displayName: "the program", servesAPI: publicSocket != nil}, func() {}
 	if ns.Split {
 		width := len(slices.MaxFunc(p.Modules, func(a, b string) int { return len(a) - len(b) }))

@@ -92,6 +92,7 @@ func LoadSettings(p program.Program, sources SettingsSources) (*Settings, error)
 	}
 	s := &Settings{scheme: "http"}
 	s.variables = map[string]string{"HOLON_LOG_FORMAT": "text", "HOLON_HTTP_ADDR": anyPort, "HOLON_PLATFORM_VARIABLES": "false"}
+	s.variables[settings.DevelopmentVariable] = "true"
 	if sources.File != "" && sources.File != "none" {
 		if err := s.readConfigFile(p, sources.File, usedKeys); err != nil {
 			return nil, err

@@ -37,10 +37,12 @@ type Program struct {
 // GOGC, which the Makefile sets for the compiler, so that test nodes collect garbage as in production.
 func CleanEnv() []string { return process.EnvWithout(os.Environ(), "HOLON_", "OTEL_", "GOGC=") }
 
-// Command returns an exec.Cmd that runs the program with args. The caller starts it.
+// Command returns an exec.Cmd that runs the program with args. The caller starts it. A node writes its mails into files, as under dev,
+// unless p.Env clears STARTED_BY_HOLON_DEV.
 func (p Program) Command(args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(context.Background(), p.Path, args...) // StartProcess kills the process, after the cleanups that still need it
-	cmd.Env = slices.Concat(CleanEnv(), []string{"GORACE=halt_on_error=1 atexit_sleep_ms=0"}, p.Env)
+	defaults := []string{"GORACE=halt_on_error=1 atexit_sleep_ms=0", "STARTED_BY_HOLON_DEV=true"}
+	cmd.Env = slices.Concat(CleanEnv(), defaults, p.Env)
 	return cmd
 }
 

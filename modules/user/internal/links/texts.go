@@ -9,6 +9,9 @@ import (
 	"holon/modules/user"
 )
 
+// noticeTimeLayout formats the time of a change. A notice names it, because the mail may have waited long for a mail server.
+const noticeTimeLayout = "2 January 2006 at 15:04 MST"
+
 // MailComposer composes the link, the subject and the text of each mail.
 type MailComposer struct {
 	// ResetPage and VerifyPage are the absolute URLs of the pages for resetting a password and for verifying an email address.
@@ -42,11 +45,11 @@ func (t MailComposer) compose(m user.Mail, token string) user.Mail {
 		}
 	case user.MailPasswordChanged:
 		m.Subject = "Your password at " + site + " was changed"
-		m.Text = "The password of your account at " + site + " was changed.\n\n" +
+		m.Text = "The password of your account at " + site + " was changed on " + m.QueuedAt.Format(noticeTimeLayout) + ".\n\n" +
 			"If you did not do this, reset your password now and tell the people who run the service.\n"
 	case user.MailEmailChanged:
 		m.Subject = "Your address at " + site + " was changed"
-		m.Text = "Your account at " + site + " now has another email address.\n\n" +
+		m.Text = "Your account at " + site + " got another email address on " + m.QueuedAt.Format(noticeTimeLayout) + ".\n\n" +
 			"If you did not do this, tell the people who run the service now.\n"
 	}
 	if t.Rewrite != nil {

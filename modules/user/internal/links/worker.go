@@ -198,6 +198,7 @@ func (w *Worker) beginSendAttempt(ctx context.Context, q *db.Queries, row db.Mai
 		return nil, err
 	}
 	next := &sendAttempt{row: row, mail: user.Mail{Kind: user.MailKind(row.Kind), To: row.Address, UserID: a.ID, Name: a.Name}}
+	next.mail.QueuedAt = time.UnixMicro(row.QueuedAt).UTC()
 	switch next.mail.Kind {
 	case user.MailReset:
 		next.mail.ValidFor = w.queue.settings.ResetTTL
