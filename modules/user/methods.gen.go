@@ -22,6 +22,10 @@ var RevokeAPIKey = contract.Method[RevokeAPIKeyRequest, APIKey]{Name: "user.revo
 var CheckAPIKey = contract.Method[CheckAPIKeyRequest, CheckAPIKeyReply]{Name: "user.check_api_key", Idempotent: true,
 	Callers: []contract.Caller{contract.Gateway}}
 
+// IdentifyDevice describes the method user.identify_device. See [Devices.IdentifyDevice] for what it does.
+var IdentifyDevice = contract.Method[IdentifyDeviceRequest, Device]{Name: "user.identify_device", Idempotent: true,
+	Callers: []contract.Caller{contract.Gateway}}
+
 // Gone describes the method user.gone. See [Census.Gone] for what it does.
 var Gone = contract.Method[GoneRequest, GoneReply]{Name: "user.gone", Idempotent: true,
 	Callers: []contract.Caller{"registry"}}
@@ -188,6 +192,7 @@ var methods = []contract.Described{
 	ListAPIKeys,
 	RevokeAPIKey,
 	CheckAPIKey,
+	IdentifyDevice,
 	Gone,
 	ImportAccounts,
 	MergeAccounts,

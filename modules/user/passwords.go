@@ -29,6 +29,8 @@ type ChangePasswordRequest struct {
 	Password string `json:"password"`
 	// Client is the client's IP address, or "" if it is not known. Wrong passwords are limited for each client.
 	Client string `json:"client,omitempty"`
+	// DeviceToken is as in LoginRequest.
+	DeviceToken string `json:"device_token,omitempty"`
 }
 
 // SetPasswordRequest gives the account with this ID a new password.

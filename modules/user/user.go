@@ -142,6 +142,9 @@ type LoginRequest struct {
 	Password string `json:"password"`
 	// Client is the client's IP address, or "" if it is not known.
 	Client string `json:"client,omitempty"`
+	// DeviceToken is the Session.DeviceToken of the client's last sign-in, if any. It may hold up to four tokens, separated by spaces, as
+	// web.DeviceTokenOf returns them. Tokens that are not valid for the account are ignored.
+	DeviceToken string `json:"device_token,omitempty"`
 }
 
 // Session holds the tokens of a sign-in. ExpiresIn is how long the access token is valid, in seconds.
@@ -154,6 +157,9 @@ type Session struct {
 	RefreshToken string `json:"refresh_token,omitempty"`
 	SessionID    string `json:"session_id,omitempty"`
 	UserID       string `json:"user_id,omitempty"`
+	// DeviceToken is set if the client has entered the password. When the client sends it with a later password, strangers' wrong passwords
+	// do not count against that client. web.SetDeviceToken gives it to the client.
+	DeviceToken string `json:"device_token,omitempty" doc:"Absent if the response has the header Device-Token."`
 }
 
 // KeysRequest is the empty request of Service.Keys.
@@ -189,6 +195,8 @@ type UpdateRequest struct {
 	CurrentPassword string `json:"current_password,omitempty"`
 	// Client is the client's IP address, or "" if it is not known. Wrong passwords are limited for each client.
 	Client string `json:"client,omitempty"`
+	// DeviceToken is as in LoginRequest.
+	DeviceToken string `json:"device_token,omitempty"`
 }
 
 // DeleteRequest names the account to delete. An IfVersion of 0 accepts any version.

@@ -19,6 +19,8 @@ type Guard interface {
 	// Admit is called after authentication and before the body is read. It returns a status.Error to reject the request, and may set
 	// response headers in h. If authentication has failed, Admit is called with the zero Principal.
 	Admit(h http.Header, r *http.Request, route *RouteInfo, who contract.Principal) error
+	// AdmitDevice counts a request that Admit has refused against the allowance of a known device, which has this name.
+	AdmitDevice(h http.Header, route *RouteInfo, device string) error
 	// Enter is called when the whole request has arrived, so that a slow client occupies no concurrency slot. The API calls done with
 	// the status of the response.
 	Enter(ctx context.Context, r *http.Request, route *RouteInfo, who contract.Principal) (done func(httpStatus int), err error)

@@ -23,6 +23,8 @@ func (g *recordingGuard) Admit(_ http.Header, _ *http.Request, _ *web.RouteInfo,
 	return g.err
 }
 
+func (g *recordingGuard) AdmitDevice(http.Header, *web.RouteInfo, string) error { return g.err }
+
 func (g *recordingGuard) Enter(_ context.Context, _ *http.Request, _ *web.RouteInfo, p contract.Principal) (func(int), error) {
 	g.calls = append(g.calls, "enter:"+p.Subject)
 	return func(int) {}, nil

@@ -55,6 +55,8 @@ func (ch *routeChain) steps() huma.Middlewares {
 	}
 	if r.Access == SignedIn {
 		chain = append(chain, ch.authenticateAndLimit)
+	} else if ch.guard != nil && r.AdmitsDevices {
+		chain = append(chain, ch.rateLimitDeviceRoute)
 	} else if ch.guard != nil {
 		chain = append(chain, ch.rateLimitPublicRoute)
 	}
@@ -76,7 +78,10 @@ func (ch *routeChain) steps() huma.Middlewares {
 	if r.NeedsClient && ch.clientAddr != nil {
 		chain = append(chain, ch.addClientAddrToContext)
 	}
-	if ch.conventions.cookies != nil {
+	if r.NeedsClient {
+		chain = append(chain, addDeviceToContext)
+	}
+	if ch.conventions.cookies != nil || r.NeedsClient {
 		chain = append(chain, addCookieJarToContext)
 	}
 	if r.Knows { // after the guard, which must treat the route as public whatever the scopes of an API key are

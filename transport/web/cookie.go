@@ -219,18 +219,18 @@ func cookieJarOf(ctx context.Context) cookieJar {
 	return j
 }
 
-// addCookieJarToContext is the middleware that lets a route's handler set cookies with SetTokens.
+// addCookieJarToContext is the middleware that lets a route's handler set cookies with SetTokens and SetDeviceToken.
 func addCookieJarToContext(c huma.Context, next func(huma.Context)) {
 	if j := cookieJarOf(c.Context()); j.cookieConfig != nil {
 		_, w := humago.Unwrap(c)
 		j.header = w.Header()
-		c = appendCookiesContext{huma.WithValue(c, cookieJarKey{}, j)}
+		c = huma.WithValue(c, cookieJarKey{}, j)
 	}
-	next(c)
+	next(appendCookiesContext{c})
 }
 
 // appendCookiesContext is a huma.Context that adds Set-Cookie headers instead of replacing them. A cookie in a route's output thus
-// does not remove the cookies that SetTokens has set.
+// does not remove the cookies that the handler has set.
 type appendCookiesContext struct{ humaContext }
 
 // humaContext is an alias that allows embedding huma.Context. Under its own name, the embedded field would hide the interface's method

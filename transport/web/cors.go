@@ -21,8 +21,8 @@ type CORS struct {
 // The defaults of CORS.Methods, Headers and Expose cover everything that the routes of modules accept and send.
 var (
 	defaultCORSMethods = []string{http.MethodGet, http.MethodHead, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete}
-	defaultCORSHeaders = []string{"Authorization", "Content-Type", "Idempotency-Key", "If-Match", "If-None-Match", "Last-Event-ID", "Traceparent", "Tracestate"}
-	defaultCORSExpose  = []string{"ETag", "Idempotent-Replayed", "Location", "RateLimit", "RateLimit-Policy", "Retry-After", "WWW-Authenticate", RequestIDHeader}
+	defaultCORSHeaders = []string{"Authorization", "Content-Type", deviceHeader, "Idempotency-Key", "If-Match", "If-None-Match", "Last-Event-ID", "Traceparent", "Tracestate"}
+	defaultCORSExpose  = []string{deviceHeader, "ETag", "Idempotent-Replayed", "Location", "RateLimit", "RateLimit-Policy", "Retry-After", "WWW-Authenticate", RequestIDHeader}
 )
 
 // IsPreflight reports whether a request is a browser's CORS preflight request, without a body or an upgrade.

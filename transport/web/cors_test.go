@@ -63,7 +63,7 @@ func TestPreflightNeedsNoToken(t *testing.T) {
 		}
 		return w.Code, strings.Join(said, "|")
 	}
-	const all = "|GET, HEAD, POST, PUT, PATCH, DELETE|Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Last-Event-ID, Traceparent, Tracestate|"
+	const all = "|GET, HEAD, POST, PUT, PATCH, DELETE|Authorization, Content-Type, Device-Token, Idempotency-Key, If-Match, If-None-Match, Last-Event-ID, Traceparent, Tracestate|"
 	for name, row := range map[string]struct {
 		cors         *web.CORS
 		path, origin string

@@ -40,8 +40,11 @@ type Route struct {
 	// Scope admits additional API keys to the route: those with a scope of the form "<Scope>:NAME". The module must check NAME
 	// itself. Keys whose scope names this module or this route are admitted in any case.
 	Scope string
-	// NeedsClient makes the client's address available to the handler, through [ClientOf].
+	// NeedsClient makes the client's address available to the handler, through [ClientOf], and its device token, through [DeviceTokenOf].
 	NeedsClient bool
+	// AdmitsDevices lets a client with a device token pass a rate limit that others at its address have used up. It is for a Public route
+	// that signs users in. The handler must call [AdmitDevice] first, or any client can pass the limit.
+	AdmitsDevices bool
 	// Keyed routes accept an Idempotency-Key header. The handler must pass it on: see [OnceOf]. A request with a contract.Once sets it.
 	Keyed bool
 	// Status is the HTTP status of a successful response, 200 by default.

@@ -114,6 +114,12 @@ func (g *Guard) Admit(h http.Header, r *http.Request, route *web.RouteInfo, prin
 	return g.checkRateLimit(h, r, &requestDestination{module: route.Module, route: route.ID, class: requestPriority(r, principal)}, principal)
 }
 
+// AdmitDevice applies the rate limit of a public route to a known device, instead of to its address.
+func (g *Guard) AdmitDevice(h http.Header, route *web.RouteInfo, device string) error {
+	dest := &requestDestination{module: route.Module, route: route.ID, class: limit.Anonymous}
+	return g.countRequest(h, dest, func(*Rule) limit.ClientKey { return limit.ClientKeyFromID("device", device) })
+}
+
 // Enter applies the concurrency limit to a module's route, if Params.LimitModules is set. Routes that call no module are exempt.
 func (g *Guard) Enter(ctx context.Context, r *http.Request, route *web.RouteInfo, principal contract.Principal) (func(int), error) {
 	if route.Alone || !g.params.LimitModules {
@@ -138,6 +144,11 @@ func (g *Guard) EnterProxied(ctx context.Context, r *http.Request, c *routes.Com
 
 // checkRateLimit counts a request against its client's limit, and sets the RateLimit headers of the response.
 func (g *Guard) checkRateLimit(h http.Header, r *http.Request, dest *requestDestination, principal contract.Principal) error {
+	return g.countRequest(h, dest, func(rule *Rule) limit.ClientKey { return g.clientKey(rule.ByAddress, principal, r) })
+}
+
+// countRequest is checkRateLimit for the client that clientUnder returns.
+func (g *Guard) countRequest(h http.Header, dest *requestDestination, clientUnder func(*Rule) limit.ClientKey) error {
 	rules := g.rules.Load()
 	i := rules.matchingRuleIndex(dest)
 	if i < 0 {
@@ -145,7 +156,7 @@ func (g *Guard) checkRateLimit(h http.Header, r *http.Request, dest *requestDest
 	}
 	rule := &rules.rules[i]
 	gateways := max(g.params.Gateways(), 1)
-	v := g.rates.TakeToken(rule.Policy, g.clientKey(rule.ByAddress, principal, r), gateways, g.params.Now())
+	v := g.rates.TakeToken(rule.Policy, clientUnder(rule), gateways, g.params.Now())
 	h["Ratelimit-Policy"] = []string{rules.headers[i]}
 	h["Ratelimit"] = []string{v.Header(rule.Policy.Name)}
 	if v.Allowed {

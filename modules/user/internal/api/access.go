@@ -166,8 +166,9 @@ type changeAccountPasswordIn struct {
 }
 
 func (r accessRoutes) changePassword(ctx context.Context, in *changeAccountPasswordIn) (*loginOut, error) {
-	s, err := r.passwords.ChangePassword(ctx,
-		user.ChangePasswordRequest{ID: in.ID, Current: in.Body.Current, Password: in.Body.Password, Client: clientIP(ctx)})
+	s, err := r.passwords.ChangePassword(ctx, user.ChangePasswordRequest{
+		ID: in.ID, Current: in.Body.Current, Password: in.Body.Password, Client: clientIP(ctx), DeviceToken: web.DeviceTokenOf(ctx),
+	})
 	return tokenResponse(ctx, s, err)
 }
 

@@ -13,6 +13,7 @@ import (
 type everyMethodOfTheContract interface {
 	user.Service
 	user.APIKeys
+	user.Devices
 	user.Census
 	user.Importer
 	user.Merger
@@ -45,6 +46,7 @@ func generatedHandlers(impl everyMethodOfTheContract) []rpc.Handler {
 		rpc.Handle(user.ListAPIKeys, impl.ListAPIKeys),
 		rpc.Handle(user.RevokeAPIKey, impl.RevokeAPIKey),
 		rpc.Handle(user.CheckAPIKey, impl.CheckAPIKey).WithoutMiddleware(),
+		rpc.Handle(user.IdentifyDevice, impl.IdentifyDevice),
 		rpc.Handle(user.Gone, impl.Gone).WithoutMiddleware(),
 		rpc.Handle(user.ImportAccounts, impl.ImportAccounts),
 		rpc.Handle(user.MergeAccounts, impl.MergeAccounts),
@@ -95,6 +97,7 @@ func NewClient(link rpc.Link) user.Service {
 		callListAPIKeys:         rpc.Bind(link, user.ListAPIKeys),
 		callRevokeAPIKey:        rpc.Bind(link, user.RevokeAPIKey),
 		callCheckAPIKey:         rpc.Bind(link, user.CheckAPIKey),
+		callIdentifyDevice:      rpc.Bind(link, user.IdentifyDevice),
 		callGone:                rpc.Bind(link, user.Gone),
 		callImportAccounts:      rpc.Bind(link, user.ImportAccounts),
 		callMergeAccounts:       rpc.Bind(link, user.MergeAccounts),
@@ -143,6 +146,7 @@ type generatedClient struct {
 	callListAPIKeys         func(context.Context, user.ListAPIKeysRequest) (user.APIKeyPage, error)
 	callRevokeAPIKey        func(context.Context, user.RevokeAPIKeyRequest) (user.APIKey, error)
 	callCheckAPIKey         func(context.Context, user.CheckAPIKeyRequest) (user.CheckAPIKeyReply, error)
+	callIdentifyDevice      func(context.Context, user.IdentifyDeviceRequest) (user.Device, error)
 	callGone                func(context.Context, user.GoneRequest) (user.GoneReply, error)
 	callImportAccounts      func(context.Context, user.ImportRequest) (user.ImportReply, error)
 	callMergeAccounts       func(context.Context, user.MergeRequest) (user.MergeReply, error)
@@ -199,6 +203,10 @@ func (c *generatedClient) RevokeAPIKey(ctx context.Context, r user.RevokeAPIKeyR
 
 func (c *generatedClient) CheckAPIKey(ctx context.Context, r user.CheckAPIKeyRequest) (user.CheckAPIKeyReply, error) {
 	return c.callCheckAPIKey(ctx, r)
+}
+
+func (c *generatedClient) IdentifyDevice(ctx context.Context, r user.IdentifyDeviceRequest) (user.Device, error) {
+	return c.callIdentifyDevice(ctx, r)
 }
 
 func (c *generatedClient) Gone(ctx context.Context, r user.GoneRequest) (user.GoneReply, error) {

@@ -22,7 +22,16 @@ type loginOut struct {
 }
 
 func (r *accountRoutes) login(ctx context.Context, in *loginIn) (*loginOut, error) {
-	s, err := r.service.Login(ctx, user.LoginRequest{Email: in.Body.Email, Password: in.Body.Password, Client: clientIP(ctx)})
+	deviceToken := web.DeviceTokenOf(ctx)
+	err := web.AdmitDevice(ctx, func() string {
+		// After an error, as from an earlier release of the module, the device is unknown and the rate limit holds.
+		device, _ := r.devices.IdentifyDevice(ctx, user.IdentifyDeviceRequest{Email: in.Body.Email, DeviceToken: deviceToken})
+		return device.Name
+	})
+	if err != nil {
+		return nil, err
+	}
+	s, err := r.service.Login(ctx, user.LoginRequest{Email: in.Body.Email, Password: in.Body.Password, Client: clientIP(ctx), DeviceToken: deviceToken})
 	return tokenResponse(ctx, s, err)
 }
 
@@ -39,6 +48,8 @@ func tokenResponse(ctx context.Context, s user.Session, err error) (*loginOut, e
 	web.SetTokens(ctx, web.Tokens{
 		Access: s.AccessToken, AccessTTL: time.Duration(s.ExpiresIn) * time.Second, Refresh: s.RefreshToken, RefreshTTL: refreshCookieTTL,
 	})
+	web.SetDeviceToken(ctx, s.DeviceToken)
+	s.DeviceToken = ""
 	return &loginOut{CacheControl: "no-store", Body: s}, nil
 }
 

@@ -16,9 +16,9 @@ import (
 // AddRoutes adds the module's HTTP routes. They call the module through its clients, so they also work on a node that does not run
 // it.
 func AddRoutes(a *web.API, s user.Service, sessions user.Sessions, passwords user.Passwords, roles user.Roles, links user.Links,
-	checker user.LinkChecker, support user.Support,
+	checker user.LinkChecker, support user.Support, devices user.Devices,
 ) {
-	r := &accountRoutes{service: s, support: support, hasOtherUsers: a.HasOtherUsers()}
+	r := &accountRoutes{service: s, support: support, devices: devices, hasOtherUsers: a.HasOtherUsers()}
 	web.Add(a, web.Route{Method: http.MethodPost, Path: "/users", ID: "register", Summary: "Create an account",
 		About:  "If the operator has closed sign-up, only admins can create accounts.",
 		Access: web.Public, Knows: true, Status: http.StatusCreated, NeedsClient: true,
@@ -40,8 +40,10 @@ func AddRoutes(a *web.API, s user.Service, sessions user.Sessions, passwords use
 		About: "For the account's owner and admins.", Status: http.StatusNoContent,
 		Codes: []status.Code{status.PermissionDenied, status.NotFound, status.PreconditionFailed, status.StorageFull}}, r.delete)
 	web.Add(a, web.Route{Method: http.MethodPost, Path: "/sessions", ID: "sign-in", Summary: "Sign in",
-		About:  "Returns an access token for the Authorization header of other requests, and a refresh token to renew it.",
-		Access: web.Public, Status: http.StatusCreated, NeedsClient: true,
+		About: "Returns an access token for the Authorization header of other requests, and a refresh token to renew it. " +
+			"Keep the response's header Device-Token, and send it with the next sign-in: strangers' wrong passwords then cannot lock you out. " +
+			"A browser does that with a cookie.",
+		Access: web.Public, Status: http.StatusCreated, NeedsClient: true, AdmitsDevices: true,
 		Codes: []status.Code{status.Unauthenticated, status.PermissionDenied, status.Exhausted}}, r.login)
 	web.Add(a, web.Route{Method: http.MethodGet, Path: "/.well-known/jwks.json", ID: "get-keys",
 		Summary: "Read the public keys of access tokens",
@@ -57,6 +59,7 @@ type accountRoutes struct {
 	support user.Support
 	// hasOtherUsers is true if the program brings its own users. A stranger must then not become one by signing up.
 	hasOtherUsers bool
+	devices       user.Devices
 }
 
 // profile is an account in an HTTP response.
@@ -158,7 +161,7 @@ func (r *accountRoutes) update(ctx context.Context, in *updateIn) (*profileOut, 
 		return nil, err
 	}
 	u, err := r.service.Update(ctx, user.UpdateRequest{ID: in.ID, Name: in.Body.Name, Email: in.Body.Email, IfVersion: version,
-		CurrentPassword: in.Body.Current, Client: clientIP(ctx)})
+		CurrentPassword: in.Body.Current, Client: clientIP(ctx), DeviceToken: web.DeviceTokenOf(ctx)})
 	return &profileOut{ETag: etag(u.Version), Body: toProfile(u)}, err
 }
 

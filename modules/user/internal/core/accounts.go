@@ -169,11 +169,11 @@ func (a *Accounts) Update(ctx context.Context, req user.UpdateRequest) (user.Use
 	}
 	var authenticated *Account
 	if req.CurrentPassword != "" {
-		account, err := a.auth.verifyByID(ctx, req.ID, req.CurrentPassword, req.Client)
+		verified, err := a.auth.verifyByID(ctx, req.ID, user.LoginRequest{Password: req.CurrentPassword, Client: req.Client, DeviceToken: req.DeviceToken})
 		if err != nil {
 			return user.User{}, ToStatusError(err)
 		}
-		authenticated = &account
+		authenticated = &verified.Account
 	}
 	var after Account
 	err := a.store.Update(ctx, func(ctx context.Context, db AccountTables) error {

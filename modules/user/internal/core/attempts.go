@@ -26,10 +26,21 @@ const (
 	attemptWriteTimeout = 5 * time.Second
 )
 
-// wrongPasswordLimiter rate limits wrong passwords, to prevent guessing. There are three limits, which apply whether or not the account
-// exists:
+// familiarity says what shows that a client has signed in to an account before.
+type familiarity int
+
+const (
+	stranger familiarity = iota
+	// knownAddress means that the client's IP address has signed in. Behind a proxy, strangers have that address too.
+	knownAddress
+	// knownDevice means that the client has a device token.
+	knownDevice
+)
+
+// wrongPasswordLimiter rate limits wrong passwords, to prevent guessing. A client with a device token has one limit, which is its own. For
+// other clients there are three limits, which apply whether or not the account exists:
 //   - Each account allows maxPerAccount wrong passwords from all clients together, and then one per minute.
-//   - A client that has signed in to the account before has a separate limit instead, so that a stranger cannot lock it out.
+//   - An IP address that has signed in to the account before has a separate limit instead.
 //   - Each client also has a larger limit across all accounts.
 //
 // An attempt is counted after its password is hashed and before its result is revealed. Correct passwords therefore never use up a
@@ -55,6 +66,27 @@ func newWrongPasswordLimiter(store Store[AttemptRows], s Settings, now func() ti
 	return &wrongPasswordLimiter{now: now, maxPerAccount: s.MaxWrongAttempts, perClient: perClient, expiries: expiries}
 }
 
+// beginAttemptOfDevice is beginAttempt for a client whose device has a name, or "" if it is a stranger. A device that has used up its own
+// limit counts as a stranger. A thief with a copy of its token thus cannot make it worse off than a client without one.
+func (l *wrongPasswordLimiter) beginAttemptOfDevice(ctx context.Context, account, client, device string) (passwordAttempt, error) {
+	if l.maxPerAccount == 0 || device == "" {
+		return l.beginAttempt(ctx, account, client)
+	}
+	own := wrongPasswordLimit{hashedLimitKey("device", "", device), TokenBucket{l.maxPerAccount, attemptRefillInterval}}
+	expiries, err := l.expiries.readExpiries(ctx, []string{own.key})
+	if err != nil {
+		return passwordAttempt{}, err
+	}
+	if own.TimeUntilAllowed(expiries[own.key], l.now()) > 0 {
+		return l.beginAttempt(ctx, account, client)
+	}
+	a := passwordAttempt{wrongPasswordLimiter: l, limits: []wrongPasswordLimit{own}, familiarity: knownDevice}
+	if client != "" {
+		a.knownKey, _, _ = wrongPasswordLimitKeys(account, client)
+	}
+	return a, nil
+}
+
 // beginAttempt starts a password check. It fails with Exhausted if the account or the client has had too many wrong passwords. account
 // is an email address, and client is an IP address. Either may be "".
 func (l *wrongPasswordLimiter) beginAttempt(ctx context.Context, account, client string) (passwordAttempt, error) {
@@ -69,10 +101,11 @@ func (l *wrongPasswordLimiter) beginAttempt(ctx context.Context, account, client
 		return a, err
 	}
 	if account != "" && client != "" {
-		a.knownKey, a.isKnownClient = knownKey, expiries[knownKey].After(l.now())
+		a.knownKey = knownKey
 	}
 	switch {
-	case a.isKnownClient:
+	case expiries[a.knownKey].After(l.now()):
+		a.familiarity = knownAddress
 		a.limits = append(a.limits, wrongPasswordLimit{pairKey, TokenBucket{l.maxPerAccount, attemptRefillInterval}})
 	case account != "":
 		a.limits = append(a.limits, wrongPasswordLimit{accountKey, TokenBucket{l.maxPerAccount, attemptRefillInterval}})
@@ -116,9 +149,8 @@ type passwordAttempt struct {
 	limits []wrongPasswordLimit
 	// knownKey is the key under which wrongPasswordStateStore remembers that this client has signed in to this account. It is "" if the
 	// attempt lacks an account or a client.
-	knownKey string
-	// isKnownClient is true if the client has signed in to the account before.
-	isKnownClient bool
+	knownKey    string
+	familiarity familiarity
 }
 
 // addLimitForPasswordHash adds a rate limit on wrong guesses of one password, identified by its hash. This limit survives a change of
@@ -128,7 +160,7 @@ type passwordAttempt struct {
 // wrongPasswordLimiter.beginAttempt cannot add this limit, because it would have to read the account. The duration of a rejection
 // would then reveal whether the account exists.
 func (a *passwordAttempt) addLimitForPasswordHash(passwordHash string) {
-	if a.maxPerAccount > 0 && !a.isKnownClient && passwordHash != "" {
+	if a.maxPerAccount > 0 && a.familiarity == stranger && passwordHash != "" {
 		a.limits = append(a.limits, wrongPasswordLimit{hashedLimitKey("password", passwordHash, ""), TokenBucket{a.maxPerAccount, attemptRefillInterval}})
 	}
 }

@@ -138,10 +138,9 @@ func (fullDiskStore[R]) Update(context.Context, func(context.Context, R) error) 
 func TestAttemptLimitOnAFullDisk(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	u, err := newCore(onFullDisk(openStore(t)), funcPublisher{}, core.Settings{MaxWrongAttempts: 1, MaxConcurrentHashes: 1, HasReplicas: true}, newClock().now)
-	require.NoError(t, err)
+	u := start(t, onFullDisk(openStore(t)), newClock(), core.Settings{MaxWrongAttempts: 1, MaxConcurrentHashes: 1, HasReplicas: true})
 	guess := user.LoginRequest{Email: "ada@example.com", Password: "guess"}
-	_, err = u.Login(t.Context(), guess)
+	_, err := u.Login(t.Context(), guess)
 	modulestest.Refused(t, err, status.Unauthenticated, "wrong_credentials")
 	_, err = u.Login(t.Context(), guess)
 	modulestest.Refused(t, err, status.Exhausted, "too_many_attempts")

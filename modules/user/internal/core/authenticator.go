@@ -22,26 +22,46 @@ type passwordAuthenticator struct {
 	store    Store[AccountTables]
 	hasher   *passwordHasher
 	attempts *wrongPasswordLimiter
+	devices  *Devices
+}
+
+// verifiedAccount is an account whose password a client has entered, with that client's device.
+type verifiedAccount struct {
+	Account
+	device device
 }
 
 // verifyByEmail returns the account that has this email address and password, or errWrongPassword. The limits on wrong passwords apply
 // to the call.
-func (a *passwordAuthenticator) verifyByEmail(ctx context.Context, req user.LoginRequest) (Account, error) {
+func (a *passwordAuthenticator) verifyByEmail(ctx context.Context, req user.LoginRequest) (verifiedAccount, error) {
 	if utf8.RuneCountInString(req.Password) > maxEnteredPassword || len(req.Email) > user.MaxEmail {
 		// No account can have a password or an email address this long. Clear both, because hashing a very long password is expensive.
 		req.Password, req.Email = "", ""
 	}
-	emailKey := CanonicalEmail(req.Email)
-	attempt, err := a.attempts.beginAttempt(ctx, req.Email, normalizeIP(req.Client))
+	device, err := a.devices.identify(ctx, req.Email, req.DeviceToken)
 	if err != nil {
-		return Account{}, err
+		return verifiedAccount{}, err
 	}
+	attempt, err := a.attempts.beginAttemptOfDevice(ctx, req.Email, normalizeIP(req.Client), device.name)
+	if err != nil {
+		return verifiedAccount{}, err
+	}
+	account, err := a.checkPassword(ctx, req, attempt)
+	return verifiedAccount{account, device}, err
+}
+
+// checkPassword compares the password with that of the account, and records the result of the attempt.
+func (a *passwordAuthenticator) checkPassword(ctx context.Context, req user.LoginRequest, attempt passwordAttempt) (Account, error) {
 	account, err := readAccount(ctx, a.store.View, AccountReader.ByEmail, req.Email)
 	if err != nil && !errors.Is(err, ErrNotFound) {
 		return Account{}, err
 	}
+	emailKey := CanonicalEmail(req.Email)
 	attempt.addLimitForPasswordHash(cmp.Or(account.PasswordHash, emailKey)) // do the same work if there is no account
-	requester := semaphoreRequester{names: []string{"account " + emailKey, "client " + ClientNetwork(req.Client)}, isKnownClient: attempt.isKnownClient}
+	requester := semaphoreRequester{names: []string{"account " + emailKey, "client " + ClientNetwork(req.Client)}, familiarity: attempt.familiarity}
+	if attempt.familiarity == knownDevice {
+		requester.names = []string{"devices of " + emailKey} // strangers add to the other counts
+	}
 	ok, err := a.hasher.passwordMatches(ctx, req.Password, account.PasswordHash, requester)
 	if err != nil {
 		return Account{}, err
@@ -82,11 +102,13 @@ func (a *passwordAuthenticator) replaceImportedHash(ctx context.Context, account
 	return account, err
 }
 
-// verifyByID checks the current password of a user who is already signed in. It is like verifyByEmail, but finds the account by its ID.
-func (a *passwordAuthenticator) verifyByID(ctx context.Context, id, password, client string) (Account, error) {
+// verifyByID checks the current password of a user who is already signed in. It is like verifyByEmail, but takes the email address from the
+// account with this ID.
+func (a *passwordAuthenticator) verifyByID(ctx context.Context, id string, req user.LoginRequest) (verifiedAccount, error) {
 	account, err := readAccount(ctx, a.store.View, AccountReader.ByID, id)
 	if err != nil {
-		return Account{}, err
+		return verifiedAccount{}, err
 	}
-	return a.verifyByEmail(ctx, user.LoginRequest{Email: account.Email, Password: password, Client: client})
+	req.Email = account.Email
+	return a.verifyByEmail(ctx, req)
 }

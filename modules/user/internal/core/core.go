@@ -20,6 +20,7 @@ type Core struct {
 	*Accounts
 	*Passwords
 	*Sessions
+	*Devices
 	*Roles
 	*APIKeys
 	*SigningKeys
@@ -103,7 +104,8 @@ func New(stores Stores, publisher Publisher, s Settings, clock func() time.Time)
 	// Times are stored and sent in UTC, with microseconds.
 	now := func() time.Time { return clock().UTC().Truncate(time.Microsecond) }
 	attempts := newWrongPasswordLimiter(stores.Attempts, s, clock)
-	auth := &passwordAuthenticator{store: stores.Accounts, hasher: hasher, attempts: attempts}
+	devices := &Devices{store: stores.Accounts, now: now}
+	auth := &passwordAuthenticator{store: stores.Accounts, hasher: hasher, attempts: attempts, devices: devices}
 	revocations := &Revocations{store: stores.Revocations, now: now}
 	sessions := &Sessions{
 		store: stores.Accounts, auth: auth, revocations: revocations, now: now, log: cmp.Or(s.Log, slog.New(slog.DiscardHandler)),
@@ -117,7 +119,7 @@ func New(stores Stores, publisher Publisher, s Settings, clock func() time.Time)
 	}
 	roles := &Roles{store: stores.Accounts, revocations: revocations, declared: s.Roles}
 	return &Core{
-		Accounts: accounts, Passwords: passwords, Sessions: sessions, Revocations: revocations, Roles: roles,
+		Accounts: accounts, Passwords: passwords, Sessions: sessions, Devices: devices, Revocations: revocations, Roles: roles,
 		Suspensions: &Suspensions{store: stores.Accounts, sessions: sessions},
 		Importer:    &Importer{store: stores.Imports, roles: roles, hasher: hasher, publisher: publisher, now: now},
 		APIKeys:     &APIKeys{store: stores.APIKeys, revocations: revocations, now: now},

@@ -31,7 +31,7 @@ func (h *passwordHasher) RunLimited(ctx context.Context, work func(), about ...s
 
 // RunLimitedAsKnownClient is RunLimited for a client that has signed in before.
 func (h *passwordHasher) RunLimitedAsKnownClient(ctx context.Context, work func(), about ...string) error {
-	return h.runWithConcurrencyLimit(ctx, work, semaphoreRequester{names: about, isKnownClient: true})
+	return h.runWithConcurrencyLimit(ctx, work, semaphoreRequester{names: about, familiarity: knownAddress})
 }
 
 // DummyHash returns the hash that is compared for unknown accounts.

@@ -22,7 +22,7 @@ func (p *Passwords) ChangePassword(ctx context.Context, req user.ChangePasswordR
 	if err := cmp.Or(requireSelfOrModule(ctx, req.ID), validatePassword(req.Password)); err != nil {
 		return user.Session{}, err
 	}
-	verified, err := p.auth.verifyByID(ctx, req.ID, req.Current, req.Client)
+	verified, err := p.auth.verifyByID(ctx, req.ID, user.LoginRequest{Password: req.Current, Client: req.Client, DeviceToken: req.DeviceToken})
 	if err != nil {
 		return user.Session{}, ToStatusError(err)
 	}
@@ -50,7 +50,12 @@ func (p *Passwords) ChangePassword(ctx context.Context, req user.ChangePasswordR
 	if err != nil {
 		return user.Session{}, ToStatusError(err)
 	}
-	return pending.sign()
+	session, err := pending.sign()
+	if err != nil {
+		return user.Session{}, err
+	}
+	session.DeviceToken = verified.device.newToken(pending.account, pending.issuedAt)
+	return session, nil
 }
 
 // SetPassword replaces the password without checking the current one. The caller must be the account's signed-in owner, or a module

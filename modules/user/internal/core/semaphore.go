@@ -30,8 +30,8 @@ type semaphoreRequester struct {
 	// names identify the requester, for example by its account and by its IP address. The semaphore counts the recent requests under
 	// each name. The higher the sum of these counts, the lower the requester's priority.
 	names []string
-	// isKnownClient is true if the client has signed in to the account before. Known clients are served first.
-	isKnownClient bool
+	// familiarity outweighs the counts: the most familiar clients are served first.
+	familiarity familiarity
 }
 
 // semaphoreWaiter is a request in the queue. granted receives true when the request gets a slot, and false when it is evicted from the
@@ -141,16 +141,13 @@ func (f *fairSemaphore) evictWaiter(requester semaphoreRequester) bool {
 }
 
 // recentUseScore ranks a requester by the number of its recent requests: the lower the score, the sooner it is served. A client that
-// has signed in to the account before scores below all others. The caller holds mu.
+// is more familiar scores below all others. The caller holds mu.
 func (f *fairSemaphore) recentUseScore(requester semaphoreRequester) (sum float64) {
 	now := f.now()
 	for _, name := range requester.names {
 		sum += f.recentUse[name].valueAt(now)
 	}
-	if requester.isKnownClient {
-		sum -= math.MaxInt32
-	}
-	return sum
+	return sum - float64(requester.familiarity)*math.MaxInt32
 }
 
 // recordUse adds one request to the recent use of each name, such as an account or an IP address. The caller holds mu.

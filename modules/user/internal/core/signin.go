@@ -15,12 +15,15 @@ import (
 // Login opens a session for an email address and its password. An unknown address and a wrong password give the same error after the
 // same time, so that a caller cannot find out which addresses have an account. After too many wrong attempts, the caller has to wait.
 func (s *Sessions) Login(ctx context.Context, req user.LoginRequest) (session user.Session, err error) {
-	account, err := s.auth.verifyByEmail(ctx, req)
+	verified, err := s.auth.verifyByEmail(ctx, req)
 	if err == nil {
-		err = s.checkEmailAtSignIn(ctx, account, req.Email)
+		err = s.checkEmailAtSignIn(ctx, verified.Account, req.Email)
 	}
 	if err == nil {
-		session, err = s.signIn(ctx, account.ID, req.Client, account.checkPasswordUnchanged)
+		session, err = s.signIn(ctx, verified.ID, req.Client, verified.checkPasswordUnchanged)
+	}
+	if err == nil {
+		session.DeviceToken = verified.device.newToken(verified.Account, s.now())
 	}
 	if errors.Is(err, errWrongPassword) || errors.Is(err, ErrNotFound) {
 		err = status.New(status.Unauthenticated, "wrong_credentials", "the e-mail address or the password is wrong")

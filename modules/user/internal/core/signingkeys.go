@@ -39,6 +39,9 @@ type SigningKeyRows interface {
 	// Put inserts a key. If the key exists, it changes only State and RetiredAt.
 	Put(ctx context.Context, k SigningKey) error
 	Remove(ctx context.Context, id string) error
+	// DeviceKey returns the secret of device tokens, or nil if there is none. AddDeviceKey stores that secret, unless there is one.
+	DeviceKey(ctx context.Context) ([]byte, error)
+	AddDeviceKey(ctx context.Context, key []byte) error
 }
 
 // SigningKeys creates, publishes and rotates the keys that sign access tokens.
@@ -56,8 +59,8 @@ type SigningKeys struct {
 	leadTime, tokenTTL time.Duration
 }
 
-// EnsureKeys creates the key that signs access tokens, and the key that will replace it, if either is missing. The module calls
-// EnsureKeys at every start.
+// EnsureKeys creates the key that signs access tokens, the key that will replace it, and the secret of device tokens, if any is missing.
+// The module calls EnsureKeys at every start.
 func (k *SigningKeys) EnsureKeys(ctx context.Context) error {
 	return k.updateKeys(ctx, func(ctx context.Context, rows SigningKeyRows, keys []SigningKey) error {
 		for _, state := range []string{KeyCurrent, KeyNext} {
@@ -68,9 +71,14 @@ func (k *SigningKeys) EnsureKeys(ctx context.Context) error {
 				return err
 			}
 		}
-		return nil
+		if key, err := rows.DeviceKey(ctx); err != nil || key != nil {
+			return err
+		}
+		return rows.AddDeviceKey(ctx, randomBytes(deviceKeySize))
 	})
 }
+
+var errNotStarted = status.New(status.Unavailable, "", "the module has not started")
 
 // currentSigningKey returns the key that signs now. It reads the store each time, because another replica may have rotated the keys.
 func currentSigningKey(ctx context.Context, rows SigningKeyRows) (*SigningKey, error) {
@@ -80,7 +88,7 @@ func currentSigningKey(ctx context.Context, rows SigningKeyRows) (*SigningKey, e
 	}
 	k := findSigningKeyByState(keys, KeyCurrent)
 	if k == nil {
-		return nil, status.New(status.Unavailable, "", "the module has not started")
+		return nil, errNotStarted
 	}
 	return k, nil
 }

@@ -3,12 +3,14 @@ package store
 import (
 	"context"
 	"crypto/ed25519"
+	"database/sql"
+	"errors"
 
 	"holon/modules/user/internal/core"
 	"holon/modules/user/internal/store/db"
 )
 
-// signingKeyRows reads and writes the table of the keys that sign access tokens, as a core.SigningKeyRows.
+// signingKeyRows reads and writes the tables of the keys that sign access tokens and device tokens, as a core.SigningKeyRows.
 type signingKeyRows struct{ q *db.Queries }
 
 func (r signingKeyRows) List(ctx context.Context) ([]core.SigningKey, error) {
@@ -29,4 +31,16 @@ func (r signingKeyRows) Put(ctx context.Context, k core.SigningKey) error {
 
 func (r signingKeyRows) Remove(ctx context.Context, id string) error {
 	return r.q.RemoveSigningKey(ctx, id)
+}
+
+func (r signingKeyRows) DeviceKey(ctx context.Context) ([]byte, error) {
+	key, err := r.q.DeviceSecret(ctx)
+	if errors.Is(err, sql.ErrNoRows) {
+		return nil, nil
+	}
+	return key, err
+}
+
+func (r signingKeyRows) AddDeviceKey(ctx context.Context, key []byte) error {
+	return r.q.InsertDeviceSecret(ctx, key)
 }

@@ -48,11 +48,17 @@ func Prepare(ctx context.Context, db DBTX) (*Queries, error) {
 	if q.countAPIKeysStmt, err = db.PrepareContext(ctx, countAPIKeys); err != nil {
 		return nil, fmt.Errorf("error preparing query CountAPIKeys: %w", err)
 	}
+	if q.deviceSecretStmt, err = db.PrepareContext(ctx, deviceSecret); err != nil {
+		return nil, fmt.Errorf("error preparing query DeviceSecret: %w", err)
+	}
 	if q.insertAPIKeyStmt, err = db.PrepareContext(ctx, insertAPIKey); err != nil {
 		return nil, fmt.Errorf("error preparing query InsertAPIKey: %w", err)
 	}
 	if q.insertAccountStmt, err = db.PrepareContext(ctx, insertAccount); err != nil {
 		return nil, fmt.Errorf("error preparing query InsertAccount: %w", err)
+	}
+	if q.insertDeviceSecretStmt, err = db.PrepareContext(ctx, insertDeviceSecret); err != nil {
+		return nil, fmt.Errorf("error preparing query InsertDeviceSecret: %w", err)
 	}
 	if q.insertRevocationStmt, err = db.PrepareContext(ctx, insertRevocation); err != nil {
 		return nil, fmt.Errorf("error preparing query InsertRevocation: %w", err)
@@ -192,6 +198,11 @@ func (q *Queries) Close() error {
 			err = fmt.Errorf("error closing countAPIKeysStmt: %w", cerr)
 		}
 	}
+	if q.deviceSecretStmt != nil {
+		if cerr := q.deviceSecretStmt.Close(); cerr != nil {
+			err = fmt.Errorf("error closing deviceSecretStmt: %w", cerr)
+		}
+	}
 	if q.insertAPIKeyStmt != nil {
 		if cerr := q.insertAPIKeyStmt.Close(); cerr != nil {
 			err = fmt.Errorf("error closing insertAPIKeyStmt: %w", cerr)
@@ -200,6 +211,11 @@ func (q *Queries) Close() error {
 	if q.insertAccountStmt != nil {
 		if cerr := q.insertAccountStmt.Close(); cerr != nil {
 			err = fmt.Errorf("error closing insertAccountStmt: %w", cerr)
+		}
+	}
+	if q.insertDeviceSecretStmt != nil {
+		if cerr := q.insertDeviceSecretStmt.Close(); cerr != nil {
+			err = fmt.Errorf("error closing insertDeviceSecretStmt: %w", cerr)
 		}
 	}
 	if q.insertRevocationStmt != nil {
@@ -404,8 +420,10 @@ type Queries struct {
 	addUserOrderStmt          *sql.Stmt
 	attemptExpiriesStmt       *sql.Stmt
 	countAPIKeysStmt          *sql.Stmt
+	deviceSecretStmt          *sql.Stmt
 	insertAPIKeyStmt          *sql.Stmt
 	insertAccountStmt         *sql.Stmt
+	insertDeviceSecretStmt    *sql.Stmt
 	insertRevocationStmt      *sql.Stmt
 	lastRevocationStmt        *sql.Stmt
 	lastRevocationOfStmt      *sql.Stmt
@@ -451,8 +469,10 @@ func (q *Queries) WithTx(tx *sql.Tx) *Queries {
 		addUserOrderStmt:          q.addUserOrderStmt,
 		attemptExpiriesStmt:       q.attemptExpiriesStmt,
 		countAPIKeysStmt:          q.countAPIKeysStmt,
+		deviceSecretStmt:          q.deviceSecretStmt,
 		insertAPIKeyStmt:          q.insertAPIKeyStmt,
 		insertAccountStmt:         q.insertAccountStmt,
+		insertDeviceSecretStmt:    q.insertDeviceSecretStmt,
 		insertRevocationStmt:      q.insertRevocationStmt,
 		lastRevocationStmt:        q.lastRevocationStmt,
 		lastRevocationOfStmt:      q.lastRevocationOfStmt,

@@ -9,6 +9,26 @@ import (
 	"context"
 )
 
+const deviceSecret = `-- name: DeviceSecret :one
+SELECT secret FROM device_keys WHERE id = 1
+`
+
+func (q *Queries) DeviceSecret(ctx context.Context) ([]byte, error) {
+	row := q.queryRow(ctx, q.deviceSecretStmt, deviceSecret)
+	var secret []byte
+	err := row.Scan(&secret)
+	return secret, err
+}
+
+const insertDeviceSecret = `-- name: InsertDeviceSecret :exec
+INSERT INTO device_keys (id, secret) VALUES (1, $1) ON CONFLICT (id) DO NOTHING
+`
+
+func (q *Queries) InsertDeviceSecret(ctx context.Context, secret []byte) error {
+	_, err := q.exec(ctx, q.insertDeviceSecretStmt, insertDeviceSecret, secret)
+	return err
+}
+
 const putSigningKey = `-- name: PutSigningKey :exec
 INSERT INTO signing_keys (id, state, private_key, created_at, retired_at)
 VALUES ($1, $2, $3, $4, $5)

@@ -38,6 +38,11 @@ type DeletedAccount struct {
 	ID string
 }
 
+type DeviceKey struct {
+	ID     int64
+	Secret []byte
+}
+
 type GuessMark struct {
 	Name   string
 	EndsAt int64

@@ -8,3 +8,9 @@ ON CONFLICT (id) DO UPDATE SET state = excluded.state, retired_at = excluded.ret
 
 -- name: RemoveSigningKey :exec
 DELETE FROM signing_keys WHERE id = $1;
+
+-- name: DeviceSecret :one
+SELECT secret FROM device_keys WHERE id = 1;
+
+-- name: InsertDeviceSecret :exec
+INSERT INTO device_keys (id, secret) VALUES (1, $1) ON CONFLICT (id) DO NOTHING;
