@@ -72,7 +72,8 @@ func startKiosk[Sale any](t *testing.T, mode modulestest.Mode, dir string) *kios
 	method := contract.Method[Sale, bool]{Name: "till.sell", Callers: []contract.Caller{contract.Gateway}}
 	handlers := func(replies *idempotency.Store) []rpc.Handler {
 		return []rpc.Handler{rpc.Handle(method, func(ctx context.Context, _ Sale) (bool, error) {
-			_, replayed, err := idempotency.Do(ctx, replies, method.Name, contract.Once{Key: "k"}, func(context.Context) (int, error) { return 7, nil })
+			once := contract.Once{Key: "k", Fingerprint: saleFingerprint}
+			_, replayed, err := idempotency.Do(ctx, replies, method.Name, once, func(context.Context) (int, error) { return 7, nil })
 			return replayed, err
 		})}
 	}
@@ -91,6 +92,9 @@ func startKiosk[Sale any](t *testing.T, mode modulestest.Mode, dir string) *kios
 	}
 	return s
 }
+
+// saleFingerprint makes the key of every sale that of one HTTP request, even in a job.
+var saleFingerprint = []byte("of a request")
 
 const (
 	twoApples   = `"sku":"apple","count":2,`
@@ -170,7 +174,7 @@ func answerOfRelease05(call string) string {
 func TestKeysOfEarlierReleasesMatch(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	const insert = `INSERT INTO stored_replies VALUES ($1, 'till.sell', $2, x'', $3, $4)`
+	const insert = `INSERT INTO stored_replies VALUES ($1, 'till.sell', $2, $3, $4, $5)`
 	for name, start := range kioskReleases {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -178,14 +182,14 @@ func TestKeysOfEarlierReleasesMatch(t *testing.T) {
 			ada := modulestest.As(t, "ada")
 			now := time.Now().UnixMicro()
 
-			s.execute(t, insert, "ada", "k", "7", now) // release 0.4 stored no hashes
+			s.execute(t, insert, "ada", "k", saleFingerprint, "7", now) // release 0.4 stored no hashes
 			s.requireSale(t, ada, twoApples, true)
 
 			for _, storedBy := range []string{name, "flat"} {
 				rows := rowsOfRelease05[storedBy]
 				s.execute(t, `DELETE FROM stored_replies`)
-				s.execute(t, insert, "ada", "k", answerOfRelease05(rows.call), now)
-				s.execute(t, insert, "module::k", rows.claim, "request", now)
+				s.execute(t, insert, "ada", "k", saleFingerprint, answerOfRelease05(rows.call), now)
+				s.execute(t, insert, "module::k", rows.claim, []byte{}, "request", now)
 				s.requireSale(t, ada, twoApples, true)
 				s.requireKeyReused(t, ada, threeApples)
 				s.requireKeyReused(t, newJobContext(t), twoApples)

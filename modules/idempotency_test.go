@@ -196,6 +196,7 @@ func TestIdempotencyKeys(t *testing.T) {
 			checkKeysOfRoutes(a, b, run)
 			checkKeysOfCalls(a, b, run)
 			checkKeysOfJobs(a, b, run)
+			checkKeysOfClientsAndJobs(a, b, run)
 			checkStoredKeyFormat(a, b, run)
 		})
 	}
@@ -294,21 +295,22 @@ func checkKeysOfJobs(a, b *keyedShop, run func(string, int, func(*testing.T))) {
 		_, err = b.buy(asJob(t, 32*day), r)
 		modulestest.Refused(t, err, status.Conflict, "idempotency_key_expired")
 	})
+	handedOn := reservation{SKUs: "x", Once: contract.Once{Key: "k", Fingerprint: []byte("of a request")}}
 	run("a request hands its key to a job", 1, func(t *testing.T) {
-		_, err := a.buy(modulestest.As(t, "ada"), r)
+		_, err := a.buy(modulestest.As(t, "ada"), handedOn)
 		require.NoError(t, err)
 		for _, age := range []time.Duration{0, 29 * day} {
 			a.ageReplies(t, age)
-			_, err = b.buy(asJob(t, age), r)
+			_, err = b.buy(asJob(t, age), handedOn)
 			modulestest.Refused(t, err, status.Invalid, keyReused)
-			_, err = b.reserveOne(asJob(t, age), r) // a job of the module itself
+			_, err = b.reserveOne(asJob(t, age), handedOn) // a job of the module itself
 			modulestest.Refused(t, err, status.Invalid, keyReused)
 		}
 	})
 	run("a plain handler hands its key to a job", 1, func(t *testing.T) {
-		_, err := a.reserveOne(modulestest.As(t, "ada"), r)
+		_, err := a.reserveOne(modulestest.As(t, "ada"), handedOn)
 		require.NoError(t, err)
-		_, err = b.buy(asJob(t, 0), r)
+		_, err = b.buy(asJob(t, 0), handedOn)
 		modulestest.Refused(t, err, status.Invalid, keyReused)
 	})
 	run("one run uses a key for two users", 2, func(t *testing.T) {
@@ -320,23 +322,63 @@ func checkKeysOfJobs(a, b *keyedShop, run func(string, int, func(*testing.T))) {
 	})
 	run("a request races its job", 1, func(t *testing.T) {
 		errs := make(chan error)
-		go func() { _, err := a.buy(modulestest.As(t, "ada"), r); errs <- err }()
-		go func() { _, err := b.buy(asJob(t, 0), r); errs <- err }()
+		go func() { _, err := a.buy(modulestest.As(t, "ada"), handedOn); errs <- err }()
+		go func() { _, err := b.buy(asJob(t, 0), handedOn); errs <- err }()
 		modulestest.Refused(t, errors.Join(<-errs, <-errs), status.Invalid, keyReused)
 	})
-	run("a client sends the key that a job has used", 1, func(t *testing.T) {
-		fingerprint := sha256.Sum256([]byte("/stock/x\x00"))
-		_, err := a.reserveOne(asJob(t, 0), reservation{SKUs: "x", Once: contract.Once{Key: "k", Fingerprint: fingerprint[:]}})
-		require.NoError(t, err)
-		b.send(t, "POST", "/stock/x").Problem(t, 422, keyReused)
-	})
-	run("users choose the key of a job for other work", 3, func(t *testing.T) {
-		for _, user := range []string{"ada", "bob"} {
-			_, err := a.buy(modulestest.As(t, user), reservation{SKUs: "y", Once: r.Once})
+}
+
+// checkKeysOfClientsAndJobs lets clients use the key of a job, mostly for the very same call.
+func checkKeysOfClientsAndJobs(a, b *keyedShop, run func(string, int, func(*testing.T))) {
+	r := reservation{SKUs: "x", Once: contract.Once{Key: "k"}}
+	succeeding := func(ctx func(*testing.T) context.Context, call func(*keyedShop, context.Context, reservation) (string, error), r reservation,
+	) func(*testing.T, *keyedShop) {
+		return func(t *testing.T, s *keyedShop) {
+			_, err := call(s, ctx(t), r)
 			require.NoError(t, err)
 		}
-		_, err := b.buy(asJob(t, 0), r)
-		require.NoError(t, err)
+	}
+	job := func(t *testing.T) context.Context { return asJob(t, 0) }
+	schedule := func(t *testing.T) context.Context { return contract.InBackground(t.Context()) }
+	user := func(t *testing.T) context.Context { return modulestest.As(t, "ada") }
+	withFingerprint := func(text string) reservation {
+		return reservation{SKUs: "x", Once: contract.Once{Key: "k", Fingerprint: []byte(text)}}
+	}
+	clients := map[string]func(*testing.T, *keyedShop){
+		"a header":    func(t *testing.T, s *keyedShop) { require.Equal(t, 200, s.send(t, "POST", "/stock/x").Status) },
+		"a form":      succeeding((*testing.T).Context, (*keyedShop).buy, r),
+		"a user":      succeeding(user, (*keyedShop).buy, withFingerprint("of a request")),
+		"a user's Do": succeeding(user, (*keyedShop).reserveOne, r),
+	}
+	background := map[string]func(*testing.T, *keyedShop){
+		"a job":                    succeeding(job, (*keyedShop).buy, r),
+		"a job's Do":               succeeding(job, (*keyedShop).reserveOne, r),
+		"a job with a fingerprint": succeeding(job, (*keyedShop).buy, withFingerprint("its own")),
+		"a schedule":               succeeding(schedule, (*keyedShop).buy, r),
+	}
+	for clientName, client := range clients {
+		for workName, work := range background {
+			run(clientName+" before "+workName, 2, func(t *testing.T) {
+				client(t, a)
+				work(t, a)
+				client(t, b)
+				work(t, b)
+			})
+			run(clientName+" after "+workName, 2, func(t *testing.T) {
+				work(t, a)
+				client(t, a)
+				work(t, b)
+				client(t, b)
+			})
+		}
+	}
+	run("a job's reply outlives the client's", 3, func(t *testing.T) {
+		clients["a header"](t, a)
+		background["a job"](t, a)
+		a.ageReplies(t, 2*idempotency.TTL)
+		background["a job"](t, b)
+		clients["a header"](t, b)
+		background["a job"](t, b)
 	})
 }
 
@@ -356,7 +398,7 @@ func checkStoredKeyFormat(a, b *keyedShop, run func(string, int, func(*testing.T
 		_, err := b.buy(t.Context(), r)
 		require.NoError(t, err)
 
-		a.exec(t, `UPDATE stored_replies SET subject = $1, key = '3fda09f4e6e1a98b', answer = 'request'`, "module::"+key)
+		a.exec(t, `UPDATE stored_replies SET subject = $1, key = '3fda09f4e6e1a98b', answer = 'request', fingerprint = $2`, "module::"+key, []byte{})
 		_, err = b.buy(asJob(t, 0), r)
 		modulestest.Refused(t, err, status.Invalid, keyReused)
 	})

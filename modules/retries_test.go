@@ -158,7 +158,8 @@ func deployBilling[Bill any](b *billing, names billingNames) {
 		[]any{modules.Routes(routes), modules.Serve(newClient, handlers)},
 		[]any{modules.Flow(names.flow(), pay)})
 	b.charge = func(ctx context.Context, from contract.Caller, key, changes string) (int, error) {
-		return modulestest.Client[client](b.node, names.callee, from)(ctx, newBill(contract.Once{Key: key}, changes))
+		once := contract.Once{Key: key, Fingerprint: []byte("of a request")} // so a job with a user's key counts as that user's job
+		return modulestest.Client[client](b.node, names.callee, from)(ctx, newBill(once, changes))
 	}
 }
 
@@ -363,7 +364,7 @@ func TestOriginDecidesIfCallsCannotBeCompared(t *testing.T) {
 				b.requireCharge(retry, "before", 1)
 				b.requireRefused(retry, "before", `{"Cents":6}`) // the second call of a loop with one key
 				b.requireUndecided(b.attemptOf("another job"), "before")
-				b.requireRefused(t.Context(), "before", `{}`)
+				b.requireRefused(contract.InBackground(t.Context()), "before", `{}`)
 				b.requireCharge(b.attemptOf("step of 0.5"), "step of 0.5", 2)
 				b.requireUndecided(b.attemptOf("job"), "job of 0.5")
 				b.requireUndecided(t.Context(), "no job")
@@ -398,7 +399,7 @@ func TestOriginExcusesNoKnownDifference(t *testing.T) {
 		b.called = 0
 		deployBilling[billV2](b, firstNames)
 		b.requireRefused(b.attemptOf("job"), "before", `{"Cents":6}`)
-		b.requireRefused(t.Context(), "before", `{}`) // an anonymous client
+		b.requireRefused(contract.InBackground(t.Context()), "before", `{}`) // an anonymous client
 	})
 }
 
@@ -415,7 +416,9 @@ func TestFormatOfReplyWithItsMethod(t *testing.T) {
 200122201011010
 200001102100120
 11122012121011021212
-1221100202220201122220210120210100002221`
+1221100202220201122220210120210100002221
+
+2`
 	type bill struct {
 		Cents int
 		Once  contract.Once

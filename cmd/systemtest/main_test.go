@@ -19,6 +19,7 @@ import (
 	"holon/cmd/systemtest/testdata/calc"
 	"holon/cmd/systemtest/testdata/jobprogram"
 	"holon/cmd/systemtest/testdata/library"
+	"holon/cmd/systemtest/testdata/loans"
 	"holon/cmd/systemtest/testdata/shapes"
 	"holon/cmd/systemtest/testdata/workshop"
 	"holon/modules/gateway/gatewayfx"
@@ -82,6 +83,7 @@ func TestMain(m *testing.M) {
 		"holon-with-brokers": runAs(program.Program{Name: "holon", Modules: standardModules(), Brokers: brokers()}), "holon-of-secrets": runAs(programWithSecret()),
 		"holon-with-jobs":   func() { os.Exit(jobprogram.OneModule().Main()) },
 		"holon-with-worker": func() { os.Exit(jobprogram.TwoModules(testedProgram.Version).Main()) },
+		"holon-loans":       func() { os.Exit(loans.Main(testedProgram.Version)) },
 		"awkward":           func() { runAs(awkwardProgram())() },
 		"holon-stepping":    runStepping,
 		"library":           func() { os.Exit(library.Main()) },

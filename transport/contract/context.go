@@ -17,6 +17,8 @@ type requestValues struct {
 	cause     string
 	journal   *Journal
 	keyScope  any
+	// isBackground is set by InBackground.
+	isBackground bool
 	// declared holds the encoded values of ContextValue.
 	declared string
 }
@@ -48,11 +50,11 @@ func requestValuesOf(ctx context.Context) *requestValues {
 }
 
 // CallState returns the values of ctx that holon checks before each call to a module, in one lookup. inTransaction is true if a
-// transaction is open. caused is true if ctx belongs to the handling of an event, or of a request with an idempotency key. journal
-// records the request's calls, and may be nil.
+// transaction is open. caused is true if ctx belongs to background work, such as the handling of an event, or to a request with an
+// idempotency key. journal records the request's calls, and may be nil.
 func CallState(ctx context.Context) (inTransaction, caused bool, journal *Journal) {
 	s := requestValuesOf(ctx)
-	return s.tx != nil, s.cause != "" || s.keyScope != nil, s.journal
+	return s.tx != nil, s.cause != "" || s.isBackground || s.keyScope != nil, s.journal
 }
 
 // WithPrincipal returns a context in which work is done on behalf of the user p. Modules on other nodes accept p only if it is the
@@ -93,6 +95,21 @@ func WithCause(ctx context.Context, event string) context.Context {
 
 // CauseOf returns the id of the event that has caused the context's work, or "" if no event has.
 func CauseOf(ctx context.Context) string { return requestValuesOf(ctx).cause }
+
+// InBackground marks the context of work that no request has started, such as a schedule. The context of an event needs no mark. Only
+// holon itself calls it.
+func InBackground(ctx context.Context) context.Context {
+	s := &requestValuesContext{Context: ctx, requestValues: *requestValuesOf(ctx)}
+	s.isBackground = true
+	s.keyScope = nil
+	return s
+}
+
+// IsBackground reports whether ctx comes from [InBackground], or belongs to the handling of an event. Only holon itself calls it.
+func IsBackground(ctx context.Context) bool {
+	s := requestValuesOf(ctx)
+	return s.isBackground || s.cause != ""
+}
 
 // WithKeyScope returns a context that describes the work in which idempotency keys are used. Only holon itself calls it.
 func WithKeyScope(ctx context.Context, scope any) context.Context {

@@ -16,6 +16,18 @@ import (
 	"holon/transport/internal/callhash"
 )
 
+// Source says who has started a piece of work. Its values are stored, and sent to other nodes.
+type Source uint8
+
+const (
+	// Unknown is the source of a call from release 0.6, which does not tell a schedule from a client.
+	Unknown Source = iota
+	// Client is the source of all work that is not known to be in the background.
+	Client
+	// Background is the source of a job, an event's handler, a step, a schedule, a watcher and a runner.
+	Background
+)
+
 // Scope belongs to one run of a route's handler, a method or a job.
 type Scope struct {
 	Facts
@@ -33,6 +45,9 @@ type Scope struct {
 	ReusesKey bool
 	// CallerContract is the digest of the module's methods in the caller's release. It is empty if this node has the same.
 	CallerContract string
+	// IsBackground is true if no client's request has started the work. For a job or a step, EventTime says that too. IsUnmarked is true if
+	// the work has passed through release 0.6, which does not pass IsBackground on. Encode leaves both out.
+	IsBackground, IsUnmarked bool
 	// IsRoute is true in a route's handler.
 	IsRoute bool
 	// IsRepeated is true in the extra run of a job that events.Repeat makes. A flow then runs each step twice.
@@ -56,18 +71,31 @@ type Facts struct {
 	FirstOfRoute uint64
 }
 
-// Of returns the scope that was passed to contract.WithKeyScope. Without one, it returns a new scope for the event that is being handled,
-// whose time is part of its ID, or else nil.
+// Of returns the scope that was passed to contract.WithKeyScope. Without one, it returns a new scope for background work, or else nil. The
+// time of an event that is being handled is part of its ID.
 func Of(ctx context.Context) *Scope {
-	eventID := contract.CauseOf(ctx)
-	if s, _ := contract.KeyScopeOf(ctx).(*Scope); s != nil || eventID == "" {
+	if s, _ := contract.KeyScopeOf(ctx).(*Scope); s != nil || !contract.IsBackground(ctx) {
 		return s
 	}
-	s := new(Scope)
-	if id, err := uuid.Parse(eventID); err == nil && id.Version() == 7 {
+	s := &Scope{IsBackground: true}
+	if id, err := uuid.Parse(contract.CauseOf(ctx)); err == nil && id.Version() == 7 {
 		s.EventTime, _ = id.Time().UnixTime()
 	}
 	return s
+}
+
+// Source returns who has started the work of s, which may be nil.
+func (s *Scope) Source() Source {
+	switch {
+	case s == nil:
+		return Client
+	case s.IsBackground, s.EventTime != 0:
+		return Background
+	case s.IsUnmarked && s.HTTP == 0:
+		return Unknown
+	default:
+		return Client
+	}
 }
 
 // InJob reports whether ctx belongs to a job, or to a method that a job has called.
@@ -83,6 +111,8 @@ func (s *Scope) ForCall(method, key string, requestHash uint64) *Scope {
 		return callee
 	}
 	callee.EventTime = s.EventTime
+	callee.IsBackground = s.IsBackground
+	callee.IsUnmarked = s.IsUnmarked
 	callee.Fingerprint = s.Fingerprint
 	callee.HTTP = s.HTTP
 	origin := s.Origin

@@ -11,14 +11,6 @@ import (
 	"holon/transport/status"
 )
 
-type backgroundKey struct{}
-
-// InBackground marks the context of work that no request has started, such as a schedule. If a call with that context is refused, its
-// error names the Grant that the module lacks. The context of an event needs no mark. Only holon itself calls InBackground.
-func InBackground(ctx context.Context) context.Context {
-	return context.WithValue(ctx, backgroundKey{}, true)
-}
-
 // grantHintPrefix begins each hint of addGrantHint.
 const grantHintPrefix = "background work has no user, so it needs a Grant: "
 
@@ -30,8 +22,7 @@ func (l Link) addGrantHint(ctx context.Context, method contract.Info, failure *s
 	if failure.Code != status.PermissionDenied && failure.Code != status.Unauthenticated {
 		return failure
 	}
-	isBackground := keyscope.InJob(ctx) || contract.CauseOf(ctx) != "" || ctx.Value(backgroundKey{}) != nil
-	if !isBackground || l.caller == contract.Gateway {
+	if keyscope.Of(ctx).Source() != keyscope.Background || l.caller == contract.Gateway {
 		return failure
 	}
 	hint := failure.Details[status.DetailHint]

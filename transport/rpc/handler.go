@@ -126,7 +126,7 @@ func chainMiddleware[Req, Resp any](method string, fn handlerFunc[Req, Resp], mi
 		if s := keyscope.Of(ctx); s != nil { // a middleware may repeat the handler, and each run may use the keys again
 			ctx = contract.WithKeyScope(ctx, &keyscope.Scope{
 				Facts: s.Facts, Key: s.Key, Method: s.Method, Request: s.Request,
-				Origin: s.Origin, ReusesKey: s.ReusesKey, CallerContract: s.CallerContract,
+				Origin: s.Origin, ReusesKey: s.ReusesKey, CallerContract: s.CallerContract, IsBackground: s.IsBackground, IsUnmarked: s.IsUnmarked,
 			})
 		}
 		return fn(ctx, req)

@@ -16,7 +16,7 @@ func (c *boundCall[Req, Resp]) hasIdempotencyKey(req *Req) bool {
 	return c.repeatsWithKey && c.keyed.KeyIn(reflect.ValueOf(req).Elem()) != ""
 }
 
-// calleeContext returns the context of a call that has an idempotency key, or whose caller has a key scope or handles an event.
+// calleeContext returns the context of a call that has an idempotency key, or whose caller has a key scope or works in the background.
 func (c *boundCall[Req, Resp]) calleeContext(ctx context.Context, req Req) context.Context {
 	scope := c.calleeScope(keyscope.Of(ctx), req)
 	if scope == nil {
@@ -53,6 +53,7 @@ type keyOrigin struct {
 	Origin    uint64
 	Request   callhash.Version
 	ReusesKey bool
+	Source    keyscope.Source
 }
 
 // sendScope puts the key scope of a call, which may be nil, into its header.
@@ -60,7 +61,7 @@ func sendScope(r *wire.Request, scope *keyscope.Scope) {
 	if scope == nil {
 		return
 	}
-	sent := keyOrigin{Origin: scope.Origin, ReusesKey: scope.ReusesKey}
+	sent := keyOrigin{Origin: scope.Origin, ReusesKey: scope.ReusesKey, Source: scope.Source()}
 	if scope.Request != nil {
 		sent.Request = scope.Request.Version()
 	}
@@ -76,9 +77,13 @@ func receivedScope[Req any](r *wire.Request, method *contract.Info, req Req, cal
 		return nil
 	}
 	var sent keyOrigin
-	_, _ = binary.Decode([]byte(r.KeyOrigin), binary.BigEndian, &sent) // it stays zero for a call from release 0.5
+	padded := make([]byte, binary.Size(sent)) // the fields that an earlier release does not send stay zero
+	copy(padded, r.KeyOrigin)
+	_, _ = binary.Decode(padded, binary.BigEndian, &sent) // it has the right size
 	scope.Origin = sent.Origin
 	scope.ReusesKey = sent.ReusesKey
+	scope.IsBackground = sent.Source == keyscope.Background
+	scope.IsUnmarked = sent.Source == keyscope.Unknown
 	scope.Method = method
 	scope.CallerContract = caller.contract
 	if scope.Key != "" {

@@ -90,7 +90,8 @@
 //	              13 measured (empty), 14 a brief report is enough (empty), 15 the scope of idempotency keys (the five
 //	              u64 of keyscope.Facts, then the key), 16 the caller's fields of the method (JSON), 17 context values
 //	              (a URL query of JSON texts), 18 W3C baggage, 19 the origin of the call, and the form and hash of
-//	              its request (three u64), then 1 if it reuses its key (u8): see package keyscope
+//	              its request (three u64), then 1 if it reuses its key (u8), then its source (u8): see
+//	              package keyscope
 //	hello         1 oldest protocol version, 2 cluster, 3 node, 4 boot, 5 module (may repeat; fields: 1 name, 2 major,
 //	              3 method, which may repeat), 6 newest protocol version (absent: the oldest), 7 release
 //	error         1 code, 2 reason, 3 message, 4 detail (may repeat; length of the name as varint, name, text),

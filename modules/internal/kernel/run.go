@@ -12,6 +12,7 @@ import (
 	"holon/modules/internal/runmetrics"
 	"holon/modules/internal/wiring"
 	"holon/modules/storage/schedule"
+	"holon/transport/contract"
 	"holon/transport/rpc"
 	"holon/transport/shape"
 	"holon/transport/status"
@@ -168,7 +169,7 @@ func (run *moduleRun) startRunner(ctx context.Context, r Runner) error {
 	waitCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(run.stopTimeout(), cancel) })()
-	err := wiring.RunHook(waitCtx, func(context.Context) error { return r.Start(rpc.InBackground(ctx)) })
+	err := wiring.RunHook(waitCtx, func(context.Context) error { return r.Start(contract.InBackground(ctx)) })
 	if err != nil && waitCtx.Err() != nil {
 		return fmt.Errorf("its Runner has not returned from Start, %s after the start was cancelled", run.stopTimeout())
 	}

@@ -23,7 +23,11 @@ func TestTrailerFormat(t *testing.T) {
 		Replace("7\n1\n2\n10\n0\n12\n21\n22\n100\n20\n11112220022122120101211020120210210211220")
 	require.Equal(t, answer, string(trailer.AppendTo([]byte("7"))))
 	require.Equal(t, trailer, TrailerOf([]byte(answer)))
-	require.Equal(t, trailer, TrailerOf([]byte(answer+"\n\n\t")), "a later release may add lines")
+
+	trailer.Source = keyscope.Background
+	answer += "\n\n\r"
+	require.Equal(t, answer, string(trailer.AppendTo([]byte("7"))))
+	require.Equal(t, trailer, TrailerOf([]byte(answer+"\n\t")), "a later release may add lines")
 	require.True(t, json.Valid([]byte(answer)), "release 0.4 decodes the whole answer")
 	require.Zero(t, TrailerOf([]byte("7")))
 }

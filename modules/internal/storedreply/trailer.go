@@ -28,6 +28,8 @@ type Trailer struct {
 	Called, Contract uint64
 	// Versions identify the request in several releases, with two lines each. An empty line ends the list, so that more can follow.
 	Versions []keyscope.Version
+	// Source says who has started the work. It follows that empty line, and is keyscope.Unknown in a reply of release 0.6.
+	Source keyscope.Source
 }
 
 // MethodHash returns the hash of a method's name without the module. It is short, because a module has few methods.
@@ -53,7 +55,7 @@ func (t *Trailer) fixedLines() []*uint64 {
 // AppendTo returns the answer to store for the JSON of a reply.
 func (t *Trailer) AppendTo(reply []byte) []byte {
 	fixed := t.fixedLines()
-	answer := slices.Grow(reply, (len(fixed)+2*len(t.Versions))*(1+maxDigits))
+	answer := slices.Grow(reply, (len(fixed)+2*len(t.Versions)+1)*(1+maxDigits))
 	for _, hash := range fixed {
 		answer = appendLine(answer, *hash)
 	}
@@ -61,7 +63,10 @@ func (t *Trailer) AppendTo(reply []byte) []byte {
 		answer = appendLine(answer, v.Form)
 		answer = appendLine(answer, v.Hash)
 	}
-	return answer
+	if t.Source == keyscope.Unknown {
+		return answer
+	}
+	return appendLine(append(answer, '\n'), uint64(t.Source))
 }
 
 func appendLine(answer []byte, hash uint64) []byte {
@@ -74,8 +79,10 @@ func appendLine(answer []byte, hash uint64) []byte {
 
 // TrailerOf returns the trailer of a stored answer. It is zero for an answer of release 0.4.
 func TrailerOf(answer []byte) (t Trailer) {
-	known, _, _ := strings.Cut(string(answer), "\n\n")
-	lines := strings.Split(known, "\n")[1:]
+	hashes, rest, _ := strings.Cut(string(answer), "\n\n")
+	source, _, _ := strings.Cut(rest, "\n")
+	t.Source = keyscope.Source(parseLine(source))
+	lines := strings.Split(hashes, "\n")[1:]
 	fixed := t.fixedLines()
 	for i := range min(len(fixed), len(lines)) {
 		*fixed[i] = parseLine(lines[i])

@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"holon/transport/contract"
 	"holon/transport/events"
-	"holon/transport/rpc"
 	"holon/transport/status"
 	"holon/transport/tenancy"
 	"holon/transport/wire"
@@ -111,7 +111,7 @@ func (r *Receiver) Start() {
 	r.watcher.localQueue.Store(queue)
 	go func() {
 		defer close(stopped)
-		r.run(r.watcher.Tenant.Mark(rpc.InBackground(ctx)), queue)
+		r.run(r.watcher.Tenant.Mark(contract.InBackground(ctx)), queue)
 	}()
 }
 

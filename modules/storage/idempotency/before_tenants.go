@@ -3,7 +3,6 @@ package idempotency
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"net/url"
 	"time"
 
@@ -15,33 +14,32 @@ import (
 
 // countEarlierClaimsSQL finds the claims that claimSQL and countClaimsSQL would meet.
 const countEarlierClaimsSQL = `SELECT count(*) FROM {stored_replies} WHERE subject = $1 AND operation = $2 AND created_at >= $3 AND answer <> $5
+	AND (fingerprint = $6 OR length(fingerprint) = 0)
 	AND (key = $4 OR $5 = 'job' AND (key = '0' OR $4 = '0'))`
 
 // rowsBeforeTenants finds the replies and claims that a module has stored before it declared tenants. A deploy cannot give them their
 // tenants' subjects, because a reply has only a hash of its context values. So each request with a key looks for them, until all have expired.
 type rowsBeforeTenants struct {
-	db                      *storage.DB
-	findSQL, countClaimsSQL string
-	history                 storedreply.History
-	now                     time.Time
+	db             *storage.DB
+	countClaimsSQL string
+	history        storedreply.History
+	now            time.Time
 }
 
 func (b rowsBeforeTenants) mayExist(ctx context.Context) bool {
 	return b.now.Sub(time.Unix(b.history.TenantsSince, 0)) < jobTTL && b.db.Tenant().Of(ctx).ID != ""
 }
 
-// findReply returns the fingerprint and the answer of a reply to the tenant of ctx, or sql.ErrNoRows. find runs findSQL with its arguments.
-func (b rowsBeforeTenants) findReply(ctx context.Context, operation, key string, find func(args ...any) *sql.Row) ([]byte, []byte, error) {
+// findReply returns the reply to r for the tenant of ctx, or sql.ErrNoRows.
+func (b rowsBeforeTenants) findReply(ctx context.Context, r request, find rowFinder) (storedReply, error) {
 	if !b.mayExist(ctx) {
-		return nil, nil, sql.ErrNoRows
+		return storedReply{}, sql.ErrNoRows
 	}
-	subject := b.history.Subject(contract.PrincipalOf(ctx))
-	var fingerprint, answer []byte
-	err := find(subject, operation, key, b.now.Add(-TTL).UnixMicro()).Scan(&fingerprint, &answer)
-	if err == nil && !b.isOfTenant(ctx, storedreply.TrailerOf(answer)) {
+	row, _, err := r.findOwnReply(b.history.Subject(contract.PrincipalOf(ctx)), find)
+	if err == nil && !b.isOfTenant(ctx, storedreply.TrailerOf(row.answer)) {
 		err = sql.ErrNoRows
 	}
-	return fingerprint, answer, err
+	return row, err
 }
 
 // isOfTenant reports whether a reply was stored with the values of ctx. A reply to the first tenant may lack that value, or all.
@@ -55,26 +53,14 @@ func (b rowsBeforeTenants) isOfTenant(ctx context.Context, stored storedreply.Tr
 	return name.Of(ctx).ID == b.history.FirstTenant && (stored.Values == 0 || stored.Values == hashOfValues(values))
 }
 
-// checkNoReply fails with errDuplicateKey if the key has such a reply. It reads in the transaction of ctx.
-func (b rowsBeforeTenants) checkNoReply(ctx context.Context, operation, key string) error {
-	find := func(args ...any) *sql.Row { return storage.SQL(b.db).QueryRowContext(ctx, b.findSQL, args...) }
-	_, _, err := b.findReply(ctx, operation, key, find)
-	switch {
-	case err == nil:
-		return errDuplicateKey
-	case errors.Is(err, sql.ErrNoRows):
-		return nil
-	}
-	return err
-}
-
 // checkNoClaim fails with errKeyClaimed if the work has such a claim of another kind. A claim has no values, so it counts for every tenant.
-func (b rowsBeforeTenants) checkNoClaim(ctx context.Context, subject, operation, call, kind string) error {
+func (b rowsBeforeTenants) checkNoClaim(ctx context.Context, subject, operation, call, kind string, fingerprint []byte) error {
 	if !b.mayExist(ctx) {
 		return nil
 	}
 	var claims int
-	err := storage.SQL(b.db).QueryRowContext(ctx, b.countClaimsSQL, tenancy.PlainKey(subject), operation, b.now.Add(-TTL).UnixMicro(), call, kind).Scan(&claims)
+	row := storage.SQL(b.db).QueryRowContext(ctx, b.countClaimsSQL, tenancy.PlainKey(subject), operation, b.now.Add(-TTL).UnixMicro(), call, kind, fingerprint)
+	err := row.Scan(&claims)
 	if err == nil && claims > 0 {
 		return errKeyClaimed
 	}

@@ -4,7 +4,7 @@
 // The reply is stored whole, instead of being rebuilt from the module's data. A repeated request thus gets the same reply even if the
 // data has changed since, or an error if a field of the reply would be lost. The cost is one row for each request with an idempotency key, kept for [TTL]. For an order, that
 // row has about 550 bytes. In a module that jobs can reach, a second, smaller row, the claim, is kept for 31 days. It stops a request and
-// its job from both doing the work.
+// a job that was given the request's contract.Once from both doing the work.
 //
 // A method gets the idempotency key in a contract.Once, from one of these sources:
 //   - A typed route with Keyed passes web.OnceOf(ctx).
@@ -60,10 +60,12 @@ var (
 // succeeded, Do returns that request's reply instead, and replayed is true. Without a key, Do only runs the transaction.
 //
 // Keys are separate for each tenant, user and operation, which is a name such as "cart.add". All anonymous requests count as one user, so
-// their keys must be random. Do fails with status.Invalid if a key returns with another request or other context values, if one run of
-// a method uses it twice (see [contract.Once.For]), or if a user's request and a job use it for the same work. It fails with
-// status.Conflict if the work is for an event that is over 30 days old, and no reply is stored. It also does so if the key has
-// a reply from another release, and Do cannot tell whether the request is the same.
+// their keys must be random. Background work, such as a job or a schedule, has keys of its own.
+//
+// Do fails with status.Invalid if a key returns with another request or other context values, if one run of a method uses it twice (see
+// [contract.Once.For]), or if a request and a job that was given the request's Once both do the same work. It fails with status.Conflict
+// if the work is for an event that is over 30 days old, and no reply is stored. It also does so if the key has a reply from another
+// release, and Do cannot tell whether the request is the same.
 //
 // Never rename an operation, except together with its module: a repeat would miss the stored reply, and do the work again.
 //
@@ -131,16 +133,16 @@ func findReply[Reply any](ctx context.Context, s *Store, subject, operation stri
 	if once.Key == "" {
 		return reply, false, nil
 	}
-	var fingerprint, encoded []byte
-	err = s.readDurable(ctx, func(ctx context.Context, q statements) error {
-		find := func(args ...any) *sql.Row { return q.find.QueryRowContext(ctx, args...) }
-		err := find(subject, operation, once.Key, s.now().Add(-TTL).UnixMicro()).Scan(&fingerprint, &encoded)
+	r := s.requestOf(ctx, once)
+	var stored storedReply
+	err = s.readDurable(ctx, func(ctx context.Context, q statements) (err error) {
+		find := s.newRowFinder(operation, once.Key, func(args ...any) *sql.Row { return q.find.QueryRowContext(ctx, args...) })
+		stored, _, err = r.findOwnReply(subject, find)
 		if errors.Is(err, sql.ErrNoRows) {
-			fingerprint, encoded, err = s.beforeTenants().findReply(ctx, operation, once.Key, find)
+			stored, err = s.beforeTenants().findReply(ctx, r, find)
 		}
 		return err
 	})
-	r := s.requestOf(ctx, once)
 	switch {
 	case errors.Is(err, sql.ErrNoRows) && r.isTooOld(s.now()):
 		return reply, false, errEventTooOld
@@ -148,13 +150,13 @@ func findReply[Reply any](ctx context.Context, s *Store, subject, operation stri
 		return reply, false, nil
 	case err != nil:
 		return reply, false, err
-	case !bytes.Equal(fingerprint, once.Fingerprint):
+	case !bytes.Equal(stored.fingerprint, once.Fingerprint):
 		return reply, false, errKeyReused
 	}
-	if err := r.checkRepeats(encoded, s.now()); err != nil {
+	if err := r.checkRepeats(stored.answer, s.now()); err != nil {
 		return reply, false, err
 	}
-	err = payload.Read(encoded, &reply, shape.Origin{Removed: s.removedFields(reflect.TypeFor[Reply]())})
+	err = payload.Read(stored.answer, &reply, shape.Origin{Removed: s.removedFields(reflect.TypeFor[Reply]())})
 	if mismatch, ok := errors.AsType[*shape.MismatchError](err); ok {
 		s.log.WarnContext(ctx, "a stored reply cannot be repeated", "operation", operation, "err", err, "hint", "give the reply's type a ConvertFrom method")
 		return *new(Reply), false, status.New(status.Conflict, "reply_incompatible",

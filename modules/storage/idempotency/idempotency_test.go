@@ -147,7 +147,7 @@ func TestCleanup(t *testing.T) {
 	}))
 	f.at = f.at.Add(time.Microsecond)
 	f.requireSale("young", 1, 1)
-	f.at = f.at.Add(jobTTL) // only the claim of the young key is left
+	f.at = f.at.Add(TTL)
 
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -166,7 +166,7 @@ func TestCleanup(t *testing.T) {
 func TestStatementsUseIndexes(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
-	for statement, args := range map[string][]any{findSQL: {"", "", "", 0}, countClaimsSQL: {"", "", 0, ""}, removeExpiredSQL: {0, 1, 0}} {
+	for statement, args := range map[string][]any{findSQL: {"", "", "", 0}, countClaimsSQL: {"", "", 0, "", []byte{}}, removeExpiredSQL: {0, 1, 0}} {
 		rows, err := f.db.QueryContext(t.Context(), "EXPLAIN QUERY PLAN "+owntables.Qualify("", statement), args...)
 		require.NoError(t, err)
 		var plan string

@@ -14,7 +14,7 @@ import (
 	"holon/transport/shape"
 )
 
-// httpOfJob matches no HTTP request: a job shares its keys with anonymous clients, but may work for a user.
+// httpOfJob marks the reply of a job. It matches no HTTP request, so that release 0.6 does not give that reply to a client.
 const httpOfJob = 1
 
 // request identifies the request that uses a key, beyond Once.Fingerprint. Package keyscope describes the values. Each is zero if it is
@@ -22,6 +22,10 @@ const httpOfJob = 1
 type request struct {
 	http, call, firstOfRoute uint64
 	eventTime                int64
+	fingerprint              []byte
+	// source selects the set of keys, unless isOfUser is true. Background work has no user, so a user's keys need no second set.
+	source   keyscope.Source
+	isOfUser bool
 	// scope is nil if the work has none. signatures are those that its method has had.
 	scope      *keyscope.Scope
 	signatures []shape.Signature
@@ -40,7 +44,11 @@ func (s *Store) requestOf(ctx context.Context, once contract.Once) (r request) {
 		r.values = hashOfValues(values)
 	}
 	r.hasTenants = s.db.Tenant() != ""
+	r.fingerprint = once.Fingerprint
+	principal := contract.PrincipalOf(ctx)
+	r.isOfUser = principal.Subject != "" && !principal.Module()
 	scope := keyscope.Of(ctx)
+	r.source = scope.Source()
 	if scope == nil || once.Key == "" {
 		return r
 	}
@@ -85,7 +93,7 @@ func (r request) methodHash() uint64 {
 // hashes returns the trailer for a reply of the given type, and the calls to claim. A release finds only a claim of the call as it would
 // have made it.
 func (r request) hashes(reply reflect.Type) (_ storedreply.Trailer, claims []uint64) {
-	t := storedreply.Trailer{HTTP: r.http, Call: r.call, FirstOfRoute: r.firstOfRoute, Values: r.values}
+	t := storedreply.Trailer{HTTP: r.http, Call: r.call, FirstOfRoute: r.firstOfRoute, Values: r.values, Source: r.source}
 	if r.eventTime != 0 {
 		t.HTTP = httpOfJob
 	}

@@ -1,9 +1,11 @@
 package idempotency
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"embed"
+	"errors"
 	"fmt"
 	"io/fs"
 	"log/slog"
@@ -59,10 +61,12 @@ const (
 		ON CONFLICT (subject, operation, key) DO UPDATE
 		SET fingerprint = excluded.fingerprint, answer = excluded.answer, created_at = excluded.created_at
 		WHERE stored_replies.created_at < ?`
-	// claimSQL also renews a claim of the same kind, since several users may choose the same key.
-	claimSQL       = putSQL + ` OR stored_replies.answer = excluded.answer`
+	// claimSQL also replaces a claim of the same kind or of another request, since several users may choose the same key. A claim of
+	// release 0.6 has no fingerprint, and counts for every request.
+	claimSQL = putSQL + ` OR stored_replies.answer = excluded.answer
+		OR stored_replies.fingerprint <> excluded.fingerprint AND length(stored_replies.fingerprint) > 0`
 	countClaimsSQL = `SELECT count(*) FROM {stored_replies} WHERE subject = $1 AND operation = $2 AND answer = 'request' AND created_at >= $3
-		AND (key = '0' OR $4 = '0')`
+		AND (key = '0' OR $4 = '0') AND (fingerprint = $5 OR length(fingerprint) = 0)`
 	removeExpiredSQL = `DELETE FROM {stored_replies} WHERE (subject, operation, key) IN (
 		SELECT a.subject, a.operation, a.key FROM {stored_replies} a WHERE a.created_at >= $3 AND a.created_at < $1 ORDER BY a.created_at LIMIT $2)
 		RETURNING created_at`
@@ -115,7 +119,9 @@ var errDuplicateKey = status.New(status.Unavailable, "", "another request with t
 
 // put stores a reply in the transaction of ctx. The transaction fails with errDuplicateKey if the key has one.
 func (s *Store) put(ctx context.Context, subject, operation string, once contract.Once, reply any) error {
-	if err := s.beforeTenants().checkNoReply(ctx, operation, once.Key); err != nil {
+	r := s.requestOf(ctx, once)
+	subject, err := s.freeSubject(ctx, r, subject, operation, once.Key)
+	if err != nil {
 		return err
 	}
 	encoded, err := payload.Marshal(reply)
@@ -124,7 +130,6 @@ func (s *Store) put(ctx context.Context, subject, operation string, once contrac
 	}
 	now := s.now()
 	fingerprint := append([]byte{}, once.Fingerprint...) // never nil, which would be stored as NULL
-	r := s.requestOf(ctx, once)
 	trailer, claims := r.hashes(reflect.TypeOf(reply))
 	createdAt := now
 	if r.eventTime != 0 {
@@ -132,7 +137,7 @@ func (s *Store) put(ctx context.Context, subject, operation string, once contrac
 	}
 	err = storage.ExecOne(ctx, storage.SQL(s.db), errDuplicateKey, s.putSQL, subject, operation, once.Key,
 		fingerprint, string(trailer.AppendTo(encoded)), createdAt.UnixMicro(), now.Add(-TTL).UnixMicro())
-	if err != nil || s.skipsClaims {
+	if err != nil || s.skipsClaims || len(fingerprint) == 0 {
 		return err
 	}
 	for _, call := range claims {
@@ -141,6 +146,28 @@ func (s *Store) put(ctx context.Context, subject, operation string, once contrac
 		}
 	}
 	return nil
+}
+
+// freeSubject returns the subject under which r stores its reply. It reads in the transaction of ctx, and fails with errDuplicateKey if it
+// finds a reply.
+func (s *Store) freeSubject(ctx context.Context, r request, subject, operation, key string) (string, error) {
+	find := s.newRowFinder(operation, key, func(args ...any) *sql.Row { return storage.SQL(s.db).QueryRowContext(ctx, s.findSQL, args...) })
+	_, err := s.beforeTenants().findReply(ctx, r, find)
+	if errors.Is(err, sql.ErrNoRows) && !r.isOfUser { // a user has one subject, so the insert finds an earlier reply
+		_, subject, err = r.findOwnReply(subject, find)
+	}
+	if errors.Is(err, sql.ErrNoRows) {
+		return subject, nil
+	}
+	return "", cmp.Or(err, error(errDuplicateKey))
+}
+
+// newRowFinder returns a rowFinder for a key. query runs findSQL with its arguments.
+func (s *Store) newRowFinder(operation, key string, query func(args ...any) *sql.Row) rowFinder {
+	return func(subject string) (row storedReply, err error) {
+		err = query(subject, operation, key, s.now().Add(-TTL).UnixMicro()).Scan(&row.fingerprint, &row.answer)
+		return row, err
+	}
 }
 
 // subjectOf returns the subject under which the replies to the principal and the tenant of ctx are stored. Without a key there is none.
@@ -155,7 +182,7 @@ func (s *Store) beforeTenants() rowsBeforeTenants {
 	if s.db.Tenant() == "" {
 		return rowsBeforeTenants{db: s.db}
 	}
-	return rowsBeforeTenants{db: s.db, findSQL: s.findSQL, countClaimsSQL: s.countEarlierClaimsSQL, history: s.history(), now: s.now()}
+	return rowsBeforeTenants{db: s.db, countClaimsSQL: s.countEarlierClaimsSQL, history: s.history(), now: s.now()}
 }
 
 // SetCallHistory lets the store recognize a repeat of another release's call. holon calls it before the start.
@@ -171,11 +198,11 @@ func (s *Store) SetHistory(removedFields func(reflect.Type) []string) (table str
 // SkipClaims saves the second row of each key. holon calls it before the start, for a module that no job can reach with a request's key.
 func (s *Store) SkipClaims() { s.skipsClaims = true }
 
-// claim records whether a request or a job has done the work, and fails the transaction of ctx if the other has. A job has no user, so
-// the two do not find each other's reply. Nor may a job get a user's reply, since its key could come from another user.
+// claim records whether a request or a job has done the work, and fails the transaction of ctx if the other has. That happens if a request
+// passes its Once both to a call and to a job, because the two have separate sets of keys. Only the fingerprint shows that the job's key is
+// the request's. A job's own key has none, or another, so a client who guesses it cannot block the job.
 //
-// A claim's subject is the idempotency key, after a prefix that no user or module has. Its key is the hash of the call, so that a user
-// who guesses the key of a job cannot block that job's call with other work.
+// A claim's subject is the idempotency key, after a prefix that no user or module has. Its key is the hash of the call.
 func (s *Store) claim(ctx context.Context, operation, key, call string, r request) error {
 	db := storage.SQL(s.db)
 	subject, err := s.db.Tenant().Key(ctx, "a keyed request", "module::"+key)
@@ -187,17 +214,17 @@ func (s *Store) claim(ctx context.Context, operation, key, call string, r reques
 	if r.eventTime != 0 { // if the job or a request has called Do itself, there is no call to compare, so any claim with the key counts
 		kind = "job"
 		var claims int
-		if err := db.QueryRowContext(ctx, s.countClaimsSQL, subject, operation, expiredBefore, call).Scan(&claims); err != nil {
+		if err := db.QueryRowContext(ctx, s.countClaimsSQL, subject, operation, expiredBefore, call, r.fingerprint).Scan(&claims); err != nil {
 			return err
 		}
 		if claims > 0 {
 			return errKeyClaimed
 		}
 	}
-	if err := s.beforeTenants().checkNoClaim(ctx, subject, operation, call, kind); err != nil {
+	if err := s.beforeTenants().checkNoClaim(ctx, subject, operation, call, kind, r.fingerprint); err != nil {
 		return err
 	}
-	return storage.ExecOne(ctx, db, errKeyClaimed, s.claimSQL, subject, operation, call, []byte{}, kind,
+	return storage.ExecOne(ctx, db, errKeyClaimed, s.claimSQL, subject, operation, call, r.fingerprint, kind,
 		s.now().Add(jobTTL-TTL).UnixMicro(), expiredBefore)
 }
 

@@ -243,7 +243,7 @@ var errRolledBack = errors.New("rolled back by events.Repeat")
 // transaction of its own, so that no other event is rolled back.
 func attemptAndRollBack(ctx context.Context, w *jobWork, e *model.Event, handler Handler) error {
 	if handler.Prepare != nil {
-		scope := &keyscope.Scope{Facts: cmp.Or(keyscope.Of(ctx), new(keyscope.Scope)).Facts, IsRepeated: true}
+		scope := &keyscope.Scope{Facts: cmp.Or(keyscope.Of(ctx), new(keyscope.Scope)).Facts, IsBackground: true, IsRepeated: true}
 		if err := w.callPrepareFunc(contract.WithKeyScope(ctx, scope), e, handler); err != nil {
 			return err
 		}
