@@ -27,7 +27,7 @@ type Accounts struct {
 
 // Register creates an account.
 func (a *Accounts) Register(ctx context.Context, req user.RegisterRequest) (user.User, error) {
-	isClosed := a.policy.SignUpClosed || req.ClosedByDefault && !a.policy.SignUpOpened
+	isClosed := a.policy.SignUpClosed || (req.ClosedByDefault && !a.policy.SignUpOpened)
 	if isClosed && !contract.PrincipalOf(ctx).Admin() {
 		return user.User{}, status.New(status.PermissionDenied, "sign_up_closed", "this service does not let users create accounts").
 			With(status.DetailHint, "ask an admin to create the account; the operator can open the sign-up with user.sign_up_closed: false")

@@ -24,6 +24,8 @@ import (
 type param struct {
 	// in is path, query, header, cookie or form. location joins it with the name.
 	in, name, location string
+	// declaredName is the name as the tag spells it. It differs from name only for a header.
+	declaredName string
 	// field has an Index that leads from the outer struct through the embedded ones.
 	field reflect.StructField
 	// member is the field's name in the JSON of a method's request, or "".
@@ -89,10 +91,11 @@ func (b *builder) tryParam(f fields.Field) *param {
 	in := paramLocation(f.StructField)
 	options := strings.Split(f.Tag.Get(in), ",")
 	p := &param{in: in, name: options[0], field: f.StructField, isExploded: in == "form" || slices.Contains(options[1:], "explode")}
+	p.location = in + "." + p.name
+	p.declaredName = p.name
 	if in == "header" {
 		p.name = http.CanonicalHeaderKey(p.name)
 	}
-	p.location = in + "." + p.name
 	complete := b.completeParam
 	if in == "query" && slices.Contains(options[1:], "deepObject") {
 		complete = b.completeDeepObject
@@ -183,7 +186,7 @@ func (p *param) checkDefault() error {
 
 // describe returns the parameter for the OpenAPI document.
 func (p *param) describe() *huma.Param {
-	described := &huma.Param{Name: p.name, In: p.in, Required: p.isRequired, Description: p.schema.Description, Schema: p.schema}
+	described := &huma.Param{Name: p.declaredName, In: p.in, Required: p.isRequired, Description: p.schema.Description, Schema: p.schema}
 	if p.in == "query" {
 		described.Explode = &p.isExploded
 	}
