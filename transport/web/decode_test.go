@@ -78,28 +78,34 @@ func TestNumbersAreExact(t *testing.T) {
 		ID     uint64          `json:"id,omitempty,string" minimum:"10"`
 		Amount decimal.Decimal `json:"amount,omitzero" minimum:"0" multipleOf:"0.01"`
 		Any    decimal.Decimal `json:"any,omitzero"`
+		Serial int64           `json:"serial,omitempty" enum:"9007199254740993"`
+		Limit  decimal.Decimal `json:"limit,omitzero" maximum:"99999999999999999.99"`
 		Big    *big.Int        `json:"big,omitempty" minimum:"1"`
 	}](t, map[string]string{
-		`{"price":19.99}`:                         "",
-		`{"price":5}`:                             "",
-		`{"price":19.999}`:                        "body.price: expected number to be a multiple of 0.01",
-		`{"ratio":0.1}`:                           "",
-		`{"ratio":1e-50}`:                         "body.ratio: expected number > 0",
-		`{"count":9007199254740993}`:              "body.count: expected number <= 9.007199254740992e+15",
-		"\ufeff" + `{"count":1.0E7}`:              `{"count":10000000}`,
-		`{"count":1e999999999}`:                   "body.count: expected number in the range of int64",
-		`{"id":"18446744073709551615"}`:           "",
-		`{"id":"9"}`:                              "body.id: expected number >= 10",
-		`{"id":12}`:                               "body.id: expected string",
-		`{"amount":"123456789012345678.91"}`:      "",
-		`{"amount":19.99}`:                        `{"amount":"19.99"}`,
-		`{"amount":"-5"}`:                         "body.amount: expected number >= 0",
-		`{"amount":-0.01}`:                        "body.amount: expected number >= 0",
-		`{"amount":"123456789012345678.911"}`:     "body.amount: expected number to be a multiple of 0.01",
-		`{"any":"x"}`:                             "body.any: invalid value",
-		`{"any":"1e2000000000"}`:                  "body.any: expected number in the range of 400 digits, with an exponent of at most 100",
-		`{"big":123456789012345678901234567890}`:  "",
-		`{"big":-123456789012345678901234567890}`: "body.big: expected number >= 1",
+		`{"price":19.99}`:                          "",
+		`{"price":5}`:                              "",
+		`{"price":19.999}`:                         "body.price: expected number to be a multiple of 0.01",
+		`{"ratio":0.1}`:                            "",
+		`{"ratio":1e-50}`:                          "body.ratio: expected number > 0",
+		`{"count":9007199254740993}`:               "body.count: expected number <= 9.007199254740992e+15",
+		"\ufeff" + `{"count":1.0E7}`:               `{"count":10000000}`,
+		`{"count":1e999999999}`:                    "body.count: expected number in the range of int64",
+		`{"id":"18446744073709551615"}`:            "",
+		`{"id":"9"}`:                               "body.id: expected number >= 10",
+		`{"id":12}`:                                "body.id: expected string",
+		`{"amount":"123456789012345678.91"}`:       "",
+		`{"amount":19.99}`:                         `{"amount":"19.99"}`,
+		`{"amount":"-5"}`:                          "body.amount: expected number >= 0",
+		`{"amount":-0.01}`:                         "body.amount: expected number >= 0",
+		`{"amount":"123456789012345678.911"}`:      "body.amount: expected number to be a multiple of 0.01",
+		`{"serial":9007199254740993}`:              "",
+		`{"serial":9007199254740992}`:              `body.serial: expected value to be one of "9007199254740993"`,
+		`{"limit":"100000000000000000"}`:           "body.limit: expected number <= 99999999999999999.99",
+		`{"big":` + strings.Repeat("9", 500) + `}`: "body.big: expected number in the range of 400 digits",
+		`{"any":"x"}`:                              "body.any: invalid value",
+		`{"any":"1e2000000000"}`:                   "body.any: expected number in the range of 400 digits",
+		`{"big":123456789012345678901234567890}`:   "",
+		`{"big":-123456789012345678901234567890}`:  "body.big: expected number >= 1",
 	})
 }
 
@@ -119,6 +125,11 @@ func TestDatesAreDates(t *testing.T) {
 	require.Contains(t, string(e.Document()), `"format": "date"`)
 }
 
+// secretText never shows its value.
+type secretText string
+
+func (secretText) MarshalText() ([]byte, error) { return []byte("***"), nil }
+
 func TestUniqueItemsAreDistinctValues(t *testing.T) {
 	t.Parallel()
 	const repeated = ": expected array items to be unique"
@@ -135,6 +146,10 @@ func TestUniqueItemsAreDistinctValues(t *testing.T) {
 		`{"ids":["` + id + `","` + strings.ToUpper(id) + `"]}`: "body.ids" + repeated,
 		`{"ids":["x"]}`:                                        "body.ids[0]: invalid value",
 	})
+	secrets := newEcho[struct {
+		Body []secretText `uniqueItems:"true"`
+	}](t, "POST", "/x")
+	require.Len(t, secrets.input(t, "POST", "/x", `["a","b"]`).Body, 2)
 }
 
 // shout reads its JSON with the method of encoding/json/v2.
@@ -148,7 +163,10 @@ func (s *shout) UnmarshalJSONFrom(d *jsontext.Decoder) error {
 
 // trimmed has rules for its members, and tidies them itself.
 type trimmed struct {
-	Name string `json:"name,omitempty" maxLength:"3"`
+	Name  string          `json:"name,omitempty" maxLength:"3"`
+	Price decimal.Decimal `json:"price,omitzero" minimum:"1"`
+	ID    int64           `json:"id,omitempty,string" minimum:"1"`
+	Moods []mood          `json:"moods,omitempty"`
 }
 
 func (t *trimmed) UnmarshalJSON(text []byte) error {
@@ -157,6 +175,23 @@ func (t *trimmed) UnmarshalJSON(text []byte) error {
 	t.Name = strings.TrimSpace(t.Name)
 	return err
 }
+
+// point and money both name their fields, but only point reads an object.
+type (
+	point struct {
+		X int `json:"x"`
+	}
+	money struct {
+		Text string `json:"text"`
+	}
+)
+
+func (p *point) UnmarshalJSON(text []byte) error {
+	type plain point
+	return json.Unmarshal(text, (*plain)(p))
+}
+
+func (m *money) UnmarshalJSON(text []byte) error { return json.Unmarshal(text, &m.Text) }
 
 // nameOrID describes itself with alternatives.
 type nameOrID struct{ json.RawMessage }
@@ -168,11 +203,14 @@ func (nameOrID) Schema(huma.Registry) *huma.Schema {
 func TestTypesDecodeThemselves(t *testing.T) {
 	t.Parallel()
 	type request struct {
-		Note    pgtype.Text `json:"note,omitzero"`
+		Note    pgtype.Text `json:"note,omitzero" example:"text"`
 		Short   pgtype.Text `json:"short,omitzero" maxLength:"3"`
+		Code    pgtype.Text `json:"code,omitzero" enum:"1,2"`
 		Count   pgtype.Int4 `json:"count,omitzero" minimum:"1"`
 		Shout   *shout      `json:"shout,omitempty"`
 		Trimmed *trimmed    `json:"trimmed,omitempty"`
+		Point   *point      `json:"point,omitempty"`
+		Money   *money      `json:"money,omitempty"`
 		Owner   *nameOrID   `json:"owner,omitempty"`
 	}
 	checkBodies[request](t, map[string]string{
@@ -185,6 +223,13 @@ func TestTypesDecodeThemselves(t *testing.T) {
 		`{"trimmed":{"name":" a "}}`:         `{"trimmed":{"name":"a"}}`,
 		`{"trimmed":{"name":"long"}}`:        "body.trimmed.name: expected length <= 3",
 		`{"trimmed":{"NAME":"long"}}`:        "body.trimmed.NAME: unexpected property",
+		`{"trimmed":{"price":5,"id":"1"}}`:   `{"trimmed":{"price":"5","id":"1"}}`,
+		`{"trimmed":{"price":"-5"}}`:         "body.trimmed.price: expected number >= 1",
+		`{"trimmed":{"id":"-5"}}`:            "body.trimmed.id: expected number >= 1",
+		`{"trimmed":{"moods":["sad"]}}`:      `body.trimmed.moods[0]: expected value to be one of "calm, wild"`,
+		`{"code":"1"}`:                       "",
+		`{"point":{}}`:                       "body.point: expected required property x to be present",
+		`{"money":"1 EUR"}`:                  `{"money":{"text":"1 EUR"}}`,
 		`{"owner":7}`:                        "",
 		`{"owner":""}`:                       "body.owner: expected value to match exactly one schema but matched none",
 	}, lenient)
@@ -243,7 +288,20 @@ type costly struct {
 	Sparse []struct {
 		Slots [500]int64 `json:"slots,omitzero"`
 	} `json:"sparse,omitempty"`
-	Text string `json:"text,omitempty"`
+	Own  *sparseRows `json:"own,omitempty"`
+	Text string      `json:"text,omitempty"`
+}
+
+// sparseRows decodes itself.
+type sparseRows struct {
+	Rows []struct {
+		Slots [500]int64 `json:"slots,omitzero"`
+	} `json:"rows" minItems:"1"`
+}
+
+func (s *sparseRows) UnmarshalJSON(text []byte) error {
+	type plain sparseRows
+	return json.Unmarshal(text, (*plain)(s))
 }
 
 type costlyTree struct {
@@ -284,7 +342,10 @@ func TestInvalidBodyCostsLikeAValidOne(t *testing.T) {
 		require.Less(t, replySize, 32<<10, name)
 		require.Less(t, allocated, 2*valid, name)
 	}
-	status, _, allocated := send(`{"sparse":[` + strings.Repeat("{},", 349_000) + `{}]}`)
-	require.Equal(t, http.StatusRequestEntityTooLarge, status, "its values would take 1.4 GB")
-	require.Less(t, allocated, uint64(80<<20))
+	rows := "[" + strings.Repeat("{},", 349_000) + "{}]"
+	for _, body := range []string{`{"sparse":` + rows + `}`, `{"own":{"rows":` + rows + `}}`} {
+		status, _, allocated := send(body)
+		require.Equal(t, http.StatusRequestEntityTooLarge, status, "its values would take 1.4 GB")
+		require.Less(t, allocated, uint64(80<<20))
+	}
 }

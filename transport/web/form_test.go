@@ -197,7 +197,7 @@ func TestUploadHasADeclaredType(t *testing.T) {
 	e := newEcho[struct {
 		RawBody huma.MultipartFormFiles[struct {
 			Text   huma.FormFile   `form:"text" contentType:"text/plain" required:"false"`
-			Photos []huma.FormFile `form:"photo" contentType:"image/*" required:"false"`
+			Photos []huma.FormFile `form:"photo" contentType:"image/*" required:"false" maxItems:"1"`
 		}]
 	}](t, "POST", "/files")
 	const contentType = "multipart/form-data; boundary=x"
@@ -211,5 +211,7 @@ func TestUploadHasADeclaredType(t *testing.T) {
 
 	require.Equal(t, "text", e.invalid(t, "POST", "/files", part("text", "a", "text/html"), "Content-Type", contentType).Location)
 	require.Equal(t, "photo[0]", e.invalid(t, "POST", "/files", part("photo", "a", "image/png,text/html"), "Content-Type", contentType).Location)
+	two := strings.TrimSuffix(part("photo", "a", "image/png"), "--x--\r\n") + part("photo", "b", "image/png")
+	require.Equal(t, "expected array length <= 1", e.invalid(t, "POST", "/files", two, "Content-Type", contentType).Message)
 	require.Contains(t, e.invalid(t, "POST", "/files", "text=plan.txt", "Content-Type", formType).Message, "expected a file")
 }

@@ -5,6 +5,7 @@ import (
 	"mime"
 	"net/http"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -131,11 +132,12 @@ func (out *routeOutput) prepareDownload(w *response, output any) {
 // a page, in the tag contentType, or set a sandbox of their own.
 func (out *routeOutput) sandbox(h http.Header) {
 	const policy = "Content-Security-Policy"
-	hasOwn := slices.ContainsFunc(h[policy], func(value string) bool { return strings.Contains(value, "sandbox") })
-	if !hasOwn && slices.ContainsFunc(h["Content-Type"], out.mayRun) {
+	if !slices.ContainsFunc(h[policy], sandboxDirective.MatchString) && slices.ContainsFunc(h["Content-Type"], out.mayRun) {
 		h.Add(policy, "sandbox")
 	}
 }
+
+var sandboxDirective = regexp.MustCompile(`(?i)(^|[;,])\s*sandbox($|[\s;,])`)
 
 // mayRun reports whether a media type could run scripts that the author does not expect. That is any type other than the declared one.
 // Among declared types it is XML, such as an SVG image.

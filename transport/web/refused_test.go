@@ -89,6 +89,13 @@ func TestStartNamesWhatNothingFills(t *testing.T) {
 	}](t, "/x", "because RawBody is a form")
 
 	refusedBody[struct{ member }](t, "whose type is not exported")
+	type Other struct{ ID int }
+	type Another struct{ ID int }
+	refusedBody[struct {
+		Other
+		Another
+	}](t, `another one is also called "ID"`)
+	refusedBody[struct{ Done func() }](t, "JSON has no func()")
 	refusedBody[struct{ Link url.URL }](t, "a JSON string cannot fill a url.URL")
 	refusedBody[struct{ Any fmt.Stringer }](t, "JSON cannot fill the interface")
 	refusedBody[struct{ ByPrice map[float64]int }](t, "cannot be the key of a map")
@@ -109,12 +116,19 @@ type addressList []struct {
 
 func (*addressList) UnmarshalJSON([]byte) error { return nil }
 
+// ownDefault decodes itself, so nothing could apply its default.
+type ownDefault struct {
+	Size int `json:"size,omitempty" default:"20"`
+}
+
+func (*ownDefault) UnmarshalJSON([]byte) error { return nil }
+
 func TestTagThatCannotApplyStopsTheStart(t *testing.T) {
 	t.Parallel()
 	type onText struct {
 		Qty string `minimum:"1"`
 	}
-	refusedBody[onText](t, "POST /x: field Qty of web_test.onText: the tag minimum cannot apply to string, only to numbers")
+	refusedBody[onText](t, "field Qty of web_test.onText: the tag minimum cannot apply to string, only to numbers")
 	refusedBody[struct {
 		N int `maxLength:"5"`
 	}](t, "the tag maxLength cannot apply to int")
@@ -152,6 +166,12 @@ func TestTagThatCannotApplyStopsTheStart(t *testing.T) {
 		Price float64 `multipleOf:"0"`
 	}](t, "multipleOf must be a number above 0")
 	refusedBody[struct{ Addresses addressList }](t, "the tags of field Zip")
+	refusedBody[struct{ Page ownDefault }](t, "a default cannot apply within a type that decodes itself")
+	refusedInput[struct {
+		RawBody huma.MultipartFormFiles[struct {
+			File huma.FormFile `form:"file" maxLength:"5"`
+		}]
+	}](t, "/x", "the tag maxLength cannot apply to a file")
 	refusedBody[struct{ Title contract.Optional[string] }](t, "needs the json option omitzero")
 	refusedInput[struct {
 		Limit int `query:"limit" maximum:"10" default:"50"`

@@ -263,7 +263,7 @@ func TestOnlyADeclaredPageRuns(t *testing.T) {
 	}
 	routes := func(a *web.API) {
 		addDownload(a, "/stored", stored{ContentType: "image/svg+xml", Body: script})
-		addDownload(a, "/stored-with-policy", stored{"text/html", "default-src *", script})
+		addDownload(a, "/stored-with-policy", stored{"text/html", "frame-src sandbox.example", script})
 		addDownload(a, "/own-sandbox", stored{"text/html", "sandbox allow-scripts", script})
 		addDownload(a, "/replaced", text{"text/html", script})
 		addDownload(a, "/two-types", text{"text/plain;a=b,text/html", script})
@@ -278,7 +278,7 @@ func TestOnlyADeclaredPageRuns(t *testing.T) {
 	behindMiddleware := func(p *web.Params) { p.Surfaces[0].Middleware = append(p.Surfaces[0].Middleware, passOn) }
 	for _, e := range []*testAPI{newTestAPI(t, routes), newTestAPI(t, routes, behindMiddleware)} {
 		for path, want := range map[string][]string{
-			"/stored": {"sandbox"}, "/stored-with-policy": {"default-src *", "sandbox"}, "/own-sandbox": {"sandbox allow-scripts"},
+			"/stored": {"sandbox"}, "/stored-with-policy": {"frame-src sandbox.example", "sandbox"}, "/own-sandbox": {"sandbox allow-scripts"},
 			"/replaced": {"sandbox"}, "/two-types": {"sandbox"}, "/drawing": {"sandbox"}, "/served": {"sandbox"}, "/json": {"sandbox"},
 			"/text": nil, "/page": nil, "/written-page": nil,
 		} {
@@ -290,6 +290,20 @@ func TestOnlyADeclaredPageRuns(t *testing.T) {
 		require.Equal(t, http.StatusNotModified, cached.Code)
 		require.Empty(t, cached.Result().Header["Content-Security-Policy"], "a browser would add it to the page that it has")
 	}
+}
+
+// mood stores its own schema among the named ones.
+type mood string
+
+func (mood) Schema(r huma.Registry) *huma.Schema {
+	r.Map()["Mood"] = &huma.Schema{Type: huma.TypeString, Enum: []any{"calm", "wild"}}
+	return &huma.Schema{Ref: "#/components/schemas/Mood"}
+}
+
+func TestSchemaThatATypeStoresIsDocumented(t *testing.T) {
+	t.Parallel()
+	e := newTestAPI(t, func(a *web.API) { web.Bind(a, public("GET", "/moods"), replyWith([]mood{"calm"})) })
+	require.JSONEq(t, `{"type":"string","enum":["calm","wild"]}`, e.inDocument(t, "components", "schemas", "Mood"))
 }
 
 func TestTimeInAHeaderIsInGMT(t *testing.T) {

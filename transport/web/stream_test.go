@@ -28,3 +28,17 @@ func TestHeadOfAStream(t *testing.T) {
 		require.NoError(t, over, "a GET waits for news")
 	})
 }
+
+func TestStreamWithABodyOutlastsTheTimeout(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		over := web.ErrStreamOver
+		e := newTestAPI(t, func(a *web.API) {
+			web.AddStream(a, public("POST", "/answers"), "text/event-stream", func(context.Context, *titleIn) (func(*web.Stream), error) {
+				return func(s *web.Stream) { over = s.Wait(nil, time.Hour) }, nil
+			})
+		})
+		e.do(t, "POST", "/answers", textBody(`{"title":"why"}`))
+		require.NoError(t, over)
+	})
+}

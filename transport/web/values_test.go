@@ -216,15 +216,18 @@ func TestQueriesAsBrowsersSendThem(t *testing.T) {
 	t.Parallel()
 	type rowID int64
 	type search struct {
-		Q      string      `query:"q"`
-		Exact  bool        `query:"exact"`
-		Since  time.Time   `query:"since"`
-		Tags   []string    `query:"tag"`
-		States []string    `query:"state" enum:"open,closed"`
-		Rows   []rowID     `query:"row" uniqueItems:"true"`
-		Flags  []bool      `query:"flag"`
-		Owners []uuid.UUID `query:"owner"`
-		Rank   int         `query:"rank" enum:"1,2"`
+		Q      string          `query:"q"`
+		Exact  bool            `query:"exact"`
+		Since  time.Time       `query:"since"`
+		Tags   []string        `query:"tag"`
+		States []string        `query:"state" enum:"open,closed"`
+		Rows   []rowID         `query:"row" uniqueItems:"true"`
+		Flags  []bool          `query:"flag"`
+		Owners []uuid.UUID     `query:"owner"`
+		Rank   int             `query:"rank" enum:"1,2"`
+		Moods  []mood          `query:"mood"`
+		Hour   time.Time       `query:"hour" timeFormat:"3PM"`
+		ByName map[string]mood `query:"by,deepObject" json:"-"`
 	}
 	bound := newTestAPI(t, func(a *web.API) { web.Bind(a, public("GET", "/rows"), same[search]) })
 	added := newEcho[search](t, "GET", "/rows")
@@ -236,6 +239,8 @@ func TestQueriesAsBrowsersSendThem(t *testing.T) {
 		"tag=Doe%2C+Jo&tag=b,c":           {Tags: []string{"Doe, Jo", "b", "c"}},
 		"state=open%2Cclosed&row=1%2C2":   {States: []string{"open", "closed"}, Rows: []rowID{1, 2}},
 		"rank=2&owner=" + owner.String():  {Rank: 2, Owners: []uuid.UUID{owner}},
+		"mood=calm%2Cwild&hour=4PM":       {Moods: []mood{"calm", "wild"}, Hour: time.Date(0, 1, 1, 16, 0, 0, 0, time.UTC)},
+		"by[a]=&by[b]=calm":               {ByName: map[string]mood{"b": "calm"}},
 		"q=a&utm_source=mail&fbclid=x":    {Q: "a"},
 	} {
 		require.Equal(t, want, *added.input(t, "GET", "/rows?"+query, ""), query)

@@ -45,7 +45,7 @@ func (b *builder) addBodyField(input reflect.Type, f reflect.StructField) (err e
 	b.body = &body{index: f.Index, mediaType: mediaTypeOf(f, jsonbody.MediaType), hasMembers: true}
 	b.body.isRequired = !mayBeNil || f.Tag.Get("required") == "true"
 	if !jsonbody.IsMediaType(b.body.mediaType) {
-		return fmt.Errorf("the field Body is read as JSON, not as %s: use RawBody []byte", b.body.mediaType)
+		return fmt.Errorf("it is read as JSON, not as %s: use RawBody []byte", b.body.mediaType)
 	}
 	b.body.schema = b.schemas.Field(f, b.schemaHint(input, f))
 	b.body.decoder, err = b.compiler.JSON(f.Type, b.body.schema)
@@ -78,7 +78,7 @@ func (b *builder) releaseMembers(request reflect.Type, whole *huma.Schema) {
 		isFilled := b.fillsElsewhere(m)
 		switch {
 		case isFilled && rest.Properties[m.Name] != nil:
-			rest.Properties[m.Name] = b.hiddenMember(rest.Properties[m.Name])
+			rest.Properties[m.Name] = b.hiddenMember(m, rest.Properties[m.Name])
 			rest.Required = slices.DeleteFunc(slices.Clone(rest.Required), func(name string) bool { return name == m.Name })
 			released++
 		case !isFilled && !b.route.canHaveBody():
@@ -110,9 +110,9 @@ func (b *builder) isKey(f reflect.StructField) bool {
 }
 
 // hiddenMember returns a member's schema without its rules, and hidden from the OpenAPI document.
-func (b *builder) hiddenMember(declared *huma.Schema) *huma.Schema {
+func (b *builder) hiddenMember(m jsonbody.Member, declared *huma.Schema) *huma.Schema {
 	hidden := huma.SchemaFromField(b.schemas, reflect.StructField{Type: reflect.TypeFor[any](), Tag: `hidden:"true"`}, "")
-	if declared.Type == huma.TypeInteger || declared.Type == huma.TypeString {
+	if jsonbody.IsScalar(jsonbody.Deref(m.Field.Type)) {
 		hidden.Type = declared.Type // for 1.0 as an integer, and for the json option string
 	}
 	return hidden

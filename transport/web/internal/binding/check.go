@@ -10,6 +10,7 @@ import (
 	"holon/transport/contract"
 	"holon/transport/internal/fields"
 	"holon/transport/web/internal/jsonbody"
+	"holon/transport/web/internal/openapi"
 )
 
 const unexportedEmbedding = "a route ignores an embedded struct whose type is not exported: begin the type's name with a capital letter"
@@ -29,7 +30,7 @@ func (b *builder) checkPath() {
 
 // checkParam returns the reason why a field with the tag of a parameter gets no value, or "".
 func (b *builder) checkParam(f fields.Field, inForm bool) string {
-	in := paramLocation(f.StructField)
+	in := openapi.ParamLocation(f.StructField)
 	switch {
 	case !f.IsExported():
 		return "export the field"

@@ -87,6 +87,7 @@ func (p *param) readDeepObject(s *sent, field reflect.Value, faults *decode.Faul
 	if p.deep.entries == nil {
 		return
 	}
+	keys = slices.DeleteFunc(keys, func(key string) bool { return strings.Join(s.texts(p.deep.entries, p.name+"["+key+"]"), "") == "" })
 	p.checkKeys(keys, faults)
 	field.Set(reflect.MakeMap(field.Type()))
 	for _, key := range keys {

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
+	"github.com/danielgtaylor/huma/v2/validation"
 
 	"holon/transport/internal/fields"
 	"holon/transport/web/internal/decode"
@@ -40,6 +41,7 @@ type fileField struct {
 	field reflect.StructField
 	// mediaTypes are the accepted types, such as image/png or image/*.
 	mediaTypes []string
+	schema     *huma.Schema
 	isRequired bool
 }
 
@@ -73,6 +75,13 @@ func (b *builder) addForm(f reflect.StructField) {
 		}
 		file := &fileField{name: cmp.Or(declared.Tag.Get("form"), declared.Name), field: declared.StructField}
 		file.isRequired = declared.Tag.Get("required") != "false"
+		err := catch(func() error {
+			file.schema = b.schemas.File(file.field)
+			return nil
+		})
+		if err != nil {
+			b.refuse(data, file.field, err.Error())
+		}
 		for mediaType := range strings.SplitSeq(mediaTypeOf(file.field, binaryType), ",") {
 			bare, _, _ := strings.Cut(mediaType, ";")
 			file.mediaTypes = append(file.mediaTypes, strings.ToLower(strings.TrimSpace(bare)))
@@ -93,11 +102,7 @@ func (f *form) describe() *huma.RequestBody {
 		}
 	}
 	for _, file := range f.files {
-		field := &huma.Schema{Type: huma.TypeString, Format: "binary", ContentEncoding: "binary", Description: file.field.Tag.Get("doc")}
-		if file.field.Type.Kind() == reflect.Slice {
-			field = &huma.Schema{Type: huma.TypeArray, Items: field}
-		}
-		add(file.name, field, mediaTypeOf(file.field, binaryType), file.isRequired)
+		add(file.name, file.schema, mediaTypeOf(file.field, binaryType), file.isRequired)
 	}
 	for _, p := range f.params {
 		add(p.name, p.schema, "text/plain", p.isRequired)
@@ -153,6 +158,10 @@ func (f *fileField) read(content *Content, field reflect.Value, faults *decode.F
 		faults.Add(f.name, "File required")
 	case len(headers) > 1 && !isList:
 		faults.Add(f.name, "Multiple files received but only one was expected")
+	case f.schema.MinItems != nil && len(headers) > 0 && len(headers) < *f.schema.MinItems:
+		faults.Add(f.name, fmt.Sprintf(validation.MsgExpectedMinItems, *f.schema.MinItems))
+	case f.schema.MaxItems != nil && len(headers) > *f.schema.MaxItems:
+		faults.Add(f.name, fmt.Sprintf(validation.MsgExpectedMaxItems, *f.schema.MaxItems))
 	}
 	for i, header := range headers {
 		file, err := open(header, content)

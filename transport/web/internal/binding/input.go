@@ -102,8 +102,9 @@ func (b *builder) addStruct(input reflect.Type) {
 		b.refuse(input, rawField, "use []byte, multipart.Form or huma.MultipartFormFiles")
 	}
 	if hasBody {
-		err := catch(func() error { return b.addBodyField(input, bodyField) })
-		b.errs = append(b.errs, err)
+		if err := catch(func() error { return b.addBodyField(input, bodyField) }); err != nil {
+			b.errs = append(b.errs, fmt.Errorf("the Body: %w", err))
+		}
 	}
 }
 

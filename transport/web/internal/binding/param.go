@@ -1,6 +1,7 @@
 package binding
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -44,17 +45,7 @@ type param struct {
 	isBool, isString, isFreeText, isDateTime bool
 }
 
-// paramLocation returns the name of the tag that makes a field a parameter, or "" for other fields.
-func paramLocation(f reflect.StructField) string {
-	for _, in := range []string{"path", "query", "header", "form", "cookie"} {
-		if f.Tag.Get(in) != "" {
-			return in
-		}
-	}
-	return ""
-}
-
-func isParam(f reflect.StructField) bool { return paramLocation(f) != "" }
+func isParam(f reflect.StructField) bool { return openapi.ParamLocation(f) != "" }
 
 // paramsOf returns the parameters of a struct and of those that it embeds. In a form, it leaves out the files.
 func (b *builder) paramsOf(t reflect.Type, inForm bool) (params []*param) {
@@ -88,7 +79,7 @@ func promote(params []*param, embedded []int) []*param {
 
 // tryParam returns the parameter of a field. It is incomplete if the builder has refused the field.
 func (b *builder) tryParam(f fields.Field) *param {
-	in := paramLocation(f.StructField)
+	in := openapi.ParamLocation(f.StructField)
 	options := strings.Split(f.Tag.Get(in), ",")
 	p := &param{in: in, name: options[0], field: f.StructField, isExploded: in == "form" || slices.Contains(options[1:], "explode")}
 	p.location = in + "." + p.name
@@ -120,14 +111,19 @@ func (b *builder) completeParam(p *param) (err error) {
 		p.schema.Format = cmp.Or(p.schema.Format, "uri-reference")
 	}
 	items := cmp.Or(p.schema.Items, p.schema)
+	items = cmp.Or(b.schemas.SchemaFromRef(items.Ref), items)
 	p.isList = item != jsonbody.Deref(f.Type)
 	p.isBool = item.Kind() == reflect.Bool && !jsonbody.ReadsText(item)
 	p.isString = item.Kind() == reflect.String
 	p.isFreeText = p.isString && len(items.Enum) == 0
 	p.isDateTime = items.Format == "date-time"
+	var timeLayout string
+	if !p.isString { // the format of a string is checked as any other
+		timeLayout = f.Tag.Get("timeFormat")
+	}
 	p.defaults = defaultTexts(p.schema.Default, f)
 	p.isRequired = p.needsValue()
-	if p.decoder, err = b.compiler.Text(f.Type, p.schema); err != nil {
+	if p.decoder, err = b.compiler.Text(f.Type, p.schema, timeLayout); err != nil {
 		return err
 	}
 	return p.checkDefault()
@@ -230,9 +226,19 @@ func (p *param) readBesideBody(s *sent, field reflect.Value, faults *decode.Faul
 	field.SetZero()
 	earlierFaults := len(faults.List)
 	p.read(s, field, faults)
-	if fromBody != nil && p.member != "" && len(faults.List) == earlierFaults && !reflect.DeepEqual(fromBody, field.Interface()) {
+	if fromBody != nil && p.member != "" && len(faults.List) == earlierFaults && !isRepeated(fromBody, field) {
 		faults.Add("body."+p.member, fmt.Sprintf("differs from the %s parameter %s: leave it out of the body", p.in, p.name))
 	}
+}
+
+// isRepeated reports whether a value from the body equals a field or is zero. It compares their JSON, because equal decimals may differ.
+func isRepeated(fromBody any, field reflect.Value) bool {
+	sent, err := jsonbody.Marshal(fromBody)
+	isSame := func(v reflect.Value) bool {
+		other, _ := jsonbody.Marshal(v.Interface()) // after an error it differs
+		return bytes.Equal(sent, other)
+	}
+	return err == nil && (isSame(field) || isSame(reflect.Zero(field.Type())))
 }
 
 // readTexts fills a zero field from the values that were sent. An empty value counts as absent, because a form also sends the fields that

@@ -14,6 +14,7 @@ import (
 	"holon/transport/internal/fields"
 	"holon/transport/web/internal/decode"
 	"holon/transport/web/internal/jsonbody"
+	"holon/transport/web/internal/openapi"
 )
 
 // resolvers holds the types in an input that have huma's method Resolve, or that contain such a type.
@@ -107,9 +108,15 @@ func (w resolverWalk) value(v reflect.Value) {
 }
 
 func (w resolverWalk) fields(v reflect.Value) {
+	if _, isOptional := jsonbody.OptionalValue(v.Type()); isOptional {
+		if v.FieldByName("IsSet").Bool() {
+			w.value(v.FieldByName("Value"))
+		}
+		return
+	}
 	for _, f := range fields.JSON.Declared(v.Type()) {
 		field := v.FieldByIndex(f.Index)
-		switch in := paramLocation(f.StructField); {
+		switch in := openapi.ParamLocation(f.StructField); {
 		case !f.IsExported(), f.Anonymous && isResolver(v.Type()): // the outer struct has the embedded one's method, or replaces it
 		case f.Anonymous:
 			w.value(field)
@@ -137,7 +144,9 @@ func (w resolverWalk) resolve(v reflect.Value) {
 		errs = resolver.Resolve(w.context, w.path)
 	}
 	for _, err := range errs {
-		w.faults.AddError(err)
+		if err != nil {
+			w.faults.AddError(err)
+		}
 	}
 }
 

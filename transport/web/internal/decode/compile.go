@@ -27,26 +27,36 @@ type Compiler struct {
 }
 
 type nodeKey struct {
-	t      reflect.Type
-	schema *huma.Schema
-	mode   mode
+	t       reflect.Type
+	schema  *huma.Schema
+	mode    mode
+	storage storage
 }
 
-// mode says where the values of a node come from.
+// mode says where the values of a node come from, and where they go.
 type mode uint8
 
 const (
 	fromJSON mode = iota
 	// fromText ignores the method UnmarshalJSON.
 	fromText
-	// asAlternative refuses unknown members even on a lenient route, because they tell the alternatives apart.
+	// forMethod is for the parts of a value that package json will decode. They are only validated, and get no defaults.
+	forMethod
+	// asAlternative is forMethod, but refuses unknown members even on a lenient route, because they tell the alternatives apart.
 	asAlternative
 )
+
+func (m mode) onlyValidates() bool { return m == forMethod || m == asAlternative }
 
 // node reads the values of one schema into one Go type.
 type node struct {
 	schema  *huma.Schema
 	storage storage
+	mode    mode
+	// scratch is set if the value is validated by reading it into a throwaway struct of this type, with the node fields. Its members thus
+	// have the rules of their Go types.
+	scratch reflect.Type
+	fields  *node
 	// isDecimal is true if the value may be a JSON number or a string that holds one.
 	isDecimal bool
 	// layout is that of a time.
@@ -62,8 +72,6 @@ type node struct {
 	items *node
 	// elementSize is the memory that an item of a list or an entry of a map takes, in bytes.
 	elementSize int
-	// comparesJSON is true if uniqueItems must compare what was sent, because the decoded items cannot be encoded again.
-	comparesJSON bool
 }
 
 // storage says how a node gives its Go value the value that it has read.
@@ -85,8 +93,8 @@ const (
 // anyValue accepts all JSON.
 var anyValue = newAnyValue(0)
 
-// interfaceValue is anyValue for the JSON that is decoded into an interface. Its size is a rough mean of an item and an entry.
-var interfaceValue = newAnyValue(64)
+// decodedValue is anyValue for the JSON that is decoded into unknown types. Its size is a rough mean for an interface.
+var decodedValue = newAnyValue(64)
 
 func newAnyValue(elementSize int) *node {
 	n := &node{schema: new(huma.Schema), elementSize: elementSize}
@@ -110,36 +118,53 @@ func (c *Compiler) JSON(t reflect.Type, s *huma.Schema) (*JSON, error) {
 }
 
 // compile returns the node for a type and its schema. If t is nil, the node only validates.
-func (c *Compiler) compile(t reflect.Type, s *huma.Schema, m mode) (*node, error) {
-	s, err := c.resolve(s)
+func (c *Compiler) compile(t reflect.Type, declared *huma.Schema, m mode) (*node, error) {
+	s, err := c.resolve(declared)
 	if err != nil {
 		return nil, err
 	}
+	n := &node{schema: s, mode: m}
 	if t != nil {
 		t = jsonbody.Deref(t)
+		n.isDecimal = t == reflect.TypeFor[json.Number]() || jsonbody.IsDecimal(t)
+		if n.storage, err = storageOf(t, s, m); err != nil {
+			return nil, err
+		}
 	}
-	key := nodeKey{t, s, m}
+	if n.storage != notStored && n.storage != byUnmarshal {
+		return c.complete(n, t)
+	}
+	if !m.onlyValidates() {
+		m = forMethod
+	}
+	if described := c.Schemas.TypeFromRef(declared.Ref); described != nil && s.Type == huma.TypeObject {
+		n.scratch = described
+		n.fields, err = c.complete(&node{schema: s, mode: m, storage: byKind}, described)
+		return n, err
+	}
+	return c.complete(n, t)
+}
+
+// complete gives a node its rules and its parts. It returns an equal node instead if there is one, so that a type may contain itself.
+func (c *Compiler) complete(n *node, t reflect.Type) (*node, error) {
+	key := nodeKey{t, n.schema, n.mode, n.storage}
 	if known := c.nodes[key]; known != nil {
 		return known, nil
 	}
 	if c.nodes == nil {
 		c.nodes = make(map[nodeKey]*node)
 	}
-	n := &node{schema: s}
-	c.nodes[key] = n // before its parts, which may contain it
-	if t != nil {
-		n.isDecimal = t == reflect.TypeFor[json.Number]() || jsonbody.IsDecimal(t)
-		if n.storage, err = storageOf(t, s, m); err != nil {
-			return nil, err
-		}
-	}
-	parts := t
+	c.nodes[key] = n
+	parts, m := t, n.mode
 	if n.storage != byKind {
 		parts = nil
 	}
-	err = cmp.Or(n.compileText(), n.compileNumber(), n.compileEnum(), c.compileList(n, parts, m), c.compileObject(n, parts, m), c.compileChoices(n))
-	if t != nil && n.storage == byUnmarshal && s.Type == "" && !jsonbody.ReadsJSON(t) {
-		n.chargeAsInterface()
+	if n.storage == byUnmarshal && !m.onlyValidates() {
+		m = forMethod
+	}
+	err := cmp.Or(n.compileText(), n.compileNumber(), n.compileEnum(), c.compileList(n, parts, m), c.compileObject(n, parts, m), c.compileChoices(n))
+	if parts == nil && t != reflect.TypeFor[json.RawMessage]() {
+		n.chargeUnknownParts()
 	}
 	return n, err
 }
@@ -158,14 +183,15 @@ func (c *Compiler) resolve(s *huma.Schema) (*huma.Schema, error) {
 	return c.resolve(target)
 }
 
-// chargeAsInterface makes the lists and objects in a value count as the memory that an interface needs for them.
-func (n *node) chargeAsInterface() {
-	n.elementSize = interfaceValue.elementSize
+// chargeUnknownParts makes the items and entries of a value count as memory, although their Go types are not known.
+func (n *node) chargeUnknownParts() {
 	if n.items == anyValue {
-		n.items = interfaceValue
+		n.items = decodedValue
+		n.elementSize = decodedValue.elementSize
 	}
-	if n.object.others == anyValue {
-		n.object.others = interfaceValue
+	if n.object.others == anyValue && n.schema.AdditionalProperties != false {
+		n.object.others = decodedValue
+		n.elementSize = decodedValue.elementSize
 	}
 }
 

@@ -1,10 +1,10 @@
 package decode
 
 import (
+	"encoding/json/jsontext"
 	"encoding/json/v2"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/danielgtaylor/huma/v2/validation"
@@ -12,7 +12,7 @@ import (
 
 // enumRules hold the values of enum or const.
 type enumRules struct {
-	// values are decoded JSON. They are nil if every value is allowed.
+	// values come from allowedValue. They are nil if every value is allowed.
 	values  []any
 	message string
 }
@@ -38,29 +38,35 @@ func (n *node) compileEnum() error {
 	if err != nil {
 		return err
 	}
-	if err := json.Unmarshal(encoded, &n.enum.values); err != nil {
+	var values []jsontext.Value
+	if err := json.Unmarshal(encoded, &values); err != nil {
 		return err
 	}
-	for i, value := range n.enum.values {
-		switch value := value.(type) {
-		case []any, map[string]any:
-			return fmt.Errorf("the allowed value %v is not a string, a number or a bool", value)
-		case string:
-			n.enum.values[i] = n.unquoteAllowed(value)
+	for _, value := range values {
+		if kind := value.Kind(); kind == jsontext.KindBeginArray || kind == jsontext.KindBeginObject {
+			return fmt.Errorf("the allowed value %s is not a string, a number or a bool", value)
 		}
+		n.enum.values = append(n.enum.values, n.allowedValue(value))
 	}
 	return nil
 }
 
-// unquoteAllowed returns the number or the bool in an allowed text, if the node reads one.
-func (n *node) unquoteAllowed(text string) any {
-	if n.storage != byQuotedKind && !n.isDecimal {
-		return text
+// allowedValue returns nil, a bool, a number or a string. If the node reads numbers or bools from strings, it does so here too.
+func (n *node) allowedValue(literal jsontext.Value) any {
+	text := []byte(literal)
+	if literal.Kind() == jsontext.KindString {
+		text = unquote(literal)
+		if n.storage != byQuotedKind && !n.isDecimal {
+			return string(text)
+		}
 	}
-	if value, err := strconv.ParseFloat(text, 64); err == nil {
-		return value
+	switch {
+	case literal.Kind() == jsontext.KindNull:
+		return nil
+	case isNumeral(text):
+		return parseNumber(text)
 	}
-	return text == "true"
+	return string(text) == "true"
 }
 
 func (n *node) hasEnum() bool { return n.enum.values != nil }
@@ -69,11 +75,11 @@ func (n *node) hasEnum() bool { return n.enum.values != nil }
 func (r *reader) checkEnum(n *node, value any) {
 	isEqual := func(allowed any) bool {
 		x, isNumber := value.(number)
-		limit, allowsNumber := allowed.(float64)
+		limit, allowsNumber := allowed.(number)
 		if isNumber && allowsNumber {
 			return x.compare(limit) == 0
 		}
-		return !isNumber && value == allowed
+		return !isNumber && !allowsNumber && value == allowed
 	}
 	if n.hasEnum() && !slices.ContainsFunc(n.enum.values, isEqual) {
 		r.fault(n.enum.message)
@@ -81,4 +87,6 @@ func (r *reader) checkEnum(n *node, value any) {
 }
 
 // allowsNull reports whether null is among the values of a schema without a type.
-func (n *node) allowsNull() bool { return !n.hasEnum() || slices.Contains(n.enum.values, nil) }
+func (n *node) allowsNull() bool {
+	return !n.hasEnum() || slices.ContainsFunc(n.enum.values, func(allowed any) bool { return allowed == nil })
+}

@@ -115,10 +115,13 @@ func isURI(text string) bool {
 // maxRegexp is the length of the longest regular expression, in bytes. Its tree takes a thousand times as much memory.
 const maxRegexp = 4096
 
+// caseFlag matches the flag i of a regular expression, with which a wide range of characters takes long to parse.
+var caseFlag = regexp.MustCompile(`(\(\?[msU-]*)i[imsU-]*`)
+
 func isRegexp(text string) bool {
 	if len(text) > maxRegexp {
 		return false
 	}
-	_, err := syntax.Parse(text, syntax.Perl)
+	_, err := syntax.Parse(caseFlag.ReplaceAllString(text, "${1}s"), syntax.Perl)
 	return err == nil
 }

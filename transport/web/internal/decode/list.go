@@ -6,8 +6,6 @@ import (
 	"reflect"
 
 	"github.com/danielgtaylor/huma/v2/validation"
-
-	"holon/transport/web/internal/jsonbody"
 )
 
 // compileList prepares the items of a list. t is nil if they are only validated.
@@ -15,36 +13,11 @@ func (c *Compiler) compileList(n *node, t reflect.Type, m mode) (err error) {
 	if t != nil && t.Kind() != reflect.Slice && t.Kind() != reflect.Array {
 		return nil
 	}
-	n.comparesJSON = true
 	if t != nil {
 		n.elementSize = int(t.Elem().Size())
-		n.comparesJSON = hasOneWayType(t.Elem(), make(map[reflect.Type]bool))
 	}
 	n.items, err = c.compilePart(t, n.schema.Items, m)
 	return err
-}
-
-// hasOneWayType reports whether a type contains one that decodes itself, but has no method to encode itself.
-func hasOneWayType(t reflect.Type, seen map[reflect.Type]bool) bool {
-	t = jsonbody.Deref(t)
-	if seen[t] {
-		return false
-	}
-	seen[t] = true
-	if jsonbody.ReadsJSON(t) || jsonbody.ReadsText(t) {
-		return !jsonbody.EncodesItself(reflect.PointerTo(t))
-	}
-	switch t.Kind() {
-	case reflect.Slice, reflect.Array, reflect.Map:
-		return hasOneWayType(t.Elem(), seen)
-	case reflect.Struct:
-		for _, m := range jsonbody.Members(t) {
-			if hasOneWayType(m.Field.Type, seen) {
-				return true
-			}
-		}
-	}
-	return false
 }
 
 // list reads a JSON array into a slice or an array.
@@ -65,8 +38,8 @@ func (r *reader) list(n *node, v reflect.Value) {
 		earlierFaults := len(r.faults.List)
 		r.value(n.items, item)
 		r.leave()
-		if n.schema.UniqueItems && r.err == nil && len(r.faults.List) == earlierFaults {
-			r.charge(unique.add(identity(n, item, r.jsonSince(start))))
+		if n.schema.UniqueItems && r.isValidSince(earlierFaults) {
+			r.addItem(&unique, n, item, r.jsonSince(start))
 		}
 	}
 	if v.Kind() == reflect.Slice && count == 0 {
@@ -112,31 +85,34 @@ func (r *reader) checkList(n *node, count int, unique itemSet) {
 
 // itemSet finds a repeated item. The zero value is empty.
 type itemSet struct {
-	identities map[string]struct{}
-	hasRepeat  bool
+	// sent holds the items as canonical JSON.
+	sent map[string]bool
+	// decoded holds the first item with each encoding, because two spellings of a UUID are one value.
+	decoded   map[string]any
+	hasRepeat bool
 }
 
-// add returns the memory that the item takes in the set, in bytes.
-func (s *itemSet) add(identity []byte) int {
-	const entrySize = 40
-	if s.identities == nil {
-		s.identities = make(map[string]struct{})
-	}
-	if _, isKnown := s.identities[string(identity)]; isKnown {
-		s.hasRepeat = true
-	}
-	s.identities[string(identity)] = struct{}{}
-	return entrySize + len(identity)
-}
-
-// identity returns bytes that are the same for equal items. It prefers the decoded item, because two spellings of a UUID are one value.
-func identity(n *node, item reflect.Value, sent []byte) []byte {
-	if !n.comparesJSON {
-		if encoded, err := json.Marshal(item.Addr().Interface(), strictJSON); err == nil {
-			sent = encoded
-		}
+// addItem adds an item of the list n to a set. sent is its JSON, or the text of a parameter.
+func (r *reader) addItem(set *itemSet, n *node, item reflect.Value, sent []byte) {
+	const entrySize, passes = 32, 4
+	r.charge(entrySize + passes*len(sent))
+	if set.sent == nil {
+		set.sent = make(map[string]bool)
+		set.decoded = make(map[string]any)
 	}
 	canonical := jsontext.Value(sent).Clone()
 	_ = canonical.Canonicalize(jsontext.CanonicalizeRawInts(false)) // the text of a parameter stays as it is
-	return canonical
+	set.hasRepeat = set.hasRepeat || set.sent[string(canonical)]
+	set.sent[string(canonical)] = true
+	if !item.IsValid() || n.mode.onlyValidates() {
+		return
+	}
+	value := item.Addr().Interface()
+	encoded, _ := json.Marshal(value, strictJSON) // it only finds a candidate
+	r.charge(len(encoded))
+	if first, isKnown := set.decoded[string(encoded)]; isKnown {
+		set.hasRepeat = set.hasRepeat || reflect.DeepEqual(first, value)
+	} else {
+		set.decoded[string(encoded)] = value
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -42,7 +43,7 @@ const (
 	given
 )
 
-func (c *Compiler) compileField(declared jsonbody.Member, s *huma.Schema) (_ *member, err error) {
+func (c *Compiler) compileField(declared jsonbody.Member, s *huma.Schema, from mode) (_ *member, err error) {
 	f := declared.Field
 	m := &member{name: declared.Name, field: &fields.Field{StructField: f, Owner: declared.Owner}, isRequired: !s.ReadOnly}
 	if len(s.AnyOf) == 2 && s.AnyOf[1].Type == huma.TypeNull && s.Type == "" { // the only way to make a reference nullable
@@ -50,7 +51,7 @@ func (c *Compiler) compileField(declared jsonbody.Member, s *huma.Schema) (_ *me
 		s = s.AnyOf[0]
 	}
 	f.Type, m.isOptionalType = jsonbody.OptionalValue(f.Type)
-	if m.node, err = c.compile(f.Type, s, fromJSON); err != nil {
+	if m.node, err = c.compile(f.Type, s, from); err != nil {
 		return nil, err
 	}
 	if layout := m.node.timeLayout(); layout != "" && layout != time.RFC3339 && layout != time.DateOnly {
@@ -59,6 +60,9 @@ func (c *Compiler) compileField(declared jsonbody.Member, s *huma.Schema) (_ *me
 	m.isNullable = m.isNullable || s.Nullable || m.node.schema.Nullable
 	if s.Default == nil {
 		return m, nil
+	}
+	if from.onlyValidates() {
+		return nil, errors.New("a default cannot apply within a type that decodes itself: set it in UnmarshalJSON, and remove the tag")
 	}
 	m.isNullable = m.isNullable && f.Tag.Get("nullable") == "true"
 	c.members = append(c.members, m)
@@ -78,7 +82,9 @@ func (c *Compiler) compileDefault(m *member, t reflect.Type, s *huma.Schema) (er
 	if m.defaultJSON, err = json.Marshal(s.Default, strictJSON); err != nil {
 		return err
 	}
-	if t = jsonbody.Deref(t); jsonbody.IsScalar(t) && jsonbody.ReadsJSON(t) && !jsonbody.ReadsText(t) { // the tag holds the Go value
+	t = jsonbody.Deref(t)
+	isOfKind := slices.Contains(jsonTypesOf(t), s.Type) || t.Kind() == reflect.String
+	if isOfKind && jsonbody.IsScalar(t) && jsonbody.ReadsJSON(t) && !jsonbody.ReadsText(t) { // the tag holds the Go value
 		m.defaultNode, err = c.compile(t, s, fromText)
 	}
 	return err
@@ -123,7 +129,7 @@ func (r *reader) member(n *node, m *member, v reflect.Value) presence {
 		r.value(m.node, field) // refuses null, unless the schema has no type
 	case m.node.storage == byUnmarshal:
 		r.token()
-		r.unmarshal([]byte("null"), field)
+		r.unmarshal(m.node, []byte("null"), field)
 	default:
 		r.token()
 	}

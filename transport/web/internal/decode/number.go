@@ -3,6 +3,7 @@ package decode
 import (
 	"bytes"
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -24,7 +25,7 @@ type numberRules struct {
 
 // bound is a minimum or a maximum.
 type bound struct {
-	limit float64
+	limit number
 	// allowed lists the results of comparing a valid number with the limit.
 	allowed []int
 	message string
@@ -32,23 +33,32 @@ type bound struct {
 
 func (n *node) compileNumber() error {
 	s := n.schema
-	add := func(limit *float64, message string, allowed ...int) {
+	add := func(keyword string, limit *float64, message string, allowed ...int) {
 		if limit != nil {
-			n.number.bounds = append(n.number.bounds, bound{*limit, allowed, fmt.Sprintf(message, *limit)})
+			x := keywordValue(s, keyword, *limit)
+			n.number.bounds = append(n.number.bounds, bound{x, allowed, fmt.Sprintf(message, x)})
 		}
 	}
-	add(s.Minimum, validation.MsgExpectedMinimumNumber, 0, +1)
-	add(s.ExclusiveMinimum, validation.MsgExpectedExclusiveMinimumNumber, +1)
-	add(s.Maximum, validation.MsgExpectedMaximumNumber, 0, -1)
-	add(s.ExclusiveMaximum, validation.MsgExpectedExclusiveMaximumNumber, -1)
+	add("minimum", s.Minimum, validation.MsgExpectedMinimumNumber, 0, +1)
+	add("exclusiveMinimum", s.ExclusiveMinimum, validation.MsgExpectedExclusiveMinimumNumber, +1)
+	add("maximum", s.Maximum, validation.MsgExpectedMaximumNumber, 0, -1)
+	add("exclusiveMaximum", s.ExclusiveMaximum, validation.MsgExpectedExclusiveMaximumNumber, -1)
 	if s.MultipleOf == nil {
 		return nil
 	}
-	n.number.unit = number{approximate: *s.MultipleOf}.exact()
+	n.number.unit = keywordValue(s, "multipleOf", *s.MultipleOf).exact()
 	if n.number.unit == nil || n.number.unit.Sign() <= 0 {
 		return errors.New("the tag multipleOf must be a number above 0")
 	}
 	return nil
+}
+
+// keywordValue returns the number of a keyword. The schema has it among its extensions if a float64 cannot hold it.
+func keywordValue(s *huma.Schema, keyword string, approximate float64) number {
+	if digits, ok := s.Extensions[keyword].(json.Number); ok {
+		return number{approximate, []byte(digits)}
+	}
+	return number{approximate: approximate}
 }
 
 // number is a decimal number. Rules apply to its exact value, because 19.99 is no multiple of 0.01 among floats.
@@ -70,21 +80,25 @@ func parseNumber(text []byte) number {
 	return number{approximate, text}
 }
 
-func (x number) exact() *big.Rat {
-	text := string(x.digits)
+func (x number) String() string {
 	if x.digits == nil {
-		text = strconv.FormatFloat(x.approximate, 'g', -1, 64)
+		return fmt.Sprint(x.approximate)
 	}
-	value, _ := new(big.Rat).SetString(text)
+	return string(x.digits)
+}
+
+// exact returns nil for an infinite number.
+func (x number) exact() *big.Rat {
+	value, _ := new(big.Rat).SetString(x.String())
 	return value
 }
 
 // compare returns -1, 0 or +1 if x is below, at or above a finite limit.
-func (x number) compare(limit float64) int {
-	if x.approximate != limit || x.digits == nil {
-		return cmp.Compare(x.approximate, limit)
+func (x number) compare(limit number) int {
+	if x.approximate != limit.approximate || (x.digits == nil && limit.digits == nil) {
+		return cmp.Compare(x.approximate, limit.approximate)
 	}
-	return x.exact().Cmp(number{approximate: limit}.exact())
+	return x.exact().Cmp(limit.exact())
 }
 
 // isNumeral reports whether a text is a decimal number. Beyond JSON, it accepts what people type, such as +5, 007 and .5.
@@ -96,26 +110,35 @@ func isNumeral(text []byte) bool {
 	return !slices.ContainsFunc(text, isOther) && !errors.Is(err, strconv.ErrSyntax)
 }
 
-// The limits of a number that is computed with exactly. The few bytes of 1e2000000000 would take gigabytes.
-const (
-	maxDigits   = 400
-	maxExponent = 100
-)
+// maxDigits limits the length and the exponent of a number that is computed with exactly. The few bytes of 1e2000000000 would take
+// gigabytes.
+const maxDigits = 400
 
-var tooLongMessage = fmt.Sprintf("%s %d digits, with an exponent of at most %d", outOfRange, maxDigits, maxExponent)
+var tooLongMessage = fmt.Sprintf("%s %d digits", outOfRange, maxDigits)
 
 const outOfRange = "expected number in the range of"
 
-func isTooLong(text []byte) bool {
-	if len(text) > maxDigits {
-		return true
-	}
+func isTooLong(text []byte) bool { return len(text) > maxDigits || exponentOf(text) > maxDigits }
+
+// exponentOf returns the size of a number's exponent, in any notation that a library may read.
+func exponentOf(text []byte) uint64 {
 	at := bytes.IndexAny(text, "eEpP")
 	if at < 0 {
+		return 0
+	}
+	digits := bytes.ReplaceAll(bytes.TrimLeft(text[at+1:], "+-"), []byte("_"), nil)
+	exponent, _ := strconv.ParseUint(string(digits), 10, 64) // the largest number if it is too large, and 0 if it is no number
+	return exponent
+}
+
+// checkLength reports a number that would be costly for a type's own method, and returns false for it.
+func (r *reader) checkLength(text []byte) bool {
+	if isTooLong(text) {
+		r.fault(tooLongMessage)
 		return false
 	}
-	exponent, _ := strconv.Atoi(string(text[at+1:])) // the largest int if it is too large, and 0 if it is no number
-	return exponent > maxExponent || exponent < -maxExponent
+	r.charge(int(exponentOf(text))) // its digits may be written out
+	return true
 }
 
 // number checks and stores a JSON number, or a text that should hold one.
@@ -199,9 +222,7 @@ func setInteger(digits []byte, v reflect.Value) (number, error) {
 func (r *reader) unstoredNumber(n *node, text []byte) {
 	isInteger := n.schema.Type == huma.TypeInteger
 	switch {
-	case !isInteger && !n.hasNumberRules():
-	case isTooLong(text):
-		r.fault(tooLongMessage)
+	case !r.checkLength(text), !isInteger && !n.hasNumberRules():
 	case isInteger && !parseNumber(text).exact().IsInt():
 		r.fault(validation.MsgExpectedInteger)
 	default:
@@ -212,9 +233,7 @@ func (r *reader) unstoredNumber(n *node, text []byte) {
 // decimal checks the text that the method of a decimal type will read.
 func (r *reader) decimal(n *node, text []byte) {
 	switch {
-	case isTooLong(text):
-		r.fault(tooLongMessage)
-	case !n.hasNumberRules():
+	case !r.checkLength(text), !n.hasNumberRules():
 	case !isNumeral(text):
 		r.fault(validation.MsgExpectedNumber)
 	default:

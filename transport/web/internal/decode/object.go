@@ -78,7 +78,7 @@ func (c *Compiler) compileMembers(n *node, structType, mapType reflect.Type, m m
 			if s.Properties[declared.Name] == nil {
 				continue
 			}
-			compiled, err := c.compileField(declared, s.Properties[declared.Name])
+			compiled, err := c.compileField(declared, s.Properties[declared.Name], m)
 			if err != nil {
 				return fmt.Errorf("field %s of %s: %w", declared.Field.Name, declared.Owner, err)
 			}
@@ -152,8 +152,9 @@ func (o *objectRules) find(name []byte, expected int) (int, bool) {
 // other reads a member that the schema does not name, and returns 1 if the Go value gets it.
 func (r *reader) other(n *node, name []byte, v reflect.Value) int {
 	isAlias := func(m *member) bool { return bytes.EqualFold([]byte(m.name), name) }
+	isForMethod := !v.IsValid() || n.mode.onlyValidates()
 	switch others := n.object.others; {
-	case others == nil, !v.IsValid() && slices.ContainsFunc(n.object.members, isAlias): // UnmarshalJSON may ignore the case of names
+	case others == nil, isForMethod && slices.ContainsFunc(n.object.members, isAlias): // UnmarshalJSON may ignore the case of names
 		r.skip()
 		r.fault(validation.MsgUnexpectedProperty)
 		return 0

@@ -1,7 +1,10 @@
 package decode
 
 import (
+	"cmp"
+	"fmt"
 	"reflect"
+	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -16,15 +19,24 @@ type Text struct {
 }
 
 // Text returns the decoder of a parameter. Its type is a bool, a number, a string, a type with UnmarshalText, or a list of one of these.
-func (c *Compiler) Text(t reflect.Type, s *huma.Schema) (_ *Text, err error) {
+// timeLayout is the layout of a time, or "" if the schema's format says it.
+func (c *Compiler) Text(t reflect.Type, s *huma.Schema, timeLayout string) (_ *Text, err error) {
 	d := new(Text)
-	if item := jsonbody.ItemOf(t); item != jsonbody.Deref(t) {
-		d.list = &node{schema: s, comparesJSON: hasOneWayType(item, make(map[reflect.Type]bool))}
-		d.item, err = c.compilePart(jsonbody.Deref(t), s.Items, fromText)
-	} else {
-		d.item, err = c.compile(t, s, fromText)
+	item := jsonbody.ItemOf(t)
+	if item != jsonbody.Deref(t) {
+		d.list = &node{schema: s}
+		s = cmp.Or(s.Items, anyValue.schema)
 	}
-	return d, err
+	if timeLayout == "" {
+		d.item, err = c.compile(item, s, fromText)
+		return d, err
+	}
+	if item != reflect.TypeFor[time.Time]() {
+		return nil, fmt.Errorf("the tag timeFormat cannot apply to %s: remove the tag, or use a time.Time", t)
+	}
+	d.item = &node{schema: s, mode: fromText, storage: byTimeLayout, layout: timeLayout}
+	d.item.text.format.message = "invalid date/time for format " + timeLayout
+	return d, d.item.compileEnum()
 }
 
 // Decode reads texts into the zero value v, and adds the ways in which they miss the schema to faults. A parameter that is no list
@@ -47,7 +59,7 @@ func (d *Text) Decode(texts []string, v reflect.Value, location string, faults *
 			return
 		}
 		if d.list.schema.UniqueItems {
-			unique.add(identity(d.list, item, []byte(text)))
+			r.addItem(&unique, d.list, item, []byte(text))
 		}
 	}
 	r.checkList(d.list, len(texts), unique)

@@ -118,25 +118,31 @@ func (r *reader) document(n *node, json []byte, v reflect.Value) {
 
 // value reads the next value.
 func (r *reader) value(n *node, v reflect.Value) {
-	if n.choices == nil && n.storage != byUnmarshal {
+	if n.choices == nil && n.scratch == nil && n.storage != byUnmarshal {
 		r.valueByKind(n, v)
 		return
 	}
 	start := r.offset()
 	earlierFaults := len(r.faults.List)
-	if n.storage == byUnmarshal {
+	switch {
+	case n.scratch != nil:
+		r.charge(int(n.scratch.Size()))
+		r.value(n.fields, reflect.New(n.scratch).Elem())
+	case n.storage == byUnmarshal:
 		r.valueByKind(n, reflect.Value{})
-	} else {
+	default:
 		r.valueByKind(n, v)
 	}
-	isValid := func() bool { return r.err == nil && len(r.faults.List) == earlierFaults }
-	if n.choices != nil && isValid() {
+	if n.choices != nil && r.isValidSince(earlierFaults) {
 		r.checkChoices(n.choices, r.jsonSince(start))
 	}
-	if n.storage == byUnmarshal && isValid() {
-		r.unmarshal(r.jsonSince(start), v)
+	if n.storage == byUnmarshal && r.isValidSince(earlierFaults) {
+		r.unmarshal(n, r.jsonSince(start), v)
 	}
 }
+
+// isValidSince reports whether the reader has found nothing wrong since it had a number of faults.
+func (r *reader) isValidSince(faults int) bool { return r.err == nil && len(r.faults.List) == faults }
 
 // valueByKind reads the next value, and applies the rules for its kind.
 func (r *reader) valueByKind(n *node, v reflect.Value) {
@@ -191,9 +197,9 @@ func (n *node) acceptsNull() bool {
 // strictJSON gives tags the meaning that they have in encoding/json, but lets no member stand for another.
 var strictJSON = json.JoinOptions(jsonv1.DefaultOptionsV1(), jsontext.AllowDuplicateNames(false), json.MatchCaseInsensitiveNames(false))
 
-// unmarshal passes a valid value to package json, and so to the type's own method.
-func (r *reader) unmarshal(value []byte, v reflect.Value) {
-	if json.Unmarshal(value, v.Addr().Interface(), strictJSON) != nil {
+// unmarshal passes a valid value to package json, and so to the type's own method. Within such a value, that happens only once.
+func (r *reader) unmarshal(n *node, value []byte, v reflect.Value) {
+	if !n.mode.onlyValidates() && json.Unmarshal(value, v.Addr().Interface(), strictJSON) != nil {
 		r.fault(invalidValue)
 	}
 }

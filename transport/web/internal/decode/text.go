@@ -10,7 +10,6 @@ import (
 	"reflect"
 	"regexp"
 	"strconv"
-	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -50,14 +49,10 @@ func (n *node) compileText() (err error) {
 
 // compileTime chooses the layout of a time. Parsing it is the check of its format.
 func (n *node) compileTime() error {
-	switch declared := cmp.Or(n.schema.Format, "date-time"); {
-	case timeLayouts[declared] != "":
-		n.layout = timeLayouts[declared]
-		n.text.format = format{message: formats[declared].message}
-	case strings.Contains(declared, "06") || strings.Contains(declared, "04"): // the year or the minute in the tag timeFormat
-		n.layout = declared
-		n.text.format = format{message: "invalid date/time for format " + declared}
-	default:
+	declared := cmp.Or(n.schema.Format, "date-time")
+	n.layout = timeLayouts[declared]
+	n.text.format = format{message: formats[declared].message}
+	if n.layout == "" {
 		return fmt.Errorf("the format %q cannot apply to a time: use date or date-time", declared)
 	}
 	return nil
@@ -102,7 +97,7 @@ func (r *reader) text(n *node, text []byte, v reflect.Value) {
 	if n.isDecimal {
 		r.decimal(n, text)
 	}
-	if r.err != nil || len(r.faults.List) > earlierFaults {
+	if !r.isValidSince(earlierFaults) {
 		return // a type's own method may be slow on such a text
 	}
 	switch n.storage {

@@ -41,6 +41,11 @@ func Render(api *huma.OpenAPI, described Schemas, operations []Operation) ([]byt
 			}
 		}
 	}
+	for name := range described.Replies.structs {
+		if schemas[SchemaPrefix+name] == nil { // a type's method Schema may have stored it, and refer to it by this prefix
+			schemas[SchemaPrefix+name] = schemas[replyPrefix+name]
+		}
+	}
 	paths := objectAt(doc, "paths")
 	describeBodies(paths, schemas, operations)
 	objectAt(doc, "components")["schemas"] = schemas.merge(paths)

@@ -21,7 +21,9 @@ type ReplySchemas struct{ registry }
 // Field returns the schema of a field, such as the Body of a route's output. hint names an anonymous struct.
 func (d *ReplySchemas) Field(f reflect.StructField, hint string) *huma.Schema {
 	s := &huma.Schema{Type: huma.TypeString, Description: f.Tag.Get("doc")}
-	if !jsonbody.IsQuoted(f) {
+	value := f
+	value.Type, _ = jsonbody.OptionalValue(f.Type)
+	if !jsonbody.IsQuoted(value) {
 		s = d.withTags(f, hint)
 	}
 	if (jsonbody.Member{Field: f}).MayBeNull() {
@@ -38,7 +40,11 @@ func (d *ReplySchemas) withTags(f reflect.StructField, hint string) (s *huma.Sch
 			s = &huma.Schema{Description: f.Tag.Get("doc")}
 		}
 	}()
-	return applyTags(d, d.Schema(f.Type, true, hint), inJSON(f))
+	s = applyTags(d, d.Schema(f.Type, true, hint), inJSON(f))
+	if s.Type == "" && s.Ref == "" {
+		s.Enum = nil // without a type, enum:"1,2" may mean numbers or strings
+	}
+	return s
 }
 
 // Schema returns the schema of a type's values other than nil pointers.

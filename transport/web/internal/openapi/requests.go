@@ -58,7 +58,7 @@ func (d *RequestSchemas) byKind(declared reflect.Type, hint string) *huma.Schema
 }
 
 // unmarshaler describes a type with UnmarshalJSON. That method may read anything, so the value is left to it. The exceptions are a type
-// that is its own text, and a struct whose fields declare rules for its members.
+// that is its own text, and a struct that is read from an object with its members.
 func (d *RequestSchemas) unmarshaler(declared reflect.Type, hint string) *huma.Schema {
 	t := jsonbody.Deref(declared)
 	if jsonbody.ReadsText(t) {
@@ -68,37 +68,44 @@ func (d *RequestSchemas) unmarshaler(declared reflect.Type, hint string) *huma.S
 		}
 		return new(huma.Schema)
 	}
-	if t.Kind() == reflect.Struct && slices.ContainsFunc(jsonbody.Members(t), func(m jsonbody.Member) bool { return hasRules(m.Field) }) {
+	if t.Kind() == reflect.Struct && readsMembers(t) {
 		return d.structRef(d, t, hint)
 	}
-	if inner, ok := fieldWithRules(t, make(map[reflect.Type]bool)); ok {
-		panic(fmt.Errorf("the tags of field %s of %s cannot apply, because %s decodes itself: give that type huma's method Schema",
-			inner.Field.Name, inner.Owner, t))
+	if rules := findRules(t, make(map[reflect.Type]bool)); rules != "" {
+		panic(fmt.Errorf("%s cannot apply, because %s decodes itself: give that type huma's method Schema", rules, t))
 	}
 	return new(huma.Schema)
 }
 
+// readsMembers reports whether a struct that decodes itself declares the members of an object. Names alone do not show that, because
+// calls between modules use them too, so its method must also take an object.
+func readsMembers(t reflect.Type) bool {
+	members := jsonbody.Members(t)
+	isNamed := func(m jsonbody.Member) bool { return m.Field.Tag.Get("json") != "" }
+	return slices.ContainsFunc(members, declaresRules) || (slices.ContainsFunc(members, isNamed) && readsLiteral(t, "{}"))
+}
+
 func (d *RequestSchemas) addMembers(s *huma.Schema, t reflect.Type) {
+	members := jsonbody.Members(t)
 	for f := range fields.JSON.All(t) {
-		if err := checkEmbedding(f); err != nil {
+		if err := checkReachable(f, members); err != nil {
 			panic(fmt.Errorf("field %s of %s: %w", f.Name, f.Owner, err))
 		}
 	}
-	for _, m := range jsonbody.Members(t) {
-		member := d.member(m)
-		if member == nil {
-			continue // JSON has no channels or functions
-		}
-		s.Properties[m.Name] = member
+	for _, m := range members {
+		s.Properties[m.Name] = d.member(m)
 		if isRequired(m.Field) {
 			s.Required = append(s.Required, m.Name)
 		}
 	}
 }
 
-// checkEmbedding refuses the ways to embed a struct that a call to a module does not know.
-func checkEmbedding(f fields.Field) error {
+// checkReachable refuses a field that no member of its struct fills, or that is embedded in a way that a call to a module does not know.
+func checkReachable(f fields.Field, members []jsonbody.Member) error {
+	hasName := func(m jsonbody.Member) bool { return m.Name == f.EncodedName }
 	switch {
+	case f.IsHidden() && ParamLocation(f.StructField) == "" && !slices.ContainsFunc(members, hasName):
+		return fmt.Errorf("nothing fills the field, because another one is also called %q: give each field its own name", f.EncodedName)
 	case f.HasEmbedOption():
 		return errors.New("a route does not know the json option embed: embed the struct as Go does, or remove the option")
 	case !f.IsExported() && (f.IsEncoded() || (f.IsEmbedded() && len(jsonbody.Members(jsonbody.Deref(f.Type))) > 0)):
@@ -133,16 +140,20 @@ func (d *RequestSchemas) Field(f reflect.StructField, hint string) *huma.Schema 
 	if isOptional && (!jsonbody.HasOption(f, "omitzero") || f.Tag.Get("default") != "") {
 		panic(errors.New("a contract.Optional needs the json option omitzero, and cannot have a default"))
 	}
-	if f.Tag.Get("timeFormat") != "" && firstTag(f, []string{"path", "query", "header", "cookie", "form"}) == "" {
+	if f.Tag.Get("timeFormat") != "" && ParamLocation(f) == "" {
 		panic(errors.New(`the tag timeFormat applies only to parameters: for a date, write format:"date"`))
 	}
 	f = inJSON(f)
 	f.Type = value
 	base := d.Schema(f.Type, true, hint)
 	if base == nil {
-		return nil
+		panic(fmt.Errorf(`JSON has no %s: change the type, or add the tag json:"-"`, f.Type))
 	}
 	s := d.narrow(d.typeByTags(base, f), f)
+	if base.Type == "" && !hasRules(f) && s.Default == nil { // an example restricts nothing
+		s.Type = ""
+		s.Nullable = false
+	}
 	if jsonbody.IsQuoted(f) && !jsonbody.ReadsJSON(jsonbody.Deref(f.Type)) && !jsonbody.ReadsText(jsonbody.Deref(f.Type)) {
 		quote(s)
 	}
@@ -188,15 +199,40 @@ func (d *RequestSchemas) typeByTags(base *huma.Schema, f reflect.StructField) *h
 		return base
 	}
 	sample, _, _ := strings.Cut(firstTag(f, valueTags), ",")
+	hasTextFormat := !slices.Contains([]string{"", "int32", "int64", "float", "double"}, f.Tag.Get("format"))
+	isText := firstTag(f, textTags) != "" || hasTextFormat || (sample != "" && !readsLiteral(t, sample))
+	isContainer := t.Kind() != reflect.Struct && !jsonbody.IsScalar(t)
 	switch isPointer := f.Type != t; {
-	case t.Kind() != reflect.Struct && (hasRules(f) || sample != ""):
+	case !hasRules(f) && sample == "":
+	case isContainer, jsonbody.IsScalar(t) && !isText:
 		return d.byKind(f.Type, "")
 	case firstTag(f, numberTags) != "":
 		return &huma.Schema{Type: huma.TypeNumber, Nullable: isPointer}
-	case firstTag(f, textTags) != "", f.Tag.Get("format") != "", sample != "" && !json.Valid([]byte(sample)):
+	case isText:
 		return &huma.Schema{Type: huma.TypeString, Nullable: isPointer}
 	}
 	return base
+}
+
+// readsLiteral reports whether a type that decodes itself takes a text as JSON. A tag's value that it does not take is meant as a string.
+func readsLiteral(t reflect.Type, value string) bool {
+	defer func() { _ = recover() }() // the method need not expect that text
+	return json.Unmarshal([]byte(value), reflect.New(t).Interface()) == nil
+}
+
+// File returns the schema of a form's field with one file or a list of them.
+func (d *RequestSchemas) File(f reflect.StructField) *huma.Schema {
+	s := &huma.Schema{Type: huma.TypeString, Format: "binary", ContentEncoding: "binary"}
+	for _, tag := range ruleTags {
+		isCount := f.Type.Kind() == reflect.Slice && (tag == "minItems" || tag == "maxItems")
+		if f.Tag.Get(tag) != "" && !isCount {
+			panic(fmt.Errorf("the tag %s cannot apply to a file: remove it, and check the file in the handler", tag))
+		}
+	}
+	if f.Type.Kind() == reflect.Slice {
+		s = &huma.Schema{Type: huma.TypeArray, Items: s}
+	}
+	return applyTags(d, s, f)
 }
 
 // quote turns the schema of a number or a bool into that of a string with the same value. Its bounds stay, and are enforced.

@@ -1,10 +1,14 @@
 package openapi
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"math/big"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -36,26 +40,43 @@ func firstTag(f reflect.StructField, tags []string) string {
 
 func hasRules(f reflect.StructField) bool { return firstTag(f, ruleTags) != "" }
 
-// fieldWithRules returns a member with such tags, at any depth of a type.
-func fieldWithRules(t reflect.Type, seen map[reflect.Type]bool) (jsonbody.Member, bool) {
+// declaresRules reports whether a member's tags restrict its value or its presence.
+func declaresRules(m jsonbody.Member) bool {
+	return hasRules(m.Field) || firstTag(m.Field, []string{"required", "nullable", "default", "dependentRequired"}) != ""
+}
+
+// findRules names a member with such tags, or a type with a schema of its own, at any depth of a type. It returns "" if there is none.
+func findRules(t reflect.Type, seen map[reflect.Type]bool) string {
 	if seen[t] {
-		return jsonbody.Member{}, false
+		return ""
 	}
 	seen[t] = true
-	switch t.Kind() {
-	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
-		return fieldWithRules(t.Elem(), seen)
-	case reflect.Struct:
+	switch kind := t.Kind(); {
+	case describesItself(t):
+		return "the schema of " + t.String()
+	case kind == reflect.Pointer, kind == reflect.Slice, kind == reflect.Array, kind == reflect.Map:
+		return findRules(t.Elem(), seen)
+	case kind == reflect.Struct:
 		for _, m := range jsonbody.Members(t) {
-			if hasRules(m.Field) {
-				return m, true
+			if declaresRules(m) {
+				return fmt.Sprintf("the tags of field %s of %s", m.Field.Name, m.Owner)
 			}
-			if inner, ok := fieldWithRules(m.Field.Type, seen); ok {
-				return inner, true
+			if found := findRules(m.Field.Type, seen); found != "" {
+				return found
 			}
 		}
 	}
-	return jsonbody.Member{}, false
+	return ""
+}
+
+// ParamLocation returns the name of the tag that makes a field a parameter, or "" for other fields.
+func ParamLocation(f reflect.StructField) string {
+	for _, in := range []string{"path", "query", "header", "form", "cookie"} {
+		if f.Tag.Get(in) != "" {
+			return in
+		}
+	}
+	return ""
 }
 
 // checkTags returns an error if a tag of a field would have no effect on the values of a schema.
@@ -98,7 +119,48 @@ func applyTags(r huma.Registry, base *huma.Schema, f reflect.StructField) *huma.
 	}
 	f.Type = reflect.TypeFor[any]()
 	f.Tag = `nullable:"" ` + f.Tag // hides the tag, which huma refuses for a struct
-	return huma.SchemaFromField(fixedSchema{r, &s}, f, "")
+	huma.SchemaFromField(fixedSchema{r, &s}, f, "")
+	keepDigits(&s, f)
+	return &s
+}
+
+// keepDigits restores the numbers in a field's tags that huma has rounded to a float64. A bound goes into the schema's extensions, which
+// replace its keyword in the document.
+func keepDigits(s *huma.Schema, f reflect.StructField) {
+	item := s
+	if s.Type == huma.TypeArray && s.Items != nil {
+		item = s.Items
+	}
+	for _, tag := range numberTags {
+		if text := f.Tag.Get(tag); isRounded(text) {
+			extensions := map[string]any{tag: json.Number(text)}
+			maps.Insert(extensions, maps.All(item.Extensions))
+			item.Extensions = extensions
+		}
+	}
+	restore := func(value *any, text string) {
+		if _, isNumber := (*value).(float64); isNumber && isRounded(text) {
+			*value = json.Number(text)
+		}
+	}
+	restore(&s.Default, f.Tag.Get("default"))
+	restore(&item.Const, f.Tag.Get("const"))
+	if enum := f.Tag.Get("enum"); enum != "" {
+		for i, text := range strings.Split(enum, ",") {
+			restore(&item.Enum[i], text)
+		}
+	}
+}
+
+// isRounded reports whether a text is a JSON number with digits that a float64 loses.
+func isRounded(text string) bool {
+	approximate, err := strconv.ParseFloat(text, 64)
+	if err != nil || !json.Valid([]byte(text)) {
+		return false
+	}
+	exact, _ := new(big.Rat).SetString(text)
+	kept, _ := new(big.Rat).SetString(strconv.FormatFloat(approximate, 'g', -1, 64))
+	return exact.Cmp(kept) != 0
 }
 
 // inJSON returns a field without the tags that give a time its format as a parameter.
