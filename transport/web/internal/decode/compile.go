@@ -94,7 +94,7 @@ const (
 var anyValue = newAnyValue(0)
 
 // decodedValue is anyValue for the JSON that is decoded into unknown types. Its size is a rough mean for an interface.
-var decodedValue = newAnyValue(64)
+var decodedValue = newAnyValue(32)
 
 func newAnyValue(elementSize int) *node {
 	n := &node{schema: new(huma.Schema), elementSize: elementSize}

@@ -101,6 +101,7 @@ func (c *Compiler) compileMembers(n *node, structType, mapType reflect.Type, m m
 // object reads a JSON object into a struct or a map.
 func (r *reader) object(n *node, v reflect.Value) {
 	r.open()
+	r.charge(n.elementSize) // for the map itself
 	if v.Kind() == reflect.Map {
 		v.Set(reflect.MakeMap(v.Type()))
 	}
