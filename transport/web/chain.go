@@ -53,11 +53,12 @@ func (ch *routeChain) steps() huma.Middlewares {
 	if r.streamType != "" {
 		chain = append(chain, acceptQueryToken)
 	}
-	if r.Access == SignedIn {
+	switch {
+	case r.Access == SignedIn:
 		chain = append(chain, ch.authenticateAndLimit)
-	} else if ch.guard != nil && r.AdmitsDevices {
+	case ch.guard != nil && r.AdmitsDevices:
 		chain = append(chain, ch.rateLimitDeviceRoute)
-	} else if ch.guard != nil {
+	case ch.guard != nil:
 		chain = append(chain, ch.rateLimitPublicRoute)
 	}
 	if r.NeedsToken {

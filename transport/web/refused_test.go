@@ -75,7 +75,7 @@ func TestStartNamesWhatNothingFills(t *testing.T) {
 	refusedInput[struct{ Nested Paging }](t, "/x", "embed a struct with parameters")
 	refusedInput[struct{ RawBody string }](t, "/x", "use []byte")
 	refusedInput[struct {
-		private int `query:"private"` //nolint:unused // that is the fault
+		private int `query:"private"`
 	}](t, "/x", "export the field")
 	refusedInput[struct {
 		Stray string `form:"stray"`

@@ -348,7 +348,10 @@ func TestRepliesFollowEncodingJSON(t *testing.T) {
 		web.Bind(a, public("GET", "/plain"), replyWith(plain{Wait: 5, Sorted: map[string]int{"c": 3, "a": 1, "b": 2}, Text: "<\u2028\xff>"}))
 		web.Bind(a, public("GET", "/exceptions"), replyWith(exceptions{Any: []int(nil), Pointer: new([]int)}))
 	})
-	require.Equal(t, `{"writer":{"name":""},"wait":5,"sorted":{"a":1,"b":2,"c":3},"pair":[0,0],"bytes":"","flag":"false","text":"<\u2028`+"\ufffd>\"}\n",
-		e.replyTo(t, "GET", "/plain", ""))
-	require.Equal(t, `{"any":null,"pointer":null,"own":{"lines":[],"total":0},"list":[]}`+"\n", e.replyTo(t, "GET", "/exceptions", ""))
+	for path, want := range map[string]string{
+		"/plain":      `{"writer":{"name":""},"wait":5,"sorted":{"a":1,"b":2,"c":3},"pair":[0,0],"bytes":"","flag":"false","text":"<\u2028` + "\ufffd>\"}",
+		"/exceptions": `{"any":null,"pointer":null,"own":{"lines":[],"total":0},"list":[]}`,
+	} {
+		require.Equal(t, want+"\n", e.replyTo(t, "GET", path, ""))
+	}
 }

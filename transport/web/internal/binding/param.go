@@ -174,8 +174,8 @@ func (p *param) checkDefault() error {
 	}
 	var faults decode.Faults
 	p.set(p.defaults, reflect.New(p.field.Type).Elem(), p.location, &faults)
-	if len(faults.List) > 0 {
-		return fmt.Errorf("the default is not valid: %s", faults.List[0].(*huma.ErrorDetail).Message)
+	if err := faults.First(); err != nil {
+		return fmt.Errorf("the default is not valid: %w", err)
 	}
 	return nil
 }

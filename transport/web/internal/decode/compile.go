@@ -48,6 +48,14 @@ const (
 
 func (m mode) onlyValidates() bool { return m == forMethod || m == asAlternative }
 
+// withoutStoring returns the mode for the parts of a value that is not stored part by part.
+func (m mode) withoutStoring() mode {
+	if m.onlyValidates() {
+		return m
+	}
+	return forMethod
+}
+
 // node reads the values of one schema into one Go type.
 type node struct {
 	schema  *huma.Schema
@@ -134,12 +142,9 @@ func (c *Compiler) compile(t reflect.Type, declared *huma.Schema, m mode) (*node
 	if n.storage != notStored && n.storage != byUnmarshal {
 		return c.complete(n, t)
 	}
-	if !m.onlyValidates() {
-		m = forMethod
-	}
 	if described := c.Schemas.TypeFromRef(declared.Ref); described != nil && s.Type == huma.TypeObject {
 		n.scratch = described
-		n.fields, err = c.complete(&node{schema: s, mode: m, storage: byKind}, described)
+		n.fields, err = c.complete(&node{schema: s, mode: m.withoutStoring(), storage: byKind}, described)
 		return n, err
 	}
 	return c.complete(n, t)
@@ -159,8 +164,8 @@ func (c *Compiler) complete(n *node, t reflect.Type) (*node, error) {
 	if n.storage != byKind {
 		parts = nil
 	}
-	if n.storage == byUnmarshal && !m.onlyValidates() {
-		m = forMethod
+	if n.storage == byUnmarshal {
+		m = m.withoutStoring()
 	}
 	err := cmp.Or(n.compileText(), n.compileNumber(), n.compileEnum(), c.compileList(n, parts, m), c.compileObject(n, parts, m), c.compileChoices(n))
 	if parts == nil && t != reflect.TypeFor[json.RawMessage]() {

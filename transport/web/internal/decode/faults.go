@@ -1,6 +1,7 @@
 package decode
 
 import (
+	"errors"
 	"slices"
 	"strconv"
 	"strings"
@@ -34,6 +35,17 @@ func (f *Faults) AddError(err error) {
 
 // IsFull reports whether further faults would be left out.
 func (f *Faults) IsFull() bool { return len(f.List) >= MaxFaults }
+
+// First returns the first fault without its location, or nil if the list is empty.
+func (f *Faults) First() error {
+	if len(f.List) == 0 {
+		return nil
+	}
+	if detail, ok := errors.AsType[*huma.ErrorDetail](f.List[0]); ok {
+		return errors.New(detail.Message)
+	}
+	return f.List[0]
+}
 
 // ShortName returns a name that a client has sent, cut to the length for a location.
 func ShortName(name string) string {

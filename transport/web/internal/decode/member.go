@@ -1,6 +1,7 @@
 package decode
 
 import (
+	"cmp"
 	"encoding/json/jsontext"
 	"encoding/json/v2"
 	"errors"
@@ -96,11 +97,7 @@ func (m *member) checkDefault() error {
 	r := newReader("", &faults, 0)
 	defer r.release()
 	r.document(m.defaultNode, m.defaultJSON, reflect.New(m.field.Type).Elem())
-	err := r.err
-	if len(faults.List) > 0 {
-		err = errors.New(faults.List[0].(*huma.ErrorDetail).Message)
-	}
-	if err != nil {
+	if err := cmp.Or(faults.First(), r.err); err != nil {
 		return fmt.Errorf("field %s of %s: the default %s is not valid: %w", m.field.Name, m.field.Owner, m.defaultJSON, err)
 	}
 	return nil
