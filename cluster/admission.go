@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"holon/transport/trust"
+	"holon/transport/runtime/peers/trust"
 )
 
 // createIDAfter is how long nodes that have joined each other wait for a cluster id before one of them creates it.

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 // updateTimeout is how long the announcer waits for memberlist to confirm that a change was sent. That takes 0.2 to 0.8 s with up to

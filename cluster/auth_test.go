@@ -11,10 +11,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cluster"
-	"holon/cluster/clustertest"
 	"holon/cluster/internal/gossipnet"
-	"holon/modules/modulestest/testenv"
-	"holon/transport/trust"
+	"holon/cluster/runtime/clustertest"
+	"holon/transport/runtime/peers/trust"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // newPeerAuth returns the authentication of a node whose certificate is signed by the authority a.

@@ -17,9 +17,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cluster"
-	"holon/cluster/clustertest"
-	"holon/modules/modulestest/testenv"
-	"holon/transport/trust"
+	"holon/cluster/runtime/clustertest"
+	"holon/transport/runtime/peers/trust"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // signer is a certificate of a company's PKI, with its key and its chain up to the root.

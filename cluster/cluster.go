@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"holon/cluster/internal/gossiplog"
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 // Cluster is this node's membership in the cluster. A node without peers forms a cluster of one. The methods that decide which node

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 // peerContact records whether any peer has responded since this node started. Until then it also holds the last join error.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"holon/transport/trust"
+	"holon/transport/runtime/peers/trust"
 )
 
 // delegate implements memberlist's callbacks. NotifyJoin, NotifyUpdate, NotifyLeave and NotifyAlive run while memberlist holds its

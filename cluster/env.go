@@ -6,7 +6,7 @@ import (
 
 	"holon/cluster/internal/gossiplog"
 	"holon/cluster/internal/gossipnet"
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 // nodeEnv holds what all components of a Cluster share: the parameters, the log, the lifecycle, the wake-up signals and the member

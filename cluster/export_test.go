@@ -6,8 +6,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"holon/transport/trust"
-	"holon/transport/wake"
+	"holon/transport/runtime/peers/trust"
+	"holon/transport/runtime/wake"
 )
 
 // This file exposes internals to the tests in package cluster_test.

@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cluster"
-	"holon/cluster/clustertest"
-	"holon/modules/modulestest/testenv"
+	"holon/cluster/runtime/clustertest"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // hasNodes returns a condition that is true for a view with n nodes and a cluster id.

@@ -18,7 +18,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"holon/cluster/internal/gossipnet"
-	"holon/transport/trust"
+	"holon/transport/runtime/peers/trust"
 )
 
 // gossip owns the memberlist instance. It opens the gossip port, queues broadcasts, and exchanges the full state with single peers.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"holon/transport/trust"
+	"holon/transport/runtime/peers/trust"
 )
 
 // Home records which node has a module's database on its own disk. That node is called the module's home, and the database its store.

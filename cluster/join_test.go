@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cluster"
-	"holon/cluster/clustertest"
+	"holon/cluster/runtime/clustertest"
 )
 
 func TestSeedsParsed(t *testing.T) {

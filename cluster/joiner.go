@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 const (

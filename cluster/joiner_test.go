@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cluster"
-	"holon/cluster/clustertest"
+	"holon/cluster/runtime/clustertest"
 )
 
 // replica starts a node at an IP address. The node has a cluster id, and its only seed is a name with the given DNS records.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"holon/transport/trust"
+	"holon/transport/runtime/peers/trust"
 )
 
 // maxHomes limits the number of modules whose location a node remembers. Pending requests to serve a module have a separate limit of

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 // claimRetention is the minimum time for which a node's request to serve a module is kept. Such a request may arrive before gossip

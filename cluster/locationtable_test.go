@@ -9,8 +9,8 @@ import (
 	"pgregory.net/rapid"
 
 	"holon/cluster"
-	"holon/modules/modulestest/testenv"
-	"holon/transport/trust"
+	"holon/transport/runtime/peers/trust"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 func home(module, store string) cluster.Home {

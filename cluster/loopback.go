@@ -11,7 +11,7 @@ import (
 	"strings"
 	"sync"
 
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 // maxLoopbackPeers limits how many peers with a loopback address this node tracks. It applies separately to the peers that have

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cluster"
-	"holon/cluster/clustertest"
+	"holon/cluster/runtime/clustertest"
 )
 
 // TestLoopbackOfAnotherMachine checks that a peer which announces loopback becomes a member and a home only if it responds at that

@@ -4,8 +4,8 @@ import (
 	"runtime"
 	"testing"
 
-	"holon/cluster/clustertest"
-	"holon/modules/modulestest/testenv"
+	"holon/cluster/runtime/clustertest"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 func TestMain(m *testing.M) {

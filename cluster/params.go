@@ -13,7 +13,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/hashicorp/memberlist"
 
-	"holon/transport/trust"
+	"holon/transport/runtime/peers/trust"
 )
 
 // Module describes a module that this node runs.

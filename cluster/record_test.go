@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cluster"
-	"holon/cluster/clustertest"
+	"holon/cluster/runtime/clustertest"
 )
 
 func modules(n int) (records []cluster.ModuleRecord, list []cluster.Module) {

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cluster"
-	"holon/cluster/clustertest"
-	"holon/transport/trust"
+	"holon/cluster/runtime/clustertest"
+	"holon/transport/runtime/peers/trust"
 )
 
 var orderModule = cluster.Module{Name: "order", Major: 1}

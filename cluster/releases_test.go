@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cluster"
-	"holon/transport/formats/formatstest"
+	"holon/transport/runtime/testkit/formatstest"
 )
 
 // TestFirstRelease decodes the gossip of release 0.1.

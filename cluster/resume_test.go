@@ -7,8 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cluster"
-	"holon/cluster/clustertest"
-	"holon/modules/modulestest/testenv"
+	"holon/cluster/runtime/clustertest"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestWakesAtAnyMoment suspends a home and resumes it at many different moments while another node replaces it. Either the old node

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cluster"
-	"holon/cluster/clustertest"
-	"holon/transport/trust"
+	"holon/cluster/runtime/clustertest"
+	"holon/transport/runtime/peers/trust"
 )
 
 // newSecretAuth returns the authentication of a node with cluster secrets, and a function that replaces those secrets.

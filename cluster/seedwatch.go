@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cluster"
-	"holon/cluster/clustertest"
-	"holon/modules/modulestest/testenv"
+	"holon/cluster/runtime/clustertest"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 func withoutSeeds(p *cluster.Params) { p.Seeds = nil }

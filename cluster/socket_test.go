@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cluster"
-	"holon/cluster/clustertest"
 	"holon/cluster/internal/gossiplog"
+	"holon/cluster/runtime/clustertest"
 )
 
 // onSockets makes a node use the real network.

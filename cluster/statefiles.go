@@ -14,8 +14,8 @@ import (
 	"sync"
 	"time"
 
-	"holon/transport/formats"
-	"holon/transport/trust"
+	"holon/transport/runtime/formats"
+	"holon/transport/runtime/peers/trust"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 // reassertInterval limits how often this node repeats that it serves a module, when gossip wrongly says that another process does.

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cluster"
-	"holon/cluster/clustertest"
+	"holon/cluster/runtime/clustertest"
 )
 
 // TestStalledHome checks that a stalled home contacts its peers before it serves again, and yields to its replacement. Callers must be

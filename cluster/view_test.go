@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"holon/cluster"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 func anyRun() *rapid.Generator[cluster.Run] {

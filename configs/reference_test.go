@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"holon/configs"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 func TestReferenceDocumentsEverySetting(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"github.com/Masterminds/semver/v3"
 	"go.uber.org/fx"
 
-	"holon/modules/internal/kernel"
-	"holon/modules/internal/wiring"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/transport/contract"
 )
 

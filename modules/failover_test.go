@@ -18,13 +18,13 @@ import (
 	"go.uber.org/fx"
 
 	"holon/modules"
-	"holon/modules/modulestest/testenv"
+	"holon/modules/runtime/db/postgres"
+	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/storage"
 	"holon/modules/storage/idempotency"
-	"holon/modules/storage/postgres"
-	"holon/modules/storage/postgres/postgrestest"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // tillSale gets a new ID whenever its transaction runs. So the event of a lost commit differs from that of the repeated request.

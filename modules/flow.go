@@ -5,10 +5,10 @@ import (
 	"reflect"
 	"slices"
 
-	"holon/modules/internal/flow"
-	"holon/modules/internal/kernel"
-	"holon/modules/internal/release"
-	"holon/modules/internal/wiring"
+	"holon/modules/runtime/deploy/release"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/kernel/wiring"
+	"holon/modules/runtime/work/flow"
 	"holon/modules/storage/steps"
 	"holon/transport/contract"
 )

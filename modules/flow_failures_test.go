@@ -21,11 +21,11 @@ import (
 
 	"holon/modules/mail"
 	"holon/modules/modulestest"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 	"holon/modules/storage/steps"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
 

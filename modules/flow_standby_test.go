@@ -12,13 +12,13 @@ import (
 	"go.uber.org/fx"
 
 	"holon/modules"
-	"holon/modules/modulestest/testenv"
+	"holon/modules/runtime/db/postgres"
+	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/storage"
-	"holon/modules/storage/postgres"
-	"holon/modules/storage/postgres/postgrestest"
 	"holon/modules/storage/steps"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // A failover could lose the end of the run, which might then end differently.

@@ -20,14 +20,14 @@ import (
 	"go.uber.org/fx"
 
 	"holon/modules"
-	"holon/modules/internal/flow"
 	"holon/modules/modulestest"
-	"holon/modules/modulestest/testenv"
+	"holon/modules/runtime/work/flow"
 	"holon/modules/storage"
 	"holon/modules/storage/schedule"
 	"holon/modules/storage/steps"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
 

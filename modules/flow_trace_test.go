@@ -19,7 +19,7 @@ import (
 	"holon/modules/storage/steps"
 	"holon/transport/contract"
 	"holon/transport/events"
-	"holon/transport/tracedetail"
+	"holon/transport/runtime/tracedetail"
 )
 
 func TestFlowAddsItsStepsToTheTrace(t *testing.T) {

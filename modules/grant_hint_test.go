@@ -14,13 +14,13 @@ import (
 
 	"holon/modules"
 	"holon/modules/modulestest"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 	"holon/modules/storage/schedule"
 	"holon/modules/storage/steps"
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/rpc"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
 

@@ -11,11 +11,11 @@ import (
 
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/order/orderfx"
 	"holon/modules/registry/registryfx"
 	"holon/modules/user/userfx"
 	"holon/transport/rpc"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/web"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"holon/modules/internal/release"
+	"holon/modules/runtime/deploy/release"
 	"holon/transport/contract"
 )
 

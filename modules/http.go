@@ -13,8 +13,8 @@ import (
 	"github.com/Masterminds/semver/v3"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"holon/modules/internal/kernel"
-	"holon/modules/internal/wiring"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/transport/web"
 )
 
@@ -40,7 +40,7 @@ func Routes(addRoutes any) Option {
 
 // HTTP describes a plain http.Handler for [Handler]. A gateway sends the handler all requests whose paths begin with Prefix. It calls
 // the handler directly if the module runs on its own node, and otherwise forwards the request to a node that runs the module. Package
-// holon/transport/adapter describes the requests that the handler gets and the responses that it may send.
+// holon/transport/runtime/http/adapter describes the requests that the handler gets and the responses that it may send.
 type HTTP struct {
 	// Name and About are those of the module. [Handler] does not need them.
 	Name, About string

@@ -14,7 +14,7 @@ import (
 
 	"holon/modules"
 	"holon/modules/broker"
-	"holon/modules/storage/postgres/postgrestest"
+	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/transport/contract"
 	"holon/transport/events"
 )

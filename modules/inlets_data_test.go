@@ -16,14 +16,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules"
-	"holon/modules/modulestest/testenv"
+	"holon/modules/runtime/backup"
+	"holon/modules/runtime/db/dbcopy"
+	"holon/modules/runtime/db/postgres"
+	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
-	"holon/modules/storage/backup"
-	"holon/modules/storage/eventlog"
-	"holon/modules/storage/move"
-	"holon/modules/storage/postgres"
-	"holon/modules/storage/postgres/postgrestest"
 	"holon/transport/events"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // withoutInbound removes the module's Inbound topics and inlets, so that it does not use the table of receipts.
@@ -98,9 +98,9 @@ func TestCopyKeepsReceipts(t *testing.T) {
 	t.Parallel()
 	config, err := postgres.Parse(database)
 	require.NoError(t, err)
-	copyData := func(way func(*move.Copier, context.Context, string) (move.Result, error), inbound bool) {
+	copyData := func(way func(*dbcopy.Copier, context.Context, string) (dbcopy.Result, error), inbound bool) {
 		t.Helper()
-		m, err := move.NewCopier(move.Params{DataDir: dir, Server: config, Store: func(_, dir string, server *storage.Server) (*storage.DB, error) {
+		m, err := dbcopy.NewCopier(dbcopy.Params{DataDir: dir, Server: config, Store: func(_, dir string, server *storage.Server) (*storage.DB, error) {
 			db, _, err := newStore(dir, server, inbound)
 			return db, err
 		}})
@@ -118,15 +118,15 @@ func TestCopyKeepsReceipts(t *testing.T) {
 		n.stop(t)
 	}
 	requireRepeats(nodeSetup{}, 0)
-	copyData((*move.Copier).CopyToPostgres, true)
+	copyData((*dbcopy.Copier).CopyToPostgres, true)
 	requireRepeats(nodeSetup{database: database}, 2)
-	copyData((*move.Copier).CopyToSQLite, true)
+	copyData((*dbcopy.Copier).CopyToSQLite, true)
 	requireRepeats(nodeSetup{}, 2)
 
 	// A module that has no Inbound topics any more leaves its receipts behind.
-	copyData((*move.Copier).CopyToPostgres, false)
+	copyData((*dbcopy.Copier).CopyToPostgres, false)
 	requireRepeats(nodeSetup{database: database}, 0)
-	copyData((*move.Copier).CopyToSQLite, false)
+	copyData((*dbcopy.Copier).CopyToSQLite, false)
 }
 
 func TestOldReceiptsAreDeleted(t *testing.T) {

@@ -18,12 +18,12 @@ import (
 	"holon/modules"
 	"holon/modules/broker"
 	"holon/modules/gateway/gatewayfx"
-	"holon/modules/internal/inlets"
 	"holon/modules/modulestest"
-	"holon/modules/modulestest/testenv"
+	"holon/modules/runtime/messaging/inlets"
 	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
 

@@ -16,9 +16,9 @@ import (
 	"holon/modules"
 	"holon/modules/broker"
 	"holon/modules/modulestest"
-	"holon/modules/modulestest/testenv"
-	"holon/modules/storage/postgres/postgrestest"
+	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/transport/events"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 func TestEachMessageHasOneEffect(t *testing.T) {

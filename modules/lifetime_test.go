@@ -18,9 +18,9 @@ import (
 	"holon/modules/modulestest"
 	"holon/modules/storage"
 	"holon/modules/storage/schedule"
-	"holon/transport/capacity"
 	"holon/transport/contract"
 	"holon/transport/rpc"
+	"holon/transport/runtime/capacity"
 	"holon/transport/status"
 )
 

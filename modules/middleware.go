@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"slices"
 
-	"holon/modules/internal/kernel"
-	"holon/modules/internal/wiring"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/transport/contract"
 
 	"github.com/ThreeDotsLabs/watermill/message"

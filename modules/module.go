@@ -8,9 +8,9 @@ import (
 	"go.uber.org/fx"
 
 	"holon/modules/broker"
-	"holon/modules/internal/kernel"
-	"holon/modules/internal/release"
-	"holon/modules/internal/wiring"
+	"holon/modules/runtime/deploy/release"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/transport/contract"
 )
 

@@ -18,12 +18,12 @@ import (
 
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/rpc"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/web"
 )
 

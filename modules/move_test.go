@@ -20,10 +20,10 @@ import (
 	"holon/modules/broker"
 	"holon/modules/modulestest"
 	"holon/modules/storage/schedule"
-	"holon/transport/adapter"
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/rpc"
+	"holon/transport/runtime/http/adapter"
 	"holon/transport/status"
 )
 

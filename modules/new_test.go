@@ -21,14 +21,14 @@ import (
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 	"holon/modules/storage/idempotency"
 	"holon/modules/storage/schedule"
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/rpc"
-	"holon/transport/wake"
+	"holon/transport/runtime/testkit/testenv"
+	"holon/transport/runtime/wake"
 	"holon/transport/web"
 )
 

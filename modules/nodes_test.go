@@ -14,12 +14,12 @@ import (
 	"go.uber.org/fx"
 
 	"holon/modules"
-	"holon/transport/adapter"
-	"holon/transport/balance"
 	"holon/transport/events"
-	"holon/transport/mesh"
 	"holon/transport/rpc"
-	"holon/transport/trust"
+	"holon/transport/runtime/http/adapter"
+	"holon/transport/runtime/peers/balance"
+	"holon/transport/runtime/peers/mesh"
+	"holon/transport/runtime/peers/trust"
 	"holon/transport/web"
 )
 

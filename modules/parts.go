@@ -7,8 +7,8 @@ import (
 
 	"go.uber.org/fx"
 
-	"holon/modules/internal/kernel"
-	"holon/modules/internal/wiring"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/kernel/wiring"
 )
 
 // About describes in one sentence what the module is for, without repeating its name. "holon describe" shows the text.

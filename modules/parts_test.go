@@ -22,13 +22,13 @@ import (
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/order/orderfx"
 	"holon/modules/storage"
 	"holon/modules/storage/schedule"
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/web"
 )
 

@@ -18,11 +18,11 @@ import (
 
 	"holon/modules"
 	"holon/modules/broker"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 	"holon/modules/storage/idempotency"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 var keepReleaseFlag = flag.String("keep-release", "", "the release of this source, for which TestKeepRelease makes testdata/releases/RELEASE")

@@ -11,9 +11,9 @@ import (
 	"go.uber.org/fx"
 
 	"holon/modules"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 	"holon/transport/contract"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 func TestSharedCommitsAppliesToItsModuleInAnyOrder(t *testing.T) {

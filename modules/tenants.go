@@ -6,12 +6,12 @@ import (
 	"regexp"
 	"slices"
 
-	"holon/modules/internal/inlets"
-	"holon/modules/internal/release"
+	"holon/modules/runtime/deploy/release"
+	"holon/modules/runtime/messaging/inlets"
 	"holon/transport/contract"
-	"holon/transport/payload"
-	"holon/transport/shape"
-	"holon/transport/tenancy"
+	"holon/transport/runtime/encoding/payload"
+	"holon/transport/runtime/encoding/shape"
+	"holon/transport/runtime/tenancy"
 )
 
 // tenantNamePattern limits the name of the tenant's value, because it is also the name of a column and of a setting of PostgreSQL.

@@ -12,8 +12,8 @@ import (
 
 	"holon/modules"
 	"holon/modules/modulestest"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestManyTimers fires 2,000 timers within a second while as many are set for next year. Its long form fires 100,000 within a minute

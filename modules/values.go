@@ -1,7 +1,7 @@
 package modules
 
 import (
-	"holon/modules/internal/wiring"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/transport/contract"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"go.uber.org/fx"
 
-	"holon/modules/internal/kernel"
-	"holon/modules/internal/wiring"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/transport/contract"
 	"holon/transport/events"
 )

@@ -19,10 +19,10 @@ import (
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/web"
 )
 

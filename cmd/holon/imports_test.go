@@ -20,7 +20,7 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/configs"
 	"holon/modules"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // importRule lists what some packages must not import, and why. A pattern that ends in /... includes everything below it, and X
@@ -44,31 +44,31 @@ func internalRule(name, mayImport, why string) importRule {
 	return r
 }
 
-// storageRule returns the rule for a package below modules/storage/internal. It must import neither package storage nor the packages of
-// that folder in mustNotImport.
+// storageRule returns the rule for a layer below package storage. It must import neither that package nor those in mustNotImport.
+// All names are relative to modules/runtime.
 func storageRule(name, mustNotImport, why string) importRule {
-	r := importRule{packages: storageInternal + name, neverDeep: []string{"holon/modules/storage"}, why: why}
+	r := importRule{packages: modulesRuntime + name, neverDeep: []string{"holon/modules/storage"}, why: why}
 	for _, other := range strings.Fields(mustNotImport) {
-		r.neverDeep = append(r.neverDeep, storageInternal+other)
+		r.neverDeep = append(r.neverDeep, modulesRuntime+other)
 	}
 	return r
 }
 
-const storageInternal = "holon/modules/storage/internal/"
+const modulesRuntime = "holon/modules/runtime/"
 
 // optionalModules are the packages of the modules that a program may leave out, apart from their contracts.
 var optionalModules = []string{"holon/modules/user/userfx", "holon/modules/user/internal/...",
 	"holon/modules/registry/registryfx", "holon/modules/registry/internal/..."}
 
 var rules = []importRule{
-	{packages: "holon/transport/contract", onlyStdlib: true, except: []string{"holon/transport/status", "holon/transport/internal/fields"},
+	{packages: "holon/transport/contract", onlyStdlib: true, except: []string{"holon/transport/status", "holon/transport/runtime/encoding/fields"},
 		why: "every contract imports it"},
-	{packages: "holon/transport/internal/fields", onlyStdlib: true, why: "package contract imports it"},
+	{packages: "holon/transport/runtime/encoding/fields", onlyStdlib: true, why: "package contract imports it"},
 	{packages: "holon/transport/status", onlyStdlib: true, except: []string{"connectrpc.com/connect", "google.golang.org/grpc/codes", "google.golang.org/grpc/status",
 		"google.golang.org/genproto/googleapis/rpc/errdetails", "google.golang.org/protobuf/proto", "google.golang.org/protobuf/protoadapt"},
 		why: "every contract imports it, so it adds only the types by which grpc-go and connect-go recognize an error"},
-	{packages: "holon/transport/grpcwire", never: []string{"holon/..."}, why: "the gateway, web and adapter all import it"},
-	{packages: "holon/transport/trust", onlyStdlib: true, except: []string{"holon/transport/contract"}, why: "what decides on trust is read whole"},
+	{packages: "holon/transport/runtime/http/grpcwire", never: []string{"holon/..."}, why: "the gateway, web and adapter all import it"},
+	{packages: "holon/transport/runtime/peers/trust", onlyStdlib: true, except: []string{"holon/transport/contract"}, why: "what decides on trust is read whole"},
 	{packages: "holon/modules/X", onlyStdlib: true, except: []string{"holon/transport/contract", "holon/transport/status"},
 		why: "contracts are leaves: order may call user while user listens to order"},
 	{packages: "holon/modules/X/internal/core", never: []string{"net/http", "modernc.org/...", "github.com/jackc/..."},
@@ -88,36 +88,37 @@ var rules = []importRule{
 	{packages: "holon/modules/X/Xfx", never: []string{"holon/cluster"}, exempt: []string{"holon/modules/registry/registryfx", "holon/modules/gateway/gatewayfx"},
 		why: "only the registry and the gateway look at the cluster"},
 	{packages: "holon/modules/mail", onlyStdlib: true, except: []string{"holon/transport/status"}, why: "a module's rules may import it"},
-	{packages: "holon/...", never: []string{"github.com/wneessen/go-mail"}, exempt: []string{"holon/modules/internal/mailer"},
+	{packages: "holon/...", never: []string{"github.com/wneessen/go-mail"}, exempt: []string{"holon/modules/runtime/messaging/mailer"},
 		why: "all modules send mail through one client"},
 	{packages: "holon/modules", never: []string{"holon/modules/X/...", "holon/cluster"}, why: "parts are for any module"},
-	{packages: "holon/modules/internal/...", never: []string{"holon/modules/X/...", "holon/cluster"}, why: "the kernel knows no module"},
+	{packages: "holon/modules/runtime/...", never: []string{"holon/modules/X/...", "holon/cluster"}, why: "the runtime knows no module"},
 	{packages: "holon/cmd", neverDeep: []string{"holon/modules/broker/kafka", "holon/modules/broker/rabbitmq", "holon/modules/broker/eventbridge",
 		"holon/modules/broker/webhook", "github.com/twmb/...", "github.com/rabbitmq/...", "github.com/aws/..."},
 		why: "a program links only the brokers that it lists"},
 	{packages: "holon/cmd", neverDeep: optionalModules, why: "a program compiles only the modules that it lists"},
 	{packages: "holon/modules/gateway/gatewayfx", neverDeep: optionalModules, why: "a program compiles only the modules that it lists"},
 	{packages: "holon/modules/storage/...", never: []string{"holon/modules/X/...", "holon/cluster"}, why: "storage knows no module"},
-	storageRule("sqlite", "pg", "each engine is read and changed without the other, and gets what it needs from package engine"),
-	storageRule("pg", "sqlite", "each engine is read and changed without the other, and gets what it needs from package engine"),
-	storageRule("engine", "sqlite pg", "it holds only what both engines share"),
-	storageRule("migrate", "sqlite pg engine write", "a migration is judged by the same rules on both engines"),
-	storageRule("write", "sqlite pg engine migrate", "a write takes the same path to both engines"),
-	storageRule("store", "sqlite pg engine migrate write", "a data dir recognizes its database in the same way on both engines"),
+	storageRule("db/sqlite", "db/pg", "each engine is read and changed without the other, and gets what it needs from package engine"),
+	storageRule("db/pg", "db/sqlite", "each engine is read and changed without the other, and gets what it needs from package engine"),
+	storageRule("db/engine", "db/sqlite db/pg", "it holds only what both engines share"),
+	storageRule("deploy/migrate", "db/sqlite db/pg db/engine db/write", "a migration is judged by the same rules on both engines"),
+	storageRule("db/write", "db/sqlite db/pg db/engine deploy/migrate", "a write takes the same path to both engines"),
+	storageRule("db/store", "db/sqlite db/pg db/engine deploy/migrate db/write", "a data dir recognizes its database in the same way on both engines"),
 	{packages: "holon/transport/...", never: []string{"holon/modules/...", "holon/cluster/...", "holon/configs"},
 		why: "transport carries for modules, it does not know them"},
 	{packages: "holon/cluster/...", never: []string{"holon/modules/...", "holon/transport/..."},
-		except: []string{"holon/transport/contract", "holon/transport/status", "holon/transport/formats", "holon/transport/trust", "holon/transport/wake"},
+		except: []string{"holon/transport/contract", "holon/transport/status", "holon/transport/runtime/formats", "holon/transport/runtime/peers/trust", "holon/transport/runtime/wake"},
 		why:    "the cluster knows nodes, not what they run"},
 	{packages: "holon/modules/...", never: []string{"holon/cmd/...", "holon/docs/..."}, why: "programs are made of modules, not the other way round"},
 	{packages: "holon/transport/...", never: []string{"holon/cmd/..."}, why: "transport carries for any program"},
 	{packages: "holon/cluster/...", never: []string{"holon/cmd/..."}, why: "the cluster knows nodes, not what they run"},
-	{packages: "holon/transport/events/internal/codec", onlyStdlib: true, why: "it knows bytes, and nothing else"},
-	{packages: "holon/transport/...", never: []string{"holon/transport/events/internal/codec"}, exempt: []string{"holon/transport/events/internal/model"},
+	{packages: "holon/transport/runtime/delivery/codec", onlyStdlib: true, why: "it knows bytes, and nothing else"},
+	{packages: "holon/transport/...", never: []string{"holon/transport/runtime/delivery/codec"}, exempt: []string{"holon/transport/runtime/delivery/model"},
 		why: "package model converts the released formats, and all other code uses typed values"},
-	{packages: "holon/transport/events/internal/jobs", never: []string{"holon/transport/events/..."}, except: []string{"holon/transport/events/internal/model"},
-		why: "the relay and the consumer both follow its rules"},
-	{packages: "holon/transport/tracedetail", never: []string{"holon/..."}, why: "transport, storage and the node all import it"},
+	{packages: "holon/transport/runtime/delivery/jobs", never: []string{"holon/transport/events", "holon/transport/runtime/delivery/..."},
+		except: []string{"holon/transport/runtime/delivery/model"},
+		why:    "the relay and the consumer both follow its rules"},
+	{packages: "holon/transport/runtime/tracedetail", never: []string{"holon/..."}, why: "transport, storage and the node all import it"},
 	{packages: "holon/configs/...", never: []string{"holon/modules/...", "holon/cmd/...", "holon/docs/..."}, why: "a module declares its own settings"},
 	internalRule("program", "", "everything in cmd reads it"),
 	internalRule("terminal", "", "it formats output for all others"),
@@ -300,7 +301,7 @@ func TestImportRulesDetectViolations(t *testing.T) {
 		for _, planted := range [][2]string{
 			{"holon/modules", module},
 			{"holon/modules/storage", module},
-			{"holon/modules/storage/eventlog", module + "/" + name + "fx"},
+			{"holon/modules/runtime/work/eventlog", module + "/" + name + "fx"},
 			{"holon/transport/rpc", module},
 			{module, "github.com/google/uuid"},
 			{module, "holon/modules/other"},
@@ -317,10 +318,10 @@ func TestImportRulesDetectViolations(t *testing.T) {
 	require.False(t, refused("holon/modules/gateway/gatewayfx", "holon/cluster"))
 	require.True(t, refused("holon/cmd", "holon/modules/registry/internal/core"))
 	require.True(t, refused("holon/cmd/internal/node/adminapi", "holon/cmd/internal/node"))
-	require.True(t, refused(storageInternal+"sqlite", storageInternal+"pg"))
-	require.True(t, refused(storageInternal+"pg", storageInternal+"sqlite"))
-	require.True(t, refused(storageInternal+"pg", "holon/modules/storage"))
-	require.False(t, refused(storageInternal+"pg", "holon/modules/storage/postgres"))
+	require.True(t, refused(modulesRuntime+"db/sqlite", modulesRuntime+"db/pg"))
+	require.True(t, refused(modulesRuntime+"db/pg", modulesRuntime+"db/sqlite"))
+	require.True(t, refused(modulesRuntime+"db/pg", "holon/modules/storage"))
+	require.False(t, refused(modulesRuntime+"db/pg", "holon/modules/runtime/db/postgres"))
 	require.True(t, refused("holon/cmd/internal/datadir", "holon/cmd/internal/settings"))
 }
 

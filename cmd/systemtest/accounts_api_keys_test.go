@@ -14,8 +14,8 @@ import (
 	"holon/cmd/internal/cli"
 	"holon/cmd/internal/cli/accounts"
 	"holon/cmd/internal/program"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/user"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // createAPIKey runs holon apikey create for ada@example.com and returns the key, which must be the only text on standard output.

@@ -15,8 +15,8 @@ import (
 
 	"holon/cmd/internal/process/nodetest"
 	"holon/modules/modulestest"
-	"holon/modules/modulestest/testenv"
-	"holon/modules/storage/postgres/postgrestest"
+	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // localProxy is a reverse proxy on loopback that no gateway trusts. It sends each request to the next of its nodes.

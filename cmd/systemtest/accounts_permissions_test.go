@@ -9,9 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/modulestest"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/user"
 	"holon/transport/contract"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // audience is the set of callers that may use an operation.

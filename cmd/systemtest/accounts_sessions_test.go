@@ -13,8 +13,8 @@ import (
 	"holon/cmd/internal/cli"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/user"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestOperatorEndsAccess checks that the commands for sessions and passwords revoke tokens at two gateways, and log no secret.

@@ -14,8 +14,8 @@ import (
 	"holon/cmd/internal/cli"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/web"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/process/nodetest"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // runConsoleCommand runs holon console as a process with extra environment variables, and returns its output.

@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // liveMap returns the node's current live map of the cluster.

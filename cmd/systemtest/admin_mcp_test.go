@@ -11,7 +11,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/process/nodetest"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // mcpClient is a session with a holon mcp process, as a coding agent would have.

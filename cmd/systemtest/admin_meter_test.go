@@ -14,7 +14,7 @@ import (
 	"holon/cmd/internal/process/nodetest"
 	"holon/cmd/internal/terminal/exit"
 	"holon/cmd/systemtest/testdata/shapes"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 func shapesBinary(t *testing.T) string {

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestAdminRequestsAreForwarded checks that the admin port of any node forwards reads and commands to another node, and that commands

@@ -13,7 +13,7 @@ import (
 	"holon/cmd/internal/cli"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestAdminPort checks that the admin port refuses foreign sites and hosts, and requires the token for commands.

@@ -12,7 +12,7 @@ import (
 	"holon/cmd/internal/cli"
 	"holon/cmd/internal/program"
 	"holon/modules/modulestest"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestScripts checks the output of the command lines in testdata/script.

@@ -14,7 +14,7 @@ import (
 	"holon/cmd/internal/process/nodetest"
 	"holon/cmd/internal/program"
 	"holon/cmd/systemtest/testdata/billing"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestOperatorTellsTenantsApart gives two tenants, and work for all tenants, the same keys.

@@ -21,7 +21,6 @@ import (
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/order"
 	"holon/modules/order/orderfx"
 	"holon/modules/registry"
@@ -30,6 +29,7 @@ import (
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
 	"holon/transport/rpc"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
 

@@ -13,8 +13,8 @@ import (
 	"holon/cmd/internal/cli"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/modulestest/testenv"
-	"holon/modules/storage/backup"
+	"holon/modules/runtime/backup"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestBackupUnderLoad checks that a backup taken under load is consistent and has every order that was acknowledged before it.

@@ -13,7 +13,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/backup/continuous/target/targettest"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestDiskLost checks that the continuous backup restores a destroyed data dir under load, and loses no more than its reported lag.

@@ -11,7 +11,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/storage/postgres/postgrestest"
+	"holon/modules/runtime/db/postgres/postgrestest"
 )
 
 // BenchmarkImport measures `holon user import` for a CSV file of 100,000 accounts with bcrypt hashes, until the order module has handled

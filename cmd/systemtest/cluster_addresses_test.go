@@ -21,7 +21,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // machinePair is two connected network namespaces: a at 10.9.0.1 and b at 10.9.0.2, each on its eth0 and without a default route. They

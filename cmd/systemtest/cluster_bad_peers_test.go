@@ -22,9 +22,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/node/credentials"
-	"holon/modules/modulestest/testenv"
-	"holon/transport/trust"
-	"holon/transport/wire"
+	"holon/transport/runtime/peers/trust"
+	"holon/transport/runtime/peers/wire"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // badPeer is a kind of peer that a node must refuse. Each kind has its own address, because a node throttles its log by address.

@@ -17,12 +17,12 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/node/credentials"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/modulestest/testenv"
 	"holon/transport/contract"
 	"holon/transport/rpc"
+	"holon/transport/runtime/peers/trust"
+	"holon/transport/runtime/peers/wire"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
-	"holon/transport/trust"
-	"holon/transport/wire"
 )
 
 // callingPeer is a process that calls a node, with the subject of its certificate.

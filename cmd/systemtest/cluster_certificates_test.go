@@ -17,9 +17,9 @@ import (
 	"holon/cmd/internal/cli/operate"
 	"holon/cmd/internal/node/credentials"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/modulestest/testenv"
-	"holon/transport/adapter"
-	"holon/transport/trust"
+	"holon/transport/runtime/http/adapter"
+	"holon/transport/runtime/peers/trust"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestBundles checks that holon cluster bundle creates certificates without a running node, and that a node starts only with its own.

@@ -18,8 +18,8 @@ import (
 	"holon/cmd/internal/cli/inspect"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/registry"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestDrain checks that a draining node is shown as such everywhere and still serves, and that it can be undrained or stopped.

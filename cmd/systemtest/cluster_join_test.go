@@ -11,7 +11,7 @@ import (
 
 	"holon/cmd/internal/datadir"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestTwoMachines checks the commands that put a module on a second machine. The addresses are not on loopback, so a node needs a

@@ -18,7 +18,7 @@ import (
 	"holon/cmd/internal/cli/operate"
 	"holon/cmd/internal/node/credentials"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestJoinTokenLifecycle checks that a join token survives a key rotation, and ends with its last use, a revocation or the removal of

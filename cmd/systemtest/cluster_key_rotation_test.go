@@ -13,7 +13,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/node/credentials"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestKeyRotationUnderLoad checks that certificate renewal, key rotation and the removal of a node fail no request and disconnect no

@@ -23,8 +23,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/modulestest/testenv"
-	"holon/transport/trust"
+	"holon/transport/runtime/peers/trust"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 const certManagerOverlay = "../../configs/examples/certificates"

@@ -22,8 +22,8 @@ import (
 	"holon/cmd/internal/datadir"
 	"holon/cmd/internal/node/credentials"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/modulestest/testenv"
-	"holon/transport/trust"
+	"holon/transport/runtime/peers/trust"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // newAuthorityDir returns a data dir with an authority that has issued these bundles.

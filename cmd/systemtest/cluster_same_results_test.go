@@ -8,8 +8,8 @@ import (
 
 	"holon/cmd/internal/process/nodetest"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/modulestest/testenv"
-	"holon/transport/trust"
+	"holon/transport/runtime/peers/trust"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestSplitChangesNoResult makes the same observations in one process, under --strict, and on three nodes with a secret. Only the plain

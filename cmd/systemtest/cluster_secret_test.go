@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/modulestest/testenv"
-	"holon/transport/trust"
+	"holon/transport/runtime/peers/trust"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // writeSecrets replaces a node's file of cluster secrets, whether the node runs or not.

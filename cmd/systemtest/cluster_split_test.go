@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/modulestest/testenv"
-	"holon/transport/balance"
+	"holon/transport/runtime/peers/balance"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestSplitKeepsData checks that three nodes take over the data dir of a single node, and the other way round.

@@ -16,8 +16,8 @@ import (
 	"holon/cmd/internal/cli"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/modulestest/testenv"
-	"holon/transport/trust"
+	"holon/transport/runtime/peers/trust"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // secretMarker is part of every secret in these tests, so that they can search the output for it.

@@ -18,7 +18,7 @@ import (
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestValidateRunsOnlyWhatModulesInvoke checks that holon config validate runs a module's fx.Invoke functions, but does not construct

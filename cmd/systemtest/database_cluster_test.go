@@ -12,8 +12,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/modulestest/testenv"
-	"holon/modules/storage/postgres/postgrestest"
+	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestSharedDataOutlivesNodes checks that a cluster on PostgreSQL loses no acknowledged order and applies each event once while nodes

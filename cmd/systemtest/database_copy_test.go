@@ -14,8 +14,8 @@ import (
 	"holon/cmd/internal/process/nodetest"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/modulestest/testenv"
-	"holon/modules/storage/postgres/postgrestest"
+	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestDatabaseCopy checks that holon db copy moves data from SQLite to PostgreSQL and back without loss, even if each copy is killed

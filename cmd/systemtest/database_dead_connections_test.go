@@ -9,8 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/modulestest/testenv"
-	"holon/modules/storage/postgres/postgrestest"
+	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestDeadConnectionsAreClosed checks that PostgreSQL ends a node's sessions within a minute after its machine disappears without

@@ -15,9 +15,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/process/nodetest"
-	"holon/modules/modulestest/testenv"
+	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/storage"
-	"holon/modules/storage/postgres/postgrestest"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // hostedConnectionLimit is how many connections the provider allows.

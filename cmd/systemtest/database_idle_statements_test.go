@@ -9,8 +9,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/modulestest/testenv"
-	"holon/modules/storage/postgres/postgrestest"
+	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestIdleStatements checks that an idle node sends PostgreSQL at most 18 statements a second. A single node is the worst case,

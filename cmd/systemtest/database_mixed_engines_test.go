@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestSQLiteBesidePostgreSQL checks that order, on two nodes with PostgreSQL, drops the accounts that user has lost in a restore of

@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/modulestest/testenv"
-	"holon/modules/storage/postgres/postgrestest"
+	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestDatabasePasswordsAreNotPrinted checks that no command or node prints the password of a database address, valid or not.

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"holon/modules/modulestest/testenv"
-	"holon/modules/storage/postgres/postgrestest"
+	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestPlacementsOnADatabase checks that the scenario of TestPlacements gives the same results with PostgreSQL as with SQLite. It

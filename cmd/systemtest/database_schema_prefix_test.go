@@ -8,9 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/modulestest/testenv"
-	"holon/modules/storage/postgres"
-	"holon/modules/storage/postgres/postgrestest"
+	"holon/modules/runtime/db/postgres"
+	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestProgramsShareADatabase checks that a node refuses the schemas of another program, and that it and the commands work with

@@ -19,8 +19,8 @@ import (
 	"holon/cmd/internal/program"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/user/userfx"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // minimalSourceTree returns a folder with the files of this repository that holon new deploy reads.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestRotationOfAMountedSecret runs the commands of docs/cluster.md on a file that replicas mount as under Compose. No request may fail,

@@ -17,7 +17,7 @@ import (
 
 	"holon/cmd/internal/process/nodetest"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // activationSocket is a listening socket that the test keeps open and passes to each process, as systemd does.

@@ -17,7 +17,7 @@ import (
 
 	"holon/cmd/internal/process/nodetest"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestOwnProgramUnderSystemd follows docs/deploy.md with the program of "holon new program". A folder stands in for the machine's root,

@@ -18,7 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/develop/scaffold/dockertest"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestUpdateOfARealProgram changes the program of "holon new program", and deploys each change with its update.sh under load. Only

@@ -19,7 +19,7 @@ import (
 	"holon/cmd/internal/develop/chaos"
 	"holon/cmd/internal/process/nodetest"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // startChaos runs holon chaos on two nodes in dir, until a file named done exists there. The load command leaves a temporary file, and

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // startDemoOnTerminal starts holon demo on its own pseudo-terminal.

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestDemo checks that no request of the demo fails when one node is killed, one is drained from the console, and one hangs at the

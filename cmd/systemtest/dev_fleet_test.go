@@ -25,9 +25,9 @@ import (
 	"holon/cmd/internal/process/nodetest"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/modulestest/testenv"
-	"holon/modules/storage/postgres/postgrestest"
+	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/user/userfx"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // startNodeFleet starts nodes of this test binary. The test may call end before its cleanup does.

@@ -13,7 +13,7 @@ import (
 
 	"holon/cmd/internal/process/nodetest"
 	"holon/cmd/internal/settings"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestDevSplit checks that holon dev --split restarts its nodes on a changed configuration without a failed request. It builds this

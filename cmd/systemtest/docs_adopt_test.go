@@ -22,12 +22,12 @@ import (
 	"holon/cmd/internal/program"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
-	"holon/modules/modulestest/testenv"
-	"holon/modules/storage/postgres/postgrestest"
+	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/user"
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/web"
 )
 

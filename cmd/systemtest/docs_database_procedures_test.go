@@ -17,7 +17,7 @@ import (
 
 	"holon/cmd/internal/process/nodetest"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // useDatabase points PostgreSQL's tools to a database, and returns the flags of a node that keeps these modules there.

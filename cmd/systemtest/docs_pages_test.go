@@ -27,9 +27,9 @@ import (
 	"holon/docs/examples/catalog"
 	"holon/modules"
 	"holon/modules/broker"
-	"holon/modules/modulestest/testenv"
-	"holon/modules/storage/postgres/postgrestest"
+	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/transport/contract"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/web"
 )
 

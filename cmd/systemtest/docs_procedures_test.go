@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestMoveAsWritten checks that the documented move by a backup loses nothing, even if the old node is started again with its old

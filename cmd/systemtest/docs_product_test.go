@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/process/nodetest"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 var productBlock = regexp.MustCompile("(?s)<!-- product -->\n```console\n(.*?)```")

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/process/nodetest"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 var tutorialBlock = regexp.MustCompile("(?s)<!-- journey -->\n```console\n(.*?)```")

@@ -15,9 +15,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/modulestest/testenv"
-	"holon/modules/storage/postgres/postgrestest"
+	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/storage/steps"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 var buildLedgerProgram = sync.OnceValues(func() (string, error) { return goBuild("testdata/ledgerprogram", "ledgerprogram") })

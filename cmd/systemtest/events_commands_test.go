@@ -15,8 +15,8 @@ import (
 	"holon/cmd/internal/cli"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/modulestest/testenv"
 	"holon/transport/events"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestParkedEvents checks that the events commands list, explain, retry and drop deliveries that a subscriber has refused.

@@ -17,8 +17,8 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/process/nodetest"
 	"holon/cmd/systemtest/testdata/jobprogram"
-	"holon/modules/modulestest/testenv"
 	"holon/transport/events"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // jobSystem is jobprogram.OneModule, on one node with SQLite or on two replicas with PostgreSQL, and its provider.

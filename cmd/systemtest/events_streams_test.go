@@ -15,10 +15,10 @@ import (
 
 	"holon/cmd/internal/program"
 	"holon/modules"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/order"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/web"
 )
 

@@ -16,8 +16,8 @@ import (
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
-	"holon/modules/modulestest/testenv"
 	"holon/transport/contract"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestWebhooksOfStripeAndGitHub uses the manual's type for Stripe. It sends other types of events, and requests that are too large.

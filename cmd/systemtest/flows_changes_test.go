@@ -19,8 +19,8 @@ import (
 	"holon/cmd/internal/process/nodetest"
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/storage/steps"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 func TestFlowChangesAreChecked(t *testing.T) {

@@ -22,9 +22,9 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/process/nodetest"
-	"holon/modules/modulestest/testenv"
-	"holon/modules/storage/postgres/postgrestest"
+	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/storage/steps"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestFlowsSurviveDeploysAndKills runs the subscription, the approval and the import of the example office, while it deploys version 2, goes

@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/modulestest/testenv"
 	"holon/modules/storage/steps"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // One kill hits a run before and after each step and undo, and runs that wait.

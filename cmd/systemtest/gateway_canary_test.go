@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestPulledVersionIsExplainedAndRetried checks that two gateways stop routing to a failing version, that every command shows why, and

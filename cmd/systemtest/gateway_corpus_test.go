@@ -20,7 +20,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // corpusCase is the bytes that a client sends on one connection, and the expected result. In raw, {p} stands for the route's path, and

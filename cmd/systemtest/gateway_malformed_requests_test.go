@@ -15,8 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
-	"holon/modules/modulestest/testenv"
-	"holon/transport/web/webtest"
+	"holon/transport/runtime/testkit/testenv"
+	"holon/transport/runtime/testkit/webtest"
 )
 
 // TestMalformedRequests checks that 10,000 malformed requests cause no 5xx, panic or leak, and that a valid request still succeeds.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestOneOfTwoUpstreamsFails checks that at most 10 errors reach 10 clients when one of two upstreams returns only 500. That upstream

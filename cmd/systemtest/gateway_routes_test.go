@@ -27,7 +27,7 @@ import (
 	"holon/cmd/internal/terminal/exit"
 	"holon/configs"
 	"holon/modules/gateway/gatewayfx"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestExampleOfServices checks that the routes in configs/examples/services.yaml load. docs/gateway.md links to that file.

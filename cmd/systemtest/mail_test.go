@@ -14,7 +14,7 @@ import (
 
 	"holon/cmd/internal/process/nodetest"
 	"holon/cmd/internal/settings"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // subjectInbox is an SMTP session that passes on the subject of each mail.

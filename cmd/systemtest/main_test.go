@@ -11,7 +11,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"holon/cluster/clustertest"
+	"holon/cluster/runtime/clustertest"
 	"holon/cmd/internal/cli"
 	nodefleet "holon/cmd/internal/process/fleet"
 	"holon/cmd/internal/program"

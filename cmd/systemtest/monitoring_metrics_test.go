@@ -16,8 +16,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/node/credentials"
-	"holon/modules/modulestest/testenv"
-	"holon/transport/trust"
+	"holon/transport/runtime/peers/trust"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestIdleNodeHasFewSeries checks that a node without clients has fewer than 400 series after repeated probes and scrapes.

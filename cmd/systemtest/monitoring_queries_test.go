@@ -27,10 +27,10 @@ import (
 	"holon/cmd/internal/process/nodetest"
 	"holon/cmd/systemtest/testdata/trip"
 	"holon/modules"
-	"holon/modules/modulestest/testenv"
-	"holon/modules/storage/postgres/postgrestest"
+	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // monitoredCluster runs the program of the backlog example on PostgreSQL, and a Prometheus with the shipped configuration.

@@ -20,7 +20,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/process/nodetest"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 const (

@@ -20,7 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/systemtest/testdata/reminder"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // roundTrips returns how often a module moves there and back: long under make prove, and otherwise once.

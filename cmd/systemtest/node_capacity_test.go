@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestNothingIsShedBelowCapacity checks that a node with one core sheds none of 600 cheap requests a second. The requests close their

@@ -18,7 +18,7 @@ import (
 
 	"holon/cmd/internal/process/nodetest"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestFullDisk checks that a node on a low or full disk refuses writes with a clear error, serves reads, and recovers by itself.

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestInvalidBodiesLeaveTheNodeServing sends 64 invalid bodies of 1 MiB at once, in each shape that has many errors or long paths.

@@ -16,8 +16,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/node"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestNonHeapMemory checks that a node's memory outside Go's accounting and its open files stay within their reserves. The node reads

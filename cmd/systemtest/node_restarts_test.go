@@ -16,7 +16,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/process/nodetest"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestCrashes checks that ten kills under load lose or double no order, and that each event takes effect once. The clients retry with

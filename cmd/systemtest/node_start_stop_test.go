@@ -23,8 +23,8 @@ import (
 	"holon/cmd/internal/node/ports"
 	"holon/cmd/internal/process/nodetest"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/user"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestDataSurvivesKill checks that the account, token, order and idempotency key of the tutorial survive a kill -9.

@@ -12,7 +12,7 @@ import (
 	"holon/cmd/internal/cli"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestShippedBinary checks that cmd/holon, built as the Makefile does, has its version and hashes passwords at full cost. Other tests

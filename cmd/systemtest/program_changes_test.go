@@ -18,7 +18,7 @@ import (
 
 	"holon/cmd/internal/process/nodetest"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // programChange is a change of the program in testdata/library, with what must happen when it is deployed while an event, two timers and

@@ -17,9 +17,9 @@ import (
 	"holon/cmd/internal/cli/operate"
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules"
-	"holon/modules/modulestest/testenv"
-	"holon/modules/storage/postgres/postgrestest"
+	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/transport/contract"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // startGuestModules starts and stops an embedded node, and returns its log. Each module has the migration of step 4 in docs/adopt.md.

@@ -22,8 +22,8 @@ import (
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/web"
 )
 

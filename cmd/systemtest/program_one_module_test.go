@@ -11,7 +11,7 @@ import (
 	"holon/cmd/internal/process/nodetest"
 	"holon/cmd/internal/program"
 	"holon/modules"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/web"
 )
 

@@ -30,9 +30,9 @@ import (
 	"holon/cmd/internal/process/nodetest"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
-	"holon/modules/modulestest/testenv"
 	"holon/transport/contract"
 	"holon/transport/rpc"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 	"holon/transport/web"
 )

@@ -17,7 +17,7 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/systemtest/testdata/gallery"
 	"holon/modules"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/web"
 )
 

@@ -20,8 +20,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/modulestest/testenv"
 	"holon/modules/registry"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestRegistryPrometheus checks that a real Prometheus with the shipped example scrapes holon and a registered instance, until that

@@ -17,8 +17,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/modulestest/testenv"
 	"holon/modules/registry"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestRegistryFleet checks that three registry nodes keep correct lists while they are killed and restarted at random. A live instance

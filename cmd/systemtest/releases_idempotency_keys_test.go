@@ -8,8 +8,8 @@ import (
 
 	"holon/cmd/internal/process/nodetest"
 	"holon/cmd/systemtest/testdata/loans"
-	"holon/modules/modulestest/testenv"
-	"holon/modules/storage/postgres/postgrestest"
+	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // lender is a running program of testdata/loans. Its methods pay with a key, and return the receipt.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestUpgradeOfALargeStore upgrades a node of release 0.5 whose order module has 2 million events, under load and behind a socket

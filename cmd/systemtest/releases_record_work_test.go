@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/systemtest/testdata/workshop"
-	"holon/modules/storage/postgres/postgrestest"
+	"holon/modules/runtime/db/postgres/postgrestest"
 )
 
 // TestKeepReleaseWork writes the fixtures of a release for TestKeptReleasesFinishTheirWork, with a binary built from that release's commit.

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestRollingUpgradeWithJobs takes a cluster from the latest release to the current program and back, node by node, while jobs run.

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestRollingUpgrade checks that a cluster under load upgrades from the latest release node by node, and goes back, without losing an

@@ -24,10 +24,10 @@ import (
 
 	"holon/cmd/internal/backup/topology"
 	"holon/cmd/internal/datadir/moves"
-	"holon/modules/modulestest/testenv"
+	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/storage"
-	"holon/modules/storage/postgres/postgrestest"
-	"holon/transport/trust"
+	"holon/transport/runtime/peers/trust"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // unpackRelease extracts the files that a release wrote into a new folder. It returns the folder and the recorded responses.

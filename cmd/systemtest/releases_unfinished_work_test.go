@@ -14,8 +14,8 @@ import (
 	"holon/cmd/internal/process/nodetest"
 	"holon/cmd/systemtest/testdata/workshop"
 	"holon/modules"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/storage/steps"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // unfinishedTask is work that a release leaves in testdata/workshop.

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestMachinesAreUpgraded checks that the gateway's signature of a principal is accepted at every step of an upgrade on three

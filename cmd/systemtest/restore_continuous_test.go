@@ -25,8 +25,8 @@ import (
 	"holon/cmd/internal/cli/operate"
 	"holon/cmd/internal/process/nodetest"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestLostFirstNodeAsWritten checks that the documented steps restore the node with the authority key after its disk is lost under

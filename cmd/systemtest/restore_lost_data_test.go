@@ -13,8 +13,8 @@ import (
 	"holon/cluster"
 	"holon/cmd/internal/node/homecheck"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestLostStore checks that a node whose module data is missing starts only with --new-store or after a restore, and creates nothing

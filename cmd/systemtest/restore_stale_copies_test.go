@@ -16,7 +16,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestCopiesOfAStore checks that a node with an older copy of a module's data is refused once a restored or copied store has taken

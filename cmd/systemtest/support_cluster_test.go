@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"holon/cmd/internal/process/nodetest"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // splitCluster is three nodes in one data dir: gateway with registry, user, and order.

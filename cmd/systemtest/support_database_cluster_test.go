@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"holon/cmd/internal/process/nodetest"
-	"holon/modules/modulestest/testenv"
-	"holon/modules/storage/postgres/postgrestest"
+	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // databaseSetup is how the nodes of a cluster connect to PostgreSQL.

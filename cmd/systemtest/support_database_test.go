@@ -10,7 +10,7 @@ import (
 	"holon/cmd/internal/cli"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/storage/postgres/postgrestest"
+	"holon/modules/runtime/db/postgres/postgrestest"
 )
 
 // newDatabase returns the address of a database that is ready for the modules.

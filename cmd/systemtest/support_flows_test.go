@@ -18,9 +18,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/process/nodetest"
-	"holon/modules/modulestest/testenv"
-	"holon/modules/storage/postgres/postgrestest"
+	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/storage/steps"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 var buildFlowShop = sync.OnceValues(func() (string, error) { return goBuild("testdata/checkoutflow", "checkoutflow") })

@@ -19,7 +19,7 @@ import (
 	"holon/cmd/internal/cli/operate"
 	"holon/cmd/internal/process/nodetest"
 	"holon/modules"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // moveNode is a node of a moveCluster. A restart replaces its process.

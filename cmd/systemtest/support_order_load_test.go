@@ -16,7 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // orderLoad is the load of the system tests: customers who place, read and cancel orders while a test disturbs the nodes.

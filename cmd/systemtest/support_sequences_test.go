@@ -16,7 +16,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/process/nodetest"
-	"holon/transport/trust"
+	"holon/transport/runtime/peers/trust"
 )
 
 // dataModules are the modules that have data.

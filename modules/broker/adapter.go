@@ -6,7 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 
-	"holon/modules/internal/debezium"
+	"holon/modules/runtime/messaging/debezium"
 )
 
 // Adapter rewrites a received message before holon parses it, so that a module can take messages of any shape. It returns a message

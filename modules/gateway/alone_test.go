@@ -12,11 +12,11 @@ import (
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/order/orderfx"
 	"holon/modules/registry/registryfx"
 	"holon/modules/user"
 	"holon/modules/user/userfx"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/web"
 )
 

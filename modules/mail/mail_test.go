@@ -15,16 +15,16 @@ import (
 	"go.uber.org/goleak"
 
 	"holon/modules"
-	"holon/modules/internal/mailer/smtptest"
 	"holon/modules/mail"
 	"holon/modules/modulestest"
-	"holon/modules/modulestest/testenv"
+	"holon/modules/runtime/messaging/mailer/smtptest"
 	"holon/modules/storage"
 	"holon/modules/storage/steps"
 	"holon/modules/user"
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
 

@@ -9,9 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules"
-	"holon/modules/internal/clients"
-	"holon/modules/internal/kernel"
-	"holon/modules/internal/wiring"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/kernel/clients"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/transport/contract"
 	"holon/transport/rpc"
 	"holon/transport/status"

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules"
-	"holon/modules/internal/release"
+	"holon/modules/runtime/deploy/release"
 )
 
 // Compatible compares a program with the file testdata/declarations.json, which lists the methods, topics, fields and handlers that it had

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules"
-	"holon/modules/internal/flow"
+	"holon/modules/runtime/work/flow"
 )
 
 // EachCrash runs test once without a crash, and then once for each step and undo that the modules' flows have taken in it. Each subtest gets

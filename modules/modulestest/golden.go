@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/transport/contract"
-	"holon/transport/shape"
+	"holon/transport/runtime/encoding/shape"
 )
 
 // Generated fails the test if the contract in the test's folder has changed since the last go generate. The compiler catches a changed

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"holon/transport/contract"
-	"holon/transport/shape"
+	"holon/transport/runtime/encoding/shape"
 )
 
 // rendering collects the lines of a golden file. The fields of an embedded struct count as those of the outer struct.

@@ -15,13 +15,13 @@ import (
 
 	"holon/modules"
 	"holon/modules/broker"
-	"holon/modules/internal/mailer"
-	"holon/modules/internal/wiring"
 	"holon/modules/mail"
-	"holon/modules/modulestest/testenv"
+	"holon/modules/runtime/kernel/wiring"
+	"holon/modules/runtime/messaging/mailer"
 	"holon/transport/contract"
 	"holon/transport/events"
-	"holon/transport/shape"
+	"holon/transport/runtime/encoding/shape"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/web"
 )
 

@@ -5,8 +5,8 @@ import (
 
 	"holon/modules"
 	"holon/modules/broker"
-	"holon/modules/internal/flow"
-	"holon/modules/internal/mailer"
+	"holon/modules/runtime/messaging/mailer"
+	"holon/modules/runtime/work/flow"
 	"holon/transport/events"
 )
 

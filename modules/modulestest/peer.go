@@ -12,11 +12,11 @@ import (
 	"go.uber.org/fx"
 
 	"holon/modules"
-	"holon/transport/balance"
 	"holon/transport/contract"
-	"holon/transport/mesh"
 	"holon/transport/rpc"
-	"holon/transport/trust"
+	"holon/transport/runtime/peers/balance"
+	"holon/transport/runtime/peers/mesh"
+	"holon/transport/runtime/peers/trust"
 )
 
 // networkedNode connects one test node to the others, in tests where each module has its own node. The nodes use real sockets and TLS,

@@ -9,9 +9,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/internal/pgserver"
+	"holon/modules/runtime/db/postgres"
+	"holon/modules/runtime/db/postgres/pgserver"
 	"holon/modules/storage"
-	"holon/modules/storage/postgres"
 )
 
 // These environment variables configure the tests' database. One selects the engine, SQLite or PostgreSQL, and the other names the

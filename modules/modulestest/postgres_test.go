@@ -20,11 +20,11 @@ import (
 
 	"holon/modules"
 	"holon/modules/modulestest"
-	"holon/modules/modulestest/testenv"
+	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/storage"
-	"holon/modules/storage/postgres/postgrestest"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 var (

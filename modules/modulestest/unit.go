@@ -12,12 +12,12 @@ import (
 	"go.uber.org/fx"
 
 	"holon/modules"
-	"holon/modules/internal/flow"
-	"holon/modules/internal/kernel"
-	"holon/modules/internal/watching"
-	"holon/transport/adapter"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/messaging/watching"
+	"holon/modules/runtime/work/flow"
 	"holon/transport/events"
 	"holon/transport/rpc"
+	"holon/transport/runtime/http/adapter"
 	"holon/transport/web"
 )
 

@@ -10,9 +10,9 @@ import (
 	"pgregory.net/rapid"
 
 	"holon/modules/modulestest"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/order"
 	"holon/transport/contract"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
 

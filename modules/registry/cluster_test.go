@@ -8,7 +8,7 @@ import (
 	"go.uber.org/fx"
 
 	"holon/cluster"
-	"holon/cluster/clustertest"
+	"holon/cluster/runtime/clustertest"
 	"holon/modules"
 	"holon/modules/modulestest"
 	"holon/modules/registry"

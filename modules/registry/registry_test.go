@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/cluster/clustertest"
+	"holon/cluster/runtime/clustertest"
 	"holon/modules"
 	"holon/modules/modulestest"
 	"holon/modules/order/orderfx"

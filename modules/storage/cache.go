@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 
 	"holon/transport/contract"
-	"holon/transport/tenancy"
+	"holon/transport/runtime/tenancy"
 )
 
 // Cache keeps query results in memory by key, until a write changes that key. Use it for data that most requests read, because a query

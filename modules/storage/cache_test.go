@@ -10,9 +10,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/modulestest/testenv"
+	"holon/modules/runtime/db/storagetest"
 	"holon/modules/storage"
-	"holon/modules/storage/internal/storagetest"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // counts is a cache of notes whose body is a number, by id.

@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 
-	"holon/modules/storage/internal/pgdriver"
-	"holon/modules/storage/internal/write"
-	"holon/modules/storage/postgres"
+	"holon/modules/runtime/db/pg/pgdriver"
+	"holon/modules/runtime/db/postgres"
+	"holon/modules/runtime/db/write"
 	"holon/transport/contract"
 )
 

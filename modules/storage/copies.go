@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"holon/modules/storage/internal/sqlite"
+	"holon/modules/runtime/db/sqlite"
 )
 
 // Follower tracks which pages of a module's SQLite file have changed since [ReadChanges] last read them. holon uses it for the

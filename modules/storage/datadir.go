@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"holon/modules/storage/internal/disk"
-	"holon/modules/storage/internal/store"
+	"holon/modules/runtime/db/disk"
+	"holon/modules/runtime/db/store"
 )
 
 // Suffixes lists the endings of SQLite's journal files: users.db has the journal users.db-wal, for example. A journal is useless

@@ -13,15 +13,15 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/semaphore"
 
-	"holon/modules/storage/internal/engine"
-	"holon/modules/storage/internal/migrate"
-	"holon/modules/storage/internal/pg"
-	"holon/modules/storage/internal/pgdriver"
-	"holon/modules/storage/internal/sqldriver"
-	"holon/modules/storage/internal/sqlite"
-	"holon/modules/storage/internal/store"
-	"holon/modules/storage/internal/write"
-	"holon/transport/tenancy"
+	"holon/modules/runtime/db/engine"
+	"holon/modules/runtime/db/pg"
+	"holon/modules/runtime/db/pg/pgdriver"
+	"holon/modules/runtime/db/sqldriver"
+	"holon/modules/runtime/db/sqlite"
+	"holon/modules/runtime/db/store"
+	"holon/modules/runtime/db/write"
+	"holon/modules/runtime/deploy/migrate"
+	"holon/transport/runtime/tenancy"
 )
 
 // Params are the parameters of [New].

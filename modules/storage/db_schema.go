@@ -4,9 +4,9 @@ import (
 	"context"
 	"io/fs"
 
-	"holon/modules/storage/internal/migrate"
-	"holon/modules/storage/internal/pg"
-	"holon/modules/storage/internal/sqlconn"
+	"holon/modules/runtime/db/pg"
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/deploy/migrate"
 )
 
 // Attach adds a component with its own tables and migrations, such as the event log, to the module's database. migrations has the same

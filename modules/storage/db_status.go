@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"holon/modules/storage/internal/engine"
-	"holon/modules/storage/internal/sqlite"
-	"holon/modules/storage/internal/store"
+	"holon/modules/runtime/db/engine"
+	"holon/modules/runtime/db/sqlite"
+	"holon/modules/runtime/db/store"
 )
 
 // Module returns the name of the module that owns the database.

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"context"
 
-	"holon/modules/storage/internal/migrate"
-	"holon/modules/storage/internal/sqlconn"
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/deploy/migrate"
 )
 
 // Unopened works on a module's data while no [DB] of this node has it open. A start uses it to find out what a new release would do

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"holon/modules/storage/internal/pg"
+	"holon/modules/runtime/db/pg"
 )
 
 // Deprecated: Use [FileOwner].

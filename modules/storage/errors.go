@@ -5,12 +5,12 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"holon/modules/storage/internal/migrate"
-	"holon/modules/storage/internal/pg"
-	"holon/modules/storage/internal/sqlite"
-	"holon/modules/storage/internal/store"
-	"holon/modules/storage/internal/write"
-	"holon/modules/storage/postgres"
+	"holon/modules/runtime/db/pg"
+	"holon/modules/runtime/db/postgres"
+	"holon/modules/runtime/db/sqlite"
+	"holon/modules/runtime/db/store"
+	"holon/modules/runtime/db/write"
+	"holon/modules/runtime/deploy/migrate"
 )
 
 // IsUnique reports whether err is a violation of a primary key or a unique index.

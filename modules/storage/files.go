@@ -3,8 +3,8 @@ package storage
 import (
 	"context"
 
-	"holon/modules/storage/internal/sqlconn"
-	"holon/modules/storage/internal/sqlite"
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/db/sqlite"
 )
 
 // SpillTo makes all SQLite databases of this process keep their temporary files in dir, which must exist. SQLite needs such files for

@@ -5,8 +5,8 @@ import (
 	"database/sql"
 	"fmt"
 
-	"holon/modules/storage/internal/sqlconn"
-	"holon/modules/storage/internal/write"
+	"holon/modules/runtime/db/sqlconn"
+	"holon/modules/runtime/db/write"
 	"holon/transport/contract"
 )
 

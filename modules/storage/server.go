@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"strings"
 
-	"holon/modules/storage/internal/pg"
-	"holon/modules/storage/postgres"
+	"holon/modules/runtime/db/pg"
+	"holon/modules/runtime/db/postgres"
 )
 
 // Server describes the PostgreSQL database that holds the data of modules. Each module has its own schema there.

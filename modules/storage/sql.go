@@ -9,8 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"holon/modules/storage/internal/sqldriver"
-	"holon/modules/storage/internal/write"
+	"holon/modules/runtime/db/sqldriver"
+	"holon/modules/runtime/db/write"
 )
 
 // SQL returns the module's database as a *sql.DB, for database/sql, sqlx, GORM and the like. Call it in a constructor, and use the

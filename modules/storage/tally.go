@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"holon/modules/storage/internal/write"
+	"holon/modules/runtime/db/write"
 	"holon/transport/contract"
 )
 

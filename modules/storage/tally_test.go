@@ -6,8 +6,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/storagetest"
 	"holon/modules/storage"
-	"holon/modules/storage/internal/storagetest"
 	"holon/transport/contract"
 )
 

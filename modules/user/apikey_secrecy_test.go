@@ -16,10 +16,10 @@ import (
 
 	"holon/modules"
 	"holon/modules/modulestest"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/user"
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // A key's secret appears only in the reply to its creator: not in later replies, logs, the journal, metrics or files. Its digest

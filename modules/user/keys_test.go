@@ -10,9 +10,9 @@ import (
 
 	"holon/modules"
 	"holon/modules/modulestest"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/user"
 	"holon/modules/user/userfx"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
 

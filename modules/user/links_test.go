@@ -21,8 +21,8 @@ import (
 
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
-	"holon/modules/internal/mailer/smtptest"
 	"holon/modules/modulestest"
+	"holon/modules/runtime/messaging/mailer/smtptest"
 	"holon/modules/user"
 	"holon/modules/user/userfx"
 	"holon/transport/contract"

@@ -11,9 +11,9 @@ import (
 
 	"holon/modules"
 	"holon/modules/modulestest"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/user"
 	"holon/modules/user/userfx"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // syncBuffer is a log that a test reads while others write to it.

@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
-	"holon/modules/modulestest/testenv"
 	"holon/transport/contract"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 func TestCursorRoundTrip(t *testing.T) {

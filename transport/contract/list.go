@@ -10,7 +10,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"holon/transport/internal/fields"
+	"holon/transport/runtime/encoding/fields"
 )
 
 // maxListCursorBytes is the length of the longest cursor of a List. It leaves room for any key that fits into an index of PostgreSQL.

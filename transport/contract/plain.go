@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"holon/transport/internal/fields"
+	"holon/transport/runtime/encoding/fields"
 )
 
 // ValidatePlain returns an error if t is not a plain type, because its values would lose data or change their meaning on another node.

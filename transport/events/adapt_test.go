@@ -8,10 +8,10 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/modulestest/testenv"
 	"holon/transport/contract"
 	"holon/transport/events"
-	"holon/transport/events/internal/relay"
+	"holon/transport/runtime/delivery/relay"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestPlainValues passes the constructors values with only the required methods. Events still arrive, and a warning names the missing

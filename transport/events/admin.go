@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"holon/transport/contract"
-	"holon/transport/events/internal/model"
+	"holon/transport/runtime/delivery/model"
+	"holon/transport/runtime/tenancy"
+	"holon/transport/runtime/wake"
 	"holon/transport/status"
-	"holon/transport/tenancy"
-	"holon/transport/wake"
 )
 
 // Admin executes an operator's commands and queries, such as those of "holon events", on all outboxes of a node. Modules do not use

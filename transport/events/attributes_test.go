@@ -9,7 +9,7 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/events"
-	"holon/transport/events/internal/model"
+	"holon/transport/runtime/delivery/model"
 )
 
 func TestAttributesReachOnlyTheHandler(t *testing.T) {

@@ -10,10 +10,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holon/transport/events/internal/model"
-	"holon/transport/events/internal/relay"
+	"holon/transport/runtime/delivery/model"
+	"holon/transport/runtime/delivery/relay"
+	"holon/transport/runtime/wake"
 	"holon/transport/status"
-	"holon/transport/wake"
 )
 
 const (

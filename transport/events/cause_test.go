@@ -10,7 +10,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/transport/contract"
-	"holon/transport/events/internal/model"
+	"holon/transport/runtime/delivery/model"
 )
 
 // tracedContext returns the context of a request with a trace.

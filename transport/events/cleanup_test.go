@@ -8,9 +8,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
-	"holon/transport/events/internal/model"
+	"holon/transport/runtime/delivery/model"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // Events and receipts that are older than Settings.Keep are removed in batches, and a failure is logged.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/modulestest/testenv"
 	"holon/transport/events"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // wallClock is a fake wall clock and uptime.

@@ -8,8 +8,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/transport/contract"
-	"holon/transport/events/internal/bus"
-	"holon/transport/events/internal/consumer"
+	"holon/transport/runtime/delivery/bus"
+	"holon/transport/runtime/delivery/consumer"
 )
 
 // Consumer receives the events for one module's subscribers and runs their handlers. A handler's changes are committed once, even if

@@ -14,10 +14,10 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"holon/transport/contract"
-	"holon/transport/events/internal/bus"
-	"holon/transport/events/internal/model"
-	"holon/transport/events/internal/reconcile"
 	"holon/transport/rpc"
+	"holon/transport/runtime/delivery/bus"
+	"holon/transport/runtime/delivery/model"
+	"holon/transport/runtime/delivery/reconcile"
 )
 
 // Deprecated: Use [Outbox.Publish].

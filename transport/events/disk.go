@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holon/transport/events/internal/model"
+	"holon/transport/runtime/delivery/model"
+	"holon/transport/runtime/wake"
 	"holon/transport/status"
-	"holon/transport/wake"
 )
 
 const (

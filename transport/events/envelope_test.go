@@ -9,9 +9,9 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"pgregory.net/rapid"
 
-	"holon/modules/modulestest/testenv"
 	"holon/transport/events"
-	"holon/transport/events/internal/model"
+	"holon/transport/runtime/delivery/model"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestEnvelope pins the format of a message, which other programs read too.

@@ -8,9 +8,9 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 	"go.uber.org/goleak"
 
-	"holon/modules/modulestest/testenv"
 	"holon/transport/events"
-	"holon/transport/events/eventstest"
+	"holon/transport/runtime/testkit/eventstest"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 func TestMain(m *testing.M) {

@@ -15,7 +15,7 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/events"
-	"holon/transport/tenancy"
+	"holon/transport/runtime/tenancy"
 )
 
 func TestFeedDisconnectsOnlyTheClientThatIsBehind(t *testing.T) {

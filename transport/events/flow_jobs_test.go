@@ -10,9 +10,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/modulestest/testenv"
 	"holon/transport/events"
-	"holon/transport/events/flowjob"
+	"holon/transport/runtime/delivery/flowjob"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // The oracle is the same outage in plain jobs.

@@ -1,8 +1,8 @@
 package events_test
 
 import (
-	"holon/modules/storage/eventlog"
-	"holon/transport/events/internal/model"
+	"holon/modules/runtime/work/eventlog"
+	"holon/transport/runtime/delivery/model"
 )
 
 // If the real store lacked a method, the constructors would silently adapt it, and it would lose a feature.

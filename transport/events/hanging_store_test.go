@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/modulestest/testenv"
 	"holon/transport/events"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // Events that time out while the store hangs count no attempt.

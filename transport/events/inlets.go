@@ -10,8 +10,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/transport/contract"
-	"holon/transport/events/internal/model"
-	"holon/transport/tenancy"
+	"holon/transport/runtime/delivery/model"
+	"holon/transport/runtime/tenancy"
 )
 
 // Arrival is a message that was received from an external system, such as a broker, and is to be published as an event. The component

@@ -14,11 +14,11 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/modulestest/testenv"
 	"holon/transport/contract"
 	"holon/transport/events"
-	"holon/transport/events/internal/model"
-	"holon/transport/events/internal/relay"
+	"holon/transport/runtime/delivery/model"
+	"holon/transport/runtime/delivery/relay"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // localAndRemote runs a test with the subscriber in the publisher's process, and on another node.

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"holon/transport/events/internal/model"
-	"holon/transport/tenancy"
+	"holon/transport/runtime/delivery/model"
+	"holon/transport/runtime/tenancy"
 )
 
 // runningJobsTimeout is how long a list of deliveries waits for subscribers to say which jobs they are running.

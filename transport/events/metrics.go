@@ -9,8 +9,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"holon/transport/capacity"
-	"holon/transport/events/internal/relay"
+	"holon/transport/runtime/capacity"
+	"holon/transport/runtime/delivery/relay"
 )
 
 // lagBuckets range from a delivery within the process to one that has waited for retries, in seconds.

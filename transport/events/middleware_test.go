@@ -16,9 +16,9 @@ import (
 	"github.com/sony/gobreaker"
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/modulestest/testenv"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
 

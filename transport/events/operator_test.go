@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/transport/events"
-	"holon/transport/events/internal/relay"
+	"holon/transport/runtime/delivery/relay"
 	"holon/transport/status"
 )
 

@@ -17,15 +17,15 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/transport/contract"
-	"holon/transport/events/internal/bus"
-	"holon/transport/events/internal/jobs"
-	"holon/transport/events/internal/model"
-	"holon/transport/events/internal/relay"
-	"holon/transport/payload"
+	"holon/transport/runtime/delivery/bus"
+	"holon/transport/runtime/delivery/jobs"
+	"holon/transport/runtime/delivery/model"
+	"holon/transport/runtime/delivery/relay"
+	"holon/transport/runtime/encoding/payload"
+	"holon/transport/runtime/tenancy"
+	"holon/transport/runtime/tracedetail"
+	"holon/transport/runtime/wake"
 	"holon/transport/status"
-	"holon/transport/tenancy"
-	"holon/transport/tracedetail"
-	"holon/transport/wake"
 )
 
 // # The parts
@@ -40,7 +40,7 @@ import (
 //   - internal/reconcile repairs differences between a log and a subscriber, after an upgrade or a restore.
 //   - [Admin] (admin.go) serves an operator's commands for all outboxes of a node.
 //   - internal/model has the data types and the ports, which ports.go exports. [Ports] is what the package needs of a database, and
-//     modules/storage/eventlog implements it. [Store] is the same as one interface. [Publisher] is what the relay needs to reach a
+//     modules/runtime/work/eventlog implements it. [Store] is the same as one interface. [Publisher] is what the relay needs to reach a
 //     subscriber.
 //   - internal/codec has the released formats that pack several values into one string.
 //
@@ -50,7 +50,7 @@ import (
 //
 // # From Publish to the subscriber's commit
 //
-// A node starts the loops below when it starts a module: modules/internal/kernel/runlist.go calls Consumer.Start and
+// A node starts the loops below when it starts a module: modules/runtime/kernel/runlist.go calls Consumer.Start and
 // [Outbox.Start].
 //
 //  1. A module calls [Outbox.Publish] inside its transaction. The store adds the event, and one delivery for each subscriber of its topic,
@@ -59,7 +59,7 @@ import (
 //     which passes each delivery to the reader of its subscriber. On SQLite, cursorReader.onCommit puts the delivery into a queue in
 //     memory. On PostgreSQL, pollReader.poll reads it from the table, on the one node that delivers to this subscriber.
 //  3. subscriberRelay.run takes a batch from the queue, with at most one delivery of each key. sender.send turns it into watermill messages
-//     and passes them to the outbox's [Publisher]. That is [Direct], or a wrapper from modules/internal/outlets. The wrapper sends
+//     and passes them to the outbox's [Publisher]. That is [Direct], or a wrapper from modules/runtime/messaging/outlets. The wrapper sends
 //     messages for external systems itself, and passes all others to Direct.Publish.
 //  4. Direct.Publish calls Local.Publish if the subscriber runs in this process. Otherwise it sends the batch to Local.ReceiveFrom on
 //     another node, which calls Local.Publish there. Local.Publish passes the messages to the consumer's watermill router, and waits for
@@ -76,7 +76,7 @@ import (
 // with a wrong context commits outside the transaction.
 //
 // The comments of the internal packages explain the reasons for each step. Watchers have no deliveries and no receipts: see
-// modules/internal/watching. internal/bus/batch.go has the formats in which events travel between nodes, and docs/reference/delivery.md
+// modules/runtime/messaging/watching. internal/bus/batch.go has the formats in which events travel between nodes, and docs/reference/delivery.md
 // defines the terms.
 //
 // # Restarts

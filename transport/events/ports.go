@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"holon/transport/contract"
-	"holon/transport/events/internal/bus"
-	"holon/transport/events/internal/model"
-	"holon/transport/events/internal/reconcile"
-	"holon/transport/events/internal/relay"
 	"holon/transport/rpc"
+	"holon/transport/runtime/delivery/bus"
+	"holon/transport/runtime/delivery/model"
+	"holon/transport/runtime/delivery/reconcile"
+	"holon/transport/runtime/delivery/relay"
 )
 
 // These aliases export the types that are needed to implement a store, a publisher or an operator's tool. Package internal/model

@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"holon/transport/contract"
-	"holon/transport/events/internal/model"
+	"holon/transport/runtime/delivery/model"
 )
 
 // PublishIn adds an event to a PostgreSQL transaction of your own pool. The event is delivered if, and only if, tx commits. If PublishIn

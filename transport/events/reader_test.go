@@ -11,9 +11,9 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/modulestest/testenv"
 	"holon/transport/events"
-	"holon/transport/events/internal/relay"
+	"holon/transport/runtime/delivery/relay"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // requireOrder requires n postings, those of each key in the order of their versions.

@@ -12,11 +12,11 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/modulestest/testenv"
 	"holon/transport/contract"
 	"holon/transport/events"
-	"holon/transport/events/internal/consumer"
-	"holon/transport/events/internal/model"
+	"holon/transport/runtime/delivery/consumer"
+	"holon/transport/runtime/delivery/model"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
 

@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/transport/events"
-	"holon/transport/events/internal/model"
-	"holon/transport/formats/formatstest"
+	"holon/transport/runtime/delivery/model"
+	"holon/transport/runtime/testkit/formatstest"
 )
 
 // TestEarlierReleases decodes the batches and responses of earlier releases, and responds in their format.

@@ -14,7 +14,7 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/events"
-	"holon/transport/events/internal/model"
+	"holon/transport/runtime/delivery/model"
 )
 
 // limitedConsumer returns a consumer for till whose subscriber limits its concurrent jobs.

@@ -9,8 +9,8 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/modulestest/testenv"
-	"holon/transport/events/internal/relay"
+	"holon/transport/runtime/delivery/relay"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // countOpen counts the open deliveries in shop's log.

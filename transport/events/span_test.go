@@ -11,7 +11,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 	"go.opentelemetry.io/otel/trace"
 
-	"holon/transport/events/internal/model"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/status"
 )
 

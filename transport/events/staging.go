@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"time"
 
-	"holon/transport/events/internal/model"
+	"holon/transport/runtime/delivery/model"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/transport/events"
-	"holon/transport/events/internal/relay"
+	"holon/transport/runtime/delivery/relay"
 )
 
 // Stop waits for the outstanding responses, saves their results, and sends nothing more.

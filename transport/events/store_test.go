@@ -12,11 +12,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/db/postgres"
+	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
-	"holon/modules/storage/eventlog"
-	"holon/modules/storage/postgres"
-	"holon/modules/storage/postgres/postgrestest"
-	"holon/transport/events/eventstest"
+	"holon/transport/runtime/testkit/eventstest"
 )
 
 // module is a real database that holds only a module's events.

@@ -11,9 +11,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/modulestest/testenv"
 	"holon/transport/events"
-	"holon/transport/events/internal/relay"
+	"holon/transport/runtime/delivery/relay"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // maxBackoffTime is the longest backoff, plus the time to save the results after it.

@@ -8,13 +8,13 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"holon/transport/contract"
-	"holon/transport/events/internal/consumer"
-	"holon/transport/events/internal/jobs"
-	"holon/transport/events/internal/model"
-	"holon/transport/payload"
-	"holon/transport/shape"
+	"holon/transport/runtime/delivery/consumer"
+	"holon/transport/runtime/delivery/jobs"
+	"holon/transport/runtime/delivery/model"
+	"holon/transport/runtime/encoding/payload"
+	"holon/transport/runtime/encoding/shape"
+	"holon/transport/runtime/tenancy"
 	"holon/transport/status"
-	"holon/transport/tenancy"
 )
 
 // Handler is a subscriber's function for one topic. [On], [OnPrepared], [OnParked] and [Forget] create one, for modules.On,

@@ -14,9 +14,9 @@ import (
 	"github.com/fxamacker/cbor/v2"
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 	"holon/transport/events"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // sellSeries publishes the versions from 1 to count of one key in one transaction, and returns them.

@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holon/transport/events/internal/model"
-	"holon/transport/events/internal/relay"
-	"holon/transport/wake"
+	"holon/transport/runtime/delivery/model"
+	"holon/transport/runtime/delivery/relay"
+	"holon/transport/runtime/wake"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/modulestest/testenv"
 	"holon/transport/events"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // sellLater sets a timer for a sale, at the fake wall clock's time plus a delay.

@@ -1,6 +1,6 @@
 package events
 
-import "holon/transport/events/internal/model"
+import "holon/transport/runtime/delivery/model"
 
 // EncodedValuesOfEvent returns the context values of an event, as contract.EncodedValuesOf does for a context. Only holon itself calls it.
 func EncodedValuesOfEvent(e *Event) string { return model.EnvelopeOf(e).Values }

@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"holon/transport/contract"
-	"holon/transport/events/internal/model"
-	"holon/transport/payload"
-	"holon/transport/tenancy"
-	"holon/transport/wake"
+	"holon/transport/runtime/delivery/model"
+	"holon/transport/runtime/encoding/payload"
+	"holon/transport/runtime/tenancy"
+	"holon/transport/runtime/wake"
 )
 
 // Watcher is a callback that every running instance of a module calls for the events of a topic. modules.Watch and

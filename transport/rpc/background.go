@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"holon/transport/contract"
-	"holon/transport/keyscope"
+	"holon/transport/runtime/calls/keyscope"
 	"holon/transport/status"
 )
 

@@ -12,10 +12,10 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/transport/contract"
-	"holon/transport/internal/callsize"
-	"holon/transport/internal/calltree"
-	"holon/transport/internal/failedcall"
-	"holon/transport/internal/requestkey"
+	"holon/transport/runtime/calls/callsize"
+	"holon/transport/runtime/calls/calltree"
+	"holon/transport/runtime/calls/failedcall"
+	"holon/transport/runtime/calls/requestkey"
 	"holon/transport/status"
 )
 

@@ -9,9 +9,9 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/transport/contract"
-	"holon/transport/keyscope"
+	"holon/transport/runtime/calls/keyscope"
+	"holon/transport/runtime/peers/wire"
 	"holon/transport/status"
-	"holon/transport/wire"
 )
 
 // invokeOnNode calls the method on the named other node. Like every call, it is refused if ctx has ended or a transaction is open.

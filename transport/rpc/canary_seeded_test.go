@@ -17,8 +17,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/modulestest/testenv"
-	"holon/transport/balance"
+	"holon/transport/runtime/peers/balance"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
 

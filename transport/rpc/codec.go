@@ -3,8 +3,8 @@ package rpc
 import (
 	"reflect"
 
-	"holon/transport/internal/wiretype"
-	"holon/transport/shape"
+	"holon/transport/runtime/encoding/shape"
+	"holon/transport/runtime/encoding/wiretype"
 )
 
 // decodeBody decodes a request or reply from CBOR. The parameter to must point to a zero value. An unknown field is ignored if the other

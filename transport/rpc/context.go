@@ -7,7 +7,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/transport/contract"
-	"holon/transport/keyscope"
+	"holon/transport/runtime/calls/keyscope"
 	"holon/transport/status"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/transport/contract"
-	"holon/transport/internal/failedcall"
+	"holon/transport/runtime/calls/failedcall"
 	"holon/transport/status"
 )
 

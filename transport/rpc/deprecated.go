@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"context"
 
-	"holon/transport/wire"
+	"holon/transport/runtime/peers/wire"
 )
 
 // Deprecated: Use [Dispatcher.HandleRequest].

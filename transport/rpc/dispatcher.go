@@ -15,13 +15,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"
 
-	"holon/transport/balance"
 	"holon/transport/contract"
-	"holon/transport/shape"
+	"holon/transport/runtime/encoding/shape"
+	"holon/transport/runtime/peers/balance"
+	"holon/transport/runtime/peers/wire"
+	"holon/transport/runtime/tracedetail"
+	"holon/transport/runtime/wake"
 	"holon/transport/status"
-	"holon/transport/tracedetail"
-	"holon/transport/wake"
-	"holon/transport/wire"
 )
 
 // # Wiring

@@ -13,7 +13,7 @@ import (
 	"github.com/go-kit/kit/ratelimit"
 
 	"holon/transport/contract"
-	"holon/transport/keyscope"
+	"holon/transport/runtime/calls/keyscope"
 	"holon/transport/status"
 )
 

@@ -6,9 +6,9 @@ import (
 	"reflect"
 
 	"holon/transport/contract"
-	"holon/transport/internal/callhash"
-	"holon/transport/keyscope"
-	"holon/transport/wire"
+	"holon/transport/runtime/calls/callhash"
+	"holon/transport/runtime/calls/keyscope"
+	"holon/transport/runtime/peers/wire"
 )
 
 // hasIdempotencyKey reports whether the request carries an idempotency key of its own to the other node. Such a call is safe to retry.

@@ -8,10 +8,10 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/transport/contract"
-	"holon/transport/internal/calltree"
+	"holon/transport/runtime/calls/calltree"
+	"holon/transport/runtime/peers/trust"
+	"holon/transport/runtime/peers/wire"
 	"holon/transport/status"
-	"holon/transport/trust"
-	"holon/transport/wire"
 )
 
 // HandleRequest serves a call from another node. It is the wire.Handler of this node's server. If the module does not serve here, the

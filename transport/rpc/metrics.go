@@ -11,8 +11,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"holon/transport/contract"
+	"holon/transport/runtime/peers/trust"
 	"holon/transport/status"
-	"holon/transport/trust"
 )
 
 // The values of the label "place": a call either stays in this process or goes to another node.

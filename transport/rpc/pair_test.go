@@ -12,11 +12,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
-	"holon/transport/balance"
 	"holon/transport/contract"
 	"holon/transport/rpc"
-	"holon/transport/trust"
-	"holon/transport/wire"
+	"holon/transport/runtime/peers/balance"
+	"holon/transport/runtime/peers/trust"
+	"holon/transport/runtime/peers/wire"
 )
 
 // allContracts are the contracts that the nodes of a test know.

@@ -11,9 +11,9 @@ import (
 
 	"github.com/go-kit/kit/endpoint"
 
-	"holon/transport/balance"
-	"holon/transport/wake"
-	"holon/transport/wire"
+	"holon/transport/runtime/peers/balance"
+	"holon/transport/runtime/peers/wire"
+	"holon/transport/runtime/wake"
 )
 
 // peerPool holds the connections to other nodes, with one peer for each node. It covers the nodes that run a module which this node

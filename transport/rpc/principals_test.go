@@ -13,9 +13,9 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/rpc"
+	"holon/transport/runtime/peers/trust"
+	"holon/transport/runtime/peers/wire"
 	"holon/transport/status"
-	"holon/transport/trust"
-	"holon/transport/wire"
 )
 
 // newPeerAuths returns a PeerAuth for each module, with a certificate for only that module.

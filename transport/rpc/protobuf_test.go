@@ -10,8 +10,8 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"holon/transport/contract"
-	"holon/transport/internal/wiretype"
-	"holon/transport/payload"
+	"holon/transport/runtime/encoding/payload"
+	"holon/transport/runtime/encoding/wiretype"
 )
 
 func TestProtobufKeepsNilAndEmptyApart(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"sync"
 
 	"holon/transport/contract"
-	"holon/transport/shape"
+	"holon/transport/runtime/encoding/shape"
 	"holon/transport/status"
 )
 

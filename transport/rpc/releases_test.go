@@ -8,8 +8,8 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/rpc"
+	"holon/transport/runtime/peers/wire"
 	"holon/transport/status"
-	"holon/transport/wire"
 )
 
 // callAcrossReleases sends a value to a node whose release has the type Read for it, and returns what the method has received.

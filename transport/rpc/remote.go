@@ -11,10 +11,10 @@ import (
 	"github.com/go-kit/kit/sd"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"holon/transport/balance"
 	"holon/transport/contract"
-	"holon/transport/shape"
-	"holon/transport/wire"
+	"holon/transport/runtime/encoding/shape"
+	"holon/transport/runtime/peers/balance"
+	"holon/transport/runtime/peers/wire"
 )
 
 // [Remote] follows the cluster's go-kit instancer for each module, and keeps the instances in a balance.Set. The set picks two

@@ -11,12 +11,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/transport/balance"
 	"holon/transport/contract"
 	"holon/transport/rpc"
-	"holon/transport/shape"
+	"holon/transport/runtime/encoding/shape"
+	"holon/transport/runtime/peers/balance"
+	"holon/transport/runtime/peers/wire"
 	"holon/transport/status"
-	"holon/transport/wire"
 )
 
 // serveGreetWithID makes the owner reply with its id.

@@ -9,11 +9,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/transport/contract"
-	"holon/transport/internal/callhash"
-	"holon/transport/keyscope"
 	"holon/transport/rpc"
-	"holon/transport/shape"
-	"holon/transport/wire"
+	"holon/transport/runtime/calls/callhash"
+	"holon/transport/runtime/calls/keyscope"
+	"holon/transport/runtime/encoding/shape"
+	"holon/transport/runtime/peers/wire"
 )
 
 type (

@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holon/transport/balance"
+	"holon/transport/runtime/peers/balance"
+	"holon/transport/runtime/peers/wire"
 	"holon/transport/status"
-	"holon/transport/wire"
 )
 
 // outgoingCall is an encoded call to another node, together with the options for routing it.

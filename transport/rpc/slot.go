@@ -13,10 +13,10 @@ import (
 	"golang.org/x/time/rate"
 
 	"holon/transport/contract"
-	"holon/transport/internal/wiretype"
-	"holon/transport/shape"
+	"holon/transport/runtime/encoding/shape"
+	"holon/transport/runtime/encoding/wiretype"
+	"holon/transport/runtime/peers/wire"
 	"holon/transport/status"
-	"holon/transport/wire"
 )
 
 // handlerFunc is the function that serves a method.

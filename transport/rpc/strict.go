@@ -5,9 +5,9 @@ import (
 	"errors"
 
 	"holon/transport/contract"
-	"holon/transport/internal/callsize"
+	"holon/transport/runtime/calls/callsize"
+	"holon/transport/runtime/peers/trust"
 	"holon/transport/status"
-	"holon/transport/trust"
 )
 
 // strictHandler runs a local handler as another node would: on its own goroutine, for which the caller waits only until its context

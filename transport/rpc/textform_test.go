@@ -15,8 +15,8 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/rpc"
+	"holon/transport/runtime/peers/wire"
 	"holon/transport/status"
-	"holon/transport/wire"
 )
 
 // faultyText is a text marshaler whose text selects the step that fails.

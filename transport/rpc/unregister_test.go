@@ -14,8 +14,8 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/rpc"
+	"holon/transport/runtime/peers/wire"
 	"holon/transport/status"
-	"holon/transport/wire"
 )
 
 // replyingWith returns a handler that replies with text.

@@ -7,8 +7,8 @@ import (
 	"fmt"
 
 	"holon/transport/contract"
+	"holon/transport/runtime/peers/wire"
 	"holon/transport/status"
-	"holon/transport/wire"
 )
 
 // rawHandlerSlot holds a handler for raw messages from other nodes, such as batches of events. They are not part of the module's

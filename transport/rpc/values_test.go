@@ -24,7 +24,7 @@ import (
 	"pgregory.net/rapid"
 
 	"holon/transport/contract"
-	"holon/transport/internal/wiretype"
+	"holon/transport/runtime/encoding/wiretype"
 )
 
 type (

@@ -11,7 +11,7 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/rpc"
-	"holon/transport/wire"
+	"holon/transport/runtime/peers/wire"
 )
 
 // severedConn drops all writes once cut is set, like a connection to a machine that has vanished.

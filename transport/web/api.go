@@ -15,10 +15,10 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"golang.org/x/time/rate"
 
-	"holon/transport/capacity"
 	"holon/transport/contract"
-	"holon/transport/internal/httpchain"
-	"holon/transport/web/internal/routestats"
+	"holon/transport/runtime/capacity"
+	"holon/transport/runtime/http/httpchain"
+	"holon/transport/runtime/http/routestats"
 )
 
 // Params are the settings and dependencies of an API.

@@ -23,7 +23,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/transport/contract"
-	"holon/transport/keyscope"
+	"holon/transport/runtime/calls/keyscope"
 	"holon/transport/status"
 	"holon/transport/web"
 )

@@ -16,10 +16,10 @@ import (
 	"syscall"
 	"unicode/utf8"
 
-	"holon/transport/internal/httpchain"
-	"holon/transport/internal/httpserver"
+	"holon/transport/runtime/http/binding"
+	"holon/transport/runtime/http/httpchain"
+	"holon/transport/runtime/http/httpserver"
 	"holon/transport/status"
-	"holon/transport/web/internal/binding"
 )
 
 // bodyReader reads request bodies and forms within a size limit, and converts failures into errors for the client.

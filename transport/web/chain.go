@@ -12,10 +12,10 @@ import (
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"holon/transport/contract"
-	"holon/transport/internal/calltree"
+	"holon/transport/runtime/calls/calltree"
+	"holon/transport/runtime/http/binding"
+	"holon/transport/runtime/http/routestats"
 	"holon/transport/status"
-	"holon/transport/web/internal/binding"
-	"holon/transport/web/internal/routestats"
 )
 
 // chainConfig holds the dependencies of the steps that run before a route's handler. All routes share it.

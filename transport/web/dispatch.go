@@ -18,10 +18,10 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"holon/transport/internal/httpserver"
+	"holon/transport/runtime/http/httpserver"
+	"holon/transport/runtime/http/routestats"
+	"holon/transport/runtime/tracedetail"
 	"holon/transport/status"
-	"holon/transport/tracedetail"
-	"holon/transport/web/internal/routestats"
 )
 
 // # The parts
@@ -36,7 +36,7 @@ import (
 //
 // # The path of a request
 //
-//   - Package transport/internal/httpserver accepts the connection, reads the request's headers and calls serverHandler.Serve. That
+//   - Package transport/runtime/http/httpserver accepts the connection, reads the request's headers and calls serverHandler.Serve. That
 //     method wraps the ResponseWriter in a response (response.go), which carries the request's state from here on, and calls
 //     [API.ServeHTTP].
 //   - dispatcher.serve makes the request wait if the node is overloaded (overload.go). Then it assigns a request ID, starts the trace

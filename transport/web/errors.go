@@ -17,11 +17,11 @@ import (
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"holon/transport/contract"
-	"holon/transport/grpcwire"
-	"holon/transport/internal/httpchain"
-	"holon/transport/tracedetail"
-	"holon/transport/web/internal/jsonbody"
-	"holon/transport/web/internal/openapi"
+	"holon/transport/runtime/http/grpcwire"
+	"holon/transport/runtime/http/httpchain"
+	"holon/transport/runtime/http/jsonbody"
+	"holon/transport/runtime/http/openapi"
+	"holon/transport/runtime/tracedetail"
 )
 
 // WriteProblem sends any error as an HTTP error response. It is for an http.Handler or a middleware; a handler that was passed to Add

@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"sync"
 
-	"holon/transport/tracedetail"
+	"holon/transport/runtime/tracedetail"
 )
 
 // maxKeptBody is the size in bytes of the largest body that is kept with a request.

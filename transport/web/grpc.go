@@ -9,7 +9,7 @@ import (
 	rpccode "google.golang.org/genproto/googleapis/rpc/code"
 	"google.golang.org/grpc/codes"
 
-	"holon/transport/grpcwire"
+	"holon/transport/runtime/http/grpcwire"
 	"holon/transport/status"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"holon/transport/capacity"
-	"holon/transport/internal/httpserver"
+	"holon/transport/runtime/capacity"
+	"holon/transport/runtime/http/httpserver"
 )
 
 // Limits bound the resources that clients can use. Input that exceeds a limit is refused, never truncated.

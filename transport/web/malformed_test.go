@@ -11,8 +11,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/modulestest/testenv"
-	"holon/transport/web/webtest"
+	"holon/transport/runtime/testkit/testenv"
+	"holon/transport/runtime/testkit/webtest"
 )
 
 var errTimeout = os.ErrDeadlineExceeded

@@ -11,8 +11,8 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
+	"holon/transport/runtime/tenancy"
 	"holon/transport/status"
-	"holon/transport/tenancy"
 )
 
 // middlewareContinuation remembers how to continue serving a request, while the request passes through a module's own middleware

@@ -20,8 +20,8 @@ import (
 	"golang.org/x/time/rate"
 
 	"holon/transport/contract"
-	"holon/transport/tracedetail"
-	"holon/transport/web/internal/routestats"
+	"holon/transport/runtime/http/routestats"
+	"holon/transport/runtime/tracedetail"
 )
 
 // RequestIDHeader is the response header with the ID that the API assigns to every request. An ID from the client is ignored, because

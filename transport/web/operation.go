@@ -15,9 +15,9 @@ import (
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"holon/transport/contract"
+	"holon/transport/runtime/http/binding"
+	"holon/transport/runtime/http/openapi"
 	"holon/transport/status"
-	"holon/transport/web/internal/binding"
-	"holon/transport/web/internal/openapi"
 )
 
 // operation is a typed route as huma gets it. It holds all that does not depend on the handler's type parameters, because the compiler

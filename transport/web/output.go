@@ -11,8 +11,8 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
-	"holon/transport/web/internal/jsonbody"
-	"holon/transport/web/internal/openapi"
+	"holon/transport/runtime/http/jsonbody"
+	"holon/transport/runtime/http/openapi"
 )
 
 // routeOutput describes the successful response of a route, and gives a download its media type and its sandbox.

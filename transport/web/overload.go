@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strconv"
 
-	"holon/transport/grpcwire"
+	"holon/transport/runtime/http/grpcwire"
 	"holon/transport/status"
 )
 

@@ -14,8 +14,8 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"go.opentelemetry.io/otel/trace"
 
+	"holon/transport/runtime/http/binding"
 	"holon/transport/status"
-	"holon/transport/web/internal/binding"
 )
 
 // Problem is an error as HTTP clients get it: an RFC 9457 document with a code for programs, a hint for people, and the trace ID under

@@ -7,10 +7,10 @@ import (
 	"sync"
 	"time"
 
-	"holon/transport/internal/calltree"
-	"holon/transport/internal/httpserver"
+	"holon/transport/runtime/calls/calltree"
+	"holon/transport/runtime/http/httpserver"
+	"holon/transport/runtime/http/routestats"
 	"holon/transport/status"
-	"holon/transport/web/internal/routestats"
 )
 
 // ProxyRouter finds the routes that the gateway's proxy serves.

@@ -14,10 +14,10 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/transport/contract"
-	"holon/transport/internal/httpserver"
-	"holon/transport/tenancy"
-	"holon/transport/web/internal/binding"
-	"holon/transport/web/internal/routestats"
+	"holon/transport/runtime/http/binding"
+	"holon/transport/runtime/http/httpserver"
+	"holon/transport/runtime/http/routestats"
+	"holon/transport/runtime/tenancy"
 )
 
 // response is the ResponseWriter of every request. It records the status, adds the headers that all responses need, and carries the

@@ -17,10 +17,10 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
-	"holon/transport/internal/httpchain"
+	"holon/transport/runtime/http/httpchain"
+	"holon/transport/runtime/http/jsonbody"
+	"holon/transport/runtime/http/openapi"
 	"holon/transport/status"
-	"holon/transport/web/internal/jsonbody"
-	"holon/transport/web/internal/openapi"
 )
 
 // routeTable registers the routes of modules with huma, and holds their OpenAPI document. It changes only during New, so it needs no

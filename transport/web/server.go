@@ -12,10 +12,10 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"holon/transport/internal/httpchain"
-	"holon/transport/internal/httpserver"
+	"holon/transport/runtime/http/httpchain"
+	"holon/transport/runtime/http/httpserver"
+	"holon/transport/runtime/wake"
 	"holon/transport/status"
-	"holon/transport/wake"
 )
 
 // Server serves a handler on one or several listeners. Its limits apply to all listeners together.

@@ -12,7 +12,7 @@ import (
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"holon/transport/contract"
-	"holon/transport/internal/httpserver"
+	"holon/transport/runtime/http/httpserver"
 	"holon/transport/status"
 )
 

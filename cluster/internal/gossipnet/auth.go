@@ -13,7 +13,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"holon/transport/trust"
+	"holon/transport/runtime/peers/trust"
 )
 
 // AuthTransport lets only authenticated nodes reach memberlist. It authenticates each connection and decrypts each packet. It encrypts

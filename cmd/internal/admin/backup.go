@@ -3,7 +3,7 @@ package admin
 import (
 	"time"
 
-	"holon/modules/storage/backup"
+	"holon/modules/runtime/backup"
 )
 
 // BackupRequest is the body of POST /backup.

@@ -11,8 +11,8 @@ import (
 
 	"holon/cmd/internal/terminal"
 	"holon/transport/events"
+	"holon/transport/runtime/tenancy"
 	"holon/transport/status"
-	"holon/transport/tenancy"
 )
 
 // Selection selects events or deliveries. Flags, query parameters and JSON bodies all use the same field names. An event must match

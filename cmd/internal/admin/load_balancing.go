@@ -7,7 +7,7 @@ import (
 
 	"holon/cmd/internal/terminal"
 	"holon/modules/gateway"
-	"holon/transport/balance"
+	"holon/transport/runtime/peers/balance"
 )
 
 // CandidateNodeList lists the nodes to which one node could send a call of a module. GET /candidates returns it.

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"holon/modules/storage/schedule"
+	"holon/transport/runtime/peers/wire"
 	"holon/transport/status"
-	"holon/transport/wire"
 )
 
 // RestartRequest is the body of POST /restart, which restarts one module.

@@ -3,7 +3,7 @@ package admin
 import (
 	"time"
 
-	"holon/transport/tracedetail"
+	"holon/transport/runtime/tracedetail"
 	"holon/transport/web"
 )
 

@@ -9,6 +9,6 @@
 //	continuous/target   stores the files of the continuous backup in a folder or on S3
 //	topology            the record of the cluster that both kinds of backup store, and that a restore writes back
 //
-// The commands are in cmd/internal/cli/data. Package modules/storage/backup copies the databases for an on-demand backup, and puts
+// The commands are in cmd/internal/cli/data. Package modules/runtime/backup copies the databases for an on-demand backup, and puts
 // restored databases of either kind into the data dir.
 package backup

@@ -3,7 +3,7 @@ package cli
 import (
 	"testing"
 
-	"holon/cluster/clustertest"
+	"holon/cluster/runtime/clustertest"
 	"holon/cmd/internal/program/programtest"
 )
 

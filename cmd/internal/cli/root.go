@@ -20,7 +20,7 @@ import (
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
 	"holon/configs"
-	"holon/transport/formats"
+	"holon/transport/runtime/formats"
 )
 
 // Run executes a command line and returns the exit code.

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"holon/transport/contract"
-	"holon/transport/tenancy"
+	"holon/transport/runtime/tenancy"
 )
 
 // tenantFlags are the flags that set the tenant in the context of a program's own command.

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"holon/transport/trust"
+	"holon/transport/runtime/peers/trust"
 )
 
 // ClusterIDFile stores the cluster's ID in the data dir. All nodes of that data dir share the file.

@@ -9,7 +9,7 @@ import (
 	"syscall"
 
 	"holon/modules/storage"
-	"holon/transport/formats"
+	"holon/transport/runtime/formats"
 )
 
 // WriteIfAbsent writes a file unless it exists already, and returns the file's content. If several processes call it at once, one

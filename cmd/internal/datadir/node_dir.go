@@ -12,7 +12,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/modules"
 	"holon/modules/storage"
-	"holon/transport/formats"
+	"holon/transport/runtime/formats"
 )
 
 // NodeDir is a node's own folder in the data dir, locked while the node runs. It holds the token and the address of the node's admin

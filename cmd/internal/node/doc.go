@@ -19,7 +19,7 @@
 // The first steps read the data dir and wire the node: its fx graph, the first run of each module, and the components. Constructors
 // only validate and allocate. The later steps open the databases and the ports, join the cluster, claim the homes, and start the
 // modules and their work. The log, /readyz and the service manager name a step that takes long. "holon restart" takes one module
-// through the same steps, from its lock to its relay (see modules/internal/kernel/runlist.go).
+// through the same steps, from its lock to its relay (see modules/runtime/kernel/runlist.go).
 //
 // The databases are locked before any port opens. A second process on the same data then names the node that uses the data, instead of
 // reporting a port in use. The admin and health ports open before the databases, because checking or migrating a large database may

@@ -20,12 +20,12 @@ import (
 	"holon/modules/registry"
 	"holon/modules/storage"
 	"holon/modules/user"
-	"holon/transport/adapter"
-	"holon/transport/balance"
-	"holon/transport/capacity"
 	"holon/transport/contract"
 	"holon/transport/rpc"
-	"holon/transport/trust"
+	"holon/transport/runtime/capacity"
+	"holon/transport/runtime/http/adapter"
+	"holon/transport/runtime/peers/balance"
+	"holon/transport/runtime/peers/trust"
 	"holon/transport/web"
 )
 

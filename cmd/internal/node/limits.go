@@ -11,8 +11,8 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
 	"holon/modules/gateway/gatewayfx"
+	"holon/transport/runtime/peers/wire"
 	"holon/transport/web"
-	"holon/transport/wire"
 )
 
 // ListLimits lists a node's limits with their current values. The limits of the public port come first, then the limits of modules,

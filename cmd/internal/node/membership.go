@@ -19,10 +19,10 @@ import (
 	"holon/cmd/internal/node/ports"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
-	"holon/transport/balance"
 	"holon/transport/events"
 	"holon/transport/rpc"
-	"holon/transport/wake"
+	"holon/transport/runtime/peers/balance"
+	"holon/transport/runtime/wake"
 )
 
 // clusterMembership joins the cluster, reacts to changes in the cluster, and leaves it. It also opens the port for calls from other nodes.

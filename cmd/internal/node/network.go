@@ -21,11 +21,11 @@ import (
 	"holon/cmd/internal/node/ports"
 	"holon/cmd/internal/settings"
 	"holon/modules"
-	"holon/transport/balance"
-	"holon/transport/mesh"
 	"holon/transport/rpc"
-	"holon/transport/trust"
-	"holon/transport/wake"
+	"holon/transport/runtime/peers/balance"
+	"holon/transport/runtime/peers/mesh"
+	"holon/transport/runtime/peers/trust"
+	"holon/transport/runtime/wake"
 )
 
 // clusterNetwork has a node's connections to other nodes: gossip (cluster), incoming calls (mesh) and outgoing calls (remote).

@@ -14,8 +14,8 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
 	"holon/configs"
-	"holon/transport/formats"
-	"holon/transport/trust"
+	"holon/transport/runtime/formats"
+	"holon/transport/runtime/peers/trust"
 )
 
 // A path below /proc/self/fd stands in for a mount: it leads to the same file, whatever happens to that file's name.

@@ -14,7 +14,7 @@ import (
 	"holon/cmd/internal/backup/continuous"
 	"holon/cmd/internal/node/credentials"
 	"holon/cmd/internal/terminal/exit"
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 // node is a holon node from its start to its stop. The process creates a new value for each attempt to start.

@@ -13,7 +13,7 @@ import (
 
 	"holon/cmd/internal/node/lifecycle"
 	"holon/cmd/internal/terminal/exit"
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 // lifecycleStep is one step of a node's start, with the function that undoes it at the stop.

@@ -12,7 +12,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/modules"
 	"holon/transport/contract"
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 const (

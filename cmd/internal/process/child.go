@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 // minPollInterval and maxPollInterval limit the pause between the polls of Child.Await. The pause starts short, so that tests are

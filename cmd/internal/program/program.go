@@ -16,7 +16,7 @@ import (
 	"holon/modules/order"
 	"holon/transport/contract"
 	"holon/transport/rpc"
-	"holon/transport/tenancy"
+	"holon/transport/runtime/tenancy"
 )
 
 // Program describes one binary: its name, version, modules, commands and brokers. It is passed as a value, so that tests can use their

@@ -12,8 +12,8 @@ import (
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
 	"holon/configs"
+	"holon/modules/runtime/db/postgres"
 	"holon/modules/storage"
-	"holon/modules/storage/postgres"
 )
 
 // NewPostgresServerLookup returns a function that gives the PostgreSQL server of a module, or nil for a module on SQLite. The function

@@ -9,7 +9,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/datadir"
 	"holon/cmd/internal/program"
-	"holon/transport/formats"
+	"holon/transport/runtime/formats"
 )
 
 // knownSettingsRecord is the content of KnownSettingsFile. It lists the setting keys of every release that has used this data dir.

@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/storage/postgres/postgrestest"
+	"holon/modules/runtime/db/postgres/postgrestest"
 )
 
 // databaseRoute is how nodes reach a database: directly, through PgBouncer, or through a proxy that adds delay.

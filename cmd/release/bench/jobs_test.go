@@ -25,7 +25,7 @@ import (
 	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/events"
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 // BenchmarkJobs compares modules.Job with River, each in this process and on a new database of one server. River has as many workers as

@@ -13,10 +13,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 	"holon/modules/storage/steps"
 	"holon/transport/contract"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestWaitingRuns proves that 100,000 waiting runs hold no goroutines and add under 20 MB, also after a restart of the node in this

@@ -17,10 +17,10 @@ import (
 	"holon/docs/examples/office"
 	"holon/modules"
 	"holon/modules/modulestest"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/storage/steps"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 const day = 24 * time.Hour

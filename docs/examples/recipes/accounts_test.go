@@ -16,12 +16,12 @@ import (
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/mail"
 	"holon/modules/modulestest"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 	"holon/modules/user"
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
 	"holon/transport/rpc"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 	"holon/transport/web"
 )

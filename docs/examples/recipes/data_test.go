@@ -15,9 +15,9 @@ import (
 	"holon/docs/examples/recipes/internal/note"
 	"holon/modules"
 	"holon/modules/modulestest"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 	"holon/transport/contract"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
 

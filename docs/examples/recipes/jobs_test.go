@@ -16,11 +16,11 @@ import (
 	"holon/docs/examples/recipes/internal/note/notefx"
 	"holon/modules"
 	"holon/modules/modulestest"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/user"
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // errorOfMailJob is the end of a job that has sent a mail.

@@ -16,11 +16,11 @@ import (
 	"holon/docs/examples/recipes/internal/note/notefx"
 	"holon/modules"
 	"holon/modules/modulestest"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
-	"holon/transport/shape"
+	"holon/transport/runtime/encoding/shape"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
 

@@ -21,10 +21,10 @@ import (
 	"holon/modules"
 	"holon/modules/broker"
 	"holon/modules/modulestest"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/user"
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
 

@@ -17,11 +17,11 @@ import (
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 	"holon/modules/user"
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/web"
 )
 

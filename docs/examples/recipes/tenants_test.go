@@ -14,12 +14,12 @@ import (
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 	"holon/modules/storage/schedule"
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
 	"holon/transport/rpc"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 	"holon/transport/web"
 )

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 const (

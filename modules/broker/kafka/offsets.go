@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 // minCommitInterval is the minimum time between two commits of offsets. It keeps a busy consumer from flooding Kafka's group

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 const (

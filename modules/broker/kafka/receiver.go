@@ -16,7 +16,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"holon/modules/broker"
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 const (

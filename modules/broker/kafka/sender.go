@@ -18,7 +18,7 @@ import (
 	"holon/modules/broker"
 	"holon/modules/broker/internal/pattern"
 	"holon/transport/events"
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 // diagnoseAfter is how long records may stay unconfirmed before the sender checks for the cause.

@@ -23,11 +23,11 @@ import (
 	"holon/modules/gateway/internal/edge"
 	"holon/modules/registry"
 	"holon/modules/user"
-	"holon/transport/adapter"
-	"holon/transport/balance"
-	"holon/transport/mesh"
 	"holon/transport/rpc"
-	"holon/transport/trust"
+	"holon/transport/runtime/http/adapter"
+	"holon/transport/runtime/peers/balance"
+	"holon/transport/runtime/peers/mesh"
+	"holon/transport/runtime/peers/trust"
 	"holon/transport/web"
 )
 

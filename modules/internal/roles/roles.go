@@ -7,7 +7,7 @@ import (
 
 	"go.uber.org/fx"
 
-	"holon/modules/internal/wiring"
+	"holon/modules/runtime/kernel/wiring"
 )
 
 type declaration []string

@@ -19,8 +19,8 @@ import (
 	"holon/modules/registry/internal/api"
 	"holon/modules/registry/internal/core"
 	"holon/modules/user"
-	"holon/transport/check"
 	"holon/transport/rpc"
+	"holon/transport/runtime/http/check"
 	"holon/transport/web"
 )
 

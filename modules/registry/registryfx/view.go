@@ -15,7 +15,7 @@ import (
 	"holon/modules/registry"
 	"holon/modules/registry/internal/core"
 	"holon/modules/registry/internal/replication"
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 // view supplies the registry with the cluster's modules and nodes. It reads this node's modules from the local status table, and the

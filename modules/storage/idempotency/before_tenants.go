@@ -6,10 +6,10 @@ import (
 	"net/url"
 	"time"
 
-	"holon/modules/internal/storedreply"
+	"holon/modules/runtime/work/storedreply"
 	"holon/modules/storage"
 	"holon/transport/contract"
-	"holon/transport/tenancy"
+	"holon/transport/runtime/tenancy"
 )
 
 // countEarlierClaimsSQL finds the claims that claimSQL and countClaimsSQL would meet.

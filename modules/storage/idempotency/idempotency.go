@@ -25,11 +25,11 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 
-	"holon/modules/internal/storedreply"
-	"holon/modules/internal/writeflag"
+	"holon/modules/runtime/db/writeflag"
+	"holon/modules/runtime/work/storedreply"
 	"holon/transport/contract"
-	"holon/transport/payload"
-	"holon/transport/shape"
+	"holon/transport/runtime/encoding/payload"
+	"holon/transport/runtime/encoding/shape"
 	"holon/transport/status"
 )
 

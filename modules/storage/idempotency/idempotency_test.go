@@ -18,10 +18,10 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.uber.org/goleak"
 
-	"holon/modules/internal/owntables"
+	"holon/modules/runtime/db/owntables"
 	"holon/modules/storage"
 	"holon/transport/contract"
-	"holon/transport/keyscope"
+	"holon/transport/runtime/calls/keyscope"
 	"holon/transport/status"
 )
 

@@ -5,8 +5,8 @@ import (
 	"database/sql"
 	"errors"
 
-	"holon/modules/internal/storedreply"
-	"holon/transport/keyscope"
+	"holon/modules/runtime/work/storedreply"
+	"holon/transport/runtime/calls/keyscope"
 )
 
 // Clients and background work have separate sets of keys, although both can be anonymous, or have a module's identity. The first of them

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"time"
 
-	"holon/modules/internal/storedreply"
+	"holon/modules/runtime/work/storedreply"
 	"holon/transport/contract"
-	"holon/transport/keyscope"
-	"holon/transport/shape"
+	"holon/transport/runtime/calls/keyscope"
+	"holon/transport/runtime/encoding/shape"
 )
 
 // httpOfJob marks the reply of a job. It matches no HTTP request, so that release 0.6 does not give that reply to a client.

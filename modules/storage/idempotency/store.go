@@ -17,13 +17,13 @@ import (
 	"sync"
 	"time"
 
-	"holon/modules/internal/storedreply"
+	"holon/modules/runtime/db/ownschema"
+	"holon/modules/runtime/work/storedreply"
 	"holon/modules/storage"
-	"holon/modules/storage/internal/ownschema"
 	"holon/transport/contract"
-	"holon/transport/payload"
+	"holon/transport/runtime/encoding/payload"
+	"holon/transport/runtime/wake"
 	"holon/transport/status"
-	"holon/transport/wake"
 )
 
 //go:embed migrations/*.sql

@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"holon/modules/internal/storedreply"
-	"holon/modules/internal/storedwork"
-	"holon/transport/tenancy"
+	"holon/modules/runtime/work/storedreply"
+	"holon/modules/runtime/work/storedwork"
+	"holon/transport/runtime/tenancy"
 )
 
 // StoredWork returns the replies of a store, for a deploy. Module authors do not need it.

@@ -1,6 +1,6 @@
 package idempotency
 
-import "holon/modules/internal/owntables"
+import "holon/modules/runtime/db/owntables"
 
 // defaultTable is the table that the migrations create.
 const defaultTable = "stored_replies"

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"holon/modules/storage"
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 // On PostgreSQL, several nodes have a Scheduler for the same module. Only the node that holds a schedule's claim runs that schedule.

@@ -16,10 +16,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/modulestest/testenv"
+	"holon/modules/runtime/db/postgres"
+	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/storage"
-	"holon/modules/storage/postgres"
-	"holon/modules/storage/postgres/postgrestest"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 const nightly = "shop.nightly"

@@ -15,10 +15,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holon/modules/internal/writeflag"
+	"holon/modules/runtime/db/ownschema"
+	"holon/modules/runtime/db/writeflag"
 	"holon/modules/storage"
-	"holon/modules/storage/internal/ownschema"
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 // A [Scheduler] runs the schedules of one module (scheduler.go). On PostgreSQL, it first needs a claim to each schedule (claim.go).

@@ -1,6 +1,6 @@
 package schedule
 
-import "holon/modules/internal/owntables"
+import "holon/modules/runtime/db/owntables"
 
 // Tables declares the scheduler's tables for the rest of holon. Module authors do not need it.
 func Tables() owntables.Component {

@@ -3,7 +3,7 @@ package steps
 import (
 	"time"
 
-	"holon/modules/internal/flow"
+	"holon/modules/runtime/work/flow"
 	"holon/transport/contract"
 )
 

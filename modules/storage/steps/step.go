@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"holon/modules/internal/flow"
+	"holon/modules/runtime/work/flow"
 	"holon/transport/contract"
 )
 

@@ -13,7 +13,7 @@ import (
 	"context"
 	"time"
 
-	"holon/modules/internal/flow"
+	"holon/modules/runtime/work/flow"
 )
 
 // Flow declares a kind of work, whose runs have an input of type In. In and the results of steps follow the rules for the types of events.

@@ -14,7 +14,7 @@ import (
 	"go.uber.org/fx"
 
 	"holon/modules"
-	"holon/modules/internal/mailer"
+	"holon/modules/runtime/messaging/mailer"
 	"holon/modules/storage"
 	"holon/modules/user"
 	"holon/modules/user/internal/api"

@@ -4,8 +4,8 @@ import (
 	"context"
 	"log/slog"
 
-	"holon/modules/internal/mailer"
 	"holon/modules/mail"
+	"holon/modules/runtime/messaging/mailer"
 	"holon/modules/user"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"holon/configs"
-	"holon/modules/internal/mailer"
+	"holon/modules/runtime/messaging/mailer"
 )
 
 // MailSettings is the section `user.mail` of the configuration. Its settings of the server apply to all modules, unless the section

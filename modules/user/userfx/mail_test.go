@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules"
-	"holon/modules/internal/mailer"
+	"holon/modules/runtime/messaging/mailer"
 	"holon/modules/storage"
 	"holon/modules/user"
 	"holon/modules/user/internal/core"

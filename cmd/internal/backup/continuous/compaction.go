@@ -17,7 +17,7 @@ import (
 
 	"holon/cmd/internal/backup/continuous/archive"
 	"holon/cmd/internal/backup/continuous/target"
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 // compactionLevel configures one step of merging small backup files into larger files. Level 0 holds the unmerged files, and needs no

@@ -10,7 +10,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 // backupTask identifies an activity of the continuous backup that can fail independently, such as compaction. If several tasks fail, the

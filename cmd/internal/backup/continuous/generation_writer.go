@@ -14,8 +14,8 @@ import (
 	"holon/cmd/internal/backup/continuous/archive"
 	"holon/cmd/internal/backup/continuous/target"
 	"holon/modules/storage"
+	"holon/transport/runtime/wake"
 	"holon/transport/status"
-	"holon/transport/wake"
 )
 
 var (

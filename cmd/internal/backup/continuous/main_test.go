@@ -24,7 +24,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/superfly/ltx"
 
-	"holon/cluster/clustertest"
+	"holon/cluster/runtime/clustertest"
 	"holon/cmd/internal/backup/continuous/archive"
 	"holon/cmd/internal/backup/continuous/target"
 	"holon/configs"

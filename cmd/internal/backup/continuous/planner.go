@@ -12,7 +12,7 @@ import (
 
 	"holon/cmd/internal/backup/continuous/archive"
 	"holon/modules/storage"
-	"holon/transport/formats"
+	"holon/transport/runtime/formats"
 	"holon/transport/status"
 )
 

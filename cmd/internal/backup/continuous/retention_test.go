@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/backup/continuous/archive"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestRetention rotates generations under load. Expired generations are deleted only if they are ancestors of the current one.

@@ -20,8 +20,8 @@ import (
 
 	"holon/cmd/internal/backup/continuous/target"
 	"holon/configs"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestEveryInstantRestores makes random writes during module restarts, node restarts and compaction. Each remaining instant must

@@ -14,7 +14,7 @@ import (
 	"holon/cmd/internal/backup/continuous/archive"
 	"holon/cmd/internal/backup/continuous/target"
 	"holon/modules/storage"
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 // StopTimeout limits how long [Writer.Stop] tries to upload the final changes.

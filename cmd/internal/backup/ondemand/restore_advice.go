@@ -14,8 +14,8 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
+	"holon/modules/runtime/backup"
 	"holon/modules/storage"
-	"holon/modules/storage/backup"
 )
 
 // AddRestoreAdvice adds the suitable restore command to an error about damaged data. It returns other errors unchanged.

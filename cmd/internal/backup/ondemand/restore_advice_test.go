@@ -11,8 +11,8 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/backup/continuous/archive"
 	"holon/cmd/internal/terminal/exit"
+	"holon/modules/runtime/db/postgres"
 	"holon/modules/storage"
-	"holon/modules/storage/postgres"
 )
 
 // TestAdviceNamesTheServer checks that the advice contains a valid URL of the PostgreSQL server.

@@ -17,11 +17,11 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/datadir"
 	"holon/modules"
+	"holon/modules/runtime/backup"
+	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
-	"holon/modules/storage/backup"
-	"holon/modules/storage/eventlog"
+	"holon/transport/runtime/wake"
 	"holon/transport/status"
-	"holon/transport/wake"
 )
 
 // Params are the dependencies of a Manager.

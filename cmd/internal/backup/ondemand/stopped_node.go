@@ -9,9 +9,9 @@ import (
 	"holon/cmd/internal/backup/topology"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal/exit"
+	"holon/modules/runtime/backup"
+	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
-	"holon/modules/storage/backup"
-	"holon/modules/storage/eventlog"
 	"holon/transport/status"
 )
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"holon/cmd/internal/datadir"
-	"holon/transport/formats"
+	"holon/transport/runtime/formats"
 )
 
 // originFormat is the version of MODULE.restored that this release writes. It is also the newest version that it reads.

@@ -11,7 +11,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/modules/storage"
-	"holon/transport/formats"
+	"holon/transport/runtime/formats"
 )
 
 // TestRecordSurvivesARestore restores a record of format 1, and expects the next backup of that data dir to record the same.

@@ -11,7 +11,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
-	"holon/transport/balance"
+	"holon/transport/runtime/peers/balance"
 )
 
 // ModuleStartAdvice suggests a command that starts a module which is not running on any node. It takes the addresses for that command from

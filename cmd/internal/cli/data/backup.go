@@ -24,7 +24,7 @@ import (
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
 	"holon/configs"
-	"holon/modules/storage/backup"
+	"holon/modules/runtime/backup"
 )
 
 // backupCommand holds the flags of `holon backup`, and takes the backup.

@@ -10,7 +10,7 @@ import (
 	"holon/cmd/internal/backup/continuous/archive"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
-	"holon/modules/storage/backup"
+	"holon/modules/runtime/backup"
 )
 
 // backupListRow is one row of `holon backup ls`. It describes one full copy of a node's databases, together with the changes backed up

@@ -10,7 +10,7 @@ import (
 
 	"holon/cmd/internal/backup/continuous/archive"
 	"holon/cmd/internal/terminal"
-	"holon/modules/storage/backup"
+	"holon/modules/runtime/backup"
 )
 
 // restorePointJSON is the JSON output for a restore point: a moment to which a continuous backup can be restored.

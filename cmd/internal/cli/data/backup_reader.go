@@ -27,9 +27,9 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
+	"holon/modules/runtime/backup"
 	"holon/modules/storage"
-	"holon/modules/storage/backup"
-	"holon/transport/formats"
+	"holon/transport/runtime/formats"
 )
 
 // backupReader finds and verifies the backup that a command's flags name. The commands `restore`, `backup ls` and `backup verify` use

@@ -15,7 +15,7 @@ import (
 	"holon/cmd/internal/backup/continuous/archive/archivetest"
 	"holon/cmd/internal/backup/continuous/target/targettest"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 func TestParseInstant(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
 	"holon/configs"
-	"holon/modules/storage/backup"
+	"holon/modules/runtime/backup"
 )
 
 // verifyCommand holds the flags of `holon backup verify`, and verifies the backups.

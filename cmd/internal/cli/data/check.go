@@ -17,7 +17,7 @@ import (
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules"
-	"holon/modules/storage/backup"
+	"holon/modules/runtime/backup"
 )
 
 // checkCommand holds the flags of `holon check`.

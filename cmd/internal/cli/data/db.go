@@ -13,8 +13,8 @@ import (
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules"
+	"holon/modules/runtime/db/postgres"
 	"holon/modules/storage"
-	"holon/modules/storage/postgres"
 )
 
 func newDBCommand(e program.CommandEnvironment) *cobra.Command {

@@ -24,9 +24,9 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
+	"holon/modules/runtime/db/dbcopy"
+	"holon/modules/runtime/db/postgres"
 	"holon/modules/storage"
-	"holon/modules/storage/move"
-	"holon/modules/storage/postgres"
 )
 
 // dbCopyCommand holds the flags of `holon db copy`, and copies the data between SQLite and PostgreSQL.
@@ -132,7 +132,7 @@ func (cp *dbCopyCommand) run(c *cobra.Command, s *settings.Settings) (err error)
 	if modules, err = cp.skipAdoptingModules(c, s, modules); err != nil {
 		return err
 	}
-	copier, err := move.NewCopier(move.Params{
+	copier, err := dbcopy.NewCopier(dbcopy.Params{
 		DataDir: cp.dir, Server: cp.server.WithConnections(s.Config.DatabaseConnections), Prefix: s.Config.DatabasePrefix,
 		Store: func(module, dataDir string, server *storage.Server) (*storage.DB, error) {
 			return node.UnopenedStore(s, module, dataDir, server)
@@ -154,7 +154,7 @@ func (cp *dbCopyCommand) run(c *cobra.Command, s *settings.Settings) (err error)
 	if cp.checkOnly {
 		return cp.printCheckResults(c, checked, modules)
 	}
-	var done []move.Result
+	var done []dbcopy.Result
 	for _, module := range modules {
 		r, err := copyModule(c.Context(), module)
 		if err == nil && !cp.copiesToPostgres() && r.StoreID != "" {
@@ -165,7 +165,7 @@ func (cp *dbCopyCommand) run(c *cobra.Command, s *settings.Settings) (err error)
 		}
 		done = append(done, r)
 	}
-	if !slices.ContainsFunc(done, func(r move.Result) bool { return r.StoreID != "" }) {
+	if !slices.ContainsFunc(done, func(r dbcopy.Result) bool { return r.StoreID != "" }) {
 		return cp.noDataError(modules)
 	}
 	if err := cp.printCopyResults(c, done); err != nil || cp.output == "json" {
@@ -188,14 +188,14 @@ func (cp *dbCopyCommand) noDataError(modules []string) error {
 //
 // With --check, any other error is returned too. Without it, only a cancellation or an unreachable server is. The other errors are
 // left to the copy, whose schema migrations may fix them.
-func (cp *dbCopyCommand) checkModules(ctx context.Context, check func(context.Context, string) (move.Result, error), modules []string, s *settings.Settings) (
-	checked []move.Result, err error) {
+func (cp *dbCopyCommand) checkModules(ctx context.Context, check func(context.Context, string) (dbcopy.Result, error), modules []string, s *settings.Settings) (
+	checked []dbcopy.Result, err error) {
 	var incompatible []error
 	for _, module := range modules {
 		switch r, err := check(ctx, module); {
 		case err == nil:
 			checked = append(checked, r)
-		case hasErrorType[*move.IncompatibleError](err):
+		case hasErrorType[*dbcopy.IncompatibleError](err):
 			incompatible = append(incompatible, err)
 		case cp.checkOnly || ctx.Err() != nil || postgres.KindOf(err) == postgres.Unavailable:
 			return nil, cp.explainError(err, s, module)
@@ -208,8 +208,8 @@ func (cp *dbCopyCommand) checkModules(ctx context.Context, check func(context.Co
 }
 
 // printCheckResults prints the result of --check: each table with its number of rows.
-func (cp *dbCopyCommand) printCheckResults(c *cobra.Command, checked []move.Result, modules []string) error {
-	if !slices.ContainsFunc(checked, func(r move.Result) bool { return len(r.Tables) > 0 }) {
+func (cp *dbCopyCommand) printCheckResults(c *cobra.Command, checked []dbcopy.Result, modules []string) error {
+	if !slices.ContainsFunc(checked, func(r dbcopy.Result) bool { return len(r.Tables) > 0 }) {
 		return cp.noDataError(modules)
 	}
 	if cp.output == "json" {
@@ -231,7 +231,7 @@ func (cp *dbCopyCommand) printCheckResults(c *cobra.Command, checked []move.Resu
 }
 
 // printCopyResults prints each copied table with its number of rows and its checksum.
-func (cp *dbCopyCommand) printCopyResults(c *cobra.Command, done []move.Result) error {
+func (cp *dbCopyCommand) printCopyResults(c *cobra.Command, done []dbcopy.Result) error {
 	if cp.output == "json" {
 		return terminal.PrintJSON(c, done)
 	}
@@ -254,7 +254,7 @@ func (cp *dbCopyCommand) printCopyResults(c *cobra.Command, done []move.Result) 
 }
 
 // printNextSteps prints where the old data is, and the command that starts a node on the copied data.
-func (cp *dbCopyCommand) printNextSteps(w io.Writer, done []move.Result, s *settings.Settings) error {
+func (cp *dbCopyCommand) printNextSteps(w io.Writer, done []dbcopy.Result, s *settings.Settings) error {
 	var replaced []string
 	for _, r := range done {
 		if r.Replaced != "" && !slices.Contains(replaced, r.Replaced) {
@@ -336,9 +336,9 @@ func (cp *dbCopyCommand) skipAdoptingModules(c *cobra.Command, s *settings.Setti
 
 // explainError adds the operator's next step to an error of the copy. module is empty if the error concerns no single module.
 func (cp *dbCopyCommand) explainError(err error, s *settings.Settings, module string) error {
-	running, isRunning := errors.AsType[*move.RunningError](err)
-	exists, targetExists := errors.AsType[*move.ExistsError](err)
-	differ, isDifferent := errors.AsType[*move.MismatchError](err)
+	running, isRunning := errors.AsType[*dbcopy.RunningError](err)
+	exists, targetExists := errors.AsType[*dbcopy.ExistsError](err)
+	differ, isDifferent := errors.AsType[*dbcopy.MismatchError](err)
 	schema := s.Config.DatabasePrefix + module
 	again := "repeat the command: it starts over with module " + module
 	switch {
@@ -359,9 +359,9 @@ func (cp *dbCopyCommand) explainError(err error, s *settings.Settings, module st
 		return exit.Errorf("copy with that program, or name this program's schemas with --database-prefix", "%v", err)
 	case hasErrorType[*storage.NoSchemaError](err), postgres.KindOf(err) == postgres.Refused:
 		return exit.Errorf("holon db init "+terminal.ShellQuote(postgres.Redact(cp.url))+settings.DatabasePrefixFlag(s)+" --admin postgres://postgres@HOST", "%v", err)
-	case hasErrorType[*move.IncompatibleError](err):
+	case hasErrorType[*dbcopy.IncompatibleError](err):
 		return exit.Errorf("correct that, and "+again, "%v", err)
-	case errors.Is(err, move.ErrPendingMigrations):
+	case errors.Is(err, dbcopy.ErrPendingMigrations):
 		return exit.Errorf("start this release on the data once, or copy without --check, which migrates first", "%v", err)
 	case hasErrorType[*storage.LaterSchemaError](err):
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "copy with the release that ran last on this data"}

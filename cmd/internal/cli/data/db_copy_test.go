@@ -8,25 +8,25 @@ import (
 
 	"holon/cmd/internal/settings"
 	"holon/configs"
-	"holon/modules/storage/move"
+	"holon/modules/runtime/db/dbcopy"
 )
 
 // TestCopyChecksAllModules expects one error with the incompatible columns of all modules. Only --check stops at a module that cannot
 // be checked.
 func TestCopyChecksAllModules(t *testing.T) {
 	t.Parallel()
-	check := func(_ context.Context, module string) (move.Result, error) {
+	check := func(_ context.Context, module string) (dbcopy.Result, error) {
 		if module == "behind" {
-			return move.Result{}, move.ErrPendingMigrations
+			return dbcopy.Result{}, dbcopy.ErrPendingMigrations
 		}
-		return move.Result{}, &move.IncompatibleError{Module: module, Table: "t"}
+		return dbcopy.Result{}, &dbcopy.IncompatibleError{Module: module, Table: "t"}
 	}
 	modules := []string{"a", "behind", "b"}
 	_, err := new(dbCopyCommand).checkModules(t.Context(), check, modules, nil)
 	require.ErrorContains(t, err, "of module a cannot be copied")
 	require.ErrorContains(t, err, "of module b cannot be copied")
 	_, err = (&dbCopyCommand{checkOnly: true}).checkModules(t.Context(), check, modules, &settings.Settings{Loaded: &configs.Loaded{}})
-	require.ErrorContains(t, err, move.ErrPendingMigrations.Error())
+	require.ErrorContains(t, err, dbcopy.ErrPendingMigrations.Error())
 }
 
 func TestCopyWithoutDataNamesItsSource(t *testing.T) {

@@ -26,11 +26,11 @@ import (
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules"
 	"holon/modules/broker"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 	"holon/modules/storage/schedule"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // switchedBroker is a broker that the test takes away and brings back.

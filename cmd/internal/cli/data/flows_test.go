@@ -14,9 +14,9 @@ import (
 	"holon/cmd/internal/terminal/exit"
 	"holon/cmd/systemtest/testdata/trip"
 	"holon/modules"
-	"holon/modules/modulestest/testenv"
-	"holon/modules/storage/postgres/postgrestest"
+	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/storage/steps"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // giveRunToLaterVersionSQL makes a run look as if version 2 of its flow had started it, with another first step.

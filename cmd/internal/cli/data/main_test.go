@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"holon/cluster/clustertest"
+	"holon/cluster/runtime/clustertest"
 	"holon/cmd/internal/cli/cmdutil"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/program/programtest"

@@ -22,9 +22,9 @@ import (
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
 	"holon/configs"
+	"holon/modules/runtime/backup"
+	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
-	"holon/modules/storage/backup"
-	"holon/modules/storage/eventlog"
 )
 
 // restoreCommand holds the flags of `holon restore`, and runs the restore or its dry run.

@@ -12,8 +12,8 @@ import (
 	"holon/cmd/internal/backup/topology"
 	"holon/cmd/internal/datadir"
 	"holon/cmd/internal/datadir/moves"
-	"holon/modules/storage/backup"
-	"holon/transport/trust"
+	"holon/modules/runtime/backup"
+	"holon/transport/runtime/peers/trust"
 )
 
 // restoreMetadata is the information in a backup besides the databases: the node's cluster, its peers, and where its other modules

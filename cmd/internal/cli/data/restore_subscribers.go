@@ -16,9 +16,9 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
+	"holon/modules/runtime/backup"
+	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
-	"holon/modules/storage/backup"
-	"holon/modules/storage/eventlog"
 	"holon/transport/contract"
 )
 

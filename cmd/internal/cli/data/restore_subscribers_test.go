@@ -11,7 +11,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/storage/backup"
+	"holon/modules/runtime/backup"
 )
 
 // TestRestoreOfSomeModules restores one of two modules, from backups of several ages.

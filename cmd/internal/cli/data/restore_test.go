@@ -24,9 +24,9 @@ import (
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules"
-	"holon/modules/modulestest/testenv"
+	"holon/modules/runtime/backup"
 	"holon/modules/storage"
-	"holon/modules/storage/backup"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // restorer runs commands on one data dir.

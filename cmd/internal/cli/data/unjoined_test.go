@@ -11,9 +11,9 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules"
-	"holon/modules/modulestest/testenv"
-	"holon/modules/storage/postgres/postgrestest"
+	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/transport/contract"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestOperatorSeesAnUnjoinedReplica runs two replicas of a publisher. The subscriber's nodes join only the first: one of a release

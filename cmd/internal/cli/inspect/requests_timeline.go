@@ -10,7 +10,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/cli/cmdutil"
 	"holon/cmd/internal/terminal"
-	"holon/transport/tracedetail"
+	"holon/transport/runtime/tracedetail"
 )
 
 // timelineWidth is the width of a request's time line in characters. It leaves room for SQL statements.

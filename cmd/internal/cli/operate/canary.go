@@ -15,7 +15,7 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
-	"holon/transport/balance"
+	"holon/transport/runtime/peers/balance"
 )
 
 func newCanaryCommand(e program.CommandEnvironment) *cobra.Command {

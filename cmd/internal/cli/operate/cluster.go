@@ -17,7 +17,7 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules/storage"
-	"holon/transport/trust"
+	"holon/transport/runtime/peers/trust"
 )
 
 func newClusterCommand(e program.CommandEnvironment) *cobra.Command {

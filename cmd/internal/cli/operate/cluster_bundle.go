@@ -23,8 +23,8 @@ import (
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
 	"holon/configs"
-	"holon/transport/formats"
-	"holon/transport/trust"
+	"holon/transport/runtime/formats"
+	"holon/transport/runtime/peers/trust"
 )
 
 func newClusterBundleCommand(e program.CommandEnvironment) *cobra.Command {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/transport/trust"
+	"holon/transport/runtime/peers/trust"
 )
 
 // A hard link stands in for a container's mount: both keep the file, whatever happens to its name.

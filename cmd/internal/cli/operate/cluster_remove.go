@@ -18,7 +18,7 @@ import (
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
 	"holon/configs"
-	"holon/transport/trust"
+	"holon/transport/runtime/peers/trust"
 )
 
 func newClusterRemoveCommand(e program.CommandEnvironment) *cobra.Command {

@@ -18,9 +18,9 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules/storage"
-	"holon/transport/formats"
-	"holon/transport/trust"
-	"holon/transport/wake"
+	"holon/transport/runtime/formats"
+	"holon/transport/runtime/peers/trust"
+	"holon/transport/runtime/wake"
 )
 
 // Defaults and minimum for --ttl, the time for which old certificates stay valid after the certificate authority is replaced.

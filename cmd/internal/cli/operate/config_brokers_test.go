@@ -20,8 +20,8 @@ import (
 	"holon/configs"
 	"holon/modules"
 	"holon/modules/broker"
-	"holon/modules/modulestest/testenv"
 	"holon/transport/contract"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // pipe is the settings of a made-up broker. Opening it reads its secret, as the real ones do.

@@ -17,7 +17,7 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 func newDrainCommand(e program.CommandEnvironment) *cobra.Command {

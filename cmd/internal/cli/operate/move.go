@@ -20,7 +20,7 @@ import (
 	"holon/cmd/internal/terminal/exit"
 	"holon/configs"
 	"holon/transport/contract"
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 // moveReport is the JSON output of `holon move`.

@@ -14,7 +14,7 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/program/programtest"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 func TestForcedMoveAdvisesOnAccess(t *testing.T) {

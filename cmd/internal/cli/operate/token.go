@@ -19,7 +19,7 @@ import (
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
 	"holon/transport/contract"
-	"holon/transport/trust"
+	"holon/transport/runtime/peers/trust"
 )
 
 func newTokenCommand(e program.CommandEnvironment) *cobra.Command {

@@ -16,7 +16,7 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // afterEachCrash restarts the node from each state that a crash during steps can leave, and calls check. The results of check, without

@@ -10,9 +10,9 @@ import (
 	"slices"
 
 	"holon/cmd/internal/admin"
+	"holon/modules/runtime/backup"
 	"holon/modules/storage"
-	"holon/modules/storage/backup"
-	"holon/transport/formats"
+	"holon/transport/runtime/formats"
 )
 
 // These folders of a data dir hold copies of databases that no module opens. incomingDir holds the copies that are being received.

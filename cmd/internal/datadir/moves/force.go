@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"holon/cmd/internal/terminal/exit"
+	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
-	"holon/modules/storage/eventlog"
 )
 
 // SpareCopy is a complete but unused copy of a module's database, which a move has left on this node.

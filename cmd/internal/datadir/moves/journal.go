@@ -16,7 +16,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/modules/storage"
-	"holon/transport/formats"
+	"holon/transport/runtime/formats"
 )
 
 const (

@@ -10,9 +10,9 @@ import (
 
 	"holon/cmd/internal/datadir"
 	"holon/cmd/internal/terminal/exit"
+	"holon/modules/runtime/backup"
 	"holon/modules/storage"
-	"holon/modules/storage/backup"
-	"holon/transport/formats"
+	"holon/transport/runtime/formats"
 )
 
 // journalsAfterMove returns the journals of two data dirs, after module order has moved from a to b.

@@ -12,7 +12,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/terminal"
 	"holon/modules/storage/steps"
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 const (

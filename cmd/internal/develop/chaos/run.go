@@ -15,7 +15,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/develop/chaos/inject"
 	"holon/cmd/internal/process/fleet"
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 // chaosTest is one chaos test: it starts fresh nodes, sends load, and injects faults. Options.Log receives its progress and the output of

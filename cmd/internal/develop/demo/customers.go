@@ -17,7 +17,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 	"holon/transport/web"
 )
 

@@ -10,8 +10,8 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/process/fleet"
 	"holon/cmd/internal/program"
-	"holon/transport/trust"
-	"holon/transport/wake"
+	"holon/transport/runtime/peers/trust"
+	"holon/transport/runtime/wake"
 )
 
 // RestartDelay is how long an exited node stays down. It gives the user time to see how the cluster works without that node.

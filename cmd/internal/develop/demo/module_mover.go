@@ -10,7 +10,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/process"
 	"holon/cmd/internal/process/fleet"
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 const (

@@ -24,7 +24,7 @@ import (
 	"go.uber.org/goleak"
 
 	"holon/cmd/internal/process"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // splitDirVariable makes this test binary act as dev --split in the named folder, so that a test can kill dev.

@@ -18,9 +18,9 @@ import (
 	giftcard "holon/cmd/internal/develop/generate/testdata/gift_card"
 	"holon/cmd/internal/develop/generate/testdata/gift_card/giftcardfx"
 	"holon/cmd/internal/develop/generate/testdata/money/v2"
-	"holon/modules/modulestest/testenv"
 	"holon/transport/contract"
 	"holon/transport/rpc"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/process/nodetest"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // requireTools marks the test as slow, and skips it if one of the programs is not installed. In CI, a missing program fails the test

@@ -19,7 +19,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // crdFilesByModule lists the custom resource definitions that the examples may use. Each key is the Go module that contains the files.

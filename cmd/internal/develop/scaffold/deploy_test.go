@@ -15,7 +15,7 @@ import (
 
 	"holon/cmd/internal/program"
 	"holon/modules"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // examplesDir is the folder of the example configurations that holon ships.

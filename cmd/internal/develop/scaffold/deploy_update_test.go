@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/develop/scaffold/dockertest"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 func TestUpdateGoesBackAndChangesLayout(t *testing.T) {

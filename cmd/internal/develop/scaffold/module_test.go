@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/develop/generate"
+	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
-	"holon/modules/storage/eventlog"
 	"holon/modules/storage/schedule"
 )
 

@@ -14,7 +14,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/datadir"
 	"holon/cmd/internal/node/telemetry"
-	"holon/transport/adapter"
+	"holon/transport/runtime/http/adapter"
 	"holon/transport/status"
 	"holon/transport/web"
 )

@@ -15,8 +15,8 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
 	"holon/configs"
-	"holon/transport/balance"
 	"holon/transport/rpc"
+	"holon/transport/runtime/peers/balance"
 	"holon/transport/status"
 )
 

@@ -12,8 +12,8 @@ import (
 	"holon/modules"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/tenancy"
 	"holon/transport/status"
-	"holon/transport/tenancy"
 )
 
 // EventHandler serves the routes that read events, deliveries and timers, of this node or of the whole cluster.

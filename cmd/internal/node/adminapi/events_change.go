@@ -12,8 +12,8 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/transport/events"
+	"holon/transport/runtime/tenancy"
 	"holon/transport/status"
-	"holon/transport/tenancy"
 )
 
 // EventChangeHandler serves the commands that retry or drop deliveries, cancel jobs, and replay events. It also fires or cancels timers,

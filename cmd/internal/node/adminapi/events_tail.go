@@ -10,8 +10,8 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/modules"
 	"holon/transport/events"
+	"holon/transport/runtime/tenancy"
 	"holon/transport/status"
-	"holon/transport/tenancy"
 )
 
 // Limits of GET /events/tail.

@@ -8,8 +8,8 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/modules"
 	"holon/modules/storage/steps"
+	"holon/transport/runtime/tenancy"
 	"holon/transport/status"
-	"holon/transport/tenancy"
 )
 
 // FlowHandler lists, shows and changes the runs of a node's flows.

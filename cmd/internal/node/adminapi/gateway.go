@@ -22,7 +22,7 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
 	"holon/modules/gateway/gatewayfx"
-	"holon/transport/balance"
+	"holon/transport/runtime/peers/balance"
 	"holon/transport/status"
 	"holon/transport/web"
 )

@@ -11,9 +11,9 @@ import (
 	"holon/cluster"
 	"holon/cmd/internal/admin"
 	"holon/modules"
-	"holon/transport/balance"
 	"holon/transport/contract"
 	"holon/transport/rpc"
+	"holon/transport/runtime/peers/balance"
 	"holon/transport/status"
 )
 

@@ -10,9 +10,9 @@ import (
 
 	"holon/cluster"
 	"holon/cmd/internal/admin"
-	"holon/transport/balance"
 	"holon/transport/contract"
 	"holon/transport/rpc"
+	"holon/transport/runtime/peers/balance"
 )
 
 func TestRateCandidate(t *testing.T) {

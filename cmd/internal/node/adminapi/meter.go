@@ -18,9 +18,9 @@ import (
 	"holon/cmd/internal/node/meter"
 	"holon/cmd/internal/program"
 	"holon/modules"
+	"holon/transport/runtime/peers/wire"
 	"holon/transport/status"
 	"holon/transport/web"
-	"holon/transport/wire"
 )
 
 // samplesPath is the admin route from which other nodes fetch a gateway's sampled requests, for `holon meter`.

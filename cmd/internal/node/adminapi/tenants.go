@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"holon/cmd/internal/admin"
+	"holon/transport/runtime/tenancy"
 	"holon/transport/status"
-	"holon/transport/tenancy"
 )
 
 // maxNamedTenants limits how many tenants the error for an ambiguous key names.

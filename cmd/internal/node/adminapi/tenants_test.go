@@ -7,7 +7,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/transport/contract"
-	"holon/transport/tenancy"
+	"holon/transport/runtime/tenancy"
 )
 
 func TestKeyOfManyTenants(t *testing.T) {

@@ -16,8 +16,8 @@ import (
 
 	"holon/cmd/internal/datadir"
 	"holon/cmd/internal/terminal/exit"
-	"holon/transport/formats"
-	"holon/transport/trust"
+	"holon/transport/runtime/formats"
+	"holon/transport/runtime/peers/trust"
 )
 
 // AuthorityPath returns the path of the file that holds the cluster's certificate authority.

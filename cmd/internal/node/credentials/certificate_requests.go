@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"holon/cluster"
-	"holon/transport/trust"
-	"holon/transport/wake"
+	"holon/transport/runtime/peers/trust"
+	"holon/transport/runtime/wake"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal/exit"
-	"holon/transport/trust"
+	"holon/transport/runtime/peers/trust"
 )
 
 // BundleFile is the name of the file in which a node saves its certificate and private key after joining with a token.

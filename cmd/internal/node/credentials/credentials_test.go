@@ -16,7 +16,7 @@ import (
 	"holon/cmd/internal/terminal/exit"
 	"holon/configs"
 	"holon/modules"
-	"holon/transport/trust"
+	"holon/transport/runtime/peers/trust"
 )
 
 // nodeSettings returns the settings of a node of a program with three modules.

@@ -1,5 +1,5 @@
 // Package credentials gets a node its certificate and renews it. It also manages the certificate authority and the join tokens in a
-// data dir. Package transport/trust has the cryptography and the protocol.
+// data dir. Package transport/runtime/peers/trust has the cryptography and the protocol.
 //
 // A bundle is a node's certificate together with its private key and the authorities that it trusts. At the start, a [Loader] finds the
 // node's [Credentials] in one of four ways:

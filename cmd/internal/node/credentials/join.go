@@ -14,7 +14,7 @@ import (
 	"holon/cmd/internal/datadir"
 	"holon/cmd/internal/node/telemetry"
 	"holon/cmd/internal/terminal/exit"
-	"holon/transport/trust"
+	"holon/transport/runtime/peers/trust"
 )
 
 const (

@@ -17,7 +17,7 @@ import (
 
 	"holon/cmd/internal/datadir"
 	"holon/cmd/internal/node/telemetry"
-	"holon/transport/trust"
+	"holon/transport/runtime/peers/trust"
 )
 
 const (

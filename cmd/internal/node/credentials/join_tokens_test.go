@@ -16,7 +16,7 @@ import (
 	"holon/cmd/internal/datadir"
 	"holon/cmd/internal/settings"
 	"holon/configs"
-	"holon/transport/trust"
+	"holon/transport/runtime/peers/trust"
 )
 
 func TestTokenWarning(t *testing.T) {

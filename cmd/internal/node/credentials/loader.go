@@ -19,7 +19,7 @@ import (
 	"holon/cmd/internal/terminal/exit"
 	"holon/configs"
 	"holon/transport/contract"
-	"holon/transport/trust"
+	"holon/transport/runtime/peers/trust"
 )
 
 // Loader finds or creates the credentials of a starting node.

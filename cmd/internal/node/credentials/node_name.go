@@ -13,7 +13,7 @@ import (
 	"holon/cmd/internal/datadir/moves"
 	"holon/cmd/internal/settings"
 	"holon/modules/storage"
-	"holon/transport/trust"
+	"holon/transport/runtime/peers/trust"
 )
 
 // ConfiguredNodeName returns the node's name from its settings or its certificate file, or "" if neither has a name.

@@ -14,8 +14,8 @@ import (
 	"holon/cmd/internal/datadir"
 	"holon/cmd/internal/node/telemetry"
 	"holon/cmd/internal/settings"
-	"holon/transport/trust"
-	"holon/transport/wake"
+	"holon/transport/runtime/peers/trust"
+	"holon/transport/runtime/wake"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal/exit"
 	"holon/configs"
-	"holon/transport/trust"
+	"holon/transport/runtime/peers/trust"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules/storage"
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 // checkSameDatabase returns an error if another node runs the same module with a different database. For example, one node may use

@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/backup/topology"
+	"holon/modules/runtime/db/postgres"
 	"holon/modules/storage"
-	"holon/modules/storage/postgres"
 )
 
 // TestOriginOfAStoreOnAServerIsDropped covers holon db copy right after a restore. An origin that stayed would delay every later start.

@@ -14,10 +14,10 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/datadir"
 	"holon/cmd/internal/terminal/exit"
+	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
-	"holon/modules/storage/eventlog"
 	"holon/transport/events"
-	"holon/transport/tenancy"
+	"holon/transport/runtime/tenancy"
 )
 
 // exportedEvent is the JSON form of an event in the file that exportEvents writes.

@@ -3,7 +3,7 @@ package lifecycle
 import (
 	"testing"
 
-	"holon/cluster/clustertest"
+	"holon/cluster/runtime/clustertest"
 )
 
 func TestMain(m *testing.M) { clustertest.VerifyTestMain(m) }

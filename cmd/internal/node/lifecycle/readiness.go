@@ -13,7 +13,7 @@ import (
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/transport/contract"
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 // ReadinessErrors returns the reasons why the node is not ready, by module. The key "node" is for the node as a whole. The map is empty if the

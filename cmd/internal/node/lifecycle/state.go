@@ -13,8 +13,8 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/storage"
-	"holon/transport/adapter"
-	"holon/transport/wake"
+	"holon/transport/runtime/http/adapter"
+	"holon/transport/runtime/wake"
 )
 
 // ModuleHost gives State access to the node's modules and relays. *modules.Host implements it.

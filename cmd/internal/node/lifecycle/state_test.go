@@ -9,9 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cluster"
-	"holon/cluster/clustertest"
+	"holon/cluster/runtime/clustertest"
 	"holon/modules/storage"
-	"holon/transport/adapter"
+	"holon/transport/runtime/http/adapter"
 )
 
 func TestLockedOutModuleIsAnnouncedAsFailing(t *testing.T) {

@@ -6,10 +6,10 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
-	"holon/transport/balance"
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/rpc"
+	"holon/transport/runtime/peers/balance"
 	"holon/transport/web"
 )
 

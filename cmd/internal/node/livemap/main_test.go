@@ -3,7 +3,7 @@ package livemap
 import (
 	"testing"
 
-	"holon/cluster/clustertest"
+	"holon/cluster/runtime/clustertest"
 	"holon/cmd/internal/program/programtest"
 )
 

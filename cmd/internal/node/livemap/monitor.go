@@ -13,8 +13,8 @@ import (
 	"holon/cluster"
 	"holon/cmd/internal/admin"
 	"holon/modules"
+	"holon/transport/runtime/wake"
 	"holon/transport/status"
-	"holon/transport/wake"
 	"holon/transport/web"
 )
 

@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
-	"holon/modules/modulestest/testenv"
-	"holon/transport/wake"
+	"holon/transport/runtime/testkit/testenv"
+	"holon/transport/runtime/wake"
 )
 
 // moveSteps lists the logged steps of a move of an SQLite file from node a to node b, in order.

@@ -8,8 +8,8 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/datadir/moves"
+	"holon/transport/runtime/wake"
 	"holon/transport/status"
-	"holon/transport/wake"
 )
 
 // incomingMove is the receiving side of a module's move between nodes. It first receives a copy of the module's database. It then

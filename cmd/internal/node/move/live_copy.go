@@ -11,8 +11,8 @@ import (
 	"holon/cmd/internal/datadir/moves"
 	"holon/cmd/internal/terminal"
 	"holon/modules/storage"
+	"holon/transport/runtime/wake"
 	"holon/transport/status"
-	"holon/transport/wake"
 )
 
 const (

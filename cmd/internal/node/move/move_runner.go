@@ -4,8 +4,8 @@ import (
 	"context"
 	"sync"
 
+	"holon/transport/runtime/wake"
 	"holon/transport/status"
-	"holon/transport/wake"
 )
 
 // moveRunner tracks the running moves of modules in one direction, so that the node's stop can wait for them. M is outgoingMove or

@@ -14,10 +14,10 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/datadir"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/peers/trust"
+	"holon/transport/runtime/testkit/testenv"
+	"holon/transport/runtime/wake"
 	"holon/transport/status"
-	"holon/transport/trust"
-	"holon/transport/wake"
 )
 
 func TestMoveThereAndBack(t *testing.T) {

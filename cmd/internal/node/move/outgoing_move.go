@@ -10,8 +10,8 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/datadir/moves"
 	"holon/modules/storage"
+	"holon/transport/runtime/wake"
 	"holon/transport/status"
-	"holon/transport/wake"
 )
 
 var (

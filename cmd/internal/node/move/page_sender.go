@@ -7,7 +7,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/modules/storage"
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 // batchBytes is how many bytes of pages one message carries. Only one message is in flight at a time, which bounds the memory of both

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"holon/cmd/internal/admin"
+	"holon/transport/runtime/wake"
 	"holon/transport/status"
-	"holon/transport/wake"
 )
 
 // startupGracePeriod is how long calls to a node that has just started are retried. For that long, the node may be unknown to its

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"holon/cmd/internal/admin"
+	"holon/modules/runtime/db/postgres"
 	"holon/modules/storage"
-	"holon/modules/storage/postgres"
 )
 
 // These values of admin.MovePlan.Engine stand for a module on SQLite and a module without a database. For PostgreSQL, the field holds

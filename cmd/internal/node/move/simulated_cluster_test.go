@@ -16,8 +16,8 @@ import (
 	"go.uber.org/goleak"
 
 	"holon/cmd/internal/admin"
+	"holon/transport/runtime/peers/trust"
 	"holon/transport/status"
-	"holon/transport/trust"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -16,8 +16,8 @@ import (
 	"holon/cmd/internal/datadir/moves"
 	"holon/cmd/internal/node/lifecycle"
 	"holon/modules"
+	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
-	"holon/modules/storage/eventlog"
 	"holon/transport/status"
 )
 

@@ -8,8 +8,8 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/datadir/moves"
 	"holon/cmd/internal/node/telemetry"
+	"holon/transport/runtime/peers/trust"
 	"holon/transport/status"
-	"holon/transport/trust"
 )
 
 // Target runs the moves of modules to this node. It accepts moves between Start and Stop.

@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"slices"
 
-	"holon/transport/tenancy"
+	"holon/transport/runtime/tenancy"
 )
 
 // tenantHandler adds the context's tenant to every log entry that does not name a tenant itself.

@@ -20,7 +20,7 @@ import (
 
 	"holon/cmd/internal/program"
 	"holon/modules"
-	"holon/transport/tracedetail"
+	"holon/transport/runtime/tracedetail"
 )
 
 // newTracerProvider returns a provider that exports spans in batches until it is shut down. It opens no connection yet.

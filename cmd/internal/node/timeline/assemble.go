@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"holon/cmd/internal/admin"
-	"holon/transport/tracedetail"
+	"holon/transport/runtime/tracedetail"
 	"holon/transport/web"
 )
 

@@ -14,7 +14,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/cmd/internal/admin"
-	"holon/transport/tracedetail"
+	"holon/transport/runtime/tracedetail"
 )
 
 // timedSpan returns a span whose name is its ID. Times are in milliseconds.

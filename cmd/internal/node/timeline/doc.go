@@ -2,7 +2,7 @@
 // holon requests show that time line.
 //
 // The package records nothing itself. A [Store] receives the spans that a collector would get (spans.go), and the log lines that have a
-// trace ID (logs.go). Package transport/tracedetail adds spans for SQL statements, transactions, events, flows and bodies, which
+// trace ID (logs.go). Package transport/runtime/tracedetail adds spans for SQL statements, transactions, events, flows and bodies, which
 // are never exported. Secrets are removed before anything is stored (redact.go).
 //
 // Each node keeps only its own part of a trace, and sends nothing with the calls. When an operator opens a request, one node asks all

@@ -12,7 +12,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/cmd/internal/admin"
-	"holon/transport/tracedetail"
+	"holon/transport/runtime/tracedetail"
 )
 
 // LogHandler returns a handler that passes all lines to next, and adds the lines of a trace to the store.

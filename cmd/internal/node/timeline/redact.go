@@ -10,7 +10,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/configs"
-	"holon/transport/tracedetail"
+	"holon/transport/runtime/tracedetail"
 	"holon/transport/web"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/transport/tracedetail"
+	"holon/transport/runtime/tracedetail"
 	"holon/transport/web"
 )
 

@@ -14,7 +14,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/cmd/internal/admin"
-	"holon/transport/tracedetail"
+	"holon/transport/runtime/tracedetail"
 )
 
 // SpanProcessor returns a processor that adds finished spans to the store. It returns nil if the node keeps no requests.

@@ -12,7 +12,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/cmd/internal/admin"
-	"holon/transport/tracedetail"
+	"holon/transport/runtime/tracedetail"
 )
 
 func spanOf(kind, name, failure string) Span {

@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 const (

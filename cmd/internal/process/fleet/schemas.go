@@ -11,7 +11,7 @@ import (
 
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules/storage/postgres"
+	"holon/modules/runtime/db/postgres"
 )
 
 // statementTimeout limits each SQL statement that checks or drops the temporary schemas, including the time to connect.

@@ -12,7 +12,7 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal/exit"
 	"holon/configs"
-	"holon/modules/storage/postgres"
+	"holon/modules/runtime/db/postgres"
 )
 
 // The help texts of the flags --config, --set and --use, which configure the nodes of a temporary cluster.

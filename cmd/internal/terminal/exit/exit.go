@@ -10,7 +10,7 @@ import (
 	"holon/configs"
 	"holon/modules"
 	"holon/modules/storage"
-	"holon/transport/formats"
+	"holon/transport/runtime/formats"
 )
 
 // The exit codes. Those from 64 to 78 follow sysexits.h.

@@ -18,7 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/process/nodetest"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // site simulates a container that is replaced repeatedly: a series of nodes with different names use the same data dir.

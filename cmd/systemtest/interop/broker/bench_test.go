@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/broker"
-	"holon/modules/storage/postgres/postgrestest"
+	"holon/modules/runtime/db/postgres/postgrestest"
 )
 
 // Each measurement moves benchKeys × benchVersions events.

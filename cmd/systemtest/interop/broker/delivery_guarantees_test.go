@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/broker"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // maxAttempts is how often an event is tried before it is parked.

@@ -13,7 +13,7 @@ import (
 	"holon/modules/broker/kafka"
 	"holon/modules/broker/rabbitmq"
 	"holon/modules/broker/webhook"
-	"holon/modules/storage/postgres/postgrestest"
+	"holon/modules/runtime/db/postgres/postgrestest"
 )
 
 // builtInBroker is a kind of broker that holon ships, and the function that starts a test server for it.

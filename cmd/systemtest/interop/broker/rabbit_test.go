@@ -17,7 +17,7 @@ import (
 
 	"holon/modules/broker"
 	"holon/modules/broker/rabbitmq"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 var rabbitClient = kindClient(rabbitmq.Kind())

@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/process/nodetest"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // cookiePage follows the section "Cookies" of docs/http.md: after a 401, call refreshes the session and repeats the request. The calls

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/process/nodetest"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // runCopiedCommands runs each command that the page offers for copying, in a shell in an empty folder. It returns their output.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestCrashOfTheOnlyNode checks that a node tells its own crash from an orderly stop, although no other node has seen either.

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/process/nodetest"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestDemo opens the console at the address that `holon demo` prints, and checks that it shows the demo's nodes, traffic and

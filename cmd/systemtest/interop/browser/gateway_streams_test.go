@@ -17,7 +17,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestTwentyTabsWithEvents opens a site behind a TLS gateway in 20 tabs, each with an EventSource. Each tab must still be able to

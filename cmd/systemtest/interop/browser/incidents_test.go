@@ -16,8 +16,8 @@ import (
 	"holon/cmd"
 	"holon/cmd/internal/process/nodetest"
 	"holon/modules"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/storage/schedule"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // saveWideAndNarrow saves a screenshot of the page at two widths, and checks that the page fits the narrow one.

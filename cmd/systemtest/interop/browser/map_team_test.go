@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/process/nodetest"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // teamModules lists the modules of teamprogram, with the modules that each calls and those that get its events. A smaller program has

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/process/nodetest"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // startBuggyProgram starts the program with planted bugs on three nodes: the gateway on n1, shelf on n2 and price on n3.

@@ -21,7 +21,7 @@ import (
 
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/web"
 )
 

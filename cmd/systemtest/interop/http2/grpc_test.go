@@ -24,7 +24,7 @@ import (
 	"google.golang.org/grpc/orca"
 	"google.golang.org/grpc/reflection"
 
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestGRPCInterop runs all cases of grpc-go's interop client that need no cloud credentials. It runs them with and without TLS on each

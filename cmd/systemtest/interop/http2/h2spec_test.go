@@ -21,7 +21,7 @@ import (
 	"github.com/summerwind/h2spec/spec"
 	"golang.org/x/sync/errgroup"
 
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestH2spec checks that the gateway passes every h2spec case that a bare net/http server passes, including the strict one. The bare

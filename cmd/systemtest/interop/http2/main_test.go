@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"holon/cluster/clustertest"
+	"holon/cluster/runtime/clustertest"
 )
 
 // waitTimeout limits every wait in these tests. It is long enough for a busy machine.

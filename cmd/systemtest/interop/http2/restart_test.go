@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc/connectivity"
 	testpb "google.golang.org/grpc/interop/grpc_testing"
 
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestRestartUnderLoad restarts a gateway while clients send gRPC calls and HTTP/2 POST requests, without a retry policy. No call may

@@ -12,7 +12,7 @@ import (
 
 	"shop/bank"
 
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestRestoreWarnsAboutCharges restores the module order from a backup that lacks ten charged orders. The restore must warn the

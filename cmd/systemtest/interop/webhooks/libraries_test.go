@@ -34,8 +34,8 @@ import (
 	"holon/modules/broker/webhook"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
-	"holon/modules/modulestest/testenv"
 	"holon/transport/contract"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -3,8 +3,8 @@ package acme
 import (
 	"time"
 
-	"holon/transport/formats"
-	"holon/transport/wake"
+	"holon/transport/runtime/formats"
+	"holon/transport/runtime/wake"
 )
 
 const (

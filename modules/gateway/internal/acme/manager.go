@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"holon/modules/gateway"
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 	"holon/transport/web"
 )
 

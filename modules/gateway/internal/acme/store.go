@@ -19,7 +19,7 @@ import (
 
 	"github.com/prometheus/procfs"
 
-	"holon/transport/formats"
+	"holon/transport/runtime/formats"
 )
 
 // diskStore is the directory that holds the account and the certificates of one issuer, each in a PEM file. All gateways with the same

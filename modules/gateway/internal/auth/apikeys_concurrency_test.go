@@ -13,7 +13,7 @@ import (
 
 	"holon/modules/gateway/internal/auth"
 	"holon/modules/modulestest"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
 

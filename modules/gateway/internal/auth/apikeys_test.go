@@ -12,9 +12,9 @@ import (
 
 	"holon/modules/gateway/internal/auth"
 	"holon/modules/modulestest"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/user"
 	"holon/transport/contract"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
 

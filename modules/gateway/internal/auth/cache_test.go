@@ -11,8 +11,8 @@ import (
 
 	"holon/modules/gateway/internal/auth"
 	"holon/modules/modulestest"
-	"holon/modules/modulestest/testenv"
 	"holon/transport/contract"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
 

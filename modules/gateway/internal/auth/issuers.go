@@ -13,8 +13,8 @@ import (
 
 	"holon/modules/gateway"
 	"holon/transport/contract"
+	"holon/transport/runtime/wake"
 	"holon/transport/status"
-	"holon/transport/wake"
 )
 
 // Timing for the download of an external issuer's keys.

@@ -12,8 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holon/transport/runtime/wake"
 	"holon/transport/status"
-	"holon/transport/wake"
 )
 
 // unknownKeyFetchInterval is the minimum time between two fetches that are caused by unknown key IDs, which any client can invent.

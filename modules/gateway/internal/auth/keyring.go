@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"holon/modules/user"
-	"holon/transport/formats"
+	"holon/transport/runtime/formats"
+	"holon/transport/runtime/wake"
 	"holon/transport/status"
-	"holon/transport/wake"
 )
 
 // userRetryDelay is the delay after a failed fetch of the user module's public keys. It is short, because at startup that module is

@@ -10,8 +10,8 @@ import (
 
 	"holon/modules/user"
 	"holon/transport/contract"
+	"holon/transport/runtime/wake"
 	"holon/transport/status"
-	"holon/transport/wake"
 )
 
 const (

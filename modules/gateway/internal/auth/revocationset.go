@@ -17,7 +17,7 @@ import (
 
 	"holon/modules/user"
 	"holon/transport/contract"
-	"holon/transport/formats"
+	"holon/transport/runtime/formats"
 	"holon/transport/status"
 )
 

@@ -8,7 +8,7 @@ import (
 	"holon/modules/gateway"
 	"holon/modules/gateway/internal/proxy"
 	"holon/modules/gateway/internal/routes"
-	"holon/transport/mesh"
+	"holon/transport/runtime/peers/mesh"
 )
 
 // newGatewayCounter returns a function that counts the live gateways, and caches the count for each view of the cluster. It returns nil

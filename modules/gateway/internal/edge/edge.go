@@ -23,12 +23,12 @@ import (
 	"holon/modules/gateway/internal/proxy"
 	"holon/modules/gateway/internal/routes"
 	"holon/modules/registry"
-	"holon/transport/adapter"
-	"holon/transport/balance"
-	"holon/transport/capacity"
-	"holon/transport/mesh"
-	"holon/transport/tracedetail"
-	"holon/transport/trust"
+	"holon/transport/runtime/capacity"
+	"holon/transport/runtime/http/adapter"
+	"holon/transport/runtime/peers/balance"
+	"holon/transport/runtime/peers/mesh"
+	"holon/transport/runtime/peers/trust"
+	"holon/transport/runtime/tracedetail"
 	"holon/transport/web"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/gateway/internal/limit"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // The target of most simulations has 50 slots of 20 ms: it serves 2,500 requests a second.

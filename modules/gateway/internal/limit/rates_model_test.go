@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"holon/modules/gateway/internal/limit"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // rate is the rate of a policy, and burst what it allows at once, as the documentation has them, without rounding.

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/gateway/internal/limit"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // deadline is how long a caller waits for an answer.

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holon/transport/balance"
+	"holon/transport/runtime/peers/balance"
 )
 
 const (

@@ -16,8 +16,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/gateway/internal/routes"
-	"holon/modules/modulestest/testenv"
-	"holon/transport/balance"
+	"holon/transport/runtime/peers/balance"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // failing stands in for the network: it says whether a request to a version fails.

@@ -17,9 +17,9 @@ import (
 
 	"holon/modules/gateway/internal/proxy"
 	"holon/modules/gateway/internal/routes"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/registry"
-	"holon/transport/balance"
+	"holon/transport/runtime/peers/balance"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // canaryFront is a gateway whose guards the test can see. Module shop is guarded.

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/gateway/internal/routes"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestCheckedUpstreams checks that an upstream gets no requests while it fails its health check and another passes, and gets them

@@ -28,7 +28,7 @@
 //
 // Each new connection to a service is checked against the node's own ports, because a host name can resolve to such a port at any time.
 // addrMonitor (reachability.go) tracks which addresses accept connections. It learns from the dials of requests, and probes only new and
-// failed addresses, with backoff. It is separate from the health checks of package transport/check, which probe at a fixed interval.
+// failed addresses, with backoff. It is separate from the health checks of package transport/runtime/http/check, which probe at a fixed interval.
 //
 // # Timeouts and retries
 //
@@ -61,7 +61,7 @@
 //
 // Every gateway has a route for the prefix of each handler module (handlerRoutes in package edge). Its requests take the same steps as
 // requests to a service. If the handler runs on another node, upstreamRequest picks the node and sends the request to its node port.
-// Package transport/adapter describes that hop, and when a retry is safe.
+// Package transport/runtime/http/adapter describes that hop, and when a retry is safe.
 //
 // A handler in this process runs in a new goroutine for each request, which costs about two microseconds. The client thus gets a response
 // when the timeout expires, whatever the handler does, just as with a handler on another node. handler_module_test.go runs an unmodified

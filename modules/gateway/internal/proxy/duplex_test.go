@@ -21,7 +21,7 @@ import (
 
 	"holon/modules/gateway/internal/proxy"
 	"holon/modules/gateway/internal/routes"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // placements runs a test with an application as a service outside, with and without TLS, in the gateway's process and on another

@@ -15,7 +15,7 @@ import (
 	"holon/modules/gateway/internal/proxy/internal/http1"
 	"holon/modules/gateway/internal/routes"
 	"holon/modules/registry"
-	"holon/transport/check"
+	"holon/transport/runtime/http/check"
 	"holon/transport/status"
 	"holon/transport/web"
 )

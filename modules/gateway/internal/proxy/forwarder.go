@@ -20,9 +20,9 @@ import (
 
 	"holon/modules/gateway/internal/proxy/internal/http1"
 	"holon/modules/gateway/internal/routes"
-	"holon/transport/adapter"
-	"holon/transport/balance"
 	"holon/transport/contract"
+	"holon/transport/runtime/http/adapter"
+	"holon/transport/runtime/peers/balance"
 	"holon/transport/web"
 )
 

@@ -16,9 +16,9 @@ import (
 	"golang.org/x/net/http2"
 	"google.golang.org/grpc/codes"
 
-	"holon/transport/adapter"
-	"holon/transport/balance"
-	"holon/transport/grpcwire"
+	"holon/transport/runtime/http/adapter"
+	"holon/transport/runtime/http/grpcwire"
+	"holon/transport/runtime/peers/balance"
 	"holon/transport/status"
 	"holon/transport/web"
 )

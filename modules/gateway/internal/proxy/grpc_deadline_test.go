@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"holon/modules/gateway/internal/routes"
-	"holon/transport/balance"
+	"holon/transport/runtime/peers/balance"
 )
 
 // A client's timer starts before the gateway's, so a client that keeps its deadline cancels a little early.

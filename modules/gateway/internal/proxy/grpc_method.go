@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"holon/modules/gateway/internal/routes"
-	"holon/transport/grpcwire"
+	"holon/transport/runtime/http/grpcwire"
 )
 
 // isModuleCall reports whether r calls a service that the route's module has listed. Connect may use GET for that. A handler with AsSent

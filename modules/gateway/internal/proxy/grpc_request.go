@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"holon/modules/gateway/internal/routes"
-	"holon/transport/grpcwire"
+	"holon/transport/runtime/http/grpcwire"
 )
 
 const (

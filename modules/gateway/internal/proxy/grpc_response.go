@@ -12,7 +12,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
-	"holon/transport/grpcwire"
+	"holon/transport/runtime/http/grpcwire"
 )
 
 // callWriter passes the response of a call to the client, and finds its status. A module's handler in this process writes to it

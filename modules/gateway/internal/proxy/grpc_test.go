@@ -34,8 +34,8 @@ import (
 	"holon/modules/gateway"
 	"holon/modules/gateway/internal/proxy"
 	"holon/modules/gateway/internal/routes"
-	"holon/modules/modulestest/testenv"
 	"holon/transport/contract"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 	"holon/transport/web"
 )

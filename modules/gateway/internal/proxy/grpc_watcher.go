@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"holon/transport/balance"
-	"holon/transport/grpcwire"
+	"holon/transport/runtime/http/grpcwire"
+	"holon/transport/runtime/peers/balance"
 	"holon/transport/web"
 )
 

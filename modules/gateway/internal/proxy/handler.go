@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 
 	"holon/modules/gateway/internal/routes"
-	"holon/transport/adapter"
 	"holon/transport/contract"
+	"holon/transport/runtime/http/adapter"
 	"holon/transport/status"
 	"holon/transport/web"
 )

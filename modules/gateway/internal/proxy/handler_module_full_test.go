@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/gateway/internal/routes"
-	"holon/transport/adapter"
+	"holon/transport/runtime/http/adapter"
 )
 
 // TestFullHandlerModule fills a handler up to its default limit. The refusal must name that limit, and another node must get the request.

@@ -22,8 +22,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/gateway/internal/routes"
-	"holon/transport/adapter"
 	"holon/transport/contract"
+	"holon/transport/runtime/http/adapter"
 )
 
 // shop is a plain net/http application that uses as many features of net/http as it can.

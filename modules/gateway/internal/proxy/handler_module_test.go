@@ -18,8 +18,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/gateway/internal/routes"
-	"holon/modules/modulestest/testenv"
-	"holon/transport/adapter"
+	"holon/transport/runtime/http/adapter"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // shopRequests returns the requests that are sent to the shop in both modes.

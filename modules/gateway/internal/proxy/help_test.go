@@ -21,8 +21,8 @@ import (
 	"holon/modules/gateway/internal/proxy"
 	"holon/modules/gateway/internal/routes"
 	"holon/modules/registry"
-	"holon/transport/adapter"
 	"holon/transport/contract"
+	"holon/transport/runtime/http/adapter"
 	"holon/transport/status"
 	"holon/transport/web"
 )

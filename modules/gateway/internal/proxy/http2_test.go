@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/gateway/internal/routes"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestHTTP2ClientsGetTheSameResponses compares HTTP/2 with HTTP/1.1, as the client and the application see them. The application runs

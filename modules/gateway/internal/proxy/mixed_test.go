@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/gateway/internal/routes"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestResponsesAreNotMixedUp requests responses of all kinds over reused connections, and abandons some of them. Each client must get

@@ -15,7 +15,7 @@ import (
 	"holon/modules/gateway"
 	"holon/modules/gateway/internal/proxy"
 	"holon/modules/gateway/internal/routes"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/web"
 )
 

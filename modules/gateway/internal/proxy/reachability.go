@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"holon/modules/gateway/internal/proxy/internal/http1"
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 const (

@@ -15,8 +15,8 @@ import (
 
 	"holon/modules/gateway"
 	"holon/modules/gateway/internal/proxy"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/registry"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // silentUpstream returns an address that does not respond to connection attempts, like a machine that is gone. It fills a socket's

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/gateway/internal/routes"
-	"holon/transport/adapter"
+	"holon/transport/runtime/http/adapter"
 )
 
 // TestRequestsWaitWhileAHandlerRestarts checks that waiting requests find the restarted handler, although the gateway is not notified.

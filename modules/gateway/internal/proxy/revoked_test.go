@@ -16,9 +16,9 @@ import (
 
 	"holon/modules/gateway/internal/proxy"
 	"holon/modules/gateway/internal/routes"
-	"holon/modules/modulestest/testenv"
-	"holon/transport/adapter"
 	"holon/transport/contract"
+	"holon/transport/runtime/http/adapter"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // mutableTokens is an authenticator whose tokens the test can change.

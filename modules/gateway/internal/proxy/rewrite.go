@@ -15,7 +15,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/modules/gateway/internal/routes"
-	"holon/transport/adapter"
+	"holon/transport/runtime/http/adapter"
 	"holon/transport/web"
 )
 

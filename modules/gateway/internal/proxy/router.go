@@ -13,10 +13,10 @@ import (
 	"holon/modules/gateway"
 	"holon/modules/gateway/internal/routes"
 	"holon/modules/registry"
-	"holon/transport/adapter"
-	"holon/transport/balance"
-	"holon/transport/check"
-	"holon/transport/trust"
+	"holon/transport/runtime/http/adapter"
+	"holon/transport/runtime/http/check"
+	"holon/transport/runtime/peers/balance"
+	"holon/transport/runtime/peers/trust"
 	"holon/transport/web"
 )
 

@@ -14,8 +14,8 @@ import (
 	"golang.org/x/net/http/httpguts"
 
 	"holon/modules/gateway/internal/routes"
-	"holon/transport/adapter"
 	"holon/transport/contract"
+	"holon/transport/runtime/http/adapter"
 	"holon/transport/status"
 )
 

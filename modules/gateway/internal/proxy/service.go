@@ -18,9 +18,9 @@ import (
 
 	"holon/modules/gateway"
 	"holon/modules/gateway/internal/routes"
-	"holon/transport/adapter"
-	"holon/transport/balance"
-	"holon/transport/trust"
+	"holon/transport/runtime/http/adapter"
+	"holon/transport/runtime/peers/balance"
+	"holon/transport/runtime/peers/trust"
 )
 
 // Service holds the instances that serve one route, with their load and health. It is safe for concurrent use. Requests read an

@@ -9,7 +9,7 @@ import (
 
 	"holon/modules/gateway/internal/routes"
 	"holon/modules/registry"
-	"holon/transport/check"
+	"holon/transport/runtime/http/check"
 )
 
 // registeredInstances holds the instances that are currently in the service registry, by service name and then by instance ID.

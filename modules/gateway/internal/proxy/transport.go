@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"holon/modules/registry"
-	"holon/transport/adapter"
-	"holon/transport/trust"
+	"holon/transport/runtime/http/adapter"
+	"holon/transport/runtime/peers/trust"
 )
 
 const (

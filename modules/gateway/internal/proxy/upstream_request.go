@@ -20,9 +20,9 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"holon/modules/gateway/internal/proxy/internal/http1"
-	"holon/transport/adapter"
-	"holon/transport/balance"
-	"holon/transport/tracedetail"
+	"holon/transport/runtime/http/adapter"
+	"holon/transport/runtime/peers/balance"
+	"holon/transport/runtime/tracedetail"
 )
 
 // upstreamRequest sends one client request to the instances of a service, in one or more attempts. It decides on failover and retries,

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"holon/transport/versions"
+	"holon/transport/runtime/peers/versions"
 )
 
 // CompiledRoute is a validated route. Index is its position in the table.

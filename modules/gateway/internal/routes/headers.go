@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
-	"holon/transport/adapter"
+	"holon/transport/runtime/http/adapter"
 )
 
 // HeaderKind classifies a request header by the harm that a forged value could do. The kind decides whether the proxy forwards,

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"holon/configs"
-	"holon/transport/versions"
+	"holon/transport/runtime/peers/versions"
 	"holon/transport/web"
 )
 

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"holon/configs"
-	"holon/transport/check"
-	"holon/transport/versions"
+	"holon/transport/runtime/http/check"
+	"holon/transport/runtime/peers/versions"
 )
 
 const (

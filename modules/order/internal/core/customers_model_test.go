@@ -7,11 +7,11 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
-	"holon/modules/modulestest/testenv"
 	"holon/modules/order/internal/core"
 	"holon/modules/order/internal/store"
 	"holon/modules/user"
 	"holon/transport/contract"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestUserEventsInAnyOrder delivers a user's events late, twice and out of order, while the user places orders. The model is the

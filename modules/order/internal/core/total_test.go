@@ -8,9 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
-	"holon/modules/modulestest/testenv"
 	"holon/modules/order"
 	"holon/modules/order/internal/core"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
 

@@ -6,8 +6,8 @@ import (
 
 	"holon/modules/registry"
 	"holon/modules/registry/internal/core"
+	"holon/transport/runtime/peers/versions"
 	"holon/transport/status"
-	"holon/transport/versions"
 	"holon/transport/web"
 )
 

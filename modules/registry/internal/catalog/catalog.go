@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"holon/modules/registry"
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 // maxTombstones is how many removed instances the catalog remembers. A polling client that has missed an older removal gets a full

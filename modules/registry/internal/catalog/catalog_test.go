@@ -9,9 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
-	"holon/modules/modulestest/testenv"
 	"holon/modules/registry"
 	"holon/modules/registry/internal/catalog"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
 

@@ -9,8 +9,8 @@ import (
 	"github.com/Masterminds/semver/v3"
 
 	"holon/modules/registry"
+	"holon/transport/runtime/peers/versions"
 	"holon/transport/status"
-	"holon/transport/versions"
 )
 
 // maxVersionsInError is how many of the available versions an error message lists.

@@ -7,7 +7,7 @@ import (
 
 	"holon/modules/registry"
 	"holon/modules/registry/internal/catalog"
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 const (

@@ -10,10 +10,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/modulestest/testenv"
 	"holon/modules/registry"
 	"holon/modules/registry/internal/core"
-	"holon/transport/rendezvous"
+	"holon/transport/runtime/peers/rendezvous"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // TestChecksMove checks that one node runs an instance's health check, that all nodes get the result, and that another node takes over

@@ -4,7 +4,7 @@
 // registry nodes, and a check.Checker runs their health checks. A moduleInstanceMirror adds the modules known from gossip. Leases and
 // modules meet in a catalog.Catalog, which serves all reads.
 //
-// Each instance is checked by one registry node. All nodes compute the same assignment, with package transport/rendezvous.
+// Each instance is checked by one registry node. All nodes compute the same assignment, with package transport/runtime/peers/rendezvous.
 //
 // A lease names its owner and the API key that renewed it last. Every 2 s, each registry node calls the user module (user.Census) to find
 // out whether these still exist, and removes the leases of those that do not. While the user module is unreachable, the leases stay.
@@ -24,8 +24,8 @@ import (
 	"holon/modules/registry/internal/lease"
 	"holon/modules/registry/internal/replication"
 	"holon/modules/user"
-	"holon/transport/check"
-	"holon/transport/wake"
+	"holon/transport/runtime/http/check"
+	"holon/transport/runtime/wake"
 )
 
 const (

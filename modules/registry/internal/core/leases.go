@@ -9,8 +9,8 @@ import (
 	"holon/modules/registry/internal/lease"
 	"holon/modules/registry/internal/replication"
 	"holon/modules/user"
-	"holon/transport/check"
 	"holon/transport/contract"
+	"holon/transport/runtime/http/check"
 	"holon/transport/status"
 )
 

@@ -9,7 +9,7 @@ import (
 	"holon/modules/registry"
 	"holon/modules/registry/internal/catalog"
 	"holon/modules/registry/internal/lease"
-	"holon/transport/rendezvous"
+	"holon/transport/runtime/peers/rendezvous"
 )
 
 // moduleInstanceMirror copies the instances of holon modules from the cluster's state into the service catalog. It also keeps the list

@@ -8,9 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
-	"holon/modules/modulestest/testenv"
 	"holon/modules/registry"
 	"holon/modules/registry/internal/lease"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // stamps generates only a few different stamps, so that they collide.

@@ -8,9 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
-	"holon/modules/modulestest/testenv"
 	"holon/modules/registry"
 	"holon/modules/registry/internal/lease"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // message is in transit to a node. It holds the result of TakeChanges or of Fetch on another node.

@@ -13,9 +13,9 @@ import (
 	"unicode/utf8"
 
 	"holon/modules/registry"
-	"holon/transport/check"
+	"holon/transport/runtime/http/check"
+	"holon/transport/runtime/peers/versions"
 	"holon/transport/status"
-	"holon/transport/versions"
 )
 
 const (

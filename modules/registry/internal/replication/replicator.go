@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"holon/modules/registry"
+	"holon/transport/runtime/wake"
 	"holon/transport/status"
-	"holon/transport/wake"
 )
 
 const (

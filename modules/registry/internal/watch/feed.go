@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"holon/modules/registry"
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 // feed holds the current instances and the most recent events, for streaming to clients. Most clients share one encoding of each

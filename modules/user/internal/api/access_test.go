@@ -11,8 +11,8 @@ import (
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/user/userfx"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 func TestSessionRoutes(t *testing.T) {

@@ -13,10 +13,10 @@ import (
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/user"
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 	"holon/transport/web"
 )

@@ -9,14 +9,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/modulestest"
-	"holon/modules/modulestest/testenv"
+	"holon/modules/runtime/db/postgres"
+	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
-	"holon/modules/storage/eventlog"
-	"holon/modules/storage/postgres"
-	"holon/modules/storage/postgres/postgrestest"
 	"holon/modules/user"
 	"holon/modules/user/internal/core"
 	"holon/modules/user/internal/store"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
 

@@ -11,9 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/modulestest"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/user"
 	"holon/modules/user/internal/core"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
 

@@ -12,10 +12,10 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
-	"holon/modules/modulestest/testenv"
 	"holon/modules/order"
 	"holon/modules/user"
 	"holon/modules/user/internal/core"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // orderHistory has all events of some orders, and the newest event of each that was delivered.

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/crypto/argon2"
 
-	"holon/modules/modulestest/testenv"
 	"holon/modules/user/internal/core"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // hashParameters returns a hash without its salt and sum.

@@ -7,9 +7,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/modulestest/testenv"
 	"holon/modules/user"
 	"holon/transport/contract"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
 

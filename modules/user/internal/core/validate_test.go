@@ -8,9 +8,9 @@ import (
 	"pgregory.net/rapid"
 
 	"holon/modules/modulestest"
-	"holon/modules/modulestest/testenv"
 	"holon/modules/user"
 	"holon/modules/user/internal/core"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
 

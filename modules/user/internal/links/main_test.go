@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
+	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
-	"holon/modules/storage/eventlog"
 	"holon/modules/user"
 	"holon/modules/user/internal/core"
 	"holon/modules/user/internal/links"

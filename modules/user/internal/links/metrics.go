@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"holon/modules/user"
-	"holon/transport/capacity"
+	"holon/transport/runtime/capacity"
 )
 
 // The outcomes that holon_user_mails_total counts.

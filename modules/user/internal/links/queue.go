@@ -15,8 +15,8 @@ import (
 	"holon/modules/user"
 	"holon/modules/user/internal/core"
 	"holon/modules/user/internal/links/db"
+	"holon/transport/runtime/wake"
 	"holon/transport/status"
-	"holon/transport/wake"
 )
 
 // maxQueueLength limits the queue: while this many mails wait, requests for links are rejected.

@@ -14,7 +14,7 @@ import (
 	"holon/modules/user/internal/core"
 	"holon/modules/user/internal/links/db"
 	"holon/transport/contract"
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 const (

@@ -10,12 +10,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/modulestest/testenv"
+	"holon/modules/runtime/db/postgres"
+	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/storage"
-	"holon/modules/storage/postgres"
-	"holon/modules/storage/postgres/postgrestest"
 	"holon/modules/user"
 	"holon/modules/user/internal/links"
+	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
 

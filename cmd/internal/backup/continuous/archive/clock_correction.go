@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"holon/transport/formats"
+	"holon/transport/runtime/formats"
 )
 
 // clockCorrectionFile marks a generation (a full copy plus later changes) that was written while the node's clock was ahead. Without this

@@ -19,9 +19,9 @@ import (
 	"github.com/benbjohnson/litestream"
 	"golang.org/x/sync/errgroup"
 
+	"holon/modules/runtime/backup"
+	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
-	"holon/modules/storage/backup"
-	"holon/modules/storage/eventlog"
 )
 
 // maxParallelDownloads limits how many modules are downloaded at once, because each download keeps all its files open.

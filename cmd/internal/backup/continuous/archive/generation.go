@@ -16,7 +16,7 @@ import (
 
 	"holon/cmd/internal/backup/continuous/target"
 	"holon/modules/storage"
-	"holon/transport/formats"
+	"holon/transport/runtime/formats"
 )
 
 // Format is the version of the JSON files that this release writes. It is also the newest version that it reads.

@@ -12,8 +12,8 @@ import (
 	"holon/cmd/internal/backup/continuous/archive"
 	"holon/cmd/internal/backup/continuous/archive/archivetest"
 	"holon/cmd/internal/backup/continuous/target/targettest"
-	"holon/modules/modulestest/testenv"
-	"holon/transport/formats"
+	"holon/transport/runtime/formats"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 func heads(found []*archive.History) (ids []archive.ID) {

@@ -15,8 +15,8 @@ import (
 	"holon/cmd/internal/backup/continuous/archive"
 	"holon/cmd/internal/backup/continuous/archive/archivetest"
 	"holon/cmd/internal/backup/continuous/target/targettest"
-	"holon/modules/modulestest/testenv"
-	"holon/modules/storage/backup"
+	"holon/modules/runtime/backup"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 func TestAllModulesRestoreToOneInstant(t *testing.T) {

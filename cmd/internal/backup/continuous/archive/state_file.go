@@ -10,7 +10,7 @@ import (
 	"github.com/superfly/ltx"
 
 	"holon/cmd/internal/datadir"
-	"holon/transport/formats"
+	"holon/transport/runtime/formats"
 )
 
 // ModuleState records where the continuous backup holds a module's data. It is the content of the file MODULE.backup in the data dir.

@@ -16,7 +16,7 @@ import (
 
 	"github.com/benbjohnson/litestream"
 
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 // markerFile is an empty file that the first write creates at the top of the folder. If it disappears while a node runs, the disk is

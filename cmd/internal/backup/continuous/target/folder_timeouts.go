@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"holon/transport/wake"
+	"holon/transport/runtime/wake"
 )
 
 // A system call on a hanging network share cannot be interrupted. So each call runs in its own goroutine, which the caller abandons

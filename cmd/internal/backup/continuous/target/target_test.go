@@ -24,7 +24,7 @@ import (
 
 	"holon/cmd/internal/backup/continuous/target"
 	"holon/cmd/internal/backup/continuous/target/targettest"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 // minPartSize is the smallest part of a multipart upload that S3 accepts.

@@ -22,8 +22,8 @@ import (
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/rpc"
+	"holon/transport/runtime/wake"
 	"holon/transport/status"
-	"holon/transport/wake"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 
 	"holon/modules"
 	"holon/modules/modulestest"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 func TestReimburse(t *testing.T) {

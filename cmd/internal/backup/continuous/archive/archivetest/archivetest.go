@@ -17,9 +17,9 @@ import (
 
 	"holon/cmd/internal/backup/continuous/archive"
 	"holon/cmd/internal/backup/continuous/target"
+	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
-	"holon/modules/storage/eventlog"
-	"holon/transport/formats"
+	"holon/transport/runtime/formats"
 )
 
 var schema = fstest.MapFS{"00001_rows.sql": {Data: []byte("-- +goose Up\nCREATE TABLE rows (body BLOB NOT NULL);\n")}}

@@ -14,7 +14,7 @@ import (
 
 	"holon/cmd/internal/backup/continuous/target"
 	"holon/configs"
-	"holon/modules/modulestest/testenv"
+	"holon/transport/runtime/testkit/testenv"
 )
 
 const (

@@ -1,0 +1,253 @@
+package enginetest_test
+
+import (
+	"context"
+	"database/sql"
+	"encoding/binary"
+	"encoding/json"
+	"testing"
+	"testing/fstest"
+	"time"
+	"unicode/utf16"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/runtime/db/storagetest"
+	"holon/modules/runtime/work/eventlog"
+	"holon/modules/storage"
+	"holon/transport/runtime/testkit/testenv"
+)
+
+func portableMigration(up string) *fstest.MapFile {
+	return &fstest.MapFile{Data: []byte("-- +holon portable\n-- +goose Up\n" + up)}
+}
+
+// openWithEventLog opens a store with an event log, as every module has. run calls a function with the writer's connection.
+func openWithEventLog(t *testing.T, p storage.Params) (db *storage.DB, run func(func(context.Context, storage.DBTX)), err error) {
+	t.Helper()
+	db, err = storage.New(p)
+	require.NoError(t, err)
+	eventlog.New(db)
+	q := storage.Bind(db, func(_ context.Context, c storage.DBTX) (storage.DBTX, error) { return c, nil })
+	t.Cleanup(func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) })
+	return db, func(fn func(context.Context, storage.DBTX)) {
+		t.Helper()
+		require.NoError(t, q.Write(t.Context(), func(ctx context.Context, c storage.DBTX) error { fn(ctx, c); return nil }))
+	}, db.Open(t.Context())
+}
+
+// TestPortableColumns gives the same statements to both engines, and requires the same Go values.
+func TestPortableColumns(t *testing.T) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+		p.Migrations = fstest.MapFS{"00001_sales.sql": portableMigration(`CREATE TABLE sales (
+			id    bigserial PRIMARY KEY,
+			at    timestamptz NOT NULL DEFAULT now(),
+			paid  timestamp with time zone,
+			day   date NOT NULL DEFAULT '2026-01-31',
+			price numeric(20, 2) NOT NULL DEFAULT 123456789012345678.91 CHECK (price >= 0),
+			extra jsonb NOT NULL DEFAULT '{"a": 1}'::jsonb
+		);
+		CREATE INDEX sales_by_price ON sales (price);
+		CREATE TABLE defaults (id uuid DEFAULT gen_random_uuid(), ok boolean DEFAULT 'true', raw bytea DEFAULT '\x00ff', day date DEFAULT now());`)}
+		db, run, err := openWithEventLog(t, p)
+		require.NoError(t, err)
+		require.Empty(t, db.Problems())
+		noon := time.Date(2020, 1, 1, 12, 0, 0, 123456000, time.UTC)
+		east := time.FixedZone("", 9*3600)
+		run(func(ctx context.Context, c storage.DBTX) {
+			get := func(query string, args ...any) (v any) {
+				require.NoError(t, c.QueryRowContext(ctx, query, args...).Scan(&v), query)
+				return v
+			}
+			var (
+				id      int64
+				at, day time.Time
+				paid    sql.NullTime
+				price   string
+				extra   json.RawMessage
+			)
+			require.NoError(t, c.QueryRowContext(ctx, "INSERT INTO sales DEFAULT VALUES RETURNING *").Scan(&id, &at, &paid, &day, &price, &extra))
+			require.Equal(t, []any{int64(1), false, time.Date(2026, 1, 31, 0, 0, 0, 0, time.UTC), "123456789012345678.91", `{"a": 1}`},
+				[]any{id, paid.Valid, day, price, string(extra)})
+			require.WithinDuration(t, time.Now(), at, time.Hour)
+			require.Equal(t, id, get("SELECT id FROM sales WHERE at = $1 AND at <= now()", at))
+
+			insert, err := c.PrepareContext(ctx, "INSERT INTO sales (at, paid, price, extra) VALUES ($1, $2, $3, $4) RETURNING at, paid, price")
+			require.NoError(t, err)
+			require.NoError(t, insert.QueryRowContext(ctx, noon.Add(999).In(east), sql.NullTime{Time: noon.In(east), Valid: true}, "9.5", json.RawMessage(`{"a": "b"}`)).
+				Scan(&at, &paid, &price))
+			require.Equal(t, []any{noon, noon, "9.50"}, []any{at, paid.Time, price})
+			require.NoError(t, insert.QueryRowContext(ctx, noon.Add(time.Microsecond), &noon, "10.005", "1.50").Scan(&at, &paid, &price))
+			require.Equal(t, "10.01", price)
+
+			require.Equal(t, noon, get("SELECT min(at) FROM sales"))
+			require.EqualValues(t, 3, get("SELECT id FROM sales WHERE at > $1 ORDER BY at LIMIT 1", noon.In(east)))
+			require.EqualValues(t, 2, get("SELECT id FROM sales WHERE at = timestamptz('2020-01-01T21:00:00.123456+09:00')"))
+			require.Equal(t, "9.50", get("SELECT price FROM sales ORDER BY price LIMIT 1"))
+			require.EqualValues(t, 2, get("SELECT count(*) FROM sales WHERE price > 10"))
+			require.EqualValues(t, 2, get("SELECT id FROM sales WHERE price = $1", "9.500"))
+			require.EqualValues(t, 0, get("SELECT count(*) FROM sales WHERE price = $1", "123456789012345678.90"))
+			require.Equal(t, "b", get("SELECT extra ->> 'a' FROM sales WHERE id = 2"))
+			require.Equal(t, noon, get("SELECT CAST(min(at) AS timestamptz) FROM sales"))
+			require.EqualValues(t, 2, get("SELECT count(*) FROM sales WHERE at > cast(CAST($1 AS timestamptz)AS timestamp with time zone)", noon))
+			require.EqualValues(t, 3, get("SELECT count(*) FROM sales WHERE day = CAST('2026-01-31' AS date)"))
+			require.Equal(t, []byte("[1]"), get("SELECT CAST('[1]' AS jsonb)"))
+			require.Equal(t, []byte{0, 255}, get("INSERT INTO defaults DEFAULT VALUES RETURNING raw"))
+			require.Regexp(t, `^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$`, get("SELECT CAST(id AS uuid) FROM defaults WHERE ok"))
+			require.Equal(t, []byte("1.50"), get("DELETE FROM sales WHERE id = 3 RETURNING extra"))
+			require.EqualValues(t, 4, get("INSERT INTO sales DEFAULT VALUES RETURNING id"))
+		})
+	})
+}
+
+// TestPortableColumnsRefuse checks that values are rejected which would sort wrongly on SQLite, or which PostgreSQL rejects.
+func TestPortableColumnsRefuse(t *testing.T) {
+	t.Parallel()
+	p := storagetest.Params(t.TempDir())
+	p.Migrations = fstest.MapFS{"00001_a.sql": portableMigration(`CREATE TABLE a (at timestamptz CHECK (at > '2000'), day date,
+		extra jsonb NOT NULL DEFAULT '1' CONSTRAINT short CHECK (length(extra) < 9), price numeric, CHECK (price <> 13));`)}
+	_, run, err := openWithEventLog(t, p)
+	require.NoError(t, err)
+	run(func(ctx context.Context, c storage.DBTX) {
+		for _, row := range []struct {
+			column string
+			value  any
+			says   string
+		}{
+			{"at", "2026-01-01T00:00:00Z", "write a time.Time, now() or timestamptz(text)"},
+			{"at", time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC), "years 0 to 9999"},
+			{"at", time.Time{}, "CHECK constraint failed: at > '2000'"},
+			{"day", time.Unix(1, 0), "write a time.Time at midnight in UTC */ day"},
+			{"extra", "{", "write JSON */ extra"},
+			{"extra", "123456789", "CHECK constraint failed: short"},
+			{"price", 13, "CHECK constraint failed: price <> 13"},
+			{"price", "", "write a number"},
+			{"price", "1,50", "write a number"},
+			{"price", "1.000.000", "write a number"},
+			{"price", []byte("1"), "write a number"},
+		} {
+			_, err := c.ExecContext(ctx, "INSERT INTO a ("+row.column+") VALUES ($1)", row.value)
+			require.ErrorContains(t, err, row.says)
+		}
+	})
+
+	p = storagetest.Params(t.TempDir())
+	p.Migrations = fstest.MapFS{"00001_a.sql": portableMigration(`CREATE TABLE a (n serial);`)}
+	_, _, err = openWithEventLog(t, p)
+	require.ErrorContains(t, err, "00001_a.sql: column n of table a is auto-incremented")
+}
+
+// TestMigrationsAsEditorsSaveThem also has a Down part, which is never run and so is not refused.
+func TestMigrationsAsEditorsSaveThem(t *testing.T) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+		saved := func(table string) string {
+			return "\uFEFF--+holon portable\r\n-- +goose Up\r\nCREATE TABLE " + table + " (at timestamptz DEFAULT now(), s text DEFAULT 'é😀');\r\n" +
+				"-- +goose down\r\nALTER TABLE " + table + " ADD old timestamp;\r\n"
+		}
+		wide := func(order binary.ByteOrder, text string) []byte {
+			data, err := binary.Append(nil, order, utf16.Encode([]rune(text)))
+			require.NoError(t, err)
+			return data
+		}
+		p.Migrations = fstest.MapFS{
+			"00001_a.sql": {Data: []byte(saved("a"))},
+			"00002_b.sql": {Data: wide(binary.LittleEndian, saved("b"))},
+			"00003_c.sql": {Data: wide(binary.BigEndian, saved("c"))},
+		}
+		db, _, err := openWithEventLog(t, p)
+		require.NoError(t, err)
+		for _, table := range []string{"a", "b", "c"} {
+			var text string
+			require.NoError(t, storage.SQL(db).QueryRowContext(t.Context(), "INSERT INTO "+table+" DEFAULT VALUES RETURNING *").Scan(new(time.Time), &text))
+			require.Equal(t, "é😀", text)
+		}
+	})
+}
+
+// TestChangeToPortableColumns follows the comment of internal/portable, with rows that were written before.
+func TestChangeToPortableColumns(t *testing.T) {
+	testenv.SkipIfRace(t)
+	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+		migrations := fstest.MapFS{"00001_posts.sql": storagetest.Migration("CREATE TABLE posts (at timestamptz);")}
+		p.Migrations = migrations
+		at := time.Now().In(time.FixedZone("JST", 9*3600))
+		db, run, err := openWithEventLog(t, p)
+		require.NoError(t, err)
+		run(func(ctx context.Context, c storage.DBTX) {
+			_, err := c.ExecContext(ctx, "INSERT INTO posts VALUES ($1), (NULL)", at)
+			require.NoError(t, err)
+			if p.Server == nil {
+				var stored string
+				require.NoError(t, c.QueryRowContext(ctx, "SELECT at FROM posts").Scan(&stored))
+				require.Equal(t, at.String(), stored, "a module without the line stores what it always has")
+			}
+		})
+		require.NoError(t, db.Close(t.Context()))
+
+		migrations["00002_at.sql"] = portableMigration(`-- +holon breaks older releases
+			ALTER TABLE posts RENAME COLUMN at TO old;
+			ALTER TABLE posts ADD COLUMN at timestamptz;
+			UPDATE posts SET at = timestamptz(old);
+			ALTER TABLE posts DROP COLUMN old;`)
+		db, run, err = openWithEventLog(t, p)
+		require.NoError(t, err)
+		require.Empty(t, db.Problems())
+		run(func(ctx context.Context, c storage.DBTX) {
+			var got time.Time
+			require.NoError(t, c.QueryRowContext(ctx, "SELECT at FROM posts WHERE at = $1", at).Scan(&got))
+			require.Equal(t, at.UTC().Truncate(time.Microsecond), got)
+		})
+	})
+}
+
+func TestProblems(t *testing.T) {
+	t.Parallel()
+	const tables = `CREATE TABLE a (id bigserial PRIMARY KEY, price NUMERIC(20,2), at timestamptz, extra jsonb, tags text[], weight real, photo blob,
+		name varchar(10), n integer, token uuid, ok boolean);
+		CREATE TABLE b (id integer PRIMARY KEY); CREATE TABLE c (id integer, n bigint, PRIMARY KEY (id, n)); CREATE TABLE relays (id text);`
+	named := func(migrations fstest.MapFS) (names []string, log string) {
+		p := storagetest.Params(t.TempDir())
+		logger, text := storagetest.BufferLogger()
+		p.Migrations, p.Log = migrations, logger
+		db, _, err := openWithEventLog(t, p)
+		require.NoError(t, err)
+		for _, problem := range db.Problems() {
+			names = append(names, problem.Table+"."+problem.Column)
+		}
+		return names, text.String()
+	}
+	names, log := named(fstest.MapFS{"00001_a.sql": storagetest.Migration(tables)})
+	require.Equal(t, []string{"a.id", "a.price", "a.at", "a.extra", "a.tags", "a.weight", "a.photo", "b.id", "relays."}, names)
+	require.Contains(t, log, `table=a column=price type=numeric(20,2) effect="SQLite rounds it to about 15 digits" hint="declare it numeric in a migration with the line`)
+
+	names, _ = named(fstest.MapFS{"00001_a.sql": storagetest.Migration(tables), "postgres/00001_a.sql": storagetest.Migration("")})
+	require.Equal(t, []string{"a.id", "a.price", "a.at", "a.extra", "relays."}, names, "the server has types of its own")
+}
+
+func TestTableWithANameOfHolon(t *testing.T) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+		p.Migrations = fstest.MapFS{"00001_events.sql": storagetest.Migration("CREATE TABLE events (id text);")}
+		_, _, err := openWithEventLog(t, p)
+		require.ErrorContains(t, err, "table events: holon keeps a table of its own with this name")
+		require.ErrorContains(t, err, "another name than caught_up, deliveries, desk_changes, dropped, ")
+	})
+}
+
+// TestStoredPortableColumns reads the format that files have, and finds its rows by the values that are written today.
+func TestStoredPortableColumns(t *testing.T) {
+	t.Parallel()
+	p := storagetest.Params(t.TempDir())
+	p.Migrations = fstest.MapFS{"00001_stored.sql": storagetest.Migration(string(storagetest.MustRead(t, "testdata/portable.sql"))), "00002_asks.sql": portableMigration("")}
+	db, run, err := openWithEventLog(t, p)
+	require.NoError(t, err)
+	require.Empty(t, db.Problems())
+	want := []any{time.Date(2026, 12, 26, 7, 47, 58, 173707000, time.UTC), time.Date(2026, 12, 26, 0, 0, 0, 0, time.UTC), "9.50", []byte("{}")}
+	run(func(ctx context.Context, c storage.DBTX) {
+		got := make([]any, len(want))
+		require.NoError(t, c.QueryRowContext(ctx, "SELECT sold_at, day, price, extra FROM sales WHERE sold_at = $1 AND day = $2 AND price = $3", want[:3]...).
+			Scan(&got[0], &got[1], &got[2], &got[3]))
+		require.Equal(t, want, got)
+		_, err := c.ExecContext(ctx, "INSERT INTO sales (price) VALUES (1)")
+		require.NoError(t, err, "the defaults")
+	})
+}

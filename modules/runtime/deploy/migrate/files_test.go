@@ -1,0 +1,121 @@
+package migrate_test
+
+import (
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/fstest"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/runtime/db/storagetest"
+	"holon/modules/storage"
+)
+
+// withFiles gives p the first migration of library, and further files as they are.
+func withFiles(p storage.Params, files map[string]string) storage.Params {
+	p = library(p, "")
+	for name, text := range files {
+		p.Migrations.(fstest.MapFS)[name] = &fstest.MapFile{Data: []byte(text)}
+	}
+	return p
+}
+
+const deleteBook = "-- +goose Up\nDELETE FROM books WHERE id = 1;\n"
+
+func TestFilesThatNeverRunAreNamed(t *testing.T) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+		files := map[string]string{}
+		for _, name := range []string{"00002-add.sql", "00002.sql", "V2__add.sql", "0000_add.sql", "2026-03-01_add.sql", "00002_add.SQL", "add.sql",
+			"00002_add.sql.txt", "more/00002_add.sql"} {
+			files[name] = "-- +holon breaks older releases\n-- +holon nonsense\n" + deleteBook
+		}
+		log, text := storagetest.BufferLogger()
+		p.Log = log
+		requireBooks(t, withFiles(p, files), allBooks)
+		require.Equal(t, len(files), strings.Count(text.String(), "never runs"))
+		for name := range files {
+			require.Contains(t, text.String(), "file="+name+" ")
+		}
+		requireBooks(t, withFiles(p, nil), allBooks) // they add no requirement either
+	})
+}
+
+func TestMissingFolderOfMigrationsIsNamed(t *testing.T) {
+	t.Parallel()
+	p := storagetest.Params(t.TempDir())
+	log, text := storagetest.BufferLogger()
+	p.Log, p.Migrations = log, os.DirFS(filepath.Join(p.Dir, "misspelt"))
+	_, err := queryOnWriter(t, p, "SELECT 1")
+	require.NoError(t, err)
+	require.Contains(t, text.String(), "a folder of migrations cannot be read")
+}
+
+func TestDirectivesWithOtherBlanks(t *testing.T) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+		log, text := storagetest.BufferLogger()
+		p.Log = log
+		requireBooks(t, withFiles(p, map[string]string{"00002_a.sql": "--+holon breaks older releases\r\n--+holon nonsense\n" + deleteBook}), "2:1 3:2")
+		_, err := queryOnWriter(t, withFiles(p, nil), selectBooks)
+		require.ErrorAs(t, err, new(*storage.NewerStoreError))
+		require.Contains(t, text.String(), `file=00002_a.sql of=order lines="[--+holon nonsense]"`)
+	})
+}
+
+func TestErrorsOfMigrationsNameFileAndRemedy(t *testing.T) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+		body := "CREATE TRIGGER t AFTER INSERT ON books BEGIN\nSELECT 1;\nEND;"
+		if p.Server != nil {
+			body = "CREATE FUNCTION f() RETURNS int LANGUAGE plpgsql AS $$ BEGIN\nRETURN 1;\nEND $$;"
+		}
+		for want, files := range map[string]map[string]string{
+			`00002_a.sql: .*"-- \+goose StatementBegin"`:   {"00002_a.sql": "-- +goose Up\n" + body},
+			`00002_a.sql: .*"-- \+goose NO TRANSACTION"`:   {"00002_a.sql": "-- +goose Up\nVACUUM;"},
+			`00002_a.sql: .*nowhere`:                       {"00002_a.sql": "-- +goose Up\nDELETE FROM nowhere;"},
+			`00002_a.up.sql: .*line "-- \+goose Up"`:       {"00002_a.up.sql": "SELECT 1;"},
+			`00002_a.up.sql; .*remove the .down.sql files`: {"00002_a.up.sql": "SELECT 1;", "00002_a.down.sql": "SELECT 1;"},
+			`00002_b.sql; give .* a higher number`:         {"00002_a.sql": deleteBook, "00002_b.sql": deleteBook},
+		} {
+			_, err := queryOnWriter(t, withFiles(p, files), selectBooks)
+			require.Error(t, err, want)
+			require.Regexp(t, "(?s)"+want, err.Error())
+		}
+	})
+}
+
+func TestTriggersNeedNoSemicolonBeforeStatementEnd(t *testing.T) {
+	t.Parallel()
+	trigger := func(name string) string {
+		return "-- +goose StatementBegin\nCREATE TRIGGER " + name + " AFTER INSERT ON books BEGIN\nSELECT 1;\nEND\n-- +goose StatementEnd\n"
+	}
+	requireBooks(t, library(storagetest.Params(t.TempDir()), "", trigger("a")+trigger("b")), allBooks)
+}
+
+func TestMigrationOfAMergedBranch(t *testing.T) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+		files := map[string]string{"00009_ours.sql": "-- +goose Up"}
+		requireBooks(t, withFiles(p, files), allBooks)
+		files["00005_theirs.sql"] = deleteBook
+		_, err := queryOnWriter(t, withFiles(p, files), selectBooks)
+		require.ErrorContains(t, err, "00005_theirs.sql has not run, but migration 9 has")
+		require.ErrorContains(t, err, "a number above 9")
+
+		// With a folder for the server, the same file runs.
+		p = withFiles(p, files)
+		both := p.Migrations.(fstest.MapFS)
+		for name, file := range maps.Clone(both) {
+			both["postgres/"+name] = file
+		}
+		log, text := storagetest.BufferLogger()
+		p.Log = log
+		requireBooks(t, p, "2:1 3:2")
+		require.Contains(t, text.String(), `higher number" version=5 after=9`)
+		if p.Server == nil {
+			both["00006_rebuild.sql"] = storagetest.Migration(rebuildAuthors)
+			_, err = queryOnWriter(t, p, selectBooks)
+			require.ErrorContains(t, err, "00006_rebuild.sql has not run", "it would drop the columns of later migrations")
+		}
+	})
+}

@@ -1,0 +1,193 @@
+package release
+
+import (
+	"context"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"holon/modules/runtime/work/eventlog"
+	"holon/modules/runtime/work/flow"
+	"holon/modules/runtime/work/storedreply"
+	"holon/modules/runtime/work/storedwork"
+	"holon/modules/storage"
+	"holon/modules/storage/idempotency"
+	"holon/modules/storage/schedule"
+	"holon/transport/contract"
+	"holon/transport/events"
+	"holon/transport/runtime/encoding/shape"
+	"holon/transport/status"
+)
+
+// Store holds the record of one module's database while the module runs. It implements events.History. A [Deploy] opens the database and
+// fills in the record.
+type Store struct {
+	db      *storage.DB
+	data    storage.Unopened
+	queries *storage.Queries[storage.DBTX]
+	topics  []string
+	work    storedWork
+	// schedules has the time zone and cron expression of each schedule.
+	schedules map[string]string
+
+	// Flows is nil unless the module has flows. It is set before the deploy.
+	Flows *flow.Store
+
+	record atomic.Pointer[record]
+	// Takeover is the module's background worker that finishes a rolling deploy.
+	Takeover Takeover
+}
+
+// NewStore returns the Store of a database that is not open yet. topics are those of the module's contract.
+func NewStore(db *storage.DB, topics []contract.AnyTopic) *Store {
+	s := &Store{db: db, data: db.Unopened(db.Module())}
+	s.work.EventLog = eventlog.StoredWork(db)
+	s.queries = storage.BindReadCommitted(db, func(_ context.Context, c storage.DBTX) (storage.DBTX, error) { return c, nil })
+	for _, t := range topics {
+		s.topics = append(s.topics, t.Info().Name)
+	}
+	s.record.Store(&record{declared: new(Declarations)})
+	s.Takeover.store = s
+	return s
+}
+
+// Module returns the name of the module.
+func (s *Store) Module() string { return s.db.Module() }
+
+// Number returns the position of the running release among the program's releases, in the order of their first starts. The first is 1.
+func (s *Store) Number() int { return s.record.Load().number() }
+
+// AddReplies lets the module's stored replies know about other releases, and a deploy count the replies.
+func (s *Store) AddReplies(replies *idempotency.Store) {
+	s.work.replies = idempotency.StoredWork(replies)
+	methods := func() map[string]shape.Call { return s.record.Load().declared.Modules[s.Module()].Methods }
+	digest := sync.OnceValue(func() string { return shape.Digest(methods()) }) // no reply is stored before the deploy
+	replies.SetCallHistory(func() storedreply.History {
+		h := s.record.Load().Calls
+		h.Running = methods()
+		h.Digest = digest()
+		return h
+	})
+	replies.SetHistory(func(reply reflect.Type) (removed []string) {
+		r := s.record.Load()
+		for subject, paths := range r.Removed {
+			if strings.HasSuffix(subject, " reply") && r.declared.types[subject] == reply {
+				removed = append(removed, paths...)
+			}
+		}
+		return removed
+	})
+}
+
+// AddSchedules lets the module's schedules keep their rows when they are renamed.
+func (s *Store) AddSchedules(scheduler *schedule.Scheduler, schedules []schedule.Schedule) {
+	s.schedules = make(map[string]string)
+	for _, e := range schedules {
+		s.schedules[e.Name] = e.Zone + " " + e.Cron
+	}
+	scheduler.StoreUnder(func(name string) string {
+		if recorded, ok := s.record.Load().Schedules[name]; ok {
+			return recorded.StoredAs
+		}
+		return name
+	})
+}
+
+// Fields returns what the record knows about the fields of earlier releases.
+func (s *Store) Fields() shape.History { return s.record.Load().History }
+
+// Topics implements events.History.
+func (s *Store) Topics() []string { return s.topics }
+
+// RemovedFields implements events.History.
+func (s *Store) RemovedFields(topic string) []string { return s.record.Load().Removed[topic] }
+
+// Recipients implements events.History.
+func (s *Store) Recipients(topic string, subscribers []string) []string {
+	for _, m := range s.record.Load().Moves {
+		if m.Topic != topic {
+			continue
+		}
+		i := slices.IndexFunc(subscribers, m.has)
+		if i >= 0 && subscribers[i] != m.Current {
+			subscribers = slices.Clone(subscribers)
+			subscribers[i] = m.Current
+		}
+	}
+	return subscribers
+}
+
+// OtherNames implements events.History.
+func (s *Store) OtherNames(subscriber, topic string) (names []string, lastID string) {
+	for _, m := range s.record.Load().Moves {
+		if m.Topic == topic && m.has(subscriber) {
+			return without(m.Names, []string{subscriber}), m.LastID
+		}
+	}
+	return nil, ""
+}
+
+// Substitutes implements storedwork.Substitutions. A handler that this release has too does other work, so it is no substitute.
+func (s *Store) Substitutes(subscriber, topic string) (substitutes []string) {
+	r := s.record.Load()
+	isDeclared := func(name string) bool { return slices.Contains(r.declared.Topics[topic].Subscribers, name) }
+	wasReplaced := false
+	for _, replaced := range r.Replaced[topic] {
+		names, _ := s.OtherNames(replaced, topic)
+		names = append(names, replaced)
+		if slices.Contains(names, subscriber) {
+			wasReplaced = true
+		} else if !slices.ContainsFunc(names, isDeclared) {
+			substitutes = append(substitutes, names...)
+		}
+	}
+	if !wasReplaced {
+		return nil
+	}
+	return substitutes
+}
+
+// HasHandled implements events.History.
+func (s *Store) HasHandled(ctx context.Context, r events.Receipt) (bool, error) {
+	module := s.moduleWithReceiptsOf(r.Subscriber)
+	handling, err := s.findReceipt(ctx, module, r)
+	switch {
+	case err != nil:
+		return false, status.New(status.Unavailable, "", "cannot find out whether %s has handled the event: %v", r.Subscriber, err)
+	case handling == storedwork.Unknown && r.Replay == "":
+		return false, status.New(status.Unavailable, "", "%s may have handled the event: put the data of module %s on this node, or drop the event", r.Subscriber, module)
+	case handling == storedwork.Running:
+		return false, status.New(status.Unavailable, "", "%s of another release is still working on the event", r.Subscriber)
+	}
+	return handling == storedwork.Handled, nil
+}
+
+// asOwner returns a context whose statements run as the node's role, and not as a tenant.
+func (s *Store) asOwner(ctx context.Context) context.Context { return s.db.Tenant().All().With(ctx) }
+
+// moduleWithReceiptsOf returns the module whose data has a subscriber's receipts. Those of a renamed module are in this module's database.
+func (s *Store) moduleWithReceiptsOf(subscriber string) string {
+	module := moduleOf(subscriber)
+	if slices.Contains(s.record.Load().FormerNames, module) || !storage.IsModule(module) {
+		return s.Module()
+	}
+	return module
+}
+
+// findReceipt looks into the inbox of a module. The connections of this module reach it, unless it is another SQLite file.
+func (s *Store) findReceipt(ctx context.Context, module string, r events.Receipt) (handling storedwork.Handling, err error) {
+	ctx = s.asOwner(ctx)
+	source := s.db.Unopened(module)
+	find := func(conn storage.DBTX) (err error) {
+		handling, err = s.work.Inbox.Find(ctx, storedwork.In(source, conn), r)
+		return err
+	}
+	if module == s.Module() || s.db.Shared() {
+		err = s.queries.Read(ctx, func(_ context.Context, conn storage.DBTX) error { return find(conn) })
+	} else {
+		err = source.Read(ctx, find)
+	}
+	return handling, err
+}

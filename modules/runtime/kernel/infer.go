@@ -1,0 +1,187 @@
+package kernel
+
+import (
+	"database/sql"
+	"fmt"
+	"log/slog"
+	"reflect"
+	"slices"
+
+	"go.uber.org/fx"
+
+	"holon/modules/runtime/kernel/wiring"
+	"holon/modules/storage"
+	"holon/transport/contract"
+)
+
+// Complete returns a copy of the modules with the Needs, Subscribers and watched topics that follow from their parts.
+//
+// To Needs it adds each module whose client a constructor takes, unless the parameter is optional or the module is in Uses. It removes a
+// name that is also in Uses, if no module in all has that name.
+func Complete(all []Module) []Module {
+	out := slices.Clone(all)
+	clients := newClientFinder(all)
+	for i, m := range all {
+		_, watched := m.provideOnDemand(all, m.Offer, Watchers)
+		_, watchedByRoutes := m.provideOnDemand(all, m.routes(), routeWatchers)
+		out[i].Watches = AddTopics(m.Watches, watched...)
+		out[i].SurfaceWatches = AddTopics(m.SurfaceWatches, watchedByRoutes...)
+		out[i].Needs = clients.needsOf(m, clients.offers[i])
+		out[i].Subscribers = completeSubscribers(all, m.Subscribers, clients.offers[i])
+	}
+	return out
+}
+
+// clientFinder finds the modules whose clients a constructor takes. offers and clientTypes have an element for each module in all.
+type clientFinder struct {
+	all         []Module
+	offers      []wiring.Usage
+	clientTypes []reflect.Type
+	// shared has the values that an Offer provides to other modules, which then do not get a client.
+	shared []wiring.Key
+}
+
+func newClientFinder(all []Module) clientFinder {
+	f := clientFinder{all: all}
+	for _, m := range all {
+		offer := wiring.InspectOptions(m.Offer)
+		f.offers = append(f.offers, offer)
+		f.clientTypes = append(f.clientTypes, m.clientConstructors().ClientType())
+		f.shared = append(f.shared, offer.Public...)
+	}
+	return f
+}
+
+// needsOf returns the completed Needs of a module.
+func (f clientFinder) needsOf(m Module, offer wiring.Usage) []string {
+	names := moduleNames(f.all)
+	isUsedButAbsent := func(name string) bool { return slices.Contains(m.Uses, name) && !slices.Contains(names, name) }
+	needs := slices.DeleteFunc(slices.Clone(m.Needs), isUsedButAbsent)
+	surface := wiring.InspectOptions(m.routes())
+	notNeeded := slices.Concat(f.shared, offer.Optional, surface.Optional)
+	for _, key := range slices.Concat(offer.ExternalDependencies(), surface.Takes) {
+		if key.Type == nil || slices.Contains(notNeeded, key) {
+			continue
+		}
+		owners := f.ownersOf(key)
+		if len(owners) != 1 {
+			continue
+		}
+		owner := owners[0]
+		isListed := slices.Contains(needs, owner) || slices.Contains(m.Uses, owner)
+		if owner != m.Name && !isListed {
+			needs = append(needs, owner)
+		}
+	}
+	return needs
+}
+
+// ownersOf returns the names of the modules whose client satisfies a parameter.
+func (f clientFinder) ownersOf(key wiring.Key) (owners []string) {
+	for i, m := range f.all {
+		t := f.clientTypes[i]
+		isSamePackage := t != nil && t.PkgPath() == key.Type.PkgPath()
+		if isSamePackage && m.clientSatisfiesType(key) { // compare the packages first, which is faster
+			owners = append(owners, m.Name)
+		}
+	}
+	return owners
+}
+
+// completeSubscribers returns a module's subscribers, without the optional ones that have no publisher in the program.
+//
+// A program may have overwritten the field Subscribers after it declared handlers. So each handler leaves a note with its subscriber in
+// the Offer, from which the list is restored.
+func completeSubscribers(all []Module, listed []contract.Subscriber, offer wiring.Usage) []contract.Subscriber {
+	listed = slices.Clone(listed)
+	for _, s := range slices.Backward(wiring.NotesOf[contract.Subscriber](offer)) { // a subscriber's last note has its options
+		own := FindOrAddSubscriber(&listed, s)
+		own.Topics = AddTopics(own.Topics, s.Topics...)
+		own.HasJobs = own.HasJobs || s.HasJobs
+	}
+	isPublished := func(t contract.AnyTopic) bool { // another schema counts too, so that the publisher's outbox refuses it
+		return t == nil || slices.ContainsFunc(all, func(m Module) bool {
+			return slices.ContainsFunc(m.Contract.Topics, func(own contract.AnyTopic) bool {
+				return own != nil && own.Info().Name == t.Info().Name && own.Info().Event == t.Info().Event
+			})
+		})
+	}
+	return slices.DeleteFunc(listed, func(s contract.Subscriber) bool { return s.Optional && !slices.ContainsFunc(s.Topics, isPublished) })
+}
+
+// FindOrAddSubscriber replaces list with a copy, and returns its subscriber with the name of s. If there is none, it adds s.
+func FindOrAddSubscriber(list *[]contract.Subscriber, s contract.Subscriber) *contract.Subscriber {
+	*list = slices.Clone(*list)
+	i := slices.IndexFunc(*list, func(other contract.Subscriber) bool { return other.Name == s.Name })
+	if i < 0 {
+		i = len(*list)
+		*list = append(*list, s)
+	}
+	return &(*list)[i]
+}
+
+// impliedOptions returns the options that a module's handlers, flows and schedules need, as far as its Offer lacks them: a consumer, and a
+// database in which to record their work.
+//
+// A module whose own code takes a database gets none, because it has probably forgotten its migrations. It gets an error instead.
+func impliedOptions(m Module) (options []fx.Option) {
+	usage := wiring.InspectOptions(m.Offer)
+	isDatabase := func(k wiring.Key) bool { return k == wiring.KeyOf[*storage.DB]() || k == wiring.KeyOf[*sql.DB]() }
+	if wiring.NotesOf[contract.Subscriber](usage) != nil {
+		options = append(options, DefaultConsumer)
+	}
+	hasStorage := slices.Contains(usage.Provides, wiring.KeyOf[*storage.DB]())
+	hasHandlers := options != nil || len(m.Subscribers) > 0 // a flow has handlers too
+	hasSchedules := slices.Contains(wiring.NotesOf[*wiring.Kind](usage), Schedules)
+	recordsWork := hasHandlers || hasSchedules
+	takesDatabase := slices.ContainsFunc(usage.ExternalDependencies(), isDatabase)
+	if recordsWork && !hasStorage && !takesDatabase {
+		options = append(options, Storage(nil, ""))
+	}
+	return options
+}
+
+// mayShareKeysWithJobs reports whether a job may bring the idempotency key of a request to a module. That is so if modules may call it, or
+// if it handles events. Only the events of holon's own accounts are known to carry no keys.
+func mayShareKeysWithJobs(m Module, all []Module) bool {
+	grants, allows := callersAddedByProgram(all)
+	isCalledByModules := func(method contract.Info) bool {
+		callers := slices.Concat(method.Callers, grants[method.Name], allows[method.Name])
+		return slices.ContainsFunc(callers, func(c contract.Caller) bool { return c != contract.Gateway })
+	}
+	mayCarryKeys := func(t contract.AnyTopic) bool { return t.Info().Event.PkgPath() != "holon/modules/user" }
+	return slices.ContainsFunc(m.Contract.Infos(), isCalledByModules) ||
+		slices.ContainsFunc(m.Subscribers, func(s contract.Subscriber) bool { return slices.ContainsFunc(s.Topics, mayCarryKeys) })
+}
+
+// forbiddenCallsHint takes the names of the calling and the called module.
+const forbiddenCallsHint = "in the list of modules, add .Grant(METHOD, %[1]q) to module %[2]s for a call from a job, step or schedule, which has no user; " +
+	"for a call on behalf of a request's user, add .Allow(METHOD, %[1]q), or add %[1]s to the method's //holon:callers= and run go generate ./..."
+
+// warnAboutForbiddenCalls logs a warning for each module on this node that takes the client of another module, but may call none of its
+// methods. Without the warning, a forgotten callers= option would show only in a failed request.
+func (p Placement) warnAboutForbiddenCalls(log *slog.Logger) {
+	grants, allows := callersAddedByProgram(p.All)
+	for _, m := range p.All {
+		if !slices.Contains(p.Placed, m.Name) {
+			continue
+		}
+		takenByRoutes := wiring.InspectOptions(m.routes()).Takes
+		taken := wiring.InspectOptions(m.Offer).ExternalDependencies()
+		for _, need := range m.Needs {
+			callee, err := findModule(p.All, need)
+			mayCall := func(method contract.Info) bool {
+				return slices.Contains(slices.Concat(method.Callers, grants[method.Name], allows[method.Name]), contract.Caller(m.Name))
+			}
+			if err != nil || slices.ContainsFunc(callee.Contract.Infos(), mayCall) {
+				continue
+			}
+			isTakenByOffer := slices.ContainsFunc(taken, callee.clientSatisfiesType)
+			isTakenOnlyByRoutes := !isTakenByOffer && slices.ContainsFunc(takenByRoutes, callee.clientSatisfiesType)
+			if !isTakenOnlyByRoutes { // routes call as the gateway
+				log.Warn("a module may call no method of a module that it needs: its calls will fail", "module", m.Name, "needs", need,
+					"hint", fmt.Sprintf(forbiddenCallsHint, m.Name, need))
+			}
+		}
+	}
+}

@@ -1,0 +1,219 @@
+package kernel
+
+import (
+	"context"
+	"embed"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"net/http"
+	"reflect"
+	"slices"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"go.uber.org/fx"
+
+	"holon/modules/runtime/db/owntables/catalog"
+	"holon/modules/runtime/deploy/release"
+	"holon/modules/runtime/kernel/wiring"
+	"holon/modules/runtime/work/eventlog"
+	"holon/modules/storage"
+	"holon/modules/storage/idempotency"
+	"holon/modules/storage/schedule"
+	"holon/transport/contract"
+	"holon/transport/events"
+	"holon/transport/rpc"
+	"holon/transport/web"
+)
+
+// These are the kinds of parts that add up. Each says what the kernel makes of the constructors' results.
+var (
+	Methods = newListKind[rpc.Handler]("modules.Serve",
+		wiring.ProvideToGroup("offers", func(middleware moduleMiddleware, handlers []rpc.Handler) (moduleMethods, error) {
+			handlers, err := middleware.wrapMethods(handlers)
+			return moduleMethods{module: string(middleware.Name), handlers: handlers}, err
+		}))
+	Subscriptions = newListKind[events.Subscription]("modules.Subscriptions", wiring.Provide(newConsumer),
+		wiring.ProvideToGroup("consumers,flatten", func(owner enclosingModule, consumer *events.Consumer) []*events.Consumer {
+			if len(owner.Subscribers) == 0 { // all of them were optional
+				return nil
+			}
+			return []*events.Consumer{consumer}
+		}))
+	Watchers  = newListKind[events.Watcher]("modules.Watches", wiring.ProvideToGroup("receivers", newWatchReceiver))
+	Schedules = newListKind[schedule.Schedule]("modules.Schedules", wiring.Provide(newScheduler),
+		wiring.ProvideToGroup("runners", func(name enclosingModuleName, scheduler *schedule.Scheduler) moduleRunner {
+			return moduleRunner{module: string(name), Runner: scheduler}
+		}))
+	StateProviders = wiring.NewKind("modules.ProvideState", joinStateProviders, func(constructor any) fx.Option {
+		return wiring.List(wiring.Provide(constructor), wiring.Invoke((*events.Outbox).SetStateProvider))
+	})
+	Routes        = wiring.NewKind("modules.Routes", joinSurfaces, func(constructor any) fx.Option { return wiring.Provide(constructor) })
+	routeWatchers = newListKind[events.Watcher]("modules.Feed")
+	EventHandlers = wiring.NewKind("modules.On", concat[EventHandler], func(constructor any) fx.Option {
+		return wiring.ProvideTagged(constructor, `group:"eventHandlers"`)
+	})
+)
+
+// newListKind returns a kind whose constructors return a []T. The options make use of the joined list.
+func newListKind[T any](name string, options ...fx.Option) *wiring.Kind {
+	return wiring.NewKind(name, concat[T], func(constructor any) fx.Option {
+		return wiring.List(wiring.Provide(constructor), wiring.List(options...))
+	})
+}
+
+func concat[T any](a, b []T) []T { return slices.Concat(a, b) }
+
+// NewWorkersKind returns the kind of background workers. R is modules.Runner, which this package cannot import.
+func NewWorkersKind[R Runner]() *wiring.Kind {
+	join := func(a, b R) R {
+		if Runner(a) == nil {
+			return b
+		} else if Runner(b) == nil {
+			return a
+		}
+		return Runner(runnerPair{a, b}).(R)
+	}
+	return wiring.NewKind("modules.Run", join, func(constructor any) fx.Option {
+		return wiring.List(wiring.Provide(constructor), wiring.ProvideToGroup("runners,flatten", func(name enclosingModuleName, r R) []moduleRunner {
+			if Runner(r) == nil {
+				return nil
+			}
+			return []moduleRunner{{module: string(name), Runner: r}}
+		}))
+	})
+}
+
+// joinStateProviders returns a provider of the states that a and b know. Either may be nil.
+func joinStateProviders(a, b events.StateProvider) events.StateProvider {
+	return func(ctx context.Context, keys []string) (all []contract.Fact, _ error) {
+		for _, provider := range []events.StateProvider{a, b} {
+			if provider == nil {
+				continue
+			}
+			facts, err := provider(ctx, keys)
+			if err != nil {
+				return nil, err
+			}
+			all = append(all, facts...)
+		}
+		return all, nil
+	}
+}
+
+// recordsDB is a module's database as the kernel's own parts take it, to record their work. impliedOptions can thus tell whether the
+// module's own code takes the database.
+type recordsDB struct{ *storage.DB }
+
+func newScheduler(db recordsDB, releases *release.Store, list []schedule.Schedule, c *ScheduleClock, log *slog.Logger) (*schedule.Scheduler, error) {
+	scheduler, err := schedule.New(db.DB, list, log, c.Now)
+	if err == nil {
+		releases.AddSchedules(scheduler, list)
+	}
+	return scheduler, err
+}
+
+func newReleaseStore(db *storage.DB, owner enclosingModule) *release.Store {
+	return release.NewStore(db, owner.Contract.Topics)
+}
+
+func newEventLog(db *storage.DB, releases *release.Store) *eventlog.Log {
+	log := eventlog.New(db)
+	log.SetHistory(releases)
+	return log
+}
+
+// DefaultConsumer gives a module a consumer for its [EventHandlers], unless [Subscriptions] does.
+var DefaultConsumer = wiring.Default[*events.Consumer](wiring.Key{Group: "consumers", MemberType: reflect.TypeFor[*events.Consumer]()},
+	wiring.Contribute(Subscriptions, func() []events.Subscription { return nil }))
+
+func joinSurfaces(a, b web.Surface) web.Surface {
+	if a.Routes != nil {
+		second := b.Routes
+		b.Routes = func(api *web.API) {
+			a.Routes(api)
+			second(api)
+		}
+	}
+	b.Middleware = slices.Concat(a.Middleware, b.Middleware)
+	return b
+}
+
+// PlainHandler serves the http.Handler that the module provides.
+func PlainHandler() fx.Option {
+	return wiring.ProvideToGroup("handlers", func(middleware moduleMiddleware, handler http.Handler) (moduleHandler, error) {
+		if handler == nil {
+			return moduleHandler{}, errors.New("its Handler constructor has returned nil: return a handler, or an error")
+		}
+		handler, err := middleware.wrapHandler(handler)
+		return moduleHandler{string(middleware.Name), handler}, err
+	})
+}
+
+// Storage gives a module its database, its event log, its outbox, and its connections to brokers in both directions.
+func Storage(migrations func() (fs.FS, error), adoptedSchema string) fx.Option {
+	return wiring.List(
+		wiring.Provide(newEventLog, newReleaseStore, newOutletPublisher, newOutbox),
+		wiring.Provide(func(db *storage.DB) recordsDB { return recordsDB{db} }),
+		wiring.ProvideToGroup("releases", func(s *release.Store, o *events.Outbox) *release.Store {
+			s.Takeover.SetOutbox(o)
+			return s
+		}),
+		wiring.ProvideToGroup("runners,flatten", brokerPublisherRunners),
+		wiring.ProvideToGroup("outboxes", func(o *events.Outbox) *events.Outbox { return o }),
+		wiring.ProvideToGroup("inlets", newModuleInlets),
+		wiring.Default[*storage.DB](wiring.KeyOf[*idempotency.Store](), Replies(idempotency.New)),
+		wiring.Provide(func(name enclosingModuleName, n Node, place Placement, log *slog.Logger, r prometheus.Registerer) (_ *storage.DB, err error) {
+			var files fs.FS
+			if migrations != nil {
+				if files, err = migrations(); err != nil {
+					return nil, fmt.Errorf("find the migrations of module %s: %w", name, err)
+				}
+			}
+			if files == nil {
+				files = embed.FS{}
+			}
+			p := storage.Params{
+				Module: string(name), Dir: n.DataDir, Migrations: files, Node: n.Name, Log: log, Metrics: r,
+				NewStore: slices.Contains(n.NewStores, string(name)), Release: n.Version, Twice: place.Strict, Testing: place.Testing, Adopt: adoptedSchema,
+				ReservedTables: new(catalog.ReservedNames()), Tenant: tenantOf(place.All, string(name)),
+			}
+			if owner, err := findModule(place.All, string(name)); err == nil { // a Part may belong to no module
+				p.SharedCommits = owner.sharesCommits()
+			}
+			if n.Server != nil {
+				p.Server = n.Server(string(name))
+			}
+			db, err := storage.New(p)
+			if err != nil {
+				return nil, err
+			}
+			db.Unopened(db.Module()).SetHandedOver(handedOverTables(place.All, string(name)))
+			if place.createdStores != nil {
+				*place.createdStores = append(*place.createdStores, db)
+			}
+			return db, nil
+		}),
+		wiring.ProvideToGroup("stores", func(db *storage.DB) *storage.DB { return db }),
+	)
+}
+
+// Replies provides the module's store of replies. newStore runs only if a constructor of the module takes its result, so other modules
+// get no table for replies.
+func Replies(newStore func(*storage.DB, *slog.Logger) *idempotency.Store) fx.Option {
+	return wiring.Provide(func(db *storage.DB, releases *release.Store, lifecycle fx.Lifecycle, log *slog.Logger, owner enclosingModule, p Placement) *idempotency.Store {
+		s := newStore(db, log)
+		releases.AddReplies(s)
+		if !mayShareKeysWithJobs(Module(owner), p.All) {
+			s.SkipClaims()
+		}
+		lifecycle.Append(fx.StartStopHook(s.Start, s.Stop))
+		return s
+	})
+}
+
+// serveRoutes passes the web.Surface that routes provides to the gateway, through [Surfaces]. It wraps the routes in their middleware.
+func serveRoutes(routes fx.Option) fx.Option {
+	return wiring.List(routes, wiring.ProvideToGroup("surfaces", moduleMiddleware.wrapHTTPRoutes))
+}

@@ -1,0 +1,121 @@
+package kernel
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"github.com/go-kit/kit/endpoint"
+
+	"holon/modules/runtime/deploy/release"
+	"holon/modules/runtime/messaging/inlets"
+	"holon/transport/runtime/tenancy"
+)
+
+// TenantParts holds the parts of one module that concern tenants.
+type TenantParts struct {
+	// Declared has an element for each part modules.Tenant or modules.FirstTenant.
+	Declared []release.Tenants
+	IsShared bool
+	Sources  inlets.TenantSources
+}
+
+// ProgramTenants returns what the modules of a program declare together. It has no Value if the program has no tenants.
+func ProgramTenants(all []Module) (program release.Tenants) {
+	for _, m := range all {
+		for _, d := range m.Tenants.Declared {
+			program.Value = d.Value
+			program.First = cmp.Or(program.First, d.First)
+		}
+	}
+	return program
+}
+
+// tenantsIn returns what applies to a module in a program.
+func tenantsIn(all []Module, m Module) release.Tenants {
+	if m.Tenants.IsShared {
+		return release.Tenants{}
+	}
+	t := ProgramTenants(all)
+	t.TenantOfMessage = m.Tenants.Sources.TenantOf
+	return t
+}
+
+// tenantOf returns the name of a module's tenant. A part that belongs to no module has none.
+func tenantOf(all []Module, module string) tenancy.Name {
+	m, err := findModule(all, module)
+	if err != nil {
+		return ""
+	}
+	return tenantsIn(all, m).Name()
+}
+
+// sharedTopics returns the topics of the modules that all tenants share. It is empty for a program without tenants.
+func sharedTopics(all []Module) (names []string) {
+	if ProgramTenants(all).Name() == "" {
+		return nil
+	}
+	for _, m := range all {
+		if !m.Tenants.IsShared {
+			continue
+		}
+		for _, topic := range m.Contract.Topics {
+			names = append(names, topic.Info().Name)
+		}
+	}
+	return names
+}
+
+// validateTenants rejects declarations that contradict each other.
+func validateTenants(all []Module) error {
+	program := ProgramTenants(all)
+	for _, m := range all {
+		for _, d := range m.Tenants.Declared {
+			if d.Value.Name != program.Value.Name || d.Value.Type != program.Value.Type {
+				return fmt.Errorf("module %q declares the tenant %s of type %s, and another the tenant %s of type %s: a program has one such value",
+					m.Name, d.Value.Name, d.Value.Type, program.Value.Name, program.Value.Type)
+			}
+			if !d.First.IsMissing() && d.First != program.First {
+				return fmt.Errorf("module %q declares the first tenant %s, and another %s: keep one modules.FirstTenant", m.Name, d.First.ID, program.First.ID)
+			}
+		}
+		if err := validateTenantSources(m); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func validateTenantSources(m Module) error {
+	var topics []string
+	for _, s := range m.Tenants.Sources {
+		if !hasTopic(m.Inbound, s.Topic) || slices.Contains(topics, s.Topic) || m.Tenants.IsShared {
+			return fmt.Errorf("module %q takes modules.TenantOf once for each of its Inbound topics, and not with SharedByTenants: remove it for %s",
+				m.Name, s.Topic)
+		}
+		topics = append(topics, s.Topic)
+	}
+	return nil
+}
+
+// markCalls returns the middleware that marks the contexts of a module's methods; see [tenancy.Name.Mark].
+func markCalls(name tenancy.Name) []endpoint.Middleware {
+	if name == "" {
+		return nil
+	}
+	return []endpoint.Middleware{func(next endpoint.Endpoint) endpoint.Endpoint {
+		return func(ctx context.Context, request any) (any, error) { return next(name.Mark(ctx), request) }
+	}}
+}
+
+// markRequests is like markCalls, for routes and plain handlers. It must be the innermost middleware.
+func markRequests(name tenancy.Name) []func(http.Handler) http.Handler {
+	if name == "" {
+		return nil
+	}
+	return []func(http.Handler) http.Handler{func(next http.Handler) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { next.ServeHTTP(w, r.WithContext(name.Mark(r.Context()))) })
+	}}
+}

@@ -1,0 +1,188 @@
+package watching
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"slices"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"holon/transport/contract"
+	"holon/transport/events"
+	"holon/transport/runtime/peers/wire"
+	"holon/transport/runtime/tenancy"
+	"holon/transport/status"
+)
+
+// Receiver passes events to a module's watchers on this node. A watcher is a function that receives a topic's events on every instance
+// of its module. One goroutine calls all watchers, so they never run concurrently. Each start of the module creates a new Receiver.
+type Receiver struct {
+	watcher *watchingModule
+	// watchersByTopic holds the functions to call for each topic name. The functions under the empty name are called after events were
+	// lost; events.Missed creates them.
+	watchersByTopic map[string][]events.Watcher
+	queue           *eventQueue
+	// failureLog limits the log lines about event handlers that failed to one per minute.
+	failureLog rate.Sometimes
+
+	// stop cancels the goroutine, and is nil before Start and after Stop. stopped is closed when the goroutine has returned.
+	stop    context.CancelFunc
+	stopped chan struct{}
+}
+
+// NewReceiver returns a Receiver that passes events to the handler functions in watchers. name is the Name of the Declaration that
+// lists the module's topics. NewReceiver fails unless the functions handle exactly those topics.
+//
+// The other two arguments appear only in error messages. ownerLabel describes the module or its HTTP routes. topicsField names the
+// field of modules.Module that lists the topics.
+func (h *Hub) NewReceiver(name, ownerLabel, topicsField string, watchers []events.Watcher) (*Receiver, error) {
+	r := &Receiver{watcher: h.watchers[name], watchersByTopic: make(map[string][]events.Watcher), failureLog: rate.Sometimes{Interval: time.Minute}}
+	if r.watcher == nil {
+		return nil, fmt.Errorf("%s has watchers and declares no topics for them: list the topics in %s, as modules.Watch and modules.Feed do", ownerLabel, topicsField)
+	}
+	var errs []error
+	for _, w := range watchers {
+		topic := w.Topic()
+		if topic.Name != "" && !r.watcher.hasTopic(topic) {
+			errs = append(errs, fmt.Errorf("%s watches %s without declaring it: add the topic to %s", ownerLabel, topic.Name, topicsField))
+		}
+		r.watchersByTopic[topic.Name] = append(r.watchersByTopic[topic.Name], w)
+	}
+	for _, t := range r.watcher.Topics {
+		if name := t.Info().Name; r.watchersByTopic[name] == nil {
+			errs = append(errs, fmt.Errorf("%s has no watcher for %s: add an events.Watch, or remove the topic from %s", ownerLabel, name, topicsField))
+		}
+	}
+	return r, errors.Join(errs...)
+}
+
+// Name returns the name of the module that receives the events. The name ends in ".surface" if the receiving code belongs to the
+// module's HTTP routes.
+func (r *Receiver) Name() string { return r.watcher.Name }
+
+// HostModule returns the module whose nodes run this Receiver. That is the gateway if the receiving code belongs to HTTP routes, and
+// otherwise the receiving module itself.
+func (r *Receiver) HostModule() string { return r.watcher.Host }
+
+// RegisterRPCMethod adds the RPC method that receives batches of events from other nodes. The method is available only while this node
+// serves the module that runs the Receiver.
+func (r *Receiver) RegisterRPCMethod() error {
+	return r.watcher.hub.Dispatcher.HandleRaw(r.watcher.rpcMethodName(), r.receive)
+}
+
+// receive queues the events of a batch from another node. It rejects the batch unless the sender's certificate names the module that
+// published the events.
+func (r *Receiver) receive(_ context.Context, req *wire.Request, _ *bytes.Buffer) error {
+	list, missed, err := decodeBatch(req.Body)
+	if err != nil {
+		return status.New(status.Malformed, "", "the events for watcher %s cannot be read", r.watcher.Name).WithCause(err)
+	}
+	allowed := req.Peer.MayCallAs(req.Caller)
+	for _, e := range list {
+		allowed = allowed && e.Module() == req.Caller
+	}
+	queue := r.watcher.localQueue.Load()
+	switch {
+	case !allowed:
+		return status.New(status.PermissionDenied, "caller_unproved",
+			"a node may send watcher %s only the events of a module that its certificate names", r.watcher.Name)
+	case queue == nil:
+		return wire.NotBegun(status.New(status.Unavailable, "module_unavailable", "watcher %s is not running", r.watcher.Name))
+	case missed && slices.ContainsFunc(r.watcher.hub.fanouts[req.Caller], func(rt *eventFanout) bool { return rt.watcher == r.watcher }):
+		queue.recordDropped(0, dropUnreachable)
+	}
+	for _, e := range list {
+		if e.Topic != "" && r.watchersByTopic[e.Topic] != nil { // the sender's release may declare more topics
+			queue.push(e)
+		}
+	}
+	return nil
+}
+
+// Start starts the goroutine that passes events to the module's handler functions. Only events that arrive from now on are delivered.
+func (r *Receiver) Start() {
+	queue, stopped := newQueue(r.watcher), make(chan struct{})
+	ctx, stop := context.WithCancel(context.Background()) // the context of the module's start may carry an operator's principal
+	r.queue, r.stop, r.stopped = queue, stop, stopped
+	r.watcher.localQueue.Store(queue)
+	go func() {
+		defer close(stopped)
+		r.run(r.watcher.Tenant.Mark(contract.InBackground(ctx)), queue)
+	}()
+}
+
+// Stop discards the queued events. If a handler function is running, Stop cancels its context, and waits until it returns or ctx ends.
+func (r *Receiver) Stop(ctx context.Context) error {
+	if r.stop == nil {
+		return nil
+	}
+	r.watcher.localQueue.Store(nil)
+	r.stop()
+	r.stop = nil
+	n, _ := r.queue.close()
+	r.queue.markFinished(n)
+	select {
+	case <-r.stopped:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// run passes each queued event to the module's handler functions, until ctx ends. If a handler fails, the module is notified that it
+// has missed an event.
+func (r *Receiver) run(ctx context.Context, q *eventQueue) {
+	handled := r.watcher.hub.handledEvents.WithLabelValues(r.watcher.Name)
+	for ctx.Err() == nil {
+		list, missed := q.takeBatch(1)
+		if missed {
+			r.callWatchers(ctx, "", nil)
+		}
+		switch {
+		case len(list) == 0:
+			select {
+			case <-q.ready:
+			case <-ctx.Done():
+			}
+		case r.callWatchers(ctx, list[0].Topic, list[0]):
+			handled.Inc()
+			q.markFinished(1)
+		default:
+			r.callWatchers(ctx, "", nil)
+			r.watcher.hub.droppedEvents.WithLabelValues(r.watcher.Name, dropFailed).Inc()
+			q.markFinished(1)
+		}
+	}
+}
+
+// callWatchers passes an event to all handler functions of its topic. It returns false if a handler could not decode the event or
+// panicked.
+func (r *Receiver) callWatchers(ctx context.Context, topic string, e *events.Event) (allSucceeded bool) {
+	if slices.Contains(r.watcher.SharedTopics, topic) {
+		ctx = tenancy.MarkShared(ctx)
+	}
+	allSucceeded = true
+	for _, w := range r.watchersByTopic[topic] {
+		if err := callWatcher(ctx, w, e); err != nil {
+			allSucceeded = false
+			r.failureLog.Do(func() {
+				r.watcher.hub.Log.ErrorContext(ctx, "a watcher failed", "watcher", r.watcher.Name, "topic", topic, "err", err)
+			})
+		}
+	}
+	return allSucceeded
+}
+
+// callWatcher passes an event to one handler function, and converts a panic to an error.
+func callWatcher(ctx context.Context, w events.Watcher, e *events.Event) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("panic: %v\n%s", p, debug.Stack())
+		}
+	}()
+	return w.Call(ctx, e)
+}

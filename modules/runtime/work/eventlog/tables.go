@@ -1,0 +1,42 @@
+package eventlog
+
+import (
+	"holon/modules/runtime/db/owntables"
+	"holon/transport/events"
+)
+
+// Tables declares the tables of the event log for the rest of holon. The second component has the table of [Arrivals]. Module
+// authors do not need it.
+func Tables() []owntables.Component { return []owntables.Component{logTables, inletTables} }
+
+var logTables = owntables.Component{Migrations: "eventlog", Tables: []owntables.Table{
+	{Name: "events", Engines: owntables.Both, Copy: owntables.CopyRows},
+	{
+		Name: "deliveries", Engines: owntables.Both, Copy: owntables.CopyRows,
+		ErrorColumn: "reason",
+		Sequence:    &owntables.Sequence{Name: "delivery_ids", Column: "id"},
+		// The shard divides the deliveries among the nodes.
+		Derived: &owntables.DerivedColumn{Name: "shard", From: "key", Compute: func(key string) any { return events.ShardOf(key) }},
+	},
+	{Name: "forgotten", Engines: owntables.Both, Copy: owntables.CopyRows},
+	{Name: "dropped", Engines: owntables.Both, Copy: owntables.CopyRows},
+	{Name: "timers", Engines: owntables.Both, Copy: owntables.CopyRows},
+	{Name: "inbox", Engines: owntables.Both, Copy: owntables.CopyRows},
+	{Name: "listening", Engines: owntables.Both, Copy: owntables.CopyRows},
+	{Name: "caught_up", Engines: owntables.Both, Copy: owntables.CopyRows},
+	{Name: "resumed", Engines: owntables.Both, Copy: owntables.CopyRows},
+	{Name: "holon_staged", Engines: owntables.Postgres, Copy: owntables.MustBeEmpty, Holds: "staged events"},
+	// The index of the events' keys, which a node builds again.
+	{Name: "holon_event_keys", Engines: owntables.SQLite, Copy: owntables.LeaveRows},
+	{Name: "holon_event_keys_end", Engines: owntables.SQLite, Copy: owntables.LeaveRows},
+	// The claims of running jobs. No job runs during a copy.
+	{Name: "holon_claims", Engines: owntables.Both, Copy: owntables.LeaveRows},
+	// The running relays, a counter that tells them to reload, and the events from which a comparison after a restore begins.
+	{Name: "relays", Engines: owntables.Postgres, Copy: owntables.LeaveRows},
+	{Name: "desk_changes", Engines: owntables.Postgres, Copy: owntables.LeaveRows},
+	{Name: "holon_checkpoints", Engines: owntables.Postgres, Copy: owntables.LeaveRows},
+}}
+
+var inletTables = owntables.Component{Migrations: "holon_inlet", Tables: []owntables.Table{
+	{Name: "holon_inlet_receipts", Engines: owntables.Both, Copy: owntables.CopyRowsIfUsed},
+}}

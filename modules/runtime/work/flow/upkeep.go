@@ -1,0 +1,158 @@
+package flow
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"holon/transport/runtime/wake"
+)
+
+const (
+	upkeepInterval = 5 * time.Second
+	// deleteBatchSize limits the runs that one transaction deletes with their pages, so that it does not delay other writes for long.
+	deleteBatchSize = 100
+	// searchOverlap is how far a search for newly parked runs reaches back before the last one. It allows for late commits, and for clocks
+	// that differ.
+	searchOverlap = time.Minute
+	// roundsPerFullSearch is how often the search for expired runs starts from the beginning, to find those that a restore has brought back.
+	roundsPerFullSearch = 120
+)
+
+// Upkeep is the background worker of a module with flows.
+type Upkeep struct {
+	store   *Store
+	parked  atomic.Int64
+	failing failingCounter
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+	// searchFrom is the time of parking, in Unix microseconds, before which resumeHiddenRuns has seen all runs.
+	searchFrom atomic.Int64
+	// deletedUpTo is when the last run that this node has deleted had expired, in Unix microseconds. The search for expired runs begins
+	// there, because PostgreSQL keeps the deleted rows while any older transaction is open.
+	deletedUpTo atomic.Int64
+	rounds      atomic.Int64
+}
+
+// NewUpkeep returns the worker of a store, and registers its metrics.
+func NewUpkeep(s *Store, metrics prometheus.Registerer) (*Upkeep, error) {
+	u := &Upkeep{store: s, failing: failingCounter{table: s.table, requested: make(chan struct{}, 1)}}
+	options := prometheus.GaugeOpts{
+		Name: "holon_flow_runs_parked", Help: "Runs of flows that wait for an operator.",
+		ConstLabels: prometheus.Labels{"module": s.p.DB.Module()},
+	}
+	gauge := prometheus.NewGaugeFunc(options, func() float64 { return float64(u.parked.Load()) })
+	return u, errors.Join(metrics.Register(gauge), metrics.Register(s.reporter.undone))
+}
+
+// Start parks the runs of a restored database, and begins the background work.
+func (u *Upkeep) Start(ctx context.Context) error {
+	if err := parkIfRestored(ctx, u.store); err != nil { // as on a full disk, where the node must start; no run goes on without this check
+		u.store.p.Log.WarnContext(ctx, "cannot find out whether the runs of flows come from a backup", "err", err)
+	}
+	u.store.started = u.store.p.Now()
+	ctx, u.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	u.running.Go(func() {
+		u.RunOnce(ctx)
+		wake.Every(ctx, upkeepInterval, u.RunOnce)
+	})
+	u.running.Go(func() { u.failing.run(ctx) })
+	return nil
+}
+
+// Stop ends the background work, and waits for it.
+func (u *Upkeep) Stop() {
+	u.cancel()
+	u.running.Wait()
+}
+
+// RunOnce counts the parked runs. On the module's leader, it also deletes the expired ones.
+func (u *Upkeep) RunOnce(ctx context.Context) {
+	p := u.store.p
+	if err := u.watchRelease05(ctx); err != nil { // the next round tries again
+		p.Log.DebugContext(ctx, "cannot look for runs of flows that release 0.5 has parked", "err", err)
+	}
+	if u.rounds.Add(1)%roundsPerFullSearch == 0 {
+		u.deletedUpTo.Store(0)
+	}
+	for {
+		from := u.deletedUpTo.Load()
+		if !p.Outbox.IsLeader() {
+			from = math.MaxInt64
+		}
+		parked, hasExpired, err := u.store.table.survey(ctx, from, p.Now())
+		if err != nil { // the module's health check reports a database that cannot be read
+			return
+		}
+		u.parked.Store(parked)
+		if !hasExpired {
+			return
+		}
+		last, err := u.store.table.deleteExpired(ctx, from, p.Now(), deleteBatchSize)
+		if err != nil {
+			if ctx.Err() == nil {
+				p.Log.Error("cannot delete the expired runs of flows", "err", err)
+			}
+			return
+		}
+		u.deletedUpTo.Store(last)
+	}
+}
+
+// watchRelease05 lets runs get pages only while no replica has release 0.5 of holon. Once the last has gone, it resumes the runs that such a
+// replica has parked because it could not read them.
+func (u *Upkeep) watchRelease05(ctx context.Context) error {
+	t := u.store.table
+	hasRelease05, err := t.hasReplicaOfRelease05(ctx)
+	if err != nil {
+		return err
+	}
+	wasAbsent := t.allowsPages.Swap(!hasRelease05)
+	if hasRelease05 {
+		return nil
+	}
+	if wasAbsent && u.parked.Load() == 0 { // with parked runs, such a replica may have come and gone between two rounds
+		return nil
+	}
+	began := u.store.p.Now()
+	if err := u.resumeHiddenRuns(ctx); err != nil {
+		return err
+	}
+	u.searchFrom.Store(began.Add(-searchOverlap).UnixMicro())
+	return nil
+}
+
+// isParkedByRelease05 reports whether a run is parked only because release 0.5 cannot read it.
+func isParkedByRelease05(r *record) bool {
+	if r.status != Parked || r.isParkedByRestore() {
+		return false
+	}
+	hasMetPlaceholder := strings.Contains(r.problem, placeholderName) // as after an operator has resumed or canceled a parked run on 0.5
+	return r.wasLeftActive || hasMetPlaceholder
+}
+
+func (u *Upkeep) resumeHiddenRuns(ctx context.Context) error {
+	s := u.store
+	hidden, err := s.table.find(ctx, `status = 'parked' AND since >= $1 AND data LIKE $2`, u.searchFrom.Load(), "%"+placeholderName+"%")
+	for _, r := range hidden {
+		f := s.flowOf(r)
+		if f == nil || !isParkedByRelease05(r) {
+			continue
+		}
+		err = cmp.Or(err, s.change(ctx, f.Name, r.key, func(_ context.Context, r *record) (bool, error) {
+			if !isParkedByRelease05(r) {
+				return false, nil
+			}
+			r.unpark(s.p.Now())
+			return true, nil
+		}))
+	}
+	return err
+}

@@ -1,0 +1,95 @@
+package bus
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"holon/transport/contract"
+	"holon/transport/rpc"
+	"holon/transport/runtime/delivery/jobs"
+	"holon/transport/runtime/peers/wire"
+)
+
+// batchMethod returns the name of the rpc method that receives a subscriber's batches. legacyBatchMethod does the same for release
+// 0.1, which knows only its own method and format. Both names contain "#", so they cannot clash with a method of a contract.
+func batchMethod(subscriber string) string { return subscriber + "#batches" }
+
+func legacyBatchMethod(subscriber string) string { return subscriber + "#events" }
+
+// rpcTransport sends batches of events to other nodes over the node's RPC connections.
+type rpcTransport struct {
+	dispatcher *rpc.Dispatcher
+	// remote tracks the instances of modules on other nodes. It is nil on a node without a cluster.
+	remote *rpc.Remote
+	// affinity has a routing key for each subscriber, so that all its batches go to the same instance. Two instances that handled the
+	// batches would roll back each other's transactions. A subscriber with jobs has no key, because the relay chooses an instance
+	// for each event.
+	affinity map[string]string
+}
+
+func (t rpcTransport) Carry(ctx context.Context, subscriber string, batch []byte, onResponse func([]byte) error) error {
+	return t.CarryTo(ctx, t.affinity[subscriber], subscriber, batch, onResponse)
+}
+
+// Instances returns the ids of the remote instances of the subscriber's module, except those that are draining, have recently
+// failed, or are known to run a release without the subscriber.
+func (t rpcTransport) Instances(subscriber string) (ids []string) {
+	if t.remote == nil {
+		return nil
+	}
+	module, _, _ := strings.Cut(subscriber, ".")
+	for _, s := range t.remote.States(module) {
+		mayHaveSubscriber := !s.Connected || slices.Contains(s.Methods, batchMethod(subscriber)) ||
+			slices.Contains(s.Methods, legacyBatchMethod(subscriber))
+		if mayHaveSubscriber && !s.Instance.Draining && !time.Now().Before(s.Until) {
+			ids = append(ids, s.Instance.ID)
+		}
+	}
+	return ids
+}
+
+func (t rpcTransport) CarryTo(ctx context.Context, instance, subscriber string, batch []byte, onResponse func([]byte) error) error {
+	err := t.dispatcher.SendRawFor(ctx, instance, contract.Node, batchMethod(subscriber), batch, onResponse)
+	if errors.Is(err, rpc.ErrUnknownMethod) {
+		return fmt.Errorf("%w: %w", ErrFirstRelease, err)
+	}
+	return err
+}
+
+func (t rpcTransport) CarryFirst(ctx context.Context, subscriber string, batch []byte, onResponse func([]byte) error) error {
+	return t.dispatcher.SendRaw(ctx, contract.Node, legacyBatchMethod(subscriber), batch, onResponse)
+}
+
+// NewTransport returns a transport that sends events over the node's RPC connections. remote is nil on a node without a cluster.
+// subscribers must list the subscribers of every module of the program.
+func NewTransport(d *rpc.Dispatcher, remote *rpc.Remote, subscribers []contract.Subscriber) FullTransport {
+	c := rpcTransport{dispatcher: d, remote: remote, affinity: make(map[string]string)}
+	for _, s := range subscribers {
+		if jobs.LimitsOf(s).IsBatched() {
+			c.affinity[s.Name] = s.Name
+		}
+	}
+	return c
+}
+
+// Register adds the rpc methods through which other nodes send events to the subscribers. Each method works only while d serves the
+// subscriber's module.
+func (l *Local) Register(d *rpc.Dispatcher, subscribers []contract.Subscriber) error {
+	var errs []error
+	for _, s := range subscribers {
+		handle := func(ctx context.Context, r *wire.Request, reply *bytes.Buffer) error {
+			err := l.ReceiveFrom(ctx, s.Name, r.Peer.MayCallAs, r.Body, reply)
+			if errors.Is(err, ErrNobody) {
+				return wire.NotBegun(err)
+			}
+			return err
+		}
+		errs = append(errs, d.HandleRaw(batchMethod(s.Name), handle), d.HandleRaw(legacyBatchMethod(s.Name), handle))
+	}
+	return errors.Join(errs...)
+}

@@ -1,0 +1,53 @@
+package model
+
+import (
+	"context"
+
+	"go.opentelemetry.io/otel/trace"
+
+	"holon/transport/contract"
+	"holon/transport/runtime/delivery/codec"
+)
+
+// Envelope says where an event comes from: its trace, cause, attributes, context values and source. The released types Event and Timer hold
+// it in an encoded form. The conversions are functions, because methods of these types would become public API.
+type Envelope = codec.Envelope
+
+// EnvelopeOf returns the envelope of an event.
+func EnvelopeOf(e *Event) Envelope {
+	return codec.DecodeEvent(codec.EventFields{Trace: e.Trace, Cause: e.Cause, Timer: e.Timer})
+}
+
+// SetEnvelope replaces the envelope of an event.
+func SetEnvelope(e *Event, envelope Envelope) {
+	f := codec.EncodeEvent(envelope)
+	e.Trace = f.Trace
+	e.Cause = f.Cause
+	e.Timer = f.Timer
+}
+
+// EnvelopeOfTimer returns the envelope for the event that a timer publishes.
+func EnvelopeOfTimer(t *Timer) Envelope { return codec.DecodeTimer(t.ID, t.Trace) }
+
+// SetTimerEnvelope stores the trace and the context values of an envelope in a timer.
+func SetTimerEnvelope(t *Timer, envelope Envelope) { t.Trace = codec.EncodeTimer(envelope) }
+
+// EncodeAttributes returns the value for Envelope.Attributes. It leaves out empty attributes, and the longest if there are too many.
+func EncodeAttributes(attributes map[string]string) codec.Attributes {
+	return codec.EncodeAttributes(attributes)
+}
+
+// EnvelopeOfContext returns the envelope for an event that is published with ctx.
+func EnvelopeOfContext(ctx context.Context) Envelope {
+	return Envelope{
+		Trace:  Traceparent(trace.SpanContextFromContext(ctx)),
+		Cause:  contract.CauseOf(ctx),
+		Values: contract.EncodedValuesOf(ctx),
+	}
+}
+
+// ContextOf returns a context with the trace and the context values of the event's publisher.
+func ContextOf(ctx context.Context, e *Event) context.Context {
+	envelope := EnvelopeOf(e)
+	return contract.WithEncodedValues(WithTrace(ctx, envelope.Trace), envelope.Values)
+}

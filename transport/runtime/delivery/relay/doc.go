@@ -1,0 +1,94 @@
+// Package relay delivers the events of one module's log to their subscribers. It is holon's machinery; events.Outbox owns one [Relay].
+//
+// A Relay has one subscriberRelay for each subscriber (subscriber.go). That is a loop which moves deliveries through these parts, in order:
+//
+//   - The reader (reader.go) brings open deliveries from the log into the queue: cursorReader on SQLite, pollReader (poll.go) on
+//     PostgreSQL.
+//   - The queue (queue.go) keeps the deliveries of each key in order. A sendGroup (sendgroup.go) backs off while the subscriber accepts
+//     none of its deliveries.
+//   - The sender (sender.go) publishes a batch and interprets the response.
+//   - The resultRecorder (results.go) finishes a delivery, or retries or parks it as jobs.Decide says. The resultWriter saves that in
+//     the log.
+//
+// The destination (destination.go) adapts the loop to the kind of subscriber: defaultDestination, jobDestination, or outlet (outlet.go).
+// The coordinator (coordinator.go) decides which part of the log this node delivers: singleNodeCoordinator on SQLite, leaseCoordinator on
+// PostgreSQL.
+//
+// # Queues in memory
+//
+// The relay keeps a queue in memory for each event key, and does not query the database for due deliveries. Such queries would need an
+// index by event key and another by time, and updating both would cost more than the delivery itself. Only the first delivery of each
+// queue is in flight, which keeps the order. A retry is sent alone, so that it delays no other event.
+//
+// The message of a first attempt also carries the next events of its key (model.Successors). The response says how many of them were
+// committed with it, and only those leave the queue. So retries, parking and reloads deal only with the first delivery of a key.
+//
+// The cost is that up to 65,536 open deliveries of each subscriber are in memory. Further deliveries wait in the log until there is space,
+// even if their own event key is not blocked. After a start, the relay has to read all open deliveries.
+//
+// On SQLite, the storage passes new deliveries to [Relay.OnCommit] in the order of commits, because reading them back would cost as much as
+// inserting them. The cost is that this callback runs on the writer's goroutine, and must never block. The cursorReader reads the log only
+// after a start, after the queue was full, and for a periodic check.
+//
+// # Several nodes on PostgreSQL
+//
+// Several nodes publish into one log, so the relay reads the deliveries from the table, and a commit only wakes this node's relay.
+//
+// One node delivers all events to a subscriber, because two nodes would change the same rows and roll back each other's batches. Every
+// second, each node renews a lease of 3 seconds in the table relays, whose name says which subscribers the node knows and reaches
+// (leases.go). Among the nodes that can deliver the most of a subscriber's events, a hash picks one. If that node does not run the
+// subscriber's module, another hash picks the instance that gets the batches. Jobs are the exception: they are divided among all those
+// nodes, by 64 shards of their event keys.
+//
+// A node of release 0.5 takes its shards even if it cannot deliver them. Once they make no progress, another node delivers them too
+// (standin.go). Each node can tell an operator why a delivery waits, from the leases and the log (reasons.go).
+//
+// Correctness does not depend on the leases. If two nodes deliver for a moment, each sends the events of an event key in order, and the
+// inbox drops the duplicates.
+//
+// Delivery ids are not committed in ascending order, so each poll reads all ids above a floor (see pollReader). One statement returns up to
+// 1,024 deliveries with their events, and omits those that are in memory already. One more statement deletes a batch of finished
+// deliveries. A restore or an operator's command resets the floor, and each poll checks for both in its own snapshot. Every 30 seconds the
+// reader also starts from the beginning, to find rows that were changed with SQL.
+//
+// Polls are 20 ms apart under load, and slow down when they find nothing. An idle node reads only the last delivery id, twice a second and
+// for all subscribers at once.
+//
+// This design has these costs:
+//
+//   - One instance handles all of a subscriber's events, and limits their speed. A handler that hangs there delays them all. If it runs on
+//     another node than the relay, events with a new topic or schema wait until a rolling upgrade has reached it.
+//   - In an idle cluster, an event that another node publishes waits up to half a second.
+//   - A node that no longer reaches a subscriber gets a new lease, and the subscriber's events wait about two seconds for another node.
+//   - The size of the backlog is known only from the last count, which is usually made every 5 seconds.
+//
+// # Jobs
+//
+// For a subscriber with jobs, the relay sends each event alone, and the topics take turns. A jobs.Balancer gives each instance of
+// the subscriber's module as many jobs as the instance runs at once, and the sender polls that same instance for the results. The
+// balancer pauses an instance that cannot accept jobs, and uses the other instances.
+//
+// Each relay does this regardless of other relays, so that relays need no agreement and none waits for another. An instance that other
+// relays have filled responds that the job is queued, and the relay then offers the job to another instance. The job moves only if it can
+// start there at once, and otherwise keeps its place. The cost is that, with a backlog, each instance has queued jobs from every relay, and
+// each of these jobs is polled every 4 seconds.
+//
+// # Outlets
+//
+// An outlet is a subscriber outside the program, such as a broker (see modules/runtime/messaging/outlets). The relay treats it differently in three
+// ways:
+//
+//   - The backlog has its own limit. After a count of the backlog, at most every 5 seconds, the delivering node drops the oldest deliveries
+//     beyond the limit, 500 at a time. It does not refuse writes, because a broker's outage must not stop the application. The cost is that
+//     an operator has to replay the dropped events after a long outage, within delivery.keep.
+//   - When the receiver refuses requests because of their rate, a throttle (throttle.go) spaces them.
+//   - Sending pauses while the lease of any replica does not list the outlet, because that replica creates no deliveries for it. A node
+//     creates the missing deliveries before it begins to deliver, and once a minute. On PostgreSQL, the cost is one final statement under a
+//     lock of the table deliveries, for which publishing transactions wait.
+//
+// # Locks
+//
+// queue.mu guards a subscriber's queue, its queued deliveries, and the mutable fields of its reader and its destination. It is never held
+// during a call of the store or of Publish. The locks of the resultWriter, of a model.OutageLogger and of Relay.sends may be taken while it
+// is held, never the other way round. Config.Instances is also called while it is held.
+package relay

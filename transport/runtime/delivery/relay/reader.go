@@ -1,0 +1,225 @@
+package relay
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"holon/transport/contract"
+	"holon/transport/runtime/delivery/model"
+)
+
+// ReadBatchSize is how many deliveries a reader reads from the log at once.
+const ReadBatchSize = 1024
+
+// reader fills a subscriber's in-memory queue with the waiting and retrying deliveries from the event log. It is a cursorReader on
+// SQLite, and a pollReader on PostgreSQL.
+type reader interface {
+	// onCommit reports a delivery that this node has just committed. It never blocks.
+	onCommit(d model.Delivery)
+	// fillQueue moves deliveries from the log into the queue, if there are any and the queue has space. It returns the time at which to
+	// call it again. Zero means that no call is needed until something wakes the delivery loop.
+	fillQueue(ctx context.Context) (next time.Time)
+	// recheckLog is called every RecheckInterval, so that the reader can find deliveries of which it was not notified.
+	recheckLog()
+	// reloadQueue makes the reader fill its queue from the log again. The relay calls it after creating deliveries that a new
+	// subscriber had missed, because that can change the ids of queued deliveries.
+	reloadQueue()
+	// onRetry and onDrop tell the reader about an operator's command. The command has reset (onRetry) or removed (onDrop) these
+	// deliveries in the log.
+	onRetry(ids map[int64]bool)
+	onDrop(ids map[int64]bool)
+	// onResultSaved is called when the log has recorded that a delivery succeeded or became a dead letter.
+	onResultSaved(key deliveryKey)
+	// runsSubscriberMaintenance reports whether this node runs the maintenance for the subscriber, such as the repair after a restore from a backup.
+	// Only one node should do that for each subscriber. It need not be the module's leader.
+	runsSubscriberMaintenance() bool
+	// deliversAnyKeys reports whether this node is responsible for delivering any event keys to the subscriber. The caller holds queue.mu.
+	deliversAnyKeys() bool
+}
+
+// readerBase has the state and the helpers that the readers of the event log share: cursorReader on SQLite, and pollReader on
+// PostgreSQL.
+type readerBase struct {
+	cfg         *Config
+	subscriber  string
+	retryDelays []time.Duration
+	queue       *queue
+	outage      *model.OutageLogger
+	// generation is incremented when a read in progress becomes stale, for example after an operator's command. The result of that
+	// read is then discarded. queue.mu guards it.
+	generation int
+}
+
+func newReaderBase(cfg *Config, s contract.Subscriber, q *queue) readerBase {
+	return readerBase{cfg: cfg, subscriber: s.Name, retryDelays: s.Retry, queue: q,
+		outage: model.NewOutageLogger(cfg.Log, "deliveries can be read again", "subscriber", s.Name)}
+}
+
+// recordReadResult records the result of a read of the log. After a failure it logs the error and delays the next read. A success ends that
+// backoff.
+func (r *readerBase) recordReadResult(ctx context.Context, err error) {
+	r.queue.mu.Lock()
+	if err != nil {
+		r.queue.readBackoff.recordResult(time.Now(), fmt.Errorf("could not read deliveries: %w", err))
+	} else {
+		r.queue.readBackoff.end(time.Now())
+	}
+	r.queue.mu.Unlock()
+	r.outage.RecordResult(ctx, "could not read deliveries", err)
+}
+
+// enqueue adds a delivery that was read from the log to the queue. The caller holds queue.mu.
+//
+// It converts the stored due time to the monotonic clock, so that setting the wall clock has no effect on it. It also caps the wait at
+// the longest retry delay or the requested pause, plus jitter, in case the wall clock was ahead when the time was stored.
+func (r *readerBase) enqueue(d model.Delivery) *queuedDelivery {
+	savedDue := d.Due
+	if !d.Due.IsZero() {
+		now := time.Now()
+		maxDelay := max(maxPause, model.PauseOf(&d))
+		for _, delay := range r.retryDelays {
+			maxDelay = max(maxDelay, delay)
+		}
+		d.Due = now.Add(min(d.Due.Sub(now), maxDelay*6/5))
+	}
+	queued := r.queue.keys.add(d)
+	queued.savedDue = savedDue
+	if isPauseReason(d.Reason) {
+		queued.savedReason = pausedPrefix
+	}
+	return queued
+}
+
+// cursorReader fills a subscriber's queue on SQLite, where this node is the only writer and ids ascend in the order of commits. It
+// normally gets each new delivery directly from the commit, without reading the database. It reads the log only after a start, after
+// the queue was full, and for a periodic check. queue.mu guards its fields.
+type cursorReader struct {
+	readerBase
+	// cursor is the highest delivery id that has been queued or skipped. latest is the highest delivery id known to be committed.
+	cursor, latest int64
+	// alreadyQueued keeps deliveries from being queued twice. An operator's retry command makes the reader read part of the log again.
+	// This set has the ids of the deliveries that were in the queue at that moment.
+	alreadyQueued map[int64]bool
+}
+
+// onCommit queues a delivery that has just been committed, unless the queue is full or older deliveries must be read first.
+// Relay.Enqueue calls it after each commit, in the order of delivery ids.
+func (r *cursorReader) onCommit(d model.Delivery) {
+	q := r.queue
+	q.mu.Lock()
+	r.latest = max(r.latest, d.ID)
+	switch {
+	case q.behind || d.ID <= r.cursor:
+	case q.keys.full():
+		q.behind = true
+	default:
+		q.keys.add(d)
+		r.cursor = d.ID
+	}
+	q.mu.Unlock()
+	q.wakeDeliveryLoop()
+}
+
+func (r *cursorReader) fillQueue(ctx context.Context) (next time.Time) {
+	q := r.queue
+	for {
+		q.mu.Lock()
+		if q.behind && q.readBackoff.remainingPause(time.Now()) > 0 {
+			next = q.readBackoff.until
+		}
+		if !q.behind || !next.IsZero() || !q.keys.needsRefill() || ctx.Err() != nil {
+			q.mu.Unlock()
+			return next
+		}
+		after, latest, generation := r.cursor, r.latest, r.generation // all deliveries up to latest are committed, so the read sees them
+		q.mu.Unlock()
+
+		open, skipTo, err := r.readPage(ctx, after)
+		r.recordReadResult(ctx, err)
+		q.mu.Lock()
+		if err == nil && r.generation == generation {
+			r.addPage(open, skipTo, latest)
+		}
+		q.mu.Unlock()
+	}
+}
+
+// readPage reads one page of the unfinished deliveries with ids above after, for all subscribers. If a full page has nothing for this
+// subscriber, the reader has run into another subscriber's backlog. skipTo is then the id at which that backlog ends.
+func (r *cursorReader) readPage(ctx context.Context, after int64) (open []model.Delivery, skipTo int64, err error) {
+	open, err = r.cfg.Ports.Log.Open(ctx, after, ReadBatchSize)
+	if err == nil && len(open) == ReadBatchSize && !slices.ContainsFunc(open, func(d model.Delivery) bool { return d.Subscriber == r.subscriber }) {
+		skipTo, err = r.cfg.Ports.Log.Skip(ctx, r.subscriber, open[len(open)-1].ID)
+	}
+	return open, skipTo, err
+}
+
+// addPage queues this subscriber's deliveries from one read of the log, and advances the read position. open and skipTo are the
+// results of readPage. latest is the highest id that was known to be committed before the read. The caller holds queue.mu.
+func (r *cursorReader) addPage(open []model.Delivery, skipTo, latest int64) {
+	q, reachedEnd := r.queue, len(open) < ReadBatchSize
+	for _, d := range open {
+		if d.Subscriber == r.subscriber && !r.alreadyQueued[d.ID] {
+			if q.keys.full() {
+				reachedEnd = false
+				break
+			}
+			r.enqueue(d)
+		}
+		r.cursor = d.ID
+	}
+	r.cursor = max(r.cursor, skipTo)
+	if reachedEnd {
+		r.cursor = max(r.cursor, latest)
+		if q.behind = r.latest != latest; !q.behind {
+			r.alreadyQueued = nil
+		}
+	}
+}
+
+func (r *cursorReader) recheckLog() {
+	r.queue.mu.Lock()
+	defer r.queue.mu.Unlock()
+	if r.queue.keys.needsRefill() { // otherwise new commits would wait until the queue has space for a read
+		r.queue.behind = true
+	}
+}
+
+// onRetry applies an operator's retry command. Queued deliveries become due at once. For the others, such as dead letters, the reader
+// goes back in the log to read them again. All backoff pauses end too, because the operator expects the deliveries to succeed now.
+func (r *cursorReader) onRetry(ids map[int64]bool) {
+	q := r.queue
+	q.mu.Lock()
+	r.generation++
+	q.lastRetryCommand = model.NewID()
+	queued := q.keys.resetAttempts(ids)
+	q.readBackoff.skipPause()
+	if q.anyGroupBacksOff() {
+		q.skipGroupPauses()
+		q.keys.retryPostponed()
+	}
+	for id := range ids {
+		if !queued[id] {
+			r.cursor, q.behind, r.alreadyQueued = min(r.cursor, id-1), true, queued
+		}
+	}
+	q.mu.Unlock()
+	q.wakeDeliveryLoop()
+}
+
+func (r *cursorReader) onDrop(ids map[int64]bool) {
+	r.queue.mu.Lock()
+	r.generation++
+	r.queue.keys.remove(ids)
+	r.queue.mu.Unlock()
+	r.queue.wakeDeliveryLoop()
+}
+
+// reloadQueue does nothing on SQLite. A reload is needed only if deliveries that a new subscriber has missed are inserted among queued
+// deliveries. On SQLite they are inserted before the queue is first filled.
+func (*cursorReader) reloadQueue()                    {}
+func (*cursorReader) onResultSaved(deliveryKey)       {}
+func (*cursorReader) runsSubscriberMaintenance() bool { return true }
+func (*cursorReader) deliversAnyKeys() bool           { return true }
