@@ -11,34 +11,6 @@ import (
 	"holon/transport/contract"
 )
 
-// Deprecated: Use [StatusTable].
-//
-//go:fix inline
-type Board = StatusTable
-
-// Deprecated: Use [NewStatusTable].
-//
-//go:fix inline
-func NewBoard() *StatusTable { return NewStatusTable() }
-
-// Deprecated: Use [ProvideState].
-//
-//go:fix inline
-func Presents(constructor any) fx.Option { return ProvideState(constructor) }
-
-// Deprecated: Use [ErrStorageTimeout].
-var ErrSilent = ErrStorageTimeout
-
-// Deprecated: Use [ResolveNeeds].
-//
-//go:fix inline
-func Fitted(all []Module) []Module { return ResolveNeeds(all) }
-
-// Deprecated: Use [ModuleStatus].
-//
-//go:fix inline
-type Standing = ModuleStatus
-
 // FromHTTP declares the module h.Name, whose contract has the major of h.Version.
 //
 // Deprecated: Use [New] with [Handler].

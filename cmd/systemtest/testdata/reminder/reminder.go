@@ -81,7 +81,7 @@ func newHandler(n notes, outbox *events.Outbox) http.Handler {
 		var set Reminder
 		err := json.NewDecoder(r.Body).Decode(&set)
 		if err == nil {
-			err = n.Write(r.Context(), func(ctx context.Context, _ storage.DBTX) error { return outbox.Later(ctx, set.At, IsDue.Fact(set)) })
+			err = n.Write(r.Context(), func(ctx context.Context, _ storage.DBTX) error { return outbox.PublishAt(ctx, set.At, IsDue.Fact(set)) })
 		}
 		if err != nil {
 			web.WriteProblem(w, r, err)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"holon/modules/storage"
 	"holon/transport/events"
 )
 
@@ -267,23 +266,4 @@ func (l *Log) Fire(ctx context.Context, due []events.Timer, fn func(context.Cont
 // Deprecated: Use Reconcile.Rewind of [Log.Ports].
 func (l *Log) Rewind(ctx context.Context, subscriber, checkpoint, replay string, gaps []events.Gap, keys []string) error {
 	return l.reconcile.Rewind(ctx, subscriber, checkpoint, replay, gaps, keys)
-}
-
-// Deprecated: Use [PrepareRestoredLog].
-//
-//go:fix inline
-func Rearm(ctx context.Context, db storage.DBTX, now time.Time) (map[string]int64, error) {
-	return PrepareRestoredLog(ctx, db, now)
-}
-
-// Deprecated: Use [LastEventID].
-//
-//go:fix inline
-func End(ctx context.Context, db storage.DBTX) (event string, err error) { return LastEventID(ctx, db) }
-
-// Deprecated: Use [ForEachEventSince].
-//
-//go:fix inline
-func Since(ctx context.Context, db storage.DBTX, from time.Time, fn func(events.Event) error) error {
-	return ForEachEventSince(ctx, db, from, fn)
 }

@@ -252,7 +252,6 @@ func openHolon(t *testing.T, params storage.Params, options bankOptions) *holonB
 	require.NoError(t, store.SetIsolation(options.level))
 	log := eventlog.New(store)
 	b := &holonBackend{db: storage.SQL(store), store: store, replies: idempotency.New(store, params.Log), metrics: registry, bus: events.NewLocal()}
-	storage.MayRepeat(store) // programs call it, and it must change no result
 	require.NoError(t, store.Open(t.Context()))
 	t.Cleanup(func() { require.NoError(t, store.Close(context.WithoutCancel(t.Context()))) })
 

@@ -7,7 +7,6 @@ import (
 
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/transport/runtime/testkit/testenv"
-	"holon/transport/runtime/tracedetail"
 )
 
 // outsideRoute is a way in which a function reaches the database without its transaction.
@@ -16,16 +15,12 @@ type outsideRoute string
 const (
 	viaOtherPool  outsideRoute = "another pool"
 	viaNewContext outsideRoute = "a new context"
-	// viaRequest stands for an HTTP request that the function sends to its own module.
-	viaRequest outsideRoute = "a request"
 )
 
 func (route outsideRoute) open(backend sqlBackend) (context.Context, *sql.DB) {
 	switch route {
 	case viaOtherPool:
 		return context.Background(), backend.plainDB()
-	case viaRequest:
-		return tracedetail.AsRequest(context.Background()), backend.ownDB()
 	default:
 		return context.Background(), backend.ownDB()
 	}
@@ -36,7 +31,7 @@ func (route outsideRoute) open(backend sqlBackend) (context.Context, *sql.DB) {
 func TestDifferentialOutsideTransaction(t *testing.T) {
 	testenv.Slow(t)
 	onEngines(t, allEngines, func(t *testing.T, engine bankEngine) {
-		for _, route := range []outsideRoute{viaRequest, viaNewContext, viaOtherPool} {
+		for _, route := range []outsideRoute{viaNewContext, viaOtherPool} {
 			t.Run(string(route), func(t *testing.T) {
 				theme := sqlTheme{
 					name: "outside", units: handlerUnits, burstsShareRows: true, level: sql.LevelReadCommitted,

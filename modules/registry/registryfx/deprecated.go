@@ -1,6 +1,0 @@
-package registryfx
-
-// Deprecated: Use [Admin].
-//
-//go:fix inline
-type Desk = Admin

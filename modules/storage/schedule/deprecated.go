@@ -1,6 +1,0 @@
-package schedule
-
-// Deprecated: Use [Scheduler].
-//
-//go:fix inline
-type Book = Scheduler
