@@ -174,7 +174,8 @@ func answerOfRelease05(call string) string {
 func TestKeysOfEarlierReleasesMatch(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	const insert = `INSERT INTO stored_replies VALUES ($1, 'till.sell', $2, $3, $4, $5)`
+	const insert = `INSERT INTO stored_replies (subject, operation, key, fingerprint, answer, created_at)
+		VALUES ($1, 'till.sell', $2, $3, $4, $5)`
 	for name, start := range kioskReleases {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -234,7 +234,8 @@ func checkKeysOfRoutes(a, b *keyedShop, run func(string, int, func(*testing.T)))
 	})
 	run("a reply of release 0.4", 0, func(t *testing.T) {
 		fingerprint := sha256.Sum256([]byte("/stock/x\x00"))
-		a.exec(t, `INSERT INTO stored_replies VALUES ('', 'stock.reserve', 'k', $1, '"old"', $2)`, fingerprint[:], time.Now().UnixMicro())
+		a.exec(t, `INSERT INTO stored_replies (subject, operation, key, fingerprint, answer, created_at)
+		VALUES ('', 'stock.reserve', 'k', $1, '"old"', $2)`, fingerprint[:], time.Now().UnixMicro())
 		require.JSONEq(t, `"old"`, string(b.send(t, "POST", "/stock/x?note=5", "Authorization", "Bearer ada").Body))
 	})
 }
@@ -391,7 +392,8 @@ func checkStoredKeyFormat(a, b *keyedShop, run func(string, int, func(*testing.T
 11012111022000110201012222001010020100210`)
 	run("the stored format", 0, func(t *testing.T) {
 		fingerprint, now := sha256.Sum256([]byte("/stock/x\x00")), time.Now().UnixMicro()
-		a.exec(t, `INSERT INTO stored_replies VALUES ('', 'stock.reserve', $1, $2, $3, $4)`, key, fingerprint[:], answer, now)
+		a.exec(t, `INSERT INTO stored_replies (subject, operation, key, fingerprint, answer, created_at)
+		VALUES ('', 'stock.reserve', $1, $2, $3, $4)`, key, fingerprint[:], answer, now)
 		require.JSONEq(t, `"kept"`, string(b.send(t, "POST", "/stock/x?parts=true", "X-Currency", "EUR", "Authorization", "Bearer ada").Body))
 		b.send(t, "POST", "/stock/x?parts=true").Problem(t, 422, keyReused)
 		r := reservation{SKUs: "x", Parts: true, Once: contract.Once{Key: "k", Fingerprint: fingerprint[:]}}

@@ -231,7 +231,7 @@ func (b *billing) keepOnlyHashesOf05(keys ...string) {
 		var answer string
 		require.NoError(b.t, b.db.QueryRowContext(b.t.Context(), `SELECT answer FROM stored_replies WHERE key = $1`, key).Scan(&answer))
 		answer = strings.Join(strings.Split(answer, "\n")[:5], "\n")
-		_, err := b.db.ExecContext(b.t.Context(), `UPDATE stored_replies SET answer = $1 WHERE key = $2`, answer, key)
+		_, err := b.db.ExecContext(b.t.Context(), `UPDATE stored_replies SET answer = $1, hashes = NULL WHERE key = $2`, answer, key)
 		require.NoError(b.t, err)
 	}
 }

@@ -36,14 +36,14 @@ func (b rowsBeforeTenants) findReply(ctx context.Context, r request, find rowFin
 		return storedReply{}, sql.ErrNoRows
 	}
 	row, _, err := r.findOwnReply(b.history.Subject(contract.PrincipalOf(ctx)), find)
-	if err == nil && !b.isOfTenant(ctx, storedreply.TrailerOf(row.answer)) {
+	if err == nil && !b.isOfTenant(ctx, row.hashes) {
 		err = sql.ErrNoRows
 	}
 	return row, err
 }
 
 // isOfTenant reports whether a reply was stored with the values of ctx. A reply to the first tenant may lack that value, or all.
-func (b rowsBeforeTenants) isOfTenant(ctx context.Context, stored storedreply.Trailer) bool {
+func (b rowsBeforeTenants) isOfTenant(ctx context.Context, stored storedreply.Hashes) bool {
 	values, _ := url.ParseQuery(contract.EncodedValuesOf(ctx)) // package contract has written it
 	if stored.Values == hashOfValues(values) {
 		return true

@@ -48,7 +48,7 @@ var (
 			With(status.DetailHint, "use a new key for a new request; in a module, give each part of a request its own key with Once.For")
 	errKeyClaimed = status.New(status.Invalid, "idempotency_key_reused",
 		"a request and a job have used this idempotency key for one operation, so the work may be done: use the key in only one of them")
-	// errOtherRelease has a reason from which the flows of release 0.5 also know that the work may be done.
+	// errOtherRelease has a reason from which a flow knows that the work may be done.
 	errOtherRelease = status.New(status.Conflict, "reply_incompatible",
 		"a request with this idempotency key has already taken effect under another release, and cannot be compared with this one").
 		With(status.DetailHint, "look up the result of the first request, and do not order the work again")
@@ -153,7 +153,7 @@ func findReply[Reply any](ctx context.Context, s *Store, subject, operation stri
 	case !bytes.Equal(stored.fingerprint, once.Fingerprint):
 		return reply, false, errKeyReused
 	}
-	if err := r.checkRepeats(stored.answer, s.now()); err != nil {
+	if err := r.checkRepeats(stored.hashes, s.now()); err != nil {
 		return reply, false, err
 	}
 	err = payload.Read(stored.answer, &reply, shape.Origin{Removed: s.removedFields(reflect.TypeFor[Reply]())})

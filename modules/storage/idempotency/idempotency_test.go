@@ -19,6 +19,7 @@ import (
 	"go.uber.org/goleak"
 
 	"holon/modules/runtime/db/owntables"
+	"holon/modules/runtime/work/storedreply"
 	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/runtime/calls/keyscope"
@@ -93,18 +94,68 @@ func TestStoredFormat(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	f.at = time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
-	_, err := f.db.ExecContext(t.Context(), `INSERT INTO stored_replies VALUES ('', 'till.sell', 'k', x'', '19.99', 1798761600000000)`)
+	_, err := f.db.ExecContext(t.Context(), `INSERT INTO stored_replies (subject, operation, key, fingerprint, answer, created_at)
+		VALUES ('', 'till.sell', 'k', x'', '19.99', 1798761600000000)`)
 	require.NoError(t, err)
 	f.requireSale("k", 1, 19.99)
 }
 
 func TestStoredHashOfContextValues(t *testing.T) {
 	t.Parallel()
-	const withoutValues = "42\n \n \n "
-	require.NoError(t, request{values: 5}.checkRepeats([]byte(withoutValues), time.Now()), "a deploy may add the first value between two attempts")
+	require.NoError(t, request{values: 5}.checkRepeats(storedreply.Hashes{}, time.Now()), "a deploy may add the first value between two attempts")
 	for hash, want := range map[uint64]bool{5: true, 6: false, 0: false} {
-		require.Equal(t, want, request{values: hash}.checkRepeats([]byte(withoutValues+"\n\t\r"), time.Now()) == nil)
+		require.Equal(t, want, request{values: hash}.checkRepeats(storedreply.Hashes{Values: 5}, time.Now()) == nil)
 	}
+}
+
+// call makes the call that has the given hash, with the key k.
+func (f *fixture) call(hash uint64) (reply uint64, err error) {
+	ctx := contract.WithKeyScope(f.t.Context(), &keyscope.Scope{Key: "k", Facts: keyscope.Facts{Call: hash}})
+	reply, _, err = Do(ctx, f.Store, "till.sell", contract.Once{Key: "k"}, func(context.Context) (uint64, error) { return hash, nil })
+	return reply, err
+}
+
+// requireOnlyRepeatOf requires that the key k belongs to the call with one hash, and not to that with another.
+func (f *fixture) requireOnlyRepeatOf(hash, other uint64) {
+	f.t.Helper()
+	_, err := f.call(other)
+	require.ErrorIs(f.t, err, errKeyReused)
+	reply, err := f.call(hash)
+	require.NoError(f.t, err)
+	require.Equal(f.t, hash, reply)
+}
+
+func TestColumnAndTrailerEachHaveTheHashes(t *testing.T) {
+	t.Parallel()
+	for _, removal := range []string{`answer = '1'`, `hashes = NULL`} {
+		f := newFixture(t)
+		_, err := f.call(1)
+		require.NoError(t, err)
+		_, err = f.db.ExecContext(t.Context(), `UPDATE stored_replies SET `+removal)
+		require.NoError(t, err)
+		f.requireOnlyRepeatOf(1, 2)
+	}
+}
+
+func TestReplacedReplyDoesNotKeepItsHashes(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	_, err := f.call(1)
+	require.NoError(t, err)
+
+	f.at = f.at.Add(2 * TTL)
+	answer := (&storedreply.Hashes{Call: 2}).AppendTrailer([]byte("2"))
+	putOfRelease06 := owntables.Qualify("", putWithoutHashesSQL)
+	_, err = f.db.ExecContext(t.Context(), putOfRelease06, "", "till.sell", "k", []byte{}, string(answer), f.at.UnixMicro(), f.at.Add(-TTL).UnixMicro())
+	require.NoError(t, err)
+	f.requireOnlyRepeatOf(2, 1)
+
+	f.at = f.at.Add(2 * TTL)
+	_, err = f.call(3)
+	require.NoError(t, err)
+	_, err = f.db.ExecContext(t.Context(), `UPDATE stored_replies SET answer = '3'`)
+	require.NoError(t, err)
+	f.requireOnlyRepeatOf(3, 1)
 }
 
 // TestFindBeforeDo runs a loop of Find and Do with one key, and then its repeat.

@@ -19,7 +19,25 @@ const (
 )
 
 // storedReply is a row of the table.
-type storedReply struct{ fingerprint, answer []byte }
+type storedReply struct {
+	fingerprint, answer []byte
+	hashes              storedreply.Hashes
+	hasHashes           bool
+}
+
+// scanReply reads the result of findSQL.
+func scanReply(result *sql.Row) (row storedReply, _ error) {
+	var column []byte
+	var createdAt int64
+	if err := result.Scan(&row.fingerprint, &row.answer, &createdAt, &column); err != nil {
+		return row, err
+	}
+	row.hashes, row.hasHashes = storedreply.ReadColumn(column, createdAt)
+	if !row.hasHashes {
+		row.hashes, row.hasHashes = storedreply.ReadTrailer(row.answer)
+	}
+	return row, nil
+}
 
 // rowFinder returns the unexpired row of one operation and key under a subject, or sql.ErrNoRows.
 type rowFinder func(subject string) (storedReply, error)
@@ -46,9 +64,9 @@ func (r request) findOwnReply(subject string, find rowFinder) (_ storedReply, st
 // owns reports whether a row under the principal's subject is in the set of keys that r uses.
 //
 // Release 0.6 marks the work of jobs and of Keyed routes, but neither that of a schedule nor that of an HTML form. Such a reply belongs to
-// both sets, except that no job has stored it. Release 0.4 marks nothing.
+// both sets, except that no job has stored it. A reply without hashes has no mark at all.
 func (r request) owns(row storedReply) bool {
-	first := storedreply.TrailerOf(row.answer)
+	first := row.hashes
 	switch {
 	case first.HTTP == httpOfJob:
 		return r.source == keyscope.Background
@@ -59,6 +77,5 @@ func (r request) owns(row storedReply) bool {
 	case r.source != keyscope.Background:
 		return true
 	}
-	isFromRelease04 := !bytes.Contains(row.answer, []byte("\n"))
-	return (r.eventTime == 0 || isFromRelease04) && bytes.Equal(row.fingerprint, r.fingerprint)
+	return (r.eventTime == 0 || !row.hasHashes) && bytes.Equal(row.fingerprint, r.fingerprint)
 }

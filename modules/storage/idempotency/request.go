@@ -18,7 +18,7 @@ import (
 const httpOfJob = 1
 
 // request identifies the request that uses a key, beyond Once.Fingerprint. Package keyscope describes the values. Each is zero if it is
-// unknown, as in a call from release 0.4.
+// unknown.
 type request struct {
 	http, call, firstOfRoute uint64
 	eventTime                int64
@@ -90,10 +90,10 @@ func (r request) methodHash() uint64 {
 	return storedreply.MethodHash(storedreply.ShortName(r.scope.Method.Name))
 }
 
-// hashes returns the trailer for a reply of the given type, and the calls to claim. A release finds only a claim of the call as it would
+// hashes returns the hashes for a reply of the given type, and the calls to claim. A release finds only a claim of the call as it would
 // have made it.
-func (r request) hashes(reply reflect.Type) (_ storedreply.Trailer, claims []uint64) {
-	t := storedreply.Trailer{HTTP: r.http, Call: r.call, FirstOfRoute: r.firstOfRoute, Values: r.values, Source: r.source}
+func (r request) hashes(reply reflect.Type) (_ storedreply.Hashes, claims []uint64) {
+	t := storedreply.Hashes{HTTP: r.http, Call: r.call, FirstOfRoute: r.firstOfRoute, Values: r.values, Source: r.source}
 	if r.eventTime != 0 {
 		t.HTTP = httpOfJob
 	}
@@ -123,9 +123,8 @@ const (
 	incomparable
 )
 
-// checkRepeats fails unless r may get a stored answer. If a deploy has made the requests incomparable, their origins decide.
-func (r request) checkRepeats(answer []byte, now time.Time) error {
-	first := storedreply.TrailerOf(answer)
+// checkRepeats fails unless r may get the reply with the given hashes. If a deploy has made the requests incomparable, their origins decide.
+func (r request) checkRepeats(first storedreply.Hashes, now time.Time) error {
 	switch v := r.compare(first, now); {
 	case v == sameRequest, v == incomparable && r.hasOriginOf(first):
 		return nil
@@ -137,7 +136,7 @@ func (r request) checkRepeats(answer []byte, now time.Time) error {
 }
 
 // compare compares only the hashes that both requests have, but without tenants, a reply to a request with context values needs the same values.
-func (r request) compare(first storedreply.Trailer, now time.Time) verdict {
+func (r request) compare(first storedreply.Hashes, now time.Time) verdict {
 	agree := func(a, b uint64) bool { return a == 0 || b == 0 || a == b }
 	hasOtherValues := !r.hasTenants && first.Values != 0 && first.Values != r.values
 	switch {
@@ -154,7 +153,7 @@ func (r request) compare(first storedreply.Trailer, now time.Time) verdict {
 	}
 }
 
-func (r request) compareCall(first storedreply.Trailer, now time.Time) verdict {
+func (r request) compareCall(first storedreply.Hashes, now time.Time) verdict {
 	hashes := r.scope.Request.Hashes(r.signatures)
 	isSameMethod := first.Called == r.methodHash()
 	mayDiffer := r.firstOfRoute != 0 && r.hasOriginOf(first) // see repeatsFirstOfRoute
@@ -171,7 +170,7 @@ func (r request) compareCall(first storedreply.Trailer, now time.Time) verdict {
 }
 
 // mayReplaceMethodOf reports whether a deploy may have put the method of r in the place of the stored call's method.
-func (r request) mayReplaceMethodOf(first storedreply.Trailer, now time.Time) bool {
+func (r request) mayReplaceMethodOf(first storedreply.Hashes, now time.Time) bool {
 	if first.Contract == r.history.ContractHash(r.scope) {
 		return false
 	}
@@ -180,7 +179,7 @@ func (r request) mayReplaceMethodOf(first storedreply.Trailer, now time.Time) bo
 
 // compareCallOf05 is compareCall for a reply of holon 0.5. That keeps no signatures, so the oldest one is that of the last release which
 // was built with it.
-func (r request) compareCallOf05(first storedreply.Trailer, now time.Time) verdict {
+func (r request) compareCallOf05(first storedreply.Hashes, now time.Time) verdict {
 	oldest := r.signatures[:min(len(r.signatures), 1)]
 	hashes := r.scope.Request.Hashes(oldest)
 	switch {
@@ -194,7 +193,7 @@ func (r request) compareCallOf05(first storedreply.Trailer, now time.Time) verdi
 }
 
 // hasOriginOf reports whether r and the stored call are known to be the same call in two attempts of one job, step or HTTP request.
-func (r request) hasOriginOf(first storedreply.Trailer) bool {
+func (r request) hasOriginOf(first storedreply.Hashes) bool {
 	if first.Origin == 0 { // release 0.5 knows no origins
 		return first.HTTP == httpOfJob && r.scope.IsFirstOfStep()
 	}
@@ -204,7 +203,7 @@ func (r request) hasOriginOf(first storedreply.Trailer) bool {
 
 // repeatsFirstOfRoute reports whether both calls are the first that a route's handler has made to the method with the key. The handler may
 // put the time or a new ID into that call, so the HTTP request alone identifies it.
-func (r request) repeatsFirstOfRoute(first storedreply.Trailer) bool {
+func (r request) repeatsFirstOfRoute(first storedreply.Hashes) bool {
 	if r.firstOfRoute == 0 {
 		return false
 	}

@@ -55,15 +55,20 @@ type Store struct {
 type statements struct{ find, removeExpired *sql.Stmt }
 
 const (
-	findSQL = `SELECT fingerprint, answer FROM {stored_replies} WHERE subject = $1 AND operation = $2 AND key = $3 AND created_at >= $4`
+	findSQL = `SELECT fingerprint, answer, created_at, hashes FROM {stored_replies}
+		WHERE subject = $1 AND operation = $2 AND key = $3 AND created_at >= $4`
 	// putSQL replaces a reply only if it has expired.
-	putSQL = `INSERT INTO {stored_replies} (subject, operation, key, fingerprint, answer, created_at) VALUES (?, ?, ?, ?, ?, ?)
+	putSQL = `INSERT INTO {stored_replies} (subject, operation, key, fingerprint, answer, created_at, hashes) VALUES (?, ?, ?, ?, ?, ?, ?)
+		ON CONFLICT (subject, operation, key) DO UPDATE
+		SET fingerprint = excluded.fingerprint, answer = excluded.answer, created_at = excluded.created_at, hashes = excluded.hashes
+		WHERE stored_replies.created_at < ?`
+	putWithoutHashesSQL = `INSERT INTO {stored_replies} (subject, operation, key, fingerprint, answer, created_at) VALUES (?, ?, ?, ?, ?, ?)
 		ON CONFLICT (subject, operation, key) DO UPDATE
 		SET fingerprint = excluded.fingerprint, answer = excluded.answer, created_at = excluded.created_at
 		WHERE stored_replies.created_at < ?`
 	// claimSQL also replaces a claim of the same kind or of another request, since several users may choose the same key. A claim of
 	// release 0.6 has no fingerprint, and counts for every request.
-	claimSQL = putSQL + ` OR stored_replies.answer = excluded.answer
+	claimSQL = putWithoutHashesSQL + ` OR stored_replies.answer = excluded.answer
 		OR stored_replies.fingerprint <> excluded.fingerprint AND length(stored_replies.fingerprint) > 0`
 	countClaimsSQL = `SELECT count(*) FROM {stored_replies} WHERE subject = $1 AND operation = $2 AND answer = 'request' AND created_at >= $3
 		AND (key = '0' OR $4 = '0') AND (fingerprint = $5 OR length(fingerprint) = 0)`
@@ -79,8 +84,8 @@ func New(db *storage.DB, log *slog.Logger) *Store {
 	return NewOnTable(db, defaultTable, log)
 }
 
-// NewOnTable is like [New], for a module whose own migrations have created a table with the columns of stored_replies. The module must
-// start and stop the Store.
+// NewOnTable is like [New], for a module whose own migrations have created a table with the first six columns of stored_replies. The module
+// must start and stop the Store.
 func NewOnTable(db *storage.DB, table string, log *slog.Logger) *Store {
 	qualify := ownschema.Qualifier(db)
 	forTable := func(text string) string {
@@ -89,8 +94,14 @@ func NewOnTable(db *storage.DB, table string, log *slog.Logger) *Store {
 		}
 		return qualify(text)
 	}
+	find := findSQL
+	put := putSQL
+	if table != defaultTable {
+		find = strings.Replace(findSQL, "hashes", "NULL", 1)
+		put = putWithoutHashesSQL
+	}
 	queries := storage.Bind(db, func(ctx context.Context, c storage.DBTX) (q statements, err error) {
-		for text, into := range map[string]**sql.Stmt{findSQL: &q.find, removeExpiredSQL: &q.removeExpired} {
+		for text, into := range map[string]**sql.Stmt{find: &q.find, removeExpiredSQL: &q.removeExpired} {
 			if *into, err = c.PrepareContext(ctx, forTable(text)); err != nil { //nolint:sqlclosecheck // db closes them
 				break
 			}
@@ -99,9 +110,9 @@ func NewOnTable(db *storage.DB, table string, log *slog.Logger) *Store {
 	})
 	s := &Store{queries: queries, db: db, readDurable: queries.Read, log: log, now: time.Now, table: table, removedFields: func(reflect.Type) []string { return nil }}
 	s.history = func() storedreply.History { return storedreply.History{} }
-	s.findSQL = forTable(findSQL)
+	s.findSQL = forTable(find)
 	s.countEarlierClaimsSQL = forTable(countEarlierClaimsSQL)
-	s.putSQL = forTable(putSQL)
+	s.putSQL = forTable(put)
 	s.claimSQL = forTable(claimSQL)
 	s.countClaimsSQL = forTable(countClaimsSQL)
 	if db.Shared() {
@@ -130,13 +141,17 @@ func (s *Store) put(ctx context.Context, subject, operation string, once contrac
 	}
 	now := s.now()
 	fingerprint := append([]byte{}, once.Fingerprint...) // never nil, which would be stored as NULL
-	trailer, claims := r.hashes(reflect.TypeOf(reply))
+	hashes, claims := r.hashes(reflect.TypeOf(reply))
 	createdAt := now
 	if r.eventTime != 0 {
-		createdAt = now.Add(jobTTL - TTL) // a row lasts longer by being postdated, which the cleanup of release 0.4 respects too
+		createdAt = now.Add(jobTTL - TTL) // a row lasts longer by being postdated
 	}
-	err = storage.ExecOne(ctx, storage.SQL(s.db), errDuplicateKey, s.putSQL, subject, operation, once.Key,
-		fingerprint, string(trailer.AppendTo(encoded)), createdAt.UnixMicro(), now.Add(-TTL).UnixMicro())
+	args := []any{subject, operation, once.Key, fingerprint, string(hashes.AppendTrailer(encoded)), createdAt.UnixMicro()}
+	if s.table == defaultTable {
+		args = append(args, hashes.Column(createdAt.UnixMicro()))
+	}
+	args = append(args, now.Add(-TTL).UnixMicro())
+	err = storage.ExecOne(ctx, storage.SQL(s.db), errDuplicateKey, s.putSQL, args...)
 	if err != nil || s.skipsClaims || len(fingerprint) == 0 {
 		return err
 	}
@@ -164,9 +179,8 @@ func (s *Store) freeSubject(ctx context.Context, r request, subject, operation, 
 
 // newRowFinder returns a rowFinder for a key. query runs findSQL with its arguments.
 func (s *Store) newRowFinder(operation, key string, query func(args ...any) *sql.Row) rowFinder {
-	return func(subject string) (row storedReply, err error) {
-		err = query(subject, operation, key, s.now().Add(-TTL).UnixMicro()).Scan(&row.fingerprint, &row.answer)
-		return row, err
+	return func(subject string) (storedReply, error) {
+		return scanReply(query(subject, operation, key, s.now().Add(-TTL).UnixMicro()))
 	}
 }
 

@@ -12,7 +12,8 @@ import (
 // StoredWork returns the replies of a store, for a deploy. Module authors do not need it.
 func StoredWork(s *Store) storedwork.Replies { return storedReplies{table: s.table} }
 
-// storedReplies implements storedwork.Replies. The data lacks the table if the release before has stored no replies.
+// storedReplies implements storedwork.Replies. The data lacks the table if the release before has stored no replies. A deploy
+// comes before the migrations, so the table may also lack the column hashes, and only the trailers are read and copied.
 type storedReplies struct{ table string }
 
 // Count returns 0. The work of a stored reply is done, so a reply waits for no topic, handler or module.
@@ -33,8 +34,8 @@ func (w storedReplies) Describe(ctx context.Context, d storedwork.Data, s stored
 	selected := storedreply.MethodHash(s.Method)
 	var p storedwork.Payload
 	return d.ForEach(ctx, query, []any{expiredBefore}, []any{&p.Data}, func() {
-		method := storedreply.TrailerOf(p.Data).Method
-		if s.Method == "" || method == 0 || method == selected {
+		hashes, _ := storedreply.ReadTrailer(p.Data)
+		if s.Method == "" || hashes.Method == 0 || hashes.Method == selected {
 			fn(p)
 		}
 	})

@@ -45,7 +45,7 @@ func (m methodReplies) Describe(ctx context.Context, d storedwork.Data, s stored
 // mayOwn reports whether a selected answer may be a reply of the method. An answer that names no method is ruled out by any two of three
 // signs. One is not enough: a release that was rolled back may have had more fields or a key, and two methods may have the same reply.
 func (m methodReplies) mayOwn(answer []byte) bool {
-	trailer := storedreply.TrailerOf(answer)
+	trailer, _ := storedreply.ReadTrailer(answer)
 	var reply any
 	if trailer.Method != 0 || json.Unmarshal(answer, &reply) != nil {
 		return true
@@ -67,7 +67,7 @@ func (m methodReplies) hasNeverHad(path string) bool {
 }
 
 // fitsAnyMethod reports whether a method has exactly the fields of a reply, and a key if the reply's request had one.
-func (m methodReplies) fitsAnyMethod(reply any, trailer storedreply.Trailer) bool {
+func (m methodReplies) fitsAnyMethod(reply any, trailer storedreply.Hashes) bool {
 	for _, method := range m.all {
 		diff := shape.CompareValue(reply, method.Reply)
 		hasKnownFields := len(method.Reply) > 1 // any value fits a type that encodes itself

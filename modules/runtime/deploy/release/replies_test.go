@@ -106,7 +106,8 @@ func TestRepliesThatNameNoMethod(t *testing.T) {
 		} {
 			deployTill(n, pay, tillMethod[int, paidCents]("get"), tillMethod[int, owedCents]("owed"))
 			n.exec("till", `DELETE FROM stored_replies`)
-			n.exec("till", `INSERT INTO stored_replies VALUES ('', 'payment', 'k', $1, $2, $3)`, []byte{}, answer, time.Now().UnixMicro())
+			n.exec("till", `INSERT INTO stored_replies (subject, operation, key, fingerprint, answer, created_at)
+		VALUES ('', 'payment', 'k', $1, $2, $3)`, []byte{}, answer, time.Now().UnixMicro())
 			_, refused := deployTill(n, tillMethod[keyedPayment, paidAmount]("pay"), tillMethod[int, paidAmount]("get"),
 				tillMethod[int, struct{ Days, Amount int }]("owed"))
 			require.Equal(t, want, refused, answer)

@@ -15,21 +15,52 @@ import (
 	"holon/transport/runtime/encoding/shape"
 )
 
+func sampleHashes() Hashes {
+	versions := []keyscope.Version{{Form: 6, Hash: math.MaxUint64}}
+	return Hashes{HTTP: 1, Call: 2, FirstOfRoute: 3, Method: 5, Origin: 7, Called: 8, Contract: 9, Versions: versions}
+}
+
+func TestColumnFormat(t *testing.T) {
+	t.Parallel()
+	hashes := sampleHashes()
+	hashes.Source = keyscope.Background
+	const column = "\xac\x02" + "\x01\x02\x03\x00\x05\x07\x08\x09" + "\x02" + "\x01\x06\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01"
+	require.Equal(t, column, string(hashes.Column(300)))
+	for _, addedLater := range []string{"", "\x07"} {
+		read, ok := ReadColumn([]byte(column+addedLater), 300)
+		require.True(t, ok)
+		require.Equal(t, hashes, read)
+	}
+	_, ok := ReadColumn([]byte(column), 301)
+	require.False(t, ok, "the column is of a replaced row")
+	for size := range len(column) {
+		_, ok := ReadColumn([]byte(column[:size]), 300)
+		require.False(t, ok, size)
+	}
+}
+
 func TestTrailerFormat(t *testing.T) {
 	t.Parallel()
-	trailer := Trailer{HTTP: 1, Call: 2, FirstOfRoute: 3, Method: 5, Origin: 7, Called: 8, Contract: 9}
-	trailer.Versions = []keyscope.Version{{Form: 6, Hash: math.MaxUint64}}
+	requireRead := func(want Hashes, answer string) {
+		read, ok := ReadTrailer([]byte(answer))
+		require.True(t, ok)
+		require.Equal(t, want, read)
+	}
+	hashes := sampleHashes()
 	answer := strings.NewReplacer("0", " ", "1", "\t", "2", "\r").
 		Replace("7\n1\n2\n10\n0\n12\n21\n22\n100\n20\n11112220022122120101211020120210210211220")
-	require.Equal(t, answer, string(trailer.AppendTo([]byte("7"))))
-	require.Equal(t, trailer, TrailerOf([]byte(answer)))
+	require.Equal(t, answer, string(hashes.AppendTrailer([]byte("7"))))
+	requireRead(hashes, answer)
 
-	trailer.Source = keyscope.Background
+	hashes.Source = keyscope.Background
 	answer += "\n\n\r"
-	require.Equal(t, answer, string(trailer.AppendTo([]byte("7"))))
-	require.Equal(t, trailer, TrailerOf([]byte(answer+"\n\t")), "a later release may add lines")
-	require.True(t, json.Valid([]byte(answer)), "release 0.4 decodes the whole answer")
-	require.Zero(t, TrailerOf([]byte("7")))
+	require.Equal(t, answer, string(hashes.AppendTrailer([]byte("7"))))
+	requireRead(hashes, answer+"\n\t") // a later release may add lines
+	require.True(t, json.Valid([]byte(answer)), "the whole answer is decoded")
+
+	read, ok := ReadTrailer([]byte("7"))
+	require.False(t, ok)
+	require.Zero(t, read)
 }
 
 var (
