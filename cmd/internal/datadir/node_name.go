@@ -11,6 +11,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/configs"
+	"holon/modules/runtime/upgrade"
 )
 
 const (
@@ -51,13 +52,8 @@ func defaultNameForHost(dataDir, host string, modules []string) string {
 	if len(modules) > 0 {
 		suffix = "-" + strings.Join(modules, "-")
 	}
-	// Earlier releases simply truncated the name. If a folder with that name exists, the node keeps the name, because its certificate
-	// and its saved state are in that folder.
-	label, _, _ := strings.Cut(host, ".")
-	if legacyName := truncate(label+suffix, maxDefaultNameLen); legacyName != "" {
-		if info, err := os.Stat(filepath.Join(dataDir, admin.NodesDir, legacyName)); err == nil && info.IsDir() {
-			return legacyName
-		}
+	if name := upgrade.TruncatedNodeName(filepath.Join(dataDir, admin.NodesDir), host, suffix); name != "" {
+		return name
 	}
 	hostPrefix := strings.ReplaceAll(strings.TrimSuffix(hostPrefixPattern.FindString(host), "."), ".", "-")
 	name := strings.TrimLeft(invalidNameChars.ReplaceAllString(hostPrefix, "-"), "-_")
@@ -65,7 +61,8 @@ func defaultNameForHost(dataDir, host string, modules []string) string {
 		return name + suffix
 	}
 	sum := sha256.Sum256([]byte(host + suffix))
-	hash, suffix := hex.EncodeToString(sum[:3]), truncate(suffix, maxModuleSuffixLen)
+	hash := hex.EncodeToString(sum[:3])
+	suffix = suffix[:min(len(suffix), maxModuleSuffixLen)]
 	maxHostLen := maxDefaultNameLen - len(hash) - len(suffix) - len("--")
 	parts := []string{name, hash}
 	if len(name) > maxHostLen {
@@ -73,5 +70,3 @@ func defaultNameForHost(dataDir, host string, modules []string) string {
 	}
 	return strings.TrimLeft(strings.Join(parts, "-"), "-") + suffix
 }
-
-func truncate(s string, maxLen int) string { return s[:min(len(s), maxLen)] }

@@ -32,9 +32,7 @@
 // external account binding are needed only to create the account.
 //
 // A gateway with an empty folder gets the certificates from another gateway if one runs, and otherwise orders new certificates. At its
-// start, a gateway warns if the data dir is on a tmpfs, on an emptyDir or in its container's own file system. It also copies newer
-// certificates from nodes/*/acme, and keeps its own folder there current if that folder exists, so that the node can go back to a release
-// that reads it.
+// start, a gateway warns if the data dir is on a tmpfs, on an emptyDir or in its container's own file system.
 //
 // # Choice of libraries
 //

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"holon/modules/gateway"
+	"holon/modules/runtime/upgrade"
 	"holon/transport/runtime/wake"
 	"holon/transport/web"
 )
@@ -130,6 +131,9 @@ func (m *Manager) Start(ctx context.Context) error {
 	ctx, m.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	if len(m.hosts) == 0 {
 		return nil
+	}
+	if err := upgrade.MoveCertificates(m.params.DataDir); err != nil {
+		return fmt.Errorf("move the certificates of an earlier release to %s: %w", m.store, err)
 	}
 	if err := m.loadFromDisk(); err != nil {
 		return fmt.Errorf("read the certificates in %s: %w", m.store, err)
@@ -381,31 +385,8 @@ func (m *Manager) loadFromDisk() error {
 			h.setCertificate(p)
 		}
 	}
-	for _, old := range m.store.legacyNodeStores(m.params.DataDir, m.params.Self) {
-		m.importLegacyStore(old)
-	}
-	for host, h := range m.hosts {
-		if h.cert != nil {
-			m.saveCopyForOlderRelease(host, h.cert.pem)
-		}
-	}
 	m.reloadSharedStore()
 	return nil
-}
-
-// importLegacyStore copies newer certificates from the store of an earlier release, and the account if the manager has none. It skips
-// unreadable files. The originals stay, so that the node can be rolled back to that release.
-func (m *Manager) importLegacyStore(old diskStore) {
-	if a, _ := old.readAccount(); a != nil && m.account == nil {
-		m.account = a
-		m.saveToDisk(accountFile, a.pem)
-	}
-	for host, h := range m.hosts {
-		if p, _ := old.readKeyPair(host); p != nil && p.shouldReplace(h.cert) {
-			h.setCertificate(p)
-			m.saveToDisk(host, p.pem)
-		}
-	}
 }
 
 // reloadSharedStore loads the ACME files that other gateways have saved in the same data directory. It ignores unreadable files.
@@ -419,7 +400,6 @@ func (m *Manager) reloadSharedStore() {
 		m.mu.Lock()
 		if p != nil && p.shouldReplace(h.cert) {
 			h.setCertificate(p)
-			m.saveCopyForOlderRelease(host, p.pem)
 			m.params.Log.Info("new certificate in use", "audit", "certificate", "host", host, "file", m.store.path(host), "until", p.notAfter())
 		}
 		if !h.backoffUnsaved {
@@ -459,16 +439,6 @@ func (m *Manager) clearBackoffs() {
 func (m *Manager) saveToDisk(name string, text []byte) {
 	if err := m.store.write(name, text); err != nil {
 		m.params.Log.Warn("could not save a certificate: the next start requests a new one", "file", m.store.path(name), "err", err)
-	}
-	m.saveCopyForOlderRelease(name, text)
-}
-
-// saveCopyForOlderRelease also writes a file to the per-node directory that earlier releases read, if that directory exists. The node
-// can then be rolled back without ordering new certificates.
-func (m *Manager) saveCopyForOlderRelease(name string, text []byte) {
-	old := m.store.legacyNodeStore(m.params.DataDir, m.params.Self)
-	if err := old.updateIfExists(name, text); err != nil {
-		m.params.Log.Warn("could not save the copy of a certificate that earlier releases read", "file", old.path(name), "err", err)
 	}
 }
 

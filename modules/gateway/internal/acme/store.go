@@ -1,7 +1,6 @@
 package acme
 
 import (
-	"bytes"
 	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -13,7 +12,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 
@@ -40,26 +38,6 @@ func newDiskStore(dir, directory string) diskStore {
 		}
 		return r
 	}, strings.Trim(address, "/"))))
-}
-
-// legacyNodeStore returns the directory in which earlier releases keep one node's certificates from the same ACME server.
-func (s diskStore) legacyNodeStore(dataDir, node string) diskStore {
-	return diskStore(filepath.Join(dataDir, "nodes", node, "acme", filepath.Base(string(s))))
-}
-
-// legacyNodeStores returns the per-node certificate directories that earlier releases use. The directory of the node named self comes
-// first.
-func (s diskStore) legacyNodeStores(dataDir, self string) (all []diskStore) {
-	nodes, _ := os.ReadDir(filepath.Join(dataDir, "nodes")) // an unreadable directory counts as empty
-	for _, node := range nodes {
-		old := s.legacyNodeStore(dataDir, node.Name())
-		if node.Name() == self {
-			all = slices.Insert(all, 0, old)
-		} else {
-			all = append(all, old)
-		}
-	}
-	return all
 }
 
 // lock takes a file lock, so that only one of the gateways that share a data directory orders certificates at a time. It returns false
@@ -125,17 +103,6 @@ func readPEM[T any](path string, parse func([]byte) (*T, error)) (*T, error) {
 }
 
 func (s diskStore) write(name string, text []byte) error { return s.writeFile(s.path(name), text) }
-
-// updateIfExists writes a PEM file if its content differs. It does nothing if the store's directory does not exist.
-func (s diskStore) updateIfExists(name string, text []byte) error {
-	if _, err := os.Stat(string(s)); errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if old, _ := os.ReadFile(s.path(name)); bytes.Equal(old, text) { // an unreadable file is replaced
-		return nil
-	}
-	return s.write(name, text)
-}
 
 func (s diskStore) writeFile(path string, text []byte) error {
 	if err := os.MkdirAll(string(s), 0o700); err != nil {

@@ -73,52 +73,30 @@ func onlyFile(t *testing.T, pattern ...string) []byte {
 }
 
 // An earlier release left an account and a certificate for each of three containers, of which "two" was the last. The newest
-// certificate stays in use, with the node's own account if it has one. Neither is used for another issuer.
+// certificate stays in use, with the first account. Neither is used for another issuer.
 func TestEarlierRelease(t *testing.T) {
-	t.Parallel()
-	for name, accountOf := range map[string]string{"new": "one", "three": "three"} {
-		synctest.Test(t, func(t *testing.T) {
-			s := newGatewayGroup(t)
-			dir, settings := fixture(t, "2de5c6d")
-			text := onlyFile(t, dir, "nodes", "two", "acme", "*", host+".pem")
-			newest, err := tls.X509KeyPair(text, text)
-			require.NoError(t, err)
-			block, _ := pem.Decode(onlyFile(t, dir, "nodes", accountOf, "acme", "*", "_account.pem"))
-			account, err := x509.ParsePKCS8PrivateKey(block.Bytes)
-			require.NoError(t, err)
-
-			require.Equal(t, newest.Leaf, servedCertificate(t, s.start(name, dir, settings)))
-			advanceTime(time.Second)
-			require.Equal(t, []order{{"api.example.com", account.(crypto.Signer).Public(), time.Now().Add(-time.Second)}}, s.issuer.receivedOrders())
-			s.stop(name)
-			require.Equal(t, text, onlyFile(t, dir, "nodes", "two", "acme", "*", host+".pem"), "the earlier release still finds it")
-
-			require.NotEqual(t, newest.Leaf, servedCertificate(t, s.start("other", dir, nil)))
-			require.NotEqual(t, s.issuer.receivedOrders()[0].account, s.issuer.receivedOrders()[1].account)
-			s.stop("other")
-
-			require.NoError(t, os.RemoveAll(filepath.Join(dir, "nodes")))
-			require.Equal(t, newest.Leaf, servedCertificate(t, s.start("later", dir, settings)))
-		})
-	}
-}
-
-// A node that has a store from an earlier release keeps it up to date, whichever gateway orders.
-func TestLegacyStoreStaysCurrent(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newGatewayGroup(t)
 		dir, settings := fixture(t, "2de5c6d")
-		s.start("one", dir, settings)
+		text := onlyFile(t, dir, "nodes", "two", "acme", "*", host+".pem")
+		newest, err := tls.X509KeyPair(text, text)
+		require.NoError(t, err)
+		block, _ := pem.Decode(onlyFile(t, dir, "nodes", "one", "acme", "*", "_account.pem"))
+		account, err := x509.ParsePKCS8PrivateKey(block.Bytes)
+		require.NoError(t, err)
+
+		require.Equal(t, newest.Leaf, servedCertificate(t, s.start("three", dir, settings)))
 		advanceTime(time.Second)
-		s.start("three", dir, settings)
-		for _, host := range []string{host, "api.example.com"} {
-			for _, node := range []string{"one", "three"} {
-				require.Equal(t, onlyFile(t, dir, "acme", "*", host+".pem"), onlyFile(t, dir, "nodes", node, "acme", "*", host+".pem"), node, host)
-			}
-		}
-		s.start("new", dir, settings)
-		require.NoDirExists(t, filepath.Join(dir, "nodes", "new"))
+		require.Equal(t, []order{{"api.example.com", account.(crypto.Signer).Public(), time.Now().Add(-time.Second)}}, s.issuer.receivedOrders())
+		s.stop("three")
+
+		require.NotEqual(t, newest.Leaf, servedCertificate(t, s.start("other", dir, nil)))
+		require.NotEqual(t, s.issuer.receivedOrders()[0].account, s.issuer.receivedOrders()[1].account)
+		s.stop("other")
+
+		require.NoError(t, os.RemoveAll(filepath.Join(dir, "nodes")))
+		require.Equal(t, newest.Leaf, servedCertificate(t, s.start("later", dir, settings)))
 	})
 }
 
