@@ -126,15 +126,6 @@ func (m *Manager) newCertificatesRequest() gateway.CertificatesRequest {
 	return r
 }
 
-// peerNeedsCertificate reports whether p is newer than the certificate of the requesting gateway. Earlier releases send only the
-// expiry of their certificates.
-func peerNeedsCertificate(r gateway.CertificatesRequest, host string, p *keyPair) bool {
-	if since, known := r.Since[host]; known {
-		return p.newerThan(since, r.Until[host])
-	}
-	return p.notAfter().After(r.Until[host])
-}
-
 // importFromPeer installs and saves a peer's newer certificates. It also takes the account of a peer whose name sorts first, so that
 // all gateways end up with the same account.
 func (m *Manager) importFromPeer(node string, r gateway.CertificatesReply) {
@@ -174,7 +165,7 @@ func (m *Manager) HandlePeerRequest(_ context.Context, r gateway.CertificatesReq
 		if !m.coveredByCertificateFile(host) {
 			out.Hosts = append(out.Hosts, host)
 		}
-		if h.cert != nil && peerNeedsCertificate(r, host, h.cert) {
+		if h.cert != nil && h.cert.newerThan(r.Since[host], r.Until[host]) {
 			out.Certificates[host] = h.cert.pem
 		}
 		if h.ordering {

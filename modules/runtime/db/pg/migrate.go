@@ -175,15 +175,10 @@ func (m *migrator) migrateExcludingOlderReleases(ctx context.Context, h migrate.
 	if breaking == 0 {
 		return m.runPendingMigrations(ctx, h, dbVersion == 0)
 	}
-	// The migration that breaks older releases may already have run, perhaps on a release that does not lock older releases out. Nodes of
-	// that release may still be running. An empty owner leaves the module name in the schema unchanged, because those nodes would
-	// reject a changed name.
-	owner := ""
-	if breaking <= dbVersion {
-		err = m.schema.migrations.SetRequiredMigration(ctx, m.pool, owner, h.Name, breaking)
+	if breaking <= dbVersion { // it has run already, so the other nodes may have it too
+		err = m.schema.migrations.SetRequiredMigration(ctx, m.pool, h.Name, breaking)
 	} else {
-		owner = m.schema.owner
-		err = m.lockOutOlderNodes(ctx, owner, h.Name, breaking)
+		err = m.lockOutOlderNodes(ctx, h.Name, breaking)
 	}
 	if err == nil {
 		err = m.runPendingMigrations(ctx, h, dbVersion == 0)
@@ -194,7 +189,7 @@ func (m *migrator) migrateExcludingOlderReleases(ctx context.Context, h migrate.
 	cleanupCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second) // even if ctx has ended, require only what has run
 	defer cancel()
 	if m.lock.extend(cleanupCtx, m.pool, "true") == nil { // without the lock, the requirement may be another node's by now
-		err = errors.Join(err, m.schema.migrations.UpdateRequiredMigration(cleanupCtx, m.pool, owner, h, false))
+		err = errors.Join(err, m.schema.migrations.UpdateRequiredMigration(cleanupCtx, m.pool, h, false))
 	}
 	return err
 }
@@ -204,13 +199,13 @@ func (m *migrator) migrateExcludingOlderReleases(ctx context.Context, h migrate.
 //
 // It returns an *olderNodesError as long as other nodes use the schema. With storage.Server.StopsOlderNodes it waits instead until those
 // nodes have noticed the requirement, or their leases have ended.
-func (m *migrator) lockOutOlderNodes(ctx context.Context, owner, part string, version int64) error {
+func (m *migrator) lockOutOlderNodes(ctx context.Context, part string, version int64) error {
 	if !m.schema.stopsOlderNodes { // check before the requirement is set too, or it would lock out the nodes that this one waits for
 		if err := m.schema.checkNoNodeUsesSchema(ctx, m.pool); err != nil {
 			return err
 		}
 	}
-	if err := m.schema.migrations.SetRequiredMigration(ctx, m.pool, owner, part, version); err != nil {
+	if err := m.schema.migrations.SetRequiredMigration(ctx, m.pool, part, version); err != nil {
 		return err
 	}
 	err := m.schema.checkNoNodeUsesSchema(ctx, m.pool)

@@ -46,7 +46,7 @@ func TestOlderReleaseMustNotWriteToAServer(t *testing.T) {
 	t.Parallel()
 	url := postgrestest.Database(t)
 	p := storagetest.PostgresParams(t, url)
-	const colour, owner = "ALTER TABLE notes ADD COLUMN colour text", "SELECT module FROM holon_store"
+	const colour = "ALTER TABLE notes ADD COLUMN colour text"
 	first := serverRelease(t, p, "0.1.0")
 	link, linked := postgrestest.StartLink(t, url, 0), first
 	linked.Server = storagetest.ServerAt(t, link.Address)
@@ -82,14 +82,13 @@ func TestOlderReleaseMustNotWriteToAServer(t *testing.T) {
 	require.ErrorAs(t, storagetest.NewStore(t, first).Open(t.Context()), &newer)
 	require.Equal(t, storage.NewerStoreError{Module: "order", Path: p.Server.Database.Where(), Part: "order", Needs: 3, Knows: 1,
 		Release: "0.3.0", This: "0.1.0"}, *newer)
-	require.Equal(t, "order of release 0.3.0 or later", queryValue(t, p, owner), "releases that do not look for more refuse another module's store")
-	storagetest.OpenAndClose(t, last) // beside a node of the same release
+	queryValue(t, p, `UPDATE holon_store SET module = 'order of release 0.3.0 or later' RETURNING module`) // as holon 0.6 does
+	storagetest.OpenAndClose(t, last)                                                                      // beside a node of the same release
 
 	// A release that ignored the line has run the migration.
 	queryValue(t, p, `WITH gone AS (DELETE FROM holon_needs) UPDATE holon_store SET module = 'order' RETURNING module`)
 	storagetest.OpenAndClose(t, last)
 	require.ErrorAs(t, storagetest.NewStore(t, first).Open(t.Context()), &newer)
-	require.Equal(t, "order", queryValue(t, p, owner), "that release has the migration, and must still start")
 }
 
 func TestBreakingMigrationThatFailsOnAServer(t *testing.T) {

@@ -125,8 +125,8 @@ func (p unopened) lockOutOtherReleases(ctx context.Context, m *migrator, lockOut
 	if isDone || lockOut == "" {
 		return nil
 	}
-	if err := m.lockOutOlderNodes(ctx, "", lockOut, 1); err != nil {
-		undoErr := p.schema.migrations.SetRequiredMigration(context.WithoutCancel(ctx), m.pool, "", lockOut, 0)
+	if err := m.lockOutOlderNodes(ctx, lockOut, 1); err != nil {
+		undoErr := p.schema.migrations.SetRequiredMigration(context.WithoutCancel(ctx), m.pool, lockOut, 0)
 		return errors.Join(err, undoErr)
 	}
 	return nil
@@ -153,6 +153,6 @@ func (p unopened) cleanUpFailedRename(ctx context.Context, pool *sql.DB, newSche
 	if isRenamed && postgres.KindOf(renameErr) != postgres.Unavailable {
 		return nil
 	}
-	undoErr := p.schema.migrations.SetRequiredMigration(ctx, pool, "", migrate.RenameLock, 0)
+	undoErr := p.schema.migrations.SetRequiredMigration(ctx, pool, migrate.RenameLock, 0)
 	return errors.Join(renameErr, undoErr)
 }

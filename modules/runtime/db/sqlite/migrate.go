@@ -120,7 +120,7 @@ func (m *migrator) applyPendingMigrations(ctx context.Context, h migrate.History
 		err = m.setForeignKeyCheckPending(ctx, true)
 	}
 	if err == nil { // record the requirement first, so that an older release never finds a migrated store without it
-		err = m.migrations.UpdateRequiredMigration(ctx, m.pool, m.migrations.Module, h, len(pending) > 0)
+		err = m.migrations.UpdateRequiredMigration(ctx, m.pool, h, len(pending) > 0)
 	}
 	if err != nil || len(pending) == 0 {
 		return err
@@ -138,7 +138,7 @@ func (m *migrator) applyPendingMigrations(ctx context.Context, h migrate.History
 		return errors.Join(m.observer.CompareRows(ctx), m.observer.CompareSchema(ctx))
 	})
 	if err != nil { // even if ctx has ended, require only what has run
-		err = errors.Join(err, m.migrations.UpdateRequiredMigration(context.WithoutCancel(ctx), m.pool, m.migrations.Module, h, false))
+		err = errors.Join(err, m.migrations.UpdateRequiredMigration(context.WithoutCancel(ctx), m.pool, h, false))
 	}
 	return err
 }

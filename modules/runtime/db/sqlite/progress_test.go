@@ -68,7 +68,6 @@ func TestProgressOfAMigration(t *testing.T) {
 	cancel()
 	require.ErrorIs(t, <-opened, context.Canceled)
 	require.Empty(t, s.Progress())
-	require.Equal(t, p.Module, storagetest.OwnerOfFile(t, p))
 	storagetest.OpenAndClose(t, p)
 }
 

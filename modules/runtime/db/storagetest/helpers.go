@@ -1,11 +1,9 @@
 package storagetest
 
 import (
-	"database/sql"
 	"errors"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -69,16 +67,6 @@ func (l *LogBuffer) String() string {
 func BufferLogger() (*slog.Logger, *LogBuffer) {
 	var text LogBuffer
 	return slog.New(slog.NewTextHandler(&text, &slog.HandlerOptions{Level: slog.LevelDebug})), &text
-}
-
-// OwnerOfFile reads the module name in a closed file, which is all that early releases check.
-func OwnerOfFile(t *testing.T, p storage.Params) (module string) {
-	t.Helper()
-	db, err := sql.Open("sqlite", filepath.Join(p.Dir, storage.FileOf(p.Module)))
-	require.NoError(t, err)
-	defer func() { require.NoError(t, db.Close()) }()
-	require.NoError(t, db.QueryRowContext(t.Context(), `SELECT module FROM holon_store`).Scan(&module))
-	return module
 }
 
 // WithCallers runs call on 16 goroutines, rounds times on each, with a different number each time.

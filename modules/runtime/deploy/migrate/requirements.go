@@ -90,9 +90,8 @@ func (s *Set) stillUsesTable(table string) bool {
 }
 
 // UpdateRequiredMigration keeps releases that are too old from writing to the database. It finds the last applied migration of h that breaks
-// older releases, and saves it as required. With includePending, the migrations that are about to run count as applied. owner is the
-// module name to save, as in SetRequiredMigration.
-func (s *Set) UpdateRequiredMigration(ctx context.Context, db *sql.DB, owner string, h History, includePending bool) error {
+// older releases, and saves it as required. With includePending, the migrations that are about to run count as applied.
+func (s *Set) UpdateRequiredMigration(ctx context.Context, db *sql.DB, h History, includePending bool) error {
 	dbVersion, binaryVersion, err := h.LatestVersions(ctx)
 	if err != nil {
 		return err
@@ -107,16 +106,12 @@ func (s *Set) UpdateRequiredMigration(ctx context.Context, db *sql.DB, owner str
 	if err != nil {
 		return err
 	}
-	return s.SetRequiredMigration(ctx, db, owner, h.Name, version)
+	return s.SetRequiredMigration(ctx, db, h.Name, version)
 }
 
-// SetRequiredMigration records that only binaries with the given migration may write to the database. part names the module or component of
-// that migration. Version 0 removes the requirement.
-//
-// The requirement goes into the table holon_needs. Release 0.1 ignores that table, and so does 0.2 on PostgreSQL. But both releases
-// reject the database of another module. So while any requirement exists, the module name in the table holon_store becomes "<owner> of
-// release <release> or later". If owner is empty, the name stays unchanged.
-func (s *Set) SetRequiredMigration(ctx context.Context, db *sql.DB, owner, part string, version int64) error {
+// SetRequiredMigration records in the table holon_needs that only binaries with the given migration may write to the database. part names
+// the module or component of that migration. Version 0 removes the requirement.
+func (s *Set) SetRequiredMigration(ctx context.Context, db *sql.DB, part string, version int64) error {
 	var current int64
 	err := db.QueryRowContext(ctx, `SELECT coalesce(max(version), 0) FROM holon_needs WHERE part = $1`, part).Scan(&current)
 	if err != nil || current == version {
@@ -125,16 +120,11 @@ func (s *Set) SetRequiredMigration(ctx context.Context, db *sql.DB, owner, part 
 	err = sqlconn.WithTx(ctx, db, func(tx *sql.Tx) (err error) {
 		if version == 0 {
 			_, err = tx.ExecContext(ctx, `DELETE FROM holon_needs WHERE part = $1`, part)
-		} else {
-			_, err = tx.ExecContext(ctx, `INSERT INTO holon_needs (part, version, release) VALUES ($1, $2, $3)
+			return err
+		}
+		_, err = tx.ExecContext(ctx, `INSERT INTO holon_needs (part, version, release) VALUES ($1, $2, $3)
 			ON CONFLICT (part) DO UPDATE SET version = excluded.version, release = excluded.release
 			WHERE holon_needs.version <> excluded.version`, part, version, s.Release)
-		}
-		if err == nil && owner != "" {
-			_, err = tx.ExecContext(ctx, `UPDATE holon_store SET module = $1 ||
-			coalesce((SELECT $2 || release || ' or later' FROM holon_needs WHERE part <> '' OR version > 1 LIMIT 1), '')`,
-				owner, ReleaseSeparator)
-		}
 		return err
 	})
 	if err != nil {
@@ -143,8 +133,8 @@ func (s *Set) SetRequiredMigration(ctx context.Context, db *sql.DB, owner, part 
 	return nil
 }
 
-// ReleaseSeparator follows the module's name in the column holon_store.module, as in "users of release 1.2 or later". The longer name
-// makes early releases reject a database that they must not write to.
+// ReleaseSeparator may follow the module's name in the column holon_store.module, as in "users of release 1.2 or later". Release 0.6 writes
+// such a name with each requirement.
 const ReleaseSeparator = " of release "
 
 // ReadRequirements reads from table the conditions that a binary must meet to write to the database. It returns a *NewerStoreError if

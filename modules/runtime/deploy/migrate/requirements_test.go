@@ -1,6 +1,7 @@
 package migrate_test
 
 import (
+	"database/sql"
 	"errors"
 	"os"
 	"path/filepath"
@@ -17,16 +18,17 @@ func TestOlderReleaseMustNotWrite(t *testing.T) {
 	t.Parallel()
 	first := storagetest.ReleaseParams(storagetest.Params(t.TempDir()), "0.1.0")
 	storagetest.OpenAndClose(t, first)
-	require.Equal(t, first.Module, storagetest.OwnerOfFile(t, first))
 	added := storagetest.ReleaseParams(first, "0.2.0", "ALTER TABLE notes ADD COLUMN colour TEXT")
 	storagetest.OpenAndClose(t, added)
-	storagetest.OpenAndClose(t, first)
-	require.Equal(t, first.Module, storagetest.OwnerOfFile(t, first), "what was only added stops no release")
+	storagetest.OpenAndClose(t, first) // what was only added stops no release
 
 	last := storagetest.ReleaseParams(first, "0.3.0", "ALTER TABLE notes ADD COLUMN colour TEXT", "-- +holon breaks older releases\nALTER TABLE notes ADD COLUMN size INTEGER")
 	storagetest.OpenAndClose(t, last)
-	require.Equal(t, first.Module+" of release 0.3.0 or later", storagetest.OwnerOfFile(t, first), "the first release refuses a store of another module")
-	err := storagetest.NewStore(t, added).Open(t.Context())
+	file, err := sql.Open("sqlite", filepath.Join(first.Dir, storage.FileOf(first.Module)))
+	require.NoError(t, err)
+	_, err = file.ExecContext(t.Context(), `UPDATE holon_store SET module = module || ' of release 0.3.0 or later'`) // as holon 0.6 does
+	require.NoError(t, errors.Join(err, file.Close()))
+	err = storagetest.NewStore(t, added).Open(t.Context())
 	newer, ok := errors.AsType[*storage.NewerStoreError](err)
 	require.True(t, ok, err)
 	require.Equal(t, [...]int64{3, 2}, [...]int64{newer.Needs, newer.Knows})
@@ -56,7 +58,6 @@ func TestBreakingMigrationThatFails(t *testing.T) {
 	storagetest.OpenAndClose(t, first)
 	next := storagetest.ReleaseParams(first, "0.2.0", "-- +holon breaks older releases\nDROP TABLE nothing_like_this")
 	require.ErrorContains(t, storagetest.NewStore(t, next).Open(t.Context()), "nothing_like_this")
-	require.Equal(t, first.Module, storagetest.OwnerOfFile(t, first))
 	storagetest.OpenAndClose(t, first)
 }
 

@@ -8,8 +8,8 @@ import (
 	"holon/modules/runtime/db/sqlconn"
 )
 
-// tenantsPart is the row of holon_needs in a database whose keys have tenants. It stops release 0.5 of holon, which would not find that work.
-// A later release compares the declarations at its start instead, and then has a [TenantsWatch].
+// tenantsPart is the row of holon_needs in a database whose keys have tenants. It is for a [TenantsWatch]. A start compares the
+// declarations instead.
 const tenantsPart = "keys with tenants"
 
 // RecordTenants adds or removes the row tenantsPart in tx, as the DB's module has tenants or not.

@@ -132,8 +132,7 @@ func (b boundaries) findHandovers(ctx context.Context, p *storePlan) error {
 }
 
 // checkReplacedHandlers refuses to start a new handler of a topic while the release before may still deliver that topic to a removed one.
-// That release knows nothing of the replacement, so it would catch up on the events of the new handler. Release 0.5 of holon would also do
-// so after going back, unless both handlers are in one module.
+// That release knows nothing of the replacement, so it would catch up on the events of the new handler.
 func (b boundaries) checkReplacedHandlers(ctx context.Context, p *storePlan) {
 	isOnThisNode := func(subscriber string) bool { return b.planOf(moduleOf(subscriber)) != nil }
 	for i := range p.findings {
@@ -145,12 +144,6 @@ func (b boundaries) checkReplacedHandlers(ctx context.Context, p *storePlan) {
 			f.Level = Refused
 			f.Remedy = fmt.Sprintf("If the handler has moved, declare modules.TakeHandler(%q, TOPIC) beside the new one. "+
 				"Otherwise remove the old handler in a release of its own, or accept the change.", f.subscriber)
-		}
-		isInSameModule := func(subscriber string) bool { return moduleOf(p.lastName(subscriber)) == moduleOf(f.subscriber) }
-		if !p.last.HasDetails && !slices.ContainsFunc(f.newSubscribers, isInSameModule) {
-			f.Level = Refused
-			f.Remedy = fmt.Sprintf("If the handler has moved, declare modules.TakeHandler(%q, TOPIC) beside the new one. "+
-				"Otherwise upgrade holon alone first, or accept the change.", f.subscriber)
 		}
 	}
 }

@@ -135,17 +135,3 @@ func TestReplacedHandlerKeepsItsWaitingEvents(t *testing.T) {
 		require.Equal(t, 1, handled)
 	})
 }
-
-// TestSilentMoveFromRelease05 has a release before that would repeat the other module's events if it ran again.
-func TestSilentMoveFromRelease05(t *testing.T) {
-	t.Parallel()
-	onEachEngine(t, func(t *testing.T, s *site) {
-		first := handling(modules.On(sent, archive))
-		second := []modules.Module{handling(), moduleOf("file").With(modules.On(sent, archive))}
-		require.Empty(t, s.deploy("1", first))
-		recordAs05(s, `null`, first)
-		require.Equal(t, "bill.sent:bill.events", s.deploy("2", second...))
-		require.Empty(t, s.deploy("1", first))
-		require.Empty(t, s.deploy("2", second...))
-	})
-}

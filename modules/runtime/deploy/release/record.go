@@ -30,7 +30,7 @@ type record struct {
 	HasDetails bool `json:"details,omitempty"`
 	// FormerNames are the other names that the module has had.
 	FormerNames []string `json:"former_names,omitempty"`
-	// SeedModule is the module's name in the idempotency keys of its flows. A rename leaves it as it is. Release 0.5 uses Module.
+	// SeedModule is the module's name in the idempotency keys of its flows. A rename leaves it as it is. If it is empty, Module applies.
 	SeedModule string `json:"seed_module,omitempty"`
 	// Renamed maps the other names that any module of the program has had to its present one.
 	Renamed renaming `json:"renamed,omitempty"`

@@ -131,9 +131,7 @@ func (r accessRoutes) listSessions(ctx context.Context, in *AccountIDQueryParam)
 
 func (r accessRoutes) signOut(ctx context.Context, _ *struct{}) (*struct{}, error) {
 	_, err := r.sessions.EndSessions(ctx, user.EndSessionsRequest{ID: contract.PrincipalOf(ctx).Subject, Session: user.SessionID(web.TokenOf(ctx)), Current: true})
-	// Clear the cookies on NotFound too, which an earlier release of the user module returns for a missing session. The token may
-	// still work in that case, so the client gets the error and not 204.
-	if err == nil || status.CodeOf(err) == status.NotFound {
+	if err == nil {
 		web.ClearTokens(ctx)
 	}
 	return nil, err

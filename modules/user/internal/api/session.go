@@ -24,7 +24,7 @@ type loginOut struct {
 func (r *accountRoutes) login(ctx context.Context, in *loginIn) (*loginOut, error) {
 	deviceToken := web.DeviceTokenOf(ctx)
 	err := web.AdmitDevice(ctx, func() string {
-		// After an error, as from an earlier release of the module, the device is unknown and the rate limit holds.
+		// After an error, the device is unknown and the rate limit holds.
 		device, _ := r.devices.IdentifyDevice(ctx, user.IdentifyDeviceRequest{Email: in.Body.Email, DeviceToken: deviceToken})
 		return device.Name
 	})

@@ -71,7 +71,7 @@ func IsSameMailbox(a, b string) bool {
 // EmailKeys returns the keys under which the database may have the account of an address. The key of the given spelling comes first,
 // because earlier releases allowed one account for each spelling, and all of those accounts must stay reachable.
 //
-// The database does not store CanonicalEmail, because nodes of an earlier release can share the database, and look for CaseFoldEmail.
+// The database does not store CanonicalEmail, because nodes of release 0.6 can share the database, and store CaseFoldEmail.
 func EmailKeys(email string) []string {
 	local, atDomain := splitEmail(email)
 	unicodeDomain := atDomain

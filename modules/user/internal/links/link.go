@@ -18,8 +18,6 @@ import (
 //   - that kind, a space and a random text, for the link of an attempt that is running or has failed
 //   - kindPendingEmail, for the accepted link to a pending address, which a link to the current address must not replace
 //   - kindUsedVerification, for a verification link that has been used
-//
-// All links share the table, because nodes of release 0.3 delete its rows when a password or an address changes.
 const (
 	kindPendingEmail                   = user.MailVerification + " pending"
 	kindUsedVerification user.MailKind = "used"

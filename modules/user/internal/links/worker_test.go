@@ -99,7 +99,7 @@ func TestFailedAttemptEndsNoLink(t *testing.T) {
 	r.send = nil
 	r.pass(time.Minute)
 	sent := tokenOf(r.deliver()[0])
-	require.Equal(t, 1, r.countRows("mail_links WHERE kind = 'reset'"), "release 0.3 finds the link")
+	require.Equal(t, 1, r.countRows("mail_links WHERE kind = 'reset'"))
 	requireReason(t, "invalid_link", r.reset(failed))
 	require.NoError(t, r.reset(sent))
 }

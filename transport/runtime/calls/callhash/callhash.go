@@ -5,7 +5,6 @@
 package callhash
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"reflect"
@@ -49,8 +48,8 @@ func New(method string, request reflect.Value) *Call {
 	return c
 }
 
-// SetSender describes the call as another node has sent it. hash and version are that node's results of Hash and Version, but release 0.5
-// sends no version. fields is nil if the node has the same fields.
+// SetSender describes the call as another node has sent it. hash and version are that node's results of Hash and Version. fields is nil
+// if the node has the same fields.
 func (c *Call) SetSender(hash uint64, version Version, fields shape.Fields) {
 	c.sentFields = fields
 	sent, ok := c.received, true
@@ -59,10 +58,10 @@ func (c *Call) SetSender(hash uint64, version Version, fields shape.Fields) {
 	}
 	mayHaveUnknownFields := c.hasProtobuf && sent.exact != hash // shape.Fields does not look into a message
 	if !ok || mayHaveUnknownFields {
-		sent = hashedCall{flat: hash, Version: Version{Form: formOf(fields, nil), Hash: hash}}
+		sent = hashedCall{flat: hash}
 	}
 	sent.exact = hash
-	sent.Version = cmp.Or(version, sent.Version)
+	sent.Version = version
 	c.sent = sent
 }
 

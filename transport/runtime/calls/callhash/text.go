@@ -10,7 +10,7 @@ import (
 // format makes the text of a request without its contract.Once. Hashes of the text are stored, so it must not change. It omits empty
 // fields, and sorts fields and map entries.
 //
-// The zero format is that of release 0.5, in which an embedded struct appears as a field with the name of its type.
+// In the zero format, an embedded struct appears as a field with the name of its type.
 type format struct {
 	// isFlat gives the text that the request would have without embedded structs. Different requests of one type still differ in it.
 	isFlat bool

@@ -39,7 +39,7 @@ type Scope struct {
 	Request *callhash.Call
 	// Origin is the same in each attempt of one piece of work, whatever the release, or zero if it is unknown. For a flow's step it is the
 	// Hash of the step's key, and for a job that of its subscriber and event. A method's origin depends on that of its caller, and on the
-	// position of the call among those with the same key. Encode leaves it out, because release 0.5 reads a fixed number of Facts.
+	// position of the call among those with the same key. Encode leaves it out, because a node reads a fixed number of Facts.
 	Origin uint64
 	// ReusesKey is true if the caller's run is known to have sent another request to the method with Key.
 	ReusesKey bool
