@@ -131,7 +131,7 @@ func (s *methodSlot[Req, Resp]) verifyPrincipal(ctx context.Context, d *Dispatch
 		if proof != "" {
 			d.metrics.principals.WithLabelValues(proof).Inc()
 		}
-		if proof == trust.Unsigned && r.Word.By == "" && r.Peer.ForwardsSignatures() { // admitted only because the peer shares this machine
+		if proof == trust.Unsigned { // admitted only because the peer shares this machine
 			s.refusalLog.Do(func() {
 				d.log.WarnContext(ctx, "a cluster with a secret would refuse this call, because its principal does not come from a gateway",
 					"method", s.info.Name, "caller", r.Caller, "hint", unprovedPrincipalHint)

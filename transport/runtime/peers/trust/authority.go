@@ -137,7 +137,7 @@ func (a *Authority) Issue(s Subject, now time.Time, lifetime time.Duration) (*Bu
 }
 
 func (a *Authority) issue(s Subject, key crypto.Signer, now time.Time, lifetime time.Duration) (*Bundle, error) {
-	blocks, err := a.signNodeCertificate(s, key.Public(), now, lifetime, signingMarker)
+	blocks, err := a.signNodeCertificate(s, key.Public(), now, lifetime)
 	if err != nil {
 		return nil, err
 	}
@@ -149,12 +149,12 @@ func (a *Authority) issue(s Subject, key crypto.Signer, now time.Time, lifetime 
 func NewKey() (crypto.Signer, error) { return ecdsa.GenerateKey(elliptic.P256(), rand.Reader) }
 
 // signNodeCertificate issues a certificate for a node's public key. It returns that certificate together with the CA certificates and the gossip
-// secrets. extraNames are added to the certificate's DNS names.
-func (a *Authority) signNodeCertificate(s Subject, public crypto.PublicKey, now time.Time, lifetime time.Duration, extraNames ...string) (blocks pemBlocks, err error) {
+// secrets.
+func (a *Authority) signNodeCertificate(s Subject, public crypto.PublicKey, now time.Time, lifetime time.Duration) (blocks pemBlocks, err error) {
 	if err := s.validate(); err != nil {
 		return blocks, err
 	}
-	cert, err := createCertificate(nodeTemplate(a.Cluster(), s, now.Add(-certBackdate), now.Add(lifetime), extraNames...), a.cert, public, a.key)
+	cert, err := createCertificate(nodeTemplate(a.Cluster(), s, now.Add(-certBackdate), now.Add(lifetime)), a.cert, public, a.key)
 	if err != nil {
 		return blocks, err
 	}
@@ -162,9 +162,9 @@ func (a *Authority) signNodeCertificate(s Subject, public crypto.PublicKey, now 
 	return pemBlocks{certs: append([]certificate{{Certificate: cert}}, a.caCerts()...), secrets: append([]gossipSecret{{value: own}}, a.previousSecrets...)}, err
 }
 
-func nodeTemplate(cluster string, s Subject, from, until time.Time, extraNames ...string) *x509.Certificate {
+func nodeTemplate(cluster string, s Subject, from, until time.Time) *x509.Certificate {
 	return &x509.Certificate{
-		Subject: pkix.Name{CommonName: s.Node}, URIs: []*url.URL{nodeURI(cluster, s.Node)}, DNSNames: append(s.dnsNames(), extraNames...),
+		Subject: pkix.Name{CommonName: s.Node}, URIs: []*url.URL{nodeURI(cluster, s.Node)}, DNSNames: append(s.dnsNames(), signingMarker),
 		NotBefore: from, NotAfter: until, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
@@ -225,8 +225,7 @@ func (a *Authority) Next(now, until time.Time, removed ...string) (*Authority, e
 	for _, node := range removed {
 		next.removals = append(next.removals, nodeRemoval{node: node, at: now, lastAuthority: fingerprint(a.cert)})
 	}
-	// Nodes of earlier releases distinguish CAs by name. Two CAs may be created within one second, so the name also contains the
-	// predecessor's fingerprint.
+	// Two CAs may be created within one second, so the name also contains the predecessor's fingerprint.
 	name := fmt.Sprintf("holon cluster %s since %s after %.8s", a.Cluster(), now.UTC().Format(time.RFC3339), fingerprint(a.cert))
 	template := authorityTemplate(a.Cluster(), name)
 	if next.cert, err = createCertificate(template, template, key.Public(), key); err != nil {

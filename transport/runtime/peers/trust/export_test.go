@@ -1,7 +1,6 @@
 package trust
 
 import (
-	"context"
 	"crypto/x509"
 	"encoding/binary"
 	"net"
@@ -44,32 +43,27 @@ func (a *PeerAuth) WithClock(clock func() time.Time) *PeerAuth {
 	return a
 }
 
-// IssueLegacy issues a certificate as releases did that do not sign principals.
-func IssueLegacy(a *Authority, s Subject) (*Bundle, error) {
-	key, err := NewKey()
+// IssueWithoutMarker issues a certificate as releases did that do not sign principals.
+func IssueWithoutMarker(a *Authority, s Subject) (*Bundle, error) {
+	b, err := a.Issue(s, time.Now(), time.Hour)
 	if err != nil {
 		return nil, err
 	}
-	given, err := a.signNodeCertificate(s, key.Public(), time.Now(), time.Hour)
+	template := nodeTemplate(a.Cluster(), s, b.From, b.Until)
+	template.DNSNames = s.dnsNames()
+	b.blocks.certs[0].Certificate, err = createCertificate(template, a.cert, b.blocks.key.Public(), a.key)
 	if err != nil {
 		return nil, err
 	}
-	given.key = key
-	return newBundle(given)
+	return newBundle(b.blocks)
 }
 
-// RenewLegacy is Renew as in a release that does not sign principals.
-func (b *Bundle) RenewLegacy(ctx context.Context, dial DialFunc, addr string) (*Bundle, error) {
-	key, err := NewKey()
-	if err != nil {
-		return nil, err
-	}
-	return requestCertificate(ctx, dial, addr, b.tlsCert, func([]*x509.Certificate) error { return nil }, joinRequest{Node: b.Node, Modules: b.Modules}, key)
-}
+// DNSNames returns the DNS names in the bundle's certificate.
+func (b *Bundle) DNSNames() []string { return b.tlsCert.Leaf.DNSNames }
 
 // VerifiedPeer returns a peer with a valid certificate, without opening a connection.
 func (a *PeerAuth) VerifiedPeer(s Subject) *Peer {
-	chain := &x509.Certificate{DNSNames: append(s.dnsNames(), signingMarker)}
+	chain := &x509.Certificate{DNSNames: s.dnsNames()}
 	return &Peer{Subject: s, creds: a.creds, principals: a.principals, certs: []*x509.Certificate{chain}, trustedWithoutCert: func() bool { return false }}
 }
 

@@ -30,8 +30,7 @@ type joinRequest struct {
 	Secret  []byte   `json:"secret,omitempty"`
 	Node    string   `json:"node"`
 	Modules []string `json:"modules"`
-	// Signs is true if the requesting node's holon version supports signed caller identities: it can create such signatures and
-	// forward them.
+	// Signs is always true. It asks release 0.6 for a certificate with signingMarker.
 	Signs bool `json:"signs,omitempty"`
 	// Request is a PKCS #10 certificate request. Only its public key is used.
 	Request []byte    `json:"request"`
@@ -112,13 +111,7 @@ func (c *CertIssuer) validateAndIssue(req *joinRequest, chain []*x509.Certificat
 	if err != nil {
 		return blocks, subject, err
 	}
-	var extraNames []string
-	// Keep the flag which says that the node's calls must carry signed caller identities, even if the request omits it. Otherwise a
-	// thief could renew a stolen certificate to get rid of that requirement.
-	if req.Signs || len(chain) > 0 && hasPrincipalSigningFlag(chain[0]) {
-		extraNames = []string{signingMarker}
-	}
-	blocks, err = a.signNodeCertificate(subject, csr.PublicKey, now, Lifetime, extraNames...)
+	blocks, err = a.signNodeCertificate(subject, csr.PublicKey, now, Lifetime)
 	return blocks, subject, err
 }
 

@@ -195,8 +195,8 @@ func (a *PeerAuth) serveJoin(c *tls.Conn) error {
 // DialFunc opens a connection, like net.Dialer.DialContext.
 type DialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// Dial wraps a DialFunc so that it authenticates the other node by TLS. A node that runs an earlier release or uses another data dir
-// has no certificate of this cluster. Such a node is dialed again without TLS, and is trusted under the same conditions as in Accept.
+// Dial wraps a DialFunc so that it authenticates the other node by TLS. A node that uses another data dir may have no certificate of
+// this cluster. Such a node is dialed again without TLS, and is trusted under the same conditions as in Accept.
 func (a *PeerAuth) Dial(dial DialFunc) DialFunc {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		c, err := a.connect(ctx, dial, network, addr)

@@ -45,8 +45,8 @@ const (
 const (
 	// Signed means that a gateway has signed the caller's identity, and that the signature is valid.
 	Signed = "signed"
-	// Unsigned means that the caller's identity was accepted without a signature. That happens if the gateway or the calling node runs
-	// a release that cannot sign, or if the calling process could read this node's keys anyway.
+	// Unsigned means that the caller's identity was accepted without a signature. That happens if the calling process could read this
+	// node's keys anyway.
 	Unsigned = "unsigned"
 )
 
@@ -119,17 +119,12 @@ func (p *Peer) Admit(principal contract.Principal, sig contract.Signature) (_ co
 		}
 	case sig.Text != "":
 		proof, err = Signed, p.principals.verify(principal, sig)
-	case !p.ForwardsSignatures() || p.principals.isLegacyGateway(sig.By) || p.trustedWithoutCert():
+	case p.trustedWithoutCert():
 		proof = Unsigned
 	default:
-		err = errors.New("the principal has no signature of a gateway: a module has made it (or a gateway that went back to 0.2, and needs a new token)")
+		err = errors.New("the principal has no signature of a gateway: a module has made it")
 	}
 	return principal.WithSignature(sig), proof, err
-}
-
-// ForwardsSignatures reports whether the peer's certificate is of a release that passes on the gateway's signature of a principal.
-func (p *Peer) ForwardsSignatures() bool {
-	return p != nil && len(p.certs) > 0 && hasPrincipalSigningFlag(p.certs[0])
 }
 
 // verify checks that a signature has not expired, was made by a gateway of this cluster, and covers exactly this principal.
@@ -155,17 +150,6 @@ func (s *principalSigner) verify(principal contract.Principal, sig contract.Sign
 		}
 		return nil
 	})
-}
-
-// isLegacyGateway reports whether the certificate chain belongs to a valid gateway whose release is too old to sign caller identities.
-func (s *principalSigner) isLegacyGateway(chain string) bool {
-	return chain != "" && s.creds.verified.verifyOnce([]byte("holon gateway\n"+chain), s.now(), func() error {
-		signer, _, err := s.verifyGateway(chain)
-		if err == nil && hasPrincipalSigningFlag(signer) {
-			err = errors.New("the gateway is of a release that signs principals")
-		}
-		return err
-	}) == nil
 }
 
 // verifyGateway checks that a certificate chain is valid and permits the gateway module. It returns the gateway's certificate, and the

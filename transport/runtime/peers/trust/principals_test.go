@@ -137,36 +137,22 @@ func TestSignaturesAreCached(t *testing.T) {
 	require.LessOrEqual(t, gw.CachedSignatures(), trust.MaxCacheEntries)
 }
 
-// TestNodesThatDoNotSignPrincipals checks that nodes of earlier releases can forward principals, and that new nodes can forward the
-// principals of old gateways.
-func TestNodesThatDoNotSignPrincipals(t *testing.T) {
+// TestWhoNeedsASignature checks that the certificates of early releases go on working, and free no node from signatures.
+func TestWhoNeedsASignature(t *testing.T) {
 	t.Parallel()
 	a := authority(t, "shop")
-	former := func(s trust.Subject) *trust.PeerAuth {
-		b, err := trust.IssueLegacy(a, s)
+	withOldCertificate := func(s trust.Subject) *trust.PeerAuth {
+		b, err := trust.IssueWithoutMarker(a, s)
 		require.NoError(t, err)
 		return newRemoteAuth(t, fixedSource{b})
 	}
-	middle, last := newRemoteAuth(t, trust.Issued(a, order)), newRemoteAuth(t, trust.Issued(a, users))
-	_, proved, err := forwardPrincipal(t, former(order), last, ada)
+	middle := withOldCertificate(order)
+	last := newRemoteAuth(t, trust.Issued(a, users))
+	_, _, err := forwardPrincipal(t, middle, last, ada)
+	require.ErrorContains(t, err, "the principal has no signature of a gateway")
+	_, proved, err := forwardPrincipal(t, middle, last, ada.WithSignature(withOldCertificate(front).Vouch(ada, time.Time{})))
 	require.NoError(t, err)
-	require.Equal(t, trust.Unsigned, proved, "an old node in the middle")
-
-	m := handshake(t, middle, former(front).Dial(dialer()))
-	require.NoError(t, errors.Join(m.dialErr, m.acceptErr))
-	who, _, err := trust.PeerOf(m.acceptor).Admit(ada, contract.Signature{}) // as old gateways send it
-	require.NoError(t, err)
-	for range 2 {
-		_, proved, err = forwardPrincipal(t, middle, last, who)
-		require.NoError(t, err)
-		require.Equal(t, trust.Unsigned, proved, "an old gateway")
-	}
-	m = handshake(t, middle, former(users).Dial(dialer()))
-	require.NoError(t, errors.Join(m.dialErr, m.acceptErr))
-	who, _, err = trust.PeerOf(m.acceptor).Admit(ada, contract.Signature{})
-	require.NoError(t, err)
-	_, _, err = forwardPrincipal(t, middle, last, who)
-	require.ErrorContains(t, err, "the principal has no signature of a gateway", "an old node that is no gateway")
+	require.Equal(t, trust.Signed, proved)
 
 	// A process that could read the node's keys needs no signature.
 	_, proved, err = forwardPrincipal(t, middle, newRemoteAuth(t, trust.Issued(a, users)).OwnedBy(nil), ada)
@@ -201,39 +187,16 @@ func TestSignaturesAcrossRenewal(t *testing.T) {
 	require.Equal(t, trust.Signed, proved)
 }
 
-// TestStolenCertificate checks that a certificate which requires signatures cannot be exchanged for one that does not.
-func TestStolenCertificate(t *testing.T) {
+// TestRenewalAddsTheMarker checks the name for which release 0.6 demands signatures from a node.
+func TestRenewalAddsTheMarker(t *testing.T) {
 	t.Parallel()
 	a := authority(t, "shop")
-	at := startIssuer(t, a, trust.InvitationsIn(t.TempDir()))
-	for name, c := range map[string]struct {
-		renew func() (*trust.Bundle, error)
-		fine  bool
-	}{
-		"an old node": {func() (*trust.Bundle, error) { return renewLegacy(t, a, at, true) }, true},
-		"a new one": {func() (*trust.Bundle, error) {
-			return issue(t, a, order, time.Now(), time.Hour).bundle.Renew(t.Context(), dialer(), at)
-		}, false},
-		"a new one that plays old": {func() (*trust.Bundle, error) { return renewLegacy(t, a, at, false) }, false},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			b, err := c.renew()
-			require.NoError(t, err)
-			_, _, err = forwardPrincipal(t, newRemoteAuth(t, fixedSource{b}), newRemoteAuth(t, trust.Issued(a, users)), ada)
-			require.Equal(t, c.fine, err == nil, "%v", err)
-		})
-	}
-}
-
-func renewLegacy(t *testing.T, a *trust.Authority, at string, former bool) (*trust.Bundle, error) {
-	t.Helper()
-	b, err := trust.IssueLegacy(a, order)
+	old, err := trust.IssueWithoutMarker(a, order)
 	require.NoError(t, err)
-	if !former {
-		b = issue(t, a, order, time.Now(), time.Hour).bundle
-	}
-	return b.RenewLegacy(t.Context(), dialer(), at)
+	require.NotContains(t, old.DNSNames(), "signs.holon")
+	renewed, err := old.Renew(t.Context(), dialer(), startIssuer(t, a, trust.InvitationsIn(t.TempDir())))
+	require.NoError(t, err)
+	require.Contains(t, renewed.DNSNames(), "signs.holon")
 }
 
 // FuzzSignedPrincipal checks that a forwarded principal is accepted only if a gateway has signed exactly that principal.

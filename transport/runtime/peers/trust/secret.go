@@ -145,7 +145,7 @@ func deriveBundle(secrets []string, subject Subject, key crypto.Signer) (*Bundle
 		if err != nil {
 			return nil, err
 		}
-		own, err := createCertificate(nodeTemplate(SecretCluster, subject, authorityNotBefore, authorityNotAfter, signingMarker), root, key.Public(), signer)
+		own, err := createCertificate(nodeTemplate(SecretCluster, subject, authorityNotBefore, authorityNotAfter), root, key.Public(), signer)
 		if err != nil {
 			return nil, err
 		}

@@ -59,7 +59,7 @@ func checkSignature(c *x509.Certificate, text, signature []byte) error {
 const maxIntermediates = 3
 
 // Chain returns the intermediate CA certificates of this node, as concatenated DER. A node that has only the root CA needs them to
-// verify a signature from Sign. They are not part of that signature, because earlier releases could then not parse it.
+// verify a signature from Sign. They are not part of that signature, because release 0.6 could then not parse it.
 func (a *PeerAuth) Chain() Proof {
 	b, err := a.creds.bundle()
 	if err != nil || b.fromSecret {

@@ -16,8 +16,8 @@ const (
 	groupPath    = "/group/"
 	moduleSuffix = ".module.holon"
 	operatorName = "operator.holon"
-	// signingMarker is a DNS name in a node's certificate that serves as a flag. It says that the node's holon version supports signed
-	// caller identities, so the node's calls for a user must carry a signature.
+	// signingMarker is a DNS name in each node's certificate. Without it, release 0.6 would accept the node's calls for a user without a
+	// signature.
 	signingMarker = "signs.holon"
 	// maxNodeNameBytes limits the length of a node's name.
 	maxNodeNameBytes = 128
@@ -122,10 +122,6 @@ func nodeURI(cluster, node string) *url.URL {
 		return &url.URL{Scheme: uriScheme, Host: cluster, Path: groupPath + group}
 	}
 	return &url.URL{Scheme: uriScheme, Host: cluster, Path: nodePath + node}
-}
-
-func hasPrincipalSigningFlag(c *x509.Certificate) bool {
-	return slices.Contains(c.DNSNames, signingMarker)
 }
 
 // CheckCluster checks that a cluster id can be used in a certificate. The id must be a valid SPIFFE trust domain.
