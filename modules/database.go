@@ -10,8 +10,8 @@ import (
 
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
+	"holon/modules/runtime/work/replies"
 	"holon/modules/storage"
-	"holon/modules/storage/idempotency"
 )
 
 // Database gives the module a database of its own. migrations holds its goose migrations, at its root or in a folder named migrations,
@@ -68,10 +68,10 @@ func Isolation(level sql.IsolationLevel) fx.Option {
 // The part also covers the handlers that [Module.With] adds. The modules order and user declare it.
 func SharedCommits() fx.Option { return kernel.SharedCommits() }
 
-// ReplyTable makes the module's *idempotency.Store use a table that the module's own migrations have created, with the columns of
-// stored_replies. A new module does not need it, because holon creates that table.
+// ReplyTable makes the module's *idempotency.Store use a table that the module's own migrations have created, with the columns that
+// docs/reference/idempotency.md lists. A new module does not need it, because holon creates the table stored_replies.
 func ReplyTable(name string) fx.Option {
-	return kernel.Replies(func(db *storage.DB, log *slog.Logger) *idempotency.Store {
-		return idempotency.NewOnTable(db, name, log)
+	return kernel.Replies(func(db *storage.DB, log *slog.Logger) *replies.Store {
+		return replies.NewOnTable(db, name, log)
 	})
 }

@@ -376,7 +376,7 @@ func checkKeysOfClientsAndJobs(a, b *keyedShop, run func(string, int, func(*test
 	run("a job's reply outlives the client's", 3, func(t *testing.T) {
 		clients["a header"](t, a)
 		background["a job"](t, a)
-		a.ageReplies(t, 2*idempotency.TTL)
+		a.ageReplies(t, 48*time.Hour)
 		background["a job"](t, b)
 		clients["a header"](t, b)
 		background["a job"](t, b)

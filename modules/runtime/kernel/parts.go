@@ -18,6 +18,7 @@ import (
 	"holon/modules/runtime/deploy/release"
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/runtime/work/eventlog"
+	"holon/modules/runtime/work/replies"
 	"holon/modules/storage"
 	"holon/modules/storage/idempotency"
 	"holon/modules/storage/schedule"
@@ -163,7 +164,7 @@ func Storage(migrations func() (fs.FS, error), adoptedSchema string) fx.Option {
 		wiring.ProvideToGroup("runners,flatten", brokerPublisherRunners),
 		wiring.ProvideToGroup("outboxes", func(o *events.Outbox) *events.Outbox { return o }),
 		wiring.ProvideToGroup("inlets", newModuleInlets),
-		wiring.Default[*storage.DB](wiring.KeyOf[*idempotency.Store](), Replies(idempotency.New)),
+		wiring.Default[*storage.DB](wiring.KeyOf[*idempotency.Store](), Replies(replies.New)),
 		wiring.Provide(func(name enclosingModuleName, n Node, place Placement, log *slog.Logger, r prometheus.Registerer) (_ *storage.DB, err error) {
 			var files fs.FS
 			if migrations != nil {
@@ -201,7 +202,7 @@ func Storage(migrations func() (fs.FS, error), adoptedSchema string) fx.Option {
 
 // Replies provides the module's store of replies. newStore runs only if a constructor of the module takes its result, so other modules
 // get no table for replies.
-func Replies(newStore func(*storage.DB, *slog.Logger) *idempotency.Store) fx.Option {
+func Replies(newStore func(*storage.DB, *slog.Logger) *replies.Store) fx.Option {
 	return wiring.Provide(func(db *storage.DB, releases *release.Store, lifecycle fx.Lifecycle, log *slog.Logger, owner enclosingModule, p Placement) *idempotency.Store {
 		s := newStore(db, log)
 		releases.AddReplies(s)
@@ -209,7 +210,7 @@ func Replies(newStore func(*storage.DB, *slog.Logger) *idempotency.Store) fx.Opt
 			s.SkipClaims()
 		}
 		lifecycle.Append(fx.StartStopHook(s.Start, s.Stop))
-		return s
+		return (*idempotency.Store)(s)
 	})
 }
 

@@ -19,7 +19,7 @@
 //   - Imported accounts that 0.4 has changed without marking them as used: importer.go in the same package.
 //   - The IDs of accounts that 0.4 has deleted. Only the example shop still has them, and it may run on another node, so an import asks
 //     it: cmd/internal/node/adminapi/users.go.
-//   - Replies of 0.4, which have no hashes, and of 0.5, which have four: package storedreply, and compareCallOf05 in package idempotency.
+//   - Replies of 0.4, which have no hashes, and of 0.5, which have four: ReadTrailer and compareCallOf05 in package replies.
 //     Package callhash computes each hash of a call that a release has stored.
 //   - A record in holon_release that 0.5 has saved. It lacks the details of the declarations, and only the binary of a release can compute
 //     that release's new ID: HasDetails and keepEarlierID in package release. The next start saves today's form, but keeps the old IDs.
@@ -30,7 +30,7 @@
 //
 // These are not converted, because release 0.6 still writes them or could write at the same time:
 //
-//   - The hashes of a reply as white space after its JSON: trailer.go in package storedreply.
+//   - The hashes of a reply as white space after its JSON: trailer.go in package replies.
 //   - A run inside a placeholder step: row.go in package flow.
 //   - Fields that are packed into a string: transport/runtime/delivery/codec, and the name of a lease in package relay.
 //   - A module's name with a release after it, in holon_store: ReleaseSeparator in package migrate.

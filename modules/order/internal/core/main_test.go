@@ -16,6 +16,7 @@ import (
 	"holon/modules/order"
 	"holon/modules/order/internal/core"
 	"holon/modules/order/internal/store"
+	"holon/modules/runtime/work/replies"
 	"holon/modules/storage"
 	"holon/modules/storage/idempotency"
 	"holon/modules/user"
@@ -103,7 +104,7 @@ func openStore(t testing.TB) *testStore {
 		Module: "order", Dir: t.TempDir(), Migrations: migrations, Metrics: metrics, Log: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
 	s := &testStore{Store: store.New(storage.SQL(db)), db: storage.SQL(db), engine: db, metrics: metrics,
-		replies: idempotency.NewOnTable(db, "answers", slog.New(slog.DiscardHandler))}
+		replies: (*idempotency.Store)(replies.NewOnTable(db, "answers", slog.New(slog.DiscardHandler)))}
 	require.NoError(t, db.Open(t.Context()))
 	t.Cleanup(func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) })
 	return s

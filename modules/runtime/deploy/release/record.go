@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"holon/modules/runtime/work/storedreply"
+	"holon/modules/runtime/work/replies"
 	"holon/modules/storage"
 	"holon/transport/runtime/encoding/shape"
 )
@@ -47,8 +47,8 @@ type record struct {
 	Moves     []move                    `json:"moves,omitempty"`
 	Schedules map[string]scheduleRecord `json:"schedules,omitempty"`
 	// Calls lets a repeated request find the reply that another release has stored.
-	Calls   storedreply.History `json:"calls,omitzero"`
-	Brokers Brokers             `json:"brokers,omitzero"`
+	Calls   replies.History `json:"calls,omitzero"`
+	Brokers Brokers         `json:"brokers,omitzero"`
 	// Park and Rekey are left for the takeover. Park lists topics and subscribers whose deliveries nothing handles any more. Rekey lists the
 	// topics whose timers need new keys.
 	Park  [][2]string `json:"park,omitempty"`

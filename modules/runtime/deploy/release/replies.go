@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"holon/modules/runtime/work/storedreply"
+	"holon/modules/runtime/work/replies"
 	"holon/modules/runtime/work/storedwork"
 	"holon/transport/runtime/encoding/shape"
 )
@@ -16,11 +16,11 @@ type replyCounter struct{ workCounter }
 
 func (c replyCounter) judge(ctx context.Context, f *Finding) error {
 	last := c.plan.last
-	name := storedreply.ShortName(strings.TrimSuffix(f.subject, " reply"))
+	name := replies.ShortName(strings.TrimSuffix(f.subject, " reply"))
 	method := last.Module + "." + name
 	all := last.declared.Modules[last.Module].Methods
-	replies := methodReplies{Kind: c.plan.work.replies, own: all[method], all: all, removed: last.Removed[method+" reply"]}
-	return c.countUnreadable(ctx, workKind{replies, repliesOf}, storedwork.Selection{Method: name}, f)
+	stored := methodReplies{Kind: c.plan.work.replies, own: all[method], all: all, removed: last.Removed[method+" reply"]}
+	return c.countUnreadable(ctx, workKind{stored, repliesOf}, storedwork.Selection{Method: name}, f)
 }
 
 // methodReplies are the stored replies that may belong to one method.
@@ -45,7 +45,7 @@ func (m methodReplies) Describe(ctx context.Context, d storedwork.Data, s stored
 // mayOwn reports whether a selected answer may be a reply of the method. An answer that names no method is ruled out by any two of three
 // signs. One is not enough: a release that was rolled back may have had more fields or a key, and two methods may have the same reply.
 func (m methodReplies) mayOwn(answer []byte) bool {
-	trailer, _ := storedreply.ReadTrailer(answer)
+	trailer, _ := replies.ReadTrailer(answer)
 	var reply any
 	if trailer.Method != 0 || json.Unmarshal(answer, &reply) != nil {
 		return true
@@ -67,7 +67,7 @@ func (m methodReplies) hasNeverHad(path string) bool {
 }
 
 // fitsAnyMethod reports whether a method has exactly the fields of a reply, and a key if the reply's request had one.
-func (m methodReplies) fitsAnyMethod(reply any, trailer storedreply.Hashes) bool {
+func (m methodReplies) fitsAnyMethod(reply any, trailer replies.Hashes) bool {
 	for _, method := range m.all {
 		diff := shape.CompareValue(reply, method.Reply)
 		hasKnownFields := len(method.Reply) > 1 // any value fits a type that encodes itself

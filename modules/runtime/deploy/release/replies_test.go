@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/work/eventlog"
+	"holon/modules/runtime/work/replies"
 	"holon/modules/storage"
-	"holon/modules/storage/idempotency"
 	"holon/transport/contract"
 	"holon/transport/rpc"
 )
@@ -29,7 +29,7 @@ func tillMethod[Req, Reply any](name string) contract.Method[Req, Reply] {
 }
 
 // deployTill deploys a module that stores replies, and returns the names of the changes for which that is refused.
-func deployTill(n *testNode, methods ...contract.Described) (replies *idempotency.Store, refused string) {
+func deployTill(n *testNode, methods ...contract.Described) (stored *replies.Store, refused string) {
 	n.t.Helper()
 	n.stop()
 	p := n.params
@@ -40,9 +40,9 @@ func deployTill(n *testNode, methods ...contract.Described) (replies *idempotenc
 	n.dbs = append(n.dbs, db)
 	n.pools["till"] = storage.SQL(db)
 	eventlog.New(db)
-	replies = idempotency.New(db, p.Log)
+	stored = replies.New(db, p.Log)
 	store := NewStore(db, nil)
-	store.AddReplies(replies)
+	store.AddReplies(stored)
 	declared := Declare([]Module{{Name: "till", Contract: contract.Contract{Module: "till", Major: 1, Methods: methods}}})
 	d := Deploy{Declared: declared, Stores: []*Store{store}, Log: p.Log}
 	err = d.Open(n.t.Context())
@@ -50,15 +50,15 @@ func deployTill(n *testNode, methods ...contract.Described) (replies *idempotenc
 		return nil, e.AcceptableNames()
 	}
 	require.NoError(n.t, err)
-	return replies, ""
+	return stored, ""
 }
 
 // storeReply calls a method whose handler stores a paidCents, whatever its own reply is.
-func storeReply[Reply any](n *testNode, replies *idempotency.Store, m contract.Method[keyedPayment, Reply]) {
+func storeReply[Reply any](n *testNode, stored *replies.Store, m contract.Method[keyedPayment, Reply]) {
 	d, err := rpc.New(rpc.Params{Log: n.params.Log, Metrics: prometheus.NewRegistry()})
 	require.NoError(n.t, err)
 	handler := rpc.Handle(m, func(ctx context.Context, r keyedPayment) (reply Reply, err error) {
-		_, _, err = idempotency.Do(ctx, replies, "payment", r.Once, func(context.Context) (paidCents, error) { return paidCents{1, 5}, nil })
+		_, _, err = replies.Do(ctx, stored, "payment", r.Once, func(context.Context) (paidCents, error) { return paidCents{1, 5}, nil })
 		return reply, err
 	})
 	require.NoError(n.t, d.Register(contract.Contract{Module: "till", Major: 1, Methods: []contract.Described{m}}, handler))
@@ -72,8 +72,8 @@ func TestChangedReplyCountsOnlyItsMethod(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, n *testNode) {
 		pay := tillMethod[keyedPayment, paidCents]("pay")
 		refund := tillMethod[keyedPayment, paidCents]("refund")
-		replies, _ := deployTill(n, pay, refund)
-		storeReply(n, replies, pay)
+		stored, _ := deployTill(n, pay, refund)
+		storeReply(n, stored, pay)
 		_, refused := deployTill(n, tillMethod[keyedPayment, paidAmount]("pay"), refund)
 		require.Equal(t, "till.pay.reply:cents", refused)
 		_, refused = deployTill(n, pay, tillMethod[keyedPayment, paidAmount]("refund"))
@@ -85,8 +85,8 @@ func TestMethodMayStoreTheReplyTypeOfAnother(t *testing.T) {
 	t.Parallel()
 	onBothEngines(t, func(t *testing.T, n *testNode) {
 		pay := tillMethod[keyedPayment, bool]("pay")
-		replies, _ := deployTill(n, pay, tillMethod[int, paidCents]("get"))
-		storeReply(n, replies, pay)
+		stored, _ := deployTill(n, pay, tillMethod[int, paidCents]("get"))
+		storeReply(n, stored, pay)
 		_, refused := deployTill(n, pay, tillMethod[int, paidAmount]("get"))
 		require.Equal(t, "till.get.reply:cents", refused)
 	})

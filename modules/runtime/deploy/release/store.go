@@ -10,10 +10,9 @@ import (
 
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/runtime/work/flow"
-	"holon/modules/runtime/work/storedreply"
+	"holon/modules/runtime/work/replies"
 	"holon/modules/runtime/work/storedwork"
 	"holon/modules/storage"
-	"holon/modules/storage/idempotency"
 	"holon/modules/storage/schedule"
 	"holon/transport/contract"
 	"holon/transport/events"
@@ -60,25 +59,28 @@ func (s *Store) Module() string { return s.db.Module() }
 func (s *Store) Number() int { return s.record.Load().number() }
 
 // AddReplies lets the module's stored replies know about other releases, and a deploy count the replies.
-func (s *Store) AddReplies(replies *idempotency.Store) {
-	s.work.replies = idempotency.StoredWork(replies)
+func (s *Store) AddReplies(stored *replies.Store) {
+	s.work.replies = stored.StoredWork()
 	methods := func() map[string]shape.Call { return s.record.Load().declared.Modules[s.Module()].Methods }
 	digest := sync.OnceValue(func() string { return shape.Digest(methods()) }) // no reply is stored before the deploy
-	replies.SetCallHistory(func() storedreply.History {
+	calls := func() replies.History {
 		h := s.record.Load().Calls
 		h.Running = methods()
 		h.Digest = digest()
 		return h
-	})
-	replies.SetHistory(func(reply reflect.Type) (removed []string) {
-		r := s.record.Load()
-		for subject, paths := range r.Removed {
-			if strings.HasSuffix(subject, " reply") && r.declared.types[subject] == reply {
-				removed = append(removed, paths...)
-			}
+	}
+	stored.SetHistory(calls, s.removedReplyFields)
+}
+
+// removedReplyFields returns the fields that a release has removed from a type of replies.
+func (s *Store) removedReplyFields(reply reflect.Type) (removed []string) {
+	r := s.record.Load()
+	for subject, paths := range r.Removed {
+		if strings.HasSuffix(subject, " reply") && r.declared.types[subject] == reply {
+			removed = append(removed, paths...)
 		}
-		return removed
-	})
+	}
+	return removed
 }
 
 // AddSchedules lets the module's schedules keep their rows when they are renamed.

@@ -25,8 +25,8 @@ import (
 
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/work/eventlog"
+	"holon/modules/runtime/work/replies"
 	"holon/modules/storage"
-	"holon/modules/storage/idempotency"
 	"holon/transport/contract"
 	"holon/transport/events"
 )
@@ -196,7 +196,7 @@ func (b plainBackend) deliver(ctx context.Context, handlers []txFunc) []error {
 type holonBackend struct {
 	db, plain *sql.DB
 	store     *storage.DB
-	replies   *idempotency.Store
+	replies   *replies.Store
 	metrics   *prometheus.Registry
 	bus       *events.Local
 	// handlers has the txFunc for each event's id, which is also the event's payload.
@@ -251,7 +251,7 @@ func openHolon(t *testing.T, params storage.Params, options bankOptions) *holonB
 	require.NoError(t, err)
 	require.NoError(t, store.SetIsolation(options.level))
 	log := eventlog.New(store)
-	b := &holonBackend{db: storage.SQL(store), store: store, replies: idempotency.New(store, params.Log), metrics: registry, bus: events.NewLocal()}
+	b := &holonBackend{db: storage.SQL(store), store: store, replies: replies.New(store, params.Log), metrics: registry, bus: events.NewLocal()}
 	require.NoError(t, store.Open(t.Context()))
 	t.Cleanup(func() { require.NoError(t, store.Close(context.WithoutCancel(t.Context()))) })
 

@@ -16,7 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/storage/idempotency"
+	"holon/modules/runtime/work/replies"
 	"holon/transport/contract"
 	"holon/transport/runtime/testkit/testenv"
 )
@@ -199,7 +199,7 @@ func TestIdempotentFunctionsRunOnceBesideAFailure(t *testing.T) {
 				return request, nil
 			}
 			clients.Go(func() {
-				_, _, result.errs[request] = idempotency.Do(t.Context(), bank.replies, "bank.enter", contract.Once{Key: strconv.Itoa(request)}, change)
+				_, _, result.errs[request] = replies.Do(t.Context(), bank.replies, "bank.enter", contract.Once{Key: strconv.Itoa(request)}, change)
 			})
 		}
 		if engine == sqliteEngine {

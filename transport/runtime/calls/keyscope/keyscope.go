@@ -1,4 +1,4 @@
-// Package keyscope describes the work in which an idempotency key is used, so that package idempotency can tell a repeat from another
+// Package keyscope describes the work in which an idempotency key is used, so that package replies can tell a repeat from another
 // request with the same key. The description travels in the context and in a call's header. A field of contract.Once would change every
 // contract that has a key, and a request body could set it. The package is holon's machinery.
 package keyscope

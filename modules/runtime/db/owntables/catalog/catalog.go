@@ -9,13 +9,13 @@ import (
 	"holon/modules/runtime/deploy/release"
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/runtime/work/flow"
-	"holon/modules/storage/idempotency"
+	"holon/modules/runtime/work/replies"
 	"holon/modules/storage/schedule"
 )
 
 // Components returns all components, including those that a module may not use.
 func Components() []owntables.Component {
-	return append(eventlog.Tables(), owntables.Store, release.Tables(), schedule.Tables(), idempotency.Tables(), flow.Tables())
+	return append(eventlog.Tables(), owntables.Store, release.Tables(), schedule.Tables(), replies.Tables(), flow.Tables())
 }
 
 // ReservedNames returns, in order, the names that a module's table must not have. All names that begin with [owntables.Prefix] are reserved

@@ -18,7 +18,7 @@ import (
 	"holon/modules/runtime/deploy/release"
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/runtime/work/flow"
-	"holon/modules/storage/idempotency"
+	"holon/modules/runtime/work/replies"
 	"holon/modules/storage/schedule"
 )
 
@@ -31,7 +31,7 @@ func owners(t *testing.T) map[string]*regexp.Regexp {
 	for folders, components := range map[string][]owntables.Component{
 		`modules/runtime/work/eventlog`:                               eventlog.Tables(),
 		`modules/storage/schedule`:                                    {schedule.Tables()},
-		`modules/storage/idempotency`:                                 {idempotency.Tables()},
+		`modules/runtime/work/replies`:                                {replies.Tables()},
 		`modules/runtime/work/flow`:                                   {flow.Tables()},
 		`modules/runtime/deploy/release`:                              {release.Tables()},
 		`modules/storage(/internal/.+)?|modules/runtime/db/owntables`: {owntables.Store},

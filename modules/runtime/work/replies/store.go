@@ -1,4 +1,4 @@
-package idempotency
+package replies
 
 import (
 	"cmp"
@@ -18,7 +18,6 @@ import (
 	"time"
 
 	"holon/modules/runtime/db/ownschema"
-	"holon/modules/runtime/work/storedreply"
 	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/runtime/encoding/payload"
@@ -29,8 +28,7 @@ import (
 //go:embed migrations/*.sql
 var migrationFiles embed.FS
 
-// Store holds a module's replies by idempotency key, in the module's database. Any constructor of a module with a database can take it.
-// The table stored_replies is then added to that database, and expired replies are removed every hour.
+// Store holds a module's replies by idempotency key, in the module's database.
 type Store struct {
 	queries *storage.Queries[statements]
 	db      *storage.DB
@@ -44,7 +42,7 @@ type Store struct {
 	// removedFields returns the fields that a release has removed from a type of replies.
 	removedFields func(reflect.Type) []string
 	// history returns what the running release knows about the calls of other releases.
-	history func() storedreply.History
+	history func() History
 	// now is the wall clock. Only tests replace it.
 	now         func() time.Time
 	stopCleanup context.CancelFunc
@@ -77,15 +75,14 @@ const (
 		RETURNING created_at`
 )
 
-// New adds the table of replies to a database that is not open yet, and returns its Store. holon calls it for a module.
+// New adds the table of replies to a database that is not open yet, and returns its Store.
 func New(db *storage.DB, log *slog.Logger) *Store {
 	migrations, _ := fs.Sub(migrationFiles, "migrations") // Sub fails only for an invalid name
 	db.Attach(Tables().Migrations, migrations)
 	return NewOnTable(db, defaultTable, log)
 }
 
-// NewOnTable is like [New], for a module whose own migrations have created a table with the first six columns of stored_replies. The module
-// must start and stop the Store.
+// NewOnTable is like [New], for a module whose own migrations have created a table with the first six columns of stored_replies.
 func NewOnTable(db *storage.DB, table string, log *slog.Logger) *Store {
 	qualify := ownschema.Qualifier(db)
 	forTable := func(text string) string {
@@ -109,7 +106,7 @@ func NewOnTable(db *storage.DB, table string, log *slog.Logger) *Store {
 		return q, err
 	})
 	s := &Store{queries: queries, db: db, readDurable: queries.Read, log: log, now: time.Now, table: table, removedFields: func(reflect.Type) []string { return nil }}
-	s.history = func() storedreply.History { return storedreply.History{} }
+	s.history = func() History { return History{} }
 	s.findSQL = forTable(find)
 	s.countEarlierClaimsSQL = forTable(countEarlierClaimsSQL)
 	s.putSQL = forTable(put)
@@ -199,17 +196,14 @@ func (s *Store) beforeTenants() rowsBeforeTenants {
 	return rowsBeforeTenants{db: s.db, countClaimsSQL: s.countEarlierClaimsSQL, history: s.history(), now: s.now()}
 }
 
-// SetCallHistory lets the store recognize a repeat of another release's call. holon calls it before the start.
-func (s *Store) SetCallHistory(history func() storedreply.History) { s.history = history }
-
-// SetHistory tells the store which fields a release has removed from a type of replies, and returns the name of its table. holon calls it
-// before the start.
-func (s *Store) SetHistory(removedFields func(reflect.Type) []string) (table string) {
+// SetHistory tells the store about other releases: their calls, and the fields that they have removed from a type of replies. It must be
+// called before the start.
+func (s *Store) SetHistory(calls func() History, removedFields func(reflect.Type) []string) {
+	s.history = calls
 	s.removedFields = removedFields
-	return s.table
 }
 
-// SkipClaims saves the second row of each key. holon calls it before the start, for a module that no job can reach with a request's key.
+// SkipClaims saves the second row of each key. It is called before the start, for a module that no job can reach with a request's key.
 func (s *Store) SkipClaims() { s.skipsClaims = true }
 
 // claim records whether a request or a job has done the work, and fails the transaction of ctx if the other has. That happens if a request

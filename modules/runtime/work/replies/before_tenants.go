@@ -1,4 +1,4 @@
-package idempotency
+package replies
 
 import (
 	"context"
@@ -6,7 +6,6 @@ import (
 	"net/url"
 	"time"
 
-	"holon/modules/runtime/work/storedreply"
 	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/runtime/tenancy"
@@ -22,7 +21,7 @@ const countEarlierClaimsSQL = `SELECT count(*) FROM {stored_replies} WHERE subje
 type rowsBeforeTenants struct {
 	db             *storage.DB
 	countClaimsSQL string
-	history        storedreply.History
+	history        History
 	now            time.Time
 }
 
@@ -43,7 +42,7 @@ func (b rowsBeforeTenants) findReply(ctx context.Context, r request, find rowFin
 }
 
 // isOfTenant reports whether a reply was stored with the values of ctx. A reply to the first tenant may lack that value, or all.
-func (b rowsBeforeTenants) isOfTenant(ctx context.Context, stored storedreply.Hashes) bool {
+func (b rowsBeforeTenants) isOfTenant(ctx context.Context, stored Hashes) bool {
 	values, _ := url.ParseQuery(contract.EncodedValuesOf(ctx)) // package contract has written it
 	if stored.Values == hashOfValues(values) {
 		return true

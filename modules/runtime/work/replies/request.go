@@ -1,4 +1,4 @@
-package idempotency
+package replies
 
 import (
 	"context"
@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"holon/modules/runtime/work/storedreply"
 	"holon/transport/contract"
 	"holon/transport/runtime/calls/keyscope"
 	"holon/transport/runtime/encoding/shape"
@@ -29,7 +28,7 @@ type request struct {
 	// scope is nil if the work has none. signatures are those that its method has had.
 	scope      *keyscope.Scope
 	signatures []shape.Signature
-	history    storedreply.History
+	history    History
 	// values is the hash of the values of contract.ContextValue that lack MayDiffer, or zero if there are none. It applies to every key.
 	// A module with tenants does not compare it, but stores it for a release without them.
 	values     uint64
@@ -87,13 +86,13 @@ func (r request) isTooOld(now time.Time) bool {
 func (r request) hasCall() bool { return r.call != 0 && r.scope.Request != nil }
 
 func (r request) methodHash() uint64 {
-	return storedreply.MethodHash(storedreply.ShortName(r.scope.Method.Name))
+	return MethodHash(ShortName(r.scope.Method.Name))
 }
 
 // hashes returns the hashes for a reply of the given type, and the calls to claim. A release finds only a claim of the call as it would
 // have made it.
-func (r request) hashes(reply reflect.Type) (_ storedreply.Hashes, claims []uint64) {
-	t := storedreply.Hashes{HTTP: r.http, Call: r.call, FirstOfRoute: r.firstOfRoute, Values: r.values, Source: r.source}
+func (r request) hashes(reply reflect.Type) (_ Hashes, claims []uint64) {
+	t := Hashes{HTTP: r.http, Call: r.call, FirstOfRoute: r.firstOfRoute, Values: r.values, Source: r.source}
 	if r.eventTime != 0 {
 		t.HTTP = httpOfJob
 	}
@@ -124,7 +123,7 @@ const (
 )
 
 // checkRepeats fails unless r may get the reply with the given hashes. If a deploy has made the requests incomparable, their origins decide.
-func (r request) checkRepeats(first storedreply.Hashes, now time.Time) error {
+func (r request) checkRepeats(first Hashes, now time.Time) error {
 	switch v := r.compare(first, now); {
 	case v == sameRequest, v == incomparable && r.hasOriginOf(first):
 		return nil
@@ -136,7 +135,7 @@ func (r request) checkRepeats(first storedreply.Hashes, now time.Time) error {
 }
 
 // compare compares only the hashes that both requests have, but without tenants, a reply to a request with context values needs the same values.
-func (r request) compare(first storedreply.Hashes, now time.Time) verdict {
+func (r request) compare(first Hashes, now time.Time) verdict {
 	agree := func(a, b uint64) bool { return a == 0 || b == 0 || a == b }
 	hasOtherValues := !r.hasTenants && first.Values != 0 && first.Values != r.values
 	switch {
@@ -153,7 +152,7 @@ func (r request) compare(first storedreply.Hashes, now time.Time) verdict {
 	}
 }
 
-func (r request) compareCall(first storedreply.Hashes, now time.Time) verdict {
+func (r request) compareCall(first Hashes, now time.Time) verdict {
 	hashes := r.scope.Request.Hashes(r.signatures)
 	isSameMethod := first.Called == r.methodHash()
 	mayDiffer := r.firstOfRoute != 0 && r.hasOriginOf(first) // see repeatsFirstOfRoute
@@ -170,7 +169,7 @@ func (r request) compareCall(first storedreply.Hashes, now time.Time) verdict {
 }
 
 // mayReplaceMethodOf reports whether a deploy may have put the method of r in the place of the stored call's method.
-func (r request) mayReplaceMethodOf(first storedreply.Hashes, now time.Time) bool {
+func (r request) mayReplaceMethodOf(first Hashes, now time.Time) bool {
 	if first.Contract == r.history.ContractHash(r.scope) {
 		return false
 	}
@@ -179,7 +178,7 @@ func (r request) mayReplaceMethodOf(first storedreply.Hashes, now time.Time) boo
 
 // compareCallOf05 is compareCall for a reply of holon 0.5. That keeps no signatures, so the oldest one is that of the last release which
 // was built with it.
-func (r request) compareCallOf05(first storedreply.Hashes, now time.Time) verdict {
+func (r request) compareCallOf05(first Hashes, now time.Time) verdict {
 	oldest := r.signatures[:min(len(r.signatures), 1)]
 	hashes := r.scope.Request.Hashes(oldest)
 	switch {
@@ -193,7 +192,7 @@ func (r request) compareCallOf05(first storedreply.Hashes, now time.Time) verdic
 }
 
 // hasOriginOf reports whether r and the stored call are known to be the same call in two attempts of one job, step or HTTP request.
-func (r request) hasOriginOf(first storedreply.Hashes) bool {
+func (r request) hasOriginOf(first Hashes) bool {
 	if first.Origin == 0 { // release 0.5 knows no origins
 		return first.HTTP == httpOfJob && r.scope.IsFirstOfStep()
 	}
@@ -203,7 +202,7 @@ func (r request) hasOriginOf(first storedreply.Hashes) bool {
 
 // repeatsFirstOfRoute reports whether both calls are the first that a route's handler has made to the method with the key. The handler may
 // put the time or a new ID into that call, so the HTTP request alone identifies it.
-func (r request) repeatsFirstOfRoute(first storedreply.Hashes) bool {
+func (r request) repeatsFirstOfRoute(first Hashes) bool {
 	if r.firstOfRoute == 0 {
 		return false
 	}

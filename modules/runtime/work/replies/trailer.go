@@ -1,4 +1,4 @@
-package storedreply
+package replies
 
 import (
 	"slices"

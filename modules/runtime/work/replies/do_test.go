@@ -1,4 +1,4 @@
-package idempotency
+package replies
 
 import (
 	"bytes"
@@ -19,7 +19,6 @@ import (
 	"go.uber.org/goleak"
 
 	"holon/modules/runtime/db/owntables"
-	"holon/modules/runtime/work/storedreply"
 	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/runtime/calls/keyscope"
@@ -102,9 +101,9 @@ func TestStoredFormat(t *testing.T) {
 
 func TestStoredHashOfContextValues(t *testing.T) {
 	t.Parallel()
-	require.NoError(t, request{values: 5}.checkRepeats(storedreply.Hashes{}, time.Now()), "a deploy may add the first value between two attempts")
+	require.NoError(t, request{values: 5}.checkRepeats(Hashes{}, time.Now()), "a deploy may add the first value between two attempts")
 	for hash, want := range map[uint64]bool{5: true, 6: false, 0: false} {
-		require.Equal(t, want, request{values: hash}.checkRepeats(storedreply.Hashes{Values: 5}, time.Now()) == nil)
+		require.Equal(t, want, request{values: hash}.checkRepeats(Hashes{Values: 5}, time.Now()) == nil)
 	}
 }
 
@@ -144,7 +143,7 @@ func TestReplacedReplyDoesNotKeepItsHashes(t *testing.T) {
 	require.NoError(t, err)
 
 	f.at = f.at.Add(2 * TTL)
-	answer := (&storedreply.Hashes{Call: 2}).AppendTrailer([]byte("2"))
+	answer := (&Hashes{Call: 2}).AppendTrailer([]byte("2"))
 	putOfRelease06 := owntables.Qualify("", putWithoutHashesSQL)
 	_, err = f.db.ExecContext(t.Context(), putOfRelease06, "", "till.sell", "k", []byte{}, string(answer), f.at.UnixMicro(), f.at.Add(-TTL).UnixMicro())
 	require.NoError(t, err)

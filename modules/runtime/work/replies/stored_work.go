@@ -1,16 +1,15 @@
-package idempotency
+package replies
 
 import (
 	"context"
 	"time"
 
-	"holon/modules/runtime/work/storedreply"
 	"holon/modules/runtime/work/storedwork"
 	"holon/transport/runtime/tenancy"
 )
 
-// StoredWork returns the replies of a store, for a deploy. Module authors do not need it.
-func StoredWork(s *Store) storedwork.Replies { return storedReplies{table: s.table} }
+// StoredWork returns the replies, for a deploy.
+func (s *Store) StoredWork() storedwork.Replies { return storedReplies{table: s.table} }
 
 // storedReplies implements storedwork.Replies. The data lacks the table if the release before has stored no replies. A deploy
 // comes before the migrations, so the table may also lack the column hashes, and only the trailers are read and copied.
@@ -31,10 +30,10 @@ func (w storedReplies) Describe(ctx context.Context, d storedwork.Data, s stored
 	}
 	query := `SELECT answer FROM {` + w.table + `} WHERE created_at >= $1`
 	expiredBefore := time.Now().Add(-TTL).UnixMicro()
-	selected := storedreply.MethodHash(s.Method)
+	selected := MethodHash(s.Method)
 	var p storedwork.Payload
 	return d.ForEach(ctx, query, []any{expiredBefore}, []any{&p.Data}, func() {
-		hashes, _ := storedreply.ReadTrailer(p.Data)
+		hashes, _ := ReadTrailer(p.Data)
 		if s.Method == "" || hashes.Method == 0 || hashes.Method == selected {
 			fn(p)
 		}

@@ -1,6 +1,4 @@
-// Package storedreply has what package idempotency and a deploy both know about stored replies: the hashes of a reply's request, and the
-// changes of a program that a repeated request must survive. It does not read or write the table of replies.
-package storedreply
+package replies
 
 import (
 	"encoding/binary"

@@ -1,11 +1,10 @@
-package idempotency
+package replies
 
 import (
 	"bytes"
 	"database/sql"
 	"errors"
 
-	"holon/modules/runtime/work/storedreply"
 	"holon/transport/runtime/calls/keyscope"
 )
 
@@ -21,7 +20,7 @@ const (
 // storedReply is a row of the table.
 type storedReply struct {
 	fingerprint, answer []byte
-	hashes              storedreply.Hashes
+	hashes              Hashes
 	hasHashes           bool
 }
 
@@ -32,9 +31,9 @@ func scanReply(result *sql.Row) (row storedReply, _ error) {
 	if err := result.Scan(&row.fingerprint, &row.answer, &createdAt, &column); err != nil {
 		return row, err
 	}
-	row.hashes, row.hasHashes = storedreply.ReadColumn(column, createdAt)
+	row.hashes, row.hasHashes = ReadColumn(column, createdAt)
 	if !row.hasHashes {
-		row.hashes, row.hasHashes = storedreply.ReadTrailer(row.answer)
+		row.hashes, row.hasHashes = ReadTrailer(row.answer)
 	}
 	return row, nil
 }
