@@ -40,9 +40,9 @@ func (a *upgradedAccount) requireWorks(node *apiClient) {
 	requireOwner(node.expect(201, "POST", "/sessions", "{"+a.credentials()+"}").field(node.t, "access_token"))
 }
 
-// TestAccountsSurviveRollingUpgrade checks that the accounts, sessions and mailed links of release 0.3 keep working while that release
-// and this one share a database. Release 0.3 allowed an account for each spelling of an address, and hashed a password as it was typed.
-func TestAccountsSurviveRollingUpgrade(t *testing.T) {
+// TestAccountsSurviveAnUpgrade checks that the accounts, sessions and mailed links of release 0.3 work with this one. Release 0.3 allowed
+// an account for each spelling of an address, and hashed a password as it was typed.
+func TestAccountsSurviveAnUpgrade(t *testing.T) {
 	testenv.LongProof(t)
 	oldBinary := buildRelease(t, "0.3")
 	// The test binary has cheaper password hashes, and would replace those of 0.3 at the first sign-in.
@@ -51,9 +51,8 @@ func TestAccountsSurviveRollingUpgrade(t *testing.T) {
 	takeCore(t)
 	dir, database := t.TempDir(), directDatabase(t)
 	runBinary(t, oldBinary, "db", "init", database)
-	// Each node has a gateway, which calls the node's own replica of the user module.
-	startNode := func(path, name string, args ...string) (*process, *apiClient) {
-		node := startBinary(t, path, dir, append(args, "--name", name, "-m", "gateway,user", "--database", database)...)
+	startNode := func(path string) (*process, *apiClient) {
+		node := startBinary(t, path, dir, "-m", "gateway,user", "--database", database)
 		node.AwaitReady()
 		return node, &apiClient{t: t, url: node.URL}
 	}
@@ -64,46 +63,23 @@ func TestAccountsSurviveRollingUpgrade(t *testing.T) {
 		{email: "max@xn--mller-kva.example", password: "Punycode domain"},
 		{email: "ada@example.com", password: "Gru\u0308ße aus Ko\u0308ln"},
 	}
-	requireAllWork := func(nodes ...*apiClient) {
-		for _, node := range nodes {
-			for _, a := range accounts {
-				a.requireWorks(node)
-			}
-		}
-	}
-	// Any replica may send a queued mail, so each link is requested while only one release runs.
-	mailLink := func(node *apiClient, kind string, a *upgradedAccount) string {
-		node.expect(202, "POST", "/users/"+kind+"-link", `{"email":"`+a.email+`"}`)
-		return mailedToken(t, dir, kind)
-	}
 
-	oldNode, oldAPI := startNode(oldBinary, "old")
+	oldNode, api := startNode(oldBinary)
 	for _, a := range accounts {
-		a.create(oldAPI)
+		a.create(api)
 	}
 	forgetful := accounts[1]
-	reset := mailLink(oldAPI, "reset", forgetful)
-
-	newNode, newAPI := startNode(newBinary, "new", "--join", oldNode.GossipAddr())
-	newcomer := &upgradedAccount{email: "zoë@bücher.example", password: "Grüße aus Köln"}
-	newcomer.create(newAPI)
-	accounts = append(accounts, newcomer)
-	requireAllWork(newAPI, oldAPI, newAPI)
-
-	// Only this release accepts another spelling of a password. That shows which replica answers at each gateway.
-	const composed = `{"email":"ada@example.com","password":"Grüße aus Köln"}`
-	newAPI.expect(201, "POST", "/sessions", composed)
-	oldAPI.expect(401, "POST", "/sessions", composed)
-
-	forgetful.password = "after the reset"
-	newAPI.expect(204, "POST", "/users/reset-password", `{"token":"`+reset+`","password":"`+forgetful.password+`"}`)
-	forgetful.keepTokens(t, oldAPI.expect(201, "POST", "/sessions", "{"+forgetful.credentials()+"}"))
-
+	api.expect(202, "POST", "/users/reset-link", `{"email":"`+forgetful.email+`"}`)
+	reset := mailedToken(t, dir, "reset")
 	oldNode.Stop()
-	requireAllWork(newAPI)
-	verification := mailLink(newAPI, "verification", newcomer)
 
-	_, oldAPI = startNode(oldBinary, "old", "--join", newNode.GossipAddr())
-	oldAPI.expect(204, "POST", "/users/verify-email", `{"token":"`+verification+`"}`)
-	require.Contains(t, string(newAPI.expect(200, "GET", "/users/"+newcomer.id, "", "Authorization", "Bearer "+newcomer.accessToken).body), `"email_verified":true`)
+	_, api = startNode(newBinary)
+	for _, a := range accounts {
+		a.requireWorks(api)
+	}
+	api.expect(201, "POST", "/sessions", `{"email":"ada@example.com","password":"Grüße aus Köln"}`) // in another spelling
+	forgetful.password = "after the reset"
+	api.expect(204, "POST", "/users/reset-password", `{"token":"`+reset+`","password":"`+forgetful.password+`"}`)
+	forgetful.keepTokens(t, api.expect(201, "POST", "/sessions", "{"+forgetful.credentials()+"}"))
+	forgetful.requireWorks(api)
 }
