@@ -13,7 +13,8 @@ import (
 // MoveCertificates moves the ACME files that early releases kept for each node, in nodes/NODE/acme/ISSUER, to acme/ISSUER in the data dir.
 // That folder gets the newest certificate of each host, and an account if it has none. The other files stay where they are.
 //
-// Each step is one rename, and all nodes take the files in the same order. So no node puts an older certificate over one that another has moved.
+// Each step is one rename, and all nodes take the files in the same order. So no node puts an older certificate over one that
+// another has moved.
 func MoveCertificates(dataDir string) (err error) {
 	files, _ := fs.Glob(os.DirFS(dataDir), "nodes/*/acme/*/*.pem") // the pattern is valid, and an unreadable folder counts as empty
 	for _, file := range files {

@@ -122,7 +122,8 @@ const (
 	incomparable
 )
 
-// checkRepeats fails unless r may get the reply with the given hashes. If a deploy has made the requests incomparable, their origins decide.
+// checkRepeats fails unless r may get the reply with the given hashes. If a deploy has made the requests incomparable, their origins
+// decide.
 func (r request) checkRepeats(first Hashes, now time.Time) error {
 	switch v := r.compare(first, now); {
 	case v == sameRequest, v == incomparable && r.hasOriginOf(first):
