@@ -43,7 +43,7 @@ const maxExcerptWidth = 100
 // characters at the start are unchanged, so that a caret can point at them.
 func (p *excerptPrinter) displayLine(line int) (string, int) {
 	text, masked := p.lineWithoutSecrets(line - 1)
-	out := []rune(strings.Map(printableRune, strings.ToValidUTF8(text, "\uFFFD")))
+	out := []rune(strings.Map(printableRune, text))
 	if len(out) > maxExcerptWidth {
 		return string(out[:maxExcerptWidth]) + " …", maxExcerptWidth
 	}

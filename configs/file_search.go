@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+
+	"holon/transport/runtime/encoding/textfile"
 )
 
 const (
@@ -88,20 +90,24 @@ func (s Sources) resolvePath(path string) string {
 	return filepath.Join(s.Dir, path)
 }
 
-// readFile returns the content of a file of up to MaxFile bytes. Its errors do not repeat the path.
+// readFile returns the text of a file of up to MaxFile bytes. Its errors do not repeat the path.
 func (s Sources) readFile(path string) (string, error) {
-	var text []byte
+	var content []byte
 	f, err := os.Open(s.resolvePath(path))
 	if err == nil {
 		defer func() { _ = f.Close() }() // nothing was written
-		text, err = io.ReadAll(io.LimitReader(f, MaxFile+1))
+		content, err = io.ReadAll(io.LimitReader(f, MaxFile+1))
 	}
 	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
-		return "", pathErr.Err
+		err = pathErr.Err
 	}
-	if len(text) > MaxFile {
+	if err != nil {
+		return "", err
+	}
+	if len(content) > MaxFile {
 		return "", fmt.Errorf("the file is larger than %s", Bytes(MaxFile))
 	}
+	text, err := textfile.Decode(content)
 	return string(text), err
 }
 

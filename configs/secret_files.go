@@ -7,7 +7,8 @@ import (
 	"os"
 	"strings"
 	"syscall"
-	"unicode/utf8"
+
+	"holon/transport/runtime/encoding/textfile"
 )
 
 // fileSuffix ends the name of a variable that holds the path of a secret's file, as in HOLON_DATABASE_FILE. Platforms provide secrets
@@ -55,8 +56,11 @@ func ReadSecretFile(path string) (string, error) { return Sources{}.readSecretFi
 
 func (s Sources) readSecretFile(path string) (string, error) {
 	text, err := s.readFile(path)
-	text = trimNewlines(strings.ReplaceAll(strings.TrimPrefix(decodeUTF16(text), "\uFEFF"), "\r\n", "\n"))
+	text = trimNewlines(strings.ReplaceAll(text, "\r\n", "\n"))
+	notText, isNotText := errors.AsType[*textfile.EncodingError](err)
 	switch {
+	case isNotText:
+		return "", fmt.Errorf("line %d of the file %q is not text: save it as UTF-8, or write the secret as hex or base64", notText.Line, path)
 	case err != nil && !firstPathElementExists(path):
 		return "", errors.New("there is no such file: this setting takes the path of a file, not the secret itself")
 	case errors.Is(err, fs.ErrNotExist):
@@ -67,8 +71,6 @@ func (s Sources) readSecretFile(path string) (string, error) {
 		return "", fmt.Errorf("cannot read %q: %w", path, err)
 	case strings.TrimSpace(text) == "":
 		return "", fmt.Errorf("the file %q is empty", path)
-	case !utf8.ValidString(text) || strings.ContainsRune(text, 0):
-		return "", fmt.Errorf("the file %q is not text: write the secret as hex or base64", path)
 	}
 	return text, nil
 }

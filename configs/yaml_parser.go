@@ -1,13 +1,10 @@
 package configs
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"strings"
 	"unicode"
-	"unicode/utf16"
-	"unicode/utf8"
 
 	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/ast"
@@ -26,34 +23,11 @@ type configFile struct {
 }
 
 func newConfigFile(path, text string) *configFile {
-	text = strings.TrimPrefix(decodeUTF16(text), "\uFEFF") // Windows editors add a byte-order mark
 	lines := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
 	for i, line := range lines {
 		lines[i] = strings.TrimSuffix(line, "\r")
 	}
 	return &configFile{path: path, text: text, lines: lines, anchoredNodes: map[ast.Node]bool{}}
-}
-
-// decodeUTF16 converts UTF-16, which PowerShell writes, to UTF-8. It returns other text unchanged. As in YAML, a byte-order mark or a
-// zero byte in the first character identifies UTF-16.
-func decodeUTF16(text string) string {
-	var order binary.ByteOrder
-	switch {
-	case strings.HasPrefix(text, "\xff\xfe"), len(text) > 1 && text[0] != 0 && text[1] == 0:
-		order = binary.LittleEndian
-	case strings.HasPrefix(text, "\xfe\xff"), len(text) > 1 && text[0] == 0 && text[1] != 0:
-		order = binary.BigEndian
-	default:
-		return text
-	}
-	if len(text)%2 != 0 {
-		return text // truncated; the caller rejects it as invalid UTF-8
-	}
-	units := make([]uint16, len(text)/2)
-	for i := range units {
-		units[i] = order.Uint16([]byte(text[2*i : 2*i+2]))
-	}
-	return string(utf16.Decode(units))
 }
 
 // parse parses the file as one YAML document, and resolves its aliases. The result is nil for an empty document.
@@ -88,7 +62,7 @@ func (f *configFile) parse() (ast.Node, *Error) {
 	return body, a.err
 }
 
-// checkCharacters rejects invalid UTF-8 and control characters before the parser sees them.
+// checkCharacters rejects control characters before the parser sees them.
 func (f *configFile) checkCharacters() *Error {
 	line, column := 1, 1
 	for i, r := range f.text {
@@ -96,8 +70,6 @@ func (f *configFile) checkCharacters() *Error {
 		case r == '\n':
 			line, column = line+1, 0
 		case r == '\r' && strings.HasPrefix(f.text[i+1:], "\n"), r == '\t':
-		case r == utf8.RuneError && !strings.HasPrefix(f.text[i:], "\uFFFD"):
-			return &Error{Origin: f.originAt(line, column), Message: fmt.Sprintf("byte 0x%02x is not valid UTF-8", f.text[i])}
 		case unicode.IsControl(r):
 			return &Error{Origin: f.originAt(line, column), Message: fmt.Sprintf("the control character %U is not allowed", r)}
 		}

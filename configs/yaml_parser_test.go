@@ -12,23 +12,21 @@ import (
 	"holon/configs"
 )
 
-// TestFileOfPowerShell reads UTF-16 with a byte-order mark, as PowerShell writes it, and without one, as some editors do.
+// TestFileOfPowerShell reads UTF-16 with a byte-order mark, as PowerShell writes it.
 func TestFileOfPowerShell(t *testing.T) {
 	t.Parallel()
 	for _, order := range []binary.AppendByteOrder{binary.LittleEndian, binary.BigEndian} {
-		for _, mark := range []string{"\ufeff", ""} {
-			var file []byte
-			for _, unit := range utf16.Encode([]rune(mark + "name: n7\r\ndata:\r\n  dir: /srv/Bücher-𝄞\r\n")) {
-				file = order.AppendUint16(file, unit)
-			}
-			s := testSources(t)
-			writeFile(t, s.Dir, "node.yaml", string(file))
-			s.File = "node.yaml"
-			l, err := configs.Load(s, modules())
-			require.NoError(t, err)
-			require.Equal(t, "n7", l.Config.Name)
-			require.Equal(t, "/srv/Bücher-𝄞", l.Config.Data.Dir)
+		var file []byte
+		for _, unit := range utf16.Encode([]rune("\ufeffname: n7\r\ndata:\r\n  dir: /srv/Bücher-𝄞\r\n")) {
+			file = order.AppendUint16(file, unit)
 		}
+		s := testSources(t)
+		writeFile(t, s.Dir, "node.yaml", string(file))
+		s.File = "node.yaml"
+		l, err := configs.Load(s, modules())
+		require.NoError(t, err)
+		require.Equal(t, "n7", l.Config.Name)
+		require.Equal(t, "/srv/Bücher-𝄞", l.Config.Data.Dir)
 	}
 }
 

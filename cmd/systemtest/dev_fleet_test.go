@@ -195,6 +195,7 @@ user:
 		{"name: a\nsmtp: {addr: 'mail.invalid:587', from: a@shop.invalid}", nodefleet.SettingsSources{Use: []string{"mail"}}, "settings: name ("},
 		{`{"name": "a", "strict": true, "join": ["b.invalid"]}`, nodefleet.SettingsSources{}, "settings: name, join ("},
 		{"\uFEFFname: a\r\ncluster: b\r\n", nodefleet.SettingsSources{}, "settings: name, cluster ("},
+		{"\xff\xfen\x00a\x00m\x00e\x00:\x00 \x00a\x00", nodefleet.SettingsSources{}, "settings: name ("},
 		{"n\x00a\x00m\x00e\x00:\x00 \x00a\x00", nodefleet.SettingsSources{}, "save the file as UTF-8"},
 		{"name: a\nuser: {gueses: 1}", nodefleet.SettingsSources{}, "shop.yaml:2:8"},
 		{"name: [", nodefleet.SettingsSources{}, "not valid YAML"},

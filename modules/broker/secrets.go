@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"holon/configs"
+	"holon/transport/runtime/encoding/textfile"
 )
 
 // Secret returns a secret that operators can give either directly or in a file. name is the key of the setting, and is used in errors.
@@ -66,7 +67,7 @@ type TLS struct {
 func (t TLS) Config(env Env) (*tls.Config, error) {
 	c := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: env.Roots, ServerName: t.ServerName}
 	if t.CAFile != "" {
-		pem, err := os.ReadFile(t.CAFile)
+		pem, err := textfile.Read(t.CAFile)
 		if err != nil {
 			return nil, fmt.Errorf("tls.ca_file: %w", err)
 		}

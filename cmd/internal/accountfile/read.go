@@ -1,15 +1,14 @@
 // Package accountfile reads the accounts that another system has exported as CSV or JSON, for the command "holon user import".
 //
-// read.go detects the encoding and the format, and splits the file into rows of named cells. document.go finds the rows in JSON that spans
-// lines. columns.go decides which field each cell means, and fields.go and hashes.go convert the values. The user module validates the
-// accounts; this package only rejects a row whose meaning is unclear.
+// text.go turns the file into text. read.go detects the format, and splits the text into rows of named cells. document.go finds the rows in
+// JSON that spans lines. columns.go decides which field each cell means, and fields.go and hashes.go convert the values. The user module
+// validates the accounts; this package only rejects a row whose meaning is unclear.
 package accountfile
 
 import (
 	"bufio"
 	"bytes"
 	"cmp"
-	"compress/gzip"
 	"encoding/csv"
 	"errors"
 	"fmt"
@@ -18,11 +17,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"unicode/utf8"
-
-	"golang.org/x/text/encoding/charmap"
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
 
 	"holon/modules/user"
 )
@@ -42,36 +36,23 @@ type Row struct {
 	Err           error
 }
 
-// Read calls handle for each row that is not empty, in the order of the file. columns maps the names of columns to [Fields], where the
-// usual names do not fit. Read calls notify once for each fact that the user should check, such as an ignored column. It stops with an
-// error if handle fails, or if the rest of the file cannot be read.
-func Read(in io.Reader, columns map[string]string, notify func(string), handle func(Row) error) (err error) {
+// Read calls handle for each row that is not empty, in the order of the file. in is the text from [ReadText]. columns maps the names of
+// columns to [Fields], where the usual names do not fit. Read calls notify once for each fact that the user should check, such as an
+// ignored column. It stops with an error if handle fails, or if the rest of the file cannot be read.
+func Read(in io.Reader, columns map[string]string, notify func(string), handle func(Row) error) error {
 	r := &reader{notify: notify, handle: handle, notices: map[string]bool{}, firstLines: map[uint64]int{}, seed: maphash.MakeSeed()}
 	r.columns = columnMatcher{chosen: columns, known: map[string]column{}, notify: r.notifyOnce}
-	if in, err = decompress(bufio.NewReader(in)); err != nil {
-		return err
-	}
-	text := bufio.NewReaderSize(transform.NewReader(in, unicode.BOMOverride(transform.Nop)), maxRowBytes)
+	text := bufio.NewReaderSize(in, maxRowBytes)
 	if start, _ := text.Peek(maxRowBytes); !documentStart.Match(start) { // a later read repeats the error
 		return cmp.Or(r.readLines(text), r.columns.checkChosenExist(false))
 	}
 	r.splitRow = r.splitJSON
 	r.notifyOnce("the file is one JSON document, so each of its accounts counts as one line")
-	err = readDocument(text, func(account []byte) error {
+	err := readDocument(text, func(account []byte) error {
 		r.setLine(string(account))
 		return r.readRow()
 	})
 	return cmp.Or(err, r.columns.checkChosenExist(false))
-}
-
-func decompress(in *bufio.Reader) (io.Reader, error) {
-	switch magic, _ := in.Peek(3); string(magic) { // a later read repeats the error
-	case "\x1f\x8b\x08":
-		return gzip.NewReader(in)
-	case "PK\x03":
-		return nil, errors.New("the file is a ZIP archive or a workbook: unpack it, or save it as CSV")
-	}
-	return in, nil
 }
 
 type reader struct {
@@ -164,10 +145,6 @@ func (r *reader) nextLine() bool {
 func (r *reader) setLine(text string) {
 	r.text = text
 	r.line++
-	if !utf8.ValidString(r.text) {
-		r.notifyOnce("reading text that is not UTF-8 as Windows-1252; if the file has another encoding, save it as UTF-8")
-		r.text, _ = charmap.Windows1252.NewDecoder().String(r.text) // this decoder accepts every byte
-	}
 }
 
 func (r *reader) notifyOnce(notice string) {

@@ -28,9 +28,11 @@ const (
 func read(file string) ([]Row, []string, error) { return readWith(nil, file) }
 
 func readWith(columns map[string]string, file string) (rows []Row, notices []string, err error) {
-	err = Read(iotest.OneByteReader(strings.NewReader(file)), columns, func(notice string) { notices = append(notices, notice) }, func(row Row) error {
-		rows = append(rows, row)
-		return nil
+	err = ReadText(strings.NewReader(file), nil, func(text io.Reader) error {
+		return Read(iotest.OneByteReader(text), columns, func(notice string) { notices = append(notices, notice) }, func(row Row) error {
+			rows = append(rows, row)
+			return nil
+		})
 	})
 	return rows, notices, err
 }
@@ -65,7 +67,6 @@ func TestFormats(t *testing.T) {
 		"UTF-8 BOM":        {"\ufeff" + plain, 2},
 		"UTF-16LE":         {utf16(unicode.LittleEndian), 2},
 		"UTF-16BE":         {utf16(unicode.BigEndian), 2},
-		"Windows-1252":     {strings.ReplaceAll(plain, "é", "\xe9"), 2},
 		"CRLF":             {strings.ReplaceAll(plain, "\n", "\r\n"), 2},
 		"CR":               {strings.ReplaceAll(plain, "\n", "\r"), 2},
 		"sep line":         {"sep=;\n" + strings.ReplaceAll(plain, ",", ";"), 3},
@@ -234,7 +235,7 @@ func TestIgnoredColumnsAreNamedOnce(t *testing.T) {
 
 // FuzzRead checks that the lines increase, and that each good row can be sent to a node.
 func FuzzRead(f *testing.F) {
-	f.Add("sep=;\r\nid;E-Mail;name;hash;verified;roles;created\r\n1;a@x;\"Jos\xe9\n\";" + argon2Hash + ";t;{a,b};2024-01-02 15:04:05+01\r2;b@x")
+	f.Add("sep=;\r\nid;E-Mail;name;hash;verified;roles;created\r\n1;a@x;\"José\n\";" + argon2Hash + ";t;{a,b};2024-01-02 15:04:05+01\r2;b@x")
 	f.Add(`{"id":1,"email":"a@x","roles":["a"],"created":1704207840250,"hash":"` + bcryptHash + "\"}\n{")
 	f.Add("\xff\xfem\x00a\x00i\x00l\x00\n\x00a\x00")
 	f.Add(`{"users":[{"fields":{"email":"a@x"},"enabled":false,"credentials":[{"type":"password","secretData":"{\"salt\":\"a\"}"}]}]}`)

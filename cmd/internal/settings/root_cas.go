@@ -7,6 +7,7 @@ import (
 	"os"
 
 	"holon/cmd/internal/terminal/exit"
+	"holon/transport/runtime/encoding/textfile"
 )
 
 // LoadRootCAs returns the certificate authorities to trust for external services: the system's and those in ca_file. Without ca_file
@@ -20,7 +21,7 @@ func LoadRootCAs(s *Settings) (*x509.CertPool, error) {
 	if err != nil {
 		roots = x509.NewCertPool() // a system may have no authorities
 	}
-	text, err := os.ReadFile(file)
+	text, err := textfile.Read(file)
 	if err == nil && !roots.AppendCertsFromPEM(text) {
 		err = errors.New("it contains no PEM certificate")
 	}

@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/htmlindex"
 
 	"holon/cmd/internal/accountfile"
 	"holon/cmd/internal/admin"
@@ -19,6 +21,7 @@ import (
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules/user"
+	"holon/transport/runtime/encoding/textfile"
 )
 
 const (
@@ -76,6 +79,12 @@ func newUserImportCommand(e program.CommandEnvironment) *cobra.Command {
 	}
 	c.Flags().BoolVar(&im.dryRun, "dry-run", false, "check every row, but store nothing")
 	c.Flags().StringToStringVar(&im.columns, "column", nil, "`NAME=FIELD` reads a column as that field, and NAME=ignore leaves it out; repeat it for more")
+	c.Flags().Func("encoding", "`NAME` of the file's encoding, such as windows-1251, if it is not UTF-8 or UTF-16", func(name string) (err error) {
+		if im.encoding, err = htmlindex.Get(name); err != nil {
+			return errors.New("use a name such as windows-1252, iso-8859-2, macintosh, shift_jis or gbk")
+		}
+		return nil
+	})
 	c.Flags().BoolVar(&im.dropHashes, "drop-unsupported-hashes", false, "import an account without a password if its hash is not supported")
 	finder.AddFlags(c)
 	return c
@@ -85,6 +94,7 @@ func newUserImportCommand(e program.CommandEnvironment) *cobra.Command {
 type accountImport struct {
 	fileName           string
 	columns            map[string]string
+	encoding           encoding.Encoding // nil without --encoding
 	dryRun, dropHashes bool
 	node               admin.Client
 	progress           *cmdutil.ProgressPrinter
@@ -100,7 +110,9 @@ type accountImport struct {
 
 func (im *accountImport) run(ctx context.Context, in io.Reader) error {
 	notify := func(notice string) { im.warn("%s: %s", im.fileName, notice) }
-	err := accountfile.Read(in, im.columns, notify, func(row accountfile.Row) error { return im.add(ctx, row) })
+	err := accountfile.ReadText(in, im.encoding, func(text io.Reader) error {
+		return accountfile.Read(text, im.columns, notify, func(row accountfile.Row) error { return im.add(ctx, row) })
+	})
 	if err == nil {
 		err = im.flush(ctx)
 	}
@@ -110,10 +122,14 @@ func (im *accountImport) run(ctx context.Context, in io.Reader) error {
 			terminal.Plural(t.Created+t.Existing, "account", "accounts"), t.Completed, t.WithoutPassword, t.WithNewID, t.Unverified, t.Suspended,
 			cmdutil.TextIf(t.Suspended == 0, " (not every export says who is banned)")))
 	}
+	notText, isNotText := errors.AsType[*textfile.EncodingError](err)
 	switch {
 	case err != nil && len(im.batch) > 0:
 		return exit.Errorf("remove the cause and repeat the command, which creates no account twice",
 			"%s is done only before line %d (%s): %v", im.fileName, im.batch[0].Line, im.summary(), err)
+	case isNotText:
+		return exit.Errorf("save the file as UTF-8, or name its encoding, as in --encoding windows-1251",
+			"%s:%d: the line is not text in %s, so nothing was imported", im.fileName, notText.Line, im.encodingName())
 	case err != nil:
 		return exit.Errorf("", "%s: %v", im.fileName, err)
 	case im.bad > 0:
@@ -121,6 +137,14 @@ func (im *accountImport) run(ctx context.Context, in io.Reader) error {
 	}
 	im.progress.Println(im.summary())
 	return nil
+}
+
+func (im *accountImport) encodingName() string {
+	if im.encoding == nil {
+		return "UTF-8"
+	}
+	name, _ := htmlindex.Name(im.encoding) // the encoding is from that index
+	return name
 }
 
 // add appends a row to the batch. It sends the batch first if the row does not fit.

@@ -14,6 +14,7 @@ import (
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules/user"
+	"holon/transport/runtime/encoding/textfile"
 )
 
 func newUserSetPasswordCommand(e program.CommandEnvironment) *cobra.Command {
@@ -65,13 +66,13 @@ func readPassword(c *cobra.Command, in io.Reader, file string) (string, error) {
 		return "", exit.UsageError(c, "a terminal would show the password: pipe it in, or pass --password-file")
 	}
 	const maxBytes = user.MaxPassword*utf8.UTFMax + len("\r\n")
-	raw, err := io.ReadAll(io.LimitReader(in, int64(maxBytes)+1))
+	raw, err := io.ReadAll(io.LimitReader(textfile.NewReader(in, nil), int64(maxBytes)+1))
 	if err != nil {
 		return "", exit.UsageError(c, fmt.Sprintf("cannot read the password: %v", err))
 	}
 	password := strings.TrimSuffix(strings.TrimSuffix(string(raw), "\n"), "\r")
-	if password == "" || len(raw) > maxBytes || strings.Contains(password, "\n") || !utf8.ValidString(password) {
-		return "", exit.UsageError(c, fmt.Sprintf("the password must be one line of UTF-8 with %d to %d characters", user.MinPassword, user.MaxPassword))
+	if password == "" || len(raw) > maxBytes || strings.Contains(password, "\n") {
+		return "", exit.UsageError(c, fmt.Sprintf("the password must be one line with %d to %d characters", user.MinPassword, user.MaxPassword))
 	}
 	return password, nil
 }

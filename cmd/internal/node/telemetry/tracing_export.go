@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io/fs"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
 
@@ -14,6 +13,7 @@ import (
 	"golang.org/x/net/http/httpguts"
 
 	"holon/cmd/internal/program"
+	"holon/transport/runtime/encoding/textfile"
 )
 
 // exporterOptions returns the options for exporting spans to the collector at endpointURL.
@@ -119,7 +119,7 @@ func (v *otelEnv) tlsConfig(secure bool) *tls.Config {
 }
 
 func loadCertPool(file string) (*x509.CertPool, error) {
-	text, err := os.ReadFile(file)
+	text, err := textfile.Read(file)
 	if err != nil {
 		return nil, err
 	}

@@ -13,6 +13,7 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal/exit"
 	"holon/configs"
+	"holon/transport/runtime/encoding/textfile"
 )
 
 // ignoredKeyPrefix hides a top-level key of the configuration file: a node ignores keys that begin with "x-".
@@ -37,18 +38,18 @@ func (s *Settings) readConfigFile(p program.Program, path string, usedKeys []str
 			unwantedKeys = append(unwantedKeys, key)
 		}
 	}
-	raw, err := os.ReadFile(path)
+	text, err := textfile.Read(path)
 	if err != nil {
 		return err
 	}
-	s.configYAML, s.OmittedKeys = renameTopLevelKeys(strings.ReplaceAll(strings.TrimPrefix(string(raw), "\uFEFF"), "\r\n", "\n"), unwantedKeys)
+	s.configYAML, s.OmittedKeys = renameTopLevelKeys(strings.ReplaceAll(string(text), "\r\n", "\n"), unwantedKeys)
 	copied, err := s.loadForValidation(p, path)
 	if copied == nil {
 		return err
 	}
 	for _, e := range copied.Entries() {
 		if key, _, _ := strings.Cut(e.Key, "."); slices.Contains(unwantedKeys, key) && copied.Origin(e.Key).Layer == configs.FromFile {
-			return &exit.Error{Code: exit.Config, Text: path + ": cannot hide the setting " + key + " from the nodes", Next: "save the file as UTF-8, or remove " + key + " from a copy of the file"}
+			return &exit.Error{Code: exit.Config, Text: path + ": cannot hide the setting " + key + " from the nodes", Next: "remove " + key + " from a copy of the file"}
 		}
 	}
 	return nil

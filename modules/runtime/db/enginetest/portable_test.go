@@ -164,6 +164,14 @@ func TestMigrationsAsEditorsSaveThem(t *testing.T) {
 	})
 }
 
+func TestMigrationInACodePageIsRefused(t *testing.T) {
+	storagetest.OnBothEngines(t, func(t *testing.T, p storage.Params) {
+		p.Migrations = fstest.MapFS{"00001_a.sql": {Data: []byte("-- +goose Up\nCREATE TABLE a (s text DEFAULT 'Caf\xe9');\n")}}
+		_, _, err := openWithEventLog(t, p)
+		require.ErrorContains(t, err, "00001_a.sql: line 2 is not UTF-8 text: save the file as UTF-8")
+	})
+}
+
 // TestChangeToPortableColumns follows the comment of internal/portable, with rows that were written before.
 func TestChangeToPortableColumns(t *testing.T) {
 	testenv.SkipIfRace(t)

@@ -1,7 +1,6 @@
 package portable
 
 import (
-	"encoding/binary"
 	"fmt"
 	"io"
 	"io/fs"
@@ -9,9 +8,9 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"unicode/utf16"
 
 	"holon/modules/runtime/db/sqlscan"
+	"holon/transport/runtime/encoding/textfile"
 )
 
 const (
@@ -176,22 +175,11 @@ func tablesAfterStatement(tables []string, statement sqlscan.Words) []string {
 	return tables
 }
 
-// ConvertToUTF8 returns the migrations as plain UTF-8. It removes the byte order mark that editors on Windows write, and converts files that
-// are in UTF-16.
+// ConvertToUTF8 returns the migrations as plain UTF-8. Opening a file fails if package textfile does not accept its encoding.
 func ConvertToUTF8(migrations fs.FS) fs.FS {
-	return rewritingFS{migrations, func(text string) (string, error) {
-		var order binary.ByteOrder
-		switch {
-		case strings.HasPrefix(text, "\xff\xfe"):
-			order = binary.LittleEndian
-		case strings.HasPrefix(text, "\xfe\xff"):
-			order = binary.BigEndian
-		default:
-			return strings.TrimPrefix(text, "\uFEFF"), nil
-		}
-		units := make([]uint16, len(text)/2)
-		_, err := binary.Decode([]byte(text), order, units)
-		return string(utf16.Decode(units[1:])), err
+	return rewritingFS{migrations, func(file string) (string, error) {
+		text, err := textfile.Decode([]byte(file))
+		return string(text), err
 	}}
 }
 
