@@ -11,16 +11,23 @@ import (
 	grpcstatus "google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/protoadapt"
+
+	"holon/transport/runtime/causes"
 )
 
 // GRPCStatus lets a method of a grpc-go server return the error as it is. The client gets the code, the message and the hint, but not
-// the cause. An ErrorInfo in the status's details has the error's name, and a BadRequest has the fields of [Error.WithField].
+// the cause. An ErrorInfo in the status's details has the error's name, and a BadRequest has the fields of [Error.WithField]. For an
+// internal error with a cause, a RequestInfo has the error_id under which the node logs that cause.
 //
 // If the method wraps the error, grpc-go keeps the code, but sends the whole text with the cause.
 func (e *Error) GRPCStatus() *grpcstatus.Status {
 	e = From(e)
+	details := e.grpcDetails()
+	if e.Code == Internal && e.cause != nil {
+		details = append(details, &errdetails.RequestInfo{RequestId: causes.Keep(e)})
+	}
 	s := grpcstatus.New(e.Code.GRPC(), e.messageWithHint())
-	for _, detail := range e.grpcDetails() {
+	for _, detail := range details {
 		if detailed, err := s.WithDetails(protoadapt.MessageV1Of(detail)); err == nil { // fails for text that is not UTF-8
 			s = detailed
 		}

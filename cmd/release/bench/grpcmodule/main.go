@@ -1,4 +1,4 @@
-// Command grpcmodule serves ../grpcservice as a module, for BenchmarkModuleGRPC in the parent folder. It also compiles with release 0.5.
+// Command grpcmodule serves ../grpcservice as a module, for BenchmarkModuleGRPC in the parent folder.
 package main
 
 import (

@@ -2,54 +2,41 @@ package adapter
 
 import (
 	"context"
-	"errors"
-	_ "unsafe" // for go:linkname
+	"encoding/base64"
+	"net/http"
 
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/stats"
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	statuspb "google.golang.org/genproto/googleapis/rpc/status"
+	"google.golang.org/protobuf/proto"
 
-	"holon/transport/runtime/http/httpchain"
+	"holon/transport/runtime/causes"
 	"holon/transport/runtime/tracedetail"
-	"holon/transport/status"
 )
 
-// addGlobalServerOptions adds options to every grpc.Server that is created afterwards. grpc-go keeps it internal, but has promised never
-// to change it, because its released observability module uses it.
-//
-// No public API can replace it. A module creates its server itself, and may hide it in a mux.
-//
-//go:linkname addGlobalServerOptions google.golang.org/grpc/internal.AddGlobalServerOptions
-var addGlobalServerOptions any
-
-func init() {
-	add := addGlobalServerOptions.(func(...grpc.ServerOption))
-	add(grpc.StatsHandler(grpcObserver{}))
-}
-
-// grpcObserver is a stats handler of every grpc.Server in the program. It logs why a method has failed, and ignores the calls that have
-// not come through an Adapter.
-type grpcObserver struct{}
-
-func (grpcObserver) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Context { return ctx }
-
-func (grpcObserver) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Context { return ctx }
-
-func (grpcObserver) HandleConn(context.Context, stats.ConnStats) {}
-
-func (grpcObserver) HandleRPC(ctx context.Context, event stats.RPCStats) {
-	if end, ok := event.(*stats.End); ok {
-		logHiddenCause(ctx, end.Error)
-	}
-}
-
-// logHiddenCause logs the cause of a method's internal error, which its client does not get.
-func logHiddenCause(ctx context.Context, err error) {
-	e, _ := errors.AsType[*status.Error](err)
-	if e == nil || e.Code != status.Internal || e.Unwrap() == nil {
+// logGRPCCause logs the cause of an internal error of a grpc-go method, which its client does not get. It must be called when the
+// handler has returned.
+func (h *moduleHandler) logGRPCCause(ctx context.Context, w *responseWriter, r *http.Request) {
+	id := errorIDOf(w.inner.Header().Get(grpcDetailsTrailer))
+	if id == "" {
 		return
 	}
-	if log := httpchain.LoggerOf(ctx); log != nil {
-		method, _ := grpc.Method(ctx)
-		log.ErrorContext(tracedetail.AsCause(ctx), "request failed", "method", method, "err", err)
+	if err := causes.Take(id); err != nil {
+		h.log.ErrorContext(tracedetail.AsCause(ctx), "request failed", w.withTenantAttr("method", r.URL.Path, "err", err, "error_id", id)...)
 	}
+}
+
+// errorIDOf returns the ID that status.Error has put into the details of a gRPC status, or "" if there is none.
+func errorIDOf(trailer string) string {
+	encoded, err := base64.RawStdEncoding.DecodeString(trailer)
+	var s statuspb.Status
+	if err != nil || proto.Unmarshal(encoded, &s) != nil {
+		return ""
+	}
+	for _, detail := range s.GetDetails() {
+		var info errdetails.RequestInfo
+		if detail.UnmarshalTo(&info) == nil {
+			return info.GetRequestId()
+		}
+	}
+	return ""
 }

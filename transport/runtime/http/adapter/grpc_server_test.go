@@ -2,8 +2,10 @@ package adapter
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net/http"
@@ -16,6 +18,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
+	grpcstatus "google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"holon/transport/status"
@@ -41,12 +44,13 @@ func (e *endlessMessages) Read(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// callMethod passes a call to a grpc-go server that has only the given method. It returns the adapter's log.
+// callMethod passes a call to a grpc-go server that has only the given method, and is hidden behind another handler. It returns the
+// adapter's log.
 func callMethod(t *testing.T, body io.Reader, method func(grpc.ServerStream) error) string {
 	var log bytes.Buffer
 	a := New(Params{Log: slog.New(slog.NewTextHandler(&log, nil))})
 	server := grpc.NewServer(grpc.WaitForHandlers(true), grpc.UnknownServiceHandler(func(_ any, s grpc.ServerStream) error { return method(s) }))
-	require.NoError(t, a.Register("app", server, ""))
+	require.NoError(t, a.Register("app", http.HandlerFunc(server.ServeHTTP), ""))
 	a.Serve("app")
 	sent := &original{Proto: "HTTP/2.0", IsCall: true}
 	r := httptest.NewRequestWithContext(context.WithValue(t.Context(), originalKey{}, sent), http.MethodPost, "/s/M", body)
@@ -97,6 +101,13 @@ func TestCauseOfAMethodsInternalErrorIsLogged(t *testing.T) {
 	logOf := func(err error) string {
 		return callMethod(t, strings.NewReader(""), func(grpc.ServerStream) error { return err })
 	}
-	require.Regexp(t, `level=ERROR msg="request failed" module=app method=/s/M err=".*the disk is gone"`, logOf(status.Wrap(errors.New("the disk is gone"))))
+	const logged = `^\S+ level=ERROR msg="request failed" module=app method=/s/M err=".*the disk is gone" error_id=\w+\n$`
+	failure := status.Wrap(errors.New("the disk is gone"))
+	require.Regexp(t, logged, logOf(failure))
+	require.Regexp(t, logged, logOf(fmt.Errorf("save: %w", failure)))
+	require.NotContains(t, grpcstatus.Convert(failure).Proto().String(), "disk", "the client does not get the cause")
+	require.Regexp(t, logged, callMethod(t, strings.NewReader(""), func(s grpc.ServerStream) error {
+		return cmp.Or(s.SendMsg(new(emptypb.Empty)), error(failure))
+	}), "after a message")
 	require.Empty(t, logOf(status.New(status.NotFound, "", "no such order").WithCause(errors.New("no rows"))))
 }

@@ -19,7 +19,6 @@ import (
 	"holon/transport/contract"
 	"holon/transport/runtime/http/httpchain"
 	"holon/transport/runtime/peers/trust"
-	"holon/transport/runtime/tenancy"
 	"holon/transport/runtime/tracedetail"
 	"holon/transport/status"
 	"holon/transport/web"
@@ -92,6 +91,9 @@ func (a *Adapter) serve(h *moduleHandler, rw http.ResponseWriter, r *http.Reques
 		}
 	}()
 	h.http.ServeHTTP(w, handlerRequest)
+	if sent.IsCall {
+		h.logGRPCCause(ctx, w, r)
+	}
 }
 
 // withPrincipal adds to ctx the user whom the headers of r name.
@@ -178,10 +180,7 @@ func (a *Adapter) handlePanic(ctx context.Context, h *moduleHandler, w *response
 	if err, ok := panicValue.(error); ok && errors.Is(err, http.ErrAbortHandler) {
 		return http.ErrAbortHandler
 	}
-	attrs := []any{"module", h.module, "method", r.Method, "path", r.URL.Path, "err", fmt.Sprint(panicValue), "stack", string(debug.Stack())}
-	if tenant := w.tenant.Load(); tenant != nil {
-		attrs = append(attrs, tenancy.LogKey, *tenant)
-	}
+	attrs := w.withTenantAttr("module", h.module, "method", r.Method, "path", r.URL.Path, "err", fmt.Sprint(panicValue), "stack", string(debug.Stack()))
 	a.log.ErrorContext(tracedetail.AsCause(ctx), "handler panicked", attrs...)
 	if w.sentStatus() != 0 {
 		return http.ErrAbortHandler // a partial response must not appear to be complete

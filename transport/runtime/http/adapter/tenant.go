@@ -29,3 +29,11 @@ func withTenantReport(h http.Handler) http.Handler {
 		h.ServeHTTP(w, r)
 	})
 }
+
+// withTenantAttr adds the request's tenant, if it has one, to the attributes of a log record.
+func (w *responseWriter) withTenantAttr(attrs ...any) []any {
+	if tenant := w.tenant.Load(); tenant != nil {
+		return append(attrs, tenancy.LogKey, *tenant)
+	}
+	return attrs
+}
