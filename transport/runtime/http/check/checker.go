@@ -1,14 +1,11 @@
 package check
 
 import (
-	"container/heap"
 	"context"
 	"crypto/x509"
 	"math/rand/v2"
 	"sync"
 	"time"
-
-	"holon/transport/runtime/wake"
 )
 
 // maxConcurrentProbes limits how many instances are probed at once.
@@ -33,14 +30,15 @@ type Params[K, V comparable] struct {
 // Checker probes instances periodically, and reports changes of their health. K identifies an instance, and V a version of its
 // registration. A Checker is safe for concurrent use.
 type Checker[K, V comparable] struct {
-	params  Params[K, V]
+	params Params[K, V]
+	slots  chan struct{}
+	probes sync.WaitGroup
+
 	mu      sync.Mutex
 	targets map[K]*watchedTarget[K, V]
-	queue   probeQueue[K, V]
-	wakeup  chan struct{}
-	slots   chan struct{}
-	group   sync.WaitGroup
-	cancel  context.CancelFunc
+	// ctx is nil before Start, and is cancelled by Stop.
+	ctx    context.Context
+	cancel context.CancelFunc
 }
 
 // New returns a checker. It probes nothing until Start is called.
@@ -48,7 +46,7 @@ func New[K, V comparable](p Params[K, V]) *Checker[K, V] {
 	if p.Probe == nil {
 		p.Probe = newProber(p.Control, p.Roots).probe
 	}
-	return &Checker[K, V]{params: p, targets: make(map[K]*watchedTarget[K, V]), wakeup: make(chan struct{}, 1), slots: make(chan struct{}, maxConcurrentProbes)}
+	return &Checker[K, V]{params: p, targets: make(map[K]*watchedTarget[K, V]), slots: make(chan struct{}, maxConcurrentProbes)}
 }
 
 // Watch starts probing an instance, whose health is initially the given one. A repeated call with the same version and target only
@@ -65,10 +63,10 @@ func (c *Checker[K, V]) Watch(instance K, version V, target Target, health Healt
 	}
 	c.forget(instance)
 	t = &watchedTarget[K, V]{Target: target, key: instance, version: version, health: health}
-	t.due = time.Now().Add(rand.N(min(t.Every, 2*time.Second))) // early, because the health may be unknown until the first probe
 	c.targets[instance] = t
-	heap.Push(&c.queue, t)
-	wake.Notify(c.wakeup)
+	if c.isRunning() {
+		c.scheduleFirstProbe(t)
+	}
 }
 
 // Forget stops probing an instance.
@@ -84,90 +82,87 @@ func (c *Checker[K, V]) forget(instance K) {
 		return
 	}
 	delete(c.targets, instance)
-	if t.heapIndex >= 0 {
-		heap.Remove(&c.queue, t.heapIndex)
+	if t.timer != nil {
+		t.timer.Stop()
 	}
 }
 
 // Start starts probing in the background. Probing continues until Stop is called, even if ctx ends.
 func (c *Checker[K, V]) Start(ctx context.Context) {
-	ctx, c.cancel = context.WithCancel(context.WithoutCancel(ctx))
-	c.group.Go(func() { c.run(ctx) })
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.ctx, c.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	for _, t := range c.targets {
+		c.scheduleFirstProbe(t)
+	}
 }
 
 // Stop cancels the running probes and waits for them.
 func (c *Checker[K, V]) Stop() {
-	if c.cancel != nil { // nil if Start was never called
-		c.cancel()
-	}
-	c.group.Wait()
-}
-
-// run starts each probe when it is due, with at most maxConcurrentProbes at once.
-func (c *Checker[K, V]) run(ctx context.Context) {
-	for {
-		t, delay := c.popDueTarget()
-		if t == nil {
-			select {
-			case <-ctx.Done():
-				return
-			case <-c.wakeup:
-			case <-time.After(delay):
-			}
-			continue
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case c.slots <- struct{}{}:
-		}
-		c.group.Go(func() {
-			defer func() { <-c.slots }()
-			c.probe(ctx, t)
-		})
-	}
-}
-
-// idleSleep is how long run sleeps if no target is queued. Watch wakes it earlier.
-const idleSleep = time.Minute
-
-// popDueTarget removes and returns the target that is due. If none is due, it returns nil and the time to wait.
-func (c *Checker[K, V]) popDueTarget() (*watchedTarget[K, V], time.Duration) {
 	c.mu.Lock()
-	defer c.mu.Unlock()
-	if len(c.queue) == 0 {
-		return nil, idleSleep
+	if c.isRunning() {
+		c.cancel()
+		for _, t := range c.targets {
+			t.timer.Stop()
+		}
 	}
-	if delay := time.Until(c.queue[0].due); delay > 0 {
-		return nil, delay
-	}
-	return heap.Pop(&c.queue).(*watchedTarget[K, V]), 0
+	c.mu.Unlock()
+	c.probes.Wait()
 }
 
-// probe probes a target if this node is responsible for it, and queues the target for its next probe.
+// isRunning reports whether the checker is between Start and Stop. The caller holds c.mu.
+func (c *Checker[K, V]) isRunning() bool { return c.ctx != nil && c.ctx.Err() == nil }
+
+// scheduleFirstProbe starts a target's timer. The probe comes early, because the health may be unknown until then. The caller holds c.mu.
+func (c *Checker[K, V]) scheduleFirstProbe(t *watchedTarget[K, V]) {
+	ctx := c.ctx
+	t.timer = time.AfterFunc(rand.N(min(t.Every, 2*time.Second)), func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if ctx.Err() == nil {
+			c.probes.Go(func() { c.probe(ctx, t) })
+		}
+	})
+}
+
+// probe waits for a free slot, probes a target if this node is responsible for it, and schedules the target's next probe.
 func (c *Checker[K, V]) probe(ctx context.Context, t *watchedTarget[K, V]) {
+	select {
+	case <-ctx.Done():
+		return
+	case c.slots <- struct{}{}:
+	}
+	defer func() { <-c.slots }()
+	if !c.isWatched(t) {
+		return
+	}
 	var err error
 	mine := c.params.Mine == nil || c.params.Mine(t.key)
 	if mine {
 		err = c.params.Probe(ctx, t.Target)
 	}
 	c.mu.Lock()
-	if c.targets[t.key] != t {
+	if c.targets[t.key] != t || ctx.Err() != nil {
 		c.mu.Unlock()
 		return
 	}
-	changed := mine && ctx.Err() == nil && t.recordResult(err, time.Now())
+	changed := mine && t.recordResult(err, time.Now())
 	health := t.health
-	t.due = time.Now().Add(t.Every*9/10 + rand.N(t.Every/5))
-	heap.Push(&c.queue, t)
+	t.timer.Reset(t.Every*9/10 + rand.N(t.Every/5))
 	c.mu.Unlock()
-	wake.Notify(c.wakeup)
 	if changed {
 		c.params.Found(t.key, t.version, health)
 	}
 }
 
-// watchedTarget is a target with its health and its place in the schedule.
+// isWatched reports whether a target has been neither forgotten nor replaced.
+func (c *Checker[K, V]) isWatched(t *watchedTarget[K, V]) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.targets[t.key] == t
+}
+
+// watchedTarget is a target with its health and its schedule.
 type watchedTarget[K, V comparable] struct {
 	Target
 	key     K
@@ -175,9 +170,8 @@ type watchedTarget[K, V comparable] struct {
 	health  Health
 	// successes and failures count consecutive results.
 	successes, failures int
-	// due is the time of the next probe. heapIndex is the position in the queue, or -1 while the target is being probed.
-	due       time.Time
-	heapIndex int
+	// timer starts the next probe. It is nil until the checker runs.
+	timer *time.Timer
 }
 
 // recordResult applies the result of a probe, and reports whether the health has changed. An instance of unknown health passes after
@@ -199,33 +193,4 @@ func (t *watchedTarget[K, V]) recordResult(err error, now time.Time) bool {
 		t.health.Since = now.UTC().Round(0)
 	}
 	return t.health != previous
-}
-
-// probeQueue is a heap of targets, with the one that is due first on top.
-type probeQueue[K, V comparable] []*watchedTarget[K, V]
-
-func (q probeQueue[K, V]) Len() int { return len(q) }
-
-func (q probeQueue[K, V]) Less(i, j int) bool { return q[i].due.Before(q[j].due) }
-
-func (q probeQueue[K, V]) Swap(i, j int) {
-	q[i], q[j] = q[j], q[i]
-	q[i].heapIndex, q[j].heapIndex = i, j
-}
-
-// Push appends a target to the queue. Only package heap calls it.
-func (q *probeQueue[K, V]) Push(x any) {
-	t := x.(*watchedTarget[K, V])
-	t.heapIndex = len(*q)
-	*q = append(*q, t)
-}
-
-// Pop removes and returns the last target of the queue. Only package heap calls it.
-func (q *probeQueue[K, V]) Pop() any {
-	old := *q
-	t := old[len(old)-1]
-	old[len(old)-1] = nil
-	*q = old[:len(old)-1]
-	t.heapIndex = -1
-	return t
 }

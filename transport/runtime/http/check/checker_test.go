@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -141,5 +142,31 @@ func TestForgotten(t *testing.T) {
 		c.Forget(shop)
 		<-time.After(time.Minute)
 		require.Equal(t, 2, w.probeCount())
+	})
+}
+
+// TestProbesAreLimited also watches its instances before Start.
+func TestProbesAreLimited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var running atomic.Int32
+		c := check.New(check.Params[int, int]{
+			Found: func(int, int, check.Health) { t.Error("a cancelled probe has no result") },
+			Probe: func(ctx context.Context, _ check.Target) error {
+				running.Add(1)
+				defer running.Add(-1)
+				<-ctx.Done()
+				return ctx.Err()
+			},
+		})
+		for instance := range 100 {
+			c.Watch(instance, 1, every10(1, 1), check.Health{Status: check.Unknown})
+		}
+		<-time.After(time.Minute)
+		require.Zero(t, running.Load())
+		c.Start(t.Context())
+		<-time.After(time.Minute)
+		require.EqualValues(t, 64, running.Load())
+		c.Stop()
+		require.Zero(t, running.Load())
 	})
 }
