@@ -1,5 +1,5 @@
 // Package backup copies the SQLite databases of a node into a folder, all as of one instant, and restores such a backup into the data
-// dir of a stopped node. It is holon's machinery: the commands decide when a backup is due, and module authors do not need it.
+// dir of a stopped node. The commands decide when a backup is due.
 //
 // [Take] (take.go) and [TakeStopped] (stopped.go) write a backup into a targetDir (target.go). [Verify] checks a backup. [Restore]
 // runs a restorer (restore.go, source.go), which stages the copies, and then a fileSwapPlan (swap.go), which moves them into place.

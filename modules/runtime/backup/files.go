@@ -82,9 +82,9 @@ func copyFile(ctx context.Context, from, to string, s Store, owner storage.FileO
 	})
 }
 
-// checkFreeSpace returns a *NoSpaceError if the disk of dir has too little free space. The disk needs bytes plus reserve, plus a
+// CheckFreeSpace returns a *NoSpaceError if the disk of dir has too little free space. The disk needs bytes plus reserve, plus a
 // margin for journals, manifests and the file system's own overhead.
-func checkFreeSpace(dir string, bytes, reserve int64) error {
+func CheckFreeSpace(dir string, bytes, reserve int64) error {
 	free, err := storage.Free(dir)
 	if err != nil {
 		return err
@@ -100,7 +100,7 @@ func explainFullDisk(dir string, err error) error {
 	if _, isNoSpace := errors.AsType[*NoSpaceError](err); isNoSpace || err == nil {
 		return err
 	}
-	if spaceErr := checkFreeSpace(dir, 0, 0); spaceErr != nil {
+	if spaceErr := CheckFreeSpace(dir, 0, 0); spaceErr != nil {
 		return fmt.Errorf("%w: %w", spaceErr, err)
 	}
 	return err

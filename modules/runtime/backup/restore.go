@@ -26,10 +26,6 @@ type RestoreParams struct {
 	Only []string
 	// Replace allows the data dir to hold data of these modules already. The restore moves that data aside, and never deletes it.
 	Replace bool
-	// Node is this node's name, and may be empty. It appears in the error of another process that finds the data locked.
-	Node string
-	// Release is the program's version. It may be empty.
-	Release string
 	// Prepare is an optional callback that can change a module's restored database before it replaces the live file. It returns how
 	// many changes of each kind it has made. These counts appear in RestoredStore.Prepared.
 	Prepare func(ctx context.Context, module string, tx storage.DBTX) (map[string]int64, error)
@@ -117,7 +113,7 @@ func Restore(ctx context.Context, params RestoreParams) (result RestoreResult, e
 	if err := r.checkBackupLocation(); err != nil {
 		return RestoreResult{}, fmt.Errorf("restore: %w", err)
 	}
-	lock, err := storage.Acquire(filepath.Join(r.DataDir, restoreLockFile), storage.ThisProcess(r.Node))
+	lock, err := storage.Acquire(filepath.Join(r.DataDir, restoreLockFile), storage.ThisProcess(""))
 	if err != nil {
 		return RestoreResult{}, fmt.Errorf("restore: %w", err)
 	}
@@ -284,7 +280,7 @@ func (r *restorer) copyBackupToStagingDir(ctx context.Context) (*fileSwapPlan, e
 		return nil, err
 	}
 	plan := &fileSwapPlan{
-		Swap:     storage.Swap{Mark: formats.Mark{Format: storage.SwapFormat, Release: r.Release}, From: r.From, Modules: r.modules},
+		Swap:     storage.Swap{Mark: formats.Mark{Format: storage.SwapFormat}, From: r.From, Modules: r.modules},
 		Manifest: r.manifest, Staged: map[string]uint64{}, Memo: r.Memo,
 	}
 	for _, s := range r.selectedStores() {
@@ -356,7 +352,7 @@ func (r *restorer) isStagingFile(name string) bool {
 // lockModules takes the lock of each module, so that no node can open it.
 func (r *restorer) lockModules(modules []string) (locks []*storage.Lock, err error) {
 	for _, m := range modules {
-		l, err := storage.Acquire(storage.LockFile(r.DataDir, m), storage.ThisProcess(r.Node))
+		l, err := storage.Acquire(storage.LockFile(r.DataDir, m), storage.ThisProcess(""))
 		if err != nil {
 			return nil, errors.Join(err, releaseLocks(locks))
 		}

@@ -46,7 +46,7 @@ func (r *restorer) copyFromFolder(ctx context.Context, dir string) error {
 	if r.Prepare != nil {
 		need *= 2 // Prepare may change every page, and the journal keeps the old pages until the commit
 	}
-	if err := checkFreeSpace(r.DataDir, need, 0); err != nil {
+	if err := CheckFreeSpace(r.DataDir, need, 0); err != nil {
 		return err
 	}
 	for _, s := range r.selectedStores() {

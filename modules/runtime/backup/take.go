@@ -83,9 +83,9 @@ func writeBackup(ctx context.Context, p Params, t *targetDir) (Manifest, error) 
 		return Manifest{}, err
 	}
 	// All snapshots are closed now, so the journals do not grow while the copies are checked.
-	for i := range m.Stores {
-		if err := m.Stores[i].readContents(ctx, p, t); err != nil {
-			return Manifest{}, fmt.Errorf("copy of module %s: %w", m.Stores[i].Module, p.attributeCorruptionToLiveFile(m.Stores[i].Module, err))
+	for i, s := range m.Stores {
+		if m.Stores[i], err = DescribeStore(ctx, t.partialDir, s.Module, p.Summary); err != nil {
+			return Manifest{}, fmt.Errorf("copy of module %s: %w", s.Module, p.attributeCorruptionToLiveFile(s.Module, err))
 		}
 	}
 	if err := writeJSON(filepath.Join(t.partialDir, manifestFile), m, p.owner); err != nil {
@@ -111,7 +111,7 @@ func copyDatabases(ctx context.Context, p Params, t *targetDir) (_ Manifest, err
 		}
 		total += n
 	}
-	if err := checkFreeSpace(t.partialDir, total, p.Reserve); err != nil {
+	if err := CheckFreeSpace(t.partialDir, total, p.Reserve); err != nil {
 		return Manifest{}, err
 	}
 	p.Log.Info("taking a backup", "dir", t.dir, "bytes", total, "held", cut.Held.String())
@@ -130,25 +130,26 @@ func copyDatabases(ctx context.Context, p Params, t *targetDir) (_ Manifest, err
 	return m, nil
 }
 
-// readContents checks a database file that was just copied into the backup, and fills in its entry of the manifest.
-func (s *Store) readContents(ctx context.Context, p Params, t *targetDir) error {
-	path := filepath.Join(t.partialDir, s.File)
-	contents, err := storage.Examine(ctx, path, s.Module)
+// DescribeStore checks the copy of a module's database in dir, and returns its entry for a manifest. summary is as in [Params].
+func DescribeStore(ctx context.Context, dir, module string, summary func(context.Context, storage.DBTX) (map[string]int64, error)) (Store, error) {
+	file := storage.FileOf(module)
+	path := filepath.Join(dir, file)
+	contents, err := storage.Examine(ctx, path, module)
 	if err != nil {
-		return fmt.Errorf("examine %s: %w", s.File, err)
+		return Store{}, fmt.Errorf("examine %s: %w", file, err)
 	}
-	s.StoreID, s.Schema, s.Rows = contents.StoreID, contents.Schema, contents.Rows
-	if p.Summary != nil {
-		err := storage.View(ctx, path, s.Module, func(ctx context.Context, db storage.DBTX) (err error) {
-			s.Summary, err = p.Summary(ctx, db)
+	s := Store{Module: module, File: file, StoreID: contents.StoreID, Schema: contents.Schema, Rows: contents.Rows}
+	if summary != nil {
+		err := storage.View(ctx, path, module, func(ctx context.Context, db storage.DBTX) (err error) {
+			s.Summary, err = summary(ctx, db)
 			return err
 		})
 		if err != nil {
-			return fmt.Errorf("summarise %s: %w", s.File, err)
+			return Store{}, fmt.Errorf("summarise %s: %w", file, err)
 		}
 	}
 	s.SHA256, s.Bytes, err = hashFile(ctx, path, io.Discard)
-	return err
+	return s, err
 }
 
 const (

@@ -2,11 +2,8 @@ package archive
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"log/slog"
 	"os"
@@ -125,10 +122,6 @@ func (p *RestorePoint) download(ctx context.Context, dir string, progress Progre
 	return group.Wait()
 }
 
-// restoreSpaceMargin is extra disk space for journals and file system overhead. A restore needs the size of the databases, plus 1/64
-// of that size, plus this margin.
-const restoreSpaceMargin = 1 << 20
-
 // planDownload returns the number of bytes to download, and checks that dir has enough free space for the databases.
 func (p *RestorePoint) planDownload(ctx context.Context, dir string) (total int64, err error) {
 	for _, module := range p.Modules {
@@ -144,11 +137,7 @@ func (p *RestorePoint) planDownload(ctx context.Context, dir string) (total int6
 	if err != nil {
 		return 0, err
 	}
-	free, err := storage.Free(dir)
-	if need += need/64 + restoreSpaceMargin; err == nil && free < need {
-		err = &backup.NoSpaceError{Dir: dir, Need: need, Free: free}
-	}
-	return total, err
+	return total, backup.CheckFreeSpace(dir, need, 0)
 }
 
 // buildManifest checks the downloaded databases and returns their manifest.
@@ -156,7 +145,7 @@ func (p *RestorePoint) buildManifest(ctx context.Context, dir string) (backup.Ma
 	g := p.Generation
 	m := backup.Manifest{Format: backup.Format, Holon: g.Release, Node: g.ID.Node(), TakenAt: p.Instant.At}
 	for _, module := range p.Modules {
-		s, err := buildManifestEntry(ctx, dir, module)
+		s, err := backup.DescribeStore(ctx, dir, module, eventlog.Summary)
 		if err == nil && s.StoreID != g.Stores[module] {
 			err = &backup.DamagedError{Dir: g.Address(), Err: fmt.Errorf("the database of module %s has store id %s, but %s lists %s", module, s.StoreID, GenerationFile, g.Stores[module])}
 		}
@@ -169,30 +158,4 @@ func (p *RestorePoint) buildManifest(ctx context.Context, dir string) (backup.Ma
 		m.Stores = append(m.Stores, s)
 	}
 	return m, nil
-}
-
-// buildManifestEntry checks a module's database in dir, and returns its entry for the manifest.
-func buildManifestEntry(ctx context.Context, dir, module string) (backup.Store, error) {
-	path := filepath.Join(dir, storage.FileOf(module))
-	contents, err := storage.Examine(ctx, path, module)
-	if err != nil {
-		return backup.Store{}, err
-	}
-	s := backup.Store{Module: module, File: storage.FileOf(module), StoreID: contents.StoreID, Schema: contents.Schema, Rows: contents.Rows}
-	err = storage.View(ctx, path, module, func(ctx context.Context, db storage.DBTX) (err error) {
-		s.Summary, err = eventlog.Summary(ctx, db)
-		return err
-	})
-	if err != nil {
-		return backup.Store{}, err
-	}
-	f, err := os.Open(path)
-	if err != nil {
-		return backup.Store{}, err
-	}
-	defer func() { _ = f.Close() }() // the file is only read
-	sum := sha256.New()
-	s.Bytes, err = io.Copy(sum, f)
-	s.SHA256 = hex.EncodeToString(sum.Sum(nil))
-	return s, err
 }
