@@ -168,13 +168,6 @@ func (a *Adapter) Unregister(ctx context.Context, module string) error {
 	return nil
 }
 
-// Empty reports whether no handler is registered.
-func (a *Adapter) Empty() bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return len(a.handlers) == 0
-}
-
 // Serve lets a module's handler receive requests. It does nothing if the module has no handler.
 //
 // If health checks are enabled, the handler's first Serve also starts its checks, and waits for the first result.
