@@ -128,7 +128,7 @@ func (im *accountImport) run(ctx context.Context, in io.Reader) error {
 		return exit.Errorf("remove the cause and repeat the command, which creates no account twice",
 			"%s is done only before line %d (%s): %v", im.fileName, im.batch[0].Line, im.summary(), err)
 	case isNotText:
-		return exit.Errorf("save the file as UTF-8, or name its encoding, as in --encoding windows-1251",
+		return exit.Errorf("save the file as UTF-8 without NUL characters, or name its encoding, as in --encoding windows-1251",
 			"%s:%d: the line is not text in %s, so nothing was imported", im.fileName, notText.Line, im.encodingName())
 	case err != nil:
 		return exit.Errorf("", "%s: %v", im.fileName, err)
