@@ -237,7 +237,7 @@ func TestReplayThatIsRefused(t *testing.T) {
 func TestAdminWithClosedLogs(t *testing.T) {
 	t.Parallel()
 	h := newFixture(t)
-	log := &faultyLog{Log: h.shop}
+	log := &faultyLog{eventLog: h.shop}
 	h.log = log
 	h.build(t)
 	h.sell(t, sale{Key: "a", Version: 1})

@@ -10,25 +10,26 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
 
 // countingInbox counts the calls of an inbox. If refuse is set, a batch fails with its error after the effects have run.
 type countingInbox struct {
-	events.Inbox
+	model.InboxPort
 	alone, batches *atomic.Int64
 	refuse         func(error) error
 }
 
 func (i countingInbox) Once(ctx context.Context, r events.Receipt, fn func(context.Context) error) (bool, error) {
 	i.alone.Add(1)
-	return i.Inbox.Once(ctx, r, fn)
+	return i.InboxPort.Once(ctx, r, fn)
 }
 
 func (i countingInbox) OnceEach(ctx context.Context, effects []*events.Effect) error {
 	i.batches.Add(1)
-	return i.refuse(i.Inbox.OnceEach(ctx, effects))
+	return i.refuse(i.InboxPort.OnceEach(ctx, effects))
 }
 
 // The effects of a failed batch run one by one if one of them may be the cause, but not if the store is unavailable.
@@ -55,7 +56,7 @@ func TestBatchThatFails(t *testing.T) {
 				h := newFixture(t)
 				h.sharesCommits = true
 				var alone, batches atomic.Int64
-				h.inbox = func(i events.Inbox) events.Inbox { return countingInbox{i, &alone, &batches, row.store} }
+				h.inbox = func(i model.InboxPort) model.InboxPort { return countingInbox{i, &alone, &batches, row.store} }
 				h.handle = func(context.Context, sale) error { return row.handler }
 				h.build(t)
 				h.sellEach(t, 50, 1, 1)

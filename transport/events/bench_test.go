@@ -16,6 +16,8 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
+	"holon/transport/runtime/testkit/eventstest"
 )
 
 // bought is an event of the size of an order with one item.
@@ -53,7 +55,7 @@ func benchEvents(b *testing.B, announce bool, subscribers []contract.Subscriber)
 	require.NoError(b, err)
 	settings := events.DefaultSettings()
 	o, err := events.NewOutbox(events.OutboxParams{Module: "shop", Topics: []contract.AnyTopic{boughtTopic},
-		Subscribers: subscribers, Store: shop, Publisher: local, Settings: settings,
+		Subscribers: subscribers, Ports: shop.Ports(), Publisher: eventstest.OneInstance{Local: local}, Settings: settings,
 		Free: func() (int64, error) { return 1 << 40, nil }, Log: log, Metrics: metrics})
 	require.NoError(b, err)
 	var mu sync.Mutex
@@ -61,11 +63,14 @@ func benchEvents(b *testing.B, announce bool, subscribers []contract.Subscriber)
 	var handled atomic.Int64
 	all := make(chan struct{})
 	if len(subscribers) > 0 {
-		in, err := events.NewConsumer(events.ConsumerParams{Module: "till", Declared: subscribers, Inbox: commitCounter{till, func() {
+		ports := till.Ports()
+		ports.Inbox = commitCounter{till, func() {
 			if handled.Add(1) == int64(b.N) {
 				close(all)
 			}
-		}}, Source: local, Settings: settings, Log: log, Metrics: metrics,
+		}}
+		in, err := events.NewConsumer(events.ConsumerParams{Module: "till", Declared: subscribers, Ports: ports,
+			Source: local, Settings: settings, Log: log, Metrics: metrics,
 			Subscriptions: []events.Subscription{events.Subscribe(subscribers[0],
 				events.On(boughtTopic, func(_ context.Context, e bought) error {
 					mu.Lock()
@@ -116,12 +121,12 @@ func benchEvents(b *testing.B, announce bool, subscribers []contract.Subscriber)
 
 // commitCounter counts committed effects.
 type commitCounter struct {
-	events.Inbox
+	model.InboxPort
 	committed func()
 }
 
 func (i commitCounter) Once(ctx context.Context, r events.Receipt, fn func(context.Context) error) (bool, error) {
-	ran, err := i.Inbox.Once(ctx, r, fn)
+	ran, err := i.InboxPort.Once(ctx, r, fn)
 	if err == nil {
 		i.committed()
 	}
@@ -129,7 +134,7 @@ func (i commitCounter) Once(ctx context.Context, r events.Receipt, fn func(conte
 }
 
 func (i commitCounter) OnceEach(ctx context.Context, effects []*events.Effect) error {
-	err := i.Inbox.OnceEach(ctx, effects)
+	err := i.InboxPort.OnceEach(ctx, effects)
 	if err == nil {
 		for range effects {
 			i.committed()

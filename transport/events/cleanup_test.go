@@ -20,7 +20,7 @@ func TestCleanup(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newFixture(t)
 		h.settings.Keep = time.Hour
-		log := &faultyLog{Log: h.shop}
+		log := &faultyLog{eventLog: h.shop}
 		h.log = log
 		h.run(t)
 		for range 3 {

@@ -8,8 +8,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/transport/contract"
-	"holon/transport/runtime/delivery/bus"
 	"holon/transport/runtime/delivery/consumer"
+	"holon/transport/runtime/delivery/model"
 )
 
 // Consumer receives the events for one module's subscribers and runs their handlers. A handler's changes are committed once, even if
@@ -24,18 +24,12 @@ type ConsumerParams struct {
 	// declared subscriber.
 	Declared      []contract.Subscriber
 	Subscriptions []Subscription
-	// Ports gives access to the module's database, with one interface for each concern. If Ports is nil, the consumer uses the field
-	// Inbox instead. That value should implement the whole interface [Store].
+	// Ports gives access to the module's database, with one interface for each concern.
 	Ports *Ports
-	Inbox Inbox
 	// Middleware wraps the handling of each event. The first one is the outermost.
 	Middleware []message.HandlerMiddleware
 	// Source delivers the module's messages. The consumer subscribes with each subscriber's name as the watermill topic.
-	//
-	// Source should be a *[Local] or embed a *Local, because only that type lets publishers query a subscriber. Two features depend on
-	// such queries. A new subscriber gets the events that were published during a rolling upgrade, and subscribers are repaired after
-	// a restore from a backup.
-	Source   message.Subscriber
+	Source   model.Source
 	Settings Settings
 	Log      *slog.Logger
 	Metrics  *Metrics
@@ -54,16 +48,12 @@ type ConsumerParams struct {
 
 // NewConsumer validates the subscriptions against the declared subscribers, and returns their consumer.
 func NewConsumer(p ConsumerParams) (*Consumer, error) {
-	inbox, attach := p.Ports, bus.RegisterSubscriberFuncOf(p.Source)
-	if inbox == nil || attach == nil {
-		inbox, attach = adaptConsumerParams(p)
-	}
 	subscriptions := make([]consumer.Subscription, len(p.Subscriptions))
 	for i, s := range p.Subscriptions {
 		subscriptions[i] = consumer.Subscription{Subscriber: s.Subscriber, Handlers: s.handlers}
 	}
 	return consumer.New(consumer.Config{
-		Module: p.Module, Ports: inbox, Middleware: p.Middleware, Source: p.Source, Attach: attach, Settings: p.Settings, Log: p.Log,
+		Module: p.Module, Ports: p.Ports, Middleware: p.Middleware, Source: p.Source, Settings: p.Settings, Log: p.Log,
 		Release: p.Release, Tracer: p.Tracer, Now: cmp.Or(p.Clock, NewClock(p.Log)).now, Metrics: consumerMetrics{p.Metrics},
 		HasCrashed: p.HasCrashed, SharedCommits: p.SharedCommits,
 	}, p.Declared, subscriptions)

@@ -43,7 +43,9 @@ func (r *fakeTransport) batchSizes() []int {
 	return slices.Clone(r.sizes)
 }
 
-func (r *fakeTransport) Carry(ctx context.Context, subscriber string, batch []byte, onResponse func([]byte) error) error {
+func (*fakeTransport) Instances(string) []string { return nil }
+
+func (r *fakeTransport) Send(ctx context.Context, _, subscriber string, batch []byte, onResponse func([]byte) error) error {
 	r.mu.Lock()
 	r.sizes = append(r.sizes, len(batch))
 	blocked, lost := r.blocked, r.lost
@@ -52,7 +54,7 @@ func (r *fakeTransport) Carry(ctx context.Context, subscriber string, batch []by
 		return blocked
 	}
 	var reply bytes.Buffer
-	if err := r.there.Receive(ctx, subscriber, batch, &reply); err != nil {
+	if err := r.there.ReceiveFrom(ctx, subscriber, anyModule, batch, &reply); err != nil {
 		return err
 	}
 	if r.honorsDeadline && ctx.Err() != nil {
@@ -63,6 +65,9 @@ func (r *fakeTransport) Carry(ctx context.Context, subscriber string, batch []by
 	}
 	return onResponse(reply.Bytes())
 }
+
+// anyModule lets a sender publish for every module.
+func anyModule(string) bool { return true }
 
 // onTwoNodes puts the subscriber on another node than the publisher.
 func (h *fixture) onTwoNodes() *fakeTransport {
@@ -206,12 +211,12 @@ func TestBatchesThatCannotBeRead(t *testing.T) {
 	local := events.NewLocal()
 	var reply bytes.Buffer
 	for _, batch := range [][]byte{nil, {0xff}, []byte("{}")} {
-		require.Equal(t, status.Malformed, status.CodeOf(local.Receive(t.Context(), "till.ledger", batch, &reply)))
+		require.Equal(t, status.Malformed, status.CodeOf(local.ReceiveFrom(t.Context(), "till.ledger", anyModule, batch, &reply)))
 	}
-	require.ErrorIs(t, local.Receive(t.Context(), "till.ledger", []byte{0x81, 0x83, 0x60, 0xa0, 0x40}, &reply), events.ErrNobody)
+	require.ErrorIs(t, local.ReceiveFrom(t.Context(), "till.ledger", anyModule, []byte{0xa2, 0x01, 0x01, 0x02, 0x81, 0xa0}, &reply), events.ErrNobody)
 	// A batch of a later version: {1: 2, 2: "something else", 3: "0.9.0"}.
 	later := append([]byte{0xa3, 0x01, 0x02, 0x02, 0x6e}, append([]byte("something else"), append([]byte{0x03, 0x65}, "0.9.0"...)...)...)
-	err := local.Receive(t.Context(), "till.ledger", later, &reply)
+	err := local.ReceiveFrom(t.Context(), "till.ledger", anyModule, later, &reply)
 	require.Equal(t, status.Unavailable, status.CodeOf(err), "it comes again")
 	require.ErrorContains(t, err, "the batch of release 0.9.0 has format 2")
 	require.Zero(t, reply.Len())

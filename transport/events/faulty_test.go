@@ -9,11 +9,12 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 // faultyLog is a log with a hook for each method. If the hook returns an error, the method fails with it.
 type faultyLog struct {
-	events.Log
+	eventLog
 	mu                                sync.Mutex
 	open, load, settle, backlog, tail func() error
 	list, event, forget               func() error
@@ -42,7 +43,7 @@ func (f *faultyLog) Open(ctx context.Context, after int64, limit int) ([]events.
 	if err := f.callHook(&f.open); err != nil {
 		return nil, err
 	}
-	open, err := f.Log.Open(ctx, after, limit)
+	open, err := f.eventLog.Open(ctx, after, limit)
 	return open, errors.Join(err, f.callHook(&f.opened))
 }
 
@@ -50,55 +51,64 @@ func (f *faultyLog) Load(ctx context.Context, deliveries []*events.Delivery) err
 	if err := f.callHook(&f.load); err != nil {
 		return err
 	}
-	return f.Log.Load(ctx, deliveries)
+	return f.eventLog.Load(ctx, deliveries)
 }
 
 func (f *faultyLog) Settle(ctx context.Context, outcomes []events.Outcome) error {
 	if err := f.callHook(&f.settle); err != nil {
 		return err
 	}
-	return f.Log.Settle(ctx, outcomes)
+	return f.eventLog.Settle(ctx, outcomes)
 }
 
 func (f *faultyLog) Backlog(ctx context.Context) ([]events.Backlog, error) {
 	if err := f.callHook(&f.backlog); err != nil {
 		return nil, err
 	}
-	return f.Log.Backlog(ctx)
+	return f.eventLog.Backlog(ctx)
 }
 
 func (f *faultyLog) Tail(ctx context.Context, after string, limit int) ([]events.Event, error) {
 	if err := f.callHook(&f.tail); err != nil {
 		return nil, err
 	}
-	return f.Log.Tail(ctx, after, limit)
+	return f.eventLog.Tail(ctx, after, limit)
 }
 
 func (f *faultyLog) List(ctx context.Context, filter events.Filter) ([]events.Entry, error) {
 	if err := f.callHook(&f.list); err != nil {
 		return nil, err
 	}
-	return f.Log.List(ctx, filter)
+	return f.eventLog.List(ctx, filter)
 }
 
 func (f *faultyLog) Event(ctx context.Context, id string) (*events.Event, error) {
 	if err := f.callHook(&f.event); err != nil {
 		return nil, err
 	}
-	return f.Log.Event(ctx, id)
+	return f.eventLog.Event(ctx, id)
 }
 
 func (f *faultyLog) Forget(ctx context.Context, before time.Time, limit int) (int, error) {
 	if err := f.callHook(&f.forget); err != nil {
 		return 0, err
 	}
-	return f.Log.Forget(ctx, before, limit)
+	return f.eventLog.Forget(ctx, before, limit)
 }
 
-// publisherFunc adapts a function to a Publisher.
+// publisherFunc adapts a function to a Publisher, whose subscribers have one instance and nothing to report.
 type publisherFunc func(topic string, messages ...*message.Message) error
 
 func (w publisherFunc) Publish(topic string, messages ...*message.Message) error {
 	return w(topic, messages...)
 }
-func (publisherFunc) Close() error { return nil }
+
+func (publisherFunc) Instances(string) []string { return []string{model.DefaultInstance} }
+
+func (publisherFunc) Since(context.Context, string) (map[string]time.Time, error) {
+	return map[string]time.Time{}, nil
+}
+
+func (publisherFunc) Ask(context.Context, string, events.ReconcileRequest) (events.ReconcileResponse, error) {
+	return events.ReconcileResponse{}, nil
+}

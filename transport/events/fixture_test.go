@@ -7,13 +7,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
+	"holon/transport/runtime/testkit/eventstest"
 )
 
 // sale is the payload of shop's two topics. Till handles a sale by publishing it again as a posting.
@@ -45,10 +46,10 @@ type fixture struct {
 	registry   *prometheus.Registry
 	metrics    *events.Metrics
 	settings   events.Settings
-	inbox      func(events.Inbox) events.Inbox // wraps till's inbox; may be nil
+	inbox      func(model.InboxPort) model.InboxPort // wraps till's inbox; may be nil
 	// log, publisher and subscribers are the parameters of shop's outbox.
-	log         events.Log
-	publisher   message.Publisher
+	log         eventLog
+	publisher   events.Publisher
 	subscribers []contract.Subscriber
 	free        func() (int64, error)
 	reusable    func() int64
@@ -66,6 +67,12 @@ type fixture struct {
 	consumer           *events.Consumer
 }
 
+// eventLog has the ports of shop that tests replace.
+type eventLog interface {
+	model.LogPort
+	model.AdminPort
+}
+
 // newFixture opens the stores, and builds nothing yet.
 func newFixture(t *testing.T) *fixture {
 	t.Helper()
@@ -76,7 +83,7 @@ func newFixture(t *testing.T) *fixture {
 		subscribers: []contract.Subscriber{ledger, mirror}, free: func() (int64, error) { return 1 << 40, nil },
 	}
 	t.Cleanup(func() { require.NoError(t, h.local.Close()) })
-	h.log, h.publisher, h.handle = h.shop, h.local, h.post
+	h.log, h.publisher, h.handle = h.shop, eventstest.OneInstance{Local: h.local}, h.post
 	h.settings.Retry = []time.Duration{time.Second, 10 * time.Second}
 	var err error
 	h.metrics, err = events.NewMetrics(h.registry)
@@ -91,7 +98,7 @@ func (h *fixture) build(t *testing.T) {
 	h.outbox, err = events.NewOutbox(h.outboxParams())
 	require.NoError(t, err)
 	p := h.outboxParams()
-	p.Module, p.Topics, p.Store = "till", []contract.AnyTopic{posted}, h.till
+	p.Module, p.Topics, p.Ports = "till", []contract.AnyTopic{posted}, h.till.Ports()
 	h.tillOutbox, err = events.NewOutbox(p)
 	require.NoError(t, err)
 	h.consumer, err = events.NewConsumer(h.consumerParams())
@@ -99,8 +106,11 @@ func (h *fixture) build(t *testing.T) {
 }
 
 func (h *fixture) outboxParams() events.OutboxParams {
+	ports := h.shop.Ports()
+	ports.Log = h.log
+	ports.Admin = h.log
 	return events.OutboxParams{
-		Module: "shop", Topics: []contract.AnyTopic{sold, repaid}, Subscribers: h.subscribers, Store: h.log,
+		Module: "shop", Topics: []contract.AnyTopic{sold, repaid}, Subscribers: h.subscribers, Ports: ports,
 		Publisher: h.publisher, Settings: h.settings, Free: h.free, Reusable: h.reusable, Log: slog.New(h.logs), Metrics: h.metrics,
 		Clock: h.clock, Release: "0.9.0", SlowWrites: h.slowWrites,
 	}
@@ -108,14 +118,14 @@ func (h *fixture) outboxParams() events.OutboxParams {
 
 func (h *fixture) consumerParams() events.ConsumerParams {
 	handle := func(ctx context.Context, s sale) error { return h.handle(ctx, s) }
-	var inbox events.Inbox = h.till
+	ports := h.till.Ports()
 	if h.inbox != nil {
-		inbox = h.inbox(inbox)
+		ports.Inbox = h.inbox(ports.Inbox)
 	}
 	return events.ConsumerParams{
 		Module: "till", Declared: []contract.Subscriber{ledger},
 		Subscriptions: []events.Subscription{events.Subscribe(ledger, events.On(sold, handle), events.On(repaid, handle))},
-		Inbox:         inbox, Source: h.local, Settings: h.settings, Log: slog.New(h.logs), Metrics: h.metrics,
+		Ports:         ports, Source: h.local, Settings: h.settings, Log: slog.New(h.logs), Metrics: h.metrics,
 		Clock: h.clock, Tracer: h.tracer, SharedCommits: h.sharesCommits,
 	}
 }

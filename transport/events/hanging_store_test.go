@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -21,7 +22,7 @@ func TestHangingStore(t *testing.T) {
 		release := make(chan struct{})
 		var hangs atomic.Bool
 		hangs.Store(true)
-		h.inbox = func(i events.Inbox) events.Inbox { return hangingInbox{i, release, &hangs} }
+		h.inbox = func(i model.InboxPort) model.InboxPort { return hangingInbox{i, release, &hangs} }
 		h.build(t)
 		h.startConsumer(t)
 		h.startOutbox(t)
@@ -41,7 +42,7 @@ func TestHangingStore(t *testing.T) {
 
 // hangingInbox is an inbox that blocks until it is released.
 type hangingInbox struct {
-	events.Inbox
+	model.InboxPort
 	release chan struct{}
 	hangs   *atomic.Bool
 }
@@ -50,5 +51,5 @@ func (i hangingInbox) OnceEach(ctx context.Context, effects []*events.Effect) er
 	if i.hangs.Load() {
 		<-i.release
 	}
-	return i.Inbox.OnceEach(ctx, effects)
+	return i.InboxPort.OnceEach(ctx, effects)
 }

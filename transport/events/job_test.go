@@ -215,7 +215,7 @@ func TestJobOutlastsItsStore(t *testing.T) {
 		h := newFixture(t)
 		var full atomic.Bool
 		full.Store(true)
-		h.inbox = func(i events.Inbox) events.Inbox { return fullInbox{i, &full} }
+		h.inbox = func(i model.InboxPort) model.InboxPort { return fullInbox{i, &full} }
 		w := &worker{takes: time.Hour}
 		h.runWithLimits(t, 2*time.Hour, 0, w)
 		h.sell(t, sale{Key: "key", Version: 1})
@@ -228,7 +228,7 @@ func TestJobOutlastsItsStore(t *testing.T) {
 }
 
 type fullInbox struct {
-	events.Inbox
+	model.InboxPort
 	full *atomic.Bool
 }
 
@@ -236,7 +236,7 @@ func (i fullInbox) Once(ctx context.Context, r events.Receipt, handle func(conte
 	if i.full.Load() {
 		return false, errDiskFull
 	}
-	return i.Inbox.Once(ctx, r, handle)
+	return i.InboxPort.Once(ctx, r, handle)
 }
 
 // If the probe after a backoff is a long job, the other keys wait neither for its end nor for the delivery's timeout.

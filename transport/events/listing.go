@@ -88,7 +88,7 @@ func matchesEvent(f Filter, e *Event) bool {
 func listOvertaken(ctx context.Context, o *Outbox, f Filter) ([]Entry, error) {
 	f.State = cmp.Or(f.State, Parked)
 	f.Limit = 0
-	if f.State != Parked || o.ports.Jobs == nil {
+	if f.State != Parked {
 		return nil, nil
 	}
 	parked, err := o.ports.Admin.List(ctx, f)

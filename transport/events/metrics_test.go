@@ -124,7 +124,7 @@ func TestMetrics(t *testing.T) {
 func TestBacklogThatCannotBeCounted(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newFixture(t)
-		log := &faultyLog{Log: h.shop}
+		log := &faultyLog{eventLog: h.shop}
 		h.log = log
 		h.build(t)
 		h.sell(t, sale{Key: "a", Version: 1})

@@ -172,7 +172,7 @@ func TestDroppedEventHasAReceipt(t *testing.T) {
 		advance(500 * time.Millisecond)
 		require.Len(t, h.entries(t, events.Delivered), 1)
 		require.Empty(t, h.postings(t))
-		has, err := h.till.Has(t.Context(), events.Receipt{Subscriber: ledger.Name, Event: h.sales(t)[0].ID})
+		has, err := h.till.HasReceipt(t.Context(), events.Receipt{Subscriber: ledger.Name, Event: h.sales(t)[0].ID})
 		require.NoError(t, err)
 		require.True(t, has)
 	}

@@ -219,7 +219,7 @@ func TestOperatorCommandsReportStoreErrors(t *testing.T) {
 	t.Parallel()
 	h := newFixture(t)
 	broken := errors.New("a bad sector")
-	log := &faultyLog{Log: h.shop}
+	log := &faultyLog{eventLog: h.shop}
 	h.log = log
 	h.build(t)
 	h.sell(t, sale{Key: "a", Version: 1})

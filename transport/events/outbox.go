@@ -11,13 +11,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/transport/contract"
-	"holon/transport/runtime/delivery/bus"
 	"holon/transport/runtime/delivery/jobs"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/delivery/relay"
@@ -40,13 +38,8 @@ import (
 //   - internal/reconcile repairs differences between a log and a subscriber, after an upgrade or a restore.
 //   - [Admin] (admin.go) serves an operator's commands for all outboxes of a node.
 //   - internal/model has the data types and the ports, which ports.go exports. [Ports] is what the package needs of a database, and
-//     modules/runtime/work/eventlog implements it. [Store] is the same as one interface. [Publisher] is what the relay needs to reach a
-//     subscriber.
+//     modules/runtime/work/eventlog implements it. [Publisher] is what the relay needs to reach a subscriber.
 //   - internal/codec has the released formats that pack several values into one string.
-//
-// [NewOutbox] and [NewConsumer] also accept a plain watermill Publisher or Subscriber, and a plain [Log] or [Inbox]. They fill in the
-// missing methods once (deprecated.go), and log which features are missing. The cost is that a missing feature is then a warning and not a
-// compile error. Package eventstest checks a backend against the rules of these interfaces.
 //
 // # From Publish to the subscriber's commit
 //
@@ -102,8 +95,6 @@ type Outbox struct {
 	clock    *Clock
 	// topics has the module's topics by name. It does not change after NewOutbox.
 	topics map[string]*topic
-	// appendEvent writes an event to the log. It is the store's Append method on SQLite, and AppendLast on PostgreSQL.
-	appendEvent func(ctx context.Context, e *Event, subscribers []string, committed func([]Delivery)) error
 	// stagesEvents is true on PostgreSQL if a topic is staged. All events of the module then pass through the staging table.
 	stagesEvents bool
 
@@ -129,13 +120,9 @@ type OutboxParams struct {
 	// including modules that run on other nodes.
 	Topics      []contract.AnyTopic
 	Subscribers []contract.Subscriber
-	// Ports gives access to the module's database, with one interface for each concern. If Ports is nil, the outbox uses the field
-	// Store instead. That value should implement the whole interface [Store].
-	Ports *Ports
-	Store Log
-	// Publisher sends messages to subscribers. The relay passes the subscriber's name as the watermill topic. For all features, the
-	// value must also implement this package's larger interface [Publisher].
-	Publisher message.Publisher
+	// Ports gives access to the module's database, with one interface for each concern.
+	Ports     *Ports
+	Publisher Publisher
 	Settings  Settings
 	// Free returns the free bytes of the disk that holds the store.
 	Free func() (int64, error)
@@ -190,24 +177,17 @@ func (t *topic) afterCommitCallback(e *Event) func([]Delivery) {
 // NewOutbox validates the topics against the subscribers, and returns an outbox. It accepts events at once, and delivers them after Start.
 func NewOutbox(p OutboxParams) (*Outbox, error) {
 	store := p.Ports
-	publisher, isFullPublisher := p.Publisher.(Publisher)
-	if store == nil || !isFullPublisher {
-		store, publisher = adaptOutboxParams(p)
-	}
 	o := &Outbox{
 		module: p.Module, tenant: p.Tenant, ports: store, settings: p.Settings, log: p.Log, metrics: p.Metrics, clock: cmp.Or(p.Clock, NewClock(p.Log)),
-		topics: make(map[string]*topic), appendEvent: store.Log.Append, refusedTotal: p.Metrics.refusedTotal.WithLabelValues(p.Module),
+		topics: make(map[string]*topic), refusedTotal: p.Metrics.refusedTotal.WithLabelValues(p.Module),
 		backlog: &backlogCounter{module: p.Module, store: store.Log, log: p.Log, busy: make(chan struct{}, 1), slowWrites: p.SlowWrites},
-	}
-	if store.Shared {
-		o.appendEvent = store.Log.AppendLast
 	}
 	o.disk = newDiskMonitor(p, o.clock)
 	o.timers = &timerRunner{store: store.Timers, clock: o.clock, log: p.Log, changed: make(chan struct{}, 1), isLeader: o.IsLeader,
 		isDraining: func() bool { return o.relay.IsDraining() }, admit: o.checkCapacity, fire: o.publishTimer}
 	cfg := relay.Config{
 		Module: p.Module, Release: p.Release, Boot: p.Boot, Outlets: p.Outlets, Inlets: p.Inlets, Topics: make(map[string][]string),
-		Ports: store, Publisher: publisher, Instances: bus.InstanceLister(p.Publisher), Settings: p.Settings, Log: p.Log,
+		Ports: store, Publisher: p.Publisher, Settings: p.Settings, Log: p.Log,
 		Metrics: func(subscriber string) relay.Metrics { return p.Metrics.relayMetrics(p.Module, subscriber) },
 		DroppedCounter: func(outlet string) prometheus.Counter {
 			return p.Metrics.droppedTotal.WithLabelValues(outlet, p.Module)
@@ -215,16 +195,16 @@ func NewOutbox(p OutboxParams) (*Outbox, error) {
 		OpenDeliveries: &o.backlog.open, LogChanged: &o.logChanged, OnNextTimer: o.timers.wakeIfDueSoon,
 	}
 	err := errors.Join(o.addTopics(p), o.addSubscribers(p.Subscribers, &cfg))
-	canStage := store.Shared && store.Staging != nil
-	o.stagesEvents = canStage && slices.ContainsFunc(p.Topics, func(t contract.AnyTopic) bool { return t.Info().Staged })
+	o.stagesEvents = store.Shared && slices.ContainsFunc(p.Topics, func(t contract.AnyTopic) bool { return t.Info().Staged })
 	cfg.StagesEvents = o.stagesEvents
-	cfg.SendsSuccessors = bus.CarriesSuccessors(p.Publisher)
 	o.relay = relay.New(cfg)
 	o.backlog.relay = o.relay
-	o.mover = &stagedEventMover{topics: slices.Collect(maps.Keys(o.topics)), log: p.Log, isDraining: o.relay.IsDraining,
+	topics := slices.Collect(maps.Keys(o.topics))
+	o.timers.topics = topics
+	o.mover = &stagedEventMover{topics: topics, log: p.Log, isDraining: o.relay.IsDraining,
 		subscribers: o.prepareStaged,
 		committed:   func(e *Event, deliveries []Delivery) { o.topics[e.Topic].afterCommitCallback(e)(deliveries) }}
-	if canStage {
+	if store.Shared {
 		o.mover.store = store.Staging
 		for name := range o.topics {
 			o.backlog.backpressure.subscribers = append(o.backlog.backpressure.subscribers, model.StagedPrefix+name)
@@ -318,7 +298,10 @@ func (o *Outbox) Publish(ctx context.Context, f contract.Fact) error {
 	if tracedetail.Wanted(ctx) {
 		committed = traceOnCommit(ctx, e, committed)
 	}
-	return o.appendEvent(ctx, e, o.prepareDelivery(t, e), committed)
+	if o.ports.Shared {
+		return o.ports.Log.AppendLast(ctx, e, o.prepareDelivery(t, e), committed)
+	}
+	return o.ports.Log.Append(ctx, e, o.prepareDelivery(t, e), committed)
 }
 
 // prepareStaged is prepareDelivery for a staged event. It also adds the tenant to the key, which [PublishIn] cannot know.
@@ -338,9 +321,8 @@ func newEvent(ctx context.Context, f contract.Fact, data []byte) *Event {
 
 // prepareDelivery returns the names under which the deliveries of e are stored. It also tells the watchers of e about removed fields.
 func (o *Outbox) prepareDelivery(t *topic, e *Event) (subscribers []string) {
-	history := model.HistoryOf(o.ports)
-	e.RemovedFields = history.RemovedFields(e.Topic)
-	return history.Recipients(e.Topic, t.subscribers)
+	e.RemovedFields = o.ports.History.RemovedFields(e.Topic)
+	return o.ports.History.Recipients(e.Topic, t.subscribers)
 }
 
 // traceOnCommit extends an after-commit callback, so that it adds the event to the trace of ctx. An event that is rolled back is left out.
@@ -394,16 +376,9 @@ func (o *Outbox) Cancel(ctx context.Context, topic contract.AnyTopic, key string
 	return o.ports.Timers.DropTimer(ctx, topic.Info().Name, key)
 }
 
-// publishTimer publishes the event of a due timer. A store with a [History] leaves the timers of unknown topics alone. With any other
-// store, such a timer is postponed by an hour, so that a newer release can publish it.
+// publishTimer publishes the event of a due timer.
 func (o *Outbox) publishTimer(ctx context.Context, timer Timer) error {
 	t := o.topics[timer.Topic]
-	if t == nil {
-		o.log.WarnContext(ctx, "a due timer has a topic that this release does not know, and is postponed by an hour",
-			tenancy.LogAttrs(timer.Key, "topic", timer.Topic, "key", tenancy.PlainKey(timer.Key))...)
-		timer.Due = timer.Due.Add(max(time.Since(timer.Due), 0) + time.Hour)
-		return o.ports.Timers.SetTimer(ctx, timer, func() {})
-	}
 	e := &Event{Topic: timer.Topic, Key: timer.Key, Version: timer.Version, Schema: timer.Schema, Time: eventTime(), Data: timer.Data}
 	model.SetEnvelope(e, model.EnvelopeOfTimer(&timer))
 	if o.stagesEvents {
@@ -489,7 +464,7 @@ func (o *Outbox) Start(ctx context.Context) error {
 	flushCtx := context.WithoutCancel(ctx)
 	ctx, cancel := context.WithCancel(flushCtx)
 	var running wake.InFlight
-	indexes := model.IndexMaintenance(o.ports.Log, o.log)
+	indexes := func(ctx context.Context) { o.ports.Log.MaintainIndexes(ctx, o.log) }
 	for _, run := range []func(context.Context){o.relay.Run, o.backlog.run, o.timers.run, o.mover.run, o.disk.run, o.cleanUpEvents, indexes} {
 		running.Begin()
 		go func() {

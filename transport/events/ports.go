@@ -35,16 +35,6 @@ type (
 	Ports = model.Ports
 	// History is what a module's database knows about the other releases of the program.
 	History = model.History
-	// Store is everything that an Outbox and a Consumer need of a module's database.
-	Store = model.Store
-	// Log stores a module's published events and their deliveries. An Outbox works with only a Log, but needs a whole [Store] for all
-	// features.
-	Log = model.Log
-	// LogAdmin is the part of a Log that serves an operator's commands.
-	LogAdmin = model.LogAdmin
-	// Inbox records which events a module has handled. A Consumer works with only an Inbox, but needs a whole [Store] for all
-	// features.
-	Inbox = model.Inbox
 	// Outcome is the result of a delivery, as the log saves it.
 	Outcome = model.Outcome
 	// Backlog counts one subscriber's unfinished deliveries in one log.
@@ -176,34 +166,16 @@ type (
 	Direct = bus.Direct
 	// Transport sends an encoded batch of events to a subscriber on another node.
 	Transport = bus.Transport
-	// InstanceTransport is an optional extension of Transport that sends to a specific instance of the subscriber's module.
-	InstanceTransport = bus.InstanceTransport
-	// FirstTransport is an optional extension of Transport that sends to nodes which still run holon's first release, 0.1.
-	FirstTransport = bus.FirstTransport
 )
 
-var (
-	// ErrNobody is wrapped by the error of a Publish to a subscriber that does not run in this process.
-	ErrNobody = bus.ErrNobody
-	// ErrFirstRelease is wrapped by a Transport's error if the subscriber's node runs release 0.1.
-	ErrFirstRelease = bus.ErrFirstRelease
-)
+// ErrNobody is wrapped by the error of a Publish to a subscriber that does not run in this process.
+var ErrNobody = bus.ErrNobody
 
 // NewLocal returns an in-process message bus that has no subscriptions yet.
 func NewLocal() *Local { return bus.NewLocal() }
 
-// NewDirect returns a publisher that reaches subscribers in this process through local, and subscribers on other nodes through t. t
-// may be nil.
-//
-// Two features need optional interfaces of t. Without [InstanceTransport], long-running handlers are not balanced across instances.
-// Without [FirstTransport], events for a node of release 0.1 wait until that node is upgraded.
-func NewDirect(local *Local, t Transport) *Direct {
-	full, isFull := t.(bus.FullTransport)
-	if t != nil && !isFull {
-		full = adaptTransport(t)
-	}
-	return bus.NewDirect(local, full)
-}
+// NewDirect returns a publisher that reaches subscribers in this process through local, and subscribers on other nodes through t.
+func NewDirect(local *Local, t Transport) *Direct { return bus.NewDirect(local, t) }
 
 // NewTransport returns a Transport that sends events over the node's RPC connections. remote is nil on a node without a cluster.
 // subscribers must list the subscribers of every module of the program.

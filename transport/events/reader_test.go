@@ -99,7 +99,7 @@ func TestCommitsRaceWithReads(t *testing.T) {
 func TestCommitBetweenReadAndUse(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newFixture(t)
-		log := &faultyLog{Log: h.shop}
+		log := &faultyLog{eventLog: h.shop}
 		h.log = log
 		h.build(t)
 		h.sell(t, sale{Key: "a", Version: 1})
@@ -122,7 +122,7 @@ func TestCommitBetweenReadAndUse(t *testing.T) {
 func TestDropBetweenReadAndUse(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newFixture(t)
-		log := &faultyLog{Log: h.shop}
+		log := &faultyLog{eventLog: h.shop}
 		h.log = log
 		h.build(t)
 		h.sell(t, sale{Key: "a", Version: 1}, sale{Key: "b", Version: 1}, sale{Key: "b", Version: 2})
@@ -170,7 +170,7 @@ func TestLogThatCannotBeRead(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				h := newFixture(t)
-				log := &faultyLog{Log: h.shop}
+				log := &faultyLog{eventLog: h.shop}
 				h.log = log
 				h.build(t)
 				h.sell(t, sale{Key: "a", Version: 1})

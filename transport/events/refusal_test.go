@@ -14,7 +14,6 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/events"
-	"holon/transport/runtime/delivery/consumer"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
@@ -207,7 +206,7 @@ func (h *fixture) runSubscriber(t *testing.T, s contract.Subscriber, handlers ..
 	h.consumer, err = events.NewConsumer(p)
 	require.NoError(t, err)
 	if h.stopTimeout > 0 {
-		consumer.SetStopTimeout(h.consumer, h.stopTimeout)
+		h.consumer.SetStopTimeout(h.stopTimeout)
 	}
 	h.startConsumer(t)
 	h.startOutbox(t)

@@ -13,39 +13,31 @@ import (
 	"holon/transport/runtime/testkit/formatstest"
 )
 
-// TestEarlierReleases decodes the batches and responses of earlier releases, and responds in their format.
-func TestEarlierReleases(t *testing.T) {
+// TestFormatOfBatches decodes a recorded batch and its response, and responds in the same format.
+func TestFormatOfBatches(t *testing.T) {
 	t.Parallel()
-	for commit, accepted := range map[string][]byte{
-		"0.1":     {0x81, 0x82, 0x60, 0x60}, // an array of an array of two empty texts
-		"48771b5": {0xa1, 0x01, 0x81, 0xa0}, // a map with an array of an empty map
-	} {
-		t.Run(commit, func(t *testing.T) {
-			t.Parallel()
-			kept := formatstest.LoadMessagesOfRelease(t, commit)
-			local := events.NewLocal()
-			defer local.Close()
-			in, err := local.Subscribe(t.Context(), "till.ledger")
-			require.NoError(t, err)
-			got := make(chan *events.Event, 1)
-			go func() {
-				m := <-in
-				e, _, _ := model.FromMessage(m)
-				got <- e
-				m.Ack()
-			}()
-			var reply bytes.Buffer
-			require.NoError(t, local.Receive(t.Context(), "till.ledger", kept["batch"], &reply))
-			e := <-got
-			require.Equal(t, []any{"shop.sold", "a", int64(4), 1, `{"key":"a","version":4}`}, []any{e.Topic, e.Key, e.Version, e.Schema, string(e.Data)})
-			require.Equal(t, accepted, reply.Bytes())
+	kept := formatstest.LoadMessagesOfRelease(t, "48771b5")
+	local := events.NewLocal()
+	defer local.Close()
+	in, err := local.Subscribe(t.Context(), "till.ledger")
+	require.NoError(t, err)
+	got := make(chan *events.Event, 1)
+	go func() {
+		m := <-in
+		e, _, _ := model.FromMessage(m)
+		got <- e
+		m.Ack()
+	}()
+	var reply bytes.Buffer
+	require.NoError(t, local.ReceiveFrom(t.Context(), "till.ledger", anyModule, kept["batch"], &reply))
+	e := <-got
+	require.Equal(t, []any{"shop.sold", "a", int64(4), 1, `{"key":"a","version":4}`}, []any{e.Topic, e.Key, e.Version, e.Schema, string(e.Data)})
+	require.Equal(t, []byte{0xa1, 0x01, 0x81, 0xa0}, reply.Bytes(), "a map with an array of an empty map")
 
-			direct := events.NewDirect(events.NewLocal(), cannedResponse(kept["answers"]))
-			var partial *events.PartialError
-			require.ErrorAs(t, direct.Publish("till.ledger", message.NewMessage("1", nil), message.NewMessage("2", nil)), &partial)
-			require.Equal(t, []error{nil, model.NewRefusedError("refused", "closed: the books are closed")}, partial.Errs)
-		})
-	}
+	direct := events.NewDirect(events.NewLocal(), cannedResponse(kept["answers"]))
+	var partial *events.PartialError
+	require.ErrorAs(t, direct.Publish("till.ledger", message.NewMessage("1", nil), message.NewMessage("2", nil)), &partial)
+	require.Equal(t, []error{nil, model.NewRefusedError("refused", "closed: the books are closed")}, partial.Errs)
 }
 
 // TestFormatOfSuccessors decodes a message that carries the next event of its key, and responds that both were committed.
@@ -64,7 +56,7 @@ func TestFormatOfSuccessors(t *testing.T) {
 		m.Ack()
 	}()
 	var reply bytes.Buffer
-	require.NoError(t, local.Receive(t.Context(), "till.ledger", kept["batch"], &reply))
+	require.NoError(t, local.ReceiveFrom(t.Context(), "till.ledger", anyModule, kept["batch"], &reply))
 	require.JSONEq(t, `{"key":"a","version":5}`, string(<-got))
 	require.Equal(t, kept["answers"], reply.Bytes())
 }
@@ -72,6 +64,8 @@ func TestFormatOfSuccessors(t *testing.T) {
 // cannedResponse is a transport that returns the same response to every batch.
 type cannedResponse []byte
 
-func (r cannedResponse) Carry(_ context.Context, _ string, _ []byte, onResponse func([]byte) error) error {
+func (cannedResponse) Instances(string) []string { return nil }
+
+func (r cannedResponse) Send(_ context.Context, _, _ string, _ []byte, onResponse func([]byte) error) error {
 	return onResponse(r)
 }

@@ -138,7 +138,7 @@ func TestConsumerWaitsForAReconcileRequest(t *testing.T) {
 
 // lateSource delivers one message when its subscription ends.
 type lateSource struct {
-	message.Subscriber
+	*events.Local
 	last *message.Message
 }
 
@@ -163,7 +163,7 @@ func TestNoHandlerRunsAfterStop(t *testing.T) {
 			return nil
 		}
 		p := h.consumerParams()
-		p.Source = lateSource{last: model.ToMessage(&events.Event{
+		p.Source = lateSource{Local: h.local, last: model.ToMessage(&events.Event{
 			ID: "00dc6acf-ac00-7209-8a2f-6c2ac77bb7d5", Topic: sold.Name, Key: "a", Version: 1, Schema: 1, Time: time.Now(), Data: []byte("{}"),
 		}, "")}
 		in, err := events.NewConsumer(p)

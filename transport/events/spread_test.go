@@ -1,6 +1,7 @@
 package events_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -62,18 +63,14 @@ func (c *instancePool) Instances(string) []string {
 	return c.names
 }
 
-func (c *instancePool) Carry(ctx context.Context, subscriber string, batch []byte, onResponse func([]byte) error) error {
-	return c.CarryTo(ctx, "n1", subscriber, batch, onResponse)
-}
-
-func (c *instancePool) CarryTo(ctx context.Context, instance, subscriber string, batch []byte, onResponse func([]byte) error) error {
+func (c *instancePool) Send(ctx context.Context, instance, subscriber string, batch []byte, onResponse func([]byte) error) error {
 	c.mu.Lock()
-	r := c.roads[instance]
+	r := c.roads[cmp.Or(instance, "n1")]
 	c.mu.Unlock()
 	if r == nil {
 		return errors.New("no such instance")
 	}
-	return r.Carry(ctx, subscriber, batch, onResponse)
+	return r.Send(ctx, instance, subscriber, batch, onResponse)
 }
 
 // runs counts the jobs that all instances have begun.

@@ -11,6 +11,7 @@ import (
 
 	"holon/transport/events"
 	"holon/transport/runtime/delivery/relay"
+	"holon/transport/runtime/testkit/eventstest"
 )
 
 // Stop waits for the outstanding responses, saves their results, and sends nothing more.
@@ -58,7 +59,7 @@ func TestStopWithUnsentDeliveries(t *testing.T) {
 		require.Positive(t, posted, "what was handed over is waited for")
 		require.LessOrEqual(t, posted, relay.MaxSends*relay.BatchSize, "and no more is handed over")
 		h.consumer.Stop()
-		h.publisher = h.local
+		h.publisher = eventstest.OneInstance{Local: h.local}
 		h.run(t)
 		advance(time.Second)
 		h.requireOrder(t, keys)

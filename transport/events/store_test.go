@@ -16,12 +16,17 @@ import (
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/eventstest"
 )
 
 // module is a real database that holds only a module's events.
 type module struct {
 	*eventlog.Log
+	model.LogPort
+	model.AdminPort
+	model.InboxPort
+	model.TimerPort
 	db      *storage.DB
 	queries *storage.Queries[storage.DBTX]
 	dir     string
@@ -64,7 +69,9 @@ func openStore(t testing.TB, p storage.Params) *module {
 	p.Migrations, p.Log = nothing, slog.New(slog.DiscardHandler)
 	db, err := storage.New(p)
 	require.NoError(t, err)
-	m := &module{Log: eventlog.New(db), db: db, dir: p.Dir}
+	log := eventlog.New(db)
+	ports := log.Ports()
+	m := &module{Log: log, LogPort: ports.Log, AdminPort: ports.Admin, InboxPort: ports.Inbox, TimerPort: ports.Timers, db: db, dir: p.Dir}
 	m.queries = storage.Bind(db, func(_ context.Context, db storage.DBTX) (storage.DBTX, error) { return db, nil })
 	require.NoError(t, db.Open(t.Context()))
 	t.Cleanup(func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) })

@@ -202,7 +202,7 @@ func TestRetryEndsABackoff(t *testing.T) {
 func TestLogAndSubscriberFail(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newFixture(t)
-		log := &faultyLog{Log: h.shop}
+		log := &faultyLog{eventLog: h.shop}
 		h.log = log
 		h.failStuckKeys()
 		widths := h.recordBatchSizes()

@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
-	"github.com/fxamacker/cbor/v2"
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/storage"
 	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -50,7 +50,9 @@ func (h *fixture) postedVersions(t *testing.T, key string) (versions []int64) {
 func (h *fixture) shareAndCountTransactions() *atomic.Int64 {
 	h.sharesCommits = true
 	n := new(atomic.Int64)
-	h.inbox = func(i events.Inbox) events.Inbox { return countingInbox{i, n, n, func(err error) error { return err }} }
+	h.inbox = func(i model.InboxPort) model.InboxPort {
+		return countingInbox{i, n, n, func(err error) error { return err }}
+	}
 	return n
 }
 
@@ -147,26 +149,6 @@ func TestSeriesOfOneKey(t *testing.T) {
 	}
 }
 
-// earlierTransport passes on only the fields of a batch that release 0.4 decodes, with that release's limits.
-type earlierTransport struct{ *fakeTransport }
-
-func (r earlierTransport) Carry(ctx context.Context, subscriber string, batch []byte, onResponse func([]byte) error) error {
-	var known struct {
-		Format   int `cbor:"1,keyasint"`
-		Messages []struct {
-			ID       string            `cbor:"1,keyasint"`
-			Metadata map[string]string `cbor:"2,keyasint"`
-			Payload  []byte            `cbor:"3,keyasint"`
-		} `cbor:"2,keyasint"`
-	}
-	mode, _ := cbor.DecOptions{MaxNestedLevels: 6, MaxArrayElements: 4096, MaxMapPairs: 64}.DecMode()
-	if err := mode.Unmarshal(batch, &known); err != nil {
-		return err
-	}
-	batch, _ = cbor.Marshal(known)
-	return r.fakeTransport.Carry(ctx, subscriber, batch, onResponse)
-}
-
 func TestTransactionsForOneKey(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
@@ -184,12 +166,8 @@ func TestTransactionsForOneKey(t *testing.T) {
 			r.set(nil, true)
 			time.AfterFunc(100*time.Millisecond, func() { r.set(nil, false) })
 		}, 0, 1 + count},
-		"release 0.4": {func(h *fixture) {
-			h.publisher = events.NewDirect(events.NewLocal(), earlierTransport{h.onTwoNodes()})
-		}, 0, count},
-		"no declaration":             {func(h *fixture) { h.sharesCommits = false }, 0, count},
-		"a Concurrency":              {func(h *fixture) { h.subscribers[0].Concurrency = 4 }, 0, count},
-		"a publisher of the program": {func(h *fixture) { h.publisher = struct{ *events.Local }{h.local} }, 0, count},
+		"no declaration": {func(h *fixture) { h.sharesCommits = false }, 0, count},
+		"a Concurrency":  {func(h *fixture) { h.subscribers[0].Concurrency = 4 }, 0, count},
 		"slow handlers leave time for other keys": {func(h *fixture) {
 			h.handle = func(ctx context.Context, s sale) error {
 				<-time.After(30 * time.Millisecond)

@@ -68,8 +68,6 @@ func (r *limitedReceiver) with(fn func()) {
 	fn()
 }
 
-func (*limitedReceiver) Close() error { return nil }
-
 func (r *limitedReceiver) Publish(_ string, messages ...*message.Message) error {
 	const latency = 20 * time.Millisecond
 	errs := slices.Repeat([]error{r.refusal}, len(messages))
@@ -132,7 +130,7 @@ func limitedOutlet(t *testing.T, backlog, eventsPerRequest int, refusal error, l
 	metrics, err := events.NewMetrics(prometheus.NewRegistry())
 	require.NoError(t, err)
 	h.outbox, err = events.NewOutbox(events.OutboxParams{
-		Module: "shop", Topics: []contract.AnyTopic{sold}, Store: h.shop, Publisher: r, Settings: events.DefaultSettings(),
+		Module: "shop", Topics: []contract.AnyTopic{sold}, Ports: h.shop.Ports(), Publisher: publisherFunc(r.Publish), Settings: events.DefaultSettings(),
 		Subscribers: []contract.Subscriber{{Name: "outlet.far", Topics: []contract.AnyTopic{sold}}}, Outlets: map[string]int{"outlet.far": 1 << 20},
 		Free: func() (int64, error) { return 1 << 40, nil }, Log: slog.New(h.logs), Metrics: metrics,
 	})
@@ -217,7 +215,6 @@ func TestAnOutletBacksOffFromAReceiverThatTakesNothing(t *testing.T) {
 
 // slowReceiver is a Publisher that takes a second for each Publish, and records how many messages it has had at once.
 type slowReceiver struct {
-	message.Publisher
 	mu                        sync.Mutex
 	inFlight, peak, delivered int
 }
@@ -238,7 +235,7 @@ func TestAnOutletKeepsItsConcurrency(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h, r := newFixture(t), &slowReceiver{}
 		p := h.outboxParams()
-		p.Publisher, p.Outlets = r, map[string]int{"outlet.far": 100}
+		p.Publisher, p.Outlets = publisherFunc(r.Publish), map[string]int{"outlet.far": 100}
 		p.Subscribers = []contract.Subscriber{{Name: "outlet.far", Topics: []contract.AnyTopic{sold}, Concurrency: 2}}
 		var err error
 		h.outbox, err = events.NewOutbox(p)
@@ -258,7 +255,7 @@ func TestAnOutletWorksOffABurst(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h, r := newFixture(t), &slowReceiver{}
 		p := h.outboxParams()
-		p.Publisher, p.Outlets, p.SlowWrites = r, map[string]int{"outlet.far": 10}, func(time.Duration) {}
+		p.Publisher, p.Outlets, p.SlowWrites = publisherFunc(r.Publish), map[string]int{"outlet.far": 10}, func(time.Duration) {}
 		p.Subscribers = []contract.Subscriber{{Name: "outlet.far", Topics: []contract.AnyTopic{sold}}}
 		var err error
 		h.outbox, err = events.NewOutbox(p)

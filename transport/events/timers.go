@@ -24,9 +24,11 @@ const (
 
 // timerRunner fires a module's timers when they are due.
 type timerRunner struct {
-	store model.TimerStore
-	clock *Clock
-	log   *slog.Logger
+	store model.TimerPort
+	// topics has the names of the topics that this release publishes.
+	topics []string
+	clock  *Clock
+	log    *slog.Logger
 	// isLeader reports whether this node is the one that fires the module's timers. admit returns an error while the outbox refuses
 	// new events, and timers then wait.
 	isLeader, isDraining func() bool
@@ -68,7 +70,7 @@ func (r *timerRunner) fireDueTimers(ctx context.Context) (wait time.Duration, er
 	}
 	for ctx.Err() == nil {
 		now := r.clock.now()
-		due, next, err := r.store.DueTimers(ctx, now, timerBatchSize)
+		due, next, err := r.store.DueTimers(ctx, r.topics, now, timerBatchSize)
 		switch {
 		case err != nil:
 			return timerRetryDelay, err

@@ -158,7 +158,7 @@ func TestConsumerThatCannotSubscribe(t *testing.T) {
 func TestBacklogOfAGoneDisk(t *testing.T) {
 	t.Parallel()
 	h := newFixture(t)
-	h.log = &faultyLog{Log: h.shop, backlog: func() error { return errors.New("the disk is gone") }}
+	h.log = &faultyLog{eventLog: h.shop, backlog: func() error { return errors.New("the disk is gone") }}
 	h.build(t)
 	_, err := h.outbox.Backlog(t.Context())
 	require.EqualError(t, err, "count the backlog of shop: the disk is gone")

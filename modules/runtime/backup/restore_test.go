@@ -60,7 +60,7 @@ func TestRestoreCallsPrepare(t *testing.T) {
 	a := openStore(t, "alpha", t.TempDir())
 	told := a.publish(t, 4)
 	later := time.Now().Add(time.Hour)
-	require.NoError(t, a.Log.Settle(t.Context(), []events.Outcome{
+	require.NoError(t, a.Ports().Log.Settle(t.Context(), []events.Outcome{
 		{ID: told[0].ID, State: events.Retrying, Attempts: 3, Due: later, Reason: "no"},
 		{ID: told[1].ID, State: events.Parked, Attempts: 5, Reason: "never"},
 		{ID: told[2].ID, State: events.Delivered},
@@ -77,13 +77,13 @@ func TestRestoreCallsPrepare(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, map[string]int64{"open": 2, "retrying": 1, "parked": 1, "receipts": 1}, r.Stores[0].Prepared)
 	b := openStore(t, "alpha", dir)
-	open, err := b.Log.Open(t.Context(), 0, 10)
+	open, err := b.Ports().Log.Open(t.Context(), 0, 10)
 	require.NoError(t, err)
 	require.Len(t, open, 2)
 	require.Zero(t, open[0].Attempts)
 	require.Zero(t, open[0].Due)
 	require.Equal(t, 1, b.queryInt(t, `SELECT count(*) FROM deliveries WHERE parked = 1 AND attempts = 5 AND reason = 'never'`))
-	n, err := b.ForgetReceipts(t.Context(), time.Now().Add(-time.Minute), 10)
+	n, err := b.Ports().Inbox.ForgetReceipts(t.Context(), time.Now().Add(-time.Minute), 10)
 	require.NoError(t, err)
 	require.Zero(t, n, "what had been handled may come again from now on")
 }

@@ -105,7 +105,7 @@ func (s store) publish(t testing.TB, n int) (all []events.Delivery) {
 	require.NoError(t, s.sql.Write(t.Context(), func(ctx context.Context, _ storage.DBTX) error {
 		for i := range n {
 			e := &events.Event{Topic: "rows.added", Key: strconv.Itoa(i), Time: eventTime, Data: []byte("{}")}
-			err := s.Append(ctx, e, []string{"mail.rows"}, func(ds []events.Delivery) { all = append(all, ds...) })
+			err := s.Ports().Log.Append(ctx, e, []string{"mail.rows"}, func(ds []events.Delivery) { all = append(all, ds...) })
 			if err != nil {
 				return err
 			}

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -156,7 +157,7 @@ func (k *apacheKafka) checkRefusedRecords(t *testing.T) {
 	require.NoError(t, errors.Join(errs[2:]...))
 	require.Len(t, topic.target().received(t), 30)
 
-	require.Equal(t, events.Permanent(errors.New(errs[1].Error())), errs[1])
+	require.Equal(t, model.VerdictPermanent, model.VerdictOf(errs[1]))
 	require.Contains(t, fmt.Sprintf("%.200s", errs[1]), "max.message.bytes")
 	require.Equal(t, events.Refused(errors.New(errs[0].Error())), errs[0])
 	require.Contains(t, fmt.Sprintf("%.200s", errs[0]), "has no key, which a compacted topic needs")

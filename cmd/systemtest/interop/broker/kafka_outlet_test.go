@@ -17,6 +17,7 @@ import (
 
 	"holon/cmd/internal/process/nodetest"
 	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 func kafkaRecordCount(cluster *kfake.Cluster, topic string) (n int) {
@@ -73,7 +74,7 @@ func TestKafkaFailsOnlyTheBadRecord(t *testing.T) {
 			switch i {
 			case 2, 4:
 				require.ErrorContains(t, err, "too large for Kafka")
-				require.Equal(t, events.Permanent(errors.New(err.Error())), err)
+				require.Equal(t, model.VerdictPermanent, model.VerdictOf(err))
 			case 7:
 				require.ErrorContains(t, err, "INVALID_RECORD")
 				require.Equal(t, events.Refused(errors.New(err.Error())), err)

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 // Azure Event Hubs closes the connection if a request has more than 1,046,528 bytes. This test scales that rule down to 64 KiB.
@@ -41,7 +41,7 @@ func TestKafkaBoundsTheWholeRequest(t *testing.T) {
 	errs := kafkaSend(t, sender, backlog[:3])
 	for _, err := range errs[:2] {
 		require.ErrorContains(t, err, "max_request_bytes (64KiB)")
-		require.Equal(t, events.Permanent(errors.New(err.Error())), err)
+		require.Equal(t, model.VerdictPermanent, model.VerdictOf(err))
 	}
 	require.NoError(t, errs[2])
 	require.Zero(t, oversized.Load())

@@ -28,6 +28,7 @@ import (
 	"holon/modules/broker"
 	"holon/modules/broker/webhook"
 	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 // loadBrokerSettings fills into from a broker's YAML group, such as `webhook: {url: …}`.
@@ -105,7 +106,7 @@ func relayAction(err error) string {
 		return "waits"
 	case *refusal == *events.Refused(err).(*events.RefusedError): //nolint:errorlint // it is not wrapped
 		return "refused"
-	case *refusal == *events.Permanent(err).(*events.RefusedError): //nolint:errorlint // it is not wrapped
+	case model.VerdictOf(err) == model.VerdictPermanent:
 		return "parked"
 	case *refusal == *events.Throttled(err, 1).(*events.RefusedError), *refusal == *events.Throttled(err, 10).(*events.RefusedError): //nolint:errorlint // it is not wrapped
 		return "slows down"

@@ -20,6 +20,7 @@ import (
 	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/testkit/eventstest"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -154,7 +155,7 @@ func (m *museum) handleBacklog(t *testing.T, visits int, handle func(ctx context
 	defer consumer.Stop()
 	outbox, err := events.NewOutbox(events.OutboxParams{
 		Module: "museum", Topics: visitSubscriber.Topics, Subscribers: []contract.Subscriber{visitSubscriber}, Ports: m.log.Ports(),
-		Publisher: bus, Settings: events.DefaultSettings(), Free: m.store.Free, Log: logger, Metrics: metrics,
+		Publisher: events.NewDirect(bus, eventstest.NoCluster{}), Settings: events.DefaultSettings(), Free: m.store.Free, Log: logger, Metrics: metrics,
 	})
 	require.NoError(t, err)
 	require.NoError(t, outbox.Start(t.Context()))
@@ -169,10 +170,10 @@ func (m *museum) handleBacklog(t *testing.T, visits int, handle func(ctx context
 		return nil
 	}))
 	require.Eventually(t, func() bool {
-		waiting, err := m.log.List(t.Context(), events.Filter{State: events.Waiting, Limit: 1})
+		waiting, err := m.log.Ports().Admin.List(t.Context(), events.Filter{State: events.Waiting, Limit: 1})
 		return err == nil && len(waiting) == 0
 	}, time.Minute, 20*time.Millisecond)
-	parked, err := m.log.List(t.Context(), events.Filter{State: events.Parked})
+	parked, err := m.log.Ports().Admin.List(t.Context(), events.Filter{State: events.Parked})
 	require.NoError(t, err)
 	if len(parked) > 0 {
 		t.Fatalf("%d events were parked: %s", len(parked), parked[0].Reason)

@@ -99,10 +99,10 @@ func (m module) fill(t *testing.T) {
 			if i == 7 {
 				e.Data = nil
 			}
-			if err := m.Append(ctx, e, []string{"mail", "stats"}, func(d []events.Delivery) { told = append(told, d...) }); err != nil {
+			if err := m.Ports().Log.Append(ctx, e, []string{"mail", "stats"}, func(d []events.Delivery) { told = append(told, d...) }); err != nil {
 				return err
 			}
-			if err := m.SetTimer(ctx, events.Timer{Topic: "order.late", Key: id, Due: time.Now(), Version: 1, Schema: 1, Data: []byte("x")}, func() {}); err != nil {
+			if err := m.Ports().Timers.SetTimer(ctx, events.Timer{Topic: "order.late", Key: id, Due: time.Now(), Version: 1, Schema: 1, Data: []byte("x")}, func() {}); err != nil {
 				return err
 			}
 		}
@@ -119,12 +119,12 @@ func (m module) fill(t *testing.T) {
 		case 2:
 			out = append(out, events.Outcome{ID: d.ID, State: events.Retrying, Attempts: 2, Due: time.Now().Add(time.Hour), Reason: "away"})
 		}
-		ran, err := m.Once(t.Context(), events.Receipt{Event: d.EventID, Subscriber: "order." + d.Subscriber, Key: d.Key},
+		ran, err := m.Ports().Inbox.Once(t.Context(), events.Receipt{Event: d.EventID, Subscriber: "order." + d.Subscriber, Key: d.Key},
 			func(context.Context) error { return nil })
 		require.True(t, ran && err == nil, err)
 	}
-	require.NoError(t, m.Settle(t.Context(), out))
-	_, err := m.Listen(t.Context(), "order.mail", "user.deleted")
+	require.NoError(t, m.Ports().Log.Settle(t.Context(), out))
+	_, err := m.Ports().CatchUp.Listen(t.Context(), "order.mail", "user.deleted")
 	require.NoError(t, err)
 }
 
@@ -200,7 +200,7 @@ func TestCopyToPostgresAndBack(t *testing.T) {
 	dir, server := t.TempDir(), database(t)
 	m := open(t, dir, nil)
 	m.fill(t)
-	open1, err := m.Open(t.Context(), 0, 1000)
+	open1, err := m.Ports().Log.Open(t.Context(), 0, 1000)
 	require.NoError(t, err)
 	m.close(t)
 	before := rows(t, filepath.Join(dir, "order.db"))
@@ -227,12 +227,12 @@ func TestCopyToPostgresAndBack(t *testing.T) {
 
 	m = open(t, dir, server)
 	require.Equal(t, r.StoreID, m.db.StoreID())
-	open2, err := m.Open(t.Context(), 0, 1000)
+	open2, err := m.Ports().Log.Open(t.Context(), 0, 1000)
 	require.NoError(t, err)
 	require.Equal(t, open1, open2)
-	page, err := m.Mine(t.Context(), "mail", []int64{events.ShardOf("order-001")}, 0, 1000)
+	ofShard, _, err := m.Ports().Poller.Poll(t.Context(), events.Poll{Subscriber: "mail", Shards: []int64{events.ShardOf("order-001")}, Limit: 1000})
 	require.NoError(t, err)
-	require.NotEmpty(t, page.Open, "who has the shard of a key finds its deliveries")
+	require.NotEmpty(t, ofShard, "who has the shard of a key finds its deliveries")
 	m.close(t)
 
 	again, err := copyTableToPostgres.run(t, dir, server, nil)
@@ -270,12 +270,12 @@ func TestNewDeliveries(t *testing.T) {
 	require.NoError(t, err)
 	for _, where := range []*storage.Server{server, nil} {
 		m = open(t, dir, where)
-		last, err := m.Open(t.Context(), 0, 1000)
+		last, err := m.Ports().Log.Open(t.Context(), 0, 1000)
 		require.NoError(t, err)
 		var told []events.Delivery
 		m.write(t, func(ctx context.Context, _ storage.DBTX) error {
 			e := &events.Event{Topic: "order.created", Key: "order-001", Version: 2, Schema: 1, Time: time.Now(), Data: []byte("{}")}
-			return m.Append(ctx, e, []string{"mail"}, func(d []events.Delivery) { told = d })
+			return m.Ports().Log.Append(ctx, e, []string{"mail"}, func(d []events.Delivery) { told = d })
 		})
 		require.Len(t, told, 1)
 		require.Greater(t, told[0].ID, last[len(last)-1].ID)

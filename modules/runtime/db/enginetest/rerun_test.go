@@ -44,7 +44,7 @@ func openUseAndCloseStore(t *testing.T, p storage.Params, row string) weak.Point
 	require.LessOrEqual(t, len(s.Tenure().Marks), 1)
 	require.NoError(t, s.Check(ctx))
 	require.NoError(t, s.Insert(ctx, row, "x"))
-	_, err = log.Backlog(ctx)
+	_, err = log.Ports().Log.Backlog(ctx)
 	require.NoError(t, err)
 	require.True(t, book.Run("order.tidy"))
 	require.NoError(t, book.Start(ctx))

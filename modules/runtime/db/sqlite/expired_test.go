@@ -31,7 +31,7 @@ func TestFullOfExpiredEvents(t *testing.T) {
 		require.Greater(t, announced, 1000)
 		forgotten := 0
 		for n := 500; n == 500; forgotten += n {
-			n, err = log.Forget(t.Context(), time.Now().Add(time.Minute), 500)
+			n, err = log.Ports().Log.Forget(t.Context(), time.Now().Add(time.Minute), 500)
 			require.NoError(t, err, "after %d", forgotten)
 		}
 		t.Logf("round %d: %d events fit, %d are forgotten", round, announced, forgotten)
@@ -47,7 +47,7 @@ func TestReserveOutlastsFreePages(t *testing.T) {
 	for range 800 {
 		require.NoError(t, announce())
 	}
-	_, err := log.Forget(t.Context(), time.Now().Add(time.Minute), 800)
+	_, err := log.Ports().Log.Forget(t.Context(), time.Now().Add(time.Minute), 800)
 	require.NoError(t, err)
 	free, err := db.Free()
 	require.NoError(t, err)
@@ -60,7 +60,7 @@ func TestReserveOutlastsFreePages(t *testing.T) {
 	free, err = db.Free()
 	require.NoError(t, err)
 	require.Greater(t, free, int64(1<<20))
-	_, err = log.Forget(t.Context(), time.Now().Add(time.Minute), 500)
+	_, err = log.Ports().Log.Forget(t.Context(), time.Now().Add(time.Minute), 500)
 	require.NoError(t, err)
 }
 
@@ -75,7 +75,7 @@ func logOn(t *testing.T, disk string) (*storage.DB, *eventlog.Log, func() error)
 	t.Cleanup(func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) })
 	return db, log, func() error {
 		return writes.Write(t.Context(), func(ctx context.Context, _ struct{}) error {
-			return log.Append(ctx, &events.Event{Topic: "order.created", Time: time.Now(), Data: make([]byte, 3000)}, nil,
+			return log.Ports().Log.Append(ctx, &events.Event{Topic: "order.created", Time: time.Now(), Data: make([]byte, 3000)}, nil,
 				func([]events.Delivery) {})
 		})
 	}

@@ -26,6 +26,7 @@ import (
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/rpc"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/peers/wire"
 	"holon/transport/runtime/testkit/formatstest"
 	"holon/transport/runtime/wake"
@@ -143,6 +144,7 @@ func newRecordedRun(t *testing.T) (*ModuleInlets, *recordingLog) {
 	topics := []contract.AnyTopic{topic}
 	outbox, err := events.NewOutbox(events.OutboxParams{
 		Module: "pay", Topics: topics, Settings: events.DefaultSettings(), Free: func() (int64, error) { return 1 << 40, nil }, Log: log, Metrics: metrics,
+		Ports: &events.Ports{History: model.NoHistory{}},
 	})
 	require.NoError(t, err)
 	hub, err := NewHub([]broker.Inlet{{Name: "bank", Module: "pay", Topic: topic.Name, Hook: openHook{}}}, registry)

@@ -106,9 +106,6 @@ func (p *Publisher) Publish(subscriber string, messages ...*message.Message) err
 	return p.Direct.Publish(subscriber, messages...)
 }
 
-// ForwardsToDirect tells the outbox that messages for modules reach events.Direct unchanged, so that each may carry several events.
-func (*Publisher) ForwardsToDirect() {}
-
 // Since returns, for each topic of a subscriber, the time from which the subscriber receives its events.
 func (p *Publisher) Since(ctx context.Context, subscriber string) (map[string]time.Time, error) {
 	if o := p.outlets[subscriber]; o != nil {

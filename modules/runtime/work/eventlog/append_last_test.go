@@ -18,7 +18,7 @@ func TestIDsAscendAsCommits(t *testing.T) {
 			return m.AppendLast(ctx, order(created, 1), []string{mailer}, func(ds []events.Delivery) { ids = append(ids, ds[0].EventID) })
 		}
 		require.NoError(t, m.write(t.Context(), func(ctx context.Context) error {
-			if err := announce(ctx); err != nil || !m.Shared() {
+			if err := announce(ctx); err != nil || !m.db.Shared() {
 				return err
 			}
 			return m.write(t.Context(), announce)

@@ -62,21 +62,21 @@ func BenchmarkKeyIndex(b *testing.B) {
 	for _, engine := range []string{"SQLite", "PostgreSQL"} {
 		b.Run(engine, func(b *testing.B) {
 			with, without := openOnEngine(b, engine), openOnEngine(b, engine)
-			if without.Shared() {
+			if without.db.Shared() {
 				require.NoError(b, without.exec(b.Context(), `DROP INDEX holon_events_by_key`))
 			}
 			run := func(m module, count int) (seconds, wal float64) {
 				const walPosition = `SELECT (pg_current_wal_insert_lsn() - '0/0')::bigint`
-				if m.Shared() {
+				if m.db.Shared() {
 					wal = -float64(m.count(b, b.Context(), walPosition))
 				}
 				began := time.Now()
 				m.placeOrders(b, count, 165)
-				if m.db == with.db && !m.Shared() {
+				if m.db == with.db && !m.db.Shared() {
 					require.NoError(b, eventlog.UpdateKeyTable(b.Context(), m.Log))
 				}
 				seconds = time.Since(began).Seconds()
-				if m.Shared() {
+				if m.db.Shared() {
 					wal += float64(m.count(b, b.Context(), walPosition))
 				}
 				return seconds, wal
@@ -110,7 +110,7 @@ func BenchmarkDisk(b *testing.B) {
 				m.placeOrders(b, count, payloadSize)
 				require.NoError(b, m.exec(b.Context(), `INSERT INTO inbox (event, subscriber, replay, handled_at, key) SELECT id, subscribers, '', time, key FROM events ORDER BY id`))
 				size := `SELECT sum(pg_total_relation_size(oid))::bigint FROM pg_class WHERE relname IN ($1, $2)`
-				if !m.Shared() {
+				if !m.db.Shared() {
 					require.NoError(b, eventlog.UpdateKeyTable(b.Context(), m.Log))
 					size = `SELECT sum(pgsize) FROM dbstat JOIN sqlite_schema USING (name) WHERE tbl_name IN ($1, $2)`
 				}

@@ -41,7 +41,7 @@ func (h *history) open(order, billing string) *modulePair {
 func (h *history) run(order, billing string, version int64, keys ...string) {
 	h.t.Helper()
 	f := h.open(order, billing)
-	f.startOutbox(h.t, f.local)
+	f.startOutbox(h.t, f.publisher())
 	// The relay compares before it delivers, so the comparison is over once this change has arrived.
 	f.change(h.t, version, keys...)
 	reply, err := f.local.Ask(h.t.Context(), bills.Name, events.ReconcileRequest{})
@@ -111,12 +111,12 @@ func TestBranchesAtTheSameTime(t *testing.T) {
 
 // stopAfterForget is a publisher whose node ends when the subscriber has forgotten keys.
 type stopAfterForget struct {
-	*events.Local
+	events.Publisher
 	forgot chan struct{}
 }
 
 func (s stopAfterForget) Ask(ctx context.Context, subscriber string, q events.ReconcileRequest) (events.ReconcileResponse, error) {
-	reply, err := s.Local.Ask(ctx, subscriber, q)
+	reply, err := s.Publisher.Ask(ctx, subscriber, q)
 	if len(q.Forget) == 0 {
 		return reply, err
 	}
@@ -133,7 +133,7 @@ func TestInterruptedCorrection(t *testing.T) {
 	h.run(order, billing, 1, "a")
 	h.run(order, billing, 1, "b")
 	f := h.open(t.TempDir(), billing)
-	stop := stopAfterForget{f.local, make(chan struct{})}
+	stop := stopAfterForget{f.publisher(), make(chan struct{})}
 	f.startOutbox(t, stop)
 	<-stop.forgot
 	require.Empty(t, f.billing.parts(t))
@@ -167,7 +167,7 @@ func TestCorrectionByAnotherLog(t *testing.T) {
 
 	empty := openStores(t, t.TempDir(), t.TempDir())
 	empty.startConsumer(t)
-	empty.startOutbox(t, f.local)
+	empty.startOutbox(t, f.publisher())
 	empty.publish(t, 1, "of the empty store")
 	require.Eventually(t, func() bool { return f.billing.parts(t)["of the empty store"] == 1 }, time.Minute, 5*time.Millisecond)
 	empty.close(t)

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"holon/modules/runtime/db/writeflag"
-	"holon/modules/runtime/work/storedwork"
 	"holon/modules/storage"
 	"holon/transport/events"
 	"holon/transport/runtime/wake"
@@ -231,13 +230,8 @@ func scanMissedEvent(r rowScanner, e *missedEvent) error {
 // wentToOtherName reports whether an event had a delivery for the subscriber's handler, under a name that it has or may have in
 // another release.
 func (c *catchUpStore) wentToOtherName(subscriber string, e missedEvent) bool {
-	if c.db.history == nil {
-		return false
-	}
 	names, _ := c.db.history.OtherNames(subscriber, e.topic)
-	if history, ok := c.db.history.(storedwork.Substitutions); ok {
-		names = slices.Concat(names, history.Substitutes(subscriber, e.topic))
-	}
+	names = slices.Concat(names, c.db.history.Substitutes(subscriber, e.topic))
 	return slices.ContainsFunc(strings.Split(e.subscribers, ","), func(name string) bool { return slices.Contains(names, name) })
 }
 

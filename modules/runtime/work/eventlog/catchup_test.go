@@ -165,7 +165,7 @@ func TestCatchUpLeavesOtherKeysAlone(t *testing.T) {
 // TestCatchUpLetsWritersPass checks that a catch-up which cannot get its lock does not keep publishers blocked.
 func TestCatchUpLetsWritersPass(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, m module) {
-		if !m.Shared() {
+		if !m.db.Shared() {
 			t.Skip("a file has one writer")
 		}
 		ctx := t.Context()

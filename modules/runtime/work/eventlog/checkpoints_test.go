@@ -76,7 +76,7 @@ func TestPostgresIsRestored(t *testing.T) {
 			f := openOnPostgres(t, c.onServer...)
 			defer f.close(t)
 			f.startConsumer(t)
-			f.startOutbox(t, f.local)
+			f.startOutbox(t, f.publisher())
 			f.change(t, 1, "a", "b")
 			restore := map[string]module{"order": f.order, "billing": f.billing}[c.back].snapshot(t)
 			many := make([]string, 600) // more than are compared at once
@@ -99,7 +99,7 @@ func TestLostEventWithEarlierID(t *testing.T) {
 	defer f.close(t)
 	eventlog.SetClock(f.order.Log, func() time.Time { return time.Now().Add(-20 * time.Second) })
 	f.startConsumer(t)
-	f.startOutbox(t, f.local)
+	f.startOutbox(t, f.publisher())
 	require.NoError(t, f.order.exec(t.Context(), `INSERT INTO events (id, topic, key, version, schema, time, trace, cause, subscribers, data)
 		VALUES ($1, 'order.other', '', 0, 0, 0, '', '', '', '')`, eventlog.MinIDAt(time.Now())))
 	restore := f.order.snapshot(t)
@@ -120,13 +120,13 @@ func TestDeliveryIDsAreReused(t *testing.T) {
 	arrived, release := make(chan string, 100), make(chan struct{})
 	answer := sync.OnceFunc(func() { close(release) })
 	defer answer()
-	f.startOutbox(t, publisherFunc(func(messages ...*message.Message) error {
+	f.startOutbox(t, publishOnly{publisherFunc(func(messages ...*message.Message) error {
 		for _, m := range messages {
 			arrived <- m.Metadata["subject"]
 		}
 		<-release
 		return nil
-	}))
+	})})
 	f.publish(t, 1, "kept")
 	require.Equal(t, "kept", <-arrived)
 	restore := f.order.snapshot(t)

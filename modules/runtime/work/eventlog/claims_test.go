@@ -80,9 +80,9 @@ func TestClaimExpires(t *testing.T) {
 	t.Parallel()
 	m := startRelay(t, postgresParams(t, "order"), newSubscriberSide())
 	claim := func(holder string, during time.Duration) bool {
-		mine, err := m.Claim(t.Context(), events.Receipt{Subscriber: counter, Event: "e"}, holder, during)
-		require.NoError(t, err)
-		return mine
+		c := &events.Claim{Receipt: events.Receipt{Subscriber: counter, Event: "e"}, Lease: during, Delete: during == 0}
+		require.NoError(t, m.Ports().Jobs.WriteClaims(t.Context(), holder, []*events.Claim{c}))
+		return c.Result.Held
 	}
 	require.True(t, claim("a", time.Hour))
 	require.False(t, claim("b", time.Hour))

@@ -29,7 +29,7 @@ type database struct {
 	indexes onlineindex.Source
 	// timerFloor says from which due time on the timers are read.
 	timerFloor timerFloor
-	// history may be nil.
+	// history has what the other releases of the program have left in the database.
 	history events.History
 	// now is the wall clock. Only tests replace it.
 	now func() time.Time

@@ -16,6 +16,7 @@ import (
 	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -44,6 +45,24 @@ func (a *deliveryCounts) await(t *testing.T, subscriber string, n int) map[strin
 	return byNode
 }
 
+// sender has the method of a publisher that tests replace.
+type sender interface {
+	Publish(subscriber string, messages ...*message.Message) error
+}
+
+// publishOnly is a publisher whose subscribers have one instance and nothing to report.
+type publishOnly struct{ sender }
+
+func (publishOnly) Instances(string) []string { return []string{model.DefaultInstance} }
+
+func (publishOnly) Since(context.Context, string) (map[string]time.Time, error) {
+	return map[string]time.Time{}, nil
+}
+
+func (publishOnly) Ask(context.Context, string, events.ReconcileRequest) (events.ReconcileResponse, error) {
+	return events.ReconcileResponse{}, nil
+}
+
 // countingPublisher is the publisher of one node.
 type countingPublisher struct {
 	*deliveryCounts
@@ -63,8 +82,6 @@ func (a countingPublisher) Publish(subscriber string, messages ...*message.Messa
 	return nil
 }
 
-func (countingPublisher) Close() error { return nil }
-
 // openShared opens the module on one more node, which does not deliver.
 func openShared(t *testing.T, p storage.Params) module {
 	t.Helper()
@@ -76,12 +93,12 @@ func openShared(t *testing.T, p storage.Params) module {
 }
 
 // startOutbox delivers from a log to subscribers of wasCounted.
-func startOutbox(t *testing.T, log events.Log, to message.Publisher, subscribers ...contract.Subscriber) *events.Outbox {
+func startOutbox(t *testing.T, ports *events.Ports, to sender, subscribers ...contract.Subscriber) *events.Outbox {
 	t.Helper()
 	metrics, err := events.NewMetrics(prometheus.NewRegistry())
 	require.NoError(t, err)
 	p := events.OutboxParams{
-		Module: "order", Topics: []contract.AnyTopic{wasCounted}, Store: log, Publisher: to, Metrics: metrics, Settings: events.DefaultSettings(),
+		Module: "order", Topics: []contract.AnyTopic{wasCounted}, Ports: ports, Publisher: publishOnly{to}, Metrics: metrics, Settings: events.DefaultSettings(),
 		Free: func() (int64, error) { return 1 << 40, nil }, Log: slog.New(slog.DiscardHandler),
 	}
 	for _, s := range subscribers {
@@ -121,7 +138,7 @@ func TestOneDeliverer(t *testing.T) {
 	p, got := postgresParams(t, "order"), new(deliveryCounts)
 	writer := openShared(t, p)
 	for _, node := range []string{"a", "b", "c"} {
-		startOutbox(t, openShared(t, p).Log, countingPublisher{got, node}, subscribers...)
+		startOutbox(t, openShared(t, p).Ports(), countingPublisher{got, node}, subscribers...)
 	}
 	writer.awaitHeartbeats(t, 3)
 	writer.fill(t, t.Context(), n, names...)
@@ -138,24 +155,17 @@ func TestOneDeliverer(t *testing.T) {
 	require.Greater(t, len(deliverers), 1, "subscribers spread over the nodes")
 }
 
-// earlierLog has only the methods of a shared log of earlier releases.
-type earlierLog struct {
-	events.Log
-	events.SharedLog
-}
-
-// TestDelivererBesideEarlierRelease has a node that lists no subscriber, and so divides by shard. No shard is left out or delivered twice.
-func TestDelivererBesideEarlierRelease(t *testing.T) {
+// TestDelivererBesideANodeWithJobs has a node whose release runs the handler as a job. No shard is left out or delivered twice.
+func TestDelivererBesideANodeWithJobs(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	const n = 500
 	p, got := postgresParams(t, "order"), new(deliveryCounts)
 	writer := openShared(t, p)
 	for _, node := range []string{"a", "b", "c"} {
-		startOutbox(t, openShared(t, p).Log, countingPublisher{got, node}, contract.Subscriber{Name: counter})
+		startOutbox(t, openShared(t, p).Ports(), countingPublisher{got, node}, contract.Subscriber{Name: counter})
 	}
-	old := openShared(t, p).Log
-	startOutbox(t, earlierLog{old, old}, countingPublisher{got, "old"}, contract.Subscriber{Name: counter, Concurrency: 64})
+	startOutbox(t, openShared(t, p).Ports(), countingPublisher{got, "old"}, contract.Subscriber{Name: counter, Concurrency: 64})
 	writer.awaitHeartbeats(t, 4)
 	writer.fill(t, t.Context(), n, counter)
 	got.await(t, counter, n)
@@ -175,9 +185,9 @@ func TestRoundTripsOfDelivery(t *testing.T) {
 	writer := openShared(t, databaseParams(t, "order", address))
 	writer.fill(t, t.Context(), n, counter, mailer)
 	link := postgrestest.StartLink(t, address, 0)
-	log := openShared(t, databaseParams(t, "order", link.Address)).Log
+	ports := openShared(t, databaseParams(t, "order", link.Address)).Ports()
 	before := link.RoundTrips()
-	startOutbox(t, log, countingPublisher{got, "a"}, contract.Subscriber{Name: counter})
+	startOutbox(t, ports, countingPublisher{got, "a"}, contract.Subscriber{Name: counter})
 	got.await(t, counter, n)
 	require.Eventually(t, func() bool { return len(writer.open(t, t.Context())) == n }, time.Minute, 10*time.Millisecond)
 	trips := link.RoundTrips() - before

@@ -29,6 +29,7 @@ import (
 	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/testkit/eventstest"
 )
 
 // sqlQuerier is a *sql.DB, a *sql.Conn or a *sql.Tx.
@@ -357,7 +358,7 @@ func withRelay(t *testing.T, bank sqlBackend) relayedBackend {
 	subscriber.Retry = []time.Duration{}
 	b.outbox, err = events.NewOutbox(events.OutboxParams{
 		Module: "teller", Topics: []contract.AnyTopic{b.topic}, Subscribers: []contract.Subscriber{subscriber}, Ports: b.log.Ports(),
-		Publisher: b.bus, Settings: events.DefaultSettings(), Free: store.Free, Log: logger, Metrics: metrics,
+		Publisher: eventstest.OneInstance{Local: b.bus}, Settings: events.DefaultSettings(), Free: store.Free, Log: logger, Metrics: metrics,
 	})
 	require.NoError(t, err)
 	require.NoError(t, b.outbox.Start(t.Context()))
@@ -404,12 +405,12 @@ func (b relayedBackend) deliverOnKeys(ctx context.Context, keyCount int, handler
 func (b relayedBackend) awaitKey(ctx context.Context, key string) ([]events.Entry, error) {
 	poll := time.Tick(10 * time.Millisecond)
 	for {
-		waiting, err := b.log.List(ctx, events.Filter{Key: key, State: events.Waiting, Limit: 1})
+		waiting, err := b.log.Ports().Admin.List(ctx, events.Filter{Key: key, State: events.Waiting, Limit: 1})
 		if err != nil {
 			return nil, err
 		}
 		if len(waiting) == 0 {
-			return b.log.List(ctx, events.Filter{Key: key, State: events.Parked})
+			return b.log.Ports().Admin.List(ctx, events.Filter{Key: key, State: events.Parked})
 		}
 		<-poll
 	}

@@ -39,7 +39,7 @@ func (m module) raiseFloors(t *testing.T, node string) (h events.Heartbeat, back
 	t.Helper()
 	var err error
 	for range 3 {
-		if m.Shared() {
+		if m.db.Shared() {
 			h, err = m.Heartbeat(t.Context(), node, time.Minute)
 			require.NoError(t, err)
 		}
@@ -111,7 +111,7 @@ func TestOverdueTimerBelowTheFloor(t *testing.T) {
 		t.Helper()
 		h, _ := m.raiseFloors(t, node)
 		require.Equal(t, timer.Due, h.NextTimer)
-		due, _, err := m.DueTimers(t.Context(), time.Now(), 10)
+		due, _, err := m.DueTimers(t.Context(), []string{paid}, time.Now(), 10)
 		require.NoError(t, err)
 		require.Len(t, due, 1)
 	}
@@ -132,9 +132,8 @@ func TestEndOfALeaseDeletesExpiredOnes(t *testing.T) {
 	ctx := t.Context()
 	b.raiseFloors(t, "b")
 	require.NoError(t, a.exec(ctx, `INSERT INTO relays (node, until) VALUES ('crashed', now() - interval '1 hour')`))
-	live, _, err := a.Enlist(ctx, "a", 0)
-	require.NoError(t, err)
-	require.Equal(t, []string{"b"}, live)
+	require.NoError(t, a.EndLease(ctx, "a"))
+	require.Equal(t, 1, a.count(t, ctx, `SELECT count(*) FROM relays WHERE until > now()`))
 	require.Equal(t, 2, a.count(t, ctx, `SELECT count(*) FROM relays`))
 }
 

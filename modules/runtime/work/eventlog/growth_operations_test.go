@@ -51,7 +51,7 @@ func vacuum(_ context.Context, l *agedLog) {
 
 // fireBatch fires the next timers.
 func (l *agedLog) fireBatch(ctx context.Context, size int) {
-	due, _, err := l.ports.Timers.DueTimers(ctx, time.Now(), size)
+	due, _, err := l.ports.Timers.DueTimers(ctx, []string{"order.due"}, time.Now(), size)
 	require.NoError(l.t, err)
 	require.Len(l.t, due, size)
 	l.need(l.ports.Timers.Fire(ctx, due, func(context.Context, events.Timer) error { return nil }))
@@ -84,7 +84,7 @@ var operations = []operation{
 		l.need(l.ports.Poller.LastID(ctx))
 		l.need(eventlog.HasNothingNew(ctx, l.Log))
 	}},
-	{name: "end a lease", onlyOnServer: true, run: func(ctx context.Context, l *agedLog) { l.need(l.ports.Poller.Enlist(ctx, "b", 0)) }},
+	{name: "end a lease", onlyOnServer: true, run: func(ctx context.Context, l *agedLog) { l.need(l.ports.Poller.EndLease(ctx, "b")) }},
 	{name: "poll from the beginning", onlyOnServer: true, prepare: publishOne, run: func(ctx context.Context, l *agedLog) {
 		open, _, err := l.ports.Poller.Poll(ctx, events.Poll{Subscriber: mailer, Shards: []int64{events.ShardOf(rareKey)}, Limit: 100, Events: true})
 		require.NoError(l.t, err)
@@ -96,8 +96,7 @@ var operations = []operation{
 		require.NoError(l.t, err)
 		require.Equal(l.t, l.parked, backlog[0].Parked)
 	}},
-	{name: "read the queue as releases before 0.4 do", reads: wholeQueue, onlyOnServer: true, run: func(ctx context.Context, l *agedLog) {
-		l.need(l.Mine(ctx, mailer, []int64{0}, 0, 100))
+	{name: "read the queue from its start", reads: wholeQueue, onlyOnServer: true, run: func(ctx context.Context, l *agedLog) {
 		l.need(l.ports.Log.Open(ctx, 0, 100))
 		l.need(l.ports.Log.Skip(ctx, counter, 0))
 	}},
@@ -112,7 +111,7 @@ var operations = []operation{
 		l.need(l.ports.Jobs.WriteClaims(ctx, "a", []*events.Claim{{Receipt: receipt, Lease: time.Minute, Attempt: 1}}))
 		l.need(l.ports.Jobs.FailJob(ctx, counter, receipt.Event, "canceled"))
 		l.need(l.ports.Inbox.Once(ctx, receipt, doNothing))
-		l.need(l.ports.Inbox.Has(ctx, receipt))
+		l.need(l.ports.Inbox.HasReceipt(ctx, receipt))
 		l.need(l.ports.Jobs.WriteClaims(ctx, "a", []*events.Claim{{Receipt: receipt, Delete: true}}))
 	}},
 	{name: "receive from a broker", run: func(ctx context.Context, l *agedLog) {
@@ -123,7 +122,7 @@ var operations = []operation{
 	{name: "set, move and drop a timer", run: func(ctx context.Context, l *agedLog) {
 		timer := events.Timer{Topic: paid, Key: rareKey, Due: later, Data: []byte("{}")}
 		l.need(l.write(ctx, func(ctx context.Context) error { return l.ports.Timers.SetTimer(ctx, timer, func() {}) }))
-		l.need(l.ports.Timers.DueTimers(ctx, time.Now(), 256))
+		l.need(l.ports.Timers.DueTimers(ctx, []string{created, paid}, time.Now(), 256))
 		l.need(l.ports.Timers.CountTimers(ctx, 100))
 		l.need(l.ports.Timers.Timers(ctx, paid, rareKey, 1))
 		l.need(l.ports.Timers.MoveTimer(ctx, paid, rareKey, time.Time{}))

@@ -38,9 +38,9 @@ var (
 // begins with this prefix.
 const timerReplayPrefix = "timer"
 
-// Has reports whether the subscriber has already handled an event. A timer may publish its event more than once, so any handled event
+// HasReceipt reports whether the subscriber has already handled an event. A timer may publish its event more than once, so any handled event
 // of the same timer counts too.
-func (in *inbox) Has(ctx context.Context, r events.Receipt) (bool, error) {
+func (in *inbox) HasReceipt(ctx context.Context, r events.Receipt) (bool, error) {
 	has, err := queryValueReadOnly[bool](ctx, in.db, selectReceipt, r.Event, r.Timer, r.Subscriber, r.Replay, timerReplayPrefix+r.Replay)
 	return has, wrapError(err, "check the inbox for a receipt")
 }
@@ -63,7 +63,7 @@ func (in *inbox) Once(ctx context.Context, r events.Receipt, fn func(context.Con
 }
 
 // OnceInTurn runs handlers one after another on PostgreSQL, each in its own transaction. A receipt travels with the COMMIT before it, so it
-// needs no round trip, and yet a duplicate's handler never begins. The consumer's interface ChainingInbox describes the parameters.
+// needs no round trip, and yet a duplicate's handler never begins. The interface InboxPort describes the parameters.
 func (in *inbox) OnceInTurn(current *events.Effect, takeNext func() *events.Effect, settleNext func(follows bool)) error {
 	var chain txchain.Chain
 	defer chain.Close()
@@ -138,8 +138,7 @@ func (in *inbox) OnceEach(ctx context.Context, independent []*events.Effect) err
 	return nil
 }
 
-// runIfNew runs a handler in the transaction of ctx. Despite its name, Ran means "this event is new" here, because its receipt has set it.
-// The field is part of the released API, and cannot be renamed.
+// runIfNew runs a handler in the transaction of ctx, unless its event has been handled before.
 func runIfNew(ctx context.Context, e *events.Effect) error {
 	if !e.Ran {
 		return nil
@@ -224,14 +223,6 @@ func (in *inbox) receiptsStatement(effects ...*events.Effect) *pgdriver.CommitSt
 		return nil
 	}
 	return &pgdriver.CommitStatement{SQL: in.db.commitSQL.insertReceipts, Args: []any{ids, subscribers, replays, keys, in.db.now().UnixMicro()}, Row: onNewRow}
-}
-
-// Claim reserves the handling of an event for holder, so that no other node runs the same job. The reservation lasts for duration from
-// now, and a duration of 0 releases it. Claim returns false while another holder has the reservation. It is for PostgreSQL only.
-func (in *inbox) Claim(ctx context.Context, r events.Receipt, holder string, duration time.Duration) (claimed bool, err error) {
-	c := &events.Claim{Receipt: r, Lease: duration, Delete: duration == 0}
-	err = (&jobStore{in.db}).WriteClaims(ctx, holder, []*events.Claim{c})
-	return c.Result.Held && err == nil, err
 }
 
 var (

@@ -20,12 +20,6 @@ import (
 	"holon/transport/runtime/tenancy"
 )
 
-func (m module) maintainIndexes(ctx context.Context, log *slog.Logger) {
-	m.Ports().Log.(interface {
-		MaintainIndexes(context.Context, *slog.Logger)
-	}).MaintainIndexes(ctx, log)
-}
-
 // TestSearchForAKey finds keys of tenants and very long keys. On SQLite, half of the events are in the table of keys.
 func TestSearchForAKey(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, m module) {
@@ -37,7 +31,7 @@ func TestSearchForAKey(t *testing.T) {
 				e.Key = key
 				m.publish(t, ctx, e)
 			}
-			if round == 0 && !m.Shared() {
+			if round == 0 && !m.db.Shared() {
 				require.NoError(t, eventlog.UpdateKeyTable(ctx, m.Log))
 			}
 		}
@@ -53,7 +47,7 @@ func TestSearchForAKey(t *testing.T) {
 
 		_, err := m.Forget(ctx, later, 100)
 		require.NoError(t, err)
-		if !m.Shared() {
+		if !m.db.Shared() {
 			require.Zero(t, m.count(t, ctx, `SELECT count(*) FROM holon_event_keys`), "keys expire with their events")
 		}
 	})
@@ -99,7 +93,7 @@ func TestIndexesAreBuiltBesideWrites(t *testing.T) {
 	var nodes errgroup.Group
 	build := func(ctx context.Context) {
 		nodes.Go(func() error {
-			m.maintainIndexes(ctx, silent)
+			m.MaintainIndexes(ctx, silent)
 			return ctx.Err()
 		})
 	}
@@ -142,11 +136,11 @@ func TestIndexesWithoutTheRightToBuild(t *testing.T) {
 	log, text := storagetest.BufferLogger()
 	var node errgroup.Group
 	node.Go(func() error {
-		m.maintainIndexes(t.Context(), log)
+		m.MaintainIndexes(t.Context(), log)
 		return t.Context().Err()
 	})
 	require.Eventually(t, func() bool { return strings.Contains(text.String(), "let one node run with the role") }, time.Minute, 10*time.Millisecond)
-	openReplica(t, a.address).maintainIndexes(t.Context(), log)
+	openReplica(t, a.address).MaintainIndexes(t.Context(), log)
 	require.NoError(t, node.Wait())
 }
 

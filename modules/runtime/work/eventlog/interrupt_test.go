@@ -39,9 +39,9 @@ func TestInterruptedHandlerSparesOtherWrites(t *testing.T) {
 		return err
 	}
 	for _, handle := range []func() error{
-		func() error { _, err := log.Once(t.Context(), receipt, endless); return err },
+		func() error { _, err := log.Ports().Inbox.Once(t.Context(), receipt, endless); return err },
 		func() error {
-			return log.OnceEach(t.Context(), []*events.Effect{{Receipt: receipt, Context: t.Context(), Run: endless}})
+			return log.Ports().Inbox.OnceEach(t.Context(), []*events.Effect{{Receipt: receipt, Context: t.Context(), Run: endless}})
 		},
 	} {
 		written, handled := make(chan error, 1), make(chan error, 1)

@@ -12,6 +12,7 @@ import (
 	"holon/modules/runtime/db/pg/periodic"
 	"holon/modules/storage"
 	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 //go:embed migrations arrivals
@@ -37,7 +38,7 @@ type Log struct {
 // New returns the log in a module's database. It must be called before db is opened.
 func New(db *storage.DB) *Log {
 	attachMigrations(db, logTables.Migrations, "migrations")
-	d := &database{onPostgres: db.Shared(), qualify: ownschema.Qualifier(db), now: time.Now}
+	d := &database{onPostgres: db.Shared(), qualify: ownschema.Qualifier(db), history: model.NoHistory{}, now: time.Now}
 	d.commitSQL.insertEvent = d.qualify(insertEventWithDeliveries)
 	d.commitSQL.insertArrivals = d.qualify(insertArrivalEvents)
 	d.commitSQL.deleteDelivered = d.qualify(deleteDeliveredPostgres)

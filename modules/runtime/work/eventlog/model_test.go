@@ -18,8 +18,8 @@ import (
 	"holon/transport/runtime/testkit/testenv"
 )
 
-// model is a simple in-memory version of what a log should contain.
-type model struct {
+// logModel is a simple in-memory version of what a log should contain.
+type logModel struct {
 	events     []modelEvent // ascending by id
 	deliveries []events.Entry
 	ids        []int64 // of the deliveries
@@ -69,15 +69,15 @@ func TestLogAgainstModel(t *testing.T) {
 }
 
 // empty deletes the rows of an earlier run, and returns the model of the empty log. Opening a new database for each run would be slow.
-func empty(r *rapid.T, ctx context.Context, log module) *model {
+func empty(r *rapid.T, ctx context.Context, log module) *logModel {
 	committed := log.publish(r, ctx, order(created, 1), mailer)
 	_, err := log.Drop(ctx, events.Filter{})
 	require.NoError(r, err)
 	require.NoError(r, log.exec(ctx, `DELETE FROM events`))
-	return &model{last: committed[0].ID}
+	return &logModel{last: committed[0].ID}
 }
 
-func (m *model) append(r *rapid.T, ctx context.Context, log module) {
+func (m *logModel) append(r *rapid.T, ctx context.Context, log module) {
 	undone := rapid.IntRange(0, 3).Draw(r, "undone") == 0
 	var made []modelEvent
 	var committed []events.Delivery
@@ -122,14 +122,14 @@ func (m *model) append(r *rapid.T, ctx context.Context, log module) {
 }
 
 // add adds a delivery with the id last.
-func (m *model) add(e events.Event, subscriber, replay string) {
+func (m *logModel) add(e events.Event, subscriber, replay string) {
 	e.Data = nil
 	m.ids = append(m.ids, m.last)
 	m.deliveries = append(m.deliveries, events.Entry{Event: e, Subscriber: subscriber, Replay: replay, State: events.Waiting})
 }
 
 // remove removes deliveries.
-func (m *model) remove(ids ...int64) {
+func (m *logModel) remove(ids ...int64) {
 	for _, id := range ids {
 		if i := slices.Index(m.ids, id); i >= 0 {
 			m.ids, m.deliveries = slices.Delete(m.ids, i, i+1), slices.Delete(m.deliveries, i, i+1)
@@ -137,7 +137,7 @@ func (m *model) remove(ids ...int64) {
 	}
 }
 
-func (m *model) saveOutcomes(r *rapid.T, ctx context.Context, log module) {
+func (m *logModel) saveOutcomes(r *rapid.T, ctx context.Context, log module) {
 	states := []events.State{events.Delivered, events.Delivered, events.Retrying, events.Parked}
 	chosen := rapid.SliceOfNDistinct(rapid.Int64Range(max(0, m.last-30), m.last+2), 0, 8, rapid.ID[int64]).Draw(r, "ids")
 	var outcomes []events.Outcome
@@ -161,7 +161,7 @@ func (m *model) saveOutcomes(r *rapid.T, ctx context.Context, log module) {
 	require.NoError(r, log.Settle(ctx, outcomes))
 }
 
-func (m *model) retry(r *rapid.T, ctx context.Context, log module) {
+func (m *logModel) retry(r *rapid.T, ctx context.Context, log module) {
 	f := m.filter(r)
 	var want []int64
 	for i := range m.deliveries {
@@ -175,7 +175,7 @@ func (m *model) retry(r *rapid.T, ctx context.Context, log module) {
 	require.Equal(r, want, ids(revived))
 }
 
-func (m *model) drop(r *rapid.T, ctx context.Context, log module) {
+func (m *logModel) drop(r *rapid.T, ctx context.Context, log module) {
 	f := m.filter(r)
 	var want []int64
 	for i, d := range m.deliveries {
@@ -189,7 +189,7 @@ func (m *model) drop(r *rapid.T, ctx context.Context, log module) {
 	m.remove(want...)
 }
 
-func (m *model) replay(r *rapid.T, ctx context.Context, log module) {
+func (m *logModel) replay(r *rapid.T, ctx context.Context, log module) {
 	f := m.filter(r)
 	subscriber := rapid.SampledFrom(append([]string{"later.on"}, names...)).Draw(r, "subscriber")
 	topics := rapid.SampledFrom([][]string{{created}, {created, paid}, nil}).Draw(r, "topics")
@@ -210,7 +210,7 @@ func (m *model) replay(r *rapid.T, ctx context.Context, log module) {
 	require.Equal(r, want, ids(committed))
 }
 
-func (m *model) forget(r *rapid.T, ctx context.Context, log module) {
+func (m *logModel) forget(r *rapid.T, ctx context.Context, log module) {
 	before := time.Now().Add(time.Duration(rapid.IntRange(-40, 10).Draw(r, "before")) * time.Millisecond)
 	limit := rapid.IntRange(1, 5).Draw(r, "limit")
 	var gone []string
@@ -227,7 +227,7 @@ func (m *model) forget(r *rapid.T, ctx context.Context, log module) {
 }
 
 // filter draws a filter that often matches something.
-func (m *model) filter(r *rapid.T) (f events.Filter) {
+func (m *logModel) filter(r *rapid.T) (f events.Filter) {
 	at := func(name string) time.Time {
 		return start.Add(time.Duration(rapid.IntRange(0, 10).Draw(r, name)) * time.Second)
 	}
@@ -263,7 +263,7 @@ func matchesFilter(f events.Filter, e events.Entry) bool {
 }
 
 // entries returns all entries, newest event first.
-func (m *model) entries() (all []events.Entry) {
+func (m *logModel) entries() (all []events.Entry) {
 	for _, e := range slices.Backward(m.events) {
 		var first, replays []events.Entry
 		for _, d := range m.deliveries {
@@ -290,7 +290,7 @@ func (m *model) entries() (all []events.Entry) {
 	return all
 }
 
-func (m *model) compare(r *rapid.T, ctx context.Context, log module) {
+func (m *logModel) compare(r *rapid.T, ctx context.Context, log module) {
 	m.compareOpen(r, ctx, log)
 	f := m.filter(r)
 	want := slices.DeleteFunc(m.entries(), func(e events.Entry) bool { return !matchesFilter(f, e) })
@@ -313,7 +313,7 @@ func (m *model) compare(r *rapid.T, ctx context.Context, log module) {
 	require.Equal(r, summarizeEntries(want), summarizeEntries(paged))
 }
 
-func (m *model) compareOpen(r *rapid.T, ctx context.Context, log module) {
+func (m *logModel) compareOpen(r *rapid.T, ctx context.Context, log module) {
 	var open []string
 	backlog := map[string]events.Backlog{}
 	for i, d := range m.deliveries {

@@ -14,6 +14,7 @@ import (
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
 	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -32,6 +33,13 @@ var schema = fstest.MapFS{"00001_orders.sql": {Data: []byte("-- +goose Up\nCREAT
 // module is an open database with its event log and queries of its own.
 type module struct {
 	*eventlog.Log
+	model.LogPort
+	model.AdminPort
+	model.PollPort
+	model.CatchUpPort
+	model.ReconcilePort
+	model.InboxPort
+	model.TimerPort
 	db  *storage.DB
 	sql *storage.Queries[storage.DBTX]
 }
@@ -45,7 +53,9 @@ func moduleWith(t require.TestingT, p storage.Params) module {
 	db, err := storage.New(p)
 	require.NoError(t, err)
 	raw := func(_ context.Context, db storage.DBTX) (storage.DBTX, error) { return db, nil }
-	return module{Log: eventlog.New(db), db: db, sql: storage.Bind(db, raw)}
+	log := eventlog.New(db)
+	ports := log.Ports()
+	return module{log, ports.Log, ports.Admin, ports.Poller, ports.CatchUp, ports.Reconcile, ports.Inbox, ports.Timers, db, storage.Bind(db, raw)}
 }
 
 // onBothEngines runs a test on SQLite and on PostgreSQL.

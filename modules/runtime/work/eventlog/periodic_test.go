@@ -157,7 +157,7 @@ func TestFaultOfOneModuleSparesTheOthers(t *testing.T) {
 			t.Parallel()
 			n := openThreeModules(t, false)
 			for _, m := range n.modules {
-				startOutbox(t, m.Log, newSubscriberSide(), contract.Subscriber{Name: counter})
+				startOutbox(t, m.Ports(), newSubscriberSide(), contract.Subscriber{Name: counter})
 			}
 			requireSameAsAlone(t, n.modules, func(m module, ctx context.Context) (int64, error) {
 				h, err := heartbeat(m, ctx)
@@ -182,7 +182,7 @@ func TestSlowModuleLeavesTheCombinedRenewal(t *testing.T) {
 	t.Parallel()
 	n := openThreeModules(t, false)
 	for _, m := range n.modules {
-		startOutbox(t, m.Log, newSubscriberSide(), contract.Subscriber{Name: counter})
+		startOutbox(t, m.Ports(), newSubscriberSide(), contract.Subscriber{Name: counter})
 	}
 	n.awaitJointRenewal("relays", "order")
 	n.exec(`CREATE FUNCTION public.dawdle() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM pg_sleep(0.4); RETURN new; END $$;
@@ -199,7 +199,7 @@ func TestStoppedModuleLeavesTheCombinedRenewal(t *testing.T) {
 	n := openThreeModules(t, false)
 	var last *events.Outbox
 	for _, m := range n.modules {
-		last = startOutbox(t, m.Log, newSubscriberSide(), contract.Subscriber{Name: counter})
+		last = startOutbox(t, m.Ports(), newSubscriberSide(), contract.Subscriber{Name: counter})
 	}
 	n.awaitJointRenewal("relays", "order")
 	last.Stop()
@@ -209,7 +209,7 @@ func TestStoppedModuleLeavesTheCombinedRenewal(t *testing.T) {
 	require.Zero(t, n.lastWriter("order", "holon_nodes"))
 	require.Zero(t, n.lastWriter("order", "relays WHERE until > now()"))
 
-	startOutbox(t, openShared(t, n.params).Log, newSubscriberSide(), contract.Subscriber{Name: counter})
+	startOutbox(t, openShared(t, n.params).Ports(), newSubscriberSide(), contract.Subscriber{Name: counter})
 	n.awaitJointRenewal("relays", "order")
 }
 

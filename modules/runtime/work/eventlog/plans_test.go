@@ -42,7 +42,7 @@ func TestPlans(t *testing.T) {
 // TestPlansBesideALongBacklog checks that PostgreSQL does not scan all deliveries again for each event once they exceed work_mem.
 func TestPlansBesideALongBacklog(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, m module) {
-		if !m.Shared() {
+		if !m.db.Shared() {
 			t.Skip("a file has no such plan")
 		}
 		require.NoError(t, m.sql.Write(t.Context(), func(ctx context.Context, db storage.DBTX) error {

@@ -90,7 +90,7 @@ func TestPollsCostByWhatTheyReturn(t *testing.T) {
 		const plans, burst = 8, 5000 // the server keeps a plan from the sixth time on
 		_, db, m, got, oneByOne := begin(t)
 		db.exec(`VACUUM ANALYZE "order".deliveries, "order".events`)
-		out := startOutbox(t, m.Log, countingPublisher{got, "a"}, contract.Subscriber{Name: counter})
+		out := startOutbox(t, m.Ports(), countingPublisher{got, "a"}, contract.Subscriber{Name: counter})
 		load := func(id string) { require.NoError(t, m.Load(t.Context(), []*events.Delivery{{EventID: id}})) }
 		for range plans {
 			oneByOne(1)
@@ -123,7 +123,7 @@ func TestPollsCostByWhatTheyReturn(t *testing.T) {
 		connect(t, address).exec("BEGIN ISOLATION LEVEL REPEATABLE READ", "SELECT pg_current_xact_id()")
 		db.exec(fmt.Sprintf(`INSERT INTO "order".deliveries SELECT nextval('"order".delivery_ids'), md5(i::text), '%s', 'one', 0, '', 0, 0, 0, ''
 			FROM generate_series(1, %d) AS i`, counter, dead), `DELETE FROM "order".deliveries WHERE parked = 0`)
-		startOutbox(t, m.Log, countingPublisher{got, "a"}, contract.Subscriber{Name: counter})
+		startOutbox(t, m.Ports(), countingPublisher{got, "a"}, contract.Subscriber{Name: counter})
 		oneByOne(1)
 		count(t, m)
 		pages := db.pages(func() {
@@ -143,7 +143,7 @@ func TestLateCommit(t *testing.T) {
 	t.Parallel()
 	address, got := postgrestest.Database(t), new(deliveryCounts)
 	m, late := openShared(t, databaseParams(t, "order", address)), connect(t, address)
-	startOutbox(t, m.Log, countingPublisher{got, "a"}, contract.Subscriber{Name: counter})
+	startOutbox(t, m.Ports(), countingPublisher{got, "a"}, contract.Subscriber{Name: counter})
 	late.exec("BEGIN")
 	late.publish("late-", 2, "'late'")
 	late.exec(`UPDATE "order".deliveries SET parked = 1 WHERE id = 1`)
@@ -172,7 +172,7 @@ func TestRetryOnAnotherNode(t *testing.T) {
 	m, db := openShared(t, p), connect(t, address)
 	db.publish("parked-", 1, "'order-2'")
 	db.exec(`UPDATE "order".deliveries SET parked = 1`)
-	startOutbox(t, openShared(t, p).Log, side, contract.Subscriber{Name: counter})
+	startOutbox(t, openShared(t, p).Ports(), side, contract.Subscriber{Name: counter})
 	m.publish(t, t.Context(), order(created, 1), counter)
 	require.Eventually(t, func() bool { return side.count() == 1 }, 15*time.Second, 5*time.Millisecond)
 	_, err := m.Retry(t.Context(), events.Filter{State: events.Parked})
@@ -195,7 +195,7 @@ func TestLongQueueOfOneKey(t *testing.T) {
 	large.Data = []byte(`"` + strings.Repeat("x", 100_000) + `"`)
 	m.publish(t, t.Context(), large, counter)
 	var size atomic.Int64
-	startOutbox(t, m.Log, publisherFunc(func(messages ...*message.Message) error {
+	startOutbox(t, m.Ports(), publisherFunc(func(messages ...*message.Message) error {
 		errs := make([]error, len(messages))
 		for i, one := range messages {
 			if one.UUID == large.ID && size.Swap(int64(len(one.Payload))) == 0 {
@@ -222,7 +222,7 @@ func TestTimerOfAnotherNode(t *testing.T) {
 	t.Parallel()
 	p, got := postgresParams(t, "order"), new(deliveryCounts)
 	m := openShared(t, p)
-	out := startOutbox(t, openShared(t, p).Log, countingPublisher{got, "a"}, contract.Subscriber{Name: counter})
+	out := startOutbox(t, openShared(t, p).Ports(), countingPublisher{got, "a"}, contract.Subscriber{Name: counter})
 	require.Eventually(t, out.IsLeader, time.Minute, 5*time.Millisecond)
 	require.NoError(t, m.write(t.Context(), func(ctx context.Context) error {
 		return m.SetTimer(ctx, events.Timer{Topic: wasCounted.Name, Key: "a", Due: time.Now(), Schema: 1, Data: []byte("{}")}, func() {})

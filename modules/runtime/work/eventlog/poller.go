@@ -63,14 +63,12 @@ const (
 	revisionColumns = `(SELECT ` + currentEpoch + `), (SELECT n FROM {desk_changes} WHERE one = 1)`
 )
 
-// Enlist registers a node as one that delivers events. The registration is a lease that lasts for leaseDuration, and a duration of 0
-// ends it. relays are the sorted names of all registered nodes. changes is a counter that rises when an operator changes deliveries.
-func (p *deliveryPoller) Enlist(ctx context.Context, node string, leaseDuration time.Duration) (relays []string, changes int64, err error) {
-	h, err := p.Heartbeat(ctx, node, leaseDuration)
-	if err == nil && leaseDuration == 0 {
-		err = wrapError(p.db.exec(storage.Freeing(ctx), deleteExpiredLeases), "delete expired leases")
+// EndLease ends a node's lease for delivering events, and deletes the leases that expired long ago.
+func (p *deliveryPoller) EndLease(ctx context.Context, node string) error {
+	if _, err := p.Heartbeat(ctx, node, 0); err != nil {
+		return err
 	}
-	return h.Nodes, h.Changes, err
+	return wrapError(p.db.exec(storage.Freeing(ctx), deleteExpiredLeases), "delete expired leases")
 }
 
 // Heartbeat renews a node's lease for delivering events, or ends it if leaseDuration is 0. With the same statement it reads what a
@@ -201,30 +199,13 @@ func (p *deliveryPoller) Poll(ctx context.Context, query events.Poll) (open []ev
 	return open, revision, nil
 }
 
-var (
-	// selectOpenInShards selects pending deliveries in two steps. It first finds the event keys that have pending deliveries in the
-	// shards (groups of keys) $4. It then returns the oldest pending deliveries of each key. Both steps use one snapshot, so a relay
-	// never sees a delivery without the earlier deliveries of its key.
-	selectOpenInShards = logSQL.addForPostgres(`WITH found AS (
-			SELECT id, key FROM {deliveries} WHERE subscriber = $1 AND id > $2 AND parked = 0
-				AND shard IN (SELECT value::bigint FROM json_array_elements_text($4::json) AS value) ORDER BY id LIMIT $3
-		), page AS (SELECT max(id) AS last, count(*) AS n FROM found)
-		SELECT d.id, d.event, d.subscriber, d.key, d.replay, d.attempts, d.due, page.last, page.n, d.reason, ` + topicOfDelivery + `,
-			` + epochToConfirm + `
-		FROM page, (SELECT DISTINCT key FROM found) AS k CROSS JOIN LATERAL (
-			` + openOfKeyQuery + ` LIMIT $5
-		) AS d ORDER BY d.id`)
-	// selectOpenOfKeys selects the oldest pending deliveries for each event key in the JSON array $2.
-	selectOpenOfKeys = logSQL.addForPostgres(`SELECT d.id, d.event, d.subscriber, d.key, d.replay, d.attempts, d.due, 0, 0, d.reason, ` + topicOfDelivery + `,
-			` + epochToConfirm + `
-		FROM (SELECT value AS key FROM json_array_elements_text($2::json) AS value) AS k CROSS JOIN LATERAL (
-			` + openOfKeyQuery + ` LIMIT $3
-		) AS d ORDER BY d.id`)
-)
-
-// openOfKeyQuery is a subquery for the pending deliveries of one event key, k.key. Its ORDER BY forces the planner to use the index
-// deliveries_of_key. The planner might otherwise choose badly, because its statistics of a queue table are usually wrong.
-const openOfKeyQuery = `SELECT * FROM {deliveries} WHERE subscriber = $1 AND key BETWEEN k.key AND k.key AND parked = 0 ORDER BY key, id`
+// selectOpenOfKeys selects the oldest pending deliveries for each event key in the JSON array $2. The inner ORDER BY forces the planner to
+// use the index deliveries_of_key.
+var selectOpenOfKeys = logSQL.addForPostgres(`SELECT d.id, d.event, d.subscriber, d.key, d.replay, d.attempts, d.due, d.reason, ` + topicOfDelivery + `,
+		` + epochToConfirm + `
+	FROM (SELECT value AS key FROM json_array_elements_text($2::json) AS value) AS k CROSS JOIN LATERAL (
+		SELECT * FROM {deliveries} WHERE subscriber = $1 AND key BETWEEN k.key AND k.key AND parked = 0 ORDER BY key, id LIMIT $3
+	) AS d ORDER BY d.id`)
 
 // maxDeliveriesPerKey limits how many pending deliveries of one key a query returns. A query for only a few keys divides
 // deliveriesForFewKeys among them instead, because a relay gets no further until it has saved their results.
@@ -233,40 +214,22 @@ const (
 	deliveriesForFewKeys = 2048
 )
 
-// Mine returns the pending deliveries that the calling relay is responsible for: those of one subscriber in the given shards (groups
-// of event keys). It first finds up to limit deliveries with ids above afterID. For each of their keys, it then returns the oldest
-// pending deliveries. Relays call Mine only on a store that lacks the newer method Poll.
-func (p *deliveryPoller) Mine(ctx context.Context, subscriber string, shards []int64, afterID int64, limit int) (page events.Page, err error) {
-	return p.readDeliveryPage(ctx, afterID, limit, maxDeliveriesPerKey, selectOpenInShards, subscriber, afterID, limit, jsonArray(shards), maxDeliveriesPerKey)
-}
-
 // Next returns a subscriber's oldest pending deliveries for each of the given keys. Page.Deep lists the keys that may have more.
-func (p *deliveryPoller) Next(ctx context.Context, subscriber string, keys []string) (events.Page, error) {
+func (p *deliveryPoller) Next(ctx context.Context, subscriber string, keys []string) (page events.Page, err error) {
 	perKey := max(maxDeliveriesPerKey, deliveriesForFewKeys/max(len(keys), 1))
-	return p.readDeliveryPage(ctx, 0, 0, perKey, selectOpenOfKeys, subscriber, jsonArray(keys), perKey)
-}
-
-// readDeliveryPage runs a query for pending deliveries. The result also says where the next query continues, and which keys may have more
-// deliveries than were returned.
-func (p *deliveryPoller) readDeliveryPage(ctx context.Context, afterID int64, limit, perKey int, query *perEngineSQL, args ...any) (page events.Page, err error) {
-	var found int
 	var toConfirm string
-	page.Open, err = queryRowsReadOnly(ctx, p.db, query, func(r rowScanner, d *events.Delivery) error {
+	page.Open, err = queryRowsReadOnly(ctx, p.db, selectOpenOfKeys, func(r rowScanner, d *events.Delivery) error {
 		var due int64
-		err := r.Scan(&d.ID, &d.EventID, &d.Subscriber, &d.Key, &d.Replay, &d.Attempts, &due, &page.Last, &found, &d.Reason, &d.Topic, &toConfirm)
+		err := r.Scan(&d.ID, &d.EventID, &d.Subscriber, &d.Key, &d.Replay, &d.Attempts, &due, &d.Reason, &d.Topic, &toConfirm)
 		d.Due = fromUnixMicrosOrZero(due)
 		return err
-	}, args...)
+	}, subscriber, jsonArray(keys), perKey)
 	if err == nil && len(page.Open) > 0 {
 		err = p.standby.confirm(ctx, p.db, toConfirm)
 	}
 	if err != nil {
 		return events.Page{}, fmt.Errorf("read open deliveries: %w", err)
 	}
-	if len(page.Open) == 0 {
-		return events.Page{Last: afterID}, nil
-	}
-	page.More = found > 0 && found == limit
 	countByKey := make(map[string]int)
 	for _, d := range page.Open {
 		countByKey[d.Key]++

@@ -47,7 +47,6 @@ func TestReasonWithNUL(t *testing.T) {
 type publisherFunc func(...*message.Message) error
 
 func (p publisherFunc) Publish(_ string, messages ...*message.Message) error { return p(messages...) }
-func (publisherFunc) Close() error                                           { return nil }
 
 // TestDroppedInFlight drops an event while its subscriber works on it. When that fails, the event does not come again.
 func TestDroppedInFlight(t *testing.T) {

@@ -93,8 +93,6 @@ func (s *subscriberSide) Publish(_ string, messages ...*message.Message) error {
 	return nil
 }
 
-func (*subscriberSide) Close() error { return nil }
-
 func newSubscriberSide() *subscriberSide {
 	return &subscriberSide{handled: make(map[string]bool), last: make(map[string]int64), came: make(map[string]time.Time)}
 }
@@ -111,7 +109,7 @@ type relay struct {
 	out *events.Outbox
 }
 
-func startRelay(t *testing.T, p storage.Params, to message.Publisher, moreTopics ...contract.AnyTopic) relay {
+func startRelay(t *testing.T, p storage.Params, to sender, moreTopics ...contract.AnyTopic) relay {
 	t.Helper()
 	p.Dir = t.TempDir()
 	r := openRelay(t.Context(), t, p, to, moreTopics...)
@@ -120,12 +118,12 @@ func startRelay(t *testing.T, p storage.Params, to message.Publisher, moreTopics
 	return r
 }
 
-func openRelay(ctx context.Context, t require.TestingT, p storage.Params, to message.Publisher, moreTopics ...contract.AnyTopic) relay {
+func openRelay(ctx context.Context, t require.TestingT, p storage.Params, to sender, moreTopics ...contract.AnyTopic) relay {
 	r, topics := relay{module: moduleWith(t, p)}, append([]contract.AnyTopic{wasCounted}, moreTopics...)
 	metrics, err := events.NewMetrics(prometheus.NewRegistry())
 	require.NoError(t, err)
 	r.out, err = events.NewOutbox(events.OutboxParams{
-		Module: "order", Topics: topics, Ports: r.Ports(), Publisher: to, Metrics: metrics,
+		Module: "order", Topics: topics, Ports: r.Ports(), Publisher: publishOnly{to}, Metrics: metrics,
 		Subscribers: []contract.Subscriber{{Name: counter, Topics: topics}},
 		Settings:    events.Settings{Timeout: time.Second, Keep: time.Hour, MaxBacklog: 1_000_000}, Free: r.db.Free,
 		Log: slog.New(slog.DiscardHandler),

@@ -8,13 +8,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/testkit/eventstest"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/runtime/wake"
 )
@@ -45,7 +45,7 @@ func open(t *testing.T, order, billing string) *modulePair {
 	t.Helper()
 	f := openStores(t, order, billing)
 	f.startConsumer(t)
-	f.startOutbox(t, f.local)
+	f.startOutbox(t, f.publisher())
 	return f
 }
 
@@ -67,8 +67,13 @@ func openModules(t *testing.T, order, billing module) *modulePair {
 	return f
 }
 
+// publisher returns the publisher that reaches billing.
+func (f *modulePair) publisher() eventstest.OneInstance {
+	return eventstest.OneInstance{Local: f.local}
+}
+
 // startOutbox starts the order module's side with a publisher.
-func (f *modulePair) startOutbox(t *testing.T, p message.Publisher) {
+func (f *modulePair) startOutbox(t *testing.T, p events.Publisher) {
 	t.Helper()
 	var err error
 	f.box, err = events.NewOutbox(events.OutboxParams{
@@ -179,13 +184,6 @@ func (f *modulePair) awaitAgreement(t *testing.T) {
 	}, 30*time.Second, 5*time.Millisecond, "billing has another picture than order")
 }
 
-// publishOnly is a publisher that delivers events, but no reconciliation requests.
-type publishOnly struct{ message.Publisher }
-
-func (publishOnly) Ask(context.Context, string, events.ReconcileRequest) (events.ReconcileResponse, error) {
-	return events.ReconcileResponse{}, events.ErrNobody
-}
-
 // TestNotComparedYet restores billing, which handles a new event before it is compared with the log. The events that billing had
 // missed must still arrive, from a later run of order.
 func TestNotComparedYet(t *testing.T) {
@@ -211,7 +209,7 @@ func TestNotComparedYet(t *testing.T) {
 	require.Eventually(t, func() bool { return f.billing.parts(t)["new"] == 1 }, time.Minute, 5*time.Millisecond)
 	require.NotContains(t, f.billing.parts(t), "missed")
 	f.box.Stop()
-	f.startOutbox(t, f.local)
+	f.startOutbox(t, f.publisher())
 	f.awaitAgreement(t)
 	f.close(t)
 }
@@ -321,7 +319,7 @@ func TestDeliveriesDuringAComparison(t *testing.T) {
 
 	f = openStores(t, backup, billing)
 	f.startConsumer(t)
-	publisher := slowComparison{f.local, make(chan struct{}), make(chan struct{}, 1), new([]string)}
+	publisher := slowComparison{f.publisher(), make(chan struct{}), make(chan struct{}, 1), new([]string)}
 	f.startOutbox(t, publisher)
 	<-publisher.waiting // the comparison has read the gaps, and the newest has no end yet
 	f.publish(t, 2, "a", "new")

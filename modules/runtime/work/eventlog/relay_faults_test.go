@@ -16,7 +16,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/db/postgres/postgrestest"
-	"holon/modules/runtime/work/eventlog"
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/runtime/testkit/testenv"
@@ -24,13 +23,20 @@ import (
 
 // observedLog passes the result of each poll to the test, and saves no outcomes while failSettle is set.
 type observedLog struct {
-	*eventlog.Log
+	module
 	polled     func([]events.Delivery)
 	failSettle *atomic.Bool
 }
 
+func (w observedLog) ports() *events.Ports {
+	p := w.Ports()
+	p.Log = w
+	p.Poller = w
+	return p
+}
+
 func (w observedLog) Poll(ctx context.Context, p events.Poll) ([]events.Delivery, events.Revision, error) {
-	open, revision, err := w.Log.Poll(ctx, p)
+	open, revision, err := w.module.Poll(ctx, p)
 	w.polled(open)
 	return open, revision, err
 }
@@ -39,7 +45,7 @@ func (w observedLog) Settle(ctx context.Context, outcomes []events.Outcome) erro
 	if w.failSettle != nil && w.failSettle.Load() {
 		return errModule
 	}
-	return w.Log.Settle(ctx, outcomes)
+	return w.module.Settle(ctx, outcomes)
 }
 
 // TestSlowPolls makes each poll find a delivery and take longer than the poll interval. The relay must still deliver between polls.
@@ -50,7 +56,7 @@ func TestSlowPolls(t *testing.T) {
 	m, db := openShared(t, databaseParams(t, "order", address)), connect(t, address)
 	const polls = 40
 	n, delivered := 0, make(chan int, 1)
-	startOutbox(t, observedLog{Log: m.Log, polled: func([]events.Delivery) {
+	startOutbox(t, observedLog{module: m, polled: func([]events.Delivery) {
 		if n++; n < polls {
 			db.publish(fmt.Sprint("e-", n, "-"), 1, fmt.Sprintf("'key-%d'", n))
 			db.exec("SELECT pg_sleep(0.025)")
@@ -58,7 +64,7 @@ func TestSlowPolls(t *testing.T) {
 			_, sum := got.of(counter)
 			delivered <- sum
 		}
-	}}, countingPublisher{got, "a"}, contract.Subscriber{Name: counter})
+	}}.ports(), countingPublisher{got, "a"}, contract.Subscriber{Name: counter})
 	require.Greater(t, <-delivered, polls/2)
 }
 
@@ -72,7 +78,7 @@ func TestAdmissionOnANodeThatDoesNotDeliver(t *testing.T) {
 	settings := events.DefaultSettings()
 	settings.MaxBacklog = 2
 	out, err := events.NewOutbox(events.OutboxParams{
-		Module: "order", Topics: []contract.AnyTopic{wasCounted}, Store: m.Log, Metrics: metrics, Settings: settings,
+		Module: "order", Topics: []contract.AnyTopic{wasCounted}, Ports: m.Ports(), Metrics: metrics, Settings: settings,
 		Log: slog.New(slog.DiscardHandler), Subscribers: []contract.Subscriber{{Name: counter, Topics: []contract.AnyTopic{wasCounted}}},
 		Free: func() (int64, error) { return 1 << 40, nil },
 	})
@@ -100,7 +106,7 @@ func TestOrderAfterPostgresIsRestored(t *testing.T) {
 			noMarks.Store(false)
 		}
 	}
-	startOutbox(t, observedLog{m.Log, bothFound, &noMarks}, publisherFunc(func(messages ...*message.Message) error {
+	startOutbox(t, observedLog{m, bothFound, &noMarks}.ports(), publisherFunc(func(messages ...*message.Message) error {
 		mu.Lock()
 		defer mu.Unlock()
 		for _, m := range messages {

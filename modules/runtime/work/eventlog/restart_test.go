@@ -17,6 +17,7 @@ import (
 	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/testkit/eventstest"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -54,7 +55,7 @@ func (n *restartingNode) startOrder(t *testing.T) {
 	var err error
 	n.box, err = events.NewOutbox(events.OutboxParams{
 		Module: "order", Topics: []contract.AnyTopic{changed}, Subscribers: []contract.Subscriber{bills}, Ports: n.order.Ports(),
-		Publisher: events.NewDirect(n.local, nil), Settings: settings, Free: func() (int64, error) { return 1 << 40, nil },
+		Publisher: events.NewDirect(n.local, eventstest.NoCluster{}), Settings: settings, Free: func() (int64, error) { return 1 << 40, nil },
 		Log: slog.New(slog.DiscardHandler), Metrics: n.metrics, Clock: n.clock, Boot: n.boot,
 	})
 	require.NoError(t, err)

@@ -244,7 +244,7 @@ func (a application) startBilling(t *testing.T, watch func(*events.Event)) *modu
 	})
 	require.NoError(t, err)
 	f.box, err = events.NewOutbox(events.OutboxParams{
-		Module: "order", Topics: s.Topics, Subscribers: []contract.Subscriber{s}, Ports: f.order.Ports(), Publisher: f.local, Log: log,
+		Module: "order", Topics: s.Topics, Subscribers: []contract.Subscriber{s}, Ports: f.order.Ports(), Publisher: f.publisher(), Log: log,
 		Settings: events.DefaultSettings(), Free: f.order.db.Free, Metrics: f.metrics, Watched: map[string]func(*events.Event){wasStaged.Name: watch},
 		Tenant: a.tenant,
 	})
@@ -290,7 +290,7 @@ func TestOldStagedEventKeepsItsIDAndTime(t *testing.T) {
 	require.NoError(t, err)
 	box, err := events.NewOutbox(events.OutboxParams{
 		Module: "order", Topics: topics, Subscribers: []contract.Subscriber{{Name: "outlet.hook", Topics: topics}}, Outlets: map[string]int{"outlet.hook": 10},
-		Ports: m.Ports(), Publisher: sent, Log: slog.New(slog.DiscardHandler), Settings: events.DefaultSettings(), Free: m.db.Free, Metrics: metrics,
+		Ports: m.Ports(), Publisher: publishOnly{sent}, Log: slog.New(slog.DiscardHandler), Settings: events.DefaultSettings(), Free: m.db.Free, Metrics: metrics,
 	})
 	require.NoError(t, err)
 	require.NoError(t, errors.Join(m.db.Open(t.Context()), box.Start(t.Context())))

@@ -27,10 +27,6 @@ func relayReads(ctx context.Context, m module) map[string]func() ([]events.Deliv
 			page, err := m.Next(ctx, counter, []string{key})
 			return page.Open, err
 		},
-		"Mine": func() ([]events.Delivery, error) {
-			page, err := m.Mine(ctx, counter, shards, 0, 10)
-			return page.Open, err
-		},
 	}
 }
 
@@ -79,10 +75,7 @@ func TestUnconfirmedEventIsNotHandedOver(t *testing.T) {
 	require.NoError(t, err)
 	pair.FailOver(t)
 	requireRelayReads(t, m, 1)
-	confirmer := m.Ports().Poller.(interface {
-		Confirm(context.Context, string) error
-	})
-	require.ErrorContains(t, confirmer.Confirm(t.Context(), epoch), "failed over", "a commit on another server proves nothing")
+	require.ErrorContains(t, m.Confirm(t.Context(), epoch), "failed over", "a commit on another server proves nothing")
 }
 
 // TestPollsWaitOnlyForAConfiguredStandby adds a synchronous standby, which never connects, to a running server.
@@ -129,14 +122,14 @@ func TestCorrectionHasNoUnconfirmedChange(t *testing.T) {
 	p.Dir = t.TempDir()
 	f := openModules(t, moduleWith(t, p), newModule(t, "billing", t.TempDir()))
 	f.startConsumer(t)
-	f.startOutbox(t, f.local)
+	f.startOutbox(t, f.publisher())
 	defer f.close(t)
 	f.change(t, 1, "a")
 	f.box.Stop()
 	require.NoError(t, f.order.exec(t.Context(), `DELETE FROM events`)) // as after a restore
 
 	correcting, proceed := make(chan struct{}), make(chan struct{})
-	f.startOutbox(t, beforeCorrection{f.local, sync.OnceFunc(func() {
+	f.startOutbox(t, beforeCorrection{f.publisher(), sync.OnceFunc(func() {
 		close(correcting)
 		select {
 		case <-proceed:

@@ -32,9 +32,9 @@ var (
 	deleteTimer     = logSQL.addForBothEngines(`DELETE FROM {timers} WHERE topic = ? AND key = ?`)
 	deleteDueTimer  = logSQL.addForBothEngines(`DELETE FROM {timers} WHERE topic = ? AND key = ? AND due = ? RETURNING ` + timerColumns)
 	selectDueTimers = logSQL.addPerEngine(
-		`SELECT `+timerColumns+` FROM {timers} WHERE due <= $1 AND ($3 = '' OR instr($3, ',' || topic || ',')) ORDER BY due, rowid LIMIT $2`,
+		`SELECT `+timerColumns+` FROM {timers} WHERE due <= $1 AND instr($3, ',' || topic || ',') ORDER BY due, rowid LIMIT $2`,
 		`SELECT `+timerColumns+` FROM {timers} WHERE (due, topic, key) >= ($4, $5, $6) AND due <= $1
-			AND ($3 = '' OR 0 < strpos($3, ',' || topic || ',')) ORDER BY due, topic, key LIMIT $2`)
+			AND 0 < strpos($3, ',' || topic || ',') ORDER BY due, topic, key LIMIT $2`)
 	selectMatchingTimers = logSQL.addPerEngine(
 		`SELECT `+timerColumns+` FROM {timers} WHERE ($1 = '' OR topic = $1) AND `+tenancy.MatchesSQL("$2", "key")+`
 			ORDER BY due, rowid LIMIT $3`,
@@ -100,14 +100,14 @@ func (s *timerStore) DropTimer(ctx context.Context, topic, key string) (bool, er
 }
 
 // DueTimers returns up to limit timers that are due at or before dueBy, earliest first. next is the due time of the first later timer,
-// or zero if there is none. It leaves out the topics that this release lacks, so that their timers stay due for another release.
-func (s *timerStore) DueTimers(ctx context.Context, dueBy time.Time, limit int) (due []events.Timer, next time.Time, err error) {
+// or zero if there is none. It leaves out the timers of other topics, so that they stay due for another release.
+func (s *timerStore) DueTimers(ctx context.Context, topics []string, dueBy time.Time, limit int) (due []events.Timer, next time.Time, err error) {
 	var first sql.NullInt64
 	if from := s.resumeAt.Swap(nil); from != nil {
-		due, err = s.readDue(ctx, *from, dueBy, limit)
+		due, err = s.readDue(ctx, topics, *from, dueBy, limit)
 	}
 	if err == nil && len(due) == 0 {
-		due, err = s.readDue(ctx, timerPosition{due: s.db.timerFloor.current()}, dueBy, limit)
+		due, err = s.readDue(ctx, topics, timerPosition{due: s.db.timerFloor.current()}, dueBy, limit)
 	}
 	if err == nil {
 		first, err = queryValueReadOnly[sql.NullInt64](ctx, s.db, selectNextDue, dueBy.UnixMicro())
@@ -122,15 +122,12 @@ func (s *timerStore) DueTimers(ctx context.Context, dueBy time.Time, limit int) 
 }
 
 // readDue returns a batch of due timers. On PostgreSQL it begins at the position from.
-func (s *timerStore) readDue(ctx context.Context, from timerPosition, dueBy time.Time, limit int) ([]events.Timer, error) {
-	var topics string
-	if s.db.history != nil {
-		topics = joinAndEncloseInCommas(s.db.history.Topics()...)
-	}
+func (s *timerStore) readDue(ctx context.Context, topics []string, from timerPosition, dueBy time.Time, limit int) ([]events.Timer, error) {
+	topicList := joinAndEncloseInCommas(topics...)
 	if !s.db.onPostgres {
-		return queryRowsReadOnly(ctx, s.db, selectDueTimers, scanTimer, dueBy.UnixMicro(), limit, topics)
+		return queryRowsReadOnly(ctx, s.db, selectDueTimers, scanTimer, dueBy.UnixMicro(), limit, topicList)
 	}
-	due, err := queryRowsReadOnly(ctx, s.db, selectDueTimers, scanTimer, dueBy.UnixMicro(), limit, topics, from.due, from.topic, from.key)
+	due, err := queryRowsReadOnly(ctx, s.db, selectDueTimers, scanTimer, dueBy.UnixMicro(), limit, topicList, from.due, from.topic, from.key)
 	s.batchEnd.Store(nil)
 	if len(due) > 0 && len(due) == limit {
 		s.batchEnd.Store(positionOf(&due[limit-1]))

@@ -27,7 +27,7 @@ func TestTimerSetAgainAsItFires(t *testing.T) {
 			}))
 		}
 		set(1)
-		due, _, err := m.DueTimers(t.Context(), time.Now(), 10)
+		due, _, err := m.DueTimers(t.Context(), []string{created}, time.Now(), 10)
 		require.NoError(t, err)
 		set(2)
 		var fired []string
@@ -57,7 +57,7 @@ func openCounting(t *testing.T, order, billing string) (*modulePair, *events.Adm
 	})
 	require.NoError(t, err)
 	f.box, err = events.NewOutbox(events.OutboxParams{
-		Module: "order", Topics: []contract.AnyTopic{changed}, Subscribers: subscribers, Ports: f.order.Ports(), Publisher: f.local,
+		Module: "order", Topics: []contract.AnyTopic{changed}, Subscribers: subscribers, Ports: f.order.Ports(), Publisher: f.publisher(),
 		Settings: events.DefaultSettings(), Free: f.order.db.Free, Log: log, Metrics: f.metrics,
 	})
 	require.NoError(t, err)

@@ -19,6 +19,7 @@ import (
 	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/testkit/eventstest"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/runtime/wake"
 )
@@ -42,7 +43,7 @@ func startLoneReplica(t *testing.T, p storage.Params, boot string, subscribers [
 	require.NoError(t, err)
 	r.out, err = events.NewOutbox(events.OutboxParams{
 		Module: "order", Boot: boot, Topics: []contract.AnyTopic{wasCreated, wasCounted}, Subscribers: subscribers, Ports: r.Ports(),
-		Publisher: listeningPublisher{events.NewDirect(r.local, nil)}, Metrics: metrics, Settings: events.DefaultSettings(), Free: r.db.Free,
+		Publisher: listeningPublisher{events.NewDirect(r.local, eventstest.NoCluster{})}, Metrics: metrics, Settings: events.DefaultSettings(), Free: r.db.Free,
 		Log: log,
 	})
 	require.NoError(t, err)
@@ -89,8 +90,8 @@ func (r loneReplica) runSubscribers(t *testing.T, refuse func(*message.Message) 
 
 func acceptAll(*message.Message) (verdict, reason string) { return "", "" }
 
-// holdLeaseOfRelease05 keeps a lease with the name that holon 0.5 gives it, and delivers nothing.
-func holdLeaseOfRelease05(t *testing.T, p storage.Params, subscribers []contract.Subscriber) {
+// holdLeaseWithoutEndMark keeps a lease with a name that no running relay has, and delivers nothing.
+func holdLeaseWithoutEndMark(t *testing.T, p storage.Params, subscribers []contract.Subscriber) {
 	t.Helper()
 	name := "old"
 	for _, s := range subscribers {
@@ -102,7 +103,7 @@ func holdLeaseOfRelease05(t *testing.T, p storage.Params, subscribers []contract
 	var running sync.WaitGroup
 	t.Cleanup(running.Wait)
 	running.Go(func() {
-		wake.Every(t.Context(), 200*time.Millisecond, func(ctx context.Context) { _, _, _ = m.Ports().Poller.Enlist(ctx, name, 3*time.Second) })
+		wake.Every(t.Context(), 200*time.Millisecond, func(ctx context.Context) { _, _ = m.Heartbeat(ctx, name, 3*time.Second) })
 	})
 }
 
@@ -160,10 +161,7 @@ func TestEventsFlowBesideAnUnequalReplica(t *testing.T) {
 				return "upgrade", "the run needs version 2"
 			})
 		}},
-		{name: "older program on holon 0.5", events: 40, startOther: func(t *testing.T, p storage.Params, _ []contract.Subscriber) {
-			holdLeaseOfRelease05(t, p, nil)
-		}},
-		{name: "not joined on holon 0.5", events: 100, isVariant: true, startOther: holdLeaseOfRelease05},
+		{name: "lease without an end mark", events: 100, startOther: holdLeaseWithoutEndMark},
 		{name: "not joined with long names", events: 100, suffix: strings.Repeat("x", 900), isVariant: true, startOther: notJoined},
 		{name: "older program with long names", events: 40, suffix: strings.Repeat("x", 900), isVariant: true, startOther: olderProgram},
 	} {
@@ -197,7 +195,7 @@ func TestNewSubscriberGetsEventsOfAnOlderReplica(t *testing.T) {
 		wake.Notify(arrived)
 		return acceptAll(m)
 	})
-	holdLeaseOfRelease05(t, p, nil)
+	holdLeaseWithoutEndMark(t, p, nil)
 	newer.awaitHeartbeats(t, 2)
 	for round := 1; round <= 2; round++ { // the first check after a start comes early in any case
 		newer.fill(t, t.Context(), 1)
@@ -273,28 +271,6 @@ func checkReasons(t *testing.T, p storage.Params, whileDraining string, others .
 		r.out.SetDraining(true)
 	}
 	expect(full, slices.Repeat([]string{whileDraining}, 3)...)
-}
-
-func TestListNamesAReplicaOfRelease05(t *testing.T) {
-	testenv.Slow(t)
-	t.Parallel()
-	p := postgresParams(t, "order")
-	subscribers, names := handlersAndJobs(2, "", wasCounted)
-	r := startLoneReplica(t, p, "new", subscribers)
-	r.runSubscribers(t, acceptAll)
-	holdLeaseOfRelease05(t, p, nil)
-	r.awaitHeartbeats(t, 2)
-	for key := range 40 {
-		e := order(wasCounted.Name, key)
-		e.Time = time.Now().Add(-time.Minute)
-		r.publish(t, t.Context(), e, names[1])
-	}
-	var entries []events.Entry
-	require.Eventually(t, func() bool {
-		entries, _ = events.NewAdmin([]*events.Outbox{r.out}, subscribers).List(t.Context(), events.Filter{State: events.Waiting})
-		return !slices.ContainsFunc(entries, func(e events.Entry) bool { return !strings.Contains(e.Reason, "belongs to a replica of holon 0.5") })
-	}, time.Minute, 50*time.Millisecond)
-	require.NotEmpty(t, entries)
 }
 
 // TestPauseEndsWithTheStartOfAJob has a job that runs for long, after its subscriber was unavailable.

@@ -94,13 +94,6 @@ type InletCounts struct{ Receipts, Positions, Parked int }
 // ParkedMessagePrefix begins the payload of an event that stands for a message which an inlet could not convert.
 const ParkedMessagePrefix = "parked message: "
 
-// Substitutions is an optional extension of events.History.
-type Substitutions interface {
-	// Substitutes returns the subscribers that other releases have in place of the given one. They may do the same work or not, so the
-	// subscriber neither catches up on their events nor takes those that wait.
-	Substitutes(subscriber, topic string) []string
-}
-
 // Inbox records which events a module's subscribers have handled.
 type Inbox interface {
 	Find(ctx context.Context, d Data, r events.Receipt) (Handling, error)

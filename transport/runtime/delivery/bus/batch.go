@@ -2,7 +2,6 @@ package bus
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/fxamacker/cbor/v2"
@@ -13,9 +12,6 @@ import (
 
 // Messages travel to another node in a batchRequest, and their results return in a batchResponse. Both are CBOR maps with integer
 // keys, so a new release can add fields that older releases ignore.
-//
-// Release 0.1 uses a legacy format of CBOR arrays, which cannot be extended. If the transport returns ErrFirstRelease, the batch is
-// sent again in the legacy format.
 
 // batchFormatVersion is the version that this release writes, and the newest that it reads. An optional field needs no new version.
 const batchFormatVersion = 1
@@ -54,8 +50,7 @@ type (
 	messageResult struct {
 		Verdict string `cbor:"1,keyasint,omitempty"`
 		Reason  string `cbor:"2,keyasint,omitempty"`
-		// JobRunning means that the event is still being handled in the background. The field Verdict then says "postponed" for the
-		// sake of earlier releases. They would count the unknown value VerdictJobRunning as a failed attempt.
+		// JobRunning means that the event is still being handled in the background. The field Verdict then has VerdictPostponed.
 		JobRunning bool `cbor:"3,keyasint,omitempty"`
 		// JobQueued is set in addition to JobRunning if the handling has not started yet, because the subscriber is at its concurrency
 		// limit.
@@ -64,23 +59,6 @@ type (
 		Successors uint32 `cbor:"5,keyasint,omitempty"`
 	}
 )
-
-// A message and its result in the legacy format.
-type (
-	legacyMessage struct {
-		_        struct{} `cbor:",toarray"`
-		ID       string
-		Metadata map[string]string
-		Payload  []byte
-	}
-	legacyResult struct {
-		_               struct{} `cbor:",toarray"`
-		Verdict, Reason string
-	}
-)
-
-// isLegacyFormat reports whether a batch or a response is an array, which is CBOR's major type 4.
-func isLegacyFormat(raw []byte) bool { return len(raw) > 0 && raw[0]>>5 == 4 }
 
 func newBatch(messages []*message.Message) batchRequest {
 	b := batchRequest{batchHeader: batchHeader{Format: batchFormatVersion}, Messages: toWireMessages(messages)}
@@ -101,25 +79,11 @@ func toWireMessages(messages []*message.Message) []wireMessage {
 	return encoded
 }
 
-func newLegacyBatch(messages []*message.Message) []legacyMessage {
-	batch := make([]legacyMessage, len(messages))
-	for i, m := range messages {
-		batch[i] = legacyMessage{ID: m.UUID, Metadata: m.Metadata, Payload: m.Payload}
-	}
-	return batch
-}
-
-// decodeBatch decodes a batch from another node, in the current or the legacy format. A batch in a newer format fails with
-// Unavailable, so that the sender repeats it until this node is upgraded.
+// decodeBatch decodes a batch from another node. A batch in a newer format fails with Unavailable, so that the sender repeats it
+// until this node is upgraded.
 func decodeBatch(raw []byte) (_ []*message.Message, _ *model.ReconcileRequest, err error) {
 	var b batchRequest
-	if isLegacyFormat(raw) {
-		var encoded []legacyMessage
-		err = decodeCBOR(raw, &encoded)
-		for _, p := range encoded {
-			b.Messages = append(b.Messages, wireMessage{ID: p.ID, Metadata: p.Metadata, Payload: p.Payload})
-		}
-	} else if err = decodeCBOR(raw, &b); err != nil || b.Format > batchFormatVersion {
+	if err = decodeCBOR(raw, &b); err != nil || b.Format > batchFormatVersion {
 		var header batchHeader // the header can be decoded even if the rest cannot
 		if decodeCBOR(raw, &header) == nil && header.Format > batchFormatVersion {
 			return nil, nil, status.New(status.Unavailable, "later_release", "the batch%s has format %d, and the subscriber's node reads %d: it waits until that is upgraded",
@@ -145,41 +109,6 @@ func fromWireMessages(encoded []wireMessage) []*message.Message {
 	}
 	return messages
 }
-
-// encodeResponse encodes the response to a batch. legacy selects the format of release 0.1, for a batch that came in that format.
-func encodeResponse(resp batchResponse, legacy bool) ([]byte, error) {
-	if !legacy {
-		return cbor.Marshal(resp)
-	}
-	out := make([]legacyResult, len(resp.Results))
-	for i, result := range resp.Results {
-		if result.Verdict == string(model.VerdictNeedsUpgrade) {
-			result.Verdict = string(model.VerdictPostponed) // the closest verdict that release 0.1 knows
-		}
-		out[i] = legacyResult{Verdict: result.Verdict, Reason: result.Reason}
-	}
-	return cbor.Marshal(out)
-}
-
-// decodeResponse decodes the response to a batch, in the current format or in that of release 0.1.
-func decodeResponse(raw []byte) (resp batchResponse, err error) {
-	if !isLegacyFormat(raw) {
-		return resp, decodeCBOR(raw, &resp)
-	}
-	var legacy []legacyResult
-	err = decodeCBOR(raw, &legacy)
-	for _, result := range legacy {
-		if result.Verdict == string(model.VerdictPermanent) && strings.Contains(result.Reason, legacyUnknownTopic) {
-			result.Verdict = string(model.VerdictNeedsUpgrade)
-		}
-		resp.Results = append(resp.Results, messageResult{Verdict: result.Verdict, Reason: result.Reason})
-	}
-	return resp, err
-}
-
-// legacyUnknownTopic identifies the error with which a node of release 0.1 permanently rejects a topic that it does not know. It is a
-// part of that error's text.
-const legacyUnknownTopic = " does not know topic "
 
 // decodeMode limits the size of what a peer can make this node decode. A valid batch has few messages and few attributes.
 var decodeMode = func() cbor.DecMode {

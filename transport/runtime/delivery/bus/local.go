@@ -188,19 +188,9 @@ func (l *Local) Since(_ context.Context, subscriber string) (map[string]time.Tim
 	return l.since[subscriber], nil
 }
 
-// RegisterSubscriberFuncOf returns the function that registers a subscriber with source. It returns nil unless source is a *Local or embeds one.
-func RegisterSubscriberFuncOf(source message.Subscriber) model.RegisterSubscriberFunc {
-	if l, ok := source.(interface{ local() *Local }); ok {
-		return l.local().registerSubscriber
-	}
-	return nil
-}
-
-func (l *Local) local() *Local { return l }
-
-// registerSubscriber registers a subscriber, so that publishers can query it. since is the answer to Local.Since, and respond answers Local.Ask. A
+// Attach registers a subscriber, so that publishers can query it. since is the answer to Local.Since, and respond answers Local.Ask. A
 // second subscriber with the same name is ignored here, and rejected by Subscribe.
-func (l *Local) registerSubscriber(subscriber string, since map[string]time.Time, respond model.ReconcileHandlerFunc) (detach func()) {
+func (l *Local) Attach(subscriber string, since map[string]time.Time, respond model.ReconcileHandlerFunc) (detach func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.responders[subscriber] == nil {

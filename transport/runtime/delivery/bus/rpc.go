@@ -2,9 +2,9 @@ package bus
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -15,11 +15,9 @@ import (
 	"holon/transport/runtime/peers/wire"
 )
 
-// batchMethod returns the name of the rpc method that receives a subscriber's batches. legacyBatchMethod does the same for release
-// 0.1, which knows only its own method and format. Both names contain "#", so they cannot clash with a method of a contract.
+// batchMethod returns the name of the rpc method that receives a subscriber's batches. It contains "#", so it cannot clash with a
+// method of a contract.
 func batchMethod(subscriber string) string { return subscriber + "#batches" }
-
-func legacyBatchMethod(subscriber string) string { return subscriber + "#events" }
 
 // rpcTransport sends batches of events to other nodes over the node's RPC connections.
 type rpcTransport struct {
@@ -32,10 +30,6 @@ type rpcTransport struct {
 	affinity map[string]string
 }
 
-func (t rpcTransport) Carry(ctx context.Context, subscriber string, batch []byte, onResponse func([]byte) error) error {
-	return t.CarryTo(ctx, t.affinity[subscriber], subscriber, batch, onResponse)
-}
-
 // Instances returns the ids of the remote instances of the subscriber's module, except those that are draining, have recently
 // failed, or are known to run a release without the subscriber.
 func (t rpcTransport) Instances(subscriber string) (ids []string) {
@@ -44,8 +38,7 @@ func (t rpcTransport) Instances(subscriber string) (ids []string) {
 	}
 	module, _, _ := strings.Cut(subscriber, ".")
 	for _, s := range t.remote.States(module) {
-		mayHaveSubscriber := !s.Connected || slices.Contains(s.Methods, batchMethod(subscriber)) ||
-			slices.Contains(s.Methods, legacyBatchMethod(subscriber))
+		mayHaveSubscriber := !s.Connected || slices.Contains(s.Methods, batchMethod(subscriber))
 		if mayHaveSubscriber && !s.Instance.Draining && !time.Now().Before(s.Until) {
 			ids = append(ids, s.Instance.ID)
 		}
@@ -53,21 +46,13 @@ func (t rpcTransport) Instances(subscriber string) (ids []string) {
 	return ids
 }
 
-func (t rpcTransport) CarryTo(ctx context.Context, instance, subscriber string, batch []byte, onResponse func([]byte) error) error {
-	err := t.dispatcher.SendRawFor(ctx, instance, contract.Node, batchMethod(subscriber), batch, onResponse)
-	if errors.Is(err, rpc.ErrUnknownMethod) {
-		return fmt.Errorf("%w: %w", ErrFirstRelease, err)
-	}
-	return err
-}
-
-func (t rpcTransport) CarryFirst(ctx context.Context, subscriber string, batch []byte, onResponse func([]byte) error) error {
-	return t.dispatcher.SendRaw(ctx, contract.Node, legacyBatchMethod(subscriber), batch, onResponse)
+func (t rpcTransport) Send(ctx context.Context, instance, subscriber string, batch []byte, onResponse func([]byte) error) error {
+	return t.dispatcher.SendRawFor(ctx, cmp.Or(instance, t.affinity[subscriber]), contract.Node, batchMethod(subscriber), batch, onResponse)
 }
 
 // NewTransport returns a transport that sends events over the node's RPC connections. remote is nil on a node without a cluster.
 // subscribers must list the subscribers of every module of the program.
-func NewTransport(d *rpc.Dispatcher, remote *rpc.Remote, subscribers []contract.Subscriber) FullTransport {
+func NewTransport(d *rpc.Dispatcher, remote *rpc.Remote, subscribers []contract.Subscriber) Transport {
 	c := rpcTransport{dispatcher: d, remote: remote, affinity: make(map[string]string)}
 	for _, s := range subscribers {
 		if jobs.LimitsOf(s).IsBatched() {
@@ -89,7 +74,7 @@ func (l *Local) Register(d *rpc.Dispatcher, subscribers []contract.Subscriber) e
 			}
 			return err
 		}
-		errs = append(errs, d.HandleRaw(batchMethod(s.Name), handle), d.HandleRaw(legacyBatchMethod(s.Name), handle))
+		errs = append(errs, d.HandleRaw(batchMethod(s.Name), handle))
 	}
 	return errors.Join(errs...)
 }

@@ -25,7 +25,7 @@ const (
 // handlers must run again alone.
 type batchWriter struct {
 	callQueue
-	inbox model.Inbox
+	inbox model.InboxPort
 	// size limits the next batch. It drops to half of a batch that has failed or was slow, and grows up to maxSize while batches are full.
 	size, maxSize int
 }

@@ -28,15 +28,12 @@ type Config struct {
 	Module, Release string
 	Ports           *model.Ports
 	Middleware      []message.HandlerMiddleware
-	Source          message.Subscriber
+	Source          model.Source
 	Settings        model.Settings
 	Log             *slog.Logger
 	HasCrashed      bool
 	SharedCommits   bool
 	Tracer          trace.TracerProvider
-	// Attach registers a subscriber with the message source, so that publishing nodes can query it after an upgrade or a restore. It
-	// is nil if the message source or the database does not support such queries.
-	Attach model.RegisterSubscriberFunc
 	// Now is the clock that decides when the records of handled events (receipts) are old enough to delete.
 	Now     func() time.Time
 	Metrics Metrics
@@ -102,7 +99,7 @@ func New(cfg Config, declared []contract.Subscriber, subscriptions []Subscriptio
 	c := &Consumer{cfg: &cfg, work: new(workTracker), stopTimeout: model.StopTimeout}
 	c.writer = newEffectWriter(c.cfg, &c.work.jobs)
 	jobCfg := jobs.Config{
-		Ports: cfg.Ports, Claims: jobs.NewClaimWriter(cfg.Ports, cfg.Log, &c.work.jobs), Log: cfg.Log, NodeHasCrashed: cfg.HasCrashed,
+		Ports: cfg.Ports, Claims: jobs.NewClaimWriter(cfg.Ports.Jobs, cfg.Log, &c.work.jobs), Log: cfg.Log, NodeHasCrashed: cfg.HasCrashed,
 		Goroutines: &c.work.jobs, Stopping: func() context.Context { return c.work.stopping },
 	}
 	var errs []error
@@ -132,9 +129,8 @@ func New(cfg Config, declared []contract.Subscriber, subscriptions []Subscriptio
 	return c, errors.Join(errs...)
 }
 
-// SetStopTimeout sets how long Consumer.Stop waits for handlers. It is for tests. It is a function because a method would become
-// public API through the alias events.Consumer.
-func SetStopTimeout(c *Consumer, timeout time.Duration) { c.stopTimeout = timeout }
+// SetStopTimeout sets how long Stop waits for handlers. It is for tests.
+func (c *Consumer) SetStopTimeout(timeout time.Duration) { c.stopTimeout = timeout }
 
 // Module returns the name of the module.
 func (c *Consumer) Module() string { return c.cfg.Module }

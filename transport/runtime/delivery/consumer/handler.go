@@ -123,9 +123,6 @@ func inSequence[T any](first, second func(context.Context, T) error) func(contex
 // registerWithSource registers the subscriber with the message source, so that publishing nodes can query it. They query when it first subscribed
 // and, after a restore from a backup, which events it has handled.
 func (h *subscriberHandler) registerWithSource(ctx context.Context) (err error) {
-	if h.cfg.Attach == nil {
-		return nil
-	}
 	name, since := h.subscriber.Name, make(map[string]time.Time, len(h.byTopic))
 	for topic := range h.byTopic {
 		if since[topic], err = h.cfg.Ports.CatchUp.Listen(ctx, name, topic); err != nil {
@@ -141,15 +138,12 @@ func (h *subscriberHandler) registerWithSource(ctx context.Context) (err error) 
 	forRestores := func(ctx context.Context, req model.ReconcileRequest) (model.ReconcileResponse, error) {
 		return h.answerReconcileRequest(ctx, responder, req)
 	}
-	h.detach = h.cfg.Attach(name, since, model.RouteRequests(h.answerJobRequest, forRestores))
+	h.detach = h.cfg.Source.Attach(name, since, model.RouteRequests(h.answerJobRequest, forRestores))
 	return nil
 }
 
 // answerJobRequest answers a publishing node that lists or cancels this subscriber's jobs.
 func (h *subscriberHandler) answerJobRequest(ctx context.Context, req model.JobRequest) ([]model.RunningJob, error) {
-	if h.cfg.Ports.Jobs == nil {
-		return nil, nil
-	}
 	ctx, end, err := h.beginRequest(ctx)
 	if err != nil {
 		return nil, err
@@ -297,7 +291,7 @@ func (h *subscriberHandler) dispatch(ctx context.Context, e *model.Event, replay
 	ctx, cancel := context.WithTimeout(ctx, h.cfg.Settings.Timeout)
 	defer cancel()
 	call := h.writer.newCall(ctx, r, func(ctx context.Context) error { return handler.Handle(ctx, e) })
-	if s := model.SuccessorsOf(ctx); s != nil && h.cfg.SharedCommits && bus.CarriesSuccessors(h.cfg.Source) {
+	if s := model.SuccessorsOf(ctx); s != nil && h.cfg.SharedCommits {
 		return h.runWithSuccessors(jobs.WithAttemptOf(m.Context(), m.Metadata), call, e.Module(), s) // all of them are first attempts
 	}
 	return h.writer.runWithReceipt(ctx, call)
@@ -307,7 +301,7 @@ func (h *subscriberHandler) dispatch(ctx context.Context, e *model.Event, replay
 func (h *subscriberHandler) wasHandledUnderOtherName(ctx context.Context, r model.Receipt, m *message.Message) (bool, error) {
 	for _, name := range splitList(m.Metadata[model.AttrOtherNames]) {
 		other := model.Receipt{Subscriber: name, Event: r.Event, Replay: r.Replay, Timer: r.Timer}
-		if handled, err := model.HistoryOf(h.cfg.Ports).HasHandled(ctx, other); handled || err != nil {
+		if handled, err := h.cfg.Ports.History.HasHandled(ctx, other); handled || err != nil {
 			return handled, err
 		}
 	}
@@ -316,7 +310,7 @@ func (h *subscriberHandler) wasHandledUnderOtherName(ctx context.Context, r mode
 
 // removedFields returns the value for Event.RemovedFields. Either node may have the later release.
 func (h *subscriberHandler) removedFields(e *model.Event, m *message.Message) []string {
-	return append(splitList(m.Metadata[model.AttrRemovedFields]), model.HistoryOf(h.cfg.Ports).RemovedFields(e.Topic)...)
+	return append(splitList(m.Metadata[model.AttrRemovedFields]), h.cfg.Ports.History.RemovedFields(e.Topic)...)
 }
 
 // runWithSuccessors runs a handler call, and offers its batch the successors up to the first that needs more than a transaction. ctx must

@@ -25,9 +25,9 @@ var errGoexit = errors.New("the handler has ended its goroutine")
 // back, as they do if all change one row.
 type separateWriter struct {
 	callQueue
-	inbox model.Inbox
-	// chaining is nil unless the inbox is holon's own, on PostgreSQL.
-	chaining model.ChainingInbox
+	inbox model.InboxPort
+	// isChained is true on PostgreSQL, where a handler's receipt travels with the COMMIT of the handler before it.
+	isChained bool
 
 	mu sync.Mutex
 	// conflictScore rises by 1 with each rollback of a parallel transaction, and falls by 1 with any other transaction.
@@ -36,7 +36,7 @@ type separateWriter struct {
 }
 
 func newSeparateWriter(ports *model.Ports, goroutines *wake.InFlight) *separateWriter {
-	w := &separateWriter{inbox: ports.Inbox}
+	w := &separateWriter{inbox: ports.Inbox, isChained: ports.Shared}
 	if !ports.Shared {
 		w.callQueue = newCallQueue(sqliteBatchSize, goroutines, w.run) // SQLite syncs them together
 		return w
@@ -44,7 +44,6 @@ func newSeparateWriter(ports *model.Ports, goroutines *wake.InFlight) *separateW
 	w.callQueue = newCallQueue(1, goroutines, w.run)
 	w.extraWorkers = make(chan struct{}, parallelHandlers-1)
 	w.allowsExtra = w.runsInParallel
-	w.chaining, _ = w.inbox.(model.ChainingInbox)
 	return w
 }
 
@@ -65,7 +64,7 @@ func (w *separateWriter) run(current *queuedHandlerCall) {
 	defer settleNext(false)
 	defer func() { w.finish(current, err) }()
 	defer model.RecoverPanic(&err) // as of an AfterCommit function
-	if w.chaining == nil {
+	if !w.isChained {
 		err = current.runOnce(w.inbox)
 		return
 	}
@@ -78,7 +77,7 @@ func (w *separateWriter) run(current *queuedHandlerCall) {
 		}
 		return &next.effect
 	}
-	err = w.chaining.OnceInTurn(&current.effect, takeNext, settleNext)
+	err = w.inbox.OnceInTurn(&current.effect, takeNext, settleNext)
 }
 
 // finish counts the rollbacks of a call, and passes it its result.

@@ -43,7 +43,7 @@ type queuedHandlerCall struct {
 }
 
 // runOnce runs the handler in a transaction of its own.
-func (p *queuedHandlerCall) runOnce(inbox model.Inbox) (err error) {
+func (p *queuedHandlerCall) runOnce(inbox model.InboxPort) (err error) {
 	p.effect.Ran, err = inbox.Once(p.effect.Context, p.effect.Receipt, p.effect.Run)
 	return err
 }
@@ -79,9 +79,6 @@ func (w *effectWriter) runWithReceipt(ctx context.Context, p *queuedHandlerCall)
 	err := errRunAlone
 	if _, stuck := w.watchdog.findStuckHandler(); p.mayShare && !stuck {
 		err = w.batches.submit(ctx, p)
-	}
-	if err == nil && p.effect.Undone {
-		err = errRunAlone
 	}
 	for errors.Is(err, errRunAlone) && (!p.timedOut || p.handlerErr == nil) {
 		err = w.runInOwnTransaction(ctx, p)

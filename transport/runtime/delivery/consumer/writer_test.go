@@ -16,38 +16,29 @@ import (
 	"holon/transport/runtime/wake"
 )
 
-// undoingInbox undoes every effect of a batch, as a program's own store may.
-type undoingInbox struct{ model.InboxPort }
+// plainInbox runs every handler.
+type plainInbox struct{ model.InboxPort }
 
-func (undoingInbox) OnceEach(_ context.Context, effects []*model.Effect) error {
+func (plainInbox) OnceEach(_ context.Context, effects []*model.Effect) error {
 	for _, e := range effects {
-		e.Ran, e.Undone, _ = true, true, e.Run(e.Context)
+		if err := e.Run(e.Context); err != nil {
+			return err
+		}
 	}
 	return nil
 }
 
-func (undoingInbox) Once(ctx context.Context, _ model.Receipt, run func(context.Context) error) (bool, error) {
+func (plainInbox) Once(ctx context.Context, _ model.Receipt, run func(context.Context) error) (bool, error) {
 	return true, run(ctx)
 }
 
-// An undone effect is never reported as done. Its handler runs again, because even its own error may rest on a write that fails.
-func TestUndoneEffects(t *testing.T) {
-	t.Parallel()
-	errHandler, errStatement := errors.New("from the handler"), errors.New("from a statement")
-	for _, results := range [][]error{{errHandler, errStatement}, {nil, errStatement}} {
-		w := newEffectWriter(&Config{Ports: &model.Ports{Inbox: undoingInbox{}, Shared: true}, Settings: model.Settings{Timeout: time.Minute}, SharedCommits: true}, new(wake.InFlight))
-		runs := 0
-		_, err := w.runWithReceipt(t.Context(), w.newCall(t.Context(), model.Receipt{}, func(context.Context) error {
-			runs++
-			return results[runs-1]
-		}))
-		require.ErrorIs(t, err, errStatement)
-		require.Len(t, results, runs)
-	}
+func (in plainInbox) OnceInTurn(e *model.Effect, _ func() *model.Effect, _ func(bool)) error {
+	_, err := in.Once(e.Context, e.Receipt, e.Run)
+	return err
 }
 
 // failingInbox fails every batch, so that each handler runs again alone.
-type failingInbox struct{ undoingInbox }
+type failingInbox struct{ plainInbox }
 
 func (failingInbox) OnceEach(context.Context, []*model.Effect) error { return errRunAlone }
 
@@ -100,6 +91,11 @@ func (in *fakeInbox) OnceEach(_ context.Context, effects []*model.Effect) error 
 	return in.batchErr
 }
 
+func (in *fakeInbox) OnceInTurn(e *model.Effect, _ func() *model.Effect, _ func(bool)) error {
+	_, err := in.Once(e.Context, e.Receipt, e.Run)
+	return err
+}
+
 // handleAll handles count events at once in a bubble. Each run takes 50 ms. It returns the time for all of them.
 func handleAll(t *testing.T, w *effectWriter, count int) time.Duration {
 	began := time.Now()
@@ -149,7 +145,7 @@ func TestBatchesGrowAndShrink(t *testing.T) {
 func TestPanicOnAWorker(t *testing.T) {
 	t.Parallel()
 	for _, shares := range []bool{false, true} {
-		cfg := &Config{Ports: &model.Ports{Inbox: undoingInbox{}}, Settings: model.Settings{Timeout: time.Minute}, SharedCommits: shares}
+		cfg := &Config{Ports: &model.Ports{Inbox: plainInbox{}}, Settings: model.Settings{Timeout: time.Minute}, SharedCommits: shares}
 		w := newEffectWriter(cfg, new(wake.InFlight))
 		_, err := w.runWithReceipt(t.Context(), w.newCall(t.Context(), model.Receipt{}, func(context.Context) error { panic("on purpose") }))
 		require.ErrorContains(t, err, "on purpose")

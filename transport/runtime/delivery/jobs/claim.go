@@ -1,7 +1,6 @@
 package jobs
 
 import (
-	"cmp"
 	"context"
 	"log/slog"
 	"runtime"
@@ -29,7 +28,7 @@ const (
 
 // ClaimWriter writes the claims of concurrent jobs in one transaction (group commit).
 type ClaimWriter struct {
-	ports      *model.Ports
+	store      model.JobPort
 	goroutines *wake.InFlight
 	outage     *model.OutageLogger
 	// holder identifies this consumer in its claims.
@@ -49,9 +48,9 @@ type claimBatch struct {
 }
 
 // NewClaimWriter returns a writer with a new holder's name. Its writes count in goroutines.
-func NewClaimWriter(ports *model.Ports, log *slog.Logger, goroutines *wake.InFlight) *ClaimWriter {
+func NewClaimWriter(store model.JobPort, log *slog.Logger, goroutines *wake.InFlight) *ClaimWriter {
 	return &ClaimWriter{
-		ports: ports, goroutines: goroutines, holder: uuid.NewString(), writing: make(chan struct{}, 1),
+		store: store, goroutines: goroutines, holder: uuid.NewString(), writing: make(chan struct{}, 1),
 		outage: model.NewOutageLogger(log, "the claims of jobs can be written again"),
 	}
 }
@@ -104,29 +103,11 @@ func (w *ClaimWriter) flush(b *claimBatch) {
 	w.mu.Unlock()
 	ctx, cancel := context.WithTimeout(context.Background(), claimTimeout) // a batch belongs to no single job or trace
 	defer cancel()
-	b.err = w.store(ctx, b.claims)
+	b.err = w.store.WriteClaims(ctx, w.holder, b.claims)
 	w.outage.RecordResult(context.Background(), "could not write the claims of jobs: new jobs wait, and another replica may repeat running ones", b.err)
 	if b.err != nil && !model.IsUnavailable(b.err) {
 		b.err = status.New(status.Unavailable, "", "could not record the start of the job").WithCause(b.err)
 	}
-}
-
-// store writes claims. A program's own store may know only leases, and takes them one by one.
-func (w *ClaimWriter) store(ctx context.Context, claims []*model.Claim) (err error) {
-	if w.ports.Jobs != nil {
-		return w.ports.Jobs.WriteClaims(ctx, w.holder, claims)
-	}
-	for _, c := range claims {
-		var claimErr, readErr error
-		c.Result.Held = true
-		c.Result.Running = true
-		if w.ports.Shared {
-			c.Result.Held, claimErr = w.ports.Inbox.Claim(ctx, c.Receipt, w.holder, c.Lease)
-		}
-		c.Result.Handled, readErr = w.ports.Inbox.Has(ctx, c.Receipt)
-		err = cmp.Or(err, claimErr, readErr)
-	}
-	return err
 }
 
 // untilRenewal returns the time until all running jobs renew their claims.

@@ -74,7 +74,7 @@ func (j *job) perform(ctx context.Context, s state, step action) (result input) 
 	claims := j.runner.cfg.Claims
 	switch step.kind {
 	case checkReceipt:
-		result.isHandled, result.err = j.runner.cfg.Ports.Inbox.Has(ctx, j.Receipt)
+		result.isHandled, result.err = j.runner.cfg.Ports.Inbox.HasReceipt(ctx, j.Receipt)
 	case awaitSlot:
 		result.err = j.acquireSlot(ctx)
 	case takeClaim:

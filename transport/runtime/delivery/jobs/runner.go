@@ -177,7 +177,7 @@ func (r *Runner) releaseSlot(slots chan struct{}) {
 	<-slots
 }
 
-// ListOrCancel answers an operator's request for the subscriber's running jobs on all nodes. Ports.Jobs must not be nil.
+// ListOrCancel answers an operator's request for the subscriber's running jobs on all nodes.
 //
 // A cancellation is a permanent failure in the job's claim. The job's node finds it when it renews the claim.
 func (r *Runner) ListOrCancel(ctx context.Context, req model.JobRequest) ([]model.RunningJob, error) {

@@ -56,7 +56,7 @@ type RunningJob struct {
 	Attempt int    `cbor:"3,keyasint"`
 }
 
-// JobRequest asks a subscriber for its running jobs. Between nodes it travels in a ReconcileRequest, which earlier releases expect.
+// JobRequest asks a subscriber for its running jobs. Between nodes it travels in a ReconcileRequest.
 type JobRequest struct {
 	// CancelEvent, if set, is the id of an event. The subscriber then cancels that event's job, and lists no other.
 	CancelEvent string

@@ -14,16 +14,13 @@ import (
 	"holon/transport/contract"
 )
 
-// Publisher sends messages from the relay to subscribers. It extends watermill's Publisher, and the relay passes the subscriber's name
-// where watermill expects a topic.
-//
-// Publish must wait for the result of every message. It returns nil if all were acknowledged, and a *PartialError if it knows the
-// result of each. After any other error the relay sends all messages again, and counts no failed attempt.
-//
-// NewOutbox also accepts a plain message.Publisher, and logs which features are then missing. A wrapper keeps all features if it
-// embeds the *Direct that it wraps.
+// Publisher sends messages from the relay to subscribers.
 type Publisher interface {
-	message.Publisher
+	// Publish waits for the result of every message. It returns nil if all were acknowledged, and a *PartialError if it knows the result
+	// of each. After any other error the relay sends all messages again, and counts no failed attempt.
+	Publish(subscriber string, messages ...*message.Message) error
+	// Instances lists the instances that have a subscriber and can take new work. It must not block or call the relay.
+	Instances(subscriber string) []string
 	// Since returns the time at which a subscriber first subscribed to each of its topics. During a rolling upgrade, a node may
 	// publish events before it knows of a new subscriber. The relay later uses these times to send the subscriber those missed events.
 	Since(ctx context.Context, subscriber string) (map[string]time.Time, error)
@@ -66,7 +63,7 @@ type ReconcileRequest struct {
 type ReconcileResponse struct {
 	// Run is an opaque version of the subscriber's record of handled events (its inbox). It changes after a repair, and whenever the
 	// inbox may have been restored from a backup. The publisher then compares the inbox with its event log again. Run is empty if the
-	// subscriber does not support that.
+	// subscriber has no Forget handler.
 	Run string `cbor:"1,keyasint,omitempty"`
 	// Known is the event id from which the publisher should compare its log with the events that the subscriber has handled. Up to
 	// this id, both sides agreed when they were last compared.
@@ -76,9 +73,7 @@ type ReconcileResponse struct {
 	Keys []string `cbor:"4,keyasint,omitempty"`
 	// Missed lists the ids from ReconcileRequest.Events that the subscriber has not handled.
 	Missed []string `cbor:"5,keyasint,omitempty"`
-	// Shared is true if the subscriber's database is on PostgreSQL, where several nodes use it at once.
-	Shared bool `cbor:"6,keyasint,omitempty"`
-	// Lists is true if the subscriber's release can list the events that it has handled. Handled is the first page of that list,
+	// Lists is true if the subscriber can list the events that it has handled. Handled is the first page of that list,
 	// oldest first, as requested by ReconcileRequest.HandledAfter.
 	Lists   bool     `cbor:"7,keyasint,omitempty"`
 	Handled []string `cbor:"8,keyasint,omitempty"`
@@ -89,10 +84,14 @@ type ReconcileResponse struct {
 // ReconcileHandlerFunc answers a publishing node that checks or repairs one subscriber after a restore from a backup.
 type ReconcileHandlerFunc func(ctx context.Context, req ReconcileRequest) (ReconcileResponse, error)
 
-// RegisterSubscriberFunc registers a subscriber with the source of its messages, so that publishing nodes can query the subscriber. since has the
-// time of the first subscription to each topic. respond answers the checks after a restore from a backup. Calling detach ends the
-// registration.
-type RegisterSubscriberFunc func(subscriber string, since map[string]time.Time, respond ReconcileHandlerFunc) (detach func())
+// Source brings a consumer the messages and the requests for its subscribers. The consumer passes a subscriber's name where watermill
+// expects a topic.
+type Source interface {
+	message.Subscriber
+	// Attach registers a subscriber, so that publishing nodes can query it. since has the time of the first subscription to each topic.
+	// respond handles the checks after a restore from a backup. Calling detach ends the registration.
+	Attach(subscriber string, since map[string]time.Time, respond ReconcileHandlerFunc) (detach func())
+}
 
 // StateProvider returns a module's current state for some event keys, in the form of events. It returns no event for a key that does
 // not exist. A module registers its provider with modules.ProvideState, so that subscribers can be repaired after a restore.
@@ -139,6 +138,8 @@ type RefusedError struct {
 	verdict Verdict
 	reason  string
 	limit   RateLimit
+	// cause is set only by NewPermanentError.
+	cause error
 }
 
 // RateLimit is a receiver's request to slow down. The zero value requests nothing.
@@ -153,6 +154,20 @@ type RateLimit struct {
 // NewRefusedError returns the error with which a subscriber refuses one message. v tells the relay whether to retry, postpone or give up.
 func NewRefusedError(v Verdict, reason string) *RefusedError {
 	return &RefusedError{verdict: v, reason: reason}
+}
+
+// NewPermanentError returns an error with the text of cause that parks a delivery. It does not wrap cause, whose status code must have no
+// effect.
+func NewPermanentError(cause error) *RefusedError {
+	return &RefusedError{verdict: VerdictPermanent, reason: cause.Error(), cause: cause}
+}
+
+// PermanentCauseOf returns the argument of NewPermanentError if err wraps its result, and otherwise nil.
+func PermanentCauseOf(err error) error {
+	if r, ok := errors.AsType[*RefusedError](err); ok {
+		return r.cause
+	}
+	return nil
 }
 
 // NewRateLimitError returns an error that postpones a delivery, and tells the relay to pause or slow down as limit says.
@@ -207,9 +222,6 @@ var (
 	// ErrNoResponse is wrapped by the error of a message whose handler has not returned in time. It counts as a failed delivery
 	// attempt.
 	ErrNoResponse = errors.New("the subscriber did not respond in time")
-	// ErrPublishOnly is returned by Publisher.Since if the underlying publisher is a plain watermill Publisher, which cannot query a
-	// subscriber.
-	ErrPublishOnly = errors.New("the publisher cannot send requests to a subscriber")
 )
 
 // FirstLine returns at most maxBytes bytes of a text's first line. It removes NUL bytes and invalid UTF-8, which PostgreSQL cannot

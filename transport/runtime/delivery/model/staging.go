@@ -9,7 +9,7 @@ type StagingPort interface {
 	// MoveToLog moves up to limit staged events of the topics into the log, oldest first and in one transaction, and returns their
 	// number. It moves none while another node is moving events. committed is called for each event after the commit.
 	MoveToLog(ctx context.Context, topics []string, limit int, subscribers func(*Event) []string, committed func(*Event, []Delivery)) (int, error)
-	// Found is signaled after the commit of Stage, and when PollStore.Heartbeat or PollStore.LastID has seen a staged event.
+	// Found is signaled after the commit of Stage, and when PollPort.Heartbeat or PollPort.LastID has seen a staged event.
 	Found() <-chan struct{}
 }
 

@@ -3,44 +3,83 @@ package model
 import (
 	"context"
 	"hash/fnv"
+	"log/slog"
 	"time"
 )
 
 // Ports groups the database interfaces that a module's outbox and consumer use. Package eventlog implements each interface with a
-// separate type, which the interface's comment names. Package events can also build Ports from a single Store value.
+// separate type, which the interface's comment names.
 type Ports struct {
 	// Shared is true if the database is on PostgreSQL, where several nodes use it at once.
 	Shared    bool
 	Log       LogPort
 	Admin     AdminPort
-	Poller    PollStore
-	CatchUp   CatchUpStore
+	Poller    PollPort
+	CatchUp   CatchUpPort
 	Reconcile ReconcilePort
 	Inbox     InboxPort
-	Timers    TimerStore
-	// Jobs may be nil. Jobs are then claimed through Inbox, and the other features of a JobPort are missing.
-	Jobs JobPort
-	// History may be nil.
-	History History
-	// Staging may be nil, and is used only on PostgreSQL.
+	Timers    TimerPort
+	Jobs      JobPort
+	History   History
+	// Staging is used only on PostgreSQL.
 	Staging StagingPort
 }
 
 // LogPort stores a module's published events and their deliveries. The type eventStore of package eventlog implements it.
 type LogPort interface {
-	DeliveryLog
+	// Append adds an event, and a delivery for each subscriber, to the transaction that ctx belongs to. It sets the event's ID. It
+	// calls committed with the deliveries after the commit, in the order of commits, and never after a rollback. committed must not
+	// block.
+	Append(ctx context.Context, e *Event, subscribers []string, committed func([]Delivery)) error
+
+	// Open lists the open deliveries, which are those that are waiting or retrying. It returns up to limit of them with ids above
+	// after, in ascending order and without their events.
+	Open(ctx context.Context, after int64, limit int) ([]Delivery, error)
+
+	// Load reads the event of each delivery from the log, and sets the delivery's field Event. The field stays nil if the log no
+	// longer has the event.
+	Load(ctx context.Context, deliveries []*Delivery) error
+
+	// Settle saves the results of delivery attempts (delivered, retrying or parked) in one transaction. It skips deliveries that no
+	// longer exist.
+	Settle(ctx context.Context, outcomes []Outcome) error
+
+	// Backlog counts the unfinished deliveries of each subscriber.
+	Backlog(ctx context.Context) ([]Backlog, error)
+
+	// Forget deletes old events from the log: up to limit events that are older than before and have no unfinished delivery. It
+	// returns their number.
+	Forget(ctx context.Context, before time.Time, limit int) (int, error)
+
 	// AppendLast adds an event and its deliveries to the transaction of ctx. Unlike Append, it may assign the event's id as late as
 	// the commit. On PostgreSQL that keeps the ids of one key's events in the order of commits.
 	AppendLast(ctx context.Context, e *Event, subscribers []string, committed func([]Delivery)) error
 	// Skip lets a reader of the log jump over the backlog of other subscribers. This subscriber has no waiting or retrying delivery
 	// between the ids after and upTo.
 	Skip(ctx context.Context, subscriber string, after int64) (upTo int64, err error)
+
+	// MaintainIndexes does the work on the log's indexes that must not stop its writers, until that is done or ctx ends.
+	MaintainIndexes(ctx context.Context, log *slog.Logger)
 }
 
 // AdminPort lists, retries, drops and replays deliveries, mostly for an operator's commands. The type adminStore of package eventlog
 // implements it.
 type AdminPort interface {
-	LogAdmin
+	// List returns the entries that match the filter, newest event first.
+	List(ctx context.Context, f Filter) ([]Entry, error)
+	// Tail returns up to limit events with ids above after, oldest first. If after is empty, it returns only the newest event.
+	Tail(ctx context.Context, after string, limit int) ([]Event, error)
+	// Event returns an event with its payload, or nil if the log has none with this id.
+	Event(ctx context.Context, id string) (*Event, error)
+	// Retry makes the matching retrying and parked deliveries due at once, resets their attempts, and returns them without their
+	// events.
+	Retry(ctx context.Context, f Filter) ([]Delivery, error)
+	// Drop permanently removes the matching waiting, retrying and parked deliveries, and returns their ids.
+	Drop(ctx context.Context, f Filter) ([]int64, error)
+	// Replay sends past events to one subscriber again. It creates a new delivery for each matching event of the topics, oldest first,
+	// and tags it with the replay id. It returns the number of new deliveries. After the commit it passes them to committed, which
+	// must not block.
+	Replay(ctx context.Context, subscriber, replay string, topics []string, f Filter, committed func([]Delivery)) (int, error)
 	// DropOldest deletes and returns up to limit of a subscriber's oldest unfinished deliveries with ids above after. It limits the
 	// backlog of an external system (an outlet). Deliveries that a replay has created are kept, unless they are parked.
 	DropOldest(ctx context.Context, subscriber string, after int64, limit int) ([]Delivery, error)
@@ -49,112 +88,6 @@ type AdminPort interface {
 // ReconcilePort has the database operations that repair a subscriber after a restore from a backup. They compare the publisher's event
 // log with the subscriber's record of handled events. The type reconcileStore of package eventlog implements it.
 type ReconcilePort interface {
-	ReconcileStore
-	// Rewind marks some handled events as not handled, before a subscriber deletes its data for their keys. It selects the events of
-	// the given keys in the id ranges gaps, and tags the inbox's records of these events with the replay id.
-	//
-	// checkpoint names the stored event id at which the next comparison with the publisher's log starts. Rewind moves that id back to
-	// the last handled event before the ranges.
-	Rewind(ctx context.Context, subscriber, checkpoint, replay string, gaps []Gap, keys []string) error
-}
-
-// InboxPort stores which events a module has handled, and which node is running each long-running handler. The type inbox of package
-// eventlog implements it.
-type InboxPort interface {
-	Inbox
-	JobStore
-}
-
-// FullStore is a single value that can serve as every field of Ports. It adds three methods to Store. Store itself cannot get new
-// methods, because it is part of the released API.
-type FullStore interface {
-	Store
-	LogPort
-	AdminPort
-	ReconcilePort
-}
-
-// PortsFromStore returns Ports whose fields all refer to the same store.
-func PortsFromStore(s FullStore) *Ports {
-	p := &Ports{Shared: s.Shared(), Log: s, Admin: s, Poller: s, CatchUp: s, Reconcile: s, Inbox: s, Timers: s}
-	if log, ok := s.(interface{ Ports() *Ports }); ok { // an *eventlog.Log
-		p.Jobs = log.Ports().Jobs
-		p.Staging = log.Ports().Staging
-	}
-	return p
-}
-
-// Store is everything that an outbox and a consumer need of a module's database. An outbox also works with only a Log, and a consumer
-// with only an Inbox. Each then logs which features are missing.
-type Store interface {
-	Log
-	Inbox
-	JobStore
-	TimerStore
-	CatchUpStore
-	ReconcileStore
-	PollStore
-	// Shared reports whether the database is on PostgreSQL, where several nodes use it at once.
-	Shared() bool
-
-	// AppendLast adds an event and its deliveries to the transaction of ctx. Unlike Append, it may assign the event's id as late as
-	// the commit. On PostgreSQL that keeps the ids of one key's events in the order of commits.
-	AppendLast(ctx context.Context, e *Event, subscribers []string, committed func([]Delivery)) error
-	// Mine returns the waiting and retrying deliveries that the calling node should send to a subscriber. shards are the node's hash
-	// partitions of the event keys. Only deliveries with ids above after are returned. The relay calls Mine only if the store has no
-	// Poll method.
-	Mine(ctx context.Context, subscriber string, shards []int64, after int64, limit int) (Page, error)
-}
-
-// TimerStore stores a module's timers, which are events scheduled to be published later. The type timerStore of package eventlog
-// implements it.
-type TimerStore interface {
-	// SetTimer writes a timer in the transaction that ctx belongs to, and replaces a timer with the same topic and key. committed is called
-	// after the commit, and must not block.
-	SetTimer(ctx context.Context, t Timer, committed func()) error
-	// DropTimer removes a timer in the transaction that ctx belongs to, and reports whether it existed.
-	DropTimer(ctx context.Context, topic, key string) (bool, error)
-	// DueTimers returns up to limit timers whose due time is not later than the argument by, earliest first. next is the due time of
-	// the earliest timer that is not due yet.
-	DueTimers(ctx context.Context, by time.Time, limit int) (due []Timer, next time.Time, err error)
-	// Fire deletes the given timers and calls fn with the stored version of each, all in one transaction. It skips a timer that was
-	// rescheduled or canceled since it was read.
-	Fire(ctx context.Context, due []Timer, fn func(context.Context, Timer) error) error
-	// Timers returns up to limit timers, earliest first. An empty topic matches all. key is a tenancy.Pattern.
-	Timers(ctx context.Context, topic, key string, limit int) ([]Timer, error)
-	// CountTimers counts the timers up to a limit, and returns the due time of the first.
-	CountTimers(ctx context.Context, limit int) (int, time.Time, error)
-	// MoveTimer changes a timer's due time, or removes the timer if due is zero. It reports whether the timer existed.
-	MoveTimer(ctx context.Context, topic, key string, due time.Time) (bool, error)
-}
-
-// JobStore keeps a long-running handler (a job) from running twice for the same event. The type inbox of package eventlog implements
-// it.
-type JobStore interface {
-	// Has reports whether the subscriber named in r has already handled the event named in r.
-	Has(ctx context.Context, r Receipt) (bool, error)
-	// Claim takes or renews a lease on handling the event of r, for the given duration from now. It returns false while another holder
-	// has the lease. A duration of 0 releases the lease. Claim may be called only on PostgreSQL.
-	Claim(ctx context.Context, r Receipt, holder string, during time.Duration) (bool, error)
-}
-
-// CatchUpStore creates the deliveries that a new subscriber has missed, because the publishing node did not know that subscriber yet.
-// The type catchUpStore of package eventlog implements it.
-type CatchUpStore interface {
-	// Listen records that a subscriber listens to a topic, and returns the time at which that was first recorded.
-	Listen(ctx context.Context, subscriber, topic string) (since time.Time, err error)
-	// Lacks reports whether the subscriber has missed events: the log has events of the topics for which no delivery to the subscriber
-	// was created.
-	Lacks(ctx context.Context, subscriber string, topics []string) (bool, error)
-	// CatchUp creates the deliveries that a subscriber has missed, and returns their number. since has the time from which to start,
-	// for each topic. The new deliveries are merged with the subscriber's unfinished deliveries in event order. On SQLite, the caller
-	// has no delivery to the subscriber in flight meanwhile.
-	CatchUp(ctx context.Context, subscriber string, since map[string]time.Time) (int, error)
-}
-
-// ReconcileStore has the database operations that compare an event log with a subscriber's inbox after a restore from a backup, and
-// repair the differences.
-type ReconcileStore interface {
 	// These methods use the publisher's event log:
 
 	// Resume records the id of the log's newest event when the module starts. A restore from a backup may have lost events just after
@@ -193,8 +126,7 @@ type ReconcileStore interface {
 	// This is the last step of repairing these keys after a restore. Afterwards the method Heard no longer returns the keys.
 	Unhear(ctx context.Context, subscriber string, gaps []Gap, keys []string) error
 
-	// The following methods serve both the publisher's event log and the subscriber's inbox. On SQLite they are called only if the
-	// store has a Rewind method. The same applies to the method Unknown.
+	// The following methods serve both the publisher's event log and the subscriber's inbox.
 
 	// Epoch returns an opaque value that changes whenever the database may have been restored from a backup.
 	Epoch(ctx context.Context) (string, error)
@@ -208,23 +140,84 @@ type ReconcileStore interface {
 	// Pass an earlier result of the method Epoch as epoch. If the database may have been restored since that call, nothing is stored.
 	// If epoch is empty, the id is stored only if the name has none yet.
 	SetCheckpoint(ctx context.Context, name, event, epoch string) error
+
+	// Rewind marks some handled events as not handled, before a subscriber deletes its data for their keys. It selects the events of
+	// the given keys in the id ranges gaps, and tags the inbox's records of these events with the replay id.
+	//
+	// checkpoint names the stored event id at which the next comparison with the publisher's log starts. Rewind moves that id back to
+	// the last handled event before the ranges.
+	Rewind(ctx context.Context, subscriber, checkpoint, replay string, gaps []Gap, keys []string) error
 }
 
-// PollStore lets several nodes deliver from one event log on PostgreSQL. The event keys are hashed into shards, and each node delivers
+// InboxPort records which events a module's subscribers have handled, so that duplicate deliveries are skipped. Each record is a Receipt.
+// The type inbox of package eventlog implements it.
+type InboxPort interface {
+	// HasReceipt reports whether the subscriber named in r has already handled the event named in r.
+	HasReceipt(ctx context.Context, r Receipt) (bool, error)
+	// Once runs the event handler fn, unless the event that r names was handled already. It reports whether fn ran. It records the
+	// event as handled in the same transaction as fn's changes. If Once returns nil, that transaction has committed.
+	Once(ctx context.Context, r Receipt, fn func(context.Context) error) (ran bool, err error)
+	// OnceEach runs several event handlers in one transaction, and skips each event that was handled already. It sets Effect.Ran for
+	// each new event. If one handler fails, OnceEach rolls back all of them and returns an error. Each handler gets the values of its
+	// own Effect.Context.
+	OnceEach(ctx context.Context, effects []*Effect) error
+	// ForgetReceipts deletes up to limit records of handled events that are older than before, and returns their number.
+	ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error)
+	// OnceInTurn runs effects one after another, each as Once does, and returns the result of the last. Before an effect commits, it calls
+	// takeNext for the next effect, or nil. settleNext(true) means that the commit has succeeded, and the next effect follows.
+	// settleNext(false) gives the next effect back, because the current one must run again. It is for PostgreSQL only.
+	OnceInTurn(first *Effect, takeNext func() *Effect, settleNext func(follows bool)) error
+}
+
+// TimerPort stores a module's timers, which are events scheduled to be published later. The type timerStore of package eventlog
+// implements it.
+type TimerPort interface {
+	// SetTimer writes a timer in the transaction that ctx belongs to, and replaces a timer with the same topic and key. committed is called
+	// after the commit, and must not block.
+	SetTimer(ctx context.Context, t Timer, committed func()) error
+	// DropTimer removes a timer in the transaction that ctx belongs to, and reports whether it existed.
+	DropTimer(ctx context.Context, topic, key string) (bool, error)
+	// DueTimers returns up to limit timers of the topics whose due time is not later than the argument by, earliest first. The timers of
+	// other topics are left to the release that has them. next is the due time of the earliest timer that is not due yet.
+	DueTimers(ctx context.Context, topics []string, by time.Time, limit int) (due []Timer, next time.Time, err error)
+	// Fire deletes the given timers and calls fn with the stored version of each, all in one transaction. It skips a timer that was
+	// rescheduled or canceled since it was read.
+	Fire(ctx context.Context, due []Timer, fn func(context.Context, Timer) error) error
+	// Timers returns up to limit timers, earliest first. An empty topic matches all. key is a tenancy.Pattern.
+	Timers(ctx context.Context, topic, key string, limit int) ([]Timer, error)
+	// CountTimers counts the timers up to a limit, and returns the due time of the first.
+	CountTimers(ctx context.Context, limit int) (int, time.Time, error)
+	// MoveTimer changes a timer's due time, or removes the timer if due is zero. It reports whether the timer existed.
+	MoveTimer(ctx context.Context, topic, key string, due time.Time) (bool, error)
+}
+
+// CatchUpPort creates the deliveries that a new subscriber has missed, because the publishing node did not know that subscriber yet.
+// The type catchUpStore of package eventlog implements it.
+type CatchUpPort interface {
+	// Listen records that a subscriber listens to a topic, and returns the time at which that was first recorded.
+	Listen(ctx context.Context, subscriber, topic string) (since time.Time, err error)
+	// Lacks reports whether the subscriber has missed events: the log has events of the topics for which no delivery to the subscriber
+	// was created.
+	Lacks(ctx context.Context, subscriber string, topics []string) (bool, error)
+	// CatchUp creates the deliveries that a subscriber has missed, and returns their number. since has the time from which to start,
+	// for each topic. The new deliveries are merged with the subscriber's unfinished deliveries in event order. On SQLite, the caller
+	// has no delivery to the subscriber in flight meanwhile.
+	CatchUp(ctx context.Context, subscriber string, since map[string]time.Time) (int, error)
+}
+
+// PollPort lets several nodes deliver from one event log on PostgreSQL. The event keys are hashed into shards, and each node delivers
 // some of the shards. The type deliveryPoller of package eventlog implements it.
 //
 // Two nodes may briefly deliver the same shard, for example after a node has joined or was frozen. That only costs duplicate work:
 // both send a key's events in order, and the subscriber skips duplicates.
 //
 // If the server has a synchronous standby, Poll and Next return only deliveries that the standby has. They fail while it is down.
-type PollStore interface {
-	// Enlist registers a node as one that delivers from this log, by taking or renewing a lease for the given duration. A duration of
-	// 0 ends the lease. It returns the sorted names of all nodes with a lease, and the number of times an operator has changed
-	// deliveries.
-	Enlist(ctx context.Context, node string, during time.Duration) (nodes []string, changes int64, err error)
+type PollPort interface {
 	// Heartbeat takes or renews a node's lease, which registers the node as delivering from this log. It also returns the current
 	// state of the log. The relay calls it every second.
 	Heartbeat(ctx context.Context, node string, during time.Duration) (Heartbeat, error)
+	// EndLease ends a lease at once, and deletes those that expired long ago.
+	EndLease(ctx context.Context, node string) error
 	// LastID returns the highest id that was assigned to a delivery, committed or not.
 	LastID(ctx context.Context) (int64, error)
 	// Poll returns the first waiting and retrying deliveries that match p, ordered by id. It also returns the log's version (Revision)
@@ -232,46 +225,9 @@ type PollStore interface {
 	Poll(ctx context.Context, p Poll) ([]Delivery, Revision, error)
 	// Next returns the oldest waiting and retrying deliveries to a subscriber for each of the given event keys.
 	Next(ctx context.Context, subscriber string, keys []string) (Page, error)
-}
-
-// ConfirmingStore is a PollStore that can wait for PostgreSQL's synchronous standby. A plain read may see commits that the standby lacks.
-type ConfirmingStore interface {
 	// Confirm returns nil once a failover to the standby cannot lose anything that the caller has read from the module's database. epoch
-	// is a result of ReconcileStore.Epoch from before those reads.
+	// is a result of ReconcilePort.Epoch from before those reads. A plain read may see commits that the standby lacks.
 	Confirm(ctx context.Context, epoch string) error
-}
-
-// Log is the event log of one module. It has the published events and their unfinished deliveries.
-type Log interface {
-	DeliveryLog
-	LogAdmin
-}
-
-// DeliveryLog has the methods of an event log that publish events and track their deliveries. It lacks the operator's commands.
-type DeliveryLog interface {
-	// Append adds an event, and a delivery for each subscriber, to the transaction that ctx belongs to. It sets the event's ID. It
-	// calls committed with the deliveries after the commit, in the order of commits, and never after a rollback. committed must not
-	// block.
-	Append(ctx context.Context, e *Event, subscribers []string, committed func([]Delivery)) error
-
-	// Open lists the open deliveries, which are those that are waiting or retrying. It returns up to limit of them with ids above
-	// after, in ascending order and without their events.
-	Open(ctx context.Context, after int64, limit int) ([]Delivery, error)
-
-	// Load reads the event of each delivery from the log, and sets the delivery's field Event. The field stays nil if the log no
-	// longer has the event.
-	Load(ctx context.Context, deliveries []*Delivery) error
-
-	// Settle saves the results of delivery attempts (delivered, retrying or parked) in one transaction. It skips deliveries that no
-	// longer exist.
-	Settle(ctx context.Context, outcomes []Outcome) error
-
-	// Backlog counts the unfinished deliveries of each subscriber.
-	Backlog(ctx context.Context) ([]Backlog, error)
-
-	// Forget deletes old events from the log: up to limit events that are older than before and have no unfinished delivery. It
-	// returns their number.
-	Forget(ctx context.Context, before time.Time, limit int) (int, error)
 }
 
 // Outcome is the result of a delivery, as the log saves it.
@@ -284,7 +240,7 @@ type Outcome struct {
 	Reason   string
 	Due      time.Time
 	// Epoch lets the store ignore this result if the database was restored from a backup after the delivery was read. It is the value
-	// that Store.Epoch returned at the time of that read. It is empty on SQLite.
+	// that ReconcilePort.Epoch returned at the time of that read. It is empty on SQLite.
 	Epoch string
 }
 
@@ -298,25 +254,6 @@ type Backlog struct {
 	Parked        int
 	// Retrying counts the open deliveries that have failed at least once.
 	Retrying int
-}
-
-// LogAdmin is the part of a Log that serves an operator's commands.
-type LogAdmin interface {
-	// List returns the entries that match the filter, newest event first.
-	List(ctx context.Context, f Filter) ([]Entry, error)
-	// Tail returns up to limit events with ids above after, oldest first. If after is empty, it returns only the newest event.
-	Tail(ctx context.Context, after string, limit int) ([]Event, error)
-	// Event returns an event with its payload, or nil if the log has none with this id.
-	Event(ctx context.Context, id string) (*Event, error)
-	// Retry makes the matching retrying and parked deliveries due at once, resets their attempts, and returns them without their
-	// events.
-	Retry(ctx context.Context, f Filter) ([]Delivery, error)
-	// Drop permanently removes the matching waiting, retrying and parked deliveries, and returns their ids.
-	Drop(ctx context.Context, f Filter) ([]int64, error)
-	// Replay sends past events to one subscriber again. It creates a new delivery for each matching event of the topics, oldest first,
-	// and tags it with the replay id. It returns the number of new deliveries. After the commit it passes them to committed, which
-	// must not block.
-	Replay(ctx context.Context, subscriber, replay string, topics []string, f Filter, committed func([]Delivery)) (int, error)
 }
 
 // Filter selects the events and deliveries that match all its fields. A zero field matches everything.
@@ -348,28 +285,6 @@ type Entry struct {
 	Reason     string
 }
 
-// Inbox records which events a module's subscribers have handled, so that duplicate deliveries are skipped. Each record is a Receipt.
-// The type inbox of package eventlog implements it.
-type Inbox interface {
-	// Once runs the event handler fn, unless the event that r names was handled already. It reports whether fn ran. It records the
-	// event as handled in the same transaction as fn's changes. If Once returns nil, that transaction has committed.
-	Once(ctx context.Context, r Receipt, fn func(context.Context) error) (ran bool, err error)
-	// OnceEach runs several event handlers in one transaction, and skips each event that was handled already. It sets Effect.Ran for
-	// each new event. If one handler fails, OnceEach rolls back all of them and returns an error. Each handler gets the values of its
-	// own Effect.Context.
-	OnceEach(ctx context.Context, effects []*Effect) error
-	// ForgetReceipts deletes up to limit records of handled events that are older than before, and returns their number.
-	ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error)
-}
-
-// ChainingInbox is an Inbox that can send a receipt together with the COMMIT of the handler before it.
-type ChainingInbox interface {
-	// OnceInTurn runs effects one after another, each as Once does, and returns the result of the last. Before an effect commits, it calls
-	// takeNext for the next effect, or nil. settleNext(true) means that the commit has succeeded, and the next effect follows.
-	// settleNext(false) gives the next effect back, because the current one must run again.
-	OnceInTurn(first *Effect, takeNext func() *Effect, settleNext func(follows bool)) error
-}
-
 // Effect is one call of an event handler. It runs in the same transaction that writes its Receipt, which records the event as handled.
 type Effect struct {
 	Receipt
@@ -379,14 +294,7 @@ type Effect struct {
 	// Pipelined lets the store send the handler's writes later, together with those of other handlers. The handler then does not see their
 	// errors.
 	Pipelined bool
-	// Undone may be set by a store that has left this effect out of a committed batch. The caller must run it again by itself.
-	Undone bool
-	// NeedsOwnTransaction is never set.
-	//
-	// Deprecated: A module declares whether its handlers share transactions.
-	NeedsOwnTransaction bool
-	// Ran is true if the event is new, and false if it had been handled before. Despite the name, the store sets Ran before it runs
-	// the handler. So Ran does not show that the handler has run or succeeded.
+	// Ran is true if the event had not been handled before. The store sets it before it runs the handler.
 	Ran bool
 	// Successors are the effects of the next events with the same key. The store may ignore them, or run the first few after this
 	// effect, and count those in SuccessorsDone. It must not commit a successor without all effects before it.
@@ -429,9 +337,6 @@ type Gap struct {
 // includes all earlier committed and unfinished deliveries of that key.
 type Page struct {
 	Open []Delivery
-	// Last is the highest delivery id that the query has scanned. More is true if the log has deliveries with higher ids.
-	Last int64
-	More bool
 	// Deep lists the event keys that may have more waiting deliveries than this page includes.
 	Deep []string
 }

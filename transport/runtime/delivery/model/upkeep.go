@@ -90,17 +90,6 @@ func (o *OutageLogger) LastError() (since time.Time, err error) {
 	return o.since, o.err
 }
 
-// IndexMaintenance returns the background work on the indexes of a log. Only holon's own event log has such work.
-func IndexMaintenance(store LogPort, log *slog.Logger) func(context.Context) {
-	return func(ctx context.Context) {
-		if indexed, ok := store.(interface {
-			MaintainIndexes(context.Context, *slog.Logger)
-		}); ok {
-			indexed.MaintainIndexes(ctx, log)
-		}
-	}
-}
-
 // DeleteExpiredFunc removes up to limit rows that are older than before, and returns their number.
 type DeleteExpiredFunc func(ctx context.Context, before time.Time, limit int) (int, error)
 

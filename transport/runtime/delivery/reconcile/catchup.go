@@ -2,7 +2,6 @@ package reconcile
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"time"
@@ -45,9 +44,6 @@ func (c *MissedDeliveryCreator) Run(ctx context.Context) error {
 	requestCtx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	since, err := c.Publisher.Since(requestCtx, c.Subscriber)
-	if errors.Is(err, model.ErrPublishOnly) {
-		return nil
-	}
 	if err != nil {
 		return fmt.Errorf("could not find out since when %s listens: %w", c.Subscriber, err)
 	}

@@ -45,9 +45,9 @@ func logCheckpointName(subscriber string) string        { return "log " + subscr
 func inboxCheckpointName(subscriber string) string      { return "inbox " + subscriber }
 func lastRepairCheckpointName(subscriber string) string { return LastRepairPrefix + subscriber }
 
-// errCannotList means that a request for the list of handled events has reached a node whose release does not support it. That can
-// happen during a rolling upgrade of the subscriber's nodes.
-var errCannotList = errors.New("a node of the subscriber is of an earlier release, and does not list what it has handled")
+// errCannotList means that a request for the list of handled events has reached a node on which the subscriber has no Forget handler.
+// That can happen while a release is deployed that adds or removes the handler.
+var errCannotList = errors.New("a node of the subscriber is of another release, and does not list what it has handled")
 
 // Reconciler repairs a subscriber after its database, or the publisher's, was restored from a backup. It compares the publisher's
 // event log with the subscriber's inbox, its record of handled events. It is not safe for concurrent use.
@@ -66,7 +66,7 @@ var errCannotList = errors.New("a node of the subscriber is of an earlier releas
 //
 // SQLite is restored only while its node is stopped, so the comparison runs after each start. PostgreSQL can be restored, or fail
 // over, while nodes keep writing to it. So the comparison also runs whenever the database reports a possible restore, by a new value
-// of model.Store.Epoch. On PostgreSQL, event ids are not in the order of commits. The comparison therefore starts at a checkpoint that
+// of model.ReconcilePort.Epoch. On PostgreSQL, event ids are not in the order of commits. The comparison therefore starts at a checkpoint that
 // is stored in the database, and was restored with it.
 type Reconciler struct {
 	Peer
@@ -112,7 +112,7 @@ func (r *Reconciler) Run(ctx context.Context) {
 		err = r.repairSubscriber(ctx, inbox)
 		r.progress.end(ctx, err)
 	}
-	if err == nil && inbox.Lists { // otherwise the checkpoint stays until the subscriber's node is upgraded
+	if err == nil {
 		err = r.SetCheckpoint(ctx, epoch)
 	}
 	if err == nil {
@@ -125,7 +125,7 @@ func (r *Reconciler) Run(ctx context.Context) {
 // SetCheckpoint records that the log and the subscriber agree up to the log's newest event. After a restore from a backup, the search
 // for differences starts at that event. SetCheckpoint does nothing on SQLite, or if the subscriber has no events.Forget handler.
 //
-// Pass an earlier result of model.Store.Epoch as epoch. If the database may have been restored since that call, nothing is recorded.
+// Pass an earlier result of model.ReconcilePort.Epoch as epoch. If the database may have been restored since that call, nothing is recorded.
 // If epoch is empty, an existing record is left unchanged.
 func (r *Reconciler) SetCheckpoint(ctx context.Context, epoch string) error {
 	if !r.Ports.Shared || !r.Forgets {
@@ -150,14 +150,14 @@ func (r *Reconciler) repairSubscriber(ctx context.Context, inbox model.Reconcile
 		return err
 	}
 	from := inbox.Known
-	if r.Ports.Shared && inbox.Lists {
+	if r.Ports.Shared {
 		checkpoint, err := r.Ports.Reconcile.Checkpoint(ctx, logCheckpointName(r.Subscriber))
 		if err != nil {
 			return err
 		}
 		from = min(from, checkpoint)
 	}
-	for inbox.Lists {
+	for {
 		n, err := r.undoEventsMissingFromLog(ctx, from)
 		if keys += n; err != nil {
 			return err
@@ -316,8 +316,7 @@ func (r *Reconciler) sendCurrentState(ctx context.Context, eventID string, tenan
 // readConfirmedState returns the current state of some keys of a tenant, once the synchronous standby has it too. Otherwise a correction
 // could give the subscriber a change that a failover then loses, and no later comparison would find that.
 func (r *Reconciler) readConfirmedState(ctx context.Context, tenant tenancy.Tenant, keys []string) ([]contract.Fact, error) {
-	store, canConfirm := r.Ports.Poller.(model.ConfirmingStore)
-	if !r.Ports.Shared || !canConfirm {
+	if !r.Ports.Shared {
 		return r.State(tenant.With(ctx), keys)
 	}
 	epoch, err := r.Ports.Reconcile.Epoch(ctx)
@@ -328,7 +327,7 @@ func (r *Reconciler) readConfirmedState(ctx context.Context, tenant tenancy.Tena
 	if err != nil {
 		return nil, err
 	}
-	return facts, store.Confirm(ctx, epoch)
+	return facts, r.Ports.Poller.Confirm(ctx, epoch)
 }
 
 // redeliverLostEvents sends events again that were delivered, but that the subscriber has lost in a restore. It does nothing if the subscriber

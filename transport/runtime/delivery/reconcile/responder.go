@@ -69,7 +69,7 @@ func (r *Responder) describeInbox(ctx context.Context, comparedVersion string) (
 	if err != nil {
 		return resp, "", err
 	}
-	resp = model.ReconcileResponse{Run: r.runPrefix + "/" + epoch + "/" + corrected, Shared: r.inbox.Shared, Lists: true}
+	resp = model.ReconcileResponse{Run: r.runPrefix + "/" + epoch + "/" + corrected, Lists: true}
 	if comparedVersion == resp.Run {
 		if err := r.setCheckpointToNewestEvent(ctx, epoch); err != nil {
 			return resp, "", err
@@ -82,7 +82,7 @@ func (r *Responder) describeInbox(ctx context.Context, comparedVersion string) (
 // setCheckpointToNewestEvent stores the id of the newest handled event. After a restore from a backup, the search for differences to the
 // publisher's log starts at that id.
 //
-// Pass an earlier result of model.Store.Epoch as epoch. If the database may have been restored since that call, nothing is stored. If
+// Pass an earlier result of model.ReconcilePort.Epoch as epoch. If the database may have been restored since that call, nothing is stored. If
 // epoch is empty, an existing id is left unchanged.
 func (r *Responder) setCheckpointToNewestEvent(ctx context.Context, epoch string) error {
 	latest, err := r.inbox.Reconcile.Latest(ctx, r.subscriber)

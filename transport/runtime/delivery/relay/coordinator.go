@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -104,8 +103,7 @@ type leaseCoordinator struct {
 
 // sharedSubscriber is the state of one subscriber in a leaseCoordinator.
 type sharedSubscriber struct {
-	reader  *pollReader
-	standIn standIn
+	reader *pollReader
 	// mayLackDeliveries is the next result of expectsMissingDeliveries.
 	mayLackDeliveries atomic.Bool
 }
@@ -119,7 +117,7 @@ func newLeaseCoordinator(cfg *Config, draining *atomic.Bool, outlets map[string]
 
 func (c *leaseCoordinator) newReader(base readerBase) reader {
 	r := &pollReader{readerBase: base, inMemory: make(map[deliveryKey]bool), skippedKeys: make(map[string]bool)}
-	c.subscribers[base.subscriber] = &sharedSubscriber{reader: r, standIn: standIn{cfg: c.cfg, subscriber: base.subscriber, queue: base.queue}}
+	c.subscribers[base.subscriber] = &sharedSubscriber{reader: r}
 	return r
 }
 
@@ -128,16 +126,13 @@ func (c *leaseCoordinator) newReader(base readerBase) reader {
 // statements.
 func (c *leaseCoordinator) run(ctx context.Context) {
 	defer func() { c.endLease(ctx, c.name) }()
-	var watching sync.WaitGroup
-	defer watching.Wait()
-	watching.Go(func() { c.watchRelease05(ctx) })
 	for joining, together := true, false; ; {
 		var halfway <-chan time.Time
 		began := time.Now()
 		next := wake.NextTick(began, HeartbeatInterval)
 		h, all, err := c.renewLease(wake.Together(ctx, together))
 		together = err == nil && time.Since(began) < wake.QuickRound
-		if err == nil && joining && len(h.Nodes) > 1 { // the other nodes deliver this node's shards until they notice it
+		if err == nil && joining && len(all) > 1 { // the other nodes deliver this node's shards until they notice it
 			joining = false
 			together = false
 			next = began.Add(HeartbeatInterval)
@@ -191,7 +186,7 @@ func (c *leaseCoordinator) renewLease(ctx context.Context) (model.Heartbeat, lea
 func (c *leaseCoordinator) endLease(ctx context.Context, name string) {
 	ctx, cancel := context.WithTimeout(wake.Together(context.WithoutCancel(ctx), false), HeartbeatInterval)
 	defer cancel()
-	_, _, _ = c.cfg.Ports.Poller.Enlist(ctx, name, 0)
+	_ = c.cfg.Ports.Poller.EndLease(ctx, name)
 }
 
 // currentOffers returns what this node can do now. Outlets and inlets come first, so that they fit into the name of the lease: an
@@ -243,33 +238,18 @@ func (c *leaseCoordinator) applyHeartbeat(h model.Heartbeat, all leases) (hasSha
 
 // claimShards returns the shards that this node delivers to a subscriber, in order.
 func (c *leaseCoordinator) claimShards(subscriber string, all leases) []int64 {
+	shards := all.share(c.id, subscriber)
 	if o := c.outlets[subscriber]; o != nil {
-		having := all.where(func(l *lease) bool { return l.hasOutlet(subscriber) })
-		o.setReplicaCounts(len(having), len(all))
-		free, _ := having.share(c.id, subscriber) // also during a pause, because one node must still catch up and trim
-		return free
+		o.setReplicaCounts(len(all.having(subscriber)), len(all))
+		return shards // also during a pause, because one node must still catch up and trim
 	}
-	s := c.subscribers[subscriber]
-	free, contested := all.share(c.id, subscriber)
-	if slices.Contains(free, 0) || slices.Contains(contested, 0) {
+	if slices.Contains(shards, 0) {
 		schemas := all.best(subscriber)[0].offers[subscriber].schemas
 		if slices.ContainsFunc(all, func(l *lease) bool { return l.offers[subscriber].schemas < schemas }) {
-			s.mayLackDeliveries.Store(true)
+			c.subscribers[subscriber].mayLackDeliveries.Store(true)
 		}
 	}
-	if !c.cfg.reaches(subscriber) {
-		contested = nil
-	}
-	return slices.Sorted(slices.Values(append(free, s.standIn.claim(contested)...)))
-}
-
-// watchRelease05 checks whether the nodes of release 0.5 deliver their shards, until ctx ends. Without such nodes, it sends no statement.
-func (c *leaseCoordinator) watchRelease05(ctx context.Context) {
-	for wake.Sleep(ctx, standInCheckInterval) == nil {
-		for _, s := range c.subscribers {
-			s.standIn.check(ctx)
-		}
-	}
+	return shards
 }
 
 // checkForNewDeliveries wakes all subscribers' readers if the log has new deliveries. One query serves all subscribers, so idle readers need not
@@ -290,7 +270,7 @@ func (c *leaseCoordinator) isLeader() bool { return c.leader.Load() }
 
 func (c *leaseCoordinator) readsInlet(inlet string) bool {
 	all := c.applied.Load()
-	return all != nil && all.where(func(l *lease) bool { return l.has(inletMark + inlet) }).owner("inlet", inlet).id == c.id
+	return all != nil && all.having(inletMark+inlet).owner("inlet", inlet).id == c.id
 }
 
 func (c *leaseCoordinator) nodesMissingFromBacklogEstimate() int {
@@ -326,10 +306,8 @@ func (c *leaseCoordinator) obstacle(subscriber string) string {
 		return fmt.Sprintf("all nodes of %s are draining (holon undrain)", c.cfg.Module)
 	case c.outlets[subscriber] != nil || strings.HasPrefix(subscriber, outletPrefix):
 		return c.outletObstacle(subscriber, all)
-	case slices.ContainsFunc(all, func(l *lease) bool { return !l.isRelease05 && l.mayDeliver(subscriber) }):
+	case slices.ContainsFunc(all, func(l *lease) bool { return l.mayDeliver(subscriber) }):
 		return ""
-	case all.hasRelease05():
-		return fmt.Sprintf("at most the replicas of holon 0.5 know and reach %s, and they deliver only their own share", subscriber)
 	case len(all.best(subscriber)) == 0:
 		return unknownReason(c.cfg.Module, subscriber)
 	default:
@@ -338,7 +316,7 @@ func (c *leaseCoordinator) obstacle(subscriber string) string {
 }
 
 func (c *leaseCoordinator) outletObstacle(outlet string, all leases) string {
-	switch having := len(all.where(func(l *lease) bool { return l.hasOutlet(outlet) })); having {
+	switch having := len(all.having(outlet)); having {
 	case 0:
 		return unknownReason(c.cfg.Module, outlet)
 	case len(all):

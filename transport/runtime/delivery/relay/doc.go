@@ -40,8 +40,7 @@
 // subscriber's module, another hash picks the instance that gets the batches. Jobs are the exception: they are divided among all those
 // nodes, by 64 shards of their event keys.
 //
-// A node of release 0.5 takes its shards even if it cannot deliver them. Once they make no progress, another node delivers them too
-// (standin.go). Each node can tell an operator why a delivery waits, from the leases and the log (reasons.go).
+// Each node can tell an operator why a delivery waits, from the leases and the log (reasons.go).
 //
 // Correctness does not depend on the leases. If two nodes deliver for a moment, each sends the events of an event key in order, and the
 // inbox drops the duplicates.
@@ -90,5 +89,5 @@
 //
 // queue.mu guards a subscriber's queue, its queued deliveries, and the mutable fields of its reader and its destination. It is never held
 // during a call of the store or of Publish. The locks of the resultWriter, of a model.OutageLogger and of Relay.sends may be taken while it
-// is held, never the other way round. Config.Instances is also called while it is held.
+// is held, never the other way round. Publisher.Instances is also called while it is held.
 package relay

@@ -17,8 +17,7 @@ import (
 //
 //	ID,outlet.warehouse,#bank,user.orders,*3,+invoice.jobs,!,-mail.events,=
 //
-// Releases up to 0.5 write and read only the plain names of subscribers with batches, and the inlets. They ignore the other entries, so
-// no subscriber's name may begin with one of these marks.
+// Nodes of other releases read these names, so the marks must not change. No subscriber's name may begin with one of them.
 const (
 	inletMark       = "#"
 	jobsMark        = "+"
@@ -96,28 +95,23 @@ func leaseName(id string, offers []offer) string {
 
 // lease is the parsed name of a lease.
 type lease struct {
-	name, id string
-	// key stands for the node when work is assigned by a hash. It is the id, which stays the same when the node's offers change. While a
-	// node of release 0.5 runs, it is the name, because that release hashes names.
-	key string
-	// isRelease05 is true if the node has release 0.5 of holon or an earlier one. Such a node lists no subscriber with jobs, and takes
-	// its share of the shards whether or not it can deliver them.
-	isRelease05 bool
+	// id stands for the node when work is assigned by a hash, because it stays the same when the node's offers change.
+	id string
 	// digest is empty unless some offers did not fit into the name.
 	digest string
-	// listed has the offers in the name. offers has all offers that this node knows of.
-	listed, offers map[string]offer
+	// offers has the offers that this node knows of.
+	offers map[string]offer
 }
 
+// parseLease returns nil for a name without an end mark, which is not that of a running relay.
 func parseLease(name string) *lease {
 	entries := strings.Split(name, ",")
-	l := &lease{name: name, id: entries[0], key: entries[0], isRelease05: true, listed: make(map[string]offer)}
+	l := &lease{id: entries[0], offers: make(map[string]offer)}
 	var last offer
 	for _, entry := range entries[1:] {
 		if digest, isEnd := strings.CutPrefix(entry, endMark); isEnd {
 			l.digest = digest
-			l.isRelease05 = false
-			break
+			return l
 		}
 		if number, isNumber := strings.CutPrefix(entry, schemasMark); isNumber {
 			last.schemas, _ = strconv.Atoi(number)
@@ -128,20 +122,14 @@ func parseLease(name string) *lease {
 			last.name, last.isUnreachable = strings.CutPrefix(entry, unreachableMark)
 			last.name, last.hasJobs = strings.CutPrefix(last.name, jobsMark)
 		}
-		l.listed[last.name] = last
+		l.offers[last.name] = last
 	}
-	l.offers = l.listed
-	return l
+	return nil
 }
 
 func (l *lease) has(name string) bool {
 	_, found := l.offers[name]
 	return found
-}
-
-// hasOutlet is has for an outlet. Release 0.5 sorts outlets among the other subscribers, so an outlet may not have fit into the name.
-func (l *lease) hasOutlet(name string) bool {
-	return l.has(name) || l.isRelease05 && len(l.name)+len(name) >= maxLeaseNameLength
 }
 
 // mayDeliver reports whether the node knows and reaches a subscriber, or has left that out of its name for lack of space.
@@ -166,15 +154,13 @@ func parseLeases(names []string, own string, offers []offer) (all leases) {
 	}
 	for _, name := range names {
 		l := parseLease(name)
+		if l == nil {
+			continue
+		}
 		if l.digest != "" && l.digest == ownDigest {
 			l.offers = ownOffers
 		}
 		all = append(all, l)
-	}
-	if all.hasRelease05() {
-		for _, l := range all {
-			l.key = l.name
-		}
 	}
 	return all
 }
@@ -183,14 +169,15 @@ func (all leases) where(matches func(*lease) bool) leases {
 	return slices.DeleteFunc(slices.Clone(all), func(l *lease) bool { return !matches(l) })
 }
 
-func (all leases) hasRelease05() bool {
-	return slices.ContainsFunc(all, func(l *lease) bool { return l.isRelease05 })
+// having returns the nodes that have a subscriber or an inlet.
+func (all leases) having(name string) leases {
+	return all.where(func(l *lease) bool { return l.has(name) })
 }
 
-// best returns the nodes that can deliver the most events to a subscriber, apart from those of release 0.5. If no node reaches the
-// subscriber, these are all nodes that have it, so that one of them keeps trying.
+// best returns the nodes that can deliver the most events to a subscriber. If no node reaches the subscriber, these are all nodes that
+// have it, so that one of them keeps trying.
 func (all leases) best(subscriber string) leases {
-	having := all.where(func(l *lease) bool { return !l.isRelease05 && l.has(subscriber) })
+	having := all.having(subscriber)
 	highest := 0
 	for _, l := range having {
 		highest = max(highest, l.offers[subscriber].rank())
@@ -200,58 +187,33 @@ func (all leases) best(subscriber string) leases {
 
 // owner assigns a piece of work to one of the nodes, by rendezvous hashing. It returns a lease without an id if there are none.
 func (all leases) owner(kind, work string) *lease {
-	return all.ownerByKey(kind, work, func(l *lease) string { return l.key })
-}
-
-func (all leases) ownerByKey(kind, work string, key func(*lease) string) *lease {
-	keys := make([]string, len(all))
+	ids := make([]string, len(all))
 	for i, l := range all {
-		keys[i] = key(l)
+		ids[i] = l.id
 	}
-	if i := slices.Index(keys, rendezvous.Owner(kind, work, keys)); i >= 0 {
+	if i := slices.Index(ids, rendezvous.Owner(kind, work, ids)); i >= 0 {
 		return all[i]
 	}
 	return new(lease)
 }
 
-// shardOwners assigns each shard of a subscriber's event keys to one of the nodes.
+// share returns the shards of a subscriber's event keys that belong to the node with the given id, in order. Nodes of other releases
+// compute the same assignment, so a change would leave shards undelivered during a deploy.
 //
 // Two nodes that send batches to one subscriber would roll back each other's transactions. So one of the nodes that send batches gets
 // the shards of them all. That choice depends only on the nodes' ids, so all modules choose the same node.
-func (all leases) shardOwners(subscriber string, sendsBatches func(*lease) bool) (owners [model.Shards]*lease) {
-	chosen := all.where(sendsBatches).ownerByKey("subscriber", subscriber, func(l *lease) string { return l.id })
-	for shard := range owners {
-		if owners[shard] = all.owner("shard", strconv.Itoa(shard)); sendsBatches(owners[shard]) {
-			owners[shard] = chosen
+func (all leases) share(id, subscriber string) (shards []int64) {
+	best := all.best(subscriber)
+	sendsBatches := func(l *lease) bool { return !l.offers[subscriber].hasJobs }
+	batchSender := best.where(sendsBatches).owner("subscriber", subscriber)
+	for shard := range model.Shards {
+		owner := best.owner("shard", strconv.Itoa(shard))
+		if sendsBatches(owner) {
+			owner = batchSender
+		}
+		if owner.id == id {
+			shards = append(shards, int64(shard))
 		}
 	}
-	return owners
-}
-
-// shardOwnersInRelease05 is the assignment that a node of release 0.5 computes.
-func (all leases) shardOwnersInRelease05(subscriber string) [model.Shards]*lease {
-	return all.shardOwners(subscriber, func(l *lease) bool {
-		o, isListed := l.listed[subscriber]
-		return isListed && !o.hasJobs && !o.isUnreachable
-	})
-}
-
-// share returns the shards that belong to the node with the given id, as one of the best nodes for a subscriber. contested has those
-// that a node of release 0.5 takes too, and free the others.
-func (all leases) share(id, subscriber string) (free, contested []int64) {
-	owners := all.best(subscriber).shardOwners(subscriber, func(l *lease) bool { return !l.offers[subscriber].hasJobs })
-	ownersInRelease05 := owners
-	if all.hasRelease05() {
-		ownersInRelease05 = all.shardOwnersInRelease05(subscriber)
-	}
-	for shard, owner := range owners {
-		switch {
-		case owner.id != id:
-		case ownersInRelease05[shard].isRelease05:
-			contested = append(contested, int64(shard))
-		default:
-			free = append(free, int64(shard))
-		}
-	}
-	return free, contested
+	return shards
 }

@@ -6,35 +6,13 @@ import (
 	"math/rand/v2"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"holon/transport/runtime/delivery/model"
-	"holon/transport/runtime/peers/rendezvous"
 )
-
-// shardsInRelease05 is the arithmetic of release 0.5, which the nodes of this release must predict.
-func shardsInRelease05(node, subscriber string, nodes []string) (shards []int64) {
-	var listing, ids []string
-	for _, name := range nodes {
-		if entries := strings.Split(name, ","); slices.Contains(entries[1:], subscriber) {
-			listing, ids = append(listing, name), append(ids, entries[0])
-		}
-	}
-	for shard := range model.Shards {
-		owner := rendezvous.Owner("shard", strconv.Itoa(shard), nodes)
-		if slices.Contains(listing, owner) {
-			owner = listing[slices.Index(ids, rendezvous.Owner("subscriber", subscriber, ids))]
-		}
-		if owner == node {
-			shards = append(shards, int64(shard))
-		}
-	}
-	return shards
-}
 
 func TestStoredLeaseName(t *testing.T) {
 	t.Parallel()
@@ -61,7 +39,7 @@ func TestEachShardGoesToANodeThatCanDeliverIt(t *testing.T) {
 	for round := range 300 {
 		overflows := round%3 == 0
 		hasJobs := random.IntN(2) == 0
-		var names, release05 []string
+		var names []string
 		offers, bestRank := make(map[string][]offer), -1
 		for i := range 1 + random.IntN(4) {
 			var own []offer
@@ -79,23 +57,15 @@ func TestEachShardGoesToANodeThatCanDeliverIt(t *testing.T) {
 			names = append(names, leaseName(fmt.Sprint(round, "n", i), own))
 			offers[names[i]] = own
 		}
-		for i := range random.IntN(3) {
-			release05 = append(release05, fmt.Sprint(round, "old", i)+strings.Repeat(","+subscriber, random.IntN(2)))
-		}
-		names = append(names, release05...)
+		names = append(names, "stopped,"+subscriber) // a name without an end mark gets no shard
 
-		var ofRelease05, ofBest []int64
-		for _, name := range release05 {
-			ofRelease05 = append(ofRelease05, shardsInRelease05(name, subscriber, names)...)
-		}
+		var ofBest []int64
 		for name, own := range offers {
-			free, contested := parseLeases(names, name, own).share(parseLease(name).id, subscriber)
-			require.Subset(t, ofRelease05, contested, "round %d", round)
-			require.False(t, slices.ContainsFunc(free, func(shard int64) bool { return slices.Contains(ofRelease05, shard) }), "round %d", round)
+			shards := parseLeases(names, name, own).share(parseLease(name).id, subscriber)
 			if len(own) > 0 && own[len(own)-1].name == subscriber && own[len(own)-1].rank() == bestRank {
-				ofBest = slices.Concat(ofBest, free, contested)
+				ofBest = append(ofBest, shards...)
 			} else if !overflows {
-				require.Empty(t, append(free, contested...), "round %d", round)
+				require.Empty(t, shards, "round %d", round)
 			}
 		}
 		if slices.Sort(ofBest); overflows { // unequal nodes may then share a shard
@@ -108,13 +78,38 @@ func TestEachShardGoesToANodeThatCanDeliverIt(t *testing.T) {
 	}
 }
 
+// TestSharesOfRelease06 compares each node's shards with those that the code of release 0.6 has computed, as bit masks.
+func TestSharesOfRelease06(t *testing.T) {
+	t.Parallel()
+	names := []string{
+		"a,#bank,user.orders,+invoice.jobs,mail.mixed,+flow.runs,*2,=",
+		"b,user.orders,+invoice.jobs,+mail.mixed,+flow.runs,*2,!,=",
+		"c,user.orders,+invoice.jobs,mail.mixed,+flow.runs,*2,=",
+		"d,-user.orders,+invoice.jobs,mail.mixed,+flow.runs,=",
+	}
+	all := parseLeases(names, names[0], nil)
+	var got strings.Builder
+	for _, subscriber := range []string{"user.orders", "invoice.jobs", "mail.mixed", "flow.runs"} {
+		for _, l := range all {
+			var mask uint64
+			for _, shard := range all.share(l.id, subscriber) {
+				mask |= 1 << shard
+			}
+			fmt.Fprintf(&got, "%s %s %016x\n", subscriber, l.id, mask)
+		}
+	}
+	want, err := os.ReadFile("testdata/shares.txt")
+	require.NoError(t, err)
+	require.Equal(t, string(want), got.String())
+}
+
 // TestEqualNodesShareNoShardOfAnUnlistedSubscriber has offers that do not fit into the name of a lease.
 func TestEqualNodesShareNoShardOfAnUnlistedSubscriber(t *testing.T) {
 	t.Parallel()
 	long := offer{name: strings.Repeat("x", maxLeaseNameLength), hasJobs: true, schemas: 1}
 	names := []string{leaseName("a", []offer{long}), leaseName("b", []offer{long})}
-	a, _ := parseLeases(names, names[0], []offer{long}).share("a", long.name)
-	b, _ := parseLeases(names, names[1], []offer{long}).share("b", long.name)
+	a := parseLeases(names, names[0], []offer{long}).share("a", long.name)
+	b := parseLeases(names, names[1], []offer{long}).share("b", long.name)
 	require.NotEmpty(t, a)
 	require.NotEmpty(t, b)
 	require.Len(t, append(a, b...), model.Shards)

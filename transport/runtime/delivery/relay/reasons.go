@@ -24,8 +24,6 @@ type waitReasons struct {
 	first map[string]model.Delivery
 	// pauses has the reasons for which the relay backs off, by topic. The empty topic stands for all.
 	pauses map[string]string
-	// isOfRelease05 is true for the shards that a node of release 0.5 takes, whether or not it can deliver them.
-	isOfRelease05 [model.Shards]bool
 }
 
 // ExplainWaits sets the reason of each waiting or retrying delivery in a list, unless its own last failure is the reason. It gives the
@@ -49,10 +47,7 @@ func (w *waitReasons) explain(ctx context.Context, entries []*model.Entry) {
 		keys[e.Event.Key] = true
 	}
 	obstacle := w.relay.coordinator.obstacle(w.subscriber)
-	replicas, hasStarted := w.relay.coordinator.replicas()
-	for shard, owner := range replicas.shardOwnersInRelease05(w.subscriber) {
-		w.isOfRelease05[shard] = owner.isRelease05
-	}
+	_, hasStarted := w.relay.coordinator.replicas()
 	switch {
 	case obstacle != "" || !hasStarted:
 	case !w.relay.cfg.Ports.Shared:
@@ -151,8 +146,6 @@ func (w *waitReasons) reasonFor(e *model.Entry) string {
 		return pause
 	case e.Reason != "" || time.Since(e.Event.Time) <= RecheckInterval:
 		return ""
-	case w.isOfRelease05[model.ShardOf(e.Event.Key)]:
-		return "its key belongs to a replica of holon 0.5, which may be unable to deliver it; or the subscriber is busy"
 	default:
 		return "the subscriber is busy with this event or with others"
 	}

@@ -35,10 +35,6 @@ type Config struct {
 
 	Ports     *model.Ports
 	Publisher model.Publisher
-	// SendsSuccessors is true if Publisher may get messages with model.Successors.
-	SendsSuccessors bool
-	// Instances lists the instances that have a subscriber and can take new work. It must not block or call the relay.
-	Instances func(subscriber string) []string
 	// Interceptor may take the place of the subscriber for some events, and then returns true. It may be nil.
 	Interceptor func(context.Context, *model.Event) (intercepted bool, err error)
 	Settings    model.Settings
@@ -60,7 +56,7 @@ type Config struct {
 // reaches reports whether this node can send to a subscriber that it knows.
 func (c *Config) reaches(subscriber string) bool {
 	_, isOutlet := c.Outlets[subscriber]
-	return isOutlet || len(c.Instances(subscriber)) > 0
+	return isOutlet || len(c.Publisher.Instances(subscriber)) > 0
 }
 
 // Relay delivers the events of one module to all their subscribers.
@@ -114,7 +110,7 @@ func (r *Relay) addSubscriber(s contract.Subscriber, lim deliveryLimits) {
 	}
 	var dest destination = defaultDestination{}
 	if limits := jobs.LimitsOf(s); !limits.IsBatched() {
-		dest = newJobDestination(q, func() []string { return cfg.Instances(s.Name) }, limits)
+		dest = newJobDestination(q, func() []string { return cfg.Publisher.Instances(s.Name) }, limits)
 		lim = deliveryLimitsForJobs(limits.Total)
 		if cfg.Ports.Shared { // polls return only small events, and reading each alone would cost as much as the rest of its job
 			q.keys.loadedLimit = maxQueued
@@ -331,7 +327,7 @@ func (r *Relay) AddUnsavedFailures(entries []model.Entry) { r.results.addUnsaved
 
 // RunningJobs asks a subscriber which jobs it is running, for any publisher. The request may also cancel one.
 func (r *Relay) RunningJobs(ctx context.Context, subscriber string, req model.JobRequest) ([]model.RunningJob, error) {
-	if s := r.subscribers[subscriber]; s == nil || !s.dest.runsJobs() || len(r.cfg.Instances(subscriber)) == 0 {
+	if s := r.subscribers[subscriber]; s == nil || !s.dest.runsJobs() || len(r.cfg.Publisher.Instances(subscriber)) == 0 {
 		return nil, nil
 	}
 	return model.AskForJobs(ctx, r.cfg.Publisher, subscriber, req)

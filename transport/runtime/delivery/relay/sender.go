@@ -252,7 +252,7 @@ func (s *sender) buildMessages(ctx context.Context, batch []*queuedDelivery, a *
 
 // attachSuccessors attaches the next events of each head's key to the head's message. Jobs and outlets get none.
 func (s *sender) attachSuccessors(ctx context.Context, heads []*queuedDelivery, messages []*message.Message) (sent []sentSuccessors) {
-	if !s.dest.takesSuccessors() || !s.cfg.SendsSuccessors || s.cfg.Interceptor != nil {
+	if !s.dest.takesSuccessors() || s.cfg.Interceptor != nil {
 		return nil
 	}
 	var all []*queuedDelivery
@@ -408,7 +408,7 @@ func (p *pausablePublisher) newMessage(ctx context.Context, e *model.Event, repl
 	if p.cfg.Release != "" {
 		m.Metadata[model.AttrRelease] = p.cfg.Release
 	}
-	history := model.HistoryOf(p.cfg.Ports)
+	history := p.cfg.Ports.History
 	if !isOutlet && history.RemovedFields(e.Topic) != nil {
 		m.Metadata[model.AttrRemovedFields] = strings.Join(history.RemovedFields(e.Topic), ",")
 	}

@@ -1,7 +1,5 @@
-// Package eventstest has the conformance tests that every event backend must pass. It is for tests only, and for authors of a backend
-// rather than of modules.
+// Package eventstest tests event delivery as a whole, on a real database. It is for holon's own tests only.
 //
-// A [Setup] provides a watermill Publisher and Subscriber, and a store. [Pubsub] tests the first two alone. [Path] tests the whole
-// path from a commit to its effect, [Edges] crashes the process at each step of that path, and [Machine] runs random sequences of
-// operations and faults. The [Features] declare how backends may differ, and the tests check both cases.
+// [Path] tests the whole path from a commit to its effect, [Edges] crashes the process at each step of that path, and [Machine] runs
+// random sequences of operations and faults. A [Setup] provides the database.
 package eventstest

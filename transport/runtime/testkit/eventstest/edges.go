@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/stretchr/testify/require"
 
 	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 // Edges tests crash recovery. It simulates a crash at each step between an event's commit and its acknowledgement, and restarts from
@@ -91,7 +91,7 @@ func (s Setup) testCrashBeforeSend(t *testing.T) {
 func (s Setup) testCrashBeforeHandler(t *testing.T) {
 	t.Parallel()
 	sys, h := s.newBlockedSystem(t, func(sys *testSystem, h *barrier) {
-		sys.wrapPublisher = func(p message.Publisher) message.Publisher { return publisherBlockedBeforeSend{p, h} }
+		sys.wrapPublisher = func(p events.Publisher) events.Publisher { return publisherBlockedBeforeSend{p, h} }
 	})
 	next := sys.simulateCrash(t)
 	next.recoverFromCrash(t, sys, h, 1)
@@ -112,7 +112,7 @@ func (s Setup) testCrashDuringHandler(t *testing.T) {
 func (s Setup) testCrashBeforeAck(t *testing.T) {
 	t.Parallel()
 	sys, h := s.newBlockedSystem(t, func(sys *testSystem, h *barrier) {
-		sys.wrapPublisher = func(p message.Publisher) message.Publisher { return publisherBlockedAfterSend{p, h} }
+		sys.wrapPublisher = func(p events.Publisher) events.Publisher { return publisherBlockedAfterSend{p, h} }
 	})
 	sys.awaitHandledCount(t, 1+edgeKeys) // the first version of each key; the later ones wait for its acknowledgement
 	next := sys.simulateCrash(t)
@@ -122,7 +122,7 @@ func (s Setup) testCrashBeforeAck(t *testing.T) {
 func (s Setup) testCrashBeforeResultSaved(t *testing.T) {
 	t.Parallel()
 	sys, h := s.newBlockedSystem(t, func(sys *testSystem, h *barrier) {
-		sys.wrapLog = func(l events.Log) events.Log { return logBlockedBeforeSave{l, h} }
+		sys.wrapLog = func(l model.LogPort) model.LogPort { return logBlockedBeforeSave{l, h} }
 	})
 	sys.awaitHandledCount(t, 1+edgeSales)
 	next := sys.simulateCrash(t)
@@ -181,7 +181,5 @@ func (s Setup) testCrashWithDeadLetters(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, edgeSales, n)
 	next.awaitExactlyOnce(t)
-	if s.KeyOrder {
-		next.requireKeyOrder(t)
-	}
+	next.requireKeyOrder(t)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/status"
 )
 
@@ -83,13 +84,9 @@ func (f *faultPlan) injectHandlerFault(s testEvent) error {
 
 // faultyPublisher is a publisher that injects the faults that happen in transit.
 type faultyPublisher struct {
-	message.Publisher
+	events.Publisher
 	*faultPlan
-	perMessageResults bool
 }
-
-// ForwardsToDirect lets a message carry several events of a key. A consumer ignores the later ones unless its source is an events.Local.
-func (faultyPublisher) ForwardsToDirect() {}
 
 var errInjected = errors.New("injected transport failure")
 
@@ -133,14 +130,10 @@ func (p faultyPublisher) Publish(topic string, messages ...*message.Message) err
 	for _, i := range lost {
 		errs[i] = errInjected
 	}
-	switch {
-	case cmp.Or(errs...) == nil:
+	if cmp.Or(errs...) == nil {
 		return nil
-	case !p.perMessageResults:
-		return errInjected
-	default:
-		return &events.PartialError{Errs: errs}
 	}
+	return &events.PartialError{Errs: errs}
 }
 
 // barrier lets a test stop goroutines at one point in the code. It has no effect until the test activates (arms) it. It then blocks
@@ -173,7 +166,7 @@ var errKilled = errors.New("killed")
 
 // publisherBlockedBeforeSend is a publisher that blocks before the messages reach a handler.
 type publisherBlockedBeforeSend struct {
-	message.Publisher
+	events.Publisher
 	*barrier
 }
 
@@ -186,7 +179,7 @@ func (p publisherBlockedBeforeSend) Publish(topic string, messages ...*message.M
 
 // publisherBlockedAfterSend is a publisher that delivers the messages, and blocks before it returns their results.
 type publisherBlockedAfterSend struct {
-	message.Publisher
+	events.Publisher
 	*barrier
 }
 
@@ -200,7 +193,7 @@ func (p publisherBlockedAfterSend) Publish(topic string, messages ...*message.Me
 
 // logBlockedBeforeSave is a log that blocks before it saves the results of deliveries.
 type logBlockedBeforeSave struct {
-	events.Log
+	model.LogPort
 	*barrier
 }
 
@@ -208,5 +201,5 @@ func (l logBlockedBeforeSave) Settle(ctx context.Context, outcomes []events.Outc
 	if l.block() {
 		return errKilled
 	}
-	return l.Log.Settle(ctx, outcomes)
+	return l.LogPort.Settle(ctx, outcomes)
 }

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
@@ -20,7 +19,7 @@ import (
 // lets all deliveries finish.
 //
 // Every committed event must have been handled once, plus once for each replay that selected it. The events of each key must have been
-// handled in the order of their versions. Machine can run under testing/synctest if the backend can.
+// handled in the order of their versions. Machine can run under testing/synctest.
 func Machine(t *testing.T, s Setup) {
 	rapid.Check(noDeadlineT{t}, func(r *rapid.T) {
 		m := newStateMachine(t, s)
@@ -64,7 +63,7 @@ func newStateMachine(t *testing.T, s Setup) *stateMachine {
 func (m *stateMachine) startSystem(sys *testSystem) {
 	m.sys = sys
 	sys.handlerErr = m.faults.injectHandlerFault
-	sys.wrapPublisher = func(p message.Publisher) message.Publisher { return faultyPublisher{p, m.faults, sys.setup.Judges} }
+	sys.wrapPublisher = func(p events.Publisher) events.Publisher { return faultyPublisher{p, m.faults} }
 	sys.resetOutbox(m.t)
 	sys.startOutboxes(m.t)
 }
@@ -202,7 +201,7 @@ func (m *stateMachine) checkInvariants(r *rapid.T) {
 		sales = append(sales, s)
 		require.Equal(r, 1+m.replays[e.ID], times[e.ID], "effects of %v", s)
 		delete(times, e.ID)
-		if m.sys.setup.KeyOrder && !m.poisoned[s] {
+		if !m.poisoned[s] {
 			require.Greater(r, first[e.ID].ID, last[e.Key], "%v is out of order", s)
 			last[e.Key] = first[e.ID].ID
 		}

@@ -56,7 +56,7 @@ func (s Setup) testRollbackNotDelivered(t *testing.T) {
 }
 
 // duplicatingPublisher is a publisher that sends every message three times, concurrently.
-type duplicatingPublisher struct{ message.Publisher }
+type duplicatingPublisher struct{ events.Publisher }
 
 func (p duplicatingPublisher) Publish(topic string, messages ...*message.Message) error {
 	var others sync.WaitGroup
@@ -75,7 +75,7 @@ func (p duplicatingPublisher) Publish(topic string, messages ...*message.Message
 func (s Setup) testDuplicateDeliveries(t *testing.T) {
 	t.Parallel()
 	sys := newSystem(t, s)
-	sys.wrapPublisher = func(p message.Publisher) message.Publisher { return duplicatingPublisher{p} }
+	sys.wrapPublisher = func(p events.Publisher) events.Publisher { return duplicatingPublisher{p} }
 	sys.resetOutbox(t)
 	sys.addOutbox(t)
 	sys.startConsumerAndOutboxes(t)
@@ -101,9 +101,7 @@ func (s Setup) testKeyOrder(t *testing.T, keys, versions int) {
 	sys.publishManyEvents(t, keys, versions)
 	sys.awaitDelivered(t, 5*waitTimeout)
 	sys.awaitExactlyOnce(t)
-	if s.KeyOrder {
-		sys.requireKeyOrder(t)
-	}
+	sys.requireKeyOrder(t)
 }
 
 func (s Setup) testPoisonEvent(t *testing.T, otherEvents int) {

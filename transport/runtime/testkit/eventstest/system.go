@@ -11,12 +11,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 // testEvent is the payload of every event in these tests.
@@ -45,8 +45,7 @@ func newTestTopic(name string) contract.Topic[testEvent] {
 type testSystem struct {
 	setup      Setup
 	settings   events.Settings
-	pub        message.Publisher
-	sub        message.Subscriber
+	local      *events.Local
 	dir        string
 	shop, till Store
 	// writeLock lets a simulated crash copy the database files while nothing is written. Every write holds it for reading, and the
@@ -55,8 +54,8 @@ type testSystem struct {
 	// handlerErr, if set, returns the error with which the subscriber's handler fails for an event.
 	handlerErr func(testEvent) error
 	// wrapPublisher and wrapLog, if set, wrap the publisher and the event log of the publishing module, to inject faults.
-	wrapPublisher func(message.Publisher) message.Publisher
-	wrapLog       func(events.Log) events.Log
+	wrapPublisher func(events.Publisher) events.Publisher
+	wrapLog       func(model.LogPort) model.LogPort
 
 	outboxes   []*events.Outbox
 	tillOutbox *events.Outbox
@@ -75,11 +74,10 @@ func newSystem(t *testing.T, s Setup) *testSystem {
 
 func (sys *testSystem) openStores(t *testing.T) {
 	t.Helper()
-	if sys.pub == nil {
-		sys.pub, sys.sub = sys.setup.Pubsub(t)
-	}
+	sys.local = events.NewLocal()
+	t.Cleanup(func() { require.NoError(t, sys.local.Close()) })
 	sys.shop, sys.till = copyableStore{sys.setup.Store(t, sys.dir, "shop"), sys.writeLock}, copyableStore{sys.setup.Store(t, sys.dir, "till"), sys.writeLock}
-	sys.tillOutbox = sys.newOutbox(t, sys.till, "till", posted)
+	sys.tillOutbox = sys.newOutbox(t, sys.till.Ports(), "till", posted)
 	sys.resetOutbox(t)
 }
 
@@ -94,21 +92,21 @@ func (sys *testSystem) resetOutbox(t *testing.T) {
 // addOutbox adds an outbox on the publishing module's event log, without starting it.
 func (sys *testSystem) addOutbox(t *testing.T) {
 	t.Helper()
-	var store events.Log = sys.shop
+	ports := sys.shop.Ports()
 	if sys.wrapLog != nil {
-		store = sys.wrapLog(store)
+		ports.Log = sys.wrapLog(ports.Log)
 	}
-	sys.outboxes = append(sys.outboxes, sys.newOutbox(t, store, "shop", sold, repaid))
+	sys.outboxes = append(sys.outboxes, sys.newOutbox(t, ports, "shop", sold, repaid))
 }
 
-func (sys *testSystem) newOutbox(t *testing.T, store events.Log, module string, topics ...contract.AnyTopic) *events.Outbox {
+func (sys *testSystem) newOutbox(t *testing.T, ports *events.Ports, module string, topics ...contract.AnyTopic) *events.Outbox {
 	t.Helper()
-	pub := sys.pub
+	var pub events.Publisher = OneInstance{sys.local}
 	if sys.wrapPublisher != nil {
 		pub = sys.wrapPublisher(pub)
 	}
 	o, err := events.NewOutbox(events.OutboxParams{
-		Module: module, Topics: topics, Subscribers: []contract.Subscriber{ledger}, Store: store, Publisher: pub,
+		Module: module, Topics: topics, Subscribers: []contract.Subscriber{ledger}, Ports: ports, Publisher: pub,
 		Settings: sys.settings, Free: func() (int64, error) { return 1 << 40, nil }, Log: slog.New(slog.DiscardHandler),
 		Metrics: newMetrics(t),
 	})
@@ -129,7 +127,7 @@ func (sys *testSystem) startConsumer(t *testing.T) {
 	in, err := events.NewConsumer(events.ConsumerParams{
 		Module: "till", Declared: []contract.Subscriber{ledger},
 		Subscriptions: []events.Subscription{events.Subscribe(ledger, events.On(sold, sys.recordHandledEvent), events.On(repaid, sys.recordHandledEvent))},
-		Inbox:         sys.till, Source: sys.sub, Settings: sys.settings, Log: slog.New(slog.DiscardHandler), Metrics: newMetrics(t),
+		Ports:         sys.till.Ports(), Source: sys.local, Settings: sys.settings, Log: slog.New(slog.DiscardHandler), Metrics: newMetrics(t),
 	})
 	require.NoError(t, err)
 	require.NoError(t, in.Start(t.Context()))
@@ -227,7 +225,7 @@ func numberedKey(k int) string { return fmt.Sprintf("key-%04d", k) }
 func (sys *testSystem) awaitDelivered(t *testing.T, within time.Duration) {
 	t.Helper()
 	require.Eventually(t, func() bool {
-		open, err := sys.shop.Open(t.Context(), 0, 1)
+		open, err := sys.shop.Ports().Log.Open(t.Context(), 0, 1)
 		require.NoError(t, err)
 		return len(open) == 0
 	}, within, 5*time.Millisecond, "events wait for ever")
@@ -246,11 +244,11 @@ func (sys *testSystem) handledEvents(t testingT) []events.Event   { return readL
 func (sys *testSystem) publishedEvents(t testingT) []events.Event { return readLog(t, sys.shop) }
 
 // readLog returns the events of a log in the order in which they were written.
-func readLog(t testingT, log events.Log) []events.Event {
+func readLog(t testingT, store Store) []events.Event {
 	t.Helper()
 	var all []events.Event
 	for after := "0"; ; {
-		page, err := log.Tail(t.Context(), after, 1000)
+		page, err := store.Ports().Admin.Tail(t.Context(), after, 1000)
 		require.NoError(t, err)
 		if len(page) == 0 {
 			return all
@@ -263,7 +261,7 @@ func readLog(t testingT, log events.Log) []events.Event {
 // entriesInState returns the publishing module's deliveries that are in the given state.
 func (sys *testSystem) entriesInState(t *testing.T, state events.State) []events.Entry {
 	t.Helper()
-	entries, err := sys.shop.List(t.Context(), events.Filter{State: state})
+	entries, err := sys.shop.Ports().Admin.List(t.Context(), events.Filter{State: state})
 	require.NoError(t, err)
 	return entries
 }
@@ -316,15 +314,13 @@ func (sys *testSystem) runToCompletion(t *testing.T) {
 	t.Helper()
 	sys.startConsumerAndOutboxes(t)
 	sys.awaitExactlyOnce(t)
-	if sys.setup.KeyOrder {
-		sys.requireKeyOrder(t)
-	}
+	sys.requireKeyOrder(t)
 }
 
 // backlog counts the publishing module's unfinished deliveries to its only subscriber.
 func (sys *testSystem) backlog(t testingT) events.Backlog {
 	t.Helper()
-	backlog, err := sys.shop.Backlog(t.Context())
+	backlog, err := sys.shop.Ports().Log.Backlog(t.Context())
 	require.NoError(t, err)
 	require.LessOrEqual(t, len(backlog), 1)
 	return cmp.Or(backlog...)
@@ -353,50 +349,67 @@ func (s copyableStore) Update(ctx context.Context, fn func(context.Context) erro
 	return s.Store.Update(ctx, fn)
 }
 
-func (s copyableStore) Once(ctx context.Context, r events.Receipt, fn func(context.Context) error) (bool, error) {
-	defer s.lock()()
-	return s.Store.Once(ctx, r, fn)
+func (s copyableStore) Ports() *events.Ports {
+	p := s.Store.Ports()
+	locked := lockedPorts{p.Log, p.Admin, p.Inbox, s.lock}
+	p.Log = locked
+	p.Admin = locked
+	p.Inbox = locked
+	return p
 }
 
-func (s copyableStore) OnceEach(ctx context.Context, effects []*events.Effect) error {
-	defer s.lock()()
-	return s.Store.OnceEach(ctx, effects)
+// lockedPorts are the ports of a copyableStore that write.
+type lockedPorts struct {
+	model.LogPort
+	model.AdminPort
+	model.InboxPort
+	lock func() (unlock func())
 }
 
-func (s copyableStore) Settle(ctx context.Context, outcomes []events.Outcome) error {
+func (s lockedPorts) Once(ctx context.Context, r events.Receipt, fn func(context.Context) error) (bool, error) {
 	defer s.lock()()
-	return s.Store.Settle(ctx, outcomes)
+	return s.InboxPort.Once(ctx, r, fn)
 }
 
-func (s copyableStore) Forget(ctx context.Context, before time.Time, limit int) (int, error) {
+func (s lockedPorts) OnceEach(ctx context.Context, effects []*events.Effect) error {
 	defer s.lock()()
-	return s.Store.Forget(ctx, before, limit)
+	return s.InboxPort.OnceEach(ctx, effects)
 }
 
-func (s copyableStore) ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error) {
+func (s lockedPorts) Settle(ctx context.Context, outcomes []events.Outcome) error {
 	defer s.lock()()
-	return s.Store.ForgetReceipts(ctx, before, limit)
+	return s.LogPort.Settle(ctx, outcomes)
 }
 
-func (s copyableStore) Retry(ctx context.Context, f events.Filter) ([]events.Delivery, error) {
+func (s lockedPorts) Forget(ctx context.Context, before time.Time, limit int) (int, error) {
 	defer s.lock()()
-	return s.Store.Retry(ctx, f)
+	return s.LogPort.Forget(ctx, before, limit)
 }
 
-func (s copyableStore) Drop(ctx context.Context, f events.Filter) ([]int64, error) {
+func (s lockedPorts) ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error) {
 	defer s.lock()()
-	return s.Store.Drop(ctx, f)
+	return s.InboxPort.ForgetReceipts(ctx, before, limit)
 }
 
-func (s copyableStore) Replay(
+func (s lockedPorts) Retry(ctx context.Context, f events.Filter) ([]events.Delivery, error) {
+	defer s.lock()()
+	return s.AdminPort.Retry(ctx, f)
+}
+
+func (s lockedPorts) Drop(ctx context.Context, f events.Filter) ([]int64, error) {
+	defer s.lock()()
+	return s.AdminPort.Drop(ctx, f)
+}
+
+func (s lockedPorts) Replay(
 	ctx context.Context, subscriber, replay string, topics []string, f events.Filter, committed func([]events.Delivery),
 ) (int, error) {
 	defer s.lock()()
-	return s.Store.Replay(ctx, subscriber, replay, topics, f, committed)
+	return s.AdminPort.Replay(ctx, subscriber, replay, topics, f, committed)
 }
 
 // simulateCrash simulates killing the process now. It returns a new system on a copy of the database files, opened but not started. The old
-// system keeps running, but the test ignores it. A backend that stores messages keeps them across the crash.
+// system keeps running, but the test ignores it.
 func (sys *testSystem) simulateCrash(t *testing.T) *testSystem {
 	t.Helper()
 	sys.writeLock.Lock()
@@ -410,9 +423,6 @@ func (sys *testSystem) copyFiles(t *testing.T) *testSystem {
 	next := &testSystem{setup: sys.setup, settings: sys.settings, dir: t.TempDir(), writeLock: new(sync.RWMutex)}
 	sys.shop.Image(t, next.dir)
 	sys.till.Image(t, next.dir)
-	if !sys.setup.Refuses {
-		next.pub, next.sub = sys.pub, sys.sub
-	}
 	next.openStores(t)
 	return next
 }
