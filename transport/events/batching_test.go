@@ -22,14 +22,14 @@ type countingInbox struct {
 	refuse         func(error) error
 }
 
-func (i countingInbox) Once(ctx context.Context, r events.Receipt, fn func(context.Context) error) (bool, error) {
+func (i countingInbox) HandleOne(ctx context.Context, r events.Receipt, fn func(context.Context) error) (bool, error) {
 	i.alone.Add(1)
-	return i.InboxPort.Once(ctx, r, fn)
+	return i.InboxPort.HandleOne(ctx, r, fn)
 }
 
-func (i countingInbox) OnceEach(ctx context.Context, effects []*events.Effect) error {
+func (i countingInbox) HandleBatch(ctx context.Context, effects []*events.Effect) error {
 	i.batches.Add(1)
-	return i.refuse(i.InboxPort.OnceEach(ctx, effects))
+	return i.refuse(i.InboxPort.HandleBatch(ctx, effects))
 }
 
 // The effects of a failed batch run one by one if one of them may be the cause, but not if the store is unavailable.

@@ -125,16 +125,16 @@ type commitCounter struct {
 	committed func()
 }
 
-func (i commitCounter) Once(ctx context.Context, r events.Receipt, fn func(context.Context) error) (bool, error) {
-	ran, err := i.InboxPort.Once(ctx, r, fn)
+func (i commitCounter) HandleOne(ctx context.Context, r events.Receipt, fn func(context.Context) error) (bool, error) {
+	ran, err := i.InboxPort.HandleOne(ctx, r, fn)
 	if err == nil {
 		i.committed()
 	}
 	return ran, err
 }
 
-func (i commitCounter) OnceEach(ctx context.Context, effects []*events.Effect) error {
-	err := i.InboxPort.OnceEach(ctx, effects)
+func (i commitCounter) HandleBatch(ctx context.Context, effects []*events.Effect) error {
+	err := i.InboxPort.HandleBatch(ctx, effects)
 	if err == nil {
 		for range effects {
 			i.committed()

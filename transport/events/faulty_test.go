@@ -15,9 +15,9 @@ import (
 // faultyLog is a log with a hook for each method. If the hook returns an error, the method fails with it.
 type faultyLog struct {
 	eventLog
-	mu                                sync.Mutex
-	open, load, settle, backlog, tail func() error
-	list, event, forget               func() error
+	mu                              sync.Mutex
+	open, load, save, backlog, tail func() error
+	list, event, forget             func() error
 	// opened is called after open deliveries were read, before the relay uses them.
 	opened func() error
 }
@@ -54,11 +54,11 @@ func (f *faultyLog) Load(ctx context.Context, deliveries []*events.Delivery) err
 	return f.eventLog.Load(ctx, deliveries)
 }
 
-func (f *faultyLog) Settle(ctx context.Context, outcomes []events.Outcome) error {
-	if err := f.callHook(&f.settle); err != nil {
+func (f *faultyLog) SaveOutcomes(ctx context.Context, outcomes []events.Outcome) error {
+	if err := f.callHook(&f.save); err != nil {
 		return err
 	}
-	return f.eventLog.Settle(ctx, outcomes)
+	return f.eventLog.SaveOutcomes(ctx, outcomes)
 }
 
 func (f *faultyLog) Backlog(ctx context.Context) ([]events.Backlog, error) {
@@ -109,6 +109,6 @@ func (publisherFunc) Since(context.Context, string) (map[string]time.Time, error
 	return map[string]time.Time{}, nil
 }
 
-func (publisherFunc) Ask(context.Context, string, events.ReconcileRequest) (events.ReconcileResponse, error) {
+func (publisherFunc) Query(context.Context, string, events.ReconcileRequest) (events.ReconcileResponse, error) {
 	return events.ReconcileResponse{}, nil
 }

@@ -47,9 +47,9 @@ type hangingInbox struct {
 	hangs   *atomic.Bool
 }
 
-func (i hangingInbox) OnceEach(ctx context.Context, effects []*events.Effect) error {
+func (i hangingInbox) HandleBatch(ctx context.Context, effects []*events.Effect) error {
 	if i.hangs.Load() {
 		<-i.release
 	}
-	return i.InboxPort.OnceEach(ctx, effects)
+	return i.InboxPort.HandleBatch(ctx, effects)
 }

@@ -232,11 +232,11 @@ type fullInbox struct {
 	full *atomic.Bool
 }
 
-func (i fullInbox) Once(ctx context.Context, r events.Receipt, handle func(context.Context) error) (bool, error) {
+func (i fullInbox) HandleOne(ctx context.Context, r events.Receipt, handle func(context.Context) error) (bool, error) {
 	if i.full.Load() {
 		return false, errDiskFull
 	}
-	return i.InboxPort.Once(ctx, r, handle)
+	return i.InboxPort.HandleOne(ctx, r, handle)
 }
 
 // If the probe after a backoff is a long job, the other keys wait neither for its end nor for the delivery's timeout.

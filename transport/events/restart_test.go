@@ -128,7 +128,7 @@ func TestConsumerWaitsForAReconcileRequest(t *testing.T) {
 			return ctx.Err()
 		})
 		require.NoError(t, in.Start(t.Context()))
-		go func() { _, _ = h.local.Ask(t.Context(), ledger.Name, events.ReconcileRequest{Forget: []string{"a"}}) }()
+		go func() { _, _ = h.local.Query(t.Context(), ledger.Name, events.ReconcileRequest{Forget: []string{"a"}}) }()
 		synctest.Wait()
 		require.True(t, forgetting.Load())
 		in.Stop()

@@ -29,7 +29,7 @@ func TestResultsThatCannotBeSaved(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newFixture(t)
 		var failures atomic.Int64
-		h.log = &faultyLog{eventLog: h.shop, settle: func() error {
+		h.log = &faultyLog{eventLog: h.shop, save: func() error {
 			if failures.Add(1) <= 3 {
 				return errors.New("a bad sector")
 			}
@@ -59,7 +59,7 @@ func TestResultsThatCannotBeSaved(t *testing.T) {
 func TestResultsThatAreLost(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newFixture(t)
-		h.log = &faultyLog{eventLog: h.shop, settle: func() error { return errors.New("a bad sector") }}
+		h.log = &faultyLog{eventLog: h.shop, save: func() error { return errors.New("a bad sector") }}
 		handed := h.recordSends()
 		h.run(t)
 		h.sellEach(t, 4, 1, 2)
@@ -91,7 +91,7 @@ func TestTooManyUnsavedResults(t *testing.T) {
 		})
 		var broken atomic.Bool
 		broken.Store(true)
-		h.log = &faultyLog{eventLog: h.shop, settle: func() error {
+		h.log = &faultyLog{eventLog: h.shop, save: func() error {
 			if broken.Load() {
 				return errors.New("a bad sector")
 			}

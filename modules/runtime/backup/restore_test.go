@@ -60,7 +60,7 @@ func TestRestoreCallsPrepare(t *testing.T) {
 	a := openStore(t, "alpha", t.TempDir())
 	told := a.publish(t, 4)
 	later := time.Now().Add(time.Hour)
-	require.NoError(t, a.Ports().Log.Settle(t.Context(), []events.Outcome{
+	require.NoError(t, a.Ports().Log.SaveOutcomes(t.Context(), []events.Outcome{
 		{ID: told[0].ID, State: events.Retrying, Attempts: 3, Due: later, Reason: "no"},
 		{ID: told[1].ID, State: events.Parked, Attempts: 5, Reason: "never"},
 		{ID: told[2].ID, State: events.Delivered},

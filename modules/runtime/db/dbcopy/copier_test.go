@@ -119,12 +119,12 @@ func (m module) fill(t *testing.T) {
 		case 2:
 			out = append(out, events.Outcome{ID: d.ID, State: events.Retrying, Attempts: 2, Due: time.Now().Add(time.Hour), Reason: "away"})
 		}
-		ran, err := m.Ports().Inbox.Once(t.Context(), events.Receipt{Event: d.EventID, Subscriber: "order." + d.Subscriber, Key: d.Key},
+		ran, err := m.Ports().Inbox.HandleOne(t.Context(), events.Receipt{Event: d.EventID, Subscriber: "order." + d.Subscriber, Key: d.Key},
 			func(context.Context) error { return nil })
 		require.True(t, ran && err == nil, err)
 	}
-	require.NoError(t, m.Ports().Log.Settle(t.Context(), out))
-	_, err := m.Ports().CatchUp.Listen(t.Context(), "order.mail", "user.deleted")
+	require.NoError(t, m.Ports().Log.SaveOutcomes(t.Context(), out))
+	_, err := m.Ports().CatchUp.RecordSubscription(t.Context(), "order.mail", "user.deleted")
 	require.NoError(t, err)
 }
 

@@ -161,9 +161,9 @@ func (h linkedFixture) handleInTurn(t *testing.T, handle func(ctx context.Contex
 		}}
 	}
 	inbox := h.events.Inbox.(interface {
-		OnceInTurn(*events.Effect, func() *events.Effect, func(bool)) error
+		HandleInSequence(*events.Effect, func() *events.Effect, func(bool)) error
 	})
-	err = inbox.OnceInTurn(takeNext(), takeNext, func(bool) {})
+	err = inbox.HandleInSequence(takeNext(), takeNext, func(bool) {})
 	return ran, err
 }
 

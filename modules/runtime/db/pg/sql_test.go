@@ -353,8 +353,8 @@ func postgresHandlers(t *testing.T, h postgresFixture) {
 		return func(ctx context.Context) error { return h.ExecOne(ctx, storagetest.InsertNew, id) }
 	}
 	batch := batchOf(claim("a"), claim("a"), claim("b"))
-	require.Equal(t, storagetest.ErrRefused, h.events.Inbox.OnceEach(t.Context(), batch))
-	require.NoError(t, h.events.Inbox.OnceEach(t.Context(), batch[1:]))
+	require.Equal(t, storagetest.ErrRefused, h.events.Inbox.HandleBatch(t.Context(), batch))
+	require.NoError(t, h.events.Inbox.HandleBatch(t.Context(), batch[1:]))
 	require.Len(t, h.Take(t), 2)
 }
 
@@ -375,7 +375,7 @@ func TestDefaultIsolation(t *testing.T) {
 				require.NoError(t, tx.Commit())
 			}
 			storagetest.WithCallers(4, func(i int) {
-				_, err := h.events.Inbox.Once(ctx, events.Receipt{Event: fmt.Sprint(want, i%4)}, func(ctx context.Context) error {
+				_, err := h.events.Inbox.HandleOne(ctx, events.Receipt{Event: fmt.Sprint(want, i%4)}, func(ctx context.Context) error {
 					return storagetest.TryAll(ctx, h.SQL, `INSERT INTO notes VALUES (gen_random_uuid(), (`+show+`))`)
 				})
 				require.NoError(t, err)

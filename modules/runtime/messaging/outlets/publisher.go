@@ -118,12 +118,12 @@ func (p *Publisher) Since(ctx context.Context, subscriber string) (map[string]ti
 	return p.Direct.Since(ctx, subscriber)
 }
 
-// Ask queries a subscriber about the events that it has received, so that they can be compared with the module's event log. An
-// external broker or webhook cannot answer that. For those subscribers, Ask returns the empty response, which means that no comparison
+// Query asks a subscriber about the events that it has received, so that they can be compared with the module's event log. An
+// external broker or webhook cannot answer that. For those subscribers, Query returns the empty response, which means that no comparison
 // is possible.
-func (p *Publisher) Ask(ctx context.Context, subscriber string, q events.ReconcileRequest) (events.ReconcileResponse, error) {
+func (p *Publisher) Query(ctx context.Context, subscriber string, q events.ReconcileRequest) (events.ReconcileResponse, error) {
 	if p.outlets[subscriber] != nil {
 		return events.ReconcileResponse{}, nil
 	}
-	return p.Direct.Ask(ctx, subscriber, q)
+	return p.Direct.Query(ctx, subscriber, q)
 }

@@ -40,7 +40,7 @@ func TestEventTwiceInABatch(t *testing.T) {
 			r.Subscriber = mailer
 			effects = append(effects, &events.Effect{Receipt: r, Context: t.Context(), Run: func(context.Context) error { ran = append(ran, i); return nil }})
 		}
-		require.NoError(t, m.OnceEach(t.Context(), effects))
+		require.NoError(t, m.HandleBatch(t.Context(), effects))
 		require.Equal(t, []int{0, 1, 4}, ran)
 	})
 }

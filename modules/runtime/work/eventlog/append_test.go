@@ -107,7 +107,7 @@ func TestLogsOfTwoModulesAreApart(t *testing.T) {
 	require.Empty(t, users.list(t, t.Context(), events.Filter{}))
 	receipt := events.Receipt{Subscriber: mailer, Event: e.ID}
 	for _, m := range []module{orders, users} {
-		ran, err := m.Once(t.Context(), receipt, func(context.Context) error { return nil })
+		ran, err := m.HandleOne(t.Context(), receipt, func(context.Context) error { return nil })
 		require.NoError(t, err)
 		require.True(t, ran)
 	}
@@ -272,8 +272,8 @@ func TestClosedDatabase(t *testing.T) {
 	_, err = m.ForgetReceipts(ctx, time.Now(), 1)
 	require.ErrorContains(t, err, "remove expired receipts: ")
 	require.ErrorContains(t, m.Load(ctx, []*events.Delivery{{EventID: "x"}}), "load events: ")
-	require.Error(t, m.Settle(ctx, []events.Outcome{{ID: 1, State: events.Delivered}}))
-	_, err = m.Once(ctx, events.Receipt{}, func(context.Context) error { return nil })
+	require.Error(t, m.SaveOutcomes(ctx, []events.Outcome{{ID: 1, State: events.Delivered}}))
+	_, err = m.HandleOne(ctx, events.Receipt{}, func(context.Context) error { return nil })
 	require.Error(t, err)
 }
 

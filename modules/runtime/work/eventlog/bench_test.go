@@ -39,7 +39,7 @@ func BenchmarkOnce(b *testing.B) {
 		if err != nil {
 			return err
 		}
-		_, err = m.Once(ctx, events.Receipt{Subscriber: mailer, Event: id.String()}, func(context.Context) error { return nil })
+		_, err = m.HandleOne(ctx, events.Receipt{Subscriber: mailer, Event: id.String()}, func(context.Context) error { return nil })
 		return err
 	})
 }
@@ -62,7 +62,7 @@ func BenchmarkSettle(b *testing.B) {
 					out = append(out, o)
 				}
 				b.StartTimer()
-				require.NoError(b, m.Settle(b.Context(), out))
+				require.NoError(b, m.SaveOutcomes(b.Context(), out))
 			}
 			b.ReportMetric(float64(b.N)*128/b.Elapsed().Seconds(), "marks/s")
 		})

@@ -49,7 +49,7 @@ func (m module) placeOrders(b *testing.B, count, payloadSize int) {
 					return err
 				}
 			}
-			return m.Settle(b.Context(), done)
+			return m.SaveOutcomes(b.Context(), done)
 		})
 	}
 	require.NoError(b, callers.Wait())

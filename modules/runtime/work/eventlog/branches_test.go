@@ -44,9 +44,9 @@ func (h *history) run(order, billing string, version int64, keys ...string) {
 	f.startOutbox(h.t, f.publisher())
 	// The relay compares before it delivers, so the comparison is over once this change has arrived.
 	f.change(h.t, version, keys...)
-	reply, err := f.local.Ask(h.t.Context(), bills.Name, events.ReconcileRequest{})
+	reply, err := f.local.Query(h.t.Context(), bills.Name, events.ReconcileRequest{})
 	require.NoError(h.t, err)
-	_, err = f.local.Ask(h.t.Context(), bills.Name, events.ReconcileRequest{Compared: reply.Run})
+	_, err = f.local.Query(h.t.Context(), bills.Name, events.ReconcileRequest{Compared: reply.Run})
 	require.NoError(h.t, err)
 	f.close(h.t)
 }
@@ -115,8 +115,8 @@ type stopAfterForget struct {
 	forgot chan struct{}
 }
 
-func (s stopAfterForget) Ask(ctx context.Context, subscriber string, q events.ReconcileRequest) (events.ReconcileResponse, error) {
-	reply, err := s.Publisher.Ask(ctx, subscriber, q)
+func (s stopAfterForget) Query(ctx context.Context, subscriber string, q events.ReconcileRequest) (events.ReconcileResponse, error) {
+	reply, err := s.Publisher.Query(ctx, subscriber, q)
 	if len(q.Forget) == 0 {
 		return reply, err
 	}

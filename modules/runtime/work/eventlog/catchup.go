@@ -64,8 +64,8 @@ var (
 //   - on SQLite, how far the log was checked for events that a restore has lost
 const upsertCaughtUpText = `INSERT INTO {caught_up} (subscriber, event) VALUES ($1, $2) ON CONFLICT (subscriber) DO UPDATE SET event = excluded.event`
 
-// Listen returns the time at which a subscription to a topic has started. The first call stores and returns the current time.
-func (c *catchUpStore) Listen(ctx context.Context, subscriber, topic string) (since time.Time, err error) {
+// RecordSubscription returns the time at which a subscription to a topic has started. The first call stores and returns the current time.
+func (c *catchUpStore) RecordSubscription(ctx context.Context, subscriber, topic string) (since time.Time, err error) {
 	var micros int64
 	err = c.db.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q preparedStatements) error {
 		return q[insertListening].QueryRowContext(ctx, subscriber, topic, time.Now().UnixMicro()).Scan(&micros)
@@ -79,7 +79,7 @@ func (c *catchUpStore) Listen(ctx context.Context, subscriber, topic string) (si
 // Rejoin returns the time from which a subscriber that forwards to a broker or webhook gets a topic's events. If the subscriber has
 // missed an event older than maxAbsence, it starts again from now. [Log.Rejoin] has the details.
 func (c *catchUpStore) Rejoin(ctx context.Context, subscriber, topic string, maxAbsence time.Duration) (since, missed time.Time, err error) {
-	if since, err = c.Listen(ctx, subscriber, topic); err != nil {
+	if since, err = c.RecordSubscription(ctx, subscriber, topic); err != nil {
 		return since, missed, err
 	}
 	err = c.db.exec(writeflag.Upkeep.Set(ctx), insertCaughtUp, topicProgressKey(subscriber, topic), minEventIDAt(since))
@@ -240,11 +240,11 @@ func (c *catchUpStore) selectMissed(ctx context.Context, subscriber string, topi
 	return queryRowsReadOnly(ctx, c.db, selectMissingEvents, scanMissedEvent, r.after, r.upTo, joinAndEncloseInCommas(topics...), joinAndEncloseInCommas(subscriber), limit)
 }
 
-// Lacks reports whether a subscriber may have missed events of the topics. That happens when the publishing node ran an older release
-// without that subscriber. Lacks reads only the events that no earlier search has read.
+// HasMissingDeliveries reports whether a subscriber may have missed events of the topics. That happens when the publishing node ran an
+// older release without that subscriber. HasMissingDeliveries reads only the events that no earlier search has read.
 //
 // It does not search a long log for a new subscriber, and reports true instead. CatchUp knows when the subscription began, and starts there.
-func (c *catchUpStore) Lacks(ctx context.Context, subscriber string, topics []string) (lacks bool, err error) {
+func (c *catchUpStore) HasMissingDeliveries(ctx context.Context, subscriber string, topics []string) (lacks bool, err error) {
 	p, err := c.readSearchProgress(ctx, subscriber, topics...)
 	if err == nil {
 		err = forEachRange(ctx, c.db, selectEventRangeEnd, rowsPerRange, p.upTo, func(r idRange) (bool, error) {

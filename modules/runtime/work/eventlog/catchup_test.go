@@ -18,7 +18,7 @@ func TestSubscriberOfALaterRelease(t *testing.T) {
 		ctx := t.Context()
 		topics, since := []string{created}, map[string]time.Time{created: time.Now().Add(-time.Minute)}
 		lacks := func() bool {
-			lacks, err := m.Lacks(ctx, counter, topics)
+			lacks, err := m.HasMissingDeliveries(ctx, counter, topics)
 			require.NoError(t, err)
 			return lacks
 		}
@@ -53,7 +53,7 @@ func TestEventThatIsLateForALaterSubscriber(t *testing.T) {
 	require.NoError(t, m.db.Open(ctx))
 	t.Cleanup(func() { require.NoError(t, m.db.Close(context.WithoutCancel(ctx))) })
 	lacks := func() bool {
-		lacks, err := m.Lacks(ctx, counter, []string{created})
+		lacks, err := m.HasMissingDeliveries(ctx, counter, []string{created})
 		require.NoError(t, err)
 		return lacks
 	}
@@ -107,7 +107,7 @@ func TestATopicThatOnlySomeReplicasHave(t *testing.T) {
 		m.publish(t, ctx, order(added, 1), mailer)
 		eventlog.SetClock(m.Log, func() time.Time { return time.Now().Add(5 * time.Minute) })
 		lacks := func(topics ...string) bool {
-			lacks, err := m.Lacks(ctx, counter, topics)
+			lacks, err := m.HasMissingDeliveries(ctx, counter, topics)
 			require.NoError(t, err)
 			return lacks
 		}
@@ -127,7 +127,7 @@ func TestTopicOfACanaryThatIsAway(t *testing.T) {
 	ctx, began := t.Context(), time.Now().Add(-time.Minute)
 	lacks := func(m module, after time.Duration, topics ...string) bool {
 		eventlog.SetClock(m.Log, func() time.Time { return time.Now().Add(after) })
-		lacks, err := m.Lacks(ctx, counter, topics)
+		lacks, err := m.HasMissingDeliveries(ctx, counter, topics)
 		require.NoError(t, err)
 		return lacks
 	}

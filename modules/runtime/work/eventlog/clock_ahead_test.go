@@ -26,7 +26,7 @@ func TestClockThatWasAhead(t *testing.T) {
 			e := order(created, n)
 			e.Time = now
 			m.publish(t, t.Context(), e)
-			_, err := m.Once(t.Context(), events.Receipt{Subscriber: mailer, Event: e.ID}, func(context.Context) error { return nil })
+			_, err := m.HandleOne(t.Context(), events.Receipt{Subscriber: mailer, Event: e.ID}, func(context.Context) error { return nil })
 			require.NoError(t, err)
 		}
 	}

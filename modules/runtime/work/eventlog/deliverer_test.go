@@ -59,7 +59,7 @@ func (publishOnly) Since(context.Context, string) (map[string]time.Time, error) 
 	return map[string]time.Time{}, nil
 }
 
-func (publishOnly) Ask(context.Context, string, events.ReconcileRequest) (events.ReconcileResponse, error) {
+func (publishOnly) Query(context.Context, string, events.ReconcileRequest) (events.ReconcileResponse, error) {
 	return events.ReconcileResponse{}, nil
 }
 

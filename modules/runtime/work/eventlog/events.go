@@ -222,9 +222,9 @@ const (
 	updateFailedPostgres    = `UPDATE {deliveries} SET attempts = $3, due = $4, parked = $5, reason = $6 WHERE ` + idInListAndEpoch
 )
 
-// Settle saves the results of delivery attempts in one transaction. It skips deliveries that no longer exist. It also skips deliveries
-// that were read before a restart, failover or restore of PostgreSQL, which may have reused their ids or lost their effects.
-func (s *eventStore) Settle(ctx context.Context, outcomes []events.Outcome) error {
+// SaveOutcomes saves the results of delivery attempts in one transaction. It skips deliveries that no longer exist. It also skips
+// deliveries that were read before a restart, failover or restore of PostgreSQL, which may have reused their ids or lost their effects.
+func (s *eventStore) SaveOutcomes(ctx context.Context, outcomes []events.Outcome) error {
 	if len(outcomes) == 0 {
 		return nil
 	}

@@ -190,7 +190,7 @@ func TestNewSubscriberOfALongLog(t *testing.T) {
 			m.fill(t, ctx, 2100)
 			m.publish(t, ctx, order(paid, i))
 		}
-		lacks, err := m.Lacks(ctx, counter, []string{paid})
+		lacks, err := m.HasMissingDeliveries(ctx, counter, []string{paid})
 		require.NoError(t, err)
 		require.True(t, lacks)
 		for _, want := range []int{2, 0} {
@@ -198,7 +198,7 @@ func TestNewSubscriberOfALongLog(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, want, created)
 		}
-		lacks, err = m.Lacks(ctx, counter, []string{paid})
+		lacks, err = m.HasMissingDeliveries(ctx, counter, []string{paid})
 		require.NoError(t, err)
 		require.False(t, lacks)
 	})

@@ -69,7 +69,7 @@ func (l *agedLog) deleteExpired(ctx context.Context, size int) {
 
 // operations run in this order, on the same database.
 var operations = []operation{
-	{name: "publish, read and settle", run: func(ctx context.Context, l *agedLog) {
+	{name: "publish, read and save", run: func(ctx context.Context, l *agedLog) {
 		publishOne(ctx, l)
 		l.need(l.ports.Log.Load(ctx, []*events.Delivery{{EventID: l.last[0].EventID}}))
 		if l.server == nil {
@@ -110,7 +110,7 @@ var operations = []operation{
 		receipt := events.Receipt{Subscriber: counter, Event: l.last[0].EventID}
 		l.need(l.ports.Jobs.WriteClaims(ctx, "a", []*events.Claim{{Receipt: receipt, Lease: time.Minute, Attempt: 1}}))
 		l.need(l.ports.Jobs.FailJob(ctx, counter, receipt.Event, "canceled"))
-		l.need(l.ports.Inbox.Once(ctx, receipt, doNothing))
+		l.need(l.ports.Inbox.HandleOne(ctx, receipt, doNothing))
 		l.need(l.ports.Inbox.HasReceipt(ctx, receipt))
 		l.need(l.ports.Jobs.WriteClaims(ctx, "a", []*events.Claim{{Receipt: receipt, Delete: true}}))
 	}},
@@ -167,11 +167,11 @@ var operations = []operation{
 	}},
 
 	{name: "a new subscriber of a quiet topic", run: func(ctx context.Context, l *agedLog) {
-		since, err := l.ports.CatchUp.Listen(ctx, quietSubscriber, paid)
+		since, err := l.ports.CatchUp.RecordSubscription(ctx, quietSubscriber, paid)
 		require.NoError(l.t, err)
-		l.need(l.ports.CatchUp.Lacks(ctx, quietSubscriber, []string{paid}))
+		l.need(l.ports.CatchUp.HasMissingDeliveries(ctx, quietSubscriber, []string{paid}))
 		l.need(l.ports.CatchUp.CatchUp(ctx, quietSubscriber, map[string]time.Time{paid: since}))
-		lacks, err := l.ports.CatchUp.Lacks(ctx, quietSubscriber, []string{paid})
+		lacks, err := l.ports.CatchUp.HasMissingDeliveries(ctx, quietSubscriber, []string{paid})
 		require.NoError(l.t, err)
 		require.False(l.t, lacks)
 	}},
@@ -206,7 +206,7 @@ var operations = []operation{
 		r := l.ports.Reconcile
 		epoch, err := r.Epoch(ctx)
 		require.NoError(l.t, err)
-		l.need(r.Resume(ctx))
+		l.need(r.RecordStart(ctx))
 		l.need(r.Gaps(ctx))
 		l.need(r.SetCheckpoint(ctx, "log of", l.idAt(-20), epoch))
 		l.need(r.Checkpoint(ctx, "log of"))
@@ -217,10 +217,10 @@ var operations = []operation{
 	}},
 	{name: "repair a subscriber", run: func(ctx context.Context, l *agedLog) {
 		r, gaps := l.ports.Reconcile, []events.Gap{{After: l.idAt(-20), Before: l.idAt(-10)}}
-		keys, err := r.Heard(ctx, counter, gaps, 100)
+		keys, err := r.HandledKeysInGaps(ctx, counter, gaps, 100)
 		require.NoError(l.t, err)
 		l.need(r.Rewind(ctx, counter, "log of", "as-is-1", gaps, keys))
-		l.need(r.Unhear(ctx, counter, gaps, keys))
+		l.need(r.DeleteReceiptsInGaps(ctx, counter, gaps, keys))
 	}},
 
 	{

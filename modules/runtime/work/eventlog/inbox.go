@@ -38,22 +38,22 @@ var (
 // begins with this prefix.
 const timerReplayPrefix = "timer"
 
-// HasReceipt reports whether the subscriber has already handled an event. A timer may publish its event more than once, so any handled event
-// of the same timer counts too.
+// HasReceipt reports whether the subscriber has already handled an event. A timer may publish its event more than once, so any handled
+// event of the same timer counts too.
 func (in *inbox) HasReceipt(ctx context.Context, r events.Receipt) (bool, error) {
 	has, err := queryValueReadOnly[bool](ctx, in.db, selectReceipt, r.Event, r.Timer, r.Subscriber, r.Replay, timerReplayPrefix+r.Replay)
 	return has, wrapError(err, "check the inbox for a receipt")
 }
 
-// Once runs the handler fn unless the event has been handled before, and reports whether fn ran.
+// HandleOne runs the handler fn unless the event has been handled before, and reports whether fn ran.
 //
 // One transaction holds the writes of fn and the record that the event was handled. An error from fn rolls both back, and is returned
 // unchanged. All other errors come from storage.Queries.Write.
-func (in *inbox) Once(ctx context.Context, r events.Receipt, fn func(context.Context) error) (ran bool, err error) {
+func (in *inbox) HandleOne(ctx context.Context, r events.Receipt, fn func(context.Context) error) (ran bool, err error) {
 	err = in.db.Write(writeflag.Interruptible.Set(ctx), func(ctx context.Context, q preparedStatements) error {
 		e := &events.Effect{Receipt: r}
 		err := in.addReceipts(ctx, q, e)
-		ran = e.Ran
+		ran = e.IsNew
 		if !ran || err != nil {
 			return err
 		}
@@ -62,9 +62,9 @@ func (in *inbox) Once(ctx context.Context, r events.Receipt, fn func(context.Con
 	return ran, err
 }
 
-// OnceInTurn runs handlers one after another on PostgreSQL, each in its own transaction. A receipt travels with the COMMIT before it, so it
-// needs no round trip, and yet a duplicate's handler never begins. The interface InboxPort describes the parameters.
-func (in *inbox) OnceInTurn(current *events.Effect, takeNext func() *events.Effect, settleNext func(follows bool)) error {
+// HandleInSequence runs handlers one after another on PostgreSQL, each in its own transaction. A receipt travels with the COMMIT before it,
+// so it needs no round trip, and yet a duplicate's handler never begins. The interface InboxPort describes the parameters.
+func (in *inbox) HandleInSequence(current *events.Effect, takeNext func() *events.Effect, resolveNext func(follows bool)) error {
 	var chain txchain.Chain
 	defer chain.Close()
 	for {
@@ -72,7 +72,7 @@ func (in *inbox) OnceInTurn(current *events.Effect, takeNext func() *events.Effe
 		ctx := chain.Attach(writeflag.Priority.Set(writeflag.Interruptible.Set(current.Context)))
 		err := in.db.Write(ctx, func(ctx context.Context, q preparedStatements) (err error) {
 			if next != nil { // it must not wait for the retries of a conflict
-				settleNext(false)
+				resolveNext(false)
 			}
 			next = nil
 			chain.Next = nil
@@ -93,7 +93,7 @@ func (in *inbox) OnceInTurn(current *events.Effect, takeNext func() *events.Effe
 		if err != nil || next == nil {
 			return err
 		}
-		settleNext(true)
+		resolveNext(true)
 		current = next
 	}
 }
@@ -102,9 +102,9 @@ func (in *inbox) OnceInTurn(current *events.Effect, takeNext func() *events.Effe
 // successor always starts: if none is committed, the relay concludes that the subscriber takes none, and sends them all one at a time.
 const successorTime = 50 * time.Millisecond
 
-// OnceEach runs the handlers of several events in order, in one transaction. It skips each event that has been handled before. The
+// HandleBatch runs the handlers of several events in order, in one transaction. It skips each event that has been handled before. The
 // first error rolls back the whole transaction, and is returned unchanged. The successors of all effects run last, until successorTime.
-func (in *inbox) OnceEach(ctx context.Context, independent []*events.Effect) error {
+func (in *inbox) HandleBatch(ctx context.Context, independent []*events.Effect) error {
 	effects := slices.Clip(independent)
 	for _, e := range independent {
 		effects = append(effects, e.Successors...)
@@ -140,7 +140,7 @@ func (in *inbox) OnceEach(ctx context.Context, independent []*events.Effect) err
 
 // runIfNew runs a handler in the transaction of ctx, unless its event has been handled before.
 func runIfNew(ctx context.Context, e *events.Effect) error {
-	if !e.Ran {
+	if !e.IsNew {
 		return nil
 	}
 	handlerCtx := contract.WithinTransaction(context.WithoutCancel(e.Context), contract.TransactionOf(ctx))
@@ -157,7 +157,7 @@ func runIfNew(ctx context.Context, e *events.Effect) error {
 func removeReceipts(ctx context.Context, q preparedStatements, effects []*events.Effect) error {
 	var keys [][3]string
 	for _, e := range effects {
-		if e.Ran {
+		if e.IsNew {
 			keys = append(keys, receiptKeys(e)...)
 		}
 	}
@@ -173,7 +173,7 @@ func receiptKeys(e *events.Effect) [][3]string {
 	return keys
 }
 
-// addReceipts records in the inbox that events were handled. It must be called inside a write transaction. It sets the field Ran of each
+// addReceipts records in the inbox that events were handled. It must be called inside a write transaction. It sets the field IsNew of each
 // effect whose rows are all new, meaning that its handler should run.
 func (in *inbox) addReceipts(ctx context.Context, q preparedStatements, effects ...*events.Effect) error {
 	if in.db.onPostgres {
@@ -182,11 +182,11 @@ func (in *inbox) addReceipts(ctx context.Context, q preparedStatements, effects 
 		return wrapError(err, "add to the inbox")
 	}
 	for _, e := range effects {
-		e.Ran = true
+		e.IsNew = true
 		for _, k := range receiptKeys(e) {
 			n, err := q.execRowsAffected(ctx, insertReceipt, k[0], k[1], k[2], in.db.now().UnixMicro(), e.Key)
 			if n == 0 {
-				e.Ran = false
+				e.IsNew = false
 			}
 			if err != nil {
 				return fmt.Errorf("add to the inbox: %w", err)
@@ -202,7 +202,7 @@ func (in *inbox) receiptsStatement(effects ...*events.Effect) *pgdriver.CommitSt
 	owners := make(map[[3]string]*events.Effect)
 	missingRows := make(map[*events.Effect]int)
 	for _, e := range effects {
-		e.Ran = false
+		e.IsNew = false
 		for _, k := range receiptKeys(e) {
 			owners[k] = cmp.Or(owners[k], e) // a batch may contain an event twice
 			missingRows[e]++
@@ -219,7 +219,7 @@ func (in *inbox) receiptsStatement(effects ...*events.Effect) *pgdriver.CommitSt
 		}
 		e := owners[k]
 		missingRows[e]--
-		e.Ran = missingRows[e] == 0
+		e.IsNew = missingRows[e] == 0
 		return nil
 	}
 	return &pgdriver.CommitStatement{SQL: in.db.commitSQL.insertReceipts, Args: []any{ids, subscribers, replays, keys, in.db.now().UnixMicro()}, Row: onNewRow}

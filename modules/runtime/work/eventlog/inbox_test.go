@@ -14,7 +14,7 @@ import (
 
 // handle inserts an order in the transaction of a receipt.
 func (m module) handle(ctx context.Context, r events.Receipt, id string, end error) (bool, error) {
-	return m.Once(ctx, r, func(ctx context.Context) error {
+	return m.HandleOne(ctx, r, func(ctx context.Context) error {
 		if err := m.exec(ctx, `INSERT INTO orders (id) VALUES ($1)`, id); err != nil {
 			return err
 		}
@@ -70,7 +70,7 @@ func TestOnceByManyAtOnce(t *testing.T) {
 func TestOncePanic(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, m module) {
 		r := events.Receipt{Subscriber: mailer, Event: "e"}
-		ran, err := m.Once(t.Context(), r, func(context.Context) error { panic("a handler's") })
+		ran, err := m.HandleOne(t.Context(), r, func(context.Context) error { panic("a handler's") })
 		require.ErrorContains(t, err, "a handler's")
 		require.True(t, ran)
 		ran, err = m.handle(t.Context(), r, "a", nil)
@@ -101,7 +101,7 @@ func TestOnceThatTheDatabaseRefuses(t *testing.T) {
 func TestHandlerPublishes(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, m module) {
 		for _, end := range []error{errModule, nil} {
-			_, err := m.Once(t.Context(), events.Receipt{Subscriber: mailer, Event: "e"}, func(ctx context.Context) error {
+			_, err := m.HandleOne(t.Context(), events.Receipt{Subscriber: mailer, Event: "e"}, func(ctx context.Context) error {
 				require.NoError(t, m.Append(ctx, order(paid, 1), []string{counter}, ignoreDeliveries))
 				return end
 			})
@@ -118,7 +118,7 @@ func TestForgetReceipts(t *testing.T) {
 	for _, event := range []string{old, young} {
 		for _, replay := range []string{"", "r"} {
 			for _, s := range []string{mailer, counter} {
-				_, err := m.Once(t.Context(), events.Receipt{Subscriber: s, Event: event, Replay: replay}, func(context.Context) error { return nil })
+				_, err := m.HandleOne(t.Context(), events.Receipt{Subscriber: s, Event: event, Replay: replay}, func(context.Context) error { return nil })
 				require.NoError(t, err)
 			}
 		}

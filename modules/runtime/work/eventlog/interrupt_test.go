@@ -39,9 +39,9 @@ func TestInterruptedHandlerSparesOtherWrites(t *testing.T) {
 		return err
 	}
 	for _, handle := range []func() error{
-		func() error { _, err := log.Ports().Inbox.Once(t.Context(), receipt, endless); return err },
+		func() error { _, err := log.Ports().Inbox.HandleOne(t.Context(), receipt, endless); return err },
 		func() error {
-			return log.Ports().Inbox.OnceEach(t.Context(), []*events.Effect{{Receipt: receipt, Context: t.Context(), Run: endless}})
+			return log.Ports().Inbox.HandleBatch(t.Context(), []*events.Effect{{Receipt: receipt, Context: t.Context(), Run: endless}})
 		},
 	} {
 		written, handled := make(chan error, 1), make(chan error, 1)
@@ -82,7 +82,7 @@ func TestHangingStatementSparesAnEarlierHandler(t *testing.T) {
 	enqueue := func(statement string, timeout time.Duration) <-chan error {
 		result, queued := make(chan error, 1), store.Stats().Queued
 		go func() {
-			_, err := inbox.Once(t.Context(), events.Receipt{Event: statement}, func(ctx context.Context) error {
+			_, err := inbox.HandleOne(t.Context(), events.Receipt{Event: statement}, func(ctx context.Context) error {
 				ctx, cancel := context.WithTimeout(ctx, timeout)
 				defer cancel()
 				_, err := db.ExecContext(ctx, statement)

@@ -45,7 +45,7 @@ func TestLogAgainstModel(t *testing.T) {
 		m := empty(r, ctx, log)
 		r.Repeat(map[string]func(*rapid.T){
 			"append": func(r *rapid.T) { m.append(r, ctx, log) },
-			"settle": func(r *rapid.T) { m.saveOutcomes(r, ctx, log) },
+			"save":   func(r *rapid.T) { m.saveOutcomes(r, ctx, log) },
 			"retry":  func(r *rapid.T) { m.retry(r, ctx, log) },
 			"drop":   func(r *rapid.T) { m.drop(r, ctx, log) },
 			"replay": func(r *rapid.T) { m.replay(r, ctx, log) },
@@ -158,7 +158,7 @@ func (m *logModel) saveOutcomes(r *rapid.T, ctx context.Context, log module) {
 			m.remove(id)
 		}
 	}
-	require.NoError(r, log.Settle(ctx, outcomes))
+	require.NoError(r, log.SaveOutcomes(ctx, outcomes))
 }
 
 func (m *logModel) retry(r *rapid.T, ctx context.Context, log module) {

@@ -155,7 +155,7 @@ func (m module) saveOutcomes(t require.TestingT, ctx context.Context, state even
 		}
 		out = append(out, o)
 	}
-	require.NoError(t, m.Settle(ctx, out))
+	require.NoError(t, m.SaveOutcomes(ctx, out))
 }
 
 var later = time.Now().Add(time.Hour).UTC().Truncate(time.Microsecond)

@@ -43,7 +43,7 @@ func TestSaveDelivered(t *testing.T) {
 func TestSaveFailures(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, m module) {
 		m.fill(t, t.Context(), 5, mailer)
-		require.NoError(t, m.Settle(t.Context(), []events.Outcome{
+		require.NoError(t, m.SaveOutcomes(t.Context(), []events.Outcome{
 			{ID: 1, State: events.Delivered},
 			{ID: 2, State: events.Retrying, Attempts: 2, Reason: "mail is down", Due: later},
 			{ID: 3, State: events.Parked, Attempts: 6, Reason: "no such address"},
@@ -79,7 +79,7 @@ func TestOutcomesAreSavedInOneTransaction(t *testing.T) {
 	t.Parallel()
 	m := openModule(t, t.TempDir())
 	m.fill(t, t.Context(), 3, mailer)
-	err := m.Settle(t.Context(), []events.Outcome{
+	err := m.SaveOutcomes(t.Context(), []events.Outcome{
 		{ID: 1, State: events.Delivered}, {ID: 2, State: events.Parked}, {ID: 3, State: events.Waiting},
 	})
 	require.ErrorContains(t, err, `save the outcome of delivery 3: unexpected state "waiting"`)
@@ -88,12 +88,12 @@ func TestOutcomesAreSavedInOneTransaction(t *testing.T) {
 		"DELETE": {ID: 1, State: events.Delivered}, "UPDATE": {ID: 1, State: events.Retrying},
 	} {
 		require.NoError(t, m.exec(t.Context(), `CREATE TRIGGER no`+event+` BEFORE `+event+` ON deliveries BEGIN SELECT raise(ABORT, 'no'); END`))
-		require.ErrorContains(t, m.Settle(t.Context(), []events.Outcome{out}), "save the outcome")
+		require.ErrorContains(t, m.SaveOutcomes(t.Context(), []events.Outcome{out}), "save the outcome")
 	}
 }
 
 func TestNoOutcomesWriteNothing(t *testing.T) {
 	t.Parallel()
 	m := newModule(t, "order", t.TempDir()) // not open: a write would be refused
-	require.NoError(t, m.Settle(t.Context(), nil))
+	require.NoError(t, m.SaveOutcomes(t.Context(), nil))
 }

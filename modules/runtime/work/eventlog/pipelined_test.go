@@ -36,7 +36,7 @@ func TestPipelinedHandlers(t *testing.T) {
 				Run: func(ctx context.Context) error { runs++; return handle(ctx, id) }}
 		}
 		before := link.RoundTrips()
-		err = m.OnceEach(t.Context(), effects)
+		err = m.HandleBatch(t.Context(), effects)
 		return runs, link.RoundTrips() - before, err
 	}
 	const insertOrder = `INSERT INTO orders (id) VALUES ($1)`
@@ -117,7 +117,7 @@ func TestHandlersDoNotQueueBehindWrites(t *testing.T) {
 	fewestAhead := int64(writers)
 	for try := range 10 { // this goroutine may be paused before it joins the queue
 		before := written.Load()
-		require.NoError(t, m.OnceEach(ctx, []*events.Effect{{Receipt: events.Receipt{Subscriber: counter, Event: fmt.Sprint(try)}, Context: ctx,
+		require.NoError(t, m.HandleBatch(ctx, []*events.Effect{{Receipt: events.Receipt{Subscriber: counter, Event: fmt.Sprint(try)}, Context: ctx,
 			Run: func(context.Context) error {
 				fewestAhead = min(fewestAhead, written.Load()-before)
 				return nil

@@ -336,7 +336,7 @@ func TestSharedInboxHasOneIdentity(t *testing.T) {
 		t.Cleanup(func() { require.NoError(t, f.billing.db.Close(context.WithoutCancel(t.Context()))) })
 		f.startConsumer(t)
 		t.Cleanup(f.in.Stop)
-		replies[i], err = f.local.Ask(t.Context(), bills.Name, events.ReconcileRequest{})
+		replies[i], err = f.local.Query(t.Context(), bills.Name, events.ReconcileRequest{})
 		require.NoError(t, err)
 	}
 	require.NotEmpty(t, replies[0].Run)

@@ -68,9 +68,9 @@ const isNotCorrection = `replay NOT LIKE 'as-is-%'`
 // maxGaps limits how many ranges of possibly lost events Gaps returns. The newest ranges are kept.
 const maxGaps = 64
 
-// Resume records the id of the newest event when the module starts. If the module was just restored from a backup, the lost events lie
-// directly after that id. Resume also deletes expired records of earlier starts and of dropped deliveries.
-func (s *reconcileStore) Resume(ctx context.Context) error {
+// RecordStart records the id of the newest event when the module starts. If the module was just restored from a backup, the lost events lie
+// directly after that id. RecordStart also deletes expired records of earlier starts and of dropped deliveries.
+func (s *reconcileStore) RecordStart(ctx context.Context) error {
 	if s.db.onPostgres {
 		return nil // on PostgreSQL the log has no single start, so SetCheckpoint records the progress instead
 	}
@@ -111,16 +111,16 @@ func (s *reconcileStore) Delivered(ctx context.Context, subscriber, afterID stri
 	return done, wrapError(err, "list the events that were delivered to %s", subscriber)
 }
 
-// Again delivers events to a subscriber a second time: it creates a new delivery, labelled with replayID, for the event of each given
+// Redeliver delivers events to a subscriber a second time: it creates a new delivery, labelled with replayID, for the event of each given
 // delivery. It calls committed after the commit.
-func (s *reconcileStore) Again(ctx context.Context, subscriber, replayID string, deliveries []events.Delivery, committed func([]events.Delivery)) error {
+func (s *reconcileStore) Redeliver(ctx context.Context, subscriber, replayID string, deliveries []events.Delivery, committed func([]events.Delivery)) error {
 	s.deliveries.retentionMu.Lock()
 	defer s.deliveries.retentionMu.Unlock()
 	return wrapError(s.deliveries.addRedeliveries(ctx, subscriber, replayID, deliveries, committed), "deliver events to %s again", subscriber)
 }
 
-// Store returns the id of the module's database on PostgreSQL, where all nodes use the same database. It returns "" on SQLite.
-func (s *reconcileStore) Store() string {
+// StoreID returns the id of the module's database on PostgreSQL, where all nodes use the same database. It returns "" on SQLite.
+func (s *reconcileStore) StoreID() string {
 	if !s.db.onPostgres {
 		return ""
 	}
@@ -134,9 +134,9 @@ func (s *reconcileStore) Latest(ctx context.Context, subscriber string) (string,
 	return event, wrapError(err, "read the last event that %s has handled", subscriber)
 }
 
-// Heard finds the keys for which a subscriber has handled events that the publisher has lost in a restore. gaps are the ranges of
-// event ids that the publisher's log lacks. Heard returns up to limit keys.
-func (s *reconcileStore) Heard(ctx context.Context, subscriber string, gaps []events.Gap, limit int) ([]string, error) {
+// HandledKeysInGaps finds the keys for which a subscriber has handled events that the publisher has lost in a restore. gaps are the ranges
+// of event ids that the publisher's log lacks. HandledKeysInGaps returns up to limit keys.
+func (s *reconcileStore) HandledKeysInGaps(ctx context.Context, subscriber string, gaps []events.Gap, limit int) ([]string, error) {
 	keys, err := withReadStatements(ctx, s.db, func(ctx context.Context, q preparedStatements) (keys []string, err error) {
 		for _, g := range gaps {
 			found, err := queryAll(ctx, q[selectKeysInGap], scanValue[string], g.After, g.Before, subscriber, limit-len(keys))
@@ -149,9 +149,9 @@ func (s *reconcileStore) Heard(ctx context.Context, subscriber string, gaps []ev
 	return keys, wrapError(err, "list the keys that %s has handled in the gaps of the log", subscriber)
 }
 
-// Unhear makes a subscriber forget that it has handled events which the publisher has lost in a restore. It deletes their inbox rows,
-// for the given event keys only. gaps are the ranges of lost event ids.
-func (s *reconcileStore) Unhear(ctx context.Context, subscriber string, gaps []events.Gap, keys []string) error {
+// DeleteReceiptsInGaps makes a subscriber forget that it has handled events which the publisher has lost in a restore. It deletes their
+// inbox rows, for the given event keys only. gaps are the ranges of lost event ids.
+func (s *reconcileStore) DeleteReceiptsInGaps(ctx context.Context, subscriber string, gaps []events.Gap, keys []string) error {
 	err := s.db.Write(ctx, func(ctx context.Context, q preparedStatements) error {
 		for _, g := range gaps {
 			if err := q.exec(ctx, deleteReceiptsInGap, g.After, g.Before, subscriber, jsonArray(keys)); err != nil {

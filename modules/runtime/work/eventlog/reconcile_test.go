@@ -231,8 +231,8 @@ func TestDroppedStaysDropped(t *testing.T) {
 		for _, d := range all {
 			taken = append(taken, events.Outcome{ID: d.ID, State: events.Delivered})
 		}
-		require.NoError(t, m.Settle(t.Context(), taken))
-		require.NoError(t, m.Resume(t.Context()))
+		require.NoError(t, m.SaveOutcomes(t.Context(), taken))
+		require.NoError(t, m.RecordStart(t.Context()))
 		for subscriber, want := range map[string]int{mailer: 1, counter: 2} {
 			done, err := m.Delivered(t.Context(), subscriber, "", time.Now().Add(-time.Hour), 10)
 			require.NoError(t, err)
@@ -291,7 +291,7 @@ type slowComparison struct {
 	forgotten *[]string
 }
 
-func (s slowComparison) Ask(ctx context.Context, subscriber string, req events.ReconcileRequest) (events.ReconcileResponse, error) {
+func (s slowComparison) Query(ctx context.Context, subscriber string, req events.ReconcileRequest) (events.ReconcileResponse, error) {
 	if len(req.Gaps) > 0 {
 		wake.Notify(s.waiting)
 		select {
@@ -300,7 +300,7 @@ func (s slowComparison) Ask(ctx context.Context, subscriber string, req events.R
 		}
 	}
 	*s.forgotten = append(*s.forgotten, req.Forget...)
-	return s.Publisher.Ask(ctx, subscriber, req)
+	return s.Publisher.Query(ctx, subscriber, req)
 }
 
 // New events are delivered during a long comparison, which an operator can see. A key that gets a new event before its correction ends

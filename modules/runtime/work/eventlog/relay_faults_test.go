@@ -21,11 +21,11 @@ import (
 	"holon/transport/runtime/testkit/testenv"
 )
 
-// observedLog passes the result of each poll to the test, and saves no outcomes while failSettle is set.
+// observedLog passes the result of each poll to the test, and saves no outcomes while failSave is set.
 type observedLog struct {
 	module
-	polled     func([]events.Delivery)
-	failSettle *atomic.Bool
+	polled   func([]events.Delivery)
+	failSave *atomic.Bool
 }
 
 func (w observedLog) ports() *events.Ports {
@@ -41,11 +41,11 @@ func (w observedLog) Poll(ctx context.Context, p events.Poll) ([]events.Delivery
 	return open, revision, err
 }
 
-func (w observedLog) Settle(ctx context.Context, outcomes []events.Outcome) error {
-	if w.failSettle != nil && w.failSettle.Load() {
+func (w observedLog) SaveOutcomes(ctx context.Context, outcomes []events.Outcome) error {
+	if w.failSave != nil && w.failSave.Load() {
 		return errModule
 	}
-	return w.module.Settle(ctx, outcomes)
+	return w.module.SaveOutcomes(ctx, outcomes)
 }
 
 // TestSlowPolls makes each poll find a delivery and take longer than the poll interval. The relay must still deliver between polls.

@@ -113,7 +113,7 @@ func TestReplayAndOnce(t *testing.T) {
 		for range 2 { // everything is delivered twice
 			for _, d := range m.open(t, t.Context()) {
 				r := events.Receipt{Subscriber: d.Subscriber, Event: d.EventID, Replay: d.Replay}
-				_, err := m.Once(t.Context(), r, func(context.Context) error { ran++; return nil })
+				_, err := m.HandleOne(t.Context(), r, func(context.Context) error { ran++; return nil })
 				require.NoError(t, err)
 			}
 		}

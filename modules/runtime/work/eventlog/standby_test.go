@@ -106,11 +106,11 @@ type beforeCorrection struct {
 	call func()
 }
 
-func (p beforeCorrection) Ask(ctx context.Context, subscriber string, req events.ReconcileRequest) (events.ReconcileResponse, error) {
+func (p beforeCorrection) Query(ctx context.Context, subscriber string, req events.ReconcileRequest) (events.ReconcileResponse, error) {
 	if len(req.Forget) > 0 {
 		p.call()
 	}
-	return p.Publisher.Ask(ctx, subscriber, req)
+	return p.Publisher.Query(ctx, subscriber, req)
 }
 
 // TestCorrectionHasNoUnconfirmedChange changes a key without the standby, just before its state is read to correct a subscriber.

@@ -35,7 +35,7 @@ func TestEachHandlerOfABatchHasTheTrialInItsTrace(t *testing.T) {
 			Receipt: events.Receipt{Subscriber: mailer, Event: id}, Context: ctx, Run: func(context.Context) error { return nil },
 		})
 	}
-	require.NoError(t, m.OnceEach(effects[0].Context, effects))
+	require.NoError(t, m.HandleBatch(effects[0].Context, effects))
 	for _, s := range spans.Ended() {
 		if s.Name() == "trial run" {
 			trialParents = append(trialParents, s.Parent().SpanID())

@@ -59,7 +59,7 @@ func (listeningPublisher) Since(context.Context, string) (map[string]time.Time, 
 	return map[string]time.Time{created: time.Unix(1, 0)}, nil
 }
 
-func (listeningPublisher) Ask(context.Context, string, events.ReconcileRequest) (events.ReconcileResponse, error) {
+func (listeningPublisher) Query(context.Context, string, events.ReconcileRequest) (events.ReconcileResponse, error) {
 	return events.ReconcileResponse{}, nil
 }
 

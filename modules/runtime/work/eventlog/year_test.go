@@ -85,13 +85,13 @@ func (y *yearSimulation) day(t *testing.T, day int) {
 					})
 				})
 				require.NoError(t, err)
-				_, err = y.Once(ctx, events.Receipt{Subscriber: counter, Event: e.ID}, func(context.Context) error { return nil })
+				_, err = y.HandleOne(ctx, events.Receipt{Subscriber: counter, Event: e.ID}, func(context.Context) error { return nil })
 				require.NoError(t, err)
 			}
 		})
 	}
 	working.Wait()
-	require.NoError(t, y.Settle(ctx, done))
+	require.NoError(t, y.SaveOutcomes(ctx, done))
 	if day >= keptDays {
 		before := y.days[day-keptDays]
 		for _, forget := range []func(context.Context, time.Time, int) (int, error){y.Forget, y.ForgetReceipts} {

@@ -171,7 +171,7 @@ func (l *Local) ReceiveFrom(ctx context.Context, subscriber string, mayPublishFo
 	}
 	out := batchResponse{Results: make([]messageResult, len(messages))}
 	if req != nil && len(messages) == 0 {
-		r, err := l.Ask(waitCtx, subscriber, *req)
+		r, err := l.Query(waitCtx, subscriber, *req)
 		if err != nil {
 			return err
 		}
@@ -231,10 +231,10 @@ func (d *Direct) Since(ctx context.Context, subscriber string) (map[string]time.
 	return since, err
 }
 
-// Ask sends a subscriber a request to check or repair its state after a restore from a backup, and returns the response. The
+// Query sends a subscriber a request to check or repair its state after a restore from a backup, and returns the response. The
 // subscriber may run in this process or on another node.
-func (d *Direct) Ask(ctx context.Context, subscriber string, req model.ReconcileRequest) (model.ReconcileResponse, error) {
-	r, err := d.local.Ask(ctx, subscriber, req)
+func (d *Direct) Query(ctx context.Context, subscriber string, req model.ReconcileRequest) (model.ReconcileResponse, error) {
+	r, err := d.local.Query(ctx, subscriber, req)
 	if !errors.Is(err, ErrNobody) {
 		return r, err
 	}

@@ -188,7 +188,7 @@ func (l *Local) Since(_ context.Context, subscriber string) (map[string]time.Tim
 	return l.since[subscriber], nil
 }
 
-// Attach registers a subscriber, so that publishers can query it. since is the answer to Local.Since, and respond answers Local.Ask. A
+// Attach registers a subscriber, so that publishers can query it. since is the answer to Local.Since, and respond answers Local.Query. A
 // second subscriber with the same name is ignored here, and rejected by Subscribe.
 func (l *Local) Attach(subscriber string, since map[string]time.Time, respond model.ReconcileHandlerFunc) (detach func()) {
 	l.mu.Lock()
@@ -206,9 +206,9 @@ func (l *Local) Attach(subscriber string, since map[string]time.Time, respond mo
 	}
 }
 
-// Ask passes a request to a subscriber in this process, to check or repair its state after a restore from a backup. It returns
+// Query passes a request to a subscriber in this process, to check or repair its state after a restore from a backup. It returns
 // ErrNobody if the subscriber does not run here.
-func (l *Local) Ask(ctx context.Context, subscriber string, req model.ReconcileRequest) (model.ReconcileResponse, error) {
+func (l *Local) Query(ctx context.Context, subscriber string, req model.ReconcileRequest) (model.ReconcileResponse, error) {
 	l.mu.RLock()
 	respond, subscribed := l.responders[subscriber], l.subscriptions[subscriber] != nil
 	l.mu.RUnlock()

@@ -61,7 +61,7 @@ func (w *batchWriter) run(first *queuedHandlerCall) {
 		}
 	}()
 	defer model.RecoverPanic(&err)
-	err = w.inbox.OnceEach(context.WithoutCancel(first.effect.Context), effects) // one event's timeout must not cancel the others
+	err = w.inbox.HandleBatch(context.WithoutCancel(first.effect.Context), effects) // one event's timeout must not cancel the others
 	if n > 1 && (err != nil || time.Since(began) > maxBatchTime) {
 		w.size = max(min(n, w.size)/2, 2)
 	} else if n >= w.size {

@@ -125,7 +125,7 @@ func inSequence[T any](first, second func(context.Context, T) error) func(contex
 func (h *subscriberHandler) registerWithSource(ctx context.Context) (err error) {
 	name, since := h.subscriber.Name, make(map[string]time.Time, len(h.byTopic))
 	for topic := range h.byTopic {
-		if since[topic], err = h.cfg.Ports.CatchUp.Listen(ctx, name, topic); err != nil {
+		if since[topic], err = h.cfg.Ports.CatchUp.RecordSubscription(ctx, name, topic); err != nil {
 			return err
 		}
 	}
@@ -136,14 +136,14 @@ func (h *subscriberHandler) registerWithSource(ctx context.Context) (err error) 
 		}
 	}
 	forRestores := func(ctx context.Context, req model.ReconcileRequest) (model.ReconcileResponse, error) {
-		return h.answerReconcileRequest(ctx, responder, req)
+		return h.respondToReconcileRequest(ctx, responder, req)
 	}
-	h.detach = h.cfg.Source.Attach(name, since, model.RouteRequests(h.answerJobRequest, forRestores))
+	h.detach = h.cfg.Source.Attach(name, since, model.RouteRequests(h.respondToJobRequest, forRestores))
 	return nil
 }
 
-// answerJobRequest answers a publishing node that lists or cancels this subscriber's jobs.
-func (h *subscriberHandler) answerJobRequest(ctx context.Context, req model.JobRequest) ([]model.RunningJob, error) {
+// respondToJobRequest answers a publishing node that lists or cancels this subscriber's jobs.
+func (h *subscriberHandler) respondToJobRequest(ctx context.Context, req model.JobRequest) ([]model.RunningJob, error) {
 	ctx, end, err := h.beginRequest(ctx)
 	if err != nil {
 		return nil, err
@@ -152,8 +152,8 @@ func (h *subscriberHandler) answerJobRequest(ctx context.Context, req model.JobR
 	return h.jobs.ListOrCancel(ctx, req)
 }
 
-// answerReconcileRequest answers a publishing node that checks or repairs this subscriber after a restore from a backup.
-func (h *subscriberHandler) answerReconcileRequest(ctx context.Context, responder *reconcile.Responder, req model.ReconcileRequest) (model.ReconcileResponse, error) {
+// respondToReconcileRequest answers a publishing node that checks or repairs this subscriber after a restore from a backup.
+func (h *subscriberHandler) respondToReconcileRequest(ctx context.Context, responder *reconcile.Responder, req model.ReconcileRequest) (model.ReconcileResponse, error) {
 	if responder == nil {
 		return model.ReconcileResponse{}, nil
 	}
@@ -339,9 +339,9 @@ func (h *subscriberHandler) runWithSuccessors(ctx context.Context, call *queuedH
 		defer func() {
 			if i < call.effect.SuccessorsDone {
 				ctx, span := startSpan()
-				endSpan(ctx, span, next.effect.Ran, nil)
+				endSpan(ctx, span, next.effect.IsNew, nil)
 				h.handlingTime().Observe(time.Since(started).Seconds())
-				h.logHandled(ctx, e, next.effect.Ran, time.Since(started))
+				h.logHandled(ctx, e, next.effect.IsNew, time.Since(started))
 			} else if next.runs > 0 {
 				_, span := startSpan()
 				span.SetAttributes(attribute.Bool("holon.rolled_back", true))

@@ -50,7 +50,7 @@ func newSeparateWriter(ports *model.Ports, goroutines *wake.InFlight) *separateW
 // run runs the handler of current. On PostgreSQL it continues with further calls, whose receipts then need no round trip.
 func (w *separateWriter) run(current *queuedHandlerCall) {
 	var next *queuedHandlerCall
-	settleNext := func(follows bool) {
+	resolveNext := func(follows bool) {
 		if follows {
 			w.finish(current, nil)
 			current = next
@@ -61,11 +61,11 @@ func (w *separateWriter) run(current *queuedHandlerCall) {
 	}
 	began := time.Now()
 	err := errGoexit
-	defer settleNext(false)
+	defer resolveNext(false)
 	defer func() { w.finish(current, err) }()
 	defer model.RecoverPanic(&err) // as of an AfterCommit function
 	if !w.isChained {
-		err = current.runOnce(w.inbox)
+		err = current.runAlone(w.inbox)
 		return
 	}
 	takeNext := func() *model.Effect {
@@ -77,7 +77,7 @@ func (w *separateWriter) run(current *queuedHandlerCall) {
 		}
 		return &next.effect
 	}
-	err = w.inbox.OnceInTurn(&current.effect, takeNext, settleNext)
+	err = w.inbox.HandleInSequence(&current.effect, takeNext, resolveNext)
 }
 
 // finish counts the rollbacks of a call, and passes it its result.

@@ -42,9 +42,9 @@ type queuedHandlerCall struct {
 	successors []*queuedHandlerCall
 }
 
-// runOnce runs the handler in a transaction of its own.
-func (p *queuedHandlerCall) runOnce(inbox model.InboxPort) (err error) {
-	p.effect.Ran, err = inbox.Once(p.effect.Context, p.effect.Receipt, p.effect.Run)
+// runAlone runs the handler in a transaction of its own.
+func (p *queuedHandlerCall) runAlone(inbox model.InboxPort) (err error) {
+	p.effect.IsNew, err = inbox.HandleOne(p.effect.Context, p.effect.Receipt, p.effect.Run)
 	return err
 }
 
@@ -89,7 +89,7 @@ func (w *effectWriter) runWithReceipt(ctx context.Context, p *queuedHandlerCall)
 	case errors.Is(err, errNotBegun):
 		return false, w.waitTimeoutError(ctx)
 	}
-	return p.effect.Ran, err
+	return p.effect.IsNew, err
 }
 
 // runDetached is like runWithReceipt, but the transaction has its own timeout, and is not canceled with ctx. Without needsTransaction, run
@@ -108,7 +108,7 @@ func (w *effectWriter) runInOwnTransaction(ctx context.Context, p *queuedHandler
 	p.runs = 0
 	p.effect.Pipelined = false
 	if _, stuck := w.watchdog.findStuckHandler(); stuck {
-		err = p.runOnce(w.separate.inbox)
+		err = p.runAlone(w.separate.inbox)
 	} else {
 		err = w.separate.submit(ctx, p)
 	}

@@ -19,7 +19,7 @@ import (
 // plainInbox runs every handler.
 type plainInbox struct{ model.InboxPort }
 
-func (plainInbox) OnceEach(_ context.Context, effects []*model.Effect) error {
+func (plainInbox) HandleBatch(_ context.Context, effects []*model.Effect) error {
 	for _, e := range effects {
 		if err := e.Run(e.Context); err != nil {
 			return err
@@ -28,19 +28,19 @@ func (plainInbox) OnceEach(_ context.Context, effects []*model.Effect) error {
 	return nil
 }
 
-func (plainInbox) Once(ctx context.Context, _ model.Receipt, run func(context.Context) error) (bool, error) {
+func (plainInbox) HandleOne(ctx context.Context, _ model.Receipt, run func(context.Context) error) (bool, error) {
 	return true, run(ctx)
 }
 
-func (in plainInbox) OnceInTurn(e *model.Effect, _ func() *model.Effect, _ func(bool)) error {
-	_, err := in.Once(e.Context, e.Receipt, e.Run)
+func (in plainInbox) HandleInSequence(e *model.Effect, _ func() *model.Effect, _ func(bool)) error {
+	_, err := in.HandleOne(e.Context, e.Receipt, e.Run)
 	return err
 }
 
 // failingInbox fails every batch, so that each handler runs again alone.
 type failingInbox struct{ plainInbox }
 
-func (failingInbox) OnceEach(context.Context, []*model.Effect) error { return errRunAlone }
+func (failingInbox) HandleBatch(context.Context, []*model.Effect) error { return errRunAlone }
 
 // The handlers of a failing subscriber must not fill the queue for PostgreSQL, where requests would wait behind them.
 func TestFewHandlersRunAloneAtOnce(t *testing.T) {
@@ -75,14 +75,14 @@ type fakeInbox struct {
 	sizes    []int
 }
 
-func (in *fakeInbox) Once(ctx context.Context, _ model.Receipt, run func(context.Context) error) (ran bool, err error) {
+func (in *fakeInbox) HandleOne(ctx context.Context, _ model.Receipt, run func(context.Context) error) (ran bool, err error) {
 	for range in.runs {
 		err = run(ctx)
 	}
 	return true, err
 }
 
-func (in *fakeInbox) OnceEach(_ context.Context, effects []*model.Effect) error {
+func (in *fakeInbox) HandleBatch(_ context.Context, effects []*model.Effect) error {
 	in.sizes = append(in.sizes, len(effects))
 	<-time.After(time.Millisecond)
 	if len(effects) == 1 { // the error would be the handler's result
@@ -91,8 +91,8 @@ func (in *fakeInbox) OnceEach(_ context.Context, effects []*model.Effect) error 
 	return in.batchErr
 }
 
-func (in *fakeInbox) OnceInTurn(e *model.Effect, _ func() *model.Effect, _ func(bool)) error {
-	_, err := in.Once(e.Context, e.Receipt, e.Run)
+func (in *fakeInbox) HandleInSequence(e *model.Effect, _ func() *model.Effect, _ func(bool)) error {
+	_, err := in.HandleOne(e.Context, e.Receipt, e.Run)
 	return err
 }
 

@@ -62,16 +62,16 @@ type JobRequest struct {
 	CancelEvent string
 }
 
-// AskForJobs sends a JobRequest to a subscriber, and returns the response.
-func AskForJobs(ctx context.Context, p Publisher, subscriber string, req JobRequest) ([]RunningJob, error) {
-	response, err := p.Ask(ctx, subscriber, ReconcileRequest{ListJobs: true, CancelJob: req.CancelEvent})
+// RequestJobs sends a JobRequest to a subscriber, and returns the response.
+func RequestJobs(ctx context.Context, p Publisher, subscriber string, req JobRequest) ([]RunningJob, error) {
+	response, err := p.Query(ctx, subscriber, ReconcileRequest{ListJobs: true, CancelJob: req.CancelEvent})
 	return response.Jobs, err
 }
 
 // JobHandlerFunc answers a JobRequest.
 type JobHandlerFunc func(ctx context.Context, req JobRequest) ([]RunningJob, error)
 
-// RouteRequests returns a handler that passes the requests of AskForJobs to forJobs, and all others to forRestores.
+// RouteRequests returns a handler that passes the requests of RequestJobs to forJobs, and all others to forRestores.
 func RouteRequests(forJobs JobHandlerFunc, forRestores ReconcileHandlerFunc) ReconcileHandlerFunc {
 	return func(ctx context.Context, req ReconcileRequest) (ReconcileResponse, error) {
 		if !req.ListJobs {

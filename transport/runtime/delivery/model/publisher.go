@@ -24,16 +24,16 @@ type Publisher interface {
 	// Since returns the time at which a subscriber first subscribed to each of its topics. During a rolling upgrade, a node may
 	// publish events before it knows of a new subscriber. The relay later uses these times to send the subscriber those missed events.
 	Since(ctx context.Context, subscriber string) (map[string]time.Time, error)
-	// Ask sends a ReconcileRequest to a subscriber and returns the response. The relay uses it to find and repair differences between
+	// Query sends a ReconcileRequest to a subscriber and returns the response. The relay uses it to find and repair differences between
 	// its event log and the subscriber after a restore from a backup.
-	Ask(ctx context.Context, subscriber string, req ReconcileRequest) (ReconcileResponse, error)
+	Query(ctx context.Context, subscriber string, req ReconcileRequest) (ReconcileResponse, error)
 }
 
 // ReconcileRequest is sent by a publishing node to check and repair a subscriber after a restore from a backup. The node uses it to
 // compare its event log with the events that the subscriber has handled.
 //
 // Every field is optional. The response to an empty request only describes the subscriber's record of handled events (its inbox). The
-// subscriber executes the field Forget before it answers the fields Gaps and Events. If the field Unhear is set, it answers neither
+// subscriber executes the field Forget before it answers the fields Gaps and Events. If the field DeleteReceipts is set, it answers neither
 // Gaps nor Events.
 type ReconcileRequest struct {
 	// Compared is the version of the subscriber's record of handled events when the publisher last compared that record with its log.
@@ -43,9 +43,9 @@ type ReconcileRequest struct {
 	// Forget lists event keys whose data the subscriber must delete, because it has handled events of these keys that the publisher's
 	// log has lost. Gaps has the id ranges of the lost events.
 	Forget []string `cbor:"1,keyasint,omitempty"`
-	// Unhear lists event keys for which the subscriber must delete its records of handled events. Only the records of events in the id
-	// ranges of the field Gaps are deleted.
-	Unhear []string `cbor:"2,keyasint,omitempty"`
+	// DeleteReceipts lists event keys for which the subscriber must delete its records of handled events. Only the records of events in the
+	// id ranges of the field Gaps are deleted.
+	DeleteReceipts []string `cbor:"2,keyasint,omitempty"`
 	// Gaps are ranges of event ids in which the publisher's log has no events. The subscriber responds with the keys of any events
 	// that it has handled in these ranges.
 	Gaps []Gap `cbor:"3,keyasint,omitempty"`

@@ -40,9 +40,9 @@ type LogPort interface {
 	// longer has the event.
 	Load(ctx context.Context, deliveries []*Delivery) error
 
-	// Settle saves the results of delivery attempts (delivered, retrying or parked) in one transaction. It skips deliveries that no
+	// SaveOutcomes saves the results of delivery attempts (delivered, retrying or parked) in one transaction. It skips deliveries that no
 	// longer exist.
-	Settle(ctx context.Context, outcomes []Outcome) error
+	SaveOutcomes(ctx context.Context, outcomes []Outcome) error
 
 	// Backlog counts the unfinished deliveries of each subscriber.
 	Backlog(ctx context.Context) ([]Backlog, error)
@@ -90,9 +90,9 @@ type AdminPort interface {
 type ReconcilePort interface {
 	// These methods use the publisher's event log:
 
-	// Resume records the id of the log's newest event when the module starts. A restore from a backup may have lost events just after
-	// that id, which the method Gaps reports. Resume is called at each start, before any delivery.
-	Resume(ctx context.Context) error
+	// RecordStart records the id of the log's newest event when the module starts. A restore from a backup may have lost events just after
+	// that id, which the method Gaps reports. RecordStart is called at each start, before any delivery.
+	RecordStart(ctx context.Context) error
 	// Gaps returns the ranges of event ids in which a restore from a backup may have lost events. There is one range for each start of
 	// the module: from the last event before the start to the first event after it.
 	Gaps(ctx context.Context) ([]Gap, error)
@@ -102,16 +102,16 @@ type ReconcilePort interface {
 	// Delivered returns up to limit finished deliveries to a subscriber, oldest first. It includes only events whose id is greater
 	// than the argument after, and whose time is not before the argument since.
 	Delivered(ctx context.Context, subscriber, after string, since time.Time, limit int) ([]Delivery, error)
-	// Again delivers events once more: it creates a new delivery for the event of each given delivery, tagged with the replay id. It
+	// Redeliver delivers events once more: it creates a new delivery for the event of each given delivery, tagged with the replay id. It
 	// calls committed with the new deliveries after the commit.
-	Again(ctx context.Context, subscriber, replay string, of []Delivery, committed func([]Delivery)) error
+	Redeliver(ctx context.Context, subscriber, replay string, of []Delivery, committed func([]Delivery)) error
 
 	// These methods use the subscriber's inbox, its record of handled events:
 
-	// Store returns an id of the subscriber's PostgreSQL database, which is the same on all nodes. With this id, a publisher checks
+	// StoreID returns an id of the subscriber's PostgreSQL database, which is the same on all nodes. With this id, a publisher checks
 	// that database for a restore only once, and not once for each node. On SQLite the id is empty, because the file may have been
 	// replaced before any start.
-	Store() string
+	StoreID() string
 	// Latest returns the id of the newest event that a subscriber has handled, or "".
 	Latest(ctx context.Context, subscriber string) (event string, err error)
 	// Handled lists the ids of events that a subscriber has handled, oldest first. It returns up to limit ids that are greater than
@@ -119,12 +119,13 @@ type ReconcilePort interface {
 	Handled(ctx context.Context, subscriber, after string, limit int) ([]string, error)
 	// Missed takes event ids, and returns the ids of the events that the subscriber has not handled.
 	Missed(ctx context.Context, subscriber string, events []string) ([]string, error)
-	// Heard finds events that a subscriber has handled although the publisher's log has lost them. It searches the id ranges gaps, and
-	// returns up to limit keys of such events.
-	Heard(ctx context.Context, subscriber string, gaps []Gap, limit int) (keys []string, err error)
-	// Unhear deletes the records that a subscriber has handled certain events: the events of the given keys in the id ranges gaps.
-	// This is the last step of repairing these keys after a restore. Afterwards the method Heard no longer returns the keys.
-	Unhear(ctx context.Context, subscriber string, gaps []Gap, keys []string) error
+	// HandledKeysInGaps finds events that a subscriber has handled although the publisher's log has lost them. It searches the id ranges
+	// gaps, and returns up to limit keys of such events.
+	HandledKeysInGaps(ctx context.Context, subscriber string, gaps []Gap, limit int) (keys []string, err error)
+	// DeleteReceiptsInGaps deletes the records that a subscriber has handled certain events: the events of the given keys in the id ranges
+	// gaps. This is the last step of repairing these keys after a restore. Afterwards the method HandledKeysInGaps no longer returns the
+	// keys.
+	DeleteReceiptsInGaps(ctx context.Context, subscriber string, gaps []Gap, keys []string) error
 
 	// The following methods serve both the publisher's event log and the subscriber's inbox.
 
@@ -154,19 +155,19 @@ type ReconcilePort interface {
 type InboxPort interface {
 	// HasReceipt reports whether the subscriber named in r has already handled the event named in r.
 	HasReceipt(ctx context.Context, r Receipt) (bool, error)
-	// Once runs the event handler fn, unless the event that r names was handled already. It reports whether fn ran. It records the
-	// event as handled in the same transaction as fn's changes. If Once returns nil, that transaction has committed.
-	Once(ctx context.Context, r Receipt, fn func(context.Context) error) (ran bool, err error)
-	// OnceEach runs several event handlers in one transaction, and skips each event that was handled already. It sets Effect.Ran for
-	// each new event. If one handler fails, OnceEach rolls back all of them and returns an error. Each handler gets the values of its
+	// HandleOne runs the event handler fn, unless the event that r names was handled already. It reports whether fn ran. It records the
+	// event as handled in the same transaction as fn's changes. If HandleOne returns nil, that transaction has committed.
+	HandleOne(ctx context.Context, r Receipt, fn func(context.Context) error) (ran bool, err error)
+	// HandleBatch runs several event handlers in one transaction, and skips each event that was handled already. It sets Effect.IsNew for
+	// each new event. If one handler fails, HandleBatch rolls back all of them and returns an error. Each handler gets the values of its
 	// own Effect.Context.
-	OnceEach(ctx context.Context, effects []*Effect) error
+	HandleBatch(ctx context.Context, effects []*Effect) error
 	// ForgetReceipts deletes up to limit records of handled events that are older than before, and returns their number.
 	ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error)
-	// OnceInTurn runs effects one after another, each as Once does, and returns the result of the last. Before an effect commits, it calls
-	// takeNext for the next effect, or nil. settleNext(true) means that the commit has succeeded, and the next effect follows.
-	// settleNext(false) gives the next effect back, because the current one must run again. It is for PostgreSQL only.
-	OnceInTurn(first *Effect, takeNext func() *Effect, settleNext func(follows bool)) error
+	// HandleInSequence runs effects one after another, each as HandleOne does, and returns the result of the last. Before an effect
+	// commits, it calls takeNext for the next effect, or nil. resolveNext(true) means that the commit has succeeded, and the next effect
+	// follows. resolveNext(false) gives the next effect back, because the current one must run again. It is for PostgreSQL only.
+	HandleInSequence(first *Effect, takeNext func() *Effect, resolveNext func(follows bool)) error
 }
 
 // TimerPort stores a module's timers, which are events scheduled to be published later. The type timerStore of package eventlog
@@ -194,11 +195,11 @@ type TimerPort interface {
 // CatchUpPort creates the deliveries that a new subscriber has missed, because the publishing node did not know that subscriber yet.
 // The type catchUpStore of package eventlog implements it.
 type CatchUpPort interface {
-	// Listen records that a subscriber listens to a topic, and returns the time at which that was first recorded.
-	Listen(ctx context.Context, subscriber, topic string) (since time.Time, err error)
-	// Lacks reports whether the subscriber has missed events: the log has events of the topics for which no delivery to the subscriber
-	// was created.
-	Lacks(ctx context.Context, subscriber string, topics []string) (bool, error)
+	// RecordSubscription records that a subscriber listens to a topic, and returns the time at which that was first recorded.
+	RecordSubscription(ctx context.Context, subscriber, topic string) (since time.Time, err error)
+	// HasMissingDeliveries reports whether the subscriber has missed events: the log has events of the topics for which no delivery to the
+	// subscriber was created.
+	HasMissingDeliveries(ctx context.Context, subscriber string, topics []string) (bool, error)
 	// CatchUp creates the deliveries that a subscriber has missed, and returns their number. since has the time from which to start,
 	// for each topic. The new deliveries are merged with the subscriber's unfinished deliveries in event order. On SQLite, the caller
 	// has no delivery to the subscriber in flight meanwhile.
@@ -294,8 +295,8 @@ type Effect struct {
 	// Pipelined lets the store send the handler's writes later, together with those of other handlers. The handler then does not see their
 	// errors.
 	Pipelined bool
-	// Ran is true if the event had not been handled before. The store sets it before it runs the handler.
-	Ran bool
+	// IsNew is true if the event had not been handled before. The store sets it before it runs the handler.
+	IsNew bool
 	// Successors are the effects of the next events with the same key. The store may ignore them, or run the first few after this
 	// effect, and count those in SuccessorsDone. It must not commit a successor without all effects before it.
 	Successors     []*Effect

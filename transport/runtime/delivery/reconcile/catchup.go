@@ -36,7 +36,7 @@ type MissedDeliveryCreator struct {
 
 // HasMissingDeliveries reports whether the log has events of the subscriber's topics for which no delivery to the subscriber was created.
 func (c *MissedDeliveryCreator) HasMissingDeliveries(ctx context.Context) (bool, error) {
-	return c.Ports.CatchUp.Lacks(ctx, c.Subscriber, c.Topics)
+	return c.Ports.CatchUp.HasMissingDeliveries(ctx, c.Subscriber, c.Topics)
 }
 
 // Run creates the missing deliveries.

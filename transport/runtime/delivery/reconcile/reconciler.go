@@ -66,8 +66,8 @@ var errCannotList = errors.New("a node of the subscriber is of another release, 
 //
 // SQLite is restored only while its node is stopped, so the comparison runs after each start. PostgreSQL can be restored, or fail
 // over, while nodes keep writing to it. So the comparison also runs whenever the database reports a possible restore, by a new value
-// of model.ReconcilePort.Epoch. On PostgreSQL, event ids are not in the order of commits. The comparison therefore starts at a checkpoint that
-// is stored in the database, and was restored with it.
+// of model.ReconcilePort.Epoch. On PostgreSQL, event ids are not in the order of commits. The comparison therefore starts at a checkpoint
+// that is stored in the database, and was restored with it.
 type Reconciler struct {
 	Peer
 	Module string
@@ -125,8 +125,8 @@ func (r *Reconciler) Run(ctx context.Context) {
 // SetCheckpoint records that the log and the subscriber agree up to the log's newest event. After a restore from a backup, the search
 // for differences starts at that event. SetCheckpoint does nothing on SQLite, or if the subscriber has no events.Forget handler.
 //
-// Pass an earlier result of model.ReconcilePort.Epoch as epoch. If the database may have been restored since that call, nothing is recorded.
-// If epoch is empty, an existing record is left unchanged.
+// Pass an earlier result of model.ReconcilePort.Epoch as epoch. If the database may have been restored since that call, nothing is
+// recorded. If epoch is empty, an existing record is left unchanged.
 func (r *Reconciler) SetCheckpoint(ctx context.Context, epoch string) error {
 	if !r.Ports.Shared || !r.Forgets {
 		return nil
@@ -280,7 +280,7 @@ func (r *Reconciler) correctKeys(ctx context.Context, readGaps gapReader) (int, 
 			return 0, err
 		}
 	}
-	_, err = r.request(ctx, model.ReconcileRequest{Gaps: gaps, Unhear: keys})
+	_, err = r.request(ctx, model.ReconcileRequest{Gaps: gaps, DeleteReceipts: keys})
 	return len(keys), err
 }
 
@@ -347,7 +347,7 @@ func (r *Reconciler) redeliverLostEvents(ctx context.Context, from string) error
 			return err
 		}
 		if len(page) > 0 {
-			if err := r.Ports.Reconcile.Again(ctx, r.Subscriber, replay, page, r.Enqueue); err != nil {
+			if err := r.Ports.Reconcile.Redeliver(ctx, r.Subscriber, replay, page, r.Enqueue); err != nil {
 				return err
 			}
 		}
@@ -391,5 +391,5 @@ func (r *Reconciler) findMissedDeliveries(ctx context.Context, after string) (mi
 func (r *Reconciler) request(ctx context.Context, req model.ReconcileRequest) (model.ReconcileResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	return r.Publisher.Ask(ctx, r.Subscriber, req)
+	return r.Publisher.Query(ctx, r.Subscriber, req)
 }

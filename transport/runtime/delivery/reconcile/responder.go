@@ -22,7 +22,7 @@ type Responder struct {
 // NewResponder returns a Responder, which lets publishers repair a subscriber after a restore from a backup. forget is the
 // subscriber's events.Forget handler. Call NewResponder before the subscriber handles any event.
 func NewResponder(ctx context.Context, subscriber string, inbox *model.Ports, forget func(context.Context, []string) error) (*Responder, error) {
-	r := &Responder{subscriber: subscriber, inbox: inbox, forget: forget, runPrefix: cmp.Or(inbox.Reconcile.Store(), model.NewID())}
+	r := &Responder{subscriber: subscriber, inbox: inbox, forget: forget, runPrefix: cmp.Or(inbox.Reconcile.StoreID(), model.NewID())}
 	return r, r.setCheckpointToNewestEvent(ctx, "")
 }
 
@@ -42,11 +42,11 @@ func (r *Responder) Respond(ctx context.Context, req model.ReconcileRequest) (mo
 			return resp, fmt.Errorf("call the Forget handler of %s: %w", r.subscriber, err)
 		}
 	}
-	if len(req.Unhear) > 0 {
-		return resp, r.inbox.Reconcile.Unhear(ctx, r.subscriber, req.Gaps, req.Unhear)
+	if len(req.DeleteReceipts) > 0 {
+		return resp, r.inbox.Reconcile.DeleteReceiptsInGaps(ctx, r.subscriber, req.Gaps, req.DeleteReceipts)
 	}
 	if len(req.Gaps) > 0 {
-		if resp.Keys, err = r.inbox.Reconcile.Heard(ctx, r.subscriber, req.Gaps, pageSize); err != nil {
+		if resp.Keys, err = r.inbox.Reconcile.HandledKeysInGaps(ctx, r.subscriber, req.Gaps, pageSize); err != nil {
 			return resp, err
 		}
 	}
@@ -82,8 +82,8 @@ func (r *Responder) describeInbox(ctx context.Context, comparedVersion string) (
 // setCheckpointToNewestEvent stores the id of the newest handled event. After a restore from a backup, the search for differences to the
 // publisher's log starts at that id.
 //
-// Pass an earlier result of model.ReconcilePort.Epoch as epoch. If the database may have been restored since that call, nothing is stored. If
-// epoch is empty, an existing id is left unchanged.
+// Pass an earlier result of model.ReconcilePort.Epoch as epoch. If the database may have been restored since that call, nothing is stored.
+// If epoch is empty, an existing id is left unchanged.
 func (r *Responder) setCheckpointToNewestEvent(ctx context.Context, epoch string) error {
 	latest, err := r.inbox.Reconcile.Latest(ctx, r.subscriber)
 	if err != nil {

@@ -140,7 +140,7 @@ func (r *Relay) SetStateProvider(p model.StateProvider) {
 // PrepareRestoreDetection records which event is the newest in the log when the module starts. After a restore from a backup, that record shows where
 // events may have been lost. Call it before Run.
 func (r *Relay) PrepareRestoreDetection(ctx context.Context) error {
-	if err := r.cfg.Ports.Reconcile.Resume(ctx); err != nil {
+	if err := r.cfg.Ports.Reconcile.RecordStart(ctx); err != nil {
 		return err
 	}
 	for _, s := range r.subscribers {
@@ -330,7 +330,7 @@ func (r *Relay) RunningJobs(ctx context.Context, subscriber string, req model.Jo
 	if s := r.subscribers[subscriber]; s == nil || !s.dest.runsJobs() || len(r.cfg.Publisher.Instances(subscriber)) == 0 {
 		return nil, nil
 	}
-	return model.AskForJobs(ctx, r.cfg.Publisher, subscriber, req)
+	return model.RequestJobs(ctx, r.cfg.Publisher, subscriber, req)
 }
 
 // SetMovingTime keeps the relay from sending while a test moves time. A timer that becomes due could otherwise cause a retry or another

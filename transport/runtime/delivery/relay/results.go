@@ -326,7 +326,7 @@ func (w *resultWriter) flush(ctx context.Context) time.Duration {
 	for i, r := range batch {
 		outcomes[i] = r.Outcome
 	}
-	err := w.ports.Log.Settle(ctx, outcomes)
+	err := w.ports.Log.SaveOutcomes(ctx, outcomes)
 	w.outage.RecordResult(ctx, "could not save the results of deliveries; the events are sent again unless a later try succeeds", err)
 	if err != nil {
 		return FlushRetryDelay

@@ -197,9 +197,9 @@ type logBlockedBeforeSave struct {
 	*barrier
 }
 
-func (l logBlockedBeforeSave) Settle(ctx context.Context, outcomes []events.Outcome) error {
+func (l logBlockedBeforeSave) SaveOutcomes(ctx context.Context, outcomes []events.Outcome) error {
 	if l.block() {
 		return errKilled
 	}
-	return l.LogPort.Settle(ctx, outcomes)
+	return l.LogPort.SaveOutcomes(ctx, outcomes)
 }

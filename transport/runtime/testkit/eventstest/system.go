@@ -366,19 +366,19 @@ type lockedPorts struct {
 	lock func() (unlock func())
 }
 
-func (s lockedPorts) Once(ctx context.Context, r events.Receipt, fn func(context.Context) error) (bool, error) {
+func (s lockedPorts) HandleOne(ctx context.Context, r events.Receipt, fn func(context.Context) error) (bool, error) {
 	defer s.lock()()
-	return s.InboxPort.Once(ctx, r, fn)
+	return s.InboxPort.HandleOne(ctx, r, fn)
 }
 
-func (s lockedPorts) OnceEach(ctx context.Context, effects []*events.Effect) error {
+func (s lockedPorts) HandleBatch(ctx context.Context, effects []*events.Effect) error {
 	defer s.lock()()
-	return s.InboxPort.OnceEach(ctx, effects)
+	return s.InboxPort.HandleBatch(ctx, effects)
 }
 
-func (s lockedPorts) Settle(ctx context.Context, outcomes []events.Outcome) error {
+func (s lockedPorts) SaveOutcomes(ctx context.Context, outcomes []events.Outcome) error {
 	defer s.lock()()
-	return s.LogPort.Settle(ctx, outcomes)
+	return s.LogPort.SaveOutcomes(ctx, outcomes)
 }
 
 func (s lockedPorts) Forget(ctx context.Context, before time.Time, limit int) (int, error) {
