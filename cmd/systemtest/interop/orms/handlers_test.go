@@ -141,21 +141,21 @@ func openMuseum(t *testing.T, address string) *museum {
 
 // handleBacklog publishes events of one key in one transaction, and requires that handle accepts them all.
 func (m *museum) handleBacklog(t *testing.T, visits int, handle func(ctx context.Context, visit int) error) {
-	bus := events.NewLocal()
+	local := events.NewLocal()
 	logger := slog.New(slog.DiscardHandler)
 	metrics, err := events.NewMetrics(prometheus.NewRegistry())
 	require.NoError(t, err)
 	consumer, err := events.NewConsumer(events.ConsumerParams{
 		Module: "museum", Declared: []contract.Subscriber{visitSubscriber},
 		Subscriptions: []events.Subscription{events.Subscribe(visitSubscriber, events.On(visitedTopic, handle))},
-		Ports:         m.log.Ports(), Source: bus, Settings: events.DefaultSettings(), Log: logger, Metrics: metrics,
+		Ports:         m.log.Ports(), Source: local, Settings: events.DefaultSettings(), Log: logger, Metrics: metrics,
 	})
 	require.NoError(t, err)
 	require.NoError(t, consumer.Start(t.Context()))
 	defer consumer.Stop()
 	outbox, err := events.NewOutbox(events.OutboxParams{
 		Module: "museum", Topics: visitSubscriber.Topics, Subscribers: []contract.Subscriber{visitSubscriber}, Ports: m.log.Ports(),
-		Publisher: events.NewDirect(bus, eventstest.NoCluster{}), Settings: events.DefaultSettings(), Free: m.store.Free, Log: logger, Metrics: metrics,
+		Publisher: events.NewDirect(local, eventstest.NoCluster{}), Settings: events.DefaultSettings(), Free: m.store.Free, Log: logger, Metrics: metrics,
 	})
 	require.NoError(t, err)
 	require.NoError(t, outbox.Start(t.Context()))
