@@ -341,7 +341,7 @@ func TestLeaseOfAKilledCopy(t *testing.T) {
 	require.ErrorIs(t, err, crash)
 	db := server.Database.Open(postgres.SessionOptions{Schema: "order", Loose: true}, 1)
 	defer func() { require.NoError(t, db.Close()) }()
-	_, err = db.ExecContext(t.Context(), `INSERT INTO "order".holon_nodes VALUES ('killed copy', '', '', now() + interval '50 seconds')`)
+	_, err = db.ExecContext(t.Context(), `INSERT INTO "order".holon_nodes VALUES ('killed copy+2+', '', '', now() + interval '50 seconds')`)
 	require.NoError(t, err)
 
 	_, err = copyTableToPostgres.run(t, dir, server, nil)
@@ -439,10 +439,10 @@ func TestRunningNode(t *testing.T) {
 	m.close(t)
 
 	earlier := server.Database.Open(postgres.SessionOptions{Schema: "order", Name: "holon order n1", Loose: true}, 1)
-	_, err = earlier.ExecContext(t.Context(), `INSERT INTO holon_nodes VALUES ('of a dump', 'n2', '', now() + interval '1 hour')`)
+	_, err = earlier.ExecContext(t.Context(), `INSERT INTO holon_nodes VALUES ('of a dump+2+', 'n2', '', now() + interval '1 hour')`)
 	require.NoError(t, err)
 	refused()
-	_, err = earlier.ExecContext(t.Context(), `INSERT INTO holon_nodes VALUES ('killed', 'n3', '', now() + interval '1 second')`)
+	_, err = earlier.ExecContext(t.Context(), `INSERT INTO holon_nodes VALUES ('killed+2+', 'n3', '', now() + interval '1 second')`)
 	require.NoError(t, errors.Join(err, earlier.Close()))
 	_, err = toFiles.run(t, dir, server, nil)
 	require.NoError(t, err)

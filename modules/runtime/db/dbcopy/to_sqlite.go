@@ -175,13 +175,10 @@ func (c *moduleCopy) checkRenamePrivilege(ctx context.Context) error {
 	return err
 }
 
-// lockTables returns the tables to copy. It blocks writes to them, and the start of older nodes, until the transaction ends.
+// lockTables returns the tables to copy. It blocks writes to them until the transaction ends.
 func lockTables(ctx context.Context, tx storage.DBTX, module string) ([]*table, error) {
 	tables, err := postgresTables(ctx, tx, module)
 	if err != nil {
-		return nil, err
-	}
-	if err := presence.BlockNodesWithoutLeases(ctx, tx); err != nil {
 		return nil, err
 	}
 	for _, t := range tables {

@@ -23,5 +23,5 @@ var Store = Component{Tables: []Table{
 // StoreRow is a table for a FROM clause that has exactly one row. On PostgreSQL, the tableoid of that row identifies the module's schema.
 const StoreRow = `{holon_store}`
 
-// LeaseMark is a part of a node's ID in the table holon_nodes, unless the node has release 0.5 of holon or an earlier one.
+// LeaseMark is a part of a node's ID in the table holon_nodes. Release 0.5 of holon and earlier ones lack it, and are refused for that.
 const LeaseMark = "+2+"

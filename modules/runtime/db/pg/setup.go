@@ -83,6 +83,9 @@ func (s *schemaSetup) loadIdentity(ctx context.Context, db *sql.DB, record *stor
 	if s.pendingAdmission, _ = errors.AsType[*OtherProgramError](s.checkSchemaOwnedByProgram(info, record)); s.pendingAdmission != nil {
 		return nil
 	}
+	if err := requireLeaseMark(ctx, db); err != nil {
+		return err
+	}
 	return s.registerProgramAsAdditionalUser(ctx, db, info.programs)
 }
 
@@ -117,6 +120,9 @@ func (s *schemaSetup) validate(ctx context.Context, db sqlrows.Querier, record *
 	}
 	if err == nil && info.hasTable("holon_needs") {
 		err = s.schema.checkReleaseMayWrite(ctx, db)
+	}
+	if err == nil && info.hasTable(presence.Table) {
+		err = s.schema.checkLeasesAreMarked(ctx, db)
 	}
 	return info, err
 }

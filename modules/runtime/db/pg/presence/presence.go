@@ -48,9 +48,9 @@ const nodesBySessionQuery = `SELECT DISTINCT ltrim(who, '` + LeasedPrefix + `'),
 		AND application_name NOT IN (left($1 || 'schema', 63), left($1 || 'copy', 63))
 		AND (NOT starts_with(who, '` + LeasedPrefix + `') OR state <> 'idle')`
 
-// nodesByLeaseQuery finds nodes by their leases. It ignores a lease that ends more than a minute from now. No renewal sets such a
-// time, so the row was restored from a dump of a server whose clock is ahead.
-const nodesByLeaseQuery = ` UNION ALL SELECT node, until FROM %s WHERE until BETWEEN clock_timestamp() AND clock_timestamp() + interval '1 minute'`
+// IsLive is the SQL condition for a lease that has not expired. It ignores a lease that ends more than a minute from now. No renewal sets
+// such a time, so the row was restored from a dump of a server whose clock is ahead.
+const IsLive = `until BETWEEN clock_timestamp() AND clock_timestamp() + interval '1 minute'`
 
 // NodesUsingSchema returns the nodes that are using a PostgreSQL schema, sorted by name. Nodes are found by their leases and by their database
 // sessions, so a node may appear twice.
@@ -61,7 +61,7 @@ func NodesUsingSchema(ctx context.Context, db sqlrows.Querier, schema string) (n
 		return nil, fmt.Errorf("list the running nodes: %w", err)
 	}
 	if hasLeaseTable {
-		query += fmt.Sprintf(nodesByLeaseQuery, table)
+		query += ` UNION ALL SELECT node, until FROM ` + table + ` WHERE ` + IsLive
 	}
 	var name string
 	var until sql.NullTime
@@ -75,8 +75,7 @@ func NodesUsingSchema(ctx context.Context, db sqlrows.Querier, schema string) (n
 // NodesOfOtherReleases returns the names of the nodes that hold a lease whose ID does not end with a release's digest, in order. table is
 // [Table] with its schema.
 func NodesOfOtherReleases(ctx context.Context, db sqlrows.Querier, table, digest string) (names []string, err error) {
-	query := `SELECT node FROM ` + table + ` WHERE id NOT LIKE '%' || $1
-		AND until BETWEEN clock_timestamp() AND clock_timestamp() + interval '1 minute' ORDER BY node`
+	query := `SELECT node FROM ` + table + ` WHERE id NOT LIKE '%' || $1 AND ` + IsLive + ` ORDER BY node`
 	var name string
 	err = sqlrows.ForEach(ctx, db, query, []any{digest}, []any{&name}, func() { names = append(names, name) })
 	return names, err
@@ -91,14 +90,6 @@ type Transaction interface {
 func BlockLeases(ctx context.Context, tx Transaction) error {
 	if _, err := tx.ExecContext(ctx, "LOCK TABLE "+Table+" IN EXCLUSIVE MODE"); err != nil {
 		return fmt.Errorf("lock the table of leases: %w", err)
-	}
-	return nil
-}
-
-// BlockNodesWithoutLeases keeps the nodes of older releases from starting until tx ends. Such a node writes to holon_store when it starts.
-func BlockNodesWithoutLeases(ctx context.Context, tx Transaction) error {
-	if _, err := tx.ExecContext(ctx, "LOCK TABLE holon_store IN SHARE MODE"); err != nil {
-		return fmt.Errorf("lock the tables against writes: %w", err)
 	}
 	return nil
 }
