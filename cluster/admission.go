@@ -78,7 +78,7 @@ func (a *clusterAdmission) admitAll(nodes []*memberlist.Node) (live []member, er
 			return nil, a.foreignClusterError(e.clusterID)
 		case peerID != "" && !trust.SameCluster(e.clusterID, peerID):
 			return nil, refusalError{reasonOtherCluster, fmt.Sprintf("it knows nodes of two clusters, %s and %s", peerID, e.clusterID)}
-		case peerID == "" || peerID == trust.SecretCluster: // prefer a real id: earlier releases accept only their own
+		case peerID == "" || peerID == trust.SecretCluster: // prefer a real id, which stays valid without the secret
 			peerID = e.clusterID
 		}
 	}

@@ -128,8 +128,7 @@
 //	4  number of the key with which to seal packets for the node, 0 if the node cannot open sealed packets
 //	1  number of further keys that the node accepts, and 4 for each; omitted if there are none, and not counted in the 400 bytes
 //
-// Modules that do not fit into the metadata are sent in packet-sized lists (pages), in the message below. Older releases ignore
-// these lists, and see only the modules in the metadata.
+// Modules that do not fit into the metadata are sent in packet-sized lists (pages), in the message below.
 //
 // The records of which node has each module's data (homes) are sent in memberlist's exchanges of the full state, and in broadcasts
 // when they change:

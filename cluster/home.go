@@ -90,10 +90,10 @@ const (
 	// closedSuffix is appended to the version ID in a module's database when the node closes the database cleanly.
 	closedSuffix = ".closed"
 	// releasedSuffix is appended to the version ID in a module's database when the node hands the database over to another node. It
-	// ends in closedSuffix, so that holon versions that cannot move modules treat the database as closed.
+	// ends in closedSuffix, because the database is closed too.
 	releasedSuffix = ".given" + closedSuffix
 	// provisionalTag is added to the version ID in a restored database if the node began to serve it before any peer had responded.
-	// Another node may still have newer data. holon 0.3 ignores the tag.
+	// Another node may still have newer data.
 	provisionalTag = ".provisional"
 )
 

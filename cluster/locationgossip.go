@@ -74,9 +74,8 @@ func (g *moduleLocationGossip) broadcast(h moduleLocationUpdate) {
 // dropUnverified filters received updates about which node serves a module. An update needs a valid signature from a node that may run
 // the module. Updates that are already known pass unchecked.
 //
-// A node with a loopback address verifies nothing: all its peers are on the same machine, and earlier releases cannot sign. A node
-// that authenticates with a shared cluster secret verifies nothing either. Every member could sign for any node, and a record outlives
-// the secret under which it was signed.
+// A node with a loopback address verifies nothing: all its peers are on the same machine. A node that authenticates with a shared
+// cluster secret verifies nothing either. Every member could sign for any node, and a record outlives the secret under which it was signed.
 func (g *moduleLocationGossip) dropUnverified(homes []moduleLocationUpdate, from string) []moduleLocationUpdate {
 	if g.params.Trust == nil || g.params.Trust.HasSecret() || g.params.Trust.AllowsPlaintext(g.roster.ownMember().addr) {
 		return homes

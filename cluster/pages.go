@@ -7,7 +7,7 @@ import (
 )
 
 // moduleListPage lists some of the modules that do not fit into a node's size-limited memberlist metadata. Each list fits into one
-// packet, and is sent at the end of a moduleLocationMessage. Older releases ignore these lists, and see only the modules in the metadata.
+// packet, and is sent at the end of a moduleLocationMessage.
 type moduleListPage struct {
 	gossipName string // of the run that has the modules
 	number     uint8

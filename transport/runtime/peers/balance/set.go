@@ -10,9 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/go-kit/kit/endpoint"
 	"github.com/go-kit/kit/sd"
-	"github.com/go-kit/kit/sd/lb"
 
 	"holon/transport/runtime/peers/rendezvous"
 	"holon/transport/runtime/wake"
@@ -286,19 +284,6 @@ func (s *Set) eject(e *Entry) time.Duration {
 	e.anyProbeAt = e.ejectedUntil.Add(duration)
 	return duration
 }
-
-// Endpoint picks an instance and returns its endpoint, so that a Set can serve as go-kit's lb.Balancer. It assumes that the call is
-// not safe to retry, and records no outcome.
-func (s *Set) Endpoint() (endpoint.Endpoint, error) {
-	e := s.Pick(false, nil)
-	if e == nil {
-		return nil, lb.ErrNoEndpoints
-	}
-	e.Done(Unknown)
-	return e.endpoint, nil
-}
-
-var _ lb.Balancer = (*Set)(nil)
 
 // Shares returns each version in the set with its share of the traffic. A version's weight is its number of ready instances, and at
 // least 1.

@@ -11,7 +11,6 @@ import (
 
 	"github.com/go-kit/kit/endpoint"
 	"github.com/go-kit/kit/sd"
-	"github.com/go-kit/kit/sd/lb"
 	"github.com/stretchr/testify/require"
 
 	"holon/transport/runtime/peers/balance"
@@ -102,13 +101,10 @@ func TestEmptySet(t *testing.T) {
 	t.Parallel()
 	s := newSet(t)
 	require.Nil(t, s.Pick(true, nil))
-	_, err := s.Endpoint()
-	require.ErrorIs(t, err, lb.ErrNoEndpoints)
 	changed := s.Changed()
 	s.Update([]string{readyAt("a")})
 	<-changed
-	_, err = s.Endpoint()
-	require.NoError(t, err)
+	require.NotNil(t, s.Pick(false, nil))
 }
 
 func TestFiveFailuresEject(t *testing.T) {

@@ -90,7 +90,7 @@ func (n *Node) Remote() *rpc.Remote { return n.remote }
 func (n *Node) Attach(dispatcher *rpc.Dispatcher, httpAdapter *adapter.Adapter, maxGatewayConns int) (err error) {
 	n.dispatcher = dispatcher
 	p := wire.ServerParams{
-		Handler: dispatcher.HandleRequest, Hello: n.handshakeMessage, Secure: n.params.Trust.Accept, Check: n.rejectOtherCluster, Limits: wire.DefaultLimits(), Log: n.params.Log, Metrics: n.metrics,
+		Handler: dispatcher.HandleRequest, Hello: n.handshakeMessage, Secure: n.params.Trust.Accept, Check: n.checkPeer, Limits: wire.DefaultLimits(), Log: n.params.Log, Metrics: n.metrics,
 	}
 	if maxGatewayConns > 0 {
 		n.port = adapter.NewPort(httpAdapter, n.instanceID(), maxGatewayConns, n.params.Log)
@@ -186,8 +186,16 @@ func (n *Node) handshakeMessage() wire.Hello {
 	return wire.Hello{Cluster: p.Cluster(), Node: p.Name, Boot: p.Boot, Modules: n.dispatcher.Offered(p.Contracts), Release: p.Release}
 }
 
-// rejectOtherCluster rejects a peer that belongs to another cluster. It accepts the peer if either side has not joined a cluster yet.
-func (n *Node) rejectOtherCluster(h wire.Hello) error {
+// nodeDigestOf05 is the wire.Module.Digest of the nodes' own contract in holon 0.5, whatever the program. Earlier releases send no digest.
+const nodeDigestOf05 = "a5848b1f84b596aa"
+
+// checkPeer rejects a peer that runs holon 0.5 or earlier, or belongs to another cluster. A side that has not joined a cluster yet fits any.
+func (n *Node) checkPeer(h wire.Hello) error {
+	for _, m := range h.Modules {
+		if m.Name == string(contract.Node) && (m.Digest == "" || m.Digest == nodeDigestOf05) {
+			return status.New(status.PermissionDenied, "node_too_old", "node %s runs holon 0.5 or earlier: stop all such nodes first", h.Node)
+		}
+	}
 	own := n.params.Cluster()
 	if own != "" && h.Cluster != "" && !trust.SameCluster(h.Cluster, own) {
 		return status.New(status.PermissionDenied, "other_cluster", "node %s belongs to cluster %.8s, this one to %.8s", h.Node, h.Cluster, own)
@@ -199,7 +207,7 @@ func (n *Node) rejectOtherCluster(h wire.Hello) error {
 func (n *Node) dial(ctx context.Context, in balance.Instance) (*wire.Conn, error) {
 	var d net.Dialer
 	return wire.Dial(ctx, wire.DialParams{
-		Addr: in.Addr, Expect: wire.Expect{Node: in.Node(), Boot: in.Boot()}, Hello: n.handshakeMessage, Check: n.rejectOtherCluster,
+		Addr: in.Addr, Expect: wire.Expect{Node: in.Node(), Boot: in.Boot()}, Hello: n.handshakeMessage, Check: n.checkPeer,
 		Dial: n.params.Trust.Dial(d.DialContext), Limits: wire.DefaultLimits(), Log: n.params.Log, Metrics: n.metrics,
 	})
 }

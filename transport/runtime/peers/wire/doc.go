@@ -72,7 +72,7 @@
 //
 // If a call's header has the field "measured", one report may precede the reply or error. This package does not interpret the report.
 // It contains the handler's duration in nanoseconds as a varint, and then the handler's own calls, if any, as CBOR (see
-// transport/runtime/calls/calltree). Older releases skip both the field and the frame.
+// transport/runtime/calls/calltree).
 //
 // # Fields
 //

@@ -29,19 +29,18 @@ type Request struct {
 	Repeatable bool
 	// Measured makes the serving node return a Report, the encoded list of calls that the handler makes in turn. On that node, the
 	// Handler sets Report to at most 65536 bytes. On the calling node, Conn.Call sets Report when it arrives with the reply or error.
-	// Nodes of older releases send no report.
 	Measured bool
 	Report   []byte
 	// Brief makes it cheaper for the serving node to record which calls the handler makes. The node may then omit the source line and
 	// the goroutine of each handler's first call.
 	Brief bool
-	// KeyScope describes the work in which the call's idempotency keys are used. Release 0.4 neither sends nor reads it.
+	// KeyScope describes the work in which the call's idempotency keys are used.
 	KeyScope string
-	// KeyOrigin lets another release recognize a retry of the call. Releases 0.4 and 0.5 neither send nor read it.
+	// KeyOrigin lets another release recognize a retry of the call.
 	KeyOrigin string
 	// Fields describes the method's types as the caller has them. It is sent only if Module.Digest shows that they may differ.
 	Fields string
-	// Values are the encoded values of contract.ContextValue, and Baggage is W3C baggage. Release 0.4 neither sends nor reads them.
+	// Values are the encoded values of contract.ContextValue, and Baggage is W3C baggage.
 	Values, Baggage string
 }
 

@@ -48,7 +48,7 @@ type Module struct {
 	Name    string
 	Major   int
 	Methods []string
-	// Digest changes with the fields of any of the module's methods. Release 0.4 neither sends nor reads it.
+	// Digest changes with the fields of any of the module's methods.
 	Digest string
 }
 
