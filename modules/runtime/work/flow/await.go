@@ -63,9 +63,6 @@ func (a await) checkChoices() {
 	}
 	for _, c := range a.choices {
 		a.requireSignal(c.Topic)
-		if len(a.choices) > 1 || c.Accept != nil || !c.Since.IsZero() {
-			a.execution.run.HasChosenEvents = true
-		}
 	}
 }
 

@@ -33,9 +33,8 @@ type failure struct {
 	IsUnknownOutcome bool              `json:"unknown,omitempty"`
 	Causes           []cause           `json:"causes"`
 	Answers          map[string]answer `json:"answers,omitempty"`
-	// IsOpaque is true if errors.Is may match more than Causes shows. HasMatched is true once the function has found a cause.
-	IsOpaque   bool `json:"opaque,omitempty"`
-	HasMatched bool `json:"matched,omitempty"`
+	// IsOpaque is true if errors.Is may match more than Causes shows.
+	IsOpaque bool `json:"opaque,omitempty"`
 
 	// live is the error itself, until the failure is first saved. The failure changes only as long as it has that, and under mu.
 	mu   sync.Mutex
@@ -196,7 +195,6 @@ func (f *failure) ask(question string, byCauses answer, matches func(live error)
 	found := no
 	if matches(f.live) {
 		found = yes
-		f.HasMatched = true
 	}
 	if isRecorded && recorded != found { // two targets have the same type and text
 		found = unknown

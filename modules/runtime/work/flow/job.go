@@ -193,7 +193,7 @@ func (j *job) save(ctx context.Context, r *record, wakes bool, wakeAt time.Time)
 	if j.unsaved != nil && j.unsaved.Failure != nil {
 		j.unsaved.Failure.seal()
 	}
-	page, err := j.store.table.nextPage(r) // outside the transaction, whose function may run twice
+	page, err := nextPage(r) // outside the transaction, whose function may run twice
 	if err != nil {
 		return err
 	}

@@ -44,10 +44,12 @@ type pageIndex struct {
 	Waiting   map[string]int `json:"waiting,omitempty"`
 }
 
-// isLong reports whether a run should get its first page. One that release 0.5 has saved stays in its row, so that 0.5 can still finish it.
-func isLong(r *record) bool {
-	isFromRelease05 := r.status != unstarted && r.StartedBy.Release == 0
-	return !isFromRelease05 && len(r.Steps)+len(r.events.waiting) > maxInRow
+// nextPage returns the result of cutPage for a long run, and otherwise nil.
+func nextPage(r *record) ([]byte, error) {
+	if r.Paged.Count == 0 && len(r.Steps)+len(r.events.waiting) <= maxInRow {
+		return nil, nil
+	}
+	return cutPage(r)
 }
 
 // cutPage moves all that no longer changes out of a run's row, and returns it as the JSON of the next page. It returns nil if there is nothing.

@@ -14,7 +14,7 @@ import (
 	"holon/transport/status"
 )
 
-// stamp identifies the code that has recorded something. Release 0.5 of holon leaves it zero.
+// stamp identifies the code that has recorded something. It is zero in what release 0.5 of holon has stored.
 type stamp struct {
 	// Version is the one that the flow declares. Release numbers the program's releases from 1, in the order of their first starts.
 	Version int `json:"version,omitempty"`
@@ -75,7 +75,7 @@ func (s *stepRecord) isIrreversible() bool {
 	return s.IsFinal && s.Status != Abandoned
 }
 
-// header has the stored fields that release 0.5 keeps up to date too.
+// header has the stored fields of a run that are never inside a placeholder. Only add fields.
 type header struct {
 	Summary
 	// Seed makes the idempotency keys differ from those of an earlier run with the same key. Values are the context values of the start.
@@ -103,8 +103,6 @@ type progress struct {
 	StartedBy    stamp `json:"started_by,omitzero"`
 	Latest       stamp `json:"latest,omitzero"`
 	NeedsVersion int   `json:"needs_version,omitempty"`
-	// HasChosenEvents is true once the run has waited for several topics, or for only some events of one.
-	HasChosenEvents bool `json:"chosen_events,omitempty"`
 
 	// IsForced is true if an operator wants the next job to take the run over, whatever its code. WasTakenOver stays true after that.
 	IsForced     bool       `json:"forced,omitempty"`
@@ -131,7 +129,7 @@ type record struct {
 	// pagedSteps is how many of the first Steps are in pages. frontier is the point after the last step, once the function has seen it.
 	pagedSteps int
 	frontier   *point
-	// wasLeftActive is true if the row is hidden from release 0.5, and was active when a later release last saved it.
+	// wasLeftActive is true if the row has a placeholder, and the run was active when that was written.
 	wasLeftActive bool
 }
 

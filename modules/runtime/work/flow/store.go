@@ -404,7 +404,7 @@ func (s *Store) change(ctx context.Context, flow, key string, edit editFunc) err
 		if err := s.wake(ctx, flow, r, time.Time{}); err != nil {
 			return err
 		}
-		page, err := s.table.nextPage(r)
+		page, err := nextPage(r)
 		if err != nil {
 			return err
 		}

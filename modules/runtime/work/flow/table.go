@@ -6,10 +6,8 @@ import (
 	"embed"
 	"errors"
 	"io/fs"
-	"sync/atomic"
 	"time"
 
-	"holon/modules/runtime/db/owntables"
 	"holon/modules/runtime/db/writeflag"
 	"holon/modules/storage"
 	"holon/transport/contract"
@@ -35,8 +33,6 @@ type table struct {
 	now    func() time.Time
 	origin origin
 	pages  pageReader
-	// allowsPages is true if a run may get its first page.
-	allowsPages atomic.Bool
 
 	selectSQL, lockSQL, insertSQL, updateSQL, insertPageSQL string
 }
@@ -88,15 +84,6 @@ func (t *table) insert(ctx context.Context, r *record) (isNew bool, err error) {
 	return n > 0, err
 }
 
-// nextPage returns the result of cutPage for a long run, and otherwise nil.
-func (t *table) nextPage(r *record) ([]byte, error) {
-	needsFirstPage := isLong(r) && t.allowsPages.Load()
-	if r.Paged.Count == 0 && !needsFirstPage {
-		return nil, nil
-	}
-	return cutPage(r)
-}
-
 // update saves a row under its next version, with the result of nextPage. The transaction fails with errChanged if the stored version is not
 // that of r.
 func (t *table) update(ctx context.Context, r *record, page []byte) error {
@@ -116,11 +103,6 @@ func (t *table) find(ctx context.Context, condition string, args ...any) (found 
 	add := func(r *record) { found = append(found, r) }
 	err = t.forEachRecord(ctx, t.sql, add, t.own(`SELECT `+columns+` FROM {holon_flow_runs} WHERE `+condition), args...)
 	return found, err
-}
-
-func (t *table) hasReplicaOfRelease05(ctx context.Context) (bool, error) {
-	nodes, err := t.db.Unopened(t.db.Module()).OtherReplicas(ctx, t.sql, owntables.LeaseMark+"%")
-	return len(nodes) > 0, err
 }
 
 // expiredRuns selects the rows that have expired from the time $2 on, and by the time $1.

@@ -1,11 +1,9 @@
 package flow
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"math"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,9 +17,6 @@ const (
 	upkeepInterval = 5 * time.Second
 	// deleteBatchSize limits the runs that one transaction deletes with their pages, so that it does not delay other writes for long.
 	deleteBatchSize = 100
-	// searchOverlap is how far a search for newly parked runs reaches back before the last one. It allows for late commits, and for clocks
-	// that differ.
-	searchOverlap = time.Minute
 	// roundsPerFullSearch is how often the search for expired runs starts from the beginning, to find those that a restore has brought back.
 	roundsPerFullSearch = 120
 )
@@ -33,8 +28,8 @@ type Upkeep struct {
 	failing failingCounter
 	cancel  context.CancelFunc
 	running sync.WaitGroup
-	// searchFrom is the time of parking, in Unix microseconds, before which resumeHiddenRuns has seen all runs.
-	searchFrom atomic.Int64
+	// hasResumed is true once resumePlaceholderRuns has succeeded.
+	hasResumed atomic.Bool
 	// deletedUpTo is when the last run that this node has deleted had expired, in Unix microseconds. The search for expired runs begins
 	// there, because PostgreSQL keeps the deleted rows while any older transaction is open.
 	deletedUpTo atomic.Int64
@@ -76,8 +71,12 @@ func (u *Upkeep) Stop() {
 // RunOnce counts the parked runs. On the module's leader, it also deletes the expired ones.
 func (u *Upkeep) RunOnce(ctx context.Context) {
 	p := u.store.p
-	if err := u.watchRelease05(ctx); err != nil { // the next round tries again
-		p.Log.DebugContext(ctx, "cannot look for runs of flows that release 0.5 has parked", "err", err)
+	if !u.hasResumed.Load() {
+		err := resumePlaceholderRuns(ctx, u.store)
+		if err != nil { // the next round tries again
+			p.Log.DebugContext(ctx, "cannot resume the runs of flows that an earlier release of holon has parked", "err", err)
+		}
+		u.hasResumed.Store(err == nil)
 	}
 	if u.rounds.Add(1)%roundsPerFullSearch == 0 {
 		u.deletedUpTo.Store(0)
@@ -104,55 +103,4 @@ func (u *Upkeep) RunOnce(ctx context.Context) {
 		}
 		u.deletedUpTo.Store(last)
 	}
-}
-
-// watchRelease05 lets runs get pages only while no replica has release 0.5 of holon. Once the last has gone, it resumes the runs that such a
-// replica has parked because it could not read them.
-func (u *Upkeep) watchRelease05(ctx context.Context) error {
-	t := u.store.table
-	hasRelease05, err := t.hasReplicaOfRelease05(ctx)
-	if err != nil {
-		return err
-	}
-	wasAbsent := t.allowsPages.Swap(!hasRelease05)
-	if hasRelease05 {
-		return nil
-	}
-	if wasAbsent && u.parked.Load() == 0 { // with parked runs, such a replica may have come and gone between two rounds
-		return nil
-	}
-	began := u.store.p.Now()
-	if err := u.resumeHiddenRuns(ctx); err != nil {
-		return err
-	}
-	u.searchFrom.Store(began.Add(-searchOverlap).UnixMicro())
-	return nil
-}
-
-// isParkedByRelease05 reports whether a run is parked only because release 0.5 cannot read it.
-func isParkedByRelease05(r *record) bool {
-	if r.status != Parked || r.isParkedByRestore() {
-		return false
-	}
-	hasMetPlaceholder := strings.Contains(r.problem, placeholderName) // as after an operator has resumed or canceled a parked run on 0.5
-	return r.wasLeftActive || hasMetPlaceholder
-}
-
-func (u *Upkeep) resumeHiddenRuns(ctx context.Context) error {
-	s := u.store
-	hidden, err := s.table.find(ctx, `status = 'parked' AND since >= $1 AND data LIKE $2`, u.searchFrom.Load(), "%"+placeholderName+"%")
-	for _, r := range hidden {
-		f := s.flowOf(r)
-		if f == nil || !isParkedByRelease05(r) {
-			continue
-		}
-		err = cmp.Or(err, s.change(ctx, f.Name, r.key, func(_ context.Context, r *record) (bool, error) {
-			if !isParkedByRelease05(r) {
-				return false, nil
-			}
-			r.unpark(s.p.Now())
-			return true, nil
-		}))
-	}
-	return err
 }
