@@ -118,12 +118,11 @@ containers() { docker ps -aq --filter "label=com.docker.compose.project=$project
 container_of() { containers --filter "label=com.docker.compose.service=$1" | head -n 1; }
 
 # read_replicas sets $replicas to one line for each container of the program, in either layout, newest first: ID SERVICE IMAGE CONNECTIONS.
-# Under the files of holon 0.5, the replicas of every project have the image holon.
 read_replicas() {
   replicas=$(containers)
   [ -z "$replicas" ] || replicas=$(docker inspect -f \
     '{{.Config.Image}} {{.Id}} {{index .Config.Labels "com.docker.compose.service"}} {{.Image}} {{.State.Status}} {{json .Config.Env}}' $replicas)
-  replicas=$(printf '%s\n' "$replicas" | awk -v project="$project" '$1 == project || $1 == "holon" {
+  replicas=$(printf '%s\n' "$replicas" | awk -v project="$project" '$1 == project {
     print $2, $3, $4, ($5 == "running" && split($0, part, "\"HOLON_DATABASE_CONNECTIONS=") > 1 ? part[2] + 1 : 0) }')
 }
 all_replicas() { echo "$replicas" | cut -d' ' -f1; }
@@ -206,15 +205,6 @@ name_image() { [ -z "$1" ] || docker tag "$1" "$2" || warn "cannot give the runn
 # own_images NAME prints TAG and ID of the images with that name which Compose has built for this project.
 own_images() { docker image ls --no-trunc --filter "label=com.docker.compose.project=$project" --format '{{.Tag}} {{.ID}}' "$1"; }
 
-# adopt_images renames the images that the script of holon 0.5 has built for this project. It named those of every project holon.
-adopt_images() {
-  if [ "$project" = holon ] || [ -n "$(image_id "$project")" ]; then return; fi
-  for tag in $(own_images holon | cut -d' ' -f1); do
-    docker tag "holon:$tag" "$project:$tag"
-    docker image rm "holon:$tag" > /dev/null
-  done
-}
-
 build_image() {
   version=$(date -u +%Y%m%d-%H%M%S)$(git log -1 --no-show-signature --format=-%h 2> /dev/null || true)
   [ -z "$(git status --porcelain -- ../../.. 2> /dev/null)" ] || version=$version-dirty
@@ -228,11 +218,6 @@ build_image() {
 select_image() {
   version=$target
   [ -n "$(image_id "$project:$target")" ] || fail "there is no version $target" "choose one from: docker image ls $project"
-  builder=$(image_field '{{index .Config.Labels "com.docker.compose.project"}}' "$project:$target")
-  if [ "$target" = previous ] && [ "${builder:-$project}" != "$project" ]; then
-    fail "$project:previous was built for the project $builder" \
-      "name a version from: docker image ls --filter label=com.docker.compose.project=$project $project"
-  fi
   docker tag "$project:$target" "$project"
 }
 
@@ -406,7 +391,6 @@ if owner=$(readlink .update-lock) && ! kill -0 "$owner" 2> /dev/null && [ ! -d "
 ln -s $$ .update-lock || fail "another update runs as process $owner" "wait for it; if it does not run, remove $PWD/.update-lock"
 trap give_up EXIT
 
-adopt_images
 resume
 read_replicas
 old=$(all_replicas)

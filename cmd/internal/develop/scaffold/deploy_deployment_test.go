@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -69,18 +68,6 @@ func (d *deployment) edit(name, old, replacement string) {
 
 // setRelease changes the program's source.
 func (d *deployment) setRelease(words ...string) { d.write("../release", strings.Join(words, " ")) }
-
-// useFilesOf05 replaces the deploy files with those that holon 0.5 (4b84bff) writes for shop.
-func (d *deployment) useFilesOf05() {
-	d.t.Helper()
-	for _, name := range []string{"compose.override.yaml", "compose.split.override.yaml"} {
-		require.NoError(d.t, os.RemoveAll(filepath.Join(d.root, "deploy", name)))
-	}
-	for _, name := range []string{"update.sh", "compose.yaml", "compose.split.yaml"} {
-		d.write(name, readText(d.t, "testdata/deploy-0.5", name))
-	}
-	d.write("Dockerfile", "# it writes no digest\n")
-}
 
 // regenerate does what "new deploy --force" does.
 func (d *deployment) regenerate() {
