@@ -15,7 +15,7 @@ import (
 )
 
 // Brokers lists a node's connections to external message brokers. An outlet sends events to a broker, and an inlet receives events
-// from a broker. [Brokers.Merge] combines the lists of several nodes. A node of an earlier release reports empty lists.
+// from a broker. [Brokers.Merge] combines the lists of several nodes.
 type Brokers struct {
 	Outlets []OutletStatus `json:"outlets,omitempty"`
 	Inlets  []InletStatus  `json:"inlets,omitempty"`

@@ -12,7 +12,6 @@ import (
 	"net"
 	"net/http"
 	"os/user"
-	"strings"
 	"syscall"
 	"time"
 
@@ -186,11 +185,6 @@ type ResponseError struct {
 func (r *ResponseError) Error() string { return r.Err.Error() }
 
 func (r *ResponseError) Unwrap() error { return r.Err }
-
-// FromOlderRelease reports whether the node lacks the requested path, which suggests that it runs an older release.
-func (r *ResponseError) FromOlderRelease() bool {
-	return r.Status == http.StatusNotImplemented || r.Status == http.StatusNotFound && (r.Code == "" || strings.Contains(r.Error(), NotForwardablePrefix))
-}
 
 // UserAgent returns the User-Agent header of a command: the program, its version and the operating system user.
 func UserAgent(p program.Program) string {

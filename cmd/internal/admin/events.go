@@ -243,18 +243,13 @@ func (l *EventList) Add(node string, r EventsReply) {
 			l.Backlog[at] = NodeBacklog{node, b}
 		}
 	}
-	seen := make(map[string][]int, len(l.Items))
-	for i, row := range l.Items {
-		seen[row.ID] = append(seen[row.ID], i)
+	seen := make(map[string]bool, len(l.Items))
+	for _, row := range l.Items {
+		seen[row.ID] = true
 	}
 	for _, row := range r.Items {
-		if seen[row.ID] == nil {
+		if !seen[row.ID] {
 			l.Items = append(l.Items, NodeEvent{node, row})
-		}
-		for _, i := range seen[row.ID] { // a node of release 0.5 gives no reason why a delivery waits
-			if first := &l.Items[i]; first.Reason == "" && first.Subscriber == row.Subscriber && first.Replay == row.Replay && first.State == row.State {
-				first.Reason = row.Reason
-			}
 		}
 	}
 	l.Next = max(l.Next, r.Next)

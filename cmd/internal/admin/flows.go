@@ -37,8 +37,7 @@ type FlowChangeRequest struct {
 	All bool `json:"all,omitempty"`
 }
 
-// FlowForceSuffix after the path of resume or cancel lets the running code take over a run that it does not fit. It is no field of the
-// request, because release 0.5 would ignore that.
+// FlowForceSuffix after the path of resume or cancel lets the running code take over a run that it does not fit.
 const FlowForceSuffix = "/force"
 
 // FlowChangeReply counts the changed runs. If other runs could not be changed, Error has the first reason.

@@ -59,7 +59,7 @@ type RouteCallSummary struct {
 	SequentialCalls CallsPerRequest `json:"in_a_row"`
 	// Needs are the modules that the route calls, sorted by name.
 	Needs []RouteDependency `json:"needs"`
-	// UnreportedModules are the modules that did not report their own calls, because they run an older release.
+	// UnreportedModules are the modules whose report of their own calls was missing, invalid or too large.
 	UnreportedModules []string `json:"unseen,omitempty"`
 	// Took is the route's measured median latency. Forecast is the median to expect if the modules were distributed over nodes as in
 	// RouteCallReport.Placement.

@@ -125,8 +125,7 @@ type StoreStatus struct {
 // number. Retries counts the transactions that were repeated after a conflict.
 type PostgresStatus struct {
 	Address string `json:"at"`
-	// Schema is the PostgreSQL schema of the module's tables. Older releases leave it empty, and always name the schema after the
-	// module.
+	// Schema is the PostgreSQL schema of the module's tables.
 	Schema string `json:"schema,omitempty"`
 	// Adopted is the schema of the existing tables that the module has adopted, if any.
 	Adopted string `json:"adopted_schema,omitempty"`

@@ -128,17 +128,12 @@ func SendToAllNodes[T any](c *cobra.Command, e program.CommandEnvironment, finde
 
 // MissingNode names a node that is left out of a cluster-wide result, because the request to that node failed.
 type MissingNode struct {
-	Node string `json:"node"`
-	// TooOld is true if the node's release does not support the request.
-	TooOld bool   `json:"too_old,omitempty"`
+	Node   string `json:"node"`
 	Reason string `json:"why"`
 }
 
 // AsMissingNode converts a failed response into the node's name and the reason for the failure. r.Err must not be nil.
 func (r NodeResponse[T]) AsMissingNode() MissingNode {
-	if responseErr, ok := errors.AsType[*admin.ResponseError](r.Err); ok && responseErr.FromOlderRelease() {
-		return MissingNode{Node: r.Node, TooOld: true, Reason: "it runs an older release, which does not have this command"}
-	}
 	if e, ok := errors.AsType[*exit.Error](r.Err); ok {
 		return MissingNode{Node: r.Node, Reason: e.Text}
 	}
@@ -152,17 +147,9 @@ func WriteMissingNodes(w io.Writer, all []MissingNode) {
 	}
 }
 
-// LacksResponse reports whether a node may have what the others have not found. A node whose release lacks the request has nothing to
-// report, so it counts only if no node has answered.
+// LacksResponse reports whether a node may have what the others have not found.
 func LacksResponse[T any](responses []NodeResponse[T]) bool {
-	hasResponse := false
-	for _, r := range responses {
-		if r.Err != nil && !r.AsMissingNode().TooOld {
-			return true
-		}
-		hasResponse = hasResponse || r.Err == nil
-	}
-	return !hasResponse
+	return len(responses) == 0 || slices.ContainsFunc(responses, func(r NodeResponse[T]) bool { return r.Err != nil })
 }
 
 // NoResponseError is the error of a command that has found nothing while some nodes have not answered. A script must not take that for an

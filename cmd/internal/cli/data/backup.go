@@ -1,7 +1,6 @@
 package data
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -185,7 +184,7 @@ func pgDumpCommand(s admin.NodeStatus) (modules, command string) {
 	var hasAdopted bool
 	for _, m := range s.Modules {
 		if m.Store != nil && m.Store.Postgres != nil {
-			names, server, schemas = append(names, m.Name), m.Store.Postgres.Address, schemas+` -n '"`+cmp.Or(m.Store.Postgres.Schema, m.Name)+`"'`
+			names, server, schemas = append(names, m.Name), m.Store.Postgres.Address, schemas+` -n '"`+m.Store.Postgres.Schema+`"'`
 			hasAdopted = hasAdopted || m.Store.Postgres.Adopted != ""
 			if hidden := m.Store.Postgres.HiddenTables; hidden != "" {
 				aboutPolicies = "\n    Policies hide rows of " + hidden + " from the node's role, so run it as a superuser or a role with BYPASSRLS. " +

@@ -60,12 +60,12 @@ func newEventsListCommand(e program.CommandEnvironment) *cobra.Command {
 	return c
 }
 
-// listEvents fetches the events of the whole cluster through node n. If ownOnly is set, it fetches only that node's events. It also
-// falls back to that node's events if the cluster-wide request fails, as it does on older releases.
+// listEvents fetches the events of the whole cluster through node n. If ownOnly is set, it fetches only that node's events.
 func listEvents(n admin.Client, c *cobra.Command, req admin.EventsRequest, ownOnly bool) (admin.EventList, error) {
 	l := admin.EventList{Items: []admin.NodeEvent{}}
-	if !ownOnly && cmdutil.GetWithAdminToken(n, c, "/events/cluster?"+req.Query().Encode(), &l) == nil {
-		return l, nil
+	if !ownOnly {
+		err := cmdutil.GetWithAdminToken(n, c, "/events/cluster?"+req.Query().Encode(), &l)
+		return l, err
 	}
 	var own admin.EventsReply
 	if err := cmdutil.GetWithAdminToken(n, c, "/events?"+req.Query().Encode(), &own.EventPage); err != nil {

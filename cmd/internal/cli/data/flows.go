@@ -2,7 +2,6 @@ package data
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"net/url"
 	"slices"
@@ -181,7 +180,7 @@ func (f *flowsCommand) show(c *cobra.Command, args []string) error {
 	}
 	run := responses[0].Reply
 	for _, r := range responses {
-		if r.Reply.ValuesWithheld == "" { // during an upgrade, only some replicas show values
+		if r.Reply.ValuesWithheld == "" { // a node shows values only for its own token
 			run = r.Reply
 		}
 	}
@@ -206,11 +205,12 @@ func (f *flowsCommand) change(c *cobra.Command, args []string) error {
 	f.finder.Modules = []string{module}
 	f.finder.AnyNode = true // replicas share their runs
 	path := "/flows/" + c.Name() + cmdutil.TextIf(f.isForced, admin.FlowForceSuffix)
-	reply, err := f.sendChange(c, path, req)
-	if isFromOlderRelease(err) {
-		command := c.Name() + cmdutil.TextIf(f.isForced, " --force")
-		return exit.Errorf("upgrade the node, or choose another with --node", "the node runs an older release, which does not have flows %s", command)
-	} else if err != nil {
+	n, err := f.finder.Find(c, f.env, f.finder.AnyNode)
+	if err != nil {
+		return err
+	}
+	var reply admin.FlowChangeReply
+	if err := n.Post(c.Context(), path, req, &reply); err != nil {
 		return err
 	}
 	err = f.print(c, reply, fmt.Sprintf("%s: changed %s of %s", c.Name(), terminal.Plural(reply.Changed, "run", "runs"), req.Flow))
@@ -219,28 +219,6 @@ func (f *flowsCommand) change(c *cobra.Command, args []string) error {
 		return exit.Errorf("holon flows ls --status parked"+tenantFlag+" lists the rest", "cannot %s all parked runs: %s", c.Name(), reply.Error)
 	}
 	return err
-}
-
-// sendChange posts a request to a node of the flow's module. An older node would ignore the tenant in the body, and change the runs of all
-// tenants. It refuses the tenant in a query, so sendChange tries that first.
-func (f *flowsCommand) sendChange(c *cobra.Command, path string, req admin.FlowChangeRequest) (reply admin.FlowChangeReply, err error) {
-	n, err := f.finder.Find(c, f.env, f.finder.AnyNode)
-	if err != nil {
-		return reply, err
-	}
-	if req.All && req.Tenant != "" {
-		query := queryWithTenant(url.Values{"flow": {req.Flow}, "status": {string(steps.Parked)}, "limit": {"1"}}, req.Tenant)
-		if err := n.Get(c.Context(), "/flows?"+query, &admin.FlowRunList{}); err != nil {
-			return reply, err
-		}
-	}
-	err = n.Post(c.Context(), path, req, &reply)
-	return reply, err
-}
-
-func isFromOlderRelease(err error) bool {
-	response, ok := errors.AsType[*admin.ResponseError](err)
-	return ok && response.FromOlderRelease()
 }
 
 // print writes value as JSON if the user has asked for that, and otherwise text.

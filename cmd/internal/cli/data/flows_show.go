@@ -14,9 +14,7 @@ import (
 	"holon/modules/storage/steps"
 )
 
-const valuesOfOlderRelease = "the node runs an older release, which does not show them"
-
-// readRun leaves run unchanged if the node does not have it. It reads the list first, which is all that release 0.5 offers.
+// readRun leaves run unchanged if the node does not have it. It reads the list first, because a node may lack the flow too.
 func readRun(c *cobra.Command, n admin.Client, prefix, query string, noTenant bool, run *admin.FlowRun) error {
 	var list admin.FlowRunList
 	if err := n.Get(c.Context(), prefix+"/flows?"+query, &list); err != nil || len(list.Items) == 0 {
@@ -24,10 +22,6 @@ func readRun(c *cobra.Command, n admin.Client, prefix, query string, noTenant bo
 	}
 	err := cmdutil.GetWithAdminToken(n, c, prefix+"/flows/run?"+query+cmdutil.TextIf(noTenant, "&no_tenant=true"), run)
 	if hasErrorCode(err, "run_not_found") { // the list may have had only the runs of tenants
-		return nil
-	}
-	if isFromOlderRelease(err) {
-		*run = admin.FlowRun{State: list.Items[0], ValuesWithheld: valuesOfOlderRelease}
 		return nil
 	}
 	return err

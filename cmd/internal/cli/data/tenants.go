@@ -19,7 +19,7 @@ func addOwnerFlags(owner *admin.Owner, c *cobra.Command, p program.Program, what
 	cmdutil.HideTenantFlags(c, p)
 }
 
-// queryWithTenant encodes a query. It leaves an empty tenant out, because an older node refuses the parameter.
+// queryWithTenant encodes a query. It leaves an empty tenant out.
 func queryWithTenant(q url.Values, tenant string) string {
 	return q.Encode() + cmdutil.TextIf(tenant != "", "&tenant="+url.QueryEscape(tenant))
 }

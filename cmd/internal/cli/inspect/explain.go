@@ -31,9 +31,6 @@ type routeExplanation struct {
 	// ProxyRoute is set if the gateway would proxy the request, either by a route in its configuration or to a module that is a plain
 	// http.Handler.
 	ProxyRoute *proxyRoute `json:"outside,omitempty"`
-	// UnconfiguredRoutes is a hint for a request that matches no route: it names routes that only the running gateway has, and not the
-	// local configuration. It is set only for a gateway of an older release, which cannot report the route that it would choose.
-	UnconfiguredRoutes string `json:"elsewhere,omitempty"`
 }
 
 func newExplainCommand(e program.CommandEnvironment) *cobra.Command {
@@ -62,7 +59,7 @@ func newExplainCommand(e program.CommandEnvironment) *cobra.Command {
 			}
 			x := routeExplanation{ModuleRouteMatch: admin.MatchModuleRoute(method, path, admin.RoutesWithDocs(configured.API))}
 			found := configured.Routes.Find(method, host, path)
-			running, gatewayResponded := matchGatewayRoute(c, e, &finder, method, host, path)
+			running := matchGatewayRoute(c, e, &finder, method, host, path)
 			// Use the running gateway's route only if no route in the configuration matches. The configuration may be newer, if the
 			// gateway has not reloaded it yet.
 			if running != nil && (found == nil || found.Own) {
@@ -75,9 +72,6 @@ func newExplainCommand(e program.CommandEnvironment) *cobra.Command {
 				}
 			}
 			x.addModuleDetails(e.Program)
-			if x.ProxyRoute == nil && x.Route == nil && !gatewayResponded {
-				x.UnconfiguredRoutes = describeRoutesMissingFromConfig(c, e, &finder, configured.Routes.List())
-			}
 			if x.Route != nil {
 				if x.Candidates, err = fetchNodesServingModule(c, e, &finder, s.Config.Data.Dir, x.Module); err != nil {
 					return err
@@ -135,10 +129,6 @@ func (x routeExplanation) writeTo(w io.Writer, dataDir string, now time.Time, st
 		fmt.Fprintf(w, "no route takes %s %s: %s\n", x.Method, terminal.Printable(x.Path), x.Refusal)
 		for _, near := range x.SimilarRoutes {
 			fmt.Fprintf(w, "  similar:  %s\n", near)
-		}
-		if x.UnconfiguredRoutes != "" {
-			_, err := fmt.Fprintf(w, "  but %s\n  → holon explain … --config FILE, as the gateway was started\n", x.UnconfiguredRoutes)
-			return err
 		}
 		_, err := fmt.Fprintln(w, "  → all routes: holon describe, holon routes ls")
 		return err

@@ -50,32 +50,11 @@ func fetchRouteState(c *cobra.Command, e program.CommandEnvironment, finder *cmd
 	return nil
 }
 
-// matchGatewayRoute returns the route that a running gateway would choose for a request. responded is false if no gateway runs, or if
-// its release does not support this request.
-func matchGatewayRoute(c *cobra.Command, e program.CommandEnvironment, finder *cmdutil.NodeFinder, method, host, path string) (route *gatewayfx.RouteState, responded bool) {
+// matchGatewayRoute returns the route that a running gateway would choose for a request. It returns nil if no gateway responds.
+func matchGatewayRoute(c *cobra.Command, e program.CommandEnvironment, finder *cmdutil.NodeFinder, method, host, path string) *gatewayfx.RouteState {
 	var m admin.RouteMatch
-	_, err := finder.Get(c, e, "/routes/match?"+url.Values{"method": {method}, "host": {host}, "path": {path}}.Encode(), &m)
-	return m.Route, err == nil
-}
-
-// describeRoutesMissingFromConfig returns a sentence that lists the routes which a running gateway has but the local configuration lacks. It
-// returns "" if there are none, or if no gateway responds.
-func describeRoutesMissingFromConfig(c *cobra.Command, e program.CommandEnvironment, finder *cmdutil.NodeFinder, configured []gatewayfx.RouteState) string {
-	var l admin.RouteList
-	n, err := finder.Get(c, e, "/routes", &l)
-	if err != nil {
-		return ""
-	}
-	var names []string
-	for _, r := range l.Items {
-		if !slices.ContainsFunc(configured, func(o gatewayfx.RouteState) bool { return o.Name == r.Name && o.Path == r.Path }) {
-			names = append(names, r.Name+" ("+r.Path+")")
-		}
-	}
-	if len(names) == 0 {
-		return ""
-	}
-	return fmt.Sprintf("the gateway on node %s has routes that are not in this configuration: %s", n.Name, strings.Join(names, ", "))
+	_, _ = finder.Get(c, e, "/routes/match?"+url.Values{"method": {method}, "host": {host}, "path": {path}}.Encode(), &m) // after an error, m is empty
+	return m.Route
 }
 
 // writeTo prints the route and its instances as text.

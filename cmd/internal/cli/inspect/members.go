@@ -55,7 +55,7 @@ func newMembersCommand(e program.CommandEnvironment) *cobra.Command {
 }
 
 // fetchUnfinishedModuleMoves returns the unfinished moves of modules between nodes. It queries all nodes concurrently. It skips nodes
-// that are unreachable or run an older release.
+// that are unreachable.
 func fetchUnfinishedModuleMoves(nodes *cmdutil.ClusterClient, l admin.MemberList) (all []admin.Move) {
 	reported := make([][]admin.Move, len(l.Nodes))
 	var requests sync.WaitGroup

@@ -47,8 +47,6 @@ func newMeterCommand(e program.CommandEnvironment) *cobra.Command {
 			err = n.Get(c.Context(), "/meter?"+url.Values{"apart": apart, "rtt": {rtt.String()}, "route": {route}}.Encode(), &m)
 			refusal, refused := errors.AsType[*admin.ResponseError](err)
 			switch {
-			case refused && refusal.FromOlderRelease():
-				return exit.Errorf("upgrade it, or name another node with --node or --admin", "node %s runs an older release, which has no meter", n.Name)
 			case refused && refusal.Code == admin.CodeBadForecast:
 				return exit.UsageError(c, err.Error())
 			case err != nil:
@@ -98,7 +96,7 @@ func writeRouteCallReport(w io.Writer, m admin.RouteCallReport, showCallTrees bo
 	fmt.Fprintf(w, "\nforecast for %s, with a round trip of %s between nodes\n", strings.Join(nodes, " | "), m.RTT)
 	for _, r := range m.Routes {
 		if len(r.UnreportedModules) > 0 {
-			fmt.Fprintf(w, "!! %s may make more calls: an older release of %s did not report its own\n", r.Route, strings.Join(r.UnreportedModules, ", "))
+			fmt.Fprintf(w, "!! %s may make more calls: %s did not report its own\n", r.Route, strings.Join(r.UnreportedModules, ", "))
 		}
 		if showCallTrees {
 			if err := writeCallTree(w, r); err != nil {

@@ -14,7 +14,6 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/cli/cmdutil"
-	"holon/cmd/internal/node/timeline"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
@@ -149,13 +148,6 @@ func describeSlowestPart(r web.Request) string {
 
 // writeTrace prints the newest request of a trace, and the trace's time line. l is the reply of the named node.
 func writeTrace(w io.Writer, e program.CommandEnvironment, l admin.RequestList, node, traceID string, allSQL bool) error {
-	if l.Timeline == nil { // the node runs an older release, which lists only the calls
-		part := timeline.Part{}
-		for _, r := range l.Items {
-			part.Exchanges = append(part.Exchanges, admin.KeptExchange{Record: r})
-		}
-		_, l.Timeline = timeline.Assemble([]timeline.Part{part})
-	}
 	if len(l.Items)+len(l.Timeline.Steps)+len(l.Timeline.Causes) == 0 {
 		kept := "nodes keep only failed (5xx, 408, 413, 429, 499, incomplete) and slow ones, and refused tokens, for 15 minutes"
 		hint := "to keep requests of any status, start every node with --keep-requests 500"

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/node/timeline"
 	"holon/cmd/internal/program"
 	"holon/transport/contract"
 	"holon/transport/web"
@@ -28,18 +29,21 @@ func TestSlowClientsAreNamed(t *testing.T) {
 	require.Equal(t, "user.exists 1s", describeSlowestPart(r))
 }
 
-// A node of an older release sends only the request's record, and the command makes the time line from its calls.
-func TestWriteTraceWithoutTimeline(t *testing.T) {
+// If a node has kept only the request's record, the time line has its calls.
+func TestWriteTraceOfARecord(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
-	require.NoError(t, writeTrace(&out, program.CommandEnvironment{}, admin.RequestList{Items: []web.Request{{
+	record := web.Request{
 		Time: time.Date(2026, 11, 23, 5, 6, 7, 0, time.UTC), Kind: web.Failed, Method: "POST", Route: "/orders", Path: "/orders",
 		Status: 504, Code: "deadline_exceeded", Why: "the work was not done", Took: 10 * time.Second, TraceID: "4bf9", RequestID: "01a2", Subject: "ada",
 		Calls: []contract.Call{
 			{Method: "user.exists", Place: "local", Start: time.Millisecond, Took: 2500 * time.Millisecond, Code: "ok"},
 			{Method: "order.place", Place: "local", Start: 2501 * time.Millisecond, Took: 7499 * time.Millisecond, Code: "deadline_exceeded"},
 		}, MoreCalls: 1,
-	}}}, "a", "4bf9", false))
+	}
+	var l admin.RequestList
+	l.Items, l.Timeline = timeline.Assemble([]timeline.Part{{Exchanges: []admin.KeptExchange{{Record: record}}}})
+	require.NoError(t, writeTrace(&out, program.CommandEnvironment{}, l, "a", "4bf9", false))
 	require.Equal(t, `request     POST /orders
 route       /orders
 at          2026-11-23T05:06:07Z

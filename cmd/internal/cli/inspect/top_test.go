@@ -21,7 +21,7 @@ func TestTopScreen(t *testing.T) {
 		Rows: []admin.LiveMapRow{
 			{ID: "b", Nodes: 1, State: "lost", Since: now.Add(-3 * time.Second), Modules: []admin.LiveMapModule{{Name: "order", State: "lost", Home: true}}},
 			{ID: "c", Nodes: 1, State: "ready", Modules: []admin.LiveMapModule{{Name: "user", State: "failing"}}},
-			{ID: "gateway nodes", Nodes: 2, State: "ready", NoDataReason: "older release", Modules: []admin.LiveMapModule{{Name: "gateway", State: "ready"}}},
+			{ID: "gateway nodes", Nodes: 2, State: "ready", NoDataReason: "not permitted", Modules: []admin.LiveMapModule{{Name: "gateway", State: "ready"}}},
 		},
 		Edges: []admin.LiveMapEdge{
 			{Kind: "http", To: "edge/gateway", PerSecond: 41, FailedPerSecond: 0.2},
@@ -38,13 +38,13 @@ func TestTopScreen(t *testing.T) {
 	beside := head + `NODE              STATE                 MODULES          FROM → TO               PLACE   RATE   FAILED  MEAN   WAITING
 b                 lost 3s               order            user ⇢ order.customers  remote  0      0       -      52 events, 1 parked
 c                 ready                 user (failing)   gateway → order         remote  0.2/s  0.2/s   4s     12
-gateway nodes ×2  ready, older release  gateway          gateway → user          remote  40/s   0       3.5ms  0`
+gateway nodes ×2  ready, not permitted  gateway          gateway → user          remote  40/s   0       3.5ms  0`
 	require.Equal(t, beside, strings.Join(renderTopScreen(p, now, 0), "\n"))
 	require.Equal(t, beside, strings.Join(renderTopScreen(p, now, 132), "\n"))
 	require.Equal(t, head+`NODE              STATE                 MODULES
 b                 lost 3s               order
 c                 ready                 user (failing)
-gateway nodes ×2  ready, older release  gateway
+gateway nodes ×2  ready, not permitted  gateway
 
 FROM → TO               PLACE   RATE   FAILED  MEAN   WAITING
 user ⇢ order.customers  remote  0      0       -      52 events, 1 parked

@@ -182,10 +182,8 @@ func mergeCanaryRetryResponses(req admin.CanaryRetryRequest, responses []cmdutil
 		case responseErr != nil && responseErr.Code == "no_such_version":
 			notFoundErr = a.Err
 		default:
-			m := a.AsMissingNode()
-			if r.Missing = append(r.Missing, m); !m.TooOld {
-				failed = append(failed, a.Node)
-			}
+			r.Missing = append(r.Missing, a.AsMissingNode())
+			failed = append(failed, a.Node)
 		}
 	}
 	switch {

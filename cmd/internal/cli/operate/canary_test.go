@@ -18,23 +18,21 @@ import (
 	"holon/transport/web"
 )
 
-// TestCanaryNamesTheNodesThatItMisses sends its requests to a node of an older release. That node forwards them to another old node,
-// and to an unreachable one.
+// TestCanaryNamesTheNodesThatItMisses sends its requests to a node that forwards them to an unreachable one.
 func TestCanaryNamesTheNodesThatItMisses(t *testing.T) {
 	t.Parallel()
 	mux := http.NewServeMux()
 	for path, reply := range map[string]any{
-		"/livez":   admin.LivenessReply{Node: "a"},
-		"/members": admin.MemberList{Nodes: []admin.Member{{Node: "a"}, {Node: "away"}, {Node: "old"}}},
+		"/livez":        admin.LivenessReply{Node: "a"},
+		"/members":      admin.MemberList{Nodes: []admin.Member{{Node: "a"}, {Node: "away"}}},
+		"/canary":       struct{}{},
+		"/canary/retry": struct{}{},
 	} {
 		mux.HandleFunc(path, func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(reply) })
 	}
-	for path, err := range map[string]error{
-		"/nodes/old/":  status.New(status.NotFound, "", "nodes answer each other for /requests, /routes, /events, /log-level and /restart"),
-		"/nodes/away/": status.New(status.Unavailable, "", "no connection"),
-	} {
-		mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) { web.WriteProblem(w, r, err) })
-	}
+	mux.HandleFunc("/nodes/away/", func(w http.ResponseWriter, r *http.Request) {
+		web.WriteProblem(w, r, status.New(status.Unavailable, "", "no connection"))
+	})
 	node := httptest.NewServer(mux)
 	defer node.Close()
 	typed := func(code int, args ...string) string {
@@ -43,11 +41,8 @@ func TestCanaryNamesTheNodesThatItMisses(t *testing.T) {
 		require.Equal(t, code, cli.Run(t.Context(), args, program.CommandEnvironment{Program: programtest.BuiltInProgram(), Out: &out, Err: &out}), out.String())
 		return out.String()
 	}
-	const missing = `!! node a is left out: it runs an older release, which does not have this command
-!! node away is left out: node away: no connection
-!! node old is left out: it runs an older release, which does not have this command
-`
+	const missing = "!! node away is left out: node away: no connection\n"
 	require.Contains(t, typed(exit.Failed, "canary", "ls"), missing)
-	require.Contains(t, typed(exit.Failed, "canary", "ls", "-o", "json"), `"too_old": true`)
+	require.Contains(t, typed(exit.Failed, "canary", "ls", "-o", "json"), `"why": "node away: no connection"`)
 	require.Contains(t, typed(exit.Failed, "canary", "retry", "shop"), missing+"holon: the version may still be pulled on 1 node: away\n")
 }

@@ -113,7 +113,7 @@ func addMoveCompletions(c *cobra.Command, e program.CommandEnvironment, finder *
 }
 
 // requestMove requests that a module be moved to another node, and returns the cluster's plan for the move. It tries the nodes in
-// turn, and skips those whose release cannot move modules.
+// turn, until one accepts the request or refuses it with a code.
 func requestMove(nodes *cmdutil.ClusterClient, req admin.MoveRequest) (plan admin.MovePlan, err error) {
 	for _, n := range nodes.FoundNodes {
 		err = n.Post(nodes.Cmd.Context(), admin.MovePath, req, &plan)
@@ -125,8 +125,6 @@ func requestMove(nodes *cmdutil.ClusterClient, req admin.MoveRequest) (plan admi
 			return plan, exit.Errorf("repeat the command: it watches the move if one has begun", "%v", err)
 		case responseErr.Code != "":
 			return plan, suggestModuleOrNodeName(nodes, req, err)
-		case responseErr.FromOlderRelease():
-			err = exit.Errorf("upgrade it, or use another node with --node or --admin", "node %s runs an older release, which cannot move modules", n.Name)
 		}
 	}
 	return plan, err

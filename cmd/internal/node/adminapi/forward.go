@@ -129,12 +129,6 @@ func (r *responseRecorder) WriteHeader(code int) { r.code = code }
 
 func (r *responseRecorder) Write(p []byte) (int, error) { return r.body.Write(p) }
 
-// isPeerTooOldError reports whether a forwarded request failed because the peer's release lacks the path.
-func isPeerTooOldError(err error) bool {
-	e := status.From(err)
-	return e != nil && (e.Code == status.Unimplemented || strings.HasPrefix(e.Message, admin.NotForwardablePrefix))
-}
-
 // addHintToListNodes adds a hint to the error of a call to another node: run `holon members` to see the nodes' states. An existing hint
 // is kept.
 func addHintToListNodes(err error) error {

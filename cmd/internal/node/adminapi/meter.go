@@ -130,8 +130,6 @@ func addCalledModulesToProgram(p program.Program, samples []web.RouteSamples) pr
 func (h *routeCallReportHandler) fetchSamples(ctx context.Context, node string) (samples []web.RouteSamples, err error) {
 	reply, err := h.forward.send(ctx, node, admin.ForwardedRequest{Method: http.MethodGet, Path: samplesPath}, false)
 	switch {
-	case isPeerTooOldError(err):
-		return nil, errors.New("it runs an older release, which has no meter")
 	case err != nil:
 		return nil, errors.New(status.From(err).Message)
 	case reply.Status != http.StatusOK:

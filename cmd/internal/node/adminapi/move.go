@@ -206,9 +206,6 @@ func (m moveCoordinator) post(ctx context.Context, node, path string, in, out an
 func (m moveCoordinator) call(ctx context.Context, node string, r admin.ForwardedRequest, out any) error {
 	r.Requester = m.requester
 	reply, err := m.forward.send(ctx, node, r, r.Method != http.MethodGet)
-	if isPeerTooOldError(err) {
-		return move.NodeTooOldError(node)
-	}
 	if err != nil {
 		return addHintToListNodes(err)
 	}

@@ -129,9 +129,7 @@ func (h *RequestHandler) collectTrace(r *http.Request, traceID string, forward *
 	})
 	requests, result := timeline.Assemble(parts)
 	for i, err := range errs {
-		if isPeerTooOldError(err) {
-			result.Missing = append(result.Missing, fmt.Sprintf("node %s runs an older release, which keeps no traces", nodes[i].Name))
-		} else if err != nil {
+		if err != nil {
 			result.Missing = append(result.Missing, fmt.Sprintf("node %s did not send its part: %s", nodes[i].Name, status.From(err).Message))
 		}
 	}

@@ -79,8 +79,6 @@ func newPollResult(counts admin.NodeCounters, err error) pollResult {
 	switch {
 	case err == nil:
 		return pollResult{counters: &counts}
-	case status.CodeOf(err) == status.Unimplemented:
-		return pollResult{noDataReason: "older release"}
 	case status.CodeOf(err) == status.PermissionDenied:
 		return pollResult{noDataReason: status.From(err).Message}
 	default:

@@ -38,17 +38,8 @@ func measureCallLatencyMS(ctx context.Context, p *Params, node string) (float64,
 		_, err := p.Peers.Query(ctx, node, admin.MoveOutcomeRequest{})
 		return err
 	})
-	switch {
-	case err == nil:
-		return milliseconds(time.Since(startedAt)), nil
-	case status.CodeOf(err) == status.Unimplemented:
-		return 0, NodeTooOldError(node)
-	default:
+	if err != nil {
 		return 0, moveRefusedError("holon members lists the nodes and their states", "node %s cannot call node %s: %s", p.Node.Name, node, callFailureText(err))
 	}
-}
-
-// NodeTooOldError returns the error for a node whose release does not support moves.
-func NodeTooOldError(node string) error {
-	return moveRefusedError("upgrade node "+node+" first", "node %s runs an older release, which cannot move modules", node)
+	return milliseconds(time.Since(startedAt)), nil
 }

@@ -194,7 +194,6 @@ func compareSettings(source, target admin.MoveOffer, targetNode string) (warning
 	for _, key := range differingKeys(source.NodeSettings, target.NodeSettings) {
 		isBackup := strings.HasPrefix(key, "backup.")
 		switch {
-		case source.NodeSettings == nil: // a source on release 0.3 sends no node settings
 		case isBackup && (source.Engine != engineSQLite || source.NodeSettings["backup.to"] == ""):
 		case !isBackup || target.NodeSettings["backup.to"] != "":
 			keys = append(keys, key)

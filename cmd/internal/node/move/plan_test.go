@@ -25,7 +25,6 @@ func TestCompareSettings(t *testing.T) {
 		"another backup":         {admin.MoveOffer{NodeSettings: node("/b", "1h")}, admin.MoveOffer{NodeSettings: node("/c", "72h")}, "apply: backup.keep, backup.to."},
 		"the first backup":       {admin.MoveOffer{NodeSettings: node("", "72h")}, admin.MoveOffer{NodeSettings: node("/b", "1h")}, ""},
 		"data on a server":       {admin.MoveOffer{NodeSettings: node("/b", "72h"), Engine: "db:5432/shop", BackedUp: true}, admin.MoveOffer{NodeSettings: node("", "72h")}, ""},
-		"a source of 0.3":        {admin.MoveOffer{}, admin.MoveOffer{NodeSettings: node("/b", "72h")}, ""},
 		"backups in folders":     {admin.MoveOffer{BackedUp: true}, admin.MoveOffer{}, "Back up node b too"},
 		"events are kept less":   {admin.MoveOffer{NodeSettings: settings{"delivery.keep": "720h"}}, admin.MoveOffer{NodeSettings: settings{"delivery.keep": "168h"}}, "apply: delivery.keep."},
 		"an outlet is lacking":   {admin.MoveOffer{Settings: settings{"outlets.crm.url": "u", "outlets.crm.topics": "t"}}, admin.MoveOffer{}, "Node b has no outlet crm. Nothing will be sent"},
