@@ -22,7 +22,7 @@ type CertificatesRequest struct {
 	Directory string `json:"directory"`
 	// Until has the expiry of the caller's certificate for each host.
 	Until map[string]time.Time `json:"until"`
-	// Since has, for each host, the time from which the caller's certificate is valid. Earlier releases omit it.
+	// Since has, for each host, the time from which the caller's certificate is valid.
 	Since map[string]time.Time `json:"since,omitempty"`
 }
 

@@ -6,7 +6,7 @@ type ListRequest struct {
 	// instance is left out.
 	Healthy bool   `json:"healthy,omitempty"`
 	Tag     string `json:"tag,omitempty"`
-	// Service limits the reply to one service. Nodes of earlier releases ignore this field.
+	// Service limits the reply to one service.
 	Service string `json:"service,omitempty"`
 	// The page begins after the service named After, and has at most Limit services. A Limit of 0 means as many as fit into one reply.
 	After string `json:"after,omitempty"`

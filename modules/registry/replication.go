@@ -16,7 +16,7 @@ type Record struct {
 	Stamp   Stamp  `json:"stamp"`
 	// Left is the lease's remaining time at the moment of sending. For a tombstone it is how long to keep the tombstone.
 	Left time.Duration `json:"left"`
-	// Owner is the user who owns the lease. Nodes of earlier releases leave it empty, and the lease then has no owner.
+	// Owner is the user who owns the lease. It is empty if the lease was restored from a client's cache.
 	Owner string `json:"owner,omitempty"`
 	// APIKey is the id of the API key that last renewed the lease. It is empty if no key was used.
 	APIKey string `json:"api_key,omitempty"`
@@ -45,8 +45,7 @@ type SyncRequest struct {
 	// Drop names a lease that the receiver should remove. The sender sets it when a client wants to remove a lease that the sender
 	// does not have.
 	Drop *LeaseName `json:"drop,omitempty"`
-	// For is the user who wants the lease removed, or empty for an admin. The receiver checks that this user owns the lease. Nodes of
-	// earlier releases leave the field empty.
+	// For is the user who wants the lease removed, or empty for an admin. The receiver checks that this user owns the lease.
 	For string `json:"for,omitempty"`
 	// Release makes the receiver remove the expired leases that it has kept because most heartbeats stopped at once.
 	Release bool `json:"release,omitempty"`

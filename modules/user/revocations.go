@@ -17,8 +17,8 @@ type Revocations interface {
 type Revocation struct {
 	// Seq is the revocation's sequence number. A revocation that commits later has a higher number.
 	//
-	// Seq is never less than the revocation's time in microseconds since 1970. That supports the tokens of earlier releases, which
-	// have no sequence number in the claim "rev": their time of issue, "iat", is compared with Seq instead.
+	// Seq is never less than the revocation's time in microseconds since 1970. So a gateway can compare it with a token's time
+	// of issue, if a restore from a backup has made the sequence numbers unreliable.
 	Seq int64 `json:"seq"`
 	// User is the account's ID, or "" for all accounts.
 	User string `json:"user,omitempty"`

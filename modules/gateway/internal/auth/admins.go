@@ -23,8 +23,8 @@ type AccountGetter interface {
 }
 
 // AdminChecker checks whether a user whose token has the admin role is still an admin. It calls the user module and caches the reply
-// for replyTTL. The list of revoked tokens is not enough for this: a replica of the user module that runs an earlier release demotes
-// and deletes accounts without adding to that list.
+// for replyTTL. The list of revoked tokens is not enough for this: a restore of the user module's data can take a role or an account
+// away without adding to that list.
 type AdminChecker struct {
 	accounts AccountGetter
 	now      func() time.Time

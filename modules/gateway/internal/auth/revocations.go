@@ -35,7 +35,7 @@ type RevocationsParams struct {
 	// List fetches a page of token revocations from the user module. It is nil in a program without that module.
 	List func(context.Context, user.ListRevocationsRequest) (user.RevocationPage, error)
 	// Keys holds the user module's public keys. Polling for revocations starts once the keys have been fetched, which shows that the
-	// module is reachable. A call to List cannot show that, because earlier releases and fakes do not implement List.
+	// module is reachable. A call to List cannot show that, because a fake need not implement List.
 	Keys *Keyring
 	// Path is the file that saves the list between starts.
 	Path string

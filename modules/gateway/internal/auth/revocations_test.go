@@ -144,9 +144,9 @@ func waitForPoll() {
 func TestWhatARevocationEnds(t *testing.T) {
 	withRevocations(t, func(t *testing.T, g *revocationFixture) {
 		phone, laptop, tablet, bob := g.token("ada", "phone"), g.token("ada", "laptop"), g.token("ada", "tablet"), g.token("bob", "phone")
-		released := validToken().claim("sub", "ada").lastingFrom(time.Now(), time.Hour).signed() // as an earlier release wrote it
+		bare := validToken().claim("sub", "ada").lastingFrom(time.Now(), time.Hour).signed() // without the claims rev and sid
 		for range 100 {
-			g.accepts(phone, laptop, tablet, bob, released)
+			g.accepts(phone, laptop, tablet, bob, bare)
 		}
 		g.change(func() { require.Equal(t, 1, g.asked, "no request costs a call") })
 
@@ -154,13 +154,13 @@ func TestWhatARevocationEnds(t *testing.T) {
 		g.add(user.Revocation{User: "ada", Session: "phone"})
 		waitForPoll()
 		g.refuses(phone)
-		g.accepts(laptop, tablet, bob, released)
+		g.accepts(laptop, tablet, bob, bare)
 
 		g.add(user.Revocation{User: "ada", Except: "laptop"})
 		next := g.token("ada", "next") // in the same microsecond
 		waitForPoll()
-		g.refuses(phone, tablet, released)
-		g.accepts(laptop, bob, next, validToken().claim("sub", "ada").lastingFrom(time.Now(), time.Hour).signed())
+		g.refuses(phone, tablet, bare, validToken().claim("sub", "ada").lastingFrom(time.Now(), time.Hour).signed())
+		g.accepts(laptop, bob, next)
 
 		g.add(user.Revocation{User: "ada"})
 		waitForPoll()

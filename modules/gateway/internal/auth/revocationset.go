@@ -42,13 +42,10 @@ type tokenIssueInfo struct {
 }
 
 // issueInfoFromClaims reads when a verified token was issued, so that the token can be compared with revocations. The rev claim holds
-// the sequence number of the latest revocation at that time. Tokens of earlier releases have no rev claim, so their iat claim is used.
-// iat is rounded down, so a revocation in the same second applies to the token.
+// the sequence number of the latest revocation at that time.
 func issueInfoFromClaims(c *claims) *tokenIssueInfo {
 	o := &tokenIssueInfo{}
-	if json.Unmarshal(c.raw["rev"], &o.seq) != nil {
-		o.seq = c.IssuedAt.UnixMicro()
-	}
+	_ = json.Unmarshal(c.raw["rev"], &o.seq)     // without the claim, the token counts as older than every revocation
 	_ = json.Unmarshal(c.raw["sid"], &o.session) // the claim is optional
 	o.issuedAt = max(o.seq, c.IssuedAt.UnixMicro())
 	o.sessionOpenedAt = o.issuedAt

@@ -6,7 +6,6 @@ import (
 
 	"holon/modules/registry"
 	"holon/modules/registry/internal/core"
-	"holon/transport/runtime/peers/versions"
 	"holon/transport/status"
 	"holon/transport/web"
 )
@@ -58,8 +57,6 @@ type leaseOut struct{ Body registry.Lease }
 
 func (r *routes) put(ctx context.Context, in *putIn) (*leaseOut, error) {
 	b := in.Body
-	b.Version, _ = versions.Canonical(b.Version)                    // Registries of earlier releases accept only the canonical form.
-	b.Check.TCP = b.Check.TCP || b.Check.GRPC && b.Check.HTTP == "" // Those registries run a TCP check instead of a gRPC check.
 	req := registry.PutRequest{Service: in.Name, ID: in.ID, Registration: registry.Registration{
 		Address: b.Address, Version: b.Version, Dependencies: b.Dependencies, Metadata: b.Metadata, Tags: b.Tags, TTL: b.TTL,
 		Check: registry.Check(b.Check),

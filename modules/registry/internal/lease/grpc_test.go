@@ -10,14 +10,13 @@ import (
 	"holon/modules/registry/internal/lease"
 )
 
-// TestGRPCCheckBesideAnEarlierRelease simulates a registry that drops the fields of a gRPC check. That registry must keep the lease
-// with a TCP check and the same revision, and its copy must not replace the complete record.
-func TestGRPCCheckBesideAnEarlierRelease(t *testing.T) {
+// A gRPC check has the revision of a TCP check. Nodes must still agree on one of the two.
+func TestGRPCCheck(t *testing.T) {
 	t.Parallel()
 	r := registry.Registration{Address: checkedRegistration.Address, Check: registry.Check{GRPC: true, GRPCService: "a.B"}}
 	table, _ := newTable("new", newClock())
-	earlier := put(t, table, firstKey, checkedRegistration)
-	require.Equal(t, earlier.Revision, put(t, table, firstKey, r).Revision)
+	withTCP := put(t, table, firstKey, checkedRegistration)
+	require.Equal(t, withTCP.Revision, put(t, table, firstKey, r).Revision)
 	whole := table.All()[0]
 	require.Equal(t, registry.Check{TCP: true, GRPC: true, GRPCService: "a.B", Every: 10, Rise: 2, Fall: 3}, whole.Registration.Check)
 
@@ -29,12 +28,6 @@ func TestGRPCCheckBesideAnEarlierRelease(t *testing.T) {
 		newcomer.Merge(record(sent))
 	}
 	require.Equal(t, whole.Registration, newcomer.All()[0].Registration)
-
-	found := record(checkedRegistration)
-	found[0].Health, found[0].Checked = registry.Health{Status: "passing"}, registry.Stamp{Count: 1, Node: "earlier"}
-	table.Merge(found)
-	require.Equal(t, "passing", table.All()[0].Health.Status, "what the earlier registry finds counts")
-	require.Equal(t, whole.Registration, table.All()[0].Registration)
 
 	for want, check := range map[string]registry.Check{
 		"http or grpc, not both":   {GRPC: true, HTTP: "/"},

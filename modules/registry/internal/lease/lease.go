@@ -50,11 +50,11 @@ type Caller struct {
 	Admin bool
 }
 
-// leaseHolder is the user who owns a lease, and the API key that last renewed it. Leases from nodes of earlier releases have no owner,
-// and any caller may change them.
+// leaseHolder is the user who owns a lease, and the API key that last renewed it. Both are empty for a lease that was restored from a
+// client's cache.
 type leaseHolder struct{ owner, apiKey string }
 
-// compare defines an order for resolving conflicts over who owns a lease. A named owner ranks above an empty owner.
+// compare defines an order for resolving conflicts over who owns a lease.
 func (h leaseHolder) compare(other leaseHolder) int {
 	return cmp.Or(strings.Compare(h.owner, other.owner), strings.Compare(h.apiKey, other.apiKey))
 }
@@ -120,9 +120,9 @@ func (e *entry) holderAfterWriteBy(caller Caller) leaseHolder {
 	return leaseHolder{caller.Owner, caller.APIKey}
 }
 
-// checkOwner returns ErrOtherOwner unless the caller owns the lease, the caller is an admin, or the lease has no owner.
+// checkOwner returns ErrOtherOwner unless the caller owns the lease, the caller is an admin, or the lease's owner is unknown.
 func (e *entry) checkOwner(caller Caller) error {
-	if e.holder.owner == "" || e.holder.owner == caller.Owner || caller.Admin {
+	if e.isRestoredFromCache() || e.holder.owner == caller.Owner || caller.Admin {
 		return nil
 	}
 	return ErrOtherOwner
@@ -161,7 +161,7 @@ func (e *entry) timeLeft(now time.Duration) time.Duration {
 
 // computeRevision returns the hash of a validated registration, which is the same on every node. It hashes the JSON encoding, which
 // has a fixed order of fields and sorted map keys, and omits empty fields. The fields of a gRPC check are excluded, because nodes of
-// earlier releases drop them and must compute the same hash.
+// release 0.6 exclude them and must compute the same hash.
 func computeRevision(r *registry.Registration) uint64 {
 	common := *r
 	common.Check.GRPC, common.Check.GRPCService = false, ""

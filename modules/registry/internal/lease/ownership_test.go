@@ -64,43 +64,21 @@ func TestOnlyOwnerOrAdminChangesLease(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// Nodes of earlier releases send records without an owner.
-func TestAnyCallerChangesUnownedLease(t *testing.T) {
+// A node that has restarted may give a version to a second write.
+func TestNodesAgreeOnTheOwnerOfOneVersion(t *testing.T) {
 	t.Parallel()
-	c := newClock()
-	a, seen := newTable("a", c)
-	b, _ := newTable("b", c)
+	a, _ := newTable("a", newClock())
 	_, err := a.Put(ada, firstKey.Service, firstKey.ID, plainRegistration)
 	require.NoError(t, err)
-	full, _ := a.TakeChanges()
-	require.Equal(t, "ada", full[0].Owner)
-	old := []registry.Record{full[0]}
-	old[0].Owner = ""
-	b.Merge(old)
-	require.Empty(t, b.All()[0].Owner)
-	b.Merge(full)
-	b.Merge(old)
-	require.Equal(t, "ada", b.All()[0].Owner, "from who knows it")
-
-	e, _ := newTable("e", c)
-	e.Merge(old)
-	c.advance(time.Second)
-	_, err = e.Heartbeat(root, firstKey.Service, firstKey.ID, "")
-	require.NoError(t, err)
-	require.Empty(t, e.All()[0].Owner, "an admin takes nothing")
-	calls := seen.calls
-	_, err = e.Heartbeat(eve, firstKey.Service, firstKey.ID, "")
-	require.NoError(t, err)
-	require.Equal(t, "eve", e.All()[0].Owner)
-	records, pulses := e.TakeChanges()
-	require.Len(t, records, 1, "all have to know")
-	require.Empty(t, pulses)
-	a.Merge(records)
+	ofAda, _ := a.TakeChanges()
+	ofEve := []registry.Record{ofAda[0]}
+	ofEve[0].Owner = "eve"
+	b, _ := newTable("b", newClock())
+	b.Merge(ofEve)
+	b.Merge(ofAda)
+	a.Merge(ofEve)
 	require.Equal(t, "eve", a.All()[0].Owner)
-	require.Equal(t, calls+1, seen.calls, "whoever checks it has to know the new stamp")
-	require.Equal(t, full[0].Since, a.All()[0].Since, "it is as it was")
-	_, err = a.Heartbeat(ada, firstKey.Service, firstKey.ID, "")
-	require.ErrorIs(t, err, lease.ErrOtherOwner)
+	require.Equal(t, "eve", b.All()[0].Owner)
 }
 
 // TestDropRevoked lets one node drop a lease because of its old API key, while another node renews it with a new key.

@@ -118,8 +118,8 @@ func (t *Table) MergeHeartbeats(heartbeats []registry.Pulse) (wanted []registry.
 // RestoreFromCache restores leases that the registry lost in a restart, from a client's cache. coverage is for how long this node has
 // been receiving renewals. A missing lease was not renewed in that time, so at most its TTL minus coverage remains.
 //
-// A restored lease has the lowest version, so any write replaces it, and nodes of earlier releases ignore it. Its owner and its health
-// check are unknown. The instance therefore has to register again instead of renewing, and the lease expires even during an outage.
+// A restored lease has the lowest version, so any write replaces it. Its owner and its health check are unknown. The instance
+// therefore has to register again instead of renewing, and the lease expires even during an outage.
 func (t *Table) RestoreFromCache(records []registry.Record, coverage time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -235,22 +235,10 @@ func (s *store) extendDeadlineFromLoser(winner, loser *entry, now time.Duration)
 }
 
 // mergeSameVersion merges other into e, where both are copies of the same write to a lease. It keeps the later deadline and the newer
-// health result. If e lacks the owner or the gRPC check, which earlier releases drop, it takes them from other.
+// health result.
 func (s *store) mergeSameVersion(e, other *entry, now time.Duration) {
 	if other.deadline > e.deadline {
 		s.setDeadline(e, other.deadline, false, now)
-	}
-	if grpcCheckSortKey(other) > grpcCheckSortKey(e) {
-		e.registration = other.registration
-		s.notifyChange(e, now)
-	}
-	if other.holder.compare(e.holder) > 0 {
-		s.owners.remove(e)
-		e.holder = other.holder
-		s.owners.add(e)
-		if !e.isTombstone() {
-			s.notifyChange(e, now)
-		}
 	}
 	if !e.isTombstone() && compareHealth(other, e) > 0 {
 		differs := e.health != other.health
@@ -275,14 +263,20 @@ func compareLeaseVersions(a, b registry.Stamp) int {
 
 // compareLeasePrecedence decides which of two versions of a lease wins. The result is positive if a wins. Deadline and health are ignored.
 //
-// The higher version wins. With equal versions a tombstone wins (see DropRevoked), and then the greater hash of the registration,
+// The higher version wins. With equal versions a tombstone wins (see DropRevoked), and then the greater registration and holder,
 // which only a fault can make necessary. Different contents never compare equal, so all nodes choose the same winner.
 func compareLeasePrecedence(a, b *entry) int {
-	return cmp.Or(compareLeaseVersions(a.stamp, b.stamp), cmp.Compare(oneIfTombstone(a), oneIfTombstone(b)), cmp.Compare(a.revision, b.revision))
+	return cmp.Or(
+		compareLeaseVersions(a.stamp, b.stamp),
+		cmp.Compare(oneIfTombstone(a), oneIfTombstone(b)),
+		cmp.Compare(a.revision, b.revision),
+		strings.Compare(grpcCheckSortKey(a), grpcCheckSortKey(b)),
+		a.holder.compare(b.holder),
+	)
 }
 
 // grpcCheckSortKey returns a lease's gRPC health check as a comparable string, or "" if it has none. The registration's hash does not
-// cover this check, because registries of earlier releases drop it.
+// cover this check.
 func grpcCheckSortKey(e *entry) string {
 	if e.isTombstone() || !e.registration.Check.GRPC {
 		return ""

@@ -38,7 +38,7 @@ func Validate(service, id string, r registry.Registration) (registry.Registratio
 	}
 	r.Address = address
 	if r.Version != "" {
-		version, ok := versions.Canonical(r.Version) // Nodes of earlier releases accept only the canonical form.
+		version, ok := versions.Canonical(r.Version)
 		p.require(ok && len(version) <= maxVersionBytes, "version must be one such as 1.2.0, v1.2 or 2026.01.05, not %.32q", r.Version)
 		r.Version = version
 	}
@@ -138,7 +138,7 @@ func (p *validationErrors) checkHealthCheck(c *registry.Check) {
 	p.require(c.HTTP == "" || !c.GRPC, "check must have http or grpc, not both")
 	p.require(c.GRPCService == "" || c.GRPC, "check.grpc_service needs check.grpc: true")
 	p.require(len(c.GRPCService) <= registry.MaxCheckPath && isPrintable(c.GRPCService), "check.grpc_service must be %d bytes of printable text at most", registry.MaxCheckPath)
-	c.TCP = c.TCP || c.GRPC // A registry of an earlier release ignores GRPC, and runs this check instead.
+	c.TCP = c.TCP || c.GRPC // The registration's hash must be the one that release 0.6 computes.
 	p.require(c.HTTP == "" || len(c.HTTP) <= registry.MaxCheckPath && check.ValidPath(c.HTTP),
 		"check.http must be a path of %d printable ASCII characters at most, beginning with one /, without a fragment", registry.MaxCheckPath)
 	p.checkNumber("check.every_seconds", &c.Every, defaultEvery, minEvery, maxEvery)

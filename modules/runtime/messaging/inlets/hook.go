@@ -34,12 +34,11 @@ import (
 type webhookRequest struct {
 	Header []headerField
 	Body   []byte
-	// URL is the URL as the sender has requested it. It is empty if the gateway is of an earlier release.
+	// URL is the URL as the sender has requested it.
 	URL []byte
 }
 
-// webhookReply is the response of a broker.Responder. It is empty for other hooks, and if the module is of an earlier release. Fields
-// may be added but not changed or removed.
+// webhookReply is the response of a broker.Responder. It is empty for other hooks. Fields may be added but not changed or removed.
 type webhookReply struct {
 	ContentType string `json:",omitempty"`
 	Body        []byte `json:",omitempty"`

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/fxamacker/cbor/v2"
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/broker"
@@ -47,22 +46,10 @@ func TestIgnoredRequestIsNotStored(t *testing.T) {
 	h := run.hooks[0]
 	h.Hook = urlEchoHook{}
 	h.verify = func(http.Header, []byte) (broker.Message, error) { return broker.Message{}, broker.ErrIgnore }
-	// An earlier gateway sends no URL, and passes on a header that the sender has set.
+	// The URL never comes from a header that the sender has set.
 	reply, err := h.handle(t.Context(), webhookRequest{Header: []headerField{{broker.URLHeader, []byte("https://forged")}}})
 	require.NoError(t, err)
 	require.Equal(t, `[""]`, string(reply.Body))
 	require.Empty(t, store.writes)
 	require.Equal(t, [2]int64{1, 0}, [2]int64{h.ignored.Load(), h.unverified.Load()})
-}
-
-// Earlier releases reply with an empty struct.
-func TestReplyFitsEarlierReleases(t *testing.T) {
-	t.Parallel()
-	convert := func(from, to any) {
-		encoded, err := cbor.Marshal(from)
-		require.NoError(t, err)
-		require.NoError(t, cbor.Unmarshal(encoded, to))
-	}
-	convert(struct{}{}, new(webhookReply))
-	convert(webhookReply{"text/xml", []byte("<Response/>")}, new(struct{}))
 }
