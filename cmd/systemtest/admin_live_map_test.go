@@ -210,26 +210,3 @@ func TestLiveMapFeeds(t *testing.T) {
 		}
 	}
 }
-
-// TestLiveMapWithOldRelease checks that the live map and the meter work in a cluster with a node of release 0.1, which has neither.
-func TestLiveMapWithOldRelease(t *testing.T) {
-	testenv.LongProof(t)
-	first, dir := buildRelease(t, "0.1"), t.TempDir()
-	t.Parallel()
-	node := start(t, dir, "-m", "gateway,registry")
-	startBinary(t, first, dir, "--name", "old", "-m", "user", "--join", node.GossipAddr())
-	now := node.awaitLiveMap("the old node is not there", func(now admin.LiveMap) bool {
-		return findRow(now, "old").State == "ready" && findRow(now, "old").NoDataReason != ""
-	})
-	require.Equal(t, "older release", findRow(now, "old").NoDataReason)
-	require.Empty(t, now.Problems)
-
-	(&apiClient{t: t, url: node.URL}).register("ada@example.com")
-	now = node.awaitLiveMap("calls to it are not seen", func(now admin.LiveMap) bool { return findEdge(now, "n1/gateway", "old/user").PerSecond > 0 })
-	require.Equal(t, "remote", findEdge(now, "n1/gateway", "old/user").Place)
-
-	var m admin.RouteCallReport
-	node.GetAdminJSON("/meter?route=POST+/users", &m)
-	require.Len(t, m.Routes, 1)
-	require.Equal(t, []any{1, []string{"user"}}, []any{m.Routes[0].Calls.Max, m.Routes[0].UnreportedModules}, "it answers a measured call, without a report")
-}

@@ -3,10 +3,8 @@
 package systemtest
 
 import (
-	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 	"syscall"
 	"testing"
 	"time"
@@ -72,36 +70,24 @@ func TestKeyRotationUnderLoad(t *testing.T) {
 }
 
 // TestEnableCertificatesUnderLoad checks that a cluster moves from --insecure-network to certificates by rolling restarts, without a
-// failed request. It starts from the last release without certificates.
+// failed request.
 func TestEnableCertificatesUnderLoad(t *testing.T) {
 	testenv.LongProof(t)
-	release := buildRelease(t, "0.1")
 	t.Parallel()
 	takeCore(t)
 	onMachine(t, func(m *machine) {
 		f := newFiveNodeCluster(m)
-		now := maps.Clone(f.args)
-		if m.release = release; release != "" {
-			for name, args := range now { // that release had no --listen
-				ip := args[slices.Index(args, "--listen")+1]
-				f.args[name] = append([]string{"--gossip-addr", ip + ":7946", "--node-addr", ip + ":7947"}, slices.Concat(args[:2], args[4:])...)
-			}
-		}
 		for _, name := range fiveNodeNames {
 			f.start(name, "--insecure-network")
 		}
 		f.awaitFullMembership()
 		f.id, f.token = f.signUp(f.httpAddr("c"))
-		m.release, f.args = "", now
 		restart := func(name string, more ...string) {
 			f.requireNoUnexpectedLoss(f.running[name])
 			f.stop(name, syscall.SIGTERM)
 			f.stopCounts[name]++
 			f.start(name, more...)
 			f.awaitMembers(f.folders[name], name, fiveNodeNames...)
-		}
-		if release != "" { // only a node of the current release can create tokens
-			f.underLoad("c", func() { restart("a", "--insecure-network") })
 		}
 		admit := func(name string) {
 			restart(name, "--token", f.createToken(f.folders["a"], fiveNodeModules[name]).Token, "--insecure-network")

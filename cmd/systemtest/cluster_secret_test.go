@@ -109,21 +109,18 @@ func (m *machine) requireNoSecrets(dir, text string, secrets ...string) {
 	}
 }
 
-// TestSecretRotationByRestarts checks that rolling restarts introduce and then rotate a cluster secret without a failed request. It
-// starts from the last release without that setting.
+// TestSecretRotationByRestarts checks that rolling restarts introduce and then rotate a cluster secret without a failed request.
 func TestSecretRotationByRestarts(t *testing.T) {
 	testenv.LongProof(t)
-	old, next, release := trust.NewSecret(), trust.NewSecret(), buildRelease(t, "0.2")
+	old, next := trust.NewSecret(), trust.NewSecret()
 	t.Parallel()
 	takeCore(t)
 	onMachine(t, func(m *machine) {
 		f, three := newFiveNodeCluster(m), fiveNodeNames[:3]
 		f.args["a"] = append(f.args["a"], "--join", "10.9.0.2,10.9.0.3")
-		m.release = release
 		f.run("a", f.folders["a"], "-m", fiveNodeModules["a"], "--listen", "10.9.0.1", "--http-addr", f.httpAddr("a"), "--insecure-network")
 		f.start("b", "--insecure-network")
 		f.start("c", "--insecure-network")
-		m.release = ""
 		f.awaitReady(three...)
 		f.awaitMembers(f.folders["c"], "c", three...)
 		f.id, f.token = f.signUp(f.httpAddr("c"))

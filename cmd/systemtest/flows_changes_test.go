@@ -77,12 +77,12 @@ func TestFlowVersionsAreChecked(t *testing.T) {
 		s.post("old-open", "start", manySteps+"await")
 		s.awaitStatus("old-open", steps.Waiting)
 
+		s.node.Stop()
 		s.program.Path = current
 		require.Empty(t, checkScriptChange(s, 0, ""))
 		require.Equal(t, map[string]int{"work.script:steps": 1}, checkScriptChange(s, 0, "rename a step"))
 		require.Equal(t, addedStep, checkScriptChange(s, 0, "add a step"))
 
-		s.node.Stop()
 		s.program.Env = append(s.program.Env, "FLOW_VERSION=1")
 		s.startNode()
 		s.startPagedRun("done", "await")

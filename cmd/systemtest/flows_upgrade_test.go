@@ -4,7 +4,6 @@ package systemtest
 
 import (
 	"fmt"
-	"net/http"
 	"strings"
 	"testing"
 
@@ -37,71 +36,6 @@ func TestRollingUpgradeWithFlows(t *testing.T) {
 	})
 }
 
-// TestRollingUpgradeWithFlowsOf05 is like TestRollingUpgradeWithFlows, for release 0.5. A run with pages waits until 0.5 is gone.
-func TestRollingUpgradeWithFlowsOf05(t *testing.T) {
-	testenv.Deep(t)
-	old := flowProgramWithoutPages(t)
-	current := currentFlowProgram(t)
-	t.Parallel()
-	twoAtATime(t, flowEngines, func(t *testing.T, engine string) {
-		r := startFlowRoll(t, engine, old)
-		r.isFrom05 = true
-		r.startLastingRun()
-
-		r.rollTo(current, "", manySteps)
-		for _, node := range r.started {
-			node.RequireOutputLacks("is parked")
-		}
-		r.startPagedRuns()
-
-		r.rollTo(old, "")
-		r.steerPagedRuns()
-		r.expire("expiring")
-
-		r.rollTo(current, "", manySteps)
-		r.finishPagedRuns()
-		r.expire("signaled")
-		r.awaitEnd("lasting", r.lastingEffects)
-		require.Empty(t, r.provider.callsOf(""), "a step has run without its input")
-		r.node.AwaitEventsDelivered()
-	})
-}
-
-// A replica of 0.5 may come and go before the other replicas notice it.
-func TestFlowGoesOnAfterBriefRollback(t *testing.T) {
-	testenv.Deep(t)
-	old := flowProgramWithoutPages(t)
-	current := currentFlowProgram(t)
-	t.Parallel()
-	s := newScriptSystem(t, "PostgreSQL", current)
-	lasting := s.startNode()
-	var keys []string
-	for i := range 8 {
-		keys = append(keys, fmt.Sprint("paged", i))
-		s.startPagedRun(keys[i], "await")
-	}
-	lasting.Stop()
-	lasting = s.startNode() // it now looks for older replicas, and then not for some seconds
-
-	s.program.Path = old
-	brief := s.startNode("--name", "n2", "--join", lasting.GossipAddr())
-	s.await(func() bool {
-		for _, key := range keys {
-			if s.state(key).Status == steps.Parked {
-				return true
-			}
-			s.post(key, "resume", "")
-		}
-		return false
-	}, "0.5 has parked no run")
-	brief.Stop()
-
-	s.node = lasting
-	for _, key := range keys {
-		s.finishPagedRun(key)
-	}
-}
-
 // flowRoll is a cluster of testdata/flowprogram. A round is the restart of one node, with the runs that it interrupts.
 type flowRoll struct {
 	*scriptSystem
@@ -110,8 +44,6 @@ type flowRoll struct {
 	round          int
 	// lastingEffects are those of the run "lasting" so far.
 	lastingEffects string
-	// isFrom05 is true if the earlier release knows no pages.
-	isFrom05 bool
 }
 
 // startFlowRoll starts one node of a release on SQLite, or two on PostgreSQL.
@@ -173,9 +105,6 @@ func (r *flowRoll) rollTo(release string, prefixes ...string) {
 			runs = append(runs, r.interruptedRuns(prefix)...)
 		}
 		r.startRuns(runs)
-		if r.isFrom05 && i > 0 { // the releases are mixed
-			require.Zero(r.t, r.countPages(fmt.Sprint("round", r.round, "-%")), "a run has got pages beside a replica of 0.5")
-		}
 		if r.database == "" { // a stop would wait for the hanging steps
 			r.nodes[i].Kill()
 		} else { // after a kill, the other replica would wait for their claims
@@ -224,60 +153,4 @@ func (r *flowRoll) advanceLastingRun() {
 	r.awaitCalls("lasting", step, 1)
 	r.await(func() bool { return r.state("lasting").Status != steps.Running }, "the step %s is not recorded", step)
 	r.lastingEffects += " " + step
-	if r.isFrom05 {
-		require.Zero(r.t, r.countPages("lasting"), "a run of 0.5 must stay in its row")
-	}
-}
-
-func (r *flowRoll) startPagedRuns() {
-	r.post("signaled", "signal", "early") // this event waits in a page
-	r.startPagedRun("signaled", "fail await await await")
-	r.startPagedRun("canceled", "await")
-	r.startPagedRun("final", "final next await")
-	r.startPagedRun("parked", "await final refused")
-	r.post("parked", "signal", "last")
-	r.awaitStatus("parked", steps.Parked)
-	r.startPagedRun("untouched", "await")
-	r.startPagedRun("expiring", "await")
-	r.finishPagedRun("expiring")
-}
-
-// steerPagedRuns signals, cancels and resumes runs with pages while only 0.5 runs.
-func (r *flowRoll) steerPagedRuns() {
-	r.provider.unblock("signaled")
-	r.post("signaled", "signal", "second")
-	r.post("signaled", "signal", "third")
-	r.post("canceled", "cancel", "")
-	refusal := r.client().expect(http.StatusConflict, "POST", "/runs/final/cancel", "")
-	require.Contains(r.t, string(refusal.body), "too_late")
-	r.post("final", "signal", "last")
-	r.post("parked", "resume", "")
-	r.node.AwaitEventsDelivered()
-	for key, effects := range map[string]string{"signaled": "", "canceled": "", "final": "final next"} {
-		require.Contains(r.t, r.awaitStatus(key, steps.Parked).Problem, "need a later release of holon")
-		r.requireEffects(key, manySteps+effects)
-	}
-}
-
-func (r *flowRoll) finishPagedRuns() {
-	r.awaitEnd("signaled", manySteps+"fail early second third")
-	r.awaitEnd("canceled", manySteps+manyUndos+"undo-open")
-	r.awaitEnd("final", manySteps+"final next last")
-	r.finishPagedRun("untouched")
-	r.awaitCalls("parked", "refused", 2)
-	require.Contains(r.t, r.awaitStatus("parked", steps.Parked).Problem, "the provider has refused")
-}
-
-// expire lets a finished run expire, and requires that the present release deletes it with its pages.
-func (r *flowRoll) expire(key string) {
-	require.NotZero(r.t, r.countPages(key))
-	r.queryInt(`UPDATE work.holon_flow_runs SET expires = 1 WHERE key = $1 RETURNING expires`, key)
-	if r.database == "" { // a start looks for expired runs at once
-		r.node.Kill()
-		r.startReplica(0, r.program.Path)
-	}
-	r.await(func() bool {
-		return r.queryInt(`SELECT count(*) FROM work.holon_flow_runs WHERE key = $1`, key) == 0
-	}, "%s is not deleted", key)
-	require.Zero(r.t, r.countPages(key))
 }

@@ -195,31 +195,6 @@ func TestMoveWithoutCertificates(t *testing.T) {
 	s.moveBackAndForth(newMoveLoad(t, moveRate(), g), "order", a, b, 2)
 }
 
-// TestMoveAmongOlderNodes checks that a gateway of the last release without moves follows them, and that its node is refused as source
-// and as target.
-func TestMoveAmongOlderNodes(t *testing.T) {
-	testenv.LongProof(t)
-	old := buildRelease(t, "0.2")
-	s := newMoveCluster(t)
-	s.dataDir = t.TempDir()
-	a := s.add("a", "order")
-	g := s.addBinary(old, "g", "gateway,registry,user")
-	// Node b joins with a token. Without a certificate, the old gateway would look for b in the machine's whole socket table, and miss
-	// its dial timeout when other tests have left tens of thousands of sockets there.
-	s.dataDir = ""
-	b := s.add("b", "none")
-	s.awaitHome("order")
-	s.moveBackAndForth(newMoveLoad(t, moveRate(), g), "order", a, b, 5)
-
-	for _, args := range [][]string{{"move", "order", "--to", "g"}, {"move", "user", "--to", "b"}} {
-		out, code := s.runCommand(a, append(args, "--node", "a")...)
-		require.NotZero(t, code, out)
-		require.Regexp(t, `(?s)node g .*upgrade`, out)
-	}
-	require.Same(t, a, s.awaitHome("order"))
-	require.Same(t, g, s.awaitHome("user"))
-}
-
 // TestMoveOfAGigabyte checks that a store of 1 GB moves to another machine and back under load, with all rows and in bounded memory.
 func TestMoveOfAGigabyte(t *testing.T) {
 	testenv.LongProof(t)

@@ -42,19 +42,6 @@ func TestRollingUpgrade(t *testing.T) {
 	})
 }
 
-// TestRollingUpgradeFromOlderReleases checks the rolling upgrade and the way back for clusters that have skipped a release.
-func TestRollingUpgradeFromOlderReleases(t *testing.T) {
-	testenv.LongProof(t)
-	t.Run("0.1", func(t *testing.T) { // it had no timers and no PostgreSQL
-		checkRollingUpgrade(t, buildRelease(t, "0.1"), binary, []string{"gateway,registry", "user", "order"}, "")
-	})
-	for release := range releaseCommits {
-		if release != "0.1" && release != latestRelease {
-			t.Run(release, func(t *testing.T) { checkUpgradeOnBothEngines(t, buildRelease(t, release)) })
-		}
-	}
-}
-
 func checkUpgradeOnBothEngines(t *testing.T, old string) {
 	t.Run("SQLite", func(t *testing.T) {
 		t.Parallel()
@@ -69,7 +56,7 @@ func checkUpgradeOnBothEngines(t *testing.T, old string) {
 }
 
 // checkRollingUpgrade takes three nodes with these groups of modules from one binary to another and back, with the documented
-// commands. The first node has the gateway. If the last runs reminder, timers are set along the way.
+// commands. The first node has the gateway. The last runs reminder, and timers are set along the way.
 func checkRollingUpgrade(t *testing.T, old, today string, groups []string, database string) {
 	takeCore(t)
 	upgrade, back := documentedCommands(t, "releases.md", "Upgrade"), documentedCommands(t, "releases.md", "Go back")
@@ -93,12 +80,8 @@ func checkRollingUpgrade(t *testing.T, old, today string, groups []string, datab
 	}
 	o.startOrders()
 	id, asked := o.load.accounts[0].id, o.load.customer
-	reminds := strings.Contains(groups[2], "reminder")
-	var before scheduledWork
+	before := createScheduledWork(t, asked(), o.nodes["n3"])
 	var timers []string
-	if reminds {
-		before = createScheduledWork(t, asked(), o.nodes["n3"])
-	}
 	counted := func() (n int) { // user has this count only from events
 		a, err := asked().send("GET", "/users/"+id, "")
 		var account struct {
@@ -126,11 +109,9 @@ func checkRollingUpgrade(t *testing.T, old, today string, groups []string, datab
 		o.runCommands(step.install)
 		for _, i := range step.order {
 			atWork()
-			if reminds {
-				text := fmt.Sprint("timer", len(timers))
-				asked().remind(text, time.Now().Add(time.Second))
-				timers = append(timers, text)
-			}
+			text := fmt.Sprint("timer", len(timers))
+			asked().remind(text, time.Now().Add(time.Second))
+			timers = append(timers, text)
 			choose(i)
 			o.runCommands(restart)
 			o.nodes[fmt.Sprint("n", i+1)].requireRelease(step.release)
@@ -138,9 +119,7 @@ func checkRollingUpgrade(t *testing.T, old, today string, groups []string, datab
 		atWork()
 	}
 	o.stopAndVerify()
-	if reminds {
-		before.requirePreserved(t, asked(), o.nodes["n3"], timers...)
-	}
+	before.requirePreserved(t, asked(), o.nodes["n3"], timers...)
 }
 
 // wrapperScript returns a script that runs a binary under its own name, wherever the script is installed. The test binary selects its

@@ -15,16 +15,8 @@ import (
 type databaseSetup struct {
 	// pooled makes the nodes of this release connect through PgBouncer in transaction mode.
 	pooled bool
-	// mixed makes one node run an earlier release, which connects directly.
+	// mixed makes one node run the latest release, which connects directly.
 	mixed bool
-}
-
-// mixedRelease returns the earlier release of a mixed setup: the latest one, or under make prove the first with PostgreSQL.
-func mixedRelease() string {
-	if testenv.Proving() {
-		return "0.2"
-	}
-	return latestRelease
 }
 
 func (d databaseSetup) String() string {
@@ -33,7 +25,7 @@ func (d databaseSetup) String() string {
 		name = "PgBouncer"
 	}
 	if d.mixed {
-		name += " beside " + mixedRelease()
+		name += " beside " + latestRelease
 	}
 	return name
 }
@@ -54,7 +46,7 @@ func forEachDatabaseSetup(t *testing.T, all []databaseSetup, test func(*testing.
 		all = all[:1]
 	}
 	if slices.ContainsFunc(all, func(d databaseSetup) bool { return d.mixed }) {
-		buildRelease(t, mixedRelease()) // before other tests run beside this one
+		buildRelease(t, latestRelease) // before other tests run beside this one
 	}
 	t.Parallel()
 	for _, d := range all {
@@ -90,7 +82,7 @@ func startDatabaseCluster(t *testing.T, d databaseSetup, groups []string, addres
 	s := &databaseCluster{t: t, databaseSetup: d, dir: t.TempDir(), nodes: make([]*process, len(groups))}
 	old := slices.IndexFunc(groups, func(modules string) bool { return strings.Contains(modules, "order") })
 	if d.mixed {
-		runBinary(t, buildRelease(t, mixedRelease()), "db", "init", direct)
+		runBinary(t, buildRelease(t, latestRelease), "db", "init", direct)
 	} else {
 		initDatabase(t, direct)
 	}
@@ -98,7 +90,7 @@ func startDatabaseCluster(t *testing.T, d databaseSetup, groups []string, addres
 	for i, modules := range groups {
 		path, database := binary, address
 		if d.mixed && i == old {
-			path, database = buildRelease(t, mixedRelease()), direct
+			path, database = buildRelease(t, latestRelease), direct
 		}
 		command := []string{path, "--name", fmt.Sprint("n", i+1), "-m", modules, "--database", database,
 			"--http-addr", nodetest.ReserveAddr(t), "--gossip-addr", nodetest.ReserveAddr(t)}

@@ -224,7 +224,7 @@ func (s *scriptSystem) startPagedRun(key, rest string) {
 		if s.countPages(key) > 0 {
 			return true
 		}
-		s.post(key, "resume", "") // a node allows pages only after it has looked for older replicas, so save the run again
+		s.post(key, "resume", "") // a node of 0.6 allows pages only after it has looked for older replicas, so save the run again
 		return false
 	}, "%s has no pages", key)
 	s.awaitStatus(key, steps.Waiting)
@@ -254,8 +254,7 @@ func (s *scriptSystem) queryInt(statement string, args ...any) (result int) {
 	return result
 }
 
-// countPages counts the pages of the runs whose keys match a pattern for LIKE.
-func (s *scriptSystem) countPages(pattern string) int {
+func (s *scriptSystem) countPages(key string) int {
 	s.t.Helper()
-	return s.queryInt(`SELECT count(*) FROM work.holon_flow_runs_pages WHERE key LIKE $1`, pattern)
+	return s.queryInt(`SELECT count(*) FROM work.holon_flow_runs_pages WHERE key = $1`, key)
 }

@@ -19,7 +19,7 @@ import (
 	"holon/cmd/systemtest/testdata/reminder"
 )
 
-// latestRelease is the release from which the tests upgrade. The long proofs also upgrade from the others.
+// latestRelease is the release from which the tests upgrade node by node. The others upgrade with a stop.
 const latestRelease = "0.6"
 
 // releaseCommits has the commit of each release.
