@@ -31,7 +31,7 @@ func TestNodeOfRelease05IsRefused(t *testing.T) {
 	s.finishPagedRun("long")
 
 	s.program.Path = old
-	require.Contains(t, s.refusedStart(), "needs_holon_0.6_or_later")
+	require.Contains(t, s.refusedStart(), "needs_holon_06_or_later")
 }
 
 // refusedStart returns the output of a node that must fail to start, in a data dir of its own.

@@ -51,7 +51,7 @@ func (s *moduleSchema) checkLeasesAreMarked(ctx context.Context, db sqlrows.Quer
 func requireLeaseMark(ctx context.Context, db *sql.DB) error {
 	const statement = `DO $$ BEGIN
 		IF NOT EXISTS (SELECT FROM pg_constraint WHERE conrelid = 'holon_nodes'::regclass AND contype = 'c') THEN
-			ALTER TABLE holon_nodes ADD CONSTRAINT "needs_holon_0.6_or_later" CHECK (` + hasLeaseMark + `) NOT VALID;
+			ALTER TABLE holon_nodes ADD CONSTRAINT needs_holon_06_or_later CHECK (` + hasLeaseMark + `) NOT VALID;
 		END IF;
 	EXCEPTION WHEN insufficient_privilege OR lock_not_available OR duplicate_object THEN NULL;
 	END $$`

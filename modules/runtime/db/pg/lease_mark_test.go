@@ -20,7 +20,7 @@ func TestLeaseOfHolon05(t *testing.T) {
 	storagetest.OpenAndClose(t, serverRelease(t, p, "0.1.0"))
 	const takeLease = `INSERT INTO "order".holon_nodes VALUES ('old', 'early', '', now() + interval '30 seconds')
 		ON CONFLICT (id) DO UPDATE SET until = excluded.until`
-	storagetest.AsAdmin(t, address, `ALTER TABLE "order".holon_nodes DROP CONSTRAINT "needs_holon_0.6_or_later"`, takeLease, "SELECT 1")
+	storagetest.AsAdmin(t, address, `ALTER TABLE "order".holon_nodes DROP CONSTRAINT needs_holon_06_or_later`, takeLease, "SELECT 1")
 	next := serverRelease(t, p, "0.2.0", "CREATE TABLE added (id bigint)")
 	startAndWait := func() <-chan error {
 		s, opened := openInBackground(t, next)
@@ -41,5 +41,5 @@ func TestLeaseOfHolon05(t *testing.T) {
 	db := p.Server.Database.Open(postgres.SessionOptions{Schema: p.Module, Name: "test", Loose: true}, 1)
 	defer func() { require.NoError(t, db.Close()) }()
 	_, err := db.ExecContext(t.Context(), takeLease) // the node starts again
-	require.ErrorContains(t, err, "needs_holon_0.6_or_later")
+	require.ErrorContains(t, err, "needs_holon_06_or_later")
 }
