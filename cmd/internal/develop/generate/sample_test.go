@@ -37,7 +37,7 @@ func TestRepositoryIsGenerated(t *testing.T) {
 	require.NoError(t, err)
 	require.Subset(t, dirs, []string{filepath.Join(root, "modules", "user"), filepath.Join(root, "modules", "order")})
 	for _, dir := range append(dirs, sampleDir) {
-		requireCurrentOutput(t, dir)
+		require.NoError(t, Check(dir))
 	}
 }
 

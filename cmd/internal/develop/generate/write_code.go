@@ -53,21 +53,15 @@ func (c *contractModel) renderMethodsFile(src *parsedPackage) ([]byte, error) {
 	return w.formattedSource()
 }
 
-// callsFileDeclarations returns the top-level names that the file calls.gen.go declares. The names everyMethodOfTheContract and
+// callsFileDeclarations are the top-level names that the file calls.gen.go declares. The names everyMethodOfTheContract and
 // outdatedClient are chosen to make compiler errors helpful. They appear when a method is not implemented or the file is outdated.
-func callsFileDeclarations(version outputVersion) []string {
-	names := []string{"NewClient", "Methods", "generatedClient", "everyMethodOfTheContract", "outdatedClient"}
-	if version > inlineHandlers {
-		names = append(names, "generatedHandlers")
-	}
-	return names
-}
+var callsFileDeclarations = []string{"NewClient", "Methods", "generatedClient", "everyMethodOfTheContract", "outdatedClient", "generatedHandlers"}
 
 // renderCallsFile returns the text of calls.gen.go, which has the client and the handlers. src is the contract's package, and target
 // is the package that gets the file.
-func (c *contractModel) renderCallsFile(src, target *parsedPackage, version outputVersion) ([]byte, error) {
+func (c *contractModel) renderCallsFile(src, target *parsedPackage) ([]byte, error) {
 	pkg, err := src.importPath()
-	for _, name := range callsFileDeclarations(version) {
+	for _, name := range callsFileDeclarations {
 		if d, taken := target.declarations[name]; taken {
 			err = errors.Join(err, target.errorf(d.name, "%s is generated into this package: rename or remove this declaration", name))
 		}
@@ -75,7 +69,7 @@ func (c *contractModel) renderCallsFile(src, target *parsedPackage, version outp
 	if err != nil {
 		return nil, err
 	}
-	w := newGoFileBuilder(target, pkg, append([]string{"link", "impl"}, callsFileDeclarations(version)...)...)
+	w := newGoFileBuilder(target, pkg, append([]string{"link", "impl"}, callsFileDeclarations...)...)
 	w.knownPackageNames[pkg] = src.name
 	ctx := qualifiedName("context", "Context")
 
@@ -88,18 +82,10 @@ func (c *contractModel) renderCallsFile(src, target *parsedPackage, version outp
 	w.printf("var _ everyMethodOfTheContract = outdatedClient(%q)\n", "run go generate ./...")
 	w.printf("func outdatedClient(string) *generatedClient { return nil }\n")
 
-	usage := "modules.Serve(NewClient, Methods[*T])"
-	if version <= methodsOptionInComment {
-		usage = "modules.Methods(Methods[*T])"
-	}
-	w.printf("// Methods returns the handlers of module %s. Name the type that implements them: %s.", c.module, usage)
-	if version == inlineHandlers {
-		w.printf("func Methods[T everyMethodOfTheContract](impl T) []%s {\nreturn []%[1]s{", qualifiedName(rpcPath, "Handler"))
-	} else {
-		w.printf("func Methods[T everyMethodOfTheContract](impl T) []%s { return generatedHandlers(impl) }\n", qualifiedName(rpcPath, "Handler"))
-		w.printf("// generatedHandlers is not generic, because Go compiles a generic function again in each package that uses it.")
-		w.printf("func generatedHandlers(impl everyMethodOfTheContract) []%s {\nreturn []%[1]s{", qualifiedName(rpcPath, "Handler"))
-	}
+	w.printf("// Methods returns the handlers of module %s. Name the type that implements them: modules.Serve(NewClient, Methods[*T]).", c.module)
+	w.printf("func Methods[T everyMethodOfTheContract](impl T) []%s { return generatedHandlers(impl) }\n", qualifiedName(rpcPath, "Handler"))
+	w.printf("// generatedHandlers is not generic, because Go compiles a generic function again in each package that uses it.")
+	w.printf("func generatedHandlers(impl everyMethodOfTheContract) []%s {\nreturn []%[1]s{", qualifiedName(rpcPath, "Handler"))
 	for _, m := range c.methods {
 		suffix := ""
 		if m.noMiddleware {
