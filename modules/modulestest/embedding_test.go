@@ -1,6 +1,7 @@
 package modulestest_test
 
 import (
+	_ "embed"
 	"encoding/json"
 	"os"
 	"path/filepath"
@@ -82,17 +83,6 @@ func enterFolderOfRelease05(t *testing.T, parcel string) {
 	t.Chdir(dir)
 }
 
-func TestGoldenFilesOfRelease05Match(t *testing.T) {
-	for name, c := range parcelContracts {
-		for _, recorded := range []string{name, "flat"} {
-			t.Run(recorded+" then "+name, func(t *testing.T) {
-				enterFolderOfRelease05(t, recorded)
-				modulestest.Golden(t, c)
-			})
-		}
-	}
-}
-
 func TestDeclarationsSurviveMovedFields(t *testing.T) {
 	program := func(parcel string) []modules.Module { return []modules.Module{modules.New(parcelContracts[parcel])} }
 	for first := range parcelContracts {
@@ -109,3 +99,15 @@ func TestDeclarationsSurviveMovedFields(t *testing.T) {
 		})
 	}
 }
+
+func TestGoldenFileSurvivesMovedFields(t *testing.T) {
+	t.Chdir(t.TempDir())
+	require.NoError(t, os.Mkdir("testdata", 0o755))
+	require.NoError(t, os.WriteFile(filepath.Join("testdata", "contract.golden"), flatParcelGolden, 0o644))
+	for _, c := range parcelContracts {
+		modulestest.Golden(t, c)
+	}
+}
+
+//go:embed testdata/parcel.golden
+var flatParcelGolden []byte

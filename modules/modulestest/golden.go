@@ -57,11 +57,11 @@ func Golden(t *testing.T, c contract.Contract) {
 	if len(raw) == 0 && !*updateFlag {
 		t.Skipf("%s is empty: run go generate ./... to record the contract", path)
 	}
-	accepted := renderAccepted(c)
-	before := accepted.withoutEmbeddedNames(strings.FieldsFunc(string(raw), func(r rune) bool { return r == '\n' }))
-	if removed := removedLines(before, accepted.lines); removed != nil {
+	before := strings.FieldsFunc(string(raw), func(r rune) bool { return r == '\n' })
+	if removed := removedLines(before, renderAccepted(c)); removed != nil {
 		t.Fatalf("the contract of %s no longer has these lines: restore them. For a method you may raise the Major instead, and for an event "+
 			"add a ConvertFrom method, or delete the lines from the file once no such event waits.\n"+
+			"If a line has the name of an embedded struct in its path, delete the line and run go generate ./...\n"+
 			"If the contract was never released, delete %s and run go generate ./...\n%s", c.Module, path, strings.Join(removed, "\n"))
 	}
 	if *updateFlag {
@@ -151,7 +151,7 @@ func addContract(r *rendering, c contract.Contract) {
 }
 
 // renderAccepted renders a contract together with the earlier event types that its topics convert.
-func renderAccepted(c contract.Contract) *rendering {
+func renderAccepted(c contract.Contract) []string {
 	r := new(rendering)
 	addContract(r, c)
 	for _, topic := range c.Topics {
@@ -159,5 +159,5 @@ func renderAccepted(c contract.Contract) *rendering {
 			r.addType(fieldPlace{path: topic.Info().Name + " event"}, earlier)
 		}
 	}
-	return r
+	return r.lines
 }

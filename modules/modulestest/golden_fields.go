@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-	"strings"
 	"time"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -16,23 +15,14 @@ import (
 // rendering collects the lines of a golden file. The fields of an embedded struct count as those of the outer struct.
 type rendering struct {
 	lines []string
-	// hiddenLines are those of the fields that are not sent, because another field has the same name.
-	hiddenLines []string
-	// embedded lists the embedded structs, the outer ones first.
-	embedded []embeddedStruct
 }
 
 // fieldPlace describes where a value lies in a request, a reply or an event.
 type fieldPlace struct {
 	path string
 	// options ends each line with the options in the tags of the enclosing fields.
-	options  string
-	isHidden bool
+	options string
 }
-
-// embeddedStruct says how release 0.5 and earlier wrote the lines of an embedded struct: like those of a named field, at the place named.
-// The lines now have the place outer.
-type embeddedStruct struct{ named, outer fieldPlace }
 
 // field returns the place of a field of the struct at p.
 func (p fieldPlace) field(f shape.StructField) fieldPlace {
@@ -40,7 +30,6 @@ func (p fieldPlace) field(f shape.StructField) fieldPlace {
 	if f.Options() != "" {
 		p.options = " (" + f.Options() + ")" + p.options
 	}
-	p.isHidden = p.isHidden || f.IsHidden()
 	return p
 }
 
@@ -50,12 +39,7 @@ func (p fieldPlace) followedBy(suffix string) fieldPlace {
 }
 
 func (r *rendering) addLeaf(at fieldPlace, encoding string) {
-	line := at.path + ": " + encoding + at.options
-	if at.isHidden {
-		r.hiddenLines = append(r.hiddenLines, line)
-	} else {
-		r.lines = append(r.lines, line)
-	}
+	r.lines = append(r.lines, at.path+": "+encoding+at.options)
 }
 
 func (r *rendering) addType(at fieldPlace, t reflect.Type) {
@@ -83,16 +67,12 @@ func (r *rendering) addType(at fieldPlace, t reflect.Type) {
 
 func (r *rendering) addFields(at fieldPlace, fields []shape.StructField) {
 	for _, f := range fields {
-		named := at.field(f)
-		if !f.IsGroup() {
-			r.addType(named, f.Type)
-			continue
+		switch {
+		case f.IsGroup():
+			r.addFields(at, f.Promoted)
+		case !f.IsHidden(): // a hidden field is not sent, because another has the same name
+			r.addType(at.field(f), f.Type)
 		}
-		if f.Type.Kind() == reflect.Pointer {
-			named = named.followedBy("?")
-		}
-		r.embedded = append(r.embedded, embeddedStruct{named: named, outer: at})
-		r.addFields(at, f.Promoted)
 	}
 }
 
@@ -122,30 +102,4 @@ func mapKeyKind(t reflect.Type) string {
 	default:
 		return "text"
 	}
-}
-
-// withoutEmbeddedNames returns the lines of a golden file in today's form, if an earlier release has written them.
-func (r *rendering) withoutEmbeddedNames(recorded []string) (lines []string) {
-	for _, line := range recorded {
-		flat := r.flatten(line)
-		wasNeverSent := flat != line && slices.Contains(r.hiddenLines, flat)
-		if !wasNeverSent || slices.Contains(r.lines, flat) {
-			lines = append(lines, flat)
-		}
-	}
-	return lines
-}
-
-func (r *rendering) flatten(line string) string {
-	for _, e := range r.embedded {
-		if slices.Contains(r.lines, line) {
-			break
-		}
-		rest, hasPath := strings.CutPrefix(line, e.named.path+".")
-		rest, hasOptions := strings.CutSuffix(rest, e.named.options)
-		if hasPath && hasOptions {
-			line = e.outer.path + "." + rest + e.outer.options
-		}
-	}
-	return line
 }

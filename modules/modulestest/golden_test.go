@@ -102,10 +102,10 @@ func TestLinesOfEmbeddedStructs(t *testing.T) {
 	removed := func(now reflect.Type, recorded ...string) []string {
 		r := rendering{lines: []string{"thing v1"}}
 		r.addType(fieldPlace{path: "x"}, now)
-		return removedLines(r.withoutEmbeddedNames(append([]string{"thing v1"}, recorded...)), r.lines)
+		return removedLines(append([]string{"thing v1"}, recorded...), r.lines)
 	}
-	require.Empty(t, removed(reflect.TypeFor[movedOut](), "x.Other.ID: int", "x.Other.Name: string"))
-	require.Empty(t, removed(reflect.TypeFor[shadowing](), "x.Other.ID: int", "x.ID: string"))
+	require.Empty(t, removed(reflect.TypeFor[movedOut](), "x.ID: int", "x.Name: string"))
+	require.Empty(t, removed(reflect.TypeFor[shadowing](), "x.ID: string"))
 	require.NotEmpty(t, removed(reflect.TypeFor[conflicting](), flat...), "the field is no longer sent")
 	require.NotEmpty(t, removed(reflect.TypeFor[struct{ Base Base }](), flat...), "a named struct has another encoding")
 	require.NotEmpty(t, removed(reflect.TypeFor[Base](), "x.Base.ID: string"), "the struct may have been a named one")
