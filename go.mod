@@ -1,6 +1,5 @@
 module holon
 
-//holon:strict 0.6
 go 1.27.0
 
 require (

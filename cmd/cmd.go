@@ -12,6 +12,7 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/modules"
 	"holon/modules/broker"
+	"holon/modules/runtime/kernel"
 )
 
 // Program describes a binary: its name, version, modules and commands.
@@ -48,11 +49,11 @@ func (p Program) toInternal() program.Program {
 	if p.Name == "" {
 		p.Name = strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe")
 	}
-	prog := program.Program{Name: p.Name, Version: p.Version, Modules: p.Middleware.Wrap(p.Modules...), Brokers: p.Brokers}
+	prog := program.Program{Name: p.Name, Version: p.Version, Modules: kernel.OpenAll(p.Middleware.Wrap(p.Modules...)...), Brokers: p.Brokers}
 	for _, c := range p.Commands {
 		prog.Commands = append(prog.Commands, c.toInternal())
 	}
-	for _, m := range p.Modules {
+	for _, m := range prog.Modules {
 		for _, c := range m.Commands {
 			prog.Commands = append(prog.Commands, c.(Command).toInternal())
 		}

@@ -8,6 +8,7 @@ import (
 
 	"holon/cmd/internal/program"
 	"holon/modules"
+	"holon/modules/runtime/kernel"
 )
 
 // Command is a custom command, in addition to built-in ones such as run and backup. It appears in the help, the man pages and the
@@ -44,7 +45,7 @@ type Command struct {
 
 // Commands is a part for modules.New. It adds commands to each program that includes the module.
 func Commands(commands ...Command) modules.Option {
-	return func(m modules.Module) modules.Module {
+	return func(m kernel.Module) kernel.Module {
 		for _, c := range commands {
 			m.Commands = append(slices.Clip(m.Commands), c)
 		}

@@ -11,7 +11,10 @@ import (
 	"go.uber.org/fx"
 
 	"holon/modules"
+	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/transport/contract"
 	"holon/transport/rpc"
 	"holon/transport/status"
@@ -50,8 +53,7 @@ func newBellClient(l rpc.Link) ringer {
 	return bellClient{rpc.Bind(l, ringMethod), &muteClient{rpc.Bind(l, muteMethod)}}
 }
 
-// ownRinger is a program's replacement for the client, written before muter existed. It binds its method late, so its function is nil
-// at first.
+// ownRinger is a client that was written before muter existed. It binds its method late, so its function is nil at first.
 type ownRinger struct {
 	link rpc.Link
 	once sync.Once
@@ -66,19 +68,17 @@ func (c *ownRinger) Ring(ctx context.Context, r ping) (pong, error) {
 
 func newOwnRinger(l rpc.Link) ringer { return &ownRinger{link: l} }
 
-func bell(client, base any) modules.Module {
+func bell(client any) modules.Module {
 	answer := func(context.Context, ping) (pong, error) { return pong{From: "bell"}, nil }
-	return modules.Module{
-		Name: "bell", Contract: contract.Contract{Module: "bell", Major: 1, Methods: []contract.Described{ringMethod, muteMethod}}, Client: client, BaseClient: base,
-		Offer: modules.Methods(func() []rpc.Handler {
+	return modules.New(contract.Contract{Module: "bell", Major: 1, Methods: []contract.Described{ringMethod, muteMethod}},
+		modules.Serve(client, func() []rpc.Handler {
 			return []rpc.Handler{rpc.Handle(ringMethod, answer), rpc.Handle(muteMethod, answer)}
-		}),
-	}
+		}))
 }
 
-// moduleNeedingBell returns a module that needs bell, and that passes the function take to fx.Invoke.
+// moduleNeedingBell returns a module that needs bell, and that passes the function take to wiring.Invoke.
 func moduleNeedingBell(take any) modules.Module {
-	return modules.Module{Name: "a", Needs: []string{"bell"}, Offer: fx.Invoke(take)}
+	return modules.New(contract.Contract{Module: "a"}, modules.Needs("bell"), wiring.Invoke(take))
 }
 
 func requireReply(t *testing.T, want string, call func(context.Context, ping) (pong, error)) {
@@ -90,24 +90,11 @@ func requireReply(t *testing.T, want string, call func(context.Context, ping) (p
 
 func TestConstructorsTakeAnyInterfaceOfAContract(t *testing.T) {
 	t.Parallel()
-	annotated := fx.Annotate(func(l rpc.Link, _ *slog.Logger) *ownRinger { return &ownRinger{link: l} }, fx.As(new(ringer)))
-	for name, row := range map[string]struct {
-		bell  modules.Module
-		rings string
-	}{
-		"the module's client": {bell(newBellClient, nil), "bell"},
-		"a replacement":       {bell(newOwnRinger, newBellClient), "own bell"},
-		"an annotated one":    {bell(annotated, newBellClient), "own bell"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			var r ringer
-			var m muter
-			startHost(t, row.bell, moduleNeedingBell(func(first ringer, second muter) { r, m = first, second }))
-			requireReply(t, row.rings, r.Ring)
-			requireReply(t, "bell", m.Mute)
-		})
-	}
+	var r ringer
+	var m muter
+	startHost(t, bell(newBellClient), moduleNeedingBell(func(first ringer, second muter) { r, m = first, second }))
+	requireReply(t, "bell", r.Ring)
+	requireReply(t, "bell", m.Mute)
 }
 
 func TestInterfaceThatTheClientLacks(t *testing.T) {
@@ -116,19 +103,19 @@ func TestInterfaceThatTheClientLacks(t *testing.T) {
 		fx.In
 		Muter muter `optional:"true"`
 	}
-	startHost(t, bell(newOwnRinger, nil), moduleNeedingBell(func(o optional) { require.Nil(t, o.Muter) }))
+	startHost(t, bell(newOwnRinger), moduleNeedingBell(func(o optional) { require.Nil(t, o.Muter) }))
 
 	own := &muteClient{}
 	provides := moduleNeedingBell(func(m muter) { require.Same(t, own, m) })
-	provides.Offer = fx.Options(provides.Offer, fx.Provide(func() muter { return own }))
-	startHost(t, bell(newBellClient, nil), provides)
+	provides = provides.With(fx.Provide(func() muter { return own }))
+	startHost(t, bell(newBellClient), provides)
 }
 
 func TestUnboundMethodIsAWarning(t *testing.T) {
 	t.Parallel()
 	warnings := func(client any) string {
 		var log strings.Builder
-		_, _, err := wireHost(t, slog.New(slog.NewTextHandler(&log, nil)), bell(client, nil))
+		_, _, err := wireHost(t, slog.New(slog.NewTextHandler(&log, nil)), bell(client))
 		require.NoError(t, err)
 		return log.String()
 	}
@@ -138,12 +125,11 @@ func TestUnboundMethodIsAWarning(t *testing.T) {
 
 func TestForgottenStepsFailTheStart(t *testing.T) {
 	t.Parallel()
-	unhandled := bell(newBellClient, nil)
-	unhandled.Offer = fx.Options()
+	unhandled := modules.New(kernel.Open(bell(nil)).Contract)
 	for want, all := range map[string][]modules.Module{
 		`"bell.mute" but has no handler for it: pass one`: {unhandled},
 		"module a takes modules_test.muter, which the client of module bell does not implement: run go generate": {
-			bell(newOwnRinger, nil), moduleNeedingBell(func(muter) {}),
+			bell(newOwnRinger), moduleNeedingBell(func(muter) {}),
 		},
 	} {
 		_, _, err := wireHost(t, slog.New(slog.DiscardHandler), all...)
@@ -151,21 +137,19 @@ func TestForgottenStepsFailTheStart(t *testing.T) {
 	}
 }
 
-func TestSurfaceTakesSettingsAndNeededClients(t *testing.T) {
+func TestRoutesTakeSettingsAndNeededClients(t *testing.T) {
 	t.Parallel()
 	type settings struct{ Volume int }
 	var r ringer
 	var m muter
-	a := moduleNeedingBell(func() {})
-	a.Settings = func() any { return &settings{Volume: 11} }
-	a.Surface = func(s *settings, first ringer, second muter) web.Surface {
+	a := moduleNeedingBell(func() {}).With(modules.Settings(func() *settings { return &settings{Volume: 11} }))
+	a = a.With(modules.Routes(func(_ *web.API, s *settings, first ringer, second muter) {
 		require.Equal(t, 11, s.Volume)
 		r, m = first, second
-		return web.Surface{Module: "a"}
-	}
-	gateway := modules.Module{Name: "gateway", Offer: fx.Invoke(func(modules.Surfaces) {})}
+	}))
+	gateway := gatewayfx.Module()
 	for _, a := range []modules.Module{a, modulestest.Fake(a)} {
-		n := modulestest.Start(t, modulestest.InProcess, []modules.Module{gateway, a, bell(newBellClient, nil)})
+		n := modulestest.Start(t, modulestest.InProcess, []modules.Module{gateway, a, bell(newBellClient)})
 		requireReply(t, "bell", m.Mute)
 		_, err := r.Ring(t.Context(), ping{})
 		require.Equal(t, "caller_not_allowed", status.From(err).Reason, "a route calls as the gateway")

@@ -19,15 +19,8 @@ import (
 //
 // The module's constructors can then take a *sql.DB, an *events.Outbox and an *idempotency.Store. A transaction's function
 // may run more than once, and must change nothing outside the database.
-func Database(migrations fs.FS) fx.Option {
-	return wiring.List(sqlHandle, kernel.Storage(func() (fs.FS, error) {
-		if migrations != nil {
-			if info, err := fs.Stat(migrations, "migrations"); err == nil && info.IsDir() {
-				return fs.Sub(migrations, "migrations")
-			}
-		}
-		return migrations, nil
-	}, ""))
+func Database(migrations fs.FS) Option {
+	return adding(sqlHandle, kernel.Storage(migrations, ""))
 }
 
 // sqlHandle provides the module's *sql.DB, unless a program has added storage.SQL to the module itself.
@@ -39,17 +32,17 @@ var sqlHandle = wiring.Default[*storage.DB](wiring.KeyOf[*sql.DB](), wiring.Prov
 //
 // Since holon's own tables stay out of the adopted schema, existing SQL and migration tools work unchanged. The cost is that holon must
 // qualify the table names in its own statements, and that "holon db copy" cannot copy the module.
-func Adopt(schema string) fx.Option {
+func Adopt(schema string) Option {
 	if schema == "" {
-		return fx.Error(fmt.Errorf("modules.Adopt needs the name of a schema, such as %q", "public"))
+		return adding(fx.Error(fmt.Errorf("modules.Adopt needs the name of a schema, such as %q", "public")))
 	}
-	return wiring.List(sqlHandle, kernel.Storage(nil, schema))
+	return adding(sqlHandle, kernel.Storage(nil, schema))
 }
 
 // Isolation sets the isolation level of the statements, transactions and event handlers of a module with [Database] or [Adopt], unless
 // they request another. Without it the level is sql.LevelSerializable, whereas PostgreSQL's own default is sql.LevelReadCommitted.
-func Isolation(level sql.IsolationLevel) fx.Option {
-	return wiring.Invoke(func(db *storage.DB) error { return db.SetIsolation(level) })
+func Isolation(level sql.IsolationLevel) Option {
+	return adding(wiring.Invoke(func(db *storage.DB) error { return db.SetIsolation(level) }))
 }
 
 // SharedCommits lets concurrent work of a module share transactions, so that a busy event key is not limited to one event for each commit.
@@ -66,12 +59,14 @@ func Isolation(level sql.IsolationLevel) fx.Option {
 //   - Handlers run one after another. On PostgreSQL, those that read may get slower.
 //
 // The part also covers the handlers that [Module.With] adds. The modules order and user declare it.
-func SharedCommits() fx.Option { return kernel.SharedCommits() }
+func SharedCommits() Option {
+	return func(m kernel.Module) kernel.Module { m.SharedCommits = true; return m }
+}
 
 // ReplyTable makes the module's *idempotency.Store use a table that the module's own migrations have created, with the columns that
 // docs/reference/idempotency.md lists. A new module does not need it, because holon creates the table stored_replies.
-func ReplyTable(name string) fx.Option {
-	return kernel.Replies(func(db *storage.DB, log *slog.Logger) *replies.Store {
+func ReplyTable(name string) Option {
+	return adding(kernel.Replies(func(db *storage.DB, log *slog.Logger) *replies.Store {
 		return replies.NewOnTable(db, name, log)
-	})
+	}))
 }

@@ -24,6 +24,4 @@
 //
 // A program adjusts the modules in its list with [Module.With], [Module.Grant], [Module.Allow] and [Middleware]. docs/modules.md is the
 // guide.
-//
-// The other names, such as [Placement] and [Host], lead to the kernel that runs the modules. An author does not need them.
 package modules

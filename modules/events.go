@@ -6,8 +6,6 @@ import (
 	"maps"
 	"reflect"
 
-	"go.uber.org/fx"
-
 	"holon/modules/broker"
 	"holon/modules/runtime/deploy/release"
 	"holon/modules/runtime/kernel"
@@ -38,12 +36,12 @@ func On[E any](topic contract.Topic[E], handle any) Option {
 // the subscriber <module>.jobs, and have the time limit delivery.timeout. A node then runs up to 64 jobs of each topic at once.
 func Job[E any](topic contract.Topic[E], run any) Option {
 	newHandler := func(f func(context.Context, E) error) events.Handler { return events.OnPrepared(topic, f, nil) }
-	add := addNamedHandler("Job for "+topic.Name, "jobs", topic, run, newHandler)
-	return func(m Module) Module {
-		name := cmp.Or(m.enclosingSubscriber, m.Name+".jobs")
+	addJob := addNamedHandler("Job for "+topic.Name, "jobs", topic, run, newHandler)
+	return func(m kernel.Module) kernel.Module {
+		name := cmp.Or(m.EnclosingSubscriber, m.Name+".jobs")
 		own := kernel.FindOrAddSubscriber(&m.Subscribers, contract.Subscriber{Name: name})
 		own.HasJobs = true
-		return add(m)
+		return addJob(m)
 	}
 }
 
@@ -65,28 +63,27 @@ func Subscribe(s contract.Subscriber, handlers ...Option) Option {
 	hasOptions := func(s contract.Subscriber) bool {
 		return !reflect.DeepEqual(s, contract.Subscriber{Name: s.Name, Topics: s.Topics, Forgets: s.Forgets, HasJobs: s.HasJobs})
 	}
-	return func(m Module) Module {
+	return func(m kernel.Module) kernel.Module {
 		if s.Module() != m.Name || s.Name == m.Name {
-			return m.withError("modules.Subscribe needs a Name such as %q, not %q", m.Name+".exports", s.Name)
+			return withError(m, "modules.Subscribe needs a Name such as %q, not %q", m.Name+".exports", s.Name)
 		}
 		own := kernel.FindOrAddSubscriber(&m.Subscribers, contract.Subscriber{Name: s.Name})
 		earlier := *own
 		if hasOptions(s) {
 			if hasOptions(earlier) {
-				return m.withError("subscriber %q gets its options from modules.Subscribe twice: give the second one only the Name", s.Name)
+				return withError(m, "subscriber %q gets its options from modules.Subscribe twice: give the second one only the Name", s.Name)
 			}
 			*own = s
 		}
 		own.Topics = kernel.AddTopics(earlier.Topics, s.Topics...)
 		own.Forgets = earlier.Forgets || s.Forgets
 		own.HasJobs = earlier.HasJobs || s.HasJobs
-		outer := m.enclosingSubscriber
-		m.enclosingSubscriber = s.Name
-		m = m.add(wiring.Note(*own), kernel.DefaultConsumer)
+		outer := m.EnclosingSubscriber
+		m.EnclosingSubscriber = s.Name
 		for _, h := range handlers {
-			m = m.add(h)
+			m = add(m, h)
 		}
-		m.enclosingSubscriber = outer
+		m.EnclosingSubscriber = outer
 		return m
 	}
 }
@@ -101,60 +98,60 @@ func Forget(forget any) Option { return addHandler("Forget", "events", nil, forg
 // ProvideState lets the subscribers of the module's events correct their data after a restore from a backup; see [Forget]. The
 // constructor returns an events.StateProvider, which reads the current state of entities, such as orders, by their event keys. The module
 // also needs a [Database].
-func ProvideState(constructor any) fx.Option {
-	return wiring.Contribute(kernel.StateProviders, constructor)
+func ProvideState(constructor any) Option {
+	return adding(wiring.Contribute(kernel.StateProviders, constructor))
 }
 
 // addNamedHandler is like addHandler, and lets a later release recognize the handler by the name of fn.
 func addNamedHandler[E any](part, purpose string, topic contract.Topic[E], fn any, newHandler func(func(context.Context, E) error) events.Handler) Option {
-	return func(m Module) Module {
-		h := release.Handler{Topic: topic.Name, Subscriber: cmp.Or(m.enclosingSubscriber, m.Name+"."+purpose), Function: fn}
-		return m.add(addHandler(part, purpose, topic, fn, newHandler), wiring.Note(h))
+	return func(m kernel.Module) kernel.Module {
+		h := release.Handler{Topic: topic.Name, Subscriber: cmp.Or(m.EnclosingSubscriber, m.Name+"."+purpose), Function: fn}
+		return add(m, addHandler(part, purpose, topic, fn, newHandler), wiring.Note(h))
 	}
 }
 
 // addHandler adds the function fn to the enclosing subscriber, or else to <module>.<purpose>. part describes the public function, for
 // errors. topic is nil for [Forget].
 func addHandler[E any](part, purpose string, topic contract.AnyTopic, fn any, newHandler func(func(context.Context, E) error) events.Handler) Option {
-	return func(m Module) Module {
-		own := kernel.FindOrAddSubscriber(&m.Subscribers, contract.Subscriber{Name: cmp.Or(m.enclosingSubscriber, m.Name+"."+purpose)})
+	return func(m kernel.Module) kernel.Module {
+		own := kernel.FindOrAddSubscriber(&m.Subscribers, contract.Subscriber{Name: cmp.Or(m.EnclosingSubscriber, m.Name+"."+purpose)})
 		if topic == nil {
 			own.Forgets = true
 		} else {
 			own.Topics = kernel.AddTopics(own.Topics, topic)
 		}
-		s := *own
+		subscriber := own.Name
 		args := []reflect.Type{reflect.TypeFor[context.Context](), reflect.TypeFor[E]()}
 		constructor, ok := wiring.Inject(fn, args, []reflect.Type{reflect.TypeFor[error]()}, func(call wiring.Call) []kernel.EventHandler {
-			return []kernel.EventHandler{{Subscriber: s.Name, Handler: newHandler(func(ctx context.Context, e E) error {
+			return []kernel.EventHandler{{Subscriber: subscriber, Handler: newHandler(func(ctx context.Context, e E) error {
 				err, _ := reflect.TypeAssert[error](call(reflect.ValueOf(&ctx).Elem(), reflect.ValueOf(&e).Elem())[0])
 				return err
 			})}}
 		})
 		if !ok {
-			return m.withError("modules.%s takes a function such as func(context.Context, %v) error, not a %T", part, args[1], fn)
+			return withError(m, "modules.%s takes a function such as func(context.Context, %v) error, not a %T", part, args[1], fn)
 		}
-		return m.add(wiring.Contribute(kernel.EventHandlers, constructor), wiring.Note(s))
+		return add(m, wiring.Contribute(kernel.EventHandlers, constructor))
 	}
 }
 
 // Public lets the configuration send these topics of the module's contract to brokers and webhooks. No other topic leaves the program.
 func Public(topics ...contract.AnyTopic) Option {
-	return func(m Module) Module { m.Public = kernel.AddTopics(m.Public, topics...); return m }
+	return func(m kernel.Module) kernel.Module { m.Public = kernel.AddTopics(m.Public, topics...); return m }
 }
 
 // Inbound lets the configuration publish messages from brokers and webhooks on these topics of the module's contract. A topic cannot be
 // both inbound and [Public].
 func Inbound(topics ...contract.AnyTopic) Option {
-	return func(m Module) Module { m.Inbound = kernel.AddTopics(m.Inbound, topics...); return m }
+	return func(m kernel.Module) kernel.Module { m.Inbound = kernel.AddTopics(m.Inbound, topics...); return m }
 }
 
 // InboundAdapter adds a function that rewrites messages from brokers and webhooks into the shape of the [Inbound] topics. The setting
 // inlets.NAME.adapters selects it by its name.
 func InboundAdapter(name string, adapt broker.Adapter) Option {
-	return func(m Module) Module {
+	return func(m kernel.Module) kernel.Module {
 		if m.InboundAdapters[name] != nil {
-			return m.withError("two inbound adapters are named %q", name)
+			return withError(m, "two inbound adapters are named %q", name)
 		}
 		all := map[string]broker.Adapter{name: adapt}
 		maps.Copy(all, m.InboundAdapters)

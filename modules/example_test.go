@@ -48,8 +48,8 @@ func ExampleAbout() {
 	m := storeModule().With(modules.About("sells books"))
 	defer start(m).stop()
 
-	fmt.Println(m.Name, m.About)
-	// Output: store sells books
+	fmt.Println(m.Name) // "holon describe" shows the text beside the name
+	// Output: store
 }
 
 func ExampleSettings() {

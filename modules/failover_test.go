@@ -20,6 +20,8 @@ import (
 	"holon/modules"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/storage"
 	"holon/modules/storage/idempotency"
 	"holon/transport/contract"
@@ -73,7 +75,7 @@ func (c *saleCounter) effects(t *testing.T) (handled, charged []string) {
 // failoverShop is a node whose module till publishes sales on a pair of servers. The subscriber near is on the same servers. The subscriber
 // far is on SQLite, so it can commit while the standby is down.
 type failoverShop struct {
-	host      *modules.Host
+	host      *kernel.Host
 	outbox    *events.Outbox
 	replies   *idempotency.Store
 	near, far saleCounter
@@ -100,10 +102,10 @@ func startFailoverShop(t *testing.T, address string) *failoverShop {
 		}
 		return &storage.Server{Database: database}
 	}}
-	p := modules.Placement{All: all, Placed: modules.Names(all), Delivery: events.DefaultSettings()}
+	p := kernel.Placement{All: kernel.OpenAll(all...), Placed: kernel.Names(kernel.OpenAll(all...)), Delivery: events.DefaultSettings()}
 	p.Delivery.MinFree = 0
-	require.NoError(t, p.Wire(slog.New(slog.DiscardHandler), fx.Populate(&s.host), fx.Supply(node),
-		fx.Provide(func() prometheus.Registerer { return prometheus.NewRegistry() })))
+	require.NoError(t, p.Wire(slog.New(slog.DiscardHandler), wiring.Populate(&s.host), wiring.ExportValues(node),
+		wiring.Export(func() prometheus.Registerer { return prometheus.NewRegistry() })))
 	t.Cleanup(func() { require.NoError(t, s.host.StopModules(context.WithoutCancel(t.Context()), p.Placed...)) })
 	require.NoError(t, s.host.StartModules(t.Context(), p.Placed...))
 	return s

@@ -19,7 +19,7 @@ import (
 //
 // The module's constructors can then take a *steps.Store. The module needs no [Database]: holon then adds one for the runs.
 func Flow[In any](f steps.Flow[In], run any, signals ...FlowSignal) Option {
-	return func(m Module) Module {
+	return func(m kernel.Module) kernel.Module {
 		d := flow.Definition{Name: f.Name, Version: f.Version, Timeout: f.Timeout, Keep: f.Keep, Retry: f.Retry}
 		topic := flow.Topic(f.Name)
 		args := []reflect.Type{reflect.TypeFor[*steps.Run](), reflect.TypeFor[In]()}
@@ -42,30 +42,30 @@ func Flow[In any](f steps.Flow[In], run any, signals ...FlowSignal) Option {
 		hasNegativeValue := f.Deadline < 0 || f.Keep < 0 || f.Version < 0
 		switch {
 		case !ok || takesContext(run): // only its steps get a context
-			return m.withError("modules.Flow for %s takes a function such as func(*steps.Run, %v) error, not a %T", f.Name, args[1], run)
+			return withError(m, "modules.Flow for %s takes a function such as func(*steps.Run, %v) error, not a %T", f.Name, args[1], run)
 		case !isNamedAfterModule || f.Key == nil || hasNegativeValue:
-			return m.withError("flow %q needs a Name such as %q and a Key, and no negative time or Version", f.Name, m.Name+".checkout")
+			return withError(m, "flow %q needs a Name such as %q and a Key, and no negative time or Version", f.Name, m.Name+".checkout")
 		case slices.ContainsFunc(m.Contract.Topics, func(t contract.AnyTopic) bool { return t != nil && t.Info().Name == f.Name }):
-			return m.withError("flow %q has the name of another flow, or of a topic: give it its own", f.Name)
+			return withError(m, "flow %q has the name of another flow, or of a topic: give it its own", f.Name)
 		}
 		err := flow.CheckType(args[1], "input", f.Name)
 		if err == nil && len(results) > 1 {
 			err = flow.CheckType(results[0], "result", f.Name)
 		}
 		if err != nil {
-			return m.withError("%w", err)
+			return withError(m, "%w", err)
 		}
 		keys := release.Flow{Input: contract.Topic[In]{Name: f.Name, Key: f.Key}}
 		for _, s := range signals {
 			if s.handler == nil || slices.Contains(d.Signals, s.topic) {
-				return m.withError("flow %q takes one modules.Signal for %s, with a function that returns the key of the event's run", f.Name, s.topic)
+				return withError(m, "flow %q takes one modules.Signal for %s, with a function that returns the key of the event's run", f.Name, s.topic)
 			}
 			d.Signals = append(d.Signals, s.topic)
 			keys.Signals = append(keys.Signals, s.runKey)
-			m = m.add(Subscribe(contract.Subscriber{Name: flow.SignalSubscriber(f.Name)}, s.handler(f.Name)))
+			m = add(m, Subscribe(contract.Subscriber{Name: flow.SignalSubscriber(f.Name)}, s.handler(f.Name)))
 		}
 		m.Contract.Topics = append(slices.Clip(m.Contract.Topics), topic)
-		return m.add(wiring.Contribute(kernel.Flows, constructor), wiring.Note(keys),
+		return add(m, wiring.Contribute(kernel.Flows, constructor), wiring.Note(keys),
 			Subscribe(contract.Subscriber{Name: f.Name, Timeout: flow.JobTimeout(f.Timeout), Concurrency: f.Concurrency},
 				Job(topic, func(ctx context.Context, w flow.Wake, s *flow.Store) error {
 					return flow.Execute(ctx, s, f.Name, w.Key)

@@ -14,6 +14,8 @@ import (
 	"holon/modules"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/storage"
 	"holon/modules/storage/steps"
 	"holon/transport/contract"
@@ -40,15 +42,15 @@ func TestWaitReturnsNoEndThatTheStandbyLacks(t *testing.T) {
 	}
 	var db *sql.DB
 	var runs *steps.Store
-	var host *modules.Host
+	var host *kernel.Host
 	depot := modules.New(contract.Contract{Module: "depot", Major: 1}, modules.Database(nil), fx.Populate(&db, &runs),
 		modules.Flow(ship, func(r *steps.Run, key string) error { return steps.Exec(r, "pack", pack, key) }))
-	p := modules.Placement{All: []modules.Module{depot}, Placed: []string{depot.Name}, Delivery: events.DefaultSettings()}
+	p := kernel.Placement{All: kernel.OpenAll(depot), Placed: []string{depot.Name}, Delivery: events.DefaultSettings()}
 	p.Delivery.MinFree = 0
 	server := func(string) *storage.Server { return &storage.Server{Database: database} }
-	require.NoError(t, p.Wire(slog.New(slog.DiscardHandler), fx.Populate(&host),
-		fx.Supply(modules.Node{Name: "n1", Boot: "boot", DataDir: dir, Dir: dir, Server: server}),
-		fx.Provide(func() prometheus.Registerer { return prometheus.NewRegistry() })))
+	require.NoError(t, p.Wire(slog.New(slog.DiscardHandler), wiring.Populate(&host),
+		wiring.ExportValues(modules.Node{Name: "n1", Boot: "boot", DataDir: dir, Dir: dir, Server: server}),
+		wiring.Export(func() prometheus.Registerer { return prometheus.NewRegistry() })))
 	t.Cleanup(func() { require.NoError(t, host.StopModules(context.WithoutCancel(t.Context()), depot.Name)) })
 	require.NoError(t, host.StartModules(t.Context(), depot.Name))
 	require.NoError(t, storage.Transact(t.Context(), db, func(ctx context.Context) error {

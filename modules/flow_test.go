@@ -21,6 +21,7 @@ import (
 
 	"holon/modules"
 	"holon/modules/modulestest"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/runtime/work/flow"
 	"holon/modules/storage"
 	"holon/modules/storage/schedule"
@@ -47,7 +48,7 @@ type tripModule struct {
 	db     *sql.DB
 	outbox *events.Outbox
 	store  *steps.Store
-	admin  modules.FlowAdmin
+	admin  flow.Admin
 	bodies sync.Map
 }
 
@@ -61,7 +62,7 @@ func (m *tripModule) declare() []modules.Module {
 
 func (m *tripModule) populate() fx.Option {
 	return fx.Invoke(func(db *sql.DB, o *events.Outbox, s *steps.Store, u *flow.Upkeep) {
-		m.db, m.outbox, m.store, m.admin = db, o, s, modules.FlowAdmin{u}
+		m.db, m.outbox, m.store, m.admin = db, o, s, flow.Admin{u}
 	})
 }
 
@@ -606,7 +607,7 @@ func TestMistakesInTheDeclarationOfAFlow(t *testing.T) {
 	body, db := func(*steps.Run, string) error { return nil }, modules.Database(nil)
 	for want, parts := range map[string][]any{
 		"add modules.Database":        {modules.Flow(bookTrip, body), func(*sql.DB) *cache { return nil }},
-		"add modules.Flow":            {db, fx.Invoke(func(*steps.Store) {})},
+		"add modules.Flow":            {db, wiring.Invoke(func(*steps.Store) {})},
 		"the name of another flow":    {db, modules.Flow(bookTrip, body), modules.Flow(bookTrip, body)},
 		"takes a function such as":    {db, modules.Flow(bookTrip, func(context.Context, *steps.Run, string) error { return nil })},
 		"needs a Name such as .* Key": {db, modules.Flow(steps.Flow[string]{Name: "trip.book"}, body)},

@@ -14,7 +14,6 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"go.uber.org/fx"
 
-	"holon/modules"
 	"holon/modules/modulestest"
 	"holon/modules/storage/steps"
 	"holon/transport/contract"
@@ -29,8 +28,11 @@ func TestFlowAddsItsStepsToTheTrace(t *testing.T) {
 	tracedetail.Enable(provider, false)
 	defer tracedetail.Disable(provider)
 	m := new(tripModule)
-	tracing := modules.Module{Name: "tracing", Offer: fx.Provide(func() trace.TracerProvider { return provider })}
-	m.node = modulestest.Start(t, modulestest.InProcess, append(m.declare(), tracing))
+	all := m.declare()
+	for i := range all {
+		all[i] = all[i].With(fx.Decorate(func() trace.TracerProvider { return provider }))
+	}
+	m.node = modulestest.Start(t, modulestest.InProcess, all)
 	x := m.newTrip(t)
 	x.start(func(r *steps.Run) error {
 		if err := x.do(r, "hotel", errNoResponse, events.RetryAfter(errNoResponse, time.Minute)); err != nil {

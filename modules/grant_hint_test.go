@@ -121,7 +121,7 @@ func TestStartSuggestsGrantButAnonymousRequestDoesNot(t *testing.T) {
 	var log bytes.Buffer
 	var open vaultClient
 	vault, method := newVault()
-	desk := modules.New(contract.Contract{Module: "desk"}, fx.Populate(&open))
+	desk := modules.New(contract.Contract{Module: "desk"}, modules.Needs("vault"), fx.Populate(&open))
 	_, _, err := wireHost(t, slog.New(slog.NewTextHandler(&log, nil)), vault, desk)
 	require.NoError(t, err)
 	require.Contains(t, log.String(), `add .Grant(METHOD, \"desk\") to module vault for a call from a job`)

@@ -12,6 +12,7 @@ import (
 	"holon/modules/order/orderfx"
 	"holon/modules/registry"
 	"holon/modules/registry/registryfx"
+	"holon/modules/runtime/kernel"
 	"holon/modules/user"
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
@@ -30,7 +31,7 @@ func TestInvalidGrantsAreRejected(t *testing.T) {
 		`order.confirm is both allowed and granted to "user": keep Allow to call for the user of the request, or Grant to call as an admin`: orderfx.Module().
 			Allow(order.Confirm, "user").Grant(order.Confirm, "user"),
 	} {
-		_, err := modules.Placement{All: []modules.Module{m, userfx.Module()}}.Options()
+		err := build(t, kernel.Placement{All: kernel.OpenAll(m, userfx.Module())}, t.TempDir())
 		require.EqualError(t, err, want)
 	}
 }
@@ -50,10 +51,10 @@ func TestAllowGivesNoRightsOfAnOperator(t *testing.T) {
 		{report, []contract.Described{export}},
 	} {
 		for _, method := range c.methods {
-			_, err := modules.Placement{All: []modules.Module{c.owner.Allow(method, "shop"), shop}}.Options()
+			err := build(t, kernel.Placement{All: kernel.OpenAll(c.owner.Allow(method, "shop"), shop)}, t.TempDir())
 			require.EqualError(t, err, method.Info().Name+` cannot be allowed to "shop", because it does not check the user's rights: `+
 				"use Grant in place of Allow, and check the user in that module")
-			_, err = modules.Placement{All: []modules.Module{c.owner.Grant(method, "shop"), shop}}.Options()
+			err = build(t, kernel.Placement{All: kernel.OpenAll(c.owner.Grant(method, "shop"), shop)}, t.TempDir())
 			require.NoError(t, err)
 		}
 	}
@@ -70,10 +71,9 @@ func TestAllowKeepsTheUser(t *testing.T) {
 	pass := contract.Method[ping, contract.Principal]{Name: "middle.pass", Callers: []contract.Caller{contract.Gateway}}
 	module := func(m contract.Method[ping, contract.Principal], handlers any, needs ...string) modules.Module {
 		name := m.Info().Module()
-		return modules.Module{
-			Name: name, Needs: needs, Contract: contract.Contract{Module: name, Major: 1, Methods: []contract.Described{m}},
-			Client: func(l rpc.Link) principalClient { return rpc.Bind(l, m) }, Offer: modules.Methods(handlers),
-		}
+		return modules.New(contract.Contract{Module: name, Major: 1, Methods: []contract.Described{m}},
+			modules.Needs(needs...),
+			modules.Serve(func(l rpc.Link) principalClient { return rpc.Bind(l, m) }, handlers))
 	}
 	last := module(who, func() []rpc.Handler {
 		return []rpc.Handler{rpc.Handle(who, func(ctx context.Context, _ ping) (contract.Principal, error) {

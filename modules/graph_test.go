@@ -13,6 +13,7 @@ import (
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/order/orderfx"
 	"holon/modules/registry/registryfx"
+	"holon/modules/runtime/kernel"
 	"holon/modules/user/userfx"
 	"holon/transport/rpc"
 	"holon/transport/runtime/testkit/testenv"
@@ -42,18 +43,18 @@ func TestEveryPlacement(t *testing.T) {
 			var out struct {
 				fx.In
 
-				Host       *modules.Host
+				Host       *kernel.Host
 				Dispatcher *rpc.Dispatcher
-				Board      *modules.StatusTable
+				Board      *kernel.StatusTable
 				API        *web.API `optional:"true"`
 			}
 			settings := make(map[string]any)
-			for _, m := range all {
+			for _, m := range kernel.OpenAll(all...) {
 				if m.Settings != nil {
 					settings[m.Name] = m.Settings()
 				}
 			}
-			require.NoError(t, build(t, modules.Placement{All: all, Placed: placed, Settings: settings}, dir, &out))
+			require.NoError(t, build(t, kernel.Placement{All: kernel.OpenAll(all...), Placed: placed, Settings: settings}, dir, &out))
 			defer func() { require.NoError(t, out.Host.CloseStores(t.Context())) }()
 
 			var opened, standing []string
@@ -62,7 +63,7 @@ func TestEveryPlacement(t *testing.T) {
 			}
 			require.Equal(t, stores, opened)
 			for _, s := range out.Board.All() {
-				require.Equal(t, modules.Starting, s.State)
+				require.Equal(t, kernel.Starting, s.State)
 				standing = append(standing, s.Module)
 			}
 			require.Equal(t, placed, standing)
@@ -77,7 +78,7 @@ func TestEveryPlacement(t *testing.T) {
 				surfaces = append(surfaces, r.Module)
 			}
 			slices.Sort(surfaces)
-			require.Equal(t, modules.Names(all), slices.Compact(surfaces), "a gateway opens the door to all, wherever they run")
+			require.Equal(t, kernel.Names(kernel.OpenAll(all...)), slices.Compact(surfaces), "a gateway opens the door to all, wherever they run")
 		})
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"holon/modules/runtime/deploy/release"
+	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 )
 
@@ -14,11 +15,11 @@ import (
 // database of that name, with its waiting events, timers and schedules. An earlier release takes it back. On an empty database the part
 // does nothing, so it can stay.
 func RenamedFrom(name string) Option {
-	return func(m Module) Module {
-		if !contract.IsModuleName(name) || name == m.Name || m.heritage.RenamedFrom != "" {
-			return m.withError("a module takes modules.RenamedFrom once, with its last other name, not %q", name)
+	return func(m kernel.Module) kernel.Module {
+		if !contract.IsModuleName(name) || name == m.Name || m.Heritage.RenamedFrom != "" {
+			return withError(m, "a module takes modules.RenamedFrom once, with its last other name, not %q", name)
 		}
-		m.heritage.RenamedFrom = name
+		m.Heritage.RenamedFrom = name
 		return m
 	}
 }
@@ -27,16 +28,16 @@ func RenamedFrom(name string) Option {
 // them, empty and with all their columns. At its first start it copies their rows, before the other module's migrations may drop them. From
 // then on, earlier releases cannot start. On an empty database the part does nothing, so it can stay.
 func TakeTables(from string, tables ...string) Option {
-	return func(m Module) Module {
+	return func(m kernel.Module) kernel.Module {
 		isOtherModule := contract.IsModuleName(from) && from != m.Name
 		areTableNames := len(tables) > 0 && !strings.ContainsAny(strings.Join(tables, ""), `"{}`)
 		if !isOtherModule || !areTableNames {
-			return m.withError("modules.TakeTables takes the name of another module and those of its tables, not %q and %q", from, tables)
+			return withError(m, "modules.TakeTables takes the name of another module and those of its tables, not %q and %q", from, tables)
 		}
 		all := map[string][]string{}
-		maps.Copy(all, m.heritage.Tables)
+		maps.Copy(all, m.Heritage.Tables)
 		all[from] = slices.Compact(slices.Sorted(slices.Values(slices.Concat(all[from], tables))))
-		m.heritage.Tables = all
+		m.Heritage.Tables = all
 		return m
 	}
 }
@@ -47,12 +48,12 @@ func TakeTables(from string, tables ...string) Option {
 //
 // A handler that stays in its module needs no declaration if it keeps its function, and that is neither a closure nor generic.
 func TakeHandler(from string, topic contract.AnyTopic) Option {
-	return func(m Module) Module {
+	return func(m kernel.Module) kernel.Module {
 		if module, purpose, _ := strings.Cut(from, "."); !contract.IsModuleName(module) || purpose == "" || topic == nil {
-			return m.withError("modules.TakeHandler takes a subscriber, such as %q, and a topic, not %q", "fee.events", from)
+			return withError(m, "modules.TakeHandler takes a subscriber, such as %q, and a topic, not %q", "fee.events", from)
 		}
-		p := release.Predecessor{Topic: topic.Info().Name, From: from, To: cmp.Or(m.enclosingSubscriber, m.Name)}
-		m.heritage.Handlers = append(slices.Clip(m.heritage.Handlers), p)
+		p := release.Predecessor{Topic: topic.Info().Name, From: from, To: cmp.Or(m.EnclosingSubscriber, m.Name)}
+		m.Heritage.Handlers = append(slices.Clip(m.Heritage.Handlers), p)
 		return m
 	}
 }

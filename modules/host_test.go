@@ -9,6 +9,7 @@ import (
 
 	"holon/modules"
 	"holon/modules/modulestest"
+	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 	"holon/transport/rpc"
 	"holon/transport/status"
@@ -38,8 +39,8 @@ func toyWithRunner(d *runnerLog, name string, fault error) modules.Module {
 }
 
 // states returns the states in the table, by module.
-func states(b *modules.StatusTable) map[string]modules.State {
-	out := make(map[string]modules.State)
+func states(b *kernel.StatusTable) map[string]kernel.State {
+	out := make(map[string]kernel.State)
 	for _, s := range b.All() {
 		out[s.Module] = s.State
 	}
@@ -49,7 +50,7 @@ func states(b *modules.StatusTable) map[string]modules.State {
 func TestHostStartsAndStops(t *testing.T) {
 	t.Parallel()
 	d := &runnerLog{}
-	var b *modules.StatusTable
+	var b *kernel.StatusTable
 	var dispatcher *rpc.Dispatcher
 	h := buildHost(t, t.TempDir(), []modules.Module{toyWithRunner(d, "c", nil), toyWithRunner(d, "a", nil), toy("b", nil)}, &b, &dispatcher)
 	ask := rpc.Bind(dispatcher.For("node"), method("a", "node"))
@@ -60,15 +61,15 @@ func TestHostStartsAndStops(t *testing.T) {
 
 	require.NoError(t, h.Start(t.Context()))
 	require.Equal(t, []string{"start a", "start c"}, d.entries, "by name, whatever order they were declared in")
-	require.Equal(t, map[string]modules.State{"a": modules.Ready, "b": modules.Ready, "c": modules.Ready}, states(b))
+	require.Equal(t, map[string]kernel.State{"a": kernel.Ready, "b": kernel.Ready, "c": kernel.Ready}, states(b))
 	require.Empty(t, h.Check(t.Context()))
 	_, err = ask(t.Context(), ping{})
 	require.NoError(t, err)
 
-	h.Stop()
-	h.Stop()
+	require.NoError(t, h.Shutdown(t.Context()))
+	require.NoError(t, h.Shutdown(t.Context()))
 	require.Equal(t, []string{"start a", "start c", "stop c", "stop a"}, d.entries, "each once, the last first")
-	require.Equal(t, map[string]modules.State{"a": modules.Stopping, "b": modules.Stopping, "c": modules.Stopping}, states(b))
+	require.Equal(t, map[string]kernel.State{"a": kernel.Stopping, "b": kernel.Stopping, "c": kernel.Stopping}, states(b))
 	require.Len(t, h.Check(t.Context()), 3)
 	_, err = ask(t.Context(), ping{})
 	modulestest.Refused(t, err, status.Unavailable, "module_unavailable")
@@ -77,7 +78,7 @@ func TestHostStartsAndStops(t *testing.T) {
 func TestRunnerThatFailsToStart(t *testing.T) {
 	t.Parallel()
 	d, fault := &runnerLog{}, errors.New("no luck")
-	var b *modules.StatusTable
+	var b *kernel.StatusTable
 	var dispatcher *rpc.Dispatcher
 	h := buildHost(t, t.TempDir(),
 		[]modules.Module{toyWithRunner(d, "a", nil), toyWithRunner(d, "b", nil), toyWithRunner(d, "c", fault), toyWithRunner(d, "d", nil)}, &b, &dispatcher)
@@ -86,12 +87,12 @@ func TestRunnerThatFailsToStart(t *testing.T) {
 	require.ErrorContains(t, err, "module c")
 	require.Equal(t, []string{"start a", "start b", "start c", "stop b", "stop a"}, d.entries,
 		"what was started is stopped; what failed has left nothing behind")
-	require.NotContains(t, states(b), modules.Ready)
+	require.NotContains(t, states(b), kernel.Ready)
 	for _, s := range b.All() {
-		require.Equal(t, modules.Stopping, s.State)
+		require.Equal(t, kernel.Stopping, s.State)
 	}
 	_, err = rpc.Bind(dispatcher.For("node"), method("a", "node"))(t.Context(), ping{})
 	modulestest.Refused(t, err, status.Unavailable, "module_unavailable")
-	h.Stop()
+	require.NoError(t, h.Shutdown(t.Context()))
 	require.Len(t, d.entries, 5)
 }

@@ -3,15 +3,9 @@ package modules
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"net/http"
 	"reflect"
-	"slices"
-	"strings"
 	"time"
-
-	"github.com/Masterminds/semver/v3"
-	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
@@ -21,19 +15,14 @@ import (
 // Routes gives the module typed HTTP routes. The function addRoutes takes a *web.API, and adds the routes to it with web.Add. It runs on
 // the gateway's node, so its other parameters can only be clients, such as the module's own Service, and its [Settings] and [Feed].
 func Routes(addRoutes any) Option {
-	return func(m Module) Module {
+	return func(m kernel.Module) kernel.Module {
 		surface, ok := wiring.Inject(addRoutes, []reflect.Type{reflect.TypeFor[*web.API]()}, nil, func(call wiring.Call) web.Surface {
 			return web.Surface{Module: m.Name, Routes: func(a *web.API) { call(reflect.ValueOf(a)) }}
 		})
 		if !ok {
-			return m.withError("modules.Routes takes a function such as func(*web.API, Service), not a %T", addRoutes)
+			return withError(m, "modules.Routes takes a function such as func(*web.API, Service), not a %T", addRoutes)
 		}
-		if m.Surface == nil {
-			m.Surface = surface
-			m.moreRoutes = nil
-		} else {
-			m.moreRoutes = wiring.List(m.moreRoutes, wiring.Contribute(kernel.Routes, surface))
-		}
+		m.Routes = wiring.List(m.Routes, wiring.Contribute(kernel.Routes, surface))
 		return m
 	}
 }
@@ -42,8 +31,6 @@ func Routes(addRoutes any) Option {
 // the handler directly if the module runs on its own node, and otherwise forwards the request to a node that runs the module. Package
 // holon/transport/runtime/http/adapter describes the requests that the handler gets and the responses that it may send.
 type HTTP struct {
-	// Name and About are those of the module. [Handler] does not need them.
-	Name, About string
 	// Version is the application's semantic version, such as 1.4.2. Every instance reports it. The default is the contract's Major,
 	// as in 1.0.0.
 	Version string
@@ -98,30 +85,9 @@ type HTTP struct {
 	// handler gets their paths too, so Prefix may be empty. A *grpc.Server is an http.Handler. Timeout does not apply to calls,
 	// and MaxBody limits each message of a client's stream.
 	GRPC []string
-	// Needs is like the part [Needs]. The modules whose clients the Handler constructor takes need not be listed.
-	Needs []string
 	// Handler is a constructor that returns an http.Handler, and may also return an error: func() http.Handler, or func(user.Service,
 	// *slog.Logger) (http.Handler, error). The handler calls other modules under its own module's name.
 	Handler any
-}
-
-// Prefixes returns the beginnings of all paths of the handler: Prefix, and one for each service in GRPC.
-func (h *HTTP) Prefixes() (all []string) {
-	if h.Prefix != "" || len(h.GRPC) == 0 {
-		all = append(all, h.Prefix)
-	}
-	for _, service := range h.GRPC {
-		all = append(all, "/"+service+"/")
-	}
-	return all
-}
-
-// maxRequests returns the limit on the handler's concurrent requests, or 0 for the default.
-func (h *HTTP) maxRequests() int {
-	if h.AsSent && h.MaxRequests == 0 {
-		return math.MaxInt
-	}
-	return h.MaxRequests
 }
 
 // Handler makes the module serve a plain http.Handler, on the nodes that run the module.
@@ -131,71 +97,12 @@ func (h *HTTP) maxRequests() int {
 //
 // To stream events to clients, set Streams, and let the handler's constructor take a [Feed].
 func Handler(h HTTP) Option {
-	return func(m Module) Module {
+	return func(m kernel.Module) kernel.Module {
 		if m.HTTP != nil {
-			return m.withError("a module takes modules.Handler once: join the handlers with an http.ServeMux")
+			return withError(m, "a module takes modules.Handler once: join the handlers with an http.ServeMux")
 		}
-		m.About = cmp.Or(m.About, h.About)
-		m.HTTP = new(h)
-		m.HTTP.Name = m.Name
+		m.HTTP = new(kernel.HTTP(h))
 		m.HTTP.Version = cmp.Or(h.Version, fmt.Sprintf("%d.0.0", m.Contract.Major))
-		return m.add(Needs(h.Needs...), wiring.ProvideAs[http.Handler](h.Handler), kernel.PlainHandler())
+		return add(m, wiring.ProvideAs[http.Handler](h.Handler), kernel.PlainHandler(), m.RouteMiddleware)
 	}
-}
-
-// validateHandlers validates the plain handlers of a program's modules, each by itself and against the others.
-func validateHandlers(all []Module) error {
-	owners := make(map[string]string)
-	for _, m := range all {
-		if m.HTTP == nil {
-			continue
-		}
-		if err := m.HTTP.validate(); err != nil {
-			return err
-		}
-		for _, prefix := range m.HTTP.Prefixes() {
-			switch owner := cmp.Or(owners[prefix], m.Name); {
-			case owner != m.Name && prefix == m.HTTP.Prefix:
-				return fmt.Errorf("modules %q and %q both have the Prefix %q: change one of them", owner, m.Name, prefix)
-			case owner != m.Name:
-				return fmt.Errorf("modules %q and %q both serve %s: list that service in the GRPC of only one", owner, m.Name, prefix)
-			}
-			owners[prefix] = m.Name
-		}
-	}
-	return nil
-}
-
-// maxMajorVersion is the highest major version that a node can announce to other nodes.
-const maxMajorVersion = 255
-
-// validate rejects invalid fields. It also checks the type of Handler, because the error from fx would be hard to understand.
-func (h *HTTP) validate() error {
-	constructor, handlerType := reflect.TypeOf(h.Handler), reflect.TypeFor[http.Handler]()
-	version, versionErr := semver.StrictNewVersion(h.Version)
-	switch {
-	case h.Handler == nil:
-		return fmt.Errorf("module %q has no Handler", h.Name)
-	case strings.ContainsAny(h.Prefix, "{} ?#"):
-		return fmt.Errorf("module %q: Prefix must be a plain path, without names in braces, spaces, ? and #, not %q", h.Name, h.Prefix)
-	case slices.ContainsFunc(h.GRPC, func(service string) bool { return !protoreflect.FullName(service).IsValid() }):
-		return fmt.Errorf("module %q: GRPC must list full names of services, such as helloworld.Greeter, not %q", h.Name, h.GRPC)
-	case h.Strip && len(h.GRPC) > 0:
-		return fmt.Errorf("module %q: Strip cannot be set with GRPC: use http.StripPrefix for the handler's other paths", h.Name)
-	case !strings.HasPrefix(h.Prefixes()[0], "/") || !strings.HasSuffix(h.Prefixes()[0], "/"):
-		return fmt.Errorf("module %q: Prefix must begin and end with a slash, such as /%s/, not %q", h.Name, h.Name, h.Prefix)
-	case h.Strip && h.Prefix == "/":
-		return fmt.Errorf("module %q: Strip cannot be set with the Prefix /", h.Name)
-	case h.Health != "" && !strings.HasPrefix(h.Health, "/"):
-		return fmt.Errorf("module %q: Health must be a path of its handler, not %q", h.Name, h.Health)
-	case h.Timeout < 0 || h.MaxBody < 0 || h.MaxRequests < 0:
-		return fmt.Errorf("module %q: Timeout, MaxBody and MaxRequests cannot be less than 0", h.Name)
-	case constructor.Kind() != reflect.Func && constructor.Implements(handlerType):
-		return fmt.Errorf("module %q: Handler must be a constructor, such as func() http.Handler, not a handler: give New, not New()", h.Name)
-	case constructor.Kind() != reflect.Func || constructor.NumOut() == 0 || !constructor.Out(0).Implements(handlerType):
-		return fmt.Errorf("module %q: Handler must be a constructor that returns an http.Handler, not a %s", h.Name, constructor)
-	case versionErr != nil || version.Major() > maxMajorVersion:
-		return fmt.Errorf("module %q: Version must be like 1.4.2, not %q", h.Name, h.Version)
-	}
-	return nil
 }

@@ -7,13 +7,15 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules"
+	"holon/modules/runtime/kernel"
+	"holon/transport/contract"
 )
 
-// httpModule returns a valid FromHTTP module after edit has changed its description.
+// httpModule returns a valid handler module after edit has changed its description.
 func httpModule(edit func(*modules.HTTP)) modules.Module {
-	h := modules.HTTP{Name: "market", About: "sells", Version: "1.4.2", Prefix: "/market/", Handler: http.NewServeMux}
+	h := modules.HTTP{Version: "1.4.2", Prefix: "/market/", Handler: http.NewServeMux}
 	edit(&h)
-	return modules.FromHTTP(h)
+	return modules.New(contract.Contract{Module: "market", Major: 1}, modules.Handler(h))
 }
 
 func TestInvalidHTTPModulesAreRejected(t *testing.T) {
@@ -31,12 +33,11 @@ func TestInvalidHTTPModulesAreRejected(t *testing.T) {
 		"MaxRequests cannot be less":             func(h *modules.HTTP) { h.MaxRequests = -1 },
 		"cannot be less than 0":                  func(h *modules.HTTP) { h.Timeout = -1 },
 	} {
-		_, err := modules.Placement{All: []modules.Module{httpModule(edit)}, Placed: []string{"market"}}.Options()
+		err := build(t, kernel.Placement{All: kernel.OpenAll(httpModule(edit)), Placed: []string{"market"}}, t.TempDir())
 		require.ErrorContains(t, err, says)
 		require.ErrorContains(t, err, `module "market"`)
 	}
 	m := httpModule(func(h *modules.HTTP) { h.Version = "3.1.0-rc.1" })
-	require.Equal(t, 3, m.Contract.Major)
-	_, err := modules.Placement{All: []modules.Module{m}, Placed: []string{"market"}}.Options()
+	err := build(t, kernel.Placement{All: kernel.OpenAll(m), Placed: []string{"market"}}, t.TempDir())
 	require.NoError(t, err)
 }

@@ -15,6 +15,7 @@ import (
 	"holon/modules"
 	"holon/modules/broker"
 	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 	"holon/transport/events"
 )
@@ -50,7 +51,7 @@ func builtInAdapters(names ...string) (adapters []broker.Adapter) {
 
 func TestMessagesOfOtherSystemsAreAdapted(t *testing.T) {
 	t.Parallel()
-	n := startInletNode(t, nodeSetup{change: func(p *modules.Placement) {
+	n := startInletNode(t, nodeSetup{change: func(p *kernel.Placement) {
 		p.Inlets[0].Adapters = builtInAdapters("schema-registry", "connect", "tombstones")
 	}})
 	n.store(t,
@@ -73,7 +74,7 @@ func TestMessagesOfOtherSystemsAreAdapted(t *testing.T) {
 func TestIDHeaderMakesRepeatsCountOnce(t *testing.T) {
 	t.Parallel()
 	for _, header := range []string{"id", "_watermill_message_uuid"} {
-		n := startInletNode(t, nodeSetup{change: func(p *modules.Placement) { p.Inlets[0].IDHeader = strings.ToUpper(header) }})
+		n := startInletNode(t, nodeSetup{change: func(p *kernel.Placement) { p.Inlets[0].IDHeader = strings.ToUpper(header) }})
 		const data = `{"account":"ada","n":1}`
 		fromRabbit, withoutHeader := kafkaRecord(0, "", `{"account":"ada","n":2}`, header, "b"), kafkaRecord(3, "", data)
 		fromRabbit.ID = ""
@@ -140,7 +141,7 @@ func TestParkedMessagesAreRetriedWhenTheirShapeIsKnown(t *testing.T) {
 		require.Contains(t, parked[2].Reason, "set inlets.bank.adapters to [connect]")
 		n.stop(t)
 
-		s.change = func(p *modules.Placement) {
+		s.change = func(p *kernel.Placement) {
 			p.Inlets[0].Adapters, p.Inlets[0].IDHeader, p.Inlets[0].MaxBytes = append(builtInAdapters("schema-registry", "connect"), adaptCSV), "id", 1<<20
 		}
 		n = startInletNode(t, s)
@@ -184,9 +185,9 @@ func TestTombstonesFollowTheirRows(t *testing.T) {
 		for kind, handlers := range map[string][]any{
 			"On": {modules.On(paid, insert), modules.On(refunded, remove)}, "Job": {modules.Job(paid, insert), modules.Job(refunded, remove)},
 		} {
-			s.change = func(p *modules.Placement) {
-				p.All[0] = modules.New(contract.Contract{Module: "pay", Major: 1, Topics: []contract.AnyTopic{paid, refunded}},
-					append(handlers, modules.Database(fstest.MapFS{}), modules.Inbound(paid, refunded))...)
+			s.change = func(p *kernel.Placement) {
+				p.All[0] = kernel.Open(modules.New(contract.Contract{Module: "pay", Major: 1, Topics: []contract.AnyTopic{paid, refunded}},
+					append(handlers, modules.Database(fstest.MapFS{}), modules.Inbound(paid, refunded))...))
 				p.Inlets[0].Adapters, p.Inlets[0].Types = builtInAdapters("connect", "tombstones"), map[string]string{"tombstone": refunded.Name}
 			}
 			if s.database != "" {

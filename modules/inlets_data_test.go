@@ -15,11 +15,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
-	"holon/modules"
 	"holon/modules/runtime/backup"
 	"holon/modules/runtime/db/dbcopy"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
 	"holon/transport/events"
@@ -27,7 +27,7 @@ import (
 )
 
 // withoutInbound removes the module's Inbound topics and inlets, so that it does not use the table of receipts.
-func withoutInbound(p *modules.Placement) { p.All[0].Inbound, p.Inlets = nil, nil }
+func withoutInbound(p *kernel.Placement) { p.All[0].Inbound, p.Inlets = nil, nil }
 
 func execute(t *testing.T, driver, address, statements string) {
 	t.Helper()

@@ -4,12 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net/http"
 	"strings"
 	"sync"
 	"testing"
-	"testing/fstest"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
@@ -136,14 +134,11 @@ func TestAttributesReachAHandlerOnAnotherNode(t *testing.T) {
 	t.Parallel()
 	var got syncList[map[string]string]
 	subscriber := contract.Subscriber{Name: "audit.note", Topics: []contract.AnyTopic{paid}}
-	audit := modules.Module{Name: "audit", Subscribers: []contract.Subscriber{subscriber}, Offer: fx.Options(
-		modules.Storage(func() (fs.FS, error) { return fstest.MapFS{}, nil }),
-		modules.Subscriptions(func() []events.Subscription {
-			return []events.Subscription{events.Subscribe(subscriber, events.On(paid, func(ctx context.Context, _ payment) error {
-				return storage.AfterCommit(ctx, func() { got.add(events.AttributesOf(ctx)) })
-			}))}
-		}),
-	)}
+	audit := modules.New(contract.Contract{Module: "audit"},
+		modules.Database(nil),
+		modules.Subscribe(subscriber, modules.On(paid, func(ctx context.Context, _ payment) error {
+			return storage.AfterCommit(ctx, func() { got.add(events.AttributesOf(ctx)) })
+		})))
 	n := modulestest.Start(t, modulestest.Wire, []modules.Module{gatewayfx.Module(), new(ledger).module(), audit}, modulestest.Inlets(hookInlet))
 	sent := request("1", `{"specversion":"1.0","id":"1","source":"/bank","type":"paid","subject":"größer & 7","data":{"account":"ada"}}`)
 	require.Equal(t, http.StatusAccepted, n.Do(t, sent).Status)
@@ -154,7 +149,7 @@ func TestAttributesReachAHandlerOnAnotherNode(t *testing.T) {
 func TestHookThatTheModulesNodeLacks(t *testing.T) {
 	t.Parallel()
 	pay := new(ledger).module()
-	pay.Offer = fx.Options(pay.Offer, fx.Decorate(func() (*inlets.Hub, error) { return inlets.NewHub(nil, prometheus.NewRegistry()) }))
+	pay = pay.With(fx.Decorate(func() (*inlets.Hub, error) { return inlets.NewHub(nil, prometheus.NewRegistry()) }))
 	n := modulestest.Start(t, modulestest.Wire, []modules.Module{gatewayfx.Module(), pay}, modulestest.Inlets(hookInlet))
 	reply := n.Do(t, request("1", "{}"))
 	require.Equal(t, "no node of module pay has the inlet bank", reply.Problem(t, http.StatusServiceUnavailable, "inlet_unavailable")["detail"])

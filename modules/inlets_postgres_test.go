@@ -10,8 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules"
 	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/modules/runtime/kernel"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -71,7 +71,7 @@ func TestAReplicaReceivesForThoseThatLackTheInlet(t *testing.T) {
 	t.Parallel()
 	first := startInletNode(t, s)
 	first.awaitState(t, "receiving")
-	s.change = func(p *modules.Placement) { p.Inlets[0].Name = "shop" }
+	s.change = func(p *kernel.Placement) { p.Inlets[0].Name = "shop" }
 	startInletNode(t, s).awaitState(t, "receiving")
 	require.Never(t, func() bool { return first.state().State != "receiving" }, 1200*time.Millisecond, pollInterval, "beyond its next heartbeat")
 }

@@ -17,13 +17,14 @@ import (
 	"holon/modules/broker"
 	"holon/modules/modulestest"
 	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/modules/runtime/kernel"
 	"holon/transport/events"
 	"holon/transport/runtime/testkit/testenv"
 )
 
 func TestEachMessageHasOneEffect(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, s nodeSetup) {
-		s.change = func(p *modules.Placement) { p.Strict = true } // writes run twice
+		s.change = func(p *kernel.Placement) { p.Strict = true } // writes run twice
 		n := startInletNode(t, s)
 		const trace = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 		traced, mistraced := cloudEvent("/bank", "1", "any", `{"account": "ada", "n": 2, "unknown": true}`), cloudEvent("/other", "1", "any", `{"account":"ada","n":3}`)
@@ -65,7 +66,7 @@ func TestEachMessageHasOneEffect(t *testing.T) {
 
 func TestBadMessagesAreParked(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, s nodeSetup) {
-		s.change = func(p *modules.Placement) {
+		s.change = func(p *kernel.Placement) {
 			p.Inlets[0].Topic, p.Inlets[0].Types = "", map[string]string{"paid": paid.Name, "audit": audited.Name}
 		}
 		n := startInletNode(t, s)
@@ -180,7 +181,7 @@ func requireInOrder(t *testing.T, booked []payment, n int) {
 
 // catchUp stores 300 messages in the background while the subscriber postpones its events. The module's backlog is limited to 100.
 func catchUp(t *testing.T, s nodeSetup) (n *node, stored <-chan error) {
-	s.change = func(p *modules.Placement) { p.Delivery.MaxBacklog = 100 }
+	s.change = func(p *kernel.Placement) { p.Delivery.MaxBacklog = 100 }
 	n = startInletNode(t, s)
 	n.away.Store(true)
 	require.Eventually(t, func() bool { return len(n.host.Events().LastBacklog()) > 0 }, waitTimeout, pollInterval) // the first count replaces the estimate
@@ -226,7 +227,7 @@ func TestAnInletStopsBetweenTwoCountsOfTheBacklog(t *testing.T) {
 
 func TestStopEndsAStoreThatWaits(t *testing.T) {
 	t.Parallel()
-	n := startInletNode(t, nodeSetup{change: func(p *modules.Placement) { p.Delivery.MinFree = 1 << 61 }})
+	n := startInletNode(t, nodeSetup{change: func(p *kernel.Placement) { p.Delivery.MinFree = 1 << 61 }})
 	sink, stored := n.sink(t), make(chan error, 1)
 	go func() {
 		stored <- sink.Store(context.WithoutCancel(t.Context()), []broker.Message{plainMessage("1", "ada", 1)})
@@ -249,7 +250,7 @@ func TestReceiverFollowsItsModule(t *testing.T) {
 	require.NoError(t, n.host.StartModules(t.Context(), "pay"))
 	defer n.stop(t)
 	s := n.awaitState(t, "receiving")
-	require.Equal(t, modules.InletState{Name: "bank", Module: "pay", Kind: "test", From: "queue payments", State: "receiving", Since: s.Since}, s)
+	require.Equal(t, kernel.InletState{Name: "bank", Module: "pay", Kind: "test", From: "queue payments", State: "receiving", Since: s.Since}, s)
 
 	n.host.PauseRelays()
 	require.Contains(t, n.awaitState(t, "paused").Reason, "draining")
@@ -264,12 +265,12 @@ func TestReceiverFollowsItsModule(t *testing.T) {
 
 func TestWiringRefusesBadInlets(t *testing.T) {
 	t.Parallel()
-	for want, change := range map[string]func(*modules.Placement){
-		`inlet "bank": no module "shop"`:              func(p *modules.Placement) { p.Inlets[0].Module = "shop" },
-		`two inlets are named "bank"`:                 func(p *modules.Placement) { p.Inlets = append(p.Inlets, p.Inlets[0]) },
-		`needs either a Source or a Hook`:             func(p *modules.Placement) { p.Inlets[0].Source = nil },
-		`which has no topics in Inbound`:              func(p *modules.Placement) { p.All[0].Inbound = nil },
-		`"pay.refunded": add that topic to Inbound o`: func(p *modules.Placement) { p.All[0].Inbound = p.All[0].Inbound[:2] },
+	for want, change := range map[string]func(*kernel.Placement){
+		`inlet "bank": no module "shop"`:              func(p *kernel.Placement) { p.Inlets[0].Module = "shop" },
+		`two inlets are named "bank"`:                 func(p *kernel.Placement) { p.Inlets = append(p.Inlets, p.Inlets[0]) },
+		`needs either a Source or a Hook`:             func(p *kernel.Placement) { p.Inlets[0].Source = nil },
+		`which has no topics in Inbound`:              func(p *kernel.Placement) { p.All[0].Inbound = nil },
+		`"pay.refunded": add that topic to Inbound o`: func(p *kernel.Placement) { p.All[0].Inbound = p.All[0].Inbound[:2] },
 	} {
 		_, err := wire(t, nodeSetup{change: change})
 		require.ErrorContains(t, err, want)

@@ -4,24 +4,23 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/fstest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
-	"go.uber.org/fx"
 
 	"holon/modules"
 	"holon/modules/broker"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/events"
@@ -96,19 +95,11 @@ func (l *ledger) module() modules.Module {
 		})
 	}
 	topics := []contract.AnyTopic{audited, paid, refunded}
-	return modules.Module{
-		Name: "pay", Contract: contract.Contract{Topics: topics}, Inbound: topics,
-		Subscribers: []contract.Subscriber{ledgerSubscriber}, Watches: []contract.AnyTopic{paid},
-		Offer: fx.Options(
-			modules.Storage(func() (fs.FS, error) { return fstest.MapFS{}, nil }),
-			modules.Subscriptions(func() []events.Subscription {
-				return []events.Subscription{events.Subscribe(ledgerSubscriber, events.On(paid, handle), events.On(refunded, handle))}
-			}),
-			modules.Watches(func() []events.Watcher {
-				return []events.Watcher{events.Watch(paid, func(_ context.Context, p payment) { l.watched.add(p) })}
-			}),
-		),
-	}
+	return modules.New(contract.Contract{Module: "pay", Topics: topics},
+		modules.Inbound(topics...),
+		modules.Database(nil),
+		modules.Subscribe(ledgerSubscriber, modules.On(paid, handle), modules.On(refunded, handle)),
+		modules.Watch(paid, func(_ context.Context, p payment) { l.watched.add(p) }))
 }
 
 // fakeSource is a broker whose messages the test stores itself.
@@ -145,13 +136,13 @@ type nodeSetup struct {
 	// dir is the data dir, and database the address of a server; both may be empty.
 	dir, database string
 	shared        bool
-	change        func(*modules.Placement)
+	change        func(*kernel.Placement)
 }
 
 // node runs the module pay with the inlet bank.
 type node struct {
 	*ledger
-	host       *modules.Host
+	host       *kernel.Host
 	source     *fakeSource
 	metrics    *prometheus.Registry
 	logEntries syncList[string]
@@ -175,7 +166,7 @@ func wire(t testing.TB, s nodeSetup) (*node, error) {
 	if n.ledger == nil {
 		n.ledger = new(ledger)
 	}
-	p := modules.Placement{All: []modules.Module{n.module()}, Placed: []string{"pay"}, Delivery: events.DefaultSettings(), Inlets: []broker.Inlet{{
+	p := kernel.Placement{All: kernel.OpenAll(n.module()), Placed: []string{"pay"}, Delivery: events.DefaultSettings(), Inlets: []broker.Inlet{{
 		Name: "bank", Module: "pay", Kind: "test", Source: n.source, Topic: paid.Name,
 		Types: map[string]string{"refund": refunded.Name, "ping": ""},
 	}}}
@@ -192,7 +183,7 @@ func wire(t testing.TB, s nodeSetup) (*node, error) {
 		require.NoError(t, err)
 		own.Server = func(string) *storage.Server { return &storage.Server{Database: config} }
 	}
-	return n, p.Wire(slog.New(slog.NewTextHandler(n, nil)), fx.Supply(own), fx.Populate(&n.host), fx.Provide(func() prometheus.Registerer {
+	return n, p.Wire(slog.New(slog.NewTextHandler(n, nil)), wiring.ExportValues(own), wiring.Populate(&n.host), wiring.Export(func() prometheus.Registerer {
 		n.metrics = prometheus.NewRegistry()
 		return n.metrics
 	}))
@@ -228,7 +219,7 @@ func onBothEngines(t *testing.T, test func(t *testing.T, s nodeSetup)) {
 	})
 }
 
-func (n *node) state() modules.InletState { return n.host.Inlets()[0] }
+func (n *node) state() kernel.InletState { return n.host.Inlets()[0] }
 
 // counts returns the numbers of stored, repeated, parked and ignored messages.
 func (n *node) counts() [4]int64 {
@@ -256,7 +247,7 @@ func (n *node) metric(t *testing.T, name string) map[string]float64 {
 	return values
 }
 
-func (n *node) awaitState(t testing.TB, state string) modules.InletState {
+func (n *node) awaitState(t testing.TB, state string) kernel.InletState {
 	t.Helper()
 	require.Eventually(t, func() bool { return n.state().State == state }, waitTimeout, pollInterval, "the inlet is not %s", state)
 	return n.state()

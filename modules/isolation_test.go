@@ -2,7 +2,6 @@ package modules_test
 
 import (
 	"bytes"
-	"context"
 	"crypto/tls"
 	"errors"
 	"io"
@@ -10,13 +9,19 @@ import (
 	"net/http"
 	"testing"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
+	"go.opentelemetry.io/otel/trace"
 	"go.uber.org/fx"
 
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/mail"
 	"holon/modules/modulestest"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/user/userfx"
+	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/rpc"
 	"holon/transport/runtime/testkit/testenv"
@@ -46,51 +51,56 @@ func TestModulesProvideTheSameTypes(t *testing.T) {
 	}
 }
 
-func TestSharedProvidersKeepWorkingWithAWarning(t *testing.T) {
+func TestOptionsOfFxAreParts(t *testing.T) {
 	t.Parallel()
-	provide := fx.Provide(func() *cache { return &cache{"z"} })
-	for name, row := range map[string]struct {
-		provide fx.Option
-		take    func(got **cache) any
-		what    string
-	}{
-		"required": {provide, func(got **cache) any { return func(c *cache) { *got = c } }, "*modules_test.cache"},
-		"optional": {provide, func(got **cache) any {
-			return fx.Annotate(func(c *cache) { *got = c }, fx.ParamTags(`optional:"true"`))
-		}, "*modules_test.cache"},
-		"group": {fx.Supply(fx.Annotated{Group: "caches", Target: &cache{"z"}}), func(got **cache) any {
-			return fx.Annotate(func(all []*cache) { *got = all[0] }, fx.ParamTags(`group:"caches"`))
-		}, `the value group \"caches\"`},
+	takesFromNode := func(*slog.Logger, prometheus.Registerer, trace.TracerProvider, mail.Sender, modules.Node, rpc.Link) {}
+	for name, parts := range map[string][]any{
+		"values of the node":       {fx.Invoke(takesFromNode)},
+		"a needed module's client": {fx.Module("inner", fx.Invoke(func(*pinger) {})), modules.Needs("b")},
+		"a feed":                   {modules.Feed(sighted), fx.Invoke(func(*events.Feed[sighting]) {})},
+		"an annotated constructor": {fx.Annotate(func(modules.Node) *bytes.Buffer { return nil }, fx.As(new(io.Reader))), wiring.Invoke(func(io.Reader) {})},
+		"a nested module's logger": {fx.Module("inner", fx.Supply(slog.New(slog.DiscardHandler), fx.Private)), fx.Invoke(func(*slog.Logger) {})},
+		"a decorated lifecycle":    {fx.Decorate(func(l fx.Lifecycle) fx.Lifecycle { return l }, func(s fx.Shutdowner) fx.Shutdowner { return s })},
+		"a group with the name of the kernel's": {
+			fx.Supply(fx.Annotated{Group: "handlers", Target: new(cache)}), fx.Invoke(fx.Annotate(func([]*cache) {}, fx.ParamTags(`group:"handlers"`))),
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			var got *cache
-			var log bytes.Buffer
-			var order []string
-			hooks := func(name string) fx.Option {
-				return fx.Invoke(func(l fx.Lifecycle, b *notebook) {
-					l.Append(fx.StartHook(func(ctx context.Context) error {
-						order = append(order, name)
-						return b.write(ctx, "start")
-					}))
-				})
-			}
-			client := fx.Supply(new(http.Client))
-			h, _, err := wireHost(t, slog.New(slog.NewTextHandler(&log, nil)),
-				toy("a", nil, fx.Invoke(row.take(&got)), fx.Invoke(func(l fx.Lifecycle) { l.Append(fx.StartHook(func() { order = append(order, "a") })) })),
-				toy("z", nil, row.provide, withNotebook(), hooks("z")), toy("c", nil, client), toy("d", nil, client))
-			require.NoError(t, err)
-			require.Equal(t, &cache{"z"}, got)
-			require.Contains(t, log.String(), `level=WARN msg="two modules share a provider`)
-			require.Contains(t, log.String(), "module a takes "+row.what+" from module z")
-			require.NoError(t, h.StartModules(t.Context(), "a", "c", "d", "z"))
-			require.Equal(t, []string{"z", "a"}, order, "the provider starts first")
-
-			require.Contains(t, modulestest.Refused(t, h.CanRestart("a"), status.Conflict, "module_not_restartable").Message, "from module z")
-			require.Contains(t, modulestest.Refused(t, h.CanRestart("z"), status.Conflict, "module_not_restartable").Message, "module a takes its")
-			require.NoError(t, h.CanRestart("c"))
+			h, _ := startHost(t, toy("a", nil, parts...), toy("b", nil))
+			require.NoError(t, h.CanRestart("a"))
 		})
 	}
+}
+
+// A client is bound to its caller where it is wired: two modules that hold a client of one module are two callers.
+func TestClientsAreBoundToTheirCaller(t *testing.T) {
+	t.Parallel()
+	got := make(map[string]*pinger)
+	takes := func(name string) modules.Module {
+		return toy(name, nil, modules.Needs("owner"), fx.Invoke(func(p *pinger) { got[name] = p }))
+	}
+	startHost(t, toy("owner", []contract.Caller{"friend"}), takes("friend"), takes("stranger"))
+
+	requireReply(t, "owner", got["friend"].ping)
+	_, err := got["stranger"].ping(t.Context(), ping{})
+	require.Contains(t, modulestest.Refused(t, err, status.PermissionDenied, "caller_not_allowed").Message, "stranger")
+}
+
+func TestModulesLogUnderTheirName(t *testing.T) {
+	t.Parallel()
+	var out bytes.Buffer
+	_, _, err := wireHost(t, slog.New(slog.NewTextHandler(&out, nil)), toy("a", nil, fx.Invoke(func(log *slog.Logger) { log.Info("hello") })))
+	require.NoError(t, err)
+	require.Contains(t, out.String(), "msg=hello module=a\n")
+}
+
+// A second run could not register its metrics there, and the module would stay stopped.
+func TestModuleThatTakesTheRegistryIsNotRestarted(t *testing.T) {
+	t.Parallel()
+	a := toy("a", nil, func(*prometheus.Registry) *cache { return nil })
+	h := startSingleNode(t, kernel.Placement{All: kernel.OpenAll(a), Placed: []string{"a"}}, wiring.Export(prometheus.NewRegistry))
+	require.Contains(t, modulestest.Refused(t, h.CanRestart("a"), status.Conflict, "module_not_restartable").Message, "take a prometheus.Registerer")
 }
 
 func TestModuleTakesWhatTheNodeHas(t *testing.T) {
@@ -98,12 +108,12 @@ func TestModuleTakesWhatTheNodeHas(t *testing.T) {
 	var got struct {
 		fx.In
 
-		Board      *modules.StatusTable
+		Board      *kernel.StatusTable
 		Dispatcher *rpc.Dispatcher
 		Node       modules.Node
 		Absent     *cache `optional:"true"`
 	}
-	h, _ := startHost(t, toy("a", nil, fx.Populate(&got)))
+	h, _ := startHost(t, toy("a", nil, wiring.Populate(&got)))
 	require.Equal(t, "n1", got.Node.Name)
 	require.Len(t, got.Board.All(), 1)
 	require.NoError(t, h.CanRestart("a"))
@@ -112,36 +122,36 @@ func TestModuleTakesWhatTheNodeHas(t *testing.T) {
 func TestWiringErrorsNameModuleAndRemedy(t *testing.T) {
 	t.Parallel()
 	type settings struct{ N int }
-	takes := fx.Invoke(func(*cache) {})
-	public, private := fx.Supply(new(cache)), fx.Supply(new(cache), fx.Private)
-	settled, surfaced := toy("b", nil), toy("a", nil, private)
-	settled.Settings = func() any { return new(settings) }
-	surfaced.Surface = func(*cache) web.Surface { return web.Surface{} }
-	gateway := modules.Module{Name: "gateway", Offer: fx.Invoke(func(modules.Surfaces) {})}
+	takes := wiring.Invoke(func(*cache) {})
+	own := func() *cache { return nil }
+	settled := toy("b", nil, modules.Settings(func() *settings { return new(settings) }))
+	surfaced := toy("a", nil, own, modules.Routes(func(*web.API, *cache) {}))
+	gateway := modules.New(contract.Contract{Module: "gateway"}, wiring.Invoke(func(kernel.Surfaces) {}))
 	for want, all := range map[string][]modules.Module{
-		`module a takes *modules_test.pinger: add "b" to its Needs`: {
-			toy("b", nil), toy("c", nil), {Name: "a", Offer: fx.Invoke(func(*pinger) {})}, // two modules have this client
+		`module a takes *modules_test.pinger: add modules.Needs("b")`: {
+			toy("b", nil), toy("c", nil), modules.New(contract.Contract{Module: "a"}, wiring.Invoke(func(*pinger) {})), // two modules have this client
 		},
 		"module a uses a database or events but has no storage: add modules.Database": {
-			toy("a", nil, fx.Invoke(func(*events.Outbox) {})),
+			toy("a", nil, wiring.Invoke(func(*events.Outbox) {})),
 		},
-		"module a has more than one of modules.Data": {toy("a", nil, withNotebook(), withNotebook())},
-		"module a provides *modules_test.cache twi":  {toy("a", nil, public, public)},
+		"module a has more than one of modules.Data": {toy("a", nil, modules.Database(nil), modules.Database(nil))},
+		"module a provides *modules_test.cache twi":  {toy("a", nil, own, own)},
 		"module a gives modules.Run a constructor that does not return modules.Runner": {
 			toy("a", nil, modules.Run(func() stopper { return nil })),
 		},
 		"module a takes *modules_test.cache, which nothing provides: add its constructor": {toy("a", nil, takes)},
-		"module a takes *modules_test.cache, which belongs to module b: give it a":        {toy("a", nil, takes), toy("b", nil, private)},
-		"which belongs to module b and module c":                                          {toy("a", nil, takes), toy("b", nil, public), toy("c", nil, public)},
-		"module a takes *modules_test.settings, the settings of module b":                 {toy("a", nil, fx.Invoke(func(*settings) {})), settled},
-		"module a takes *modules_test.cache but provides modules_test.cache":              {toy("a", nil, takes, fx.Supply(cache{}))},
+		"module a takes *modules_test.cache, which belongs to module b: give it a":        {toy("a", nil, takes), toy("b", nil, own)},
+		"which belongs to module b and module c":                                          {toy("a", nil, takes), toy("b", nil, own), toy("c", nil, own)},
+		"module a takes *modules_test.settings, the settings of module b":                 {toy("a", nil, wiring.Invoke(func(*settings) {})), settled},
+		"module a takes *modules_test.cache but provides modules_test.cache":              {toy("a", nil, takes, wiring.Supply(cache{}))},
 		"module a takes io.Reader but provides *bytes.Buffer: return the interface": {
-			toy("a", nil, fx.Invoke(func(io.Reader) {}), fx.Supply(new(bytes.Buffer))),
+			toy("a", nil, wiring.Invoke(func(io.Reader) {}), wiring.Supply(new(bytes.Buffer))),
 		},
 		"modules.Routes of module a takes *modules_test.cache, but routes run on": {surfaced, gateway},
 		"module a: no key": {toy("a", nil, takes, fx.Provide(func() (*cache, error) { return nil, errors.New("no key") }))},
-		"module a and module b both provide *http.Client, and both share their values with the node": {
-			toy("a", nil, takes, fx.Supply(new(http.Client))), toy("b", nil, public, fx.Supply(new(http.Client))),
+		"module a takes *modules_test.cache, which nothing provides": {toy("a", nil, takes), toy("b", nil, fx.Supply(new(cache)))},
+		"module a: missing type: *modules_test.pinger\nholon cannot see what an option of fx takes: for another module's client, add modules.Needs": {
+			toy("a", nil, fx.Invoke(func(*pinger) {})), toy("b", nil),
 		},
 	} {
 		t.Run(want, func(t *testing.T) {

@@ -3,7 +3,6 @@ package modules_test
 import (
 	"context"
 	"errors"
-	"io/fs"
 	"log/slog"
 	"slices"
 	"sync/atomic"
@@ -16,6 +15,8 @@ import (
 
 	"holon/modules"
 	"holon/modules/modulestest"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/storage"
 	"holon/modules/storage/schedule"
 	"holon/transport/contract"
@@ -30,10 +31,14 @@ type notebook struct {
 }
 
 // withNotebook gives a toy a database and its *notebook.
-func withNotebook() fx.Option {
-	return fx.Options(modules.Storage(func() (fs.FS, error) { return noteMigrations, nil }), fx.Provide(func(db *storage.DB) *notebook {
-		return &notebook{storage.Bind(db, func(_ context.Context, on storage.DBTX) (storage.DBTX, error) { return on, nil })}
-	}))
+func withNotebook() modules.Option {
+	return func(m kernel.Module) kernel.Module {
+		return kernel.Open(modules.Module(kernel.Seal(m)).With(modules.Database(noteMigrations), newNotebook))
+	}
+}
+
+func newNotebook(db *storage.DB) *notebook {
+	return &notebook{storage.Bind(db, func(_ context.Context, on storage.DBTX) (storage.DBTX, error) { return on, nil })}
 }
 
 func (n *notebook) write(ctx context.Context, text string) error {
@@ -58,24 +63,27 @@ func (stopper) Start(context.Context) error { return nil }
 func (s stopper) Stop()                     { s() }
 
 // wireHost wires a node of the modules as the binary does, and stops it when the test ends.
-func wireHost(t *testing.T, log *slog.Logger, all ...modules.Module) (*modules.Host, *prometheus.Registry, error) {
+func wireHost(t *testing.T, log *slog.Logger, all ...modules.Module) (*kernel.Host, *prometheus.Registry, error) {
 	t.Helper()
-	var h *modules.Host
+	var h *kernel.Host
 	dir, registry := t.TempDir(), prometheus.NewRegistry()
-	err := modules.Placement{All: all, Placed: modules.Names(all)}.Wire(log, fx.Populate(&h),
-		fx.Supply(modules.Node{Name: "n1", Boot: "boot", DataDir: dir, Dir: dir}, fx.Annotate(registry, fx.As(new(prometheus.Registerer)))))
+	err := kernel.Placement{All: kernel.OpenAll(all...), Placed: kernel.Names(kernel.OpenAll(all...))}.Wire(log, wiring.Populate(&h),
+		wiring.ExportValues(modules.Node{Name: "n1", Boot: "boot", DataDir: dir, Dir: dir}),
+		wiring.Export(func() prometheus.Registerer { return registry }))
 	if err == nil {
-		t.Cleanup(func() { require.NoError(t, h.StopModules(context.WithoutCancel(t.Context()), modules.Names(all)...)) })
+		t.Cleanup(func() {
+			require.NoError(t, h.StopModules(context.WithoutCancel(t.Context()), kernel.Names(kernel.OpenAll(all...))...))
+		})
 	}
 	return h, registry, err
 }
 
 // startHost is like wireHost, and also starts all modules.
-func startHost(t *testing.T, all ...modules.Module) (*modules.Host, *prometheus.Registry) {
+func startHost(t *testing.T, all ...modules.Module) (*kernel.Host, *prometheus.Registry) {
 	t.Helper()
 	h, registry, err := wireHost(t, slog.New(slog.DiscardHandler), all...)
 	require.NoError(t, err)
-	require.NoError(t, h.StartModules(t.Context(), modules.Names(all)...))
+	require.NoError(t, h.StartModules(t.Context(), kernel.Names(kernel.OpenAll(all...))...))
 	return h, registry
 }
 
@@ -97,7 +105,7 @@ func TestHooksUseTheStoreAndNeededModules(t *testing.T) {
 			}), modules.Run(func(b *notebook) modules.Runner {
 				return stopper(func() { _ = b.write(context.Background(), "runner") }) // the notes show whether it worked
 			}))
-			a.Needs = []string{"z"}
+			a = a.With(modules.Needs("z"))
 			n := modulestest.Start(t, mode, []modules.Module{a, toy("z", []contract.Caller{"a"})})
 			first := book
 			n.Restart(t, "a")
@@ -125,7 +133,8 @@ func TestSlowStopNamesTheModuleAndSparesTheOthers(t *testing.T) {
 	defer close(release)
 	runner := toy("b", nil, modules.Run(func() modules.Runner { return stopper(func() { <-release }) }))
 	hook := toy("c", nil, fx.Invoke(func(l fx.Lifecycle) { l.Append(fx.StopHook(func() { <-release })) }))
-	runner.StopTimeout, hook.StopTimeout = 20*time.Millisecond, 30*time.Millisecond
+	runner = runner.With(modules.StopTimeout(20 * time.Millisecond))
+	hook = hook.With(modules.StopTimeout(30 * time.Millisecond))
 	failing := toy("d", nil, fx.Invoke(func(l fx.Lifecycle) { l.Append(fx.StopHook(func() error { return errors.New("no flush") })) }))
 	last := errors.New("the hook of a has not run")
 	h, _ := startHost(t, runner, hook, failing, toy("a", nil, withNotebook(), fx.Invoke(func(l fx.Lifecycle, b *notebook) {
@@ -281,8 +290,23 @@ func TestCancelledStartGivesUpARunnerThatHangs(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	a := toy("a", nil, modules.Run(func() modules.Runner { return starter(func() { cancel(); <-release }) }))
-	a.StopTimeout = 20 * time.Millisecond
+	a = a.With(modules.StopTimeout(20 * time.Millisecond))
 	h, _, err := wireHost(t, slog.New(slog.DiscardHandler), a)
 	require.NoError(t, err)
 	require.ErrorContains(t, h.StartModules(ctx, "a"), "start module a: its Runner has not returned from Start")
+}
+
+func TestSecondRegistrationInTheDefaultRegistryIsRefused(t *testing.T) {
+	t.Parallel()
+	counter := prometheus.NewCounter(prometheus.CounterOpts{Name: "made_twice_total"})
+	t.Cleanup(func() { prometheus.Unregister(counter) })
+	a := modules.New(contract.Contract{Module: "a"}, fx.Invoke(func() { prometheus.MustRegister(counter) }))
+	const want = "module a: a constructor registers a metric that exists already; constructors run again at each restart, so take a prometheus.Registerer"
+
+	h, _ := startHost(t, a)
+	require.NoError(t, h.StopModules(t.Context(), "a"))
+	require.ErrorContains(t, h.StartModules(t.Context(), "a"), want)
+
+	_, _, err := wireHost(t, slog.New(slog.DiscardHandler), a)
+	require.ErrorContains(t, err, want)
 }

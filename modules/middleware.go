@@ -2,15 +2,12 @@ package modules
 
 import (
 	"net/http"
-	"slices"
-
-	"holon/modules/runtime/kernel"
-	"holon/modules/runtime/kernel/wiring"
-	"holon/transport/contract"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/go-kit/kit/endpoint"
-	"go.uber.org/fx"
+
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/kernel/wiring"
 )
 
 // Middleware is the middleware that a program puts around its modules. The first entry of each list is the outermost, and all entries are
@@ -33,23 +30,17 @@ type Middleware struct {
 //
 // Wrap skips the built-in modules gateway and registry.
 func (w Middleware) Wrap(all ...Module) []Module {
-	out := slices.Clone(all)
-	for i, m := range out {
-		if m.Name != string(contract.Gateway) && m.Name != "registry" {
-			out[i].programMiddleware = Middleware{
-				Calls:  slices.Concat(w.Calls, m.programMiddleware.Calls),
-				Events: slices.Concat(w.Events, m.programMiddleware.Events),
-				Routes: slices.Concat(w.Routes, m.programMiddleware.Routes),
-			}
-		}
+	var wrapped []Module
+	for _, m := range kernel.Middleware(w).Wrap(kernel.OpenAll(all...)...) {
+		wrapped = append(wrapped, seal(m))
 	}
-	return out
+	return wrapped
 }
 
 // CallMiddleware adds middleware around the module's methods. Pass an endpoint.Middleware, a slice of them, or a constructor that returns
 // either. The first middleware is the outermost. A constructor can take whatever the module's other constructors can.
-func CallMiddleware(middleware any) fx.Option {
-	return wiring.Contribute(kernel.CallMiddleware, kernel.MiddlewareConstructor[endpoint.Middleware](middleware))
+func CallMiddleware(middleware any) Option {
+	return adding(wiring.Contribute(kernel.CallMiddleware, kernel.MiddlewareConstructor[endpoint.Middleware](middleware)))
 }
 
 // EventMiddleware adds middleware around the functions of [On] and [Job]. Pass a message.HandlerMiddleware, a slice of them, or a
@@ -58,17 +49,20 @@ func CallMiddleware(middleware any) fx.Option {
 // The middleware runs outside the handler's transaction, and each attempt has its own transaction. So a retrying middleware is safe,
 // and a throttling middleware does not block the database's writer. The cost is one more read for each event, and that a middleware
 // cannot write in the handler's transaction.
-func EventMiddleware(middleware any) fx.Option {
-	return wiring.Contribute(kernel.EventMiddleware, kernel.MiddlewareConstructor[message.HandlerMiddleware](middleware))
+func EventMiddleware(middleware any) Option {
+	return adding(wiring.Contribute(kernel.EventMiddleware, kernel.MiddlewareConstructor[message.HandlerMiddleware](middleware)))
 }
 
 // RouteMiddleware adds middleware around the module's [Routes] and its [Handler]. Pass a func(http.Handler) http.Handler, a slice of
 // them, or a constructor that returns either. The first middleware is the outermost. A constructor runs once for the routes and once for
 // the handler, and can take what they can.
 func RouteMiddleware(middleware any) Option {
-	constructor := kernel.MiddlewareConstructor[func(http.Handler) http.Handler](middleware)
-	return func(m Module) Module {
-		m.routeMiddleware = wiring.List(m.routeMiddleware, wiring.Contribute(kernel.RouteMiddleware, constructor))
-		return m
+	part := wiring.Contribute(kernel.RouteMiddleware, kernel.MiddlewareConstructor[func(http.Handler) http.Handler](middleware))
+	return func(m kernel.Module) kernel.Module {
+		m.RouteMiddleware = wiring.List(m.RouteMiddleware, part)
+		if m.HTTP == nil { // a later Handler adds the middleware
+			return m
+		}
+		return add(m, part)
 	}
 }

@@ -13,11 +13,11 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"go.uber.org/fx"
 
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
+	"holon/transport/contract"
 	"holon/transport/web"
 )
 
@@ -43,8 +43,9 @@ type echoOutput struct {
 }
 
 func typedRoutes(own ...httpMiddleware) modules.Module {
-	return modules.Module{Name: "typed", Offer: fx.Options(), Surface: func() web.Surface {
-		return web.Surface{Module: "typed", Middleware: own, Routes: func(a *web.API) {
+	return modules.New(contract.Contract{Module: "typed"},
+		modules.RouteMiddleware(own),
+		modules.Routes(func(a *web.API) {
 			web.Add(a, web.Route{Method: http.MethodPost, Path: "/typed/echo", ID: "echo", Access: web.Public}, func(ctx context.Context, in *echoOutput) (*echoOutput, error) {
 				in.Body.Text += " " + ctx.Value(tenantKey{}).(string)
 				return in, nil
@@ -57,8 +58,7 @@ func typedRoutes(own ...httpMiddleware) modules.Module {
 						}
 					}, nil
 				})
-		}}
-	}}
+		}))
 }
 
 func plainRoutes() modules.Module {
@@ -85,9 +85,9 @@ func plainRoutes() modules.Module {
 		line, _ := rw.ReadString('\n')
 		_, _ = io.WriteString(c, "echo "+line)
 	})
-	return modules.FromHTTP(modules.HTTP{
-		Name: "plain", Version: "1.0.0", Prefix: "/plain/", Access: web.Public, Streams: true, Upgrades: true, Handler: func() http.Handler { return mux },
-	})
+	return modules.New(contract.Contract{Module: "plain", Major: 1}, modules.Handler(modules.HTTP{
+		Prefix: "/plain/", Access: web.Public, Streams: true, Upgrades: true, Handler: func() http.Handler { return mux },
+	}))
 }
 
 func TestMiddlewareAroundRoutes(t *testing.T) {
@@ -96,7 +96,7 @@ func TestMiddlewareAroundRoutes(t *testing.T) {
 		markingMiddleware("p1"), markingMiddleware("p2"), http.NewCrossOriginProtection().Handler,
 		func(next http.Handler) http.Handler { return http.MaxBytesHandler(next, 20) },
 	}}
-	all := program.Wrap(modules.ResolveNeeds([]modules.Module{gatewayfx.Module(), typedRoutes(markingMiddleware("own")), plainRoutes()})...)
+	all := program.Wrap(gatewayfx.Module(), typedRoutes(markingMiddleware("own")), plainRoutes())
 	modulestest.Each(t, all, func(t *testing.T, n *modulestest.Node) {
 		for module, through := range map[string][]string{"typed": {"p1", "p2", "own"}, "plain": {"p1", "p2"}} {
 			post := func(text, origin string) modulestest.Reply {

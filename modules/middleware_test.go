@@ -3,7 +3,6 @@ package modules_test
 import (
 	"context"
 	"errors"
-	"io/fs"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -21,15 +20,14 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/sony/gobreaker"
 	"github.com/stretchr/testify/require"
-	"go.uber.org/fx"
 	"golang.org/x/time/rate"
 
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
+	"holon/modules/runtime/kernel"
 	"holon/modules/storage"
 	"holon/transport/contract"
-	"holon/transport/events"
 	"holon/transport/rpc"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
@@ -95,10 +93,10 @@ func tracingMiddleware(name string) endpoint.Middleware {
 }
 
 // toyWithHandler is a toy module with this handler.
-func toyWithHandler(name string, h rpc.Handler, offers ...fx.Option) modules.Module {
-	m := toy(name, fromGateway)
-	m.Offer = fx.Options(append(offers, modules.Methods(func() []rpc.Handler { return []rpc.Handler{h} }))...)
-	return m
+func toyWithHandler(name string, h rpc.Handler, parts ...any) modules.Module {
+	m := method(name, fromGateway...)
+	return modules.New(contract.Contract{Module: name, Major: 1, Methods: []contract.Described{m}},
+		modules.Serve(func(l rpc.Link) *pinger { return &pinger{rpc.Bind(l, m)} }, func() []rpc.Handler { return []rpc.Handler{h} })).With(parts...)
 }
 
 func echoHandler(name string) rpc.Handler {
@@ -111,7 +109,7 @@ func TestCallMiddlewareRunsOnceAndInOrder(t *testing.T) {
 	a := toyWithHandler("a", echoHandler("a"), modules.CallMiddleware(func(s *settings) []endpoint.Middleware {
 		return []endpoint.Middleware{tracingMiddleware(s.Name), tracingMiddleware("own2")}
 	}))
-	a.Settings = func() any { return &settings{Name: "own1"} }
+	a = a.With(modules.Settings(func() *settings { return &settings{Name: "own1"} }))
 	program := modules.Middleware{Calls: []endpoint.Middleware{tracingMiddleware("p1"), tracingMiddleware("p2")}}
 	all := program.Wrap(a, toyWithHandler("b", echoHandler("b")), toyWithHandler("c", echoHandler("c").WithoutMiddleware()), toyWithHandler("registry", echoHandler("registry")))
 	modulestest.Each(t, all, func(t *testing.T, n *modulestest.Node) {
@@ -131,7 +129,7 @@ func TestCallMiddlewareRunsOnceAndInOrder(t *testing.T) {
 func TestLimiterOfGoKit(t *testing.T) {
 	eachMode(t, func(t *testing.T, mode modulestest.Mode) {
 		var log callRecorder
-		limited := func(m endpoint.Middleware) fx.Option {
+		limited := func(m endpoint.Middleware) modules.Option {
 			return modules.CallMiddleware(func() []endpoint.Middleware { return []endpoint.Middleware{m} })
 		}
 		n := modulestest.Start(t, mode, []modules.Module{
@@ -275,26 +273,21 @@ func TestEventMiddlewareSeesEachEvent(t *testing.T) {
 		}
 		listens := contract.Subscriber{Name: "town.ears", Topics: []contract.AnyTopic{rang}}
 		var failed sync.Map
-		town := modules.Module{Name: "town", Subscribers: []contract.Subscriber{listens}, Offer: fx.Options(
-			modules.Storage(func() (fs.FS, error) {
-				return fstest.MapFS{"00001_town.sql": {Data: []byte("-- +goose Up\nSELECT 1;\n")}}, nil
-			}),
+		town := modules.New(contract.Contract{Module: "town"},
+			modules.Database(fstest.MapFS{"00001_town.sql": {Data: []byte("-- +goose Up\nSELECT 1;\n")}}),
 			modules.EventMiddleware(func() []message.HandlerMiddleware {
 				return []message.HandlerMiddleware{middleware.Retry{MaxRetries: 1, ShouldRetry: func(p middleware.RetryParams) bool {
 					failed.Store(p.Err.Error(), true)
 					return true
 				}}.Middleware, noting("own")}
 			}),
-			modules.Subscriptions(func() []events.Subscription {
-				return []events.Subscription{events.Subscribe(listens, events.On(rang, func(ctx context.Context, _ ring) error {
-					id := ctx.Value(tenantKey{}).(string)
-					if _, before := failed.Load(id); !before {
-						return errors.New(id)
-					}
-					return nil
-				}))}
-			}),
-		)}
+			modules.Subscribe(listens, modules.On(rang, func(ctx context.Context, _ ring) error {
+				id := ctx.Value(tenantKey{}).(string)
+				if _, before := failed.Load(id); !before {
+					return errors.New(id)
+				}
+				return nil
+			})))
 		w := &tower{}
 		all := slices.Concat([]modules.Module{w.module()}, modules.Middleware{Events: []message.HandlerMiddleware{noting("program")}}.Wrap(town))
 		n := modulestest.Start(t, mode, all)
@@ -336,14 +329,14 @@ func TestEachFormOfMiddleware(t *testing.T) {
 func TestMiddlewareThatCannotBeWired(t *testing.T) {
 	t.Parallel()
 	type missing struct{}
-	for says, option := range map[string]fx.Option{
+	for says, option := range map[string]modules.Option{
 		"modules.CallMiddleware takes a middleware of type endpoint.Middleware": modules.CallMiddleware(func(h http.Handler) http.Handler { return h }),
 		"modules.EventMiddleware takes a middleware":                            modules.EventMiddleware("text"),
 		"modules_test.missing": modules.CallMiddleware(func(missing) []endpoint.Middleware { return nil }),
 		"is nil: leave it out": modules.CallMiddleware(func() []endpoint.Middleware { return []endpoint.Middleware{nil} }),
 	} {
-		var h *modules.Host
-		err := build(t, modules.Placement{All: []modules.Module{toy("a", nil, option)}, Placed: []string{"a"}}, t.TempDir(), &h)
+		var h *kernel.Host
+		err := build(t, kernel.Placement{All: kernel.OpenAll(toy("a", nil, option)), Placed: []string{"a"}}, t.TempDir(), &h)
 		require.ErrorContains(t, err, says)
 	}
 }

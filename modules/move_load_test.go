@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"go.uber.org/fx"
 
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
@@ -56,43 +55,34 @@ func (tr *trade) committedFor(key string) []int64 {
 }
 
 func (tr *trade) shop() modules.Module {
-	return modules.Module{
-		Name: "shop", Subscribers: []contract.Subscriber{shopSubscriber},
-		Contract: contract.Contract{Module: "shop", Major: 1, Methods: []contract.Described{sell, shopPing}, Topics: []contract.AnyTopic{sold}},
-		Offer: fx.Options(withNotebook(), modules.Methods(func(b *notebook, o *events.Outbox) []rpc.Handler {
+	return modules.New(contract.Contract{Module: "shop", Major: 1, Methods: []contract.Described{sell, shopPing}, Topics: []contract.AnyTopic{sold}},
+		withNotebook(), modules.Serve(nil, func(b *notebook, o *events.Outbox) []rpc.Handler {
 			return []rpc.Handler{
 				rpc.Handle(shopPing, func(context.Context, ping) (pong, error) { return pong{}, nil }),
 				rpc.Handle(sell, func(ctx context.Context, r ring) (pong, error) {
 					return pong{}, b.q.Write(ctx, func(ctx context.Context, _ storage.DBTX) error { return o.Publish(ctx, sold.Fact(r)) })
 				}),
 			}
-		}), modules.Subscriptions(func() []events.Subscription {
-			return []events.Subscription{events.Subscribe(shopSubscriber, events.On(booked, func(ctx context.Context, r ring) error {
-				return storage.AfterCommit(ctx, func() {
-					tr.mu.Lock()
-					defer tr.mu.Unlock()
-					tr.committed[r.Bell] = append(tr.committed[r.Bell], r.N)
-				})
-			}))}
-		})),
-	}
+		}), modules.Subscribe(shopSubscriber, modules.On(booked, func(ctx context.Context, r ring) error {
+			return storage.AfterCommit(ctx, func() {
+				tr.mu.Lock()
+				defer tr.mu.Unlock()
+				tr.committed[r.Bell] = append(tr.committed[r.Bell], r.N)
+			})
+		})))
 }
 
 func (tr *trade) books() modules.Module {
-	return modules.Module{
-		Name: "books", Subscribers: []contract.Subscriber{booksSubscriber},
-		Contract: contract.Contract{Module: "books", Major: 1, Topics: []contract.AnyTopic{booked}},
-		Offer: fx.Options(withNotebook(), modules.Subscriptions(func(l rpc.Link, o *events.Outbox) []events.Subscription {
-			back := rpc.Bind(l, shopPing)
-			return []events.Subscription{events.Subscribe(booksSubscriber, events.OnPrepared(sold, func(ctx context.Context, _ ring) error {
-				_, err := back(ctx, ping{})
+	return modules.New(contract.Contract{Module: "books", Major: 1, Topics: []contract.AnyTopic{booked}},
+		withNotebook(), modules.Subscribe(booksSubscriber,
+			modules.Job(sold, func(ctx context.Context, _ ring, l rpc.Link) error {
+				_, err := rpc.Bind(l, shopPing)(ctx, ping{})
 				if err != nil {
 					tr.failedBack.Add(1)
 				}
 				return err
-			}, func(ctx context.Context, r ring) error { return o.Publish(ctx, booked.Fact(r)) }))}
-		})),
-	}
+			}),
+			modules.On(sold, func(ctx context.Context, r ring, o *events.Outbox) error { return o.Publish(ctx, booked.Fact(r)) })))
 }
 
 // load runs steps again and again, each in a goroutine of its own. An error fails the test.
@@ -179,15 +169,15 @@ func TestMoveUnderCallsAndEvents(t *testing.T) {
 
 func TestHandlerMovesBehindAGateway(t *testing.T) {
 	t.Parallel()
-	s := newTestCluster(t, gatewayfx.Module(), userfx.Module(), modules.FromHTTP(modules.HTTP{
-		Name: "market", Version: "1.0.0", Prefix: "/market/", Access: web.Public,
+	s := newTestCluster(t, gatewayfx.Module(), userfx.Module(), modules.New(contract.Contract{Module: "market", Major: 1}, modules.Handler(modules.HTTP{
+		Prefix: "/market/", Access: web.Public,
 		Handler: func(n modules.Node) http.Handler {
 			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				body, _ := io.ReadAll(r.Body) // the test compares it
 				_, _ = io.WriteString(w, string(body)+n.Name)
 			})
 		},
-	}))
+	})))
 	a, b := s.start("a", "market"), s.start("b", "gateway")
 	ask := func() *httptest.ResponseRecorder {
 		w := httptest.NewRecorder()

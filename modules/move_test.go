@@ -19,6 +19,8 @@ import (
 	"holon/modules"
 	"holon/modules/broker"
 	"holon/modules/modulestest"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/storage/schedule"
 	"holon/transport/contract"
 	"holon/transport/events"
@@ -28,19 +30,20 @@ import (
 )
 
 // startSingleNode starts a node without a cluster, and stops it when the test ends.
-func startSingleNode(t *testing.T, p modules.Placement, node ...fx.Option) (h *modules.Host) {
+func startSingleNode(t *testing.T, p kernel.Placement, node ...fx.Option) (h *kernel.Host) {
 	t.Helper()
 	dir := t.TempDir()
 	p.Delivery = events.DefaultSettings()
 	p.Delivery.MinFree = 0
-	require.NoError(t, p.Wire(slog.New(slog.DiscardHandler), fx.Populate(&h), fx.Options(node...),
-		fx.Supply(modules.Node{Name: "n1", Boot: "boot", DataDir: dir, Dir: dir}, fx.Annotate(prometheus.NewRegistry(), fx.As(new(prometheus.Registerer))))))
+	require.NoError(t, p.Wire(slog.New(slog.DiscardHandler), wiring.Populate(&h), wiring.Group(node...),
+		wiring.ExportValues(modules.Node{Name: "n1", Boot: "boot", DataDir: dir, Dir: dir}),
+		wiring.Export(func() prometheus.Registerer { return prometheus.NewRegistry() })))
 	t.Cleanup(func() { require.NoError(t, h.StopModules(context.WithoutCancel(t.Context()), h.Placed()...)) })
 	require.NoError(t, h.StartModules(t.Context(), p.Placed...))
 	return h
 }
 
-func hold(ctx context.Context, h *modules.Host, module string) error {
+func hold(ctx context.Context, h *kernel.Host, module string) error {
 	_, err := h.Hold(ctx, module)
 	return err
 }
@@ -55,12 +58,12 @@ func TestPreparedModuleIsHiddenUntilStarted(t *testing.T) {
 	t.Parallel()
 	type nodeValue struct{ text string }
 	var got *nodeValue
-	var statuses *modules.StatusTable
-	a, missing := toy("a", nil, withNotebook(), fx.Invoke(func(v *nodeValue, _ trace.TracerProvider) { got = v })), errors.New("no secret")
-	a.Contract.Topics = []contract.AnyTopic{ringTopic("a.came")}
-	a.Inbound = a.Contract.Topics
-	h := startSingleNode(t, modules.Placement{All: []modules.Module{a}, Inlets: []broker.Inlet{{Name: "bank", Module: "a", Hook: secretHook{&missing}, Topic: "a.came"}}},
-		fx.Populate(&statuses, new(*nodeValue)), fx.Provide(func() *nodeValue { return &nodeValue{"of the node"} }))
+	var statuses *kernel.StatusTable
+	came, missing := ringTopic("a.came"), errors.New("no secret")
+	a := modules.New(contract.Contract{Module: "a", Topics: []contract.AnyTopic{came}}, withNotebook(), modules.Inbound(came),
+		wiring.Invoke(func(v *nodeValue, _ trace.TracerProvider) { got = v }))
+	h := startSingleNode(t, kernel.Placement{All: kernel.OpenAll(a), Inlets: []broker.Inlet{{Name: "bank", Module: "a", Hook: secretHook{&missing}, Topic: "a.came"}}},
+		wiring.Populate(&statuses, new(*nodeValue)), wiring.Export(func() *nodeValue { return &nodeValue{"of the node"} }))
 	shows := func(n int) {
 		t.Helper()
 		require.Equal(t, []int{n, n, n, n, n}, []int{len(h.Placed()), len(h.Stores()), len(statuses.All()), len(h.Inlets()), len(h.Events().Disks())})
@@ -95,26 +98,23 @@ func TestPreparedModuleIsHiddenUntilStarted(t *testing.T) {
 
 func TestImmovableModulesDoNotAffectTheStart(t *testing.T) {
 	t.Parallel()
-	type shared struct{}
 	type unused struct{}
-	needy := toy("needy", nil)
-	needy.Needs = []string{"nobody"}
-	h := startSingleNode(t, modules.Placement{Placed: []string{"giver"}, Settings: map[string]any{"unset": errors.ErrUnsupported}, All: []modules.Module{
-		toy("gateway", nil), needy, toy("unset", nil), toy("panics", nil, fx.Invoke(func() { panic("no luck") })),
-		toy("giver", nil, fx.Provide(func() *shared { panic("nobody here takes it") })), toy("taker", nil, fx.Invoke(func(*shared) {})),
-		toy("nosy", nil, fx.Invoke(func(*modules.Host) {})), toy("costly", nil, fx.Invoke(func(*unused) {})),
-	}}, fx.Provide(func() (*unused, error) { return nil, errors.New("not on this machine") }))
+	needy := toy("needy", nil, modules.Needs("nobody"))
+	h := startSingleNode(t, kernel.Placement{Placed: []string{"metered"}, Settings: map[string]any{"unset": errors.ErrUnsupported}, All: kernel.OpenAll(
+		toy("gateway", nil), needy, toy("unset", nil), toy("panics", nil, wiring.Invoke(func() { panic("no luck") })),
+		toy("metered", nil, func(*prometheus.Registry) *cache { return nil }), toy("costly", nil, wiring.Invoke(func(*unused) {})),
+	)}, wiring.Export(prometheus.NewRegistry, func() (*unused, error) { return nil, errors.New("not on this machine") }))
 	for module, why := range map[string]string{
 		"gateway": "part of the node itself", "needy": `has "nobody" in its Needs`, "unset": "its parts are faulty",
-		"giver": "module taker takes its", "taker": "from module giver", "nosy": "it takes *modules.Host",
-		"costly": "only for the modules that it starts with",
+		"metered": "it takes *prometheus.Registry",
+		"costly":  "only for the modules that it starts with",
 	} {
 		require.Contains(t, modulestest.Refused(t, h.Prepare(t.Context(), module), status.Conflict, "module_not_movable").Message, why)
 	}
-	modulestest.Refused(t, hold(t.Context(), h, "giver"), status.Conflict, "module_not_movable")
+	modulestest.Refused(t, hold(t.Context(), h, "metered"), status.Conflict, "module_not_movable")
 	modulestest.Refused(t, h.CanMove("other"), status.NotFound, "no_such_module")
 	require.Contains(t, modulestest.Refused(t, h.Prepare(t.Context(), "panics"), status.Conflict, "module_not_wired").Message, "no luck")
-	require.Equal(t, []string{"giver"}, h.Placed())
+	require.Equal(t, []string{"metered"}, h.Placed())
 	require.Empty(t, h.Check(t.Context()))
 }
 
@@ -122,11 +122,10 @@ func TestAddedModuleStopsInOrder(t *testing.T) {
 	t.Parallel()
 	var stopped []string
 	noting := func(name string, needs ...string) modules.Module {
-		m := toy(name, nil, fx.Invoke(func(l fx.Lifecycle) { l.Append(fx.StopHook(func() { stopped = append(stopped, name) })) }))
-		m.Needs, m.StopTimeout = needs, time.Minute
-		return m
+		m := toy(name, nil, wiring.Invoke(func(l fx.Lifecycle) { l.Append(fx.StopHook(func() { stopped = append(stopped, name) })) }))
+		return m.With(modules.Needs(needs...), modules.StopTimeout(time.Minute))
 	}
-	h := startSingleNode(t, modules.Placement{Placed: []string{"a"}, All: []modules.Module{noting("a", "z"), noting("z")}})
+	h := startSingleNode(t, kernel.Placement{Placed: []string{"a"}, All: kernel.OpenAll(noting("a", "z"), noting("z"))})
 	require.Less(t, h.StopTimeout(), 2*time.Minute)
 	require.NoError(t, h.Prepare(t.Context(), "z"))
 	require.NoError(t, h.StartModules(t.Context(), "z"))
@@ -137,9 +136,9 @@ func TestAddedModuleStopsInOrder(t *testing.T) {
 
 func TestModuleThatFailsOnArrivalCanLeaveAgain(t *testing.T) {
 	t.Parallel()
-	h := startSingleNode(t, modules.Placement{All: []modules.Module{toy("a", nil, withNotebook(), fx.Invoke(func(l fx.Lifecycle) {
+	h := startSingleNode(t, kernel.Placement{All: kernel.OpenAll(toy("a", nil, withNotebook(), wiring.Invoke(func(l fx.Lifecycle) {
 		l.Append(fx.StartHook(func() error { return errors.New("no luck") }))
-	}))}})
+	})))})
 	require.NoError(t, h.Prepare(t.Context(), "a"))
 	require.ErrorContains(t, h.StartModules(t.Context(), "a"), "no luck")
 	require.ErrorContains(t, h.Check(t.Context())["a"], "no luck")
@@ -154,16 +153,16 @@ func TestHoldWaitsBrieflyForRunningCalls(t *testing.T) {
 		var calls *rpc.Dispatcher
 		var handlers *adapter.Adapter
 		release, slow := make(chan struct{}), method("a", "z")
-		a := modules.FromHTTP(modules.HTTP{Name: "a", Version: "1.0.0", Prefix: "/a/", Handler: func() http.Handler {
+		a := modules.New(contract.Contract{Module: "a", Major: 1, Methods: []contract.Described{slow}})
+		a = a.With(modules.Handler(modules.HTTP{Prefix: "/a/", Handler: func() http.Handler {
 			return http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 				select {
 				case <-release:
 				case <-r.Context().Done():
 				}
 			})
-		}})
-		a.Contract.Methods = []contract.Described{slow}
-		a.Offer = fx.Options(a.Offer, modules.Methods(func(l rpc.Link) []rpc.Handler {
+		}}))
+		a = a.With(modules.Serve(nil, func(l rpc.Link) []rpc.Handler {
 			return []rpc.Handler{rpc.Handle(slow, func(_ context.Context, p ping) (pong, error) {
 				switch p.Text {
 				case "hang":
@@ -174,7 +173,7 @@ func TestHoldWaitsBrieflyForRunningCalls(t *testing.T) {
 				return pong{}, nil
 			})}
 		}))
-		h := startSingleNode(t, modules.Placement{All: []modules.Module{a}, Placed: []string{"a"}}, fx.Populate(&calls, &handlers))
+		h := startSingleNode(t, kernel.Placement{All: kernel.OpenAll(a), Placed: []string{"a"}}, wiring.Populate(&calls, &handlers))
 		call := func(text string) {
 			if _, err := rpc.Bind(calls.For("z"), slow)(t.Context(), ping{text}); err != nil {
 				t.Error(err)
@@ -220,7 +219,7 @@ func TestWorkGoesOnAfterAHoldIsGivenUp(t *testing.T) {
 	defer cancel()
 	release := make(chan struct{})
 	ticked := make(chan struct{}, 1)
-	shop.Offer = fx.Options(shop.Offer, modules.Schedules(func() []schedule.Schedule {
+	shop = shop.With(modules.Schedules(func() []schedule.Schedule {
 		return []schedule.Schedule{{Name: "shop.tick", Cron: "@yearly", Run: func(context.Context) error { ticked <- struct{}{}; return nil }}}
 	}), modules.CallMiddleware(func(l rpc.Link) []endpoint.Middleware {
 		return []endpoint.Middleware{func(next endpoint.Endpoint) endpoint.Endpoint {
@@ -235,7 +234,7 @@ func TestWorkGoesOnAfterAHoldIsGivenUp(t *testing.T) {
 			}
 		}}
 	}))
-	h := startSingleNode(t, modules.Placement{All: []modules.Module{shop, tr.books()}, Placed: []string{"books", "shop"}}, fx.Populate(&calls))
+	h := startSingleNode(t, kernel.Placement{All: kernel.OpenAll(shop, tr.books()), Placed: []string{"books", "shop"}}, wiring.Populate(&calls))
 	sells, first := rpc.Bind(calls.For("z"), sell), make(chan error)
 	go func() {
 		_, err := sells(t.Context(), ring{Bell: "k", N: 1})

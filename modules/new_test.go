@@ -5,7 +5,6 @@ import (
 	"context"
 	"database/sql"
 	"io"
-	"io/fs"
 	"log/slog"
 	"net/http"
 	"slices"
@@ -21,6 +20,8 @@ import (
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/storage"
 	"holon/modules/storage/idempotency"
 	"holon/modules/storage/schedule"
@@ -106,7 +107,7 @@ func TestModulesOfNew(t *testing.T) {
 	}
 }
 
-func TestResolveNeeds(t *testing.T) {
+func TestNeedsFollowFromConstructors(t *testing.T) {
 	t.Parallel()
 	type optional struct {
 		fx.In
@@ -118,18 +119,18 @@ func TestResolveNeeds(t *testing.T) {
 	}{
 		"a constructor":    {modules.Module{}.With(func(*pinger) *cache { return nil }), []string{"bell"}},
 		"routes":           {modules.Module{}.With(modules.Routes(func(*web.API, *pinger) {})), []string{"bell"}},
-		"declared as well": {modules.Module{Needs: []string{"bell"}}.With(fx.Invoke(func(*pinger) {})), []string{"bell"}},
-		"in Uses":          {modules.Module{Uses: []string{"bell"}}.With(fx.Invoke(func(*pinger) {})), nil},
-		"optional":         {modules.Module{}.With(fx.Invoke(func(optional) {})), nil},
-		"its own value":    {modules.Module{}.With(func() *pinger { return nil }, fx.Invoke(func(*pinger) {})), nil},
+		"declared as well": {modules.Module{}.With(modules.Needs("bell"), wiring.Invoke(func(*pinger) {})), []string{"bell"}},
+		"in Uses":          {modules.Module{}.With(modules.Uses[*pinger]("bell"), wiring.Invoke(func(*pinger) {})), nil},
+		"optional":         {modules.Module{}.With(wiring.Invoke(func(optional) {})), nil},
+		"its own value":    {modules.Module{}.With(func() *pinger { return nil }, wiring.Invoke(func(*pinger) {})), nil},
 	} {
-		require.Equal(t, row.needs, modules.ResolveNeeds([]modules.Module{row.module, toy("bell", nil)})[0].Needs, name)
+		require.Equal(t, row.needs, kernel.Complete(kernel.OpenAll(row.module, toy("bell", nil)))[0].Needs, name)
 	}
 }
 
 func TestModuleThatMayCallNothingIsNamed(t *testing.T) {
 	t.Parallel()
-	caller := modules.New(contract.Contract{Module: "a"}, fx.Invoke(func(*pinger) {}))
+	caller := modules.New(contract.Contract{Module: "a"}, wiring.Invoke(func(*pinger) {}))
 	routes := modules.New(contract.Contract{Module: "a"}, modules.Routes(func(*web.API, *pinger) {}))
 	bell := toy("bell", []contract.Caller{contract.Gateway})
 	for name, row := range map[string]struct {
@@ -153,17 +154,11 @@ func TestNilIsNone(t *testing.T) {
 	t.Parallel()
 	var db *sql.DB
 	var outbox *events.Outbox
-	first := contract.Subscriber{Name: "till.first", Topics: []contract.AnyTopic{wasSold}}
-	second := contract.Subscriber{Name: "till.second", Topics: first.Topics}
-	m := modules.New(contract.Contract{Module: "till", Topics: first.Topics}, nil, (func() *cache)(nil), modules.Storage(nil), storage.SQL, fx.Populate(&db, &outbox),
-		modules.Methods(nil), modules.Schedules(nil), modules.ProvideState(nil), modules.CallMiddleware(nil), modules.Run(func() modules.Runner { return nil }),
-		modules.Watches(func() []events.Watcher { return []events.Watcher{events.Watch(wasSold, nil), events.Missed(nil)} }),
-		modules.Subscriptions(func() []events.Subscription {
-			return []events.Subscription{events.Subscribe(first, events.On(wasSold, nil)), events.Subscribe(second, events.OnPrepared(wasSold, nil, nil))}
-		}))
-	m.Subscribers, m.Watches, m.Surface = []contract.Subscriber{first, second}, first.Topics, func() web.Surface { return web.Surface{Module: "till"} }
-	m.Settings = func() any { return nil }
-	other := modules.New(contract.Contract{Module: "other"}, modules.Storage(func() (fs.FS, error) { return nil, nil }), modules.Run(nil)) //nolint:nilnil // the subject of this test
+	m := modules.New(contract.Contract{Module: "till", Topics: []contract.AnyTopic{wasSold}}, nil, (func() *cache)(nil), modules.Database(nil),
+		storage.SQL, fx.Populate(&db, &outbox), modules.Serve(nil, nil), modules.Schedules(nil), modules.ProvideState(nil),
+		modules.CallMiddleware(nil), modules.Run(func() modules.Runner { return nil }),
+		modules.On(wasSold, func(context.Context, sale) error { return nil }))
+	other := modules.New(contract.Contract{Module: "other"}, modules.Run(nil))
 	n := modulestest.Start(t, modulestest.InProcess, []modules.Module{gatewayfx.Module(), m, other})
 	require.NoError(t, storage.Transact(t.Context(), db, func(ctx context.Context) error { return outbox.Publish(ctx, wasSold.Fact(sale{})) }))
 	n.AwaitEvents(t)
@@ -180,9 +175,9 @@ func TestMistakesInPartsAreExplained(t *testing.T) {
 		"module a: modules.Job for till.sold takes a function such as func(context.Context, modules_test.sale) error, not a <nil>": with(modules.Job(wasSold, nil)),
 		"not a func(context.Context, modules_test.ping) error":                                                                     with(modules.On(wasSold, func(context.Context, ping) error { return nil })),
 		"modules.Routes takes a function such as func(*web.API, Service), not a func()":                                            with(modules.Routes(func() {})),
-		"module a takes *sql.DB, which nothing provides: add modules.Database":                                                     with(fx.Invoke(func(*sql.DB) {})),
-		"module a has more than one of modules.Database, Storage and Adopt":                                                        with(modules.Database(nil), modules.Adopt("public")),
-		"if it is a module's contract, add that module to the list of modules":                                                     with(fx.Invoke(func(muter) {})),
+		"module a takes *sql.DB, which nothing provides: add modules.Database":                                                     with(wiring.Invoke(func(*sql.DB) {})),
+		"module a has more than one of modules.Database and Adopt":                                                                 with(modules.Database(nil), modules.Adopt("public")),
+		"if it is a module's contract, add that module to the list of modules":                                                     with(wiring.Invoke(func(muter) {})),
 		`subscriber "a.jobs" handles "till.sold" twice: give the second job a subscriber of its own`:                               with(modules.Job(wasSold, handle), modules.Job(wasSold, handle)),
 		`has OnParked for "till.sold", but no job or handler`:                                                                      with(modules.OnParked(wasSold, handle)),
 		`needs a Name such as "a.exports"`:                                                                                         with(modules.Subscribe(contract.Subscriber{Name: "exports"}, modules.Job(wasSold, handle))),
@@ -192,17 +187,18 @@ func TestMistakesInPartsAreExplained(t *testing.T) {
 		"modules.Missed takes a function such as":                                                                                  with(modules.Missed(func() {})),
 		"a module takes modules.Settings once":                                                                                     with(settings, settings),
 		"a module takes modules.Handler once":                                                                                      with(plain, plain),
-		"add modules.Feed with the feed's topics":                                                                                  with(fx.Invoke(func(*events.Feed[sale]) {})),
+		"add modules.Feed with the feed's topics":                                                                                  with(wiring.Invoke(func(*events.Feed[sale]) {})),
 		"modules.Run: to add up, each constructor must be a function such as func() modules.Runner":                                with(idle, modules.Run(func() worker { return "" })),
 		"module a has a cycle of constructors":                                                                                     with(func(*cache) *http.Client { return nil }, func(*http.Client) *cache { return nil }),
-		"provides *events.Feed[holon/modules_test.sale] twice":                                                                     with(modules.Feed(wasSold), func() *events.Feed[sale] { return nil }, fx.Invoke(func(*events.Feed[sale]) {})),
+		"provides *events.Feed[holon/modules_test.sale] twice":                                                                     with(modules.Feed(wasSold), func() *events.Feed[sale] { return nil }, wiring.Invoke(func(*events.Feed[sale]) {})),
 		"does not publish with this schema": storeModule().With(modules.Subscribe(contract.Subscriber{Name: "store.newer", Optional: true},
 			modules.Job(contract.Topic[Purchase]{Name: wasBought.Name, Schema: 2}, new(effects).handler("")))),
 		"module a provides *sql.DB twice": with(modules.Database(nil), func() *sql.DB { return nil }),
 		"module a: EOF":                   with(modules.Run(func() (modules.Runner, error) { return nil, io.EOF }), idle),
 		`module "a" has a nil in a list of methods, topics or grants`: with().Grant(nil, "b"),
 		`module "b" has a nil in a list`:                              modules.New(contract.Contract{Module: "b", Topics: []contract.AnyTopic{nil}}),
-		"module a: its Handler constructor has returned nil":          modules.FromHTTP(modules.HTTP{Name: "a", Version: "1.0.0", Prefix: "/", Handler: func() http.Handler { return nil }}),
+		"module a: its Handler constructor has returned nil": modules.New(contract.Contract{Module: "a", Major: 1},
+			modules.Handler(modules.HTTP{Prefix: "/", Handler: func() http.Handler { return nil }})),
 	} {
 		_, _, err := wireHost(t, slog.New(slog.DiscardHandler), m)
 		require.ErrorContains(t, err, want)

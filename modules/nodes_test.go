@@ -14,6 +14,8 @@ import (
 	"go.uber.org/fx"
 
 	"holon/modules"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/transport/events"
 	"holon/transport/rpc"
 	"holon/transport/runtime/http/adapter"
@@ -34,11 +36,11 @@ type testCluster struct {
 }
 
 type clusterNode struct {
-	*modules.Host
+	*kernel.Host
 	instance string
 	calls    *rpc.Dispatcher
 	mesh     *mesh.Node
-	statuses *modules.StatusTable
+	statuses *kernel.StatusTable
 	api      *web.API
 }
 
@@ -88,17 +90,17 @@ func newTestCluster(t *testing.T, all ...modules.Module) *testCluster {
 func (s *testCluster) start(name string, placed ...string) *clusterNode {
 	t, log := s.t, slog.New(slog.DiscardHandler)
 	t.Helper()
-	door, err := trust.NewPeerAuth(trust.Issued(s.authority, trust.Subject{Node: name, Modules: modules.Names(s.all)}), false)
+	door, err := trust.NewPeerAuth(trust.Issued(s.authority, trust.Subject{Node: name, Modules: kernel.Names(kernel.OpenAll(s.all...))}), false)
 	require.NoError(t, err)
 	metrics, n := prometheus.NewRegistry(), new(clusterNode)
 	n.mesh, err = mesh.New(mesh.Params{
-		Name: name, Boot: "boot", Contracts: modules.Contracts(s.all), Trust: door, Log: log, Metrics: metrics, Cluster: func() string { return "test" },
+		Name: name, Boot: "boot", Contracts: kernel.Contracts(kernel.OpenAll(s.all...)), Trust: door, Log: log, Metrics: metrics, Cluster: func() string { return "test" },
 		Instancer: func(module string) sd.Instancer { return s.places[module] }, Version: func(string, balance.Instance) string { return "1.0.0" },
 	})
 	require.NoError(t, err)
-	p := modules.Placement{All: s.all, Placed: placed, Settings: make(map[string]any), Delivery: events.DefaultSettings()}
+	p := kernel.Placement{All: kernel.OpenAll(s.all...), Placed: placed, Settings: make(map[string]any), Delivery: events.DefaultSettings()}
 	p.Delivery.MinFree = 0
-	for _, m := range s.all {
+	for _, m := range p.All {
 		if m.Settings != nil {
 			p.Settings[m.Name] = m.Settings()
 		}
@@ -109,8 +111,9 @@ func (s *testCluster) start(name string, placed ...string) *clusterNode {
 		API      *web.API `optional:"true"`
 		Handlers *adapter.Adapter
 	}
-	require.NoError(t, p.Wire(log, fx.Populate(&out, &n.Host, &n.calls, &n.statuses), fx.Supply(door, n.mesh, n.mesh.Remote()),
-		fx.Supply(modules.Node{Name: name, Boot: "boot", DataDir: s.dir, Dir: t.TempDir()}, fx.Annotate(metrics, fx.As(new(prometheus.Registerer))))))
+	require.NoError(t, p.Wire(log, wiring.Populate(&out, &n.Host, &n.calls, &n.statuses), wiring.ExportValues(door, n.mesh, n.mesh.Remote()),
+		wiring.ExportValues(modules.Node{Name: name, Boot: "boot", DataDir: s.dir, Dir: t.TempDir()}),
+		wiring.Export(func() prometheus.Registerer { return metrics })))
 	n.api = out.API
 	require.NoError(t, n.mesh.Attach(n.calls, out.Handlers, 64))
 	ln, err := net.Listen("tcp", "127.0.0.1:0")

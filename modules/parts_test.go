@@ -23,6 +23,7 @@ import (
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
 	"holon/modules/order/orderfx"
+	"holon/modules/runtime/kernel"
 	"holon/modules/storage"
 	"holon/modules/storage/schedule"
 	"holon/modules/user/userfx"
@@ -67,26 +68,6 @@ func buyAndAwait(t *testing.T, n *modulestest.Node) {
 	_, err := modulestest.Client[Store](n, "store", contract.Gateway).Buy(t.Context(), Purchase{SKU: "book"})
 	require.NoError(t, err)
 	n.AwaitEvents(t)
-}
-
-// Release 0.4 declared a long job by assigning the field Subscribers, which also held the subscribers of On and Job.
-func TestHandlersRunAlthoughSubscribersIsAssigned(t *testing.T) {
-	t.Parallel()
-	inEachMode(t, func(t *testing.T, mode modulestest.Mode) {
-		var got effects
-		exports := contract.Subscriber{Name: "store.exports", Topics: []contract.AnyTopic{wasBought}, Timeout: time.Hour}
-		m := storeModule().With(modules.On(wasBought, got.handler("on")), modules.Job(wasBought, got.handler("job")))
-		m.Offer = fx.Options(m.Offer, modules.Subscriptions(func() []events.Subscription {
-			return []events.Subscription{events.Subscribe(exports, events.OnPrepared(wasBought, got.handler("export"), nil))}
-		}))
-		m.Subscribers = []contract.Subscriber{exports}
-		nested := modules.New(contract.Contract{Module: "nested"}, modules.Database(nil),
-			modules.Subscribe(contract.Subscriber{Name: "nested.own"}, modules.On(wasBought, got.handler("nested"))))
-		nested.Offer, nested.Subscribers = fx.Module("inner", nested.Offer), nil
-
-		buyAndAwait(t, modulestest.Start(t, mode, []modules.Module{m, nested}))
-		require.ElementsMatch(t, []string{"on", "job", "export", "nested"}, got.withPrefix(""))
-	})
 }
 
 func TestPartsAddUp(t *testing.T) {
@@ -208,8 +189,8 @@ func TestOwnModuleOrderBesideAccounts(t *testing.T) {
 	t.Parallel()
 	created := contract.Topic[Purchase]{Name: "order.created", Schema: 1, Key: wasBought.Key}
 	own := modules.New(contract.Contract{Module: "order", Major: 1, Topics: []contract.AnyTopic{created}}, modules.Database(nil))
-	require.Empty(t, modules.ResolveNeeds([]modules.Module{userfx.Module(), own})[0].Subscribers)
-	require.Equal(t, "user.orders", modules.ResolveNeeds([]modules.Module{userfx.Module(), orderfx.Module()})[0].Subscribers[0].Name)
+	require.Empty(t, kernel.Complete(kernel.OpenAll(userfx.Module(), own))[0].Subscribers)
+	require.Equal(t, "user.orders", kernel.Complete(kernel.OpenAll(userfx.Module(), orderfx.Module()))[0].Subscribers[0].Name)
 	modulestest.Each(t, []modules.Module{gatewayfx.Module(), userfx.Module(), own}, func(t *testing.T, n *modulestest.Node) {
 		reply := n.Do(t, modulestest.Request{Method: http.MethodPost, Path: "/users",
 			Body: map[string]string{"name": "Ada", "email": "ada@example.com", "password": modulestest.Password}})

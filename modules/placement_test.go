@@ -4,21 +4,20 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"go.uber.org/fx"
 
 	"holon/modules"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/transport/contract"
 )
 
 func TestInvalidPlacementsAreRejected(t *testing.T) {
 	t.Parallel()
-	needing := func(m modules.Module, needs ...string) modules.Module { m.Needs = needs; return m }
-	offerless, clientless, borrowed, strayed := toy("a", nil), toy("b", nil), toy("a", nil), toy("a", nil)
-	offerless.Offer, clientless.Client = nil, nil
-	borrowed.Contract.Module = "b"
-	strayed.Contract.Methods = append(strayed.Contract.Methods, method("b"))
-	backwards := toy("a", nil)
-	backwards.Contract.Former = []contract.Contract{{Module: "a", Major: backwards.Contract.Major}}
+	needing := func(m modules.Module, name string) modules.Module { return m.With(modules.Needs(name)) }
+	partless, clientless := modules.Module{Name: "a"}, modules.New(contract.Contract{Module: "b"})
+	borrowed := toyWithContract(func(c *contract.Contract) { c.Module = "b" })
+	strayed := toyWithContract(func(c *contract.Contract) { c.Methods = append(c.Methods, method("b")) })
+	backwards := toyWithContract(func(c *contract.Contract) { c.Former = []contract.Contract{{Module: "a", Major: c.Major}} })
 	for what, row := range map[string]struct {
 		all    []modules.Module
 		placed string
@@ -33,11 +32,11 @@ func TestInvalidPlacementsAreRejected(t *testing.T) {
 		"a former major that is none": {[]modules.Module{backwards}, "a", []string{`"a"`, "former contract", "lower major"}},
 		"the name of all modules":     {[]modules.Module{toy("all", nil)}, "all", []string{`"all"`}},
 		"the name of a node":          {[]modules.Module{toy("node", nil)}, "node", []string{`"node"`}},
-		"a module without an offer":   {[]modules.Module{offerless}, "a", []string{`"a"`, "has no parts"}},
+		"a module without parts":      {[]modules.Module{partless}, "a", []string{`"a"`, "has no parts"}},
 	} {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()
-			_, err := modules.Placement{All: row.all, Placed: []string{row.placed}}.Options()
+			err := build(t, kernel.Placement{All: kernel.OpenAll(row.all...), Placed: []string{row.placed}}, t.TempDir())
 			for _, text := range row.says {
 				require.ErrorContains(t, err, text)
 			}
@@ -45,15 +44,12 @@ func TestInvalidPlacementsAreRejected(t *testing.T) {
 	}
 }
 
-// Options cannot detect mistakes inside constructors. They are found when the graph is built, before any file or port is opened.
+// Mistakes inside constructors are found when the graph is built, before any file or port is opened.
 func TestInvalidGraphsAreRejected(t *testing.T) {
 	t.Parallel()
-	unhandled := toy("a", nil)
-	unhandled.Contract.Methods = append(unhandled.Contract.Methods,
-		contract.Method[ping, pong]{Name: "a.pong"})
-	unpromised := toy("a", nil)
-	unpromised.Contract.Methods = nil
-	unsettled := toy("a", nil, fx.Invoke(func(*struct{ N int }) {}))
+	unhandled := toyWithContract(func(c *contract.Contract) { c.Methods = append(c.Methods, contract.Method[ping, pong]{Name: "a.pong"}) })
+	unpromised := toyWithContract(func(c *contract.Contract) { c.Methods = nil })
+	unsettled := toy("a", nil, wiring.Invoke(func(*struct{ N int }) {}))
 	for what, row := range map[string]struct {
 		module modules.Module
 		placed []string
@@ -61,13 +57,13 @@ func TestInvalidGraphsAreRejected(t *testing.T) {
 	}{
 		"a method without a handler": {unhandled, []string{"a"}, `"a.pong"`},
 		"a handler without a method": {unpromised, []string{"a"}, `"a.ping"`},
-		"settings that nobody gave":  {unsettled, []string{"a"}, "missing"},
+		"settings that nobody gave":  {unsettled, []string{"a"}, "nothing provides"},
 		"a module placed twice":      {toy("a", nil), []string{"a", "a"}, "a"},
 	} {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()
-			var h *modules.Host
-			err := build(t, modules.Placement{All: []modules.Module{row.module}, Placed: row.placed}, t.TempDir(), &h)
+			var h *kernel.Host
+			err := build(t, kernel.Placement{All: kernel.OpenAll(row.module), Placed: row.placed}, t.TempDir(), &h)
 			require.ErrorContains(t, err, row.says)
 		})
 	}
@@ -75,6 +71,6 @@ func TestInvalidGraphsAreRejected(t *testing.T) {
 
 func TestNamesAreSorted(t *testing.T) {
 	t.Parallel()
-	require.Equal(t, []string{"a", "b", "c"}, modules.Names([]modules.Module{toy("b", nil), toy("c", nil), toy("a", nil)}))
-	require.Empty(t, modules.Names(nil))
+	require.Equal(t, []string{"a", "b", "c"}, kernel.Names(kernel.OpenAll(toy("b", nil), toy("c", nil), toy("a", nil))))
+	require.Empty(t, kernel.Names(nil))
 }

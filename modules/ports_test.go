@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules"
+	"holon/modules/runtime/kernel"
 )
 
 // listenAt opens a port for a test and returns its address.
@@ -25,7 +25,7 @@ func listenAt(t *testing.T, addr string) *net.TCPAddr {
 func TestOwnPorts(t *testing.T) {
 	t.Parallel()
 	one, all := listenAt(t, "127.0.0.1:0"), listenAt(t, ":0")
-	var p modules.Ports
+	var p kernel.Ports
 	p.Set("admin", one)
 	p.Set("http", all)
 	require.Equal(t, map[string]string{"admin": one.String(), "http": all.String()}, p.All())
@@ -46,9 +46,9 @@ func TestOwnPorts(t *testing.T) {
 	} {
 		for _, host := range c.own {
 			at := net.JoinHostPort(host, strconv.Itoa(c.port))
-			own := new(modules.OwnPortError)
+			own := new(kernel.OwnPortError)
 			require.ErrorAs(t, p.Check(t.Context(), at), &own, at)
-			require.Equal(t, modules.OwnPortError{Address: at, Port: what}, *own)
+			require.Equal(t, kernel.OwnPortError{Address: at, Port: what}, *own)
 		}
 		for _, host := range c.other {
 			require.NoError(t, p.Check(t.Context(), net.JoinHostPort(host, strconv.Itoa(c.port))), host)
@@ -67,7 +67,7 @@ func TestOwnPorts(t *testing.T) {
 	for _, at := range []string{"", "nonsense", "127.0.0.1:x", "127.0.0.1:0"} {
 		require.NoError(t, p.Check(t.Context(), at), "what is no address is for others to say")
 	}
-	var none *modules.Ports
+	var none *kernel.Ports
 	require.NoError(t, none.Check(context.Background(), one.String()))
 	require.Empty(t, none.All())
 }

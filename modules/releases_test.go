@@ -18,6 +18,7 @@ import (
 
 	"holon/modules"
 	"holon/modules/broker"
+	"holon/modules/runtime/kernel"
 	"holon/modules/storage"
 	"holon/modules/storage/idempotency"
 	"holon/transport/contract"
@@ -43,13 +44,13 @@ type keptModule struct {
 func startKeptModule(t *testing.T, s nodeSetup, handle func(context.Context, string) error, adapters ...broker.Adapter) *keptModule {
 	t.Helper()
 	m, inbound := new(keptModule), []contract.AnyTopic{paid, refunded}
-	s.change = func(p *modules.Placement) {
-		p.All[0] = modules.New(contract.Contract{Module: "pay", Topics: []contract.AnyTopic{paid, refunded, fieldAdded}},
+	s.change = func(p *kernel.Placement) {
+		p.All[0] = kernel.Open(modules.New(contract.Contract{Module: "pay", Topics: []contract.AnyTopic{paid, refunded, fieldAdded}},
 			modules.Database(nil), fx.Populate(&m.outbox, &m.replies),
 			modules.On(paid, func(ctx context.Context, p payment) error {
 				return handle(ctx, fmt.Sprintf("%s paid %d in %q", p.Account, p.N, events.AttributesOf(ctx)["shop"]))
 			}),
-			modules.On(fieldAdded, func(ctx context.Context, f *typepb.Field) error { return handle(ctx, describeField(f)) }))
+			modules.On(fieldAdded, func(ctx context.Context, f *typepb.Field) error { return handle(ctx, describeField(f)) })))
 		p.All[0].Inbound, p.Inlets[0].Adapters, p.Inlets[0].IDHeader = inbound, adapters, "id"
 		p.Delivery.Retry = []time.Duration{time.Millisecond}
 	}

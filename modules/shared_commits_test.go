@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"go.uber.org/fx"
 
 	"holon/modules"
+	"holon/modules/runtime/kernel"
 	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/runtime/testkit/testenv"
@@ -24,7 +24,6 @@ func TestSharedCommitsAppliesToItsModuleInAnyOrder(t *testing.T) {
 		"before the database": modules.New(stock, modules.SharedCommits(), modules.Database(nil)),
 		"through With":        modules.New(stock, modules.Database(nil)).With(modules.SharedCommits()),
 		"twice":               modules.New(stock, modules.SharedCommits()).With(modules.Database(nil), modules.SharedCommits()),
-		"among fx options":    modules.New(stock, modules.Database(nil), fx.Module("inner", modules.SharedCommits())),
 		"implied database":    modules.New(stock, modules.SharedCommits(), handler),
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -32,7 +31,7 @@ func TestSharedCommitsAppliesToItsModuleInAnyOrder(t *testing.T) {
 			publisher := storeModule()
 			_, _, err := wireHost(t, slog.New(slog.DiscardHandler), publisher, m)
 			require.NoError(t, err)
-			declared := modules.Declarations([]modules.Module{publisher, m})
+			declared := kernel.Declare(kernel.OpenAll(publisher, m))
 			require.True(t, declared.SharesCommits(m.Name))
 			require.False(t, declared.SharesCommits(publisher.Name))
 		})
@@ -42,7 +41,7 @@ func TestSharedCommitsAppliesToItsModuleInAnyOrder(t *testing.T) {
 func TestSharedCommitsIsNotStored(t *testing.T) {
 	t.Parallel()
 	stored := func(m modules.Module) string {
-		encoded, err := json.Marshal(modules.Declarations([]modules.Module{m}))
+		encoded, err := json.Marshal(kernel.Declare(kernel.OpenAll(m)))
 		require.NoError(t, err)
 		return string(encoded)
 	}
@@ -54,7 +53,7 @@ func TestSharedCommitsTakesEffect(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	const purchases = 20
-	for _, part := range []fx.Option{nil, modules.SharedCommits()} {
+	for _, part := range []modules.Option{nil, modules.SharedCommits()} {
 		allBought, transactions := make(chan struct{}), make(chan any, purchases)
 		handle := func(ctx context.Context, _ Purchase, db *sql.DB) error {
 			<-allBought

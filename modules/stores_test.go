@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules"
+	"holon/modules/runtime/kernel"
 	"holon/modules/storage"
 )
 
@@ -20,7 +21,7 @@ var noteMigrations = fstest.MapFS{"00001_notes.sql": &fstest.MapFile{Data: []byt
 
 // toyWithStorage is a toy with a database.
 func toyWithStorage(name string, migrations fs.FS) modules.Module {
-	return toy(name, nil, modules.Storage(func() (fs.FS, error) { return migrations, nil }))
+	return toy(name, nil, modules.Database(migrations))
 }
 
 // cancellingFS ends a context as soon as the migrations are read.
@@ -63,7 +64,7 @@ func TestStoresOpenAndClose(t *testing.T) {
 	require.Len(t, faults, 1, "only what is on this node, and only what is wrong")
 	require.Error(t, faults["b"])
 
-	h.Stop()
+	require.NoError(t, h.Shutdown(t.Context()))
 	require.NoError(t, h.CloseStores(t.Context()))
 	require.NoError(t, h.CloseStores(t.Context()), "closing twice does nothing")
 	requireUnlocked(t, dir, "a")
@@ -71,7 +72,7 @@ func TestStoresOpenAndClose(t *testing.T) {
 }
 
 // hostFaults polls Host.Check until it reports a fault, because a database caches a successful check for a second.
-func hostFaults(t *testing.T, h *modules.Host) (faults map[string]error) {
+func hostFaults(t *testing.T, h *kernel.Host) (faults map[string]error) {
 	t.Helper()
 	require.Eventually(t, func() bool {
 		faults = h.Check(t.Context())

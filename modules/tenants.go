@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"holon/modules/runtime/deploy/release"
+	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/messaging/inlets"
 	"holon/transport/contract"
 	"holon/transport/runtime/encoding/payload"
@@ -24,12 +25,12 @@ var tenantNamePattern = regexp.MustCompile(`^[a-z][a-z0-9_]{0,39}$`)
 // statements run under row-level security, with the tenant in the setting app.NAME. Work without a tenant fails, unless its context comes
 // from [contract.ContextValue.All].
 func Tenant[T any](v contract.ContextValue[T]) Option {
-	return func(m Module) Module {
+	return func(m kernel.Module) kernel.Module {
 		if !tenantNamePattern.MatchString(v.Name) || v.MayDiffer {
-			return m.withError("modules.Tenant takes a context value without MayDiffer, whose Name has up to 40 lower-case letters, digits and "+
+			return withError(m, "modules.Tenant takes a context value without MayDiffer, whose Name has up to 40 lower-case letters, digits and "+
 				"underscores, not %q", v.Name)
 		}
-		m.tenants.Declared = append(slices.Clip(m.tenants.Declared), release.Tenants{Value: v.Info()})
+		m.Tenants.Declared = append(slices.Clip(m.Tenants.Declared), release.Tenants{Value: v.Info()})
 		return m
 	}
 }
@@ -37,20 +38,20 @@ func Tenant[T any](v contract.ContextValue[T]) Option {
 // FirstTenant is like [Tenant], for a program that has run without the value. The events, timers, runs and stored replies that have no
 // tenant at the first start then belong to first. On later starts the part is like Tenant, so it can stay.
 func FirstTenant[T any](v contract.ContextValue[T], first T) Option {
-	return func(m Module) Module {
+	return func(m kernel.Module) kernel.Module {
 		tenant, err := tenantWithValue(v, first)
 		if err != nil {
-			return m.withError("modules.FirstTenant: %w", err)
+			return withError(m, "modules.FirstTenant: %w", err)
 		}
-		m.tenants.Declared = append(slices.Clip(m.tenants.Declared), release.Tenants{Value: v.Info(), First: tenant})
-		return m.add(Tenant(v))
+		m.Tenants.Declared = append(slices.Clip(m.Tenants.Declared), release.Tenants{Value: v.Info(), First: tenant})
+		return add(m, Tenant(v))
 	}
 }
 
 // SharedByTenants exempts a module from [Tenant], because its data belongs to no tenant. All tenants then share its keys, and its statements
 // see all rows. The modules that come with holon declare it.
 func SharedByTenants() Option {
-	return func(m Module) Module { m.tenants.IsShared = true; return m }
+	return func(m kernel.Module) kernel.Module { m.Tenants.IsShared = true; return m }
 }
 
 // TenantOf names the tenant of each message that a webhook or a broker sends to an [Inbound] topic of the module. v is the value of [Tenant].
@@ -65,12 +66,12 @@ func TenantOf[E, T any](topic contract.Topic[E], v contract.ContextValue[T], ten
 		}
 		return tenantWithValue(v, tenant(e))
 	}
-	return func(m Module) Module {
+	return func(m kernel.Module) kernel.Module {
 		if tenant == nil {
-			return m.withError("modules.TenantOf for %s takes a function that returns the tenant of a message", topic.Name)
+			return withError(m, "modules.TenantOf for %s takes a function that returns the tenant of a message", topic.Name)
 		}
-		m.tenants.Sources = append(slices.Clip(m.tenants.Sources), inlets.TenantSource{Topic: topic.Name, Read: read})
-		return m.add(Tenant(v))
+		m.Tenants.Sources = append(slices.Clip(m.Tenants.Sources), inlets.TenantSource{Topic: topic.Name, Read: read})
+		return add(m, Tenant(v))
 	}
 }
 

@@ -3,7 +3,6 @@ package modules_test
 import (
 	"context"
 	"fmt"
-	"io/fs"
 	"sync"
 	"testing"
 	"testing/fstest"
@@ -42,22 +41,14 @@ type tower struct {
 }
 
 func (w *tower) module() modules.Module {
-	return modules.Module{
-		Name: "bell", About: "bells", Contract: contract.Contract{Module: "bell", Major: 1, Topics: []contract.AnyTopic{rang, faded}},
-		Subscribers: []contract.Subscriber{ringSubscriber},
-		Offer: fx.Options(
-			modules.Storage(func() (fs.FS, error) {
-				return fstest.MapFS{"00001_bell.sql": {Data: []byte("-- +goose Up\nCREATE TABLE bells (id text PRIMARY KEY);\n")}}, nil
-			}),
-			modules.Subscriptions(func() []events.Subscription {
-				return []events.Subscription{events.Subscribe(ringSubscriber, events.On(rang, w.receive), events.On(faded, w.receive))}
-			}),
-			fx.Invoke(func(d *storage.DB, o *events.Outbox) {
-				w.outbox = o
-				w.sql = storage.Bind(d, func(_ context.Context, c storage.DBTX) (storage.DBTX, error) { return c, nil })
-			}),
-		),
-	}
+	return modules.New(contract.Contract{Module: "bell", Major: 1, Topics: []contract.AnyTopic{rang, faded}},
+		modules.About("bells"),
+		modules.Database(fstest.MapFS{"00001_bell.sql": {Data: []byte("-- +goose Up\nCREATE TABLE bells (id text PRIMARY KEY);\n")}}),
+		modules.Subscribe(ringSubscriber, modules.On(rang, w.receive), modules.On(faded, w.receive)),
+		fx.Invoke(func(d *storage.DB, o *events.Outbox) {
+			w.outbox = o
+			w.sql = storage.Bind(d, func(_ context.Context, c storage.DBTX) (storage.DBTX, error) { return c, nil })
+		}))
 }
 
 func (w *tower) receive(_ context.Context, r ring) error {

@@ -7,9 +7,10 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
-	"go.uber.org/fx"
 
 	"holon/modules"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/transport/contract"
 	"holon/transport/rpc"
 )
@@ -33,36 +34,34 @@ func method(module string, callers ...contract.Caller) contract.Method[ping, pon
 	return contract.Method[ping, pong]{Name: module + ".ping", Callers: callers}
 }
 
-// toy returns a module with one method for these callers, and with the further options in its Offer.
-func toy(name string, callers []contract.Caller, offers ...fx.Option) modules.Module {
+// toy returns a module with one method for these callers, and with the further parts.
+func toy(name string, callers []contract.Caller, parts ...any) modules.Module {
 	m := method(name, callers...)
 	answer := func(context.Context, ping) (pong, error) { return pong{From: name}, nil }
-	return modules.Module{
-		Name:     name,
-		Contract: contract.Contract{Module: name, Major: 1, Methods: []contract.Described{m}},
-		Client:   func(l rpc.Link) *pinger { return &pinger{rpc.Bind(l, m)} },
-		Offer: fx.Options(append(offers,
-			modules.Methods(func() []rpc.Handler { return []rpc.Handler{rpc.Handle(m, answer)} }))...),
-	}
+	return modules.New(contract.Contract{Module: name, Major: 1, Methods: []contract.Described{m}},
+		modules.Serve(func(l rpc.Link) *pinger { return &pinger{rpc.Bind(l, m)} }, func() []rpc.Handler { return []rpc.Handler{rpc.Handle(m, answer)} })).With(parts...)
 }
 
 // build wires a placement with dir as its data dir, and populates the targets from the graph. It starts nothing.
-func build(t *testing.T, p modules.Placement, dir string, targets ...any) error {
+func build(t *testing.T, p kernel.Placement, dir string, targets ...any) error {
 	t.Helper()
-	graph, err := p.Options()
-	if err != nil {
-		return err
-	}
-	return fx.New(fx.NopLogger, graph, fx.Populate(targets...),
-		fx.Supply(slog.New(slog.DiscardHandler), modules.Node{Name: "n1", Version: "test", Boot: "boot", DataDir: dir, Dir: dir},
-			fx.Annotate(prometheus.NewRegistry(), fx.As(new(prometheus.Registerer))))).Err()
+	return p.Wire(slog.New(slog.DiscardHandler), wiring.Populate(targets...),
+		wiring.ExportValues(modules.Node{Name: "n1", Version: "test", Boot: "boot", DataDir: dir, Dir: dir}),
+		wiring.Export(func() prometheus.Registerer { return prometheus.NewRegistry() }))
 }
 
 // buildHost wires a node on which all the given modules are placed.
-func buildHost(t *testing.T, dir string, all []modules.Module, targets ...any) *modules.Host {
+func buildHost(t *testing.T, dir string, all []modules.Module, targets ...any) *kernel.Host {
 	t.Helper()
-	var h *modules.Host
-	p := modules.Placement{All: all, Placed: modules.Names(all)}
+	var h *kernel.Host
+	p := kernel.Placement{All: kernel.OpenAll(all...), Placed: kernel.Names(kernel.OpenAll(all...))}
 	require.NoError(t, build(t, p, dir, append(targets, &h)...))
 	return h
+}
+
+// toyWithContract returns a toy module whose contract differs from its handlers.
+func toyWithContract(change func(*contract.Contract)) modules.Module {
+	m := kernel.Open(toy("a", nil))
+	change(&m.Contract)
+	return modules.Module(kernel.Seal(m))
 }

@@ -1,6 +1,7 @@
 package modules
 
 import (
+	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
 	"holon/transport/contract"
 )
@@ -8,12 +9,12 @@ import (
 // NeedsValues declares that the module's handlers, jobs and flows need these context values. A release that adds, renames or retypes one
 // does not start while events, timers or runs without that value wait for the module. The part checks nothing while the module runs.
 func NeedsValues(values ...contract.AnyContextValue) Option {
-	return func(m Module) Module {
+	return func(m kernel.Module) kernel.Module {
 		for _, v := range values {
 			if v == nil || v.Info().Name == "" {
-				return m.withError("modules.NeedsValues takes context values that have a Name")
+				return withError(m, "modules.NeedsValues takes context values that have a Name")
 			}
-			m = m.add(wiring.Note(v.Info()))
+			m = add(m, wiring.Note(v.Info()))
 		}
 		return m
 	}

@@ -23,34 +23,34 @@ func Watch[E any](topic contract.Topic[E], watch any) Option {
 	constructor, ok := wiring.Inject(watch, args, nil, func(call wiring.Call) []events.Watcher {
 		return []events.Watcher{events.Watch(topic, func(ctx context.Context, e E) { call(reflect.ValueOf(ctx), reflect.ValueOf(&e).Elem()) })}
 	})
-	return func(m Module) Module {
+	return func(m kernel.Module) kernel.Module {
 		if !ok {
-			return m.withError("modules.Watch for %s takes a function such as func(context.Context, %v), not a %T", topic.Name, args[1], watch)
+			return withError(m, "modules.Watch for %s takes a function such as func(context.Context, %v), not a %T", topic.Name, args[1], watch)
 		}
 		m.Watches = kernel.AddTopics(m.Watches, topic)
-		return m.add(wiring.Contribute(kernel.Watchers, constructor))
+		return add(m, wiring.Contribute(kernel.Watchers, constructor))
 	}
 }
 
 // Missed calls a function when this instance has missed events of the topics of [Watch]. The function takes a context.Context, and any
 // parameters of a constructor. [events.Missed] lists the cases.
-func Missed(missed any) fx.Option {
+func Missed(missed any) Option {
 	constructor, ok := wiring.Inject(missed, []reflect.Type{reflect.TypeFor[context.Context]()}, nil, func(call wiring.Call) []events.Watcher {
 		return []events.Watcher{events.Missed(func(ctx context.Context) { call(reflect.ValueOf(ctx)) })}
 	})
 	if !ok {
-		return fx.Error(fmt.Errorf("modules.Missed takes a function such as func(context.Context), not a %T", missed))
+		return adding(fx.Error(fmt.Errorf("modules.Missed takes a function such as func(context.Context), not a %T", missed)))
 	}
-	return wiring.Contribute(kernel.Watchers, constructor)
+	return adding(wiring.Contribute(kernel.Watchers, constructor))
 }
 
 // Feed provides an *events.Feed[E] with the events of these topics, for streaming them to clients. The functions of [Routes] can take it,
 // and so can the module's constructors, such as that of its [Handler]. Each node on which such a function runs has a feed of its own.
 func Feed[E any](topics ...contract.Topic[E]) Option {
-	return func(m Module) Module {
+	return func(m kernel.Module) kernel.Module {
 		feed := kernel.OnDemand{Key: wiring.KeyOf[*events.Feed[E]](), Constructor: func() *events.Feed[E] { return new(events.Feed[E]) }}
-		if i := slices.IndexFunc(m.onDemand, func(earlier kernel.OnDemand) bool { return earlier.Key == feed.Key }); i >= 0 {
-			feed.Topics = m.onDemand[i].Topics
+		if i := slices.IndexFunc(m.OnDemand, func(earlier kernel.OnDemand) bool { return earlier.Key == feed.Key }); i >= 0 {
+			feed.Topics = m.OnDemand[i].Topics
 		}
 		for _, t := range topics {
 			feed.Topics = kernel.AddTopics(feed.Topics, t)
@@ -61,6 +61,6 @@ func Feed[E any](topics ...contract.Topic[E]) Option {
 			}
 			return append(watchers, events.Missed(f.Disconnect))
 		}
-		return m.withOnDemand(feed)
+		return withOnDemand(m, feed)
 	}
 }

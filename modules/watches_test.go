@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"context"
 	"errors"
-	"io/fs"
 	"math/big"
 	"net/http"
 	"net/http/httptest"
@@ -19,6 +18,7 @@ import (
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
+	"holon/modules/runtime/kernel"
 	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/events"
@@ -52,18 +52,12 @@ type sky struct {
 }
 
 func (s *sky) module() modules.Module {
-	return modules.Module{
-		Name: "sky", Contract: contract.Contract{Module: "sky", Major: 1, Topics: []contract.AnyTopic{sighted, unwatched}},
-		Offer: fx.Options(
-			modules.Storage(func() (fs.FS, error) {
-				return fstest.MapFS{"00001_sky.sql": {Data: []byte("-- +goose Up\nCREATE TABLE stars (id text PRIMARY KEY);\n")}}, nil
-			}),
-			fx.Invoke(func(d *storage.DB, o *events.Outbox) {
-				s.outbox = o
-				s.sql = storage.Bind(d, func(_ context.Context, c storage.DBTX) (storage.DBTX, error) { return c, nil })
-			}),
-		),
-	}
+	return modules.New(contract.Contract{Module: "sky", Major: 1, Topics: []contract.AnyTopic{sighted, unwatched}},
+		modules.Database(fstest.MapFS{"00001_sky.sql": {Data: []byte("-- +goose Up\nCREATE TABLE stars (id text PRIMARY KEY);\n")}}),
+		fx.Invoke(func(d *storage.DB, o *events.Outbox) {
+			s.outbox = o
+			s.sql = storage.Bind(d, func(_ context.Context, c storage.DBTX) (storage.DBTX, error) { return c, nil })
+		}))
 }
 
 func (s *sky) write(t *testing.T, fn func(context.Context) error) error {
@@ -75,9 +69,9 @@ func (s *sky) publish(t *testing.T, e sighting) {
 	require.NoError(t, s.write(t, func(ctx context.Context) error { return s.outbox.Publish(ctx, sighted.Fact(e)) }))
 }
 
-// watcherOf is a module without storage that has these watchers of sighted.
-func watcherOf(name string, watchers ...events.Watcher) modules.Module {
-	return modules.Module{Name: name, Watches: []contract.AnyTopic{sighted}, Offer: modules.Watches(func() []events.Watcher { return watchers })}
+// watcherOf is a module without storage.
+func watcherOf(name string, watchers ...any) modules.Module {
+	return modules.New(contract.Contract{Module: name}, watchers...)
 }
 
 // inEachMode is modulestest.Each for tests whose modules keep state.
@@ -100,10 +94,10 @@ func TestWatchersReceiveOnlyCommittedEvents(t *testing.T) {
 		received, missed, release := make(chan sighting, 100), make(chan struct{}, 100), make(chan struct{})
 		n := modulestest.Start(t, mode, []modules.Module{
 			s.module(),
-			watcherOf("eye", events.Watch(sighted, func(_ context.Context, e sighting) { received <- e })),
-			watcherOf("clumsy", events.Watch(sighted, func(context.Context, sighting) { panic("ouch") }),
-				events.Missed(func(context.Context) { missed <- struct{}{} })),
-			watcherOf("slow", events.Watch(sighted, func(ctx context.Context, _ sighting) {
+			watcherOf("eye", modules.Watch(sighted, func(_ context.Context, e sighting) { received <- e })),
+			watcherOf("clumsy", modules.Watch(sighted, func(context.Context, sighting) { panic("ouch") }),
+				modules.Missed(func(context.Context) { missed <- struct{}{} })),
+			watcherOf("slow", modules.Watch(sighted, func(ctx context.Context, _ sighting) {
 				select {
 				case <-release:
 				case <-ctx.Done():
@@ -143,36 +137,27 @@ func TestWatchersReceiveOnlyCommittedEvents(t *testing.T) {
 	})
 }
 
-// TestStreamsGetWatchedEvents feeds the streams of a plain handler, and those of a Surface on the gateway's node.
+// TestStreamsGetWatchedEvents feeds the streams of a plain handler, and those of typed routes on the gateway's node.
 func TestStreamsGetWatchedEvents(t *testing.T) {
 	t.Parallel()
 	odd := func(e sighting) (any, bool) { return e, e.N%2 == 1 }
-	plain := modules.FromHTTP(modules.HTTP{
-		Name: "plain", Version: "1.0.0", Prefix: "/plain/", Access: web.Public, Streams: true,
+	plain := modules.New(contract.Contract{Module: "plain", Major: 1}, modules.Handler(modules.HTTP{
+		Prefix: "/plain/", Access: web.Public, Streams: true,
 		Handler: func(feed *events.Feed[sighting]) http.Handler {
 			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				_ = feed.Serve(web.OpenStream(w, r, "text/event-stream"), odd)
 			})
 		},
-	})
-	plain.Watches = []contract.AnyTopic{sighted}
-	plain.Offer = fx.Options(plain.Offer, modules.Watches(func() (*events.Feed[sighting], []events.Watcher) {
-		feed := new(events.Feed[sighting])
-		return feed, feed.Watch(sighted)
 	}))
+	plain = plain.With(modules.Feed(sighted))
 	inEachMode(t, func(t *testing.T, mode modulestest.Mode) {
 		var s sky
-		typed := s.module()
-		typed.SurfaceWatches = []contract.AnyTopic{sighted}
-		typed.Surface = func() (web.Surface, []events.Watcher) {
-			feed := new(events.Feed[sighting])
-			return web.Surface{Module: "sky", Routes: func(a *web.API) {
-				web.AddStream(a, web.Route{ID: "watch-sky", Method: http.MethodGet, Path: "/sky", Summary: "Watch the sky", Access: web.Public}, "text/event-stream",
-					func(context.Context, *struct{}) (func(*web.Stream), error) {
-						return func(s *web.Stream) { _ = feed.Serve(s, odd) }, nil
-					})
-			}}, feed.Watch(sighted)
-		}
+		typed := s.module().With(modules.Feed(sighted), modules.Routes(func(a *web.API, feed *events.Feed[sighting]) {
+			web.AddStream(a, web.Route{ID: "watch-sky", Method: http.MethodGet, Path: "/sky", Summary: "Watch the sky", Access: web.Public}, "text/event-stream",
+				func(context.Context, *struct{}) (func(*web.Stream), error) {
+					return func(s *web.Stream) { _ = feed.Serve(s, odd) }, nil
+				})
+		}))
 		server := httptest.NewServer(modulestest.Start(t, mode, []modules.Module{gatewayfx.Module(), typed, plain}).API)
 		defer server.Close()
 		var streams []*bufio.Scanner
@@ -202,31 +187,13 @@ func TestStreamsGetWatchedEvents(t *testing.T) {
 
 func TestWatchesThatContradictTheirDeclaration(t *testing.T) {
 	t.Parallel()
-	watch := func(topic contract.Topic[sighting]) events.Watcher {
-		return events.Watch(topic, func(context.Context, sighting) {})
-	}
-	with := func(m modules.Module, change func(*modules.Module)) modules.Module {
-		change(&m)
-		return m
-	}
-	eye := watcherOf("eye", watch(sighted))
 	for want, m := range map[string]modules.Module{
-		"module eye has watchers and declares no topics for them: list the topics in Module.Watches": with(eye, func(m *modules.Module) { m.Watches = nil }),
-		"module eye watches sky.unwatched without declaring it: add the topic to Module.Watches":     watcherOf("eye", watch(sighted), watch(unwatched)),
-		"module eye has no watcher for sky.sighted: add an events.Watch, or remove the topic":        watcherOf("eye"),
-		`module "eye" has topics in Module.Watches and no watchers: add modules.Watch`:               with(eye, func(m *modules.Module) { m.Offer = fx.Options() }),
-		`module "eye" watches "sky.other", which module "sky" does not publish`: with(eye, func(m *modules.Module) {
-			m.Watches = []contract.AnyTopic{skyTopic("sky.other")}
-		}),
-		"modules.Routes of module eye has no watchers for the topics in Module.SurfaceWatches": with(eye, func(m *modules.Module) {
-			m.SurfaceWatches, m.Surface = m.Watches, func() web.Surface { return web.Surface{} }
-		}),
-		"modules.Routes of module eye has watchers and declares no topics for them: list the topics in Module.SurfaceWatches": with(eye, func(m *modules.Module) {
-			m.Surface = func() (web.Surface, []events.Watcher) { return web.Surface{}, []events.Watcher{watch(sighted)} }
-		}),
+		"module eye watches no topic: add modules.Watch": watcherOf("eye", modules.Missed(func(context.Context) {})),
+		`module "eye" watches "sky.other", which module "sky" does not publish`: watcherOf("eye",
+			modules.Watch(skyTopic("sky.other"), func(context.Context, sighting) {})),
 	} {
-		var host *modules.Host
+		var host *kernel.Host
 		all := []modules.Module{m, new(sky).module(), toy("gateway", nil)}
-		require.ErrorContains(t, build(t, modules.Placement{All: all, Placed: []string{"eye", "gateway"}}, t.TempDir(), &host), want)
+		require.ErrorContains(t, build(t, kernel.Placement{All: kernel.OpenAll(all...), Placed: []string{"eye", "gateway"}}, t.TempDir(), &host), want)
 	}
 }

@@ -13,6 +13,8 @@ import (
 	"go.uber.org/fx"
 
 	"holon/modules"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/rpc"
@@ -26,30 +28,27 @@ func cyclicConstructors() fx.Option {
 
 func TestErrorsOfConstructorsNameModuleAndRemedy(t *testing.T) {
 	t.Parallel()
-	gateway := modules.Module{Name: "gateway", Offer: fx.Invoke(func(modules.Surfaces) {})}
-	surfaced, greedy := toy("a", nil), toy("b", nil)
-	surfaced.Surface = web.Surface{}
-	greedy.Client = func(rpc.Link, *cache) *pinger { return nil }
-	reads := fx.Invoke(func(db *storage.DB) error {
+	gateway := modules.New(contract.Contract{Module: "gateway"}, wiring.Invoke(func(kernel.Surfaces) {}))
+	greedy := toy("b", nil, modules.Serve(func(rpc.Link, *cache) *pinger { return nil }, nil))
+	reads := wiring.Invoke(func(db *storage.DB) error {
 		q := storage.Bind(db, func(_ context.Context, on storage.DBTX) (storage.DBTX, error) { return on, nil })
 		return q.Read(t.Context(), func(context.Context, storage.DBTX) error { return nil })
 	})
 	for want, all := range map[string][]modules.Module{
 		"module a has a cycle of constructors: remove one of these arguments":       {toy("a", nil, cyclicConstructors())},
-		"module gateway has a cycle of constructors":                                {toy("a", nil), {Name: "gateway", Offer: cyclicConstructors()}},
-		"module a has a value of type *modules_test.cache where a constructor must": {toy("a", nil, fx.Provide(new(cache), fx.Private))},
-		"modules.Routes of module a has a value of type web.Surface where":          {surfaced, gateway},
+		"module gateway has a cycle of constructors":                                {toy("a", nil), modules.New(contract.Contract{Module: "gateway"}, cyclicConstructors())},
+		"module a has a value of type *modules_test.cache where a constructor must": {toy("a", nil, new(cache))},
 		"module a gives modules.Run a value of type func(context.Context) error: give it a constructor that returns modules.Runner": {
 			toy("a", nil, modules.Run(func(context.Context) error { return nil })),
 		},
 		"takes *sql.DB, but routes run on the gateway's node, which does not have the module's database: move that work into a method": {
 			modules.New(contract.Contract{Module: "a"}, modules.Database(nil), modules.Routes(func(*web.API, *sql.DB) {})), gateway,
 		},
-		"module a takes context.Context, which constructors do not get": {toy("a", nil, fx.Invoke(func(context.Context) {}))},
+		"module a takes context.Context, which constructors do not get": {toy("a", nil, wiring.Invoke(func(context.Context) {}))},
 		`module "a" has modules.SharedCommits but no database`:          {toy("a", nil, modules.SharedCommits())},
 		"module a uses its database in a constructor":                   {toy("a", nil, withNotebook(), reads)},
 		"the client of module b takes *modules_test.cache": {
-			greedy, {Name: "a", Needs: []string{"b"}, Offer: fx.Invoke(func(*pinger) {})},
+			greedy, toy("a", nil, modules.Needs("b"), wiring.Invoke(func(*pinger) {})),
 		},
 	} {
 		t.Run(want, func(t *testing.T) {

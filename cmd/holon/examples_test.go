@@ -13,12 +13,13 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal/exit"
+	"holon/modules/runtime/kernel"
 )
 
 // TestReferenceFile checks that configs/examples/holon.yaml matches the program's settings.
 func TestReferenceFile(t *testing.T) {
 	t.Parallel()
-	want, err := settings.DocumentedConfigFile(program.Program{Modules: all(), Brokers: brokers()})
+	want, err := settings.DocumentedConfigFile(program.Program{Modules: kernel.OpenAll(all()...), Brokers: brokers()})
 	require.NoError(t, err)
 	got, err := os.ReadFile(filepath.Join("..", "..", "configs", "examples", "holon.yaml"))
 	require.NoError(t, err)
@@ -38,7 +39,7 @@ func TestDeployExamplesAreGenerated(t *testing.T) {
 		require.NoError(t, os.WriteFile(name, source, 0o600))
 	}
 	var out strings.Builder
-	env := program.CommandEnvironment{Program: program.Program{Name: "holon", Modules: all(), Brokers: brokers()}, Out: &out, Err: &out}
+	env := program.CommandEnvironment{Program: program.Program{Name: "holon", Modules: kernel.OpenAll(all()...), Brokers: brokers()}, Out: &out, Err: &out}
 	require.Zero(t, cli.Run(t.Context(), []string{"new", "deploy", dir}, env), "%s", &out)
 	require.Equal(t, readTree(t, dir), readTree(t, filepath.Join(repository, dir)), "write them anew with: make generate")
 

@@ -19,7 +19,7 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
 	"holon/configs"
-	"holon/modules"
+	"holon/modules/runtime/kernel"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -249,7 +249,7 @@ func TestNeeds(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	packages := packagesOf(t)
-	for _, m := range modules.ResolveNeeds(all()) {
+	for _, m := range kernel.Complete(kernel.OpenAll(all()...)) {
 		used := make(map[string]bool)
 		for path, p := range packages {
 			if owner, ok := moduleOf(path); !ok || owner != m.Name {
@@ -277,7 +277,7 @@ func TestNeeds(t *testing.T) {
 				declared[publisher] = true
 			}
 		}
-		for _, topic := range slices.Concat(m.Watches, m.SurfaceWatches) {
+		for _, topic := range slices.Concat(m.Watches, m.RouteWatches) {
 			publisher := topic.Info().Module()
 			require.True(t, used[publisher] || publisher == m.Name, "module %s watches %s and imports nothing of it", m.Name, publisher)
 			declared[publisher] = true
@@ -356,7 +356,7 @@ func match(pattern, path, own string) (module string, ok bool) {
 	return "", false
 }
 
-var moduleNames = sync.OnceValue(func() []string { return modules.Names(all()) })
+var moduleNames = sync.OnceValue(func() []string { return kernel.Names(kernel.OpenAll(all()...)) })
 
 // moduleOf returns the module a package belongs to.
 func moduleOf(path string) (string, bool) {
@@ -371,7 +371,7 @@ func moduleOf(path string) (string, bool) {
 // TestEveryContractHasAGoldenFile requires a golden file for each contract. Without one, no test detects a breaking change.
 func TestEveryContractHasAGoldenFile(t *testing.T) {
 	t.Parallel()
-	for _, m := range all() {
+	for _, m := range kernel.OpenAll(all()...) {
 		if len(m.Contract.Methods)+len(m.Contract.Topics) > 0 {
 			require.FileExists(t, filepath.Join("..", "..", "modules", m.Name, "testdata", "contract.golden"),
 				"write modules/%s/contract_test.go as other modules have it", m.Name)
@@ -382,7 +382,7 @@ func TestEveryContractHasAGoldenFile(t *testing.T) {
 // TestEveryModuleFits wires the modules of modules.go, all on one node and each on its own, and starts none.
 func TestEveryModuleFits(t *testing.T) {
 	t.Parallel()
-	shipped := program.Program{Name: "holon", Version: "0.1.0-dev", Modules: all()}
+	shipped := program.Program{Name: "holon", Version: "0.1.0-dev", Modules: kernel.OpenAll(all()...)}
 	for _, placed := range append(shipped.ModuleNames(), configs.All) {
 		s, err := settings.LoadFrom(shipped, configs.Sources{File: "none", Env: []string{"HOLON_MODULES=" + placed}})
 		require.NoError(t, err, placed)

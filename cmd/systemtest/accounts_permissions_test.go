@@ -104,7 +104,7 @@ func (c caller) wantStatus(a audience, module string) int {
 // over the network.
 func TestOperationPermissions(t *testing.T) {
 	testenv.Slow(t)
-	modulestest.Each(t, testedProgram.Modules, func(t *testing.T, node *modulestest.Node) {
+	modulestest.Each(t, standardModules(), func(t *testing.T, node *modulestest.Node) {
 		c := newAPIChecker(t, parseOperations(t, node.API.Document()))
 		c.handler = node.API
 		users := modulestest.Client[user.Service](node, "user", contract.Node)

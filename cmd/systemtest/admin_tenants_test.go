@@ -14,6 +14,7 @@ import (
 	"holon/cmd/internal/process/nodetest"
 	"holon/cmd/internal/program"
 	"holon/cmd/systemtest/testdata/billing"
+	"holon/modules/runtime/kernel"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -33,7 +34,7 @@ func operateTenants(t *testing.T, groups []string, env ...string) {
 	t.Helper()
 	executable := nodetest.Program{Path: "holon-billing", Env: env}
 	nodes := executable.StartCluster(t, t.TempDir(), groups, "--keep-requests", "50", "--log-level", "debug")
-	withTenants := program.Program{Name: "holon", Modules: billing.Program().Modules}
+	withTenants := program.Program{Name: "holon", Modules: kernel.OpenAll(billing.Program().Modules...)}
 	o := tenantOperator{t: t, program: withTenants, gateway: nodes[0], billing: nodes[len(nodes)-1]}
 	client := &apiClient{t: t, url: o.gateway.URL}
 	for _, tenant := range []string{"acme", "a&b", ""} {

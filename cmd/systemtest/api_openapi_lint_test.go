@@ -15,7 +15,7 @@ import (
 // TestOpenAPIPassesLint checks that the OpenAPI document follows the rules of common OpenAPI linters.
 func TestOpenAPIPassesLint(t *testing.T) {
 	t.Parallel()
-	node := modulestest.Start(t, modulestest.InProcess, testedProgram.Modules)
+	node := modulestest.Start(t, modulestest.InProcess, standardModules())
 	require.Empty(t, lintOpenAPI(t, node.API.Document()))
 }
 

@@ -129,7 +129,7 @@ func sampleRequest(t *testing.T, op operation) apiRequest {
 func TestEveryDocumentedCode(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	node := modulestest.Start(t, modulestest.InProcess, testedProgram.Modules)
+	node := modulestest.Start(t, modulestest.InProcess, standardModules())
 	c := newAPIChecker(t, parseOperations(t, node.API.Document()))
 	c.handler = node.API
 	people := c.checkModuleResponses(func(email string) {

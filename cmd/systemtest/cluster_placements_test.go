@@ -13,6 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules"
+	"holon/modules/runtime/kernel"
+	"holon/transport/contract"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/web"
 )
@@ -48,12 +50,12 @@ func TestPlacements(t *testing.T) {
 func manyModules() (all []modules.Module) {
 	for i := range 100 {
 		name := fmt.Sprintf("one-module-of-many-with-a-long-name-%03d", i)
-		all = append(all, modules.FromHTTP(modules.HTTP{
-			Name: name, Version: "1.4.2", Prefix: "/" + name + "/", Access: web.Public,
+		all = append(all, modules.New(contract.Contract{Module: name, Major: 1}, modules.Handler(modules.HTTP{
+			Version: "1.4.2", Prefix: "/" + name + "/", Access: web.Public,
 			Handler: func() http.Handler {
 				return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, name) })
 			},
-		}))
+		})))
 	}
 	return all
 }
@@ -64,9 +66,9 @@ func TestManyModules(t *testing.T) {
 	t.Parallel()
 	path, err := exec.LookPath("holon-of-many")
 	require.NoError(t, err)
-	nodes := startGroups(t, path, []string{"gateway,order,registry,user", strings.Join(modules.Names(manyModules()), ",")})
+	nodes := startGroups(t, path, []string{"gateway,order,registry,user", strings.Join(kernel.Names(kernel.OpenAll(manyModules()...)), ",")})
 	client := &apiClient{t: t, url: nodes[0].URL}
-	for _, name := range modules.Names(manyModules()) {
+	for _, name := range kernel.Names(kernel.OpenAll(manyModules()...)) {
 		require.Eventually(t, func() bool {
 			a, err := client.send("GET", "/"+name+"/", "")
 			return err == nil && a.code == http.StatusOK && string(a.body) == name

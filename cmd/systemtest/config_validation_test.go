@@ -18,6 +18,8 @@ import (
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/runtime/kernel"
+	"holon/transport/contract"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -25,9 +27,9 @@ import (
 // its runners. It may run on a machine without the node's data dir, secrets or cluster.
 func TestValidateRunsOnlyWhatModulesInvoke(t *testing.T) {
 	t.Parallel()
-	validate := func(offer fx.Option) (int, string) {
+	validate := func(offer any) (int, string) {
 		var out bytes.Buffer
-		p := program.Program{Name: "shop", Modules: []modules.Module{gatewayfx.Module(), {Name: "a", Offer: offer}}}
+		p := program.Program{Name: "shop", Modules: kernel.OpenAll(gatewayfx.Module(), modules.New(contract.Contract{Module: "a"}, offer))}
 		code := cli.Run(t.Context(), []string{"config", "validate", "--config", "none", "--data-dir", t.TempDir()},
 			program.CommandEnvironment{Program: p, Out: &out, Err: &out})
 		return code, out.String()

@@ -13,13 +13,14 @@ import (
 
 	"github.com/goccy/go-yaml"
 	"github.com/stretchr/testify/require"
-	"go.uber.org/fx"
 
 	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/runtime/kernel"
 	"holon/modules/user/userfx"
+	"holon/transport/contract"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -64,9 +65,9 @@ func (s *mailSettings) Validate() error {
 
 // programWithSecret returns a program without a registry, and with a module that requires a secret setting.
 func programWithSecret() program.Program {
-	return program.Program{Name: "My_Shop", Version: "1.0.0", Modules: []modules.Module{
-		gatewayfx.Module(), userfx.Module(), {Name: "mail_out", Settings: func() any { return new(mailSettings) }, Offer: fx.Options()},
-	}}
+	return program.Program{Name: "My_Shop", Version: "1.0.0", Modules: kernel.OpenAll(
+		gatewayfx.Module(), userfx.Module(), modules.New(contract.Contract{Module: "mail_out"}, modules.Settings(func() *mailSettings { return new(mailSettings) })),
+	)}
 }
 
 // container is a container of a compose file or a Deployment. mounted has the paths of its secrets.
@@ -182,7 +183,8 @@ backup: {to: cmd}
 gateway:
   acme: {email: ada@example.com}
   routes: [{name: cmd, path: /usr, upstreams: [{url: "http://localhost:3000"}]}]
-user: {sign_up_closed: true, mail: {password: open-sesame, username: "***"}}
+user: {sign_up_closed: true}
+smtp: {password: open-sesame, username: "***"}
 outlets: {crm: {topics: order.created, webhook: {url: "https://example.com/open-sesame", tls: {ca_file: missing.pem}}}}
 `
 	writeConfig(t, root, file)
@@ -190,14 +192,14 @@ outlets: {crm: {topics: order.created, webhook: {url: "https://example.com/open-
 	require.Zero(t, code, out)
 	for _, want := range []string{
 		"database_modules is left out", "backup.to is left out", "gateway.acme.email is left out", "cat go.mod > deploy/secrets/ca-file",
-		"upstreams[0].url stays http://localhost:3000", "user.mail.password is a secret", "paste the value of outlets.crm.webhook.url",
+		"upstreams[0].url stays http://localhost:3000", "smtp.password is a secret", "paste the value of outlets.crm.webhook.url",
 		"points to missing.pem, which the image lacks", "user.guesses comes from the variable HOLON_USER_GUESSES",
 	} {
 		require.Contains(t, out, want)
 	}
 	files := readTree(t, filepath.Join(root, "deploy"))
 	require.NotContains(t, fmt.Sprint(out, files), "open-sesame")
-	require.Contains(t, files["kubernetes/split/deployment-user.yaml"], "HOLON_USER_MAIL_PASSWORD_FILE")
+	require.Contains(t, files["kubernetes/split/deployment-user.yaml"], "HOLON_SMTP_PASSWORD_FILE")
 	require.Contains(t, files["kubernetes/split/deployment-order.yaml"], "HOLON_OUTLETS_CRM_WEBHOOK_URL_FILE")
 
 	steps := dockerfileSteps(t, filepath.Join(root, "deploy"), "RUN")
@@ -205,11 +207,11 @@ outlets: {crm: {topics: order.created, webhook: {url: "https://example.com/open-
 	export = strings.NewReplacer("go run -trimpath ./cmd/holon", name, "/out/etc/holon/holon.yaml", "copy").Replace(export)
 	out, _ = execInDir(t, root, nil, "sh", "-ec", export+"; cat copy")
 	require.JSONEq(t, `{"backup": {}, "gateway": {"acme": {}, "routes": [{"name": "cmd", "path": "/usr", "upstreams": [{"url": "http://localhost:3000"}]}]},
-		"user": {"sign_up_closed": "true", "mail": {"username": "***"}},
+		"user": {"sign_up_closed": "true"}, "smtp": {"username": "***"},
 		"outlets": {"crm": {"topics": "order.created", "webhook": {"tls": {"ca_file": "missing.pem"}}}}}`, out)
 	for want, edit := range map[string][2]string{
 		"without the setting outlets.crm.webhook.secret": {"webhook: {", "webhook: {secret: open-sesame, "},
-		"without the setting user.mail.smtp":             {"mail: {", `mail: {smtp: "127.0.0.1:25", `},
+		"without the setting smtp.addr":                  {"smtp: {", `smtp: {addr: "127.0.0.1:25", `},
 		"must not enter an image":                        {"//localhost", "//ada:open-sesame@localhost"},
 		`unknown key "sign_up_close"`:                    {"sign_up_closed", "sign_up_close"},
 	} {

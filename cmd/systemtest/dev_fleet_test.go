@@ -25,8 +25,9 @@ import (
 	"holon/cmd/internal/process/nodetest"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal/exit"
+	"holon/modules/gateway/gatewayfx"
 	"holon/modules/runtime/db/postgres/postgrestest"
-	"holon/modules/user/userfx"
+	"holon/modules/runtime/kernel"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -168,7 +169,7 @@ func settingsFile(t *testing.T, text string) string {
 // TestFleetSettings checks that a fleet omits and reports production settings, and explains invalid ones.
 func TestFleetSettings(t *testing.T) {
 	t.Parallel()
-	p := program.Program{Name: "holon", Modules: standardModules(), Brokers: brokers()}
+	p := program.Program{Name: "holon", Modules: kernel.OpenAll(standardModules()...), Brokers: brokers()}
 	const production = `
 backup: {to: /nowhere, every: &often 2s}
 "database": postgres://shop@db.invalid/shop
@@ -180,14 +181,15 @@ delivery: {timeout: *often}
 gateway:
   acme: {hosts: [shop.invalid], accept_terms: true}
 user:
-  mail: {smtp: "mail.invalid:587", from: a@shop.invalid, url: "https://shop.invalid"}
+  mail: {url: "https://shop.invalid"}
+smtp: {addr: "mail.invalid:587", from: a@shop.invalid}
 `
 	for _, c := range []struct {
 		file string
 		from nodefleet.SettingsSources
 		want string
 	}{
-		{production, nodefleet.SettingsSources{}, "settings: backup, database, http, outlets, gateway.acme.hosts, user.mail.smtp ("},
+		{production, nodefleet.SettingsSources{}, "settings: backup, database, http, outlets, smtp, gateway.acme.hosts ("},
 		{production, nodefleet.SettingsSources{Use: []string{"database", "mail"}}, "settings: backup, http, outlets, gateway.acme.hosts ("},
 		{production, nodefleet.SettingsSources{Use: []string{"outlets"}}, "shop.yaml:7:"}, // it has no URL
 		{production, nodefleet.SettingsSources{Use: []string{"http"}}, "use one of backup, database"},
@@ -215,16 +217,17 @@ user:
 		require.Contains(t, got, c.want)
 	}
 
-	user := &p.Modules[slices.Index(p.ModuleNames(), "user")]
-	defaults := user.Settings
-	user.Settings = func() any {
-		s := defaults().(*userfx.Settings)
-		s.Mail.SMTP = "mail.invalid:587"
+	gateway := &p.Modules[slices.Index(p.ModuleNames(), "gateway")]
+	defaults := gateway.Settings
+	gateway.Settings = func() any {
+		s := defaults().(*gatewayfx.Settings)
+		s.ACME.Hosts = []string{"shop.invalid"}
+		s.ACME.AcceptTerms = true
 		return s
 	}
 	s, err := nodefleet.LoadSettings(p, nodefleet.SettingsSources{})
 	require.NoError(t, err)
-	require.Equal(t, []string{"user.mail.smtp"}, s.OmittedKeys, "a default in the program's code")
+	require.Equal(t, []string{"gateway.acme.hosts"}, s.OmittedKeys, "a default in the program's code")
 }
 
 // echoLink returns a connection over links to a server that sends everything back, and a function that sets the link as a fleet does. The

@@ -23,6 +23,7 @@ import (
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/modules/runtime/kernel"
 	"holon/modules/user"
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
@@ -144,7 +145,7 @@ func TestAdoptPage(t *testing.T) {
 	node = planParty("second", app)
 	require.Regexp(t, `pg_dump .* -d \S+ -Fc`, runCLI(t, 1, dir, "backup", "--to", filepath.Join(t.TempDir(), "backup")), "no -n: the whole database")
 	require.NoError(t, node.Stop())
-	require.Contains(t, runProgramCLI(t, program.Program{Name: "calendar", Modules: []modules.Module{app}}, 1, dir, "db", "copy", "--from", databaseURL, "--to", t.TempDir()),
+	require.Contains(t, runProgramCLI(t, program.Program{Name: "calendar", Modules: kernel.OpenAll(app)}, 1, dir, "db", "copy", "--from", databaseURL, "--to", t.TempDir()),
 		"module app has adopted the tables of the PostgreSQL schema public, which db copy does not cover")
 
 	handler := calendar{db: pool, publishes: true}.routes

@@ -28,6 +28,7 @@ import (
 	"holon/modules"
 	"holon/modules/broker"
 	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/web"
@@ -37,10 +38,9 @@ import (
 func TestDocumentedSettingsLoad(t *testing.T) {
 	t.Parallel()
 	topics := []contract.AnyTopic{contract.Topic[struct{}]{Name: "payment.settled", Schema: 1}}
-	payment := modules.Module{
-		Name: "payment", Contract: contract.Contract{Topics: topics}, Inbound: topics,
-		Subscribers: []contract.Subscriber{{Name: "payment.balances", Topics: topics}},
-	}
+	payment := modules.New(contract.Contract{Module: "payment", Topics: topics},
+		modules.Inbound(topics...),
+		modules.Subscribe(contract.Subscriber{Name: "payment.balances", Topics: topics}))
 	nats := broker.Watermill{
 		Name: "nats",
 		Publisher: func(context.Context, broker.WatermillConfig) (message.Publisher, error) {
@@ -51,9 +51,9 @@ func TestDocumentedSettingsLoad(t *testing.T) {
 		},
 	}
 	added := []contract.AnyTopic{contract.Topic[struct{}]{Name: "note.added", Schema: 1}}
-	note := modules.Module{Name: "note", Contract: contract.Contract{Topics: added}, Public: added}
-	ofTheGuides := []modules.Module{payment, note, catalog.Module(), {Name: "app"}, {Name: "invite"}}
-	p := program.Program{Modules: append(standardModules(), ofTheGuides...), Brokers: append(brokers(), nats.Kind())}
+	note := modules.New(contract.Contract{Module: "note", Topics: added}, modules.Public(added...))
+	ofTheGuides := []modules.Module{payment, note, catalog.Module(), modules.New(contract.Contract{Module: "app"}), modules.New(contract.Contract{Module: "invite"})}
+	p := program.Program{Modules: kernel.OpenAll(append(standardModules(), ofTheGuides...)...), Brokers: append(brokers(), nats.Kind())}
 	pages, err := filepath.Glob("../../docs/*.md")
 	require.NoError(t, err)
 	reference, err := filepath.Glob("../../docs/reference/*.md")
@@ -82,7 +82,7 @@ func TestEveryBuiltInKindHasItsHint(t *testing.T) {
 	for i, kind := range brokers() {
 		others := slices.Delete(brokers(), i, i+1)
 		sources := configs.Sources{File: "none", Env: []string{"HOLON_OUTLETS_A_" + strings.ToUpper(kind.Name) + "_URL=x"}}
-		_, err := settings.LoadFrom(program.Program{Modules: standardModules(), Brokers: others}, sources)
+		_, err := settings.LoadFrom(program.Program{Modules: kernel.OpenAll(standardModules()...), Brokers: others}, sources)
 		require.ErrorContains(t, err, "holon/modules/broker/"+kind.Name)
 	}
 }

@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"go.uber.org/fx"
 
 	"holon/cmd/internal/program"
 	"holon/modules"
 	"holon/modules/order"
+	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/runtime/testkit/testenv"
@@ -25,33 +25,28 @@ import (
 // programWithStreams is the tested program with a module that streams the ids of new orders: /live/ from its own nodes, and /ticker from the gateways.
 func programWithStreams() program.Program {
 	id := func(o order.Order) (any, bool) { return o.ID, true }
-	m := modules.FromHTTP(modules.HTTP{
-		Name: "live", About: "streams of new orders", Version: "1.0.0", Prefix: "/live/", Access: web.Public, Streams: true,
+	m := modules.New(contract.Contract{Module: "live", Major: 1}, modules.About("streams of new orders"), modules.Handler(modules.HTTP{
+		Prefix: "/live/", Access: web.Public, Streams: true,
 		Handler: func(feed *events.Feed[order.Order]) http.Handler {
 			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				_ = feed.Serve(web.OpenStream(w, r, "text/event-stream"), id) // the client sees the stream end
 			})
 		},
-	})
-	m.Watches = []contract.AnyTopic{order.WasCreated}
-	m.Offer = fx.Options(m.Offer, modules.Watches(func() (*events.Feed[order.Order], []events.Watcher) {
-		feed := new(events.Feed[order.Order])
-		return feed, feed.Watch(order.WasCreated)
 	}))
-	ticker := modules.Module{Name: "ticker", About: "a typed stream of new orders", Offer: fx.Options(), SurfaceWatches: m.Watches}
-	ticker.Surface = func() (web.Surface, []events.Watcher) {
-		feed := new(events.Feed[order.Order])
+	m = m.With(modules.Feed(order.WasCreated))
+	addRoutes := func(a *web.API, feed *events.Feed[order.Order]) {
 		route := web.Route{ID: "watch-orders", Method: http.MethodGet, Path: "/ticker", Summary: "Watch new orders", Access: web.Public}
-		return web.Surface{Module: "ticker", Routes: func(a *web.API) {
-			web.AddStream(a, route, "text/event-stream", func(context.Context, *struct{}) (func(*web.Stream), error) {
-				return func(s *web.Stream) { _ = feed.Serve(s, id) }, nil
-			})
-		}}, feed.Watch(order.WasCreated)
+		web.AddStream(a, route, "text/event-stream", func(context.Context, *struct{}) (func(*web.Stream), error) {
+			return func(s *web.Stream) { _ = feed.Serve(s, id) }, nil
+		})
 	}
 	p := testedProgram
-	p.Modules = append(standardModules(), m, ticker)
-	at := slices.IndexFunc(p.Modules, func(m modules.Module) bool { return m.Name == "order" })
-	p.Modules[at] = p.Modules[at].Allow(order.Get, "live").Grant(order.Get, "ticker") // for describe to show
+	ticker := modules.New(contract.Contract{Module: "ticker"}, modules.About("a typed stream of new orders"),
+		modules.Feed(order.WasCreated), modules.Routes(addRoutes))
+	all := append(standardModules(), m, ticker)
+	at := slices.IndexFunc(all, func(m modules.Module) bool { return m.Name == "order" })
+	all[at] = all[at].Allow(order.Get, "live").Grant(order.Get, "ticker") // for describe to show
+	p.Modules = kernel.OpenAll(all...)
 	return p
 }
 

@@ -16,6 +16,7 @@ import (
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 	"holon/transport/runtime/testkit/testenv"
 )
@@ -37,11 +38,11 @@ func TestWebhooksOfStripeAndGitHub(t *testing.T) {
 	amounts := make(chan int64, 10)
 	o := &inProcessNode{apiClient: apiClient{t: t}, program: testedProgram}
 	o.program.Brokers = brokers()
-	o.program.Modules = []modules.Module{gatewayfx.Module(), modules.New(contract.Contract{Module: "payment", Major: 1, Topics: []contract.AnyTopic{settled}},
+	o.program.Modules = kernel.OpenAll(gatewayfx.Module(), modules.New(contract.Contract{Module: "payment", Major: 1, Topics: []contract.AnyTopic{settled}},
 		modules.Database(fstest.MapFS{}), modules.Inbound(settled), modules.On(settled, func(_ context.Context, p Payment) error {
 			amounts <- p.Data.Object.AmountPaid
 			return nil
-		}))}
+		})))
 	o.start(t, strings.ReplaceAll(`inlets:
   stripe: {types: [invoice.paid=payment.settled], topic: ignore, webhook: {sender: stripe, secret: SECRET}}
   github: {topic: payment.settled, webhook: {sender: github, secret: SECRET}}

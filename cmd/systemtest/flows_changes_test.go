@@ -18,7 +18,7 @@ import (
 
 	"holon/cmd/internal/process/nodetest"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules"
+	"holon/modules/runtime/deploy/release"
 	"holon/modules/storage/steps"
 	"holon/transport/runtime/testkit/testenv"
 )
@@ -128,7 +128,7 @@ func failingFindings(t *testing.T, p nodetest.Program, flags []string) map[strin
 	command := p.Command(append([]string{"check", "-o", "json", "--config", "none"}, flags...)...)
 	command.Stderr = &log
 	out, _ := command.Output() // the exit code is checked below
-	var report modules.ReleaseReport
+	var report release.Report
 	require.NoError(t, json.Unmarshal(out, &report), "%s", &log)
 	runs := make(map[string]int)
 	for _, f := range report.Findings {

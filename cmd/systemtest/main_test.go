@@ -23,10 +23,11 @@ import (
 	"holon/cmd/systemtest/testdata/shapes"
 	"holon/cmd/systemtest/testdata/workshop"
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/runtime/kernel"
 )
 
 // testedProgram is the program that the tests run.
-var testedProgram = program.Program{Name: "holon", Version: "0.1.0-dev", Modules: standardModules()}
+var testedProgram = program.Program{Name: "holon", Version: "0.1.0-dev", Modules: kernel.OpenAll(standardModules()...)}
 
 // binary is the path of the program that tests start as a process. It is this test binary under the name holon, or the binary that
 // HOLON_TEST_BINARY names.
@@ -77,10 +78,10 @@ func TestMain(m *testing.M) {
 	}
 	// Under each of these names the test binary runs a program, for scripts and for the tests that start processes.
 	withManyModules := testedProgram
-	withManyModules.Modules = append(standardModules(), manyModules()...)
+	withManyModules.Modules = kernel.OpenAll(append(standardModules(), manyModules()...)...)
 	testscript.Main(leakCheckedMain{m}, map[string]func(){"holon": runAs(testedProgram), "holon-of-many": runAs(withManyModules),
 		"holon-gallery": runAs(programWithGallery()), "holon-reminder": runAs(programWithReminder()), "holon-live": runAs(programWithStreams()), "holon-calc": func() { os.Exit(calc.Main()) },
-		"holon-with-brokers": runAs(program.Program{Name: "holon", Modules: standardModules(), Brokers: brokers()}), "holon-of-secrets": runAs(programWithSecret()),
+		"holon-with-brokers": runAs(program.Program{Name: "holon", Modules: kernel.OpenAll(standardModules()...), Brokers: brokers()}), "holon-of-secrets": runAs(programWithSecret()),
 		"holon-with-jobs":   func() { os.Exit(jobprogram.OneModule().Main()) },
 		"holon-with-worker": func() { os.Exit(jobprogram.TwoModules(testedProgram.Version).Main()) },
 		"holon-loans":       func() { os.Exit(loans.Main(testedProgram.Version)) },

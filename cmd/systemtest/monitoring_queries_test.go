@@ -8,7 +8,6 @@ import (
 	"encoding/json"
 	"encoding/pem"
 	"fmt"
-	"io/fs"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -22,14 +21,13 @@ import (
 
 	"github.com/goccy/go-yaml"
 	"github.com/stretchr/testify/require"
-	"go.uber.org/fx"
 
 	"holon/cmd/internal/process/nodetest"
 	"holon/cmd/systemtest/testdata/trip"
 	"holon/modules"
 	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
-	"holon/transport/events"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -152,18 +150,13 @@ func startBankNode(t *testing.T) string {
 	listener := contract.Subscriber{Name: "bank.listener", Topics: []contract.AnyTopic{told}}
 	p := testedProgram
 	p.Brokers = brokers()
-	p.Modules = []modules.Module{{
-		Name: "bank", About: "payments", Contract: contract.Contract{Module: "bank", Major: 1, Topics: []contract.AnyTopic{paid, told}},
-		Public: []contract.AnyTopic{paid}, Inbound: []contract.AnyTopic{told}, Subscribers: []contract.Subscriber{listener},
-		Offer: fx.Options(
-			modules.Storage(func() (fs.FS, error) {
-				return fstest.MapFS{"00001_bank.sql": {Data: []byte("-- +goose Up\nCREATE TABLE payments (id text NOT NULL);\n")}}, nil
-			}),
-			modules.Subscriptions(func() []events.Subscription {
-				return []events.Subscription{events.Subscribe(listener, events.On(told, func(context.Context, string) error { return nil }))}
-			})),
-	}}
-	p.Modules = append(p.Modules, trip.Module())
+	p.Modules = kernel.OpenAll(modules.New(contract.Contract{Module: "bank", Major: 1, Topics: []contract.AnyTopic{paid, told}},
+		modules.About("payments"),
+		modules.Public(paid),
+		modules.Inbound(told),
+		modules.Database(fstest.MapFS{"00001_bank.sql": {Data: []byte("-- +goose Up\nCREATE TABLE payments (id text NOT NULL);\n")}}),
+		modules.Subscribe(listener, modules.On(told, func(context.Context, string) error { return nil }))))
+	p.Modules = append(p.Modules, kernel.Open(trip.Module()))
 	secret := "whsec_" + strings.Repeat("A", 32)
 	o := &inProcessNode{program: p}
 	o.start(t, `outlets: {partner: {topics: [bank.paid], webhook: {url: "http://127.0.0.1:1", secret: `+secret+"}}}\n"+

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"io/fs"
 	"net/http"
 	"os"
 	"os/exec"
@@ -22,7 +21,9 @@ import (
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/runtime/kernel"
 	"holon/modules/storage"
+	"holon/transport/contract"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/web"
 )
@@ -42,7 +43,7 @@ func programWithHooks() program.Program {
 		_, err := os.Stat(filepath.Join(n.DataDir, file))
 		return err == nil
 	}
-	cards := modules.FromHTTP(modules.HTTP{Name: "gift-card", Version: "1.0.0", Prefix: "/cards/", Access: web.Public,
+	cards := modules.New(contract.Contract{Module: "gift-card", Major: 1}, modules.Handler(modules.HTTP{Prefix: "/cards/", Access: web.Public,
 		Handler: func(q rows, _ *http.Client) http.Handler {
 			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				var all string
@@ -53,11 +54,9 @@ func programWithHooks() program.Program {
 				}
 				_, _ = io.WriteString(w, all)
 			})
-		}})
-	cards.Offer = fx.Options(cards.Offer, fx.Supply(new(http.Client)),
-		modules.Storage(func() (fs.FS, error) {
-			return fstest.MapFS{"00001_notes.sql": {Data: []byte("-- +goose Up\nCREATE TABLE notes (text text);\n")}}, nil
-		}),
+		}}))
+	cards = cards.With(fx.Supply(new(http.Client)),
+		modules.Database(fstest.MapFS{"00001_notes.sql": {Data: []byte("-- +goose Up\nCREATE TABLE notes (text text);\n")}}),
 		fx.Provide(func(db *storage.DB, l fx.Lifecycle, n modules.Node) rows {
 			q := storage.Bind(db, func(_ context.Context, on storage.DBTX) (storage.DBTX, error) { return on, nil })
 			l.Append(fx.StartStopHook(func(ctx context.Context) error {
@@ -76,19 +75,18 @@ func programWithHooks() program.Program {
 				}
 			})
 		}))
-	other := modules.FromHTTP(modules.HTTP{Name: "other", Version: "1.0.0", Prefix: "/other/", Access: web.Public,
+	other := modules.New(contract.Contract{Module: "other", Major: 1}, modules.Handler(modules.HTTP{Prefix: "/other/", Access: web.Public,
 		Handler: func(s fx.Shutdowner, _ *http.Client) http.Handler {
 			return http.HandlerFunc(func(http.ResponseWriter, *http.Request) { _ = s.Shutdown(fx.ExitCode(7)) })
-		}})
-	other.StopTimeout = 100 * time.Millisecond
-	other.Offer = fx.Options(other.Offer, fx.Supply(new(http.Client)), modules.Run(func(n modules.Node) modules.Runner {
+		}}))
+	other = other.With(modules.StopTimeout(100*time.Millisecond), fx.Supply(new(http.Client)), modules.Run(func(n modules.Node) modules.Runner {
 		return onStop(func() {
 			if has(n, "stuck") {
 				select {}
 			}
 		})
 	}))
-	return program.Program{Name: "shop", Version: "1", Modules: []modules.Module{gatewayfx.Module(), cards, other}}
+	return program.Program{Name: "shop", Version: "1", Modules: kernel.OpenAll(gatewayfx.Module(), cards, other)}
 }
 
 // onStop is a runner that calls the function when it stops.

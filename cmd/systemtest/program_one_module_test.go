@@ -11,18 +11,21 @@ import (
 	"holon/cmd/internal/process/nodetest"
 	"holon/cmd/internal/program"
 	"holon/modules"
+	"holon/modules/runtime/kernel"
+	"holon/transport/contract"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/web"
 )
 
 // pagesProgram returns a program with one HTTP module, and the given others.
 func pagesProgram(others ...modules.Module) program.Program {
-	return program.Program{Name: "shop", Version: "2.0", Modules: append(others, modules.FromHTTP(modules.HTTP{
-		Name: "pages", About: "the shop", Version: "2.0.1", Prefix: "/", Access: web.Public,
-		Handler: func() http.Handler {
-			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, "page "+r.URL.Path) })
-		},
-	}))}
+	return program.Program{Name: "shop", Version: "2.0", Modules: kernel.OpenAll(append(others, modules.New(contract.Contract{Module: "pages", Major: 2}, modules.About("the shop"),
+		modules.Handler(modules.HTTP{
+			Version: "2.0.1", Prefix: "/", Access: web.Public,
+			Handler: func() http.Handler {
+				return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, "page "+r.URL.Path) })
+			},
+		})))...)}
 }
 
 // TestProgramOfOneModule checks that a program works without the built-in modules, with or without a gateway. A command that needs a

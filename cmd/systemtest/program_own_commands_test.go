@@ -57,11 +57,11 @@ func blogProgram() cmd.Program {
 		slog.SetDefault(slog.New(slog.NewTextHandler(os.Stderr, nil)))
 		otel.SetTextMapPropagator(propagation.Baggage{})
 	}
-	pages := modules.FromHTTP(modules.HTTP{Name: "pages", About: "pages", Version: "1.0.0", Prefix: "/pages/", Access: web.Public, Handler: newBlogPages})
-	voices := modules.Module{
-		Name: "voice", Contract: contract.Contract{Module: "voice", Major: 1, Methods: []contract.Described{shout, whisper}},
-		Client: func(l rpc.Link) voiceClient { return voiceClient{rpc.Bind(l, shout), rpc.Bind(l, whisper)} },
-		Offer: fx.Options(fx.Invoke(func(trace.TracerProvider) {}), modules.Methods(func() []rpc.Handler {
+	pages := modules.New(contract.Contract{Module: "pages", Major: 1}, modules.About("pages"),
+		modules.Handler(modules.HTTP{Prefix: "/pages/", Access: web.Public, Handler: newBlogPages}))
+	voices := modules.New(contract.Contract{Module: "voice", Major: 1, Methods: []contract.Described{shout, whisper}},
+		fx.Invoke(func(trace.TracerProvider) {}),
+		modules.Serve(func(l rpc.Link) voiceClient { return voiceClient{rpc.Bind(l, shout), rpc.Bind(l, whisper)} }, func() []rpc.Handler {
 			louder := func(_ context.Context, p phrase) (phrase, error) {
 				if p.Text == "" {
 					return p, status.New(status.Invalid, "no_text", "there is nothing to say").With(status.DetailHint, "give a word")
@@ -69,8 +69,7 @@ func blogProgram() cmd.Program {
 				return phrase{strings.ToUpper(p.Text)}, nil
 			}
 			return []rpc.Handler{rpc.Handle(shout, louder), rpc.Handle(whisper, louder)}
-		})),
-	}
+		}))
 	var name string
 	var quiet bool
 	say := func(ctx context.Context, in *cmd.Invocation) error {

@@ -17,6 +17,8 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/systemtest/testdata/gallery"
 	"holon/modules"
+	"holon/modules/runtime/kernel"
+	"holon/transport/contract"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/web"
 )
@@ -24,11 +26,12 @@ import (
 // programWithGallery returns the tested program with a web application at /, and a second copy at /office/ that requires a sign-in.
 func programWithGallery() program.Program {
 	p := testedProgram
-	p.Modules = append(standardModules(), modules.FromHTTP(modules.HTTP{
-		Name: "gallery", About: "pictures of everybody", Version: "1.0.0", Prefix: "/", Access: web.Public, Handler: gallery.New,
-	}), modules.FromHTTP(modules.HTTP{
-		Name: "office", About: "for those who have signed in to holon", Version: "1.0.0", Prefix: "/office/", Strip: true, Handler: gallery.New,
-	}))
+	p.Modules = kernel.OpenAll(append(standardModules(), modules.New(contract.Contract{Module: "gallery", Major: 1}, modules.About("pictures of everybody"),
+		modules.Handler(modules.HTTP{
+			Prefix: "/", Access: web.Public, Handler: gallery.New,
+		})), modules.New(contract.Contract{Module: "office", Major: 1}, modules.About("for those who have signed in to holon"), modules.Handler(modules.HTTP{
+		Prefix: "/office/", Strip: true, Handler: gallery.New,
+	})))...)
 	return p
 }
 

@@ -60,13 +60,25 @@ func unpackArchive(t *testing.T, archive string) (dir string) {
 	}
 }
 
+// mailServerSetting matches the lines of user.mail that the upgrade steps delete.
+var mailServerSetting = regexp.MustCompile(`(?m)^    # HOLON_USER_MAIL_(SMTP|TLS|USERNAME|PASSWORD|FROM|HELO|TIMEOUT)\b.*\n.*\n`)
+
+// upgradedSettings returns the path of a copy of a release's configuration, after the upgrade steps.
+func upgradedSettings(t *testing.T, release string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(releaseFolder(release), "holon.yaml"))
+	require.NoError(t, err)
+	path := filepath.Join(t.TempDir(), "holon.yaml")
+	require.NoError(t, os.WriteFile(path, mailServerSetting.ReplaceAll(text, nil), 0o600))
+	return path
+}
+
 // TestKeptReleases checks that the current program reads all data that earlier releases wrote to testdata/releases.
 func TestKeptReleases(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	for release := range releaseCommits {
-		settings, err := filepath.Abs(filepath.Join(releaseFolder(release), "holon.yaml"))
-		require.NoError(t, err)
+		settings := upgradedSettings(t, release)
 		t.Run(release+"/data of a killed node", func(t *testing.T) {
 			t.Parallel()
 			dir, k := unpackRelease(t, release)

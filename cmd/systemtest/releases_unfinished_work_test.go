@@ -13,7 +13,7 @@ import (
 
 	"holon/cmd/internal/process/nodetest"
 	"holon/cmd/systemtest/testdata/workshop"
-	"holon/modules"
+	"holon/modules/runtime/deploy/release"
 	"holon/modules/storage/steps"
 	"holon/transport/runtime/testkit/testenv"
 )
@@ -244,7 +244,7 @@ func releaseWaitingTasks(node *process, client *apiClient, tenant workshopTenant
 }
 
 // checkWorkshop runs the command check, and returns the changes that it has found.
-func checkWorkshop(t *testing.T, program nodetest.Program, dir string, args []string) (report modules.ReleaseReport) {
+func checkWorkshop(t *testing.T, program nodetest.Program, dir string, args []string) (report release.Report) {
 	t.Helper()
 	var log lockedBuffer
 	command := program.Command(append([]string{"check", "-o", "json", "--config", "none", "--data-dir", dir}, args...)...)

@@ -22,6 +22,7 @@ import (
 	"holon/cmd/internal/program"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/runtime/kernel"
 	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/events"
@@ -359,12 +360,12 @@ var observeCommand = program.Command{Name: "observe", Help: "call for a tenant",
 }}
 
 func awkwardProgram() program.Program {
-	return program.Program{Name: "awkward", Commands: []program.Command{observeCommand}, Modules: []modules.Module{
+	return program.Program{Name: "awkward", Commands: []program.Command{observeCommand}, Modules: kernel.OpenAll(
 		gatewayfx.With(gatewayfx.Options{
 			Authenticator: func() web.Authenticator { return tokenAsUser{} }, Middleware: []func(http.Handler) http.Handler{tenantFromHeader},
 		}),
 		modules.New(contract.Contract{Module: "front", Major: 1, Topics: []contract.AnyTopic{wasObserved, wasCounted}},
 			modules.Database(nil), modules.Handler(modules.HTTP{Prefix: "/cases/", Handler: frontHandler})),
 		backModule(),
-	}}
+	)}
 }

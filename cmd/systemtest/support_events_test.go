@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"io/fs"
 	"net/http"
 	"slices"
 	"sync"
@@ -14,13 +13,13 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"go.uber.org/fx"
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/cli"
 	"holon/cmd/internal/program"
 	"holon/modules"
 	"holon/modules/order"
+	"holon/modules/runtime/kernel"
 	"holon/modules/storage/schedule"
 	"holon/transport/contract"
 	"holon/transport/events"
@@ -49,33 +48,26 @@ var clerkTables = fstest.MapFS{"00001_clerk.sql": {Data: []byte("-- +goose Up\nC
 
 func (c *clerk) module() modules.Module {
 	mail := func(context.Context, order.Order) error { return nil }
-	return modules.Module{
-		Name: "clerk", About: "books", Contract: contract.Contract{Module: "clerk", Major: 1, Topics: []contract.AnyTopic{clerkReminded}},
-		Subscribers: []contract.Subscriber{clerkBooks, clerkMails},
-		Offer: fx.Options(
-			modules.Schedules(func() []schedule.Schedule {
-				return []schedule.Schedule{{Name: "clerk.accounts", Cron: "30 2 * * *", Zone: "Europe/Berlin", Run: func(context.Context) error {
-					if c.refuses.Load() {
-						return errors.New("the books are closed")
-					}
-					return nil
-				}}}
-			}),
-			modules.Storage(func() (fs.FS, error) { return clerkTables, nil }),
-			modules.Subscriptions(func(o *events.Outbox) []events.Subscription {
-				book := func(ctx context.Context, made order.Order) error {
-					if c.refuses.Load() {
-						return status.New(status.Conflict, "", "%s", clerkError)
-					}
-					c.handled.Add(1)
-					return o.PublishAt(ctx, time.Now().Add(time.Hour), clerkReminded.Fact(made))
-				}
-				return []events.Subscription{
-					events.Subscribe(clerkBooks, events.On(order.WasCreated, book)), events.Subscribe(clerkMails, events.On(order.WasCreated, mail)),
-				}
-			}),
-		),
+	book := func(ctx context.Context, made order.Order, o *events.Outbox) error {
+		if c.refuses.Load() {
+			return status.New(status.Conflict, "", "%s", clerkError)
+		}
+		c.handled.Add(1)
+		return o.PublishAt(ctx, time.Now().Add(time.Hour), clerkReminded.Fact(made))
 	}
+	return modules.New(contract.Contract{Module: "clerk", Major: 1, Topics: []contract.AnyTopic{clerkReminded}},
+		modules.About("books"),
+		modules.Schedules(func() []schedule.Schedule {
+			return []schedule.Schedule{{Name: "clerk.accounts", Cron: "30 2 * * *", Zone: "Europe/Berlin", Run: func(context.Context) error {
+				if c.refuses.Load() {
+					return errors.New("the books are closed")
+				}
+				return nil
+			}}}
+		}),
+		modules.Database(clerkTables),
+		modules.Subscribe(clerkBooks, modules.On(order.WasCreated, book)),
+		modules.Subscribe(clerkMails, modules.On(order.WasCreated, mail)))
 }
 
 // inProcessNode is a node that runs in the test's process, with a client of its public API.
@@ -94,7 +86,7 @@ type inProcessNode struct {
 func startClerkNode(t *testing.T) *inProcessNode {
 	t.Helper()
 	o := &inProcessNode{apiClient: apiClient{t: t}, clerk: &clerk{}, program: testedProgram}
-	o.program.Modules = append(slices.Clone(testedProgram.Modules), o.clerk.module())
+	o.program.Modules = append(slices.Clone(testedProgram.Modules), kernel.Open(o.clerk.module()))
 	o.start(t, "delivery: {retry: 1ms}")
 	return o
 }

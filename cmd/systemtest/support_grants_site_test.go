@@ -22,7 +22,7 @@ import (
 
 	"holon/cmd/internal/process/nodetest"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules"
+	"holon/modules/runtime/deploy/release"
 )
 
 const grantsWebhookKey = "the key of the inlet and the outlet"
@@ -159,7 +159,7 @@ func (g *grantsSite) check(r grantsRelease) {
 			g.t.Logf("check has printed:\n%s%s", out, &stderr)
 		}
 	})
-	var report modules.ReleaseReport
+	var report release.Report
 	require.NoError(g.t, json.Unmarshal(out, &report), "check has printed no report")
 	var unsafe []string
 	for _, f := range report.Findings {

@@ -20,7 +20,7 @@ import (
 	"holon/cmd/internal/process/nodetest"
 	"holon/cmd/internal/terminal/exit"
 	"holon/cmd/systemtest/testdata/library"
-	"holon/modules"
+	"holon/modules/runtime/deploy/release"
 )
 
 // The layouts in which a change is deployed.
@@ -225,7 +225,7 @@ func (l *runningLibrary) check(flags ...string) {
 	l.t.Helper()
 	command := l.program(l.change.name).Command(slices.Concat([]string{"check", "-o", "json", "--config", "none", "--data-dir", l.dir}, l.flags, flags)...)
 	out, _ := command.Output() // the exit code is checked below
-	var report modules.ReleaseReport
+	var report release.Report
 	require.NoError(l.t, json.Unmarshal(out, &report))
 	var unsafe []string
 	for _, f := range report.Findings {

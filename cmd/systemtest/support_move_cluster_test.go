@@ -18,7 +18,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/cli/operate"
 	"holon/cmd/internal/process/nodetest"
-	"holon/modules"
+	"holon/modules/runtime/kernel"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -161,7 +161,7 @@ func (n *moveNode) status() (now admin.NodeStatus) {
 // nodesRunning returns the names of the nodes where a module is ready.
 func (s *moveCluster) nodesRunning(module string) (names []string) {
 	for _, n := range s.nodes {
-		if slices.ContainsFunc(n.status().Modules, func(m admin.ModuleStatus) bool { return m.Name == module && m.State == modules.Ready }) {
+		if slices.ContainsFunc(n.status().Modules, func(m admin.ModuleStatus) bool { return m.Name == module && m.State == kernel.Ready }) {
 			names = append(names, n.Name)
 		}
 	}

@@ -16,13 +16,14 @@ import (
 	"holon/cmd/internal/cli"
 	"holon/cmd/internal/program"
 	"holon/cmd/systemtest/testdata/reminder"
+	"holon/modules/runtime/kernel"
 )
 
 // runStepping runs the tested program, with a module that has timers and a schedule for each second. After it has logged a step of a move,
 // the node waits until the test lets it go on. So a test can kill a process or cut the network exactly there, without a hook in the product.
 func runStepping() {
 	p := testedProgram
-	p.Modules = append(standardModules(), reminder.WithCron("@every 1s"))
+	p.Modules = kernel.OpenAll(append(standardModules(), reminder.WithCron("@every 1s"))...)
 	log := stepWriter{report: os.NewFile(3, "report"), resume: os.NewFile(4, "resume")}
 	os.Exit(cli.Run(context.Background(), os.Args[1:], program.CommandEnvironment{Program: p, In: os.Stdin, Out: os.Stdout, Err: log, Env: os.Environ()})) //nolint:forbidigo // it is the main of a node
 }

@@ -4,13 +4,9 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
-	"io/fs"
 	"net/http"
 	"os"
 	"strconv"
-	"testing/fstest"
-
-	"go.uber.org/fx"
 
 	"holon/cmd/internal/program"
 	"holon/modules"
@@ -23,9 +19,9 @@ import (
 	"holon/modules/order"
 	"holon/modules/order/orderfx"
 	"holon/modules/registry/registryfx"
+	"holon/modules/runtime/kernel"
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
-	"holon/transport/events"
 	"holon/transport/web"
 )
 
@@ -75,14 +71,10 @@ func programWithExport() program.Program {
 		}
 		return response.Body.Close()
 	}
-	return program.Program{Name: "shop", Modules: append(standardModules(), modules.Module{
-		Name: "export", About: "sends orders elsewhere", Subscribers: []contract.Subscriber{exportJobs},
-		Offer: fx.Options(
-			modules.Storage(func() (fs.FS, error) { return fstest.MapFS{}, nil }),
-			modules.Subscriptions(func() []events.Subscription {
-				return []events.Subscription{events.Subscribe(exportJobs, events.OnPrepared(order.WasCreated, send, func(context.Context, order.Order) error { return nil }))}
-			})),
-	})}
+	return program.Program{Name: "shop", Modules: kernel.OpenAll(append(standardModules(), modules.New(contract.Contract{Module: "export"},
+		modules.About("sends orders elsewhere"),
+		modules.Database(nil),
+		modules.Subscribe(exportJobs, modules.Job(order.WasCreated, send), modules.On(order.WasCreated, func(context.Context, order.Order) error { return nil }))))...)}
 }
 
 // nestedRequest has the kinds of values in which one body can have many errors.
@@ -105,7 +97,7 @@ func programWithNestedRequest() program.Program {
 			func(context.Context, nestedRequest) (bool, error) { return true, nil })
 	})
 	nested := modules.New(contract.Contract{Module: "nested", Major: 1}, modules.About("takes a nested request"), routes)
-	return program.Program{Name: "holon", Modules: append(standardModules(), nested)}
+	return program.Program{Name: "holon", Modules: kernel.OpenAll(append(standardModules(), nested)...)}
 }
 
 // shopReleaseVariable selects a release of the program holon-changing, from 0.
@@ -119,9 +111,9 @@ func runChangingShop() {
 	if release%2 == 1 {
 		tally.Concurrency = 64 // its events are then delivered like those of a job
 	}
-	p := program.Program{Name: "holon", Version: fmt.Sprint("0.1.", release), Modules: standardModules()}
-	p.Modules[1] = p.Modules[1].With(modules.Subscribe(tally, modules.On(order.WasCreated, tallyOrder)))
-	runAs(p)()
+	all := standardModules()
+	all[1] = all[1].With(modules.Subscribe(tally, modules.On(order.WasCreated, tallyOrder)))
+	runAs(program.Program{Name: "holon", Version: fmt.Sprint("0.1.", release), Modules: kernel.OpenAll(all...)})()
 }
 
 func tallyOrder(ctx context.Context, o order.Order, db *sql.DB) error {

@@ -17,6 +17,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/program"
 	"holon/cmd/systemtest/testdata/reminder"
+	"holon/modules/runtime/kernel"
 )
 
 // latestRelease is the release from which the tests upgrade node by node. The others upgrade with a stop.
@@ -102,7 +103,7 @@ func main() { os.Exit(cmd.Program{Name: "holon", Version: version, Modules: appe
 // programWithReminder is the tested program with a module that has timers and a schedule.
 func programWithReminder() program.Program {
 	p := testedProgram
-	p.Modules = append(standardModules(), reminder.Module())
+	p.Modules = kernel.OpenAll(append(standardModules(), reminder.Module())...)
 	return p
 }
 

@@ -519,21 +519,6 @@ user:
   #sign_up_closed: auto
 
   mail:
-    # older form of smtp.addr, for the mails of all modules; used only if smtp.addr is empty
-    # HOLON_USER_MAIL_SMTP
-    #smtp: ""
-    # like smtp.tls, for user.mail.smtp
-    # HOLON_USER_MAIL_TLS
-    #tls: auto
-    # like smtp.username, for user.mail.smtp
-    # HOLON_USER_MAIL_USERNAME
-    #username: ""
-    # like smtp.password, for user.mail.smtp
-    # HOLON_USER_MAIL_PASSWORD, HOLON_USER_MAIL_PASSWORD_FILE
-    #password: ""
-    # like smtp.from, for user.mail.smtp
-    # HOLON_USER_MAIL_FROM
-    #from: ""
     # public address of the gateway, such as https://shop.example.com; links in mails begin with it
     # HOLON_USER_MAIL_URL
     #url: ""
@@ -555,12 +540,6 @@ user:
     # URL of your sign-in page, to which the built-in pages for links lead on; empty means the root of the site
     # HOLON_USER_MAIL_SIGN_IN_PAGE
     #sign_in_page: ""
-    # like smtp.helo, for user.mail.smtp
-    # HOLON_USER_MAIL_HELO
-    #helo: ""
-    # like smtp.timeout, for user.mail.smtp or the program's own user.Sender
-    # HOLON_USER_MAIL_TIMEOUT
-    #timeout: 2m
     # number of mails with a link that one IP address may cause at once, and then in each hour; 1 to 100000
     # HOLON_USER_MAIL_PER_IP
     #per_ip: 30
@@ -815,7 +794,7 @@ user:
     # inbound topic for each CloudEvents type; a comma or YAML list of TYPE=TOPIC; TYPE=ignore acknowledges a message and drops it
     # HOLON_INLETS_NAME_TYPES
     #types: []
-    # functions that rewrite each message, in this order; schema-registry, connect, tombstones, debezium, or a name from the module's InboundAdapters
+    # functions that rewrite each message, in this order; schema-registry, connect, tombstones, debezium, or a name from modules.InboundAdapter
     # HOLON_INLETS_NAME_ADAPTERS
     #adapters: []
     # header that holds a message's id, such as id for Debezium's outbox or _watermill_message_uuid; empty uses the broker's id

@@ -60,7 +60,8 @@ func TestIdentify(t *testing.T) {
 				return &struct{ Body string }{contract.PrincipalOf(ctx).Subject + web.TokenOf(ctx)}, nil
 			})
 		}))
-	private := modules.FromHTTP(modules.HTTP{Name: "private", Version: "1.0.0", Prefix: "/private/", Handler: func() http.HandlerFunc { return echoCredentials }})
+	private := modules.New(contract.Contract{Module: "private", Major: 1},
+		modules.Handler(modules.HTTP{Prefix: "/private/", Handler: func() http.HandlerFunc { return echoCredentials }}))
 	all := []modules.Module{gatewayfx.With(gatewayfx.Options{Identify: identifyBySession}), userfx.Module().Allow(user.Get, "app"), app, private}
 	modulestest.Each(t, all, func(t *testing.T, n *modulestest.Node) {
 		id, token := n.SignUpAs(t, "ada@example.com")

@@ -16,7 +16,6 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/stretchr/testify/require"
-	"go.uber.org/fx"
 
 	"holon/configs"
 	"holon/modules"
@@ -45,28 +44,23 @@ type uploadIn struct {
 
 func badges() modules.Module {
 	read := contract.Method[badge, badge]{Name: "badges.read", Idempotent: true, Callers: []contract.Caller{contract.Gateway}}
-	return modules.Module{
-		Name: "badges", Contract: contract.Contract{Module: "badges", Major: 1, Methods: []contract.Described{read}},
-		Client: func(l rpc.Link) badgeReader { return badgeReader(rpc.Bind(l, read)) },
-		Offer: fx.Options(modules.Methods(func() []rpc.Handler {
+	return modules.New(contract.Contract{Module: "badges", Major: 1, Methods: []contract.Described{read}},
+		modules.Serve(func(l rpc.Link) badgeReader { return badgeReader(rpc.Bind(l, read)) }, func() []rpc.Handler {
 			return []rpc.Handler{rpc.Handle(read, func(_ context.Context, b badge) (badge, error) {
 				if b.Text == "lost" {
 					return badge{}, status.New(status.NotFound, "", "no such badge").WithField("text", "is unknown")
 				}
 				return b, nil
 			})}
-		})),
-		Surface: func(read badgeReader) web.Surface {
-			return web.Surface{Module: "badges", Routes: func(a *web.API) {
-				web.Add(a, web.Route{Method: "POST", Path: "/badges", ID: "read-badge"}, func(ctx context.Context, in *struct{ Body badge }) (*struct{ Body string }, error) {
-					_, err := read(ctx, in.Body)
-					return &struct{ Body string }{contract.PrincipalOf(ctx).Subject}, err
-				})
-				web.Add(a, web.Route{Method: "PUT", Path: "/photo", ID: "put-photo", Roles: []string{"staff"}},
-					func(context.Context, *uploadIn) (*struct{}, error) { return nil, nil })
-			}}
-		},
-	}
+		}),
+		modules.Routes(func(a *web.API, read badgeReader) {
+			web.Add(a, web.Route{Method: "POST", Path: "/badges", ID: "read-badge"}, func(ctx context.Context, in *struct{ Body badge }) (*struct{ Body string }, error) {
+				_, err := read(ctx, in.Body)
+				return &struct{ Body string }{contract.PrincipalOf(ctx).Subject}, err
+			})
+			web.Add(a, web.Route{Method: "PUT", Path: "/photo", ID: "put-photo", Roles: []string{"staff"}},
+				func(context.Context, *uploadIn) (*struct{}, error) { return nil, nil })
+		}))
 }
 
 type badgeAuth struct {
@@ -127,7 +121,8 @@ func TestOwnAPI(t *testing.T) {
 	t.Parallel()
 	service := httptest.NewServer(http.HandlerFunc(echoCredentials))
 	t.Cleanup(service.Close)
-	plain := modules.FromHTTP(modules.HTTP{Name: "plain", Version: "1.0.0", Prefix: "/plain/", Handler: func() http.HandlerFunc { return echoCredentials }})
+	plain := modules.New(contract.Contract{Module: "plain", Major: 1},
+		modules.Handler(modules.HTTP{Prefix: "/plain/", Handler: func() http.HandlerFunc { return echoCredentials }}))
 	settings := modulestest.Settings("gateway", func(s *gatewayfx.Settings) {
 		s.RateLimits = []gatewayfx.RateLimit{{Name: "few", Requests: 1, Per: time.Hour, By: "client", For: []string{"service:rare"}}}
 		for name, edit := range map[string]func(*gatewayfx.Route){

@@ -228,12 +228,4 @@ func TestUserModuleSharesTheClient(t *testing.T) {
 		n.Stop()
 		require.Regexp(t, "level=WARN .*set user.mail.url", log.String())
 	})
-	t.Run("user.mail on a node without the user module", func(t *testing.T) {
-		server := smtptest.Start(t, smtptest.Config{Password: "sesame"})
-		_, p := startParty(t, modulestest.Wire, accounts(), userMail(func(s *userfx.MailSettings) {
-			*s = userfx.MailSettings{SMTP: server.Addr, Username: "shop", Password: "sesame", From: "shop@example.com", URL: site}
-		}))
-		p.invite(t, "max@example.com")
-		require.Equal(t, "shop@example.com", server.Next(t).From)
-	})
 }

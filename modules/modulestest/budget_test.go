@@ -37,25 +37,19 @@ type (
 func shopModules() []modules.Module {
 	total := contract.Method[basket, struct{}]{Name: "cart.total", Callers: []contract.Caller{contract.Gateway}}
 	get := contract.Method[struct{}, struct{}]{Name: "price.get", Callers: []contract.Caller{"cart"}}
-	return []modules.Module{gatewayfx.Module(), {
-		Name: "price", Contract: contract.Contract{Module: "price", Major: 1, Methods: []contract.Described{get}},
-		Client: func(l rpc.Link) priceClient { return rpc.Bind(l, get) },
-		Offer: modules.Methods(func() []rpc.Handler {
+	return []modules.Module{gatewayfx.Module(), modules.New(contract.Contract{Module: "price", Major: 1, Methods: []contract.Described{get}},
+		modules.Serve(func(l rpc.Link) priceClient { return rpc.Bind(l, get) }, func() []rpc.Handler {
 			return []rpc.Handler{rpc.Handle(get, func(context.Context, struct{}) (struct{}, error) { return struct{}{}, nil })}
+		})), modules.New(contract.Contract{Module: "cart", Major: 1, Methods: []contract.Described{total}},
+		modules.Needs("price"),
+		modules.Routes(func(a *web.API, call totalClient) {
+			web.Add(a, web.Route{Method: http.MethodGet, Path: "/total", ID: "total", Summary: "Add up", Access: web.Public},
+				func(ctx context.Context, b *basket) (*struct{}, error) {
+					_, err := call(ctx, *b)
+					return nil, err
+				})
 		}),
-	}, {
-		Name: "cart", Needs: []string{"price"}, Contract: contract.Contract{Module: "cart", Major: 1, Methods: []contract.Described{total}},
-		Client: func(l rpc.Link) totalClient { return rpc.Bind(l, total) },
-		Surface: func(call totalClient) web.Surface {
-			return web.Surface{Module: "cart", Routes: func(a *web.API) {
-				web.Add(a, web.Route{Method: http.MethodGet, Path: "/total", ID: "total", Summary: "Add up", Access: web.Public},
-					func(ctx context.Context, b *basket) (*struct{}, error) {
-						_, err := call(ctx, *b)
-						return nil, err
-					})
-			}}
-		},
-		Offer: modules.Methods(func(price priceClient) []rpc.Handler {
+		modules.Serve(func(l rpc.Link) totalClient { return rpc.Bind(l, total) }, func(price priceClient) []rpc.Handler {
 			return []rpc.Handler{rpc.Handle(total, func(ctx context.Context, b basket) (struct{}, error) {
 				if b.Items < 0 {
 					return struct{}{}, status.New(status.Invalid, "too_few", "items must not be negative")
@@ -73,8 +67,7 @@ func shopModules() []modules.Module {
 				wg.Wait()
 				return struct{}{}, errors.Join(errs...)
 			})}
-		}),
-	}}
+		}))}
 }
 
 func get(path string) modulestest.Request {

@@ -23,7 +23,7 @@ func Client[S any](n *Node, module string, caller contract.Caller) S {
 	n.t.Helper()
 	m := n.runningModule(module)
 	link := n.holonNodes[len(n.holonNodes)-1].dispatcher.For(caller).ForAnyUser() // if there are several nodes, the last is the test's own
-	client := clients.Constructors{Client: m.Client, Base: m.BaseClient}.NewClient(reflect.TypeFor[S](), link)
+	client := clients.Constructor{Func: m.Client}.NewClient(reflect.TypeFor[S](), link)
 	require.True(n.t, client.IsValid(), "module %s has no client of type %v: use an interface of its contract", module, reflect.TypeFor[S]())
 	return client.Interface().(S)
 }
@@ -53,14 +53,15 @@ func Refused(t *testing.T, err error, code status.Code, name string) *status.Err
 // but the given handlers serve its methods. A call of a method without a handler fails as if no node ran the module. The stand-in has
 // no storage, no topics and no subscribers.
 func Fake(real modules.Module, handlers ...rpc.Handler) modules.Module {
-	fake := real
+	fake := kernel.Open(real)
+	fake.Uses = slices.Concat(fake.Uses, fake.Needs) // its routes may still call these modules
 	fake.Needs, fake.Subscribers, fake.Watches = nil, nil, nil
 	fake.Public, fake.Inbound = nil, nil
-	fake.Uses = slices.Concat(real.Uses, real.Needs) // its routes may still call these modules
+	fake.SharedCommits = false
 	fake.Contract.Topics = nil
-	fake.Contract.Methods = slices.DeleteFunc(slices.Clone(real.Contract.Methods), func(m contract.Described) bool {
+	fake.Contract.Methods = slices.DeleteFunc(slices.Clone(fake.Contract.Methods), func(m contract.Described) bool {
 		return !slices.ContainsFunc(handlers, func(h rpc.Handler) bool { return h.Info().Name == m.Info().Name })
 	})
-	fake.Offer = wiring.Contribute(kernel.Methods, func() []rpc.Handler { return handlers })
-	return fake
+	fake.Implementation = wiring.Contribute(kernel.Methods, func() []rpc.Handler { return handlers })
+	return modules.Module(kernel.Seal(fake))
 }

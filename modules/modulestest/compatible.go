@@ -11,6 +11,7 @@ import (
 
 	"holon/modules"
 	"holon/modules/runtime/deploy/release"
+	"holon/modules/runtime/kernel"
 )
 
 // Compatible compares a program with the file testdata/declarations.json, which lists the methods, topics, fields and handlers that it had
@@ -21,7 +22,7 @@ import (
 func Compatible(t testing.TB, all []modules.Module, accept ...string) {
 	t.Helper()
 	path := filepath.Join("testdata", "declarations.json")
-	next := modules.Declarations(all)
+	next := kernel.Declare(kernel.OpenAll(all...))
 	recorded, err := os.ReadFile(path)
 	if !os.IsNotExist(err) {
 		var last release.Declarations

@@ -3,8 +3,8 @@ package modulestest
 import (
 	"context"
 
-	"holon/modules"
 	"holon/modules/broker"
+	"holon/modules/runtime/kernel"
 )
 
 // fakeBroker stands in for a message broker. Through it, Node.Feed sends messages to a module. While the module runs, the channel
@@ -13,7 +13,7 @@ type fakeBroker chan broker.Sink
 
 // addFakeBrokers creates a fake message broker for each topic that the modules receive from external systems. Each broker is named
 // after its topic. addFakeBrokers returns the brokers by topic name.
-func (c *config) addFakeBrokers(modulesToRun []modules.Module) map[string]fakeBroker {
+func (c *config) addFakeBrokers(modulesToRun []kernel.Module) map[string]fakeBroker {
 	feeds := make(map[string]fakeBroker)
 	for _, m := range modulesToRun {
 		for _, t := range m.Inbound {

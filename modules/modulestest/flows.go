@@ -8,8 +8,7 @@ import (
 	"time"
 )
 
-// AllowParkedRuns lets a test pass although runs of flows are parked in it. Otherwise that fails the test, if go.mod has the line
-// //holon:strict 0.6 or names a later release.
+// AllowParkedRuns lets a test pass although runs of flows are parked in it. Otherwise that fails the test.
 func AllowParkedRuns() Option { return func(c *config) { c.parkedRuns.areAllowed = true } }
 
 // parkedRuns collects the runs that the flows of a [Node] have parked. The node logs them too, but tests usually discard that log.
@@ -30,14 +29,10 @@ func (p *parkedRuns) report(t *testing.T) {
 	if p.areAllowed {
 		return
 	}
-	report := t.Logf
-	if isStrictSince("0.6") {
-		report = t.Errorf
-	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, message := range slices.Compact(p.messages) {
-		report("%s\nIf the test expects that, pass modulestest.AllowParkedRuns().", message)
+		t.Errorf("%s\nIf the test expects that, pass modulestest.AllowParkedRuns().", message)
 	}
 }
 

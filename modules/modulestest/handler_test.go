@@ -22,14 +22,15 @@ import (
 // marketModules returns a program with a plain module that responds with the user's ID. If the module is unavailable, a request waits
 // for half of its Timeout.
 func marketModules() []modules.Module {
-	return []modules.Module{gatewayfx.Module(), userfx.Module(), modules.FromHTTP(modules.HTTP{
-		Name: "market", About: "Sells things.", Version: "1.0.0", Prefix: "/market/", Timeout: 2 * time.Second,
-		Handler: func() http.Handler {
-			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				_, _ = io.WriteString(w, "for "+contract.PrincipalOf(r.Context()).Subject)
-			})
-		},
-	})}
+	return []modules.Module{gatewayfx.Module(), userfx.Module(), modules.New(contract.Contract{Module: "market", Major: 1}, modules.About("Sells things."),
+		modules.Handler(modules.HTTP{
+			Prefix: "/market/", Timeout: 2 * time.Second,
+			Handler: func() http.Handler {
+				return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+					_, _ = io.WriteString(w, "for "+contract.PrincipalOf(r.Context()).Subject)
+				})
+			},
+		}))}
 }
 
 func TestPlainModuleRespondsUntilItIsWithdrawn(t *testing.T) {
@@ -63,9 +64,10 @@ func siteModules(middleware modules.Middleware) []modules.Module {
 		_, err := fmt.Fprintf(w, "<h1>%d</h1>", p.Status)
 		return err
 	}
-	return middleware.Wrap(gatewayfx.With(gatewayfx.Options{ErrorPage: page}), modules.FromHTTP(modules.HTTP{
-		Name: "site", Version: "1.0.0", Prefix: "/site/", Strip: true, Access: web.Public, Timeout: time.Second, Handler: func() http.Handler { return mux },
-	}))
+	return middleware.Wrap(gatewayfx.With(gatewayfx.Options{ErrorPage: page}), modules.New(contract.Contract{Module: "site", Major: 1},
+		modules.Handler(modules.HTTP{
+			Prefix: "/site/", Strip: true, Access: web.Public, Timeout: time.Second, Handler: func() http.Handler { return mux },
+		})))
 }
 
 func TestSiteWithPages(t *testing.T) {

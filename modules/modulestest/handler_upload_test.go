@@ -15,6 +15,7 @@ import (
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
+	"holon/transport/contract"
 	"holon/transport/web"
 )
 
@@ -27,8 +28,8 @@ func TestFailedUploadIsNoInternalError(t *testing.T) {
 		status chan int
 	}
 	program := func(u upload) []modules.Module {
-		return []modules.Module{gatewayfx.Module(), modules.FromHTTP(modules.HTTP{
-			Name: "files", Version: "1.0.0", Prefix: "/files/", Access: web.Public, Handler: func() http.Handler {
+		return []modules.Module{gatewayfx.Module(), modules.New(contract.Contract{Module: "files", Major: 1}, modules.Handler(modules.HTTP{
+			Prefix: "/files/", Access: web.Public, Handler: func() http.Handler {
 				return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 					close(u.begun)
 					if r.URL.Path == "/files/limited" {
@@ -43,7 +44,7 @@ func TestFailedUploadIsNoInternalError(t *testing.T) {
 					u.status <- response.Code
 				})
 			},
-		})}
+		}))}
 	}
 	for name, want := range map[string]int{
 		"abandoned": http.StatusBadRequest, "limited": http.StatusRequestEntityTooLarge, "damaged": http.StatusInternalServerError,

@@ -16,6 +16,7 @@ import (
 	"holon/modules"
 	"holon/modules/broker"
 	"holon/modules/mail"
+	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/runtime/messaging/mailer"
 	"holon/transport/contract"
@@ -45,7 +46,7 @@ type Node struct {
 	Database string
 
 	t      *testing.T
-	placed []modules.Module
+	placed []kernel.Module
 	// holonNodes holds the holon nodes that this Node consists of. Usually one node runs all modules. If each module has its own node,
 	// the list ends with an extra node from which the test makes its calls.
 	holonNodes []*holonNode
@@ -58,12 +59,12 @@ type Node struct {
 
 // Start starts the given modules, and returns when they are ready. They run until the test ends or [Node.Stop] is called. The mode
 // determines whether they share one node or each gets its own.
-func Start(t *testing.T, mode Mode, modulesToRun []modules.Module, options ...Option) *Node {
+func Start(t *testing.T, mode Mode, all []modules.Module, options ...Option) *Node {
 	t.Helper()
 	c := newConfig(t.TempDir(), options...)
-	modulesToRun = modules.ResolveNeeds(slices.Concat(modulesToRun, c.elsewhere))[:len(modulesToRun)]
+	modulesToRun := kernel.Complete(slices.Concat(kernel.OpenAll(all...), c.elsewhere))[:len(all)]
 	for _, m := range modulesToRun {
-		if isProgramStrict && !c.allowLosses {
+		if !c.allowLosses {
 			require.NoError(t, shape.Losses(m.Contract), "module %s has values that do not arrive whole", m.Name)
 		}
 	}
@@ -77,11 +78,11 @@ func Start(t *testing.T, mode Mode, modulesToRun []modules.Module, options ...Op
 	if mode.separateNodes {
 		n.addNetworkedNodes(c)
 	} else {
-		n.holonNodes = []*holonNode{newHolonNode(t, c, modulesToRun, modules.Names(modulesToRun), mode.strict)}
+		n.holonNodes = []*holonNode{newHolonNode(t, c, modulesToRun, kernel.Names(modulesToRun), mode.strict)}
 		n.Metrics = n.holonNodes[0].metrics
 	}
 	for name := range c.settingsChanges {
-		require.True(t, slices.ContainsFunc(modulesToRun, func(m modules.Module) bool { return m.Name == name && m.Settings != nil }),
+		require.True(t, slices.ContainsFunc(modulesToRun, func(m kernel.Module) bool { return m.Name == name && m.Settings != nil }),
 			"modulestest.Settings names module %s, which the test does not run or which has no settings", name)
 	}
 	for _, u := range n.holonNodes {
@@ -127,7 +128,7 @@ func (n *Node) start() {
 		require.NoError(n.t, u.start(n.t.Context()))
 	}
 	for _, p := range n.peers {
-		callees := modules.Names(n.placed) // the gateway and the test may call any module
+		callees := kernel.Names(n.placed) // the gateway and the test may call any module
 		if p.unit.api == nil && len(p.unit.placed) == 1 {
 			callees = n.dependencies(p.name)
 		}
@@ -326,7 +327,7 @@ func (n *Node) nodesInStartOrder() (nodes []*holonNode) {
 	if len(n.holonNodes) <= 1 {
 		return n.holonNodes
 	}
-	for _, name := range wiring.SortByDependencies(modules.Names(n.placed), n.dependencies) {
+	for _, name := range wiring.SortByDependencies(kernel.Names(n.placed), n.dependencies) {
 		nodes = append(nodes, n.nodeForModule(name))
 	}
 	return nodes
@@ -339,9 +340,9 @@ func (n *Node) dependencies(module string) []string {
 }
 
 // runningModule returns the module with this name among the modules that the test runs, or fails the test.
-func (n *Node) runningModule(name string) modules.Module {
+func (n *Node) runningModule(name string) kernel.Module {
 	n.t.Helper()
-	i := slices.IndexFunc(n.placed, func(m modules.Module) bool { return m.Name == name })
+	i := slices.IndexFunc(n.placed, func(m kernel.Module) bool { return m.Name == name })
 	require.NotEqual(n.t, -1, i, "the test does not run module %s: add it to the modules of Start or Each", name)
 	return n.placed[i]
 }

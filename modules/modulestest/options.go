@@ -5,6 +5,7 @@ import (
 
 	"holon/modules"
 	"holon/modules/broker"
+	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/messaging/mailer"
 	"holon/modules/runtime/work/flow"
 	"holon/transport/events"
@@ -25,10 +26,9 @@ type Mode struct {
 var (
 	// InProcess runs all modules on one node, where they call each other directly.
 	InProcess = Mode{Name: "in-process"}
-	// Strict runs all modules on one node, and encodes calls as if they crossed the network. If go.mod has the line //holon:strict, it
-	// applies all rules of the flag --strict.
+	// Strict runs all modules on one node, with the rules of the flag --strict: calls have the results that they have over the network.
 	Strict = Mode{Name: "strict", strict: true}
-	// Wire runs each module on its own node. Calls travel over local sockets. With that line in go.mod, the nodes have a cluster secret.
+	// Wire runs each module on its own node. Calls travel over local sockets. The nodes have a cluster secret.
 	Wire = Mode{Name: "wire", separateNodes: true}
 )
 
@@ -60,7 +60,7 @@ type config struct {
 	dir             string
 	log             *slog.Logger
 	settingsChanges map[string]func(any)
-	elsewhere       []modules.Module
+	elsewhere       []kernel.Module
 	deliveryChanges []func(*events.Settings)
 	inlets          []broker.Inlet
 	allowLosses     bool
@@ -111,8 +111,7 @@ func Together() Option { return func(c *config) { c.together = true } }
 // last SQLite subtest, and is skipped with -short. [Mode.OnPostgres] explains how the server is found.
 func AlsoOnPostgres() Option { return func(c *config) { c.alsoOnPostgres = true } }
 
-// AllowLosses lets a program with the line //holon:strict start although a field of a contract does not arrive whole. Use it if a type
-// leaves a field out on purpose.
+// AllowLosses lets a test start although a field of a contract does not arrive whole. Use it if a type leaves a field out on purpose.
 func AllowLosses() Option { return func(c *config) { c.allowLosses = true } }
 
 // NoSuperuser makes the modules connect to the tests' own PostgreSQL server with an ordinary role that owns the database. By default
@@ -122,7 +121,7 @@ func NoSuperuser() Option { return func(c *config) { c.noSuperuser = true } }
 // Elsewhere adds modules that belong to the program but run on no node. Their clients and routes exist, and calls to them fail with
 // status.Unavailable.
 func Elsewhere(m ...modules.Module) Option {
-	return func(c *config) { c.elsewhere = append(c.elsewhere, m...) }
+	return func(c *config) { c.elsewhere = append(c.elsewhere, kernel.OpenAll(m...)...) }
 }
 
 // Inlets configures external brokers or webhooks from which the modules receive messages, like the setting "inlets". A test that only

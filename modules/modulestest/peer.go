@@ -11,7 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/fx"
 
-	"holon/modules"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/transport/contract"
 	"holon/transport/rpc"
 	"holon/transport/runtime/peers/balance"
@@ -50,24 +51,20 @@ func (n *Node) addNetworkedNodes(c *config) {
 	t.Helper()
 	var peers []*networkedNode
 	instances := make(map[string][]string)
-	authority, err := trust.NewAuthority("test")
-	require.NoError(t, err)
 	secret := trust.NewSecret()
 	add := func(subject trust.Subject) *networkedNode {
-		p := &networkedNode{name: subject.Node, instances: instances}
-		p.listener, err = new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+		listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 		require.NoError(t, err)
-		credentials := trust.Issued(authority, subject)
-		if isProgramStrict { // nodes with a secret do not trust each other for sharing a machine
-			credentials, err = trust.FromSecrets(func() (string, error) { return secret, nil }, subject, c.log)
-			require.NoError(t, err)
-		}
+		p := &networkedNode{name: subject.Node, listener: listener, instances: instances}
+		// Nodes with a secret do not trust each other for sharing a machine.
+		credentials, err := trust.FromSecrets(func() (string, error) { return secret, nil }, subject, c.log)
+		require.NoError(t, err)
 		p.auth, err = trust.NewPeerAuth(credentials, false)
 		require.NoError(t, err)
 		peers = append(peers, p)
 		return p
 	}
-	names := modules.Names(modulesToRun)
+	names := kernel.Names(modulesToRun)
 	for _, name := range names {
 		p := add(trust.Subject{Node: name, Modules: []string{name}})
 		instances[name] = []string{balance.Instance{ID: name + "~" + bootID, Addr: p.listener.Addr().String()}.String()}
@@ -86,7 +83,7 @@ func (n *Node) addNetworkedNodes(c *config) {
 
 // callerNames returns the names under which a test may call the modules. They are the gateway, the modules themselves, and any other
 // caller that the modules permit.
-func callerNames(modulesToRun []modules.Module) []string {
+func callerNames(modulesToRun []kernel.Module) []string {
 	names := []string{string(contract.Gateway)}
 	for _, m := range modulesToRun {
 		names = append(names, m.Name)
@@ -104,16 +101,16 @@ func callerNames(modulesToRun []modules.Module) []string {
 
 // peerConnectionsOption returns the fx option that gives this node its connections to the other nodes. It sets p.mesh when fx
 // constructs the node.
-func (p *networkedNode) peerConnectionsOption(c *config, all []modules.Module) fx.Option {
+func (p *networkedNode) peerConnectionsOption(c *config, all []kernel.Module) fx.Option {
 	params := mesh.Params{
-		Name: p.name, Boot: bootID, Contracts: modules.Contracts(all), Trust: p.auth, Wait: instanceWaitTimeout, Log: c.log,
+		Name: p.name, Boot: bootID, Contracts: kernel.Contracts(all), Trust: p.auth, Wait: instanceWaitTimeout, Log: c.log,
 		Cluster:   func() string { return "test" },
 		Instancer: func(module string) sd.Instancer { return sd.FixedInstancer(p.instances[module]) },
 		Version: func(module string, _ balance.Instance) string {
-			return all[slices.IndexFunc(all, func(m modules.Module) bool { return m.Name == module })].HTTP.Version
+			return all[slices.IndexFunc(all, func(m kernel.Module) bool { return m.Name == module })].HTTP.Version
 		},
 	}
-	return fx.Options(fx.Supply(p.auth), fx.Provide((*mesh.Node).Remote, func(r prometheus.Registerer) (_ *mesh.Node, err error) {
+	return wiring.Group(wiring.ExportValues(p.auth), wiring.Export((*mesh.Node).Remote, func(r prometheus.Registerer) (_ *mesh.Node, err error) {
 		params.Metrics = r
 		p.mesh, err = mesh.New(params)
 		return p.mesh, err

@@ -6,9 +6,10 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"go.uber.org/fx"
 
 	"holon/modules"
+	"holon/modules/runtime/kernel"
+	"holon/transport/contract"
 	"holon/transport/events"
 )
 
@@ -18,7 +19,7 @@ func TestPeersRemainAfterFailedWiring(t *testing.T) {
 	t.Parallel()
 	const inChild = "FAIL_WIRING"
 	if os.Getenv(inChild) != "" {
-		n := &Node{t: t, placed: []modules.Module{{Name: "shop", Offer: fx.Options()}}}
+		n := &Node{t: t, placed: kernel.OpenAll(modules.New(contract.Contract{Module: "shop"}))}
 		t.Cleanup(func() {
 			n.Stop()
 			t.Logf("peers closed: %d", len(n.peers))

@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules"
+	"holon/modules/runtime/kernel"
 )
 
 // Portable fails the test if a column of the module's tables would not work correctly on SQLite, on PostgreSQL or with holon db copy.
@@ -24,7 +25,7 @@ func Portable(t *testing.T, module modules.Module, needs ...modules.Module) {
 func portabilityProblems(t *testing.T, module modules.Module, needs []modules.Module) (problems []string) {
 	t.Helper()
 	c := newConfig(t.TempDir(), Elsewhere(needs...))
-	host := newHolonNode(t, c, []modules.Module{module}, []string{module.Name}, false).host
+	host := newHolonNode(t, c, kernel.OpenAll(module), []string{module.Name}, false).host
 	require.NoError(t, host.OpenStores(t.Context()))
 	if len(host.Stores()) == 0 {
 		problems = append(problems, "it has no storage, so nothing was checked; pass the module with the tables first, and then the modules that it needs")

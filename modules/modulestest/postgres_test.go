@@ -41,20 +41,16 @@ type echo struct {
 
 func (e *echo) modules() []modules.Module {
 	migrations := fstest.MapFS{"00001_words.sql": {Data: []byte("-- +goose Up\nCREATE TABLE words (word text PRIMARY KEY);")}}
-	return []modules.Module{{
-		Name: "echo", Contract: contract.Contract{Module: "echo", Topics: []contract.AnyTopic{wasSaid}}, Subscribers: []contract.Subscriber{echoSubscriber},
-		Offer: fx.Options(
-			modules.Storage(func() (fs.FS, error) { return migrations, nil }),
-			fx.Provide(storage.SQL, fx.Private),
-			modules.Subscriptions(func(db *sql.DB, outbox *events.Outbox) []events.Subscription {
-				e.db.Store(db)
-				e.outbox.Store(outbox)
-				return []events.Subscription{events.Subscribe(echoSubscriber, events.On(wasSaid, func(ctx context.Context, word string) error {
-					_, err := db.ExecContext(ctx, `INSERT INTO words VALUES ($1)`, word)
-					return err
-				}))}
-			})),
-	}}
+	return []modules.Module{modules.New(contract.Contract{Module: "echo", Topics: []contract.AnyTopic{wasSaid}},
+		modules.Database(migrations),
+		fx.Invoke(func(db *sql.DB, outbox *events.Outbox) {
+			e.db.Store(db)
+			e.outbox.Store(outbox)
+		}),
+		modules.Subscribe(echoSubscriber, modules.On(wasSaid, func(ctx context.Context, word string, db *sql.DB) error {
+			_, err := db.ExecContext(ctx, `INSERT INTO words VALUES ($1)`, word)
+			return err
+		})))}
 }
 
 func (e *echo) publish(ctx context.Context, word string, result error) error {

@@ -2,20 +2,16 @@ package modulestest
 
 import "testing"
 
-// reportSQLiteWarnings tells the test about each statement that would have had another result on PostgreSQL, because of a LIKE or of a missing
+// reportSQLiteWarnings fails the test for each statement that would have had another result on PostgreSQL, because of a LIKE or of a missing
 // filter for its tenant. The node has logged it too, but tests usually discard that log.
 func reportSQLiteWarnings(t *testing.T, nodes []*holonNode) {
-	report := t.Logf
-	if isStrictSince("0.6") {
-		report = t.Errorf
-	}
 	for _, u := range nodes {
 		for _, store := range u.host.Stores() {
 			for _, warning := range store.FilterWarnings() {
 				t.Errorf("module %s has a statement that reaches the rows of other tenants on SQLite: %s", store.Module(), warning)
 			}
 			for _, warning := range store.LikeWarnings() {
-				report("module %s has a LIKE that would have another result on PostgreSQL: %s", store.Module(), warning)
+				t.Errorf("module %s has a LIKE that would have another result on PostgreSQL: %s", store.Module(), warning)
 			}
 		}
 	}

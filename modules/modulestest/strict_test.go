@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -26,8 +25,7 @@ import (
 	"holon/transport/web"
 )
 
-// TestStrictProgramCannotCallForAStoredUser relies on the line //holon:strict in holon's own go.mod.
-func TestStrictProgramCannotCallForAStoredUser(t *testing.T) {
+func TestModuleCannotCallForAStoredUser(t *testing.T) {
 	t.Parallel()
 	type (
 		innerClient func(context.Context, bool) (string, error)
@@ -60,9 +58,9 @@ func TestStrictProgramCannotCallForAStoredUser(t *testing.T) {
 	}
 }
 
-func TestReplyOffItsSchemaFailsOnlyNewPrograms(t *testing.T) {
+func TestReplyOffItsSchemaFailsTheTest(t *testing.T) {
 	t.Parallel()
-	requireFailsOnlyNewPrograms(t, "the reply of GET /ticket does not fit its schema", func() {
+	requireFails(t, "the reply of GET /ticket does not fit its schema", func() {
 		type ticket struct {
 			State string `json:"state" enum:"open,closed"`
 		}
@@ -75,12 +73,12 @@ func TestReplyOffItsSchemaFailsOnlyNewPrograms(t *testing.T) {
 	})
 }
 
-func TestLikeThatIgnoresCaseFailsOnlyNewPrograms(t *testing.T) {
+func TestLikeThatIgnoresCaseFailsTheTest(t *testing.T) {
 	t.Parallel()
 	if envSelectsPostgres(t) {
 		t.Skip("the check of LIKE runs on SQLite")
 	}
-	requireFailsOnlyNewPrograms(t, "module ticket has a LIKE that would have another result on PostgreSQL: SELECT $1 LIKE ?", func() {
+	requireFails(t, "module ticket has a LIKE that would have another result on PostgreSQL: SELECT $1 LIKE ?", func() {
 		var db *sql.DB
 		Start(t, InProcess, []modules.Module{modules.New(contract.Contract{Module: "ticket"}, modules.Database(nil), fx.Populate(&db))})
 		var matches bool
@@ -90,9 +88,9 @@ func TestLikeThatIgnoresCaseFailsOnlyNewPrograms(t *testing.T) {
 }
 
 // The test asserts nothing itself, and its map has only two entries.
-func TestFlowThatRangesOverAMapFailsOnlyNewPrograms(t *testing.T) {
+func TestFlowThatRangesOverAMapFailsTheTest(t *testing.T) {
 	t.Parallel()
-	requireFailsOnlyNewPrograms(t, "must not use a map's order", func() {
+	requireFails(t, "must not use a map's order", func() {
 		pay := func(context.Context, contract.Once, string) error { return nil }
 		runFlow(t, func(r *steps.Run, _ string) error {
 			for i, item := range slices.Collect(maps.Keys(map[string]int{"a": 1, "b": 2})) {
@@ -103,19 +101,15 @@ func TestFlowThatRangesOverAMapFailsOnlyNewPrograms(t *testing.T) {
 	})
 }
 
-// In an older program, no later code sees the variable, and the end of the function runs once.
-func TestVariableThatAStepSetsFailsOnlyNewPrograms(t *testing.T) {
+func TestVariableThatAStepSetsFailsTheTest(t *testing.T) {
 	t.Parallel()
-	requireFailsOnlyNewPrograms(t, "a variable that a step has set", func() {
-		var seen []string
+	requireFails(t, "a variable that a step has set", func() {
 		runFlow(t, func(r *steps.Run, _ string) error {
 			name := "unset"
 			_ = r.Do("a", func(context.Context, contract.Once) error { name = "set"; return nil }, nil)
 			_ = r.Do(name, steps.NothingToUndo, nil)
-			seen = append(seen, name)
 			return nil
 		})
-		require.Equal(t, []string{"unset"}, seen)
 	})
 }
 
@@ -132,8 +126,8 @@ func runFlow(t *testing.T, body func(*steps.Run, string) error) {
 	n.AwaitEvents(t)
 }
 
-// requireFailsOnlyNewPrograms runs the test again in folders with another go.mod, as the test of a program. There it calls programTest.
-func requireFailsOnlyNewPrograms(t *testing.T, failure string, programTest func()) {
+// requireFails runs the test again in another process, where it calls programTest, which must fail.
+func requireFails(t *testing.T, failure string, programTest func()) {
 	const isProgramTest = "HOLON_TEST_AS_PROGRAM"
 	if os.Getenv(isProgramTest) != "" {
 		programTest()
@@ -141,17 +135,9 @@ func requireFailsOnlyNewPrograms(t *testing.T, failure string, programTest func(
 	}
 	self, err := os.Executable()
 	require.NoError(t, err)
-	for line, fails := range map[string]bool{"": false, "//holon:strict": false, "//holon:strict 0.6": true, "// holon:strict 0.10\r": true} {
-		run := exec.CommandContext(t.Context(), self, "-test.run=^"+t.Name()+"$")
-		run.Dir = t.TempDir()
-		run.Env = append(os.Environ(), isProgramTest+"=1")
-		require.NoError(t, os.WriteFile(filepath.Join(run.Dir, "go.mod"), []byte("module desk\n"+line+"\ngo 1.26\n"), 0o600))
-		out, err := run.CombinedOutput()
-		if fails {
-			require.Error(t, err, line)
-			require.Contains(t, string(out), failure)
-		} else {
-			require.NoError(t, err, "%s: %s", line, out)
-		}
-	}
+	run := exec.CommandContext(t.Context(), self, "-test.run=^"+t.Name()+"$")
+	run.Env = append(os.Environ(), isProgramTest+"=1")
+	out, err := run.CombinedOutput()
+	require.Error(t, err)
+	require.Contains(t, string(out), failure)
 }

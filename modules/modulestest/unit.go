@@ -13,6 +13,7 @@ import (
 
 	"holon/modules"
 	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/runtime/messaging/watching"
 	"holon/modules/runtime/work/flow"
 	"holon/transport/events"
@@ -28,7 +29,7 @@ type holonNode struct {
 	api        *web.API
 	dispatcher *rpc.Dispatcher
 	adapter    *adapter.Adapter
-	host       *modules.Host
+	host       *kernel.Host
 	watchHub   *watching.Hub
 	clock      *kernel.ScheduleClock
 	metrics    *prometheus.Registry
@@ -39,11 +40,11 @@ type holonNode struct {
 
 // newHolonNode constructs a holon node that will run the modules named in modulesToRun. The node gets the settings of all modules,
 // because the gateway serves the routes of every module.
-func newHolonNode(t *testing.T, c *config, all []modules.Module, modulesToRun []string, strict bool, extra ...fx.Option) *holonNode {
+func newHolonNode(t *testing.T, c *config, all []kernel.Module, modulesToRun []string, strict bool, extra ...fx.Option) *holonNode {
 	t.Helper()
-	p := modules.Placement{
+	p := kernel.Placement{
 		All: slices.Concat(all, c.elsewhere), Placed: modulesToRun, Settings: make(map[string]any), Strict: strict, Delivery: events.DefaultSettings(),
-		Inlets: c.inlets, SMTP: c.smtp, Testing: true, Lenient: !isProgramStrict,
+		Inlets: c.inlets, SMTP: c.smtp, Testing: true,
 	}
 	p.Delivery.MinFree = 0 // tests must not depend on the free disk space
 	for _, change := range c.deliveryChanges {
@@ -59,21 +60,18 @@ func newHolonNode(t *testing.T, c *config, all []modules.Module, modulesToRun []
 		}
 		p.Settings[m.Name] = s
 	}
-	u := &holonNode{placed: modulesToRun, stop: func() error { return nil }}
+	u := &holonNode{placed: modulesToRun, metrics: prometheus.NewRegistry(), stop: func() error { return nil }}
 	var out struct {
 		fx.In
 
 		API *web.API `optional:"true"`
 	}
-	flowHooks := flow.TestHooks{Crash: c.crashHook, OnParked: c.parkedRuns.add, IsStrict: isStrictSince("0.6")}
-	require.NoError(t, p.Wire(c.log, fx.Options(extra...), fx.Populate(&out, &u.dispatcher, &u.adapter, &u.host, &u.watchHub, &u.clock),
-		fx.Supply(flowHooks, &c.mailbox, modules.Node{Name: "test", Version: "test", Boot: "boot", DataDir: c.dir, Dir: c.dir, Server: postgresConnector(t, c.database)}),
-		fx.Provide(func() prometheus.Registerer {
-			u.metrics = prometheus.NewRegistry() // Wire may run the constructors twice, and each attempt needs an empty registry
-			return u.metrics
-		})))
+	flowHooks := flow.TestHooks{Crash: c.crashHook, OnParked: c.parkedRuns.add, IsStrict: true}
+	require.NoError(t, p.Wire(c.log, wiring.Group(extra...), wiring.Populate(&out, &u.dispatcher, &u.adapter, &u.host, &u.watchHub, &u.clock),
+		wiring.ExportValues(flowHooks, &c.mailbox, modules.Node{Name: "test", Version: "test", Boot: "boot", DataDir: c.dir, Dir: c.dir, Server: postgresConnector(t, c.database)}),
+		wiring.Export(func() prometheus.Registerer { return u.metrics })))
 	u.api = out.API
-	if u.api != nil && isStrictSince("0.6") {
+	if u.api != nil {
 		u.api.CheckReplies(func(_ context.Context, mismatch error) { t.Error(mismatch) })
 	}
 	return u

@@ -19,9 +19,7 @@ import (
 
 // clusteredRegistry returns the registry module for a node that is part of a cluster.
 func clusteredRegistry(c *cluster.Cluster) modules.Module {
-	m := registryfx.Module()
-	m.Offer = fx.Options(m.Offer, fx.Supply(fx.Private, c))
-	return m
+	return registryfx.Module().With(fx.Supply(fx.Private, c))
 }
 
 // TestServicesOfTheCluster checks that modules are listed on the nodes that gossip reports, each with its node's state.

@@ -8,12 +8,13 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
-	"go.uber.org/fx"
 
 	"holon/modules"
 	"holon/modules/registry"
 	"holon/modules/registry/internal/api"
 	"holon/modules/registry/registryfx"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/transport/contract"
 	"holon/transport/rpc"
 )
@@ -21,12 +22,13 @@ import (
 func TestRegistryLeavesAndComesBack(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		var h *modules.Host
+		var h *kernel.Host
 		var calls *rpc.Dispatcher
 		m, desk, admin := registryfx.Module(), new(atomic.Pointer[registryfx.Admin]), new(atomic.Pointer[registry.Admin])
-		p := modules.Placement{All: []modules.Module{m}, Placed: []string{m.Name}, Settings: map[string]any{m.Name: m.Settings()}}
-		require.NoError(t, p.Wire(slog.New(slog.DiscardHandler), fx.Populate(&h, &calls),
-			fx.Supply(desk, admin, modules.Node{Name: "a", Boot: "boot"}, fx.Annotate(prometheus.NewRegistry(), fx.As(new(prometheus.Registerer))))))
+		p := kernel.Placement{All: kernel.OpenAll(m), Placed: []string{m.Name}, Settings: map[string]any{m.Name: kernel.Open(m).Settings()}}
+		require.NoError(t, p.Wire(slog.New(slog.DiscardHandler), wiring.Populate(&h, &calls),
+			wiring.ExportValues(desk, admin, modules.Node{Name: "a", Boot: "boot"}),
+			wiring.Export(func() prometheus.Registerer { return prometheus.NewRegistry() })))
 		require.NoError(t, h.StartModules(t.Context(), m.Name))
 		synctest.Wait()
 		s := api.NewClient(calls.For(contract.Gateway))

@@ -17,7 +17,6 @@ import (
 
 	"github.com/emersion/go-smtp"
 	"github.com/stretchr/testify/require"
-	"go.uber.org/fx"
 
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
@@ -47,7 +46,7 @@ func TestLinksOverSMTP(t *testing.T) {
 	t.Parallel()
 	var refusing atomic.Bool
 	quoted := make(chan string, 10)
-	server := smtptest.Start(t, smtptest.Config{Password: "sesame", Refuse: func(m smtptest.Message) error {
+	server := smtptest.Start(t, smtptest.Config{Refuse: func(m smtptest.Message) error {
 		if !refusing.Load() {
 			return nil
 		}
@@ -57,8 +56,9 @@ func TestLinksOverSMTP(t *testing.T) {
 	log := &syncBuffer{}
 	n := modulestest.Start(t, modulestest.InProcess, []modules.Module{gatewayfx.Module(), userfx.Module()},
 		modulestest.Log(slog.New(slog.NewJSONHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))),
+		modulestest.MailServer(server.Addr, "shop@example.com"),
 		mailSettings(func(s *userfx.MailSettings) {
-			s.SMTP, s.Username, s.Password, s.From, s.URL, s.Verify = server.Addr, "shop", "sesame", "shop@example.com", "https://shop.test/", "require"
+			s.URL, s.Verify = "https://shop.test/", "require"
 		}))
 	post := func(path string, body map[string]string) modulestest.Reply {
 		return n.Do(t, modulestest.Request{Method: http.MethodPost, Path: path, Body: body, Header: map[string]string{"X-Forwarded-Host": "other.test"}})
@@ -179,7 +179,7 @@ func TestOwnSenderTextsAndPages(t *testing.T) {
 	for _, method := range []contract.Described{user.RequestReset, user.ResetPassword, user.RequestVerification, user.VerifyEmail} {
 		m = m.Grant(method, "profile")
 	}
-	n := modulestest.Start(t, modulestest.Wire, []modules.Module{m, {Name: "profile", Needs: []string{"user"}, Offer: fx.Options()}},
+	n := modulestest.Start(t, modulestest.Wire, []modules.Module{m, modules.New(contract.Contract{Module: "profile"}, modules.Needs("user"))},
 		mailSettings(func(s *userfx.MailSettings) {
 			s.ResetPage, s.VerifyPage = "https://app.test/neu", "https://app.test/ja"
 		}))

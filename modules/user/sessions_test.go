@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"go.uber.org/fx"
 
 	"holon/modules"
 	"holon/modules/modulestest"
@@ -19,7 +18,7 @@ import (
 func TestWhoMayControlAnAccount(t *testing.T) {
 	t.Parallel()
 	users := userfx.Module().Allow(user.SetPassword, "profile").Allow(user.IssueSession, "profile")
-	profile := modules.Module{Name: "profile", Contract: contract.Contract{Module: "profile", Major: 1}, Needs: []string{"user"}, Offer: fx.Options()}
+	profile := modules.New(contract.Contract{Module: "profile", Major: 1}, modules.Needs("user"))
 	modulestest.Each(t, []modules.Module{users, profile}, func(t *testing.T, n *modulestest.Node) {
 		ada := register(t, n, "ada@example.com").ID
 		sessions := modulestest.Client[user.Sessions](n, "user", contract.Gateway)

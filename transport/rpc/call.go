@@ -143,7 +143,7 @@ func (c *boundCall[Req, Resp]) invoke(ctx context.Context, req Req) (resp Resp, 
 		return resp, c.recordRefusal(ctx, inTransactionError(c.method, caused))
 	}
 	ctx = c.withPrincipal(ctx)
-	if c.d.likeCluster {
+	if c.d.strict {
 		var refusal *status.Error
 		if ctx, refusal = checkPrincipalStrictly(ctx, c.Link, c.method); refusal != nil {
 			c.slot.refusalLog.Do(func() {
@@ -232,12 +232,10 @@ func (c *boundCall[Req, Resp]) invokeWithCopies(ctx context.Context, req Req, ha
 	if err := c.slot.reqCodec().Marshal(&req, body); err != nil {
 		return resp, fmt.Errorf("encode the request: %w", err)
 	}
-	if c.d.likeCluster {
-		if err := callsize.CheckCall(0, callsize.MaxHeader+body.Len()); err != nil { // the real header depends on the cluster's certificates
-			return resp, err
-		}
-		handler = strictHandler[Req, Resp]{c.d, c.caller, c.slot, handler}.run
+	if err := callsize.CheckCall(0, callsize.MaxHeader+body.Len()); err != nil { // the real header depends on the cluster's certificates
+		return resp, err
 	}
+	handler = strictHandler[Req, Resp]{c.d, c.caller, c.slot, handler}.run
 	reqCopy, err := c.slot.decodeRequest(body.Bytes())
 	if err != nil {
 		return resp, err
@@ -250,7 +248,7 @@ func (c *boundCall[Req, Resp]) invokeWithCopies(ctx context.Context, req Req, ha
 	if err := c.slot.respCodec().Marshal(&reply, body); err != nil {
 		return resp, fmt.Errorf("encode the reply: %w", err)
 	}
-	if err := callsize.CheckReply(c.method, body.Len()); err != nil && c.d.likeCluster {
+	if err := callsize.CheckReply(c.method, body.Len()); err != nil {
 		return resp, err
 	}
 	if err := decodeBody(c.slot.respCodec(), body.Bytes(), &resp); err != nil {

@@ -56,10 +56,7 @@ import (
 type Params struct {
 	// Strict gives local calls the results that they would have in a cluster with a secret, and with a node for each module.
 	Strict bool
-	// Lenient limits Strict to encoding requests and replies, and hiding undeclared context values. It is for the tests of programs
-	// without the line //holon:strict.
-	Lenient bool
-	Log     *slog.Logger
+	Log    *slog.Logger
 	// Remote sends calls to other nodes. It is nil on a node that runs alone.
 	Remote *Remote
 	// Tracer creates the spans of calls from other nodes. It may be nil.
@@ -77,9 +74,8 @@ type Params struct {
 // Dispatcher connects the callers of a node to the handlers of its modules. Each node has one. It is safe for concurrent use: while
 // calls are running, a module may go through Register, Serve and Unregister any number of times, and callers may Bind.
 type Dispatcher struct {
-	// strict is Params.Strict, and likeCluster is true if Params.Lenient does not limit it.
-	strict, likeCluster bool
-	reclassify          func(error) *status.Error
+	strict     bool
+	reclassify func(error) *status.Error
 
 	log     *slog.Logger
 	metrics *metrics
@@ -115,7 +111,7 @@ func New(p Params) (*Dispatcher, error) {
 		return nil, fmt.Errorf("register call metrics: %w", err)
 	}
 	d := &Dispatcher{
-		strict: p.Strict, likeCluster: p.Strict && !p.Lenient, reclassify: p.Reclassify,
+		strict: p.Strict, reclassify: p.Reclassify,
 		log: p.Log, metrics: m, remote: p.Remote, epoch: time.Now(), slots: make(map[string]untypedSlot),
 		grants: p.Grants, allows: p.Allows, bindErrors: make(map[string]error), withdrawn: make(map[string]chan struct{}),
 	}

@@ -137,7 +137,7 @@ func (s *methodSlot[Req, Resp]) verifyPrincipal(ctx context.Context, d *Dispatch
 					"method", s.info.Name, "caller", r.Caller, "hint", unprovedPrincipalHint)
 			})
 		}
-		if d.likeCluster {
+		if d.strict {
 			principal = trust.Seal(principal, time.Time{}) // the next node checks the expiry of the real signature
 		}
 		return principal, nil

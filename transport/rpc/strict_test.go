@@ -2,13 +2,10 @@ package rpc_test
 
 import (
 	"context"
-	"log/slog"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
 	"holon/transport/contract"
@@ -55,21 +52,4 @@ func TestStrictPrincipalExpiresLikeASignature(t *testing.T) {
 		_, err = fromModule(contract.WithPrincipal(t.Context(), kept), greetRequest{})
 		require.ErrorIs(t, err, &status.Error{Code: status.PermissionDenied, Reason: "principal_unproved"})
 	})
-}
-
-func TestLenientKeepsTheRulesOfEarlierTests(t *testing.T) {
-	t.Parallel()
-	d, err := rpc.New(rpc.Params{Strict: true, Lenient: true, Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry()})
-	require.NoError(t, err)
-	contexts := make(chan context.Context, 1)
-	(&node{Dispatcher: d}).serveGreet(t, func(ctx context.Context, req greetRequest) (greetReply, error) {
-		contexts <- ctx
-		return greetReply{req.Name}, nil
-	})
-	stored := contract.Principal{Subject: "ada"}
-	_, err = rpc.Bind(d.For("order"), greet)(contract.WithPrincipal(t.Context(), stored), greetRequest{Name: strings.Repeat("x", 5<<20)})
-	require.NoError(t, err)
-	ctx := <-contexts
-	require.NoError(t, ctx.Err())
-	require.Equal(t, stored, contract.PrincipalOf(ctx))
 }

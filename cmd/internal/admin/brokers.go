@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"holon/cmd/internal/terminal"
-	"holon/modules"
 	"holon/modules/broker"
+	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 )
 
@@ -80,7 +80,7 @@ var inletStatesByPriority = []string{"standby", "paused", "connecting", "receivi
 const inletFailing = "failing"
 
 // ConfiguredBrokers returns the broker connections that are configured for the named modules. The result has no runtime state.
-func ConfiguredBrokers(p modules.Placement, moduleNames []string) (b Brokers) {
+func ConfiguredBrokers(p kernel.Placement, moduleNames []string) (b Brokers) {
 	for _, module := range moduleNames {
 		for _, o := range p.Outlets {
 			topics := slices.DeleteFunc(slices.Clone(o.Topics), func(t string) bool { return contract.TopicInfo{Name: t}.Module() != module })

@@ -3,7 +3,7 @@ package admin
 import (
 	"slices"
 
-	"holon/modules"
+	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 )
 
@@ -19,7 +19,7 @@ type Dependency struct {
 
 // DeclaredDependencies returns each pair of modules that exchange calls or events. The result can contain duplicates, modules that the
 // program lacks, and modules that depend on themselves.
-func DeclaredDependencies(all []modules.Module) (out []Dependency) {
+func DeclaredDependencies(all []kernel.Module) (out []Dependency) {
 	gateway := string(contract.Gateway)
 	owners := make(map[string]string)
 	for _, m := range all {
@@ -33,7 +33,7 @@ func DeclaredDependencies(all []modules.Module) (out []Dependency) {
 		}
 	}
 	for _, m := range all {
-		if m.Surface != nil || m.HTTP != nil {
+		if m.Routes != nil || m.HTTP != nil {
 			out = append(out, Dependency{Kind: EdgeCall, From: gateway, To: m.Name})
 		}
 		for _, called := range slices.Concat(m.Needs, m.Uses) {
@@ -43,8 +43,8 @@ func DeclaredDependencies(all []modules.Module) (out []Dependency) {
 			addEvents(m.Name, s.Name, s.Topics)
 		}
 		addEvents(m.Name, "", m.Watches)
-		if m.Surface != nil {
-			addEvents(gateway, "", m.SurfaceWatches)
+		if m.Routes != nil {
+			addEvents(gateway, "", m.RouteWatches)
 		}
 	}
 	return out

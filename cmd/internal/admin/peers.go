@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"holon/cmd/internal/program"
-	"holon/modules"
+	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 	"holon/transport/rpc"
 )
@@ -58,5 +58,5 @@ func NewPeerClient(link rpc.Link) PeerClient {
 
 // AllContracts returns every contract that a node of the program may offer: those of its modules, and NodeContract.
 func AllContracts(p program.Program) []contract.Contract {
-	return append(modules.Contracts(p.Modules), NodeContract)
+	return append(kernel.Contracts(p.Modules), NodeContract)
 }

@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"holon/cmd/internal/program"
-	"holon/modules"
 	"holon/modules/gateway"
+	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 	"holon/transport/web"
 )
@@ -82,7 +82,7 @@ type TopicDescription struct {
 }
 
 // DescribeRoutes describes a module's HTTP routes. Only a gateway knows them, so the list is empty if api is nil.
-func DescribeRoutes(m modules.Module, api *web.API) []RouteDescription {
+func DescribeRoutes(m kernel.Module, api *web.API) []RouteDescription {
 	out := []RouteDescription{}
 	if api == nil {
 		return out
@@ -110,7 +110,7 @@ func DescribeRoute(r web.RouteInfo) RouteDescription {
 }
 
 // DescribeMethods describes the methods of a module's contract, and who may call them.
-func DescribeMethods(m modules.Module) []MethodDescription {
+func DescribeMethods(m kernel.Module) []MethodDescription {
 	out := []MethodDescription{}
 	for _, info := range m.Contract.Infos() {
 		d := MethodDescription{Name: info.Name, Idempotent: info.Idempotent}
@@ -124,7 +124,7 @@ func DescribeMethods(m modules.Module) []MethodDescription {
 }
 
 // modulesAllowedToCall returns the modules that the given permissions allow to call a method.
-func modulesAllowedToCall(list []modules.Grant, method string) (callers []string) {
+func modulesAllowedToCall(list []kernel.Grant, method string) (callers []string) {
 	for _, g := range list {
 		if g.Method.Info().Name == method {
 			callers = append(callers, g.To...)
@@ -134,7 +134,7 @@ func modulesAllowedToCall(list []modules.Grant, method string) (callers []string
 }
 
 // DescribeTopics describes the topics that a module publishes, sorted by name. The module's outlets count as subscribers.
-func DescribeTopics(m modules.Module, p program.Program, outlets []OutletStatus) []TopicDescription {
+func DescribeTopics(m kernel.Module, p program.Program, outlets []OutletStatus) []TopicDescription {
 	out := []TopicDescription{}
 	for _, t := range m.Contract.Topics {
 		d := TopicDescription{Name: t.Info().Name, Schema: t.Info().Schema, Subscribers: []string{}}
@@ -150,7 +150,7 @@ func DescribeTopics(m modules.Module, p program.Program, outlets []OutletStatus)
 					d.Subscribers = append(d.Subscribers, s.Name)
 				}
 			}
-			if hasTopic(other.Watches, d.Name) || other.Surface != nil && hasTopic(other.SurfaceWatches, d.Name) {
+			if hasTopic(other.Watches, d.Name) || other.Routes != nil && hasTopic(other.RouteWatches, d.Name) {
 				d.Watchers = append(d.Watchers, other.Name)
 			}
 		}

@@ -3,9 +3,9 @@ package admin
 import (
 	"time"
 
-	"holon/modules"
 	"holon/modules/gateway"
 	"holon/modules/registry"
+	"holon/modules/runtime/kernel"
 	"holon/modules/storage/schedule"
 	"holon/transport/web"
 )
@@ -88,9 +88,9 @@ type CertificateStatus struct {
 
 // ModuleStatus is the status of one module on a node.
 type ModuleStatus struct {
-	Name  string        `json:"name"`
-	State modules.State `json:"state"`
-	Since time.Time     `json:"since"`
+	Name  string       `json:"name"`
+	State kernel.State `json:"state"`
+	Since time.Time    `json:"since"`
 	// Healthy is true if Problems is empty.
 	Healthy  bool         `json:"well"`
 	Problems []string     `json:"why,omitempty"`

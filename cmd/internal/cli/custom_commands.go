@@ -19,7 +19,7 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules"
+	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 	"holon/transport/rpc"
 	"holon/transport/status"
@@ -97,7 +97,7 @@ func newCustomCommand(e program.CommandEnvironment, custom program.Command, name
 	help := strings.TrimSpace(custom.Help)
 	short, _, _ := strings.Cut(help, "\n")
 	connector := newModuleClientConnector(e)
-	tenant := tenantFlags{value: modules.TenantValue(e.Program.Modules)}
+	tenant := tenantFlags{value: kernel.ProgramTenants(e.Program.Modules).Value}
 	c := &cobra.Command{
 		Use: strings.TrimSpace(name + " " + custom.Args), Short: short, Long: help, Args: cmdutil.ArgCountValidator(custom.Args),
 		RunE: func(c *cobra.Command, args []string) error {

@@ -17,7 +17,7 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules"
+	"holon/modules/runtime/kernel"
 )
 
 // helpOf returns the output of a command line with --help.
@@ -77,7 +77,7 @@ func TestHeadingsOfCommands(t *testing.T) {
 	require.Regexp(t, `Start here:\n  run .*\n  dev .*\n  new .*\n  get .*\n  demo .*\n\nSee what runs:\n  describe .*\n  top `, help)
 
 	p := teamProgram()
-	p.Modules = slices.DeleteFunc(slices.Clone(p.Modules), func(m modules.Module) bool { return m.Name == "user" })
+	p.Modules = slices.DeleteFunc(slices.Clone(p.Modules), func(m kernel.Module) bool { return m.Name == "user" })
 	require.Equal(t, "Usage, Start here, See what runs, Operate, Events and data, Other tools, Commands of "+p.Name+", Flags", headings(helpOf(t, p)))
 }
 

@@ -18,6 +18,8 @@ import (
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/order"
 	"holon/modules/registry"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/storage"
 	"holon/modules/user"
 	"holon/transport/contract"
@@ -36,8 +38,8 @@ type injectedDependencies struct {
 
 	Gatherer     prometheus.Gatherer
 	Metrics      prometheus.Registerer
-	Host         *modules.Host
-	StatusTable  *modules.StatusTable
+	Host         *kernel.Host
+	StatusTable  *kernel.StatusTable
 	Network      *clusterNetwork
 	Calls        *rpc.Dispatcher
 	Guards       *balance.Guards
@@ -63,15 +65,15 @@ type injectedDependencies struct {
 // buildFxGraph runs a node's constructors through fx, the dependency injector. It opens no file and no port, because the constructors
 // only validate and allocate.
 //
-// To get the constructed values, pass an option such as fx.Populate in extra. The modules are constructed only if such an option
-// requires the *modules.Host.
+// To get the constructed values, pass an option such as wiring.Populate in extra. The modules are constructed only if such an option
+// requires the *kernel.Host.
 func buildFxGraph(s *settings.Settings, n modules.Node, log *slog.Logger, extra ...fx.Option) error {
 	if slices.Contains(s.Placed, string(contract.Gateway)) {
 		// Require the API here, so that a missing dependency of the API is an error. Elsewhere the API is optional, and fx silently
 		// omits an optional value whose dependencies are missing.
-		extra = append(extra, fx.Invoke(func(*web.API) {}))
+		extra = append(extra, wiring.Invoke(func(*web.API) {}))
 	}
-	return s.Placement().Wire(log, fx.Supply(s, n, new(atomic.Pointer[registry.Admin])), fx.Provide(newMetricsRegistry), fx.Options(extra...))
+	return s.Placement().Wire(log, wiring.ExportValues(s, n, new(atomic.Pointer[registry.Admin])), wiring.Export(newMetricsRegistry), wiring.Group(extra...))
 }
 
 // adminClients has the module clients that the admin API calls. A client is nil if the program does not have its module.
@@ -99,8 +101,8 @@ func provideAdminClients(p program.Program) (fx.Option, error) {
 		Registry  registry.Service `optional:"true"`
 		Customers order.Customers  `optional:"true"`
 	}
-	return modules.Part(p.Modules, "node", contract.Node, needs,
-		fx.Provide(func(c optionalClients) *adminClients {
+	return kernel.Part(p.Modules, "node", contract.Node, needs,
+		wiring.Export(func(c optionalClients) *adminClients {
 			return &adminClients{users: c.Users, mail: c.Mail, accounts: c.Accounts, registry: c.Registry, customers: c.Customers}
 		}))
 }

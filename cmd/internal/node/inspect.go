@@ -18,6 +18,9 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/runtime/deploy/release"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/storage"
 	"holon/transport/web"
 )
@@ -42,7 +45,7 @@ func InspectAPI(s *settings.Settings) (*web.API, error) {
 // InspectGateway returns the API, routes and TLS configuration that a gateway with these settings would have. It starts nothing.
 func InspectGateway(s *settings.Settings) (found GatewayComponents, err error) {
 	n := modules.Node{Name: "inspected", Program: s.Program.Name, Version: s.Program.Version, DataDir: s.Config.Data.Dir}
-	err = buildFxGraph(s, n, slog.New(slog.DiscardHandler), fx.Populate(&found))
+	err = buildFxGraph(s, n, slog.New(slog.DiscardHandler), wiring.Populate(&found))
 	return found, err
 }
 
@@ -70,7 +73,7 @@ func Validate(ctx context.Context, s *settings.Settings) error {
 	if _, err := newHTTPSRedirect(s, found.Routes, found.TLS, nil); err != nil {
 		return err
 	}
-	c, ports := s.Config, new(modules.Ports)
+	c, ports := s.Config, new(kernel.Ports)
 	for port, addr := range map[string]string{
 		"http": c.HTTP.Addr, "http.redirect": c.HTTP.Redirect.Addr, "admin": c.Admin.Addr, "health": c.Health.Addr, "node": c.Node.Addr, "gossip": c.Gossip.Addr,
 	} {
@@ -135,11 +138,11 @@ func UnopenedStore(s *settings.Settings, module, dataDir string, server *storage
 }
 
 func newUnopenedStores(s *settings.Settings, dataDir string, server *storage.Server) ([]*storage.DB, error) {
-	var host *modules.Host
+	var host *kernel.Host
 	n := modules.Node{
 		Name: "inspected", Program: s.Program.Name, Version: s.Program.Version, DataDir: dataDir, Server: func(string) *storage.Server { return server },
 	}
-	if err := buildFxGraph(s, n, slog.New(slog.DiscardHandler), fx.Populate(&host)); err != nil {
+	if err := buildFxGraph(s, n, slog.New(slog.DiscardHandler), wiring.Populate(&host)); err != nil {
 		return nil, err
 	}
 	return host.Stores(), nil
@@ -147,15 +150,15 @@ func newUnopenedStores(s *settings.Settings, dataDir string, server *storage.Ser
 
 // CheckRelease compares the program with the data of the modules that the settings select. If backupFolder is not empty, it takes the SQLite
 // files there instead. It runs the modules' constructors, and starts nothing.
-func CheckRelease(ctx context.Context, s *settings.Settings, backupFolder string) (report modules.ReleaseReport, err error) {
+func CheckRelease(ctx context.Context, s *settings.Settings, backupFolder string) (report release.Report, err error) {
 	n := modules.Node{Name: "check", Program: s.Program.Name, Version: s.Program.Version, DataDir: cmp.Or(backupFolder, s.Config.Data.Dir)}
 	if backupFolder == "" {
 		if n.Server, err = settings.NewPostgresServerLookup(s); err != nil {
 			return report, err
 		}
 	}
-	var host *modules.Host
-	if err := buildFxGraph(s, n, slog.New(slog.DiscardHandler), fx.Populate(&host)); err != nil {
+	var host *kernel.Host
+	if err := buildFxGraph(s, n, slog.New(slog.DiscardHandler), wiring.Populate(&host)); err != nil {
 		return report, err
 	}
 	report, err = host.CheckStores(ctx)

@@ -21,6 +21,8 @@ import (
 	"holon/cmd/internal/node/ports"
 	"holon/cmd/internal/settings"
 	"holon/modules"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/transport/rpc"
 	"holon/transport/runtime/peers/balance"
 	"holon/transport/runtime/peers/mesh"
@@ -44,7 +46,7 @@ type clusterNetwork struct {
 
 // provideNetwork returns the option that adds the network and its components to the fx graph.
 func provideNetwork() fx.Option {
-	return fx.Provide(newNetwork, newCanaryGuards,
+	return wiring.Export(newNetwork, newCanaryGuards,
 		func(w *clusterNetwork) *rpc.Remote { return w.remote }, func(w *clusterNetwork) *cluster.Cluster { return w.cluster },
 		func(w *clusterNetwork) *trust.PeerAuth { return w.peerAuth }, func(w *clusterNetwork) *mesh.Node { return w.mesh })
 }
@@ -100,14 +102,14 @@ func newNetwork(
 	if net.cluster, err = cluster.New(p); err != nil {
 		return nil, fmt.Errorf("invalid cluster settings: %w", err)
 	}
-	if slices.ContainsFunc(s.Program.Modules, func(m modules.Module) bool { return m.HTTP != nil }) {
+	if slices.ContainsFunc(s.Program.Modules, func(m kernel.Module) bool { return m.HTTP != nil }) {
 		net.gatewayConns, err = ports.GatewayConnLimit()
 	}
 	return net, err
 }
 
 // describeModuleForGossip returns the description of a local module that gossip sends to other nodes.
-func describeModuleForGossip(m modules.Module, n modules.Node) cluster.Module {
+func describeModuleForGossip(m kernel.Module, n modules.Node) cluster.Module {
 	out := cluster.Module{Name: m.Name, Major: m.Contract.Major, Shared: n.Server != nil && n.Server(m.Name) != nil}
 	if m.HTTP != nil {
 		out.Version = m.HTTP.Version

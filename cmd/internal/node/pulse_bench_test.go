@@ -10,13 +10,14 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"go.uber.org/fx"
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/node/livemap"
 	"holon/cmd/internal/settings"
 	"holon/configs"
 	"holon/modules"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/transport/contract"
 	"holon/transport/rpc"
 )
@@ -39,8 +40,8 @@ func counterWithTraffic(tb testing.TB) *livemap.CounterCollector {
 	require.NoError(tb, err)
 	n := &livemap.CounterCollector{Node: modules.Node{Name: "a", Boot: "1"}, Uptime: func() time.Duration { return time.Hour }}
 	n.Brokers = func() admin.Brokers { return admin.Brokers{} }
-	var host *modules.Host
-	err = buildFxGraph(s, modules.Node{Name: "a", Boot: "1", DataDir: tb.TempDir()}, slog.New(slog.DiscardHandler), fx.Populate(&n.Calls, &host, &n.API, &n.Routes))
+	var host *kernel.Host
+	err = buildFxGraph(s, modules.Node{Name: "a", Boot: "1", DataDir: tb.TempDir()}, slog.New(slog.DiscardHandler), wiring.Populate(&n.Calls, &host, &n.API, &n.Routes))
 	require.NoError(tb, err)
 	tb.Cleanup(func() { require.NoError(tb, closeUnopenedStores(host.Stores())) })
 	n.Events = host.Events

@@ -18,6 +18,7 @@ import (
 	"holon/cmd/internal/node/telemetry"
 	"holon/cmd/internal/settings"
 	"holon/modules"
+	"holon/modules/runtime/kernel"
 )
 
 // nodeSetup prepares a node's start: it locks and reads the data dir, and loads the certificates. Each method is one step, and saves its
@@ -147,6 +148,6 @@ func newNodeIdentity(s *settings.Settings, dir *datadir.NodeDir) (modules.Node, 
 	return modules.Node{
 		Server: server,
 		Name:   dir.Name, Program: s.Program.Name, Version: s.Program.Version, Boot: bootID.String(), DataDir: s.Config.Data.Dir, Dir: dir.Path, NewStores: s.NewStores,
-		Ports: new(modules.Ports), HTTPAddr: s.Config.HTTP.Addr, Roots: roots,
+		Ports: new(kernel.Ports), HTTPAddr: s.Config.HTTP.Addr, Roots: roots,
 	}, nil
 }

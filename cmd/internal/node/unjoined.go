@@ -10,7 +10,7 @@ import (
 
 	"holon/cluster"
 	"holon/cmd/internal/admin"
-	"holon/modules"
+	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 	"holon/transport/runtime/wake"
 )
@@ -28,7 +28,7 @@ const (
 // It compares the leases of the module's relays with the cluster's members. A node takes that lease after it has begun to join, and ends
 // it before it leaves. After a crash, the lease expires long before joinGrace has passed.
 type unjoinedMonitor struct {
-	modules []modules.Module
+	modules []kernel.Module
 	// replicas returns the boot IDs of the other nodes that use each module's database.
 	replicas func() map[string][]string
 	view     func() *cluster.View
@@ -42,7 +42,7 @@ type unjoinedMonitor struct {
 
 // run checks each second until ctx ends. A check reads only memory.
 func (m *unjoinedMonitor) run(ctx context.Context) {
-	if slices.ContainsFunc(m.modules, func(module modules.Module) bool { return len(module.Watches)+len(module.SurfaceWatches) > 0 }) {
+	if slices.ContainsFunc(m.modules, func(module kernel.Module) bool { return len(module.Watches)+len(module.RouteWatches) > 0 }) {
 		wake.Every(ctx, time.Second, func(context.Context) { m.check(time.Now()) })
 	}
 }
@@ -100,7 +100,7 @@ func (m *unjoinedMonitor) watchersOf(publisher string) (watchers []string) {
 		if slices.ContainsFunc(module.Watches, isPublished) {
 			watchers = append(watchers, "module "+module.Name)
 		}
-		if module.Surface != nil && slices.ContainsFunc(module.SurfaceWatches, isPublished) {
+		if module.Routes != nil && slices.ContainsFunc(module.RouteWatches, isPublished) {
 			watchers = append(watchers, "the routes of "+module.Name)
 		}
 	}

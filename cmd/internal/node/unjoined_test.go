@@ -10,7 +10,7 @@ import (
 
 	"holon/cluster"
 	"holon/cmd/internal/admin"
-	"holon/modules"
+	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 )
 
@@ -21,7 +21,7 @@ func TestUnjoinedReplicasAreReportedWithoutFalseAlarms(t *testing.T) {
 	view := &cluster.View{Nodes: []cluster.Node{{Name: "same", Boot: "member"}}, Stale: []cluster.Node{{Boot: "stale"}}}
 	opened := contract.Topic[struct{}]{Name: "ticket.opened", Schema: 1}
 	m := &unjoinedMonitor{
-		modules:  []modules.Module{{Name: "ticket"}, {Name: "search", Watches: []contract.AnyTopic{opened}}},
+		modules:  []kernel.Module{{Name: "ticket"}, {Name: "search", Watches: []contract.AnyTopic{opened}}},
 		replicas: func() map[string][]string { return replicas }, view: func() *cluster.View { return view },
 		log: slog.New(slog.NewTextHandler(&log, nil)),
 	}

@@ -10,8 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"go.uber.org/fx"
-
 	"holon/cluster"
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/backup/continuous"
@@ -29,6 +27,8 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/configs"
 	"holon/modules"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/storage"
 	"holon/transport/contract"
 )
@@ -74,7 +74,8 @@ func (p *nodeComponents) wire(ctx context.Context) error {
 			p.traces.SetOtelProvider()
 		}
 	}
-	if err := buildFxGraph(s, p.identity, p.log, fx.Supply(p.setup.credentials, p.setup.restored), p.traces.FxOption(), provideNetwork(), clientsOption, fx.Populate(g)); err != nil {
+	setup := wiring.ExportValues(p.setup.credentials, p.setup.restored)
+	if err := buildFxGraph(s, p.identity, p.log, setup, p.traces.FxOption(), provideNetwork(), clientsOption, wiring.Populate(g)); err != nil {
 		return err
 	}
 	net, peers := g.Network, admin.NewPeerClient(g.Calls.For(contract.Node))
@@ -115,7 +116,7 @@ func (p *nodeComponents) wire(ctx context.Context) error {
 		Restored: p.setup.restored, OnClaimed: p.continuousBackup.AddStore,
 	}
 	brokers := &adminapi.BrokerStatusReporter{Node: p.identity.Name, Placement: s.Placement(), Host: g.Host}
-	declared := modules.Declarations(s.Program.Modules)
+	declared := kernel.Declare(s.Program.Modules)
 	p.moduleReporter = &adminapi.ModuleStatusReporter{
 		Host: g.Host, Brokers: brokers.Report, Statuses: g.StatusTable, Log: p.log, SharesCommits: declared.SharesCommits, Unjoined: unjoined.report,
 	}
@@ -161,7 +162,7 @@ func (p *nodeComponents) recordAdminAddr(addr string) error {
 // filesNeededByModules returns how many file descriptors the node's current modules may need.
 func (p *nodeComponents) filesNeededByModules() int {
 	placed, files := p.graph.Host.Placed(), storage.MaxOpenFiles*len(p.graph.Host.Stores())
-	if slices.ContainsFunc(p.settings.Program.Modules, func(m modules.Module) bool { return m.HTTP != nil && slices.Contains(placed, m.Name) }) {
+	if slices.ContainsFunc(p.settings.Program.Modules, func(m kernel.Module) bool { return m.HTTP != nil && slices.Contains(placed, m.Name) }) {
 		files += p.graph.Network.gatewayConns
 	}
 	return files
@@ -229,7 +230,7 @@ func (p *nodeComponents) newMoveHandler() (*adminapi.MoveHandler, error) {
 			CheckCertificate: p.setup.credentials.CheckModuleAllowed, OnHandOver: p.continuousBackup.RecordMove, Log: p.log,
 			Announcement: func(module string) cluster.Module {
 				all := s.Program.Modules
-				return describeModuleForGossip(all[slices.IndexFunc(all, func(m modules.Module) bool { return m.Name == module })], p.identity)
+				return describeModuleForGossip(all[slices.IndexFunc(all, func(m kernel.Module) bool { return m.Name == module })], p.identity)
 			},
 		},
 	}

@@ -11,9 +11,10 @@ import (
 
 	"go.uber.org/fx"
 
-	"holon/modules"
 	"holon/modules/broker"
 	"holon/modules/order"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/transport/contract"
 	"holon/transport/rpc"
 	"holon/transport/runtime/tenancy"
@@ -25,7 +26,7 @@ type Program struct {
 	Name string
 	// Version is the program's version. If it is empty, the version recorded in the binary is used.
 	Version string
-	Modules []modules.Module
+	Modules []kernel.Module
 	// Commands are added to the built-in commands.
 	Commands []Command
 	// Brokers are the kinds of message brokers, such as Kafka, that the program can be configured to exchange events with.
@@ -36,7 +37,9 @@ type Program struct {
 }
 
 // Tenant returns the name of the context value that is the program's tenant, or "" if the program has no tenants.
-func (p Program) Tenant() tenancy.Name { return tenancy.Name(modules.TenantValue(p.Modules).Name) }
+func (p Program) Tenant() tenancy.Name {
+	return tenancy.Name(kernel.ProgramTenants(p.Modules).Value.Name)
+}
 
 // CommandName returns the binary with which operators run commands against the program's nodes.
 func (p Program) CommandName() string {
@@ -48,19 +51,19 @@ func (p Program) CommandName() string {
 
 // Completed returns the program with a version, and with the complete Needs of its modules.
 func (p Program) Completed() Program {
-	p.Version, p.Modules = cmp.Or(p.Version, BuiltVersion()), modules.ResolveNeeds(p.Modules)
+	p.Version, p.Modules = cmp.Or(p.Version, BuiltVersion()), kernel.Complete(p.Modules)
 	return p
 }
 
 // ModuleNames returns the sorted names of the modules.
-func (p Program) ModuleNames() []string { return modules.Names(p.Modules) }
+func (p Program) ModuleNames() []string { return kernel.Names(p.Modules) }
 
 // HasModule reports whether the program has a module of this name.
 func (p Program) HasModule(module string) bool { return slices.Contains(p.ModuleNames(), module) }
 
 // HasExampleShop reports whether the program has holon's own module order, and not just a module of that name.
 func (p Program) HasExampleShop() bool {
-	return slices.ContainsFunc(p.Modules, func(m modules.Module) bool {
+	return slices.ContainsFunc(p.Modules, func(m kernel.Module) bool {
 		return slices.ContainsFunc(m.Contract.Topics, func(t contract.AnyTopic) bool { return t != nil && t.Info() == order.WasCreated.Info() })
 	})
 }
@@ -68,8 +71,8 @@ func (p Program) HasExampleShop() bool {
 // NewClient builds a client that makes its calls through a dispatcher, as the given caller. client points to a variable for the result.
 // NewClient tries each module until one provides a value of that type, and reports whether any module did.
 func (p Program) NewClient(calls *rpc.Dispatcher, caller contract.Caller, client any) bool {
-	return slices.ContainsFunc(p.Modules, func(m modules.Module) bool {
-		part, err := modules.Part(p.Modules, string(caller), caller, []string{m.Name}, fx.Populate(client))
+	return slices.ContainsFunc(p.Modules, func(m kernel.Module) bool {
+		part, err := kernel.Part(p.Modules, string(caller), caller, []string{m.Name}, wiring.Populate(client))
 		return err == nil && fx.New(fx.NopLogger, fx.Supply(calls, slog.New(slog.DiscardHandler)), part).Err() == nil
 	})
 }

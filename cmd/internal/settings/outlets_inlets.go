@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"holon/configs"
-	"holon/modules"
 	"holon/modules/broker"
+	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 )
 
@@ -23,7 +23,7 @@ type brokerSendSettings struct {
 	Source     string   `yaml:"source" help:"prefix of each event's CloudEvents source, as a URI reference; the module's name is appended, as in holon/order"`
 	MaxBacklog int      `yaml:"max_backlog" help:"maximum number of undelivered events that each module keeps for this outlet; beyond it the oldest are dropped; 1000 or more"`
 
-	modules []modules.Module
+	modules []kernel.Module
 }
 
 const minBacklog = 1000
@@ -31,7 +31,7 @@ const minBacklog = 1000
 // Validate checks the topics to send, the CloudEvents source and the backlog limit. configs.Load calls it.
 func (o *brokerSendSettings) Validate() error {
 	errs := []error{validateCloudEventsSource(o.Source)}
-	if slices.Contains(modules.Names(o.modules), "outlet") {
+	if slices.Contains(kernel.Names(o.modules), "outlet") {
 		errs = append(errs, errors.New(`the program has a module named "outlet", and outlets are the subscribers outlet.NAME: rename the module`))
 	}
 	if len(o.Topics) == 0 {
@@ -54,7 +54,7 @@ func (o *brokerSendSettings) validateTopicPattern(key, pattern string) error {
 		return nil
 	case !strings.Contains(pattern, "*"):
 		return publicTopics.validateTopic(o.modules, key, pattern)
-	case ofModule && slices.Contains(modules.Names(o.modules), module):
+	case ofModule && slices.Contains(kernel.Names(o.modules), module):
 		return configs.Invalid(key, "is %s, but that module has no public topic  (%s)", quoteUserInput(pattern), publicTopics.howToDeclareTopic("one", module))
 	case pattern == "*" || ofModule && !strings.Contains(module, "*"):
 		return configs.Invalid(key, "is %s, which matches no topic  (%s)", quoteUserInput(pattern), publicTopics.validTopicsHint(o.modules))
@@ -100,11 +100,11 @@ type brokerReceiveSettings struct {
 	Topic string   `yaml:"topic" like:"topics,to" help:"inbound topic for messages whose type is not listed in types; empty parks those messages, and ignore drops them"`
 	Types []string `yaml:"types" help:"inbound topic for each CloudEvents type; a comma or YAML list of TYPE=TOPIC; TYPE=ignore acknowledges a message and drops it"`
 
-	Adapters []string      `yaml:"adapters" like:"adapter,adapt" help:"functions that rewrite each message, in this order; schema-registry, connect, tombstones, debezium, or a name from the module's InboundAdapters"`
+	Adapters []string      `yaml:"adapters" like:"adapter,adapt" help:"functions that rewrite each message, in this order; schema-registry, connect, tombstones, debezium, or a name from modules.InboundAdapter"`
 	IDHeader string        `yaml:"id_header" help:"header that holds a message's id, such as id for Debezium's outbox or _watermill_message_uuid; empty uses the broker's id"`
 	MaxBytes configs.Bytes `yaml:"max_bytes" like:"max_body" help:"maximum size of a message's data, up to 3MiB; 0 means 256KiB, or 3MiB for GitHub; a webhook refuses a larger message, and any other inlet parks it"`
 
-	modules []modules.Module
+	modules []kernel.Module
 }
 
 // maxInletBytes is the highest value of an inlet's max_bytes. An event and its attributes must fit into one call between nodes.
@@ -224,20 +224,20 @@ func (in *brokerReceiveSettings) toBrokerInlet(name, kind string) broker.Inlet {
 
 // topicCategory selects one category of the modules' topics, such as the public topics, and validates topic names against it.
 type topicCategory struct {
-	// field names the field of modules.Module that lists this category's topics, such as "Public". adjective is the category's name in
+	// field names the field of kernel.Module that lists this category's topics, such as "Public". adjective is the category's name in
 	// error messages, such as "public".
 	field, adjective string
-	topics           func(modules.Module) []contract.AnyTopic
+	topics           func(kernel.Module) []contract.AnyTopic
 }
 
 var (
-	declaredTopics = topicCategory{topics: func(m modules.Module) []contract.AnyTopic { return m.Contract.Topics }}
-	publicTopics   = topicCategory{"Public", "public", func(m modules.Module) []contract.AnyTopic { return m.Public }}
-	inboundTopics  = topicCategory{"Inbound", "inbound", func(m modules.Module) []contract.AnyTopic { return m.Inbound }}
+	declaredTopics = topicCategory{topics: func(m kernel.Module) []contract.AnyTopic { return m.Contract.Topics }}
+	publicTopics   = topicCategory{"Public", "public", func(m kernel.Module) []contract.AnyTopic { return m.Public }}
+	inboundTopics  = topicCategory{"Inbound", "inbound", func(m kernel.Module) []contract.AnyTopic { return m.Inbound }}
 )
 
 // topicNames returns the sorted names of the topics of this category, from all modules.
-func (l topicCategory) topicNames(all []modules.Module) []string {
+func (l topicCategory) topicNames(all []kernel.Module) []string {
 	var names []string
 	for _, m := range all {
 		for _, t := range l.topics(m) {
@@ -249,7 +249,7 @@ func (l topicCategory) topicNames(all []modules.Module) []string {
 }
 
 // validateTopic returns an error unless a module declares the topic in this category, such as public. The error names the setting key.
-func (l topicCategory) validateTopic(all []modules.Module, key, topic string) error {
+func (l topicCategory) validateTopic(all []kernel.Module, key, topic string) error {
 	names := l.topicNames(all)
 	switch {
 	case slices.Contains(names, topic):
@@ -263,17 +263,17 @@ func (l topicCategory) validateTopic(all []modules.Module, key, topic string) er
 	return configs.Invalid(key, "names an unknown topic %s  (%s)", quoteUserInput(topic), l.validTopicsHint(all))
 }
 
-// howToDeclareTopic returns advice to declare a topic in a module, such as "add it to the field Public of module order's modules.Module".
+// howToDeclareTopic returns advice to declare a topic in a module, such as "add it to modules.Public of module order".
 func (l topicCategory) howToDeclareTopic(topicText, module string) string {
-	return fmt.Sprintf("add %s to the field %s of module %s's modules.Module", topicText, l.field, module)
+	return fmt.Sprintf("add %s to modules.%s of module %s", topicText, l.field, module)
 }
 
 // validTopicsHint returns the hint that lists the valid topics.
-func (l topicCategory) validTopicsHint(all []modules.Module) string {
+func (l topicCategory) validTopicsHint(all []kernel.Module) string {
 	if names := l.topicNames(all); len(names) > 0 {
 		return l.adjective + " topics: " + strings.Join(names, ", ")
 	}
-	return fmt.Sprintf("the program has no %s topic: add one to the field %s of its modules.Module", l.adjective, l.field)
+	return fmt.Sprintf("the program has no %s topic: add one with modules.%s", l.adjective, l.field)
 }
 
 // quoteUserInput formats the user's input for a message: quoted, shortened and without secrets.

@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"os"
@@ -13,7 +14,8 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings/advertise"
 	"holon/configs"
-	"holon/modules"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/messaging/mailer"
 	"holon/transport/events"
 )
 
@@ -25,9 +27,8 @@ const AdminVariable = "HOLON_ADMIN"
 // the process list.
 const TokenVariable = "HOLON_TOKEN"
 
-// SplitVariable is set for the nodes of "holon dev --split". Such a node leaves its banner to that command. The name does not begin with
-// HOLON_, because a program of release 0.5 would warn of an unknown setting.
-const SplitVariable = "STARTED_BY_HOLON_DEV_SPLIT"
+// SplitVariable is set for the nodes of "holon dev --split". Such a node leaves its banner to that command.
+const SplitVariable = "HOLON_DEV_SPLIT"
 
 // DevelopmentVariable is "true" for the nodes that the commands dev, demo and chaos start. Such a node may write mails into files. It is
 // no setting, so that no configuration file can take it into production.
@@ -44,7 +45,7 @@ type Settings struct {
 	EmbeddedModules []string
 	Brokers
 	// SMTP is the section smtp, which describes the mail server of all modules.
-	SMTP modules.SMTPSettings
+	SMTP mailer.Settings
 	// Sources are the inputs that the settings were loaded from.
 	Sources configs.Sources
 	// NewStores lists the modules named in the flag --new-store. A node normally refuses to start if a module's database is missing,
@@ -77,7 +78,7 @@ func Load(c *cobra.Command, e program.CommandEnvironment) (*Settings, error) {
 }
 
 // knownVariables are the variables that begin with HOLON_, but are not settings.
-var knownVariables = []string{AdminVariable, TokenVariable, TokenVariable + "_FILE"}
+var knownVariables = []string{AdminVariable, SplitVariable, TokenVariable, TokenVariable + "_FILE"}
 
 // LoadEmbedded loads the settings of a node inside another application: from the given values, the environment and the file.
 func LoadEmbedded(e program.CommandEnvironment, values map[string]string) (*Settings, error) {
@@ -103,7 +104,9 @@ func LoadFrom(p program.Program, s configs.Sources) (*Settings, error) {
 	if out == nil || err == nil {
 		return out, err
 	}
-	if s.Later = readLaterReleaseSettings(out.Config.Data.Dir, out.Known()); len(s.Later) == 0 {
+	s.Later = readLaterReleaseSettings(out.Config.Data.Dir, out.Known())
+	maps.DeleteFunc(s.Later, func(key, _ string) bool { return movedMailKeys[key] != "" }) // an earlier release has recorded these
+	if len(s.Later) == 0 {
 		return out, err
 	}
 	return loadOnce(p, s)
@@ -117,14 +120,15 @@ func loadOnce(p program.Program, s configs.Sources, embeddedModules ...string) (
 	if err != nil {
 		return nil, err
 	}
-	s.Absent = absent
+	s.Absent = out.movedMailHints()
+	maps.Copy(s.Absent, absent)
 	loaded, err := configs.Load(s, slices.Concat(p.ModuleNames(), slices.DeleteFunc(slices.Clone(embeddedModules), p.HasModule)), sections...)
 	if loaded == nil {
 		return nil, err
 	}
 	out.Loaded = loaded
+	err = cmp.Or(out.refuseMovedMailVariables(), err)
 	out.Warnings = append(out.Warnings, out.missingGatewayWarnings(p)...)
-	out.Warnings = append(out.Warnings, out.ignoredSMTPWarnings()...)
 	if g, ok := out.Sections["gateway"].(interface{ Warnings() []string }); ok {
 		out.Warnings = append(out.Warnings, g.Warnings()...)
 	}
@@ -158,7 +162,7 @@ func (s *Settings) configSections() ([]configs.Section, map[string]string, error
 		sections = append(sections, configs.Section{Key: m.Name, Into: into})
 	}
 	named, absent, err := s.Brokers.configSections(s.Program)
-	return slices.Concat(s.smtpSections(), sections, named), absent, err
+	return slices.Concat([]configs.Section{s.smtpSection()}, sections, named), absent, err
 }
 
 // ineffectiveCanaryWarnings returns a warning for each module that the setting guarded_modules lists to no effect. That setting stops
@@ -167,7 +171,7 @@ func (s *Settings) configSections() ([]configs.Section, map[string]string, error
 // A node that runs the module without calling it gets no warning, because all nodes may share one configuration file.
 func (s *Settings) ineffectiveCanaryWarnings() (all []string) {
 	for _, m := range s.Program.Modules {
-		calls := func(c modules.Module) bool {
+		calls := func(c kernel.Module) bool {
 			return s.RunsModule(c.Name) && (c.Name == "gateway" || slices.Contains(c.Needs, m.Name) || slices.Contains(c.Uses, m.Name))
 		}
 		switch {
@@ -211,12 +215,12 @@ func (s *Settings) ClusterModules() []string {
 func (s *Settings) RunsModule(module string) bool { return slices.Contains(s.Placed, module) }
 
 // Placement returns the list of modules that this node runs, together with their settings.
-func (s *Settings) Placement() modules.Placement {
+func (s *Settings) Placement() kernel.Placement {
 	d := s.Config.Delivery
 	delivery := events.Settings{
 		Retry: d.Retry, Timeout: d.Timeout, Keep: d.Keep, MaxBacklog: d.MaxBacklog, MinFree: int64(s.Config.Data.MinFree), Park: d.Park,
 	}
-	return modules.Placement{
+	return kernel.Placement{
 		All: s.Program.Modules, Placed: s.Placed, Settings: s.Sections, Strict: s.Config.Strict, Delivery: delivery,
 		Outlets: s.Outlets, Inlets: s.Inlets, Accept: s.Config.Accept, SMTP: s.SMTP,
 		InDevelopment: program.Getenv(s.Sources.Env, DevelopmentVariable) == "true",

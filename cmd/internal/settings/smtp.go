@@ -1,42 +1,59 @@
 package settings
 
 import (
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"holon/cmd/internal/program"
 	"holon/configs"
-	"holon/modules"
+	"holon/modules/runtime/messaging/mailer"
 )
 
-// smtpKey is the top-level key of the mail server's settings.
-const smtpKey = "smtp"
-
-// smtpSections returns the section of the mail server. A module named smtp keeps that key for itself, so the result is then empty.
-func (s *Settings) smtpSections() []configs.Section {
-	if s.Program.HasModule(smtpKey) {
-		return nil
+// smtpKey returns the top-level key of the mail server's settings. A module named smtp keeps that key for itself.
+func (s *Settings) smtpKey() string {
+	if s.Program.HasModule("smtp") {
+		return "mail_server"
 	}
-	s.SMTP = modules.DefaultSMTPSettings()
-	return []configs.Section{{Key: smtpKey, Into: &s.SMTP}}
+	return "smtp"
 }
 
-// ignoredSMTPWarnings returns a warning for each setting of the mail server that the user has set to no effect. The sections smtp and
-// user.mail can both describe the server, but only one of them applies.
-func (s *Settings) ignoredSMTPWarnings() (warnings []string) {
-	older, ok := s.Sections["user"].(interface{ SMTP() modules.SMTPSettings })
-	if !ok || s.Program.HasModule(smtpKey) {
-		return nil
+// smtpSection returns the section of the mail server.
+func (s *Settings) smtpSection() configs.Section {
+	s.SMTP = mailer.DefaultSettings()
+	return configs.Section{Key: s.smtpKey(), Into: &s.SMTP}
+}
+
+// movedMailKeys maps each refused key of user.mail to its name in the mail server's section.
+var movedMailKeys = map[string]string{
+	"user.mail.smtp": "addr", "user.mail.tls": "tls", "user.mail.username": "username", "user.mail.password": "password",
+	"user.mail.password_file": "password_file", "user.mail.from": "from", "user.mail.helo": "helo", "user.mail.timeout": "timeout",
+}
+
+// movedMailHints returns the advice for each key of movedMailKeys.
+func (s *Settings) movedMailHints() map[string]string {
+	hints := make(map[string]string)
+	for key, name := range movedMailKeys {
+		hints[key] = "move its value to " + s.smtpKey() + "." + name + ", or delete it if you do not use it"
 	}
-	used := s.SMTP
-	ignored := older.SMTP()
-	if used.Or(ignored).InUserSection {
-		used, ignored = ignored, used
-	}
-	if used.Addr == "" {
-		return nil
-	}
-	for _, name := range []string{"addr", "tls", "username", "password", "from", "helo", "timeout"} {
-		if origin := s.Origin(ignored.Key(name)); origin.Layer != configs.FromDefault {
-			warnings = append(warnings, ignored.Key(name)+" ("+origin.String()+") is not used for the mail server, because "+used.Key("addr")+
-				" names that server: keep all its settings in the section smtp")
+	return hints
+}
+
+// refuseMovedMailVariables returns an error for each variable that sets one of movedMailKeys. An unknown variable causes only a warning,
+// and the node would then send no mails.
+func (s *Settings) refuseMovedMailVariables() error {
+	variableOf := func(key string) string { return "HOLON_" + strings.ToUpper(strings.ReplaceAll(key, ".", "_")) }
+	var errs []error
+	for _, key := range slices.Sorted(maps.Keys(movedMailKeys)) {
+		name := variableOf(key)
+		isSetting := slices.Contains(s.Known(), strings.TrimSuffix(key, "_file")) // a program may have its own module user
+		if !isSetting && program.Getenv(s.Sources.Env, name) != "" {
+			errs = append(errs, &configs.Error{
+				Origin: configs.Origin{Layer: configs.FromEnv, Name: name}, Message: "this program has no setting " + key,
+				Hint: "rename the variable to " + variableOf(s.smtpKey()+"."+movedMailKeys[key]),
+			})
 		}
 	}
-	return warnings
+	return errors.Join(errs...)
 }

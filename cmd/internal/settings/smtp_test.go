@@ -1,6 +1,9 @@
 package settings_test
 
 import (
+	"errors"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -9,11 +12,13 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/configs"
 	"holon/modules"
+	"holon/modules/runtime/kernel"
 	"holon/modules/user/userfx"
+	"holon/transport/contract"
 )
 
 func load(m modules.Module, env ...string) (*settings.Settings, error) {
-	return settings.LoadFrom(program.Program{Name: "shop", Modules: []modules.Module{m}}, configs.Sources{File: "none", Env: env})
+	return settings.LoadFrom(program.Program{Name: "shop", Modules: kernel.OpenAll(m)}, configs.Sources{File: "none", Env: env})
 }
 
 type ownSettings struct {
@@ -21,7 +26,7 @@ type ownSettings struct {
 }
 
 func moduleWithSettings(name string) modules.Module {
-	return modules.Module{Name: name, Settings: func() any { return new(ownSettings) }}
+	return modules.New(contract.Contract{Module: name}, modules.Settings(func() *ownSettings { return new(ownSettings) }))
 }
 
 func TestSMTPBesideAModulesOwnSettings(t *testing.T) {
@@ -31,31 +36,39 @@ func TestSMTPBesideAModulesOwnSettings(t *testing.T) {
 	require.Equal(t, &ownSettings{"own"}, s.Sections["mail"])
 	require.Equal(t, "mail.invalid:587", s.Placement().SMTP.Addr)
 
-	s, err = load(moduleWithSettings("smtp"), "HOLON_SMTP_ADDR=own")
+	s, err = load(moduleWithSettings("smtp"), "HOLON_SMTP_ADDR=own", "HOLON_MAIL_SERVER_ADDR=mail.invalid:587", "HOLON_MAIL_SERVER_FROM=a@shop.invalid")
 	require.NoError(t, err)
 	require.Equal(t, &ownSettings{"own"}, s.Sections["smtp"])
-	require.Zero(t, s.Placement().SMTP)
+	require.Equal(t, "mail.invalid:587", s.Placement().SMTP.Addr)
 }
 
-func TestSMTPErrorsNameTheirSection(t *testing.T) {
+func TestSMTPNeedsASender(t *testing.T) {
 	t.Parallel()
 	_, err := load(userfx.Module(), "HOLON_SMTP_ADDR=mail.invalid:587")
-	require.ErrorContains(t, err, "smtp.addr needs a sender: set smtp.from")
-	_, err = load(userfx.Module(), "HOLON_USER_MAIL_SMTP=mail.invalid:587")
-	require.ErrorContains(t, err, "user.mail.smtp needs a sender: set user.mail.from")
+	require.ErrorContains(t, err, "smtp.addr needs a sender")
 }
 
-func TestUnusedSMTPSettingsAreReported(t *testing.T) {
+func TestServerSettingsInUserMailAreRefused(t *testing.T) {
 	t.Parallel()
-	newer := []string{"HOLON_SMTP_ADDR=new.invalid:587", "HOLON_SMTP_FROM=a@shop.invalid"}
-	older := []string{"HOLON_USER_MAIL_SMTP=old.invalid:587", "HOLON_USER_MAIL_FROM=a@shop.invalid", "HOLON_USER_MAIL_URL=https://shop.invalid"}
-	warnings := func(env []string, more ...string) []string {
-		s, err := load(userfx.Module(), append(more, env...)...)
-		require.NoError(t, err)
-		return s.Warnings
+	hintOf := func(err error) string {
+		refusal, ok := errors.AsType[*configs.Error](err)
+		require.True(t, ok, "%v", err)
+		return refusal.Hint
 	}
-	require.Empty(t, warnings(newer))
-	require.Empty(t, warnings(older))
-	require.Contains(t, warnings(newer, older...)[0], "user.mail.smtp (env HOLON_USER_MAIL_SMTP) is not used for the mail server, because smtp.addr")
-	require.Contains(t, warnings(older, "HOLON_SMTP_PASSWORD=sesame")[0], "smtp.password (env HOLON_SMTP_PASSWORD) is not used for the mail server, because user.mail.smtp")
+	_, err := load(userfx.Module(), "HOLON_USER_MAIL_SMTP=mail.invalid:587")
+	require.Equal(t, "rename the variable to HOLON_SMTP_ADDR", hintOf(err))
+	_, err = load(moduleWithSettings("smtp"), "HOLON_USER_MAIL_PASSWORD_FILE=password.txt")
+	require.Equal(t, "rename the variable to HOLON_MAIL_SERVER_PASSWORD_FILE", hintOf(err))
+
+	// The release that ran in the data dir before has recorded the key, as a later release would.
+	dir := t.TempDir()
+	nodeDir := filepath.Join(dir, "nodes", "a")
+	require.NoError(t, os.MkdirAll(nodeDir, 0o755))
+	record := `{"format": 1, "settings": {"user.mail.smtp": "1.0.0"}}`
+	require.NoError(t, os.WriteFile(filepath.Join(nodeDir, settings.KnownSettingsFile), []byte(record), 0o600))
+	file := filepath.Join(dir, "shop.yaml")
+	require.NoError(t, os.WriteFile(file, []byte(`user: {mail: {smtp: "mail.invalid:587"}}`), 0o600))
+	p := program.Program{Name: "shop", Modules: kernel.OpenAll(userfx.Module())}
+	_, err = settings.LoadFrom(p, configs.Sources{File: file, Env: []string{"HOLON_DATA_DIR=" + dir}})
+	require.Contains(t, hintOf(err), "move its value to smtp.addr")
 }

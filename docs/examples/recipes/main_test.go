@@ -66,9 +66,7 @@ func TestEditorRemovesAnUpload(t *testing.T) {
 // TestRecipes uses each recipe once, on one node.
 func TestRecipes(t *testing.T) {
 	t.Parallel()
-	var host *modules.Host
-	list := append(allModules(), modules.New(contract.Contract{Module: "probe"}, fx.Populate(&host)))
-	n := modulestest.Start(t, modulestest.InProcess, list,
+	n := modulestest.Start(t, modulestest.InProcess, allModules(),
 		modulestest.Settings("note", func(s *notefx.Settings) { s.Invite, s.KeepDrafts = "sesame", time.Microsecond }))
 	do := func(method, path, token string, body any) modulestest.Reply {
 		return n.Do(t, modulestest.Request{Method: method, Path: path, Token: token, Body: body})
@@ -136,9 +134,8 @@ func TestRecipes(t *testing.T) {
 	}, time.Minute, 5*time.Millisecond)
 
 	// The schedule deletes the draft, and keeps the other note.
-	require.True(t, host.RunSchedule("note.old_drafts"))
-	require.Eventually(t, func() bool { return do(http.MethodGet, "/notes/1", token, nil).Status == http.StatusNotFound },
-		time.Minute, 5*time.Millisecond)
+	n.Advance(t, 25*time.Hour)
+	require.Equal(t, http.StatusNotFound, do(http.MethodGet, "/notes/1", token, nil).Status)
 	require.Equal(t, http.StatusOK, do(http.MethodGet, "/notes/2", "", nil).Status)
 
 	// Roles.

@@ -7,12 +7,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/runtime/kernel"
 )
 
 func TestACMESettings(t *testing.T) {
 	t.Parallel()
 	settings := func(change func(*gatewayfx.ACME)) *gatewayfx.Settings {
-		s := gatewayfx.Module().Settings().(*gatewayfx.Settings)
+		s := kernel.Open(gatewayfx.Module()).Settings().(*gatewayfx.Settings)
 		s.ACME.Hosts, s.ACME.AcceptTerms = []string{"shop.example.com", "xn--bcher-kva.example"}, true
 		change(&s.ACME)
 		return s

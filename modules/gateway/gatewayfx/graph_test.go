@@ -13,11 +13,13 @@ import (
 	sdk "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 	"go.opentelemetry.io/otel/trace"
-	"go.uber.org/fx"
 
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/user/userfx"
+	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/web"
 )
@@ -29,18 +31,17 @@ func TestPrefixes(t *testing.T) {
 	for prefix, says := range map[string]string{
 		"/users/": "module market: its Prefix /users/ covers GET /users of module user", "/docs/": "of module gateway", "/": "", "/market/": "",
 	} {
-		market := modules.FromHTTP(modules.HTTP{Name: "market", About: "sells", Version: "1.0.0", Prefix: prefix, Handler: http.NewServeMux})
-		graph, err := modules.Placement{All: []modules.Module{gateway, userfx.Module(), market}, Placed: []string{"gateway"},
-			Settings: map[string]any{"gateway": gateway.Settings()}, Delivery: events.DefaultSettings()}.Options()
-		require.NoError(t, err)
+		market := modules.New(contract.Contract{Module: "market", Major: 1}, modules.About("sells"), modules.Handler(modules.HTTP{Prefix: prefix, Handler: http.NewServeMux}))
+		placement := kernel.Placement{All: kernel.OpenAll(gateway, userfx.Module(), market), Placed: []string{"gateway"},
+			Settings: map[string]any{"gateway": kernel.Open(gateway).Settings()}, Delivery: events.DefaultSettings()}
 		var api *web.API
-		app := fx.New(fx.NopLogger, graph, fx.Populate(&api), fx.Supply(slog.New(slog.DiscardHandler), modules.Node{Name: "test", Dir: t.TempDir()},
-			fx.Annotate(prometheus.NewRegistry(), fx.As(new(prometheus.Registerer)))))
+		err := placement.Wire(slog.New(slog.DiscardHandler), wiring.Populate(&api), wiring.ExportValues(modules.Node{Name: "test", Dir: t.TempDir()}),
+			wiring.Export(func() prometheus.Registerer { return prometheus.NewRegistry() }))
 		if says == "" {
-			require.NoError(t, app.Err(), prefix)
+			require.NoError(t, err, prefix)
 			continue
 		}
-		require.ErrorContains(t, app.Err(), says)
+		require.ErrorContains(t, err, says)
 	}
 }
 
@@ -51,17 +52,16 @@ func TestFailedRequestIsRecordedAndTraced(t *testing.T) {
 	provider := sdk.NewTracerProvider(sdk.WithSyncer(spans))
 	t.Cleanup(func() { _ = provider.Shutdown(context.WithoutCancel(t.Context())) })
 	gateway := gatewayfx.Module()
-	graph, err := modules.Placement{All: []modules.Module{gateway, userfx.Module()}, Placed: []string{"gateway"},
-		Settings: map[string]any{"gateway": gateway.Settings()}, Delivery: events.DefaultSettings()}.Options()
-	require.NoError(t, err)
+	placement := kernel.Placement{All: kernel.OpenAll(gateway, userfx.Module()), Placed: []string{"gateway"},
+		Settings: map[string]any{"gateway": kernel.Open(gateway).Settings()}, Delivery: events.DefaultSettings()}
 	var api *web.API
 	var recorder *web.Recorder
 	var limits web.Limits
-	app := fx.New(fx.NopLogger, graph, fx.Populate(&api, &recorder, &limits),
-		fx.Provide(func() trace.TracerProvider { return provider }),
-		fx.Supply(slog.New(slog.DiscardHandler), modules.Node{Name: "test", Dir: t.TempDir()},
-			fx.Annotate(prometheus.NewRegistry(), fx.As(new(prometheus.Registerer)))))
-	require.NoError(t, app.Err())
+	err := placement.Wire(slog.New(slog.DiscardHandler), wiring.Populate(&api, &recorder, &limits),
+		wiring.Export(func() trace.TracerProvider { return provider }),
+		wiring.ExportValues(modules.Node{Name: "test", Dir: t.TempDir()}),
+		wiring.Export(func() prometheus.Registerer { return prometheus.NewRegistry() }))
+	require.NoError(t, err)
 	require.Equal(t, web.DefaultLimits(), limits, "the defaults of the settings are those of the edge")
 
 	r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/sessions", strings.NewReader(`{"email":"ada@example.com","password":"x"}`))
@@ -86,10 +86,11 @@ func TestInvalidOptions(t *testing.T) {
 		"is nil: leave it out":          {Middleware: []func(http.Handler) http.Handler{nil}},
 	} {
 		gateway := gatewayfx.With(o)
-		err := modules.Placement{All: []modules.Module{gateway, userfx.Module()}, Placed: []string{"gateway"},
-			Settings: map[string]any{"gateway": gateway.Settings()}, Delivery: events.DefaultSettings(),
-		}.Wire(slog.New(slog.DiscardHandler), fx.Invoke(func(*web.API) {}),
-			fx.Supply(modules.Node{Name: "test", Dir: t.TempDir()}, fx.Annotate(prometheus.NewRegistry(), fx.As(new(prometheus.Registerer)))))
+		err := kernel.Placement{All: kernel.OpenAll(gateway, userfx.Module()), Placed: []string{"gateway"},
+			Settings: map[string]any{"gateway": kernel.Open(gateway).Settings()}, Delivery: events.DefaultSettings(),
+		}.Wire(slog.New(slog.DiscardHandler), wiring.Invoke(func(*web.API) {}),
+			wiring.ExportValues(modules.Node{Name: "test", Dir: t.TempDir()}),
+			wiring.Export(func() prometheus.Registerer { return prometheus.NewRegistry() }))
 		require.ErrorContains(t, err, says)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/runtime/kernel"
 	"holon/modules/user/userfx"
 )
 
@@ -15,9 +16,9 @@ import (
 func TestKeyRefreshIsShorterThanKeyLead(t *testing.T) {
 	t.Parallel()
 	for d := time.Second; d <= 2*time.Minute; d += time.Second {
-		refresh := gatewayfx.Module().Settings().(*gatewayfx.Settings)
+		refresh := kernel.Open(gatewayfx.Module()).Settings().(*gatewayfx.Settings)
 		refresh.KeyRefresh = d
-		lead := userfx.Module().Settings().(*userfx.Settings)
+		lead := kernel.Open(userfx.Module()).Settings().(*userfx.Settings)
 		lead.KeyLead = d
 		require.False(t, refresh.Validate() == nil && lead.Validate() == nil, "both may be %s", d)
 	}

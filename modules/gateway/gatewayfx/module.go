@@ -22,6 +22,8 @@ import (
 	"holon/modules/gateway/internal/auth"
 	"holon/modules/gateway/internal/edge"
 	"holon/modules/registry"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/user"
 	"holon/transport/rpc"
 	"holon/transport/runtime/http/adapter"
@@ -52,11 +54,13 @@ func With(o Options) modules.Module {
 		modules.Uses[registry.Service]("registry"), modules.Uses[user.Service]("user"), modules.Needs("user"), modules.Needs(o.Needs...),
 		run[*auth.Keyring](), run[*auth.Revocations](), run[*auth.Issuers](), run[*auth.APIKeys](), run[*Routes](), run[*acme.Manager](),
 		// Unlike an application's module, the gateway gives values to its node.
-		fx.Provide(o.newEdge, newRecorder, (*Settings).limits, (*acme.Manager).TLSConfig))
+		wiring.Export(o.newEdge, newRecorder, (*Settings).limits, (*acme.Manager).TLSConfig))
 }
 
 // run makes the module's value of type R a background worker.
-func run[R modules.Runner]() fx.Option { return modules.Run(func(r R) modules.Runner { return r }) }
+func run[R modules.Runner]() modules.Option {
+	return modules.Run(func(r R) modules.Runner { return r })
+}
 
 // newUserModuleClient returns the client of the user module, or a stand-in if the program has no such module.
 func newUserModuleClient(in struct {
@@ -136,7 +140,7 @@ func newRecorder(settings *Settings) *web.Recorder { return web.NewRecorder(sett
 
 type edgeParams struct {
 	fx.In
-	Surfaces     modules.Surfaces
+	Surfaces     kernel.Surfaces
 	Auth         edge.Authenticator
 	Keys         *auth.Keyring
 	Issuers      *auth.Issuers
@@ -147,7 +151,7 @@ type edgeParams struct {
 	Log          *slog.Logger
 	Metrics      prometheus.Registerer
 	Settings     *Settings
-	Placement    modules.Placement
+	Placement    kernel.Placement
 	Handlers     *adapter.Adapter
 	// The following dependencies are optional. Each is nil if the program or the node does not provide it.
 	Tracer   trace.TracerProvider `optional:"true"`

@@ -9,6 +9,7 @@ import (
 
 	"holon/modules/gateway/internal/auth"
 	"holon/modules/gateway/internal/edge"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/transport/contract"
 	"holon/transport/web"
 )
@@ -85,15 +86,14 @@ func (o Options) hasOwnSignIn() bool { return o.Authenticator != nil || o.Identi
 // and otherwise the built-in authenticator.
 func (o Options) authentication() fx.Option {
 	if o.Authenticator == nil {
-		return fx.Provide(func(g *auth.Authenticator) edge.Authenticator { return g }, fx.Private)
+		return wiring.Provide(func(g *auth.Authenticator) edge.Authenticator { return g })
 	}
 	t := reflect.TypeOf(o.Authenticator)
 	if t.Kind() != reflect.Func || t.NumOut() == 0 || !t.Out(0).Implements(reflect.TypeFor[web.Authenticator]()) {
 		return fx.Error(fmt.Errorf("gatewayfx.Options.Authenticator must be a constructor such as func(builtin web.Authenticator) web.Authenticator, not a %s", t))
 	}
-	return fx.Provide(fx.Private,
-		func(g *auth.Authenticator) web.Authenticator { return g },
-		fx.Annotate(o.Authenticator, fx.As(new(edge.CustomAuthenticator))),
-		edge.WrapCustomAuthenticator,
+	return wiring.Group(
+		wiring.Provide(func(g *auth.Authenticator) web.Authenticator { return g }, edge.WrapCustomAuthenticator),
+		wiring.ProvideAs[edge.CustomAuthenticator](o.Authenticator),
 	)
 }

@@ -10,13 +10,14 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
-	"go.uber.org/fx"
 
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/gateway/internal/auth"
 	"holon/modules/gateway/internal/routes"
 	"holon/modules/modulestest"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
 	"holon/transport/events"
@@ -51,14 +52,15 @@ func TestStartWarnsAboutRolesThatNobodyDeclares(t *testing.T) {
 		"Authenticator":       {users: users, options: gatewayfx.Options{Authenticator: func(builtin web.Authenticator) web.Authenticator { return builtin }}},
 	} {
 		gateway := gatewayfx.With(c.options)
-		settings := gateway.Settings().(*gatewayfx.Settings)
+		settings := kernel.Open(gateway).Settings().(*gatewayfx.Settings)
 		settings.Issuers = c.issuers
 		settings.Routes = c.routes
 		var log bytes.Buffer
-		placement := modules.Placement{All: []modules.Module{gateway, c.users, desk}, Placed: []string{"gateway"},
+		placement := kernel.Placement{All: kernel.OpenAll(gateway, c.users, desk), Placed: []string{"gateway"},
 			Settings: map[string]any{"gateway": settings}, Delivery: events.DefaultSettings()}
-		require.NoError(t, placement.Wire(slog.New(slog.NewTextHandler(&log, nil)), fx.Invoke(func(*web.API) {}),
-			fx.Supply(modules.Node{Name: "test", Dir: t.TempDir()}, fx.Annotate(prometheus.NewRegistry(), fx.As(new(prometheus.Registerer))))), name)
+		require.NoError(t, placement.Wire(slog.New(slog.NewTextHandler(&log, nil)), wiring.Invoke(func(*web.API) {}),
+			wiring.ExportValues(modules.Node{Name: "test", Dir: t.TempDir()}),
+			wiring.Export(func() prometheus.Registerer { return prometheus.NewRegistry() })), name)
 		require.Equal(t, c.want, regexp.MustCompile(`route=.* declared=".*?"`).FindAllString(log.String(), -1), name)
 	}
 }

@@ -8,11 +8,12 @@ import (
 
 	"holon/configs"
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/runtime/kernel"
 )
 
 func TestSettings(t *testing.T) {
 	t.Parallel()
-	defaults := func() *gatewayfx.Settings { return gatewayfx.Module().Settings().(*gatewayfx.Settings) }
+	defaults := func() *gatewayfx.Settings { return kernel.Open(gatewayfx.Module()).Settings().(*gatewayfx.Settings) }
 	require.NoError(t, defaults().Validate())
 	for key, tooLittleTooMuch := range map[string][2]func(*gatewayfx.Settings){
 		"request_timeout":             {func(s *gatewayfx.Settings) { s.RequestTimeout = 0 }, func(s *gatewayfx.Settings) { s.RequestTimeout = time.Hour + 1 }},

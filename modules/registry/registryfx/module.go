@@ -18,6 +18,8 @@ import (
 	"holon/modules/registry"
 	"holon/modules/registry/internal/api"
 	"holon/modules/registry/internal/core"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/user"
 	"holon/transport/rpc"
 	"holon/transport/runtime/http/check"
@@ -26,9 +28,8 @@ import (
 
 // Module returns the registry module.
 //
-// The module provides an *Admin, but a node that depends on that value directly cannot restart or move the registry. Such a node
-// should supply an *atomic.Pointer[Admin] instead. The module sets the pointer when it starts, and clears it when it stops. A node
-// that must not import this package can supply an *atomic.Pointer[registry.Admin].
+// A node can supply an *atomic.Pointer[Admin], which the module sets when it starts, and clears when it stops. A node that must not import
+// this package can supply an *atomic.Pointer[registry.Admin].
 func Module() modules.Module {
 	return modules.New(registry.Contract, newCore, newView, (*Settings).readPolicy, new(moduleStartIDGenerator).next,
 		modules.SharedByTenants(),
@@ -40,7 +41,7 @@ func Module() modules.Module {
 		modules.Routes(addRoutes),
 		modules.Uses[user.Service]("user"),
 		modules.Run(func(c *core.Core) modules.Runner { return c }),
-		fx.Provide(newAdmin), fx.Invoke(exposeAdmin)) // unlike an application's module, the registry gives a value to its node
+		newAdmin, wiring.Invoke(exposeAdmin))
 }
 
 // optionalSettings injects the registry's settings if the node has them. A node may have only the settings of the modules that run on
@@ -60,7 +61,7 @@ var errOwnPort = errors.New("its address is a port of a registry node itself, so
 
 // dialControl returns the filter for the addresses of health checks. It rejects what registry.Reachable rejects, and this node's own
 // ports.
-func dialControl(ports *modules.Ports) check.Control {
+func dialControl(ports *kernel.Ports) check.Control {
 	return func(network, address string, c syscall.RawConn) error {
 		if err := registry.Reachable(network, address, c); err != nil {
 			return err

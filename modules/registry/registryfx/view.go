@@ -15,6 +15,7 @@ import (
 	"holon/modules/registry"
 	"holon/modules/registry/internal/core"
 	"holon/modules/registry/internal/replication"
+	"holon/modules/runtime/kernel"
 	"holon/transport/runtime/wake"
 )
 
@@ -22,7 +23,7 @@ import (
 // modules of other nodes from gossip.
 type view struct {
 	node         modules.Node
-	statuses     *modules.StatusTable
+	statuses     *kernel.StatusTable
 	cluster      *cluster.Cluster
 	dependencies map[string][]string
 	// joinedAt is when ExpectsPeers first found that the node has joined the cluster. It needs no lock, because only the registry's
@@ -34,8 +35,8 @@ type viewParams struct {
 	fx.In
 
 	Node      modules.Node
-	Statuses  *modules.StatusTable
-	Placement modules.Placement
+	Statuses  *kernel.StatusTable
+	Placement kernel.Placement
 	// Cluster is nil on a node that runs without a cluster.
 	Cluster *cluster.Cluster `optional:"true"`
 }
@@ -70,7 +71,7 @@ func (v *view) Services() map[string][]registry.Instance {
 			own, _ := gossip.Self.Module(s.Module)
 			version = cmp.Or(own.Version, version)
 			switch {
-			case s.State != modules.Ready:
+			case s.State != kernel.Ready:
 			case gossip.Self.State == cluster.Draining:
 				state = cluster.Draining.String()
 			case own.State == cluster.Failing:

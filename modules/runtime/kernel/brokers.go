@@ -19,7 +19,7 @@ import (
 )
 
 // OutletSubscribers returns the subscribers that forward events to external brokers, one for each entry of p.Outlets and in the same
-// order. The relay delivers events to them like to any other subscriber. Topics that no module lists in Module.Public are omitted. The
+// order. The relay delivers events to them like to any other subscriber. Topics that are not public are omitted. The
 // method reads only p.All and p.Outlets.
 func (p Placement) OutletSubscribers() []contract.Subscriber {
 	var out []contract.Subscriber

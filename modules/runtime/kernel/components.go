@@ -104,7 +104,7 @@ type moduleRunner struct {
 	Runner
 }
 
-// Surfaces is the fx parameter through which the gateway gets the HTTP routes (Module.Surface) of all modules.
+// Surfaces is the fx parameter through which the gateway gets the HTTP routes of all modules.
 type Surfaces struct {
 	fx.In
 

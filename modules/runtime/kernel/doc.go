@@ -1,13 +1,5 @@
-// Package kernel runs the declarations of package modules on a node. That package converts each declaration to a [Module], and exports
-// those names of the kernel that are released. The kernel's tests are there too, because they use those names.
-//
-// # Values that modules share
-//
-// A module should not take a value that another module provides, because that works only while both modules run on one node. The node
-// then logs a warning, and wires both modules into the node's graph. The node does the same, without a warning, for a module that takes a
-// *[Host] or a *prometheus.Registry.
-//
-// Modules in the node's graph cannot restart or move. Two such modules can provide the same type only with fx.Private.
+// Package kernel runs the declarations of package modules on a node. The parts of that package fill in a [Module], which authors hold as
+// a [Sealed]. The kernel's tests are in that package, because they use its parts.
 //
 // # How a declaration becomes a running module
 //
@@ -15,14 +7,17 @@
 // what follows from the parts (infer.go).
 //
 // A [Placement] lists the program's modules, and names the ones that this node runs. [Placement.Wire] validates the declarations
-// (validate.go), and turns each module's implementation (Offer) and routes (Surface) into an fx scope that contains the clients of the
+// (validate.go), and turns each module's implementation and routes into an fx scope that contains the clients of the
 // modules that it needs (placement.go).
 //
-// The layout then decides where each scope is wired (layout.go). An Offer normally gets an fx.App of its own, so that its module can
-// restart or move while the node keeps running, and works alike in every placement. The gateway, the Surfaces, and modules that share a
-// value are wired into the node's graph. wiring_errors.go turns the errors of fx into advice for the author.
+// The layout then decides where each scope is wired (layout.go). An implementation normally gets an fx.App of its own, so that its module can
+// restart or move while the node keeps running, and works alike in every placement. The gateway, the routes, and modules that take a
+// *prometheus.Registry are wired into the node's graph, and cannot restart or move. wiring_errors.go turns the errors of fx into advice.
 //
-// Wiring an Offer calls its constructors, and yields a run: one lifetime of the module, with its own database, handlers, outbox and
+// The kernel cannot see what an author's own fx option takes. Such an option gets the values of its module, the node's values that
+// modules.New lists, and the clients of the modules in Needs.
+//
+// Wiring an implementation calls its constructors, and yields a run: one lifetime of the module, with its own database, handlers, outbox and
 // runners (factory.go, run.go). Nothing has been opened or started at this point.
 //
 // The node then calls the steps of the [Host] in order (host.go). They lock the databases, compare the release with their
@@ -37,8 +32,7 @@
 // closing it replaces the connections of the node's pool, so the other modules reconnect.
 //
 // A move is a restart whose next run is on another node. At its start, a node inspects the fx options of the modules that it does not
-// run, and keeps the node's values that these modules need (unplaced.go). It runs none of their code. A module cannot move if it would
-// share a provider with another module on a node that runs all modules.
+// run, and keeps the node's values that these modules need (unplaced.go). It runs none of their code.
 //
 // [Host.Prepare] wires a run on the target node. A peer reads a node's methods only in the handshake, so the target then makes its
 // peers reconnect, which fails no call. All this happens before the pause. [Host.Hold] then stops the module on the source node, in an

@@ -3,8 +3,6 @@ package kernel
 import (
 	"fmt"
 	"log/slog"
-	"maps"
-	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"
@@ -26,14 +24,14 @@ import (
 // This file only constructs objects, and the [Host] starts them. Host.Start starts the receivers of broadcast events,
 // Host.StartConsumers starts the consumers, and Host.StartRelays starts the outboxes.
 func provideEventServices() fx.Option {
-	shared := fx.Provide(events.NewLocal, events.NewClock, newScheduleClock, newDirectPublisher, newWatchHub, func(r prometheus.Registerer) (*events.Metrics, error) {
+	shared := wiring.Export(events.NewLocal, events.NewClock, newScheduleClock, newDirectPublisher, newWatchHub, func(r prometheus.Registerer) (*events.Metrics, error) {
 		m, err := events.NewMetrics(r)
 		if err != nil {
 			return nil, fmt.Errorf("register event metrics: %w", err)
 		}
 		return m, nil
 	})
-	return fx.Options(shared, fx.Invoke(validateOutlets))
+	return wiring.Group(shared, wiring.Invoke(validateOutlets))
 }
 
 func newDirectPublisher(l *events.Local, d *rpc.Dispatcher, p Placement, o optionalNodeServices) *events.Direct {
@@ -77,44 +75,29 @@ type EventHandler struct {
 	Handler    events.Handler
 }
 
-// moduleSubscriptions holds a module's event handlers: those from [Subscriptions], and those from [EventHandlers].
-type moduleSubscriptions struct {
-	fx.In
-
-	Subscriptions []events.Subscription
-	Handlers      [][]EventHandler `group:"eventHandlers"`
-}
-
-// all returns the module's subscriptions, apart from the optional ones that are not among its subscribers. The consumer refuses any
-// other subscription without a subscriber.
-func (s moduleSubscriptions) all(m enclosingModule) []events.Subscription {
-	all, handlers := slices.Clone(s.Subscriptions), make(map[string][]events.Handler)
-	for _, h := range slices.Concat(s.Handlers...) {
-		handlers[h.Subscriber] = append(handlers[h.Subscriber], h.Handler)
+// subscriptions groups a module's handlers by subscriber. It leaves out those of an optional subscriber that [Complete] has removed.
+func subscriptions(subscribers []contract.Subscriber, handlers []EventHandler) (all []events.Subscription) {
+	bySubscriber := make(map[string][]events.Handler)
+	for _, h := range handlers {
+		bySubscriber[h.Subscriber] = append(bySubscriber[h.Subscriber], h.Handler)
 	}
-	noted := wiring.NotesOf[contract.Subscriber](wiring.InspectOptions(m.Offer))
-	optional := slices.DeleteFunc(noted, func(s contract.Subscriber) bool { return !s.Optional })
-	for _, name := range slices.Sorted(maps.Keys(handlers)) {
-		all = append(all, events.Subscribe(contract.Subscriber{Name: name, Optional: hasSubscriber(optional, name)}, handlers[name]...))
+	for _, s := range subscribers {
+		all = append(all, events.Subscribe(s, bySubscriber[s.Name]...))
 	}
-	return slices.DeleteFunc(all, func(s events.Subscription) bool { return s.Optional && !hasSubscriber(m.Subscribers, s.Name) })
-}
-
-func hasSubscriber(subscribers []contract.Subscriber, name string) bool {
-	return slices.ContainsFunc(subscribers, func(s contract.Subscriber) bool { return s.Name == name })
+	return all
 }
 
 // newConsumer constructs the consumer that passes delivered events to a module's subscribers. moduleRunList.startConsumers starts it, and
 // moduleRunList.stopConsumers stops it.
-func newConsumer(owner enclosingModule, params eventDependencies, pm moduleMiddleware, subscriptions moduleSubscriptions, inbox *eventlog.Log) (*events.Consumer, error) {
+func newConsumer(owner enclosingModule, params eventDependencies, pm moduleMiddleware, handlers []EventHandler, inbox *eventlog.Log) (*events.Consumer, error) {
 	middleware, err := pm.eventMiddleware()
 	if err != nil {
 		return nil, err
 	}
 	return events.NewConsumer(events.ConsumerParams{
-		Module: owner.Name, Declared: owner.Subscribers, Subscriptions: subscriptions.all(owner), Ports: inbox.Ports(), Source: params.Local, Middleware: middleware,
+		Module: owner.Name, Declared: owner.Subscribers, Subscriptions: subscriptions(owner.Subscribers, handlers), Ports: inbox.Ports(), Source: params.Local, Middleware: middleware,
 		Settings: params.Placement.Delivery, Log: params.Log, Metrics: params.Metrics, Clock: params.Clock, Tracer: tracerOrNil(params.Tracer), Release: params.Node.Version,
-		HasCrashed: params.Node.HasCrashed, SharedCommits: Module(owner).sharesCommits(),
+		HasCrashed: params.Node.HasCrashed, SharedCommits: owner.SharedCommits,
 	})
 }
 
@@ -123,27 +106,22 @@ func newConsumer(owner enclosingModule, params eventDependencies, pm moduleMiddl
 type watchedTopics struct {
 	watching.Declaration
 
-	// title and field are used in errors. title describes the code that receives the events, as in "module order". field is
-	// "Module.Watches" or "Module.SurfaceWatches".
-	title, field string
+	// title describes the code that receives the events in errors, as in "module order".
+	title string
 }
 
 func topicsWatchedByImplementation(m Module) watchedTopics {
-	return watchedTopics{watching.Declaration{Name: m.Name, Host: m.Name, Topics: m.Watches}, "module " + m.Name, "Module.Watches"}
+	return watchedTopics{watching.Declaration{Name: m.Name, Host: m.Name, Topics: m.Watches}, "module " + m.Name}
 }
 
 func topicsWatchedByRoutes(m Module) watchedTopics {
-	w := watchedTopics{watching.Declaration{Name: m.Name + ".surface", Host: gatewayModule}, routesTitle(m), "Module.SurfaceWatches"}
-	if m.Surface != nil { // a program may set Surface to nil to remove a module's routes
-		w.Topics = m.SurfaceWatches
-	}
-	return w
+	return watchedTopics{watching.Declaration{Name: m.Name + ".surface", Host: gatewayModule, Topics: m.RouteWatches}, routesTitle(m)}
 }
 
 // newReceiver constructs the receiver that passes broadcast events to their handlers, the watchers. The receiver starts and stops with
 // its module. For the handlers of HTTP routes, it starts and stops with the gateway.
 func (w watchedTopics) newReceiver(hub *watching.Hub, watchers []events.Watcher) (*watching.Receiver, error) {
-	return hub.NewReceiver(w.Name, w.title, w.field, watchers)
+	return hub.NewReceiver(w.Name, w.title, watchers)
 }
 
 // newWatchHub creates the hub that broadcasts events to every instance of the modules that have requested them. The hub gets the
@@ -167,16 +145,10 @@ func newWatchReceiver(owner enclosingModule, hub *watching.Hub, watchers []event
 	return topicsWatchedByImplementation(Module(owner)).newReceiver(hub, watchers)
 }
 
-// provideRouteEventWatchers lets a module's HTTP routes receive the broadcast events that Module.SurfaceWatches lists. The option
-// routes must provide the handlers for these events, or the node fails to start.
-func provideRouteEventWatchers(m Module, routes fx.Option) fx.Option {
-	w := topicsWatchedByRoutes(m)
-	switch {
-	case slices.Contains(wiring.InspectOptions(routes).Provides, wiring.KeyOf[[]events.Watcher]()):
-		return wiring.ProvideToGroup("receivers", w.newReceiver)
-	case len(w.Topics) > 0:
-		return fx.Error(fmt.Errorf("%s has no watchers for the topics in %s: use modules.Feed, or let it return (web.Surface, []events.Watcher)", w.title, w.field))
-	default:
-		return fx.Options()
+// provideRouteEventWatchers lets the feeds of a module's HTTP routes receive their events.
+func provideRouteEventWatchers(m Module) fx.Option {
+	if len(m.RouteWatches) == 0 {
+		return nil
 	}
+	return wiring.ProvideToGroup("receivers", topicsWatchedByRoutes(m).newReceiver)
 }

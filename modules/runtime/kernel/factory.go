@@ -9,7 +9,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/fx"
 
-	"holon/modules/runtime/kernel/defaultmetrics"
 	"holon/modules/runtime/kernel/runmetrics"
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/runtime/messaging/watching"
@@ -96,16 +95,11 @@ func (f *moduleRunFactory) constructModule(p *modulePart, hidden bool) (run *mod
 		n.NewStores = nil // a later run must find the data of the previous run
 		wiring.Set(values, n)
 	}
-	err = defaultmetrics.RunReplacingDuplicateCollectors(func() error {
-		place := f.layout.placement
-		place.createdStores = new(storeList)
-		wiring.Set(values, place)
-		if run, err = f.constructInSeparateFxApp(p, values, fx.RecoverFromPanics()); err != nil {
-			place.createdStores.closeAll()
-		}
-		return err
-	})
-	if err != nil {
+	place := f.layout.placement
+	place.createdStores = new(storeList)
+	wiring.Set(values, place)
+	if run, err = f.constructInSeparateFxApp(p, values, fx.RecoverFromPanics()); err != nil {
+		place.createdStores.closeAll()
 		return nil, err
 	}
 	run.hidden = hidden
@@ -136,7 +130,7 @@ func (f *moduleRunFactory) finishModuleSetup(run *moduleRun) error {
 		s.LimitCache(cache)
 		run.probes = append(run.probes, &databaseHealthChecker{store: s})
 	}
-	if run.part != nil && !run.hidden {
+	if !run.hidden {
 		f.statuses.Set(run.name, Starting)
 	}
 	return run.registerHandlers()

@@ -28,8 +28,7 @@ import (
 	"holon/transport/status"
 )
 
-// Host starts and stops the modules of one node. Only holon itself uses it; module authors do not need it. Its methods are called in
-// these orders:
+// Host starts and stops the modules of one node. Its methods are called in these orders:
 //   - To start the node: ClaimStores, OpenStores, ClaimHomes, Start, StartConsumers, StartRelays. A step that fails undoes its partial
 //     work.
 //   - To stop the node: StopRelays, StopConsumers, Shutdown, CloseStores.
@@ -80,7 +79,6 @@ func newHost(
 	h.runs = newModuleRunTable(l, inletHub, all)
 	h.health = healthChecker{nodeServices: s, runs: h.runs}
 	statuses.setFaultsFunc(h.health.faultsForStatusReport)
-	l.warnAboutSharedValues(log)
 	l.placement.warnAboutForbiddenCalls(log)
 	warnAboutUnsetClientMethods(log, l.placement.All)
 	return h, nil
@@ -127,13 +125,6 @@ func (h *Host) Shutdown(ctx context.Context) error {
 		h.node.log.Warn("a handler still runs although its client has disconnected", "err", err)
 	}
 	return all.stopModules(ctx, abandonedHandlersTimeout)
-}
-
-// Stop stops the modules like Shutdown, but logs an error instead of returning it.
-func (h *Host) Stop() {
-	if err := h.Shutdown(context.Background()); err != nil {
-		h.node.log.Error("a module did not stop cleanly", "err", err)
-	}
 }
 
 // StopTimeout returns the maximum time that Shutdown can take with the modules that are on this node now.

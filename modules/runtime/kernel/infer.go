@@ -22,12 +22,12 @@ func Complete(all []Module) []Module {
 	out := slices.Clone(all)
 	clients := newClientFinder(all)
 	for i, m := range all {
-		_, watched := m.provideOnDemand(all, m.Offer, Watchers)
+		_, watched := m.provideOnDemand(all, m.Implementation, Watchers)
 		_, watchedByRoutes := m.provideOnDemand(all, m.routes(), routeWatchers)
 		out[i].Watches = AddTopics(m.Watches, watched...)
-		out[i].SurfaceWatches = AddTopics(m.SurfaceWatches, watchedByRoutes...)
+		out[i].RouteWatches = AddTopics(m.RouteWatches, watchedByRoutes...)
 		out[i].Needs = clients.needsOf(m, clients.offers[i])
-		out[i].Subscribers = completeSubscribers(all, m.Subscribers, clients.offers[i])
+		out[i].Subscribers = activeSubscribers(all, m.Subscribers)
 	}
 	return out
 }
@@ -37,28 +37,25 @@ type clientFinder struct {
 	all         []Module
 	offers      []wiring.Usage
 	clientTypes []reflect.Type
-	// shared has the values that an Offer provides to other modules, which then do not get a client.
-	shared []wiring.Key
 }
 
 func newClientFinder(all []Module) clientFinder {
 	f := clientFinder{all: all}
 	for _, m := range all {
-		offer := wiring.InspectOptions(m.Offer)
+		offer := wiring.InspectOptions(m.Implementation)
 		f.offers = append(f.offers, offer)
-		f.clientTypes = append(f.clientTypes, m.clientConstructors().ClientType())
-		f.shared = append(f.shared, offer.Public...)
+		f.clientTypes = append(f.clientTypes, m.clientConstructor().ClientType())
 	}
 	return f
 }
 
 // needsOf returns the completed Needs of a module.
 func (f clientFinder) needsOf(m Module, offer wiring.Usage) []string {
-	names := moduleNames(f.all)
+	names := Names(f.all)
 	isUsedButAbsent := func(name string) bool { return slices.Contains(m.Uses, name) && !slices.Contains(names, name) }
 	needs := slices.DeleteFunc(slices.Clone(m.Needs), isUsedButAbsent)
 	surface := wiring.InspectOptions(m.routes())
-	notNeeded := slices.Concat(f.shared, offer.Optional, surface.Optional)
+	notNeeded := slices.Concat(offer.Optional, surface.Optional)
 	for _, key := range slices.Concat(offer.ExternalDependencies(), surface.Takes) {
 		if key.Type == nil || slices.Contains(notNeeded, key) {
 			continue
@@ -88,17 +85,9 @@ func (f clientFinder) ownersOf(key wiring.Key) (owners []string) {
 	return owners
 }
 
-// completeSubscribers returns a module's subscribers, without the optional ones that have no publisher in the program.
-//
-// A program may have overwritten the field Subscribers after it declared handlers. So each handler leaves a note with its subscriber in
-// the Offer, from which the list is restored.
-func completeSubscribers(all []Module, listed []contract.Subscriber, offer wiring.Usage) []contract.Subscriber {
+// activeSubscribers returns a module's subscribers, without the optional ones that have no publisher in the program.
+func activeSubscribers(all []Module, listed []contract.Subscriber) []contract.Subscriber {
 	listed = slices.Clone(listed)
-	for _, s := range slices.Backward(wiring.NotesOf[contract.Subscriber](offer)) { // a subscriber's last note has its options
-		own := FindOrAddSubscriber(&listed, s)
-		own.Topics = AddTopics(own.Topics, s.Topics...)
-		own.HasJobs = own.HasJobs || s.HasJobs
-	}
 	isPublished := func(t contract.AnyTopic) bool { // another schema counts too, so that the publisher's outbox refuses it
 		return t == nil || slices.ContainsFunc(all, func(m Module) bool {
 			return slices.ContainsFunc(m.Contract.Topics, func(own contract.AnyTopic) bool {
@@ -120,25 +109,25 @@ func FindOrAddSubscriber(list *[]contract.Subscriber, s contract.Subscriber) *co
 	return &(*list)[i]
 }
 
-// impliedOptions returns the options that a module's handlers, flows and schedules need, as far as its Offer lacks them: a consumer, and a
-// database in which to record their work.
+// impliedStorage returns a database in which a module's handlers, flows and schedules record their work, or nil if it has or needs none.
 //
 // A module whose own code takes a database gets none, because it has probably forgotten its migrations. It gets an error instead.
-func impliedOptions(m Module) (options []fx.Option) {
-	usage := wiring.InspectOptions(m.Offer)
+func impliedStorage(m Module) fx.Option {
+	usage := wiring.InspectOptions(m.Implementation)
 	isDatabase := func(k wiring.Key) bool { return k == wiring.KeyOf[*storage.DB]() || k == wiring.KeyOf[*sql.DB]() }
-	if wiring.NotesOf[contract.Subscriber](usage) != nil {
-		options = append(options, DefaultConsumer)
-	}
 	hasStorage := slices.Contains(usage.Provides, wiring.KeyOf[*storage.DB]())
-	hasHandlers := options != nil || len(m.Subscribers) > 0 // a flow has handlers too
-	hasSchedules := slices.Contains(wiring.NotesOf[*wiring.Kind](usage), Schedules)
-	recordsWork := hasHandlers || hasSchedules
+	kinds := wiring.NotesOf[*wiring.Kind](usage)
+	recordsWork := slices.Contains(kinds, EventHandlers) || slices.Contains(kinds, Schedules) // a flow has handlers too
 	takesDatabase := slices.ContainsFunc(usage.ExternalDependencies(), isDatabase)
-	if recordsWork && !hasStorage && !takesDatabase {
-		options = append(options, Storage(nil, ""))
+	if !recordsWork || hasStorage || takesDatabase {
+		return nil
 	}
-	return options
+	return Storage(nil, "")
+}
+
+// hasDatabase reports whether the module declares a database, or gets one from impliedStorage.
+func (m Module) hasDatabase() bool {
+	return slices.Contains(wiring.InspectOptions(m.Implementation, impliedStorage(m)).Provides, wiring.KeyOf[*storage.DB]())
 }
 
 // mayShareKeysWithJobs reports whether a job may bring the idempotency key of a request to a module. That is so if modules may call it, or
@@ -167,7 +156,7 @@ func (p Placement) warnAboutForbiddenCalls(log *slog.Logger) {
 			continue
 		}
 		takenByRoutes := wiring.InspectOptions(m.routes()).Takes
-		taken := wiring.InspectOptions(m.Offer).ExternalDependencies()
+		taken := wiring.InspectOptions(m.Implementation).ExternalDependencies()
 		for _, need := range m.Needs {
 			callee, err := findModule(p.All, need)
 			mayCall := func(method contract.Info) bool {

@@ -1,13 +1,15 @@
 package kernel
 
 import (
-	"fmt"
+	"errors"
 	"log/slog"
+	"maps"
 	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"
 	"go.opentelemetry.io/otel/trace/noop"
+	"go.uber.org/dig"
 	"go.uber.org/fx"
 
 	"holon/modules/runtime/kernel/wiring"
@@ -19,26 +21,23 @@ import (
 // change once the node's fx.App is built.
 type wiringLayout struct {
 	placement Placement
-	// offers holds the implementation (Module.Offer) of each module that this node starts with.
+	// offers holds the implementation of each module that this node starts with.
 	//
-	// surfaces holds the HTTP routes (Module.Surface) of all modules, and the routes that receive webhooks. It is empty unless this
+	// surfaces holds the HTTP routes of all modules, and the routes that receive webhooks. It is empty unless this
 	// node runs the gateway.
 	offers, surfaces []*modulePart
 	// unplaced describes the modules that the node did not start with.
 	unplaced *modulesNotOnNode
-	// sharedValues lists the dependencies that one module gets from another module's fx constructors.
-	sharedValues []crossModuleDependency
 	// stopRequests receives a value whenever a module calls fx.Shutdowner to stop the node.
 	stopRequests chan StopRequest
-	// hooks holds the OnStart and OnStop hooks of the modules that share the node's fx.App, by module. The map is empty if the program
-	// builds its own fx.App, which then runs the hooks itself.
+	// hooks holds the OnStart and OnStop hooks of the modules that share the node's fx.App, by module.
 	hooks map[string]*wiring.Lifecycle
 	// hostCreated is true once fx has constructed the Host, the object that starts and stops modules. The Host then builds the
 	// separate fx.Apps of the modules.
 	hostCreated bool
 }
 
-// modulePart holds the fx options for one half of a module: either its implementation (Module.Offer) or its HTTP routes (Module.Surface).
+// modulePart holds the fx options for one half of a module: either its implementation or its HTTP routes.
 type modulePart struct {
 	// module is the module's declaration. It is set if this struct holds a module's implementation, and empty if the struct holds HTTP
 	// routes.
@@ -55,93 +54,36 @@ type modulePart struct {
 	nodeAppReason string
 }
 
-// crossModuleDependency is a dependency that one module gets from the fx constructors of another module. Such sharing works only while both
-// modules are on the same node.
-type crossModuleDependency struct {
-	key                wiring.Key
-	provider, consumer *modulePart
-}
-
-// singleGraphReason is the default explanation of why a module cannot restart or move to another node. It applies if the program
-// builds a single fx.App for all modules. Otherwise assignFxApps replaces it.
-const singleGraphReason = "the program wires it with Placement.Options"
-
-// nodeOnlyKeys lists the types that only the node's own fx.App can supply. A module that needs such a type cannot get a separate
-// fx.App. The values explain that in errors.
-var nodeOnlyKeys = map[wiring.Key]string{
-	wiring.KeyOf[*Host]():                "it takes *modules.Host, which is made after the modules with an app of their own",
-	wiring.KeyOf[*prometheus.Registry](): "it takes *prometheus.Registry, where metrics outlive a run: take a prometheus.Registerer instead",
-}
-
-// assignFxApps decides which modules get a separate fx.App, which lets them restart. The gateway stays in the node's fx.App. So does
-// each module that shares a value with the node or with another module. node lists the types that the node's own fx options need and
-// provide.
+// assignFxApps decides which modules get a separate fx.App, which lets them restart. node lists the types that the node's own parts need
+// and provide.
 func (l *wiringLayout) assignFxApps(node wiring.Usage) {
 	for _, p := range slices.Concat(l.offers, l.surfaces) {
-		p.inspectDependencies()
+		p.chooseFxApp(node)
 	}
-	l.keepValueSharingModulesInNodeApp(node)
 	for _, p := range l.partsInNodeApp() {
-		l.hooks[p.owner] = new(wiring.Lifecycle) // a Surface shares the gateway's hooks
+		l.hooks[p.owner] = new(wiring.Lifecycle) // routes share the gateway's hooks
 	}
 }
 
-// inspectDependencies records which types the constructors in p need and provide. It also chooses a separate fx.App for p, unless p
-// belongs to the gateway.
-func (p *modulePart) inspectDependencies() {
+// chooseFxApp records which types the constructors in p need and provide, and whether p can have a separate fx.App.
+func (p *modulePart) chooseFxApp(node wiring.Usage) {
 	p.usage = wiring.InspectOptions(p.options)
-	p.hasOwnApp, p.nodeAppReason = p.owner != gatewayModule, "it is part of the node itself"
-}
-
-// keepValueSharingModulesInNodeApp denies a separate fx.App to each module that shares a value with the node or with another module. It records
-// the values that modules share with each other in l.sharedValues.
-func (l *wiringLayout) keepValueSharingModulesInNodeApp(node wiring.Usage) {
-	for _, typeKey := range node.ExternalDependencies() {
-		if typeKey.Group == "" { // a value group keeps no module in the node's app, because the Host collects groups from each app
-			for _, provider := range l.partsSupplyingOtherModules(typeKey) {
-				provider.keepInNodeApp(fmt.Sprintf("the node itself uses its %v", typeKey))
-			}
-		}
-	}
-	for _, consumer := range slices.Concat(l.offers, l.surfaces) {
-		for _, typeKey := range consumer.usage.ExternalDependencies() {
-			if reason, ok := nodeOnlyKeys[typeKey]; ok && slices.Contains(node.Public, typeKey) {
-				consumer.keepInNodeApp(reason)
-			}
-			for _, provider := range l.partsSupplyingOtherModules(typeKey) {
-				if provider != consumer && provider.owner != consumer.owner && !slices.Contains(node.Public, typeKey) {
-					l.sharedValues = append(l.sharedValues, crossModuleDependency{typeKey, provider, consumer})
-					provider.keepInNodeApp(fmt.Sprintf("%s takes its %v", consumer.title, typeKey))
-					consumer.keepInNodeApp(fmt.Sprintf("it takes %v from %s", typeKey, provider.title))
-				}
-			}
-		}
+	registry := wiring.KeyOf[*prometheus.Registry]()
+	switch {
+	case p.owner == gatewayModule:
+		p.nodeAppReason = "it is part of the node itself"
+	case slices.Contains(p.usage.ExternalDependencies(), registry) && slices.Contains(node.Public, registry):
+		p.nodeAppReason = "it takes *prometheus.Registry, where metrics outlive a run: take a prometheus.Registerer instead"
+	default:
+		p.hasOwnApp = true
 	}
 }
 
-// keepInNodeApp records that p must be constructed in the node's own fx.App, and why. The module of p can then neither restart nor
-// move to another node. After several calls, the first reason is kept.
-func (p *modulePart) keepInNodeApp(reason string) {
-	if p.hasOwnApp {
-		p.hasOwnApp, p.nodeAppReason = false, reason
-	}
-}
-
-// partsSupplyingOtherModules returns the module implementations and HTTP routes that supply the type typeKey to other modules. If several of them
-// provide the type, each is assumed to provide the type only for its own use. The result is then limited to the gateway and the routes that it
-// serves.
-func (l *wiringLayout) partsSupplyingOtherModules(typeKey wiring.Key) []*modulePart {
-	found := l.partsExporting(typeKey)
-	if typeKey.Group == "" && len(found) > 1 {
-		return slices.DeleteFunc(found, func(p *modulePart) bool { return p.owner != gatewayModule })
-	}
-	return found
-}
-
-// partsExporting returns the module implementations and HTTP routes that provide the type typeKey without fx.Private. Other modules can
-// depend on such a type.
-func (l *wiringLayout) partsExporting(typeKey wiring.Key) []*modulePart {
-	return slices.DeleteFunc(slices.Concat(l.offers, l.surfaces), func(p *modulePart) bool { return !slices.Contains(p.usage.Public, typeKey) })
+// valuesFromNode returns the values that p takes from the node. They do not include the Host, which is made after the modules.
+func (p *modulePart) valuesFromNode(node wiring.Usage) []wiring.Key {
+	return slices.DeleteFunc(p.usage.ExternalDependencies(), func(k wiring.Key) bool {
+		return k == wiring.KeyOf[*Host]() || !slices.Contains(node.Public, k)
+	})
 }
 
 // partsInNodeApp returns the module implementations and HTTP routes that are constructed in the node's own fx.App.
@@ -151,12 +93,12 @@ func (l *wiringLayout) partsInNodeApp() []*modulePart {
 
 // nodeAppOptions returns the fx options of all modules that share the node's fx.App. The options also provide a wiring.Values. It
 // collects the dependencies that the node passes to modules with a separate fx.App.
-func (l *wiringLayout) nodeAppOptions() fx.Option {
+func (l *wiringLayout) nodeAppOptions(node wiring.Usage) fx.Option {
 	var options []fx.Option
 	var wanted []wiring.Key
 	for _, p := range slices.Concat(l.offers, l.surfaces) {
 		if p.hasOwnApp {
-			wanted = append(wanted, p.usage.ExternalDependencies()...)
+			wanted = append(wanted, p.valuesFromNode(node)...)
 		} else {
 			options = append(options, l.optionsWithModuleLifecycle(p, l.hooks[p.owner]))
 		}
@@ -164,28 +106,54 @@ func (l *wiringLayout) nodeAppOptions() fx.Option {
 	return fx.Options(append(options, wiring.CollectValues(wanted))...)
 }
 
-// defaultTracerProvider provides a trace.TracerProvider, unless the node or a module provides its own. A constructor can therefore take
+// defaultTracerProvider provides a trace.TracerProvider, unless the node provides its own. A constructor can therefore take
 // a TracerProvider whether tracing is on or off. The default records nothing, unless the node keeps its requests for the console.
-func (l *wiringLayout) defaultTracerProvider(node wiring.Usage) fx.Option {
-	if typeKey := wiring.KeyOf[trace.TracerProvider](); slices.Contains(node.Public, typeKey) || len(l.partsExporting(typeKey)) > 0 {
-		return fx.Options()
+func defaultTracerProvider(node wiring.Usage) fx.Option {
+	if slices.Contains(node.Public, wiring.KeyOf[trace.TracerProvider]()) {
+		return nil
 	}
 	if slices.Contains(node.Public, wiring.KeyOf[tracedetail.DefaultProvider]()) {
-		return fx.Provide(func(p tracedetail.DefaultProvider) trace.TracerProvider { return p.TracerProvider })
+		return wiring.Export(func(p tracedetail.DefaultProvider) trace.TracerProvider { return p.TracerProvider })
 	}
-	return fx.Provide(func() trace.TracerProvider { return noop.NewTracerProvider() })
+	return wiring.Export(func() trace.TracerProvider { return noop.NewTracerProvider() })
 }
 
 // buildFxApp builds a separate fx.App for one module, which calls the module's constructors. values holds the dependencies that the
 // module gets from the node.
 func (l *wiringLayout) buildFxApp(p *modulePart, values wiring.Values, log *slog.Logger, hooks *wiring.Lifecycle, more ...fx.Option) error {
 	fromNode := values.Provide(p.usage.ExternalDependencies())
-	app := fx.New(wiring.DebugLogger(log), fromNode, l.optionsWithModuleLifecycle(p, hooks), fx.Options(more...))
-	if err := app.Err(); err != nil {
-		log.Debug("wiring failed", "module", p.owner, "err", err)
-		return l.explainFxError([]*modulePart{p}, wiring.RootCause(err))
+	if err := runConstructors(log, fromNode, l.optionsWithModuleLifecycle(p, hooks), fx.Options(more...)); err != nil {
+		return l.explainFxError([]*modulePart{p}, slices.Collect(maps.Keys(values)), err)
 	}
 	return nil
+}
+
+// runConstructors builds an fx.App. It returns an error instead of the panic with which Prometheus refuses a metric that exists already.
+func runConstructors(log *slog.Logger, options ...fx.Option) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			if !isRegisteredTwice(p) {
+				panic(p)
+			}
+			err = errRegisteredTwice
+		}
+	}()
+	err = fx.New(wiring.DebugLogger(log), fx.Options(options...)).Err()
+	if err != nil {
+		log.Debug("wiring failed", "err", err)
+	}
+	if recovered, ok := errors.AsType[dig.PanicError](err); ok && isRegisteredTwice(recovered.Panic) {
+		return errRegisteredTwice
+	}
+	return err
+}
+
+var errRegisteredTwice = errors.New("a constructor registers a metric that exists already; constructors run again at each restart, " +
+	"so take a prometheus.Registerer and register the metric there, as promauto.With(registerer) does")
+
+func isRegisteredTwice(panicValue any) bool {
+	_, ok := panicValue.(prometheus.AlreadyRegisteredError)
+	return ok
 }
 
 // optionsWithModuleLifecycle returns the fx options of p, and gives them their module's own fx.Lifecycle and fx.Shutdowner. Hooks and shutdown
@@ -193,9 +161,6 @@ func (l *wiringLayout) buildFxApp(p *modulePart, values wiring.Values, log *slog
 //
 // The two values are replaced in an enclosing fx.Module, so that the module can still decorate them itself.
 func (l *wiringLayout) optionsWithModuleLifecycle(p *modulePart, hooks *wiring.Lifecycle) fx.Option {
-	if hooks == nil {
-		return p.options
-	}
 	shutdown := wiring.Shutdowner(func(code int) {
 		select {
 		case l.stopRequests <- StopRequest{Module: p.owner, ExitCode: code}:
@@ -208,28 +173,14 @@ func (l *wiringLayout) optionsWithModuleLifecycle(p *modulePart, hooks *wiring.L
 // inStartOrder sorts the modules so that each comes after the modules that it depends on.
 func (l *wiringLayout) inStartOrder(runs moduleRunList) (sorted moduleRunList) {
 	names := collectFromModules(runs, func(run *moduleRun) []string { return []string{run.name} })
-	for _, name := range wiring.SortByDependencies(names, l.dependencies, l.modulesProvidingValuesTo) {
+	for _, name := range wiring.SortByDependencies(names, l.dependencies) {
 		sorted = append(sorted, runs.find(name))
 	}
 	return sorted
 }
 
-// dependencies returns the modules that start before the given module and stop after it. These are the modules that it calls, and the
-// modules whose fx constructors provide one of its dependencies.
-func (l *wiringLayout) dependencies(module string) (names []string) {
-	if m, err := findModule(l.placement.All, module); err == nil {
-		names = l.placement.modulesCalledByImplementation(m)
-	}
-	return append(names, l.modulesProvidingValuesTo(module)...)
-}
-
-// modulesProvidingValuesTo returns the modules whose fx constructors provide a dependency of the given module. Such a provider always
-// starts first, even if it also calls the given module. That is safe because a caller can cope with a module that has not started yet.
-func (l *wiringLayout) modulesProvidingValuesTo(module string) (names []string) {
-	for _, s := range l.sharedValues {
-		if s.consumer.owner == module {
-			names = append(names, s.provider.owner)
-		}
-	}
-	return names
+// dependencies returns the modules that the given module calls, which start before it and stop after it.
+func (l *wiringLayout) dependencies(module string) []string {
+	m, _ := findModule(l.placement.All, module) // every run belongs to a module of the program
+	return l.placement.modulesCalledByImplementation(m)
 }

@@ -17,15 +17,9 @@ type optionalMailbox struct {
 	Mailbox *mailer.Mailbox `optional:"true"`
 }
 
-// newMailClient returns the node's mail client. The user module's settings can name the server too, and a node has them even if it does
-// not run that module.
+// newMailClient returns the node's mail client.
 func newMailClient(p Placement, n Node, test optionalMailbox) *mailer.Client {
 	settings := cmp.Or(p.SMTP, mailer.DefaultSettings())
-	for _, m := range p.All {
-		if older, ok := p.Settings[m.Name].(interface{ SMTP() mailer.Settings }); ok {
-			settings = settings.Or(older.SMTP())
-		}
-	}
 	inDevelopment := p.InDevelopment || test.Mailbox != nil
 	return &mailer.Client{Settings: settings, Roots: n.Roots, DataDir: n.DataDir, InDevelopment: inDevelopment, Mailbox: test.Mailbox}
 }

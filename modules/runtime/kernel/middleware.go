@@ -102,21 +102,17 @@ type moduleMiddleware struct {
 	fx.In
 
 	Name      enclosingModuleName
+	Owner     enclosingModule
 	Placement Placement
 	Calls     []endpoint.Middleware             `name:"middleware" optional:"true"`
 	Events    []message.HandlerMiddleware       `name:"middleware" optional:"true"`
 	Routes    []func(http.Handler) http.Handler `name:"middleware" optional:"true"`
 }
 
-func (mw moduleMiddleware) programMiddleware() Middleware {
-	m, _ := findModule(mw.Placement.All, string(mw.Name)) // a part that belongs to no module has no middleware
-	return m.ProgramMiddleware
-}
-
 func (mw moduleMiddleware) tenant() tenancy.Name { return tenantOf(mw.Placement.All, string(mw.Name)) }
 
 func (mw moduleMiddleware) wrapMethods(handlers []rpc.Handler) ([]rpc.Handler, error) {
-	all, err := joinMiddleware(mw.Name, mw.programMiddleware().Calls, concat(mw.Calls, markCalls(mw.tenant())))
+	all, err := joinMiddleware(mw.Name, mw.Owner.ProgramMiddleware.Calls, concat(mw.Calls, markCalls(mw.tenant())))
 	out := make([]rpc.Handler, len(handlers))
 	for i, h := range handlers {
 		out[i] = h.Wrap(all...)
@@ -125,16 +121,16 @@ func (mw moduleMiddleware) wrapMethods(handlers []rpc.Handler) ([]rpc.Handler, e
 }
 
 func (mw moduleMiddleware) eventMiddleware() ([]message.HandlerMiddleware, error) {
-	return joinMiddleware(mw.Name, mw.programMiddleware().Events, mw.Events)
+	return joinMiddleware(mw.Name, mw.Owner.ProgramMiddleware.Events, mw.Events)
 }
 
 func (mw moduleMiddleware) wrapHTTPRoutes(s web.Surface) (_ web.Surface, err error) {
-	s.Middleware, err = joinMiddleware(mw.Name, mw.programMiddleware().Routes, slices.Concat(mw.Routes, s.Middleware, markRequests(mw.tenant())))
+	s.Middleware, err = joinMiddleware(mw.Name, mw.Owner.ProgramMiddleware.Routes, concat(mw.Routes, markRequests(mw.tenant())))
 	return s, err
 }
 
 func (mw moduleMiddleware) wrapHandler(h http.Handler) (http.Handler, error) {
-	all, err := joinMiddleware(mw.Name, mw.programMiddleware().Routes, concat(mw.Routes, markRequests(mw.tenant())))
+	all, err := joinMiddleware(mw.Name, mw.Owner.ProgramMiddleware.Routes, concat(mw.Routes, markRequests(mw.tenant())))
 	return adapter.Wrap(h, all...), err
 }
 
@@ -145,4 +141,19 @@ func joinMiddleware[M ~func(H) H, H any](module enclosingModuleName, program, ow
 		return nil, fmt.Errorf("module %q: a %s in the program's list or in the module's own is nil: leave it out", module, reflect.TypeFor[M]())
 	}
 	return all, nil
+}
+
+// Wrap returns copies of the modules with the middleware around them. It skips the built-in modules gateway and registry.
+func (w Middleware) Wrap(all ...Module) []Module {
+	out := slices.Clone(all)
+	for i, m := range out {
+		if m.Name != gatewayModule && m.Name != "registry" {
+			out[i].ProgramMiddleware = Middleware{
+				Calls:  slices.Concat(w.Calls, m.ProgramMiddleware.Calls),
+				Events: slices.Concat(w.Events, m.ProgramMiddleware.Events),
+				Routes: slices.Concat(w.Routes, m.ProgramMiddleware.Routes),
+			}
+		}
+	}
+	return out
 }

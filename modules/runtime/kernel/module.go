@@ -10,6 +10,7 @@ import (
 
 	"go.uber.org/fx"
 
+	"holon/modules/broker"
 	"holon/modules/runtime/deploy/release"
 	"holon/modules/runtime/kernel/clients"
 	"holon/modules/runtime/kernel/wiring"
@@ -17,31 +18,44 @@ import (
 	"holon/transport/contract"
 )
 
-// Module is what the kernel needs of a module's declaration. modules.Module describes the fields that have no comment here.
+// Module is the declaration of a module, which the parts of modules.New fill in. A field without a comment holds the arguments of the
+// part with its name.
 type Module struct {
-	Name                                     string
-	Contract                                 contract.Contract
-	Needs, Uses                              []string
-	Grants, Allows                           []Grant
-	Subscribers                              []contract.Subscriber
-	Watches, SurfaceWatches, Public, Inbound []contract.AnyTopic
-	Settings                                 func() any
-	Client, BaseClient, Surface              any
-	Offer                                    fx.Option
-	StopTimeout                              time.Duration
-	// HealthPath is the path of a plain handler's health check, or empty.
-	HealthPath string
-	// MaxRequests limits the requests that a plain handler runs at once. Zero means the adapter's default.
-	MaxRequests int
-	// NeedsSignIn is true if the module has a plain handler that is not public.
-	NeedsSignIn bool
-	// ProgramMiddleware is the middleware that the program has put around the module. SurfaceParts holds the routes beyond
-	// those of Surface, and the module's own middleware for all routes.
+	Name     string
+	About    string
+	Contract contract.Contract
+	// Needs names the modules that this module calls, to which [Complete] adds those whose client a constructor takes. A module that is
+	// also in Uses is needed if the program includes it, and otherwise ignored.
+	Needs, Uses    []string
+	Grants, Allows []Grant
+	// Subscribers are the module's consumers of events. One instance of the module handles each event.
+	Subscribers []contract.Subscriber
+	// Watches lists the topics that are broadcast to every instance of the module, and RouteWatches those that are broadcast to its routes
+	// on every gateway.
+	Watches, RouteWatches []contract.AnyTopic
+	Public, Inbound       []contract.AnyTopic
+	InboundAdapters       map[string]broker.Adapter
+	// Settings returns a pointer to a struct with the default settings. It is nil for a module without settings.
+	Settings func() any
+	// Client constructs the module's client from an rpc.Link. It is nil for a module that is never called.
+	Client any
+	// Implementation holds the constructors, storage and handlers, which are wired on the nodes that run the module. Routes holds the typed
+	// routes, which are wired on the gateway's node. It is nil if there are none.
+	Implementation, Routes fx.Option
+	// RouteMiddleware is the module's own middleware for its routes.
+	RouteMiddleware fx.Option
+	// HTTP describes the module's plain handler, or is nil.
+	HTTP          *HTTP
+	StopTimeout   time.Duration
+	SharedCommits bool
+	Commands      []any
+	// ProgramMiddleware is the middleware that the program has put around the module.
 	ProgramMiddleware Middleware
-	SurfaceParts      fx.Option
 	OnDemand          []OnDemand
 	Heritage          release.Heritage
 	Tenants           TenantParts
+	// EnclosingSubscriber is the name of a subscriber while modules.Subscribe adds its handlers, and otherwise empty.
+	EnclosingSubscriber string
 }
 
 // OnDemand is a value that a module's implementation and its routes each get if they take it: a feed of events, or the nil client of a
@@ -55,12 +69,12 @@ type OnDemand struct {
 }
 
 // provideOnDemand returns code together with the values of m.OnDemand that it takes, and the topics that those values watch. code is the
-// module's Offer or its routes, and watchers is the kind of that code's watchers.
+// module's implementation or its routes, and watchers is the kind of that code's watchers.
 func (m Module) provideOnDemand(all []Module, code fx.Option, watchers *wiring.Kind) (_ []fx.Option, watched []contract.AnyTopic) {
 	options := []fx.Option{code}
 	usage := sync.OnceValue(func() wiring.Usage { return wiring.InspectOptions(code) })
 	for _, v := range m.OnDemand {
-		if !slices.Contains(usage().Takes, v.Key) {
+		if !slices.Contains(usage().Takes, v.Key) && !usage().HasRaw {
 			continue
 		}
 		if v.Watchers == nil { // such a value only stands in for a required one that no module provides
@@ -77,10 +91,10 @@ func (m Module) provideOnDemand(all []Module, code fx.Option, watchers *wiring.K
 
 // routes returns the constructors that run on the gateway's node.
 func (m Module) routes() fx.Option {
-	if m.Surface == nil {
+	if m.Routes == nil {
 		return nil
 	}
-	return wiring.List(wiring.Contribute(Routes, m.Surface), m.SurfaceParts)
+	return wiring.List(m.Routes, m.RouteMiddleware)
 }
 
 // Grant permits more modules to call a method than the method's contract lists. The field To names these modules.
@@ -116,14 +130,23 @@ type Node struct {
 	HasCrashed bool
 }
 
-// moduleNames returns the modules' names, sorted.
-func moduleNames(all []Module) []string {
+// Names returns the modules' names, sorted.
+func Names(all []Module) []string {
 	names := make([]string, 0, len(all))
 	for _, m := range all {
 		names = append(names, m.Name)
 	}
 	slices.Sort(names)
 	return names
+}
+
+// Contracts returns the contracts of the modules, in the same order.
+func Contracts(all []Module) []contract.Contract {
+	contracts := make([]contract.Contract, len(all))
+	for i, m := range all {
+		contracts[i] = m.Contract
+	}
+	return contracts
 }
 
 // findModule returns the module with this name, or an error that lists the existing modules.
@@ -133,16 +156,14 @@ func findModule(all []Module, name string) (Module, error) {
 			return m, nil
 		}
 	}
-	return Module{}, fmt.Errorf("no module %q; the modules are %s", name, strings.Join(moduleNames(all), ", "))
+	return Module{}, fmt.Errorf("no module %q; the modules are %s", name, strings.Join(Names(all), ", "))
 }
 
-func (m Module) clientConstructors() clients.Constructors {
-	return clients.Constructors{Client: m.Client, Base: m.BaseClient}
-}
+func (m Module) clientConstructor() clients.Constructor { return clients.Constructor{Func: m.Client} }
 
 // clientSatisfiesType reports whether the module's client can be passed to a constructor that needs the type typeKey.
 func (m Module) clientSatisfiesType(typeKey wiring.Key) bool {
-	return typeKey.Name == "" && typeKey.Type != nil && m.clientConstructors().CanCreateClient(typeKey.Type)
+	return typeKey.Name == "" && typeKey.Type != nil && m.clientConstructor().CanCreateClient(typeKey.Type)
 }
 
 // publishes reports whether the module's contract has this topic, with the same schema and type.

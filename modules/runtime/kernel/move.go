@@ -12,7 +12,7 @@ import (
 )
 
 // Placed returns the sorted names of the modules that are on this node now, whether running or stopped.
-func (h *Host) Placed() []string { return h.runs.modulesOnNode().moduleNames() }
+func (h *Host) Placed() []string { return h.runs.modulesOnNode().Names() }
 
 // Store returns the database of a module on this node, or nil if there is none. It also finds a module that [Host.Prepare] has
 // constructed and that has not started yet. A module gets a new *storage.DB at each restart.

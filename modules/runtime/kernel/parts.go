@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"net/http"
-	"reflect"
 	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -35,14 +34,14 @@ var (
 			handlers, err := middleware.wrapMethods(handlers)
 			return moduleMethods{module: string(middleware.Name), handlers: handlers}, err
 		}))
-	Subscriptions = newListKind[events.Subscription]("modules.Subscriptions", wiring.Provide(newConsumer),
+	EventHandlers = newListKind[EventHandler]("modules.On", wiring.Provide(newConsumer),
 		wiring.ProvideToGroup("consumers,flatten", func(owner enclosingModule, consumer *events.Consumer) []*events.Consumer {
 			if len(owner.Subscribers) == 0 { // all of them were optional
 				return nil
 			}
 			return []*events.Consumer{consumer}
 		}))
-	Watchers  = newListKind[events.Watcher]("modules.Watches", wiring.ProvideToGroup("receivers", newWatchReceiver))
+	Watchers  = newListKind[events.Watcher]("modules.Watch", wiring.ProvideToGroup("receivers", newWatchReceiver))
 	Schedules = newListKind[schedule.Schedule]("modules.Schedules", wiring.Provide(newScheduler),
 		wiring.ProvideToGroup("runners", func(name enclosingModuleName, scheduler *schedule.Scheduler) moduleRunner {
 			return moduleRunner{module: string(name), Runner: scheduler}
@@ -52,9 +51,6 @@ var (
 	})
 	Routes        = wiring.NewKind("modules.Routes", joinSurfaces, func(constructor any) fx.Option { return wiring.Provide(constructor) })
 	routeWatchers = newListKind[events.Watcher]("modules.Feed")
-	EventHandlers = wiring.NewKind("modules.On", concat[EventHandler], func(constructor any) fx.Option {
-		return wiring.ProvideTagged(constructor, `group:"eventHandlers"`)
-	})
 )
 
 // newListKind returns a kind whose constructors return a []T. The options make use of the joined list.
@@ -103,7 +99,7 @@ func joinStateProviders(a, b events.StateProvider) events.StateProvider {
 	}
 }
 
-// recordsDB is a module's database as the kernel's own parts take it, to record their work. impliedOptions can thus tell whether the
+// recordsDB is a module's database as the kernel's own parts take it, to record their work. impliedStorage can thus tell whether the
 // module's own code takes the database.
 type recordsDB struct{ *storage.DB }
 
@@ -125,10 +121,6 @@ func newEventLog(db *storage.DB, releases *release.Store) *eventlog.Log {
 	return log
 }
 
-// DefaultConsumer gives a module a consumer for its [EventHandlers], unless [Subscriptions] does.
-var DefaultConsumer = wiring.Default[*events.Consumer](wiring.Key{Group: "consumers", MemberType: reflect.TypeFor[*events.Consumer]()},
-	wiring.Contribute(Subscriptions, func() []events.Subscription { return nil }))
-
 func joinSurfaces(a, b web.Surface) web.Surface {
 	if a.Routes != nil {
 		second := b.Routes
@@ -137,7 +129,6 @@ func joinSurfaces(a, b web.Surface) web.Surface {
 			second(api)
 		}
 	}
-	b.Middleware = slices.Concat(a.Middleware, b.Middleware)
 	return b
 }
 
@@ -153,7 +144,7 @@ func PlainHandler() fx.Option {
 }
 
 // Storage gives a module its database, its event log, its outbox, and its connections to brokers in both directions.
-func Storage(migrations func() (fs.FS, error), adoptedSchema string) fx.Option {
+func Storage(migrations fs.FS, adoptedSchema string) fx.Option {
 	return wiring.List(
 		wiring.Provide(newEventLog, newReleaseStore, newOutletPublisher, newOutbox),
 		wiring.Provide(func(db *storage.DB) recordsDB { return recordsDB{db} }),
@@ -165,39 +156,40 @@ func Storage(migrations func() (fs.FS, error), adoptedSchema string) fx.Option {
 		wiring.ProvideToGroup("outboxes", func(o *events.Outbox) *events.Outbox { return o }),
 		wiring.ProvideToGroup("inlets", newModuleInlets),
 		wiring.Default[*storage.DB](wiring.KeyOf[*idempotency.Store](), Replies(replies.New)),
-		wiring.Provide(func(name enclosingModuleName, n Node, place Placement, log *slog.Logger, r prometheus.Registerer) (_ *storage.DB, err error) {
-			var files fs.FS
-			if migrations != nil {
-				if files, err = migrations(); err != nil {
-					return nil, fmt.Errorf("find the migrations of module %s: %w", name, err)
-				}
-			}
-			if files == nil {
-				files = embed.FS{}
+		wiring.Provide(func(owner enclosingModule, n Node, place Placement, log *slog.Logger, r prometheus.Registerer) (*storage.DB, error) {
+			files, err := migrationFiles(migrations)
+			if err != nil {
+				return nil, fmt.Errorf("find the migrations of module %s: %w", owner.Name, err)
 			}
 			p := storage.Params{
-				Module: string(name), Dir: n.DataDir, Migrations: files, Node: n.Name, Log: log, Metrics: r,
-				NewStore: slices.Contains(n.NewStores, string(name)), Release: n.Version, Twice: place.Strict, Testing: place.Testing, Adopt: adoptedSchema,
-				ReservedTables: new(catalog.ReservedNames()), Tenant: tenantOf(place.All, string(name)),
-			}
-			if owner, err := findModule(place.All, string(name)); err == nil { // a Part may belong to no module
-				p.SharedCommits = owner.sharesCommits()
+				Module: owner.Name, Dir: n.DataDir, Migrations: files, Node: n.Name, Log: log, Metrics: r,
+				NewStore: slices.Contains(n.NewStores, owner.Name), Release: n.Version, Twice: place.Strict, Testing: place.Testing, Adopt: adoptedSchema,
+				ReservedTables: new(catalog.ReservedNames()), Tenant: tenantOf(place.All, owner.Name), SharedCommits: owner.SharedCommits,
 			}
 			if n.Server != nil {
-				p.Server = n.Server(string(name))
+				p.Server = n.Server(owner.Name)
 			}
 			db, err := storage.New(p)
 			if err != nil {
 				return nil, err
 			}
-			db.Unopened(db.Module()).SetHandedOver(handedOverTables(place.All, string(name)))
-			if place.createdStores != nil {
-				*place.createdStores = append(*place.createdStores, db)
-			}
+			db.Unopened(db.Module()).SetHandedOver(handedOverTables(place.All, owner.Name))
+			*place.createdStores = append(*place.createdStores, db)
 			return db, nil
 		}),
 		wiring.ProvideToGroup("stores", func(db *storage.DB) *storage.DB { return db }),
 	)
+}
+
+// migrationFiles returns the folder of the migrations, given the argument of modules.Database.
+func migrationFiles(migrations fs.FS) (fs.FS, error) {
+	if migrations == nil {
+		return embed.FS{}, nil
+	}
+	if info, err := fs.Stat(migrations, "migrations"); err == nil && info.IsDir() {
+		return fs.Sub(migrations, "migrations")
+	}
+	return migrations, nil
 }
 
 // Replies provides the module's store of replies. newStore runs only if a constructor of the module takes its result, so other modules

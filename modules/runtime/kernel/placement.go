@@ -16,7 +16,6 @@ import (
 	"holon/modules/broker"
 	"holon/modules/mail"
 	"holon/modules/runtime/db/unfit"
-	"holon/modules/runtime/kernel/defaultmetrics"
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/runtime/messaging/inlets"
 	"holon/modules/runtime/messaging/mailer"
@@ -31,23 +30,32 @@ import (
 // gatewayModule is the name of the gateway module. A node that runs the gateway serves the HTTP routes of all modules.
 const gatewayModule = string(contract.Gateway)
 
-// Placement describes which modules run on a node. modules.Placement describes the fields. All must be a result of [Complete].
+// Placement describes which modules run on a node, and with which configuration.
 type Placement struct {
-	All             []Module
-	Placed          []string
-	Settings        map[string]any
-	Strict, Testing bool
-	Lenient         bool
-	InDevelopment   bool
-	Accept          []string
-	Delivery        events.Settings
-	Outlets         []broker.Outlet
-	Inlets          []broker.Inlet
-	SMTP            mailer.Settings
-	// Supply provides the modules.Placement that this value was made from, which constructors can take.
-	Supply fx.Option
+	// All lists the modules of the program. Placed names the modules that this node starts with.
+	All    []Module
+	Placed []string
+	// Settings holds the configured settings of the modules, by module name. Each value is the pointer that Module.Settings returned.
+	Settings map[string]any
+	// Strict turns on checks that reveal mistakes early. Calls inside the process then behave like calls over the network. Functions
+	// that write to the database run twice, as can happen when PostgreSQL retries a transaction.
+	Strict bool
+	// Testing is set by package modulestest. The functions of storage.Transact then run twice, even without Strict.
+	Testing bool
+	// InDevelopment is true under the commands dev, demo and chaos. A node without a mail server then writes mails into files.
+	InDevelopment bool
+	// Accept names the changes with which the node starts although they lose work; see docs/change.md.
+	Accept []string
+	// Delivery configures the delivery of events.
+	Delivery events.Settings
+	// Outlets configure which events are sent to external brokers. Inlets configure which messages from brokers become events. Each
+	// entry runs on the nodes of the modules that own its topics.
+	Outlets []broker.Outlet
+	Inlets  []broker.Inlet
+	// SMTP describes the mail server of all modules. The zero value means no server.
+	SMTP mailer.Settings
 
-	// createdStores, if set, collects the databases that constructors create.
+	// createdStores collects the databases that constructors create.
 	createdStores *storeList
 }
 
@@ -61,12 +69,14 @@ func (l *storeList) closeAll() {
 	}
 }
 
-// Wire builds the fx dependency graph of a node, as modules.Placement.Wire describes.
-func (p Placement) Wire(log *slog.Logger, node ...fx.Option) error {
-	return defaultmetrics.RunReplacingDuplicateCollectors(func() error { return p.wire(log, node) })
-}
-
-func (p Placement) wire(log *slog.Logger, node []fx.Option) (err error) {
+// Wire builds the fx dependency graph of a node. It calls constructors, but runs no hooks. Its errors name the module at fault and the
+// remedy.
+//
+// The node argument holds the node's own parts, from package wiring. They must provide a Node and a prometheus.Registerer. They normally
+// also take the *Host, which builds a separate fx.App each time a module starts. Without the Host, fx calls only the constructors that
+// a module's invoked functions need.
+func (p Placement) Wire(log *slog.Logger, node ...fx.Option) (err error) {
+	p.All = Complete(p.All)
 	p.createdStores = new(storeList)
 	l, err := p.newWiringLayout()
 	if err != nil {
@@ -78,15 +88,14 @@ func (p Placement) wire(log *slog.Logger, node []fx.Option) (err error) {
 		}
 		*p.createdStores = nil
 	}()
-	nodeOptions := fx.Options(p.sharedServiceOptions(l), fx.Supply(log), fx.Options(node...))
+	nodeOptions := wiring.Group(p.sharedServiceOptions(l), wiring.ExportValues(log), wiring.Group(node...))
+	nodeOptions = wiring.Group(nodeOptions, defaultTracerProvider(wiring.InspectOptions(nodeOptions)))
 	nodeUsage := wiring.InspectOptions(nodeOptions)
 	l.assignFxApps(nodeUsage)
 	var values wiring.Values
-	app := fx.New(wiring.DebugLogger(log), l.nodeAppOptions(), nodeOptions, l.defaultTracerProvider(nodeUsage), fx.Populate(&values),
-		l.inspectModulesNotOnNode(nodeUsage))
-	if err := app.Err(); err != nil {
-		log.Debug("wiring failed", "err", err)
-		return l.explainFxError(l.partsInNodeApp(), wiring.RootCause(err))
+	moduleOptions := l.nodeAppOptions(nodeUsage)
+	if err := runConstructors(log, moduleOptions, nodeOptions, fx.Populate(&values), l.inspectModulesNotOnNode(nodeUsage)); err != nil {
+		return l.explainFxError(l.partsInNodeApp(), nodeUsage.Public, err)
 	}
 	for _, p := range l.offers {
 		if p.hasOwnApp && !l.hostCreated {
@@ -98,18 +107,10 @@ func (p Placement) wire(log *slog.Logger, node []fx.Option) (err error) {
 	return nil
 }
 
-// Options returns the fx options of the node's modules, for a program that builds its own fx.App.
-func (p Placement) Options() (fx.Option, error) {
-	l, err := p.newWiringLayout()
-	if err != nil {
-		return nil, err
-	}
-	return fx.Options(p.sharedServiceOptions(l), l.nodeAppOptions()), nil
-}
-
 // sharedServiceOptions returns the fx options that provide the objects which all modules of a node share.
 func (p Placement) sharedServiceOptions(l *wiringLayout) fx.Option {
-	return fx.Options(fx.Provide(p.newDispatcher, p.newAdapter, newMailClient, NewStatusTable, newInletHub, newHost), provideEventServices(), fx.Supply(p, l), p.Supply)
+	return wiring.Group(wiring.Export(p.newDispatcher, p.newAdapter, newMailClient, NewStatusTable, newInletHub, newHost), provideEventServices(),
+		wiring.ExportValues(p, l))
 }
 
 // optionalNodeServices holds the dependencies that a node may lack. A node outside a cluster has no Remote, and a node without tracing
@@ -123,7 +124,7 @@ type optionalNodeServices struct {
 
 func (p Placement) newDispatcher(log *slog.Logger, metrics prometheus.Registerer, o optionalNodeServices) (*rpc.Dispatcher, error) {
 	grants, allows := callersAddedByProgram(p.All)
-	return rpc.New(rpc.Params{Strict: p.Strict, Lenient: p.Lenient, Log: log, Metrics: metrics, Remote: o.Remote, Reclassify: unfit.AsInvalid,
+	return rpc.New(rpc.Params{Strict: p.Strict, Log: log, Metrics: metrics, Remote: o.Remote, Reclassify: unfit.AsInvalid,
 		Tracer: tracerOrNil(o.Tracer), Grants: grants, Allows: allows})
 }
 
@@ -147,7 +148,7 @@ func callersAddedByProgram(all []Module) (grants, allows map[string][]contract.C
 }
 
 func (p Placement) newAdapter(log *slog.Logger, o optionalNodeServices) *adapter.Adapter {
-	return adapter.New(adapter.Params{Log: log, Tracer: tracerOrNil(o.Tracer), Strict: p.Strict && !p.Lenient})
+	return adapter.New(adapter.Params{Log: log, Tracer: tracerOrNil(o.Tracer), Strict: p.Strict})
 }
 
 // tracerOrNil returns p, or nil if p is the no-op provider. With nil, calls and events skip the work of creating spans.
@@ -161,7 +162,7 @@ func tracerOrNil(p trace.TracerProvider) trace.TracerProvider {
 // newWiringLayout validates the modules' declarations, and collects the fx options of the modules that this node starts with. In the result,
 // all modules still share one fx.App. assignFxApps separates them later.
 func (p Placement) newWiringLayout() (*wiringLayout, error) {
-	if err := cmp.Or(wiring.CheckFxVersion(), validateModules(p.All), p.validateInlets()); err != nil {
+	if err := cmp.Or(validateModules(p.All), p.validateInlets()); err != nil {
 		return nil, err
 	}
 	l := &wiringLayout{placement: p, unplaced: new(modulesNotOnNode), stopRequests: make(chan StopRequest, 1), hooks: make(map[string]*wiring.Lifecycle)}
@@ -183,38 +184,40 @@ func (p Placement) newWiringLayout() (*wiringLayout, error) {
 }
 
 func (p Placement) implementationPart(m Module) (*modulePart, error) {
-	offer, _ := m.provideOnDemand(p.All, m.Offer, Watchers)
-	offer = append(offer, impliedOptions(m)...)
-	offer = append(offer, p.supplySettings(m))
+	offer, _ := m.provideOnDemand(p.All, m.Implementation, Watchers)
+	offer = append(offer, impliedStorage(m), p.supplySettings(m))
+	if wiring.InspectOptions(m.Implementation).HasRaw {
+		offer = append(offer, wiring.MayTake[func(Node, *slog.Logger, prometheus.Registerer, trace.TracerProvider, mail.Sender)]())
+	}
 	options, err := Part(p.All, m.Name, contract.Caller(m.Name), p.modulesCalledByImplementation(m), offer...)
 	if err != nil {
 		return nil, err
 	}
-	return &modulePart{module: m, title: "module " + m.Name, owner: m.Name, options: options, nodeAppReason: singleGraphReason}, nil
+	return &modulePart{module: m, title: "module " + m.Name, owner: m.Name, options: options}, nil
 }
 
 // inspectImplementation finds out which types a module's implementation needs and provides, without calling its constructors. It is used for
 // modules that this node does not start with. It recovers from panics, because fx panics on some invalid options.
-func (p Placement) inspectImplementation(m Module) (offer *modulePart, err error) {
+func (p Placement) inspectImplementation(m Module, node wiring.Usage) (offer *modulePart, err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			err = fmt.Errorf("its parts are faulty: %v", r)
 		}
 	}()
 	if offer, err = p.implementationPart(m); err == nil {
-		offer.inspectDependencies()
+		offer.chooseFxApp(node)
 	}
 	return offer, err
 }
 
-// httpRouteParts returns the fx options for the HTTP routes that a gateway serves. These are the routes of all modules (Module.Surface),
+// httpRouteParts returns the fx options for the HTTP routes that a gateway serves. These are the routes of all modules,
 // and the routes that receive webhooks.
 func (p Placement) httpRouteParts() (parts []*modulePart) {
 	for _, m := range p.All {
-		if m.Surface != nil {
+		if m.Routes != nil {
 			code, _ := m.provideOnDemand(p.All, m.routes(), routeWatchers)
 			routes := wiring.List(code...)
-			options := newFxModuleWithClients(m.Name+".surface", contract.Gateway, p.modulesCalledByRoutes(m), serveRoutes(routes), provideRouteEventWatchers(m, routes), p.supplySettings(m))
+			options := newFxModuleWithClients(m.Name+".surface", contract.Gateway, p.modulesCalledByRoutes(m), serveRoutes(routes), provideRouteEventWatchers(m), p.supplySettings(m))
 			parts = append(parts, &modulePart{title: routesTitle(m), owner: gatewayModule, options: options})
 		}
 	}
@@ -236,7 +239,7 @@ func routesTitle(m Module) string { return "modules.Routes of module " + m.Name 
 // supplySettings returns an fx option that gives the constructors of m the module's settings, as they are configured on this node.
 func (p Placement) supplySettings(m Module) fx.Option {
 	if settings, ok := p.Settings[m.Name]; ok && settings != nil {
-		return fx.Supply(settings, fx.Private)
+		return wiring.Supply(settings)
 	}
 	return fx.Options()
 }
@@ -247,7 +250,7 @@ func (p Placement) modulesCalledByImplementation(m Module) []string {
 	names := slices.Clone(m.Needs)
 	for _, name := range m.Uses {
 		names = slices.DeleteFunc(names, func(n string) bool { return n == name })
-		if slices.Contains(moduleNames(p.All), name) {
+		if slices.Contains(Names(p.All), name) {
 			names = append(names, name)
 		}
 	}
@@ -281,7 +284,8 @@ func (p Placement) subscribers() []contract.Subscriber {
 	return out
 }
 
-// Part returns an fx.Module in which the given options can call the modules listed in needs, as modules.Part describes.
+// Part returns an fx.Module in which the given options can call the modules listed in needs, by any interface of their contracts. The
+// called modules see caller as the source of the calls. The text of name before its first dot names the module that owns the options.
 func Part(all []Module, name string, caller contract.Caller, needs []string, options ...fx.Option) (fx.Option, error) {
 	module, _, _ := strings.Cut(name, ".")
 	var needed []Module
@@ -310,6 +314,7 @@ func newFxModuleWithClients(name string, caller contract.Caller, needed []Module
 			return enclosingModule(m), err
 		}),
 		wiring.Invoke(func() {}), // fx searches a scope for cycles of constructors only if the scope has an Invoke
+		wiring.MayTake[func(*slog.Logger)](),
 		fx.Decorate(func(log *slog.Logger) *slog.Logger { return log.With("module", module) }),
 	}
 	for _, m := range needed {
@@ -334,8 +339,8 @@ func provideTakenInterfaces(needed []Module, scope []fx.Option) fx.Option {
 		if k == wiring.KeyOf[mail.Sender]() {
 			options = append(options, wiring.Provide(newMailSender))
 		} else if i := slices.IndexFunc(needed, func(m Module) bool { return m.clientSatisfiesType(k) }); i >= 0 {
-			options = append(options, needed[i].clientConstructors().Provide(k.Type))
+			options = append(options, needed[i].clientConstructor().Provide(k.Type))
 		}
 	}
-	return fx.Options(options...)
+	return wiring.Group(options...)
 }

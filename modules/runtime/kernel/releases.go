@@ -11,16 +11,18 @@ import (
 	"holon/transport/contract"
 )
 
-// Declare returns what the modules of a program declare. all must be a result of [Complete].
-func Declare(all []Module) *release.Declarations { return declareWithBrokers(Placement{All: all}) }
+// Declare returns what the modules of a program declare, in the form in which releases are compared.
+func Declare(all []Module) *release.Declarations {
+	return declareWithBrokers(Placement{All: Complete(all)})
+}
 
 // declareWithBrokers is like Declare, and adds the inlets and outlets of a node's settings.
 func declareWithBrokers(p Placement) *release.Declarations {
 	modules := make([]release.Module, len(p.All))
 	for i, m := range p.All {
-		offer := wiring.InspectOptions(m.Offer)
+		offer := wiring.InspectOptions(m.Implementation)
 		modules[i] = release.Module{
-			Name: m.Name, Contract: m.Contract, Subscribers: m.Subscribers, Heritage: m.Heritage, SharedCommits: m.sharesCommits(),
+			Name: m.Name, Contract: m.Contract, Subscribers: m.Subscribers, Heritage: m.Heritage, SharedCommits: m.SharedCommits,
 			Handlers: wiring.NotesOf[release.Handler](offer), Flows: wiring.NotesOf[release.Flow](offer), Brokers: p.brokersOf(m),
 			Values: wiring.NotesOf[contract.ContextValueInfo](offer), Tenants: tenantsIn(p.All, m),
 		}
@@ -56,9 +58,7 @@ func (d *deployer) open(ctx context.Context, runs moduleRunList) error {
 		return err
 	}
 	for _, run := range runs {
-		if run.part != nil {
-			run.dispatcher.SetHistory(run.part.module.Contract, slices.Concat(run.Releases, deploy.Stores)[0].Fields())
-		}
+		run.dispatcher.SetHistory(run.part.module.Contract, slices.Concat(run.Releases, deploy.Stores)[0].Fields())
 	}
 	return nil
 }

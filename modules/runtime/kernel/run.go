@@ -16,6 +16,7 @@ import (
 	"holon/transport/rpc"
 	"holon/transport/runtime/encoding/shape"
 	"holon/transport/status"
+	"holon/transport/web"
 )
 
 // defaultStopTimeout applies to a module that sets no StopTimeout.
@@ -30,10 +31,9 @@ type moduleRun struct {
 	*nodeServices
 
 	name string
-	// part holds the module's declaration and fx options. It is nil for extra code that a program has added with [Part]. Such code is
-	// not a module, and has no contract.
+	// part holds the module's declaration and fx options.
 	part *modulePart
-	// hooks holds the module's OnStart and OnStop hooks. It is nil if the program builds its own fx.App, which then runs them.
+	// hooks holds the module's OnStart and OnStop hooks.
 	//
 	// metrics tracks the metrics that the module has registered. It is nil if the module shares the node's fx.App, because its metrics
 	// then last as long as the node.
@@ -52,7 +52,7 @@ type moduleRun struct {
 // registerHandlers registers the module's handlers for methods, broadcast events and HTTP requests with the node. The handlers receive
 // no calls until the module has started. A second call of registerHandlers does nothing.
 func (run *moduleRun) registerHandlers() error {
-	if run.registered || run.part == nil {
+	if run.registered {
 		return nil
 	}
 	run.registered = true
@@ -64,7 +64,6 @@ func (run *moduleRun) registerHandlers() error {
 	for _, r := range run.Inlets {
 		methods, hooks := r.WebhookRPCMethods()
 		m.Contract.Methods, handlers = slices.Concat(m.Contract.Methods, methods), append(handlers, hooks...)
-		m.Contract.Module = cmp.Or(m.Contract.Module, m.Name) // a module without methods may leave the field empty
 	}
 	if err := shape.Losses(m.Contract); err != nil { // not an error, because the program may never use these fields
 		run.log.Warn("a contract has values that do not arrive whole", "module", m.Name, "err", err)
@@ -78,11 +77,11 @@ func (run *moduleRun) registerHandlers() error {
 		errs = append(errs, r.RegisterRPCMethod())
 	}
 	for _, handler := range run.HTTPHandlers {
-		errs = append(errs, run.adapter.Register(handler.module, handler.handler, m.HealthPath))
-		if m.MaxRequests > 0 {
-			run.adapter.SetMaxRequests(handler.module, m.MaxRequests)
+		errs = append(errs, run.adapter.Register(handler.module, handler.handler, m.HTTP.Health))
+		if limit := m.HTTP.maxRequests(); limit > 0 {
+			run.adapter.SetMaxRequests(handler.module, limit)
 		}
-		if m.NeedsSignIn {
+		if m.HTTP.Access != web.Public {
 			run.adapter.RequireSignIn(handler.module)
 		}
 	}
@@ -132,11 +131,9 @@ func (run *moduleRun) start(ctx context.Context) error {
 		}
 	}
 	run.watchHub.StartSending(run.name)
-	if run.hooks != nil {
-		run.hooksStarted = true
-		if err := run.hooks.Start(ctx); err != nil {
-			return fmt.Errorf("start module %s: OnStart hook: %w", run.name, err)
-		}
+	run.hooksStarted = true
+	if err := run.hooks.Start(ctx); err != nil {
+		return fmt.Errorf("start module %s: OnStart hook: %w", run.name, err)
 	}
 	runners := slices.Clone(run.Runners)
 	for _, s := range run.Releases {
@@ -154,12 +151,12 @@ func (run *moduleRun) start(ctx context.Context) error {
 	for _, r := range run.Receivers {
 		r.Start()
 	}
-	if run.running, run.hidden = true, false; run.part != nil {
-		run.dispatcher.Serve(run.name)
-		run.adapter.Serve(run.name)
-		run.statuses.Set(run.name, Ready)
-		run.log.Debug("module ready", "module", run.name)
-	}
+	run.running = true
+	run.hidden = false
+	run.dispatcher.Serve(run.name)
+	run.adapter.Serve(run.name)
+	run.statuses.Set(run.name, Ready)
+	run.log.Debug("module ready", "module", run.name)
 	return nil
 }
 
@@ -177,7 +174,7 @@ func (run *moduleRun) startRunner(ctx context.Context, r Runner) error {
 }
 
 func (run *moduleRun) stopTimeout() time.Duration {
-	if run.part != nil && run.part.module.StopTimeout > 0 {
+	if run.part.module.StopTimeout > 0 {
 		return run.part.module.StopTimeout
 	}
 	return defaultStopTimeout

@@ -184,13 +184,10 @@ func (runs moduleRunList) without(name string) moduleRunList {
 	return slices.DeleteFunc(slices.Clone(runs), func(run *moduleRun) bool { return run.name == name })
 }
 
-// moduleNames returns the sorted names of the modules. It skips entries that are not modules, but extra code that a program has added
+// Names returns the sorted names of the modules. It skips entries that are not modules, but extra code that a program has added
 // with [Part].
-func (runs moduleRunList) moduleNames() []string {
+func (runs moduleRunList) Names() []string {
 	return collectFromModules(runs, func(run *moduleRun) []string {
-		if run.part == nil {
-			return nil
-		}
 		return []string{run.name}
 	})
 }

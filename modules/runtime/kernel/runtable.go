@@ -52,7 +52,7 @@ func (t *moduleRunTable) setModulesOnNode(all moduleRunList) {
 	t.placed = t.layout.inStartOrder(all)
 	working := slices.DeleteFunc(slices.Clone(all), t.isStoppedForMove)
 	t.admin = events.NewAdmin(working.outboxes(), t.layout.placement.subscribers())
-	t.inlets.SetLocalModules(all.moduleNames())
+	t.inlets.SetLocalModules(all.Names())
 }
 
 // isStoppedForMove reports whether the module was stopped in order to move to another node. The caller holds mu.
@@ -85,8 +85,8 @@ func (t *moduleRunTable) lookup(includePrepared bool, names ...string) (moduleRu
 		candidates = t.layout.inStartOrder(slices.AppendSeq(slices.Clone(candidates), maps.Values(t.prepared)))
 	}
 	for _, name := range names {
-		if run := candidates.find(name); run == nil || run.part == nil {
-			placedNames := cmp.Or(strings.Join(t.placed.moduleNames(), ", "), "none")
+		if run := candidates.find(name); run == nil {
+			placedNames := cmp.Or(strings.Join(t.placed.Names(), ", "), "none")
 			return nil, status.New(status.NotFound, "module_not_here", "this node does not run a module %q: it runs %s", name, placedNames)
 		}
 	}

@@ -38,17 +38,13 @@ func (l *wiringLayout) inspectModulesNotOnNode(node wiring.Usage) fx.Option {
 		if slices.Contains(l.placement.Placed, m.Name) {
 			continue
 		}
-		if p, err := l.placement.inspectImplementation(m); err != nil {
+		if p, err := l.placement.inspectImplementation(m, node); err != nil {
 			unplaced.immovable[m.Name] = err.Error()
 		} else {
 			unplaced.offers = append(unplaced.offers, p)
 		}
 	}
-	// Find the modules that can never move between nodes, by pretending that this node runs all modules. A module cannot move if it
-	// would then share a value with another module.
-	allPlaced := &wiringLayout{placement: l.placement, offers: cloneParts(slices.Concat(l.offers, unplaced.offers)), surfaces: cloneParts(l.surfaces)}
-	allPlaced.keepValueSharingModulesInNodeApp(node)
-	for _, p := range allPlaced.offers {
+	for _, p := range slices.Concat(l.offers, unplaced.offers) {
 		if !p.hasOwnApp {
 			unplaced.immovable[p.owner] = p.nodeAppReason
 		}
@@ -63,12 +59,11 @@ func (l *wiringLayout) inspectModulesNotOnNode(node wiring.Usage) fx.Option {
 // type is recorded in u.immovable instead.
 func (u *modulesNotOnNode) typesNeededFromNode(node, kernel wiring.Usage) (keys []wiring.Key) {
 	for _, p := range u.offers {
-		for _, k := range p.usage.ExternalDependencies() {
+		for _, k := range p.valuesFromNode(node) {
 			switch {
 			case u.immovable[p.owner] != "":
 			case k == wiring.KeyOf[Node](), k == wiring.KeyOf[trace.TracerProvider](), slices.Contains(kernel.Public, k):
 				keys = append(keys, k)
-			case !slices.Contains(node.Public, k):
 			case slices.Contains(node.Takes, k):
 				keys = append(keys, k)
 			default:
@@ -77,13 +72,6 @@ func (u *modulesNotOnNode) typesNeededFromNode(node, kernel wiring.Usage) (keys 
 		}
 	}
 	return keys
-}
-
-func cloneParts(parts []*modulePart) (out []*modulePart) {
-	for _, p := range parts {
-		out = append(out, new(*p))
-	}
-	return out
 }
 
 // countDatabases counts the modules that have a database, among the modules that this node did not start with.
@@ -103,9 +91,9 @@ func (l *wiringLayout) implementationIfMovable(module string) (_ *modulePart, re
 		return nil, reason
 	}
 	for _, p := range slices.Concat(l.offers, l.unplaced.offers) {
-		if p.owner == module && p.hasOwnApp {
+		if p.owner == module {
 			return p, ""
 		}
 	}
-	return nil, singleGraphReason
+	return nil, "it is not a module of this program"
 }

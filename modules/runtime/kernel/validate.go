@@ -10,9 +10,7 @@ import (
 
 	"holon/modules/broker"
 	"holon/modules/internal/unchecked"
-	"holon/modules/runtime/messaging/watching"
 	"holon/transport/contract"
-	"holon/transport/events"
 )
 
 // validateModules rejects declarations that are invalid or that contradict each other.
@@ -24,17 +22,17 @@ func validateModules(all []Module) error {
 			return fmt.Errorf("the module name %q is reserved: choose another name", m.Name)
 		case seen[m.Name]:
 			return fmt.Errorf("two modules are named %q", m.Name)
-		case m.Contract.Module != "" && m.Contract.Module != m.Name:
+		case m.Implementation == nil:
+			return fmt.Errorf("module %q has no parts: declare it with modules.New", m.Name)
+		case m.Contract.Module != m.Name:
 			return fmt.Errorf("module %q declares the contract of module %q", m.Name, m.Contract.Module)
 		case m.StopTimeout < 0:
 			return fmt.Errorf("module %q: StopTimeout cannot be less than 0", m.Name)
-		case m.Offer == nil:
-			return fmt.Errorf("module %q has no parts: declare it with modules.New", m.Name)
-		case m.sharesCommits() && !m.hasDatabase():
+		case m.SharedCommits && !m.hasDatabase():
 			return fmt.Errorf("module %q has modules.SharedCommits but no database: add modules.Database, or remove the part", m.Name)
 		case hasNilEntry(m):
 			return fmt.Errorf("module %q has a nil in a list of methods, topics or grants: leave it out", m.Name)
-		case m.Surface != nil && m.Client == nil && hasExternalCallers(m.Contract):
+		case m.Routes != nil && m.Client == nil && hasExternalCallers(m.Contract):
 			return fmt.Errorf("module %q has Routes but no client through which they call its methods: add modules.Serve", m.Name)
 		case !contract.IsModuleName(m.Name):
 			return fmt.Errorf("invalid module name %q: use up to 40 lower-case letters, digits, dashes and underscores, and begin with a letter", m.Name)
@@ -52,12 +50,12 @@ func validateModules(all []Module) error {
 			}
 		}
 	}
-	return cmp.Or(validateGrants(all), validateEvents(all), validateHeritage(all), validateTenants(all))
+	return cmp.Or(validateHandlers(all), validateGrants(all), validateEvents(all), validateHeritage(all), validateTenants(all))
 }
 
 // hasNilEntry reports whether one of the lists in a module's declaration contains nil.
 func hasNilEntry(m Module) bool {
-	topics := slices.Concat(m.Contract.Topics, m.Watches, m.SurfaceWatches, m.Public, m.Inbound)
+	topics := slices.Concat(m.Contract.Topics, m.Watches, m.RouteWatches, m.Public, m.Inbound)
 	for _, s := range m.Subscribers {
 		topics = append(topics, s.Topics...)
 	}
@@ -102,7 +100,7 @@ func validateGrants(all []Module) error {
 // rights.
 func validateAllowedMethods(m Module) error {
 	for _, g := range m.Allows {
-		if info := g.Method.Info(); len(g.To) > 0 && unchecked.Is(info, m.Offer) {
+		if info := g.Method.Info(); len(g.To) > 0 && unchecked.Is(info, m.Implementation) {
 			return fmt.Errorf("%s cannot be allowed to %q, because it does not check the user's rights: use Grant in place of Allow, "+
 				"and check the user in that module", info.Name, g.To[0])
 		}
@@ -119,8 +117,8 @@ func validateAddedCallers(all []Module, m Module, list []Grant, verb, participle
 			return fmt.Errorf("module %q cannot %s %s: the method is not in its contract", m.Name, verb, info.Name)
 		}
 		for _, to := range g.To {
-			if !slices.Contains(moduleNames(all), to) {
-				return fmt.Errorf("%s is %s to %q, which is not a module of this program: the modules are %s", info.Name, participle, to, strings.Join(moduleNames(all), ", "))
+			if !slices.Contains(Names(all), to) {
+				return fmt.Errorf("%s is %s to %q, which is not a module of this program: the modules are %s", info.Name, participle, to, strings.Join(Names(all), ", "))
 			}
 		}
 	}
@@ -130,7 +128,6 @@ func validateAddedCallers(all []Module, m Module, list []Grant, verb, participle
 // validateEvents rejects contradictions among the topics that the modules publish and receive.
 func validateEvents(all []Module) error {
 	errs := []error{validateWatches(all)}
-	seen := make(map[string]bool)
 	for _, m := range all {
 		errs = append(errs, validateBrokerTopics(m))
 		for _, t := range m.Contract.Topics {
@@ -139,15 +136,9 @@ func validateEvents(all []Module) error {
 			}
 		}
 		for _, s := range m.Subscribers {
-			switch {
-			case s.Module() != m.Name:
-				errs = append(errs, fmt.Errorf("module %q declares subscriber %q, which belongs to module %q", m.Name, s.Name, s.Module()))
-			case seen[s.Name]:
-				errs = append(errs, fmt.Errorf("two subscribers are named %q", s.Name))
-			case len(s.Topics) == 0:
+			if len(s.Topics) == 0 {
 				errs = append(errs, fmt.Errorf("subscriber %q has no topics: give it a modules.On or modules.Job", s.Name))
 			}
-			seen[s.Name] = true
 		}
 	}
 	return errors.Join(errs...)
@@ -165,9 +156,7 @@ func validateBrokerTopics(m Module) error {
 			}
 		}
 	}
-	if len(m.Contract.Topics) > 0 { // a program may replace a module that has public topics with a stand-in that has no topics
-		inContract("Public", m.Public)
-	}
+	inContract("Public", m.Public)
 	inContract("Inbound", m.Inbound)
 	for _, t := range m.Public {
 		if hasTopic(m.Inbound, t.Info().Name) {
@@ -182,7 +171,7 @@ func validateBrokerTopics(m Module) error {
 // if its module is not in the program at all, or is a stand-in without topics.
 func validateWatches(all []Module) error {
 	for _, m := range all {
-		for _, t := range slices.Concat(m.Watches, m.SurfaceWatches) {
+		for _, t := range slices.Concat(m.Watches, m.RouteWatches) {
 			info := t.Info()
 			owner, err := findModule(all, info.Module())
 			if err == nil && len(owner.Contract.Topics) > 0 && !owner.publishes(t) {
@@ -194,17 +183,13 @@ func validateWatches(all []Module) error {
 	return nil
 }
 
-// validateEventComponents checks that a module has the code for the events that it declares. For example, a module with Subscribers
-// must have the option [Subscriptions]. The topics that it publishes or receives by broadcast are checked in the same way.
+// validateEventComponents checks that a module has the code for the topics and subscribers that it declares.
 func validateEventComponents(m Module, c moduleComponents) error {
-	if len(m.Contract.Topics) > 0 && !slices.ContainsFunc(c.Outboxes, func(o *events.Outbox) bool { return o.Module() == m.Name }) {
+	if len(m.Contract.Topics) > 0 && len(c.Outboxes) == 0 {
 		return fmt.Errorf("module %q has topics but no database to publish them from: %s", m.Name, addDatabase)
 	}
-	if len(m.Subscribers) > 0 && !slices.ContainsFunc(c.Consumers, func(consumer *events.Consumer) bool { return consumer.Module() == m.Name }) {
+	if len(m.Subscribers) > 0 && len(c.Consumers) == 0 {
 		return fmt.Errorf("module %q declares subscribers but has no handlers for them: add modules.On or modules.Job", m.Name)
-	}
-	if len(m.Watches) > 0 && !slices.ContainsFunc(c.Receivers, func(r *watching.Receiver) bool { return r.Name() == m.Name }) {
-		return fmt.Errorf("module %q has topics in Module.Watches and no watchers: add modules.Watch", m.Name)
 	}
 	return nil
 }
@@ -236,7 +221,7 @@ func (p Placement) validateInlets() error {
 }
 
 // validateOutlets validates the configuration for sending events to brokers and webhooks. Each entry must be complete and have a
-// valid, unique name. It may list only topics that are in a Module.Public list.
+// valid, unique name. It may list only topics that are public.
 func validateOutlets(p Placement) error {
 	var errs []error
 	seen := make(map[string]bool)
@@ -247,7 +232,7 @@ func validateOutlets(p Placement) error {
 			errs = append(errs, fmt.Errorf("invalid outlet name %q: use up to 40 lower-case letters, digits, dashes and underscores, and begin with a letter", o.Name))
 		case seen[o.Name]:
 			errs = append(errs, fmt.Errorf("two outlets are named %q", o.Name))
-		case slices.Contains(moduleNames(p.All), s.Module()):
+		case slices.Contains(Names(p.All), s.Module()):
 			errs = append(errs, fmt.Errorf("outlet %q would be mistaken for a subscriber of module %q: a program with a module of that name cannot have outlets",
 				o.Name, s.Module()))
 		case o.Target == nil:

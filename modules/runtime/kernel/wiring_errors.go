@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 
+	"go.uber.org/dig"
+
 	"holon/modules/runtime/deploy/release"
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/runtime/work/eventlog"
@@ -23,55 +25,81 @@ import (
 // partByResult returns the name of the part whose constructor must return the type typeKey, if p has such a part.
 func (p *modulePart) partByResult(typeKey wiring.Key) (name string, ok bool) {
 	for _, kind := range wiring.NotesOf[*wiring.Kind](p.usage) {
-		if kind.Result == typeKey && kind != Routes { // the field Surface has that kind too
+		if kind.Result == typeKey {
 			return kind.Name, true
 		}
 	}
 	return "", false
 }
 
-// storageKeys lists the types that a module's constructors can take only if the module has the option [Storage].
+// storageKeys lists the types that a module's constructors can take only if the module has a database.
 var storageKeys = []wiring.Key{wiring.KeyOf[*storage.DB](), wiring.KeyOf[*eventlog.Log](), wiring.KeyOf[*events.Outbox](), wiring.KeyOf[*idempotency.Store](),
 	wiring.KeyOf[*release.Store](), wiring.KeyOf[recordsDB]()}
 
 // addDatabase is the advice for a module that lacks a database.
 const addDatabase = "add modules.Database(migrations), or modules.Database(nil) if it needs no tables"
 
+// adviceForRawOptions is added to an error of fx that holon cannot explain, if the module has options of fx.
+const adviceForRawOptions = "holon cannot see what an option of fx takes: for another module's client, add modules.Needs with that module's " +
+	"name, or give the constructor to modules.New without fx.Provide. A value that another module provides with fx does not reach this one"
+
 // explainFxError rewrites an error from fx so that it names the module at fault and the remedy. parts lists the module implementations
-// and HTTP routes that the failed fx.App contained.
-func (l *wiringLayout) explainFxError(parts []*modulePart, cause error) error {
+// and HTTP routes that the failed fx.App contained, and available the values that they got from the node.
+func (l *wiringLayout) explainFxError(parts []*modulePart, available []wiring.Key, err error) error {
+	cause := dig.RootCause(err)
+	title := "the node"
+	if len(parts) == 1 {
+		title = parts[0].title
+	}
+	if _, isGraphAtFault := errors.AsType[dig.Error](cause); !isGraphAtFault {
+		switch {
+		case len(parts) != 1 || !parts[0].hasOwnApp:
+			return cause
+		case status.From(cause).Reason == "storage_closed":
+			return fmt.Errorf("%s uses its database in a constructor, before it is open: move that into the Start of a worker (modules.Run)", title)
+		default:
+			return fmt.Errorf("%s: %w", title, cause)
+		}
+	}
+	// The results hold only the text of a dig.Error, because dig.RootCause would otherwise drop the advice in an outer app.
+	if dig.IsCycleDetected(err) {
+		return fmt.Errorf("%s has a cycle of constructors: remove one of these arguments\n\t%s", title, cause.Error())
+	}
+	for _, p := range parts {
+		available = slices.Concat(available, p.usage.Public)
+	}
 	var texts []string
 	for _, p := range parts {
-		for _, typeKey := range p.usage.MissingDependencies(cause) {
-			texts = append(texts, l.explainMissingDependency(p, typeKey))
-		}
-		duplicates := p.usage.DuplicateProvides(cause)
-		if slices.Contains(duplicates, storageKeys[0]) {
-			duplicates = storageKeys[:1] // a second database doubles many types, with one cause
-		}
-		for _, typeKey := range duplicates {
-			texts = append(texts, p.explainDuplicateProvider(typeKey))
-		}
-		if t := p.usage.NonConstructorType(cause); t != nil {
-			texts = append(texts, p.explainNonConstructor(t))
-		}
-		if p.usage.HasConstructorInCycle(cause) {
-			texts = append(texts, fmt.Sprintf("%s has a cycle of constructors: remove one of these arguments\n\t%v", p.title, cause))
-		}
+		texts = append(texts, l.explainFaults(p, available)...)
 	}
 	if texts == nil {
-		texts = explainProviderConflicts(parts, cause)
+		texts = []string{title + ": " + cause.Error()}
+		if slices.ContainsFunc(parts, func(p *modulePart) bool { return p.usage.HasRaw }) {
+			texts = append(texts, adviceForRawOptions)
+		}
 	}
-	switch {
-	case texts != nil:
-		return errors.New(strings.Join(slices.Compact(texts), "\n"))
-	case len(parts) != 1 || !parts[0].hasOwnApp:
-		return cause
-	case status.From(cause).Reason == "storage_closed":
-		return fmt.Errorf("%s uses its database in a constructor, before it is open: move that into the Start of a worker (modules.Run)", parts[0].title)
-	default:
-		return fmt.Errorf("%s: %w", parts[0].title, cause)
+	return errors.New(strings.Join(slices.Compact(texts), "\n"))
+}
+
+// explainFaults returns advice for the faults in p of the kind that fx meets first.
+func (l *wiringLayout) explainFaults(p *modulePart, available []wiring.Key) (texts []string) {
+	for _, t := range p.usage.NonConstructors {
+		texts = append(texts, p.explainNonConstructor(t))
 	}
+	duplicates := p.usage.DuplicateProvides()
+	if slices.Contains(duplicates, storageKeys[0]) {
+		duplicates = storageKeys[:1] // a second database doubles many types, with one cause
+	}
+	for _, typeKey := range duplicates {
+		texts = append(texts, p.explainDuplicateProvider(typeKey))
+	}
+	if texts != nil {
+		return texts
+	}
+	for _, typeKey := range p.usage.MissingDependencies(available) {
+		texts = append(texts, l.explainMissingDependency(p, typeKey))
+	}
+	return texts
 }
 
 // explainMissingDependency returns advice for a module whose constructor needs the type typeKey, which nothing provides. It tries the most
@@ -113,7 +141,7 @@ func (l *wiringLayout) explainMissingDependency(p *modulePart, typeKey wiring.Ke
 		switch {
 		case m.Settings != nil && reflect.TypeOf(m.Settings()) == typeKey.Type:
 			return fmt.Sprintf("%s, the settings of module %s: declare settings of its own with modules.Settings", takes, m.Name)
-		case slices.Contains(wiring.InspectOptions(m.Offer).Provides, typeKey):
+		case slices.Contains(wiring.InspectOptions(m.Implementation).Provides, typeKey):
 			owners = append(owners, m.Name)
 		}
 	}
@@ -154,11 +182,11 @@ func adviceForMissingValue(typeKey wiring.Key) string {
 // not such a type.
 func (l *wiringLayout) explainMissingClient(p *modulePart, typeKey wiring.Key) string {
 	for _, m := range l.placement.All {
-		client := m.clientConstructors()
+		client := m.clientConstructor()
 		isContractInterface := typeKey.Name == "" && client.IsContractInterface(typeKey.Type)
 		switch {
 		case m.clientSatisfiesType(typeKey):
-			return fmt.Sprintf("%s takes %v: add %q to its Needs", p.title, typeKey, m.Name)
+			return fmt.Sprintf("%s takes %v: add modules.Needs(%q)", p.title, typeKey, m.Name)
 		case isContractInterface && slices.Contains(p.usage.Provides, wiring.Key{Type: client.ClientType()}):
 			return fmt.Sprintf("%s takes %v, which the client of module %s does not implement: run go generate ./..., or add the methods to "+
 				"a hand-written client. If the interface is not for calls, add its constructor to modules.New", p.title, typeKey, m.Name)
@@ -170,7 +198,7 @@ func (l *wiringLayout) explainMissingClient(p *modulePart, typeKey wiring.Key) s
 // explainDuplicateProvider returns advice for a module whose fx options provide the type typeKey twice.
 func (p *modulePart) explainDuplicateProvider(typeKey wiring.Key) string {
 	if slices.Contains(storageKeys, typeKey) {
-		return p.title + " has more than one of modules.Database, Storage and Adopt: a module has one database"
+		return p.title + " has more than one of modules.Database and Adopt: a module has one database"
 	}
 	return fmt.Sprintf("%s provides %v twice: remove one constructor, or give its result another type", p.title, typeKey)
 }
@@ -185,34 +213,11 @@ func (p *modulePart) explainNonConstructor(t reflect.Type) string {
 	return fmt.Sprintf("%s has a value of type %v where a constructor must be: give a function that returns the value (New, not New())", p.title, t)
 }
 
-// explainProviderConflicts returns advice if fx has failed because two modules in the node's fx.App provide the same type. The result
-// has one text for each such type.
-func explainProviderConflicts(parts []*modulePart, cause error) (texts []string) {
-	for i, p := range parts {
-		for _, other := range parts[:i] {
-			for _, k := range (wiring.Usage{Provides: slices.Concat(other.usage.Public, p.usage.Public)}).DuplicateProvides(cause) {
-				texts = append(texts, fmt.Sprintf("%s and %s both provide %v, and both share their values with the node (%s: %s; %s: %s): give the constructors to modules.New without fx.Provide, or add fx.Private",
-					other.title, p.title, k, other.owner, other.nodeAppReason, p.owner, p.nodeAppReason))
-			}
-		}
-	}
-	return texts
-}
-
-// warnAboutSharedValues logs a warning for each dependency that one module gets from another module's fx constructors.
-func (l *wiringLayout) warnAboutSharedValues(log *slog.Logger) {
-	for _, s := range l.sharedValues {
-		log.Warn("two modules share a provider: this fails on separate nodes, and neither can be restarted",
-			"what", fmt.Sprintf("%s takes %v from %s", s.consumer.title, s.key, s.provider.title),
-			"hint", "give each a constructor of its own, or call a method of the other's contract")
-	}
-}
-
 // warnAboutUnsetClientMethods logs a warning for each method of a hand-written client that has no function set, and would panic when
 // called. Such a method is not an error, because a program may never call it, or may set its function later.
 func warnAboutUnsetClientMethods(log *slog.Logger, all []Module) {
 	for _, m := range all {
-		if unbound := m.clientConstructors().UnboundMethods(); unbound != nil {
+		if unbound := m.clientConstructor().UnboundMethods(); unbound != nil {
 			log.Warn("a module's client does not bind all of its methods: a call of these will panic", "module", m.Name, "methods", unbound,
 				"hint", "add rpc.Bind to its constructor, or generate it with holon/cmd/generate")
 		}

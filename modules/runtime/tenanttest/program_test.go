@@ -107,7 +107,7 @@ func (p *program) modules() []modules.Module {
 	return []modules.Module{billing, ledger}
 }
 
-func (p *program) database(table, columns string) fx.Option {
+func (p *program) database(table, columns string) modules.Option {
 	up := fmt.Sprintf("CREATE TABLE %s (tenant text NOT NULL, %s);", table, columns)
 	if p.hasTenants {
 		up += fmt.Sprintf(`ALTER TABLE %[1]s ENABLE ROW LEVEL SECURITY; CREATE POLICY own_rows ON %[1]s USING (tenant = current_setting('app.tenant'));`, table)

@@ -15,6 +15,8 @@ import (
 
 	"holon/modules"
 	"holon/modules/modulestest"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/storage"
 	"holon/modules/storage/schedule"
 	"holon/transport/contract"
@@ -161,9 +163,9 @@ func TestContradictoryDeclarations(t *testing.T) {
 	} {
 		all := (&program{hasTenants: true}).modules()
 		all[1] = all[1].With(part)
-		p := modules.Placement{All: all, Placed: modules.Names(all), Delivery: events.DefaultSettings()}
-		node := fx.Options(fx.Supply(modules.Node{DataDir: t.TempDir()}), fx.Invoke(func(*modules.Host) {}),
-			fx.Provide(func() prometheus.Registerer { return prometheus.NewRegistry() }))
+		p := kernel.Placement{All: kernel.OpenAll(all...), Placed: kernel.Names(kernel.OpenAll(all...)), Delivery: events.DefaultSettings()}
+		node := wiring.Group(wiring.ExportValues(modules.Node{DataDir: t.TempDir()}), wiring.Invoke(func(*kernel.Host) {}),
+			wiring.Export(func() prometheus.Registerer { return prometheus.NewRegistry() }))
 		require.ErrorContains(t, p.Wire(slog.New(slog.DiscardHandler), node), want)
 	}
 }

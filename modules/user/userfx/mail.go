@@ -14,6 +14,7 @@ import (
 	"go.uber.org/fx"
 
 	"holon/modules"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/runtime/messaging/mailer"
 	"holon/modules/storage"
 	"holon/modules/user"
@@ -25,7 +26,7 @@ import (
 // newSender returns the constructor of the module's user.Sender.
 func (o Options) newSender() any {
 	if o.Sender != nil {
-		return fx.Annotate(o.Sender, fx.As(new(user.Sender)))
+		return wiring.ProvideAs[user.Sender](o.Sender)
 	}
 	return newSMTP
 }
@@ -51,7 +52,7 @@ func (r *mailRunner) Stop() { r.stop() }
 // newSMTP returns the built-in sender, or nil if the node has no mail server. It is also nil if links have no public address, because a
 // program may have set the server only for its other modules.
 func newSMTP(settings *Settings, shared *mailer.Client, log *slog.Logger) user.Sender {
-	sender := newBuiltInSender(settings, shared, log)
+	sender := builtInSender{client: *shared, log: log}
 	if !sender.client.HasServer() || !settings.Mail.hasLinkURLs() {
 		return nil
 	}
@@ -61,15 +62,11 @@ func newSMTP(settings *Settings, shared *mailer.Client, log *slog.Logger) user.S
 func newMailQueue(db *storage.DB, settings *Settings, sender user.Sender, shared *mailer.Client, log *slog.Logger, r prometheus.Registerer,
 ) (*links.Queue, error) {
 	s := settings.Mail.withDefaults()
-	timeout := s.Timeout
-	if builtIn, ok := sender.(builtInSender); ok {
-		timeout = builtIn.client.Settings.Timeout
-	}
 	// A notice waits in the queue until a node can send it. Only a node that writes mails into files makes none.
 	writesFiles := sender == nil && shared.InDevelopment
 	return links.NewQueue(db, links.Settings{
 		Notify: !writesFiles, Verify: s.Verify != verifyOptional, ResetTTL: s.ResetTTL, VerifyTTL: s.VerifyTTL,
-		SendTimeout: timeout, MailsPerIP: s.PerIP, SignInPage: s.SignInPage,
+		SendTimeout: shared.Settings.Timeout, MailsPerIP: s.PerIP, SignInPage: s.SignInPage,
 	}, log, r, time.Now)
 }
 
@@ -96,15 +93,12 @@ type workerParams struct {
 // sender writes the mails into files.
 func (p workerParams) newWorker() (*links.Worker, error) {
 	s, sender, ports := p.Settings.Mail.withDefaults(), p.Sender, p.Node.Ports.All()
-	builtIn := newBuiltInSender(p.Settings, p.Client, p.Log)
+	builtIn := builtInSender{client: *p.Client, log: p.Log}
 	if sender == nil && builtIn.client.HasServer() {
 		p.Log.Warn("the user module does not use the mail server, because its links need the public address of the gateway",
 			"hint", "set user.mail.url, such as https://shop.example.com")
 	}
 	switch {
-	case p.Options.Sender != nil && s.SMTP != "":
-		return nil, errors.New("user.mail.smtp has no effect, because this program has its own sender: remove the setting, " +
-			"or move the server's settings to the section smtp if other modules need them")
 	case sender != nil && !p.Client.InDevelopment && !s.hasLinkURLs():
 		return nil, errors.New("links in mails need the public address of the gateway: set user.mail.url, such as https://shop.example.com")
 	case sender != nil:

@@ -15,13 +15,6 @@ type builtInSender struct {
 	log    *slog.Logger
 }
 
-// newBuiltInSender applies the module's settings again, because a program that builds its own fx.App may hide them from the kernel.
-func newBuiltInSender(settings *Settings, shared *mailer.Client, log *slog.Logger) builtInSender {
-	s := builtInSender{client: *shared, log: log}
-	s.client.Settings = shared.Settings.Or(settings.SMTP())
-	return s
-}
-
 // withoutServer returns a sender that writes files.
 func (s builtInSender) withoutServer() builtInSender {
 	s.client.Settings.Addr = ""

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules"
+	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/messaging/mailer"
 	"holon/modules/storage"
 	"holon/modules/user"
@@ -18,37 +19,26 @@ import (
 
 func TestMailSettings(t *testing.T) {
 	t.Parallel()
-	good := MailSettings{SMTP: "smtp.example.com:587", From: "Shop <shop@example.com>", URL: "https://shop.example.com/api"}.withDefaults()
+	good := MailSettings{URL: "https://shop.example.com/api"}.withDefaults()
 	require.NoError(t, good.validate())
 	for want, change := range map[string]func(*MailSettings){
-		"mail.smtp must be host:port":   func(s *MailSettings) { s.SMTP = "smtp://shop:sesame@smtp.example.com" },
-		"set user.mail.from":            func(s *MailSettings) { s.From = "" },
-		"mail.from must be":             func(s *MailSettings) { s.From = "a@example.com\r\nBcc: b@example.com" },
-		"set user.mail.url":             func(s *MailSettings) { s.URL, s.ResetPage = "", "https://app.example.com" },
 		"mail.url must be a URL":        func(s *MailSettings) { s.URL = "shop.example.com" },
 		"mail.url must have no query":   func(s *MailSettings) { s.URL += "?a=b" },
 		"mail.reset_page must be a URL": func(s *MailSettings) { s.ResetPage = "/reset" },
-		"mail.helo must be a host name": func(s *MailSettings) { s.Helo = "shop\r\nRSET" },
 		"mail.per_ip must be":           func(s *MailSettings) { s.PerIP = -1 },
-		"or neither":                    func(s *MailSettings) { s.Password = "sesame" },
-		"mail.tls must not be none":     func(s *MailSettings) { s.Username, s.Password, s.TLS = "shop", "sesame", "none" },
 		"mail.verify must be one of":    func(s *MailSettings) { s.Verify = "true" },
 	} {
 		s := good
 		change(&s)
 		require.ErrorContains(t, s.validate(), want)
-		require.NotContains(t, s.validate().Error(), "sesame")
 	}
-	good.Helo = "shop.example.com"
-	sender := newSMTP(&Settings{Mail: good}, new(mailer.Client), nil)
-	require.Equal(t, good.Helo, sender.(builtInSender).client.Settings.Helo)
 }
 
 func TestWhoSendsMail(t *testing.T) {
 	t.Parallel()
 	const underDev, underRun = true, false
 	on := func(inDevelopment bool, s MailSettings, sender user.Sender) (*links.Worker, error) {
-		d := workerParams{Core: &core.Core{}, Settings: &Settings{Mail: s}, Node: modules.Node{Ports: new(modules.Ports)}, Sender: sender,
+		d := workerParams{Core: &core.Core{}, Settings: &Settings{Mail: s}, Node: modules.Node{Ports: new(kernel.Ports)}, Sender: sender,
 			Client: &mailer.Client{InDevelopment: inDevelopment}}
 		if sender != nil {
 			d.Options.Sender = func() user.Sender { return sender }
@@ -65,8 +55,6 @@ func TestWhoSendsMail(t *testing.T) {
 	require.ErrorContains(t, err, "set smtp.addr")
 	_, err = on(underRun, MailSettings{}, builtInSender{})
 	require.ErrorContains(t, err, "set user.mail.url")
-	_, err = on(underDev, MailSettings{SMTP: "localhost:25"}, builtInSender{})
-	require.ErrorContains(t, err, "its own sender")
 
 	// Without a worker, the error of a request names the settings to set.
 	log := slog.New(slog.DiscardHandler)

@@ -1,7 +1,6 @@
 package userfx
 
 import (
-	"io/fs"
 	"log/slog"
 	"time"
 
@@ -11,6 +10,7 @@ import (
 	"holon/modules/internal/roles"
 	"holon/modules/internal/unchecked"
 	"holon/modules/order"
+	"holon/modules/runtime/kernel"
 	"holon/modules/storage"
 	"holon/modules/user"
 	"holon/modules/user/internal/api"
@@ -29,9 +29,9 @@ func Module() modules.Module { return With(Options{}) }
 //
 //	userfx.With(userfx.Options{NoRoutes: true}).Grant(user.Register, "profile").Grant(user.Login, "profile")
 func With(o Options) modules.Module {
-	database := modules.Database(store.Migrations)
+	var database any = modules.Database(store.Migrations)
 	if o.Sender != nil { // a Sender that takes a *sql.DB means one that its program provides, and must not get the accounts instead
-		database = modules.Storage(func() (fs.FS, error) { return store.Migrations, nil }) // it provides no *sql.DB
+		database = kernel.Storage(store.Migrations, "") // it provides no *sql.DB
 	}
 	m := modules.New(user.Contract, database, store.New, newCore, o.newSender(), newMailQueue, newLinkService,
 		func() Options { return o },

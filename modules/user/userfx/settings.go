@@ -47,9 +47,6 @@ func (s *Settings) Validate() error {
 	)
 }
 
-// SMTP returns the settings of the mail server in user.mail, which also serve the other modules. Only holon itself calls it.
-func (s *Settings) SMTP() modules.SMTPSettings { return s.Mail.withDefaults().server() }
-
 func (s *Settings) coreSettings() core.Settings {
 	return core.Settings{
 		TokenTTL: s.TokenTTL, SessionTTL: s.SessionTTL, SessionIdle: s.SessionIdle, KeyLead: s.KeyLead, MaxWrongAttempts: s.Guesses,

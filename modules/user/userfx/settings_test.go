@@ -6,12 +6,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/runtime/kernel"
 	"holon/modules/user/userfx"
 )
 
 func TestSettings(t *testing.T) {
 	t.Parallel()
-	defaults := func() *userfx.Settings { return userfx.Module().Settings().(*userfx.Settings) }
+	defaults := func() *userfx.Settings { return kernel.Open(userfx.Module()).Settings().(*userfx.Settings) }
 	require.NoError(t, defaults().Validate())
 	for key, row := range map[string][]func(*userfx.Settings){
 		"token_ttl": {

@@ -16,8 +16,8 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules"
 	"holon/modules/runtime/backup"
+	"holon/modules/runtime/deploy/release"
 )
 
 // checkCommand holds the flags of `holon check`.
@@ -91,7 +91,7 @@ func cannotCheck(err error) error {
 func (check *checkCommand) checkData(backupFolder string) error {
 	c := check.reader.cmd
 	s := check.reader.settings
-	var report modules.ReleaseReport
+	var report release.Report
 	err := runInterruptible(c.Context(), func(ctx context.Context) (err error) {
 		report, err = node.CheckRelease(ctx, s, backupFolder)
 		return settings.ExplainDatabaseError(err, s)
@@ -99,7 +99,7 @@ func (check *checkCommand) checkData(backupFolder string) error {
 	if err != nil {
 		return cannotCheck(err)
 	}
-	foundData := slices.ContainsFunc(report.Modules, func(m modules.ReleaseModuleReport) bool { return m.HasData })
+	foundData := slices.ContainsFunc(report.Modules, func(m release.ModuleReport) bool { return m.HasData })
 	if report.Safe && !foundData { // the generated update.sh recognizes a first start by this text
 		return cannotCheck(exit.Errorf("name the data with --data-dir, --database or --from", "no module has data there, so nothing was checked"))
 	}
@@ -114,7 +114,7 @@ func (check *checkCommand) checkData(backupFolder string) error {
 	return exit.Errorf("correct the program, or give check and run the names of the changes that you accept: --accept NAME", "this release is not safe to deploy")
 }
 
-func printReport(w io.Writer, report modules.ReleaseReport) error {
+func printReport(w io.Writer, report release.Report) error {
 	t := terminal.NewTable("MODULE", "COMPARED WITH", "PENDING MIGRATIONS")
 	for _, m := range report.Modules {
 		last := "release " + m.LastRelease

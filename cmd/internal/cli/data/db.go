@@ -12,8 +12,8 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules"
 	"holon/modules/runtime/db/postgres"
+	"holon/modules/runtime/kernel"
 	"holon/modules/storage"
 )
 
@@ -57,7 +57,7 @@ func newDBInitCommand(e program.CommandEnvironment) *cobra.Command {
 			if len(args) > 0 && postgres.HasPassword(url) || postgres.HasPassword(adminURL) {
 				fmt.Fprintln(c.ErrOrStderr(), "warning: every account of this machine can read the password in the list of processes: write it to ~/.pgpass")
 			}
-			hasTenants := modules.TenantValue(e.Program.Modules).Name != ""
+			hasTenants := kernel.ProgramTenants(e.Program.Modules).Value.Name != ""
 			modules, err := node.ModulesWithStores(s.WithAllModules())
 			if err != nil {
 				return err

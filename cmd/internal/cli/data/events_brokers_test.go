@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -18,7 +17,6 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
-	"go.uber.org/fx"
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/cli"
@@ -26,6 +24,7 @@ import (
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules"
 	"holon/modules/broker"
+	"holon/modules/runtime/kernel"
 	"holon/modules/storage"
 	"holon/modules/storage/schedule"
 	"holon/transport/contract"
@@ -94,28 +93,23 @@ func noting(name string, n int) modules.Module {
 	}
 	noted, told := topic("noted"), topic("told")
 	listener := contract.Subscriber{Name: name + ".listener", Topics: []contract.AnyTopic{told}}
-	return modules.Module{
-		Name: name, About: "notes", Contract: contract.Contract{Module: name, Major: 1, Topics: []contract.AnyTopic{noted, told}},
-		Public: []contract.AnyTopic{noted}, Inbound: []contract.AnyTopic{told}, Subscribers: []contract.Subscriber{listener},
-		Offer: fx.Options(
-			modules.Storage(func() (fs.FS, error) {
-				return fstest.MapFS{"00001_notes.sql": {Data: []byte("-- +goose Up\nCREATE TABLE notes (note text NOT NULL);\n")}}, nil
-			}),
-			modules.Subscriptions(func() []events.Subscription {
-				return []events.Subscription{events.Subscribe(listener, events.On(told, func(context.Context, note) error { return nil }))}
-			}),
-			modules.Schedules(func(db *storage.DB, outbox *events.Outbox) []schedule.Schedule {
-				q := storage.Bind(db, func(_ context.Context, tx storage.DBTX) (storage.DBTX, error) { return tx, nil })
-				return []schedule.Schedule{{Name: name + ".note", Cron: "@every 876000h", Run: func(ctx context.Context) error {
-					return q.Write(ctx, func(ctx context.Context, _ storage.DBTX) (err error) {
-						for i := 0; i < n && err == nil; i++ {
-							err = outbox.Publish(ctx, noted.Fact(note{uuid.NewString()}))
-						}
-						return err
-					})
-				}}}
-			})),
-	}
+	return modules.New(contract.Contract{Module: name, Major: 1, Topics: []contract.AnyTopic{noted, told}},
+		modules.About("notes"),
+		modules.Public(noted),
+		modules.Inbound(told),
+		modules.Database(fstest.MapFS{"00001_notes.sql": {Data: []byte("-- +goose Up\nCREATE TABLE notes (note text NOT NULL);\n")}}),
+		modules.Subscribe(listener, modules.On(told, func(context.Context, note) error { return nil })),
+		modules.Schedules(func(db *storage.DB, outbox *events.Outbox) []schedule.Schedule {
+			q := storage.Bind(db, func(_ context.Context, tx storage.DBTX) (storage.DBTX, error) { return tx, nil })
+			return []schedule.Schedule{{Name: name + ".note", Cron: "@every 876000h", Run: func(ctx context.Context) error {
+				return q.Write(ctx, func(ctx context.Context, _ storage.DBTX) (err error) {
+					for i := 0; i < n && err == nil; i++ {
+						err = outbox.Publish(ctx, noted.Fact(note{uuid.NewString()}))
+					}
+					return err
+				})
+			}}}
+		}))
 }
 
 // liveOutput collects what a command prints while the test reads it.
@@ -197,7 +191,7 @@ func TestOperatorSeesBrokers(t *testing.T) {
 	b := &switchedBroker{messages: make(chan broker.Message, 3)}
 	b.away.Store(true)
 	o := operator{t: t, dir: t.TempDir(), program: program.Program{
-		Name: "holon", Version: "0.1.0", Modules: []modules.Module{noting("shop", 1), noting("stock", 1200)},
+		Name: "holon", Version: "0.1.0", Modules: kernel.OpenAll(noting("shop", 1), noting("stock", 1200)),
 		Brokers: []broker.Kind{{
 			Name:   "switched",
 			Target: func() broker.Target { return &switchedTarget{broker: b} },

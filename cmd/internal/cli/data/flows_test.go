@@ -13,8 +13,8 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal/exit"
 	"holon/cmd/systemtest/testdata/trip"
-	"holon/modules"
 	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/modules/runtime/kernel"
 	"holon/modules/storage/steps"
 	"holon/transport/runtime/testkit/testenv"
 )
@@ -38,7 +38,7 @@ func TestOperatorRepairsFlows(t *testing.T) {
 	testenv.Slow(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
-	o := operator{t: t, dir: t.TempDir(), program: program.Program{Name: "holon", Version: "0.1.0", Modules: []modules.Module{noting("shop", 1), trip.Module()}}}
+	o := operator{t: t, dir: t.TempDir(), program: program.Program{Name: "holon", Version: "0.1.0", Modules: kernel.OpenAll(noting("shop", 1), trip.Module())}}
 	database := postgrestest.Database(t)
 	o.typed(exit.OK, "db init "+database)
 	run := "run --log-format text --admin-addr 127.0.0.1:0 --node-addr 127.0.0.1:0 --gossip-addr 127.0.0.1:0 --database " + database

@@ -23,8 +23,8 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules"
 	"holon/modules/runtime/backup"
+	"holon/modules/runtime/kernel"
 	"holon/modules/storage"
 	"holon/transport/runtime/testkit/testenv"
 )
@@ -275,7 +275,7 @@ func TestRestoreAdvisesOnAccess(t *testing.T) {
 	}
 	require.NotContains(t, r.run(exit.OK, restore+" --only order"), "sign-out")
 
-	other := program.Program{Name: "shop", Modules: slices.DeleteFunc(slices.Clone(testProgram.Modules), func(m modules.Module) bool { return m.Name != "registry" })}
+	other := program.Program{Name: "shop", Modules: slices.DeleteFunc(slices.Clone(testProgram.Modules), func(m kernel.Module) bool { return m.Name != "registry" })}
 	var out strings.Builder
 	args := append(strings.Fields(restore), "--dry-run", "--config", "none", "--data-dir", r.dir)
 	require.Equal(t, exit.OK, runCommand(t.Context(), args, program.CommandEnvironment{Program: other, Out: &out, Err: &out}), "%s", &out)

@@ -12,6 +12,7 @@ import (
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules"
 	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 	"holon/transport/runtime/testkit/testenv"
 )
@@ -23,10 +24,10 @@ func TestOperatorSeesAnUnjoinedReplica(t *testing.T) {
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	shop := noting("shop", 100)
-	noted := shop.Public[0].(contract.Topic[note])
+	noted := kernel.Open(shop).Public[0].(contract.Topic[note])
 	invite := modules.New(contract.Contract{Module: "invite"}, modules.Job(noted, func(context.Context, note) error { return nil }),
 		modules.Watch(noted, func(context.Context, note) {}))
-	joined := operator{t: t, dir: t.TempDir(), program: program.Program{Name: "holon", Version: "0.1.0", Modules: []modules.Module{shop, invite}}}
+	joined := operator{t: t, dir: t.TempDir(), program: program.Program{Name: "holon", Version: "0.1.0", Modules: kernel.OpenAll(shop, invite)}}
 	alone := operator{t: t, dir: t.TempDir(), program: joined.program}
 	database := postgrestest.Database(t)
 	joined.typed(exit.OK, "db init "+database)
@@ -34,7 +35,7 @@ func TestOperatorSeesAnUnjoinedReplica(t *testing.T) {
 	joinedLog := joined.background(run + " --name a -m shop")
 	gossip := joined.await(joinedLog.String, `gossip on (\S+)\)`)[1]
 	older := operator{t: t, dir: joined.dir, program: joined.program}
-	older.program.Modules = []modules.Module{shop, modules.New(contract.Contract{Module: "invite"}, modules.Database(nil))}
+	older.program.Modules = kernel.OpenAll(shop, modules.New(contract.Contract{Module: "invite"}, modules.Database(nil)))
 	older.await(older.background(run+" --name c -m invite --join "+gossip).String, "node ready")
 	aloneLog := alone.background(run + " --name b -m shop")
 	alone.await(aloneLog.String, "node ready")

@@ -18,7 +18,7 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
-	"holon/modules"
+	"holon/modules/runtime/kernel"
 	"holon/transport/events"
 	"holon/transport/web"
 )
@@ -113,7 +113,7 @@ func newDescribeCommand(e program.CommandEnvironment) *cobra.Command {
 // listed. nodeStatus is nil if no node runs.
 func describeModules(s *settings.Settings, api *web.API, nodeStatus *admin.NodeStatus) []moduleDescription {
 	var list []moduleDescription
-	declared := modules.Declarations(s.Program.Modules)
+	declared := kernel.Declare(s.Program.Modules)
 	tenant := s.Program.Tenant()
 	for _, m := range s.Placement().All {
 		d := moduleDescription{
@@ -125,7 +125,7 @@ func describeModules(s *settings.Settings, api *web.API, nodeStatus *admin.NodeS
 		if d.Status != nil && d.Status.Store != nil { // the node may run another release than this binary
 			d.SharedCommits = d.Status.Store.SharedCommits
 		}
-		d.SharedByTenants = tenant != "" && m.IsSharedByTenants()
+		d.SharedByTenants = tenant != "" && m.Tenants.IsShared
 		d.Tenant = cmdutil.TextIf(!d.SharedByTenants, string(tenant))
 		d.Topics = admin.DescribeTopics(m, s.Program, d.Outlets)
 		if len(m.Public)+len(m.Inbound) > 0 {
@@ -167,7 +167,7 @@ func brokerKinds(p program.Program) (names []string) {
 	return names
 }
 
-func describeSubscribers(m modules.Module) []subscriberDescription {
+func describeSubscribers(m kernel.Module) []subscriberDescription {
 	out := []subscriberDescription{}
 	for _, s := range m.Subscribers {
 		out = append(out, subscriberDescription{Name: s.Name, Topics: cmdutil.TopicNames(s.Topics), Replayable: s.Replayable})

@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"go.uber.org/fx"
 
 	"holon/cmd/internal/cli"
 	"holon/cmd/internal/program"
@@ -20,6 +19,7 @@ import (
 	"holon/configs"
 	"holon/modules"
 	"holon/modules/broker"
+	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 	"holon/transport/runtime/testkit/testenv"
 )
@@ -81,11 +81,10 @@ func brokerProgram() program.Program {
 		"bank": {namedTopic("bank.unheard"), namedTopic("bank.settled"), namedTopic("bank.refunded")},
 		"post": {namedTopic("post.unheard"), namedTopic("post.arrived")},
 	} {
-		p.Modules = append(p.Modules, modules.Module{
-			Name: name, Offer: fx.Options(), Inbound: topics, Contract: contract.Contract{Topics: append(topics, namedTopic(name+".private"))},
-			Subscribers:     []contract.Subscriber{{Name: name + ".books", Topics: topics[1:]}},
-			InboundAdapters: map[string]broker.Adapter{name: func(m broker.Message) (broker.Message, error) { return m, nil }},
-		})
+		p.Modules = append(p.Modules, kernel.Open(modules.New(contract.Contract{Module: name, Topics: append(topics, namedTopic(name+".private"))},
+			modules.Inbound(topics...),
+			modules.Subscribe(contract.Subscriber{Name: name + ".books", Topics: topics[1:]}),
+			modules.InboundAdapter(name, func(m broker.Message) (broker.Message, error) { return m, nil }))))
 	}
 	return p
 }
@@ -146,7 +145,7 @@ func TestWrongOutletsAndInlets(t *testing.T) {
 	}{
 		{file: outlet("topics: [user.created, order.create]"), says: `:4:28  outlets.w.topics[1] names an unknown topic "order.create"  (did you mean "order.created"?)`},
 		{file: outlet("topics: x"), says: "(public topics: order.cancelled, order.confirmed, "},
-		{file: outlet("topics: bank.settled"), says: "bank.settled, which is not public  (add it to the field Public of module bank's modules.Module)"},
+		{file: outlet("topics: bank.settled"), says: "bank.settled, which is not public  (add it to modules.Public of module bank)"},
 		{file: outlet("topics: bank.*"), says: `is "bank.*", but that module has no public topic`},
 		{file: outlet("topics: ordr.*"), says: `is "ordr.*", which matches no topic`},
 		{file: outlet("topics: order.c*"), says: "or MODULE.* for those of one module"},
@@ -172,7 +171,7 @@ func TestWrongOutletsAndInlets(t *testing.T) {
 		{file: inlet(""), says: ":2:3  inlets.p.topic must be set, unless types names a topic  (inbound topics: bank.refunded, "},
 		{file: inlet("types: a=ignore"), says: "inlets.p.topic must be set"},
 		{file: inlet("topic: bank.setled"), says: `:4:12  inlets.p.topic names an unknown topic "bank.setled"  (did you mean "bank.settled"?)`},
-		{file: inlet("topic: bank.private"), says: "which is not inbound  (add it to the field Inbound of module bank's"},
+		{file: inlet("topic: bank.private"), says: "which is not inbound  (add it to modules.Inbound of module bank"},
 		{file: inlet("topic: bank.unheard"), says: "which has no subscriber"},
 		{file: inlet("types: [a=bank.settled, b=post.arrived]"), says: ":4:29  inlets.p.types[1] names the topic post.arrived, but the inlet also has bank.settled"},
 		{file: inlet("topic: bank.settled\n    adapters: [connect, post]"), says: `inlets.p.adapters[1] must be one of bank, connect, debezium, schema-registry, tombstones, not "post"`},
@@ -224,7 +223,7 @@ func TestWrongKinds(t *testing.T) {
 
 func TestModuleNamedOutletsKeepsItsSettings(t *testing.T) {
 	t.Parallel()
-	p := program.Program{Modules: []modules.Module{{Name: "outlets", Settings: func() any { return new(pipe) }}}}
+	p := program.Program{Modules: kernel.OpenAll(modules.New(contract.Contract{Module: "outlets"}, modules.Settings(func() *pipe { return new(pipe) })))}
 	sources := configs.Sources{File: configFile(t, "outlets: {queue: q}"), Env: []string{"HOLON_OUTLETS_PASSWORD=x", "HOLON_OUTLETS_ELSE=1"}}
 	s, err := settings.LoadFrom(p, sources)
 	require.NoError(t, err)

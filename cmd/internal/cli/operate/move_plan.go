@@ -10,7 +10,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/cli/cmdutil"
 	"holon/cmd/internal/terminal"
-	"holon/modules"
+	"holon/modules/runtime/kernel"
 )
 
 // dryRunMove prints what moving a module to another node would do, and changes nothing.
@@ -142,7 +142,7 @@ func (p nodesByModule) crossesNetwork(x trafficFlow) bool {
 
 // flowsCrossingNetwork returns the traffic of the moving module that crosses the network, either before or after the move. Calls are listed
 // before events.
-func flowsCrossingNetwork(all []modules.Module, before nodesByModule, plan admin.MovePlan) (out []trafficFlow) {
+func flowsCrossingNetwork(all []kernel.Module, before nodesByModule, plan admin.MovePlan) (out []trafficFlow) {
 	after := maps.Clone(before)
 	after[plan.Module] = append(slices.DeleteFunc(slices.Clone(before[plan.Module]), func(n string) bool { return n == plan.From || n == plan.To }), plan.To)
 	for _, d := range admin.DeclaredDependencies(all) {

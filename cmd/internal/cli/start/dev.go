@@ -21,7 +21,7 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal/exit"
 	"holon/configs"
-	"holon/modules"
+	"holon/modules/runtime/kernel"
 )
 
 func newDevCommand(e program.CommandEnvironment) *cobra.Command {
@@ -31,7 +31,7 @@ func newDevCommand(e program.CommandEnvironment) *cobra.Command {
 		Use: "dev [PACKAGE]", Short: "run the program from its source, and rebuild and restart it at each change",
 		Long: "dev builds and runs the program, and does so again when you save a Go file, an embedded file, go.mod or the configuration. It first " +
 			"generates the code of a changed contract. The port of the API stays open, so requests wait during a restart. If a build fails, dev " +
-			"shows the errors and the last good build keeps serving. If go.mod has the line //holon:strict, --strict is on by default.\n\n" +
+			"shows the errors and the last good build keeps serving. --strict is on by default.\n\n" +
 			"PACKAGE is the main package; by default that of this binary, or the current folder. dev accepts all flags and settings of run. To list " +
 			"them: holon run --help, or holon config reference",
 		Example: "  go run . dev\n  go run . dev --split               a process for each module",
@@ -107,7 +107,7 @@ func runDev(c *cobra.Command, e program.CommandEnvironment, s *settings.Settings
 	}
 	o.Listen = func(addr string) (net.Listener, error) {
 		if addr == o.InitialPlan.HTTP { // Like run, use the next port if the default port is in use.
-			return (&ports.Opener{Settings: s, Ports: new(modules.Ports), Log: log}).OpenPort(ctx, "http", addr)
+			return (&ports.Opener{Settings: s, Ports: new(kernel.Ports), Log: log}).OpenPort(ctx, "http", addr)
 		}
 		return new(net.ListenConfig).Listen(ctx, "tcp", addr)
 	}

@@ -125,7 +125,7 @@ func describeForDeploy(d *scaffold.DeployOptions, e program.CommandEnvironment, 
 	for _, m := range e.Program.Modules {
 		own, ok := withoutSecrets.Sections[m.Name].(interface{ Validate() error })
 		d.Modules = append(d.Modules, scaffold.ModuleRequirements{Name: m.Name, HasDatabase: slices.Contains(storing, m.Name),
-			HasSurface: m.Surface != nil, Secrets: secrets[m.Name], HasRequiredSettings: ok && own.Validate() != nil})
+			HasSurface: m.Routes != nil, Secrets: secrets[m.Name], HasRequiredSettings: ok && own.Validate() != nil})
 	}
 	d.Modules = append(d.Modules, scaffold.ModuleRequirements{Secrets: secrets[""], HasRequiredSettings: true})
 	return nil

@@ -19,8 +19,8 @@ import (
 	"holon/cmd/internal/process/fleet"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules"
 	"holon/modules/order"
+	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 	"holon/transport/web"
 )
@@ -28,7 +28,7 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var (
-	shop = program.Program{Name: "shop", Modules: []modules.Module{
+	shop = program.Program{Name: "shop", Modules: []kernel.Module{
 		{Name: "gateway", Needs: []string{"user"}},
 		{Name: "user", Subscribers: []contract.Subscriber{{Name: "user.orders"}}},
 		{Name: "order", Contract: contract.Contract{Topics: order.Contract.Topics}, Needs: []string{"user"}, Uses: []string{"payment"}},
@@ -72,7 +72,7 @@ func TestBadOptions(t *testing.T) {
 		"no target for kill":             {Program: shop, Faults: []string{"kill"}, Apart: []string{"none"}},
 		"no target for any fault":        {Program: blog, Command: []string{"true"}},
 		"no gateway module":              {Program: program.Program{Modules: shop.Modules[1:]}},
-		"order that come with holon":     {Program: program.Program{Modules: append(shop.Modules[:2:2], modules.Module{Name: "order"})}},
+		"order that come with holon":     {Program: program.Program{Modules: append(shop.Modules[:2:2], kernel.Module{Name: "order"})}},
 		"customers cannot use":           {Program: blog},
 		`"mail": unknown module`:         {Program: shop, Optional: []string{"mail"}},
 		"sh -c 'LINE'":                   {Program: shop, Command: []string{"make load"}},

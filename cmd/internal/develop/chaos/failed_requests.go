@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"holon/cmd/internal/admin"
-	"holon/modules"
+	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 	"holon/transport/web"
 )
@@ -89,7 +89,7 @@ var unreachableCodes = []string{"module_unavailable", "service_unavailable", "pe
 // failureAnalyzer matches each failed request to the fault that was injected at the time. It also looks for defects of the program,
 // both in these requests and in the gateway's statistics of calls between modules.
 type failureAnalyzer struct {
-	modules   []modules.Module
+	modules   []kernel.Module
 	placement modulesByNode
 	// optionalModules are the modules given with --optional. While one of them is down, the routes of other modules must keep working.
 	optionalModules []string
@@ -195,9 +195,9 @@ func (a failureAnalyzer) reasonCallIsOptional(c contract.Call, routeModule strin
 }
 
 // moduleByName returns the module with this name, or the zero Module.
-func (a failureAnalyzer) moduleByName(name string) modules.Module {
-	if at := slices.IndexFunc(a.modules, func(m modules.Module) bool { return m.Name == name }); at >= 0 {
+func (a failureAnalyzer) moduleByName(name string) kernel.Module {
+	if at := slices.IndexFunc(a.modules, func(m kernel.Module) bool { return m.Name == name }); at >= 0 {
 		return a.modules[at]
 	}
-	return modules.Module{}
+	return kernel.Module{}
 }

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"holon/cmd/internal/develop/chaos/inject"
-	"holon/modules"
+	"holon/modules/runtime/kernel"
 )
 
 // The kinds of outages, which are faults that disturb a node or the network for some seconds. Package inject defines the other kinds
@@ -72,7 +72,7 @@ func (p modulesByNode) nodeName(module string) string {
 
 // faultsOfKind returns all possible faults of one kind, such as one "kill" fault for each node. The gateway's node is never stopped,
 // because every request would then fail and no failure would be recorded.
-func (p modulesByNode) faultsOfKind(all []modules.Module, kind string) (out []fault) {
+func (p modulesByNode) faultsOfKind(all []kernel.Module, kind string) (out []fault) {
 	if (fault{kind: kind}).isInjectedByMiddleware() {
 		for _, target := range inject.FaultTargets(all, kind) {
 			out = append(out, fault{kind, target})
@@ -108,7 +108,7 @@ func (p modulesByNode) faultMatchesTarget(f fault, target string) bool {
 }
 
 // selectFaults returns the faults that the values of --faults select. Without values it returns all faults.
-func (p modulesByNode) selectFaults(all []modules.Module, values []string) (selected []fault, _ error) {
+func (p modulesByNode) selectFaults(all []kernel.Module, values []string) (selected []fault, _ error) {
 	if slices.Equal(values, []string{noFaults}) {
 		return nil, nil
 	}

@@ -4,23 +4,21 @@ package chaos_test
 
 import (
 	"context"
-	"io/fs"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/fstest"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"go.uber.org/fx"
 
 	"holon/cmd/internal/develop/chaos/inject"
 	"holon/modules"
 	"holon/modules/modulestest"
+	"holon/modules/runtime/kernel"
 	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/events"
@@ -64,34 +62,25 @@ func (l *till) recorder(name string) func(context.Context, sale) error {
 }
 
 func (l *till) module() modules.Module {
-	return modules.Module{
-		Name: "till", Subscribers: []contract.Subscriber{books, mails},
-		Client:   func(link rpc.Link) client { return client{rpc.Bind(link, sell), rpc.Bind(link, read)} },
-		Contract: contract.Contract{Module: "till", Major: 1, Methods: []contract.Described{sell, read}, Topics: []contract.AnyTopic{sold}},
-		Offer: fx.Options(
-			modules.Storage(func() (fs.FS, error) { return fstest.MapFS{}, nil }),
-			modules.Subscriptions(func() []events.Subscription {
-				return []events.Subscription{
-					events.Subscribe(books, events.OnPrepared(sold, l.recorder(books.Name), l.recorder("handler"))),
-					events.Subscribe(mails, events.OnPrepared(sold, l.recorder(mails.Name), l.recorder("handler"))),
-				}
-			}),
-			modules.Methods(func(db *storage.DB, outbox *events.Outbox) []rpc.Handler {
-				return []rpc.Handler{
-					rpc.Handle(read, func(ctx context.Context, none struct{}) (struct{}, error) {
-						contract.JournalOf(ctx).AddCall(time.Now(), contract.Call{Method: "stock.count"})
-						err := l.recorder(read.Name)(ctx, sale{})
-						if l.wasRead.Swap(true) { // as a delete does, which is idempotent all the same
-							err = status.New(status.NotFound, "", "it is gone")
-						}
-						return none, err
-					}),
-					rpc.Handle(sell, func(ctx context.Context, s sale) (struct{}, error) {
-						return struct{}{}, storage.Transact(ctx, storage.SQL(db), func(ctx context.Context) error { return outbox.Publish(ctx, sold.Fact(s)) })
-					}),
-				}
-			})),
-	}
+	return modules.New(contract.Contract{Module: "till", Major: 1, Methods: []contract.Described{sell, read}, Topics: []contract.AnyTopic{sold}},
+		modules.Database(nil),
+		modules.Subscribe(books, modules.Job(sold, l.recorder(books.Name)), modules.On(sold, l.recorder("handler"))),
+		modules.Subscribe(mails, modules.Job(sold, l.recorder(mails.Name)), modules.On(sold, l.recorder("handler"))),
+		modules.Serve(func(link rpc.Link) client { return client{rpc.Bind(link, sell), rpc.Bind(link, read)} }, func(db *storage.DB, outbox *events.Outbox) []rpc.Handler {
+			return []rpc.Handler{
+				rpc.Handle(read, func(ctx context.Context, none struct{}) (struct{}, error) {
+					contract.JournalOf(ctx).AddCall(time.Now(), contract.Call{Method: "stock.count"})
+					err := l.recorder(read.Name)(ctx, sale{})
+					if l.wasRead.Swap(true) { // as a delete does, which is idempotent all the same
+						err = status.New(status.NotFound, "", "it is gone")
+					}
+					return none, err
+				}),
+				rpc.Handle(sell, func(ctx context.Context, s sale) (struct{}, error) {
+					return struct{}{}, storage.Transact(ctx, storage.SQL(db), func(ctx context.Context) error { return outbox.Publish(ctx, sold.Fact(s)) })
+				}),
+			}
+		}))
 }
 
 // chaosTest publishes the sales and calls the idempotent method once, under the faults. It returns what has run, by subscriber or method.
@@ -99,10 +88,10 @@ func chaosTest(t *testing.T, sales []sale, faults ...string) map[string][]sale {
 	t.Helper()
 	l := &till{ran: make(map[string][]sale)}
 	_, value, _ := strings.Cut(inject.FormatFaultsFlag(1, faults), "=")
-	all, err := inject.WrapModulesWithFaults([]modules.Module{l.module()}, value)
+	all, err := inject.WrapModulesWithFaults(kernel.OpenAll(l.module()), value)
 	require.NoError(t, err)
 	synctest.Test(t, func(t *testing.T) {
-		n := modulestest.Start(t, modulestest.InProcess, all)
+		n := modulestest.Start(t, modulestest.InProcess, []modules.Module{modules.Module(kernel.Seal(all[0]))})
 		c := modulestest.Client[client](n, "till", contract.Gateway)
 		for _, s := range sales {
 			_, err = c.sell(t.Context(), s)
@@ -122,8 +111,8 @@ func chaosTest(t *testing.T, sales []sale, faults ...string) map[string][]sale {
 func TestRepeatActsOnItsTargetsOnly(t *testing.T) {
 	t.Parallel()
 	all := []modules.Module{new(till).module()}
-	require.Equal(t, []string{books.Name, mails.Name}, inject.FaultTargets(all, inject.Reorder))
-	targets := inject.FaultTargets(all, inject.Repeat)
+	require.Equal(t, []string{books.Name, mails.Name}, inject.FaultTargets(kernel.OpenAll(all...), inject.Reorder))
+	targets := inject.FaultTargets(kernel.OpenAll(all...), inject.Repeat)
 	require.Equal(t, []string{books.Name, mails.Name, read.Name}, targets)
 	for fault, want := range map[string][]int{
 		"repeat": {2, 2, 2}, "repeat:till": {2, 2, 2}, "repeat:till.mails": {1, 2, 1}, "repeat:till.read": {1, 1, 2}, "repeat:other": {1, 1, 1},

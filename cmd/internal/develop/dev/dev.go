@@ -10,7 +10,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"sync"
 	"time"
@@ -78,20 +77,11 @@ func Run(ctx context.Context, o Options) (err error) {
 	defer s.socket.close()
 	s.nodes = nodeSet{Options: o, binary: s.builder.binary, output: s.output}
 	defer s.nodes.stop()
-	if o.InitialPlan.StrictUnset && !s.isProgramStrict() {
-		s.output.printStatus("to get the results of a real cluster here and in tests, add the line //holon:strict 0.6 to go.mod")
-	}
 	s.output.printStatus("building %s", s.builder.pkg)
 	for err == nil {
 		err = s.rebuildAndAwaitChange(ctx)
 	}
 	return ignoreErrorIfCanceled(ctx, err)
-}
-
-// isProgramStrict reports whether go.mod has the line //holon:strict, which package modulestest reads too.
-func (s *devSession) isProgramStrict() bool {
-	goMod, _ := os.ReadFile(s.builder.goMod) // the build reports an unreadable file
-	return regexp.MustCompile(`(?m)^\s*// ?holon:strict\b`).Match(goMod)
 }
 
 // ignoreErrorIfCanceled returns err, or nil if ctx has ended. Cancellation is the normal way to stop holon dev.
@@ -164,8 +154,7 @@ func (s *devSession) buildAndRestart(ctx context.Context, config map[string]file
 	if err != nil {
 		return "the build failed", err
 	}
-	hasSameSettings := maps.Equal(config, s.runningConfig) && s.nodes.isProgramStrict == s.isProgramStrict()
-	if os.SameFile(binary, s.runningBinary) && hasSameSettings {
+	if os.SameFile(binary, s.runningBinary) && maps.Equal(config, s.runningConfig) {
 		s.output.printStatus("the program is the same, and keeps running")
 		return "", nil
 	}
@@ -181,7 +170,6 @@ func (s *devSession) buildAndRestart(ctx context.Context, config map[string]file
 	s.plan = plan
 	s.runningBinary = nil
 	s.serving = false
-	s.nodes.isProgramStrict = s.isProgramStrict()
 	if err := s.nodes.start(ctx, plan, absolutePath(s.Dir, plan.DataDir), &s.socket); err != nil {
 		s.nodes.stop()
 		return "the start failed", err

@@ -43,7 +43,7 @@ func TestMain(m *testing.M) {
 func optionsIn(dir string, out io.Writer) Options {
 	return Options{
 		Dir: dir, CacheDir: filepath.Join(dir, ".cache"), Env: append(os.Environ(), "GOWORK=off", "NOTIFY_SOCKET="+filepath.Join(dir, "notify")), Out: out, Err: out, ConfigFiles: []string{"holon.yaml"},
-		InitialPlan: StartupPlan{HTTP: anyPort, StrictUnset: true}, Flags: Flags{"name": "mine"},
+		InitialPlan: StartupPlan{HTTP: anyPort}, Flags: Flags{"name": "mine"},
 		Listen: func(addr string) (net.Listener, error) {
 			ln, err := net.Listen("tcp", addr)
 			if err == nil {
@@ -199,11 +199,6 @@ func TestSession(t *testing.T) {
 	save(t, dir, "holon.yaml", "mended")
 	out.await(`holon.yaml changed.*pid`)
 	require.Equal(t, "200 two glad mended", get(addr))
-	require.Contains(t, out.String(), "add the line //holon:strict 0.6 to go.mod")
-	goMod, err := os.ReadFile(filepath.Join(dir, "go.mod"))
-	require.NoError(t, err)
-	save(t, dir, "go.mod", string(goMod)+"//holon:strict\r\n")
-	out.await(`go.mod changed.* --strict=true\].*dev: ready`)
 	stop()
 	out.await(`result: <nil>`)
 	out.requireNoneLeft()

@@ -32,8 +32,6 @@ type nodeSet struct {
 	Options
 	binary string
 	output *linePrinter
-	// isProgramStrict is true if go.mod has the line //holon:strict.
-	isProgramStrict bool
 
 	// startBatches holds the nodes in batches, which start one after the other and stop in reverse order. The first batch is the node that
 	// creates the cluster. The last batch is the node that serves the API, so that no request arrives while a module is missing.
@@ -101,7 +99,7 @@ func (ns *nodeSet) nodeFlagsInStartOrder(p StartupPlan) (batches [][]Flags) {
 	if p.KeepRequestsUnset {
 		common["keep-requests"] = "500"
 	}
-	if p.StrictUnset && ns.isProgramStrict {
+	if p.StrictUnset {
 		common["strict"] = "true"
 	}
 	if !ns.Split {

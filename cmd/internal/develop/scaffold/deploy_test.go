@@ -14,7 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"holon/cmd/internal/program"
-	"holon/modules"
+	"holon/modules/runtime/kernel"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -52,7 +52,7 @@ func testDeployOptions(t *testing.T, name string, all []ModuleRequirements, apar
 	t.Helper()
 	var p program.Program
 	for _, m := range all {
-		p.Modules = append(p.Modules, modules.Module{Name: m.Name})
+		p.Modules = append(p.Modules, kernel.Module{Name: m.Name})
 	}
 	groups, err := p.AssignModulesToNodes(apart)
 	require.NoError(t, err)

@@ -163,8 +163,8 @@ func copySource(ctx context.Context, to, from string) error {
 }
 
 var (
-	// copiedPaths matches what a program needs of holon's folder: the packages, the licence and the manual. A program upgrades by running
-	// get from its earlier release, which copies only these folders. So holon must not put a package into a new top-level folder.
+	// copiedPaths matches what a program needs of holon's folder: the packages, the licence and the manual. Other files there may be
+	// private, such as a node's data or keys, and a program commits its copy.
 	copiedPaths = regexp.MustCompile(`^(go\.mod|go\.sum|LICENSE|README\.md|ARCHITECTURE\.md|(cluster|cmd|configs|docs|modules|transport)(/.*)?)$`)
 	// omittedPaths matches the tests, examples and local files among them.
 	omittedPaths = regexp.MustCompile(`_test\.go$|/(testdata|examples|systemtest|holon-data)$`)

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"holon/modules"
+	"holon/modules/runtime/db/owntables/catalog"
 	"holon/transport/contract"
 )
 
@@ -62,7 +62,7 @@ var pluralKeywords = []string{"cross", "exists", "references", "values"}
 
 // isReservedTable reports whether SQL, SQLite or holon has a use for the name of a table.
 func isReservedTable(name string) bool {
-	return slices.Contains(pluralKeywords, name) || strings.HasPrefix(name, "sqlite_") || modules.IsReservedTable(name)
+	return slices.Contains(pluralKeywords, name) || strings.HasPrefix(name, "sqlite_") || catalog.IsReserved(name)
 }
 
 // sqlTableName returns the name of a new module's SQL table. This is the plural of the module's name, or the singular if the plural is

@@ -22,9 +22,6 @@ type ProgramOptions struct {
 	GoModulePath, FirstModule string
 }
 
-// strictLines make a new program strict under holon dev and in its tests.
-const strictLines = "// The next line turns on the checks of dev and of the tests that holon has had up to this release.\n//holon:strict 0.6\n"
-
 var majorVersionSuffix = regexp.MustCompile(`/v([2-9]|[1-9]\d+)$`)
 
 // WriteProgram writes the files of a new program: main.go with its test, go.mod, a README, a Makefile, a .gitignore and a first
@@ -57,7 +54,7 @@ func WriteProgram(opts ProgramOptions) error {
 			return err
 		}
 	}
-	if err := writeFile(filepath.Join(opts.Dir, "go.mod"), "module "+opts.GoModulePath+"\n\n"+strictLines+"go "+goLanguageVersion()+"\n"); err != nil {
+	if err := writeFile(filepath.Join(opts.Dir, "go.mod"), "module "+opts.GoModulePath+"\n\ngo "+goLanguageVersion()+"\n"); err != nil {
 		return err
 	}
 	_, err := AddModule(opts.Dir, opts.FirstModule, DataModule)

@@ -4,17 +4,17 @@ import (
 	"slices"
 
 	"holon/cmd/internal/admin"
-	"holon/modules"
+	"holon/modules/runtime/kernel"
 	"holon/transport/events"
 )
 
 // BrokerStatusReporter reports the state of a node's connections to external message brokers.
 type BrokerStatusReporter struct {
 	Node      string
-	Placement modules.Placement
+	Placement kernel.Placement
 	Host      interface {
 		Events() *events.Admin
-		Inlets() []modules.InletState
+		Inlets() []kernel.InletState
 		Placed() []string
 	}
 }
@@ -36,7 +36,7 @@ func (r *BrokerStatusReporter) Report() admin.Brokers {
 	for i := range b.Inlets {
 		in := &b.Inlets[i]
 		in.Node = r.Node
-		if at := slices.IndexFunc(inlets, func(s modules.InletState) bool { return s.Name == in.Name }); at >= 0 {
+		if at := slices.IndexFunc(inlets, func(s kernel.InletState) bool { return s.Name == in.Name }); at >= 0 {
 			s := inlets[at]
 			in.State, in.Since, in.Reason = s.State, s.Since, s.Reason
 			in.Stored, in.Repeated, in.Parked, in.Ignored = s.Stored, s.Repeated, s.Parked, s.Ignored

@@ -9,7 +9,7 @@ import (
 
 	"holon/cluster"
 	"holon/cmd/internal/admin"
-	"holon/modules"
+	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/runtime/tenancy"
@@ -20,7 +20,7 @@ import (
 type EventHandler struct {
 	// Node is the node's name.
 	Node    string
-	Modules []modules.Module
+	Modules []kernel.Module
 	// EventAdmin returns access to the node's stored events. Do not cache the result, because it changes when a module restarts.
 	EventAdmin func() *events.Admin
 	Brokers    func() admin.Brokers
@@ -151,7 +151,7 @@ func (h *EventHandler) describeUnreachableModules(nodes []cluster.Node, topic st
 // modulePublishesTopic reports whether the module publishes the topic. An empty topic matches any topic.
 func (h *EventHandler) modulePublishesTopic(module, topic string) bool {
 	matches := func(t contract.AnyTopic) bool { return topic == "" || t.Info().Name == topic }
-	return slices.ContainsFunc(h.Modules, func(m modules.Module) bool {
+	return slices.ContainsFunc(h.Modules, func(m kernel.Module) bool {
 		return m.Name == module && slices.ContainsFunc(m.Contract.Topics, matches)
 	})
 }

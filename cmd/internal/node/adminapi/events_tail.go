@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"holon/cmd/internal/admin"
-	"holon/modules"
+	"holon/modules/runtime/kernel"
 	"holon/transport/events"
 	"holon/transport/runtime/tenancy"
 	"holon/transport/status"
@@ -26,7 +26,7 @@ const (
 
 // EventTailHandler serves /events/tail, with which a client follows new events by long polling.
 type EventTailHandler struct {
-	Modules []modules.Module
+	Modules []kernel.Module
 	// EventAdmin returns access to the node's stored events. Do not cache the result, because it changes when a module restarts.
 	EventAdmin func() *events.Admin
 	Brokers    func() admin.Brokers

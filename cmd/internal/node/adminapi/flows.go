@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"holon/cmd/internal/admin"
-	"holon/modules"
+	"holon/modules/runtime/work/flow"
 	"holon/modules/storage/steps"
 	"holon/transport/runtime/tenancy"
 	"holon/transport/status"
@@ -15,7 +15,7 @@ import (
 // FlowHandler lists, shows and changes the runs of a node's flows.
 type FlowHandler struct {
 	// FlowAdmin is a function, because modules start, stop and move.
-	FlowAdmin func() modules.FlowAdmin
+	FlowAdmin func() flow.Admin
 	Auth      *Auth
 }
 

@@ -10,7 +10,7 @@ import (
 
 	"holon/cluster"
 	"holon/cmd/internal/admin"
-	"holon/modules"
+	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 	"holon/transport/rpc"
 	"holon/transport/runtime/peers/balance"
@@ -25,11 +25,11 @@ func (h *ClusterHandler) listCandidates(r *http.Request) (any, error) {
 		return nil, err
 	}
 	p := h.Settings.Program
-	at := slices.IndexFunc(modules.Contracts(p.Modules), func(c contract.Contract) bool { return c.Module == module })
+	at := slices.IndexFunc(kernel.Contracts(p.Modules), func(c contract.Contract) bool { return c.Module == module })
 	if at < 0 {
 		return nil, status.New(status.NotFound, "", "unknown module %q; this node knows %s", module, strings.Join(p.ModuleNames(), ", "))
 	}
-	c := modules.Contracts(p.Modules)[at]
+	c := kernel.Contracts(p.Modules)[at]
 	out := admin.CandidateNodeList{
 		Node: h.Node, RunsGateway: h.Settings.RunsModule(string(contract.Gateway)), Module: module, Major: c.Major, Candidates: []admin.CandidateNode{},
 		Pulled: admin.ListPulledCanaryVersions(h.Guards.States()).ForModule(module),

@@ -17,7 +17,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/node/meter"
 	"holon/cmd/internal/program"
-	"holon/modules"
+	"holon/modules/runtime/kernel"
 	"holon/transport/runtime/peers/wire"
 	"holon/transport/status"
 	"holon/transport/web"
@@ -119,7 +119,7 @@ func parseCallReportQuery(q url.Values) (moduleGroups []string, rtt time.Duratio
 func addCalledModulesToProgram(p program.Program, samples []web.RouteSamples) program.Program {
 	for _, name := range meter.CalledModules(samples) {
 		if !p.HasModule(name) {
-			p.Modules = append(slices.Clip(p.Modules), modules.Module{Name: name})
+			p.Modules = append(slices.Clip(p.Modules), kernel.Module{Name: name})
 		}
 	}
 	return p

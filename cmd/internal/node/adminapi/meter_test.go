@@ -11,7 +11,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/node/meter"
 	"holon/cmd/internal/program"
-	"holon/modules"
+	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 	"holon/transport/web"
 )
@@ -161,7 +161,7 @@ func TestMeterDropsOlderSamples(t *testing.T) {
 
 func TestMeterPlacesModulesOfOtherReleases(t *testing.T) {
 	t.Parallel()
-	p := program.Program{Modules: []modules.Module{{Name: "gateway"}, {Name: "a"}}}
+	p := program.Program{Modules: []kernel.Module{{Name: "gateway"}, {Name: "a"}}}
 	nodes, err := addCalledModulesToProgram(p, []web.RouteSamples{routeSamples("/", sample(branch("a", "newer.get", 0, 1)))}).AssignModulesToNodes(nil)
 	require.NoError(t, err)
 	require.Equal(t, [][]string{{"gateway"}, {"a"}, {"newer"}}, nodes)

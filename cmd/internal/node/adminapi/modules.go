@@ -13,7 +13,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/node/lifecycle"
 	"holon/cmd/internal/node/telemetry"
-	"holon/modules"
+	"holon/modules/runtime/kernel"
 	"holon/modules/storage/schedule"
 	"holon/transport/contract"
 	"holon/transport/rpc"
@@ -124,7 +124,7 @@ func (h *ScheduleHandler) runSchedule(_ context.Context, req admin.RunScheduleRe
 
 // ModuleCallHandler serves POST /call. Custom CLI commands use that route to call the methods of modules on a running node.
 type ModuleCallHandler struct {
-	Modules []modules.Module
+	Modules []kernel.Module
 	// Link sends the calls to modules, which see "node" as the name of their caller.
 	Link rpc.Link
 	Auth *Auth
@@ -166,7 +166,6 @@ func (h *ModuleCallHandler) call(ctx context.Context, in admin.CallRequest) ([]b
 	for _, m := range h.Modules {
 		if slices.ContainsFunc(m.Contract.Infos(), func(i contract.Info) bool { return i.Name == in.Method }) {
 			h.registerMethods(m.Client)
-			h.registerMethods(m.BaseClient)
 			return h.Link.CallEncoded(contract.WithEncodedValues(ctx, in.Values), in.Method, in.Request)
 		}
 	}

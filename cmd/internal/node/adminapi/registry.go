@@ -7,8 +7,8 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/node/lifecycle"
-	"holon/modules"
 	"holon/modules/registry"
+	"holon/modules/runtime/kernel"
 	"holon/transport/status"
 )
 
@@ -18,7 +18,7 @@ type RegistryHandler struct {
 	// does not run here.
 	Client  registry.Service
 	Local   func() *registry.Admin
-	Modules []modules.Module
+	Modules []kernel.Module
 	State   *lifecycle.State
 }
 

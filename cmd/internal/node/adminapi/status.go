@@ -17,7 +17,8 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/terminal"
-	"holon/modules"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/work/flow"
 	"holon/modules/storage"
 	"holon/modules/storage/schedule"
 	"holon/transport/events"
@@ -29,12 +30,12 @@ type ModuleStatusReporter struct {
 		Check(context.Context) map[string]error
 		Events() *events.Admin
 		FailedSchedules() []schedule.State
-		Flows() modules.FlowAdmin
+		Flows() flow.Admin
 		Schedules(context.Context) ([]schedule.State, error)
 		Stores() []*storage.DB
 	}
 	Brokers  func() admin.Brokers
-	Statuses *modules.StatusTable
+	Statuses *kernel.StatusTable
 	Log      *slog.Logger
 	// SharesCommits reports whether a module declares modules.SharedCommits.
 	SharesCommits func(module string) bool
@@ -134,7 +135,7 @@ func scheduleProblems(module, node string, failed []schedule.State) (problems []
 	return problems
 }
 
-func isStorageTimeout(err error) bool { return errors.Is(err, modules.ErrStorageTimeout) }
+func isStorageTimeout(err error) bool { return errors.Is(err, kernel.ErrStorageTimeout) }
 
 func hasStorageTimeout(faults map[string]error) bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(faults)), isStorageTimeout)

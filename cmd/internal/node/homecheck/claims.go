@@ -12,7 +12,7 @@ import (
 	"holon/modules/storage"
 )
 
-// StoreHost gives StoreClaimer access to the modules' databases. *modules.Host implements it.
+// StoreHost gives StoreClaimer access to the modules' databases. *kernel.Host implements it.
 type StoreHost interface {
 	Stores() []*storage.DB
 	ClaimHomes(ctx context.Context, agree func(context.Context, *storage.DB) error) error

@@ -19,7 +19,7 @@ type ModuleControl struct {
 	reserved map[string]string
 }
 
-// ModuleStarter starts stopped modules. *modules.Host implements it.
+// ModuleStarter starts stopped modules. *kernel.Host implements it.
 type ModuleStarter interface {
 	StartModules(ctx context.Context, names ...string) error
 }

@@ -10,8 +10,8 @@ import (
 
 	"holon/cluster"
 	"holon/cmd/internal/admin"
-	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 	"holon/transport/runtime/wake"
 )
@@ -104,7 +104,7 @@ func (s *State) watchReadiness(ctx context.Context) {
 
 // dependencyCheck decides whether a node that joins a cluster can reach enough modules to serve.
 type dependencyCheck struct {
-	programModules []modules.Module
+	programModules []kernel.Module
 	// localModules are the modules that run on this node.
 	localModules []string
 	view         *cluster.View
@@ -148,7 +148,7 @@ func (c dependencyCheck) describeUnmetRequirement() string {
 // modulesWithRoutes returns the modules that the gateway routes to. It omits the registry, which only lists other services.
 func (c dependencyCheck) modulesWithRoutes() (names []string) {
 	for _, m := range c.programModules {
-		if (m.Surface != nil || m.HTTP != nil) && m.Name != gatewayModule && m.Name != "registry" {
+		if (m.Routes != nil || m.HTTP != nil) && m.Name != gatewayModule && m.Name != "registry" {
 			names = append(names, m.Name)
 		}
 	}
@@ -165,7 +165,7 @@ func (c dependencyCheck) isUsableExternalRoute(r gatewayfx.RouteState) bool {
 // does not have.
 func (c dependencyCheck) modulesAndDependencies(names ...string) (found []string) {
 	for next := slices.Clone(names); len(next) > 0; next = next[1:] {
-		i := slices.IndexFunc(c.programModules, func(m modules.Module) bool { return m.Name == next[0] })
+		i := slices.IndexFunc(c.programModules, func(m kernel.Module) bool { return m.Name == next[0] })
 		if i >= 0 && !slices.Contains(found, next[0]) {
 			found, next = append(found, next[0]), append(next, c.programModules[i].Needs...)
 		}
@@ -196,7 +196,7 @@ func (c dependencyCheck) isOnAnyNode(module string) bool {
 //
 // That excludes replicas of this node. With a wrong --join or cluster secret, the replicas may have found only each other.
 func (c dependencyCheck) hasPotentialCaller() bool {
-	if !slices.ContainsFunc(c.programModules, func(m modules.Module) bool { return m.Name == gatewayModule }) {
+	if !slices.ContainsFunc(c.programModules, func(m kernel.Module) bool { return m.Name == gatewayModule }) {
 		return true // without a gateway, work originates in the modules themselves
 	}
 	return slices.ContainsFunc(c.view.Nodes, func(at cluster.Node) bool {

@@ -6,19 +6,20 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"go.uber.org/fx"
 
 	"holon/cluster"
 	"holon/cmd/internal/admin"
-	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/runtime/kernel"
 )
 
 func TestWhatANodeWaitsFor(t *testing.T) {
 	t.Parallel()
-	const routes = "has routes"
-	shop := []modules.Module{
-		{Name: "gateway", Surface: routes, Needs: []string{"user"}}, {Name: "registry", Surface: routes},
-		{Name: "order", Surface: routes, Needs: []string{"user"}}, {Name: "user", Surface: routes},
+	routes := fx.Options()
+	shop := []kernel.Module{
+		{Name: "gateway", Routes: routes, Needs: []string{"user"}}, {Name: "registry", Routes: routes},
+		{Name: "order", Routes: routes, Needs: []string{"user"}}, {Name: "user", Routes: routes},
 	}
 	fixed, leased := []gatewayfx.RouteState{{}}, []gatewayfx.RouteState{{Service: "billing"}}
 	for name, c := range map[string]struct {

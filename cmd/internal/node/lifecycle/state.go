@@ -17,7 +17,7 @@ import (
 	"holon/transport/runtime/wake"
 )
 
-// ModuleHost gives State access to the node's modules and relays. *modules.Host implements it.
+// ModuleHost gives State access to the node's modules and relays. *kernel.Host implements it.
 type ModuleHost interface {
 	Check(context.Context) map[string]error
 	Placed() []string

@@ -6,6 +6,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/rpc"
@@ -22,7 +23,7 @@ type CounterCollector struct {
 	Brokers func() admin.Brokers
 	Guards  *balance.Guards
 	// Host runs the node's modules. The field may be nil.
-	Host *modules.Host
+	Host *kernel.Host
 	// StartedAfterCrash is true if the node's previous process ended without an orderly stop.
 	StartedAfterCrash bool
 	// Moves returns the unfinished moves of modules to and from this node. The field may be nil.

@@ -7,14 +7,14 @@ import (
 	"strings"
 
 	"holon/cmd/internal/admin"
-	"holon/modules"
+	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 )
 
 // layoutColumns returns the modules from left to right, as the diagram of the cluster shows them. The gateway is first, and each other
 // module comes before the modules that it needs. Unrelated modules are sorted by name.
-func layoutColumns(all []modules.Module) []string {
-	names := slices.Sorted(slices.Values(modules.Names(all)))
+func layoutColumns(all []kernel.Module) []string {
+	names := slices.Sorted(slices.Values(kernel.Names(all)))
 	needs := make(map[string][]string, len(all))
 	unplacedDependents := make(map[string]int, len(all)) // how many modules without a column yet need each module
 	for _, m := range all {
@@ -49,8 +49,8 @@ func layoutColumns(all []modules.Module) []string {
 }
 
 // listDependencies returns the declared calls and events between different modules of the program, sorted.
-func listDependencies(all []modules.Module) []admin.Dependency {
-	names := modules.Names(all)
+func listDependencies(all []kernel.Module) []admin.Dependency {
+	names := kernel.Names(all)
 	out := slices.DeleteFunc(admin.DeclaredDependencies(all), func(d admin.Dependency) bool {
 		return d.From == d.To || !slices.Contains(names, d.From) || !slices.Contains(names, d.To)
 	})

@@ -7,24 +7,24 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
-	"holon/modules"
+	"holon/modules/runtime/kernel"
 )
 
 func TestColumns(t *testing.T) {
 	t.Parallel()
 	for name, row := range map[string]struct {
-		all  []modules.Module
+		all  []kernel.Module
 		want []string
 	}{
 		"callers first": {
-			[]modules.Module{{Name: "user"}, {Name: "registry"}, {Name: "order", Needs: []string{"user"}}, {Name: "gateway", Needs: []string{"user"}}},
+			[]kernel.Module{{Name: "user"}, {Name: "registry"}, {Name: "order", Needs: []string{"user"}}, {Name: "gateway", Needs: []string{"user"}}},
 			[]string{"gateway", "order", "user", "registry"},
 		},
-		"no gateway":           {[]modules.Module{{Name: "b"}, {Name: "a"}}, []string{"a", "b"}},
-		"they need each other": {[]modules.Module{{Name: "b", Needs: []string{"a"}}, {Name: "a", Needs: []string{"b"}}, {Name: "c"}}, []string{"c", "a", "b"}},
-		"a chain":              {[]modules.Module{{Name: "a"}, {Name: "b", Needs: []string{"a"}}, {Name: "c", Needs: []string{"b"}}}, []string{"c", "b", "a"}},
+		"no gateway":           {[]kernel.Module{{Name: "b"}, {Name: "a"}}, []string{"a", "b"}},
+		"they need each other": {[]kernel.Module{{Name: "b", Needs: []string{"a"}}, {Name: "a", Needs: []string{"b"}}, {Name: "c"}}, []string{"c", "a", "b"}},
+		"a chain":              {[]kernel.Module{{Name: "a"}, {Name: "b", Needs: []string{"a"}}, {Name: "c", Needs: []string{"b"}}}, []string{"c", "b", "a"}},
 		"a need that is not there": {
-			[]modules.Module{{Name: "gateway", Needs: []string{"user"}}}, []string{"gateway"},
+			[]kernel.Module{{Name: "gateway", Needs: []string{"user"}}}, []string{"gateway"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

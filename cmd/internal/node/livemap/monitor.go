@@ -13,6 +13,7 @@ import (
 	"holon/cluster"
 	"holon/cmd/internal/admin"
 	"holon/modules"
+	"holon/modules/runtime/kernel"
 	"holon/transport/runtime/wake"
 	"holon/transport/status"
 	"holon/transport/web"
@@ -39,7 +40,7 @@ const (
 // the map, and computes each map once for all clients.
 type Monitor struct {
 	Node    modules.Node
-	Modules []modules.Module
+	Modules []kernel.Module
 	Cluster *cluster.Cluster
 	// LocalCounters returns this node's counters, and PeerCounters fetches those of another node.
 	LocalCounters func() admin.NodeCounters

@@ -9,7 +9,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/terminal"
-	"holon/modules"
+	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 )
 
@@ -22,7 +22,7 @@ type CommandSuggester struct {
 }
 
 // findProblems lists missing modules, unresponsive nodes and failing health checks.
-func findProblems(all []modules.Module, missingSince map[string]time.Time, nodes []nodeSample, edges []admin.LiveMapEdge, suggester CommandSuggester) []admin.ClusterProblem {
+func findProblems(all []kernel.Module, missingSince map[string]time.Time, nodes []nodeSample, edges []admin.LiveMapEdge, suggester CommandSuggester) []admin.ClusterProblem {
 	out := missingModuleProblems(all, missingSince, nodes, edges, suggester)
 	for _, n := range nodes {
 		if n.state == admin.StateUnresponsive {
@@ -43,7 +43,7 @@ const runsNowhereSuffix = " runs nowhere"
 
 // missingModuleProblems returns a problem for each module that should run but runs on no node. missingSince has the modules that ran before,
 // each with the time when it went missing.
-func missingModuleProblems(all []modules.Module, missingSince map[string]time.Time, nodes []nodeSample, edges []admin.LiveMapEdge, suggester CommandSuggester) (out []admin.ClusterProblem) {
+func missingModuleProblems(all []kernel.Module, missingSince map[string]time.Time, nodes []nodeSample, edges []admin.LiveMapEdge, suggester CommandSuggester) (out []admin.ClusterProblem) {
 	for _, m := range all {
 		if since, missed := isModuleMissing(m.Name, all, missingSince, nodes, edges); missed {
 			out = append(out, admin.ClusterProblem{Text: m.Name + runsNowhereSuffix, Since: since, Command: suggester.Start(m.Name)})
@@ -53,8 +53,8 @@ func missingModuleProblems(all []modules.Module, missingSince map[string]time.Ti
 }
 
 // dependsOn reports whether m needs the named module for some of its work. A module with HTTP routes also needs the gateway.
-func dependsOn(m modules.Module, module string) bool {
-	return slices.Contains(m.Needs, module) || module == string(contract.Gateway) && (m.Surface != nil || m.HTTP != nil)
+func dependsOn(m kernel.Module, module string) bool {
+	return slices.Contains(m.Needs, module) || module == string(contract.Gateway) && (m.Routes != nil || m.HTTP != nil)
 }
 
 // isModuleMissing reports whether a module should run but runs on no node. since is when it went missing, if known.
@@ -63,7 +63,7 @@ func dependsOn(m modules.Module, module string) bool {
 //   - It ran before, or a node that has left the cluster had it.
 //   - A running module depends on it.
 //   - Calls or events are waiting for it.
-func isModuleMissing(module string, all []modules.Module, missingSince map[string]time.Time, nodes []nodeSample, edges []admin.LiveMapEdge) (since time.Time, missing bool) {
+func isModuleMissing(module string, all []kernel.Module, missingSince map[string]time.Time, nodes []nodeSample, edges []admin.LiveMapEdge) (since time.Time, missing bool) {
 	since, missing = missingSince[module]
 	for _, n := range nodes {
 		switch {
@@ -76,7 +76,7 @@ func isModuleMissing(module string, all []modules.Module, missingSince map[strin
 			}
 		}
 	}
-	missing = missing || slices.ContainsFunc(all, func(m modules.Module) bool {
+	missing = missing || slices.ContainsFunc(all, func(m kernel.Module) bool {
 		return dependsOn(m, module) && slices.ContainsFunc(nodes, func(n nodeSample) bool { return n.state != admin.StateLost && n.runsModule(m.Name) })
 	})
 	return since, missing || slices.ContainsFunc(edges, func(l admin.LiveMapEdge) bool {

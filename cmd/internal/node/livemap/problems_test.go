@@ -8,12 +8,12 @@ import (
 
 	"holon/cluster"
 	"holon/cmd/internal/admin"
-	"holon/modules"
+	"holon/modules/runtime/kernel"
 )
 
 func TestProblems(t *testing.T) {
 	t.Parallel()
-	all := []modules.Module{{Name: "gateway", Needs: []string{"user"}}, {Name: "order", Needs: []string{"user"}}, {Name: "user"}}
+	all := []kernel.Module{{Name: "gateway", Needs: []string{"user"}}, {Name: "order", Needs: []string{"user"}}, {Name: "user"}}
 	since := time.Date(2026, 12, 17, 17, 48, 3, 0, time.UTC)
 	lost := sampleWith("b", "lost", "order")
 	lost.since = since
@@ -56,9 +56,9 @@ func TestProblems(t *testing.T) {
 
 func TestModulesThatRunNowhere(t *testing.T) {
 	t.Parallel()
-	gateway, site, worker := modules.Module{Name: "gateway"}, modules.Module{Name: "site", HTTP: new(modules.HTTP)}, modules.Module{Name: "worker"}
+	gateway, site, worker := kernel.Module{Name: "gateway"}, kernel.Module{Name: "site", HTTP: new(kernel.HTTP)}, kernel.Module{Name: "worker"}
 	advice := CommandSuggester{Start: func(module string) string { return "run " + module }}
-	all := []modules.Module{gateway, site, worker}
+	all := []kernel.Module{gateway, site, worker}
 	require.Equal(t, []admin.ClusterProblem{{Text: "gateway runs nowhere", Command: "run gateway"}}, missingModuleProblems(all, nil, []nodeSample{sampleWith("a", "ready", "site")}, nil, advice))
 	require.Empty(t, missingModuleProblems(all, nil, []nodeSample{sampleWith("a", "ready", "worker")}, nil, advice), "nothing that runs has routes")
 	require.Empty(t, missingModuleProblems(all[1:], nil, []nodeSample{sampleWith("a", "ready", "site")}, nil, advice), "the program has no gateway")

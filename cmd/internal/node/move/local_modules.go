@@ -11,7 +11,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/node/lifecycle"
 	"holon/cmd/internal/settings"
-	"holon/modules"
+	"holon/modules/runtime/kernel"
 	"holon/modules/storage"
 	"holon/transport/contract"
 )
@@ -20,8 +20,8 @@ import (
 // interface.
 type LocalModules struct {
 	Config      *settings.Settings
-	Host        *modules.Host
-	StatusTable *modules.StatusTable
+	Host        *kernel.Host
+	StatusTable *kernel.StatusTable
 	Cluster     *cluster.Cluster
 	Readiness   *lifecycle.State
 	Control     *lifecycle.ModuleControl
@@ -58,7 +58,7 @@ func (l *LocalModules) Store(module string) *storage.DB { return l.Host.Store(mo
 
 func (l *LocalModules) State(module string) (placed, running bool) {
 	placed = slices.Contains(l.Host.Placed(), module)
-	return placed, placed && slices.ContainsFunc(l.StatusTable.All(), func(s modules.ModuleStatus) bool { return s.Module == module && s.State == modules.Ready })
+	return placed, placed && slices.ContainsFunc(l.StatusTable.All(), func(s kernel.ModuleStatus) bool { return s.Module == module && s.State == kernel.Ready })
 }
 
 func (l *LocalModules) ModuleSettings(module string) map[string]string {

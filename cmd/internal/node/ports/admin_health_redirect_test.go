@@ -13,7 +13,7 @@ import (
 
 	"holon/cmd/internal/settings"
 	"holon/configs"
-	"holon/modules"
+	"holon/modules/runtime/kernel"
 	"holon/transport/web"
 )
 
@@ -22,7 +22,7 @@ func TestRedirectStops(t *testing.T) {
 	t.Parallel()
 	loaded, err := configs.Load(configs.Sources{}, nil)
 	require.NoError(t, err)
-	o := &Opener{Settings: &settings.Settings{Loaded: loaded}, Ports: new(modules.Ports), Log: slog.New(slog.DiscardHandler)}
+	o := &Opener{Settings: &settings.Settings{Loaded: loaded}, Ports: new(kernel.Ports), Log: slog.New(slog.DiscardHandler)}
 	o.Settings.Config.HTTP.Redirect.Addr = "127.0.0.1:0"
 	limits := web.DefaultLimits()
 	limits.IdleGrace = time.Minute

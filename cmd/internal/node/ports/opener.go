@@ -11,7 +11,7 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal/exit"
 	"holon/configs"
-	"holon/modules"
+	"holon/modules/runtime/kernel"
 )
 
 // Opener opens the ports of a node.
@@ -20,7 +20,7 @@ type Opener struct {
 	// Sockets are the sockets from the service manager. They take precedence over the addresses in the settings.
 	Sockets InheritedSockets
 	// Ports records the address of each port that has opened.
-	Ports *modules.Ports
+	Ports *kernel.Ports
 	// Fail stops the node with an error.
 	Fail func(error)
 	Log  *slog.Logger
@@ -70,7 +70,7 @@ func (o *Opener) OpenPort(ctx context.Context, name, addr string) (ln net.Listen
 	return ln, nil
 }
 
-// addressKey returns the key in modules.Ports for a port's i-th address: "http" for the first, then "http#2" and so on.
+// addressKey returns the key in kernel.Ports for a port's i-th address: "http" for the first, then "http#2" and so on.
 func addressKey(name string, i int) string {
 	if i == 0 {
 		return name

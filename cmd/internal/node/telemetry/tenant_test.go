@@ -11,6 +11,7 @@ import (
 	"holon/cmd/internal/program"
 	"holon/configs"
 	"holon/modules"
+	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 )
 
@@ -19,7 +20,7 @@ func TestLogNamesTheTenantOnce(t *testing.T) {
 	org := contract.ContextValue[int]{Name: "org"}
 	asTenant, err := org.With(t.Context(), 7)
 	require.NoError(t, err)
-	withTenants := program.Program{Modules: []modules.Module{modules.New(contract.Contract{Module: "shop"}, modules.Tenant(org))}}
+	withTenants := program.Program{Modules: kernel.OpenAll(modules.New(contract.Contract{Module: "shop"}, modules.Tenant(org)))}
 	entry := func(ctx context.Context, p program.Program, ofLogger []any, attrs ...any) string {
 		var out strings.Builder
 		log, _, err := NewLogger(program.CommandEnvironment{Program: p, Err: &out}, configs.Log{Level: "info", Format: "text"})

@@ -20,6 +20,7 @@ import (
 
 	"holon/cmd/internal/program"
 	"holon/modules"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/transport/runtime/tracedetail"
 )
 
@@ -133,9 +134,9 @@ func (t TraceExporter) FxOption() fx.Option {
 	case t.provider == nil:
 		return fx.Options()
 	case t.Endpoint == "":
-		return fx.Supply(tracedetail.DefaultProvider{TracerProvider: t.provider})
+		return wiring.ExportValues(tracedetail.DefaultProvider{TracerProvider: t.provider})
 	default:
-		return fx.Provide(func() trace.TracerProvider { return t.provider })
+		return wiring.Export(func() trace.TracerProvider { return t.provider })
 	}
 }
 

@@ -33,13 +33,13 @@ var (
 	// the program's code has set them as defaults.
 	externalSettings = []string{
 		"gateway.tls.cert_file", "gateway.tls.key_file", "gateway.acme.hosts", "gateway.acme.eab_key_id", "gateway.acme.eab_hmac_key",
-		"gateway.acme.eab_hmac_key_file", "user.mail.smtp", "user.mail.username", "user.mail.password",
+		"gateway.acme.eab_hmac_key_file",
 	}
 	// keysByUsePart maps each value of the flag --use to the settings that it enables. Without the flag, a temporary cluster ignores
 	// these settings, because they reach external systems.
 	keysByUsePart = map[string][]string{
 		"database": {"database", "database_modules", "database_connections", "database_timeout"},
-		"outlets":  {"outlets"}, "inlets": {"inlets"}, "backup": {"backup"}, "mail": {"smtp", "user.mail.smtp", "user.mail.username", "user.mail.password"},
+		"outlets":  {"outlets"}, "inlets": {"inlets"}, "backup": {"backup"}, "mail": {"smtp", "mail_server"},
 	}
 	// fleetOwnedSettings are the settings that the user may not change with --set. The temporary cluster chooses them itself, to stay
 	// isolated from any other cluster.

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"holon/configs"
-	"holon/modules"
+	"holon/modules/runtime/kernel"
 	"holon/modules/storage"
 	"holon/transport/runtime/formats"
 )
@@ -61,7 +61,7 @@ func MessageAndCode(err error) (string, int) {
 	exitErr, isExitErr := errors.AsType[*Error](err)
 	_, isForeign := errors.AsType[*storage.ForeignError](err)
 	_, isNewer := errors.AsType[*formats.NewerError](err)
-	_, isOwnPort := errors.AsType[*modules.OwnPortError](err)
+	_, isOwnPort := errors.AsType[*kernel.OwnPortError](err)
 	_, isNewerStore := errors.AsType[*storage.NewerStoreError](err)
 	refused, isRefused := errors.AsType[refusedRelease](err)
 	switch {

@@ -22,6 +22,7 @@ import (
 	"holon/modules/broker"
 	"holon/modules/broker/kafka"
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 	"holon/transport/web"
 )
@@ -32,7 +33,9 @@ func init() {
 	childPrograms["catalog"] = func() {
 		module := catalog.Module().With(modules.Handler(modules.HTTP{Prefix: "/catalog/", Access: web.Public, Handler: newRowsHandler}),
 			modules.Inbound(tagAdded), modules.On(tagAdded, addTag))
-		module.Contract.Topics = append(module.Contract.Topics, tagAdded)
+		opened := kernel.Open(module)
+		opened.Contract.Topics = append(opened.Contract.Topics, tagAdded)
+		module = modules.Module(kernel.Seal(opened))
 		p := cmd.Program{Name: "catalog", Modules: []modules.Module{gatewayfx.Module(), module}, Brokers: []broker.Kind{kafka.Kind()}}
 		os.Exit(p.Main()) //nolint:forbidigo // this is the main function of a child
 	}

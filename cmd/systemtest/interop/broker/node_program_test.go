@@ -5,18 +5,14 @@ import (
 	"database/sql"
 	"encoding/json"
 	"errors"
-	"io/fs"
 	"net/http"
 	"os"
 	"slices"
 	"strings"
 	"testing/fstest"
 
-	"go.uber.org/fx"
-
 	"holon/cmd"
 	"holon/modules"
-	"holon/modules/broker"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/storage"
 	"holon/transport/contract"
@@ -72,15 +68,14 @@ const (
 func publicTopic(kind string) string { return "till.sold_by_" + kind }
 
 func tillModule() modules.Module {
-	m := recordingModule("till", "till.payments", tillTopic(inboundTopic))
-	m.Inbound = []contract.AnyTopic{tillTopic(inboundTopic)}
-	m.InboundAdapters = map[string]broker.Adapter{"line": adaptLine}
-	m.Public = []contract.AnyTopic{tillTopic(unnamedTopic)}
+	inbound := []contract.AnyTopic{tillTopic(inboundTopic)}
+	public := []contract.AnyTopic{tillTopic(unnamedTopic)}
 	for _, b := range builtInBrokers() {
-		m.Public = append(m.Public, tillTopic(publicTopic(b.kind.Name)))
+		public = append(public, tillTopic(publicTopic(b.kind.Name)))
 	}
-	m.Contract.Topics = slices.Concat(m.Public, m.Inbound, []contract.AnyTopic{tillTopic(privateTopic), tillTopic(transferTopic)})
-	return m
+	own := slices.Concat(public, inbound, []contract.AnyTopic{tillTopic(privateTopic), tillTopic(transferTopic)})
+	return recordingModule("till", "till.payments", tillTopic(inboundTopic), own...).
+		With(modules.Inbound(inbound...), modules.InboundAdapter("line", adaptLine), modules.Public(public...))
 }
 
 func booksModule() modules.Module {
@@ -97,20 +92,17 @@ DROP TABLE requests;
 `
 
 // recordingModule returns a module whose subscriber inserts a row, called an effect, for each event that it handles.
-func recordingModule(name, subscriber string, topic contract.Topic[change]) modules.Module {
-	m := modules.FromHTTP(modules.HTTP{
-		Name: name, About: "publishes and records changes", Version: "1.0.0", Prefix: "/" + name + "/", Strip: true, Access: web.Public,
-		Streams: true, Handler: (*recorder).routes,
-	})
+func recordingModule(name, subscriber string, topic contract.Topic[change], own ...contract.AnyTopic) modules.Module {
+	m := modules.New(contract.Contract{Module: name, Major: 1, Topics: own},
+		modules.About("publishes and records changes"), modules.Handler(modules.HTTP{
+			Prefix: "/" + name + "/", Strip: true, Access: web.Public,
+			Streams: true, Handler: (*recorder).routes,
+		}))
 	s := contract.Subscriber{Name: subscriber, Topics: []contract.AnyTopic{topic}}
-	m.Subscribers = []contract.Subscriber{s}
-	m.Offer = fx.Options(m.Offer,
-		modules.Storage(func() (fs.FS, error) { return fstest.MapFS{"00001_tables.sql": {Data: []byte(recorderTables)}}, nil }),
-		modules.Subscriptions(func(r *recorder) []events.Subscription {
-			return []events.Subscription{events.Subscribe(s, events.On(topic, r.record))}
-		}),
-		fx.Provide(newRecorder, fx.Private))
-	return m
+	return m.With(
+		modules.Database(fstest.MapFS{"00001_tables.sql": {Data: []byte(recorderTables)}}),
+		modules.Subscribe(s, modules.On(topic, (*recorder).record)),
+		newRecorder)
 }
 
 // recorder has the event handler and the HTTP handlers of a recording module.

@@ -3,7 +3,6 @@ package browser
 import (
 	"context"
 	"errors"
-	"io/fs"
 	"log/slog"
 	"sync/atomic"
 	"testing"
@@ -11,12 +10,12 @@ import (
 
 	"github.com/chromedp/chromedp"
 	"github.com/stretchr/testify/require"
-	"go.uber.org/fx"
 
 	"holon/cmd"
 	"holon/cmd/internal/process/nodetest"
 	"holon/modules"
 	"holon/modules/storage/schedule"
+	"holon/transport/contract"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -100,14 +99,12 @@ func TestFailedSchedule(t *testing.T) {
 		}
 		return errors.New("the books are closed\nsecond line")
 	}
-	clerk := modules.Module{Name: "clerk", About: "books", Offer: fx.Options(
-		modules.Storage(func() (fs.FS, error) {
-			return fstest.MapFS{"00001_books.sql": {Data: []byte("-- +goose Up\nCREATE TABLE books (id text PRIMARY KEY);\n")}}, nil
-		}),
+	clerk := modules.New(contract.Contract{Module: "clerk"},
+		modules.About("books"),
+		modules.Database(fstest.MapFS{"00001_books.sql": {Data: []byte("-- +goose Up\nCREATE TABLE books (id text PRIMARY KEY);\n")}}),
 		modules.Schedules(func() []schedule.Schedule {
 			return []schedule.Schedule{{Name: "clerk.accounts", Cron: "@every 1s", Run: run}}
-		}),
-	)}
+		}))
 	admin := nodetest.ReserveAddr(t)
 	n, err := cmd.Program{Name: "shop", Modules: []modules.Module{clerk}}.Start(t.Context(), cmd.StartOptions{
 		Log: slog.New(slog.DiscardHandler),

@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"embed"
 	"errors"
-	"io/fs"
 	"slices"
 	"sync"
 	"testing"
@@ -69,14 +68,15 @@ type library struct {
 	handledNames []string
 }
 
-func (l *library) subscriptions(db *storage.DB, g *gorm.DB, x *sqlx.DB, outbox *events.Outbox) []events.Subscription {
+func (l *library) populate(db *storage.DB, g *gorm.DB, x *sqlx.DB, outbox *events.Outbox) {
 	l.sql, l.gorm, l.sqlx, l.outbox = storage.SQL(db), g, x, outbox
-	return []events.Subscription{events.Subscribe(greetingSubscriber, events.On(joinedTopic, func(ctx context.Context, name string) error {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		l.handledNames = append(l.handledNames, name)
-		return g.WithContext(ctx).Model(&Author{}).Where("name = ?", name).Update("greeted", true).Error
-	}))}
+}
+
+func (l *library) greet(ctx context.Context, name string, g *gorm.DB) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.handledNames = append(l.handledNames, name)
+	return g.WithContext(ctx).Model(&Author{}).Where("name = ?", name).Update("greeted", true).Error
 }
 
 // onBothEngines runs a test on SQLite, in a mode that runs write functions twice, and on PostgreSQL.
@@ -87,14 +87,10 @@ func onBothEngines(t *testing.T, test func(*testing.T, *library)) {
 		t.Run(mode.Name, func(t *testing.T) {
 			t.Parallel()
 			l := &library{}
-			l.node = modulestest.Start(t, mode, []modules.Module{{
-				Name: "library", Subscribers: []contract.Subscriber{greetingSubscriber},
-				Contract: contract.Contract{Module: "library", Topics: []contract.AnyTopic{joinedTopic}},
-				Offer: fx.Options(
-					modules.Storage(func() (fs.FS, error) { return fs.Sub(migrations, "migrations") }),
-					fx.Provide(newGORM, newSQLX, fx.Private),
-					modules.Subscriptions(l.subscriptions)),
-			}})
+			l.node = modulestest.Start(t, mode, []modules.Module{modules.New(contract.Contract{Module: "library", Topics: []contract.AnyTopic{joinedTopic}},
+				modules.Database(migrations),
+				newGORM, newSQLX, fx.Invoke(l.populate),
+				modules.Subscribe(greetingSubscriber, modules.On(joinedTopic, l.greet)))})
 			test(t, l)
 		})
 	}

@@ -10,7 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"hash"
-	"io/fs"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -18,7 +17,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/fstest"
 	"time"
 
 	"github.com/google/go-github/v93/github"
@@ -59,12 +57,11 @@ func startInbox(t *testing.T, hook broker.Hook, types ...string) *inbox {
 	box := &inbox{texts: make(chan string, 100)}
 	topics := []contract.AnyTopic{wasReceived}
 	m := modules.New(contract.Contract{Module: "inbox", Major: 1, Topics: topics},
-		modules.Storage(func() (fs.FS, error) { return fstest.MapFS{}, nil }),
+		modules.Database(nil), modules.Inbound(topics...),
 		modules.On(wasReceived, func(_ context.Context, n note) error {
 			box.texts <- n.Text
 			return nil
 		}))
-	m.Inbound = topics
 	in := broker.Inlet{Name: "in", Module: "inbox", Kind: "test", Hook: hook, Types: map[string]string{}}
 	for _, name := range types {
 		in.Types[name] = wasReceived.Name

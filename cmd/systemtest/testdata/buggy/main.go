@@ -52,8 +52,8 @@ type shelf struct {
 }
 
 func shelfModule() modules.Module {
-	m := modules.FromHTTP(modules.HTTP{Name: "shelf", Version: "1.0.0", Prefix: "/books/", Access: web.Public, Handler: (*shelf).routes})
-	m.Contract.Topics = []contract.AnyTopic{wasAdded}
+	m := modules.New(contract.Contract{Module: "shelf", Major: 1, Topics: []contract.AnyTopic{wasAdded}},
+		modules.Handler(modules.HTTP{Prefix: "/books/", Access: web.Public, Handler: (*shelf).routes}))
 	return m.With(func(db *sql.DB, outbox *events.Outbox, log *slog.Logger, prices priceClient) *shelf {
 		return &shelf{db, outbox, log, prices}
 	}, modules.Database(migrations))

@@ -16,6 +16,7 @@ import (
 	"holon/cmd/systemtest/testdata/checkoutflow/stock"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/runtime/kernel"
 	"holon/modules/storage"
 	"holon/modules/storage/steps"
 	"holon/transport/contract"
@@ -25,7 +26,7 @@ var migrations = fstest.MapFS{"00001_orders.sql": {Data: []byte(`-- +goose Up
 CREATE TABLE orders (id text PRIMARY KEY, items bigint NOT NULL, cents bigint NOT NULL);`)}}
 
 func main() {
-	p := program.Program{Name: "holon", Modules: []modules.Module{gatewayfx.Module(), stock.Module(), payment.Module(), selectedCheckout()}}
+	p := program.Program{Name: "holon", Modules: kernel.OpenAll(gatewayfx.Module(), stock.Module(), payment.Module(), selectedCheckout())}
 	env := program.CommandEnvironment{Program: p, In: os.Stdin, Out: os.Stdout, Err: probe.Log{}, Env: os.Environ(), OwnsProcess: true}
 	os.Exit(cli.Run(context.Background(), os.Args[1:], env))
 }

@@ -5,12 +5,9 @@ package reminder
 import (
 	"context"
 	"encoding/json"
-	"io/fs"
 	"net/http"
 	"testing/fstest"
 	"time"
-
-	"go.uber.org/fx"
 
 	"holon/modules"
 	"holon/modules/storage"
@@ -42,23 +39,19 @@ func Module() modules.Module { return WithCron("@every 876000h") }
 
 // WithCron is Module with other times for Sweep.
 func WithCron(cron string) modules.Module {
-	m := modules.FromHTTP(modules.HTTP{
-		Name: "reminder", About: "timers and a schedule", Version: "1.0.0", Prefix: "/reminders/", Access: web.Public, Handler: newHandler,
-	})
-	m.Contract.Topics = []contract.AnyTopic{IsDue}
-	m.Subscribers = []contract.Subscriber{subscriber}
-	m.Offer = fx.Options(m.Offer,
-		modules.Storage(func() (fs.FS, error) { return migrations, nil }),
-		modules.Subscriptions(func(n notes) []events.Subscription {
-			return []events.Subscription{events.Subscribe(subscriber, events.On(IsDue, n.due))}
-		}),
+	m := modules.New(contract.Contract{Module: "reminder", Major: 1, Topics: []contract.AnyTopic{IsDue}},
+		modules.About("timers and a schedule"), modules.Handler(modules.HTTP{
+			Prefix: "/reminders/", Access: web.Public, Handler: newHandler,
+		}))
+	return m.With(
+		modules.Database(migrations),
+		modules.Subscribe(subscriber, modules.On(IsDue, notes.due)),
 		modules.Schedules(func(n notes) []schedule.Schedule {
 			return []schedule.Schedule{{Name: Sweep, Cron: cron, Run: n.sweep}}
 		}),
-		fx.Provide(func(db *storage.DB) notes {
+		func(db *storage.DB) notes {
 			return notes{storage.Bind(db, func(_ context.Context, tx storage.DBTX) (storage.DBTX, error) { return tx, nil })}
-		}, fx.Private))
-	return m
+		})
 }
 
 type notes struct{ *storage.Queries[storage.DBTX] }

@@ -19,21 +19,18 @@ import (
 func Main() int {
 	return cmd.Program{Name: "shapes", Modules: []modules.Module{
 		gatewayfx.Module(),
-		{
-			Name: "front", About: "has the routes", Needs: []string{"back"}, Surface: surface,
-			Contract: contract.Contract{Module: "front", Major: 1, Methods: []contract.Described{show}},
-			Client:   func(l rpc.Link) front { return rpc.Bind(l, show) }, Offer: modules.Methods(frontMethods),
-		},
-		{
-			Name: "back", About: "is called by front", Needs: []string{"deep"},
-			Contract: contract.Contract{Module: "back", Major: 1, Methods: []contract.Described{get}},
-			Client:   func(l rpc.Link) back { return rpc.Bind(l, get) }, Offer: modules.Methods(backMethods),
-		},
-		{
-			Name: "deep", About: "is called by back",
-			Contract: contract.Contract{Module: "deep", Major: 1, Methods: []contract.Described{look}},
-			Client:   func(l rpc.Link) deep { return rpc.Bind(l, look) }, Offer: modules.Methods(deepMethods),
-		},
+		modules.New(contract.Contract{Module: "front", Major: 1, Methods: []contract.Described{show}},
+			modules.About("has the routes"),
+			modules.Needs("back"),
+			modules.Routes(addRoutes),
+			modules.Serve(func(l rpc.Link) front { return rpc.Bind(l, show) }, frontMethods)),
+		modules.New(contract.Contract{Module: "back", Major: 1, Methods: []contract.Described{get}},
+			modules.About("is called by front"),
+			modules.Needs("deep"),
+			modules.Serve(func(l rpc.Link) back { return rpc.Bind(l, get) }, backMethods)),
+		modules.New(contract.Contract{Module: "deep", Major: 1, Methods: []contract.Described{look}},
+			modules.About("is called by back"),
+			modules.Serve(func(l rpc.Link) deep { return rpc.Bind(l, look) }, deepMethods)),
 	}}.Main()
 }
 
@@ -59,16 +56,14 @@ var Routes = map[string]struct{ Goroutines, Calls int }{
 	"one": {1, 0}, "nested": {1, 1}, "loop": {1, 10}, "long": {1, 200}, "parallel": {4, 1}, "lanes": {2, 2},
 }
 
-func surface(show front) web.Surface {
-	return web.Surface{Module: "front", Routes: func(a *web.API) {
-		for name := range Routes {
-			web.Add(a, web.Route{Method: http.MethodGet, Path: "/" + name, ID: name, Access: web.Public},
-				func(ctx context.Context, _ *struct{}) (*struct{ Body Shape }, error) {
-					s, err := show(ctx, Shape{name})
-					return &struct{ Body Shape }{s}, err
-				})
-		}
-	}}
+func addRoutes(a *web.API, show front) {
+	for name := range Routes {
+		web.Add(a, web.Route{Method: http.MethodGet, Path: "/" + name, ID: name, Access: web.Public},
+			func(ctx context.Context, _ *struct{}) (*struct{ Body Shape }, error) {
+				s, err := show(ctx, Shape{name})
+				return &struct{ Body Shape }{s}, err
+			})
+	}
 }
 
 func frontMethods(get back) []rpc.Handler {

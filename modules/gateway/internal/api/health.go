@@ -8,12 +8,13 @@ import (
 	"time"
 
 	"holon/modules"
+	"holon/modules/runtime/kernel"
 	"holon/transport/status"
 	"holon/transport/web"
 )
 
 // AddHealthRoute adds the gateway's own route, /health.
-func AddHealthRoute(a *web.API, n modules.Node, b *modules.StatusTable) {
+func AddHealthRoute(a *web.API, n modules.Node, b *kernel.StatusTable) {
 	h := &healthHandler{node: n, statuses: b}
 	web.Add(a, web.Route{Method: http.MethodGet, Path: "/health", ID: "get-health", Summary: "Read the node's health",
 		About: "By default, the response is 200 even if the node is degraded. Load balancers should use /readyz on the health port, or " +
@@ -23,7 +24,7 @@ func AddHealthRoute(a *web.API, n modules.Node, b *modules.StatusTable) {
 
 type healthHandler struct {
 	node     modules.Node
-	statuses *modules.StatusTable
+	statuses *kernel.StatusTable
 }
 
 type moduleHealth struct {
@@ -61,9 +62,9 @@ func (h *healthHandler) get(ctx context.Context, in *healthIn) (*healthOut, erro
 	for _, s := range h.statuses.AllWithFaults(ctx) {
 		m := moduleHealth{Status: string(s.State), Since: s.Since}
 		switch {
-		case s.State == modules.Ready && s.Fault == nil:
+		case s.State == kernel.Ready && s.Fault == nil:
 			m.Status = "healthy"
-		case s.State == modules.Ready:
+		case s.State == kernel.Ready:
 			m.Status, b.Status = "unwell", "degraded"
 		default:
 			b.Status = "degraded"

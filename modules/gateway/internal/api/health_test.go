@@ -16,6 +16,7 @@ import (
 	"holon/modules/gateway/internal/api"
 	"holon/modules/modulestest"
 	"holon/modules/order/orderfx"
+	"holon/modules/runtime/kernel"
 	"holon/modules/user/userfx"
 	"holon/transport/web"
 )
@@ -46,7 +47,7 @@ func TestHealthOfANode(t *testing.T) {
 
 func TestHealthFollowsModuleStatus(t *testing.T) {
 	t.Parallel()
-	board := modules.NewStatusTable()
+	board := kernel.NewStatusTable()
 	a, err := web.New(web.Params{
 		Title: "test", Limits: web.DefaultLimits(), Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry(),
 		Surfaces: []web.Surface{{Module: "gateway", Routes: func(a *web.API) { api.AddHealthRoute(a, modules.Node{Name: "n1", Version: "1.2.3"}, board) }}},
@@ -54,14 +55,14 @@ func TestHealthFollowsModuleStatus(t *testing.T) {
 	require.NoError(t, err)
 	for _, row := range []struct {
 		module string
-		state  modules.State
+		state  kernel.State
 		status string
 		as     object
 	}{
-		{"user", modules.Starting, "degraded", object{"user": "starting"}},
-		{"order", modules.Ready, "degraded", object{"user": "starting", "order": "healthy"}},
-		{"user", modules.Ready, "healthy", object{"user": "healthy", "order": "healthy"}},
-		{"order", modules.Stopping, "degraded", object{"user": "healthy", "order": "stopping"}},
+		{"user", kernel.Starting, "degraded", object{"user": "starting"}},
+		{"order", kernel.Ready, "degraded", object{"user": "starting", "order": "healthy"}},
+		{"user", kernel.Ready, "healthy", object{"user": "healthy", "order": "healthy"}},
+		{"order", kernel.Stopping, "degraded", object{"user": "healthy", "order": "stopping"}},
 	} {
 		t.Run(row.module+" "+string(row.state), func(t *testing.T) {
 			board.Set(row.module, row.state)
@@ -82,7 +83,7 @@ func TestHealthFollowsModuleStatus(t *testing.T) {
 			require.Equal(t, row.status == "healthy", ready(t, a))
 		})
 	}
-	board.Set("order", modules.Ready)
+	board.Set("order", kernel.Ready)
 	for _, leaving := range []bool{true, false} {
 		board.SetLeavingFunc(func() bool { return leaving })
 		require.Equal(t, !leaving, ready(t, a))

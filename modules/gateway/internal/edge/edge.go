@@ -23,6 +23,7 @@ import (
 	"holon/modules/gateway/internal/proxy"
 	"holon/modules/gateway/internal/routes"
 	"holon/modules/registry"
+	"holon/modules/runtime/kernel"
 	"holon/transport/runtime/capacity"
 	"holon/transport/runtime/http/adapter"
 	"holon/transport/runtime/peers/balance"
@@ -41,7 +42,7 @@ type Params struct {
 	Certificates *acme.Manager
 	Node         modules.Node
 	// Modules lists all modules of the program, including those that run on other nodes.
-	Modules []modules.Module
+	Modules []kernel.Module
 	// Roles is nil if a user may have any role.
 	Roles *KnownRoles
 	// MaxUpload is the default limit on request bodies for modules that are an http.Handler. A module overrides it with MaxBody.
@@ -123,7 +124,7 @@ func New(p Params) (*web.API, *Routes, error) {
 		remoteHandlerWatcher: &remoteHandlerWatcher{mesh: p.Mesh, router: router},
 		majorVersions:        make(map[string]int), handlerRoutes: handlerRoutes(p.Modules, a.Limits.RequestTimeout, p.MaxUpload), handlerOptions: options,
 	}
-	for _, c := range modules.Contracts(p.Modules) {
+	for _, c := range kernel.Contracts(p.Modules) {
 		r.majorVersions[c.Module] = c.Major
 	}
 	if err := checkPrefixCollisions(r.handlerRoutes, r.moduleRoutes()); err != nil {

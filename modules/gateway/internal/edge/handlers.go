@@ -7,13 +7,13 @@ import (
 	"time"
 
 	"holon/configs"
-	"holon/modules"
 	"holon/modules/gateway/internal/routes"
+	"holon/modules/runtime/kernel"
 	"holon/transport/web"
 )
 
 // handlerRoutes returns a route for the prefix of each module that is an http.Handler.
-func handlerRoutes(all []modules.Module, timeout time.Duration, maxUpload configs.Bytes) (implicit []routes.Route) {
+func handlerRoutes(all []kernel.Module, timeout time.Duration, maxUpload configs.Bytes) (implicit []routes.Route) {
 	for _, m := range all {
 		if m.HTTP == nil {
 			continue

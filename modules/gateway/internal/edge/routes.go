@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"holon/modules/gateway/internal/acme"
 	"log/slog"
 	"net/http"
 	"net/url"
@@ -13,12 +12,13 @@ import (
 	"strings"
 
 	"holon/configs"
-	"holon/modules"
 	"holon/modules/gateway"
+	"holon/modules/gateway/internal/acme"
 	"holon/modules/gateway/internal/auth"
 	"holon/modules/gateway/internal/guard"
 	"holon/modules/gateway/internal/proxy"
 	"holon/modules/gateway/internal/routes"
+	"holon/modules/runtime/kernel"
 	"holon/transport/web"
 )
 
@@ -34,7 +34,7 @@ type Routes struct {
 	issuers      *auth.Issuers
 	certificates *acme.Manager
 	// ports has this node's ports. It is empty until the node starts.
-	ports                *modules.Ports
+	ports                *kernel.Ports
 	registryWatcher      *registryWatcher
 	remoteHandlerWatcher *remoteHandlerWatcher
 	// probe measures this process's CPU backlog. It is nil if the node does not reject requests under CPU overload.
@@ -164,12 +164,12 @@ func (r *Routes) Stop() {
 }
 
 // CheckPorts rejects routes whose upstream is a port of this node. Such a route would loop, or would expose a port for operators or
-// other nodes to the public. The error wraps a *modules.OwnPortError.
-func (r *Routes) CheckPorts(ctx context.Context, ports *modules.Ports) error {
+// other nodes to the public. The error wraps a *kernel.OwnPortError.
+func (r *Routes) CheckPorts(ctx context.Context, ports *kernel.Ports) error {
 	return checkPorts(ctx, ports, r.router.Table())
 }
 
-func checkPorts(ctx context.Context, ports *modules.Ports, table *routes.Table) error {
+func checkPorts(ctx context.Context, ports *kernel.Ports, table *routes.Table) error {
 	var errs []error
 	implicit := 0
 	for _, c := range table.Routes() {

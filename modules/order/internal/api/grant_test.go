@@ -12,6 +12,7 @@ import (
 	"holon/modules/order"
 	"holon/modules/order/orderfx"
 	"holon/modules/user/userfx"
+	"holon/transport/contract"
 	"holon/transport/status"
 )
 
@@ -19,7 +20,7 @@ import (
 // module serves a user who may not confirm orders.
 func TestGrantedModule(t *testing.T) {
 	t.Parallel()
-	payment := modules.FromHTTP(modules.HTTP{Name: "payment", Version: "1.0.0", Prefix: "/pay/", Handler: http.NotFoundHandler})
+	payment := modules.New(contract.Contract{Module: "payment", Major: 1}, modules.Handler(modules.HTTP{Prefix: "/pay/", Handler: http.NotFoundHandler}))
 	modulestest.Each(t, []modules.Module{gatewayfx.Module(), orderfx.Module().Grant(order.Confirm, "payment"), payment, userfx.Module()},
 		func(t *testing.T, n *modulestest.Node) {
 			id, token := n.SignUp(t, "ada@example.com")

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"slices"
 
-	"holon/modules"
 	"holon/modules/registry"
 	"holon/modules/registry/internal/core"
+	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 	"holon/transport/status"
 	"holon/transport/web"
@@ -80,11 +80,11 @@ func checkReadAccessAtRegistry[Q, R any](policy ReadPolicy, isPublic func(Q) boo
 //
 // The check is skipped for a caller that may not register the service. That caller is rejected later, with an error that reveals
 // nothing about the node's ports.
-func rejectOwnPort(ctx context.Context, ports *modules.Ports, r registry.PutRequest) error {
+func rejectOwnPort(ctx context.Context, ports *kernel.Ports, r registry.PutRequest) error {
 	if !core.MayRegister(contract.PrincipalOf(ctx), r.Service) {
 		return nil
 	}
-	own, is := errors.AsType[*modules.OwnPortError](ports.Check(ctx, r.Registration.Address))
+	own, is := errors.AsType[*kernel.OwnPortError](ports.Check(ctx, r.Registration.Address))
 	if !is {
 		return nil
 	}

@@ -14,6 +14,7 @@ import (
 	"holon/modules/registry"
 	"holon/modules/registry/internal/core"
 	"holon/modules/registry/internal/watch"
+	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 	"holon/transport/status"
 	"holon/transport/web"
@@ -32,7 +33,7 @@ type routes struct {
 	service registry.Service
 	hub     *watch.Hub
 	// ports are the ports of the gateway's node, which must not be registered as instances.
-	ports  *modules.Ports
+	ports  *kernel.Ports
 	policy ReadPolicy
 }
 

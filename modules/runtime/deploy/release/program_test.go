@@ -23,6 +23,8 @@ import (
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/deploy/release"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/storage"
 	"holon/modules/storage/steps"
 	"holon/transport/contract"
@@ -49,7 +51,7 @@ type site struct {
 
 // node has the values of the program's first module.
 type node struct {
-	host   *modules.Host
+	host   *kernel.Host
 	db     *sql.DB
 	outbox *events.Outbox
 	runs   *steps.Store
@@ -90,16 +92,16 @@ func (s *site) wire(version string, all []modules.Module) (n *node, placed []str
 	n = new(node)
 	all = slices.Clone(all)
 	all[0] = all[0].With(fx.Invoke(func(db *sql.DB, o *events.Outbox, f flows) { n.db, n.outbox, n.runs = db, o, f.Runs }))
-	p := modules.Placement{All: all, Placed: s.placed, Delivery: events.DefaultSettings(), Accept: s.accept, Inlets: s.inlets, Outlets: s.outlets}
+	p := kernel.Placement{All: kernel.OpenAll(all...), Placed: s.placed, Delivery: events.DefaultSettings(), Accept: s.accept, Inlets: s.inlets, Outlets: s.outlets}
 	p.Delivery.MinFree = 0
 	if p.Placed == nil {
-		p.Placed = modules.Names(all)
+		p.Placed = kernel.Names(kernel.OpenAll(all...))
 	}
 	own := modules.Node{Name: uuid.NewString(), Boot: uuid.NewString(), Version: version, DataDir: s.dir}
 	own.Server = func(string) *storage.Server { return s.server }
 	log := slog.New(slog.NewTextHandler(cmp.Or(s.warnings, io.Discard), &slog.HandlerOptions{Level: slog.LevelWarn}))
 	newMetrics := func() prometheus.Registerer { return prometheus.NewRegistry() }
-	require.NoError(s.t, p.Wire(log, fx.Supply(own), fx.Populate(&n.host), fx.Provide(newMetrics)))
+	require.NoError(s.t, p.Wire(log, wiring.ExportValues(own), wiring.Populate(&n.host), wiring.Export(newMetrics)))
 	return n, p.Placed
 }
 
@@ -213,4 +215,11 @@ func (b billing[In, Event]) start(ctx context.Context, s *site, input In) (start
 		return err
 	})
 	return started
+}
+
+// withTopic returns a copy of m whose contract has one more topic.
+func withTopic(m modules.Module, topic contract.AnyTopic) modules.Module {
+	opened := kernel.Open(m)
+	opened.Contract.Topics = append(slices.Clip(opened.Contract.Topics), topic)
+	return modules.Module(kernel.Seal(opened))
 }

@@ -32,7 +32,7 @@ type invoicing struct {
 
 func newInvoicing() *invoicing {
 	p := &invoicing{billing: newBilling(byNumber, byNumber)}
-	p.Contract.Topics = append(p.Contract.Topics, sent)
+	p.Module = withTopic(p.Module, sent)
 	p.Module = p.With(modules.Job(sent, postpone), fx.Populate(&p.replies))
 	return p
 }

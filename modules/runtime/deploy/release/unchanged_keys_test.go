@@ -21,7 +21,7 @@ func requireUntouched[T any](t *testing.T, s *site, value T, key func(T) string,
 	t.Helper()
 	b := newBilling(key, key)
 	due := topicOf("bill.due", key)
-	b.Contract.Topics = append(b.Contract.Topics, due)
+	b.Module = withTopic(b.Module, due)
 	require.Empty(t, s.deploy("1", b.Module))
 	require.Empty(t, s.deploy("2", b.Module))
 

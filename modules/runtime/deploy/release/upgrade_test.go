@@ -9,6 +9,7 @@ import (
 
 	"holon/modules"
 	"holon/modules/runtime/deploy/release"
+	"holon/modules/runtime/kernel"
 	"holon/modules/storage/steps"
 	"holon/transport/runtime/encoding/shape"
 )
@@ -16,7 +17,7 @@ import (
 // declaredBy05 returns the declarations of a program without the fields that release 0.5 of holon lacks.
 func declaredBy05(t *testing.T, all ...modules.Module) json.RawMessage {
 	t.Helper()
-	d := modules.Declarations(all)
+	d := kernel.Declare(kernel.OpenAll(all...))
 	data, err := json.Marshal(release.Declarations{Modules: d.Modules, Topics: d.Topics, Conversions: d.Conversions})
 	require.NoError(t, err)
 	return data

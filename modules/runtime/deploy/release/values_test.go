@@ -13,7 +13,7 @@ func TestNeededValues(t *testing.T) {
 	t.Parallel()
 	tenant := contract.ContextValue[string]{Name: "tenant"}
 	bill := newBilling(byNumber, byNumber)
-	bill.Contract.Topics = append(bill.Contract.Topics, sent)
+	bill.Module = withTopic(bill.Module, sent)
 	program := func(values ...contract.AnyContextValue) []modules.Module {
 		needs := modules.NeedsValues(values...)
 		return []modules.Module{bill.With(needs), moduleOf("mail").With(modules.Job(sent, postpone), needs)}

@@ -17,15 +17,14 @@ import (
 	"holon/transport/rpc"
 )
 
-// Constructors holds the functions that create an RPC client for a module. They come from the fields Client and BaseClient of
-// modules.Module. Either may be nil.
-type Constructors struct{ Client, Base any }
+// Constructor holds the function that creates a module's client, which modules.Serve gets. It may be nil.
+type Constructor struct{ Func any }
 
 var linkType = reflect.TypeFor[rpc.Link]()
 
-// ClientType returns the type that the Client constructor provides, or nil if it provides none.
-func (c Constructors) ClientType() reflect.Type {
-	if provides := wiring.InspectOptions(wiring.Provide(c.Client)).Provides; len(provides) > 0 {
+// ClientType returns the type that the constructor provides, or nil if it provides none.
+func (c Constructor) ClientType() reflect.Type {
+	if provides := wiring.InspectOptions(wiring.Provide(c.Func)).Provides; len(provides) > 0 {
 		return provides[0].Type
 	}
 	return nil
@@ -33,7 +32,7 @@ func (c Constructors) ClientType() reflect.Type {
 
 // IsContractInterface reports whether t is an interface of the module's contract. That is the case if t is declared in the same
 // package as the type of the module's client.
-func (c Constructors) IsContractInterface(t reflect.Type) bool {
+func (c Constructor) IsContractInterface(t reflect.Type) bool {
 	if t == nil || t.Kind() != reflect.Interface || t.PkgPath() == "" {
 		return false
 	}
@@ -42,39 +41,30 @@ func (c Constructors) IsContractInterface(t reflect.Type) bool {
 }
 
 // CanCreateClient reports whether a client of type t can be created for the module. That is true for the client's own type. It is also
-// true for each interface of the module's contract that one of the two constructors' results implements.
-func (c Constructors) CanCreateClient(t reflect.Type) bool {
+// true for each interface of the module's contract that the constructor's result implements.
+func (c Constructor) CanCreateClient(t reflect.Type) bool {
 	if clientType := c.ClientType(); clientType == nil || clientType == t {
 		return clientType != nil
 	}
 	return c.IsContractInterface(t) && (c.ClientType().Implements(t) || c.NewClient(t, dummyRPCLink()).IsValid())
 }
 
-// NewClient returns a client of type t that calls over l. It tries the Client constructor first, then Base. If neither result is
-// assignable to t, it returns the zero reflect.Value.
-func (c Constructors) NewClient(t reflect.Type, l rpc.Link) reflect.Value {
-	for _, constructor := range []any{c.Client, c.Base} {
-		if client := callConstructor(constructor, l); isAssignable(client, t) {
-			return client.Convert(t)
-		}
+// NewClient returns a client of type t that calls over l, or the zero reflect.Value if the client is not assignable to t.
+func (c Constructor) NewClient(t reflect.Type, l rpc.Link) reflect.Value {
+	client := callConstructor(c.Func, l)
+	if !client.IsValid() || !client.Type().AssignableTo(t) {
+		return reflect.Value{}
 	}
-	return reflect.Value{}
+	return client.Convert(t)
 }
 
 // Provide returns an fx option that provides the module's client as the interface t. The option is private to the fx module that uses
 // it, which must already have the client. CanCreateClient(t) must be true.
-func (c Constructors) Provide(t reflect.Type) fx.Option {
-	signature := reflect.FuncOf([]reflect.Type{c.ClientType(), linkType}, []reflect.Type{t}, false)
+func (c Constructor) Provide(t reflect.Type) fx.Option {
+	signature := reflect.FuncOf([]reflect.Type{c.ClientType()}, []reflect.Type{t}, false)
 	return wiring.Provide(reflect.MakeFunc(signature, func(in []reflect.Value) []reflect.Value {
-		if client := reflect.ValueOf(in[0].Interface()); isAssignable(client, t) {
-			return []reflect.Value{client.Convert(t)}
-		}
-		return []reflect.Value{callConstructor(c.Base, in[1].Interface().(rpc.Link)).Convert(t)}
+		return []reflect.Value{reflect.ValueOf(in[0].Interface()).Convert(t)}
 	}).Interface())
-}
-
-func isAssignable(v reflect.Value, t reflect.Type) bool {
-	return v.IsValid() && v.Type().AssignableTo(t)
 }
 
 // callConstructor calls a constructor whose only parameter is an rpc.Link. It returns the zero reflect.Value if the constructor has
@@ -107,8 +97,8 @@ func dummyRPCLink() rpc.Link {
 // A missing rpc.Bind leaves a function field nil. But a nil field may also be intended: the client may bind it later, or it may be an
 // optional hook. So each method with the same type as a nil field is tried once, with a cancelled context and a dummy connection. If
 // the client has no nil function field, no method is called.
-func (c Constructors) UnboundMethods() (methods []string) {
-	client := callConstructor(c.Client, dummyRPCLink())
+func (c Constructor) UnboundMethods() (methods []string) {
+	client := callConstructor(c.Func, dummyRPCLink())
 	nilTypes := nilFunctionTypes(client, maxSearchDepth)
 	if nilTypes == nil {
 		return nil

@@ -2,13 +2,12 @@
 // depend on package modules.
 //
 //   - [Provide], [List] and the like make options that hold a module's parts as plain data. [Contribute] lets parts add up.
-//   - [InspectOptions] finds out which values fx options take and provide, without running a constructor. The resulting [Usage] also
+//   - [InspectOptions] finds out which values parts take and provide, without running a constructor. The resulting [Usage] also
 //     helps to explain fx's errors.
 //   - [Values] passes values from one fx.App to another.
 //   - [Lifecycle] and [Shutdowner] replace fx's own, so that one module can start and stop without the others.
 //   - [SortByDependencies] computes the order in which modules start.
 //
-// The kernel must know which modules share a provider. Fx reveals what a constructor takes only by running it, and reports no error for
-// a missing optional value. So InspectOptions reads the signatures of the parts' functions. Only for raw fx options does it depend on
-// fx's private types (raw.go), and [CheckFxVersion] refuses a version of fx that has changed them.
+// The kernel must know what a module's constructors take before it runs them, and fx has no API for that. So InspectOptions reads the
+// signatures of the parts' functions. Of a [Raw] option it learns only what that provides, and it ignores options that are no parts.
 package wiring

@@ -1,7 +1,6 @@
 package wiring
 
 import (
-	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -25,21 +24,19 @@ type Key struct {
 // KeyOf returns the key of the unnamed value of type T.
 func KeyOf[T any]() Key { return Key{Type: reflect.TypeFor[T]()} }
 
-// String formats the key for error messages. A type is formatted as in fx's own errors, because MissingDependencies and
-// HasConstructorInCycle search those errors for this text.
+// String formats the key for error messages. A value is formatted as in fx's events, which [Raw] reads.
 func (k Key) String() string {
 	switch {
 	case k.Group != "":
 		return fmt.Sprintf("the value group %q", k.Group)
 	case k.Name != "":
-		return fmt.Sprintf("%v[name=%q]", k.Type, k.Name)
+		return fmt.Sprintf("%v[name = %q]", k.Type, k.Name)
 	default:
 		return k.Type.String()
 	}
 }
 
-// Usage lists the values that a set of fx options needs and provides. It covers constructors, decorators and invoked functions. The
-// lists are in the order of the options.
+// Usage lists the values that a set of parts needs and provides. The lists are in the order of the parts.
 type Usage struct {
 	Takes, Provides []Key
 	// Public lists the provided values that are not marked fx.Private.
@@ -48,31 +45,34 @@ type Usage struct {
 	Optional []Key
 	// Notes holds the arguments of [Note], and the *[Kind] of each contribution.
 	Notes []any
-	// nonConstructors holds the type of each argument that was passed as a constructor but provides nothing.
-	nonConstructors []reflect.Type
+	// NonConstructors holds the type of each argument that was passed as a constructor but provides nothing.
+	NonConstructors []reflect.Type
+	// HasRaw is true if a part is a result of [Raw]. The other fields lack the values of such a part.
+	HasRaw bool
 
-	// unmetTakes lists the values that the fx options need. It leaves out a value that a nested fx.Module both needs and provides.
+	// unmetTakes lists the values that the fx options need. It leaves out a value that a nested [Scope] both needs and provides.
 	//
-	// visibleProvides lists the values that the options provide. It leaves out a value that a nested fx.Module keeps private.
+	// visibleProvides lists the values that the options provide. It leaves out a value that a nested [Scope] keeps private.
 	unmetTakes, visibleProvides []Key
+	// rawProvides has the names of the values that the results of [Raw] provide, outside of nested scopes.
+	rawProvides []string
 }
 
 // ExternalDependencies returns the values that the fx options need but do not provide themselves. A value group that they need is
 // always included, because other options may add members to it.
 func (u Usage) ExternalDependencies() (external []Key) {
 	for _, k := range u.unmetTakes {
-		if (k.Group != "" || !slices.Contains(u.visibleProvides, k)) && !slices.Contains(external, k) {
+		isProvided := slices.Contains(u.visibleProvides, k) || slices.Contains(u.rawProvides, k.String())
+		if (k.Group != "" || !isProvided) && !slices.Contains(external, k) {
 			external = append(external, k)
 		}
 	}
 	return external
 }
 
-// InspectOptions returns which values the options need and provide, without running any constructor. For raw fx options, the result is
-// complete only if [CheckFxVersion] returns nil.
+// InspectOptions returns which values the parts among the options need and provide, without running any constructor.
 func InspectOptions(options ...fx.Option) (u Usage) {
-	defer func() { _ = recover() }() // CheckFxVersion explains an unknown version of fx, and fx itself explains a faulty option
-	u.addOptions(reflect.ValueOf(options))
+	u.addOptions(options)
 	return u
 }
 
@@ -86,34 +86,33 @@ func NotesOf[T any](u Usage) (notes []T) {
 	return notes
 }
 
-// addOptions records which values the options in a slice of fx.Option need and provide.
-func (u *Usage) addOptions(list reflect.Value) {
-	for _, o := range nonNilElements(list) {
-		if o.Type() == reflect.TypeFor[*part]() {
-			u.addPart((*part)(o.UnsafePointer())) // o.Interface would panic for a part inside an fx.Module
-		} else {
-			u.addRawOption(o)
+func (u *Usage) addOptions(options []fx.Option) {
+	for _, o := range options {
+		if p, isPart := o.(*part); isPart {
+			u.addPart(p)
 		}
 	}
 }
 
 func (u *Usage) addPart(p *part) {
-	u.addConstructors(nonNilElements(reflect.ValueOf(p.constructors)), p)
-	u.addFunction(reflect.ValueOf(p.function))
 	switch {
+	case p.constructor != nil:
+		u.addConstructor(p)
+	case p.function != nil:
+		u.addFunction(p.function)
+	case p.rawProvides != nil:
+		u.HasRaw = true
+		u.rawProvides = append(u.rawProvides, p.rawProvides()...)
 	case p.note != nil:
 		u.Notes = append(u.Notes, p.note)
 	case p.isScope:
-		u.addModule(reflect.ValueOf(p.inner))
+		u.addScope(InspectOptions(p.inner...))
 	default:
-		u.addOptions(reflect.ValueOf(p.inner))
+		u.addOptions(p.inner)
 	}
 }
 
-// addModule records which values a nested fx.Module needs and provides, given its options.
-func (u *Usage) addModule(options reflect.Value) {
-	var inner Usage
-	inner.addOptions(options)
+func (u *Usage) addScope(inner Usage) {
 	u.Optional = append(u.Optional, inner.Optional...)
 	u.Notes = append(u.Notes, inner.Notes...)
 	u.Takes = append(u.Takes, inner.Takes...)
@@ -121,129 +120,57 @@ func (u *Usage) addModule(options reflect.Value) {
 	u.Public = append(u.Public, inner.Public...)
 	u.unmetTakes = append(u.unmetTakes, inner.ExternalDependencies()...)
 	u.visibleProvides = append(u.visibleProvides, inner.Public...)
-	u.nonConstructors = append(u.nonConstructors, inner.nonConstructors...)
+	u.NonConstructors = append(u.NonConstructors, inner.NonConstructors...)
+	u.HasRaw = u.HasRaw || inner.HasRaw
 }
 
-// addFunction records which values a function needs as parameters, and returns the keys of its results.
-func (u *Usage) addFunction(target reflect.Value) []Key {
-	takes, results := signatureKeys(target)
-	for i := range takes {
-		if takes[i].optional {
-			takes[i].optional = false
-			u.Optional = append(u.Optional, takes[i])
+// addFunction records which values a function needs as parameters, and returns the keys of its results. It ignores any other type, which
+// fx rejects.
+func (u *Usage) addFunction(fn reflect.Type) (results []Key) {
+	if fn.Kind() != reflect.Func {
+		return nil
+	}
+	params := slices.Collect(fn.Ins())
+	if fn.IsVariadic() { // fx passes nothing for the last parameter
+		params = params[:len(params)-1]
+	}
+	for _, t := range params {
+		for _, k := range dependencyKeysOfType(t, "", true) {
+			if k.optional {
+				k.optional = false
+				u.Optional = append(u.Optional, k)
+			}
+			u.Takes = append(u.Takes, k)
+			u.unmetTakes = append(u.unmetTakes, k)
 		}
 	}
-	u.Takes, u.unmetTakes = append(u.Takes, takes...), append(u.unmetTakes, takes...)
+	for t := range fn.Outs() {
+		if t != reflect.TypeFor[error]() {
+			results = append(results, dependencyKeysOfType(t, "", false)...)
+		}
+	}
 	return results
 }
 
-// addConstructors records which values the arguments of one fx.Provide or fx.Supply need and provide. how says in which form they
-// provide their results.
-func (u *Usage) addConstructors(targets []reflect.Value, how *part) {
-	for _, target := range targets {
-		results := u.addFunction(target)
-		for i := range min(len(results), len(how.resultTags)) {
-			tag := reflect.StructTag(how.resultTags[i])
-			results[i] = newKey(results[i].Type, tag.Get("name"), tag.Get("group"), false)
-		}
-		if how.resultType != nil && results != nil {
-			results[0].Type = how.resultType
-		}
-		u.Provides, u.visibleProvides = append(u.Provides, results...), append(u.visibleProvides, results...)
-		if results == nil && target.Type() != reflect.TypeOf(fx.Private) {
-			u.nonConstructors = append(u.nonConstructors, target.Type())
-		}
-		if how.isPublic {
-			u.Public = append(u.Public, results...)
-		}
+// addConstructor records which values the constructor of a part needs and provides.
+func (u *Usage) addConstructor(p *part) {
+	results := u.addFunction(p.constructor)
+	if results == nil {
+		u.NonConstructors = append(u.NonConstructors, p.constructor)
+		return
 	}
-}
-
-// nonNilElements returns the concrete values in a slice of interfaces, and skips nil elements.
-func nonNilElements(list reflect.Value) (elements []reflect.Value) {
-	for i := range list.Len() {
-		if e := list.Index(i); !e.IsNil() {
-			elements = append(elements, e.Elem())
-		}
+	for i := range min(len(results), len(p.resultTags)) {
+		tag := reflect.StructTag(p.resultTags[i])
+		results[i] = newKey(results[i].Type, tag.Get("name"), tag.Get("group"), false)
 	}
-	return elements
-}
-
-// signatureKeys returns which values a constructor needs and provides. target is a function, an fx.Annotated or a result of
-// fx.Annotate. For any other target, which fx would reject, both lists are empty.
-func signatureKeys(target reflect.Value) (params, results []Key) {
-	if !target.IsValid() {
-		return nil, nil
+	if p.resultType != nil {
+		results[0].Type = p.resultType
 	}
-	switch t := target.Type(); {
-	case t.Kind() == reflect.Func:
-		return fxAnnotations{}.signatureKeys(t)
-	case t == reflect.TypeFor[fx.Annotated]():
-		params, results = signatureKeys(target.FieldByName("Target").Elem())
-		for i, k := range results {
-			results[i] = newKey(k.Type, target.FieldByName("Name").String(), target.FieldByName("Group").String(), false)
-		}
-		return params, results
-	case t.Name() == "annotated" && target.FieldByName("Target").Elem().Kind() == reflect.Func:
-		return readAnnotations(target).signatureKeys(target.FieldByName("Target").Elem().Type())
-	default:
-		return nil, nil
+	u.Provides = append(u.Provides, results...)
+	u.visibleProvides = append(u.visibleProvides, results...)
+	if p.isPublic {
+		u.Public = append(u.Public, results...)
 	}
-}
-
-// fxAnnotations holds the changes that fx.Annotate makes to a function's signature.
-type fxAnnotations struct {
-	paramTags, resultTags reflect.Value
-	fromTypes             []reflect.Type
-	// asTypes holds the types of each fx.As annotation. A nil type stands for fx.Self.
-	asTypes [][]reflect.Type
-	// hookTakes lists the values that the functions passed to fx.OnStart and fx.OnStop need as parameters.
-	hookTakes []Key
-}
-
-// signatureKeys returns which values a function needs and provides, after the fx annotations are applied.
-func (a fxAnnotations) signatureKeys(fn reflect.Type) (params, results []Key) {
-	for i := range fn.NumIn() {
-		t, tag := fn.In(i), tagAt(a.paramTags, i)
-		if i < len(a.fromTypes) {
-			t = a.fromTypes[i]
-		}
-		if variadic := fn.IsVariadic() && i == fn.NumIn()-1; !variadic || tag != "" {
-			params = append(params, dependencyKeysOfType(t, tag, true)...)
-		}
-	}
-	for i := range fn.NumOut() {
-		if fn.Out(i) != reflect.TypeFor[error]() {
-			for _, t := range a.resultTypes(i, fn.Out(i)) {
-				results = append(results, dependencyKeysOfType(t, tagAt(a.resultTags, i), false)...)
-			}
-		}
-	}
-	return append(params, a.hookTakes...), results
-}
-
-// resultTypes returns the types under which fx provides one result of a function. fx.As annotations can make them differ from the
-// declared type.
-func (a fxAnnotations) resultTypes(i int, declared reflect.Type) (types []reflect.Type) {
-	for _, as := range a.asTypes {
-		if i < len(as) && as[i] != nil {
-			types = append(types, as[i])
-		} else {
-			types = append(types, declared)
-		}
-	}
-	if types == nil {
-		return []reflect.Type{declared}
-	}
-	return types
-}
-
-// tagAt returns element i of the list of fx.ParamTags or fx.ResultTags, or "" if there is no such element.
-func tagAt(tags reflect.Value, i int) reflect.StructTag {
-	if !tags.IsValid() || i >= tags.Len() {
-		return ""
-	}
-	return reflect.StructTag(tags.Index(i).String())
 }
 
 // dependencyKeysOfType returns which fx values a parameter or result of type t stands for. That is usually one value. A parameter that
@@ -277,58 +204,18 @@ func newKey(t reflect.Type, name, group string, isParam bool) Key {
 	return Key{Group: group, MemberType: t}
 }
 
-// RootCause returns the underlying cause of an error from fx, without the chain of constructors that led to it.
-func RootCause(err error) error {
-	cause := dig.RootCause(err)
-	if _, isDigError := errors.AsType[dig.Error](cause); isDigError {
-		return errors.New(cause.Error()) // as a dig.Error, it would lose the caller's added text in an outer app's RootCause
-	}
-	return cause
+// MissingDependencies returns the values that the parts require, and that neither they nor fx provide and available lacks.
+func (u Usage) MissingDependencies(available []Key) []Key {
+	harmless := slices.Concat(available, builtInKeys, u.Optional)
+	return slices.DeleteFunc(u.ExternalDependencies(), func(k Key) bool { return k.Group != "" || slices.Contains(harmless, k) })
 }
 
-// MissingDependencies returns which of the options' external dependencies an fx error reports as missing. cause is that error,
-// unwrapped by RootCause.
-func (u Usage) MissingDependencies(cause error) []Key {
-	text, ok := strings.CutPrefix(cause.Error(), "missing type")
-	if !ok {
-		return nil
-	}
-	_, text, _ = strings.Cut(text, ": ")
-	var names []string
-	for entry := range strings.SplitSeq(text, "; ") {
-		name, _, _ := strings.Cut(entry, " (did you mean")
-		names = append(names, name)
-	}
-	return slices.DeleteFunc(u.ExternalDependencies(), func(k Key) bool { return !slices.Contains(names, k.String()) })
-}
-
-// DuplicateProvides explains an fx error about duplicate providers: it returns the values that the options provide more than once. It
-// returns nil if cause is another kind of error.
-func (u Usage) DuplicateProvides(cause error) (duplicates []Key) {
-	if !strings.HasPrefix(cause.Error(), "already provided") {
-		return nil
-	}
+// DuplicateProvides returns the values that the parts provide more than once.
+func (u Usage) DuplicateProvides() (duplicates []Key) {
 	for i, k := range u.Provides {
 		if k.Group == "" && slices.Contains(u.Provides[:i], k) {
 			duplicates = append(duplicates, k)
 		}
 	}
 	return duplicates
-}
-
-// NonConstructorType explains an fx error about a constructor that is not valid: it returns the type of the value that was passed as
-// the constructor. It returns nil if cause is another kind of error.
-func (u Usage) NonConstructorType(cause error) reflect.Type {
-	for _, t := range u.nonConstructors {
-		if text := cause.Error(); strings.HasSuffix(text, "(type "+t.String()+")") || text == t.String()+" must provide at least one non-error type" {
-			return t
-		}
-	}
-	return nil
-}
-
-// HasConstructorInCycle reports whether cause is a dependency cycle that includes one of the options' constructors.
-func (u Usage) HasConstructorInCycle(cause error) bool {
-	return strings.Contains(cause.Error(), "\n\tdepends on ") &&
-		slices.ContainsFunc(u.Provides, func(k Key) bool { return strings.Contains(cause.Error(), " "+k.String()+" provided by ") })
 }

@@ -2,7 +2,6 @@ package wiring_test
 
 import (
 	"bytes"
-	"context"
 	"fmt"
 	"io"
 	"testing"
@@ -42,31 +41,18 @@ func TestInspect(t *testing.T) {
 		option                  fx.Option
 		takes, provides, public string
 	}{
-		"provide":   {fx.Provide(func(int, ...string) (bool, uint, error) { return false, 0, nil }), "[int]", "[bool uint]", "[bool uint]"},
-		"private":   {fx.Provide(fx.Private, buffer), "[int]", "[*bytes.Buffer]", "[]"},
-		"supply":    {fx.Options(fx.Supply(1), fx.Supply("", fx.Private)), "[]", "[int string]", "[int]"},
-		"supply as": {fx.Supply(fx.Annotate(new(bytes.Buffer), fx.As(new(io.Reader)))), "[]", "[io.Reader]", "[io.Reader]"},
-		"invoke":    {fx.Module("m", fx.Invoke(func(params) {})), `[int[name="n"] the value group "g"]`, "[]", "[]"},
-		"nested in": {fx.Invoke(func(outer) {}), "[bool]", "[]", "[]"},
-		"populate":  {fx.Populate(new(int), new(nested)), "[int bool]", "[]", "[]"},
-		"decorate":  {fx.Decorate(func(int, bool) int { return 0 }), "[int bool]", "[]", "[]"},
-		"out":       {fx.Provide(func() results { return results{} }, fx.Private), "[]", `[int[name="n"] the value group "g"]`, "[]"},
-		"annotated": {fx.Provide(fx.Annotated{Name: "b", Target: buffer}, fx.Private), "[int]", `[*bytes.Buffer[name="b"]]`, "[]"},
-		"tags": {
-			fx.Provide(fx.Annotate(buffer, fx.ParamTags(`name:"n"`), fx.ResultTags(`group:"g"`)), fx.Private),
-			`[int[name="n"]]`, `[the value group "g"]`, "[]",
-		},
-		"variadic group": {fx.Invoke(fx.Annotate(func(...int) {}, fx.ParamTags(`group:"g"`))), `[the value group "g"]`, "[]", "[]"},
-		"as":             {fx.Provide(fx.Annotate(buffer, fx.As(new(io.Reader)), fx.As(fx.Self())), fx.Private), "[int]", "[io.Reader *bytes.Buffer]", "[]"},
-		"from":           {fx.Invoke(fx.Annotate(func(io.Reader, int) {}, fx.From(new(*bytes.Buffer)))), "[*bytes.Buffer int]", "[]", "[]"},
-		"hook": {
-			fx.Provide(fx.Annotate(buffer, fx.OnStart(func(context.Context, bool) {})), fx.Private), "[int context.Context bool]", "[*bytes.Buffer]", "[]",
-		},
+		"provide":   {wiring.Provide(func(int, ...string) (bool, uint, error) { return false, 0, nil }), "[int]", "[bool uint]", "[]"},
+		"export":    {wiring.Export(buffer), "[int]", "[*bytes.Buffer]", "[*bytes.Buffer]"},
+		"supply":    {wiring.Group(wiring.ExportValues(1), wiring.Supply("")), "[]", "[int string]", "[int]"},
+		"invoke":    {wiring.Scope("m", wiring.Invoke(func(params) {})), `[int[name = "n"] the value group "g"]`, "[]", "[]"},
+		"nested in": {wiring.Invoke(func(outer) {}), "[bool]", "[]", "[]"},
+		"populate":  {wiring.Populate(new(int), new(nested)), "[int bool]", "[]", "[]"},
+		"out":       {wiring.Provide(func() results { return results{} }), "[]", `[int[name = "n"] the value group "g"]`, "[]"},
 		"parts": {
-			fx.Module("m", wiring.List(wiring.ProvideAs[io.Reader](buffer), wiring.ProvideToGroup("g", buffer), wiring.Invoke(func(bool) {}))),
+			wiring.Scope("m", wiring.List(wiring.ProvideAs[io.Reader](buffer), wiring.ProvideToGroup("g", buffer), wiring.Invoke(func(bool) {}))),
 			"[int int bool]", `[io.Reader the value group "g"]`, `[the value group "g"]`,
 		},
-		"what fx refuses": {fx.Options(nil, fx.Provide(nil, 1, fx.Annotate(nil), fx.Annotated{}), fx.Error(io.EOF)), "[]", "[]", "[]"},
+		"what fx refuses": {wiring.Group(nil, wiring.Provide(nil, 1, fx.Annotate(nil), fx.Annotated{}), fx.Error(io.EOF)), "[]", "[]", "[]"},
 	} {
 		u := wiring.InspectOptions(row.option)
 		require.Equal(t, []string{row.takes, row.provides, row.public}, []string{fmt.Sprint(u.Takes), fmt.Sprint(u.Provides), fmt.Sprint(u.Public)}, name)
@@ -75,15 +61,36 @@ func TestInspect(t *testing.T) {
 
 func TestBothSidesOfAGroupHaveOneKey(t *testing.T) {
 	t.Parallel()
-	isParam := wiring.InspectOptions(fx.Invoke(fx.Annotate(func([][]byte) {}, fx.ParamTags(`group:"g,soft"`)))).ExternalDependencies()
-	for _, provide := range []any{
-		fx.Annotated{Group: "g", Target: func() []byte { return nil }},
-		fx.Annotated{Group: "g,flatten", Target: func() [][]byte { return nil }},
-		fx.Annotate(func() []byte { return nil }, fx.ResultTags(`group:"g"`)),
-		fx.Annotate(func() [][]byte { return nil }, fx.ResultTags(`group:"g,flatten"`)),
-	} {
-		require.Equal(t, isParam, wiring.InspectOptions(fx.Provide(provide)).Public)
+	type params struct {
+		fx.In
+
+		All [][]byte `group:"g,soft"`
 	}
+	taken := wiring.InspectOptions(wiring.Invoke(func(params) {})).ExternalDependencies()
+	require.Equal(t, taken, wiring.InspectOptions(wiring.ProvideToGroup("g", func() []byte { return nil })).Public)
+	require.Equal(t, taken, wiring.InspectOptions(wiring.ProvideToGroup("g,flatten", func() [][]byte { return nil })).Public)
+}
+
+func TestRawOptionShowsWhatItProvidesWithoutRunning(t *testing.T) {
+	t.Parallel()
+	type params struct {
+		fx.In
+
+		Named  int `name:"n"`
+		Reader io.Reader
+		Text   string
+		Public bool
+		Hidden uint
+	}
+	raw := wiring.Raw(fx.Options(
+		fx.Provide(fx.Annotated{Name: "n", Target: func() int { return 0 }}),
+		fx.Provide(fx.Annotate(func() *bytes.Buffer { return nil }, fx.As(new(io.Reader))), fx.Private),
+		fx.Supply(""),
+		fx.Module("inner", fx.Provide(func() bool { return true }), fx.Provide(func() uint { return 0 }, fx.Private),
+			fx.Invoke(func() { t.Error("the option has run") }))))
+	u := wiring.InspectOptions(raw, wiring.Invoke(func(params) {}))
+	require.True(t, u.HasRaw)
+	require.Equal(t, []wiring.Key{wiring.KeyOf[uint]()}, u.ExternalDependencies())
 }
 
 func TestSortByDependencies(t *testing.T) {

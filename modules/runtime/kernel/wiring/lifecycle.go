@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"reflect"
 	"runtime"
 	"slices"
 	"strings"
@@ -99,12 +98,15 @@ func panicSite() string {
 // request a shutdown also installs handlers for the process's signals.
 type Shutdowner func(exitCode int)
 
+// maxExitCode is the highest code with which a process can exit.
+const maxExitCode = 255
+
 // Shutdown calls s with the code of the fx.ExitCode option, or with 0 if there is no such option.
 func (s Shutdowner) Shutdown(options ...fx.ShutdownOption) error {
 	code := 0
-	for _, o := range options {
-		if reflect.TypeOf(o) == reflect.TypeOf(fx.ExitCode(0)) {
-			code = int(reflect.ValueOf(o).Int())
+	for candidate := -maxExitCode; candidate <= maxExitCode; candidate++ { // fx has no API that reads the option
+		if slices.Contains(options, fx.ExitCode(candidate)) {
+			code = candidate
 		}
 	}
 	s(code)

@@ -5,18 +5,8 @@ import "slices"
 // SortByDependencies sorts names topologically, so that each name comes after its dependencies. Unrelated names are sorted
 // alphabetically.
 //
-// Each function in dependencies returns the names that a given name depends on. If two functions require opposite orders, the later
-// function wins. In a cycle, the name that is visited first comes last.
-func SortByDependencies(names []string, dependencies ...func(name string) []string) []string {
-	sorted := slices.Sorted(slices.Values(names))
-	for _, dependenciesOf := range dependencies {
-		sorted = moveDependenciesFirst(sorted, dependenciesOf)
-	}
-	return sorted
-}
-
-// moveDependenciesFirst returns the names in their order, except that each name's dependencies are moved before it.
-func moveDependenciesFirst(names []string, dependencies func(name string) []string) (sorted []string) {
+// dependencies returns the names that a given name depends on. In a cycle, the name that is visited first comes last.
+func SortByDependencies(names []string, dependencies func(name string) []string) (sorted []string) {
 	seen := make(map[string]bool)
 	var visit func([]string)
 	visit = func(batch []string) {
@@ -28,6 +18,6 @@ func moveDependenciesFirst(names []string, dependencies func(name string) []stri
 			}
 		}
 	}
-	visit(names)
+	visit(slices.Sorted(slices.Values(names)))
 	return sorted
 }

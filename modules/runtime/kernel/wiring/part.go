@@ -8,18 +8,20 @@ import (
 )
 
 // part is a piece of a module's declaration, as plain data that [InspectOptions] and [List] read. It is also an fx.Option with the same
-// meaning, because programs may put it among options of their own.
+// meaning.
 type part struct {
 	fx.Option
 
-	// constructors provide values, which other modules see only if isPublic is true. resultTags are the fx tags of the values, and
-	// resultType, if set, replaces the type of the first.
-	constructors []any
-	resultTags   []string
-	resultType   reflect.Type
-	isPublic     bool
-	// function takes values and provides no new ones.
-	function any
+	// constructor is the type of a function that provides values, which are seen outside the scope only if isPublic is true. resultTags are
+	// the fx tags of the values, and resultType, if set, replaces the type of the first.
+	constructor reflect.Type
+	resultTags  []string
+	resultType  reflect.Type
+	isPublic    bool
+	// function is the type of a function that takes values and provides no new ones.
+	function reflect.Type
+	// rawProvides is set by [Raw].
+	rawProvides func() []string
 	// inner holds the options that this part consists of. If isScope is true, their private values are hidden from other options.
 	inner   []fx.Option
 	isScope bool
@@ -33,29 +35,82 @@ type part struct {
 	note                    any
 }
 
-// Provide is like fx.Provide with fx.Private.
+// Provide is like fx.Provide with fx.Private. A result of fx.Annotate counts as [Raw].
 func Provide(constructors ...any) fx.Option {
-	return &part{Option: fx.Provide(append([]any{fx.Private}, constructors...)...), constructors: constructors}
+	return groupOf(constructors, func(c any) fx.Option {
+		option := fx.Provide(c, fx.Private)
+		t := reflect.TypeOf(c)
+		if t != nil && t.PkgPath() == reflect.TypeFor[fx.Annotated]().PkgPath() {
+			return Raw(option)
+		}
+		return &part{Option: option, constructor: t}
+	})
+}
+
+// Supply is like fx.Supply with fx.Private.
+func Supply(value any) fx.Option {
+	return &part{Option: fx.Supply(value, fx.Private), constructor: constructorOf(value)}
+}
+
+// Export is like fx.Provide.
+func Export(constructors ...any) fx.Option {
+	return groupOf(constructors, func(c any) fx.Option {
+		return &part{Option: fx.Provide(c), constructor: reflect.TypeOf(c), isPublic: true}
+	})
+}
+
+// ExportValues is like fx.Supply.
+func ExportValues(values ...any) fx.Option {
+	return groupOf(values, func(v any) fx.Option {
+		return &part{Option: fx.Supply(v), constructor: constructorOf(v), isPublic: true}
+	})
+}
+
+// Populate is like fx.Populate.
+func Populate(targets ...any) fx.Option {
+	return groupOf(targets, func(target any) fx.Option {
+		taken := []reflect.Type{reflect.TypeOf(target).Elem()}
+		return &part{Option: fx.Populate(target), function: reflect.FuncOf(taken, nil, false)}
+	})
+}
+
+// constructorOf returns the type of a function that returns the value.
+func constructorOf(value any) reflect.Type {
+	return reflect.FuncOf(nil, []reflect.Type{reflect.TypeOf(value)}, false)
+}
+
+// groupOf returns a [Group] with one option for each argument.
+func groupOf(arguments []any, option func(any) fx.Option) fx.Option {
+	var options []fx.Option
+	for _, a := range arguments {
+		options = append(options, option(a))
+	}
+	return Group(options...)
 }
 
 // ProvideTagged is like [Provide], and gives the constructor's results fx tags, in order.
 func ProvideTagged(constructor any, tags ...string) fx.Option {
-	return &part{Option: fx.Provide(fx.Annotate(constructor, fx.ResultTags(tags...)), fx.Private), constructors: []any{constructor}, resultTags: tags}
+	return &part{Option: fx.Provide(fx.Annotate(constructor, fx.ResultTags(tags...)), fx.Private), constructor: reflect.TypeOf(constructor), resultTags: tags}
 }
 
 // ProvideAs is like [Provide], and provides the constructor's first result as the interface T.
 func ProvideAs[T any](constructor any) fx.Option {
-	return &part{Option: fx.Provide(fx.Annotate(constructor, fx.As(new(T))), fx.Private), constructors: []any{constructor}, resultType: reflect.TypeFor[T]()}
+	return &part{Option: fx.Provide(fx.Annotate(constructor, fx.As(new(T))), fx.Private), constructor: reflect.TypeOf(constructor), resultType: reflect.TypeFor[T]()}
 }
 
 // ProvideToGroup adds the constructor's result to a value group of the whole fx.App.
 func ProvideToGroup(group string, constructor any) fx.Option {
 	tag := `group:"` + group + `"`
-	return &part{Option: fx.Provide(fx.Annotate(constructor, fx.ResultTags(tag))), constructors: []any{constructor}, resultTags: []string{tag}, isPublic: true}
+	return &part{Option: fx.Provide(fx.Annotate(constructor, fx.ResultTags(tag))), constructor: reflect.TypeOf(constructor), resultTags: []string{tag}, isPublic: true}
 }
 
 // Invoke is like fx.Invoke.
-func Invoke(function any) fx.Option { return &part{Option: fx.Invoke(function), function: function} }
+func Invoke(function any) fx.Option {
+	return &part{Option: fx.Invoke(function), function: reflect.TypeOf(function)}
+}
+
+// MayTake has no effect on fx. It tells [InspectOptions] that an option of fx may take the parameters of the function type F.
+func MayTake[F any]() fx.Option { return &part{Option: fx.Options(), function: reflect.TypeFor[F]()} }
 
 // Scope is like fx.Module.
 func Scope(name string, options ...fx.Option) fx.Option {
@@ -117,13 +172,11 @@ func List(options ...fx.Option) fx.Option {
 	return &part{Option: fx.Options(inner...), inner: inner, listed: listed}
 }
 
-// flatten replaces each result of [Group], [List] and fx.Options with its elements, and drops nil options.
+// flatten replaces each result of [Group] and [List] with its elements, and drops nil options.
 func flatten(options []fx.Option) (flat []fx.Option) {
 	for _, o := range options {
 		if p, isPart := o.(*part); isPart && p.listed != nil {
 			flat = append(flat, p.listed...)
-		} else if v := reflect.ValueOf(o); v.IsValid() && v.CanConvert(reflect.TypeOf(options)) {
-			flat = append(flat, flatten(v.Convert(reflect.TypeOf(options)).Interface().([]fx.Option))...)
 		} else if o != nil {
 			flat = append(flat, o)
 		}

@@ -138,7 +138,7 @@ func (s smtpServer) deliverOver(ctx context.Context, socket net.Conn, host strin
 	}
 	session, err := client.DialToSMTPClientWithContext(ctx)
 	if err != nil && !watched.received && s.tlsMode() != implicitTLS {
-		return sessionError{fmt.Errorf("no greeting (the port may need %s: implicit): %w", s.Key("tls"), cmp.Or(ctx.Err(), err))}
+		return sessionError{fmt.Errorf("no greeting (the port may need smtp.tls: implicit): %w", cmp.Or(ctx.Err(), err))}
 	} else if err != nil {
 		return sessionError{cmp.Or(ctx.Err(), err)}
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules"
+	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/runtime/testkit/testenv"
@@ -20,7 +20,7 @@ func TestADeadOutletStopsNoWrite(t *testing.T) {
 	t.Parallel()
 	s := onSQLite(t)
 	s.broker.failWith(errBrokerDown)
-	small := func(p *modules.Placement) {
+	small := func(p *kernel.Placement) {
 		if p.Delivery.MaxBacklog = 3; len(p.Outlets) > 0 {
 			p.Outlets[0].Topics = []string{returned.Name}
 		}
@@ -73,7 +73,7 @@ func TestTheOldestAreDroppedAndAReplayBringsThemBack(t *testing.T) {
 		}
 		n.stop()
 
-		limited := func(p *modules.Placement) { p.Outlets[0].MaxBacklog = limit }
+		limited := func(p *kernel.Placement) { p.Outlets[0].MaxBacklog = limit }
 		n = s.start(t, limited)
 		hint := n.replayHint()
 		require.NotContains(t, n.log.String(), "are lost")
@@ -121,7 +121,7 @@ func TestDroppedEventsThatAreTooOldAreReportedAsLost(t *testing.T) {
 	n.sell("a", 1, 3)
 	n.stop()
 
-	n = s.start(t, func(p *modules.Placement) { p.Outlets[0].MaxBacklog, p.Delivery.Keep = 1, time.Nanosecond })
+	n = s.start(t, func(p *kernel.Placement) { p.Outlets[0].MaxBacklog, p.Delivery.Keep = 1, time.Nanosecond })
 	n.replayHint()
 	require.Contains(t, n.log.String(), "older than delivery.keep are lost")
 }
@@ -138,7 +138,7 @@ func TestAReplayIsNotDropped(t *testing.T) {
 	n.sell("a", 11, 15)
 	n.stop()
 
-	n = s.start(t, func(p *modules.Placement) { p.Outlets[0].MaxBacklog = 3 })
+	n = s.start(t, func(p *kernel.Placement) { p.Outlets[0].MaxBacklog = 3 })
 	n.replayHint()
 	s.broker.respondWith(nil)
 	n.awaitDelivered(farOutlet)
@@ -161,7 +161,7 @@ func TestASubscriberFindsItsEventsAmongThoseOfADeadOutlet(t *testing.T) {
 	t.Parallel()
 	s := onSQLite(t)
 	s.broker.failWith(errBrokerDown)
-	returns := func(p *modules.Placement) { p.Outlets[0].Topics = []string{returned.Name} }
+	returns := func(p *kernel.Placement) { p.Outlets[0].Topics = []string{returned.Name} }
 	n := s.start(t, returns)
 	n.PauseRelays()
 	for i := range int64(2) {

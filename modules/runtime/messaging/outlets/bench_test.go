@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules"
+	"holon/modules/runtime/kernel"
 )
 
 // BenchmarkBesideADeadOutlet measures a module and its other subscriber while an outlet has no backlog, and while it has a large one.
@@ -15,7 +15,7 @@ func BenchmarkBesideADeadOutlet(b *testing.B) {
 	for name, place := range map[string]func(testing.TB) *shopFixture{"files": onSQLite, "server": onPostgres} {
 		s := place(b)
 		s.broker.failWith(errBrokerDown)
-		measure := func(when string, changes ...func(*modules.Placement)) {
+		measure := func(when string, changes ...func(*kernel.Placement)) {
 			b.Run(name+"/"+when, func(b *testing.B) {
 				for b.Loop() {
 					s.measure(b, changes...)
@@ -30,12 +30,12 @@ func BenchmarkBesideADeadOutlet(b *testing.B) {
 		n.awaitDelivered(books.Name)
 		n.stop()
 		measure("backlog")
-		measure("dropping", func(p *modules.Placement) { p.Outlets[0].MaxBacklog = backlog - 50_000 })
+		measure("dropping", func(p *kernel.Placement) { p.Outlets[0].MaxBacklog = backlog - 50_000 })
 	}
 }
 
 // measure starts a node, and publishes events one at a time for eight seconds.
-func (s *shopFixture) measure(b *testing.B, changes ...func(*modules.Placement)) {
+func (s *shopFixture) measure(b *testing.B, changes ...func(*kernel.Placement)) {
 	const during = 8 * time.Second // long enough for the backlog to be counted twice
 	booked := s.booked.Load()
 	n := s.start(b, changes...)

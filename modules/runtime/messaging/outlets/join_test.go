@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules"
+	"holon/modules/runtime/kernel"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -23,7 +23,7 @@ func nextMillisecond(t *testing.T) {
 
 func TestAnOutletGetsEventsFromItsFirstStartOn(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, s *shopFixture) {
-		run := func(number int64, changes ...func(*modules.Placement)) {
+		run := func(number int64, changes ...func(*kernel.Placement)) {
 			nextMillisecond(t)
 			n := s.start(t, changes...)
 			require.NoError(t, n.publish(sold.Fact(sale{"a", number}), returned.Fact(sale{"b", number})))
@@ -33,7 +33,7 @@ func TestAnOutletGetsEventsFromItsFirstStartOn(t *testing.T) {
 		run(1, withoutOutlet)
 		run(2)
 		run(3, withoutOutlet)
-		run(4, func(p *modules.Placement) { p.Outlets[0].Topics = []string{returned.Name, sold.Name} })
+		run(4, func(p *kernel.Placement) { p.Outlets[0].Topics = []string{returned.Name, sold.Name} })
 		require.Equal(t, numbersBetween(2, 4), s.broker.versions("a"), "a short absence loses nothing")
 		require.Equal(t, numbersBetween(4, 4), s.broker.versions("b"), "a topic that is added begins then")
 	})
@@ -114,7 +114,7 @@ func TestEventsOfAReplicaThatLacksATopicAreCaughtUp(t *testing.T) {
 	t.Parallel()
 	s := onPostgres(t)
 	old := s.start(t)
-	n, err := s.wire(t, func(p *modules.Placement) { p.Outlets[0].Topics = []string{returned.Name, sold.Name} })
+	n, err := s.wire(t, func(p *kernel.Placement) { p.Outlets[0].Topics = []string{returned.Name, sold.Name} })
 	require.NoError(t, err)
 	n.PauseRelays() // makes the old replica deliver
 	require.NoError(t, n.StartModules(t.Context(), "shop"))

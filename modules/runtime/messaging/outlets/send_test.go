@@ -12,6 +12,7 @@ import (
 
 	"holon/modules"
 	"holon/modules/broker"
+	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/runtime/testkit/testenv"
@@ -21,7 +22,7 @@ var errBrokerDown = errors.New("dial amqp://holon:hunter2@127.0.0.1: connection 
 
 func TestEventsLeaveAsCloudEvents(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, s *shopFixture) {
-		n := s.start(t, func(p *modules.Placement) { p.Outlets[0].Source = "berlin" })
+		n := s.start(t, func(p *kernel.Placement) { p.Outlets[0].Source = "berlin" })
 		require.NoError(t, n.publish(returned.Fact(sale{"b", 1}), audited.Fact(sale{"b", 2})))
 		n.sell("a", 1, 20)
 		n.awaitDelivered(farOutlet)
@@ -64,7 +65,7 @@ func TestSendersLiveAsLongAsTheModule(t *testing.T) {
 	}
 	require.Equal(t, numbersBetween(0, 1), s.broker.versions("a"))
 
-	n, err = s.wire(t, func(p *modules.Placement) {
+	n, err = s.wire(t, func(p *kernel.Placement) {
 		p.Outlets = append(p.Outlets, broker.Outlet{Name: "later", Topics: []string{sold.Name}, Target: &fakeBroker{openErr: errBrokerDown}})
 	})
 	require.NoError(t, err)
@@ -77,15 +78,15 @@ func TestSendersLiveAsLongAsTheModule(t *testing.T) {
 func TestWiringRejectsInvalidOutletsAndTopics(t *testing.T) {
 	t.Parallel()
 	foreign := []contract.AnyTopic{topic("bank.paid")}
-	for want, change := range map[string]func(*modules.Placement){
-		`topic "bank.paid" in Public, and not in`:  func(p *modules.Placement) { p.All[0].Public = foreign },
-		`topic "bank.paid" in Inbound, and not in`: func(p *modules.Placement) { p.All[0].Inbound = foreign },
-		`"shop.sold" in both Public and Inbound`:   func(p *modules.Placement) { p.All[0].Inbound = []contract.AnyTopic{sold} },
-		`"shop.audited", which is not public`:      func(p *modules.Placement) { p.Outlets[0].Topics = []string{sold.Name, audited.Name} },
-		`two outlets are named "far"`:              func(p *modules.Placement) { p.Outlets = append(p.Outlets, p.Outlets[0]) },
-		`invalid outlet name "a,b"`:                func(p *modules.Placement) { p.Outlets[0].Name = "a,b" },
-		`subscriber of module "outlet"`: func(p *modules.Placement) {
-			p.All = append(p.All, modules.Module{Name: "outlet", Offer: p.All[0].Offer})
+	for want, change := range map[string]func(*kernel.Placement){
+		`topic "bank.paid" in Public, and not in`:  func(p *kernel.Placement) { p.All[0].Public = foreign },
+		`topic "bank.paid" in Inbound, and not in`: func(p *kernel.Placement) { p.All[0].Inbound = foreign },
+		`"shop.sold" in both Public and Inbound`:   func(p *kernel.Placement) { p.All[0].Inbound = []contract.AnyTopic{sold} },
+		`"shop.audited", which is not public`:      func(p *kernel.Placement) { p.Outlets[0].Topics = []string{sold.Name, audited.Name} },
+		`two outlets are named "far"`:              func(p *kernel.Placement) { p.Outlets = append(p.Outlets, p.Outlets[0]) },
+		`invalid outlet name "a,b"`:                func(p *kernel.Placement) { p.Outlets[0].Name = "a,b" },
+		`subscriber of module "outlet"`: func(p *kernel.Placement) {
+			p.All = append(p.All, kernel.Open(modules.New(contract.Contract{Module: "outlet"})))
 		},
 	} {
 		_, err := onSQLite(t).wire(t, change)
@@ -212,12 +213,12 @@ func TestEventsOfATopicThatIsNoLongerPublicAreNotSent(t *testing.T) {
 	t.Parallel()
 	s := onSQLite(t)
 	s.broker.failWith(errBrokerDown)
-	n := s.start(t, func(p *modules.Placement) { p.Outlets[0].Topics = []string{returned.Name, sold.Name} })
+	n := s.start(t, func(p *kernel.Placement) { p.Outlets[0].Topics = []string{returned.Name, sold.Name} })
 	require.NoError(t, n.publish(sold.Fact(sale{"a", 1}), returned.Fact(sale{"b", 1}), sold.Fact(sale{"c", 1})))
 	n.stop()
 
 	s.broker.respondWith(nil)
-	n = s.start(t, func(p *modules.Placement) { p.All[0].Public = []contract.AnyTopic{sold} })
+	n = s.start(t, func(p *kernel.Placement) { p.All[0].Public = []contract.AnyTopic{sold} })
 	await(t, func() bool {
 		return strings.Contains(n.entries(events.Waiting)["b"].Reason, "shop.returned is not public")
 	})

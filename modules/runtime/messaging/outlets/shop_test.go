@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"slices"
 	"sync"
@@ -23,6 +22,8 @@ import (
 	"holon/modules/broker"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/events"
@@ -70,7 +71,7 @@ func onBothEngines(t *testing.T, test func(*testing.T, *shopFixture)) {
 }
 
 type node struct {
-	*modules.Host
+	*kernel.Host
 
 	t       testing.TB
 	log     logBuffer
@@ -80,25 +81,20 @@ type node struct {
 	stop    func()
 }
 
-func withoutOutlet(p *modules.Placement) { p.Outlets = nil }
+func withoutOutlet(p *kernel.Placement) { p.Outlets = nil }
 
-func (s *shopFixture) wire(t testing.TB, changes ...func(*modules.Placement)) (*node, error) {
+func (s *shopFixture) wire(t testing.TB, changes ...func(*kernel.Placement)) (*node, error) {
 	n := &node{t: t, metrics: prometheus.NewRegistry()}
 	schema := fstest.MapFS{"00001_sales.sql": {Data: []byte("-- +goose Up\nCREATE TABLE sales (id text PRIMARY KEY);\n")}}
-	shop := modules.Module{
-		Name: "shop", Contract: contract.Contract{Module: "shop", Major: 1, Topics: []contract.AnyTopic{sold, returned, audited}},
-		Public: []contract.AnyTopic{sold, returned}, Subscribers: []contract.Subscriber{books},
-		Offer: fx.Options(
-			modules.Storage(func() (fs.FS, error) { return schema, nil }),
-			modules.Subscriptions(func() []events.Subscription {
-				return []events.Subscription{events.Subscribe(books, events.On(sold, func(context.Context, sale) error { s.booked.Add(1); return nil }))}
-			}),
-			fx.Invoke(func(o *events.Outbox, db *storage.DB) {
-				n.outbox, n.sql = o, storage.Bind(db, func(_ context.Context, db storage.DBTX) (storage.DBTX, error) { return db, nil })
-			})),
-	}
-	p := modules.Placement{
-		All: []modules.Module{shop}, Placed: []string{"shop"}, Delivery: events.DefaultSettings(),
+	shop := modules.New(contract.Contract{Module: "shop", Major: 1, Topics: []contract.AnyTopic{sold, returned, audited}},
+		modules.Public(sold, returned),
+		modules.Database(schema),
+		modules.Subscribe(books, modules.On(sold, func(context.Context, sale) error { s.booked.Add(1); return nil })),
+		fx.Invoke(func(o *events.Outbox, db *storage.DB) {
+			n.outbox, n.sql = o, storage.Bind(db, func(_ context.Context, db storage.DBTX) (storage.DBTX, error) { return db, nil })
+		}))
+	p := kernel.Placement{
+		All: kernel.OpenAll(shop), Placed: []string{"shop"}, Delivery: events.DefaultSettings(),
 		Outlets: []broker.Outlet{{Name: "far", Topics: []string{sold.Name}, Target: &s.broker}},
 	}
 	p.Delivery.MinFree, p.Delivery.Retry = 0, []time.Duration{time.Millisecond}
@@ -112,11 +108,11 @@ func (s *shopFixture) wire(t testing.TB, changes ...func(*modules.Placement)) (*
 		self.DataDir, self.Server = t.TempDir(), func(string) *storage.Server { return &storage.Server{Database: database} }
 	}
 	self.Dir = self.DataDir
-	return n, p.Wire(slog.New(slog.NewTextHandler(&n.log, nil)), fx.Populate(&n.Host), fx.Supply(self),
-		fx.Provide(func() prometheus.Registerer { return n.metrics }))
+	return n, p.Wire(slog.New(slog.NewTextHandler(&n.log, nil)), wiring.Populate(&n.Host), wiring.ExportValues(self),
+		wiring.Export(func() prometheus.Registerer { return n.metrics }))
 }
 
-func (s *shopFixture) start(t testing.TB, changes ...func(*modules.Placement)) *node {
+func (s *shopFixture) start(t testing.TB, changes ...func(*kernel.Placement)) *node {
 	t.Helper()
 	n, err := s.wire(t, changes...)
 	require.NoError(t, err)

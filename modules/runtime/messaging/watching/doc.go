@@ -6,8 +6,8 @@
 // in this process, and calls the module's watchers. An instanceSender (link.go) reads the queue of an instance on another node, and
 // sends batches to the Receiver there.
 //
-// Every node knows from the program's declarations who watches which topic, and from gossip which instances run. If a module's Surface
-// watches a topic, each gateway counts as an instance. A topic without watchers costs nothing.
+// Every node knows from the program's declarations who watches which topic, and from gossip which instances run. If a module's routes
+// watch a topic, each gateway counts as an instance. A topic without watchers costs nothing.
 //
 // # Lost events
 //
@@ -30,6 +30,6 @@
 // When a connection opens, a node lists its watchers among its RPC methods. A node of another release that lacks a watcher gets no batches
 // for it.
 //
-// Batches go only to a node whose certificate names the watching module, or the gateway for a Surface. That node accepts only the events of
+// Batches go only to a node whose certificate names the watching module, or the gateway for routes. That node accepts only the events of
 // modules that the sender's certificate names.
 package watching

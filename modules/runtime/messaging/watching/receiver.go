@@ -3,7 +3,6 @@ package watching
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"runtime/debug"
 	"slices"
@@ -35,34 +34,20 @@ type Receiver struct {
 }
 
 // NewReceiver returns a Receiver that passes events to the handler functions in watchers. name is the Name of the Declaration that
-// lists the module's topics. NewReceiver fails unless the functions handle exactly those topics.
+// lists the module's topics.
 //
-// The other two arguments appear only in error messages. ownerLabel describes the module or its HTTP routes. topicsField names the
-// field of modules.Module that lists the topics.
-func (h *Hub) NewReceiver(name, ownerLabel, topicsField string, watchers []events.Watcher) (*Receiver, error) {
+// ownerLabel describes the module or its HTTP routes in errors.
+func (h *Hub) NewReceiver(name, ownerLabel string, watchers []events.Watcher) (*Receiver, error) {
 	r := &Receiver{watcher: h.watchers[name], watchersByTopic: make(map[string][]events.Watcher), failureLog: rate.Sometimes{Interval: time.Minute}}
 	if r.watcher == nil {
-		return nil, fmt.Errorf("%s has watchers and declares no topics for them: list the topics in %s, as modules.Watch and modules.Feed do", ownerLabel, topicsField)
+		return nil, fmt.Errorf("%s watches no topic: add modules.Watch, or remove modules.Missed", ownerLabel)
 	}
-	var errs []error
 	for _, w := range watchers {
-		topic := w.Topic()
-		if topic.Name != "" && !r.watcher.hasTopic(topic) {
-			errs = append(errs, fmt.Errorf("%s watches %s without declaring it: add the topic to %s", ownerLabel, topic.Name, topicsField))
-		}
-		r.watchersByTopic[topic.Name] = append(r.watchersByTopic[topic.Name], w)
+		topic := w.Topic().Name
+		r.watchersByTopic[topic] = append(r.watchersByTopic[topic], w)
 	}
-	for _, t := range r.watcher.Topics {
-		if name := t.Info().Name; r.watchersByTopic[name] == nil {
-			errs = append(errs, fmt.Errorf("%s has no watcher for %s: add an events.Watch, or remove the topic from %s", ownerLabel, name, topicsField))
-		}
-	}
-	return r, errors.Join(errs...)
+	return r, nil
 }
-
-// Name returns the name of the module that receives the events. The name ends in ".surface" if the receiving code belongs to the
-// module's HTTP routes.
-func (r *Receiver) Name() string { return r.watcher.Name }
 
 // HostModule returns the module whose nodes run this Receiver. That is the gateway if the receiving code belongs to HTTP routes, and
 // otherwise the receiving module itself.

@@ -119,7 +119,7 @@ func (n *node) watch(t *testing.T) *node {
 		case <-ctx.Done():
 		}
 	}
-	r, err := n.hub.NewReceiver("eye", "", "", []events.Watcher{events.Watch(counted, record), events.Missed(func(ctx context.Context) { record(ctx, missedMarker) })})
+	r, err := n.hub.NewReceiver("eye", "", []events.Watcher{events.Watch(counted, record), events.Missed(func(ctx context.Context) { record(ctx, missedMarker) })})
 	require.NoError(t, err)
 	require.NoError(t, r.RegisterRPCMethod())
 	r.Start()
@@ -227,7 +227,7 @@ func TestSlowWatcherLosesTheOldestEvents(t *testing.T) {
 			n := newCluster(t).startNode("both", "sky")
 			began, release := make(chan struct{}, 1), make(chan struct{})
 			var got []int
-			r, err := n.hub.NewReceiver("eye", "", "", []events.Watcher{
+			r, err := n.hub.NewReceiver("eye", "", []events.Watcher{
 				events.Watch(counted, func(_ context.Context, i int) {
 					if got = append(got, i); i == 0 {
 						began <- struct{}{}

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"go.uber.org/fx"
 
 	"holon/configs"
 	"holon/modules"
@@ -24,15 +23,12 @@ import (
 // profileModule has one route, which returns the principal. The test calls the user module through this module's clients.
 func profileModule() modules.Module {
 	type who struct{ Body struct{ Roles []string } }
-	return modules.Module{
-		Name: "profile", Contract: contract.Contract{Module: "profile", Major: 1}, Needs: []string{"user"}, Offer: fx.Options(),
-		Surface: func() web.Surface {
-			return web.Surface{Module: "profile", Routes: func(a *web.API) {
-				web.Add(a, web.Route{Method: http.MethodGet, Path: "/drafts", ID: "list-drafts", Alone: true, Roles: []string{"editor"}},
-					func(context.Context, *struct{}) (*who, error) { return &who{}, nil })
-			}}
-		},
-	}
+	return modules.New(contract.Contract{Module: "profile", Major: 1},
+		modules.Needs("user"),
+		modules.Routes(func(a *web.API) {
+			web.Add(a, web.Route{Method: http.MethodGet, Path: "/drafts", ID: "list-drafts", Alone: true, Roles: []string{"editor"}},
+				func(context.Context, *struct{}) (*who, error) { return &who{}, nil })
+		}))
 }
 
 // awaitStatus waits for the gateway's next poll.

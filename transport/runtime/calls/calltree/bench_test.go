@@ -20,6 +20,8 @@ import (
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/order/orderfx"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/user/userfx"
 	"holon/transport/events"
 	"holon/transport/rpc"
@@ -175,12 +177,12 @@ func startNodes(b *testing.B, all []modules.Module, split bool) (api *web.API) {
 		door, err := trust.NewPeerAuth(trust.Issued(authority, trust.Subject{Node: placed[0], Modules: placed}), false)
 		require.NoError(b, err)
 		node, err := mesh.New(mesh.Params{
-			Name: placed[0], Boot: "boot", Contracts: modules.Contracts(all), Log: log, Metrics: metrics, Cluster: func() string { return "test" },
+			Name: placed[0], Boot: "boot", Contracts: kernel.Contracts(kernel.OpenAll(all...)), Log: log, Metrics: metrics, Cluster: func() string { return "test" },
 			Trust: door, Instancer: func(module string) sd.Instancer { return sd.FixedInstancer(where[module]) },
 		})
 		require.NoError(b, err)
-		p := modules.Placement{All: all, Placed: placed, Settings: make(map[string]any), Delivery: events.DefaultSettings()}
-		for _, m := range all {
+		p := kernel.Placement{All: kernel.OpenAll(all...), Placed: placed, Settings: make(map[string]any), Delivery: events.DefaultSettings()}
+		for _, m := range kernel.OpenAll(all...) {
 			if m.Settings != nil {
 				p.Settings[m.Name] = m.Settings()
 			}
@@ -191,10 +193,10 @@ func startNodes(b *testing.B, all []modules.Module, split bool) (api *web.API) {
 			API      *web.API `optional:"true"`
 			Calls    *rpc.Dispatcher
 			Handlers *adapter.Adapter
-			Host     *modules.Host
+			Host     *kernel.Host
 		}
-		require.NoError(b, p.Wire(log, fx.Populate(&out), fx.Provide(func() prometheus.Registerer { return metrics }),
-			fx.Supply(door, node, node.Remote(), modules.Node{Name: placed[0], Boot: "boot", DataDir: dir, Dir: dir})))
+		require.NoError(b, p.Wire(log, wiring.Populate(&out), wiring.Export(func() prometheus.Registerer { return metrics }),
+			wiring.ExportValues(door, node, node.Remote(), modules.Node{Name: placed[0], Boot: "boot", DataDir: dir, Dir: dir})))
 		require.NoError(b, node.Attach(out.Calls, out.Handlers, 1))
 		node.Listen(listeners[placed[0]], func(error) {})
 		node.Remote().Start()

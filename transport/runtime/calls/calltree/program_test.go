@@ -58,10 +58,10 @@ func (b bound[M]) Do(ctx context.Context, j job) error {
 
 func module[M any](m contract.Method[job, struct{}], uses []string, methods any) modules.Module {
 	name := m.Info().Module()
-	return modules.Module{
-		Name: name, About: "a test", Contract: contract.Contract{Module: name, Major: 1, Methods: []contract.Described{m}}, Uses: uses,
-		Client: func(l rpc.Link) client[M] { return bound[M]{rpc.Bind(l, m)} }, Offer: modules.Methods(methods),
-	}
+	return modules.New(contract.Contract{Module: name, Major: 1, Methods: []contract.Described{m}},
+		modules.About("a test"),
+		modules.Needs(uses...),
+		modules.Serve(func(l rpc.Link) client[M] { return bound[M]{rpc.Bind(l, m)} }, methods))
 }
 
 func handle(m contract.Method[job, struct{}], fn func(context.Context, job) error) []rpc.Handler {
@@ -83,7 +83,7 @@ func program(late *sync.WaitGroup, release <-chan struct{}) []modules.Module {
 			return work(ctx, j, prices, stocks)
 		})
 	})
-	carts.Surface = routes
+	carts = carts.With(modules.Routes(addRoutes))
 	return []modules.Module{
 		carts,
 		module[price](priceGet, []string{"stock"}, func(stocks client[stock]) []rpc.Handler {
@@ -105,20 +105,18 @@ func program(late *sync.WaitGroup, release <-chan struct{}) []modules.Module {
 				return nil
 			})
 		}),
-		modules.FromHTTP(modules.HTTP{
-			Name: "site", About: "a test", Version: "1.0.0", Prefix: "/site/", Access: web.Public, Streams: true, Needs: []string{"price"}, Handler: site,
-		}),
+		modules.New(contract.Contract{Module: "site", Major: 1}, modules.About("a test"), modules.Needs("price"), modules.Handler(modules.HTTP{
+			Prefix: "/site/", Access: web.Public, Streams: true, Handler: site,
+		})),
 		gateway(),
 	}
 }
 
 // gateway has an authenticator that calls stock, and no user module.
 func gateway() modules.Module {
-	m := gatewayfx.With(gatewayfx.Options{
+	return gatewayfx.With(gatewayfx.Options{
 		Needs: []string{"stock"}, Authenticator: func(s client[stock]) web.Authenticator { return authenticator{s} },
 	})
-	m.Needs = []string{"stock"}
-	return m
 }
 
 type authenticator struct{ stocks client[stock] }
@@ -156,12 +154,10 @@ func work(ctx context.Context, j job, prices, stocks caller) (err error) {
 	return err
 }
 
-func routes(c client[cart]) web.Surface {
+func addRoutes(a *web.API, c client[cart]) {
 	do := func(ctx context.Context, j *job) (*struct{}, error) { return &struct{}{}, c.Do(ctx, *j) }
-	return web.Surface{Module: "cart", Routes: func(a *web.API) {
-		web.Add(a, web.Route{Method: http.MethodGet, Path: "/cart/{kind}", ID: "do", Access: web.Public}, do)
-		web.Add(a, web.Route{Method: http.MethodGet, Path: "/mine/{kind}", ID: "mine"}, do)
-	}}
+	web.Add(a, web.Route{Method: http.MethodGet, Path: "/cart/{kind}", ID: "do", Access: web.Public}, do)
+	web.Add(a, web.Route{Method: http.MethodGet, Path: "/mine/{kind}", ID: "mine"}, do)
 }
 
 func site(prices client[price]) http.Handler {

@@ -18,7 +18,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/go-kit/kit/endpoint"
 
-	"holon/modules"
+	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/rpc"
@@ -50,7 +50,7 @@ const (
 
 // FaultTargets lists what a kind of fault can be injected into. It returns the sorted names of the subscribers. For Repeat, it appends the
 // idempotent methods that modules may call.
-func FaultTargets(all []modules.Module, kind string) []string {
+func FaultTargets(all []kernel.Module, kind string) []string {
 	var subscribers, methods []string
 	for _, m := range all {
 		if m.Name == "gateway" || m.Name == "registry" { // middleware does not wrap these modules
@@ -78,7 +78,7 @@ func FormatFaultsFlag(seed uint64, faults []string) string {
 
 // WrapModulesWithFaults returns the modules with middleware that injects faults. flagValue lists the random seed and the faults, such
 // as "1,repeat:order".
-func WrapModulesWithFaults(all []modules.Module, flagValue string) ([]modules.Module, error) {
+func WrapModulesWithFaults(all []kernel.Module, flagValue string) ([]kernel.Module, error) {
 	faults := strings.Split(flagValue, ",")
 	seed, err := strconv.ParseUint(faults[0], 10, 64)
 	if err != nil {
@@ -91,7 +91,7 @@ func WrapModulesWithFaults(all []modules.Module, flagValue string) ([]modules.Mo
 		})
 	}
 	repeated, reordered := selectedTargets(Repeat), selectedTargets(Reorder)
-	return modules.Middleware{
+	return kernel.Middleware{
 		Calls:  []endpoint.Middleware{repeatCalls(repeated)},
 		Events: []message.HandlerMiddleware{limitToSubscribers(reordered, delayEvents(seed)), limitToSubscribers(repeated, events.Repeat)},
 	}.Wrap(all...), nil

@@ -21,6 +21,8 @@ import (
 	"holon/modules/runtime/db/owntables/catalog"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/runtime/db/postgres/postgrestest"
+	"holon/modules/runtime/kernel"
+	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/storage"
 	"holon/modules/storage/idempotency"
 	"holon/modules/storage/schedule"
@@ -32,11 +34,11 @@ import (
 
 var asked = contract.Topic[string]{Name: "trip.asked", Schema: 1, Key: func(key string) string { return key }}
 
-func withMigration(statement string) fx.Option {
+func withMigration(statement string) modules.Option {
 	return modules.Database(fstest.MapFS{"00001_trip.sql": {Data: []byte("-- +goose Up\n" + statement + "\n")}})
 }
 
-func withSchedule() fx.Option {
+func withSchedule() modules.Option {
 	return modules.Schedules(func() []schedule.Schedule {
 		return []schedule.Schedule{{Name: "trip.tidy", Cron: "@daily", Run: func(context.Context) error { return nil }}}
 	})
@@ -84,11 +86,11 @@ func onBothEngines(t *testing.T, test func(*testing.T, owntables.Engines, place)
 }
 
 // wire returns a node with one module, whose database is not open yet.
-func (p place) wire(m modules.Module, log *slog.Logger) (host *modules.Host, err error) {
+func (p place) wire(m modules.Module, log *slog.Logger) (host *kernel.Host, err error) {
 	node := modules.Node{Name: "n1", Boot: "boot", DataDir: p.dir, Dir: p.dir, Server: func(string) *storage.Server { return p.server }}
-	registry := fx.Annotate(prometheus.NewRegistry(), fx.As(new(prometheus.Registerer)))
-	placement := modules.Placement{All: []modules.Module{m}, Placed: []string{m.Name}, Delivery: events.DefaultSettings()}
-	err = placement.Wire(log, fx.Populate(&host), fx.Supply(node, registry))
+	registry := func() prometheus.Registerer { return prometheus.NewRegistry() }
+	placement := kernel.Placement{All: kernel.OpenAll(m), Placed: []string{m.Name}, Delivery: events.DefaultSettings()}
+	err = placement.Wire(log, wiring.Populate(&host), wiring.ExportValues(node), wiring.Export(registry))
 	return host, err
 }
 
