@@ -51,7 +51,7 @@ func TestConnectionOfRelease05IsRefused(t *testing.T) {
 	node := start(t, dir, "-m", "user")
 	early := startBinary(t, old, dir, "--name", "early", "-m", "gateway", "--join", node.GossipAddr())
 	client := &apiClient{t: t, url: early.URL}
-	client.expect(http.StatusServiceUnavailable, "POST", "/users", `{"email":"ada@example.com","password":"correct horse battery"}`)
+	client.expect(http.StatusServiceUnavailable, "POST", "/users", `{"name":"Ada","email":"ada@example.com","password":"correct horse"}`)
 	node.AwaitOutput("node early runs holon 0.5 or earlier")
 }
 
