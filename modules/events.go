@@ -11,7 +11,7 @@ import (
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
 	"holon/transport/contract"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery"
 )
 
 // On subscribes the module to a topic. The function handle takes a context.Context and the event, and returns an error. Its other
@@ -24,7 +24,7 @@ import (
 // Outside of [Subscribe], all functions of On belong to the subscriber <module>.events, which gets the events with the same event key in
 // order. So that order also holds across topics, and renaming a function loses no events. But a slow event delays the others of its batch.
 func On[E any](topic contract.Topic[E], handle any) Option {
-	newHandler := func(f func(context.Context, E) error) events.Handler { return events.On(topic, f) }
+	newHandler := func(f func(context.Context, E) error) delivery.Handler { return delivery.On(topic, f) }
 	return addNamedHandler("On for "+topic.Name, "events", topic, handle, newHandler)
 }
 
@@ -35,7 +35,7 @@ func On[E any](topic contract.Topic[E], handle any) Option {
 // The module needs no [Database]: holon then adds one for its record of the handled events. Outside of [Subscribe], all jobs belong to
 // the subscriber <module>.jobs, and have the time limit delivery.timeout. A node then runs up to 64 jobs of each topic at once.
 func Job[E any](topic contract.Topic[E], run any) Option {
-	newHandler := func(f func(context.Context, E) error) events.Handler { return events.OnPrepared(topic, f, nil) }
+	newHandler := func(f func(context.Context, E) error) delivery.Handler { return delivery.OnPrepared(topic, f, nil) }
 	addJob := addNamedHandler("Job for "+topic.Name, "jobs", topic, run, newHandler)
 	return func(m kernel.Module) kernel.Module {
 		name := cmp.Or(m.EnclosingSubscriber, m.Name+".jobs")
@@ -50,7 +50,7 @@ func Job[E any](topic contract.Topic[E], run any) Option {
 //
 // If the job is in [Subscribe], put OnParked there too. There it also applies to a function of On.
 func OnParked[E any](topic contract.Topic[E], handle any) Option {
-	newHandler := func(f func(context.Context, E) error) events.Handler { return events.OnParked(topic, f) }
+	newHandler := func(f func(context.Context, E) error) delivery.Handler { return delivery.OnParked(topic, f) }
 	return addHandler("OnParked for "+topic.Name, "jobs", topic, handle, newHandler)
 }
 
@@ -93,7 +93,7 @@ func Subscribe(s contract.Subscriber, handlers ...Option) Option {
 //
 // forget must delete all that the subscriber keeps about these keys. The subscriber then gets the current state of each key that still
 // exists. It must be Replayable, and all its topics must belong to one module, which has the part [ProvideState].
-func Forget(forget any) Option { return addHandler("Forget", "events", nil, forget, events.Forget) }
+func Forget(forget any) Option { return addHandler("Forget", "events", nil, forget, delivery.Forget) }
 
 // ProvideState lets the subscribers of the module's events correct their data after a restore from a backup; see [Forget]. The
 // constructor returns an events.StateProvider, which reads the current state of entities, such as orders, by their event keys. The module
@@ -103,7 +103,7 @@ func ProvideState(constructor any) Option {
 }
 
 // addNamedHandler is like addHandler, and lets a later release recognize the handler by the name of fn.
-func addNamedHandler[E any](part, purpose string, topic contract.Topic[E], fn any, newHandler func(func(context.Context, E) error) events.Handler) Option {
+func addNamedHandler[E any](part, purpose string, topic contract.Topic[E], fn any, newHandler func(func(context.Context, E) error) delivery.Handler) Option {
 	return func(m kernel.Module) kernel.Module {
 		h := release.Handler{Topic: topic.Name, Subscriber: cmp.Or(m.EnclosingSubscriber, m.Name+"."+purpose), Function: fn}
 		return add(m, addHandler(part, purpose, topic, fn, newHandler), wiring.Note(h))
@@ -112,7 +112,7 @@ func addNamedHandler[E any](part, purpose string, topic contract.Topic[E], fn an
 
 // addHandler adds the function fn to the enclosing subscriber, or else to <module>.<purpose>. part describes the public function, for
 // errors. topic is nil for [Forget].
-func addHandler[E any](part, purpose string, topic contract.AnyTopic, fn any, newHandler func(func(context.Context, E) error) events.Handler) Option {
+func addHandler[E any](part, purpose string, topic contract.AnyTopic, fn any, newHandler func(func(context.Context, E) error) delivery.Handler) Option {
 	return func(m kernel.Module) kernel.Module {
 		own := kernel.FindOrAddSubscriber(&m.Subscribers, contract.Subscriber{Name: cmp.Or(m.EnclosingSubscriber, m.Name+"."+purpose)})
 		if topic == nil {

@@ -26,6 +26,9 @@ import (
 	"holon/modules/storage/idempotency"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/model"
+	"holon/transport/runtime/delivery/relay"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -102,7 +105,7 @@ func startFailoverShop(t *testing.T, address string) *failoverShop {
 		}
 		return &storage.Server{Database: database}
 	}}
-	p := kernel.Placement{All: kernel.OpenAll(all...), Placed: kernel.Names(kernel.OpenAll(all...)), Delivery: events.DefaultSettings()}
+	p := kernel.Placement{All: kernel.OpenAll(all...), Placed: kernel.Names(kernel.OpenAll(all...)), Delivery: model.DefaultSettings()}
 	p.Delivery.MinFree = 0
 	require.NoError(t, p.Wire(slog.New(slog.DiscardHandler), wiring.Populate(&s.host), wiring.ExportValues(node),
 		wiring.Export(func() prometheus.Registerer { return prometheus.NewRegistry() })))
@@ -132,7 +135,7 @@ func (s *failoverShop) sellAll(t *testing.T, keys ...string) (ids []string) {
 	}
 	require.Eventually(t, func() bool {
 		backlog, err := s.host.Events().Backlog(t.Context())
-		return err == nil && !slices.ContainsFunc(backlog, func(b events.ModuleBacklog) bool { return b.Open > 0 })
+		return err == nil && !slices.ContainsFunc(backlog, func(b delivery.ModuleBacklog) bool { return b.Open > 0 })
 	}, time.Minute, 20*time.Millisecond)
 	return ids
 }
@@ -198,8 +201,8 @@ func (s *failoverShop) loseCommits(t *testing.T, pair *postgrestest.Pair, keys [
 	require.Eventually(t, func() bool {
 		handled, charged := s.far.effects(t)
 		hasDeliveredAll := min(len(handled), len(charged)) == len(before)+len(keys)
-		isWaiting := func(r events.RelayState) bool { return strings.Contains(r.Reason, "wait for the synchronous standby") }
-		return hasDeliveredAll || !slices.ContainsFunc(s.host.Events().RelayStates(), func(r events.RelayState) bool { return !isWaiting(r) })
+		isWaiting := func(r relay.RelayState) bool { return strings.Contains(r.Reason, "wait for the synchronous standby") }
+		return hasDeliveredAll || !slices.ContainsFunc(s.host.Events().RelayStates(), func(r relay.RelayState) bool { return !isWaiting(r) })
 	}, time.Minute, 20*time.Millisecond)
 	pair.FailOver(t)
 }

@@ -25,6 +25,7 @@ import (
 	"holon/modules/storage/steps"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
@@ -318,7 +319,7 @@ func TestMisbehavingRunsHoldUpNoOther(t *testing.T) {
 	testenv.Concurrent(t)
 	t.Parallel()
 	m := new(tripModule)
-	shortLimits := modulestest.Delivery(func(s *events.Settings) { s.Timeout = 3 * time.Second })
+	shortLimits := modulestest.Delivery(func(s *model.Settings) { s.Timeout = 3 * time.Second })
 	m.node = modulestest.Start(t, modulestest.InProcess, m.declare(), shortLimits, modulestest.AllowParkedRuns())
 	released := make(chan struct{})
 	release := sync.OnceFunc(func() { close(released) })

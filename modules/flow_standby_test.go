@@ -19,7 +19,7 @@ import (
 	"holon/modules/storage"
 	"holon/modules/storage/steps"
 	"holon/transport/contract"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -45,7 +45,7 @@ func TestWaitReturnsNoEndThatTheStandbyLacks(t *testing.T) {
 	var host *kernel.Host
 	depot := modules.New(contract.Contract{Module: "depot", Major: 1}, modules.Database(nil), fx.Populate(&db, &runs),
 		modules.Flow(ship, func(r *steps.Run, key string) error { return steps.Exec(r, "pack", pack, key) }))
-	p := kernel.Placement{All: kernel.OpenAll(depot), Placed: []string{depot.Name}, Delivery: events.DefaultSettings()}
+	p := kernel.Placement{All: kernel.OpenAll(depot), Placed: []string{depot.Name}, Delivery: model.DefaultSettings()}
 	p.Delivery.MinFree = 0
 	server := func(string) *storage.Server { return &storage.Server{Database: database} }
 	require.NoError(t, p.Wire(slog.New(slog.DiscardHandler), wiring.Populate(&host),

@@ -28,6 +28,7 @@ import (
 	"holon/modules/storage/steps"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
@@ -563,7 +564,7 @@ func TestFlowGivesEachAttemptItsTimeLimit(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	m := new(tripModule)
-	m.node = modulestest.Start(t, modulestest.InProcess, m.declare(), modulestest.Delivery(func(s *events.Settings) { s.Timeout = 2 * time.Second }))
+	m.node = modulestest.Start(t, modulestest.InProcess, m.declare(), modulestest.Delivery(func(s *model.Settings) { s.Timeout = 2 * time.Second }))
 	x := m.newTrip(t)
 	x.start(func(r *steps.Run) error {
 		first, _ := steps.Do(r, "a", func(ctx context.Context, _ contract.Once) (string, error) {

@@ -25,6 +25,7 @@ import (
 	"holon/transport/events"
 	"holon/transport/rpc"
 	"holon/transport/runtime/calls/keyscope"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 	"holon/transport/web"
@@ -134,7 +135,7 @@ func startKeyedShop(t *testing.T, mode modulestest.Mode, dir string) *keyedShop 
 				}
 				return err
 			})),
-	}, modulestest.Dir(dir), modulestest.Delivery(func(d *events.Settings) { d.Retry = nil }))
+	}, modulestest.Dir(dir), modulestest.Delivery(func(d *model.Settings) { d.Retry = nil }))
 	return s
 }
 

@@ -18,6 +18,7 @@ import (
 	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 // registryPrefix is what Confluent's serializers write before the JSON of schema 12.
@@ -82,7 +83,7 @@ func TestIDHeaderMakesRepeatsCountOnce(t *testing.T) {
 		n.awaitDeliveries(t)
 		require.Equal(t, []payment{{"ada", 1}, {"ada", 2}}, n.booked.all())
 		require.Equal(t, [4]int64{2, 3, 1, 1}, n.counts())
-		require.Contains(t, n.entries(t, events.Parked)[0].Reason, "check inlets.bank.id_header")
+		require.Contains(t, n.entries(t, model.Parked)[0].Reason, "check inlets.bank.id_header")
 	}
 }
 
@@ -135,7 +136,7 @@ func TestParkedMessagesAreRetriedWhenTheirShapeIsKnown(t *testing.T) {
 		}
 		n := startInletNode(t, s)
 		n.store(t, batch...)
-		parked := n.entries(t, events.Parked)
+		parked := n.entries(t, model.Parked)
 		require.Len(t, parked, len(batch))
 		require.Contains(t, parked[0].Reason, "set inlets.bank.adapters to [schema-registry]")
 		require.Contains(t, parked[2].Reason, "set inlets.bank.adapters to [connect]")
@@ -145,24 +146,24 @@ func TestParkedMessagesAreRetriedWhenTheirShapeIsKnown(t *testing.T) {
 			p.Inlets[0].Adapters, p.Inlets[0].IDHeader, p.Inlets[0].MaxBytes = append(builtInAdapters("schema-registry", "connect"), adaptCSV), "id", 1<<20
 		}
 		n = startInletNode(t, s)
-		retried, err := n.host.Events().Retry(t.Context(), events.Filter{State: events.Parked})
+		retried, err := n.host.Events().Retry(t.Context(), model.Filter{State: model.Parked})
 		require.NoError(t, err)
 		require.Equal(t, len(batch), retried)
 		n.awaitDeliveries(t)
 		want := []payment{{"ada", 1}, {"ada", 2}, {"ada", 3}, {"ada", 4}, {"ada", 5}}
 		require.Equal(t, want, n.booked.all())
-		parked = n.entries(t, events.Parked)
+		parked = n.entries(t, model.Parked)
 		require.Len(t, parked, 2)
 		require.Equal(t, "an adapter refused the message: no semicolon", parked[0].Reason)
 		require.Equal(t, "an adapter panicked: a bug", parked[1].Reason)
 
 		// Neither the broker's repeat nor a replay of the parked events has a second effect.
 		n.store(t, batch[0], batch[2], kafkaRecord(9, "", "boom", "id", "h"))
-		_, _, err = n.host.Events().Replay(t.Context(), events.Filter{Subscriber: ledgerSubscriber.Name, Key: "inlet.bank"})
+		_, _, err = n.host.Events().Replay(t.Context(), model.Filter{Subscriber: ledgerSubscriber.Name, Key: "inlet.bank"})
 		require.NoError(t, err)
 		n.awaitDeliveries(t)
 		require.Equal(t, want, n.booked.all())
-		parked = n.entries(t, events.Parked)
+		parked = n.entries(t, model.Parked)
 		require.Equal(t, "parked message: header.id=h&id=in%2F0%2F9%401&inlet=bank\nboom", n.payload(t, parked[len(parked)-1]), "the adapter has changed only its copy")
 	})
 }

@@ -22,7 +22,8 @@ import (
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -142,11 +143,11 @@ func TestOldReceiptsAreDeleted(t *testing.T) {
 		require.NoError(t, db.Open(t.Context()))
 		defer func() { require.NoError(t, db.Close(t.Context())) }()
 		receive := func(ids ...string) (fresh []string) {
-			var batch []*events.Arrival
+			var batch []*delivery.Arrival
 			for _, id := range ids {
-				batch = append(batch, &events.Arrival{Inlet: "bank", ID: id})
+				batch = append(batch, &delivery.Arrival{Inlet: "bank", ID: id})
 			}
-			require.NoError(t, arrivals.Receive(t.Context(), batch, func(a *events.Arrival, _ []events.Delivery) { fresh = append(fresh, a.ID) }))
+			require.NoError(t, arrivals.Receive(t.Context(), batch, func(a *delivery.Arrival, _ []model.Delivery) { fresh = append(fresh, a.ID) }))
 			return fresh
 		}
 		receive("z", "y", "x")

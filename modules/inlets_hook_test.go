@@ -21,6 +21,7 @@ import (
 	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
@@ -158,7 +159,7 @@ func TestHookThatTheModulesNodeLacks(t *testing.T) {
 
 func TestHookThatCannotStore(t *testing.T) {
 	t.Parallel()
-	start := func(l *ledger, change func(*events.Settings)) *modulestest.Node {
+	start := func(l *ledger, change func(*model.Settings)) *modulestest.Node {
 		return modulestest.Start(t, modulestest.InProcess, []modules.Module{gatewayfx.Module(), l.module()},
 			modulestest.Inlets(hookInlet), modulestest.Delivery(change))
 	}
@@ -168,11 +169,11 @@ func TestHookThatCannotStore(t *testing.T) {
 		reply.Problem(t, httpStatus, code)
 		require.NotEmpty(t, reply.Header.Get("Retry-After"))
 	}
-	refused(start(new(ledger), func(s *events.Settings) { s.MinFree = 1 << 61 }), http.StatusInsufficientStorage, "storage_full")
+	refused(start(new(ledger), func(s *model.Settings) { s.MinFree = 1 << 61 }), http.StatusInsufficientStorage, "storage_full")
 
 	l := new(ledger)
 	l.away.Store(true)
-	n := start(l, func(s *events.Settings) { s.MaxBacklog = 4 })
+	n := start(l, func(s *model.Settings) { s.MaxBacklog = 4 })
 	require.Eventually(t, func() bool { return len(n.Events().LastBacklog()) > 0 }, waitTimeout, pollInterval)
 	for _, id := range []string{"1", "2", "3"} { // the last quarter of the backlog is for the module's own writes
 		require.Equal(t, http.StatusAccepted, n.Do(t, request(id, `{"account":"ada"}`)).Status)

@@ -18,7 +18,7 @@ import (
 	"holon/modules/modulestest"
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/kernel"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -95,7 +95,7 @@ func TestBadMessagesAreParked(t *testing.T) {
 			batch = append(batch, b.message)
 		}
 		n.store(t, append(batch, paid("last", `{"account":"ada","n":2}`))...)
-		parked := n.entries(t, events.Parked) // in the same transaction, so without waiting
+		parked := n.entries(t, model.Parked) // in the same transaction, so without waiting
 		require.Len(t, parked, len(bad))
 		for i, b := range bad {
 			require.Contains(t, parked[i].Reason, b.reason)
@@ -111,11 +111,11 @@ func TestBadMessagesAreParked(t *testing.T) {
 		require.Equal(t, []payment{{"ada", 2}}, n.watched.all())
 
 		// Without a change of the program, a retry helps only the message that lacks an id.
-		_, err := n.host.Events().Retry(t.Context(), events.Filter{State: events.Parked})
+		_, err := n.host.Events().Retry(t.Context(), model.Filter{State: model.Parked})
 		require.NoError(t, err)
 		n.awaitDeliveries(t)
 		require.ElementsMatch(t, []payment{{"ada", 2}, {"ada", 1}}, n.booked.all())
-		again := n.entries(t, events.Parked)
+		again := n.entries(t, model.Parked)
 		require.Len(t, again, len(bad)-1)
 		for i, e := range again {
 			require.Equal(t, parked[i].Reason, e.Reason)

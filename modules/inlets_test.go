@@ -24,6 +24,8 @@ import (
 	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
@@ -166,7 +168,7 @@ func wire(t testing.TB, s nodeSetup) (*node, error) {
 	if n.ledger == nil {
 		n.ledger = new(ledger)
 	}
-	p := kernel.Placement{All: kernel.OpenAll(n.module()), Placed: []string{"pay"}, Delivery: events.DefaultSettings(), Inlets: []broker.Inlet{{
+	p := kernel.Placement{All: kernel.OpenAll(n.module()), Placed: []string{"pay"}, Delivery: model.DefaultSettings(), Inlets: []broker.Inlet{{
 		Name: "bank", Module: "pay", Kind: "test", Source: n.source, Topic: paid.Name,
 		Types: map[string]string{"refund": refunded.Name, "ping": ""},
 	}}}
@@ -271,20 +273,20 @@ func (n *node) awaitDeliveries(t testing.TB) {
 	t.Helper()
 	require.Eventually(t, func() bool {
 		backlog, err := n.host.Events().Backlog(t.Context())
-		return err == nil && !slices.ContainsFunc(backlog, func(b events.ModuleBacklog) bool { return b.Open > 0 })
+		return err == nil && !slices.ContainsFunc(backlog, func(b delivery.ModuleBacklog) bool { return b.Open > 0 })
 	}, waitTimeout, pollInterval)
 }
 
 // entries returns the deliveries, the oldest first.
-func (n *node) entries(t testing.TB, state events.State) []events.Entry {
+func (n *node) entries(t testing.TB, state model.State) []model.Entry {
 	t.Helper()
-	entries, err := n.host.Events().List(t.Context(), events.Filter{State: state, Limit: 100})
+	entries, err := n.host.Events().List(t.Context(), model.Filter{State: state, Limit: 100})
 	require.NoError(t, err)
 	slices.Reverse(entries)
 	return entries
 }
 
-func (n *node) payload(t testing.TB, e events.Entry) string {
+func (n *node) payload(t testing.TB, e model.Entry) string {
 	t.Helper()
 	event, _, err := n.host.Events().Event(t.Context(), e.Event.ID)
 	require.NoError(t, err)

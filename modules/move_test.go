@@ -23,8 +23,8 @@ import (
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/storage/schedule"
 	"holon/transport/contract"
-	"holon/transport/events"
 	"holon/transport/rpc"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/http/adapter"
 	"holon/transport/status"
 )
@@ -33,7 +33,7 @@ import (
 func startSingleNode(t *testing.T, p kernel.Placement, node ...fx.Option) (h *kernel.Host) {
 	t.Helper()
 	dir := t.TempDir()
-	p.Delivery = events.DefaultSettings()
+	p.Delivery = model.DefaultSettings()
 	p.Delivery.MinFree = 0
 	require.NoError(t, p.Wire(slog.New(slog.DiscardHandler), wiring.Populate(&h), wiring.Group(node...),
 		wiring.ExportValues(modules.Node{Name: "n1", Boot: "boot", DataDir: dir, Dir: dir}),

@@ -16,8 +16,8 @@ import (
 	"holon/modules"
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
-	"holon/transport/events"
 	"holon/transport/rpc"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/http/adapter"
 	"holon/transport/runtime/peers/balance"
 	"holon/transport/runtime/peers/mesh"
@@ -98,7 +98,7 @@ func (s *testCluster) start(name string, placed ...string) *clusterNode {
 		Instancer: func(module string) sd.Instancer { return s.places[module] }, Version: func(string, balance.Instance) string { return "1.0.0" },
 	})
 	require.NoError(t, err)
-	p := kernel.Placement{All: kernel.OpenAll(s.all...), Placed: placed, Settings: make(map[string]any), Delivery: events.DefaultSettings()}
+	p := kernel.Placement{All: kernel.OpenAll(s.all...), Placed: placed, Settings: make(map[string]any), Delivery: model.DefaultSettings()}
 	p.Delivery.MinFree = 0
 	for _, m := range p.All {
 		if m.Settings != nil {

@@ -29,6 +29,7 @@ import (
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/web"
 )
@@ -149,7 +150,7 @@ func TestSubscribersHaveTheirOwnRetries(t *testing.T) {
 			m = m.With(modules.Subscribe(contract.Subscriber{Name: "mail." + name, Retry: retry},
 				modules.Job(wasBought, func(context.Context, Purchase) error { got.add(name); return errors.New("no server") })))
 		}
-		buyAndAwait(t, modulestest.Start(t, mode, []modules.Module{storeModule(), m}, modulestest.Delivery(func(s *events.Settings) { s.Retry = pause })))
+		buyAndAwait(t, modulestest.Start(t, mode, []modules.Module{storeModule(), m}, modulestest.Delivery(func(s *model.Settings) { s.Retry = pause })))
 		for name, attempts := range map[string]int{"never": 1, "default": 2, "often": 4} {
 			require.Len(t, got.withPrefix(name), attempts, name)
 		}

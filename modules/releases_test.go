@@ -23,6 +23,7 @@ import (
 	"holon/modules/storage/idempotency"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -98,7 +99,7 @@ func checkKeptRelease(t *testing.T, s nodeSetup, folder string) {
 	require.True(t, found)
 	require.Equal(t, "total TYPE_INT64", describeField(reply))
 
-	_, err = m.host.Events().Retry(t.Context(), events.Filter{State: events.Parked})
+	_, err = m.host.Events().Retry(t.Context(), model.Filter{State: model.Parked})
 	require.NoError(t, err)
 	m.awaitDeliveries(t)
 	require.ElementsMatch(t, []string{"total TYPE_INT64", `ada paid 1 in ""`, `bob paid 2 in "größer & more"`}, handled.all())
@@ -124,7 +125,7 @@ func TestKeepRelease(t *testing.T) {
 		// The first message needs an adapter, so the inlet parks it. Its retry succeeds only if the header id was kept.
 		m.store(t, kafkaRecord(1, "", registryPrefix+`{"account":"ada","n":1}`, "id", "a"), withAttributes)
 		m.awaitDeliveries(t)
-		require.Len(t, m.entries(t, events.Parked), 3)
+		require.Len(t, m.entries(t, model.Parked), 3)
 		m.stop(t)
 		if s.database == "" {
 			require.NoError(t, os.CopyFS(filepath.Join(folder, "data"), os.DirFS(s.dir)))

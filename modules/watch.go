@@ -12,16 +12,17 @@ import (
 	"holon/modules/runtime/kernel/wiring"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/delivery"
 )
 
 // Watch calls a function for each event of a topic, on every running instance of the module. That suits caches. The function is like
 // that of [On], but returns nothing and has no transaction. The module needs no [Database].
 //
-// Nothing is stored or retried, so an instance can miss events; see [Missed]. [events.Watch] has the exact guarantees.
+// Nothing is stored or retried, so an instance can miss events; see [Missed]. [delivery.Watch] has the exact guarantees.
 func Watch[E any](topic contract.Topic[E], watch any) Option {
 	args := []reflect.Type{reflect.TypeFor[context.Context](), reflect.TypeFor[E]()}
-	constructor, ok := wiring.Inject(watch, args, nil, func(call wiring.Call) []events.Watcher {
-		return []events.Watcher{events.Watch(topic, func(ctx context.Context, e E) { call(reflect.ValueOf(ctx), reflect.ValueOf(&e).Elem()) })}
+	constructor, ok := wiring.Inject(watch, args, nil, func(call wiring.Call) []delivery.Watcher {
+		return []delivery.Watcher{delivery.Watch(topic, func(ctx context.Context, e E) { call(reflect.ValueOf(ctx), reflect.ValueOf(&e).Elem()) })}
 	})
 	return func(m kernel.Module) kernel.Module {
 		if !ok {
@@ -33,10 +34,10 @@ func Watch[E any](topic contract.Topic[E], watch any) Option {
 }
 
 // Missed calls a function when this instance has missed events of the topics of [Watch]. The function takes a context.Context, and any
-// parameters of a constructor. [events.Missed] lists the cases.
+// parameters of a constructor. [delivery.Missed] lists the cases.
 func Missed(missed any) Option {
-	constructor, ok := wiring.Inject(missed, []reflect.Type{reflect.TypeFor[context.Context]()}, nil, func(call wiring.Call) []events.Watcher {
-		return []events.Watcher{events.Missed(func(ctx context.Context) { call(reflect.ValueOf(ctx)) })}
+	constructor, ok := wiring.Inject(missed, []reflect.Type{reflect.TypeFor[context.Context]()}, nil, func(call wiring.Call) []delivery.Watcher {
+		return []delivery.Watcher{delivery.Missed(func(ctx context.Context) { call(reflect.ValueOf(ctx)) })}
 	})
 	if !ok {
 		return adding(fx.Error(fmt.Errorf("modules.Missed takes a function such as func(context.Context), not a %T", missed)))
@@ -55,11 +56,11 @@ func Feed[E any](topics ...contract.Topic[E]) Option {
 		for _, t := range topics {
 			feed.Topics = kernel.AddTopics(feed.Topics, t)
 		}
-		feed.Watchers = func(f *events.Feed[E]) (watchers []events.Watcher) {
+		feed.Watchers = func(f *events.Feed[E]) (watchers []delivery.Watcher) {
 			for _, t := range feed.Topics {
-				watchers = append(watchers, events.Watch(t.(contract.Topic[E]), f.Send))
+				watchers = append(watchers, delivery.Watch(t.(contract.Topic[E]), f.Send))
 			}
-			return append(watchers, events.Missed(f.Disconnect))
+			return append(watchers, delivery.Missed(f.Disconnect))
 		}
 		return withOnDemand(m, feed)
 	}

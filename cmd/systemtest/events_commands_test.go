@@ -15,7 +15,7 @@ import (
 	"holon/cmd/internal/cli"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal/exit"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -321,7 +321,7 @@ func TestWaitingEvents(t *testing.T) {
 	require.Len(t, l.Backlog, 1)
 	require.Len(t, l.Items, 2)
 	for _, i := range l.Items {
-		require.Equal(t, events.Waiting, i.State)
+		require.Equal(t, model.Waiting, i.State)
 		require.Equal(t, id, i.Key)
 	}
 	require.Empty(t, l.Next)

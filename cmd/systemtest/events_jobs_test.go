@@ -17,7 +17,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/process/nodetest"
 	"holon/cmd/systemtest/testdata/jobprogram"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -142,7 +142,7 @@ func TestCodeAndOperatorsSteerJobs(t *testing.T) {
 		require.WithinDuration(t, time.Now().Add(time.Hour), s.awaitRows(1, "--state", "retrying")[0].Due, time.Minute)
 
 		for _, row := range s.awaitRows(4, "--state", "running") {
-			require.Equal(t, events.Running, s.awaitRows(1, "--key", row.Key)[0].State)
+			require.Equal(t, model.Running, s.awaitRows(1, "--key", row.Key)[0].State)
 			require.Contains(t, s.events("cancel", row.ID), "1 job is being canceled")
 		}
 		canceled := s.awaitRows(6, "--state", "parked")[0]

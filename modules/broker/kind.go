@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 // The built-in kinds use their brokers' client libraries directly, at the cost of more code in holon. Watermill's packages send one message
@@ -93,7 +93,7 @@ type Sender interface {
 // of the batch, and the entry is nil if the event was confirmed. Results returns nil if all entries are nil.
 func Results(errs []error) error {
 	if slices.ContainsFunc(errs, func(err error) bool { return err != nil }) {
-		return &events.PartialError{Errs: errs}
+		return &model.PartialError{Errs: errs}
 	}
 	return nil
 }

@@ -24,6 +24,7 @@ import (
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
@@ -113,7 +114,7 @@ func TestMailboxInEveryMode(t *testing.T) {
 
 func TestJobsAndStepsOutlastAnOutage(t *testing.T) {
 	t.Parallel()
-	withoutRetries := modulestest.Delivery(func(s *events.Settings) { s.Retry = []time.Duration{} })
+	withoutRetries := modulestest.Delivery(func(s *model.Settings) { s.Retry = []time.Duration{} })
 	n, p := startParty(t, modulestest.InProcess, nil, withoutRetries)
 	n.WithdrawMail()
 	p.invite(t, "ada@example.com")
@@ -137,7 +138,7 @@ func TestRefusedRecipientParksTheJobAtOnce(t *testing.T) {
 	require.Equal(t, "ada@example.com", server.Next(t).To)
 	require.Empty(t, n.Mails(t))
 
-	parked, err := n.Events().List(t.Context(), events.Filter{State: events.Parked})
+	parked, err := n.Events().List(t.Context(), model.Filter{State: model.Parked})
 	require.NoError(t, err)
 	require.Len(t, parked, 1)
 	require.Equal(t, 1, parked[0].Attempts)

@@ -20,7 +20,7 @@ import (
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/runtime/messaging/mailer"
 	"holon/transport/contract"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/encoding/shape"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/web"
@@ -171,7 +171,7 @@ func (n *Node) Serve(module string) {
 
 // Events returns the API with which a test can list, retry and replay event deliveries. It fails the test unless all modules share one
 // node. To ensure that, pass the option [Together] to [Each].
-func (n *Node) Events() *events.Admin {
+func (n *Node) Events() *delivery.Admin {
 	n.t.Helper()
 	require.Len(n.t, n.holonNodes, 1, "Node.Events needs a mode that runs all modules on one node: pass modulestest.Together() to Each")
 	return n.holonNodes[0].host.Events()

@@ -8,7 +8,7 @@ import (
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/messaging/mailer"
 	"holon/modules/runtime/work/flow"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 // Mode determines how modules call each other in a test, and where they store their data.
@@ -61,7 +61,7 @@ type config struct {
 	log             *slog.Logger
 	settingsChanges map[string]func(any)
 	elsewhere       []kernel.Module
-	deliveryChanges []func(*events.Settings)
+	deliveryChanges []func(*model.Settings)
 	inlets          []broker.Inlet
 	allowLosses     bool
 	together        bool
@@ -99,7 +99,7 @@ func Settings[S any](module string, change func(S)) Option {
 }
 
 // Delivery changes the settings for the delivery of events, such as the delays between retries.
-func Delivery(change func(*events.Settings)) Option {
+func Delivery(change func(*model.Settings)) Option {
 	return func(c *config) { c.deliveryChanges = append(c.deliveryChanges, change) }
 }
 

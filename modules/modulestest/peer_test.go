@@ -10,7 +10,7 @@ import (
 	"holon/modules"
 	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 // TestPeersRemainAfterFailedWiring checks that Stop finds the peers that were wired before a failure. The wiring fails the test, so
@@ -25,7 +25,7 @@ func TestPeersRemainAfterFailedWiring(t *testing.T) {
 			t.Logf("peers closed: %d", len(n.peers))
 		})
 		units := 0
-		n.addNetworkedNodes(newConfig(t.TempDir(), Delivery(func(*events.Settings) { // runs while each unit is wired
+		n.addNetworkedNodes(newConfig(t.TempDir(), Delivery(func(*model.Settings) { // runs while each unit is wired
 			units++
 			require.Less(t, units, 2, "the wiring of the second unit fails")
 		})))

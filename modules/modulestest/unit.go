@@ -16,8 +16,8 @@ import (
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/runtime/messaging/watching"
 	"holon/modules/runtime/work/flow"
-	"holon/transport/events"
 	"holon/transport/rpc"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/http/adapter"
 	"holon/transport/web"
 )
@@ -43,7 +43,7 @@ type holonNode struct {
 func newHolonNode(t *testing.T, c *config, all []kernel.Module, modulesToRun []string, strict bool, extra ...fx.Option) *holonNode {
 	t.Helper()
 	p := kernel.Placement{
-		All: slices.Concat(all, c.elsewhere), Placed: modulesToRun, Settings: make(map[string]any), Strict: strict, Delivery: events.DefaultSettings(),
+		All: slices.Concat(all, c.elsewhere), Placed: modulesToRun, Settings: make(map[string]any), Strict: strict, Delivery: model.DefaultSettings(),
 		Inlets: c.inlets, SMTP: c.smtp, Testing: true,
 	}
 	p.Delivery.MinFree = 0 // tests must not depend on the free disk space

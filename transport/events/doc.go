@@ -3,8 +3,8 @@
 // A module handles events with modules.On and modules.Job, and watches them with modules.Watch. docs/events.md shows how. From this
 // package, most modules need only these names:
 //
-//   - [Outbox.Publish] publishes an event of up to [MaxPayload] bytes in a transaction. [Outbox.PublishAt] publishes an event later, and
-//     [Outbox.Cancel] cancels that.
+//   - [delivery.Outbox.Publish] publishes an event of up to [model.MaxPayload] bytes in a transaction. [delivery.Outbox.PublishAt] publishes an event later, and
+//     [delivery.Outbox.Cancel] cancels that.
 //   - A job parks its event with [Permanent], and waits with [RetryAfter]. [AttemptOf] returns the number of its attempt.
 //   - [AttributesOf] returns the attributes of a message that has come from a broker or webhook.
 //   - [Repeat] runs each handler twice in a test, as after a crash.

@@ -7,6 +7,7 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/delivery"
 )
 
 // The handler of one event sets a timer for another.
@@ -18,9 +19,9 @@ func ExampleSubscribe() {
 	reminders := contract.Subscriber{Name: "invoice.reminders", Topics: []contract.AnyTopic{wasSent}}
 
 	// Pass this constructor to modules.Subscriptions, and list reminders in Module.Subscribers.
-	_ = func(outbox *events.Outbox) []events.Subscription {
-		return []events.Subscription{events.Subscribe(reminders,
-			events.On(wasSent, func(ctx context.Context, i Invoice) error {
+	_ = func(outbox *delivery.Outbox) []delivery.Subscription {
+		return []delivery.Subscription{delivery.Subscribe(reminders,
+			delivery.On(wasSent, func(ctx context.Context, i Invoice) error {
 				return outbox.PublishAt(ctx, time.Now().AddDate(0, 0, 30), isDue.Fact(i))
 			}),
 		)}

@@ -15,6 +15,7 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/tenancy"
 )
 
@@ -63,7 +64,7 @@ func TestFeedServesUntilEventsAreMissed(t *testing.T) {
 		var feed events.Feed[string]
 		watchers := feed.Watch(contract.Topic[string]{Name: "a.said", Schema: 1})
 		hear := func(data string) {
-			require.NoError(t, watchers[1].Call(t.Context(), &events.Event{Topic: "a.said", Schema: 1, Data: []byte(data)}))
+			require.NoError(t, watchers[1].Call(t.Context(), &model.Event{Topic: "a.said", Schema: 1, Data: []byte(data)}))
 			synctest.Wait()
 		}
 		var out bytes.Buffer

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"holon/transport/contract"
+	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/delivery/model"
 )
 
@@ -32,11 +33,11 @@ func (p DatabasePrefix) PublishIn(ctx context.Context, tx any, f contract.Fact) 
 	if !f.Staged {
 		return fmt.Errorf("publish %s: set Staged in the topic's declaration, so that the module's other events cannot overtake this one", f.Topic)
 	}
-	data, err := encodeFact(f)
+	data, err := delivery.EncodeFact(f)
 	if err != nil {
 		return err
 	}
-	e := newEvent(ctx, f, data)
+	e := delivery.NewEvent(ctx, f, data)
 	schema := `"` + strings.ReplaceAll(string(p)+e.Module(), `"`, `""`) + `"`
 	// The statement reads nothing, so it cannot cause a serialization failure. Package eventlog creates and empties the table.
 	insert := `INSERT INTO ` + schema + `.holon_staged (id, topic, key, version, schema, time, trace, cause, data)

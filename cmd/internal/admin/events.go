@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"holon/cmd/internal/terminal"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/model"
+	"holon/transport/runtime/delivery/reconcile"
 	"holon/transport/runtime/tenancy"
 	"holon/transport/status"
 )
@@ -40,9 +42,9 @@ func (s *Selection) FieldsByQueryParam() map[string]*string {
 // HasFilter reports whether any field is set.
 func (s Selection) HasFilter() bool { return s != Selection{} }
 
-// Filter converts the selection to an events.Filter. It returns an Invalid error if Since or Until cannot be parsed.
-func (s Selection) Filter(now time.Time) (events.Filter, error) {
-	f := events.Filter{ID: s.ID, Topic: s.Topic, Key: s.Key, Tenant: s.Tenant, Subscriber: s.Subscriber, State: events.State(s.State)}
+// Filter converts the selection to a model.Filter. It returns an Invalid error if Since or Until cannot be parsed.
+func (s Selection) Filter(now time.Time) (model.Filter, error) {
+	f := model.Filter{ID: s.ID, Topic: s.Topic, Key: s.Key, Tenant: s.Tenant, Subscriber: s.Subscriber, State: model.State(s.State)}
 	var err error
 	if f.Since, err = ParseTimeOrAge(s.Since, now); err != nil {
 		return f, status.New(status.Invalid, "", "since: %v", err)
@@ -92,7 +94,7 @@ func (r EventRow) TraceID() string {
 }
 
 // NewEventRow converts an entry of the event log to a row of an event list.
-func NewEventRow(e events.Entry) EventRow {
+func NewEventRow(e model.Entry) EventRow {
 	key, tenant := tenancy.Split(e.Event.Key)
 	head := EventHead{
 		ID: e.Event.ID, Topic: e.Event.Topic, Key: key, Tenant: tenant.ID, Version: e.Event.Version,
@@ -117,8 +119,8 @@ type EventHead struct {
 // DeliveryStatus is the state of an event's delivery to one subscriber. An event without subscribers has a single DeliveryStatus, with
 // an empty Subscriber.
 type DeliveryStatus struct {
-	Subscriber string       `json:"subscriber,omitempty"`
-	State      events.State `json:"state"`
+	Subscriber string      `json:"subscriber,omitempty"`
+	State      model.State `json:"state"`
 	// Replay is set if an operator had the event sent again, and identifies that action. It is empty for the original delivery.
 	Replay   string    `json:"replay,omitempty"`
 	Attempts int       `json:"attempts"`
@@ -127,7 +129,7 @@ type DeliveryStatus struct {
 }
 
 // NewDeliveryStatus extracts the delivery from an entry of the event log.
-func NewDeliveryStatus(e events.Entry) DeliveryStatus {
+func NewDeliveryStatus(e model.Entry) DeliveryStatus {
 	return DeliveryStatus{
 		Subscriber: e.Subscriber, State: e.State, Replay: e.Replay, Attempts: e.Attempts, Due: e.Due, Reason: e.Reason,
 	}
@@ -272,13 +274,13 @@ func (l *EventList) SortAndTrim(limit int) {
 
 // EventWithPayload is an event with its payload. Data is empty if the requester may not see payloads.
 type EventWithPayload struct {
-	events.Event
+	model.Event
 	Tenant string          `json:"tenant,omitempty"`
 	Data   json.RawMessage `json:"data,omitempty"`
 }
 
 // NewEventWithPayload converts a stored event to the form that operators see. It leaves Data to the caller.
-func NewEventWithPayload(e events.Event) EventWithPayload {
+func NewEventWithPayload(e model.Event) EventWithPayload {
 	key, tenant := tenancy.Split(e.Key)
 	e.Key, e.Cause = key, e.CauseWithoutAttributes()
 	return EventWithPayload{Event: e, Tenant: tenant.ID}
@@ -325,7 +327,7 @@ type BacklogStatus struct {
 	// Failing counts the open deliveries that have failed at least once.
 	Failing int `json:"failing,omitempty"`
 	// Comparison is set while the node compares the module's log with the subscriber, as after a restore.
-	Comparison *events.Comparison `json:"comparison,omitempty"`
+	Comparison *reconcile.Comparison `json:"comparison,omitempty"`
 }
 
 // BacklogList is the reply of GET /events/backlog.
@@ -335,13 +337,13 @@ type BacklogList struct {
 }
 
 // ReadBacklog counts the undelivered events of a node's modules, by subscriber.
-func ReadBacklog(ctx context.Context, eventAdmin *events.Admin) ([]BacklogStatus, error) {
+func ReadBacklog(ctx context.Context, eventAdmin *delivery.Admin) ([]BacklogStatus, error) {
 	backlog, err := eventAdmin.Backlog(ctx)
 	return BacklogStatuses(backlog), err
 }
 
 // BacklogStatuses converts counts of undelivered events to the type that the admin API returns.
-func BacklogStatuses(backlog []events.ModuleBacklog) []BacklogStatus {
+func BacklogStatuses(backlog []delivery.ModuleBacklog) []BacklogStatus {
 	out := make([]BacklogStatus, len(backlog))
 	for i, b := range backlog {
 		out[i] = BacklogStatus{

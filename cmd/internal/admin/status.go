@@ -100,7 +100,7 @@ type ModuleStatus struct {
 	Timers    *TimerStatus     `json:"later,omitempty"`
 }
 
-// TimerStatus has the number of a module's pending timers, and when the next one is due. The count stops at events.MaxTimersCounted.
+// TimerStatus has the number of a module's pending timers, and when the next one is due. The count stops at delivery.MaxTimersCounted.
 type TimerStatus struct {
 	Waiting int       `json:"waiting"`
 	Next    time.Time `json:"next"`

@@ -19,8 +19,8 @@ import (
 	"holon/cmd/internal/node/ports"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
-	"holon/transport/events"
 	"holon/transport/rpc"
+	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/peers/balance"
 	"holon/transport/runtime/wake"
 )
@@ -33,7 +33,7 @@ type clusterMembership struct {
 	renewer  *credentials.CertificateRenewer
 	host     interface {
 		Withdraw(module string)
-		Events() *events.Admin
+		Events() *delivery.Admin
 	}
 	calls    *rpc.Dispatcher
 	unjoined *unjoinedMonitor

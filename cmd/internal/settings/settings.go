@@ -16,7 +16,7 @@ import (
 	"holon/configs"
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/messaging/mailer"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 // AdminVariable is the environment variable that selects the node to which commands connect, by the address of its admin port. It is
@@ -217,7 +217,7 @@ func (s *Settings) RunsModule(module string) bool { return slices.Contains(s.Pla
 // Placement returns the list of modules that this node runs, together with their settings.
 func (s *Settings) Placement() kernel.Placement {
 	d := s.Config.Delivery
-	delivery := events.Settings{
+	delivery := model.Settings{
 		Retry: d.Retry, Timeout: d.Timeout, Keep: d.Keep, MaxBacklog: d.MaxBacklog, MinFree: int64(s.Config.Data.MinFree), Park: d.Park,
 	}
 	return kernel.Placement{

@@ -20,7 +20,7 @@ import (
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/web"
 )
 
@@ -33,7 +33,7 @@ func TestPrefixes(t *testing.T) {
 	} {
 		market := modules.New(contract.Contract{Module: "market", Major: 1}, modules.About("sells"), modules.Handler(modules.HTTP{Prefix: prefix, Handler: http.NewServeMux}))
 		placement := kernel.Placement{All: kernel.OpenAll(gateway, userfx.Module(), market), Placed: []string{"gateway"},
-			Settings: map[string]any{"gateway": kernel.Open(gateway).Settings()}, Delivery: events.DefaultSettings()}
+			Settings: map[string]any{"gateway": kernel.Open(gateway).Settings()}, Delivery: model.DefaultSettings()}
 		var api *web.API
 		err := placement.Wire(slog.New(slog.DiscardHandler), wiring.Populate(&api), wiring.ExportValues(modules.Node{Name: "test", Dir: t.TempDir()}),
 			wiring.Export(func() prometheus.Registerer { return prometheus.NewRegistry() }))
@@ -53,7 +53,7 @@ func TestFailedRequestIsRecordedAndTraced(t *testing.T) {
 	t.Cleanup(func() { _ = provider.Shutdown(context.WithoutCancel(t.Context())) })
 	gateway := gatewayfx.Module()
 	placement := kernel.Placement{All: kernel.OpenAll(gateway, userfx.Module()), Placed: []string{"gateway"},
-		Settings: map[string]any{"gateway": kernel.Open(gateway).Settings()}, Delivery: events.DefaultSettings()}
+		Settings: map[string]any{"gateway": kernel.Open(gateway).Settings()}, Delivery: model.DefaultSettings()}
 	var api *web.API
 	var recorder *web.Recorder
 	var limits web.Limits
@@ -87,7 +87,7 @@ func TestInvalidOptions(t *testing.T) {
 	} {
 		gateway := gatewayfx.With(o)
 		err := kernel.Placement{All: kernel.OpenAll(gateway, userfx.Module()), Placed: []string{"gateway"},
-			Settings: map[string]any{"gateway": kernel.Open(gateway).Settings()}, Delivery: events.DefaultSettings(),
+			Settings: map[string]any{"gateway": kernel.Open(gateway).Settings()}, Delivery: model.DefaultSettings(),
 		}.Wire(slog.New(slog.DiscardHandler), wiring.Invoke(func(*web.API) {}),
 			wiring.ExportValues(modules.Node{Name: "test", Dir: t.TempDir()}),
 			wiring.Export(func() prometheus.Registerer { return prometheus.NewRegistry() }))

@@ -20,7 +20,7 @@ import (
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/web"
 )
 
@@ -57,7 +57,7 @@ func TestStartWarnsAboutRolesThatNobodyDeclares(t *testing.T) {
 		settings.Routes = c.routes
 		var log bytes.Buffer
 		placement := kernel.Placement{All: kernel.OpenAll(gateway, c.users, desk), Placed: []string{"gateway"},
-			Settings: map[string]any{"gateway": settings}, Delivery: events.DefaultSettings()}
+			Settings: map[string]any{"gateway": settings}, Delivery: model.DefaultSettings()}
 		require.NoError(t, placement.Wire(slog.New(slog.NewTextHandler(&log, nil)), wiring.Invoke(func(*web.API) {}),
 			wiring.ExportValues(modules.Node{Name: "test", Dir: t.TempDir()}),
 			wiring.Export(func() prometheus.Registerer { return prometheus.NewRegistry() })), name)

@@ -17,7 +17,7 @@ import (
 	"holon/modules/runtime/backup"
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -60,10 +60,10 @@ func TestRestoreCallsPrepare(t *testing.T) {
 	a := openStore(t, "alpha", t.TempDir())
 	told := a.publish(t, 4)
 	later := time.Now().Add(time.Hour)
-	require.NoError(t, a.Ports().Log.SaveOutcomes(t.Context(), []events.Outcome{
-		{ID: told[0].ID, State: events.Retrying, Attempts: 3, Due: later, Reason: "no"},
-		{ID: told[1].ID, State: events.Parked, Attempts: 5, Reason: "never"},
-		{ID: told[2].ID, State: events.Delivered},
+	require.NoError(t, a.Ports().Log.SaveOutcomes(t.Context(), []model.Outcome{
+		{ID: told[0].ID, State: model.Retrying, Attempts: 3, Due: later, Reason: "no"},
+		{ID: told[1].ID, State: model.Parked, Attempts: 5, Reason: "never"},
+		{ID: told[2].ID, State: model.Delivered},
 	}))
 	old := "01900000-0000-7000-8000-000000000000"
 	require.NoError(t, a.exec(t.Context(), `INSERT INTO inbox (event, subscriber, replay, handled_at) VALUES (?, 's', '', 1)`, old))

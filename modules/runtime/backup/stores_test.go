@@ -17,7 +17,7 @@ import (
 	"holon/modules/runtime/backup"
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 var schema = fstest.MapFS{"00001_rows.sql": {Data: []byte(`-- +goose Up
@@ -100,12 +100,12 @@ func (s store) bodies(t testing.TB) (all map[int]string) {
 var eventTime = time.UnixMicro(1_790_000_000_000_000)
 
 // publish appends n events with a delivery each, and returns the deliveries.
-func (s store) publish(t testing.TB, n int) (all []events.Delivery) {
+func (s store) publish(t testing.TB, n int) (all []model.Delivery) {
 	t.Helper()
 	require.NoError(t, s.sql.Write(t.Context(), func(ctx context.Context, _ storage.DBTX) error {
 		for i := range n {
-			e := &events.Event{Topic: "rows.added", Key: strconv.Itoa(i), Time: eventTime, Data: []byte("{}")}
-			err := s.Ports().Log.Append(ctx, e, []string{"mail.rows"}, func(ds []events.Delivery) { all = append(all, ds...) })
+			e := &model.Event{Topic: "rows.added", Key: strconv.Itoa(i), Time: eventTime, Data: []byte("{}")}
+			err := s.Ports().Log.Append(ctx, e, []string{"mail.rows"}, func(ds []model.Delivery) { all = append(all, ds...) })
 			if err != nil {
 				return err
 			}

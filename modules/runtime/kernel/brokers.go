@@ -15,7 +15,8 @@ import (
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
 	"holon/transport/contract"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/bus"
 )
 
 // OutletSubscribers returns the subscribers that forward events to external brokers, one for each entry of p.Outlets and in the same
@@ -66,7 +67,7 @@ func AddTopics(list []contract.AnyTopic, topics ...contract.AnyTopic) []contract
 
 // newOutletPublisher returns the publisher that sends a module's events to the configured brokers and webhooks. It returns nil if none
 // of the module's topics is sent there.
-func newOutletPublisher(owner enclosingModule, n Node, p Placement, store *eventlog.Log, direct *events.Direct, log *slog.Logger) *outlets.Publisher {
+func newOutletPublisher(owner enclosingModule, n Node, p Placement, store *eventlog.Log, direct *bus.Direct, log *slog.Logger) *outlets.Publisher {
 	return outlets.New(outlets.Params{
 		Module: owner.Name, Public: owner.Public, Outlets: p.Outlets, Store: store, Direct: direct,
 		Env: broker.Env{Program: n.Program, Node: n.Name, Log: log, Roots: n.Roots},
@@ -105,7 +106,7 @@ func newInletHub(p Placement, metrics prometheus.Registerer) (*inlets.Hub, error
 // message's ID in a table, to detect duplicates. Only a module that accepts such messages (Module.Inbound) gets the table, so that
 // other modules' databases keep their format.
 func newModuleInlets(
-	m enclosingModule, p Placement, n Node, hub *inlets.Hub, db *storage.DB, store *eventlog.Log, outbox *events.Outbox, log *slog.Logger,
+	m enclosingModule, p Placement, n Node, hub *inlets.Hub, db *storage.DB, store *eventlog.Log, outbox *delivery.Outbox, log *slog.Logger,
 ) (*inlets.ModuleInlets, error) {
 	params := inlets.ModuleInletsParams{
 		Topics: m.Inbound, Subscribers: p.subscribers(), Outbox: outbox, Tenants: m.Tenants.Sources,

@@ -11,8 +11,9 @@ import (
 	"holon/modules/runtime/messaging/inlets"
 	"holon/modules/runtime/messaging/watching"
 	"holon/modules/storage"
-	"holon/transport/events"
 	"holon/transport/rpc"
+	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/consumer"
 	"holon/transport/web"
 )
 
@@ -25,8 +26,8 @@ type moduleComponents struct {
 	Releases     []*release.Store       `group:"releases"`
 	Methods      []moduleMethods        `group:"offers"`
 	Runners      []moduleRunner         `group:"runners"`
-	Outboxes     []*events.Outbox       `group:"outboxes"`
-	Consumers    []*events.Consumer     `group:"consumers"`
+	Outboxes     []*delivery.Outbox     `group:"outboxes"`
+	Consumers    []*consumer.Consumer   `group:"consumers"`
 	HTTPHandlers []moduleHandler        `group:"handlers"`
 	Receivers    []*watching.Receiver   `group:"receivers"`
 	Inlets       []*inlets.ModuleInlets `group:"inlets"`
@@ -40,8 +41,8 @@ func (c moduleComponents) byModule() map[string]*moduleComponents {
 	splitByModule(all, c.Releases, (*release.Store).Module, func(p *moduleComponents) *[]*release.Store { return &p.Releases })
 	splitByModule(all, c.Methods, func(o moduleMethods) string { return o.module }, func(p *moduleComponents) *[]moduleMethods { return &p.Methods })
 	splitByModule(all, c.Runners, func(r moduleRunner) string { return r.module }, func(p *moduleComponents) *[]moduleRunner { return &p.Runners })
-	splitByModule(all, c.Outboxes, (*events.Outbox).Module, func(p *moduleComponents) *[]*events.Outbox { return &p.Outboxes })
-	splitByModule(all, c.Consumers, (*events.Consumer).Module, func(p *moduleComponents) *[]*events.Consumer { return &p.Consumers })
+	splitByModule(all, c.Outboxes, (*delivery.Outbox).Module, func(p *moduleComponents) *[]*delivery.Outbox { return &p.Outboxes })
+	splitByModule(all, c.Consumers, (*consumer.Consumer).Module, func(p *moduleComponents) *[]*consumer.Consumer { return &p.Consumers })
 	splitByModule(all, c.HTTPHandlers, func(a moduleHandler) string { return a.module }, func(p *moduleComponents) *[]moduleHandler { return &p.HTTPHandlers })
 	splitByModule(all, c.Receivers, (*watching.Receiver).HostModule, func(p *moduleComponents) *[]*watching.Receiver { return &p.Receivers })
 	splitByModule(all, c.Inlets, (*inlets.ModuleInlets).ModuleName, func(p *moduleComponents) *[]*inlets.ModuleInlets { return &p.Inlets })

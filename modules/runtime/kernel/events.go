@@ -14,8 +14,11 @@ import (
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
 	"holon/transport/contract"
-	"holon/transport/events"
 	"holon/transport/rpc"
+	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/bus"
+	"holon/transport/runtime/delivery/consumer"
+	"holon/transport/runtime/delivery/model"
 )
 
 // provideEventServices provides the objects that all modules of a node share for sending and receiving events. It also validates the
@@ -24,8 +27,8 @@ import (
 // This file only constructs objects, and the [Host] starts them. Host.Start starts the receivers of broadcast events,
 // Host.StartConsumers starts the consumers, and Host.StartRelays starts the outboxes.
 func provideEventServices() fx.Option {
-	shared := wiring.Export(events.NewLocal, events.NewClock, newScheduleClock, newDirectPublisher, newWatchHub, func(r prometheus.Registerer) (*events.Metrics, error) {
-		m, err := events.NewMetrics(r)
+	shared := wiring.Export(bus.NewLocal, delivery.NewClock, newScheduleClock, newDirectPublisher, newWatchHub, func(r prometheus.Registerer) (*delivery.Metrics, error) {
+		m, err := delivery.NewMetrics(r)
 		if err != nil {
 			return nil, fmt.Errorf("register event metrics: %w", err)
 		}
@@ -34,8 +37,8 @@ func provideEventServices() fx.Option {
 	return wiring.Group(shared, wiring.Invoke(validateOutlets))
 }
 
-func newDirectPublisher(l *events.Local, d *rpc.Dispatcher, p Placement, o optionalNodeServices) *events.Direct {
-	return events.NewDirect(l, events.NewTransport(d, o.Remote, p.subscribers()))
+func newDirectPublisher(l *bus.Local, d *rpc.Dispatcher, p Placement, o optionalNodeServices) *bus.Direct {
+	return bus.NewDirect(l, bus.NewTransport(d, o.Remote, p.subscribers()))
 }
 
 // eventDependencies holds the dependencies that a module's outbox and its event consumer get from the node.
@@ -44,11 +47,11 @@ type eventDependencies struct {
 
 	Node      Node
 	Placement Placement
-	Local     *events.Local
-	Direct    *events.Direct
+	Local     *bus.Local
+	Direct    *bus.Direct
 	Hub       *watching.Hub
-	Clock     *events.Clock
-	Metrics   *events.Metrics
+	Clock     *delivery.Clock
+	Metrics   *delivery.Metrics
 	Log       *slog.Logger
 	// Tracer may be missing on a node that records no traces.
 	Tracer trace.TracerProvider `optional:"true"`
@@ -56,12 +59,12 @@ type eventDependencies struct {
 
 // newOutbox constructs the outbox of a module that has a database. moduleRunList.startRelays starts its relay, and
 // moduleRunList.stopRelays stops it.
-func newOutbox(owner enclosingModule, params eventDependencies, db *storage.DB, store *eventlog.Log, outletPublisher *outlets.Publisher) (*events.Outbox, error) {
-	var publisher events.Publisher = params.Direct
+func newOutbox(owner enclosingModule, params eventDependencies, db *storage.DB, store *eventlog.Log, outletPublisher *outlets.Publisher) (*delivery.Outbox, error) {
+	var publisher model.Publisher = params.Direct
 	if outletPublisher != nil {
 		publisher = outletPublisher
 	}
-	return events.NewOutbox(events.OutboxParams{
+	return delivery.NewOutbox(delivery.OutboxParams{
 		Module: owner.Name, Topics: owner.Contract.Topics, Subscribers: params.Placement.subscribers(), Ports: store.Ports(), Publisher: publisher,
 		Settings: params.Placement.Delivery, Free: db.Free, Reusable: db.Reusable, Log: params.Log, Metrics: params.Metrics, Clock: params.Clock,
 		SlowWrites: db.SlowWrites, Release: params.Node.Version, Boot: params.Node.Boot, Watched: params.Hub.CommitHooks(owner.Contract.Topics),
@@ -72,29 +75,29 @@ func newOutbox(owner enclosingModule, params eventDependencies, db *storage.DB, 
 // EventHandler is a function that modules.On, Job or Forget has added, with the name of its subscriber.
 type EventHandler struct {
 	Subscriber string
-	Handler    events.Handler
+	Handler    delivery.Handler
 }
 
 // subscriptions groups a module's handlers by subscriber. It leaves out those of an optional subscriber that [Complete] has removed.
-func subscriptions(subscribers []contract.Subscriber, handlers []EventHandler) (all []events.Subscription) {
-	bySubscriber := make(map[string][]events.Handler)
+func subscriptions(subscribers []contract.Subscriber, handlers []EventHandler) (all []delivery.Subscription) {
+	bySubscriber := make(map[string][]delivery.Handler)
 	for _, h := range handlers {
 		bySubscriber[h.Subscriber] = append(bySubscriber[h.Subscriber], h.Handler)
 	}
 	for _, s := range subscribers {
-		all = append(all, events.Subscribe(s, bySubscriber[s.Name]...))
+		all = append(all, delivery.Subscribe(s, bySubscriber[s.Name]...))
 	}
 	return all
 }
 
 // newConsumer constructs the consumer that passes delivered events to a module's subscribers. moduleRunList.startConsumers starts it, and
 // moduleRunList.stopConsumers stops it.
-func newConsumer(owner enclosingModule, params eventDependencies, pm moduleMiddleware, handlers []EventHandler, inbox *eventlog.Log) (*events.Consumer, error) {
+func newConsumer(owner enclosingModule, params eventDependencies, pm moduleMiddleware, handlers []EventHandler, inbox *eventlog.Log) (*consumer.Consumer, error) {
 	middleware, err := pm.eventMiddleware()
 	if err != nil {
 		return nil, err
 	}
-	return events.NewConsumer(events.ConsumerParams{
+	return delivery.NewConsumer(delivery.ConsumerParams{
 		Module: owner.Name, Declared: owner.Subscribers, Subscriptions: subscriptions(owner.Subscribers, handlers), Ports: inbox.Ports(), Source: params.Local, Middleware: middleware,
 		Settings: params.Placement.Delivery, Log: params.Log, Metrics: params.Metrics, Clock: params.Clock, Tracer: tracerOrNil(params.Tracer), Release: params.Node.Version,
 		HasCrashed: params.Node.HasCrashed, SharedCommits: owner.SharedCommits,
@@ -120,7 +123,7 @@ func topicsWatchedByRoutes(m Module) watchedTopics {
 
 // newReceiver constructs the receiver that passes broadcast events to their handlers, the watchers. The receiver starts and stops with
 // its module. For the handlers of HTTP routes, it starts and stops with the gateway.
-func (w watchedTopics) newReceiver(hub *watching.Hub, watchers []events.Watcher) (*watching.Receiver, error) {
+func (w watchedTopics) newReceiver(hub *watching.Hub, watchers []delivery.Watcher) (*watching.Receiver, error) {
 	return hub.NewReceiver(w.Name, w.title, watchers)
 }
 
@@ -141,7 +144,7 @@ func newWatchHub(p Placement, d *rpc.Dispatcher, o optionalNodeServices, log *sl
 	return watching.NewHub(params)
 }
 
-func newWatchReceiver(owner enclosingModule, hub *watching.Hub, watchers []events.Watcher) (*watching.Receiver, error) {
+func newWatchReceiver(owner enclosingModule, hub *watching.Hub, watchers []delivery.Watcher) (*watching.Receiver, error) {
 	return topicsWatchedByImplementation(Module(owner)).newReceiver(hub, watchers)
 }
 

@@ -12,8 +12,8 @@ import (
 	"holon/modules/runtime/kernel/runmetrics"
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/runtime/messaging/watching"
-	"holon/transport/events"
 	"holon/transport/rpc"
+	"holon/transport/runtime/delivery/bus"
 	"holon/transport/runtime/http/adapter"
 )
 
@@ -24,7 +24,7 @@ const totalPageCache = 56 << 20
 type nodeServices struct {
 	dispatcher  *rpc.Dispatcher
 	adapter     *adapter.Adapter
-	localEvents *events.Local
+	localEvents *bus.Local
 	watchHub    *watching.Hub
 	statuses    *StatusTable
 	deployer    *deployer

@@ -10,7 +10,7 @@ import (
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/runtime/work/flow"
 	"holon/modules/storage/steps"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery"
 )
 
 // Flows is the kind of the parts modules.Flow. Only a module with such a part gets their tables and their worker.
@@ -26,7 +26,7 @@ type flowTestHooks struct {
 	Test flow.TestHooks `optional:"true"`
 }
 
-func newFlowStore(db recordsDB, o *events.Outbox, releases *release.Store, p Placement, c *ScheduleClock, log *slog.Logger, hooks flowTestHooks) *flow.Store {
+func newFlowStore(db recordsDB, o *delivery.Outbox, releases *release.Store, p Placement, c *ScheduleClock, log *slog.Logger, hooks flowTestHooks) *flow.Store {
 	now := func() time.Time { return c.Now().UTC() }
 	releases.Flows = flow.NewStore(flow.Params{
 		DB: db.DB, Outbox: o, Delivery: p.Delivery, Now: now, Log: log, Release: releases.Number, Test: hooks.Test,

@@ -21,8 +21,9 @@ import (
 	"holon/modules/runtime/work/flow"
 	"holon/modules/storage"
 	"holon/modules/storage/schedule"
-	"holon/transport/events"
 	"holon/transport/rpc"
+	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/bus"
 	"holon/transport/runtime/http/adapter"
 	"holon/transport/runtime/peers/mesh"
 	"holon/transport/status"
@@ -60,7 +61,7 @@ type optionalMeshParams struct {
 
 // newHost creates the Host, and constructs the modules that the node starts with.
 func newHost(
-	l *wiringLayout, shared moduleComponents, values wiring.Values, d *rpc.Dispatcher, a *adapter.Adapter, local *events.Local, statuses *StatusTable, log *slog.Logger,
+	l *wiringLayout, shared moduleComponents, values wiring.Values, d *rpc.Dispatcher, a *adapter.Adapter, local *bus.Local, statuses *StatusTable, log *slog.Logger,
 	registry prometheus.Registerer, hub *watching.Hub, inletHub *inlets.Hub, optional optionalMeshParams, node Node,
 ) (*Host, error) {
 	metrics, err := runmetrics.New(registry)
@@ -270,7 +271,7 @@ func (h *Host) Stores() []*storage.DB { return h.runs.modulesOnNode().stores() }
 
 // Events returns the Admin with which operators inspect and control the delivery of this node's events. Do not keep the result: it is
 // replaced whenever a module restarts, is added or is removed.
-func (h *Host) Events() *events.Admin { return h.runs.eventAdmin() }
+func (h *Host) Events() *delivery.Admin { return h.runs.eventAdmin() }
 
 // Schedules returns the states of the schedules on this node, sorted by name. It omits those of stopped modules.
 func (h *Host) Schedules(ctx context.Context) ([]schedule.State, error) {

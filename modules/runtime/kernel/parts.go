@@ -24,6 +24,8 @@ import (
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/rpc"
+	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/consumer"
 	"holon/transport/web"
 )
 
@@ -35,22 +37,22 @@ var (
 			return moduleMethods{module: string(middleware.Name), handlers: handlers}, err
 		}))
 	EventHandlers = newListKind[EventHandler]("modules.On", wiring.Provide(newConsumer),
-		wiring.ProvideToGroup("consumers,flatten", func(owner enclosingModule, consumer *events.Consumer) []*events.Consumer {
+		wiring.ProvideToGroup("consumers,flatten", func(owner enclosingModule, c *consumer.Consumer) []*consumer.Consumer {
 			if len(owner.Subscribers) == 0 { // all of them were optional
 				return nil
 			}
-			return []*events.Consumer{consumer}
+			return []*consumer.Consumer{c}
 		}))
-	Watchers  = newListKind[events.Watcher]("modules.Watch", wiring.ProvideToGroup("receivers", newWatchReceiver))
+	Watchers  = newListKind[delivery.Watcher]("modules.Watch", wiring.ProvideToGroup("receivers", newWatchReceiver))
 	Schedules = newListKind[schedule.Schedule]("modules.Schedules", wiring.Provide(newScheduler),
 		wiring.ProvideToGroup("runners", func(name enclosingModuleName, scheduler *schedule.Scheduler) moduleRunner {
 			return moduleRunner{module: string(name), Runner: scheduler}
 		}))
 	StateProviders = wiring.NewKind("modules.ProvideState", joinStateProviders, func(constructor any) fx.Option {
-		return wiring.List(wiring.Provide(constructor), wiring.Invoke((*events.Outbox).SetStateProvider))
+		return wiring.List(wiring.Provide(constructor), wiring.Invoke((*delivery.Outbox).SetStateProvider))
 	})
 	Routes        = wiring.NewKind("modules.Routes", joinSurfaces, func(constructor any) fx.Option { return wiring.Provide(constructor) })
-	routeWatchers = newListKind[events.Watcher]("modules.Feed")
+	routeWatchers = newListKind[delivery.Watcher]("modules.Feed")
 )
 
 // newListKind returns a kind whose constructors return a []T. The options make use of the joined list.
@@ -148,12 +150,12 @@ func Storage(migrations fs.FS, adoptedSchema string) fx.Option {
 	return wiring.List(
 		wiring.Provide(newEventLog, newReleaseStore, newOutletPublisher, newOutbox),
 		wiring.Provide(func(db *storage.DB) recordsDB { return recordsDB{db} }),
-		wiring.ProvideToGroup("releases", func(s *release.Store, o *events.Outbox) *release.Store {
+		wiring.ProvideToGroup("releases", func(s *release.Store, o *delivery.Outbox) *release.Store {
 			s.Takeover.SetOutbox(o)
 			return s
 		}),
 		wiring.ProvideToGroup("runners,flatten", brokerPublisherRunners),
-		wiring.ProvideToGroup("outboxes", func(o *events.Outbox) *events.Outbox { return o }),
+		wiring.ProvideToGroup("outboxes", func(o *delivery.Outbox) *delivery.Outbox { return o }),
 		wiring.ProvideToGroup("inlets", newModuleInlets),
 		wiring.Default[*storage.DB](wiring.KeyOf[*idempotency.Store](), Replies(replies.New)),
 		wiring.Provide(func(owner enclosingModule, n Node, place Placement, log *slog.Logger, r prometheus.Registerer) (*storage.DB, error) {

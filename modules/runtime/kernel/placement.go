@@ -21,8 +21,8 @@ import (
 	"holon/modules/runtime/messaging/mailer"
 	"holon/modules/storage"
 	"holon/transport/contract"
-	"holon/transport/events"
 	"holon/transport/rpc"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/http/adapter"
 	"holon/transport/web"
 )
@@ -47,7 +47,7 @@ type Placement struct {
 	// Accept names the changes with which the node starts although they lose work; see docs/change.md.
 	Accept []string
 	// Delivery configures the delivery of events.
-	Delivery events.Settings
+	Delivery model.Settings
 	// Outlets configure which events are sent to external brokers. Inlets configure which messages from brokers become events. Each
 	// entry runs on the nodes of the modules that own its topics.
 	Outlets []broker.Outlet

@@ -10,7 +10,8 @@ import (
 
 	"holon/modules/runtime/messaging/inlets"
 	"holon/modules/storage"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/consumer"
 )
 
 // moduleRunList is a list of modules that start and stop together. Each module comes after the modules that it depends on. A start
@@ -196,16 +197,16 @@ func (runs moduleRunList) stores() []*storage.DB {
 	return collectFromModules(runs, func(run *moduleRun) []*storage.DB { return run.Stores })
 }
 
-func (runs moduleRunList) outboxes() []*events.Outbox {
-	return collectFromModules(runs, func(run *moduleRun) []*events.Outbox { return run.Outboxes })
+func (runs moduleRunList) outboxes() []*delivery.Outbox {
+	return collectFromModules(runs, func(run *moduleRun) []*delivery.Outbox { return run.Outboxes })
 }
 
 func (runs moduleRunList) inlets() []*inlets.ModuleInlets {
 	return collectFromModules(runs, func(run *moduleRun) []*inlets.ModuleInlets { return run.Inlets })
 }
 
-func (runs moduleRunList) consumers() []*events.Consumer {
-	return collectFromModules(runs, func(run *moduleRun) []*events.Consumer { return run.Consumers })
+func (runs moduleRunList) consumers() []*consumer.Consumer {
+	return collectFromModules(runs, func(run *moduleRun) []*consumer.Consumer { return run.Consumers })
 }
 
 // collectFromModules calls get for each module, in the order of their names, and concatenates the results.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"holon/modules/runtime/messaging/inlets"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery"
 	"holon/transport/status"
 )
 
@@ -30,7 +30,7 @@ type moduleRunTable struct {
 	//
 	// Both values are replaced and never modified, so a caller may keep using them after releasing the lock.
 	placed moduleRunList
-	admin  *events.Admin
+	admin  *delivery.Admin
 	// prepared holds the modules that are being added to this node, by name. They have been constructed, but not started yet.
 	prepared map[string]*moduleRun
 	// stopped has an entry for each stopped module. The value is nil, or the error of a failed attempt to start the module again.
@@ -51,7 +51,7 @@ func newModuleRunTable(l *wiringLayout, inletHub *inlets.Hub, all moduleRunList)
 func (t *moduleRunTable) setModulesOnNode(all moduleRunList) {
 	t.placed = t.layout.inStartOrder(all)
 	working := slices.DeleteFunc(slices.Clone(all), t.isStoppedForMove)
-	t.admin = events.NewAdmin(working.outboxes(), t.layout.placement.subscribers())
+	t.admin = delivery.NewAdmin(working.outboxes(), t.layout.placement.subscribers())
 	t.inlets.SetLocalModules(all.Names())
 }
 
@@ -66,7 +66,7 @@ func (t *moduleRunTable) modulesOnNode() moduleRunList {
 	return t.placed
 }
 
-func (t *moduleRunTable) eventAdmin() *events.Admin {
+func (t *moduleRunTable) eventAdmin() *delivery.Admin {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.admin

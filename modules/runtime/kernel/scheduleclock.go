@@ -6,17 +6,17 @@ import (
 	"time"
 
 	"holon/modules/storage/schedule"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery"
 )
 
 // ScheduleClock is the clock of a node's schedules and flows.
 type ScheduleClock struct {
-	clock *events.Clock
+	clock *delivery.Clock
 	// ahead is the time.Duration by which a test has moved the clock.
 	ahead atomic.Int64
 }
 
-func newScheduleClock(c *events.Clock) *ScheduleClock { return &ScheduleClock{clock: c} }
+func newScheduleClock(c *delivery.Clock) *ScheduleClock { return &ScheduleClock{clock: c} }
 
 // Now ignores a sudden forward jump of the system clock until the new time is trusted. Otherwise a scheduled job could run early.
 func (c *ScheduleClock) Now() time.Time {

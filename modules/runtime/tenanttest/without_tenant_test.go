@@ -21,6 +21,7 @@ import (
 	"holon/modules/storage/schedule"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/status"
 )
 
@@ -66,7 +67,7 @@ func TestMessageWithoutTenantIsParked(t *testing.T) {
 		n.Feed(t, paid, "1", invoice{Number: "1001\uFDD0a\uFDD0tenant"})
 		n.Feed(t, paid, "2", invoice{Number: "1001"})
 		n.Advance(t, 0)
-		parked, err := n.Events().List(t.Context(), events.Filter{State: events.Parked, Limit: 10})
+		parked, err := n.Events().List(t.Context(), model.Filter{State: model.Parked, Limit: 10})
 		require.NoError(t, err)
 		require.Len(t, parked, 2)
 		for _, entry := range parked {
@@ -163,7 +164,7 @@ func TestContradictoryDeclarations(t *testing.T) {
 	} {
 		all := (&program{hasTenants: true}).modules()
 		all[1] = all[1].With(part)
-		p := kernel.Placement{All: kernel.OpenAll(all...), Placed: kernel.Names(kernel.OpenAll(all...)), Delivery: events.DefaultSettings()}
+		p := kernel.Placement{All: kernel.OpenAll(all...), Placed: kernel.Names(kernel.OpenAll(all...)), Delivery: model.DefaultSettings()}
 		node := wiring.Group(wiring.ExportValues(modules.Node{DataDir: t.TempDir()}), wiring.Invoke(func(*kernel.Host) {}),
 			wiring.Export(func() prometheus.Registerer { return prometheus.NewRegistry() }))
 		require.ErrorContains(t, p.Wire(slog.New(slog.DiscardHandler), node), want)

@@ -14,7 +14,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/cli/cmdutil"
 	"holon/cmd/internal/program"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 func newEventsCommand(e program.CommandEnvironment) *cobra.Command {
@@ -98,7 +98,7 @@ func validateTimeFilter(text string) error {
 }
 
 func deliveryStateNames() (out []string) {
-	for _, s := range append(events.States(), events.Running) {
+	for _, s := range append(model.States(), model.Running) {
 		out = append(out, string(s))
 	}
 	return out

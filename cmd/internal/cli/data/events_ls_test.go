@@ -9,7 +9,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/terminal"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/reconcile"
 )
 
 func TestEventsOfNoNodeAreNotCalledAbsent(t *testing.T) {
@@ -34,7 +34,7 @@ func TestListShowsAComparison(t *testing.T) {
 	backlog := admin.BacklogStatus{Module: "order", Subscriber: "user.orders"}
 	var list admin.EventList
 	list.Add("a", admin.EventsReply{Backlog: []admin.BacklogStatus{backlog}})
-	backlog.Comparison = &events.Comparison{Since: now.Add(-7 * time.Second), Step: "step 1 of 2", Checked: 1500, Reached: now, Corrected: 2}
+	backlog.Comparison = &reconcile.Comparison{Since: now.Add(-7 * time.Second), Step: "step 1 of 2", Checked: 1500, Reached: now, Corrected: 2}
 	list.Add("b", admin.EventsReply{Backlog: []admin.BacklogStatus{backlog}})
 	var out strings.Builder
 	require.NoError(t, writeEvents(list, &out, now, "holon", ""))

@@ -19,7 +19,7 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
 	"holon/modules/runtime/kernel"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery"
 	"holon/transport/web"
 )
 
@@ -263,7 +263,7 @@ func writeSchedulesAndTimers(w io.Writer, m *admin.ModuleStatus) {
 		fmt.Fprintf(w, "  schedule\t%s\t%s\tnext %s, %s\n", s.Name, strings.TrimSpace(s.Cron+" "+s.Zone), cmdutil.TimeOrDash(s.Next), terminal.Printable(last))
 	}
 	if l := m.Timers; l != nil {
-		count := terminal.Plural(l.Waiting, "event", "events") + cmdutil.TextIf(l.Waiting == events.MaxTimersCounted, " or more")
+		count := terminal.Plural(l.Waiting, "event", "events") + cmdutil.TextIf(l.Waiting == delivery.MaxTimersCounted, " or more")
 		fmt.Fprintf(w, "  later\t%s\t\tnext %s\n", count, cmdutil.TimeOrDash(l.Next))
 	}
 }

@@ -5,7 +5,8 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/modules/runtime/kernel"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/relay"
 )
 
 // BrokerStatusReporter reports the state of a node's connections to external message brokers.
@@ -13,7 +14,7 @@ type BrokerStatusReporter struct {
 	Node      string
 	Placement kernel.Placement
 	Host      interface {
-		Events() *events.Admin
+		Events() *delivery.Admin
 		Inlets() []kernel.InletState
 		Placed() []string
 	}
@@ -26,7 +27,7 @@ func (r *BrokerStatusReporter) Report() admin.Brokers {
 	for i := range b.Outlets {
 		o := &b.Outlets[i]
 		o.Node = r.Node
-		if at := slices.IndexFunc(relays, func(relay events.RelayState) bool {
+		if at := slices.IndexFunc(relays, func(relay relay.RelayState) bool {
 			return relay.Module == o.Module && relay.Subscriber == o.SubscriberName()
 		}); at >= 0 {
 			relay := relays[at]

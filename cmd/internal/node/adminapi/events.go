@@ -11,7 +11,8 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/tenancy"
 	"holon/transport/status"
 )
@@ -22,7 +23,7 @@ type EventHandler struct {
 	Node    string
 	Modules []kernel.Module
 	// EventAdmin returns access to the node's stored events. Do not cache the result, because it changes when a module restarts.
-	EventAdmin func() *events.Admin
+	EventAdmin func() *delivery.Admin
 	Brokers    func() admin.Brokers
 	Cluster    *cluster.Cluster
 	Peers      admin.PeerClient
@@ -52,7 +53,7 @@ func (h *EventHandler) showEvent(r *http.Request) (any, error) {
 		out.Data, out.Attributes = admin.PayloadJSON(e.Data), e.Attributes()
 	}
 	if r.URL.Query().Has("warn") { // on request only, because it may read much of the log
-		out.Warning = laterEventsWarning(r.Context(), h.EventAdmin(), events.Filter{ID: e.ID})
+		out.Warning = laterEventsWarning(r.Context(), h.EventAdmin(), model.Filter{ID: e.ID})
 	}
 	return out, nil
 }

@@ -11,7 +11,8 @@ import (
 	"time"
 
 	"holon/cmd/internal/admin"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/tenancy"
 	"holon/transport/status"
 )
@@ -20,13 +21,13 @@ import (
 // which are events stored for later publication.
 type EventChangeHandler struct {
 	// EventAdmin returns access to the node's stored events. Do not cache the result, because it changes when a module restarts.
-	EventAdmin func() *events.Admin
+	EventAdmin func() *delivery.Admin
 	Log        *slog.Logger
 }
 
 func (h *EventChangeHandler) retryDeliveries(ctx context.Context, body []byte) (any, error) {
 	var warning string
-	reply, err := h.changeDeliveries(ctx, "retry", body, func(ctx context.Context, f events.Filter) (int, error) {
+	reply, err := h.changeDeliveries(ctx, "retry", body, func(ctx context.Context, f model.Filter) (int, error) {
 		warning = laterEventsWarning(ctx, h.EventAdmin(), f)
 		return h.EventAdmin().Retry(ctx, f)
 	})
@@ -38,7 +39,7 @@ func (h *EventChangeHandler) retryDeliveries(ctx context.Context, body []byte) (
 const laterEventsTimeout = 3 * time.Second
 
 // laterEventsWarning returns a warning if a retry of the matching parked deliveries comes after later events of their keys, or else "".
-func laterEventsWarning(ctx context.Context, a *events.Admin, f events.Filter) string {
+func laterEventsWarning(ctx context.Context, a *delivery.Admin, f model.Filter) string {
 	ctx, cancel := context.WithTimeout(ctx, laterEventsTimeout)
 	defer cancel()
 	overtaken, err := a.Overtaken(ctx, f)
@@ -59,8 +60,8 @@ func laterEventsWarning(ctx context.Context, a *events.Admin, f events.Filter) s
 }
 
 func (h *EventChangeHandler) cancelJob(ctx context.Context, body []byte) (any, error) {
-	return h.changeDeliveries(ctx, "cancel", body, func(ctx context.Context, f events.Filter) (int, error) {
-		if f.ID == "" || f != (events.Filter{ID: f.ID, Subscriber: f.Subscriber}) {
+	return h.changeDeliveries(ctx, "cancel", body, func(ctx context.Context, f model.Filter) (int, error) {
+		if f.ID == "" || f != (model.Filter{ID: f.ID, Subscriber: f.Subscriber}) {
 			return 0, status.New(status.Invalid, "", "to cancel a job, give the id of its event, and no other filter than the subscriber")
 		}
 		return h.EventAdmin().Cancel(ctx, f.ID, f.Subscriber)
@@ -73,7 +74,7 @@ func (h *EventChangeHandler) dropDeliveries(ctx context.Context, body []byte) (a
 
 // changeDeliveries retries, drops or cancels the deliveries that the body selects. action names the operation in errors and in the log.
 func (h *EventChangeHandler) changeDeliveries(
-	ctx context.Context, action string, body []byte, do func(context.Context, events.Filter) (int, error),
+	ctx context.Context, action string, body []byte, do func(context.Context, model.Filter) (int, error),
 ) (none admin.EventChangeReply, _ error) {
 	req, f, err := parseEventChangeRequest(body)
 	if err != nil {
@@ -116,7 +117,7 @@ func (h *EventChangeHandler) replayEvents(ctx context.Context, body []byte) (any
 
 // parseEventChangeRequest decodes the body of a retry, drop or replay. It rejects unknown fields, because a misspelt filter would select
 // too much.
-func parseEventChangeRequest(body []byte) (req admin.EventChangeRequest, f events.Filter, err error) {
+func parseEventChangeRequest(body []byte) (req admin.EventChangeRequest, f model.Filter, err error) {
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.DisallowUnknownFields()
 	if err = d.Decode(&req); err == nil {

@@ -9,7 +9,8 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/modules/runtime/kernel"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/tenancy"
 	"holon/transport/status"
 )
@@ -28,7 +29,7 @@ const (
 type EventTailHandler struct {
 	Modules []kernel.Module
 	// EventAdmin returns access to the node's stored events. Do not cache the result, because it changes when a module restarts.
-	EventAdmin func() *events.Admin
+	EventAdmin func() *delivery.Admin
 	Brokers    func() admin.Brokers
 	Auth       *Auth
 	// Ready reports whether the node is neither starting nor stopping.
@@ -38,7 +39,7 @@ type EventTailHandler struct {
 // tailEvents returns the events after the cursor, and waits if there are none yet. Without a cursor it returns the most recent events and a
 // first cursor.
 func (h *EventTailHandler) tailEvents(r *http.Request) (any, error) {
-	var f events.Filter
+	var f model.Filter
 	var cursor, wait, last string
 	err := admin.ParseQuery(r.URL.Query(), map[string]*string{
 		"topic": &f.Topic, "key": &f.Key, "tenant": &f.Tenant, "subscriber": &f.Subscriber, "cursor": &cursor, "wait": &wait, "last": &last,
@@ -56,7 +57,7 @@ func (h *EventTailHandler) tailEvents(r *http.Request) (any, error) {
 	}
 	out := admin.EventTailReply{Items: []admin.EventWithPayload{}, DataWithheld: h.Auth.reasonToHidePayloads(r)}
 	withPayloads := out.DataWithheld == ""
-	var found []events.Event
+	var found []model.Event
 	if cursor == "" {
 		found, out.Cursor, err = h.recentEvents(r.Context(), f, withPayloads)
 	} else {
@@ -86,7 +87,7 @@ func parseWaitParam(text string) (time.Duration, error) {
 
 // awaitEvents waits for events after the cursor, and returns them with the next cursor. Only events that match the filter's topic, key,
 // tenant and subscriber count. After the timeout it returns no events.
-func (h *EventTailHandler) awaitEvents(ctx context.Context, f events.Filter, cursor string, timeout time.Duration) ([]events.Event, string, error) {
+func (h *EventTailHandler) awaitEvents(ctx context.Context, f model.Filter, cursor string, timeout time.Duration) ([]model.Event, string, error) {
 	topics := h.subscribedTopics(f.Subscriber)
 	keys := tenancy.PatternOf(f.Key, f.Tenant)
 	for until := time.Now().Add(timeout); ; {
@@ -98,7 +99,7 @@ func (h *EventTailHandler) awaitEvents(ctx context.Context, f events.Filter, cur
 		if err != nil {
 			return nil, "", err
 		}
-		found = slices.DeleteFunc(found, func(e events.Event) bool {
+		found = slices.DeleteFunc(found, func(e model.Event) bool {
 			return f.Topic != "" && e.Topic != f.Topic || !keys.Matches(e.Key) || f.Subscriber != "" && !slices.Contains(topics, e.Topic)
 		})
 		if cursor = after; len(found) > 0 || left <= 0 || ctx.Err() != nil {
@@ -128,7 +129,7 @@ func (h *EventTailHandler) subscribedTopics(subscriber string) (topics []string)
 }
 
 // recentEvents returns the last f.Limit events that match f, oldest first, and a cursor that points after them.
-func (h *EventTailHandler) recentEvents(ctx context.Context, f events.Filter, withPayloads bool) ([]events.Event, string, error) {
+func (h *EventTailHandler) recentEvents(ctx context.Context, f model.Filter, withPayloads bool) ([]model.Event, string, error) {
 	newest, cursor, err := h.EventAdmin().Tail(ctx, "", 1, 0)
 	if err != nil {
 		return nil, "", err
@@ -137,7 +138,7 @@ func (h *EventTailHandler) recentEvents(ctx context.Context, f events.Filter, wi
 	for _, e := range newest {
 		newestIDs[e.Module()] = e.ID
 	}
-	var found []events.Event
+	var found []model.Event
 	want := f.Limit
 	for f.Limit = max(want, 1); ; { // list at least one event, so that an unknown topic is reported
 		entries, err := h.EventAdmin().List(ctx, f)

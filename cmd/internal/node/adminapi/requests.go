@@ -13,7 +13,7 @@ import (
 	"holon/cluster"
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/node/timeline"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/status"
 	"holon/transport/web"
 )
@@ -95,7 +95,7 @@ func addEvents(ctx context.Context, list *admin.RequestList, eventLog *EventHand
 // addFailingEvents adds the parked and retrying deliveries that concern the list. It reads the event log, because spans may be gone, and
 // do not show that an operator has repaired a delivery. Only the event key connects a request with the webhook that follows it.
 func addFailingEvents(ctx context.Context, list *admin.RequestList, eventLog *EventHandler, traceID string) error {
-	for _, state := range []events.State{events.Parked, events.Retrying} {
+	for _, state := range []model.State{model.Parked, model.Retrying} {
 		limited, cancel := context.WithTimeout(ctx, tracePartTimeout/2)
 		err := addEvents(limited, list, eventLog, maxFailingEvents, admin.Selection{State: string(state)})
 		cancel()

@@ -21,14 +21,15 @@ import (
 	"holon/modules/runtime/work/flow"
 	"holon/modules/storage"
 	"holon/modules/storage/schedule"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/relay"
 )
 
 // ModuleStatusReporter collects the status of a node's modules, including their stores and events.
 type ModuleStatusReporter struct {
 	Host interface {
 		Check(context.Context) map[string]error
-		Events() *events.Admin
+		Events() *delivery.Admin
 		FailedSchedules() []schedule.State
 		Flows() flow.Admin
 		Schedules(context.Context) ([]schedule.State, error)
@@ -51,9 +52,9 @@ func (r *ModuleStatusReporter) Report(ctx context.Context, out *admin.NodeStatus
 	disks := eventAdmin.Disks()
 	out.Events, out.EventsFault = r.readEventBacklog(ctx, faults)
 	out.Brokers = r.Brokers()
-	disks = slices.DeleteFunc(disks, func(d events.DiskState) bool { return d.Elsewhere })
+	disks = slices.DeleteFunc(disks, func(d delivery.DiskState) bool { return d.Elsewhere })
 	// All modules share the data dir's disk, so any module's reading will do. A module that has not started has no reading yet.
-	if at := slices.IndexFunc(disks, func(d events.DiskState) bool { return !d.Looked.IsZero() && d.Free+d.Need > 0 }); at >= 0 {
+	if at := slices.IndexFunc(disks, func(d delivery.DiskState) bool { return !d.Looked.IsZero() && d.Free+d.Need > 0 }); at >= 0 {
 		out.Disk = &admin.DiskStatus{Free: disks[at].Free, MinFree: disks[at].MinFree, Low: disks[at].Low, Since: disks[at].Since}
 	}
 	if jump := eventAdmin.ClockJump(); jump.By != 0 {
@@ -84,7 +85,7 @@ func (r *ModuleStatusReporter) Report(ctx context.Context, out *admin.NodeStatus
 }
 
 // moduleProblems returns a sentence for each known problem of a module.
-func moduleProblems(module string, faults map[string]error, relays []events.RelayState, disks []events.DiskState, s *admin.NodeStatus) []string {
+func moduleProblems(module string, faults map[string]error, relays []relay.RelayState, disks []delivery.DiskState, s *admin.NodeStatus) []string {
 	var problems []string
 	if err := faults[module]; err != nil {
 		problems = append(problems, err.Error())

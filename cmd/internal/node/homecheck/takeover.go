@@ -16,13 +16,13 @@ import (
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/tenancy"
 )
 
 // exportedEvent is the JSON form of an event in the file that exportEvents writes.
 type exportedEvent struct {
-	events.Event
+	model.Event
 	Tenant string          `json:"tenant,omitempty"`
 	Data   json.RawMessage `json:"data"`
 }
@@ -78,7 +78,7 @@ func exportEvents(ctx context.Context, dataDir, module string, since time.Time) 
 	var buf bytes.Buffer
 	encode := json.NewEncoder(&buf)
 	err = storage.View(ctx, filepath.Join(dataDir, storage.FileOf(module)), module, func(ctx context.Context, db storage.DBTX) error {
-		return eventlog.ForEachEventSince(ctx, db, since, func(e events.Event) error {
+		return eventlog.ForEachEventSince(ctx, db, since, func(e model.Event) error {
 			count++
 			key, tenant := tenancy.Split(e.Key)
 			e.Key = key

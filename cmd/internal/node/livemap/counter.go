@@ -8,8 +8,8 @@ import (
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
-	"holon/transport/events"
 	"holon/transport/rpc"
+	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/peers/balance"
 	"holon/transport/web"
 )
@@ -19,7 +19,7 @@ type CounterCollector struct {
 	Node    modules.Node
 	Uptime  func() time.Duration
 	Calls   *rpc.Dispatcher
-	Events  func() *events.Admin
+	Events  func() *delivery.Admin
 	Brokers func() admin.Brokers
 	Guards  *balance.Guards
 	// Host runs the node's modules. The field may be nil.
@@ -71,7 +71,7 @@ func (c *CounterCollector) Collect() admin.NodeCounters {
 	backlog := c.Events().LastBacklog()
 	for _, t := range c.Events().Traffic() {
 		if t.Delivered > 0 || t.Open > 0 || t.Parked > 0 {
-			counted := findOrZero(backlog, func(b events.ModuleBacklog) bool { return b.Module == t.Module && b.Subscriber == t.Subscriber })
+			counted := findOrZero(backlog, func(b delivery.ModuleBacklog) bool { return b.Module == t.Module && b.Subscriber == t.Subscriber })
 			p.Events = append(p.Events, admin.EventCount{
 				Module: t.Module, Subscriber: t.Subscriber, Delivered: t.Delivered, Open: t.Open, Parked: t.Parked, Oldest: t.Oldest,
 				Failing: min(counted.Retrying, t.Open), // Open may be newer than the count

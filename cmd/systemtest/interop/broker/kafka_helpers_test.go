@@ -19,7 +19,7 @@ import (
 	"holon/configs"
 	"holon/modules/broker"
 	"holon/modules/broker/kafka"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 // kafkaTimeout ends a test that hangs.
@@ -90,7 +90,7 @@ func kafkaSend(t *testing.T, sender broker.Sender, batch []broker.Event) []error
 	defer cancel()
 	err := sender.Send(ctx, batch)
 	require.NoError(t, ctx.Err())
-	if partial, ok := errors.AsType[*events.PartialError](err); ok {
+	if partial, ok := errors.AsType[*model.PartialError](err); ok {
 		return partial.Errs
 	}
 	return slices.Repeat([]error{err}, len(batch))
@@ -102,7 +102,7 @@ func requireKafkaFault(t *testing.T, err error, text string) {
 	t.Helper()
 	require.Error(t, err)
 	require.Contains(t, fmt.Sprintf("%.200s", err), text)
-	require.NotErrorAs(t, err, new(*events.RefusedError))
+	require.NotErrorAs(t, err, new(*model.RefusedError))
 }
 
 // kafkaLog is a log destination that buffers lines, and drops them when it is full.

@@ -68,7 +68,7 @@ func TestKafkaFailsOnlyTheBadRecord(t *testing.T) {
 	}
 	calls.Wait()
 	for _, result := range results {
-		var partial *events.PartialError
+		var partial *model.PartialError
 		require.ErrorAs(t, result, &partial)
 		for i, err := range partial.Errs {
 			switch i {
@@ -217,7 +217,7 @@ func TestKafkaReportsKilledBrokerAndRecovers(t *testing.T) {
 
 	server.restart(t)
 	accept := out.refuse(t, "b")
-	require.ErrorAs(t, kafkaSend(t, sender, all[1:])[0], new(*events.RefusedError))
+	require.ErrorAs(t, kafkaSend(t, sender, all[1:])[0], new(*model.RefusedError))
 	accept()
 	require.NoError(t, sender.Send(t.Context(), all[1:]))
 	require.ElementsMatch(t, all, out.received(t))

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/broker"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 // takeIDs removes the messages of a queue, and returns their message ids.
@@ -77,7 +77,7 @@ func checkRabbitRoutingKeys(t *testing.T, r *rabbitServer) {
 	batch[1].Attributes["partitionkey"] = strings.Repeat("k", 255-len("order.created/"))
 	batch[2].Attributes["partitionkey"] = batch[1].Key() + "k"
 	errs := rabbitClient.openSender(t, r.settings(`exchange: %s, routing_key: "{topic}/{key}"`, shards[0])).sendEach(t, batch...)
-	require.ErrorAs(t, errs[2], new(*events.RefusedError))
+	require.ErrorAs(t, errs[2], new(*model.RefusedError))
 	require.ErrorContains(t, errs[2], "the routing key has 256 bytes")
 	require.NoError(t, errors.Join(errs[0], errs[1], errs[3]))
 	got := r.take(t, shards[0])
@@ -132,7 +132,7 @@ func checkRabbitTooLarge(t *testing.T, r *rabbitServer) {
 	var again []broker.Event
 	for i, err := range s.sendEach(t, batch...) {
 		if reason, ok := blamed[i]; ok {
-			require.ErrorAs(t, err, new(*events.RefusedError))
+			require.ErrorAs(t, err, new(*model.RefusedError))
 			require.ErrorContains(t, err, reason)
 		} else if err != nil {
 			requireBrokerFault(t, err, "another message was too large")

@@ -16,7 +16,7 @@ import (
 
 	"holon/configs"
 	"holon/modules/broker"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 // clientTimeout ends a test that hangs.
@@ -56,7 +56,7 @@ func (s testSender) sendEach(t *testing.T, batch ...broker.Event) []error {
 	defer cancel()
 	err := s.Send(ctx, batch)
 	require.NoError(t, ctx.Err())
-	if partial, ok := errors.AsType[*events.PartialError](err); ok {
+	if partial, ok := errors.AsType[*model.PartialError](err); ok {
 		require.Len(t, partial.Errs, len(batch))
 		return partial.Errs
 	}
@@ -88,7 +88,7 @@ func requireBrokerFault(t *testing.T, err error, reason string) {
 	t.Helper()
 	require.Error(t, err)
 	require.Contains(t, fmt.Sprintf("%.200s", err), reason)
-	require.NotErrorAs(t, err, new(*events.RefusedError))
+	require.NotErrorAs(t, err, new(*model.RefusedError))
 }
 
 // numberedEvents returns n events with the ids prefix0, prefix1 and so on, each with its id as its key.

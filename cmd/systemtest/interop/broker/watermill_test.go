@@ -16,6 +16,7 @@ import (
 
 	"holon/modules/broker"
 	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 // watermillFake is a Publisher and a Subscriber that ignores contexts, as Watermill's own packages do.
@@ -77,7 +78,7 @@ func TestWatermillReplacesAPublisherThatFails(t *testing.T) {
 		require.Empty(t, made, "Open does not connect")
 		errs := s.sendEach(t, batch...)
 		requireBrokerFault(t, errs[1], "no room")
-		require.ErrorAs(t, errs[2], new(*events.RefusedError))
+		require.ErrorAs(t, errs[2], new(*model.RefusedError))
 		requireBrokerFault(t, errs[3], "panic: bug")
 		require.NoError(t, errors.Join(append(errs[4:], errs[0])...))
 		first := <-made

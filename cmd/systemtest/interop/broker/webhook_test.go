@@ -86,7 +86,7 @@ func webhookEvents(n int) []broker.Event {
 // sendResults sends a batch, and returns the result of each event.
 func sendResults(ctx context.Context, sender broker.Sender, batch []broker.Event) []error {
 	err := sender.Send(ctx, batch)
-	if partial, ok := errors.AsType[*events.PartialError](err); ok {
+	if partial, ok := errors.AsType[*model.PartialError](err); ok {
 		return partial.Errs
 	}
 	errs := make([]error, len(batch))
@@ -98,17 +98,17 @@ func sendResults(ctx context.Context, sender broker.Sender, batch []broker.Event
 
 // relayAction names what a node would do with an event whose Send returned err.
 func relayAction(err error) string {
-	refusal, ok := errors.AsType[*events.RefusedError](err)
+	refusal, ok := errors.AsType[*model.RefusedError](err)
 	switch {
 	case err == nil:
 		return "delivered"
 	case !ok:
 		return "waits"
-	case *refusal == *events.Refused(err).(*events.RefusedError): //nolint:errorlint // it is not wrapped
+	case *refusal == *events.Refused(err).(*model.RefusedError): //nolint:errorlint // it is not wrapped
 		return "refused"
 	case model.VerdictOf(err) == model.VerdictPermanent:
 		return "parked"
-	case *refusal == *events.Throttled(err, 1).(*events.RefusedError), *refusal == *events.Throttled(err, 10).(*events.RefusedError): //nolint:errorlint // it is not wrapped
+	case *refusal == *events.Throttled(err, 1).(*model.RefusedError), *refusal == *events.Throttled(err, 10).(*model.RefusedError): //nolint:errorlint // it is not wrapped
 		return "slows down"
 	}
 	return "pauses"

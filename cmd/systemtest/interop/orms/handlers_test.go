@@ -19,7 +19,9 @@ import (
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
 	"holon/transport/contract"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/bus"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/eventstest"
 	"holon/transport/runtime/testkit/testenv"
 )
@@ -141,21 +143,21 @@ func openMuseum(t *testing.T, address string) *museum {
 
 // handleBacklog publishes events of one key in one transaction, and requires that handle accepts them all.
 func (m *museum) handleBacklog(t *testing.T, visits int, handle func(ctx context.Context, visit int) error) {
-	local := events.NewLocal()
+	local := bus.NewLocal()
 	logger := slog.New(slog.DiscardHandler)
-	metrics, err := events.NewMetrics(prometheus.NewRegistry())
+	metrics, err := delivery.NewMetrics(prometheus.NewRegistry())
 	require.NoError(t, err)
-	consumer, err := events.NewConsumer(events.ConsumerParams{
+	consumer, err := delivery.NewConsumer(delivery.ConsumerParams{
 		Module: "museum", Declared: []contract.Subscriber{visitSubscriber},
-		Subscriptions: []events.Subscription{events.Subscribe(visitSubscriber, events.On(visitedTopic, handle))},
-		Ports:         m.log.Ports(), Source: local, Settings: events.DefaultSettings(), Log: logger, Metrics: metrics,
+		Subscriptions: []delivery.Subscription{delivery.Subscribe(visitSubscriber, delivery.On(visitedTopic, handle))},
+		Ports:         m.log.Ports(), Source: local, Settings: model.DefaultSettings(), Log: logger, Metrics: metrics,
 	})
 	require.NoError(t, err)
 	require.NoError(t, consumer.Start(t.Context()))
 	defer consumer.Stop()
-	outbox, err := events.NewOutbox(events.OutboxParams{
+	outbox, err := delivery.NewOutbox(delivery.OutboxParams{
 		Module: "museum", Topics: visitSubscriber.Topics, Subscribers: []contract.Subscriber{visitSubscriber}, Ports: m.log.Ports(),
-		Publisher: events.NewDirect(local, eventstest.NoCluster{}), Settings: events.DefaultSettings(), Free: m.store.Free, Log: logger, Metrics: metrics,
+		Publisher: bus.NewDirect(local, eventstest.NoCluster{}), Settings: model.DefaultSettings(), Free: m.store.Free, Log: logger, Metrics: metrics,
 	})
 	require.NoError(t, err)
 	require.NoError(t, outbox.Start(t.Context()))
@@ -170,10 +172,10 @@ func (m *museum) handleBacklog(t *testing.T, visits int, handle func(ctx context
 		return nil
 	}))
 	require.Eventually(t, func() bool {
-		waiting, err := m.log.Ports().Admin.List(t.Context(), events.Filter{State: events.Waiting, Limit: 1})
+		waiting, err := m.log.Ports().Admin.List(t.Context(), model.Filter{State: model.Waiting, Limit: 1})
 		return err == nil && len(waiting) == 0
 	}, time.Minute, 20*time.Millisecond)
-	parked, err := m.log.Ports().Admin.List(t.Context(), events.Filter{State: events.Parked})
+	parked, err := m.log.Ports().Admin.List(t.Context(), model.Filter{State: model.Parked})
 	require.NoError(t, err)
 	if len(parked) > 0 {
 		t.Fatalf("%d events were parked: %s", len(parked), parked[0].Reason)

@@ -22,7 +22,7 @@ import (
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
 	"holon/modules/storage/schedule"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -81,7 +81,7 @@ func (m module) write(t testing.TB, fn func(context.Context, storage.DBTX) error
 // fill creates orders, receipts, timers, a schedule, and events in every state: delivered, open, waiting for a retry, and parked.
 func (m module) fill(t *testing.T) {
 	t.Helper()
-	var told []events.Delivery
+	var told []model.Delivery
 	m.write(t, func(ctx context.Context, db storage.DBTX) error {
 		for i := range 100 {
 			id := fmt.Sprintf("order-%03d", i)
@@ -95,31 +95,31 @@ func (m module) fill(t *testing.T) {
 			if _, err := db.ExecContext(ctx, `INSERT INTO lines VALUES ($1, 1, $2), ($1, 2, NULL)`, id, "Büro ☕ \" '"); err != nil {
 				return err
 			}
-			e := &events.Event{Topic: "order.created", Key: id, Version: 1, Schema: 1, Time: time.Now(), Data: []byte(`{"n":1}`)}
+			e := &model.Event{Topic: "order.created", Key: id, Version: 1, Schema: 1, Time: time.Now(), Data: []byte(`{"n":1}`)}
 			if i == 7 {
 				e.Data = nil
 			}
-			if err := m.Ports().Log.Append(ctx, e, []string{"mail", "stats"}, func(d []events.Delivery) { told = append(told, d...) }); err != nil {
+			if err := m.Ports().Log.Append(ctx, e, []string{"mail", "stats"}, func(d []model.Delivery) { told = append(told, d...) }); err != nil {
 				return err
 			}
-			if err := m.Ports().Timers.SetTimer(ctx, events.Timer{Topic: "order.late", Key: id, Due: time.Now(), Version: 1, Schema: 1, Data: []byte("x")}, func() {}); err != nil {
+			if err := m.Ports().Timers.SetTimer(ctx, model.Timer{Topic: "order.late", Key: id, Due: time.Now(), Version: 1, Schema: 1, Data: []byte("x")}, func() {}); err != nil {
 				return err
 			}
 		}
 		_, err := db.ExecContext(ctx, `INSERT INTO schedules VALUES ('order.clean', ' @daily', 5, 3, 4, 'it failed')`)
 		return err
 	})
-	var out []events.Outcome
+	var out []model.Outcome
 	for i, d := range told {
 		switch i % 5 {
 		case 0:
-			out = append(out, events.Outcome{ID: d.ID, State: events.Delivered})
+			out = append(out, model.Outcome{ID: d.ID, State: model.Delivered})
 		case 1:
-			out = append(out, events.Outcome{ID: d.ID, State: events.Parked, Attempts: 9, Reason: "no"})
+			out = append(out, model.Outcome{ID: d.ID, State: model.Parked, Attempts: 9, Reason: "no"})
 		case 2:
-			out = append(out, events.Outcome{ID: d.ID, State: events.Retrying, Attempts: 2, Due: time.Now().Add(time.Hour), Reason: "away"})
+			out = append(out, model.Outcome{ID: d.ID, State: model.Retrying, Attempts: 2, Due: time.Now().Add(time.Hour), Reason: "away"})
 		}
-		ran, err := m.Ports().Inbox.HandleOne(t.Context(), events.Receipt{Event: d.EventID, Subscriber: "order." + d.Subscriber, Key: d.Key},
+		ran, err := m.Ports().Inbox.HandleOne(t.Context(), model.Receipt{Event: d.EventID, Subscriber: "order." + d.Subscriber, Key: d.Key},
 			func(context.Context) error { return nil })
 		require.True(t, ran && err == nil, err)
 	}
@@ -230,7 +230,7 @@ func TestCopyToPostgresAndBack(t *testing.T) {
 	open2, err := m.Ports().Log.Open(t.Context(), 0, 1000)
 	require.NoError(t, err)
 	require.Equal(t, open1, open2)
-	ofShard, _, err := m.Ports().Poller.Poll(t.Context(), events.Poll{Subscriber: "mail", Shards: []int64{events.ShardOf("order-001")}, Limit: 1000})
+	ofShard, _, err := m.Ports().Poller.Poll(t.Context(), model.Poll{Subscriber: "mail", Shards: []int64{model.ShardOf("order-001")}, Limit: 1000})
 	require.NoError(t, err)
 	require.NotEmpty(t, ofShard, "who has the shard of a key finds its deliveries")
 	m.close(t)
@@ -272,10 +272,10 @@ func TestNewDeliveries(t *testing.T) {
 		m = open(t, dir, where)
 		last, err := m.Ports().Log.Open(t.Context(), 0, 1000)
 		require.NoError(t, err)
-		var told []events.Delivery
+		var told []model.Delivery
 		m.write(t, func(ctx context.Context, _ storage.DBTX) error {
-			e := &events.Event{Topic: "order.created", Key: "order-001", Version: 2, Schema: 1, Time: time.Now(), Data: []byte("{}")}
-			return m.Ports().Log.Append(ctx, e, []string{"mail"}, func(d []events.Delivery) { told = d })
+			e := &model.Event{Topic: "order.created", Key: "order-001", Version: 2, Schema: 1, Time: time.Now(), Data: []byte("{}")}
+			return m.Ports().Log.Append(ctx, e, []string{"mail"}, func(d []model.Delivery) { told = d })
 		})
 		require.Len(t, told, 1)
 		require.Greater(t, told[0].ID, last[len(last)-1].ID)

@@ -17,7 +17,7 @@ import (
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/storage"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
@@ -148,20 +148,20 @@ func (h linkedFixture) testBusyRow(t *testing.T) {
 }
 
 // handleInTurn runs handle for each receipt in one chain. It returns the events whose handlers have run.
-func (h linkedFixture) handleInTurn(t *testing.T, handle func(ctx context.Context, event string) error, receipts ...events.Receipt) (ran []string, err error) {
-	takeNext := func() *events.Effect {
+func (h linkedFixture) handleInTurn(t *testing.T, handle func(ctx context.Context, event string) error, receipts ...model.Receipt) (ran []string, err error) {
+	takeNext := func() *model.Effect {
 		if len(receipts) == 0 {
 			return nil
 		}
 		r := receipts[0]
 		receipts = receipts[1:]
-		return &events.Effect{Receipt: r, Context: t.Context(), Run: func(ctx context.Context) error {
+		return &model.Effect{Receipt: r, Context: t.Context(), Run: func(ctx context.Context) error {
 			ran = append(ran, r.Event)
 			return errors.Join(storagetest.TryAll(ctx, h.SQL, deposit), handle(ctx, r.Event))
 		}}
 	}
 	inbox := h.events.Inbox.(interface {
-		HandleInSequence(*events.Effect, func() *events.Effect, func(bool)) error
+		HandleInSequence(*model.Effect, func() *model.Effect, func(bool)) error
 	})
 	err = inbox.HandleInSequence(takeNext(), takeNext, func(bool) {})
 	return ran, err
@@ -175,12 +175,12 @@ func (h linkedFixture) testChain(t *testing.T) {
 			return storagetest.TryAll(ctx, h.SQL, `SET app.tenant = 1`)
 		}
 		return storagetest.TryAll(ctx, h.SQL, `SELECT set_config('role', 'pg_monitor', true), set_config('search_path', 'public', true)`)
-	}, []events.Receipt{{Event: "a"}, {Event: "a"}, {Event: "b", Timer: "t"}, {Event: "c", Timer: "t"}, {Event: "session"}, {Event: "d"}}...)
+	}, []model.Receipt{{Event: "a"}, {Event: "a"}, {Event: "b", Timer: "t"}, {Event: "c", Timer: "t"}, {Event: "session"}, {Event: "d"}}...)
 	require.NoError(t, err)
 	require.Equal(t, []string{"a", "b", "session", "d"}, ran, "no duplicate begins")
 	require.Equal(t, "4", storagetest.ValueOf(t, t.Context(), h.SQL, `SELECT count(DISTINCT xid) FROM changes`))
 
-	receipts := make([]events.Receipt, 10)
+	receipts := make([]model.Receipt, 10)
 	trips := h.roundTripsOf(func() {
 		for i := range receipts {
 			receipts[i].Event += fmt.Sprint(i)
@@ -194,7 +194,7 @@ func (h linkedFixture) testChain(t *testing.T) {
 // testBrokenChain lets one half of a round trip fail: the commit, or the next receipt.
 func (h linkedFixture) testBrokenChain(t *testing.T) {
 	const selectReceipts = `SELECT string_agg(event, ' ') FROM inbox`
-	ran, err := h.handleInTurn(t, func(context.Context, string) error { return nil }, events.Receipt{Event: "a"}, events.Receipt{Event: "\x00"})
+	ran, err := h.handleInTurn(t, func(context.Context, string) error { return nil }, model.Receipt{Event: "a"}, model.Receipt{Event: "\x00"})
 	require.ErrorContains(t, err, "UTF-8")
 	require.Equal(t, []string{"a"}, ran)
 	require.Equal(t, "a", storagetest.ValueOf(t, t.Context(), h.SQL, selectReceipts))
@@ -203,7 +203,7 @@ func (h linkedFixture) testBrokenChain(t *testing.T) {
 	failAtCommit := func(ctx context.Context, _ string) error {
 		return storagetest.TryAll(ctx, h.SQL, `INSERT INTO twins VALUES (1), (1)`)
 	}
-	ran, err = h.handleInTurn(t, failAtCommit, events.Receipt{Event: "b"}, events.Receipt{Event: "c"})
+	ran, err = h.handleInTurn(t, failAtCommit, model.Receipt{Event: "b"}, model.Receipt{Event: "c"})
 	require.True(t, storage.IsUnique(err), err)
 	require.Equal(t, []string{"b"}, ran)
 	require.Equal(t, "a", storagetest.ValueOf(t, t.Context(), h.SQL, selectReceipts))

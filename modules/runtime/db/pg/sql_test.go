@@ -20,14 +20,14 @@ import (
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
 
 // postgresFixture is a store on PostgreSQL with its event log, and the application's own pool.
 type postgresFixture struct {
 	storagetest.SQLFixture
-	events *events.Ports
+	events *model.Ports
 	plain  *sql.DB
 }
 
@@ -188,8 +188,8 @@ func postgresRoles(t *testing.T, h postgresFixture) {
 		})
 	}
 	require.NoError(t, asTenant(func(ctx context.Context) error {
-		return errors.Join(h.events.Timers.SetTimer(ctx, events.Timer{Topic: "t", Key: "k", Due: time.Now(), Data: []byte{1}}, func() {}),
-			h.events.Log.Append(ctx, &events.Event{Topic: "t", Key: "k"}, []string{"s"}, func([]events.Delivery) {}),
+		return errors.Join(h.events.Timers.SetTimer(ctx, model.Timer{Topic: "t", Key: "k", Due: time.Now(), Data: []byte{1}}, func() {}),
+			h.events.Log.Append(ctx, &model.Event{Topic: "t", Key: "k"}, []string{"s"}, func([]model.Delivery) {}),
 			storagetest.TryAll(ctx, h.SQL, `INSERT INTO events VALUES ('')`, `CREATE TEMP TABLE deliveries ()`))
 	}))
 	require.NoError(t, asTenant(func(ctx context.Context) error {
@@ -343,9 +343,9 @@ func postgresLargeResults(t *testing.T, h postgresFixture) {
 
 // postgresHandlers checks that a failed ExecOne rolls back its whole batch of handlers.
 func postgresHandlers(t *testing.T, h postgresFixture) {
-	batchOf := func(handlers ...func(context.Context) error) (batch []*events.Effect) {
+	batchOf := func(handlers ...func(context.Context) error) (batch []*model.Effect) {
 		for _, handle := range handlers {
-			batch = append(batch, &events.Effect{Receipt: events.Receipt{Event: rand.Text()}, Context: t.Context(), Pipelined: true, Run: handle})
+			batch = append(batch, &model.Effect{Receipt: model.Receipt{Event: rand.Text()}, Context: t.Context(), Pipelined: true, Run: handle})
 		}
 		return batch
 	}
@@ -375,7 +375,7 @@ func TestDefaultIsolation(t *testing.T) {
 				require.NoError(t, tx.Commit())
 			}
 			storagetest.WithCallers(4, func(i int) {
-				_, err := h.events.Inbox.HandleOne(ctx, events.Receipt{Event: fmt.Sprint(want, i%4)}, func(ctx context.Context) error {
+				_, err := h.events.Inbox.HandleOne(ctx, model.Receipt{Event: fmt.Sprint(want, i%4)}, func(ctx context.Context) error {
 					return storagetest.TryAll(ctx, h.SQL, `INSERT INTO notes VALUES (gen_random_uuid(), (`+show+`))`)
 				})
 				require.NoError(t, err)

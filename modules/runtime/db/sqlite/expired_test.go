@@ -12,7 +12,7 @@ import (
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -75,8 +75,8 @@ func logOn(t *testing.T, disk string) (*storage.DB, *eventlog.Log, func() error)
 	t.Cleanup(func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) })
 	return db, log, func() error {
 		return writes.Write(t.Context(), func(ctx context.Context, _ struct{}) error {
-			return log.Ports().Log.Append(ctx, &events.Event{Topic: "order.created", Time: time.Now(), Data: make([]byte, 3000)}, nil,
-				func([]events.Delivery) {})
+			return log.Ports().Log.Append(ctx, &model.Event{Topic: "order.created", Time: time.Now(), Data: make([]byte, 3000)}, nil,
+				func([]model.Delivery) {})
 		})
 	}
 }

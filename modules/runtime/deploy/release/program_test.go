@@ -28,7 +28,8 @@ import (
 	"holon/modules/storage"
 	"holon/modules/storage/steps"
 	"holon/transport/contract"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
@@ -53,7 +54,7 @@ type site struct {
 type node struct {
 	host   *kernel.Host
 	db     *sql.DB
-	outbox *events.Outbox
+	outbox *delivery.Outbox
 	runs   *steps.Store
 }
 
@@ -91,8 +92,8 @@ func (s *site) wire(version string, all []modules.Module) (n *node, placed []str
 	}
 	n = new(node)
 	all = slices.Clone(all)
-	all[0] = all[0].With(fx.Invoke(func(db *sql.DB, o *events.Outbox, f flows) { n.db, n.outbox, n.runs = db, o, f.Runs }))
-	p := kernel.Placement{All: kernel.OpenAll(all...), Placed: s.placed, Delivery: events.DefaultSettings(), Accept: s.accept, Inlets: s.inlets, Outlets: s.outlets}
+	all[0] = all[0].With(fx.Invoke(func(db *sql.DB, o *delivery.Outbox, f flows) { n.db, n.outbox, n.runs = db, o, f.Runs }))
+	p := kernel.Placement{All: kernel.OpenAll(all...), Placed: s.placed, Delivery: model.DefaultSettings(), Accept: s.accept, Inlets: s.inlets, Outlets: s.outlets}
 	p.Delivery.MinFree = 0
 	if p.Placed == nil {
 		p.Placed = kernel.Names(kernel.OpenAll(all...))

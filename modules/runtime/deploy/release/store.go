@@ -15,12 +15,12 @@ import (
 	"holon/modules/storage"
 	"holon/modules/storage/schedule"
 	"holon/transport/contract"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/encoding/shape"
 	"holon/transport/status"
 )
 
-// Store holds the record of one module's database while the module runs. It implements events.History. A [Deploy] opens the database and
+// Store holds the record of one module's database while the module runs. It implements model.History. A [Deploy] opens the database and
 // fills in the record.
 type Store struct {
 	db      *storage.DB
@@ -100,13 +100,13 @@ func (s *Store) AddSchedules(scheduler *schedule.Scheduler, schedules []schedule
 // Fields returns what the record knows about the fields of earlier releases.
 func (s *Store) Fields() shape.History { return s.record.Load().History }
 
-// Topics implements events.History.
+// Topics implements model.History.
 func (s *Store) Topics() []string { return s.topics }
 
-// RemovedFields implements events.History.
+// RemovedFields implements model.History.
 func (s *Store) RemovedFields(topic string) []string { return s.record.Load().Removed[topic] }
 
-// Recipients implements events.History.
+// Recipients implements model.History.
 func (s *Store) Recipients(topic string, subscribers []string) []string {
 	for _, m := range s.record.Load().Moves {
 		if m.Topic != topic {
@@ -121,7 +121,7 @@ func (s *Store) Recipients(topic string, subscribers []string) []string {
 	return subscribers
 }
 
-// OtherNames implements events.History.
+// OtherNames implements model.History.
 func (s *Store) OtherNames(subscriber, topic string) (names []string, lastID string) {
 	for _, m := range s.record.Load().Moves {
 		if m.Topic == topic && m.has(subscriber) {
@@ -151,8 +151,8 @@ func (s *Store) Substitutes(subscriber, topic string) (substitutes []string) {
 	return substitutes
 }
 
-// HasHandled implements events.History.
-func (s *Store) HasHandled(ctx context.Context, r events.Receipt) (bool, error) {
+// HasHandled implements model.History.
+func (s *Store) HasHandled(ctx context.Context, r model.Receipt) (bool, error) {
 	module := s.moduleWithReceiptsOf(r.Subscriber)
 	handling, err := s.findReceipt(ctx, module, r)
 	switch {
@@ -179,7 +179,7 @@ func (s *Store) moduleWithReceiptsOf(subscriber string) string {
 }
 
 // findReceipt looks into the inbox of a module. The connections of this module reach it, unless it is another SQLite file.
-func (s *Store) findReceipt(ctx context.Context, module string, r events.Receipt) (handling storedwork.Handling, err error) {
+func (s *Store) findReceipt(ctx context.Context, module string, r model.Receipt) (handling storedwork.Handling, err error) {
 	ctx = s.asOwner(ctx)
 	source := s.db.Unopened(module)
 	find := func(conn storage.DBTX) (err error) {

@@ -10,7 +10,7 @@ import (
 
 	"holon/modules/runtime/work/storedwork"
 	"holon/modules/storage"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/wake"
 )
 
@@ -21,7 +21,7 @@ const replicaPollInterval = 500 * time.Millisecond
 // and gives work its new keys. It does so when the database opens, or else as soon as no replica of another release is left.
 type Takeover struct {
 	store  *Store
-	outbox *events.Outbox
+	outbox *delivery.Outbox
 	log    *slog.Logger
 	// isPending is true if the database has opened beside replicas of another release.
 	isPending bool
@@ -30,7 +30,7 @@ type Takeover struct {
 }
 
 // SetOutbox must be called before Start.
-func (t *Takeover) SetOutbox(o *events.Outbox) { t.outbox = o }
+func (t *Takeover) SetOutbox(o *delivery.Outbox) { t.outbox = o }
 
 // begin saves the record of a database that has just opened, and takes over if it can. hasChanged is true if the record differs from the saved one.
 func (t *Takeover) begin(ctx context.Context, hasChanged bool) error {

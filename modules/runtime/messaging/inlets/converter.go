@@ -19,7 +19,8 @@ import (
 	"holon/modules/broker"
 	"holon/modules/runtime/messaging/debezium"
 	"holon/transport/contract"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/encoding/payload"
 	"holon/transport/runtime/encoding/shape"
 )
@@ -88,7 +89,7 @@ func readForeign(data []byte, event any) error {
 //
 // The database accepts every string in the result, whatever the message contains. A malformed message therefore cannot block the
 // messages behind it.
-func (c *messageConverter) convert(m broker.Message) (*events.Arrival, error) {
+func (c *messageConverter) convert(m broker.Message) (*delivery.Arrival, error) {
 	a, err := c.toArrival(m, c.inlet.Adapters, "")
 	if err == nil {
 		return a, nil
@@ -121,7 +122,7 @@ func (c *messageConverter) suggestAdapter(m broker.Message, reason error) error 
 
 // toArrival adapts, parses and validates a message. A message without an ID gets fallbackID, which may be empty. toArrival returns nil
 // if the message is to be ignored. After an error, the result has the fields that could be determined.
-func (c *messageConverter) toArrival(m broker.Message, adapters []broker.Adapter, fallbackID string) (*events.Arrival, error) {
+func (c *messageConverter) toArrival(m broker.Message, adapters []broker.Adapter, fallbackID string) (*delivery.Arrival, error) {
 	wasTombstone := m.Tombstone // the adapter that delivers it resets the field
 	m, adaptErr := adapt(m, c.inlet.IDHeader, adapters)
 	if errors.Is(adaptErr, broker.ErrIgnore) {
@@ -133,8 +134,8 @@ func (c *messageConverter) toArrival(m broker.Message, adapters []broker.Adapter
 	if isIgnored && adaptErr == nil {
 		return nil, nil
 	}
-	a := &events.Arrival{Inlet: c.inlet.Name, Source: storableText(e.Attributes["source"]), ID: storableText(c.idOf(m, e)), Attributes: e.Attributes}
-	a.Event = events.Event{
+	a := &delivery.Arrival{Inlet: c.inlet.Name, Source: storableText(e.Attributes["source"]), ID: storableText(c.idOf(m, e)), Attributes: e.Attributes}
+	a.Event = model.Event{
 		Topic: cmp.Or(topic, c.fallbackTopic), Key: storableText(cmp.Or(e.Key(), e.ID())), Trace: e.Attributes["traceparent"], Cause: describeOrigin(a),
 	}
 	// Only a CloudEvent's source helps to recognise duplicates, but a handler gets any source.
@@ -200,7 +201,7 @@ func maxDataBytes(in broker.Inlet) int {
 	if hook, ok := in.Hook.(interface{ DefaultMaxBytes() int }); ok && in.MaxBytes == 0 {
 		in.MaxBytes = hook.DefaultMaxBytes()
 	}
-	return cmp.Or(in.MaxBytes, events.MaxPayload)
+	return cmp.Or(in.MaxBytes, model.MaxPayload)
 }
 
 // checkSize rejects a message with too much data. Its error takes priority over all others, because a webhook refuses such a message
@@ -241,7 +242,7 @@ func emptyPayload(topic contract.TopicInfo) []byte {
 
 // describeOrigin returns a text for operators that names the broker or webhook, and the message, that an event came from. The text is
 // stored in Event.Cause.
-func describeOrigin(a *events.Arrival) string {
+func describeOrigin(a *delivery.Arrival) string {
 	switch prefix := "inlet " + a.Inlet; {
 	case a.ID == "":
 		return prefix + ": no id"

@@ -4,7 +4,7 @@
 // [ModuleInlets], which starts and stops that module's inlets. A message passes through three steps:
 //
 //   - A brokerReceiver (receiver.go) reads it from a broker, or a webhookHandler (hook.go) receives it from a gateway.
-//   - The messageConverter (converter.go) passes it through the inlet's adapters (adapt.go), and turns it into an events.Arrival.
+//   - The messageConverter (converter.go) passes it through the inlet's adapters (adapt.go), and turns it into a delivery.Arrival.
 //   - The messageWriter (writer.go) stores the event together with a receipt, by which a repeated message is recognised.
 //
 // Only then is the message acknowledged, and the relay delivers the event like any other. A gateway forwards a webhook request as an

@@ -20,8 +20,9 @@ import (
 
 	"holon/modules/broker"
 	"holon/transport/contract"
-	"holon/transport/events"
 	"holon/transport/rpc"
+	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/peers/wire"
 	"holon/transport/runtime/tenancy"
 	"holon/transport/runtime/tracedetail"
@@ -77,7 +78,7 @@ type webhookHandler struct {
 // webhookBatch collects the messages of concurrent webhook requests, so that one transaction stores them all. The first request in the
 // batch runs that transaction, and the other requests wait for it.
 type webhookBatch struct {
-	arrivals []*events.Arrival
+	arrivals []*delivery.Arrival
 	// done is closed when the write has ended. After that, err holds the result.
 	done chan struct{}
 	err  error
@@ -143,7 +144,7 @@ func traceparentOf(ctx context.Context, fromSender string) string {
 }
 
 // writeAndTrace stores a message, and adds it to the time line of its own request, whichever request of the batch runs the transaction.
-func (h *webhookHandler) writeAndTrace(ctx context.Context, a *events.Arrival) error {
+func (h *webhookHandler) writeAndTrace(ctx context.Context, a *delivery.Arrival) error {
 	if !tracedetail.Wanted(ctx) {
 		return h.writeInSharedBatch(ctx, a)
 	}
@@ -171,7 +172,7 @@ func webhookRetryError(inlet string) error {
 
 // writeInSharedBatch stores the message of one webhook request in a batch with the messages of concurrent requests. All requests in
 // the batch get the same result.
-func (h *webhookHandler) writeInSharedBatch(ctx context.Context, arrival *events.Arrival) error {
+func (h *webhookHandler) writeInSharedBatch(ctx context.Context, arrival *delivery.Arrival) error {
 	h.mu.Lock()
 	isLeader := h.nextBatch == nil
 	if isLeader {
@@ -202,7 +203,7 @@ func (h *webhookHandler) writeInSharedBatch(ctx context.Context, arrival *events
 // maxHookBodyBytes returns the limit for the body of a webhook request. It leaves space for the data's encoding, which in a form triples
 // each byte, and for attributes. The request must also fit into one call between nodes, together with its headers.
 func maxHookBodyBytes(in broker.Inlet) int64 {
-	return int64(min(4*max(maxDataBytes(in), events.MaxPayload), wire.MaxMessage*7/8))
+	return int64(min(4*max(maxDataBytes(in), model.MaxPayload), wire.MaxMessage*7/8))
 }
 
 func webhookPath(inlet string) string { return "/hooks/" + inlet }

@@ -24,8 +24,8 @@ import (
 
 	"holon/modules/broker"
 	"holon/transport/contract"
-	"holon/transport/events"
 	"holon/transport/rpc"
+	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/peers/wire"
 	"holon/transport/runtime/testkit/formatstest"
@@ -99,15 +99,15 @@ type namedEvent struct{ Name string }
 
 var topic = contract.Topic[namedEvent]{Name: "pay.named", Schema: 1, Key: func(n namedEvent) string { return n.Name }}
 
-// recordingLog is an events.ArrivalLog that records its calls. Each write waits for its result on release.
+// recordingLog is a delivery.ArrivalLog that records its calls. Each write waits for its result on release.
 type recordingLog struct {
 	release chan error
-	writes  [][]*events.Arrival
+	writes  [][]*delivery.Arrival
 	// retention is the age limit of the last call of ForgetReceipts.
 	retention atomic.Int64
 }
 
-func (r *recordingLog) Receive(_ context.Context, batch []*events.Arrival, _ func(*events.Arrival, []events.Delivery)) error {
+func (r *recordingLog) Receive(_ context.Context, batch []*delivery.Arrival, _ func(*delivery.Arrival, []model.Delivery)) error {
 	r.writes = append(r.writes, batch)
 	return <-r.release
 }
@@ -139,12 +139,12 @@ func (openHook) Open(broker.Env) (broker.Verifier, error) {
 func newRecordedRun(t *testing.T) (*ModuleInlets, *recordingLog) {
 	t.Helper()
 	log, registry, store := slog.New(slog.DiscardHandler), prometheus.NewRegistry(), &recordingLog{release: make(chan error)}
-	metrics, err := events.NewMetrics(registry)
+	metrics, err := delivery.NewMetrics(registry)
 	require.NoError(t, err)
 	topics := []contract.AnyTopic{topic}
-	outbox, err := events.NewOutbox(events.OutboxParams{
-		Module: "pay", Topics: topics, Settings: events.DefaultSettings(), Free: func() (int64, error) { return 1 << 40, nil }, Log: log, Metrics: metrics,
-		Ports: &events.Ports{History: model.NoHistory{}},
+	outbox, err := delivery.NewOutbox(delivery.OutboxParams{
+		Module: "pay", Topics: topics, Settings: model.DefaultSettings(), Free: func() (int64, error) { return 1 << 40, nil }, Log: log, Metrics: metrics,
+		Ports: &model.Ports{History: model.NoHistory{}},
 	})
 	require.NoError(t, err)
 	hub, err := NewHub([]broker.Inlet{{Name: "bank", Module: "pay", Topic: topic.Name, Hook: openHook{}}}, registry)
@@ -182,9 +182,9 @@ func TestLargeBatchIsSplitIntoTransactions(t *testing.T) {
 	t.Parallel()
 	run, store := newRecordedRun(t)
 	close(store.release)
-	small := &events.Arrival{Event: events.Event{Topic: topic.Name}}
-	large := &events.Arrival{Event: events.Event{Topic: topic.Name, Data: make([]byte, events.MaxPayload)}}
-	_, err := run.hooks[0].write(t.Context(), slices.Concat(slices.Repeat([]*events.Arrival{small}, 600), slices.Repeat([]*events.Arrival{large}, 20)))
+	small := &delivery.Arrival{Event: model.Event{Topic: topic.Name}}
+	large := &delivery.Arrival{Event: model.Event{Topic: topic.Name, Data: make([]byte, model.MaxPayload)}}
+	_, err := run.hooks[0].write(t.Context(), slices.Concat(slices.Repeat([]*delivery.Arrival{small}, 600), slices.Repeat([]*delivery.Arrival{large}, 20)))
 	require.NoError(t, err)
 	require.Equal(t, []int{512, 88 + 16, 4}, store.sizes())
 }
@@ -196,7 +196,7 @@ func TestReceiptsOutliveTheirEventsByADay(t *testing.T) {
 		run.Start()
 		defer run.Stop()
 		require.NoError(t, wake.Sleep(t.Context(), 11*time.Minute))
-		require.InDelta(t, (events.DefaultSettings().Keep + 24*time.Hour).Hours(), time.Duration(store.retention.Load()).Hours(), 0.5)
+		require.InDelta(t, (model.DefaultSettings().Keep + 24*time.Hour).Hours(), time.Duration(store.retention.Load()).Hours(), 0.5)
 	})
 }
 

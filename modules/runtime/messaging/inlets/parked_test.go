@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/broker"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -41,7 +41,7 @@ func TestRetryOfAMessageThatCannotBeConverted(t *testing.T) {
 		"configure inlets.bank again":                encodeParkedMessage("bank", broker.Message{}),
 		"cannot be read":                             []byte(parkedPrefix + "quoted=true\nx"),
 	} {
-		isParked, err := writersByInlet{}.retryIfParked(t.Context(), &events.Event{Data: payload})
+		isParked, err := writersByInlet{}.retryIfParked(t.Context(), &model.Event{Data: payload})
 		require.True(t, isParked)
 		require.ErrorContains(t, err, reason)
 	}

@@ -10,8 +10,8 @@ import (
 
 	"holon/modules/broker"
 	"holon/transport/contract"
-	"holon/transport/events"
 	"holon/transport/rpc"
+	"holon/transport/runtime/delivery"
 )
 
 // stopTimeout is how long ModuleInlets.Stop waits for the receivers to close their connections.
@@ -23,10 +23,10 @@ type ModuleInletsParams struct {
 	// modules of the program.
 	Topics      []contract.AnyTopic
 	Subscribers []contract.Subscriber
-	Outbox      *events.Outbox
+	Outbox      *delivery.Outbox
 	Tenants     TenantSources
 	// Store records the IDs of the received messages, so that duplicates are recognised. It is nil if Topics is empty.
-	Store events.ArrivalLog
+	Store delivery.ArrivalLog
 	// Env is the environment, such as the logger, for the clients of the brokers and webhooks. Each client gets a copy with its own
 	// Name.
 	Env broker.Env

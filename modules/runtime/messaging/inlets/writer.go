@@ -11,6 +11,8 @@ import (
 
 	"holon/modules/broker"
 	"holon/transport/events"
+	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/tenancy"
 	"holon/transport/runtime/wake"
 )
@@ -39,8 +41,8 @@ type messageWriter struct {
 	*inlet
 
 	converter *messageConverter
-	outbox    *events.Outbox
-	store     events.ArrivalLog
+	outbox    *delivery.Outbox
+	store     delivery.ArrivalLog
 	// env is the environment, such as the logger, with which the broker's client or the webhook is opened. The writer uses the same
 	// logger.
 	env broker.Env
@@ -53,7 +55,7 @@ type writersByInlet map[string]*messageWriter
 
 // retryIfParked passes an event that holds a parked message back to its inlet. The relay calls it for each delivery, and sends the
 // other events to their subscribers.
-func (writers writersByInlet) retryIfParked(ctx context.Context, e *events.Event) (isParked bool, err error) {
+func (writers writersByInlet) retryIfParked(ctx context.Context, e *model.Event) (isParked bool, err error) {
 	if !bytes.HasPrefix(e.Data, []byte(parkedPrefix)) {
 		return false, nil
 	}
@@ -69,8 +71,8 @@ func (writers writersByInlet) retryIfParked(ctx context.Context, e *events.Event
 
 // convertBatch turns messages into events that are ready to be stored. It counts and omits the messages whose type the settings
 // ignore.
-func (w *messageWriter) convertBatch(batch []broker.Message) []*events.Arrival {
-	arrivals := make([]*events.Arrival, 0, len(batch))
+func (w *messageWriter) convertBatch(batch []broker.Message) []*delivery.Arrival {
+	arrivals := make([]*delivery.Arrival, 0, len(batch))
 	for _, m := range batch {
 		if a, _ := w.converter.convert(m); a != nil { // a bad message is stored too
 			arrivals = append(arrivals, a)
@@ -91,12 +93,12 @@ func (w *messageWriter) retryParked(ctx context.Context, parkedEventID string, m
 		return nil
 	}
 	// The new event replaces the parked one, so it need not wait for the inlet's share of the backlog.
-	return w.writeTx(ctx, []*events.Arrival{a})
+	return w.writeTx(ctx, []*delivery.Arrival{a})
 }
 
 // write stores incoming messages in order, in as many transactions as the limits on size and backlog require. On an error it returns
 // the messages that it has not stored.
-func (w *messageWriter) write(ctx context.Context, arrivals []*events.Arrival) (remaining []*events.Arrival, err error) {
+func (w *messageWriter) write(ctx context.Context, arrivals []*delivery.Arrival) (remaining []*delivery.Arrival, err error) {
 	for len(arrivals) > 0 {
 		capacity, err := w.awaitBacklogCapacity(ctx)
 		n := 0
@@ -137,7 +139,7 @@ func (w *messageWriter) awaitBacklogCapacity(ctx context.Context) (int, error) {
 }
 
 // writeTx stores incoming messages in one transaction.
-func (w *messageWriter) writeTx(ctx context.Context, arrivals []*events.Arrival) error {
+func (w *messageWriter) writeTx(ctx context.Context, arrivals []*delivery.Arrival) error {
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
 	err := w.outbox.Receive(ctx, w.store, arrivals)
@@ -149,7 +151,7 @@ func (w *messageWriter) writeTx(ctx context.Context, arrivals []*events.Arrival)
 
 // countResults updates the counters of stored messages, duplicates and dead letters after a write. It logs a warning about dead
 // letters.
-func (w *messageWriter) countResults(arrivals []*events.Arrival) {
+func (w *messageWriter) countResults(arrivals []*delivery.Arrival) {
 	for _, a := range arrivals {
 		switch {
 		case !a.New:

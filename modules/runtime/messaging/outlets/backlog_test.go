@@ -13,6 +13,7 @@ import (
 	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -41,22 +42,22 @@ func TestADeadOutletStopsNoWrite(t *testing.T) {
 	n = s.start(t, small)
 	n.PauseRelays()
 	n.sell("b", 1, 3)
-	_, err := n.Events().Retry(t.Context(), events.Filter{}) // makes the outbox count its backlog
+	_, err := n.Events().Retry(t.Context(), model.Filter{}) // makes the outbox count its backlog
 	require.NoError(t, err)
 	require.ErrorContains(t, n.publish(sold.Fact(sale{"b", 4})), "3 of its deliveries are waiting", "the limit holds for other subscribers")
-	replayed, _, err := n.Events().Replay(t.Context(), events.Filter{Subscriber: farOutlet})
+	replayed, _, err := n.Events().Replay(t.Context(), model.Filter{Subscriber: farOutlet})
 	require.NoError(t, err)
 	require.Equal(t, 10, replayed)
 }
 
 // replayHint returns the filter of the first replay that the log suggests.
-func (n *node) replayHint() events.Filter {
+func (n *node) replayHint() model.Filter {
 	hint := regexp.MustCompile(`holon events replay --subscriber (\S+) --since ([^"]+)`)
 	await(n.t, func() bool { return hint.MatchString(n.log.String()) })
 	found := hint.FindStringSubmatch(n.log.String())
 	since, err := time.Parse(time.RFC3339, found[2])
 	require.NoError(n.t, err)
-	return events.Filter{Subscriber: found[1], Since: since}
+	return model.Filter{Subscriber: found[1], Since: since}
 }
 
 func TestTheOldestAreDroppedAndAReplayBringsThemBack(t *testing.T) {
@@ -81,8 +82,8 @@ func TestTheOldestAreDroppedAndAReplayBringsThemBack(t *testing.T) {
 		require.EqualValues(t, total+1-limit, n.relayState().Dropped)
 		require.Equal(t, hint.Since, n.relayState().DroppedSince.Truncate(time.Second))
 		require.InDelta(t, total+1-limit, n.counterValue("holon_outlet_dropped_total"), 0)
-		require.Equal(t, map[events.State]int{events.Dropped: total + 1 - limit, events.Waiting: limit}, n.countByState())
-		require.Empty(t, n.entries(events.Delivered))
+		require.Equal(t, map[model.State]int{model.Dropped: total + 1 - limit, model.Waiting: limit}, n.countByState())
+		require.Empty(t, n.entries(model.Delivered))
 		if s.database != "" {
 			require.Equal(t, 1, n.queryInt(`SELECT n FROM desk_changes`), "other relays read the log again only for the parked delivery")
 		}
@@ -98,15 +99,15 @@ func TestTheOldestAreDroppedAndAReplayBringsThemBack(t *testing.T) {
 		n.awaitDelivered(farOutlet)
 		require.Len(t, s.broker.events(), limit+total+1)
 		require.Zero(t, n.relayState().Dropped)
-		require.Equal(t, map[events.State]int{events.Delivered: total + 1}, n.countByState())
+		require.Equal(t, map[model.State]int{model.Delivered: total + 1}, n.countByState())
 	})
 }
 
 // countByState counts the outlet's entries by state.
-func (n *node) countByState() map[events.State]int {
-	list, err := n.Events().List(n.t.Context(), events.Filter{Subscriber: farOutlet})
+func (n *node) countByState() map[model.State]int {
+	list, err := n.Events().List(n.t.Context(), model.Filter{Subscriber: farOutlet})
 	require.NoError(n.t, err)
-	states := make(map[events.State]int)
+	states := make(map[model.State]int)
 	for _, e := range list {
 		states[e.State]++
 	}
@@ -133,7 +134,7 @@ func TestAReplayIsNotDropped(t *testing.T) {
 	n.sell("a", 1, 10)
 	n.awaitDelivered(farOutlet)
 	s.broker.failWith(errBrokerDown)
-	_, _, err := n.Events().Replay(t.Context(), events.Filter{Subscriber: farOutlet})
+	_, _, err := n.Events().Replay(t.Context(), model.Filter{Subscriber: farOutlet})
 	require.NoError(t, err)
 	n.sell("a", 11, 15)
 	n.stop()

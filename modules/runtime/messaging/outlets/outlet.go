@@ -14,7 +14,7 @@ import (
 	"holon/configs"
 	"holon/modules/broker"
 	"holon/modules/runtime/work/eventlog"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/tenancy"
 )
 
@@ -155,7 +155,7 @@ func toCloudEvent(m *message.Message, source string) broker.Event {
 	for _, name := range exportedAttributes {
 		value := m.Metadata[name]
 		if name == "cause" { // only the part for operators leaves the program
-			value = (&events.Event{Cause: value}).CauseWithoutAttributes()
+			value = (&model.Event{Cause: value}).CauseWithoutAttributes()
 		}
 		if value != "" {
 			attributes[name] = value
@@ -172,8 +172,8 @@ func errorsPerEvent(ctx context.Context, err error, eventCount int) ([]error, er
 	if err == nil {
 		return nil, nil
 	}
-	partial, isPartial := errors.AsType[*events.PartialError](err)
-	_, isRefused := errors.AsType[*events.RefusedError](err)
+	partial, isPartial := errors.AsType[*model.PartialError](err)
+	_, isRefused := errors.AsType[*model.RefusedError](err)
 	switch {
 	case isPartial && len(partial.Errs) != eventCount:
 		return nil, fmt.Errorf("the broker's client returned %d results for %d events", len(partial.Errs), eventCount)

@@ -13,7 +13,8 @@ import (
 	"holon/modules/broker"
 	"holon/modules/runtime/work/eventlog"
 	"holon/transport/contract"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/bus"
+	"holon/transport/runtime/delivery/model"
 )
 
 // Params holds the dependencies of a Publisher.
@@ -29,13 +30,13 @@ type Params struct {
 	// Name.
 	Env    broker.Env
 	Store  *eventlog.Log
-	Direct *events.Direct
+	Direct *bus.Direct
 }
 
 // Publisher routes the events that a module's relay sends. Events for an external broker or webhook go to that destination. Events for
-// all other subscribers go to the embedded events.Direct. Each start of the module creates a new Publisher.
+// all other subscribers go to the embedded bus.Direct. Each start of the module creates a new Publisher.
 type Publisher struct {
-	*events.Direct
+	*bus.Direct
 
 	// outlets holds the external brokers and webhooks, keyed by the subscriber name that the relay uses for each.
 	outlets map[string]*outlet
@@ -121,9 +122,9 @@ func (p *Publisher) Since(ctx context.Context, subscriber string) (map[string]ti
 // Query asks a subscriber about the events that it has received, so that they can be compared with the module's event log. An
 // external broker or webhook cannot answer that. For those subscribers, Query returns the empty response, which means that no comparison
 // is possible.
-func (p *Publisher) Query(ctx context.Context, subscriber string, q events.ReconcileRequest) (events.ReconcileResponse, error) {
+func (p *Publisher) Query(ctx context.Context, subscriber string, q model.ReconcileRequest) (model.ReconcileResponse, error) {
 	if p.outlets[subscriber] != nil {
-		return events.ReconcileResponse{}, nil
+		return model.ReconcileResponse{}, nil
 	}
 	return p.Direct.Query(ctx, subscriber, q)
 }

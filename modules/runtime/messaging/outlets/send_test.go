@@ -15,6 +15,7 @@ import (
 	"holon/modules/runtime/kernel"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -40,7 +41,7 @@ func TestEventsLeaveAsCloudEvents(t *testing.T) {
 			"time": stored.Time.Format(time.RFC3339Nano), "datacontenttype": "application/json", "keyversion": "1", "schemaversion": "1",
 		}, first.Attributes)
 
-		_, replay, err := n.Events().Replay(t.Context(), events.Filter{Subscriber: farOutlet, ID: first.ID()})
+		_, replay, err := n.Events().Replay(t.Context(), model.Filter{Subscriber: farOutlet, ID: first.ID()})
 		require.NoError(t, err)
 		n.awaitDelivered(farOutlet)
 		want := maps.Clone(first.Attributes)
@@ -105,14 +106,14 @@ func TestRefusedEventsAreParked(t *testing.T) {
 	n.sell("whole", 1, 1)
 	n.awaitDelivered(farOutlet)
 
-	parked := n.entries(events.Parked)
+	parked := n.entries(model.Parked)
 	require.Len(t, parked, 3)
 	require.Equal(t, []int{2, 1, 1}, []int{parked["refused"].Attempts, parked["hopeless"].Attempts, parked["whole"].Attempts})
 	require.Contains(t, parked["refused"].Reason, "connection refused")
 	require.NotContains(t, parked["refused"].Reason+n.log.String(), "hunter2")
 
 	s.broker.respondWith(nil)
-	_, err := n.Events().Retry(t.Context(), events.Filter{Subscriber: farOutlet})
+	_, err := n.Events().Retry(t.Context(), model.Filter{Subscriber: farOutlet})
 	require.NoError(t, err)
 	n.awaitDelivered(farOutlet)
 	require.Len(t, s.broker.events(), 4)
@@ -134,7 +135,7 @@ func TestUnreachableBrokerPausesTheRelay(t *testing.T) {
 			await(t, func() bool { return n.relayState().Resting })
 			require.Contains(t, n.relayState().Reason, "connection refused")
 			require.NotContains(t, n.relayState().Reason, "hunter2")
-			require.Empty(t, n.entries(events.Retrying))
+			require.Empty(t, n.entries(model.Retrying))
 			s.broker.respondWith(nil)
 			n.awaitDelivered(farOutlet)
 			require.Equal(t, numbersBetween(1, 3), s.broker.versions("a"))
@@ -153,9 +154,9 @@ func TestAPostponedEventShowsItsReason(t *testing.T) {
 		await(t, func() bool {
 			others++
 			n.sell("other", others, others)
-			return n.entries(events.Waiting)["stuck"].Reason == "500 Internal Server Error"
+			return n.entries(model.Waiting)["stuck"].Reason == "500 Internal Server Error"
 		})
-		require.Zero(t, n.entries(events.Waiting)["stuck"].Attempts)
+		require.Zero(t, n.entries(model.Waiting)["stuck"].Attempts)
 		await(t, func() bool { return len(s.broker.versions("other")) == int(others) })
 	})
 }
@@ -180,7 +181,7 @@ func TestRetryEndsThePauseThatABrokerRequested(t *testing.T) {
 		require.Never(t, func() bool { return len(s.broker.versions("a"))+len(s.broker.versions("c")) > 0 }, 600*time.Millisecond, 50*time.Millisecond)
 		require.Contains(t, n.log.String(), "holon events retry --subscriber outlet.far")
 
-		_, err := nodes[len(nodes)-1].Events().Retry(t.Context(), events.Filter{Subscriber: farOutlet})
+		_, err := nodes[len(nodes)-1].Events().Retry(t.Context(), model.Filter{Subscriber: farOutlet})
 		require.NoError(t, err)
 		n.awaitDelivered(farOutlet)
 		require.Len(t, s.broker.versions("a"), 1)
@@ -220,7 +221,7 @@ func TestEventsOfATopicThatIsNoLongerPublicAreNotSent(t *testing.T) {
 	s.broker.respondWith(nil)
 	n = s.start(t, func(p *kernel.Placement) { p.All[0].Public = []contract.AnyTopic{sold} })
 	await(t, func() bool {
-		return strings.Contains(n.entries(events.Waiting)["b"].Reason, "shop.returned is not public")
+		return strings.Contains(n.entries(model.Waiting)["b"].Reason, "shop.returned is not public")
 	})
 	require.Len(t, s.broker.events(), 2)
 	require.Empty(t, s.broker.versions("b"))

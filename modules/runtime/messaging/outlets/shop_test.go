@@ -27,6 +27,8 @@ import (
 	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
+	"holon/transport/runtime/delivery/relay"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -94,7 +96,7 @@ func (s *shopFixture) wire(t testing.TB, changes ...func(*kernel.Placement)) (*n
 			n.outbox, n.sql = o, storage.Bind(db, func(_ context.Context, db storage.DBTX) (storage.DBTX, error) { return db, nil })
 		}))
 	p := kernel.Placement{
-		All: kernel.OpenAll(shop), Placed: []string{"shop"}, Delivery: events.DefaultSettings(),
+		All: kernel.OpenAll(shop), Placed: []string{"shop"}, Delivery: model.DefaultSettings(),
 		Outlets: []broker.Outlet{{Name: "far", Topics: []string{sold.Name}, Target: &s.broker}},
 	}
 	p.Delivery.MinFree, p.Delivery.Retry = 0, []time.Duration{time.Millisecond}
@@ -167,12 +169,12 @@ func numbersBetween(first, last int64) (all []int64) {
 	return all
 }
 
-func (n *node) relayState() events.RelayState {
+func (n *node) relayState() relay.RelayState {
 	lines := n.Events().RelayStates()
-	return lines[slices.IndexFunc(lines, func(l events.RelayState) bool { return l.Subscriber == farOutlet })]
+	return lines[slices.IndexFunc(lines, func(l relay.RelayState) bool { return l.Subscriber == farOutlet })]
 }
 
-func (n *node) backlog(subscriber string) events.Backlog {
+func (n *node) backlog(subscriber string) model.Backlog {
 	all, err := n.Events().Backlog(n.t.Context())
 	require.NoError(n.t, err)
 	for _, b := range all {
@@ -180,14 +182,14 @@ func (n *node) backlog(subscriber string) events.Backlog {
 			return b.Backlog
 		}
 	}
-	return events.Backlog{}
+	return model.Backlog{}
 }
 
 // entries returns the outlet's deliveries in a state, by key.
-func (n *node) entries(state events.State) map[string]events.Entry {
-	list, err := n.Events().List(n.t.Context(), events.Filter{Subscriber: farOutlet, State: state})
+func (n *node) entries(state model.State) map[string]model.Entry {
+	list, err := n.Events().List(n.t.Context(), model.Filter{Subscriber: farOutlet, State: state})
 	require.NoError(n.t, err)
-	byKey := make(map[string]events.Entry)
+	byKey := make(map[string]model.Entry)
 	for _, e := range list {
 		byKey[e.Event.Key] = e
 	}

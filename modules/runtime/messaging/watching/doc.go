@@ -1,5 +1,5 @@
 // Package watching delivers committed events to every running instance of the modules that watch them. It stores nothing. It is part
-// of holon's machinery; module authors use events.Watch.
+// of holon's machinery; module authors use delivery.Watch.
 //
 // A node has one [Hub], with an eventFanout (route.go) for each pair of a publishing module and a watcher. After a commit, the
 // eventFanout puts the event into one queue (queue.go) for each instance of the watcher. A [Receiver] reads the queue of the instance
@@ -11,7 +11,7 @@
 //
 // # Lost events
 //
-// Publishing never waits for a watcher. A full queue drops its oldest events, and the instance is notified through events.Missed. An
+// Publishing never waits for a watcher. A full queue drops its oldest events, and the instance is notified through delivery.Missed. An
 // instanceSender sends one JSON batch at a time, over the connection that calls use, and retries only a batch that has certainly not
 // arrived. After a drop, the next batch reports the loss, even if that batch is empty. A stopping module has one second to send its queued
 // events.

@@ -12,8 +12,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"holon/transport/contract"
-	"holon/transport/events"
 	"holon/transport/rpc"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/tenancy"
 )
 
@@ -108,14 +108,14 @@ func NewHub(p Params) (*Hub, error) {
 }
 
 // CommitHooks returns the functions that an outbox must call after it has committed an event, keyed by topic name. Each function
-// queues the event for every instance of the modules that have requested the topic with events.Watch. Other topics have no entry.
-func (h *Hub) CommitHooks(topics []contract.AnyTopic) map[string]func(*events.Event) {
-	hooks := make(map[string]func(*events.Event))
+// queues the event for every instance of the modules that have requested the topic with delivery.Watch. Other topics have no entry.
+func (h *Hub) CommitHooks(topics []contract.AnyTopic) map[string]func(*model.Event) {
+	hooks := make(map[string]func(*model.Event))
 	for _, t := range topics {
 		info := t.Info()
 		routes := slices.DeleteFunc(slices.Clone(h.fanouts[info.Module()]), func(r *eventFanout) bool { return !r.watcher.hasTopic(info) })
 		if len(routes) > 0 {
-			hooks[info.Name] = func(e *events.Event) {
+			hooks[info.Name] = func(e *model.Event) {
 				for _, r := range routes {
 					r.publish(e)
 				}

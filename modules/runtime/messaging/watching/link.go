@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"holon/transport/contract"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/peers/balance"
 	"holon/transport/status"
 )
@@ -68,7 +68,7 @@ func (l *instanceSender) run(ctx context.Context) {
 
 // deliver sends a batch of events to the other node, and drops the batch if that fails. It retries only if the batch has certainly not
 // arrived, so that no event is delivered twice.
-func (l *instanceSender) deliver(ctx context.Context, list []*events.Event, missed bool) (arrived bool) {
+func (l *instanceSender) deliver(ctx context.Context, list []*model.Event, missed bool) (arrived bool) {
 	w := l.queue.watcher
 	for {
 		err := l.send(ctx, list, missed)
@@ -93,7 +93,7 @@ func (l *instanceSender) deliver(ctx context.Context, list []*events.Event, miss
 	}
 }
 
-func (l *instanceSender) send(ctx context.Context, list []*events.Event, missed bool) error {
+func (l *instanceSender) send(ctx context.Context, list []*model.Event, missed bool) error {
 	body, err := encodeBatch(list, missed)
 	if err != nil {
 		return err
@@ -123,7 +123,7 @@ type eventBatch struct {
 	Events []batchEvent `json:"events,omitempty"`
 }
 
-// batchEvent is one event as it is sent to another node. It has only the fields of events.Event that the receiving code needs.
+// batchEvent is one event as it is sent to another node. It has only the fields of model.Event that the receiving code needs.
 type batchEvent struct {
 	Topic         string          `json:"topic"`
 	Schema        int             `json:"schema"`
@@ -133,7 +133,7 @@ type batchEvent struct {
 	RemovedFields []string        `json:"removed_fields,omitempty"`
 }
 
-func encodeBatch(list []*events.Event, missed bool) ([]byte, error) {
+func encodeBatch(list []*model.Event, missed bool) ([]byte, error) {
 	b := eventBatch{Missed: missed, Events: make([]batchEvent, len(list))}
 	for i, e := range list {
 		b.Events[i] = batchEvent{Topic: e.Topic, Schema: e.Schema, Trace: e.Trace, Cause: e.Cause, Data: e.Data, RemovedFields: e.RemovedFields}
@@ -141,13 +141,13 @@ func encodeBatch(list []*events.Event, missed bool) ([]byte, error) {
 	return json.Marshal(b)
 }
 
-func decodeBatch(body []byte) (list []*events.Event, missed bool, err error) {
+func decodeBatch(body []byte) (list []*model.Event, missed bool, err error) {
 	var b eventBatch
 	if err := json.Unmarshal(body, &b); err != nil {
 		return nil, false, err
 	}
 	for _, i := range b.Events {
-		list = append(list, &events.Event{Topic: i.Topic, Schema: i.Schema, Trace: i.Trace, Cause: i.Cause, Data: i.Data, RemovedFields: i.RemovedFields})
+		list = append(list, &model.Event{Topic: i.Topic, Schema: i.Schema, Trace: i.Trace, Cause: i.Cause, Data: i.Data, RemovedFields: i.RemovedFields})
 	}
 	return list, b.Missed, nil
 }

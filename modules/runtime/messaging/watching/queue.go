@@ -3,7 +3,7 @@ package watching
 import (
 	"sync"
 
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/wake"
 )
 
@@ -30,7 +30,7 @@ type eventQueue struct {
 	ready chan struct{}
 
 	mu     sync.Mutex
-	events []*events.Event
+	events []*model.Event
 	bytes  int
 	// missed is true if events were dropped and the receiving instance has not been notified yet. closed is true once the queue
 	// accepts no more events.
@@ -42,7 +42,7 @@ func newQueue(w *watchingModule) *eventQueue {
 }
 
 // push adds an event, and drops the oldest ones if the queue is full.
-func (q *eventQueue) push(e *events.Event) {
+func (q *eventQueue) push(e *model.Event) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.closed {
@@ -59,7 +59,7 @@ func (q *eventQueue) push(e *events.Event) {
 
 // takeBatch removes and returns up to maxEvents events. It also reports whether events were dropped since the last call. The caller
 // must account for the returned events with markFinished or recordDropped.
-func (q *eventQueue) takeBatch(maxEvents int) (batch []*events.Event, missed bool) {
+func (q *eventQueue) takeBatch(maxEvents int) (batch []*model.Event, missed bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for size := 0; len(q.events) > 0 && len(batch) < maxEvents; {
@@ -94,7 +94,7 @@ func (q *eventQueue) close() (discarded int, missed bool) {
 }
 
 // popLocked removes and returns the oldest event. The caller holds mu.
-func (q *eventQueue) popLocked() *events.Event {
+func (q *eventQueue) popLocked() *model.Event {
 	e := q.events[0]
 	q.events[0] = nil
 	q.events, q.bytes = q.events[1:], q.bytes-len(e.Data)

@@ -11,7 +11,8 @@ import (
 	"golang.org/x/time/rate"
 
 	"holon/transport/contract"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/peers/wire"
 	"holon/transport/runtime/tenancy"
 	"holon/transport/status"
@@ -22,8 +23,8 @@ import (
 type Receiver struct {
 	watcher *watchingModule
 	// watchersByTopic holds the functions to call for each topic name. The functions under the empty name are called after events were
-	// lost; events.Missed creates them.
-	watchersByTopic map[string][]events.Watcher
+	// lost; delivery.Missed creates them.
+	watchersByTopic map[string][]delivery.Watcher
 	queue           *eventQueue
 	// failureLog limits the log lines about event handlers that failed to one per minute.
 	failureLog rate.Sometimes
@@ -37,8 +38,8 @@ type Receiver struct {
 // lists the module's topics.
 //
 // ownerLabel describes the module or its HTTP routes in errors.
-func (h *Hub) NewReceiver(name, ownerLabel string, watchers []events.Watcher) (*Receiver, error) {
-	r := &Receiver{watcher: h.watchers[name], watchersByTopic: make(map[string][]events.Watcher), failureLog: rate.Sometimes{Interval: time.Minute}}
+func (h *Hub) NewReceiver(name, ownerLabel string, watchers []delivery.Watcher) (*Receiver, error) {
+	r := &Receiver{watcher: h.watchers[name], watchersByTopic: make(map[string][]delivery.Watcher), failureLog: rate.Sometimes{Interval: time.Minute}}
 	if r.watcher == nil {
 		return nil, fmt.Errorf("%s watches no topic: add modules.Watch, or remove modules.Missed", ownerLabel)
 	}
@@ -146,7 +147,7 @@ func (r *Receiver) run(ctx context.Context, q *eventQueue) {
 
 // callWatchers passes an event to all handler functions of its topic. It returns false if a handler could not decode the event or
 // panicked.
-func (r *Receiver) callWatchers(ctx context.Context, topic string, e *events.Event) (allSucceeded bool) {
+func (r *Receiver) callWatchers(ctx context.Context, topic string, e *model.Event) (allSucceeded bool) {
 	if slices.Contains(r.watcher.SharedTopics, topic) {
 		ctx = tenancy.MarkShared(ctx)
 	}
@@ -163,7 +164,7 @@ func (r *Receiver) callWatchers(ctx context.Context, topic string, e *events.Eve
 }
 
 // callWatcher passes an event to one handler function, and converts a panic to an error.
-func callWatcher(ctx context.Context, w events.Watcher, e *events.Event) (err error) {
+func callWatcher(ctx context.Context, w delivery.Watcher, e *model.Event) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("panic: %v\n%s", p, debug.Stack())

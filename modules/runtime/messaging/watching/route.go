@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/peers/balance"
 )
 
@@ -45,7 +45,7 @@ func (r *eventFanout) open() {
 
 // publish queues an event for every instance of the receiving module. It never waits for a receiver or for the network, because it
 // runs right after a commit and would delay the database's next write.
-func (r *eventFanout) publish(e *events.Event) {
+func (r *eventFanout) publish(e *model.Event) {
 	if q := r.watcher.localQueue.Load(); q != nil {
 		q.push(e)
 	}

@@ -18,8 +18,9 @@ import (
 
 	"holon/modules/runtime/messaging/watching"
 	"holon/transport/contract"
-	"holon/transport/events"
 	"holon/transport/rpc"
+	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/peers/balance"
 	"holon/transport/runtime/peers/mesh"
 	"holon/transport/runtime/peers/trust"
@@ -34,7 +35,7 @@ var (
 	topics  = []contract.AnyTopic{counted}
 )
 
-// missedMarker represents a call of events.Missed among the numbers that a node has received.
+// missedMarker represents a call of delivery.Missed among the numbers that a node has received.
 const missedMarker = -1
 
 // cluster creates nodes with real sockets and certificates. It is also the sd.Instancer of the watching module, eye.
@@ -119,7 +120,7 @@ func (n *node) watch(t *testing.T) *node {
 		case <-ctx.Done():
 		}
 	}
-	r, err := n.hub.NewReceiver("eye", "", []events.Watcher{events.Watch(counted, record), events.Missed(func(ctx context.Context) { record(ctx, missedMarker) })})
+	r, err := n.hub.NewReceiver("eye", "", []delivery.Watcher{delivery.Watch(counted, record), delivery.Missed(func(ctx context.Context) { record(ctx, missedMarker) })})
 	require.NoError(t, err)
 	require.NoError(t, r.RegisterRPCMethod())
 	r.Start()
@@ -131,7 +132,7 @@ func (n *node) watch(t *testing.T) *node {
 func (n *node) commit(numbers ...int) {
 	watched := n.hub.CommitHooks(topics)[counted.Name]
 	for _, i := range numbers {
-		watched(&events.Event{Topic: counted.Name, Schema: 1, Data: []byte(strconv.Itoa(i))})
+		watched(&model.Event{Topic: counted.Name, Schema: 1, Data: []byte(strconv.Itoa(i))})
 	}
 }
 
@@ -227,14 +228,14 @@ func TestSlowWatcherLosesTheOldestEvents(t *testing.T) {
 			n := newCluster(t).startNode("both", "sky")
 			began, release := make(chan struct{}, 1), make(chan struct{})
 			var got []int
-			r, err := n.hub.NewReceiver("eye", "", []events.Watcher{
-				events.Watch(counted, func(_ context.Context, i int) {
+			r, err := n.hub.NewReceiver("eye", "", []delivery.Watcher{
+				delivery.Watch(counted, func(_ context.Context, i int) {
 					if got = append(got, i); i == 0 {
 						began <- struct{}{}
 						<-release
 					}
 				}),
-				events.Missed(func(context.Context) { got = append(got, missedMarker) }),
+				delivery.Missed(func(context.Context) { got = append(got, missedMarker) }),
 			})
 			require.NoError(t, err)
 			r.Start()
@@ -242,7 +243,7 @@ func TestSlowWatcherLosesTheOldestEvents(t *testing.T) {
 			<-began
 			want, watched := []int{0, missedMarker}, n.hub.CommitHooks(topics)[counted.Name]
 			for i := 1; i <= row.kept+5; i++ {
-				watched(&events.Event{Topic: counted.Name, Schema: 1, Data: []byte(strconv.Itoa(i) + strings.Repeat(" ", row.padding))})
+				watched(&model.Event{Topic: counted.Name, Schema: 1, Data: []byte(strconv.Itoa(i) + strings.Repeat(" ", row.padding))})
 				if i > 5 {
 					want = append(want, i)
 				}

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"holon/modules/storage"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/status"
 )
 
@@ -34,12 +34,12 @@ type adminStore struct {
 //
 // A filter by time finds only events whose time is within an hour of the timestamp in their id. All events are, unless the clock was
 // set back by more than an hour.
-func (a *adminStore) List(ctx context.Context, f events.Filter) (entries []events.Entry, err error) {
+func (a *adminStore) List(ctx context.Context, f model.Filter) (entries []model.Entry, err error) {
 	if f.Limit <= 0 {
 		f.Limit = math.MaxInt
 	}
-	entries, err = withReadStatements(ctx, a.db, func(ctx context.Context, q preparedStatements) ([]events.Entry, error) {
-		if f.State == "" || f.State == events.Delivered {
+	entries, err = withReadStatements(ctx, a.db, func(ctx context.Context, q preparedStatements) ([]model.Entry, error) {
+		if f.State == "" || f.State == model.Delivered {
 			return a.listDeliveriesByEvent(ctx, q, f)
 		}
 		return queryAll(ctx, q[selectEntries], scanEventAndDeliveryState, filterArgs(a.db, f, f.Limit-1)...)
@@ -63,7 +63,7 @@ const entriesWithFilter = `SELECT d.event, coalesce(e.topic, ''), d.key, coalesc
 	ORDER BY d.event DESC, d.id`
 
 // scanEventAndDeliveryState scans an event without its payload, followed by the state of one of its deliveries.
-func scanEventAndDeliveryState(r rowScanner, e *events.Entry) error {
+func scanEventAndDeliveryState(r rowScanner, e *model.Entry) error {
 	var at, due int64
 	v := &e.Event
 	err := r.Scan(&v.ID, &v.Topic, &v.Key, &v.Version, &v.Schema, &at, &v.Trace, &v.Cause,
@@ -121,13 +121,13 @@ const (
 
 // eventWithSubscribers is an event with the comma-separated names of its subscribers.
 type eventWithSubscribers struct {
-	events.Event
+	model.Event
 	subscribers string
 }
 
 // listDeliveriesByEvent lists the deliveries that match f, including finished deliveries. A finished delivery has no row any more, so the search
 // starts from the events. It reads them in batches, newest first, and looks up which of their deliveries still exist.
-func (a *adminStore) listDeliveriesByEvent(ctx context.Context, q preparedStatements, f events.Filter) (entries []events.Entry, err error) {
+func (a *adminStore) listDeliveriesByEvent(ctx context.Context, q preparedStatements, f model.Filter) (entries []model.Entry, err error) {
 	byKey, err := usesKeyIndex(ctx, a.db, q, f)
 	if err != nil {
 		return nil, err
@@ -154,14 +154,14 @@ func (a *adminStore) listDeliveriesByEvent(ctx context.Context, q preparedStatem
 		for _, d := range dropped {
 			wasDropped[d] = true
 		}
-		byEvent := make(map[string][]events.Entry, len(page))
+		byEvent := make(map[string][]model.Entry, len(page))
 		for _, e := range open {
 			byEvent[e.Event.ID] = append(byEvent[e.Event.ID], e)
 		}
 		for i := range page {
 			for _, e := range deliveryStatesForEvent(&page[i], byEvent[page[i].ID]) {
-				if e.State == events.Delivered && wasDropped[[2]string{e.Event.ID, e.Subscriber}] {
-					e.State = events.Dropped
+				if e.State == model.Delivered && wasDropped[[2]string{e.Event.ID, e.Subscriber}] {
+					e.State = model.Dropped
 				}
 				if (f.Subscriber == "" || f.Subscriber == e.Subscriber) && (f.State == "" || f.State == e.State) {
 					entries = append(entries, e)
@@ -180,17 +180,17 @@ func (a *adminStore) listDeliveriesByEvent(ctx context.Context, q preparedStatem
 
 // deliveryStatesForEvent returns the state of each delivery of an event. The deliveries to the original subscribers come first, and then any
 // unfinished redeliveries. unfinished holds the event's deliveries that still have a row. The function modifies that slice.
-func deliveryStatesForEvent(event *eventWithSubscribers, unfinished []events.Entry) []events.Entry {
-	var entries []events.Entry
+func deliveryStatesForEvent(event *eventWithSubscribers, unfinished []model.Entry) []model.Entry {
+	var entries []model.Entry
 	for name := range strings.SplitSeq(event.subscribers, ",") {
 		// The subscriber's delivery is usually first in the list. It comes later only if it was created or renumbered after the event
 		// was published, when a new subscriber caught up on missed events.
-		i := slices.IndexFunc(unfinished, func(e events.Entry) bool { return e.Subscriber == name && e.Replay == "" })
+		i := slices.IndexFunc(unfinished, func(e model.Entry) bool { return e.Subscriber == name && e.Replay == "" })
 		if i >= 0 {
 			entries = append(entries, unfinished[i])
 			unfinished = slices.Delete(unfinished, i, i+1)
 		} else {
-			entries = append(entries, events.Entry{Subscriber: name, State: events.Delivered})
+			entries = append(entries, model.Entry{Subscriber: name, State: model.Delivered})
 		}
 	}
 	entries = append(entries, unfinished...)
@@ -212,7 +212,7 @@ func scanEventWithSubscribers(r rowScanner, p *eventWithSubscribers) error {
 func scanDroppedDelivery(r rowScanner, d *[2]string) error { return r.Scan(&d[0], &d[1]) }
 
 // scanDeliveryState scans the state of an unfinished delivery. Of the delivery's event, it sets only the id.
-func scanDeliveryState(r rowScanner, e *events.Entry) error {
+func scanDeliveryState(r rowScanner, e *model.Entry) error {
 	var due int64
 	err := r.Scan(&e.Event.ID, &e.Subscriber, &e.Replay, &e.State, &e.Attempts, &due, &e.Reason)
 	e.Due = fromUnixMicrosOrZero(due)
@@ -227,7 +227,7 @@ var (
 
 // Tail returns up to limit events with ids above afterID, oldest first and with their payloads. If afterID is empty, it returns only
 // the newest event.
-func (a *adminStore) Tail(ctx context.Context, afterID string, limit int) (tail []events.Event, err error) {
+func (a *adminStore) Tail(ctx context.Context, afterID string, limit int) (tail []model.Event, err error) {
 	if afterID == "" {
 		tail, err = queryRowsReadOnly(ctx, a.db, selectNewestEvent, scanEvent)
 	} else {
@@ -237,7 +237,7 @@ func (a *adminStore) Tail(ctx context.Context, afterID string, limit int) (tail 
 }
 
 // Event returns an event with its payload, or nil if the log has no event with this id.
-func (a *adminStore) Event(ctx context.Context, id string) (*events.Event, error) {
+func (a *adminStore) Event(ctx context.Context, id string) (*model.Event, error) {
 	found, err := queryRowsReadOnly(ctx, a.db, selectEvents, scanEvent, jsonArray([]string{id}))
 	if len(found) == 0 {
 		return nil, wrapError(err, "read event")
@@ -301,15 +301,15 @@ const (
 // Retry schedules the matching failed deliveries for an immediate attempt, and resets their attempt counts. This includes parked
 // deliveries (dead letters). It returns the deliveries without their events. Retry commits in batches, so after an error it returns
 // the deliveries that were already changed.
-func (a *adminStore) Retry(ctx context.Context, f events.Filter) (retried []events.Delivery, err error) {
-	err = a.forEachBatch(ctx, f, events.Waiting, func(ctx context.Context, ids string) error {
-		var batch []events.Delivery
+func (a *adminStore) Retry(ctx context.Context, f model.Filter) (retried []model.Delivery, err error) {
+	err = a.forEachBatch(ctx, f, model.Waiting, func(ctx context.Context, ids string) error {
+		var batch []model.Delivery
 		err := a.db.Write(ctx, func(ctx context.Context, q preparedStatements) (err error) {
 			batch, err = queryAll(ctx, q[resetAttempts], scanDelivery, ids, string(f.State))
 			return errors.Join(err, a.deliveries.incrementChangeCounter(ctx, q))
 		})
 		if err == nil {
-			slices.SortFunc(batch, func(a, b events.Delivery) int { return cmp.Compare(a.ID, b.ID) })
+			slices.SortFunc(batch, func(a, b model.Delivery) int { return cmp.Compare(a.ID, b.ID) })
 			retried = append(retried, batch...)
 		}
 		return err
@@ -322,7 +322,7 @@ func (a *adminStore) Retry(ctx context.Context, f events.Filter) (retried []even
 
 // Drop permanently removes the unfinished deliveries that match f, including dead letters, and returns their ids. It commits in
 // batches, so after an error it returns the ids that were already removed.
-func (a *adminStore) Drop(ctx context.Context, f events.Filter) (dropped []int64, err error) {
+func (a *adminStore) Drop(ctx context.Context, f model.Filter) (dropped []int64, err error) {
 	err = a.forEachBatch(ctx, f, "", func(ctx context.Context, ids string) error {
 		var batch []int64
 		err := a.db.Write(storage.Freeing(ctx), func(ctx context.Context, q preparedStatements) (err error) {
@@ -341,7 +341,7 @@ func (a *adminStore) Drop(ctx context.Context, f events.Filter) (dropped []int64
 
 // dropDeliveries removes the deliveries in the JSON array idsJSON, records them in the table dropped, and returns their sorted ids. If
 // state is not empty, it removes only deliveries in that state.
-func dropDeliveries(ctx context.Context, q preparedStatements, idsJSON string, state events.State) ([]int64, error) {
+func dropDeliveries(ctx context.Context, q preparedStatements, idsJSON string, state model.State) ([]int64, error) {
 	if err := q.exec(ctx, insertDropped, idsJSON, string(state)); err != nil {
 		return nil, err
 	}
@@ -355,18 +355,18 @@ func dropDeliveries(ctx context.Context, q preparedStatements, idsJSON string, s
 //
 // The Event of each returned delivery has only its id and, if the log still has the event, its time. Unlike Drop, DropOldest makes other
 // nodes reload their deliveries only if it has dropped a parked one, which they have counted.
-func (a *adminStore) DropOldest(ctx context.Context, subscriber string, afterID int64, limit int) (oldest []events.Delivery, err error) {
+func (a *adminStore) DropOldest(ctx context.Context, subscriber string, afterID int64, limit int) (oldest []model.Delivery, err error) {
 	var hasParked bool
-	scan := func(r rowScanner, d *events.Delivery) error {
+	scan := func(r rowScanner, d *model.Delivery) error {
 		var at int64
 		var isParked bool
 		err := r.Scan(&d.ID, &d.EventID, &at, &isParked)
 		hasParked = hasParked || isParked
-		d.Subscriber, d.Event = subscriber, &events.Event{ID: d.EventID, Time: fromUnixMicrosOrZero(at)}
+		d.Subscriber, d.Event = subscriber, &model.Event{ID: d.EventID, Time: fromUnixMicrosOrZero(at)}
 		return err
 	}
 	oldest, err = queryRowsReadOnly(ctx, a.db, selectOldestDeliveries, scan, subscriber, afterID, limit)
-	ids := mapSlice(oldest, func(d events.Delivery) int64 { return d.ID })
+	ids := mapSlice(oldest, func(d model.Delivery) int64 { return d.ID })
 	var dropped []int64
 	if err == nil && len(ids) > 0 {
 		// The write ignores the cancellation of ctx, because the caller must learn which deliveries were dropped.
@@ -381,12 +381,12 @@ func (a *adminStore) DropOldest(ctx context.Context, subscriber string, afterID 
 	if err != nil {
 		return nil, fmt.Errorf("drop the oldest deliveries of %s: %w", subscriber, err)
 	}
-	return slices.DeleteFunc(oldest, func(d events.Delivery) bool { return !slices.Contains(dropped, d.ID) }), nil
+	return slices.DeleteFunc(oldest, func(d model.Delivery) bool { return !slices.Contains(dropped, d.ID) }), nil
 }
 
 // forEachBatch calls fn for each batch of deliveries that match f and are not in skipState. fn gets their ids as a JSON array.
 // Deliveries that are added after the start are ignored, so the loop ends however fast they arrive.
-func (a *adminStore) forEachBatch(ctx context.Context, f events.Filter, skipState events.State, fn func(ctx context.Context, idsJSON string) error) error {
+func (a *adminStore) forEachBatch(ctx context.Context, f model.Filter, skipState model.State, fn func(ctx context.Context, idsJSON string) error) error {
 	f.Before = ""
 	last, err := queryValueReadOnly[int64](ctx, a.db, selectLastDelivery)
 	if err != nil {
@@ -430,7 +430,7 @@ var (
 // Replay commits the deliveries in batches, and passes each batch to the callback committed. Their field Event is nil, because the
 // events could take too much memory. After an error, the batches that were already committed remain, and are counted in the result.
 func (a *adminStore) Replay(
-	ctx context.Context, subscriber, replayID string, topics []string, f events.Filter, committed func([]events.Delivery),
+	ctx context.Context, subscriber, replayID string, topics []string, f model.Filter, committed func([]model.Delivery),
 ) (created int, err error) {
 	last, err := queryValueReadOnly[string](ctx, a.db, selectLastEvent)
 	if err != nil {
@@ -461,11 +461,11 @@ func (a *adminStore) Replay(
 // replayBatch creates new deliveries for one batch of past events, and returns them after the commit. query selects the
 // events, and args are its parameters.
 func (a *adminStore) replayBatch(
-	ctx context.Context, subscriber, replayID string, query *perEngineSQL, args []any, committed func([]events.Delivery),
-) (batch []events.Delivery, err error) {
+	ctx context.Context, subscriber, replayID string, query *perEngineSQL, args []any, committed func([]model.Delivery),
+) (batch []model.Delivery, err error) {
 	a.deliveries.retentionMu.Lock()
 	defer a.deliveries.retentionMu.Unlock()
-	scan := func(r rowScanner, d *events.Delivery) error { return r.Scan(&d.EventID, &d.Key, &d.Topic) }
+	scan := func(r rowScanner, d *model.Delivery) error { return r.Scan(&d.EventID, &d.Key, &d.Topic) }
 	batch, err = queryRowsReadOnly(ctx, a.db, query, scan, args...)
 	if err != nil || len(batch) == 0 {
 		return nil, err
@@ -476,4 +476,4 @@ func (a *adminStore) replayBatch(
 	return batch, nil
 }
 
-func scanEventIDAndKey(r rowScanner, d *events.Delivery) error { return r.Scan(&d.EventID, &d.Key) }
+func scanEventIDAndKey(r rowScanner, d *model.Delivery) error { return r.Scan(&d.EventID, &d.Key) }

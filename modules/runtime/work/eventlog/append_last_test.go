@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 // TestIDsAscendAsCommits checks the order of ids when the write that publishes first commits last, because its statements were
@@ -15,7 +15,7 @@ func TestIDsAscendAsCommits(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, m module) {
 		var ids []string
 		announce := func(ctx context.Context) error {
-			return m.AppendLast(ctx, order(created, 1), []string{mailer}, func(ds []events.Delivery) { ids = append(ids, ds[0].EventID) })
+			return m.AppendLast(ctx, order(created, 1), []string{mailer}, func(ds []model.Delivery) { ids = append(ids, ds[0].EventID) })
 		}
 		require.NoError(t, m.write(t.Context(), func(ctx context.Context) error {
 			if err := announce(ctx); err != nil || !m.db.Shared() {
@@ -34,11 +34,11 @@ func TestIDsAscendAsCommits(t *testing.T) {
 // TestEventTwiceInABatch checks that an event which a batch contains twice has one effect. The same holds for two events of one timer.
 func TestEventTwiceInABatch(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, m module) {
-		var effects []*events.Effect
+		var effects []*model.Effect
 		var ran []int
-		for i, r := range []events.Receipt{{Event: "a"}, {Event: "b", Timer: "t"}, {Event: "a"}, {Event: "c", Timer: "t"}, {Event: "a", Replay: "r"}} {
+		for i, r := range []model.Receipt{{Event: "a"}, {Event: "b", Timer: "t"}, {Event: "a"}, {Event: "c", Timer: "t"}, {Event: "a", Replay: "r"}} {
 			r.Subscriber = mailer
-			effects = append(effects, &events.Effect{Receipt: r, Context: t.Context(), Run: func(context.Context) error { ran = append(ran, i); return nil }})
+			effects = append(effects, &model.Effect{Receipt: r, Context: t.Context(), Run: func(context.Context) error { ran = append(ran, i); return nil }})
 		}
 		require.NoError(t, m.HandleBatch(t.Context(), effects))
 		require.Equal(t, []int{0, 1, 4}, ran)

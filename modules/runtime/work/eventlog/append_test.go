@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/storage"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 func TestAppend(t *testing.T) {
@@ -19,8 +19,8 @@ func TestAppend(t *testing.T) {
 		e.Cause = "the cause"
 		committed := m.publish(t, t.Context(), e, counter, mailer)
 		require.Len(t, committed, 2)
-		require.Equal(t, events.Delivery{ID: 1, EventID: e.ID, Topic: e.Topic, Key: e.Key, Subscriber: counter, Event: committed[0].Event}, committed[0])
-		require.Equal(t, events.Delivery{ID: 2, EventID: e.ID, Topic: e.Topic, Key: e.Key, Subscriber: mailer, Event: committed[0].Event}, committed[1])
+		require.Equal(t, model.Delivery{ID: 1, EventID: e.ID, Topic: e.Topic, Key: e.Key, Subscriber: counter, Event: committed[0].Event}, committed[0])
+		require.Equal(t, model.Delivery{ID: 2, EventID: e.ID, Topic: e.Topic, Key: e.Key, Subscriber: mailer, Event: committed[0].Event}, committed[1])
 		require.Same(t, committed[0].Event, committed[1].Event)
 
 		kept, err := m.Event(t.Context(), e.ID)
@@ -48,7 +48,7 @@ func TestAppendWithoutSubscribers(t *testing.T) {
 		e, calls := order(created, 1), 0
 		e.Data = nil
 		require.NoError(t, m.write(t.Context(), func(ctx context.Context) error {
-			return m.Append(ctx, e, nil, func(ds []events.Delivery) {
+			return m.Append(ctx, e, nil, func(ds []model.Delivery) {
 				calls++
 				require.Empty(t, ds)
 			})
@@ -64,16 +64,16 @@ func TestAppendWithoutSubscribers(t *testing.T) {
 func TestUndoneTransactionLeavesNothing(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, m module) {
 		m.publish(t, t.Context(), order(created, 1), mailer)
-		var undone events.Event
+		var undone model.Event
 		err := m.write(t.Context(), func(ctx context.Context) error {
 			e := order(created, 2)
-			require.NoError(t, m.Append(ctx, e, []string{mailer, counter}, func([]events.Delivery) { t.Error("told of what was undone") }))
+			require.NoError(t, m.Append(ctx, e, []string{mailer, counter}, func([]model.Delivery) { t.Error("told of what was undone") }))
 			undone = *e
 			return errModule
 		})
 		require.ErrorIs(t, err, errModule)
 		require.Len(t, m.open(t, t.Context()), 1)
-		require.Len(t, m.list(t, t.Context(), events.Filter{}), 1)
+		require.Len(t, m.list(t, t.Context(), model.Filter{}), 1)
 		gone, err := m.Event(t.Context(), undone.ID)
 		require.NoError(t, err)
 		require.Nil(t, gone)
@@ -104,14 +104,14 @@ func TestLogsOfTwoModulesAreApart(t *testing.T) {
 	e := order(created, 1)
 	orders.publish(t, t.Context(), e, mailer)
 	require.Empty(t, users.open(t, t.Context()))
-	require.Empty(t, users.list(t, t.Context(), events.Filter{}))
-	receipt := events.Receipt{Subscriber: mailer, Event: e.ID}
+	require.Empty(t, users.list(t, t.Context(), model.Filter{}))
+	receipt := model.Receipt{Subscriber: mailer, Event: e.ID}
 	for _, m := range []module{orders, users} {
 		ran, err := m.HandleOne(t.Context(), receipt, func(context.Context) error { return nil })
 		require.NoError(t, err)
 		require.True(t, ran)
 	}
-	users.saveOutcomes(t, t.Context(), events.Delivered, 1)
+	users.saveOutcomes(t, t.Context(), model.Delivered, 1)
 	require.Len(t, orders.open(t, t.Context()), 1)
 }
 
@@ -120,13 +120,13 @@ func TestLogsOfTwoModulesAreApart(t *testing.T) {
 func TestCommittedInOrder(t *testing.T) {
 	t.Parallel()
 	m := openModule(t, t.TempDir())
-	var committed []events.Delivery // on the writer's goroutine only
+	var committed []model.Delivery // on the writer's goroutine only
 	var wg sync.WaitGroup
 	for caller := range 16 {
 		wg.Go(func() {
 			for n := range 25 {
 				err := m.write(t.Context(), func(ctx context.Context) error {
-					err := m.Append(ctx, order(created, caller), []string{mailer, counter}, func(ds []events.Delivery) { committed = append(committed, ds...) })
+					err := m.Append(ctx, order(created, caller), []string{mailer, counter}, func(ds []model.Delivery) { committed = append(committed, ds...) })
 					if n%5 == 4 {
 						return errModule
 					}
@@ -158,11 +158,11 @@ func TestReopenedLogContinuesIDs(t *testing.T) {
 	dir := t.TempDir()
 	var lastEvent string
 	var lastDelivery int64
-	want := []events.Delivery{}
+	want := []model.Delivery{}
 	for round := range 3 {
 		m := newModule(t, "order", dir)
 		require.NoError(t, m.db.Open(t.Context()))
-		require.Equal(t, want, append([]events.Delivery{}, m.open(t, t.Context())...))
+		require.Equal(t, want, append([]model.Delivery{}, m.open(t, t.Context())...))
 		for n := range 10 {
 			e := order(created, n)
 			committed := m.publish(t, t.Context(), e, mailer)
@@ -172,7 +172,7 @@ func TestReopenedLogContinuesIDs(t *testing.T) {
 			committed[0].Event = nil
 			want = append(want, committed...)
 		}
-		require.Len(t, m.list(t, t.Context(), events.Filter{}), 10*(round+1))
+		require.Len(t, m.list(t, t.Context(), model.Filter{}), 10*(round+1))
 		require.NoError(t, m.db.Close(t.Context()))
 	}
 }
@@ -183,10 +183,10 @@ func TestReopenedEmptyLogContinuesIDs(t *testing.T) {
 	m := newModule(t, "order", dir)
 	require.NoError(t, m.db.Open(t.Context()))
 	committed := m.fill(t, t.Context(), 3, mailer)
-	m.saveOutcomes(t, t.Context(), events.Delivered, 1, 2, 3)
+	m.saveOutcomes(t, t.Context(), model.Delivered, 1, 2, 3)
 	more := m.publish(t, t.Context(), order(created, 4), mailer)
 	require.Equal(t, int64(4), more[0].ID, "an id of this process does not come again, though no row is left")
-	m.saveOutcomes(t, t.Context(), events.Delivered, 4)
+	m.saveOutcomes(t, t.Context(), model.Delivered, 4)
 	n, err := m.Forget(t.Context(), time.Now().Add(time.Hour), 100)
 	require.NoError(t, err)
 	require.Equal(t, 4, n)
@@ -214,7 +214,7 @@ func TestIDsAreLoadedAtOpen(t *testing.T) {
 
 	m = openModule(t, dir)
 	require.Len(t, m.open(t, t.Context()), 3)
-	m.saveOutcomes(t, t.Context(), events.Delivered, ids(committed)...)
+	m.saveOutcomes(t, t.Context(), model.Delivered, ids(committed)...)
 	_, err := m.Forget(t.Context(), time.Now().Add(time.Hour), 100)
 	require.NoError(t, err)
 	e := order(created, 4)
@@ -243,7 +243,7 @@ func TestAppendThatTheDatabaseRefuses(t *testing.T) {
 			return m.Append(ctx, order(created, 1), []string{mailer}, ignoreDeliveries)
 		})
 		require.ErrorContains(t, err, text)
-		require.Empty(t, m.list(t, t.Context(), events.Filter{}))
+		require.Empty(t, m.list(t, t.Context(), model.Filter{}))
 	}
 }
 
@@ -255,32 +255,32 @@ func TestClosedDatabase(t *testing.T) {
 	require.ErrorContains(t, err, "read open deliveries: ")
 	_, err = m.Backlog(ctx)
 	require.ErrorContains(t, err, "count deliveries: ")
-	_, err = m.List(ctx, events.Filter{})
+	_, err = m.List(ctx, model.Filter{})
 	require.ErrorContains(t, err, "list events: ")
 	_, err = m.Tail(ctx, "", 1)
 	require.ErrorContains(t, err, "read the end of the event log: ")
 	_, err = m.Event(ctx, "x")
 	require.ErrorContains(t, err, "read event: ")
-	_, err = m.Retry(ctx, events.Filter{})
+	_, err = m.Retry(ctx, model.Filter{})
 	require.ErrorContains(t, err, "retry deliveries: ")
-	_, err = m.Drop(ctx, events.Filter{})
+	_, err = m.Drop(ctx, model.Filter{})
 	require.ErrorContains(t, err, "drop deliveries: ")
-	_, err = m.Replay(ctx, mailer, "r", nil, events.Filter{}, ignoreDeliveries)
+	_, err = m.Replay(ctx, mailer, "r", nil, model.Filter{}, ignoreDeliveries)
 	require.ErrorContains(t, err, "replay events: ")
 	_, err = m.Forget(ctx, time.Now(), 1)
 	require.ErrorContains(t, err, "remove expired events: ")
 	_, err = m.ForgetReceipts(ctx, time.Now(), 1)
 	require.ErrorContains(t, err, "remove expired receipts: ")
-	require.ErrorContains(t, m.Load(ctx, []*events.Delivery{{EventID: "x"}}), "load events: ")
-	require.Error(t, m.SaveOutcomes(ctx, []events.Outcome{{ID: 1, State: events.Delivered}}))
-	_, err = m.HandleOne(ctx, events.Receipt{}, func(context.Context) error { return nil })
+	require.ErrorContains(t, m.Load(ctx, []*model.Delivery{{EventID: "x"}}), "load events: ")
+	require.Error(t, m.SaveOutcomes(ctx, []model.Outcome{{ID: 1, State: model.Delivered}}))
+	_, err = m.HandleOne(ctx, model.Receipt{}, func(context.Context) error { return nil })
 	require.Error(t, err)
 }
 
 func TestReadsInsideATransactionAreRefused(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, m module) {
 		err := m.write(t.Context(), func(ctx context.Context) error {
-			_, err := m.List(ctx, events.Filter{})
+			_, err := m.List(ctx, model.Filter{})
 			return err
 		})
 		require.ErrorIs(t, err, storage.ErrInTransaction)

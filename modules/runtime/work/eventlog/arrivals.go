@@ -10,7 +10,8 @@ import (
 
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/storage"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/model"
 )
 
 var (
@@ -63,8 +64,8 @@ func NewArrivals(db *storage.DB, log *Log) *Arrivals {
 }
 
 // Receive stores a batch of incoming messages as events, and skips duplicates. It sets the field New of each message that is not a
-// duplicate. It uses one transaction, which takes two round trips on PostgreSQL. Receive implements [events.ArrivalLog].
-func (s *Arrivals) Receive(ctx context.Context, batch []*events.Arrival, committed func(*events.Arrival, []events.Delivery)) error {
+// duplicate. It uses one transaction, which takes two round trips on PostgreSQL. Receive implements [delivery.ArrivalLog].
+func (s *Arrivals) Receive(ctx context.Context, batch []*delivery.Arrival, committed func(*delivery.Arrival, []model.Delivery)) error {
 	addReceipts := s.addReceiptsSQLite
 	if s.db.onPostgres {
 		addReceipts = s.addReceiptsPostgres
@@ -73,7 +74,7 @@ func (s *Arrivals) Receive(ctx context.Context, batch []*events.Arrival, committ
 		if err := addReceipts(ctx, q, batch); err != nil {
 			return fmt.Errorf("write the receipts of an inlet: %w", err)
 		}
-		newArrivals := slices.DeleteFunc(slices.Clone(batch), func(a *events.Arrival) bool { return !a.New })
+		newArrivals := slices.DeleteFunc(slices.Clone(batch), func(a *delivery.Arrival) bool { return !a.New })
 		if len(newArrivals) == 0 {
 			return nil
 		}
@@ -86,7 +87,7 @@ func (s *Arrivals) Receive(ctx context.Context, batch []*events.Arrival, committ
 
 // addReceiptsSQLite records the id of each incoming message, and sets the message's field New if the id was not recorded before. A
 // message without an id is always new.
-func (s *Arrivals) addReceiptsSQLite(ctx context.Context, q preparedStatements, batch []*events.Arrival) error {
+func (s *Arrivals) addReceiptsSQLite(ctx context.Context, q preparedStatements, batch []*delivery.Arrival) error {
 	now := s.db.now().UnixMicro()
 	for _, a := range batch {
 		if a.New = a.ID == ""; a.New {
@@ -102,9 +103,9 @@ func (s *Arrivals) addReceiptsSQLite(ctx context.Context, q preparedStatements, 
 
 // addReceiptsPostgres records the ids of a batch of incoming messages with one statement. It sets the field New of each message that
 // is not a duplicate. A message without an id is always new.
-func (s *Arrivals) addReceiptsPostgres(ctx context.Context, q preparedStatements, batch []*events.Arrival) error {
+func (s *Arrivals) addReceiptsPostgres(ctx context.Context, q preparedStatements, batch []*delivery.Arrival) error {
 	var inlets, sources, ids []string
-	first := make(map[[3]string]*events.Arrival, len(batch)) // a batch may contain a message twice
+	first := make(map[[3]string]*delivery.Arrival, len(batch)) // a batch may contain a message twice
 	for _, a := range batch {
 		receipt := [3]string{a.Inlet, a.Source, a.ID}
 		if a.New = a.ID == ""; !a.New && first[receipt] == nil {
@@ -121,21 +122,21 @@ func (s *Arrivals) addReceiptsPostgres(ctx context.Context, q preparedStatements
 // appendEventsSQLite appends an event for each incoming message, and passes its deliveries to the callback committed after the commit.
 // If the message's field Reason is set, the message cannot be handled. Its deliveries are then stored as dead letters, and are not
 // passed to the callback.
-func (s *Arrivals) appendEventsSQLite(ctx context.Context, batch []*events.Arrival, committed func(*events.Arrival, []events.Delivery)) error {
+func (s *Arrivals) appendEventsSQLite(ctx context.Context, batch []*delivery.Arrival, committed func(*delivery.Arrival, []model.Delivery)) error {
 	q, err := s.db.Within(ctx)
 	if err != nil {
 		return err
 	}
 	for _, a := range batch {
 		previousID := s.deliveries.lastID
-		err := s.events.Append(ctx, &a.Event, a.Subscribers, func(deliveries []events.Delivery) {
+		err := s.events.Append(ctx, &a.Event, a.Subscribers, func(deliveries []model.Delivery) {
 			if a.Reason != "" {
 				deliveries = nil
 			}
 			committed(a, deliveries)
 		})
 		for id := previousID + 1; err == nil && a.Reason != "" && id <= s.deliveries.lastID; id++ {
-			err = s.events.saveFailure(ctx, q, &events.Outcome{ID: id, State: events.Parked, Reason: a.Reason})
+			err = s.events.saveFailure(ctx, q, &model.Outcome{ID: id, State: model.Parked, Reason: a.Reason})
 		}
 		if err != nil {
 			return err
@@ -146,11 +147,11 @@ func (s *Arrivals) appendEventsSQLite(ctx context.Context, batch []*events.Arriv
 
 // appendBatchAtCommit appends a batch of events on PostgreSQL, with one statement that is sent together with the commit. It works
 // like appendEventsSQLite, except that the callback committed gets deliveries without ids.
-func appendBatchAtCommit(ctx context.Context, db *database, ids *eventIDGenerator, batch []*events.Arrival, committed func(*events.Arrival, []events.Delivery)) error {
+func appendBatchAtCommit(ctx context.Context, db *database, ids *eventIDGenerator, batch []*delivery.Arrival, committed func(*delivery.Arrival, []model.Delivery)) error {
 	for _, a := range batch {
 		a.Event.ID = ids.next()
 	}
-	type arrival = *events.Arrival
+	type arrival = *delivery.Arrival
 	err := storage.WithCommit(ctx, postgres.CommitStatement{SQL: db.commitSQL.insertArrivals, Proof: db.commitSQL.probeEvent, Proven: []any{batch[0].Event.ID}, Args: []any{
 		mapSlice(batch, func(a arrival) string { return a.Event.ID }),
 		mapSlice(batch, func(a arrival) string { return a.Event.Topic }),
@@ -162,7 +163,7 @@ func appendBatchAtCommit(ctx context.Context, db *database, ids *eventIDGenerato
 		mapSlice(batch, func(a arrival) string { return a.Event.Cause }),
 		mapSlice(batch, func(a arrival) string { return strings.Join(a.Subscribers, ",") }),
 		mapSlice(batch, func(a arrival) []byte { return a.Event.Data }),
-		mapSlice(batch, func(a arrival) int64 { return events.ShardOf(a.Event.Key) }),
+		mapSlice(batch, func(a arrival) int64 { return model.ShardOf(a.Event.Key) }),
 		mapSlice(batch, func(a arrival) string { return a.Reason }),
 		mapSlice(batch, func(a arrival) string { return a.Event.Timer }),
 	}})
@@ -171,9 +172,9 @@ func appendBatchAtCommit(ctx context.Context, db *database, ids *eventIDGenerato
 	}
 	return storage.AfterCommit(ctx, func() {
 		for _, a := range batch {
-			var deliveries []events.Delivery
+			var deliveries []model.Delivery
 			for i := 0; a.Reason == "" && i < len(a.Subscribers); i++ {
-				deliveries = append(deliveries, events.Delivery{EventID: a.Event.ID, Topic: a.Event.Topic, Key: a.Event.Key, Subscriber: a.Subscribers[i]})
+				deliveries = append(deliveries, model.Delivery{EventID: a.Event.ID, Topic: a.Event.Topic, Key: a.Event.Key, Subscriber: a.Subscribers[i]})
 			}
 			committed(a, deliveries)
 		}
@@ -198,4 +199,4 @@ func (s *Arrivals) ForgetReceipts(ctx context.Context, cutoff time.Time, limit i
 	return len(times), nil
 }
 
-var _ events.ArrivalLog = (*Arrivals)(nil)
+var _ delivery.ArrivalLog = (*Arrivals)(nil)

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 // These subqueries return the deliveries whose ids are in the JSON array $2, and the first $3 with ids above $1. On PostgreSQL they guide
@@ -72,7 +72,7 @@ func (c *backlogCounter) currentFloor() *queueFloor {
 }
 
 // count returns the number of unfinished deliveries of each subscriber, sorted by name.
-func (c *backlogCounter) count(ctx context.Context, q preparedStatements) ([]events.Backlog, error) {
+func (c *backlogCounter) count(ctx context.Context, q preparedStatements) ([]model.Backlog, error) {
 	changes, floor := c.changes.Load(), *c.currentFloor()
 	horizon, epoch := c.horizon.lastCommittedOrAbandonedID() // before any read, so that the reads see every delivery up to it
 	staged := c.staged.current()
@@ -94,7 +94,7 @@ func (c *backlogCounter) count(ctx context.Context, q preparedStatements) ([]eve
 		return nil, err
 	}
 	backlog, err := c.countAbove(ctx, q, floor)
-	if err == nil && slices.ContainsFunc(backlog, func(b events.Backlog) bool { return b.Subscriber == "" }) {
+	if err == nil && slices.ContainsFunc(backlog, func(b model.Backlog) bool { return b.Subscriber == "" }) {
 		floor = queueFloor{}
 		backlog, err = c.countAbove(ctx, q, floor)
 	}
@@ -166,7 +166,7 @@ func (c *backlogCounter) raise(ctx context.Context, q preparedStatements, f queu
 }
 
 // countAbove counts the deliveries that the floor has not summed up.
-func (c *backlogCounter) countAbove(ctx context.Context, q preparedStatements, f queueFloor) ([]events.Backlog, error) {
+func (c *backlogCounter) countAbove(ctx context.Context, q preparedStatements, f queueFloor) ([]model.Backlog, error) {
 	args := []any{f.id, jsonArray(f.open), int64(math.MaxInt64)}
 	if c.db.onPostgres {
 		staged := c.staged.current()
@@ -175,7 +175,7 @@ func (c *backlogCounter) countAbove(ctx context.Context, q preparedStatements, f
 	return queryAll(ctx, q[selectBacklog], scanBacklog, args...)
 }
 
-func scanBacklog(r rowScanner, b *events.Backlog) error {
+func scanBacklog(r rowScanner, b *model.Backlog) error {
 	var oldest sql.NullInt64
 	err := r.Scan(&b.Subscriber, &b.Open, &b.Replays, &b.Retrying, &b.Parked, &oldest)
 	if oldest.Valid {

@@ -10,7 +10,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 // callers is the number of concurrent writers in the benchmarks.
@@ -39,7 +39,7 @@ func BenchmarkOnce(b *testing.B) {
 		if err != nil {
 			return err
 		}
-		_, err = m.HandleOne(ctx, events.Receipt{Subscriber: mailer, Event: id.String()}, func(context.Context) error { return nil })
+		_, err = m.HandleOne(ctx, model.Receipt{Subscriber: mailer, Event: id.String()}, func(context.Context) error { return nil })
 		return err
 	})
 }
@@ -53,11 +53,11 @@ func BenchmarkSettle(b *testing.B) {
 			b.ResetTimer()
 			for range b.N {
 				b.StopTimer()
-				var out []events.Outcome
+				var out []model.Outcome
 				for i, d := range m.fill(b, b.Context(), 128, mailer) {
-					o := events.Outcome{ID: d.ID, State: events.Delivered}
+					o := model.Outcome{ID: d.ID, State: model.Delivered}
 					if mixed && i%2 == 0 {
-						o = events.Outcome{ID: d.ID, State: events.Retrying, Attempts: 1, Reason: "no", Due: later}
+						o = model.Outcome{ID: d.ID, State: model.Retrying, Attempts: 1, Reason: "no", Due: later}
 					}
 					out = append(out, o)
 				}
@@ -77,7 +77,7 @@ func BenchmarkLoad(b *testing.B) {
 	require.NoError(b, err)
 	b.ReportAllocs()
 	for b.Loop() {
-		load := make([]*events.Delivery, len(open))
+		load := make([]*model.Delivery, len(open))
 		for i := range open {
 			d := open[i]
 			load[i] = &d

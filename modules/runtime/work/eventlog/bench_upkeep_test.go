@@ -13,7 +13,7 @@ import (
 
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/work/eventlog"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 // openOnEngine opens a new module. On PostgreSQL it has its own server, so that all of the WAL is its own.
@@ -34,7 +34,7 @@ func (m module) placeOrders(b *testing.B, count, payloadSize int) {
 	var callers errgroup.Group
 	for range orderWriters {
 		callers.Go(func() error {
-			var done []events.Outcome
+			var done []model.Outcome
 			for range count / orderWriters {
 				e := order(created, 1)
 				e.Key, e.Data = rand.Text()+"0123456789", make([]byte, payloadSize)
@@ -43,7 +43,7 @@ func (m module) placeOrders(b *testing.B, count, payloadSize int) {
 					if err := m.exec(ctx, `INSERT INTO orders VALUES ($1)`, e.Key); err != nil {
 						return err
 					}
-					return m.Append(ctx, e, []string{mailer}, func(d []events.Delivery) { done = append(done, events.Outcome{ID: d[0].ID, State: events.Delivered}) })
+					return m.Append(ctx, e, []string{mailer}, func(d []model.Delivery) { done = append(done, model.Outcome{ID: d[0].ID, State: model.Delivered}) })
 				})
 				if err != nil {
 					return err

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/work/eventlog"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -44,9 +44,9 @@ func (h *history) run(order, billing string, version int64, keys ...string) {
 	f.startOutbox(h.t, f.publisher())
 	// The relay compares before it delivers, so the comparison is over once this change has arrived.
 	f.change(h.t, version, keys...)
-	reply, err := f.local.Query(h.t.Context(), bills.Name, events.ReconcileRequest{})
+	reply, err := f.local.Query(h.t.Context(), bills.Name, model.ReconcileRequest{})
 	require.NoError(h.t, err)
-	_, err = f.local.Query(h.t.Context(), bills.Name, events.ReconcileRequest{Compared: reply.Run})
+	_, err = f.local.Query(h.t.Context(), bills.Name, model.ReconcileRequest{Compared: reply.Run})
 	require.NoError(h.t, err)
 	f.close(h.t)
 }
@@ -111,11 +111,11 @@ func TestBranchesAtTheSameTime(t *testing.T) {
 
 // stopAfterForget is a publisher whose node ends when the subscriber has forgotten keys.
 type stopAfterForget struct {
-	events.Publisher
+	model.Publisher
 	forgot chan struct{}
 }
 
-func (s stopAfterForget) Query(ctx context.Context, subscriber string, q events.ReconcileRequest) (events.ReconcileResponse, error) {
+func (s stopAfterForget) Query(ctx context.Context, subscriber string, q model.ReconcileRequest) (model.ReconcileResponse, error) {
 	reply, err := s.Publisher.Query(ctx, subscriber, q)
 	if len(q.Forget) == 0 {
 		return reply, err

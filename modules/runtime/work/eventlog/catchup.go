@@ -12,7 +12,7 @@ import (
 
 	"holon/modules/runtime/db/writeflag"
 	"holon/modules/storage"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/wake"
 )
 
@@ -86,7 +86,7 @@ func (c *catchUpStore) Rejoin(ctx context.Context, subscriber, topic string, max
 	if err != nil {
 		return time.Time{}, time.Time{}, fmt.Errorf("record that %s subscribes to %s: %w", subscriber, topic, err)
 	}
-	var first []events.Event
+	var first []model.Event
 	id, err := c.firstMissedID(ctx, subscriber, topic, since)
 	if err == nil && id != "" && id < minEventIDAt(c.db.now().Add(-maxAbsence)) {
 		first, err = queryRowsReadOnly(ctx, c.db, selectEvents, scanEvent, jsonArray([]string{id}))
@@ -366,7 +366,7 @@ func (c *catchUpStore) addMissingDeliveries(ctx context.Context, q preparedState
 	if err != nil {
 		return 0, err
 	}
-	open = slices.DeleteFunc(open, func(d events.Delivery) bool { return d.EventID < cmp.Or(firstOfKey[d.Key], aboveAllIDs) })
+	open = slices.DeleteFunc(open, func(d model.Delivery) bool { return d.EventID < cmp.Or(firstOfKey[d.Key], aboveAllIDs) })
 	if len(open) > 0 { // new deliveries alone need no reload of the relays, which would also end their pauses
 		if err := c.deliveries.incrementChangeCounter(ctx, q); err != nil {
 			return 0, err
@@ -379,7 +379,7 @@ func (c *catchUpStore) addMissingDeliveries(ctx context.Context, q preparedState
 			}
 			open = open[1:]
 		}
-		if err := c.deliveries.add(ctx, q, &events.Delivery{EventID: e.id, Subscriber: subscriber, Key: e.key}); err != nil {
+		if err := c.deliveries.add(ctx, q, &model.Delivery{EventID: e.id, Subscriber: subscriber, Key: e.key}); err != nil {
 			return 0, err
 		}
 	}
@@ -391,7 +391,7 @@ func (c *catchUpStore) addMissingDeliveries(ctx context.Context, q preparedState
 	return len(missing), nil
 }
 
-func scanDeliveryPosition(r rowScanner, d *events.Delivery) error {
+func scanDeliveryPosition(r rowScanner, d *model.Delivery) error {
 	return r.Scan(&d.ID, &d.EventID, &d.Key)
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/work/eventlog"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -136,7 +136,7 @@ func TestDeliveryIDsAreReused(t *testing.T) {
 	f.publish(t, 1, "new")
 	answer()
 	require.Eventually(t, func() bool { return len(f.order.open(t, t.Context())) == 0 }, 20*time.Second, 10*time.Millisecond)
-	require.Empty(t, f.order.list(t, t.Context(), events.Filter{State: events.Parked}))
+	require.Empty(t, f.order.list(t, t.Context(), model.Filter{State: model.Parked}))
 	again := map[string]bool{}
 	for len(arrived) > 0 {
 		again[<-arrived] = true

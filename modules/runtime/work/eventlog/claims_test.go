@@ -13,23 +13,25 @@ import (
 
 	"holon/modules/storage"
 	"holon/transport/contract"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/bus"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
 
 // startReplica starts one node of a subscriber on PostgreSQL, and returns its bus.
-func startReplica(t *testing.T, p storage.Params, s contract.Subscriber, h events.Handler) *events.Local {
+func startReplica(t *testing.T, p storage.Params, s contract.Subscriber, h delivery.Handler) *bus.Local {
 	t.Helper()
 	p.Dir = t.TempDir()
-	m, local := moduleWith(t, p), events.NewLocal()
+	m, local := moduleWith(t, p), bus.NewLocal()
 	require.NoError(t, m.db.Open(t.Context()))
 	t.Cleanup(func() { require.NoError(t, m.db.Close(context.WithoutCancel(t.Context()))) })
-	metrics, err := events.NewMetrics(prometheus.NewRegistry())
+	metrics, err := delivery.NewMetrics(prometheus.NewRegistry())
 	require.NoError(t, err)
-	settings := events.DefaultSettings()
+	settings := model.DefaultSettings()
 	settings.Timeout = time.Second
-	in, err := events.NewConsumer(events.ConsumerParams{
-		Module: s.Module(), Declared: []contract.Subscriber{s}, Subscriptions: []events.Subscription{events.Subscribe(s, h)},
+	in, err := delivery.NewConsumer(delivery.ConsumerParams{
+		Module: s.Module(), Declared: []contract.Subscriber{s}, Subscriptions: []delivery.Subscription{delivery.Subscribe(s, h)},
 		Ports: m.Ports(), Source: local, Settings: settings, Log: slog.New(slog.DiscardHandler), Metrics: metrics,
 	})
 	require.NoError(t, err)
@@ -45,7 +47,7 @@ func TestJobRunsOnOneNode(t *testing.T) {
 	s := contract.Subscriber{Name: counter, Topics: []contract.AnyTopic{wasCounted}, Timeout: time.Hour}
 	var runs, effects, answers atomic.Int64
 	finish := make(chan struct{})
-	handler := events.OnPrepared(wasCounted, func(ctx context.Context, _ counted) error {
+	handler := delivery.OnPrepared(wasCounted, func(ctx context.Context, _ counted) error {
 		runs.Add(1)
 		select {
 		case <-finish:
@@ -70,7 +72,7 @@ func TestJobRunsOnOneNode(t *testing.T) {
 	require.Eventually(t, func() bool { return runs.Load() > 1 || runs.Load() == 1 && answers.Load() >= 3 }, time.Minute, 10*time.Millisecond)
 	close(finish)
 	require.Eventually(t, func() bool { return len(r.open(t, t.Context())) == 0 }, 30*time.Second, 10*time.Millisecond)
-	require.Empty(t, r.list(t, t.Context(), events.Filter{State: events.Parked}))
+	require.Empty(t, r.list(t, t.Context(), model.Filter{State: model.Parked}))
 	require.Equal(t, []int64{1, 1}, []int64{runs.Load(), effects.Load()})
 }
 
@@ -80,8 +82,8 @@ func TestClaimExpires(t *testing.T) {
 	t.Parallel()
 	m := startRelay(t, postgresParams(t, "order"), newSubscriberSide())
 	claim := func(holder string, during time.Duration) bool {
-		c := &events.Claim{Receipt: events.Receipt{Subscriber: counter, Event: "e"}, Lease: during, Delete: during == 0}
-		require.NoError(t, m.Ports().Jobs.WriteClaims(t.Context(), holder, []*events.Claim{c}))
+		c := &model.Claim{Receipt: model.Receipt{Subscriber: counter, Event: "e"}, Lease: during, Delete: during == 0}
+		require.NoError(t, m.Ports().Jobs.WriteClaims(t.Context(), holder, []*model.Claim{c}))
 		return c.Result.Held
 	}
 	require.True(t, claim("a", time.Hour))
@@ -103,7 +105,7 @@ func TestStuckHandlerOnPostgres(t *testing.T) {
 	defer close(release)
 	var handled atomic.Int64
 	local := startReplica(t, postgresParams(t, "stats"), contract.Subscriber{Name: counter, Topics: []contract.AnyTopic{wasCounted}},
-		events.On(wasCounted, func(_ context.Context, c counted) error {
+		delivery.On(wasCounted, func(_ context.Context, c counted) error {
 			if c.Key == "bad" {
 				stuck <- struct{}{}
 				<-release

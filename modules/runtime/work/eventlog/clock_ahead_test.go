@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/work/eventlog"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 // TestClockThatWasAhead sets the clock a year ahead for a moment. Later events and receipts must still expire on time, and the events
@@ -26,7 +26,7 @@ func TestClockThatWasAhead(t *testing.T) {
 			e := order(created, n)
 			e.Time = now
 			m.publish(t, t.Context(), e)
-			_, err := m.HandleOne(t.Context(), events.Receipt{Subscriber: mailer, Event: e.ID}, func(context.Context) error { return nil })
+			_, err := m.HandleOne(t.Context(), model.Receipt{Subscriber: mailer, Event: e.ID}, func(context.Context) error { return nil })
 			require.NoError(t, err)
 		}
 	}

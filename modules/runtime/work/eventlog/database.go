@@ -10,7 +10,7 @@ import (
 	"holon/modules/runtime/db/pg/onlineindex"
 	"holon/modules/runtime/db/pg/periodic"
 	"holon/modules/storage"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 // database is the module's database, with the prepared statements of the event log. All parts of a [Log] share one instance.
@@ -30,7 +30,7 @@ type database struct {
 	// timerFloor says from which due time on the timers are read.
 	timerFloor timerFloor
 	// history has what the other releases of the program have left in the database.
-	history events.History
+	history model.History
 	// now is the wall clock. Only tests replace it.
 	now func() time.Time
 }
@@ -117,7 +117,7 @@ func mapSlice[S, T any](items []S, field func(S) T) []T {
 }
 
 // scanEvent scans the columns id, topic, key, version, schema, time, trace, cause, data and timer.
-func scanEvent(r rowScanner, e *events.Event) error {
+func scanEvent(r rowScanner, e *model.Event) error {
 	var at int64
 	err := r.Scan(&e.ID, &e.Topic, &e.Key, &e.Version, &e.Schema, &at, &e.Trace, &e.Cause, &e.Data, &e.Timer)
 	e.Time = fromUnixMicros(at)
@@ -128,7 +128,7 @@ func scanEvent(r rowScanner, e *events.Event) error {
 const topicOfDelivery = `coalesce((SELECT topic FROM {events} WHERE id = d.event), '')`
 
 // scanDelivery scans the columns id, event, subscriber, key, replay, attempts, due, reason and topic.
-func scanDelivery(r rowScanner, d *events.Delivery) error {
+func scanDelivery(r rowScanner, d *model.Delivery) error {
 	var due int64
 	err := r.Scan(&d.ID, &d.EventID, &d.Subscriber, &d.Key, &d.Replay, &d.Attempts, &due, &d.Reason, &d.Topic)
 	d.Due = fromUnixMicrosOrZero(due)

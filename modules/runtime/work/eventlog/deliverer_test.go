@@ -15,7 +15,7 @@ import (
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/storage"
 	"holon/transport/contract"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
@@ -59,8 +59,8 @@ func (publishOnly) Since(context.Context, string) (map[string]time.Time, error) 
 	return map[string]time.Time{}, nil
 }
 
-func (publishOnly) Query(context.Context, string, events.ReconcileRequest) (events.ReconcileResponse, error) {
-	return events.ReconcileResponse{}, nil
+func (publishOnly) Query(context.Context, string, model.ReconcileRequest) (model.ReconcileResponse, error) {
+	return model.ReconcileResponse{}, nil
 }
 
 // countingPublisher is the publisher of one node.
@@ -93,19 +93,19 @@ func openShared(t *testing.T, p storage.Params) module {
 }
 
 // startOutbox delivers from a log to subscribers of wasCounted.
-func startOutbox(t *testing.T, ports *events.Ports, to sender, subscribers ...contract.Subscriber) *events.Outbox {
+func startOutbox(t *testing.T, ports *model.Ports, to sender, subscribers ...contract.Subscriber) *delivery.Outbox {
 	t.Helper()
-	metrics, err := events.NewMetrics(prometheus.NewRegistry())
+	metrics, err := delivery.NewMetrics(prometheus.NewRegistry())
 	require.NoError(t, err)
-	p := events.OutboxParams{
-		Module: "order", Topics: []contract.AnyTopic{wasCounted}, Ports: ports, Publisher: publishOnly{to}, Metrics: metrics, Settings: events.DefaultSettings(),
+	p := delivery.OutboxParams{
+		Module: "order", Topics: []contract.AnyTopic{wasCounted}, Ports: ports, Publisher: publishOnly{to}, Metrics: metrics, Settings: model.DefaultSettings(),
 		Free: func() (int64, error) { return 1 << 40, nil }, Log: slog.New(slog.DiscardHandler),
 	}
 	for _, s := range subscribers {
 		s.Topics = p.Topics
 		p.Subscribers = append(p.Subscribers, s)
 	}
-	out, err := events.NewOutbox(p)
+	out, err := delivery.NewOutbox(p)
 	require.NoError(t, err)
 	require.NoError(t, out.Start(t.Context()))
 	t.Cleanup(out.Stop)

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 
 	"holon/modules/storage"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 // deliveryWriter adds single rows to the table of deliveries, and assigns their ids.
@@ -38,13 +38,13 @@ var (
 )
 
 // add assigns an id to a new delivery, and inserts it. It must be called inside a write transaction.
-func (w *deliveryWriter) add(ctx context.Context, q preparedStatements, d *events.Delivery) (err error) {
+func (w *deliveryWriter) add(ctx context.Context, q preparedStatements, d *model.Delivery) (err error) {
 	if d.ID, err = w.nextID(ctx, q); err != nil {
 		return err
 	}
 	args := []any{d.ID, d.EventID, d.Subscriber, d.Key, d.Replay}
 	if w.db.onPostgres {
-		args = append(args, events.ShardOf(d.Key))
+		args = append(args, model.ShardOf(d.Key))
 	}
 	return wrapError(q.exec(ctx, insertDelivery, args...), "append delivery")
 }
@@ -53,7 +53,7 @@ func (w *deliveryWriter) add(ctx context.Context, q preparedStatements, d *event
 // the subscriber forwards to a broker or webhook, these events are no longer listed as dropped for it.
 //
 // The caller must set the EventID and Key of each delivery, and must hold retentionMu.
-func (w *deliveryWriter) addRedeliveries(ctx context.Context, subscriber, replayID string, deliveries []events.Delivery, committed func([]events.Delivery)) error {
+func (w *deliveryWriter) addRedeliveries(ctx context.Context, subscriber, replayID string, deliveries []model.Delivery, committed func([]model.Delivery)) error {
 	return w.db.Write(ctx, func(ctx context.Context, q preparedStatements) error {
 		ids := make([]string, len(deliveries))
 		for i := range deliveries {

@@ -28,7 +28,9 @@ import (
 	"holon/modules/runtime/work/replies"
 	"holon/modules/storage"
 	"holon/transport/contract"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/bus"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/eventstest"
 )
 
@@ -199,7 +201,7 @@ type holonBackend struct {
 	store     *storage.DB
 	replies   *replies.Store
 	metrics   *prometheus.Registry
-	bus       *events.Local
+	bus       *bus.Local
 	// handlers has the txFunc for each event's id, which is also the event's payload.
 	handlers sync.Map
 }
@@ -252,16 +254,16 @@ func openHolon(t *testing.T, params storage.Params, options bankOptions) *holonB
 	require.NoError(t, err)
 	require.NoError(t, store.SetIsolation(options.level))
 	log := eventlog.New(store)
-	b := &holonBackend{db: storage.SQL(store), store: store, replies: replies.New(store, params.Log), metrics: registry, bus: events.NewLocal()}
+	b := &holonBackend{db: storage.SQL(store), store: store, replies: replies.New(store, params.Log), metrics: registry, bus: bus.NewLocal()}
 	require.NoError(t, store.Open(t.Context()))
 	t.Cleanup(func() { require.NoError(t, store.Close(context.WithoutCancel(t.Context()))) })
 
-	metrics, err := events.NewMetrics(prometheus.NewRegistry())
+	metrics, err := delivery.NewMetrics(prometheus.NewRegistry())
 	require.NoError(t, err)
-	consumer, err := events.NewConsumer(events.ConsumerParams{
+	consumer, err := delivery.NewConsumer(delivery.ConsumerParams{
 		Module: "bank", Declared: []contract.Subscriber{bankSubscriber},
-		Subscriptions: []events.Subscription{events.Subscribe(bankSubscriber, events.On(handlerRequested, b.handle))},
-		Ports:         log.Ports(), Source: b.bus, Settings: events.DefaultSettings(), Log: params.Log, Metrics: metrics,
+		Subscriptions: []delivery.Subscription{delivery.Subscribe(bankSubscriber, delivery.On(handlerRequested, b.handle))},
+		Ports:         log.Ports(), Source: b.bus, Settings: model.DefaultSettings(), Log: params.Log, Metrics: metrics,
 		SharedCommits: options.sharedCommits,
 	})
 	require.NoError(t, err)
@@ -338,7 +340,7 @@ type relayedBackend struct {
 	*holonBackend
 	teller *sql.DB
 	log    *eventlog.Log
-	outbox *events.Outbox
+	outbox *delivery.Outbox
 	topic  contract.Topic[string]
 }
 
@@ -352,13 +354,13 @@ func withRelay(t *testing.T, bank sqlBackend) relayedBackend {
 	b.topic.Version = func(id string) int64 { return int64(strings.Count(id, "+")) }
 	require.NoError(t, store.Open(t.Context()))
 	t.Cleanup(func() { require.NoError(t, store.Close(context.WithoutCancel(t.Context()))) })
-	metrics, err := events.NewMetrics(prometheus.NewRegistry())
+	metrics, err := delivery.NewMetrics(prometheus.NewRegistry())
 	require.NoError(t, err)
 	subscriber := bankSubscriber
 	subscriber.Retry = []time.Duration{}
-	b.outbox, err = events.NewOutbox(events.OutboxParams{
+	b.outbox, err = delivery.NewOutbox(delivery.OutboxParams{
 		Module: "teller", Topics: []contract.AnyTopic{b.topic}, Subscribers: []contract.Subscriber{subscriber}, Ports: b.log.Ports(),
-		Publisher: eventstest.OneInstance{Local: b.bus}, Settings: events.DefaultSettings(), Free: store.Free, Log: logger, Metrics: metrics,
+		Publisher: eventstest.OneInstance{Local: b.bus}, Settings: model.DefaultSettings(), Free: store.Free, Log: logger, Metrics: metrics,
 	})
 	require.NoError(t, err)
 	require.NoError(t, b.outbox.Start(t.Context()))
@@ -402,15 +404,15 @@ func (b relayedBackend) deliverOnKeys(ctx context.Context, keyCount int, handler
 }
 
 // awaitKey waits until no event of a key is waiting, and returns the key's parked events.
-func (b relayedBackend) awaitKey(ctx context.Context, key string) ([]events.Entry, error) {
+func (b relayedBackend) awaitKey(ctx context.Context, key string) ([]model.Entry, error) {
 	poll := time.Tick(10 * time.Millisecond)
 	for {
-		waiting, err := b.log.Ports().Admin.List(ctx, events.Filter{Key: key, State: events.Waiting, Limit: 1})
+		waiting, err := b.log.Ports().Admin.List(ctx, model.Filter{Key: key, State: model.Waiting, Limit: 1})
 		if err != nil {
 			return nil, err
 		}
 		if len(waiting) == 0 {
-			return b.log.Ports().Admin.List(ctx, events.Filter{Key: key, State: events.Parked})
+			return b.log.Ports().Admin.List(ctx, model.Filter{Key: key, State: model.Parked})
 		}
 		<-poll
 	}

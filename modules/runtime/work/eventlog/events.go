@@ -10,7 +10,7 @@ import (
 
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/storage"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/tracedetail"
 )
 
@@ -46,7 +46,7 @@ const probeEvent = `INSERT INTO {events} (id, topic, key, version, schema, time,
 //
 // After the commit, Append calls committed with the deliveries, which share one copy of the event. It does so even if there is no
 // subscriber, because a caller that follows the log still needs the notification.
-func (s *eventStore) Append(ctx context.Context, e *events.Event, subscribers []string, committed func([]events.Delivery)) error {
+func (s *eventStore) Append(ctx context.Context, e *model.Event, subscribers []string, committed func([]model.Delivery)) error {
 	q, err := s.db.Within(ctx)
 	if err != nil {
 		return err
@@ -61,9 +61,9 @@ func (s *eventStore) Append(ctx context.Context, e *events.Event, subscribers []
 	if err != nil {
 		return fmt.Errorf("append event: %w", err)
 	}
-	deliveries := make([]events.Delivery, len(subscribers))
+	deliveries := make([]model.Delivery, len(subscribers))
 	for i, subscriber := range subscribers {
-		deliveries[i] = events.Delivery{EventID: e.ID, Topic: e.Topic, Key: e.Key, Subscriber: subscriber, Event: stored}
+		deliveries[i] = model.Delivery{EventID: e.ID, Topic: e.Topic, Key: e.Key, Subscriber: subscriber, Event: stored}
 		if err := s.deliveries.add(ctx, q, &deliveries[i]); err != nil {
 			return err
 		}
@@ -76,7 +76,7 @@ func (s *eventStore) Append(ctx context.Context, e *events.Event, subscribers []
 //
 // On PostgreSQL that is at the commit, when the transaction already holds its locks. Events with the same key therefore get their ids
 // in commit order.
-func (s *eventStore) AppendLast(ctx context.Context, e *events.Event, subscribers []string, committed func([]events.Delivery)) error {
+func (s *eventStore) AppendLast(ctx context.Context, e *model.Event, subscribers []string, committed func([]model.Delivery)) error {
 	if !s.db.onPostgres {
 		return s.Append(ctx, e, subscribers, committed)
 	}
@@ -86,7 +86,7 @@ func (s *eventStore) AppendLast(ctx context.Context, e *events.Event, subscriber
 	stored := cloneEvent(e)
 	stored.ID = ""
 	if notify := committed; tracedetail.Wanted(ctx) { // the request's trace needs the id after all
-		committed = func(deliveries []events.Delivery) {
+		committed = func(deliveries []model.Delivery) {
 			e.ID = stored.ID
 			notify(deliveries)
 		}
@@ -97,14 +97,14 @@ func (s *eventStore) AppendLast(ctx context.Context, e *events.Event, subscriber
 // appendAtCommit inserts an event and its deliveries on PostgreSQL, in the same round trip as the commit. The deliveries then get
 // their ids at the last moment, so even a long transaction rarely commits them out of order. id is the event's id: a string, or a
 // lazyEventID if it is not assigned yet.
-func (s *eventStore) appendAtCommit(ctx context.Context, e *events.Event, id any, subscribers []string, committed func([]events.Delivery)) error {
-	var deliveries []events.Delivery
+func (s *eventStore) appendAtCommit(ctx context.Context, e *model.Event, id any, subscribers []string, committed func([]model.Delivery)) error {
+	var deliveries []model.Delivery
 	err := storage.WithCommit(ctx, postgres.CommitStatement{
 		SQL: s.db.commitSQL.insertEvent,
 		Args: []any{id, e.Topic, e.Key, e.Version, e.Schema, e.Time.UnixMicro(), e.Trace, e.Cause, strings.Join(subscribers, ","), e.Data,
-			events.ShardOf(e.Key), e.Timer},
+			model.ShardOf(e.Key), e.Timer},
 		Row: func(scan func(into ...any) error) error {
-			d := events.Delivery{EventID: e.ID, Topic: e.Topic, Key: e.Key, Event: e}
+			d := model.Delivery{EventID: e.ID, Topic: e.Topic, Key: e.Key, Event: e}
 			err := scan(&d.ID, &d.Subscriber)
 			deliveries = append(deliveries, d)
 			return err
@@ -119,7 +119,7 @@ func (s *eventStore) appendAtCommit(ctx context.Context, e *events.Event, id any
 
 // cloneEvent returns a deep copy of an event, so that the publisher may change the original. The copy's time is truncated to
 // microseconds, as in the database.
-func cloneEvent(e *events.Event) *events.Event {
+func cloneEvent(e *model.Event) *model.Event {
 	clone := *e
 	clone.Time, clone.Data = fromUnixMicros(e.Time.UnixMicro()), bytes.Clone(e.Data)
 	return &clone
@@ -140,7 +140,7 @@ var (
 
 // Open lists the open deliveries, which are those that are waiting or being retried. It returns up to limit of them with ids above
 // afterID, in ascending order and without their events.
-func (s *eventStore) Open(ctx context.Context, afterID int64, limit int) ([]events.Delivery, error) {
+func (s *eventStore) Open(ctx context.Context, afterID int64, limit int) ([]model.Delivery, error) {
 	open, err := queryRowsReadOnly(ctx, s.db, selectOpen, scanDelivery, s.skipClosed(afterID), limit)
 	return open, wrapError(err, "read open deliveries")
 }
@@ -168,8 +168,8 @@ const loadBatchSize = 512
 
 // Load reads the event of each delivery whose field Event is nil. The field stays nil if the log no longer has the event. Deliveries
 // of the same event share one Event value.
-func (s *eventStore) Load(ctx context.Context, deliveries []*events.Delivery) error {
-	found := make(map[string]*events.Event, len(deliveries))
+func (s *eventStore) Load(ctx context.Context, deliveries []*model.Delivery) error {
+	found := make(map[string]*model.Event, len(deliveries))
 	ids := make([]string, 0, len(deliveries))
 	for _, d := range deliveries {
 		if _, known := found[d.EventID]; !known && d.Event == nil {
@@ -201,7 +201,7 @@ func (s *eventStore) Load(ctx context.Context, deliveries []*events.Delivery) er
 }
 
 // Backlog counts the unfinished deliveries of each subscriber, sorted by name.
-func (s *eventStore) Backlog(ctx context.Context) ([]events.Backlog, error) {
+func (s *eventStore) Backlog(ctx context.Context) ([]model.Backlog, error) {
 	backlog, err := withReadStatements(ctx, s.db, s.counter.count)
 	return backlog, wrapError(err, "count deliveries")
 }
@@ -224,11 +224,11 @@ const (
 
 // SaveOutcomes saves the results of delivery attempts in one transaction. It skips deliveries that no longer exist. It also skips
 // deliveries that were read before a restart, failover or restore of PostgreSQL, which may have reused their ids or lost their effects.
-func (s *eventStore) SaveOutcomes(ctx context.Context, outcomes []events.Outcome) error {
+func (s *eventStore) SaveOutcomes(ctx context.Context, outcomes []model.Outcome) error {
 	if len(outcomes) == 0 {
 		return nil
 	}
-	if floor := s.counter.currentFloor(); slices.ContainsFunc(outcomes, func(o events.Outcome) bool { return floor.hasSummedUp(o.ID) }) {
+	if floor := s.counter.currentFloor(); slices.ContainsFunc(outcomes, func(o model.Outcome) bool { return floor.hasSummedUp(o.ID) }) {
 		defer s.deliveries.changes.Add(1) // two nodes have sent the same delivery, and the other may have parked it
 	}
 	// Saving a failure frees no disk space, but the relay must be able to save its results on a full disk too, which storage.Freeing
@@ -237,9 +237,9 @@ func (s *eventStore) SaveOutcomes(ctx context.Context, outcomes []events.Outcome
 		done := make(map[string][]int64, 1) // the ids of finished deliveries, by epoch
 		for i := range outcomes {
 			switch o := &outcomes[i]; o.State {
-			case events.Delivered:
+			case model.Delivered:
 				done[o.Epoch] = append(done[o.Epoch], o.ID)
-			case events.Retrying, events.Parked:
+			case model.Retrying, model.Parked:
 				if err := s.saveFailure(ctx, q, o); err != nil {
 					return fmt.Errorf("save the outcome of a failed delivery: %w", err)
 				}
@@ -257,8 +257,8 @@ func (s *eventStore) SaveOutcomes(ctx context.Context, outcomes []events.Outcome
 }
 
 // saveFailure saves the result of a failed delivery attempt. The delivery is either scheduled for a retry, or parked as a dead letter.
-func (s *eventStore) saveFailure(ctx context.Context, q preparedStatements, o *events.Outcome) error {
-	attempts, due, parked := o.Attempts, toUnixMicrosOrZero(o.Due), boolToInt(o.State == events.Parked)
+func (s *eventStore) saveFailure(ctx context.Context, q preparedStatements, o *model.Outcome) error {
+	attempts, due, parked := o.Attempts, toUnixMicrosOrZero(o.Due), boolToInt(o.State == model.Parked)
 	if s.db.onPostgres {
 		return storage.WithCommit(ctx, postgres.CommitStatement{SQL: s.db.commitSQL.updateFailed, Args: []any{jsonArray([]int64{o.ID}), o.Epoch, attempts, due, parked, o.Reason}})
 	}

@@ -3,11 +3,11 @@ package eventlog
 import (
 	"time"
 
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/tenancy"
 )
 
-// These SQL conditions apply an events.Filter. They use a statement's first eight parameters, which filterArgs returns:
+// These SQL conditions apply a model.Filter. They use a statement's first eight parameters, which filterArgs returns:
 //   - $1 and $2 bound the event's id. They are always set, so that only that range of the primary key is scanned.
 //   - $3 and $4 bound the event's time.
 //   - $5 is the topic, $6 the pattern of the key and the tenant, $7 the subscriber and $8 the state.
@@ -16,7 +16,7 @@ var (
 	eventFilterSQLite   = tenancy.MatchesSQL("$6", "key") + ` AND ` + timeAndTopicFilterSQLite
 	eventFilterPostgres = tenancy.MatchesSQL("$6", "key") + ` AND ` + timeAndTopicFilterPostgres
 
-	// These two SQL conditions apply an events.Filter to the table of deliveries, which must have the alias d. They read the
+	// These two SQL conditions apply a model.Filter to the table of deliveries, which must have the alias d. They read the
 	// delivery's event only if the filter has a time or a topic. So an operator can still find and drop a delivery whose event is
 	// gone. With EXISTS, PostgreSQL could scan all events.
 	deliveryFilterSQLite = deliveryColumnFilter + ` AND ($3 IS NULL AND $4 IS NULL AND $5 = ''
@@ -33,7 +33,7 @@ const (
 	// PostgreSQL needs the casts, because it infers the type of a parameter from its first use.
 	timeAndTopicFilterPostgres = `($3::bigint IS NULL OR time >= $3) AND ($4::bigint IS NULL OR time < $4) AND ($5 = '' OR topic = $5)`
 
-	// deliveryState computes the events.State of the delivery d. A delivery with a stored due time counts as retrying, even if it has
+	// deliveryState computes the model.State of the delivery d. A delivery with a stored due time counts as retrying, even if it has
 	// no failed attempt. The relay stores no due time for a delivery that is only postponed, so that delivery counts as waiting.
 	deliveryState = `CASE WHEN d.parked <> 0 THEN 'parked' WHEN d.attempts > 0 OR d.due > 0 THEN 'retrying' ELSE 'waiting' END`
 )
@@ -51,7 +51,7 @@ const (
 )
 
 // filterArgs converts a filter to the SQL parameters $1 to $8 that the filter conditions use, and appends extraArgs.
-func filterArgs(db *database, f events.Filter, extraArgs ...any) []any {
+func filterArgs(db *database, f model.Filter, extraArgs ...any) []any {
 	from, below := f.ID, aboveAllIDs
 	var since, until any
 	if f.ID != "" {

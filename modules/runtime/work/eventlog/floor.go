@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 // queueFloor divides the table of deliveries at an id, and sums up what is left below that. A value does not change once it is shared.
@@ -48,15 +48,15 @@ func (f *queueFloor) hasSummedUp(id int64) bool {
 }
 
 // addParkedTo adds the parked deliveries below the floor to a count of the others, and sorts the result by subscriber.
-func (f *queueFloor) addParkedTo(backlog []events.Backlog) []events.Backlog {
+func (f *queueFloor) addParkedTo(backlog []model.Backlog) []model.Backlog {
 	for subscriber, parked := range f.parked {
-		i := slices.IndexFunc(backlog, func(b events.Backlog) bool { return b.Subscriber == subscriber })
+		i := slices.IndexFunc(backlog, func(b model.Backlog) bool { return b.Subscriber == subscriber })
 		if i < 0 {
 			i = len(backlog)
-			backlog = append(backlog, events.Backlog{Subscriber: subscriber})
+			backlog = append(backlog, model.Backlog{Subscriber: subscriber})
 		}
 		backlog[i].Parked += parked
 	}
-	slices.SortFunc(backlog, func(a, b events.Backlog) int { return cmp.Compare(a.Subscriber, b.Subscriber) })
+	slices.SortFunc(backlog, func(a, b model.Backlog) int { return cmp.Compare(a.Subscriber, b.Subscriber) })
 	return backlog
 }

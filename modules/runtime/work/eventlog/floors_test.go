@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/db/postgres/postgrestest"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -35,7 +35,7 @@ func openReplica(t *testing.T, address string) module {
 }
 
 // raiseFloors does what a running node does within a few seconds, and returns its last heartbeat and count.
-func (m module) raiseFloors(t *testing.T, node string) (h events.Heartbeat, backlog []events.Backlog) {
+func (m module) raiseFloors(t *testing.T, node string) (h model.Heartbeat, backlog []model.Backlog) {
 	t.Helper()
 	var err error
 	for range 3 {
@@ -54,34 +54,34 @@ func TestParkedWorkBelowTheFloor(t *testing.T) {
 	a, b := openReplicas(t)
 	ctx := t.Context()
 	all := a.fill(t, ctx, 4, mailer)
-	a.saveOutcomes(t, ctx, events.Parked, ids(all)...)
+	a.saveOutcomes(t, ctx, model.Parked, ids(all)...)
 	requireBacklog := func(open, parked int) {
 		t.Helper()
-		polled, _, err := b.Poll(ctx, events.Poll{Subscriber: mailer, Shards: []int64{events.ShardOf(all[0].Key)}, Limit: 10})
+		polled, _, err := b.Poll(ctx, model.Poll{Subscriber: mailer, Shards: []int64{model.ShardOf(all[0].Key)}, Limit: 10})
 		require.NoError(t, err)
 		require.Len(t, polled, open)
 		first, err := b.Backlog(ctx)
 		require.NoError(t, err)
 		_, later := b.raiseFloors(t, "b")
-		for _, backlog := range [][]events.Backlog{first, later} {
+		for _, backlog := range [][]model.Backlog{first, later} {
 			require.Len(t, backlog, 1)
 			require.Equal(t, [2]int{open, parked}, [2]int{backlog[0].Open, backlog[0].Parked})
 		}
 	}
 	requireBacklog(0, 4)
 
-	_, err := a.Retry(ctx, events.Filter{ID: all[0].EventID})
+	_, err := a.Retry(ctx, model.Filter{ID: all[0].EventID})
 	require.NoError(t, err)
 	requireBacklog(1, 3)
-	a.saveOutcomes(t, ctx, events.Parked, all[0].ID)
+	a.saveOutcomes(t, ctx, model.Parked, all[0].ID)
 	requireBacklog(0, 4)
-	_, err = a.Drop(ctx, events.Filter{ID: all[3].EventID})
+	_, err = a.Drop(ctx, model.Filter{ID: all[3].EventID})
 	require.NoError(t, err)
 	requireBacklog(0, 3)
 	_, err = a.Ports().Admin.DropOldest(ctx, mailer, 0, 1)
 	require.NoError(t, err)
 	requireBacklog(0, 2)
-	b.saveOutcomes(t, ctx, events.Delivered, all[1].ID) // both nodes had sent it
+	b.saveOutcomes(t, ctx, model.Delivered, all[1].ID) // both nodes had sent it
 	requireBacklog(0, 1)
 }
 
@@ -89,9 +89,9 @@ func TestParkedWorkBelowTheFloor(t *testing.T) {
 func TestBacklogAboveAFullFloor(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, m module) {
 		all := ids(m.fill(t, t.Context(), 2600, mailer))
-		m.saveOutcomes(t, t.Context(), events.Parked, append(all[:1100:1100], all[2500:]...)...)
+		m.saveOutcomes(t, t.Context(), model.Parked, append(all[:1100:1100], all[2500:]...)...)
 		for _, open := range [][]int64{all[1100:2500], all[1700:2500], all[2499:2500]} {
-			m.saveOutcomes(t, t.Context(), events.Delivered, all[1100:2500-len(open)]...)
+			m.saveOutcomes(t, t.Context(), model.Delivered, all[1100:2500-len(open)]...)
 			_, backlog := m.raiseFloors(t, "a")
 			require.Equal(t, [2]int{len(open), 1200}, [2]int{backlog[0].Open, backlog[0].Parked})
 			require.Equal(t, open, ids(m.open(t, t.Context())))
@@ -105,7 +105,7 @@ func TestOverdueTimerBelowTheFloor(t *testing.T) {
 	b.raiseFloors(t, "b")
 	a.raiseFloors(t, "a")
 	b.raiseFloors(t, "b")
-	timer := events.Timer{Topic: paid, Key: "1", Due: time.Now().Add(-time.Hour).UTC().Truncate(time.Second), Data: []byte("{}")}
+	timer := model.Timer{Topic: paid, Key: "1", Due: time.Now().Add(-time.Hour).UTC().Truncate(time.Second), Data: []byte("{}")}
 	require.NoError(t, b.write(t.Context(), func(ctx context.Context) error { return b.SetTimer(ctx, timer, func() {}) }))
 	requireSees := func(m module, node string) {
 		t.Helper()
@@ -145,7 +145,7 @@ func TestStagedEventCommitsAfterLaterOnes(t *testing.T) {
 		t.Helper()
 		m.raiseFloors(t, "a")
 		moved, err := m.Ports().Staging.MoveToLog(t.Context(), []string{wasStaged.Name}, 10,
-			func(*events.Event) []string { return nil }, func(*events.Event, []events.Delivery) {})
+			func(*model.Event) []string { return nil }, func(*model.Event, []model.Delivery) {})
 		require.NoError(t, err)
 		require.Equal(t, want, moved)
 	}
@@ -170,7 +170,7 @@ func TestReplayBetweenBatchesOfRetention(t *testing.T) {
 		m.fill(t, ctx, 1500)
 		deleted, err := m.Forget(ctx, cutoff, 100)
 		require.NoError(t, err)
-		replayed, err := m.Replay(ctx, mailer, "again", []string{created}, events.Filter{Key: "order-700"}, ignoreDeliveries)
+		replayed, err := m.Replay(ctx, mailer, "again", []string{created}, model.Filter{Key: "order-700"}, ignoreDeliveries)
 		require.NoError(t, err)
 		require.Equal(t, 1, replayed)
 		for deleted == 100 {

@@ -18,7 +18,7 @@ import (
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 // logAge describes the database of a module that has run for long.
@@ -36,7 +36,7 @@ type agedLog struct {
 	module
 	logAge
 	t        *testing.T
-	ports    *events.Ports
+	ports    *model.Ports
 	arrivals *eventlog.Arrivals
 	// began is the time of the oldest event. Each further event is a millisecond later.
 	began time.Time
@@ -45,7 +45,7 @@ type agedLog struct {
 	// exec runs SQL outside the module on PostgreSQL, so that its pages do not count.
 	exec func(text string)
 	// last holds what an operation's preparation has published.
-	last []events.Delivery
+	last []model.Delivery
 }
 
 // These are a key and a subscriber that the log has seen only at its beginning, and a key that every tenth event has.

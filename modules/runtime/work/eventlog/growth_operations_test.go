@@ -7,7 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/work/eventlog"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/model"
 )
 
 // operation is some calls of the log, whose pages are counted together.
@@ -40,7 +41,7 @@ func publishOne(ctx context.Context, l *agedLog) {
 
 func publishAndPark(ctx context.Context, l *agedLog) {
 	publishOne(ctx, l)
-	l.saveOutcomes(l.t, ctx, events.Parked, l.last[0].ID)
+	l.saveOutcomes(l.t, ctx, model.Parked, l.last[0].ID)
 }
 
 func vacuum(_ context.Context, l *agedLog) {
@@ -54,7 +55,7 @@ func (l *agedLog) fireBatch(ctx context.Context, size int) {
 	due, _, err := l.ports.Timers.DueTimers(ctx, []string{"order.due"}, time.Now(), size)
 	require.NoError(l.t, err)
 	require.Len(l.t, due, size)
-	l.need(l.ports.Timers.Fire(ctx, due, func(context.Context, events.Timer) error { return nil }))
+	l.need(l.ports.Timers.Fire(ctx, due, func(context.Context, model.Timer) error { return nil }))
 }
 
 // deleteExpired removes a batch each of events, receipts and ids of a broker's messages.
@@ -71,13 +72,13 @@ func (l *agedLog) deleteExpired(ctx context.Context, size int) {
 var operations = []operation{
 	{name: "publish, read and save", run: func(ctx context.Context, l *agedLog) {
 		publishOne(ctx, l)
-		l.need(l.ports.Log.Load(ctx, []*events.Delivery{{EventID: l.last[0].EventID}}))
+		l.need(l.ports.Log.Load(ctx, []*model.Delivery{{EventID: l.last[0].EventID}}))
 		if l.server == nil {
 			require.Len(l.t, l.open(l.t, ctx), 1)
 			l.need(l.ports.Log.Skip(ctx, counter, 0))
 		}
-		l.saveOutcomes(l.t, ctx, events.Retrying, l.last[0].ID)
-		l.saveOutcomes(l.t, ctx, events.Delivered, l.last[0].ID)
+		l.saveOutcomes(l.t, ctx, model.Retrying, l.last[0].ID)
+		l.saveOutcomes(l.t, ctx, model.Delivered, l.last[0].ID)
 	}},
 	{name: "heartbeat and idle checks", onlyOnServer: true, run: func(ctx context.Context, l *agedLog) {
 		l.heartbeat(ctx)
@@ -86,7 +87,7 @@ var operations = []operation{
 	}},
 	{name: "end a lease", onlyOnServer: true, run: func(ctx context.Context, l *agedLog) { l.need(l.ports.Poller.EndLease(ctx, "b")) }},
 	{name: "poll from the beginning", onlyOnServer: true, prepare: publishOne, run: func(ctx context.Context, l *agedLog) {
-		open, _, err := l.ports.Poller.Poll(ctx, events.Poll{Subscriber: mailer, Shards: []int64{events.ShardOf(rareKey)}, Limit: 100, Events: true})
+		open, _, err := l.ports.Poller.Poll(ctx, model.Poll{Subscriber: mailer, Shards: []int64{model.ShardOf(rareKey)}, Limit: 100, Events: true})
 		require.NoError(l.t, err)
 		require.Len(l.t, open, 1)
 		l.need(l.ports.Poller.Next(ctx, mailer, []string{rareKey}))
@@ -102,25 +103,25 @@ var operations = []operation{
 	}},
 	{name: "move staged events", onlyOnServer: true, run: func(ctx context.Context, l *agedLog) {
 		l.need(l.write(ctx, func(ctx context.Context) error { return l.ports.Staging.Stage(ctx, order(created, 1)) }))
-		moved, err := l.ports.Staging.MoveToLog(ctx, []string{created}, 256, func(*events.Event) []string { return nil }, func(*events.Event, []events.Delivery) {})
+		moved, err := l.ports.Staging.MoveToLog(ctx, []string{created}, 256, func(*model.Event) []string { return nil }, func(*model.Event, []model.Delivery) {})
 		require.NoError(l.t, err)
 		require.Equal(l.t, 1, moved)
 	}},
 	{name: "handle an event and a job", run: func(ctx context.Context, l *agedLog) {
-		receipt := events.Receipt{Subscriber: counter, Event: l.last[0].EventID}
-		l.need(l.ports.Jobs.WriteClaims(ctx, "a", []*events.Claim{{Receipt: receipt, Lease: time.Minute, Attempt: 1}}))
+		receipt := model.Receipt{Subscriber: counter, Event: l.last[0].EventID}
+		l.need(l.ports.Jobs.WriteClaims(ctx, "a", []*model.Claim{{Receipt: receipt, Lease: time.Minute, Attempt: 1}}))
 		l.need(l.ports.Jobs.FailJob(ctx, counter, receipt.Event, "canceled"))
 		l.need(l.ports.Inbox.HandleOne(ctx, receipt, doNothing))
 		l.need(l.ports.Inbox.HasReceipt(ctx, receipt))
-		l.need(l.ports.Jobs.WriteClaims(ctx, "a", []*events.Claim{{Receipt: receipt, Delete: true}}))
+		l.need(l.ports.Jobs.WriteClaims(ctx, "a", []*model.Claim{{Receipt: receipt, Delete: true}}))
 	}},
 	{name: "receive from a broker", run: func(ctx context.Context, l *agedLog) {
-		message := &events.Arrival{Inlet: "hook", ID: "1", Event: *order(created, 1)}
-		l.need(l.arrivals.Receive(ctx, []*events.Arrival{message}, func(*events.Arrival, []events.Delivery) {}))
+		message := &delivery.Arrival{Inlet: "hook", ID: "1", Event: *order(created, 1)}
+		l.need(l.arrivals.Receive(ctx, []*delivery.Arrival{message}, func(*delivery.Arrival, []model.Delivery) {}))
 		l.need((*eventlog.Positions)(l.arrivals).Save(ctx, map[string]int64{"orders/0": 1}, false))
 	}},
 	{name: "set, move and drop a timer", run: func(ctx context.Context, l *agedLog) {
-		timer := events.Timer{Topic: paid, Key: rareKey, Due: later, Data: []byte("{}")}
+		timer := model.Timer{Topic: paid, Key: rareKey, Due: later, Data: []byte("{}")}
 		l.need(l.write(ctx, func(ctx context.Context) error { return l.ports.Timers.SetTimer(ctx, timer, func() {}) }))
 		l.need(l.ports.Timers.DueTimers(ctx, []string{created, paid}, time.Now(), 256))
 		l.need(l.ports.Timers.CountTimers(ctx, 100))
@@ -133,12 +134,12 @@ var operations = []operation{
 		l.need(l.ports.Timers.Timers(ctx, "", "", 20))
 	}},
 
-	{name: "list the newest events", reads: wholeQueue, run: func(ctx context.Context, l *agedLog) { l.list(l.t, ctx, events.Filter{Limit: 20}) }},
+	{name: "list the newest events", reads: wholeQueue, run: func(ctx context.Context, l *agedLog) { l.list(l.t, ctx, model.Filter{Limit: 20}) }},
 	{name: "search for a rare key", reads: wholeQueue, run: func(ctx context.Context, l *agedLog) {
-		require.NotEmpty(l.t, l.list(l.t, ctx, events.Filter{Key: rareKey, Limit: 20}))
+		require.NotEmpty(l.t, l.list(l.t, ctx, model.Filter{Key: rareKey, Limit: 20}))
 	}},
 	{name: "search for a busy key", reads: wholeQueue, run: func(ctx context.Context, l *agedLog) {
-		require.Len(l.t, l.list(l.t, ctx, events.Filter{Key: busyKey, Before: l.idAt(2000), Limit: 20}), 20)
+		require.Len(l.t, l.list(l.t, ctx, model.Filter{Key: busyKey, Before: l.idAt(2000), Limit: 20}), 20)
 	}},
 	{name: "tail and show", run: func(ctx context.Context, l *agedLog) {
 		l.need(l.ports.Admin.Tail(ctx, "", 1))
@@ -146,12 +147,12 @@ var operations = []operation{
 		l.need(l.ports.Admin.Event(ctx, l.last[0].EventID))
 	}},
 	{name: "replay a key and an hour", run: func(ctx context.Context, l *agedLog) {
-		l.need(l.ports.Admin.Replay(ctx, counter, "first", []string{created}, events.Filter{Key: "order-2001"}, ignoreDeliveries))
-		l.need(l.ports.Admin.Replay(ctx, counter, "second", []string{paid}, events.Filter{Since: time.Now().Add(-time.Hour)}, ignoreDeliveries))
+		l.need(l.ports.Admin.Replay(ctx, counter, "first", []string{created}, model.Filter{Key: "order-2001"}, ignoreDeliveries))
+		l.need(l.ports.Admin.Replay(ctx, counter, "second", []string{paid}, model.Filter{Since: time.Now().Add(-time.Hour)}, ignoreDeliveries))
 	}},
 	{name: "list parked work", reads: wholeQueue, prepare: publishAndPark, run: func(ctx context.Context, l *agedLog) {
-		require.Len(l.t, l.list(l.t, ctx, events.Filter{State: events.Parked, Limit: 20}), 20)
-		require.Empty(l.t, l.list(l.t, ctx, events.Filter{State: events.Parked, Topic: paid}))
+		require.Len(l.t, l.list(l.t, ctx, model.Filter{State: model.Parked, Limit: 20}), 20)
+		require.Empty(l.t, l.list(l.t, ctx, model.Filter{State: model.Parked, Topic: paid}))
 	}},
 	{name: "find what has overtaken parked work", reads: wholeQueue, run: func(ctx context.Context, l *agedLog) {
 		last, err := l.ports.Jobs.LastHandled(ctx, []string{rareKey}, l.idAt(1))
@@ -159,9 +160,9 @@ var operations = []operation{
 		require.NotEmpty(l.t, last[rareKey])
 	}},
 	{name: "retry and drop", reads: wholeQueue, run: func(ctx context.Context, l *agedLog) {
-		one := events.Filter{ID: l.last[0].EventID, State: events.Parked}
+		one := model.Filter{ID: l.last[0].EventID, State: model.Parked}
 		l.need(l.ports.Admin.Retry(ctx, one))
-		l.need(l.ports.Admin.Drop(ctx, events.Filter{ID: one.ID}))
+		l.need(l.ports.Admin.Drop(ctx, model.Filter{ID: one.ID}))
 		l.need(l.ports.Admin.DropOldest(ctx, counter, 0, 1))
 		l.need(l.ports.Log.Backlog(ctx))
 	}},
@@ -216,7 +217,7 @@ var operations = []operation{
 		l.need(r.Missed(ctx, counter, []string{l.idAt(-20)}))
 	}},
 	{name: "repair a subscriber", run: func(ctx context.Context, l *agedLog) {
-		r, gaps := l.ports.Reconcile, []events.Gap{{After: l.idAt(-20), Before: l.idAt(-10)}}
+		r, gaps := l.ports.Reconcile, []model.Gap{{After: l.idAt(-20), Before: l.idAt(-10)}}
 		keys, err := r.HandledKeysInGaps(ctx, counter, gaps, 100)
 		require.NoError(l.t, err)
 		l.need(r.Rewind(ctx, counter, "log of", "as-is-1", gaps, keys))
@@ -261,7 +262,7 @@ var operations = []operation{
 			l.exec(`UPDATE pg_index SET indisvalid = false WHERE indexrelid = 'holon_events_by_key'::regclass`)
 		},
 		run: func(ctx context.Context, l *agedLog) {
-			require.Len(l.t, l.list(l.t, ctx, events.Filter{Key: busyKey, Limit: 20}), 20)
+			require.Len(l.t, l.list(l.t, ctx, model.Filter{Key: busyKey, Limit: 20}), 20)
 		},
 	},
 	{

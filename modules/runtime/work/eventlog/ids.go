@@ -10,7 +10,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 // eventIDGenerator assigns the ids of events and timers.
@@ -34,7 +34,7 @@ func (g *eventIDGenerator) next() string {
 // lazyEventID is an SQL argument for the id of a new event. The id is generated only when the driver encodes the argument.
 type lazyEventID struct {
 	ids   *eventIDGenerator
-	event *events.Event
+	event *model.Event
 }
 
 // Value assigns the id at the first call, and returns the same id at each further call.

@@ -14,7 +14,7 @@ import (
 	"holon/modules/runtime/db/writeflag"
 	"holon/modules/storage"
 	"holon/transport/contract"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 // inbox records each event that the module has handled, so that a repeated delivery has no second effect. Such a record is called a
@@ -40,7 +40,7 @@ const timerReplayPrefix = "timer"
 
 // HasReceipt reports whether the subscriber has already handled an event. A timer may publish its event more than once, so any handled
 // event of the same timer counts too.
-func (in *inbox) HasReceipt(ctx context.Context, r events.Receipt) (bool, error) {
+func (in *inbox) HasReceipt(ctx context.Context, r model.Receipt) (bool, error) {
 	has, err := queryValueReadOnly[bool](ctx, in.db, selectReceipt, r.Event, r.Timer, r.Subscriber, r.Replay, timerReplayPrefix+r.Replay)
 	return has, wrapError(err, "check the inbox for a receipt")
 }
@@ -49,9 +49,9 @@ func (in *inbox) HasReceipt(ctx context.Context, r events.Receipt) (bool, error)
 //
 // One transaction holds the writes of fn and the record that the event was handled. An error from fn rolls both back, and is returned
 // unchanged. All other errors come from storage.Queries.Write.
-func (in *inbox) HandleOne(ctx context.Context, r events.Receipt, fn func(context.Context) error) (ran bool, err error) {
+func (in *inbox) HandleOne(ctx context.Context, r model.Receipt, fn func(context.Context) error) (ran bool, err error) {
 	err = in.db.Write(writeflag.Interruptible.Set(ctx), func(ctx context.Context, q preparedStatements) error {
-		e := &events.Effect{Receipt: r}
+		e := &model.Effect{Receipt: r}
 		err := in.addReceipts(ctx, q, e)
 		ran = e.IsNew
 		if !ran || err != nil {
@@ -64,11 +64,11 @@ func (in *inbox) HandleOne(ctx context.Context, r events.Receipt, fn func(contex
 
 // HandleInSequence runs handlers one after another on PostgreSQL, each in its own transaction. A receipt travels with the COMMIT before it,
 // so it needs no round trip, and yet a duplicate's handler never begins. The interface InboxPort describes the parameters.
-func (in *inbox) HandleInSequence(current *events.Effect, takeNext func() *events.Effect, resolveNext func(follows bool)) error {
+func (in *inbox) HandleInSequence(current *model.Effect, takeNext func() *model.Effect, resolveNext func(follows bool)) error {
 	var chain txchain.Chain
 	defer chain.Close()
 	for {
-		var next *events.Effect
+		var next *model.Effect
 		ctx := chain.Attach(writeflag.Priority.Set(writeflag.Interruptible.Set(current.Context)))
 		err := in.db.Write(ctx, func(ctx context.Context, q preparedStatements) (err error) {
 			if next != nil { // it must not wait for the retries of a conflict
@@ -104,7 +104,7 @@ const successorTime = 50 * time.Millisecond
 
 // HandleBatch runs the handlers of several events in order, in one transaction. It skips each event that has been handled before. The
 // first error rolls back the whole transaction, and is returned unchanged. The successors of all effects run last, until successorTime.
-func (in *inbox) HandleBatch(ctx context.Context, independent []*events.Effect) error {
+func (in *inbox) HandleBatch(ctx context.Context, independent []*model.Effect) error {
 	effects := slices.Clip(independent)
 	for _, e := range independent {
 		effects = append(effects, e.Successors...)
@@ -139,7 +139,7 @@ func (in *inbox) HandleBatch(ctx context.Context, independent []*events.Effect) 
 }
 
 // runIfNew runs a handler in the transaction of ctx, unless its event has been handled before.
-func runIfNew(ctx context.Context, e *events.Effect) error {
+func runIfNew(ctx context.Context, e *model.Effect) error {
 	if !e.IsNew {
 		return nil
 	}
@@ -154,7 +154,7 @@ func runIfNew(ctx context.Context, e *events.Effect) error {
 }
 
 // removeReceipts deletes the receipts that addReceipts has written for effects.
-func removeReceipts(ctx context.Context, q preparedStatements, effects []*events.Effect) error {
+func removeReceipts(ctx context.Context, q preparedStatements, effects []*model.Effect) error {
 	var keys [][3]string
 	for _, e := range effects {
 		if e.IsNew {
@@ -165,7 +165,7 @@ func removeReceipts(ctx context.Context, q preparedStatements, effects []*events
 }
 
 // receiptKeys returns the primary keys of the rows that record an effect. A timer may publish its event twice, so it gets a row too.
-func receiptKeys(e *events.Effect) [][3]string {
+func receiptKeys(e *model.Effect) [][3]string {
 	keys := [][3]string{{e.Event, e.Subscriber, e.Replay}}
 	if e.Timer != "" {
 		keys = append(keys, [3]string{e.Timer, e.Subscriber, timerReplayPrefix + e.Replay})
@@ -175,7 +175,7 @@ func receiptKeys(e *events.Effect) [][3]string {
 
 // addReceipts records in the inbox that events were handled. It must be called inside a write transaction. It sets the field IsNew of each
 // effect whose rows are all new, meaning that its handler should run.
-func (in *inbox) addReceipts(ctx context.Context, q preparedStatements, effects ...*events.Effect) error {
+func (in *inbox) addReceipts(ctx context.Context, q preparedStatements, effects ...*model.Effect) error {
 	if in.db.onPostgres {
 		st := in.receiptsStatement(effects...)
 		_, err := queryAll(ctx, q[insertReceipts], func(r rowScanner, _ *struct{}) error { return st.Row(r.Scan) }, st.Args...)
@@ -197,10 +197,10 @@ func (in *inbox) addReceipts(ctx context.Context, q preparedStatements, effects 
 }
 
 // receiptsStatement returns the statement that does the work of addReceipts on PostgreSQL.
-func (in *inbox) receiptsStatement(effects ...*events.Effect) *pgdriver.CommitStatement {
+func (in *inbox) receiptsStatement(effects ...*model.Effect) *pgdriver.CommitStatement {
 	var ids, subscribers, replays, keys []string
-	owners := make(map[[3]string]*events.Effect)
-	missingRows := make(map[*events.Effect]int)
+	owners := make(map[[3]string]*model.Effect)
+	missingRows := make(map[*model.Effect]int)
 	for _, e := range effects {
 		e.IsNew = false
 		for _, k := range receiptKeys(e) {

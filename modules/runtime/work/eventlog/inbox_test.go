@@ -9,11 +9,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/work/eventlog"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 // handle inserts an order in the transaction of a receipt.
-func (m module) handle(ctx context.Context, r events.Receipt, id string, end error) (bool, error) {
+func (m module) handle(ctx context.Context, r model.Receipt, id string, end error) (bool, error) {
 	return m.HandleOne(ctx, r, func(ctx context.Context) error {
 		if err := m.exec(ctx, `INSERT INTO orders (id) VALUES ($1)`, id); err != nil {
 			return err
@@ -24,7 +24,7 @@ func (m module) handle(ctx context.Context, r events.Receipt, id string, end err
 
 func TestOnce(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, m module) {
-		r := events.Receipt{Subscriber: mailer, Event: "e"}
+		r := model.Receipt{Subscriber: mailer, Event: "e"}
 		ran, err := m.handle(t.Context(), r, "a", errModule)
 		require.ErrorIs(t, err, errModule)
 		require.True(t, ran)
@@ -38,7 +38,7 @@ func TestOnce(t *testing.T) {
 		require.NoError(t, err)
 		require.False(t, ran)
 
-		for id, other := range map[string]events.Receipt{
+		for id, other := range map[string]model.Receipt{
 			"c": {Subscriber: mailer, Event: "e", Replay: "r"},
 			"d": {Subscriber: counter, Event: "e"},
 			"e": {Subscriber: mailer, Event: "f"},
@@ -57,7 +57,7 @@ func TestOnceByManyAtOnce(t *testing.T) {
 		var wg sync.WaitGroup
 		for range 32 {
 			wg.Go(func() {
-				if _, err := m.handle(t.Context(), events.Receipt{Subscriber: mailer, Event: "e"}, "a", nil); err != nil {
+				if _, err := m.handle(t.Context(), model.Receipt{Subscriber: mailer, Event: "e"}, "a", nil); err != nil {
 					t.Error(err)
 				}
 			})
@@ -69,7 +69,7 @@ func TestOnceByManyAtOnce(t *testing.T) {
 
 func TestOncePanic(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, m module) {
-		r := events.Receipt{Subscriber: mailer, Event: "e"}
+		r := model.Receipt{Subscriber: mailer, Event: "e"}
 		ran, err := m.HandleOne(t.Context(), r, func(context.Context) error { panic("a handler's") })
 		require.ErrorContains(t, err, "a handler's")
 		require.True(t, ran)
@@ -83,7 +83,7 @@ func TestOnceThatIsNotBegun(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, m module) {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		ran, err := m.handle(ctx, events.Receipt{Subscriber: mailer, Event: "e"}, "a", nil)
+		ran, err := m.handle(ctx, model.Receipt{Subscriber: mailer, Event: "e"}, "a", nil)
 		require.ErrorIs(t, err, context.Canceled)
 		require.False(t, ran)
 	})
@@ -93,7 +93,7 @@ func TestOnceThatTheDatabaseRefuses(t *testing.T) {
 	t.Parallel()
 	m := openModule(t, t.TempDir())
 	require.NoError(t, m.exec(t.Context(), `CREATE TRIGGER no BEFORE INSERT ON inbox BEGIN SELECT raise(ABORT, 'no'); END`))
-	ran, err := m.handle(t.Context(), events.Receipt{Subscriber: mailer, Event: "e"}, "a", nil)
+	ran, err := m.handle(t.Context(), model.Receipt{Subscriber: mailer, Event: "e"}, "a", nil)
 	require.ErrorContains(t, err, "add to the inbox: ")
 	require.False(t, ran)
 }
@@ -101,7 +101,7 @@ func TestOnceThatTheDatabaseRefuses(t *testing.T) {
 func TestHandlerPublishes(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, m module) {
 		for _, end := range []error{errModule, nil} {
-			_, err := m.HandleOne(t.Context(), events.Receipt{Subscriber: mailer, Event: "e"}, func(ctx context.Context) error {
+			_, err := m.HandleOne(t.Context(), model.Receipt{Subscriber: mailer, Event: "e"}, func(ctx context.Context) error {
 				require.NoError(t, m.Append(ctx, order(paid, 1), []string{counter}, ignoreDeliveries))
 				return end
 			})
@@ -118,7 +118,7 @@ func TestForgetReceipts(t *testing.T) {
 	for _, event := range []string{old, young} {
 		for _, replay := range []string{"", "r"} {
 			for _, s := range []string{mailer, counter} {
-				_, err := m.HandleOne(t.Context(), events.Receipt{Subscriber: s, Event: event, Replay: replay}, func(context.Context) error { return nil })
+				_, err := m.HandleOne(t.Context(), model.Receipt{Subscriber: s, Event: event, Replay: replay}, func(context.Context) error { return nil })
 				require.NoError(t, err)
 			}
 		}

@@ -5,7 +5,7 @@ import (
 	"log/slog"
 
 	"holon/modules/runtime/db/pg/onlineindex"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/tenancy"
 )
 
@@ -48,7 +48,7 @@ var selectHasKeyIndex = logSQL.addForPostgres(`SELECT EXISTS (SELECT FROM pg_ind
 	WHERE indrelid = '{events}'::regclass AND relname = 'holon_events_by_key' AND indisvalid)`)
 
 // usesKeyIndex reports whether a search should use a text of eventsOfKeySQL. While PostgreSQL lacks the index, that would sort the whole log.
-func usesKeyIndex(ctx context.Context, db *database, q preparedStatements, f events.Filter) (uses bool, err error) {
+func usesKeyIndex(ctx context.Context, db *database, q preparedStatements, f model.Filter) (uses bool, err error) {
 	if f.Key == "" || !db.onPostgres {
 		return f.Key != "", nil
 	}

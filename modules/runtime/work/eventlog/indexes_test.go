@@ -16,7 +16,7 @@ import (
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/tenancy"
 )
 
@@ -35,15 +35,15 @@ func TestSearchForAKey(t *testing.T) {
 				require.NoError(t, eventlog.UpdateKeyTable(ctx, m.Log))
 			}
 		}
-		versions := func(f events.Filter) (found []int64) {
+		versions := func(f model.Filter) (found []int64) {
 			for _, e := range m.list(t, ctx, f) {
 				found = append(found, e.Event.Version)
 			}
 			return found
 		}
-		require.Equal(t, []int64{1, 1, 1, 0, 0, 0}, versions(events.Filter{Key: "1"}))
-		require.Equal(t, []int64{1, 0}, versions(events.Filter{Key: "1", Tenant: "7"}))
-		require.Equal(t, []int64{1, 0}, versions(events.Filter{Key: long + "a"}))
+		require.Equal(t, []int64{1, 1, 1, 0, 0, 0}, versions(model.Filter{Key: "1"}))
+		require.Equal(t, []int64{1, 0}, versions(model.Filter{Key: "1", Tenant: "7"}))
+		require.Equal(t, []int64{1, 0}, versions(model.Filter{Key: long + "a"}))
 
 		_, err := m.Forget(ctx, later, 100)
 		require.NoError(t, err)
@@ -60,7 +60,7 @@ func TestStoredTableOfKeys(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, m.exec(ctx, string(stored)))
 	var versions []int64
-	for _, e := range m.list(t, ctx, events.Filter{Key: "k"}) {
+	for _, e := range m.list(t, ctx, model.Filter{Key: "k"}) {
 		versions = append(versions, e.Event.Version)
 	}
 	require.Equal(t, []int64{3, 2, 1}, versions)
@@ -101,7 +101,7 @@ func TestIndexesAreBuiltBesideWrites(t *testing.T) {
 	build(ctx)
 	a.await(t, isBuilding)
 	m.publish(t, t.Context(), order(created, 1), mailer)
-	require.Len(t, m.list(t, t.Context(), events.Filter{Key: "order-1"}), 1)
+	require.Len(t, m.list(t, t.Context(), model.Filter{Key: "order-1"}), 1)
 	stop()
 	require.ErrorIs(t, nodes.Wait(), context.Canceled)
 	a.await(t, `NOT `+isBuilding)

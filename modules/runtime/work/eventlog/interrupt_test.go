@@ -12,7 +12,7 @@ import (
 
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -27,7 +27,7 @@ func TestInterruptedHandlerSparesOtherWrites(t *testing.T) {
 	require.NoError(t, db.Open(t.Context()))
 	defer func() { require.NoError(t, db.Close(t.Context())) }()
 
-	receipt := events.Receipt{Subscriber: "till.ledger", Event: "1"}
+	receipt := model.Receipt{Subscriber: "till.ledger", Event: "1"}
 	endless := func(ctx context.Context) error {
 		tx, err := queries.Within(ctx)
 		if err != nil {
@@ -41,7 +41,7 @@ func TestInterruptedHandlerSparesOtherWrites(t *testing.T) {
 	for _, handle := range []func() error{
 		func() error { _, err := log.Ports().Inbox.HandleOne(t.Context(), receipt, endless); return err },
 		func() error {
-			return log.Ports().Inbox.HandleBatch(t.Context(), []*events.Effect{{Receipt: receipt, Context: t.Context(), Run: endless}})
+			return log.Ports().Inbox.HandleBatch(t.Context(), []*model.Effect{{Receipt: receipt, Context: t.Context(), Run: endless}})
 		},
 	} {
 		written, handled := make(chan error, 1), make(chan error, 1)
@@ -82,7 +82,7 @@ func TestHangingStatementSparesAnEarlierHandler(t *testing.T) {
 	enqueue := func(statement string, timeout time.Duration) <-chan error {
 		result, queued := make(chan error, 1), store.Stats().Queued
 		go func() {
-			_, err := inbox.HandleOne(t.Context(), events.Receipt{Event: statement}, func(ctx context.Context) error {
+			_, err := inbox.HandleOne(t.Context(), model.Receipt{Event: statement}, func(ctx context.Context) error {
 				ctx, cancel := context.WithTimeout(ctx, timeout)
 				defer cancel()
 				_, err := db.ExecContext(ctx, statement)

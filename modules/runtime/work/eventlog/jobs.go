@@ -8,7 +8,7 @@ import (
 
 	"holon/modules/runtime/db/writeflag"
 	"holon/modules/storage"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 // jobStore stores the claims of running jobs, and has the queries with which operators and tests steer jobs.
@@ -55,9 +55,9 @@ var (
 )
 
 // WriteClaims takes, renews and deletes claims for a holder in one transaction, and sets their results.
-func (s *jobStore) WriteClaims(ctx context.Context, holder string, claims []*events.Claim) error {
+func (s *jobStore) WriteClaims(ctx context.Context, holder string, claims []*model.Claim) error {
 	var written, deleted [][]any
-	byKey := make(map[[3]string]*events.Claim, len(claims))
+	byKey := make(map[[3]string]*model.Claim, len(claims))
 	for _, c := range claims {
 		if c.Delete {
 			deleted = append(deleted, []any{c.Event, c.Subscriber, c.Replay})
@@ -66,11 +66,11 @@ func (s *jobStore) WriteClaims(ctx context.Context, holder string, claims []*eve
 		written = append(written, []any{c.Event, c.Subscriber, c.Replay, c.Timer, c.Lease.Seconds(), c.Attempt, c.Failure})
 		byKey[[3]string{c.Event, c.Subscriber, c.Replay}] = c
 	}
-	scan := func(r rowScanner, c *events.Claim) error {
+	scan := func(r rowScanner, c *model.Claim) error {
 		c.Result.Held = true
 		return r.Scan(&c.Event, &c.Subscriber, &c.Replay, &c.Result.Running, &c.Result.Crashes, &c.Result.Failure)
 	}
-	var held []events.Claim
+	var held []model.Claim
 	var handled [][3]string
 	rows := jsonArray(written)
 	// storage.Freeing selects READ COMMITTED, so that competing nodes cause no serialization conflict, and allows the write on a full disk.
@@ -106,17 +106,17 @@ var (
 		RETURNING event, replay, attempt`)
 )
 
-func scanRunningJob(r rowScanner, j *events.RunningJob) error {
+func scanRunningJob(r rowScanner, j *model.RunningJob) error {
 	return r.Scan(&j.Event, &j.Replay, &j.Attempt)
 }
 
 // RunningJobs lists a subscriber's running jobs on all nodes. The jobs of a dead node are listed until their claims expire.
-func (s *jobStore) RunningJobs(ctx context.Context, subscriber string) ([]events.RunningJob, error) {
+func (s *jobStore) RunningJobs(ctx context.Context, subscriber string) ([]model.RunningJob, error) {
 	return queryRowsReadOnly(ctx, s.db, selectRunningJobs, scanRunningJob, subscriber)
 }
 
 // FailJob stores a failure in the claim of an event's job, and returns that job if there is one.
-func (s *jobStore) FailJob(ctx context.Context, subscriber, event, failure string) (jobs []events.RunningJob, err error) {
+func (s *jobStore) FailJob(ctx context.Context, subscriber, event, failure string) (jobs []model.RunningJob, err error) {
 	err = s.db.Write(storage.Freeing(ctx), func(ctx context.Context, q preparedStatements) error {
 		jobs, err = queryAll(ctx, q[failJob], scanRunningJob, failure, subscriber, event)
 		return err
@@ -147,7 +147,7 @@ var (
 
 // LastHandled returns, for each of the keys, the id of its newest event after the given one that any subscriber has handled.
 func (s *jobStore) LastHandled(ctx context.Context, keys []string, after string) (map[string]string, error) {
-	scan := func(r rowScanner, e *events.Event) error { return r.Scan(&e.Key, &e.ID) }
+	scan := func(r rowScanner, e *model.Event) error { return r.Scan(&e.Key, &e.ID) }
 	found, err := queryRowsReadOnly(ctx, s.db, selectLastHandled, scan, after, jsonArray(keys))
 	last := make(map[string]string, len(found))
 	for _, e := range found {

@@ -7,11 +7,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 // summarizeEntries formats each entry as "<key> <subscriber> <state>", with the replay id if there is one.
-func summarizeEntries(entries []events.Entry) (out []string) {
+func summarizeEntries(entries []model.Entry) (out []string) {
 	for _, e := range entries {
 		line := fmt.Sprintf("%s %s %s", e.Event.Key, e.Subscriber, e.State)
 		if e.Replay != "" {
@@ -35,10 +35,10 @@ func logWithAllStates(t *testing.T) (module, []string) {
 		m.publish(t, t.Context(), e, subscribers...)
 		all = append(all, e.ID)
 	}
-	m.saveOutcomes(t, t.Context(), events.Delivered, 1, 3)
-	m.saveOutcomes(t, t.Context(), events.Parked, 2)
-	m.saveOutcomes(t, t.Context(), events.Retrying, 4)
-	_, err := m.Replay(t.Context(), "stats.days", "r1", []string{created}, events.Filter{ID: all[0]}, ignoreDeliveries)
+	m.saveOutcomes(t, t.Context(), model.Delivered, 1, 3)
+	m.saveOutcomes(t, t.Context(), model.Parked, 2)
+	m.saveOutcomes(t, t.Context(), model.Retrying, 4)
+	_, err := m.Replay(t.Context(), "stats.days", "r1", []string{created}, model.Filter{ID: all[0]}, ignoreDeliveries)
 	require.NoError(t, err)
 	return m, all
 }
@@ -63,44 +63,44 @@ func TestListFilters(t *testing.T) {
 		"order-0 mail.confirmations delivered", "order-0 stats.orders parked", "order-0 stats.days waiting r1",
 	}
 	for name, row := range map[string]struct {
-		filter events.Filter
+		filter model.Filter
 		want   []string
 	}{
 		"everything": {want: everything},
-		"id":         {filter: events.Filter{ID: all[3]}, want: everything[:2]},
-		"no such id": {filter: events.Filter{ID: "0"}},
-		"topic":      {filter: events.Filter{Topic: paid}, want: everything[3:4]},
-		"key":        {filter: events.Filter{Key: "order-2"}, want: everything[2:3]},
-		"subscriber": {filter: events.Filter{Subscriber: counter}, want: []string{everything[1], everything[3], everything[5]}},
+		"id":         {filter: model.Filter{ID: all[3]}, want: everything[:2]},
+		"no such id": {filter: model.Filter{ID: "0"}},
+		"topic":      {filter: model.Filter{Topic: paid}, want: everything[3:4]},
+		"key":        {filter: model.Filter{Key: "order-2"}, want: everything[2:3]},
+		"subscriber": {filter: model.Filter{Subscriber: counter}, want: []string{everything[1], everything[3], everything[5]}},
 		"subscriber that came later": {
-			filter: events.Filter{Subscriber: "stats.days"}, want: everything[6:],
+			filter: model.Filter{Subscriber: "stats.days"}, want: everything[6:],
 		},
-		"part of a name is no name": {filter: events.Filter{Subscriber: "orders"}},
-		"waiting":                   {filter: events.Filter{State: events.Waiting}, want: []string{everything[1], everything[6]}},
-		"retrying":                  {filter: events.Filter{State: events.Retrying}, want: everything[:1]},
-		"parked":                    {filter: events.Filter{State: events.Parked}, want: everything[5:6]},
-		"delivered":                 {filter: events.Filter{State: events.Delivered}, want: everything[2:5]},
+		"part of a name is no name": {filter: model.Filter{Subscriber: "orders"}},
+		"waiting":                   {filter: model.Filter{State: model.Waiting}, want: []string{everything[1], everything[6]}},
+		"retrying":                  {filter: model.Filter{State: model.Retrying}, want: everything[:1]},
+		"parked":                    {filter: model.Filter{State: model.Parked}, want: everything[5:6]},
+		"delivered":                 {filter: model.Filter{State: model.Delivered}, want: everything[2:5]},
 		"delivered to one": {
-			filter: events.Filter{State: events.Delivered, Subscriber: counter}, want: everything[3:4],
+			filter: model.Filter{State: model.Delivered, Subscriber: counter}, want: everything[3:4],
 		},
-		"no such state":      {filter: events.Filter{State: "lost"}},
-		"since":              {filter: events.Filter{Since: at(2)}, want: everything[:3]},
-		"since is in":        {filter: events.Filter{Since: at(3)}, want: everything[:2]},
-		"since, a bit later": {filter: events.Filter{Since: at(3).Add(time.Nanosecond)}},
-		"until is out":       {filter: events.Filter{Until: at(1)}, want: everything[4:]},
-		"until, a bit later": {filter: events.Filter{Until: at(1).Add(time.Nanosecond)}, want: everything[3:]},
-		"between":            {filter: events.Filter{Since: at(1), Until: at(3)}, want: everything[2:4]},
-		"parked and since":   {filter: events.Filter{State: events.Parked, Since: at(1)}},
-		"parked and until":   {filter: events.Filter{State: events.Parked, Until: at(1)}, want: everything[5:6]},
-		"waiting of a topic": {filter: events.Filter{State: events.Waiting, Topic: paid}},
-		"parked of a key":    {filter: events.Filter{State: events.Parked, Key: "order-0"}, want: everything[5:6]},
-		"before":             {filter: events.Filter{Before: all[1]}, want: everything[4:]},
-		"before, by state":   {filter: events.Filter{Before: all[3], State: events.Waiting}, want: everything[6:]},
-		"before the id":      {filter: events.Filter{Before: all[1], ID: all[1]}},
-		"limit":              {filter: events.Filter{Limit: 1}, want: everything[:2]},
-		"limit, exactly":     {filter: events.Filter{Limit: 2}, want: everything[:2]},
-		"limit and more":     {filter: events.Filter{Limit: 5}, want: everything},
-		"limit, by state":    {filter: events.Filter{Limit: 1, State: events.Waiting}, want: everything[1:2]},
+		"no such state":      {filter: model.Filter{State: "lost"}},
+		"since":              {filter: model.Filter{Since: at(2)}, want: everything[:3]},
+		"since is in":        {filter: model.Filter{Since: at(3)}, want: everything[:2]},
+		"since, a bit later": {filter: model.Filter{Since: at(3).Add(time.Nanosecond)}},
+		"until is out":       {filter: model.Filter{Until: at(1)}, want: everything[4:]},
+		"until, a bit later": {filter: model.Filter{Until: at(1).Add(time.Nanosecond)}, want: everything[3:]},
+		"between":            {filter: model.Filter{Since: at(1), Until: at(3)}, want: everything[2:4]},
+		"parked and since":   {filter: model.Filter{State: model.Parked, Since: at(1)}},
+		"parked and until":   {filter: model.Filter{State: model.Parked, Until: at(1)}, want: everything[5:6]},
+		"waiting of a topic": {filter: model.Filter{State: model.Waiting, Topic: paid}},
+		"parked of a key":    {filter: model.Filter{State: model.Parked, Key: "order-0"}, want: everything[5:6]},
+		"before":             {filter: model.Filter{Before: all[1]}, want: everything[4:]},
+		"before, by state":   {filter: model.Filter{Before: all[3], State: model.Waiting}, want: everything[6:]},
+		"before the id":      {filter: model.Filter{Before: all[1], ID: all[1]}},
+		"limit":              {filter: model.Filter{Limit: 1}, want: everything[:2]},
+		"limit, exactly":     {filter: model.Filter{Limit: 2}, want: everything[:2]},
+		"limit and more":     {filter: model.Filter{Limit: 5}, want: everything},
+		"limit, by state":    {filter: model.Filter{Limit: 1, State: model.Waiting}, want: everything[1:2]},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -112,14 +112,14 @@ func TestListFilters(t *testing.T) {
 func TestEntries(t *testing.T) {
 	t.Parallel()
 	m, all := logWithAllStates(t)
-	for _, state := range []events.State{"", events.Retrying} { // List uses a different query for each
-		entries := m.list(t, t.Context(), events.Filter{ID: all[3], Subscriber: mailer, State: state})
+	for _, state := range []model.State{"", model.Retrying} { // List uses a different query for each
+		entries := m.list(t, t.Context(), model.Filter{ID: all[3], Subscriber: mailer, State: state})
 		require.Len(t, entries, 1)
 		whole, err := m.Event(t.Context(), all[3])
 		require.NoError(t, err)
 		whole.Data = nil
-		require.Equal(t, events.Entry{
-			Event: *whole, Subscriber: mailer, State: events.Retrying, Attempts: 3, Due: later, Reason: "no",
+		require.Equal(t, model.Entry{
+			Event: *whole, Subscriber: mailer, State: model.Retrying, Attempts: 3, Due: later, Reason: "no",
 		}, entries[0])
 	}
 }
@@ -127,15 +127,15 @@ func TestEntries(t *testing.T) {
 func TestListOfManyPages(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, m module) {
 		committed := m.fill(t, t.Context(), 2000, mailer)
-		m.saveOutcomes(t, t.Context(), events.Delivered, committed[3].ID, committed[1700].ID)
-		for _, f := range []events.Filter{{State: events.Delivered}, {State: events.Delivered, Subscriber: mailer}} {
+		m.saveOutcomes(t, t.Context(), model.Delivered, committed[3].ID, committed[1700].ID)
+		for _, f := range []model.Filter{{State: model.Delivered}, {State: model.Delivered, Subscriber: mailer}} {
 			require.Equal(t, []string{
 				"order-1700 mail.confirmations delivered", "order-3 mail.confirmations delivered",
 			}, summarizeEntries(m.list(t, t.Context(), f)))
 		}
-		require.Len(t, m.list(t, t.Context(), events.Filter{}), 2000)
-		require.Len(t, m.list(t, t.Context(), events.Filter{Limit: 700}), 700)
-		require.Len(t, m.list(t, t.Context(), events.Filter{Limit: 700, State: events.Waiting}), 700)
+		require.Len(t, m.list(t, t.Context(), model.Filter{}), 2000)
+		require.Len(t, m.list(t, t.Context(), model.Filter{Limit: 700}), 700)
+		require.Len(t, m.list(t, t.Context(), model.Filter{Limit: 700, State: model.Waiting}), 700)
 	})
 }
 
@@ -144,11 +144,11 @@ func TestOrphans(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, m module) {
 		committed := m.fill(t, t.Context(), 1, mailer)
 		require.NoError(t, m.exec(t.Context(), `DELETE FROM events`))
-		entries := m.list(t, t.Context(), events.Filter{State: events.Waiting})
+		entries := m.list(t, t.Context(), model.Filter{State: model.Waiting})
 		require.Equal(t, []string{"order-0 mail.confirmations waiting"}, summarizeEntries(entries))
 		require.Equal(t, committed[0].EventID, entries[0].Event.ID)
-		require.Empty(t, m.list(t, t.Context(), events.Filter{State: events.Waiting, Topic: created}))
-		dropped, err := m.Drop(t.Context(), events.Filter{Subscriber: mailer})
+		require.Empty(t, m.list(t, t.Context(), model.Filter{State: model.Waiting, Topic: created}))
+		dropped, err := m.Drop(t.Context(), model.Filter{Subscriber: mailer})
 		require.NoError(t, err)
 		require.Equal(t, []int64{1}, dropped)
 	})

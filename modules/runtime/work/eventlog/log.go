@@ -11,7 +11,6 @@ import (
 	"holon/modules/runtime/db/pg/onlineindex"
 	"holon/modules/runtime/db/pg/periodic"
 	"holon/modules/storage"
-	"holon/transport/events"
 	"holon/transport/runtime/delivery/model"
 )
 
@@ -82,15 +81,15 @@ func attachMigrations(db *storage.DB, name, dir string) {
 }
 
 // Ports returns the storage interfaces through which package events publishes, delivers and receives the module's events.
-func (l *Log) Ports() *events.Ports {
-	return &events.Ports{
+func (l *Log) Ports() *model.Ports {
+	return &model.Ports{
 		Shared: l.db.onPostgres, Log: l.events, Admin: l.admin, Poller: l.poller, CatchUp: l.catchUp, Reconcile: l.reconcile,
 		Inbox: l.inbox, Timers: l.timers, Jobs: &jobStore{l.db}, History: l.db.history, Staging: l.staging,
 	}
 }
 
 // SetHistory tells the log about the other releases of the program. It must be called before Ports.
-func (l *Log) SetHistory(h events.History) { l.db.history = h }
+func (l *Log) SetHistory(h model.History) { l.db.history = h }
 
 // Rejoin returns the time from which a topic's events are forwarded to a broker or webhook. subscriber names the forwarder. The first
 // call stores the current time.

@@ -14,20 +14,20 @@ import (
 	"pgregory.net/rapid"
 
 	"holon/modules/runtime/work/eventlog"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
 
 // logModel is a simple in-memory version of what a log should contain.
 type logModel struct {
 	events     []modelEvent // ascending by id
-	deliveries []events.Entry
+	deliveries []model.Entry
 	ids        []int64 // of the deliveries
 	last       int64
 }
 
 type modelEvent struct {
-	events.Event
+	model.Event
 	subscribers []string
 }
 
@@ -71,7 +71,7 @@ func TestLogAgainstModel(t *testing.T) {
 // empty deletes the rows of an earlier run, and returns the model of the empty log. Opening a new database for each run would be slow.
 func empty(r *rapid.T, ctx context.Context, log module) *logModel {
 	committed := log.publish(r, ctx, order(created, 1), mailer)
-	_, err := log.Drop(ctx, events.Filter{})
+	_, err := log.Drop(ctx, model.Filter{})
 	require.NoError(r, err)
 	require.NoError(r, log.exec(ctx, `DELETE FROM events`))
 	return &logModel{last: committed[0].ID}
@@ -80,13 +80,13 @@ func empty(r *rapid.T, ctx context.Context, log module) *logModel {
 func (m *logModel) append(r *rapid.T, ctx context.Context, log module) {
 	undone := rapid.IntRange(0, 3).Draw(r, "undone") == 0
 	var made []modelEvent
-	var committed []events.Delivery
+	var committed []model.Delivery
 	err := log.write(ctx, func(ctx context.Context) error {
 		for range rapid.IntRange(1, 3).Draw(r, "events") {
 			e := order(rapid.SampledFrom([]string{created, paid}).Draw(r, "topic"), rapid.IntRange(0, 2).Draw(r, "key"))
 			e.Time = start.Add(time.Duration(rapid.IntRange(0, 9).Draw(r, "time")) * time.Second)
 			to := slices.Sorted(maps.Keys(rapid.MapOfN(rapid.SampledFrom(names), rapid.Just(true), 0, 3).Draw(r, "subscribers")))
-			if err := log.Append(ctx, e, to, func(ds []events.Delivery) { committed = append(committed, ds...) }); err != nil {
+			if err := log.Append(ctx, e, to, func(ds []model.Delivery) { committed = append(committed, ds...) }); err != nil {
 				return err
 			}
 			made = append(made, modelEvent{*e, to})
@@ -122,10 +122,10 @@ func (m *logModel) append(r *rapid.T, ctx context.Context, log module) {
 }
 
 // add adds a delivery with the id last.
-func (m *logModel) add(e events.Event, subscriber, replay string) {
+func (m *logModel) add(e model.Event, subscriber, replay string) {
 	e.Data = nil
 	m.ids = append(m.ids, m.last)
-	m.deliveries = append(m.deliveries, events.Entry{Event: e, Subscriber: subscriber, Replay: replay, State: events.Waiting})
+	m.deliveries = append(m.deliveries, model.Entry{Event: e, Subscriber: subscriber, Replay: replay, State: model.Waiting})
 }
 
 // remove removes deliveries.
@@ -138,15 +138,15 @@ func (m *logModel) remove(ids ...int64) {
 }
 
 func (m *logModel) saveOutcomes(r *rapid.T, ctx context.Context, log module) {
-	states := []events.State{events.Delivered, events.Delivered, events.Retrying, events.Parked}
+	states := []model.State{model.Delivered, model.Delivered, model.Retrying, model.Parked}
 	chosen := rapid.SliceOfNDistinct(rapid.Int64Range(max(0, m.last-30), m.last+2), 0, 8, rapid.ID[int64]).Draw(r, "ids")
-	var outcomes []events.Outcome
+	var outcomes []model.Outcome
 	for _, id := range chosen {
-		o := events.Outcome{ID: id, State: rapid.SampledFrom(states).Draw(r, "state")}
-		if o.State != events.Delivered {
+		o := model.Outcome{ID: id, State: rapid.SampledFrom(states).Draw(r, "state")}
+		if o.State != model.Delivered {
 			o.Attempts, o.Reason = rapid.IntRange(1, 6).Draw(r, "attempts"), "no"
 		}
-		if o.State == events.Retrying {
+		if o.State == model.Retrying {
 			o.Due = later
 		}
 		outcomes = append(outcomes, o)
@@ -154,7 +154,7 @@ func (m *logModel) saveOutcomes(r *rapid.T, ctx context.Context, log module) {
 			d := &m.deliveries[i]
 			d.State, d.Attempts, d.Due, d.Reason = o.State, o.Attempts, o.Due, o.Reason
 		}
-		if o.State == events.Delivered {
+		if o.State == model.Delivered {
 			m.remove(id)
 		}
 	}
@@ -165,8 +165,8 @@ func (m *logModel) retry(r *rapid.T, ctx context.Context, log module) {
 	f := m.filter(r)
 	var want []int64
 	for i := range m.deliveries {
-		if d := &m.deliveries[i]; d.State != events.Waiting && matchesFilter(f, *d) {
-			d.State, d.Attempts, d.Due, d.Reason = events.Waiting, 0, time.Time{}, ""
+		if d := &m.deliveries[i]; d.State != model.Waiting && matchesFilter(f, *d) {
+			d.State, d.Attempts, d.Due, d.Reason = model.Waiting, 0, time.Time{}, ""
 			want = append(want, m.ids[i])
 		}
 	}
@@ -197,14 +197,14 @@ func (m *logModel) replay(r *rapid.T, ctx context.Context, log module) {
 	for _, e := range m.events {
 		only := f
 		only.Subscriber, only.State = "", ""
-		if slices.Contains(topics, e.Topic) && matchesFilter(only, events.Entry{Event: e.Event}) {
+		if slices.Contains(topics, e.Topic) && matchesFilter(only, model.Entry{Event: e.Event}) {
 			m.last++
 			want = append(want, m.last)
 			m.add(e.Event, subscriber, "r")
 		}
 	}
-	var committed []events.Delivery
-	n, err := log.Replay(ctx, subscriber, "r", topics, f, func(ds []events.Delivery) { committed = append(committed, ds...) })
+	var committed []model.Delivery
+	n, err := log.Replay(ctx, subscriber, "r", topics, f, func(ds []model.Delivery) { committed = append(committed, ds...) })
 	require.NoError(r, err)
 	require.Len(r, want, n)
 	require.Equal(r, want, ids(committed))
@@ -215,7 +215,7 @@ func (m *logModel) forget(r *rapid.T, ctx context.Context, log module) {
 	limit := rapid.IntRange(1, 5).Draw(r, "limit")
 	var gone []string
 	for _, e := range m.events {
-		held := slices.ContainsFunc(m.deliveries, func(d events.Entry) bool { return d.Event.ID == e.ID })
+		held := slices.ContainsFunc(m.deliveries, func(d model.Entry) bool { return d.Event.ID == e.ID })
 		if e.ID < eventlog.MinIDAt(before) && !held && len(gone) < limit {
 			gone = append(gone, e.ID)
 		}
@@ -227,7 +227,7 @@ func (m *logModel) forget(r *rapid.T, ctx context.Context, log module) {
 }
 
 // filter draws a filter that often matches something.
-func (m *logModel) filter(r *rapid.T) (f events.Filter) {
+func (m *logModel) filter(r *rapid.T) (f model.Filter) {
 	at := func(name string) time.Time {
 		return start.Add(time.Duration(rapid.IntRange(0, 10).Draw(r, name)) * time.Second)
 	}
@@ -240,7 +240,7 @@ func (m *logModel) filter(r *rapid.T) (f events.Filter) {
 		case 2:
 			f.Subscriber = rapid.SampledFrom(append([]string{"later.on"}, names...)).Draw(r, "subscriber")
 		case 3:
-			f.State = rapid.SampledFrom(events.States()).Draw(r, "state")
+			f.State = rapid.SampledFrom(model.States()).Draw(r, "state")
 		case 4:
 			f.Since = at("since")
 		case 5:
@@ -255,7 +255,7 @@ func (m *logModel) filter(r *rapid.T) (f events.Filter) {
 }
 
 // matchesFilter reports whether an entry matches a filter.
-func matchesFilter(f events.Filter, e events.Entry) bool {
+func matchesFilter(f model.Filter, e model.Entry) bool {
 	v := e.Event
 	return (f.ID == "" || f.ID == v.ID) && (f.Topic == "" || f.Topic == v.Topic) && (f.Key == "" || f.Key == v.Key) &&
 		(f.Subscriber == "" || f.Subscriber == e.Subscriber) && (f.State == "" || f.State == e.State) &&
@@ -263,9 +263,9 @@ func matchesFilter(f events.Filter, e events.Entry) bool {
 }
 
 // entries returns all entries, newest event first.
-func (m *logModel) entries() (all []events.Entry) {
+func (m *logModel) entries() (all []model.Entry) {
 	for _, e := range slices.Backward(m.events) {
-		var first, replays []events.Entry
+		var first, replays []model.Entry
 		for _, d := range m.deliveries {
 			if d.Event.ID == e.ID && d.Replay == "" {
 				first = append(first, d)
@@ -274,14 +274,14 @@ func (m *logModel) entries() (all []events.Entry) {
 			}
 		}
 		for _, s := range e.subscribers {
-			if !slices.ContainsFunc(first, func(d events.Entry) bool { return d.Subscriber == s }) {
-				first = append(first, events.Entry{Event: e.Event, Subscriber: s, State: events.Delivered})
+			if !slices.ContainsFunc(first, func(d model.Entry) bool { return d.Subscriber == s }) {
+				first = append(first, model.Entry{Event: e.Event, Subscriber: s, State: model.Delivered})
 			}
 		}
 		if len(e.subscribers) == 0 {
-			first = append(first, events.Entry{Event: e.Event, State: events.Delivered})
+			first = append(first, model.Entry{Event: e.Event, State: model.Delivered})
 		}
-		slices.SortFunc(first, func(a, b events.Entry) int { return cmp.Compare(a.Subscriber, b.Subscriber) })
+		slices.SortFunc(first, func(a, b model.Entry) int { return cmp.Compare(a.Subscriber, b.Subscriber) })
 		all = append(all, append(first, replays...)...)
 	}
 	for i := range all {
@@ -293,12 +293,12 @@ func (m *logModel) entries() (all []events.Entry) {
 func (m *logModel) compare(r *rapid.T, ctx context.Context, log module) {
 	m.compareOpen(r, ctx, log)
 	f := m.filter(r)
-	want := slices.DeleteFunc(m.entries(), func(e events.Entry) bool { return !matchesFilter(f, e) })
+	want := slices.DeleteFunc(m.entries(), func(e model.Entry) bool { return !matchesFilter(f, e) })
 	got := log.list(r, ctx, f)
 	require.Equal(r, summarizeEntries(want), summarizeEntries(got), "%+v", f)
-	require.Equal(r, append([]events.Entry{}, want...), append([]events.Entry{}, got...))
+	require.Equal(r, append([]model.Entry{}, want...), append([]model.Entry{}, got...))
 
-	var paged []events.Entry
+	var paged []model.Entry
 	for f.Limit = rapid.IntRange(1, 5).Draw(r, "limit"); ; f.Before = paged[len(paged)-1].Event.ID {
 		page := log.list(r, ctx, f)
 		if len(page) == 0 {
@@ -315,11 +315,11 @@ func (m *logModel) compare(r *rapid.T, ctx context.Context, log module) {
 
 func (m *logModel) compareOpen(r *rapid.T, ctx context.Context, log module) {
 	var open []string
-	backlog := map[string]events.Backlog{}
+	backlog := map[string]model.Backlog{}
 	for i, d := range m.deliveries {
 		b := backlog[d.Subscriber]
 		b.Subscriber = d.Subscriber
-		if d.State == events.Parked {
+		if d.State == model.Parked {
 			b.Parked++
 		} else {
 			b.Open++
@@ -340,8 +340,8 @@ func (m *logModel) compareOpen(r *rapid.T, ctx context.Context, log module) {
 	// The oldest event is the one with the lowest id, which does not always have the earliest time here.
 	for name, b := range backlog {
 		for _, e := range m.events {
-			if slices.ContainsFunc(m.deliveries, func(d events.Entry) bool {
-				return d.Event.ID == e.ID && d.Subscriber == name && d.State != events.Parked && d.Replay == ""
+			if slices.ContainsFunc(m.deliveries, func(d model.Entry) bool {
+				return d.Event.ID == e.ID && d.Subscriber == name && d.State != model.Parked && d.Replay == ""
 			}) {
 				b.Oldest = e.Time
 				backlog[name] = b

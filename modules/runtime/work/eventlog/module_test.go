@@ -13,7 +13,6 @@ import (
 
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
-	"holon/transport/events"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
@@ -113,26 +112,26 @@ func (m module) count(t require.TestingT, ctx context.Context, text string, args
 }
 
 // order is an event of the order with the number n.
-func order(topic string, n int) *events.Event {
-	return &events.Event{
+func order(topic string, n int) *model.Event {
+	return &model.Event{
 		Topic: topic, Key: fmt.Sprint("order-", n), Version: int64(n), Schema: 1, Time: time.Now(),
 		Trace: "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01", Data: fmt.Appendf(nil, `{"n":%d}`, n),
 	}
 }
 
 // publish appends an event in a transaction of its own and returns its deliveries.
-func (m module) publish(t require.TestingT, ctx context.Context, e *events.Event, subscribers ...string) (committed []events.Delivery) {
+func (m module) publish(t require.TestingT, ctx context.Context, e *model.Event, subscribers ...string) (committed []model.Delivery) {
 	require.NoError(t, m.write(ctx, func(ctx context.Context) error {
-		return m.Append(ctx, e, subscribers, func(ds []events.Delivery) { committed = ds })
+		return m.Append(ctx, e, subscribers, func(ds []model.Delivery) { committed = ds })
 	}))
 	return committed
 }
 
 // fill publishes n orders to the subscribers.
-func (m module) fill(t require.TestingT, ctx context.Context, n int, subscribers ...string) (all []events.Delivery) {
+func (m module) fill(t require.TestingT, ctx context.Context, n int, subscribers ...string) (all []model.Delivery) {
 	require.NoError(t, m.write(ctx, func(ctx context.Context) error {
 		for i := range n {
-			err := m.Append(ctx, order(created, i), subscribers, func(ds []events.Delivery) { all = append(all, ds...) })
+			err := m.Append(ctx, order(created, i), subscribers, func(ds []model.Delivery) { all = append(all, ds...) })
 			if err != nil {
 				return err
 			}
@@ -143,14 +142,14 @@ func (m module) fill(t require.TestingT, ctx context.Context, n int, subscribers
 }
 
 // saveOutcomes saves the given state for deliveries. A failed delivery also gets a reason and a due time.
-func (m module) saveOutcomes(t require.TestingT, ctx context.Context, state events.State, ids ...int64) {
-	var out []events.Outcome
+func (m module) saveOutcomes(t require.TestingT, ctx context.Context, state model.State, ids ...int64) {
+	var out []model.Outcome
 	for _, id := range ids {
-		o := events.Outcome{ID: id, State: state}
-		if state != events.Delivered {
+		o := model.Outcome{ID: id, State: state}
+		if state != model.Delivered {
 			o.Attempts, o.Reason = 3, "no"
 		}
-		if state == events.Retrying {
+		if state == model.Retrying {
 			o.Due = later
 		}
 		out = append(out, o)
@@ -161,17 +160,17 @@ func (m module) saveOutcomes(t require.TestingT, ctx context.Context, state even
 var later = time.Now().Add(time.Hour).UTC().Truncate(time.Microsecond)
 
 // open returns all waiting and retrying deliveries.
-func (m module) open(t require.TestingT, ctx context.Context) []events.Delivery {
+func (m module) open(t require.TestingT, ctx context.Context) []model.Delivery {
 	open, err := m.Open(ctx, 0, 1<<20)
 	require.NoError(t, err)
 	return open
 }
 
-func (m module) list(t require.TestingT, ctx context.Context, f events.Filter) []events.Entry {
+func (m module) list(t require.TestingT, ctx context.Context, f model.Filter) []model.Entry {
 	entries, err := m.List(ctx, f)
 	require.NoError(t, err)
 	return entries
 }
 
 // ignoreDeliveries is a commit callback that does nothing.
-func ignoreDeliveries([]events.Delivery) {}
+func ignoreDeliveries([]model.Delivery) {}

@@ -8,7 +8,7 @@ import (
 
 	"holon/modules/runtime/db/owntables"
 	"holon/modules/storage"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 const (
@@ -123,7 +123,7 @@ func HandledAfter(ctx context.Context, db storage.DBTX, subscriber, afterEventID
 const selectSince = `SELECT id, topic, key, version, schema, time, trace, cause, data, '' FROM {events} WHERE id >= $1 ORDER BY id`
 
 // ForEachEventSince calls fn for each event in a module's SQLite file from a time on, oldest first. No module may have the file open.
-func ForEachEventSince(ctx context.Context, db storage.DBTX, from time.Time, fn func(events.Event) error) error {
+func ForEachEventSince(ctx context.Context, db storage.DBTX, from time.Time, fn func(model.Event) error) error {
 	if exists, err := hasEventLogTables(ctx, db); err != nil || !exists {
 		return err
 	}
@@ -133,7 +133,7 @@ func ForEachEventSince(ctx context.Context, db storage.DBTX, from time.Time, fn 
 	}
 	defer func() { _ = rows.Close() }() // rows.Err reports the error
 	for rows.Next() {
-		var e events.Event
+		var e model.Event
 		err := scanEvent(rows, &e)
 		if err == nil {
 			err = fn(e)

@@ -6,14 +6,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 func TestOpenInPages(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, m module) {
 		m.fill(t, t.Context(), 5, mailer, counter)
-		m.saveOutcomes(t, t.Context(), events.Delivered, 2)
-		m.saveOutcomes(t, t.Context(), events.Parked, 5)
+		m.saveOutcomes(t, t.Context(), model.Delivered, 2)
+		m.saveOutcomes(t, t.Context(), model.Parked, 5)
 		var got []int64
 		for after := int64(0); ; {
 			page, err := m.Open(t.Context(), after, 3)
@@ -32,12 +32,12 @@ func TestLoad(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, m module) {
 		committed := m.fill(t, t.Context(), 600, mailer, counter) // more than one statement's
 		open := m.open(t, t.Context())
-		load := []*events.Delivery{{EventID: "unknown"}}
+		load := []*model.Delivery{{EventID: "unknown"}}
 		for i := range open {
 			require.Nil(t, open[i].Event)
 			load = append(load, &open[i])
 		}
-		kept := &events.Event{ID: "kept"}
+		kept := &model.Event{ID: "kept"}
 		open[7].Event = kept
 		require.NoError(t, m.Load(t.Context(), load))
 		require.Nil(t, load[0].Event)
@@ -59,12 +59,12 @@ func TestBacklog(t *testing.T) {
 		require.Empty(t, backlog)
 
 		committed := m.fill(t, t.Context(), 4, mailer, counter)
-		m.saveOutcomes(t, t.Context(), events.Delivered, 1, 2) // the first event is done
-		m.saveOutcomes(t, t.Context(), events.Retrying, 3)
-		m.saveOutcomes(t, t.Context(), events.Parked, 4, 6, 8)
+		m.saveOutcomes(t, t.Context(), model.Delivered, 1, 2) // the first event is done
+		m.saveOutcomes(t, t.Context(), model.Retrying, 3)
+		m.saveOutcomes(t, t.Context(), model.Parked, 4, 6, 8)
 		backlog, err = m.Backlog(t.Context())
 		require.NoError(t, err)
-		require.Equal(t, []events.Backlog{
+		require.Equal(t, []model.Backlog{
 			{Subscriber: mailer, Open: 3, Retrying: 1, Oldest: committed[2].Event.Time},
 			{Subscriber: counter, Parked: 3},
 		}, backlog)
@@ -72,7 +72,7 @@ func TestBacklog(t *testing.T) {
 		require.NoError(t, m.exec(t.Context(), `DELETE FROM events`))
 		backlog, err = m.Backlog(t.Context())
 		require.NoError(t, err)
-		require.Equal(t, events.Backlog{Subscriber: mailer, Open: 3, Retrying: 1}, backlog[0], "of an event that is gone the time is unknown")
+		require.Equal(t, model.Backlog{Subscriber: mailer, Open: 3, Retrying: 1}, backlog[0], "of an event that is gone the time is unknown")
 	})
 }
 
@@ -85,11 +85,11 @@ func TestTail(t *testing.T) {
 		committed := m.fill(t, t.Context(), 5, mailer)
 		tail, err = m.Tail(t.Context(), "", 10)
 		require.NoError(t, err)
-		require.Equal(t, []events.Event{*committed[4].Event}, tail)
+		require.Equal(t, []model.Event{*committed[4].Event}, tail)
 
 		tail, err = m.Tail(t.Context(), committed[1].EventID, 2)
 		require.NoError(t, err)
-		require.Equal(t, []events.Event{*committed[2].Event, *committed[3].Event}, tail)
+		require.Equal(t, []model.Event{*committed[2].Event, *committed[3].Event}, tail)
 
 		tail, err = m.Tail(t.Context(), committed[4].EventID, 2)
 		require.NoError(t, err)
@@ -104,9 +104,9 @@ func TestReadsHonorCancellation(t *testing.T) {
 		cancel()
 		_, err := m.Open(ctx, 0, 1)
 		require.ErrorIs(t, err, context.Canceled)
-		_, err = m.List(ctx, events.Filter{})
+		_, err = m.List(ctx, model.Filter{})
 		require.ErrorIs(t, err, context.Canceled)
-		_, err = m.Drop(ctx, events.Filter{})
+		_, err = m.Drop(ctx, model.Filter{})
 		require.ErrorIs(t, err, context.Canceled)
 	})
 }

@@ -6,10 +6,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
-func ids(ds []events.Delivery) (ids []int64) {
+func ids(ds []model.Delivery) (ids []int64) {
 	for _, d := range ds {
 		ids = append(ids, d.ID)
 	}
@@ -34,7 +34,7 @@ func TestSaveDelivered(t *testing.T) {
 			t.Parallel()
 			m := openModule(t, t.TempDir())
 			m.fill(t, t.Context(), 8, mailer)
-			m.saveOutcomes(t, t.Context(), events.Delivered, row.done...)
+			m.saveOutcomes(t, t.Context(), model.Delivered, row.done...)
 			require.Equal(t, row.left, ids(m.open(t, t.Context())))
 		})
 	}
@@ -43,13 +43,13 @@ func TestSaveDelivered(t *testing.T) {
 func TestSaveFailures(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, m module) {
 		m.fill(t, t.Context(), 5, mailer)
-		require.NoError(t, m.SaveOutcomes(t.Context(), []events.Outcome{
-			{ID: 1, State: events.Delivered},
-			{ID: 2, State: events.Retrying, Attempts: 2, Reason: "mail is down", Due: later},
-			{ID: 3, State: events.Parked, Attempts: 6, Reason: "no such address"},
-			{ID: 4, State: events.Retrying, Due: later}, // postponed, without a failed attempt
-			{ID: 77, State: events.Retrying, Attempts: 1},
-			{ID: 78, State: events.Parked},
+		require.NoError(t, m.SaveOutcomes(t.Context(), []model.Outcome{
+			{ID: 1, State: model.Delivered},
+			{ID: 2, State: model.Retrying, Attempts: 2, Reason: "mail is down", Due: later},
+			{ID: 3, State: model.Parked, Attempts: 6, Reason: "no such address"},
+			{ID: 4, State: model.Retrying, Due: later}, // postponed, without a failed attempt
+			{ID: 77, State: model.Retrying, Attempts: 1},
+			{ID: 78, State: model.Parked},
 		}))
 		open := m.open(t, t.Context())
 		require.Equal(t, []int64{2, 4, 5}, ids(open))
@@ -59,18 +59,18 @@ func TestSaveFailures(t *testing.T) {
 		require.Equal(t, later, open[1].Due)
 		require.Equal(t, time.Time{}, open[2].Due)
 
-		var states []events.State
-		entries := m.list(t, t.Context(), events.Filter{})
+		var states []model.State
+		entries := m.list(t, t.Context(), model.Filter{})
 		for _, e := range entries {
 			states = append(states, e.State)
 		}
-		require.Equal(t, []events.State{events.Waiting, events.Retrying, events.Parked, events.Retrying, events.Delivered}, states)
+		require.Equal(t, []model.State{model.Waiting, model.Retrying, model.Parked, model.Retrying, model.Delivered}, states)
 		require.Equal(t, "no such address", entries[2].Reason)
 		require.Equal(t, 6, entries[2].Attempts)
 		require.Zero(t, entries[2].Due)
 		require.Equal(t, "mail is down", entries[3].Reason)
 
-		m.saveOutcomes(t, t.Context(), events.Retrying, 3)
+		m.saveOutcomes(t, t.Context(), model.Retrying, 3)
 		require.Equal(t, []int64{2, 3, 4, 5}, ids(m.open(t, t.Context())), "a parked one can be taken up again")
 	})
 }
@@ -79,16 +79,16 @@ func TestOutcomesAreSavedInOneTransaction(t *testing.T) {
 	t.Parallel()
 	m := openModule(t, t.TempDir())
 	m.fill(t, t.Context(), 3, mailer)
-	err := m.SaveOutcomes(t.Context(), []events.Outcome{
-		{ID: 1, State: events.Delivered}, {ID: 2, State: events.Parked}, {ID: 3, State: events.Waiting},
+	err := m.SaveOutcomes(t.Context(), []model.Outcome{
+		{ID: 1, State: model.Delivered}, {ID: 2, State: model.Parked}, {ID: 3, State: model.Waiting},
 	})
 	require.ErrorContains(t, err, `save the outcome of delivery 3: unexpected state "waiting"`)
 	require.Len(t, m.open(t, t.Context()), 3)
-	for event, out := range map[string]events.Outcome{
-		"DELETE": {ID: 1, State: events.Delivered}, "UPDATE": {ID: 1, State: events.Retrying},
+	for event, out := range map[string]model.Outcome{
+		"DELETE": {ID: 1, State: model.Delivered}, "UPDATE": {ID: 1, State: model.Retrying},
 	} {
 		require.NoError(t, m.exec(t.Context(), `CREATE TRIGGER no`+event+` BEFORE `+event+` ON deliveries BEGIN SELECT raise(ABORT, 'no'); END`))
-		require.ErrorContains(t, m.SaveOutcomes(t.Context(), []events.Outcome{out}), "save the outcome")
+		require.ErrorContains(t, m.SaveOutcomes(t.Context(), []model.Outcome{out}), "save the outcome")
 	}
 }
 

@@ -13,7 +13,8 @@ import (
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/storage"
 	"holon/transport/contract"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/runtime/wake"
 	"holon/transport/status"
@@ -72,7 +73,7 @@ func callAtOnce[T any](ctx context.Context, modules []module, work func(module, 
 	return results, errs
 }
 
-func heartbeat(m module, ctx context.Context) (events.Heartbeat, error) {
+func heartbeat(m module, ctx context.Context) (model.Heartbeat, error) {
 	return m.Heartbeat(ctx, "of-"+m.db.Stats().Server.Schema, time.Hour)
 }
 
@@ -197,7 +198,7 @@ func TestStoppedModuleLeavesTheCombinedRenewal(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	n := openThreeModules(t, false)
-	var last *events.Outbox
+	var last *delivery.Outbox
 	for _, m := range n.modules {
 		last = startOutbox(t, m.Ports(), newSubscriberSide(), contract.Subscriber{Name: counter})
 	}

@@ -12,7 +12,7 @@ import (
 
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/storage"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -29,10 +29,10 @@ func TestPipelinedHandlers(t *testing.T) {
 	// handleBatch returns the number of handler runs and of round trips.
 	handleBatch := func(pipelined bool, handle func(ctx context.Context, id string) error) (runs, trips int, err error) {
 		batches++
-		effects := make([]*events.Effect, size)
+		effects := make([]*model.Effect, size)
 		for i := range effects {
 			id := fmt.Sprint(batches, "-", i)
-			effects[i] = &events.Effect{Receipt: events.Receipt{Subscriber: counter, Event: id}, Context: t.Context(), Pipelined: pipelined,
+			effects[i] = &model.Effect{Receipt: model.Receipt{Subscriber: counter, Event: id}, Context: t.Context(), Pipelined: pipelined,
 				Run: func(ctx context.Context) error { runs++; return handle(ctx, id) }}
 		}
 		before := link.RoundTrips()
@@ -69,7 +69,7 @@ func TestPipelinedHandlers(t *testing.T) {
 	// Each of these handlers also publishes an event, and the statement of one fails.
 	_, _, err = handleBatch(true, func(ctx context.Context, id string) error {
 		require.NoError(t, insertTwo(ctx, id))
-		require.NoError(t, m.Append(ctx, order(created, 1), nil, func([]events.Delivery) { t.Error("committed", id) }))
+		require.NoError(t, m.Append(ctx, order(created, 1), nil, func([]model.Delivery) { t.Error("committed", id) }))
 		if id == "4-20" {
 			return m.exec(ctx, insertOrder, id)
 		}
@@ -117,7 +117,7 @@ func TestHandlersDoNotQueueBehindWrites(t *testing.T) {
 	fewestAhead := int64(writers)
 	for try := range 10 { // this goroutine may be paused before it joins the queue
 		before := written.Load()
-		require.NoError(t, m.HandleBatch(ctx, []*events.Effect{{Receipt: events.Receipt{Subscriber: counter, Event: fmt.Sprint(try)}, Context: ctx,
+		require.NoError(t, m.HandleBatch(ctx, []*model.Effect{{Receipt: model.Receipt{Subscriber: counter, Event: fmt.Sprint(try)}, Context: ctx,
 			Run: func(context.Context) error {
 				fewestAhead = min(fewestAhead, written.Load()-before)
 				return nil

@@ -14,7 +14,7 @@ import (
 
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/transport/contract"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -91,7 +91,7 @@ func TestPollsCostByWhatTheyReturn(t *testing.T) {
 		_, db, m, got, oneByOne := begin(t)
 		db.exec(`VACUUM ANALYZE "order".deliveries, "order".events`)
 		out := startOutbox(t, m.Ports(), countingPublisher{got, "a"}, contract.Subscriber{Name: counter})
-		load := func(id string) { require.NoError(t, m.Load(t.Context(), []*events.Delivery{{EventID: id}})) }
+		load := func(id string) { require.NoError(t, m.Load(t.Context(), []*model.Delivery{{EventID: id}})) }
 		for range plans {
 			oneByOne(1)
 			load("none")
@@ -108,7 +108,7 @@ func TestPollsCostByWhatTheyReturn(t *testing.T) {
 		out.Stop()
 		db.publish("waiting-", burst, "'key-' || i")
 		require.Less(t, db.pages(func() { load("burst-00000001") }), 10)
-		require.Less(t, db.pages(func() { m.saveOutcomes(t, t.Context(), events.Delivered, plans+burst+1) }), 25)
+		require.Less(t, db.pages(func() { m.saveOutcomes(t, t.Context(), model.Delivered, plans+burst+1) }), 25)
 	})
 
 	t.Run("beside dead rows", func(t *testing.T) {
@@ -175,7 +175,7 @@ func TestRetryOnAnotherNode(t *testing.T) {
 	startOutbox(t, openShared(t, p).Ports(), side, contract.Subscriber{Name: counter})
 	m.publish(t, t.Context(), order(created, 1), counter)
 	require.Eventually(t, func() bool { return side.count() == 1 }, 15*time.Second, 5*time.Millisecond)
-	_, err := m.Retry(t.Context(), events.Filter{State: events.Parked})
+	_, err := m.Retry(t.Context(), model.Filter{State: model.Parked})
 	require.NoError(t, err)
 	m.publish(t, t.Context(), order(created, 2), counter)
 	require.Eventually(t, func() bool { return side.count() == 3 }, 15*time.Second, 5*time.Millisecond)
@@ -208,7 +208,7 @@ func TestLongQueueOfOneKey(t *testing.T) {
 				errs[i] = errModule
 			}
 		}
-		return &events.PartialError{Errs: errs}
+		return &model.PartialError{Errs: errs}
 	}), contract.Subscriber{Name: counter})
 	require.Eventually(t, func() bool { return side.count() == n+1 }, 2*time.Minute, 5*time.Millisecond)
 	require.Empty(t, side.wrong)
@@ -225,7 +225,7 @@ func TestTimerOfAnotherNode(t *testing.T) {
 	out := startOutbox(t, openShared(t, p).Ports(), countingPublisher{got, "a"}, contract.Subscriber{Name: counter})
 	require.Eventually(t, out.IsLeader, time.Minute, 5*time.Millisecond)
 	require.NoError(t, m.write(t.Context(), func(ctx context.Context) error {
-		return m.SetTimer(ctx, events.Timer{Topic: wasCounted.Name, Key: "a", Due: time.Now(), Schema: 1, Data: []byte("{}")}, func() {})
+		return m.SetTimer(ctx, model.Timer{Topic: wasCounted.Name, Key: "a", Due: time.Now(), Schema: 1, Data: []byte("{}")}, func() {})
 	}))
 	require.Eventually(t, func() bool { _, sum := got.of(counter); return sum == 1 }, 15*time.Second, 5*time.Millisecond)
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"holon/modules/storage"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/wake"
 )
 
@@ -52,7 +52,7 @@ var deleteExpiredLeases = logSQL.addForPostgres(`DELETE FROM {relays} WHERE unti
 // logState is what a relay reads of the log periodically. Nodes lacks the calling node. Due is the time of the next timer, and FirstStaged
 // the lowest seq of a staged event. Both are nil if there is none.
 type logState struct {
-	events.Heartbeat
+	model.Heartbeat
 	Writers          []string
 	Due, FirstStaged *int64
 	Staging          writersSnapshot
@@ -74,7 +74,7 @@ func (p *deliveryPoller) EndLease(ctx context.Context, node string) error {
 // Heartbeat renews a node's lease for delivering events, or ends it if leaseDuration is 0. With the same statement it reads what a
 // relay checks each second: the live nodes, changes to the log, and the next timer if that is due within a minute. It also updates the
 // id below which no new delivery can appear, and the floors of timers and staged events.
-func (p *deliveryPoller) Heartbeat(ctx context.Context, node string, leaseDuration time.Duration) (h events.Heartbeat, err error) {
+func (p *deliveryPoller) Heartbeat(ctx context.Context, node string, leaseDuration time.Duration) (h model.Heartbeat, err error) {
 	p.horizon.samplingMu.Lock()
 	defer p.horizon.samplingMu.Unlock()
 	horizon, epoch := p.horizon.lastCommittedOrAbandonedID()
@@ -86,7 +86,7 @@ func (p *deliveryPoller) Heartbeat(ctx context.Context, node string, leaseDurati
 	s, err := p.queryState(storage.Freeing(ctx), p.db.Write, "relay lease", upsertHeartbeat, node, leaseDuration.Microseconds(), horizon, epoch,
 		timers.from, timers.to, staged.seq, staged.epoch, stagedHorizon)
 	if err != nil {
-		return events.Heartbeat{}, fmt.Errorf("renew the lease of this node's relay: %w", err)
+		return model.Heartbeat{}, fmt.Errorf("renew the lease of this node's relay: %w", err)
 	}
 	h = s.Heartbeat
 	if leaseDuration > 0 {
@@ -164,7 +164,7 @@ const (
 
 // Poll returns the first pending deliveries that the query selects, ordered by id. If revision differs from that of an earlier call,
 // the relay must reload the deliveries that it has in memory. Both results come from one database snapshot.
-func (p *deliveryPoller) Poll(ctx context.Context, query events.Poll) (open []events.Delivery, revision events.Revision, err error) {
+func (p *deliveryPoller) Poll(ctx context.Context, query model.Poll) (open []model.Delivery, revision model.Revision, err error) {
 	var shards int64
 	for _, shard := range query.Shards {
 		shards |= 1 << shard
@@ -174,8 +174,8 @@ func (p *deliveryPoller) Poll(ctx context.Context, query events.Poll) (open []ev
 		maxPayload = maxPolledPayload
 	}
 	var toConfirm string
-	scan := func(r rowScanner, d *events.Delivery) error {
-		var e events.Event
+	scan := func(r rowScanner, d *model.Delivery) error {
+		var e model.Event
 		var due, at int64
 		err := r.Scan(&revision.Epoch, &revision.Changes, &d.ID, &d.EventID, &d.Key, &d.Replay, &d.Attempts, &due,
 			&e.Topic, &e.Version, &e.Schema, &at, &e.Trace, &e.Cause, &e.Data, &e.Timer, &d.Reason, &d.Topic, &toConfirm)
@@ -188,14 +188,14 @@ func (p *deliveryPoller) Poll(ctx context.Context, query events.Poll) (open []ev
 	floor := p.counter.currentFloor()
 	open, err = queryRowsReadOnly(ctx, p.db, selectPoll, scan, query.Subscriber, query.After, shards, jsonArray(query.SkipIDs), jsonArray(query.SkipKeys),
 		query.Limit, maxPayload, floor.lastClosedID(), floor.revision)
-	open = slices.DeleteFunc(open, func(d events.Delivery) bool { return d.ID == 0 })
+	open = slices.DeleteFunc(open, func(d model.Delivery) bool { return d.ID == 0 })
 	if err == nil && len(open) > 0 {
 		err = p.standby.confirm(ctx, p.db, toConfirm)
 	}
 	if err != nil {
-		return nil, events.Revision{}, fmt.Errorf("read open deliveries: %w", err)
+		return nil, model.Revision{}, fmt.Errorf("read open deliveries: %w", err)
 	}
-	slices.SortFunc(open, func(a, b events.Delivery) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(open, func(a, b model.Delivery) int { return cmp.Compare(a.ID, b.ID) })
 	return open, revision, nil
 }
 
@@ -215,10 +215,10 @@ const (
 )
 
 // Next returns a subscriber's oldest pending deliveries for each of the given keys. Page.Deep lists the keys that may have more.
-func (p *deliveryPoller) Next(ctx context.Context, subscriber string, keys []string) (page events.Page, err error) {
+func (p *deliveryPoller) Next(ctx context.Context, subscriber string, keys []string) (page model.Page, err error) {
 	perKey := max(maxDeliveriesPerKey, deliveriesForFewKeys/max(len(keys), 1))
 	var toConfirm string
-	page.Open, err = queryRowsReadOnly(ctx, p.db, selectOpenOfKeys, func(r rowScanner, d *events.Delivery) error {
+	page.Open, err = queryRowsReadOnly(ctx, p.db, selectOpenOfKeys, func(r rowScanner, d *model.Delivery) error {
 		var due int64
 		err := r.Scan(&d.ID, &d.EventID, &d.Subscriber, &d.Key, &d.Replay, &d.Attempts, &due, &d.Reason, &d.Topic, &toConfirm)
 		d.Due = fromUnixMicrosOrZero(due)
@@ -228,7 +228,7 @@ func (p *deliveryPoller) Next(ctx context.Context, subscriber string, keys []str
 		err = p.standby.confirm(ctx, p.db, toConfirm)
 	}
 	if err != nil {
-		return events.Page{}, fmt.Errorf("read open deliveries: %w", err)
+		return model.Page{}, fmt.Errorf("read open deliveries: %w", err)
 	}
 	countByKey := make(map[string]int)
 	for _, d := range page.Open {

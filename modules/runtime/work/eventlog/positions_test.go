@@ -11,7 +11,8 @@ import (
 
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -37,7 +38,7 @@ func testFloor(t *testing.T, p storage.Params) {
 	defer func() { require.NoError(t, m.db.Close(ctx)) }()
 	store := func(after time.Duration, next int64) {
 		now = began.Add(after)
-		require.NoError(t, arrivals.Receive(ctx, []*events.Arrival{{Inlet: "bank", ID: fmt.Sprint(next)}}, func(*events.Arrival, []events.Delivery) {}))
+		require.NoError(t, arrivals.Receive(ctx, []*delivery.Arrival{{Inlet: "bank", ID: fmt.Sprint(next)}}, func(*delivery.Arrival, []model.Delivery) {}))
 		require.NoError(t, positions.Save(ctx, map[string]int64{"p": next}, false))
 	}
 	floorAfterForgetting := func(partition string, before time.Duration) int64 {

@@ -8,7 +8,8 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/stretchr/testify/require"
 
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/bus"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -19,7 +20,7 @@ const counters = "CREATE TABLE counters (key text PRIMARY KEY, n bigint NOT NULL
 func TestReasonWithNUL(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	local := events.NewLocal()
+	local := bus.NewLocal()
 	t.Cleanup(func() { require.NoError(t, local.Close()) })
 	messages, err := local.Subscribe(t.Context(), counter)
 	require.NoError(t, err)
@@ -38,7 +39,7 @@ func TestReasonWithNUL(t *testing.T) {
 	require.NoError(t, r.count(t.Context(), "bad", 0))
 	require.NoError(t, r.count(t.Context(), "good", 0))
 	require.Eventually(t, func() bool { return len(r.open(t, t.Context())) == 0 }, time.Minute, 10*time.Millisecond)
-	parked := r.list(t, t.Context(), events.Filter{State: events.Parked})
+	parked := r.list(t, t.Context(), model.Filter{State: model.Parked})
 	require.Len(t, parked, 1)
 	require.Equal(t, "the bank said: no", parked[0].Reason)
 }
@@ -64,7 +65,7 @@ func TestDroppedInFlight(t *testing.T) {
 	require.NoError(t, r.exec(t.Context(), counters))
 	require.NoError(t, r.count(t.Context(), "a", 0))
 	require.Equal(t, "1", <-arrived)
-	n, err := r.out.Drop(t.Context(), events.Filter{Key: "a"})
+	n, err := r.out.Drop(t.Context(), model.Filter{Key: "a"})
 	require.NoError(t, err)
 	require.Equal(t, 1, n)
 	require.NoError(t, r.count(t.Context(), "a", 0))

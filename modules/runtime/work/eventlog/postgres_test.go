@@ -20,7 +20,9 @@ import (
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/modules/storage"
 	"holon/transport/contract"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/bus"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -106,7 +108,7 @@ func (s *subscriberSide) count() int {
 // relay is one node with the module.
 type relay struct {
 	module
-	out *events.Outbox
+	out *delivery.Outbox
 }
 
 func startRelay(t *testing.T, p storage.Params, to sender, moreTopics ...contract.AnyTopic) relay {
@@ -120,12 +122,12 @@ func startRelay(t *testing.T, p storage.Params, to sender, moreTopics ...contrac
 
 func openRelay(ctx context.Context, t require.TestingT, p storage.Params, to sender, moreTopics ...contract.AnyTopic) relay {
 	r, topics := relay{module: moduleWith(t, p)}, append([]contract.AnyTopic{wasCounted}, moreTopics...)
-	metrics, err := events.NewMetrics(prometheus.NewRegistry())
+	metrics, err := delivery.NewMetrics(prometheus.NewRegistry())
 	require.NoError(t, err)
-	r.out, err = events.NewOutbox(events.OutboxParams{
+	r.out, err = delivery.NewOutbox(delivery.OutboxParams{
 		Module: "order", Topics: topics, Ports: r.Ports(), Publisher: publishOnly{to}, Metrics: metrics,
 		Subscribers: []contract.Subscriber{{Name: counter, Topics: topics}},
-		Settings:    events.Settings{Timeout: time.Second, Keep: time.Hour, MaxBacklog: 1_000_000}, Free: r.db.Free,
+		Settings:    model.Settings{Timeout: time.Second, Keep: time.Hour, MaxBacklog: 1_000_000}, Free: r.db.Free,
 		Log: slog.New(slog.DiscardHandler),
 	})
 	require.NoError(t, err)
@@ -303,7 +305,7 @@ func behindProxy(t *testing.T) (m module, proxy *countingProxy, place func(n int
 					return err
 				}
 			}
-			return m.Append(ctx, order(created, n), []string{mailer, counter}, func([]events.Delivery) {})
+			return m.Append(ctx, order(created, n), []string{mailer, counter}, func([]model.Delivery) {})
 		}))
 	}
 }
@@ -325,18 +327,18 @@ func TestSharedInboxHasOneIdentity(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	p := postgresParams(t, "billing")
-	var replies [2]events.ReconcileResponse
+	var replies [2]model.ReconcileResponse
 	for i := range replies {
 		p.Dir = t.TempDir()
-		f := &modulePair{billing: moduleWith(t, p), local: events.NewLocal()}
+		f := &modulePair{billing: moduleWith(t, p), local: bus.NewLocal()}
 		var err error
-		f.metrics, err = events.NewMetrics(prometheus.NewRegistry())
+		f.metrics, err = delivery.NewMetrics(prometheus.NewRegistry())
 		require.NoError(t, err)
 		require.NoError(t, f.billing.db.Open(t.Context()))
 		t.Cleanup(func() { require.NoError(t, f.billing.db.Close(context.WithoutCancel(t.Context()))) })
 		f.startConsumer(t)
 		t.Cleanup(f.in.Stop)
-		replies[i], err = f.local.Query(t.Context(), bills.Name, events.ReconcileRequest{})
+		replies[i], err = f.local.Query(t.Context(), bills.Name, model.ReconcileRequest{})
 		require.NoError(t, err)
 	}
 	require.NotEmpty(t, replies[0].Run)

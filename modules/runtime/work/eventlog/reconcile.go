@@ -9,7 +9,7 @@ import (
 
 	"holon/modules/runtime/db/writeflag"
 	"holon/modules/storage"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 // reconcileStore finds and repairs the differences between a publisher and a subscriber after one of them was restored from a backup.
@@ -87,21 +87,21 @@ func (s *reconcileStore) RecordStart(ctx context.Context) error {
 
 // Gaps returns the ranges of event ids in which a restore may have lost events, newest first. Each range lies between the last event
 // before a start of the module and the first event after that start.
-func (s *reconcileStore) Gaps(ctx context.Context) ([]events.Gap, error) {
-	gaps, err := queryRowsReadOnly(ctx, s.db, selectGaps, func(r rowScanner, g *events.Gap) error { return r.Scan(&g.After, &g.Before) }, maxGaps)
+func (s *reconcileStore) Gaps(ctx context.Context) ([]model.Gap, error) {
+	gaps, err := queryRowsReadOnly(ctx, s.db, selectGaps, func(r rowScanner, g *model.Gap) error { return r.Scan(&g.After, &g.Before) }, maxGaps)
 	if s.db.onPostgres {
 		// On PostgreSQL, ranges of possibly lost events exist only if the data was copied from SQLite. Omit the newest range if it has
 		// no end yet, because other nodes may still be adding events to it. The publisher checks those ids anyway, when it compares a
 		// subscriber's inbox with the log.
-		gaps = slices.DeleteFunc(gaps, func(g events.Gap) bool { return g.Before == aboveAllIDs })
+		gaps = slices.DeleteFunc(gaps, func(g model.Gap) bool { return g.Before == aboveAllIDs })
 	}
 	return gaps, wrapError(err, "read the gaps of the event log")
 }
 
 // Delivered lists up to limit deliveries that a subscriber has finished, oldest first. It considers only events with ids above afterID
 // that were published from since on. Dropped deliveries do not count.
-func (s *reconcileStore) Delivered(ctx context.Context, subscriber, afterID string, since time.Time, limit int) ([]events.Delivery, error) {
-	var done []events.Delivery
+func (s *reconcileStore) Delivered(ctx context.Context, subscriber, afterID string, since time.Time, limit int) ([]model.Delivery, error) {
+	var done []model.Delivery
 	size := max(limit, rowsPerRange) // each statement reads the whole table of deliveries on SQLite
 	err := forEachRange(ctx, s.db, selectEventRangeEnd, size, max(afterID, minEventIDAt(since)), func(r idRange) (bool, error) {
 		found, err := queryRowsReadOnly(ctx, s.db, selectDelivered, scanEventIDAndKey, r.after, joinAndEncloseInCommas(subscriber), subscriber, limit-len(done), r.upTo)
@@ -113,7 +113,7 @@ func (s *reconcileStore) Delivered(ctx context.Context, subscriber, afterID stri
 
 // Redeliver delivers events to a subscriber a second time: it creates a new delivery, labelled with replayID, for the event of each given
 // delivery. It calls committed after the commit.
-func (s *reconcileStore) Redeliver(ctx context.Context, subscriber, replayID string, deliveries []events.Delivery, committed func([]events.Delivery)) error {
+func (s *reconcileStore) Redeliver(ctx context.Context, subscriber, replayID string, deliveries []model.Delivery, committed func([]model.Delivery)) error {
 	s.deliveries.retentionMu.Lock()
 	defer s.deliveries.retentionMu.Unlock()
 	return wrapError(s.deliveries.addRedeliveries(ctx, subscriber, replayID, deliveries, committed), "deliver events to %s again", subscriber)
@@ -136,7 +136,7 @@ func (s *reconcileStore) Latest(ctx context.Context, subscriber string) (string,
 
 // HandledKeysInGaps finds the keys for which a subscriber has handled events that the publisher has lost in a restore. gaps are the ranges
 // of event ids that the publisher's log lacks. HandledKeysInGaps returns up to limit keys.
-func (s *reconcileStore) HandledKeysInGaps(ctx context.Context, subscriber string, gaps []events.Gap, limit int) ([]string, error) {
+func (s *reconcileStore) HandledKeysInGaps(ctx context.Context, subscriber string, gaps []model.Gap, limit int) ([]string, error) {
 	keys, err := withReadStatements(ctx, s.db, func(ctx context.Context, q preparedStatements) (keys []string, err error) {
 		for _, g := range gaps {
 			found, err := queryAll(ctx, q[selectKeysInGap], scanValue[string], g.After, g.Before, subscriber, limit-len(keys))
@@ -151,7 +151,7 @@ func (s *reconcileStore) HandledKeysInGaps(ctx context.Context, subscriber strin
 
 // DeleteReceiptsInGaps makes a subscriber forget that it has handled events which the publisher has lost in a restore. It deletes their
 // inbox rows, for the given event keys only. gaps are the ranges of lost event ids.
-func (s *reconcileStore) DeleteReceiptsInGaps(ctx context.Context, subscriber string, gaps []events.Gap, keys []string) error {
+func (s *reconcileStore) DeleteReceiptsInGaps(ctx context.Context, subscriber string, gaps []model.Gap, keys []string) error {
 	err := s.db.Write(ctx, func(ctx context.Context, q preparedStatements) error {
 		for _, g := range gaps {
 			if err := q.exec(ctx, deleteReceiptsInGap, g.After, g.Before, subscriber, jsonArray(keys)); err != nil {
@@ -267,7 +267,7 @@ func (s *reconcileStore) SetCheckpoint(ctx context.Context, name, eventID, epoch
 // The lost events of those keys must no longer count as handled, so Rewind labels their inbox rows with replayID. checkpoint names the
 // saved position up to which the inbox has been checked against the publisher's log. Rewind moves it back to the last event that was
 // handled before the gaps.
-func (s *reconcileStore) Rewind(ctx context.Context, subscriber, checkpoint, replayID string, gaps []events.Gap, keys []string) error {
+func (s *reconcileStore) Rewind(ctx context.Context, subscriber, checkpoint, replayID string, gaps []model.Gap, keys []string) error {
 	defer s.savedCheckpoints.Delete(checkpoint)
 	err := s.db.Write(ctx, func(ctx context.Context, q preparedStatements) error {
 		for _, g := range gaps {

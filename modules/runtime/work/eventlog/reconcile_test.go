@@ -13,7 +13,11 @@ import (
 
 	"holon/modules/storage"
 	"holon/transport/contract"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/bus"
+	"holon/transport/runtime/delivery/consumer"
+	"holon/transport/runtime/delivery/model"
+	"holon/transport/runtime/delivery/reconcile"
 	"holon/transport/runtime/testkit/eventstest"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/runtime/wake"
@@ -34,10 +38,10 @@ var (
 // modulePair is the module order, which publishes, and the module billing, which keeps a copy of order's data.
 type modulePair struct {
 	order, billing module
-	box            *events.Outbox
-	in             *events.Consumer
-	local          *events.Local
-	metrics        *events.Metrics
+	box            *delivery.Outbox
+	in             *consumer.Consumer
+	local          *bus.Local
+	metrics        *delivery.Metrics
 }
 
 // open opens both stores, and starts both modules.
@@ -56,13 +60,13 @@ func openStores(t *testing.T, order, billing string) *modulePair {
 
 func openModules(t *testing.T, order, billing module) *modulePair {
 	t.Helper()
-	f := &modulePair{order: order, billing: billing, local: events.NewLocal()}
+	f := &modulePair{order: order, billing: billing, local: bus.NewLocal()}
 	require.NoError(t, f.order.db.Open(t.Context()))
 	require.NoError(t, f.billing.db.Open(t.Context()))
 	require.NoError(t, f.order.exec(t.Context(), `CREATE TABLE IF NOT EXISTS parts (key text PRIMARY KEY, version bigint)`))
 	require.NoError(t, f.billing.exec(t.Context(), `CREATE TABLE IF NOT EXISTS parts (key text PRIMARY KEY, version bigint)`))
 	var err error
-	f.metrics, err = events.NewMetrics(prometheus.NewRegistry())
+	f.metrics, err = delivery.NewMetrics(prometheus.NewRegistry())
 	require.NoError(t, err)
 	return f
 }
@@ -73,12 +77,12 @@ func (f *modulePair) publisher() eventstest.OneInstance {
 }
 
 // startOutbox starts the order module's side with a publisher.
-func (f *modulePair) startOutbox(t *testing.T, p events.Publisher) {
+func (f *modulePair) startOutbox(t *testing.T, p model.Publisher) {
 	t.Helper()
 	var err error
-	f.box, err = events.NewOutbox(events.OutboxParams{
+	f.box, err = delivery.NewOutbox(delivery.OutboxParams{
 		Module: "order", Topics: []contract.AnyTopic{changed}, Subscribers: []contract.Subscriber{bills}, Ports: f.order.Ports(),
-		Publisher: p, Settings: events.DefaultSettings(), Free: func() (int64, error) { return 1 << 40, nil },
+		Publisher: p, Settings: model.DefaultSettings(), Free: func() (int64, error) { return 1 << 40, nil },
 		Log: slog.New(slog.DiscardHandler), Metrics: f.metrics,
 	})
 	require.NoError(t, err)
@@ -98,10 +102,10 @@ func (f *modulePair) startOutbox(t *testing.T, p events.Publisher) {
 func (f *modulePair) startConsumer(t *testing.T) {
 	t.Helper()
 	var err error
-	f.in, err = events.NewConsumer(events.ConsumerParams{
-		Module: "billing", Declared: []contract.Subscriber{bills}, Ports: f.billing.Ports(), Source: f.local, Settings: events.DefaultSettings(),
+	f.in, err = delivery.NewConsumer(delivery.ConsumerParams{
+		Module: "billing", Declared: []contract.Subscriber{bills}, Ports: f.billing.Ports(), Source: f.local, Settings: model.DefaultSettings(),
 		Log: slog.New(slog.DiscardHandler), Metrics: f.metrics,
-		Subscriptions: []events.Subscription{events.Subscribe(bills, events.On(changed, f.billing.upsertPart), events.Forget(f.billing.forget))},
+		Subscriptions: []delivery.Subscription{delivery.Subscribe(bills, delivery.On(changed, f.billing.upsertPart), delivery.Forget(f.billing.forget))},
 	})
 	require.NoError(t, err)
 	require.NoError(t, f.in.Start(t.Context()))
@@ -217,19 +221,19 @@ func TestNotComparedYet(t *testing.T) {
 // TestDroppedStaysDropped checks that a reconciliation does not repeat a delivery that an operator has dropped.
 func TestDroppedStaysDropped(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, m module) {
-		var all []events.Delivery
+		var all []model.Delivery
 		for n := range 2 {
 			require.NoError(t, m.write(t.Context(), func(ctx context.Context) error {
-				return m.Append(ctx, order(created, n), []string{mailer, counter}, func(d []events.Delivery) { all = append(all, d...) })
+				return m.Append(ctx, order(created, n), []string{mailer, counter}, func(d []model.Delivery) { all = append(all, d...) })
 			}))
 		}
 		require.Len(t, all, 4)
-		dropped, err := m.Drop(t.Context(), events.Filter{Subscriber: mailer, ID: all[0].EventID})
+		dropped, err := m.Drop(t.Context(), model.Filter{Subscriber: mailer, ID: all[0].EventID})
 		require.NoError(t, err)
 		require.Len(t, dropped, 1)
-		var taken []events.Outcome
+		var taken []model.Outcome
 		for _, d := range all {
-			taken = append(taken, events.Outcome{ID: d.ID, State: events.Delivered})
+			taken = append(taken, model.Outcome{ID: d.ID, State: model.Delivered})
 		}
 		require.NoError(t, m.SaveOutcomes(t.Context(), taken))
 		require.NoError(t, m.RecordStart(t.Context()))
@@ -285,13 +289,13 @@ func TestBackupsOfTwoTimes(t *testing.T) {
 
 // slowComparison is a publisher whose requests about lost events wait until proceed is closed.
 type slowComparison struct {
-	events.Publisher
+	model.Publisher
 	proceed, waiting chan struct{}
 	// forgotten has the keys that the subscriber was told to forget.
 	forgotten *[]string
 }
 
-func (s slowComparison) Query(ctx context.Context, subscriber string, req events.ReconcileRequest) (events.ReconcileResponse, error) {
+func (s slowComparison) Query(ctx context.Context, subscriber string, req model.ReconcileRequest) (model.ReconcileResponse, error) {
 	if len(req.Gaps) > 0 {
 		wake.Notify(s.waiting)
 		select {
@@ -325,8 +329,8 @@ func TestDeliveriesDuringAComparison(t *testing.T) {
 	f.publish(t, 2, "a", "new")
 	require.Eventually(t, func() bool { return f.billing.parts(t)["new"] == 2 }, time.Minute, 5*time.Millisecond)
 	require.Equal(t, map[string]int64{"a": 5, "lost": 5, "new": 2}, f.billing.parts(t))
-	comparison := func() *events.Comparison {
-		backlog, err := events.NewAdmin([]*events.Outbox{f.box}, nil).Backlog(t.Context())
+	comparison := func() *reconcile.Comparison {
+		backlog, err := delivery.NewAdmin([]*delivery.Outbox{f.box}, nil).Backlog(t.Context())
 		require.NoError(t, err)
 		return backlog[0].Comparison
 	}

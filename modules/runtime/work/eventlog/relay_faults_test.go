@@ -17,31 +17,32 @@ import (
 
 	"holon/modules/runtime/db/postgres/postgrestest"
 	"holon/transport/contract"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
 
 // observedLog passes the result of each poll to the test, and saves no outcomes while failSave is set.
 type observedLog struct {
 	module
-	polled   func([]events.Delivery)
+	polled   func([]model.Delivery)
 	failSave *atomic.Bool
 }
 
-func (w observedLog) ports() *events.Ports {
+func (w observedLog) ports() *model.Ports {
 	p := w.Ports()
 	p.Log = w
 	p.Poller = w
 	return p
 }
 
-func (w observedLog) Poll(ctx context.Context, p events.Poll) ([]events.Delivery, events.Revision, error) {
+func (w observedLog) Poll(ctx context.Context, p model.Poll) ([]model.Delivery, model.Revision, error) {
 	open, revision, err := w.module.Poll(ctx, p)
 	w.polled(open)
 	return open, revision, err
 }
 
-func (w observedLog) SaveOutcomes(ctx context.Context, outcomes []events.Outcome) error {
+func (w observedLog) SaveOutcomes(ctx context.Context, outcomes []model.Outcome) error {
 	if w.failSave != nil && w.failSave.Load() {
 		return errModule
 	}
@@ -56,7 +57,7 @@ func TestSlowPolls(t *testing.T) {
 	m, db := openShared(t, databaseParams(t, "order", address)), connect(t, address)
 	const polls = 40
 	n, delivered := 0, make(chan int, 1)
-	startOutbox(t, observedLog{module: m, polled: func([]events.Delivery) {
+	startOutbox(t, observedLog{module: m, polled: func([]model.Delivery) {
 		if n++; n < polls {
 			db.publish(fmt.Sprint("e-", n, "-"), 1, fmt.Sprintf("'key-%d'", n))
 			db.exec("SELECT pg_sleep(0.025)")
@@ -73,11 +74,11 @@ func TestAdmissionOnANodeThatDoesNotDeliver(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	m := openShared(t, postgresParams(t, "order"))
-	metrics, err := events.NewMetrics(prometheus.NewRegistry())
+	metrics, err := delivery.NewMetrics(prometheus.NewRegistry())
 	require.NoError(t, err)
-	settings := events.DefaultSettings()
+	settings := model.DefaultSettings()
 	settings.MaxBacklog = 2
-	out, err := events.NewOutbox(events.OutboxParams{
+	out, err := delivery.NewOutbox(delivery.OutboxParams{
 		Module: "order", Topics: []contract.AnyTopic{wasCounted}, Ports: m.Ports(), Metrics: metrics, Settings: settings,
 		Log: slog.New(slog.DiscardHandler), Subscribers: []contract.Subscriber{{Name: counter, Topics: []contract.AnyTopic{wasCounted}}},
 		Free: func() (int64, error) { return 1 << 40, nil },
@@ -101,8 +102,8 @@ func TestOrderAfterPostgresIsRestored(t *testing.T) {
 	var mu sync.Mutex
 	var came string
 	seen := func() string { mu.Lock(); defer mu.Unlock(); return came }
-	bothFound := func(open []events.Delivery) {
-		if slices.ContainsFunc(open, func(d events.Delivery) bool { return strings.HasPrefix(d.EventID, "1-") }) && len(open) == 2 {
+	bothFound := func(open []model.Delivery) {
+		if slices.ContainsFunc(open, func(d model.Delivery) bool { return strings.HasPrefix(d.EventID, "1-") }) && len(open) == 2 {
 			noMarks.Store(false)
 		}
 	}

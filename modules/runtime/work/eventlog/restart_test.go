@@ -16,7 +16,10 @@ import (
 
 	"holon/modules/storage"
 	"holon/transport/contract"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/bus"
+	"holon/transport/runtime/delivery/consumer"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/eventstest"
 	"holon/transport/runtime/testkit/testenv"
 )
@@ -26,17 +29,17 @@ type restartingNode struct {
 	boot     string
 	registry *prometheus.Registry
 	params   map[string]storage.Params
-	local    *events.Local
-	clock    *events.Clock
-	metrics  *events.Metrics
+	local    *bus.Local
+	clock    *delivery.Clock
+	metrics  *delivery.Metrics
 	// forgotten counts corrections, of which none is needed without a restore.
 	forgotten atomic.Int64
 
 	// calls is read-locked by publishers, and write-locked while order restarts.
 	calls          sync.RWMutex
 	order, billing module
-	box            *events.Outbox
-	in             *events.Consumer
+	box            *delivery.Outbox
+	in             *consumer.Consumer
 }
 
 func (n *restartingNode) open(t *testing.T, name string) module {
@@ -50,12 +53,12 @@ func (n *restartingNode) open(t *testing.T, name string) module {
 func (n *restartingNode) startOrder(t *testing.T) {
 	t.Helper()
 	n.order = n.open(t, "order")
-	settings := events.DefaultSettings()
+	settings := model.DefaultSettings()
 	settings.Retry = nil // an attempt that counts parks its event
 	var err error
-	n.box, err = events.NewOutbox(events.OutboxParams{
+	n.box, err = delivery.NewOutbox(delivery.OutboxParams{
 		Module: "order", Topics: []contract.AnyTopic{changed}, Subscribers: []contract.Subscriber{bills}, Ports: n.order.Ports(),
-		Publisher: events.NewDirect(n.local, eventstest.NoCluster{}), Settings: settings, Free: func() (int64, error) { return 1 << 40, nil },
+		Publisher: bus.NewDirect(n.local, eventstest.NoCluster{}), Settings: settings, Free: func() (int64, error) { return 1 << 40, nil },
 		Log: slog.New(slog.DiscardHandler), Metrics: n.metrics, Clock: n.clock, Boot: n.boot,
 	})
 	require.NoError(t, err)
@@ -81,15 +84,15 @@ func (n *restartingNode) startBilling(t *testing.T) {
 		n.forgotten.Add(1)
 		return billing.forget(ctx, keys)
 	}
-	in, err := events.NewConsumer(events.ConsumerParams{
-		Module: "billing", Declared: []contract.Subscriber{bills}, Ports: billing.Ports(), Source: n.local, Settings: events.DefaultSettings(),
+	in, err := delivery.NewConsumer(delivery.ConsumerParams{
+		Module: "billing", Declared: []contract.Subscriber{bills}, Ports: billing.Ports(), Source: n.local, Settings: model.DefaultSettings(),
 		Log: slog.New(slog.DiscardHandler), Metrics: n.metrics, Clock: n.clock,
-		Subscriptions: []events.Subscription{events.Subscribe(bills, events.On(changed, count), events.Forget(forget))},
+		Subscriptions: []delivery.Subscription{delivery.Subscribe(bills, delivery.On(changed, count), delivery.Forget(forget))},
 	})
 	require.NoError(t, err)
 	require.NoError(t, in.Start(t.Context()))
 	n.billing, n.in = billing, in
-	events.NewAdmin([]*events.Outbox{n.box}, nil).Wake("billing")
+	delivery.NewAdmin([]*delivery.Outbox{n.box}, nil).Wake("billing")
 }
 
 func (n *restartingNode) stopBilling(t *testing.T) {
@@ -188,11 +191,11 @@ func newRestarting(t *testing.T, boot string, order, billing storage.Params) *re
 	t.Helper()
 	order.Dir, billing.Dir = t.TempDir(), t.TempDir()
 	n := &restartingNode{
-		boot: boot, params: map[string]storage.Params{"order": order, "billing": billing}, local: events.NewLocal(),
-		clock: events.NewClock(slog.New(slog.DiscardHandler)), registry: prometheus.NewPedanticRegistry(),
+		boot: boot, params: map[string]storage.Params{"order": order, "billing": billing}, local: bus.NewLocal(),
+		clock: delivery.NewClock(slog.New(slog.DiscardHandler)), registry: prometheus.NewPedanticRegistry(),
 	}
 	var err error
-	n.metrics, err = events.NewMetrics(n.registry)
+	n.metrics, err = delivery.NewMetrics(n.registry)
 	require.NoError(t, err)
 	return n
 }
@@ -250,7 +253,7 @@ func (n *restartingNode) underTraffic(t *testing.T, restarts int) {
 	traffic.Wait()
 
 	require.Eventually(t, func() bool { return len(n.order.open(t, t.Context())) == 0 }, time.Minute, time.Millisecond)
-	require.Empty(t, n.order.list(t, t.Context(), events.Filter{State: events.Parked}))
+	require.Empty(t, n.order.list(t, t.Context(), model.Filter{State: model.Parked}))
 	require.Equal(t, n.order.parts(t), n.billing.parts(t))
 	require.Zero(t, n.forgotten.Load())
 }

@@ -9,16 +9,16 @@ import (
 
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 func TestRearm(t *testing.T) {
 	t.Parallel()
 	m := openModule(t, t.TempDir())
 	committed := m.fill(t, t.Context(), 4, mailer)
-	m.saveOutcomes(t, t.Context(), events.Retrying, committed[0].ID)
-	m.saveOutcomes(t, t.Context(), events.Parked, committed[1].ID)
-	m.saveOutcomes(t, t.Context(), events.Delivered, committed[2].ID)
+	m.saveOutcomes(t, t.Context(), model.Retrying, committed[0].ID)
+	m.saveOutcomes(t, t.Context(), model.Parked, committed[1].ID)
+	m.saveOutcomes(t, t.Context(), model.Delivered, committed[2].ID)
 	now := time.Now()
 	const receipt = `INSERT INTO inbox (event, subscriber, replay, handled_at) VALUES ($1, $2, '', $3)`
 	old := eventlog.MinIDAt(now.Add(-30 * 24 * time.Hour))
@@ -75,10 +75,10 @@ func TestSummaryReportsOldestOpenEvent(t *testing.T) {
 		}))
 		return counts
 	}
-	m.saveOutcomes(t, t.Context(), events.Delivered, committed[0].ID)
-	m.saveOutcomes(t, t.Context(), events.Parked, committed[1].ID)
+	m.saveOutcomes(t, t.Context(), model.Delivered, committed[0].ID)
+	m.saveOutcomes(t, t.Context(), model.Parked, committed[1].ID)
 	second := m.count(t, t.Context(), `SELECT time FROM events ORDER BY id LIMIT 1 OFFSET 1`)
 	require.EqualValues(t, second, summary()["oldest_open_us"], "parked, but not done")
-	m.saveOutcomes(t, t.Context(), events.Delivered, committed[1].ID, committed[2].ID)
+	m.saveOutcomes(t, t.Context(), model.Delivered, committed[1].ID, committed[2].ID)
 	require.NotContains(t, summary(), "oldest_open_us")
 }

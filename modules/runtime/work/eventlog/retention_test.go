@@ -8,16 +8,16 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/work/eventlog"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
 
 func TestForget(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, m module) {
 		committed := m.fill(t, t.Context(), 6, mailer)
-		m.saveOutcomes(t, t.Context(), events.Delivered, 1, 2, 3, 4)
-		m.saveOutcomes(t, t.Context(), events.Parked, 5)
-		_, err := m.Replay(t.Context(), counter, "r", []string{created}, events.Filter{Key: "order-1"}, ignoreDeliveries)
+		m.saveOutcomes(t, t.Context(), model.Delivered, 1, 2, 3, 4)
+		m.saveOutcomes(t, t.Context(), model.Parked, 5)
+		_, err := m.Replay(t.Context(), counter, "r", []string{created}, model.Filter{Key: "order-1"}, ignoreDeliveries)
 		require.NoError(t, err)
 		forget := func(before time.Time, limit, want int) {
 			t.Helper()
@@ -31,15 +31,15 @@ func TestForget(t *testing.T) {
 		forget(soon, 100, 1)
 		forget(soon, 100, 0)
 		var left []string
-		for _, e := range m.list(t, t.Context(), events.Filter{}) {
+		for _, e := range m.list(t, t.Context(), model.Filter{}) {
 			left = append(left, e.Event.Key)
 		}
 		require.Equal(t, []string{"order-5", "order-4", "order-1", "order-1"}, left)
-		dropped, err := m.Drop(t.Context(), events.Filter{})
+		dropped, err := m.Drop(t.Context(), model.Filter{})
 		require.NoError(t, err)
 		require.Len(t, dropped, 3)
 		forget(soon, 100, 3)
-		require.Empty(t, m.list(t, t.Context(), events.Filter{}))
+		require.Empty(t, m.list(t, t.Context(), model.Filter{}))
 	})
 }
 
@@ -52,7 +52,7 @@ func TestForgetThatTheDatabaseRefuses(t *testing.T) {
 		n, err := m.Forget(t.Context(), time.Now().Add(time.Minute), 100)
 		require.ErrorContains(t, err, "remove expired events: ")
 		require.Zero(t, n)
-		require.Len(t, m.list(t, t.Context(), events.Filter{}), 3)
+		require.Len(t, m.list(t, t.Context(), model.Filter{}), 3)
 	}
 }
 
@@ -68,12 +68,12 @@ func TestForgetAndReplayAtOnce(t *testing.T) {
 				_, err := m.Forget(context.WithoutCancel(t.Context()), soon, eventlog.ChangeBatchSize)
 				forgotten <- err
 			}()
-			n, err := m.Replay(t.Context(), counter, "r", []string{created}, events.Filter{}, ignoreDeliveries)
+			n, err := m.Replay(t.Context(), counter, "r", []string{created}, model.Filter{}, ignoreDeliveries)
 			require.NoError(t, err)
 			require.NoError(t, <-forgotten)
 			open := m.open(t, t.Context())
 			require.Len(t, open, n)
-			load := make([]*events.Delivery, n)
+			load := make([]*model.Delivery, n)
 			for i := range open {
 				load[i] = &open[i]
 			}
@@ -81,7 +81,7 @@ func TestForgetAndReplayAtOnce(t *testing.T) {
 			for _, d := range open {
 				require.NotNil(t, d.Event)
 			}
-			_, err = m.Drop(t.Context(), events.Filter{})
+			_, err = m.Drop(t.Context(), model.Filter{})
 			require.NoError(t, err)
 			_, err = m.Forget(t.Context(), soon, 1<<20)
 			require.NoError(t, err)
@@ -93,7 +93,7 @@ func TestForgetRemovesWhatWasDropped(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, m module) {
 		ctx := t.Context()
 		m.fill(t, ctx, 3, mailer)
-		_, err := m.Drop(ctx, events.Filter{})
+		_, err := m.Drop(ctx, model.Filter{})
 		require.NoError(t, err)
 		_, err = m.Forget(ctx, time.Now().Add(time.Minute), 2)
 		require.NoError(t, err)

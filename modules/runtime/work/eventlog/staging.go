@@ -8,7 +8,8 @@ import (
 	"holon/modules/runtime/db/owntables"
 	"holon/modules/runtime/db/postgres"
 	"holon/modules/storage"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/wake"
 )
 
@@ -56,7 +57,7 @@ var (
 )
 
 // Stage inserts an event together with the commit of the transaction that ctx belongs to.
-func (s *stagingStore) Stage(ctx context.Context, e *events.Event) error {
+func (s *stagingStore) Stage(ctx context.Context, e *model.Event) error {
 	if _, err := s.db.Within(ctx); err != nil {
 		return err
 	}
@@ -69,10 +70,10 @@ func (s *stagingStore) Stage(ctx context.Context, e *events.Event) error {
 }
 
 // MoveToLog deletes up to limit of the oldest staged events of the topics, and appends them to the log in the same transaction.
-func (s *stagingStore) MoveToLog(ctx context.Context, topics []string, limit int, subscribers func(*events.Event) []string,
-	committed func(*events.Event, []events.Delivery),
+func (s *stagingStore) MoveToLog(ctx context.Context, topics []string, limit int, subscribers func(*model.Event) []string,
+	committed func(*model.Event, []model.Delivery),
 ) (int, error) {
-	var staged []events.Event
+	var staged []model.Event
 	// storage.Freeing selects READ COMMITTED. So the rows are read after the lock is taken, and publishers get no serialization conflict.
 	err := s.db.Write(storage.Freeing(ctx), func(ctx context.Context, q preparedStatements) (err error) {
 		staged = nil // the function may run again
@@ -86,12 +87,12 @@ func (s *stagingStore) MoveToLog(ctx context.Context, topics []string, limit int
 		if err != nil || len(staged) == 0 {
 			return err
 		}
-		batch := mapSlice(staged, func(e events.Event) *events.Arrival {
-			a := &events.Arrival{Event: e}
+		batch := mapSlice(staged, func(e model.Event) *delivery.Arrival {
+			a := &delivery.Arrival{Event: e}
 			a.Subscribers = subscribers(&a.Event)
 			return a
 		})
-		return appendBatchAtCommit(ctx, s.db, s.ids, batch, func(a *events.Arrival, d []events.Delivery) { committed(&a.Event, d) })
+		return appendBatchAtCommit(ctx, s.db, s.ids, batch, func(a *delivery.Arrival, d []model.Delivery) { committed(&a.Event, d) })
 	})
 	if err != nil {
 		return 0, fmt.Errorf("move staged events into the log: %w", err)

@@ -24,6 +24,8 @@ import (
 	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/tenancy"
 	"holon/transport/runtime/testkit/testenv"
 )
@@ -138,7 +140,7 @@ func TestPublishInWithoutANode(t *testing.T) {
 func TestPublishInRefusals(t *testing.T) {
 	a, ctx, fact := newApplication(t, "shop_"), t.Context(), wasStaged.Fact(part{"a", 1})
 	tx, large := a.begin(t, sql.LevelDefault), fact
-	large.Event = strings.Repeat("x", events.MaxPayload)
+	large.Event = strings.Repeat("x", model.MaxPayload)
 	require.ErrorContains(t, events.PublishIn(ctx, a.DB, fact), "*sql.DB is not a transaction")
 	require.ErrorContains(t, events.PublishIn(ctx, tx, changed.Fact(part{"a", 1})), "set Staged")
 	require.ErrorContains(t, events.PublishIn(ctx, tx, wasStaged.Fact(part{})), "no key")
@@ -200,7 +202,7 @@ func TestStagedEventsOfAnUnknownTopicWait(t *testing.T) {
 	a.await(t, `string_agg(key, '') = 'b' FROM "order".events`)
 	backlog, err := old.out.Backlog(t.Context())
 	require.NoError(t, err)
-	require.True(t, slices.ContainsFunc(backlog, func(b events.Backlog) bool { return b.Subscriber == "staged:order.unknown" && b.Open == 300 }), backlog)
+	require.True(t, slices.ContainsFunc(backlog, func(b model.Backlog) bool { return b.Subscriber == "staged:order.unknown" && b.Open == 300 }), backlog)
 
 	startRelay(t, a.params, side, wasStaged, unknown)
 	a.requireInOrder(t, side, 302)
@@ -228,7 +230,7 @@ func TestNodeKilledWhileItMovesStagedEvents(t *testing.T) {
 }
 
 // startBilling starts the module order with a watcher, and a subscriber that counts the events of each key.
-func (a application) startBilling(t *testing.T, watch func(*events.Event)) *modulePair {
+func (a application) startBilling(t *testing.T, watch func(*model.Event)) *modulePair {
 	t.Helper()
 	billing := databaseParams(t, "billing", a.address)
 	billing.Dir = t.TempDir()
@@ -238,14 +240,14 @@ func (a application) startBilling(t *testing.T, watch func(*events.Event)) *modu
 	}
 	s, log := contract.Subscriber{Name: "billing.tallies", Topics: []contract.AnyTopic{wasStaged}}, slog.New(slog.DiscardHandler)
 	var err error
-	f.in, err = events.NewConsumer(events.ConsumerParams{
-		Module: "billing", Declared: []contract.Subscriber{s}, Ports: f.billing.Ports(), Source: f.local, Settings: events.DefaultSettings(), Log: log,
-		Metrics: f.metrics, Subscriptions: []events.Subscription{events.Subscribe(s, events.On(wasStaged, count))},
+	f.in, err = delivery.NewConsumer(delivery.ConsumerParams{
+		Module: "billing", Declared: []contract.Subscriber{s}, Ports: f.billing.Ports(), Source: f.local, Settings: model.DefaultSettings(), Log: log,
+		Metrics: f.metrics, Subscriptions: []delivery.Subscription{delivery.Subscribe(s, delivery.On(wasStaged, count))},
 	})
 	require.NoError(t, err)
-	f.box, err = events.NewOutbox(events.OutboxParams{
+	f.box, err = delivery.NewOutbox(delivery.OutboxParams{
 		Module: "order", Topics: s.Topics, Subscribers: []contract.Subscriber{s}, Ports: f.order.Ports(), Publisher: f.publisher(), Log: log,
-		Settings: events.DefaultSettings(), Free: f.order.db.Free, Metrics: f.metrics, Watched: map[string]func(*events.Event){wasStaged.Name: watch},
+		Settings: model.DefaultSettings(), Free: f.order.db.Free, Metrics: f.metrics, Watched: map[string]func(*model.Event){wasStaged.Name: watch},
 		Tenant: a.tenant,
 	})
 	require.NoError(t, err)
@@ -286,24 +288,24 @@ func TestOldStagedEventKeepsItsIDAndTime(t *testing.T) {
 	_, err := a.Exec(`INSERT INTO "order".holon_staged VALUES (1, 'row-id', 'order.staged', 'a', 1, 1, 1000000000000000, '', '', '{}')`)
 	require.NoError(t, err)
 	m := moduleWith(t, a.params)
-	metrics, err := events.NewMetrics(prometheus.NewRegistry())
+	metrics, err := delivery.NewMetrics(prometheus.NewRegistry())
 	require.NoError(t, err)
-	box, err := events.NewOutbox(events.OutboxParams{
+	box, err := delivery.NewOutbox(delivery.OutboxParams{
 		Module: "order", Topics: topics, Subscribers: []contract.Subscriber{{Name: "outlet.hook", Topics: topics}}, Outlets: map[string]int{"outlet.hook": 10},
-		Ports: m.Ports(), Publisher: publishOnly{sent}, Log: slog.New(slog.DiscardHandler), Settings: events.DefaultSettings(), Free: m.db.Free, Metrics: metrics,
+		Ports: m.Ports(), Publisher: publishOnly{sent}, Log: slog.New(slog.DiscardHandler), Settings: model.DefaultSettings(), Free: m.db.Free, Metrics: metrics,
 	})
 	require.NoError(t, err)
 	require.NoError(t, errors.Join(m.db.Open(t.Context()), box.Start(t.Context())))
 	defer func() { box.Stop(); require.NoError(t, m.db.Close(t.Context())) }()
 	require.Equal(t, "row-id", <-sent)
-	listed, err := m.Ports().Admin.List(t.Context(), events.Filter{Since: time.Unix(1e9, 0), Until: time.Unix(1e9+1, 0), Limit: 10})
+	listed, err := m.Ports().Admin.List(t.Context(), model.Filter{Since: time.Unix(1e9, 0), Until: time.Unix(1e9+1, 0), Limit: 10})
 	require.NoError(t, err)
 	require.Len(t, listed, 1)
 }
 
 func TestWatcherGetsTheContextOfPublishIn(t *testing.T) {
-	a, watched := newApplication(t, ""), make(chan *events.Event, 1)
-	defer a.startBilling(t, func(e *events.Event) { watched <- e }).close(t)
+	a, watched := newApplication(t, ""), make(chan *model.Event, 1)
+	defer a.startBilling(t, func(e *model.Event) { watched <- e }).close(t)
 	ctx := trace.ContextWithSpanContext(t.Context(), trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{2}}))
 	require.NoError(t, a.count(contract.WithEncodedValues(contract.WithCause(ctx, "earlier"), "tenant=7"), "a", (*sql.Tx).Commit))
 	e := <-watched
@@ -312,9 +314,9 @@ func TestWatcherGetsTheContextOfPublishIn(t *testing.T) {
 }
 
 func TestStagedEventGetsTheKeyOfItsTenant(t *testing.T) {
-	a, watched := newApplication(t, ""), make(chan *events.Event, 1)
+	a, watched := newApplication(t, ""), make(chan *model.Event, 1)
 	a.tenant = "tenant"
-	defer a.startBilling(t, func(e *events.Event) { watched <- e }).close(t)
+	defer a.startBilling(t, func(e *model.Event) { watched <- e }).close(t)
 	require.NoError(t, a.count(contract.WithEncodedValues(t.Context(), "tenant=7"), "a", (*sql.Tx).Commit))
 	key, tenant := tenancy.Split((<-watched).Key)
 	require.Equal(t, "a", key)

@@ -9,21 +9,22 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/runtime/db/postgres/postgrestest"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/status"
 )
 
 // relayReads returns each way in which a relay reads the deliveries of the first order to the counter.
-func relayReads(ctx context.Context, m module) map[string]func() ([]events.Delivery, error) {
+func relayReads(ctx context.Context, m module) map[string]func() ([]model.Delivery, error) {
 	key := order(created, 1).Key
-	shards := []int64{events.ShardOf(key)}
-	return map[string]func() ([]events.Delivery, error){
-		"Poll": func() ([]events.Delivery, error) {
-			open, _, err := m.Poll(ctx, events.Poll{Subscriber: counter, Shards: shards, Limit: 10})
+	shards := []int64{model.ShardOf(key)}
+	return map[string]func() ([]model.Delivery, error){
+		"Poll": func() ([]model.Delivery, error) {
+			open, _, err := m.Poll(ctx, model.Poll{Subscriber: counter, Shards: shards, Limit: 10})
 			return open, err
 		},
-		"Next": func() ([]events.Delivery, error) {
+		"Next": func() ([]model.Delivery, error) {
 			page, err := m.Next(ctx, counter, []string{key})
 			return page.Open, err
 		},
@@ -52,7 +53,7 @@ func TestUnconfirmedEventIsNotHandedOver(t *testing.T) {
 		require.NoError(t, pair.Standby.Kill())
 		stop := pair.CancelWaits(t)
 		err := m.write(t.Context(), func(ctx context.Context) error {
-			return m.Append(ctx, order(created, 1), []string{counter}, func([]events.Delivery) { t.Error("watchers get an unconfirmed event") })
+			return m.Append(ctx, order(created, 1), []string{counter}, func([]model.Delivery) { t.Error("watchers get an unconfirmed event") })
 		})
 		require.Error(t, err)
 		require.Equal(t, "outcome_unknown", status.From(err).Reason)
@@ -102,11 +103,11 @@ func TestPollsWaitOnlyForAConfiguredStandby(t *testing.T) {
 
 // beforeCorrection is a publisher that calls a function whenever the subscriber is told to forget keys.
 type beforeCorrection struct {
-	events.Publisher
+	model.Publisher
 	call func()
 }
 
-func (p beforeCorrection) Query(ctx context.Context, subscriber string, req events.ReconcileRequest) (events.ReconcileResponse, error) {
+func (p beforeCorrection) Query(ctx context.Context, subscriber string, req model.ReconcileRequest) (model.ReconcileResponse, error) {
 	if len(req.Forget) > 0 {
 		p.call()
 	}
@@ -142,7 +143,7 @@ func TestCorrectionHasNoUnconfirmedChange(t *testing.T) {
 	require.Error(t, f.order.upsertPart(t.Context(), part{"a", 2}))
 	close(proceed)
 	require.Eventually(t, func() bool {
-		backlog, err := events.NewAdmin([]*events.Outbox{f.box}, nil).Backlog(t.Context())
+		backlog, err := delivery.NewAdmin([]*delivery.Outbox{f.box}, nil).Backlog(t.Context())
 		return err == nil && backlog[0].Comparison == nil
 	}, time.Minute, 5*time.Millisecond)
 	require.NotEqual(t, int64(2), f.billing.parts(t)["a"])

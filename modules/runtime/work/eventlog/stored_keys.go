@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"holon/modules/runtime/work/storedwork"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 // keyedEvents implements storedwork.Keyed for the events that wait for a subscriber. Each delivery is an item, and gives it its ID.
@@ -26,7 +26,7 @@ func (k keyedEvents) ChangeItem(ctx context.Context, d storedwork.Data, item sto
 		return err
 	}
 	if k.onPostgres {
-		return d.Exec(ctx, `UPDATE {deliveries} SET key = $2, shard = $3 WHERE id = $1`, id, key, events.ShardOf(key))
+		return d.Exec(ctx, `UPDATE {deliveries} SET key = $2, shard = $3 WHERE id = $1`, id, key, model.ShardOf(key))
 	}
 	return d.Exec(ctx, `UPDATE {deliveries} SET key = $2 WHERE id = $1`, id, key)
 }
@@ -47,18 +47,18 @@ func (keyedStagedEvents) ChangeItem(ctx context.Context, d storedwork.Data, item
 
 // forEachEventItem calls fn for each row of a FROM clause with events. The second part of an item's ID is its column cause.
 func forEachEventItem(ctx context.Context, d storedwork.Data, from string, fn func(storedwork.Item)) error {
-	var e events.Event
+	var e model.Event
 	query := `SELECT id, topic, key, cause, CASE WHEN substr(cause, 1, 6) = 'inlet ' THEN data END FROM ` + from
 	return d.ForEach(ctx, query, nil, []any{&e.ID, &e.Topic, &e.Key, &e.Cause, &e.Data}, func() {
-		payload := storedwork.Payload{Key: e.Key, Data: e.Data, Values: events.EncodedValuesOfEvent(&e), IsForeign: e.IsFromInlet()}
+		payload := storedwork.Payload{Key: e.Key, Data: e.Data, Values: model.EnvelopeOf(&e).Values, IsForeign: e.IsFromInlet()}
 		fn(storedwork.Item{Payload: payload, Name: withoutModule(e.Topic), ID: [2]string{e.ID, e.Cause}})
 	})
 }
 
 // causeWithValues returns the column cause for an item with other context values.
 func causeWithValues(item storedwork.Item, values string) string {
-	e := events.Event{Cause: item.ID[1]}
-	events.SetEncodedValuesOfEvent(&e, values)
+	e := model.Event{Cause: item.ID[1]}
+	model.SetEncodedValuesOfEvent(&e, values)
 	return e.Cause
 }
 
@@ -66,22 +66,22 @@ func causeWithValues(item storedwork.Item, values string) string {
 type keyedTimers struct{}
 
 func (keyedTimers) ForEachItem(ctx context.Context, d storedwork.Data, fn func(storedwork.Item)) error {
-	var t events.Timer
+	var t model.Timer
 	return d.ForEach(ctx, `SELECT topic, key, trace FROM {timers}`, nil, []any{&t.Topic, &t.Key, &t.Trace}, func() {
-		payload := storedwork.Payload{Key: t.Key, Values: events.EncodedValuesOfTimer(&t)}
+		payload := storedwork.Payload{Key: t.Key, Values: model.EnvelopeOfTimer(&t).Values}
 		fn(storedwork.Item{Payload: payload, Name: withoutModule(t.Topic), ID: [2]string{t.Topic}})
 	})
 }
 
 func (keyedTimers) ChangeItem(ctx context.Context, d storedwork.Data, item storedwork.Item, key, values string) error {
-	t := events.Timer{Topic: item.ID[0]}
+	t := model.Timer{Topic: item.ID[0]}
 	if values == item.Values {
 		return d.Exec(ctx, `UPDATE {timers} SET key = $3 WHERE topic = $1 AND key = $2`, t.Topic, item.Key, key)
 	}
 	if err := d.Scan(ctx, `SELECT trace FROM {timers} WHERE topic = $1 AND key = $2`, []any{t.Topic, item.Key}, &t.Trace); err != nil {
 		return err
 	}
-	events.SetEncodedValuesOfTimer(&t, values)
+	model.SetEncodedValuesOfTimer(&t, values)
 	return d.Exec(ctx, `UPDATE {timers} SET key = $3, trace = $4 WHERE topic = $1 AND key = $2`, t.Topic, item.Key, key, t.Trace)
 }
 

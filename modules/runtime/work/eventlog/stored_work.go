@@ -6,7 +6,7 @@ import (
 
 	"holon/modules/runtime/work/storedwork"
 	"holon/modules/storage"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 // StoredWork returns the work in an event log, for a deploy. It serves the data of any module on the same engine as db. Module
@@ -131,9 +131,9 @@ func (w storedTimers) Count(ctx context.Context, d storedwork.Data, s storedwork
 
 func (w storedTimers) Describe(ctx context.Context, d storedwork.Data, s storedwork.Selection, fn func(storedwork.Payload)) error {
 	from, args := w.selectTimers(s)
-	var t events.Timer
+	var t model.Timer
 	return d.ForEach(ctx, `SELECT key, data, trace FROM `+from, args, []any{&t.Key, &t.Data, &t.Trace}, func() {
-		fn(storedwork.Payload{Key: t.Key, Data: t.Data, Values: events.EncodedValuesOfTimer(&t)})
+		fn(storedwork.Payload{Key: t.Key, Data: t.Data, Values: model.EnvelopeOfTimer(&t).Values})
 	})
 }
 
@@ -161,7 +161,7 @@ func (storedTimers) ChangeKeys(ctx context.Context, d storedwork.Data, topic str
 // storedReceipts implements storedwork.Inbox.
 type storedReceipts struct{ onPostgres bool }
 
-func (w storedReceipts) Find(ctx context.Context, d storedwork.Data, r events.Receipt) (storedwork.Handling, error) {
+func (w storedReceipts) Find(ctx context.Context, d storedwork.Data, r model.Receipt) (storedwork.Handling, error) {
 	if found, err := d.HasTable(ctx, "holon_claims"); !found {
 		return storedwork.Unknown, err
 	}
@@ -209,9 +209,9 @@ func (storedBrokers) CountUnsent(ctx context.Context, d storedwork.Data, outlet 
 
 // describeEvents calls fn for each row of a FROM clause with logged or staged events.
 func describeEvents(ctx context.Context, d storedwork.Data, fn func(storedwork.Payload), from string, args ...any) error {
-	var e events.Event
+	var e model.Event
 	return d.ForEach(ctx, `SELECT key, data, cause FROM `+from, args, []any{&e.Key, &e.Data, &e.Cause}, func() {
-		fn(storedwork.Payload{Key: e.Key, Data: e.Data, Values: events.EncodedValuesOfEvent(&e), IsForeign: e.IsFromInlet()})
+		fn(storedwork.Payload{Key: e.Key, Data: e.Data, Values: model.EnvelopeOf(&e).Values, IsForeign: e.IsFromInlet()})
 	})
 }
 

@@ -2,7 +2,7 @@ package eventlog
 
 import (
 	"holon/modules/runtime/db/owntables"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 // Tables declares the tables of the event log for the rest of holon. The second component has the table of [Arrivals]. Module
@@ -16,7 +16,7 @@ var logTables = owntables.Component{Migrations: "eventlog", Tables: []owntables.
 		ErrorColumn: "reason",
 		Sequence:    &owntables.Sequence{Name: "delivery_ids", Column: "id"},
 		// The shard divides the deliveries among the nodes.
-		Derived: &owntables.DerivedColumn{Name: "shard", From: "key", Compute: func(key string) any { return events.ShardOf(key) }},
+		Derived: &owntables.DerivedColumn{Name: "shard", From: "key", Compute: func(key string) any { return model.ShardOf(key) }},
 	},
 	{Name: "forgotten", Engines: owntables.Both, Copy: owntables.CopyRows},
 	{Name: "dropped", Engines: owntables.Both, Copy: owntables.CopyRows},

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/transport/contract"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/tenancy"
 )
 
@@ -27,7 +27,7 @@ func TestPatternsSelectTheSameKeysInGoAndSQL(t *testing.T) {
 					e.Key = tenancy.Name("org").Of(asTenant).Key(key)
 					rows = append(rows, row{key, id, e.Key})
 					require.NoError(t, m.Append(ctx, e, []string{"billing.bills"}, ignoreDeliveries))
-					require.NoError(t, m.SetTimer(ctx, events.Timer{Topic: created, Key: e.Key, Due: later, Data: e.Data}, func() {}))
+					require.NoError(t, m.SetTimer(ctx, model.Timer{Topic: created, Key: e.Key, Due: later, Data: e.Data}, func() {}))
 				}
 			}
 			return nil
@@ -43,9 +43,9 @@ func TestPatternsSelectTheSameKeysInGoAndSQL(t *testing.T) {
 						want = append(want, r.stored)
 					}
 				}
-				for _, state := range []events.State{"", events.Waiting} { // a state makes List read the table of deliveries
+				for _, state := range []model.State{"", model.Waiting} { // a state makes List read the table of deliveries
 					var listed []string
-					for _, e := range m.list(t, t.Context(), events.Filter{Key: key, Tenant: tenant, State: state}) {
+					for _, e := range m.list(t, t.Context(), model.Filter{Key: key, Tenant: tenant, State: state}) {
 						listed = append(listed, e.Event.Key)
 					}
 					require.ElementsMatch(t, want, listed, "%q", pattern)

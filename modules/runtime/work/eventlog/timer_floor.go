@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 // timerFloor tracks the due time before which no timer is left. Statements read only the timers from there on, because PostgreSQL keeps the
@@ -25,7 +25,7 @@ type timerFloor struct {
 	lowestSet int64
 	// nodes and revision are those of the last heartbeat.
 	nodes    []string
-	revision events.Revision
+	revision model.Revision
 	expires  time.Time
 	// leasedUntil is when the lease of this node's relay ends.
 	leasedUntil time.Time
@@ -79,7 +79,7 @@ func (f *timerFloor) beginSample(now time.Time) timerSample {
 }
 
 // update moves the floor after a heartbeat. first is the earliest timer in the sample, or nil.
-func (f *timerFloor) update(sample timerSample, first *int64, h events.Heartbeat, leaseDuration time.Duration) {
+func (f *timerFloor) update(sample timerSample, first *int64, h model.Heartbeat, leaseDuration time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.leasedUntil = sample.began.Add(leaseDuration)

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"holon/modules/storage"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/tenancy"
 )
 
@@ -52,7 +52,7 @@ type timerPosition struct {
 	topic, key string
 }
 
-func positionOf(t *events.Timer) *timerPosition {
+func positionOf(t *model.Timer) *timerPosition {
 	return &timerPosition{t.Due.UnixMicro(), t.Topic, t.Key}
 }
 
@@ -60,7 +60,7 @@ const timerColumns = `id, topic, key, due, version, schema, data, trace`
 
 // SetTimer writes a timer in the transaction that ctx belongs to, and replaces a timer with the same topic and key. It calls committed
 // after the commit.
-func (s *timerStore) SetTimer(ctx context.Context, t events.Timer, committed func()) error {
+func (s *timerStore) SetTimer(ctx context.Context, t model.Timer, committed func()) error {
 	q, err := s.db.Within(ctx)
 	if err != nil {
 		return err
@@ -101,7 +101,7 @@ func (s *timerStore) DropTimer(ctx context.Context, topic, key string) (bool, er
 
 // DueTimers returns up to limit timers that are due at or before dueBy, earliest first. next is the due time of the first later timer,
 // or zero if there is none. It leaves out the timers of other topics, so that they stay due for another release.
-func (s *timerStore) DueTimers(ctx context.Context, topics []string, dueBy time.Time, limit int) (due []events.Timer, next time.Time, err error) {
+func (s *timerStore) DueTimers(ctx context.Context, topics []string, dueBy time.Time, limit int) (due []model.Timer, next time.Time, err error) {
 	var first sql.NullInt64
 	if from := s.resumeAt.Swap(nil); from != nil {
 		due, err = s.readDue(ctx, topics, *from, dueBy, limit)
@@ -122,7 +122,7 @@ func (s *timerStore) DueTimers(ctx context.Context, topics []string, dueBy time.
 }
 
 // readDue returns a batch of due timers. On PostgreSQL it begins at the position from.
-func (s *timerStore) readDue(ctx context.Context, topics []string, from timerPosition, dueBy time.Time, limit int) ([]events.Timer, error) {
+func (s *timerStore) readDue(ctx context.Context, topics []string, from timerPosition, dueBy time.Time, limit int) ([]model.Timer, error) {
 	topicList := joinAndEncloseInCommas(topics...)
 	if !s.db.onPostgres {
 		return queryRowsReadOnly(ctx, s.db, selectDueTimers, scanTimer, dueBy.UnixMicro(), limit, topicList)
@@ -136,7 +136,7 @@ func (s *timerStore) readDue(ctx context.Context, topics []string, from timerPos
 }
 
 // scanTimer scans timerColumns.
-func scanTimer(r rowScanner, t *events.Timer) error {
+func scanTimer(r rowScanner, t *model.Timer) error {
 	var due int64
 	err := r.Scan(&t.ID, &t.Topic, &t.Key, &due, &t.Version, &t.Schema, &t.Data, &t.Trace)
 	t.Due = fromUnixMicros(due)
@@ -144,7 +144,7 @@ func scanTimer(r rowScanner, t *events.Timer) error {
 }
 
 // Timers returns up to limit timers, earliest first. An empty topic matches all. key is a tenancy.Pattern.
-func (s *timerStore) Timers(ctx context.Context, topic, key string, limit int) (timers []events.Timer, err error) {
+func (s *timerStore) Timers(ctx context.Context, topic, key string, limit int) (timers []model.Timer, err error) {
 	if topic != "" && key != "" && !s.hasTenants { // a lookup by primary key avoids a scan of all timers
 		timers, err = queryRowsReadOnly(ctx, s.db, selectTimer, scanTimer, topic, key)
 	} else {
@@ -187,10 +187,10 @@ func (s *timerStore) MoveTimer(ctx context.Context, topic, key string, due time.
 
 // Fire deletes the due timers and calls fn for each, all in one transaction. It skips a timer that was rescheduled or deleted since
 // the caller read it. If a timer was set again for the same time, fn gets the new payload.
-func (s *timerStore) Fire(ctx context.Context, due []events.Timer, fn func(context.Context, events.Timer) error) error {
+func (s *timerStore) Fire(ctx context.Context, due []model.Timer, fn func(context.Context, model.Timer) error) error {
 	err := s.db.Write(ctx, func(ctx context.Context, q preparedStatements) error {
 		for _, t := range due {
-			var removed events.Timer
+			var removed model.Timer
 			err := scanTimer(q[deleteDueTimer].QueryRowContext(ctx, t.Topic, t.Key, t.Due.UnixMicro()), &removed)
 			if errors.Is(err, sql.ErrNoRows) {
 				continue

@@ -13,7 +13,8 @@ import (
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
 	"holon/transport/contract"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -23,7 +24,7 @@ func TestTimerSetAgainAsItFires(t *testing.T) {
 		at := time.Now().Add(-time.Second).Truncate(time.Microsecond)
 		set := func(version int64) {
 			require.NoError(t, m.write(t.Context(), func(ctx context.Context) error {
-				return m.SetTimer(ctx, events.Timer{Topic: created, Key: "a", Due: at, Version: version, Data: fmt.Append(nil, version)}, func() {})
+				return m.SetTimer(ctx, model.Timer{Topic: created, Key: "a", Due: at, Version: version, Data: fmt.Append(nil, version)}, func() {})
 			}))
 		}
 		set(1)
@@ -31,7 +32,7 @@ func TestTimerSetAgainAsItFires(t *testing.T) {
 		require.NoError(t, err)
 		set(2)
 		var fired []string
-		require.NoError(t, m.Fire(t.Context(), due, func(_ context.Context, timer events.Timer) error {
+		require.NoError(t, m.Fire(t.Context(), due, func(_ context.Context, timer model.Timer) error {
 			fired = append(fired, fmt.Sprint(timer.Version, ":", string(timer.Data)))
 			return nil
 		}))
@@ -43,7 +44,7 @@ func TestTimerSetAgainAsItFires(t *testing.T) {
 var countingSubscriber = contract.Subscriber{Name: "billing.tallies", Topics: []contract.AnyTopic{changed}}
 
 // openCounting opens a modulePair in which billing counts the events of each key.
-func openCounting(t *testing.T, order, billing string) (*modulePair, *events.Admin) {
+func openCounting(t *testing.T, order, billing string) (*modulePair, *delivery.Admin) {
 	t.Helper()
 	f := openStores(t, order, billing)
 	count := func(ctx context.Context, p part) error {
@@ -51,17 +52,17 @@ func openCounting(t *testing.T, order, billing string) (*modulePair, *events.Adm
 	}
 	var err error
 	subscribers, log := []contract.Subscriber{countingSubscriber}, slog.New(slog.DiscardHandler)
-	f.in, err = events.NewConsumer(events.ConsumerParams{
-		Module: "billing", Declared: subscribers, Ports: f.billing.Ports(), Source: f.local, Settings: events.DefaultSettings(), Log: log,
-		Metrics: f.metrics, Subscriptions: []events.Subscription{events.Subscribe(countingSubscriber, events.On(changed, count))},
+	f.in, err = delivery.NewConsumer(delivery.ConsumerParams{
+		Module: "billing", Declared: subscribers, Ports: f.billing.Ports(), Source: f.local, Settings: model.DefaultSettings(), Log: log,
+		Metrics: f.metrics, Subscriptions: []delivery.Subscription{delivery.Subscribe(countingSubscriber, delivery.On(changed, count))},
 	})
 	require.NoError(t, err)
-	f.box, err = events.NewOutbox(events.OutboxParams{
+	f.box, err = delivery.NewOutbox(delivery.OutboxParams{
 		Module: "order", Topics: []contract.AnyTopic{changed}, Subscribers: subscribers, Ports: f.order.Ports(), Publisher: f.publisher(),
-		Settings: events.DefaultSettings(), Free: f.order.db.Free, Log: log, Metrics: f.metrics,
+		Settings: model.DefaultSettings(), Free: f.order.db.Free, Log: log, Metrics: f.metrics,
 	})
 	require.NoError(t, err)
-	office := events.NewAdmin([]*events.Outbox{f.box}, subscribers)
+	office := delivery.NewAdmin([]*delivery.Outbox{f.box}, subscribers)
 	require.NoError(t, f.in.Start(t.Context()))
 	require.NoError(t, f.box.Start(t.Context()))
 	return f, office

@@ -10,7 +10,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/modules/runtime/db/storagetest"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/tracedetail"
 )
 
@@ -26,13 +26,13 @@ func TestEachHandlerOfABatchHasTheTrialInItsTrace(t *testing.T) {
 	require.NoError(t, m.db.Open(t.Context()))
 	defer func() { require.NoError(t, m.db.Close(t.Context())) }()
 
-	var effects []*events.Effect
+	var effects []*model.Effect
 	var handlers, trialParents []trace.SpanID
 	for _, id := range []string{"a", "b"} {
 		ctx, span := provider.Tracer("test").Start(t.Context(), "handler")
 		handlers = append(handlers, span.SpanContext().SpanID())
-		effects = append(effects, &events.Effect{
-			Receipt: events.Receipt{Subscriber: mailer, Event: id}, Context: ctx, Run: func(context.Context) error { return nil },
+		effects = append(effects, &model.Effect{
+			Receipt: model.Receipt{Subscriber: mailer, Event: id}, Context: ctx, Run: func(context.Context) error { return nil },
 		})
 	}
 	require.NoError(t, m.HandleBatch(effects[0].Context, effects))

@@ -18,7 +18,9 @@ import (
 	"holon/modules/runtime/db/storagetest"
 	"holon/modules/storage"
 	"holon/transport/contract"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/bus"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/eventstest"
 	"holon/transport/runtime/testkit/testenv"
 	"holon/transport/runtime/wake"
@@ -29,8 +31,8 @@ var wasCreated = contract.Topic[counted]{Name: created, Schema: 1, Key: func(c c
 // loneReplica is a node of the module order that has joined no other node, so it reaches only the subscribers in its own process.
 type loneReplica struct {
 	module
-	out         *events.Outbox
-	local       *events.Local
+	out         *delivery.Outbox
+	local       *bus.Local
 	subscribers []contract.Subscriber
 	logged      *storagetest.LogBuffer
 }
@@ -38,12 +40,12 @@ type loneReplica struct {
 func startLoneReplica(t *testing.T, p storage.Params, boot string, subscribers []contract.Subscriber) loneReplica {
 	t.Helper()
 	log, logged := storagetest.BufferLogger()
-	r := loneReplica{module: openShared(t, p), local: events.NewLocal(), subscribers: subscribers, logged: logged}
-	metrics, err := events.NewMetrics(prometheus.NewRegistry())
+	r := loneReplica{module: openShared(t, p), local: bus.NewLocal(), subscribers: subscribers, logged: logged}
+	metrics, err := delivery.NewMetrics(prometheus.NewRegistry())
 	require.NoError(t, err)
-	r.out, err = events.NewOutbox(events.OutboxParams{
+	r.out, err = delivery.NewOutbox(delivery.OutboxParams{
 		Module: "order", Boot: boot, Topics: []contract.AnyTopic{wasCreated, wasCounted}, Subscribers: subscribers, Ports: r.Ports(),
-		Publisher: listeningPublisher{events.NewDirect(r.local, eventstest.NoCluster{})}, Metrics: metrics, Settings: events.DefaultSettings(), Free: r.db.Free,
+		Publisher: listeningPublisher{bus.NewDirect(r.local, eventstest.NoCluster{})}, Metrics: metrics, Settings: model.DefaultSettings(), Free: r.db.Free,
 		Log: log,
 	})
 	require.NoError(t, err)
@@ -53,14 +55,14 @@ func startLoneReplica(t *testing.T, p storage.Params, boot string, subscribers [
 }
 
 // listeningPublisher says that each subscriber has always listened to the topic created, and runs no job.
-type listeningPublisher struct{ *events.Direct }
+type listeningPublisher struct{ *bus.Direct }
 
 func (listeningPublisher) Since(context.Context, string) (map[string]time.Time, error) {
 	return map[string]time.Time{created: time.Unix(1, 0)}, nil
 }
 
-func (listeningPublisher) Query(context.Context, string, events.ReconcileRequest) (events.ReconcileResponse, error) {
-	return events.ReconcileResponse{}, nil
+func (listeningPublisher) Query(context.Context, string, model.ReconcileRequest) (model.ReconcileResponse, error) {
+	return model.ReconcileResponse{}, nil
 }
 
 // runSubscribers runs the replica's subscribers in its process. Each accepts the events of its topics, unless refuse returns a verdict.
@@ -210,11 +212,11 @@ func (r loneReplica) awaitReasons(t *testing.T, subscriber string, want ...strin
 	defer cancel()
 	var got []string
 	for !slices.Equal(want, got) && wake.Sleep(ctx, 50*time.Millisecond) == nil {
-		entries, err := events.NewAdmin([]*events.Outbox{r.out}, r.subscribers).List(t.Context(), events.Filter{})
+		entries, err := delivery.NewAdmin([]*delivery.Outbox{r.out}, r.subscribers).List(t.Context(), model.Filter{})
 		require.NoError(t, err)
 		got = nil
 		for _, e := range slices.Backward(entries) {
-			if e.Subscriber == subscriber && e.State != events.Delivered {
+			if e.Subscriber == subscriber && e.State != model.Delivered {
 				got = append(got, e.Reason)
 			}
 		}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -67,7 +67,7 @@ func (y *yearSimulation) day(t *testing.T, day int) {
 	ctx := t.Context()
 	y.days = append(y.days, time.Now())
 	var mu sync.Mutex
-	var done []events.Outcome
+	var done []model.Outcome
 	var working sync.WaitGroup
 	for clerk := range orderWriters {
 		working.Go(func() {
@@ -78,14 +78,14 @@ func (y *yearSimulation) day(t *testing.T, day int) {
 					if err := y.exec(ctx, `INSERT INTO orders VALUES ($1)`, fmt.Sprintf("%03d-%08d-%0200d", day, n, n)); err != nil {
 						return err
 					}
-					return y.Append(ctx, e, []string{mailer}, func(ds []events.Delivery) {
+					return y.Append(ctx, e, []string{mailer}, func(ds []model.Delivery) {
 						mu.Lock()
 						defer mu.Unlock()
-						done = append(done, events.Outcome{ID: ds[0].ID, State: events.Delivered})
+						done = append(done, model.Outcome{ID: ds[0].ID, State: model.Delivered})
 					})
 				})
 				require.NoError(t, err)
-				_, err = y.HandleOne(ctx, events.Receipt{Subscriber: counter, Event: e.ID}, func(context.Context) error { return nil })
+				_, err = y.HandleOne(ctx, model.Receipt{Subscriber: counter, Event: e.ID}, func(context.Context) error { return nil })
 				require.NoError(t, err)
 			}
 		})

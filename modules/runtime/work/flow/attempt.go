@@ -18,7 +18,8 @@ import (
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/runtime/calls/keyscope"
-	"holon/transport/runtime/delivery/flowjob"
+	"holon/transport/runtime/delivery/jobs"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/status"
 )
 
@@ -94,7 +95,7 @@ func (a attempt) callOrGiveUp(ctx context.Context, limit time.Duration, finishLa
 func (a attempt) call(ctx context.Context) outcome {
 	// A stored reply expires by the age of the step's first attempt, and not by that of the event that has woken the run.
 	ctx = contract.WithKeyScope(ctx, &keyscope.Scope{Facts: keyscope.Facts{EventTime: a.step.Began.Unix()}, Origin: keyscope.Hash(a.once.Key)})
-	ctx = flowjob.WithAttempt(ctx, a.step.Failures+1, a.step.Failures >= len(a.retry))
+	ctx = jobs.WithAttempt(ctx, jobs.Attempt{Number: a.step.Failures + 1, Last: a.step.Failures >= len(a.retry)})
 	result, err := a.run(ctx, a.once)
 	return outcome{result, err}
 }
@@ -126,7 +127,7 @@ func (a attempt) judge(o outcome, now time.Time) stepRecord {
 	isRefusal := slices.Contains(refusalCodes, e.Code) && e.Reason != unfit.Reason
 	// As in a job, an undeliverable mail is for an operator to see. A function that only returns the error would end the run unnoticed.
 	needsOperator := s.IsFinal && !a.returnsError && errors.Is(o.err, events.ErrPermanent)
-	pause, isPermanent := events.RetryOf(o.err)
+	pause, isPermanent := model.RetryOf(o.err)
 	switch {
 	case slices.Contains(mismatchReasons, e.Reason) && s.Attempts > 1: // as after a deploy that changes a price
 		s.Error = "its call differs from that of an earlier attempt, which may have had its effect: " + s.Error
@@ -143,7 +144,7 @@ func (a attempt) judge(o outcome, now time.Time) stepRecord {
 		s.Failure = newFailure(o.err, false)
 	case errors.Is(o.err, events.ErrPermanent):
 		s.Failures = len(a.retry) + 1
-	case flowjob.IsOutage(o.err):
+	case model.IsUnavailable(o.err):
 		s.awaitedService = a.service(e)
 	case s.Failures < len(a.retry):
 		s.Due = now.Add(a.retry[s.Failures])

@@ -13,8 +13,7 @@ import (
 	"strings"
 	"sync"
 
-	"holon/transport/events"
-	"holon/transport/runtime/delivery/flowjob"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/status"
 )
 
@@ -109,7 +108,7 @@ var (
 
 // newFailure returns nil for a refusal that is no more than its status.
 func newFailure(err error, isUnknownOutcome bool) *failure {
-	if inner := flowjob.PermanentCauseOf(err); inner != nil {
+	if inner := model.PermanentCauseOf(err); inner != nil {
 		err = errors.Join(err, inner)
 	}
 	f := &failure{IsUnknownOutcome: isUnknownOutcome, Answers: make(map[string]answer), live: err}
@@ -141,7 +140,7 @@ func (f *failure) addTree(err error) {
 		return
 	}
 	switch err := err.(type) {
-	case *events.RefusedError: // it is an instruction for holon, which another step must not repeat
+	case *model.RefusedError: // it is an instruction for holon, which another step must not repeat
 		return
 	case *status.Error:
 		c.Status = status.WithoutCause(err)

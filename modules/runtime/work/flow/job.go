@@ -10,7 +10,8 @@ import (
 	"time"
 
 	"holon/transport/contract"
-	"holon/transport/runtime/delivery/flowjob"
+	"holon/transport/runtime/delivery/jobs"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/wake"
 	"holon/transport/status"
 )
@@ -46,7 +47,7 @@ type job struct {
 
 // Execute is the job of a flow. It continues a run until that waits or ends.
 func Execute(ctx context.Context, s *Store, flow, key string) error {
-	ctx = flowjob.LiftTimeLimit(ctx) // each step has its own
+	ctx = jobs.LiftTimeLimit(ctx) // each step has its own
 	traceJob(ctx, flow)
 	f := s.flows[flow]
 	j := &job{store: s, flow: f, code: s.stampOf(f), ended: make(chan struct{}), turnEnds: time.Now().Add(f.Timeout / 10)}
@@ -116,9 +117,9 @@ func (j *job) execute(ctx context.Context, r *record) error {
 	isInOutage := last != nil && last.Status == Waiting && last.awaitedService != ""
 	switch {
 	case h.isHeld:
-		return flowjob.WaitForUpgrade(r.problem)
+		return model.WaitForUpgrade(r.problem)
 	case isInOutage && r.status.isActive():
-		return flowjob.WaitForService(last.awaitedService, last.Error)
+		return model.WaitForService(last.awaitedService, last.Error)
 	default:
 		return nil
 	}

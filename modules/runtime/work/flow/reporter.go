@@ -6,7 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"holon/transport/runtime/delivery/flowjob"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/status"
 )
 
@@ -56,7 +56,7 @@ func classifyReason(r *record) (label string, level slog.Level) {
 		return r.Reason, slog.LevelInfo
 	case r.Reason == reasonStepFailed, r.Reason == "deadline_exceeded":
 		return r.Reason, slog.LevelWarn
-	case r.Refusal == nil, r.Refusal.Code == status.Internal, flowjob.IsOutage(r.Refusal):
+	case r.Refusal == nil, r.Refusal.Code == status.Internal, model.IsUnavailable(r.Refusal):
 		return "error", slog.LevelWarn
 	default:
 		return "refused", slog.LevelInfo

@@ -17,6 +17,8 @@ import (
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/runtime/calls/keyscope"
+	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/tenancy"
 	"holon/transport/runtime/wake"
 	"holon/transport/status"
@@ -69,8 +71,8 @@ type TestHooks struct {
 // Params are the arguments of NewStore.
 type Params struct {
 	DB       *storage.DB
-	Outbox   *events.Outbox
-	Delivery events.Settings
+	Outbox   *delivery.Outbox
+	Delivery model.Settings
 	// Now is the node's clock, in UTC.
 	Now func() time.Time
 	Log *slog.Logger

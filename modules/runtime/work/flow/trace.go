@@ -9,7 +9,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/tracedetail"
 )
 
@@ -35,7 +35,7 @@ func traceAttempt(ctx context.Context, s *stepRecord) (end func(error)) {
 		if err != nil || number > 1 {
 			span.SetAttributes(tracedetail.RemarkKey.String(fmt.Sprintf("attempt %d", number)))
 		}
-		if pause, _ := events.RetryOf(err); pause > 0 { // the step asks to be called again, which is no failure
+		if pause, _ := model.RetryOf(err); pause > 0 { // the step asks to be called again, which is no failure
 			err = nil
 		}
 		if err != nil {

@@ -11,7 +11,7 @@ import (
 	"sync"
 
 	"holon/transport/contract"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/encoding/payload"
 	"holon/transport/runtime/encoding/shape"
 	"holon/transport/status"
@@ -61,7 +61,7 @@ func (t valueTopic) Info() contract.TopicInfo { return contract.TopicInfo(t) }
 
 func encode(value any) (json.RawMessage, error) {
 	data, err := payload.Marshal(value)
-	if len(data) > events.MaxPayload {
+	if len(data) > model.MaxPayload {
 		return nil, status.New(status.TooLarge, "", "a flow cannot record a value of %d bytes, which is over 256 KiB: record only its ID", len(data))
 	}
 	return data, err

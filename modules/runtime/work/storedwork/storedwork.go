@@ -6,7 +6,7 @@ package storedwork
 import (
 	"context"
 
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 )
 
 // Kind is one kind of stored work. The data may be from an earlier release, and may lack the kind's table.
@@ -96,7 +96,7 @@ const ParkedMessagePrefix = "parked message: "
 
 // Inbox records which events a module's subscribers have handled.
 type Inbox interface {
-	Find(ctx context.Context, d Data, r events.Receipt) (Handling, error)
+	Find(ctx context.Context, d Data, r model.Receipt) (Handling, error)
 }
 
 // Handling says how far a subscriber has come with an event.

@@ -23,9 +23,9 @@ import (
 	"holon/modules/runtime/kernel"
 	"holon/modules/runtime/kernel/wiring"
 	"holon/modules/user/userfx"
-	"holon/transport/events"
 	"holon/transport/rpc"
 	"holon/transport/runtime/calls/calltree"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/http/adapter"
 	"holon/transport/runtime/peers/balance"
 	"holon/transport/runtime/peers/mesh"
@@ -181,7 +181,7 @@ func startNodes(b *testing.B, all []modules.Module, split bool) (api *web.API) {
 			Trust: door, Instancer: func(module string) sd.Instancer { return sd.FixedInstancer(where[module]) },
 		})
 		require.NoError(b, err)
-		p := kernel.Placement{All: kernel.OpenAll(all...), Placed: placed, Settings: make(map[string]any), Delivery: events.DefaultSettings()}
+		p := kernel.Placement{All: kernel.OpenAll(all...), Placed: placed, Settings: make(map[string]any), Delivery: model.DefaultSettings()}
 		for _, m := range kernel.OpenAll(all...) {
 			if m.Settings != nil {
 				p.Settings[m.Name] = m.Settings()

@@ -23,7 +23,7 @@ import (
 
 // Config is what a Consumer needs. The consumer and its parts only read it.
 type Config struct {
-	// The fields from Module to Tracer are the consumer's options, which events.ConsumerParams documents. Module is the module's name,
+	// The fields from Module to Tracer are the consumer's options, which delivery.ConsumerParams documents. Module is the module's name,
 	// and Release is the program's version. Ports gives access to the module's database.
 	Module, Release string
 	Ports           *model.Ports
@@ -65,7 +65,7 @@ type Handler struct {
 	Prepare, Handle, Parked func(context.Context, *model.Event) error
 	// NeedsTransaction is false if Handle does nothing, as for a job.
 	NeedsTransaction bool
-	// Forget is the function passed to events.Forget, which deletes the subscriber's data for some keys. If it is set, the other
+	// Forget is the function passed to modules.Forget, which deletes the subscriber's data for some keys. If it is set, the other
 	// fields are empty.
 	Forget func(ctx context.Context, keys []string) error
 }

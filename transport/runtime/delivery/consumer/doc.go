@@ -25,6 +25,6 @@
 //
 // # Jobs
 //
-// An event with a prepare function (events.OnPrepared) or with middleware (middleware.go) is handled as a job, in a background goroutine
+// An event with a prepare function (delivery.OnPrepared) or with middleware (middleware.go) is handled as a job, in a background goroutine
 // that can outlive the delivery. Package jobs decides when that job runs, and jobWork (work.go) is the code that it then runs.
 package consumer

@@ -38,7 +38,7 @@ type subscriberHandler struct {
 	byTopic    map[string]Handler
 	// middleware is the module's chain of event middleware, or nil if the module has none.
 	middleware message.HandlerFunc
-	// forget deletes the subscriber's data for some keys after a restore. It is nil if the subscriber has no events.Forget handler.
+	// forget deletes the subscriber's data for some keys after a restore. It is nil if the subscriber has no modules.Forget handler.
 	forget       func(context.Context, []string) error
 	handlingTime func() prometheus.Observer
 	// tracer is nil if tracing is off.
@@ -250,7 +250,7 @@ func parksEvent(ctx context.Context, err error) bool {
 	return err != nil && jobs.FateOf(jobs.FailureFor(err), jobs.AttemptOf(ctx).Last) == jobs.Park
 }
 
-// runParkedHook calls the function of events.OnParked, if the topic has one, and returns the error for the relay. The relay learns of the
+// runParkedHook calls the function of delivery.OnParked, if the topic has one, and returns the error for the relay. The relay learns of the
 // failure only afterwards, so a crash in between cannot skip the function.
 func (h *subscriberHandler) runParkedHook(ctx context.Context, e *model.Event, failure error) error {
 	hook := h.byTopic[e.Topic].Parked
@@ -465,7 +465,7 @@ func validateLimits(s contract.Subscriber) error {
 	return nil
 }
 
-// validateForgetHandler checks a subscriber's support for deleting its data after a restore. The subscriber must have an events.Forget
+// validateForgetHandler checks a subscriber's support for deleting its data after a restore. The subscriber must have a modules.Forget
 // handler if, and only if, its contract sets Forgets. Such a subscriber must also allow replays, and listen to only one module.
 func validateForgetHandler(s contract.Subscriber, hasForget bool) error {
 	switch {

@@ -78,7 +78,7 @@ func (w *jobWork) prepareAndHandle(ctx context.Context, e *model.Event, handler 
 }
 
 // callPrepareFunc runs the slow part of an event's handling, which precedes the transaction, with a timeout. That part is the prepare function
-// that the module has passed to events.OnPrepared.
+// that the module has passed to delivery.OnPrepared.
 func (w *jobWork) callPrepareFunc(ctx context.Context, e *model.Event, handler Handler) error {
 	limited, cancel := context.WithTimeout(ctx, w.prepareTimeout())
 	defer cancel()

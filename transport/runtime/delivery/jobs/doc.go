@@ -16,7 +16,7 @@
 //
 // # Polling
 //
-// An event with a prepare function (events.OnPrepared) or with middleware is handled in a background goroutine, which can outlive the
+// An event with a prepare function (delivery.OnPrepared) or with middleware is handled in a background goroutine, which can outlive the
 // delivery. A delivery waits for the job as long as its call may last, and then responds that the job is still running. The relay sends the
 // event again a second later, and that delivery waits for the same job. So no call lasts as long as the work, and a dead subscriber is
 // noticed as quickly as with short handlers.

@@ -25,7 +25,7 @@ const (
 )
 
 // FateOf is the only rule that retries or parks a delivery. The relay applies it through [Decide]. The consumer applies it just before,
-// to know whether to call the function of events.OnParked.
+// to know whether to call the function of delivery.OnParked.
 func FateOf(f model.Failure, isLastAttempt bool) Fate {
 	switch {
 	case f.Verdict == model.VerdictJobRunning, f.Verdict == model.VerdictJobQueued:

@@ -51,3 +51,17 @@ func ContextOf(ctx context.Context, e *Event) context.Context {
 	envelope := EnvelopeOf(e)
 	return contract.WithEncodedValues(WithTrace(ctx, envelope.Trace), envelope.Values)
 }
+
+// SetEncodedValuesOfEvent replaces the context values of an event. Only holon itself calls it.
+func SetEncodedValuesOfEvent(e *Event, values string) {
+	envelope := EnvelopeOf(e)
+	envelope.Values = values
+	SetEnvelope(e, envelope)
+}
+
+// SetEncodedValuesOfTimer is like [SetEncodedValuesOfEvent], for a timer.
+func SetEncodedValuesOfTimer(t *Timer, values string) {
+	envelope := EnvelopeOfTimer(t)
+	envelope.Values = values
+	SetTimerEnvelope(t, envelope)
+}

@@ -110,7 +110,7 @@ const (
 	// Dropped means that a delivery to an external system (an outlet) was discarded, and has not been replayed since. Either the
 	// outlet's backlog was too large, or an operator has dropped the delivery. Lists show this state, but a Filter cannot select it.
 	Dropped State = "dropped"
-	// Running means that the job of an open delivery is running. The log does not store this state: events.Admin asks the subscriber.
+	// Running means that the job of an open delivery is running. The log does not store this state: delivery.Admin asks the subscriber.
 	Running State = "running"
 )
 
@@ -258,4 +258,13 @@ func KeySpanAttrs(stored string) []attribute.KeyValue {
 		attrs = append(attrs, tracedetail.TenantKey.String(tenant.ID))
 	}
 	return attrs
+}
+
+// MaxPayload is the size of the largest payload that an event may have, in bytes. Beyond it, Publish and PublishAt fail with TooLarge
+// "event_too_large".
+const MaxPayload = 256 << 10
+
+// States returns the states that a Filter can select in a log. [Admin.List] also accepts Running.
+func States() []State {
+	return []State{Waiting, Retrying, Parked, Delivered}
 }

@@ -8,7 +8,7 @@ type Settings struct {
 	// as a dead letter.
 	Retry []time.Duration
 	// Timeout limits each of these steps of handling an event separately:
-	//   - the prepare function of events.OnPrepared, unless the subscriber declares its own Timeout
+	//   - the prepare function of delivery.OnPrepared, unless the subscriber declares its own Timeout
 	//   - the wait for the database
 	//   - the handler in its transaction
 	Timeout time.Duration
@@ -30,3 +30,14 @@ const (
 	// StopTimeout is how long a stopping outbox waits for responses, and a stopping consumer for handlers.
 	StopTimeout = 10 * time.Second
 )
+
+// DefaultSettings returns the settings that apply unless an operator changes them.
+func DefaultSettings() Settings {
+	return Settings{
+		Retry:      []time.Duration{time.Second, 5 * time.Second, 30 * time.Second, 2 * time.Minute, 10 * time.Minute},
+		Timeout:    30 * time.Second,
+		Keep:       7 * 24 * time.Hour,
+		MaxBacklog: 1_000_000,
+		MinFree:    128 << 20, // space for what must still be written: effects, results of deliveries, journals
+	}
+}

@@ -307,7 +307,7 @@ type Effect struct {
 type Receipt struct {
 	Subscriber, Event, Replay string
 	// Key is the event's key. It is needed to undo the event if the publisher loses that event in a restore from a backup. So it is
-	// set only for a subscriber that can undo events, which requires an events.Forget handler.
+	// set only for a subscriber that can undo events, which requires a modules.Forget handler.
 	Key string
 	// Timer is the id of the timer that published the event, or empty. A timer may fire again after its database was restored from a
 	// backup. The subscriber recognizes the second event by this id, and skips it.

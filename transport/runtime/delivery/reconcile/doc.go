@@ -47,7 +47,7 @@
 // # Costs and limits
 //
 // Each start needs one more synced write, and receipts contain the event key. While new events arrive, each subscriber with an
-// events.Forget handler costs one small write every 5 seconds, or two on PostgreSQL.
+// modules.Forget handler costs one small write every 5 seconds, or two on PostgreSQL.
 //
 // Events older than delivery.keep are not compared. So an event key that was forgotten for one fork does not return with the other fork if
 // its last event is older than that by then.

@@ -71,7 +71,7 @@ var errCannotList = errors.New("a node of the subscriber is of another release, 
 type Reconciler struct {
 	Peer
 	Module string
-	// Forgets is true if the subscriber has an events.Forget handler, which can delete its data for some keys.
+	// Forgets is true if the subscriber has a modules.Forget handler, which can delete its data for some keys.
 	Forgets bool
 	// Keep is how long delivered events stay in the log. Older events are not compared.
 	Keep time.Duration
@@ -123,7 +123,7 @@ func (r *Reconciler) Run(ctx context.Context) {
 }
 
 // SetCheckpoint records that the log and the subscriber agree up to the log's newest event. After a restore from a backup, the search
-// for differences starts at that event. SetCheckpoint does nothing on SQLite, or if the subscriber has no events.Forget handler.
+// for differences starts at that event. SetCheckpoint does nothing on SQLite, or if the subscriber has no modules.Forget handler.
 //
 // Pass an earlier result of model.ReconcilePort.Epoch as epoch. If the database may have been restored since that call, nothing is
 // recorded. If epoch is empty, an existing record is left unchanged.

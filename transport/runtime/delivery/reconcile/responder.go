@@ -20,7 +20,7 @@ type Responder struct {
 }
 
 // NewResponder returns a Responder, which lets publishers repair a subscriber after a restore from a backup. forget is the
-// subscriber's events.Forget handler. Call NewResponder before the subscriber handles any event.
+// subscriber's modules.Forget handler. Call NewResponder before the subscriber handles any event.
 func NewResponder(ctx context.Context, subscriber string, inbox *model.Ports, forget func(context.Context, []string) error) (*Responder, error) {
 	r := &Responder{subscriber: subscriber, inbox: inbox, forget: forget, runPrefix: cmp.Or(inbox.Reconcile.StoreID(), model.NewID())}
 	return r, r.setCheckpointToNewestEvent(ctx, "")
@@ -92,7 +92,7 @@ func (r *Responder) setCheckpointToNewestEvent(ctx context.Context, epoch string
 	return r.inbox.Reconcile.SetCheckpoint(ctx, inboxCheckpointName(r.subscriber), latest, epoch)
 }
 
-// callForgetHandler calls the subscriber's events.Forget handler, which deletes the subscriber's data for the requested keys.
+// callForgetHandler calls the subscriber's modules.Forget handler, which deletes the subscriber's data for the requested keys.
 //
 // It first records in the database that a repair has begun. That is necessary because the publisher may stop at any step, and return
 // with a log from another backup. The record also changes the version that responses report, so every other publishing node checks the

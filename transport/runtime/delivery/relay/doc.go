@@ -1,4 +1,4 @@
-// Package relay delivers the events of one module's log to their subscribers. It is holon's machinery; events.Outbox owns one [Relay].
+// Package relay delivers the events of one module's log to their subscribers. It is holon's machinery; delivery.Outbox owns one [Relay].
 //
 // A Relay has one subscriberRelay for each subscriber (subscriber.go). That is a loop which moves deliveries through these parts, in order:
 //

@@ -23,7 +23,7 @@ import (
 // Config is what a Relay needs. The relay and its parts only read it.
 type Config struct {
 	// Module is the module's name, Release the program's version, and Boot a unique id of this start of the node. These fields,
-	// Outlets and Inlets are copied from events.OutboxParams, which has the details.
+	// Outlets and Inlets are copied from delivery.OutboxParams, which has the details.
 	Module, Release, Boot string
 	Outlets               map[string]int
 	Inlets                []string

@@ -8,7 +8,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/transport/events"
 	"holon/transport/runtime/delivery/model"
 )
 
@@ -91,7 +90,7 @@ func (s Setup) testCrashBeforeSend(t *testing.T) {
 func (s Setup) testCrashBeforeHandler(t *testing.T) {
 	t.Parallel()
 	sys, h := s.newBlockedSystem(t, func(sys *testSystem, h *barrier) {
-		sys.wrapPublisher = func(p events.Publisher) events.Publisher { return publisherBlockedBeforeSend{p, h} }
+		sys.wrapPublisher = func(p model.Publisher) model.Publisher { return publisherBlockedBeforeSend{p, h} }
 	})
 	next := sys.simulateCrash(t)
 	next.recoverFromCrash(t, sys, h, 1)
@@ -112,7 +111,7 @@ func (s Setup) testCrashDuringHandler(t *testing.T) {
 func (s Setup) testCrashBeforeAck(t *testing.T) {
 	t.Parallel()
 	sys, h := s.newBlockedSystem(t, func(sys *testSystem, h *barrier) {
-		sys.wrapPublisher = func(p events.Publisher) events.Publisher { return publisherBlockedAfterSend{p, h} }
+		sys.wrapPublisher = func(p model.Publisher) model.Publisher { return publisherBlockedAfterSend{p, h} }
 	})
 	sys.awaitHandledCount(t, 1+edgeKeys) // the first version of each key; the later ones wait for its acknowledgement
 	next := sys.simulateCrash(t)
@@ -131,7 +130,7 @@ func (s Setup) testCrashBeforeResultSaved(t *testing.T) {
 
 // newRejectingSystem returns a test system whose subscriber rejects every event. It waits until the given number of deliveries are in the
 // given state.
-func (s Setup) newRejectingSystem(t *testing.T, schedule []time.Duration, state events.State, count int) (sys *testSystem, entries []events.Entry) {
+func (s Setup) newRejectingSystem(t *testing.T, schedule []time.Duration, state model.State, count int) (sys *testSystem, entries []model.Entry) {
 	t.Helper()
 	sys = newSystem(t, s)
 	sys.settings.Retry = schedule
@@ -148,10 +147,10 @@ func (s Setup) newRejectingSystem(t *testing.T, schedule []time.Duration, state 
 
 func (s Setup) testCrashDuringRetryWait(t *testing.T) {
 	t.Parallel()
-	sys, entries := s.newRejectingSystem(t, []time.Duration{time.Second, time.Hour}, events.Retrying, edgeKeys)
+	sys, entries := s.newRejectingSystem(t, []time.Duration{time.Second, time.Hour}, model.Retrying, edgeKeys)
 	next := sys.simulateCrash(t)
 	sys.stop()
-	survived := next.entriesInState(t, events.Retrying)
+	survived := next.entriesInState(t, model.Retrying)
 	require.Equal(t, entries, survived)
 	due := make(map[string]time.Time)
 	for _, e := range survived {
@@ -168,16 +167,16 @@ func (s Setup) testCrashDuringRetryWait(t *testing.T) {
 
 func (s Setup) testCrashWithDeadLetters(t *testing.T) {
 	t.Parallel()
-	sys, entries := s.newRejectingSystem(t, nil, events.Parked, edgeSales)
+	sys, entries := s.newRejectingSystem(t, nil, model.Parked, edgeSales)
 	next := sys.simulateCrash(t)
 	sys.stop()
-	survived := next.entriesInState(t, events.Parked)
+	survived := next.entriesInState(t, model.Parked)
 	require.Equal(t, entries, survived)
 	next.startConsumerAndOutboxes(t)
 	next.publishAndCommit(t, sold.Fact(testEvent{"late", 1}))
 	next.awaitDelivered(t, waitTimeout)
 	require.Len(t, next.handledEvents(t), 1, "what is parked stays so")
-	n, err := next.outboxes[0].Retry(t.Context(), events.Filter{State: events.Parked})
+	n, err := next.outboxes[0].Retry(t.Context(), model.Filter{State: model.Parked})
 	require.NoError(t, err)
 	require.Equal(t, edgeSales, n)
 	next.awaitExactlyOnce(t)

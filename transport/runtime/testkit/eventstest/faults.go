@@ -11,7 +11,6 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
-	"holon/transport/events"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/status"
 )
@@ -84,7 +83,7 @@ func (f *faultPlan) injectHandlerFault(s testEvent) error {
 
 // faultyPublisher is a publisher that injects the faults that happen in transit.
 type faultyPublisher struct {
-	events.Publisher
+	model.Publisher
 	*faultPlan
 }
 
@@ -118,7 +117,7 @@ func (p faultyPublisher) Publish(topic string, messages ...*message.Message) err
 	other.Go(func() { _ = p.Publisher.Publish(topic, duplicates...) })
 	err := p.Publisher.Publish(topic, sent...)
 	other.Wait()
-	partial, known := errors.AsType[*events.PartialError](err)
+	partial, known := errors.AsType[*model.PartialError](err)
 	if err != nil && !known {
 		return err
 	}
@@ -133,7 +132,7 @@ func (p faultyPublisher) Publish(topic string, messages ...*message.Message) err
 	if cmp.Or(errs...) == nil {
 		return nil
 	}
-	return &events.PartialError{Errs: errs}
+	return &model.PartialError{Errs: errs}
 }
 
 // barrier lets a test stop goroutines at one point in the code. It has no effect until the test activates (arms) it. It then blocks
@@ -166,7 +165,7 @@ var errKilled = errors.New("killed")
 
 // publisherBlockedBeforeSend is a publisher that blocks before the messages reach a handler.
 type publisherBlockedBeforeSend struct {
-	events.Publisher
+	model.Publisher
 	*barrier
 }
 
@@ -179,7 +178,7 @@ func (p publisherBlockedBeforeSend) Publish(topic string, messages ...*message.M
 
 // publisherBlockedAfterSend is a publisher that delivers the messages, and blocks before it returns their results.
 type publisherBlockedAfterSend struct {
-	events.Publisher
+	model.Publisher
 	*barrier
 }
 
@@ -197,7 +196,7 @@ type logBlockedBeforeSave struct {
 	*barrier
 }
 
-func (l logBlockedBeforeSave) SaveOutcomes(ctx context.Context, outcomes []events.Outcome) error {
+func (l logBlockedBeforeSave) SaveOutcomes(ctx context.Context, outcomes []model.Outcome) error {
 	if l.block() {
 		return errKilled
 	}

@@ -11,7 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"holon/transport/contract"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/wake"
 )
 
@@ -63,7 +63,7 @@ func newStateMachine(t *testing.T, s Setup) *stateMachine {
 func (m *stateMachine) startSystem(sys *testSystem) {
 	m.sys = sys
 	sys.handlerErr = m.faults.injectHandlerFault
-	sys.wrapPublisher = func(p events.Publisher) events.Publisher { return faultyPublisher{p, m.faults} }
+	sys.wrapPublisher = func(p model.Publisher) model.Publisher { return faultyPublisher{p, m.faults} }
 	sys.resetOutbox(m.t)
 	sys.startOutboxes(m.t)
 }
@@ -142,13 +142,13 @@ func (m *stateMachine) startOrStopConsumer(*rapid.T) {
 }
 
 func (m *stateMachine) retryDeliveries(r *rapid.T) {
-	state := rapid.SampledFrom([]events.State{events.Parked, events.Retrying, ""}).Draw(r, "state")
-	_, err := m.sys.outboxes[0].Retry(m.t.Context(), events.Filter{State: state})
+	state := rapid.SampledFrom([]model.State{model.Parked, model.Retrying, ""}).Draw(r, "state")
+	_, err := m.sys.outboxes[0].Retry(m.t.Context(), model.Filter{State: state})
 	require.NoError(r, err)
 }
 
 func (m *stateMachine) replayEvents(r *rapid.T) {
-	f := events.Filter{
+	f := model.Filter{
 		Key:   rapid.SampledFrom([]string{"", "a", "b"}).Draw(r, "key"),
 		Topic: rapid.SampledFrom([]string{"", sold.Name}).Draw(r, "topic"),
 	}
@@ -175,7 +175,7 @@ func (m *stateMachine) finishDeliveries(r *rapid.T) {
 	for checks := 0; ; checks++ {
 		switch backlog := m.sys.backlog(r); {
 		case backlog.Parked > 0:
-			_, err := m.sys.outboxes[0].Retry(m.t.Context(), events.Filter{State: events.Parked})
+			_, err := m.sys.outboxes[0].Retry(m.t.Context(), model.Filter{State: model.Parked})
 			require.NoError(r, err)
 		case backlog.Open == 0:
 			return
@@ -186,7 +186,7 @@ func (m *stateMachine) finishDeliveries(r *rapid.T) {
 
 func (m *stateMachine) checkInvariants(r *rapid.T) {
 	var sales []testEvent
-	first := make(map[string]*events.Event) // the first posting for each cause
+	first := make(map[string]*model.Event) // the first posting for each cause
 	times := make(map[string]int)
 	postings := m.sys.handledEvents(r)
 	for i, p := range postings {

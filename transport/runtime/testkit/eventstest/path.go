@@ -12,7 +12,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/stretchr/testify/require"
 
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/status"
 )
 
@@ -56,7 +56,7 @@ func (s Setup) testRollbackNotDelivered(t *testing.T) {
 }
 
 // duplicatingPublisher is a publisher that sends every message three times, concurrently.
-type duplicatingPublisher struct{ events.Publisher }
+type duplicatingPublisher struct{ model.Publisher }
 
 func (p duplicatingPublisher) Publish(topic string, messages ...*message.Message) error {
 	var others sync.WaitGroup
@@ -75,7 +75,7 @@ func (p duplicatingPublisher) Publish(topic string, messages ...*message.Message
 func (s Setup) testDuplicateDeliveries(t *testing.T) {
 	t.Parallel()
 	sys := newSystem(t, s)
-	sys.wrapPublisher = func(p events.Publisher) events.Publisher { return duplicatingPublisher{p} }
+	sys.wrapPublisher = func(p model.Publisher) model.Publisher { return duplicatingPublisher{p} }
 	sys.resetOutbox(t)
 	sys.addOutbox(t)
 	sys.startConsumerAndOutboxes(t)
@@ -125,7 +125,7 @@ func (s Setup) testPoisonEvent(t *testing.T, otherEvents int) {
 	sys.awaitDelivered(t, waitTimeout)
 	sys.logDeliveryLag(t)
 
-	entries := sys.entriesInState(t, events.Parked)
+	entries := sys.entriesInState(t, model.Parked)
 	require.Len(t, entries, 2, "the second comes after the first was parked, and fails by itself")
 	for _, e := range entries {
 		require.Equal(t, "poison", e.Event.Key)
@@ -137,11 +137,11 @@ func (s Setup) testPoisonEvent(t *testing.T, otherEvents int) {
 	mu.Lock()
 	fixed = true
 	mu.Unlock()
-	n, err := sys.outboxes[0].Retry(t.Context(), events.Filter{State: events.Parked})
+	n, err := sys.outboxes[0].Retry(t.Context(), model.Filter{State: model.Parked})
 	require.NoError(t, err)
 	require.Equal(t, 2, n)
 	sys.awaitExactlyOnce(t)
-	n, err = sys.outboxes[0].Retry(t.Context(), events.Filter{State: events.Parked})
+	n, err = sys.outboxes[0].Retry(t.Context(), model.Filter{State: model.Parked})
 	require.NoError(t, err)
 	require.Zero(t, n)
 }
@@ -154,7 +154,7 @@ func (s Setup) testLateSubscriber(t *testing.T) {
 	sys.startConsumer(t)
 	sys.awaitExactlyOnce(t)
 	sys.requireKeyOrder(t)
-	require.Empty(t, sys.entriesInState(t, events.Parked), "an absent subscriber costs no attempts")
+	require.Empty(t, sys.entriesInState(t, model.Parked), "an absent subscriber costs no attempts")
 }
 
 func (s Setup) testReplay(t *testing.T) {
@@ -165,7 +165,7 @@ func (s Setup) testReplay(t *testing.T) {
 	sys.publishAndCommit(t, repaid.Fact(testEvent{"a", 2}))
 	sys.awaitDelivered(t, waitTimeout)
 	for round := 1; round <= 2; round++ {
-		n, err := sys.outboxes[0].Replay(t.Context(), ledger.Name, fmt.Sprint("replay-", round), events.Filter{Key: "a"})
+		n, err := sys.outboxes[0].Replay(t.Context(), ledger.Name, fmt.Sprint("replay-", round), model.Filter{Key: "a"})
 		require.NoError(t, err)
 		require.Equal(t, 2, n)
 		sys.awaitDelivered(t, waitTimeout)
@@ -175,10 +175,10 @@ func (s Setup) testReplay(t *testing.T) {
 		}
 		require.Equal(t, map[string]int{"a1": 1 + round, "a2": 1 + round, "b1": 1}, times, "once more for every replay")
 	}
-	n, err := sys.outboxes[0].Replay(t.Context(), ledger.Name, "replay-topic", events.Filter{Topic: repaid.Name})
+	n, err := sys.outboxes[0].Replay(t.Context(), ledger.Name, "replay-topic", model.Filter{Topic: repaid.Name})
 	require.NoError(t, err)
 	require.Equal(t, 1, n)
-	n, err = sys.outboxes[0].Replay(t.Context(), "till.nobody", "replay-nobody", events.Filter{})
+	n, err = sys.outboxes[0].Replay(t.Context(), "till.nobody", "replay-nobody", model.Filter{})
 	require.NoError(t, err)
 	require.Zero(t, n)
 }
@@ -197,14 +197,14 @@ func (s Setup) testDropDeliveries(t *testing.T) {
 	sys.startConsumerAndOutboxes(t)
 	sys.publishAndCommit(t, sold.Fact(testEvent{"a", 1}), sold.Fact(testEvent{"b", 1}))
 	sys.publishAndCommit(t, repaid.Fact(testEvent{"a", 2}))
-	require.Eventually(t, func() bool { return len(sys.entriesInState(t, events.Retrying)) == 2 }, waitTimeout, time.Millisecond)
-	n, err := sys.outboxes[0].Drop(t.Context(), events.Filter{Key: "a", State: events.Retrying})
+	require.Eventually(t, func() bool { return len(sys.entriesInState(t, model.Retrying)) == 2 }, waitTimeout, time.Millisecond)
+	n, err := sys.outboxes[0].Drop(t.Context(), model.Filter{Key: "a", State: model.Retrying})
 	require.NoError(t, err)
 	require.Equal(t, 1, n)
 	sys.awaitHandledCount(t, 1) // the key continues
 	require.EqualValues(t, 2, sys.handledEvents(t)[0].Version)
 	require.Eventually(t, func() bool { return sys.backlog(t).Open == 1 }, waitTimeout, time.Millisecond, "the finished delivery is saved")
-	n, err = sys.outboxes[0].Drop(t.Context(), events.Filter{})
+	n, err = sys.outboxes[0].Drop(t.Context(), model.Filter{})
 	require.NoError(t, err)
 	require.Equal(t, 1, n)
 	sys.awaitDelivered(t, waitTimeout)
@@ -227,5 +227,5 @@ func (s Setup) testUnavailableSubscriber(t *testing.T) {
 	sys.startConsumerAndOutboxes(t)
 	sys.publishAndCommit(t, sold.Fact(testEvent{"a", 1}))
 	sys.awaitExactlyOnce(t)
-	require.Empty(t, sys.entriesInState(t, events.Parked))
+	require.Empty(t, sys.entriesInState(t, model.Parked))
 }

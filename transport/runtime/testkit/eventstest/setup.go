@@ -4,7 +4,7 @@ import (
 	"context"
 	"testing"
 
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/bus"
 	"holon/transport/runtime/delivery/model"
 )
 
@@ -16,7 +16,7 @@ type Setup struct {
 
 // Store is a module's database, with some helpers for the tests.
 type Store interface {
-	Ports() *events.Ports
+	Ports() *model.Ports
 	// Update runs fn in a transaction.
 	Update(ctx context.Context, fn func(context.Context) error) error
 	// Image copies the store's files into another directory, as a crash at this moment would leave them. Nothing is written meanwhile.
@@ -25,7 +25,7 @@ type Store interface {
 }
 
 // OneInstance is a publisher that reaches only this process. It lists an instance of every subscriber, even of one that does not run.
-type OneInstance struct{ *events.Local }
+type OneInstance struct{ *bus.Local }
 
 // Instances returns the instance of this process.
 func (OneInstance) Instances(string) []string { return []string{model.DefaultInstance} }
@@ -38,5 +38,5 @@ func (NoCluster) Instances(string) []string { return nil }
 
 // Send fails.
 func (NoCluster) Send(context.Context, string, string, []byte, func([]byte) error) error {
-	return events.ErrNobody
+	return bus.ErrNobody
 }

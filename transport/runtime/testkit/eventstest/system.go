@@ -15,7 +15,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/transport/contract"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery"
+	"holon/transport/runtime/delivery/bus"
+	"holon/transport/runtime/delivery/consumer"
 	"holon/transport/runtime/delivery/model"
 )
 
@@ -44,8 +46,8 @@ func newTestTopic(name string) contract.Topic[testEvent] {
 // cause. So till's event log shows which events were handled, and how often.
 type testSystem struct {
 	setup      Setup
-	settings   events.Settings
-	local      *events.Local
+	settings   model.Settings
+	local      *bus.Local
 	dir        string
 	shop, till Store
 	// writeLock lets a simulated crash copy the database files while nothing is written. Every write holds it for reading, and the
@@ -54,18 +56,18 @@ type testSystem struct {
 	// handlerErr, if set, returns the error with which the subscriber's handler fails for an event.
 	handlerErr func(testEvent) error
 	// wrapPublisher and wrapLog, if set, wrap the publisher and the event log of the publishing module, to inject faults.
-	wrapPublisher func(events.Publisher) events.Publisher
+	wrapPublisher func(model.Publisher) model.Publisher
 	wrapLog       func(model.LogPort) model.LogPort
 
-	outboxes   []*events.Outbox
-	tillOutbox *events.Outbox
-	consumer   *events.Consumer
+	outboxes   []*delivery.Outbox
+	tillOutbox *delivery.Outbox
+	consumer   *consumer.Consumer
 }
 
 // newSystem opens both modules' stores. It starts nothing.
 func newSystem(t *testing.T, s Setup) *testSystem {
 	t.Helper()
-	sys := &testSystem{setup: s, settings: events.DefaultSettings(), dir: t.TempDir(), writeLock: new(sync.RWMutex)}
+	sys := &testSystem{setup: s, settings: model.DefaultSettings(), dir: t.TempDir(), writeLock: new(sync.RWMutex)}
 	sys.settings.MinFree = 0
 	sys.settings.Retry = []time.Duration{time.Millisecond, time.Millisecond, time.Millisecond, time.Millisecond, time.Millisecond}
 	sys.openStores(t)
@@ -74,7 +76,7 @@ func newSystem(t *testing.T, s Setup) *testSystem {
 
 func (sys *testSystem) openStores(t *testing.T) {
 	t.Helper()
-	sys.local = events.NewLocal()
+	sys.local = bus.NewLocal()
 	t.Cleanup(func() { require.NoError(t, sys.local.Close()) })
 	sys.shop, sys.till = copyableStore{sys.setup.Store(t, sys.dir, "shop"), sys.writeLock}, copyableStore{sys.setup.Store(t, sys.dir, "till"), sys.writeLock}
 	sys.tillOutbox = sys.newOutbox(t, sys.till.Ports(), "till", posted)
@@ -99,13 +101,13 @@ func (sys *testSystem) addOutbox(t *testing.T) {
 	sys.outboxes = append(sys.outboxes, sys.newOutbox(t, ports, "shop", sold, repaid))
 }
 
-func (sys *testSystem) newOutbox(t *testing.T, ports *events.Ports, module string, topics ...contract.AnyTopic) *events.Outbox {
+func (sys *testSystem) newOutbox(t *testing.T, ports *model.Ports, module string, topics ...contract.AnyTopic) *delivery.Outbox {
 	t.Helper()
-	var pub events.Publisher = OneInstance{sys.local}
+	var pub model.Publisher = OneInstance{sys.local}
 	if sys.wrapPublisher != nil {
 		pub = sys.wrapPublisher(pub)
 	}
-	o, err := events.NewOutbox(events.OutboxParams{
+	o, err := delivery.NewOutbox(delivery.OutboxParams{
 		Module: module, Topics: topics, Subscribers: []contract.Subscriber{ledger}, Ports: ports, Publisher: pub,
 		Settings: sys.settings, Free: func() (int64, error) { return 1 << 40, nil }, Log: slog.New(slog.DiscardHandler),
 		Metrics: newMetrics(t),
@@ -114,9 +116,9 @@ func (sys *testSystem) newOutbox(t *testing.T, ports *events.Ports, module strin
 	return o
 }
 
-func newMetrics(t *testing.T) *events.Metrics {
+func newMetrics(t *testing.T) *delivery.Metrics {
 	t.Helper()
-	m, err := events.NewMetrics(prometheus.NewRegistry())
+	m, err := delivery.NewMetrics(prometheus.NewRegistry())
 	require.NoError(t, err)
 	return m
 }
@@ -124,9 +126,9 @@ func newMetrics(t *testing.T) *events.Metrics {
 // startConsumer starts the subscribing module's consumer, which runs until sys.stop or the end of the test.
 func (sys *testSystem) startConsumer(t *testing.T) {
 	t.Helper()
-	in, err := events.NewConsumer(events.ConsumerParams{
+	in, err := delivery.NewConsumer(delivery.ConsumerParams{
 		Module: "till", Declared: []contract.Subscriber{ledger},
-		Subscriptions: []events.Subscription{events.Subscribe(ledger, events.On(sold, sys.recordHandledEvent), events.On(repaid, sys.recordHandledEvent))},
+		Subscriptions: []delivery.Subscription{delivery.Subscribe(ledger, delivery.On(sold, sys.recordHandledEvent), delivery.On(repaid, sys.recordHandledEvent))},
 		Ports:         sys.till.Ports(), Source: sys.local, Settings: sys.settings, Log: slog.New(slog.DiscardHandler), Metrics: newMetrics(t),
 	})
 	require.NoError(t, err)
@@ -240,13 +242,13 @@ type testingT interface {
 
 // handledEvents returns the subscriber's event log, which has one event for each event that the subscriber has handled.
 // publishedEvents returns the publisher's event log.
-func (sys *testSystem) handledEvents(t testingT) []events.Event   { return readLog(t, sys.till) }
-func (sys *testSystem) publishedEvents(t testingT) []events.Event { return readLog(t, sys.shop) }
+func (sys *testSystem) handledEvents(t testingT) []model.Event   { return readLog(t, sys.till) }
+func (sys *testSystem) publishedEvents(t testingT) []model.Event { return readLog(t, sys.shop) }
 
 // readLog returns the events of a log in the order in which they were written.
-func readLog(t testingT, store Store) []events.Event {
+func readLog(t testingT, store Store) []model.Event {
 	t.Helper()
-	var all []events.Event
+	var all []model.Event
 	for after := "0"; ; {
 		page, err := store.Ports().Admin.Tail(t.Context(), after, 1000)
 		require.NoError(t, err)
@@ -259,9 +261,9 @@ func readLog(t testingT, store Store) []events.Event {
 }
 
 // entriesInState returns the publishing module's deliveries that are in the given state.
-func (sys *testSystem) entriesInState(t *testing.T, state events.State) []events.Entry {
+func (sys *testSystem) entriesInState(t *testing.T, state model.State) []model.Entry {
 	t.Helper()
-	entries, err := sys.shop.Ports().Admin.List(t.Context(), events.Filter{State: state})
+	entries, err := sys.shop.Ports().Admin.List(t.Context(), model.Filter{State: state})
 	require.NoError(t, err)
 	return entries
 }
@@ -318,7 +320,7 @@ func (sys *testSystem) runToCompletion(t *testing.T) {
 }
 
 // backlog counts the publishing module's unfinished deliveries to its only subscriber.
-func (sys *testSystem) backlog(t testingT) events.Backlog {
+func (sys *testSystem) backlog(t testingT) model.Backlog {
 	t.Helper()
 	backlog, err := sys.shop.Ports().Log.Backlog(t.Context())
 	require.NoError(t, err)
@@ -349,7 +351,7 @@ func (s copyableStore) Update(ctx context.Context, fn func(context.Context) erro
 	return s.Store.Update(ctx, fn)
 }
 
-func (s copyableStore) Ports() *events.Ports {
+func (s copyableStore) Ports() *model.Ports {
 	p := s.Store.Ports()
 	locked := lockedPorts{p.Log, p.Admin, p.Inbox, s.lock}
 	p.Log = locked
@@ -366,17 +368,17 @@ type lockedPorts struct {
 	lock func() (unlock func())
 }
 
-func (s lockedPorts) HandleOne(ctx context.Context, r events.Receipt, fn func(context.Context) error) (bool, error) {
+func (s lockedPorts) HandleOne(ctx context.Context, r model.Receipt, fn func(context.Context) error) (bool, error) {
 	defer s.lock()()
 	return s.InboxPort.HandleOne(ctx, r, fn)
 }
 
-func (s lockedPorts) HandleBatch(ctx context.Context, effects []*events.Effect) error {
+func (s lockedPorts) HandleBatch(ctx context.Context, effects []*model.Effect) error {
 	defer s.lock()()
 	return s.InboxPort.HandleBatch(ctx, effects)
 }
 
-func (s lockedPorts) SaveOutcomes(ctx context.Context, outcomes []events.Outcome) error {
+func (s lockedPorts) SaveOutcomes(ctx context.Context, outcomes []model.Outcome) error {
 	defer s.lock()()
 	return s.LogPort.SaveOutcomes(ctx, outcomes)
 }
@@ -391,18 +393,18 @@ func (s lockedPorts) ForgetReceipts(ctx context.Context, before time.Time, limit
 	return s.InboxPort.ForgetReceipts(ctx, before, limit)
 }
 
-func (s lockedPorts) Retry(ctx context.Context, f events.Filter) ([]events.Delivery, error) {
+func (s lockedPorts) Retry(ctx context.Context, f model.Filter) ([]model.Delivery, error) {
 	defer s.lock()()
 	return s.AdminPort.Retry(ctx, f)
 }
 
-func (s lockedPorts) Drop(ctx context.Context, f events.Filter) ([]int64, error) {
+func (s lockedPorts) Drop(ctx context.Context, f model.Filter) ([]int64, error) {
 	defer s.lock()()
 	return s.AdminPort.Drop(ctx, f)
 }
 
 func (s lockedPorts) Replay(
-	ctx context.Context, subscriber, replay string, topics []string, f events.Filter, committed func([]events.Delivery),
+	ctx context.Context, subscriber, replay string, topics []string, f model.Filter, committed func([]model.Delivery),
 ) (int, error) {
 	defer s.lock()()
 	return s.AdminPort.Replay(ctx, subscriber, replay, topics, f, committed)

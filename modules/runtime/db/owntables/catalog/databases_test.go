@@ -28,7 +28,7 @@ import (
 	"holon/modules/storage/schedule"
 	"holon/modules/storage/steps"
 	"holon/transport/contract"
-	"holon/transport/events"
+	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/testkit/testenv"
 )
 
@@ -89,7 +89,7 @@ func onBothEngines(t *testing.T, test func(*testing.T, owntables.Engines, place)
 func (p place) wire(m modules.Module, log *slog.Logger) (host *kernel.Host, err error) {
 	node := modules.Node{Name: "n1", Boot: "boot", DataDir: p.dir, Dir: p.dir, Server: func(string) *storage.Server { return p.server }}
 	registry := func() prometheus.Registerer { return prometheus.NewRegistry() }
-	placement := kernel.Placement{All: kernel.OpenAll(m), Placed: []string{m.Name}, Delivery: events.DefaultSettings()}
+	placement := kernel.Placement{All: kernel.OpenAll(m), Placed: []string{m.Name}, Delivery: model.DefaultSettings()}
 	err = placement.Wire(log, wiring.Populate(&host), wiring.ExportValues(node), wiring.Export(registry))
 	return host, err
 }

@@ -1,0 +1,197 @@
+package delivery
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"holon/transport/runtime/delivery/model"
+	"holon/transport/runtime/delivery/relay"
+	"holon/transport/runtime/wake"
+	"holon/transport/status"
+)
+
+const (
+	// countInterval is the usual pause between two counts of the backlog. The pause is only busyCountInterval while writes are being
+	// slowed, or once this node has published busyEventCount events. After a slow count, it is countPauseFactor times as long as the
+	// count took.
+	countInterval, busyCountInterval = 5 * time.Second, 200 * time.Millisecond
+	busyEventCount                   = 50
+	countPauseFactor                 = 20
+)
+
+// backlogCounter keeps track of how many deliveries of a module are waiting. The outbox refuses new events when there are too many,
+// and the metrics report the number. Long before that, a growing backlog slows the module's writes.
+type backlogCounter struct {
+	module string
+	store  model.LogPort
+	relay  *relay.Relay
+	log    *slog.Logger
+	// open is the number of waiting and retrying deliveries that is compared with Settings.MaxBacklog. It excludes replays and
+	// deliveries to external systems (outlets). Between two counts of the log it is an estimate.
+	open atomic.Int64
+	// counted is the backlog as it was last counted in the database. It is nil before the first count.
+	counted atomic.Pointer[[]model.Backlog]
+	// arrived counts the deliveries that this node has created for messages from external systems. arrivedAtCount is a copy of that
+	// counter, taken when the backlog was last counted in the database. The difference shows how many deliveries that count may have
+	// missed.
+	arrived, arrivedAtCount atomic.Int64
+	// countBegan is when the stored count began. mu guards it.
+	mu         sync.Mutex
+	countBegan time.Time
+
+	// published counts the events that this node has published since the last periodic count. busy wakes run when they are many.
+	published    atomic.Int64
+	busy         chan struct{}
+	backpressure backpressure
+	// slowWrites is OutboxParams.SlowWrites. It may be nil.
+	slowWrites func(time.Duration)
+	// writeDelay is the time.Duration that was last passed to slowWrites, for the metrics.
+	writeDelay atomic.Int64
+}
+
+// onPublished is called after the commit of each event.
+func (c *backlogCounter) onPublished() {
+	if c.published.Add(1) == busyEventCount && c.slowWrites != nil {
+		wake.Notify(c.busy)
+	}
+}
+
+// isSharedAndEmpty reports whether the log is on PostgreSQL, and the last count has found no unfinished delivery.
+func (c *backlogCounter) isSharedAndEmpty() bool {
+	isShared := c.relay.NodesMissingFromBacklogEstimate() > 0
+	return isShared && !slices.ContainsFunc(c.lastCount(), func(b model.Backlog) bool { return b.Open+b.Parked > 0 })
+}
+
+// run counts the backlog periodically until ctx ends. Once for each countInterval, the relay then drops the oldest deliveries to any
+// external system (outlet) that is over its limit. So an outlet has time to work off a burst.
+//
+// On PostgreSQL, the idle modules of a node count at the same ticks, so that the store can combine their statements.
+func (c *backlogCounter) run(ctx context.Context) {
+	outage := model.NewOutageLogger(c.log, "the backlog can be counted again")
+	started := time.Now()
+	var nextTrim time.Time
+	isIdle := false
+	hasWarned := false
+	for ctx.Err() == nil {
+		// On PostgreSQL, assume that every replica has published as many events as this node.
+		published := c.published.Swap(0) * int64(max(c.relay.NodesMissingFromBacklogEstimate(), 1))
+		perEvent := time.Since(started) / time.Duration(max(published, 1))
+		started = time.Now()
+		together := isIdle && published == 0
+		err := c.recount(wake.Together(ctx, together))
+		duration := time.Since(started)
+		next := started.Add(countInterval)
+		wasQuick := err == nil && duration < wake.QuickRound
+		isIdle = wasQuick && published == 0 && c.isSharedAndEmpty()
+		if isIdle {
+			next = wake.NextTick(started, countInterval)
+		}
+		if together { // waiting for the other modules does not make a count slow
+			duration -= wake.MaxTogetherDelay
+		}
+		outage.RecordResult(ctx, "could not count the backlog", err)
+		if _, knowsReplicas := c.relay.OtherReplicas(); knowsReplicas && !hasWarned {
+			hasWarned = true
+			c.warnOfUnknownSubscribers()
+		}
+		if err == nil && !started.Before(nextTrim) {
+			nextTrim = next
+			c.relay.TrimExternalBacklogs(ctx, c.lastCount())
+		}
+		c.applyBackpressure(perEvent)
+		_ = wake.Sleep(ctx, max(busyCountInterval, countPauseFactor*duration))
+		select {
+		case <-c.busy:
+		case <-time.After(time.Until(next)):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// applyBackpressure sets the delay of the module's writes from the last count. After a failed count, the delay fades.
+func (c *backlogCounter) applyBackpressure(perEvent time.Duration) {
+	if c.slowWrites == nil {
+		return
+	}
+	delay := c.backpressure.update(c.lastCount(), perEvent, time.Now())
+	if c.slowWrites(delay); delay > 0 {
+		wake.Notify(c.busy)
+	}
+	c.writeDelay.Store(int64(delay))
+}
+
+// countInLog counts the backlog in the database. A subscriber without unfinished deliveries gets an entry with zeros.
+func (c *backlogCounter) countInLog(ctx context.Context) ([]model.Backlog, error) {
+	backlog, err := c.store.Backlog(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("count the backlog of %s: %w", c.module, err)
+	}
+	for _, name := range c.relay.Subscribers() {
+		if !slices.ContainsFunc(backlog, func(b model.Backlog) bool { return b.Subscriber == name }) {
+			backlog = append(backlog, model.Backlog{Subscriber: name})
+		}
+	}
+	return backlog, nil
+}
+
+// recount counts the backlog in the database, and replaces the estimate in c.open with the exact number.
+func (c *backlogCounter) recount(ctx context.Context) error {
+	arrived := c.arrived.Load()
+	began := time.Now()
+	backlog, err := c.countInLog(ctx)
+	if err != nil {
+		return err
+	}
+	open := 0
+	for _, b := range backlog {
+		if !c.relay.IsOutlet(b.Subscriber) {
+			open += b.Open - b.Replays
+		}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if began.Before(c.countBegan) { // a later count has overtaken this one
+		return nil
+	}
+	c.countBegan = began
+	c.open.Store(int64(open))
+	c.arrivedAtCount.Store(arrived)
+	c.counted.Store(&backlog)
+	return nil
+}
+
+// lastCount returns the backlog as it was last counted, or nil before the first count.
+func (c *backlogCounter) lastCount() []model.Backlog {
+	if backlog := c.counted.Load(); backlog != nil {
+		return *backlog
+	}
+	return nil
+}
+
+// warnOfUnknownSubscribers logs the deliveries that wait for a subscriber which neither this node nor another replica has.
+func (c *backlogCounter) warnOfUnknownSubscribers() {
+	for _, b := range c.lastCount() {
+		switch {
+		case c.relay.IsKnownToAnyReplica(b.Subscriber), slices.Contains(c.backpressure.subscribers, b.Subscriber):
+		case strings.HasPrefix(b.Subscriber, model.StagedPrefix):
+			c.log.Warn("staged events of a topic that this binary does not have hold back their keys", "topic", b.Subscriber[len(model.StagedPrefix):],
+				"events", b.Open, "hint", "add the topic to the module's contract, or delete its rows from the module's table holon_staged")
+		case c.relay.IsOutlet(b.Subscriber):
+			c.log.Warn("deliveries wait for an outlet that this node does not have", "subscriber", b.Subscriber, "deliveries", b.Open+b.Parked,
+				"hint", "put the outlet back into the configuration; or, if it is gone for good: holon events drop --subscriber "+b.Subscriber)
+		default:
+			c.log.Warn("deliveries wait for a subscriber that this binary does not have", "subscriber", b.Subscriber,
+				"deliveries", b.Open+b.Parked, "hint", "holon events drop --subscriber "+b.Subscriber)
+		}
+	}
+}
+
+func backlogFullError(format string, args ...any) error {
+	return status.New(status.Unavailable, "event_backlog_full", format, args...).With(status.DetailRetryAfter, "5")
+}

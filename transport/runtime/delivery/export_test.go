@@ -1,0 +1,28 @@
+package delivery
+
+import (
+	"log/slog"
+	"time"
+)
+
+// SetQueueLimit sets how many deliveries of each subscriber o keeps in memory. Call it before Start.
+func SetQueueLimit(o *Outbox, n int) { o.relay.SetQueueLimit(n) }
+
+// NewClockOn returns a Clock that reads a fake wall clock and uptime.
+func NewClockOn(log *slog.Logger, wall func() time.Time, uptime func() time.Duration) *Clock {
+	c := NewClock(log)
+	c.wall, c.trustedWall, c.uptime, c.trustedUptime = wall, wall(), uptime, uptime()
+	return c
+}
+
+// Uptime returns the machine's uptime.
+func Uptime() time.Duration { return uptime() }
+
+// ExpiryTime returns the time by which events and receipts expire.
+func ExpiryTime(c *Clock) time.Time { return c.now() }
+
+// The limits of the disk monitor.
+const (
+	IdleDiskCheckInterval = idleDiskCheckInterval
+	DiskTimeout           = diskTimeout
+)

@@ -1,0 +1,106 @@
+package delivery
+
+import (
+	"context"
+	"log/slog"
+	"math"
+	"sync/atomic"
+	"time"
+
+	"holon/transport/runtime/delivery/model"
+	"holon/transport/runtime/delivery/relay"
+	"holon/transport/runtime/wake"
+)
+
+const (
+	// timerBatchSize limits how many timers fire in one transaction, because the transaction blocks the module's other writes.
+	timerBatchSize = 256
+	// maxTimerSleep is the longest pause between two checks for due timers. A change of the wall clock can make a timer due without
+	// waking the sleeping loop, so the loop must check regularly.
+	maxTimerSleep = time.Minute
+	// timerRetryDelay is the pause after timers could not fire.
+	timerRetryDelay = time.Second
+)
+
+// timerRunner fires a module's timers when they are due.
+type timerRunner struct {
+	store model.TimerPort
+	// topics has the names of the topics that this release publishes.
+	topics []string
+	clock  *Clock
+	log    *slog.Logger
+	// isLeader reports whether this node is the one that fires the module's timers. admit returns an error while the outbox refuses
+	// new events, and timers then wait.
+	isLeader, isDraining func() bool
+	admit                func() error
+	// fire publishes the event of a timer, in the transaction that deletes the timer.
+	fire func(context.Context, model.Timer) error
+	// changed wakes the timer loop when a timer may be due before the loop's next check.
+	changed chan struct{}
+	// nextCheck is when the timer loop will next check for due timers, in Unix microseconds.
+	nextCheck atomic.Int64
+	// earliest is the due time of the earliest timer at the last heartbeat, in Unix microseconds. leaderSkips is set if that timer has
+	// stayed overdue for two heartbeats, as one does whose topic the leader's release lacks. This node then fires it.
+	earliest    atomic.Int64
+	leaderSkips atomic.Bool
+}
+
+// run fires timers until ctx ends.
+func (r *timerRunner) run(ctx context.Context) {
+	outage := model.NewOutageLogger(r.log, "timers fire again")
+	for {
+		r.nextCheck.Store(math.MaxInt64) // the check may miss a timer that is set meanwhile, so every new timer must wake the loop
+		wait, err := r.fireDueTimers(ctx)
+		outage.RecordResult(ctx, "could not fire due timers, trying again", err)
+		r.nextCheck.Store(time.Now().Add(wait).UnixMicro())
+		select {
+		case <-ctx.Done():
+			return
+		case <-r.changed:
+		case <-time.After(wait):
+		}
+	}
+}
+
+// fireDueTimers fires all due timers, and returns the time until the next check. It uses r.clock, so a sudden forward jump of the wall clock
+// does not fire timers early.
+func (r *timerRunner) fireDueTimers(ctx context.Context) (wait time.Duration, err error) {
+	if !r.isLeader() && (!r.leaderSkips.Swap(false) || r.isDraining()) {
+		return maxTimerSleep, nil
+	}
+	for ctx.Err() == nil {
+		now := r.clock.now()
+		due, next, err := r.store.DueTimers(ctx, r.topics, now, timerBatchSize)
+		switch {
+		case err != nil:
+			return timerRetryDelay, err
+		case len(due) == 0 && next.IsZero():
+			return maxTimerSleep, nil
+		case len(due) == 0:
+			return min(max(next.Sub(now), 0), maxTimerSleep), nil
+		}
+		if err := r.admit(); err != nil {
+			return timerRetryDelay, err
+		}
+		if err := r.store.Fire(ctx, due, r.fire); err != nil {
+			return timerRetryDelay, err
+		}
+	}
+	return 0, nil
+}
+
+// wakeIfDueBeforeNextCheck wakes the timer loop if a new timer is due before the loop's next check.
+func (r *timerRunner) wakeIfDueBeforeNextCheck(due time.Time) {
+	if due.UnixMicro() < r.nextCheck.Load() {
+		wake.Notify(r.changed)
+	}
+}
+
+// wakeIfDueSoon wakes the timer loop if a timer is due within two seconds (twice relay.HeartbeatInterval). The relay calls it for timers
+// that another node may have set.
+func (r *timerRunner) wakeIfDueSoon(due time.Time) {
+	r.leaderSkips.Store(r.earliest.Swap(due.UnixMicro()) == due.UnixMicro() && r.clock.now().Sub(due) > 2*relay.HeartbeatInterval)
+	if due.Sub(r.clock.now()) < 2*relay.HeartbeatInterval {
+		wake.Notify(r.changed)
+	}
+}
