@@ -204,7 +204,7 @@ compat: build ## check the OpenAPI document against the latest release, and test
 	@$(call go_test,$(COMPAT),-count=1,$(IN_WORKSPACE) $(WITH_BINARY))
 
 # Package release is here because it tries migrations on a copy, which is built from the server's catalog.
-ON_NEWEST_POSTGRES := ./modules/storage/... $(addprefix ./modules/runtime/, backup db/... deploy/... work/eventlog) ./transport/events/...
+ON_NEWEST_POSTGRES := ./modules/storage/... $(addprefix ./modules/runtime/, backup db/... deploy/... work/eventlog) ./transport/runtime/delivery
 WITH_NEWEST        := PATH="$(HOLON_TEST_NEWEST_POSTGRES):$$PATH"
 
 newest-postgres: $(NEWEST_INITDB) ## run the tests of storage and events on the newest PostgreSQL, from conda-forge

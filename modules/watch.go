@@ -18,7 +18,7 @@ import (
 // Watch calls a function for each event of a topic, on every running instance of the module. That suits caches. The function is like
 // that of [On], but returns nothing and has no transaction. The module needs no [Database].
 //
-// Nothing is stored or retried, so an instance can miss events; see [Missed]. [delivery.Watch] has the exact guarantees.
+// Nothing is stored or retried, so an instance can miss events; see [Missed]. docs/reference/delivery.md has the exact guarantees.
 func Watch[E any](topic contract.Topic[E], watch any) Option {
 	args := []reflect.Type{reflect.TypeFor[context.Context](), reflect.TypeFor[E]()}
 	constructor, ok := wiring.Inject(watch, args, nil, func(call wiring.Call) []delivery.Watcher {
@@ -34,7 +34,7 @@ func Watch[E any](topic contract.Topic[E], watch any) Option {
 }
 
 // Missed calls a function when this instance has missed events of the topics of [Watch]. The function takes a context.Context, and any
-// parameters of a constructor. [delivery.Missed] lists the cases.
+// parameters of a constructor. docs/reference/delivery.md lists the cases.
 func Missed(missed any) Option {
 	constructor, ok := wiring.Inject(missed, []reflect.Type{reflect.TypeFor[context.Context]()}, nil, func(call wiring.Call) []delivery.Watcher {
 		return []delivery.Watcher{delivery.Missed(func(ctx context.Context) { call(reflect.ValueOf(ctx)) })}

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"holon/transport/contract"
-	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/encoding/payload"
 	"holon/transport/runtime/tenancy"
 	"holon/transport/runtime/wake"
@@ -77,16 +76,6 @@ const (
 
 // ErrMissed means that a client of a Feed was disconnected because it has missed events.
 var ErrMissed = errors.New("the client has missed events")
-
-// Watch returns watchers that connect the feed to the given topics. They send each event to the feed. If this instance misses events,
-// they disconnect the feed's clients.
-func (f *Feed[E]) Watch(topics ...contract.Topic[E]) []delivery.Watcher {
-	watchers := []delivery.Watcher{delivery.Missed(f.Disconnect)}
-	for _, t := range topics {
-		watchers = append(watchers, delivery.Watch(t, f.Send))
-	}
-	return watchers
-}
 
 // Send passes an event to the connected clients. It never waits for them.
 func (f *Feed[E]) Send(ctx context.Context, e E) {

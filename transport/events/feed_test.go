@@ -15,7 +15,6 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/events"
-	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/tenancy"
 )
 
@@ -62,9 +61,8 @@ func TestFeedServesUntilEventsAreMissed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var feed events.Feed[string]
-		watchers := feed.Watch(contract.Topic[string]{Name: "a.said", Schema: 1})
-		hear := func(data string) {
-			require.NoError(t, watchers[1].Call(t.Context(), &model.Event{Topic: "a.said", Schema: 1, Data: []byte(data)}))
+		send := func(text string) {
+			feed.Send(t.Context(), text)
 			synctest.Wait()
 		}
 		var out bytes.Buffer
@@ -73,11 +71,11 @@ func TestFeedServesUntilEventsAreMissed(t *testing.T) {
 			served <- feed.Serve(pipe{&out, t.Context()}, func(s string) (any, bool) { return s, s != "secret" })
 		}()
 		synctest.Wait()
-		hear(`"two\nlines"`)
+		send("two\nlines")
 		<-time.After(4 * time.Second)
-		hear(`"secret"`) // a hidden event does not delay the keep-alive comment
+		send("secret") // a hidden event does not delay the keep-alive comment
 		<-time.After(2 * time.Second)
-		require.NoError(t, watchers[0].Call(t.Context(), nil))
+		feed.Disconnect(t.Context())
 		require.ErrorIs(t, <-served, events.ErrMissed)
 		require.Equal(t, ":\n\ndata: \"two\\nlines\"\n\n:\n\n", out.String())
 	})

@@ -9,7 +9,6 @@ import (
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/delivery/consumer"
 	"holon/transport/runtime/delivery/jobs"
-	"holon/transport/runtime/delivery/model"
 )
 
 // AttributesOf returns the CloudEvents attributes of the message that a handler or watcher is called for, such as "id", "type",
@@ -17,21 +16,12 @@ import (
 //
 // AttributesOf returns nil unless the event has come from a broker or webhook. The attributes do not follow a call to another module.
 func AttributesOf(ctx context.Context) map[string]string {
-	e, ok := ctx.Value(delivery.attributesKey{}).(delivery.handledEvent)
-	if !ok || e.contextCause != contract.CauseOf(ctx) {
-		return nil
-	}
-	return e.Attributes()
+	return delivery.AttributesOf(ctx)
 }
 
-// These aliases export the types that are needed to implement a store, a publisher or an operator's tool. Package internal/model
-// defines them, and documents their fields and methods.
-type (
-
-	// StateProvider returns a module's current state for some event keys, in the form of events. It is used to repair subscribers
-	// after a restore.
-	StateProvider = model.StateProvider
-)
+// StateProvider returns a module's current state for some event keys, in the form of events. It returns no event for a key that does
+// not exist. A module registers its provider with modules.ProvideState, so that subscribers can be repaired after a restore.
+type StateProvider func(ctx context.Context, keys []string) ([]contract.Fact, error)
 
 // Attempt describes one attempt to handle an event.
 type Attempt struct {

@@ -14,6 +14,7 @@ import (
 	"holon/modules/runtime/work/eventlog"
 	"holon/modules/storage"
 	"holon/transport/contract"
+	"holon/transport/events"
 	"holon/transport/rpc"
 	"holon/transport/runtime/delivery"
 	"holon/transport/runtime/delivery/bus"
@@ -70,6 +71,13 @@ func newOutbox(owner enclosingModule, params eventDependencies, db *storage.DB, 
 		SlowWrites: db.SlowWrites, Release: params.Node.Version, Boot: params.Node.Boot, Watched: params.Hub.CommitHooks(owner.Contract.Topics),
 		Outlets: params.Placement.outletBacklogLimits(), Inlets: params.Placement.brokerInletNames(owner.Name), Tenant: db.Tenant(),
 	})
+}
+
+// newAuthorsOutbox returns the outbox with only the methods that a module's own code calls.
+func newAuthorsOutbox(o *delivery.Outbox) *events.Outbox { return (*events.Outbox)(o) }
+
+func setStateProvider(o *events.Outbox, p events.StateProvider) {
+	(*delivery.Outbox)(o).SetStateProvider(model.StateProvider(p))
 }
 
 // EventHandler is a function that modules.On, Job or Forget has added, with the name of its subscriber.

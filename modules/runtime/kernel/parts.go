@@ -49,7 +49,7 @@ var (
 			return moduleRunner{module: string(name), Runner: scheduler}
 		}))
 	StateProviders = wiring.NewKind("modules.ProvideState", joinStateProviders, func(constructor any) fx.Option {
-		return wiring.List(wiring.Provide(constructor), wiring.Invoke((*delivery.Outbox).SetStateProvider))
+		return wiring.List(wiring.Provide(constructor), wiring.Invoke(setStateProvider))
 	})
 	Routes        = wiring.NewKind("modules.Routes", joinSurfaces, func(constructor any) fx.Option { return wiring.Provide(constructor) })
 	routeWatchers = newListKind[delivery.Watcher]("modules.Feed")
@@ -148,7 +148,7 @@ func PlainHandler() fx.Option {
 // Storage gives a module its database, its event log, its outbox, and its connections to brokers in both directions.
 func Storage(migrations fs.FS, adoptedSchema string) fx.Option {
 	return wiring.List(
-		wiring.Provide(newEventLog, newReleaseStore, newOutletPublisher, newOutbox),
+		wiring.Provide(newEventLog, newReleaseStore, newOutletPublisher, newOutbox, newAuthorsOutbox),
 		wiring.Provide(func(db *storage.DB) recordsDB { return recordsDB{db} }),
 		wiring.ProvideToGroup("releases", func(s *release.Store, o *delivery.Outbox) *release.Store {
 			s.Takeover.SetOutbox(o)

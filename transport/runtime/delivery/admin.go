@@ -338,8 +338,8 @@ func (a *Admin) TimerCounts(ctx context.Context) (all []TimerCount, err error) {
 	return all, nil
 }
 
-// MoveTimer changes a timer's due time, or removes the timer if due is zero. key is the stored key, as in [model.Timer]. MoveTimer fails with
-// NotFound if there is no such timer.
+// MoveTimer changes a timer's due time, or removes the timer if due is zero. key is the stored key, as in [model.Timer]. MoveTimer fails
+// with NotFound if there is no such timer.
 func (a *Admin) MoveTimer(ctx context.Context, topic, key string, due time.Time) error {
 	if err := a.validateFilter(ctx, model.Filter{Topic: topic}); err != nil {
 		return err

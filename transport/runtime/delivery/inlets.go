@@ -136,6 +136,15 @@ func withAttributes(ctx context.Context, e *model.Event) context.Context {
 	return context.WithValue(ctx, attributesKey{}, handledEvent{e, contract.CauseOf(ctx)})
 }
 
+// AttributesOf returns the attributes of the message that ctx handles, as events.AttributesOf describes.
+func AttributesOf(ctx context.Context) map[string]string {
+	e, ok := ctx.Value(attributesKey{}).(handledEvent)
+	if !ok || e.contextCause != contract.CauseOf(ctx) {
+		return nil
+	}
+	return e.Attributes()
+}
+
 // badMessageError returns a permanent error if a payload stands for an invalid message that release 0.3 has stored. Such a payload is
 // text instead of JSON. Its first line says why the message is invalid.
 func badMessageError(data []byte) error {

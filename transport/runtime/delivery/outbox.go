@@ -16,7 +16,6 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/transport/contract"
-	"holon/transport/events"
 	"holon/transport/runtime/delivery/jobs"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/delivery/relay"
@@ -27,65 +26,7 @@ import (
 	"holon/transport/status"
 )
 
-// # The parts
-//
-//   - [Outbox] (outbox.go) writes a module's events to its event log. It refuses writes when the backlog (backlog.go) is full or the disk
-//     (disk.go) is low, and it fires timers (timers.go).
-//   - [PublishIn] (publish_in.go) stages an event in an application's own transaction, and the outbox moves it into the log (staging.go).
-//   - internal/relay reads the log and sends each subscriber its events, in order and with retries.
-//   - internal/bus carries the messages within this process ([bus.Local]) or to another node ([bus.Direct]).
-//   - internal/consumer ([consumer.Consumer]) runs the subscribers' handlers, so that each event has its effect once.
-//   - internal/jobs runs the handlers that may take longer than a delivery, and has the rule that retries or parks a
-//   - internal/reconcile repairs differences between a log and a subscriber, after an upgrade or a restore.
-//   - [Admin] (admin.go) serves an operator's commands for all outboxes of a node.
-//   - internal/model has the data types and the ports, which ports.go exports. [model.Ports] is what the package needs of a database, and
-//     modules/runtime/work/eventlog implements it. [model.Publisher] is what the relay needs to reach a subscriber.
-//   - internal/codec has the released formats that pack several values into one string.
-//
-// # From Publish to the subscriber's commit
-//
-// A node starts the loops below when it starts a module: modules/runtime/kernel/runlist.go calls Consumer.Start and
-// [Outbox.Start].
-//
-//  1. A module calls [Outbox.Publish] inside its transaction. The store adds the event, and one delivery for each subscriber of its topic,
-//     to that transaction. It also registers a callback with storage.AfterCommit.
-//  2. After the commit, that callback calls topic.committed, a closure that Outbox.addTopics has made. The closure calls Relay.OnCommit,
-//     which passes each delivery to the reader of its subscriber. On SQLite, cursorReader.onCommit puts the delivery into a queue in
-//     memory. On PostgreSQL, pollReader.poll reads it from the table, on the one node that delivers to this subscriber.
-//  3. subscriberRelay.run takes a batch from the queue, with at most one delivery of each key. sender.send turns it into watermill messages
-//     and passes them to the outbox's [model.Publisher]. That is [bus.Direct], or a wrapper from modules/runtime/messaging/outlets. The wrapper sends
-//     messages for external systems itself, and passes all others to Direct.Publish.
-//  4. Direct.Publish calls Local.Publish if the subscriber runs in this process. Otherwise it sends the batch to Local.ReceiveFrom on
-//     another node, which calls Local.Publish there. Local.Publish passes the messages to the consumer's watermill router, and waits for
-//     the results.
-//  5. The router calls subscriberHandler.consume for each message, which leads to subscriberHandler.dispatch. There, handlerFor finds the
-//     topic's handler. An event with a prepare function ([OnPrepared]) or with middleware first goes through jobs.Runner.Await.
-//  6. effectWriter.runWithReceipt lets the store run the handler in a transaction, the subscriber's commit, which also writes the event's
-//     receipt. An event that already has a receipt is skipped.
-//  7. The results return the same way. The relay's resultRecorder finishes, retries or parks each delivery, and resultWriter.flush saves
-//     that in the log. If a crash comes first, the event is sent again, and its receipt prevents a second effect.
-//
-// The transaction travels in the context, so that a module's rows, its event log and its inbox commit together without depending on each
-// other. The cost is that the compiler cannot detect a wrong context. Publish fails without a transaction, but on PostgreSQL a statement
-// with a wrong context commits outside the transaction.
-//
-// The comments of the internal packages explain the reasons for each step. Watchers have no deliveries and no receipts: see
-// modules/runtime/messaging/watching. internal/bus/batch.go has the formats in which events travel between nodes, and docs/reference/md
-// defines the terms.
-//
-// # Restarts
-//
-// An [Outbox] and a [consumer.Consumer] belong to one run of a module, and the next run creates new ones. [bus.Local], [bus.Direct], [Clock] and [Metrics]
-// belong to the node, so counters continue. To replace a consumer, stop it, start the new one, and call [Admin.Wake].
-//
-// [Outbox.Stop] waits for the deliveries in flight and saves their results. Consumer.Stop refuses new events and waits for the handlers. A
-// stuck handler delays each of these waits by 10 seconds. While the consumer is stopped, its events wait and no attempt is counted.
-// Admin.Wake ends the pause of this node's relays. A relay on another node tries again within 12 seconds, and sooner after a short stop. A
-// draining node pauses its relays with [Outbox.SetDraining].
-
-// Outbox publishes a module's events. It writes them to the module's event log, and its relay delivers them to the subscribers. A module
-// that has modules.Database can take an Outbox as a constructor parameter. A module needs only Publish, PublishAt and Cancel; holon itself
-// calls the other methods.
+// Outbox writes a module's events to its event log, and its relay delivers them to the subscribers. Modules get it as an events.Outbox.
 type Outbox struct {
 	module   string
 	tenant   tenancy.Name
@@ -279,11 +220,7 @@ func (o *Outbox) addSubscribers(subscribers []contract.Subscriber, cfg *relay.Co
 	return errors.Join(errs...)
 }
 
-// Publish adds an event to the transaction that ctx belongs to. The event is delivered if, and only if, the transaction commits. Publish
-// fails outside a transaction, and for a topic of another module.
-//
-// It fails with Unavailable "event_backlog_full" if too many deliveries are waiting, and with StorageFull if the disk is low. Event handlers
-// are exempt from both, because a backlog shrinks only if they can finish.
+// Publish adds an event to the transaction that ctx belongs to, as events.Outbox.Publish describes.
 func (o *Outbox) Publish(ctx context.Context, f contract.Fact) error {
 	data, err := o.validateAndEncode(ctx, f)
 	if err != nil {
@@ -339,9 +276,7 @@ func traceOnCommit(ctx context.Context, e *model.Event, committed func([]model.D
 	}
 }
 
-// PublishAt sets a timer that publishes an event at the given time. The timer is set if, and only if, the transaction of ctx commits. There
-// is one timer for each topic, key and tenant, so a second call moves it. A time in the past means at once. The event carries the time at which it
-// is published, which is later than the given time if the module did not run then.
+// PublishAt sets a timer in the transaction that ctx belongs to, as events.Outbox.PublishAt describes.
 func (o *Outbox) PublishAt(ctx context.Context, at time.Time, f contract.Fact) error {
 	data, err := o.validateAndEncode(ctx, f)
 	if err != nil {
@@ -366,8 +301,7 @@ func (o *Outbox) PublishAt(ctx context.Context, at time.Time, f contract.Fact) e
 	})
 }
 
-// Cancel removes the timer that PublishAt has set for a topic and key, in the transaction that ctx belongs to. It reports whether the timer
-// was still waiting.
+// Cancel removes a timer in the transaction that ctx belongs to, and reports whether it was still waiting.
 func (o *Outbox) Cancel(ctx context.Context, topic contract.AnyTopic, key string) (bool, error) {
 	if !contract.InTransaction(ctx) {
 		return false, fmt.Errorf("cancel %s: not inside a transaction: use the context that the write function was given", topic.Info().Name)
@@ -450,7 +384,7 @@ func (o *Outbox) checkCapacity() error {
 // SetStateProvider sets the function that returns the module's current state. A restore from a backup may lose events that subscribers
 // have already handled. The outbox then repairs these subscribers by sending them the current state. Call SetStateProvider before
 // Start.
-func (o *Outbox) SetStateProvider(p events.StateProvider) { o.relay.SetStateProvider(p) }
+func (o *Outbox) SetStateProvider(p model.StateProvider) { o.relay.SetStateProvider(p) }
 
 // Start starts the relay, the timers and the other background work. An outbox is started only once: a module that restarts gets a new
 // outbox.

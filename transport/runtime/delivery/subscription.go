@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"holon/transport/contract"
-	"holon/transport/events"
 	"holon/transport/runtime/delivery/consumer"
 	"holon/transport/runtime/delivery/model"
 	"holon/transport/runtime/encoding/payload"
@@ -71,7 +70,7 @@ func withDecodedPayload[E any](fn func(context.Context, E) error) func(context.C
 		}
 		err = fn(withAttributes(ctx, event), e)
 		if err != nil && ctx.Err() == nil && status.CodeOf(err) == status.Canceled { // fn has canceled a context of its own
-			return errors.Join(err, events.Refused(errors.New("the event's own context has not ended, so this counts as a failed attempt")))
+			return errors.Join(err, model.NewRefusedError(model.VerdictRejected, "the event's own context has not ended, so this counts as a failed attempt"))
 		}
 		return err
 	}

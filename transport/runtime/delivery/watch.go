@@ -15,18 +15,8 @@ type Watcher struct {
 	call  func(context.Context, *model.Event) error
 }
 
-// Watch calls fn for each event of a topic, on every running instance of the module, after the event's commit. Nothing is stored or
-// retried: an instance gets an event at most once, and never gets events from before its start. Use Watch to feed streams and to
-// invalidate caches. Use [On] for work that must be done.
-//
-// An instance calls its watchers one after the other. A slow watcher delays only the other watchers, and events are lost when 4,096
-// are waiting. The context has no user and no transaction, and ends when the module stops.
-//
-// A watcher also gets the events of timers, but gets no replays. Middleware does not wrap a watcher. A slow or panicking watcher never
-// affects the publishing module or the subscribers. A draining node keeps watching, and keeps sending events to watchers.
-//
-// On SQLite, an instance gets the events of a module in the order of their commits. On PostgreSQL, events can overtake each other if they
-// are committed at nearly the same time or on different replicas, even if they have the same event key.
+// Watch returns a Watcher that calls fn for each event of a topic, after the event's commit. Nothing is stored or retried.
+// docs/reference/delivery.md has the guarantees.
 func Watch[E any](t contract.Topic[E], fn func(ctx context.Context, e E)) Watcher {
 	return Watcher{topic: t.Info(), call: withDecodedPayload(func(ctx context.Context, e E) error {
 		if fn != nil {

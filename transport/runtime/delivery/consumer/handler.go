@@ -85,7 +85,7 @@ func newSubscriberHandler(c *Consumer, s contract.Subscriber, runner *jobs.Runne
 		handler, ok := h.byTopic[info.Name]
 		switch {
 		case !ok:
-			errs = append(errs, fmt.Errorf("subscriber %q listens to %q and has no handler for it (events.On)", s.Name, info.Name))
+			errs = append(errs, fmt.Errorf("subscriber %q listens to %q and has no handler for it (modules.On)", s.Name, info.Name))
 		case handler.Handle == nil:
 			errs = append(errs, fmt.Errorf("subscriber %q has OnParked for %q, but no job or handler: put both into one modules.Subscribe", s.Name, info.Name))
 		case handler.Topic != info:
@@ -470,9 +470,9 @@ func validateLimits(s contract.Subscriber) error {
 func validateForgetHandler(s contract.Subscriber, hasForget bool) error {
 	switch {
 	case s.Forgets && !hasForget:
-		return fmt.Errorf("subscriber %q declares that it forgets and has no handler for that (events.Forget)", s.Name)
+		return fmt.Errorf("subscriber %q declares that it forgets and has no handler for that (modules.Forget)", s.Name)
 	case hasForget && !s.Forgets:
-		return fmt.Errorf("subscriber %q has events.Forget and does not declare it (Forgets)", s.Name)
+		return fmt.Errorf("subscriber %q has modules.Forget and does not declare it (Forgets)", s.Name)
 	case hasForget && !s.Replayable:
 		return fmt.Errorf("subscriber %q has a Forget handler and is not Replayable: a correction sends it events again", s.Name)
 	case !hasForget:

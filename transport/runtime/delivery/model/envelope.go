@@ -52,7 +52,7 @@ func ContextOf(ctx context.Context, e *Event) context.Context {
 	return contract.WithEncodedValues(WithTrace(ctx, envelope.Trace), envelope.Values)
 }
 
-// SetEncodedValuesOfEvent replaces the context values of an event. Only holon itself calls it.
+// SetEncodedValuesOfEvent replaces the context values of an event.
 func SetEncodedValuesOfEvent(e *Event, values string) {
 	envelope := EnvelopeOf(e)
 	envelope.Values = values

@@ -260,11 +260,10 @@ func KeySpanAttrs(stored string) []attribute.KeyValue {
 	return attrs
 }
 
-// MaxPayload is the size of the largest payload that an event may have, in bytes. Beyond it, Publish and PublishAt fail with TooLarge
-// "event_too_large".
+// MaxPayload is the size of the largest payload that an event may have, in bytes.
 const MaxPayload = 256 << 10
 
-// States returns the states that a Filter can select in a log. [Admin.List] also accepts Running.
+// States returns the states that a Filter can select in a log. delivery.Admin.List also accepts Running.
 func States() []State {
 	return []State{Waiting, Retrying, Parked, Delivered}
 }

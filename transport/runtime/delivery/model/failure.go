@@ -76,13 +76,13 @@ func (f StoredFailure) Encode() string {
 	return codec.EncodeClaimFailure(codec.ClaimFailure{Verdict: string(f.Verdict), Reason: f.Reason, IsFetched: f.IsFetched, Round: f.Round})
 }
 
-// RetryOf returns the pause that err requests through [RetryAfter], or 0, and whether err comes from [Permanent]. Only holon itself calls it.
+// RetryOf returns the pause that err requests through events.RetryAfter, or 0, and whether err comes from events.Permanent.
 func RetryOf(err error) (pause time.Duration, isPermanent bool) {
 	return JobPauseOf(err), VerdictOf(err) == VerdictPermanent
 }
 
-// WaitForService returns the error of a job that has met an outage. The job backs off together with the subscriber's other jobs that name the
-// same service, and holds back no event of another key. A new event of its own key has it tried again at once.
+// WaitForService returns the error of a job that has met an outage. The job backs off together with the subscriber's other jobs that name
+// the same service, and holds back no event of another key. A new event of its own key has it tried again at once.
 func WaitForService(service, reason string) error {
 	return NewAsideError(VerdictPostponed, service, reason)
 }

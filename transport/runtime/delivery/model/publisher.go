@@ -93,8 +93,7 @@ type Source interface {
 	Attach(subscriber string, since map[string]time.Time, respond ReconcileHandlerFunc) (detach func())
 }
 
-// StateProvider returns a module's current state for some event keys, in the form of events. It returns no event for a key that does
-// not exist. A module registers its provider with modules.ProvideState, so that subscribers can be repaired after a restore.
+// StateProvider returns a module's current state for some event keys, as events.StateProvider describes.
 type StateProvider func(ctx context.Context, keys []string) ([]contract.Fact, error)
 
 // PartialError is the error of a Publish in which some messages failed. It has the result of each message.
